@@ -294,7 +294,7 @@ func (c *Cluster) mayDial(address string) bool {
 
 // prefetchDNSLocked resolves all node names in advance, so that failover does not wait for DNS.
 func (c *Cluster) prefetchDNSLocked() {
-	network, ok := c.deps.Network.(transport.Prefetcher)
+	network, ok := c.deps.Network.(transport.DNSPrefetcher)
 	if !ok {
 		return
 	}

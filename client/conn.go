@@ -64,7 +64,7 @@ type frameStream struct {
 
 // openFrameStream opens a stream and sends a Hello. The caller must read the Welcome.
 func openFrameStream(
-	ctx context.Context, raw transport.Conn, purpose transport.Purpose, hello *lockstepv1.Hello, bufferBytes int,
+	ctx context.Context, raw transport.Conn, purpose transport.StreamPurpose, hello *lockstepv1.Hello, bufferBytes int,
 ) (*frameStream, error) {
 	stream, err := raw.OpenStream(ctx, purpose)
 	if err != nil {
@@ -83,7 +83,7 @@ func openFrameStream(
 }
 
 // openStream opens an additional stream that is closed with the connection.
-func (c *conn) openStream(purpose transport.Purpose) (*frameStream, error) {
+func (c *conn) openStream(purpose transport.StreamPurpose) (*frameStream, error) {
 	client := c.link.cluster
 	ctx, cancel := client.withTimeout(c.ctx, client.cfg.DialTimeout)
 	defer cancel()

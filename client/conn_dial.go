@@ -257,13 +257,13 @@ func (l *clusterLink) renewBeforeCertExpiry(n *conn) {
 	for transport.AwaitRenewal(n.ctx, n.transport, l.cluster.deps.Clocks) {
 		next, err := l.openConn(n.ctx, n.address)
 		switch {
-		case err == nil && transport.Outlives(next.transport, n.transport):
+		case err == nil && transport.ExpiresLater(next.transport, n.transport):
 			l.drainHeartbeats(n)
 			l.offerConn(n, next)
 		case err == nil:
 			next.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 		case n.ctx.Err() == nil:
-			l.cluster.log.Warn("failed to renew connection", "link", l.index, "expires", n.transport.Peer().Expires, "reason", err)
+			l.cluster.log.Warn("failed to renew connection", "link", l.index, "expires", n.transport.Peer().ExpiresAt, "reason", err)
 		}
 	}
 }

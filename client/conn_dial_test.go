@@ -112,7 +112,7 @@ func TestLocksWaitersAndWatchesShareOneConnection(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, waiters, 2*paths)
 		require.Equal(t, paths, c.Node("n1").Stats().Watches.OpenWatches)
-		require.Equal(t, 1, c.Net().Connections(host, "n1"))
+		require.Equal(t, 1, c.Net().CountConnections(host, "n1"))
 	})
 }
 

@@ -71,13 +71,13 @@ func TestPingSendFailureClosesConnection(t *testing.T) {
 		sleep(time.Second)
 		l, n := markSearching(c)
 		full := transport.NewFrameWriter(io.Discard, smallBufferBytes)
-		full.Fail(transport.ErrFull)
+		full.Fail(transport.ErrQueueFull)
 		l.mu.Lock()
 		n.heartbeats.stream = &frameStream{writer: full}
 		n.detector.state = detectorPingDue
 		n.wakeHeartbeatsLocked()
 		l.mu.Unlock()
 		synctest.Wait()
-		assert.ErrorIs(t, context.Cause(n.ctx), transport.ErrFull)
+		assert.ErrorIs(t, context.Cause(n.ctx), transport.ErrQueueFull)
 	})
 }

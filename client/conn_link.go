@@ -133,7 +133,7 @@ func (l *clusterLink) awaitBetterConn(c *conn) *conn {
 		case <-c.ctx.Done():
 			return nil
 		case next := <-l.betterConnCh:
-			if c.ctx.Err() == nil && next.address == c.address && !l.isUnresponsive(c) && !transport.Outlives(next.transport, c.transport) {
+			if c.ctx.Err() == nil && next.address == c.address && !l.isUnresponsive(c) && !transport.ExpiresLater(next.transport, c.transport) {
 				next.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 				continue
 			}
@@ -165,7 +165,7 @@ func (l *clusterLink) attachConn(c *conn) {
 	l.mu.Unlock()
 	l.cluster.goroutines.Go(c.readLoop)
 	l.cluster.goroutines.Go(c.heartbeatLoop)
-	if !c.transport.Peer().Expires.IsZero() {
+	if !c.transport.Peer().ExpiresAt.IsZero() {
 		l.cluster.goroutines.Go(func() { l.renewBeforeCertExpiry(c) })
 	}
 	l.watchHub.attachConn(c)

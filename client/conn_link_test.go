@@ -242,7 +242,7 @@ func TestStaleSearchDoesNotAffectNewConnection(t *testing.T) {
 func TestDeadEndpointsAreSkipped(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		s := newFakeService(t, "n1")
-		s.net.Host("dead", simnet.AsNode("dead"))
+		s.net.AddHost("dead", simnet.NodeIdentity("dead"))
 		s.connect(t, "c", func(c *Config) { c.Endpoints = []string{"dead:1", "nowhere:1", "n1:1"} })
 	})
 }
@@ -254,7 +254,7 @@ func TestOpenFailsFastOnPermanentErrors(t *testing.T) {
 			cfg := DefaultConfig("n1:1", "n2:1")
 			change(&cfg)
 			c, err := New(t.Context(), cfg, Deps{
-				Network: s.net.Host(host, who), Clocks: unskewedClocks(), Rand: rand.New(rand.NewPCG(1, 2)),
+				Network: s.net.AddHost(host, who), Clocks: unskewedClocks(), Rand: rand.New(rand.NewPCG(1, 2)),
 			})
 			if c != nil {
 				c.Close()
@@ -262,10 +262,10 @@ func TestOpenFailsFastOnPermanentErrors(t *testing.T) {
 			return err
 		}
 		began := testClock.Now()
-		require.ErrorIs(t, open("c1", simnet.AsClient("c1"), func(c *Config) { c.Cluster = "other" }), ReasonWrongCluster)
-		require.ErrorIs(t, open("c2", simnet.AsUntrusted("c2"), func(*Config) {}), ErrNotPermitted)
+		require.ErrorIs(t, open("c1", simnet.ClientIdentity("c1"), func(c *Config) { c.Cluster = "other" }), ReasonWrongCluster)
+		require.ErrorIs(t, open("c2", simnet.UntrustedIdentity("c2"), func(*Config) {}), ErrNotPermitted)
 		assert.Less(t, testClock.Since(began), time.Second)
-		err := open("c3", simnet.AsClient("c3"), func(c *Config) { c.Endpoints = []string{"nowhere:1"} })
+		err := open("c3", simnet.ClientIdentity("c3"), func(c *Config) { c.Endpoints = []string{"nowhere:1"} })
 		require.ErrorIs(t, err, ErrUnavailable)
 		assert.ErrorContains(t, err, "nowhere:1")
 	})
@@ -301,7 +301,7 @@ func TestSessionsShareConnections(t *testing.T) {
 		for range 64 {
 			sessions = append(sessions, c.openSession(t))
 		}
-		assert.Equal(t, 4, s.net.Connections("c", "n1"))
+		assert.Equal(t, 4, s.net.CountConnections("c", "n1"))
 		for _, l := range c.home.links {
 			assert.Equal(t, 16, l.sessionCount())
 		}

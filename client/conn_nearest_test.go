@@ -32,8 +32,8 @@ func TestReadsGoToTheNearestNode(t *testing.T) {
 		require.Equal(t, near, readServingNode(t, cl, stale))
 		require.Equal(t, 1, c.Node(near).Stats().Watches.OpenWatches)
 		require.Equal(t, leader, readServingNode(t, cl))
-		require.Equal(t, 1, c.Net().Connections(host, leader))
-		require.Zero(t, c.Net().Connections(host, other))
+		require.Equal(t, 1, c.Net().CountConnections(host, leader))
+		require.Zero(t, c.Net().CountConnections(host, other))
 
 		c.Net().Partition(near, leader)
 		c.Net().Partition(near, other)

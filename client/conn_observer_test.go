@@ -70,7 +70,7 @@ func (s *fakeService) connectWithObserver(t *testing.T, host string) (*Client, *
 	n := &recordingObserver{startedAt: testClock.Now(), requests: make(map[clientapi.RequestAttempt]bool)}
 	cfg := DefaultConfig(s.nodes[0].GetAddress())
 	c, err := New(t.Context(), cfg, Deps{
-		Network: s.net.Host(host, simnet.AsClient(host)), Clocks: unskewedClocks(),
+		Network: s.net.AddHost(host, simnet.ClientIdentity(host)), Clocks: unskewedClocks(),
 		Rand: rand.New(rand.NewPCG(1, 2)), Observer: n,
 	})
 	require.NoError(t, err)
@@ -199,7 +199,7 @@ func TestResponseRacesWithCancellation(t *testing.T) {
 		s := newFakeService(t, "n1")
 		i := &cancelingObserver{recordingObserver: &recordingObserver{startedAt: testClock.Now(), requests: make(map[clientapi.RequestAttempt]bool)}}
 		c, err := New(t.Context(), DefaultConfig(s.nodes[0].GetAddress()), Deps{
-			Network: s.net.Host("c", simnet.AsClient("c")), Clocks: unskewedClocks(), Rand: rand.New(rand.NewPCG(1, 2)), Observer: i,
+			Network: s.net.AddHost("c", simnet.ClientIdentity("c")), Clocks: unskewedClocks(), Rand: rand.New(rand.NewPCG(1, 2)), Observer: i,
 		})
 		require.NoError(t, err)
 		t.Cleanup(func() {

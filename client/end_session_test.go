@@ -15,8 +15,8 @@ func TestEndDropsUnsentRequests(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		s := newFakeService(t, "n1")
 		session := s.connect(t, "c1").openSession(t, WithTTL(time.Minute))
-		s.net.Cut("c1", "n1")
-		s.net.Cut("n1", "c1")
+		s.net.CutLink("c1", "n1")
+		s.net.CutLink("n1", "c1")
 		s.net.CutConnections("c1", "n1")
 		sleep(time.Second)
 		acquiring := make(chan error, maxInFlightWrites+1)
@@ -33,8 +33,8 @@ func TestEndDropsUnsentRequests(t *testing.T) {
 		for range maxInFlightWrites + 1 {
 			require.ErrorIs(t, <-acquiring, ErrSessionExpired)
 		}
-		s.net.Join("c1", "n1")
-		s.net.Join("n1", "c1")
+		s.net.RestoreLink("c1", "n1")
+		s.net.RestoreLink("n1", "c1")
 		require.NoError(t, <-ending)
 		s.withMutex(func() { assert.Len(t, s.executionCounts, 1, "only EndSession") })
 		s.requireAtMostOnce(t)

@@ -50,7 +50,7 @@ type fakeService struct {
 	// removedNode is a node that reports no leader.
 	removedNode string
 	// rejectStream, if set, returns the error for a new stream, or nil to accept it.
-	rejectStream func(transport.Purpose) *lockstepv1.Problem
+	rejectStream func(transport.StreamPurpose) *lockstepv1.Problem
 	// removedNodeProblem, if set, is the removed node's response to every request.
 	removedNodeProblem *lockstepv1.Problem
 	// injectedProblem, if set, is the response to every request.
@@ -110,7 +110,7 @@ func newFakeService(t *testing.T, nodes ...string) *fakeService {
 
 // startNode starts a node that listens on a host of the same name.
 func (s *fakeService) startNode(node string) {
-	host := s.net.Host(node, simnet.AsNode(node))
+	host := s.net.AddHost(node, simnet.NodeIdentity(node))
 	s.listen(host)
 }
 
@@ -188,7 +188,7 @@ func panicOnError(err error) {
 	}
 }
 
-func (o *fakeStream) sendWelcome(node string, hello *lockstepv1.Hello, purpose transport.Purpose) bool {
+func (o *fakeStream) sendWelcome(node string, hello *lockstepv1.Hello, purpose transport.StreamPurpose) bool {
 	o.service.mu.Lock()
 	defer o.service.mu.Unlock()
 	o.service.lastHello = hello

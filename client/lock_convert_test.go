@@ -120,7 +120,7 @@ func TestUpgradeAfterAWithdrawnDowngrade(t *testing.T) {
 		g := mustAcquire(t, mustOpenSession(t, one), "/a")
 		token := g.Token()
 		for _, node := range c.Names() {
-			c.Net().Cut(host, node)
+			c.Net().CutLink(host, node)
 			c.Net().CutConnections(host, node)
 		}
 		<-testClock.After(100 * time.Millisecond)
@@ -128,7 +128,7 @@ func TestUpgradeAfterAWithdrawnDowngrade(t *testing.T) {
 		defer cancel()
 		require.ErrorIs(t, g.Downgrade(ctx), context.DeadlineExceeded)
 		for _, node := range c.Names() {
-			c.Net().Join(host, node)
+			c.Net().RestoreLink(host, node)
 		}
 		require.NoError(t, g.Upgrade(t.Context()))
 		assert.Equal(t, client.ModeExclusive, g.Mode())

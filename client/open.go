@@ -255,29 +255,29 @@ func newCredentials(given *clientconfig.PEM, found *clientconfig.Found, clocks c
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
-	names, from := certs.Pair{}, "the given bytes"
+	names, from := certs.KeyPair{}, "the given bytes"
 	var files clientconfig.Found
 	if given == nil {
 		files = *found
 		for _, name := range []*string{&files.CA.Value, &files.Cert.Value, &files.Key.Value} {
 			*name = absolutePath(*name)
 		}
-		names, from = certs.Pair{File: files.Cert.Value, KeyFile: files.Key.Value, CAFile: files.CA.Value}, files.Cert.Value
+		names, from = certs.KeyPair{CertFile: files.Cert.Value, KeyFile: files.Key.Value, CAFile: files.CA.Value}, files.Cert.Value
 	}
-	read := func() (certreload.Files, error) {
+	read := func() (certreload.CredentialFiles, error) {
 		if given != nil {
-			return certreload.Files(*given), nil
+			return certreload.CredentialFiles(*given), nil
 		}
 		p, err := files.Read()
-		return certreload.Files(p), err
+		return certreload.CredentialFiles(p), err
 	}
 	first, err := read()
 	if err != nil {
 		return nil, newConfigError(err, "")
 	}
 	keeper, err := certreload.New(first, certreload.Deps{
-		Read: read,
-		Load: func(f certreload.Files) (*certs.Credentials, error) {
+		ReadFiles: read,
+		LoadCredentials: func(f certreload.CredentialFiles) (*certs.Credentials, error) {
 			return loadClientCertificate(f, names, found.ServerName.Value, clocks.Wall)
 		},
 		Clock:  clocks.Mono,
@@ -297,14 +297,14 @@ func absolutePath(name string) string {
 	return name
 }
 
-func loadClientCertificate(f certreload.Files, names certs.Pair, serverName string, wall func() time.Time) (*certs.Credentials, error) {
+func loadClientCertificate(f certreload.CredentialFiles, names certs.KeyPair, serverName string, wall func() time.Time) (*certs.Credentials, error) {
 	names.Cert, names.Key = f.Cert, f.Key
 	own, err := certs.Load(f.CA, names, wall)
 	if err != nil {
 		return nil, err
 	}
 	if own.Node != "" {
-		return nil, fmt.Errorf("%w: it belongs to node %s; use a client certificate", certs.ErrKind, own.Node)
+		return nil, fmt.Errorf("%w: it belongs to node %s; use a client certificate", certs.ErrWrongType, own.Node)
 	}
 	own.ServerName = serverName
 	return own, nil
@@ -313,15 +313,15 @@ func loadClientCertificate(f certreload.Files, names certs.Pair, serverName stri
 // current returns the credentials for a new connection.
 func (c *clientCredentials) current() *certs.Credentials {
 	if !c.isStatic {
-		c.reloader.Refresh()
+		c.reloader.ReloadIfChanged()
 	}
 	return c.reloader.Current()
 }
 
 // watchCertificates monitors the certificates until stop is called. It closes connections to nodes that are no
 // longer trusted and warns about upcoming expiry.
-func (c *clientCredentials) watchCertificates(network certreload.Connections) (stop func()) {
+func (c *clientCredentials) watchCertificates(network certreload.ConnSource) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	go c.reloader.Follow(ctx, certReloadInterval, network)
+	go c.reloader.Watch(ctx, certReloadInterval, network)
 	return cancel
 }

@@ -41,10 +41,10 @@ func startDevNodeWithCA(t *testing.T) (dataDir string, ca *certs.CA) {
 	require.NoError(t, err)
 	address := packets.LocalAddr().String()
 
-	validity := certs.Validity{Now: clockwork.NewRealClock().Now(), For: time.Hour}
+	validity := certs.Validity{IssuedAt: clockwork.NewRealClock().Now(), Lifetime: time.Hour}
 	ca, err = certs.NewCA("test", validity)
 	require.NoError(t, err)
-	root, err := ca.Pair()
+	root, err := ca.KeyPair()
 	require.NoError(t, err)
 	own, err := ca.IssueNode("n1", []string{"127.0.0.1"}, validity)
 	require.NoError(t, err)
@@ -54,7 +54,7 @@ func startDevNodeWithCA(t *testing.T) (dataDir string, ca *certs.CA) {
 	require.NoError(t, err)
 
 	network, err := quic.New(quic.DefaultConfig(), quic.Deps{
-		Sockets: func(string) (net.PacketConn, error) { return packets, nil }, Auth: authn.Fixed(credentials),
+		ListenPacket: func(string) (net.PacketConn, error) { return packets, nil }, Auth: authn.NewStatic(credentials),
 	})
 	require.NoError(t, err)
 	cfg := nodes.DefaultConfig()
@@ -288,16 +288,16 @@ func openConcurrently(t *testing.T, clients int) {
 }
 
 func TestNodeCertificateIsRejected(t *testing.T) {
-	validity := certs.Validity{Now: clockwork.NewRealClock().Now(), For: time.Hour}
+	validity := certs.Validity{IssuedAt: clockwork.NewRealClock().Now(), Lifetime: time.Hour}
 	ca, err := certs.NewCA("test", validity)
 	require.NoError(t, err)
-	root, err := ca.Pair()
+	root, err := ca.KeyPair()
 	require.NoError(t, err)
 	own, err := ca.IssueNode("n1", []string{"127.0.0.1"}, validity)
 	require.NoError(t, err)
 	_, err = client.Open(t.Context(), client.WithEndpoints("127.0.0.1:9"), client.WithTLS(root.Cert, own.Cert, own.Key))
 	require.ErrorIs(t, err, client.ErrInvalid)
-	require.ErrorIs(t, err, certs.ErrKind)
+	require.ErrorIs(t, err, certs.ErrWrongType)
 	require.ErrorContains(t, err, "node n1")
 }
 
@@ -324,7 +324,7 @@ func TestRenewedCertificatesAreReloaded(t *testing.T) {
 	now := clockwork.NewRealClock().Now()
 	require.NoError(t, connect())
 
-	expired := certs.Validity{Now: now.Add(-2 * time.Hour), For: time.Hour}
+	expired := certs.Validity{IssuedAt: now.Add(-2 * time.Hour), Lifetime: time.Hour}
 	replace(expired, "client.pem")
 	require.NoError(t, connect(), "the key is still the old one, so the old pair stays in use")
 	replace(expired, "client.pem", "client-key.pem")
@@ -335,7 +335,7 @@ func TestRenewedCertificatesAreReloaded(t *testing.T) {
 	} {
 		require.ErrorContains(t, err, want)
 	}
-	replace(certs.Validity{Now: now, For: time.Hour}, "client.pem", "client-key.pem")
+	replace(certs.Validity{IssuedAt: now, Lifetime: time.Hour}, "client.pem", "client-key.pem")
 	require.NoError(t, connect())
 	require.NoError(t, os.Remove(filepath.Join(dir, "client", "client.pem")))
 	require.NoError(t, connect())

@@ -59,7 +59,7 @@ func (s *fakeService) connect(t *testing.T, host string, change ...func(*Config)
 		f(&cfg)
 	}
 	c, err := New(t.Context(), cfg, Deps{
-		Network: s.net.Host(host, simnet.AsClient(host)), Clocks: p.skew.clocks(),
+		Network: s.net.AddHost(host, simnet.ClientIdentity(host)), Clocks: p.skew.clocks(),
 		Rand: rand.New(rand.NewPCG(1, uint64(len(host)))), Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)

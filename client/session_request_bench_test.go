@@ -76,7 +76,7 @@ func (*instantGrantConn) Peer() transport.Peer { return transport.Peer{} }
 
 func (c *instantGrantConn) Close(string) error { c.cancel(); return nil }
 
-func (c *instantGrantConn) OpenStream(_ context.Context, purpose transport.Purpose) (transport.Stream, error) {
+func (c *instantGrantConn) OpenStream(_ context.Context, purpose transport.StreamPurpose) (transport.Stream, error) {
 	in, out := io.Pipe()
 	s := &instantGrantStream{conn: c, purpose: purpose, in: in, out: transport.NewFrameWriter(out, 1<<24)}
 	context.AfterFunc(c.ctx, func() { in.CloseWithError(transport.ErrClosed) })
@@ -86,7 +86,7 @@ func (c *instantGrantConn) OpenStream(_ context.Context, purpose transport.Purpo
 type instantGrantStream struct {
 	transport.Stream
 	conn        *instantGrantConn
-	purpose     transport.Purpose
+	purpose     transport.StreamPurpose
 	in          *io.PipeReader
 	out         *transport.FrameWriter
 	sentWelcome bool
@@ -95,7 +95,7 @@ type instantGrantStream struct {
 }
 
 func (s *instantGrantStream) Read(p []byte) (int, error) { return s.in.Read(p) }
-func (s *instantGrantStream) Reset()                     { s.in.CloseWithError(transport.ErrReset) }
+func (s *instantGrantStream) Reset()                     { s.in.CloseWithError(transport.ErrStreamReset) }
 
 // Write expects whole frames, as the frame writer produces them.
 func (s *instantGrantStream) Write(p []byte) (int, error) {

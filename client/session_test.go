@@ -457,13 +457,13 @@ func TestFirstHeartbeatIsTimedFromRequest(t *testing.T) {
 				return true
 			}
 		})
-		slow := simnet.Quality{Latency: 700 * time.Millisecond}
+		slow := simnet.LinkQuality{Latency: 700 * time.Millisecond}
 		s.net.SetLink("c", "n1", slow)
 		s.net.SetLink("n1", "c", slow)
 		asked := testClock.Now()
 		session := c.openSession(t)
 		require.Greater(t, testClock.Since(asked), time.Second)
-		s.net.SetLink("c", "n1", simnet.Quality{})
+		s.net.SetLink("c", "n1", simnet.LinkQuality{})
 		assert.Equal(t, session.TTL()/heartbeatsPerTTL, (<-first).Sub(asked))
 	})
 }

@@ -297,7 +297,7 @@ func TestWatchLimitDoesNotAffectSessions(t *testing.T) {
 		grant, err := c.openSession(t).Lock("/a").Acquire(t.Context())
 		require.NoError(t, err)
 		s.withMutex(func() {
-			s.rejectStream = func(p transport.Purpose) *lockstepv1.Problem {
+			s.rejectStream = func(p transport.StreamPurpose) *lockstepv1.Problem {
 				if p != transport.PurposeWatch {
 					return nil
 				}

@@ -97,9 +97,9 @@ func attacked(b *testing.B, a attack) *harness.Cluster {
 	}
 	code, out := c.Run(b, "policy", "/other", "--queue", "priority") // some faults need a policy
 	require.Zero(b, code, out)
-	ca, err := pki.CA(filepath.Join(c.Data, "pki"))
+	ca, err := pki.ReadCA(filepath.Join(c.Data, "pki"))
 	require.NoError(b, err)
-	valid := certs.Validity{Now: time.Now(), For: time.Hour}
+	valid := certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}
 	for _, principal := range []string{"hostile", "other"} {
 		require.NoError(b, pki.IssueClient(ca, filepath.Join(c.Data, principal), principal, valid))
 	}

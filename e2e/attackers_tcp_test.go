@@ -62,7 +62,7 @@ func (h *hostile) uselessFrames() error {
 	const hello, data, credit, ping = 1, 3, 6, 8
 	useless := [][]byte{frame(ping, 0, 0), frame(credit, 0, 0), frame(data, 7, 0)}
 	h.sockets(2*len(useless)*len(h.nodes), []string{"127.9.0.2"}, func(i int, socket net.Conn) {
-		cfg := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{tcp.Protocol}, Certificates: []tls.Certificate{own}}
+		cfg := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{tcp.ALPNProtocol}, Certificates: []tls.Certificate{own}}
 		conn := tls.Client(socket, cfg)
 		go func() { _, _ = io.Copy(io.Discard, conn) }()
 		many := bytes.Repeat(useless[i%len(useless)], 1000)

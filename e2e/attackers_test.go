@@ -166,11 +166,11 @@ func networkOf(dir, cert, key string) (transport.Network, error) {
 		data, _ := os.ReadFile(filepath.Join(dir, name)) // Load reports what is missing
 		return data
 	}
-	own, err := certs.Load(read(pki.CAFile), certs.Pair{Cert: read(cert), Key: read(key)}, time.Now)
+	own, err := certs.Load(read(pki.CAFile), certs.KeyPair{Cert: read(cert), Key: read(key)}, time.Now)
 	if err != nil {
 		return nil, err
 	}
-	return quictcp.New(quictcp.DefaultConfig(attackersTransport()), quictcp.Deps{Auth: authn.Fixed(own)})
+	return quictcp.New(quictcp.DefaultConfig(attackersTransport()), quictcp.Deps{Auth: authn.NewStatic(own)})
 }
 
 // attackersTransport returns the transport set in the environment, or the client default.
@@ -249,7 +249,7 @@ func (h *hostile) flood(address string, request *lockstepv1.ClientFrame, reads b
 }
 
 // open opens a stream and sends a Hello.
-func (h *hostile) open(conn transport.Conn, purpose transport.Purpose) (transport.Stream, error) {
+func (h *hostile) open(conn transport.Conn, purpose transport.StreamPurpose) (transport.Stream, error) {
 	stream, err := conn.OpenStream(conn.Context(), purpose)
 	if err != nil {
 		return nil, err
@@ -340,11 +340,11 @@ func (h *hostile) watch(address string, watches int) {
 
 // handshakes connects from the given hosts as fast as possible, with missing or untrusted certificates.
 func (h *hostile) handshakes(hosts ...string) error {
-	ca, err := certs.NewCA("another", certs.Validity{Now: time.Now(), For: time.Hour})
+	ca, err := certs.NewCA("another", certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour})
 	if err != nil {
 		return err
 	}
-	pair, err := ca.IssueClient("stranger", certs.Validity{Now: time.Now(), For: time.Hour})
+	pair, err := ca.IssueClient("stranger", certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour})
 	if err != nil {
 		return err
 	}
@@ -352,8 +352,8 @@ func (h *hostile) handshakes(hosts ...string) error {
 	if err != nil {
 		return err
 	}
-	wrong := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{quic.Protocol, tcp.Protocol}, Certificates: []tls.Certificate{own}}
-	none := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{quic.Protocol, tcp.Protocol}}
+	wrong := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{quic.ALPNProtocol, tcp.ALPNProtocol}, Certificates: []tls.Certificate{own}}
+	none := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{quic.ALPNProtocol, tcp.ALPNProtocol}}
 	dialers := max(len(hosts), 60)
 	if attackersTransport() != transport.QUIC {
 		h.sockets(dialers, hosts, func(i int, socket net.Conn) {
@@ -362,7 +362,7 @@ func (h *hostile) handshakes(hosts ...string) error {
 		select {}
 	}
 	for i := range dialers {
-		packets, err := quic.UDP(net.JoinHostPort(hosts[i%len(hosts)], "0"))
+		packets, err := quic.ListenUDP(net.JoinHostPort(hosts[i%len(hosts)], "0"))
 		if err != nil {
 			return err
 		}

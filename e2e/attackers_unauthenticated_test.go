@@ -82,7 +82,7 @@ func relayForOperator(asNode transport.Network, address string, node *lockstepv1
 }
 
 // greet sends a Hello on a new stream, reads the response and closes the stream.
-func greet(conn transport.Conn, purpose transport.Purpose, hello *lockstepv1.Hello) (*lockstepv1.Welcome, error) {
+func greet(conn transport.Conn, purpose transport.StreamPurpose, hello *lockstepv1.Hello) (*lockstepv1.Welcome, error) {
 	stream, err := conn.OpenStream(conn.Context(), purpose)
 	if err != nil {
 		return nil, err

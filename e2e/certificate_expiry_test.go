@@ -26,10 +26,10 @@ const shortLifetime = 16 * time.Second
 
 func renewCertificates(t *testing.T, c *harness.Cluster, lifetime time.Duration, dirs ...string) {
 	t.Helper()
-	ca, err := pki.CA(c.Data + "/pki")
+	ca, err := pki.ReadCA(c.Data + "/pki")
 	require.NoError(t, err)
 	for _, dir := range dirs {
-		_, err := pki.Renew(ca, c.Data+"/"+dir, certs.Validity{Now: time.Now(), For: lifetime})
+		_, err := pki.RenewCerts(ca, c.Data+"/"+dir, certs.Validity{IssuedAt: time.Now(), Lifetime: lifetime})
 		require.NoError(t, err)
 	}
 }

@@ -36,10 +36,10 @@ func TestCommandsShowAndFreeLeases(t *testing.T) {
 }
 
 func (s *leaseScene) clientOf(t *testing.T, principal string) *client.Client {
-	ca, err := pki.CA(filepath.Join(s.Data, "pki"))
+	ca, err := pki.ReadCA(filepath.Join(s.Data, "pki"))
 	require.NoError(t, err)
 	dir := filepath.Join(s.Data, principal)
-	require.NoError(t, pki.IssueClient(ca, dir, principal, certs.Validity{Now: time.Now(), For: time.Hour}))
+	require.NoError(t, pki.IssueClient(ca, dir, principal, certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}))
 	return s.Client(t,
 		client.WithTLSFiles(filepath.Join(dir, pki.CAFile), filepath.Join(dir, pki.ClientFile), filepath.Join(dir, pki.ClientKeyFile)))
 }

@@ -322,9 +322,9 @@ func interruptedWhileWaiting(t *testing.T, c *harness.Cluster) {
 // stranger checks that a certificate from an untrusted CA is rejected with a clear message.
 func stranger(t *testing.T, c *harness.Cluster) {
 	dir := t.TempDir()
-	valid := certs.Validity{Now: time.Now(), For: time.Hour}
-	require.NoError(t, pki.Init(filepath.Join(dir, "pki"), "dev", valid))
-	a, err := pki.CA(filepath.Join(dir, "pki"))
+	valid := certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}
+	require.NoError(t, pki.InitCA(filepath.Join(dir, "pki"), "dev", valid))
+	a, err := pki.ReadCA(filepath.Join(dir, "pki"))
 	require.NoError(t, err)
 	require.NoError(t, pki.IssueClient(a, dir, "mallory", valid))
 	// The client has the real CA's certificate, so it accepts the nodes.
@@ -340,10 +340,10 @@ func stranger(t *testing.T, c *harness.Cluster) {
 
 // expiring checks the warning about a certificate that is about to expire.
 func expiring(t *testing.T, c *harness.Cluster) {
-	a, err := pki.CA(filepath.Join(c.Data, "pki"))
+	a, err := pki.ReadCA(filepath.Join(c.Data, "pki"))
 	require.NoError(t, err)
 	dir := t.TempDir()
-	require.NoError(t, pki.IssueClient(a, dir, "cron", certs.Validity{Now: time.Now(), For: 5*time.Hour + time.Minute}))
+	require.NoError(t, pki.IssueClient(a, dir, "cron", certs.Validity{IssuedAt: time.Now(), Lifetime: 5*time.Hour + time.Minute}))
 	code, out := c.Run(t, "lock", "/cli/expiring", "--ca", filepath.Join(dir, "ca.pem"),
 		"--cert", filepath.Join(dir, "client.pem"), "--key", filepath.Join(dir, "client-key.pem"), "--", "true")
 	assert.Zero(t, code, out)

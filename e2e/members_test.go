@@ -259,9 +259,9 @@ func TestAddUnknownNodeExplainsWait(t *testing.T) {
 	testenv.Slow(t, "waits for timeouts")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	stranger := c.Spare(t)
-	other, valid := t.TempDir(), certs.Validity{Now: time.Now(), For: time.Hour}
-	require.NoError(t, pki.Init(other, "other", valid))
-	ca, err := pki.CA(other)
+	other, valid := t.TempDir(), certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}
+	require.NoError(t, pki.InitCA(other, "other", valid))
+	ca, err := pki.ReadCA(other)
 	require.NoError(t, err)
 	folder := filepath.Join(c.Data, stranger.Name)
 	for _, name := range []string{pki.CAFile, pki.NodeFile, pki.NodeKeyFile} {

@@ -41,7 +41,7 @@ func TestOperatorManagesPasswords(t *testing.T) {
 	assert.Contains(t, run(64, "passwords issue node/n1"), "only use certificates")
 
 	text := run(0, "passwords issue ci --expires 2200-01-31 --from 10.0.0.0/8,::1 --note builds")
-	id, whole := password.ID(text)
+	id, whole := password.ParseID(text)
 	require.True(t, whole, text)
 	assert.Regexp(t, id+` +ci +valid +\S+ +2200-01-31T00:00:00Z +10.0.0.0/8,::1/128 +builds\n\S+ +early`, run(0, "passwords"))
 	assert.Regexp(t, `2200-01-31T00:00:00Z +anywhere`, run(0, "passwords limit "+id+" --from anywhere"))

@@ -54,12 +54,12 @@ func TestListingsReportMissingPermission(t *testing.T) {
 		code, out := c.Run(t, append([]string{"acl", "allow"}, rule...)...)
 		require.Zero(t, code, out)
 	}
-	ca, err := pki.CA(filepath.Join(c.Data, "pki"))
+	ca, err := pki.ReadCA(filepath.Join(c.Data, "pki"))
 	require.NoError(t, err)
 	as := func(principal string, args ...string) (int, string) {
 		dir := filepath.Join(c.Data, principal)
 		if _, err := os.Stat(dir); err != nil {
-			require.NoError(t, pki.IssueClient(ca, dir, principal, certs.Validity{Now: time.Now(), For: time.Hour}))
+			require.NoError(t, pki.IssueClient(ca, dir, principal, certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}))
 		}
 		return c.Run(t, append([]string{
 			"--ca", filepath.Join(dir, pki.CAFile), "--cert", filepath.Join(dir, pki.ClientFile), "--key", filepath.Join(dir, pki.ClientKeyFile),

@@ -34,14 +34,14 @@ func reachedByName(t *testing.T, c *harness.Cluster) {
 // expiredCertificate checks that both the client and the node report which certificate was rejected and why.
 func expiredCertificate(t *testing.T, c *harness.Cluster) {
 	dir := t.TempDir()
-	ca, err := pki.CA(filepath.Join(c.Data, "pki"))
+	ca, err := pki.ReadCA(filepath.Join(c.Data, "pki"))
 	require.NoError(t, err)
-	expired := certs.Validity{Now: time.Now().Add(-48 * time.Hour), For: time.Hour}
+	expired := certs.Validity{IssuedAt: time.Now().Add(-48 * time.Hour), Lifetime: time.Hour}
 	require.NoError(t, pki.IssueClient(ca, dir, "forgotten", expired))
 	file := func(name string) string { return filepath.Join(dir, name) }
 	code, out := c.Run(t, "locks", "--ca", file("ca.pem"), "--cert", file("client.pem"), "--key", file("client-key.pem"))
 	assert.Equal(t, 77, code, out)
-	ended := expired.Now.Add(expired.For).UTC().Format(time.RFC3339)
+	ended := expired.IssuedAt.Add(expired.Lifetime).UTC().Format(time.RFC3339)
 	for _, said := range []string{certs.ErrExpired.Error(), file("client.pem"), `"forgotten"`, ended, "lockstep: renew the expired"} {
 		assert.Contains(t, out, said)
 	}

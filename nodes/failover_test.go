@@ -17,7 +17,7 @@ import (
 	"lockstep/transport/clocks"
 )
 
-var monoClock = clocks.Steady().Mono
+var monoClock = clocks.AllMonotonic().Mono
 
 func sleepFor(d time.Duration) { <-monoClock.After(d) }
 

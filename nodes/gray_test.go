@@ -45,7 +45,7 @@ func forEachLink(from, to []string, f func(from, to string)) {
 	}
 }
 
-func (c *grayFailureCluster) impairLinks(from, to []string, q simnet.Quality) {
+func (c *grayFailureCluster) impairLinks(from, to []string, q simnet.LinkQuality) {
 	q.Latency += time.Millisecond
 	forEachLink(from, to, func(a, b string) {
 		c.Net().SetLink(a, b, q)
@@ -54,8 +54,8 @@ func (c *grayFailureCluster) impairLinks(from, to []string, q simnet.Quality) {
 }
 
 func (c *grayFailureCluster) cutLinks(from, to []string) {
-	forEachLink(from, to, c.Net().Cut)
-	forEachLink(from, to, c.UDPNet().Cut)
+	forEachLink(from, to, c.Net().CutLink)
+	forEachLink(from, to, c.UDPNet().CutLink)
 }
 
 func (c *grayFailureCluster) setDiskLatency(nodes []string, d time.Duration) {
@@ -66,7 +66,7 @@ func (c *grayFailureCluster) setDiskLatency(nodes []string, d time.Duration) {
 
 func grayFaults() map[string]grayFault {
 	const ms, target = time.Millisecond, 2 * time.Second
-	small := simnet.Quality{MaxPacket: 600}
+	small := simnet.LinkQuality{MaxPacketSize: 600}
 	deposes := func(f func(*grayFailureCluster)) grayFault {
 		return grayFault{inject: f, maxWriteLatency: target, maxElections: 1, mustReplaceLeader: true}
 	}
@@ -76,7 +76,7 @@ func grayFaults() map[string]grayFault {
 	}
 	return map[string]grayFault{
 		"MTU drops to 1280": {maxWriteLatency: 50 * ms, inject: func(c *grayFailureCluster) {
-			c.impairLinks(c.hosts, c.hosts, simnet.Quality{MaxPacket: 1232})
+			c.impairLinks(c.hosts, c.hosts, simnet.LinkQuality{MaxPacketSize: 1232})
 		}},
 		"leader sends no large packets":    deposes(func(c *grayFailureCluster) { c.impairLinks(c.initialLeader, c.hosts, small) }),
 		"leader receives no large packets": deposes(func(c *grayFailureCluster) { c.impairLinks(c.hosts, c.initialLeader, small) }),
@@ -95,10 +95,10 @@ func grayFaults() map[string]grayFault {
 		"link from a follower is cut":        stays(func(c *grayFailureCluster) { c.cutLinks(c.initialFollower, c.initialLeader) }),
 		"all disks take 150 ms":              stays(func(c *grayFailureCluster) { c.setDiskLatency(c.Names(), 150*ms) }),
 		"all disks take 400 ms":              stays(func(c *grayFailureCluster) { c.setDiskLatency(c.Names(), 400*ms) }),
-		"all links are long":                 stays(func(c *grayFailureCluster) { c.impairLinks(c.hosts, c.hosts, simnet.Quality{Latency: 100 * ms}) }),
-		"all links are narrow":               stays(func(c *grayFailureCluster) { c.impairLinks(c.hosts, c.hosts, simnet.Quality{Bandwidth: 64 << 10}) }),
-		"UDP is blocked":                     mayElect(func(c *grayFailureCluster) { forEachLink(c.hosts, c.hosts, c.UDPNet().Cut) }),
-		"UDP to the leader is blocked":       mayElect(func(c *grayFailureCluster) { forEachLink(c.hosts, c.initialLeader, c.UDPNet().Cut) }),
+		"all links are long":                 stays(func(c *grayFailureCluster) { c.impairLinks(c.hosts, c.hosts, simnet.LinkQuality{Latency: 100 * ms}) }),
+		"all links are narrow":               stays(func(c *grayFailureCluster) { c.impairLinks(c.hosts, c.hosts, simnet.LinkQuality{Bandwidth: 64 << 10}) }),
+		"UDP is blocked":                     mayElect(func(c *grayFailureCluster) { forEachLink(c.hosts, c.hosts, c.UDPNet().CutLink) }),
+		"UDP to the leader is blocked":       mayElect(func(c *grayFailureCluster) { forEachLink(c.hosts, c.initialLeader, c.UDPNet().CutLink) }),
 	}
 }
 

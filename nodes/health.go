@@ -102,7 +102,7 @@ func (n *Node) localProblems() (problems health.Problems) {
 		problems.Add(health.DiskSlow, node, fmt.Sprintf("the disk on %s is slow: a write took %v within the last minute", node, took), diskAdvice)
 	}
 	ownCerts := n.certificates()
-	self := transport.Peer{Principal: "node/" + node, Node: node, Serial: ownCerts.GetSerial(), Issued: time.Unix(ownCerts.GetIssuedS(), 0)}
+	self := transport.Peer{Principal: "node/" + node, Node: node, CertSerial: ownCerts.GetSerial(), IssuedAt: time.Unix(ownCerts.GetIssuedS(), 0)}
 	if err := n.CheckRevoked(self); ownCerts != nil && err != nil {
 		problems.Add(health.CertificateRevoked, node, err.Error(), "")
 	}

@@ -189,7 +189,7 @@ func (s *concurrencyAuditLog) Search(ctx context.Context, _ audit.Query) (audit.
 	s.adjustRunning(1)
 	defer s.adjustRunning(-1)
 	select {
-	case <-clocks.Steady().Mono.After(time.Second):
+	case <-clocks.AllMonotonic().Mono.After(time.Second):
 	case <-ctx.Done():
 	}
 	return audit.SearchResult{}, nil

@@ -55,7 +55,7 @@ func TestSafeToStopRequiresConnectedQuorum(t *testing.T) {
 				leader, followers := c.Node(c.AwaitLeader()), c.Followers()
 				c.Await("a healthy cluster", func() bool { return leader.CheckSafeToStop() == nil })
 				for _, cut := range tt.cuts {
-					c.Net().Cut(followers[cut[0]], followers[cut[1]])
+					c.Net().CutLink(followers[cut[0]], followers[cut[1]])
 				}
 				for range 2 { // before and after the connections time out
 					err := leader.CheckSafeToStop()

@@ -344,7 +344,7 @@ func TestDemotedNodeLeadsUntilItsDemotionCommits(t *testing.T) {
 		go func() { demoted <- node.Demote(t.Context(), others[0]) }()
 		<-c.Clocks().Mono.After(30 * time.Millisecond) // wait for the liveness checks
 		for _, other := range others[1:] {
-			c.Net().Cut(leader, other)
+			c.Net().CutLink(leader, other)
 		}
 		<-c.Clocks().Mono.After(30 * time.Millisecond)
 		voters := func(node string) (votes int) {

@@ -193,7 +193,7 @@ func (s *fuzzClient) openSession() {
 // sendOnOtherStream sends frames on a stream other than the ops stream, or sends an arbitrary Hello.
 func (s *fuzzClient) sendOnOtherStream() {
 	s.t.Helper()
-	purpose := transport.Purpose(1 + s.IntN(5))
+	purpose := transport.StreamPurpose(1 + s.IntN(5))
 	conn := s.cluster.Connect(s.network, s.cluster.Names()[s.IntN(3)])
 	defer conn.Close("done")
 	stream, err := conn.OpenStream(s.t.Context(), purpose)
@@ -215,7 +215,7 @@ func (s *fuzzClient) sendOnOtherStream() {
 	}
 }
 
-func (s *fuzzClient) randomFrames(purpose transport.Purpose) (all []proto.Message) {
+func (s *fuzzClient) randomFrames(purpose transport.StreamPurpose) (all []proto.Message) {
 	for range s.IntN(8) {
 		var m proto.Message = new(lockstepv1.PeerRequest)
 		switch purpose {

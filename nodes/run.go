@@ -170,7 +170,7 @@ func (n *Node) syncPeerConnections(ctx context.Context, raft *raftwire.Raft) {
 				n.deps.Logger.Warn("advertised address does not match the member list, which can block a restart; see docs/operate/nodes.md",
 					"expected", stored, "advertised", n.cfg.Address)
 			}
-			if network, ok := n.deps.Network.(transport.Prefetcher); ok {
+			if network, ok := n.deps.Network.(transport.DNSPrefetcher); ok {
 				network.Prefetch(slices.Sorted(maps.Values(addresses)))
 			}
 			known = addresses

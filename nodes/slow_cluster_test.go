@@ -256,7 +256,7 @@ func TestFollowerCatchesUpOverSlowLink(t *testing.T) {
 				c.syncLatencies[c.nodesLeaderFirst[0]].Store(0)
 				sleepFor(30 * time.Second) // the pipeline fails
 				c.Net().HealAll()
-				c.Net().SetLink(c.nodesLeaderFirst[0], follower, simnet.Quality{Bandwidth: 64 << 10})
+				c.Net().SetLink(c.nodesLeaderFirst[0], follower, simnet.LinkQuality{Bandwidth: 64 << 10})
 				lastIndex := c.Node(c.nodesLeaderFirst[0]).Stats().Raft.LastIndex
 				sleepFor(time.Minute)
 				assert.GreaterOrEqual(t, c.Node(follower).Stats().Raft.LastIndex, lastIndex)
@@ -268,7 +268,7 @@ func TestFollowerCatchesUpOverSlowLink(t *testing.T) {
 func TestLeaderStaysWhileWritesSaturateItsLinks(t *testing.T) {
 	withSlowCluster(t, 0, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
 		forEachLink(c.nodesLeaderFirst, c.nodesLeaderFirst, func(from, to string) {
-			c.Net().SetLink(from, to, simnet.Quality{Latency: 15 * time.Millisecond, Bandwidth: 768 << 10})
+			c.Net().SetLink(from, to, simnet.LinkQuality{Latency: 15 * time.Millisecond, Bandwidth: 768 << 10})
 		})
 		leader, term := c.connectTo(t, c.nodesLeaderFirst[0]), c.Node(c.nodesLeaderFirst[0]).Status().GetTerm()
 		c.leaseData = make([]byte, 900)

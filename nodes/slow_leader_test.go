@@ -48,7 +48,7 @@ type stallingConn struct {
 	delay *atomic.Int64
 }
 
-func (c stallingConn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
+func (c stallingConn) OpenStream(ctx context.Context, purpose transport.StreamPurpose) (transport.Stream, error) {
 	stream, err := c.Conn.OpenStream(ctx, purpose)
 	if err != nil || purpose != transport.PurposeRaft {
 		return stream, err

@@ -190,7 +190,7 @@ func TestSplitBrainRequiresNodeCertificate(t *testing.T) {
 			})
 		}
 		for _, node := range []string{"n2", "n9"} {
-			pretend(&stolenKeyAttacker{t, c, node, c.Net().Host("client as "+node, simnet.AsClient(node))})
+			pretend(&stolenKeyAttacker{t, c, node, c.Net().AddHost("client as "+node, simnet.ClientIdentity(node))})
 			require.Empty(t, collectSplitBrainFindings(c))
 		}
 		pretend(stealNodeKey(t, c, "n2"))

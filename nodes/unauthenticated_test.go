@@ -28,7 +28,7 @@ type stolenKeyAttacker struct {
 
 func stealNodeKey(t *testing.T, c *nodestest.Cluster, node string) *stolenKeyAttacker {
 	t.Helper()
-	return &stolenKeyAttacker{t, c, node, c.Net().Host("holder of the key of "+node, simnet.AsNode(node))}
+	return &stolenKeyAttacker{t, c, node, c.Net().AddHost("holder of the key of "+node, simnet.NodeIdentity(node))}
 }
 
 func (k *stolenKeyAttacker) dial(to string) transport.Conn {
@@ -39,7 +39,7 @@ func (k *stolenKeyAttacker) dial(to string) transport.Conn {
 }
 
 // sendHello opens a stream and returns the response to its Hello, or nil if the node closes the connection instead.
-func (k *stolenKeyAttacker) sendHello(conn transport.Conn, to string, purpose transport.Purpose, hello *lockstepv1.Hello) *lockstepv1.Welcome {
+func (k *stolenKeyAttacker) sendHello(conn transport.Conn, to string, purpose transport.StreamPurpose, hello *lockstepv1.Hello) *lockstepv1.Welcome {
 	k.t.Helper()
 	ctx, cancel := context.WithTimeout(k.t.Context(), 10*time.Second)
 	defer cancel()
@@ -86,7 +86,7 @@ func (k *stolenKeyAttacker) requireNoAccess(to string) {
 		require.Error(k.t, conn.Context().Err(), "the connection is closed")
 	}
 	for name, h := range map[string]struct {
-		purpose transport.Purpose
+		purpose transport.StreamPurpose
 		hello   *lockstepv1.Hello
 	}{
 		"relay": {
@@ -162,7 +162,7 @@ func TestRemovedNodeLosesPeerAccess(t *testing.T) {
 		sleep(c, 100*time.Millisecond)
 		for _, name := range c.Names() {
 			if name != removed {
-				assert.Zero(t, c.Net().Connections(removed, name), name)
+				assert.Zero(t, c.Net().CountConnections(removed, name), name)
 			}
 		}
 		wantMessage := removed + " is not a member of cluster"
@@ -232,7 +232,7 @@ func TestRemovedNodeKeyCannotMisleadRestartedNode(t *testing.T) {
 		lie := stealNodeKey(t, c, removed).forgeHandshake(away)
 		c.Crash(away)
 		replaceNodes(t, c, map[string]string{removed: "n4"})
-		thief := &stolenKeyAttacker{t, c, removed, c.Net().Host("again the holder", simnet.AsNode(removed))}
+		thief := &stolenKeyAttacker{t, c, removed, c.Net().AddHost("again the holder", simnet.NodeIdentity(removed))}
 		c.StartNode(away)
 		for range 400 {
 			if conn, err := thief.host.Dial(t.Context(), c.Address(away)); err == nil {

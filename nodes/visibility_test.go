@@ -85,7 +85,7 @@ func createHiddenState(t *testing.T, c *nodestest.Cluster) {
 	)
 	acl.GetSetAcl().GetAcl().Quotas = []*lockstepv1.Quota{{Principal: "*", Requests: 100_000}}
 	require.NotNil(t, ops.opsStream.MustCall(acl).GetDone())
-	caller, err := c.Node(c.AwaitLeader()).Admit(transport.Peer{Principal: "neighbor", Address: "private-address:1", Serial: "private-serial"})
+	caller, err := c.Node(c.AwaitLeader()).Admit(transport.Peer{Principal: "neighbor", Address: "private-address:1", CertSerial: "private-serial"})
 	require.NoError(t, err)
 	neighbor := gatewayClient{caller, t}
 	session := neighbor.openSession()

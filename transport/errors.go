@@ -9,11 +9,11 @@ var (
 	// ErrClosed is returned after a listener, connection or frame writer has been closed by either side.
 	// For connections, use errors.As with *CloseError to get the reason.
 	ErrClosed = errors.New("transport: closed")
-	// ErrLost is returned after a connection fails because the peer timed out, restarted or violated the
+	// ErrConnLost is returned after a connection fails because the peer timed out, restarted or violated the
 	// protocol. Data already written may or may not have been delivered.
-	ErrLost = errors.New("transport: connection lost")
-	// ErrReset is returned by reads and writes on a stream that either side reset.
-	ErrReset = errors.New("transport: stream reset")
+	ErrConnLost = errors.New("transport: connection lost")
+	// ErrStreamReset is returned by reads and writes on a stream that either side reset.
+	ErrStreamReset = errors.New("transport: stream reset")
 	// ErrUnreachable is returned by Dial if there is no response from the address.
 	ErrUnreachable = errors.New("transport: unreachable")
 	// ErrNotTLS accompanies ErrUnreachable if the address responded in another protocol, such as plain HTTP.
@@ -24,8 +24,8 @@ var (
 	// ErrBusy is returned by Dial if the peer is overloaded with new connections or shutting down. Retry
 	// later or dial another peer.
 	ErrBusy = errors.New("transport: busy")
-	// ErrAddress is returned by Listen and Dial for an address that the network cannot parse.
-	ErrAddress = errors.New("transport: invalid address")
+	// ErrInvalidAddress is returned by Listen and Dial for an address that the network cannot parse.
+	ErrInvalidAddress = errors.New("transport: invalid address")
 	// ErrAddressInUse is returned by Listen if another listener uses the address.
 	ErrAddressInUse = errors.New("transport: address in use")
 	// ErrFrameTooLarge is returned when a frame exceeds the reader's limit. The error is permanent,
@@ -34,8 +34,8 @@ var (
 	// ErrMalformed is returned by ReadMessage and DecodeMessage for a frame that is
 	// not a message of the expected type.
 	ErrMalformed = errors.New("transport: malformed message")
-	// ErrFull is returned by the Try methods of FrameWriter if the queue of pending bytes is full.
-	ErrFull = errors.New("transport: write queue full")
+	// ErrQueueFull is returned by the Try methods of FrameWriter if the queue of pending bytes is full.
+	ErrQueueFull = errors.New("transport: write queue full")
 )
 
 // CloseError reports that one side closed a connection on purpose. It wraps ErrClosed.

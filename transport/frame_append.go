@@ -26,16 +26,16 @@ func AppendFrame(dst, payload []byte) []byte {
 // error and dst unchanged.
 func AppendMessage(dst []byte, m proto.Message) ([]byte, error) {
 	before := len(dst)
-	begun := append(dst, 0, 0, 0, 0) //nolint:gocritic // dst is returned unchanged on error
-	framed, done := lockstepv1.AppendFrequent(begun, m)
-	if !done {
+	withHeader := append(dst, 0, 0, 0, 0) //nolint:gocritic // dst is returned unchanged on error
+	framed, ok := lockstepv1.AppendFrequent(withHeader, m)
+	if !ok {
 		var err error
-		framed, err = (proto.MarshalOptions{}).MarshalAppend(begun, m)
+		framed, err = (proto.MarshalOptions{}).MarshalAppend(withHeader, m)
 		if err != nil {
 			return dst, fmt.Errorf("transport: encode %s: %w", m.ProtoReflect().Descriptor().Name(), err)
 		}
 	}
-	payload := framed[before+FrameHeader:]
+	payload := framed[before+FrameHeaderSize:]
 	if len(payload) > MaxFrame {
 		return AppendFrame(slices.Clone(dst), payload), nil
 	}

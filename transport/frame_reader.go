@@ -15,46 +15,47 @@ import (
 // FrameReader splits a byte stream into frames. It only allocates as data arrives, so a bogus length
 // cannot exhaust memory. It is not safe for concurrent use.
 type FrameReader struct {
-	src io.Reader
-	max int
+	src          io.Reader
+	maxFrameSize int
 	// buf[start:end] holds data that has been read from src but not yet returned to the caller.
-	buf        []byte
-	start, end int
-	// pending is a read error that is deferred until the buffered data has been consumed.
-	pending error
-	// wantLarger is set when a read filled the whole buffer.
-	wantLarger bool
-	// smallFrames counts consecutive frames that would fit in keptBuffer.
-	smallFrames int
-	// message accumulates a message that spans multiple frames.
-	message []byte
+	buf []byte
+	// buf[readPos:writePos] holds data that has been read from src but not yet returned to the caller.
+	readPos, writePos int
+	// pendingErr is deferred until the buffered data has been consumed.
+	pendingErr error
+	// shouldGrow is set when a read filled the whole buffer.
+	shouldGrow bool
+	// smallFrameCount counts consecutive frames that would fit in maxRetainedBuffer.
+	smallFrameCount int
+	// partialMessage accumulates a message that spans multiple frames.
+	partialMessage []byte
 
-	// meter optionally limits the reader's memory. metered is the number of bytes reserved from it.
-	meter   Meter
-	metered int
+	// meter optionally limits the reader's memory. reservedBytes is the amount reserved from it.
+	meter         ReadMeter
+	reservedBytes int
 }
 
-// Meter limits a FrameReader's memory usage and the time it spends receiving a frame.
-type Meter interface {
-	// ReserveMemory is called before the reader enlarges its buffer by change bytes. If it returns an error, Read
-	// returns that error. After the buffer has shrunk, Keep is called with a negative change.
+// ReadMeter limits a FrameReader's memory usage and the time it spends receiving a frame.
+type ReadMeter interface {
+	// ReserveMemory is called before the reader's buffer grows by change bytes. If it returns an error,
+	// Read returns that error. After the buffer has shrunk, it is called with a negative change.
 	ReserveMemory(change int) error
-	// OnLargeFrame is called with the length of each frame larger than OrdinaryFrame, before its payload is read.
+	// OnLargeFrame is called with the length of each frame larger than LargeFrameThreshold, before its payload is read.
 	OnLargeFrame(length int)
 	// SetAwaitingPayload is called with true before the reader blocks on the rest of a large frame, and with false
 	// once the frame is complete.
-	SetAwaitingPayload(rest bool)
+	SetAwaitingPayload(awaiting bool)
 }
 
-// SetMeter attaches m to the reader. The caller must call Drop after the last Read.
-func (f *FrameReader) SetMeter(m Meter) { f.meter = m }
+// SetMeter attaches m to the reader. The caller must call ReleaseBuffer after the last Read.
+func (f *FrameReader) SetMeter(m ReadMeter) { f.meter = m }
 
-// Drop releases the reader's buffer. The reader must not be used afterward.
-func (f *FrameReader) Drop() {
+// ReleaseBuffer releases the reader's buffer. The reader must not be used afterward.
+func (f *FrameReader) ReleaseBuffer() {
 	f.buf = nil
-	f.start = 0
-	f.end = 0
-	f.shrunk()
+	f.readPos = 0
+	f.writePos = 0
+	f.releaseUnusedMemory()
 }
 
 // NewFrameReader returns a FrameReader that accepts payloads of up to maxFrame bytes. It panics if
@@ -71,7 +72,7 @@ func (f *FrameReader) SetLimit(maxFrame int) {
 	if maxFrame < 0 || maxFrame > MaxFrame {
 		panic(fmt.Sprintf("transport: frame limit %d is outside the range 0..%d", maxFrame, MaxFrame))
 	}
-	f.max = maxFrame
+	f.maxFrameSize = maxFrame
 }
 
 // Read returns the next message's payload, which is valid until the next call. It returns io.EOF if src ends
@@ -79,80 +80,80 @@ func (f *FrameReader) SetLimit(maxFrame int) {
 // ErrFrameTooLarge or come from src. Read can be retried after a temporary error such as a timeout.
 func (f *FrameReader) Read() ([]byte, error) {
 	for {
-		payload, more, err := f.frame()
+		payload, more, err := f.readFrame()
 		switch {
-		case err == io.EOF && f.message != nil: //nolint:errorlint // frame returns io.EOF unwrapped
+		case err == io.EOF && f.partialMessage != nil: //nolint:errorlint // readFrame returns io.EOF unwrapped
 			return nil, fmt.Errorf("transport: stream ended inside a message: %w", io.ErrUnexpectedEOF)
 		case err != nil:
 			return nil, err
-		case !more && f.message == nil:
+		case !more && f.partialMessage == nil:
 			return payload, nil
 		}
-		f.message = append(f.message, payload...)
+		f.partialMessage = append(f.partialMessage, payload...)
 		if !more {
-			payload, f.message = f.message, nil
+			payload, f.partialMessage = f.partialMessage, nil
 			return payload, nil
 		}
 	}
 }
 
-// length returns the length of the next frame's payload. The frame's header must be buffered.
-func (f *FrameReader) length() (length uint32, more bool) {
-	length = binary.BigEndian.Uint32(f.buf[f.start:])
-	if f.max < MaxFrame {
+// nextFrameLength returns the length of the next frame's payload. The frame's header must be buffered.
+func (f *FrameReader) nextFrameLength() (length uint32, more bool) {
+	length = binary.BigEndian.Uint32(f.buf[f.readPos:])
+	if f.maxFrameSize < MaxFrame {
 		return length, false
 	}
 	return length &^ continuationBit, length&continuationBit != 0
 }
 
-// frame returns the payload of the next frame, and whether its message continues in another frame.
-func (f *FrameReader) frame() (payload []byte, more bool, err error) {
-	f.shrink()
-	if err := f.fill(FrameHeader); err != nil {
+// readFrame returns the payload of the next frame, and whether its message continues in another frame.
+func (f *FrameReader) readFrame() (payload []byte, more bool, err error) {
+	f.maybeShrinkBuffer()
+	if err := f.fillBuffer(FrameHeaderSize); err != nil {
 		return nil, false, err
 	}
-	length, more := f.length()
-	if uint64(length) > uint64(f.max) {
-		return nil, false, fmt.Errorf("%w: %d bytes, limit %d", ErrFrameTooLarge, length, f.max)
+	length, more := f.nextFrameLength()
+	if uint64(length) > uint64(f.maxFrameSize) {
+		return nil, false, fmt.Errorf("%w: %d bytes, limit %d", ErrFrameTooLarge, length, f.maxFrameSize)
 	}
-	whole := FrameHeader + int(length)
-	if f.meter != nil && length > OrdinaryFrame {
+	frameSize := FrameHeaderSize + int(length)
+	if f.meter != nil && length > LargeFrameThreshold {
 		f.meter.OnLargeFrame(int(length))
 	}
-	if f.meter != nil && whole > max(readAhead, f.end-f.start) {
+	if f.meter != nil && frameSize > max(readAheadSize, f.writePos-f.readPos) {
 		f.meter.SetAwaitingPayload(true)
 		defer f.meter.SetAwaitingPayload(false)
 	}
-	if err := f.fill(whole); err != nil {
-		if f.end-f.start > FrameHeader && errors.Is(err, ErrReset) {
+	if err := f.fillBuffer(frameSize); err != nil {
+		if f.writePos-f.readPos > FrameHeaderSize && errors.Is(err, ErrStreamReset) {
 			testprobe.Reached(testprobe.TransportStreamResetMidFrame)
 		}
 		return nil, false, err
 	}
-	payload = f.buf[f.start+FrameHeader : f.start+whole : f.start+whole]
-	f.start += whole
-	if whole > keptBuffer {
-		f.smallFrames = 0
+	payload = f.buf[f.readPos+FrameHeaderSize : f.readPos+frameSize : f.readPos+frameSize]
+	f.readPos += frameSize
+	if frameSize > maxRetainedBuffer {
+		f.smallFrameCount = 0
 	} else {
-		f.smallFrames++
+		f.smallFrameCount++
 	}
 	return payload, more, nil
 }
 
-// fill reads until n bytes are buffered.
-func (f *FrameReader) fill(n int) error {
-	for empty := 0; f.end-f.start < n; {
-		if f.pending != nil {
-			return f.takePending()
+// fillBuffer reads until n bytes are buffered.
+func (f *FrameReader) fillBuffer(n int) error {
+	for empty := 0; f.writePos-f.readPos < n; {
+		if f.pendingErr != nil {
+			return f.takePendingErr()
 		}
 		if err := f.ensureSpace(); err != nil {
 			return err
 		}
-		space := f.buf[f.end:]
+		space := f.buf[f.writePos:]
 		read, err := f.src.Read(space)
-		f.end += read
-		f.pending = err
-		f.wantLarger = read == len(space)
+		f.writePos += read
+		f.pendingErr = err
+		f.shouldGrow = read == len(space)
 		if read == 0 && err == nil {
 			empty++
 			if empty == maxEmptyReads {
@@ -165,13 +166,13 @@ func (f *FrameReader) fill(n int) error {
 	return nil
 }
 
-func (f *FrameReader) takePending() error {
-	err := f.pending
-	f.pending = nil
+func (f *FrameReader) takePendingErr() error {
+	err := f.pendingErr
+	f.pendingErr = nil
 	if errors.Is(err, io.EOF) {
 		// io.EOF is permanent: the next Read must not call src again.
-		f.pending = err
-		if f.start != f.end {
+		f.pendingErr = err
+		if f.readPos != f.writePos {
 			return fmt.Errorf("transport: stream ended inside a frame: %w", io.ErrUnexpectedEOF)
 		}
 		return io.EOF
@@ -184,55 +185,53 @@ func (f *FrameReader) takePending() error {
 func (f *FrameReader) ensureSpace() error {
 	switch {
 	case f.buf == nil:
-		f.buf = make([]byte, firstReadBuffer)
-	case f.start == f.end:
-		f.start, f.end = 0, 0
-		if f.wantLarger && len(f.buf) < readAhead && f.grow(2*len(f.buf)) == nil {
+		f.buf = make([]byte, initialReadBufferSize)
+	case f.readPos == f.writePos:
+		f.readPos, f.writePos = 0, 0
+		if f.shouldGrow && len(f.buf) < readAheadSize && f.reserveMemory(2*len(f.buf)) == nil {
 			f.buf = make([]byte, 2*len(f.buf))
 		}
-	case f.end < len(f.buf):
-	case f.start > 0:
-		f.end = copy(f.buf, f.buf[f.start:f.end])
-		f.start = 0
+	case f.writePos < len(f.buf):
+	case f.readPos > 0:
+		f.writePos = copy(f.buf, f.buf[f.readPos:f.writePos])
+		f.readPos = 0
 	default:
-		size := min(2*len(f.buf), max(readAhead, FrameHeader+f.max))
-		if err := f.grow(size); err != nil {
+		size := min(2*len(f.buf), max(readAheadSize, FrameHeaderSize+f.maxFrameSize))
+		if err := f.reserveMemory(size); err != nil {
 			return err
 		}
 		larger := make([]byte, size)
-		f.end = copy(larger, f.buf)
+		f.writePos = copy(larger, f.buf)
 		f.buf = larger
 	}
 	return nil
 }
 
-// grow reserves memory from the meter for a buffer of size bytes.
-func (f *FrameReader) grow(size int) error {
-	if f.meter == nil || size <= max(freeBuffer, f.metered) {
+func (f *FrameReader) reserveMemory(size int) error {
+	if f.meter == nil || size <= max(maxUnmeteredBuffer, f.reservedBytes) {
 		return nil
 	}
-	if err := f.meter.ReserveMemory(size - f.metered); err != nil {
+	if err := f.meter.ReserveMemory(size - f.reservedBytes); err != nil {
 		return err
 	}
-	f.metered = size
+	f.reservedBytes = size
 	return nil
 }
 
-// shrunk returns unused memory to the meter.
-func (f *FrameReader) shrunk() {
-	if f.metered > len(f.buf) {
-		_ = f.meter.ReserveMemory(len(f.buf) - f.metered) // releasing cannot fail
-		f.metered = len(f.buf)
+func (f *FrameReader) releaseUnusedMemory() {
+	if f.reservedBytes > len(f.buf) {
+		_ = f.meter.ReserveMemory(len(f.buf) - f.reservedBytes) // releasing cannot fail
+		f.reservedBytes = len(f.buf)
 	}
 }
 
-// shrink releases a large buffer after many consecutive small frames, or immediately if the reader has a Meter.
-func (f *FrameReader) shrink() {
-	if len(f.buf) > keptBuffer && f.start == f.end && (f.smallFrames >= smallFramesBeforeShrink || f.meter != nil) {
-		f.buf = make([]byte, readAhead)
-		f.start = 0
-		f.end = 0
-		f.shrunk()
+// maybeShrinkBuffer releases a large buffer after many consecutive small frames, or immediately if the reader has a ReadMeter.
+func (f *FrameReader) maybeShrinkBuffer() {
+	if len(f.buf) > maxRetainedBuffer && f.readPos == f.writePos && (f.smallFrameCount >= smallFramesBeforeShrink || f.meter != nil) {
+		f.buf = make([]byte, readAheadSize)
+		f.readPos = 0
+		f.writePos = 0
+		f.releaseUnusedMemory()
 	}
 }
 

@@ -14,29 +14,28 @@ import (
 //
 // Once a write fails, all later calls return the same error. It is safe for concurrent use.
 type FrameWriter struct {
-	dst   io.Writer
-	limit int
-	// pool runs task whenever there are frames to write. task stores w.run to avoid allocating it each
-	// time. ownPool is set if the pool is not shared with other writers.
-	pool    *WorkerPool
-	ownPool bool
-	task    func()
-	// writing is the buffer that was written last.
-	writing []byte
-	// done is closed after the last write.
-	done chan struct{}
+	dst             io.Writer
+	maxPendingBytes int
+	// pool runs writeTask whenever there are frames to write. writeTask stores w.writeLoop to avoid
+	// allocating it each time.
+	pool         *WorkerPool
+	ownsPool     bool
+	writeTask    func()
+	lastWriteBuf []byte
+	// doneCh is closed after the last write.
+	doneCh chan struct{}
 
-	mu      sync.Mutex
-	pending []byte
+	mu         sync.Mutex
+	pendingBuf []byte
 	// err is set once the writer stops accepting frames. If failed is also set, pending frames are discarded.
 	err    error
 	failed bool
 	// running is set while the task is queued or executing. It remains set after the final write.
 	running bool
-	// smallWrites counts consecutive writes that used a buffer larger than keptBuffer without needing it.
-	smallWrites int
-	// held is called with each change in the number of bytes that are pending or being written.
-	held func(change int)
+	// smallWriteCount counts consecutive writes that used a buffer larger than maxRetainedBuffer without needing it.
+	smallWriteCount int
+	// onBufferedChange is called with each change in the number of bytes that are pending or being written.
+	onBufferedChange func(change int)
 }
 
 // NewFrameWriter returns a FrameWriter for dst. It accepts frames while fewer than limit bytes are
@@ -46,64 +45,64 @@ func NewFrameWriter(dst io.Writer, limit int) *FrameWriter {
 	return NewCountedWriter(dst, limit, func(int) {})
 }
 
-// NewCountedWriter is like NewFrameWriter, but calls held whenever the number of buffered bytes
-// changes. The count includes any write in progress. held must not block.
-func NewCountedWriter(dst io.Writer, limit int, held func(change int)) *FrameWriter {
+// NewCountedWriter is like NewFrameWriter, but calls onChange whenever the number of buffered bytes
+// changes. The count includes any write in progress. onChange must not block.
+func NewCountedWriter(dst io.Writer, limit int, onChange func(change int)) *FrameWriter {
 	// One incoming packet often wakes several goroutines that each enqueue a frame. The scheduler would run the
 	// writer first, since it was woken last. Yielding lets the other frames join the same Write and packet.
-	w := (&WorkerPool{Yields: true}).NewWriter(dst, limit, held)
-	w.ownPool = true
+	w := (&WorkerPool{YieldBeforeWork: true}).NewWriter(dst, limit, onChange)
+	w.ownsPool = true
 	return w
 }
 
 // NewWriter is like NewCountedWriter, but the writer runs on the pool's goroutines.
-func (p *WorkerPool) NewWriter(dst io.Writer, limit int, held func(change int)) *FrameWriter {
+func (p *WorkerPool) NewWriter(dst io.Writer, limit int, onChange func(change int)) *FrameWriter {
 	if limit <= 0 {
 		panic(fmt.Sprintf("transport: write queue limit %d is not positive", limit))
 	}
-	w := &FrameWriter{dst: dst, limit: limit, pool: p, done: make(chan struct{}), held: held}
-	w.task = w.run
+	w := &FrameWriter{dst: dst, maxPendingBytes: limit, pool: p, doneCh: make(chan struct{}), onBufferedChange: onChange}
+	w.writeTask = w.writeLoop
 	return w
 }
 
-// TryEnqueue queues payload as a frame, or returns ErrFull if the queue is full. The caller may reuse
+// TryEnqueue queues payload as a frame, or returns ErrQueueFull if the queue is full. The caller may reuse
 // payload afterward.
 func (w *FrameWriter) TryEnqueue(payload []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if err := w.admit(); err != nil {
+	if err := w.checkCanEnqueue(); err != nil {
 		return err
 	}
-	w.put(payload)
+	w.enqueuePayload(payload)
 	return nil
 }
 
-// TryEnqueueMessage queues m as a frame, or returns ErrFull if the queue is full.
+// TryEnqueueMessage queues m as a frame, or returns ErrQueueFull if the queue is full.
 func (w *FrameWriter) TryEnqueueMessage(m proto.Message) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if err := w.admit(); err != nil {
+	if err := w.checkCanEnqueue(); err != nil {
 		return err
 	}
-	return w.putMessage(m, nil /* eager */)
+	return w.enqueueMessage(m, nil /* direct */)
 }
 
-// EagerWriter is an optional interface for streams that support non-blocking writes.
-type EagerWriter interface {
+// NonBlockingWriter is an optional interface for streams.
+type NonBlockingWriter interface {
 	// TryWrite either writes all of p and returns true, or writes nothing. Errors are reported by the next Write.
 	TryWrite(p []byte) bool
 }
 
 // TrySendMessage is like TryEnqueueMessage, for use when batching is unlikely to help. If the writer
-// is idle and dst is an EagerWriter, it writes directly and avoids a goroutine wakeup.
+// is idle and dst is a NonBlockingWriter, it writes directly and avoids a goroutine wakeup.
 func (w *FrameWriter) TrySendMessage(m proto.Message) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if err := w.admit(); err != nil {
+	if err := w.checkCanEnqueue(); err != nil {
 		return err
 	}
-	eager, _ := w.dst.(EagerWriter)
-	return w.putMessage(m, eager)
+	direct, _ := w.dst.(NonBlockingWriter)
+	return w.enqueueMessage(m, direct)
 }
 
 // Close stops accepting frames and waits until the queue is flushed or a write fails. If ctx is
@@ -111,7 +110,7 @@ func (w *FrameWriter) TrySendMessage(m proto.Message) error {
 func (w *FrameWriter) Close(ctx context.Context) error {
 	w.Shutdown()
 	select {
-	case <-w.done:
+	case <-w.doneCh:
 	case <-ctx.Done():
 		w.stop(context.Cause(ctx), true /* failed */)
 		return context.Cause(ctx)
@@ -132,7 +131,7 @@ func (w *FrameWriter) Shutdown() { w.stop(ErrClosed, false /* failed */) }
 func (w *FrameWriter) Fail(err error) { w.stop(err, true /* failed */) }
 
 // Done returns a channel that is closed when the writer has stopped: after Close, Fail or an error.
-func (w *FrameWriter) Done() <-chan struct{} { return w.done }
+func (w *FrameWriter) Done() <-chan struct{} { return w.doneCh }
 
 // Err returns the error that stopped the writer, or nil if it is still accepting frames.
 func (w *FrameWriter) Err() error {
@@ -145,46 +144,46 @@ func (w *FrameWriter) Err() error {
 func (w *FrameWriter) Pending() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.pending)
+	return len(w.pendingBuf)
 }
 
-func (w *FrameWriter) admit() error {
+func (w *FrameWriter) checkCanEnqueue() error {
 	if w.err != nil {
 		return w.err
 	}
-	if len(w.pending) >= w.limit {
-		return ErrFull
+	if len(w.pendingBuf) >= w.maxPendingBytes {
+		return ErrQueueFull
 	}
 	return nil
 }
 
-func (w *FrameWriter) put(payload []byte) {
-	before := len(w.pending)
-	w.pending = AppendFrame(w.pending, payload)
-	w.held(len(w.pending) - before)
-	w.signal()
+func (w *FrameWriter) enqueuePayload(payload []byte) {
+	before := len(w.pendingBuf)
+	w.pendingBuf = AppendFrame(w.pendingBuf, payload)
+	w.onBufferedChange(len(w.pendingBuf) - before)
+	w.scheduleWrite()
 }
 
-func (w *FrameWriter) putMessage(m proto.Message, eager EagerWriter) error {
-	pending, err := AppendMessage(w.pending, m)
+func (w *FrameWriter) enqueueMessage(m proto.Message, direct NonBlockingWriter) error {
+	pending, err := AppendMessage(w.pendingBuf, m)
 	if err != nil {
 		return err
 	}
-	if eager != nil && !w.running && eager.TryWrite(pending) {
-		w.pending = pending[:0]
+	if direct != nil && !w.running && direct.TryWrite(pending) {
+		w.pendingBuf = pending[:0]
 		return nil
 	}
-	before := len(w.pending)
-	w.pending = pending
-	w.held(len(w.pending) - before)
-	w.signal()
+	before := len(w.pendingBuf)
+	w.pendingBuf = pending
+	w.onBufferedChange(len(w.pendingBuf) - before)
+	w.scheduleWrite()
 	return nil
 }
 
-func (w *FrameWriter) signal() {
+func (w *FrameWriter) scheduleWrite() {
 	if !w.running {
 		w.running = true
-		w.pool.Go(w.task)
+		w.pool.Go(w.writeTask)
 	}
 }
 
@@ -196,22 +195,22 @@ func (w *FrameWriter) stop(err error, failed bool) {
 	}
 	if failed && !w.failed {
 		w.failed = true
-		w.held(-len(w.pending))
-		w.pending = nil
+		w.onBufferedChange(-len(w.pendingBuf))
+		w.pendingBuf = nil
 		if w.err == ErrClosed { //nolint:errorlint // only an unfinished Close sets the unwrapped error
 			w.err = err
 		}
 	}
-	w.signal()
+	w.scheduleWrite()
 }
 
-// run writes until nothing is pending. It swaps two buffers: one collects frames while the other is written.
-func (w *FrameWriter) run() {
+// writeLoop writes until nothing is pending. It swaps two buffers: one collects frames while the other is written.
+func (w *FrameWriter) writeLoop() {
 	for {
-		taken, last := w.take()
-		if len(taken) > 0 {
-			_, err := w.dst.Write(taken)
-			w.held(-len(taken))
+		batch, last := w.swapBuffers()
+		if len(batch) > 0 {
+			_, err := w.dst.Write(batch)
+			w.onBufferedChange(-len(batch))
 			if err != nil {
 				w.stop(err, true /* failed */)
 				break
@@ -220,31 +219,31 @@ func (w *FrameWriter) run() {
 		if last {
 			break
 		}
-		if len(taken) == 0 {
+		if len(batch) == 0 {
 			return
 		}
 	}
-	if w.ownPool {
+	if w.ownsPool {
 		w.pool.Close()
 	}
-	close(w.done)
+	close(w.doneCh)
 }
 
-// take swaps the buffers and returns the pending bytes. last is true if the writer has stopped. If
-// there is nothing to do, the writer goes idle until the next frame.
-func (w *FrameWriter) take() (taken []byte, last bool) {
+// swapBuffers returns the pending bytes. last is true if the writer has stopped. If there is nothing to
+// do, the writer goes idle until the next frame.
+func (w *FrameWriter) swapBuffers() (batch []byte, last bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	written := w.writing
+	written := w.lastWriteBuf
 	switch {
-	case cap(written) <= keptBuffer || len(written) > keptBuffer:
-		w.smallWrites = 0
-	case w.smallWrites < smallWritesBeforeShrink:
-		w.smallWrites++
+	case cap(written) <= maxRetainedBuffer || len(written) > maxRetainedBuffer:
+		w.smallWriteCount = 0
+	case w.smallWriteCount < smallWritesBeforeShrink:
+		w.smallWriteCount++
 	default:
 		written = nil
 	}
-	taken, w.pending = w.pending, written[:0]
-	w.writing, w.running = taken, len(taken) > 0 || w.err != nil
-	return taken, w.err != nil
+	batch, w.pendingBuf = w.pendingBuf, written[:0]
+	w.lastWriteBuf, w.running = batch, len(batch) > 0 || w.err != nil
+	return batch, w.err != nil
 }

@@ -11,18 +11,18 @@ import (
 	"lockstep/transport"
 )
 
-// loop is an endless stream that repeats the same frames.
-type loop struct {
-	wire []byte
-	at   int
+// repeatingReader is an endless stream that repeats the same frames.
+type repeatingReader struct {
+	data   []byte
+	offset int
 }
 
-func (l *loop) Read(p []byte) (int, error) {
-	if l.at == len(l.wire) {
-		l.at = 0
+func (l *repeatingReader) Read(p []byte) (int, error) {
+	if l.offset == len(l.data) {
+		l.offset = 0
 	}
-	n := copy(p, l.wire[l.at:])
-	l.at += n
+	n := copy(p, l.data[l.offset:])
+	l.offset += n
 	return n, nil
 }
 
@@ -31,7 +31,7 @@ func BenchmarkFrameReader(b *testing.B) {
 	for range 500 {
 		wire = transport.AppendFrame(wire, make([]byte, 60))
 	}
-	frames := transport.NewFrameReader(&loop{wire: wire}, limit)
+	frames := transport.NewFrameReader(&repeatingReader{data: wire}, testSizeLimit)
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := frames.Read(); err != nil {
@@ -40,7 +40,7 @@ func BenchmarkFrameReader(b *testing.B) {
 	}
 }
 
-func acquire() *lockstepv1.ClientFrame {
+func newAcquireFrame() *lockstepv1.ClientFrame {
 	return &lockstepv1.ClientFrame{Id: 12345, Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
 		Header: &lockstepv1.RequestHeader{Session: 77, Sequence: 12345, AckedThrough: 12340},
 		Owner:  9, Path: "/orders/eu/42", Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: -1,
@@ -48,7 +48,7 @@ func acquire() *lockstepv1.ClientFrame {
 }
 
 func BenchmarkAppendMessage(b *testing.B) {
-	m := acquire()
+	m := newAcquireFrame()
 	var dst []byte
 	b.ReportAllocs()
 	for b.Loop() {
@@ -64,31 +64,31 @@ func BenchmarkFrameWriter(b *testing.B) {
 	}{
 		{"payload", func(w *transport.FrameWriter) error { return w.TryEnqueue(make([]byte, 60)) }},
 		{"message", func() func(w *transport.FrameWriter) error {
-			m := acquire()
+			m := newAcquireFrame()
 			return func(w *transport.FrameWriter) error { return w.TryEnqueueMessage(m) }
 		}()},
 	} {
 		b.Run(c.name, func(b *testing.B) {
-			var sink counter
+			var sink countingWriter
 			w := transport.NewFrameWriter(&sink, 1<<20)
 			b.ReportAllocs()
 			b.RunParallel(func(pb *testing.PB) {
 				for pb.Next() {
-					if err := persist(func() error { return c.put(w) }); err != nil {
+					if err := retryWhileFull(func() error { return c.put(w) }); err != nil {
 						b.Error(err)
 						return
 					}
 				}
 			})
 			require.NoError(b, w.Close(b.Context()))
-			b.ReportMetric(float64(b.N)/float64(sink.writes.Load()), "frames/write")
+			b.ReportMetric(float64(b.N)/float64(sink.writeCount.Load()), "frames/write")
 		})
 	}
 }
 
-type counter struct{ writes atomic.Int64 }
+type countingWriter struct{ writeCount atomic.Int64 }
 
-func (c *counter) Write(p []byte) (int, error) {
-	c.writes.Add(1)
+func (c *countingWriter) Write(p []byte) (int, error) {
+	c.writeCount.Add(1)
 	return io.Discard.Write(p)
 }

@@ -22,7 +22,7 @@ import (
 	"lockstep/transport"
 )
 
-const limit = 1 << 20
+const testSizeLimit = 1 << 20
 
 func TestProp_FramesSurviveAnyChunking(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -36,7 +36,7 @@ func TestProp_FramesSurviveAnyChunking(t *testing.T) {
 		}
 		chunk := rapid.OneOf(rapid.IntRange(1, 8), rapid.IntRange(1, 100_000)).Draw(t, "chunk")
 
-		frames := transport.NewFrameReader(&chunks{data: wire, size: chunk}, limit)
+		frames := transport.NewFrameReader(&chunkedReader{data: wire, chunkSize: chunk}, testSizeLimit)
 		for i, want := range payloads {
 			got, err := frames.Read()
 			require.NoError(t, err, "frame %d", i)
@@ -49,17 +49,17 @@ func TestProp_FramesSurviveAnyChunking(t *testing.T) {
 	})
 }
 
-// chunks is a reader that returns at most size bytes per call.
-type chunks struct {
-	data []byte
-	size int
+// chunkedReader is a reader that returns at most size bytes per call.
+type chunkedReader struct {
+	data      []byte
+	chunkSize int
 }
 
-func (c *chunks) Read(p []byte) (int, error) {
+func (c *chunkedReader) Read(p []byte) (int, error) {
 	if len(c.data) == 0 {
 		return 0, io.EOF
 	}
-	n := copy(p, c.data[:min(c.size, len(c.data))])
+	n := copy(p, c.data[:min(c.chunkSize, len(c.data))])
 	c.data = c.data[n:]
 	return n, nil
 }
@@ -76,11 +76,11 @@ func TestFrameReader_BadInput(t *testing.T) {
 		{"no payload", []byte{0, 0, 0, 1}, io.ErrUnexpectedEOF},
 		{"half a payload", []byte{0, 0, 0, 3, 'a', 'b'}, io.ErrUnexpectedEOF},
 		{"a length beyond any limit", huge, transport.ErrFrameTooLarge},
-		{"a length one above the limit", binary.BigEndian.AppendUint32(nil, limit+1), transport.ErrFrameTooLarge},
+		{"a length one above the limit", binary.BigEndian.AppendUint32(nil, testSizeLimit+1), transport.ErrFrameTooLarge},
 		{"text", []byte("GET / HTTP/1.1\r\n\r\n"), transport.ErrFrameTooLarge},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			frames := transport.NewFrameReader(bytes.NewReader(c.wire), limit)
+			frames := transport.NewFrameReader(bytes.NewReader(c.wire), testSizeLimit)
 			for range 2 { // the second call returns the same result
 				_, err := frames.Read()
 				require.ErrorIs(t, err, c.want)
@@ -89,7 +89,7 @@ func TestFrameReader_BadInput(t *testing.T) {
 	}
 }
 
-func TestFrameReader_FalseLengthAllocation(t *testing.T) {
+func TestFrameReader_BogusLengthAllocatesLittle(t *testing.T) {
 	wire := append(binary.BigEndian.AppendUint32(nil, transport.MaxFrame), "only this"...)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -105,8 +105,8 @@ func TestFrameReader_ResumesAfterDeadline(t *testing.T) {
 	wire := transport.AppendFrame(nil, []byte("whole"))
 	src := io.MultiReader(
 		bytes.NewReader(wire[:6]), iotest.ErrReader(os.ErrDeadlineExceeded))
-	resumable := &switching{first: src, then: bytes.NewReader(wire[6:])}
-	frames := transport.NewFrameReader(resumable, limit)
+	resumable := &failoverReader{current: src, fallback: bytes.NewReader(wire[6:])}
+	frames := transport.NewFrameReader(resumable, testSizeLimit)
 
 	_, err := frames.Read()
 	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
@@ -115,37 +115,37 @@ func TestFrameReader_ResumesAfterDeadline(t *testing.T) {
 	require.Equal(t, "whole", string(got))
 }
 
-// switching reads from first until its first error, then from the other reader.
-type switching struct{ first, then io.Reader }
+// failoverReader reads from first until its first error, then from the other reader.
+type failoverReader struct{ current, fallback io.Reader }
 
-func (s *switching) Read(p []byte) (int, error) {
-	n, err := s.first.Read(p)
+func (s *failoverReader) Read(p []byte) (int, error) {
+	n, err := s.current.Read(p)
 	if err != nil {
-		s.first = s.then
+		s.current = s.fallback
 	}
 	return n, err
 }
 
 // If a stream is reset mid-frame, stale bytes left in the buffer must not be used to complete the frame.
-func TestFrameReader_FrameTornByAReset(t *testing.T) {
+func TestFrameReader_ResetMidFrameReturnsError(t *testing.T) {
 	older, torn := bytes.Repeat([]byte{1}, 100), transport.AppendFrame(nil, bytes.Repeat([]byte{2}, 50))
 	frames := transport.NewFrameReader(io.MultiReader(
-		bytes.NewReader(transport.AppendFrame(nil, older)), bytes.NewReader(torn[:20]), iotest.ErrReader(transport.ErrReset),
-	), limit)
+		bytes.NewReader(transport.AppendFrame(nil, older)), bytes.NewReader(torn[:20]), iotest.ErrReader(transport.ErrStreamReset),
+	), testSizeLimit)
 	got, err := frames.Read()
 	require.NoError(t, err)
 	require.Equal(t, older, got)
 	_, err = frames.Read()
-	require.ErrorIs(t, err, transport.ErrReset)
+	require.ErrorIs(t, err, transport.ErrStreamReset)
 }
 
 func TestFrameReader_ReleasesLargeBuffers(t *testing.T) {
-	wire := transport.AppendFrame(nil, make([]byte, limit))
+	wire := transport.AppendFrame(nil, make([]byte, testSizeLimit))
 	for range 200 {
 		wire = transport.AppendFrame(wire, []byte("small"))
 	}
-	wire = transport.AppendFrame(wire, make([]byte, limit))
-	frames := transport.NewFrameReader(&chunks{data: wire, size: 9}, limit)
+	wire = transport.AppendFrame(wire, make([]byte, testSizeLimit))
+	frames := transport.NewFrameReader(&chunkedReader{data: wire, chunkSize: 9}, testSizeLimit)
 	for i := range 202 {
 		_, err := frames.Read()
 		require.NoError(t, err, "frame %d", i)
@@ -153,15 +153,15 @@ func TestFrameReader_ReleasesLargeBuffers(t *testing.T) {
 }
 
 func TestFrameReader_SourceWithoutProgress(t *testing.T) {
-	_, err := transport.NewFrameReader(stuck{}, limit).Read()
+	_, err := transport.NewFrameReader(noProgressReader{}, testSizeLimit).Read()
 	require.ErrorIs(t, err, io.ErrNoProgress)
 }
 
-type stuck struct{}
+type noProgressReader struct{}
 
-func (stuck) Read([]byte) (int, error) { return 0, nil }
+func (noProgressReader) Read([]byte) (int, error) { return 0, nil }
 
-func TestMessages(t *testing.T) {
+func TestMessageRoundTrip(t *testing.T) {
 	hello := &lockstepv1.Hello{Version: 1, Cluster: "test", Agent: "x"}
 	wire, err := transport.AppendMessage([]byte{}, hello)
 	require.NoError(t, err)
@@ -169,7 +169,7 @@ func TestMessages(t *testing.T) {
 	require.NoError(t, err)
 	wire = transport.AppendFrame(wire, []byte("\xff\xff not a message"))
 
-	frames := transport.NewFrameReader(bytes.NewReader(wire), limit)
+	frames := transport.NewFrameReader(bytes.NewReader(wire), testSizeLimit)
 	var got lockstepv1.Hello
 	require.NoError(t, transport.ReadMessage(frames, &got))
 	require.True(t, proto.Equal(hello, &got))
@@ -194,12 +194,12 @@ func FuzzFrameReader(f *testing.F) {
 		if chunk < 1 || chunk > 1<<16 {
 			return
 		}
-		frames := transport.NewFrameReader(&chunks{data: wire, size: chunk}, 1000)
+		frames := transport.NewFrameReader(&chunkedReader{data: wire, chunkSize: chunk}, 1000)
 		left := wire
 		for {
 			got, err := frames.Read()
 			if err != nil {
-				assertEnd(t, left, err)
+				assertFinalError(t, left, err)
 				return
 			}
 			length := int(binary.BigEndian.Uint32(left))
@@ -209,8 +209,8 @@ func FuzzFrameReader(f *testing.F) {
 	})
 }
 
-// assertEnd uses a simple reference decoder to check that err is the right error for the remaining bytes.
-func assertEnd(t *testing.T, left []byte, err error) {
+// assertFinalError uses a simple reference decoder to check that err is the right error for the remaining bytes.
+func assertFinalError(t *testing.T, left []byte, err error) {
 	t.Helper()
 	switch {
 	case len(left) == 0:
@@ -222,39 +222,41 @@ func assertEnd(t *testing.T, left []byte, err error) {
 	}
 }
 
-// gate is a writer that blocks until the test allows it to proceed.
-type gate struct {
-	mu     sync.Mutex
-	writes [][]byte
-	enter  chan struct{}
-	leave  chan error
+// blockingWriter blocks until the test allows it to proceed.
+type blockingWriter struct {
+	mu             sync.Mutex
+	writes         [][]byte
+	writeStartedCh chan struct{}
+	writeResultCh  chan error
 }
 
-func newGate() *gate { return &gate{enter: make(chan struct{}), leave: make(chan error)} }
+func newBlockingWriter() *blockingWriter {
+	return &blockingWriter{writeStartedCh: make(chan struct{}), writeResultCh: make(chan error)}
+}
 
-func (g *gate) Write(p []byte) (int, error) {
+func (g *blockingWriter) Write(p []byte) (int, error) {
 	g.mu.Lock()
 	g.writes = append(g.writes, bytes.Clone(p))
 	g.mu.Unlock()
-	g.enter <- struct{}{}
-	if err := <-g.leave; err != nil {
+	g.writeStartedCh <- struct{}{}
+	if err := <-g.writeResultCh; err != nil {
 		return 0, err
 	}
 	return len(p), nil
 }
 
 func TestFrameWriter_CoalescesWrites(t *testing.T) {
-	g := newGate()
-	w := transport.NewFrameWriter(g, limit)
+	g := newBlockingWriter()
+	w := transport.NewFrameWriter(g, testSizeLimit)
 	require.NoError(t, w.TryEnqueue([]byte("first")))
-	<-g.enter
+	<-g.writeStartedCh
 	for _, p := range []string{"a", "b", ""} {
 		require.NoError(t, w.TryEnqueue([]byte(p)))
 	}
 	require.NoError(t, w.TryEnqueueMessage(&lockstepv1.Hello{Version: 1}))
-	g.leave <- nil
-	<-g.enter
-	go func() { g.leave <- nil }()
+	g.writeResultCh <- nil
+	<-g.writeStartedCh
+	go func() { g.writeResultCh <- nil }()
 	require.NoError(t, w.Close(t.Context()))
 
 	require.Len(t, g.writes, 2)
@@ -264,32 +266,32 @@ func TestFrameWriter_CoalescesWrites(t *testing.T) {
 	require.ErrorIs(t, w.TryEnqueueMessage(&lockstepv1.Hello{}), transport.ErrClosed)
 }
 
-func TestFrameWriter_IsBounded(t *testing.T) {
-	g := newGate()
+func TestFrameWriter_RejectsWhenQueueIsFull(t *testing.T) {
+	g := newBlockingWriter()
 	w := transport.NewFrameWriter(g, 10)
 	require.NoError(t, w.TryEnqueue([]byte("under way")))
-	<-g.enter
+	<-g.writeStartedCh
 	require.NoError(t, w.TryEnqueue([]byte("nine bytes more than the limit are one frame")))
-	require.ErrorIs(t, w.TryEnqueue([]byte("x")), transport.ErrFull)
-	require.ErrorIs(t, w.TryEnqueueMessage(&lockstepv1.Hello{}), transport.ErrFull)
+	require.ErrorIs(t, w.TryEnqueue([]byte("x")), transport.ErrQueueFull)
+	require.ErrorIs(t, w.TryEnqueueMessage(&lockstepv1.Hello{}), transport.ErrQueueFull)
 
-	g.leave <- nil
-	<-g.enter
+	g.writeResultCh <- nil
+	<-g.writeStartedCh
 	require.NoError(t, w.TryEnqueue([]byte("has room again")))
-	g.leave <- nil
-	<-g.enter
-	g.leave <- nil
+	g.writeResultCh <- nil
+	<-g.writeStartedCh
+	g.writeResultCh <- nil
 	require.NoError(t, w.Close(t.Context()))
 }
 
 func TestFrameWriter_StickyError(t *testing.T) {
 	broken := errors.New("broken")
-	g := newGate()
+	g := newBlockingWriter()
 	w := transport.NewFrameWriter(g, 1)
 	require.NoError(t, w.TryEnqueue(nil))
-	<-g.enter
+	<-g.writeStartedCh
 	require.NoError(t, w.TryEnqueue(nil))
-	g.leave <- broken
+	g.writeResultCh <- broken
 	<-w.Done()
 
 	require.ErrorIs(t, w.TryEnqueue(nil), broken)
@@ -299,15 +301,15 @@ func TestFrameWriter_StickyError(t *testing.T) {
 }
 
 func TestFrameWriter_CloseHonorsContext(t *testing.T) {
-	g := newGate()
-	w := transport.NewFrameWriter(g, limit)
+	g := newBlockingWriter()
+	w := transport.NewFrameWriter(g, testSizeLimit)
 	require.NoError(t, w.TryEnqueue([]byte("stuck")))
-	<-g.enter
+	<-g.writeStartedCh
 	require.NoError(t, w.TryEnqueue([]byte("dropped")))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	require.ErrorIs(t, w.Close(ctx), context.Canceled)
-	g.leave <- nil
+	g.writeResultCh <- nil
 	<-w.Done()
 	require.Len(t, g.writes, 1)
 	require.ErrorIs(t, w.Close(t.Context()), context.Canceled)
@@ -315,7 +317,7 @@ func TestFrameWriter_CloseHonorsContext(t *testing.T) {
 
 func TestFrameWriter_Fail(t *testing.T) {
 	cause := errors.New("cause")
-	w := transport.NewFrameWriter(io.Discard, limit)
+	w := transport.NewFrameWriter(io.Discard, testSizeLimit)
 	w.Fail(cause)
 	<-w.Done()
 	require.ErrorIs(t, w.TryEnqueue(nil), cause)
@@ -324,17 +326,16 @@ func TestFrameWriter_Fail(t *testing.T) {
 
 func TestFrameWriter_RejectsInvalidFrames(t *testing.T) {
 	var out bytes.Buffer
-	w := transport.NewFrameWriter(&out, limit)
+	w := transport.NewFrameWriter(&out, testSizeLimit)
 	require.Error(t, w.TryEnqueueMessage(&lockstepv1.Hello{Cluster: "\xff"}))
 	require.NoError(t, w.TryEnqueue([]byte("fine")))
 	require.NoError(t, w.Close(t.Context()))
 	require.Equal(t, transport.AppendFrame(nil, []byte("fine")), out.Bytes())
 }
 
-// persist retries enqueue while the writer is full.
-func persist(enqueue func() error) error {
+func retryWhileFull(enqueue func() error) error {
 	for {
-		if err := enqueue(); !errors.Is(err, transport.ErrFull) {
+		if err := enqueue(); !errors.Is(err, transport.ErrQueueFull) {
 			return err
 		}
 		runtime.Gosched()
@@ -349,7 +350,7 @@ func TestFrameWriter_KeepsEachGoroutinesOrder(t *testing.T) {
 	for id := range byte(writers) {
 		group.Go(func() {
 			for i := range each {
-				assert.NoError(t, persist(func() error { return w.TryEnqueue(binary.BigEndian.AppendUint32([]byte{id}, uint32(i))) }))
+				assert.NoError(t, retryWhileFull(func() error { return w.TryEnqueue(binary.BigEndian.AppendUint32([]byte{id}, uint32(i))) }))
 			}
 		})
 	}
@@ -359,7 +360,7 @@ func TestFrameWriter_KeepsEachGoroutinesOrder(t *testing.T) {
 		pw.Close()
 	}()
 	next := map[byte]uint32{}
-	frames := transport.NewFrameReader(pr, limit)
+	frames := transport.NewFrameReader(pr, testSizeLimit)
 	for {
 		p, err := frames.Read()
 		if errors.Is(err, io.EOF) {
@@ -390,13 +391,13 @@ func TestCloseError(t *testing.T) {
 			require.ErrorIs(t, c.err, transport.ErrClosed)
 		})
 	}
-	require.Len(t, transport.ClipReason(strings.Repeat("x", 1000)), transport.MaxCloseReason)
-	require.Equal(t, "short", transport.ClipReason("short"))
+	require.Len(t, transport.TruncateCloseReason(strings.Repeat("x", 1000)), transport.MaxCloseReason)
+	require.Equal(t, "short", transport.TruncateCloseReason("short"))
 }
 
-func TestLimitsArePositive(t *testing.T) {
-	require.Panics(t, func() { transport.NewFrameReader(stuck{}, -1) })
-	require.Panics(t, func() { transport.NewFrameReader(stuck{}, transport.MaxFrame+1) })
+func TestInvalidLimitsPanic(t *testing.T) {
+	require.Panics(t, func() { transport.NewFrameReader(noProgressReader{}, -1) })
+	require.Panics(t, func() { transport.NewFrameReader(noProgressReader{}, transport.MaxFrame+1) })
 	require.Panics(t, func() { transport.NewFrameWriter(io.Discard, 0) })
 }
 
@@ -406,7 +407,7 @@ func TestMessagesLargerThanAFrame(t *testing.T) {
 	small := &lockstepv1.Hello{Agent: "small"}
 	wire, err := transport.AppendMessage(nil, large)
 	require.NoError(t, err)
-	first := wire[:transport.FrameHeader+transport.MaxFrame]
+	first := wire[:transport.FrameHeaderSize+transport.MaxFrame]
 	wire, err = transport.AppendMessage(wire, small)
 	require.NoError(t, err)
 

@@ -4,26 +4,26 @@ const (
 	// MaxFrame is the maximum frame payload size, which also limits the size of a Raft request. Larger
 	// messages are split across frames.
 	MaxFrame = 64 << 20
-	// FrameHeader is the size of the frame header, which is the payload length as a big-endian uint32.
-	FrameHeader = 4
+	// FrameHeaderSize is the size of the frame header, which is the payload length as a big-endian uint32.
+	FrameHeaderSize = 4
 	// continuationBit is set in the length of a frame whose message continues in the next frame.
 	continuationBit = 1 << 31
 	// MaxCloseReason is the maximum length of a close reason in bytes. Longer reasons are truncated to
 	// fit in one packet.
 	MaxCloseReason = 256
 
-	// firstReadBuffer is the initial size of a reader's buffer, and thus the cost of an idle
+	// initialReadBufferSize is the initial size of a reader's buffer, and thus the cost of an idle
 	// stream.
-	firstReadBuffer = 128
-	// readAhead is the size to which a reader's buffer grows on a busy stream of small frames.
-	readAhead = 32 << 10
-	// freeBuffer is the largest read buffer that is not charged to the Meter. Most streams never need more.
-	freeBuffer = 4 << 10
-	// OrdinaryFrame is a frame size, in bytes, that fits a request with the largest allowed lock value and path.
-	OrdinaryFrame = 5 << 10
-	// keptBuffer is the largest buffer that is retained while unused.
-	keptBuffer = 64 << 10
-	// smallFramesBeforeShrink is how many consecutive frames must fit in keptBuffer before a larger read
+	initialReadBufferSize = 128
+	// readAheadSize is the size to which a reader's buffer grows on a busy stream of small frames.
+	readAheadSize = 32 << 10
+	// maxUnmeteredBuffer is the largest read buffer that is not charged to the ReadMeter. Most streams never need more.
+	maxUnmeteredBuffer = 4 << 10
+	// LargeFrameThreshold is a frame size, in bytes, that fits a request with the largest allowed lock value and path.
+	LargeFrameThreshold = 5 << 10
+	// maxRetainedBuffer is the largest buffer that is retained while unused.
+	maxRetainedBuffer = 64 << 10
+	// smallFramesBeforeShrink is how many consecutive frames must fit in maxRetainedBuffer before a larger read
 	// buffer is released.
 	smallFramesBeforeShrink = 64
 	// smallWritesBeforeShrink is the number of consecutive small writes after which an oversized write
@@ -33,8 +33,8 @@ const (
 	maxEmptyReads = 100
 )
 
-// ClipReason truncates a close reason to MaxCloseReason bytes.
-func ClipReason(reason string) string {
+// TruncateCloseReason truncates a close reason to MaxCloseReason bytes.
+func TruncateCloseReason(reason string) string {
 	if len(reason) <= MaxCloseReason {
 		return reason
 	}

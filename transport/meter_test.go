@@ -13,25 +13,25 @@ import (
 	"lockstep/transport"
 )
 
-// meter is a Meter with a fixed byte budget.
-type meter struct {
-	free, kept, expected int
-	awaiting             bool
+// fakeMeter has a fixed byte budget.
+type fakeMeter struct {
+	freeBytes, reservedBytes, largeFrameBytes int
+	isAwaitingPayload                         bool
 }
 
-var errFull = errors.New("full")
+var errMeterFull = errors.New("full")
 
-func (m *meter) ReserveMemory(change int) error {
-	if change > m.free {
-		return errFull
+func (m *fakeMeter) ReserveMemory(change int) error {
+	if change > m.freeBytes {
+		return errMeterFull
 	}
-	m.free, m.kept = m.free-change, m.kept+change
+	m.freeBytes, m.reservedBytes = m.freeBytes-change, m.reservedBytes+change
 	return nil
 }
 
-func (m *meter) OnLargeFrame(length int) { m.expected += length }
+func (m *fakeMeter) OnLargeFrame(length int) { m.largeFrameBytes += length }
 
-func (m *meter) SetAwaitingPayload(rest bool) { m.awaiting = rest }
+func (m *fakeMeter) SetAwaitingPayload(awaiting bool) { m.isAwaitingPayload = awaiting }
 
 func TestFrameReader_UsesMeter(t *testing.T) {
 	small, large := transport.AppendFrame(nil, make([]byte, 1000)), transport.AppendFrame(nil, make([]byte, 200_000))
@@ -42,36 +42,36 @@ func TestFrameReader_UsesMeter(t *testing.T) {
 		want error
 	}{
 		{"small frames are free", bytes.Repeat(small, 100), 0, io.EOF},
-		{"large frame over capacity", large, 100_000, errFull},
+		{"large frame over capacity", large, 100_000, errMeterFull},
 		{"large frames within capacity", bytes.Repeat(large, 3), 1 << 19, io.EOF},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			m := &meter{free: c.free}
-			frames := transport.NewFrameReader(&chunks{data: c.wire, size: 4096}, limit)
+			m := &fakeMeter{freeBytes: c.free}
+			frames := transport.NewFrameReader(&chunkedReader{data: c.wire, chunkSize: 4096}, testSizeLimit)
 			frames.SetMeter(m)
 			var err error
 			for err == nil {
 				_, err = frames.Read()
 			}
 			require.ErrorIs(t, err, c.want)
-			frames.Drop()
-			assert.Zero(t, m.kept)
-			assert.False(t, m.awaiting)
+			frames.ReleaseBuffer()
+			assert.Zero(t, m.reservedBytes)
+			assert.False(t, m.isAwaitingPayload)
 		})
 	}
 }
 
 // Every large frame is reported to the meter, even if it fits in the existing buffer.
-func TestFrameReader_AnnouncesEachLargeFrame(t *testing.T) {
+func TestFrameReader_ReportsLargeFramesToMeter(t *testing.T) {
 	pair := transport.AppendFrame(transport.AppendFrame(nil, make([]byte, 20_000)), make([]byte, 4_700))
-	m := &meter{free: 1 << 20}
-	frames := transport.NewFrameReader(bytes.NewReader(bytes.Repeat(pair, 10)), limit)
+	m := &fakeMeter{freeBytes: 1 << 20}
+	frames := transport.NewFrameReader(bytes.NewReader(bytes.Repeat(pair, 10)), testSizeLimit)
 	frames.SetMeter(m)
 	for range 20 {
 		_, err := frames.Read()
 		require.NoError(t, err)
 	}
-	assert.Equal(t, 200_000, m.expected)
+	assert.Equal(t, 200_000, m.largeFrameBytes)
 }
 
 // For any input, all memory beyond the free buffer is charged to the meter and eventually released.
@@ -81,19 +81,19 @@ func TestProp_FrameReaderMeterAccounting(t *testing.T) {
 		for _, n := range rapid.SliceOfN(rapid.OneOf(rapid.IntRange(0, 100), rapid.IntRange(0, 300_000)), 1, 20).Draw(t, "sizes") {
 			wire = transport.AppendFrame(wire, make([]byte, n))
 		}
-		m := &meter{free: rapid.IntRange(0, 1<<20).Draw(t, "free")}
-		all := m.free
-		frames := transport.NewFrameReader(&chunks{data: wire, size: rapid.IntRange(1, 100_000).Draw(t, "chunk")}, limit)
+		m := &fakeMeter{freeBytes: rapid.IntRange(0, 1<<20).Draw(t, "free")}
+		all := m.freeBytes
+		frames := transport.NewFrameReader(&chunkedReader{data: wire, chunkSize: rapid.IntRange(1, 100_000).Draw(t, "chunk")}, testSizeLimit)
 		frames.SetMeter(m)
 		for {
 			payload, err := frames.Read()
 			if err != nil {
 				break
 			}
-			require.LessOrEqual(t, len(payload), max(m.kept, 4<<10))
-			require.Equal(t, all, m.free+m.kept)
+			require.LessOrEqual(t, len(payload), max(m.reservedBytes, 4<<10))
+			require.Equal(t, all, m.freeBytes+m.reservedBytes)
 		}
-		frames.Drop()
-		require.Equal(t, all, m.free)
+		frames.ReleaseBuffer()
+		require.Equal(t, all, m.freeBytes)
 	})
 }

@@ -35,13 +35,13 @@ type Listener interface {
 type Conn interface {
 	// OpenStream opens a stream with the given purpose. The peer sees the stream only after the first
 	// Write or CloseWrite. OpenStream blocks if the peer's stream limit has been reached.
-	OpenStream(ctx context.Context, purpose Purpose) (Stream, error)
+	OpenStream(ctx context.Context, purpose StreamPurpose) (Stream, error)
 	// AcceptStream returns the next stream that the peer opened.
 	AcceptStream(ctx context.Context) (Stream, error)
 	// Peer returns the identity of the other end.
 	Peer() Peer
 	// Context returns a context that is canceled when the connection closes. Its cause wraps ErrClosed
-	// if either side called Close, or ErrLost after an idle timeout or protocol violation.
+	// if either side called Close, or ErrConnLost after an idle timeout or protocol violation.
 	Context() context.Context
 	// Close closes the connection and all its streams. The peer receives reason, truncated to
 	// MaxCloseReason bytes. Data that the peer has not read by then is lost. To be sure that the
@@ -55,11 +55,11 @@ type Stream interface {
 	io.Reader
 	io.Writer
 	// Purpose returns the purpose passed to OpenStream.
-	Purpose() Purpose
+	Purpose() StreamPurpose
 	// CloseWrite closes the write side. The peer reads the remaining data and then io.EOF.
 	CloseWrite() error
 	// Reset aborts the stream in both directions. Pending and future reads and writes on both sides fail
-	// with ErrReset. The peer can still read data whose CloseWrite it has already received.
+	// with ErrStreamReset. The peer can still read data whose CloseWrite it has already received.
 	//
 	// A stream counts toward the peer's limit until both directions are finished, meaning that the
 	// reader has seen either io.EOF or the reset.
@@ -70,21 +70,21 @@ type Stream interface {
 	SetWriteDeadline(t time.Time) error
 }
 
-// Purpose identifies what a stream carries. It is sent as the first byte of the stream.
-type Purpose uint8
+// StreamPurpose identifies what a stream carries. It is sent as the first byte of the stream.
+type StreamPurpose uint8
 
 const (
 	// PurposeRaft carries Raft's own RPCs between nodes, except snapshots.
-	PurposeRaft Purpose = 1
+	PurposeRaft StreamPurpose = 1
 	// PurposeHeartbeat carries session heartbeats and quorum checks. These messages are small and
 	// latency-sensitive, so they never queue behind other traffic.
-	PurposeHeartbeat Purpose = 2
+	PurposeHeartbeat StreamPurpose = 2
 	// PurposeOps carries requests, responses and a session's own events.
-	PurposeOps Purpose = 3
+	PurposeOps StreamPurpose = 3
 	// PurposeBulk carries large transfers, such as snapshots and the results of list requests.
-	PurposeBulk Purpose = 4
+	PurposeBulk StreamPurpose = 4
 	// PurposeWatch carries all of a connection's watches.
-	PurposeWatch Purpose = 5
+	PurposeWatch StreamPurpose = 5
 )
 
 // Peer is the authenticated identity at the other end of a connection.
@@ -98,18 +98,18 @@ type Peer struct {
 	Address string
 	// Transport is the transport in use, QUIC or TCP.
 	Transport Name
-	// Serial and Issued are the certificate's hex serial number and issue time. For password
-	// authentication, Serial is "password:" followed by the password ID, and Issued is when the password
-	// was created. Both are zero on networks without certificates.
-	Serial string
-	Issued time.Time
-	// Expires is the earliest expiry time in either side's certificate chain, at which point the
+	// CertSerial and IssuedAt are the certificate's hex serial number and issue time. For password
+	// authentication, CertSerial is "password:" followed by the password ID, and IssuedAt is when the
+	// password was created. Both are zero on networks without certificates.
+	CertSerial string
+	IssuedAt   time.Time
+	// ExpiresAt is the earliest expiry time in either side's certificate chain, at which point the
 	// connection is closed. It is zero for passwords and on networks without certificates.
-	Expires time.Time
+	ExpiresAt time.Time
 }
 
-// Prefetcher is a Network that resolves names ahead of time, so that failover does not depend on DNS.
-type Prefetcher interface {
+// DNSPrefetcher is a Network that resolves names ahead of time, so that failover does not depend on DNS.
+type DNSPrefetcher interface {
 	// Prefetch sets the addresses whose host names are periodically resolved in the background. It does not block.
 	Prefetch(addresses []string)
 }

@@ -14,10 +14,10 @@ type Parker interface {
 // Park calls Parker.Park on the reader's source. It returns false if the source is not a Parker or
 // data is already buffered.
 func (f *FrameReader) Park(ready func()) (parked bool) {
-	src, can := f.src.(Parker)
-	if !can || f.start < f.end || f.pending != nil {
+	src, ok := f.src.(Parker)
+	if !ok || f.readPos < f.writePos || f.pendingErr != nil {
 		return false
 	}
-	f.shrink()
+	f.maybeShrinkBuffer()
 	return src.Park(ready)
 }

@@ -14,17 +14,17 @@ const minRenewalDelay = 50 * time.Millisecond
 // way to tell when the peer will renew its certificate, so the delay is half of the remaining time.
 // This picks up even a late renewal within a few attempts, regardless of the certificate lifetime.
 func (p Peer) RenewalDelay(now time.Time) time.Duration {
-	return max(p.Expires.Sub(now)/2, minRenewalDelay)
+	return max(p.ExpiresAt.Sub(now)/2, minRenewalDelay)
 }
 
-// Outlives reports whether conn expires later than old.
-func Outlives(conn, old Conn) bool { return conn.Peer().Expires.After(old.Peer().Expires) }
+// ExpiresLater reports whether conn expires later than old.
+func ExpiresLater(conn, old Conn) bool { return conn.Peer().ExpiresAt.After(old.Peer().ExpiresAt) }
 
 // AwaitRenewal blocks until it is time to try replacing conn with a connection that expires later. It
 // returns false if conn is closed or ctx is canceled.
 func AwaitRenewal(ctx context.Context, conn Conn, clock clocks.Clocks) bool {
 	var due <-chan time.Time
-	if peer := conn.Peer(); !peer.Expires.IsZero() && clock.Wall().Before(peer.Expires) {
+	if peer := conn.Peer(); !peer.ExpiresAt.IsZero() && clock.Wall().Before(peer.ExpiresAt) {
 		timer := clock.Mono.NewTimer(peer.RenewalDelay(clock.Wall()))
 		defer timer.Stop()
 		due = timer.Chan()

@@ -8,28 +8,28 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// MaxValues limits the number of fields and list elements in a client request. A size limit is not enough,
+// MaxRequestValues limits the number of fields and list elements in a client request. A size limit is not enough,
 // because two bytes on the wire can decode to a 100-byte struct. The largest valid ACL has about 42,000 values.
-const MaxValues = 48 << 10
+const MaxRequestValues = 48 << 10
 
-// DecodeRequest is like DecodeMessage for untrusted input. It rejects payloads with more than MaxValues values.
+// DecodeRequest is like DecodeMessage for untrusted input. It rejects payloads with more than MaxRequestValues values.
 func DecodeRequest(payload []byte, m proto.Message) error {
-	if len(payload) > MaxValues && CountValues(payload, m.ProtoReflect().Descriptor()) > MaxValues {
-		return fmt.Errorf("%w: request has more than %d fields and list elements", ErrMalformed, MaxValues)
+	if len(payload) > MaxRequestValues && CountValues(payload, m.ProtoReflect().Descriptor()) > MaxRequestValues {
+		return fmt.Errorf("%w: request has more than %d fields and list elements", ErrMalformed, MaxRequestValues)
 	}
 	return DecodeMessage(payload, m)
 }
 
 // CountValues returns an upper bound on the number of fields and list elements in an encoded message, including
 // nested ones. It does not allocate, and stops at malformed data. The message type must not be recursive.
-func CountValues(data []byte, of protoreflect.MessageDescriptor) (n int) {
+func CountValues(data []byte, desc protoreflect.MessageDescriptor) (n int) {
 	for len(data) > 0 {
 		number, kind, length := protowire.ConsumeField(data)
 		if length < 0 {
 			break
 		}
 		n++
-		if field := of.Fields().ByNumber(number); field != nil && kind == protowire.BytesType {
+		if field := desc.Fields().ByNumber(number); field != nil && kind == protowire.BytesType {
 			_, _, tag := protowire.ConsumeTag(data)
 			inner, _ := protowire.ConsumeBytes(data[tag:])
 			if field.Message() != nil {

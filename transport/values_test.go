@@ -12,20 +12,20 @@ import (
 	"lockstep/transport"
 )
 
-var request = new(lockstepv1.ClientFrame).ProtoReflect().Descriptor()
+var clientFrameDescriptor = new(lockstepv1.ClientFrame).ProtoReflect().Descriptor()
 
-func manyKeys(n int) []byte {
+func encodeFrameWithKeys(n int) []byte {
 	keys := &lockstepv1.ChangeKeys{Keys: slices.Repeat([]*lockstepv1.KeyChange{{}}, n)}
 	data, _ := proto.Marshal(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeKeys{ChangeKeys: keys}})
 	return data
 }
 
-func TestRequestsDecodeToFewValues(t *testing.T) {
-	require.NoError(t, transport.DecodeRequest(manyKeys(transport.MaxValues-1), new(lockstepv1.ClientFrame)))
-	require.ErrorIs(t, transport.DecodeRequest(manyKeys(transport.MaxValues), new(lockstepv1.ClientFrame)), transport.ErrMalformed)
+func TestDecodeRequestRejectsTooManyValues(t *testing.T) {
+	require.NoError(t, transport.DecodeRequest(encodeFrameWithKeys(transport.MaxRequestValues-1), new(lockstepv1.ClientFrame)))
+	require.ErrorIs(t, transport.DecodeRequest(encodeFrameWithKeys(transport.MaxRequestValues), new(lockstepv1.ClientFrame)), transport.ErrMalformed)
 }
 
-func TestRequestsAreNotRecursive(t *testing.T) {
+func TestRequestSchemaIsNotRecursive(t *testing.T) {
 	var visit func(m protoreflect.MessageDescriptor, depth int)
 	visit = func(m protoreflect.MessageDescriptor, depth int) {
 		require.Less(t, depth, 8, m.FullName())
@@ -35,13 +35,13 @@ func TestRequestsAreNotRecursive(t *testing.T) {
 			}
 		}
 	}
-	visit(request, 0)
+	visit(clientFrameDescriptor, 0)
 }
 
 func FuzzCountValues(f *testing.F) {
-	f.Add(manyKeys(3))
+	f.Add(encodeFrameWithKeys(3))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		n, frame := transport.CountValues(data, request), new(lockstepv1.ClientFrame)
+		n, frame := transport.CountValues(data, clientFrameDescriptor), new(lockstepv1.ClientFrame)
 		require.LessOrEqual(t, n, len(data))
 		if transport.DecodeMessage(data, frame) == nil {
 			require.GreaterOrEqual(t, n, len(frame.GetChangeKeys().GetKeys()))

@@ -16,17 +16,18 @@ const maxIdleWorkers = 16
 //
 // The zero value is ready to use and must be closed. It is safe for concurrent use.
 type WorkerPool struct {
-	// If Yields is set, a worker lets other goroutines run before it starts on the queue. It must not be
-	// changed after the first call to Go.
-	Yields bool
+	// If YieldBeforeWork is set, a worker lets other goroutines run before it starts on the queue. It
+	// must not be changed after the first call to Go.
+	YieldBeforeWork bool
 
 	mu sync.Mutex
-	// tasks[next:] holds the tasks that are waiting to run.
-	tasks []func()
-	next  int
-	// idle holds a wakeup channel for each idle worker. waking is set while a worker is starting up.
-	idle           []chan struct{}
-	waking, closed bool
+	// tasks[nextTask:] holds the tasks that are waiting to run.
+	tasks    []func()
+	nextTask int
+	// idleWorkers holds each idle worker's wakeup channel. isWorkerWaking is set while one is starting
+	// up.
+	idleWorkers            []chan struct{}
+	isWorkerWaking, closed bool
 }
 
 // Go runs task on another goroutine. It does not block.
@@ -41,58 +42,58 @@ func (p *WorkerPool) Go(task func()) {
 func (p *WorkerPool) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, wake := range p.idle {
+	for _, wake := range p.idleWorkers {
 		close(wake)
 	}
-	p.idle, p.closed = nil, true
+	p.idleWorkers, p.closed = nil, true
 }
 
 // wakeWorker wakes or starts a worker if tasks are queued and none is already waking.
 func (p *WorkerPool) wakeWorker() {
-	if p.waking || len(p.tasks) == 0 {
+	if p.isWorkerWaking || len(p.tasks) == 0 {
 		return
 	}
-	p.waking = true
-	if last := len(p.idle) - 1; last >= 0 {
-		p.idle[last] <- struct{}{}
-		p.idle = p.idle[:last]
+	p.isWorkerWaking = true
+	if last := len(p.idleWorkers) - 1; last >= 0 {
+		p.idleWorkers[last] <- struct{}{}
+		p.idleWorkers = p.idleWorkers[:last]
 	} else {
-		go p.work()
+		go p.runWorker()
 	}
 }
 
-func (p *WorkerPool) work() {
+func (p *WorkerPool) runWorker() {
 	wake := make(chan struct{}, 1)
 	for waking := true; waking; _, waking = <-wake {
-		if p.Yields {
+		if p.YieldBeforeWork {
 			runtime.Gosched()
 		}
 		p.mu.Lock()
-		p.waking = false
+		p.isWorkerWaking = false
 		for len(p.tasks) > 0 {
-			task := p.take()
+			task := p.popTask()
 			p.wakeWorker()
 			p.mu.Unlock()
 			task()
 			p.mu.Lock()
 		}
-		if p.closed || len(p.idle) == maxIdleWorkers {
+		if p.closed || len(p.idleWorkers) == maxIdleWorkers {
 			close(wake)
 		} else {
-			p.idle = append(p.idle, wake)
+			p.idleWorkers = append(p.idleWorkers, wake)
 		}
 		p.mu.Unlock()
 	}
 }
 
-// take dequeues the oldest task. len(tasks) is zero whenever the queue is empty.
-func (p *WorkerPool) take() func() {
-	task := p.tasks[p.next]
-	p.next++
-	if 2*p.next >= len(p.tasks) {
-		left := copy(p.tasks, p.tasks[p.next:])
+// popTask dequeues the oldest task. len(tasks) is zero whenever the queue is empty.
+func (p *WorkerPool) popTask() func() {
+	task := p.tasks[p.nextTask]
+	p.nextTask++
+	if 2*p.nextTask >= len(p.tasks) {
+		left := copy(p.tasks, p.tasks[p.nextTask:])
 		clear(p.tasks[left:])
-		p.tasks, p.next = p.tasks[:left], 0
+		p.tasks, p.nextTask = p.tasks[:left], 0
 	}
 	return task
 }

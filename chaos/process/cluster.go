@@ -76,7 +76,7 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 		return nil, ErrIncompleteConfig
 	}
 	cluster := &Cluster{
-		cfg: cfg, plan: p, planText: p.String(), startTime: system.Common(), clock: clockwork.NewRealClock(),
+		cfg: cfg, plan: p, planText: p.String(), startTime: system.SharedMonotonicTime(), clock: clockwork.NewRealClock(),
 		fileLayout: localcluster.Layout{Root: cfg.Dir, SmallTokens: true}, resources: workload.NewGuardedResources(),
 	}
 	cluster.parentEvents = &eventLog{now: cluster.Now}
@@ -161,7 +161,7 @@ func (w *Cluster) redisAddressesByNode() map[string]string {
 func (w *Cluster) Capabilities() fault.Capabilities { return Capabilities }
 
 // Now implements fault.ReferenceClock.
-func (w *Cluster) Now() time.Duration { return system.Common() - w.startTime }
+func (w *Cluster) Now() time.Duration { return system.SharedMonotonicTime() - w.startTime }
 
 // WaitUntil implements fault.ReferenceClock.
 func (w *Cluster) WaitUntil(ctx context.Context, until time.Duration) error {

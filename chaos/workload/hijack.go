@@ -173,7 +173,7 @@ type rawStream struct {
 	frameReader *transport.FrameReader
 }
 
-func openRawStream(ctx context.Context, conn transport.Conn, purpose transport.Purpose) (*rawStream, error) {
+func openRawStream(ctx context.Context, conn transport.Conn, purpose transport.StreamPurpose) (*rawStream, error) {
 	stream, err := conn.OpenStream(ctx, purpose)
 	if err != nil {
 		return nil, err

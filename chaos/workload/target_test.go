@@ -75,17 +75,17 @@ func (t testTarget) networkHost(name string) string {
 }
 
 func (t testTarget) CutLink(from, to string) error {
-	t.cluster.Net().Cut(t.networkHost(from), t.networkHost(to))
+	t.cluster.Net().CutLink(t.networkHost(from), t.networkHost(to))
 	return nil
 }
 
 func (t testTarget) RestoreLink(from, to string) error {
-	t.cluster.Net().Join(t.networkHost(from), t.networkHost(to))
+	t.cluster.Net().RestoreLink(t.networkHost(from), t.networkHost(to))
 	return nil
 }
 
 func (t testTarget) SetLinkQuality(from, to string, q fault.LinkQuality) error {
-	t.cluster.Net().SetLink(t.networkHost(from), t.networkHost(to), simnet.Quality{
+	t.cluster.Net().SetLink(t.networkHost(from), t.networkHost(to), simnet.LinkQuality{
 		Latency: t.plan.Settings.Latency + q.Latency, Bandwidth: int64(q.Bandwidth),
 	})
 	return nil

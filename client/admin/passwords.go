@@ -62,7 +62,7 @@ func (a *Client) ImportPassword(ctx context.Context, text, principal, note strin
 	if err := a.backend.CheckString(op, "the principal and the note", principal+" "+note); err != nil {
 		return Password{}, err
 	}
-	if !password.Valid(text) {
+	if !password.IsValid(text) {
 		return Password{}, &client.Error{
 			Op: op, Err: client.ErrInvalid,
 			Detail: "invalid password format: generate one with: echo lockstep_$(openssl rand -hex 6)_$(openssl rand -hex 16)",
@@ -81,7 +81,7 @@ func (a *Client) ImportPassword(ctx context.Context, text, principal, note strin
 
 // newPassword builds the message that adds a password. text must be well formed.
 func (a *Client) newPassword(text, principal, note string, limits PasswordLimits) *lockstepv1.Password {
-	id, _ := password.ID(text)
+	id, _ := password.ParseID(text)
 	hash, m := password.Hash(text), limits.change(id)
 	m.Principal, m.Note = principal, note
 	m.Hash = hash[:]

@@ -34,11 +34,11 @@ func clientMachine(t *testing.T, valid time.Duration) (flags string) {
 	// Ignore any system-wide configuration file.
 	t.Setenv(clientconfig.EnvConfig, filepath.Join(home, "client.yaml"))
 	t.Chdir(home)
-	require.NoError(t, pki.Init("pki", "orders", certs.Validity{Now: time.Now(), For: time.Hour}))
-	ca, err := pki.CA("pki")
+	require.NoError(t, pki.InitCA("pki", "orders", certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}))
+	ca, err := pki.ReadCA("pki")
 	require.NoError(t, err)
 	require.NoError(t,
-		pki.IssueClient(ca, "certs", "backup", certs.Validity{Now: time.Now().Add(-time.Minute), For: time.Minute + valid}))
+		pki.IssueClient(ca, "certs", "backup", certs.Validity{IssuedAt: time.Now().Add(-time.Minute), Lifetime: time.Minute + valid}))
 	return " --ca certs/ca.pem --cert certs/client.pem --key certs/client-key.pem"
 }
 
@@ -119,7 +119,7 @@ func TestInvalidConfig(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			clientMachine(t, c.valid)
-			require.NoError(t, pki.Init("other", "orders", certs.Validity{Now: time.Now(), For: time.Hour}))
+			require.NoError(t, pki.InitCA("other", "orders", certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}))
 			require.NoError(t, os.WriteFile("client.yaml", []byte(c.file), 0o600))
 			_, errs := runLockstep(t, c.code, "config")
 			assert.Contains(t, errs, c.want)

@@ -42,7 +42,7 @@ func adminConfig(
 		logger.Error("admin.token is unusable; requests with a token are rejected until its file is fixed", "reason", err)
 	}
 	if s.Admin.TLS() {
-		cfg.TLS = adminserver.TLS(identity.ForHandshake, own)
+		cfg.TLS = adminserver.TLS(identity.HandshakeCredentials, own)
 		cfg.Access.Identify = identity.Current().Identify // the name patterns are unaffected by certificate renewal
 	} else {
 		cfg.Access.Public = s.Admin.Token == ""

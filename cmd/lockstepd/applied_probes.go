@@ -49,7 +49,7 @@ var _ replica.Sink = (*appliedFile)(nil)
 
 // OnApply implements replica.Sink.
 func (w *appliedFile) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
-	at := system.Common()
+	at := system.SharedMonotonicTime()
 	w.take(a.Entry.Index, at, historyconv.ConvertEntry(a))
 	for i, c := range a.Entry.Commands {
 		tracker, is := c.(*engine.BecomeLeader)
@@ -61,7 +61,7 @@ func (w *appliedFile) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 }
 
 // OnRestore implements replica.Sink.
-func (w *appliedFile) OnRestore(e *engine.Engine) { w.applied(system.Common(), e) }
+func (w *appliedFile) OnRestore(e *engine.Engine) { w.applied(system.SharedMonotonicTime(), e) }
 
 func (w *appliedFile) applied(at time.Duration, e *engine.Engine) {
 	w.take(e.Index(), at, history.Applied{Node: w.node, Index: e.Index(), Digest: fmt.Sprintf("%016x", e.Digest())})

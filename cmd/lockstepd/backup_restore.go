@@ -282,13 +282,13 @@ func checkClusterStopped(ctx context.Context, stderr io.Writer, s *nodeconfig.Lo
 			return nil, err
 		}
 		own, err := s.TLS.Load(files, s.Node)
-		if errors.Is(err, certs.ErrKind) { // the node is being renamed, but its old certificate works for this check
-			own, err = certs.Load(files.CA, certs.Pair{Cert: files.Cert, Key: files.Key}, time.Now)
+		if errors.Is(err, certs.ErrWrongType) { // the node is being renamed, but its old certificate works for this check
+			own, err = certs.Load(files.CA, certs.KeyPair{Cert: files.Cert, Key: files.Key}, time.Now)
 		}
 		if err != nil {
 			return nil, err
 		}
-		return own, own.Check()
+		return own, own.Validate()
 	}, addresses, members, s.Members)
 	switch {
 	case err != nil: // the certificate may not be installed yet

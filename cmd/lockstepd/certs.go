@@ -55,7 +55,7 @@ func certsInit(stdout io.Writer) *cobra.Command {
 			if err := validate.ClusterName(cluster); err != nil {
 				return usagef("certs init: --cluster: %w", err)
 			}
-			if err := pki.Init(dir, cluster, certs.Validity{Now: time.Now(), For: valid}); err != nil {
+			if err := pki.InitCA(dir, cluster, certs.Validity{IssuedAt: time.Now(), Lifetime: valid}); err != nil {
 				return certError(err)
 			}
 			_, err := fmt.Fprintf(stdout, "Created the CA for cluster %s in %s. Keep %s secret.\n", cluster, dir, pki.CAKeyFile)
@@ -64,7 +64,7 @@ func certsInit(stdout io.Writer) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&dir, "dir", "pki", "output directory")
 	cmd.Flags().StringVar(&cluster, "cluster", "lockstep", "cluster name")
-	cmd.Flags().DurationVar(&valid, "valid", pki.CAValidity, "CA validity period")
+	cmd.Flags().DurationVar(&valid, "valid", pki.DefaultCAValidity, "CA validity period")
 	return cmd
 }
 
@@ -84,11 +84,11 @@ func certsNode(stdout io.Writer) *cobra.Command {
 			if err := checkHosts(hosts); err != nil {
 				return usagef("certs node: %w", err)
 			}
-			a, err := pki.CA(ca)
+			a, err := pki.ReadCA(ca)
 			if err != nil {
 				return certError(err)
 			}
-			if err := pki.IssueNode(a, dir, args[0], hosts, certs.Validity{Now: time.Now(), For: valid}); err != nil {
+			if err := pki.IssueNode(a, dir, args[0], hosts, certs.Validity{IssuedAt: time.Now(), Lifetime: valid}); err != nil {
 				return certError(err)
 			}
 			_, err = fmt.Fprintf(stdout, "Issued a certificate for node %s (saved in directory %s).\n", args[0], dir)
@@ -127,11 +127,11 @@ You can then set up a client machine by copying the output directory to /etc/loc
 					return usagef("certs client: --endpoints: %w", err)
 				}
 			}
-			a, err := pki.CA(ca)
+			a, err := pki.ReadCA(ca)
 			if err != nil {
 				return certError(err)
 			}
-			cluster, err := a.Cluster()
+			cluster, err := a.ClusterName()
 			if err != nil {
 				return certError(err)
 			}
@@ -139,7 +139,7 @@ You can then set up a client machine by copying the output directory to /etc/loc
 			if err := validate.ClusterName(cluster); err != nil && named != "" {
 				return usagef("certs client: --cluster: %w", err)
 			}
-			if err := pki.IssueClient(a, dir, args[0], certs.Validity{Now: time.Now(), For: valid}); err != nil {
+			if err := pki.IssueClient(a, dir, args[0], certs.Validity{IssuedAt: time.Now(), Lifetime: valid}); err != nil {
 				return certError(err)
 			}
 			next := fmt.Sprintf("On the client's machine, run: lockstep config add %s --endpoints HOST:PORT --ca %s --cert %s --key %s",
@@ -180,11 +180,11 @@ func clientConfig(dir, cluster string, endpoints []string) error {
 func leafFlags(cmd *cobra.Command, ca, dir *string, valid *time.Duration) {
 	cmd.Flags().StringVar(ca, "ca-dir", "pki", "CA directory")
 	cmd.Flags().StringVar(dir, "dir", ".", "output directory")
-	cmd.Flags().DurationVar(valid, "valid", pki.LeafValidity, "certificate validity period")
+	cmd.Flags().DurationVar(valid, "valid", pki.DefaultLeafValidity, "certificate validity period")
 }
 
 func certError(err error) error {
-	if errors.Is(err, certs.ErrName) {
+	if errors.Is(err, certs.ErrInvalidName) {
 		return &codedError{exitcode.Usage, err}
 	}
 	return &codedError{exitcode.Config, err}

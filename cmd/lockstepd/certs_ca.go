@@ -50,7 +50,7 @@ The old CA key is not required. If a new CA already exists, this command does no
 		Example: "  lockstepd certs ca add --dir pki",
 		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
-			added, err := pki.Add(*dir, certs.Validity{Now: time.Now(), For: valid})
+			added, err := pki.AddCA(*dir, certs.Validity{IssuedAt: time.Now(), Lifetime: valid})
 			if err != nil {
 				return certError(err)
 			}
@@ -61,7 +61,7 @@ The old CA key is not required. If a new CA already exists, this command does no
 			return showCAs(stdout, *dir, said)
 		},
 	}
-	cmd.Flags().DurationVar(&valid, "valid", pki.CAValidity, "CA validity period")
+	cmd.Flags().DurationVar(&valid, "valid", pki.DefaultCAValidity, "CA validity period")
 	return cmd
 }
 
@@ -74,7 +74,7 @@ back, pass the old CA's ID.`,
 		Example: "  lockstepd certs ca use --dir pki",
 		Args:    rangeArgs(0, 1, "ID"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			if err := pki.Use(*dir, strings.Join(args, "")); err != nil {
+			if err := pki.UseCA(*dir, strings.Join(args, "")); err != nil {
 				return certError(err)
 			}
 			return showCAs(stdout, *dir, "")
@@ -91,7 +91,7 @@ To cancel a rotation, pass the new CA's ID.`,
 		Example: "  lockstepd certs ca drop --dir pki",
 		Args:    rangeArgs(0, 1, "ID"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			dropped, err := pki.Drop(*dir, strings.Join(args, ""))
+			dropped, err := pki.DropCA(*dir, strings.Join(args, ""))
 			if err != nil {
 				return certError(err)
 			}
@@ -107,13 +107,13 @@ To cancel a rotation, pass the new CA's ID.`,
 // showCAs prints the result of a rotation step, the trusted CAs and the next step.
 func showCAs(stdout io.Writer, dir, said string) error {
 	fmt.Fprint(stdout, said) // a write error will surface below
-	all, err := pki.List(dir)
+	all, err := pki.ListCAs(dir)
 	if err != nil {
 		return certError(err)
 	}
 	w := tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "CA\tNAME\tVALID UNTIL\tSTATE\n")
-	states := map[pki.State]bool{}
+	states := map[pki.CAState]bool{}
 	for _, a := range all {
 		states[a.State] = true
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", a.ID, a.Name, a.NotAfter.UTC().Format(time.DateOnly), a.State)
@@ -123,15 +123,15 @@ func showCAs(stdout io.Writer, dir, said string) error {
 	}
 	next := ""
 	switch {
-	case all[len(all)-1].State == pki.KeyMissing:
+	case all[len(all)-1].State == pki.CAStateKeyMissing:
 		next = "Next: restore the missing key, or run \"lockstepd certs ca add\" to replace the CA.\n"
-	case !states[pki.Issuing]:
+	case !states[pki.CAStateIssuing]:
 		next = "Next: copy ca.pem from this directory to every node and client. When all of them trust the new CA, run\n" +
 			"\"lockstepd certs ca use\". No certificates can be issued until then.\n"
-	case states[pki.Next]:
+	case states[pki.CAStateNext]:
 		next = "Next: run \"lockstepd certs renew\" and copy the files to all machines. When all nodes and clients trust both\n" +
 			"CAs, run \"lockstepd certs ca use\".\n"
-	case states[pki.Former]:
+	case states[pki.CAStateFormer]:
 		next = "Next: run \"lockstepd certs renew\" and copy the files to all machines. When \"lockstep status\" shows no " +
 			"certificates from\n" +
 			"the old CA, run \"lockstepd certs ca drop\".\n"

@@ -33,17 +33,17 @@ Afterward, copy the files to their machines. Nodes and clients reload them witho
 			if err := checkHosts(hosts); err != nil {
 				return usagef("certs renew: %w", err)
 			}
-			a, err := pki.CA(ca)
+			a, err := pki.ReadCA(ca)
 			if err != nil {
 				return certError(err)
 			}
 			var errs []error
 			for _, dir := range args {
-				renewed, err := pki.Renew(a, dir, certs.Validity{Now: time.Now(), For: valid}, hosts...)
+				renewed, err := pki.RenewCerts(a, dir, certs.Validity{IssuedAt: time.Now(), Lifetime: valid}, hosts...)
 				errs = append(errs, err)
 				for _, r := range renewed {
 					fmt.Fprintf(stdout, "%s: renewed the certificate for %s (CA %s, valid until %s).\n",
-						dir, r.Principal, r.Issuer, r.NotAfter.UTC().Format(time.DateOnly))
+						dir, r.Principal, r.IssuerID, r.NotAfter.UTC().Format(time.DateOnly))
 				}
 			}
 			if err := errors.Join(errs...); err != nil {
@@ -53,7 +53,7 @@ Afterward, copy the files to their machines. Nodes and clients reload them witho
 		},
 	}
 	cmd.Flags().StringVar(&ca, "ca-dir", "pki", "CA directory")
-	cmd.Flags().DurationVar(&valid, "valid", pki.LeafValidity, "certificate validity period")
+	cmd.Flags().DurationVar(&valid, "valid", pki.DefaultLeafValidity, "certificate validity period")
 	cmd.Flags().StringSliceVar(&hosts, "host", nil, "comma-separated host names and addresses to add to node certificates")
 	return cmd
 }

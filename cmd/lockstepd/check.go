@@ -66,7 +66,7 @@ func warnings(s *nodeconfig.Settings, own *certs.Credentials) []string {
 		}
 	}
 	if s.Redis.Listen != "" && !s.Redis.Plain {
-		if host, _, _ := net.SplitHostPort(s.RedisAddress()); !own.HasHost(host) {
+		if host, _, _ := net.SplitHostPort(s.RedisAddress()); !own.MatchesHost(host) {
 			found = append(found, "Sentinel clients will dial "+host+", which is not in the node certificate: add it, or set redis.advertise")
 		}
 	}
@@ -74,7 +74,7 @@ func warnings(s *nodeconfig.Settings, own *certs.Credentials) []string {
 		switch {
 		case strings.HasPrefix(principal, "cn:") || strings.HasPrefix(principal, "dns:"):
 			found = append(found, "operators and admin.principals take plain names: remove the prefix from "+principal)
-		case !strings.Contains(principal, "*") && !s.TLS.Admits(principal):
+		case !strings.Contains(principal, "*") && !s.TLS.AllowsPrincipal(principal):
 			found = append(found, "tls.clients does not match "+principal+", which is listed in operators or admin.principals")
 		}
 	}

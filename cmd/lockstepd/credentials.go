@@ -33,7 +33,7 @@ func credentials(s *nodeconfig.Settings) (*certs.Credentials, error) {
 	return loadCredentials(s, files)
 }
 
-func readCredentials(s *nodeconfig.Settings) (files certreload.Files, err error) {
+func readCredentials(s *nodeconfig.Settings) (files certreload.CredentialFiles, err error) {
 	files, err = s.TLS.Read()
 	if err != nil {
 		return files, coded(exitcode.Config, "%w", withRemedy(err, "install the files created by `lockstepd certs node "+s.Node+"`"))
@@ -43,15 +43,15 @@ func readCredentials(s *nodeconfig.Settings) (files certreload.Files, err error)
 
 // loadCredentials parses the files. It fails if the certificate belongs to another node or would be
 // rejected by peers, or if other users can read the key.
-func loadCredentials(s *nodeconfig.Settings, files certreload.Files) (*certs.Credentials, error) {
+func loadCredentials(s *nodeconfig.Settings, files certreload.CredentialFiles) (*certs.Credentials, error) {
 	c, err := s.TLS.Load(files, s.Node)
 	if err == nil {
-		err = c.Check()
+		err = c.Validate()
 	}
 	switch {
 	case errors.Is(err, certs.ErrUnknownCA):
 		return nil, coded(exitcode.Config, "certificates: %w; if the CA is being rotated, update tls.ca with the new ca.pem first", err)
-	case errors.Is(err, certs.ErrKind):
+	case errors.Is(err, certs.ErrWrongType):
 		return nil, coded(exitcode.Config,
 			"tls.certificate: %w; check the node ID, issue a certificate with `lockstepd certs node %s`, or see docs/operate/external-ca.md",
 			err, s.Node)
@@ -97,17 +97,17 @@ func newIdentity(s *nodeconfig.Settings, logger *slog.Logger) (*certreload.Reloa
 		return nil, err
 	}
 	return certreload.New(files, certreload.Deps{
-		Read:   func() (certreload.Files, error) { return readCredentials(s) },
-		Load:   func(f certreload.Files) (*certs.Credentials, error) { return loadCredentials(s, f) },
-		Clock:  clockwork.NewRealClock(),
-		Logger: logger,
+		ReadFiles:       func() (certreload.CredentialFiles, error) { return readCredentials(s) },
+		LoadCredentials: func(f certreload.CredentialFiles) (*certs.Credentials, error) { return loadCredentials(s, f) },
+		Clock:           clockwork.NewRealClock(),
+		Logger:          logger,
 	})
 }
 
 // certificateReport builds the certificate section of the node status.
 func certificateReport(own *certs.Credentials, gate *authn.Authenticator) *lockstepv1.Certificates {
-	clients := gate.Clients()
-	report := &lockstepv1.Certificates{Serial: own.Serial, IssuedS: own.Issued.Unix(), ValidUntilS: own.NotAfter.Unix(), Issuer: own.Issuer}
+	clients := gate.ClientCountsByCA()
+	report := &lockstepv1.Certificates{Serial: own.Serial, IssuedS: own.IssuedAt.Unix(), ValidUntilS: own.NotAfter.Unix(), Issuer: own.IssuerID}
 	for _, a := range own.CAs() {
 		report.Cas = append(report.Cas,
 			&lockstepv1.CA{Id: a.ID, Name: a.Name, ValidUntilS: a.NotAfter.Unix(), Clients: uint64(clients[a.ID])})

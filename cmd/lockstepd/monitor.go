@@ -16,7 +16,7 @@ func monitor(s *nodeconfig.Loaded, d adminDeps, log *report.Log) *report.Reporte
 	d.measured.Attach(metrics.Deps{
 		Node: s.Node, Cluster: s.Cluster, Version: version.String(),
 		Stats: d.node.Stats, Problems: d.node.Problems, Lag: d.node.Lag, Blocked: d.node.BlockingAges, Capacity: d.node.Capacity,
-		DiskFree: d.directory.FreeBytes, Certificates: d.certificates, RejectedCertificates: d.gate.RejectedCertificates,
+		DiskFree: d.directory.FreeBytes, Certificates: d.certificates, RejectedCertificates: d.gate.RejectedCertCount,
 	})
 	return report.New(report.Deps{
 		Node: d.node, Samples: d.measured.Samples, Log: log,

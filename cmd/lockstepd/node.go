@@ -95,10 +95,10 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 		}
 	}
 	clocks := system.Clocks()
-	gate := authn.New(authn.Deps{Credentials: identity.ForHandshake, Logger: logger, Rejected: rejected})
-	transports, with := quictcp.DefaultConfig(s.Transport), quictcp.Deps{Auth: gate, UDP: ports.sockets, TCP: ports}
-	transports.TCP.MaxSockets, with.Full = spareDescriptors(transports.TCP.MaxSockets, ports.redis != nil, logger)
-	transports.TCP.Proxies = tcp.Proxies{From: s.Proxy.From, ReadHeader: proxyproto.ReadHeader}
+	gate := authn.New(authn.Deps{Credentials: identity.HandshakeCredentials, Logger: logger, OnRejected: rejected})
+	transports, with := quictcp.DefaultConfig(s.Transport), quictcp.Deps{Auth: gate, ListenUDP: ports.sockets, TCPSockets: ports}
+	transports.TCP.MaxSockets, with.OnSocketLimit = spareDescriptors(transports.TCP.MaxSockets, ports.redis != nil, logger)
+	transports.TCP.Proxies = tcp.TrustedProxies{Networks: s.Proxy.From, ReadHeader: proxyproto.ReadHeader}
 	network, err := quictcp.New(transports, with)
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 	defer background.Wait()
 	following, stop := context.WithCancel(context.Background())
 	defer stop()
-	background.Go(func() { identity.Follow(following, certificateInterval, network) })
+	background.Go(func() { identity.Watch(following, certificateInterval, network) })
 	tracing, flushSpans := otlp.Start(otlp.Node{Name: s.Node, Cluster: s.Cluster, Version: cfg.Version}, logger)
 	defer flushSpans()
 	seen, err := applied(s)
@@ -135,7 +135,7 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 	if err != nil {
 		return &codedError{exitcode.Config, err}
 	}
-	node.AddCapacitySource(network.Measure)
+	node.AddCapacitySource(network.MeasureCapacity)
 	watched := adminDeps{node: node, measured: measured, directory: directory, identity: identity, own: own, gate: gate}
 	reporter = monitor(loaded, watched, recentLog)
 	tuneGC(func() bool { return following.Err() == nil && errors.Is(node.CheckLiveness(), nodes.ErrNotRunning) })
@@ -162,7 +162,7 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 		go scheduleOf(s, node, measured, logger).Run(schedule)
 	}
 	if ports.redis != nil {
-		port := redisPort{Redis: s.Redis, address: s.RedisAddress(), listener: ports.redis, gate: gate, limits: transports.TCP, full: with.Full}
+		port := redisPort{Redis: s.Redis, address: s.RedisAddress(), listener: ports.redis, gate: gate, limits: transports.TCP, full: with.OnSocketLimit}
 		return port.run(ctx, node, host, logger)
 	}
 	return node.Run(ctx)
@@ -270,7 +270,7 @@ func directoryError(s *nodeconfig.Settings, err error) error {
 // ports holds the node's sockets. They are opened first, so that an address conflict is reported
 // before any state changes.
 type ports struct {
-	tcp.System
+	tcp.SystemSockets
 	address string
 	udp     net.PacketConn
 	tcp     net.Listener
@@ -281,16 +281,16 @@ type ports struct {
 func listen(s *nodeconfig.Settings) (*ports, error) {
 	p := &ports{address: s.Listen}
 	var err error
-	p.udp, err = quic.UDP(s.Listen)
+	p.udp, err = quic.ListenUDP(s.Listen)
 	if err != nil {
 		return nil, portError("listen", s.Listen, err)
 	}
-	p.tcp, err = p.System.Listen(s.Listen)
+	p.tcp, err = p.SystemSockets.Listen(s.Listen)
 	if err != nil {
 		p.Close()
 		return nil, portError("listen", s.Listen+" (TCP)", err)
 	}
-	p.From = p.tcp.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap() // dial from the listen address, as QUIC does
+	p.LocalAddr = p.tcp.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap() // dial from the listen address, as QUIC does
 	if s.Admin.Listen != "" {
 		p.admin, err = net.Listen("tcp", s.Admin.Listen)
 		if err != nil {
@@ -299,7 +299,7 @@ func listen(s *nodeconfig.Settings) (*ports, error) {
 		}
 	}
 	if s.Redis.Listen != "" {
-		p.redis, err = p.System.Listen(s.Redis.Listen)
+		p.redis, err = p.SystemSockets.Listen(s.Redis.Listen)
 		if err != nil {
 			p.Close()
 			return nil, portError("redis.listen", s.Redis.Listen, err)
@@ -328,7 +328,7 @@ func (p *ports) sockets(address string) (net.PacketConn, error) {
 		p.udp = nil
 		return socket, nil
 	}
-	return quic.UDP(address)
+	return quic.ListenUDP(address)
 }
 
 // Listen returns the TCP listener that was opened at startup if address is the node's listen address.
@@ -339,7 +339,7 @@ func (p *ports) Listen(address string) (net.Listener, error) {
 		p.tcp = nil
 		return socket, nil
 	}
-	return p.System.Listen(address)
+	return p.SystemSockets.Listen(address)
 }
 
 // Close closes any sockets that have not been handed over to the transport.

@@ -38,10 +38,10 @@ func (p redisPort) run(ctx context.Context, node *nodes.Node, host *hostMonitor,
 	server := redis.New(cfg, node, clocks, logger)
 	go func() {
 		tcp.ServePort(p.listener, tcp.PortConfig{
-			Plain: p.Plain, TLS12: p.TLS12, Anonymous: p.Anonymous != "", From: p.From,
+			AllowPlaintext: p.Plain, AllowTLS12: p.TLS12, AllowAnonymous: p.Anonymous != "", AllowedNetworks: p.From,
 			Proxies: p.limits.Proxies, MaxSockets: p.limits.MaxSockets, HandshakeTimeout: p.limits.HandshakeTimeout,
 		}, tcp.PortDeps{
-			Auth: p.gate, Clock: clocks.Mono, Serve: func(v *authn.GatewayConn) { server.Serve(v) }, Rejection: redisRejection, Full: p.full,
+			Auth: p.gate, Clock: clocks.Mono, Serve: func(v *authn.GatewayConn) { server.Serve(v) }, FormatRejection: redisRejection, OnSocketLimit: p.full,
 			AddCapacitySource: node.AddCapacitySource,
 		})
 		if ctx.Err() == nil {
@@ -66,7 +66,7 @@ func (p redisPort) run(ctx context.Context, node *nodes.Node, host *hostMonitor,
 
 func redisRejection(why error) string {
 	remedy := "an operator can add it to redis.from"
-	if errors.Is(why, tcp.ErrPlain) {
+	if errors.Is(why, tcp.ErrTLSRequired) {
 		remedy = "use rediss:// or redis-cli --tls, or ask an operator to set redis.plain"
 	}
 	return "-ERR " + why.Error() + ": " + remedy + " (see Lockstep's docs/guides/migrate-from-redis.md)\r\n"

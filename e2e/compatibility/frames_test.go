@@ -67,7 +67,7 @@ func (c conversation) replay(t *testing.T) [][]byte {
 }
 
 // decode returns the fields of each frame that a node sent on a stream.
-func decode(t *testing.T, purpose transport.Purpose, data []byte) (frames [][]string) {
+func decode(t *testing.T, purpose transport.StreamPurpose, data []byte) (frames [][]string) {
 	t.Helper()
 	reader := transport.NewFrameReader(bytes.NewReader(data), transport.MaxFrame)
 	for {

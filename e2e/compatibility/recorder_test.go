@@ -28,7 +28,7 @@ type conversation struct {
 }
 
 type recordedStream struct {
-	Purpose transport.Purpose
+	Purpose transport.StreamPurpose
 	// Responses holds the bytes sent by the node.
 	Responses []byte
 }
@@ -150,7 +150,7 @@ type recordingConn struct {
 	to *recorder
 }
 
-func (c recordingConn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
+func (c recordingConn) OpenStream(ctx context.Context, purpose transport.StreamPurpose) (transport.Stream, error) {
 	stream, err := c.Conn.OpenStream(ctx, purpose)
 	if err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ import (
 // The recordings do not cover transport framing. This test hard-codes the bytes that version 0.2.0
 // sends to open a stream over TCP.
 func TestTransportsOfTheFirstRelease(t *testing.T) {
-	require.Equal(t, "lockstep/1", quic.Protocol)
+	require.Equal(t, "lockstep/1", quic.ALPNProtocol)
 
 	c := harness.StartCluster(t, oneNode())
 	credentials, err := c.Credentials()

@@ -9,12 +9,12 @@ import (
 	"lockstep/transport/certs"
 )
 
-// anonymousCredit is the number of bytes that an unauthenticated client may send per unit of authn.Cost.
+// anonymousCredit is the number of bytes that an unauthenticated client may send per unit of authn.ResponseCost.
 const anonymousCredit = 2 << 10
 
 // respondAnonymous responds to an unauthenticated request. It keeps the connection open when possible,
 // because a reconnecting proxy would use up handshake capacity that its other users need.
-func respondAnonymous(w http.ResponseWriter, r *http.Request, cost authn.Cost, write func(withinBudget bool)) {
+func respondAnonymous(w http.ResponseWriter, r *http.Request, cost authn.ResponseCost, write func(withinBudget bool)) {
 	cc := connOf(r)
 	respondUncharged(w, r, func() {
 		reusable := cc.reusableAfter(r)
@@ -22,7 +22,7 @@ func respondAnonymous(w http.ResponseWriter, r *http.Request, cost authn.Cost, w
 			cost = max(cost, authn.CostReconnect)
 		}
 		if r.ProtoMajor == 1 { // charge for large headers now, or the proxy's previous user would be charged
-			cost = max(cost, authn.Cost(cc.spent.Load()/anonymousCredit)+1)
+			cost = max(cost, authn.ResponseCost(cc.spent.Load()/anonymousCredit)+1)
 		}
 		withinBudget := cc.Throttle(r.Context(), cost)
 		if withinBudget && reusable {
@@ -52,7 +52,7 @@ func rejectAnonymous(w http.ResponseWriter, r *http.Request, err error) {
 }
 
 func serveUI(w http.ResponseWriter, r *http.Request) {
-	respondAnonymous(w, r, authn.CostPage, func(withinBudget bool) {
+	respondAnonymous(w, r, authn.CostWebUI, func(withinBudget bool) {
 		if !withinBudget {
 			w.Header().Set("Retry-After", "1")
 			http.Error(w, "Too many requests for the web UI. Reload it, or run `lockstep ui`.", http.StatusTooManyRequests)

@@ -86,10 +86,10 @@ func (p pipe) CertificatePeer() (transport.Peer, error) {
 	return transport.Peer{Principal: p.principal, Address: "door:1"}, nil
 }
 
-func (pipe) MarkAuthenticated() {}
-func (pipe) Report(error)       {}
+func (pipe) MarkAuthenticated()    {}
+func (pipe) ReportRejection(error) {}
 
-func (pipe) Throttle(context.Context, authn.Cost) bool { return true }
+func (pipe) Throttle(context.Context, authn.ResponseCost) bool { return true }
 
 func dial(s *Server, principal string) net.Conn {
 	near, far := net.Pipe()

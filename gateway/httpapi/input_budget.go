@@ -52,7 +52,7 @@ func (cc *clientConn) pay() error {
 	case <-cc.done:
 		return net.ErrClosed
 	case <-cc.clock.After(loginPatience):
-		cc.Report(errMuchInput)
+		cc.ReportRejection(errMuchInput)
 		return errMuchInput
 	}
 	cc.mu.Lock()

@@ -50,7 +50,7 @@ func outcomeOf(reason string) serve.Outcome {
 
 // loginFailed logs and counts an authentication failure.
 func (cc *clientConn) loginFailed(why error) {
-	cc.Report(why)
+	cc.ReportRejection(why)
 	if meter := cc.node.RequestMeter(); meter != nil {
 		meter.RecordLoginFailure(serve.ProtocolHTTP)
 	}

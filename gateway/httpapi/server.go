@@ -65,11 +65,11 @@ type Conn interface {
 	CertificatePeer() (transport.Peer, error)
 	// MarkAuthenticated lifts the limits for unauthenticated connections.
 	MarkAuthenticated()
-	// Report logs that the client was rejected.
-	Report(why error)
+	// ReportRejection logs that the client was rejected.
+	ReportRejection(why error)
 	// Throttle delays the response to an unauthenticated request and reports whether the request is
 	// within the rate limit.
-	Throttle(ctx context.Context, cost authn.Cost) bool
+	Throttle(ctx context.Context, cost authn.ResponseCost) bool
 }
 
 // Config configures a Server.
@@ -134,7 +134,7 @@ func (s *Server) Serve(conn Conn) {
 		Conn: conn, node: s.node, clock: s.clock, address: conn.RemoteAddr().String(), opened: s.clock.Now(),
 		loggedIn: make(chan struct{}), done: make(chan struct{}),
 	}
-	if peer, err := conn.CertificatePeer(); err == nil && !peer.Expires.IsZero() {
+	if peer, err := conn.CertificatePeer(); err == nil && !peer.ExpiresAt.IsZero() {
 		now := s.clock.Now()
 		cc.renewAt = now.Add(peer.RenewalDelay(now))
 	}

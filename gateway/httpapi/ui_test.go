@@ -13,7 +13,7 @@ import (
 
 type overBudget struct{ pipe }
 
-func (overBudget) Throttle(context.Context, authn.Cost) bool { return false }
+func (overBudget) Throttle(context.Context, authn.ResponseCost) bool { return false }
 
 func TestPageIsPublicAndRateLimited(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {

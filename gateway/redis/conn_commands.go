@@ -138,7 +138,7 @@ func (c *conn) quit([]string) (reply, error) {
 // commands in a request body.
 func (c *conn) rejectHTTP([]string) {
 	c.out.failed = errors.New("client sent HTTP to the Redis port, possibly on behalf of a malicious web page")
-	c.socket.Report(c.out.failed)
+	c.socket.ReportRejection(c.out.failed)
 }
 
 // commandInfo implements COMMAND [COUNT | INFO [name ...]].

@@ -133,10 +133,10 @@ func (p pipe) CertificatePeer() (transport.Peer, error) {
 	return transport.Peer{Principal: p.principal, Address: "door:1"}, nil
 }
 
-func (pipe) MarkAuthenticated() {}
-func (pipe) Report(error)       {}
+func (pipe) MarkAuthenticated()    {}
+func (pipe) ReportRejection(error) {}
 
-func (pipe) Throttle(context.Context, authn.Cost) bool { return true }
+func (pipe) Throttle(context.Context, authn.ResponseCost) bool { return true }
 
 func (b *fixture) dial(principal, node string) *client {
 	near, far := net.Pipe()

@@ -47,7 +47,7 @@ func (c *conn) autoLogIn() {
 	case errors.Is(err, certs.ErrNoCertificate):
 		peer = transport.Peer{
 			Principal: anonymous, Address: c.socket.RemoteAddr().String(), Transport: transport.TCP,
-			Issued: time.Unix(1, 0), // use a fixed time so that revocations still apply after a restart
+			IssuedAt: time.Unix(1, 0), // use a fixed time so that revocations still apply after a restart
 		}
 	case err != nil:
 		c.authErr = errorf(classUnauthenticated, "NOAUTH %v", err)
@@ -72,7 +72,7 @@ func (c *conn) allowUnauthenticated(first call) bool {
 
 // dropUnauthenticated closes a connection that has sent too much without authenticating.
 func (c *conn) dropUnauthenticated() {
-	c.socket.Report(errors.New("client sent too much data to the Redis port without logging in"))
+	c.socket.ReportRejection(errors.New("client sent too much data to the Redis port without logging in"))
 	c.socket.Throttle(c.server.running, authn.CostReconnect)
 	c.closeWith(c.authErr)
 }
@@ -113,7 +113,7 @@ func (c *conn) authenticate(user, password string) error {
 func (c *conn) notAdmitted(rejected string, err error) error {
 	p := serve.ProblemOf(err)
 	if p.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED {
-		c.socket.Report(err)
+		c.socket.ReportRejection(err)
 		c.socket.Throttle(c.server.running, authn.CostReconnect) // libraries reconnect after a failed login
 		if meter := c.server.node.RequestMeter(); meter != nil {
 			meter.RecordLoginFailure(serve.ProtocolRedis)

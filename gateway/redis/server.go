@@ -39,11 +39,11 @@ type Conn interface {
 	CertificatePeer() (transport.Peer, error)
 	// MarkAuthenticated lifts the limits for unauthenticated connections.
 	MarkAuthenticated()
-	// Report logs that the client was rejected.
-	Report(why error)
+	// ReportRejection logs that the client was rejected.
+	ReportRejection(why error)
 	// Throttle delays the response to an unauthenticated request and reports whether the request is
 	// within the rate limit.
-	Throttle(ctx context.Context, cost authn.Cost) bool
+	Throttle(ctx context.Context, cost authn.ResponseCost) bool
 }
 
 // Config configures a Server.

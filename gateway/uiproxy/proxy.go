@@ -120,7 +120,7 @@ func (d *dialer) closeWhenUntrusted(conn *tls.Conn, own *certs.Credentials) {
 		if err != nil {
 			return
 		}
-		<-time.After(min(own.Until(trust.Expires), verifyInterval)) //nolint:forbidigo // real sockets, which are never simulated
+		<-time.After(min(own.TimeUntil(trust.ExpiresAt), verifyInterval)) //nolint:forbidigo // real sockets, which are never simulated
 		if current, err := d.Credentials(); err == nil {
 			own = current
 		}

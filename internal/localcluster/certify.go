@@ -27,15 +27,15 @@ const renewBefore = 60 * 24 * time.Hour
 func (l Layout) certify(p *Plan) error {
 	now := system.Clocks().Wall()
 	if missing(filepath.Join(l.PKI(), pki.CAFile)) {
-		if err := pki.Init(l.PKI(), p.Cluster, certs.Validity{Now: now, For: pki.CAValidity}); err != nil {
+		if err := pki.InitCA(l.PKI(), p.Cluster, certs.Validity{IssuedAt: now, Lifetime: pki.DefaultCAValidity}); err != nil {
 			return fmt.Errorf("failed to create the certificate authority: %w", err)
 		}
 	}
-	ca, err := pki.CA(l.PKI())
+	ca, err := pki.ReadCA(l.PKI())
 	if err != nil {
 		return err
 	}
-	leaf := certs.Validity{Now: now, For: pki.LeafValidity}
+	leaf := certs.Validity{IssuedAt: now, Lifetime: pki.DefaultLeafValidity}
 	for _, m := range p.Members {
 		if file := filepath.Join(l.NodeDir(m.Node), pki.NodeFile); !missing(file) {
 			if err := renew(ca, file, leaf); err != nil {
@@ -70,7 +70,7 @@ func (l Layout) Credentials() (*certs.Credentials, error) {
 			return nil, err
 		}
 	}
-	return certs.Load(files[0], certs.Pair{Cert: files[1], Key: files[2]}, system.Clocks().Wall)
+	return certs.Load(files[0], certs.KeyPair{Cert: files[1], Key: files[2]}, system.Clocks().Wall)
 }
 
 // Network returns a network that authenticates with the cluster's client certificate. If from is not
@@ -82,15 +82,15 @@ func (l Layout) Network(from string, via transport.Name) (*quictcp.Network, erro
 	}
 	cfg := quictcp.DefaultConfig(via)
 	cfg.QUIC.DialFrom = from
-	return quictcp.New(cfg, quictcp.Deps{Auth: authn.Fixed(own)})
+	return quictcp.New(cfg, quictcp.Deps{Auth: authn.NewStatic(own)})
 }
 
 // renew renews the certificate in file if it is about to expire.
 func renew(ca *certs.CA, file string, validity certs.Validity) error {
 	dir := filepath.Dir(file)
-	old, err := pki.Certificate(file)
-	if err == nil && old.NotAfter.Before(validity.Now.Add(renewBefore)) {
-		_, err = pki.Renew(ca, dir, validity)
+	old, err := pki.ReadCertificate(file)
+	if err == nil && old.NotAfter.Before(validity.IssuedAt.Add(renewBefore)) {
+		_, err = pki.RenewCerts(ca, dir, validity)
 	}
 	if err != nil {
 		return fmt.Errorf("failed to renew the certificates in %s: %w", dir, err)

@@ -30,7 +30,7 @@ func (c *Cluster) Connect(network transport.Network, node string) transport.Conn
 
 // OpenStream opens a stream and sends a Hello. The first frame of the returned reader is the
 // Welcome.
-func OpenStream(tb testing.TB, conn transport.Conn, purpose transport.Purpose) (transport.Stream, *transport.FrameReader) {
+func OpenStream(tb testing.TB, conn transport.Conn, purpose transport.StreamPurpose) (transport.Stream, *transport.FrameReader) {
 	tb.Helper()
 	stream, err := conn.OpenStream(context.Background(), purpose)
 	require.NoError(tb, err)
@@ -64,7 +64,7 @@ func NewCaller(tb testing.TB, conn transport.Conn) *Caller {
 	return newCaller(tb, conn, transport.PurposeOps)
 }
 
-func newCaller(tb testing.TB, conn transport.Conn, purpose transport.Purpose) *Caller {
+func newCaller(tb testing.TB, conn transport.Conn, purpose transport.StreamPurpose) *Caller {
 	tb.Helper()
 	stream, frames := OpenStream(tb, conn, purpose)
 	c := &Caller{t: tb, Stream: stream, pendingByID: make(map[uint64]chan *lockstepv1.NodeFrame), done: make(chan struct{})}

@@ -126,7 +126,7 @@ func Start(tb testing.TB, cfg Config) *Cluster {
 	network := simnet.DefaultConfig()
 	network.Latency = cfg.Latency
 	c := &Cluster{
-		t: tb, cfg: cfg, clocks: clocks.Steady(), nodes: make(map[string]*testNode),
+		t: tb, cfg: cfg, clocks: clocks.AllMonotonic(), nodes: make(map[string]*testNode),
 		rand: rand.New(rand.NewPCG(cfg.Seed, 0)),
 	}
 	if cfg.Clocks.Mono != nil {
@@ -141,7 +141,7 @@ func Start(tb testing.TB, cfg Config) *Cluster {
 	}
 	for i := range cfg.Nodes {
 		name := fmt.Sprintf("%s%d", cmp.Or(cfg.NodePrefix, cfg.Name, "n"), i+1)
-		c.nodes[name] = &testNode{hostName: name, nodeID: name, host: c.addHost(name, simnet.AsNode(name)), store: memstore.New()}
+		c.nodes[name] = &testNode{hostName: name, nodeID: name, host: c.addHost(name, simnet.NodeIdentity(name)), store: memstore.New()}
 	}
 	tb.Cleanup(c.Stop)
 	for _, name := range c.Names() {
@@ -210,7 +210,7 @@ func (c *Cluster) Store(name string) *memstore.Store { return c.nodes[name].stor
 func (c *Cluster) NewClientHost(principal string) (network transport.Network, host string) {
 	c.clientHostCount++
 	host = fmt.Sprintf("client-%s%d", cmp.Or(c.cfg.NodePrefix, c.cfg.Name), c.clientHostCount)
-	id := simnet.AsClient(principal)
+	id := simnet.ClientIdentity(principal)
 	return c.newHostNetwork(c.addHost(host, id), id), host
 }
 
@@ -256,7 +256,7 @@ func (c *Cluster) PrepareNode(spec NodeSpec) {
 	spec.Node, spec.Disk = cmp.Or(spec.Node, spec.Host), cmp.Or(spec.Disk, memstore.New())
 	m := c.nodes[spec.Host]
 	if m == nil {
-		m = &testNode{hostName: spec.Host, nodeID: spec.Node, host: c.addHost(spec.Host, simnet.AsNode(spec.Node))}
+		m = &testNode{hostName: spec.Host, nodeID: spec.Node, host: c.addHost(spec.Host, simnet.NodeIdentity(spec.Node))}
 		c.nodes[spec.Host] = m
 	}
 	m.store, m.initialMemberHosts, m.usesOriginalAddress = spec.Disk, spec.InitialMembers, spec.UsesOriginalAddress
@@ -264,10 +264,10 @@ func (c *Cluster) PrepareNode(spec NodeSpec) {
 
 // RotateCertificate gives a node a new certificate, which it uses for new connections.
 func (c *Cluster) RotateCertificate(name, serial string) {
-	m, id := c.nodes[name], simnet.AsNode(name)
-	id.Serial, id.Issued = serial, c.clocks.Wall()
-	m.host.Become(id)
-	m.certificate.Store(&lockstepv1.Certificates{Serial: serial, IssuedS: id.Issued.Unix()})
+	m, id := c.nodes[name], simnet.NodeIdentity(name)
+	id.CertSerial, id.IssuedAt = serial, c.clocks.Wall()
+	m.host.SetIdentity(id)
+	m.certificate.Store(&lockstepv1.Certificates{Serial: serial, IssuedS: id.IssuedAt.Unix()})
 }
 
 // SwapDisk replaces the disk of a node that is not running, and returns the old one. A nil disk
@@ -315,7 +315,7 @@ func (c *Cluster) nodeDeps(m *testNode) nodes.Deps {
 	if c.cfg.HostProblems != nil {
 		hostProblems = func() health.Problems { return c.cfg.HostProblems(m.hostName) }
 	}
-	network := c.newHostNetwork(m.host, simnet.AsNode(m.nodeID))
+	network := c.newHostNetwork(m.host, simnet.NodeIdentity(m.nodeID))
 	if c.cfg.WrapNetwork != nil {
 		network = c.cfg.WrapNetwork(m.hostName, network)
 	}

@@ -29,17 +29,17 @@ func (c *Cluster) setUpTLSNetwork() {
 	cfg := datagrams.DefaultConfig()
 	cfg.Latency = c.cfg.Latency
 	c.tlsNet = tlsNetworkState{
-		ca: certstest.New(c.t), udp: datagrams.New(simnet.Deps{Mono: c.clocks.Mono}, cfg), udpHosts: map[string]*datagrams.Host{},
+		ca: certstest.New(c.t), udp: datagrams.New(simnet.Deps{Clock: c.clocks.Mono}, cfg), udpHosts: map[string]*datagrams.Host{},
 	}
 }
 
 func (c *Cluster) addHost(name string, id simnet.Identity) *simnet.Host {
-	machine := simnet.Machine{Name: name, Who: id}
+	machine := simnet.HostSpec{Name: name, Identity: id}
 	if c.cfg.Transport != "" {
-		c.tlsNet.udpHosts[name] = c.UDPNet().Host(name)
+		c.tlsNet.udpHosts[name] = c.UDPNet().AddHost(name)
 		machine.Address = netip.MustParseAddrPort(c.Address(name)).Addr().String()
 	}
-	return c.net.Add(machine)
+	return c.net.AddHostWithSpec(machine)
 }
 
 // newHostNetwork returns the transport for a new process on the given host.
@@ -47,14 +47,14 @@ func (c *Cluster) newHostNetwork(host *simnet.Host, id simnet.Identity) transpor
 	if c.cfg.Transport == "" {
 		return host
 	}
-	issue, name := c.tlsNet.ca.Client, id.Principal
+	issue, name := c.tlsNet.ca.ClientCredentials, id.Principal
 	if id.Node != "" {
-		issue, name = c.tlsNet.ca.Node, id.Node
+		issue, name = c.tlsNet.ca.NodeCredentials, id.Node
 	}
 	own := issue(c.t, name)
 	network, err := quictcp.New(quictcp.DefaultConfig(c.cfg.Transport), quictcp.Deps{
-		Auth: authn.New(authn.Deps{Credentials: func() *certs.Credentials { return own }, Logger: newLogger()}),
-		UDP:  c.tlsNet.udpHosts[host.Name()].Sockets, TCP: host.Sockets(),
+		Auth:      authn.New(authn.Deps{Credentials: func() *certs.Credentials { return own }, Logger: newLogger()}),
+		ListenUDP: c.tlsNet.udpHosts[host.Name()].ListenPacket, TCPSockets: host.Sockets(),
 	})
 	require.NoError(c.t, err)
 	c.tlsNet.networks = append(c.tlsNet.networks, network)

@@ -29,9 +29,9 @@ var ErrNoResponse = errors.New("peerrpc: no response")
 // StreamManager opens and accepts streams between nodes. *peers.Manager implements it.
 type StreamManager interface {
 	OpenStream(
-		ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
+		ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.StreamPurpose, hello *lockstepv1.Hello,
 	) (*peers.OutboundStream, error)
-	RegisterHandler(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.StreamHandler)
+	RegisterHandler(kind lockstepv1.Hello_Kind, purpose transport.StreamPurpose, h peers.StreamHandler)
 }
 
 // RequestHandler handles requests from other nodes.

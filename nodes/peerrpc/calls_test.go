@@ -70,17 +70,17 @@ func (n *testNode) ReadIndex(done func(*lockstepv1.ReadIndexReply, *lockstepv1.P
 func withNodePair(t *testing.T, f func(t *testing.T, net *simnet.Net, a, b *testNode)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		net := simnet.New(clocks.Steady(), simnet.DefaultConfig())
+		net := simnet.New(clocks.AllMonotonic(), simnet.DefaultConfig())
 		defer net.Close()
 		ctx, cancel := context.WithCancel(context.Background())
 		start := func(name string) *testNode {
-			host := net.Host(name, simnet.AsNode(name))
+			host := net.AddHost(name, simnet.NodeIdentity(name))
 			cfg := peers.DefaultConfig()
 			cfg.Node, cfg.Cluster, cfg.Epoch = name, "c", 1
 			n := &testNode{term: 7, stateLoaded: true, commitIndex: 42}
 			var err error
 			n.peers, err = peers.New(cfg, peers.Deps{
-				Network: host, Clocks: clocks.Steady(), Rand: rand.New(rand.NewPCG(1, 2)), Logger: slog.New(slog.DiscardHandler),
+				Network: host, Clocks: clocks.AllMonotonic(), Rand: rand.New(rand.NewPCG(1, 2)), Logger: slog.New(slog.DiscardHandler),
 				NewWelcome: func() *lockstepv1.Welcome { return &lockstepv1.Welcome{} },
 			})
 			require.NoError(t, err)
@@ -146,7 +146,7 @@ func TestCallBeforeStateIsLoadedGetsNilReply(t *testing.T) {
 	withNodePair(t, func(t *testing.T, _ *simnet.Net, a, b *testNode) {
 		b.stateLoaded = false
 		replies := sendRequest(a, "b", newConfirmRequest(1))
-		clocks.Steady().Mono.Sleep(time.Second)
+		clocks.AllMonotonic().Mono.Sleep(time.Second)
 		require.Len(t, replies, 1, "the request does not stay open")
 		assert.Nil(t, <-replies)
 		b.stateLoaded = true
@@ -177,17 +177,17 @@ func TestFullReplyQueueResetsStream(t *testing.T) {
 		for range 20 {
 			open = append(open, sendRequest(a, "b", newHistoryRequest()))
 		}
-		clocks.Steady().Mono.Sleep(time.Second)
+		clocks.AllMonotonic().Mono.Sleep(time.Second)
 		synctest.Wait()
 		reading := make(chan struct{})
 		a.endpoint.SendRequest("b", newConfirmRequest(1), func(*lockstepv1.PeerReply) { <-reading })
-		clocks.Steady().Mono.Sleep(time.Second)
+		clocks.AllMonotonic().Mono.Sleep(time.Second)
 		require.Len(t, b.deferredSearches, len(open))
 		for _, done := range b.deferredSearches {
 			done(nil, &lockstepv1.Problem{Detail: strings.Repeat("x", 200<<10)})
 		}
 		close(reading)
-		clocks.Steady().Mono.Sleep(time.Second)
+		clocks.AllMonotonic().Mono.Sleep(time.Second)
 		for _, replies := range open {
 			assert.Len(t, replies, 1)
 		}

@@ -89,7 +89,7 @@ type frameMeter struct {
 	isDirectClient bool
 }
 
-// ReserveMemory implements transport.Meter.
+// ReserveMemory implements transport.ReadMeter.
 func (f *frameMeter) ReserveMemory(change int) error {
 	if change <= 0 {
 		f.inbound.Account.AdjustUsage(fairshare.ResourceRequestBytes, int64(change))
@@ -102,7 +102,7 @@ func (f *frameMeter) ReserveMemory(change int) error {
 // large requests cannot delay them.
 const maxHeartbeatFrameBytes = 20 << 10
 
-// OnLargeFrame implements transport.Meter. Large frames are rate-limited even if they fit in the buffer,
+// OnLargeFrame implements transport.ReadMeter. Large frames are rate-limited even if they fit in the buffer,
 // because decoding time is proportional to size.
 func (f *frameMeter) OnLargeFrame(length int) {
 	switch {
@@ -113,7 +113,7 @@ func (f *frameMeter) OnLargeFrame(length int) {
 	}
 }
 
-// SetAwaitingPayload implements transport.Meter. If setting the deadline fails, the next Read returns the error.
+// SetAwaitingPayload implements transport.ReadMeter. If setting the deadline fails, the next Read returns the error.
 func (f *frameMeter) SetAwaitingPayload(awaiting bool) {
 	var deadline time.Time
 	if awaiting {
@@ -164,7 +164,7 @@ func (m *Manager) acceptHello(in *InboundStream) (StreamHandler, *lockstepv1.Pro
 	return m.findHandler(kind, purpose), nil, nil
 }
 
-func (m *Manager) findHandler(kind lockstepv1.Hello_Kind, purpose transport.Purpose) StreamHandler {
+func (m *Manager) findHandler(kind lockstepv1.Hello_Kind, purpose transport.StreamPurpose) StreamHandler {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.handlers[handlerKey{kind, purpose}]

@@ -100,7 +100,7 @@ func (a *streamAcceptor) chargeNewStream(now time.Time) time.Duration {
 // releaseStream frees a stream's resources.
 func (a *streamAcceptor) releaseStream(in *InboundStream, startedAt time.Time) {
 	if in.Account != nil && in.FrameReader != nil {
-		in.FrameReader.Drop()
+		in.FrameReader.ReleaseBuffer()
 	}
 	if now := a.deps.Clocks.Mono.Now(); now.Sub(startedAt) < time.Second {
 		a.shortStreamBucket.Take(shortStreamRateLimit, 1, now)

@@ -17,7 +17,7 @@ func TestStreamCountedUntilFullyClosed(t *testing.T) {
 			a := w.startNode("a")
 			hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion})
 			require.NoError(t, err)
-			_, stream, err := sendRawHello(t, w.dialRaw("x", simnet.AsClient("u"), "a"), transport.PurposeOps, hello)
+			_, stream, err := sendRawHello(t, w.dialRaw("x", simnet.ClientIdentity("u"), "a"), transport.PurposeOps, hello)
 			require.NoError(t, err)
 			go stream.Write(append([]byte("\xff\xff\xff\xff"), make([]byte, more)...)) // the handler half-closes and returns
 			w.advanceTime(time.Second)
@@ -27,7 +27,7 @@ func TestStreamCountedUntilFullyClosed(t *testing.T) {
 			if more == 0 {
 				require.NoError(t, err, "a slow reader gets no reset")
 			} else {
-				require.ErrorIs(t, err, transport.ErrReset)
+				require.ErrorIs(t, err, transport.ErrStreamReset)
 			}
 			w.advanceTime(time.Second)
 			require.Zero(t, a.counters.streams.Load())
@@ -39,7 +39,7 @@ func TestFormerMemberStreamsAreLimited(t *testing.T) {
 	for streams, lasts := range map[int]time.Duration{0: nonMemberConnTimeout, maxNonMemberStreams + 1: 0} {
 		withTestNetwork(t, func(t *testing.T, w *testNetwork) {
 			w.startNode("a")
-			former, member := w.dialRaw("x", simnet.AsNode("former"), "a"), w.dialRaw("y", simnet.AsNode("b"), "a")
+			former, member := w.dialRaw("x", simnet.NodeIdentity("former"), "a"), w.dialRaw("y", simnet.NodeIdentity("b"), "a")
 			for range streams {
 				for _, conn := range []transport.Conn{former, member} {
 					stream, err := conn.OpenStream(t.Context(), transport.PurposeRaft)
@@ -61,7 +61,7 @@ func TestShortStreamLimitSurvivesReconnect(t *testing.T) {
 		debt := account.ChargeOverhead(16<<20, monoClock.Now()) // simulate overhead from earlier connections
 		hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion})
 		require.NoError(t, err)
-		startedAt, conn := monoClock.Now(), w.dialRaw("x", simnet.AsClient("u"), "a")
+		startedAt, conn := monoClock.Now(), w.dialRaw("x", simnet.ClientIdentity("u"), "a")
 		cancelStreams := func(n int) {
 			for range n {
 				_, stream, err := sendRawHello(t, conn, transport.PurposeOps, hello)

@@ -18,7 +18,7 @@ type Credential struct {
 }
 
 func peerCredential(peer transport.Peer) Credential {
-	return Credential{Principal: peer.Principal, Serial: peer.Serial, IssuedAtUnix: peer.Issued.Unix()}
+	return Credential{Principal: peer.Principal, Serial: peer.CertSerial, IssuedAtUnix: peer.IssuedAt.Unix()}
 }
 
 // seenCredentials tracks recently used credentials, so that operators can be warned when a revocation

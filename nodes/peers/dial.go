@@ -49,7 +49,7 @@ func (l *peerLink) monitorAndRenewConn(ctx context.Context, conn transport.Conn)
 			continue
 		}
 		if err := l.dial(ctx, conn); err != nil && ctx.Err() == nil {
-			l.manager.deps.Logger.Warn("failed to renew peer connection", "peer", l.peerID, "expires", conn.Peer().Expires, "error", err)
+			l.manager.deps.Logger.Warn("failed to renew peer connection", "peer", l.peerID, "expires", conn.Peer().ExpiresAt, "error", err)
 		}
 	}
 	switch {
@@ -100,7 +100,7 @@ func (l *peerLink) dial(ctx context.Context, expiring transport.Conn) error {
 		l.manager.counters.dialFailures.Add(1)
 		return err
 	}
-	if expiring != nil && !transport.Outlives(conn, expiring) {
+	if expiring != nil && !transport.ExpiresLater(conn, expiring) {
 		conn.Close("the certificate has not been renewed yet")
 		return nil
 	}

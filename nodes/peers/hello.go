@@ -12,7 +12,7 @@ import (
 )
 
 // SendHello sends a Hello on a new stream and returns the Welcome, which may contain a rejection.
-func SendHello(ctx context.Context, conn transport.Conn, purpose transport.Purpose, hello *lockstepv1.Hello) (*lockstepv1.Welcome, error) {
+func SendHello(ctx context.Context, conn transport.Conn, purpose transport.StreamPurpose, hello *lockstepv1.Hello) (*lockstepv1.Welcome, error) {
 	stream, err := conn.OpenStream(ctx, purpose)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func versionMismatchAdvice(hello *lockstepv1.Hello) string {
 }
 
 // checkHello validates a Hello and returns a problem if the stream must be rejected.
-func (m *Manager) checkHello(peer transport.Peer, hello *lockstepv1.Hello, purpose transport.Purpose) *lockstepv1.Problem {
+func (m *Manager) checkHello(peer transport.Peer, hello *lockstepv1.Hello, purpose transport.StreamPurpose) *lockstepv1.Problem {
 	if hello.GetVersion() != ProtocolVersion {
 		return newProblem(lockstepv1.Code_CODE_INCOMPATIBLE_VERSION,
 			"this node uses protocol version %d, not %d: %s", ProtocolVersion, hello.GetVersion(), versionMismatchAdvice(hello))

@@ -43,7 +43,7 @@ const (
 )
 
 // maxFrameBytes returns the incoming frame size limit for a stream.
-func maxFrameBytes(kind lockstepv1.Hello_Kind, purpose transport.Purpose) int {
+func maxFrameBytes(kind lockstepv1.Hello_Kind, purpose transport.StreamPurpose) int {
 	if kind == lockstepv1.Hello_KIND_PEER && (purpose == transport.PurposeRaft || purpose == transport.PurposeBulk) {
 		return transport.MaxFrame
 	}

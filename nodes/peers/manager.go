@@ -50,7 +50,7 @@ type Manager struct {
 
 type handlerKey struct {
 	kind    lockstepv1.Hello_Kind
-	purpose transport.Purpose
+	purpose transport.StreamPurpose
 }
 
 // New returns a Manager. It does nothing until Serve or SetMembers is called. The caller must close
@@ -75,7 +75,7 @@ func New(cfg Config, deps Deps) (*Manager, error) {
 		linksByNode:         make(map[string]*peerLink),
 		conns:               make(map[ClientConn]struct{}),
 		rand:                deps.Rand,
-		writerPool:          transport.WorkerPool{Yields: true},
+		writerPool:          transport.WorkerPool{YieldBeforeWork: true},
 		rejections: rejectionTracker{
 			clock: deps.Clocks.Mono, logger: deps.Logger, countsByCode: make(map[lockstepv1.Code]uint64),
 		},
@@ -89,7 +89,7 @@ func (m *Manager) SetIdentity(i IdentityManager) { m.identity = i }
 
 // RegisterHandler registers h for streams of the given kind and purpose. It must be called before Serve and
 // SetMembers, and panics on duplicate registration.
-func (m *Manager) RegisterHandler(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h StreamHandler) {
+func (m *Manager) RegisterHandler(kind lockstepv1.Hello_Kind, purpose transport.StreamPurpose, h StreamHandler) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key := handlerKey{kind, purpose}
@@ -250,7 +250,7 @@ func (m *Manager) RedialNow() {
 // ctx is canceled. If the last dial failed, it returns ErrNotConnected immediately. If the peer
 // rejects the stream, the first Read returns the rejection.
 func (m *Manager) OpenStream(
-	ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
+	ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.StreamPurpose, hello *lockstepv1.Hello,
 ) (*OutboundStream, error) {
 	l, err := m.findLink(node)
 	if err != nil {

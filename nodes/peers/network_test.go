@@ -37,7 +37,7 @@ func withTestNetwork(t *testing.T, f func(t *testing.T, w *testNetwork)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := &testNetwork{
-			t: t, net: simnet.New(clocks.Steady(), simnet.DefaultConfig()),
+			t: t, net: simnet.New(clocks.AllMonotonic(), simnet.DefaultConfig()),
 			managers: make(map[string]*Manager), identities: make(map[string]*fakeIdentity), logHandler: slog.DiscardHandler,
 		}
 		defer w.net.Close()
@@ -58,9 +58,9 @@ func (w *testNetwork) startNode(name string, change ...func(*Config)) *Manager {
 	for _, f := range change {
 		f(&cfg)
 	}
-	host := w.net.Host(name, simnet.AsNode(name))
+	host := w.net.AddHost(name, simnet.NodeIdentity(name))
 	m, err := New(cfg, Deps{
-		Network: host, Clocks: clocks.Steady(), Rand: rand.New(rand.NewPCG(1, 2)),
+		Network: host, Clocks: clocks.AllMonotonic(), Rand: rand.New(rand.NewPCG(1, 2)),
 		Logger: slog.New(w.logHandler).With("node", name),
 		NewWelcome: func() *lockstepv1.Welcome {
 			return &lockstepv1.Welcome{Leader: &lockstepv1.Member{Node: "n1"}}
@@ -175,13 +175,13 @@ func openRaftStream(ctx context.Context, m *Manager, to string) (*OutboundStream
 // dialRaw connects to a node using the given identity, without going through a Manager.
 func (w *testNetwork) dialRaw(name string, who simnet.Identity, to string) transport.Conn {
 	w.t.Helper()
-	conn, err := w.net.Host(name, who).Dial(w.t.Context(), to+":1")
+	conn, err := w.net.AddHost(name, who).Dial(w.t.Context(), to+":1")
 	require.NoError(w.t, err)
 	return conn
 }
 
 // sendRawHello opens a stream and sends the given bytes as its first frame.
-func sendRawHello(t *testing.T, conn transport.Conn, purpose transport.Purpose, first []byte) (*lockstepv1.Welcome, transport.Stream, error) {
+func sendRawHello(t *testing.T, conn transport.Conn, purpose transport.StreamPurpose, first []byte) (*lockstepv1.Welcome, transport.Stream, error) {
 	t.Helper()
 	stream, err := conn.OpenStream(t.Context(), purpose)
 	require.NoError(t, err)

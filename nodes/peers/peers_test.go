@@ -39,7 +39,7 @@ func TestOneConnectionServesBothDirections(t *testing.T) {
 				out.Stream.Reset()
 			}
 		}
-		require.Equal(t, 1, w.net.Connections("a", "b"))
+		require.Equal(t, 1, w.net.CountConnections("a", "b"))
 		require.EqualValues(t, 1, a.Stats().Dials)
 		require.EqualValues(t, 0, b.Stats().Dials, "the lower id dials")
 		require.Equal(t, map[string]bool{"b": true}, a.Stats().ConnectedByNode)
@@ -55,7 +55,7 @@ func TestSimultaneousDialKeepsOneConnection(t *testing.T) {
 		w.net.SetLatency("b", "a", 20*time.Millisecond)
 		w.setAllMembers()
 		w.advanceTime(10 * time.Second)
-		require.Equal(t, 1, w.net.Connections("a", "b"))
+		require.Equal(t, 1, w.net.CountConnections("a", "b"))
 		for from, to := range map[*Manager]string{a: "b", b: "a"} {
 			out, err := openRaftStream(t.Context(), from, to)
 			require.NoError(t, err)
@@ -85,7 +85,7 @@ func TestLostConnectionCancelsStreamsAndRedials(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, out.IsConnAlive())
 		w.net.CutConnections("a", "b")
-		require.ErrorIs(t, <-cancelled, transport.ErrLost)
+		require.ErrorIs(t, <-cancelled, transport.ErrConnLost)
 		synctest.Wait() // each side detects the reset independently
 		require.False(t, out.IsConnAlive())
 		_, err = out.Read()
@@ -236,7 +236,7 @@ func TestNodeWithoutDataReportsPeerEpoch(t *testing.T) {
 			w.startNode("b", func(c *Config) { c.Epoch = 9 })
 			hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion})
 			require.NoError(t, err)
-			early := w.dialRaw("client", simnet.AsClient("ci"), name)
+			early := w.dialRaw("client", simnet.ClientIdentity("ci"), name)
 			welcome, _, err := sendRawHello(t, early, transport.PurposeOps, hello)
 			require.NoError(t, err)
 			require.EqualValues(t, 1, welcome.GetEpoch())
@@ -244,7 +244,7 @@ func TestNodeWithoutDataReportsPeerEpoch(t *testing.T) {
 			w.setAllMembers()
 			w.advanceTime(5 * time.Second)
 			assert.Error(t, early.Context().Err(), "it has to learn the epoch")
-			welcome, _, err = sendRawHello(t, w.dialRaw("later", simnet.AsClient("ci"), name), transport.PurposeOps, hello)
+			welcome, _, err = sendRawHello(t, w.dialRaw("later", simnet.ClientIdentity("ci"), name), transport.PurposeOps, hello)
 			require.NoError(t, err)
 			assert.EqualValues(t, 9, welcome.GetEpoch())
 		})
@@ -274,7 +274,7 @@ func TestUnrestoredNodeReportsOldEpoch(t *testing.T) {
 			hello, err := transport.AppendMessage(nil,
 				&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion, Epoch: c.epoch, ClusterId: c.id})
 			require.NoError(t, err)
-			welcome, _, err := sendRawHello(t, w.dialRaw(name, simnet.AsClient("ci"), "a"), transport.PurposeOps, hello)
+			welcome, _, err := sendRawHello(t, w.dialRaw(name, simnet.ClientIdentity("ci"), "a"), transport.PurposeOps, hello)
 			require.NoError(t, err)
 			assert.Equal(t, c.response, welcome.GetEpoch(), name)
 			assert.Equal(t, c.response != max(c.epoch, 1), welcome.GetProblem() != nil, name)

@@ -25,10 +25,10 @@ func TestHelloValidationRejectsStreams(t *testing.T) {
 	client := func() *lockstepv1.Hello {
 		return &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion}
 	}
-	node, user := simnet.AsNode("x"), simnet.AsClient("operator")
+	node, user := simnet.NodeIdentity("x"), simnet.ClientIdentity("operator")
 	for name, c := range map[string]struct {
 		who         simnet.Identity
-		purpose     transport.Purpose
+		purpose     transport.StreamPurpose
 		hello       *lockstepv1.Hello
 		change      func(h *lockstepv1.Hello)
 		code        lockstepv1.Code
@@ -148,7 +148,7 @@ func TestMalformedHellosAreRejected(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withTestNetwork(t, func(t *testing.T, w *testNetwork) {
 				w.startNode("a")
-				conn := w.dialRaw("x", simnet.AsClient("u"), "a")
+				conn := w.dialRaw("x", simnet.ClientIdentity("u"), "a")
 				welcome, _, err := sendRawHello(t, conn, transport.PurposeOps, c.first)
 				require.NoError(t, err)
 				require.Equal(t, lockstepv1.Code_CODE_INVALID, welcome.GetProblem().GetCode())
@@ -159,10 +159,10 @@ func TestMalformedHellosAreRejected(t *testing.T) {
 	t.Run("too slow", func(t *testing.T) {
 		withTestNetwork(t, func(t *testing.T, w *testNetwork) {
 			w.startNode("a")
-			conn := w.dialRaw("x", simnet.AsClient("u"), "a")
+			conn := w.dialRaw("x", simnet.ClientIdentity("u"), "a")
 			begun := monoClock.Now()
 			_, _, err := sendRawHello(t, conn, transport.PurposeOps, []byte{0, 0})
-			require.ErrorIs(t, err, transport.ErrReset)
+			require.ErrorIs(t, err, transport.ErrStreamReset)
 			require.Equal(t, helloTimeout, monoClock.Since(begun))
 		})
 	})
@@ -185,7 +185,7 @@ func TestOpenReturnsPeerRejection(t *testing.T) {
 func TestStreamsPerConnectionAreLimited(t *testing.T) {
 	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
 		a := w.startNode("a", func(c *Config) { c.MaxStreams = 2 })
-		conn := w.dialRaw("x", simnet.AsClient("u"), "a")
+		conn := w.dialRaw("x", simnet.ClientIdentity("u"), "a")
 		hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion})
 		require.NoError(t, err)
 		var streams []transport.Stream
@@ -211,7 +211,7 @@ func TestShortStreamsAreThrottled(t *testing.T) {
 	for _, keeps := range []bool{true, false} {
 		withTestNetwork(t, func(t *testing.T, w *testNetwork) {
 			w.startNode("a")
-			conn := w.dialRaw("x", simnet.AsClient("u"), "a")
+			conn := w.dialRaw("x", simnet.ClientIdentity("u"), "a")
 			hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion})
 			require.NoError(t, err)
 			startedAt := monoClock.Now()
@@ -238,9 +238,9 @@ func TestShortStreamsAreThrottled(t *testing.T) {
 func TestConnectionsAreLimited(t *testing.T) {
 	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
 		w.startNode("a", func(c *Config) { c.ShareLimits[fairshare.ResourceConnections] = 1 })
-		w.dialRaw("x", simnet.AsClient("u"), "a")
+		w.dialRaw("x", simnet.ClientIdentity("u"), "a")
 		w.advanceTime(time.Second)
-		second := w.dialRaw("y", simnet.AsClient("u"), "a")
+		second := w.dialRaw("y", simnet.ClientIdentity("u"), "a")
 		<-second.Context().Done()
 		require.ErrorContains(t, context.Cause(second.Context()), "limit for connections on this node")
 	})

@@ -76,7 +76,7 @@ func (s *Server) requireOperator(client *transport.Peer, reason string) error {
 	}
 	s.writeAuditRecord(audit.Record{
 		Action: audit.ActionRejected, Principal: client.Principal, Host: client.Address, Reason: err.Error(),
-		Address: client.Address, Credential: client.Serial,
+		Address: client.Address, Credential: client.CertSerial,
 	})
 	return notPermittedError(err.Error())
 }
@@ -105,7 +105,7 @@ func (s *Server) writeBackup(w io.Writer, client *transport.Peer) (backup.Header
 	defer func() { <-s.backupLock }()
 	if client != nil {
 		s.writeAuditRecord(audit.Record{
-			Action: audit.ActionBackupSent, Principal: client.Principal, Host: client.Address, Address: client.Address, Credential: client.Serial,
+			Action: audit.ActionBackupSent, Principal: client.Principal, Host: client.Address, Address: client.Address, Credential: client.CertSerial,
 		})
 	}
 	view := s.replica.View()

@@ -21,7 +21,7 @@ type Caller struct {
 	conn   *clientConn
 	sink   frameSink
 	// streamPurpose is the stream type, either ops or heartbeats. The relay uses the same type.
-	streamPurpose transport.Purpose
+	streamPurpose transport.StreamPurpose
 	// gatewayInbox is the sink for callers created by Admit. It is nil for streams.
 	gatewayInbox *gatewayInbox
 	// meteredSink is the stream's sink if request metrics are enabled, and nil otherwise.
@@ -130,7 +130,7 @@ func (c *Caller) disconnectOnSendError(err error) {
 	if err == nil || c.sink.Err() != nil {
 		return // nothing failed, or the caller has already ended
 	}
-	if errors.Is(err, transport.ErrFull) {
+	if errors.Is(err, transport.ErrQueueFull) {
 		err = errSendBufferFull
 	}
 	c.server.logger.Warn("disconnected client", "principal", c.Principal(), "reason", err)

@@ -74,7 +74,7 @@ func (q *request) proposeCommand() error { return q.proposeWithCompletion(q) }
 
 func (q *request) proposeWithCompletion(done propose.Completion) error {
 	caller := propose.Caller{Principal: q.Principal(), RateQuota: q.conn.currentAccess(q.server).quota.Requests, BatchInfo: q.traceSpan.BatchInfo(), Credentials: q}
-	caller.CommandOrigin = replica.CommandOrigin{RelayNode: q.conn.key.relayNode, ClientAddress: q.conn.peer.Address, Credential: q.conn.peer.Serial}
+	caller.CommandOrigin = replica.CommandOrigin{RelayNode: q.conn.key.relayNode, ClientAddress: q.conn.peer.Address, Credential: q.conn.peer.CertSerial}
 	caller.IsThrottled = caller.RateQuota > 0 && q.server.quotaLimiter.isNearlyExhausted(caller.Principal, caller.RateQuota, q.server.clocks.Mono.Now())
 	q.registerInFlight()
 	err := q.leadership.Submit(q.ctx, caller, q.command, done)

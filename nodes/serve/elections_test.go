@@ -36,7 +36,7 @@ func (joinedClusterStub) NotReadyReason() error { return nil }
 
 func TestRequestsWaitInEveryElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		steady := clocks.Steady()
+		steady := clocks.AllMonotonic()
 		raft := &fakeLeaderRaft{}
 		s := &Server{
 			identity: NodeIdentity{Node: "n1"}, raft: raft, cluster: joinedClusterStub{}, clocks: steady, leaderChangedCh: make(chan struct{}),

@@ -23,7 +23,7 @@ const encodeCostPerByte = 20 * time.Nanosecond
 func (c *Caller) PreAuthorize(ctx context.Context, name protoreflect.Name, bytes int64) error {
 	q := &request{Caller: c, ctx: ctx, spec: requestSpecs[name]}
 	if q.spec == nil || q.spec.access != accessOperatorOnly && q.spec.access != accessAnyPermission {
-		if bytes <= transport.OrdinaryFrame {
+		if bytes <= transport.LargeFrameThreshold {
 			return nil
 		}
 		q.spec = largeRequestSpec
@@ -88,7 +88,7 @@ func (c *Caller) ThrottleLargeRequest(ctx context.Context, bytes int) error {
 // chargeRequestBytes charges a large request to the principal's bandwidth limit, and returns how long the
 // request must wait.
 func (c *Caller) chargeRequestBytes(bytes int) time.Duration {
-	if bytes <= transport.OrdinaryFrame {
+	if bytes <= transport.LargeFrameThreshold {
 		return 0
 	}
 	return c.conn.usageAccount.ChargeRequestBytes(bytes, c.server.clocks.Mono.Now())
@@ -102,7 +102,7 @@ func (c *Caller) ChargeOverhead(bytes int) time.Duration {
 
 // ChargeEncoding charges the principal for the CPU time needed to encode a large response.
 func (c *Caller) ChargeEncoding(bytes int) {
-	if bytes > transport.OrdinaryFrame {
+	if bytes > transport.LargeFrameThreshold {
 		c.conn.usageAccount.SettleCPUTime(time.Duration(bytes)*encodeCostPerByte, 0, c.server.clocks.Mono.Now())
 	}
 }
@@ -111,7 +111,7 @@ func (c *Caller) ChargeEncoding(bytes int) {
 // unread data, it returns a *ProblemError without calling send.
 func (c *Caller) WithResponseMemory(bytes int, send func()) error {
 	c.ChargeEncoding(bytes)
-	if account := c.conn.usageAccount; bytes > transport.OrdinaryFrame {
+	if account := c.conn.usageAccount; bytes > transport.LargeFrameThreshold {
 		if err := account.Allocate(fairshare.ResourceResponseBytes, int64(bytes)); err != nil {
 			return &ProblemError{exhaustedProblem(err)}
 		}

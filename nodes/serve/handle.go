@@ -102,7 +102,7 @@ func (c *Caller) submitFromGateway(ctx context.Context, f *lockstepv1.ClientFram
 	if err != nil {
 		return &ProblemError{invalidProblem("invalid request: %v", err)}
 	}
-	payload = payload[transport.FrameHeader:]
+	payload = payload[transport.FrameHeaderSize:]
 	if len(payload) > peers.MaxClientFrameBytes {
 		return &ProblemError{invalidProblem("request is too large: %d bytes (max %d)", len(payload), peers.MaxClientFrameBytes)}
 	}

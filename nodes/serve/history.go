@@ -47,7 +47,7 @@ func (q *request) auditIfForbidden(rejected *engine.Rejected) {
 	}
 	r := audit.Record{
 		Action: audit.ActionRejected, Principal: q.Principal(), Path: cmp.Or(path, q.readPath), Reason: rejected.Detail, RelayNode: q.conn.key.relayNode,
-		Address: q.conn.peer.Address, Credential: q.conn.peer.Serial,
+		Address: q.conn.peer.Address, Credential: q.conn.peer.CertSerial,
 	}
 	if !q.conn.isRelayed {
 		r.Host = q.conn.peer.Address

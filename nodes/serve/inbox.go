@@ -108,7 +108,7 @@ func (in *gatewayInbox) TryEnqueueMessage(frame proto.Message) error {
 		return nil
 	}
 	if in.queuedEventBytes >= maxUnsentBytes {
-		return transport.ErrFull
+		return transport.ErrQueueFull
 	}
 	in.events = append(in.events, f)
 	in.adjustQueuedBytes(proto.Size(f))

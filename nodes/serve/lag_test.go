@@ -26,7 +26,7 @@ func (c fakeCommitRaft) CommitIndex() uint64 { return c.commitIndex }
 func TestLagUsesHighestKnownCommit(t *testing.T) {
 	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason error) { t.Fatal(reason) })
 	require.NoError(t, err)
-	s := &Server{raft: fakeCommitRaft{commitIndex: 5}, replica: r, clocks: clocks.Steady()}
+	s := &Server{raft: fakeCommitRaft{commitIndex: 5}, replica: r, clocks: clocks.AllMonotonic()}
 	s.updateLag(&lockstepv1.ReadIndexReply{Index: 3})
 	require.EqualValues(t, 5, s.lastKnownLag().Entries, "entries have arrived since the last ReadIndex")
 	s.updateLag(&lockstepv1.ReadIndexReply{Index: 8})

@@ -151,7 +151,7 @@ type deadlineWriter struct {
 }
 
 func (p deadlineWriter) Write(data []byte) (written int, err error) {
-	if eager, ok := p.Stream.(transport.EagerWriter); ok && eager.TryWrite(data) {
+	if eager, ok := p.Stream.(transport.NonBlockingWriter); ok && eager.TryWrite(data) {
 		return len(data), nil
 	}
 	for err == nil && written < len(data) {

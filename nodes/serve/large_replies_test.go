@@ -78,7 +78,7 @@ func newTestRequest(t *testing.T, c *Caller, f *lockstepv1.ClientFrame) *request
 func TestLockWithMaxHoldersFitsSendBuffer(t *testing.T) {
 	r, path, holders := newReplicaWithMaxHolders(t)
 	in, out := io.Pipe()
-	s, account := &Server{replica: r, clocks: clocks.Steady()}, fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
+	s, account := &Server{replica: r, clocks: clocks.AllMonotonic()}, fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 	c := s.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
 	defer c.sink.disconnect(io.ErrClosedPipe)
 	defer in.Close()
@@ -102,7 +102,7 @@ func TestLockWithMaxHoldersFitsSendBuffer(t *testing.T) {
 // reads are rejected until it drains the backlog. Other principals are unaffected.
 func TestUnreadResponseMemoryIsLimited(t *testing.T) {
 	r, path, _ := newReplicaWithMaxHolders(t)
-	s := &Server{replica: r, clocks: clocks.Steady(), accessControl: everyoneIsOperator{}, largeReplySlots: fairshare.NewFairSemaphore(maxConcurrentLargeReplies())}
+	s := &Server{replica: r, clocks: clocks.AllMonotonic(), accessControl: everyoneIsOperator{}, largeReplySlots: fairshare.NewFairSemaphore(maxConcurrentLargeReplies())}
 	shares := fairshare.New(fairshare.DefaultLimits(), neverOperator)
 	sendRead := func(principal string) *lockstepv1.Problem {
 		account := shares.RefAccount(principal)

@@ -20,7 +20,7 @@ func changeMember(q *request) {
 				what += ", which may not have taken effect"
 			}
 			q.server.writeAuditRecord(audit.Record{
-				Address: q.conn.peer.Address, Credential: q.conn.peer.Serial, Host: change.GetHost(),
+				Address: q.conn.peer.Address, Credential: q.conn.peer.CertSerial, Host: change.GetHost(),
 				Action: audit.ActionMembersChanged, Principal: q.Principal(), Client: change.GetClientLabel(), Reason: what, RelayNode: q.conn.key.relayNode,
 			})
 		}

@@ -108,7 +108,7 @@ func (s *Server) refConnForStream(ctx context.Context, in *peers.InboundStream) 
 	if h := in.Hello; h.GetKind() == lockstepv1.Hello_KIND_RELAY {
 		client := transport.Peer{
 			Principal: h.GetRelayedPrincipal(), Address: h.GetRelayedAddress(),
-			Serial: h.GetRelayedSerial(), Issued: time.Unix(h.GetRelayedIssuedS(), 0),
+			CertSerial: h.GetRelayedSerial(), IssuedAt: time.Unix(h.GetRelayedIssuedS(), 0),
 		}
 		return s.clientConns.refConn(connKey{relayNode: h.GetFromNode(), connID: h.GetRelayedConnection(), principal: client.Principal}, client, in.Account)
 	}

@@ -33,7 +33,7 @@ const (
 
 // Authenticate returns the peer that a password identifies. See nodes.Node.Authenticate for the contract.
 func (s *Server) Authenticate(ctx context.Context, user, text, address string) (transport.Peer, error) {
-	id, ok := password.ID(text)
+	id, ok := password.ParseID(text)
 	if !ok {
 		return transport.Peer{}, notPermittedError(wrongPasswordMessage)
 	}
@@ -67,7 +67,7 @@ func (s *Server) verifyPassword(attempt loginAttempt) (transport.Peer, error) {
 		return transport.Peer{}, notPermittedError(wrongPasswordMessage)
 	}
 	peer := transport.Peer{
-		Principal: p.Principal, Address: attempt.address, Transport: transport.TCP, Serial: passwordSerialPrefix + p.ID, Issued: time.Unix(p.Issued, 0),
+		Principal: p.Principal, Address: attempt.address, Transport: transport.TCP, CertSerial: passwordSerialPrefix + p.ID, IssuedAt: time.Unix(p.Issued, 0),
 	}
 	if err := s.checkPasswordUsable(list, p.ID, peer); err != nil {
 		return transport.Peer{}, notPermittedError(err.Error())
@@ -101,7 +101,7 @@ func (s *Server) refreshACL(ctx context.Context) error {
 
 // passwordIDOf returns the ID of the password that a peer authenticated with, if any.
 func passwordIDOf(peer transport.Peer) (id string, usesPassword bool) {
-	return strings.CutPrefix(peer.Serial, passwordSerialPrefix)
+	return strings.CutPrefix(peer.CertSerial, passwordSerialPrefix)
 }
 
 func (s *Server) checkPasswordUsable(list *authz.ACL, id string, peer transport.Peer) error {

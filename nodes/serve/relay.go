@@ -34,7 +34,7 @@ type leaderRelay struct {
 }
 
 // openRelay opens a stream to the leader on behalf of a client.
-func (s *Server) openRelay(ctx context.Context, c *clientConn, purpose transport.Purpose) (*leaderRelay, *lockstepv1.Problem) {
+func (s *Server) openRelay(ctx context.Context, c *clientConn, purpose transport.StreamPurpose) (*leaderRelay, *lockstepv1.Problem) {
 	node, _ := s.raft.Leader()
 	switch node {
 	case "":
@@ -54,7 +54,7 @@ func (s *Server) openRelay(ctx context.Context, c *clientConn, purpose transport
 	defer cancel()
 	out, err := s.peers.OpenStream(ctx, node, lockstepv1.Hello_KIND_RELAY, purpose, &lockstepv1.Hello{
 		RelayedPrincipal: c.key.principal, RelayedConnection: c.localID, RelayedAddress: c.peer.Address,
-		RelayedSerial: c.peer.Serial, RelayedIssuedS: c.peer.Issued.Unix(),
+		RelayedSerial: c.peer.CertSerial, RelayedIssuedS: c.peer.IssuedAt.Unix(),
 	})
 	if err != nil {
 		c.usageAccount.AdjustUsage(fairshare.ResourceRelays, -1)

@@ -20,8 +20,8 @@ import (
 // unreachablePeers is a network on which no stream can be opened.
 type unreachablePeers struct{ PeerManager }
 
-func (unreachablePeers) OpenStream(context.Context, string, lockstepv1.Hello_Kind, transport.Purpose, *lockstepv1.Hello) (*peers.OutboundStream, error) {
-	return nil, transport.ErrLost
+func (unreachablePeers) OpenStream(context.Context, string, lockstepv1.Hello_Kind, transport.StreamPurpose, *lockstepv1.Hello) (*peers.OutboundStream, error) {
+	return nil, transport.ErrConnLost
 }
 
 func TestFailedRelayIsNotCharged(t *testing.T) {
@@ -61,7 +61,7 @@ func TestRelayClosesOnlyOnLeaderChange(t *testing.T) {
 func TestRelayedHeartbeatOverLimitIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent bytes.Buffer
-		s, account := &Server{raft: &fakeLeaderRaft{}, clocks: clocks.Steady()}, fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
+		s, account := &Server{raft: &fakeLeaderRaft{}, clocks: clocks.AllMonotonic()}, fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 		c := s.newCaller(&clientConn{usageAccount: account, isRelayed: true}, writerSink{transport.NewFrameWriter(&sent, maxUnsentBytes)})
 		defer c.sink.disconnect(io.ErrClosedPipe)
 		for range cap(c.readSlots) {

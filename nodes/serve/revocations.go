@@ -24,9 +24,9 @@ const (
 
 func credentialOf(peer transport.Peer) authz.Credential {
 	if id, usesPassword := passwordIDOf(peer); usesPassword {
-		return authz.Credential{Principal: peer.Principal, PasswordID: id, IssuedAt: peer.Issued.Unix()}
+		return authz.Credential{Principal: peer.Principal, PasswordID: id, IssuedAt: peer.IssuedAt.Unix()}
 	}
-	return authz.Credential{Principal: peer.Principal, Serial: peer.Serial, IssuedAt: peer.Issued.Unix()}
+	return authz.Credential{Principal: peer.Principal, Serial: peer.CertSerial, IssuedAt: peer.IssuedAt.Unix()}
 }
 
 // setACL proposes an access control list, unless its revocations would lock out operators or nodes.
@@ -56,7 +56,7 @@ func (q *request) checkRevocations(c *engine.SetACL) *engine.Rejected {
 	// Clients may revoke the password that they are using, for example after a leak.
 	if revocation, revoked := added.FindRevocation(credentialOf(q.conn.peer)); revoked && revocation.Password == "" {
 		return rejectf("this would permanently revoke the credential that you are using (%q, issued at %s): "+
-			"switch to a new one, and revoke only those issued before it", q.Principal(), q.conn.peer.Issued.UTC().Format(time.RFC3339))
+			"switch to a new one, and revoke only those issued before it", q.Principal(), q.conn.peer.IssuedAt.UTC().Format(time.RFC3339))
 	}
 	return q.server.accessControl.CheckMemberRevocations(q.ctx, added, c.AllowLockout)
 }
@@ -113,7 +113,7 @@ func (s *Server) FindCredentials(find *lockstepv1.RevokedCertificate) *lockstepv
 		}
 	}
 	for c, connections := range s.peers.ConnectionsByCredential() {
-		add(credentialOf(transport.Peer{Principal: c.Principal, Serial: c.Serial, Issued: time.Unix(c.IssuedAtUnix, 0)}), connections, false /* own */)
+		add(credentialOf(transport.Peer{Principal: c.Principal, CertSerial: c.Serial, IssuedAt: time.Unix(c.IssuedAtUnix, 0)}), connections, false /* own */)
 	}
 	slices.SortFunc(out.GetCredentials(), func(a, b *lockstepv1.Credential) int {
 		return cmp.Or(cmp.Compare(b.GetConnections(), a.GetConnections()), cmp.Compare(b.GetIssued(), a.GetIssued()))

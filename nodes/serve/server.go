@@ -36,9 +36,9 @@ type NodeIdentity struct {
 // PeerManager opens and accepts streams and tracks gateway clients. *peers.Manager implements it.
 type PeerManager interface {
 	OpenStream(
-		ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
+		ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.StreamPurpose, hello *lockstepv1.Hello,
 	) (*peers.OutboundStream, error)
-	RegisterHandler(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.StreamHandler)
+	RegisterHandler(kind lockstepv1.Hello_Kind, purpose transport.StreamPurpose, h peers.StreamHandler)
 	AdmitClient(c peers.ClientConn) (account *fairshare.Account, leave func(), rejected *lockstepv1.Problem)
 	RejectionReason(node string) error
 	IsConnected(node string) bool

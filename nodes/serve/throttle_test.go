@@ -21,7 +21,7 @@ import (
 )
 
 // monoClock runs in virtual time inside a synctest bubble.
-var monoClock = clocks.Steady().Mono
+var monoClock = clocks.AllMonotonic().Mono
 
 type nobodyIsOperator struct{ AccessController }
 
@@ -30,7 +30,7 @@ func (nobodyIsOperator) IsOperator(string) bool { return false }
 // newRequestFactory returns a function that creates requests for one principal, each on a separate stream.
 func newRequestFactory(t *testing.T) (stream func(ctx context.Context) *request) {
 	t.Helper()
-	s := &Server{accessControl: nobodyIsOperator{}, largeReplySlots: fairshare.NewFairSemaphore(1), clocks: clocks.Steady()}
+	s := &Server{accessControl: nobodyIsOperator{}, largeReplySlots: fairshare.NewFairSemaphore(1), clocks: clocks.AllMonotonic()}
 	account := fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 	return func(ctx context.Context) *request {
 		o := &request{ctx: ctx, Caller: s.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewFrameWriter(io.Discard, maxUnsentBytes)})}

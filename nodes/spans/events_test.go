@@ -16,7 +16,7 @@ import (
 func TestWaitSpanLinksRequireReadPermission(t *testing.T) {
 	for principal, links := range map[string]int{"ops": 1, "team": 0} {
 		r, e := newTestRecorder(), engine.New(engine.DefaultConfig(1))
-		tracer := spans.New(r.provider, clocks.Steady(), func() bool { return true })
+		tracer := spans.New(r.provider, clocks.AllMonotonic(), func() bool { return true })
 		request := func(n uint64) engine.Request { return engine.Request{Session: 1, Sequence: n} }
 		source := func() *engine.Source {
 			return &engine.Source{TraceContext: string(newAcquireFrame(r.startJobTrace(t)).GetTraceContext())}

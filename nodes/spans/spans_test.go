@@ -134,7 +134,7 @@ func newAcquireFrame(job context.Context) *lockstepv1.ClientFrame {
 func TestSpanBudgetIsPerPrincipal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTestRecorder()
-		tracer := spans.New(r.provider, clocks.Steady(), nil)
+		tracer := spans.New(r.provider, clocks.AllMonotonic(), nil)
 		flood := func(job context.Context, principal string) (sampled int) {
 			for range spans.MaxSpansPerSecond {
 				c := &engine.Acquire{Path: "/a"}
@@ -151,7 +151,7 @@ func TestSpanBudgetIsPerPrincipal(t *testing.T) {
 		assert.Equal(t, 100, flood(t.Context(), "busy"), "the node's own traces leave half")
 		assert.Equal(t, 100, flood(r.startJobTrace(t), "busy"))
 		assert.Equal(t, 200, flood(r.startJobTrace(t), "other"))
-		<-clocks.Steady().Mono.After(time.Second)
+		<-clocks.AllMonotonic().Mono.After(time.Second)
 		assert.Equal(t, 200, flood(r.startJobTrace(t), "busy"))
 	})
 }

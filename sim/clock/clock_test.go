@@ -116,7 +116,7 @@ type singleStreamNetwork struct {
 }
 
 func (n singleStreamNetwork) Dial(context.Context, string) (transport.Conn, error) { return n, nil }
-func (n singleStreamNetwork) OpenStream(context.Context, transport.Purpose) (transport.Stream, error) {
+func (n singleStreamNetwork) OpenStream(context.Context, transport.StreamPurpose) (transport.Stream, error) {
 	return n.stream, nil
 }
 

@@ -20,7 +20,7 @@ var (
 	funcNameNoisePattern = regexp.MustCompile(`(\.func|\.gowrap|-range)\d.*|\[\.\.\.\]|[(*)]`)
 )
 
-// CountGoroutines counts each process's goroutines, using names like "go:transport/tcp.conn.run". The name
+// CountGoroutines counts each process's goroutines, using names like "go:transport/tcp.conn.readLoop". The name
 // is the outermost function in this module that does not match skip. Function literals are attributed
 // to the enclosing function.
 func CountGoroutines(skip func(name string) bool) map[string]Counts {

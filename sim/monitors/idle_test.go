@@ -19,7 +19,7 @@ type idleConn struct {
 	expiresAt time.Time
 }
 
-func (c idleConn) Peer() transport.Peer   { return transport.Peer{Expires: c.expiresAt} }
+func (c idleConn) Peer() transport.Peer   { return transport.Peer{ExpiresAt: c.expiresAt} }
 func (idleConn) Context() context.Context { return context.Background() }
 
 func TestOneExtraClientTimerIsALeak(t *testing.T) {

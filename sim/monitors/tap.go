@@ -13,7 +13,7 @@ type StreamEnd struct {
 	PeerIdentity transport.Peer
 	// ProcessID and ConnID identify the local process and connection. Both are unique within a run.
 	ProcessID, ConnID uint64
-	Purpose           transport.Purpose
+	Purpose           transport.StreamPurpose
 	// IsOpener is true on the side that opened the stream.
 	IsOpener bool
 	// DialAddress is "" for inbound connections.
@@ -82,13 +82,13 @@ func (s *messageSplitter) split(p []byte, yield func(payload []byte)) {
 	const continuationBit = 1 << 31
 	s.partialFrame = append(s.partialFrame, p...)
 	unread := s.partialFrame
-	for len(unread) >= transport.FrameHeader {
+	for len(unread) >= transport.FrameHeaderSize {
 		header := binary.BigEndian.Uint32(unread)
-		end := transport.FrameHeader + int(header&^continuationBit)
+		end := transport.FrameHeaderSize + int(header&^continuationBit)
 		if len(unread) < end {
 			break
 		}
-		s.partialMessage = append(s.partialMessage, unread[transport.FrameHeader:end]...)
+		s.partialMessage = append(s.partialMessage, unread[transport.FrameHeaderSize:end]...)
 		unread = unread[end:]
 		if header&continuationBit == 0 {
 			yield(s.partialMessage)

@@ -29,40 +29,40 @@ const (
 )
 
 // WrapSecurity wraps s so that the monitor can observe each connection's frames.
-func (t *TransportMonitor) WrapSecurity(s tcp.Security) tcp.Security { return tappedSecurity{s, t} }
+func (t *TransportMonitor) WrapSecurity(s tcp.Handshaker) tcp.Handshaker { return tappedSecurity{s, t} }
 
 type tappedSecurity struct {
-	inner   tcp.Security
+	inner   tcp.Handshaker
 	monitor *TransportMonitor
 }
 
-func (s tappedSecurity) Client(ctx context.Context, socket net.Conn) (tcp.Secured, error) {
+func (s tappedSecurity) Client(ctx context.Context, socket net.Conn) (tcp.HandshakeResult, error) {
 	secured, err := s.inner.Client(ctx, socket)
 	return s.wrapConn(socket, secured), err
 }
 
-func (s tappedSecurity) Server(ctx context.Context, socket net.Conn) (tcp.Secured, error) {
+func (s tappedSecurity) Server(ctx context.Context, socket net.Conn) (tcp.HandshakeResult, error) {
 	secured, err := s.inner.Server(ctx, socket)
 	return s.wrapConn(socket, secured), err
 }
 
-func (s tappedSecurity) wrapConn(socket net.Conn, inner tcp.Secured) tcp.Secured {
+func (s tappedSecurity) wrapConn(socket net.Conn, inner tcp.HandshakeResult) tcp.HandshakeResult {
 	if inner.ReadWriter == nil {
 		return inner
 	}
 	w := &tcpConnMonitor{
 		inner: inner.ReadWriter, monitor: s.monitor, isEncrypted: inner.ReadWriter != socket, lastReceivedAt: s.monitor.Clock.Now(),
-		streamFlows: map[uint32]*flowState{}, sendQueueBytes: unexportedField(socket, "unwritten"),
+		streamFlows: map[uint32]*flowState{}, sendQueueBytes: unexportedField(socket, "unwrittenBytes"),
 	}
 	tapped := inner
 	tapped.ReadWriter = w
-	tapped.Established = func(c transport.Conn) {
+	tapped.OnEstablished = func(c transport.Conn) {
 		w.conn = c
-		w.streamCredit = unexportedField(c, "streamCredit").FieldByName("left")
-		w.peerStreamCount = unexportedField(c, "theirs")
+		w.streamCredit = unexportedField(c, "streamCredit").FieldByName("remaining")
+		w.peerStreamCount = unexportedField(c, "peerStreamCount")
 		s.monitor.withLock(func() { s.monitor.pendingTCPConns[c] = w })
-		if inner.Established != nil {
-			inner.Established(c)
+		if inner.OnEstablished != nil {
+			inner.OnEstablished(c)
 		}
 	}
 	return tapped

@@ -84,7 +84,7 @@ func (t *TransportMonitor) OpenCounts() leakcheck.Counts {
 			counts.RecordMax(kind+".streams", len(c.streams))
 			counts["open.connections"]++
 			counts["open.streams"] += len(c.streams)
-			if !c.Peer().Expires.IsZero() {
+			if !c.Peer().ExpiresAt.IsZero() {
 				counts["open.expiring"]++
 			}
 		}
@@ -174,7 +174,7 @@ func (t *TransportMonitor) wrapConn(inner transport.Conn, err error) (transport.
 	return c, nil
 }
 
-func (c *monitoredConn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
+func (c *monitoredConn) OpenStream(ctx context.Context, purpose transport.StreamPurpose) (transport.Stream, error) {
 	c.monitor.withLock(func() { c.pendingOpens = append(c.pendingOpens, &ctx) })
 	inner, err := c.Conn.OpenStream(ctx, purpose)
 	c.monitor.withLock(func() {
@@ -238,7 +238,7 @@ const faultLingerTime = 5 * time.Second
 
 func (c *monitoredConn) checkLossHadCause(now time.Time) {
 	t, cause := c.monitor, context.Cause(c.Context())
-	if !errors.Is(cause, transport.ErrLost) {
+	if !errors.Is(cause, transport.ErrConnLost) {
 		return
 	}
 	if w := c.tcpMonitor; w != nil && !w.socketClosed {

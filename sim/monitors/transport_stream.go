@@ -142,7 +142,7 @@ func (s *monitoredStream) readTracked(p []byte, receive func([]byte)) (int, erro
 			s.sawEOF = true
 			s.require(ruleEOFFollowsAllData, s.inPipe != nil && s.inPipe.writeClosed && s.inPipe.unread.Len() == 0,
 				"Read returned io.EOF after %d bytes, but the writer did not close the stream at that offset", s.reads.byteCount)
-		case errors.Is(err, transport.ErrReset) && !s.resetLocally:
+		case errors.Is(err, transport.ErrStreamReset) && !s.resetLocally:
 			s.resetByPeer = true
 			s.require(ruleEOFFollowsAllData, s.flow == nil || !s.flow.inbound.hasEOF, "Read returned a reset although EOF arrived first")
 		}

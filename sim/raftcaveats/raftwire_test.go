@@ -82,13 +82,13 @@ func newRaftwireCluster(t *testing.T, size int) *raftwireCluster {
 
 func newRaftwireClusterWithDisk(t *testing.T, size int, diskConfig disk.Config) *raftwireCluster {
 	t.Helper()
-	c := &raftwireCluster{t: t, net: simnet.New(clocks.Steady(), simnet.DefaultConfig()), nodes: make(map[string]*raftwireNode)}
+	c := &raftwireCluster{t: t, net: simnet.New(clocks.AllMonotonic(), simnet.DefaultConfig()), nodes: make(map[string]*raftwireNode)}
 	t.Cleanup(c.net.Close)
 	for i := range size {
 		name := fmt.Sprintf("n%d", i+1)
 		d, err := disk.New(diskConfig, realClock, rand.New(rand.NewPCG(1, uint64(i))))
 		require.NoError(t, err)
-		c.nodes[name] = &raftwireNode{name: name, cluster: c, host: c.net.Host(name, simnet.AsNode(name)), disk: d}
+		c.nodes[name] = &raftwireNode{name: name, cluster: c, host: c.net.AddHost(name, simnet.NodeIdentity(name)), disk: d}
 	}
 	return c
 }
@@ -206,7 +206,7 @@ func (n *raftwireNode) start() {
 func (n *raftwireNode) tryStart() error {
 	t := n.cluster.t
 	t.Helper()
-	steady := clocks.Steady()
+	steady := clocks.AllMonotonic()
 	pcfg := peers.DefaultConfig()
 	pcfg.Node, pcfg.Cluster, pcfg.Epoch = n.name, "c1", 1
 	m, err := peers.New(pcfg, peers.Deps{
@@ -305,7 +305,7 @@ type delayingPeers struct {
 }
 
 func (p *delayingPeers) OpenStream(
-	ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
+	ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.StreamPurpose, hello *lockstepv1.Hello,
 ) (*peers.OutboundStream, error) {
 	out, err := p.Peers.OpenStream(ctx, node, kind, purpose, hello)
 	if err == nil && purpose == transport.PurposeRaft {
@@ -353,7 +353,7 @@ func (s *delayingStream) Write(p []byte) (int, error) {
 
 func (s *delayingStream) parseFrame(frame []byte) raftwireRequest {
 	r := raftwireRequest{from: s.from, to: s.to}
-	body := frame[transport.FrameHeader:]
+	body := frame[transport.FrameHeaderSize:]
 	r.kind = body[0]
 	body = body[1:]
 	next := func() uint64 {

@@ -95,7 +95,7 @@ type gatedConn struct {
 }
 
 // OpenStream implements transport.Conn.
-func (c *gatedConn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
+func (c *gatedConn) OpenStream(ctx context.Context, purpose transport.StreamPurpose) (transport.Stream, error) {
 	c.sandbox.WaitIfPaused()
 	s, err := c.Conn.OpenStream(ctx, purpose)
 	return c.sandbox.wrapStream(s, err)
@@ -179,14 +179,14 @@ func Park(inner any, ready func()) bool {
 	return ok && parker.Park(ready)
 }
 
-// TryWrite implements transport.EagerWriter. It must not block, so it returns false if the process is
+// TryWrite implements transport.NonBlockingWriter. It must not block, so it returns false if the process is
 // paused or has crashed.
 func (s *gatedStream) TryWrite(p []byte) bool {
 	return !s.sandbox.IsPaused() && !s.sandbox.IsClosed() && TryWrite(s.Stream, p)
 }
 
-// TryWrite calls inner.TryWrite if inner implements transport.EagerWriter.
+// TryWrite calls inner.TryWrite if inner implements transport.NonBlockingWriter.
 func TryWrite(inner transport.Stream, p []byte) bool {
-	eager, ok := inner.(transport.EagerWriter)
+	eager, ok := inner.(transport.NonBlockingWriter)
 	return ok && eager.TryWrite(p)
 }

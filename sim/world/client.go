@@ -42,7 +42,7 @@ var errStopped = errors.New("world: process stopped on request")
 
 func (w *World) newClient(name, principal string, number uint64) (*clientMachine, error) {
 	c := &clientMachine{machine: w.newMachine(name), index: number, principal: principal}
-	return c, w.attachToNetwork(name, simnet.Identity{Principal: principal, Issued: fakeIssueTime()}, c.clocks)
+	return c, w.attachToNetwork(name, simnet.Identity{Principal: principal, IssuedAt: fakeIssueTime()}, c.clocks)
 }
 
 // StartClient implements fault.ClientControl.

@@ -115,7 +115,7 @@ func (w *World) StartIntruder(s fault.Intruder) error {
 		}
 		diskKind = history.DiskOriginal
 	}
-	if err := w.net.hostsByName[s.Name].setIdentity(simnet.AsNode(n.id)); err != nil {
+	if err := w.net.hostsByName[s.Name].setIdentity(simnet.NodeIdentity(n.id)); err != nil {
 		return err
 	}
 	if w.formsSeparateCluster(s) {
@@ -129,12 +129,12 @@ func (w *World) StartIntruder(s fault.Intruder) error {
 // setIntruderSite partitions an intruder from all nodes, or reconnects it if site is nil. The caller holds world.mu.
 func (w *World) setIntruderSite(intruder *nodeMachine, site map[string]string) {
 	intruder.clonesByNode = site
-	setLink := simnet.Links.Cut
+	setLink := simnet.LinkFaults.CutLink
 	if site == nil {
-		setLink = simnet.Links.Join
+		setLink = simnet.LinkFaults.RestoreLink
 	}
 	for _, n := range w.nodes {
-		for _, links := range []simnet.Links{w.net.tcp, w.net.udp} {
+		for _, links := range []simnet.LinkFaults{w.net.tcp, w.net.udp} {
 			setLink(links, intruder.name, n.name)
 			setLink(links, n.name, intruder.name)
 		}

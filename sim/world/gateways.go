@@ -128,13 +128,13 @@ func (v *gatewayConn) CertificatePeer() (transport.Peer, error) {
 	if err != nil {
 		return transport.Peer{}, err
 	}
-	return transport.Peer{Principal: c.principal, Issued: fakeIssueTime(), Address: host, Transport: transport.TCP}, nil
+	return transport.Peer{Principal: c.principal, IssuedAt: fakeIssueTime(), Address: host, Transport: transport.TCP}, nil
 }
 
-func (*gatewayConn) MarkAuthenticated() {}
-func (*gatewayConn) Report(error)       {}
+func (*gatewayConn) MarkAuthenticated()    {}
+func (*gatewayConn) ReportRejection(error) {}
 
-func (*gatewayConn) Throttle(context.Context, authn.Cost) bool { return true }
+func (*gatewayConn) Throttle(context.Context, authn.ResponseCost) bool { return true }
 
 // redisConn interprets deadlines on the node's clock.
 type redisConn struct {

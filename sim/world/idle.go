@@ -193,7 +193,7 @@ func (w *World) awaitNoLeaks(ctx context.Context, machines []*machine, connectio
 			}) && idle
 		}
 		if waited > kernelKeepAlive {
-			w.net.tcp.EndHalfOpen()
+			w.net.tcp.TimeOutHalfOpenConns()
 		}
 	}
 	leakCheck.ReportLeaks(when)

@@ -60,7 +60,7 @@ func (l *impostor) attack(ctx context.Context, target string, claimRollback bool
 	l.sendHello(ctx, target, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: peer, Handshake: claim})
 	for _, attempt := range []struct {
 		role    history.ParticipationKind
-		purpose transport.Purpose
+		purpose transport.StreamPurpose
 		hello   *lockstepv1.Hello
 	}{
 		{history.ParticipationVote, transport.PurposeRaft, &lockstepv1.Hello{Kind: peer}},
@@ -76,7 +76,7 @@ func (l *impostor) attack(ctx context.Context, target string, claimRollback bool
 
 // sendHello sends a Hello and returns the response, or nil if it was rejected. A rejection closes the
 // connection, so the next call redials.
-func (l *impostor) sendHello(ctx context.Context, target string, purpose transport.Purpose, hello *lockstepv1.Hello) *lockstepv1.Welcome {
+func (l *impostor) sendHello(ctx context.Context, target string, purpose transport.StreamPurpose, hello *lockstepv1.Hello) *lockstepv1.Welcome {
 	if l.conn == nil {
 		conn, err := l.net.Dial(ctx, l.world.nodeAddress(target))
 		if err != nil {

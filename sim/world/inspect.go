@@ -70,7 +70,7 @@ func (h *networkHost) monitorEnv() monitors.ProcessEnv {
 	s, clock := h.world.plan.Settings, h.clocks.UnpausableClock()
 	return monitors.ProcessEnv{
 		Host: h.tcp.Name(), IsNode: !fault.IsClient(h.tcp.Name()), Clock: clock, TCPConfig: tcpConfig(s),
-		MaxTLSRecord: s.TinyLimits.ValueOr("tcp.record", 16<<10), MaxUnacceptedStreams: s.TinyLimits.ValueOr("tcp.maxAnnounced", 32),
+		MaxTLSRecord: s.TinyLimits.ValueOr("tcp.maxTLSRecord", 16<<10), MaxUnacceptedStreams: s.TinyLimits.ValueOr("tcp.maxUnacceptedStreams", 32),
 		TimeSinceResume: func() time.Duration { return clock.Now().Sub(h.lastResumeAt) },
 		TimeSinceFault:  h.timeSinceFault,
 	}
@@ -118,6 +118,6 @@ func (h *networkHost) timeSinceFault(peer transport.Peer) time.Duration {
 // seven retransmission timeouts with exponential backoff.
 func packetLossCanTimeOut(s plan.Settings) bool {
 	const lowLoss = million / 200
-	stall := max(simnet.MinStall, 6*(s.Latency+s.Jitter))
+	stall := max(simnet.MinRetransmitTimeout, 6*(s.Latency+s.Jitter))
 	return s.LossPPM > lowLoss || s.LossPPM > 0 && 7*stall > tcpConfig(s).KeepAlive/2
 }

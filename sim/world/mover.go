@@ -44,7 +44,7 @@ func (w *World) addMoverMachines() error {
 	for i := 0; i < maxRangeMovers && w.plan.Settings.Federated(); i++ {
 		m := w.newMachine(fmt.Sprint("m", i+1))
 		w.moverMachines = append(w.moverMachines, &m)
-		if err := w.attachToNetwork(m.name, simnet.AsClient(workload.OperatorPrincipal), m.clocks); err != nil {
+		if err := w.attachToNetwork(m.name, simnet.ClientIdentity(workload.OperatorPrincipal), m.clocks); err != nil {
 			return err
 		}
 	}

@@ -42,12 +42,12 @@ type simNetwork struct {
 func (n *simNetwork) init(p plan.Plan) (err error) {
 	s := p.Settings
 	deps := func(number uint64) simnet.Deps {
-		return simnet.Deps{Mono: clockwork.NewRealClock(), Rand: random.New(p.Seed, random.StreamNetwork, number)}
+		return simnet.Deps{Clock: clockwork.NewRealClock(), Rand: random.New(p.Seed, random.StreamNetwork, number)}
 	}
 	udp := datagrams.DefaultConfig()
 	udp.Latency, udp.MTU = s.Latency, max(s.MTU, datagrams.MinMTU)
 	n.udp = datagrams.New(deps(streamUDP), udp)
-	n.tcp = simnet.NewWith(deps(streamTCP), simnet.Config{Latency: s.Latency, SocketBuffer: socketBufferSize(s), TCP: tcpConfig(s)})
+	n.tcp = simnet.NewWithDeps(deps(streamTCP), simnet.Config{Latency: s.Latency, SocketBuffer: socketBufferSize(s), TCP: tcpConfig(s)})
 	n.rng = random.New(p.Seed, random.StreamNetwork, streamConnFaults)
 	n.hostsByName = map[string]*networkHost{}
 	n.namesByAddress = map[string]string{}
@@ -61,12 +61,12 @@ func (n *simNetwork) init(p plan.Plan) (err error) {
 
 // attachToNetwork adds a machine to the network with the configured link quality.
 func (w *World) attachToNetwork(name string, identity simnet.Identity, clocks *clock.Host) error {
-	h := &networkHost{world: w, clocks: clocks, udp: w.net.udp.Host(name)}
+	h := &networkHost{world: w, clocks: clocks, udp: w.net.udp.AddHost(name)}
 	hostAddress := name
 	if w.plan.Settings.Transport != plan.TransportPlain {
 		hostAddress, _, _ = strings.Cut(h.udp.Address(0), ":")
 	}
-	h.address, h.tcp = hostAddress+nodePort, w.net.tcp.Add(simnet.Machine{Name: name, Address: hostAddress, Clock: clocks.UnpausableClock()})
+	h.address, h.tcp = hostAddress+nodePort, w.net.tcp.AddHostWithSpec(simnet.HostSpec{Name: name, Address: hostAddress, Clock: clocks.UnpausableClock()})
 	w.net.hostsByName[name], w.net.namesByAddress[hostAddress] = h, name
 	for _, other := range append(w.machineNames(), name) {
 		for _, link := range []directedLink{{name, other}, {other, name}} {
@@ -79,17 +79,17 @@ func (w *World) attachToNetwork(name string, identity simnet.Identity, clocks *c
 
 // CutLink implements fault.NetworkControl.
 func (w *World) CutLink(from, to string) error {
-	return w.setLinkCut(directedLink{from, to}, true, simnet.Links.Cut)
+	return w.setLinkCut(directedLink{from, to}, true, simnet.LinkFaults.CutLink)
 }
 
 // RestoreLink implements fault.NetworkControl.
 func (w *World) RestoreLink(from, to string) error {
-	return w.setLinkCut(directedLink{from, to}, false, simnet.Links.Join)
+	return w.setLinkCut(directedLink{from, to}, false, simnet.LinkFaults.RestoreLink)
 }
 
 type directedLink struct{ from, to string }
 
-func (w *World) setLinkCut(link directedLink, cut bool, apply func(links simnet.Links, from, to string)) error {
+func (w *World) setLinkCut(link directedLink, cut bool, apply func(links simnet.LinkFaults, from, to string)) error {
 	if err := w.checkMachinesExist(link.from, link.to); err != nil {
 		return err
 	}

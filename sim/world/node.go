@@ -87,7 +87,7 @@ func (w *World) newNode(name string, number uint64) (*nodeMachine, error) {
 		return nil, err
 	}
 	created := &nodeMachine{machine: w.newMachine(name), id: name, disk: d, index: number}
-	return created, w.attachToNetwork(name, simnet.AsNode(name), created.clocks)
+	return created, w.attachToNetwork(name, simnet.NodeIdentity(name), created.clocks)
 }
 
 // startProcess starts a process on the current disk contents. The caller holds world.mu.

@@ -29,7 +29,7 @@ type operatorMachine struct {
 
 func (w *World) newOperator() (*operatorMachine, error) {
 	o := &operatorMachine{machine: w.newMachine(workload.OperatorPrincipal), connSemaphore: make(chan struct{}, 1)}
-	return o, w.attachToNetwork(o.name, simnet.AsClient(workload.OperatorPrincipal), o.clocks)
+	return o, w.attachToNetwork(o.name, simnet.ClientIdentity(workload.OperatorPrincipal), o.clocks)
 }
 
 // connectAsOperator waits for the previous operator connection to close and opens a new one. The

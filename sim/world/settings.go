@@ -132,14 +132,14 @@ func (w *World) clientConfig(name string) client.Config {
 }
 
 // effectiveLinkQuality applies a degradation to the configured link quality.
-func effectiveLinkQuality(s plan.Settings, degradation fault.LinkQuality, blocked bool) simnet.Quality {
+func effectiveLinkQuality(s plan.Settings, degradation fault.LinkQuality, blocked bool) simnet.LinkQuality {
 	q := s.EffectiveLinkQuality(degradation)
 	if blocked {
 		q.LossPPM = million
 	}
-	return simnet.Quality{
-		Latency: q.Latency, Jitter: q.Jitter, ForgetAfter: q.DropIdleAfter, Loss: ppmToProbability(q.LossPPM), Stall: q.LossStall,
-		Duplicate: ppmToProbability(q.DuplicatePPM), Reorder: ppmToProbability(q.ReorderPPM), Bandwidth: int64(q.Bandwidth), MaxPacket: q.MaxPacket,
+	return simnet.LinkQuality{
+		Latency: q.Latency, Jitter: q.Jitter, MiddleboxTimeout: q.DropIdleAfter, LossRate: ppmToProbability(q.LossPPM), RetransmitTimeout: q.LossStall,
+		DuplicateRate: ppmToProbability(q.DuplicatePPM), ReorderRate: ppmToProbability(q.ReorderPPM), Bandwidth: int64(q.Bandwidth), MaxPacketSize: q.MaxPacket,
 	}
 }
 

@@ -22,7 +22,7 @@ import (
 // delayBeforeReset gives a stream's final data time to be sent before the reset.
 const delayBeforeReset = 500 * time.Microsecond
 
-var errInjectedReset = fmt.Errorf("%w by a fault", transport.ErrReset)
+var errInjectedReset = fmt.Errorf("%w by a fault", transport.ErrStreamReset)
 
 // faultyNetwork taps streams and injects per-stream faults on top of any transport. Callers must
 // tolerate resets at any byte and reordering between streams, which packet-level faults cannot target
@@ -88,7 +88,7 @@ type faultyConn struct {
 	streamEnd   monitors.StreamEnd // shared by all streams
 }
 
-func (c *faultyConn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
+func (c *faultyConn) OpenStream(ctx context.Context, purpose transport.StreamPurpose) (transport.Stream, error) {
 	s, err := c.Conn.OpenStream(ctx, purpose)
 	if err != nil {
 		return nil, err

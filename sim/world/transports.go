@@ -46,10 +46,10 @@ type networkHost struct {
 func (h *networkHost) setIdentity(identity simnet.Identity) error {
 	ca := h.world.net.ca
 	if ca == nil {
-		h.tcp.Become(identity)
+		h.tcp.SetIdentity(identity)
 		return nil
 	}
-	root, err := ca.Pair()
+	root, err := ca.KeyPair()
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (h *networkHost) setIdentity(identity simnet.Identity) error {
 	if err != nil {
 		return err
 	}
-	h.udp.SetResetKey(h.credentials.ResetKey())
+	h.udp.SetResetKey(h.credentials.StatelessResetKey())
 	return nil
 }
 
@@ -76,15 +76,15 @@ func (h *networkHost) openProcessNetwork() transport.Network {
 func (h *networkHost) newTransport() transport.Network {
 	s, credentials := h.world.plan.Settings, h.credentials
 	if s.Transport == plan.TransportPlain {
-		return h.newTCPTransport(simnet.Trusting())
+		return h.newTCPTransport(simnet.FakeTLS())
 	}
 	security := authn.New(authn.Deps{Credentials: func() *certs.Credentials { return credentials }, Logger: h.world.deps.Logger})
 	if s.Transport == plan.TransportTCP {
-		return h.newTCPTransport(tcp.TLS(security))
+		return h.newTCPTransport(tcp.NewTLSHandshaker(security))
 	}
 	net, err := quictcp.New(
-		quictcp.Config{Dial: transport.Name(s.Transport.String()), QUIC: quicConfig(s), TCP: tcpConfig(s)},
-		quictcp.Deps{Auth: security, UDP: h.udp.Sockets, TCP: h.tcp.Sockets()},
+		quictcp.Config{DialTransport: transport.Name(s.Transport.String()), QUIC: quicConfig(s), TCP: tcpConfig(s)},
+		quictcp.Deps{Auth: security, ListenUDP: h.udp.ListenPacket, TCPSockets: h.tcp.Sockets()},
 	)
 	if err != nil {
 		panic("world: invalid transport settings: " + err.Error()) // unreachable for valid plan settings
@@ -93,8 +93,8 @@ func (h *networkHost) newTransport() transport.Network {
 	return clock.WithDeadlinesOnClock(net, h.clocks.UnpausableClock()) // quic-go runs on true time
 }
 
-func (h *networkHost) newTCPTransport(security tcp.Security) transport.Network {
-	net := h.tcp.Transport(h.monitor.WrapSecurity(security))
+func (h *networkHost) newTCPTransport(security tcp.Handshaker) transport.Network {
+	net := h.tcp.NewTransport(h.monitor.WrapSecurity(security))
 	h.currentTransport = net
 	return net
 }
@@ -107,7 +107,7 @@ func (h *networkHost) closeProcessNetwork() {
 	h.currentTransport, h.monitor = nil, nil
 }
 
-func issueCertificate(a *certs.CA, identity simnet.Identity) (certs.Pair, error) {
+func issueCertificate(a *certs.CA, identity simnet.Identity) (certs.KeyPair, error) {
 	if identity.Node != "" {
 		return a.IssueNode(identity.Node, nil, certValidity())
 	}
@@ -115,7 +115,7 @@ func issueCertificate(a *certs.CA, identity simnet.Identity) (certs.Pair, error)
 }
 
 func certValidity() certs.Validity {
-	return certs.Validity{Now: trueWallTime().Add(-time.Hour), For: certLifetime}
+	return certs.Validity{IssuedAt: trueWallTime().Add(-time.Hour), Lifetime: certLifetime}
 }
 
 // fakeIssueTime returns the issue time of client identities without TLS. It is later than the revocations in a run.
@@ -130,7 +130,7 @@ func trueWallTime() time.Time {
 // queues. It still allows 250 kB/s on a healthy link.
 func socketBufferSize(s plan.Settings) int {
 	const smallWindow, minBuffer = 16 << 10, 64
-	if s.StreamWindow > smallWindow && s.TinyLimits.ValueOr("tcp.record", 0) == 0 {
+	if s.StreamWindow > smallWindow && s.TinyLimits.ValueOr("tcp.maxTLSRecord", 0) == 0 {
 		return 4 * s.StreamWindow
 	}
 	return minBuffer + int((s.Latency+s.Jitter).Microseconds()/4)

@@ -56,7 +56,7 @@ var limitChecks = map[string][]*capacity.Limit{
 	"propose.Submit":              {capacity.Commands},
 	"serve.problemFromError":      {capacity.Commands, capacity.QuorumChecks},
 	"serve.overQuotaProblem":      {capacity.RequestQuota},
-	"tcp.keep":                    {capacity.TCPSockets, capacity.RedisSockets},
+	"tcp.markAuthenticated":       {capacity.TCPSockets, capacity.RedisSockets},
 	"watch.registerWatch":         {capacity.Watches, capacity.WatchQuota},
 	"watch.handleStart":           {capacity.StreamWatches},
 	"serve.exhaustedProblem": {
@@ -66,12 +66,12 @@ var limitChecks = map[string][]*capacity.Limit{
 	"attempts.addPath":       nil, // drops statistics, not requests
 	"audit.tryAdmit":         nil, // drops records; see lockstep_audit_lost_total
 	"authn.BeginHandshake":   nil, // paces handshakes
-	"authn.mayBegin":         nil, // paces handshakes
+	"authn.canStart":         nil, // paces handshakes
 	"httpapi.retryableLimit": nil, // translates an engine rejection
 	"peerrpc.handleRequest":  nil, // flow control
-	"quic.change":            nil, // flow control
-	"quic.grow":              nil, // flow control
-	"tcp.change":             nil, // flow control
+	"quic.tryAdd":            nil, // flow control
+	"quic.tryGrow":           nil, // flow control
+	"tcp.tryAdd":             nil, // flow control
 	"serve.errQueueTimeout":  nil, // a timeout
 	"serve.writeBackup":      nil, // one at a time
 	"serve.sendBugReport":    nil, // one at a time

@@ -22,30 +22,30 @@ type Deps struct {
 	Credentials func() *certs.Credentials
 	// Logger may be nil.
 	Logger *slog.Logger
-	// Rejected, if not nil, is called with the address of each peer whose certificate is rejected, and with
+	// OnRejected, if not nil, is called with the address of each peer whose certificate is rejected, and with
 	// the reason. It must return quickly.
-	Rejected func(remote string, why error)
+	OnRejected func(remote string, cause error)
 	// Clock is used for rate limiting. If it is nil, the system clock is used.
 	Clock clockwork.Clock
 }
 
 // Authenticator authenticates a process's peers. It is safe for concurrent use.
 type Authenticator struct {
-	deps       Deps
-	rejections rejections
-	outdated   outdated
-	handshakes handshakes
-	anonymous  anonymousBudget
-	gateway    atomic.Pointer[func(*GatewayConn)]
-	// rejectedCertificates counts calls to Report.
-	rejectedCertificates atomic.Uint64
+	deps               Deps
+	rejectionLogger    rejectionLogger
+	outdatedCertLogger outdatedCertLogger
+	handshakeLimiter   handshakeLimiter
+	anonymousBudget    anonymousBudget
+	gatewayHandler     atomic.Pointer[func(*GatewayConn)]
+	// rejectedCertCount counts calls to ReportRejection.
+	rejectedCertCount atomic.Uint64
 
-	mu    sync.Mutex
-	conns map[transport.Conn]*Verified
-	// tlsConns holds the gateway and admin connections that have a client certificate.
-	tlsConns map[net.Conn]*Verified
-	// unauthenticated and plain hold the TLS and plaintext GatewayConns that have not authenticated yet.
-	unauthenticated, plain ratelimit.Lobby[netip.Prefix]
+	mu          sync.Mutex
+	peersByConn map[transport.Conn]*VerifiedPeer
+	// peersByTLSConn holds the gateway and admin connections that have a client certificate.
+	peersByTLSConn map[net.Conn]*VerifiedPeer
+	// pendingTLSConns and pendingPlainConns hold the GatewayConns that have not authenticated yet.
+	pendingTLSConns, pendingPlainConns ratelimit.Lobby[netip.Prefix]
 }
 
 // New returns an Authenticator.
@@ -57,115 +57,113 @@ func New(deps Deps) *Authenticator {
 		deps.Clock = clockwork.NewRealClock()
 	}
 	return &Authenticator{
-		deps: deps, handshakes: handshakes{clock: deps.Clock, yielding: make(chan struct{}, maxYielding)},
-		conns: map[transport.Conn]*Verified{}, tlsConns: map[net.Conn]*Verified{},
-		rejections: rejections{logger: deps.Logger, clock: deps.Clock}, outdated: outdated{logger: deps.Logger, clock: deps.Clock},
+		deps: deps, handshakeLimiter: handshakeLimiter{clock: deps.Clock, yieldSlots: make(chan struct{}, maxYieldSlots)},
+		peersByConn: map[transport.Conn]*VerifiedPeer{}, peersByTLSConn: map[net.Conn]*VerifiedPeer{},
+		rejectionLogger: rejectionLogger{logger: deps.Logger, clock: deps.Clock}, outdatedCertLogger: outdatedCertLogger{logger: deps.Logger, clock: deps.Clock},
 	}
 }
 
-// Fixed returns an Authenticator that logs nothing, and whose credentials never change.
-func Fixed(own *certs.Credentials) *Authenticator {
-	return New(Deps{Credentials: func() *certs.Credentials { return own }})
+// NewStatic returns an Authenticator that logs nothing, and whose credentials never change.
+func NewStatic(creds *certs.Credentials) *Authenticator {
+	return New(Deps{Credentials: func() *certs.Credentials { return creds }})
 }
 
 // Credentials returns the credentials for the next handshake.
 func (auth *Authenticator) Credentials() *certs.Credentials { return auth.deps.Credentials() }
 
-// Verified is a peer whose certificate was accepted.
-type Verified struct {
+// VerifiedPeer is a peer whose certificate was accepted.
+type VerifiedPeer struct {
 	transport.Peer
-	// shown is the peer's chain in DER form, which uses a fifth of the memory of parsed certificates.
-	shown [][]byte
-	// dialed is set for outgoing connections. issuer is the ID of the CA that issued the dialer's certificate.
-	dialed bool
-	issuer string
-	// validFor returns the time left until the peer's chain expires.
-	validFor func() time.Duration
+	// rawChain is the peer's chain in DER form, which uses a fifth of the memory of parsed certificates.
+	rawChain   [][]byte
+	isOutgoing bool
+	// issuerID is the ID of the CA that issued the dialer's certificate.
+	issuerID        string
+	timeUntilExpiry func() time.Duration
 }
 
-// Dialed identifies the server on an outgoing connection. shown must come from a handshake that used
-// own.ClientTLS.
-func Dialed(own *certs.Credentials, remote net.Addr, shown []*x509.Certificate) (*Verified, error) {
-	principal, node, err := own.IdentifyServer(shown)
+// VerifyServer identifies the server on an outgoing connection. chain must come from a handshake that
+// used creds.ClientTLS.
+func VerifyServer(creds *certs.Credentials, remote net.Addr, chain []*x509.Certificate) (*VerifiedPeer, error) {
+	principal, node, err := creds.IdentifyServer(chain)
 	if err != nil {
 		return nil, err
 	}
-	trust, err := own.VerifyServer(shown)
+	trust, err := creds.VerifyServer(chain)
 	if err != nil {
 		return nil, err
 	}
-	peer := verified(own, remote, shown, trust)
+	peer := newVerifiedPeer(creds, remote, chain, trust)
 	peer.Principal, peer.Node = principal, node
-	peer.dialed, peer.issuer = true, own.Issuer
+	peer.isOutgoing, peer.issuerID = true, creds.IssuerID
 	return peer, nil
 }
 
-// Admit verifies the certificate chain on an incoming connection after the TLS handshake. On failure,
-// it reports the rejection and returns a certs error, which the transport should encode with Rejection
+// AdmitPeer verifies the certificate chain on an incoming connection after the TLS handshake. On failure,
+// it reports the rejection and returns a certs error, which the transport should encode with EncodeRejection
 // and send to the peer.
-func (auth *Authenticator) Admit(a *Incoming, remote net.Addr, shown []*x509.Certificate) (*Verified, error) {
-	peer, err := auth.verifyDialer(remote, shown)
+func (auth *Authenticator) AdmitPeer(a *Handshake, remote net.Addr, chain []*x509.Certificate) (*VerifiedPeer, error) {
+	peer, err := auth.verifyDialer(remote, chain)
 	if err != nil {
-		auth.Report(remote, err)
+		auth.ReportRejection(remote, err)
 		return nil, err
 	}
-	a.accept()
+	a.markSucceeded()
 	return peer, nil
 }
 
-func (auth *Authenticator) verifyDialer(remote net.Addr, shown []*x509.Certificate) (*Verified, error) {
-	own := auth.Credentials()
-	trust, err := own.VerifyDialer(shown)
+func (auth *Authenticator) verifyDialer(remote net.Addr, chain []*x509.Certificate) (*VerifiedPeer, error) {
+	creds := auth.Credentials()
+	trust, err := creds.VerifyDialer(chain)
 	if err != nil {
 		return nil, err
 	}
-	peer := verified(own, remote, shown, trust)
-	peer.Principal, peer.Node, err = own.Identify(shown)
+	peer := newVerifiedPeer(creds, remote, chain, trust)
+	peer.Principal, peer.Node, err = creds.Identify(chain)
 	if err != nil {
 		return nil, err
 	}
-	formerly := ""
-	if own.Former(trust.Issuer) {
-		formerly = trust.Issuer
+	formerCA := ""
+	if creds.IsFormerCA(trust.IssuerID) {
+		formerCA = trust.IssuerID
 	}
-	auth.outdated.note(peer.Peer, formerly, shown[0])
+	auth.outdatedCertLogger.logWarnings(peer.Peer, formerCA, chain[0])
 	return peer, nil
 }
 
-// verified returns the peer information for a verified certificate chain. The caller must set
-// Principal and Node.
-func verified(own *certs.Credentials, remote net.Addr, shown []*x509.Certificate, trust certs.Trust) *Verified {
-	v := &Verified{
+// newVerifiedPeer leaves Principal and Node for the caller to set.
+func newVerifiedPeer(creds *certs.Credentials, remote net.Addr, chain []*x509.Certificate, trust certs.TrustInfo) *VerifiedPeer {
+	v := &VerifiedPeer{
 		Peer: transport.Peer{
-			Address: remote.String(), Serial: shown[0].SerialNumber.Text(16), Issued: certs.Issued(shown[0]), Expires: trust.Expires,
+			Address: remote.String(), CertSerial: chain[0].SerialNumber.Text(16), IssuedAt: certs.IssueTime(chain[0]), ExpiresAt: trust.ExpiresAt,
 		},
-		issuer:   trust.Issuer,
-		validFor: func() time.Duration { return own.Until(trust.Expires) },
+		issuerID:        trust.IssuerID,
+		timeUntilExpiry: func() time.Duration { return creds.TimeUntil(trust.ExpiresAt) },
 	}
-	if own.NotAfter.Before(v.Expires) {
-		v.Expires = own.NotAfter
+	if creds.NotAfter.Before(v.ExpiresAt) {
+		v.ExpiresAt = creds.NotAfter
 	}
-	for _, cert := range shown {
-		v.shown = append(v.shown, cert.Raw)
+	for _, cert := range chain {
+		v.rawChain = append(v.rawChain, cert.Raw)
 	}
 	return v
 }
 
-// Report logs a rejected certificate, calls Deps.Rejected, and records a failed handshake for the host.
-func (auth *Authenticator) Report(remote net.Addr, why error) {
-	auth.handshakes.mu.Lock()
-	auth.handshakes.unfinished.add(HostOf(remote), auth.deps.Clock.Now())
-	auth.handshakes.mu.Unlock()
-	auth.rejectedCertificates.Add(1)
-	auth.logRejection(remote, why)
+// ReportRejection logs a rejected certificate, calls Deps.OnRejected, and records a failed handshake for the host.
+func (auth *Authenticator) ReportRejection(remote net.Addr, cause error) {
+	auth.handshakeLimiter.mu.Lock()
+	auth.handshakeLimiter.failedHosts.add(HostKey(remote), auth.deps.Clock.Now())
+	auth.handshakeLimiter.mu.Unlock()
+	auth.rejectedCertCount.Add(1)
+	auth.logRejection(remote, cause)
 }
 
-// RejectedCertificates returns the number of certificates rejected on incoming connections.
-func (auth *Authenticator) RejectedCertificates() uint64 { return auth.rejectedCertificates.Load() }
+// RejectedCertCount returns the number of certificates rejected on incoming connections.
+func (auth *Authenticator) RejectedCertCount() uint64 { return auth.rejectedCertCount.Load() }
 
-func (auth *Authenticator) logRejection(remote net.Addr, why error) {
-	auth.rejections.note(remote, why)
-	if report := auth.deps.Rejected; report != nil {
-		report(remote.String(), why)
+func (auth *Authenticator) logRejection(remote net.Addr, cause error) {
+	auth.rejectionLogger.logRejection(remote, cause)
+	if report := auth.deps.OnRejected; report != nil {
+		report(remote.String(), cause)
 	}
 }

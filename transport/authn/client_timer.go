@@ -12,21 +12,21 @@ const (
 	// handshake or the login, while its port has spare capacity. A JVM that starts on a busy machine
 	// can need many seconds.
 	SlowClientTimeout = 30 * time.Second
-	// extensionStep is how much time a slow client gets before the capacity is checked again.
-	extensionStep = 500 * time.Millisecond
+	// timeoutExtensionStep is how much time a slow client gets before the capacity is checked again.
+	timeoutExtensionStep = 500 * time.Millisecond
 )
 
-// SlowConn is an unauthenticated connection whose timeouts can be extended.
-type SlowConn interface {
+// ExtendableConn is an unauthenticated connection whose timeouts can be extended.
+type ExtendableConn interface {
 	// HasSpareCapacity reports whether the port can afford to keep waiting for this connection.
 	HasSpareCapacity() bool
 }
 
 // ClientTimer limits the time for one step of connecting. It is safe for concurrent use.
 type ClientTimer struct {
-	clock  clockwork.Clock
-	conn   SlowConn
-	expire func()
+	clock    clockwork.Clock
+	conn     ExtendableConn
+	onExpire func()
 
 	mu sync.Mutex
 	// timer is nil after Stop.
@@ -35,8 +35,8 @@ type ClientTimer struct {
 
 // StartClientTimer calls expire after timeout, unless the timer is stopped. As long as conn has spare
 // capacity, the timeout is extended up to SlowClientTimeout. If conn is nil, it is never extended.
-func StartClientTimer(clock clockwork.Clock, conn SlowConn, timeout time.Duration, expire func()) *ClientTimer {
-	t := &ClientTimer{clock: clock, conn: conn, expire: expire}
+func StartClientTimer(clock clockwork.Clock, conn ExtendableConn, timeout time.Duration, expire func()) *ClientTimer {
+	t := &ClientTimer{clock: clock, conn: conn, onExpire: expire}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.timer = clock.AfterFunc(timeout, func() { t.extendOrExpire(timeout) })
@@ -48,11 +48,11 @@ func (t *ClientTimer) extendOrExpire(waited time.Duration) {
 	t.mu.Lock()
 	isRunning := t.timer != nil
 	if isRunning && mayExtend {
-		t.timer = t.clock.AfterFunc(extensionStep, func() { t.extendOrExpire(waited + extensionStep) })
+		t.timer = t.clock.AfterFunc(timeoutExtensionStep, func() { t.extendOrExpire(waited + timeoutExtensionStep) })
 	}
 	t.mu.Unlock()
 	if isRunning && !mayExtend {
-		t.expire()
+		t.onExpire()
 	}
 }
 

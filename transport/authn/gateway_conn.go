@@ -14,18 +14,18 @@ import (
 )
 
 const (
-	// AuthTimeout is how long a GatewayConn may stay unauthenticated. It is extended for a SlowConn.
+	// AuthTimeout is how long a GatewayConn may stay unauthenticated. It is extended for a ExtendableConn.
 	AuthTimeout = 10 * time.Second
-	// maxUnauthenticated is the maximum number of TLS gateway connections that have not authenticated yet.
+	// maxPendingTLSConns is the maximum number of TLS gateway connections that have not authenticated yet.
 	// At the limit, each new connection evicts an existing one.
-	maxUnauthenticated = 4 * maxHandshakes
-	// maxPlain is the maximum number of unauthenticated plaintext connections. It is higher than the TLS
+	maxPendingTLSConns = 4 * maxHostHandshakes
+	// maxPendingPlainConns is the maximum number of unauthenticated plaintext connections. It is higher than the TLS
 	// limit because these connections are cheaper.
-	maxPlain = 4096
+	maxPendingPlainConns = 4096
 )
 
-// Keeper is a connection that its transport may evict until Keep is called.
-type Keeper interface{ Keep() }
+// EvictableConn is a connection that its transport may evict until PreventEviction is called.
+type EvictableConn interface{ PreventEviction() }
 
 // GatewayConn is a connection to a gateway, such as HTTP or Redis, whose client may authenticate with
 // a password instead of a certificate. Until MarkAuthenticated is called, the connection can be
@@ -33,65 +33,63 @@ type Keeper interface{ Keep() }
 type GatewayConn struct {
 	net.Conn
 	auth *Authenticator
-	// certified is set if the client presented a valid certificate. Otherwise rejected holds the
-	// certificate error.
-	certified *Verified
-	rejected  error
+	// certPeer is set if the client presented a valid certificate. Otherwise certErr is set.
+	certPeer  *VerifiedPeer
+	certErr   error
 	authTimer *ClientTimer
-	// done is closed by Close.
-	done chan struct{}
-	// lobby holds the connection until it authenticates. It is guarded by Authenticator.mu.
-	lobby *ratelimit.Lobby[netip.Prefix]
-	host  netip.Prefix
+	closedCh  chan struct{}
+	// pendingConns holds the connection until it authenticates. It is guarded by Authenticator.mu.
+	pendingConns *ratelimit.Lobby[netip.Prefix]
+	host         netip.Prefix
 
 	mu sync.Mutex
-	// incoming tracks the TLS handshake. It is nil for plaintext connections.
-	incoming              *Incoming
+	// handshake is nil for plaintext connections.
+	handshake             *Handshake
 	authenticated, closed bool
-	// untrack stops monitoring the client certificate. It is nil if there is no valid certificate.
-	untrack func()
+	// stopCertTracking is nil if there is no valid certificate.
+	stopCertTracking func()
 }
 
 // SetGateway registers the handler for incoming gateway connections. The handler must close each connection.
-func (auth *Authenticator) SetGateway(serve func(*GatewayConn)) { auth.gateway.Store(&serve) }
+func (auth *Authenticator) SetGateway(serve func(*GatewayConn)) { auth.gatewayHandler.Store(&serve) }
 
 // HasGateway reports whether SetGateway was called.
-func (auth *Authenticator) HasGateway() bool { return auth.gateway.Load() != nil }
+func (auth *Authenticator) HasGateway() bool { return auth.gatewayHandler.Load() != nil }
 
 // ServeGateway calls AcceptTLS and passes the result to the gateway.
-func (auth *Authenticator) ServeGateway(a *Incoming, conn net.Conn, shown []*x509.Certificate) {
-	(*auth.gateway.Load())(auth.AcceptTLS(a, conn, shown))
+func (auth *Authenticator) ServeGateway(a *Handshake, conn net.Conn, chain []*x509.Certificate) {
+	(*auth.gatewayHandler.Load())(auth.AcceptTLS(a, conn, chain))
 }
 
-// AcceptTLS wraps a connection that has completed its TLS handshake. shown is the client's certificate
+// AcceptTLS wraps a connection that has completed its TLS handshake. chain is the client's certificate
 // chain, if any. Closing the GatewayConn calls a.End.
-func (auth *Authenticator) AcceptTLS(a *Incoming, conn net.Conn, shown []*x509.Certificate) *GatewayConn {
-	c := &GatewayConn{Conn: conn, auth: auth, incoming: a, rejected: certs.ErrNoCertificate, lobby: &auth.unauthenticated, host: a.host}
-	if len(shown) > 0 {
-		c.certified, c.rejected = auth.Admit(a, conn.RemoteAddr(), shown)
+func (auth *Authenticator) AcceptTLS(a *Handshake, conn net.Conn, chain []*x509.Certificate) *GatewayConn {
+	c := &GatewayConn{Conn: conn, auth: auth, handshake: a, certErr: certs.ErrNoCertificate, pendingConns: &auth.pendingTLSConns, host: a.host}
+	if len(chain) > 0 {
+		c.certPeer, c.certErr = auth.AdmitPeer(a, conn.RemoteAddr(), chain)
 	}
-	return auth.startAuthTimer(c, maxUnauthenticated)
+	return auth.startAuthTimer(c, maxPendingTLSConns)
 }
 
 // AcceptPlain is like AcceptTLS for plaintext connections, which are not subject to the handshake rate limit.
 func (auth *Authenticator) AcceptPlain(conn net.Conn) *GatewayConn {
-	c := &GatewayConn{Conn: conn, auth: auth, rejected: certs.ErrNoCertificate, lobby: &auth.plain, host: HostOf(conn.RemoteAddr())}
-	return auth.startAuthTimer(c, maxPlain)
+	c := &GatewayConn{Conn: conn, auth: auth, certErr: certs.ErrNoCertificate, pendingConns: &auth.pendingPlainConns, host: HostKey(conn.RemoteAddr())}
+	return auth.startAuthTimer(c, maxPendingPlainConns)
 }
 
 func (auth *Authenticator) startAuthTimer(c *GatewayConn, capacity int) *GatewayConn {
-	c.done = make(chan struct{})
-	slow, _ := c.Conn.(SlowConn)
+	c.closedCh = make(chan struct{})
+	slow, _ := c.Conn.(ExtendableConn)
 	c.authTimer = StartClientTimer(auth.deps.Clock, slow, AuthTimeout, func() { _ = c.Conn.Close() })
-	if c.certified != nil {
-		c.mu.Lock() // the certificate may expire before trackTLS returns
+	if c.certPeer != nil {
+		c.mu.Lock() // the certificate may expire before trackVerifiedTLS returns
 		defer c.mu.Unlock()
-		c.untrack = auth.trackTLS(c, c.certified)
+		c.stopCertTracking = auth.trackVerifiedTLS(c, c.certPeer)
 		return c
 	}
 	auth.mu.Lock()
 	defer auth.mu.Unlock()
-	if evicted := c.lobby.Enter(c, c.host, capacity); evicted != nil {
+	if evicted := c.pendingConns.Enter(c, c.host, capacity); evicted != nil {
 		go evicted.Close() //nolint:errcheck // closing a TLS connection may block
 	}
 	return c
@@ -101,46 +99,46 @@ func (auth *Authenticator) startAuthTimer(c *GatewayConn, capacity int) *Gateway
 // unauthenticated. The caller must hold mu.
 func (c *GatewayConn) stopAuthTimer() bool {
 	c.authTimer.Stop()
-	if c.certified != nil || c.authenticated || c.closed {
+	if c.certPeer != nil || c.authenticated || c.closed {
 		return false
 	}
 	c.auth.mu.Lock()
 	defer c.auth.mu.Unlock()
-	c.lobby.Leave(c)
+	c.pendingConns.Leave(c)
 	return true
 }
 
 // CertificatePeer returns the identity in the peer's certificate, or a certs error if it is missing or invalid.
 func (c *GatewayConn) CertificatePeer() (transport.Peer, error) {
-	if c.rejected != nil {
-		return transport.Peer{}, c.rejected
+	if c.certErr != nil {
+		return transport.Peer{}, c.certErr
 	}
-	return c.certified.Peer, nil
+	return c.certPeer.Peer, nil
 }
 
 // MarkAuthenticated records that the peer was admitted as a client.
 func (c *GatewayConn) MarkAuthenticated() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.stopAuthTimer() && c.incoming != nil {
-		c.incoming.accept()
+	if c.stopAuthTimer() && c.handshake != nil {
+		c.handshake.markSucceeded()
 	}
-	if k, is := c.Conn.(Keeper); is {
-		k.Keep()
+	if k, ok := c.Conn.(EvictableConn); ok {
+		k.PreventEviction()
 	}
 	c.authenticated = true
 }
 
-// Report logs a rejection and calls Deps.Rejected.
-func (c *GatewayConn) Report(why error) {
-	c.auth.logRejection(c.RemoteAddr(), why)
+// ReportRejection logs a rejection and calls Deps.OnRejected.
+func (c *GatewayConn) ReportRejection(cause error) {
+	c.auth.logRejection(c.RemoteAddr(), cause)
 }
 
 // Read implements net.Conn. It returns no data once the client certificate has expired, because a
 // client can delay Close by not reading the TLS alert.
 func (c *GatewayConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if c.certified != nil && c.certified.validFor() < 0 {
+	if c.certPeer != nil && c.certPeer.timeUntilExpiry() < 0 {
 		return 0, io.EOF
 	}
 	return n, err
@@ -151,14 +149,14 @@ func (c *GatewayConn) Close() error {
 	c.mu.Lock()
 	c.stopAuthTimer()
 	if !c.closed {
-		close(c.done)
+		close(c.closedCh)
 	}
-	if !c.closed && c.incoming != nil {
-		c.incoming.End()
+	if !c.closed && c.handshake != nil {
+		c.handshake.End()
 	}
 	c.closed = true
-	if c.untrack != nil {
-		c.untrack()
+	if c.stopCertTracking != nil {
+		c.stopCertTracking()
 	}
 	c.mu.Unlock()
 	return c.Conn.Close()

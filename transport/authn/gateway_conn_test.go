@@ -14,26 +14,26 @@ import (
 	"lockstep/transport/authn"
 )
 
-func TestUnknownGatewayConnsAreLimited(t *testing.T) {
+func TestUnauthenticatedGatewayConnsAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := clockwork.NewRealClock()
 		g := authn.New(authn.Deps{Clock: clock})
-		var hosted []*authn.GatewayConn
-		g.SetGateway(func(v *authn.GatewayConn) { hosted = append(hosted, v) })
-		visit := func(host byte) {
+		var conns []*authn.GatewayConn
+		g.SetGateway(func(v *authn.GatewayConn) { conns = append(conns, v) })
+		connect := func(host byte) {
 			a, err := g.BeginHandshake(t.Context(), &net.TCPAddr{IP: net.IPv4(10, 0, 0, host)}, true /* verified */, authn.WeightTCP)
 			require.NoError(t, err)
-			require.NoError(t, a.Proceed(nil))
+			require.NoError(t, a.AwaitAdmission(nil))
 			conn, _ := net.Pipe()
 			g.ServeGateway(a, conn, nil)
 			clock.Sleep(5 * time.Millisecond)
 		}
-		open := func(i int) bool { return hosted[i].SetDeadline(time.Time{}) == nil }
-		visit(2)
-		visit(1)
-		hosted[1].MarkAuthenticated()
+		open := func(i int) bool { return conns[i].SetDeadline(time.Time{}) == nil }
+		connect(2)
+		connect(1)
+		conns[1].MarkAuthenticated()
 		for range 1024 {
-			visit(1)
+			connect(1)
 		}
 		require.Equal(t, []bool{true, true, false, true, true}, []bool{open(0), open(1), open(2), open(3), open(1025)},
 			"the oldest unknown peer of the busiest host gives way")
@@ -42,7 +42,7 @@ func TestUnknownGatewayConnsAreLimited(t *testing.T) {
 	})
 }
 
-func TestRejectionsDelayOnlyTheRejected(t *testing.T) {
+func TestThrottleDelaysRejectionsButAcceptsConns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := clockwork.NewRealClock()
 		auth, began := authn.New(authn.Deps{Clock: clock}), clock.Now()
@@ -51,7 +51,7 @@ func TestRejectionsDelayOnlyTheRejected(t *testing.T) {
 			c := auth.AcceptPlain(conn)
 			require.NotNil(t, c, "the next connection may have valid credentials")
 			defer c.Close()
-			c.Report(io.EOF)
+			c.ReportRejection(io.EOF)
 			return c.Throttle(ctx, authn.CostRejection)
 		}
 		for range 3 * 1024 {

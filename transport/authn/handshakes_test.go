@@ -14,30 +14,30 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// flood starts handshakes from arbitrary addresses.
-type flood struct {
-	*handshakes
+// handshakeFixture starts handshakes from arbitrary addresses.
+type handshakeFixture struct {
+	*handshakeLimiter
 	auth  *Authenticator
 	t     *testing.T
 	clock *clockwork.FakeClock
 }
 
-func newFlood(t *testing.T) flood {
+func newHandshakeFixture(t *testing.T) handshakeFixture {
 	t.Helper()
 	clock := clockwork.NewFakeClock()
 	auth := New(Deps{Clock: clock})
-	return flood{&auth.handshakes, auth, t, clock}
+	return handshakeFixture{&auth.handshakeLimiter, auth, t, clock}
 }
 
-// begin starts a handshake. Calling end closes the connection or fails the handshake.
-func (f flood) begin(address string) (a *Incoming, end func(), err error) {
+// beginHandshake starts a handshake. Calling end closes the connection or fails the handshake.
+func (f handshakeFixture) beginHandshake(address string) (a *Handshake, end func(), err error) {
 	f.t.Helper()
 	at, err := net.ResolveUDPAddr("udp", address)
 	require.NoError(f.t, err)
 	ctx, end := context.WithCancel(f.t.Context())
 	a, err = f.auth.BeginHandshake(ctx, at, true /* verified */, WeightQUIC)
-	if err == nil && a.began == nil {
-		err = errManyHandshakes // treat a queued handshake as rejected
+	if err == nil && a.record == nil {
+		err = errTooManyHandshakes // treat a queued handshake as rejected
 	}
 	if err != nil {
 		end()
@@ -46,19 +46,19 @@ func (f flood) begin(address string) (a *Incoming, end func(), err error) {
 }
 
 // connect completes a successful handshake.
-func (f flood) connect(address string) (end func()) {
+func (f handshakeFixture) connect(address string) (end func()) {
 	f.t.Helper()
-	a, end, err := f.begin(address)
+	a, end, err := f.beginHandshake(address)
 	require.NoError(f.t, err, address)
-	a.accept()
+	a.markSucceeded()
 	return end
 }
 
-// fill starts handshakes up to the limit. It returns the count and a function that fails them.
-func (f flood) fill(address string) (n int, fail func()) {
+// exhaustLimit starts handshakes up to the limit. It returns the count and a function that fails them.
+func (f handshakeFixture) exhaustLimit(address string) (n int, fail func()) {
 	var fails []func()
 	for {
-		_, end, err := f.begin(address)
+		_, end, err := f.beginHandshake(address)
 		if err != nil {
 			return len(fails), func() {
 				for _, fail := range fails {
@@ -73,35 +73,35 @@ func (f flood) fill(address string) (n int, fail func()) {
 
 func TestHandshakesLimitedPerHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFlood(t)
-		for range 2 * maxHandshakes {
+		f := newHandshakeFixture(t)
+		for range 2 * maxHostHandshakes {
 			f.connect("192.0.2.9:1") // successful handshakes are not limited
 		}
 		assert.Zero(t, f.All)
-		began, fail := f.fill("[2001:db8::1]:1")
-		assert.Equal(t, maxHandshakes, began)
-		_, _, err := f.begin("[2001:db8::2]:2")
+		began, fail := f.exhaustLimit("[2001:db8::1]:1")
+		assert.Equal(t, maxHostHandshakes, began)
+		_, _, err := f.beginHandshake("[2001:db8::2]:2")
 		require.Error(t, err, "another address of the same subnet")
 		f.connect("192.0.2.1:1")
 
 		fail()
-		began, _ = f.fill("[2001:db8::1]:1")
+		began, _ = f.exhaustLimit("[2001:db8::1]:1")
 		assert.Zero(t, began, "the rate is bounded, too")
 		synctest.Wait()
 		f.clock.Advance(handshakeWindow + time.Millisecond)
-		began, fail = f.fill("[2001:db8::1]:1")
-		assert.Equal(t, maxHandshakes, began, "the host may be a proxy, so failures do not lower its limit")
+		began, fail = f.exhaustLimit("[2001:db8::1]:1")
+		assert.Equal(t, maxHostHandshakes, began, "the host may be a proxy, so failures do not lower its limit")
 		fail()
 	})
 }
 
 // An attacker with many addresses cannot lock out other hosts.
-func TestFloodFromManyHosts(t *testing.T) {
+func TestFloodFromManyHostsDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFlood(t)
+		f := newHandshakeFixture(t)
 		host := func(n int) string { return fmt.Sprintf("127.0.0.%d:1", n) }
 		for n := range 250 {
-			_, fail, err := f.begin(host(n))
+			_, fail, err := f.beginHandshake(host(n))
 			require.NoError(t, err)
 			fail()
 		}
@@ -109,42 +109,42 @@ func TestFloodFromManyHosts(t *testing.T) {
 		f.clock.Advance(handshakeWindow + time.Millisecond)
 		all := 0
 		for n := range 250 {
-			began, _ := f.fill(host(n))
+			began, _ := f.exhaustLimit(host(n))
 			all += began
 		}
-		assert.Less(t, all, 2*maxHandshakes)
+		assert.Less(t, all, 2*maxHostHandshakes)
 		for range all {
-			_, _ = (&Incoming{all: f.handshakes, host: netip.MustParsePrefix("127.0.0.1/32")}).pace()
+			_, _ = (&Handshake{limiter: f.handshakeLimiter, host: netip.MustParsePrefix("127.0.0.1/32")}).applyRateLimit()
 		}
-		a, _, err := f.begin("192.0.2.1:1")
+		a, _, err := f.beginHandshake("192.0.2.1:1")
 		require.NoError(t, err)
-		wait, err := a.pace()
+		wait, err := a.applyRateLimit()
 		require.NoError(t, err)
 		assert.Zero(t, wait)
 	})
 }
 
 // A new host only gets a lower priority after one of its handshakes fails.
-func TestFreshAddressesLeaveRoomForKnownHosts(t *testing.T) {
+func TestNewHostsLeaveCapacityForKnownHosts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFlood(t)
-		f.noteNode("n2", "192.0.2.2:7411")
+		f := newHandshakeFixture(t)
+		f.recordNodeHost("n2", "192.0.2.2:7411")
 		host := func(network, n int) string { return fmt.Sprintf("10.0.%d.%d:1", network, n) }
 		for n := range 100 {
 			f.connect(host(1, n))
 		}
 		for n := range 250 {
-			f.fill(host(0, n))
+			f.exhaustLimit(host(0, n))
 			if n == 24 {
 				f.connect("192.0.2.1:1")
 			}
 		}
-		assert.EqualValues(t, crowded, f.All)
+		assert.EqualValues(t, maxTotalHandshakes, f.All)
 		f.connect("192.0.2.1:1")
 		for n := range 100 {
-			f.fill(host(1, n))
+			f.exhaustLimit(host(1, n))
 		}
-		assert.EqualValues(t, crowdedForKnown+maxHandshakes, f.All)
+		assert.EqualValues(t, maxTotalForKnownHosts+maxHostHandshakes, f.All)
 		f.connect("192.0.2.2:1")
 	})
 }
@@ -152,59 +152,59 @@ func TestFreshAddressesLeaveRoomForKnownHosts(t *testing.T) {
 // Clients that share an address must be able to reconnect after a leader change, even if one of them is hostile.
 func TestSuccessMarksHostKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFlood(t)
+		f := newHandshakeFixture(t)
 		var ends []func()
 		for range 100 {
 			ends = append(ends, f.connect("192.0.2.1:1"))
 		}
-		_, fail, err := f.begin("192.0.2.1:1")
+		_, fail, err := f.beginHandshake("192.0.2.1:1")
 		require.NoError(t, err)
-		f.auth.Report(&net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, assert.AnError)
+		f.auth.ReportRejection(&net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, assert.AnError)
 		fail()
 		synctest.Wait()
 		f.clock.Advance(handshakeWindow + time.Millisecond)
-		began, fail := f.fill("192.0.2.1:1")
-		assert.Equal(t, maxHandshakes, began)
+		began, fail := f.exhaustLimit("192.0.2.1:1")
+		assert.Equal(t, maxHostHandshakes, began)
 		fail()
 		for _, end := range ends {
 			end()
 		}
 		synctest.Wait()
-		assert.Empty(t, f.open.Of)
+		assert.Empty(t, f.openConns.Of)
 	})
 }
 
 // Clients abandon handshakes when a node is busy. This must not penalize other clients on the same host.
 func TestAbortedHandshakeIsNotSuspect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFlood(t)
-		_, giveUp := f.fill("192.0.2.1:1")
-		giveUp()
+		f := newHandshakeFixture(t)
+		_, cancelCh := f.exhaustLimit("192.0.2.1:1")
+		cancelCh()
 		f.clock.Advance(handshakeWindow + time.Millisecond)
 		f.connect("192.0.2.1:1")
-		left, _, err := f.begin("192.0.2.1:1")
+		left, _, err := f.beginHandshake("192.0.2.1:1")
 		require.NoError(t, err)
-		began, _ := f.fill("192.0.2.1:1")
-		assert.Equal(t, maxHandshakes-1, began)
+		began, _ := f.exhaustLimit("192.0.2.1:1")
+		assert.Equal(t, maxHostHandshakes-1, began)
 
 		synctest.Wait()
 		next, err := f.auth.BeginHandshake(t.Context(), &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, true /* verified */, WeightTCP)
 		require.NoError(t, err)
-		require.Nil(t, next.began)
+		require.Nil(t, next.record)
 		left.Withdraw()
-		assert.NotNil(t, next.began, "it gets the place of one that has left")
+		assert.NotNil(t, next.record, "it gets the place of one that has left")
 	})
 }
 
 // A client that reconnects in a loop is limited like an unauthenticated one.
-func TestShortConnectionsCount(t *testing.T) {
+func TestShortConnectionsCountTowardLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFlood(t)
-		for range maxHandshakes {
+		f := newHandshakeFixture(t)
+		for range maxHostHandshakes {
 			f.connect("192.0.2.1:1")()
 			synctest.Wait()
 		}
-		_, _, err := f.begin("192.0.2.1:1")
+		_, _, err := f.beginHandshake("192.0.2.1:1")
 		require.Error(t, err)
 		f.clock.Advance(handshakeWindow + time.Millisecond)
 		end := f.connect("192.0.2.1:1")
@@ -215,23 +215,23 @@ func TestShortConnectionsCount(t *testing.T) {
 	})
 }
 
-func TestAddressesAreVerifiedInAFlood(t *testing.T) {
-	f := newFlood(t)
+func TestOverloadedAtHandshakeThreshold(t *testing.T) {
+	f := newHandshakeFixture(t)
 	for range overloadThreshold {
 		assert.False(t, f.auth.Overloaded())
-		_, _, err := f.begin("192.0.2.9:1")
+		_, _, err := f.beginHandshake("192.0.2.9:1")
 		require.NoError(t, err)
 	}
 	assert.True(t, f.auth.Overloaded())
 }
 
 // Handshakes over the limit are queued, which slows down reconnect loops.
-func TestHandshakesWaitForRoom(t *testing.T) {
+func TestHandshakesOverLimitAreQueued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, closed := newFlood(t), make(chan struct{})
-		_, fail := f.fill("192.0.2.1:1")
+		f, closed := newHandshakeFixture(t), make(chan struct{})
+		_, fail := f.exhaustLimit("192.0.2.1:1")
 		fail()
-		waits := func(address string) (a *Incoming, proceeded chan error) {
+		waits := func(address string) (a *Handshake, proceeded chan error) {
 			at, err := net.ResolveUDPAddr("udp", address)
 			require.NoError(t, err)
 			a, err = f.auth.BeginHandshake(t.Context(), at, true /* verified */, WeightQUIC)
@@ -239,7 +239,7 @@ func TestHandshakesWaitForRoom(t *testing.T) {
 				return nil, nil
 			}
 			proceeded = make(chan error, 1)
-			go func() { proceeded <- a.Proceed(closed) }()
+			go func() { proceeded <- a.AwaitAdmission(closed) }()
 			synctest.Wait()
 			return a, proceeded
 		}
@@ -251,7 +251,7 @@ func TestHandshakesWaitForRoom(t *testing.T) {
 			}
 			all = append(all, proceeded)
 		}
-		assert.Len(t, all, maxHandshakes, "one host leaves capacity for the next")
+		assert.Len(t, all, maxHostHandshakes, "one host leaves capacity for the next")
 		_, other := waits("192.0.2.2:1")
 		require.NoError(t, <-other, "another host need not wait")
 		f.clock.Advance(handshakeWindow)
@@ -261,13 +261,13 @@ func TestHandshakesWaitForRoom(t *testing.T) {
 			require.NoError(t, <-proceeded, "a later handshake must not overtake")
 		}
 		close(closed)
-		require.ErrorIs(t, <-last, errManyHandshakes)
-		assert.Empty(t, f.waiting.Of)
-		assert.Zero(t, f.waiting.All)
+		require.ErrorIs(t, <-last, errTooManyHandshakes)
+		assert.Empty(t, f.queuedWeight.Of)
+		assert.Zero(t, f.queuedWeight.All)
 	})
 }
 
-func TestSuspects(t *testing.T) {
+func TestRecentHostsAreLimitedAndExpire(t *testing.T) {
 	var s recentHosts
 	at, host := time.Unix(1000, 0), func(n int) netip.Prefix {
 		return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(n >> 16), byte(n >> 8), byte(n)}), 32)
@@ -275,52 +275,52 @@ func TestSuspects(t *testing.T) {
 	for n := range 3 * maxRecentHosts {
 		s.add(host(n), at)
 	}
-	assert.LessOrEqual(t, len(s.now)+len(s.before), 2*maxRecentHosts)
-	assert.True(t, s.has(host(3*maxRecentHosts-1), at.Add(suspectFor-1)))
-	assert.False(t, s.has(host(3*maxRecentHosts-1), at.Add(2*suspectFor)))
-	s.add(host(1), at.Add(suspectFor))
-	assert.True(t, s.has(host(3*maxRecentHosts-1), at.Add(suspectFor)))
+	assert.LessOrEqual(t, len(s.currentHosts)+len(s.previousHosts), 2*maxRecentHosts)
+	assert.True(t, s.contains(host(3*maxRecentHosts-1), at.Add(recentHostTTL-1)))
+	assert.False(t, s.contains(host(3*maxRecentHosts-1), at.Add(2*recentHostTTL)))
+	s.add(host(1), at.Add(recentHostTTL))
+	assert.True(t, s.contains(host(3*maxRecentHosts-1), at.Add(recentHostTTL)))
 }
 
 // A thousand clients behind one address can connect without the clock advancing.
-func TestSuccessFreesSlot(t *testing.T) {
+func TestSuccessfulHandshakeReleasesSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFlood(t)
-		arrivals := make([]*Incoming, 1000)
+		f := newHandshakeFixture(t)
+		arrivals := make([]*Handshake, 1000)
 		for i := range arrivals {
 			var err error
 			arrivals[i], err = f.auth.BeginHandshake(t.Context(), &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, true /* verified */, WeightTCP)
 			require.NoError(t, err)
 		}
 		for _, a := range arrivals {
-			require.NoError(t, a.Proceed(nil))
-			require.LessOrEqual(t, f.All, int64(maxHandshakes))
-			a.accept()
+			require.NoError(t, a.AwaitAdmission(nil))
+			require.LessOrEqual(t, f.All, int64(maxHostHandshakes))
+			a.markSucceeded()
 		}
-		assert.Empty(t, f.queues)
+		assert.Empty(t, f.queuesByHost)
 	})
 }
 
 // Health checks come from the load balancer, whose address may be shared by all clients.
 func TestHealthCheckIsNotSuspect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFlood(t)
-		a, end, err := f.begin("192.0.2.1:1")
+		f := newHandshakeFixture(t)
+		a, end, err := f.beginHandshake("192.0.2.1:1")
 		require.NoError(t, err)
 		a.Withdraw()
 		end()
 		synctest.Wait()
-		assert.False(t, f.isSuspect(a.host))
+		assert.False(t, f.isSuspectHost(a.host))
 	})
 }
 
-func TestUnknownHostHandshakesArePaced(t *testing.T) {
-	f := newFlood(t)
+func TestUnknownHostHandshakesAreRateLimited(t *testing.T) {
+	f := newHandshakeFixture(t)
 	f.connect("192.0.2.1:1")
 	pace := func(address string) (time.Duration, error) {
-		a, _, err := f.begin(address)
+		a, _, err := f.beginHandshake(address)
 		require.NoError(t, err)
-		return a.pace()
+		return a.applyRateLimit()
 	}
 	for n := 1; n <= 500; n++ {
 		wait, err := pace(fmt.Sprintf("10.0.%d.%d:1", n/256, n%256))
@@ -335,25 +335,25 @@ func TestUnknownHostHandshakesArePaced(t *testing.T) {
 func TestHandshakeIsRejectedWhileTheRunQueueIsStuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		auth := New(Deps{})
-		h := &auth.handshakes
-		begin := func() *Incoming {
+		h := &auth.handshakeLimiter
+		begin := func() *Handshake {
 			a, err := auth.BeginHandshake(context.WithoutCancel(t.Context()), &net.TCPAddr{IP: net.IPv6loopback}, true /* verified */, WeightTCP)
 			require.NoError(t, err)
 			return a
 		}
-		for range maxYielding {
-			h.yielding <- struct{}{}
+		for range maxYieldSlots {
+			h.yieldSlots <- struct{}{}
 		}
 		rejected, began := begin(), h.clock.Now()
-		require.ErrorIs(t, rejected.Proceed(nil), errManyHandshakes)
+		require.ErrorIs(t, rejected.AwaitAdmission(nil), errTooManyHandshakes)
 		require.Less(t, h.clock.Since(began), 300*time.Millisecond, "the client must be told before it dials another node")
 		rejected.End()
-		require.False(t, h.unfinished.has(rejected.host, h.clock.Now()), "the host must not become a suspect")
-		h.noteNode("n2", "[::1]:1")
-		require.NoError(t, begin().Proceed(nil), "another node gets through")
-		<-h.yielding
+		require.False(t, h.failedHosts.contains(rejected.host, h.clock.Now()), "the host must not become a suspect")
+		h.recordNodeHost("n2", "[::1]:1")
+		require.NoError(t, begin().AwaitAdmission(nil), "another node gets through")
+		<-h.yieldSlots
 		for range 2 {
-			require.NoError(t, begin().Proceed(nil), "an unfinished handshake holds no slot")
+			require.NoError(t, begin().AwaitAdmission(nil), "an unfinished handshake holds no slot")
 		}
 	})
 }

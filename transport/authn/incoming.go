@@ -12,53 +12,53 @@ import (
 	"lockstep/internal/ratelimit"
 )
 
-// Weight is the cost of a waiting handshake, proportional to its memory.
-type Weight int64
+// HandshakeWeight is the cost of a waiting handshake, proportional to its memory.
+type HandshakeWeight int64
 
 const (
 	// WeightTCP is the weight of a queued TCP handshake, which uses a socket and a goroutine.
-	WeightTCP Weight = 1
+	WeightTCP HandshakeWeight = 1
 	// WeightQUIC is the weight of a queued QUIC handshake, which uses a whole QUIC connection.
-	WeightQUIC Weight = 8
+	WeightQUIC HandshakeWeight = 8
 )
 
-// Incoming tracks an incoming connection for handshake rate limiting. Its methods must not be called
+// Handshake tracks an incoming connection for handshake rate limiting. Its methods must not be called
 // concurrently.
-type Incoming struct {
-	all      *handshakes
-	ctx      context.Context
-	host     netip.Prefix
-	verified bool
-	weight   Weight
+type Handshake struct {
+	limiter           *handshakeLimiter
+	ctx               context.Context
+	host              netip.Prefix
+	isAddressVerified bool
+	weight            HandshakeWeight
 
-	// The fields below are guarded by all.mu. began is nil while the handshake is queued, and ready is
-	// closed when it leaves the queue.
-	began               *handshake
-	ready               chan struct{}
-	accepted, withdrawn bool
-	// paced is the unauthenticatedLimit bucket that was charged for this handshake, or nil.
-	paced *ratelimit.TokenBucket
+	// The fields below are guarded by limiter.mu. record is nil while the handshake is queued, and
+	// dequeuedCh is closed when it leaves the queue.
+	record               *handshakeRecord
+	dequeuedCh           chan struct{}
+	succeeded, withdrawn bool
+	// chargedBucket is the newHostRateLimit bucket that was charged for this handshake, or nil.
+	chargedBucket *ratelimit.TokenBucket
 }
 
 // BeginHandshake registers a new connection before its handshake. When the connection closes, the
 // caller must either cancel ctx or call End. verified indicates that the source address is not
 // spoofed. It returns an error if the host's queue is full.
-func (auth *Authenticator) BeginHandshake(ctx context.Context, from net.Addr, verified bool, weight Weight) (*Incoming, error) {
-	h := &auth.handshakes
-	a := &Incoming{all: h, ctx: ctx, host: HostOf(from), verified: verified, weight: weight}
+func (auth *Authenticator) BeginHandshake(ctx context.Context, from net.Addr, verified bool, weight HandshakeWeight) (*Handshake, error) {
+	h := &auth.handshakeLimiter
+	a := &Handshake{limiter: h, ctx: ctx, host: HostKey(from), isAddressVerified: verified, weight: weight}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.advance(a.host) // serve the queue first, so that a reconnect loop cannot starve others at the same address
-	a.began = h.begin(a.host)
-	if a.began == nil {
-		if !h.waiting.Fits(a.host, int64(weight), maxWaiting) {
-			return nil, errManyHandshakes
+	h.startQueued(a.host) // serve the queue first, so that a reconnect loop cannot starve others at the same address
+	a.record = h.tryStart(a.host)
+	if a.record == nil {
+		if !h.queuedWeight.Fits(a.host, int64(weight), maxQueuedWeight) {
+			return nil, errTooManyHandshakes
 		}
-		if h.queues == nil {
-			h.queues = map[netip.Prefix][]*Incoming{}
+		if h.queuesByHost == nil {
+			h.queuesByHost = map[netip.Prefix][]*Handshake{}
 		}
-		h.waiting.Add(a.host, int64(weight))
-		h.queues[a.host], a.ready = append(h.queues[a.host], a), make(chan struct{})
+		h.queuedWeight.Add(a.host, int64(weight))
+		h.queuesByHost[a.host], a.dequeuedCh = append(h.queuesByHost[a.host], a), make(chan struct{})
 	}
 	context.AfterFunc(ctx, a.End)
 	return a, nil
@@ -66,202 +66,202 @@ func (auth *Authenticator) BeginHandshake(ctx context.Context, from net.Addr, ve
 
 // Overloaded reports whether there are enough recent handshakes to suggest an attack.
 func (auth *Authenticator) Overloaded() bool {
-	h := &auth.handshakes
+	h := &auth.handshakeLimiter
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.forget()
+	h.pruneExpired()
 	return h.All >= overloadThreshold
 }
 
-// Proceed blocks until the handshake may continue, or returns an error if it is rejected. It waits for
-// up to about three seconds, or until giveUp is closed.
-func (a *Incoming) Proceed(giveUp <-chan struct{}) error {
-	if err := a.awaitCapacity(giveUp); err != nil {
+// AwaitAdmission blocks until the handshake may continue, or returns an error if it is rejected. It waits for
+// up to about three seconds, or until cancelCh is closed.
+func (a *Handshake) AwaitAdmission(cancelCh <-chan struct{}) error {
+	if err := a.awaitCapacity(cancelCh); err != nil {
 		return err
 	}
-	wait, err := a.pace()
+	wait, err := a.applyRateLimit()
 	if wait > 0 {
-		timer := a.all.clock.NewTimer(wait)
+		timer := a.limiter.clock.NewTimer(wait)
 		defer timer.Stop()
 		select {
 		case <-timer.Chan():
-		case <-giveUp:
+		case <-cancelCh:
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return a.awaitCPU(giveUp)
+	return a.awaitCPU(cancelCh)
 }
 
 // awaitCPU gives new handshakes a lower priority than work in progress. Otherwise, a burst of handshakes would
 // share the CPU evenly and all time out, and connected clients would consider the node unresponsive and
 // reconnect as well. No slot is held during I/O, so a slow peer cannot delay others.
-func (a *Incoming) awaitCPU(giveUp <-chan struct{}) error {
-	h := a.all
-	if !h.acquireYieldSlot(giveUp) {
+func (a *Handshake) awaitCPU(cancelCh <-chan struct{}) error {
+	h := a.limiter
+	if !h.acquireYieldSlot(cancelCh) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if h.hasNode(a.host) && h.Of[a.host] <= assured {
+		if h.isNodeHost(a.host) && h.Of[a.host] <= reservedPerHost {
 			return nil // the cluster may need this connection for its quorum
 		}
 		a.withdrawn = true // don't record a failure for the host
-		return errManyHandshakes
+		return errTooManyHandshakes
 	}
 	runtime.Gosched()
-	<-h.yielding
+	<-h.yieldSlots
 	return nil
 }
 
-// acquireYieldSlot tries to acquire the yielding semaphore for up to maxCPUWait, and reports whether
+// acquireYieldSlot tries to acquire the yieldSlots semaphore for up to maxCPUWait, and reports whether
 // it succeeded. The caller must not hold mu.
-func (h *handshakes) acquireYieldSlot(giveUp <-chan struct{}) bool {
+func (h *handshakeLimiter) acquireYieldSlot(cancelCh <-chan struct{}) bool {
 	select {
-	case h.yielding <- struct{}{}:
+	case h.yieldSlots <- struct{}{}:
 		return true
 	default:
 	}
 	timer := h.clock.NewTimer(maxCPUWait)
 	defer timer.Stop()
 	select {
-	case h.yielding <- struct{}{}:
+	case h.yieldSlots <- struct{}{}:
 		return true
 	case <-timer.Chan():
-	case <-giveUp:
+	case <-cancelCh:
 	}
 	return false
 }
 
-// pace applies unauthenticatedLimit and returns how long the handshake must wait. If it also returns
+// applyRateLimit applies newHostRateLimit and returns how long the handshake must wait. If it also returns
 // an error, the handshake is rejected after the wait.
-func (a *Incoming) pace() (time.Duration, error) {
-	h := a.all
+func (a *Handshake) applyRateLimit() (time.Duration, error) {
+	h := a.limiter
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.isKnown(a.host) {
+	if h.isKnownHost(a.host) {
 		return 0, nil
 	}
-	now, bucket := h.clock.Now(), &h.unauthenticated
-	if h.isSuspect(a.host) {
-		bucket = &h.suspect
+	now, bucket := h.clock.Now(), &h.newHostBucket
+	if h.isSuspectHost(a.host) {
+		bucket = &h.suspectBucket
 	}
-	if unauthenticatedLimit().TimeFor(1-bucket.Tokens(unauthenticatedLimit(), now)) > minHandshakeWait {
+	if newHostRateLimit().TimeFor(1-bucket.Tokens(newHostRateLimit(), now)) > minQueueTimeout {
 		a.withdrawn = true // don't record a failure for the host
-		return minHandshakeWait, errManyHandshakes
+		return minQueueTimeout, errTooManyHandshakes
 	}
-	a.paced = bucket
-	return bucket.Take(unauthenticatedLimit(), 1, now), nil
+	a.chargedBucket = bucket
+	return bucket.Take(newHostRateLimit(), 1, now), nil
 }
 
 // awaitCapacity waits until the host is below its handshake limit.
-func (a *Incoming) awaitCapacity(giveUp <-chan struct{}) error {
-	if a.ready == nil {
+func (a *Handshake) awaitCapacity(cancelCh <-chan struct{}) error {
+	if a.dequeuedCh == nil {
 		return nil
 	}
-	h := a.all
-	timer := h.clock.NewTimer(minHandshakeWait + rand.N(minHandshakeWait))
+	h := a.limiter
+	timer := h.clock.NewTimer(minQueueTimeout + rand.N(minQueueTimeout))
 	defer timer.Stop()
 	h.mu.Lock()
-	h.scheduleAdvance()
+	h.scheduleQueueCheck()
 	h.mu.Unlock()
 	select {
-	case <-a.ready:
+	case <-a.dequeuedCh:
 	case <-timer.Chan():
-	case <-giveUp:
+	case <-cancelCh:
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.advance(a.host)
+	h.startQueued(a.host)
 	a.leaveQueue()
-	if a.began == nil {
-		return errManyHandshakes
+	if a.record == nil {
+		return errTooManyHandshakes
 	}
 	return nil
 }
 
 // Withdraw stops counting the handshake toward the limits. Call it if the peer disconnects before any
 // work was done, as a client does when another node responds first.
-func (a *Incoming) Withdraw() {
-	a.all.mu.Lock()
-	defer a.all.mu.Unlock()
+func (a *Handshake) Withdraw() {
+	a.limiter.mu.Lock()
+	defer a.limiter.mu.Unlock()
 	a.withdrawn = true
-	if a.began != nil {
-		a.all.drop(a.began)
-		a.all.advance(a.host)
+	if a.record != nil {
+		a.limiter.uncountHandshake(a.record)
+		a.limiter.startQueued(a.host)
 	}
 }
 
-// accept marks the handshake as successful and passes its slot to the host's oldest queued handshake.
-func (a *Incoming) accept() {
-	h := a.all
+// markSucceeded marks the handshake as successful and passes its slot to the host's oldest queued handshake.
+func (a *Handshake) markSucceeded() {
+	h := a.limiter
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if a.ctx.Err() != nil {
 		return // the connection has closed, so End may already have run
 	}
-	a.accepted = true
-	if a.paced != nil {
-		a.paced.Take(unauthenticatedLimit(), -1, h.clock.Now())
+	a.succeeded = true
+	if a.chargedBucket != nil {
+		a.chargedBucket.Take(newHostRateLimit(), -1, h.clock.Now())
 	}
-	h.succeed(a.began)
-	h.advance(a.host)
+	h.recordSuccess(a.record)
+	h.startQueued(a.host)
 }
 
-// advance starts as many of a host's queued handshakes as its limit allows, oldest first.
-func (h *handshakes) advance(host netip.Prefix) {
-	for len(h.queues[host]) > 0 {
-		next := h.queues[host][0]
-		next.began = h.begin(host)
-		if next.began == nil {
+// startQueued starts as many of a host's queued handshakes as its limit allows, oldest first.
+func (h *handshakeLimiter) startQueued(host netip.Prefix) {
+	for len(h.queuesByHost[host]) > 0 {
+		next := h.queuesByHost[host][0]
+		next.record = h.tryStart(host)
+		if next.record == nil {
 			return
 		}
 		next.leaveQueue()
 	}
 }
 
-// scheduleAdvance periodically calls advance for as long as any handshakes are queued.
-func (h *handshakes) scheduleAdvance() {
-	if h.advancing || len(h.queues) == 0 {
+// scheduleQueueCheck periodically calls startQueued for as long as any handshakes are queued.
+func (h *handshakeLimiter) scheduleQueueCheck() {
+	if h.isQueueTimerSet || len(h.queuesByHost) == 0 {
 		return
 	}
-	h.advancing = true
-	h.clock.AfterFunc(advanceInterval, func() {
+	h.isQueueTimerSet = true
+	h.clock.AfterFunc(queueCheckInterval, func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		for host := range h.queues {
-			h.advance(host)
+		for host := range h.queuesByHost {
+			h.startQueued(host)
 		}
-		h.advancing = false
-		h.scheduleAdvance()
+		h.isQueueTimerSet = false
+		h.scheduleQueueCheck()
 	})
 }
 
 // End releases the connection. Call it once on close if the context passed to BeginHandshake is never canceled.
-func (a *Incoming) End() {
-	h := a.all
+func (a *Handshake) End() {
+	h := a.limiter
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
-	case a.began == nil:
+	case a.record == nil:
 		a.leaveQueue()
-	case a.accepted:
-		h.end(a.began)
-	case a.verified && !a.withdrawn: // an unverified address could be spoofed
-		h.unfinished.add(a.host, h.clock.Now())
+	case a.succeeded:
+		h.recordClose(a.record)
+	case a.isAddressVerified && !a.withdrawn: // an unverified address could be spoofed
+		h.failedHosts.add(a.host, h.clock.Now())
 	}
 }
 
-// leaveQueue removes the handshake from its queue, if any. The caller must hold all.mu.
-func (a *Incoming) leaveQueue() {
-	h := a.all
-	i := slices.Index(h.queues[a.host], a)
+// leaveQueue removes the handshake from its queue, if any. The caller must hold limiter.mu.
+func (a *Handshake) leaveQueue() {
+	h := a.limiter
+	i := slices.Index(h.queuesByHost[a.host], a)
 	if i < 0 {
 		return
 	}
-	h.queues[a.host] = slices.Delete(h.queues[a.host], i, i+1)
-	if len(h.queues[a.host]) == 0 {
-		delete(h.queues, a.host)
+	h.queuesByHost[a.host] = slices.Delete(h.queuesByHost[a.host], i, i+1)
+	if len(h.queuesByHost[a.host]) == 0 {
+		delete(h.queuesByHost, a.host)
 	}
-	h.waiting.Add(a.host, -int64(a.weight))
-	close(a.ready)
+	h.queuedWeight.Add(a.host, -int64(a.weight))
+	close(a.dequeuedCh)
 }

@@ -9,28 +9,28 @@ import (
 	"github.com/jonboulle/clockwork"
 )
 
-// rejectionLogPause is the minimum interval between log messages about rejected connections.
-const rejectionLogPause = time.Second
+// rejectionLogInterval is the minimum interval between log messages about rejected connections.
+const rejectionLogInterval = time.Second
 
-// rejections logs rejected connections. It is rate-limited because anyone who can reach the port can trigger it.
-type rejections struct {
+// rejectionLogger is rate-limited because anyone who can reach the port can trigger it.
+type rejectionLogger struct {
 	logger *slog.Logger
 	clock  clockwork.Clock
 
-	mu     sync.Mutex
-	logged time.Time
-	// unlogged is the number of rejections since the last log message.
-	unlogged int
+	mu           sync.Mutex
+	lastLoggedAt time.Time
+	// unloggedCount is the number of rejections since the last log message.
+	unloggedCount int
 }
 
-func (r *rejections) note(remote net.Addr, why error) {
+func (r *rejectionLogger) logRejection(remote net.Addr, cause error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.unlogged++
+	r.unloggedCount++
 	now := r.clock.Now()
-	if !r.logged.IsZero() && now.Sub(r.logged) < rejectionLogPause {
+	if !r.lastLoggedAt.IsZero() && now.Sub(r.lastLoggedAt) < rejectionLogInterval {
 		return
 	}
-	r.logger.Warn("rejected a connection", "remote", remote.String(), "error", why, "rejected", r.unlogged)
-	r.unlogged, r.logged = 0, now
+	r.logger.Warn("rejected a connection", "remote", remote.String(), "error", cause, "rejected", r.unloggedCount)
+	r.unloggedCount, r.lastLoggedAt = 0, now
 }

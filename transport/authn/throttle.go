@@ -8,31 +8,31 @@ import (
 	"lockstep/internal/ratelimit"
 )
 
-// Cost is the relative cost of responding to an unauthenticated request.
-type Cost int
+// ResponseCost is the relative cost of responding to an unauthenticated request.
+type ResponseCost int
 
 const (
 	// CostRejection is the cost of a short response.
-	CostRejection Cost = 1
+	CostRejection ResponseCost = 1
 	// CostReconnect is the cost of a response that closes the connection. It is set so that the
 	// resulting reconnects use at most half of the host's handshake limit.
-	CostReconnect Cost = 8
-	// CostPage is the cost of sending the web UI.
-	CostPage Cost = 32
+	CostReconnect ResponseCost = 8
+	// CostWebUI is the cost of sending the web UI.
+	CostWebUI ResponseCost = 32
 
-	// hostCostPerSecond is the rate limit for each host, in Cost units. totalCostPerSecond is the limit
+	// hostCostPerSecond is the rate limit for each host, in ResponseCost units. totalCostPerSecond is the limit
 	// for all hosts combined.
 	hostCostPerSecond  = 1024
 	totalCostPerSecond = 4 * hostCostPerSecond
-	// maxThrottle is the maximum time to wait for either the per-host budget or the total budget.
-	maxThrottle = 4 * time.Second
+	// maxThrottleDelay is the maximum time to wait for either the per-host budget or the total budget.
+	maxThrottleDelay = 4 * time.Second
 )
 
 // anonymousBudget limits the responses to unauthenticated requests.
 type anonymousBudget struct {
-	total ratelimit.TokenBucket
+	totalBucket ratelimit.TokenBucket
 	// Hosts share a bucket if their addresses have the same hash.
-	hosts [256]ratelimit.TokenBucket
+	hostBuckets [256]ratelimit.TokenBucket
 }
 
 // Throttle delays the response to a request without valid credentials. Gateways apply this limit only
@@ -41,28 +41,28 @@ type anonymousBudget struct {
 //
 // Throttle returns false if the backlog is too long, ctx is canceled or the connection closes. The
 // gateway should then send at most a short error.
-func (c *GatewayConn) Throttle(ctx context.Context, cost Cost) bool {
-	budget := &c.auth.anonymous
-	host := &budget.hosts[byte(crc32.ChecksumIEEE(c.host.Addr().AsSlice()))]
-	return c.awaitBudget(ctx, host, hostCostPerSecond, cost) && c.awaitBudget(ctx, &budget.total, totalCostPerSecond, cost)
+func (c *GatewayConn) Throttle(ctx context.Context, cost ResponseCost) bool {
+	budget := &c.auth.anonymousBudget
+	host := &budget.hostBuckets[byte(crc32.ChecksumIEEE(c.host.Addr().AsSlice()))]
+	return c.awaitBudget(ctx, host, hostCostPerSecond, cost) && c.awaitBudget(ctx, &budget.totalBucket, totalCostPerSecond, cost)
 }
 
-func (c *GatewayConn) awaitBudget(ctx context.Context, bucket *ratelimit.TokenBucket, perSecond float64, cost Cost) bool {
+func (c *GatewayConn) awaitBudget(ctx context.Context, bucket *ratelimit.TokenBucket, perSecond float64, cost ResponseCost) bool {
 	clock, limit := c.auth.deps.Clock, ratelimit.Limit{PerSecond: perSecond, Burst: perSecond}
 	wait := bucket.Take(limit, float64(cost), clock.Now())
 	if wait == 0 {
 		return true
 	}
-	if wait > maxThrottle { // refund the cost, so that throttling ends soon after a flood
+	if wait > maxThrottleDelay { // refund the cost, so that throttling ends soon after a flood
 		bucket.Take(limit, -float64(cost), clock.Now())
 	}
-	timer := clock.NewTimer(min(wait, maxThrottle))
+	timer := clock.NewTimer(min(wait, maxThrottleDelay))
 	defer timer.Stop()
 	select {
 	case <-timer.Chan():
-		return wait <= maxThrottle
+		return wait <= maxThrottleDelay
 	case <-ctx.Done():
-	case <-c.done:
+	case <-c.closedCh:
 	}
 	return false
 }

@@ -16,59 +16,59 @@ import (
 // wall-clock steps or system suspend.
 const expiryCheckInterval = 10 * time.Second
 
-// Track closes a connection when the peer's certificate chain expires. It also registers the
-// connection for Distrusted, Outdated and Clients.
-func (auth *Authenticator) Track(conn transport.Conn, peer *Verified) {
+// TrackConn closes a connection when the peer's certificate chain expires. It also registers the
+// connection for DistrustedConns, OutdatedConns and ClientCountsByCA.
+func (auth *Authenticator) TrackConn(conn transport.Conn, peer *VerifiedPeer) {
 	if peer.Node != "" {
-		auth.handshakes.noteNode(peer.Node, peer.Address)
+		auth.handshakeLimiter.recordNodeHost(peer.Node, peer.Address)
 	}
 	auth.mu.Lock()
 	defer auth.mu.Unlock()
-	auth.conns[conn] = peer
-	stop := auth.onExpiry(peer, func() { _ = conn.Close("certificate expired: " + peer.Principal + " must renew it") })
+	auth.peersByConn[conn] = peer
+	stop := auth.disconnectOnExpiry(peer, func() { _ = conn.Close("certificate expired: " + peer.Principal + " must renew it") })
 	context.AfterFunc(conn.Context(), func() {
 		stop()
 		auth.mu.Lock()
 		defer auth.mu.Unlock()
-		delete(auth.conns, conn)
+		delete(auth.peersByConn, conn)
 	})
 }
 
-// TrackTLS is like Track for a server that does its own handshakes. It closes the connection
+// TrackTLS is like TrackConn for a server that does its own handshakes. It closes the connection
 // immediately if the client certificate is invalid. The caller must call untrack when the connection ends.
 func (auth *Authenticator) TrackTLS(conn *tls.Conn) (untrack func()) {
-	if shown := conn.ConnectionState().PeerCertificates; len(shown) > 0 {
-		if peer, err := auth.verifyDialer(conn.RemoteAddr(), shown); err == nil {
-			return auth.trackTLS(conn.NetConn(), peer)
+	if chain := conn.ConnectionState().PeerCertificates; len(chain) > 0 {
+		if peer, err := auth.verifyDialer(conn.RemoteAddr(), chain); err == nil {
+			return auth.trackVerifiedTLS(conn.NetConn(), peer)
 		}
 		_ = conn.NetConn().Close()
 	}
 	return func() {}
 }
 
-func (auth *Authenticator) trackTLS(conn net.Conn, peer *Verified) (untrack func()) {
+func (auth *Authenticator) trackVerifiedTLS(conn net.Conn, peer *VerifiedPeer) (untrack func()) {
 	auth.mu.Lock()
 	defer auth.mu.Unlock()
-	auth.tlsConns[conn] = peer
-	stop := auth.onExpiry(peer, func() { _ = conn.Close() })
+	auth.peersByTLSConn[conn] = peer
+	stop := auth.disconnectOnExpiry(peer, func() { _ = conn.Close() })
 	return func() {
 		stop()
 		auth.mu.Lock()
 		defer auth.mu.Unlock()
-		delete(auth.tlsConns, conn)
+		delete(auth.peersByTLSConn, conn)
 	}
 }
 
-// onExpiry calls disconnect in its own goroutine when the peer's chain expires, unless stop is called first.
-func (auth *Authenticator) onExpiry(peer *Verified, disconnect func()) (stop func()) {
+// disconnectOnExpiry calls disconnect in its own goroutine when the peer's chain expires, unless stop is called first.
+func (auth *Authenticator) disconnectOnExpiry(peer *VerifiedPeer, disconnect func()) (stop func()) {
 	var mu sync.Mutex
 	var timer clockwork.Timer // nil after stop
 	mu.Lock()
 	defer mu.Unlock()
-	timer = auth.deps.Clock.AfterFunc(min(peer.validFor(), expiryCheckInterval), func() {
+	timer = auth.deps.Clock.AfterFunc(min(peer.timeUntilExpiry(), expiryCheckInterval), func() {
 		mu.Lock()
 		defer mu.Unlock()
-		switch left := peer.validFor(); {
+		switch left := peer.timeUntilExpiry(); {
 		case timer == nil:
 		case left > 0:
 			timer.Reset(min(left, expiryCheckInterval))

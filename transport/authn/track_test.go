@@ -14,16 +14,16 @@ import (
 	"lockstep/transport/certs/certstest"
 )
 
-func TestGatewayConnsEndWhenTheirCAIsRemoved(t *testing.T) {
+func TestGatewayConnsCloseWhenTheirCAIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		removed, kept := certstest.New(t), certstest.New(t)
-		own := kept.Trusting(removed).Node(t, "n1")
-		auth := authn.New(authn.Deps{Credentials: func() *certs.Credentials { return own }})
+		creds := kept.AlsoTrusting(removed).NodeCredentials(t, "n1")
+		auth := authn.New(authn.Deps{Credentials: func() *certs.Credentials { return creds }})
 		connect := func(ca certstest.CA) *authn.GatewayConn {
 			raw, _ := net.Pipe()
 			incoming, err := auth.BeginHandshake(t.Context(), raw.RemoteAddr(), true /* verified */, authn.WeightTCP)
 			require.NoError(t, err)
-			conn := auth.AcceptTLS(incoming, raw, []*x509.Certificate{ca.Client(t, "app").ClientTLS("h2").Certificates[0].Leaf})
+			conn := auth.AcceptTLS(incoming, raw, []*x509.Certificate{ca.ClientCredentials(t, "app").ClientTLS("h2").Certificates[0].Leaf})
 			t.Cleanup(func() { conn.Close() })
 			_, err = conn.CertificatePeer()
 			require.NoError(t, err)
@@ -31,8 +31,8 @@ func TestGatewayConnsEndWhenTheirCAIsRemoved(t *testing.T) {
 			return conn
 		}
 		closed, open := connect(removed), connect(kept)
-		own = kept.Node(t, "n1")
-		auth.Distrusted()
+		creds = kept.NodeCredentials(t, "n1")
+		auth.DistrustedConns()
 		synctest.Wait()
 		require.Error(t, closed.SetDeadline(time.Time{}))
 		require.NoError(t, open.SetDeadline(time.Time{}))

@@ -19,112 +19,111 @@ import (
 	"lockstep/transport/certs"
 )
 
-const interval = 5 * time.Second
+const pollInterval = 5 * time.Second
 
-// machine is a process with certificate files.
-type machine struct {
-	t      *testing.T
-	clock  *clockwork.FakeClock
-	issuer *certs.CA
-	keeper *certreload.Reloader
+// fakeProcess has certificate files.
+type fakeProcess struct {
+	t        *testing.T
+	clock    *clockwork.FakeClock
+	issuer   *certs.CA
+	reloader *certreload.Reloader
 
-	mu       sync.Mutex
-	files    certreload.Files
-	reads    int
-	err      error
-	log      bytes.Buffer
-	unwanted []transport.Conn
-	// checks counts how often unwanted was requested.
-	checks   int
-	outdated []transport.Conn
-	rejects  error
+	mu                  sync.Mutex
+	files               certreload.CredentialFiles
+	readCount           int
+	readErr             error
+	log                 bytes.Buffer
+	distrustedConns     []transport.Conn
+	distrustedCallCount int
+	outdatedConns       []transport.Conn
+	dialErr             error
 }
 
 func newCA(t *testing.T, now time.Time) (*certs.CA, []byte) {
 	t.Helper()
-	a, err := certs.NewCA("test", certs.Validity{Now: now, For: 10000 * time.Hour})
+	a, err := certs.NewCA("test", certs.Validity{IssuedAt: now, Lifetime: 10000 * time.Hour})
 	require.NoError(t, err)
-	pair, err := a.Pair()
+	pair, err := a.KeyPair()
 	require.NoError(t, err)
 	return a, pair.Cert
 }
 
-func newMachine(t *testing.T) *machine {
+func newFakeProcess(t *testing.T) *fakeProcess {
 	t.Helper()
-	m := &machine{t: t, clock: clockwork.NewFakeClock()}
+	m := &fakeProcess{t: t, clock: clockwork.NewFakeClock()}
 	m.issuer, m.files.CA = newCA(t, m.clock.Now())
-	m.files.Cert, m.files.Key = m.pair(5000 * time.Hour)
+	m.files.Cert, m.files.Key = m.issueKeyPair(5000 * time.Hour)
 	r, err := certreload.New(m.files, certreload.Deps{
-		Read: func() (certreload.Files, error) {
+		ReadFiles: func() (certreload.CredentialFiles, error) {
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			m.reads++
-			return m.files, m.err
+			m.readCount++
+			return m.files, m.readErr
 		},
-		Load: func(f certreload.Files) (*certs.Credentials, error) {
-			return certs.Load(f.CA, certs.Pair{Cert: f.Cert, Key: f.Key}, m.clock.Now)
+		LoadCredentials: func(f certreload.CredentialFiles) (*certs.Credentials, error) {
+			return certs.Load(f.CA, certs.KeyPair{Cert: f.Cert, Key: f.Key}, m.clock.Now)
 		},
 		Clock:  m.clock,
 		Logger: slog.New(slog.NewTextHandler(m, nil)),
 	})
 	require.NoError(t, err)
-	m.keeper = r
+	m.reloader = r
 	return m
 }
 
-func (m *machine) Outdated() []transport.Conn {
+func (m *fakeProcess) OutdatedConns() []transport.Conn {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.Clone(m.outdated)
+	return slices.Clone(m.outdatedConns)
 }
 
-func (m *machine) Dial(context.Context, string) (transport.Conn, error) {
+func (m *fakeProcess) Dial(context.Context, string) (transport.Conn, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return conn{closed: make(chan string, 1)}, m.rejects
+	return fakeConn{closeReasonCh: make(chan string, 1)}, m.dialErr
 }
 
-func (m *machine) pair(valid time.Duration) (cert, key []byte) {
+func (m *fakeProcess) issueKeyPair(valid time.Duration) (cert, key []byte) {
 	m.t.Helper()
-	pair, err := m.issuer.IssueNode("n1", nil, certs.Validity{Now: m.clock.Now(), For: valid})
+	pair, err := m.issuer.IssueNode("n1", nil, certs.Validity{IssuedAt: m.clock.Now(), Lifetime: valid})
 	require.NoError(m.t, err)
 	return pair.Cert, pair.Key
 }
 
 // Write captures log output.
-func (m *machine) Write(line []byte) (int, error) {
+func (m *fakeProcess) Write(line []byte) (int, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.log.Write(line)
 }
 
-func (m *machine) change(f func()) {
+func (m *fakeProcess) withLock(f func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	f()
 }
 
-// logged returns and clears the captured log.
-func (m *machine) logged() string {
+// takeLog returns and clears the captured log.
+func (m *fakeProcess) takeLog() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	defer m.log.Reset()
 	return m.log.String()
 }
 
-func (m *machine) Distrusted() []transport.Conn {
+func (m *fakeProcess) DistrustedConns() []transport.Conn {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.checks++
-	return slices.Clone(m.unwanted)
+	m.distrustedCallCount++
+	return slices.Clone(m.distrustedConns)
 }
 
-// follow starts Follow and waits until it is idle.
-func (m *machine) follow() {
+// startWatch starts Watch and waits until it is idle.
+func (m *fakeProcess) startWatch() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
-		m.keeper.Follow(ctx, interval, m)
+		m.reloader.Watch(ctx, pollInterval, m)
 		close(done)
 	}()
 	m.t.Cleanup(func() {
@@ -134,121 +133,121 @@ func (m *machine) follow() {
 	require.NoError(m.t, m.clock.BlockUntilContext(m.t.Context(), 1))
 }
 
-// look triggers one poll and waits for it to finish.
-func (m *machine) look(t *testing.T) {
+// pollOnce triggers one poll and waits for it to finish.
+func (m *fakeProcess) pollOnce(t *testing.T) {
 	t.Helper()
 	reads := func() int {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		return m.reads
+		return m.readCount
 	}
 	before := reads()
-	m.clock.Advance(interval)
+	m.clock.Advance(pollInterval)
 	require.Eventually(t, func() bool { return reads() > before }, 10*time.Second, time.Millisecond)
 }
 
 // awaitLog waits for a log line with the given level and text.
-func (m *machine) awaitLog(t *testing.T, level, text string) {
+func (m *fakeProcess) awaitLog(t *testing.T, level, text string) {
 	t.Helper()
 	seen := ""
 	require.Eventually(t, func() bool {
-		seen += m.logged()
+		seen += m.takeLog()
 		return strings.Contains(seen, "level="+level) && strings.Contains(seen, text)
 	}, 10*time.Second, time.Millisecond)
 }
 
-func TestFilesAreUsedOnlyAsAPair(t *testing.T) {
-	m := newMachine(t)
-	first := m.keeper.Current()
-	cert, key := m.pair(6000 * time.Hour)
+func TestMismatchedKeyAndCertificateAreIgnored(t *testing.T) {
+	m := newFakeProcess(t)
+	first := m.reloader.Current()
+	cert, key := m.issueKeyPair(6000 * time.Hour)
 
-	m.change(func() { m.files.Cert = cert })
-	m.keeper.Refresh()
-	require.Same(t, first, m.keeper.Current())
-	require.Contains(t, m.logged(), certs.ErrKey.Error())
-	m.keeper.Refresh()
-	require.Empty(t, m.logged(), "logged only once")
-	require.True(t, m.keeper.FilesUnusable())
-	m.keeper.Reload()
-	require.Contains(t, m.logged(), "keeping the current ones", "an explicit reload logs it again")
+	m.withLock(func() { m.files.Cert = cert })
+	m.reloader.ReloadIfChanged()
+	require.Same(t, first, m.reloader.Current())
+	require.Contains(t, m.takeLog(), certs.ErrKeyMismatch.Error())
+	m.reloader.ReloadIfChanged()
+	require.Empty(t, m.takeLog(), "logged only once")
+	require.True(t, m.reloader.FilesUnusable())
+	m.reloader.Reload()
+	require.Contains(t, m.takeLog(), "keeping the current ones", "an explicit reload logs it again")
 
-	m.change(func() { m.err = errors.New("no such file") })
-	m.keeper.Refresh()
-	m.keeper.Refresh()
-	require.Equal(t, 1, strings.Count(m.logged(), "no such file"))
+	m.withLock(func() { m.readErr = errors.New("no such file") })
+	m.reloader.ReloadIfChanged()
+	m.reloader.ReloadIfChanged()
+	require.Equal(t, 1, strings.Count(m.takeLog(), "no such file"))
 
-	m.change(func() { m.err, m.files.Key = nil, key })
-	m.keeper.Refresh()
-	require.Equal(t, m.clock.Now().Add(6000*time.Hour).Unix(), m.keeper.Current().NotAfter.Unix())
-	require.Contains(t, m.logged(), "reloaded TLS certificates")
-	require.False(t, m.keeper.FilesUnusable())
+	m.withLock(func() { m.readErr, m.files.Key = nil, key })
+	m.reloader.ReloadIfChanged()
+	require.Equal(t, m.clock.Now().Add(6000*time.Hour).Unix(), m.reloader.Current().NotAfter.Unix())
+	require.Contains(t, m.takeLog(), "reloaded TLS certificates")
+	require.False(t, m.reloader.FilesUnusable())
 }
 
 // A process may start while its files are being replaced.
 func TestStartDuringRotation(t *testing.T) {
 	clock := clockwork.NewRealClock()
 	issuer, ca := newCA(t, clock.Now())
-	issue := func() certs.Pair {
-		pair, err := issuer.IssueNode("n1", nil, certs.Validity{Now: clock.Now(), For: time.Hour})
+	issue := func() certs.KeyPair {
+		pair, err := issuer.IssueNode("n1", nil, certs.Validity{IssuedAt: clock.Now(), Lifetime: time.Hour})
 		require.NoError(t, err)
 		return pair
 	}
 	old, fresh := issue(), issue()
-	half, whole := certreload.Files{CA: ca, Cert: old.Cert, Key: fresh.Key}, certreload.Files{CA: ca, Cert: fresh.Cert, Key: fresh.Key}
-	open := func(later certreload.Files) error {
+	half, whole := certreload.CredentialFiles{CA: ca, Cert: old.Cert, Key: fresh.Key}, certreload.CredentialFiles{CA: ca, Cert: fresh.Cert, Key: fresh.Key}
+	open := func(later certreload.CredentialFiles) error {
 		_, err := certreload.New(half, certreload.Deps{
-			Read: func() (certreload.Files, error) { return later, nil },
-			Load: func(f certreload.Files) (*certs.Credentials, error) {
-				return certs.Load(f.CA, certs.Pair{Cert: f.Cert, Key: f.Key}, clock.Now)
+			ReadFiles: func() (certreload.CredentialFiles, error) { return later, nil },
+			LoadCredentials: func(f certreload.CredentialFiles) (*certs.Credentials, error) {
+				return certs.Load(f.CA, certs.KeyPair{Cert: f.Cert, Key: f.Key}, clock.Now)
 			},
 			Clock: clock, Logger: slog.New(slog.DiscardHandler),
 		})
 		return err
 	}
 	require.NoError(t, open(whole))
-	require.ErrorIs(t, open(half), certs.ErrKey)
+	require.ErrorIs(t, open(half), certs.ErrKeyMismatch)
 }
 
 // A partially written file can look valid, for example a bundle that is missing its second CA.
-func TestFollowWaitsForStableFiles(t *testing.T) {
-	m := newMachine(t)
+func TestWatchWaitsForStableFiles(t *testing.T) {
+	m := newFakeProcess(t)
 	_, second := newCA(t, m.clock.Now())
-	m.follow()
+	m.startWatch()
 	whole := m.files.CA
-	m.change(func() { m.files.CA = slices.Concat(whole, second) })
-	m.look(t)
-	require.Len(t, m.keeper.Current().CAs(), 1)
-	m.look(t)
+	m.withLock(func() { m.files.CA = slices.Concat(whole, second) })
+	m.pollOnce(t)
+	require.Len(t, m.reloader.Current().CAs(), 1)
+	m.pollOnce(t)
 	m.awaitLog(t, "INFO", "cas=2")
-	require.Len(t, m.keeper.Current().CAs(), 2)
+	require.Len(t, m.reloader.Current().CAs(), 2)
 }
 
-// conn is a fake connection that records being closed.
-type conn struct {
+// fakeConn records being closed.
+type fakeConn struct {
 	transport.Conn
-	closed chan string
+	closeReasonCh chan string
 }
 
-func (c conn) Peer() transport.Peer { return transport.Peer{Principal: "alice"} }
+func (c fakeConn) Peer() transport.Peer { return transport.Peer{Principal: "alice"} }
 
-func (c conn) Close(reason string) error {
-	c.closed <- reason
+func (c fakeConn) Close(reason string) error {
+	c.closeReasonCh <- reason
 	return nil
 }
 
 func TestConnectionsOfFormerCAsAreClosed(t *testing.T) {
-	m := newMachine(t)
+	m := newFakeProcess(t)
 	closed := make(chan string, 100)
 	for range 3 {
-		m.unwanted = append(m.unwanted, conn{closed: closed})
+		m.distrustedConns = append(m.distrustedConns, fakeConn{closeReasonCh: closed})
 	}
-	m.follow()
-	m.look(t)
-	m.look(t)
+	m.startWatch()
+	m.pollOnce(t)
+	m.pollOnce(t)
 	require.Empty(t, closed, "nothing has changed")
 
-	m.change(func() { m.files.Cert, m.files.Key = m.pair(6000 * time.Hour) })
-	m.keeper.Reload()
+	m.withLock(func() { m.files.Cert, m.files.Key = m.issueKeyPair(6000 * time.Hour) })
+	m.reloader.Reload()
 	for left := 2; left >= 0; left-- {
 		require.Contains(t, <-closed, "no longer trusted")
 		require.Empty(t, closed, "one after the other")
@@ -261,85 +260,85 @@ func TestConnectionsOfFormerCAsAreClosed(t *testing.T) {
 
 // A handshake that started with the old credentials may complete after the connections have been checked.
 func TestLateConnectionsOfFormerCAsAreClosed(t *testing.T) {
-	m := newMachine(t)
-	m.follow()
-	m.change(func() { m.files.Cert, m.files.Key = m.pair(6000 * time.Hour) })
-	m.keeper.Reload()
+	m := newFakeProcess(t)
+	m.startWatch()
+	m.withLock(func() { m.files.Cert, m.files.Key = m.issueKeyPair(6000 * time.Hour) })
+	m.reloader.Reload()
 	checked := func(times int) {
 		require.Eventually(t, func() bool {
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			return m.checks == times
+			return m.distrustedCallCount == times
 		}, 10*time.Second, time.Millisecond)
 	}
 	checked(1)
 	closed := make(chan string, 1)
-	m.change(func() { m.unwanted = []transport.Conn{conn{closed: closed}} })
-	m.look(t)
+	m.withLock(func() { m.distrustedConns = []transport.Conn{fakeConn{closeReasonCh: closed}} })
+	m.pollOnce(t)
 	checked(2)
 	require.Contains(t, <-closed, "no longer trusted")
 }
 
 // A working connection is kept if the peer rejects the new certificate.
 func TestOutdatedConnectionsAreReplaced(t *testing.T) {
-	m := newMachine(t)
+	m := newFakeProcess(t)
 	closed := make(chan string, 100)
-	m.outdated = []transport.Conn{conn{closed: closed}}
-	m.rejects = errors.New("n2 does not trust the CA")
-	m.follow()
-	m.change(func() { m.files.Cert, m.files.Key = m.pair(6000 * time.Hour) })
-	m.keeper.Reload()
+	m.outdatedConns = []transport.Conn{fakeConn{closeReasonCh: closed}}
+	m.dialErr = errors.New("n2 does not trust the CA")
+	m.startWatch()
+	m.withLock(func() { m.files.Cert, m.files.Key = m.issueKeyPair(6000 * time.Hour) })
+	m.reloader.Reload()
 	m.awaitLog(t, "WARN", "n2 does not trust the CA")
-	m.look(t)
+	m.pollOnce(t)
 	require.Empty(t, closed)
-	m.change(func() { m.rejects = nil })
-	m.look(t)
+	m.withLock(func() { m.dialErr = nil })
+	m.pollOnce(t)
 	require.Contains(t, <-closed, "reconnecting")
 }
 
-func TestExpiryIsAnnounced(t *testing.T) {
-	m := newMachine(t)
-	m.change(func() { m.files.Cert, m.files.Key = m.pair(31 * 24 * time.Hour) })
-	m.keeper.Refresh()
-	m.logged()
-	m.follow()
-	require.Empty(t, m.logged())
-	m.clock.Advance(24*time.Hour - interval)
-	m.look(t)
+func TestExpiryWarningsAreLoggedDaily(t *testing.T) {
+	m := newFakeProcess(t)
+	m.withLock(func() { m.files.Cert, m.files.Key = m.issueKeyPair(31 * 24 * time.Hour) })
+	m.reloader.ReloadIfChanged()
+	m.takeLog()
+	m.startWatch()
+	require.Empty(t, m.takeLog())
+	m.clock.Advance(24*time.Hour - pollInterval)
+	m.pollOnce(t)
 	m.awaitLog(t, "WARN", "the certificate for node/n1 expires on")
-	m.look(t)
-	m.look(t)
-	require.Empty(t, m.logged(), "once a day")
+	m.pollOnce(t)
+	m.pollOnce(t)
+	require.Empty(t, m.takeLog(), "once a day")
 	m.clock.Advance(24 * time.Hour)
-	m.look(t)
+	m.pollOnce(t)
 	m.awaitLog(t, "WARN", "the certificate for node/n1 expires on")
 	m.clock.Advance(30 * 24 * time.Hour)
-	m.look(t)
+	m.pollOnce(t)
 	m.awaitLog(t, "ERROR", "the certificate for node/n1 expired on")
 }
 
 // Some CAs do not backdate certificates, and their clock may be ahead.
 func TestEarlyCertificateIsUsedOnceItIsValid(t *testing.T) {
-	m := newMachine(t)
-	keeper, err := certreload.New(m.files, certreload.Deps{
-		Read: func() (certreload.Files, error) { return m.files, nil },
-		Load: func(f certreload.Files) (*certs.Credentials, error) {
-			own, err := certs.Load(f.CA, certs.Pair{Cert: f.Cert, Key: f.Key}, m.clock.Now)
+	m := newFakeProcess(t)
+	reloader, err := certreload.New(m.files, certreload.Deps{
+		ReadFiles: func() (certreload.CredentialFiles, error) { return m.files, nil },
+		LoadCredentials: func(f certreload.CredentialFiles) (*certs.Credentials, error) {
+			creds, err := certs.Load(f.CA, certs.KeyPair{Cert: f.Cert, Key: f.Key}, m.clock.Now)
 			require.NoError(t, err)
-			return own, own.Check()
+			return creds, creds.Validate()
 		},
 		Clock: m.clock, Logger: slog.New(slog.NewTextHandler(m, nil)),
 	})
 	require.NoError(t, err)
-	old := keeper.Current()
-	early, err := m.issuer.IssueNode("n1", nil, certs.Validity{Now: m.clock.Now().Add(time.Hour), For: time.Hour})
+	old := reloader.Current()
+	early, err := m.issuer.IssueNode("n1", nil, certs.Validity{IssuedAt: m.clock.Now().Add(time.Hour), Lifetime: time.Hour})
 	require.NoError(t, err)
 	m.files.Cert, m.files.Key = early.Cert, early.Key
-	keeper.Refresh()
-	keeper.Refresh()
-	require.Same(t, old, keeper.Current())
+	reloader.ReloadIfChanged()
+	reloader.ReloadIfChanged()
+	require.Same(t, old, reloader.Current())
 	require.Equal(t, 1, strings.Count(m.log.String(), "keeping the current ones"))
 	m.clock.Advance(time.Hour)
-	keeper.Refresh()
-	require.NotSame(t, old, keeper.Current())
+	reloader.ReloadIfChanged()
+	require.NotSame(t, old, reloader.Current())
 }

@@ -13,154 +13,153 @@ import (
 	"lockstep/transport/certs"
 )
 
-// Files holds the contents of a process's credential files.
-type Files struct{ CA, Cert, Key []byte }
+// CredentialFiles holds the contents of a process's credential files.
+type CredentialFiles struct{ CA, Cert, Key []byte }
 
-func (f Files) equal(g Files) bool {
+func (f CredentialFiles) equal(g CredentialFiles) bool {
 	return bytes.Equal(f.CA, g.CA) && bytes.Equal(f.Cert, g.Cert) && bytes.Equal(f.Key, g.Key)
 }
 
 // Deps are the dependencies of a Reloader. All are required.
 type Deps struct {
-	// Read returns the current contents of the files.
-	Read func() (Files, error)
-	// Load parses and validates the files.
-	Load   func(Files) (*certs.Credentials, error)
-	Clock  clockwork.Clock
-	Logger *slog.Logger
+	// ReadFiles returns the current contents of the files.
+	ReadFiles func() (CredentialFiles, error)
+	// LoadCredentials parses and validates the files.
+	LoadCredentials func(CredentialFiles) (*certs.Credentials, error)
+	Clock           clockwork.Clock
+	Logger          *slog.Logger
 }
 
 const (
-	// cycleTimeout is how long New retries while the key and certificate do not match.
-	cycleTimeout = time.Second
-	// cyclePause is how long New waits before rereading a mismatched key and certificate.
-	cyclePause = 50 * time.Millisecond
-	// If the certificate expires in less than urgentWithin, the files are reread on every handshake,
+	// keyMismatchTimeout is how long New retries while the key and certificate do not match.
+	keyMismatchTimeout = time.Second
+	// keyMismatchRetryDelay is how long New waits before rereading a mismatched key and certificate.
+	keyMismatchRetryDelay = 50 * time.Millisecond
+	// If the certificate expires in less than urgentReloadThreshold, the files are reread on every handshake,
 	// because polling may be too slow.
-	urgentWithin = 30 * time.Second
+	urgentReloadThreshold = 30 * time.Second
 )
 
 // Reloader holds the credentials that a process uses for new connections. It is safe for
 // concurrent use.
 type Reloader struct {
-	deps Deps
-	now  atomic.Pointer[certs.Credentials]
-	// unusable is atomic so that FilesUnusable does not block on mu.
-	unusable atomic.Bool
-	// wake triggers an immediate check in Follow.
-	wake chan struct{}
+	deps         Deps
+	currentCreds atomic.Pointer[certs.Credentials]
+	// filesUnusable is atomic so that FilesUnusable does not block on mu.
+	filesUnusable atomic.Bool
+	// wakeCh triggers an immediate check in Watch.
+	wakeCh chan struct{}
 
 	mu sync.Mutex
-	// seen holds the file contents from the last load attempt. seenErr is the last read error.
-	seen    Files
-	seenErr string
-	// loadErr is the error from the last load attempt, if any.
-	loadErr error
-	// candidate holds the file contents from the previous poll.
-	candidate    Files
-	candidateErr string
+	// lastFiles holds the file contents from the last load attempt.
+	lastFiles   CredentialFiles
+	lastReadErr string
+	lastLoadErr error
+	// polledFiles holds the file contents from the previous poll.
+	polledFiles CredentialFiles
+	polledErr   string
 }
 
-// New returns a Reloader that starts with the given file contents, or the error from Deps.Load. If the key and
+// New returns a Reloader that starts with the given file contents, or the error from Deps.LoadCredentials. If the key and
 // certificate do not match, it rereads them for up to a second in case they are being replaced.
-func New(first Files, deps Deps) (*Reloader, error) {
-	own, err := deps.Load(first)
-	for began := deps.Clock.Now(); errors.Is(err, certs.ErrKey) && deps.Clock.Since(began) < cycleTimeout; {
-		deps.Clock.Sleep(cyclePause)
-		if found, readErr := deps.Read(); readErr == nil {
-			first = found
-			own, err = deps.Load(first)
+func New(first CredentialFiles, deps Deps) (*Reloader, error) {
+	creds, err := deps.LoadCredentials(first)
+	for began := deps.Clock.Now(); errors.Is(err, certs.ErrKeyMismatch) && deps.Clock.Since(began) < keyMismatchTimeout; {
+		deps.Clock.Sleep(keyMismatchRetryDelay)
+		if files, readErr := deps.ReadFiles(); readErr == nil {
+			first = files
+			creds, err = deps.LoadCredentials(first)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	r := &Reloader{deps: deps, seen: first, wake: make(chan struct{}, 1)}
-	r.now.Store(own)
+	r := &Reloader{deps: deps, lastFiles: first, wakeCh: make(chan struct{}, 1)}
+	r.currentCreds.Store(creds)
 	return r, nil
 }
 
 // Current returns the credentials for new connections.
-func (r *Reloader) Current() *certs.Credentials { return r.now.Load() }
+func (r *Reloader) Current() *certs.Credentials { return r.currentCreds.Load() }
 
 // FilesUnusable reports whether the files were unreadable or invalid at the last check.
-func (r *Reloader) FilesUnusable() bool { return r.unusable.Load() }
+func (r *Reloader) FilesUnusable() bool { return r.filesUnusable.Load() }
 
-// ForHandshake is like Current, but first rereads the files if the certificate is about to expire or has expired.
-func (r *Reloader) ForHandshake() *certs.Credentials {
-	if own := r.Current(); own.Until(own.NotAfter) < urgentWithin {
-		r.Refresh()
+// HandshakeCredentials is like Current, but first rereads the files if the certificate is about to expire or has expired.
+func (r *Reloader) HandshakeCredentials() *certs.Credentials {
+	if creds := r.Current(); creds.TimeUntil(creds.NotAfter) < urgentReloadThreshold {
+		r.ReloadIfChanged()
 	}
 	return r.Current()
 }
 
-// Refresh reloads the files immediately if they have changed. If they are unreadable or invalid, it
-// logs the error and keeps the current credentials.
-func (r *Reloader) Refresh() {
+// ReloadIfChanged checks the files immediately. If they are unreadable or invalid, it logs the error
+// and keeps the current credentials.
+func (r *Reloader) ReloadIfChanged() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	found, err := r.deps.Read()
-	r.consider(found, err)
+	files, err := r.deps.ReadFiles()
+	r.loadIfChanged(files, err)
 }
 
-// Reload is like Refresh, but logs the result even if nothing changed. Use it for operator-initiated reloads.
+// Reload is like ReloadIfChanged, but logs the result even if nothing changed. Use it for operator-initiated reloads.
 func (r *Reloader) Reload() {
 	r.mu.Lock()
-	r.seen, r.seenErr = Files{}, ""
+	r.lastFiles, r.lastReadErr = CredentialFiles{}, ""
 	r.mu.Unlock()
-	r.Refresh()
+	r.ReloadIfChanged()
 	select {
-	case r.wake <- struct{}{}:
+	case r.wakeCh <- struct{}{}:
 	default: // a signal is already pending
 	}
 }
 
-// poll is like Refresh, but waits until it reads the same contents twice, to avoid partially written files.
+// poll is like ReloadIfChanged, but waits until it reads the same contents twice, to avoid partially written files.
 func (r *Reloader) poll() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	found, err := r.deps.Read()
-	why := text(err)
-	if same := why == r.candidateErr && found.equal(r.candidate); !same {
-		r.candidate, r.candidateErr = found, why
+	files, err := r.deps.ReadFiles()
+	reason := errorText(err)
+	if same := reason == r.polledErr && files.equal(r.polledFiles); !same {
+		r.polledFiles, r.polledErr = files, reason
 		return
 	}
-	r.consider(found, err)
+	r.loadIfChanged(files, err)
 }
 
-// consider loads the given contents unless they were already tried. The caller must hold mu.
-func (r *Reloader) consider(found Files, err error) {
-	defer func() { r.unusable.Store(r.seenErr != "" || r.loadErr != nil) }()
-	if why := text(err); why != "" {
-		if why != r.seenErr {
-			r.keep(why)
+// loadIfChanged loads the given contents unless they were already tried. The caller must hold mu.
+func (r *Reloader) loadIfChanged(files CredentialFiles, err error) {
+	defer func() { r.filesUnusable.Store(r.lastReadErr != "" || r.lastLoadErr != nil) }()
+	if reason := errorText(err); reason != "" {
+		if reason != r.lastReadErr {
+			r.logReloadFailure(reason)
 		}
-		r.seenErr = why
+		r.lastReadErr = reason
 		return
 	}
-	r.seenErr = ""
-	changed := !found.equal(r.seen)
-	if !changed && !errors.Is(r.loadErr, certs.ErrExpired) { // retry a certificate that was not valid yet
+	r.lastReadErr = ""
+	changed := !files.equal(r.lastFiles)
+	if !changed && !errors.Is(r.lastLoadErr, certs.ErrExpired) { // retry a certificate that was not valid yet
 		return
 	}
-	r.seen = found
-	next, err := r.deps.Load(found)
-	r.loadErr = err
+	r.lastFiles = files
+	next, err := r.deps.LoadCredentials(files)
+	r.lastLoadErr = err
 	if err != nil {
 		if changed {
-			r.keep(err.Error())
+			r.logReloadFailure(err.Error())
 		}
 		return
 	}
-	r.now.Store(next)
+	r.currentCreds.Store(next)
 	r.deps.Logger.Info("reloaded TLS certificates", "certificate", next.String(), "cas", len(next.CAs()))
 }
 
-func (r *Reloader) keep(why string) {
-	r.deps.Logger.Error("failed to reload TLS certificates; keeping the current ones", "reason", why, "old", r.Current().String())
+func (r *Reloader) logReloadFailure(reason string) {
+	r.deps.Logger.Error("failed to reload TLS certificates; keeping the current ones", "reason", reason, "old", r.Current().String())
 }
 
-func text(err error) string {
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}

@@ -15,10 +15,10 @@ import (
 )
 
 func TestParseBundle(t *testing.T) {
-	first, second := newCluster(t), newCluster(t)
-	alice, err := first.issuer.IssueClient("alice", year)
+	first, second := newTestCA(t), newTestCA(t)
+	alice, err := first.issuer.IssueClient("alice", oneYearValidity)
 	require.NoError(t, err)
-	a, b := string(first.ca.Cert), string(second.ca.Cert)
+	a, b := string(first.caPair.Cert), string(second.caPair.Cert)
 	for _, c := range []struct {
 		name, text string
 		want       int
@@ -40,7 +40,7 @@ func TestParseBundle(t *testing.T) {
 		})
 	}
 	lines := strings.Count(a, "\n")
-	for _, c := range []struct{ name, text, says string }{
+	for _, c := range []struct{ name, text, wantErr string }{
 		{"nothing", "", "no CERTIFICATE block"},
 		{"only a comment", "# ca\n", "no CERTIFICATE block"},
 		{"text", a + "junk\n" + b, "line N is neither part of a certificate nor a comment"},
@@ -55,24 +55,24 @@ func TestParseBundle(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := certs.ParseBundle([]byte(c.text))
-			require.ErrorIs(t, err, certs.ErrPEM)
+			require.ErrorIs(t, err, certs.ErrInvalidPEM)
 			require.ErrorContains(t, err,
-				strings.NewReplacer("line N", "line "+strconv.Itoa(lines+1), "line M", "line "+strconv.Itoa(lines+2)).Replace(c.says))
+				strings.NewReplacer("line N", "line "+strconv.Itoa(lines+1), "line M", "line "+strconv.Itoa(lines+2)).Replace(c.wantErr))
 		})
 	}
 }
 
 // FuzzParseBundle checks that accepted bundles round-trip and that no block is silently skipped.
 func FuzzParseBundle(f *testing.F) {
-	first, second := newCluster(f), newCluster(f)
-	both := slices.Concat(first.ca.Cert, second.ca.Cert)
-	for _, seed := range [][]byte{nil, first.ca.Cert, both, both[:len(both)-10], both[10:], append([]byte("# x\n"), both...), first.ca.Key} {
+	first, second := newTestCA(f), newTestCA(f)
+	both := slices.Concat(first.caPair.Cert, second.caPair.Cert)
+	for _, seed := range [][]byte{nil, first.caPair.Cert, both, both[:len(both)-10], both[10:], append([]byte("# x\n"), both...), first.caPair.Key} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		all, err := certs.ParseBundle(text)
 		if err != nil {
-			require.ErrorIs(t, err, certs.ErrPEM)
+			require.ErrorIs(t, err, certs.ErrInvalidPEM)
 			return
 		}
 		require.NotEmpty(t, all)
@@ -91,17 +91,17 @@ func FuzzParseBundle(f *testing.F) {
 
 // FuzzLoad checks that Load never panics and only accepts key pairs issued by a trusted CA.
 func FuzzLoad(f *testing.F) {
-	home := newCluster(f)
-	alice, err := home.issuer.IssueClient("alice", year)
+	home := newTestCA(f)
+	alice, err := home.issuer.IssueClient("alice", oneYearValidity)
 	require.NoError(f, err)
-	f.Add(home.ca.Cert, alice.Cert, alice.Key)
-	f.Add(home.ca.Cert, alice.Key, alice.Cert)
+	f.Add(home.caPair.Cert, alice.Cert, alice.Key)
+	f.Add(home.caPair.Cert, alice.Key, alice.Cert)
 	f.Fuzz(func(t *testing.T, ca, cert, key []byte) {
-		own, err := certs.Load(ca, certs.Pair{Cert: cert, Key: key}, wall)
+		own, err := certs.Load(ca, certs.KeyPair{Cert: cert, Key: key}, testWallClock)
 		if err != nil {
 			return
 		}
-		require.NotEmpty(t, own.Issuer)
+		require.NotEmpty(t, own.IssuerID)
 		require.NotEmpty(t, own.CAs())
 		require.NotEmpty(t, own.Principal)
 	})
@@ -109,16 +109,16 @@ func FuzzLoad(f *testing.F) {
 
 // Peers with certificates from different CAs can connect if both CAs are in their bundles.
 func TestHandshake_TwoCAs(t *testing.T) {
-	old, fresh := newCluster(t), newCluster(t)
-	both := slices.Concat(old.ca.Cert, fresh.ca.Cert)
-	load := func(ca []byte, of cluster, client bool) *certs.Credentials {
-		issue := func() (certs.Pair, error) { return of.issuer.IssueNode("n1", nil, year) }
+	old, fresh := newTestCA(t), newTestCA(t)
+	both := slices.Concat(old.caPair.Cert, fresh.caPair.Cert)
+	load := func(ca []byte, signer testCA, client bool) *certs.Credentials {
+		issue := func() (certs.KeyPair, error) { return signer.issuer.IssueNode("n1", nil, oneYearValidity) }
 		if client {
-			issue = func() (certs.Pair, error) { return of.issuer.IssueClient("alice", year) }
+			issue = func() (certs.KeyPair, error) { return signer.issuer.IssueClient("alice", oneYearValidity) }
 		}
 		pair, err := issue()
 		require.NoError(t, err)
-		own, err := certs.Load(ca, pair, wall)
+		own, err := certs.Load(ca, pair, testWallClock)
 		require.NoError(t, err)
 		return own
 	}
@@ -130,11 +130,11 @@ func TestHandshake_TwoCAs(t *testing.T) {
 	}{
 		{"client is new", load(both, old, false), load(both, fresh, true), ""},
 		{"node is new", load(both, fresh, false), load(both, old, true), ""},
-		{"node is new, and the client does not trust it", load(both, fresh, false), load(old.ca.Cert, old, true), "this client trusts only"},
-		{"client is new, and the node does not trust it", load(old.ca.Cert, old, false), load(both, fresh, true), "node n1 trusts only"},
+		{"node is new, and the client does not trust it", load(both, fresh, false), load(old.caPair.Cert, old, true), "this client trusts only"},
+		{"client is new, and the node does not trust it", load(old.caPair.Cert, old, false), load(both, fresh, true), "node n1 trusts only"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			serverErr, clientErr := handshake(t, c.node.ServerTLS(protocol, nil), c.client.ClientTLS(protocol))
+			serverErr, clientErr := runHandshake(t, c.node.ServerTLS(testProtocol, nil), c.client.ClientTLS(testProtocol))
 			err := clientErr
 			if err == nil {
 				err = serverErr
@@ -150,95 +150,95 @@ func TestHandshake_TwoCAs(t *testing.T) {
 		})
 	}
 	own := load(both, old, true)
-	require.Equal(t, certs.CAID(old.issuer.Certificate()), own.Issuer)
+	require.Equal(t, certs.CAID(old.issuer.Certificate()), own.IssuerID)
 	require.Len(t, own.CAs(), 2)
 }
 
 // An expiring CA invalidates every certificate it issued, including those of other processes.
 func TestCAExpiryWarning(t *testing.T) {
-	home := newCluster(t)
-	former, err := certs.NewCA("test", certs.Validity{Now: now, For: 10 * 24 * time.Hour})
+	home := newTestCA(t)
+	former, err := certs.NewCA("test", certs.Validity{IssuedAt: testNow, Lifetime: 10 * 24 * time.Hour})
 	require.NoError(t, err)
-	other, err := former.Pair()
+	other, err := former.KeyPair()
 	require.NoError(t, err)
-	pair, err := home.issuer.IssueClient("alice", year)
+	pair, err := home.issuer.IssueClient("alice", oneYearValidity)
 	require.NoError(t, err)
-	today := now
-	own, err := certs.Load(slices.Concat(home.ca.Cert, other.Cert), pair, func() time.Time { return today })
+	today := testNow
+	own, err := certs.Load(slices.Concat(home.caPair.Cert, other.Cert), pair, func() time.Time { return today })
 	require.NoError(t, err)
-	require.Empty(t, own.Warnings(9*24*time.Hour))
+	require.Empty(t, own.ExpiryWarnings(9*24*time.Hour))
 	name := certs.CAID(former.Certificate())
 	for _, expired := range []bool{false, true} {
-		warnings := own.Warnings(30 * 24 * time.Hour)
+		warnings := own.ExpiryWarnings(30 * 24 * time.Hour)
 		require.Len(t, warnings, 1)
 		require.Equal(t, expired, warnings[0].Expired)
 		require.Contains(t, warnings[0].Text, name)
-		today = now.Add(11 * 24 * time.Hour)
+		today = testNow.Add(11 * 24 * time.Hour)
 	}
 }
 
-func TestLoadNamesTheFileAtFault(t *testing.T) {
-	home, elsewhere := newCluster(t), newCluster(t)
-	issue := func(of cluster) certs.Pair {
-		pair, err := of.issuer.IssueClient("alice", year)
+func TestLoadErrorNamesTheInvalidFile(t *testing.T) {
+	home, elsewhere := newTestCA(t), newTestCA(t)
+	issue := func(signer testCA) certs.KeyPair {
+		pair, err := signer.issuer.IssueClient("alice", oneYearValidity)
 		require.NoError(t, err)
-		pair.File, pair.KeyFile, pair.CAFile = "a.pem", "a-key.pem", "ca.pem"
+		pair.CertFile, pair.KeyFile, pair.CAFile = "a.pem", "a-key.pem", "ca.pem"
 		return pair
 	}
 	good := issue(home)
 	for _, c := range []struct {
-		name, says string
-		ca         []byte
-		change     func(*certs.Pair)
-		want       error
+		name, wantErr string
+		ca            []byte
+		change        func(*certs.KeyPair)
+		want          error
 	}{
-		{"CAs", "ca.pem: ", []byte("x"), func(*certs.Pair) {}, certs.ErrPEM},
-		{"certificate", "a.pem: ", home.ca.Cert, func(p *certs.Pair) { p.Cert = nil }, certs.ErrPEM},
-		{"key", "a-key.pem: ", home.ca.Cert, func(p *certs.Pair) { p.Key = nil }, certs.ErrPEM},
+		{"CAs", "ca.pem: ", []byte("x"), func(*certs.KeyPair) {}, certs.ErrInvalidPEM},
+		{"certificate", "a.pem: ", home.caPair.Cert, func(p *certs.KeyPair) { p.Cert = nil }, certs.ErrInvalidPEM},
+		{"key", "a-key.pem: ", home.caPair.Cert, func(p *certs.KeyPair) { p.Key = nil }, certs.ErrInvalidPEM},
 		{
 			"key of another certificate", "a-key.pem is not the key for a.pem, certificate for \"alice\"",
-			home.ca.Cert, func(p *certs.Pair) { p.Key = issue(home).Key }, certs.ErrKey,
+			home.caPair.Cert, func(p *certs.KeyPair) { p.Key = issue(home).Key }, certs.ErrKeyMismatch,
 		},
 		{
 			"another CA", "ca.pem contains only \"test authority\"",
-			home.ca.Cert, func(p *certs.Pair) { *p = issue(elsewhere) }, certs.ErrUnknownCA,
+			home.caPair.Cert, func(p *certs.KeyPair) { *p = issue(elsewhere) }, certs.ErrUnknownCA,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			pair := good
 			c.change(&pair)
-			_, err := certs.Load(c.ca, pair, wall)
+			_, err := certs.Load(c.ca, pair, testWallClock)
 			require.ErrorIs(t, err, c.want)
-			require.ErrorContains(t, err, c.says)
+			require.ErrorContains(t, err, c.wantErr)
 		})
 	}
 }
 
 // A badly wrong clock looks like an expired certificate, so the errors on both sides include the clock's time.
-func TestClocksThatAreAYearOff(t *testing.T) {
-	home := newCluster(t)
-	pair, err := home.issuer.IssueClient("alice", year)
+func TestExpiryErrorIncludesClockTime(t *testing.T) {
+	home := newTestCA(t)
+	pair, err := home.issuer.IssueClient("alice", oneYearValidity)
 	require.NoError(t, err)
-	for name, off := range map[string]time.Duration{"fast": 2 * year.For, "slow": -year.For} {
+	for name, off := range map[string]time.Duration{"fast": 2 * oneYearValidity.Lifetime, "slow": -oneYearValidity.Lifetime} {
 		t.Run(name, func(t *testing.T) {
-			wrong := func() time.Time { return now.Add(off) }
-			says := "is " + wrong().Format(time.RFC3339)
-			client, err := certs.Load(home.ca.Cert, pair, wrong)
+			wrong := func() time.Time { return testNow.Add(off) }
+			wantErr := "is " + wrong().Format(time.RFC3339)
+			client, err := certs.Load(home.caPair.Cert, pair, wrong)
 			require.NoError(t, err)
-			require.ErrorIs(t, client.Check(), certs.ErrExpired)
-			_, err = handshake(t, home.node(t, "n1").ServerTLS(protocol, nil), client.ClientTLS(protocol))
+			require.ErrorIs(t, client.Validate(), certs.ErrExpired)
+			_, err = runHandshake(t, home.nodeCredentials(t, "n1").ServerTLS(testProtocol, nil), client.ClientTLS(testProtocol))
 			require.ErrorIs(t, err, certs.ErrExpired)
 			require.ErrorContains(t, err, `"node/n1"`)
-			require.ErrorContains(t, err, "the current time "+says)
+			require.ErrorContains(t, err, "the current time "+wantErr)
 
-			node, err := home.issuer.IssueNode("n1", nil, year)
+			node, err := home.issuer.IssueNode("n1", nil, oneYearValidity)
 			require.NoError(t, err)
-			server, err := certs.Load(home.ca.Cert, node, wrong)
+			server, err := certs.Load(home.caPair.Cert, node, wrong)
 			require.NoError(t, err)
-			serverErr, _ := handshake(t, server.ServerTLS(protocol, nil), home.client(t, "alice").ClientTLS(protocol))
+			serverErr, _ := runHandshake(t, server.ServerTLS(testProtocol, nil), home.clientCredentials(t, "alice").ClientTLS(testProtocol))
 			require.ErrorIs(t, serverErr, certs.ErrExpired)
-			require.ErrorContains(t, serverErr, "the time on node n1 "+says)
+			require.ErrorContains(t, serverErr, "the time on node n1 "+wantErr)
 		})
 	}
-	require.NoError(t, home.client(t, "alice").Check())
+	require.NoError(t, home.clientCredentials(t, "alice").Validate())
 }

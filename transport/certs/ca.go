@@ -19,8 +19,8 @@ import (
 // numbers do not collide.
 const serialBits = 127
 
-// backdate is subtracted from a new certificate's start time to tolerate clock skew.
-const backdate = 5 * time.Minute
+// clockSkewMargin is subtracted from a new certificate's start time to tolerate clock skew.
+const clockSkewMargin = 5 * time.Minute
 
 // CA is a cluster's certificate authority. Anyone with its key can impersonate any node or client.
 type CA struct {
@@ -30,20 +30,20 @@ type CA struct {
 	bundle []*x509.Certificate
 }
 
-// Pair is a PEM encoded certificate and its private key.
-type Pair struct {
+// KeyPair is a PEM encoded certificate and its private key.
+type KeyPair struct {
 	Cert, Key []byte
-	// File and KeyFile are the names of the files, and CAFile names the CA bundle. They are
+	// CertFile and KeyFile are the names of the files, and CAFile names the CA bundle. They are
 	// for error messages and may be empty.
-	File, KeyFile, CAFile string
+	CertFile, KeyFile, CAFile string
 }
 
 // Validity is the period in which a certificate is valid.
 type Validity struct {
-	// Now is the wall time at which the certificate is created.
-	Now time.Time
-	// For is how long the certificate is valid after Now. It must be positive.
-	For time.Duration
+	// IssuedAt is a wall time.
+	IssuedAt time.Time
+	// Lifetime is how long the certificate is valid after IssuedAt. It must be positive.
+	Lifetime time.Duration
 }
 
 // NewCA creates a CA for the named cluster.
@@ -55,7 +55,7 @@ func NewCA(cluster string, validity Validity) (*CA, error) {
 	if err != nil {
 		return nil, err
 	}
-	template, err := newTemplate(cluster+caSuffix, validity)
+	template, err := newTemplate(cluster+builtInCASuffix, validity)
 	if err != nil {
 		return nil, err
 	}
@@ -75,8 +75,8 @@ func NewCA(cluster string, validity Validity) (*CA, error) {
 	return &CA{cert: cert, key: key, bundle: []*x509.Certificate{cert}}, nil
 }
 
-// LoadCA is the inverse of CA.Pair. If pair.Cert is a bundle, it returns the CA that matches the key.
-func LoadCA(pair Pair) (*CA, error) {
+// LoadCA is the inverse of CA.KeyPair. If pair.Cert is a bundle, it returns the CA that matches the key.
+func LoadCA(pair KeyPair) (*CA, error) {
 	bundle, err := ParseBundle(pair.Cert)
 	if err != nil {
 		return nil, err
@@ -86,11 +86,11 @@ func LoadCA(pair Pair) (*CA, error) {
 		return nil, err
 	}
 	for _, cert := range bundle {
-		if belongs(key, cert) {
+		if keyMatchesCert(key, cert) {
 			return &CA{cert: cert, key: key, bundle: bundle}, nil
 		}
 	}
-	return nil, fmt.Errorf("%w: the CA key does not match any certificate in the bundle", ErrKey)
+	return nil, fmt.Errorf("%w: the CA key does not match any certificate in the bundle", ErrKeyMismatch)
 }
 
 // Certificate returns the CA's certificate.
@@ -99,29 +99,29 @@ func (a *CA) Certificate() *x509.Certificate { return a.cert }
 // Bundle returns the certificates of all CAs that the cluster trusts. Every process needs them.
 func (a *CA) Bundle() []*x509.Certificate { return a.bundle }
 
-// Cluster returns the name of the cluster that the CA was created for.
-func (a *CA) Cluster() (string, error) { return ClusterOf(a.cert) }
+// ClusterName returns the name of the cluster that the CA was created for.
+func (a *CA) ClusterName() (string, error) { return ClusterName(a.cert) }
 
-// ClusterOf returns the cluster name in a CA certificate.
-func ClusterOf(ca *x509.Certificate) (string, error) {
+// ClusterName returns the cluster name in a CA certificate.
+func ClusterName(ca *x509.Certificate) (string, error) {
 	if len(ca.Subject.Organization) == 0 {
-		return "", fmt.Errorf("%w: the CA certificate has no cluster name", ErrName)
+		return "", fmt.Errorf("%w: the CA certificate has no cluster name", ErrInvalidName)
 	}
 	return ca.Subject.Organization[0], nil
 }
 
-// Pair returns the CA's certificate and key in PEM form. The key is only needed to issue certificates.
-func (a *CA) Pair() (Pair, error) { return encode(a.cert.Raw, a.key) }
+// KeyPair returns the CA's certificate and key in PEM form. The key is only needed to issue certificates.
+func (a *CA) KeyPair() (KeyPair, error) { return encodeKeyPair(a.cert.Raw, a.key) }
 
 // IssueNode issues a node certificate. hosts lists optional DNS names and IP addresses to add as
 // subject alternative names.
-func (a *CA) IssueNode(id string, hosts []string, validity Validity) (Pair, error) {
+func (a *CA) IssueNode(id string, hosts []string, validity Validity) (KeyPair, error) {
 	if err := checkName("node id", id); err != nil {
-		return Pair{}, err
+		return KeyPair{}, err
 	}
-	template, err := newTemplate(nodePrefix+id, validity)
+	template, err := newTemplate(nodePrincipalPrefix+id, validity)
 	if err != nil {
-		return Pair{}, err
+		return KeyPair{}, err
 	}
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	template.DNSNames = []string{NodeServerName}
@@ -137,19 +137,19 @@ func (a *CA) IssueNode(id string, hosts []string, validity Validity) (Pair, erro
 }
 
 // IssueClient issues a client certificate for principal.
-func (a *CA) IssueClient(principal string, validity Validity) (Pair, error) {
+func (a *CA) IssueClient(principal string, validity Validity) (KeyPair, error) {
 	if err := CheckPrincipal(principal); err != nil {
-		return Pair{}, err
+		return KeyPair{}, err
 	}
 	template, err := newTemplate(principal, validity)
 	if err != nil {
-		return Pair{}, err
+		return KeyPair{}, err
 	}
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	return a.issue(template)
 }
 
-func (a *CA) issue(template *x509.Certificate) (Pair, error) {
+func (a *CA) issue(template *x509.Certificate) (KeyPair, error) {
 	template.Subject.Organization = a.cert.Subject.Organization
 	template.KeyUsage = x509.KeyUsageDigitalSignature
 	if template.NotAfter.After(a.cert.NotAfter) {
@@ -157,13 +157,13 @@ func (a *CA) issue(template *x509.Certificate) (Pair, error) {
 	}
 	key, err := newKey()
 	if err != nil {
-		return Pair{}, err
+		return KeyPair{}, err
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, key.Public(), a.key)
 	if err != nil {
-		return Pair{}, fmt.Errorf("certs: failed to issue certificate for %q: %w", template.Subject.CommonName, err)
+		return KeyPair{}, fmt.Errorf("certs: failed to issue certificate for %q: %w", template.Subject.CommonName, err)
 	}
-	return encode(der, key)
+	return encodeKeyPair(der, key)
 }
 
 func newKey() (crypto.Signer, error) {
@@ -175,8 +175,8 @@ func newKey() (crypto.Signer, error) {
 }
 
 func newTemplate(commonName string, validity Validity) (*x509.Certificate, error) {
-	if validity.For <= 0 || validity.Now.IsZero() {
-		return nil, fmt.Errorf("certs: invalid validity: %v from %v", validity.For, validity.Now)
+	if validity.Lifetime <= 0 || validity.IssuedAt.IsZero() {
+		return nil, fmt.Errorf("certs: invalid validity: %v from %v", validity.Lifetime, validity.IssuedAt)
 	}
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), serialBits))
 	if err != nil {
@@ -185,18 +185,18 @@ func newTemplate(commonName string, validity Validity) (*x509.Certificate, error
 	return &x509.Certificate{
 		SerialNumber: serial,
 		Subject:      pkix.Name{CommonName: commonName},
-		NotBefore:    validity.Now.Add(-backdate),
-		NotAfter:     validity.Now.Add(validity.For),
+		NotBefore:    validity.IssuedAt.Add(-clockSkewMargin),
+		NotAfter:     validity.IssuedAt.Add(validity.Lifetime),
 	}, nil
 }
 
-func encode(der []byte, key crypto.Signer) (Pair, error) {
+func encodeKeyPair(der []byte, key crypto.Signer) (KeyPair, error) {
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
-		return Pair{}, fmt.Errorf("certs: failed to encode key: %w", err)
+		return KeyPair{}, fmt.Errorf("certs: failed to encode key: %w", err)
 	}
-	return Pair{
-		Cert: pem.EncodeToMemory(&pem.Block{Type: certBlock, Bytes: der}),
-		Key:  pem.EncodeToMemory(&pem.Block{Type: keyBlock, Bytes: keyDER}),
+	return KeyPair{
+		Cert: pem.EncodeToMemory(&pem.Block{Type: certBlockType, Bytes: der}),
+		Key:  pem.EncodeToMemory(&pem.Block{Type: keyBlockType, Bytes: keyDER}),
 	}, nil
 }

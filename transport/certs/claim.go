@@ -18,10 +18,10 @@ import (
 // the handshake signature covers them, so both transports can identify the peer from the handshake alone. A
 // claim grants no authority. It only selects among the nodes that the real certificate is valid for.
 
-// withClaim returns a copy of own with a claim for node appended to the chain.
-func withClaim(own tls.Certificate, node string) (*tls.Certificate, error) {
+// withNodeClaim returns a copy of own with a claim for node appended to the chain.
+func withNodeClaim(own tls.Certificate, node string) (*tls.Certificate, error) {
 	claim := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: nodePrefix + node},
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: nodePrincipalPrefix + node},
 		NotBefore: own.Leaf.NotBefore, NotAfter: own.Leaf.NotAfter,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, claim, claim, own.Leaf.PublicKey, own.PrivateKey)
@@ -32,27 +32,27 @@ func withClaim(own tls.Certificate, node string) (*tls.Certificate, error) {
 	return &own, nil
 }
 
-// claimIn returns the node ID that a peer claims, or "". shown must not be empty.
-func claimIn(shown []*x509.Certificate) string {
-	last := shown[len(shown)-1]
-	if len(shown) == 1 || !bytes.Equal(last.RawSubjectPublicKeyInfo, shown[0].RawSubjectPublicKeyInfo) {
+// claimedNodeID returns the node ID that a peer claims, or "". presented must not be empty.
+func claimedNodeID(presented []*x509.Certificate) string {
+	last := presented[len(presented)-1]
+	if len(presented) == 1 || !bytes.Equal(last.RawSubjectPublicKeyInfo, presented[0].RawSubjectPublicKeyInfo) {
 		return ""
 	}
 	return nodeInCommonName(last)
 }
 
 func nodeInCommonName(cert *x509.Certificate) string {
-	if id, is := strings.CutPrefix(cert.Subject.CommonName, nodePrefix); is && isNodeID(id) {
+	if id, ok := strings.CutPrefix(cert.Subject.CommonName, nodePrincipalPrefix); ok && isNodeID(id) {
 		return id
 	}
 	return ""
 }
 
-// chainFor returns the chain to present for the given ALPN protocols. The claim is only included for
+// chainForProtocols returns the chain to present for the given ALPN protocols. The claim is only included for
 // Lockstep protocols, because other TLS libraries may reject the extra certificate.
-func (c *Credentials) chainFor(protocols ...string) *tls.Certificate {
-	if c.claiming != nil && slices.ContainsFunc(protocols, func(name string) bool { return strings.HasPrefix(name, "lockstep") }) {
-		return c.claiming
+func (c *Credentials) chainForProtocols(protocols ...string) *tls.Certificate {
+	if c.certWithClaim != nil && slices.ContainsFunc(protocols, func(name string) bool { return strings.HasPrefix(name, "lockstep") }) {
+		return c.certWithClaim
 	}
 	return &c.certificate
 }

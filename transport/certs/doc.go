@@ -10,7 +10,7 @@
 // Dialers verify the fixed DNS name NodeServerName instead of the address they dialed. Nodes can
 // therefore change addresses or run on loopback without new certificates.
 //
-// External CAs, including intermediates, can be used instead of the built-in one. Naming then defines
+// External CAs, including intermediates, can be used instead of the built-in one. NamingRules then define
 // which of their certificates belong to nodes and clients.
 //
 // New keys use ECDSA P-256, which is supported by hardware key stores, FIPS profiles and browsers.

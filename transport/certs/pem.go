@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	certBlock = "CERTIFICATE"
-	keyBlock  = "PRIVATE KEY"
+	certBlockType = "CERTIFICATE"
+	keyBlockType  = "PRIVATE KEY"
 )
 
-var beginMarker, endMarker = []byte("-----BEGIN "), []byte("-----END ")
+var pemBeginMarker, pemEndMarker = []byte("-----BEGIN "), []byte("-----END ")
 
 // ParseBundle parses one or more CA certificates, optionally separated by blank lines and # comments.
 // Any other content is an error, because skipping a damaged block would silently remove a CA.
@@ -30,13 +30,13 @@ func ParseBundle(text []byte) ([]*x509.Certificate, error) {
 			text, line = rest, line+1
 			continue
 		}
-		if !bytes.HasPrefix(first, beginMarker) {
-			return nil, fmt.Errorf("%w: line %d is neither part of a certificate nor a comment", ErrPEM, line)
+		if !bytes.HasPrefix(first, pemBeginMarker) {
+			return nil, fmt.Errorf("%w: line %d is neither part of a certificate nor a comment", ErrInvalidPEM, line)
 		}
-		block, rest := cutBlock(text)
+		block, rest := cutPEMBlock(text)
 		cert, err := parseCA(block)
 		if err != nil {
-			return nil, fmt.Errorf("%w: the block at line %d %w", ErrPEM, line, err)
+			return nil, fmt.Errorf("%w: the block at line %d %w", ErrInvalidPEM, line, err)
 		}
 		if !slices.ContainsFunc(all, cert.Equal) {
 			all = append(all, cert)
@@ -45,14 +45,14 @@ func ParseBundle(text []byte) ([]*x509.Certificate, error) {
 		text = rest
 	}
 	if len(all) == 0 {
-		return nil, fmt.Errorf("%w: no %s block", ErrPEM, certBlock)
+		return nil, fmt.Errorf("%w: no %s block", ErrInvalidPEM, certBlockType)
 	}
 	return all, nil
 }
 
-// cutBlock splits text after its first PEM block.
-func cutBlock(text []byte) (block, rest []byte) {
-	end := bytes.Index(text, append([]byte("\n"), endMarker...))
+// cutPEMBlock splits text after its first PEM block.
+func cutPEMBlock(text []byte) (block, rest []byte) {
+	end := bytes.Index(text, append([]byte("\n"), pemEndMarker...))
 	if end < 0 {
 		return text, nil
 	}
@@ -67,12 +67,12 @@ func cutBlock(text []byte) (block, rest []byte) {
 func parseCA(text []byte) (*x509.Certificate, error) {
 	block, _ := pem.Decode(text)
 	switch {
-	case block == nil || bytes.Count(text, beginMarker) > 1: // Decode silently skips a block with no END line
+	case block == nil || bytes.Count(text, pemBeginMarker) > 1: // Decode silently skips a block with no END line
 		return nil, fmt.Errorf("is incomplete or damaged")
-	case strings.HasSuffix(block.Type, keyBlock):
+	case strings.HasSuffix(block.Type, keyBlockType):
 		return nil, fmt.Errorf("is a private key, but the bundle must only contain CA certificates")
-	case block.Type != certBlock:
-		return nil, fmt.Errorf("is a %q, not a %s", block.Type, certBlock)
+	case block.Type != certBlockType:
+		return nil, fmt.Errorf("is a %q, not a %s", block.Type, certBlockType)
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
@@ -88,8 +88,8 @@ func parseCA(text []byte) (*x509.Certificate, error) {
 func EncodeBundle(cas []*x509.Certificate) []byte {
 	var b bytes.Buffer
 	for _, a := range cas {
-		fmt.Fprintf(&b, "# %s, valid until %s\n", strings.ToValidUTF8(nameOf(a), "?"), date(a.NotAfter))
-		_ = pem.Encode(&b, &pem.Block{Type: certBlock, Bytes: a.Raw}) // writing to a buffer cannot fail
+		fmt.Fprintf(&b, "# %s, valid until %s\n", strings.ToValidUTF8(describeCA(a), "?"), formatTime(a.NotAfter))
+		_ = pem.Encode(&b, &pem.Block{Type: certBlockType, Bytes: a.Raw}) // writing to a buffer cannot fail
 	}
 	return b.Bytes()
 }
@@ -97,12 +97,12 @@ func EncodeBundle(cas []*x509.Certificate) []byte {
 // ParseCertificate returns the first certificate in text.
 func ParseCertificate(text []byte) (*x509.Certificate, error) {
 	block, _ := pem.Decode(text)
-	if block == nil || block.Type != certBlock {
-		return nil, fmt.Errorf("%w: no %s block", ErrPEM, certBlock)
+	if block == nil || block.Type != certBlockType {
+		return nil, fmt.Errorf("%w: no %s block", ErrInvalidPEM, certBlockType)
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
-		return nil, fmt.Errorf("%w: certificate: %w", ErrPEM, err)
+		return nil, fmt.Errorf("%w: certificate: %w", ErrInvalidPEM, err)
 	}
 	return cert, nil
 }
@@ -111,29 +111,29 @@ func ParseCertificate(text []byte) (*x509.Certificate, error) {
 func parseChain(text []byte) ([]*x509.Certificate, error) {
 	var all []*x509.Certificate
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type != certBlock {
+		if block.Type != certBlockType {
 			continue
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
-			return nil, fmt.Errorf("%w: certificate: %w", ErrPEM, err)
+			return nil, fmt.Errorf("%w: certificate: %w", ErrInvalidPEM, err)
 		}
 		if len(all) > 0 && !cert.IsCA {
-			return nil, fmt.Errorf("%w: %q is not a CA: put the leaf certificate first, followed by its intermediate CAs", ErrPEM, subject(cert))
+			return nil, fmt.Errorf("%w: %q is not a CA: put the leaf certificate first, followed by its intermediate CAs", ErrInvalidPEM, subjectName(cert))
 		}
 		all = append(all, cert)
 	}
 	switch {
 	case len(all) == 0:
-		return nil, fmt.Errorf("%w: no %s block", ErrPEM, certBlock)
-	case len(all) > maxChain:
-		return nil, fmt.Errorf("%w: found %d certificates (maximum %d): include only the leaf and its intermediates", ErrPEM, len(all), maxChain)
+		return nil, fmt.Errorf("%w: no %s block", ErrInvalidPEM, certBlockType)
+	case len(all) > maxChainLength:
+		return nil, fmt.Errorf("%w: found %d certificates (maximum %d): include only the leaf and its intermediates", ErrInvalidPEM, len(all), maxChainLength)
 	}
 	return all, nil
 }
 
-// checkUsable returns an ErrKind if common TLS libraries would reject a node's certificate.
-func checkUsable(cert *x509.Certificate) error {
+// checkTLSCompatible returns an ErrWrongType if common TLS libraries would reject a node's certificate.
+func checkTLSCompatible(cert *x509.Certificate) error {
 	usable := true
 	switch key := cert.PublicKey.(type) {
 	case *rsa.PublicKey:
@@ -142,13 +142,13 @@ func checkUsable(cert *x509.Certificate) error {
 		usable = key.Params().BitSize >= 256
 	}
 	if !usable {
-		return fmt.Errorf("%w: unsupported key size: use ECDSA with P-256, or RSA with 2048 to 8192 bits", ErrKind)
+		return fmt.Errorf("%w: unsupported key size: use ECDSA with P-256, or RSA with 2048 to 8192 bits", ErrWrongType)
 	}
 	if !cert.IsCA && bytes.Equal(cert.RawSubject, cert.RawIssuer) {
-		return fmt.Errorf("%w: its subject matches the CA's, so OpenSSL treats it as self-signed; use a different common name", ErrKind)
+		return fmt.Errorf("%w: its subject matches the CA's, so OpenSSL treats it as self-signed; use a different common name", ErrWrongType)
 	}
 	if cert.KeyUsage != 0 && cert.KeyUsage&x509.KeyUsageDigitalSignature == 0 {
-		return fmt.Errorf("%w: it is missing the key usage digitalSignature", ErrKind)
+		return fmt.Errorf("%w: it is missing the key usage digitalSignature", ErrWrongType)
 	}
 	return nil
 }
@@ -156,36 +156,35 @@ func checkUsable(cert *x509.Certificate) error {
 // parseKey parses the first private key in text. It supports PKCS #8, PKCS #1 and SEC 1 keys.
 func parseKey(text []byte) (crypto.Signer, error) {
 	block, rest := pem.Decode(text)
-	for block != nil && !strings.HasSuffix(block.Type, keyBlock) {
+	for block != nil && !strings.HasSuffix(block.Type, keyBlockType) {
 		block, rest = pem.Decode(rest)
 	}
 	if block == nil {
-		return nil, fmt.Errorf("%w: no %s block", ErrPEM, keyBlock)
+		return nil, fmt.Errorf("%w: no %s block", ErrInvalidPEM, keyBlockType)
 	}
 	var key any
 	var err error
 	switch block.Type {
-	case "EC " + keyBlock:
+	case "EC " + keyBlockType:
 		key, err = x509.ParseECPrivateKey(block.Bytes)
-	case "RSA " + keyBlock:
+	case "RSA " + keyBlockType:
 		key, err = x509.ParsePKCS1PrivateKey(block.Bytes)
-	case keyBlock:
+	case keyBlockType:
 		key, err = x509.ParsePKCS8PrivateKey(block.Bytes)
 	default:
-		return nil, fmt.Errorf("%w: unsupported key type %q", ErrPEM, block.Type)
+		return nil, fmt.Errorf("%w: unsupported key type %q", ErrInvalidPEM, block.Type)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: private key: %w", ErrPEM, err)
+		return nil, fmt.Errorf("%w: private key: %w", ErrInvalidPEM, err)
 	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return nil, fmt.Errorf("%w: the private key cannot be used for signing", ErrPEM)
+		return nil, fmt.Errorf("%w: the private key cannot be used for signing", ErrInvalidPEM)
 	}
 	return signer, nil
 }
 
-// belongs reports whether a private key matches a certificate.
-func belongs(key crypto.Signer, cert *x509.Certificate) bool {
+func keyMatchesCert(key crypto.Signer, cert *x509.Certificate) bool {
 	public, ok := key.Public().(interface{ Equal(crypto.PublicKey) bool })
 	return ok && public.Equal(cert.PublicKey)
 }

@@ -11,140 +11,142 @@ import (
 	"time"
 )
 
-// idBytes is the number of key ID bytes used in a CA ID.
-const idBytes = 4
+// caIDBytes is the number of key ID bytes used in a CA ID.
+const caIDBytes = 4
 
-// Trust describes a verified certificate chain.
-type Trust struct {
-	// Issuer is the ID of the trusted CA.
-	Issuer string
-	// Expires is the earliest expiry time in the chain, including the CA certificate.
-	Expires time.Time
+// TrustInfo describes a verified certificate chain.
+type TrustInfo struct {
+	// IssuerID is the ID of the trusted CA.
+	IssuerID string
+	// ExpiresAt is the earliest expiry time in the chain, including the CA certificate.
+	ExpiresAt time.Time
 }
 
-func (ch chain) trust() Trust { return Trust{Issuer: CAID(ch.root()), Expires: ch.notAfter()} }
+func (ch certChain) trustInfo() TrustInfo {
+	return TrustInfo{IssuerID: CAID(ch.root()), ExpiresAt: ch.notAfter()}
+}
 
 // VerifyDialer verifies the certificate chain presented on an incoming connection. On failure, it
 // returns one of this package's errors.
-func (c *Credentials) VerifyDialer(shown []*x509.Certificate) (Trust, error) {
-	verified, err := c.verify("" /* file */, shown, x509.ExtKeyUsageClientAuth)
+func (c *Credentials) VerifyDialer(presented []*x509.Certificate) (TrustInfo, error) {
+	verified, err := c.verifyChain("" /* file */, presented, x509.ExtKeyUsageClientAuth)
 	if err != nil {
-		return Trust{}, err
+		return TrustInfo{}, err
 	}
-	_, node, err := c.Identify(shown)
+	_, node, err := c.Identify(presented)
 	if err != nil {
-		return Trust{}, err
+		return TrustInfo{}, err
 	}
-	if node != "" && slices.ContainsFunc(verified[1:], limitsUsage) { // a client-only CA must not be able to issue node certificates
-		return c.VerifyServer(shown)
+	if node != "" && slices.ContainsFunc(verified[1:], restrictsKeyUsage) { // a client-only CA must not be able to issue node certificates
+		return c.VerifyServer(presented)
 	}
-	return verified.trust(), nil
+	return verified.trustInfo(), nil
 }
 
 // VerifyServer checks a server's certificate chain. ClientTLS also checks its names.
-func (c *Credentials) VerifyServer(shown []*x509.Certificate) (Trust, error) {
-	verified, err := c.verify("" /* file */, shown, x509.ExtKeyUsageServerAuth)
+func (c *Credentials) VerifyServer(presented []*x509.Certificate) (TrustInfo, error) {
+	verified, err := c.verifyChain("" /* file */, presented, x509.ExtKeyUsageServerAuth)
 	if err != nil {
-		return Trust{}, err
+		return TrustInfo{}, err
 	}
-	return verified.trust(), nil
+	return verified.trustInfo(), nil
 }
 
-// Until returns the time left until t on the clock that certificates are checked against.
-func (c *Credentials) Until(t time.Time) time.Duration { return t.Sub(c.wall()) }
+// TimeUntil returns the time left until t on the clock that certificates are checked against.
+func (c *Credentials) TimeUntil(t time.Time) time.Duration { return t.Sub(c.wallClock()) }
 
-func limitsUsage(cert *x509.Certificate) bool { return len(cert.ExtKeyUsage) > 0 }
+func restrictsKeyUsage(cert *x509.Certificate) bool { return len(cert.ExtKeyUsage) > 0 }
 
-// Trusts reports whether a previously verified chain still leads to a trusted CA. It ignores expiry.
-func (c *Credentials) Trusts(shown []*x509.Certificate) bool { return c.chainOf(shown) != nil }
+// TrustsChain reports whether a previously verified chain still leads to a trusted CA. It ignores expiry.
+func (c *Credentials) TrustsChain(presented []*x509.Certificate) bool {
+	return c.findChain(presented) != nil
+}
 
-// Former reports whether id is a trusted built-in CA that predates this process's issuer, meaning that it is
+// IsFormerCA reports whether id is a trusted built-in CA that predates this process's issuer, meaning that it is
 // being rotated out. It is always false for external CAs, whose order in the bundle is arbitrary.
-func (c *Credentials) Former(id string) bool {
-	for _, a := range c.cas {
+func (c *Credentials) IsFormerCA(id string) bool {
+	for _, a := range c.trustedCAs {
 		switch CAID(a) {
-		case c.Issuer:
+		case c.IssuerID:
 			return false
 		case id:
-			return builtIn(a.Subject)
+			return isBuiltInCAName(a.Subject)
 		}
 	}
 	return false
 }
 
-// verify checks that shown[0] is currently valid for usage and returns its chain. file is an optional
+// verifyChain checks that presented[0] is currently valid for usage and returns its chain. file is an optional
 // name for error messages.
-func (c *Credentials) verify(file string, shown []*x509.Certificate, usage x509.ExtKeyUsage) (chain, error) {
-	if len(shown) == 0 {
+func (c *Credentials) verifyChain(file string, presented []*x509.Certificate, usage x509.ExtKeyUsage) (certChain, error) {
+	if len(presented) == 0 {
 		return nil, ErrNoCertificate
 	}
 	intermediates := x509.NewCertPool()
-	for _, issuer := range c.issuers(shown)[len(c.cas):] {
+	for _, issuer := range c.issuerChains(presented)[len(c.trustedCAs):] {
 		intermediates.AddCert(issuer[0])
 	}
-	chains, err := shown[0].Verify(x509.VerifyOptions{
-		Roots: c.roots, Intermediates: intermediates, CurrentTime: c.wall(), KeyUsages: []x509.ExtKeyUsage{usage},
+	chains, err := presented[0].Verify(x509.VerifyOptions{
+		Roots: c.roots, Intermediates: intermediates, CurrentTime: c.wallClock(), KeyUsages: []x509.ExtKeyUsage{usage},
 	})
 	if err != nil {
-		return nil, c.explain(file, shown, usage, err)
+		return nil, c.translateVerifyError(file, presented, usage, err)
 	}
 	// There can be several chains if a CA certificate was renewed with the same key.
-	return slices.MaxFunc(chains, func(a, b []*x509.Certificate) int { return chain(a).notAfter().Compare(chain(b).notAfter()) }), nil
+	return slices.MaxFunc(chains, func(a, b []*x509.Certificate) int { return certChain(a).notAfter().Compare(certChain(b).notAfter()) }), nil
 }
 
-// explain converts x509 errors to this package's errors.
-func (c *Credentials) explain(file string, shown []*x509.Certificate, usage x509.ExtKeyUsage, err error) error {
-	leaf, signed := described(file, shown[0]), c.chainOf(shown)
+// translateVerifyError converts x509 errors to this package's errors.
+func (c *Credentials) translateVerifyError(file string, presented []*x509.Certificate, usage x509.ExtKeyUsage, err error) error {
+	leaf, signed := describeCertFile(file, presented[0]), c.findChain(presented)
 	if signed == nil {
-		return fmt.Errorf("%w: %s; %s trusts only %s", ErrUnknownCA, leaf, c.here(), c.trusted())
+		return fmt.Errorf("%w: %s; %s trusts only %s", ErrUnknownCA, leaf, c.describeSelf(), c.describeTrustedCAs())
 	}
-	if err := c.expired(file, signed); err != nil {
+	if err := c.checkValidityPeriod(file, signed); err != nil {
 		return err
 	}
-	if invalid, is := errors.AsType[x509.CertificateInvalidError](err); is && invalid.Reason == x509.IncompatibleUsage {
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.IncompatibleUsage {
 		name := "clientAuth"
 		if usage == x509.ExtKeyUsageServerAuth {
 			name = "serverAuth"
 		}
-		return fmt.Errorf("%w: %s: the certificate or its CA is missing the extended key usage %s", ErrKind, leaf, name)
+		return fmt.Errorf("%w: %s: the certificate or its CA is missing the extended key usage %s", ErrWrongType, leaf, name)
 	}
 	return fmt.Errorf("%w: %s: %w", ErrUnknownCA, leaf, err)
 }
 
-// expired returns ErrExpired for the first certificate in ch that is outside its validity period. file
+// checkValidityPeriod returns ErrExpired for the first certificate in ch that is outside its validity period. file
 // is the leaf's file name.
-func (c *Credentials) expired(file string, ch chain) error {
-	now := c.wall()
+func (c *Credentials) checkValidityPeriod(file string, ch certChain) error {
+	now := c.wallClock()
 	for _, cert := range ch {
 		if now.Before(cert.NotBefore) || now.After(cert.NotAfter) {
-			return fmt.Errorf("%w: %s; %s", ErrExpired, described(file, cert), c.clock())
+			return fmt.Errorf("%w: %s; %s", ErrExpired, describeCertFile(file, cert), c.describeCurrentTime())
 		}
 		file = ""
 	}
 	return nil
 }
 
-// here describes this process in error messages. Nodes use their ID, because their errors are sent to peers.
-func (c *Credentials) here() string {
+// describeSelf describes this process in error messages. Nodes use their ID, because their errors are sent to peers.
+func (c *Credentials) describeSelf() string {
 	if c.Node == "" {
 		return "this client"
 	}
 	return "node " + c.Node
 }
 
-// clock describes the current time for error messages.
-func (c *Credentials) clock() string {
+func (c *Credentials) describeCurrentTime() string {
 	if c.Node == "" {
-		return "the current time is " + date(c.wall())
+		return "the current time is " + formatTime(c.wallClock())
 	}
-	return "the time on node " + c.Node + " is " + date(c.wall())
+	return "the time on node " + c.Node + " is " + formatTime(c.wallClock())
 }
 
-// trusted lists the trusted CAs for error messages.
-func (c *Credentials) trusted() string {
-	names := make([]string, len(c.cas))
-	for i, a := range c.cas {
-		names[i] = nameOf(a)
+func (c *Credentials) describeTrustedCAs() string {
+	names := make([]string, len(c.trustedCAs))
+	for i, a := range c.trustedCAs {
+		names[i] = describeCA(a)
 	}
 	return strings.Join(names, " and ")
 }
@@ -152,46 +154,46 @@ func (c *Credentials) trusted() string {
 // CAID returns a short ID that distinguishes CAs with the same name.
 func CAID(ca *x509.Certificate) string {
 	id := ca.SubjectKeyId
-	if len(id) < idBytes {
+	if len(id) < caIDBytes {
 		sum := sha256.Sum256(ca.RawSubjectPublicKeyInfo)
 		id = sum[:]
 	}
-	return hex.EncodeToString(id[:idBytes])
+	return hex.EncodeToString(id[:caIDBytes])
 }
 
-func nameOf(ca *x509.Certificate) string {
+func describeCA(ca *x509.Certificate) string {
 	return fmt.Sprintf("%q (%s)", ca.Subject.CommonName, CAID(ca))
 }
 
-// describe formats a certificate's subject, issuer and validity period.
-func describe(cert *x509.Certificate) string {
+// describeCert formats a certificate's subject, issuer and validity period.
+func describeCert(cert *x509.Certificate) string {
 	// Truncate the name, because an untrusted certificate can make it arbitrarily long.
 	issuer := fmt.Sprintf("%.64q", cert.Issuer.CommonName)
-	if id := cert.AuthorityKeyId; len(id) >= idBytes {
-		issuer += " (" + hex.EncodeToString(id[:idBytes]) + ")"
+	if id := cert.AuthorityKeyId; len(id) >= caIDBytes {
+		issuer += " (" + hex.EncodeToString(id[:caIDBytes]) + ")"
 	}
 	return fmt.Sprintf("certificate for %q, issued by %s, valid from %s to %s",
-		subject(cert), issuer, date(cert.NotBefore), date(cert.NotAfter))
+		subjectName(cert), issuer, formatTime(cert.NotBefore), formatTime(cert.NotAfter))
 }
 
-// subject returns a printable certificate name for error messages.
-func subject(cert *x509.Certificate) string {
+// subjectName returns a printable certificate name for error messages.
+func subjectName(cert *x509.Certificate) string {
 	name := cert.Subject.CommonName
-	if names := namesOf(cert); name == "" && len(names) > 0 {
-		name = strings.TrimPrefix(names[0], dnsName)
+	if names := certificateNames(cert); name == "" && len(names) > 0 {
+		name = strings.TrimPrefix(names[0], dnsNamePrefix)
 	}
-	if !printable(name) {
+	if !isPrintable(name) {
 		return "?"
 	}
 	return fmt.Sprintf("%.64s", name)
 }
 
-// described is like describe, but includes the file name if there is one.
-func described(file string, cert *x509.Certificate) string {
+// describeCertFile is like describeCert, but includes the file name if there is one.
+func describeCertFile(file string, cert *x509.Certificate) string {
 	if file == "" {
-		return describe(cert)
+		return describeCert(cert)
 	}
-	return file + ", " + describe(cert)
+	return file + ", " + describeCert(cert)
 }
 
-func date(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }

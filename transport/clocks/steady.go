@@ -6,10 +6,10 @@ import (
 	"github.com/jonboulle/clockwork"
 )
 
-// Steady returns clocks that all track the monotonic clock, as if the machine were never suspended or
+// AllMonotonic returns clocks that all track the monotonic clock, as if the machine were never suspended or
 // its time changed. Use it in virtual-time tests, where the kernel's boot clock would keep running in
 // real time and expire sessions on a slow machine.
-func Steady() Clocks {
+func AllMonotonic() Clocks {
 	mono := clockwork.NewRealClock()
 	start := mono.Now()
 	return Clocks{

@@ -11,113 +11,112 @@ import (
 )
 
 const (
-	// lookupPatience is how long to wait for a DNS lookup before falling back to the cached addresses.
-	lookupPatience = 50 * time.Millisecond
-	// refreshInterval is how often a Cache resolves the names passed to Keep.
+	// staleFallbackDelay is how long to wait for a DNS lookup before falling back to the cached addresses.
+	staleFallbackDelay = 50 * time.Millisecond
+	// refreshInterval is how often a DNSCache resolves the names passed to Prefetch.
 	refreshInterval = 30 * time.Second
 )
 
-// families lists the address families to resolve for each name.
-var families = []string{"ip4", "ip6"}
+// addressFamilies lists the address families to resolve for each name.
+var addressFamilies = []string{"ip4", "ip6"}
 
-// Cache is a Resolver that serves stale addresses when DNS is slow or failing (RFC 8767). This matters during
+// DNSCache is a Resolver that serves stale addresses when DNS is slow or failing (RFC 8767). This matters during
 // failover, since the DNS server may have gone down with the leader. Stale addresses are safe because nodes are
-// authenticated by certificate. A Cache is safe for concurrent use and must be closed.
-type Cache struct {
+// authenticated by certificate. A DNSCache is safe for concurrent use and must be closed.
+type DNSCache struct {
 	resolver Resolver
 	clock    clockwork.Clock
-	life     context.Context
-	end      context.CancelFunc
+	ctx      context.Context
+	cancel   context.CancelFunc
 
-	mu   sync.Mutex
-	good map[query][]netip.Addr
-	// kept holds the names from the last call to Keep. stopKeeping stops refreshing them.
-	kept        []string
-	stopKeeping context.CancelFunc
+	mu              sync.Mutex
+	addrsByQuery    map[dnsQuery][]netip.Addr
+	prefetchedNames []string
+	stopPrefetch    context.CancelFunc
 }
 
-var _ Resolver = (*Cache)(nil)
+var _ Resolver = (*DNSCache)(nil)
 
-type query struct{ family, host string }
+type dnsQuery struct{ family, host string }
 
-// NewCache returns a Cache that wraps resolver.
-func NewCache(resolver Resolver, clock clockwork.Clock) *Cache {
-	c := &Cache{resolver: resolver, clock: clock, good: map[query][]netip.Addr{}, stopKeeping: func() {}}
-	c.life, c.end = context.WithCancel(context.Background())
+// NewDNSCache returns a DNSCache that wraps resolver.
+func NewDNSCache(resolver Resolver, clock clockwork.Clock) *DNSCache {
+	c := &DNSCache{resolver: resolver, clock: clock, addrsByQuery: map[dnsQuery][]netip.Addr{}, stopPrefetch: func() {}}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
 
 // Close cancels all background lookups.
-func (c *Cache) Close() { c.end() }
+func (c *DNSCache) Close() { c.cancel() }
 
 // LookupNetIP implements Resolver. It always queries the underlying resolver. A late response is
 // cached for the next call.
-func (c *Cache) LookupNetIP(ctx context.Context, family, host string) ([]netip.Addr, error) {
-	q := query{family, host}
-	if len(c.lastGood(q)) == 0 {
-		return c.ask(ctx, q)
+func (c *DNSCache) LookupNetIP(ctx context.Context, family, host string) ([]netip.Addr, error) {
+	q := dnsQuery{family, host}
+	if len(c.cachedAddrs(q)) == 0 {
+		return c.resolveAndCache(ctx, q)
 	}
 	select {
-	case <-c.refresh(q):
-	case <-c.clock.After(lookupPatience):
+	case <-c.startRefresh(q):
+	case <-c.clock.After(staleFallbackDelay):
 	case <-ctx.Done():
 	}
-	return c.lastGood(q), nil
+	return c.cachedAddrs(q), nil
 }
 
-func (c *Cache) lastGood(q query) []netip.Addr {
+func (c *DNSCache) cachedAddrs(q dnsQuery) []netip.Addr {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Clone(c.good[q])
+	return slices.Clone(c.addrsByQuery[q])
 }
 
-func (c *Cache) ask(ctx context.Context, q query) ([]netip.Addr, error) {
+func (c *DNSCache) resolveAndCache(ctx context.Context, q dnsQuery) ([]netip.Addr, error) {
 	ips, err := c.resolver.LookupNetIP(ctx, q.family, q.host)
 	if err == nil && len(ips) > 0 {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.good[q] = slices.Clone(ips)
+		c.addrsByQuery[q] = slices.Clone(ips)
 	}
 	return ips, err
 }
 
-// refresh starts a background lookup and returns a channel that is closed when it completes.
-func (c *Cache) refresh(q query) <-chan struct{} {
+// startRefresh starts a background lookup and returns a channel that is closed when it completes.
+func (c *DNSCache) startRefresh(q dnsQuery) <-chan struct{} {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = c.ask(c.life, q)
+		_, _ = c.resolveAndCache(c.ctx, q)
 	}()
 	return done
 }
 
-// Keep resolves the host names in addresses in the background, now and every 30 seconds. Each call
+// Prefetch resolves the host names in addresses in the background, now and every 30 seconds. Each call
 // replaces the previous set.
-func (c *Cache) Keep(addresses []string) {
+func (c *DNSCache) Prefetch(addresses []string) {
 	var names []string
 	for _, address := range addresses {
-		host, _, _ := Split(address) // Dial reports a malformed address
-		if _, notIP := netip.ParseAddr(host); notIP != nil && host != "" {
+		host, _, _ := ParseHostPort(address) // Dial reports a malformed address
+		if _, parseErr := netip.ParseAddr(host); parseErr != nil && host != "" {
 			names = append(names, host)
 		}
 	}
 	slices.Sort(names)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if slices.Equal(names, c.kept) {
+	if slices.Equal(names, c.prefetchedNames) {
 		return
 	}
-	c.stopKeeping()
-	ctx, stop := context.WithCancel(c.life)
-	c.kept, c.stopKeeping = names, stop
-	go c.keep(ctx, names)
+	c.stopPrefetch()
+	ctx, stop := context.WithCancel(c.ctx)
+	c.prefetchedNames, c.stopPrefetch = names, stop
+	go c.prefetchLoop(ctx, names)
 }
 
-func (c *Cache) keep(ctx context.Context, names []string) {
+func (c *DNSCache) prefetchLoop(ctx context.Context, names []string) {
 	for ctx.Err() == nil {
 		for _, name := range names {
-			for _, family := range families {
-				c.refresh(query{family, name})
+			for _, family := range addressFamilies {
+				c.startRefresh(dnsQuery{family, name})
 			}
 		}
 		select {

@@ -13,18 +13,18 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// response is the fake resolver's reply. If it has no address, the lookup fails.
-type response struct {
+// dnsResponse is the fake resolver's reply. If it has no address, the lookup fails.
+type dnsResponse struct {
 	address string
-	after   time.Duration
+	delay   time.Duration
 }
 
-type dns struct{ atomic.Pointer[response] }
+type fakeResolver struct{ atomic.Pointer[dnsResponse] }
 
-func (d *dns) LookupNetIP(ctx context.Context, _, _ string) ([]netip.Addr, error) {
+func (d *fakeResolver) LookupNetIP(ctx context.Context, _, _ string) ([]netip.Addr, error) {
 	a := d.Load()
 	select {
-	case <-clockwork.NewRealClock().After(a.after):
+	case <-clockwork.NewRealClock().After(a.delay):
 	case <-ctx.Done():
 	}
 	if a.address == "" {
@@ -35,32 +35,32 @@ func (d *dns) LookupNetIP(ctx context.Context, _, _ string) ([]netip.Addr, error
 
 func TestCacheSurvivesDNSFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clock, server := clockwork.NewRealClock(), new(dns)
-		cache := NewCache(server, clock)
+		clock, server := clockwork.NewRealClock(), new(fakeResolver)
+		cache := NewDNSCache(server, clock)
 		defer cache.Close()
-		server.Store(&response{address: "10.0.0.1"})
-		cache.Keep([]string{"n1:7411"})
+		server.Store(&dnsResponse{address: "10.0.0.1"})
+		cache.Prefetch([]string{"n1:7411"})
 		synctest.Wait()
-		server.Store(&response{address: "10.0.0.2"})
+		server.Store(&dnsResponse{address: "10.0.0.2"})
 		clock.Sleep(refreshInterval)
 		synctest.Wait()
 		for _, step := range []struct {
-			name string
-			says response
-			want string
+			name     string
+			response dnsResponse
+			want     string
 		}{
-			{"silence, for a name that was never dialed", response{after: time.Hour}, "10.0.0.2"},
-			{"a failure", response{}, "10.0.0.2"},
-			{"a move", response{address: "10.0.0.3"}, "10.0.0.3"},
-			{"a late response", response{"10.0.0.4", time.Second}, "10.0.0.3"},
-			{"the next dial", response{"10.0.0.4", time.Second}, "10.0.0.4"},
+			{"silence, for a name that was never dialed", dnsResponse{delay: time.Hour}, "10.0.0.2"},
+			{"a failure", dnsResponse{}, "10.0.0.2"},
+			{"a move", dnsResponse{address: "10.0.0.3"}, "10.0.0.3"},
+			{"a late response", dnsResponse{"10.0.0.4", time.Second}, "10.0.0.3"},
+			{"the next dial", dnsResponse{"10.0.0.4", time.Second}, "10.0.0.4"},
 		} {
-			server.Store(&step.says)
+			server.Store(&step.response)
 			began := clock.Now()
 			ips, err := cache.LookupNetIP(t.Context(), "ip4", "n1")
 			assert.NoError(t, err, step.name)
 			assert.Equal(t, []netip.Addr{netip.MustParseAddr(step.want)}, ips, step.name)
-			assert.LessOrEqual(t, clock.Since(began), lookupPatience, step.name)
+			assert.LessOrEqual(t, clock.Since(began), staleFallbackDelay, step.name)
 			clock.Sleep(2 * time.Second)
 		}
 	})

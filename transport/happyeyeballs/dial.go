@@ -12,37 +12,37 @@ import (
 	"lockstep/transport"
 )
 
-// Attempt connects to one address. label names the address in errors.
-type Attempt func(ctx context.Context, to netip.AddrPort, label string) (transport.Conn, error)
+// DialFunc connects to one address. label names the address in errors.
+type DialFunc func(ctx context.Context, to netip.AddrPort, label string) (transport.Conn, error)
 
 // Dial connects to HOST:PORT. If HOST is a DNS name, it uses whichever address connects first. It
 // returns the same errors as transport.Network.Dial.
-func Dial(ctx context.Context, resolver Resolver, address string, dial Attempt) (transport.Conn, error) {
-	host, port, err := Split(address)
+func Dial(ctx context.Context, resolver Resolver, address string, dial DialFunc) (transport.Conn, error) {
+	host, port, err := ParseHostPort(address)
 	if err != nil {
 		return nil, err
 	}
 	if host == "" || port == 0 {
-		return nil, fmt.Errorf("%w: %q is missing a host or port", transport.ErrAddress, address)
+		return nil, fmt.Errorf("%w: %q is missing a host or port", transport.ErrInvalidAddress, address)
 	}
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("transport: dial %s: %w", address, context.Cause(ctx))
 	}
-	if ip, notIP := netip.ParseAddr(host); notIP == nil {
+	if ip, parseErr := netip.ParseAddr(host); parseErr == nil {
 		return dial(ctx, netip.AddrPortFrom(ip, port), address)
 	}
-	return (&race{resolver: resolver, dial: dial, address: address, port: port}).run(ctx, host)
+	return (&dialRace{resolver: resolver, dial: dial, address: address, port: port}).run(ctx, host)
 }
 
-// Split parses HOST:PORT. Its errors wrap transport.ErrAddress.
-func Split(address string) (host string, port uint16, err error) {
+// ParseHostPort parses HOST:PORT. Its errors wrap transport.ErrInvalidAddress.
+func ParseHostPort(address string) (host string, port uint16, err error) {
 	host, text, err := net.SplitHostPort(address)
 	if err != nil {
-		return "", 0, fmt.Errorf("%w: %q is not HOST:PORT", transport.ErrAddress, address)
+		return "", 0, fmt.Errorf("%w: %q is not HOST:PORT", transport.ErrInvalidAddress, address)
 	}
 	number, err := strconv.ParseUint(text, 10, 16)
 	if err != nil {
-		return "", 0, fmt.Errorf("%w: %q: the port must be a number up to 65535", transport.ErrAddress, address)
+		return "", 0, fmt.Errorf("%w: %q: the port must be a number up to 65535", transport.ErrInvalidAddress, address)
 	}
 	return host, uint16(number), nil
 }

@@ -12,9 +12,9 @@ const (
 	// Prefix starts every password, so that people and secret scanners can recognize a leak.
 	Prefix = "lockstep_"
 
-	idDigits     = 12
-	secretDigits = 32
-	length       = len(Prefix) + idDigits + len("_") + secretDigits
+	idDigits       = 12
+	secretDigits   = 32
+	passwordLength = len(Prefix) + idDigits + len("_") + secretDigits
 )
 
 // New generates a password. It consists of Prefix, the ID, "_" and a secret of 128 bits, and needs no quoting in a URL or a shell.
@@ -25,24 +25,24 @@ func New() (password, id string) {
 	return Prefix + digits[:idDigits] + "_" + digits[idDigits:], digits[:idDigits]
 }
 
-// ID extracts the non-secret ID from a password. It returns false if the password is malformed. It
+// ParseID extracts the non-secret ID from a password. It returns false if the password is malformed. It
 // does not validate the secret.
-func ID(password string) (id string, ok bool) {
+func ParseID(password string) (id string, ok bool) {
 	rest, ok := strings.CutPrefix(password, Prefix)
-	if !ok || len(password) != length || rest[idDigits] != '_' || !IsID(rest[:idDigits]) {
+	if !ok || len(password) != passwordLength || rest[idDigits] != '_' || !IsID(rest[:idDigits]) {
 		return "", false
 	}
 	return rest[:idDigits], true
 }
 
-// Valid reports whether an externally generated password has the format used by New. Secrets with
+// IsValid reports whether an externally generated password has the format used by New. Secrets with
 // fewer than six distinct digits are rejected as placeholders; the chance of this for a random secret
 // is less than one in a trillion.
-func Valid(password string) bool {
-	if _, ok := ID(password); !ok {
+func IsValid(password string) bool {
+	if _, ok := ParseID(password); !ok {
 		return false
 	}
-	digits := []byte(password[length-secretDigits:])
+	digits := []byte(password[passwordLength-secretDigits:])
 	slices.Sort(digits)
 	digits = slices.Compact(digits)
 	return len(digits) >= 6 && strings.Trim(string(digits), "0123456789abcdef") == ""

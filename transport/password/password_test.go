@@ -10,7 +10,7 @@ import (
 	"lockstep/transport/password"
 )
 
-func TestPasswordsDifferInBothParts(t *testing.T) {
+func TestNewGeneratesUniqueIDsAndSecrets(t *testing.T) {
 	seen := map[string]bool{}
 	for range 100 {
 		text, id := password.New()
@@ -34,7 +34,7 @@ func FuzzID(f *testing.F) {
 		if m := form.FindStringSubmatch(text); m != nil && len(text) == len(good) {
 			want = m[1]
 		}
-		id, ok := password.ID(text)
+		id, ok := password.ParseID(text)
 		require.Equal(t, want, id)
 		require.Equal(t, want != "", ok)
 	})

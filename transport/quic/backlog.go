@@ -7,25 +7,25 @@ import (
 )
 
 const (
-	// maxAnnounced limits the accept queue on a client connection. Additional streams wait inside quic-go, at
+	// maxUnacceptedStreams limits the accept queue on a client connection. Additional streams wait inside quic-go, at
 	// about 1 KB each. Nodes may queue up to Config.MaxStreams, because they relay streams for many clients.
-	maxAnnounced = 64
-	// maxBacklogs is how many of a principal's connections may have a full accept queue at the same
+	maxUnacceptedStreams = 64
+	// maxFullAcceptQueues is how many of a principal's connections may have a full accept queue at the same
 	// time. The limit for all principals combined is twice that.
-	maxBacklogs = 8
+	maxFullAcceptQueues = 8
 )
 
-// backlogs counts the client connections whose accept queues are full.
-type backlogs struct {
+// backlogLimiter counts the client connections whose accept queues are full.
+type backlogLimiter struct {
 	mu sync.Mutex
 	ratelimit.Tally[string]
 }
 
-// change adds n (1 or -1) to the principal's count. It returns false if that would exceed the limit.
-func (b *backlogs) change(principal string, n int64) bool {
+// tryAdd adds n (1 or -1) to the principal's count. It returns false if that would exceed the limit.
+func (b *backlogLimiter) tryAdd(principal string, n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if n > 0 && !b.Fits(principal, n, maxBacklogs) {
+	if n > 0 && !b.Fits(principal, n, maxFullAcceptQueues) {
 		return false
 	}
 	b.Add(principal, n)

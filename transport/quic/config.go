@@ -7,9 +7,9 @@ import (
 	quicgo "github.com/quic-go/quic-go"
 )
 
-// Protocol is the application protocol that TLS negotiates. Its version changes only when the
+// ALPNProtocol is the application protocol that TLS negotiates. Its version changes only when the
 // framing of streams changes.
-const Protocol = "lockstep/1"
+const ALPNProtocol = "lockstep/1"
 
 // Config configures connections. The two ends may use different values.
 type Config struct {
@@ -22,14 +22,14 @@ type Config struct {
 	// HandshakeTimeout applies separately to each address that Dial tries. It must be positive.
 	HandshakeTimeout time.Duration
 	// StreamWindow is the initial per-stream receive window in bytes. It grows up to MaxStreamWindow if
-	// the reader keeps up. Incoming connections start with a smaller window; see streamsInWindow.
+	// the reader keeps up. Incoming connections start with a smaller window; see connToStreamWindowRatio.
 	StreamWindow, MaxStreamWindow int
 	// ConnectionWindow is the fixed receive window shared by all streams, in bytes. If slow readers fill it, every
 	// stream stalls, so it should be at least StreamWindow times the expected number of slow readers.
 	ConnectionWindow int
-	// AcceptedWindow is the initial connection window for incoming connections. A smaller window is used
+	// InitialIncomingWindow is the initial connection window for incoming connections. A smaller window is used
 	// if many connections are open. The window grows up to ConnectionWindow if the reader keeps up.
-	AcceptedWindow int
+	InitialIncomingWindow int
 	// MaxStreams is how many streams the peer may have open on a connection. It must be positive.
 	MaxStreams int
 	// Backlog is how many connections may wait to be accepted. It must be positive.
@@ -42,16 +42,16 @@ type Config struct {
 // supports a hundred streams on a connection even if none of them is read.
 func DefaultConfig() Config {
 	return Config{
-		KeepAlive:        time.Second,
-		IdleTimeout:      4 * time.Second,
-		HandshakeTimeout: 3 * time.Second,
-		StreamWindow:     256 << 10,
-		MaxStreamWindow:  4 << 20,
-		ConnectionWindow: 256 << 20,
-		AcceptedWindow:   1 << 20,
-		MaxStreams:       16 << 10,
-		Backlog:          1 << 10,
-		DialFrom:         ":0",
+		KeepAlive:             time.Second,
+		IdleTimeout:           4 * time.Second,
+		HandshakeTimeout:      3 * time.Second,
+		StreamWindow:          256 << 10,
+		MaxStreamWindow:       4 << 20,
+		ConnectionWindow:      256 << 20,
+		InitialIncomingWindow: 1 << 20,
+		MaxStreams:            16 << 10,
+		Backlog:               1 << 10,
+		DialFrom:              ":0",
 	}
 }
 
@@ -62,8 +62,8 @@ const minIdleTimeout = 100 * time.Millisecond
 // Validate returns an error for the first invalid field.
 func (c Config) Validate() error {
 	for _, field := range []struct {
-		name        string
-		value, from int64
+		name           string
+		value, minimum int64
 	}{
 		{"KeepAlive", int64(c.KeepAlive), 1},
 		{"IdleTimeout", int64(c.IdleTimeout), int64(minIdleTimeout)},
@@ -71,12 +71,12 @@ func (c Config) Validate() error {
 		{"StreamWindow", int64(c.StreamWindow), 1},
 		{"MaxStreamWindow", int64(c.MaxStreamWindow), int64(c.StreamWindow)},
 		{"ConnectionWindow", int64(c.ConnectionWindow), int64(c.MaxStreamWindow)},
-		{"AcceptedWindow", int64(c.AcceptedWindow), minWindow},
+		{"InitialIncomingWindow", int64(c.InitialIncomingWindow), minInitialWindow},
 		{"MaxStreams", int64(c.MaxStreams), 1},
 		{"Backlog", int64(c.Backlog), 1},
 	} {
-		if field.value < field.from {
-			return fmt.Errorf("quic: %s is %d, must be at least %d", field.name, field.value, field.from)
+		if field.value < field.minimum {
+			return fmt.Errorf("quic: %s is %d, must be at least %d", field.name, field.value, field.minimum)
 		}
 	}
 	if c.KeepAlive > c.IdleTimeout/2 {
@@ -88,9 +88,9 @@ func (c Config) Validate() error {
 // packetSize is the UDP payload that fits into the minimum IPv6 MTU of 1280 bytes.
 const packetSize = 1232
 
-// quic returns the configuration for quic-go. The packet size is fixed because quic-go never lowers
+// toQUICConfig returns the configuration for quic-go. The packet size is fixed because quic-go never lowers
 // its path MTU estimate, so large writes would stall if the MTU dropped.
-func (c Config) quic() *quicgo.Config {
+func (c Config) toQUICConfig() *quicgo.Config {
 	return &quicgo.Config{
 		InitialPacketSize:              packetSize,
 		DisablePathMTUDiscovery:        true,

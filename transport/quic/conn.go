@@ -15,45 +15,45 @@ import (
 
 // conn is a connection to a verified peer.
 type conn struct {
-	quic   *quicgo.Conn
-	peer   transport.Peer
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	// incoming delivers streams whose purpose byte has been read. announced is a semaphore limiting how
-	// many are pending.
-	incoming  chan *stream
-	announced chan struct{}
-	backlogs  *backlogs
+	quicConn *quicgo.Conn
+	peer     transport.Peer
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	// incomingStreams delivers streams whose purpose byte has been read. acceptSlots is a semaphore
+	// limiting how many are pending.
+	incomingStreams chan *stream
+	acceptSlots     chan struct{}
+	backlogLimiter  *backlogLimiter
 }
 
 var _ transport.Conn = (*conn)(nil)
 
 // newConn wraps a connection whose peer is verified.
-func (n *Network) newConn(quicConn *quicgo.Conn, peer *authn.Verified) (*conn, error) {
+func (n *Network) newConn(quicConn *quicgo.Conn, peer *authn.VerifiedPeer) (*conn, error) {
 	c := &conn{
-		quic: quicConn, incoming: make(chan *stream), announced: make(chan struct{}, maxAnnounced), backlogs: &n.backlogs, peer: peer.Peer,
+		quicConn: quicConn, incomingStreams: make(chan *stream), acceptSlots: make(chan struct{}, maxUnacceptedStreams), backlogLimiter: &n.backlogLimiter, peer: peer.Peer,
 	}
 	c.peer.Transport = transport.QUIC
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
-	if !n.track(c) {
+	if !n.trackConn(c) {
 		return nil, fmt.Errorf("%w: network", transport.ErrClosed)
 	}
 	context.AfterFunc(quicConn.Context(), func() {
-		c.cancel(connError(context.Cause(quicConn.Context())))
-		n.untrack(c)
+		c.cancel(translateConnError(context.Cause(quicConn.Context())))
+		n.untrackConn(c)
 	})
-	n.deps.Auth.Track(c, peer)
-	go c.accept()
+	n.deps.Auth.TrackConn(c, peer)
+	go c.acceptLoop()
 	return c, nil
 }
 
 // OpenStream implements transport.Conn.
-func (c *conn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
-	quicStream, err := c.quic.OpenStreamSync(ctx)
+func (c *conn) OpenStream(ctx context.Context, purpose transport.StreamPurpose) (transport.Stream, error) {
+	quicStream, err := c.quicConn.OpenStreamSync(ctx)
 	if err != nil {
-		return nil, c.ended(ctx, err)
+		return nil, c.translateError(ctx, err)
 	}
-	return &stream{quic: quicStream, purpose: purpose, unannounced: true}, nil
+	return &stream{quicStream: quicStream, purpose: purpose, isPurposeUnsent: true}, nil
 }
 
 // AcceptStream implements transport.Conn.
@@ -62,7 +62,7 @@ func (c *conn) AcceptStream(ctx context.Context) (transport.Stream, error) {
 		return nil, context.Cause(c.ctx)
 	}
 	select {
-	case s := <-c.incoming:
+	case s := <-c.incomingStreams:
 		return s, nil
 	case <-c.ctx.Done():
 		return nil, context.Cause(c.ctx)
@@ -79,77 +79,77 @@ func (c *conn) Context() context.Context { return c.ctx }
 
 // Close implements transport.Conn.
 func (c *conn) Close(reason string) error {
-	reason = transport.ClipReason(reason)
-	if c.quic.Context().Err() == nil {
+	reason = transport.TruncateCloseReason(reason)
+	if c.quicConn.Context().Err() == nil {
 		c.cancel(&transport.CloseError{Reason: reason})
 	}
-	return c.quic.CloseWithError(codeClosed, reason)
+	return c.quicConn.CloseWithError(codeClosed, reason)
 }
 
-// accept reads each incoming stream's purpose byte on a separate goroutine, so that packet loss on one
+// acceptLoop reads each incoming stream's purpose byte on a separate goroutine, so that packet loss on one
 // stream does not block the others.
-func (c *conn) accept() {
+func (c *conn) acceptLoop() {
 	for {
-		quicStream, err := c.quic.AcceptStream(context.Background())
+		quicStream, err := c.quicConn.AcceptStream(context.Background())
 		if err != nil {
 			return
 		}
-		if c.peer.Node == "" && !c.reserve() {
+		if c.peer.Node == "" && !c.acquireAcceptSlot() {
 			return
 		}
-		go c.announce(quicStream)
+		go c.readPurposeAndEnqueue(quicStream)
 	}
 }
 
-// reserve waits for a slot in the accept queue. It returns false if the connection is closed.
-func (c *conn) reserve() bool {
+// acquireAcceptSlot waits for a slot in the accept queue. It returns false if the connection is closed.
+func (c *conn) acquireAcceptSlot() bool {
 	select {
-	case c.announced <- struct{}{}:
+	case c.acceptSlots <- struct{}{}:
 		return true
 	default:
 	}
-	if !c.backlogs.change(c.peer.Principal, 1) {
+	if !c.backlogLimiter.tryAdd(c.peer.Principal, 1) {
 		_ = c.Close("too many streams are waiting to be accepted")
 		return false
 	}
-	defer c.backlogs.change(c.peer.Principal, -1)
+	defer c.backlogLimiter.tryAdd(c.peer.Principal, -1)
 	select {
-	case c.announced <- struct{}{}:
+	case c.acceptSlots <- struct{}{}:
 		return true
 	case <-c.ctx.Done():
 		return false
 	}
 }
 
-func (c *conn) announce(quicStream *quicgo.Stream) {
+func (c *conn) readPurposeAndEnqueue(quicStream *quicgo.Stream) {
 	if c.peer.Node == "" {
-		defer func() { <-c.announced }()
+		defer func() { <-c.acceptSlots }()
 	}
 	var purpose [1]byte
-	_ = quicStream.SetReadDeadline(clockwork.NewRealClock().Now().Add(announceTimeout)) // cannot fail on an open stream
+	_ = quicStream.SetReadDeadline(clockwork.NewRealClock().Now().Add(purposeReadTimeout)) // cannot fail on an open stream
 	if n, _ := quicStream.Read(purpose[:]); n == 0 {
 		// The stream was reset, or its first byte never arrived.
-		quicStream.CancelRead(codeReset)
-		quicStream.CancelWrite(codeReset)
+		quicStream.CancelRead(codeStreamReset)
+		quicStream.CancelWrite(codeStreamReset)
 		return
 	}
 	_ = quicStream.SetReadDeadline(time.Time{})
 	select {
-	case c.incoming <- &stream{quic: quicStream, purpose: transport.Purpose(purpose[0])}:
+	case c.incomingStreams <- &stream{quicStream: quicStream, purpose: transport.StreamPurpose(purpose[0])}:
 	case <-c.ctx.Done():
 	}
 }
 
-// announceTimeout is how long to wait for a new stream's purpose byte.
-const announceTimeout = 10 * time.Second
+// purposeReadTimeout is how long to wait for a new stream's purpose byte.
+const purposeReadTimeout = 10 * time.Second
 
-// ended translates a failed call's error, preferring the context's cause or the connection's close reason.
-func (c *conn) ended(ctx context.Context, err error) error {
+// translateError translates a failed call's error, preferring the context's cause or the connection's close reason.
+func (c *conn) translateError(ctx context.Context, err error) error {
 	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
 		return context.Cause(ctx)
 	}
 	if c.ctx.Err() != nil {
 		return context.Cause(c.ctx)
 	}
-	return connError(err)
+	return translateConnError(err)
 }

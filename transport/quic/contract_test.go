@@ -19,9 +19,9 @@ import (
 
 func TestContract(t *testing.T) {
 	home, elsewhere := certstest.New(t), certstest.New(t)
-	node := home.Node(t, transporttest.ServerNode)
-	client := home.Client(t, transporttest.ClientPrincipal)
-	stranger := elsewhere.Node(t, "mallory")
+	node := home.NodeCredentials(t, transporttest.ServerNode)
+	client := home.ClientCredentials(t, transporttest.ClientPrincipal)
+	untrusted := elsewhere.NodeCredentials(t, "mallory")
 
 	transporttest.Run(t, func(t *testing.T, settings transporttest.Settings) transporttest.Fixture {
 		cfg := quic.DefaultConfig()
@@ -30,68 +30,68 @@ func TestContract(t *testing.T) {
 		if settings.MaxStreams != 0 {
 			cfg.MaxStreams = settings.MaxStreams
 		}
-		atServer, atClient := new(lossy), new(lossy)
-		if settings.Faults {
+		atServer, atClient := new(faultySocket), new(faultySocket)
+		if settings.InjectsFaults {
 			cfg.KeepAlive, cfg.IdleTimeout, cfg.HandshakeTimeout = 200*time.Millisecond, 1200*time.Millisecond, 1200*time.Millisecond
 		}
 		return transporttest.Fixture{
-			Server:           newNetwork(t, cfg, atServer.open, node),
-			Client:           newNetwork(t, cfg, atClient.open, client),
-			Untrusted:        newNetwork(t, cfg, quic.UDP, stranger),
-			ServerAddress:    "127.0.0.1:0",
-			UntrustedAddress: "127.0.0.1:0",
-			Nowhere:          nowhere(t),
-			BadAddress:       "elsewhere",
-			Clock:            clockwork.NewRealClock(),
-			Elapse:           func() {},
-			Silence: func() {
-				atServer.silent.Store(true)
-				atClient.silent.Store(true)
+			Server:             newNetwork(t, cfg, atServer.listen, node),
+			Client:             newNetwork(t, cfg, atClient.listen, client),
+			Untrusted:          newNetwork(t, cfg, quic.ListenUDP, untrusted),
+			ServerAddress:      "127.0.0.1:0",
+			UntrustedAddress:   "127.0.0.1:0",
+			UnreachableAddress: unresponsiveAddress(t),
+			BadAddress:         "elsewhere",
+			Clock:              clockwork.NewRealClock(),
+			AdvanceClock:       func() {},
+			Partition: func() {
+				atServer.dropWrites.Store(true)
+				atClient.dropWrites.Store(true)
 			},
-			Resume: func() {
-				atServer.silent.Store(false)
-				atClient.silent.Store(false)
+			Heal: func() {
+				atServer.dropWrites.Store(false)
+				atClient.dropWrites.Store(false)
 			},
-			Mute:    func() { atClient.silent.Store(true) },
-			Unmute:  func() { atClient.silent.Store(false) },
-			Pause:   atServer.pauses.Lock,
-			Unpause: atServer.pauses.Unlock,
+			PartitionOneWay: func() { atClient.dropWrites.Store(true) },
+			HealOneWay:      func() { atClient.dropWrites.Store(false) },
+			PauseServer:     atServer.pauseMu.Lock,
+			ResumeServer:    atServer.pauseMu.Unlock,
 		}
 	})
 }
 
-// lossy is a socket that can drop all outgoing packets or pause all I/O.
-type lossy struct {
+// faultySocket is a socket that can drop all outgoing packets or pause all I/O.
+type faultySocket struct {
 	net.PacketConn
-	silent atomic.Bool
-	// pauses is write-locked during a pause, and read-locked by reads and writes.
-	pauses sync.RWMutex
+	dropWrites atomic.Bool
+	// pauseMu is write-locked during a pause, and read-locked by reads and writes.
+	pauseMu sync.RWMutex
 }
 
-func (l *lossy) open(address string) (net.PacketConn, error) {
+func (l *faultySocket) listen(address string) (net.PacketConn, error) {
 	var err error
-	l.PacketConn, err = quic.UDP(address)
+	l.PacketConn, err = quic.ListenUDP(address)
 	return l, err
 }
 
-func (l *lossy) WriteTo(p []byte, to net.Addr) (int, error) {
-	l.pauses.RLock()
-	defer l.pauses.RUnlock()
-	if l.silent.Load() {
+func (l *faultySocket) WriteTo(p []byte, to net.Addr) (int, error) {
+	l.pauseMu.RLock()
+	defer l.pauseMu.RUnlock()
+	if l.dropWrites.Load() {
 		return len(p), nil
 	}
 	return l.PacketConn.WriteTo(p, to)
 }
 
-func (l *lossy) ReadFrom(p []byte) (int, net.Addr, error) {
+func (l *faultySocket) ReadFrom(p []byte) (int, net.Addr, error) {
 	n, from, err := l.PacketConn.ReadFrom(p)
-	l.pauses.RLock()
-	defer l.pauses.RUnlock()
+	l.pauseMu.RLock()
+	defer l.pauseMu.RUnlock()
 	return n, from, err
 }
 
-// nowhere returns the address of a socket that nothing reads.
-func nowhere(t *testing.T) string {
+// unresponsiveAddress returns the address of a socket that nothing reads.
+func unresponsiveAddress(t *testing.T) string {
 	t.Helper()
 	packets, err := net.ListenPacket("udp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -99,11 +99,11 @@ func nowhere(t *testing.T) string {
 	return packets.LocalAddr().String()
 }
 
-func newNetwork(tb testing.TB, cfg quic.Config, sockets quic.Sockets, credentials *certs.Credentials) *quic.Network {
+func newNetwork(tb testing.TB, cfg quic.Config, sockets quic.ListenPacketFunc, credentials *certs.Credentials) *quic.Network {
 	tb.Helper()
 	n, err := quic.New(cfg, quic.Deps{
-		Sockets: sockets,
-		Auth:    authn.Fixed(credentials),
+		ListenPacket: sockets,
+		Auth:         authn.NewStatic(credentials),
 	})
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, n.Close()) })

@@ -16,23 +16,23 @@ import (
 	"lockstep/transport/happyeyeballs"
 )
 
-// greeting is the byte that the accepting side sends once it has verified the dialer.
-const greeting = 1
+// greetingByte is the byte that the accepting side sends once it has verified the dialer.
+const greetingByte = 1
 
 // Dial implements transport.Network. If the host resolves to several addresses, it uses whichever
 // connects first.
 func (n *Network) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	return happyeyeballs.Dial(ctx, n.deps.Resolver, address, n.dialOne)
+	return happyeyeballs.Dial(ctx, n.deps.Resolver, address, n.dialAddr)
 }
 
-// dialOne connects to a single IP address. It implements happyeyeballs.Attempt.
-func (n *Network) dialOne(ctx context.Context, to netip.AddrPort, label string) (transport.Conn, error) {
-	from, err := n.dialSocket()
+// dialAddr connects to a single IP address. It implements happyeyeballs.DialFunc.
+func (n *Network) dialAddr(ctx context.Context, to netip.AddrPort, label string) (transport.Conn, error) {
+	from, err := n.socketForDial()
 	if err != nil {
 		return nil, err
 	}
-	own := n.deps.Auth.Credentials()
-	c, err := n.handshake(ctx, from, to, own)
+	creds := n.deps.Auth.Credentials()
+	c, err := n.handshake(ctx, from, to, creds)
 	switch {
 	case err == nil:
 		return c, nil
@@ -41,13 +41,13 @@ func (n *Network) dialOne(ctx context.Context, to netip.AddrPort, label string) 
 	case errors.Is(err, quicgo.ErrTransportClosed):
 		return nil, fmt.Errorf("%w: network", transport.ErrClosed)
 	}
-	return nil, authn.At(label, dialError(own, err))
+	return nil, authn.WrapDialError(label, classifyDialError(creds, err))
 }
 
-func (n *Network) handshake(ctx context.Context, from *socket, to netip.AddrPort, own *certs.Credentials) (*conn, error) {
+func (n *Network) handshake(ctx context.Context, from *udpSocket, to netip.AddrPort, creds *certs.Credentials) (*conn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, n.cfg.HandshakeTimeout, authn.ErrNoResponse)
 	defer cancel()
-	quicConn, err := from.quic.Dial(ctx, net.UDPAddrFromAddrPort(to), own.ClientTLS(Protocol), n.cfg.quic())
+	quicConn, err := from.quicTransport.Dial(ctx, net.UDPAddrFromAddrPort(to), creds.ClientTLS(ALPNProtocol), n.cfg.toQUICConfig())
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (n *Network) handshake(ctx context.Context, from *socket, to netip.AddrPort
 		return nil, err
 	}
 	var c *conn
-	peer, err := authn.Dialed(own, quicConn.RemoteAddr(), quicConn.ConnectionState().TLS.PeerCertificates)
+	peer, err := authn.VerifyServer(creds, quicConn.RemoteAddr(), quicConn.ConnectionState().TLS.PeerCertificates)
 	if err == nil {
 		c, err = n.newConn(quicConn, peer)
 	}
@@ -72,14 +72,14 @@ func awaitGreeting(ctx context.Context, quicConn *quicgo.Conn) error {
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	stop := context.AfterFunc(ctx, func() { stream.CancelRead(codeReset) })
+	stop := context.AfterFunc(ctx, func() { stream.CancelRead(codeStreamReset) })
 	defer stop()
 	var got [1]byte
 	if n, err := stream.Read(got[:]); n == 0 {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	if got[0] != greeting {
-		return fmt.Errorf("invalid greeting byte %d, expected %d", got[0], greeting)
+	if got[0] != greetingByte {
+		return fmt.Errorf("invalid greeting byte %d, expected %d", got[0], greetingByte)
 	}
 	return nil
 }

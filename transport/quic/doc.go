@@ -6,7 +6,7 @@
 // In TLS 1.3, the client finishes its handshake before the server has verified the client certificate.
 // So that Dial can report a rejection, the server sends a one-byte greeting on a unidirectional stream
 // after verification, and Dial waits for it. Verification happens after the handshake because a TLS
-// alert cannot carry a detailed reason; see authn.Rejection.
+// alert cannot carry a detailed reason; see authn.EncodeRejection.
 //
 // 0-RTT is disabled, because its data can be replayed.
 package quic

@@ -20,31 +20,31 @@ const (
 	codeBusy                                 = quicgo.ApplicationErrorCode(authn.CodeBusy)
 )
 
-// codeWaited is the TLS internal_error alert, which is sent when a handshake times out in the queue.
-const codeWaited = 0x100 + quicgo.TransportErrorCode(80)
+// codeHandshakeQueueTimeout is the TLS internal_error alert, which is sent when a handshake times out in the queue.
+const codeHandshakeQueueTimeout = 0x100 + quicgo.TransportErrorCode(80)
 
-// codeReset is the error code of every stream reset.
-const codeReset quicgo.StreamErrorCode = 1
+// codeStreamReset is the error code of every stream reset.
+const codeStreamReset quicgo.StreamErrorCode = 1
 
-// connError converts a quic-go connection error to a transport error.
-func connError(err error) error {
-	if closed, is := errors.AsType[*quicgo.ApplicationError](err); is {
+// translateConnError converts a quic-go connection error to a transport error.
+func translateConnError(err error) error {
+	if closed, ok := errors.AsType[*quicgo.ApplicationError](err); ok {
 		return &transport.CloseError{Reason: closed.ErrorMessage, Remote: closed.Remote}
 	}
 	if errors.As(err, new(*quicgo.IdleTimeoutError)) {
-		return fmt.Errorf("%w: the peer stopped responding", transport.ErrLost)
+		return fmt.Errorf("%w: the peer stopped responding", transport.ErrConnLost)
 	}
 	if errors.As(err, new(*quicgo.StatelessResetError)) {
-		return fmt.Errorf("%w: the peer was restarted", transport.ErrLost)
+		return fmt.Errorf("%w: the peer was restarted", transport.ErrConnLost)
 	}
 	if errors.Is(err, quicgo.ErrTransportClosed) {
 		return &transport.CloseError{Reason: "network closed"}
 	}
-	return fmt.Errorf("%w: %w", transport.ErrLost, err)
+	return fmt.Errorf("%w: %w", transport.ErrConnLost, err)
 }
 
-// streamError converts a quic-go stream error to a transport error.
-func streamError(operation string, err error) error {
+// translateStreamError converts a quic-go stream error to a transport error.
+func translateStreamError(operation string, err error) error {
 	var reset *quicgo.StreamError
 	switch {
 	case err == nil:
@@ -53,36 +53,36 @@ func streamError(operation string, err error) error {
 		return io.EOF
 	case errors.As(err, &reset):
 		if reset.Remote {
-			return fmt.Errorf("%w by the peer", transport.ErrReset)
+			return fmt.Errorf("%w by the peer", transport.ErrStreamReset)
 		}
-		return fmt.Errorf("%w locally", transport.ErrReset)
+		return fmt.Errorf("%w locally", transport.ErrStreamReset)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return fmt.Errorf("transport: %s: %w", operation, os.ErrDeadlineExceeded)
 	case errors.Is(err, quicgo.ErrStreamClosed):
 		return fmt.Errorf("%w: write after CloseWrite", transport.ErrClosed)
 	}
-	return connError(err)
+	return translateConnError(err)
 }
 
-// dialError classifies a dial error for authn.At. own holds the certificate that this process presented.
-func dialError(own *certs.Credentials, err error) error {
-	if rejected, is := errors.AsType[*quicgo.TransportError](err); is {
+// classifyDialError classifies a dial error for authn.WrapDialError. creds holds the certificate that this process presented.
+func classifyDialError(creds *certs.Credentials, err error) error {
+	if rejected, ok := errors.AsType[*quicgo.TransportError](err); ok {
 		switch {
-		case rejected.ErrorCode == quicgo.ConnectionRefused, rejected.ErrorCode == codeWaited && rejected.Remote:
+		case rejected.ErrorCode == quicgo.ConnectionRefused, rejected.ErrorCode == codeHandshakeQueueTimeout && rejected.Remote:
 			return authn.ErrOverloaded
 		case rejected.ErrorCode.IsCryptoError() && rejected.Remote:
-			return authn.Alerted(own, rejected.ErrorCode.Message())
+			return authn.NewTLSAlertError(creds, rejected.ErrorCode.Message())
 		case rejected.ErrorCode.IsCryptoError():
-			return authn.Rejected(rejected)
+			return authn.NewLocalRejection(rejected)
 		case !rejected.Remote && rejected.ErrorCode == quicgo.InternalError && rejected.ErrorMessage != "":
 			return errors.New(rejected.ErrorMessage) // a send error from the OS
 		}
 	}
-	if closed, is := errors.AsType[*quicgo.ApplicationError](err); is {
-		return authn.Declined(own, authn.Code(closed.ErrorCode), closed.ErrorMessage)
+	if closed, ok := errors.AsType[*quicgo.ApplicationError](err); ok {
+		return authn.DecodeRejection(creds, authn.RejectionCode(closed.ErrorCode), closed.ErrorMessage)
 	}
 	if errors.As(err, new(*quicgo.VersionNegotiationError)) {
-		return authn.Rejected(err)
+		return authn.NewLocalRejection(err)
 	}
 	return err
 }

@@ -15,42 +15,42 @@ import (
 // listener implements transport.Listener. It only returns a connection after verifying the peer's
 // certificate and sending the greeting byte.
 type listener struct {
-	network *Network
-	socket  *socket
-	quic    *quicgo.Listener
-	ready   chan *conn
-	ctx     context.Context
-	stop    context.CancelFunc
+	network      *Network
+	socket       *udpSocket
+	quicListener *quicgo.Listener
+	acceptQueue  chan *conn
+	ctx          context.Context
+	cancel       context.CancelFunc
 
-	mu       sync.Mutex
-	accepted map[*conn]struct{}
+	mu            sync.Mutex
+	acceptedConns map[*conn]struct{}
 }
 
 var _ transport.Listener = (*listener)(nil)
 
-func newListener(n *Network, s *socket) *listener {
-	l := &listener{network: n, socket: s, ready: make(chan *conn, n.cfg.Backlog), accepted: map[*conn]struct{}{}}
-	l.ctx, l.stop = context.WithCancel(context.Background())
+func newListener(n *Network, s *udpSocket) *listener {
+	l := &listener{network: n, socket: s, acceptQueue: make(chan *conn, n.cfg.Backlog), acceptedConns: map[*conn]struct{}{}}
+	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
 
 // Accept implements transport.Listener.
 func (l *listener) Accept(ctx context.Context) (transport.Conn, error) {
-	return accept.Next(ctx, l.ctx, l, l.ready)
+	return accept.NextConn(ctx, l.ctx, l, l.acceptQueue)
 }
 
 // Addr implements transport.Listener.
-func (l *listener) Addr() string { return l.socket.packets.LocalAddr().String() }
+func (l *listener) Addr() string { return l.socket.packetConn.LocalAddr().String() }
 
 // Close implements transport.Listener. The socket stays open for connections that were dialed from
 // it, until the network is closed.
 func (l *listener) Close() error {
 	l.mu.Lock()
-	l.stop()
-	accepted := l.accepted
-	l.accepted = nil
+	l.cancel()
+	accepted := l.acceptedConns
+	l.acceptedConns = nil
 	l.mu.Unlock()
-	err := l.quic.Close()
+	err := l.quicListener.Close()
 	for c := range accepted {
 		_ = c.Close("listener closed")
 	}
@@ -62,41 +62,41 @@ func (l *listener) Close() error {
 	return err
 }
 
-// run accepts connections until the listener is closed.
-func (l *listener) run() {
+// acceptLoop accepts connections until the listener is closed.
+func (l *listener) acceptLoop() {
 	for {
-		quicConn, err := l.quic.Accept(context.Background())
+		quicConn, err := l.quicListener.Accept(context.Background())
 		if err != nil {
-			l.stop() // the listener or its socket is closed
+			l.cancel() // the listener or its socket is closed
 			return
 		}
-		l.admit(quicConn)
+		l.admitConn(quicConn)
 	}
 }
 
-// admit verifies the peer's certificate and sends the greeting. It never blocks on the peer.
-func (l *listener) admit(quicConn *quicgo.Conn) {
-	shown := quicConn.ConnectionState().TLS.PeerCertificates
-	peer, err := l.network.deps.Auth.Admit(incomingOf(quicConn.Context()), quicConn.RemoteAddr(), shown)
+// admitConn verifies the peer's certificate and sends the greeting. It never blocks on the peer.
+func (l *listener) admitConn(quicConn *quicgo.Conn) {
+	chain := quicConn.ConnectionState().TLS.PeerCertificates
+	peer, err := l.network.deps.Auth.AdmitPeer(handshakeFromContext(quicConn.Context()), quicConn.RemoteAddr(), chain)
 	if err != nil {
-		code, reason := authn.Rejection(err)
+		code, reason := authn.EncodeRejection(err)
 		_ = quicConn.CloseWithError(quicgo.ApplicationErrorCode(code), reason)
 		return
 	}
-	if len(l.ready) == cap(l.ready) { // no race, because only this goroutine sends on the channel
+	if len(l.acceptQueue) == cap(l.acceptQueue) { // no race, because only this goroutine sends on the channel
 		_ = quicConn.CloseWithError(codeBusy, "too many connections are waiting to be accepted")
 		return
 	}
-	c, err := l.greet(quicConn, peer)
+	c, err := l.sendGreeting(quicConn, peer)
 	if err != nil {
-		_ = quicConn.CloseWithError(codeRejected, transport.ClipReason(err.Error()))
+		_ = quicConn.CloseWithError(codeRejected, transport.TruncateCloseReason(err.Error()))
 		return
 	}
-	l.network.windows.accept(quicConn.Context(), c.peer)
+	l.network.windowLimiter.markAuthenticated(quicConn.Context(), c.peer)
 	l.mu.Lock()
 	open := l.ctx.Err() == nil
 	if open {
-		l.accepted[c] = struct{}{}
+		l.acceptedConns[c] = struct{}{}
 	}
 	l.mu.Unlock()
 	if !open {
@@ -106,17 +106,17 @@ func (l *listener) admit(quicConn *quicgo.Conn) {
 	context.AfterFunc(c.ctx, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		delete(l.accepted, c)
+		delete(l.acceptedConns, c)
 	})
-	l.ready <- c
+	l.acceptQueue <- c
 }
 
-func (l *listener) greet(quicConn *quicgo.Conn, peer *authn.Verified) (*conn, error) {
+func (l *listener) sendGreeting(quicConn *quicgo.Conn, peer *authn.VerifiedPeer) (*conn, error) {
 	stream, err := quicConn.OpenUniStream()
 	if err != nil {
 		return nil, fmt.Errorf("failed to send greeting: %w", err)
 	}
-	if _, err := stream.Write([]byte{greeting}); err != nil {
+	if _, err := stream.Write([]byte{greetingByte}); err != nil {
 		return nil, err
 	}
 	if err := stream.Close(); err != nil {

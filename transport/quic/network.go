@@ -21,35 +21,35 @@ import (
 
 var _ transport.Network = (*Network)(nil)
 
-// Sockets opens a socket bound to address. The Network is responsible for closing it. Production code uses UDP.
-type Sockets func(address string) (net.PacketConn, error)
+// ListenPacketFunc opens a socket bound to address. The Network is responsible for closing it. Production code uses ListenUDP.
+type ListenPacketFunc func(address string) (net.PacketConn, error)
 
 // Deps are the dependencies of a Network.
 type Deps struct {
-	Sockets Sockets
-	Auth    *authn.Authenticator
+	ListenPacket ListenPacketFunc
+	Auth         *authn.Authenticator
 	// Resolver resolves host names on every Dial. If it is nil, net.DefaultResolver is used.
 	Resolver happyeyeballs.Resolver
 }
 
 // Network implements transport.Network over the sockets that it opens. The caller must close it.
 type Network struct {
-	cfg      Config
-	deps     Deps
-	windows  windows
-	backlogs backlogs
+	cfg            Config
+	deps           Deps
+	windowLimiter  windowLimiter
+	backlogLimiter backlogLimiter
 
 	mu     sync.Mutex
 	closed bool
 	// sockets are the open sockets. The first one is used for dialing.
-	sockets []*socket
+	sockets []*udpSocket
 	conns   map[*conn]struct{}
 }
 
-// socket is one UDP socket, for listening and dialing.
-type socket struct {
-	packets net.PacketConn
-	quic    *quicgo.Transport
+// udpSocket is one UDP socket, for listening and dialing.
+type udpSocket struct {
+	packetConn    net.PacketConn
+	quicTransport *quicgo.Transport
 	// listener is nil unless the socket is being listened on. It is guarded by Network.mu.
 	listener *listener
 }
@@ -59,16 +59,16 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	quiet()
+	disableBufferWarning()
 	if deps.Resolver == nil {
 		deps.Resolver = net.DefaultResolver
 	}
 	return &Network{cfg: cfg, deps: deps, conns: map[*conn]struct{}{}}, nil
 }
 
-// quiet suppresses the warning that quic-go prints when it cannot enlarge the socket buffers. Smaller
+// disableBufferWarning suppresses the warning that quic-go prints when it cannot enlarge the socket buffers. Smaller
 // buffers work fine.
-var quiet = sync.OnceFunc(func() {
+var disableBufferWarning = sync.OnceFunc(func() {
 	const variable = "QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING"
 	if _, set := os.LookupEnv(variable); !set {
 		_ = os.Setenv(variable, "true")
@@ -77,23 +77,23 @@ var quiet = sync.OnceFunc(func() {
 
 // Listen implements transport.Network. address is HOST:PORT, where HOST is a local address or empty.
 func (n *Network) Listen(address string) (transport.Listener, error) {
-	if _, _, err := happyeyeballs.Split(address); err != nil {
+	if _, _, err := happyeyeballs.ParseHostPort(address); err != nil {
 		return nil, err
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	s, err := n.socketAt(address)
+	s, err := n.socketForListen(address)
 	if err != nil {
 		return nil, err
 	}
 	l := newListener(n, s)
-	l.quic, err = s.quic.Listen(n.serverTLS(l.ctx.Done()), n.serverConfig())
+	l.quicListener, err = s.quicTransport.Listen(n.serverTLS(l.ctx.Done()), n.serverConfig())
 	if err != nil {
-		l.stop()
+		l.cancel()
 		return nil, fmt.Errorf("transport: listen on %s: %w", address, err)
 	}
 	s.listener = l
-	go l.run()
+	go l.acceptLoop()
 	return s.listener, nil
 }
 
@@ -119,60 +119,60 @@ func (n *Network) Close() error {
 	}
 	var errs []error
 	for _, s := range sockets {
-		errs = append(errs, s.quic.Close(), s.packets.Close())
+		errs = append(errs, s.quicTransport.Close(), s.packetConn.Close())
 	}
 	return errors.Join(errs...)
 }
 
-// socketAt finds or opens the socket for listening at address. The caller must hold mu.
-func (n *Network) socketAt(address string) (*socket, error) {
+// socketForListen finds or opens the socket for listening at address. The caller must hold mu.
+func (n *Network) socketForListen(address string) (*udpSocket, error) {
 	for _, s := range n.sockets {
-		if s.packets.LocalAddr().String() == address {
+		if s.packetConn.LocalAddr().String() == address {
 			if s.listener != nil {
 				return nil, fmt.Errorf("%w: %s", transport.ErrAddressInUse, address)
 			}
 			return s, nil
 		}
 	}
-	s, err := n.open(address)
+	s, err := n.openSocket(address)
 	if err != nil {
 		return nil, err
 	}
-	n.sockets = append([]*socket{s}, n.sockets...)
+	n.sockets = append([]*udpSocket{s}, n.sockets...)
 	return s, nil
 }
 
-// dialSocket returns the socket for dialing, and opens it if necessary.
-func (n *Network) dialSocket() (*socket, error) {
+// socketForDial returns the socket for dialing, and opens it if necessary.
+func (n *Network) socketForDial() (*udpSocket, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if len(n.sockets) == 0 {
-		s, err := n.open(n.cfg.DialFrom)
+		s, err := n.openSocket(n.cfg.DialFrom)
 		if err != nil {
 			return nil, err
 		}
-		n.sockets = []*socket{s}
+		n.sockets = []*udpSocket{s}
 	}
 	return n.sockets[0], nil
 }
 
-func (n *Network) open(address string) (*socket, error) {
+func (n *Network) openSocket(address string) (*udpSocket, error) {
 	if n.closed {
 		return nil, fmt.Errorf("%w: network", transport.ErrClosed)
 	}
-	packets, err := n.deps.Sockets(address)
+	packets, err := n.deps.ListenPacket(address)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, fmt.Errorf("%w: %s: %w", transport.ErrAddressInUse, address, err)
 	case err != nil:
 		return nil, fmt.Errorf("transport: failed to open socket on %s: %w", address, err)
 	}
-	resetKey := quicgo.StatelessResetKey(n.deps.Auth.Credentials().ResetKey())
-	return &socket{
-		packets: packets,
-		quic: &quicgo.Transport{
+	resetKey := quicgo.StatelessResetKey(n.deps.Auth.Credentials().StatelessResetKey())
+	return &udpSocket{
+		packetConn: packets,
+		quicTransport: &quicgo.Transport{
 			Conn: packets, StatelessResetKey: &resetKey,
-			ConnContext: n.incoming, VerifySourceAddress: func(net.Addr) bool { return n.deps.Auth.Overloaded() },
+			ConnContext: n.newConnContext, VerifySourceAddress: func(net.Addr) bool { return n.deps.Auth.Overloaded() },
 		},
 	}, nil
 }
@@ -184,51 +184,51 @@ func (n *Network) serverTLS(closed <-chan struct{}) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			if err := incomingOf(hello.Context()).Proceed(closed); err != nil { // stop waiting on Close, which waits for all handshakes
+			if err := handshakeFromContext(hello.Context()).AwaitAdmission(closed); err != nil { // stop waiting on Close, which waits for all handshakes
 				return nil, err
 			}
-			own := n.deps.Auth.Credentials()
+			creds := n.deps.Auth.Credentials()
 			if n.deps.Auth.Overloaded() {
-				return own.ServerTLS(Protocol, func(why error) { n.deps.Auth.Report(hello.Conn.RemoteAddr(), why) }), nil
+				return creds.ServerTLS(ALPNProtocol, func(cause error) { n.deps.Auth.ReportRejection(hello.Conn.RemoteAddr(), cause) }), nil
 			}
-			return own.UnverifiedServerTLS(Protocol), nil
+			return creds.UnverifiedServerTLS(ALPNProtocol), nil
 		},
 	}
 }
 
 func (n *Network) serverConfig() *quicgo.Config {
-	cfg := n.cfg.quic()
+	cfg := n.cfg.toQUICConfig()
 	cfg.MaxIncomingUniStreams = -1 // only the server opens a unidirectional stream
 	cfg.AllowConnectionWindowIncrease = func(c *quicgo.Conn, change uint64) bool {
-		return n.windows.grow(c.Context(), int64(change))
+		return n.windowLimiter.tryGrow(c.Context(), int64(change))
 	}
 	cfg.GetConfigForClient = func(*quicgo.ClientInfo) (*quicgo.Config, error) {
-		own, window := cfg.Clone(), n.windows.first(n.cfg.AcceptedWindow)
-		own.InitialConnectionReceiveWindow = uint64(window)
-		own.InitialStreamReceiveWindow = uint64(min(n.cfg.StreamWindow, max(window/streamsInWindow, minWindow/2)))
-		return own, nil
+		connCfg, window := cfg.Clone(), n.windowLimiter.initialWindow(n.cfg.InitialIncomingWindow)
+		connCfg.InitialConnectionReceiveWindow = uint64(window)
+		connCfg.InitialStreamReceiveWindow = uint64(min(n.cfg.StreamWindow, max(window/connToStreamWindowRatio, minInitialWindow/2)))
+		return connCfg, nil
 	}
 	return cfg
 }
 
-// incoming is called with the context of each new connection before its handshake.
-func (n *Network) incoming(ctx context.Context, info *quicgo.ClientInfo) (context.Context, error) {
-	arrival, err := n.deps.Auth.BeginHandshake(ctx, info.RemoteAddr, info.AddrVerified, authn.WeightQUIC)
+// newConnContext is called with the context of each new connection before its handshake.
+func (n *Network) newConnContext(ctx context.Context, info *quicgo.ClientInfo) (context.Context, error) {
+	handshake, err := n.deps.Auth.BeginHandshake(ctx, info.RemoteAddr, info.AddrVerified, authn.WeightQUIC)
 	if err != nil {
 		return nil, err
 	}
-	return n.windows.begin(context.WithValue(ctx, incomingKey{}, arrival)), nil
+	return n.windowLimiter.registerConn(context.WithValue(ctx, handshakeContextKey{}, handshake)), nil
 }
 
-// incomingKey is the context key for a connection's *authn.Incoming.
-type incomingKey struct{}
+// handshakeContextKey is the context key for a connection's *authn.Handshake.
+type handshakeContextKey struct{}
 
-func incomingOf(ctx context.Context) *authn.Incoming {
-	return ctx.Value(incomingKey{}).(*authn.Incoming)
+func handshakeFromContext(ctx context.Context) *authn.Handshake {
+	return ctx.Value(handshakeContextKey{}).(*authn.Handshake)
 }
 
-// track registers a connection until it ends. It returns false if the network is closed.
-func (n *Network) track(c *conn) bool {
+// trackConn registers a connection until it ends. It returns false if the network is closed.
+func (n *Network) trackConn(c *conn) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.closed {
@@ -238,7 +238,7 @@ func (n *Network) track(c *conn) bool {
 	return true
 }
 
-func (n *Network) untrack(c *conn) {
+func (n *Network) untrackConn(c *conn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.conns, c)

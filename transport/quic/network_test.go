@@ -20,11 +20,11 @@ import (
 	"lockstep/transport/quic"
 )
 
-const patience = 20 * time.Second
+const testTimeout = 20 * time.Second
 
-func limited(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -39,16 +39,16 @@ func listen(t *testing.T, n *quic.Network, address string) transport.Listener {
 func TestConfig_Validate(t *testing.T) {
 	require.NoError(t, quic.DefaultConfig().Validate())
 	for name, change := range map[string]func(*quic.Config){
-		"KeepAlive":        func(c *quic.Config) { c.KeepAlive = 0 },
-		"KeepAlive is":     func(c *quic.Config) { c.KeepAlive = c.IdleTimeout },
-		"IdleTimeout":      func(c *quic.Config) { c.IdleTimeout = time.Millisecond },
-		"HandshakeTimeout": func(c *quic.Config) { c.HandshakeTimeout = -1 },
-		"StreamWindow":     func(c *quic.Config) { c.StreamWindow = 0 },
-		"MaxStreamWindow":  func(c *quic.Config) { c.MaxStreamWindow = c.StreamWindow - 1 },
-		"ConnectionWindow": func(c *quic.Config) { c.ConnectionWindow = 1 },
-		"AcceptedWindow":   func(c *quic.Config) { c.AcceptedWindow = 1 },
-		"MaxStreams":       func(c *quic.Config) { c.MaxStreams = 0 },
-		"Backlog":          func(c *quic.Config) { c.Backlog = 0 },
+		"KeepAlive":             func(c *quic.Config) { c.KeepAlive = 0 },
+		"KeepAlive is":          func(c *quic.Config) { c.KeepAlive = c.IdleTimeout },
+		"IdleTimeout":           func(c *quic.Config) { c.IdleTimeout = time.Millisecond },
+		"HandshakeTimeout":      func(c *quic.Config) { c.HandshakeTimeout = -1 },
+		"StreamWindow":          func(c *quic.Config) { c.StreamWindow = 0 },
+		"MaxStreamWindow":       func(c *quic.Config) { c.MaxStreamWindow = c.StreamWindow - 1 },
+		"ConnectionWindow":      func(c *quic.Config) { c.ConnectionWindow = 1 },
+		"InitialIncomingWindow": func(c *quic.Config) { c.InitialIncomingWindow = 1 },
+		"MaxStreams":            func(c *quic.Config) { c.MaxStreams = 0 },
+		"Backlog":               func(c *quic.Config) { c.Backlog = 0 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := quic.DefaultConfig()
@@ -68,8 +68,8 @@ func (unroutableConn) WriteTo([]byte, net.Addr) (int, error) { return 0, syscall
 func TestDial_NoRoute(t *testing.T) {
 	socket, err := net.ListenPacket("udp", "127.0.0.1:0")
 	require.NoError(t, err)
-	client := newNetwork(t, quic.DefaultConfig(), on(unroutableConn{socket}), certstest.New(t).Client(t, "alice"))
-	_, err = client.Dial(limited(t), "192.0.2.1:7411")
+	client := newNetwork(t, quic.DefaultConfig(), fixedSocket(unroutableConn{socket}), certstest.New(t).ClientCredentials(t, "alice"))
+	_, err = client.Dial(testContext(t), "192.0.2.1:7411")
 	require.ErrorIs(t, err, transport.ErrUnreachable)
 	require.EqualError(t, err, "transport: unreachable: 192.0.2.1:7411: "+syscall.ENETUNREACH.Error())
 }
@@ -77,12 +77,12 @@ func TestDial_NoRoute(t *testing.T) {
 // One socket listens and dials, so a peer sees the listener's address.
 func TestListenerAndDialerShareASocket(t *testing.T) {
 	home := certstest.New(t)
-	n1 := newNetwork(t, quic.DefaultConfig(), quic.UDP, home.Node(t, "n1"))
-	n2 := newNetwork(t, quic.DefaultConfig(), quic.UDP, home.Node(t, "n2"))
+	n1 := newNetwork(t, quic.DefaultConfig(), quic.ListenUDP, home.NodeCredentials(t, "n1"))
+	n2 := newNetwork(t, quic.DefaultConfig(), quic.ListenUDP, home.NodeCredentials(t, "n2"))
 	l1, l2 := listen(t, n1, "127.0.0.1:0"), listen(t, n2, "127.0.0.1:0")
-	_, err := n1.Dial(limited(t), l2.Addr())
+	_, err := n1.Dial(testContext(t), l2.Addr())
 	require.NoError(t, err)
-	accepted, err := l2.Accept(limited(t))
+	accepted, err := l2.Accept(testContext(t))
 	require.NoError(t, err)
 	require.Equal(t, l1.Addr(), accepted.Peer().Address)
 	require.Equal(t, "n1", accepted.Peer().Node)
@@ -92,60 +92,60 @@ func TestListenerAndDialerShareASocket(t *testing.T) {
 }
 
 // An unauthenticated peer cannot open streams before the handshake completes.
-func TestCertificatesAreRejectedEarlyWhenThereAreManyHandshakes(t *testing.T) {
+func TestCertificatesAreRejectedDuringHandshakeUnderLoad(t *testing.T) {
 	home := certstest.New(t)
-	pair, err := home.IssueNode("n1", nil, certstest.For(time.Hour))
+	pair, err := home.IssueNode("n1", nil, certstest.ValidFor(time.Hour))
 	require.NoError(t, err)
 	credentials, err := certs.Load(home.Bundle, pair, func() time.Time { return clockwork.NewRealClock().Now().Add(30 * time.Minute) })
 	require.NoError(t, err)
 	rejected := make(chan error, 1)
-	gate := authn.New(authn.Deps{
+	auth := authn.New(authn.Deps{
 		Credentials: func() *certs.Credentials { return credentials }, Clock: clockwork.NewFakeClock(),
-		Rejected: func(remote string, why error) {
+		OnRejected: func(remote string, cause error) {
 			assert.Contains(t, remote, "127.0.0.1:")
-			rejected <- why
+			rejected <- cause
 		},
 	})
-	server, err := quic.New(quic.DefaultConfig(), quic.Deps{Sockets: quic.UDP, Auth: gate})
+	server, err := quic.New(quic.DefaultConfig(), quic.Deps{ListenPacket: quic.ListenUDP, Auth: auth})
 	require.NoError(t, err)
 	t.Cleanup(func() { server.Close() })
 	listener := listen(t, server, "127.0.0.1:0")
-	for !gate.Overloaded() {
-		_, err := gate.BeginHandshake(t.Context(), &net.UDPAddr{}, false /* verified */, authn.WeightQUIC)
+	for !auth.Overloaded() {
+		_, err := auth.BeginHandshake(t.Context(), &net.UDPAddr{}, false /* verified */, authn.WeightQUIC)
 		require.NoError(t, err)
 	}
-	short, err := home.IssueClient("alice", certstest.For(time.Minute))
+	short, err := home.IssueClient("alice", certstest.ValidFor(time.Minute))
 	require.NoError(t, err)
-	_, err = newNetwork(t, quic.DefaultConfig(), quic.UDP, home.Load(t, short)).Dial(limited(t), listener.Addr())
+	_, err = newNetwork(t, quic.DefaultConfig(), quic.ListenUDP, home.LoadCredentials(t, short)).Dial(testContext(t), listener.Addr())
 	require.ErrorIs(t, err, transport.ErrRejected)
 	require.ErrorContains(t, err, "did not accept the client's certificate")
 	require.ErrorIs(t, <-rejected, certs.ErrExpired)
-	_, err = newNetwork(t, quic.DefaultConfig(), quic.UDP, home.Client(t, "alice")).Dial(limited(t), listener.Addr())
+	_, err = newNetwork(t, quic.DefaultConfig(), quic.ListenUDP, home.ClientCredentials(t, "alice")).Dial(testContext(t), listener.Addr())
 	require.NoError(t, err)
 }
 
 // A client must not be able to exhaust memory with unread data.
-func TestUnreadDataOfAClientIsBounded(t *testing.T) {
+func TestUnreadClientDataIsLimited(t *testing.T) {
 	home := certstest.New(t)
 	cfg := quic.DefaultConfig()
-	cfg.AcceptedWindow = 512 << 10
-	listener := listen(t, newNetwork(t, cfg, quic.UDP, home.Node(t, "n1")), "127.0.0.1:0")
-	conn, err := newNetwork(t, cfg, quic.UDP, home.Client(t, "alice")).Dial(limited(t), listener.Addr())
+	cfg.InitialIncomingWindow = 512 << 10
+	listener := listen(t, newNetwork(t, cfg, quic.ListenUDP, home.NodeCredentials(t, "n1")), "127.0.0.1:0")
+	conn, err := newNetwork(t, cfg, quic.ListenUDP, home.ClientCredentials(t, "alice")).Dial(testContext(t), listener.Addr())
 	require.NoError(t, err)
-	accepted, err := listener.Accept(limited(t))
+	accepted, err := listener.Accept(testContext(t))
 	require.NoError(t, err)
-	sent, data := 0, make([]byte, cfg.AcceptedWindow/4)
+	sent, data := 0, make([]byte, cfg.InitialIncomingWindow/4)
 	var streams []transport.Stream
 	for range 10 {
-		stream, err := conn.OpenStream(limited(t), transport.PurposeOps)
+		stream, err := conn.OpenStream(testContext(t), transport.PurposeOps)
 		require.NoError(t, err)
 		require.NoError(t, stream.SetWriteDeadline(clockwork.NewRealClock().Now().Add(100*time.Millisecond)))
 		n, _ := stream.Write(data) // fails once the window is full
 		sent += n
 		streams = append(streams, stream)
 	}
-	assert.LessOrEqual(t, sent, cfg.AcceptedWindow)
-	assert.Greater(t, sent, cfg.AcceptedWindow/2)
+	assert.LessOrEqual(t, sent, cfg.InitialIncomingWindow)
+	assert.Greater(t, sent, cfg.InitialIncomingWindow/2)
 
 	go func() {
 		for {
@@ -162,18 +162,18 @@ func TestUnreadDataOfAClientIsBounded(t *testing.T) {
 }
 
 // A client must not be able to exhaust memory with unaccepted streams.
-func TestConnectionsWithManyWaitingStreamsAreBounded(t *testing.T) {
+func TestConnsWithFullAcceptQueuesAreLimited(t *testing.T) {
 	home := certstest.New(t)
-	listener := listen(t, newNetwork(t, quic.DefaultConfig(), quic.UDP, home.Node(t, "n1")), "127.0.0.1:0")
+	listener := listen(t, newNetwork(t, quic.DefaultConfig(), quic.ListenUDP, home.NodeCredentials(t, "n1")), "127.0.0.1:0")
 	const connections = 20
-	ended := func(dialer *quic.Network) func() int {
+	floodWithStreams := func(dialer *quic.Network) func() int {
 		var all []transport.Conn
 		for range connections {
-			conn, err := dialer.Dial(limited(t), listener.Addr())
+			conn, err := dialer.Dial(testContext(t), listener.Addr())
 			require.NoError(t, err)
 			all = append(all, conn)
 			for range 100 {
-				stream, err := conn.OpenStream(limited(t), transport.PurposeOps)
+				stream, err := conn.OpenStream(testContext(t), transport.PurposeOps)
 				if err == nil {
 					_, err = stream.Write([]byte("x"))
 				}
@@ -191,13 +191,13 @@ func TestConnectionsWithManyWaitingStreamsAreBounded(t *testing.T) {
 			return n
 		}
 	}
-	of := ended(newNetwork(t, quic.DefaultConfig(), quic.UDP, home.Client(t, "alice")))
-	require.Eventually(t, func() bool { return of() == connections-8 }, patience, time.Millisecond)
-	require.Zero(t, ended(newNetwork(t, quic.DefaultConfig(), quic.UDP, home.Node(t, "n2")))(), "nodes carry the streams of their clients")
+	countClosed := floodWithStreams(newNetwork(t, quic.DefaultConfig(), quic.ListenUDP, home.ClientCredentials(t, "alice")))
+	require.Eventually(t, func() bool { return countClosed() == connections-8 }, testTimeout, time.Millisecond)
+	require.Zero(t, floodWithStreams(newNetwork(t, quic.DefaultConfig(), quic.ListenUDP, home.NodeCredentials(t, "n2")))(), "nodes carry the streams of their clients")
 }
 
-// on returns a Sockets function that always returns the given connection.
-func on(packets net.PacketConn) quic.Sockets {
+// fixedSocket returns a function that always returns the given connection.
+func fixedSocket(packets net.PacketConn) quic.ListenPacketFunc {
 	return func(string) (net.PacketConn, error) { return packets, nil }
 }
 
@@ -205,7 +205,7 @@ func TestListenerHasTheAddressOfItsSocket(t *testing.T) {
 	home := certstest.New(t)
 	packets, err := net.ListenPacket("udp", "127.0.0.1:0")
 	require.NoError(t, err)
-	n := newNetwork(t, quic.DefaultConfig(), on(packets), home.Node(t, "n1"))
+	n := newNetwork(t, quic.DefaultConfig(), fixedSocket(packets), home.NodeCredentials(t, "n1"))
 	l := listen(t, n, "whatever:0")
 	require.Equal(t, packets.LocalAddr().String(), l.Addr())
 }
@@ -216,26 +216,26 @@ func TestPeerRestartDetectedPromptly(t *testing.T) {
 	home := certstest.New(t)
 	cfg := quic.DefaultConfig()
 	cfg.KeepAlive, cfg.IdleTimeout = 50*time.Millisecond, time.Hour
-	node := home.Node(t, "n1")
+	node := home.NodeCredentials(t, "n1")
 
-	var killed lossy
-	first := newNetwork(t, cfg, killed.open, node)
+	var killed faultySocket
+	first := newNetwork(t, cfg, killed.listen, node)
 	listener := listen(t, first, "127.0.0.1:0")
-	conn, err := newNetwork(t, cfg, quic.UDP, home.Client(t, "alice")).Dial(limited(t), listener.Addr())
+	conn, err := newNetwork(t, cfg, quic.ListenUDP, home.ClientCredentials(t, "alice")).Dial(testContext(t), listener.Addr())
 	require.NoError(t, err)
-	stream, err := conn.OpenStream(limited(t), transport.PurposeOps)
+	stream, err := conn.OpenStream(testContext(t), transport.PurposeOps)
 	require.NoError(t, err)
 
-	killed.silent.Store(true) // keep the node from notifying its peers
+	killed.dropWrites.Store(true) // keep the node from notifying its peers
 	require.NoError(t, first.Close())
-	listen(t, newNetwork(t, cfg, quic.UDP, node), listener.Addr())
+	listen(t, newNetwork(t, cfg, quic.ListenUDP, node), listener.Addr())
 	_, err = stream.Write(make([]byte, 1000)) // a keepalive packet is too small to trigger a stateless reset
 	require.NoError(t, err)
 	select {
 	case <-conn.Context().Done():
-		require.ErrorIs(t, context.Cause(conn.Context()), transport.ErrLost)
+		require.ErrorIs(t, context.Cause(conn.Context()), transport.ErrConnLost)
 		require.ErrorContains(t, context.Cause(conn.Context()), "restarted")
-	case <-limited(t).Done():
+	case <-testContext(t).Done():
 		t.Fatal("not noticed")
 	}
 }
@@ -245,19 +245,19 @@ func TestPeerRestartDetectedPromptly(t *testing.T) {
 func TestSmallWriteIsOnePacket(t *testing.T) {
 	home := certstest.New(t)
 	var sent atomic.Int64
-	listener := listen(t, newNetwork(t, quic.DefaultConfig(), quic.UDP, home.Node(t, "n1")), "127.0.0.1:0")
+	listener := listen(t, newNetwork(t, quic.DefaultConfig(), quic.ListenUDP, home.NodeCredentials(t, "n1")), "127.0.0.1:0")
 	conn, err := newNetwork(t, quic.DefaultConfig(), func(address string) (net.PacketConn, error) {
-		packets, err := quic.UDP(address)
-		return &counting{PacketConn: packets, sent: &sent}, err
-	}, home.Client(t, "alice")).Dial(limited(t), listener.Addr())
+		packets, err := quic.ListenUDP(address)
+		return &countingSocket{PacketConn: packets, sentPackets: &sent}, err
+	}, home.ClientCredentials(t, "alice")).Dial(testContext(t), listener.Addr())
 	require.NoError(t, err)
-	accepted, err := listener.Accept(limited(t))
+	accepted, err := listener.Accept(testContext(t))
 	require.NoError(t, err)
-	stream, err := conn.OpenStream(limited(t), transport.PurposeOps)
+	stream, err := conn.OpenStream(testContext(t), transport.PurposeOps)
 	require.NoError(t, err)
 	_, err = stream.Write([]byte("!"))
 	require.NoError(t, err)
-	echo, err := accepted.AcceptStream(limited(t))
+	echo, err := accepted.AcceptStream(testContext(t))
 	require.NoError(t, err)
 	go func() { _, _ = io.Copy(echo, echo) }()
 
@@ -275,13 +275,12 @@ func TestSmallWriteIsOnePacket(t *testing.T) {
 	require.InDelta(t, rounds, sent.Load()-before, rounds/10, "packets for %d messages", rounds)
 }
 
-// counting is a socket that counts the packets that it sends.
-type counting struct {
+type countingSocket struct {
 	net.PacketConn
-	sent *atomic.Int64
+	sentPackets *atomic.Int64
 }
 
-func (c *counting) WriteTo(p []byte, to net.Addr) (int, error) {
-	c.sent.Add(1)
+func (c *countingSocket) WriteTo(p []byte, to net.Addr) (int, error) {
+	c.sentPackets.Add(1)
 	return c.PacketConn.WriteTo(p, to)
 }

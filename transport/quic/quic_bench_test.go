@@ -13,14 +13,14 @@ import (
 	"lockstep/transport/quic"
 )
 
-// benchPair returns both ends of a stream between two networks on loopback.
-func benchPair(b *testing.B) (client, server transport.Stream) {
+// newBenchStreams returns both ends of a stream between two networks on loopback.
+func newBenchStreams(b *testing.B) (client, server transport.Stream) {
 	b.Helper()
 	home := certstest.New(b)
 	ctx := b.Context()
-	listener, err := newNetwork(b, quic.DefaultConfig(), quic.UDP, home.Node(b, "n1")).Listen("127.0.0.1:0")
+	listener, err := newNetwork(b, quic.DefaultConfig(), quic.ListenUDP, home.NodeCredentials(b, "n1")).Listen("127.0.0.1:0")
 	require.NoError(b, err)
-	conn, err := newNetwork(b, quic.DefaultConfig(), quic.UDP, home.Client(b, "alice")).Dial(ctx, listener.Addr())
+	conn, err := newNetwork(b, quic.DefaultConfig(), quic.ListenUDP, home.ClientCredentials(b, "alice")).Dial(ctx, listener.Addr())
 	require.NoError(b, err)
 	accepted, err := listener.Accept(ctx)
 	require.NoError(b, err)
@@ -38,7 +38,7 @@ func benchPair(b *testing.B) (client, server transport.Stream) {
 // BenchmarkQUICRoundTrip measures one small request and its response on an idle connection: two
 // one-way messages.
 func BenchmarkQUICRoundTrip(b *testing.B) {
-	client, server := benchPair(b)
+	client, server := newBenchStreams(b)
 	go func() { _, _ = io.CopyBuffer(server, server, make([]byte, 4096)) }()
 	message := make([]byte, 100)
 	clock := clockwork.NewRealClock()
@@ -62,7 +62,7 @@ func BenchmarkQUICRoundTrip(b *testing.B) {
 // BenchmarkQUICThroughputSmallMessages measures a small request and its response with 64 concurrent
 // requests and combined writes.
 func BenchmarkQUICThroughputSmallMessages(b *testing.B) {
-	client, server := benchPair(b)
+	client, server := newBenchStreams(b)
 	go echoFrames(server)
 	const outstanding = 64
 	requests := transport.NewFrameWriter(client, 1<<20)

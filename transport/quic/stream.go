@@ -10,30 +10,30 @@ import (
 	"lockstep/transport"
 )
 
-// maxPrefixed is the size limit for combining a stream's first write with its purpose byte. A larger
+// maxCoalescedWrite is the size limit for combining a stream's first write with its purpose byte. A larger
 // write is sent separately to avoid copying it.
-const maxPrefixed = 16 << 10
+const maxCoalescedWrite = 16 << 10
 
-// stream wraps a QUIC stream whose first byte is its transport.Purpose.
+// stream wraps a QUIC stream whose first byte is its transport.StreamPurpose.
 type stream struct {
-	quic    *quicgo.Stream
-	purpose transport.Purpose
-	// unannounced is set until the purpose byte has been sent with the first write. Only the writing
+	quicStream *quicgo.Stream
+	purpose    transport.StreamPurpose
+	// isPurposeUnsent is set until the purpose byte has been sent with the first write. Only the writing
 	// goroutine may access it.
-	unannounced bool
-	finished    bool
+	isPurposeUnsent bool
+	writeClosed     bool
 }
 
 var _ transport.Stream = (*stream)(nil)
 
 // Purpose implements transport.Stream.
-func (s *stream) Purpose() transport.Purpose { return s.purpose }
+func (s *stream) Purpose() transport.StreamPurpose { return s.purpose }
 
 // Read implements transport.Stream.
 func (s *stream) Read(p []byte) (int, error) {
-	n, err := s.quic.Read(p)
-	err = streamError("read", err)
-	if errors.Is(err, transport.ErrReset) {
+	n, err := s.quicStream.Read(p)
+	err = translateStreamError("read", err)
+	if errors.Is(err, transport.ErrStreamReset) {
 		s.Reset() // reset our side too, to free the stream slot
 	}
 	return n, err
@@ -41,17 +41,17 @@ func (s *stream) Read(p []byte) (int, error) {
 
 // Write implements transport.Stream.
 func (s *stream) Write(p []byte) (int, error) {
-	if s.unannounced && len(p) > 0 {
-		return s.writeFirst(p)
+	if s.isPurposeUnsent && len(p) > 0 {
+		return s.writeWithPurpose(p)
 	}
-	n, err := s.quic.Write(p)
-	return n, streamError("write", err)
+	n, err := s.quicStream.Write(p)
+	return n, translateStreamError("write", err)
 }
 
-// writeFirst sends the purpose byte followed by p, in one packet if they fit.
-func (s *stream) writeFirst(p []byte) (int, error) {
-	if len(p) > maxPrefixed {
-		if err := s.announce(); err != nil {
+// writeWithPurpose sends the purpose byte followed by p, in one packet if they fit.
+func (s *stream) writeWithPurpose(p []byte) (int, error) {
+	if len(p) > maxCoalescedWrite {
+		if err := s.writePurpose(); err != nil {
 			return 0, err
 		}
 		return s.Write(p)
@@ -59,47 +59,47 @@ func (s *stream) writeFirst(p []byte) (int, error) {
 	prefixed := make([]byte, 1+len(p))
 	prefixed[0] = byte(s.purpose)
 	copy(prefixed[1:], p)
-	n, err := s.quic.Write(prefixed)
+	n, err := s.quicStream.Write(prefixed)
 	if n > 0 {
-		s.unannounced = false
+		s.isPurposeUnsent = false
 		n--
 	}
-	return n, streamError("write", err)
+	return n, translateStreamError("write", err)
 }
 
-func (s *stream) announce() error {
-	n, err := s.quic.Write([]byte{byte(s.purpose)})
+func (s *stream) writePurpose() error {
+	n, err := s.quicStream.Write([]byte{byte(s.purpose)})
 	if n > 0 {
-		s.unannounced = false
+		s.isPurposeUnsent = false
 	}
-	return streamError("write", err)
+	return translateStreamError("write", err)
 }
 
 // CloseWrite implements transport.Stream.
 func (s *stream) CloseWrite() error {
-	if s.finished {
+	if s.writeClosed {
 		return nil
 	}
-	if s.unannounced {
-		if err := s.announce(); err != nil {
+	if s.isPurposeUnsent {
+		if err := s.writePurpose(); err != nil {
 			return err
 		}
 	}
-	if err := s.quic.Close(); err != nil {
-		return fmt.Errorf("%w: %w", transport.ErrReset, err)
+	if err := s.quicStream.Close(); err != nil {
+		return fmt.Errorf("%w: %w", transport.ErrStreamReset, err)
 	}
-	s.finished = true
+	s.writeClosed = true
 	return nil
 }
 
 // Reset implements transport.Stream.
 func (s *stream) Reset() {
-	s.quic.CancelWrite(codeReset)
-	s.quic.CancelRead(codeReset)
+	s.quicStream.CancelWrite(codeStreamReset)
+	s.quicStream.CancelRead(codeStreamReset)
 }
 
 // SetReadDeadline implements transport.Stream.
-func (s *stream) SetReadDeadline(t time.Time) error { return s.quic.SetReadDeadline(t) }
+func (s *stream) SetReadDeadline(t time.Time) error { return s.quicStream.SetReadDeadline(t) }
 
 // SetWriteDeadline implements transport.Stream.
-func (s *stream) SetWriteDeadline(t time.Time) error { return s.quic.SetWriteDeadline(t) }
+func (s *stream) SetWriteDeadline(t time.Time) error { return s.quicStream.SetWriteDeadline(t) }

@@ -2,7 +2,7 @@ package quic
 
 import "net"
 
-// UDP opens an operating system UDP socket.
-func UDP(address string) (net.PacketConn, error) { return net.ListenPacket("udp", address) }
+// ListenUDP opens an operating system UDP socket.
+func ListenUDP(address string) (net.PacketConn, error) { return net.ListenPacket("udp", address) }
 
-var _ Sockets = UDP
+var _ ListenPacketFunc = ListenUDP

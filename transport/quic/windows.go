@@ -9,88 +9,88 @@ import (
 )
 
 const (
-	// firstWindows determines the initial receive window of a new connection, which is this many bytes
+	// initialWindowBudget determines the initial receive window of a new connection, which is this many bytes
 	// divided by the number of incoming connections.
-	firstWindows = 16 << 20
-	// minWindow is the minimum initial receive window for a connection, in bytes.
-	minWindow = 16 << 10
-	// streamsInWindow is the ratio of the initial connection window to the initial stream window. Small
+	initialWindowBudget = 16 << 20
+	// minInitialWindow is the minimum initial receive window for a connection, in bytes.
+	minInitialWindow = 16 << 10
+	// connToStreamWindowRatio is the ratio of the initial connection window to the initial stream window. Small
 	// windows use a lower ratio, so that a request still fits in one round trip.
-	streamsInWindow = 16
-	// maxGrowth limits a single principal's total window growth, in bytes. The total across principals
+	connToStreamWindowRatio = 16
+	// maxWindowGrowth limits a single principal's total window growth, in bytes. The total across principals
 	// is twice that.
-	maxGrowth = 128 << 20
+	maxWindowGrowth = 128 << 20
 )
 
-// windows limits receive windows so that clients cannot exhaust memory with unread data. Nodes are exempt from
+// windowLimiter limits receive windows so that clients cannot exhaust memory with unread data. Nodes are exempt from
 // the growth limit. They still start with a small window, because it is chosen before the peer is authenticated.
-type windows struct {
-	mu   sync.Mutex
-	open int
+type windowLimiter struct {
+	mu            sync.Mutex
+	openConnCount int
 	// Tally tracks window growth per principal.
 	ratelimit.Tally[string]
 }
 
-// window tracks the growth of an incoming connection's receive window. Its fields are guarded by windows.mu.
-type window struct {
+// connWindow tracks the growth of an incoming connection's receive window. Its fields are guarded by windowLimiter.mu.
+type connWindow struct {
 	// principal is empty until the peer has authenticated.
-	principal   string
-	node, ended bool
-	grown       int64
+	principal      string
+	isNode, closed bool
+	grownBytes     int64
 }
 
-// windowKey is the context key for an incoming connection's *window.
-type windowKey struct{}
+// windowContextKey is the context key for an incoming connection's *connWindow.
+type windowContextKey struct{}
 
-// first returns the initial window for the next connection, up to limit.
-func (s *windows) first(limit int) int {
+// initialWindow returns the initial window for the next connection, up to limit.
+func (s *windowLimiter) initialWindow(limit int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return max(minWindow, min(limit, firstWindows/(s.open+1)))
+	return max(minInitialWindow, min(limit, initialWindowBudget/(s.openConnCount+1)))
 }
 
-// begin attaches a window to a new connection's context. The window cannot grow until accept is called.
-func (s *windows) begin(ctx context.Context) context.Context {
+// registerConn attaches a window to a new connection's context. It cannot grow until markAuthenticated.
+func (s *windowLimiter) registerConn(ctx context.Context) context.Context {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.open++
-	w := &window{}
-	context.AfterFunc(ctx, func() { s.end(w) })
-	return context.WithValue(ctx, windowKey{}, w)
+	s.openConnCount++
+	w := &connWindow{}
+	context.AfterFunc(ctx, func() { s.releaseWindow(w) })
+	return context.WithValue(ctx, windowContextKey{}, w)
 }
 
-// accept allows an authenticated connection's window to grow.
-func (s *windows) accept(ctx context.Context, peer transport.Peer) {
-	if w, ok := ctx.Value(windowKey{}).(*window); ok {
+// markAuthenticated allows an authenticated connection's window to grow.
+func (s *windowLimiter) markAuthenticated(ctx context.Context, peer transport.Peer) {
+	if w, ok := ctx.Value(windowContextKey{}).(*connWindow); ok {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		w.principal, w.node = peer.Principal, peer.Node != ""
+		w.principal, w.isNode = peer.Principal, peer.Node != ""
 	}
 }
 
-// grow reports whether a connection's receive window may grow by the given number of bytes. If so, it
+// tryGrow reports whether a connection's receive window may grow by the given number of bytes. If so, it
 // charges a client's increase to its principal.
-func (s *windows) grow(ctx context.Context, change int64) bool {
-	w, ok := ctx.Value(windowKey{}).(*window)
+func (s *windowLimiter) tryGrow(ctx context.Context, change int64) bool {
+	w, ok := ctx.Value(windowContextKey{}).(*connWindow)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case !ok || w.principal == "" || w.ended:
+	case !ok || w.principal == "" || w.closed:
 		return false
-	case w.node:
+	case w.isNode:
 		return true
-	case !s.Fits(w.principal, change, maxGrowth):
+	case !s.Fits(w.principal, change, maxWindowGrowth):
 		return false
 	}
-	w.grown += change
+	w.grownBytes += change
 	s.Add(w.principal, change)
 	return true
 }
 
-func (s *windows) end(w *window) {
+func (s *windowLimiter) releaseWindow(w *connWindow) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.open--
-	w.ended = true
-	s.Add(w.principal, -w.grown)
+	s.openConnCount--
+	w.closed = true
+	s.Add(w.principal, -w.grownBytes)
 }

@@ -12,41 +12,41 @@ import (
 
 func TestWindowsLimitedPerPrincipal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := new(windows)
+		s := new(windowLimiter)
 		open := func(peer transport.Peer) (connection context.Context, end func()) {
 			ctx, cancel := context.WithCancel(t.Context())
-			ctx = s.begin(ctx)
-			assert.False(t, s.grow(ctx, 1), "the peer is not authenticated yet")
-			s.accept(ctx, peer)
+			ctx = s.registerConn(ctx)
+			assert.False(t, s.tryGrow(ctx, 1), "the peer is not authenticated yet")
+			s.markAuthenticated(ctx, peer)
 			return ctx, cancel
 		}
 		greedy, endGreedy := open(transport.Peer{Principal: "greedy"})
 		second, _ := open(transport.Peer{Principal: "greedy"})
-		assert.True(t, s.grow(greedy, maxGrowth-1))
-		assert.True(t, s.grow(second, 1))
-		assert.False(t, s.grow(second, 1))
+		assert.True(t, s.tryGrow(greedy, maxWindowGrowth-1))
+		assert.True(t, s.tryGrow(second, 1))
+		assert.False(t, s.tryGrow(second, 1))
 		other, _ := open(transport.Peer{Principal: "other"})
-		assert.True(t, s.grow(other, maxGrowth/2))
-		assert.False(t, s.grow(other, maxGrowth/2))
+		assert.True(t, s.tryGrow(other, maxWindowGrowth/2))
+		assert.False(t, s.tryGrow(other, maxWindowGrowth/2))
 		node, _ := open(transport.Peer{Principal: "node/n1", Node: "n1"})
-		assert.True(t, s.grow(node, 100*maxGrowth))
+		assert.True(t, s.tryGrow(node, 100*maxWindowGrowth))
 
-		assert.Equal(t, 4, s.open)
+		assert.Equal(t, 4, s.openConnCount)
 		endGreedy()
 		synctest.Wait()
-		assert.False(t, s.grow(greedy, 1))
-		assert.True(t, s.grow(second, maxGrowth/2))
-		assert.Equal(t, map[string]int64{"greedy": maxGrowth/2 + 1, "other": maxGrowth / 2}, s.Of)
+		assert.False(t, s.tryGrow(greedy, 1))
+		assert.True(t, s.tryGrow(second, maxWindowGrowth/2))
+		assert.Equal(t, map[string]int64{"greedy": maxWindowGrowth/2 + 1, "other": maxWindowGrowth / 2}, s.Of)
 	})
 }
 
 func TestManyConnectionsHaveSmallWindows(t *testing.T) {
-	s, all := new(windows), 0
-	assert.Equal(t, 1<<20, s.first(1<<20))
+	s, all := new(windowLimiter), 0
+	assert.Equal(t, 1<<20, s.initialWindow(1<<20))
 	for range 32 << 10 {
-		all += s.first(1 << 20)
-		s.begin(t.Context())
+		all += s.initialWindow(1 << 20)
+		s.registerConn(t.Context())
 	}
-	assert.Equal(t, minWindow, s.first(1<<20))
+	assert.Equal(t, minInitialWindow, s.initialWindow(1<<20))
 	assert.Less(t, all, 1<<30)
 }

@@ -18,30 +18,33 @@ import (
 	"lockstep/transport/certs"
 )
 
-// line is a fake transport whose dials return err after a delay.
-type line struct {
+// fakeNetwork's dials return err after a delay.
+type fakeNetwork struct {
 	transport.Network
-	takes time.Duration
-	err   error
-	// connects makes the socket connect immediately. lost is the number of initial dials that get no response.
-	connects    bool
-	lost        int64
-	dials, open atomic.Int64
+	dialDelay time.Duration
+	dialErr   error
+	// socketConnects makes the socket connect immediately. The first droppedDials dials get no
+	// response.
+	socketConnects           bool
+	droppedDials             int64
+	dialCount, openConnCount atomic.Int64
 }
 
 const (
-	quick = time.Millisecond
-	never = 3 * time.Second
+	fastDialDelay = time.Millisecond
+	dialTimeout   = 3 * time.Second
 )
 
-func blocked() *line { return &line{takes: never, err: authn.ErrNoResponse} }
+func newBlockedNetwork() *fakeNetwork {
+	return &fakeNetwork{dialDelay: dialTimeout, dialErr: authn.ErrNoResponse}
+}
 
-func (l *line) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	takes, err := l.takes, l.err
-	if l.dials.Add(1) <= l.lost {
-		takes, err = never, authn.ErrNoResponse
+func (l *fakeNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
+	takes, err := l.dialDelay, l.dialErr
+	if l.dialCount.Add(1) <= l.droppedDials {
+		takes, err = dialTimeout, authn.ErrNoResponse
 	}
-	if connected, racing := ctx.Value(connectedKey{}).(*atomic.Bool); racing && l.connects {
+	if connected, racing := ctx.Value(tcpConnectedKey{}).(*atomic.Bool); racing && l.socketConnects {
 		connected.Store(true)
 	}
 	select {
@@ -50,67 +53,67 @@ func (l *line) Dial(ctx context.Context, address string) (transport.Conn, error)
 		return nil, ctx.Err()
 	}
 	if err != nil {
-		return nil, authn.At(address, err)
+		return nil, authn.WrapDialError(address, err)
 	}
-	l.open.Add(1)
-	return lineConn{on: l}, nil
+	l.openConnCount.Add(1)
+	return fakeConn{network: l}, nil
 }
 
-type lineConn struct {
+type fakeConn struct {
 	transport.Conn
-	on *line
+	network *fakeNetwork
 }
 
-func (c lineConn) Close(string) error {
-	c.on.open.Add(-1)
+func (c fakeConn) Close(string) error {
+	c.network.openConnCount.Add(-1)
 	return nil
 }
 
 func TestDial(t *testing.T) {
-	const retry = minRetryTimeout + 2*quick
-	foreign, declined := authn.Rejected(certs.ErrUnknownCA), authn.Declined(nil, authn.CodeRejected, "no")
+	const retry = minRetryTimeout + 2*fastDialDelay
+	foreign, declined := authn.NewLocalRejection(certs.ErrUnknownCA), authn.DecodeRejection(nil, authn.CodeRejected, "no")
 	for _, c := range []struct {
 		name      string
-		asked     transport.Name
+		requested transport.Name
 		node      bool
-		tcp, quic *line
+		tcp, quic *fakeNetwork
 		want      transport.Name
 		err       error
 		after     time.Duration
 		dials     int64
 	}{
-		{name: "a client prefers TCP", want: transport.TCP, after: quick, dials: 1},
-		{name: "a node prefers QUIC", node: true, want: transport.QUIC, after: quick, dials: 1},
-		{name: "UDP is blocked", node: true, quic: blocked(), want: transport.TCP, after: headStart + quick + retry, dials: 3},
-		{name: "TCP is blocked", tcp: blocked(), want: transport.QUIC, after: headStart + quick + retry, dials: 3},
-		{name: "a node without TCP", tcp: &line{err: syscall.ECONNREFUSED}, want: transport.QUIC, after: quick, dials: 3},
-		{name: "the peer starts meanwhile", node: true, quic: &line{lost: 1}, want: transport.QUIC, after: headStart + quick, dials: 3},
-		{name: "a slow handshake", tcp: &line{takes: time.Second, connects: true}, want: transport.TCP, after: time.Second, dials: 1},
-		{name: "a queued handshake", tcp: &line{takes: 2 * time.Second, connects: true}, want: transport.TCP, after: 2 * time.Second, dials: 1},
-		{name: "a mute proxy", tcp: &line{lost: 2, connects: true}, want: transport.QUIC, after: connectedStart + quick + retry, dials: 3},
-		{name: "a firewall inspects TLS", tcp: &line{err: foreign}, want: transport.QUIC, after: quick, dials: 3},
-		{name: "a foreign cluster", tcp: &line{err: foreign}, quic: blocked(), err: certs.ErrUnknownCA, after: rejectionTimeout, dials: 2},
-		{name: "plain HTTP", tcp: &line{err: transport.ErrNotTLS}, quic: blocked(), err: transport.ErrNotTLS, after: rejectionTimeout, dials: 2},
-		{name: "the node rejects", tcp: &line{err: declined}, err: transport.ErrRejected, dials: 1},
-		{name: "the node is busy", tcp: &line{err: authn.ErrOverloaded}, err: transport.ErrBusy, dials: 1},
-		{name: "no response", tcp: blocked(), quic: blocked(), err: transport.ErrUnreachable, after: headStart + never, dials: 2},
-		{name: "only QUIC", asked: transport.QUIC, quic: blocked(), err: transport.ErrUnreachable, after: never, dials: 1},
+		{name: "a client prefers TCP", want: transport.TCP, after: fastDialDelay, dials: 1},
+		{name: "a node prefers QUIC", node: true, want: transport.QUIC, after: fastDialDelay, dials: 1},
+		{name: "UDP is blocked", node: true, quic: newBlockedNetwork(), want: transport.TCP, after: fallbackDelay + fastDialDelay + retry, dials: 3},
+		{name: "TCP is blocked", tcp: newBlockedNetwork(), want: transport.QUIC, after: fallbackDelay + fastDialDelay + retry, dials: 3},
+		{name: "a node without TCP", tcp: &fakeNetwork{dialErr: syscall.ECONNREFUSED}, want: transport.QUIC, after: fastDialDelay, dials: 3},
+		{name: "the peer starts meanwhile", node: true, quic: &fakeNetwork{droppedDials: 1}, want: transport.QUIC, after: fallbackDelay + fastDialDelay, dials: 3},
+		{name: "a slow handshake", tcp: &fakeNetwork{dialDelay: time.Second, socketConnects: true}, want: transport.TCP, after: time.Second, dials: 1},
+		{name: "a queued handshake", tcp: &fakeNetwork{dialDelay: 2 * time.Second, socketConnects: true}, want: transport.TCP, after: 2 * time.Second, dials: 1},
+		{name: "a mute proxy", tcp: &fakeNetwork{droppedDials: 2, socketConnects: true}, want: transport.QUIC, after: connectedFallbackDelay + fastDialDelay + retry, dials: 3},
+		{name: "a firewall inspects TLS", tcp: &fakeNetwork{dialErr: foreign}, want: transport.QUIC, after: fastDialDelay, dials: 3},
+		{name: "a foreign cluster", tcp: &fakeNetwork{dialErr: foreign}, quic: newBlockedNetwork(), err: certs.ErrUnknownCA, after: rejectionTimeout, dials: 2},
+		{name: "plain HTTP", tcp: &fakeNetwork{dialErr: transport.ErrNotTLS}, quic: newBlockedNetwork(), err: transport.ErrNotTLS, after: rejectionTimeout, dials: 2},
+		{name: "the node rejects", tcp: &fakeNetwork{dialErr: declined}, err: transport.ErrRejected, dials: 1},
+		{name: "the node is busy", tcp: &fakeNetwork{dialErr: authn.ErrOverloaded}, err: transport.ErrBusy, dials: 1},
+		{name: "no response", tcp: newBlockedNetwork(), quic: newBlockedNetwork(), err: transport.ErrUnreachable, after: fallbackDelay + dialTimeout, dials: 2},
+		{name: "only QUIC", requested: transport.QUIC, quic: newBlockedNetwork(), err: transport.ErrUnreachable, after: dialTimeout, dials: 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				overTCP, overUDP := cmp.Or(c.tcp, &line{takes: quick}), cmp.Or(c.quic, &line{takes: quick})
-				d := newDialer(c.asked, c.node, overUDP, overTCP)
+				overTCP, overUDP := cmp.Or(c.tcp, &fakeNetwork{dialDelay: fastDialDelay}), cmp.Or(c.quic, &fakeNetwork{dialDelay: fastDialDelay})
+				d := newDialer(c.requested, c.node, overUDP, overTCP)
 				began := d.clock.Now()
 				conn, err := d.Dial(t.Context(), "n1:1")
 				require.ErrorIs(t, err, c.err)
 				assert.Equal(t, c.after, d.clock.Since(began))
 				if err == nil {
-					assert.Same(t, d.networks[c.want], conn.(lineConn).on)
+					assert.Same(t, d.networksByName[c.want], conn.(fakeConn).network)
 					conn.Close("")
 				}
 				synctest.Wait()
-				assert.Equal(t, c.dials, overTCP.dials.Load()+overUDP.dials.Load())
-				assert.Zero(t, overTCP.open.Load()+overUDP.open.Load())
+				assert.Equal(t, c.dials, overTCP.dialCount.Load()+overUDP.dialCount.Load())
+				assert.Zero(t, overTCP.openConnCount.Load()+overUDP.openConnCount.Load())
 			})
 		})
 	}
@@ -118,17 +121,17 @@ func TestDial(t *testing.T) {
 
 func TestDialRemembersTransport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		overUDP, overTCP := &line{lost: 2}, &line{}
+		overUDP, overTCP := &fakeNetwork{droppedDials: 2}, &fakeNetwork{}
 		d := newDialer(transport.Auto, true /* node */, overUDP, overTCP)
-		dial := func(address string) *line {
+		dial := func(address string) *fakeNetwork {
 			conn, err := d.Dial(t.Context(), address)
 			require.NoError(t, err)
-			return conn.(lineConn).on
+			return conn.(fakeConn).network
 		}
 		require.Same(t, overTCP, dial("n1:1"))
 		require.Same(t, overTCP, dial("n1:1"))
 		require.Same(t, overUDP, dial("n2:1"))
-		d.clock.Sleep(rememberFor)
+		d.clock.Sleep(fallbackCacheTTL)
 		require.Same(t, overUDP, dial("n1:1"))
 	})
 }

@@ -9,12 +9,12 @@ import (
 	"lockstep/transport/internal/accept"
 )
 
-// portAttempts is how many ephemeral ports Listen tries in order to find one that is free for both TCP and UDP.
-const portAttempts = 16
+// maxPortAttempts is how many ephemeral ports Listen tries in order to find one that is free for both TCP and UDP.
+const maxPortAttempts = 16
 
 // Listen implements transport.Network. It listens with both transports on the same port number.
 func (n *Network) Listen(address string) (transport.Listener, error) {
-	_, port, err := happyeyeballs.Split(address)
+	_, port, err := happyeyeballs.ParseHostPort(address)
 	if err != nil {
 		return nil, err
 	}
@@ -29,40 +29,40 @@ func (n *Network) Listen(address string) (transport.Listener, error) {
 		}
 		overUDP, err := n.quic.Listen(same)
 		if err == nil {
-			return join(overTCP, overUDP), nil
+			return newMergedListener(overTCP, overUDP), nil
 		}
 		_ = overTCP.Close()
-		if port != 0 || attempt == portAttempts || !errors.Is(err, transport.ErrAddressInUse) {
+		if port != 0 || attempt == maxPortAttempts || !errors.Is(err, transport.ErrAddressInUse) {
 			return nil, err
 		}
 	}
 }
 
-// listener merges a TCP and a QUIC listener. It stops when either one does.
-type listener struct {
-	tcp, quic transport.Listener
-	ready     chan transport.Conn
-	ctx       context.Context
-	stop      context.CancelFunc
+// mergedListener merges a TCP and a QUIC listener. It stops when either one does.
+type mergedListener struct {
+	tcpListener, quicListener transport.Listener
+	acceptQueue               chan transport.Conn
+	ctx                       context.Context
+	cancel                    context.CancelFunc
 }
 
-func join(overTCP, overUDP transport.Listener) *listener {
-	l := &listener{tcp: overTCP, quic: overUDP, ready: make(chan transport.Conn)}
-	l.ctx, l.stop = context.WithCancel(context.Background())
-	go l.forward(overTCP)
-	go l.forward(overUDP)
+func newMergedListener(overTCP, overUDP transport.Listener) *mergedListener {
+	l := &mergedListener{tcpListener: overTCP, quicListener: overUDP, acceptQueue: make(chan transport.Conn)}
+	l.ctx, l.cancel = context.WithCancel(context.Background())
+	go l.forwardConns(overTCP)
+	go l.forwardConns(overUDP)
 	return l
 }
 
-func (l *listener) forward(from transport.Listener) {
-	defer l.stop()
+func (l *mergedListener) forwardConns(from transport.Listener) {
+	defer l.cancel()
 	for {
 		conn, err := from.Accept(l.ctx)
 		if err != nil {
 			return
 		}
 		select {
-		case l.ready <- conn:
+		case l.acceptQueue <- conn:
 		case <-l.ctx.Done():
 			return // the underlying listener closes conn when it is closed
 		}
@@ -70,15 +70,15 @@ func (l *listener) forward(from transport.Listener) {
 }
 
 // Accept implements transport.Listener.
-func (l *listener) Accept(ctx context.Context) (transport.Conn, error) {
-	return accept.Next(ctx, l.ctx, l, l.ready)
+func (l *mergedListener) Accept(ctx context.Context) (transport.Conn, error) {
+	return accept.NextConn(ctx, l.ctx, l, l.acceptQueue)
 }
 
 // Addr implements transport.Listener.
-func (l *listener) Addr() string { return l.quic.Addr() }
+func (l *mergedListener) Addr() string { return l.quicListener.Addr() }
 
 // Close implements transport.Listener.
-func (l *listener) Close() error {
-	l.stop()
-	return errors.Join(l.tcp.Close(), l.quic.Close())
+func (l *mergedListener) Close() error {
+	l.cancel()
+	return errors.Join(l.tcpListener.Close(), l.quicListener.Close())
 }

@@ -20,22 +20,21 @@ import (
 	"lockstep/transport/tcp"
 )
 
-// names is a fake resolver for a single host.
-type names struct {
-	ip4, ip6 atomic.Pointer[[]string]
-	// silent is the address family whose queries get no response.
-	silent string
-	// asked, if set, receives a value for each request without a response.
-	asked chan struct{}
+// fakeResolver resolves a single host.
+type fakeResolver struct {
+	ip4, ip6           atomic.Pointer[[]string]
+	unresponsiveFamily string
+	// droppedQueryCh, if set, receives a value for each request without a response.
+	droppedQueryCh chan struct{}
 }
 
-func named(ips ...string) *names {
-	n := new(names)
-	n.set(ips...)
+func newFakeResolver(ips ...string) *fakeResolver {
+	n := new(fakeResolver)
+	n.setAddrs(ips...)
 	return n
 }
 
-func (n *names) set(ips ...string) {
+func (n *fakeResolver) setAddrs(ips ...string) {
 	var families [2][]string
 	for _, ip := range ips {
 		i := 0
@@ -48,10 +47,10 @@ func (n *names) set(ips ...string) {
 	n.ip6.Store(&families[1])
 }
 
-func (n *names) LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error) {
-	if n.silent == network || n.silent == "all" {
-		if n.asked != nil {
-			n.asked <- struct{}{}
+func (n *fakeResolver) LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error) {
+	if n.unresponsiveFamily == network || n.unresponsiveFamily == "all" {
+		if n.droppedQueryCh != nil {
+			n.droppedQueryCh <- struct{}{}
 		}
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -67,54 +66,54 @@ func (n *names) LookupNetIP(ctx context.Context, network, host string) ([]netip.
 	return ips, nil
 }
 
-// dialing returns a network that resolves names with r and has a very long handshake timeout.
-func dialing(t *testing.T, via transport.Name, own *certs.Credentials, r happyeyeballs.Resolver) *testPeer {
+// newPeerWithResolver returns a network that resolves names with r and has a very long handshake timeout.
+func newPeerWithResolver(t *testing.T, via transport.Name, creds *certs.Credentials, r happyeyeballs.Resolver) *testPeer {
 	t.Helper()
-	return newTestPeer(t, via, own, resolving(r, time.Hour))
+	return newTestPeer(t, via, creds, withResolver(r, time.Hour))
 }
 
-func resolving(r happyeyeballs.Resolver, timeout time.Duration) func(*quictcp.Config, *quictcp.Deps) {
+func withResolver(r happyeyeballs.Resolver, timeout time.Duration) func(*quictcp.Config, *quictcp.Deps) {
 	return func(cfg *quictcp.Config, deps *quictcp.Deps) {
-		cfg.QUIC.HandshakeTimeout, cfg.TCP.HandshakeTimeout, deps.Resolver, deps.TCP = timeout, timeout, r, blackholeSystem{}
+		cfg.QUIC.HandshakeTimeout, cfg.TCP.HandshakeTimeout, deps.Resolver, deps.TCPSockets = timeout, timeout, r, blackholeSockets{}
 	}
 }
 
-// blackholeSystem makes dials to closed ports hang, as if the host were powered off.
-type blackholeSystem struct{ tcp.System }
+// blackholeSockets makes dials to closed ports hang, as if the host were powered off.
+type blackholeSockets struct{ tcp.SystemSockets }
 
-func (m blackholeSystem) Dial(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := m.System.Dial(ctx, address)
+func (m blackholeSockets) Dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := m.SystemSockets.Dial(ctx, address)
 	if err != nil {
 		<-ctx.Done()
 	}
 	return conn, err
 }
 
-func TestDial_Names(t *testing.T) {
-	eachTransport(t, func(t *testing.T, via transport.Name) {
+func TestDial_ResolvesHostNames(t *testing.T) {
+	forEachTransport(t, func(t *testing.T, via transport.Name) {
 		home := certstest.New(t)
-		listener := listen(t, newTestPeer(t, via, home.Node(t, "n1")), "127.0.0.1:0")
+		listener := listen(t, newTestPeer(t, via, home.NodeCredentials(t, "n1")), "127.0.0.1:0")
 		_, port, err := net.SplitHostPort(listener.Addr())
 		require.NoError(t, err)
 		address := net.JoinHostPort("locks.example.org", port)
-		client, stranger := home.Client(t, "alice"), certstest.New(t).Client(t, "mallory")
+		client, untrusted := home.ClientCredentials(t, "alice"), certstest.New(t).ClientCredentials(t, "mallory")
 
 		// Nothing listens at these addresses, so packets to them get no response.
 		dead := []string{"127.0.0.2", "127.0.0.3", "127.0.0.4", "::1"}
-		alive := named(append(slices.Clone(dead), "127.0.0.1")...)
+		alive := newFakeResolver(append(slices.Clone(dead), "127.0.0.1")...)
 		t.Run("most addresses are dead", func(t *testing.T) {
-			_, err := dialing(t, via, client, alive).Dial(limited(t), address)
+			_, err := newPeerWithResolver(t, via, client, alive).Dial(testContext(t), address)
 			require.NoError(t, err)
 		})
 		t.Run("the DNS server does not respond for IPv6", func(t *testing.T) {
-			r := named("127.0.0.1")
-			r.silent = "ip6"
-			_, err := dialing(t, via, client, r).Dial(limited(t), address)
+			r := newFakeResolver("127.0.0.1")
+			r.unresponsiveFamily = "ip6"
+			_, err := newPeerWithResolver(t, via, client, r).Dial(testContext(t), address)
 			require.NoError(t, err)
 		})
 		t.Run("the address changes", func(t *testing.T) {
-			r := named(dead...)
-			n := dialing(t, via, client, r)
+			r := newFakeResolver(dead...)
+			n := newPeerWithResolver(t, via, client, r)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			_, err := n.Dial(ctx, address)
@@ -122,35 +121,35 @@ func TestDial_Names(t *testing.T) {
 			for _, ip := range dead {
 				require.ErrorContains(t, err, ip)
 			}
-			r.set("127.0.0.1")
-			_, err = n.Dial(limited(t), address)
+			r.setAddrs("127.0.0.1")
+			_, err = n.Dial(testContext(t), address)
 			require.NoError(t, err)
 		})
 		t.Run("unknown", func(t *testing.T) {
-			_, err := dialing(t, via, client, named()).Dial(limited(t), address)
+			_, err := newPeerWithResolver(t, via, client, newFakeResolver()).Dial(testContext(t), address)
 			require.ErrorIs(t, err, transport.ErrUnreachable)
 			require.ErrorContains(t, err, "locks.example.org: no such host")
 		})
 		t.Run("no DNS server responds", func(t *testing.T) {
-			r := named()
-			r.silent = "all"
-			r.asked = make(chan struct{}, 2)
+			r := newFakeResolver()
+			r.unresponsiveFamily = "all"
+			r.droppedQueryCh = make(chan struct{}, 2)
 			ctx, cancel := context.WithCancelCause(t.Context())
 			go func() {
-				<-r.asked
+				<-r.droppedQueryCh
 				cancel(errors.New("enough"))
 			}()
-			_, err := dialing(t, via, client, r).Dial(ctx, address)
+			_, err := newPeerWithResolver(t, via, client, r).Dial(ctx, address)
 			require.ErrorContains(t, err, "check the DNS server): enough")
 		})
 		t.Run("rejected by the only one", func(t *testing.T) {
-			_, err := dialing(t, via, stranger, named("127.0.0.1")).Dial(limited(t), address)
+			_, err := newPeerWithResolver(t, via, untrusted, newFakeResolver("127.0.0.1")).Dial(testContext(t), address)
 			require.ErrorIs(t, err, transport.ErrRejected)
 			require.ErrorContains(t, err, "127.0.0.1")
 		})
 		t.Run("rejected by one, and the others are dead", func(t *testing.T) {
-			n := newTestPeer(t, via, stranger, resolving(named("127.0.0.1", "127.0.0.2", "127.0.0.3"), time.Second))
-			_, err = n.Dial(limited(t), address)
+			n := newTestPeer(t, via, untrusted, withResolver(newFakeResolver("127.0.0.1", "127.0.0.2", "127.0.0.3"), time.Second))
+			_, err = n.Dial(testContext(t), address)
 			require.NotErrorIs(t, err, transport.ErrRejected, "the dead one may come back, and accept this client")
 			require.ErrorIs(t, err, transport.ErrUnreachable)
 			require.ErrorContains(t, err, "unknown certificate authority")
@@ -159,7 +158,7 @@ func TestDial_Names(t *testing.T) {
 		t.Run("rejected by one, and the caller does not wait for the other one", func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			_, err := dialing(t, via, stranger, named("127.0.0.1", "127.0.0.2")).Dial(ctx, address)
+			_, err := newPeerWithResolver(t, via, untrusted, newFakeResolver("127.0.0.1", "127.0.0.2")).Dial(ctx, address)
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			require.NotErrorIs(t, err, transport.ErrRejected)
 			require.ErrorContains(t, err, "unknown certificate authority")

@@ -20,25 +20,25 @@ import (
 
 // The error identifies the missing CA, regardless of which side rejects the connection.
 func TestDial_DuringCARotation(t *testing.T) {
-	eachTransport(t, func(t *testing.T, via transport.Name) {
+	forEachTransport(t, func(t *testing.T, via transport.Name) {
 		old, fresh := certstest.New(t), certstest.New(t)
-		all := fresh.Trusting(old)
+		all := fresh.AlsoTrusting(old)
 		for _, c := range []struct {
 			name         string
 			node, client *certs.Credentials
-			says         string
+			wantErr      string
 		}{
-			{"the node lacks the new CA", old.Node(t, "n1"), all.Client(t, "alice"), "node n1 trusts only"},
-			{"the client lacks the new CA", all.Node(t, "n1"), old.Client(t, "alice"), "this client trusts only"},
-			{"the node has dropped the old CA", fresh.Node(t, "n1"), old.Trusting(fresh).Client(t, "alice"), "node n1 trusts only"},
+			{"the node lacks the new CA", old.NodeCredentials(t, "n1"), all.ClientCredentials(t, "alice"), "node n1 trusts only"},
+			{"the client lacks the new CA", all.NodeCredentials(t, "n1"), old.ClientCredentials(t, "alice"), "this client trusts only"},
+			{"the node has dropped the old CA", fresh.NodeCredentials(t, "n1"), old.AlsoTrusting(fresh).ClientCredentials(t, "alice"), "node n1 trusts only"},
 		} {
 			t.Run(c.name, func(t *testing.T) {
 				listener := listen(t, newTestPeer(t, via, c.node), "127.0.0.1:0")
-				_, err := newTestPeer(t, via, c.client).Dial(limited(t), listener.Addr())
+				_, err := newTestPeer(t, via, c.client).Dial(testContext(t), listener.Addr())
 				require.ErrorIs(t, err, transport.ErrRejected)
 				require.ErrorIs(t, err, certs.ErrUnknownCA)
 				require.ErrorContains(t, err, "rejected: "+listener.Addr()+": "+certs.ErrUnknownCA.Error()+": ", "it says nothing of TLS")
-				require.ErrorContains(t, err, c.says)
+				require.ErrorContains(t, err, c.wantErr)
 				require.ErrorContains(t, err, certs.CAID(old.Certificate()))
 				require.ErrorContains(t, err, certs.CAID(fresh.Certificate()))
 			})
@@ -46,94 +46,94 @@ func TestDial_DuringCARotation(t *testing.T) {
 	})
 }
 
-func TestConnectionsOfFormerCredentials(t *testing.T) {
-	eachTransport(t, func(t *testing.T, via transport.Name) {
+func TestDistrustedAndOutdatedConnsDuringCARotation(t *testing.T) {
+	forEachTransport(t, func(t *testing.T, via transport.Name) {
 		old, fresh := certstest.New(t), certstest.New(t)
-		node, client := newTestPeer(t, via, old.Trusting(fresh).Node(t, "n1")), newTestPeer(t, via, old.Trusting(fresh).Client(t, "alice"))
+		node, client := newTestPeer(t, via, old.AlsoTrusting(fresh).NodeCredentials(t, "n1")), newTestPeer(t, via, old.AlsoTrusting(fresh).ClientCredentials(t, "alice"))
 		listener := listen(t, node, "127.0.0.1:0")
 		connect := func() transport.Conn {
-			conn, err := client.Dial(limited(t), listener.Addr())
+			conn, err := client.Dial(testContext(t), listener.Addr())
 			require.NoError(t, err)
-			_, err = listener.Accept(limited(t))
+			_, err = listener.Accept(testContext(t))
 			require.NoError(t, err)
 			return conn
 		}
 		oldID, freshID := certs.CAID(old.Certificate()), certs.CAID(fresh.Certificate())
 		first := connect()
-		require.Equal(t, map[string]int{oldID: 1}, node.Clients())
-		require.Empty(t, slices.Concat(node.Distrusted(), client.Distrusted(), node.Outdated(), client.Outdated()))
+		require.Equal(t, map[string]int{oldID: 1}, node.ClientCountsByCA())
+		require.Empty(t, slices.Concat(node.DistrustedConns(), client.DistrustedConns(), node.OutdatedConns(), client.OutdatedConns()))
 
-		node.now.Store(old.Trusting(fresh).Node(t, "n1"))
-		client.now.Store(fresh.Trusting(old).Client(t, "alice"))
-		require.Equal(t, []transport.Conn{first}, client.Outdated())
-		require.Empty(t, slices.Concat(node.Distrusted(), client.Distrusted()))
+		node.creds.Store(old.AlsoTrusting(fresh).NodeCredentials(t, "n1"))
+		client.creds.Store(fresh.AlsoTrusting(old).ClientCredentials(t, "alice"))
+		require.Equal(t, []transport.Conn{first}, client.OutdatedConns())
+		require.Empty(t, slices.Concat(node.DistrustedConns(), client.DistrustedConns()))
 		connect()
-		require.Equal(t, map[string]int{oldID: 1, freshID: 1}, node.Clients())
+		require.Equal(t, map[string]int{oldID: 1, freshID: 1}, node.ClientCountsByCA())
 
-		node.now.Store(fresh.Node(t, "n1"))
-		require.Empty(t, node.Outdated(), "it did not dial")
-		distrusted := node.Distrusted()
+		node.creds.Store(fresh.NodeCredentials(t, "n1"))
+		require.Empty(t, node.OutdatedConns(), "it did not dial")
+		distrusted := node.DistrustedConns()
 		require.Len(t, distrusted, 1)
 		require.NoError(t, distrusted[0].Close("of a former CA"))
 		select {
 		case <-first.Context().Done():
 			require.ErrorContains(t, context.Cause(first.Context()), "of a former CA")
-		case <-limited(t).Done():
+		case <-testContext(t).Done():
 			t.Fatal("not closed")
 		}
-		require.Eventually(t, func() bool { return len(node.Clients()) == 1 }, patience, time.Millisecond)
-		client.now.Store(fresh.Client(t, "alice"))
-		require.Len(t, client.Distrusted(), 1, "the node had a certificate of the old CA when the second connection began")
+		require.Eventually(t, func() bool { return len(node.ClientCountsByCA()) == 1 }, testTimeout, time.Millisecond)
+		client.creds.Store(fresh.ClientCredentials(t, "alice"))
+		require.Len(t, client.DistrustedConns(), 1, "the node had a certificate of the old CA when the second connection began")
 	})
 }
 
-func TestGatewayConnsEndWithTheirCA(t *testing.T) {
+func TestGatewayConnsCloseWhenCAIsDistrusted(t *testing.T) {
 	old := certstest.New(t)
-	node, visitors := newTestPeer(t, transport.TCP, old.Node(t, "n1")), make(chan *authn.GatewayConn, 1)
-	node.SetGateway(func(v *authn.GatewayConn) { visitors <- v })
-	conn, err := tls.Dial("tcp", listen(t, node, "127.0.0.1:0").Addr(), old.Client(t, "alice").ClientTLS("h2"))
+	node, gatewayConns := newTestPeer(t, transport.TCP, old.NodeCredentials(t, "n1")), make(chan *authn.GatewayConn, 1)
+	node.SetGateway(func(v *authn.GatewayConn) { gatewayConns <- v })
+	conn, err := tls.Dial("tcp", listen(t, node, "127.0.0.1:0").Addr(), old.ClientCredentials(t, "alice").ClientTLS("h2"))
 	require.NoError(t, err)
-	context.AfterFunc(limited(t), func() { _ = conn.Close() })
-	(<-visitors).MarkAuthenticated()
-	require.Equal(t, map[string]int{certs.CAID(old.Certificate()): 1}, node.Clients())
+	context.AfterFunc(testContext(t), func() { _ = conn.Close() })
+	(<-gatewayConns).MarkAuthenticated()
+	require.Equal(t, map[string]int{certs.CAID(old.Certificate()): 1}, node.ClientCountsByCA())
 
-	node.now.Store(certstest.New(t).Node(t, "n1"))
-	require.Empty(t, node.Distrusted())
+	node.creds.Store(certstest.New(t).NodeCredentials(t, "n1"))
+	require.Empty(t, node.DistrustedConns())
 	_, err = conn.Read(make([]byte, 1))
 	require.ErrorIs(t, err, io.EOF)
-	require.Empty(t, node.Clients())
+	require.Empty(t, node.ClientCountsByCA())
 }
 
-func TestOtherNodesAreNotClients(t *testing.T) {
-	eachTransport(t, func(t *testing.T, via transport.Name) {
-		own := certstest.New(t)
-		node := newTestPeer(t, via, own.Node(t, "n1"))
+func TestClientCountsExcludeNodes(t *testing.T) {
+	forEachTransport(t, func(t *testing.T, via transport.Name) {
+		ca := certstest.New(t)
+		node := newTestPeer(t, via, ca.NodeCredentials(t, "n1"))
 		listener := listen(t, node, "127.0.0.1:0")
-		for _, dialer := range []*certs.Credentials{own.Node(t, "n2"), own.Client(t, "alice")} {
-			_, err := newTestPeer(t, via, dialer).Dial(limited(t), listener.Addr())
+		for _, dialer := range []*certs.Credentials{ca.NodeCredentials(t, "n2"), ca.ClientCredentials(t, "alice")} {
+			_, err := newTestPeer(t, via, dialer).Dial(testContext(t), listener.Addr())
 			require.NoError(t, err)
-			_, err = listener.Accept(limited(t))
+			_, err = listener.Accept(testContext(t))
 			require.NoError(t, err)
 		}
-		require.Equal(t, map[string]int{certs.CAID(own.Certificate()): 1}, node.Clients())
+		require.Equal(t, map[string]int{certs.CAID(ca.Certificate()): 1}, node.ClientCountsByCA())
 	})
 }
 
 // The server logs expiring client certificates, because operators rarely see client-side logs.
 func TestExpiringCertificatesAreLogged(t *testing.T) {
-	eachTransport(t, func(t *testing.T, via transport.Name) {
-		a, err := certs.NewCA("test", certstest.For(365*24*time.Hour))
+	forEachTransport(t, func(t *testing.T, via transport.Name) {
+		a, err := certs.NewCA("test", certstest.ValidFor(365*24*time.Hour))
 		require.NoError(t, err)
-		pair, err := a.Pair()
+		pair, err := a.KeyPair()
 		require.NoError(t, err)
 		long := certstest.CA{CA: a, Bundle: pair.Cert}
-		node := newTestPeer(t, via, long.Node(t, "n1"))
+		node := newTestPeer(t, via, long.NodeCredentials(t, "n1"))
 		listener := listen(t, node, "127.0.0.1:0")
 		for principal, days := range map[string]time.Duration{"alice": 29, "bob": 31} {
-			pair, err := a.IssueClient(principal, certstest.For(days*24*time.Hour))
+			pair, err := a.IssueClient(principal, certstest.ValidFor(days*24*time.Hour))
 			require.NoError(t, err)
 			for range 2 {
-				_, err := newTestPeer(t, via, long.Load(t, pair)).Dial(limited(t), listener.Addr())
+				_, err := newTestPeer(t, via, long.LoadCredentials(t, pair)).Dial(testContext(t), listener.Addr())
 				require.NoError(t, err)
 			}
 		}
@@ -143,51 +143,51 @@ func TestExpiringCertificatesAreLogged(t *testing.T) {
 }
 
 // The log lists the clients that still depend on a former CA.
-func TestFormerCertificatesAreLogged(t *testing.T) {
-	eachTransport(t, func(t *testing.T, via transport.Name) {
+func TestCertificatesFromFormerCAAreLogged(t *testing.T) {
+	forEachTransport(t, func(t *testing.T, via transport.Name) {
 		old, fresh := certstest.New(t), certstest.New(t)
-		node := newTestPeer(t, via, old.Trusting(fresh).Node(t, "n1"))
+		node := newTestPeer(t, via, old.AlsoTrusting(fresh).NodeCredentials(t, "n1"))
 		listener := listen(t, node, "127.0.0.1:0")
-		dial := func(own *certs.Credentials) {
-			_, err := newTestPeer(t, via, own).Dial(limited(t), listener.Addr())
+		dial := func(creds *certs.Credentials) {
+			_, err := newTestPeer(t, via, creds).Dial(testContext(t), listener.Addr())
 			require.NoError(t, err)
 		}
-		dial(old.Trusting(fresh).Client(t, "alice"))
+		dial(old.AlsoTrusting(fresh).ClientCredentials(t, "alice"))
 		require.NotContains(t, node.log.String(), "former", "the node has such a certificate itself")
-		node.now.Store(certstest.CA{CA: fresh.CA, Bundle: slices.Concat(old.Bundle, fresh.Bundle)}.Node(t, "n1"))
+		node.creds.Store(certstest.CA{CA: fresh.CA, Bundle: slices.Concat(old.Bundle, fresh.Bundle)}.NodeCredentials(t, "n1"))
 		for range 2 {
-			dial(old.Trusting(fresh).Client(t, "alice"))
+			dial(old.AlsoTrusting(fresh).ClientCredentials(t, "alice"))
 		}
-		dial(old.Trusting(fresh).Client(t, "bob"))
-		dial(fresh.Client(t, "carol"))
+		dial(old.AlsoTrusting(fresh).ClientCredentials(t, "bob"))
+		dial(fresh.ClientCredentials(t, "carol"))
 		require.Equal(t, 2, strings.Count(node.log.String(), "former CA; "))
 		require.NotRegexp(t, "former CA.*carol", node.log.String())
 	})
 }
 
 // Each side enforces expiry independently, even if its wall clock jumps.
-func TestConnectionsEndWhenCertificatesExpire(t *testing.T) {
-	eachTransport(t, func(t *testing.T, via transport.Name) {
+func TestConnectionsCloseWhenCertificatesExpire(t *testing.T) {
+	forEachTransport(t, func(t *testing.T, via transport.Name) {
 		for _, enforcerDials := range []bool{false, true} {
 			ca, wall := certstest.New(t), clockwork.NewFakeClock()
-			pair, err := ca.IssueNode("n1", nil, certstest.For(time.Hour))
+			pair, err := ca.IssueNode("n1", nil, certstest.ValidFor(time.Hour))
 			require.NoError(t, err)
-			own, err := certs.Load(ca.Bundle, pair, wall.Now)
+			creds, err := certs.Load(ca.Bundle, pair, wall.Now)
 			require.NoError(t, err)
-			enforcer := newTestPeer(t, via, own)
-			server, dialer := enforcer, newTestPeer(t, via, ca.Node(t, "n2"))
+			enforcer := newTestPeer(t, via, creds)
+			server, dialer := enforcer, newTestPeer(t, via, ca.NodeCredentials(t, "n2"))
 			if enforcerDials {
 				server, dialer = dialer, server
 			}
-			conn, err := dialer.Dial(limited(t), listen(t, server, "127.0.0.1:0").Addr())
+			conn, err := dialer.Dial(testContext(t), listen(t, server, "127.0.0.1:0").Addr())
 			require.NoError(t, err)
-			require.Equal(t, own.NotAfter, conn.Peer().Expires)
+			require.Equal(t, creds.NotAfter, conn.Peer().ExpiresAt)
 
 			wall.Advance(2 * time.Hour)
 			require.Eventually(t, func() bool {
 				enforcer.clock.Advance(time.Second)
 				return conn.Context().Err() != nil
-			}, patience, time.Millisecond)
+			}, testTimeout, time.Millisecond)
 			require.ErrorContains(t, context.Cause(conn.Context()), "certificate expired: node/n2")
 		}
 	})

@@ -22,17 +22,17 @@ func TestContract(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			transporttest.Run(t, func(t *testing.T, settings transporttest.Settings) transporttest.Fixture {
-				return newWorld(t, settings, c.latency, c.clock)
+				return newFixture(t, settings, c.latency, c.clock)
 			})
 		})
 	}
 }
 
-func newWorld(t *testing.T, settings transporttest.Settings, latency time.Duration, clock clockwork.Clock) transporttest.Fixture {
+func newFixture(t *testing.T, settings transporttest.Settings, latency time.Duration, clock clockwork.Clock) transporttest.Fixture {
 	t.Helper()
 	cfg := simnet.DefaultConfig()
 	cfg.Latency = latency
-	if settings.Faults {
+	if settings.InjectsFaults {
 		cfg.TCP.KeepAlive, cfg.TCP.IdleTimeout, cfg.TCP.HandshakeTimeout = 100*time.Millisecond, 400*time.Millisecond, 500*time.Millisecond
 	}
 	if settings.MaxStreams != 0 {
@@ -45,20 +45,20 @@ func newWorld(t *testing.T, settings transporttest.Settings, latency time.Durati
 		elapse = func() { fake.Advance(10 * time.Millisecond) }
 	}
 	return transporttest.Fixture{
-		Server:           net.Host("server", simnet.AsNode(transporttest.ServerNode)),
-		Client:           net.Host("client", simnet.AsClient(transporttest.ClientPrincipal)),
-		Untrusted:        net.Host("stranger", simnet.AsUntrusted("mallory")),
-		ServerAddress:    "server:0",
-		UntrustedAddress: "stranger:0",
-		Nowhere:          "server:9999",
-		BadAddress:       "elsewhere",
-		Clock:            clock,
-		Elapse:           elapse,
-		Silence:          func() { net.Partition("client", "server") },
-		Resume:           func() { net.Heal("client", "server") },
-		Mute:             func() { net.Cut("client", "server") },
-		Unmute:           func() { net.Join("client", "server") },
-		Pause:            func() { net.Pause("server") },
-		Unpause:          func() { net.Resume("server") },
+		Server:             net.AddHost("server", simnet.NodeIdentity(transporttest.ServerNode)),
+		Client:             net.AddHost("client", simnet.ClientIdentity(transporttest.ClientPrincipal)),
+		Untrusted:          net.AddHost("stranger", simnet.UntrustedIdentity("mallory")),
+		ServerAddress:      "server:0",
+		UntrustedAddress:   "stranger:0",
+		UnreachableAddress: "server:9999",
+		BadAddress:         "elsewhere",
+		Clock:              clock,
+		AdvanceClock:       elapse,
+		Partition:          func() { net.Partition("client", "server") },
+		Heal:               func() { net.Heal("client", "server") },
+		PartitionOneWay:    func() { net.CutLink("client", "server") },
+		HealOneWay:         func() { net.RestoreLink("client", "server") },
+		PauseServer:        func() { net.Pause("server") },
+		ResumeServer:       func() { net.Resume("server") },
 	}
 }

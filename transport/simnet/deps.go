@@ -8,12 +8,12 @@ import (
 
 // Deps are the dependencies of a simulated TCP or datagram network.
 type Deps struct {
-	// Mono is the reference clock for packet delivery. Hosts also use it for deadlines and timeouts
-	// unless Machine.Clock is set.
-	Mono clockwork.Clock
-	// Rand is the network's source of randomness and must not be shared. It may be nil if no Quality needs it.
+	// Clock is the reference clock for packet delivery. Hosts also use it for deadlines and timeouts
+	// unless HostSpec.Clock is set.
+	Clock clockwork.Clock
+	// Rand is the network's source of randomness and must not be shared. It may be nil if no LinkQuality needs it.
 	Rand *rand.Rand
-	// Trace, if not nil, is called for every event, in order. The network's lock is held during the
-	// call, so Trace must not call the network.
-	Trace func(Event)
+	// OnEvent, if not nil, is called for every event, in order. The network's lock is held during the
+	// call, so OnEvent must not call the network.
+	OnEvent func(Event)
 }

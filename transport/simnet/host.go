@@ -15,14 +15,14 @@ import (
 	"lockstep/transport/tcp"
 )
 
-// Machine describes a host.
-type Machine struct {
+// HostSpec describes a host.
+type HostSpec struct {
 	// Name identifies the host when injecting faults. It must be unique.
 	Name string
 	// Address is the host part of its HOST:PORT addresses. It defaults to Name.
-	Address string
-	Who     Identity
-	// Clock is used for the host's deadlines and timeouts, and must not block. It defaults to Deps.Mono.
+	Address  string
+	Identity Identity
+	// Clock is used for the host's deadlines and timeouts, and must not block. It defaults to Deps.Clock.
 	Clock clockwork.Clock
 }
 
@@ -32,48 +32,50 @@ type Host struct {
 	transport.Network
 	net           *Net
 	name, address string
-	mono          clockwork.Clock
+	clock         clockwork.Clock
 
 	// The remaining fields are guarded by net.mu.
-	who       Identity
+	identity  Identity
 	listeners map[string]*listener
 	lastPort  int
 	// down is set from a crash until the next Listen. Dial does not clear it, because leftover
 	// goroutines from the crashed process may still dial.
 	paused, down bool
-	resumed      sync.Cond
+	resumedCond  sync.Cond
 }
 
-// Host adds a host whose address is its name.
-func (n *Net) Host(name string, who Identity) *Host { return n.Add(Machine{Name: name, Who: who}) }
+// AddHost adds a host whose address is its name.
+func (n *Net) AddHost(name string, identity Identity) *Host {
+	return n.AddHostWithSpec(HostSpec{Name: name, Identity: identity})
+}
 
-// Add adds a host.
-func (n *Net) Add(m Machine) *Host {
+// AddHostWithSpec adds a host.
+func (n *Net) AddHostWithSpec(m HostSpec) *Host {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if _, taken := n.hosts[m.Name]; taken || m.Name == "" {
 		panic(fmt.Sprintf("simnet: host name %q is taken or empty", m.Name))
 	}
 	h := &Host{
-		net: n, name: m.Name, address: cmp.Or(m.Address, m.Name), mono: cmp.Or(m.Clock, n.deps.Mono), who: m.Who,
+		net: n, name: m.Name, address: cmp.Or(m.Address, m.Name), clock: cmp.Or(m.Clock, n.deps.Clock), identity: m.Identity,
 		listeners: map[string]*listener{},
 	}
-	h.resumed.L, h.Network = &n.mu, h.Transport(fakeTLS{})
-	n.hosts[h.name], n.byAddress[h.address] = h, h
+	h.resumedCond.L, h.Network = &n.mu, h.NewTransport(fakeTLS{})
+	n.hosts[h.name], n.hostsByAddress[h.address] = h, h
 	return h
 }
 
-// Transport creates an additional tcp.Network that uses the host's sockets and clock.
-func (h *Host) Transport(security tcp.Security) *tcp.Network {
-	network, _ := tcp.New(h.net.cfg.TCP, tcp.Deps{Sockets: h.Sockets(), Security: security, Clock: pausing{h.mono, h}})
-	return network // NewWith has validated the configuration
+// NewTransport creates an additional tcp.Network that uses the host's sockets and clock.
+func (h *Host) NewTransport(security tcp.Handshaker) *tcp.Network {
+	network, _ := tcp.New(h.net.cfg.TCP, tcp.Deps{Sockets: h.Sockets(), Handshaker: security, Clock: pausableClock{h.clock, h}})
+	return network // NewWithDeps has validated the configuration
 }
 
-// Become changes the identity that the host presents on new connections. Existing connections are not affected.
-func (h *Host) Become(who Identity) {
+// SetIdentity changes the identity that the host presents on new connections. Existing connections are not affected.
+func (h *Host) SetIdentity(identity Identity) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	h.who = who
+	h.identity = identity
 }
 
 // Name returns the host's name.
@@ -82,13 +84,13 @@ func (h *Host) Name() string { return h.name }
 // resume unpauses the host. resume, crash and endProcess require net.mu to be held.
 func (h *Host) resume() {
 	h.paused = false
-	h.resumed.Broadcast()
+	h.resumedCond.Broadcast()
 }
 
 func (h *Host) crash() {
 	h.down = true
 	h.endProcess(func(s *socket) {
-		s.unread.Reset()
+		s.recvBuf.Reset()
 		s.closeSilently(syscall.ENETDOWN)
 	})
 }
@@ -96,7 +98,7 @@ func (h *Host) crash() {
 // endProcess calls end on each of the host's sockets and closes its listeners.
 func (h *Host) endProcess(end func(*socket)) {
 	for _, s := range slices.Clone(h.net.sockets) {
-		if s.local.host == h {
+		if s.localAddr.host == h {
 			end(s)
 		}
 	}
@@ -106,23 +108,23 @@ func (h *Host) endProcess(end func(*socket)) {
 	h.resume()
 }
 
-// run waits while the process is paused. The caller must hold net.mu.
-func (h *Host) run() {
+// waitWhilePaused requires net.mu to be held.
+func (h *Host) waitWhilePaused() {
 	for h.paused {
-		h.resumed.Wait()
+		h.resumedCond.Wait()
 	}
 }
 
-// pausing is a clock that defers AfterFunc callbacks while the host is paused.
-type pausing struct {
+// pausableClock defers AfterFunc callbacks while the host is paused.
+type pausableClock struct {
 	clockwork.Clock
 	host *Host
 }
 
-func (p pausing) AfterFunc(d time.Duration, f func()) clockwork.Timer {
+func (p pausableClock) AfterFunc(d time.Duration, f func()) clockwork.Timer {
 	return p.Clock.AfterFunc(d, func() {
 		p.host.net.mu.Lock()
-		p.host.run()
+		p.host.waitWhilePaused()
 		p.host.net.mu.Unlock()
 		f()
 	})

@@ -20,52 +20,54 @@ type Identity struct {
 	Node string
 	// Untrusted simulates a certificate from an unknown CA. Connections to and from the host are rejected.
 	Untrusted bool
-	// Serial and Issued come from the certificate. They may be zero.
-	Serial string
-	Issued time.Time
+	// CertSerial and IssuedAt come from the certificate. They may be zero.
+	CertSerial string
+	IssuedAt   time.Time
 }
 
-// AsNode returns the identity of a cluster node.
-func AsNode(id string) Identity { return Identity{Principal: "node/" + id, Node: id} }
+// NodeIdentity returns the identity of a cluster node.
+func NodeIdentity(id string) Identity { return Identity{Principal: "node/" + id, Node: id} }
 
-// AsClient returns the identity of a client.
-func AsClient(principal string) Identity { return Identity{Principal: principal} }
+// ClientIdentity returns the identity of a client.
+func ClientIdentity(principal string) Identity { return Identity{Principal: principal} }
 
-// AsUntrusted returns an identity issued by an unknown CA.
-func AsUntrusted(principal string) Identity { return Identity{Principal: principal, Untrusted: true} }
-
-// endpoint is a socket address, along with the host's identity at the time the socket was opened.
-type endpoint struct {
-	host *Host
-	port string
-	who  Identity
+// UntrustedIdentity returns an identity issued by an unknown CA.
+func UntrustedIdentity(principal string) Identity {
+	return Identity{Principal: principal, Untrusted: true}
 }
 
-func (e endpoint) Network() string { return "tcp" }
-func (e endpoint) String() string  { return e.host.address + ":" + e.port }
+// socketAddr is a socket address, along with the host's identity at the time the socket was opened.
+type socketAddr struct {
+	host     *Host
+	port     string
+	identity Identity
+}
+
+func (e socketAddr) Network() string { return "tcp" }
+func (e socketAddr) String() string  { return e.host.address + ":" + e.port }
 
 // fakeTLS is a fake for TLS. It reads identities from the socket addresses, with no cryptography or
 // round trips.
 type fakeTLS struct{}
 
-// Trusting returns the fake tcp.Security that Host.Network uses. It can be passed to Host.Transport.
-func Trusting() tcp.Security { return fakeTLS{} }
+// FakeTLS returns the fake tcp.Handshaker that Host.Network uses. It can be passed to Host.NewTransport.
+func FakeTLS() tcp.Handshaker { return fakeTLS{} }
 
-// Client implements tcp.Security.
-func (t fakeTLS) Client(ctx context.Context, socket net.Conn) (tcp.Secured, error) {
+// Client implements tcp.Handshaker.
+func (t fakeTLS) Client(ctx context.Context, socket net.Conn) (tcp.HandshakeResult, error) {
 	return t.Server(ctx, socket)
 }
 
-// Server implements tcp.Security.
-func (fakeTLS) Server(_ context.Context, socket net.Conn) (tcp.Secured, error) {
-	here, there := socket.LocalAddr().(endpoint), socket.RemoteAddr().(endpoint)
-	for _, who := range []Identity{here.who, there.who} {
-		if who.Untrusted {
-			return tcp.Secured{}, authn.Rejected(fmt.Errorf("%s has a certificate from an unknown authority", who.Principal))
+// Server implements tcp.Handshaker.
+func (fakeTLS) Server(_ context.Context, socket net.Conn) (tcp.HandshakeResult, error) {
+	here, there := socket.LocalAddr().(socketAddr), socket.RemoteAddr().(socketAddr)
+	for _, identity := range []Identity{here.identity, there.identity} {
+		if identity.Untrusted {
+			return tcp.HandshakeResult{}, authn.NewLocalRejection(fmt.Errorf("%s has a certificate from an unknown authority", identity.Principal))
 		}
 	}
-	who, address := there.who, strings.TrimSuffix(there.String(), ":"+dialingPort)
-	return tcp.Secured{ReadWriter: socket, Peer: transport.Peer{
-		Principal: who.Principal, Node: who.Node, Address: address, Serial: who.Serial, Issued: who.Issued,
+	identity, address := there.identity, strings.TrimSuffix(there.String(), ":"+dialSourcePort)
+	return tcp.HandshakeResult{ReadWriter: socket, Peer: transport.Peer{
+		Principal: identity.Principal, Node: identity.Node, Address: address, CertSerial: identity.CertSerial, IssuedAt: identity.IssuedAt,
 	}}, nil
 }

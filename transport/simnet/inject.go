@@ -5,27 +5,27 @@ import (
 	"time"
 )
 
-var _ Faults = (*Net)(nil)
+var _ FaultInjector = (*Net)(nil)
 
-// Cut implements Faults. Data sent while the link is cut is delivered in order after Join, unless the
+// CutLink implements FaultInjector. Data sent while the link is cut is delivered in order after RestoreLink, unless the
 // connection has closed.
-func (n *Net) Cut(from, to string) {
+func (n *Net) CutLink(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.setCut(from, to, true)
 }
 
-// Join implements Faults.
-func (n *Net) Join(from, to string) {
+// RestoreLink implements FaultInjector.
+func (n *Net) RestoreLink(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.setCut(from, to, false)
-	n.agenda.Settle()
+	n.eventQueue.RunDue()
 }
 
-// SetLink implements Faults. In-flight data keeps its arrival time, and each socket's data stays in
+// SetLink implements FaultInjector. In-flight data keeps its arrival time, and each socket's data stays in
 // order. A link with 100% loss behaves as if it were cut.
-func (n *Net) SetLink(from, to string, q Quality) {
+func (n *Net) SetLink(from, to string, q LinkQuality) {
 	if err := q.Validate(); err != nil {
 		panic(err)
 	}
@@ -34,70 +34,70 @@ func (n *Net) SetLink(from, to string, q Quality) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.link(from, to).set(q)
-	n.agenda.Settle()
+	n.getOrCreateLink(from, to).setQuality(q)
+	n.eventQueue.RunDue()
 }
 
-// ResetConnections implements Faults.
+// ResetConnections implements FaultInjector.
 func (n *Net) ResetConnections(a, b string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	all := n.between(a, b)
+	all := n.socketsBetween(a, b)
 	for _, s := range all {
-		s.breakOff()
+		s.resetBothEnds()
 	}
 	return len(all)
 }
 
-// Pause implements Faults.
+// Pause implements FaultInjector.
 func (n *Net) Pause(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.host(host).paused = true
+	n.mustFindHost(host).paused = true
 }
 
-// Resume implements Faults.
+// Resume implements FaultInjector.
 func (n *Net) Resume(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.host(host).resume()
+	n.mustFindHost(host).resume()
 }
 
-// Crash implements Faults. The peers' connections remain half open. Once the host is listening again,
+// Crash implements FaultInjector. The peers' connections remain half open. Once the host is listening again,
 // it responds to data on those connections with a reset.
 func (n *Net) Crash(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.host(host).crash()
+	n.mustFindHost(host).crash()
 }
 
 // Kill simulates SIGKILL. Unlike with Crash, the kernel closes the sockets, so peers are notified.
 func (n *Net) Kill(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.host(host).endProcess((*socket).close)
+	n.mustFindHost(host).endProcess((*socket).close)
 }
 
-// Tally implements Faults.
-func (n *Net) Tally() Tally {
+// EventCounts implements FaultInjector.
+func (n *Net) EventCounts() EventCounts {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.tally
+	return n.eventCounts
 }
 
-// PartitionOneWay is the same as Cut.
-func (n *Net) PartitionOneWay(from, to string) { n.Cut(from, to) }
+// PartitionOneWay is the same as CutLink.
+func (n *Net) PartitionOneWay(from, to string) { n.CutLink(from, to) }
 
 // Partition cuts both links between two hosts.
 func (n *Net) Partition(a, b string) {
-	n.Cut(a, b)
-	n.Cut(b, a)
+	n.CutLink(a, b)
+	n.CutLink(b, a)
 }
 
 // Heal restores both links between two hosts.
 func (n *Net) Heal(a, b string) {
-	n.Join(a, b)
-	n.Join(b, a)
+	n.RestoreLink(a, b)
+	n.RestoreLink(b, a)
 }
 
 // HealAll restores all links.
@@ -105,9 +105,9 @@ func (n *Net) HealAll() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, w := range n.allLinks {
-		n.setCut(w.ends.from, w.ends.to, false)
+		n.setCut(w.hosts.from, w.hosts.to, false)
 	}
-	n.agenda.Settle()
+	n.eventQueue.RunDue()
 }
 
 // CutConnections is the same as ResetConnections.
@@ -116,33 +116,33 @@ func (n *Net) CutConnections(a, b string) int { return n.ResetConnections(a, b) 
 // SetLatency changes only the latency of a link.
 func (n *Net) SetLatency(from, to string, latency time.Duration) {
 	n.mu.Lock()
-	q := n.link(from, to).quality
+	q := n.getOrCreateLink(from, to).quality
 	n.mu.Unlock()
 	q.Latency = max(latency, 0)
 	n.SetLink(from, to, q)
 }
 
-// Connections returns the number of live connections between two hosts.
-func (n *Net) Connections(a, b string) int {
+// CountConnections returns the number of live connections between two hosts.
+func (n *Net) CountConnections(a, b string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return len(n.between(a, b))
+	return len(n.socketsBetween(a, b))
 }
 
 func (n *Net) setCut(from, to string, cut bool) {
-	w := n.link(from, to)
-	blocked := w.blocked()
-	w.cut = cut
-	if blocked && !w.blocked() {
-		w.resend()
+	w := n.getOrCreateLink(from, to)
+	blocked := w.isBlocked()
+	w.isCut = cut
+	if blocked && !w.isBlocked() {
+		w.resendBlocked()
 	}
 }
 
-// between returns the dialing socket of each live connection between two hosts.
-func (n *Net) between(a, b string) []*socket {
+// socketsBetween returns the dialing socket of each live connection between two hosts.
+func (n *Net) socketsBetween(a, b string) []*socket {
 	var found []*socket
 	for _, s := range n.sockets {
-		if s.dialed && s.sends() && s.remote.sends() && (s.out.ends == ends{a, b} || s.out.ends == ends{b, a}) {
+		if s.isDialer && s.canSend() && s.peer.canSend() && (s.outLink.hosts == linkKey{a, b} || s.outLink.hosts == linkKey{b, a}) {
 			found = append(found, s)
 		}
 	}

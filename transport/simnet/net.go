@@ -18,31 +18,31 @@ type Net struct {
 
 	// mu guards everything below, and every host, listener and socket. With a single lock, a
 	// fault affects the whole network at one instant.
-	mu        sync.Mutex
-	hosts     map[string]*Host // iteration order is random
-	byAddress map[string]*Host // iteration order is random
-	links     map[ends]*link   // use allLinks to iterate in a deterministic order
-	allLinks  []*link
-	sockets   []*socket // open sockets, oldest first
-	lastConn  uint64
-	agenda    *eventqueue.Queue[*segment]
-	spare     []*segment // segments available for reuse
-	tally     Tally
+	mu             sync.Mutex
+	hosts          map[string]*Host  // iteration order is random
+	hostsByAddress map[string]*Host  // iteration order is random
+	links          map[linkKey]*link // use allLinks to iterate in a deterministic order
+	allLinks       []*link
+	sockets        []*socket // open sockets, oldest first
+	lastConnID     uint64
+	eventQueue     *eventqueue.Queue[*segment]
+	freeSegments   []*segment
+	eventCounts    EventCounts
 }
 
-// ends identifies a link by its source and destination hosts.
-type ends struct{ from, to string }
+// linkKey identifies a link by its source and destination hosts.
+type linkKey struct{ from, to string }
 
 // New returns an empty network with no source of randomness. It only uses c.Mono, and panics if cfg is invalid.
-func New(c clocks.Clocks, cfg Config) *Net { return NewWith(Deps{Mono: c.Mono}, cfg) }
+func New(c clocks.Clocks, cfg Config) *Net { return NewWithDeps(Deps{Clock: c.Mono}, cfg) }
 
-// NewWith returns a network without hosts. It panics if the configuration is invalid.
-func NewWith(deps Deps, cfg Config) *Net {
+// NewWithDeps returns a network without hosts. It panics if the configuration is invalid.
+func NewWithDeps(deps Deps, cfg Config) *Net {
 	if err := cfg.Validate(); err != nil {
 		panic(err)
 	}
-	n := &Net{deps: deps, cfg: cfg, hosts: map[string]*Host{}, byAddress: map[string]*Host{}, links: map[ends]*link{}}
-	n.agenda = eventqueue.New(deps.Mono, &n.mu, n.begin)
+	n := &Net{deps: deps, cfg: cfg, hosts: map[string]*Host{}, hostsByAddress: map[string]*Host{}, links: map[linkKey]*link{}}
+	n.eventQueue = eventqueue.New(deps.Clock, &n.mu, n.handleSegmentEvent)
 	return n
 }
 
@@ -55,20 +55,20 @@ func (n *Net) Close() {
 	}
 }
 
-// EndHalfOpen times out half-open sockets, including any blocked on writing to a dead peer, as TCP
+// TimeOutHalfOpenConns times out half-open sockets, including any blocked on writing to a dead peer, as TCP
 // keepalives and retransmission limits eventually would.
-func (n *Net) EndHalfOpen() {
+func (n *Net) TimeOutHalfOpenConns() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, s := range slices.Clone(n.sockets) {
-		if s.established && (!s.peerEnded || s.full) && s.remote.err != nil {
+		if s.established && (!s.finReceived || s.isWriteBlocked) && s.peer.err != nil {
 			s.closeSilently(syscall.ETIMEDOUT)
 		}
 	}
 }
 
-// host looks up a host by name. This and the following methods require mu to be held.
-func (n *Net) host(name string) *Host {
+// mustFindHost looks up a host by name. This and the following methods require mu to be held.
+func (n *Net) mustFindHost(name string) *Host {
 	h, known := n.hosts[name]
 	if !known {
 		panic(fmt.Sprintf("simnet: unknown host %q", name))
@@ -76,24 +76,24 @@ func (n *Net) host(name string) *Host {
 	return h
 }
 
-// link returns the link from one host to another. The hosts need not exist yet.
-func (n *Net) link(from, to string) *link {
-	between := ends{from, to}
-	w, known := n.links[between]
+// getOrCreateLink returns the link from one host to another. The hosts need not exist yet.
+func (n *Net) getOrCreateLink(from, to string) *link {
+	key := linkKey{from, to}
+	w, known := n.links[key]
 	if !known {
-		w = &link{net: n, ends: between}
-		w.set(Quality{Latency: n.cfg.Latency})
-		n.links[between] = w
+		w = &link{net: n, hosts: key}
+		w.setQuality(LinkQuality{Latency: n.cfg.Latency})
+		n.links[key] = w
 		n.allLinks = append(n.allLinks, w)
 	}
 	return w
 }
 
-// note counts and traces a segment event.
-func (n *Net) note(what EventKind, p *segment) {
-	n.tally[what]++
-	if n.deps.Trace != nil {
-		between := p.from.out.ends
-		n.deps.Trace(Event{At: n.agenda.Now(), Kind: what, From: between.from, To: between.to, Flow: p.from.conn.number, Bytes: p.bytes()})
+// recordEvent counts and traces a segment event.
+func (n *Net) recordEvent(kind EventKind, p *segment) {
+	n.eventCounts[kind]++
+	if n.deps.OnEvent != nil {
+		key := p.sender.outLink.hosts
+		n.deps.OnEvent(Event{Time: n.eventQueue.Now(), Kind: kind, FromHost: key.from, ToHost: key.to, ConnID: p.sender.middlebox.connID, Bytes: p.wireSize()})
 	}
 }

@@ -16,44 +16,44 @@ import (
 )
 
 // generateQuality generates a link that can have any kind of fault but eventually delivers all data.
-func generateQuality(t *rapid.T) simnet.Quality {
-	return simnet.Quality{
-		Latency:   time.Duration(rapid.IntRange(0, 20).Draw(t, "latency ms")) * time.Millisecond,
-		Jitter:    time.Duration(rapid.IntRange(0, 20).Draw(t, "jitter ms")) * time.Millisecond,
-		Loss:      rapid.Float64Range(0, 0.5).Draw(t, "loss"),
-		Reorder:   rapid.Float64Range(0, 0.5).Draw(t, "reorder"),
-		Duplicate: rapid.Float64Range(0, 0.5).Draw(t, "duplicate"),
-		Bandwidth: int64(rapid.SampledFrom([]int{0, 0, 10_000, 1_000_000}).Draw(t, "bandwidth")),
-		Reset:     rapid.SampledFrom([]float64{0, 0, 0, 0.02}).Draw(t, "reset"),
+func generateQuality(t *rapid.T) simnet.LinkQuality {
+	return simnet.LinkQuality{
+		Latency:       time.Duration(rapid.IntRange(0, 20).Draw(t, "latency ms")) * time.Millisecond,
+		Jitter:        time.Duration(rapid.IntRange(0, 20).Draw(t, "jitter ms")) * time.Millisecond,
+		LossRate:      rapid.Float64Range(0, 0.5).Draw(t, "loss"),
+		ReorderRate:   rapid.Float64Range(0, 0.5).Draw(t, "reorder"),
+		DuplicateRate: rapid.Float64Range(0, 0.5).Draw(t, "duplicate"),
+		Bandwidth:     int64(rapid.SampledFrom([]int{0, 0, 10_000, 1_000_000}).Draw(t, "bandwidth")),
+		ResetRate:     rapid.SampledFrom([]float64{0, 0, 0, 0.02}).Draw(t, "reset"),
 	}
 }
 
-// step is one action in a generated test scenario.
-type step struct {
-	what   string
-	stream int
-	amount int // a size in bytes or a duration in milliseconds, depending on the action
-	there  simnet.Quality
-	back   simnet.Quality
+// scriptStep is one action in a generated test scenario.
+type scriptStep struct {
+	action         string
+	streamIndex    int
+	bytesOrMillis  int
+	forwardQuality simnet.LinkQuality
+	reverseQuality simnet.LinkQuality
 }
 
-const scriptStreams = 6
+const scriptStreamCount = 6
 
-func generateScript(t *rapid.T) []step {
-	script := make([]step, rapid.IntRange(1, 40).Draw(t, "steps"))
+func generateScript(t *rapid.T) []scriptStep {
+	script := make([]scriptStep, rapid.IntRange(1, 40).Draw(t, "steps"))
 	for i := range script {
 		s := &script[i]
-		s.what = rapid.SampledFrom([]string{
+		s.action = rapid.SampledFrom([]string{
 			"send", "send", "send", "send", "wait", "wait", "link", "cut", "join", "pause",
 		}).Draw(t, "step")
-		switch s.what {
+		switch s.action {
 		case "send":
-			s.stream = rapid.IntRange(0, scriptStreams-1).Draw(t, "stream")
-			s.amount = rapid.IntRange(1, 3000).Draw(t, "bytes")
+			s.streamIndex = rapid.IntRange(0, scriptStreamCount-1).Draw(t, "stream")
+			s.bytesOrMillis = rapid.IntRange(1, 3000).Draw(t, "bytes")
 		case "wait", "pause":
-			s.amount = rapid.IntRange(1, 500).Draw(t, "ms")
+			s.bytesOrMillis = rapid.IntRange(1, 500).Draw(t, "ms")
 		case "link":
-			s.there, s.back = generateQuality(t), generateQuality(t)
+			s.forwardQuality, s.reverseQuality = generateQuality(t), generateQuality(t)
 		}
 	}
 	return script
@@ -64,95 +64,95 @@ func generateScript(t *rapid.T) []step {
 func TestProp_StreamsKeepTheirOrder(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		seed, script := rapid.Uint64().Draw(rt, "seed"), generateScript(rt)
-		var tapes []tape
+		var recorders []streamRecorder
 		inVirtualTime(t, seed, func(_ *testing.T, w *hostPair) {
-			tapes = w.play(script)
+			recorders = w.runScript(script)
 		})
-		for _, p := range tapes {
+		for _, p := range recorders {
 			p.check(rt)
 		}
 	})
 }
 
-func (w *hostPair) play(script []step) []tape {
-	var tapes []*tape
-	for i := range scriptStreams / 2 {
-		atA, atB := w.stream()
-		tapes = append(tapes, newTape(fmt.Sprint("there ", i), atA, atB), newTape(fmt.Sprint("back ", i), atB, atA))
+func (w *hostPair) runScript(script []scriptStep) []streamRecorder {
+	var recorders []*streamRecorder
+	for i := range scriptStreamCount / 2 {
+		atA, atB := w.openStream()
+		recorders = append(recorders, newStreamRecorder(fmt.Sprint("there ", i), atA, atB), newStreamRecorder(fmt.Sprint("back ", i), atB, atA))
 	}
 	for _, s := range script {
-		w.do(s, tapes)
+		w.runStep(s, recorders)
 	}
 	w.HealAll()
-	w.both(simnet.Quality{})
+	w.setBothLinks(simnet.LinkQuality{})
 	w.sleep(time.Minute)
 	synctest.Wait()
-	played := make([]tape, len(tapes))
-	for i, p := range tapes {
-		played[i] = *p // copy the results before test cleanup closes the streams
+	results := make([]streamRecorder, len(recorders))
+	for i, p := range recorders {
+		results[i] = *p // copy the results before test cleanup closes the streams
 	}
-	return played
+	return results
 }
 
-func (w *hostPair) do(s step, tapes []*tape) {
-	switch s.what {
+func (w *hostPair) runStep(s scriptStep, recorders []*streamRecorder) {
+	switch s.action {
 	case "send":
-		tapes[s.stream].write(s.amount)
+		recorders[s.streamIndex].write(s.bytesOrMillis)
 	case "wait":
-		w.sleep(time.Duration(s.amount) * time.Millisecond)
+		w.sleep(time.Duration(s.bytesOrMillis) * time.Millisecond)
 	case "link":
-		w.SetLink("a", "b", s.there)
-		w.SetLink("b", "a", s.back)
+		w.SetLink("a", "b", s.forwardQuality)
+		w.SetLink("b", "a", s.reverseQuality)
 	case "cut":
-		w.Cut("a", "b")
+		w.CutLink("a", "b")
 	case "join":
-		w.Join("a", "b")
+		w.RestoreLink("a", "b")
 	case "pause":
 		w.Pause("b")
-		w.sleep(time.Duration(s.amount) * time.Millisecond)
+		w.sleep(time.Duration(s.bytesOrMillis) * time.Millisecond)
 		w.Resume("b")
 	}
 }
 
-// tape records what was written to a stream and what was read from it.
-type tape struct {
+// streamRecorder records what was written to a stream and what was read from it.
+type streamRecorder struct {
 	name              string
-	in, out           transport.Stream
-	sent, read        []byte
+	writer, reader    transport.Stream
+	sent, received    []byte
 	writeErr, readErr error
 }
 
-func newTape(name string, in, out transport.Stream) *tape {
-	p := &tape{name: name, in: in, out: out}
+func newStreamRecorder(name string, in, out transport.Stream) *streamRecorder {
+	p := &streamRecorder{name: name, writer: in, reader: out}
 	go func() {
 		buf := make([]byte, 1000)
 		for p.readErr == nil {
 			var n int
 			n, p.readErr = out.Read(buf)
-			p.read = append(p.read, buf[:n]...)
+			p.received = append(p.received, buf[:n]...)
 		}
 	}()
 	return p
 }
 
-func (p *tape) write(size int) {
+func (p *streamRecorder) write(size int) {
 	data := make([]byte, size)
 	for i := range data {
 		data[i] = byte((len(p.sent) + i) * 7 / 5)
 	}
-	n, err := p.in.Write(data)
+	n, err := p.writer.Write(data)
 	p.sent = append(p.sent, data[:n]...)
 	p.writeErr = err
 }
 
-func (p *tape) check(rt *rapid.T) {
-	require.LessOrEqual(rt, len(p.read), len(p.sent), "%s: more arrived than was sent", p.name)
-	require.True(rt, bytes.Equal(p.sent[:len(p.read)], p.read), "%s: other bytes than were sent", p.name)
+func (p *streamRecorder) check(rt *rapid.T) {
+	require.LessOrEqual(rt, len(p.received), len(p.sent), "%s: more arrived than was sent", p.name)
+	require.True(rt, bytes.Equal(p.sent[:len(p.received)], p.received), "%s: other bytes than were sent", p.name)
 	if p.readErr == nil {
-		require.Len(rt, p.read, len(p.sent), "%s: something is missing", p.name)
+		require.Len(rt, p.received, len(p.sent), "%s: something is missing", p.name)
 	}
 	for _, err := range []error{p.writeErr, p.readErr} {
-		if err != nil && !errors.Is(err, transport.ErrLost) {
+		if err != nil && !errors.Is(err, transport.ErrConnLost) {
 			rt.Fatalf("%s: %v", p.name, err)
 		}
 	}

@@ -14,21 +14,21 @@ import (
 	"lockstep/transport/tcp"
 )
 
-// dialingPort is the source port of all outgoing connections. It is never used for lookups.
-const dialingPort = "49152"
+// dialSourcePort is the source port of all outgoing connections. It is never used for lookups.
+const dialSourcePort = "49152"
 
 // Sockets returns the host's TCP sockets.
-func (h *Host) Sockets() tcp.Sockets { return ports{h} }
+func (h *Host) Sockets() tcp.SocketProvider { return hostSockets{h} }
 
-type ports struct{ host *Host }
+type hostSockets struct{ host *Host }
 
-// Listen implements tcp.Sockets. The address may omit the host. If the port is 0 or empty, Listen
+// Listen implements tcp.SocketProvider. The address may omit the host. If the port is 0 or empty, Listen
 // selects a free port.
-func (p ports) Listen(address string) (net.Listener, error) {
+func (p hostSockets) Listen(address string) (net.Listener, error) {
 	h := p.host
 	host, port, _ := strings.Cut(address, ":")
 	if host != "" && host != h.address {
-		return nil, fmt.Errorf("%w: %q at host %s", transport.ErrAddress, address, h.name)
+		return nil, fmt.Errorf("%w: %q at host %s", transport.ErrInvalidAddress, address, h.name)
 	}
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
@@ -39,42 +39,42 @@ func (p ports) Listen(address string) (net.Listener, error) {
 	if h.listeners[port] != nil {
 		return nil, syscall.EADDRINUSE
 	}
-	l := &listener{at: endpoint{host: h, port: port}}
-	l.changed.L = &h.net.mu
+	l := &listener{addr: socketAddr{host: h, port: port}}
+	l.changedCond.L = &h.net.mu
 	h.listeners[port], h.down = l, false
 	return l, nil
 }
 
-// Dial implements tcp.Sockets. Connecting to a paused host succeeds, since its kernel is still running.
-func (p ports) Dial(ctx context.Context, address string) (net.Conn, error) {
+// Dial implements tcp.SocketProvider. Connecting to a paused host succeeds, since its kernel is still running.
+func (p hostSockets) Dial(ctx context.Context, address string) (net.Conn, error) {
 	h, n := p.host, p.host.net
 	host, port, _ := strings.Cut(address, ":")
 	if host == "" || port == "" {
-		return nil, fmt.Errorf("%w: %q is not HOST:PORT", transport.ErrAddress, address)
+		return nil, fmt.Errorf("%w: %q is not HOST:PORT", transport.ErrInvalidAddress, address)
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	h.run()
-	peer := n.byAddress[host]
+	h.waitWhilePaused()
+	peer := n.hostsByAddress[host]
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case peer == nil:
 		return nil, syscall.EHOSTUNREACH
 	}
-	s := n.connect(endpoint{h, dialingPort, h.who}, endpoint{host: peer, port: port})
+	s := n.connect(socketAddr{h, dialSourcePort, h.identity}, socketAddr{host: peer, port: port})
 	defer context.AfterFunc(ctx, func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		s.changed.Broadcast()
+		s.changedCond.Broadcast()
 	})()
 	for !s.established && s.err == nil && ctx.Err() == nil {
-		s.changed.Wait()
+		s.changedCond.Wait()
 	}
 	if s.established {
 		return s, nil
 	}
-	if s.remote.established {
+	if s.peer.established {
 		testprobe.Reached(testprobe.SimnetDialCanceledAfterAccept)
 	}
 	s.closeSilently(context.Cause(ctx))
@@ -82,46 +82,45 @@ func (p ports) Dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // connect creates both sockets of a connection, sends the first packet, and returns the dialer's socket.
-func (n *Net) connect(from, to endpoint) *socket {
-	n.lastConn++
-	c := &conn{number: n.lastConn, lastUsed: n.agenda.Now()}
-	here := &socket{net: n, conn: c, local: from, out: n.link(from.host.name, to.host.name), dialed: true}
-	there := &socket{net: n, conn: c, local: to, out: n.link(to.host.name, from.host.name), remote: here}
-	here.remote = there
-	here.changed.L = &n.mu
-	there.changed.L = &n.mu
+func (n *Net) connect(from, to socketAddr) *socket {
+	n.lastConnID++
+	c := &middleboxEntry{connID: n.lastConnID, lastUsedAt: n.eventQueue.Now()}
+	here := &socket{net: n, middlebox: c, localAddr: from, outLink: n.getOrCreateLink(from.host.name, to.host.name), isDialer: true}
+	there := &socket{net: n, middlebox: c, localAddr: to, outLink: n.getOrCreateLink(to.host.name, from.host.name), peer: here}
+	here.peer = there
+	here.changedCond.L = &n.mu
+	there.changedCond.L = &n.mu
 	n.sockets = append(n.sockets, here)
 	here.send(segmentSyn, nil)
 	return here
 }
 
-// admit handles an incoming SYN.
-func (s *socket) admit() {
-	h := s.local.host
-	l := h.listeners[s.local.port]
+func (s *socket) handleSyn() {
+	h := s.localAddr.host
+	l := h.listeners[s.localAddr.port]
 	if l == nil {
 		s.abort()
 		return
 	}
-	s.established, s.local.who = true, h.who
+	s.established, s.localAddr.identity = true, h.identity
 	s.net.sockets, l.backlog = append(s.net.sockets, s), append(l.backlog, s)
-	l.changed.Signal()
+	l.changedCond.Signal()
 	s.send(segmentSynAck, nil)
 }
 
 // listener is a net.Listener. Its fields are guarded by net.mu.
 type listener struct {
-	at      endpoint
-	backlog []*socket
-	closed  bool
-	changed sync.Cond
+	addr        socketAddr
+	backlog     []*socket
+	closed      bool
+	changedCond sync.Cond
 }
 
 func (l *listener) Accept() (net.Conn, error) {
-	l.changed.L.Lock()
-	defer l.changed.L.Unlock()
+	l.changedCond.L.Lock()
+	defer l.changedCond.L.Unlock()
 	for {
-		l.at.host.run()
+		l.addr.host.waitWhilePaused()
 		switch {
 		case l.closed:
 			return nil, net.ErrClosed
@@ -130,15 +129,15 @@ func (l *listener) Accept() (net.Conn, error) {
 			l.backlog = l.backlog[1:]
 			return s, nil
 		}
-		l.changed.Wait()
+		l.changedCond.Wait()
 	}
 }
 
-func (l *listener) Addr() net.Addr { return l.at }
+func (l *listener) Addr() net.Addr { return l.addr }
 
 func (l *listener) Close() error {
-	l.changed.L.Lock()
-	defer l.changed.L.Unlock()
+	l.changedCond.L.Lock()
+	defer l.changedCond.L.Unlock()
 	l.close()
 	return nil
 }
@@ -147,10 +146,10 @@ func (l *listener) close() {
 	if l.closed {
 		return
 	}
-	delete(l.at.host.listeners, l.at.port)
+	delete(l.addr.host.listeners, l.addr.port)
 	for _, s := range l.backlog {
 		s.close()
 	}
 	l.closed, l.backlog = true, nil
-	l.changed.Broadcast()
+	l.changedCond.Broadcast()
 }

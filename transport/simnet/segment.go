@@ -7,25 +7,24 @@ import (
 )
 
 const (
-	// overhead is the size of a packet's headers in bytes.
-	overhead = 40
-	// maxSpare is the maximum number of segments kept for reuse.
-	maxSpare = 256
+	packetHeaderSize = 40
+	// maxFreeSegments is the maximum number of segments kept for reuse.
+	maxFreeSegments = 256
 )
 
 // segment is a simulated TCP segment. It may span several packets, but is delivered or delayed as a unit.
 type segment struct {
-	kind segmentKind
-	data []byte
-	from *socket
+	kind   segmentKind
+	data   []byte
+	sender *socket
 	// next is the socket's next segment.
 	next *segment
-	// passing is set while the segment is being transmitted. arrived is set while it waits for an earlier segment.
-	passing, arrived bool
-	// resent is set if the segment needs retransmission, which fails if the sender crashes first.
-	resent bool
-	// breaks is set if the connection is reset partway through this segment.
-	breaks bool
+	// isTransmitting is set during transmission, and hasArrived while waiting for an earlier segment.
+	isTransmitting, hasArrived bool
+	// needsRetransmit means that the segment is lost if the sender crashes first.
+	needsRetransmit bool
+	// triggersReset is set if the connection is reset partway through this segment.
+	triggersReset bool
 }
 
 type segmentKind uint8
@@ -41,90 +40,90 @@ const (
 	segmentReset
 )
 
-// bytes returns the segment's size on the wire, including packet headers.
-func (p *segment) bytes() int { return len(p.data) + p.packets()*overhead }
+// wireSize returns the segment's size on the wire, including packet headers.
+func (p *segment) wireSize() int { return len(p.data) + p.packetCount()*packetHeaderSize }
 
-// packets returns the number of packets needed to carry the segment.
-func (p *segment) packets() int { return max(1, (len(p.data)+PacketSize-1)/PacketSize) }
+// packetCount returns the number of packets needed to carry the segment.
+func (p *segment) packetCount() int { return max(1, (len(p.data)+PacketSize-1)/PacketSize) }
 
 // send sends a segment with a copy of data.
 func (s *socket) send(kind segmentKind, data []byte) {
 	n := s.net
-	w := s.out
-	now := s.net.agenda.Now()
-	p := n.take()
+	w := s.outLink
+	now := s.net.eventQueue.Now()
+	p := n.allocSegment()
 	p.kind = kind
-	p.from = s
+	p.sender = s
 	p.data = append(p.data, data...)
-	n.note(Sent, p)
-	if limit := w.quality.ForgetAfter; s.conn.forgotten || limit > 0 && now-s.conn.lastUsed > limit {
+	n.recordEvent(EventSent, p)
+	if limit := w.quality.MiddleboxTimeout; s.middlebox.isExpired || limit > 0 && now-s.middlebox.lastUsedAt > limit {
 		testprobe.Reached(testprobe.SimnetMiddleboxDroppedIdleConn)
-		s.conn.forgotten = true
-		n.note(Dropped, p)
+		s.middlebox.isExpired = true
+		n.recordEvent(EventDropped, p)
 		return
 	}
-	s.conn.lastUsed = now
+	s.middlebox.lastUsedAt = now
 	switch {
-	case w.plain && !w.cut && s.first == nil:
-		n.deliver(p)
+	case w.isIdeal && !w.isCut && s.firstInFlight == nil:
+		n.deliverSegment(p)
 	case kind == segmentReset:
-		n.agenda.Add(now+w.quality.Latency+w.quality.Jitter, p)
+		n.eventQueue.Add(now+w.quality.Latency+w.quality.Jitter, p)
 	default:
-		if s.first == nil {
-			s.first = p
+		if s.firstInFlight == nil {
+			s.firstInFlight = p
 		} else {
-			s.last.next = p
+			s.lastInFlight.next = p
 		}
-		s.last = p
-		w.post(p, now)
+		s.lastInFlight = p
+		w.sendSegment(p, now)
 	}
 }
 
-// arrive handles a segment that has reached its destination host.
-func (n *Net) arrive(p *segment) {
-	s, w := p.from, p.from.out
+// handleArrival handles a segment that has reached its destination host.
+func (n *Net) handleArrival(p *segment) {
+	s, w := p.sender, p.sender.outLink
 	switch {
-	case p.resent && s.vanished:
+	case p.needsRetransmit && s.closedSilently:
 		testprobe.Reached(testprobe.SimnetRetransmitSenderGone)
-		n.note(Dropped, p) // leave it in the list to block later segments
-	case w.blocked() || !w.quality.Delivers(min(len(p.data), PacketSize)):
-		n.note(Stopped, p)
-		p.resent, w.stopped = true, append(w.stopped, p)
+		n.recordEvent(EventDropped, p) // leave it in the list to block later segments
+	case w.isBlocked() || !w.quality.AllowsPacketSize(min(len(p.data), PacketSize)):
+		n.recordEvent(EventBlocked, p)
+		p.needsRetransmit, w.blockedSegments = true, append(w.blockedSegments, p)
 	case p.kind == segmentReset:
-		n.deliver(p)
+		n.deliverSegment(p)
 	default:
-		p.arrived = true
-		if p != s.first {
+		p.hasArrived = true
+		if p != s.firstInFlight {
 			testprobe.Reached(testprobe.SimnetSegmentArrivedOutOfOrder)
 		}
-		for p = s.first; p != nil && p.arrived; p = s.first {
-			s.first = p.next
-			n.deliver(p)
+		for p = s.firstInFlight; p != nil && p.hasArrived; p = s.firstInFlight {
+			s.firstInFlight = p.next
+			n.deliverSegment(p)
 		}
 	}
 }
 
-// deliver passes a segment to the destination socket.
-func (n *Net) deliver(p *segment) {
-	defer n.done(p)
-	s := p.from.remote
+// deliverSegment passes a segment to the destination socket.
+func (n *Net) deliverSegment(p *segment) {
+	defer n.freeSegment(p)
+	s := p.sender.peer
 	switch {
 	case s.err != nil:
-		n.note(Dropped, p)
-		if (p.kind == segmentData || p.kind == segmentSynAck) && !s.local.host.down {
+		n.recordEvent(EventDropped, p)
+		if (p.kind == segmentData || p.kind == segmentSynAck) && !s.localAddr.host.down {
 			testprobe.Reached(testprobe.SimnetDataOnClosedConnection)
 			s.abort()
 		}
 		return
-	case p.breaks:
-		n.note(Broke, p)
-		s.unread.Write(p.data[:n.deps.Rand.IntN(len(p.data)+1)])
-		s.breakOff()
+	case p.triggersReset:
+		n.recordEvent(EventConnReset, p)
+		s.recvBuf.Write(p.data[:n.deps.Rand.IntN(len(p.data)+1)])
+		s.resetBothEnds()
 		return
-	case s.local.host.paused:
-		n.note(Waited, p)
+	case s.localAddr.host.paused:
+		n.recordEvent(EventBuffered, p)
 	default:
-		n.note(Arrived, p)
+		n.recordEvent(EventArrived, p)
 	}
 	s.receive(p)
 }
@@ -132,14 +131,14 @@ func (n *Net) deliver(p *segment) {
 func (s *socket) receive(p *segment) {
 	switch p.kind {
 	case segmentSyn:
-		s.admit()
+		s.handleSyn()
 	case segmentSynAck:
 		s.established = true
 	case segmentData:
-		s.unread.Write(p.data)
+		s.recvBuf.Write(p.data)
 	case segmentFin:
-		s.peerEnded = true
-		if s.local.host.paused && s.unread.Len() > 0 {
+		s.finReceived = true
+		if s.localAddr.host.paused && s.recvBuf.Len() > 0 {
 			testprobe.Reached(testprobe.SimnetFinWithUnreadDataWhilePaused)
 		}
 	case segmentReset:
@@ -149,24 +148,22 @@ func (s *socket) receive(p *segment) {
 			s.closeSilently(syscall.ECONNREFUSED)
 		}
 	}
-	s.changed.Broadcast()
+	s.changedCond.Broadcast()
 }
 
-// take returns an empty segment.
-func (n *Net) take() *segment {
-	last := len(n.spare) - 1
+func (n *Net) allocSegment() *segment {
+	last := len(n.freeSegments) - 1
 	if last < 0 {
 		return new(segment)
 	}
-	p := n.spare[last]
-	n.spare = n.spare[:last]
+	p := n.freeSegments[last]
+	n.freeSegments = n.freeSegments[:last]
 	return p
 }
 
-// done releases a segment for reuse.
-func (n *Net) done(p *segment) {
-	if len(n.spare) < maxSpare {
+func (n *Net) freeSegment(p *segment) {
+	if len(n.freeSegments) < maxFreeSegments {
 		*p = segment{data: p.data[:0]}
-		n.spare = append(n.spare, p)
+		n.freeSegments = append(n.freeSegments, p)
 	}
 }

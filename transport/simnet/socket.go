@@ -16,44 +16,44 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// maxUnsent limits the bytes queued for a bandwidth-limited link. It matches the TCP_NOTSENT_LOWAT
+// maxUnsentBytes limits the bytes queued for a bandwidth-limited link. It matches the TCP_NOTSENT_LOWAT
 // value in transport/tcp.
-const maxUnsent = 32 << 10
+const maxUnsentBytes = 32 << 10
 
-// conn is the simulated middlebox state for a connection.
-type conn struct {
-	number    uint64
-	lastUsed  time.Duration
-	forgotten bool
+// middleboxEntry is the simulated middlebox state for a connection.
+type middleboxEntry struct {
+	connID     uint64
+	lastUsedAt time.Duration
+	isExpired  bool
 }
 
 // socket is one end of a connection, and a net.Conn without write deadlines. Its fields are guarded by net.mu.
 type socket struct {
-	net    *Net
-	conn   *conn
-	local  endpoint
-	remote *socket
-	out    *link
+	net       *Net
+	middlebox *middleboxEntry
+	localAddr socketAddr
+	peer      *socket
+	outLink   *link
 
-	changed             sync.Cond
-	dialed, established bool
-	// ended and peerEnded record which sides have sent a FIN.
-	ended, peerEnded bool
-	// err is set when the socket is closed. If vanished is also set, lost packets are no longer retransmitted.
-	err      error
-	vanished bool
+	changedCond           sync.Cond
+	isDialer, established bool
+	finSent, finReceived  bool
+	// err is set when the socket is closed. If closedSilently is set, lost packets are no longer
+	// retransmitted.
+	err            error
+	closedSilently bool
 
-	// deadline is the read deadline, if any. alarm wakes readers when it passes.
-	deadline time.Time
-	alarm    clockwork.Timer
+	// readTimer wakes readers when readDeadline, if any, passes.
+	readDeadline time.Time
+	readTimer    clockwork.Timer
 
-	unread bytes.Buffer
-	// first and last delimit the list of in-flight segments. waiting is the first one still queued for bandwidth.
-	first, waiting, last *segment
-	// owed is the number of bytes the peer has not read, and unsent is the number queued for bandwidth.
-	// full is set while Write is blocked.
-	owed, unsent int
-	full         bool
+	recvBuf bytes.Buffer
+	// firstInFlight and lastInFlight delimit a list. firstQueued is the first segment that is still
+	// waiting for bandwidth.
+	firstInFlight, firstQueued, lastInFlight *segment
+	// peerUnreadBytes includes unsentBytes, which are still queued for bandwidth.
+	peerUnreadBytes, unsentBytes int
+	isWriteBlocked               bool
 }
 
 // Read implements net.Conn. Like Linux, it returns buffered data before reporting an error.
@@ -61,21 +61,21 @@ func (s *socket) Read(p []byte) (int, error) {
 	s.net.mu.Lock()
 	defer s.net.mu.Unlock()
 	for {
-		s.local.host.run()
+		s.localAddr.host.waitWhilePaused()
 		switch {
-		case !s.deadline.IsZero() && s.net.deps.Mono.Until(s.deadline) <= 0:
+		case !s.readDeadline.IsZero() && s.net.deps.Clock.Until(s.readDeadline) <= 0:
 			return 0, os.ErrDeadlineExceeded
-		case s.unread.Len() > 0:
-			n, _ := s.unread.Read(p)
-			s.remote.owed -= n
-			s.remote.wakeWriter()
+		case s.recvBuf.Len() > 0:
+			n, _ := s.recvBuf.Read(p)
+			s.peer.peerUnreadBytes -= n
+			s.peer.wakeWriter()
 			return n, nil
 		case s.err != nil:
 			return 0, s.err
-		case s.peerEnded:
+		case s.finReceived:
 			return 0, io.EOF
 		}
-		s.changed.Wait()
+		s.changedCond.Wait()
 	}
 }
 
@@ -83,15 +83,15 @@ func (s *socket) Read(p []byte) (int, error) {
 func (s *socket) SetReadDeadline(t time.Time) error {
 	s.net.mu.Lock()
 	defer s.net.mu.Unlock()
-	if s.alarm != nil {
-		s.alarm.Stop()
+	if s.readTimer != nil {
+		s.readTimer.Stop()
 	}
-	s.deadline, s.alarm = t, nil
-	if clock := s.net.deps.Mono; !t.IsZero() {
-		s.alarm = clock.AfterFunc(clock.Until(t), func() {
+	s.readDeadline, s.readTimer = t, nil
+	if clock := s.net.deps.Clock; !t.IsZero() {
+		s.readTimer = clock.AfterFunc(clock.Until(t), func() {
 			s.net.mu.Lock()
 			defer s.net.mu.Unlock()
-			s.changed.Broadcast()
+			s.changedCond.Broadcast()
 		})
 	}
 	return nil
@@ -101,15 +101,15 @@ func (s *socket) Write(p []byte) (written int, err error) {
 	s.net.mu.Lock()
 	defer s.net.mu.Unlock()
 	for {
-		s.local.host.run()
+		s.localAddr.host.waitWhilePaused()
 		n, err := s.write(p[written:])
 		written += n
 		if err != nil || written == len(p) {
 			return written, err
 		}
 		testprobe.Reached(testprobe.SimnetSocketBufferFull)
-		s.full = true
-		s.changed.Wait()
+		s.isWriteBlocked = true
+		s.changedCond.Wait()
 	}
 }
 
@@ -122,29 +122,29 @@ func (s *socket) TryWrite(p []byte) (int, error) {
 
 func (s *socket) write(p []byte) (written int, err error) {
 	for written < len(p) {
-		if !s.sends() {
+		if !s.canSend() {
 			return written, syscall.EPIPE
 		}
-		n := min(len(p)-written, s.net.cfg.SocketBuffer-s.owed, maxUnsent-s.unsent)
-		if s.out.quality.Bandwidth > 0 {
-			n = min(n, narrowSegment)
+		n := min(len(p)-written, s.net.cfg.SocketBuffer-s.peerUnreadBytes, maxUnsentBytes-s.unsentBytes)
+		if s.outLink.quality.Bandwidth > 0 {
+			n = min(n, maxThrottledSegment)
 		}
-		if n == 0 || s.local.host.paused {
+		if n == 0 || s.localAddr.host.paused {
 			break
 		}
-		s.owed += n
+		s.peerUnreadBytes += n
 		s.send(segmentData, p[written:written+n])
 		written += n
 	}
 	return written, nil
 }
 
-func (s *socket) sends() bool { return s.err == nil && !s.ended }
+func (s *socket) canSend() bool { return s.err == nil && !s.finSent }
 
 func (s *socket) wakeWriter() {
-	if s.full {
-		s.full = false
-		s.changed.Broadcast()
+	if s.isWriteBlocked {
+		s.isWriteBlocked = false
+		s.changedCond.Broadcast()
 	}
 }
 
@@ -157,8 +157,8 @@ func (s *socket) CloseWrite() error {
 }
 
 func (s *socket) closeWrite() {
-	if s.sends() {
-		s.ended = true
+	if s.canSend() {
+		s.finSent = true
 		s.send(segmentFin, nil)
 	}
 }
@@ -172,12 +172,12 @@ func (s *socket) Close() error {
 }
 
 func (s *socket) close() {
-	if s.err == nil && s.unread.Len() > 0 {
+	if s.err == nil && s.recvBuf.Len() > 0 {
 		s.abort()
 	}
 	s.closeWrite()
-	s.unread.Reset()
-	s.end(net.ErrClosed)
+	s.recvBuf.Reset()
+	s.closeWithError(net.ErrClosed)
 }
 
 // abort drops the connection, and sends a reset.
@@ -186,27 +186,27 @@ func (s *socket) abort() {
 	s.send(segmentReset, nil)
 }
 
-// breakOff resets both sides at once, as a firewall does.
-func (s *socket) breakOff() {
+// resetBothEnds resets both sides at once, as a firewall does.
+func (s *socket) resetBothEnds() {
 	s.closeSilently(syscall.ECONNRESET)
-	s.remote.closeSilently(syscall.ECONNRESET)
+	s.peer.closeSilently(syscall.ECONNRESET)
 }
 
 // closeSilently closes the socket without notifying the peer.
 func (s *socket) closeSilently(err error) {
-	s.vanished = true
-	s.end(err)
+	s.closedSilently = true
+	s.closeWithError(err)
 }
 
-func (s *socket) end(err error) {
+func (s *socket) closeWithError(err error) {
 	if s.err == nil {
 		s.err = err
-		s.changed.Broadcast()
+		s.changedCond.Broadcast()
 		s.net.sockets = slices.DeleteFunc(s.net.sockets, func(other *socket) bool { return other == s })
 	}
 }
 
-func (s *socket) LocalAddr() net.Addr              { return s.local }
-func (s *socket) RemoteAddr() net.Addr             { return s.remote.local }
+func (s *socket) LocalAddr() net.Addr              { return s.localAddr }
+func (s *socket) RemoteAddr() net.Addr             { return s.peer.localAddr }
 func (s *socket) SetDeadline(time.Time) error      { return errors.ErrUnsupported }
 func (s *socket) SetWriteDeadline(time.Time) error { return errors.ErrUnsupported }

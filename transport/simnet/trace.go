@@ -10,29 +10,29 @@ import (
 type EventKind uint8
 
 const (
-	// Sent means that a host sent the packet.
-	Sent EventKind = iota
-	// Arrived means that the packet was delivered.
-	Arrived
-	// Lost means that the packet was randomly dropped. TCP retransmits it.
-	Lost
-	// Reordered means that the packet was delayed so that later ones could overtake it.
-	Reordered
-	// Duplicated means that the packet was delivered twice.
-	Duplicated
-	// Stopped means that the packet was blocked by Cut. TCP retransmits it after Join.
-	Stopped
-	// Waited means that the packet was buffered for a paused host.
-	Waited
-	// Dropped means that the packet was permanently discarded because a buffer was full or either end was gone.
-	Dropped
-	// Broke means that the packet triggered a connection reset.
-	Broke
+	// EventSent means that a host sent the packet.
+	EventSent EventKind = iota
+	// EventArrived means that the packet was delivered.
+	EventArrived
+	// EventLost means that the packet was randomly dropped. TCP retransmits it.
+	EventLost
+	// EventReordered means that the packet was delayed so that later ones could overtake it.
+	EventReordered
+	// EventDuplicated means that the packet was delivered twice.
+	EventDuplicated
+	// EventBlocked means that the packet was blocked by CutLink. TCP retransmits it after RestoreLink.
+	EventBlocked
+	// EventBuffered means that the packet was buffered for a paused host.
+	EventBuffered
+	// EventDropped means that the packet was permanently discarded because a buffer was full or either end was gone.
+	EventDropped
+	// EventConnReset means that the packet triggered a connection reset.
+	EventConnReset
 
-	eventKinds
+	numEventKinds
 )
 
-var eventNames = [eventKinds]string{
+var eventNames = [numEventKinds]string{
 	"sent", "arrived", "lost", "reordered", "duplicated", "stopped", "waited", "dropped", "broke",
 }
 
@@ -41,31 +41,31 @@ func (w EventKind) String() string { return eventNames[w] }
 
 // Event is one event in a network's trace.
 type Event struct {
-	// At is the time since the network was created.
-	At   time.Duration
+	// Time is the time since the network was created.
+	Time time.Duration
 	Kind EventKind
-	// From and To are the names of hosts.
-	From, To string
-	// Flow identifies the connection. It is zero for datagrams.
-	Flow uint64
+	// FromHost and ToHost are the names of hosts.
+	FromHost, ToHost string
+	// ConnID identifies the connection. It is zero for datagrams.
+	ConnID uint64
 	// Bytes is the size of the datagram or segment.
 	Bytes int
 }
 
 // String returns the event as one line.
 func (h Event) String() string {
-	return fmt.Sprintf("%v %s>%s #%d %v %d", h.At, h.From, h.To, h.Flow, h.Kind, h.Bytes)
+	return fmt.Sprintf("%v %s>%s #%d %v %d", h.Time, h.FromHost, h.ToHost, h.ConnID, h.Kind, h.Bytes)
 }
 
-// Tally counts the events of each kind.
-type Tally [eventKinds]uint64
+// EventCounts counts the events of each kind.
+type EventCounts [numEventKinds]uint64
 
 // String lists the kinds of events that have happened, with their counts.
-func (t Tally) String() string {
+func (t EventCounts) String() string {
 	var words []string
-	for what, times := range t {
-		if times > 0 {
-			words = append(words, fmt.Sprintf("%v %d", EventKind(what), times))
+	for kind, count := range t {
+		if count > 0 {
+			words = append(words, fmt.Sprintf("%v %d", EventKind(kind), count))
 		}
 	}
 	return strings.Join(words, ", ")

@@ -18,59 +18,60 @@ import (
 // hostPair has hosts a and b with a connection, in virtual time.
 type hostPair struct {
 	*simnet.Net
-	t        *testing.T
-	clock    clockwork.Clock
-	a, b     *simnet.Host
-	atA, atB transport.Conn
-	trace    []string
+	t            *testing.T
+	clock        clockwork.Clock
+	hostA, hostB *simnet.Host
+	connA, connB transport.Conn
+	trace        []string
 }
 
 // inVirtualTime runs a test in a synctest bubble, where time passes only while all goroutines wait.
 func inVirtualTime(t *testing.T, seed uint64, test func(t *testing.T, w *hostPair)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := newPair(t, seed)
+		w := newHostPair(t, seed)
 		w.connect()
 		test(t, w)
 	})
 }
 
-func newPair(t *testing.T, seed uint64) *hostPair {
+func newHostPair(t *testing.T, seed uint64) *hostPair {
 	t.Helper()
 	w := &hostPair{t: t, clock: clockwork.NewRealClock()}
-	w.Net = simnet.NewWith(simnet.Deps{
-		Mono: w.clock, Rand: chance(seed),
-		Trace: func(h simnet.Event) { w.trace = append(w.trace, h.String()) },
+	w.Net = simnet.NewWithDeps(simnet.Deps{
+		Clock: w.clock, Rand: newSeededRand(seed),
+		OnEvent: func(h simnet.Event) { w.trace = append(w.trace, h.String()) },
 	}, simnet.DefaultConfig())
-	w.a, w.b = w.Host("a", simnet.AsNode("a")), w.Host("b", simnet.AsNode("b"))
+	w.hostA, w.hostB = w.AddHost("a", simnet.NodeIdentity("a")), w.AddHost("b", simnet.NodeIdentity("b"))
 	t.Cleanup(w.Close)
 	return w
 }
 
 func (w *hostPair) connect() {
 	w.t.Helper()
-	listener, err := w.b.Listen(":1")
+	listener, err := w.hostB.Listen(":1")
 	require.NoError(w.t, err)
-	w.atA, err = w.a.Dial(w.t.Context(), "b:1")
+	w.connA, err = w.hostA.Dial(w.t.Context(), "b:1")
 	require.NoError(w.t, err)
-	w.atB, err = listener.Accept(w.t.Context())
+	w.connB, err = listener.Accept(w.t.Context())
 	require.NoError(w.t, err)
 }
 
-// both sets the link quality in both directions.
-func (w *hostPair) both(q simnet.Quality) {
+func (w *hostPair) setBothLinks(q simnet.LinkQuality) {
 	w.SetLink("a", "b", q)
 	w.SetLink("b", "a", q)
 }
 
-func (w *hostPair) stream() (atA, atB transport.Stream) { return w.streamFor(transport.PurposeOps) }
+func (w *hostPair) openStream() (atA, atB transport.Stream) {
+	return w.openStreamFor(transport.PurposeOps)
+}
 
-func (w *hostPair) streamFor(purpose transport.Purpose) (atA, atB transport.Stream) {
+func (w *hostPair) openStreamFor(purpose transport.StreamPurpose) (atA, atB transport.Stream) {
 	w.t.Helper()
-	atA, err := w.atA.OpenStream(w.t.Context(), purpose)
+	atA, err := w.connA.OpenStream(w.t.Context(), purpose)
 	require.NoError(w.t, err)
 	send(w.t, atA, "!")
-	atB, err = w.atB.AcceptStream(w.t.Context())
+	atB, err = w.connB.AcceptStream(w.t.Context())
 	require.NoError(w.t, err)
 	receive(w.t, atB, "!")
 	return atA, atB
@@ -78,8 +79,7 @@ func (w *hostPair) streamFor(purpose transport.Purpose) (atA, atB transport.Stre
 
 func (w *hostPair) sleep(d time.Duration) { w.clock.Sleep(d) }
 
-// since returns how long a call takes.
-func (w *hostPair) since(call func()) time.Duration {
+func (w *hostPair) measureDuration(call func()) time.Duration {
 	began := w.clock.Now()
 	call()
 	return w.clock.Since(began)
@@ -88,24 +88,24 @@ func (w *hostPair) since(call func()) time.Duration {
 func (w *hostPair) requireLost(c transport.Conn) {
 	w.t.Helper()
 	require.Error(w.t, c.Context().Err())
-	require.ErrorIs(w.t, context.Cause(c.Context()), transport.ErrLost)
+	require.ErrorIs(w.t, context.Cause(c.Context()), transport.ErrConnLost)
 }
 
 // withSockets is like inVirtualTime, but passes two connected sockets to the test.
 func withSockets(t *testing.T, seed uint64, test func(w *hostPair, atA, atB net.Conn)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := newPair(t, seed)
-		atA, atB := w.sockets()
+		w := newHostPair(t, seed)
+		atA, atB := w.connectSockets()
 		test(w, atA, atB)
 	})
 }
 
-func (w *hostPair) sockets() (atA, atB net.Conn) {
+func (w *hostPair) connectSockets() (atA, atB net.Conn) {
 	w.t.Helper()
-	listener, err := w.b.Sockets().Listen(":0")
+	listener, err := w.hostB.Sockets().Listen(":0")
 	require.NoError(w.t, err)
-	atA, err = w.a.Sockets().Dial(w.t.Context(), listener.Addr().String())
+	atA, err = w.hostA.Sockets().Dial(w.t.Context(), listener.Addr().String())
 	require.NoError(w.t, err)
 	atB, err = listener.Accept()
 	require.NoError(w.t, err)

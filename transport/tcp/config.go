@@ -28,7 +28,7 @@ type Config struct {
 	// of them. At the limit, unauthenticated sockets are evicted.
 	MaxSockets int
 	// Proxies lists the proxies that are trusted to report client addresses in a PROXY header.
-	Proxies Proxies
+	Proxies TrustedProxies
 }
 
 // DefaultConfig returns a Config that detects a half-open connection within five seconds.
@@ -66,5 +66,4 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// step returns the interval between idle checks.
-func (c Config) step() time.Duration { return c.KeepAlive / 2 }
+func (c Config) idleCheckInterval() time.Duration { return c.KeepAlive / 2 }

@@ -20,65 +20,65 @@ type conn struct {
 	network *Network
 	// listener is the listener that accepted the connection. It is nil for outgoing connections.
 	listener *listener
-	// tracked is this connection's element in network.conns. It is guarded by network.mu.
-	tracked *list.Element
-	socket  *socket
-	secured io.Writer
-	frames  frames
-	peer    transport.Peer
-	ctx     context.Context
-	cancel  context.CancelCauseFunc
+	// listElement is this connection's element in network.conns. It is guarded by network.mu.
+	listElement  *list.Element
+	socket       *socket
+	secureWriter io.Writer
+	frameReader  frameReader
+	peer         transport.Peer
+	ctx          context.Context
+	cancel       context.CancelCauseFunc
 
 	// mu guards everything below, and all streams.
 	mu sync.Mutex
-	// changed wakes OpenStream and AcceptStream.
-	changed sync.Cond
-	parked  parked
+	// changedCond wakes OpenStream and AcceptStream.
+	changedCond  sync.Cond
+	parkCallback parkCallback
 	// err is set when the connection is closed or lost.
 	err error
-	// silent is the number of idle checks since data was last received, or since the connection was closed.
-	silent int
-	// overhead is the total cost of the control frames received since the last idle check.
-	overhead int
-	// streams holds the open streams. lastID is the ID of the last locally opened stream.
-	streams map[uint32]*stream
-	lastID  uint32
+	// idleCheckCount is the number of idle checks since data was last received, or since the connection was closed.
+	idleCheckCount int
+	// controlFrameCost is reset by each idle check.
+	controlFrameCost int
+	// streams holds the open streams. lastStreamID is the ID of the last locally opened stream.
+	streams      map[uint32]*stream
+	lastStreamID uint32
 
-	// peerWindow is the initial stream window from the peer's hello, or zero until that arrives.
-	peerWindow int
+	// peerInitialWindow is the initial stream window from the peer's hello, or zero until that arrives.
+	peerInitialWindow int
 	// streamCredit is how many more streams this side may open.
-	streamCredit credit
-	// offered is how many more streams the peer may open, and wanted is set if it has asked for more. theirs is
-	// the number of open streams that the peer initiated. announced holds the streams waiting for AcceptStream.
-	offered, theirs int
-	wanted          bool
-	announced       []*stream
+	streamCredit flowCredit
+	// peerStreamCredit is how many more streams the peer may open, and isPeerBlocked is set if it has
+	// asked for more. peerStreamCount is the number of open streams that the peer initiated.
+	peerStreamCredit, peerStreamCount int
+	isPeerBlocked                     bool
+	acceptQueue                       []*stream
 
-	// noted buffers frames to be sent with the next write.
-	noted []byte
+	// bufferedFrames are sent with the next write.
+	bufferedFrames []byte
 	// sendQueue is a FIFO of streams waiting to write to the socket.
 	sendQueue []*stream
 }
 
 var _ transport.Conn = (*conn)(nil)
 
-func (n *Network) newConn(l *listener, s *socket, secured Secured) *conn {
+func (n *Network) newConn(l *listener, s *socket, secured HandshakeResult) *conn {
 	c := &conn{
-		network: n, listener: l, socket: s, secured: secured.ReadWriter, frames: frames{from: secured.ReadWriter}, peer: secured.Peer,
+		network: n, listener: l, socket: s, secureWriter: secured.ReadWriter, frameReader: frameReader{src: secured.ReadWriter}, peer: secured.Peer,
 		streams: map[uint32]*stream{},
 	}
-	c.peer.Transport, c.changed.L = transport.TCP, &c.mu
+	c.peer.Transport, c.changedCond.L = transport.TCP, &c.mu
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	if l == nil {
-		c.lastID = 1
+		c.lastStreamID = 1
 	}
-	limit := nodeBacklog
+	limit := maxNodeBacklog
 	if c.isClient() {
-		limit = clientBacklog
+		limit = maxClientBacklog
 	}
-	s.attach(limit, c.drained)
-	if secured.Established != nil {
-		secured.Established(c)
+	s.configureWriteQueue(limit, c.handleSocketDrained)
+	if secured.OnEstablished != nil {
+		secured.OnEstablished(c)
 	}
 	return c
 }
@@ -86,28 +86,28 @@ func (n *Network) newConn(l *listener, s *socket, secured Secured) *conn {
 // isClient reports whether the peer is a client. Clients get smaller buffers than nodes.
 func (c *conn) isClient() bool { return c.peer.Node == "" }
 
-// greet sends the hello frame and the initial stream credit.
-func (c *conn) greet() {
+// sendHello sends the hello frame and the initial stream credit.
+func (c *conn) sendHello() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.note(header{kindHello, wholeConn, uint32(c.firstWindow())})
-	c.offerStreams()
+	c.bufferFrame(frameHeader{frameHello, connStreamID, uint32(c.initialWindow())})
+	c.grantStreamCredit()
 }
 
 // OpenStream implements transport.Conn.
-func (c *conn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
+func (c *conn) OpenStream(ctx context.Context, purpose transport.StreamPurpose) (transport.Stream, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.await(ctx, func() bool { return c.has(&c.streamCredit, wholeConn) }); err != nil {
+	if err := c.waitUntil(ctx, func() bool { return c.hasOrRequestCredit(&c.streamCredit, connStreamID) }); err != nil {
 		return nil, err
 	}
-	c.streamCredit.left--
-	c.lastID += 2
-	for c.lastID == wholeConn || c.streams[c.lastID] != nil { // skip reserved and used IDs after wraparound
-		c.lastID += 2
+	c.streamCredit.remaining--
+	c.lastStreamID += 2
+	for c.lastStreamID == connStreamID || c.streams[c.lastStreamID] != nil { // skip reserved and used IDs after wraparound
+		c.lastStreamID += 2
 	}
-	s := c.newStream(c.lastID, purpose)
-	s.unannounced = true
+	s := c.newStream(c.lastStreamID, purpose)
+	s.isOpenUnsent = true
 	return s, nil
 }
 
@@ -115,17 +115,17 @@ func (c *conn) OpenStream(ctx context.Context, purpose transport.Purpose) (trans
 func (c *conn) AcceptStream(ctx context.Context) (transport.Stream, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.await(ctx, func() bool { return len(c.announced) > 0 }); err != nil {
+	if err := c.waitUntil(ctx, func() bool { return len(c.acceptQueue) > 0 }); err != nil {
 		return nil, err
 	}
-	s := c.announced[0]
-	c.announced[0], c.announced = nil, c.announced[1:]
-	c.offerStreams()
+	s := c.acceptQueue[0]
+	c.acceptQueue[0], c.acceptQueue = nil, c.acceptQueue[1:]
+	c.grantStreamCredit()
 	return s, nil
 }
 
-// await waits until ready returns true, or until the connection or ctx ends. The caller must hold mu.
-func (c *conn) await(ctx context.Context, ready func() bool) error {
+// waitUntil waits until ready returns true, or until the connection or ctx ends. The caller must hold mu.
+func (c *conn) waitUntil(ctx context.Context, ready func() bool) error {
 	for watching := false; ; watching = true {
 		switch isReady := ready(); { // ready may close the connection
 		case c.err != nil:
@@ -135,14 +135,14 @@ func (c *conn) await(ctx context.Context, ready func() bool) error {
 		case isReady:
 			return nil
 		case !watching:
-			defer context.AfterFunc(ctx, func() { wake(&c.changed) })()
+			defer context.AfterFunc(ctx, func() { lockAndBroadcast(&c.changedCond) })()
 		}
-		c.changed.Wait()
+		c.changedCond.Wait()
 	}
 }
 
-// wake broadcasts on cond while holding its lock, so that the wakeup cannot be missed.
-func wake(cond *sync.Cond) {
+// lockAndBroadcast holds the lock so that the wakeup cannot be missed.
+func lockAndBroadcast(cond *sync.Cond) {
 	cond.L.Lock()
 	defer cond.L.Unlock()
 	cond.Broadcast()
@@ -155,60 +155,60 @@ func (c *conn) Peer() transport.Peer { return c.peer }
 func (c *conn) Context() context.Context { return c.ctx }
 
 // Close implements transport.Conn. The socket remains open until the peer closes its side or a short
-// timeout expires; see lingerSteps.
+// timeout expires; see lingerIdleChecks.
 func (c *conn) Close(reason string) error {
-	reason = transport.ClipReason(reason)
+	reason = transport.TruncateCloseReason(reason)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err == nil {
-		c.send(header{kindClose, wholeConn, uint32(len(reason))}, []byte(reason))
+		c.sendFrame(frameHeader{frameClose, connStreamID, uint32(len(reason))}, []byte(reason))
 		c.socket.closeWrite()
-		c.end(&transport.CloseError{Reason: reason})
+		c.markClosed(&transport.CloseError{Reason: reason})
 	}
 	return nil
 }
 
-// lose drops the connection without notifying the peer. The caller must hold mu.
-func (c *conn) lose(why error) {
-	c.end(fmt.Errorf("%w: %w", transport.ErrLost, why))
+// dropWithError drops the connection without notifying the peer. The caller must hold mu.
+func (c *conn) dropWithError(cause error) {
+	c.markClosed(fmt.Errorf("%w: %w", transport.ErrConnLost, cause))
 	_ = c.socket.Close()
 }
 
-// end fails all pending and future calls with err. The caller must hold mu.
-func (c *conn) end(err error) {
+// markClosed fails all pending and future calls with err. The caller must hold mu.
+func (c *conn) markClosed(err error) {
 	if c.err != nil {
 		return
 	}
 	c.err = err
-	c.silent = 0
-	c.announced = nil
+	c.idleCheckCount = 0
+	c.acceptQueue = nil
 	c.cancel(err)
-	c.changed.Broadcast()
-	c.parked.wake()
+	c.changedCond.Broadcast()
+	c.parkCallback.fire()
 	for _, id := range slices.Sorted(maps.Keys(c.streams)) { // sorted for deterministic simulation
-		c.streams[id].forget()
+		c.streams[id].release()
 	}
 }
 
-// step runs the periodic idle check. TCP keepalives are not enough, because the kernel acknowledges
+// checkIdle runs the periodic idle check. TCP keepalives are not enough, because the kernel acknowledges
 // them even if the process is frozen.
-func (c *conn) step() {
+func (c *conn) checkIdle() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	cfg := &c.network.cfg
-	c.silent++
-	c.overhead = 0
+	c.idleCheckCount++
+	c.controlFrameCost = 0
 	switch {
 	case c.err != nil:
-		if c.silent >= lingerSteps {
+		if c.idleCheckCount >= lingerIdleChecks {
 			_ = c.socket.Close()
 		}
-	case c.socket.heard.Swap(false):
-		c.silent = 0
-	case time.Duration(c.silent)*cfg.step() >= cfg.IdleTimeout:
+	case c.socket.hasRecentRead.Swap(false):
+		c.idleCheckCount = 0
+	case time.Duration(c.idleCheckCount)*cfg.idleCheckInterval() >= cfg.IdleTimeout:
 		testprobe.Reached(testprobe.TCPIdleTimeoutExpired)
-		c.lose(errSilent)
-	case c.silent >= 2:
-		c.send(header{kind: kindPing}, nil)
+		c.dropWithError(errPeerUnresponsive)
+	case c.idleCheckCount >= 2:
+		c.sendFrame(frameHeader{kind: framePing}, nil)
 	}
 }

@@ -18,92 +18,92 @@ import (
 	"lockstep/transport"
 )
 
-// wire is an accepted connection for which the test acts as the client, reading and writing raw frames
+// testConn is an accepted connection for which the test acts as the client, reading and writing raw frames
 // over an unbuffered pipe.
-type wire struct {
+type testConn struct {
 	*conn
-	t   *testing.T
-	far net.Conn
-	in  frames
+	t            *testing.T
+	clientPipe   net.Conn
+	clientReader frameReader
 }
 
-// newWire creates a wire and waits for its hello frame. It must run in a synctest bubble.
-func newWire(t *testing.T) *wire {
+// newTestConn waits for the hello frame. It must run in a synctest bubble.
+func newTestConn(t *testing.T) *testConn {
 	t.Helper()
 	n, err := New(DefaultConfig(), Deps{Clock: clockwork.NewRealClock()})
 	require.NoError(t, err)
 	t.Cleanup(func() { n.Close() })
 	near, far := net.Pipe()
 	s := newSocket(near)
-	c := n.newConn(new(listener), s, Secured{ReadWriter: s, Peer: transport.Peer{Principal: "alice"}})
-	w := &wire{conn: c, t: t, far: far, in: frames{from: far}}
-	c.greet()
-	require.NoError(t, n.start(c))
-	require.Equal(t, header{kindHello, wholeConn, clientWindow}, w.next())
-	require.Equal(t, header{kindCredit, wholeConn, maxAnnounced}, w.next())
-	w.sendHeaders(header{kindHello, wholeConn, maxCredit}, header{kindCredit, wholeConn, 100})
+	c := n.newConn(new(listener), s, HandshakeResult{ReadWriter: s, Peer: transport.Peer{Principal: "alice"}})
+	w := &testConn{conn: c, t: t, clientPipe: far, clientReader: frameReader{src: far}}
+	c.sendHello()
+	require.NoError(t, n.startConn(c))
+	require.Equal(t, frameHeader{frameHello, connStreamID, initialClientWindow}, w.readHeader())
+	require.Equal(t, frameHeader{frameCredit, connStreamID, maxUnacceptedStreams}, w.readHeader())
+	w.sendHeaders(frameHeader{frameHello, connStreamID, maxCredit}, frameHeader{frameCredit, connStreamID, 100})
 	return w
 }
 
-func encode(headers ...header) (b []byte) {
+func encodeFrames(headers ...frameHeader) (b []byte) {
 	for _, h := range headers {
 		b = h.appendTo(b)
-		if h.kind == kindData {
+		if h.kind == frameData {
 			b = append(b, make([]byte, h.value)...)
 		}
 	}
 	return b
 }
 
-func (w *wire) sendHeaders(headers ...header) {
-	_, _ = w.far.Write(encode(headers...))
+func (w *testConn) sendHeaders(headers ...frameHeader) {
+	_, _ = w.clientPipe.Write(encodeFrames(headers...))
 	synctest.Wait()
 }
 
-func (w *wire) next() header {
-	h, _, err := w.in.next()
+func (w *testConn) readHeader() frameHeader {
+	h, _, err := w.clientReader.readFrame()
 	require.NoError(w.t, err)
 	synctest.Wait()
 	return h
 }
 
-func (w *wire) open(purpose transport.Purpose) *stream {
+func (w *testConn) mustOpenStream(purpose transport.StreamPurpose) *stream {
 	s, err := w.OpenStream(w.t.Context(), purpose)
 	require.NoError(w.t, err)
 	return s.(*stream)
 }
 
-func opening(n int) (headers []header) {
+func openFrames(n int) (headers []frameHeader) {
 	for i := range uint32(n) {
-		headers = append(headers, header{kindOpen, 2*i + 1, 1})
+		headers = append(headers, frameHeader{frameOpen, 2*i + 1, 1})
 	}
 	return headers
 }
 
-var violations = map[string][]header{
-	"a second hello":        {{kindHello, wholeConn, 1}},
-	"an unknown kind":       {{200, wholeConn, 0}},
-	"a stream of the node":  {{kindOpen, 2, 1}},
-	"a stream twice":        {{kindOpen, 1, 1}, {kindOpen, 1, 1}},
-	"a long purpose":        {{kindOpen, 1, 256}},
-	"too many streams":      opening(maxAnnounced + 1),
-	"beyond the window":     {{kindOpen, 1, 1}, {kindData, 1, clientWindow}, {kindData, 1, 1}},
-	"data after the end":    {{kindOpen, 1, 1}, {kindEnd, 1, 0}, {kindData, 1, 1}},
-	"a long frame":          {{kindData, 7, maxPayload + 1}},
-	"a long reason":         {{kindClose, wholeConn, transport.MaxCloseReason + 1}},
-	"credit that overflows": {{kindOpen, 1, 1}, {kindCredit, 1, 1}},
-	"a ping on a stream":    {{kindOpen, 1, 1}, {kindPing, 1, 0}},
+var protocolViolations = map[string][]frameHeader{
+	"a second hello":        {{frameHello, connStreamID, 1}},
+	"an unknown kind":       {{200, connStreamID, 0}},
+	"a stream of the node":  {{frameOpen, 2, 1}},
+	"a stream twice":        {{frameOpen, 1, 1}, {frameOpen, 1, 1}},
+	"a long purpose":        {{frameOpen, 1, 256}},
+	"too many streams":      openFrames(maxUnacceptedStreams + 1),
+	"beyond the window":     {{frameOpen, 1, 1}, {frameData, 1, initialClientWindow}, {frameData, 1, 1}},
+	"data after the end":    {{frameOpen, 1, 1}, {frameEnd, 1, 0}, {frameData, 1, 1}},
+	"a long frame":          {{frameData, 7, maxPayload + 1}},
+	"a long reason":         {{frameClose, connStreamID, transport.MaxCloseReason + 1}},
+	"credit that overflows": {{frameOpen, 1, 1}, {frameCredit, 1, 1}},
+	"a ping on a stream":    {{frameOpen, 1, 1}, {framePing, 1, 0}},
 	"streams that are reset before they are accepted": slices.Repeat(
-		[]header{{kindOpen, 1, 1}, {kindEnd, 1, 0}, {kindReset, 1, 0}}, maxAnnounced+1),
+		[]frameHeader{{frameOpen, 1, 1}, {frameEnd, 1, 0}, {frameReset, 1, 0}}, maxUnacceptedStreams+1),
 }
 
-func TestViolationsEndTheConnection(t *testing.T) {
-	for name, headers := range violations {
+func TestProtocolViolationsCloseTheConnection(t *testing.T) {
+	for name, headers := range protocolViolations {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWire(t)
+				w := newTestConn(t)
 				w.sendHeaders(headers...)
-				require.ErrorIs(t, context.Cause(w.ctx), transport.ErrLost)
+				require.ErrorIs(t, context.Cause(w.ctx), transport.ErrConnLost)
 				require.ErrorContains(t, context.Cause(w.ctx), "invalid frame")
 			})
 		})
@@ -112,13 +112,13 @@ func TestViolationsEndTheConnection(t *testing.T) {
 
 // For any input, all calls return and all resources are released once the client disconnects.
 func FuzzFrames(f *testing.F) {
-	for _, headers := range violations {
-		f.Add(encode(headers...))
+	for _, headers := range protocolViolations {
+		f.Add(encodeFrames(headers...))
 	}
-	f.Add(encode(header{kindOpen, 1, 1}, header{kindBlocked, 1, 0}, header{kindData, 1, clientWindow}, header{kindEnd, 1, 0}))
+	f.Add(encodeFrames(frameHeader{frameOpen, 1, 1}, frameHeader{frameBlocked, 1, 0}, frameHeader{frameData, 1, initialClientWindow}, frameHeader{frameEnd, 1, 0}))
 	f.Fuzz(func(t *testing.T, input []byte) {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWire(t)
+			w := newTestConn(t)
 			go func() {
 				for s, err := w.AcceptStream(w.ctx); err == nil; s, err = w.AcceptStream(w.ctx) {
 					go func() {
@@ -128,34 +128,34 @@ func FuzzFrames(f *testing.F) {
 				}
 			}()
 			for part := range slices.Chunk(input, 64) {
-				_, _ = w.far.Write(part)
+				_, _ = w.clientPipe.Write(part)
 				synctest.Wait()
 			}
-			w.far.Close()
+			w.clientPipe.Close()
 			synctest.Wait()
 			require.Error(t, w.ctx.Err())
 			require.NotErrorIs(t, context.Cause(w.ctx), io.EOF)
 			require.Empty(t, w.streams)
-			require.Zero(t, w.theirs)
-			require.Zero(t, w.network.growth.All)
-			require.Empty(t, w.network.all())
+			require.Zero(t, w.peerStreamCount)
+			require.Zero(t, w.network.windowLimiter.All)
+			require.Empty(t, w.network.listConns())
 		})
 	})
 }
 
-func TestHeartbeatsPassLargeResponses(t *testing.T) {
+func TestHeartbeatsOvertakeLargeResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWire(t)
+		w := newTestConn(t)
 		const large = 10
 		for range large {
-			go w.open(transport.PurposeBulk).Write(make([]byte, 1<<20))
+			go w.mustOpenStream(transport.PurposeBulk).Write(make([]byte, 1<<20))
 			synctest.Wait()
 		}
-		framesBefore := func(purpose transport.Purpose) (n int) {
-			s := w.open(purpose)
+		framesBefore := func(purpose transport.StreamPurpose) (n int) {
+			s := w.mustOpenStream(purpose)
 			go s.Write([]byte("!"))
 			synctest.Wait()
-			for h := w.next(); h.stream != s.id; h = w.next() {
+			for h := w.readHeader(); h.streamID != s.id; h = w.readHeader() {
 				if h.value == maxPayload {
 					n++
 				}
@@ -167,12 +167,12 @@ func TestHeartbeatsPassLargeResponses(t *testing.T) {
 	})
 }
 
-func TestStalledSocketDelaysNoDeadline(t *testing.T) {
+func TestWriteDeadlineFiresOnStalledSocket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWire(t)
-		go w.open(transport.PurposeBulk).Write(make([]byte, 1<<20))
+		w := newTestConn(t)
+		go w.mustOpenStream(transport.PurposeBulk).Write(make([]byte, 1<<20))
 		synctest.Wait()
-		s, deadline := w.open(transport.PurposeOps), w.network.deps.Clock.Now().Add(time.Millisecond)
+		s, deadline := w.mustOpenStream(transport.PurposeOps), w.network.deps.Clock.Now().Add(time.Millisecond)
 		require.NoError(t, s.SetWriteDeadline(deadline))
 		_, err := s.Write([]byte("!"))
 		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
@@ -183,58 +183,58 @@ func TestStalledSocketDelaysNoDeadline(t *testing.T) {
 
 func TestNonReadingClientIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWire(t)
-		for range clientBacklog / headerSize {
-			w.sendHeaders(header{kindOpen, 1, 1})
+		w := newTestConn(t)
+		for range maxClientBacklog / headerSize {
+			w.sendHeaders(frameHeader{frameOpen, 1, 1})
 			if s, err := w.AcceptStream(t.Context()); err == nil {
 				s.Reset()
 			}
 		}
-		require.ErrorIs(t, context.Cause(w.ctx), errNotReading)
+		require.ErrorIs(t, context.Cause(w.ctx), errPeerNotReading)
 	})
 }
 
-func TestWindowsGrowWithinTheShareOfAPrincipal(t *testing.T) {
+func TestWindowGrowthIsLimitedPerPrincipal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWire(t)
+		w := newTestConn(t)
 		creditAfterAWindow := func(id uint32) uint32 {
-			w.sendHeaders(header{kindOpen, id, 1}, header{kindData, id, clientWindow}, header{kindBlocked, id, 0})
+			w.sendHeaders(frameHeader{frameOpen, id, 1}, frameHeader{frameData, id, initialClientWindow}, frameHeader{frameBlocked, id, 0})
 			s, err := w.AcceptStream(t.Context())
 			require.NoError(t, err)
-			_, err = s.Read(make([]byte, clientWindow))
+			_, err = s.Read(make([]byte, initialClientWindow))
 			require.NoError(t, err)
-			return w.next().value
+			return w.readHeader().value
 		}
-		require.EqualValues(t, growthFactor*clientWindow, creditAfterAWindow(1))
-		w.network.growth.Add("alice", maxGrowth)
-		require.EqualValues(t, clientWindow, creditAfterAWindow(3))
-		require.True(t, w.network.growth.change("bob", maxGrowth/4))
+		require.EqualValues(t, windowGrowthFactor*initialClientWindow, creditAfterAWindow(1))
+		w.network.windowLimiter.Add("alice", maxWindowGrowth)
+		require.EqualValues(t, initialClientWindow, creditAfterAWindow(3))
+		require.True(t, w.network.windowLimiter.tryAdd("bob", maxWindowGrowth/4))
 	})
 }
 
-func TestOnlyASilentPeerIsPinged(t *testing.T) {
+func TestOnlyIdlePeersArePinged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWire(t)
+		w := newTestConn(t)
 		clock, cfg := w.network.deps.Clock, w.network.cfg
 		for range 10 {
 			clock.Sleep(cfg.KeepAlive - time.Millisecond)
-			w.sendHeaders(header{kind: kindPong})
+			w.sendHeaders(frameHeader{kind: framePong})
 		}
-		require.Zero(t, w.socket.backlog())
-		heard := clock.Now()
-		require.Equal(t, kindPing, w.next().kind)
+		require.Zero(t, w.socket.writeBacklog())
+		lastContact := clock.Now()
+		require.Equal(t, framePing, w.readHeader().kind)
 		<-w.ctx.Done()
-		require.ErrorIs(t, context.Cause(w.ctx), errSilent)
-		require.WithinRange(t, clock.Now(), heard.Add(cfg.IdleTimeout), heard.Add(cfg.IdleTimeout+cfg.step()))
+		require.ErrorIs(t, context.Cause(w.ctx), errPeerUnresponsive)
+		require.WithinRange(t, clock.Now(), lastContact.Add(cfg.IdleTimeout), lastContact.Add(cfg.IdleTimeout+cfg.idleCheckInterval()))
 	})
 }
 
 func TestStreamIDsWrapAround(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWire(t)
-		require.EqualValues(t, 2, w.open(transport.PurposeOps).id)
-		w.lastID = 1<<32 - 2
-		require.EqualValues(t, 4, w.open(transport.PurposeOps).id)
+		w := newTestConn(t)
+		require.EqualValues(t, 2, w.mustOpenStream(transport.PurposeOps).id)
+		w.lastStreamID = 1<<32 - 2
+		require.EqualValues(t, 4, w.mustOpenStream(transport.PurposeOps).id)
 	})
 }
 
@@ -255,11 +255,11 @@ func TestConfig_Validate(t *testing.T) {
 	}
 }
 
-func TestEagerFramesKeepTheirOrderAndNeverBlock(t *testing.T) {
+func TestTrySendKeepsOrderAndNeverBlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWire(t)
-		s := w.open(transport.PurposeOps)
-		s.credit.left = 100
+		w := newTestConn(t)
+		s := w.mustOpenStream(transport.PurposeOps)
+		s.sendCredit.remaining = 100
 		out, want := transport.NewFrameWriter(s, 1<<20), []byte(nil)
 		defer out.Fail(transport.ErrClosed)
 		for i, length := range []int{1, 200, 2} { // the second write needs more flow control credit
@@ -268,31 +268,31 @@ func TestEagerFramesKeepTheirOrderAndNeverBlock(t *testing.T) {
 			require.NoError(t, out.TrySendMessage(m))
 			want, _ = transport.AppendMessage(want, m)
 			if i == 0 {
-				require.Equal(t, 100-len(want), s.credit.left, "no other goroutine writes it")
-				require.Equal(t, []kind{kindOpen, kindData}, []kind{w.next().kind, w.next().kind})
+				require.Equal(t, 100-len(want), s.sendCredit.remaining, "no other goroutine writes it")
+				require.Equal(t, []frameKind{frameOpen, frameData}, []frameKind{w.readHeader().kind, w.readHeader().kind})
 			}
 		}
-		require.Equal(t, header{kindData, s.id, 93}, w.next())
-		require.Equal(t, kindBlocked, w.next().kind)
-		w.sendHeaders(header{kindCredit, s.id, 1000})
-		require.EqualValues(t, len(want)-100, w.next().value+w.next().value)
+		require.Equal(t, frameHeader{frameData, s.id, 93}, w.readHeader())
+		require.Equal(t, frameBlocked, w.readHeader().kind)
+		w.sendHeaders(frameHeader{frameCredit, s.id, 1000})
+		require.EqualValues(t, len(want)-100, w.readHeader().value+w.readHeader().value)
 	})
 }
 
 func TestSecondResetDoesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWire(t)
-		before := w.streamCredit.left
-		s := w.open(transport.PurposeOps)
+		w := newTestConn(t)
+		before := w.streamCredit.remaining
+		s := w.mustOpenStream(transport.PurposeOps)
 		s.Reset()
 		s.Reset()
-		require.Equal(t, before, w.streamCredit.left, "the peer ends a connection that opens more streams than it has offered")
+		require.Equal(t, before, w.streamCredit.remaining, "the peer ends a connection that opens more streams than it has offered")
 	})
 }
 
 func TestCloseWakesAcceptStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWire(t)
+		w := newTestConn(t)
 		go func() {
 			synctest.Wait()
 			w.Close("enough")

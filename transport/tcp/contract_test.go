@@ -20,82 +20,82 @@ import (
 
 func TestContract(t *testing.T) {
 	home := certstest.New(t)
-	node, client := home.Node(t, transporttest.ServerNode), home.Client(t, transporttest.ClientPrincipal)
-	limited := certstest.New(t).Node(t, "mallory")
+	node, client := home.NodeCredentials(t, transporttest.ServerNode), home.ClientCredentials(t, transporttest.ClientPrincipal)
+	untrusted := certstest.New(t).NodeCredentials(t, "mallory")
 
 	transporttest.Run(t, func(t *testing.T, settings transporttest.Settings) transporttest.Fixture {
 		cfg := tcp.DefaultConfig()
 		// In tests that do not wait for timeouts, a slow machine must not look like a dead peer.
 		cfg.IdleTimeout, cfg.HandshakeTimeout = time.Minute, time.Minute
 		cfg.MaxStreams = cmp.Or(settings.MaxStreams, cfg.MaxStreams)
-		var dialing tcp.Sockets = tcp.System{}
-		r := new(relay)
-		if settings.Faults {
+		var dialing tcp.SocketProvider = tcp.SystemSockets{}
+		r := new(faultyDialer)
+		if settings.InjectsFaults {
 			t.Parallel()
 			cfg.KeepAlive, cfg.IdleTimeout, cfg.HandshakeTimeout = 200*time.Millisecond, 1200*time.Millisecond, 1200*time.Millisecond
 			dialing = r
 		}
-		t.Cleanup(r.holding(false, false))
+		t.Cleanup(r.setBlockedFunc(false, false))
 		return transporttest.Fixture{
-			Server:           newNetwork(t, cfg, tcp.System{}, node),
-			Client:           newNetwork(t, cfg, dialing, client),
-			Untrusted:        newNetwork(t, cfg, tcp.System{}, limited),
-			ServerAddress:    "127.0.0.1:0",
-			UntrustedAddress: "127.0.0.1:0",
-			Nowhere:          "127.0.0.1:1",
-			BadAddress:       "elsewhere",
-			Clock:            clockwork.NewRealClock(),
-			Elapse:           func() {},
-			Silence:          r.holding(true, true),
-			Resume:           r.holding(false, false),
-			Mute:             r.holding(true, false),
-			Unmute:           r.holding(false, false),
-			Pause:            r.holding(true, true),
-			Unpause:          r.holding(false, false),
+			Server:             newNetwork(t, cfg, tcp.SystemSockets{}, node),
+			Client:             newNetwork(t, cfg, dialing, client),
+			Untrusted:          newNetwork(t, cfg, tcp.SystemSockets{}, untrusted),
+			ServerAddress:      "127.0.0.1:0",
+			UntrustedAddress:   "127.0.0.1:0",
+			UnreachableAddress: "127.0.0.1:1",
+			BadAddress:         "elsewhere",
+			Clock:              clockwork.NewRealClock(),
+			AdvanceClock:       func() {},
+			Partition:          r.setBlockedFunc(true, true),
+			Heal:               r.setBlockedFunc(false, false),
+			PartitionOneWay:    r.setBlockedFunc(true, false),
+			HealOneWay:         r.setBlockedFunc(false, false),
+			PauseServer:        r.setBlockedFunc(true, true),
+			ResumeServer:       r.setBlockedFunc(false, false),
 		}
 	})
 }
 
-// relay dials through a pipe that can hold bytes back in either direction. Its sockets have no TryWrite.
-type relay struct {
-	tcp.System
-	up, down valve
+// faultyDialer dials through a pipe that can hold bytes back in either direction. Its sockets have no TryWrite.
+type faultyDialer struct {
+	tcp.SystemSockets
+	upstream, downstream blockablePipe
 }
 
-func (r *relay) holding(up, down bool) func() {
+func (r *faultyDialer) setBlockedFunc(up, down bool) func() {
 	return func() {
-		r.up.set(up)
-		r.down.set(down)
+		r.upstream.setBlocked(up)
+		r.downstream.setBlocked(down)
 	}
 }
 
-func (r *relay) Dial(ctx context.Context, address string) (net.Conn, error) {
-	far, err := r.System.Dial(ctx, address)
+func (r *faultyDialer) Dial(ctx context.Context, address string) (net.Conn, error) {
+	far, err := r.SystemSockets.Dial(ctx, address)
 	if err != nil {
 		return nil, err
 	}
-	own, near := net.Pipe()
-	go r.up.pump(far, near)
-	go r.down.pump(near, far)
-	return own, nil
+	dialed, near := net.Pipe()
+	go r.upstream.forward(far, near)
+	go r.downstream.forward(near, far)
+	return dialed, nil
 }
 
-type valve struct {
+type blockablePipe struct {
 	sync.RWMutex
-	shut bool
+	isBlocked bool
 }
 
-func (v *valve) set(shut bool) {
+func (v *blockablePipe) setBlocked(blocked bool) {
 	switch {
-	case shut && !v.shut:
+	case blocked && !v.isBlocked:
 		v.Lock()
-	case !shut && v.shut:
+	case !blocked && v.isBlocked:
 		v.Unlock()
 	}
-	v.shut = shut
+	v.isBlocked = blocked
 }
 
-func (v *valve) pump(to, from net.Conn) {
+func (v *blockablePipe) forward(to, from net.Conn) {
 	defer to.Close()
 	for buffer := make([]byte, 4096); ; {
 		n, err := from.Read(buffer)
@@ -108,10 +108,10 @@ func (v *valve) pump(to, from net.Conn) {
 	}
 }
 
-func newNetwork(tb testing.TB, cfg tcp.Config, sockets tcp.Sockets, own *certs.Credentials) *tcp.Network {
+func newNetwork(tb testing.TB, cfg tcp.Config, sockets tcp.SocketProvider, creds *certs.Credentials) *tcp.Network {
 	tb.Helper()
 	n, err := tcp.New(cfg, tcp.Deps{
-		Sockets: sockets, Security: tcp.TLS(authn.Fixed(own)), Clock: clockwork.NewRealClock(), Resolver: net.DefaultResolver,
+		Sockets: sockets, Handshaker: tcp.NewTLSHandshaker(authn.NewStatic(creds)), Clock: clockwork.NewRealClock(), Resolver: net.DefaultResolver,
 	})
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, n.Close()) })

@@ -7,97 +7,96 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// credit tracks how many more bytes this side may send, or how many more streams it may open. It is
+// flowCredit tracks how many more bytes this side may send, or how many more streams it may open. It is
 // guarded by conn.mu.
-type credit struct {
-	left int
-	// asked is set once a kindBlocked frame has been sent to request more credit.
-	asked bool
+type flowCredit struct {
+	remaining int
+	// blockedSent is set once a frameBlocked frame has been sent to request more credit.
+	blockedSent bool
 }
 
-func (c *credit) add(h header) error {
-	if int(h.value) > maxCredit-c.left {
-		return h.violates("too much credit")
+func (c *flowCredit) add(h frameHeader) error {
+	if int(h.value) > maxCredit-c.remaining {
+		return h.protocolError("too much credit")
 	}
-	c.left, c.asked = c.left+int(h.value), false
+	c.remaining, c.blockedSent = c.remaining+int(h.value), false
 	return nil
 }
 
-// has reports whether any flow control credit is left. If not, it asks the peer for more.
-func (c *conn) has(credit *credit, stream uint32) bool {
-	if credit.left == 0 && !credit.asked {
+func (c *conn) hasOrRequestCredit(credit *flowCredit, stream uint32) bool {
+	if credit.remaining == 0 && !credit.blockedSent {
 		testprobe.Reached(testprobe.TCPBlockedByFlowControl)
-		credit.asked = true
-		c.send(header{kind: kindBlocked, stream: stream}, nil)
+		credit.blockedSent = true
+		c.sendFrame(frameHeader{kind: frameBlocked, streamID: stream}, nil)
 	}
-	return credit.left > 0
+	return credit.remaining > 0
 }
 
-// offerStreams grants the peer more stream credit if it is running low and the limits allow.
-func (c *conn) offerStreams() {
-	available := c.network.cfg.MaxStreams - max(c.theirs, len(c.announced)) // a stream can close before it is accepted
+// grantStreamCredit grants the peer more stream credit if it is running low and the limits allow.
+func (c *conn) grantStreamCredit() {
+	available := c.network.cfg.MaxStreams - max(c.peerStreamCount, len(c.acceptQueue)) // a stream can close before it is accepted
 	if c.isClient() {
-		available = min(available, maxAnnounced-len(c.announced))
+		available = min(available, maxUnacceptedStreams-len(c.acceptQueue))
 	}
-	if more := available - c.offered; more > 0 && (c.wanted || more >= c.offered) {
-		c.offered, c.wanted = available, false
-		c.send(header{kindCredit, wholeConn, uint32(more)}, nil)
+	if more := available - c.peerStreamCredit; more > 0 && (c.isPeerBlocked || more >= c.peerStreamCredit) {
+		c.peerStreamCredit, c.isPeerBlocked = available, false
+		c.sendFrame(frameHeader{frameCredit, connStreamID, uint32(more)}, nil)
 	}
 }
 
-// firstWindow returns how many bytes the peer may send on a new stream.
-func (c *conn) firstWindow() int {
+// initialWindow returns how many bytes the peer may send on a new stream.
+func (c *conn) initialWindow() int {
 	if c.isClient() {
-		return min(clientWindow, c.network.cfg.StreamWindow)
+		return min(initialClientWindow, c.network.cfg.StreamWindow)
 	}
 	return c.network.cfg.StreamWindow
 }
 
-// offerBytes grants the peer more flow control credit once half of the receive window has been read.
-func (s *stream) offerBytes() {
+// grantByteCredit grants the peer more flow control credit once half of the receive window has been read.
+func (s *stream) grantByteCredit() {
 	c := s.conn
-	read := s.window - s.allowed - s.unread.Len()
-	if 2*read < s.window || s.peerEnded || s.reset != nil || s.over {
+	read := s.recvWindow - s.recvCredit - s.recvBuf.Len()
+	if 2*read < s.recvWindow || s.endReceived || s.resetErr != nil || s.isReleased {
 		return
 	}
 	// For small requests, piggyback the credit on the next response to save a packet.
-	urgent := s.starved || s.window > clientWindow || len(c.noted) > keptBuffer
-	if s.starved {
-		read += s.grow()
+	urgent := s.isPeerBlocked || s.recvWindow > initialClientWindow || len(c.bufferedFrames) > maxRetainedBuffer
+	if s.isPeerBlocked {
+		read += s.growWindow()
 	}
-	s.allowed, s.starved = s.allowed+read, false
-	c.note(header{kindCredit, s.id, uint32(read)})
+	s.recvCredit, s.isPeerBlocked = s.recvCredit+read, false
+	c.bufferFrame(frameHeader{frameCredit, s.id, uint32(read)})
 	if urgent {
 		c.flush(nil)
 	}
 }
 
-// grow enlarges the window if the limits allow, and returns the increase.
-func (s *stream) grow() int {
+// growWindow enlarges the window if the limits allow, and returns the increase.
+func (s *stream) growWindow() int {
 	c, limit := s.conn, s.conn.network.cfg.MaxStreamWindow
 	if c.isClient() {
 		limit = c.network.cfg.StreamWindow
 	}
-	more := int(min(growthFactor*int64(s.window), int64(limit))) - s.window
-	if c.isClient() && !c.network.growth.change(c.peer.Principal, more) {
+	more := int(min(windowGrowthFactor*int64(s.recvWindow), int64(limit))) - s.recvWindow
+	if c.isClient() && !c.network.windowLimiter.tryAdd(c.peer.Principal, more) {
 		return 0
 	}
-	s.window += more
+	s.recvWindow += more
 	return more
 }
 
-// growth limits each principal's total window growth, so that a client cannot exhaust memory with unread data.
-type growth struct {
+// windowLimiter limits each principal's total window growth, so that a client cannot exhaust memory with unread data.
+type windowLimiter struct {
 	mu sync.Mutex
 	ratelimit.Tally[string]
 }
 
-// change adds n bytes to the principal's total, or returns false if that would exceed the limit. n may
+// tryAdd adds n bytes to the principal's total, or returns false if that would exceed the limit. n may
 // be negative.
-func (g *growth) change(principal string, n int) bool {
+func (g *windowLimiter) tryAdd(principal string, n int) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if n > 0 && !g.Fits(principal, int64(n), maxGrowth) {
+	if n > 0 && !g.Fits(principal, int64(n), maxWindowGrowth) {
 		return false
 	}
 	g.Add(principal, int64(n))

@@ -15,78 +15,78 @@ import (
 const (
 	// gatewayWriteTimeout is how long a gateway client may take to read one TLS record.
 	gatewayWriteTimeout = 30 * time.Second
-	// gatewayPadding is the padding that a gateway client may add to each TLS record, in bytes. For
+	// maxGatewayRecordPadding is the padding that a gateway client may add to each TLS record, in bytes. For
 	// example, Java clients add 16 bytes.
-	gatewayPadding = 512
+	maxGatewayRecordPadding = 512
 	// gatewayKeepAlive is the TCP keepalive interval. The connection is dropped after three missed probes.
 	gatewayKeepAlive = 3 * time.Second
 )
 
-// speaksHTTP reports whether to treat a client as HTTP. That is the default, since many HTTP clients
+// isHTTPClient reports whether to treat a client as HTTP. That is the default, since many HTTP clients
 // do not use ALPN.
-func speaksHTTP(hello *tls.ClientHelloInfo) bool {
+func isHTTPClient(hello *tls.ClientHelloInfo) bool {
 	return !slices.ContainsFunc(hello.SupportedProtos, func(name string) bool { return strings.HasPrefix(name, "lockstep") })
 }
 
-// gatewayConfig returns a copy of cfg that negotiates the given protocols and makes client
+// gatewayTLSConfig returns a copy of cfg that negotiates the given protocols and makes client
 // certificates optional.
-func gatewayConfig(cfg *tls.Config, protocols ...string) *tls.Config {
+func gatewayTLSConfig(cfg *tls.Config, protocols ...string) *tls.Config {
 	cfg = cfg.Clone()
 	cfg.NextProtos, cfg.ClientAuth = protocols, tls.RequestClientCert
 	return cfg
 }
 
-// gatewayConn prepares an established TLS connection for use in an authn.GatewayConn.
-func gatewayConn(conn *tls.Conn, below *limitedConn) net.Conn {
-	if s, is := below.Conn.(*socket); is {
-		below.Conn = blocking{s} // the write queue is empty once the handshake completes
-		keepAlive(s)
+// newGatewayTLSConn prepares an established TLS connection for use in an authn.GatewayConn.
+func newGatewayTLSConn(conn *tls.Conn, underlying *limitedConn) net.Conn {
+	if s, ok := underlying.Conn.(*socket); ok {
+		underlying.Conn = blockingSocket{s} // the write queue is empty once the handshake completes
+		enableKeepAlive(s)
 	}
-	below.left = maxHandshake
-	return decrypted{conn, renewing{conn, below}}
+	underlying.remainingBytes = maxHandshakeBytes
+	return gatewayTLSConn{conn, budgetedTLSConn{conn, underlying}}
 }
 
-func keepAlive(s *socket) {
-	if k, can := s.Conn.(interface {
+func enableKeepAlive(s *socket) {
+	if k, ok := s.Conn.(interface {
 		SetKeepAliveConfig(net.KeepAliveConfig) error
-	}); can {
+	}); ok {
 		_ = k.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 2 * gatewayKeepAlive, Interval: gatewayKeepAlive, Count: 3})
 	}
 }
 
-// decrypted hides the *tls.Conn type from the gateway and limits TLS protocol overhead.
-type decrypted struct {
+// gatewayTLSConn hides the *tls.Conn type from the gateway and limits TLS protocol overhead.
+type gatewayTLSConn struct {
 	net.Conn
-	reader renewing
+	reader budgetedTLSConn
 }
 
-// Keep implements authn.Keeper.
-func (d decrypted) Keep() {
-	if below, is := d.reader.below.Conn.(authn.Keeper); is {
-		below.Keep()
+// PreventEviction implements authn.EvictableConn.
+func (d gatewayTLSConn) PreventEviction() {
+	if underlying, ok := d.reader.underlying.Conn.(authn.EvictableConn); ok {
+		underlying.PreventEviction()
 	}
 }
 
-// HasSpareCapacity implements authn.SlowConn.
-func (d decrypted) HasSpareCapacity() bool {
-	below, is := d.reader.below.Conn.(authn.SlowConn)
-	return is && below.HasSpareCapacity()
+// HasSpareCapacity implements authn.ExtendableConn.
+func (d gatewayTLSConn) HasSpareCapacity() bool {
+	underlying, ok := d.reader.underlying.Conn.(authn.ExtendableConn)
+	return ok && underlying.HasSpareCapacity()
 }
 
-func (d decrypted) Read(p []byte) (int, error) {
+func (d gatewayTLSConn) Read(p []byte) (int, error) {
 	n, err := d.reader.Read(p)
 	if n > 0 {
-		d.reader.below.left += gatewayPadding
+		d.reader.underlying.remainingBytes += maxGatewayRecordPadding
 	}
 	return n, err
 }
 
-// blocking is a socket whose Write waits for the peer, as net/http expects.
-type blocking struct{ *socket }
+// blockingSocket's Write waits for the peer, as net/http expects.
+type blockingSocket struct{ *socket }
 
-func (b blocking) Write(p []byte) (n int, err error) {
-	if eager, is := b.Conn.(interface{ TryWrite([]byte) (int, error) }); is {
-		n, err = eager.TryWrite(p)
+func (b blockingSocket) Write(p []byte) (n int, err error) {
+	if tryWriter, ok := b.Conn.(interface{ TryWrite([]byte) (int, error) }); ok {
+		n, err = tryWriter.TryWrite(p)
 		if n == len(p) || err != nil {
 			return n, err
 		}
@@ -96,9 +96,9 @@ func (b blocking) Write(p []byte) (n int, err error) {
 	return n + rest, err
 }
 
-// pointToTLS sends an HTTP error if the handshake failed because the client used plain HTTP.
-func pointToTLS(socket net.Conn, failed error) {
-	if plain, is := errors.AsType[tls.RecordHeaderError](failed); is && plain.RecordHeader[0] >= 'A' && plain.RecordHeader[0] <= 'Z' {
+// rejectPlainHTTP sends an HTTP error if the handshake failed because the client used plain HTTP.
+func rejectPlainHTTP(socket net.Conn, handshakeErr error) {
+	if plain, ok := errors.AsType[tls.RecordHeaderError](handshakeErr); ok && plain.RecordHeader[0] >= 'A' && plain.RecordHeader[0] <= 'Z' {
 		_, _ = io.WriteString(socket, "HTTP/1.0 400 Bad Request\r\nLockstep-Reason: invalid\r\nContent-Type: application/json\r\n\r\n"+
 			`{"code":"invalid_argument","message":"this port requires TLS: use https://"}`+"\n")
 	}

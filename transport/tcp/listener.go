@@ -22,14 +22,14 @@ import (
 // listener implements transport.Listener. It only returns a connection after authenticating the peer
 // and sending the hello frame.
 type listener struct {
-	network *Network
-	socket  net.Listener
-	ctx     context.Context
-	stop    context.CancelFunc
+	network     *Network
+	netListener net.Listener
+	ctx         context.Context
+	cancel      context.CancelFunc
 
-	// mu is held while a connection is added to ready, and while the listener is closed.
-	mu    sync.Mutex
-	ready chan *conn
+	// mu is held while a connection is added to acceptQueue, and while the listener is closed.
+	mu          sync.Mutex
+	acceptQueue chan *conn
 }
 
 var _ transport.Listener = (*listener)(nil)
@@ -48,28 +48,28 @@ func (n *Network) Listen(address string) (transport.Listener, error) {
 	case err != nil:
 		return nil, fmt.Errorf("transport: listen on %s: %w", address, err)
 	}
-	l := &listener{network: n, socket: socket, ready: make(chan *conn, n.cfg.Backlog)}
-	l.ctx, l.stop = context.WithCancel(context.Background())
+	l := &listener{network: n, netListener: socket, acceptQueue: make(chan *conn, n.cfg.Backlog)}
+	l.ctx, l.cancel = context.WithCancel(context.Background())
 	n.listeners = append(n.listeners, l)
-	go l.run()
+	go l.acceptLoop()
 	return l, nil
 }
 
 // Accept implements transport.Listener.
 func (l *listener) Accept(ctx context.Context) (transport.Conn, error) {
-	return accept.Next(ctx, l.ctx, l, l.ready)
+	return accept.NextConn(ctx, l.ctx, l, l.acceptQueue)
 }
 
 // Addr implements transport.Listener.
-func (l *listener) Addr() string { return l.socket.Addr().String() }
+func (l *listener) Addr() string { return l.netListener.Addr().String() }
 
 // Close implements transport.Listener.
 func (l *listener) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.stop()
+	l.cancel()
 	n := l.network
-	for _, c := range n.all() {
+	for _, c := range n.listConns() {
 		if c.listener == l {
 			_ = c.Close("listener closed")
 		}
@@ -77,22 +77,22 @@ func (l *listener) Close() error {
 	n.mu.Lock()
 	n.listeners = slices.DeleteFunc(n.listeners, func(other *listener) bool { return other == l })
 	n.mu.Unlock()
-	if err := l.socket.Close(); !errors.Is(err, net.ErrClosed) {
+	if err := l.netListener.Close(); !errors.Is(err, net.ErrClosed) {
 		return err
 	}
 	return nil
 }
 
-// run accepts sockets until the listener is closed.
-func (l *listener) run() {
-	defer l.stop()
-	for raw := range arriving(l.ctx, l.socket, l.network.deps.Clock) {
-		go l.admit(l.network.accepted.socket(raw))
+// acceptLoop accepts sockets until the listener is closed.
+func (l *listener) acceptLoop() {
+	defer l.cancel()
+	for raw := range acceptedConns(l.ctx, l.netListener, l.network.deps.Clock) {
+		go l.admitSocket(l.network.socketLimiter.registerSocket(raw))
 	}
 }
 
-// arriving yields accepted connections until the listener is closed or ctx is canceled.
-func arriving(ctx context.Context, from net.Listener, clock clockwork.Clock) iter.Seq[net.Conn] {
+// acceptedConns yields accepted connections until the listener is closed or ctx is canceled.
+func acceptedConns(ctx context.Context, from net.Listener, clock clockwork.Clock) iter.Seq[net.Conn] {
 	return func(yield func(net.Conn) bool) {
 		for more := true; more && ctx.Err() == nil; {
 			switch raw, err := from.Accept(); {
@@ -101,7 +101,7 @@ func arriving(ctx context.Context, from net.Listener, clock clockwork.Clock) ite
 			case errors.Is(err, net.ErrClosed), errors.Is(err, syscall.EINVAL): // the socket is no longer listening
 				return
 			default:
-				pause, cancel := clocks.WithTimeout(ctx, clock, acceptPause, err)
+				pause, cancel := clocks.WithTimeout(ctx, clock, acceptRetryDelay, err)
 				<-pause.Done()
 				cancel()
 			}
@@ -119,36 +119,36 @@ func withClientTimeout(ctx context.Context, clock clockwork.Clock, s *socket, ti
 	}
 }
 
-// admit authenticates a peer and sends the hello. The Security implementation limits concurrent handshakes.
-func (l *listener) admit(s *socket) {
+// admitSocket authenticates a peer and sends the hello. The Handshaker implementation limits concurrent handshakes.
+func (l *listener) admitSocket(s *socket) {
 	n := l.network
 	ctx, cancel := withClientTimeout(l.ctx, n.deps.Clock, s, n.cfg.HandshakeTimeout)
 	defer cancel()
-	keep := context.AfterFunc(ctx, func() { _ = s.Close() })
-	if s.readProxyHeader(n.cfg.Proxies, n.deps.Rejected) != nil {
+	stopTimeout := context.AfterFunc(ctx, func() { _ = s.Close() })
+	if s.readProxyHeader(n.cfg.Proxies, n.deps.OnBadProxyHeader) != nil {
 		return
 	}
-	secured, err := n.deps.Security.Server(ctx, s)
+	secured, err := n.deps.Handshaker.Server(ctx, s)
 	if err != nil {
 		return
 	}
-	keep()
+	stopTimeout()
 	if secured.ServeGateway != nil {
 		secured.ServeGateway()
 		return
 	}
-	n.accepted.keep(s, secured.Peer.Node != "") // may close the socket, which is then handled like a reset
+	n.socketLimiter.markAuthenticated(s, secured.Peer.Node != "") // may close the socket, which is then handled like a reset
 	c := n.newConn(l, s, secured)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.ctx.Err() != nil:
 		_ = c.Close("listener closed")
-	case len(l.ready) == cap(l.ready):
+	case len(l.acceptQueue) == cap(l.acceptQueue):
 		_ = c.Close("too many connections are waiting to be accepted")
 	default:
-		c.greet()
-		l.ready <- c
+		c.sendHello()
+		l.acceptQueue <- c
 	}
-	_ = n.start(c) // any error is reported through the connection
+	_ = n.startConn(c) // any error is reported through the connection
 }

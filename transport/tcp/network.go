@@ -20,29 +20,29 @@ import (
 	"lockstep/transport/happyeyeballs"
 )
 
-// Sockets opens TCP sockets. System is the implementation for production.
+// SocketProvider opens TCP sockets. SystemSockets is the implementation for production.
 //
 // Closing a net.Conn must unblock Read and Write, because the Network does not set deadlines. Connections may
 // optionally implement CloseWrite() error and a non-blocking TryWrite([]byte) (int, error).
-type Sockets interface {
+type SocketProvider interface {
 	Listen(address string) (net.Listener, error)
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
-// Security authenticates the peer on a new socket. TLS returns the production implementation. The
+// Handshaker authenticates the peer on a new socket. NewTLSHandshaker returns the production implementation. The
 // Network closes the socket if ctx is canceled during a call. Errors other than transport.ErrRejected
 // and transport.ErrBusy are reported as an unreachable peer.
-type Security interface {
-	Client(ctx context.Context, socket net.Conn) (Secured, error)
-	Server(ctx context.Context, socket net.Conn) (Secured, error)
+type Handshaker interface {
+	Client(ctx context.Context, socket net.Conn) (HandshakeResult, error)
+	Server(ctx context.Context, socket net.Conn) (HandshakeResult, error)
 }
 
-// Secured carries bytes to and from an authenticated peer.
-type Secured struct {
+// HandshakeResult carries bytes to and from an authenticated peer.
+type HandshakeResult struct {
 	io.ReadWriter
 	Peer transport.Peer
-	// Established, if not nil, is called once with the connection.
-	Established func(transport.Conn)
+	// OnEstablished, if not nil, is called once with the connection.
+	OnEstablished func(transport.Conn)
 	// ServeGateway is set, instead of the other fields, if the peer uses another protocol. It takes
 	// ownership of the socket.
 	ServeGateway func()
@@ -50,34 +50,34 @@ type Secured struct {
 
 // Deps are the dependencies of a Network.
 type Deps struct {
-	Sockets  Sockets
-	Security Security
+	Sockets    SocketProvider
+	Handshaker Handshaker
 	// Clock is used for all timeouts and stream deadlines.
 	Clock clockwork.Clock
 	// Resolver resolves host names on every Dial. If it is nil, addresses are passed to Sockets unchanged.
 	Resolver happyeyeballs.Resolver
-	// Full, if not nil, is called when a socket is rejected or evicted because of Config.MaxSockets. It must return quickly.
-	Full func()
-	// Rejected, if not nil, is called when a trusted proxy sends an invalid PROXY header. It must not block.
-	Rejected func(remote net.Addr, why error)
+	// OnSocketLimit, if not nil, is called when a socket is rejected or evicted because of Config.MaxSockets. It must return quickly.
+	OnSocketLimit func()
+	// OnBadProxyHeader, if not nil, is called when a trusted proxy sends an invalid PROXY header. It must not block.
+	OnBadProxyHeader func(remote net.Addr, cause error)
 }
 
 // Network implements transport.Network. The caller must close it.
 type Network struct {
-	cfg      Config
-	deps     Deps
-	growth   growth
-	overhead overhead
-	accepted accepted
+	cfg             Config
+	deps            Deps
+	windowLimiter   windowLimiter
+	overheadLimiter overheadLimiter
+	socketLimiter   socketLimiter
 
 	mu        sync.Mutex
 	closed    bool
 	listeners []*listener
 	// conns lists every *conn with an open socket, oldest first.
 	conns list.List
-	// timer runs the idle checks for all connections, so that more connections do not cause more
+	// idleTimer runs the idle checks for all connections, so that more connections do not cause more
 	// wakeups. It is nil if there are no connections.
-	timer clockwork.Timer
+	idleTimer clockwork.Timer
 }
 
 var _ transport.Network = (*Network)(nil)
@@ -87,43 +87,45 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Network{cfg: cfg, deps: deps, accepted: accepted{limit: cfg.MaxSockets, full: deps.Full}}, nil
+	return &Network{cfg: cfg, deps: deps, socketLimiter: socketLimiter{maxSockets: cfg.MaxSockets, onLimit: deps.OnSocketLimit}}, nil
 }
 
-// Measure reports the usage of Config.MaxSockets.
-func (n *Network) Measure(r capacity.Report) { n.accepted.measure(r, capacity.TCPSockets) }
+// MeasureCapacity reports the usage of Config.MaxSockets.
+func (n *Network) MeasureCapacity(r capacity.Report) {
+	n.socketLimiter.measureCapacity(r, capacity.TCPSockets)
+}
 
 // Dial implements transport.Network.
 func (n *Network) Dial(ctx context.Context, address string) (transport.Conn, error) {
 	if n.deps.Resolver == nil {
-		return n.dialOne(ctx, address, address)
+		return n.dialAddr(ctx, address, address)
 	}
 	return happyeyeballs.Dial(ctx, n.deps.Resolver, address,
 		func(ctx context.Context, to netip.AddrPort, label string) (transport.Conn, error) {
-			return n.dialOne(ctx, to.String(), label)
+			return n.dialAddr(ctx, to.String(), label)
 		})
 }
 
-func (n *Network) dialOne(ctx context.Context, to, label string) (transport.Conn, error) {
-	limited, cancel := clocks.WithTimeout(ctx, n.deps.Clock, n.cfg.HandshakeTimeout, authn.ErrNoResponse)
+func (n *Network) dialAddr(ctx context.Context, to, label string) (transport.Conn, error) {
+	timeoutCtx, cancel := clocks.WithTimeout(ctx, n.deps.Clock, n.cfg.HandshakeTimeout, authn.ErrNoResponse)
 	defer cancel()
-	c, err := n.connect(limited, to)
+	c, err := n.connect(timeoutCtx, to)
 	switch {
 	case err == nil:
 		return c, nil
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("transport: dial %s: %w", label, context.Cause(ctx))
-	case limited.Err() != nil:
+	case timeoutCtx.Err() != nil:
 		err = authn.ErrNoResponse
-	case errors.Is(err, errNetworkClosed), errors.Is(err, transport.ErrAddress):
+	case errors.Is(err, errNetworkClosed), errors.Is(err, transport.ErrInvalidAddress):
 		return nil, err
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		err = errors.New("connection closed during the handshake")
 	}
-	if failed, is := err.(*net.OpError); is { //nolint:errorlint // only strip the outer error, which repeats the address
+	if failed, ok := err.(*net.OpError); ok { //nolint:errorlint // only strip the outer error, which repeats the address
 		err = failed.Err
 	}
-	return nil, authn.At(label, err)
+	return nil, authn.WrapDialError(label, err)
 }
 
 // connect dials, authenticates and waits for the listener's hello.
@@ -133,70 +135,70 @@ func (n *Network) connect(ctx context.Context, to string) (*conn, error) {
 		return nil, err
 	}
 	s := newSocket(raw)
-	inTime := context.AfterFunc(ctx, func() { _ = s.Close() }) // also runs on failure, since dialOne cancels ctx
-	secured, err := n.deps.Security.Client(ctx, s)
+	stopTimeout := context.AfterFunc(ctx, func() { _ = s.Close() }) // also runs on failure, since dialAddr cancels ctx
+	secured, err := n.deps.Handshaker.Client(ctx, s)
 	if err != nil {
 		return nil, err
 	}
 	c := n.newConn(nil /* listener */, s, secured)
-	err = c.receive()
-	if err == nil && (!inTime() || ctx.Err() != nil) {
+	err = c.receiveFrame()
+	if err == nil && (!stopTimeout() || ctx.Err() != nil) {
 		err = context.Cause(ctx)
 	}
-	if closed, is := errors.AsType[*transport.CloseError](err); is {
-		err = &authn.DialError{Kind: transport.ErrBusy, Why: errors.New(closed.Reason)}
+	if closed, ok := errors.AsType[*transport.CloseError](err); ok {
+		err = &authn.DialError{Kind: transport.ErrBusy, Cause: errors.New(closed.Reason)}
 	}
 	if err != nil {
 		c.cancel(err)
 		_ = s.Close()
 		return nil, err
 	}
-	c.greet()
-	return c, n.start(c)
+	c.sendHello()
+	return c, n.startConn(c)
 }
 
-// start launches the connection's read loop, or closes the connection if the network is closed.
-func (n *Network) start(c *conn) error {
+// startConn launches the connection's read loop, or closes the connection if the network is closed.
+func (n *Network) startConn(c *conn) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.closed {
 		c.abort()
 		return errNetworkClosed
 	}
-	c.tracked = n.conns.PushBack(c)
-	n.schedule()
-	go c.run()
+	c.listElement = n.conns.PushBack(c)
+	n.scheduleIdleCheck()
+	go c.readLoop()
 	return nil
 }
 
-func (n *Network) untrack(c *conn) {
+func (n *Network) untrackConn(c *conn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.conns.Remove(c.tracked)
-	if n.conns.Len() == 0 && n.timer != nil && n.timer.Stop() {
-		n.timer = nil
+	n.conns.Remove(c.listElement)
+	if n.conns.Len() == 0 && n.idleTimer != nil && n.idleTimer.Stop() {
+		n.idleTimer = nil
 	}
 }
 
-// schedule arms the timer for the next idle check. Idle time is measured by counting checks instead of reading
+// scheduleIdleCheck arms the timer for the next idle check. Idle time is measured by counting checks instead of reading
 // the clock, so that a paused process does not time out its peers when it resumes. The caller must hold mu.
-func (n *Network) schedule() {
-	if n.timer != nil || n.conns.Len() == 0 {
+func (n *Network) scheduleIdleCheck() {
+	if n.idleTimer != nil || n.conns.Len() == 0 {
 		return
 	}
-	n.timer = n.deps.Clock.AfterFunc(n.cfg.step(), func() {
+	n.idleTimer = n.deps.Clock.AfterFunc(n.cfg.idleCheckInterval(), func() {
 		n.pruneOverhead()
-		for _, c := range n.all() {
-			c.step()
+		for _, c := range n.listConns() {
+			c.checkIdle()
 		}
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		n.timer = nil
-		n.schedule()
+		n.idleTimer = nil
+		n.scheduleIdleCheck()
 	})
 }
 
-func (n *Network) all() []*conn {
+func (n *Network) listConns() []*conn {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	all := make([]*conn, 0, n.conns.Len())
@@ -216,7 +218,7 @@ func (n *Network) Close() error {
 	for _, l := range listeners {
 		errs = append(errs, l.Close())
 	}
-	for _, c := range n.all() {
+	for _, c := range n.listConns() {
 		c.abort()
 	}
 	return errors.Join(errs...)

@@ -8,10 +8,10 @@ import (
 
 var _, _ transport.Parker = (*conn)(nil), (*stream)(nil)
 
-// parked is a pending Park callback, or nil. It is guarded by conn.mu.
-type parked func()
+// parkCallback is nil unless a Park is pending. It is guarded by conn.mu.
+type parkCallback func()
 
-func (p *parked) wake() {
+func (p *parkCallback) fire() {
 	if ready := *p; ready != nil {
 		*p = nil
 		ready()
@@ -22,10 +22,10 @@ func (p *parked) wake() {
 func (c *conn) Park(ready func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.err != nil || len(c.announced) > 0 {
+	if c.err != nil || len(c.acceptQueue) > 0 {
 		return false
 	}
-	c.parked = ready
+	c.parkCallback = ready
 	return true
 }
 
@@ -33,22 +33,22 @@ func (c *conn) Park(ready func()) bool {
 func (s *stream) Park(ready func()) bool {
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()
-	if s.over || s.peerEnded || s.reset != nil || s.unread.Len() > 0 {
+	if s.isReleased || s.endReceived || s.resetErr != nil || s.recvBuf.Len() > 0 {
 		return false
 	}
-	s.shrink()
-	s.parked = ready
+	s.shrinkBuffer()
+	s.parkCallback = ready
 	return true
 }
 
 func (s *stream) wakeReader() {
-	s.reader.Signal()
-	s.parked.wake()
+	s.readCond.Signal()
+	s.parkCallback.fire()
 }
 
-// shrink releases the receive buffer if it is larger than keptBuffer. The buffer must be empty.
-func (s *stream) shrink() {
-	if s.unread.Cap() > keptBuffer {
-		s.unread = bytes.Buffer{}
+// shrinkBuffer releases the receive buffer if it is larger than maxRetainedBuffer. The buffer must be empty.
+func (s *stream) shrinkBuffer() {
+	if s.recvBuf.Cap() > maxRetainedBuffer {
+		s.recvBuf = bytes.Buffer{}
 	}
 }

@@ -15,31 +15,29 @@ import (
 	"lockstep/transport/authn"
 )
 
-// beginsTLS is the first byte of a TLS handshake (RFC 8446, section 5.1).
-const beginsTLS = 22
+// tlsHandshakeFirstByte is the first byte of a TLS handshake (RFC 8446, section 5.1).
+const tlsHandshakeFirstByte = 22
 
-// Errors passed to PortDeps.Rejection.
+// Errors passed to PortDeps.FormatRejection.
 var (
-	// ErrPlain means that a plaintext client connected to a TLS-only port.
-	ErrPlain = errors.New("this port requires TLS")
-	// ErrOutside means that the client's address is not in PortConfig.From.
-	ErrOutside = errors.New("this port does not accept connections from your address")
+	// ErrTLSRequired means that a plaintext client connected to a TLS-only port.
+	ErrTLSRequired = errors.New("this port requires TLS")
+	// ErrAddressNotAllowed means that the client's address is not in PortConfig.AllowedNetworks.
+	ErrAddressNotAllowed = errors.New("this port does not accept connections from your address")
 )
 
 // PortConfig configures a dedicated port for another protocol, such as Redis. The protocol must start
 // with a message from the client.
 type PortConfig struct {
-	// Plain allows plaintext connections.
-	Plain bool
-	// TLS12 allows TLS 1.2.
-	TLS12 bool
-	// Anonymous allows clients without credentials. If Plain is also set, there is no timeout for the
-	// first byte, and connections are only limited by MaxSockets.
-	Anonymous bool
-	// From lists the networks that may connect. An empty list allows all.
-	From []netip.Prefix
+	AllowPlaintext bool
+	AllowTLS12     bool
+	// AllowAnonymous allows clients without credentials. With AllowPlaintext, there is no timeout for
+	// the first byte, and connections are only limited by MaxSockets.
+	AllowAnonymous bool
+	// AllowedNetworks lists the networks that may connect. An empty list allows all.
+	AllowedNetworks []netip.Prefix
 	// Proxies, MaxSockets and HandshakeTimeout have the same meaning as in Config.
-	Proxies          Proxies
+	Proxies          TrustedProxies
 	MaxSockets       int
 	HandshakeTimeout time.Duration
 }
@@ -50,15 +48,15 @@ type PortDeps struct {
 	Clock clockwork.Clock
 	// Serve takes ownership of each connection and must close it.
 	Serve func(*authn.GatewayConn)
-	// Rejection formats the error that is sent to a rejected plaintext client.
-	Rejection func(why error) string
-	// Full, if not nil, is called when a socket is rejected or evicted because of MaxSockets.
-	Full func()
+	// FormatRejection formats the error that is sent to a rejected plaintext client.
+	FormatRejection func(cause error) string
+	// OnSocketLimit, if not nil, is called when a socket is rejected or evicted because of MaxSockets.
+	OnSocketLimit func()
 	// AddCapacitySource, if not nil, receives a function that measures the usage of MaxSockets.
 	AddCapacitySource func(measure func(capacity.Report))
 }
 
-type port struct {
+type gatewayPort struct {
 	PortConfig
 	PortDeps
 }
@@ -68,91 +66,93 @@ type port struct {
 func ServePort(listener net.Listener, cfg PortConfig, deps PortDeps) {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	p, open := &port{cfg, deps}, &accepted{limit: cfg.MaxSockets, full: deps.Full}
+	p, limiter := &gatewayPort{cfg, deps}, &socketLimiter{maxSockets: cfg.MaxSockets, onLimit: deps.OnSocketLimit}
 	if deps.AddCapacitySource != nil {
-		deps.AddCapacitySource(func(r capacity.Report) { open.measure(r, capacity.RedisSockets) })
+		deps.AddCapacitySource(func(r capacity.Report) { limiter.measureCapacity(r, capacity.RedisSockets) })
 	}
-	for raw := range arriving(ctx, listener, deps.Clock) {
-		go p.admit(ctx, open.socket(raw))
+	for raw := range acceptedConns(ctx, listener, deps.Clock) {
+		go p.admitSocket(ctx, limiter.registerSocket(raw))
 	}
 }
 
-func (p *port) admit(ctx context.Context, s *socket) {
+func (p *gatewayPort) admitSocket(ctx context.Context, s *socket) {
 	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
-	keepAlive(s)
-	first, err := p.firstByte(s)
+	enableKeepAlive(s)
+	first, err := p.peekFirstByte(s)
 	if err != nil {
 		_ = s.Close()
 		return
 	}
-	if first == beginsTLS && p.inside(s) {
+	if first == tlsHandshakeFirstByte && p.isAddressAllowed(s) {
 		if p.handshake(ctx, s) != nil {
 			_ = s.Close()
 		}
 		return
 	}
-	switch v := p.Auth.AcceptPlain(blocking{s}); {
-	case !p.inside(s):
-		p.reject(ctx, v, s, ErrOutside)
-	case p.Plain:
-		if p.Anonymous {
+	switch v := p.Auth.AcceptPlain(blockingSocket{s}); {
+	case !p.isAddressAllowed(s):
+		p.reject(ctx, v, s, ErrAddressNotAllowed)
+	case p.AllowPlaintext:
+		if p.AllowAnonymous {
 			v.MarkAuthenticated()
 		}
 		p.Serve(v)
 	default:
-		p.reject(ctx, v, s, ErrPlain)
+		p.reject(ctx, v, s, ErrTLSRequired)
 	}
 }
 
-// firstByte waits for the client's first byte without consuming it.
-func (p *port) firstByte(s *socket) (byte, error) {
+// peekFirstByte waits for the client's first byte without consuming it.
+func (p *gatewayPort) peekFirstByte(s *socket) (byte, error) {
 	timer := authn.StartClientTimer(p.Clock, s, authn.AuthTimeout, func() { _ = s.Close() })
 	defer timer.Stop()
-	if err := s.readProxyHeader(p.Proxies, p.Auth.Report); err != nil {
+	if err := s.readProxyHeader(p.Proxies, p.Auth.ReportRejection); err != nil {
 		return 0, err
 	}
-	if p.Plain && p.Anonymous && p.inside(s) {
+	if p.AllowPlaintext && p.AllowAnonymous && p.isAddressAllowed(s) {
 		timer.Stop()
-		s.Keep()
+		s.PreventEviction()
 	}
 	return s.peek()
 }
 
-func (p *port) inside(s *socket) bool { return len(p.From) == 0 || within(p.From, s.RemoteAddr()) }
+func (p *gatewayPort) isAddressAllowed(s *socket) bool {
+	return len(p.AllowedNetworks) == 0 || networksContain(p.AllowedNetworks, s.RemoteAddr())
+}
 
 // reject sends an error and then drains the connection until it closes or times out. Closing with
 // unread data would trigger a TCP reset, which could discard the error.
-func (p *port) reject(ctx context.Context, v *authn.GatewayConn, s *socket, why error) {
+func (p *gatewayPort) reject(ctx context.Context, v *authn.GatewayConn, s *socket, cause error) {
 	defer v.Close()
-	v.Report(why)
+	v.ReportRejection(cause)
 	v.Throttle(ctx, authn.CostRejection)
-	_, _ = io.WriteString(v, p.Rejection(why))
+	_, _ = io.WriteString(v, p.FormatRejection(cause))
 	s.closeWrite()
-	_, _ = io.CopyN(io.Discard, v, maxHandshake)
+	_, _ = io.CopyN(io.Discard, v, maxHandshakeBytes)
 }
 
 // handshake runs the TLS handshake and passes the connection to Serve if it succeeds.
-func (p *port) handshake(ctx context.Context, s *socket) error {
+func (p *gatewayPort) handshake(ctx context.Context, s *socket) error {
 	ctx, cancel := withClientTimeout(ctx, p.Clock, s, p.HandshakeTimeout)
 	defer cancel()
-	socket := blocking{s}
-	incoming, err := arrive(ctx, p.Auth, socket)
+	socket := blockingSocket{s}
+	handshake, err := awaitHandshakeAdmission(ctx, p.Auth, socket)
 	if err != nil {
 		return err
 	}
-	limited := &limitedConn{Conn: socket, left: maxHandshake}
+	limited := &limitedConn{Conn: socket, remainingBytes: maxHandshakeBytes}
 	conn := tls.Server(limited, p.tlsConfig())
 	if err := conn.HandshakeContext(ctx); err != nil {
-		incoming.End()
+		handshake.End()
 		return err
 	}
-	p.Serve(p.Auth.AcceptTLS(incoming, gatewayConn(conn, limited), conn.ConnectionState().PeerCertificates))
+	p.Serve(p.Auth.AcceptTLS(handshake, newGatewayTLSConn(conn, limited), conn.ConnectionState().PeerCertificates))
 	return nil
 }
 
-func (p *port) tlsConfig() *tls.Config {
-	cfg := gatewayConfig(fullRecords(p.Auth.Credentials().UnverifiedServerTLS("")))
-	if p.TLS12 {
+func (p *gatewayPort) tlsConfig() *tls.Config {
+	cfg := gatewayTLSConfig(withFullSizeRecords(p.Auth.Credentials().UnverifiedServerTLS("")))
+	if p.AllowTLS12 {
 		cfg.MinVersion = tls.VersionTLS12
 		cfg.CipherSuites = []uint16{ // require forward secrecy and authenticated encryption, as TLS 1.3 does
 			tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,

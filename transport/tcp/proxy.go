@@ -16,19 +16,19 @@ const maxProxyHeader = 2 << 10
 // errProxyHeader is reported when a trusted proxy does not send a valid header.
 var errProxyHeader = errors.New("this address is in proxy.from, but sent no valid PROXY header: configure the proxy to send one")
 
-// Proxies lists the proxies that are trusted to report client addresses. The zero value trusts none.
-type Proxies struct {
-	// From lists the proxy networks. Connections from them must start with a PROXY header. If it were
+// TrustedProxies lists the proxies that are trusted to report client addresses. The zero value trusts none.
+type TrustedProxies struct {
+	// Networks lists the proxy networks. Connections from them must start with a PROXY header. If it were
 	// optional, clients could forge one through the proxy.
-	From []netip.Prefix
-	// ReadHeader parses the header and is normally proxyproto.ReadHeader. It is required if From is set.
+	Networks []netip.Prefix
+	// ReadHeader parses the header and is normally proxyproto.ReadHeader. It is required if Networks is set.
 	ReadHeader func(*bufio.Reader) (client net.Addr, err error)
 }
 
 // readProxyHeader reads the client address if the peer is a trusted proxy. It calls report, if not
 // nil, for a missing or malformed header.
-func (s *socket) readProxyHeader(trusted Proxies, report func(net.Addr, error)) error {
-	if !within(trusted.From, s.RemoteAddr()) {
+func (s *socket) readProxyHeader(trusted TrustedProxies, report func(net.Addr, error)) error {
+	if !networksContain(trusted.Networks, s.RemoteAddr()) {
 		return nil
 	}
 	if _, err := s.peek(); err != nil {
@@ -44,16 +44,15 @@ func (s *socket) readProxyHeader(trusted Proxies, report func(net.Addr, error)) 
 		return err
 	}
 	rest, _ := in.Peek(in.Buffered()) // only returns buffered data
-	s.unread = bytes.Clone(rest)
+	s.peeked = bytes.Clone(rest)
 	if client != nil {
-		s.proxied = client
-		s.table.move(s)
+		s.proxiedAddr = client
+		s.limiter.moveToProxiedHost(s)
 	}
 	return nil
 }
 
-// within reports whether an address is in one of the networks.
-func within(networks []netip.Prefix, remote net.Addr) bool {
-	at, _ := netip.ParseAddrPort(remote.String()) // an invalid address matches no network
-	return slices.ContainsFunc(networks, func(network netip.Prefix) bool { return network.Contains(at.Addr().WithZone("")) })
+func networksContain(networks []netip.Prefix, remote net.Addr) bool {
+	addrPort, _ := netip.ParseAddrPort(remote.String()) // an invalid address matches no network
+	return slices.ContainsFunc(networks, func(network netip.Prefix) bool { return network.Contains(addrPort.Addr().WithZone("")) })
 }

@@ -22,16 +22,16 @@ import (
 // slowPort is an in-memory port of one protocol. Its gateway responds to the first byte with a zero
 // byte, which is also what the native protocol sends after the handshake.
 type slowPort struct {
-	tcp.Sockets
-	pipes
-	clock  clockwork.Clock
-	client *tls.Config
+	tcp.SocketProvider
+	pipeListener
+	clock     clockwork.Clock
+	clientTLS *tls.Config
 }
 
 func (p *slowPort) Listen(string) (net.Listener, error) { return p, nil }
 
 func (p *slowPort) Accept() (net.Conn, error) {
-	if conn, open := <-p.pipes; open {
+	if conn, open := <-p.pipeListener; open {
 		return conn, nil
 	}
 	return nil, net.ErrClosed
@@ -40,13 +40,13 @@ func (p *slowPort) Accept() (net.Conn, error) {
 // forEachProtocol runs f in virtual time against a port with the default limits.
 func forEachProtocol(t *testing.T, f func(t *testing.T, p *slowPort, protocol string)) {
 	t.Helper()
-	for _, protocol := range []string{tcp.Protocol, "h2", "redis"} {
+	for _, protocol := range []string{tcp.ALPNProtocol, "h2", "redis"} {
 		t.Run(protocol, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ca, cfg := certstest.New(t), tcp.DefaultConfig()
-				p := &slowPort{pipes: make(pipes), clock: clockwork.NewRealClock(), client: ca.Client(t, "alice").ClientTLS(protocol)}
+				p := &slowPort{pipeListener: make(pipeListener), clock: clockwork.NewRealClock(), clientTLS: ca.ClientCredentials(t, "alice").ClientTLS(protocol)}
 				defer p.clock.Sleep(time.Minute)
-				auth := authn.Fixed(ca.Node(t, "n1"))
+				auth := authn.NewStatic(ca.NodeCredentials(t, "n1"))
 				serve := func(conn *authn.GatewayConn) {
 					defer conn.Close()
 					if _, err := conn.Read(make([]byte, 1)); err == nil {
@@ -60,7 +60,7 @@ func forEachProtocol(t *testing.T, f func(t *testing.T, p *slowPort, protocol st
 						tcp.PortDeps{Auth: auth, Clock: p.clock, Serve: serve})
 				} else {
 					auth.SetGateway(serve)
-					network, err := tcp.New(cfg, tcp.Deps{Sockets: p, Security: tcp.TLS(auth), Clock: p.clock})
+					network, err := tcp.New(cfg, tcp.Deps{Sockets: p, Handshaker: tcp.NewTLSHandshaker(auth), Clock: p.clock})
 					require.NoError(t, err)
 					defer network.Close()
 					_, err = network.Listen("")
@@ -84,7 +84,7 @@ func (c hostConn) RemoteAddr() net.Addr {
 
 func (p *slowPort) dialFrom(host int) net.Conn {
 	near, far := net.Pipe()
-	p.pipes <- hostConn{far, host}
+	p.pipeListener <- hostConn{far, host}
 	return near
 }
 
@@ -109,11 +109,11 @@ func (c *pausingConn) Write(b []byte) (int, error) {
 func (p *slowPort) isServed(ctx context.Context, host int, pauses ...time.Duration) bool {
 	raw := p.dialFrom(host)
 	defer raw.Close()
-	conn := tls.Client(&pausingConn{raw, p.clock, pauses}, p.client)
+	conn := tls.Client(&pausingConn{raw, p.clock, pauses}, p.clientTLS)
 	if conn.HandshakeContext(ctx) != nil {
 		return false
 	}
-	if conn.ConnectionState().NegotiatedProtocol != tcp.Protocol {
+	if conn.ConnectionState().NegotiatedProtocol != tcp.ALPNProtocol {
 		sent := make(chan struct{})
 		defer func() { <-sent }()
 		go func() { // the pipe is unbuffered, and the server may be sending an alert
@@ -132,7 +132,7 @@ func TestSlowClientsAreServed(t *testing.T) {
 		assert.True(t, p.isServed(t.Context(), 1, 0, slow), "during the handshake")
 		assert.False(t, p.isServed(t.Context(), 1, tooSlow), "before the hello")
 		assert.False(t, p.isServed(t.Context(), 1, 0, tooSlow), "during the handshake")
-		if protocol != tcp.Protocol {
+		if protocol != tcp.ALPNProtocol {
 			assert.True(t, p.isServed(t.Context(), 1, 0, 0, slow), "before the request")
 			assert.False(t, p.isServed(t.Context(), 1, 0, 0, tooSlow), "before the request")
 		}
@@ -165,7 +165,7 @@ func (p *slowPort) flood(hosts int, begin func(net.Conn)) (countOpen func() int)
 
 func sendNothing(net.Conn) {}
 
-func TestFloodsGetNoExtraTime(t *testing.T) {
+func TestFloodsGetNoTimeoutExtension(t *testing.T) {
 	for _, hosts := range []int{1, 600} {
 		t.Run(fmt.Sprint(hosts, " hosts"), func(t *testing.T) {
 			forEachProtocol(t, func(t *testing.T, p *slowPort, protocol string) {
@@ -182,11 +182,11 @@ func TestFloodsGetNoExtraTime(t *testing.T) {
 	}
 }
 
-func TestFloodEndsExtensionsOfItsHostOnly(t *testing.T) {
+func TestFloodCancelsTimeoutExtensionsOnlyForItsHost(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, p *slowPort, protocol string) {
 		const attacker, other = 1000, 1
 		pauses := []time.Duration{0, 0, 20 * time.Second}
-		if protocol == tcp.Protocol {
+		if protocol == tcp.ALPNProtocol {
 			pauses = pauses[1:]
 		}
 		served := map[int]chan bool{attacker: make(chan bool, 1), other: make(chan bool, 1)}

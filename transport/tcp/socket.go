@@ -12,68 +12,67 @@ import (
 // background goroutine. This ensures that neither conn.mu nor the TLS lock is held during a network stall.
 type socket struct {
 	net.Conn
-	// heard is set whenever data is received, and cleared by each idle check.
-	heard atomic.Bool
-	// table tracks incoming sockets and is nil for outgoing ones. table.mu guards host, known and
-	// arrivedInFlood.
-	table                 *accepted
-	host                  netip.Prefix
-	known, arrivedInFlood bool
-	// proxied is the client address from the PROXY header, if any.
-	proxied net.Addr
-	// unread holds peeked data, which Read returns first.
-	unread []byte
+	// hasRecentRead is set whenever data is received, and cleared by each idle check.
+	hasRecentRead atomic.Bool
+	// limiter is nil for outgoing sockets. limiter.mu guards host, isAuthenticated and arrivedInFlood.
+	limiter                         *socketLimiter
+	host                            netip.Prefix
+	isAuthenticated, arrivedInFlood bool
+	// proxiedAddr is the client address from the PROXY header, if any.
+	proxiedAddr net.Addr
+	// peeked holds data that Read returns first.
+	peeked []byte
 
 	mu sync.Mutex
-	// queued holds the data waiting to be written in the background. unwritten is its length plus the
-	// size of the write in progress, and never exceeds limit.
-	queued           []byte
-	unwritten, limit int
-	// drained, if not nil, is called after each background write, without mu held.
-	drained func()
-	// finish, if not nil, is called once all queued data has been written.
-	finish func()
+	// writeQueue holds the data waiting to be written in the background. unwrittenBytes is its length
+	// plus the size of the write in progress, and never exceeds maxUnwritten.
+	writeQueue                   []byte
+	unwrittenBytes, maxUnwritten int
+	// onDrained, if not nil, is called after each background write, without mu held.
+	onDrained func()
+	// onFlushed, if not nil, is called once all queued data has been written.
+	onFlushed func()
 }
 
-func newSocket(conn net.Conn) *socket { return &socket{Conn: conn, limit: clientBacklog} }
+func newSocket(conn net.Conn) *socket { return &socket{Conn: conn, maxUnwritten: maxClientBacklog} }
 
 func (s *socket) Read(p []byte) (int, error) {
-	if len(s.unread) > 0 {
-		n := copy(p, s.unread)
-		s.unread = s.unread[n:]
+	if len(s.peeked) > 0 {
+		n := copy(p, s.peeked)
+		s.peeked = s.peeked[n:]
 		return n, nil
 	}
 	n, err := s.Conn.Read(p)
 	if n > 0 {
-		s.heard.Store(true)
+		s.hasRecentRead.Store(true)
 	}
 	return n, err
 }
 
 // peek waits for the next byte, and leaves it for Read.
 func (s *socket) peek() (byte, error) {
-	if len(s.unread) == 0 {
+	if len(s.peeked) == 0 {
 		next := make([]byte, 1)
 		if _, err := io.ReadFull(s, next); err != nil {
 			return 0, err
 		}
-		s.unread = next
+		s.peeked = next
 	}
-	return s.unread[0], nil
+	return s.peeked[0], nil
 }
 
 func (s *socket) RemoteAddr() net.Addr {
-	if s.proxied != nil {
-		return s.proxied
+	if s.proxiedAddr != nil {
+		return s.proxiedAddr
 	}
 	return s.Conn.RemoteAddr()
 }
 
-// Keep implements authn.Keeper.
-func (s *socket) Keep() { s.table.keep(s, false /* isNode */) }
+// PreventEviction implements authn.EvictableConn.
+func (s *socket) PreventEviction() { s.limiter.markAuthenticated(s, false /* isNode */) }
 
-// HasSpareCapacity implements authn.SlowConn.
-func (s *socket) HasSpareCapacity() bool { return s.table.hasSpareCapacity(s) }
+// HasSpareCapacity implements authn.ExtendableConn.
+func (s *socket) HasSpareCapacity() bool { return s.limiter.hasSpareCapacity(s) }
 
 // Write only fails if the queue is full. Network errors are reported by Read instead, so that the
 // peer's close reason is seen first.
@@ -81,85 +80,85 @@ func (s *socket) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	rest := p
-	if eager, is := s.Conn.(interface{ TryWrite([]byte) (int, error) }); is && s.unwritten == 0 {
-		n, _ := eager.TryWrite(p)
+	if tryWriter, ok := s.Conn.(interface{ TryWrite([]byte) (int, error) }); ok && s.unwrittenBytes == 0 {
+		n, _ := tryWriter.TryWrite(p)
 		rest = p[n:]
 	}
 	switch {
 	case len(rest) == 0:
 		return len(p), nil
-	case s.unwritten+len(rest) > s.limit:
-		return 0, errNotReading
-	case s.unwritten == 0:
-		go s.drain()
+	case s.unwrittenBytes+len(rest) > s.maxUnwritten:
+		return 0, errPeerNotReading
+	case s.unwrittenBytes == 0:
+		go s.drainWriteQueue()
 	}
-	s.queued, s.unwritten = append(s.queued, rest...), s.unwritten+len(rest)
+	s.writeQueue, s.unwrittenBytes = append(s.writeQueue, rest...), s.unwrittenBytes+len(rest)
 	return len(p), nil
 }
 
 func (s *socket) Close() error {
-	if s.table != nil {
-		defer s.table.release(s)
+	if s.limiter != nil {
+		defer s.limiter.releaseSocket(s)
 	}
 	return s.Conn.Close()
 }
 
-func (s *socket) peerClosed() bool { return abandoned(s.Conn) }
+func (s *socket) peerClosed() bool { return isClosedByPeer(s.Conn) }
 
-// abandoned reports whether the peer has closed conn, if that can be determined without reading.
-func abandoned(conn net.Conn) bool {
-	knowing, can := conn.(interface{ peerClosed() bool })
-	return can && knowing.peerClosed()
+// isClosedByPeer reports whether the peer has closed conn, if that can be determined without reading.
+func isClosedByPeer(conn net.Conn) bool {
+	detector, ok := conn.(interface{ peerClosed() bool })
+	return ok && detector.peerClosed()
 }
 
-func (s *socket) drain() {
+func (s *socket) drainWriteQueue() {
 	for more := true; more; {
 		s.mu.Lock()
-		taken := s.queued
-		s.queued = nil
+		batch := s.writeQueue
+		s.writeQueue = nil
 		s.mu.Unlock()
-		if _, err := s.Conn.Write(taken); err != nil {
-			return // leave unwritten nonzero so that no later data is sent
+		if _, err := s.Conn.Write(batch); err != nil {
+			return // leave unwrittenBytes nonzero so that no later data is sent
 		}
 		s.mu.Lock()
-		s.unwritten -= len(taken)
-		more = s.unwritten > 0
-		if !more && s.finish != nil {
-			s.finish()
+		s.unwrittenBytes -= len(batch)
+		more = s.unwrittenBytes > 0
+		if !more && s.onFlushed != nil {
+			s.onFlushed()
 		}
-		drained := s.drained
+		onDrained := s.onDrained
 		s.mu.Unlock()
-		if drained != nil {
-			drained()
+		if onDrained != nil {
+			onDrained()
 		}
 	}
 }
 
-// attach sets the write queue limit and the drain callback after the peer has authenticated.
-func (s *socket) attach(limit int, drained func()) {
+// configureWriteQueue sets the write queue limit and the drain callback after the peer has authenticated.
+func (s *socket) configureWriteQueue(limit int, onDrained func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.limit, s.drained = limit, drained
+	s.maxUnwritten, s.onDrained = limit, onDrained
 }
 
-// backlog returns the number of bytes not yet written to the kernel.
-func (s *socket) backlog() int {
+// writeBacklog returns the number of bytes not yet written to the kernel.
+func (s *socket) writeBacklog() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.unwritten
+	return s.unwrittenBytes
 }
 
 // closeWrite sends a FIN once all queued data is written. Unlike Close, it cannot trigger a TCP reset,
 // which would discard in-flight data.
 func (s *socket) closeWrite() {
-	half, can := s.Conn.(interface{ CloseWrite() error })
-	if !can {
+	half, ok := s.Conn.(interface{ CloseWrite() error })
+	if !ok {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.finish = func() { _ = half.CloseWrite() }
-	if s.unwritten == 0 {
-		s.finish()
+	s.onFlushed = func() { _ = half.CloseWrite() }
+	if s.unwrittenBytes == 0 {
+		s.onFlushed()
 	}
 }

@@ -15,40 +15,41 @@ import (
 type stream struct {
 	conn    *conn
 	id      uint32
-	purpose transport.Purpose
-	// unannounced is set until the open frame is sent. queued is set while the stream is in conn.sendQueue.
-	unannounced, queued bool
-	// ended and peerEnded record which sides have called CloseWrite. over is set once the stream is
-	// removed from the connection.
-	ended, peerEnded, over bool
-	// starved is set while the peer is waiting for credit.
-	starved bool
-	// reset is the error to return after either side has reset the stream.
-	reset error
+	purpose transport.StreamPurpose
+	// isOpenUnsent is set until the open frame is sent.
+	isOpenUnsent, inSendQueue bool
+	// endSent and endReceived record which sides have called CloseWrite. isReleased is set once the
+	// stream is removed from the connection.
+	endSent, endReceived, isReleased bool
+	// isPeerBlocked is set while the peer is waiting for credit.
+	isPeerBlocked bool
+	// resetErr is the error to return after either side has reset the stream.
+	resetErr error
 
-	reader, writer waiter
-	parked         parked
-	// credit is how many more bytes this side may send, and allowed is how many more the peer may send.
-	credit  credit
-	allowed int
-	// window is the receive window size. The peer's remaining credit plus the unread data never exceeds it.
-	window int
-	unread bytes.Buffer
-	// into is the free part of a blocked Read's buffer. Incoming data is written there directly to avoid a copy.
-	into []byte
+	readCond, writeCond deadlineCond
+	parkCallback        parkCallback
+	// sendCredit is how many more bytes this side may send, and recvCredit is how many the peer may
+	// send.
+	sendCredit flowCredit
+	recvCredit int
+	// recvWindow is the receive window size. The peer's remaining credit plus the unread data never exceeds it.
+	recvWindow int
+	recvBuf    bytes.Buffer
+	// directReadBuf is the free part of a blocked Read's buffer. Incoming data is written there directly to avoid a copy.
+	directReadBuf []byte
 }
 
 var _ transport.Stream = (*stream)(nil)
 
-func (c *conn) newStream(id uint32, purpose transport.Purpose) *stream {
-	s := &stream{conn: c, id: id, purpose: purpose, credit: credit{left: c.peerWindow}, window: c.firstWindow(), allowed: c.firstWindow()}
-	s.reader.L, s.writer.L = &c.mu, &c.mu
+func (c *conn) newStream(id uint32, purpose transport.StreamPurpose) *stream {
+	s := &stream{conn: c, id: id, purpose: purpose, sendCredit: flowCredit{remaining: c.peerInitialWindow}, recvWindow: c.initialWindow(), recvCredit: c.initialWindow()}
+	s.readCond.L, s.writeCond.L = &c.mu, &c.mu
 	c.streams[id] = s
 	return s
 }
 
 // Purpose implements transport.Stream.
-func (s *stream) Purpose() transport.Purpose { return s.purpose }
+func (s *stream) Purpose() transport.StreamPurpose { return s.purpose }
 
 // Read implements transport.Stream.
 func (s *stream) Read(p []byte) (n int, err error) {
@@ -57,28 +58,28 @@ func (s *stream) Read(p []byte) (n int, err error) {
 	defer c.mu.Unlock()
 	for n == 0 {
 		switch {
-		case s.peerEnded && s.unread.Len() == 0:
+		case s.endReceived && s.recvBuf.Len() == 0:
 			return 0, io.EOF
-		case s.reset != nil && !s.peerEnded:
-			s.forget()
-			return 0, s.reset
+		case s.resetErr != nil && !s.endReceived:
+			s.release()
+			return 0, s.resetErr
 		case c.err != nil:
 			return 0, c.err
-		case s.reader.late(clock):
+		case s.readCond.isPastDeadline(clock):
 			return 0, errReadDeadline
 		case len(p) == 0:
 			return 0, nil
-		case s.unread.Len() > 0:
-			n, _ = s.unread.Read(p)
+		case s.recvBuf.Len() > 0:
+			n, _ = s.recvBuf.Read(p)
 		default:
-			s.shrink()
-			s.into = p
-			s.reader.wait(clock)
-			n, s.into = len(p)-len(s.into), nil
+			s.shrinkBuffer()
+			s.directReadBuf = p
+			s.readCond.wait(clock)
+			n, s.directReadBuf = len(p)-len(s.directReadBuf), nil
 		}
 	}
-	s.offerBytes()
-	s.settle()
+	s.grantByteCredit()
+	s.releaseIfFinished()
 	return n, nil
 }
 
@@ -93,16 +94,16 @@ func (s *stream) Write(p []byte) (written int, err error) {
 	}
 }
 
-// TryWrite implements transport.EagerWriter.
+// TryWrite implements transport.NonBlockingWriter.
 func (s *stream) TryWrite(p []byte) bool {
 	c := s.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s.over || s.ended || s.reset != nil || len(p) > min(s.credit.left, maxPayload) || len(c.sendQueue) > 0 || c.socket.backlog() > 0 {
+	if s.isReleased || s.endSent || s.resetErr != nil || len(p) > min(s.sendCredit.remaining, maxPayload) || len(c.sendQueue) > 0 || c.socket.writeBacklog() > 0 {
 		return false
 	}
-	s.credit.left -= len(p)
-	s.send(kindData, p)
+	s.sendCredit.remaining -= len(p)
+	s.sendFrame(frameData, p)
 	return true
 }
 
@@ -114,33 +115,33 @@ func (s *stream) writeFrame(p []byte) (int, error) {
 	defer c.leaveSendQueue(s)
 	for {
 		switch {
-		case s.reset != nil:
-			return 0, s.reset
+		case s.resetErr != nil:
+			return 0, s.resetErr
 		case c.err != nil:
 			return 0, c.err
-		case s.ended:
-			return 0, errWriteAfterEnd
-		case s.writer.late(clock):
+		case s.endSent:
+			return 0, errWriteAfterClose
+		case s.writeCond.isPastDeadline(clock):
 			return 0, errWriteDeadline
 		case len(p) == 0:
 			return 0, nil
-		case c.has(&s.credit, s.id) && c.maySend(s):
-			n := min(len(p), s.credit.left, maxPayload)
-			s.credit.left -= n
-			s.send(kindData, p[:n])
+		case c.hasOrRequestCredit(&s.sendCredit, s.id) && c.maySend(s):
+			n := min(len(p), s.sendCredit.remaining, maxPayload)
+			s.sendCredit.remaining -= n
+			s.sendFrame(frameData, p[:n])
 			return n, c.err
 		case c.err == nil: // the connection may have failed while requesting credit
-			s.writer.wait(clock)
+			s.writeCond.wait(clock)
 		}
 	}
 }
 
-func (s *stream) send(k kind, payload []byte) {
-	if s.unannounced {
-		s.unannounced = false
-		s.conn.note(header{kindOpen, s.id, uint32(s.purpose)})
+func (s *stream) sendFrame(k frameKind, payload []byte) {
+	if s.isOpenUnsent {
+		s.isOpenUnsent = false
+		s.conn.bufferFrame(frameHeader{frameOpen, s.id, uint32(s.purpose)})
 	}
-	s.conn.send(header{k, s.id, uint32(len(payload))}, payload)
+	s.conn.sendFrame(frameHeader{k, s.id, uint32(len(payload))}, payload)
 }
 
 // CloseWrite implements transport.Stream.
@@ -148,14 +149,14 @@ func (s *stream) CloseWrite() error {
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()
 	switch {
-	case s.ended:
+	case s.endSent:
 		return nil
-	case s.reset != nil:
-		return s.reset
+	case s.resetErr != nil:
+		return s.resetErr
 	}
-	s.ended = true
-	s.send(kindEnd, nil)
-	s.settle()
+	s.endSent = true
+	s.sendFrame(frameEnd, nil)
+	s.releaseIfFinished()
 	return s.conn.err
 }
 
@@ -165,59 +166,59 @@ func (s *stream) Reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case s.over || s.reset != nil:
-	case s.unannounced:
-		c.streamCredit.left++
-		c.changed.Broadcast()
+	case s.isReleased || s.resetErr != nil:
+	case s.isOpenUnsent:
+		c.streamCredit.remaining++
+		c.changedCond.Broadcast()
 	default:
-		s.send(kindReset, nil)
+		s.sendFrame(frameReset, nil)
 	}
-	if s.reset == nil && c.err == nil {
-		s.reset = errResetHere
+	if s.resetErr == nil && c.err == nil {
+		s.resetErr = errResetLocally
 	}
-	s.peerEnded, s.unread = false, bytes.Buffer{}
-	s.forget()
+	s.endReceived, s.recvBuf = false, bytes.Buffer{}
+	s.release()
 }
 
-// settle releases the stream once both directions are finished.
-func (s *stream) settle() {
-	if s.peerEnded && s.unread.Len() == 0 && (s.ended || s.reset != nil) {
-		s.forget()
+// releaseIfFinished releases the stream once both directions are finished.
+func (s *stream) releaseIfFinished() {
+	if s.endReceived && s.recvBuf.Len() == 0 && (s.endSent || s.resetErr != nil) {
+		s.release()
 	}
 }
 
-// forget removes the stream, wakes blocked callers, and releases its window and stream slot.
-func (s *stream) forget() {
-	if s.over {
+// release removes the stream, wakes blocked callers, and releases its window and stream slot.
+func (s *stream) release() {
+	if s.isReleased {
 		return
 	}
 	c := s.conn
-	s.over = true
+	s.isReleased = true
 	delete(c.streams, s.id)
 	s.wakeReader()
-	s.writer.Signal()
-	if grown := s.window - c.firstWindow(); grown > 0 && c.isClient() {
-		c.network.growth.change(c.peer.Principal, -grown)
+	s.writeCond.Signal()
+	if grown := s.recvWindow - c.initialWindow(); grown > 0 && c.isClient() {
+		c.network.windowLimiter.tryAdd(c.peer.Principal, -grown)
 	}
-	if !c.opens(s.id) {
-		c.theirs--
-		c.offerStreams()
+	if !c.isLocalStreamID(s.id) {
+		c.peerStreamCount--
+		c.grantStreamCredit()
 	}
 }
 
 // SetReadDeadline implements transport.Stream.
-func (s *stream) SetReadDeadline(t time.Time) error { return s.reader.setDeadline(t) }
+func (s *stream) SetReadDeadline(t time.Time) error { return s.readCond.setDeadline(t) }
 
 // SetWriteDeadline implements transport.Stream.
-func (s *stream) SetWriteDeadline(t time.Time) error { return s.writer.setDeadline(t) }
+func (s *stream) SetWriteDeadline(t time.Time) error { return s.writeCond.setDeadline(t) }
 
-// waiter is a condition variable with a deadline. A timer only runs while a caller is blocked.
-type waiter struct {
+// deadlineCond is a condition variable with a deadline. A timer only runs while a caller is blocked.
+type deadlineCond struct {
 	sync.Cond
 	deadline time.Time
 }
 
-func (w *waiter) setDeadline(t time.Time) error {
+func (w *deadlineCond) setDeadline(t time.Time) error {
 	w.L.Lock()
 	defer w.L.Unlock()
 	w.deadline = t
@@ -225,13 +226,13 @@ func (w *waiter) setDeadline(t time.Time) error {
 	return nil
 }
 
-func (w *waiter) late(clock clockwork.Clock) bool {
+func (w *deadlineCond) isPastDeadline(clock clockwork.Clock) bool {
 	return !w.deadline.IsZero() && clock.Until(w.deadline) <= 0
 }
 
-func (w *waiter) wait(clock clockwork.Clock) {
+func (w *deadlineCond) wait(clock clockwork.Clock) {
 	if !w.deadline.IsZero() {
-		defer clock.AfterFunc(clock.Until(w.deadline), func() { wake(&w.Cond) }).Stop()
+		defer clock.AfterFunc(clock.Until(w.deadline), func() { lockAndBroadcast(&w.Cond) }).Stop()
 	}
 	w.Wait()
 }

@@ -10,34 +10,34 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tuned is a socket that supports TryWrite. It allows one reader and one writer at a time.
-type tuned struct {
+// rawSocket is a socket that supports TryWrite. It allows one reader and one writer at a time.
+type rawSocket struct {
 	*net.TCPConn
-	raw         syscall.RawConn
-	read, write call
+	rawConn             syscall.RawConn
+	readCall, writeCall rawSyscall
 }
 
-func tune(conn *net.TCPConn) net.Conn {
+func tuneSocket(conn *net.TCPConn) net.Conn {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return conn
 	}
 	// Best effort: without this option the kernel buffers more, which can delay heartbeats on slow links.
 	_ = raw.Control(func(fd uintptr) {
-		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, kernelBacklog)
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxKernelUnsentBytes)
 	})
-	t := &tuned{TCPConn: conn, raw: raw}
-	t.read.try = func(fd uintptr) bool { return t.read.do(unix.SYS_RECVFROM, fd, 0) }
-	t.write.try = func(fd uintptr) bool {
-		t.write.do(unix.SYS_SENDTO, fd, unix.MSG_NOSIGNAL)
+	t := &rawSocket{TCPConn: conn, rawConn: raw}
+	t.readCall.rawConnFunc = func(fd uintptr) bool { return t.readCall.invoke(unix.SYS_RECVFROM, fd, 0) }
+	t.writeCall.rawConnFunc = func(fd uintptr) bool {
+		t.writeCall.invoke(unix.SYS_SENDTO, fd, unix.MSG_NOSIGNAL)
 		return true
 	}
 	return t
 }
 
-func (t *tuned) Read(p []byte) (int, error) {
-	t.read.buffer = p
-	n, err := t.read.result("read", t.raw.Read(t.read.try))
+func (t *rawSocket) Read(p []byte) (int, error) {
+	t.readCall.buffer = p
+	n, err := t.readCall.takeResult("read", t.rawConn.Read(t.readCall.rawConnFunc))
 	if n == 0 && err == nil && len(p) > 0 {
 		err = io.EOF
 	}
@@ -45,38 +45,38 @@ func (t *tuned) Read(p []byte) (int, error) {
 }
 
 // TryWrite writes as much as possible without blocking.
-func (t *tuned) TryWrite(p []byte) (int, error) {
-	t.write.buffer = p
-	return t.write.result("write", t.raw.Write(t.write.try))
+func (t *rawSocket) TryWrite(p []byte) (int, error) {
+	t.writeCall.buffer = p
+	return t.writeCall.takeResult("write", t.rawConn.Write(t.writeCall.rawConnFunc))
 }
 
-func (t *tuned) peerClosed() (closed bool) {
-	_ = t.raw.Control(func(fd uintptr) {
+func (t *rawSocket) peerClosed() (closed bool) {
+	_ = t.rawConn.Control(func(fd uintptr) {
 		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0 /* timeout */)
 		closed = n > 0
 	})
 	return closed
 }
 
-// call is a raw, non-blocking socket system call that bypasses the Go scheduler. A regular call would
+// rawSyscall is a raw, non-blocking socket system call that bypasses the Go scheduler. A regular call would
 // wake sysmon for every message to an idle process, and hand off the P during long sends.
-type call struct {
-	// try is cached to avoid allocating a function value per call.
-	try    func(fd uintptr) bool
-	buffer []byte
-	n      uintptr
-	errno  syscall.Errno
+type rawSyscall struct {
+	// rawConnFunc is cached to avoid allocating a function value per call.
+	rawConnFunc func(fd uintptr) bool
+	buffer      []byte
+	byteCount   uintptr
+	errno       syscall.Errno
 }
 
-// do makes the system call, retrying on EINTR. It returns false if the call would block.
-func (c *call) do(trap, fd, flags uintptr) bool {
+// invoke makes the system call, retrying on EINTR. It returns false if the call would block.
+func (c *rawSyscall) invoke(trap, fd, flags uintptr) bool {
 	for c.errno = unix.EINTR; c.errno == unix.EINTR; {
-		c.n, _, c.errno = unix.RawSyscall6(trap, fd, uintptr(unsafe.Pointer(unsafe.SliceData(c.buffer))), uintptr(len(c.buffer)), flags, 0, 0)
+		c.byteCount, _, c.errno = unix.RawSyscall6(trap, fd, uintptr(unsafe.Pointer(unsafe.SliceData(c.buffer))), uintptr(len(c.buffer)), flags, 0, 0)
 	}
 	return c.errno != unix.EAGAIN
 }
 
-func (c *call) result(name string, err error) (int, error) {
+func (c *rawSyscall) takeResult(name string, err error) (int, error) {
 	c.buffer = nil
 	switch {
 	case err != nil || c.errno == unix.EAGAIN:
@@ -84,5 +84,5 @@ func (c *call) result(name string, err error) (int, error) {
 	case c.errno != 0:
 		return 0, os.NewSyscallError(name, c.errno)
 	}
-	return int(c.n), nil
+	return int(c.byteCount), nil
 }

@@ -4,6 +4,6 @@ package tcp
 
 import "net"
 
-// tune does nothing on this platform. The connection has no TryWrite method, so all writes go through
+// tuneSocket does nothing on this platform. The connection has no TryWrite method, so all writes go through
 // a background goroutine.
-func tune(conn *net.TCPConn) net.Conn { return conn }
+func tuneSocket(conn *net.TCPConn) net.Conn { return conn }

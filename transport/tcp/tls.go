@@ -14,59 +14,61 @@ import (
 	"lockstep/transport/certs"
 )
 
-// Protocol is the application protocol that TLS negotiates (ALPN). Its version changes only when the frames change.
-const Protocol = "lockstep-tcp/1"
+// ALPNProtocol is the application protocol that TLS negotiates (ALPN). Its version changes only when the frames change.
+const ALPNProtocol = "lockstep-tcp/1"
 
 const (
-	// admitted is the status byte that the server sends after the handshake if it accepts the client.
-	// Any other value is an authn.Code and is followed by the reason for the rejection.
-	admitted = 0
+	// statusAccepted is the status byte that the server sends after the handshake if it accepts the client.
+	// Any other value is an authn.RejectionCode and is followed by the reason for the rejection.
+	statusAccepted = 0
 	// alertOverloaded is the TLS internal_error alert. As with QUIC, the server sends it when there are
 	// too many handshakes.
 	alertOverloaded tls.AlertError = 80 //nolint:errname // a protocol constant
-	// maxHandshake limits how many bytes an unverified client can send. Without it, crypto/tls would
+	// maxHandshakeBytes limits how many bytes an unverified client can send. Without it, crypto/tls would
 	// buffer up to 256 KiB of certificates.
-	maxHandshake = 32 << 10
-	// recordOverhead is the per-record overhead in TLS 1.3: the header, content type and authentication tag.
-	recordOverhead = 5 + 1 + 16
+	maxHandshakeBytes = 32 << 10
+	// tlsRecordOverhead is the per-record overhead in TLS 1.3: the header, content type and authentication tag.
+	tlsRecordOverhead = 5 + 1 + 16
 )
 
-// overloadedRecord is alertOverloaded encoded as a TLS record (RFC 8446, sections 5.1 and 6).
-var overloadedRecord = []byte{21, 3, 3, 0, 2, 2, byte(alertOverloaded)}
+// overloadedAlertRecord is alertOverloaded encoded as a TLS record (RFC 8446, sections 5.1 and 6).
+var overloadedAlertRecord = []byte{21, 3, 3, 0, 2, 2, byte(alertOverloaded)}
 
-// TLS returns a Security that uses mutual TLS 1.3.
+// NewTLSHandshaker returns a Handshaker that uses mutual TLS 1.3.
 //
 // In TLS 1.3, the client finishes its handshake before the server has verified the client certificate. The
 // server therefore sends a status byte afterward, so that a rejection does not look like a lost connection.
-func TLS(auth *authn.Authenticator) Security { return mutualTLS{auth, new(atomic.Pointer[serving])} }
-
-type mutualTLS struct {
-	auth *authn.Authenticator
-	last *atomic.Pointer[serving]
+func NewTLSHandshaker(auth *authn.Authenticator) Handshaker {
+	return mutualTLS{auth, new(atomic.Pointer[serverTLSCache])}
 }
 
-// serving caches the server configuration for a set of credentials. Sharing it saves memory, since
+type mutualTLS struct {
+	auth        *authn.Authenticator
+	configCache *atomic.Pointer[serverTLSCache]
+}
+
+// serverTLSCache caches the server configuration for a set of credentials. Sharing it saves memory, since
 // each connection retains its configuration.
-type serving struct {
-	own *certs.Credentials
-	cfg *tls.Config
+type serverTLSCache struct {
+	creds *certs.Credentials
+	cfg   *tls.Config
 }
 
 func (m mutualTLS) serverConfig() *tls.Config {
-	own, last := m.auth.Credentials(), m.last.Load()
-	if last == nil || last.own != own {
-		last = &serving{own, m.withHTTP(fullRecords(own.UnverifiedServerTLS(Protocol)), own)}
-		m.last.Store(last)
+	creds, last := m.auth.Credentials(), m.configCache.Load()
+	if last == nil || last.creds != creds {
+		last = &serverTLSCache{creds, m.withHTTPFallback(withFullSizeRecords(creds.UnverifiedServerTLS(ALPNProtocol)), creds)}
+		m.configCache.Store(last)
 	}
 	return last.cfg
 }
 
-// withHTTP makes cfg switch to another configuration for dialers that speak HTTP.
-func (m mutualTLS) withHTTP(cfg *tls.Config, own *certs.Credentials) *tls.Config {
-	forHTTP := gatewayConfig(cfg, "h2", "http/1.1", "http/1.0")
-	forHTTP.ClientCAs = own.Roots() // keeps browsers from offering unrelated certificates
+// withHTTPFallback makes cfg switch to another configuration for dialers that speak HTTP.
+func (m mutualTLS) withHTTPFallback(cfg *tls.Config, creds *certs.Credentials) *tls.Config {
+	forHTTP := gatewayTLSConfig(cfg, "h2", "http/1.1", "http/1.0")
+	forHTTP.ClientCAs = creds.Roots() // keeps browsers from offering unrelated certificates
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		if m.auth.HasGateway() && speaksHTTP(hello) {
+		if m.auth.HasGateway() && isHTTPClient(hello) {
 			return forHTTP, nil
 		}
 		return nil, nil
@@ -74,119 +76,119 @@ func (m mutualTLS) withHTTP(cfg *tls.Config, own *certs.Credentials) *tls.Config
 	return cfg
 }
 
-// Client implements Security.
-func (m mutualTLS) Client(_ context.Context, socket net.Conn) (Secured, error) {
-	own := m.auth.Credentials()
-	conn := tls.Client(socket, fullRecords(own.ClientTLS(Protocol)))
-	if err := handshake(conn); err != nil {
-		return Secured{}, handshakeError(own, err)
+// Client implements Handshaker.
+func (m mutualTLS) Client(_ context.Context, socket net.Conn) (HandshakeResult, error) {
+	creds := m.auth.Credentials()
+	conn := tls.Client(socket, withFullSizeRecords(creds.ClientTLS(ALPNProtocol)))
+	if err := handshakeWithALPN(conn); err != nil {
+		return HandshakeResult{}, classifyHandshakeError(creds, err)
 	}
-	var verdict [1]byte
-	if _, err := io.ReadFull(conn, verdict[:]); err != nil {
-		return Secured{}, handshakeError(own, err)
+	var status [1]byte
+	if _, err := io.ReadFull(conn, status[:]); err != nil {
+		return HandshakeResult{}, classifyHandshakeError(creds, err)
 	}
-	if verdict[0] != admitted {
+	if status[0] != statusAccepted {
 		reason, _ := io.ReadAll(io.LimitReader(conn, transport.MaxCloseReason)) // best effort; the code is enough
-		return Secured{}, authn.Declined(own, authn.Code(verdict[0]), string(reason))
+		return HandshakeResult{}, authn.DecodeRejection(creds, authn.RejectionCode(status[0]), string(reason))
 	}
-	peer, err := authn.Dialed(own, socket.RemoteAddr(), conn.ConnectionState().PeerCertificates)
+	peer, err := authn.VerifyServer(creds, socket.RemoteAddr(), conn.ConnectionState().PeerCertificates)
 	if err != nil {
-		return Secured{}, authn.Rejected(err)
+		return HandshakeResult{}, authn.NewLocalRejection(err)
 	}
-	return Secured{ReadWriter: conn, Peer: peer.Peer, Established: func(c transport.Conn) { m.auth.Track(c, peer) }}, nil
+	return HandshakeResult{ReadWriter: conn, Peer: peer.Peer, OnEstablished: func(c transport.Conn) { m.auth.TrackConn(c, peer) }}, nil
 }
 
-// Server implements Security.
-func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err error) {
-	incoming, err := arrive(ctx, m.auth, socket)
+// Server implements Handshaker.
+func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ HandshakeResult, err error) {
+	handshake, err := awaitHandshakeAdmission(ctx, m.auth, socket)
 	if err != nil {
-		return Secured{}, err
+		return HandshakeResult{}, err
 	}
 	defer func() {
 		if err != nil {
-			incoming.End()
+			handshake.End()
 		}
 	}()
-	limited := &limitedConn{Conn: socket, left: maxHandshake}
+	limited := &limitedConn{Conn: socket, remainingBytes: maxHandshakeBytes}
 	conn := tls.Server(limited, m.serverConfig())
-	if err := handshake(conn); err != nil {
+	if err := handshakeWithALPN(conn); err != nil {
 		if state := conn.ConnectionState(); state.HandshakeComplete && m.auth.HasGateway() {
-			return Secured{ServeGateway: func() { m.auth.ServeGateway(incoming, gatewayConn(conn, limited), state.PeerCertificates) }}, nil
+			return HandshakeResult{ServeGateway: func() { m.auth.ServeGateway(handshake, newGatewayTLSConn(conn, limited), state.PeerCertificates) }}, nil
 		}
 		if m.auth.HasGateway() {
-			pointToTLS(socket, err)
+			rejectPlainHTTP(socket, err)
 		}
-		return Secured{}, err
+		return HandshakeResult{}, err
 	}
-	peer, err := m.auth.Admit(incoming, socket.RemoteAddr(), conn.ConnectionState().PeerCertificates)
+	peer, err := m.auth.AdmitPeer(handshake, socket.RemoteAddr(), conn.ConnectionState().PeerCertificates)
 	if err != nil {
-		code, reason := authn.Rejection(err)
+		code, reason := authn.EncodeRejection(err)
 		_, _ = conn.Write(append([]byte{byte(code)}, reason...))
-		return Secured{}, err
+		return HandshakeResult{}, err
 	}
-	limited.left = maxHandshake
-	_, err = conn.Write([]byte{admitted})
-	return Secured{ReadWriter: renewing{conn, limited}, Peer: peer.Peer, Established: func(c transport.Conn) {
-		m.auth.Track(c, peer)
-		context.AfterFunc(c.Context(), incoming.End)
+	limited.remainingBytes = maxHandshakeBytes
+	_, err = conn.Write([]byte{statusAccepted})
+	return HandshakeResult{ReadWriter: budgetedTLSConn{conn, limited}, Peer: peer.Peer, OnEstablished: func(c transport.Conn) {
+		m.auth.TrackConn(c, peer)
+		context.AfterFunc(c.Context(), handshake.End)
 	}}, err
 }
 
-// arrive waits until the handshake limits admit the socket. The caller must call End on the result.
-func arrive(ctx context.Context, auth *authn.Authenticator, socket net.Conn) (*authn.Incoming, error) {
-	if s, can := socket.(interface{ peek() (byte, error) }); can { // don't count health checks, which send no data
+// awaitHandshakeAdmission waits until the handshake limits admit the socket. The caller must call End on the result.
+func awaitHandshakeAdmission(ctx context.Context, auth *authn.Authenticator, socket net.Conn) (*authn.Handshake, error) {
+	if s, ok := socket.(interface{ peek() (byte, error) }); ok { // don't count health checks, which send no data
 		if _, err := s.peek(); err != nil {
 			return nil, err
 		}
 	}
-	incoming, err := auth.BeginHandshake(context.Background(), socket.RemoteAddr(), true /* verified */, authn.WeightTCP)
+	handshake, err := auth.BeginHandshake(context.Background(), socket.RemoteAddr(), true /* verified */, authn.WeightTCP)
 	if err == nil {
-		err = incoming.Proceed(ctx.Done())
+		err = handshake.AwaitAdmission(ctx.Done())
 		if err != nil {
-			incoming.End()
+			handshake.End()
 		}
 	}
 	if err != nil {
-		_, _ = socket.Write(overloadedRecord)
+		_, _ = socket.Write(overloadedAlertRecord)
 		return nil, err
 	}
-	if abandoned(socket) { // don't waste a handshake on a client that has given up
-		incoming.Withdraw()
-		incoming.End()
-		return nil, errGone
+	if isClosedByPeer(socket) { // don't waste a handshake on a client that has given up
+		handshake.Withdraw()
+		handshake.End()
+		return nil, errPeerDisconnected
 	}
-	return incoming, nil
+	return handshake, nil
 }
 
-// fullRecords disables dynamic record sizing. TLS would otherwise split a frame into small records,
+// withFullSizeRecords disables dynamic record sizing. TLS would otherwise split a frame into small records,
 // each of which costs a system call.
-func fullRecords(cfg *tls.Config) *tls.Config {
+func withFullSizeRecords(cfg *tls.Config) *tls.Config {
 	cfg.DynamicRecordSizingDisabled = true
 	return cfg
 }
 
-// handshake runs the TLS handshake and requires ALPN. crypto/tls rejects a mismatched protocol, but
+// handshakeWithALPN runs the TLS handshake and requires ALPN. crypto/tls rejects a mismatched protocol, but
 // not a missing one.
-func handshake(conn *tls.Conn) error {
+func handshakeWithALPN(conn *tls.Conn) error {
 	if err := conn.Handshake(); err != nil {
 		return err
 	}
-	if conn.ConnectionState().NegotiatedProtocol != Protocol {
-		return authn.Rejected(fmt.Errorf("the peer does not speak %s", Protocol))
+	if conn.ConnectionState().NegotiatedProtocol != ALPNProtocol {
+		return authn.NewLocalRejection(fmt.Errorf("the peer does not speak %s", ALPNProtocol))
 	}
 	return nil
 }
 
-// handshakeError classifies a client handshake error for authn.At.
-func handshakeError(own *certs.Credentials, err error) error {
-	if alert, is := errors.AsType[*net.OpError](err); is && alert.Op == "remote error" { // crypto/tls does not export this error type
+// classifyHandshakeError classifies a client handshake error for authn.WrapDialError.
+func classifyHandshakeError(creds *certs.Credentials, err error) error {
+	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" { // crypto/tls does not export this error type
 		if alert.Err.Error() == alertOverloaded.Error() {
 			return authn.ErrOverloaded
 		}
-		return authn.Alerted(own, alert.Err.Error())
+		return authn.NewTLSAlertError(creds, alert.Err.Error())
 	}
 	if authn.IsCertificateError(err) {
-		return authn.Rejected(err)
+		return authn.NewLocalRejection(err)
 	}
 	if errors.As(err, new(tls.RecordHeaderError)) {
 		return transport.ErrNotTLS
@@ -194,31 +196,31 @@ func handshakeError(own *certs.Credentials, err error) error {
 	return err
 }
 
-// renewing wraps a TLS connection to limit how many bytes it can consume without producing application
-// data. Each Read replenishes the budget, up to maxHandshake bytes (two records). The limit is needed
+// budgetedTLSConn wraps a TLS connection to limit how many bytes it can consume without producing application
+// data. Each Read replenishes the budget, up to maxHandshakeBytes bytes (two records). The limit is needed
 // because crypto/tls buffers post-handshake messages and responds to any number of key updates.
-type renewing struct {
+type budgetedTLSConn struct {
 	io.ReadWriter
-	below *limitedConn
+	underlying *limitedConn
 }
 
-func (r renewing) Read(b []byte) (int, error) {
+func (r budgetedTLSConn) Read(b []byte) (int, error) {
 	n, err := r.ReadWriter.Read(b)
-	r.below.left = min(r.below.left+n+recordOverhead, maxHandshake)
+	r.underlying.remainingBytes = min(r.underlying.remainingBytes+n+tlsRecordOverhead, maxHandshakeBytes)
 	return n, err
 }
 
 // limitedConn limits how many bytes TLS can read from a socket.
 type limitedConn struct {
 	net.Conn
-	left int
+	remainingBytes int
 }
 
 func (p *limitedConn) Read(b []byte) (int, error) {
-	if p.left == 0 {
+	if p.remainingBytes == 0 {
 		return 0, errors.New("the peer sent too many TLS handshake messages, or they are too large")
 	}
-	n, err := p.Conn.Read(b[:min(len(b), p.left)])
-	p.left -= n
+	n, err := p.Conn.Read(b[:min(len(b), p.remainingBytes)])
+	p.remainingBytes -= n
 	return n, err
 }

@@ -9,36 +9,36 @@ import (
 	"lockstep/transport"
 )
 
-func testPeer(t *testing.T, p *pair) {
-	require.Equal(t, "node/"+ServerNode, p.client.Peer().Principal)
-	require.Equal(t, ServerNode, p.client.Peer().Node)
-	require.NotEmpty(t, p.client.Peer().Address)
-	require.Equal(t, ClientPrincipal, p.server.Peer().Principal)
-	require.Empty(t, p.server.Peer().Node)
-	require.NotEmpty(t, p.server.Peer().Address)
-	require.NoError(t, p.client.Context().Err())
+func testPeerIdentity(t *testing.T, p *connectedFixture) {
+	require.Equal(t, "node/"+ServerNode, p.clientConn.Peer().Principal)
+	require.Equal(t, ServerNode, p.clientConn.Peer().Node)
+	require.NotEmpty(t, p.clientConn.Peer().Address)
+	require.Equal(t, ClientPrincipal, p.serverConn.Peer().Principal)
+	require.Empty(t, p.serverConn.Peer().Node)
+	require.NotEmpty(t, p.serverConn.Peer().Address)
+	require.NoError(t, p.clientConn.Context().Err())
 }
 
-func testDialNoListener(t *testing.T, p *pair) {
-	err := p.dialErr(t, p.Client, p.Nowhere)
+func testDialNoListener(t *testing.T, p *connectedFixture) {
+	err := p.dialErr(t, p.Client, p.UnreachableAddress)
 	require.ErrorIs(t, err, transport.ErrUnreachable)
 }
 
-func testDialEnded(t *testing.T, p *pair) {
-	ctx, cancel := context.WithCancel(p.ctx)
+func testDialCanceledContext(t *testing.T, p *connectedFixture) {
+	ctx, cancel := context.WithCancel(p.timeoutCtx)
 	cancel()
 	_, err := p.Client.Dial(ctx, p.listener.Addr())
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-func testDialBadAddress(t *testing.T, p *pair) {
-	_, err := p.Client.Dial(p.ctx, p.BadAddress)
-	require.ErrorIs(t, err, transport.ErrAddress)
+func testDialBadAddress(t *testing.T, p *connectedFixture) {
+	_, err := p.Client.Dial(p.timeoutCtx, p.BadAddress)
+	require.ErrorIs(t, err, transport.ErrInvalidAddress)
 	_, err = p.Server.Listen(p.BadAddress)
-	require.ErrorIs(t, err, transport.ErrAddress)
+	require.ErrorIs(t, err, transport.ErrInvalidAddress)
 }
 
-func testDialByUntrusted(t *testing.T, p *pair) {
+func testDialByUntrusted(t *testing.T, p *connectedFixture) {
 	err := p.dialErr(t, p.Untrusted, p.listener.Addr())
 	require.ErrorIs(t, err, transport.ErrRejected)
 	require.ErrorContains(t, err, "certificate")
@@ -48,7 +48,7 @@ func testDialByUntrusted(t *testing.T, p *pair) {
 	require.NoError(t, client.Context().Err())
 }
 
-func testDialToUntrusted(t *testing.T, p *pair) {
+func testDialToUntrusted(t *testing.T, p *connectedFixture) {
 	listener, err := p.Untrusted.Listen(p.UntrustedAddress)
 	require.NoError(t, err)
 	defer listener.Close()
@@ -57,128 +57,128 @@ func testDialToUntrusted(t *testing.T, p *pair) {
 	require.ErrorContains(t, err, "certificate")
 }
 
-func testDialSilent(t *testing.T, p *pair) {
-	p.Silence()
+func testDialUnresponsivePeer(t *testing.T, p *connectedFixture) {
+	p.Partition()
 	err := p.dialErr(t, p.Client, p.listener.Addr())
 	require.ErrorIs(t, err, transport.ErrUnreachable)
 }
 
-func testAddressInUse(t *testing.T, p *pair) {
+func testAddressInUse(t *testing.T, p *connectedFixture) {
 	_, err := p.Server.Listen(p.listener.Addr())
 	require.ErrorIs(t, err, transport.ErrAddressInUse)
 	require.ErrorContains(t, err, p.listener.Addr())
 }
 
-func testAcceptContext(t *testing.T, p *pair) {
-	ctx, cancel := context.WithCancel(p.ctx)
+func testAcceptCanceledContext(t *testing.T, p *connectedFixture) {
+	ctx, cancel := context.WithCancel(p.timeoutCtx)
 	cancel()
 	_, err := p.listener.Accept(ctx)
 	require.ErrorIs(t, err, context.Canceled)
-	_, err = p.server.AcceptStream(ctx)
+	_, err = p.serverConn.AcceptStream(ctx)
 	require.ErrorIs(t, err, context.Canceled)
-	require.NoError(t, p.server.Context().Err(), "the connection must stay open")
-	p.stream(t)
+	require.NoError(t, p.serverConn.Context().Err(), "the connection must stay open")
+	p.openStream(t)
 }
 
-func testAcceptAfterClose(t *testing.T, p *pair) {
-	waiting := begin(func() (any, error) { return p.listener.Accept(p.ctx) })
+func testAcceptAfterClose(t *testing.T, p *connectedFixture) {
+	waiting := runAsync(func() (any, error) { return p.listener.Accept(p.timeoutCtx) })
 	require.NoError(t, p.listener.Close())
 	require.ErrorIs(t, <-waiting, transport.ErrClosed)
-	_, err := p.listener.Accept(p.ctx)
+	_, err := p.listener.Accept(p.timeoutCtx)
 	require.ErrorIs(t, err, transport.ErrClosed)
 	require.NoError(t, p.listener.Close(), "twice is fine")
 }
 
-func testListenerClose(t *testing.T, p *pair) {
+func testListenerClose(t *testing.T, p *connectedFixture) {
 	require.NoError(t, p.listener.Close())
-	require.ErrorIs(t, p.ended(t, p.server), transport.ErrClosed)
-	require.ErrorIs(t, p.ended(t, p.client), transport.ErrClosed)
+	require.ErrorIs(t, p.awaitClose(t, p.serverConn), transport.ErrClosed)
+	require.ErrorIs(t, p.awaitClose(t, p.clientConn), transport.ErrClosed)
 
 	again, err := p.Server.Listen(p.listener.Addr())
 	require.NoError(t, err, "the address is free again")
 	defer again.Close()
 	p.listener = again
-	p.client, p.server = p.dial(t)
-	p.stream(t)
+	p.clientConn, p.serverConn = p.dial(t)
+	p.openStream(t)
 }
 
-// closesWith returns a test that closes a connection with reason and expects both sides to report want.
-func closesWith(reason, want string) func(*testing.T, *pair) {
-	return func(t *testing.T, p *pair) {
+// closeReasonTest returns a test that closes a connection with reason and expects both sides to report want.
+func closeReasonTest(reason, want string) func(*testing.T, *connectedFixture) {
+	return func(t *testing.T, p *connectedFixture) {
 		t.Helper()
-		client, server := p.stream(t)
-		require.NoError(t, p.client.Close(reason))
+		client, server := p.openStream(t)
+		require.NoError(t, p.clientConn.Close(reason))
 
 		for _, side := range []struct {
 			conn   transport.Conn
 			stream transport.Stream
 			remote bool
-		}{{p.client, client, false}, {p.server, server, true}} {
-			cause := p.ended(t, side.conn)
+		}{{p.clientConn, client, false}, {p.serverConn, server, true}} {
+			cause := p.awaitClose(t, side.conn)
 			var closed *transport.CloseError
 			require.ErrorAs(t, cause, &closed)
 			require.Equal(t, transport.CloseError{Reason: want, Remote: side.remote}, *closed)
 
-			_, err := side.conn.OpenStream(p.ctx, transport.PurposeOps)
+			_, err := side.conn.OpenStream(p.timeoutCtx, transport.PurposeOps)
 			require.ErrorIs(t, err, transport.ErrClosed)
-			_, err = side.conn.AcceptStream(p.ctx)
+			_, err = side.conn.AcceptStream(p.timeoutCtx)
 			require.ErrorIs(t, err, transport.ErrClosed)
-			require.ErrorIs(t, readErr(side.stream), transport.ErrClosed)
-			require.ErrorIs(t, writeErr(side.stream), transport.ErrClosed)
+			require.ErrorIs(t, readOneByte(side.stream), transport.ErrClosed)
+			require.ErrorIs(t, writeOneByte(side.stream), transport.ErrClosed)
 		}
-		require.NoError(t, p.client.Close("twice is fine"))
+		require.NoError(t, p.clientConn.Close("twice is fine"))
 	}
 }
 
-func testCloseWakes(t *testing.T, p *pair) {
-	client, server := p.stream(t)
-	filled, _ := p.stream(t)
+func testCloseUnblocksCalls(t *testing.T, p *connectedFixture) {
+	client, server := p.openStream(t)
+	filled, _ := p.openStream(t)
 	calls := []func() error{
-		func() error { return readErr(client) },
-		func() error { return readErr(server) },
-		func() error { _, err := p.client.AcceptStream(p.ctx); return err },
-		func() error { _, err := p.server.AcceptStream(p.ctx); return err },
-		func() error { return fill(filled) },
+		func() error { return readOneByte(client) },
+		func() error { return readOneByte(server) },
+		func() error { _, err := p.clientConn.AcceptStream(p.timeoutCtx); return err },
+		func() error { _, err := p.serverConn.AcceptStream(p.timeoutCtx); return err },
+		func() error { return writeUntilError(filled) },
 	}
 	results := make(chan error, len(calls))
 	for _, call := range calls {
 		go func() { results <- call() }()
 	}
-	require.NoError(t, p.server.Close("enough"))
+	require.NoError(t, p.serverConn.Close("enough"))
 	for range calls {
 		require.ErrorIs(t, <-results, transport.ErrClosed)
 	}
 }
 
-func testHalfOpen(t *testing.T, p *pair) {
-	client, server := p.stream(t)
-	p.Silence()
+func testHalfOpen(t *testing.T, p *connectedFixture) {
+	client, server := p.openStream(t)
+	p.Partition()
 	for _, side := range []struct {
 		conn   transport.Conn
 		stream transport.Stream
-	}{{p.client, client}, {p.server, server}} {
-		require.ErrorIs(t, p.ended(t, side.conn), transport.ErrLost)
-		require.ErrorIs(t, readErr(side.stream), transport.ErrLost)
-		_, err := side.conn.OpenStream(p.ctx, transport.PurposeOps)
-		require.ErrorIs(t, err, transport.ErrLost)
+	}{{p.clientConn, client}, {p.serverConn, server}} {
+		require.ErrorIs(t, p.awaitClose(t, side.conn), transport.ErrConnLost)
+		require.ErrorIs(t, readOneByte(side.stream), transport.ErrConnLost)
+		_, err := side.conn.OpenStream(p.timeoutCtx, transport.PurposeOps)
+		require.ErrorIs(t, err, transport.ErrConnLost)
 	}
-	p.Resume()
-	p.client, p.server = p.dial(t)
-	p.stream(t)
+	p.Heal()
+	p.clientConn, p.serverConn = p.dial(t)
+	p.openStream(t)
 }
 
-func testShortSilence(t *testing.T, p *pair) {
-	client, server := p.stream(t)
-	p.Silence()
-	write(t, client, "held back")
-	p.Resume()
+func testShortPartition(t *testing.T, p *connectedFixture) {
+	client, server := p.openStream(t)
+	p.Partition()
+	mustWrite(t, client, "held back")
+	p.Heal()
 	var got string
-	require.NoError(t, p.in(t, func() error {
+	require.NoError(t, p.runWithClock(t, func() error {
 		buf := make([]byte, len("held back"))
 		n, err := server.Read(buf)
 		got = string(buf[:n])
 		return err
 	}))
 	require.Equal(t, "held back", got)
-	require.NoError(t, p.client.Context().Err())
+	require.NoError(t, p.clientConn.Context().Err())
 }

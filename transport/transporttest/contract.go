@@ -8,56 +8,56 @@ import (
 )
 
 // Run runs the conformance tests. Each test gets a new Fixture with one open connection.
-func Run(t *testing.T, factory Factory) {
+func Run(t *testing.T, factory FixtureFactory) {
 	t.Helper()
-	plain, faulty := Settings{}, Settings{Faults: true}
+	plain, faulty := Settings{}, Settings{InjectsFaults: true}
 	for _, test := range []struct {
 		name     string
 		settings Settings
-		run      func(t *testing.T, p *pair)
+		run      func(t *testing.T, p *connectedFixture)
 	}{
-		{"peer identity", plain, testPeer},
+		{"peer identity", plain, testPeerIdentity},
 		{"dial with no listener", faulty, testDialNoListener},
-		{"dial with a canceled context", plain, testDialEnded},
+		{"dial with a canceled context", plain, testDialCanceledContext},
 		{"dial to a bad address", plain, testDialBadAddress},
 		{"dial by an untrusted peer is rejected", plain, testDialByUntrusted},
 		{"dial to an untrusted peer is rejected", plain, testDialToUntrusted},
-		{"dial to an unresponsive peer", faulty, testDialSilent},
+		{"dial to an unresponsive peer", faulty, testDialUnresponsivePeer},
 		{"address in use", plain, testAddressInUse},
-		{"accept ends with its context", plain, testAcceptContext},
+		{"accept ends with its context", plain, testAcceptCanceledContext},
 		{"accept after close", plain, testAcceptAfterClose},
 		{"listener close closes connections", plain, testListenerClose},
-		{"close reason reaches the peer", plain, closesWith("leaving for lunch", "leaving for lunch")},
-		{"close reason is empty", plain, closesWith("", "")},
-		{"close reason is too long", plain, closesWith(strings.Repeat("x", 100_000), strings.Repeat("x", transport.MaxCloseReason))},
-		{"close wakes every call", plain, testCloseWakes},
+		{"close reason reaches the peer", plain, closeReasonTest("leaving for lunch", "leaving for lunch")},
+		{"close reason is empty", plain, closeReasonTest("", "")},
+		{"close reason is too long", plain, closeReasonTest(strings.Repeat("x", 100_000), strings.Repeat("x", transport.MaxCloseReason))},
+		{"close wakes every call", plain, testCloseUnblocksCalls},
 		{"half-open connection is noticed", faulty, testHalfOpen},
-		{"silence shorter than the idle timeout", faulty, testShortSilence},
-		{"silence one way ends both sides", faulty, testMuted},
-		{"silence one way, shorter than the idle timeout", faulty, testShortlyMuted},
+		{"silence shorter than the idle timeout", faulty, testShortPartition},
+		{"silence one way ends both sides", faulty, testOneWayPartition},
+		{"silence one way, shorter than the idle timeout", faulty, testShortOneWayPartition},
 		{"pause shorter than the idle timeout", faulty, testShortPause},
 		{"pause longer than the idle timeout", faulty, testLongPause},
 
-		{"bytes arrive in order", plain, testOrder},
+		{"bytes arrive in order", plain, testByteOrdering},
 		{"both directions at once", plain, testFullDuplex},
-		{"purposes", plain, testPurposes},
-		{"stream is seen once written", plain, testSeenOnceWritten},
+		{"purposes", plain, testStreamPurposes},
+		{"stream is seen once written", plain, testStreamVisibleAfterWrite},
 		{"end of stream", plain, testEndOfStream},
 		{"end of a stream without bytes", plain, testEmptyStream},
 		{"read deadline", plain, testReadDeadline},
 		{"write deadline", plain, testWriteDeadline},
 		{"reset mid-frame", plain, testResetMidFrame},
-		{"reset mid-frame with data in flight", plain, testResetUnderWay},
+		{"reset mid-frame with data in flight", plain, testResetWithDataInFlight},
 		{"reset by the reader", plain, testResetByReader},
-		{"reset wakes both sides", plain, testResetWakes},
-		{"reset of an unannounced stream", Settings{MaxStreams: 2}, testResetUnseen},
+		{"reset wakes both sides", plain, testResetUnblocksCalls},
+		{"reset of an unannounced stream", Settings{MaxStreams: 2}, testResetBeforeFirstWrite},
 		{"parking", plain, testPark},
-		{"huge and zero frames", plain, testFrames},
+		{"huge and zero frames", plain, testHugeAndEmptyFrames},
 		{"slow readers do not block other streams", plain, testSlowReaders},
 		{"thousands of streams", plain, testThousandsOfStreams},
 		{"streams from both sides at once", plain, testConcurrentOpen},
-		{"stream limit", Settings{MaxStreams: fewStreams}, testStreamLimit},
+		{"stream limit", Settings{MaxStreams: smallStreamLimit}, testStreamLimit},
 	} {
-		t.Run(test.name, func(t *testing.T) { test.run(t, connect(t, factory, test.settings)) })
+		t.Run(test.name, func(t *testing.T) { test.run(t, newConnectedFixture(t, factory, test.settings)) })
 	}
 }

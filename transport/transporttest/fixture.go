@@ -25,18 +25,19 @@ type Fixture struct {
 	Server, Client, Untrusted transport.Network
 	// ServerAddress and UntrustedAddress are free addresses for listeners.
 	ServerAddress, UntrustedAddress string
-	// Nowhere is an address without a listener. BadAddress is a malformed address.
-	Nowhere, BadAddress string
+	// UnreachableAddress is an address without a listener. BadAddress is a malformed address.
+	UnreachableAddress, BadAddress string
 	// Clock is used to compute deadlines.
 	Clock clockwork.Clock
-	// Elapse advances a fake Clock slightly. It does nothing for a real clock.
-	Elapse func()
-	// Silence drops all packets between Server and Client until Resume is called.
-	Silence, Resume func()
-	// Mute drops packets from Client to Server only, until Unmute is called.
-	Mute, Unmute func()
-	// Pause freezes the Server process until Unpause is called. Incoming packets are buffered in its sockets.
-	Pause, Unpause func()
+	// AdvanceClock advances a fake Clock slightly. It does nothing for a real clock.
+	AdvanceClock func()
+	// Partition drops all packets between Server and Client until Heal is called.
+	Partition, Heal func()
+	// PartitionOneWay drops packets from Client to Server only, until HealOneWay is called.
+	PartitionOneWay, HealOneWay func()
+	// PauseServer freezes the process until ResumeServer is called. Incoming packets are buffered in
+	// its sockets.
+	PauseServer, ResumeServer func()
 }
 
 // Settings configures the Fixture of a test.
@@ -44,27 +45,27 @@ type Settings struct {
 	// MaxStreams is how many streams one side may have open. If it is zero, the fixture must allow
 	// several thousand.
 	MaxStreams int
-	// Faults is set if the test partitions or pauses hosts, or dials an address without a listener. The
+	// InjectsFaults is set if the test partitions or pauses hosts, or dials an address without a listener. The
 	// idle and handshake timeouts should then be at most a second or two.
-	Faults bool
+	InjectsFaults bool
 }
 
-// Factory returns a new Fixture that is cleaned up with t. Its streams must not buffer more than a few
+// FixtureFactory returns a new Fixture that is cleaned up with t. Its streams must not buffer more than a few
 // megabytes.
-type Factory func(t *testing.T, settings Settings) Fixture
+type FixtureFactory func(t *testing.T, settings Settings) Fixture
 
 // waitTimeout is how long a test waits for anything before it fails, in real time.
 const waitTimeout = 20 * time.Second
 
-// pair is a Fixture with one connection.
-type pair struct {
+// connectedFixture has one connection.
+type connectedFixture struct {
 	Fixture
-	ctx            context.Context
-	listener       transport.Listener
-	client, server transport.Conn
+	timeoutCtx             context.Context
+	listener               transport.Listener
+	clientConn, serverConn transport.Conn
 }
 
-func connect(t *testing.T, factory Factory, settings Settings) *pair {
+func newConnectedFixture(t *testing.T, factory FixtureFactory, settings Settings) *connectedFixture {
 	t.Helper()
 	w := factory(t, settings)
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
@@ -72,60 +73,60 @@ func connect(t *testing.T, factory Factory, settings Settings) *pair {
 	listener, err := w.Server.Listen(w.ServerAddress)
 	require.NoError(t, err)
 	t.Cleanup(func() { listener.Close() })
-	p := &pair{Fixture: w, ctx: ctx, listener: listener}
-	p.client, p.server = p.dial(t)
+	p := &connectedFixture{Fixture: w, timeoutCtx: ctx, listener: listener}
+	p.clientConn, p.serverConn = p.dial(t)
 	return p
 }
 
-func (p *pair) dial(t *testing.T) (client, server transport.Conn) {
+func (p *connectedFixture) dial(t *testing.T) (client, server transport.Conn) {
 	t.Helper()
-	client, err := p.Client.Dial(p.ctx, p.listener.Addr())
+	client, err := p.Client.Dial(p.timeoutCtx, p.listener.Addr())
 	require.NoError(t, err)
 	t.Cleanup(func() { client.Close("test over") })
-	server, err = p.listener.Accept(p.ctx)
+	server, err = p.listener.Accept(p.timeoutCtx)
 	require.NoError(t, err)
 	return client, server
 }
 
 // dialErr dials while advancing the clock and returns the error.
-func (p *pair) dialErr(t *testing.T, from transport.Network, address string) error {
+func (p *connectedFixture) dialErr(t *testing.T, from transport.Network, address string) error {
 	t.Helper()
-	return p.in(t, func() error {
-		_, err := from.Dial(p.ctx, address)
+	return p.runWithClock(t, func() error {
+		_, err := from.Dial(p.timeoutCtx, address)
 		return err
 	})
 }
 
-// stream opens a stream from client to server and lets the server read its first byte.
-func (p *pair) stream(t *testing.T) (client, server transport.Stream) {
+// openStream opens a stream from client to server and lets the server read its first byte.
+func (p *connectedFixture) openStream(t *testing.T) (client, server transport.Stream) {
 	t.Helper()
-	client, err := p.client.OpenStream(p.ctx, transport.PurposeOps)
+	client, err := p.clientConn.OpenStream(p.timeoutCtx, transport.PurposeOps)
 	require.NoError(t, err)
-	write(t, client, "!")
-	server, err = p.server.AcceptStream(p.ctx)
+	mustWrite(t, client, "!")
+	server, err = p.serverConn.AcceptStream(p.timeoutCtx)
 	require.NoError(t, err)
-	require.Equal(t, "!", read(t, server, 1))
+	require.Equal(t, "!", mustRead(t, server, 1))
 	return client, server
 }
 
 // eventually advances the clock until condition returns true.
-func (w Fixture) eventually(t *testing.T, condition func() bool, what string) {
+func (w Fixture) eventually(t *testing.T, condition func() bool, description string) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		w.Elapse()
+		w.AdvanceClock()
 		return condition()
-	}, waitTimeout, 5*time.Millisecond, what)
+	}, waitTimeout, 5*time.Millisecond, description)
 }
 
-// ended waits for conn to close and returns the cause.
-func (w Fixture) ended(t *testing.T, conn transport.Conn) error {
+// awaitClose waits for conn to close and returns the cause.
+func (w Fixture) awaitClose(t *testing.T, conn transport.Conn) error {
 	t.Helper()
 	w.eventually(t, func() bool { return conn.Context().Err() != nil }, "the connection ends")
 	return context.Cause(conn.Context())
 }
 
-// begin runs a call in the background. The channel receives its error.
-func begin(call func() (any, error)) <-chan error {
+// runAsync runs a call in the background. The channel receives its error.
+func runAsync(call func() (any, error)) <-chan error {
 	result := make(chan error, 1)
 	go func() {
 		_, err := call()
@@ -134,8 +135,8 @@ func begin(call func() (any, error)) <-chan error {
 	return result
 }
 
-// in runs call while advancing the clock and returns its error. The test fails if call does not return in time.
-func (w Fixture) in(t *testing.T, call func() error) error {
+// runWithClock runs call while advancing the clock and returns its error. The test fails if call does not return in time.
+func (w Fixture) runWithClock(t *testing.T, call func() error) error {
 	t.Helper()
 	result := make(chan error, 1)
 	go func() { result <- call() }()
@@ -143,14 +144,14 @@ func (w Fixture) in(t *testing.T, call func() error) error {
 	return <-result
 }
 
-func write(t *testing.T, s transport.Stream, text string) {
+func mustWrite(t *testing.T, s transport.Stream, text string) {
 	t.Helper()
 	n, err := s.Write([]byte(text))
 	require.NoError(t, err)
 	require.Equal(t, len(text), n)
 }
 
-func read(t *testing.T, s transport.Stream, size int) string {
+func mustRead(t *testing.T, s transport.Stream, size int) string {
 	t.Helper()
 	buf := make([]byte, size)
 	_, err := io.ReadFull(s, buf)
@@ -158,12 +159,12 @@ func read(t *testing.T, s transport.Stream, size int) string {
 	return string(buf)
 }
 
-func writeErr(s transport.Stream) error {
+func writeOneByte(s transport.Stream) error {
 	_, err := s.Write([]byte("x"))
 	return err
 }
 
-func readErr(s transport.Stream) error {
+func readOneByte(s transport.Stream) error {
 	_, err := s.Read(make([]byte, 1))
 	return err
 }

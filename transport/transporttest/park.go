@@ -10,30 +10,30 @@ import (
 )
 
 // testPark checks that every event that unblocks Read or AcceptStream also triggers a Park callback.
-func testPark(t *testing.T, p *pair) {
-	if _, can := p.server.(transport.Parker); !can {
+func testPark(t *testing.T, p *connectedFixture) {
+	if _, ok := p.serverConn.(transport.Parker); !ok {
 		return
 	}
-	wakes := func(what string, cause func(), parkers ...any) {
+	wakes := func(description string, cause func(), parkers ...any) {
 		var woken atomic.Int32
 		for _, parker := range parkers {
-			require.True(t, parker.(transport.Parker).Park(func() { woken.Add(1) }), what)
+			require.True(t, parker.(transport.Parker).Park(func() { woken.Add(1) }), description)
 		}
 		cause()
-		p.eventually(t, func() bool { return int(woken.Load()) == len(parkers) }, what)
+		p.eventually(t, func() bool { return int(woken.Load()) == len(parkers) }, description)
 		for _, parker := range parkers {
-			require.False(t, parker.(transport.Parker).Park(func() {}), what)
+			require.False(t, parker.(transport.Parker).Park(func() {}), description)
 		}
 	}
-	client, server := p.stream(t)
-	wakes("data", func() { write(t, client, "x") }, server)
-	read(t, server, 1)
+	client, server := p.openStream(t)
+	wakes("data", func() { mustWrite(t, client, "x") }, server)
+	mustRead(t, server, 1)
 	wakes("the end", func() { _ = client.CloseWrite() }, server)
-	client, server = p.stream(t)
+	client, server = p.openStream(t)
 	wakes("a reset", client.Reset, client, server)
-	client, server = p.stream(t)
-	another, err := p.client.OpenStream(t.Context(), transport.PurposeOps)
+	client, server = p.openStream(t)
+	another, err := p.clientConn.OpenStream(t.Context(), transport.PurposeOps)
 	require.NoError(t, err)
-	wakes("a stream", func() { write(t, another, "x") }, p.server)
-	wakes("a close", func() { _ = p.server.Close("") }, p.client, client, server)
+	wakes("a stream", func() { mustWrite(t, another, "x") }, p.serverConn)
+	wakes("a close", func() { _ = p.serverConn.Close("") }, p.clientConn, client, server)
 }

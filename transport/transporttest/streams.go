@@ -16,8 +16,8 @@ import (
 	"lockstep/transport"
 )
 
-func testOrder(t *testing.T, p *pair) {
-	client, server := p.stream(t)
+func testByteOrdering(t *testing.T, p *connectedFixture) {
+	client, server := p.openStream(t)
 	want := make([]byte, 3<<20)
 	for i := range len(want) / 4 {
 		binary.BigEndian.PutUint32(want[4*i:], uint32(i))
@@ -37,8 +37,8 @@ func testOrder(t *testing.T, p *pair) {
 	require.True(t, bytes.Equal(want, got))
 }
 
-func testFullDuplex(t *testing.T, p *pair) {
-	client, server := p.stream(t)
+func testFullDuplex(t *testing.T, p *connectedFixture) {
+	client, server := p.openStream(t)
 	const size = 2 << 20
 	var group sync.WaitGroup
 	for _, s := range []transport.Stream{client, server} {
@@ -56,36 +56,36 @@ func testFullDuplex(t *testing.T, p *pair) {
 	group.Wait()
 }
 
-func testPurposes(t *testing.T, p *pair) {
-	for _, purpose := range []transport.Purpose{
+func testStreamPurposes(t *testing.T, p *connectedFixture) {
+	for _, purpose := range []transport.StreamPurpose{
 		transport.PurposeRaft, transport.PurposeHeartbeat, transport.PurposeOps,
 		transport.PurposeBulk, transport.PurposeWatch, 200,
 	} {
-		opened, err := p.client.OpenStream(p.ctx, purpose)
+		opened, err := p.clientConn.OpenStream(p.timeoutCtx, purpose)
 		require.NoError(t, err)
 		require.Equal(t, purpose, opened.Purpose())
-		write(t, opened, "x")
-		accepted, err := p.server.AcceptStream(p.ctx)
+		mustWrite(t, opened, "x")
+		accepted, err := p.serverConn.AcceptStream(p.timeoutCtx)
 		require.NoError(t, err)
 		require.Equal(t, purpose, accepted.Purpose())
-		require.Equal(t, "x", read(t, accepted, 1))
+		require.Equal(t, "x", mustRead(t, accepted, 1))
 	}
 }
 
-func testSeenOnceWritten(t *testing.T, p *pair) {
-	_, err := p.client.OpenStream(p.ctx, transport.PurposeBulk)
+func testStreamVisibleAfterWrite(t *testing.T, p *connectedFixture) {
+	_, err := p.clientConn.OpenStream(p.timeoutCtx, transport.PurposeBulk)
 	require.NoError(t, err)
-	second, err := p.client.OpenStream(p.ctx, transport.PurposeWatch)
+	second, err := p.clientConn.OpenStream(p.timeoutCtx, transport.PurposeWatch)
 	require.NoError(t, err)
-	write(t, second, "x")
-	accepted, err := p.server.AcceptStream(p.ctx)
+	mustWrite(t, second, "x")
+	accepted, err := p.serverConn.AcceptStream(p.timeoutCtx)
 	require.NoError(t, err)
 	require.Equal(t, transport.PurposeWatch, accepted.Purpose())
 }
 
-func testEndOfStream(t *testing.T, p *pair) {
-	client, server := p.stream(t)
-	write(t, client, "last words")
+func testEndOfStream(t *testing.T, p *connectedFixture) {
+	client, server := p.openStream(t)
+	mustWrite(t, client, "last words")
 	require.NoError(t, client.CloseWrite())
 	require.NoError(t, client.CloseWrite(), "twice is fine")
 	_, err := client.Write([]byte("more"))
@@ -94,57 +94,56 @@ func testEndOfStream(t *testing.T, p *pair) {
 	all, err := io.ReadAll(server)
 	require.NoError(t, err)
 	require.Equal(t, "last words", string(all))
-	require.Equal(t, io.EOF, readErr(server), "EOF must be permanent")
+	require.Equal(t, io.EOF, readOneByte(server), "EOF must be permanent")
 
-	write(t, server, "answer") // the other direction still works
-	require.Equal(t, "answer", read(t, client, 6))
+	mustWrite(t, server, "answer") // the other direction still works
+	require.Equal(t, "answer", mustRead(t, client, 6))
 	require.NoError(t, server.CloseWrite())
-	require.Equal(t, io.EOF, readErr(client))
+	require.Equal(t, io.EOF, readOneByte(client))
 }
 
-func testEmptyStream(t *testing.T, p *pair) {
-	client, err := p.client.OpenStream(p.ctx, transport.PurposeBulk)
+func testEmptyStream(t *testing.T, p *connectedFixture) {
+	client, err := p.clientConn.OpenStream(p.timeoutCtx, transport.PurposeBulk)
 	require.NoError(t, err)
 	require.NoError(t, client.CloseWrite())
-	server, err := p.server.AcceptStream(p.ctx)
+	server, err := p.serverConn.AcceptStream(p.timeoutCtx)
 	require.NoError(t, err)
 	require.Equal(t, transport.PurposeBulk, server.Purpose())
-	require.Equal(t, io.EOF, readErr(server))
+	require.Equal(t, io.EOF, readOneByte(server))
 }
 
-func testReadDeadline(t *testing.T, p *pair) {
-	client, server := p.stream(t)
+func testReadDeadline(t *testing.T, p *connectedFixture) {
+	client, server := p.openStream(t)
 
 	require.NoError(t, server.SetReadDeadline(p.Clock.Now().Add(20*time.Millisecond)))
-	require.ErrorIs(t, p.in(t, func() error { return readErr(server) }), os.ErrDeadlineExceeded)
-	require.ErrorIs(t, readErr(server), os.ErrDeadlineExceeded, "until it is moved")
+	require.ErrorIs(t, p.runWithClock(t, func() error { return readOneByte(server) }), os.ErrDeadlineExceeded)
+	require.ErrorIs(t, readOneByte(server), os.ErrDeadlineExceeded, "until it is moved")
 
 	require.NoError(t, server.SetReadDeadline(time.Time{}))
-	write(t, client, "x")
-	require.Equal(t, "x", read(t, server, 1))
+	mustWrite(t, client, "x")
+	require.Equal(t, "x", mustRead(t, server, 1))
 
 	blocked := make(chan error, 1)
-	go func() { blocked <- readErr(server) }()
+	go func() { blocked <- readOneByte(server) }()
 	require.NoError(t, server.SetReadDeadline(p.Clock.Now().Add(-time.Second)), "a blocked call sees it, too")
 	require.ErrorIs(t, <-blocked, os.ErrDeadlineExceeded)
-	write(t, server, "writing is unaffected")
+	mustWrite(t, server, "writing is unaffected")
 }
 
-func testWriteDeadline(t *testing.T, p *pair) {
-	client, server := p.stream(t)
+func testWriteDeadline(t *testing.T, p *connectedFixture) {
+	client, server := p.openStream(t)
 	require.NoError(t, client.SetWriteDeadline(p.Clock.Now().Add(100*time.Millisecond)))
-	require.ErrorIs(t, p.in(t, func() error { return fill(client) }), os.ErrDeadlineExceeded)
+	require.ErrorIs(t, p.runWithClock(t, func() error { return writeUntilError(client) }), os.ErrDeadlineExceeded)
 
-	write(t, server, "reading is unaffected")
-	read(t, client, len("reading is unaffected"))
+	mustWrite(t, server, "reading is unaffected")
+	mustRead(t, client, len("reading is unaffected"))
 
 	require.NoError(t, client.SetWriteDeadline(time.Time{}))
 	go func() { _, _ = io.Copy(io.Discard, server) }()
-	require.NoError(t, writeErr(client))
+	require.NoError(t, writeOneByte(client))
 }
 
-// fill writes until a write fails.
-func fill(s transport.Stream) error {
+func writeUntilError(s transport.Stream) error {
 	chunk := make([]byte, 64<<10)
 	for {
 		if _, err := s.Write(chunk); err != nil {
@@ -153,10 +152,10 @@ func fill(s transport.Stream) error {
 	}
 }
 
-func testResetMidFrame(t *testing.T, p *pair) {
-	client, server := p.stream(t)
+func testResetMidFrame(t *testing.T, p *connectedFixture) {
+	client, server := p.openStream(t)
 	frame := transport.AppendFrame(nil, []byte("whole"))
-	write(t, client, string(frame)+string(frame[:6]))
+	mustWrite(t, client, string(frame)+string(frame[:6]))
 
 	frames := transport.NewFrameReader(server, 100)
 	got, err := frames.Read()
@@ -164,20 +163,20 @@ func testResetMidFrame(t *testing.T, p *pair) {
 	require.Equal(t, "whole", string(got))
 	client.Reset()
 	_, err = frames.Read()
-	require.ErrorIs(t, err, transport.ErrReset)
-	p.eventually(t, func() bool { return writeErr(server) != nil }, "the other direction is reset, too")
-	require.ErrorIs(t, writeErr(server), transport.ErrReset)
+	require.ErrorIs(t, err, transport.ErrStreamReset)
+	p.eventually(t, func() bool { return writeOneByte(server) != nil }, "the other direction is reset, too")
+	require.ErrorIs(t, writeOneByte(server), transport.ErrStreamReset)
 
-	require.ErrorIs(t, readErr(client), transport.ErrReset)
-	require.ErrorIs(t, writeErr(client), transport.ErrReset)
-	p.stream(t) // the connection still works
+	require.ErrorIs(t, readOneByte(client), transport.ErrStreamReset)
+	require.ErrorIs(t, writeOneByte(client), transport.ErrStreamReset)
+	p.openStream(t) // the connection still works
 }
 
-// testResetUnderWay checks that a partially sent frame is never read as a frame, and that other
+// testResetWithDataInFlight checks that a partially sent frame is never read as a frame, and that other
 // streams are not affected.
-func testResetUnderWay(t *testing.T, p *pair) {
-	torn, tornServer := p.stream(t)
-	whole, wholeServer := p.stream(t)
+func testResetWithDataInFlight(t *testing.T, p *connectedFixture) {
+	torn, tornServer := p.openStream(t)
+	whole, wholeServer := p.openStream(t)
 	frame := bytes.Repeat([]byte("frame"), 400_000)
 	wrote := make(chan error, 2)
 	for _, s := range []transport.Stream{torn, whole} {
@@ -188,9 +187,9 @@ func testResetUnderWay(t *testing.T, p *pair) {
 	}
 	// Read the start of the frame. The rest cannot have been sent yet, because it exceeds the flow
 	// control windows.
-	read(t, tornServer, transport.FrameHeader+1000)
+	mustRead(t, tornServer, transport.FrameHeaderSize+1000)
 	torn.Reset()
-	require.ErrorIs(t, <-wrote, transport.ErrReset)
+	require.ErrorIs(t, <-wrote, transport.ErrStreamReset)
 	_, err := transport.NewFrameReader(tornServer, len(frame)).Read()
 	require.Error(t, err)
 
@@ -200,23 +199,23 @@ func testResetUnderWay(t *testing.T, p *pair) {
 	require.NoError(t, <-wrote)
 }
 
-func testResetByReader(t *testing.T, p *pair) {
-	client, server := p.stream(t)
-	write(t, client, "nobody wants this")
+func testResetByReader(t *testing.T, p *connectedFixture) {
+	client, server := p.openStream(t)
+	mustWrite(t, client, "nobody wants this")
 	server.Reset()
-	p.eventually(t, func() bool { return writeErr(client) != nil }, "the writer notices")
-	require.ErrorIs(t, writeErr(client), transport.ErrReset)
-	require.ErrorIs(t, readErr(client), transport.ErrReset)
-	require.ErrorIs(t, readErr(server), transport.ErrReset)
-	p.stream(t)
+	p.eventually(t, func() bool { return writeOneByte(client) != nil }, "the writer notices")
+	require.ErrorIs(t, writeOneByte(client), transport.ErrStreamReset)
+	require.ErrorIs(t, readOneByte(client), transport.ErrStreamReset)
+	require.ErrorIs(t, readOneByte(server), transport.ErrStreamReset)
+	p.openStream(t)
 }
 
-func testResetWakes(t *testing.T, p *pair) {
-	client, server := p.stream(t)
+func testResetUnblocksCalls(t *testing.T, p *connectedFixture) {
+	client, server := p.openStream(t)
 	calls := []func() error{
-		func() error { _, err := io.Copy(io.Discard, client); return err }, // data from fill may arrive first
-		func() error { return fill(client) },
-		func() error { return fill(server) },
+		func() error { _, err := io.Copy(io.Discard, client); return err }, // data from writeUntilError may arrive first
+		func() error { return writeUntilError(client) },
+		func() error { return writeUntilError(server) },
 	}
 	results := make(chan error, len(calls))
 	for _, call := range calls {
@@ -225,29 +224,29 @@ func testResetWakes(t *testing.T, p *pair) {
 	server.Reset()
 	server.Reset()
 	for range calls {
-		require.ErrorIs(t, <-results, transport.ErrReset)
+		require.ErrorIs(t, <-results, transport.ErrStreamReset)
 	}
 }
 
-func testResetUnseen(t *testing.T, p *pair) {
+func testResetBeforeFirstWrite(t *testing.T, p *connectedFixture) {
 	for range 10 {
-		s, err := p.client.OpenStream(p.ctx, transport.PurposeBulk)
+		s, err := p.clientConn.OpenStream(p.timeoutCtx, transport.PurposeBulk)
 		require.NoError(t, err)
 		s.Reset()
-		require.ErrorIs(t, writeErr(s), transport.ErrReset)
+		require.ErrorIs(t, writeOneByte(s), transport.ErrStreamReset)
 	}
-	p.stream(t)
+	p.openStream(t)
 }
 
-func testFrames(t *testing.T, p *pair) {
-	client, server := p.stream(t)
+func testHugeAndEmptyFrames(t *testing.T, p *connectedFixture) {
+	client, server := p.openStream(t)
 	sizes := []int{0, 1, 0, 0, 8 << 20, 0, 1 << 20, 100, 0}
 	w := transport.NewFrameWriter(client, 16<<20)
 	go func() {
 		for i, size := range sizes {
 			assert.NoError(t, w.TryEnqueue(bytes.Repeat([]byte{byte(i)}, size)))
 		}
-		assert.NoError(t, w.Close(p.ctx))
+		assert.NoError(t, w.Close(p.timeoutCtx))
 		assert.NoError(t, client.CloseWrite())
 	}()
 	frames := transport.NewFrameReader(server, 8<<20)
@@ -262,34 +261,34 @@ func testFrames(t *testing.T, p *pair) {
 
 // testSlowReaders fills unread streams in both directions and checks that other streams still work. It
 // fills fewer streams toward the server, whose receive windows are smaller.
-func testSlowReaders(t *testing.T, p *pair) {
+func testSlowReaders(t *testing.T, p *connectedFixture) {
 	const slowDialers, slowAcceptors = 100, 12
 	var stuck []transport.Stream
 	for i := range slowDialers {
-		client, server := p.stream(t)
+		client, server := p.openStream(t)
 		stuck = append(stuck, server)
 		if i < slowAcceptors {
 			stuck = append(stuck, client)
 		}
 	}
-	require.NoError(t, p.in(t, func() error {
+	require.NoError(t, p.runWithClock(t, func() error {
 		var filling sync.WaitGroup
 		for _, s := range stuck {
 			filling.Go(func() {
 				assert.NoError(t, s.SetWriteDeadline(p.Clock.Now().Add(time.Second)))
-				assert.ErrorIs(t, fill(s), os.ErrDeadlineExceeded)
+				assert.ErrorIs(t, writeUntilError(s), os.ErrDeadlineExceeded)
 			})
 		}
 		filling.Wait()
 		return nil
 	}))
-	client, server := p.stream(t)
-	p.sendMuch(t, client, server)
-	p.sendMuch(t, server, client)
+	client, server := p.openStream(t)
+	p.transferLargePayload(t, client, server)
+	p.transferLargePayload(t, server, client)
 }
 
-// sendMuch sends 1 MiB over a stream, which is more than its flow control window.
-func (p *pair) sendMuch(t *testing.T, from, to transport.Stream) {
+// transferLargePayload sends 1 MiB over a stream, which is more than its flow control window.
+func (p *connectedFixture) transferLargePayload(t *testing.T, from, to transport.Stream) {
 	go func() {
 		_, err := from.Write(make([]byte, 1<<20))
 		assert.NoError(t, err)
@@ -316,12 +315,12 @@ func serveEcho(ctx context.Context, conn transport.Conn) {
 	}
 }
 
-func testThousandsOfStreams(t *testing.T, p *pair) {
-	go serveEcho(p.ctx, p.server)
+func testThousandsOfStreams(t *testing.T, p *connectedFixture) {
+	go serveEcho(p.timeoutCtx, p.serverConn)
 	const count = 3000
 	streams := make([]transport.Stream, count)
 	for i := range streams { // all streams are open at once
-		s, err := p.client.OpenStream(p.ctx, transport.PurposeOps)
+		s, err := p.clientConn.OpenStream(p.timeoutCtx, transport.PurposeOps)
 		require.NoError(t, err)
 		_, err = s.Write(binary.BigEndian.AppendUint32(nil, uint32(i)))
 		require.NoError(t, err)
@@ -337,14 +336,14 @@ func testThousandsOfStreams(t *testing.T, p *pair) {
 	}
 }
 
-func testConcurrentOpen(t *testing.T, p *pair) {
-	go serveEcho(p.ctx, p.server)
-	go serveEcho(p.ctx, p.client)
+func testConcurrentOpen(t *testing.T, p *connectedFixture) {
+	go serveEcho(p.timeoutCtx, p.serverConn)
+	go serveEcho(p.timeoutCtx, p.clientConn)
 	var group sync.WaitGroup
-	for _, conn := range []transport.Conn{p.client, p.server} {
+	for _, conn := range []transport.Conn{p.clientConn, p.serverConn} {
 		for i := range 50 {
 			group.Go(func() {
-				s, err := conn.OpenStream(p.ctx, transport.PurposeOps)
+				s, err := conn.OpenStream(p.timeoutCtx, transport.PurposeOps)
 				if !assert.NoError(t, err) {
 					return
 				}
@@ -360,28 +359,28 @@ func testConcurrentOpen(t *testing.T, p *pair) {
 	group.Wait()
 }
 
-// fewStreams is the stream limit used by testStreamLimit.
-const fewStreams = 3
+// smallStreamLimit is the stream limit used by testStreamLimit.
+const smallStreamLimit = 3
 
-func testStreamLimit(t *testing.T, p *pair) {
+func testStreamLimit(t *testing.T, p *connectedFixture) {
 	var clients, servers []transport.Stream
-	for range fewStreams {
-		client, server := p.stream(t)
+	for range smallStreamLimit {
+		client, server := p.openStream(t)
 		clients, servers = append(clients, client), append(servers, server)
 	}
-	short, cancel := context.WithCancel(p.ctx)
-	rejected := begin(func() (any, error) { return p.client.OpenStream(short, transport.PurposeOps) })
+	short, cancel := context.WithCancel(p.timeoutCtx)
+	rejected := runAsync(func() (any, error) { return p.clientConn.OpenStream(short, transport.PurposeOps) })
 	cancel()
 	require.ErrorIs(t, <-rejected, context.Canceled)
 
-	opened := begin(func() (any, error) { return p.client.OpenStream(p.ctx, transport.PurposeOps) })
+	opened := runAsync(func() (any, error) { return p.clientConn.OpenStream(p.timeoutCtx, transport.PurposeOps) })
 	require.NoError(t, clients[0].CloseWrite())
 	require.NoError(t, servers[0].CloseWrite())
-	require.Equal(t, io.EOF, readErr(servers[0]))
-	require.Equal(t, io.EOF, readErr(clients[0]))
+	require.Equal(t, io.EOF, readOneByte(servers[0]))
+	require.Equal(t, io.EOF, readOneByte(clients[0]))
 	require.NoError(t, <-opened, "a closed stream must free its slot")
 
 	clients[1].Reset()
-	require.ErrorIs(t, readErr(servers[1]), transport.ErrReset)
-	p.stream(t)
+	require.ErrorIs(t, readOneByte(servers[1]), transport.ErrStreamReset)
+	p.openStream(t)
 }

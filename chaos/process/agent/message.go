@@ -24,7 +24,7 @@ type Config struct {
 	Plan         string `json:"plan"`
 	Client       string `json:"client"`
 	ClientNumber uint64 `json:"client_number"`
-	// StartTime is when the run began, as read by system.Common.
+	// StartTime is when the run began, as read by system.SharedMonotonicTime.
 	StartTime time.Duration `json:"start_time"`
 	// Incarnation starts at 1 and increases with each restart. Healed is true after the safety phase.
 	Incarnation int  `json:"incarnation"`
@@ -93,4 +93,4 @@ func (b Config) InitialOpCounter() uint64 {
 }
 
 // elapsed returns the true time since the run began.
-func (b Config) elapsed() time.Duration { return system.Common() - b.StartTime }
+func (b Config) elapsed() time.Duration { return system.SharedMonotonicTime() - b.StartTime }

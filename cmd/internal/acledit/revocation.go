@@ -64,7 +64,7 @@ type Resolver struct {
 // principal, which usually indicates a typo.
 func (v Resolver) Resolve(r admin.RevokedCertificate) (all []admin.RevokedCertificate, known bool, err error) {
 	r.Principal = authz.TrimSubjectPrefix(r.Principal)
-	id, whole := password.ID(r.Principal)
+	id, whole := password.ParseID(r.Principal)
 	switch {
 	case whole:
 		r = admin.RevokedCertificate{Password: id}

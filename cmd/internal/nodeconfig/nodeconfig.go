@@ -59,7 +59,7 @@ type Settings struct {
 // TLS holds the PEM file paths for mutual TLS, and the rules that map certificates to identities.
 type TLS struct {
 	CA, Certificate, Key string
-	certs.Naming
+	certs.NamingRules
 }
 
 // Admin configures the HTTP server for health, status, metrics and profiles.

@@ -27,9 +27,9 @@ func options(s *Settings) *pflag.FlagSet {
 	f.StringVar(&s.TLS.Certificate, "tls-certificate", s.TLS.Certificate,
 		"path to the node certificate, followed by any intermediate CAs (PEM)")
 	f.StringVar(&s.TLS.Key, "tls-key", s.TLS.Key, "path to the node's private key (PEM)")
-	f.Var((*patterns)(&s.TLS.Nodes), "tls-nodes",
+	f.Var((*patterns)(&s.TLS.NodePatterns), "tls-nodes",
 		"name patterns for node certificates (cn:NAME, dns:NAME or spiffe://ID), where * matches the node ID; required with an external CA")
-	f.Var((*patterns)(&s.TLS.Clients), "tls-clients",
+	f.Var((*patterns)(&s.TLS.ClientPatterns), "tls-clients",
 		"name patterns for client certificates; the first matching name becomes the principal. Required with an external CA")
 	f.StringVar(&s.TLS.ServerName, "tls-server-name", s.TLS.ServerName,
 		"DNS name shared by all node certificates; must match the clients' server-name setting")

@@ -16,7 +16,7 @@ import (
 	"lockstep/transport/clocks"
 )
 
-var monoClock = clocks.Steady().Mono // uses virtual time inside a synctest bubble
+var monoClock = clocks.AllMonotonic().Mono // uses virtual time inside a synctest bubble
 
 const checkInterval = 100 * time.Millisecond
 

@@ -41,7 +41,7 @@ func TestEarlierDeadlineWakesDeadlineLoop(t *testing.T) {
 // The expiry table must schedule a check for the session even if a lease expires first. Otherwise it
 // cannot detect that the leader stalled.
 func TestStallExtendsLaterDeadlines(t *testing.T) {
-	clockSet, mono := clocks.Steady(), clockwork.NewFakeClock()
+	clockSet, mono := clocks.AllMonotonic(), clockwork.NewFakeClock()
 	clockSet.Mono = mono
 	runWithTrackerClocks(t, clockSet, func(t *testing.T, s *fakeRaft) {
 		s.setTermAndRole(2, true)

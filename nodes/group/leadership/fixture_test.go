@@ -115,7 +115,7 @@ func (s *fakeRaft) setProposeError(err error) {
 // runWithTracker starts a Tracker for node n1 and runs f in virtual time.
 func runWithTracker(t *testing.T, f func(t *testing.T, s *fakeRaft)) {
 	t.Helper()
-	runWithTrackerClocks(t, clocks.Steady(), f)
+	runWithTrackerClocks(t, clocks.AllMonotonic(), f)
 }
 
 // runWithTrackerClocks is like runWithTracker, but uses the given clocks.

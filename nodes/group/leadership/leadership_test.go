@@ -336,6 +336,6 @@ func TestStaleTimestampDoesNotAdvanceLogTime(t *testing.T) {
 
 func (s *fakeRaft) sleep(d time.Duration) {
 	s.t.Helper()
-	<-clocks.Steady().Mono.After(d)
+	<-clocks.AllMonotonic().Mono.After(d)
 	synctest.Wait()
 }

@@ -53,10 +53,10 @@ type Stores struct {
 // Peers opens and accepts streams between nodes. *peers.Manager implements it.
 type Peers interface {
 	OpenStream(
-		ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
+		ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.StreamPurpose, hello *lockstepv1.Hello,
 	) (*peers.OutboundStream, error)
 	AwaitConnected(ctx context.Context, node string) error
-	RegisterHandler(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.StreamHandler)
+	RegisterHandler(kind lockstepv1.Hello_Kind, purpose transport.StreamPurpose, h peers.StreamHandler)
 }
 
 var _ Peers = (*peers.Manager)(nil)

@@ -73,7 +73,7 @@ func newCluster(t *testing.T, size int) *testCluster {
 	t.Helper()
 	cfg := simnet.DefaultConfig()
 	cfg.Latency = 200 * time.Microsecond
-	c := &testCluster{t: t, net: simnet.New(clocks.Steady(), cfg), nodes: make(map[string]*testNode)}
+	c := &testCluster{t: t, net: simnet.New(clocks.AllMonotonic(), cfg), nodes: make(map[string]*testNode)}
 	t.Cleanup(c.net.Close)
 	for i := range size {
 		c.addNode(fmt.Sprintf("n%d", i+1))
@@ -83,7 +83,7 @@ func newCluster(t *testing.T, size int) *testCluster {
 
 func (c *testCluster) addNode(name string) *testNode {
 	store := memstore.New()
-	n := &testNode{name: name, cluster: c, host: c.net.Host(name, simnet.AsNode(name)), openStores: func() (raftwire.Stores, func()) {
+	n := &testNode{name: name, cluster: c, host: c.net.AddHost(name, simnet.NodeIdentity(name)), openStores: func() (raftwire.Stores, func()) {
 		return raftwire.Stores{Log: store, Stable: store, Snapshots: store}, func() {}
 	}}
 	c.nodes[name] = n
@@ -133,7 +133,7 @@ func (n *testNode) config() raftwire.Config {
 var monoClock = clockwork.NewRealClock()
 
 // testClocks returns the machine's clocks, which are virtual inside a test.
-func testClocks() clocks.Clocks { return clocks.Steady() }
+func testClocks() clocks.Clocks { return clocks.AllMonotonic() }
 
 func newTestLogger() *slog.Logger {
 	if os.Getenv("RAFTWIRE_TEST_LOG") != "" {
@@ -404,7 +404,7 @@ func (i machineImage) WriteSnapshot(w io.Writer) error { return json.NewEncoder(
 var _ raftwire.Peers = (*peers.Manager)(nil)
 
 // sendFrames opens a raft stream from one node to another and sends frames on it.
-func (n *testNode) sendFrames(to string, purpose transport.Purpose, frames ...[]byte) *peers.OutboundStream {
+func (n *testNode) sendFrames(to string, purpose transport.StreamPurpose, frames ...[]byte) *peers.OutboundStream {
 	t := n.cluster.t
 	t.Helper()
 	out, err := n.peers.OpenStream(t.Context(), to, lockstepv1.Hello_KIND_PEER, purpose, nil)

@@ -70,10 +70,10 @@ func (noopMachine) Restore(_, _ uint64, _ io.Reader) error    { return nil }
 // startClusterOnDisk starts three nodes and returns the leader.
 func startClusterOnDisk(b *testing.B) *raftwire.Raft {
 	b.Helper()
-	validity := certs.Validity{Now: monoClock.Now(), For: time.Hour}
+	validity := certs.Validity{IssuedAt: monoClock.Now(), Lifetime: time.Hour}
 	ca, err := certs.NewCA("c1", validity)
 	require.NoError(b, err)
-	pair, err := ca.Pair()
+	pair, err := ca.KeyPair()
 	require.NoError(b, err)
 	var servers []raftwire.Server
 	var nodes []*raftwire.Raft
@@ -85,8 +85,8 @@ func startClusterOnDisk(b *testing.B) *raftwire.Raft {
 		credentials, err := certs.Load(pair.Cert, own, monoClock.Now)
 		require.NoError(b, err)
 		network, err := quic.New(quic.DefaultConfig(), quic.Deps{
-			Sockets: func(address string) (net.PacketConn, error) { return quic.UDP(address) },
-			Auth:    authn.Fixed(credentials),
+			ListenPacket: func(address string) (net.PacketConn, error) { return quic.ListenUDP(address) },
+			Auth:         authn.NewStatic(credentials),
 		})
 		require.NoError(b, err)
 		l, err := network.Listen("127.0.0.1:0")

@@ -170,7 +170,7 @@ func TestMalformedFrameClosesOnlyItsStream(t *testing.T) {
 	withCluster(t, 3, func(t *testing.T, c *testCluster) {
 		follower, leader := c.anyFollower(), c.waitForLeader()
 		for i, c := range []struct {
-			purpose transport.Purpose
+			purpose transport.StreamPurpose
 			frame   []byte
 		}{
 			{transport.PurposeRaft, []byte{0xff, 1, 2, 3}},
@@ -185,7 +185,7 @@ func TestMalformedFrameClosesOnlyItsStream(t *testing.T) {
 		} {
 			out := follower.sendFrames(leader.name, c.purpose, c.frame)
 			_, err := out.Read()
-			require.ErrorIs(t, err, transport.ErrReset)
+			require.ErrorIs(t, err, transport.ErrStreamReset)
 			require.EqualValues(t, i+1, leader.raft.Stats().MalformedStreams)
 		}
 		snapshot := &raft.InstallSnapshotRequest{

@@ -133,7 +133,7 @@ func (t *Transport) logStreamError(in *peers.InboundStream, err error) {
 			"peer", in.Hello.GetFromNode(), "purpose", in.Stream.Purpose(), "error", err)
 		return
 	}
-	if !errors.Is(err, io.EOF) && !errors.Is(err, transport.ErrReset) {
+	if !errors.Is(err, io.EOF) && !errors.Is(err, transport.ErrStreamReset) {
 		t.logger.Debug("raft stream closed", "peer", in.Hello.GetFromNode(), "error", err)
 	}
 }

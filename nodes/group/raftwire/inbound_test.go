@@ -21,9 +21,9 @@ func TestSnapshotReaderReturnsStreamResetError(t *testing.T) {
 	for _, left := range []int64{0, 1} {
 		_, err := io.ReadAll(&snapshotReader{
 			transport: &Transport{clock: clockwork.NewFakeClock()}, stream: noDeadlineStream{}, remainingBytes: left,
-			frames: transport.NewFrameReader(iotest.ErrReader(transport.ErrReset), transport.MaxFrame),
+			frames: transport.NewFrameReader(iotest.ErrReader(transport.ErrStreamReset), transport.MaxFrame),
 		})
-		require.ErrorIs(t, err, transport.ErrReset, "%d bytes are left", left)
+		require.ErrorIs(t, err, transport.ErrStreamReset, "%d bytes are left", left)
 	}
 }
 

@@ -94,7 +94,7 @@ func TestU9_DelayedSnapshotInstallIsIgnored(t *testing.T) {
 		last := c.proposeMany("acknowledged", 10)
 		c.requireConverged(last)
 		// Let the follower take any snapshot that is due, because that also truncates its log.
-		clocks.Steady().Mono.Sleep(3 * time.Second)
+		clocks.AllMonotonic().Mono.Sleep(3 * time.Second)
 		follower := c.anyFollower()
 		before := follower.raft.Stats()
 		require.Greater(t, before.LastIndex, meta.Index)
@@ -147,13 +147,13 @@ func requireInstallAborted(t *testing.T, read func() ([]byte, error)) {
 		require.Contains(t, string(response), io.ErrUnexpectedEOF.Error())
 		_, err = read()
 	}
-	require.ErrorIs(t, err, transport.ErrReset)
+	require.ErrorIs(t, err, transport.ErrStreamReset)
 }
 
 func TestU9_InterruptedInstallHasNoEffect(t *testing.T) {
 	withTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *testCluster) {
 		leader, lagging, meta, data := c.startBehindSnapshot()
-		clocks.Steady().Mono.Sleep(10 * time.Second) // wait for the leader to drop its half-open connection
+		clocks.AllMonotonic().Mono.Sleep(10 * time.Second) // wait for the leader to drop its half-open connection
 		c.net.Heal(leader.name, lagging.name)
 		require.NoError(t, leader.peers.AwaitConnected(t.Context(), lagging.name))
 		requireInstallAborted(t, leader.sendSnapshot(lagging.name, leader.raft.Term(), meta, data[:len(data)/2]).Read)
@@ -197,7 +197,7 @@ func TestU16_HeartbeatsDoNotWaitForASnapshot(t *testing.T) {
 		require.NoError(t, sender.peers.AwaitConnected(t.Context(), lagging.name))
 		unfinished := sender.sendFrames(lagging.name, transport.PurposeBulk, encodeInstallHeader(term, meta))
 		defer unfinished.Stream.Reset()
-		clocks.Steady().Mono.Sleep(time.Second)
+		clocks.AllMonotonic().Mono.Sleep(time.Second)
 		var response raft.AppendEntriesResponse
 		require.NoError(t, sender.raft.Transport().AppendEntries(
 			raft.ServerID(lagging.name), "", &raft.AppendEntriesRequest{Term: term}, &response))

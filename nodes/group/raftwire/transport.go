@@ -206,11 +206,11 @@ func (t *Transport) sendSnapshot(out *peers.OutboundStream, request *raft.Instal
 			return err
 		}
 		frame = append(beginFrame(frame[:0]), make([]byte, snapshotChunkBytes)...)
-		n, err := io.ReadFull(data, frame[transport.FrameHeader:])
+		n, err := io.ReadFull(data, frame[transport.FrameHeaderSize:])
 		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			return err
 		}
-		frame = endFrame(frame[:transport.FrameHeader+n])
+		frame = endFrame(frame[:transport.FrameHeaderSize+n])
 		last = n == 0
 	}
 }
@@ -222,7 +222,7 @@ func (t *Transport) Close() error {
 	return nil
 }
 
-func (t *Transport) openStream(node string, purpose transport.Purpose, timeout time.Duration) (*peers.OutboundStream, error) {
+func (t *Transport) openStream(node string, purpose transport.StreamPurpose, timeout time.Duration) (*peers.OutboundStream, error) {
 	ctx, cancel := t.contextWithTimeout(timeout)
 	defer cancel()
 	out, err := t.peers.OpenStream(ctx, node, lockstepv1.Hello_KIND_PEER, purpose, nil)
@@ -237,6 +237,6 @@ func beginFrame(dst []byte) []byte { return append(dst, 0, 0, 0, 0) }
 
 // endFrame fills in the length of a frame that beginFrame started.
 func endFrame(frame []byte) []byte {
-	binary.BigEndian.PutUint32(frame, uint32(len(frame)-transport.FrameHeader))
+	binary.BigEndian.PutUint32(frame, uint32(len(frame)-transport.FrameHeaderSize))
 	return frame
 }

@@ -34,7 +34,7 @@ func (m *Monitor) RegisterClient(name string, c clocks.Clocks) {
 	m.clients[name] = &clientMonitor{monitoredProcess: monitoredProcess{m, name, c}, firstOpenAtBySecret: map[string]bootTime{}, caches: newCacheTracker()}
 }
 
-func (c *clientMonitor) newStreamObserver(purpose transport.Purpose) *streamObserver {
+func (c *clientMonitor) newStreamObserver(purpose transport.StreamPurpose) *streamObserver {
 	if purpose == transport.PurposeWatch {
 		return c.newWatchObserver()
 	}

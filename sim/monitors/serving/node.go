@@ -35,7 +35,7 @@ func (m *Monitor) RegisterNode(name string, c clocks.Clocks) {
 	}
 }
 
-func (n *nodeMonitor) newStreamObserver(kind lockstepv1.Hello_Kind, peer string, purpose transport.Purpose, opener bool) *streamObserver {
+func (n *nodeMonitor) newStreamObserver(kind lockstepv1.Hello_Kind, peer string, purpose transport.StreamPurpose, opener bool) *streamObserver {
 	switch {
 	case kind == lockstepv1.Hello_KIND_PEER && opener:
 		return n.newPeerClientObserver(peer)

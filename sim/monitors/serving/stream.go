@@ -17,7 +17,7 @@ type StreamMonitor struct {
 }
 
 // NewStreamMonitor returns an observer for host's side of a new stream, or nil if no rules apply.
-func (m *Monitor) NewStreamMonitor(host, peer string, purpose transport.Purpose, opener bool) *StreamMonitor {
+func (m *Monitor) NewStreamMonitor(host, peer string, purpose transport.StreamPurpose, opener bool) *StreamMonitor {
 	if purpose != transport.PurposeOps && purpose != transport.PurposeHeartbeat && purpose != transport.PurposeWatch {
 		return nil
 	}

@@ -22,41 +22,41 @@ type CA struct {
 // New returns a new, self-signed CA.
 func New(tb testing.TB) CA {
 	tb.Helper()
-	a, err := certs.NewCA("test", For(time.Hour))
+	a, err := certs.NewCA("test", ValidFor(time.Hour))
 	require.NoError(tb, err)
-	pair, err := a.Pair()
+	pair, err := a.KeyPair()
 	require.NoError(tb, err)
 	return CA{a, pair.Cert}
 }
 
-// For returns a validity period of length d, starting now.
-func For(d time.Duration) certs.Validity {
-	return certs.Validity{Now: clockwork.NewRealClock().Now(), For: d}
+// ValidFor returns a validity period of length d, starting now.
+func ValidFor(d time.Duration) certs.Validity {
+	return certs.Validity{IssuedAt: clockwork.NewRealClock().Now(), Lifetime: d}
 }
 
-// Trusting returns a copy of a whose credentials also trust other.
-func (a CA) Trusting(other CA) CA {
+// AlsoTrusting returns a copy of a whose credentials also trust other.
+func (a CA) AlsoTrusting(other CA) CA {
 	return CA{a.CA, slices.Concat(a.Bundle, other.Bundle)}
 }
 
-// Node issues node credentials.
-func (a CA) Node(tb testing.TB, id string) *certs.Credentials {
+// NodeCredentials issues node credentials.
+func (a CA) NodeCredentials(tb testing.TB, id string) *certs.Credentials {
 	tb.Helper()
-	pair, err := a.IssueNode(id, nil, For(time.Hour))
+	pair, err := a.IssueNode(id, nil, ValidFor(time.Hour))
 	require.NoError(tb, err)
-	return a.Load(tb, pair)
+	return a.LoadCredentials(tb, pair)
 }
 
-// Client issues client credentials.
-func (a CA) Client(tb testing.TB, principal string) *certs.Credentials {
+// ClientCredentials issues client credentials.
+func (a CA) ClientCredentials(tb testing.TB, principal string) *certs.Credentials {
 	tb.Helper()
-	pair, err := a.IssueClient(principal, For(time.Hour))
+	pair, err := a.IssueClient(principal, ValidFor(time.Hour))
 	require.NoError(tb, err)
-	return a.Load(tb, pair)
+	return a.LoadCredentials(tb, pair)
 }
 
-// Load loads pair with the CA's trust bundle.
-func (a CA) Load(tb testing.TB, pair certs.Pair) *certs.Credentials {
+// LoadCredentials loads pair with the CA's trust bundle.
+func (a CA) LoadCredentials(tb testing.TB, pair certs.KeyPair) *certs.Credentials {
 	tb.Helper()
 	credentials, err := certs.Load(a.Bundle, pair, clockwork.NewRealClock().Now)
 	require.NoError(tb, err)

@@ -33,37 +33,37 @@ const (
 )
 
 const (
-	// CAValidity is the default validity of a CA.
-	CAValidity = 10 * 365 * 24 * time.Hour
-	// LeafValidity is the default validity of node and client certificates.
-	LeafValidity = 2 * 365 * 24 * time.Hour
+	// DefaultCAValidity is the default validity of a CA.
+	DefaultCAValidity = 10 * 365 * 24 * time.Hour
+	// DefaultLeafValidity is the default validity of node and client certificates.
+	DefaultLeafValidity = 2 * 365 * 24 * time.Hour
 )
 
 // ErrExists is returned if a file exists and would be overwritten.
 var ErrExists = errors.New("file already exists")
 
-// errKeyMissing is returned by CA if the directory has CA certificates, but no CAKeyFile.
+// errKeyMissing is returned by ReadCA if the directory has CA certificates, but no CAKeyFile.
 var errKeyMissing = errors.New("cannot issue certificates without the CA key")
 
-// Init creates a new cluster CA in dir.
-func Init(dir, cluster string, validity certs.Validity) error {
-	if _, err := CA(dir); errors.Is(err, errKeyMissing) { // a new key would not match CAFile
+// InitCA creates a new cluster CA in dir.
+func InitCA(dir, cluster string, validity certs.Validity) error {
+	if _, err := ReadCA(dir); errors.Is(err, errKeyMissing) { // a new key would not match CAFile
 		return fmt.Errorf("%w: %s: %w", ErrExists, filepath.Join(dir, CAFile), err)
 	}
 	ca, err := certs.NewCA(cluster, validity)
 	if err != nil {
 		return err
 	}
-	pair, err := ca.Pair()
+	pair, err := ca.KeyPair()
 	if err != nil {
 		return err
 	}
 	pair.Cert = certs.EncodeBundle(ca.Bundle())
-	return save(dir, files{cert: CAFile, key: CAKeyFile}, pair, nil)
+	return saveKeyPair(dir, keyPairFiles{cert: CAFile, key: CAKeyFile}, pair, nil)
 }
 
-// CA reads the CA from dir.
-func CA(dir string) (*certs.CA, error) {
+// ReadCA reads the CA from dir.
+func ReadCA(dir string) (*certs.CA, error) {
 	cert, err := os.ReadFile(filepath.Join(dir, CAFile))
 	if err != nil {
 		return nil, fmt.Errorf("no certificate authority in %s (to create one: `lockstepd certs init`; "+
@@ -77,7 +77,7 @@ func CA(dir string) (*certs.CA, error) {
 	if err != nil {
 		return nil, fmt.Errorf("failed to read the CA key: %w", err)
 	}
-	ca, err := certs.LoadCA(certs.Pair{Cert: cert, Key: key})
+	ca, err := certs.LoadCA(certs.KeyPair{Cert: cert, Key: key})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w; if %s is damaged, move it aside and see `lockstepd certs ca --help`", dir, err, CAKeyFile)
 	}
@@ -90,7 +90,7 @@ func IssueNode(a *certs.CA, dir, node string, hosts []string, validity certs.Val
 	if err != nil {
 		return err
 	}
-	return save(dir, files{cert: NodeFile, key: NodeKeyFile}, pair, a)
+	return saveKeyPair(dir, keyPairFiles{cert: NodeFile, key: NodeKeyFile}, pair, a)
 }
 
 // IssueClient issues a client certificate for principal and writes it to dir along with its key and
@@ -100,20 +100,20 @@ func IssueClient(a *certs.CA, dir, principal string, validity certs.Validity) er
 	if err != nil {
 		return err
 	}
-	return save(dir, files{cert: ClientFile, key: ClientKeyFile}, pair, a)
+	return saveKeyPair(dir, keyPairFiles{cert: ClientFile, key: ClientKeyFile}, pair, a)
 }
 
-type files struct{ cert, key string }
+type keyPairFiles struct{ cert, key string }
 
-// save writes a key, its certificate and the CA bundle, in that order. The key is only readable by its owner.
-func save(dir string, names files, pair certs.Pair, a *certs.CA) error {
+// saveKeyPair writes a key, its certificate and the CA bundle, in that order. The key is only readable by its owner.
+func saveKeyPair(dir string, names keyPairFiles, pair certs.KeyPair, a *certs.CA) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	if err := create(filepath.Join(dir, names.key), pair.Key, 0o600); err != nil {
+	if err := createFile(filepath.Join(dir, names.key), pair.Key, 0o600); err != nil {
 		return err
 	}
-	if err := create(filepath.Join(dir, names.cert), pair.Cert, 0o644); err != nil {
+	if err := createFile(filepath.Join(dir, names.cert), pair.Cert, 0o644); err != nil {
 		return err
 	}
 	if a == nil {
@@ -128,7 +128,7 @@ func saveBundle(dir string, a *certs.CA) error {
 	have, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return create(path, bundle, 0o644)
+		return createFile(path, bundle, 0o644)
 	case err != nil:
 		return err
 	case bytes.Equal(have, bundle):
@@ -140,10 +140,10 @@ func saveBundle(dir string, a *certs.CA) error {
 		return fmt.Errorf("%w: %s belongs to another CA: choose another directory; "+
 			"if the file predates a CA rotation, delete %s and try again", ErrExists, path, path)
 	}
-	return replace(path, bundle, 0o644)
+	return replaceFile(path, bundle, 0o644)
 }
 
-func create(path string, data []byte, mode os.FileMode) error {
+func createFile(path string, data []byte, mode os.FileMode) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, os.ErrExist) {
 		return fmt.Errorf("%w: %s: choose another directory, or run `lockstepd certs renew` to renew a node or client certificate",
@@ -156,8 +156,8 @@ func create(path string, data []byte, mode os.FileMode) error {
 	return errors.Join(err, f.Close())
 }
 
-// replace atomically replaces a file, preserving its mode and, if possible, its owner.
-func replace(path string, data []byte, mode os.FileMode) error {
+// replaceFile atomically replaces a file, preserving its mode and, if possible, its owner.
+func replaceFile(path string, data []byte, mode os.FileMode) error {
 	old, err := os.Stat(path)
 	if err == nil {
 		mode = old.Mode().Perm()

@@ -12,26 +12,26 @@ import (
 	"lockstep/transport/certs"
 )
 
-// ErrNothing is returned if a directory has no certificate to renew.
-var ErrNothing = errors.New("nothing to renew")
+// ErrNothingToRenew is returned if a directory has no certificate to renew.
+var ErrNothingToRenew = errors.New("nothing to renew")
 
-// Renewed is a certificate that Renew has replaced.
-type Renewed struct {
+// RenewedCert is a certificate that RenewCerts has replaced.
+type RenewedCert struct {
 	// Principal is the name in the certificate.
 	Principal string
-	// Issuer is the ID of the CA that issued the new certificate.
-	Issuer   string
+	// IssuerID is the ID of the CA that issued the new certificate.
+	IssuerID string
 	NotAfter time.Time
 }
 
-// Renew reissues the node and client certificates in dir with the same names and new keys, and updates
+// RenewCerts reissues the node and client certificates in dir with the same names and new keys, and updates
 // the CA bundle. Any hosts are added to the node certificate. It does not need the old keys, and is
 // safe to rerun after an interruption.
-func Renew(a *certs.CA, dir string, validity certs.Validity, hosts ...string) ([]Renewed, error) {
-	var all []Renewed
-	for _, names := range []files{{NodeFile, NodeKeyFile}, {ClientFile, ClientKeyFile}} {
+func RenewCerts(a *certs.CA, dir string, validity certs.Validity, hosts ...string) ([]RenewedCert, error) {
+	var all []RenewedCert
+	for _, names := range []keyPairFiles{{NodeFile, NodeKeyFile}, {ClientFile, ClientKeyFile}} {
 		path := filepath.Join(dir, names.cert)
-		old, err := Certificate(path)
+		old, err := ReadCertificate(path)
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}
@@ -46,29 +46,29 @@ func Renew(a *certs.CA, dir string, validity certs.Validity, hosts ...string) ([
 			return all, fmt.Errorf("%s: %w", path, err)
 		}
 		// A process that reloads between these two writes sees a mismatched pair and keeps its current credentials.
-		if err := replace(filepath.Join(dir, names.key), pair.Key, 0o600); err != nil {
+		if err := replaceFile(filepath.Join(dir, names.key), pair.Key, 0o600); err != nil {
 			return all, err
 		}
-		if err := replace(path, pair.Cert, 0o644); err != nil {
+		if err := replaceFile(path, pair.Cert, 0o644); err != nil {
 			return all, err
 		}
 		fresh, err := certs.ParseCertificate(pair.Cert)
 		if err != nil {
 			return all, err
 		}
-		all = append(all, Renewed{Principal: fresh.Subject.CommonName, Issuer: certs.CAID(a.Certificate()), NotAfter: fresh.NotAfter})
+		all = append(all, RenewedCert{Principal: fresh.Subject.CommonName, IssuerID: certs.CAID(a.Certificate()), NotAfter: fresh.NotAfter})
 	}
 	if len(all) == 0 {
-		return nil, fmt.Errorf("%w: %s has neither %s nor %s: see `lockstepd certs --help`", ErrNothing, dir, NodeFile, ClientFile)
+		return nil, fmt.Errorf("%w: %s has neither %s nor %s: see `lockstepd certs --help`", ErrNothingToRenew, dir, NodeFile, ClientFile)
 	}
 	return all, nil
 }
 
 // reissue issues a new certificate with the same names as old.
-func reissue(a *certs.CA, old *x509.Certificate, added []string, validity certs.Validity) (certs.Pair, error) {
-	principal, node, err := certs.Identity(old)
+func reissue(a *certs.CA, old *x509.Certificate, added []string, validity certs.Validity) (certs.KeyPair, error) {
+	principal, node, err := certs.DefaultIdentity(old)
 	if err != nil {
-		return certs.Pair{}, err
+		return certs.KeyPair{}, err
 	}
 	if node == "" {
 		return a.IssueClient(principal, validity)
@@ -80,8 +80,8 @@ func reissue(a *certs.CA, old *x509.Certificate, added []string, validity certs.
 	return a.IssueNode(node, append(hosts, added...), validity)
 }
 
-// Certificate reads a node or client certificate from path.
-func Certificate(path string) (*x509.Certificate, error) {
+// ReadCertificate reads a node or client certificate from path.
+func ReadCertificate(path string) (*x509.Certificate, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err

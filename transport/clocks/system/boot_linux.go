@@ -7,10 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bootReader returns a function that reads CLOCK_BOOTTIME. If the kernel lacks this clock or a
+// newBootClock returns a function that reads CLOCK_BOOTTIME. If the kernel lacks this clock or a
 // sandbox forbids it, the function uses the fallback. This is decided once, so that readings of the
 // two are never mixed.
-func bootReader(fallback func() time.Duration) func() time.Duration {
+func newBootClock(fallback func() time.Duration) func() time.Duration {
 	var probe unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &probe); err != nil {
 		return fallback

@@ -4,4 +4,4 @@ package system
 
 import "time"
 
-func bootReader(fallback func() time.Duration) func() time.Duration { return fallback }
+func newBootClock(fallback func() time.Duration) func() time.Duration { return fallback }

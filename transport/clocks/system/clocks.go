@@ -10,8 +10,8 @@ import (
 // Clocks returns the system clocks. On platforms without a clock that runs during suspend, Boot falls
 // back to the monotonic clock, and a suspend can only be detected through the wall clock.
 func Clocks() clocks.Clocks {
-	c := clocks.Steady()
-	c.Boot = bootReader(c.Boot)
+	c := clocks.AllMonotonic()
+	c.Boot = newBootClock(c.Boot)
 	return c
 }
 

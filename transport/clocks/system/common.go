@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Common reads the system-wide monotonic clock, whose values can be compared across processes. Only
+// SharedMonotonicTime reads the system-wide monotonic clock, whose values can be compared across processes. Only
 // differences between readings are meaningful.
-func Common() time.Duration {
+func SharedMonotonicTime() time.Duration {
 	var now unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &now); err != nil {
 		panic("clocks: no monotonic clock: " + err.Error())

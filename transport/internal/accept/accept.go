@@ -8,8 +8,8 @@ import (
 	"lockstep/transport"
 )
 
-// Next returns the next live connection from ready. It returns transport.ErrClosed once open is canceled.
-func Next[C transport.Conn](ctx, open context.Context, l transport.Listener, ready <-chan C) (transport.Conn, error) {
+// NextConn returns the next live connection from ready. It returns transport.ErrClosed once open is canceled.
+func NextConn[C transport.Conn](ctx, open context.Context, l transport.Listener, ready <-chan C) (transport.Conn, error) {
 	for open.Err() == nil {
 		select {
 		case c := <-ready:

@@ -12,9 +12,9 @@ type Config struct {
 	// MTU is the maximum size of a packet in bytes, at least MinMTU. Larger packets are dropped
 	// silently.
 	MTU int
-	// Queue is the size in bytes of the queue in front of a link with limited bandwidth. It must be
+	// LinkQueueSize is the size in bytes of the queue in front of a link with limited bandwidth. It must be
 	// at least MTU. Packets that do not fit are dropped.
-	Queue int
+	LinkQueueSize int
 	// SocketBuffer is the size in bytes of a socket's receive buffer. It must be at least MTU.
 	// Packets that do not fit are dropped.
 	SocketBuffer int
@@ -25,7 +25,7 @@ const MinMTU = 1280
 
 // DefaultConfig returns a Config that resembles Linux hosts in a data center, without latency.
 func DefaultConfig() Config {
-	return Config{MTU: 1472, Queue: 256 << 10, SocketBuffer: 208 << 10}
+	return Config{MTU: 1472, LinkQueueSize: 256 << 10, SocketBuffer: 208 << 10}
 }
 
 // Validate returns an error for the first invalid field.
@@ -36,7 +36,7 @@ func (c Config) Validate() error {
 	}{
 		{"Latency", int64(c.Latency), 0},
 		{"MTU", int64(c.MTU), MinMTU},
-		{"Queue", int64(c.Queue), int64(c.MTU)},
+		{"LinkQueueSize", int64(c.LinkQueueSize), int64(c.MTU)},
 		{"SocketBuffer", int64(c.SocketBuffer), int64(c.MTU)},
 	} {
 		if field.value < field.minimum {

@@ -20,30 +20,30 @@ import (
 // faults.
 func TestContract(t *testing.T) {
 	home, elsewhere := newCA(t), newCA(t)
-	node := home.node(t, transporttest.ServerNode)
-	client := home.client(t, transporttest.ClientPrincipal)
-	stranger := elsewhere.node(t, "mallory")
+	node := home.nodeCredentials(t, transporttest.ServerNode)
+	client := home.clientCredentials(t, transporttest.ClientPrincipal)
+	untrusted := elsewhere.nodeCredentials(t, "mallory")
 	for _, c := range []struct {
 		name    string
-		quality simnet.Quality
+		quality simnet.LinkQuality
 	}{
-		{"healthy", simnet.Quality{}},
-		{"lossy", simnet.Quality{
+		{"healthy", simnet.LinkQuality{}},
+		{"lossy", simnet.LinkQuality{
 			Latency: 200 * time.Microsecond, Jitter: 200 * time.Microsecond,
-			Loss: 0.01, Duplicate: 0.01, Reorder: 0.01,
+			LossRate: 0.01, DuplicateRate: 0.01, ReorderRate: 0.01,
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel() // the test mostly waits
 			transporttest.Run(t, func(t *testing.T, settings transporttest.Settings) transporttest.Fixture {
-				return newContractWorld(t, settings, c.quality, node, client, stranger)
+				return newContractFixture(t, settings, c.quality, node, client, untrusted)
 			})
 		})
 	}
 }
 
-func newContractWorld(t *testing.T, settings transporttest.Settings, q simnet.Quality,
-	node, client, stranger *certs.Credentials,
+func newContractFixture(t *testing.T, settings transporttest.Settings, q simnet.LinkQuality,
+	node, client, untrusted *certs.Credentials,
 ) transporttest.Fixture {
 	t.Helper()
 	cfg := quic.DefaultConfig()
@@ -51,43 +51,42 @@ func newContractWorld(t *testing.T, settings transporttest.Settings, q simnet.Qu
 	if settings.MaxStreams != 0 {
 		cfg.MaxStreams = settings.MaxStreams
 	}
-	if settings.Faults {
+	if settings.InjectsFaults {
 		cfg.KeepAlive, cfg.IdleTimeout, cfg.HandshakeTimeout = 200*time.Millisecond, 1200*time.Millisecond, 1200*time.Millisecond
 	}
-	net := datagrams.New(simnet.Deps{Mono: clockwork.NewRealClock(), Rand: chance(1)}, datagrams.DefaultConfig())
+	net := datagrams.New(simnet.Deps{Clock: clockwork.NewRealClock(), Rand: newSeededRand(1)}, datagrams.DefaultConfig())
 	at := func(name string, who *certs.Credentials) (*datagrams.Host, *quic.Network) {
-		h := net.Host(name)
+		h := net.AddHost(name)
 		return h, newNetwork(t, cfg, h, who)
 	}
 	server, serverNet := at("server", node)
 	_, clientNet := at("client", client)
-	_, strangerNet := at("stranger", stranger)
+	_, untrustedNet := at("stranger", untrusted)
 	for _, link := range [][2]string{{"client", "server"}, {"server", "client"}} {
 		net.SetLink(link[0], link[1], q)
 	}
 	return transporttest.Fixture{
-		Server: serverNet, Client: clientNet, Untrusted: strangerNet,
+		Server: serverNet, Client: clientNet, Untrusted: untrustedNet,
 		ServerAddress: server.Address(0), UntrustedAddress: "stranger:0",
-		Nowhere: server.Address(9999), BadAddress: "elsewhere",
-		Clock:  clockwork.NewRealClock(),
-		Elapse: func() {},
-		Silence: func() {
-			net.Cut("client", "server")
-			net.Cut("server", "client")
+		UnreachableAddress: server.Address(9999), BadAddress: "elsewhere",
+		Clock:        clockwork.NewRealClock(),
+		AdvanceClock: func() {},
+		Partition: func() {
+			net.CutLink("client", "server")
+			net.CutLink("server", "client")
 		},
-		Resume: func() {
-			net.Join("client", "server")
-			net.Join("server", "client")
+		Heal: func() {
+			net.RestoreLink("client", "server")
+			net.RestoreLink("server", "client")
 		},
-		Mute:    func() { net.Cut("client", "server") },
-		Unmute:  func() { net.Join("client", "server") },
-		Pause:   func() { net.Pause("server") },
-		Unpause: func() { net.Resume("server") },
+		PartitionOneWay: func() { net.CutLink("client", "server") },
+		HealOneWay:      func() { net.RestoreLink("client", "server") },
+		PauseServer:     func() { net.Pause("server") },
+		ResumeServer:    func() { net.Resume("server") },
 	}
 }
 
-// chance returns a seeded random number generator.
-func chance(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) }
+func newSeededRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) }
 
 // testCA issues credentials for tests.
 type testCA struct {
@@ -97,32 +96,32 @@ type testCA struct {
 
 func newCA(tb testing.TB) testCA {
 	tb.Helper()
-	a, err := certs.NewCA("test", validity())
+	a, err := certs.NewCA("test", testValidity())
 	require.NoError(tb, err)
-	pair, err := a.Pair()
+	pair, err := a.KeyPair()
 	require.NoError(tb, err)
 	return testCA{a, pair.Cert}
 }
 
-func validity() certs.Validity {
-	return certs.Validity{Now: clockwork.NewRealClock().Now(), For: 1000 * time.Hour}
+func testValidity() certs.Validity {
+	return certs.Validity{IssuedAt: clockwork.NewRealClock().Now(), Lifetime: 1000 * time.Hour}
 }
 
-func (a testCA) node(tb testing.TB, id string) *certs.Credentials {
+func (a testCA) nodeCredentials(tb testing.TB, id string) *certs.Credentials {
 	tb.Helper()
-	pair, err := a.IssueNode(id, nil, validity())
+	pair, err := a.IssueNode(id, nil, testValidity())
 	require.NoError(tb, err)
-	return a.load(tb, pair)
+	return a.loadCredentials(tb, pair)
 }
 
-func (a testCA) client(tb testing.TB, principal string) *certs.Credentials {
+func (a testCA) clientCredentials(tb testing.TB, principal string) *certs.Credentials {
 	tb.Helper()
-	pair, err := a.IssueClient(principal, validity())
+	pair, err := a.IssueClient(principal, testValidity())
 	require.NoError(tb, err)
-	return a.load(tb, pair)
+	return a.loadCredentials(tb, pair)
 }
 
-func (a testCA) load(tb testing.TB, pair certs.Pair) *certs.Credentials {
+func (a testCA) loadCredentials(tb testing.TB, pair certs.KeyPair) *certs.Credentials {
 	tb.Helper()
 	credentials, err := certs.Load(a.cert, pair, clockwork.NewRealClock().Now)
 	require.NoError(tb, err)
@@ -131,10 +130,10 @@ func (a testCA) load(tb testing.TB, pair certs.Pair) *certs.Credentials {
 
 func newNetwork(tb testing.TB, cfg quic.Config, h *datagrams.Host, credentials *certs.Credentials) *quic.Network {
 	tb.Helper()
-	h.SetResetKey(credentials.ResetKey())
+	h.SetResetKey(credentials.StatelessResetKey())
 	n, err := quic.New(cfg, quic.Deps{
-		Sockets: h.Sockets,
-		Auth:    authn.Fixed(credentials),
+		ListenPacket: h.ListenPacket,
+		Auth:         authn.NewStatic(credentials),
 	})
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, n.Close()) })

@@ -15,10 +15,10 @@ import (
 
 // BenchmarkDatagrams measures the simulated network's per-packet overhead.
 func BenchmarkDatagrams(b *testing.B) {
-	net := datagrams.New(simnet.Deps{Mono: clockwork.NewRealClock(), Rand: chance(1)}, datagrams.DefaultConfig())
-	from, err := net.Host("a").Sockets(":1")
+	net := datagrams.New(simnet.Deps{Clock: clockwork.NewRealClock(), Rand: newSeededRand(1)}, datagrams.DefaultConfig())
+	from, err := net.AddHost("a").ListenPacket(":1")
 	require.NoError(b, err)
-	to, err := net.Host("b").Sockets(":1")
+	to, err := net.AddHost("b").ListenPacket(":1")
 	require.NoError(b, err)
 	buf := make([]byte, 1200)
 	b.ReportAllocs()
@@ -35,11 +35,11 @@ func BenchmarkDatagrams(b *testing.B) {
 // BenchmarkQUICOverDatagrams measures a small request and its response.
 func BenchmarkQUICOverDatagrams(b *testing.B) {
 	home := newCA(b)
-	net := datagrams.New(simnet.Deps{Mono: clockwork.NewRealClock(), Rand: chance(1)}, datagrams.DefaultConfig())
-	client, server := net.Host("a"), net.Host("b")
-	listener, err := newNetwork(b, quic.DefaultConfig(), server, home.node(b, "n1")).Listen(":7000")
+	net := datagrams.New(simnet.Deps{Clock: clockwork.NewRealClock(), Rand: newSeededRand(1)}, datagrams.DefaultConfig())
+	client, server := net.AddHost("a"), net.AddHost("b")
+	listener, err := newNetwork(b, quic.DefaultConfig(), server, home.nodeCredentials(b, "n1")).Listen(":7000")
 	require.NoError(b, err)
-	conn, err := newNetwork(b, quic.DefaultConfig(), client, home.client(b, "alice")).Dial(b.Context(), server.Address(7000))
+	conn, err := newNetwork(b, quic.DefaultConfig(), client, home.clientCredentials(b, "alice")).Dial(b.Context(), server.Address(7000))
 	require.NoError(b, err)
 	accepted, err := listener.Accept(b.Context())
 	require.NoError(b, err)

@@ -18,7 +18,7 @@ import (
 	"lockstep/transport/simnet/datagrams"
 )
 
-func (w *pair) sendMany(count int) (sent []string) {
+func (w *hostPair) sendMany(count int) (sent []string) {
 	w.t.Helper()
 	for i := range count {
 		text := fmt.Sprintf("%04d", i)
@@ -29,19 +29,19 @@ func (w *pair) sendMany(count int) (sent []string) {
 }
 
 func TestLoss(t *testing.T) {
-	inVirtualTime(t, 1, nil, func(t *testing.T, w *pair) {
-		w.SetLink("a", "b", simnet.Quality{Loss: 0.2})
+	inVirtualTime(t, 1, nil, func(t *testing.T, w *hostPair) {
+		w.SetLink("a", "b", simnet.LinkQuality{LossRate: 0.2})
 		w.sendMany(1000)
 		got := w.drain()
 		require.InDelta(t, 800, len(got), 50)
 		require.True(t, slices.IsSorted(got))
-		require.EqualValues(t, 1000-len(got), w.Tally()[simnet.Lost])
+		require.EqualValues(t, 1000-len(got), w.EventCounts()[simnet.EventLost])
 	})
 }
 
 func TestLatencyAndJitterKeepTheOrder(t *testing.T) {
-	inVirtualTime(t, 1, nil, func(t *testing.T, w *pair) {
-		w.SetLink("a", "b", simnet.Quality{Latency: 10 * time.Millisecond, Jitter: 10 * time.Millisecond})
+	inVirtualTime(t, 1, nil, func(t *testing.T, w *hostPair) {
+		w.SetLink("a", "b", simnet.LinkQuality{Latency: 10 * time.Millisecond, Jitter: 10 * time.Millisecond})
 		sent := w.sendMany(100)
 		require.Equal(t, sent[0], w.receive())
 		require.GreaterOrEqual(t, w.elapsed(), 10*time.Millisecond)
@@ -54,20 +54,20 @@ func TestLatencyAndJitterKeepTheOrder(t *testing.T) {
 }
 
 func TestReorder(t *testing.T) {
-	inVirtualTime(t, 1, nil, func(t *testing.T, w *pair) {
-		w.SetLink("a", "b", simnet.Quality{Latency: time.Millisecond, Reorder: 0.1})
+	inVirtualTime(t, 1, nil, func(t *testing.T, w *hostPair) {
+		w.SetLink("a", "b", simnet.LinkQuality{Latency: time.Millisecond, ReorderRate: 0.1})
 		sent := w.sendMany(100)
 		got := w.drain()
 		require.NotEqual(t, sent, got)
 		slices.Sort(got)
 		require.Equal(t, sent, got)
-		require.InDelta(t, 10, w.Tally()[simnet.Reordered], 8)
+		require.InDelta(t, 10, w.EventCounts()[simnet.EventReordered], 8)
 	})
 }
 
 func TestDuplicate(t *testing.T) {
-	inVirtualTime(t, 1, nil, func(t *testing.T, w *pair) {
-		w.SetLink("a", "b", simnet.Quality{Duplicate: 0.3})
+	inVirtualTime(t, 1, nil, func(t *testing.T, w *hostPair) {
+		w.SetLink("a", "b", simnet.LinkQuality{DuplicateRate: 0.3})
 		w.sendMany(100)
 		got := w.drain()
 		require.InDelta(t, 130, len(got), 20)
@@ -76,17 +76,17 @@ func TestDuplicate(t *testing.T) {
 }
 
 func TestMTU(t *testing.T) {
-	inVirtualTime(t, 1, func(c *datagrams.Config) { c.MTU = 1300 }, func(t *testing.T, w *pair) {
+	inVirtualTime(t, 1, func(c *datagrams.Config) { c.MTU = 1300 }, func(t *testing.T, w *hostPair) {
 		w.send(strings.Repeat("x", 1301))
 		w.send(strings.Repeat("y", 1300))
 		require.Equal(t, []string{strings.Repeat("y", 1300)}, w.drain())
-		require.EqualValues(t, 1, w.Tally()[simnet.Dropped])
+		require.EqualValues(t, 1, w.EventCounts()[simnet.EventDropped])
 	})
 }
 
 func TestMaxPacket(t *testing.T) {
-	inVirtualTime(t, 1, nil, func(t *testing.T, w *pair) {
-		w.SetLink("a", "b", simnet.Quality{MaxPacket: 4})
+	inVirtualTime(t, 1, nil, func(t *testing.T, w *hostPair) {
+		w.SetLink("a", "b", simnet.LinkQuality{MaxPacketSize: 4})
 		w.send("large")
 		w.send("fits")
 		require.Equal(t, []string{"fits"}, w.drain())
@@ -94,8 +94,8 @@ func TestMaxPacket(t *testing.T) {
 }
 
 func TestBandwidth_QueueIsBounded(t *testing.T) {
-	inVirtualTime(t, 1, func(c *datagrams.Config) { c.Queue = 10_000 }, func(t *testing.T, w *pair) {
-		w.SetLink("a", "b", simnet.Quality{Bandwidth: 100_000})
+	inVirtualTime(t, 1, func(c *datagrams.Config) { c.LinkQueueSize = 10_000 }, func(t *testing.T, w *hostPair) {
+		w.SetLink("a", "b", simnet.LinkQuality{Bandwidth: 100_000})
 		for range 50 {
 			w.send(strings.Repeat("x", 1000))
 		}
@@ -103,27 +103,27 @@ func TestBandwidth_QueueIsBounded(t *testing.T) {
 			w.receive()
 			require.Equal(t, time.Duration(i+1)*10*time.Millisecond, w.elapsed())
 		}
-		require.EqualValues(t, 40, w.Tally()[simnet.Dropped])
+		require.EqualValues(t, 40, w.EventCounts()[simnet.EventDropped])
 		require.Empty(t, w.drain())
 	})
 }
 
 func TestCut_DropsInFlightPackets(t *testing.T) {
-	inVirtualTime(t, 1, nil, func(t *testing.T, w *pair) {
-		w.SetLink("a", "b", simnet.Quality{Latency: time.Millisecond})
+	inVirtualTime(t, 1, nil, func(t *testing.T, w *hostPair) {
+		w.SetLink("a", "b", simnet.LinkQuality{Latency: time.Millisecond})
 		w.send("under way")
-		w.Cut("a", "b")
+		w.CutLink("a", "b")
 		w.send("sent meanwhile")
 		w.clock.Sleep(2 * time.Millisecond)
-		w.Join("a", "b")
+		w.RestoreLink("a", "b")
 		w.send("afterwards")
 		require.Equal(t, []string{"afterwards"}, w.drain())
-		require.EqualValues(t, 2, w.Tally()[simnet.Stopped])
+		require.EqualValues(t, 2, w.EventCounts()[simnet.EventBlocked])
 	})
 }
 
 func TestPause(t *testing.T) {
-	inVirtualTime(t, 1, func(c *datagrams.Config) { c.SocketBuffer = 2000 }, func(t *testing.T, w *pair) {
+	inVirtualTime(t, 1, func(c *datagrams.Config) { c.SocketBuffer = 2000 }, func(t *testing.T, w *hostPair) {
 		w.Pause("b")
 		for range 30 {
 			w.send(strings.Repeat("x", 100))
@@ -131,22 +131,22 @@ func TestPause(t *testing.T) {
 		responded := make(chan time.Duration, 1)
 		go func() {
 			w.receive()
-			_, err := w.atB.WriteTo([]byte("answer"), w.atA.LocalAddr())
+			_, err := w.socketB.WriteTo([]byte("answer"), w.socketA.LocalAddr())
 			require.NoError(t, err)
 			responded <- w.elapsed()
 		}()
 		w.clock.Sleep(time.Minute)
 		require.Empty(t, responded)
-		require.EqualValues(t, 20, w.Tally()[simnet.Waited])
-		require.EqualValues(t, 10, w.Tally()[simnet.Dropped], "the socket was full")
+		require.EqualValues(t, 20, w.EventCounts()[simnet.EventBuffered])
+		require.EqualValues(t, 10, w.EventCounts()[simnet.EventDropped], "the socket was full")
 		w.Resume("b")
 		require.Equal(t, time.Minute, <-responded)
 		require.Len(t, w.drain(), 19)
 	})
 }
 
-func TestPause_WritesWait(t *testing.T) {
-	inVirtualTime(t, 1, nil, func(t *testing.T, w *pair) {
+func TestPause_BlocksWrites(t *testing.T) {
+	inVirtualTime(t, 1, nil, func(t *testing.T, w *hostPair) {
 		w.Pause("a")
 		go w.send("late")
 		w.clock.Sleep(time.Minute)
@@ -156,32 +156,32 @@ func TestPause_WritesWait(t *testing.T) {
 		w.Pause("a")
 		failed := make(chan error, 1)
 		go func() {
-			_, err := w.atA.WriteTo([]byte("never"), w.atB.LocalAddr())
+			_, err := w.socketA.WriteTo([]byte("never"), w.socketB.LocalAddr())
 			failed <- err
 		}()
 		w.clock.Sleep(time.Minute)
 		w.Crash("a")
 		require.ErrorIs(t, <-failed, net.ErrClosed)
-		w.atA = w.open(w.a, ":1")
+		w.socketA = w.openSocket(w.hostA, ":1")
 		w.send("it runs again")
 		require.Equal(t, []string{"it runs again"}, w.drain())
 	})
 }
 
 func TestCrash(t *testing.T) {
-	inVirtualTime(t, 1, nil, func(t *testing.T, w *pair) {
-		w.SetLink("a", "b", simnet.Quality{Latency: time.Millisecond})
+	inVirtualTime(t, 1, nil, func(t *testing.T, w *hostPair) {
+		w.SetLink("a", "b", simnet.LinkQuality{Latency: time.Millisecond})
 		w.send("in the socket")
 		w.clock.Sleep(2 * time.Millisecond)
 		w.send("under way")
 		w.Crash("b")
-		_, _, err := w.atB.ReadFrom(make([]byte, 10))
+		_, _, err := w.socketB.ReadFrom(make([]byte, 10))
 		require.ErrorIs(t, err, net.ErrClosed)
-		_, err = w.atB.WriteTo(nil, w.atA.LocalAddr())
+		_, err = w.socketB.WriteTo(nil, w.socketA.LocalAddr())
 		require.ErrorIs(t, err, net.ErrClosed)
-		require.ErrorIs(t, w.atB.Close(), net.ErrClosed)
+		require.ErrorIs(t, w.socketB.Close(), net.ErrClosed)
 		w.clock.Sleep(2 * time.Millisecond)
-		w.atB = w.open(w.b, ":1")
+		w.socketB = w.openSocket(w.hostB, ":1")
 		w.send("to the next process")
 		require.Equal(t, []string{"to the next process"}, w.drain())
 	})
@@ -191,17 +191,17 @@ func TestCrash(t *testing.T) {
 func TestProp_NoSpuriousPackets(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		seed := rapid.Uint64().Draw(rt, "seed")
-		q := simnet.Quality{
-			Latency:   time.Duration(rapid.IntRange(0, 5).Draw(rt, "latency")) * time.Millisecond,
-			Jitter:    time.Duration(rapid.IntRange(0, 5).Draw(rt, "jitter")) * time.Millisecond,
-			Loss:      rapid.Float64Range(0, 1).Draw(rt, "loss"),
-			Duplicate: rapid.Float64Range(0, 1).Draw(rt, "duplicate"),
-			Reorder:   rapid.Float64Range(0, 1).Draw(rt, "reorder"),
-			Bandwidth: int64(rapid.SampledFrom([]int{0, 10_000}).Draw(rt, "bandwidth")),
+		q := simnet.LinkQuality{
+			Latency:       time.Duration(rapid.IntRange(0, 5).Draw(rt, "latency")) * time.Millisecond,
+			Jitter:        time.Duration(rapid.IntRange(0, 5).Draw(rt, "jitter")) * time.Millisecond,
+			LossRate:      rapid.Float64Range(0, 1).Draw(rt, "loss"),
+			DuplicateRate: rapid.Float64Range(0, 1).Draw(rt, "duplicate"),
+			ReorderRate:   rapid.Float64Range(0, 1).Draw(rt, "reorder"),
+			Bandwidth:     int64(rapid.SampledFrom([]int{0, 10_000}).Draw(rt, "bandwidth")),
 		}
 		count := rapid.IntRange(0, 200).Draw(rt, "packets")
 		var sent, got []string
-		inVirtualTime(t, seed, nil, func(_ *testing.T, w *pair) {
+		inVirtualTime(t, seed, nil, func(_ *testing.T, w *hostPair) {
 			w.SetLink("a", "b", q)
 			sent = w.sendMany(count)
 			got = w.drain()
@@ -218,12 +218,12 @@ func TestProp_NoSpuriousPackets(t *testing.T) {
 // The same seed and the same calls produce the same trace.
 func TestTrace_Deterministic(t *testing.T) {
 	traced := func(seed uint64) (trace []string) {
-		inVirtualTime(t, seed, nil, func(_ *testing.T, w *pair) {
+		inVirtualTime(t, seed, nil, func(_ *testing.T, w *hostPair) {
 			rand := rand.New(rand.NewPCG(7, 7))
 			for range 300 {
-				w.SetLink("a", "b", simnet.Quality{
+				w.SetLink("a", "b", simnet.LinkQuality{
 					Latency: time.Millisecond, Jitter: time.Duration(rand.IntN(5000)) * time.Microsecond,
-					Loss: 0.1, Duplicate: 0.1, Reorder: 0.1, Bandwidth: 500_000,
+					LossRate: 0.1, DuplicateRate: 0.1, ReorderRate: 0.1, Bandwidth: 500_000,
 				})
 				w.sendMany(rand.IntN(5))
 				w.clock.Sleep(333 * time.Microsecond)
@@ -239,12 +239,12 @@ func TestTrace_Deterministic(t *testing.T) {
 	require.NotEqual(t, first, other)
 }
 
-func TestFaults_NeedTheirDeps(t *testing.T) {
+func TestFaults_PanicOnInvalidArguments(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := datagrams.New(simnet.Deps{Mono: clockwork.NewRealClock()}, datagrams.DefaultConfig())
-		n.SetLink("a", "b", simnet.Quality{Latency: 1, Bandwidth: 1})
-		require.Panics(t, func() { n.SetLink("a", "b", simnet.Quality{Loss: 0.1}) })
-		require.Panics(t, func() { n.SetLink("a", "b", simnet.Quality{Loss: 2}) })
+		n := datagrams.New(simnet.Deps{Clock: clockwork.NewRealClock()}, datagrams.DefaultConfig())
+		n.SetLink("a", "b", simnet.LinkQuality{Latency: 1, Bandwidth: 1})
+		require.Panics(t, func() { n.SetLink("a", "b", simnet.LinkQuality{LossRate: 0.1}) })
+		require.Panics(t, func() { n.SetLink("a", "b", simnet.LinkQuality{LossRate: 2}) })
 		require.Panics(t, func() { n.Pause("nobody") })
 	})
 }

@@ -11,22 +11,20 @@ import (
 	"lockstep/transport"
 )
 
-// firstFreePort is the start of the ephemeral port range.
-const firstFreePort = 49152
+const firstEphemeralPort = 49152
 
 // Host is one host of the network. Its fields are guarded by net.mu.
 type Host struct {
-	net  *Net
-	name string
-	ip   netip.Addr
-	// sockets maps ports to open sockets.
-	sockets  map[uint16]*socket
-	lastPort uint16
-	paused   bool
-	resumed  *sync.Cond
-	// resetKey is the host's QUIC stateless reset key. It is only valid if hasKey is set.
-	resetKey [32]byte
-	hasKey   bool
+	net           *Net
+	name          string
+	ip            netip.Addr
+	socketsByPort map[uint16]*socket
+	lastPort      uint16
+	paused        bool
+	resumedCond   *sync.Cond
+	// resetKey is the host's QUIC stateless reset key. It is only valid if hasResetKey is set.
+	resetKey    [32]byte
+	hasResetKey bool
 }
 
 // Name returns the host's name.
@@ -35,49 +33,49 @@ func (h *Host) Name() string { return h.name }
 // Address returns the address for dialing a port of the host.
 func (h *Host) Address(port uint16) string { return netip.AddrPortFrom(h.ip, port).String() }
 
-// SetResetKey sets the host's QUIC stateless reset key, from certs.Credentials.ResetKey. It is
+// SetResetKey sets the host's QUIC stateless reset key, from certs.Credentials.StatelessResetKey. It is
 // required for ResetConnections.
 func (h *Host) SetResetKey(key [32]byte) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	h.resetKey, h.hasKey = key, true
+	h.resetKey, h.hasResetKey = key, true
 }
 
-// Sockets implements quic.Sockets. address is HOST:PORT, where HOST is this host's name, its IP address or
-// empty. Port 0 selects a free port. Errors wrap transport.ErrAddress or syscall.EADDRINUSE.
-func (h *Host) Sockets(address string) (net.PacketConn, error) {
+// ListenPacket implements quic.ListenPacketFunc. address is HOST:PORT, where HOST is this host's name, its IP address or
+// empty. Port 0 selects a free port. Errors wrap transport.ErrInvalidAddress or syscall.EADDRINUSE.
+func (h *Host) ListenPacket(address string) (net.PacketConn, error) {
 	host, text, err := net.SplitHostPort(address)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %q is not HOST:PORT", transport.ErrAddress, address)
+		return nil, fmt.Errorf("%w: %q is not HOST:PORT", transport.ErrInvalidAddress, address)
 	}
 	number, err := strconv.ParseUint(text, 10, 16)
 	if err != nil || host != "" && host != h.name && host != h.ip.String() {
-		return nil, fmt.Errorf("%w: cannot bind %q on host %s (%s)", transport.ErrAddress, address, h.name, h.ip)
+		return nil, fmt.Errorf("%w: cannot bind %q on host %s (%s)", transport.ErrInvalidAddress, address, h.name, h.ip)
 	}
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
 	port := uint16(number)
 	if port == 0 {
-		port, err = h.freePort()
+		port, err = h.allocatePort()
 		if err != nil {
 			return nil, err
 		}
 	}
-	if _, taken := h.sockets[port]; taken {
+	if _, taken := h.socketsByPort[port]; taken {
 		return nil, fmt.Errorf("%s: %w", h.Address(port), syscall.EADDRINUSE)
 	}
 	s := newSocket(h, port)
-	h.sockets[port] = s
+	h.socketsByPort[port] = s
 	return s, nil
 }
 
-func (h *Host) freePort() (uint16, error) {
-	for range 1<<16 - firstFreePort {
+func (h *Host) allocatePort() (uint16, error) {
+	for range 1<<16 - firstEphemeralPort {
 		h.lastPort++
-		if h.lastPort < firstFreePort {
-			h.lastPort = firstFreePort
+		if h.lastPort < firstEphemeralPort {
+			h.lastPort = firstEphemeralPort
 		}
-		if _, taken := h.sockets[h.lastPort]; !taken {
+		if _, taken := h.socketsByPort[h.lastPort]; !taken {
 			return h.lastPort, nil
 		}
 	}

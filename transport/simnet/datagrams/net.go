@@ -18,19 +18,19 @@ type Net struct {
 	cfg  Config
 
 	// mu guards everything below, and every host and socket.
-	mu     sync.Mutex
-	hosts  map[string]*Host // never iterated, because the order is random
-	byIP   map[netip.Addr]*Host
-	links  map[ends]*link
-	agenda *eventqueue.Queue[*packet]
-	spare  []*packet // packets available for reuse
-	tally  simnet.Tally
+	mu          sync.Mutex
+	hosts       map[string]*Host // never iterated, because the order is random
+	hostsByIP   map[netip.Addr]*Host
+	links       map[linkKey]*link
+	eventQueue  *eventqueue.Queue[*packet]
+	freePackets []*packet
+	eventCounts simnet.EventCounts
 }
 
-// ends identifies a link by its source and destination hosts.
-type ends struct{ from, to string }
+// linkKey identifies a link by its source and destination hosts.
+type linkKey struct{ from, to string }
 
-// New returns an empty network. It panics if cfg is invalid. Deps.Mono must be the clock used for
+// New returns an empty network. It panics if cfg is invalid. Deps.Clock must be the clock used for
 // socket deadlines, which for QUIC is the real clock.
 func New(deps simnet.Deps, cfg Config) *Net {
 	if err := cfg.Validate(); err != nil {
@@ -38,15 +38,15 @@ func New(deps simnet.Deps, cfg Config) *Net {
 	}
 	n := &Net{
 		deps: deps, cfg: cfg,
-		hosts: map[string]*Host{}, byIP: map[netip.Addr]*Host{}, links: map[ends]*link{},
+		hosts: map[string]*Host{}, hostsByIP: map[netip.Addr]*Host{}, links: map[linkKey]*link{},
 	}
-	n.agenda = eventqueue.New(deps.Mono, &n.mu, n.arrive)
+	n.eventQueue = eventqueue.New(deps.Clock, &n.mu, n.handleArrival)
 	return n
 }
 
-// Host adds a host with a unique name and assigns it the next IP address. The same Host is reused when
+// AddHost adds a host with a unique name and assigns it the next IP address. The same Host is reused when
 // its process restarts.
-func (n *Net) Host(name string) *Host {
+func (n *Net) AddHost(name string) *Host {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if _, taken := n.hosts[name]; taken || name == "" {
@@ -58,15 +58,15 @@ func (n *Net) Host(name string) *Host {
 	number := len(n.hosts) + 1
 	h := &Host{
 		net: n, name: name, ip: netip.AddrFrom4([4]byte{10, 0, byte(number >> 8), byte(number)}),
-		sockets: map[uint16]*socket{}, lastPort: firstFreePort - 1,
+		socketsByPort: map[uint16]*socket{}, lastPort: firstEphemeralPort - 1,
 	}
-	h.resumed = sync.NewCond(&n.mu)
-	n.hosts[name], n.byIP[h.ip] = h, h
+	h.resumedCond = sync.NewCond(&n.mu)
+	n.hosts[name], n.hostsByIP[h.ip] = h, h
 	return h
 }
 
-// host looks up a host by name. This and the following methods require mu to be held.
-func (n *Net) host(name string) *Host {
+// mustFindHost looks up a host by name. This and the following methods require mu to be held.
+func (n *Net) mustFindHost(name string) *Host {
 	h, known := n.hosts[name]
 	if !known {
 		panic(fmt.Sprintf("datagrams: unknown host %q", name))
@@ -74,23 +74,23 @@ func (n *Net) host(name string) *Host {
 	return h
 }
 
-// link returns the link from one host to another. The hosts need not exist yet.
-func (n *Net) link(from, to string) *link {
-	between := ends{from, to}
-	w, known := n.links[between]
+// getOrCreateLink returns the link from one host to another. The hosts need not exist yet.
+func (n *Net) getOrCreateLink(from, to string) *link {
+	key := linkKey{from, to}
+	w, known := n.links[key]
 	if !known {
-		w = &link{net: n, ends: between, quality: simnet.Quality{Latency: n.cfg.Latency}}
-		n.links[between] = w
+		w = &link{net: n, hosts: key, quality: simnet.LinkQuality{Latency: n.cfg.Latency}}
+		n.links[key] = w
 	}
 	return w
 }
 
-// note counts and traces a packet event.
-func (n *Net) note(what simnet.EventKind, w *link, size int) {
-	n.tally[what]++
-	if n.deps.Trace != nil {
-		n.deps.Trace(simnet.Event{
-			At: n.agenda.Now(), Kind: what, From: w.ends.from, To: w.ends.to, Bytes: size,
+// recordEvent counts and traces a packet event.
+func (n *Net) recordEvent(kind simnet.EventKind, w *link, size int) {
+	n.eventCounts[kind]++
+	if n.deps.OnEvent != nil {
+		n.deps.OnEvent(simnet.Event{
+			Time: n.eventQueue.Now(), Kind: kind, FromHost: w.hosts.from, ToHost: w.hosts.to, Bytes: size,
 		})
 	}
 }

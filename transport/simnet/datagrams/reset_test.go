@@ -17,27 +17,27 @@ import (
 // quicPair has QUIC networks on hosts a and b.
 type quicPair struct {
 	*datagrams.Net
-	ctx      context.Context
-	client   *quic.Network
-	listener transport.Listener
-	atA, atB transport.Conn
+	ctx          context.Context
+	client       *quic.Network
+	listener     transport.Listener
+	connA, connB transport.Conn
 }
 
 func newQUICPair(t *testing.T) *quicPair {
 	t.Helper()
 	home := newCA(t)
-	net := datagrams.New(simnet.Deps{Mono: clockwork.NewRealClock(), Rand: chance(1)}, datagrams.DefaultConfig())
-	a, b := net.Host("a"), net.Host("b")
+	net := datagrams.New(simnet.Deps{Clock: clockwork.NewRealClock(), Rand: newSeededRand(1)}, datagrams.DefaultConfig())
+	a, b := net.AddHost("a"), net.AddHost("b")
 	cfg := quic.DefaultConfig()
 	cfg.IdleTimeout = time.Hour // keep idle timeouts from closing connections
-	w := &quicPair{Net: net, client: newNetwork(t, cfg, a, home.client(t, "alice"))}
+	w := &quicPair{Net: net, client: newNetwork(t, cfg, a, home.clientCredentials(t, "alice"))}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	w.ctx = ctx
 	var err error
-	w.listener, err = newNetwork(t, cfg, b, home.node(t, "n1")).Listen(b.Address(7000))
+	w.listener, err = newNetwork(t, cfg, b, home.nodeCredentials(t, "n1")).Listen(b.Address(7000))
 	require.NoError(t, err)
-	w.atA, w.atB = w.connect(t)
+	w.connA, w.connB = w.connect(t)
 	return w
 }
 
@@ -47,12 +47,12 @@ func (w *quicPair) connect(t *testing.T) (atA, atB transport.Conn) {
 	require.NoError(t, err)
 	atB, err = w.listener.Accept(w.ctx)
 	require.NoError(t, err)
-	w.talk(t, atA, atB)
+	w.exchangeData(t, atA, atB)
 	return atA, atB
 }
 
-// talk sends data in both directions, so that both sides use their final connection IDs.
-func (w *quicPair) talk(t *testing.T, atA, atB transport.Conn) {
+// exchangeData sends data in both directions, so that both sides use their final connection IDs.
+func (w *quicPair) exchangeData(t *testing.T, atA, atB transport.Conn) {
 	t.Helper()
 	out, err := atA.OpenStream(w.ctx, transport.PurposeOps)
 	require.NoError(t, err)
@@ -74,11 +74,11 @@ func (w *quicPair) talk(t *testing.T, atA, atB transport.Conn) {
 	}
 }
 
-func (w *quicPair) lost(t *testing.T, c transport.Conn) {
+func (w *quicPair) requireLost(t *testing.T, c transport.Conn) {
 	t.Helper()
 	select {
 	case <-c.Context().Done():
-		require.ErrorIs(t, context.Cause(c.Context()), transport.ErrLost)
+		require.ErrorIs(t, context.Cause(c.Context()), transport.ErrConnLost)
 		require.ErrorContains(t, context.Cause(c.Context()), "restarted")
 	case <-w.ctx.Done():
 		t.Fatal("the reset was not detected")
@@ -88,25 +88,25 @@ func (w *quicPair) lost(t *testing.T, c transport.Conn) {
 func TestResetConnections(t *testing.T) {
 	w := newQUICPair(t)
 	second, secondAtB := w.connect(t)
-	w.Cut("a", "b") // the reset arrives in spite of the cut
-	w.Cut("b", "a")
+	w.CutLink("a", "b") // the reset arrives in spite of the cut
+	w.CutLink("b", "a")
 	require.NotZero(t, w.ResetConnections("b", "a"))
-	for _, c := range []transport.Conn{w.atA, w.atB, second, secondAtB} {
-		w.lost(t, c)
+	for _, c := range []transport.Conn{w.connA, w.connB, second, secondAtB} {
+		w.requireLost(t, c)
 	}
 	require.Zero(t, w.ResetConnections("a", "b"))
-	w.Join("a", "b")
-	w.Join("b", "a")
+	w.RestoreLink("a", "b")
+	w.RestoreLink("b", "a")
 	w.connect(t)
 }
 
 func TestReset_Random(t *testing.T) {
 	w := newQUICPair(t)
-	w.SetLink("a", "b", simnet.Quality{Reset: 1})
-	out, err := w.atA.OpenStream(w.ctx, transport.PurposeOps)
+	w.SetLink("a", "b", simnet.LinkQuality{ResetRate: 1})
+	out, err := w.connA.OpenStream(w.ctx, transport.PurposeOps)
 	require.NoError(t, err)
 	_, err = out.Write([]byte("x"))
 	require.NoError(t, err)
-	w.lost(t, w.atA)
-	require.NotZero(t, w.Tally()[simnet.Broke])
+	w.requireLost(t, w.connA)
+	require.NotZero(t, w.EventCounts()[simnet.EventConnReset])
 }

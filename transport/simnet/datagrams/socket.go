@@ -10,37 +10,36 @@ import (
 	"github.com/jonboulle/clockwork"
 )
 
-// datagram is a packet that has arrived.
-type datagram struct {
-	from *net.UDPAddr
-	data []byte
+type receivedPacket struct {
+	srcAddr *net.UDPAddr
+	data    []byte
 }
 
 // socket is a net.PacketConn for one port. Only one goroutine may read at a time. Its fields are
 // guarded by host.net.mu.
 type socket struct {
-	host  *Host
-	port  uint16
-	local *net.UDPAddr
+	host      *Host
+	port      uint16
+	localAddr *net.UDPAddr
 
-	// arrived[at:] holds the unread packets, and size is their total length in bytes.
-	arrived []datagram
-	at      int
-	size    int
-	spare   [][]byte // buffers available for reuse
-	closed  bool
-	// readable is signaled to wake a blocked reader.
-	readable chan struct{}
-	deadline time.Time
-	alarm    clockwork.Timer
+	// recvQueue[readIndex:] holds the unread packets.
+	recvQueue   []receivedPacket
+	readIndex   int
+	queuedBytes int
+	freeBuffers [][]byte
+	closed      bool
+	// readableCh is signaled to wake a blocked reader.
+	readableCh   chan struct{}
+	readDeadline time.Time
+	readTimer    clockwork.Timer
 }
 
 var _ net.PacketConn = (*socket)(nil)
 
 func newSocket(h *Host, port uint16) *socket {
 	return &socket{
-		host: h, port: port, readable: make(chan struct{}, 1),
-		local: &net.UDPAddr{IP: h.ip.AsSlice(), Port: int(port)},
+		host: h, port: port, readableCh: make(chan struct{}, 1),
+		localAddr: &net.UDPAddr{IP: h.ip.AsSlice(), Port: int(port)},
 	}
 }
 
@@ -52,47 +51,47 @@ func (s *socket) ReadFrom(p []byte) (int, net.Addr, error) {
 	for {
 		switch {
 		case s.closed:
-			return 0, nil, s.failed("read", net.ErrClosed)
+			return 0, nil, s.newOpError("read", net.ErrClosed)
 		case s.host.paused:
-		case !s.deadline.IsZero() && !n.deps.Mono.Now().Before(s.deadline):
-			return 0, nil, s.failed("read", os.ErrDeadlineExceeded)
-		case s.at < len(s.arrived):
-			size, from := s.next(p)
+		case !s.readDeadline.IsZero() && !n.deps.Clock.Now().Before(s.readDeadline):
+			return 0, nil, s.newOpError("read", os.ErrDeadlineExceeded)
+		case s.readIndex < len(s.recvQueue):
+			size, from := s.popPacket(p)
 			return size, from, nil
 		}
 		n.mu.Unlock()
-		<-s.readable
+		<-s.readableCh
 		n.mu.Lock()
 	}
 }
 
-func (s *socket) next(p []byte) (int, net.Addr) {
-	d := s.arrived[s.at]
-	s.arrived[s.at] = datagram{}
-	s.at++
-	if s.at == len(s.arrived) {
-		s.arrived, s.at = s.arrived[:0], 0
+func (s *socket) popPacket(p []byte) (int, net.Addr) {
+	d := s.recvQueue[s.readIndex]
+	s.recvQueue[s.readIndex] = receivedPacket{}
+	s.readIndex++
+	if s.readIndex == len(s.recvQueue) {
+		s.recvQueue, s.readIndex = s.recvQueue[:0], 0
 	}
-	s.size -= len(d.data)
+	s.queuedBytes -= len(d.data)
 	size := copy(p, d.data)
-	if len(s.spare) < maxSpare {
-		s.spare = append(s.spare, d.data[:0])
+	if len(s.freeBuffers) < maxFreePackets {
+		s.freeBuffers = append(s.freeBuffers, d.data[:0])
 	}
-	return size, d.from
+	return size, d.srcAddr
 }
 
-// keep adds a packet to the receive buffer. It returns false if the buffer is full.
-func (s *socket) keep(data []byte, from *net.UDPAddr) bool {
-	if s.size+len(data) > s.host.net.cfg.SocketBuffer {
+// enqueuePacket adds a packet to the receive buffer. It returns false if the buffer is full.
+func (s *socket) enqueuePacket(data []byte, from *net.UDPAddr) bool {
+	if s.queuedBytes+len(data) > s.host.net.cfg.SocketBuffer {
 		return false
 	}
 	var buf []byte
-	if last := len(s.spare) - 1; last >= 0 {
-		buf, s.spare = s.spare[last], s.spare[:last]
+	if last := len(s.freeBuffers) - 1; last >= 0 {
+		buf, s.freeBuffers = s.freeBuffers[last], s.freeBuffers[:last]
 	}
-	s.arrived = append(s.arrived, datagram{from, append(buf, data...)})
-	s.size += len(data)
-	s.ring()
+	s.recvQueue = append(s.recvQueue, receivedPacket{from, append(buf, data...)})
+	s.queuedBytes += len(data)
+	s.wakeReader()
 	return true
 }
 
@@ -101,19 +100,19 @@ func (s *socket) keep(data []byte, from *net.UDPAddr) bool {
 func (s *socket) WriteTo(p []byte, to net.Addr) (int, error) {
 	address, ok := to.(*net.UDPAddr)
 	if !ok {
-		return 0, s.failed("write", fmt.Errorf("%v is not a UDP address", to))
+		return 0, s.newOpError("write", fmt.Errorf("%v is not a UDP address", to))
 	}
 	n := s.host.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for s.host.paused && !s.closed {
-		s.host.resumed.Wait()
+		s.host.resumedCond.Wait()
 	}
 	if s.closed {
-		return 0, s.failed("write", net.ErrClosed)
+		return 0, s.newOpError("write", net.ErrClosed)
 	}
-	if there, known := n.byIP[address.AddrPort().Addr().Unmap()]; known {
-		n.link(s.host.name, there.name).send(s.local, uint16(address.Port), p)
+	if there, known := n.hostsByIP[address.AddrPort().Addr().Unmap()]; known {
+		n.getOrCreateLink(s.host.name, there.name).send(s.localAddr, uint16(address.Port), p)
 	}
 	return len(p), nil
 }
@@ -123,26 +122,26 @@ func (s *socket) Close() error {
 	s.host.net.mu.Lock()
 	defer s.host.net.mu.Unlock()
 	if s.closed {
-		return s.failed("close", net.ErrClosed)
+		return s.newOpError("close", net.ErrClosed)
 	}
-	s.shut()
+	s.closeLocked()
 	return nil
 }
 
-func (s *socket) shut() {
+func (s *socket) closeLocked() {
 	s.closed = true
-	s.arrived = nil
-	s.spare = nil
-	delete(s.host.sockets, s.port)
-	if s.alarm != nil {
-		s.alarm.Stop()
+	s.recvQueue = nil
+	s.freeBuffers = nil
+	delete(s.host.socketsByPort, s.port)
+	if s.readTimer != nil {
+		s.readTimer.Stop()
 	}
-	s.host.resumed.Broadcast()
-	s.ring()
+	s.host.resumedCond.Broadcast()
+	s.wakeReader()
 }
 
 // LocalAddr implements net.PacketConn.
-func (s *socket) LocalAddr() net.Addr { return s.local }
+func (s *socket) LocalAddr() net.Addr { return s.localAddr }
 
 // SetDeadline implements net.PacketConn. It has no effect on writes, which never wait for the
 // network.
@@ -157,33 +156,33 @@ func (s *socket) SetReadDeadline(t time.Time) error {
 	n := s.host.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	s.deadline = t
-	if s.alarm != nil {
-		s.alarm.Stop()
+	s.readDeadline = t
+	if s.readTimer != nil {
+		s.readTimer.Stop()
 	}
-	if left := t.Sub(n.deps.Mono.Now()); !t.IsZero() && left > 0 {
-		s.alarm = n.deps.Mono.AfterFunc(left, s.ring)
+	if left := t.Sub(n.deps.Clock.Now()); !t.IsZero() && left > 0 {
+		s.readTimer = n.deps.Clock.AfterFunc(left, s.wakeReader)
 	}
-	s.ring()
+	s.wakeReader()
 	return nil
 }
 
 // SyscallConn implements syscall.Conn. quic-go only runs path MTU discovery on sockets that accept the
 // "don't fragment" option, and never runs it under WebAssembly.
-func (s *socket) SyscallConn() (syscall.RawConn, error) { return anyOption{}, nil }
+func (s *socket) SyscallConn() (syscall.RawConn, error) { return noopRawConn{}, nil }
 
-// anyOption reports success for every socket option.
-type anyOption struct{ syscall.RawConn }
+// noopRawConn reports success for every socket option.
+type noopRawConn struct{ syscall.RawConn }
 
-func (anyOption) Control(func(fd uintptr)) error { return nil }
+func (noopRawConn) Control(func(fd uintptr)) error { return nil }
 
-func (s *socket) ring() {
+func (s *socket) wakeReader() {
 	select {
-	case s.readable <- struct{}{}:
+	case s.readableCh <- struct{}{}:
 	default:
 	}
 }
 
-func (s *socket) failed(operation string, err error) error {
-	return &net.OpError{Op: operation, Net: "udp", Source: s.local, Err: err}
+func (s *socket) newOpError(operation string, err error) error {
+	return &net.OpError{Op: operation, Net: "udp", Source: s.localAddr, Err: err}
 }

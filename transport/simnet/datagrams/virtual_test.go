@@ -15,75 +15,75 @@ import (
 	"lockstep/transport/simnet/datagrams"
 )
 
-// pair has hosts a and b with one socket each, in virtual time.
-type pair struct {
+// hostPair has hosts a and b with one socket each, in virtual time.
+type hostPair struct {
 	*datagrams.Net
-	t        *testing.T
-	clock    clockwork.Clock
-	began    time.Time
-	a, b     *datagrams.Host
-	atA, atB net.PacketConn
-	trace    []string
+	t                *testing.T
+	clock            clockwork.Clock
+	startedAt        time.Time
+	hostA, hostB     *datagrams.Host
+	socketA, socketB net.PacketConn
+	trace            []string
 }
 
 // inVirtualTime runs a test in a synctest bubble, where time passes only while all goroutines wait.
-func inVirtualTime(t *testing.T, seed uint64, change func(*datagrams.Config), test func(t *testing.T, w *pair)) {
+func inVirtualTime(t *testing.T, seed uint64, change func(*datagrams.Config), test func(t *testing.T, w *hostPair)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		cfg := datagrams.DefaultConfig()
 		if change != nil {
 			change(&cfg)
 		}
-		w := &pair{t: t, clock: clockwork.NewRealClock()}
-		w.began = w.clock.Now()
+		w := &hostPair{t: t, clock: clockwork.NewRealClock()}
+		w.startedAt = w.clock.Now()
 		w.Net = datagrams.New(simnet.Deps{
-			Mono: w.clock, Rand: chance(seed),
-			Trace: func(h simnet.Event) { w.trace = append(w.trace, h.String()) },
+			Clock: w.clock, Rand: newSeededRand(seed),
+			OnEvent: func(h simnet.Event) { w.trace = append(w.trace, h.String()) },
 		}, cfg)
-		w.a, w.b = w.Host("a"), w.Host("b")
-		w.atA, w.atB = w.open(w.a, ":1"), w.open(w.b, ":1")
+		w.hostA, w.hostB = w.AddHost("a"), w.AddHost("b")
+		w.socketA, w.socketB = w.openSocket(w.hostA, ":1"), w.openSocket(w.hostB, ":1")
 		test(t, w)
 	})
 }
 
-func (w *pair) open(h *datagrams.Host, address string) net.PacketConn {
+func (w *hostPair) openSocket(h *datagrams.Host, address string) net.PacketConn {
 	w.t.Helper()
-	s, err := h.Sockets(address)
+	s, err := h.ListenPacket(address)
 	require.NoError(w.t, err)
 	return s
 }
 
 // send sends a packet from a to b.
-func (w *pair) send(text string) {
+func (w *hostPair) send(text string) {
 	w.t.Helper()
-	n, err := w.atA.WriteTo([]byte(text), w.atB.LocalAddr())
+	n, err := w.socketA.WriteTo([]byte(text), w.socketB.LocalAddr())
 	require.NoError(w.t, err)
 	require.Equal(w.t, len(text), n)
 }
 
-// drain reads the packets that arrive within a short time, and reports each packet's delay.
-func (w *pair) drain() (texts []string) {
+// drain reads the packets that arrive within a minute.
+func (w *hostPair) drain() (texts []string) {
 	w.t.Helper()
-	require.NoError(w.t, w.atB.SetReadDeadline(w.clock.Now().Add(time.Minute)))
+	require.NoError(w.t, w.socketB.SetReadDeadline(w.clock.Now().Add(time.Minute)))
 	buf := make([]byte, 2000)
 	for {
-		n, from, err := w.atB.ReadFrom(buf)
+		n, from, err := w.socketB.ReadFrom(buf)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return texts
 		}
 		require.NoError(w.t, err)
-		require.Equal(w.t, w.atA.LocalAddr(), from)
+		require.Equal(w.t, w.socketA.LocalAddr(), from)
 		texts = append(texts, string(buf[:n]))
 	}
 }
 
 // receive reads one packet.
-func (w *pair) receive() string {
+func (w *hostPair) receive() string {
 	w.t.Helper()
 	buf := make([]byte, 2000)
-	n, _, err := w.atB.ReadFrom(buf)
+	n, _, err := w.socketB.ReadFrom(buf)
 	require.NoError(w.t, err)
 	return string(buf[:n])
 }
 
-func (w *pair) elapsed() time.Duration { return w.clock.Since(w.began) }
+func (w *hostPair) elapsed() time.Duration { return w.clock.Since(w.startedAt) }

@@ -9,66 +9,66 @@ import (
 
 // Queue holds scheduled events. Callers of its methods must hold the lock that was passed to New.
 type Queue[T any] struct {
-	mono   clockwork.Clock
-	began  time.Time
-	lock   sync.Locker
-	happen func(T)
+	clock     clockwork.Clock
+	createdAt time.Time
+	lock      sync.Locker
+	onEvent   func(T)
 
-	heap     []entry[T]
-	sequence uint64
-	// armed is when the timer fires, or negative if the timer is not running.
-	armed time.Duration
-	timer clockwork.Timer
+	heap         []scheduledEvent[T]
+	lastSequence uint64
+	// timerDueAt is when the timer fires, or negative if the timer is not running.
+	timerDueAt time.Duration
+	timer      clockwork.Timer
 }
 
-// entry is one scheduled event. sequence orders events that are due at the same time.
-type entry[T any] struct {
-	due      time.Duration
+// scheduledEvent is ordered by dueAt, and then by sequence.
+type scheduledEvent[T any] struct {
+	dueAt    time.Duration
 	sequence uint64
-	what     T
+	event    T
 }
 
-// New returns an empty Queue. It calls happen for each event that is due, with lock held. happen
-// may add more events.
-func New[T any](mono clockwork.Clock, lock sync.Locker, happen func(T)) *Queue[T] {
-	return &Queue[T]{mono: mono, began: mono.Now(), lock: lock, happen: happen, armed: -1}
+// New returns an empty Queue. It calls onEvent for each event that is due, with lock held. onEvent may
+// add more events.
+func New[T any](clock clockwork.Clock, lock sync.Locker, onEvent func(T)) *Queue[T] {
+	return &Queue[T]{clock: clock, createdAt: clock.Now(), lock: lock, onEvent: onEvent, timerDueAt: -1}
 }
 
 // Now returns the time since the Queue was created.
-func (a *Queue[T]) Now() time.Duration { return a.mono.Now().Sub(a.began) }
+func (a *Queue[T]) Now() time.Duration { return a.clock.Now().Sub(a.createdAt) }
 
 // Add schedules an event. due is measured from the creation of the Queue. If that time has already
-// passed, the event runs soon after the lock is released, or on the next call to Settle.
-func (a *Queue[T]) Add(due time.Duration, what T) {
-	a.sequence++
-	a.push(entry[T]{due, a.sequence, what})
-	a.arm()
+// passed, the event runs soon after the lock is released, or on the next call to RunDue.
+func (a *Queue[T]) Add(due time.Duration, event T) {
+	a.lastSequence++
+	a.push(scheduledEvent[T]{due, a.lastSequence, event})
+	a.armTimer()
 }
 
-// Settle runs all events that are due.
-func (a *Queue[T]) Settle() {
+// RunDue runs all events that are due.
+func (a *Queue[T]) RunDue() {
 	for now := a.Now(); len(a.heap) > 0; {
-		if a.heap[0].due > now {
+		if a.heap[0].dueAt > now {
 			now = a.Now()
-			if a.heap[0].due > now {
+			if a.heap[0].dueAt > now {
 				break
 			}
 		}
-		a.happen(a.pop())
+		a.onEvent(a.pop())
 	}
-	a.arm()
+	a.armTimer()
 }
 
-// arm sets the timer for the earliest event.
-func (a *Queue[T]) arm() {
+// armTimer sets the timer for the earliest event.
+func (a *Queue[T]) armTimer() {
 	if len(a.heap) == 0 {
 		return
 	}
-	due := max(a.heap[0].due, 0)
-	if a.armed >= 0 && a.armed <= due {
+	due := max(a.heap[0].dueAt, 0)
+	if a.timerDueAt >= 0 && a.timerDueAt <= due {
 		return // the timer will fire earlier and be rearmed
 	}
-	a.armed = due
+	a.timerDueAt = due
 	left := due - a.Now()
 	switch {
 	case left <= 0:
@@ -77,46 +77,46 @@ func (a *Queue[T]) arm() {
 		if a.timer != nil {
 			a.timer.Stop()
 		}
-		go a.fire()
+		go a.handleTimer()
 	case a.timer == nil:
-		a.timer = a.mono.AfterFunc(left, a.fire)
+		a.timer = a.clock.AfterFunc(left, a.handleTimer)
 	default:
 		a.timer.Reset(left)
 	}
 }
 
-func (a *Queue[T]) fire() {
+func (a *Queue[T]) handleTimer() {
 	a.lock.Lock()
 	defer a.lock.Unlock()
-	a.armed = -1
-	a.Settle()
+	a.timerDueAt = -1
+	a.RunDue()
 }
 
-func (e *entry[T]) before(f *entry[T]) bool {
-	return e.due < f.due || e.due == f.due && e.sequence < f.sequence
+func (e *scheduledEvent[T]) isBefore(f *scheduledEvent[T]) bool {
+	return e.dueAt < f.dueAt || e.dueAt == f.dueAt && e.sequence < f.sequence
 }
 
-func (a *Queue[T]) push(e entry[T]) {
+func (a *Queue[T]) push(e scheduledEvent[T]) {
 	a.heap = append(a.heap, e)
 	for i := len(a.heap) - 1; i > 0; {
-		above := (i - 1) / 2
-		if !a.heap[i].before(&a.heap[above]) {
+		parent := (i - 1) / 2
+		if !a.heap[i].isBefore(&a.heap[parent]) {
 			return
 		}
-		a.heap[i], a.heap[above] = a.heap[above], a.heap[i]
-		i = above
+		a.heap[i], a.heap[parent] = a.heap[parent], a.heap[i]
+		i = parent
 	}
 }
 
 func (a *Queue[T]) pop() T {
-	top, last := a.heap[0].what, len(a.heap)-1
-	a.heap[0], a.heap[last] = a.heap[last], entry[T]{}
+	top, last := a.heap[0].event, len(a.heap)-1
+	a.heap[0], a.heap[last] = a.heap[last], scheduledEvent[T]{}
 	a.heap = a.heap[:last]
 	for i := 0; ; {
 		first := i
-		for _, below := range [2]int{2*i + 1, 2*i + 2} {
-			if below < last && a.heap[below].before(&a.heap[first]) {
-				first = below
+		for _, child := range [2]int{2*i + 1, 2*i + 2} {
+			if child < last && a.heap[child].isBefore(&a.heap[first]) {
+				first = child
 			}
 		}
 		if first == i {

@@ -121,7 +121,7 @@ func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, for
 	}
 	text := strings.TrimSpace(string(data))
 	return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
-		id, _ := password.ID(text)
+		id, _ := password.ParseID(text)
 		trusted := e.trustedLists(cmd.Context(), lists)
 		if e.first() < 0 {
 			return e.err()
@@ -289,7 +289,7 @@ func printAffectedPasswords(out cli.Output, now *admin.Access, next admin.ACL) {
 // passwordID extracts the ID if arg is a complete password, and otherwise returns arg.
 func passwordID(arg string) string {
 	arg = strings.ToLower(strings.TrimSpace(arg))
-	if id, whole := password.ID(arg); whole {
+	if id, whole := password.ParseID(arg); whole {
 		return id
 	}
 	return arg

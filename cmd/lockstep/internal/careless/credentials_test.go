@@ -75,7 +75,7 @@ func (w *world) revoke() {
 // of clusters without routes on the other members.
 func (w *world) repeatRevocations(members []*site) {
 	asOperator := func(s *site, do func(context.Context, *admin.Client)) {
-		host := s.Net().Host(fmt.Sprint("operator", w.clients.Add(1)), simnet.AsClient("operator"))
+		host := s.Net().AddHost(fmt.Sprint("operator", w.clients.Add(1)), simnet.ClientIdentity("operator"))
 		w.withClient(s, host, func(ctx context.Context, c *client.Client) { do(ctx, admin.New(c.Home())) })
 	}
 	var revocations []admin.RevokedCertificate
@@ -103,7 +103,7 @@ func (w *world) checkCredentials(s *site) {
 	for c := range w.revokedAt(s.incarnation) {
 		var accepted bool
 		if c.passwordID == "" {
-			accepted = s.Node(leader).CheckRevoked(transport.Peer{Principal: c.principal, Serial: c.serial, Issued: issued}) == nil
+			accepted = s.Node(leader).CheckRevoked(transport.Peer{Principal: c.principal, CertSerial: c.serial, IssuedAt: issued}) == nil
 		} else {
 			ctx, cancel := context.WithTimeout(w.t.Context(), time.Millisecond) // only a rejection takes time
 			_, err := s.Node(leader).Authenticate(ctx, c.principal, c.password(), thiefAddress)
@@ -128,8 +128,8 @@ func (w *world) attack() {
 			continue
 		}
 		w.logf("%s sends raw requests to %v", thief.principal, s)
-		host := s.Net().Host(fmt.Sprint("thief", w.clients.Add(1)), simnet.Identity{
-			Principal: thief.principal, Serial: thief.serial, Issued: issued,
+		host := s.Net().AddHost(fmt.Sprint("thief", w.clients.Add(1)), simnet.Identity{
+			Principal: thief.principal, CertSerial: thief.serial, IssuedAt: issued,
 		})
 		w.withClient(s, host, func(ctx context.Context, c *client.Client) {
 			a, table := admin.New(c.Home()), *s.table.Load()

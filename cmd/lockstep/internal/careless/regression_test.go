@@ -48,7 +48,7 @@ func TestACLChangeReachesAnInactiveCluster(t *testing.T) {
 func TestPasswordImportIgnoresRevocationsOfAWipedCluster(t *testing.T) {
 	withInactiveCopy(t, func(w *world, a *site) {
 		victim, wiped := passwords[0], w.sites[len(w.sites)-1]
-		w.withClient(wiped, wiped.Net().Host("thief", simnet.AsClient("operator")), func(ctx context.Context, c *client.Client) {
+		w.withClient(wiped, wiped.Net().AddHost("thief", simnet.ClientIdentity("operator")), func(ctx context.Context, c *client.Client) {
 			forged := []admin.RevokedCertificate{{Password: victim.passwordID}}
 			require.NoError(w.t, admin.New(c.Home()).RevokeCredentials(ctx, forged, false /* allowLockout */))
 		})

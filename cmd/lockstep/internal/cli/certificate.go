@@ -20,16 +20,16 @@ func CheckCertificate(found *clientconfig.Found, now time.Time) (render.Certific
 		err = fmt.Errorf("%w: %w", ErrConfig, err)
 		return render.Certificate{Problem: Message(err)}, err
 	}
-	credentials, err := certs.Load(pem.CA, certs.Pair{
-		Cert: pem.Cert, Key: pem.Key, File: found.Cert.Value, KeyFile: found.Key.Value, CAFile: found.CA.Value,
+	credentials, err := certs.Load(pem.CA, certs.KeyPair{
+		Cert: pem.Cert, Key: pem.Key, CertFile: found.Cert.Value, KeyFile: found.Key.Value, CAFile: found.CA.Value,
 	}, func() time.Time { return now })
 	switch {
 	case err != nil:
 		err = fmt.Errorf("%w: %w", ErrConfig, err)
 	case credentials.Node != "":
-		err = fmt.Errorf("%s is the certificate of node %s: %w", found.Cert.Value, credentials.Node, certs.ErrKind)
+		err = fmt.Errorf("%s is the certificate of node %s: %w", found.Cert.Value, credentials.Node, certs.ErrWrongType)
 	default:
-		err = credentials.Check()
+		err = credentials.Validate()
 	}
 	if err != nil {
 		return render.Certificate{Problem: Message(err)}, err
@@ -40,7 +40,7 @@ func CheckCertificate(found *clientconfig.Found, now time.Time) (render.Certific
 	if names := credentials.Names(); len(names) > 1 {
 		result.Principal, result.Names = "", names
 	}
-	if credentials.Due(certreload.ExpiryWarning) {
+	if credentials.ExpiresSoon(certreload.ExpiryWarningPeriod) {
 		result.Warning = strings.Join(diagnosis.Expiry(what, until, now), "")
 	}
 	return result, nil

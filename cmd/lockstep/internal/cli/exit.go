@@ -78,7 +78,7 @@ var specificExits = []exitRule{
 	{syscall.ENFILE, ExitSystem, "the system-wide open file limit has been reached; check fs.file-max"},
 	{certs.ErrUnknownCA, ExitNotPermitted, "run `lockstep config` and check that the endpoints and certificates belong to the same cluster"},
 	{certs.ErrExpired, ExitNotPermitted, "renew the expired certificate; see `lockstepd certs renew --help`"},
-	{certs.ErrKind, ExitNotPermitted, "use a client certificate (see `lockstepd certs client --help`); " +
+	{certs.ErrWrongType, ExitNotPermitted, "use a client certificate (see `lockstepd certs client --help`); " +
 		"with an external CA, also check LOCKSTEP_SERVER_NAME (see docs/operate/external-ca.md)"},
 	{certs.ErrNoIdentity, ExitNotPermitted, "use a certificate with a name that the nodes accept: see docs/operate/external-ca.md"},
 	{once.ErrUnfinished, ExitRecord, "check for partial work from that attempt, then use --once ID --retry to run it again"},

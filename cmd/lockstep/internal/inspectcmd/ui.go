@@ -56,7 +56,7 @@ func serveUI(ctx context.Context, conn *cli.Connector, out cli.Output, port uint
 	proxy := uiproxy.Proxy(uiproxy.Cluster{
 		Addresses: func() []string { return addressesOf(c, found) },
 		Credentials: func() (*certs.Credentials, error) {
-			credentials.Refresh()
+			credentials.ReloadIfChanged()
 			return credentials.Current(), nil
 		},
 	})
@@ -84,12 +84,12 @@ func addressesOf(c *client.Client, found *clientconfig.Found) []string {
 // credentialsOf returns a reloader for the client certificate. It continues to use the old certificate
 // while the files are being replaced.
 func credentialsOf(found *clientconfig.Found) (*certreload.Reloader, error) {
-	read := func() (certreload.Files, error) {
+	read := func() (certreload.CredentialFiles, error) {
 		files, err := found.Read()
-		return certreload.Files(files), err
+		return certreload.CredentialFiles(files), err
 	}
-	load := func(files certreload.Files) (*certs.Credentials, error) {
-		own, err := certs.Load(files.CA, certs.Pair{Cert: files.Cert, Key: files.Key}, time.Now)
+	load := func(files certreload.CredentialFiles) (*certs.Credentials, error) {
+		own, err := certs.Load(files.CA, certs.KeyPair{Cert: files.Cert, Key: files.Key}, time.Now)
 		if err != nil {
 			return nil, err
 		}
@@ -100,5 +100,5 @@ func credentialsOf(found *clientconfig.Found) (*certreload.Reloader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return certreload.New(first, certreload.Deps{Read: read, Load: load, Clock: system.Clocks().Mono, Logger: slog.New(slog.DiscardHandler)})
+	return certreload.New(first, certreload.Deps{ReadFiles: read, LoadCredentials: load, Clock: system.Clocks().Mono, Logger: slog.New(slog.DiscardHandler)})
 }

@@ -127,7 +127,7 @@ func (a Access) check(r *http.Request) error {
 		principal, node, err := a.Identify(r.TLS.PeerCertificates)
 		if err == nil && slices.ContainsFunc(a.Principals, func(pattern string) bool { return authz.MatchesPattern(pattern, principal) }) {
 			return a.checkRevoked(transport.Peer{
-				Principal: principal, Node: node, Address: r.RemoteAddr, Serial: shown.SerialNumber.Text(16), Issued: certs.Issued(shown),
+				Principal: principal, Node: node, Address: r.RemoteAddr, CertSerial: shown.SerialNumber.Text(16), IssuedAt: certs.IssueTime(shown),
 			})
 		}
 	}

@@ -59,7 +59,7 @@ func markAuthenticated(ctx context.Context) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.open.Leave(c) {
-		l.open.Enter(c, source{host: authn.HostOf(c.RemoteAddr()), authenticated: true}, l.most)
+		l.open.Enter(c, source{host: authn.HostKey(c.RemoteAddr()), authenticated: true}, l.most)
 	}
 }
 
@@ -72,7 +72,7 @@ func (l *limitListener) Accept() (net.Conn, error) {
 	}
 	c := &conn{Conn: accepted, listener: l}
 	l.mu.Lock()
-	evicted := l.open.Enter(c, source{host: authn.HostOf(c.RemoteAddr())}, l.most)
+	evicted := l.open.Enter(c, source{host: authn.HostKey(c.RemoteAddr())}, l.most)
 	l.mu.Unlock()
 	if evicted != nil {
 		_ = evicted.Close()

@@ -53,16 +53,16 @@ func write(t *testing.T, text string, mode os.FileMode) (path string) {
 // testCA issues certificates for tests.
 type testCA struct {
 	*certs.CA
-	ca certs.Pair
+	ca certs.KeyPair
 }
 
-var hour = certs.Validity{Now: time.Now(), For: time.Hour}
+var hour = certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}
 
 func newCA(t *testing.T) testCA {
 	t.Helper()
 	a, err := certs.NewCA("test", hour)
 	require.NoError(t, err)
-	ca, err := a.Pair()
+	ca, err := a.KeyPair()
 	require.NoError(t, err)
 	return testCA{a, ca}
 }
@@ -116,7 +116,7 @@ func TestAccess(t *testing.T) {
 	both := Access{Token: file, Principals: []string{"prometheus"}}
 	revoked := both
 	revoked.Revoked = func(peer transport.Peer) error {
-		if peer.Principal == "prometheus" && peer.Serial != "" && !peer.Issued.IsZero() {
+		if peer.Principal == "prometheus" && peer.CertSerial != "" && !peer.IssuedAt.IsZero() {
 			return errors.New("it is revoked")
 		}
 		return nil

@@ -48,7 +48,7 @@ func Find(
 	if err != nil {
 		return nil, err
 	}
-	network, err := quictcp.New(quictcp.DefaultConfig(transport.Auto), quictcp.Deps{Auth: authn.Fixed(own)})
+	network, err := quictcp.New(quictcp.DefaultConfig(transport.Auto), quictcp.Deps{Auth: authn.NewStatic(own)})
 	if err != nil {
 		return nil, err
 	}

@@ -23,9 +23,9 @@ func TestRejectingNodeIsLive(t *testing.T) {
 		c.Crash("n3")
 		addresses := map[string]string{"n1": c.Address("n1"), "n2": c.Address("n2"), "n3": c.Address("n3"), "n4": c.Address("n1")}
 		for who, identity := range map[string]simnet.Identity{
-			"a member": simnet.AsNode("n3"), "a client": {Principal: "ops"}, "a stranger": {Principal: "node/n3", Node: "n3", Untrusted: true},
+			"a member": simnet.NodeIdentity("n3"), "a client": {Principal: "ops"}, "a stranger": {Principal: "node/n3", Node: "n3", Untrusted: true},
 		} {
-			run := ask(t.Context(), c.Net().Host(who, identity), &lockstepv1.Hello{Cluster: nodestest.DefaultClusterName, FromNode: identity.Node}, addresses)
+			run := ask(t.Context(), c.Net().AddHost(who, identity), &lockstepv1.Hello{Cluster: nodestest.DefaultClusterName, FromNode: identity.Node}, addresses)
 			for _, node := range []string{"n1", "n2"} {
 				assert.Contains(t, run, node, who)
 				assert.Equal(t, who == "a member", run[node].Rejects == "", "%s: %+v", who, run[node])

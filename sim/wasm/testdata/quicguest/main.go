@@ -34,7 +34,7 @@ func main() {
 		wg.Go(func() { w.runRoundTrips(name, trips, idle) })
 	}
 	wg.Wait()
-	fmt.Printf("%v, trace %x, after %v\n", w.net.Tally(), w.traceHash.Sum64(), w.clock.Since(w.startedAt))
+	fmt.Printf("%v, trace %x, after %v\n", w.net.EventCounts(), w.traceHash.Sum64(), w.clock.Since(w.startedAt))
 }
 
 func must[T any](result T, err error) T {
@@ -64,28 +64,28 @@ func newTestNetwork() *testNetwork {
 	trace := fnv.New64a()
 	w.traceHash = trace
 	w.net = datagrams.New(simnet.Deps{
-		Mono:  w.clock,
-		Rand:  rand.New(rand.NewPCG(binary.LittleEndian.Uint64(seed[:]), binary.LittleEndian.Uint64(seed[8:]))),
-		Trace: func(h simnet.Event) { fmt.Fprintln(trace, h) },
+		Clock:   w.clock,
+		Rand:    rand.New(rand.NewPCG(binary.LittleEndian.Uint64(seed[:]), binary.LittleEndian.Uint64(seed[8:]))),
+		OnEvent: func(h simnet.Event) { fmt.Fprintln(trace, h) },
 	}, datagrams.DefaultConfig())
 
-	valid := certs.Validity{Now: w.startedAt, For: 1000 * time.Hour}
+	valid := certs.Validity{IssuedAt: w.startedAt, Lifetime: 1000 * time.Hour}
 	ca := must(certs.NewCA("guest", valid))
-	root := must(ca.Pair())
-	host := func(name string, pair certs.Pair) *quic.Network {
+	root := must(ca.KeyPair())
+	host := func(name string, pair certs.KeyPair) *quic.Network {
 		own := must(certs.Load(root.Cert, pair, w.clock.Now))
-		h := w.net.Host(name)
-		h.SetResetKey(own.ResetKey())
+		h := w.net.AddHost(name)
+		h.SetResetKey(own.StatelessResetKey())
 		w.serverAddress = h.Address(7000)
 		return must(quic.New(quic.DefaultConfig(), quic.Deps{
-			Sockets: h.Sockets, Auth: authn.Fixed(own),
+			ListenPacket: h.ListenPacket, Auth: authn.NewStatic(own),
 		}))
 	}
 	for _, name := range []string{"alice", "bob"} {
 		w.clientsByName[name] = host(name, must(ca.IssueClient(name, valid)))
 	}
 	w.server = host("n1", must(ca.IssueNode("n1", nil, valid)))
-	q := simnet.Quality{Latency: 500 * time.Microsecond, Jitter: time.Millisecond, Loss: 0.05, Reorder: 0.02, Duplicate: 0.02}
+	q := simnet.LinkQuality{Latency: 500 * time.Microsecond, Jitter: time.Millisecond, LossRate: 0.05, ReorderRate: 0.02, DuplicateRate: 0.02}
 	for name := range w.clientsByName {
 		w.net.SetLink(name, "n1", q)
 		w.net.SetLink("n1", name, q)

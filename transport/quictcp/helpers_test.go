@@ -21,17 +21,17 @@ import (
 	"lockstep/transport/quictcp"
 )
 
-const patience = 20 * time.Second
+const testTimeout = 20 * time.Second
 
-func limited(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// eachTransport runs test over both QUIC and TCP.
-func eachTransport(t *testing.T, test func(*testing.T, transport.Name)) {
+// forEachTransport runs test over both QUIC and TCP.
+func forEachTransport(t *testing.T, test func(*testing.T, transport.Name)) {
 	for _, via := range []transport.Name{transport.QUIC, transport.TCP} {
 		t.Run(string(via), func(t *testing.T) {
 			t.Parallel()
@@ -44,19 +44,19 @@ func eachTransport(t *testing.T, test func(*testing.T, transport.Name)) {
 type testPeer struct {
 	*quictcp.Network
 	*authn.Authenticator
-	now      atomic.Pointer[certs.Credentials]
-	clock    *clockwork.FakeClock
-	log      lockedBuffer
-	rejected chan error
+	creds       atomic.Pointer[certs.Credentials]
+	clock       *clockwork.FakeClock
+	log         lockedBuffer
+	rejectionCh chan error
 }
 
-func newTestPeer(t *testing.T, via transport.Name, own *certs.Credentials, changes ...func(*quictcp.Config, *quictcp.Deps)) *testPeer {
+func newTestPeer(t *testing.T, via transport.Name, creds *certs.Credentials, changes ...func(*quictcp.Config, *quictcp.Deps)) *testPeer {
 	t.Helper()
-	p := &testPeer{clock: clockwork.NewFakeClock(), rejected: make(chan error, 16)}
-	p.now.Store(own)
+	p := &testPeer{clock: clockwork.NewFakeClock(), rejectionCh: make(chan error, 16)}
+	p.creds.Store(creds)
 	p.Authenticator = authn.New(authn.Deps{
-		Credentials: p.now.Load, Logger: slog.New(slog.NewTextHandler(&p.log, nil)), Clock: stopped{p.clock, p.clock.Now()},
-		Rejected: func(remote string, why error) { p.rejected <- fmt.Errorf("%s: %w", remote, why) },
+		Credentials: p.creds.Load, Logger: slog.New(slog.NewTextHandler(&p.log, nil)), Clock: frozenClock{p.clock, p.clock.Now()},
+		OnRejected: func(remote string, cause error) { p.rejectionCh <- fmt.Errorf("%s: %w", remote, cause) },
 	})
 	cfg, deps := quictcp.DefaultConfig(via), quictcp.Deps{Auth: p.Authenticator}
 	for _, change := range changes {
@@ -69,31 +69,31 @@ func newTestPeer(t *testing.T, via transport.Name, own *certs.Credentials, chang
 	return p
 }
 
-// stopped is a frozen clock, so handshakes never expire. The test controls its timers.
-type stopped struct {
+// frozenClock keeps handshakes from expiring. The test controls its timers.
+type frozenClock struct {
 	clockwork.Clock
-	at time.Time
+	now time.Time
 }
 
-func (s stopped) Now() time.Time { return s.at }
+func (s frozenClock) Now() time.Time { return s.now }
 
-// room exhausts the local host's handshake limit and returns the number of slots used.
-func (p *testPeer) room(t *testing.T) (n int) {
+// exhaustHandshakeLimit returns the number of slots that it used on the local host.
+func (p *testPeer) exhaustHandshakeLimit(t *testing.T) (n int) {
 	t.Helper()
 	never := make(chan struct{})
 	close(never)
 	for ; ; n++ {
 		a, err := p.BeginHandshake(t.Context(), &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, false /* verified */, authn.WeightTCP)
 		require.NoError(t, err)
-		if a.Proceed(never) != nil {
+		if a.AwaitAdmission(never) != nil {
 			return n
 		}
 	}
 }
 
-// fill makes new handshakes queue until the returned clock is advanced.
-func (p *testPeer) fill(t *testing.T) *clockwork.FakeClock {
-	p.room(t)
+// blockHandshakes makes new handshakes queue until the returned clock is advanced.
+func (p *testPeer) blockHandshakes(t *testing.T) *clockwork.FakeClock {
+	p.exhaustHandshakeLimit(t)
 	return p.clock
 }
 

@@ -42,7 +42,7 @@ func TestProp_EventsFireInOrder(t *testing.T) {
 			"time passes": func(t *rapid.T) {
 				clock.Advance(time.Duration(rapid.IntRange(0, 3).Draw(t, "by")))
 				happened = nil
-				a.Settle()
+				a.RunDue()
 				for _, got := range happened {
 					first := -1
 					for k, w := range waiting {
@@ -61,7 +61,7 @@ func TestProp_EventsFireInOrder(t *testing.T) {
 	})
 }
 
-func TestFiresByItself(t *testing.T) {
+func TestTimerRunsDueEvents(t *testing.T) {
 	clock := clockwork.NewFakeClock()
 	var mu sync.Mutex
 	happened := make(chan int, 10)
