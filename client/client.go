@@ -141,13 +141,13 @@ func (c *Client) For(ctx context.Context, path string) (*Cluster, error) {
 func (c *Cluster) checkOwnsPath(ctx context.Context, path string) error {
 	table, err := c.readTable(ctx)
 	switch {
-	case err != nil || table.Serves(path):
+	case err != nil || table.ServesPath(path):
 		return err
 	case !table.Active:
-		return &Error{Err: ErrUnavailable, Reason: ReasonMoving, isClusterInactive: true, Detail: routes.InactiveDetail}
+		return &Error{Err: ErrUnavailable, Reason: ReasonMoving, isClusterInactive: true, Detail: routes.ClusterInactiveMessage}
 	case table.Routes.IsSpread(path):
 		return nil
-	case table.Awaits(table.Routes.Find(path)):
+	case table.IsMoveTarget(table.Routes.Find(path)):
 		return &Error{Err: ErrUnavailable, Reason: ReasonMoving}
 	}
 	return &Error{Err: ErrInvalid, Reason: ReasonMoved, OwningCluster: table.Routes.Find(path).Cluster}
@@ -173,7 +173,7 @@ func (c *Client) Clusters(ctx context.Context) ([]*Cluster, error) {
 			return err
 		}
 		r.mergeTable(table, false /* prefer */)
-		if len(known) > 1 && (!table.Active || table.Removed()) {
+		if len(known) > 1 && (!table.Active || table.IsClusterRemoved()) {
 			return errRerouted // prefer a table from an active cluster
 		}
 		return nil

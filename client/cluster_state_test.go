@@ -50,14 +50,14 @@ func TestClusterStatusWaitsBrieflyForUnreachableNodes(t *testing.T) {
 		state = ask()
 		assert.Equal(t, leader, state.Leader)
 		require.Len(t, state.Problems, 1)
-		assert.True(t, state.Problems.Failures(followers[0]).Has(health.Unreachable))
-		assert.Equal(t, health.Degraded, state.Health)
+		assert.True(t, state.Problems.NodeFailures(followers[0]).HasCode(health.NodeUnreachable))
+		assert.Equal(t, health.StateDegraded, state.Health)
 
 		c.Crash(followers[1])
 		state = ask()
 		assert.Empty(t, state.Leader)
 		require.Len(t, state.Problems, 3)
 		assert.Contains(t, state.Summary, "no quorum: 1 of 3")
-		assert.Equal(t, health.Down, state.Health)
+		assert.Equal(t, health.StateDown, state.Health)
 	})
 }

@@ -49,12 +49,12 @@ func TestReferenceDocs(t *testing.T) {
 		if reason != "" {
 			require.ErrorIs(t, e, e.Reason)
 		}
-		matches := docgen.Code(names[e.Err], reason)
+		matches := docgen.CodeSpans(names[e.Err], reason)
 		reasonsByError[matches] = append(reasonsByError[matches], strings.ToLower(strings.TrimPrefix(name, "REASON_")))
 	}
 	rows := [][]string{{"`errors.Is` matches", "Server reasons"}}
 	for _, matches := range slices.Sorted(maps.Keys(reasonsByError)) {
-		rows = append(rows, []string{matches, docgen.Code(reasonsByError[matches]...)})
+		rows = append(rows, []string{matches, docgen.CodeSpans(reasonsByError[matches]...)})
 	}
-	docgen.Sync(t, "../docs/reference/errors.md", "go", docgen.Table(rows))
+	docgen.SyncSection(t, "../docs/reference/errors.md", "go", docgen.MarkdownTable(rows))
 }

@@ -88,7 +88,7 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 }
 
 // openNetwork creates a network from the resolved certificates, server name and transport.
-func (o *openOptions) openNetwork(found *clientconfig.Found) (_ transport.Network, release func(), _ error) {
+func (o *openOptions) openNetwork(found *clientconfig.Resolved) (_ transport.Network, release func(), _ error) {
 	credentials, err := newCredentials(o.pem, found, system.Clocks(), o.logger)
 	if err != nil {
 		return nil, nil, err
@@ -105,7 +105,7 @@ func (o *openOptions) openNetwork(found *clientconfig.Found) (_ transport.Networ
 	}, nil
 }
 
-func (o *openOptions) buildConfig(found *clientconfig.Found) Config {
+func (o *openOptions) buildConfig(found *clientconfig.Resolved) Config {
 	cfg := DefaultConfig(found.Endpoints...)
 	cfg.Cluster, cfg.Agent, cfg.Connections = found.Cluster.Value, cmp.Or(o.agent, defaultAgent()), o.connections
 	cfg.Host = hostname()
@@ -144,19 +144,19 @@ func hostname() string {
 
 // findSettings returns endpoints and certificates from the options, the environment, the configuration files
 // or the data directory.
-func (o *openOptions) findSettings() (*clientconfig.Found, error) {
+func (o *openOptions) findSettings() (*clientconfig.Resolved, error) {
 	if o.pem != nil && (o.ca != "" || o.cert != "" || o.key != "") {
 		return nil, newConfigError(nil, "WithTLS and WithTLSFiles are mutually exclusive")
 	}
-	found, err := clientconfig.Find(o.configRequest())
+	found, err := clientconfig.Resolve(o.configRequest())
 	if err != nil {
 		return nil, newConfigError(err, "")
 	}
 	return found, nil
 }
 
-func (o *openOptions) configRequest() clientconfig.Request {
-	return clientconfig.Request{
+func (o *openOptions) configRequest() clientconfig.Options {
+	return clientconfig.Options{
 		Endpoints: o.endpoints, CA: o.ca, Cert: o.cert, Key: o.key, HasCertificates: o.pem != nil,
 		DataDir: o.dataDir, Cluster: o.cluster, ConfigFile: o.configFile, Transport: o.transport,
 		ServerName: o.serverName, OnlyEndpoints: o.onlyEndpoints,
@@ -164,8 +164,8 @@ func (o *openOptions) configRequest() clientconfig.Request {
 }
 
 // reloadEndpoints rereads the configuration and returns the cluster's current endpoints, or nil.
-func (o *openOptions) reloadEndpoints(before *clientconfig.Found) []string {
-	now, err := clientconfig.Find(o.configRequest())
+func (o *openOptions) reloadEndpoints(before *clientconfig.Resolved) []string {
+	now, err := clientconfig.Resolve(o.configRequest())
 	if err != nil || now.Cluster.Value != before.Cluster.Value {
 		return nil
 	}
@@ -179,9 +179,9 @@ func newConfigError(cause error, format string, args ...any) error {
 
 // withConfigSource annotates a connection error with the source of the endpoints and certificates, unless they
 // were passed as options.
-func withConfigSource(err error, found *clientconfig.Found) error {
+func withConfigSource(err error, found *clientconfig.Resolved) error {
 	var failed *Error
-	from := found.Origins()
+	from := found.DescribeSources()
 	if !errors.As(err, &failed) || from == "" || errors.Is(err, ErrInvalid) && failed.Reason == "" {
 		return err
 	}
@@ -199,17 +199,17 @@ func withConfigSource(err error, found *clientconfig.Found) error {
 
 // otherClusters returns the configured clusters that share our CA and so may be in the same
 // federation. It returns nil if the configuration cannot be read.
-func (o *openOptions) otherClusters(found *clientconfig.Found) (others []ConfiguredCluster) {
+func (o *openOptions) otherClusters(found *clientconfig.Resolved) (others []ConfiguredCluster) {
 	all, err := clientconfig.LoadClusters(o.configRequest())
 	if err != nil {
 		return nil
 	}
 	own := o.pem
 	if own == nil {
-		read, _ := found.Read()
+		read, _ := found.ReadCredentials()
 		own = &read
 	}
-	for _, c := range all.All {
+	for _, c := range all.Clusters {
 		if ca, _ := configfile.Read(c.CA); !haveCommonCertificate(own.CA, ca) {
 			continue
 		}
@@ -251,12 +251,12 @@ type clientCredentials struct {
 
 // newCredentials loads the given certificates, or the configured files if given is nil. It returns
 // ErrInvalid on failure.
-func newCredentials(given *clientconfig.PEM, found *clientconfig.Found, clocks clocks.Clocks, logger *slog.Logger) (*clientCredentials, error) {
+func newCredentials(given *clientconfig.PEMCredentials, found *clientconfig.Resolved, clocks clocks.Clocks, logger *slog.Logger) (*clientCredentials, error) {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
 	names, from := certs.KeyPair{}, "the given bytes"
-	var files clientconfig.Found
+	var files clientconfig.Resolved
 	if given == nil {
 		files = *found
 		for _, name := range []*string{&files.CA.Value, &files.Cert.Value, &files.Key.Value} {
@@ -268,7 +268,7 @@ func newCredentials(given *clientconfig.PEM, found *clientconfig.Found, clocks c
 		if given != nil {
 			return certreload.CredentialFiles(*given), nil
 		}
-		p, err := files.Read()
+		p, err := files.ReadCredentials()
 		return certreload.CredentialFiles(p), err
 	}
 	first, err := read()
@@ -291,7 +291,7 @@ func newCredentials(given *clientconfig.PEM, found *clientconfig.Found, clocks c
 
 // absolutePath resolves a file name so that it is unaffected by later changes to the working directory.
 func absolutePath(name string) string {
-	if full, err := filepath.Abs(name); err == nil && name != clientconfig.AsText {
+	if full, err := filepath.Abs(name); err == nil && name != clientconfig.InlinePEMPlaceholder {
 		return full
 	}
 	return name

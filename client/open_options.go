@@ -22,7 +22,7 @@ type openOptions struct {
 	nearestReads      bool
 	breakerTimeout    *time.Duration
 	serverName        string
-	pem               *clientconfig.PEM
+	pem               *clientconfig.PEMCredentials
 	ca, cert, key     string
 	dataDir           string
 	configFile        string
@@ -69,7 +69,7 @@ func WithServerName(name string) Option { return func(o *openOptions) { o.server
 
 // WithTLS sets the PEM-encoded CA certificate, client certificate and client key.
 func WithTLS(ca, cert, key []byte) Option {
-	return func(o *openOptions) { o.pem = &clientconfig.PEM{CA: ca, Cert: cert, Key: key} }
+	return func(o *openOptions) { o.pem = &clientconfig.PEMCredentials{CA: ca, Cert: cert, Key: key} }
 }
 
 // WithTLSFiles loads the CA certificate, client certificate and client key from PEM files.

@@ -9,7 +9,7 @@ import (
 )
 
 func positionFromProto(p *lockstepv1.Position) Position {
-	return Position(logpos.At(p.GetIndex(), p.GetOrdinal()))
+	return Position(logpos.NewPosition(p.GetIndex(), p.GetOrdinal()))
 }
 
 func positionToProto(p Position) *lockstepv1.Position {
@@ -53,7 +53,7 @@ func timeOfDay(ns int64) time.Time {
 
 // logOrigin identifies the cluster and epoch that a response came from. Its methods tag responses with
 // them, because positions, log times and session IDs are only meaningful within one log.
-type logOrigin logpos.Log
+type logOrigin logpos.LogID
 
 func (c *Cluster) origin() logOrigin { return c.originInEpoch(c.Epoch()) }
 
@@ -70,7 +70,7 @@ func (c *Cluster) originInEpoch(epoch uint64) logOrigin {
 
 func (o logOrigin) tagPosition(p *Position) {
 	if *p != (Position{}) {
-		*p = Position(logpos.Position(*p).In(logpos.Log(o)))
+		*p = Position(logpos.Position(*p).WithLogID(logpos.LogID(o)))
 	}
 }
 

@@ -88,7 +88,7 @@ func (f *federationFixture) spreadOrders() (atA, atB string) {
 	require.NoError(f.t, f.Operator.Spread(f.t.Context(), "/orders"))
 	f.moveSlots("a")
 	for i := 0; atA == "" || atB == ""; i++ {
-		if path := fmt.Sprint("/orders/", i); routes.Slot(path) < 16 {
+		if path := fmt.Sprint("/orders/", i); routes.SlotForPath(path) < 16 {
 			atA = path
 		} else {
 			atB = path

@@ -58,7 +58,7 @@ func (g prefixRead[A]) readAllOwners(ctx context.Context, c *Client) ([]clusterR
 	q := routedRequest{op: g.op, path: g.prefix, startedAt: c.home.clock().Now()}
 	var latest routes.Routes
 	for {
-		owners, err := c.router.getOrDialClusters(c.router.routes().Below(prefix).Owners())
+		owners, err := c.router.getOrDialClusters(c.router.routes().ForPrefix(prefix).Owners())
 		if err != nil {
 			return nil, withOp(g.op, g.prefix, err)
 		}
@@ -119,10 +119,10 @@ func (g prefixRead[A]) mergeRoutes(r *router, latest routes.Routes, responses []
 // coveringResponses returns one response for each cluster that owns paths under prefix. It returns nil if a
 // response is missing or its routing table disagrees with the given routes.
 func coveringResponses[A clientapi.ReadResponse](all routes.Routes, prefix string, responses []clusterResponse[A]) (complete []clusterResponse[A]) {
-	if len(responses) == 1 && responses[0].err == nil && responses[0].table.ServesAll(prefix) {
+	if len(responses) == 1 && responses[0].err == nil && responses[0].table.ServesPrefix(prefix) {
 		return responses
 	}
-	for _, owner := range all.Below(prefix).Owners() {
+	for _, owner := range all.ForPrefix(prefix).Owners() {
 		i := slices.IndexFunc(responses, func(s clusterResponse[A]) bool { return s.cluster.Name() == owner })
 		if i < 0 || responses[i].err != nil || !tableMatchesRoutes(all, prefix, owner, responses[i].table) {
 			return nil

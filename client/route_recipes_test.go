@@ -125,7 +125,7 @@ func TestRouting_GuardFollowsMoves(t *testing.T) {
 			}
 		}
 		expect(1)
-		slot := routes.Range{Prefix: "/orders", FirstSlot: routes.Slot(path), SlotCount: 1}
+		slot := routes.Range{Prefix: "/orders", FirstSlot: routes.SlotForPath(path), SlotCount: 1}
 		require.NoError(t, f.Operator.Move(ctx, slot, "c", federation.MoveOptions{Revoke: true}))
 		expect(2)
 		require.NoError(t, c.Do(ctx, path, noopWork, client.WithWait(time.Second)))

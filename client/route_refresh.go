@@ -116,7 +116,7 @@ func (r *router) handleOutageLocked(cluster *Cluster) {
 // isRemoved reports whether a cluster has left the federation and no longer owns any routes.
 func (r *router) isRemoved(cluster *Cluster) bool {
 	entry, _ := r.clusters().Find(cluster.Name())
-	return entry.State() == routes.Removed && !r.hasRouteTo(cluster, routes.Root)
+	return entry.State() == routes.StateRemoved && !r.hasRouteTo(cluster, routes.Root)
 }
 
 // beginRefreshLocked runs refresh in the background, unless it is too early for another one.
@@ -204,7 +204,7 @@ func (r *router) probeCluster(ctx context.Context, name string) (*routes.Table, 
 func (r *router) recordEpoch(cluster *Cluster, table *routes.Table) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	cluster.health.epoch = max(cluster.health.epoch, table.Self().Epoch)
+	cluster.health.epoch = max(cluster.health.epoch, table.OwnCluster().Epoch)
 }
 
 // reconnectIfRecreated reconnects to a cluster that was recreated with empty disks. To rule out an unrelated
@@ -220,7 +220,7 @@ func (r *router) reconnectIfRecreated(cluster *Cluster) {
 	ctx, cancel := cluster.withTimeout(r.home.ctx, cluster.cfg.DialTimeout)
 	defer cancel()
 	table, probe := r.probeCluster(ctx, entry.Name)
-	if table == nil || table.Federation != r.table.Load().Federation || table.Self().Epoch != entry.Epoch {
+	if table == nil || table.Federation != r.table.Load().Federation || table.OwnCluster().Epoch != entry.Epoch {
 		return
 	}
 	if id := probe.newHello().GetClusterId(); id != "" {

@@ -77,7 +77,7 @@ func (r *router) isActive() bool {
 // hasRouteTo reports whether any path at or below prefix is routed to cluster.
 func (r *router) hasRouteTo(cluster *Cluster, prefix string) bool {
 	all := r.routes()
-	return len(all) == 0 || len(all.Below(prefix).OwnedBy(cluster.Name())) > 0
+	return len(all) == 0 || len(all.ForPrefix(prefix).OwnedBy(cluster.Name())) > 0
 }
 
 // getOrDialCluster returns the named cluster, connecting in the background on first use. An empty name selects
@@ -264,10 +264,10 @@ func tableMatchesRoutes(all routes.Routes, prefix, cluster string, table *routes
 	}
 	switch {
 	case len(all) == 0:
-		return table.ServesAll(prefix)
+		return table.ServesPrefix(prefix)
 	case table == nil:
-		return expected.ServesAll(prefix)
+		return expected.ServesPrefix(prefix)
 	}
-	difference := routes.Change{Before: expected, After: table}
-	return !difference.Concerns(prefix)
+	difference := routes.TableChange{Before: expected, After: table}
+	return !difference.AffectsPrefix(prefix)
 }

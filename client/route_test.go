@@ -111,7 +111,7 @@ func (f *federationFixture) splitOrdersToNewCluster() {
 		require.NoError(t, err)
 		return table
 	}
-	both := tableOf(a).Clusters.Merge(tableOf(b).Self(), routes.Cluster{Name: "b", Addresses: f.Clusters["b"].Addresses(), AddressRevision: 1})
+	both := tableOf(a).Clusters.Merge(tableOf(b).OwnCluster(), routes.Cluster{Name: "b", Addresses: f.Clusters["b"].Addresses(), AddressRevision: 1})
 	update := admin.ClusterUpdate{Federation: nodestest.DefaultClusterName, Clusters: both}
 	require.NoError(t, errors.Join(a.SetClusters(ctx, update), b.SetClusters(ctx, update)))
 	drain := admin.Drain{Range: routes.Range{Prefix: "/orders"}, TargetCluster: "b"}

@@ -33,7 +33,7 @@ var (
 // clustersToWatch returns the clusters to watch for a prefix. A watch on "/" needs every cluster, because each
 // has session events and may own paths that become readable later.
 func (c *Client) clustersToWatch(prefix string, all routes.Routes) ([]*Cluster, error) {
-	names := all.Below(prefix).Owners()
+	names := all.ForPrefix(prefix).Owners()
 	if prefix == routes.Root {
 		names = slices.Compact(slices.Sorted(slices.Values(append(names, c.router.clusters().Names()...))))
 	}

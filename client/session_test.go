@@ -406,7 +406,7 @@ func TestErrorDetails(t *testing.T) {
 	assert.EqualError(t, e, "lockstep: acquire /a: lock is held (held by session 3 with token 9) (try again in 1s): context canceled")
 	require.ErrorIs(t, e, ErrHeld)
 	require.ErrorIs(t, e, context.Canceled)
-	gapErr := &CompactedError{OldestPosition: Position(logpos.At(3, 1))}
+	gapErr := &CompactedError{OldestPosition: Position(logpos.NewPosition(3, 1))}
 	require.ErrorIs(t, gapErr, ReasonCompacted)
 	assert.False(t, errors.Is(gapErr, ErrHeld))
 }

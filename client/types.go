@@ -59,7 +59,7 @@ func (p Position) Compare(q Position) int { return logpos.Position(p).Compare(lo
 // Cluster returns the name of the cluster that the position belongs to, or "" outside a federation.
 func (p Position) Cluster() string { return p.origin().Cluster }
 
-func (p Position) origin() logOrigin { return logOrigin(logpos.Position(p).Log()) }
+func (p Position) origin() logOrigin { return logOrigin(logpos.Position(p).LogID()) }
 
 // String returns the position in the format accepted by [ParsePosition].
 func (p Position) String() string {
@@ -68,7 +68,7 @@ func (p Position) String() string {
 	if at.Ordinal() != ^uint32(0) {
 		text += fmt.Sprintf(".%d", at.Ordinal())
 	}
-	if epoch := at.Log().Epoch; epoch != 0 {
+	if epoch := at.LogID().Epoch; epoch != 0 {
 		text += fmt.Sprintf("-%d", epoch)
 	}
 	if p.Cluster() != "" {
@@ -86,7 +86,7 @@ func ParsePosition(s string) (Position, error) {
 	if cmp.Or(epochErr, nErr, err) != nil || n > math.MaxUint32 {
 		return Position{}, newInvalidError("", "invalid position %q: expected a position from a watch or listing, such as 1042.1", s)
 	}
-	return Position(logpos.At(index, uint32(n)).In(logpos.Log{Cluster: cluster, Epoch: epoch})), nil
+	return Position(logpos.NewPosition(index, uint32(n)).WithLogID(logpos.LogID{Cluster: cluster, Epoch: epoch})), nil
 }
 
 // cutNumber splits s at sep and parses the number after it. If s has no sep, the number is fallback.

@@ -14,7 +14,7 @@ import (
 )
 
 func TestTokensAreStringsInJSON(t *testing.T) {
-	b, err := json.Marshal(GrantInfo{Path: "/a", Token: 1<<63 + 1, Mode: ModeShared, GrantedPosition: Position(logpos.At(3, 2))})
+	b, err := json.Marshal(GrantInfo{Path: "/a", Token: 1<<63 + 1, Mode: ModeShared, GrantedPosition: Position(logpos.NewPosition(3, 2))})
 	require.NoError(t, err)
 	assert.Contains(t, string(b), `"token":"9223372036854775809"`)
 	assert.Contains(t, string(b), `"mode":"shared"`)
@@ -38,8 +38,8 @@ func TestPositionsAreOpaque(t *testing.T) {
 
 func TestProp_PositionsPrintAndParse(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		log := logpos.Log{Cluster: rapid.SampledFrom([]string{"", "east-1"}).Draw(t, "cluster"), Epoch: rapid.Uint64().Draw(t, "epoch")}
-		p := Position(logpos.At(rapid.Uint64().Draw(t, "index"), rapid.Uint32().Draw(t, "n")).In(log))
+		log := logpos.LogID{Cluster: rapid.SampledFrom([]string{"", "east-1"}).Draw(t, "cluster"), Epoch: rapid.Uint64().Draw(t, "epoch")}
+		p := Position(logpos.NewPosition(rapid.Uint64().Draw(t, "index"), rapid.Uint32().Draw(t, "n")).WithLogID(log))
 		q, err := ParsePosition(p.String())
 		require.NoError(t, err)
 		require.Equal(t, p, q)
@@ -56,7 +56,7 @@ func TestProp_PositionsPrintAndParse(t *testing.T) {
 	}
 	whole, err := ParsePosition("12")
 	require.NoError(t, err)
-	assert.Equal(t, Position(logpos.At(12, ^uint32(0))), whole, "a bare index is the whole entry")
+	assert.Equal(t, Position(logpos.NewPosition(12, ^uint32(0))), whole, "a bare index is the whole entry")
 }
 
 // Every reason, code, kind and state of the protocol has a value and a name in this package.

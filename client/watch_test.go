@@ -324,5 +324,5 @@ func TestWatchLimitDoesNotAffectSessions(t *testing.T) {
 
 // fakePosition returns the position of the first event at an index in the fake cluster's log.
 func fakePosition(index uint64) Position {
-	return Position(logpos.At(index, 1).In(logpos.Log{Epoch: fakeEpoch}))
+	return Position(logpos.NewPosition(index, 1).WithLogID(logpos.LogID{Epoch: fakeEpoch}))
 }

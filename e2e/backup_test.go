@@ -62,7 +62,7 @@ func takers(t *testing.T, c *harness.Cluster, highest *atomic.Uint64) (stop func
 // previously issued tokens.
 func TestOneBackupIsRestoredTwice(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "restarts nodes many times")
+	testenv.SkipIfShort(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	var highest atomic.Uint64
 	stop := takers(t, c, &highest)
@@ -172,7 +172,7 @@ func TestNodesWriteBackups(t *testing.T) {
 
 func TestRestoreBringsBackRevokedPasswords(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "restarts a node")
+	testenv.SkipIfShort(t, "restarts a node")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1, Redis: true})
 	run, node, file := operating(t, c), c.Nodes[0], filepath.Join(t.TempDir(), "x.backup")
 	password := regexp.MustCompile(`lockstep_\w+`).FindString(run(0, "passwords issue ci"))

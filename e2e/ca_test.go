@@ -25,7 +25,7 @@ import (
 // Follow the CA rotation procedure in docs/operate/tls.md. Neither existing nor new clients may be
 // affected. Every other rotation starts by deleting the CA directory.
 func TestCAReplacedTwelveTimesUnderLoad(t *testing.T) {
-	testenv.Slow(t, "runs a long load")
+	testenv.SkipIfShort(t, "runs a long load")
 	const replacements, clients = 12, 8
 	const pause = 20 * time.Millisecond // leaves time for the commands on a small machine
 	c := harness.StartCluster(t, harness.Options{})

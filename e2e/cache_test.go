@@ -19,7 +19,7 @@ import (
 // log position backward.
 func TestRestoreRewindsCachesAndFollowers(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "restores a backup")
+	testenv.SkipIfShort(t, "restores a backup")
 	c, file := harness.StartCluster(t, harness.Options{Nodes: 1}), filepath.Join(t.TempDir(), "x.backup")
 	run, node := operating(t, c), c.Nodes[0]
 	run(0, "set /config saved")

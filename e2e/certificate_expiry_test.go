@@ -36,7 +36,7 @@ func renewCertificates(t *testing.T, c *harness.Cluster, lifetime time.Duration,
 
 func TestCertificateExpiryClosesEveryProtocol(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "waits for a certificate to expire")
+	testenv.SkipIfShort(t, "waits for a certificate to expire")
 	admin, _ := harness.Prepare(t, t.TempDir(), 1)
 	c := harness.StartCluster(t, harness.Options{Nodes: 1, Redis: true, Serve: []string{
 		"--admin-certificate", admin.NodeDir("n1") + "/node.pem", "--admin-key", admin.NodeDir("n1") + "/node-key.pem", "--admin-principals=*",
@@ -81,7 +81,7 @@ func TestCertificateExpiryClosesEveryProtocol(t *testing.T) {
 
 func TestSeamlessCertificateRenewal(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "waits for certificates to expire")
+	testenv.SkipIfShort(t, "waits for certificates to expire")
 	clientsSurviveRenewals(t, nil /* others */)
 }
 

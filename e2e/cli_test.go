@@ -24,7 +24,7 @@ import (
 
 // TestCommandLine tests the command line on one cluster. Each subtest uses its own paths.
 func TestCommandLine(t *testing.T) {
-	testenv.Slow(t, "runs dozens of commands")
+	testenv.SkipIfShort(t, "runs dozens of commands")
 	c := harness.StartCluster(t, harness.Options{})
 	for _, part := range []struct {
 		name string

@@ -112,7 +112,7 @@ func (s clientSetting) find(t *testing.T) clientFinding {
 		t.Setenv(name, value)
 	}
 	o := s.Options
-	found, err := clientconfig.Find(clientconfig.Request{
+	found, err := clientconfig.Resolve(clientconfig.Options{
 		Endpoints: o.Endpoints, CA: o.CA, Cert: o.Cert, Key: o.Key, DataDir: o.Data, Cluster: o.Cluster, ConfigFile: o.Config,
 	})
 	if inFile, is := errors.AsType[*clientconfig.Error](err); is {
@@ -120,7 +120,7 @@ func (s clientSetting) find(t *testing.T) clientFinding {
 	} else if err != nil {
 		return clientFinding{Error: "."}
 	}
-	full := func(v clientconfig.Value) string {
+	full := func(v clientconfig.SourcedValue) string {
 		path, err := filepath.Abs(v.Value)
 		require.NoError(t, err)
 		return path

@@ -78,9 +78,9 @@ func clientsRunInAppServers(t *testing.T, python, typescript installedClient) {
 func uwsgiProgram(t *testing.T) string {
 	t.Helper()
 	if python := os.Getenv("LOCKSTEP_E2E_PYTHON"); python != "" {
-		return testenv.Binary(t, filepath.Join(filepath.Dir(python), "uwsgi"))
+		return testenv.FindBinaryOrSkip(t, filepath.Join(filepath.Dir(python), "uwsgi"))
 	}
-	return testenv.Binary(t, "uwsgi_python3")
+	return testenv.FindBinaryOrSkip(t, "uwsgi_python3")
 }
 
 // codeAfter returns the rest of the code block that starts with begin.

@@ -81,7 +81,7 @@ func increment(t *testing.T, c conformance.Client, db *sql.DB, path string) {
 // Clients increment counters while their range is moved between clusters. They wait for locks
 // indefinitely, so every call must succeed.
 func TestClientsCountWhileARangeMoves(t *testing.T) {
-	testenv.Slow(t, "moves a range 40 times")
+	testenv.SkipIfShort(t, "moves a range 40 times")
 	const moves = 2 * 20
 	db := startPostgreSQL(t)
 	db.run(t, countersSchema)

@@ -42,7 +42,7 @@ func startProxy(t *testing.T, c *harness.Cluster, dir, name, config string) stri
 		terms = append(terms, n.Name+".example.com:7411", n.Address)
 	}
 	require.NoError(t, os.WriteFile(dir+"/config", []byte(strings.NewReplacer(terms...).Replace(config)), 0o600))
-	p := harness.Start(t, harness.Command{Path: testenv.Binary(t, "/usr/sbin/"+name), Args: args, Dir: dir})
+	p := harness.Start(t, harness.Command{Path: testenv.FindBinaryOrSkip(t, "/usr/sbin/"+name), Args: args, Dir: dir})
 	t.Cleanup(func() { t.Log(p.Output()) })
 	awaitListener(t, address)
 	return address
@@ -86,10 +86,10 @@ func clientsWorkBehindProxies(t *testing.T, all []installedClient) {
 // it to reach the leader.
 func TestGoClientStaysBehindAnIngress(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "needs HAProxy")
+	testenv.SkipIfShort(t, "needs HAProxy")
 	c := harness.StartCluster(t, harness.Options{Before: func(c *harness.Cluster) {
 		for _, n := range c.Nodes {
-			clientScript(t, c.Layout().NodeDir(n.Name), "lockstepd certs renew . --host locks.example.com --ca-dir "+c.Layout().PKI())
+			clientScript(t, c.Layout().NodeDir(n.Name), "lockstepd certs renew . --host locks.example.com --ca-dir "+c.Layout().CADir())
 		}
 	}})
 	leader := c.WaitLeader(t)

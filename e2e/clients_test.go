@@ -26,9 +26,9 @@ type installedClient struct {
 
 // TestClients tests the wheel and the npm package. LOCKSTEP_E2E_PYTHON and LOCKSTEP_E2E_NODE choose other interpreters.
 func TestClients(t *testing.T) {
-	testenv.Slow(t, "packs and installs the clients")
+	testenv.SkipIfShort(t, "packs and installs the clients")
 	for _, program := range []string{"python3", "flit", "node", "npm"} {
-		testenv.Binary(t, program)
+		testenv.FindBinaryOrSkip(t, program)
 	}
 	all := []installedClient{installWheel(t), installTarball(t)}
 	t.Run("configuration", func(t *testing.T) { clientConfigMatchesGo(t, all) })

@@ -21,13 +21,13 @@ import (
 // orphans to it.
 func TestContainerInitProcess(t *testing.T) {
 	t.Parallel()
-	testenv.Binary(t, "nsenter")
+	testenv.FindBinaryOrSkip(t, "nsenter")
 	if out, err := exec.Command("unshare", "--user", "--map-root-user", "--pid", "--fork", "true").CombinedOutput(); err != nil {
 		t.Skipf("needs unshare and user namespaces: %s", out)
 	}
 	layout, plan := harness.Prepare(t, t.TempDir(), 1)
 	program := harness.Binary(t, "lockstepd")
-	node := exec.CommandContext(t.Context(), program, "serve", "--config", layout.Config("n1"))
+	node := exec.CommandContext(t.Context(), program, "serve", "--config", layout.NodeConfigPath("n1"))
 	const user = 7411
 	node.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWPID,
@@ -44,7 +44,7 @@ func TestContainerInitProcess(t *testing.T) {
 	health := func() error {
 		return exec.CommandContext(t.Context(), program, "health", "--ready", "--admin-listen", plan.Members[0].Admin).Run()
 	}
-	creation := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstep"), Args: []string{"init", "--data", layout.Root}})
+	creation := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstep"), Args: []string{"init", "--data", layout.RootDir}})
 	require.Zero(t, creation.Wait(t), creation.Output())
 	harness.Eventually(t, "the node to serve", func() bool { return health() == nil })
 

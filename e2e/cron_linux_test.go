@@ -37,8 +37,8 @@ echo $? >> codes
 `
 
 func TestCronRunsOncePerMinuteWhileLeadersDie(t *testing.T) {
-	testenv.Slow(t, "waits for cron for four minutes")
-	cron, unshare := testenv.Binary(t, "cron", "/usr/sbin/cron"), testenv.Binary(t, "unshare")
+	testenv.SkipIfShort(t, "waits for cron for four minutes")
+	cron, unshare := testenv.FindBinaryOrSkip(t, "cron", "/usr/sbin/cron"), testenv.FindBinaryOrSkip(t, "unshare")
 	namespaces := []string{"--mount", "--propagation=private", "--uts", "--pid", "--mount-proc", "--kill-child"}
 	if out, err := exec.Command(unshare, append(namespaces, "true")...).CombinedOutput(); err != nil {
 		t.Skipf("needs root and namespaces: %s", out)

@@ -20,7 +20,7 @@ import (
 // A daemon started under a lock, such as a restarted CI runner, inherits the environment but not the
 // lock. Its requests must be treated as neither reentrant nor self-deadlocking.
 func daemonsRunUnderNoLock(t *testing.T, c *harness.Cluster) {
-	testenv.Binary(t, "setsid")
+	testenv.FindBinaryOrSkip(t, "setsid")
 	lockstep, dir := harness.Binary(t, "lockstep"), t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
 	read := func(name string) string {
@@ -58,7 +58,7 @@ touch done
 
 // A command exits and leaves a daemon behind. The next holder checks whether it is still running.
 func killsDaemons(t *testing.T, c *harness.Cluster) {
-	testenv.Binary(t, "setsid")
+	testenv.FindBinaryOrSkip(t, "setsid")
 	for command, survives := range map[string]bool{
 		"elect": false, "elect --kill-daemons=false": true, "lock": true, "lock --kill-daemons": false,
 	} {
@@ -195,8 +195,8 @@ func releasesAfterLateSuccess(t *testing.T, c *harness.Cluster) {
 // `timeout -s KILL` sends its signal to lockstep's whole process group, which the daemon has left.
 func TestDaemonDiesWithTheProcessGroup(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "waits for sessions to expire")
-	testenv.Binary(t, "setsid")
+	testenv.SkipIfShort(t, "waits for sessions to expire")
+	testenv.FindBinaryOrSkip(t, "setsid")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	for _, sig := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP} {
 		server := c.CLI(t, "elect", "/server", "--ttl", "4s", "--", "sh", "-c",

@@ -16,9 +16,9 @@ import (
 func TestDevFromAnotherContainer(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{"curl", "ip", "python3", "redis-cli", "setpriv"} {
-		testenv.Binary(t, program)
+		testenv.FindBinaryOrSkip(t, program)
 	}
-	unshare := testenv.Binary(t, "unshare")
+	unshare := testenv.FindBinaryOrSkip(t, "unshare")
 	if os.Geteuid() != 0 || exec.Command(unshare, "--net", "true").Run() != nil {
 		t.Skip("needs root and network namespaces")
 	}

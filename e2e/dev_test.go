@@ -36,7 +36,7 @@ func TestDevClusterRunsReadmeCommands(t *testing.T) {
 	require.NoError(t, err)
 	api := strings.TrimSpace(string(written))
 	t.Run("other sites are rejected", func(t *testing.T) {
-		curl := testenv.Binary(t, "curl")
+		curl := testenv.FindBinaryOrSkip(t, "curl")
 		for _, header := range []string{"Host: rebound.example.com", "Origin: https://example.com", "Origin: " + api} {
 			out, _ := exec.Command(curl, "-si", "-H", header, "-H", "Connection: Origin", "-X", "LOCK", "-d", `{"ID":"1"}`, api+"/x").Output()
 			assert.Contains(t, string(out), "Lockstep-Reason: not_permitted", header)
@@ -46,7 +46,7 @@ func TestDevClusterRunsReadmeCommands(t *testing.T) {
 	for i, script := range readmeScripts(t) {
 		t.Run(string(rune('a'+i)), func(t *testing.T) {
 			for _, program := range optionalProgram.FindAllString(script, -1) {
-				testenv.Binary(t, program)
+				testenv.FindBinaryOrSkip(t, program)
 			}
 			shell := exec.Command("sh", "-eux", "-c", strings.ReplaceAll(script, "http://127.0.0.1:7410", api))
 			shell.Dir = workplace(t)
@@ -77,7 +77,7 @@ func TestDevClusterRunsReadmeCommands(t *testing.T) {
 // It checks the output because redis-cli exits with 0 even after an error reply.
 func runRedisGuide(t *testing.T, data, banner string) {
 	t.Helper()
-	testenv.Binary(t, "redis-cli")
+	testenv.FindBinaryOrSkip(t, "redis-cli")
 	if exec.Command("/usr/bin/python3", "-c", "import redis").Run() != nil {
 		t.Skip("needs python3-redis")
 	}

@@ -22,7 +22,7 @@ import (
 // Drop client and peer connections at random. Each reentrant acquire must increment the count by
 // exactly one, no matter how often it is retried.
 func TestExactlyOnceAcrossDisconnects(t *testing.T) {
-	testenv.Slow(t, "runs a long load")
+	testenv.SkipIfShort(t, "runs a long load")
 	const clients, leastRounds, leastCuts = 6, 30, 40
 	c := harness.StartCluster(t, harness.Options{Relayed: true})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)

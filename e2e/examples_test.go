@@ -70,7 +70,7 @@ grant ended /orders/42`,
 // TestClientPageRuns checks that every example in docs/clients/go.md behaves as documented.
 func TestClientPageRuns(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "follows a whole page of the documentation")
+	testenv.SkipIfShort(t, "follows a whole page of the documentation")
 	c := harness.StartCluster(t, harness.Options{})
 	addresses := strings.NewReplacer("lock1.example:7411", c.Nodes[0].Address, "lock2.example:7411", c.Nodes[1].Address)
 	var blocks []snippet.Snippet

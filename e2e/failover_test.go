@@ -22,7 +22,7 @@ import (
 
 // Check mutual exclusion, fencing and liveness while the leader is repeatedly killed with SIGKILL.
 func TestLeaderKilledFiveTimesWhile50ClientsShare10Locks(t *testing.T) {
-	testenv.Slow(t, "runs a long load")
+	testenv.SkipIfShort(t, "runs a long load")
 	const clients, locks, connections, kills, least = 50, 10, 5, 5, 5
 	c := harness.StartCluster(t, harness.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -184,7 +184,7 @@ func TestAllNodesKilledAtOnceAndRestarted(t *testing.T) {
 // With the default TTL, failover completes before clients need to print a warning.
 func TestLockedCommandSurvivesFailover(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "restarts nodes many times")
+	testenv.SkipIfShort(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	for range 2 {
 		leader := c.WaitLeader(t)
@@ -203,7 +203,7 @@ func TestLockedCommandSurvivesFailover(t *testing.T) {
 // The cluster tolerates one failed node, reports an outage with two, and recovers when one returns.
 func TestNodesDown(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "waits for timeouts")
+	testenv.SkipIfShort(t, "waits for timeouts")
 	c := harness.StartCluster(t, harness.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

@@ -24,8 +24,8 @@ import (
 func TestHAProxyNamesItsClients(t *testing.T) {
 	t.Parallel()
 	const program = "/usr/sbin/haproxy"
-	testenv.Slow(t, "needs HAProxy")
-	testenv.Binary(t, program)
+	testenv.SkipIfShort(t, "needs HAProxy")
+	testenv.FindBinaryOrSkip(t, program)
 	c := harness.StartCluster(t, harness.Options{
 		Redis: true, Serve: []string{"--redis-anonymous=", "--proxy-from=127.8.0.1", "--redis-from=127.8.1.0/24"},
 	})

@@ -34,7 +34,7 @@ func history(t *testing.T, c *harness.Cluster, args ...string) admin.History {
 // identify the operator.
 func TestHistoryRecordsLockBreaker(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "restarts nodes many times")
+	testenv.SkipIfShort(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	down := c.Followers(c.WaitLeader(t))[0]
 	down.Kill(t)

@@ -31,7 +31,7 @@ func curlAcquire(address string, args ...string) string {
 
 func TestNodeServesHTTPOnlyToItsClients(t *testing.T) {
 	t.Parallel()
-	testenv.Binary(t, "curl")
+	testenv.FindBinaryOrSkip(t, "curl")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	node := c.WaitLeader(t)
 	foreign, _ := harness.Prepare(t, t.TempDir(), 1)
@@ -62,14 +62,14 @@ func TestNodeServesHTTPOnlyToItsClients(t *testing.T) {
 	require.NoError(t, pairBy(kept.post, "/kept")())
 }
 
-// These tests require the real binaries, unlike TestTerraformLocksAState in gateway/httpapi.
+// These tests require the real binaries, unlike TestTerraformLockAndUnlock in gateway/httpapi.
 func TestOpenTofuLocksItsState(t *testing.T)  { locksTerraformState(t, "tofu") }
 func TestTerraformLocksItsState(t *testing.T) { locksTerraformState(t, "terraform") }
 
 func locksTerraformState(t *testing.T, name string) {
 	t.Helper()
 	t.Parallel()
-	program := testenv.Binary(t, name)
+	program := testenv.FindBinaryOrSkip(t, name)
 	c, dir := harness.StartCluster(t, harness.Options{Nodes: 1}), t.TempDir()
 	states := httptest.NewServer(http.NotFoundHandler())
 	defer states.Close()

@@ -180,7 +180,7 @@ wait`, 0, "cleaned up")
 // A daemon acquires a separate lock and runs a job with --reentrant. The job only survives if it does
 // not depend on an outer lock.
 func reentrantEnds(t *testing.T, c *harness.Cluster) {
-	testenv.Binary(t, "setsid")
+	testenv.FindBinaryOrSkip(t, "setsid")
 	for uses, want := range map[string]string{"outer": "ended", "own": "lives"} {
 		jobEnds(t, c, strings.NewReplacer("NS", "/ends-"+uses, "USES", uses).Replace(`
 mkfifo begun go said

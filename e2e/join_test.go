@@ -17,7 +17,7 @@ import (
 )
 
 func TestJoinRejoinsUnlessTakenOrRevoked(t *testing.T) {
-	testenv.Slow(t, "waits for sessions to expire")
+	testenv.SkipIfShort(t, "waits for sessions to expire")
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	join := func(name, ttl string) *harness.Process {
@@ -53,7 +53,7 @@ func TestJoinRejoinsUnlessTakenOrRevoked(t *testing.T) {
 }
 
 func TestJoinStartsDuringAnOutage(t *testing.T) {
-	testenv.Slow(t, "waits for a name that is in use")
+	testenv.SkipIfShort(t, "waits for a name that is in use")
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	join := func(name string, flags ...string) *harness.Process {

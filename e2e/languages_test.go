@@ -59,7 +59,7 @@ var languageExample = regexp.MustCompile("(?s)\n### ([^\n]+)\n[^#]*?\n```\\w+\n(
 
 // Run the examples in docs/clients/other-languages.md, changing only the address.
 func TestExamplesOfEveryLanguage(t *testing.T) {
-	testenv.Slow(t, "follows a whole page of the documentation")
+	testenv.SkipIfShort(t, "follows a whole page of the documentation")
 	page, err := os.ReadFile("../docs/clients/other-languages.md")
 	require.NoError(t, err)
 	examples := languageExample.FindAllStringSubmatch(string(page), -1)

@@ -14,7 +14,7 @@ import (
 
 func TestMembersApply(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "restarts nodes many times")
+	testenv.SkipIfShort(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	c.WaitServing(t, c.Nodes...)
 	n1, n2, n3 := c.Nodes[0], c.Nodes[1], c.Nodes[2]

@@ -39,7 +39,7 @@ func members(t *testing.T, c *harness.Cluster) map[string]admin.MemberInfo {
 // Recover a wiped node by following the instructions that it logs.
 func TestWipedNodeIsReplaced(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "restarts nodes many times")
+	testenv.SkipIfShort(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	leader := c.WaitLeader(t)
 	wiped, other := c.Followers(leader)[0], c.Followers(leader)[1]
@@ -84,7 +84,7 @@ func TestWipedNodeIsReplaced(t *testing.T) {
 // Restart a node at a new address while its configuration still has the original member list.
 func TestFoundingNodeMoves(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "restarts nodes many times")
+	testenv.SkipIfShort(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	moved := c.Followers(c.WaitLeader(t))[0]
 	file := filepath.Join(c.Data, moved.Name, "node.yaml")
@@ -104,7 +104,7 @@ func TestFoundingNodeMoves(t *testing.T) {
 
 func TestFourthNodeIsAdded(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "restarts nodes many times")
+	testenv.SkipIfShort(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	fourth := c.Spare(t)
 	add := c.CLI(t, "members", "add", fourth.Name, fourth.Address)
@@ -135,7 +135,7 @@ func TestFourthNodeIsAdded(t *testing.T) {
 // TestClusterRecoversFromOneDisk follows the steps of an operator who has lost two of three disks.
 func TestClusterRecoversFromOneDisk(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "restarts nodes many times")
+	testenv.SkipIfShort(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	leader := c.WaitLeader(t)
 	code, out := c.Run(t, "set", "/config", "precious")
@@ -256,7 +256,7 @@ func TestMembershipChangesAreRecorded(t *testing.T) {
 // Members cannot connect to a node with a certificate from another CA. The waiting command must report this.
 func TestAddUnknownNodeExplainsWait(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "waits for timeouts")
+	testenv.SkipIfShort(t, "waits for timeouts")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	stranger := c.Spare(t)
 	other, valid := t.TempDir(), certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}

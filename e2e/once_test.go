@@ -70,7 +70,7 @@ func TestOnceRejects(t *testing.T) {
 }
 
 func TestOncePerWaitsUntilTheNextScheduledTime(t *testing.T) {
-	testenv.Slow(t, "waits for the next minute")
+	testenv.SkipIfShort(t, "waits for the next minute")
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	_, err := c.Client(t).Acquire(t.Context(), "/job")
@@ -83,7 +83,7 @@ func TestOncePerWaitsUntilTheNextScheduledTime(t *testing.T) {
 }
 
 func TestOncePerReportsAnOutageThatOutlastsItsRun(t *testing.T) {
-	testenv.Slow(t, "waits for the next minute")
+	testenv.SkipIfShort(t, "waits for the next minute")
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	c.Nodes[0].Kill(t)
@@ -143,7 +143,7 @@ func TestOnceLeavesARunUnfinishedAfterASignal(t *testing.T) {
 }
 
 func TestOnceAndJoinOutliveTheirHosts(t *testing.T) {
-	testenv.Slow(t, "waits for sessions to expire")
+	testenv.SkipIfShort(t, "waits for sessions to expire")
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	work := []string{"--ttl", "5s", "--", "sh", "-c", "echo working; exec sleep 600"}
@@ -168,7 +168,7 @@ func TestOnceAndJoinOutliveTheirHosts(t *testing.T) {
 }
 
 func TestOnceAndFollowOutliveAnOutage(t *testing.T) {
-	testenv.Slow(t, "waits until an outage is reported")
+	testenv.SkipIfShort(t, "waits until an outage is reported")
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	follower := c.CLI(t, "get", "/job", "--follow", "-o", "json")

@@ -88,7 +88,7 @@ func TestLeftoversAreFreedInOneRun(t *testing.T) {
 
 func TestStatusOfASilentNode(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "waits for timeouts")
+	testenv.SkipIfShort(t, "waits for timeouts")
 	c := harness.StartCluster(t, harness.Options{})
 	moved := c.Followers(c.WaitLeader(t))[0]
 	moved.Kill(t)
@@ -109,7 +109,7 @@ func TestStatusOfASilentNode(t *testing.T) {
 
 func TestRestoreShowsInBackupsAndHistory(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "restarts nodes many times")
+	testenv.SkipIfShort(t, "restarts nodes many times")
 	dir := t.TempDir()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1, Serve: []string{"--backup-directory", dir, "--backup-every", "6h"}})
 	n, data := c.Nodes[0], filepath.Join(c.Data, "n1", "data")

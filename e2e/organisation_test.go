@@ -36,7 +36,7 @@ type organisation struct {
 
 func TestExternalCA(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "replaces a CA three times")
+	testenv.SkipIfShort(t, "replaces a CA three times")
 	withEachCA(t, func(t *testing.T, o organisation) {
 		t.Helper()
 		o.admitsOnlyNamedClients(t)
@@ -50,12 +50,12 @@ func withEachCA(t *testing.T, test func(*testing.T, organisation)) {
 	t.Helper()
 	t.Run("root", func(t *testing.T) { test(t, startOrganisation(t, "openssl.sh root")) })
 	t.Run("issuing CA", func(t *testing.T) { test(t, startOrganisation(t, "openssl.sh issuing")) })
-	t.Run("Helm", func(t *testing.T) { test(t, startOrganisation(t, "helm.sh "+testenv.Binary(t, "helm"))) })
+	t.Run("Helm", func(t *testing.T) { test(t, startOrganisation(t, "helm.sh "+testenv.FindBinaryOrSkip(t, "helm"))) })
 }
 
 func startOrganisation(t *testing.T, script string) organisation {
 	t.Helper()
-	testenv.Binary(t, "openssl")
+	testenv.FindBinaryOrSkip(t, "openssl")
 	o := organisation{dir: t.TempDir(), script: script}
 	o.generate(t, "old")
 	o.mount(t, "old", "old")
@@ -168,7 +168,7 @@ func (o organisation) intrude(t *testing.T, node, who, pattern, reason string) {
 	t.Helper()
 	address, files, victim := harness.FreeAddress(t), o.dir+"/old/"+who, o.Nodes[0]
 	p := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: []string{
-		"serve", "--config", o.Layout().Config("n1"), "--node", node, "--listen", address, "--admin-listen=", "--data", t.TempDir(),
+		"serve", "--config", o.Layout().NodeConfigPath("n1"), "--node", node, "--listen", address, "--admin-listen=", "--data", t.TempDir(),
 		"--members", "n1=" + victim.Address + "," + node + "=" + address, "--tls-nodes", pattern + ",dns:*.locks.example.com",
 		"--tls-ca", o.dir + "/mounted/ca.crt", "--tls-certificate", files + "/tls.crt", "--tls-key", files + "/tls.key",
 		"--tls-clients=cn:operator",
@@ -188,7 +188,7 @@ func (o organisation) rejectsRestoreWhileRunning(t *testing.T) {
 	t.Helper()
 	o.Must(t, "backup", "save", o.dir+"/backup")
 	clientScript(t, o.dir, `sed 's|ca.pem|mounted/ca.crt|; s|node.pem|mounted/nodes/tls.crt|; s|node-key.pem|mounted/nodes/tls.key|' `+
-		o.Layout().Config("n1")+` | awk '1; /^tls:/ { print "  nodes: [\"dns:*.locks.example.com\"]\n  clients: [cn:operator]" }' > node.yaml`)
+		o.Layout().NodeConfigPath("n1")+` | awk '1; /^tls:/ { print "  nodes: [\"dns:*.locks.example.com\"]\n  clients: [cn:operator]" }' > node.yaml`)
 	code, output := harness.RunLockstepd(t, "backup", "restore", o.dir+"/backup", "--config", o.dir+"/node.yaml")
 	assert.NotZero(t, code)
 	assert.Contains(t, output, "n1, n2, n3; if they still have a quorum")
@@ -235,7 +235,7 @@ func (o organisation) rotatesCA(t *testing.T, clients []installedClient) {
 
 func clientsIgnoreCommonName(t *testing.T, all []installedClient) {
 	t.Helper()
-	testenv.Binary(t, "openssl")
+	testenv.FindBinaryOrSkip(t, "openssl")
 	o := organisation{dir: t.TempDir(), script: "openssl.sh root"}
 	o.generate(t, "old")
 	impostor := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -258,7 +258,7 @@ func TestCertificateDoesNotImplyAdmin(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	c.Nodes[0].Kill(t)
-	clientScript(t, c.Layout().NodeDir("n1"), "sed -i.old /^operators:/d "+filepath.Base(c.Layout().Config("n1")))
+	clientScript(t, c.Layout().NodeDir("n1"), "sed -i.old /^operators:/d "+filepath.Base(c.Layout().NodeConfigPath("n1")))
 	c.Nodes[0].Start(t)
 	_, err := c.Client(t).Acquire(t.Context(), "/job")
 	require.NoError(t, err)
@@ -269,14 +269,14 @@ func TestCertificateDoesNotImplyAdmin(t *testing.T) {
 		code, output := c.Run(t, strings.Fields(line)...)
 		assert.Equal(t, 77, code, "%s: %s", line, output)
 	}
-	assert.Contains(t, clientScript(t, c.Data, "lockstepd serve --check --config "+c.Layout().Config("n1")), "operators is empty")
+	assert.Contains(t, clientScript(t, c.Data, "lockstepd serve --check --config "+c.Layout().NodeConfigPath("n1")), "operators is empty")
 }
 
 func TestCheckWarnsOfUnusableNames(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	check := func(flags string) string {
-		return clientScript(t, c.Data, "lockstepd serve --check --config "+c.Layout().Config("n1")+" "+flags)
+		return clientScript(t, c.Data, "lockstepd serve --check --config "+c.Layout().NodeConfigPath("n1")+" "+flags)
 	}
 	const (
 		narrow = "--tls-clients 'dns:*.example.com,spiffe://example.com/*' "

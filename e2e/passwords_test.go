@@ -74,7 +74,7 @@ func TestOperatorManagesPasswords(t *testing.T) {
 
 func TestCurlAuthenticatesWithPassword(t *testing.T) {
 	t.Parallel()
-	curl := testenv.Binary(t, "curl")
+	curl := testenv.FindBinaryOrSkip(t, "curl")
 	c := harness.StartCluster(t, harness.Options{})
 	run, follower := operating(t, c), c.Followers(c.WaitLeader(t))[0]
 	send := func(method string, args ...string) *harness.Process {

@@ -115,7 +115,7 @@ func startPrometheus(t *testing.T, program string, c *harness.Cluster) func(quer
 
 func TestPrometheusFiresForStuckLocks(t *testing.T) {
 	t.Parallel()
-	program := testenv.Binary(t, "prometheus")
+	program := testenv.FindBinaryOrSkip(t, "prometheus")
 	c := harness.StartCluster(t, harness.Options{Redis: true})
 	query, node := startPrometheus(t, program, c), c.Followers(c.WaitLeader(t))[0]
 	web, redis := newHTTPCaller(t, c, node), inlineRedis(t, node.Redis, nil)

@@ -19,14 +19,14 @@ var terminalBlock = regexp.MustCompile("(?s)<!-- terminal (\\d) -->\n```\\w+\n(?
 // TestQuickStart runs the quick start with one shell per terminal. It waits for the documented output
 // of each step before starting the next.
 func TestQuickStart(t *testing.T) {
-	testenv.Slow(t, "waits for a session to expire")
+	testenv.SkipIfShort(t, "waits for a session to expire")
 	page, err := os.ReadFile("../docs/get-started/quick-start.md")
 	require.NoError(t, err)
 	steps := terminalBlock.FindAllStringSubmatch(string(page), -1)
 	require.Len(t, steps, 5)
 
 	data, _ := devForLanguages(t)
-	shell := harness.Command{Path: testenv.Binary(t, "bash"), Dir: workplace(t), Env: []string{"LOCKSTEP_DATA=" + data}}
+	shell := harness.Command{Path: testenv.FindBinaryOrSkip(t, "bash"), Dir: workplace(t), Env: []string{"LOCKSTEP_DATA=" + data}}
 	holder, waiter := harness.Start(t, shell), harness.Start(t, shell)
 	defer func() { t.Logf("terminal 2:\n%s\nterminal 3:\n%s", holder.Output(), waiter.Output()) }()
 	terminals := map[string]*harness.Process{"2": holder, "3": waiter}

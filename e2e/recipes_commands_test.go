@@ -140,7 +140,7 @@ func runCronJob(t *testing.T, p *exampleEnv, code string) {
 
 // runFencedUpdate runs the command twice and delivers the updates to the database out of order.
 func runFencedUpdate(t *testing.T, p *exampleEnv, code string) {
-	testenv.SQLite(t)
+	testenv.SkipWithoutSQLite(t)
 	p.program(t, "psql", "#!/bin/sh\necho \"$3\" >>\"${0%/*}/log\"\necho done\n")
 	runCommands(t, p, code)
 	runCommands(t, p, code)
@@ -165,7 +165,7 @@ func runFencedUpdate(t *testing.T, p *exampleEnv, code string) {
 func compareWithFlock(t *testing.T, p *exampleEnv, page string) {
 	rows := regexp.MustCompile("(?m)^\\| `(flock .*)` \\| `(lockstep .*)` \\|$").FindAllStringSubmatch(page, -1)
 	require.Len(t, rows, 7)
-	testenv.Binary(t, "flock")
+	testenv.FindBinaryOrSkip(t, "flock")
 	run := func(command string) (int, string) {
 		s := p.start(t, []string{"PATH=" + p.dir + ":/usr/bin:/bin"}, "/bin/sh", "-c", p.here(command))
 		return s.Wait(t), s.Output()

@@ -47,7 +47,7 @@ func guideBlocks(t *testing.T, guide, language string) (blocks []string) {
 
 func TestRecipesInGo(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "follows a whole page of the documentation")
+	testenv.SkipIfShort(t, "follows a whole page of the documentation")
 	uses := []struct {
 		guide, prints string
 		endless       bool
@@ -80,9 +80,9 @@ func TestRecipesInGo(t *testing.T) {
 }
 
 func TestRecipesInTheShell(t *testing.T) {
-	testenv.Slow(t, "follows a whole page of the documentation")
+	testenv.SkipIfShort(t, "follows a whole page of the documentation")
 	t.Parallel()
-	testenv.Binary(t, "openssl")
+	testenv.FindBinaryOrSkip(t, "openssl")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	p := newExampleEnv(t, c)
 	for _, name := range []string{"worker", "rebalance", "scheduler"} {
@@ -115,7 +115,7 @@ func TestRecipesInTheShell(t *testing.T) {
 
 func TestCurlAndGoShareARate(t *testing.T) {
 	t.Parallel()
-	testenv.Binary(t, "curl")
+	testenv.FindBinaryOrSkip(t, "curl")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	call := strings.Replace(guideBlocks(t, "rate-limiting", "sh")[0], "http://127.0.0.1:7410",
 		"--cacert ca.pem --cert client.pem --key client-key.pem https://"+c.Nodes[0].Address, 1)
@@ -129,7 +129,7 @@ func TestCurlAndGoShareARate(t *testing.T) {
 }
 
 func TestTickInTheJobsTransactionCountsOnce(t *testing.T) {
-	testenv.Slow(t, "starts PostgreSQL")
+	testenv.SkipIfShort(t, "starts PostgreSQL")
 	t.Parallel()
 	db, c := startPostgreSQL(t), harness.StartCluster(t, harness.Options{Nodes: 1})
 	_, err := db.Exec("CREATE TABLE runs (id text PRIMARY KEY); CREATE TABLE accounts AS SELECT 10 AS balance")

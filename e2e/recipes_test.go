@@ -108,7 +108,7 @@ func readGuide(t *testing.T, name string) string {
 // systems, shells and container runtimes would.
 func TestCommandLinePage(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "runs the examples in several guides")
+	testenv.SkipIfShort(t, "runs the examples in several guides")
 	c := harness.StartCluster(t, harness.Options{})
 	for _, guide := range slices.Sorted(maps.Keys(recipes)) {
 		blocks := codeBlock.FindAllStringSubmatch(readGuide(t, guide), -1)

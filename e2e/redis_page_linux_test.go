@@ -19,9 +19,9 @@ import (
 // no address or port has to change.
 func TestMovingFromRedis(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "follows two pages of the documentation")
+	testenv.SkipIfShort(t, "follows two pages of the documentation")
 	for _, program := range []string{"/usr/sbin/haproxy", "redis-cli", "ip", "unshare"} {
-		testenv.Binary(t, program)
+		testenv.FindBinaryOrSkip(t, program)
 	}
 	if os.Geteuid() != 0 || exec.Command("unshare", "--net", "/usr/bin/python3", "-c", "import redis").Run() != nil {
 		t.Skip("needs root, network namespaces and python3-redis")
@@ -32,7 +32,7 @@ func TestMovingFromRedis(t *testing.T) {
 	root, err := filepath.Abs("..")
 	require.NoError(t, err)
 	shell := harness.Start(t, harness.Command{
-		Path: testenv.Binary(t, "unshare"), Dir: dir,
+		Path: testenv.FindBinaryOrSkip(t, "unshare"), Dir: dir,
 		Args: []string{"--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", root + "/e2e/testdata/redis_move.sh", root},
 		Env:  []string{"PATH=" + filepath.Dir(harness.Binary(t, "lockstep")) + ":/usr/sbin:" + os.Getenv("PATH")},
 	})

@@ -18,7 +18,7 @@ import (
 
 func TestRestoreIsRehearsedNextToAFederation(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "starts three clusters")
+	testenv.SkipIfShort(t, "starts three clusters")
 	backups, dir := t.TempDir(), t.TempDir()
 	f := harness.StartFederation(t, harness.Options{Nodes: 1, Serve: []string{"--backup-directory", backups}}, "a", "b")
 	saved := func(pattern string) string {
@@ -59,7 +59,7 @@ func TestRestoreIsRehearsedNextToAFederation(t *testing.T) {
 	rehearsed := filepath.Join(dir, "rehearsed.backup")
 	must("backup", "save", rehearsed)
 
-	config, err := os.ReadFile(f["b"].Layout().Config("b1"))
+	config, err := os.ReadFile(f["b"].Layout().NodeConfigPath("b1"))
 	require.NoError(t, err)
 	other := filepath.Join(dir, "other.yaml")
 	changed := strings.Replace(string(config), "  first-token: 1\n", "federation: other\n", 1)

@@ -24,7 +24,7 @@ import (
 // All commands connect to cluster a, while b owns /far. Each subtest depends on the previous ones.
 func TestCommandsInAFederation(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "waits for a cluster that is down")
+	testenv.SkipIfShort(t, "waits for a cluster that is down")
 	f := harness.StartFederation(t, harness.Options{Nodes: 1}, "a", "b")
 	f["a"].Must(t, "routes", "move", "/far", "--to", "b")
 	for _, c := range []struct {

@@ -18,7 +18,7 @@ import (
 
 // TestScalingPage runs all commands of docs/operate/sharding.md in one shell.
 func TestScalingPage(t *testing.T) {
-	testenv.Slow(t, "follows a whole page of the documentation")
+	testenv.SkipIfShort(t, "follows a whole page of the documentation")
 	page, err := os.ReadFile("../docs/operate/sharding.md")
 	require.NoError(t, err)
 	script := "trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n"
@@ -26,7 +26,7 @@ func TestScalingPage(t *testing.T) {
 		script += block[1]
 	}
 	shell := harness.Start(t, harness.Command{
-		Path: testenv.Binary(t, "bash"), Args: []string{"-exc", strings.ReplaceAll(script, tourPorts, freePorts(t))}, Dir: t.TempDir(),
+		Path: testenv.FindBinaryOrSkip(t, "bash"), Args: []string{"-exc", strings.ReplaceAll(script, tourPorts, freePorts(t))}, Dir: t.TempDir(),
 		Env: []string{"PATH=" + filepath.Dir(harness.Binary(t, "lockstep")) + string(os.PathListSeparator) + os.Getenv("PATH")},
 	})
 	code := shell.Wait(t)

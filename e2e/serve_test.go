@@ -25,7 +25,7 @@ func TestNodeRefusesToStart(t *testing.T) {
 		p := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: append([]string{"serve"}, args...)})
 		return p.Wait(t), p.Output()
 	}
-	config := layout.Config("n1")
+	config := layout.NodeConfigPath("n1")
 
 	t.Run("port in use", func(t *testing.T) {
 		conn, err := net.ListenPacket("udp", plan.Members[0].Address)
@@ -139,7 +139,7 @@ func TestNodeRefusesToStart(t *testing.T) {
 		first.Kill(t)
 	})
 	t.Run("data directory of another node", func(t *testing.T) {
-		code, out := serve(t, "--config", layout.Config("n2"), "--data", filepath.Join(layout.NodeDir("n1"), "data"))
+		code, out := serve(t, "--config", layout.NodeConfigPath("n2"), "--data", filepath.Join(layout.NodeDir("n1"), "data"))
 		assert.Equal(t, 78, code, out)
 		assert.Contains(t, out, "n1")
 	})

@@ -31,7 +31,7 @@ func smallDisk(t *testing.T, n *harness.Node, dir string) (reach string) {
 // entering that namespace. It needs no privileges if user namespaces are enabled.
 func ownMounts(t *testing.T, mount, path string) (enter []string) {
 	t.Helper()
-	unshare := testenv.Binary(t, "unshare")
+	unshare := testenv.FindBinaryOrSkip(t, "unshare")
 	// A separate process keeps the namespace alive while nodes restart.
 	holder := harness.Start(t, harness.Command{Path: unshare, Args: []string{
 		"--user", "--map-root-user", "--mount", "sh", "-c", mount + " && echo mounted && exec sleep 600", "sh", path,

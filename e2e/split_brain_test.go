@@ -23,7 +23,7 @@ import (
 // TestSplitBrain causes each kind of split brain, and then follows "Split brain" in docs/troubleshoot/disaster-recovery.md.
 func TestSplitBrain(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "restarts nodes many times")
+	testenv.SkipIfShort(t, "restarts nodes many times")
 	for name, causeAndRepair := range map[string]func(*testing.T, splitCluster){
 		"a replica differs": replicaDiffers, "a second process": secondProcessRuns, "an old copy": oldCopyReturns, "a rival": rivalServes,
 	} {
@@ -53,7 +53,7 @@ type splitCluster struct {
 
 func replicaDiffers(t *testing.T, c splitCluster) {
 	cfg := disk.DefaultConfig()
-	cfg.Directory = c.Layout().Data(c.victim.Name)
+	cfg.Directory = c.Layout().NodeDataDir(c.victim.Name)
 	c.victim.Kill(t)
 	var err error
 	cfg.Identity, err = disk.ReadIdentity(cfg.Directory)
@@ -74,7 +74,7 @@ func secondProcessRuns(t *testing.T, c splitCluster) {
 	address := harness.FreeAddress(t)
 	second := harness.Start(t, harness.Command{
 		Path: harness.Binary(t, "lockstepd"),
-		Args: c.Layout().Serve(c.victim.Name, "--data", c.copyDisk(t),
+		Args: c.Layout().ServeArgs(c.victim.Name, "--data", c.copyDisk(t),
 			"--listen", address, "--advertise", c.victim.Address, "--admin-listen", ""),
 	})
 	c.awaitReport(t, "copied_disk", "a second process on 127.0.0.1 is using a copy of the disk of "+c.victim.Name)
@@ -86,7 +86,7 @@ func oldCopyReturns(t *testing.T, c splitCluster) {
 	old := c.copyDisk(t)
 	c.victim.Kill(t)
 	c.Wipe(t, c.victim)
-	require.NoError(t, os.Rename(old, c.Layout().Data(c.victim.Name)))
+	require.NoError(t, os.Rename(old, c.Layout().NodeDataDir(c.victim.Name)))
 	c.victim.Start(t)
 	require.NotZero(t, c.victim.Process.Wait(t))
 	c.awaitReport(t, "copied_disk", c.victim.Name+" was started on an old copy of its disk")
@@ -101,7 +101,7 @@ func rivalServes(t *testing.T, c splitCluster) {
 	}
 	recovery := harness.Start(t, harness.Command{
 		Path: harness.Binary(t, "lockstepd"),
-		Args: []string{"recover", "--config", c.Layout().Config(c.healthy.Name), "--accept-loss", "--old-cluster-stopped"},
+		Args: []string{"recover", "--config", c.Layout().NodeConfigPath(c.healthy.Name), "--accept-loss", "--old-cluster-stopped"},
 	})
 	require.Zero(t, recovery.Wait(t), recovery.Output())
 	for _, n := range c.Nodes {
@@ -140,7 +140,7 @@ func (c splitCluster) copyDisk(t *testing.T) string {
 	t.Helper()
 	c.victim.Kill(t)
 	directory := t.TempDir()
-	require.NoError(t, os.CopyFS(directory, os.DirFS(c.Layout().Data(c.victim.Name))))
+	require.NoError(t, os.CopyFS(directory, os.DirFS(c.Layout().NodeDataDir(c.victim.Name))))
 	c.victim.Start(t)
 	c.succeed(t, "status", "--wait", "20s")
 	return directory

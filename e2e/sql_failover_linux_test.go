@@ -23,8 +23,8 @@ var (
 
 func TestDatabaseFailoverExample(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "starts a database server")
-	testenv.Binary(t, "bash")
+	testenv.SkipIfShort(t, "starts a database server")
+	testenv.FindBinaryOrSkip(t, "bash")
 	postgreSQLEnv(t) // skips without PostgreSQL
 	c := harness.StartCluster(t, harness.Options{})
 	var cases sync.WaitGroup // they mostly wait

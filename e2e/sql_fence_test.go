@@ -22,7 +22,7 @@ import (
 
 func TestFenceInPostgreSQL(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "starts a database server")
+	testenv.SkipIfShort(t, "starts a database server")
 	s := startPostgreSQL(t)
 	s.testFence(t)
 	t.Run("another search path", func(t *testing.T) {
@@ -35,7 +35,7 @@ func TestFenceInPostgreSQL(t *testing.T) {
 
 func TestFenceInMySQL(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "starts a database server")
+	testenv.SkipIfShort(t, "starts a database server")
 	s := startMySQL(t)
 	s.testFence(t)
 	t.Run("needs a transaction", func(t *testing.T) {

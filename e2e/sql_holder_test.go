@@ -30,8 +30,8 @@ curl -so /dev/null "$API/Release" -d "$secret"
 
 // rejectsSuspendedHolder suspends a holder until its successor has acquired the lock and written.
 func (s *sqlServer) rejectsSuspendedHolder(t *testing.T) {
-	testenv.Binary(t, "curl")
-	testenv.Binary(t, "jq")
+	testenv.FindBinaryOrSkip(t, "curl")
+	testenv.FindBinaryOrSkip(t, "jq")
 	_, address := devForLanguages(t)
 	writeLate := func(verb string) *harness.Process {
 		start := func(state, file string) *harness.Process {

@@ -21,7 +21,7 @@ import (
 
 func TestInvalidationExample(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "starts a database server")
+	testenv.SkipIfShort(t, "starts a database server")
 	database, program := startPostgreSQL(t), exampleProgram(t, "invalidation")
 	cluster := harness.StartCluster(t, harness.Options{})
 	newRow := func(t *testing.T, program string) *cachedRow {

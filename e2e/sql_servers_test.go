@@ -48,14 +48,14 @@ type sqlServer struct {
 func postgreSQLEnv(t *testing.T) (bin, dir string, as []string) {
 	t.Helper()
 	debian, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
-	initdb, err := filepath.EvalSymlinks(testenv.Binary(t, "initdb", debian...)) // the other programs are beside the real file
+	initdb, err := filepath.EvalSymlinks(testenv.FindBinaryOrSkip(t, "initdb", debian...)) // the other programs are beside the real file
 	require.NoError(t, err)
 	dir = sqlDirectory(t)
 	if os.Geteuid() == 0 { // PostgreSQL refuses to run as root
 		const nobody = 65534
 		require.NoError(t, os.Chown(dir, nobody, nobody))
 		id := strconv.Itoa(nobody)
-		as = []string{testenv.Binary(t, "setpriv"), "--reuid", id, "--regid", id, "--clear-groups", "--pdeathsig", "keep"}
+		as = []string{testenv.FindBinaryOrSkip(t, "setpriv"), "--reuid", id, "--regid", id, "--clear-groups", "--pdeathsig", "keep"}
 	}
 	return filepath.Dir(initdb), dir, as
 }
@@ -93,7 +93,7 @@ func startPostgreSQL(t *testing.T) *sqlServer {
 // startMySQL runs MySQL or MariaDB, whichever is first in PATH, for the duration of the test.
 func startMySQL(t *testing.T) *sqlServer {
 	t.Helper()
-	server, dir := testenv.Binary(t, "mysqld", "mariadbd", "/usr/sbin/mariadbd"), sqlDirectory(t)
+	server, dir := testenv.FindBinaryOrSkip(t, "mysqld", "mariadbd", "/usr/sbin/mariadbd"), sqlDirectory(t)
 	options := []string{"--no-defaults", "--datadir=" + dir + "/data", "--innodb-flush-log-at-trx-commit=0"}
 	if os.Geteuid() == 0 {
 		options = append(options, "--user=root")
@@ -102,7 +102,7 @@ func startMySQL(t *testing.T) *sqlServer {
 	t.Log(version)
 	if strings.Contains(version, "MariaDB") {
 		options = append(options, "--innodb-log-file-size=4M", "--debug-no-sync")
-		install := append([]string{testenv.Binary(t, "mariadb-install-db")}, options...)
+		install := append([]string{testenv.FindBinaryOrSkip(t, "mariadb-install-db")}, options...)
 		succeedIn(t, dir, append(install, "--auth-root-authentication-method=normal", "--skip-test-db", "--force")...)
 	} else {
 		options = append(options, "--mysqlx=off")
@@ -115,7 +115,7 @@ func startMySQL(t *testing.T) *sqlServer {
 	s := &sqlServer{
 		// Without a strict sql_mode, the server silently truncates and coerces arguments.
 		DB:    connectSQL(t, p, "mysql", "root@unix("+socket+")/shop?sql_mode=''"),
-		shell: []string{testenv.Binary(t, "mysql", "mariadb"), "--no-defaults", "--user=root", "--socket=" + socket, "shop"},
+		shell: []string{testenv.FindBinaryOrSkip(t, "mysql", "mariadb"), "--no-defaults", "--user=root", "--socket=" + socket, "shop"},
 		file:  "mysql.sql", verb: "CALL", parameters: "?, ?, ?",
 		waiting: "SELECT count FROM information_schema.innodb_metrics WHERE name = 'lock_row_lock_current_waits'",
 	}

@@ -26,7 +26,7 @@ const (
 
 func TestTwoPhaseCommitExample(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "starts a database server")
+	testenv.SkipIfShort(t, "starts a database server")
 	w := bankWorld{servers: [2]*sqlServer{startPostgreSQL(t), startPostgreSQL(t)}, program: exampleProgram(t, "twophase")}
 	w.cluster = harness.StartCluster(t, harness.Options{})
 	w.client = w.cluster.Client(t)

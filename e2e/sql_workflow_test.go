@@ -26,7 +26,7 @@ const (
 
 func TestWorkflowExample(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "starts a database server")
+	testenv.SkipIfShort(t, "starts a database server")
 	server, program := startPostgreSQL(t), exampleProgram(t, "workflow")
 	cluster := harness.StartCluster(t, harness.Options{})
 	c := cluster.Client(t)

@@ -2,4 +2,4 @@
 
 package e2e
 
-import _ "modernc.org/sqlite" // see testenv.SQLite
+import _ "modernc.org/sqlite" // see testenv.SkipWithoutSQLite

@@ -33,7 +33,7 @@ const (
 // TestTourOfOperations runs the commands in docs/get-started/cluster-tutorial.md in one shell and
 // checks their output against the docs.
 func TestTourOfOperations(t *testing.T) {
-	testenv.Slow(t, "follows a whole page of the documentation")
+	testenv.SkipIfShort(t, "follows a whole page of the documentation")
 	page, err := os.ReadFile(tourPage)
 	require.NoError(t, err)
 	_, tour, found := strings.Cut(string(page), tourBegins)

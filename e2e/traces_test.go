@@ -135,7 +135,7 @@ func (c tracedCluster) inShell(t *testing.T, at *harness.Node, path string) func
 
 func (c tracedCluster) curl(t *testing.T, at *harness.Node, method, traceparent, body string) *harness.Process {
 	t.Helper()
-	return harness.Start(t, harness.Command{Path: testenv.Binary(t, "curl"), Dir: filepath.Join(c.Data, "client"), Args: []string{
+	return harness.Start(t, harness.Command{Path: testenv.FindBinaryOrSkip(t, "curl"), Dir: filepath.Join(c.Data, "client"), Args: []string{
 		"-fsS", "--cacert", "ca.pem", "--cert", "client.pem", "--key", "client-key.pem", "-H", "traceparent: " + traceparent,
 		"-d", body, "https://" + at.Address + "/lockstep.v1.LeaseService/" + method,
 	}})
@@ -173,11 +173,11 @@ func TestContendedAcquireIsOneTrace(t *testing.T) {
 }
 
 func (c tracedCluster) testPython(t *testing.T) {
-	testenv.Slow(t, "packs and installs the client")
-	testenv.Binary(t, "flit")
+	testenv.SkipIfShort(t, "packs and installs the client")
+	testenv.FindBinaryOrSkip(t, "flit")
 	l := installWheel(t)
 	clientScript(t, l.dir, fmt.Sprintf(`cp "$root"/e2e/testdata/traces/*.py .; LOCKSTEP_DATA=%q %q -S untraced.py`, c.Data, l.interpreter))
-	python := testenv.Binary(t, cmp.Or(os.Getenv("LOCKSTEP_E2E_OTEL_PYTHON"), l.interpreter), l.interpreter)
+	python := testenv.FindBinaryOrSkip(t, cmp.Or(os.Getenv("LOCKSTEP_E2E_OTEL_PYTHON"), l.interpreter), l.interpreter)
 	if exec.Command(python, "-c", "import opentelemetry.exporter.otlp.proto.http").Run() != nil {
 		t.Skip("needs the OpenTelemetry SDK for Python")
 	}
@@ -187,10 +187,10 @@ func (c tracedCluster) testPython(t *testing.T) {
 }
 
 func (c tracedCluster) testTypeScript(t *testing.T) {
-	testenv.Slow(t, "packs and installs the client")
-	testenv.Binary(t, "npm")
+	testenv.SkipIfShort(t, "packs and installs the client")
+	testenv.FindBinaryOrSkip(t, "npm")
 	l, dir := installTarball(t), t.TempDir()
-	node := testenv.Binary(t, l.interpreter)
+	node := testenv.FindBinaryOrSkip(t, l.interpreter)
 	clientScript(t, l.dir, fmt.Sprintf(`cp "$root"/e2e/testdata/traces/untraced.mjs .; LOCKSTEP_DATA=%q %q untraced.mjs`, c.Data, node))
 	clientScript(t, dir, `cp "$root"/e2e/testdata/traces/*.{json,mjs} .; npm ci --prefer-offline --ignore-scripts --no-audit --no-fund
 		cp -R '`+l.dir+`'/node_modules/lockstep-client node_modules

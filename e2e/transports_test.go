@@ -22,7 +22,7 @@ import (
 // the other. Connections must fall back automatically without losing a held lock.
 func TestClusterWorksWhileAProtocolIsBlocked(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "waits for timeouts")
+	testenv.SkipIfShort(t, "waits for timeouts")
 	for first, then := range map[relay.Protocol]relay.Protocol{relay.UDP: relay.TCP, relay.TCP: relay.UDP} {
 		t.Run(fmt.Sprintf("%s, then %s", first, then), func(t *testing.T) {
 			t.Parallel()
@@ -56,7 +56,7 @@ func TestClusterWorksWhileAProtocolIsBlocked(t *testing.T) {
 // The client can only reach one follower, at an address that the cluster does not advertise.
 func TestStatusThroughATunnel(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "waits for timeouts")
+	testenv.SkipIfShort(t, "waits for timeouts")
 	c := harness.StartCluster(t, harness.Options{Relayed: true, Before: func(c *harness.Cluster) { c.Relay.BlockProtocol(relay.TCP) }})
 	follower := c.Followers(c.WaitLeader(t))[0]
 	out := ends(t, c, 0, "status", "--transport", "tcp", "--endpoints", follower.Listen)

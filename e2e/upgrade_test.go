@@ -51,7 +51,7 @@ type upgrade struct {
 // Follow the rolling upgrade procedure in docs/operate/upgrades.md, using this build as both versions.
 // Each node catches up from a snapshot, and clients must keep their locks throughout.
 func TestUpgradeUnderLoad(t *testing.T) {
-	testenv.Slow(t, "runs a long load")
+	testenv.SkipIfShort(t, "runs a long load")
 	u := &upgrade{Cluster: harness.StartCluster(t, harness.Options{Serve: snapshotsOften})}
 	stop := u.load(t)
 	waiters := u.hold(t)

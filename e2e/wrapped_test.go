@@ -114,7 +114,7 @@ func pipelines(t *testing.T, c *harness.Cluster) {
 		"a pager that it opens": "lockstep lock /wrapped/pipe -- sh -c 'seq 300 | less'; echo left=$?",
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Binary(t, "less")
+			testenv.FindBinaryOrSkip(t, "less")
 			term := c.Terminal(t, "sh", "-c", script)
 			term.WaitText(t, "\n20")
 			term.Type(t, "q")
@@ -125,7 +125,7 @@ func pipelines(t *testing.T, c *harness.Cluster) {
 
 // jobControl suspends the command with Ctrl-Z, and continues it.
 func jobControl(t *testing.T, c *harness.Cluster) {
-	testenv.Binary(t, "bash")
+	testenv.FindBinaryOrSkip(t, "bash")
 	term := c.Terminal(t, "bash", "--norc", "-i")
 	term.Type(t, "lockstep lock /wrapped/job --ttl 60s -- sh -c 'echo begun-$((1+1)); read x; echo read-$x'\n")
 	term.WaitText(t, "begun-2")
@@ -225,7 +225,7 @@ func timeToStop(t *testing.T, c *harness.Cluster) {
 }
 
 func jobServer(t *testing.T, c *harness.Cluster) {
-	testenv.Binary(t, "make")
+	testenv.FindBinaryOrSkip(t, "make")
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "Makefile"), []byte(
 		"all: a b\na b:\n\t@+"+harness.Binary(t, "lockstep")+

@@ -158,7 +158,7 @@ func (e *Engine) CapacityView() *CapacityView {
 }
 
 // MeasureTotals reports usage for the limits that the engine tracks with running totals.
-func (v *CapacityView) MeasureTotals(r capacity.Report) {
+func (v *CapacityView) MeasureTotals(r capacity.UsageReport) {
 	v.measurePrincipals(r)
 	sessions := cow.Len(&v.sessions) - v.leaseCount
 	v.measureSharedLimit(r, capacity.Sessions, sessions, uint64(v.limits.Sessions), func(u *principalUsage) int { return int(u.Sessions) })
@@ -178,13 +178,13 @@ func (v *CapacityView) MeasureTotals(r capacity.Report) {
 		v.measureACL(r)
 	}
 	if table := v.Routes(); table != nil {
-		table.Measure(r)
+		table.ReportUsage(r)
 	}
 }
 
 // MeasureLargest reports the largest lock, session and namespace. It scans the view concurrently with the engine
 // so that Apply does not have to track these maximums.
-func (v *CapacityView) MeasureLargest(r capacity.Report) {
+func (v *CapacityView) MeasureLargest(r capacity.UsageReport) {
 	v.measureLocks(r)
 	v.measureSessions(r)
 	v.measureNamespaces(r)
@@ -192,13 +192,13 @@ func (v *CapacityView) MeasureLargest(r capacity.Report) {
 
 // measurePrincipals reports per-principal usage. It also refreshes the cached permissions that
 // measureSharedLimit reads.
-func (v *CapacityView) measurePrincipals(r capacity.Report) {
-	r.Observe(capacity.WaitingLeases, capacity.Top{}, int64(v.limits.MaxWaitingLeases()))
+func (v *CapacityView) measurePrincipals(r capacity.UsageReport) {
+	r.Observe(capacity.WaitingLeases, capacity.TopConsumer{}, int64(v.limits.MaxWaitingLeases()))
 	for i := range v.usages {
 		u := &v.usages[i]
 		v.refreshPermissions(u)
 		observe := func(l *capacity.Limit, used, limit uint32) {
-			r.Observe(l, capacity.Principal(u.Principal, int64(used)), int64(limit))
+			r.Observe(l, capacity.TopPrincipal(u.Principal, int64(used)), int64(limit))
 		}
 		observe(capacity.WaitingLeases, u.unclaimedLeases, v.limits.MaxWaitingLeases())
 		observe(capacity.SessionQuota, u.Sessions, u.quota.Sessions)
@@ -210,46 +210,46 @@ func (v *CapacityView) measurePrincipals(r capacity.Report) {
 }
 
 // measureSharedLimit reports usage for a cluster-wide limit that is shared among principals. See entryState.checkLimit.
-func (v *CapacityView) measureSharedLimit(r capacity.Report, l *capacity.Limit, used int, limit uint64, own func(*principalUsage) int) {
-	var top capacity.Top
+func (v *CapacityView) measureSharedLimit(r capacity.UsageReport, l *capacity.Limit, used int, limit uint64, own func(*principalUsage) int) {
+	var top capacity.TopConsumer
 	var largestShare int64 // operators are exempt from fair-share limits
 	for i := range v.usages {
 		u := &v.usages[i]
-		top = top.Max(capacity.Principal(u.Principal, int64(own(u))))
+		top = top.Max(capacity.TopPrincipal(u.Principal, int64(own(u))))
 		if !u.permissions.IsOperator() {
 			largestShare = max(largestShare, int64(own(u)))
 		}
 	}
 	if v.acl == nil || len(v.acl.Rules) == 0 {
-		r.Observe(l, capacity.Principal(top.Name, int64(used)), int64(limit))
+		r.Observe(l, capacity.TopPrincipal(top.Name, int64(used)), int64(limit))
 		return
 	}
-	r.ObserveShared(l, capacity.Principal(top.Name, largestShare), int64(used), int64(limit-limit/operatorReserveDivisor), fairShareFactor)
+	r.ObserveShared(l, capacity.TopPrincipal(top.Name, largestShare), int64(used), int64(limit-limit/operatorReserveDivisor), fairShareFactor)
 }
 
-func (v *CapacityView) measureLocks(r capacity.Report) {
-	var requests, reentries capacity.Top
+func (v *CapacityView) measureLocks(r capacity.UsageReport) {
+	var requests, reentries capacity.TopConsumer
 	for path, l := range cow.All(&v.locks) {
 		if n := int64(l.requestCount()); n > requests.Used {
-			requests = capacity.Top{Kind: "lock", Name: path, Used: n}
+			requests = capacity.TopConsumer{Kind: "lock", Name: path, Used: n}
 		}
 		for g := range l.holders.all() {
 			if n := int64(g.holdCount); n > reentries.Used {
-				reentries = capacity.Top{Kind: "lock", Name: path, Used: n}
+				reentries = capacity.TopConsumer{Kind: "lock", Name: path, Used: n}
 			}
 		}
 	}
 	r.Observe(capacity.LockRequests, requests, int64(v.limits.RequestsPerLock))
-	r.Observe(capacity.Reentries, reentries, MaxHoldCount)
+	r.Observe(capacity.ReentrantAcquires, reentries, MaxHoldCount)
 }
 
-func (v *CapacityView) measureSessions(r capacity.Report) {
-	top := func(s *session, used int64) capacity.Top {
-		return capacity.Top{Kind: "session", Name: strconv.FormatUint(uint64(s.id), 10), Used: used}
+func (v *CapacityView) measureSessions(r capacity.UsageReport) {
+	top := func(s *session, used int64) capacity.TopConsumer {
+		return capacity.TopConsumer{Kind: "session", Name: strconv.FormatUint(uint64(s.id), 10), Used: used}
 	}
-	var locks capacity.Top
+	var locks capacity.TopConsumer
 	maxWaits := int64(v.limits.WaitsPerSession)
-	r.ObserveShared(capacity.SessionWaiters, capacity.Top{}, 0, maxWaits, 1)
+	r.ObserveShared(capacity.SessionWaiters, capacity.TopConsumer{}, 0, maxWaits, 1)
 	for _, s := range cow.All(&v.sessions) {
 		if s.lease != nil { // skip leases, which cannot acquire more locks
 			continue
@@ -268,19 +268,19 @@ func (v *CapacityView) measureSessions(r capacity.Report) {
 	r.Observe(capacity.SessionLocks, locks, int64(v.limits.LocksPerSession))
 }
 
-func (v *CapacityView) measureACL(r capacity.Report) {
+func (v *CapacityView) measureACL(r capacity.UsageReport) {
 	observe := func(l *capacity.Limit, entries int) {
-		r.Observe(l, capacity.Top{Used: int64(entries)}, authz.MaxEntries)
+		r.Observe(l, capacity.TopConsumer{Used: int64(entries)}, authz.MaxEntries)
 	}
 	observe(capacity.ACLRules, len(v.acl.Rules))
 	observe(capacity.ACLQuotas, len(v.acl.Quotas))
 	observe(capacity.Passwords, len(v.acl.Passwords))
 	ids, names := v.acl.RevocationUsage()
-	r.Observe(capacity.ACLRevocations, capacity.Top{Used: int64(ids)}, authz.MaxRevokedIDs)
-	r.Observe(capacity.ACLRevocations, capacity.Top{Used: int64(names)}, authz.MaxRevokedNames)
+	r.Observe(capacity.ACLRevocations, capacity.TopConsumer{Used: int64(ids)}, authz.MaxRevokedIDs)
+	r.Observe(capacity.ACLRevocations, capacity.TopConsumer{Used: int64(names)}, authz.MaxRevokedNames)
 }
 
-func (v *CapacityView) measureNamespaces(r capacity.Report) {
+func (v *CapacityView) measureNamespaces(r capacity.UsageReport) {
 	if v.acl == nil || !slices.ContainsFunc(v.acl.Quotas, func(q authz.Quota) bool { return q.Namespace != "" }) {
 		return
 	}
@@ -299,9 +299,9 @@ func (v *CapacityView) measureNamespaces(r capacity.Report) {
 	}
 }
 
-func (v *CapacityView) measureNamespace(r capacity.Report, namespace string) {
+func (v *CapacityView) measureNamespace(r capacity.UsageReport, namespace string) {
 	observe := func(l *capacity.Limit, used int, limit uint32) {
-		r.Observe(l, capacity.Top{Kind: "namespace", Name: namespace, Used: int64(used)}, int64(limit))
+		r.Observe(l, capacity.TopConsumer{Kind: "namespace", Name: namespace, Used: int64(used)}, int64(limit))
 	}
 	quota, spans := v.acl.NamespaceQuota(namespace), authz.SubtreeSpans(namespace)
 	observe(capacity.NamespaceLockQuota, v.countNamespaceLocks(namespace), quota.Locks)

@@ -176,7 +176,7 @@ func TestLimitQueuesPerRequest(t *testing.T) {
 }
 
 func (tr *engineFixture) capacityUsage(l *capacity.Limit) capacity.Usage {
-	report := capacity.Report{}
+	report := capacity.UsageReport{}
 	view := tr.CapacityView()
 	view.MeasureTotals(report)
 	view.MeasureLargest(report)
@@ -258,7 +258,7 @@ func TestCapacityWarnsBeforeRejections(t *testing.T) {
 			}
 			usage := tr.capacityUsage(limit)
 			assert.InDelta(t, 98, usage.Percent(), 2, "the first rejection came at %+v", usage)
-			assert.Equal(t, cmp.Or(c.subject, "principal a"), usage.Subject)
+			assert.Equal(t, cmp.Or(c.subject, "principal a"), usage.TopConsumer)
 		})
 	}
 }

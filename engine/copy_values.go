@@ -133,14 +133,14 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 	table := e.Routes()
 	later := slices.DeleteFunc(slices.Clone(e.federation.copyFences), func(m copyFence) bool { return m.fencingNumber <= c.FencingNumber })
 	outdated := slices.ContainsFunc(later, func(m copyFence) bool { return m.Range == c.Range }) ||
-		slices.ContainsFunc(table.Routes.In(c.Range), func(r routes.Route) bool { return table.Stores(r) || Token(r.Version) > c.FencingNumber })
+		slices.ContainsFunc(table.Routes.ClipToRange(c.Range), func(r routes.Route) bool { return table.StoresRouteData(r) || Token(r.Version) > c.FencingNumber })
 	if _, pending := e.findPendingRoute(c.Range, c.FencingNumber); pending {
 		later, outdated = nil, false // any newer copy is from a move that a restore rolled back
 	}
 	var records, bytes int
 	for _, v := range c.Values {
-		outdated = outdated || !table.Routes.Contains(c.Range, v.Path) ||
-			slices.ContainsFunc(later, func(m copyFence) bool { return table.Routes.Contains(m.Range, v.Path) })
+		outdated = outdated || !table.Routes.RangeContains(c.Range, v.Path) ||
+			slices.ContainsFunc(later, func(m copyFence) bool { return table.Routes.RangeContains(m.Range, v.Path) })
 		if v.Kind != 0 {
 			continue
 		}
@@ -165,7 +165,7 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 // redundant once every route in its range has an equal or higher Number.
 func neededCopyFences(fences []copyFence, all routes.Routes) []copyFence {
 	return slices.DeleteFunc(slices.Clone(fences), func(m copyFence) bool {
-		return !slices.ContainsFunc(all.In(m.Range), func(r routes.Route) bool { return Token(r.Version) < m.fencingNumber })
+		return !slices.ContainsFunc(all.ClipToRange(m.Range), func(r routes.Route) bool { return Token(r.Version) < m.fencingNumber })
 	})
 }
 
@@ -190,7 +190,7 @@ type RangeSummary struct {
 func (v *View) locksInRange(r routes.Range, after string) iter.Seq[*lock] {
 	return func(yield func(*lock) bool) {
 		for path, l := range v.locksAtOrBelow(r.Prefix, after) {
-			if path != after && v.Routes().Routes.Contains(r, path) && !yield(l) {
+			if path != after && v.Routes().Routes.RangeContains(r, path) && !yield(l) {
 				return
 			}
 		}
@@ -298,7 +298,7 @@ func (v *View) recordsInRange(in routes.Range, after RecordKey) iter.Seq[*keyedR
 	return func(yield func(*keyedRecord) bool) {
 		for kind := RecordLimiter; kind <= RecordFloor; kind++ {
 			for r := range v.recordsAfter(kind, authz.SubtreeSpans(in.Prefix), after) {
-				if v.Routes().Routes.Contains(in, r.key.Path) && !yield(r) {
+				if v.Routes().Routes.RangeContains(in, r.key.Path) && !yield(r) {
 					return
 				}
 			}

@@ -126,14 +126,14 @@ func (e *Engine) checkDrain(r routes.Range, to string) Result {
 	table := e.Routes()
 	target, known := table.Clusters.Find(to)
 	switch prefixes := table.Routes.Prefixes(); {
-	case !known || target.State() != routes.Active || to == table.Cluster:
+	case !known || target.State() != routes.StateActive || to == table.Cluster:
 		return e.rejectRouteConflict("invalid target %s: must be another active cluster in the federation; see `lockstep routes`", to)
 	case (r.SlotCount != 0) != table.Routes.IsSpread(r.Prefix):
 		return e.rejectRouteConflict("cannot move %v: spread namespaces must be moved by slot, and other namespaces as a whole", r)
 	case !table.ServesRange(r):
 		return e.rejectRouteConflict("cluster %s does not own all of %v: see `lockstep routes`", table.Cluster, r)
-	case len(prefixes) > routes.MaxNamespaces && !slices.Contains(prefixes, r.Prefix):
-		return e.rejectRouteConflict("at most %d namespaces can have routes: move / instead, or spread a large namespace", routes.MaxNamespaces)
+	case len(prefixes) > routes.MaxRoutedNamespaces && !slices.Contains(prefixes, r.Prefix):
+		return e.rejectRouteConflict("at most %d namespaces can have routes: move / instead, or spread a large namespace", routes.MaxRoutedNamespaces)
 	}
 	return nil
 }
@@ -183,7 +183,7 @@ func (e *Engine) transferRange(s *session, c *TransferRange) Result {
 		return e.rejectRouteConflict(drainEndedDetail)
 	}
 	next := *e.Routes()
-	next.Routes = next.Routes.With(routes.Route{
+	next.Routes = next.Routes.WithRoute(routes.Route{
 		Range: d.Range, Cluster: d.TargetCluster, Version: uint64(e.lastToken + 1), SourceCluster: next.Cluster, Digest: c.Digest,
 	})
 	return e.storeRoutingTable(s, d.Range.Prefix, next)
@@ -200,7 +200,7 @@ const maxDrainScan = 256
 // isPathDraining reports whether a path is in the draining range.
 func (st *state) isPathDraining(path string) bool {
 	f := st.federation
-	return f != nil && f.drain.DrainNumber != 0 && f.table.Routes.Contains(f.drain.Range, path)
+	return f != nil && f.drain.DrainNumber != 0 && f.table.Routes.RangeContains(f.drain.Range, path)
 }
 
 // holdsLockInDrain reports whether an owner or any of its outer owners has a grant in the draining range.
@@ -273,7 +273,7 @@ func (st *state) mustParkForDrain(w *waiter) bool {
 // needsUnservedLock reports whether a waiter needs a lock that the cluster no longer serves. Conversions are
 // exempt because their grants remain in this cluster.
 func (st *state) needsUnservedLock(w *waiter) bool {
-	return w.convertingToken == 0 && slices.ContainsFunc(w.requested, func(r LockRequest) bool { return !st.Routes().Serves(r.Path) })
+	return w.convertingToken == 0 && slices.ContainsFunc(w.requested, func(r LockRequest) bool { return !st.Routes().ServesPath(r.Path) })
 }
 
 // parkWaiter prevents w from being granted during a drain by replacing it with a copy that grantUnblocked ignores.
@@ -345,7 +345,7 @@ func (st *state) findPendingRoute(r routes.Range, number Token) (routes.Route, b
 	}
 	for _, route := range table.Routes {
 		if route.Range == r && Token(route.Version) == number {
-			return route, table.Awaits(route)
+			return route, table.IsMoveTarget(route)
 		}
 	}
 	return routes.Route{}, false
@@ -356,7 +356,7 @@ func (st *state) findPendingRoute(r routes.Range, number Token) (routes.Route, b
 // detects that. The cost is linear in the number of locks in the namespace.
 func (v *View) CheckAcceptRange(c *AcceptRange) *Rejected {
 	isLater := func(r routes.Route) bool { return Token(r.Version) > c.RouteVersion }
-	if table := v.Routes(); table != nil && slices.ContainsFunc(table.Routes.In(c.Range), isLater) {
+	if table := v.Routes(); table != nil && slices.ContainsFunc(table.Routes.ClipToRange(c.Range), isLater) {
 		return nil // Apply rejects it unless it is a retry of a successful request
 	}
 	if _, pending := v.findPendingRoute(c.Range, c.RouteVersion); !pending {
@@ -385,6 +385,6 @@ func (e *Engine) acceptRange(s *session, c *AcceptRange) Result {
 	// Allocate a new Route.Version instead of reusing the one that the source assigned. Otherwise,
 	// restoring a backup could reinstate a move that an earlier restore rolled back.
 	next, number := *e.Routes(), uint64(e.lastToken+1)
-	next.Routes = next.Routes.With(routes.Route{Range: c.Range, Cluster: next.Cluster, Version: number, AcceptedVersion: number})
+	next.Routes = next.Routes.WithRoute(routes.Route{Range: c.Range, Cluster: next.Cluster, Version: number, AcceptedVersion: number})
 	return e.storeRoutingTable(s, c.Range.Prefix, next)
 }

@@ -333,7 +333,7 @@ func (w *logGenerator) randomRoutingCommand(t *rapid.T) Command {
 	path := randomElement(t, generatedPaths, "path")
 	r := routes.Range{Prefix: randomElement(t, []string{routes.Root, lockpath.Namespace(path)}, "prefix")}
 	if table != nil && table.Routes.IsSpread(r.Prefix) {
-		r.FirstSlot, r.SlotCount = routes.Slot(path), 1
+		r.FirstSlot, r.SlotCount = routes.SlotForPath(path), 1
 	}
 	switch kind := randomInt(t, 10, "step"); {
 	case table == nil:
@@ -351,7 +351,7 @@ func (w *logGenerator) randomRoutingCommand(t *rapid.T) Command {
 		return &CopyValues{Request: header, Range: r, FencingNumber: last, Values: []CopiedValue{value}}
 	}
 	back := *table
-	back.Routes = table.Routes.With(routes.Route{Range: r, Cluster: "here", Version: uint64(last + 5)})
+	back.Routes = table.Routes.WithRoute(routes.Route{Range: r, Cluster: "here", Version: uint64(last + 5)})
 	return &SetRoutes{Request: header, Table: back}
 }
 

@@ -130,7 +130,7 @@ func TestNewEpochExtendsTimedGrants(t *testing.T) {
 func TestDetachKeepsRulesButNoCredentialsOrRoutes(t *testing.T) {
 	e := New(DefaultConfig(1))
 	e.AttachToFederation("production", "a")
-	assert.False(t, e.Routes().Serves("/x"))
+	assert.False(t, e.Routes().ServesPath("/x"))
 	shop := authz.Rule{Principal: "shop", Path: "/shop", Permissions: authz.Acquire}
 	e.acl = &versionedACL{ACL: authz.ACL{
 		Rules:     []authz.Rule{{Principal: "operator", Path: "/", Permissions: authz.Read}, shop},

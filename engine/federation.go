@@ -52,7 +52,7 @@ func (s *FilteredView) Routes() *routes.Table {
 }
 
 // ServesAll reports whether the cluster serves all paths at and below a prefix.
-func (s *FilteredView) ServesAll(prefix string) bool { return s.view.Routes().ServesAll(prefix) }
+func (s *FilteredView) ServesAll(prefix string) bool { return s.view.Routes().ServesPrefix(prefix) }
 
 // ActiveDrain is like View.Draining, but returns the zero value to non-operators.
 func (s *FilteredView) ActiveDrain() ActiveDrain {
@@ -84,7 +84,7 @@ func newRouteRejection(reason Reason, cause Cause, retryAfter time.Duration) *Re
 // checkPathServed returns a rejection if this cluster does not serve path.
 func (st *state) checkPathServed(path string) *Rejected {
 	table := st.Routes()
-	if table.Serves(path) {
+	if table.ServesPath(path) {
 		return nil
 	}
 	if owner := table.Routes.Find(path).Cluster; owner != "" && owner != table.Cluster {
@@ -159,7 +159,7 @@ func (st *state) checkPathUses(uses []pathUse) *Rejected {
 		if table.Routes.IsSpread(u.path) {
 			return newRouteRejection(ReasonSpreadRoot, Cause{}, 0)
 		}
-		if u.path != first && (!table.Serves(u.path) || !alwaysShareCluster(table.Routes, first, u.path)) {
+		if u.path != first && (!table.ServesPath(u.path) || !alwaysShareCluster(table.Routes, first, u.path)) {
 			return newRouteRejection(ReasonCrossShard, Cause{}, 0)
 		}
 	}
@@ -176,7 +176,7 @@ func alwaysShareCluster(all routes.Routes, a, b string) bool {
 	if !all.IsSpread(lockpath.Namespace(a)) && !all.IsSpread(lockpath.Namespace(b)) {
 		return true
 	}
-	return lockpath.Namespace(a) == lockpath.Namespace(b) && routes.Slot(a) == routes.Slot(b)
+	return lockpath.Namespace(a) == lockpath.Namespace(b) && routes.SlotForPath(a) == routes.SlotForPath(b)
 }
 
 // checkLeaseRoutes is like checkRoutes for a new lease. The rejection is not cached, so the caller can
@@ -229,7 +229,7 @@ func checkRoutingTable(e *Engine) error {
 	if err := f.table.Validate(); err != nil {
 		return err
 	}
-	if highest := max(Token(f.table.Highest()), f.drain.DrainNumber); highest > e.lastToken {
+	if highest := max(Token(f.table.MaxToken()), f.drain.DrainNumber); highest > e.lastToken {
 		return violationf("number %d after the last token, %d", highest, e.lastToken)
 	}
 	if f.drain != (ActiveDrain{}) && (f.drain.Range.Validate() != nil || e.checkDrain(f.drain.Range, f.drain.TargetCluster) != nil) {

@@ -54,7 +54,7 @@ func (s *FilteredView) servedLocks(prefix, from string) iter.Seq2[string, *lock]
 	}
 	return func(yield func(string, *lock) bool) {
 		for path, l := range s.readableLocks(prefix, from) {
-			if table.Serves(path) && !yield(path, l) {
+			if table.ServesPath(path) && !yield(path, l) {
 				return
 			}
 		}
@@ -93,7 +93,7 @@ func (s *FilteredView) LockChunks(prefix, after string, limit int) iter.Seq[Lock
 
 // Lock is like View.Lock, but returns false if the lock is unreadable or belongs to another cluster.
 func (s *FilteredView) Lock(path string) (LockInfo, bool) {
-	if !s.CanRead(path) || !s.view.Routes().Serves(path) {
+	if !s.CanRead(path) || !s.view.Routes().ServesPath(path) {
 		return LockInfo{}, false
 	}
 	return s.view.Lock(path)
@@ -335,7 +335,7 @@ func (s *FilteredView) LockRefs(prefix string) iter.Seq2[string, LockRef] {
 // to another cluster.
 func (s *FilteredView) LockRef(path string) (LockRef, bool) {
 	l, found := cow.Get(&s.view.locks, path)
-	if !found || !s.CanRead(path) || !s.view.Routes().Serves(path) {
+	if !found || !s.CanRead(path) || !s.view.Routes().ServesPath(path) {
 		return LockRef{}, false
 	}
 	return LockRef{l}, true

@@ -102,7 +102,7 @@ func (s *FilteredView) Orphans(prefix string, after OrphanedResource) iter.Seq2[
 				if l.Path >= span.To {
 					break
 				}
-				foreign := l.Kind != OrphanedRules && !s.view.Routes().Serves(l.Path)
+				foreign := l.Kind != OrphanedRules && !s.view.Routes().ServesPath(l.Path)
 				if l != after && !foreign && !yield(l, principal) {
 					return
 				}
@@ -125,7 +125,7 @@ func (s *FilteredView) Limiters(prefix string, last LimiterID) iter.Seq2[Limiter
 				if key.Kind != RecordLimiter || key.Path >= span.To {
 					break
 				}
-				isVisible := s.permissions.Allows(authz.Admin, key.Path) && s.view.Routes().Serves(key.Path)
+				isVisible := s.permissions.Allows(authz.Admin, key.Path) && s.view.Routes().ServesPath(key.Path)
 				if key != after && isVisible && !yield(key.limiterID(), r.principal) {
 					return
 				}

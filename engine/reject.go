@@ -156,7 +156,7 @@ func rejectionDetail(reason Reason, c Cause) string {
 		return "cluster " + c.Cluster + " owns the path: send the request there"
 	case ReasonMoving:
 		if c.Inactive {
-			return routes.InactiveDetail
+			return routes.ClusterInactiveMessage
 		}
 		return "the path is moving to another cluster: try again in a moment"
 	case ReasonCrossShard:

@@ -28,7 +28,7 @@ type recordedEntry struct {
 // During an upgrade, old and new replicas apply the same log and must reach the same state. If this
 // test fails, do not update the fixture. Gate the new behavior on a new ClusterVersion instead.
 func TestReleasedLogsReplayIdentically(t *testing.T) {
-	testenv.EachFixture(t, "logs", recordScenarioLogs, func(t *testing.T, logs []recordedLog) {
+	testenv.ForEachReleaseFixture(t, "logs", recordScenarioLogs, func(t *testing.T, logs []recordedLog) {
 		for _, log := range logs {
 			t.Run(log.Scenario, log.replay)
 		}

@@ -216,7 +216,7 @@ type Event struct {
 	// grant starts or ends.
 	Source *Source
 	// Routes holds the old and new routing tables if Kind is EventRoutesSet.
-	Routes *routes.Change
+	Routes *routes.TableChange
 }
 
 // Revoker is the operator who revoked a grant. It is immutable.

@@ -222,7 +222,7 @@ func (rr *runRecords) expireRun(r *keyedRecord) {
 // Run looks up a run by job path and ID. It returns nil if the run does not exist or is not visible.
 func (s *FilteredView) Run(path, id string) *Run {
 	r, found := cow.Get(&s.view.keyedRecords, runKey(path, id))
-	if !found || !s.CanRead(path) || !s.view.Routes().Serves(path) {
+	if !found || !s.CanRead(path) || !s.view.Routes().ServesPath(path) {
 		return nil
 	}
 	return new(r.run.Run)
@@ -231,7 +231,7 @@ func (s *FilteredView) Run(path, id string) *Run {
 // RunFloor returns a job's floor. It returns "" if the job has none or is not visible.
 func (s *FilteredView) RunFloor(path string) string {
 	r := s.view.findFloorRecord(path)
-	if r == nil || !s.CanRead(path) || !s.view.Routes().Serves(path) {
+	if r == nil || !s.CanRead(path) || !s.view.Routes().ServesPath(path) {
 		return ""
 	}
 	return r.runFloor
@@ -242,7 +242,7 @@ func (s *FilteredView) RunFloor(path string) string {
 func (s *FilteredView) Runs(prefix, afterPath, afterID string) iter.Seq[Run] {
 	return func(yield func(Run) bool) {
 		for r := range s.view.recordsAfter(RecordRun, s.permissions.ReadableSpans(prefix), runKey(afterPath, afterID)) {
-			if s.view.Routes().Serves(r.key.Path) && !yield(r.run.Run) {
+			if s.view.Routes().ServesPath(r.key.Path) && !yield(r.run.Run) {
 				return
 			}
 		}

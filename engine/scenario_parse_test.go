@@ -304,7 +304,7 @@ func (s *scenario) parseRoutingTable(w directiveArgs) routes.Table {
 		if text[0] == '/' {
 			r, owner, number := s.parseTriple(text)
 			owner, source, _ := strings.Cut(owner, "<")
-			table.Routes = table.Routes.With(routes.Route{Range: parseRange(r), Cluster: owner, Version: number, SourceCluster: source})
+			table.Routes = table.Routes.WithRoute(routes.Route{Range: parseRange(r), Cluster: owner, Version: number, SourceCluster: source})
 		}
 	}
 	return table

@@ -100,7 +100,7 @@ func (c *SpreadNamespace) validate() error {
 }
 
 func (c *SpreadNamespace) slots() routes.Range {
-	return routes.Range{Prefix: c.Path, SlotCount: routes.Slots}
+	return routes.Range{Prefix: c.Path, SlotCount: routes.SlotsPerNamespace}
 }
 
 func (st *state) emptyRoutingTable(federation, cluster string) routes.Table {
@@ -128,13 +128,13 @@ func (e *Engine) setClusters(s *session, c *SetClusters) Result {
 	old, next := e.Routes(), *e.Routes()
 	next.Clusters = old.Clusters.Merge(c.Clusters...)
 	next.LastToken = uint64(c.AboveToken)
-	switch self := next.Self(); {
+	switch self := next.OwnCluster(); {
 	case len(c.ExpectedClusters) > 0 && !old.Clusters.Equal(c.ExpectedClusters):
 		return e.rejectRouteConflict(clustersChangedDetail)
-	case self.Epoch != old.Self().Epoch:
+	case self.Epoch != old.OwnCluster().Epoch:
 		// This cluster has been replaced. Keep its old epoch so that its table never matches the others again.
 		next.Clusters, next.Active = old.Clusters, false
-	case self.State() == routes.Removed && slices.ContainsFunc(old.Routes, old.Stores):
+	case self.State() == routes.StateRemoved && slices.ContainsFunc(old.Routes, old.StoresRouteData):
 		return e.rejectRouteConflict("cluster %s still owns ranges: finish moving them before you remove the cluster", self.Name)
 	}
 	return e.storeRoutingTable(s, rootPath, next)
@@ -146,7 +146,7 @@ func (e *Engine) checkClusterListsAgree(other *routes.Table) Result {
 	if rejection := e.checkFederation(other.Federation); rejection != nil {
 		return rejection
 	}
-	if !e.Routes().Clusters.Agree(other.Clusters) {
+	if !e.Routes().Clusters.SameMembership(other.Clusters) {
 		return e.rejectRouteConflict(clustersChangedDetail)
 	}
 	return nil
@@ -157,7 +157,7 @@ func (e *Engine) setRoutes(s *session, c *SetRoutes) Result {
 		return rejection
 	}
 	if !e.Routes().Active || !c.Table.Active {
-		return e.rejectRouteConflict(routes.InactiveDetail)
+		return e.rejectRouteConflict(routes.ClusterInactiveMessage)
 	}
 	return e.mergeRoutes(s, &c.Table)
 }
@@ -167,11 +167,11 @@ func (e *Engine) mergeRoutes(s *session, other *routes.Table) Result {
 	old, next := e.Routes(), *e.Routes()
 	// Allocate a new Route.Version for ranges that this cluster takes over. If it reused the existing
 	// one, restoring a backup could reinstate a move that an earlier restore rolled back.
-	number := max(uint64(e.lastToken), other.Highest()) + 1
+	number := max(uint64(e.lastToken), other.MaxToken()) + 1
 	next.Active = true
-	next.LastToken = other.Highest() // a range's new owner may initialize its token counter from our table
+	next.LastToken = other.MaxToken() // a range's new owner may initialize its token counter from our table
 	next.Routes = old.Routes.MergeFunc(other.Routes, func(before, newest routes.Route) routes.Route {
-		if !old.Owns(before) && next.Owns(newest) {
+		if !old.OwnsRoute(before) && next.OwnsRoute(newest) {
 			newest.Version = number
 		}
 		return newest
@@ -186,9 +186,9 @@ func (e *Engine) mergeRoutes(s *session, other *routes.Table) Result {
 // findConflictingRoute returns a merged route that would override a range owned by this cluster.
 func findConflictingRoute(old *routes.Table, merged routes.Routes) (routes.Route, bool) {
 	for _, prefix := range slices.Concat(old.Routes, merged).Prefixes() {
-		for _, before := range old.Routes.In(routes.Range{Prefix: prefix}) {
-			for _, after := range merged.In(before.Range) {
-				if old.Owns(before) && (after.Cluster != before.Cluster || after.Version != before.Version) {
+		for _, before := range old.Routes.ClipToRange(routes.Range{Prefix: prefix}) {
+			for _, after := range merged.ClipToRange(before.Range) {
+				if old.OwnsRoute(before) && (after.Cluster != before.Cluster || after.Version != before.Version) {
 					return after, true
 				}
 			}
@@ -217,11 +217,11 @@ func (e *Engine) spreadNamespace(s *session, c *SpreadNamespace) Result {
 	}
 	route := next.Routes.Find(c.Path)
 	route.Range = c.slots()
-	next.Routes = next.Routes.With(route)
+	next.Routes = next.Routes.WithRoute(route)
 	prefixes := next.Routes.Prefixes()
 	spread := slices.DeleteFunc(slices.Clone(prefixes), func(prefix string) bool { return !next.Routes.IsSpread(prefix) })
-	if len(prefixes)-1 > routes.MaxNamespaces || len(spread) > routes.MaxSpread {
-		return e.rejectRouteConflict("at most %d namespaces can have routes, and at most %d can be spread", routes.MaxNamespaces, routes.MaxSpread)
+	if len(prefixes)-1 > routes.MaxRoutedNamespaces || len(spread) > routes.MaxSpreadNamespaces {
+		return e.rejectRouteConflict("at most %d namespaces can have routes, and at most %d can be spread", routes.MaxRoutedNamespaces, routes.MaxSpreadNamespaces)
 	}
 	return e.storeRoutingTable(s, c.Path, next)
 }
@@ -241,7 +241,7 @@ func (e *Engine) checkClusterActive() Result {
 	case table == nil:
 		return e.rejectRouteConflict("the cluster is not part of a federation: run `lockstep routes init` first")
 	case !table.Active:
-		return e.rejectRouteConflict(routes.InactiveDetail)
+		return e.rejectRouteConflict(routes.ClusterInactiveMessage)
 	}
 	return nil
 }
@@ -252,7 +252,7 @@ func (e *Engine) storeRoutingTable(s *session, path string, table routes.Table) 
 	if err := table.Validate(); err != nil {
 		return e.rejectRouteConflict("%v", err)
 	}
-	e.lastToken = max(e.lastToken, Token(table.Highest()))
+	e.lastToken = max(e.lastToken, Token(table.MaxToken()))
 	old, next := e.Routes(), &federationState{table: &table}
 	if old != nil {
 		if old.Active == table.Active && old.Clusters.Equal(table.Clusters) && slices.Equal(old.Routes, table.Routes) {
@@ -260,7 +260,7 @@ func (e *Engine) storeRoutingTable(s *session, path string, table routes.Table) 
 		}
 		next.pendingCopyCount = e.federation.pendingCopyCount
 		next.copyFences = neededCopyFences(e.federation.copyFences, table.Routes)
-		if old.Clusters.Agree(table.Clusters) { // keep the drain only if no cluster was added, removed or restored
+		if old.Clusters.SameMembership(table.Clusters) { // keep the drain only if no cluster was added, removed or restored
 			next.drain = e.federation.drain
 		}
 	}
@@ -269,7 +269,7 @@ func (e *Engine) storeRoutingTable(s *session, path string, table routes.Table) 
 		next.drain = ActiveDrain{} // the range has been transferred
 	}
 	table.LastToken = 0
-	ev := Event{Kind: EventRoutesSet, Path: path, Routes: &routes.Change{Before: old, After: &table}}
+	ev := Event{Kind: EventRoutesSet, Path: path, Routes: &routes.TableChange{Before: old, After: &table}}
 	if s != nil {
 		ev.Session, ev.Client = s.id, s.client
 		ev.Name = s.client.Principal
@@ -333,7 +333,7 @@ func (e *Engine) activateCluster(s *session, c *ActivateCluster) Result {
 		return e.rejectRouteConflict("cluster %s has locks, values, rate limiters or run records: only an empty cluster can be added", old.Cluster)
 	}
 	if c.NewFederation {
-		merged.Routes = routes.AllTo(old.Cluster)
+		merged.Routes = routes.InitialRoutes(old.Cluster)
 	}
 	return e.mergeRoutes(s, &merged)
 }
@@ -342,7 +342,7 @@ func (e *Engine) activateCluster(s *session, c *ActivateCluster) Result {
 // would fence out the current holders.
 func (e *Engine) routeAllPathsHere(s *session, table routes.Table) Result {
 	table.Active = true
-	table.Routes = routes.AllTo(table.Cluster)
+	table.Routes = routes.InitialRoutes(table.Cluster)
 	return e.storeRoutingTable(s, rootPath, table)
 }
 
@@ -363,7 +363,7 @@ const ClusterRemovedDetail = "the cluster was removed from its federation and on
 func (e *Engine) rejectIfRemoved(c Command) Result {
 	switch c.(type) {
 	case *SetACL, *SetRules, *SetClusters, *SetRoutes, *ActivateCluster, *CopyValues:
-		if e.Routes().Removed() {
+		if e.Routes().IsClusterRemoved() {
 			return e.rejectRouteConflict(ClusterRemovedDetail)
 		}
 	}

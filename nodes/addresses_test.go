@@ -106,7 +106,7 @@ func TestSingleVoterAddressChangeRequiresSetAddress(t *testing.T) {
 		require.ErrorAs(t, c.AwaitExit("new-n1"), new(*nodes.AddressError))
 		c.StartNode("n1")
 		require.NoError(t, c.Node(c.AwaitLeader()).SetAddress(t.Context(), "n1", c.Address("new-n1"), false /* force */))
-		assert.True(t, c.Node("n1").Problems().Has(health.AddressUnreachable))
+		assert.True(t, c.Node("n1").Problems().HasCode(health.AddressUnreachable))
 		moveNodesToNewHosts(c, "n1")
 		c.StartNode("n1")
 		require.ErrorAs(t, c.AwaitExit("n1"), new(*nodes.AddressError), "the disk that was left behind")

@@ -26,7 +26,7 @@ func (n *Node) HighestOwnedRouteNumber() (number uint64) {
 		return 0
 	}
 	for _, route := range table.Routes {
-		if table.Owns(route) {
+		if table.OwnsRoute(route) {
 			number = max(number, route.Version)
 		}
 	}

@@ -24,7 +24,7 @@ const DiskStallThreshold = 5 * time.Second
 // derived from this list. Probes are unauthenticated, so only warnings may contain file paths.
 func (n *Node) Problems() health.Problems {
 	problems := n.localProblems()
-	if problems.Has(health.NotRunning) {
+	if problems.HasCode(health.NodeNotRunning) {
 		return problems
 	}
 	node := n.cfg.Node
@@ -33,18 +33,18 @@ func (n *Node) Problems() health.Problems {
 	case errors.Is(notJoined, identity.ErrDiskRejected):
 		problems.Add(health.DiskRejected, node, notJoined.Error(), "")
 	case notJoined != nil:
-		problems.Add(health.NotJoined, node, notJoined.Error(), "")
+		problems.Add(health.NodeNotJoined, node, notJoined.Error(), "")
 	case leader == "":
 		problems.Add(health.NoLeader, node, "no leader is known", "if this persists, run `lockstep status`")
 	case leader == node && n.leaderTracker.Current() == nil:
 		problems.Add(health.NoLeader, node, node+" was elected and is becoming leader", "if this persists, run `lockstep status`")
 	case !n.server.HasCaughtUp():
-		problems.Add(health.Lagging, node, node+" has restarted and is catching up", "wait before you restart another node")
+		problems.Add(health.NodeLagging, node, node+" has restarted and is catching up", "wait before you restart another node")
 	}
 	if leader == node { // a follower's member list may be stale
 		problems = append(problems, n.membershipWarnings()...)
 	}
-	problems.Sort()
+	problems.SortBySeverity()
 	return problems
 }
 
@@ -61,7 +61,7 @@ func (n *Node) membershipWarnings() (problems health.Problems) {
 		}
 	}
 	if voters < minFaultTolerantVoters && !n.cfg.IsDevelopment {
-		problems.Add(health.FewVoters, "", "the cluster has only "+prose.Count(voters, "voter")+" and cannot tolerate a node failure",
+		problems.Add(health.TooFewVoters, "", "the cluster has only "+prose.Pluralize(voters, "voter")+" and cannot tolerate a node failure",
 			"run at least three voters: see `lockstep members add --help`")
 	}
 	if voterList := n.raft.Load().Voters(); len(voterList) == 1 && voterList[0].Node == n.cfg.Node && voterList[0].Address != n.cfg.Address {
@@ -70,8 +70,8 @@ func (n *Node) membershipWarnings() (problems health.Problems) {
 			"update its advertise option, or run `lockstep members set-address`")
 	}
 	table := n.server.Routes()
-	hasOtherClusters := table != nil && table.Active && !table.Removed() && len(table.Clusters.Names()) > 1
-	if hasOtherClusters && !slices.Equal(table.Self().Addresses, routes.PublishedAddresses(addresses)) {
+	hasOtherClusters := table != nil && table.Active && !table.IsClusterRemoved() && len(table.Clusters.Names()) > 1
+	if hasOtherClusters && !slices.Equal(table.OwnCluster().Addresses, routes.PublishedAddresses(addresses)) {
 		problems.Add(health.StaleAddresses, "", "the federation has outdated node addresses for cluster "+n.cfg.Cluster,
 			"run `lockstep routes sync` so that clients of the other clusters can reach it")
 	}
@@ -83,7 +83,7 @@ func (n *Node) membershipWarnings() (problems health.Problems) {
 func (n *Node) localProblems() (problems health.Problems) {
 	node := n.cfg.Node
 	if !n.isRunning() {
-		problems.Add(health.NotRunning, node, node+" is starting or stopping", "if this persists, restart it")
+		problems.Add(health.NodeNotRunning, node, node+" is starting or stopping", "if this persists, restart it")
 		return problems
 	}
 	if n.deps.HostProblems != nil {
@@ -94,7 +94,7 @@ func (n *Node) localProblems() (problems health.Problems) {
 	}
 	const diskAdvice = "check disk health and I/O load; the node exits if a write exceeds raft.write-deadline"
 	switch raft := n.raft.Load(); {
-	case problems.Has(health.DiskStalled):
+	case problems.HasCode(health.DiskStalled):
 	case raft.SlowestRecentWrite(0 /* only the current one */) > DiskStallThreshold:
 		problems.Add(health.DiskStalled, node, "the disk on "+node+" is stalled", diskAdvice)
 	case raft.SlowestRecentWrite(time.Minute) > n.cfg.HeartbeatTimeout:
@@ -106,7 +106,7 @@ func (n *Node) localProblems() (problems health.Problems) {
 	if err := n.CheckRevoked(self); ownCerts != nil && err != nil {
 		problems.Add(health.CertificateRevoked, node, err.Error(), "")
 	}
-	return slices.Concat(problems, diagnosis.Certificates(node, ownCerts, n.deps.Clocks.Wall()), n.server.HealthProblems())
+	return slices.Concat(problems, diagnosis.CertificateProblems(node, ownCerts, n.deps.Clocks.Wall()), n.server.HealthProblems())
 }
 
 func (n *Node) isRunning() bool {
@@ -115,11 +115,11 @@ func (n *Node) isRunning() bool {
 }
 
 // hasLocalFailure reports whether this node is too unhealthy to count toward quorum in membership safety checks.
-func (n *Node) hasLocalFailure() bool { return len(n.localProblems().Failures(n.cfg.Node)) > 0 }
+func (n *Node) hasLocalFailure() bool { return len(n.localProblems().NodeFailures(n.cfg.Node)) > 0 }
 
 // CheckLiveness is the liveness probe. It returns an error if the node needs a restart.
 func (n *Node) CheckLiveness() error {
-	return healthProbeError(n.localProblems().WithSeverity(health.Fatal))
+	return healthProbeError(n.localProblems().WithSeverity(health.SeverityFatal))
 }
 
 // CheckReadiness is the readiness probe. It returns an error if the node cannot serve requests or persist data.
@@ -127,14 +127,14 @@ func (n *Node) CheckReadiness() error {
 	if n.isRunning() {
 		n.server.RefreshLag()
 	}
-	return healthProbeError(n.Problems().Failures(n.cfg.Node))
+	return healthProbeError(n.Problems().NodeFailures(n.cfg.Node))
 }
 
 func healthProbeError(failures health.Problems) error {
 	switch {
 	case len(failures) == 0:
 		return nil
-	case failures.Has(health.NotRunning):
+	case failures.HasCode(health.NodeNotRunning):
 		return ErrNotRunning
 	default:
 		return errors.New("nodes: " + failures[0].String())
@@ -163,16 +163,16 @@ func (n *Node) CheckSafeToStop() error {
 	if voters > 0 && voters < minFaultTolerantVoters {
 		return fmt.Errorf("%w without this node: %w", ErrWouldLoseQuorum, ErrTooFewVoters)
 	}
-	others := slices.DeleteFunc(diagnosis.HealthyVoters(cluster, diagnosis.Problems(cluster)), func(m *lockstepv1.Cluster_Node) bool {
+	others := slices.DeleteFunc(diagnosis.HealthyVoters(cluster, diagnosis.ClusterProblems(cluster)), func(m *lockstepv1.Cluster_Node) bool {
 		return m.GetMember().GetNode() == n.cfg.Node
 	})
-	if diagnosis.HasConnectedGroup(others, voters/2+1) {
+	if diagnosis.HasFullyConnectedVoters(others, voters/2+1) {
 		return nil
 	}
 	err := fmt.Errorf("%w: without this node, only %d of its %d voters would be healthy; run `lockstep status` for details",
 		ErrWouldLoseQuorum, len(others), voters)
 	if len(others) > voters/2 {
-		err = fmt.Errorf("%w without this node: %s; check the network between them", ErrWouldLoseQuorum, diagnosis.BrokenLinks(others)[0].Message)
+		err = fmt.Errorf("%w without this node: %s; check the network between them", ErrWouldLoseQuorum, diagnosis.BrokenLinkWarnings(others)[0].Message)
 	}
 	if leader, _ := n.raft.Load().Leader(); leader != "" {
 		return fmt.Errorf("%w, and %w", err, ErrNeededForQuorum)

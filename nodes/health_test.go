@@ -17,11 +17,11 @@ func TestFewVotersWarning(t *testing.T) {
 		withCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
 			leader := c.Node(c.AwaitLeader())
 			awaitVoter(c, c.AwaitLeader())
-			assert.False(t, leader.Problems().Has(health.FewVoters))
+			assert.False(t, leader.Problems().HasCode(health.TooFewVoters))
 			for _, follower := range c.Followers() {
 				require.NoError(t, leader.Demote(t.Context(), follower))
-				assert.Equal(t, !isDevelopment, leader.Problems().Has(health.FewVoters))
-				assert.Equal(t, health.OK, leader.Problems().State())
+				assert.Equal(t, !isDevelopment, leader.Problems().HasCode(health.TooFewVoters))
+				assert.Equal(t, health.StateOK, leader.Problems().ClusterState())
 			}
 		})
 	}

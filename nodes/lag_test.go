@@ -61,7 +61,7 @@ func (c *lagCluster) status() *lockstepv1.Cluster {
 }
 
 func (c *lagCluster) errorProblems() health.Problems {
-	return health.FromProto(c.status().GetProblems()).WithSeverity(health.Error)
+	return health.FromProto(c.status().GetProblems()).WithSeverity(health.SeverityError)
 }
 
 func TestFirstHealthCheckReportsLaggingFollower(t *testing.T) {
@@ -70,7 +70,7 @@ func TestFirstHealthCheckReportsLaggingFollower(t *testing.T) {
 		"status": func(t *testing.T, c *lagCluster) {
 			t.Helper()
 			status := c.status()
-			assert.EqualValues(t, health.Degraded, status.GetHealth())
+			assert.EqualValues(t, health.StateDegraded, status.GetHealth())
 			assert.Contains(t, fmt.Sprint(status.GetProblems()), c.slowFollower+" "+message)
 		},
 		"status with late responses from the leader": func(t *testing.T, c *lagCluster) {
@@ -87,7 +87,7 @@ func TestFirstHealthCheckReportsLaggingFollower(t *testing.T) {
 		"metrics": func(t *testing.T, c *lagCluster) {
 			t.Helper()
 			c.Node(c.slowFollower).Lag()
-			assert.True(t, c.Node(c.slowFollower).Problems().Has(health.Lagging))
+			assert.True(t, c.Node(c.slowFollower).Problems().HasCode(health.NodeLagging))
 		},
 		"may-stop": func(t *testing.T, c *lagCluster) {
 			t.Helper()
@@ -115,7 +115,7 @@ func TestFollowerIsLaggingUntilItCatchesUp(t *testing.T) {
 			sleepFor(100 * time.Millisecond)
 		}
 		sleepFor(5 * time.Second)
-		assert.False(t, slow.Problems().Has(health.Lagging), "it recovers without a probe")
+		assert.False(t, slow.Problems().HasCode(health.NodeLagging), "it recovers without a probe")
 		assert.Empty(t, c.errorProblems())
 	})
 }

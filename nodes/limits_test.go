@@ -159,7 +159,7 @@ func TestHealthTracksNodeLifecycle(t *testing.T) {
 			}
 		}
 		c.Await("a node that knows no leader", func() bool {
-			return c.Node(isolated).Problems().Has(health.NoLeader) && c.Node(isolated).CheckReadiness() != nil && c.Node(isolated).CheckLiveness() == nil
+			return c.Node(isolated).Problems().HasCode(health.NoLeader) && c.Node(isolated).CheckReadiness() != nil && c.Node(isolated).CheckLiveness() == nil
 		})
 	})
 }

@@ -94,8 +94,8 @@ func TestProblemSeverityDeterminesFailingProbes(t *testing.T) {
 				leader, victim, other := c.Node(c.AwaitLeader()), c.Followers()[0], c.Followers()[1]
 				c.Await("a healthy cluster", func() bool { return leader.CheckSafeToStop() == nil })
 				affected.Store(victim)
-				fatal := code.Severity() == health.Fatal
-				failing := fatal || code.Severity() == health.Error
+				fatal := code.Severity() == health.SeverityFatal
+				failing := fatal || code.Severity() == health.SeverityError
 				assert.Equal(t, fatal, c.Node(victim).CheckLiveness() != nil, "liveness")
 				assert.Equal(t, failing, c.Node(victim).CheckReadiness() != nil, "readiness")
 				assert.NoError(t, c.Node(victim).CheckSafeToStop())

@@ -39,7 +39,7 @@ func (n *Node) runMembershipLoop(ctx context.Context, raft *raftwire.Raft) {
 		now := n.deps.Clocks.Mono.Now()
 		// A distant member always trails a busy log, so it gets time to reach a fixed index (Ongaro,
 		// Consensus: Bridging Theory and Practice, section 4.2.1).
-		if !raft.IsLeader() || committed < raft.MembersIndex() || now.Sub(committedAt) >= diagnosis.MaxLag {
+		if !raft.IsLeader() || committed < raft.MembersIndex() || now.Sub(committedAt) >= diagnosis.MaxApplyLag {
 			committed, committedAt = raft.CommitIndex(), now
 		}
 		pacer.sinceIdentitySave = now.Sub(savedAt)

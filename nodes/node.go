@@ -184,7 +184,7 @@ func (n *Node) buildComponents() error {
 	}
 	n.replica.Subscribe(n.watchHub)
 	n.AddCapacitySource(n.peers.MeasureCapacity)
-	n.AddCapacitySource(func(r capacity.Report) { n.watchHub.MeasureCapacity(r, n.server.ACL()) })
+	n.AddCapacitySource(func(r capacity.UsageReport) { n.watchHub.MeasureCapacity(r, n.server.ACL()) })
 	n.peers.RegisterHandler(lockstepv1.Hello_KIND_CLIENT, transport.PurposeWatch, n.serveWatches)
 	n.peerRPC = peerrpc.New(n.lifetimeCtx, n.peers, peerRequestHandler{n.server, n}, deps.Logger)
 	return nil
@@ -195,7 +195,7 @@ func (n *Node) Status() *lockstepv1.Status {
 	if n.raft.Load() == nil {
 		return &lockstepv1.Status{
 			Node: n.cfg.Node, Version: n.cfg.Version, Cluster: n.cfg.Cluster, Epoch: n.cfg.Epoch, Role: raftwire.StateStopped.String(),
-			Problems: n.Problems().Proto(),
+			Problems: n.Problems().ToProto(),
 		}
 	}
 	status := n.server.Status()

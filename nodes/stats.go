@@ -91,7 +91,9 @@ func (n *Node) WaitGraph() *lockstepv1.WaitGraph { return n.server.WaitGraph() }
 func (n *Node) Replica() *replica.Replica { return n.replica }
 
 // Capacity returns the usage of all limits; see serve.Server.Capacity.
-func (n *Node) Capacity() capacity.Report { return n.server.Capacity() }
+func (n *Node) Capacity() capacity.UsageReport { return n.server.Capacity() }
 
 // AddCapacitySource registers a function that reports additional limits, such as those on a listener.
-func (n *Node) AddCapacitySource(measure func(capacity.Report)) { n.server.AddCapacitySource(measure) }
+func (n *Node) AddCapacitySource(measure func(capacity.UsageReport)) {
+	n.server.AddCapacitySource(measure)
+}

@@ -168,7 +168,7 @@ func TestRemovedNodeLosesPeerAccess(t *testing.T) {
 		wantMessage := removed + " is not a member of cluster"
 		sleep(c, 2250*time.Millisecond) // Raft forgets its leader within three heartbeat timeouts
 		require.ErrorContains(t, c.Node(removed).CheckReadiness(), wantMessage)
-		require.False(t, c.Node(removed).Problems().Has(health.NoLeader), "the others may have one")
+		require.False(t, c.Node(removed).Problems().HasCode(health.NoLeader), "the others may have one")
 		<-relayed.Done() // the client must be disconnected, or its watches would hang
 		_, watch := nodestest.OpenStream(t, c.Connect(g.network, removed), transport.PurposeWatch)
 		err := transport.ReadMessage(watch, new(lockstepv1.Welcome))

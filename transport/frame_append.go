@@ -27,7 +27,7 @@ func AppendFrame(dst, payload []byte) []byte {
 func AppendMessage(dst []byte, m proto.Message) ([]byte, error) {
 	before := len(dst)
 	withHeader := append(dst, 0, 0, 0, 0) //nolint:gocritic // dst is returned unchanged on error
-	framed, ok := lockstepv1.AppendFrequent(withHeader, m)
+	framed, ok := lockstepv1.AppendFastPath(withHeader, m)
 	if !ok {
 		var err error
 		framed, err = (proto.MarshalOptions{}).MarshalAppend(withHeader, m)

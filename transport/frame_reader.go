@@ -248,7 +248,7 @@ func ReadMessage(f *FrameReader, m proto.Message) error {
 // DecodeMessage resets m and decodes a frame's payload into it. m keeps no reference to payload.
 // The error wraps ErrMalformed.
 func DecodeMessage(payload []byte, m proto.Message) error {
-	if lockstepv1.DecodeFrequent(payload, m) {
+	if lockstepv1.DecodeFastPath(payload, m) {
 		return nil
 	}
 	if err := proto.Unmarshal(payload, m); err != nil {

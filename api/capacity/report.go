@@ -7,8 +7,8 @@ const WarnPercent = 80
 type Usage struct {
 	// Used is the current usage. Requests are rejected once it reaches Limit. Limit is 0 if no limit applies.
 	Used, Limit int64
-	// Subject is the largest user, such as "principal shop" or "lock /jobs". It may be empty.
-	Subject string
+	// TopConsumer is the largest user, such as "principal shop" or "lock /jobs". It may be empty.
+	TopConsumer string
 }
 
 // Percent returns Used as a percentage of Limit, which may be above 100.
@@ -19,12 +19,12 @@ func (u Usage) Percent() float64 {
 	return 100 * float64(u.Used) / float64(u.Limit)
 }
 
-// Report holds the highest usage of each limit that applies.
-type Report map[*Limit]Usage
+// UsageReport holds the highest usage of each limit that applies.
+type UsageReport map[*Limit]Usage
 
 // Observe records top's usage, keeping only the subject that is closest to its limit. A limit of 0
 // means that the quota is unset, and is ignored.
-func (r Report) Observe(l *Limit, top Top, limit int64) {
+func (r UsageReport) Observe(l *Limit, top TopConsumer, limit int64) {
 	if limit == 0 {
 		return
 	}
@@ -33,7 +33,7 @@ func (r Report) Observe(l *Limit, top Top, limit int64) {
 		return
 	}
 	if top.Used > 0 && top.Name != "" {
-		u.Subject = top.Kind + " " + top.Name
+		u.TopConsumer = top.Kind + " " + top.Name
 	}
 	r[l] = u
 }
@@ -41,25 +41,27 @@ func (r Report) Observe(l *Limit, top Top, limit int64) {
 // ObserveShared records usage for a shared resource where each user is capped at factor times the
 // remaining free capacity. The largest user hits that cap before the resource is full, so the recorded
 // limit is the total usage at which that user would start being rejected.
-func (r Report) ObserveShared(l *Limit, top Top, used, total, factor int64) {
+func (r UsageReport) ObserveShared(l *Limit, top TopConsumer, used, total, factor int64) {
 	headroom := (factor*(total-used) - top.Used) / (factor + 1)
 	top.Used = max(top.Used, used) // a principal is charged for every grant of a shared lock
 	r.Observe(l, top, max(1, min(total, used+headroom)+top.Used-used))
 }
 
-// Top is the largest user of a resource.
-type Top struct {
+// TopConsumer is the largest user of a resource.
+type TopConsumer struct {
 	// Kind is a noun such as "principal" or "lock".
 	Kind, Name string
 	Used       int64
 }
 
-// Principal returns the Top for one principal.
-func Principal(name string, used int64) Top { return Top{Kind: "principal", Name: name, Used: used} }
+// TopPrincipal returns the TopConsumer for one principal.
+func TopPrincipal(name string, used int64) TopConsumer {
+	return TopConsumer{Kind: "principal", Name: name, Used: used}
+}
 
 // Max returns whichever of t and other has the higher usage. Ties are broken by name to keep the
 // result deterministic.
-func (t Top) Max(other Top) Top {
+func (t TopConsumer) Max(other TopConsumer) TopConsumer {
 	if other.Used > t.Used || other.Used == t.Used && other.Name < t.Name {
 		return other
 	}

@@ -6,13 +6,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSharedUsageIsFullExactlyWhenTheLargestUserIsRejected(t *testing.T) {
+func TestSharedUsageIsFullIffTopConsumerIsRejected(t *testing.T) {
 	const total = 40
 	for _, factor := range []int64{1, 3} {
 		for used := range int64(total + 5) { // operators may exceed the total
 			for own := range 4 * used {
-				r := Report{}
-				r.ObserveShared(Locks, Principal("a", own), used, total, factor)
+				r := UsageReport{}
+				r.ObserveShared(Locks, TopPrincipal("a", own), used, total, factor)
 				rejected := own+1 > factor*(total-used-1)
 				require.Equal(t, rejected, r[Locks].Percent() >= 100, "factor %d, %d of %d: %+v", factor, own, used, r[Locks])
 			}
@@ -20,12 +20,12 @@ func TestSharedUsageIsFullExactlyWhenTheLargestUserIsRejected(t *testing.T) {
 	}
 }
 
-func TestReportKeepsTheSubjectClosestToItsLimit(t *testing.T) {
-	r := Report{}
-	r.Observe(LockQuota, Principal("unlimited", 5000), 0)
+func TestReportKeepsConsumerClosestToLimit(t *testing.T) {
+	r := UsageReport{}
+	r.Observe(LockQuota, TopPrincipal("unlimited", 5000), 0)
 	require.Empty(t, r)
-	r.Observe(LockQuota, Principal("idle", 0), 10)
-	r.Observe(LockQuota, Principal("small", 9), 10)
-	r.Observe(LockQuota, Principal("large", 500), 1000)
-	require.Equal(t, Usage{Used: 9, Limit: 10, Subject: "principal small"}, r[LockQuota])
+	r.Observe(LockQuota, TopPrincipal("idle", 0), 10)
+	r.Observe(LockQuota, TopPrincipal("small", 9), 10)
+	r.Observe(LockQuota, TopPrincipal("large", 500), 1000)
+	require.Equal(t, Usage{Used: 9, Limit: 10, TopConsumer: "principal small"}, r[LockQuota])
 }

@@ -11,16 +11,16 @@ type Code string
 
 // Problems that a node detects locally.
 const (
-	NotRunning          Code = "not_running"
+	NodeNotRunning      Code = "not_running"
 	ListenerFailed      Code = "listener_failed"
-	NotJoined           Code = "not_joined"
+	NodeNotJoined       Code = "not_joined"
 	DiskRejected        Code = "disk_rejected"
 	NoLeader            Code = "no_leader"
-	Lagging             Code = "lagging"
+	NodeLagging         Code = "lagging"
 	DiskFull            Code = "disk_full"
 	DiskUnwritable      Code = "disk_unwritable"
 	DiskStalled         Code = "disk_stalled"
-	NoDescriptors       Code = "no_descriptors"
+	NoFileDescriptors   Code = "no_descriptors"
 	CertificateExpired  Code = "certificate_expired"
 	CertificateRevoked  Code = "certificate_revoked"
 	SplitBrain          Code = "split_brain"
@@ -32,7 +32,7 @@ const (
 	AuditFailing        Code = "audit_failing"
 	BackupFailing       Code = "backup_failing"
 	NoBackups           Code = "no_backups"
-	FewVoters           Code = "few_voters"
+	TooFewVoters        Code = "few_voters"
 	StaleAddresses      Code = "stale_addresses"
 	AdminListenerFailed Code = "admin_listener_failed"
 	RestartRequired     Code = "restart_required"
@@ -44,8 +44,8 @@ const (
 	NoQuorum           Code = "no_quorum"
 	NoClusterData      Code = "no_cluster_data"
 	RoutesBroken       Code = "routes_broken"
-	Unreachable        Code = "unreachable"
-	Diverged           Code = "diverged"
+	NodeUnreachable    Code = "unreachable"
+	ReplicaDiverged    Code = "diverged"
 	AddressUnreachable Code = "address_unreachable"
 	PeerUnreachable    Code = "peer_unreachable"
 	NearLimit          Code = "near_limit"
@@ -54,25 +54,25 @@ const (
 	FederationMismatch Code = "federation_mismatch"
 )
 
-var nodeCodes = map[Code]Severity{
-	NotRunning: Fatal, ListenerFailed: Fatal,
-	NotJoined: Error, DiskRejected: Error, NoLeader: Error, Lagging: Error, DiskFull: Error, DiskUnwritable: Error,
-	DiskStalled: Error, NoDescriptors: Error, CertificateExpired: Error, CertificateRevoked: Error,
-	SplitBrain: Critical, ClusterInactive: Critical, ClusterRemoved: Critical,
-	DiskLow: Warning, DiskSlow: Warning, CertificateExpiring: Warning, AuditFailing: Warning, BackupFailing: Warning,
-	NoBackups: Warning, AdminListenerFailed: Warning, RestartRequired: Warning, ConfigInvalid: Warning,
-	FewVoters: Warning, StaleAddresses: Warning,
+var nodeCodeSeverities = map[Code]Severity{
+	NodeNotRunning: SeverityFatal, ListenerFailed: SeverityFatal,
+	NodeNotJoined: SeverityError, DiskRejected: SeverityError, NoLeader: SeverityError, NodeLagging: SeverityError, DiskFull: SeverityError, DiskUnwritable: SeverityError,
+	DiskStalled: SeverityError, NoFileDescriptors: SeverityError, CertificateExpired: SeverityError, CertificateRevoked: SeverityError,
+	SplitBrain: SeverityCritical, ClusterInactive: SeverityCritical, ClusterRemoved: SeverityCritical,
+	DiskLow: SeverityWarning, DiskSlow: SeverityWarning, CertificateExpiring: SeverityWarning, AuditFailing: SeverityWarning, BackupFailing: SeverityWarning,
+	NoBackups: SeverityWarning, AdminListenerFailed: SeverityWarning, RestartRequired: SeverityWarning, ConfigInvalid: SeverityWarning,
+	TooFewVoters: SeverityWarning, StaleAddresses: SeverityWarning,
 }
 
-var derivedCodes = map[Code]Severity{
-	NoQuorum: Critical, NoClusterData: Critical, RoutesBroken: Critical,
-	Unreachable: Error, Diverged: Error,
-	AddressUnreachable: Warning, PeerUnreachable: Warning,
-	NearLimit: Warning, HighLatency: Warning, MixedVersions: Warning, FederationMismatch: Warning,
+var clusterCodeSeverities = map[Code]Severity{
+	NoQuorum: SeverityCritical, NoClusterData: SeverityCritical, RoutesBroken: SeverityCritical,
+	NodeUnreachable: SeverityError, ReplicaDiverged: SeverityError,
+	AddressUnreachable: SeverityWarning, PeerUnreachable: SeverityWarning,
+	NearLimit: SeverityWarning, HighLatency: SeverityWarning, MixedVersions: SeverityWarning, FederationMismatch: SeverityWarning,
 }
 
 // Severity returns the severity of all problems with this code.
-func (c Code) Severity() Severity { return cmp.Or(nodeCodes[c], derivedCodes[c]) }
+func (c Code) Severity() Severity { return cmp.Or(nodeCodeSeverities[c], clusterCodeSeverities[c]) }
 
-// NodeCodes returns the codes for problems that a node detects locally.
-func NodeCodes() []Code { return slices.Sorted(maps.Keys(nodeCodes)) }
+// NodeLocalCodes returns the codes for problems that a node detects locally.
+func NodeLocalCodes() []Code { return slices.Sorted(maps.Keys(nodeCodeSeverities)) }

@@ -13,16 +13,16 @@ import (
 type Severity string
 
 const (
-	// Warning means that a problem needs attention but does not fail any probe.
-	Warning Severity = "warning"
-	// Error means that a node cannot serve requests or write to disk. It fails the readiness probe, and
+	// SeverityWarning means that a problem needs attention but does not fail any probe.
+	SeverityWarning Severity = "warning"
+	// SeverityError means that a node cannot serve requests or write to disk. It fails the readiness probe, and
 	// quorum safety checks treat the node as unavailable.
-	Error Severity = "error"
-	// Fatal is an Error that requires a restart, so it also fails the liveness probe.
-	Fatal Severity = "fatal"
-	// Critical means that the cluster's locks are unavailable or unsafe. It does not fail any probe,
+	SeverityError Severity = "error"
+	// SeverityFatal is an error that requires a restart, so it also fails the liveness probe.
+	SeverityFatal Severity = "fatal"
+	// SeverityCritical means that the cluster's locks are unavailable or unsafe. It does not fail any probe,
 	// because operators and redirected clients must still be able to reach the nodes.
-	Critical Severity = "critical"
+	SeverityCritical Severity = "critical"
 )
 
 // Problem is a condition that needs an operator's attention.
@@ -57,13 +57,13 @@ func (all Problems) filter(keep func(Problem) bool) Problems {
 	return slices.DeleteFunc(slices.Clone(all), func(p Problem) bool { return !keep(p) })
 }
 
-// Has reports whether the list contains a code.
-func (all Problems) Has(code Code) bool {
+// HasCode reports whether the list contains a code.
+func (all Problems) HasCode(code Code) bool {
 	return slices.ContainsFunc(all, func(p Problem) bool { return p.Code == code })
 }
 
-// Without returns the list with the given codes filtered out.
-func (all Problems) Without(codes ...Code) Problems {
+// WithoutCodes returns the list with the given codes filtered out.
+func (all Problems) WithoutCodes(codes ...Code) Problems {
 	return all.filter(func(p Problem) bool { return !slices.Contains(codes, p.Code) })
 }
 
@@ -72,14 +72,16 @@ func (all Problems) WithSeverity(s Severity) Problems {
 	return all.filter(func(p Problem) bool { return p.Severity == s })
 }
 
-// Failures returns the problems that prevent a node from serving requests or writing to disk.
-func (all Problems) Failures(node string) Problems {
-	return all.filter(func(p Problem) bool { return p.Node == node && (p.Severity == Error || p.Severity == Fatal) })
+// NodeFailures returns the problems that prevent a node from serving requests or writing to disk.
+func (all Problems) NodeFailures(node string) Problems {
+	return all.filter(func(p Problem) bool {
+		return p.Node == node && (p.Severity == SeverityError || p.Severity == SeverityFatal)
+	})
 }
 
-// Sort moves the most severe problems to the front.
-func (all Problems) Sort() {
-	order := []Severity{Critical, Fatal, Error, Warning}
+// SortBySeverity moves the most severe problems to the front.
+func (all Problems) SortBySeverity() {
+	order := []Severity{SeverityCritical, SeverityFatal, SeverityError, SeverityWarning}
 	slices.SortStableFunc(all, func(a, b Problem) int {
 		return cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity))
 	})
@@ -89,32 +91,32 @@ func (all Problems) Sort() {
 type State string
 
 const (
-	// OK means that there are no problems other than warnings.
-	OK State = "OK"
-	// Degraded means that the cluster is available but at least one node is unhealthy.
-	Degraded State = "DEGRADED"
-	// Down means that locks are unavailable or unsafe.
-	Down State = "DOWN"
-	// Unknown means that only nodes without data responded. The other nodes may be serving.
-	Unknown State = "UNKNOWN"
+	// StateOK means that there are no problems other than warnings.
+	StateOK State = "OK"
+	// StateDegraded means that the cluster is available but at least one node is unhealthy.
+	StateDegraded State = "DEGRADED"
+	// StateDown means that locks are unavailable or unsafe.
+	StateDown State = "DOWN"
+	// StateUnknown means that only nodes without data responded. The other nodes may be serving.
+	StateUnknown State = "UNKNOWN"
 )
 
-// State returns the state of a cluster with these problems.
-func (all Problems) State() State {
+// ClusterState returns the state of a cluster with these problems.
+func (all Problems) ClusterState() State {
 	switch {
-	case len(all.WithSeverity(Critical).Without(NoClusterData)) > 0:
-		return Down
-	case all.Has(NoClusterData):
-		return Unknown
-	case len(all.WithSeverity(Warning)) < len(all):
-		return Degraded
+	case len(all.WithSeverity(SeverityCritical).WithoutCodes(NoClusterData)) > 0:
+		return StateDown
+	case all.HasCode(NoClusterData):
+		return StateUnknown
+	case len(all.WithSeverity(SeverityWarning)) < len(all):
+		return StateDegraded
 	default:
-		return OK
+		return StateOK
 	}
 }
 
-// Proto converts the list to protobuf messages.
-func (all Problems) Proto() (messages []*lockstepv1.HealthProblem) {
+// ToProto converts the list to protobuf messages.
+func (all Problems) ToProto() (messages []*lockstepv1.HealthProblem) {
 	for _, p := range all {
 		messages = append(messages, &lockstepv1.HealthProblem{
 			Code: string(p.Code), Severity: string(p.Severity), Node: p.Node, Message: p.Message, Advice: p.Advice,
@@ -123,7 +125,7 @@ func (all Problems) Proto() (messages []*lockstepv1.HealthProblem) {
 	return messages
 }
 
-// FromProto is the inverse of [Problems.Proto]. It preserves unknown codes from newer versions.
+// FromProto is the inverse of [Problems.ToProto]. It preserves unknown codes from newer versions.
 func FromProto(messages []*lockstepv1.HealthProblem) (all Problems) {
 	for _, m := range messages {
 		all = append(all, Problem{Code(m.GetCode()), Severity(m.GetSeverity()), m.GetNode(), m.GetMessage(), m.GetAdvice()})

@@ -10,20 +10,20 @@ import (
 )
 
 var (
-	goodLinks = []string{"http://ci", "HTTPS://[::1]:8080/a@b?q=<b>#c", "https://ci/" + strings.Repeat("x", MaxLinkBytes-11)}
-	badLinks  = []string{
+	validLinks   = []string{"http://ci", "HTTPS://[::1]:8080/a@b?q=<b>#c", "https://ci/" + strings.Repeat("x", MaxLinkBytes-11)}
+	invalidLinks = []string{
 		"javascript:alert(1)", "javascript://ci/%0Aalert(1)", "//ci", "/job", "https:ci", "https://", "https:///job", "http://:80", " http://ci",
 		"https://me:hunter2@ci", "https://ci\\@evil", "http://ci/\n", "http://ci/\x7f", "http://ci/\u202e", "http://ci/\xff", "http\u017f://ci",
-		goodLinks[2] + "x",
+		validLinks[2] + "x",
 	}
 )
 
 func TestValidateLink(t *testing.T) {
 	require.NoError(t, ValidateLink(""))
-	for _, link := range goodLinks {
+	for _, link := range validLinks {
 		require.NoError(t, ValidateLink(link))
 	}
-	for _, link := range badLinks {
+	for _, link := range invalidLinks {
 		err := ValidateLink(link)
 		require.ErrorContains(t, err, "invalid link", "%q", link)
 		assert.NotContains(t, err.Error(), "hunter2")
@@ -31,7 +31,7 @@ func TestValidateLink(t *testing.T) {
 }
 
 func FuzzValidateLink(f *testing.F) {
-	for _, link := range append(goodLinks, badLinks...) {
+	for _, link := range append(validLinks, invalidLinks...) {
 		f.Add(link)
 	}
 	f.Fuzz(func(t *testing.T, link string) {

@@ -24,7 +24,9 @@ type Error struct {
 
 func (e *Error) Error() string { return "invalid path: " + e.Reason }
 
-func invalid(format string, args ...any) error { return &Error{Reason: fmt.Sprintf(format, args...)} }
+func invalidPathf(format string, args ...any) error {
+	return &Error{Reason: fmt.Sprintf(format, args...)}
+}
 
 // Validate returns an [*Error] unless path is a lock path. A lock path starts with a slash, has 1 to
 // MaxSegments segments, and is at most MaxBytes of UTF-8 without control characters. No segment is
@@ -32,42 +34,42 @@ func invalid(format string, args ...any) error { return &Error{Reason: fmt.Sprin
 func Validate(path string) error {
 	switch {
 	case path == "":
-		return invalid("must not be empty")
+		return invalidPathf("must not be empty")
 	case path[0] != '/':
-		return invalid("must start with '/'")
+		return invalidPathf("must start with '/'")
 	case len(path) > MaxBytes:
-		return invalid("%d bytes exceeds the limit of %d", len(path), MaxBytes)
+		return invalidPathf("%d bytes exceeds the limit of %d", len(path), MaxBytes)
 	case path == Root:
-		return invalid("'/' is not a lock")
+		return invalidPathf("'/' is not a lock")
 	}
-	if isPlain(path) {
+	if isValidASCIIPath(path) {
 		return nil
 	}
 	if !utf8.ValidString(path) {
-		return invalid("not valid UTF-8")
+		return invalidPathf("not valid UTF-8")
 	}
 	if i := strings.IndexFunc(path, unicode.IsControl); i >= 0 {
-		return invalid("contains a control character at byte %d", i)
+		return invalidPathf("contains a control character at byte %d", i)
 	}
 	n := 0
 	for segment := range strings.SplitSeq(path[1:], "/") {
 		n++
 		switch segment {
 		case "":
-			return invalid("segment %d is empty", n)
+			return invalidPathf("segment %d is empty", n)
 		case ".", "..":
-			return invalid("segment %d is %q", n, segment)
+			return invalidPathf("segment %d is %q", n, segment)
 		}
 	}
 	if n > MaxSegments {
-		return invalid("%d segments exceeds the limit of %d", n, MaxSegments)
+		return invalidPathf("%d segments exceeds the limit of %d", n, MaxSegments)
 	}
 	return nil
 }
 
-// isPlain is a single-pass fast path for Validate. It accepts printable ASCII paths in which no
+// isValidASCIIPath is a single-pass fast path for Validate. It accepts printable ASCII paths in which no
 // segment starts with a dot.
-func isPlain(path string) bool {
+func isValidASCIIPath(path string) bool {
 	segments := 0
 	previous := byte(0)
 	for i := range len(path) {

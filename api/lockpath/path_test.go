@@ -50,8 +50,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// goodPath is a reference implementation of Validate without the fast path.
-func goodPath(path string) bool {
+func isValidPathReference(path string) bool {
 	if len(path) < 2 || len(path) > 512 || path[0] != '/' || !utf8.ValidString(path) {
 		return false
 	}
@@ -74,7 +73,7 @@ func FuzzValidate(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, path string) {
-		require.Equal(t, goodPath(path), Validate(path) == nil)
-		require.Equal(t, goodPath(path) || path == "/", ValidatePrefix(path) == nil)
+		require.Equal(t, isValidPathReference(path), Validate(path) == nil)
+		require.Equal(t, isValidPathReference(path) || path == "/", ValidatePrefix(path) == nil)
 	})
 }

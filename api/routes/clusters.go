@@ -24,7 +24,7 @@ type Cluster struct {
 	// Epoch is the next token that the cluster would have issued when it received its first table or was last
 	// restored. Unlike the session epoch, it also increases when the cluster is recreated with empty disks.
 	Epoch uint64 `json:"epoch,string"`
-	// StateChanges is the number of State transitions so far.
+	// StateChanges is the number of state transitions so far.
 	StateChanges uint32 `json:"state_changes"`
 	// Addresses lists the nodes as host:port. Revision is incremented when they change.
 	Addresses       []string `json:"addresses"`
@@ -34,22 +34,22 @@ type Cluster struct {
 	FormerAddresses []string `json:"former_addresses,omitempty"`
 }
 
-// State is a cluster's membership state in the federation. States cycle in the order declared below.
-type State uint32
+// ClusterState is a cluster's membership state in the federation. States cycle in the order declared below.
+type ClusterState uint32
 
 const (
-	// Active clusters can own ranges and receive new ones.
-	Active State = iota
-	// Leaving clusters cannot receive new ranges.
-	Leaving
-	// Removed clusters own no ranges and only redirect clients. A wiped cluster can reuse the name.
-	Removed
+	// StateActive clusters can own ranges and receive new ones.
+	StateActive ClusterState = iota
+	// StateLeaving clusters cannot receive new ranges.
+	StateLeaving
+	// StateRemoved clusters own no ranges and only redirect clients. A wiped cluster can reuse the name.
+	StateRemoved
 )
 
-func (s State) String() string { return [...]string{"active", "leaving", "removed"}[s] }
+func (s ClusterState) String() string { return [...]string{"active", "leaving", "removed"}[s] }
 
 // State returns the state of the cluster.
-func (c Cluster) State() State { return State(c.StateChanges) % (Removed + 1) }
+func (c Cluster) State() ClusterState { return ClusterState(c.StateChanges) % (StateRemoved + 1) }
 
 // AllAddresses returns the current and the former addresses.
 func (c Cluster) AllAddresses() []string { return slices.Concat(c.Addresses, c.FormerAddresses) }
@@ -57,13 +57,13 @@ func (c Cluster) AllAddresses() []string { return slices.Concat(c.Addresses, c.F
 // Clusters is a list of clusters sorted by name.
 type Clusters []Cluster
 
-func (cs Clusters) search(name string) (int, bool) {
+func (cs Clusters) binarySearch(name string) (int, bool) {
 	return slices.BinarySearchFunc(cs, name, func(c Cluster, name string) int { return strings.Compare(c.Name, name) })
 }
 
 // Find looks up a cluster by name.
 func (cs Clusters) Find(name string) (Cluster, bool) {
-	if i, found := cs.search(name); found {
+	if i, found := cs.binarySearch(name); found {
 		return cs[i], true
 	}
 	return Cluster{}, false
@@ -73,7 +73,7 @@ func (cs Clusters) Find(name string) (Cluster, bool) {
 func (cs Clusters) Names() []string {
 	var names []string
 	for _, c := range cs {
-		if c.State() != Removed {
+		if c.State() != StateRemoved {
 			names = append(names, c.Name)
 		}
 	}
@@ -84,7 +84,7 @@ func (cs Clusters) Names() []string {
 func (cs Clusters) Merge(others ...Cluster) Clusters {
 	next := slices.Clone(cs)
 	for _, other := range others {
-		i, found := next.search(other.Name)
+		i, found := next.binarySearch(other.Name)
 		if !found {
 			next = slices.Insert(next, i, other)
 		}
@@ -106,17 +106,17 @@ func compareAddresses(a, b Cluster) int {
 	)
 }
 
-// Agree reports whether both lists have the same clusters, epochs and stages. Routes may be merged
-// only between tables that agree.
-func (cs Clusters) Agree(others Clusters) bool {
+// SameMembership reports whether both lists have the same clusters, epochs and stages. Routes may be
+// merged only between such tables.
+func (cs Clusters) SameMembership(others Clusters) bool {
 	return slices.EqualFunc(cs, others, func(a, b Cluster) bool {
 		return a.Name == b.Name && a.Epoch == b.Epoch && a.StateChanges == b.StateChanges
 	})
 }
 
-// Equal is like Agree, but also compares addresses.
+// Equal is like SameMembership, but also compares addresses.
 func (cs Clusters) Equal(others Clusters) bool {
-	return cs.Agree(others) && slices.EqualFunc(cs, others, func(a, b Cluster) bool { return compareAddresses(a, b) == 0 })
+	return cs.SameMembership(others) && slices.EqualFunc(cs, others, func(a, b Cluster) bool { return compareAddresses(a, b) == 0 })
 }
 
 // Validate returns an error if the list is malformed.
@@ -131,22 +131,22 @@ func (cs Clusters) Validate() error {
 		if i > 0 && cs[i-1].Name >= c.Name {
 			return fmt.Errorf("cluster %s is listed twice or out of order", c.Name)
 		}
-		if !validAddresses(c.Addresses) || !validAddresses(c.FormerAddresses) {
+		if !areValidAddresses(c.Addresses) || !areValidAddresses(c.FormerAddresses) {
 			return fmt.Errorf("cluster %s can have at most %d addresses, each a single line of 1 to %d bytes", c.Name, MaxAddresses, maxAddressBytes)
 		}
 	}
 	return nil
 }
 
-func validAddresses(all []string) bool {
-	return len(all) <= MaxAddresses && !slices.ContainsFunc(all, func(a string) bool { return !printable(a, maxAddressBytes) })
+func areValidAddresses(all []string) bool {
+	return len(all) <= MaxAddresses && !slices.ContainsFunc(all, func(a string) bool { return !isPrintableLine(a, maxAddressBytes) })
 }
 
-// ValidateName returns an error if name is invalid. The of argument, "cluster" or "federation", is
+// ValidateName returns an error if name is invalid. The kind argument, "cluster" or "federation", is
 // used in the message.
-func ValidateName(of, name string) error {
-	if !printable(name, maxNameBytes) {
-		return fmt.Errorf("invalid %s name: must be a single line of 1 to %d bytes", of, maxNameBytes)
+func ValidateName(kind, name string) error {
+	if !isPrintableLine(name, maxNameBytes) {
+		return fmt.Errorf("invalid %s name: must be a single line of 1 to %d bytes", kind, maxNameBytes)
 	}
 	return nil
 }

@@ -26,12 +26,12 @@ type Route struct {
 	AcceptedVersion uint64 `json:"-"`
 }
 
-// Pending reports whether the source has transferred the range but Cluster has not accepted it yet. No
+// IsPending reports whether the source has transferred the range but Cluster has not accepted it yet. No
 // cluster serves a pending route.
-func (r Route) Pending() bool { return r.SourceCluster != "" }
+func (r Route) IsPending() bool { return r.SourceCluster != "" }
 
-// sameOwner reports whether two routes differ only in their ranges.
-func (r Route) sameOwner(s Route) bool {
+// hasSameOwnership reports whether two routes differ only in their ranges.
+func (r Route) hasSameOwnership(s Route) bool {
 	r.Range = s.Range
 	return r == s
 }
@@ -40,11 +40,13 @@ func (r Route) sameOwner(s Route) bool {
 // route and covers every path exactly once.
 type Routes []Route
 
-// AllTo returns initial routes that assign every path to cluster.
-func AllTo(cluster string) Routes { return Routes{{Range: Range{Prefix: Root}, Cluster: cluster}} }
+// InitialRoutes returns initial routes that assign every path to cluster.
+func InitialRoutes(cluster string) Routes {
+	return Routes{{Range: Range{Prefix: Root}, Cluster: cluster}}
+}
 
-// of returns the routes for a namespace, falling back to the Root route.
-func (rs Routes) of(namespace string) Routes {
+// forNamespace returns the routes for a namespace, falling back to the Root route.
+func (rs Routes) forNamespace(namespace string) Routes {
 	from := sort.Search(len(rs), func(i int) bool { return rs[i].Prefix >= namespace })
 	to := sort.Search(len(rs), func(i int) bool { return rs[i].Prefix > namespace })
 	if from == to {
@@ -53,43 +55,45 @@ func (rs Routes) of(namespace string) Routes {
 	return rs[from:to]
 }
 
-// at returns the route for a slot. All routes in rs must belong to one namespace.
-func (rs Routes) at(slot uint32) Route {
+// routeForSlot returns the route for a slot. All routes in rs must belong to one namespace.
+func (rs Routes) routeForSlot(slot uint32) Route {
 	if len(rs) == 0 {
 		return Route{}
 	}
-	return rs[sort.Search(len(rs)-1, func(i int) bool { return rs[i].end() > slot })]
+	return rs[sort.Search(len(rs)-1, func(i int) bool { return rs[i].endSlot() > slot })]
 }
 
 // Find returns the route of a path. It returns the zero Route if there are no routes.
 func (rs Routes) Find(path string) Route {
-	own := rs.of(lockpath.Namespace(path))
+	own := rs.forNamespace(lockpath.Namespace(path))
 	if len(own) > 1 {
-		return own.at(Slot(path))
+		return own.routeForSlot(SlotForPath(path))
 	}
-	return own.at(0)
+	return own.routeForSlot(0)
 }
 
 // IsSpread reports whether a namespace is divided into slots.
-func (rs Routes) IsSpread(namespace string) bool { return rs.of(namespace).at(0).SlotCount != 0 }
+func (rs Routes) IsSpread(namespace string) bool {
+	return rs.forNamespace(namespace).routeForSlot(0).SlotCount != 0
+}
 
-// Below returns the routes that cover prefix and its descendants. Only "/" and spread namespaces can
+// ForPrefix returns the routes that cover prefix and its descendants. Only "/" and spread namespaces can
 // have more than one.
-func (rs Routes) Below(prefix string) Routes {
+func (rs Routes) ForPrefix(prefix string) Routes {
 	switch {
 	case prefix == Root || len(rs) == 0:
 		return rs
 	case prefix == lockpath.Namespace(prefix):
-		return rs.of(prefix)
+		return rs.forNamespace(prefix)
 	}
 	return Routes{rs.Find(prefix)}
 }
 
-// In returns the routes that overlap r, clipped to r.
-func (rs Routes) In(r Range) Routes {
-	var in Routes
-	for _, route := range rs.of(r.Prefix) {
-		first, end := max(route.FirstSlot, r.FirstSlot), min(route.end(), r.end())
+// ClipToRange returns the routes that overlap r, clipped to r.
+func (rs Routes) ClipToRange(r Range) Routes {
+	var clipped Routes
+	for _, route := range rs.forNamespace(r.Prefix) {
+		first, end := max(route.FirstSlot, r.FirstSlot), min(route.endSlot(), r.endSlot())
 		if first >= end {
 			continue
 		}
@@ -97,17 +101,17 @@ func (rs Routes) In(r Range) Routes {
 		if route.SlotCount != 0 || r.SlotCount != 0 {
 			route.FirstSlot, route.SlotCount = first, end-first
 		}
-		in = append(in, route)
+		clipped = append(clipped, route)
 	}
-	return in
+	return clipped
 }
 
-// Contains reports whether path falls within r.
-func (rs Routes) Contains(r Range, path string) bool {
+// RangeContains reports whether path falls within r.
+func (rs Routes) RangeContains(r Range, path string) bool {
 	if r.Prefix == Root {
 		return len(rs) == 0 || rs.Find(path).Prefix == Root
 	}
-	return lockpath.Namespace(path) == r.Prefix && (r.SlotCount == 0 || r.hasSlot(Slot(path)))
+	return lockpath.Namespace(path) == r.Prefix && (r.SlotCount == 0 || r.hasSlot(SlotForPath(path)))
 }
 
 // OwnedBy returns the routes assigned to cluster.
@@ -128,15 +132,15 @@ func (rs Routes) Redact(readable func(namespace string) bool) (visible Routes) {
 
 // Owners returns the sorted names of all clusters that own a route.
 func (rs Routes) Owners() []string {
-	return distinct(rs, func(r Route) string { return r.Cluster })
+	return distinctValues(rs, func(r Route) string { return r.Cluster })
 }
 
 // Prefixes returns Root, and the namespaces that have routes of their own.
 func (rs Routes) Prefixes() []string {
-	return distinct(rs, func(r Route) string { return r.Prefix })
+	return distinctValues(rs, func(r Route) string { return r.Prefix })
 }
 
-func distinct(rs Routes, field func(Route) string) []string {
+func distinctValues(rs Routes, field func(Route) string) []string {
 	all := make([]string, len(rs))
 	for i, r := range rs {
 		all[i] = field(r)
@@ -145,23 +149,23 @@ func distinct(rs Routes, field func(Route) string) []string {
 	return slices.Compact(all)
 }
 
-func (rs Routes) highest() (number uint64) {
+func (rs Routes) maxRouteNumber() (number uint64) {
 	for _, r := range rs {
 		number = max(number, r.Version)
 	}
 	return number
 }
 
-// With returns a copy of rs with route applied. If route specifies slots, its namespace becomes spread.
-func (rs Routes) With(route Route) Routes {
+// WithRoute returns a copy of rs with route applied. If route specifies slots, its namespace becomes spread.
+func (rs Routes) WithRoute(route Route) Routes {
 	var next Routes
 	for _, prefix := range slices.Concat(rs, Routes{route}).Prefixes() {
-		old, changes := rs.of(prefix), prefix == route.Prefix
-		next = next.extend(prefix, rs.IsSpread(prefix) || changes && route.SlotCount != 0, func(slot uint32) Route {
+		old, changes := rs.forNamespace(prefix), prefix == route.Prefix
+		next = next.appendPrefixRoutes(prefix, rs.IsSpread(prefix) || changes && route.SlotCount != 0, func(slot uint32) Route {
 			if changes && route.hasSlot(slot) {
 				return route
 			}
-			return old.at(slot)
+			return old.routeForSlot(slot)
 		})
 	}
 	return next
@@ -178,13 +182,13 @@ func (rs Routes) Merge(others Routes) Routes {
 func (rs Routes) MergeFunc(others Routes, choose func(old, newest Route) Route) Routes {
 	var next Routes
 	for _, prefix := range slices.Concat(rs, others).Prefixes() {
-		mine, theirs := rs.of(prefix), others.of(prefix)
+		mine, theirs := rs.forNamespace(prefix), others.forNamespace(prefix)
 		// Spreading a namespace does not increase Route.Version, because that would fence out the current
 		// holders. If the numbers are equal, the spread route is therefore the newer one.
-		order := cmp.Compare(mine.highest(), theirs.highest())
+		order := cmp.Compare(mine.maxRouteNumber(), theirs.maxRouteNumber())
 		spread := order >= 0 && rs.IsSpread(prefix) || order <= 0 && others.IsSpread(prefix)
-		next = next.extend(prefix, spread, func(slot uint32) Route {
-			old, other := mine.at(slot), theirs.at(slot)
+		next = next.appendPrefixRoutes(prefix, spread, func(slot uint32) Route {
+			old, other := mine.routeForSlot(slot), theirs.routeForSlot(slot)
 			if len(mine) == 0 || other.Version > old.Version {
 				return choose(old, other)
 			}
@@ -194,20 +198,20 @@ func (rs Routes) MergeFunc(others Routes, choose func(old, newest Route) Route) 
 	return next
 }
 
-// extend appends the routes for the next prefix, omitting redundant routes and merging adjacent slots.
-func (rs Routes) extend(prefix string, spread bool, routeOf func(slot uint32) Route) Routes {
+// appendPrefixRoutes appends the routes for the next prefix, omitting redundant routes and merging adjacent slots.
+func (rs Routes) appendPrefixRoutes(prefix string, spread bool, routeOf func(slot uint32) Route) Routes {
 	if !spread {
 		route := routeOf(0)
 		route.Range = Range{Prefix: prefix}
-		if len(rs) > 0 && route.sameOwner(rs[0]) {
+		if len(rs) > 0 && route.hasSameOwnership(rs[0]) {
 			return rs
 		}
 		return append(rs, route)
 	}
-	for slot := range uint32(Slots) {
+	for slot := range uint32(SlotsPerNamespace) {
 		route := routeOf(slot)
 		route.Range = Range{Prefix: prefix, FirstSlot: slot, SlotCount: 1}
-		if slot > 0 && route.sameOwner(rs[len(rs)-1]) {
+		if slot > 0 && route.hasSameOwnership(rs[len(rs)-1]) {
 			rs[len(rs)-1].SlotCount++
 		} else {
 			rs = append(rs, route)
@@ -222,14 +226,14 @@ func (rs Routes) validate() error {
 		if err := r.Validate(); err != nil {
 			return err
 		}
-		if r.Pending() {
+		if r.IsPending() {
 			if err := ValidateName("cluster", r.SourceCluster); err != nil {
 				return err
 			}
 		}
-		begins := r.Prefix > previous.Prefix && r.FirstSlot == 0 && previous.end() == Slots
-		continues := r.Prefix == previous.Prefix && r.FirstSlot == previous.end()
-		if !begins && !continues || i == 0 && r.Prefix != Root || i == len(rs)-1 && r.end() != Slots {
+		begins := r.Prefix > previous.Prefix && r.FirstSlot == 0 && previous.endSlot() == SlotsPerNamespace
+		continues := r.Prefix == previous.Prefix && r.FirstSlot == previous.endSlot()
+		if !begins && !continues || i == 0 && r.Prefix != Root || i == len(rs)-1 && r.endSlot() != SlotsPerNamespace {
 			return fmt.Errorf("the routes are out of order, overlap or have a gap at %v", r.Range)
 		}
 		previous = r.Range

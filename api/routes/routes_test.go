@@ -13,16 +13,16 @@ import (
 func TestSlotMatchesRedisCluster(t *testing.T) {
 	const checkValue = 0x31C3 // the standard CRC-16/XMODEM check value
 	for _, path := range []string{"/a/123456789", "/b/123456789/items", "/a/x{123456789}y{z}"} {
-		require.EqualValues(t, checkValue/64, Slot(path), path)
+		require.EqualValues(t, checkValue/64, SlotForPath(path), path)
 	}
 	for _, path := range []string{"/a/{}{123456789}", "/a/{123456789", "/a/x/{123456789}", "/123456789"} {
-		require.NotEqualValues(t, checkValue/64, Slot(path), path)
+		require.NotEqualValues(t, checkValue/64, SlotForPath(path), path)
 	}
-	require.Zero(t, Slot("/a"))
+	require.Zero(t, SlotForPath("/a"))
 }
 
-// paths returns sample paths for each namespace that generateRoute uses, plus one other namespace.
-func paths() (all []string) {
+// samplePaths returns sample paths for each namespace that generateRoute uses, plus one other namespace.
+func samplePaths() (all []string) {
 	for _, namespace := range []string{"/a", "/a-b", "/b", "/other"} {
 		all = append(all, namespace)
 		for i := range 24 {
@@ -38,7 +38,7 @@ func generateRoute(t *rapid.T) Route {
 	r.Prefix = rapid.SampledFrom([]string{Root, "/a", "/a-b", "/b"}).Draw(t, "prefix")
 	if r.Prefix != Root && rapid.Bool().Draw(t, "spread") {
 		r.FirstSlot = 64 * rapid.Uint32Range(0, 3).Draw(t, "first")
-		r.SlotCount = min(64*rapid.Uint32Range(1, 4).Draw(t, "slots"), Slots-r.FirstSlot)
+		r.SlotCount = min(64*rapid.Uint32Range(1, 4).Draw(t, "slots"), SlotsPerNamespace-r.FirstSlot)
 	}
 	return r
 }
@@ -46,28 +46,28 @@ func generateRoute(t *rapid.T) Route {
 func generateRoutes(t *rapid.T) Routes {
 	all := Routes{{Range: Range{Prefix: Root}, Cluster: "x"}}
 	for _, r := range rapid.SliceOfN(rapid.Custom(generateRoute), 0, 6).Draw(t, "routes") {
-		all = all.With(r)
+		all = all.WithRoute(r)
 	}
 	return all
 }
 
-func TestProp_WithChangesOnlyItsRange(t *testing.T) {
+func TestProp_WithRouteChangesOnlyItsRange(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		before, route := generateRoutes(t), generateRoute(t)
-		after := before.With(route)
+		after := before.WithRoute(route)
 		require.NoError(t, after.validate())
-		for _, path := range paths() {
+		for _, path := range samplePaths() {
 			want := before.Find(path)
-			if before.Contains(route.Range, path) {
-				require.True(t, slices.ContainsFunc(before.In(route.Range), want.sameOwner), path)
+			if before.RangeContains(route.Range, path) {
+				require.True(t, slices.ContainsFunc(before.ClipToRange(route.Range), want.hasSameOwnership), path)
 				want = route
 			}
-			require.True(t, want.sameOwner(after.Find(path)), path)
+			require.True(t, want.hasSameOwnership(after.Find(path)), path)
 		}
 	})
 }
 
-func TestProp_MergeTakesTheHigherNumberOfEachPath(t *testing.T) {
+func TestProp_MergePicksHigherRouteNumberPerPath(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := generateRoutes(t), generateRoutes(t)
 		merged := a.Merge(b)
@@ -75,27 +75,27 @@ func TestProp_MergeTakesTheHigherNumberOfEachPath(t *testing.T) {
 		require.Equal(t, merged, b.Merge(a))
 		require.Equal(t, merged, merged.Merge(a).Merge(nil))
 		require.Equal(t, a, Routes(nil).Merge(a))
-		for _, path := range paths() {
+		for _, path := range samplePaths() {
 			require.Equal(t, max(a.Find(path).Version, b.Find(path).Version), merged.Find(path).Version, path)
 		}
 	})
 }
 
-func TestProp_ChangeCoversAddedAndRemovedPaths(t *testing.T) {
+func TestProp_AffectsPrefixCoversAddedAndRemovedPaths(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		draw := func() *Table { return &Table{Cluster: "x", Active: true, Routes: generateRoutes(t)} }
-		c := Change{draw(), draw()}
-		for _, prefix := range append(paths(), Root) {
-			want := slices.ContainsFunc(paths(), func(path string) bool {
-				return strings.HasPrefix(path+"/", strings.TrimSuffix(prefix, "/")+"/") && c.Before.Serves(path) != c.After.Serves(path)
+		generate := func() *Table { return &Table{Cluster: "x", Active: true, Routes: generateRoutes(t)} }
+		c := TableChange{generate(), generate()}
+		for _, prefix := range append(samplePaths(), Root) {
+			want := slices.ContainsFunc(samplePaths(), func(path string) bool {
+				return strings.HasPrefix(path+"/", strings.TrimSuffix(prefix, "/")+"/") && c.Before.ServesPath(path) != c.After.ServesPath(path)
 			})
-			require.Equal(t, want, c.Concerns(prefix), prefix)
+			require.Equal(t, want, c.AffectsPrefix(prefix), prefix)
 		}
 	})
 }
 
 func TestValidateRejectsMalformedTables(t *testing.T) {
-	for name, spoil := range map[string]func(*Table){
+	for name, corrupt := range map[string]func(*Table){
 		"no root":           func(t *Table) { t.Routes = t.Routes[1:] },
 		"no routes":         func(t *Table) { t.Routes = nil },
 		"gap":               func(t *Table) { t.Routes[1].SlotCount-- },
@@ -118,7 +118,7 @@ func TestValidateRejectsMalformedTables(t *testing.T) {
 			{Range: Range{"/a", 16, 240}, Cluster: "x", Version: 2},
 		}}
 		require.NoError(t, table.Validate())
-		spoil(table)
+		corrupt(table)
 		require.Error(t, table.Validate(), name)
 	}
 }

@@ -26,7 +26,7 @@ func largeClusterSettings() plan.Settings {
 
 // Each fault kind must have an effect, record its start and end, and be fully reverted.
 func TestEveryKindBeginsHealsAndRecords(t *testing.T) {
-	testenv.Slow(t, "injects every kind of fault")
+	testenv.SkipIfShort(t, "injects every kind of fault")
 	for _, kind := range fault.Kinds() {
 		t.Run(kind.Name, func(t *testing.T) {
 			for seed := range uint64(20) {

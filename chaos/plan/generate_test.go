@@ -381,7 +381,7 @@ func TestFaultsWaitForSlowHandshakes(t *testing.T) {
 
 // In this seed, recovering a lost heartbeat takes longer than the 80ms leader lease.
 func TestPacketLossRespectsLeaderLease(t *testing.T) {
-	testenv.Slow(t, "generates many plans")
+	testenv.SkipIfShort(t, "generates many plans")
 	require.Zero(t, Generate(1095683682940, GenerateOptions{}).Settings.LossPPM)
 	lossy := 0
 	for seed := range uint64(1000) {

@@ -30,7 +30,7 @@ func failsIfContains(lines ...string) func(context.Context, Plan) bool {
 
 // Shrinking must keep exactly the lines that cause the failure.
 func TestShrinkFindsMinimalPlan(t *testing.T) {
-	testenv.Slow(t, "shrinks large plans")
+	testenv.SkipIfShort(t, "shrinks large plans")
 	for seed := range uint64(6) {
 		p := Generate(seed, GenerateOptions{})
 		lines := p.TextLines()
@@ -100,7 +100,7 @@ func TestShrinkSimplifiesValues(t *testing.T) {
 }
 
 func TestShrinkRespectsBudget(t *testing.T) {
-	testenv.Slow(t, "shrinks large plans")
+	testenv.SkipIfShort(t, "shrinks large plans")
 	p := Generate(3, GenerateOptions{})
 	var runs atomic.Int64
 	progressCalls := 0

@@ -68,14 +68,14 @@ func (c *clientMachine) start() error {
 	})
 	ready := make(chan struct{})
 	defer close(ready)
-	err := c.startProcess(localcluster.Command{Path: cluster.cfg.AgentCommand[0], Args: cluster.cfg.AgentCommand[1:], Line: func(line []byte) {
+	err := c.startProcess(localcluster.Command{Path: cluster.cfg.AgentCommand[0], Args: cluster.cfg.AgentCommand[1:], OnLine: func(line []byte) {
 		<-ready
 		if line, isComplete := bytes.CutSuffix(line, []byte("\n")); isComplete {
 			conn.handleLine(line) // partial lines from a killed process are dropped
 		}
 	}}, conn.handleExit)
 	if err == nil {
-		conn.writeStdin = c.childProcess.Send
+		conn.writeStdin = c.childProcess.WriteStdin
 		conn.writeStdin(startLine)
 	}
 	return err
@@ -103,7 +103,7 @@ func (s *agentConn) handleExit(code int, stopping bool) {
 // The caller must hold cluster.mu.
 func (c *clientMachine) sendMessage(msg agent.ParentMessage) {
 	if c.childProcess != nil {
-		c.childProcess.Send(encodeLine(msg))
+		c.childProcess.WriteStdin(encodeLine(msg))
 	}
 }
 

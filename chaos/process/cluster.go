@@ -40,7 +40,7 @@ type Cluster struct {
 	clock        clockwork.Clock
 	subnet       loopbackSubnet
 	relay        *relay.Relay
-	fileLayout   localcluster.Layout
+	fileLayout   localcluster.DirLayout
 	parentEvents *eventLog
 	// credentials and resources are shared by all client processes.
 	credentials workload.MemoryCredentialStore
@@ -77,7 +77,7 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 	}
 	cluster := &Cluster{
 		cfg: cfg, plan: p, planText: p.String(), startTime: system.SharedMonotonicTime(), clock: clockwork.NewRealClock(),
-		fileLayout: localcluster.Layout{Root: cfg.Dir, SmallTokens: true}, resources: workload.NewGuardedResources(),
+		fileLayout: localcluster.DirLayout{RootDir: cfg.Dir, StartTokensAtOne: true}, resources: workload.NewGuardedResources(),
 	}
 	cluster.parentEvents = &eventLog{now: cluster.Now}
 	for _, dir := range []string{"logs", "applied"} {
@@ -105,7 +105,7 @@ func (w *Cluster) createMachines() error {
 	for _, n := range w.plan.Settings.Nodes() {
 		members = append(members, n.Name)
 	}
-	files := &localcluster.Plan{Cluster: clusterName}
+	files := &localcluster.Topology{Cluster: clusterName}
 	for i, name := range slices.Concat(members, w.plan.IntruderMachines()) {
 		created, err := w.newNodeMachine(name, i+1)
 		if err != nil {
@@ -125,7 +125,7 @@ func (w *Cluster) createMachines() error {
 		w.relay.RegisterProcess(name, ip)
 		w.clients = append(w.clients, &clientMachine{machine: machine{name: name, cluster: w}, index: i, sourceAddr: ip.String() + ":0"})
 	}
-	return w.fileLayout.Write(files)
+	return w.fileLayout.WriteFiles(files)
 }
 
 // newNodeMachine creates a node's machine. Numbers start at 1.
@@ -245,7 +245,7 @@ func (w *Cluster) withLink(from, to string, do func(from, to string)) error {
 func (w *Cluster) recordLifecycle(name string, transition history.ProcessTransition, reason string) {
 	e := history.Process{Name: name, Transition: transition, Reason: reason}
 	if fault.IsClient(name) {
-		e.Principal = localcluster.Principal
+		e.Principal = localcluster.ClientPrincipal
 	}
 	w.parentEvents.Record(e)
 }

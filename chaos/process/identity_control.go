@@ -18,7 +18,7 @@ const (
 	copyDirSuffix     = ".copy"
 )
 
-func (n *nodeMachine) dataDir() string { return n.cluster.fileLayout.Data(n.name) }
+func (n *nodeMachine) dataDir() string { return n.cluster.fileLayout.NodeDataDir(n.name) }
 
 // CopyDisk implements fault.IdentityControl.
 func (w *Cluster) CopyDisk(name string) error {

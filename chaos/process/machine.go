@@ -105,18 +105,18 @@ func (m *machine) startProcess(cmd localcluster.Command, onExit func(code int, s
 		return fmt.Errorf("process: %w", err)
 	}
 	cluster.recordLifecycle(m.name, history.ProcessStarted, "")
-	cmd.Errors = log
+	cmd.Stderr = log
 	child, err := localcluster.StartProcess(cmd)
 	if err != nil {
 		return fmt.Errorf("process: start %s: %w", m.name, err)
 	}
 	m.childProcess = child
 	cluster.supervisors.Go(func() {
-		<-child.Ended()
+		<-child.Exited()
 		cluster.mu.Lock()
 		defer cluster.mu.Unlock()
 		if stopping := m.stopRequested; m.childProcess == child {
-			onExit(m.detachProcess().Code(), stopping)
+			onExit(m.detachProcess().ExitCode(), stopping)
 		}
 	})
 	return nil

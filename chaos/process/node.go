@@ -46,7 +46,7 @@ func (n *nodeMachine) start() error {
 	appliedPath := cluster.runPath("applied", n.name+"."+strconv.Itoa(n.incarnation))
 	cluster.appliedFiles = append(cluster.appliedFiles, appliedLogFile{n.name, appliedPath})
 	return n.startProcess(localcluster.Command{
-		Path: cluster.cfg.LockstepdPath, Args: cluster.lockstepdArgs(n), Line: func([]byte) {},
+		Path: cluster.cfg.LockstepdPath, Args: cluster.lockstepdArgs(n), OnLine: func([]byte) {},
 		Env: []string{appliedLogEnvVar + "=" + appliedPath, testprobe.MutantsEnvVar + "=" + strings.Join(cluster.cfg.Mutants, ",")},
 	}, n.handleExit)
 }
@@ -66,7 +66,7 @@ func (w *Cluster) lockstepdArgs(n *nodeMachine) []string {
 		advertise = original.addrs.proxyAddr
 	}
 	// An intruder may borrow another node's configuration and certificate, but has a separate listener and disk.
-	return w.fileLayout.Serve(n.nodeID, append(localcluster.RedisFlags(n.addrs.redisListenAddr, localcluster.Principal),
+	return w.fileLayout.ServeArgs(n.nodeID, append(localcluster.RedisFlags(n.addrs.redisListenAddr, localcluster.ClientPrincipal),
 		"--listen", n.addrs.listenAddr, "--advertise", advertise, "--admin-listen", n.addrs.adminAddr,
 		"--transport", string(w.chooseTransport(n.hostNumber, n.incarnation)),
 		"--data", n.dataDir(), "--members", strings.Join(members, ","), "--log-level", "info", "--log-format", "text",

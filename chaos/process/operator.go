@@ -75,7 +75,7 @@ func (n *nodeMachine) deleteOriginalDisk() error {
 // newOperatorClient connects the operator to the cluster. The caller must close the client.
 func (w *Cluster) newOperatorClient(ctx context.Context) (*client.Client, error) {
 	logger := slog.New(slog.DiscardHandler)
-	network, err := w.fileLayout.Network(w.subnet.hostIP(hostKindOperator, 1).String()+":0", transport.Auto)
+	network, err := w.fileLayout.NewClientNetwork(w.subnet.hostIP(hostKindOperator, 1).String()+":0", transport.Auto)
 	if err != nil {
 		return nil, fmt.Errorf("process: %w", err)
 	}

@@ -65,7 +65,7 @@ func (s *activeWatch) stopAndWait() {
 func (s *activeWatch) recordProgress(p client.Position, token client.Token) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lastPosition.Compare(p) < 0 || logpos.Position(p).Log().Epoch > logpos.Position(s.lastPosition).Log().Epoch {
+	if s.lastPosition.Compare(p) < 0 || logpos.Position(p).LogID().Epoch > logpos.Position(s.lastPosition).LogID().Epoch {
 		s.lastPosition = p
 	}
 	s.highestToken = max(s.highestToken, token)

@@ -34,7 +34,7 @@ type ClusterNode struct {
 // Cluster returns the status of all nodes, as collected by the connected node. It works without a
 // quorum and through a proxy. With the default timeouts, it waits 0.8 s for unresponsive
 // nodes, and the result may be up to a second old. If the node has an empty disk, Health may be
-// [health.Unknown].
+// [health.StateUnknown].
 func (a *Client) Cluster(ctx context.Context) (Cluster, error) {
 	const op = "get cluster"
 	request := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetCluster{GetCluster: &lockstepv1.GetCluster{}}}

@@ -31,7 +31,7 @@ import (
 //lockstep:copy wireRevoked(*RevokedCertificate) *lockstepv1.RevokedCertificate IssuedBefore=unixTime(IssuedBefore)
 
 func position(p *lockstepv1.Position) client.Position {
-	return client.Position(logpos.At(p.GetIndex(), p.GetOrdinal()))
+	return client.Position(logpos.NewPosition(p.GetIndex(), p.GetOrdinal()))
 }
 
 func finishHistoryGap(g *HistoryGap, m *lockstepv1.HistoryGap) {

@@ -121,7 +121,7 @@ func (a *Client) changeMember(ctx context.Context, op string, change *lockstepv1
 		list, err = a.askMembers(ctx, op, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: request}})
 		// A new version makes this a new request, which is only safe if no attempt can have taken effect.
 		canResend := errors.Is(err, client.ReasonMembershipChanged) && !errors.Is(err, client.ErrOutcomeUnknown)
-		if !canResend || conflicts == lockstepv1.MaxMembershipConflicts {
+		if !canResend || conflicts == lockstepv1.MaxChangeMemberAttempts {
 			return memberInfos(list), err
 		}
 	}

@@ -26,7 +26,7 @@ func openSQLite(tb testing.TB, fences fence.SQL) *sql.DB {
 
 func reopen(tb testing.TB, file string, fences fence.SQL) *sql.DB {
 	tb.Helper()
-	testenv.SQLite(tb)
+	testenv.SkipWithoutSQLite(tb)
 	db, err := sql.Open("sqlite",
 		"file:"+file+"?_pragma=busy_timeout(10000)&_pragma=journal_mode(WAL)&_pragma=synchronous(OFF)&_txlock=immediate")
 	require.NoError(tb, err)

@@ -2,4 +2,4 @@
 
 package fence_test
 
-import _ "modernc.org/sqlite" // see testenv.SQLite
+import _ "modernc.org/sqlite" // see testenv.SkipWithoutSQLite

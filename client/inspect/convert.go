@@ -16,7 +16,7 @@ import (
 //lockstep:copy blockingLock(*lockstepv1.BlockingLock) BlockingLock Cluster=-
 
 func position(p *lockstepv1.Position) client.Position {
-	return client.Position(logpos.At(p.GetIndex(), p.GetOrdinal()))
+	return client.Position(logpos.NewPosition(p.GetIndex(), p.GetOrdinal()))
 }
 
 func convertAll[M, T any](messages []M, convert func(M) T) (all []T) {

@@ -166,7 +166,7 @@ func TestDataDirectoryBelongsToTheChosenCluster(t *testing.T) {
 	runLockstep(t, cli.ExitOK, "config add orders --endpoints 127.0.0.1:9"+flags)
 	require.NoError(t, os.MkdirAll("data/client", 0o700))
 	require.NoError(t, os.WriteFile("data/client/endpoints", []byte("127.0.0.1:9\n"), 0o600))
-	assert.Equal(t, "data", (&cli.Connector{Target: clientconfig.Request{DataDir: "data"}}).Locate().DataDir)
+	assert.Equal(t, "data", (&cli.Connector{Target: clientconfig.Options{DataDir: "data"}}).Locate().DataDir)
 	assert.Empty(t, new(cli.Connector).Locate().DataDir, "the configuration file names another cluster")
 	t.Setenv(clientconfig.EnvConfig, os.DevNull)
 	assert.Equal(t, "data", new(cli.Connector).Locate().DataDir)

@@ -16,10 +16,10 @@ import (
 func TestReferenceDocs(t *testing.T) {
 	const dir = "../../docs/reference/"
 	root := rootCommand(cli.Output{Stdout: io.Discard, Stderr: io.Discard})
-	docgen.Sync(t, dir+"errors.md", "lockstep", clidoc.ExitCodes(root))
+	docgen.SyncSection(t, dir+"errors.md", "lockstep", clidoc.ExitCodes(root))
 
 	// List the global flags once instead of under every command.
-	docgen.Sync(t, dir+"cli.md", "flags", clidoc.Block(root.PersistentFlags().FlagUsagesWrapped(100)))
+	docgen.SyncSection(t, dir+"cli.md", "flags", clidoc.Block(root.PersistentFlags().FlagUsagesWrapped(100)))
 	root.PersistentFlags().VisitAll(func(f *pflag.Flag) { f.Hidden = true })
 
 	pageByGroup := map[string]string{
@@ -37,8 +37,8 @@ func TestReferenceDocs(t *testing.T) {
 			index = append(index, []string{fmt.Sprintf("[`%[1]s`](%[2]s#lockstep-%[1]s)", cmd.Name(), page), cmd.Short})
 		}
 	}
-	docgen.Sync(t, dir+"cli.md", "index", docgen.Table(index))
+	docgen.SyncSection(t, dir+"cli.md", "index", docgen.MarkdownTable(index))
 	for page, text := range pages {
-		docgen.Sync(t, dir+page, "commands", text)
+		docgen.SyncSection(t, dir+page, "commands", text)
 	}
 }

@@ -19,7 +19,7 @@ func TestPathsThatMissARedisKeyGetAWarning(t *testing.T) {
 		root.PersistentPreRun(root, root.Flags().Args())
 		return stderr.String()
 	}
-	assert.Contains(t, warning("/redis/3/jobs/at night"), redis.Path(3, "jobs/at night"))
+	assert.Contains(t, warning("/redis/3/jobs/at night"), redis.LockPathForKey(3, "jobs/at night"))
 	assert.Contains(t, warning("team", "/redis/0/orders:*"), "not a pattern")
-	assert.Empty(t, warning(redis.Path(0, "a/b"), "/redis/0/", "/redis/prod/a/b", "--", "/redis/0/a/b"))
+	assert.Empty(t, warning(redis.LockPathForKey(0, "a/b"), "/redis/0/", "/redis/prod/a/b", "--", "/redis/0/a/b"))
 }

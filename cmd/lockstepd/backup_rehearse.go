@@ -35,9 +35,9 @@ func (f *restoreFlags) dryRun(file string, stdout io.Writer) error {
 		return err
 	}
 	random := system.Rand()
-	layout := localcluster.Layout{Root: f.rehearsal, Name: fmt.Sprintf("rehearsal-%08x", random.Uint32())}
+	layout := localcluster.DirLayout{RootDir: f.rehearsal, ClusterName: fmt.Sprintf("rehearsal-%08x", random.Uint32())}
 	port := 20_000 + random.IntN(10_000) // avoid the default ports, which a stopped production node will need
-	plan, err := layout.Prepare(1, localcluster.Ports{Listen: port, Admin: port})
+	plan, err := layout.Prepare(1, localcluster.BasePorts{ListenPort: port, AdminPort: port})
 	if err != nil {
 		return err
 	}
@@ -46,10 +46,10 @@ func (f *restoreFlags) dryRun(file string, stdout io.Writer) error {
 	}
 	node := plan.Members[0]
 	result := restored{
-		Node: node.Node, Directory: layout.Data(node.Node), Backup: saved.Backup, Ranges: savedRanges(state.Engine.Routes()),
-		NodeConfig: layout.Config(node.Node), ClientConfig: filepath.Join(layout.ClientDir(), pki.ClientConfigFile),
+		Node: node.Node, Directory: layout.NodeDataDir(node.Node), Backup: saved.Backup, Ranges: savedRanges(state.Engine.Routes()),
+		NodeConfig: layout.NodeConfigPath(node.Node), ClientConfig: filepath.Join(layout.ClientDir(), pki.ClientConfigFile),
 	}
-	state.Engine.DetachForRehearsal(localcluster.Principal)
+	state.Engine.DetachForRehearsal(localcluster.ClientPrincipal)
 	result.EpochInfo, err = offline.Create(result.Directory, state, recovery.Config{
 		Cluster: plan.Cluster, Node: node.Node, Members: map[string]string{node.Node: node.Address},
 		Now: time.Now(), KnownIssuedToken: f.above, MinLeaseRetention: *f.keepLeases, Rand: random,
@@ -69,7 +69,7 @@ Next:
   2. Read its data:  LOCKSTEP_CONFIG=%s lockstep locks
   3. Stop it, and delete %s.
 `, saved.Backup.Cluster, saved.Backup.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"), plan.Cluster, rangesText(result.Ranges), node.Address,
-		prose.ShellArg(result.NodeConfig, "DIR/"+node.Node+"/node.yaml"),
-		prose.ShellArg(result.ClientConfig, "DIR/client/client.yaml"), f.rehearsal)
+		prose.SafeShellArg(result.NodeConfig, "DIR/"+node.Node+"/node.yaml"),
+		prose.SafeShellArg(result.ClientConfig, "DIR/client/client.yaml"), f.rehearsal)
 	return render.Fprintf(stdout, "%s", render.Lines(text))
 }

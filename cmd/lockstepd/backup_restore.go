@@ -220,7 +220,7 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Loaded, file s
 	}
 	if missing != nil && os.Geteuid() == 0 {
 		text += fmt.Sprintf("\n%s was created as root. If the node runs as another user, run: chown -R USER %s\n",
-			s.Data, prose.ShellArg(s.Data, "DIR"))
+			s.Data, prose.SafeShellArg(s.Data, "DIR"))
 	}
 	return render.Fprintf(stdout, "%s", render.Lines(text))
 }
@@ -246,7 +246,7 @@ func savedRanges(table *routes.Table) []string {
 	}
 	ranges := []string{}
 	for _, route := range table.Routes.OwnedBy(table.Cluster) {
-		if !route.Pending() {
+		if !route.IsPending() {
 			ranges = append(ranges, route.String())
 		}
 	}
@@ -267,7 +267,7 @@ func activationText(cluster, address string) string {
 running, run this command against another cluster, if there is one:
   lockstep routes activate %s --address %s
 It lists any ranges with missing data and the confirmations required. See docs/operate/sharding.md.
-`, cluster, prose.ShellArg(address, "ADDRESS"))
+`, cluster, prose.SafeShellArg(address, "ADDRESS"))
 }
 
 // checkClusterStopped returns an error if a node of the old cluster is still running, because clients would keep using it.

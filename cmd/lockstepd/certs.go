@@ -143,7 +143,7 @@ You can then set up a client machine by copying the output directory to /etc/loc
 				return certError(err)
 			}
 			next := fmt.Sprintf("On the client's machine, run: lockstep config add %s --endpoints HOST:PORT --ca %s --cert %s --key %s",
-				prose.ShellArg(cluster, "NAME"), pki.CAFile, pki.ClientFile, pki.ClientKeyFile)
+				prose.SafeShellArg(cluster, "NAME"), pki.CAFile, pki.ClientFile, pki.ClientKeyFile)
 			if len(endpoints) > 0 {
 				if err := clientConfig(dir, cluster, endpoints); err != nil {
 					return certError(err)
@@ -163,11 +163,11 @@ You can then set up a client machine by copying the output directory to /etc/loc
 
 // clientConfig writes a client configuration file next to the client certificate.
 func clientConfig(dir, cluster string, endpoints []string) error {
-	edit, err := clientconfig.Change(filepath.Join(dir, pki.ClientConfigFile))
+	edit, err := clientconfig.OpenForEdit(filepath.Join(dir, pki.ClientConfigFile))
 	if err != nil {
 		return err
 	}
-	err = edit.Put(&clientconfig.Cluster{
+	err = edit.PutCluster(&clientconfig.Cluster{
 		Name: cluster, Endpoints: endpoints,
 		CA: filepath.Join(dir, pki.CAFile), Cert: filepath.Join(dir, pki.ClientFile), Key: filepath.Join(dir, pki.ClientKeyFile),
 	}, false /* replace */)

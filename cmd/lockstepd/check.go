@@ -130,7 +130,7 @@ func backupDirectory(directory string) error {
 	if errors.Is(err, fs.ErrNotExist) && !temporary(directory) {
 		return coded(exitcode.Config,
 			"backup.directory: %w: create it for the node's user (install -d -m 700 -o %s %s)",
-			err, prose.ShellArg(userName(os.Geteuid()), "USER"), prose.ShellArg(directory, "DIR"))
+			err, prose.SafeShellArg(userName(os.Geteuid()), "USER"), prose.SafeShellArg(directory, "DIR"))
 	}
 	return checkWritable("backup.directory", directory)
 }

@@ -47,7 +47,7 @@ func pathRemedy(path string, err error) string {
 		return "choose another location: the service cannot access /home or /root"
 	case closed:
 		return fmt.Sprintf("give the user %s access to %s (chmod o+x %s), or choose another location",
-			userName(os.Geteuid()), above, prose.ShellArg(above, "DIR"))
+			userName(os.Geteuid()), above, prose.SafeShellArg(above, "DIR"))
 	}
 	return ""
 }
@@ -62,7 +62,7 @@ func withRemedy(err error, otherwise string) error {
 			if g, err := user.LookupGroupId(group); err == nil {
 				group = g.Name
 			}
-			remedy = fmt.Sprintf("run chgrp %s %s && chmod 640 %[2]s", prose.ShellArg(group, "GROUP"), prose.ShellArg(file.Path, "FILE"))
+			remedy = fmt.Sprintf("run chgrp %s %s && chmod 640 %[2]s", prose.SafeShellArg(group, "GROUP"), prose.SafeShellArg(file.Path, "FILE"))
 		}
 		remedy = cmp.Or(pathRemedy(file.Path, err), remedy)
 	}

@@ -84,9 +84,9 @@ func checkKeyPermissions(path string) error {
 		return nil
 	case ofRoot && os.Geteuid() != 0:
 		return coded(exitcode.Config, "tls.key: other users can read %s: run chgrp %d %s && chmod 640 %[3]s",
-			path, os.Getegid(), prose.ShellArg(path, "FILE"))
+			path, os.Getegid(), prose.SafeShellArg(path, "FILE"))
 	default:
-		return coded(exitcode.Config, "tls.key: other users can read %s: run chmod 600 %s", path, prose.ShellArg(path, "FILE"))
+		return coded(exitcode.Config, "tls.key: other users can read %s: run chmod 600 %s", path, prose.SafeShellArg(path, "FILE"))
 	}
 }
 

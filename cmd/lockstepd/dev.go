@@ -26,7 +26,7 @@ import (
 )
 
 func devCommand(stdout io.Writer) *cobra.Command {
-	cfg := dev.Config{Ports: localcluster.DefaultPorts()}
+	cfg := dev.Config{Ports: localcluster.DefaultBasePorts()}
 	level := nodeconfig.New().Flags.Lookup("log-level")
 	// At the info level, startup messages would bury the banner.
 	level.DefValue = "warn"
@@ -132,11 +132,11 @@ type healthChecker struct {
 	steer bool
 }
 
-func (a *healthChecker) ask(ctx context.Context, l localcluster.Layout, p *localcluster.Plan) dev.Health {
+func (a *healthChecker) ask(ctx context.Context, l localcluster.DirLayout, p *localcluster.Topology) dev.Health {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.client == nil {
-		c, err := client.Open(ctx, client.WithDataDir(l.Root), client.WithEndpoints(p.LocalAddresses()...),
+		c, err := client.Open(ctx, client.WithDataDir(l.RootDir), client.WithEndpoints(p.LocalAddresses()...),
 			client.WithAgent(version.Agent("lockstepd-dev")))
 		if err != nil {
 			return dev.Health{}

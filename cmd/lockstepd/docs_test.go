@@ -20,11 +20,11 @@ import (
 
 func TestReferenceDocs(t *testing.T) {
 	const dir = "../../docs/reference/"
-	docgen.Sync(t, dir+"cli-lockstepd.md", "commands", commandReference(t))
-	docgen.Sync(t, dir+"errors.md", "lockstepd", clidoc.ExitCodes(rootCommand(io.Discard, io.Discard)))
-	docgen.Sync(t, dir+"configuration.md", "options", optionReference())
-	docgen.Sync(t, dir+"metrics.md", "metrics", metricReference())
-	docgen.Sync(t, dir+"limits.md", "capacity", capacityReference())
+	docgen.SyncSection(t, dir+"cli-lockstepd.md", "commands", commandReference(t))
+	docgen.SyncSection(t, dir+"errors.md", "lockstepd", clidoc.ExitCodes(rootCommand(io.Discard, io.Discard)))
+	docgen.SyncSection(t, dir+"configuration.md", "options", optionReference())
+	docgen.SyncSection(t, dir+"metrics.md", "metrics", metricReference())
+	docgen.SyncSection(t, dir+"limits.md", "capacity", capacityReference())
 }
 
 func commandReference(t *testing.T) string {
@@ -48,27 +48,27 @@ func optionReference() string {
 	nodeconfig.New().Flags.VisitAll(func(f *pflag.Flag) {
 		_, usage := pflag.UnquoteUsage(f)
 		key := strings.Replace(f.Name, "-", ".", 1)
-		rows = append(rows, []string{docgen.Code(key), docgen.Code(strings.Replace(f.DefValue, "h0m0s", "h", 1)), docgen.Text(usage)})
+		rows = append(rows, []string{docgen.CodeSpans(key), docgen.CodeSpans(strings.Replace(f.DefValue, "h0m0s", "h", 1)), docgen.FormatHelpText(usage)})
 	})
-	return docgen.Table(rows)
+	return docgen.MarkdownTable(rows)
 }
 
 func metricReference() string {
 	rows := [][]string{{"Metric", "Type", "Labels", "Description"}}
 	for _, d := range metrics.Descriptions() {
-		rows = append(rows, []string{docgen.Code(d.Name), string(d.Kind), docgen.Code(d.Labels...), docgen.Text(d.Help)})
+		rows = append(rows, []string{docgen.CodeSpans(d.Name), string(d.Kind), docgen.CodeSpans(d.Labels...), docgen.FormatHelpText(d.Help)})
 	}
-	return docgen.Table(rows)
+	return docgen.MarkdownTable(rows)
 }
 
 func capacityReference() string {
 	rows := [][]string{{"Name", "Scope", "Description", "What to do"}}
 	for _, l := range capacity.All() {
 		scope := "cluster"
-		if l.Scope == capacity.Node {
+		if l.Scope == capacity.ScopeNode {
 			scope = "node"
 		}
-		rows = append(rows, []string{docgen.Code(l.Name), scope, docgen.Text(l.Description), docgen.Text(l.Remedy)})
+		rows = append(rows, []string{docgen.CodeSpans(l.Name), scope, docgen.FormatHelpText(l.Description), docgen.FormatHelpText(l.Remedy)})
 	}
-	return docgen.Table(rows)
+	return docgen.MarkdownTable(rows)
 }

@@ -41,9 +41,9 @@ func codeOf(err error) exitcode.Code {
 		return exitcode.DiskFull
 	case errors.Is(err, disk.ErrCorrupt), errors.Is(err, nodes.ErrDiskDisabled), errors.Is(err, syscall.EIO):
 		return exitcode.Disk
-	case errors.Is(err, disk.ErrLocked), errors.Is(err, syscall.EADDRINUSE), errors.Is(err, localcluster.ErrBusy):
+	case errors.Is(err, disk.ErrLocked), errors.Is(err, syscall.EADDRINUSE), errors.Is(err, localcluster.ErrInUse):
 		return exitcode.Busy
-	case errors.Is(err, localcluster.ErrPlan), errors.As(err, new(*nodes.AddressError)):
+	case errors.Is(err, localcluster.ErrDataDirUnusable), errors.As(err, new(*nodes.AddressError)):
 		return exitcode.Config
 	default:
 		return exitcode.Failure

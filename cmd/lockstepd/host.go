@@ -127,14 +127,14 @@ func diskProblems(s *nodeconfig.Settings, probe error, free nodeconfig.Bytes) (a
 	errno, _ := errors.AsType[syscall.Errno](probe) // omit the path, since health endpoints are unauthenticated
 	switch {
 	case errno == syscall.EMFILE, errno == syscall.ENFILE:
-		all.Add(health.NoDescriptors, s.Node, s.Node+" has no file descriptors left", "raise the open file limit (LimitNOFILE in systemd)")
+		all.Add(health.NoFileDescriptors, s.Node, s.Node+" has no file descriptors left", "raise the open file limit (LimitNOFILE in systemd)")
 	case errno == syscall.ENOSPC, errno == syscall.EDQUOT, free < s.Disk.SegmentSize:
 		all.Add(health.DiskFull, s.Node, subject+" is full", "free some space or inodes; the node halts when it needs a new file")
 	case probe != nil:
 		all.Add(health.DiskUnwritable, s.Node, subject+" is not writable: "+errno.Error(), "check the mount, the permissions and the kernel log")
 	case free < max(lowDisk, s.Disk.MinFree):
-		all.Add(health.DiskLow, s.Node, subject+" is nearly full: "+prose.Size(int64(free))+" available",
-			"free some space"+prose.If(free < s.Disk.MinFree,
+		all.Add(health.DiskLow, s.Node, subject+" is nearly full: "+prose.FormatBytes(int64(free))+" available",
+			"free some space"+prose.TextIf(free < s.Disk.MinFree,
 				" before you stop the node, because it cannot restart with less than disk.min-free"))
 	}
 	return all

@@ -19,11 +19,11 @@ import (
 func TestDiskProblems(t *testing.T) {
 	s := &nodeconfig.New().Settings
 	assert.Empty(t, diskProblems(s, nil, lowDisk))
-	assert.True(t, diskProblems(s, nil, lowDisk-1).Has(health.DiskLow))
+	assert.True(t, diskProblems(s, nil, lowDisk-1).HasCode(health.DiskLow))
 	assert.Contains(t, diskProblems(s, nil, s.Disk.MinFree-1)[0].Advice, "cannot restart")
-	assert.True(t, diskProblems(s, nil, s.Disk.SegmentSize-1).Has(health.DiskFull))
+	assert.True(t, diskProblems(s, nil, s.Disk.SegmentSize-1).HasCode(health.DiskFull))
 	for errno, want := range map[error]health.Code{
-		syscall.ENOSPC: health.DiskFull, syscall.EROFS: health.DiskUnwritable, syscall.EMFILE: health.NoDescriptors,
+		syscall.ENOSPC: health.DiskFull, syscall.EROFS: health.DiskUnwritable, syscall.EMFILE: health.NoFileDescriptors,
 	} {
 		found := diskProblems(s, &fs.PathError{Path: "/secret", Err: errno}, lowDisk)[0]
 		assert.Equal(t, want, found.Code)
@@ -38,7 +38,7 @@ func TestHangingCheckIsAProblem(t *testing.T) {
 		<-time.After(nodes.DiskStallThreshold)
 		assert.Empty(t, m.problems())
 		<-time.After(time.Second)
-		assert.True(t, m.problems().Has(health.DiskStalled))
+		assert.True(t, m.problems().HasCode(health.DiskStalled))
 		close(resume)
 		synctest.Wait()
 		assert.Empty(t, m.problems())

@@ -75,10 +75,10 @@ func TestClientFolderCanMove(t *testing.T) {
 	assert.Contains(t, says("certs client backup --dir client --endpoints 10.0.0.1:7411,10.0.0.2:7411"), "/etc/lockstep")
 	elsewhere := filepath.Join(t.TempDir(), "lockstep")
 	require.NoError(t, os.Rename("client", elsewhere))
-	found, err := clientconfig.Find(clientconfig.Request{ConfigFile: filepath.Join(elsewhere, "client.yaml"), Cluster: "orders"})
+	found, err := clientconfig.Resolve(clientconfig.Options{ConfigFile: filepath.Join(elsewhere, "client.yaml"), Cluster: "orders"})
 	require.NoError(t, err)
 	assert.Equal(t, []string{"10.0.0.1:7411", "10.0.0.2:7411"}, found.Endpoints)
-	_, err = found.Read()
+	_, err = found.ReadCredentials()
 	require.NoError(t, err)
 }
 
@@ -157,8 +157,8 @@ func TestCodes(t *testing.T) {
 		{"too little space", disk.ErrNoSpace, exitcode.DiskFull},
 		{"no space", &os.PathError{Op: "write", Err: syscall.ENOSPC}, exitcode.DiskFull},
 		{"failing disk", &os.PathError{Op: "sync", Err: syscall.EIO}, exitcode.Disk},
-		{"dev directory in use", localcluster.ErrBusy, exitcode.Busy},
-		{"dev directory of something else", localcluster.ErrPlan, exitcode.Config},
+		{"dev directory in use", localcluster.ErrInUse, exitcode.Busy},
+		{"dev directory of something else", localcluster.ErrDataDirUnusable, exitcode.Config},
 		{"anything else", errors.New("?"), exitcode.Failure},
 	} {
 		t.Run(c.name, func(t *testing.T) {

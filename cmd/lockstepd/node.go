@@ -261,7 +261,7 @@ func directoryError(s *nodeconfig.Settings, err error) error {
 		return fmt.Errorf("data directory %s: %w: this node is already running, or a command is reading its data", s.Data, disk.ErrLocked)
 	case errors.Is(err, fs.ErrPermission):
 		return coded(exitcode.Config, "data directory %s: %w; to change its owner: chown -R %s %s",
-			s.Data, err, prose.ShellArg(userName(os.Geteuid()), "USER"), prose.ShellArg(s.Data, "DIR"))
+			s.Data, err, prose.SafeShellArg(userName(os.Geteuid()), "USER"), prose.SafeShellArg(s.Data, "DIR"))
 	default:
 		return fmt.Errorf("data directory %s: %w", s.Data, err)
 	}

@@ -111,8 +111,8 @@ func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, o rec
   state     epoch %d, %s, %s, %s, %s, last token %d
   members   %s
 `, s.Node, s.Cluster, s.Data, have.LogEnd.Index, have.LogEnd.Term, have.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"),
-		have.Engine.Epoch(), prose.Count(counts.Locks, "lock"), prose.Count(counts.Sessions, "session"),
-		prose.Count(counts.Leases, "lease"), prose.Count(counts.Values, "value"), have.Engine.LastToken(),
+		have.Engine.Epoch(), prose.Pluralize(counts.Locks, "lock"), prose.Pluralize(counts.Sessions, "session"),
+		prose.Pluralize(counts.Leases, "lease"), prose.Pluralize(counts.Values, "value"), have.Engine.LastToken(),
 		describeMembers(have.LogEnd.Servers, run))
 	if err := checkRecoveryNeeded(s.Node, own, others, run); err != nil {
 		return err
@@ -271,7 +271,7 @@ func configFlag(file string) string {
 	if file == "" {
 		return " [node flags]"
 	}
-	return " --config " + prose.ShellArg(file, "FILE")
+	return " --config " + prose.SafeShellArg(file, "FILE")
 }
 
 // describeMembers formats each member's address and status.

@@ -34,7 +34,7 @@ type redisPort struct {
 // the node stops.
 func (p redisPort) run(ctx context.Context, node *nodes.Node, host *hostMonitor, logger *slog.Logger) error {
 	clocks := system.Clocks()
-	cfg := redis.Config{Anonymous: p.Anonymous, Databases: int(p.Databases), Address: p.address, Sentinels: p.Sentinels}
+	cfg := redis.Config{AnonymousPrincipal: p.Anonymous, DatabaseCount: int(p.Databases), AdvertisedAddress: p.address, SentinelAddresses: p.Sentinels}
 	server := redis.New(cfg, node, clocks, logger)
 	go func() {
 		tcp.ServePort(p.listener, tcp.PortConfig{

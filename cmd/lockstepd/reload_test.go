@@ -41,9 +41,9 @@ func TestReloadReportsChangedSettings(t *testing.T) {
 		r.reload()
 		assert.Contains(t, log.String(), step.want, step.name)
 		assert.NotContains(t, log.String(), "hunter2", step.name)
-		assert.Equal(t, step.extra == changed, r.problems().Has(health.RestartRequired), step.name)
-		assert.Equal(t, step.name == "invalid", r.problems().Has(health.ConfigInvalid), step.name)
+		assert.Equal(t, step.extra == changed, r.problems().HasCode(health.RestartRequired), step.name)
+		assert.Equal(t, step.name == "invalid", r.problems().HasCode(health.ConfigInvalid), step.name)
 	}
 	r.badCertificates = func() bool { return true }
-	assert.True(t, r.problems().Has(health.ConfigInvalid))
+	assert.True(t, r.problems().HasCode(health.ConfigInvalid))
 }

@@ -26,7 +26,7 @@ import (
 // Replay each released client's requests. The responses must include every field that the released
 // server sent, and may add more.
 func TestFramesOfEveryRelease(t *testing.T) {
-	testenv.EachFixture(t, "frames", recordConversation, func(t *testing.T, released conversation) {
+	testenv.ForEachReleaseFixture(t, "frames", recordConversation, func(t *testing.T, released conversation) {
 		synctest.Test(t, func(t *testing.T) {
 			for i, responses := range released.replay(t) {
 				stream := released.Streams[i]

@@ -46,13 +46,13 @@ func (l *Language) Start(t *testing.T, env ...string) *Driver {
 	d := &Driver{Language: l.Name, calls: map[string]*Call{}}
 	var err error
 	d.process, err = localcluster.StartProcess(localcluster.Command{
-		Path: "/bin/sh", Args: []string{"-c", "exec " + l.run}, Dir: l.buildDir(t), Line: d.receive,
+		Path: "/bin/sh", Args: []string{"-c", "exec " + l.run}, Dir: l.buildDir(t), OnLine: d.receive,
 		Env: append([]string{"NODE_EXTRA_CA_CERTS="}, env...),
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		d.Signal(syscall.SIGKILL)
-		<-d.process.Ended()
+		<-d.process.Exited()
 		d.PrintOnFailure(t)
 	})
 	return d
@@ -143,7 +143,7 @@ func (c Client) Start(format string, args ...any) *Call {
 	call.request = fmt.Sprintf("%s %s client=%s", call.id, strings.Join(words, " "), c.id)
 	c.calls[call.id] = call
 	c.recordLocked(c.t.Name(), "> "+call.request)
-	c.process.Send([]byte(call.request + "\n"))
+	c.process.WriteStdin([]byte(call.request + "\n"))
 	return call
 }
 
@@ -188,7 +188,7 @@ func (c *Call) pop(queue *[]string, deadline <-chan time.Time) string {
 		}
 		select {
 		case <-c.changed:
-		case <-c.client.process.Ended():
+		case <-c.client.process.Exited():
 			c.client.t.Fatalf("the driver exited during %q", c.request)
 		case <-deadline:
 			c.client.t.Fatalf("hang: still waiting for %q after %v", c.request, hangTimeout)

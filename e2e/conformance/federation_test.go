@@ -27,7 +27,7 @@ const generousRate = "rate=1000 period=0.1"
 // configured with only cluster "a".
 func runFederated(t *testing.T, body func(*scenario, harness.Federation)) {
 	t.Helper()
-	testenv.Slow(t, "starts three clusters")
+	testenv.SkipIfShort(t, "starts three clusters")
 	eachLanguage(t, func(s *scenario) {
 		f := harness.StartFederation(s.T, harness.Options{Nodes: 1}, "a", "b", "c")
 		s.use(f["a"])

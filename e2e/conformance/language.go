@@ -54,7 +54,7 @@ var Languages = []*Language{
 // buildDir builds the driver on first use, and returns its directory.
 func (l *Language) buildDir(t *testing.T) string {
 	t.Helper()
-	testenv.Binary(t, l.tool)
+	testenv.FindBinaryOrSkip(t, l.tool)
 	l.once.Do(func() { l.dir, l.err = runBuild(l.build) })
 	require.NoError(t, l.err, "building the %s driver", l.Name)
 	return l.dir

@@ -49,7 +49,7 @@ func TestAdoptionIsRetried(t *testing.T) {
 }
 
 func TestLeaseExpiresWithItsAdopter(t *testing.T) {
-	testenv.Slow(t, "outlasts two TTLs")
+	testenv.SkipIfShort(t, "outlasts two TTLs")
 	run(t, func(s *scenario) {
 		c := s.open("ttl=8")
 		adopter := c.Hold("adopt secret=%s", c.Do("lease /job ttl=600"))

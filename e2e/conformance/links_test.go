@@ -72,7 +72,7 @@ func forwardUntilDrop(to, from net.Conn, minDropped *atomic.Int64) {
 // The leader stays in office, so the client has to use a follower. The calls' timeout is shorter than
 // the time limit for one attempt, so the client cannot wait for an attempt to fail.
 func TestClientBypassesFailedLinkToLeader(t *testing.T) {
-	testenv.Slow(t, "starts a cluster for each fault")
+	testenv.SkipIfShort(t, "starts a cluster for each fault")
 	t.Parallel()
 	const fullPacket = 1400
 	for name, fault := range map[string]linkFault{

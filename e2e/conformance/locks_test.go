@@ -105,7 +105,7 @@ func TestDroppedGrantStaysHeld(t *testing.T) {
 }
 
 func TestHeartbeatsRunInBackground(t *testing.T) {
-	testenv.Slow(t, "outlasts a TTL")
+	testenv.SkipIfShort(t, "outlasts a TTL")
 	run(t, func(s *scenario) {
 		c := s.open("ttl=8")
 		held, forgotten := c.Hold("lock /a"), c.Open(s.T, "ttl=8")
@@ -120,7 +120,7 @@ func TestHeartbeatsRunInBackground(t *testing.T) {
 }
 
 func TestLongWaitLogsTheHolder(t *testing.T) {
-	testenv.Slow(t, "waits for the warning")
+	testenv.SkipIfShort(t, "waits for the warning")
 	run(t, func(s *scenario) {
 		s.open("label=importer").Hold("lock /a")
 		c := s.open("")
@@ -130,7 +130,7 @@ func TestLongWaitLogsTheHolder(t *testing.T) {
 }
 
 func TestHotLockDoesNotBlockOtherWaits(t *testing.T) {
-	testenv.Slow(t, "starts 5,000 calls")
+	testenv.SkipIfShort(t, "starts 5,000 calls")
 	const queued, surplus, batch = 4096, 904, 4095 / 5
 	run(t, func(s *scenario) {
 		c, other := s.open(""), s.open("")

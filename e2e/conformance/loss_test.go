@@ -33,7 +33,7 @@ func TestCloseWaitsForTheWork(t *testing.T) {
 }
 
 func TestCloseLeavesOpenBlocksHeld(t *testing.T) {
-	testenv.Slow(t, "outlasts a TTL")
+	testenv.SkipIfShort(t, "outlasts a TTL")
 	run(t, func(s *scenario) {
 		c := s.open("ttl=10")
 		blocks := []*Call{c.Hold("lock /open/a"), c.Hold("lock /open/b /open/c"), c.Hold("once /open/job run=1")}
@@ -70,7 +70,7 @@ func TestCloseInsideABlockDoesNotWait(t *testing.T) {
 
 // The outage outlasts the TTL, but the server does not count the time during which it has no leader.
 func TestOutageLeavesOpenBlocksHeld(t *testing.T) {
-	testenv.Slow(t, "outlasts two TTLs")
+	testenv.SkipIfShort(t, "outlasts two TTLs")
 	run(t, func(s *scenario) {
 		c, node := s.open("ttl=10"), s.cluster.Nodes[0]
 		blocks := []*Call{c.Hold("lock /open/a")}
@@ -107,7 +107,7 @@ func TestRevocationWaitsForTheWork(t *testing.T) {
 }
 
 func TestRevocationOfStuckWorkEndsAfterTheMargin(t *testing.T) {
-	testenv.Slow(t, "outlasts several margins")
+	testenv.SkipIfShort(t, "outlasts several margins")
 	run(t, func(s *scenario) {
 		net := s.newNetwork()
 		c := s.open("ttl=15", net.env...)
@@ -131,7 +131,7 @@ func TestRevocationOfStuckWorkEndsAfterTheMargin(t *testing.T) {
 }
 
 func TestRevocationSparesTheOtherLocksOfABlock(t *testing.T) {
-	testenv.Slow(t, "outlasts a margin")
+	testenv.SkipIfShort(t, "outlasts a margin")
 	run(t, func(s *scenario) {
 		holder := s.open("ttl=10").Hold("lock /a /b")
 		s.revoke("/a", holder)
@@ -143,7 +143,7 @@ func TestRevocationSparesTheOtherLocksOfABlock(t *testing.T) {
 }
 
 func TestBlockedEventLoopDoesNotDelayRevocation(t *testing.T) {
-	testenv.Slow(t, "outlasts a margin")
+	testenv.SkipIfShort(t, "outlasts a margin")
 	run(t, func(s *scenario) {
 		c := s.open("ttl=10")
 		holder := c.Hold("lock /a")
@@ -165,7 +165,7 @@ func TestLossIsReportedAfterCancellation(t *testing.T) {
 }
 
 func TestHoldLimitIsSignaledAMarginEarly(t *testing.T) {
-	testenv.Slow(t, "outlasts a hold limit")
+	testenv.SkipIfShort(t, "outlasts a hold limit")
 	run(t, func(s *scenario) {
 		c := s.open("")
 		extended := c.Hold("lock /extended hold=8")
@@ -183,7 +183,7 @@ func TestHoldLimitIsSignaledAMarginEarly(t *testing.T) {
 
 // A lost lock must stay lost, even if the session recovers and the application never calls release.
 func TestLossIsFinal(t *testing.T) {
-	testenv.Slow(t, "needs an outage")
+	testenv.SkipIfShort(t, "needs an outage")
 	run(t, func(s *scenario) {
 		net := s.newNetwork()
 		c := s.open("ttl=15", net.env...)
@@ -200,7 +200,7 @@ func TestLossIsFinal(t *testing.T) {
 }
 
 func TestPartitionedHolderStopsBeforeItsSuccessorStarts(t *testing.T) {
-	testenv.Slow(t, "outlasts a TTL")
+	testenv.SkipIfShort(t, "outlasts a TTL")
 	run(t, func(s *scenario) {
 		net := s.newNetwork()
 		holder := s.open("ttl=10 timeout=5", net.env...).Hold("lock /a")
@@ -215,7 +215,7 @@ func TestPartitionedHolderStopsBeforeItsSuccessorStarts(t *testing.T) {
 }
 
 func TestPausedProcessCostsOneTTL(t *testing.T) {
-	testenv.Slow(t, "outlasts a TTL")
+	testenv.SkipIfShort(t, "outlasts a TTL")
 	run(t, func(s *scenario) {
 		rival, c := s.open(""), s.open("ttl=8")
 		first, holder := rival.Hold("lock /hot"), c.Hold("acquire /a")

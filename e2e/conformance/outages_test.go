@@ -19,7 +19,7 @@ import (
 // The client is configured with only the node that fails. Holders must keep their locks, waiters must
 // keep their queue positions, and watches must not miss any events.
 func TestFailoverIsTransparent(t *testing.T) {
-	testenv.Slow(t, "outlasts an election and a TTL")
+	testenv.SkipIfShort(t, "outlasts an election and a TTL")
 	t.Parallel()
 	for name, signal := range map[string]syscall.Signal{"killed": syscall.SIGKILL, "frozen": syscall.SIGSTOP} {
 		t.Run(name, func(t *testing.T) {
@@ -44,7 +44,7 @@ func TestFailoverIsTransparent(t *testing.T) {
 }
 
 func TestQuorumLoss(t *testing.T) {
-	testenv.Slow(t, "needs an outage")
+	testenv.SkipIfShort(t, "needs an outage")
 	runOn(t, 3, func(s *scenario) {
 		c := s.open("timeout=30")
 		kept, released, watch := c.Hold("lock /kept"), c.Hold("lock /released"), c.Start("watch /idle confirm")
@@ -73,7 +73,7 @@ func TestQuorumLoss(t *testing.T) {
 }
 
 func TestRestoreEndsAllSessions(t *testing.T) {
-	testenv.Slow(t, "restores a backup")
+	testenv.SkipIfShort(t, "restores a backup")
 	run(t, func(s *scenario) {
 		node, file := s.cluster.Nodes[0], s.TempDir()+"/backup"
 		saved := s.open("").Hold("lock /saved")

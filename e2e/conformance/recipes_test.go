@@ -38,9 +38,9 @@ func TestValuesAreFenced(t *testing.T) {
 func TestForbiddenValueIsAnError(t *testing.T) {
 	run(t, func(s *scenario) {
 		dir := s.TempDir()
-		harness.MustLockstepd(s.T, "certs", "client", "web", "--ca-dir", s.cluster.Layout().PKI(), "--dir", dir)
+		harness.MustLockstepd(s.T, "certs", "client", "web", "--ca-dir", s.cluster.Layout().CADir(), "--dir", dir)
 		s.set("/deploy", "closed")
-		s.cli("acl allow " + localcluster.Principal + " / admin")
+		s.cli("acl allow " + localcluster.ClientPrincipal + " / admin")
 		s.cli("acl allow web /deploy/web admin")
 		c := s.openCold("", "LOCKSTEP_CA="+dir+"/ca.pem", "LOCKSTEP_CERT="+dir+"/client.pem", "LOCKSTEP_KEY="+dir+"/client-key.pem")
 		require.Empty(s, c.Do("get /deploy/web"))
@@ -128,7 +128,7 @@ func TestScheduledJob(t *testing.T) {
 }
 
 func TestScheduledJobWaitsUntilTheNextScheduledTime(t *testing.T) {
-	testenv.Slow(t, "waits for the next minute")
+	testenv.SkipIfShort(t, "waits for the next minute")
 	run(t, func(s *scenario) {
 		n := s.newNetwork()
 		c, connected := s.open("timeout=2", n.env...), s.open("")
@@ -254,7 +254,7 @@ func TestRateLimitPeriodsAreIndependent(t *testing.T) {
 }
 
 func TestRateLimitWaitersAreServedInOrder(t *testing.T) {
-	testenv.Slow(t, "waits for a poll")
+	testenv.SkipIfShort(t, "waits for a poll")
 	run(t, func(s *scenario) {
 		c := s.open("timeout=4") // shorter than the pause between polls
 		c.Do("wait /a %s", hourly)
@@ -306,7 +306,7 @@ func TestCanceledRateLimitWaitIsWithdrawn(t *testing.T) {
 }
 
 func TestExcessRateLimitWaitersStayInTheClient(t *testing.T) {
-	testenv.Slow(t, "starts many calls")
+	testenv.SkipIfShort(t, "starts many calls")
 	run(t, func(s *scenario) {
 		c := s.open("")
 		c.Do("wait /a %s", hourly)

@@ -54,7 +54,7 @@ func TestWatchMissesNothingDuringWatchChurn(t *testing.T) {
 // Identical watches must share a subscription, because the quota is too low for one each. The test
 // includes a slow watch that overflows its buffer.
 func TestEqualWatchesShareASubscription(t *testing.T) {
-	testenv.Slow(t, "writes thousands of values")
+	testenv.SkipIfShort(t, "writes thousands of values")
 	run(t, func(s *scenario) {
 		const watches, writes = 30, 4600
 		s.cli("acl quota * --watches 12")

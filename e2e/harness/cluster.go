@@ -48,11 +48,11 @@ type Options struct {
 	// OwnHosts gives each node its own IP address, so that the relay or a firewall can partition it. It needs Linux.
 	OwnHosts bool
 	// Redis enables the Redis listener, with and without TLS. Unauthenticated clients act as
-	// localcluster.Principal.
+	// localcluster.ClientPrincipal.
 	Redis bool
 	// Serve lists extra command-line arguments for each node.
 	Serve []string
-	// Name is the cluster name (see localcluster.Layout). If Beside is set, both clusters share a CA.
+	// Name is the cluster name (see localcluster.DirLayout). If Beside is set, both clusters share a CA.
 	Name   string
 	Beside *Cluster
 	// Before, if not nil, is called before the nodes start.
@@ -97,7 +97,7 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 	plan, err := c.prepare(t)
 	require.NoError(t, err)
 	if o.Redis {
-		require.NoError(t, c.Layout().PickRedis(plan, netip.MustParseAddrPort("127.0.0.1:0")))
+		require.NoError(t, c.Layout().AssignRedisAddresses(plan, netip.MustParseAddrPort("127.0.0.1:0")))
 	}
 	if o.Relayed {
 		c.Relay = relay.New(relay.LinkQuality{}, rand.New(rand.NewPCG(1, 0)))
@@ -105,7 +105,7 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 		c.Relay.RegisterProcess("anybody", netip.MustParseAddr("127.0.0.1"))
 	}
 	for i, m := range plan.Members {
-		n := &Node{Name: m.Node, Address: m.Address, Admin: m.Admin, Redis: m.Redis, args: c.Layout().Serve(m.Node)}
+		n := &Node{Name: m.Node, Address: m.Address, Admin: m.Admin, Redis: m.Redis, args: c.Layout().ServeArgs(m.Node)}
 		if o.Relayed {
 			n.Listen = FreeAddress(t)
 			if o.OwnHosts {
@@ -121,7 +121,7 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 			n.args = append(n.args, "--listen", n.Listen, "--advertise", m.Address)
 		}
 		if o.Redis {
-			n.args = append(n.args, localcluster.RedisFlags(n.Redis, localcluster.Principal)...)
+			n.args = append(n.args, localcluster.RedisFlags(n.Redis, localcluster.ClientPrincipal)...)
 		}
 		n.args = append(n.args, o.Serve...)
 		c.Nodes = append(c.Nodes, n)
@@ -145,7 +145,7 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 }
 
 // prepare writes the cluster's files.
-func (c *Cluster) prepare(t testing.TB) (*localcluster.Plan, error) {
+func (c *Cluster) prepare(t testing.TB) (*localcluster.Topology, error) {
 	t.Helper()
 	if !c.options.OwnHosts || c.options.Relayed {
 		return c.Layout().Prepare(c.options.Nodes, Ports())
@@ -154,40 +154,42 @@ func (c *Cluster) prepare(t testing.TB) (*localcluster.Plan, error) {
 	for i, m := range plan.Members {
 		plan.Members[i].Address = fmt.Sprintf("127.0.0.%d:%d", 2+i, netip.MustParseAddrPort(m.Address).Port())
 	}
-	return plan, c.Layout().Write(plan)
+	return plan, c.Layout().WriteFiles(plan)
 }
 
 // Prepare writes the cluster files to dir without starting any nodes.
-func Prepare(t testing.TB, dir string, nodes int) (localcluster.Layout, *localcluster.Plan) {
+func Prepare(t testing.TB, dir string, nodes int) (localcluster.DirLayout, *localcluster.Topology) {
 	t.Helper()
-	layout := localcluster.Layout{Root: dir}
+	layout := localcluster.DirLayout{RootDir: dir}
 	plan, err := layout.Prepare(nodes, Ports())
 	require.NoError(t, err)
 	return layout, plan
 }
 
 // Layout returns the cluster's file layout.
-func (c *Cluster) Layout() localcluster.Layout {
-	layout := localcluster.Layout{Root: c.Data, Name: c.options.Name, SmallTokens: true}
+func (c *Cluster) Layout() localcluster.DirLayout {
+	layout := localcluster.DirLayout{RootDir: c.Data, ClusterName: c.options.Name, StartTokensAtOne: true}
 	if c.options.Beside != nil {
-		layout.CA = c.options.Beside.Layout().PKI()
+		layout.SharedCADir = c.options.Beside.Layout().CADir()
 	}
 	return layout
 }
 
 // Credentials returns the client credentials for the cluster.
-func (c *Cluster) Credentials() (*certs.Credentials, error) { return c.Layout().Credentials() }
+func (c *Cluster) Credentials() (*certs.Credentials, error) {
+	return c.Layout().LoadClientCredentials()
+}
 
 // Spare creates a node with no initial member list, without starting it.
 func (c *Cluster) Spare(t testing.TB) *Node {
 	t.Helper()
 	n := &Node{Name: fmt.Sprintf("%s%d", cmp.Or(c.options.Name, "n"), len(c.Nodes)+1), Address: FreeAddress(t)}
-	n.args = c.Layout().Serve(n.Name, c.options.Serve...)
+	n.args = c.Layout().ServeArgs(n.Name, c.options.Serve...)
 	p := Start(t, Command{Path: Binary(t, "lockstepd"), Args: []string{
-		"certs", "node", n.Name, "--ca-dir", c.Layout().PKI(), "--dir", c.Layout().NodeDir(n.Name), "--host", "127.0.0.1",
+		"certs", "node", n.Name, "--ca-dir", c.Layout().CADir(), "--dir", c.Layout().NodeDir(n.Name), "--host", "127.0.0.1",
 	}})
 	require.Zero(t, p.Wait(t), p.Output())
-	require.NoError(t, os.WriteFile(c.Layout().Config(n.Name), fmt.Appendf(nil,
+	require.NoError(t, os.WriteFile(c.Layout().NodeConfigPath(n.Name), fmt.Appendf(nil,
 		"node: %s\ncluster: %s\nlisten: %s\ndata: data\noperators: [\"*\"]\ntls:\n  ca: ca.pem\n"+
 			"  certificate: node.pem\n  key: node-key.pem\nadmin:\n  listen: \"\"\n",
 		n.Name, c.status.Home().Name(), n.Address), 0o600))
@@ -199,7 +201,7 @@ func (c *Cluster) Spare(t testing.TB) *Node {
 func (c *Cluster) Wipe(t testing.TB, n *Node) {
 	t.Helper()
 	require.True(t, n.Process.Ended())
-	require.NoError(t, os.RemoveAll(c.Layout().Data(n.Name)))
+	require.NoError(t, os.RemoveAll(c.Layout().NodeDataDir(n.Name)))
 }
 
 // portRanges counts calls to Ports.
@@ -208,18 +210,18 @@ var portRanges atomic.Int64
 // Ports returns a fresh range to search for free ports. Ranges are not shared, because a port may look
 // free while its server is down. They lie below the ephemeral range to avoid collisions with clients,
 // and each process starts at a different offset.
-func Ports() localcluster.Ports {
+func Ports() localcluster.BasePorts {
 	const first, size, ranges, spread = 10_000, 20, 1_000, 383
 	begin := first + size*((spread*os.Getpid()+int(portRanges.Add(1)))%ranges)
-	return localcluster.Ports{Listen: begin, Admin: begin + size/2}
+	return localcluster.BasePorts{ListenPort: begin, AdminPort: begin + size/2}
 }
 
 // FreeAddress returns a new loopback address whose port is currently free for UDP and TCP.
 func FreeAddress(t testing.TB) string {
 	t.Helper()
 	for range 100 {
-		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(Ports().Listen))
-		if localcluster.Free(address) {
+		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(Ports().ListenPort))
+		if localcluster.IsAddressFree(address) {
 			return address
 		}
 	}

@@ -45,7 +45,7 @@ func (c *Cluster) Must(t testing.TB, args ...string) string {
 // Restore restores a backup into a stopped node's data directory, and returns the command's output.
 func (c *Cluster) Restore(t testing.TB, node, file string, flags ...string) string {
 	t.Helper()
-	args := []string{"backup", "restore", file, "--config", c.Layout().Config(node), "--old-cluster-stopped"}
+	args := []string{"backup", "restore", file, "--config", c.Layout().NodeConfigPath(node), "--old-cluster-stopped"}
 	return MustLockstepd(t, append(args, flags...)...)
 }
 

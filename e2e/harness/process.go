@@ -35,7 +35,7 @@ type Command = localcluster.Command
 func Start(t testing.TB, c Command) *Process {
 	t.Helper()
 	p := &Process{name: c.Path}
-	c.Line = func(line []byte) {
+	c.OnLine = func(line []byte) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.lines = append(p.lines, strings.TrimRight(string(line), "\n"))
@@ -61,13 +61,13 @@ func (p *Process) Kill(t testing.TB) {
 }
 
 // Send writes a line to the process's standard input.
-func (p *Process) Send(line string) { p.process.Send([]byte(line + "\n")) }
+func (p *Process) Send(line string) { p.process.WriteStdin([]byte(line + "\n")) }
 
 // Wait waits for the process to exit and returns its exit code.
 func (p *Process) Wait(t testing.TB) int {
 	t.Helper()
 	p.until(t, time.Minute, "ended", p.Ended)
-	return p.process.Code()
+	return p.process.ExitCode()
 }
 
 // Line waits for a line that begins with the prefix and returns the rest of it.
@@ -113,7 +113,7 @@ func (p *Process) Pid() int { return p.process.Pid() }
 // Ended reports whether the process has exited.
 func (p *Process) Ended() bool {
 	select {
-	case <-p.process.Ended():
+	case <-p.process.Exited():
 		return true
 	default:
 		return false

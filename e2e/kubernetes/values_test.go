@@ -16,7 +16,7 @@ import (
 )
 
 func TestValues(t *testing.T) {
-	helm := testenv.Binary(t, "helm")
+	helm := testenv.FindBinaryOrSkip(t, "helm")
 	const ingress = "ingress.enabled=true,ingress.host=locks.example.com"
 	const antiAffinity = "affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution"
 	const rule = "permissions.rules[0].principal=a,permissions.rules[0].path=/,permissions.rules[0].permissions="

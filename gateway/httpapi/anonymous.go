@@ -9,42 +9,42 @@ import (
 	"lockstep/transport/certs"
 )
 
-// anonymousCredit is the number of bytes that an unauthenticated client may send per unit of authn.ResponseCost.
-const anonymousCredit = 2 << 10
+// anonymousBytesPerCost is the number of bytes that an unauthenticated client may send per unit of authn.ResponseCost.
+const anonymousBytesPerCost = 2 << 10
 
 // respondAnonymous responds to an unauthenticated request. It keeps the connection open when possible,
 // because a reconnecting proxy would use up handshake capacity that its other users need.
 func respondAnonymous(w http.ResponseWriter, r *http.Request, cost authn.ResponseCost, write func(withinBudget bool)) {
-	cc := connOf(r)
+	cc := connFromRequest(r)
 	respondUncharged(w, r, func() {
-		reusable := cc.reusableAfter(r)
+		reusable := cc.isReusableAfterAnonymous(r)
 		if !reusable {
 			cost = max(cost, authn.CostReconnect)
 		}
 		if r.ProtoMajor == 1 { // charge for large headers now, or the proxy's previous user would be charged
-			cost = max(cost, authn.ResponseCost(cc.spent.Load()/anonymousCredit)+1)
+			cost = max(cost, authn.ResponseCost(cc.unbilledInputCost.Load()/anonymousBytesPerCost)+1)
 		}
 		withinBudget := cc.Throttle(r.Context(), cost)
 		if withinBudget && reusable {
-			cc.spent.Add(-min(max(cc.spent.Load(), 0), int64(cost)*anonymousCredit))
+			cc.unbilledInputCost.Add(-min(max(cc.unbilledInputCost.Load(), 0), int64(cost)*anonymousBytesPerCost))
 		} else {
-			cc.closeOrCharge(w, r)
+			cc.closeOrPenalize(w, r)
 		}
 		write(withinBudget)
 	})
 }
 
-// reusableAfter reports whether the connection can serve another user after an anonymous request. It returns
+// isReusableAfterAnonymous reports whether the connection can serve another user after an anonymous request. It returns
 // false if the connection is close to a limit for unauthenticated clients or its certificate was rejected.
-func (cc *clientConn) reusableAfter(r *http.Request) bool {
-	if r.ProtoMajor == 1 && (r.Close || r.ContentLength < 0 || r.ContentLength > anonymousCredit) {
+func (cc *clientConn) isReusableAfterAnonymous(r *http.Request) bool {
+	if r.ProtoMajor == 1 && (r.Close || r.ContentLength < 0 || r.ContentLength > anonymousBytesPerCost) {
 		return false // net/http would have to read the body
 	}
-	if cc.inUse() {
+	if cc.hasActiveCaller() {
 		return true
 	}
 	_, err := cc.CertificatePeer()
-	return errors.Is(err, certs.ErrNoCertificate) && cc.spent.Load() < allowance/4 && cc.clock.Since(cc.opened) < authn.AuthTimeout/2
+	return errors.Is(err, certs.ErrNoCertificate) && cc.unbilledInputCost.Load() < maxUnbilledInput/4 && cc.clock.Since(cc.openedAt) < authn.AuthTimeout/2
 }
 
 func rejectAnonymous(w http.ResponseWriter, r *http.Request, err error) {

@@ -10,12 +10,12 @@ import (
 
 func TestPingReturnsPayloadWithoutQuorum(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		a := b.user("a", b.AwaitLeader())
+		a := b.newClient("a", b.AwaitLeader())
 		for _, node := range b.Followers() {
 			b.Crash(node)
 		}
 		began, payload := clock.Now(), strings.Repeat("A", 3000)
-		require.Equal(t, payload, a.want("200", "Cluster/Ping", `{"payload":%q}`, payload).field("payload"))
+		require.Equal(t, payload, a.mustPost("200", "Cluster/Ping", `{"payload":%q}`, payload).jsonField("payload"))
 		require.Zero(t, clock.Since(began))
 	})
 }
@@ -26,11 +26,11 @@ func TestMembershipChangeWithStaleVersionIsRejected(t *testing.T) {
 			add    = `{"change":"CHANGE_ADD_REPLICA","node":"n4","address":"n4:1"}`
 			remove = `{"change":"CHANGE_REMOVE","node":"n4","version":{"index":%s}}`
 		)
-		root := b.user("root", b.Followers()[0])
-		index := root.want("200", "Cluster/ChangeMember", add).field("memberList", "version", "index")
-		root.want("200", "Cluster/ChangeMember", remove, index)
-		root.want("200", "Cluster/ChangeMember", add)
-		root.want("400 membership_changed", "Cluster/ChangeMember", remove, index)
+		root := b.newClient("root", b.Followers()[0])
+		index := root.mustPost("200", "Cluster/ChangeMember", add).jsonField("memberList", "version", "index")
+		root.mustPost("200", "Cluster/ChangeMember", remove, index)
+		root.mustPost("200", "Cluster/ChangeMember", add)
+		root.mustPost("400 membership_changed", "Cluster/ChangeMember", remove, index)
 	})
 }
 
@@ -39,7 +39,7 @@ func TestGatewayRetryDoesNotRepeatMembershipChange(t *testing.T) {
 		leader, relay := b.Node(b.AwaitLeader()), b.Followers()[0]
 		require.NoError(t, leader.AddReplica(t.Context(), "n4", "n4:1"))
 		b.Net().SetLatency(b.AwaitLeader(), relay, 100*time.Millisecond)
-		response := b.user("root", relay).begin("Cluster/ChangeMember", `{"change":"CHANGE_REMOVE","node":"n4"}`)
+		response := b.newClient("root", relay).postAsync("Cluster/ChangeMember", `{"change":"CHANGE_REMOVE","node":"n4"}`)
 		b.Await("the removal", func() bool { return len(leader.Members()) == 3 })
 		b.Net().CutConnections(b.AwaitLeader(), relay)
 		require.NoError(t, leader.AddReplica(t.Context(), "n4", "n4:1"))

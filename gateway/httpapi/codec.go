@@ -17,36 +17,37 @@ import (
 	"lockstep/transport"
 )
 
-// input is a raw request body. Handlers decode it themselves so that decoding errors carry a
+// rawRequest is a raw request body. Handlers decode it themselves so that decoding errors carry a
 // Lockstep-Reason header like all other errors.
-type input struct {
-	data []byte
-	json bool
+type rawRequest struct {
+	data   []byte
+	isJSON bool
 }
 
-// output is a response that is not encoded yet.
-type output struct{ proto.Message }
+// responseMessage is a response that is not encoded yet.
+type responseMessage struct{ proto.Message }
 
-// codec is a connect.Codec for input and output. Its value is the name of the encoding.
-type codec string
+// connectCodec is a connect.Codec for rawRequest and responseMessage. Its value is the name of the
+// encoding.
+type connectCodec string
 
-var _ connect.Codec = codec("")
+var _ connect.Codec = connectCodec("")
 
-func (c codec) Name() string { return string(c) }
+func (c connectCodec) Name() string { return string(c) }
 
-func (c codec) Unmarshal(data []byte, into any) error {
-	*into.(*input) = input{bytes.Clone(data), c != "proto"}
+func (c connectCodec) Unmarshal(data []byte, into any) error {
+	*into.(*rawRequest) = rawRequest{bytes.Clone(data), c != "proto"}
 	return nil
 }
 
-func (c codec) Marshal(from any) ([]byte, error) { return c.MarshalAppend(nil, from) }
+func (c connectCodec) Marshal(from any) ([]byte, error) { return c.MarshalAppend(nil, from) }
 
-// MarshalAppend appends the encoding of from, which must be an *output or a gRPC status, to dst.
-func (c codec) MarshalAppend(dst []byte, from any) ([]byte, error) {
+// MarshalAppend appends the encoding of from, which must be a *responseMessage or a gRPC status, to dst.
+func (c connectCodec) MarshalAppend(dst []byte, from any) ([]byte, error) {
 	if c == "proto" {
 		return proto.MarshalOptions{}.MarshalAppend(dst, from.(proto.Message))
 	}
-	return appendJSON(dst, from.(*output).Message)
+	return appendJSON(dst, from.(*responseMessage).Message)
 }
 
 // appendJSON writes compact JSON. protojson inserts spaces that vary from build to build, which would break shell scripts.
@@ -58,36 +59,36 @@ func appendJSON(dst []byte, m proto.Message) ([]byte, error) {
 }
 
 const (
-	// bytesPerValue limits the decoded size of a body. A method accepts at most maxBytes/bytesPerValue
+	// minBytesPerValue limits the decoded size of a body. A method accepts at most maxBodyBytes/minBytesPerValue
 	// fields and list elements.
-	bytesPerValue = 12
-	// freeValues is the number of fields and list elements that a request can contain at no extra cost.
-	// Larger requests are charged costPerValue of CPU time per value.
-	freeValues   = 128
-	costPerValue = 2 * time.Microsecond
-	// costPerDescription is the fixed CPU cost per write of an OpenAPI or reflection response.
-	costPerDescription = 200 * time.Microsecond
+	minBytesPerValue = 12
+	// maxUnchargedValues is the number of fields and list elements that a request can contain at no extra cost.
+	// Larger requests are charged cpuCostPerValue of CPU time per value.
+	maxUnchargedValues = 128
+	cpuCostPerValue    = 2 * time.Microsecond
+	// cpuCostPerSchemaWrite is the fixed CPU cost per write of an OpenAPI or reflection response.
+	cpuCostPerSchemaWrite = 200 * time.Microsecond
 )
 
-// decode decodes a request, enforcing the value limit derived from maxBytes.
-func (c *call) decode(in *input, m proto.Message, maxBytes int64) error {
-	values := in.values(m)
-	if most := int(maxBytes / bytesPerValue); values > most {
-		return failure(connect.CodeResourceExhausted, "too_large", "request body has too many fields and list elements (maximum %d)", most)
+// decodeRequest decodes a request, enforcing the value limit derived from maxBodyBytes.
+func (c *apiCall) decodeRequest(in *rawRequest, m proto.Message, maxBytes int64) error {
+	values := in.countValues(m)
+	if maxValues := int(maxBytes / minBytesPerValue); values > maxValues {
+		return connectErrorf(connect.CodeResourceExhausted, "too_large", "request body has too many fields and list elements (maximum %d)", maxValues)
 	}
-	if values <= freeValues {
+	if values <= maxUnchargedValues {
 		return in.decode(m)
 	}
 	var malformed error
-	if err := c.work(time.Duration(values)*costPerValue, func() { malformed = in.decode(m) }); err != nil {
+	if err := c.runThrottled(time.Duration(values)*cpuCostPerValue, func() { malformed = in.decode(m) }); err != nil {
 		return err
 	}
 	return malformed
 }
 
-// values returns an upper bound on the number of fields and list elements in the request.
-func (in *input) values(m proto.Message) (n int) {
-	if !in.json {
+// countValues returns an upper bound on the number of fields and list elements in the request.
+func (in *rawRequest) countValues(m proto.Message) (n int) {
+	if !in.isJSON {
 		return transport.CountValues(in.data, m.ProtoReflect().Descriptor())
 	}
 	quoted := false
@@ -106,16 +107,16 @@ func (in *input) values(m proto.Message) (n int) {
 
 // decode unmarshals the body into m. It rejects unknown fields so that a misspelled condition is not
 // silently ignored.
-func (in *input) decode(m proto.Message) (err error) {
+func (in *rawRequest) decode(m proto.Message) (err error) {
 	if len(in.data) == 0 {
 		return nil
 	}
-	if in.json {
+	if in.isJSON {
 		err = protojson.Unmarshal(in.data, m)
 	} else {
 		err = transport.DecodeMessage(in.data, m)
-		if err == nil && hasUnknown(m) {
-			return invalid("request contains an unknown field: the client may be newer than this node")
+		if err == nil && hasUnknownFields(m) {
+			return invalidf("request contains an unknown field: the client may be newer than this node")
 		}
 	}
 	if err == nil {
@@ -126,16 +127,16 @@ func (in *input) decode(m proto.Message) (err error) {
 	for i := range names {
 		names[i] = fields.Get(i).JSONName()
 		if enum := fields.Get(i).Enum(); enum != nil && strings.Contains(err.Error(), "enum") {
-			names[i] += fmt.Sprint(": ", valuesOf(enum)[1:])
+			names[i] += fmt.Sprint(": ", enumValueNames(enum)[1:])
 		}
 	}
-	return invalid("malformed request body: %.200s; valid fields are {%s}",
+	return invalidf("malformed request body: %.200s; valid fields are {%s}",
 		strings.TrimSpace(strings.TrimPrefix(err.Error(), "proto:")), strings.Join(names, ", "))
 }
 
-func hasUnknown(m proto.Message) (has bool) {
-	_ = protorange.Range(m.ProtoReflect(), func(at protopath.Values) error {
-		has = has || at.Index(-1).Step.Kind() == protopath.UnknownAccessStep
+func hasUnknownFields(m proto.Message) (has bool) {
+	_ = protorange.Range(m.ProtoReflect(), func(path protopath.Values) error {
+		has = has || path.Index(-1).Step.Kind() == protopath.UnknownAccessStep
 		return nil
 	})
 	return has

@@ -16,42 +16,42 @@ import (
 )
 
 const (
-	// minCompressed is the minimum response size for gzip compression. Smaller responses fit in a few
+	// minCompressBytes is the minimum response size for gzip compression. Smaller responses fit in a few
 	// packets anyway.
-	minCompressed = 4 << 10
-	// jsonFactor estimates how many times larger JSON is than protobuf.
-	jsonFactor = 5
+	minCompressBytes = 4 << 10
+	// jsonSizeFactor estimates how many times larger JSON is than protobuf.
+	jsonSizeFactor = 5
 )
 
-// compression enables gzip for large responses. Compressed requests are still rejected.
-func compression() connect.HandlerOption {
+// withGzipResponses enables gzip for large responses. Compressed requests are still rejected.
+func withGzipResponses() connect.HandlerOption {
 	compressor := func() connect.Compressor {
 		w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
 		return w
 	}
-	return connect.WithHandlerOptions(connect.WithCompressMinBytes(minCompressed),
-		connect.WithCompression("gzip", func() connect.Decompressor { return noDecompressor{} }, compressor))
+	return connect.WithHandlerOptions(connect.WithCompressMinBytes(minCompressBytes),
+		connect.WithCompression("gzip", func() connect.Decompressor { return rejectingDecompressor{} }, compressor))
 }
 
-var errCompressed = errors.New("compressed requests are not supported: send the body uncompressed")
+var errCompressedRequest = errors.New("compressed requests are not supported: send the body uncompressed")
 
-type noDecompressor struct{}
+type rejectingDecompressor struct{}
 
-func (noDecompressor) Reset(io.Reader) error    { return errCompressed }
-func (noDecompressor) Read([]byte) (int, error) { return 0, errCompressed }
-func (noDecompressor) Close() error             { return nil }
+func (rejectingDecompressor) Reset(io.Reader) error    { return errCompressedRequest }
+func (rejectingDecompressor) Read([]byte) (int, error) { return 0, errCompressedRequest }
+func (rejectingDecompressor) Close() error             { return nil }
 
-// output wraps a response for the connect package. The writer only sees compressed bytes and would
+// wrapResponse wraps a response for the connect package. The writer only sees compressed bytes and would
 // undercharge, so the cost of encoding a compressed response is charged here.
-func (c *call) output(m proto.Message) *output {
-	if _, backup := m.(*lockstepv1.BackupFrame); !backup && mayCompress(c.header) {
-		c.charged.ChargeEncoding(jsonFactor * proto.Size(m))
+func (c *apiCall) wrapResponse(m proto.Message) *responseMessage {
+	if _, backup := m.(*lockstepv1.BackupFrame); !backup && mayCompressResponse(c.header) {
+		c.billedCaller.ChargeEncoding(jsonSizeFactor * proto.Size(m))
 	}
-	return &output{m}
+	return &responseMessage{m}
 }
 
-// mayCompress reports whether the request headers allow a gzip response in HTTP, Connect or gRPC.
-func mayCompress(h http.Header) bool {
+// mayCompressResponse reports whether the request headers allow a gzip response in HTTP, Connect or gRPC.
+func mayCompressResponse(h http.Header) bool {
 	for _, name := range [...]string{
 		"Accept-Encoding", "Connect-Accept-Encoding", "Connect-Content-Encoding", "Grpc-Accept-Encoding", "Grpc-Encoding",
 	} {
@@ -68,7 +68,7 @@ func acceptsGzip(r *http.Request) bool {
 	return slices.Contains(strings.Split(strings.ReplaceAll(r.Header.Get("Accept-Encoding"), " ", ""), ","), "gzip")
 }
 
-func gzipped(data []byte) []byte {
+func gzipBytes(data []byte) []byte {
 	var out bytes.Buffer
 	w := gzip.NewWriter(&out)
 	_, _ = w.Write(data) // a Buffer never fails

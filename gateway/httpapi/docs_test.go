@@ -87,15 +87,15 @@ func TestReferenceDocs(t *testing.T) {
 		// The server's writer may override the status that connect chose.
 		sent := httptest.NewRecorder()
 		maps.Copy(sent.Header(), response.Header())
-		(&writer{ResponseWriter: sent}).WriteHeader(response.Code)
+		(&meteredWriter{ResponseWriter: sent}).WriteHeader(response.Code)
 		reason, code := response.Header().Get(headerReason), connect.CodeOf(toConnectError(err))
-		byReason[reason] = []string{docgen.Code(reason), strconv.Itoa(sent.Code), docgen.Code(code.String()), reasonDocs[reason]}
+		byReason[reason] = []string{docgen.CodeSpans(reason), strconv.Itoa(sent.Code), docgen.CodeSpans(code.String()), reasonDocs[reason]}
 	}
 	for number := range lockstepv1.Reason_name {
 		add(&serve.RejectionError{Rejection: &lockstepv1.Rejection{Reason: lockstepv1.Reason(number)}})
 	}
 	for number := range lockstepv1.Code_name {
-		add(problem(lockstepv1.Code(number), ""))
+		add(newProblem(lockstepv1.Code(number), ""))
 	}
 	delete(byReason, "unspecified")
 
@@ -105,5 +105,5 @@ func TestReferenceDocs(t *testing.T) {
 	for _, reason := range reasons {
 		rows = append(rows, byReason[reason])
 	}
-	docgen.Sync(t, "../../docs/reference/errors.md", "reasons", docgen.Table(rows))
+	docgen.SyncSection(t, "../../docs/reference/errors.md", "reasons", docgen.MarkdownTable(rows))
 }

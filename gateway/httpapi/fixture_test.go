@@ -24,7 +24,7 @@ import (
 	"lockstep/transport/certs"
 )
 
-const friend = "https://tools.example.com"
+const allowedOrigin = "https://tools.example.com"
 
 // clock uses simulated time inside testing/synctest.
 var clock = clockwork.NewRealClock()
@@ -50,7 +50,7 @@ func withFixture(t *testing.T, f func(t *testing.T, b *fixture)) {
 			clock.Sleep(time.Minute)
 		}()
 		for _, name := range b.Names() {
-			b.serve(name)
+			b.startServer(name)
 		}
 		b.AwaitLeader()
 		clock.Sleep(2 * time.Second)
@@ -58,8 +58,8 @@ func withFixture(t *testing.T, f func(t *testing.T, b *fixture)) {
 	})
 }
 
-func (b *fixture) serve(node string) {
-	b.servers[node] = New(Config{Origins: []string{friend}}, b.Node(node), clock, slog.New(slog.NewTextHandler(b, nil)))
+func (b *fixture) startServer(node string) {
+	b.servers[node] = New(Config{Origins: []string{allowedOrigin}}, b.Node(node), clock, slog.New(slog.NewTextHandler(b, nil)))
 }
 
 // Write captures the Server's error logs.
@@ -68,142 +68,142 @@ func (b *fixture) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func (b *fixture) crash(node string) {
+func (b *fixture) crashNode(node string) {
 	b.servers[node].Close()
 	b.Crash(node)
 }
 
-// pipe is a connection with an optional client certificate.
-type pipe struct {
+// pipeConn is a connection with an optional client certificate.
+type pipeConn struct {
 	net.Conn
 	principal string
 }
 
-func (p pipe) CertificatePeer() (transport.Peer, error) {
+func (p pipeConn) CertificatePeer() (transport.Peer, error) {
 	if p.principal == "" {
 		return transport.Peer{}, certs.ErrNoCertificate
 	}
 	return transport.Peer{Principal: p.principal, Address: "door:1"}, nil
 }
 
-func (pipe) MarkAuthenticated()    {}
-func (pipe) ReportRejection(error) {}
+func (pipeConn) MarkAuthenticated()    {}
+func (pipeConn) ReportRejection(error) {}
 
-func (pipe) Throttle(context.Context, authn.ResponseCost) bool { return true }
+func (pipeConn) Throttle(context.Context, authn.ResponseCost) bool { return true }
 
-func dial(s *Server, principal string) net.Conn {
-	near, far := net.Pipe()
-	s.Serve(pipe{far, principal})
-	return near
+func dialServer(s *Server, principal string) net.Conn {
+	clientSide, serverSide := net.Pipe()
+	s.Serve(pipeConn{serverSide, principal})
+	return clientSide
 }
 
-// user sends requests to one node as a given principal.
-type user struct {
+// testClient sends requests to one node as a given principal.
+type testClient struct {
 	*http.Client
 	t      *testing.T
 	header http.Header
 }
 
-func (b *fixture) user(principal, node string) user {
+func (b *fixture) newClient(principal, node string) testClient {
 	s := b.servers[node]
-	return user{t: b.t, header: http.Header{}, Client: &http.Client{Transport: &http.Transport{
-		DialContext: func(context.Context, string, string) (net.Conn, error) { return dial(s, principal), nil },
+	return testClient{t: b.t, header: http.Header{}, Client: &http.Client{Transport: &http.Transport{
+		DialContext: func(context.Context, string, string) (net.Conn, error) { return dialServer(s, principal), nil },
 	}}}
 }
 
-func (u user) overHTTP2() user {
+func (u testClient) withHTTP2() testClient {
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
 	u.Transport.(*http.Transport).Protocols = protocols
 	return u
 }
 
-func (u user) with(name, value string) user {
+func (u testClient) withHeader(name, value string) testClient {
 	u.header = u.header.Clone()
 	u.header.Add(name, value)
 	return u
 }
 
-// leavingAfter returns a user that disconnects if it gets no response within d.
-func (u user) leavingAfter(d time.Duration) user {
+// withTimeout returns a client that disconnects if it gets no response within d.
+func (u testClient) withTimeout(d time.Duration) testClient {
 	u.Client = &http.Client{Transport: u.Transport, Timeout: d}
 	return u
 }
 
-// reply is an HTTP response. Its outcome is "200" on success, the status code and reason on failure,
+// testResponse is an HTTP response. Its outcome is "200" on success, the status code and reason on failure,
 // or "none" if no response arrived.
-type reply struct {
+type testResponse struct {
 	outcome, body string
 	header        http.Header
 }
 
-// field returns the body field at the given path as text.
-func (r reply) field(path ...any) string {
+// jsonField returns the body field at the given path as text.
+func (r testResponse) jsonField(path ...any) string {
 	var v any
 	decoder := json.NewDecoder(strings.NewReader(r.body))
 	decoder.UseNumber()
 	_ = decoder.Decode(&v)
 	for _, step := range path {
-		if list, is := v.([]any); is {
+		if list, ok := v.([]any); ok {
 			v = list[step.(int)]
-		} else if fields, is := v.(object); is {
+		} else if fields, ok := v.(jsonObject); ok {
 			v = fields[step.(string)]
 		}
 	}
 	return fmt.Sprint(v)
 }
 
-func (u user) send(verb, path string, body io.Reader) reply {
+func (u testClient) send(verb, path string, body io.Reader) testResponse {
 	request, err := http.NewRequestWithContext(u.t.Context(), verb, "http://node"+path, body)
 	if !assert.NoError(u.t, err) {
-		return reply{}
+		return testResponse{}
 	}
 	request.Header = u.header.Clone()
 	response, err := u.Do(request)
 	if err != nil {
-		return reply{outcome: "none", body: err.Error()}
+		return testResponse{outcome: "none", body: err.Error()}
 	}
 	defer response.Body.Close()
 	text, _ := io.ReadAll(response.Body)
-	return reply{strings.TrimSpace(fmt.Sprint(response.StatusCode, " ", response.Header.Get(headerReason))), string(text), response.Header}
+	return testResponse{strings.TrimSpace(fmt.Sprint(response.StatusCode, " ", response.Header.Get(headerReason))), string(text), response.Header}
 }
 
 // post calls a method such as "Lease/Acquire".
-func (u user) post(method, format string, args ...any) reply {
+func (u testClient) post(method, format string, args ...any) testResponse {
 	path := "/lockstep.v1." + strings.Replace(method, "/", "Service/", 1)
 	return u.send(http.MethodPost, path, strings.NewReader(fmt.Sprintf(format, args...)))
 }
 
-func (u user) want(outcome, method, format string, args ...any) reply {
+func (u testClient) mustPost(outcome, method, format string, args ...any) testResponse {
 	u.t.Helper()
 	r := u.post(method, format, args...)
 	require.Equal(u.t, outcome, r.outcome, r.body)
 	return r
 }
 
-// begin sends a request in the background and returns once the server has received it.
-func (u user) begin(method, format string, args ...any) <-chan reply {
-	done := make(chan reply, 1)
+// postAsync sends a request in the background and returns once the server has received it.
+func (u testClient) postAsync(method, format string, args ...any) <-chan testResponse {
+	done := make(chan testResponse, 1)
 	go func() { done <- u.post(method, format, args...) }()
 	clock.Sleep(100 * time.Millisecond)
 	return done
 }
 
-// open opens a session. It returns a user for that session, the session ID and a function that builds
-// the request header for a sequence number.
-func (u user) open() (_ user, id string, header func(sequence int) string) {
+// openSession returns a client for a new session, the session ID and a function that builds the request
+// header for a sequence number.
+func (u testClient) openSession() (_ testClient, id string, header func(sequence int) string) {
 	u.t.Helper()
-	r := u.want("200", "Session/OpenSession", `{"secret":%q,"ttlNs":10e9,"graceNs":1e9}`, rand.Text()[:24])
-	id = r.field("sessionOpened", "session")
-	return u.with(headerSession, r.header.Get(headerSession)), id, func(sequence int) string {
+	r := u.mustPost("200", "Session/OpenSession", `{"secret":%q,"ttlNs":10e9,"graceNs":1e9}`, rand.Text()[:24])
+	id = r.jsonField("sessionOpened", "session")
+	return u.withHeader(headerSession, r.header.Get(headerSession)), id, func(sequence int) string {
 		return fmt.Sprintf(`"header":{"session":%s,"sequence":%d}`, id, sequence)
 	}
 }
 
-// allow makes "root" the operator, and lets "a" and "b" acquire locks and write values under /open.
-func (b *fixture) allow(quotas string) {
-	root, _, header := b.user("root", b.AwaitLeader()).open()
-	root.want("200", "Cluster/SetACL", `{%s,"acl":{"quotas":[%s],"rules":[{"principal":"root","path":"/","permissions":16},
+// setUpACL makes "root" the operator, and lets "a" and "b" acquire locks and write values under /open.
+func (b *fixture) setUpACL(quotas string) {
+	root, _, header := b.newClient("root", b.AwaitLeader()).openSession()
+	root.mustPost("200", "Cluster/SetACL", `{%s,"acl":{"quotas":[%s],"rules":[{"principal":"root","path":"/","permissions":16},
 		{"principal":"a","path":"/open","permissions":6},{"principal":"b","path":"/open","permissions":6}]}}`, header(1), quotas)
 	clock.Sleep(time.Second)
 }

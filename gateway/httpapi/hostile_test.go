@@ -27,20 +27,20 @@ import (
 // its first request.
 func openHTTP2(t *testing.T, b *fixture, principal string) (net.Conn, *http2.Framer, http2.HeadersFrameParam) {
 	t.Helper()
-	conn := dial(b.servers["n1"], principal)
+	conn := dialServer(b.servers["n1"], principal)
 	go func() { _, _ = io.Copy(io.Discard, conn) }()
 	var block bytes.Buffer
 	for _, f := range [][2]string{{":method", "POST"}, {":scheme", "http"}, {":path", "/lockstep.v1.ClusterService/GetStatus"}} {
 		require.NoError(t, hpack.NewEncoder(&block).WriteField(hpack.HeaderField{Name: f[0], Value: f[1]}))
 	}
-	_, _ = io.WriteString(conn, preface)
+	_, _ = io.WriteString(conn, http2Preface)
 	out := http2.NewFramer(conn, nil)
 	require.NoError(t, out.WriteSettings())
 	return conn, out, http2.HeadersFrameParam{StreamID: 1, BlockFragment: block.Bytes(), EndStream: true, EndHeaders: true}
 }
 
 func TestNonRequestFramesAreLimited(t *testing.T) {
-	for principal, most := range map[string]float64{"": allowance, "a": 14 << 20} {
+	for principal, limit := range map[string]float64{"": maxUnbilledInput, "a": 14 << 20} {
 		withFixture(t, func(t *testing.T, b *fixture) {
 			conn, out, request := openHTTP2(t, b, principal)
 			defer conn.Close()
@@ -48,10 +48,10 @@ func TestNonRequestFramesAreLimited(t *testing.T) {
 			require.NoError(t, conn.SetWriteDeadline(clock.Now().Add(2*time.Second)))
 			spent := 0.0
 			for out.WriteRawFrame(0xee, 0, 0, nil) == nil {
-				spent += frameCost
-				require.Less(t, spent, most)
+				spent += inputCostPerFrame
+				require.Less(t, spent, limit)
 			}
-			require.Greater(t, spent, most/2)
+			require.Greater(t, spent, limit/2)
 		})
 	}
 }
@@ -65,11 +65,11 @@ func FuzzFrameCounter(f *testing.F) {
 			in.Next(int(header.Length))
 		}
 		var h2, h1 frameCounter
-		h1.count([]byte("PO"))
-		for part := range slices.Chunk(append([]byte(preface), data...), int(step)+1) {
-			frames, _ := h2.count(part)
+		h1.countFrames([]byte("PO"))
+		for part := range slices.Chunk(append([]byte(http2Preface), data...), int(step)+1) {
+			frames, _ := h2.countFrames(part)
 			got += frames
-			frames, _ = h1.count(part)
+			frames, _ = h1.countFrames(part)
 			require.Zero(t, frames)
 		}
 		require.Equal(t, want, got)
@@ -78,9 +78,9 @@ func FuzzFrameCounter(f *testing.F) {
 
 func TestPermissionsAreCheckedBeforeTheBodyIsRead(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.allow("")
+		b.setUpACL("")
 		for principal, method := range map[string]string{"a": "ClusterService/SetACL", "nobody": "LeaseService/Acquire"} {
-			conn := dial(b.servers["n1"], principal)
+			conn := dialServer(b.servers["n1"], principal)
 			fmt.Fprintf(conn, "POST /lockstep.v1.%s HTTP/1.1\r\nHost: n\r\nExpect: 100-continue\r\nContent-Length: 60000\r\n\r\n", method)
 			response, err := http.ReadResponse(bufio.NewReader(conn), nil)
 			require.NoError(t, err)
@@ -92,13 +92,13 @@ func TestPermissionsAreCheckedBeforeTheBodyIsRead(t *testing.T) {
 
 func TestDecodingIsBoundedAndCharged(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.allow("")
-		a := b.user("a", "n1")
-		a.want("429 too_large", "Lease/Acquire", `{"additionalLocks":[%s{}]}`, strings.Repeat("{},", 20_000))
-		a.want("200", "Lease/Acquire", `{"path":"/open/x","value":%q}`, strings.Repeat(`{",`, 1000))
+		b.setUpACL("")
+		a := b.newClient("a", "n1")
+		a.mustPost("429 too_large", "Lease/Acquire", `{"additionalLocks":[%s{}]}`, strings.Repeat("{},", 20_000))
+		a.mustPost("200", "Lease/Acquire", `{"path":"/open/x","value":%q}`, strings.Repeat(`{",`, 1000))
 		began := clock.Now()
 		for range 100 {
-			a.want("400 invalid", "Lease/Acquire", `{"additionalLocks":[%s]}`, strings.Repeat("{},", 1500))
+			a.mustPost("400 invalid", "Lease/Acquire", `{"additionalLocks":[%s]}`, strings.Repeat("{},", 1500))
 		}
 		require.Greater(t, clock.Since(began), time.Second)
 	})
@@ -106,43 +106,43 @@ func TestDecodingIsBoundedAndCharged(t *testing.T) {
 
 func TestPrincipalWithoutPermissionsCausesNoLogEntry(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		nobody := b.user("nobody", b.Followers()[0])
-		earlier := nobody.want("200", "Lease/Acquire", `{"path":"/x","untilReleased":true}`).field("secret")
-		b.allow("")
+		nobody := b.newClient("nobody", b.Followers()[0])
+		earlier := nobody.mustPost("200", "Lease/Acquire", `{"path":"/x","untilReleased":true}`).jsonField("secret")
+		b.setUpACL("")
 		clock.Sleep(time.Minute)
 		foreign := rand.Text()
-		b.user("a", "n1").want("404 lease_unknown", "Lease/Release", bySecret, foreign) // this leaves a receipt
+		b.newClient("a", "n1").mustPost("404 lease_unknown", "Lease/Release", secretBody, foreign) // this leaves a receipt
 		before := b.Node(b.AwaitLeader()).Stats().Raft.LastIndex
 		for _, method := range []string{"Acquire", "Extend", "Release"} {
-			nobody.want("403 forbidden", "Lease/"+method, `{"path":"/x","secret":%q}`, rand.Text())
-			nobody.want("403 forbidden", "Lease/"+method, `{"path":"/x","secret":%q}`, foreign)
+			nobody.mustPost("403 forbidden", "Lease/"+method, `{"path":"/x","secret":%q}`, rand.Text())
+			nobody.mustPost("403 forbidden", "Lease/"+method, `{"path":"/x","secret":%q}`, foreign)
 		}
-		nobody.state("403 forbidden", "LOCK", "one")
+		nobody.mustSendTerraform("403 forbidden", "LOCK", "one")
 		require.Equal(t, before, b.Node(b.AwaitLeader()).Stats().Raft.LastIndex)
-		nobody.want("200", "Lease/Release", bySecret, earlier)
+		nobody.mustPost("200", "Lease/Release", secretBody, earlier)
 	})
 }
 
 // A proxy multiplexes many clients over one connection.
-func TestRejectionsDoNotEndASharedConnection(t *testing.T) {
+func TestRejectionsKeepSharedConnectionOpen(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		good, dials := b.user("a", "n1").overHTTP2(), 0
+		good, dials := b.newClient("a", "n1").withHTTP2(), 0
 		good.Transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) {
 			dials++
-			return dial(b.servers["n1"], "a"), nil
+			return dialServer(b.servers["n1"], "a"), nil
 		}
 		for range 5 {
-			good.want("200", "Cluster/GetStatus", "{}")
+			good.mustPost("200", "Cluster/GetStatus", "{}")
 			synctest.Wait() // net/http uses a new connection before it puts it into its pool
-			good.with("Authorization", "Bearer wrong").want("401 unauthenticated", "Cluster/GetStatus", "{}")
+			good.withHeader("Authorization", "Bearer wrong").mustPost("401 unauthenticated", "Cluster/GetStatus", "{}")
 		}
 		require.Equal(t, 1, dials)
 	})
 }
 
-func TestAnonymousRequestsCostAProxyNoHandshakes(t *testing.T) {
+func TestAnonymousRequestsKeepProxyConnectionOpen(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		conn := dial(b.servers["n1"], "")
+		conn := dialServer(b.servers["n1"], "")
 		defer conn.Close()
 		in := bufio.NewReader(conn)
 		closes := func(header string) bool {
@@ -162,14 +162,14 @@ func TestAnonymousRequestsCostAProxyNoHandshakes(t *testing.T) {
 	})
 }
 
-func TestAnonymousHeadersAreNotChargedToAProxysUser(t *testing.T) {
+func TestAnonymousHeadersAreNotChargedToProxyPrincipal(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		good := b.user("a", "n1")
+		good := b.newClient("a", "n1")
 		good.Transport.(*http.Transport).MaxConnsPerHost = 1
-		good.want("200", "Cluster/GetStatus", "{}")
+		good.mustPost("200", "Cluster/GetStatus", "{}")
 		began := clock.Now()
 		for range 1000 {
-			good.with("Authorization", strings.Repeat("x", 15<<10)).want("401 unauthenticated", "Cluster/GetStatus", "{}")
+			good.withHeader("Authorization", strings.Repeat("x", 15<<10)).mustPost("401 unauthenticated", "Cluster/GetStatus", "{}")
 		}
 		require.Zero(t, clock.Since(began), "the principal's budget has paused the connection")
 	})
@@ -181,7 +181,7 @@ func TestNodeWithoutALeaderClosesTheConnection(t *testing.T) {
 		node := b.Followers()[0]
 		b.Isolate(node)
 		clock.Sleep(10 * time.Second)
-		conn := dial(b.servers[node], "a")
+		conn := dialServer(b.servers[node], "a")
 		defer conn.Close()
 		fmt.Fprint(conn, "POST /lockstep.v1.LeaseService/Acquire HTTP/1.1\r\nHost: n\r\nContent-Length: 13\r\n\r\n"+`{"path":"/x"}`)
 		response, err := http.ReadResponse(bufio.NewReader(conn), nil)
@@ -192,15 +192,15 @@ func TestNodeWithoutALeaderClosesTheConnection(t *testing.T) {
 }
 
 // Over-quota requests block in their handlers, even after the client resets them.
-func TestResetRequestsDoNotPileUp(t *testing.T) {
+func TestResetStreamsDoNotAccumulateGoroutines(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.allow(`{"principal":"a","requests":1}`)
+		b.setUpACL(`{"principal":"a","requests":1}`)
 		hog, err := b.Node("n1").Admit(transport.Peer{Principal: "a"})
 		require.NoError(t, err)
 		defer hog.Close()
 		reserved := 0
-		for hog.ReserveMemory(requestOverhead) == nil {
-			reserved += requestOverhead
+		for hog.ReserveMemory(requestOverheadBytes) == nil {
+			reserved += requestOverheadBytes
 		}
 		conn, out, request := openHTTP2(t, b, "a")
 		defer conn.Close()

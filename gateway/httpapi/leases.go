@@ -18,31 +18,31 @@ import (
 )
 
 const (
-	defaultTTL = 30 * time.Second
-	headerKey  = "Idempotency-Key"
-	// minKey is the minimum length of an idempotency key or adopter ID. Shorter values could collide.
-	minKey = 16
+	defaultLeaseTTL      = 30 * time.Second
+	headerIdempotencyKey = "Idempotency-Key"
+	// minIdempotencyKeyBytes is the minimum length of an idempotency key or adopter ID. Shorter values could collide.
+	minIdempotencyKeyBytes = 16
 	// quotaBackoff is how long a waiting lease pauses when its principal is over its request quota.
 	quotaBackoff = 250 * time.Millisecond
 )
 
-// acquire implements LeaseService.Acquire.
-func (c *call) acquire(ctx context.Context, m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.LeaseServiceAcquireResponse, error) {
-	request, err := c.leaseFor(m)
+// acquireLease implements LeaseService.Acquire.
+func (c *apiCall) acquireLease(ctx context.Context, m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.LeaseServiceAcquireResponse, error) {
+	request, err := c.buildLeaseRequest(m)
 	if err != nil {
 		return nil, err
 	}
 	generated := len(request.GetSecret()) == 0
 	if generated && m.GetPoll() {
-		return nil, invalid("poll requires a secret to identify the request: add `secret`")
+		return nil, invalidf("poll requires a secret to identify the request: add `secret`")
 	}
 	if generated {
 		request.Secret = []byte(rand.Text())
 	}
-	lease, waited, err := c.claim(ctx, request, m.GetPoll())
+	lease, waited, err := c.awaitLeaseGrant(ctx, request, m.GetPoll())
 	if err != nil {
 		if generated {
-			c.withdraw(ctx, request.GetSecret(), err)
+			c.releaseAbandonedLease(ctx, request.GetSecret(), err)
 		}
 		return nil, err
 	}
@@ -52,26 +52,26 @@ func (c *call) acquire(ctx context.Context, m *lockstepv1.LeaseServiceAcquireReq
 	g := lease.GetGrant()
 	return &lockstepv1.LeaseServiceAcquireResponse{
 		Secret: string(request.GetSecret()), Path: g.GetPath(), Token: g.GetToken(), Floor: new(g.GetFloor()),
-		ValidForMs: validFor(lease, waited), WaitedMs: milliseconds(waited), AdditionalGrants: additionalLocks(lease), Lease: lease.GetSession(),
+		ValidForMs: leaseValidityMs(lease, waited), WaitedMs: toMillis(waited), AdditionalGrants: additionalLocks(lease), Lease: lease.GetSession(),
 	}, nil
 }
 
-// leaseFor validates a request and fills in the defaults. The secret stays empty if the client sent neither a secret nor an
+// buildLeaseRequest validates a request and fills in the defaults. The secret stays empty if the client sent neither a secret nor an
 // idempotency key.
-func (c *call) leaseFor(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.AcquireLease, error) {
+func (c *apiCall) buildLeaseRequest(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.AcquireLease, error) {
 	key, keyErr := c.idempotencyKey()
 	hold, ttlErr := parseTTL(m.TtlMs)
 	switch err := cmp.Or(keyErr, ttlErr); {
 	case err != nil:
 		return nil, err
 	case m.GetUntilReleased() && hold != 0:
-		return nil, invalid("ttlMs and untilReleased are mutually exclusive")
+		return nil, invalidf("ttlMs and untilReleased are mutually exclusive")
 	case m.GetPermits() > 0 && m.GetTotalPermits() == 0:
-		return nil, invalid("permits requires the semaphore size: add `totalPermits`")
+		return nil, invalidf("permits requires the semaphore size: add `totalPermits`")
 	case m.GetWaitMs() < -1:
-		return nil, invalid("invalid waitMs %d: use -1 to wait indefinitely", m.GetWaitMs())
+		return nil, invalidf("invalid waitMs %d: use -1 to wait indefinitely", m.GetWaitMs())
 	case !m.GetUntilReleased():
-		hold = cmp.Or(hold, defaultTTL)
+		hold = cmp.Or(hold, defaultLeaseTTL)
 	}
 	request := &lockstepv1.AcquireLease{
 		Secret: []byte(m.GetSecret()), Label: m.GetLabel(), Host: m.GetHost(), Path: m.GetPath(),
@@ -83,33 +83,33 @@ func (c *call) leaseFor(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.A
 		request.Secret = hex.AppendEncode([]byte(serve.ScopedSecretPrefix), key)
 	}
 	if request.GetLabel() == "" { // setting a label hides the client's address from other principals
-		request.Label = c.label(cmp.Or(c.header.Get("User-Agent"), "HTTP"))
-		request.Host = cmp.Or(m.GetHost(), c.host())
+		request.Label = c.clientLabel(cmp.Or(c.header.Get("User-Agent"), "HTTP"))
+		request.Host = cmp.Or(m.GetHost(), c.clientHost())
 	}
-	request.Mode, request.Permits = modeOf(m.GetMode(), m.GetPermits(), m.GetTotalPermits())
+	request.Mode, request.Permits = defaultModeAndPermits(m.GetMode(), m.GetPermits(), m.GetTotalPermits())
 	for _, l := range request.GetAdditionalLocks() {
-		l.Mode, l.Permits = modeOf(l.GetMode(), l.GetPermits(), l.GetTotalPermits())
+		l.Mode, l.Permits = defaultModeAndPermits(l.GetMode(), l.GetPermits(), l.GetTotalPermits())
 	}
 	return request, nil
 }
 
-// label returns the client's display name, in the form "program at host".
-func (c *call) label(program string) string {
-	return truncate(program, engine.MaxLabelBytes/2) + " at " + c.host()
+// clientLabel returns the client's display name, in the form "program at host".
+func (c *apiCall) clientLabel(program string) string {
+	return truncateUTF8(program, engine.MaxLabelBytes/2) + " at " + c.clientHost()
 }
 
-// host returns the caller's address without the port.
-func (c *call) host() string {
-	return c.conn.address[:max(0, strings.LastIndexByte(c.conn.address, ':'))]
+func (c *apiCall) clientHost() string {
+	return c.conn.remoteAddr[:max(0, strings.LastIndexByte(c.conn.remoteAddr, ':'))]
 }
 
-func truncate(text string, maxBytes int) string {
+func truncateUTF8(text string, maxBytes int) string {
 	return strings.ToValidUTF8(text[:min(len(text), maxBytes)], "")
 }
 
-// modeOf fills in the default mode and number of permits. of is the semaphore's total, or 0 for a plain lock.
-func modeOf(mode lockstepv1.Mode, permits, of uint32) (lockstepv1.Mode, uint32) {
-	if of > 0 {
+// defaultModeAndPermits fills in the default mode and number of permits. totalPermits is 0 for a plain
+// lock.
+func defaultModeAndPermits(mode lockstepv1.Mode, permits, totalPermits uint32) (lockstepv1.Mode, uint32) {
+	if totalPermits > 0 {
 		return cmp.Or(mode, lockstepv1.Mode_MODE_PERMIT), cmp.Or(permits, 1)
 	}
 	return cmp.Or(mode, lockstepv1.Mode_MODE_EXCLUSIVE), permits
@@ -122,34 +122,34 @@ func parseTTL(ttlMs *uint32) (time.Duration, error) {
 	}
 	hold := time.Duration(*ttlMs) * time.Millisecond
 	if hold < engine.MinHold || hold > engine.MaxHold {
-		return 0, invalid("invalid ttlMs %d: must be between 1 and %d", *ttlMs, engine.MaxHold.Milliseconds())
+		return 0, invalidf("invalid ttlMs %d: must be between 1 and %d", *ttlMs, engine.MaxHold.Milliseconds())
 	}
 	return hold, nil
 }
 
 // idempotencyKey derives 16 bytes from the Idempotency-Key header and the principal. It returns nil if the header is missing.
-func (c *call) idempotencyKey() ([]byte, error) {
-	keys := c.header[headerKey]
+func (c *apiCall) idempotencyKey() ([]byte, error) {
+	keys := c.header[headerIdempotencyKey]
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	if len(keys[0]) < minKey {
-		return nil, invalid("%s header is too short (%d bytes): use at least %d random bytes", headerKey, len(keys[0]), minKey)
+	if len(keys[0]) < minIdempotencyKeyBytes {
+		return nil, invalidf("%s header is too short (%d bytes): use at least %d random bytes", headerIdempotencyKey, len(keys[0]), minIdempotencyKeyBytes)
 	}
 	sum := sha256.Sum256([]byte(c.peer.Principal + "\x00" + keys[0]))
-	return sum[:minKey], nil
+	return sum[:minIdempotencyKeyBytes], nil
 }
 
-// claim retries a request until the lease is granted. The retries keep the lease queued, so the engine withdraws
+// awaitLeaseGrant retries a request until the lease is granted. The retries keep the lease queued, so the engine withdraws
 // it if the client or this node fails. waited is the log time between the first and last responses. If poll is
 // set, the client is responsible for retrying, and the returned lease may still be waiting.
-func (c *call) claim(
+func (c *apiCall) awaitLeaseGrant(
 	ctx context.Context, request *lockstepv1.AcquireLease, poll bool,
 ) (lease *lockstepv1.Leased, waited time.Duration, err error) {
 	var first *lockstepv1.Leased
 	for {
-		response, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: request}})
-		if first != nil && codeOf(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED && c.sleep(ctx, quotaBackoff) {
+		response, err := c.send(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: request}})
+		if first != nil && problemCode(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED && c.sleep(ctx, quotaBackoff) {
 			continue // keep the lease queued even though other requests have used up the quota
 		}
 		if err != nil {
@@ -160,45 +160,45 @@ func (c *call) claim(
 		if lease.GetWaiter() == 0 || poll {
 			return lease, time.Duration(lease.GetTimeNs() - first.GetTimeNs()), nil
 		}
-		c.lasts = true
-		if _, err := c.ask(ctx, frameOf(&lockstepv1.AwaitLease{Secret: request.GetSecret()})); err != nil {
+		c.isLongRunning = true
+		if _, err := c.send(ctx, newClientFrame(&lockstepv1.AwaitLease{Secret: request.GetSecret()})); err != nil {
 			return nil, 0, err
 		}
 	}
 }
 
-// withdraw makes one attempt to release the lease after a failed request. The client cannot do this
+// releaseAbandonedLease makes one attempt to release the lease after a failed request. The client cannot do this
 // because it never received the generated secret.
-func (c *call) withdraw(ctx context.Context, secret []byte, failed error) {
-	if code := codeOf(failed); reasonOf(failed) != 0 || code != 0 && code != lockstepv1.Code_CODE_UNKNOWN_OUTCOME {
+func (c *apiCall) releaseAbandonedLease(ctx context.Context, secret []byte, failed error) {
+	if code := problemCode(failed); rejectionReason(failed) != 0 || code != 0 && code != lockstepv1.Code_CODE_UNKNOWN_OUTCOME {
 		return // the request definitely failed, so there is nothing to release
 	}
-	c.cleanUp(ctx, frameOf(&lockstepv1.ReleaseLease{Secret: secret}))
+	c.sendBestEffort(ctx, newClientFrame(&lockstepv1.ReleaseLease{Secret: secret}))
 }
 
-// cleanUp sends a frame once, even if the client is gone.
-func (c *call) cleanUp(ctx context.Context, f *lockstepv1.ClientFrame) {
-	dedicated, err := c.conn.admit(c.peer) // the connection may be closed
+// sendBestEffort sends a frame once, even if the client is gone.
+func (c *apiCall) sendBestEffort(ctx context.Context, f *lockstepv1.ClientFrame) {
+	dedicated, err := c.conn.admitCaller(c.peer) // the connection may be closed
 	if err != nil {
 		return
 	}
 	defer dedicated.Close()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	_, _ = handle(ctx, dedicated, f)
+	_, _ = handleFrame(ctx, dedicated, f)
 }
 
-// validFor returns how long the client may use the lease, measured from when it sent the request, or
+// leaseValidityMs returns how long the client may use the lease, measured from when it sent the request, or
 // nil if the lease does not expire. This is safe because the cluster processed the request after it
 // was sent, and from that point the lease lasts for the wait time plus the remaining TTL.
-func validFor(lease *lockstepv1.Leased, waited time.Duration) *uint32 {
+func leaseValidityMs(lease *lockstepv1.Leased, waited time.Duration) *uint32 {
 	if lease.GetHoldRemainingNs() == 0 {
 		return nil
 	}
-	return milliseconds(logtime.MinElapsed(waited + time.Duration(lease.GetHoldRemainingNs())))
+	return toMillis(logtime.MinElapsed(waited + time.Duration(lease.GetHoldRemainingNs())))
 }
 
-func milliseconds(d time.Duration) *uint32 { return new(uint32(min(d.Milliseconds(), math.MaxUint32))) }
+func toMillis(d time.Duration) *uint32 { return new(uint32(min(d.Milliseconds(), math.MaxUint32))) }
 
 func additionalLocks(lease *lockstepv1.Leased) (locks []*lockstepv1.LeasedLock) {
 	for _, g := range lease.GetAdditionalGrants() {
@@ -212,19 +212,19 @@ func parseAdopter(adopter string) (uint64, error) {
 	if adopter == "" {
 		return 0, nil
 	}
-	if len(adopter) < minKey {
-		return 0, invalid("adopter is too short (%d bytes): use at least %d random bytes", len(adopter), minKey)
+	if len(adopter) < minIdempotencyKeyBytes {
+		return 0, invalidf("adopter is too short (%d bytes): use at least %d random bytes", len(adopter), minIdempotencyKeyBytes)
 	}
 	sum := sha256.Sum256([]byte(adopter))
 	return max(binary.BigEndian.Uint64(sum[:]), 1), nil
 }
 
-// adopt implements LeaseService.Adopt.
-func (c *call) adopt(ctx context.Context, m *lockstepv1.LeaseServiceAdoptRequest) (*lockstepv1.LeaseServiceAdoptResponse, error) {
+// adoptLease implements LeaseService.Adopt.
+func (c *apiCall) adoptLease(ctx context.Context, m *lockstepv1.LeaseServiceAdoptRequest) (*lockstepv1.LeaseServiceAdoptResponse, error) {
 	if m.GetAdopter() == "" {
-		return nil, invalid("adopter is missing: generate a random string of at least %d bytes and reuse it for retries", minKey)
+		return nil, invalidf("adopter is missing: generate a random string of at least %d bytes and reuse it for retries", minIdempotencyKeyBytes)
 	}
-	r, err := c.extend(ctx, &lockstepv1.LeaseServiceExtendRequest{Secret: m.GetSecret(), TtlMs: m.TtlMs, Adopter: m.GetAdopter()})
+	r, err := c.extendLease(ctx, &lockstepv1.LeaseServiceExtendRequest{Secret: m.GetSecret(), TtlMs: m.TtlMs, Adopter: m.GetAdopter()})
 	if err != nil {
 		return nil, err
 	}
@@ -234,8 +234,8 @@ func (c *call) adopt(ctx context.Context, m *lockstepv1.LeaseServiceAdoptRequest
 	}, nil
 }
 
-// extend implements LeaseService.Extend.
-func (c *call) extend(ctx context.Context, m *lockstepv1.LeaseServiceExtendRequest) (*lockstepv1.LeaseServiceExtendResponse, error) {
+// extendLease implements LeaseService.Extend.
+func (c *apiCall) extendLease(ctx context.Context, m *lockstepv1.LeaseServiceExtendRequest) (*lockstepv1.LeaseServiceExtendResponse, error) {
 	key, keyErr := c.idempotencyKey()
 	hold, ttlErr := parseTTL(m.TtlMs)
 	adopter, adopterErr := parseAdopter(m.GetAdopter())
@@ -248,32 +248,32 @@ func (c *call) extend(ctx context.Context, m *lockstepv1.LeaseServiceExtendReque
 	if key != nil {
 		request.Nonce = binary.BigEndian.Uint64(key) | 1
 	}
-	response, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: request}})
+	response, err := c.send(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: request}})
 	if err != nil {
-		return nil, retryableLimit(err)
+		return nil, makeLimitErrorRetryable(err)
 	}
 	lease, g := response.GetLeased(), response.GetLeased().GetGrant()
 	return &lockstepv1.LeaseServiceExtendResponse{
 		Path: g.GetPath(), Token: g.GetToken(), Floor: new(g.GetFloor()),
-		ValidForMs: validFor(lease, 0 /* waited */), AdditionalGrants: additionalLocks(lease), Lease: lease.GetSession(),
+		ValidForMs: leaseValidityMs(lease, 0 /* waited */), AdditionalGrants: additionalLocks(lease), Lease: lease.GetSession(),
 	}, nil
 }
 
-// release implements LeaseService.Release.
-func (c *call) release(ctx context.Context, m *lockstepv1.LeaseServiceReleaseRequest) (*lockstepv1.LeaseServiceReleaseResponse, error) {
+// releaseLease implements LeaseService.Release.
+func (c *apiCall) releaseLease(ctx context.Context, m *lockstepv1.LeaseServiceReleaseRequest) (*lockstepv1.LeaseServiceReleaseResponse, error) {
 	adopter, err := parseAdopter(m.GetAdopter())
 	if err != nil {
 		return nil, err
 	}
 	request := &lockstepv1.ReleaseLease{Secret: []byte(m.GetSecret()), Path: m.GetPath(), Token: m.GetToken(), Adopter: adopter}
-	_, err = c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: request}})
-	return new(lockstepv1.LeaseServiceReleaseResponse), retryableLimit(err)
+	_, err = c.send(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: request}})
+	return new(lockstepv1.LeaseServiceReleaseResponse), makeLimitErrorRetryable(err)
 }
 
-// retryableLimit converts a resource-exhausted rejection into a retryable problem. The engine does not
+// makeLimitErrorRetryable converts a resource-exhausted rejection into a retryable problem. The engine does not
 // record these rejections for extend and release requests, so a retry can succeed.
-func retryableLimit(err error) error {
-	if reasonOf(err) != lockstepv1.Reason_REASON_RESOURCE_EXHAUSTED {
+func makeLimitErrorRetryable(err error) error {
+	if rejectionReason(err) != lockstepv1.Reason_REASON_RESOURCE_EXHAUSTED {
 		return err
 	}
 	return &serve.ProblemError{Problem: &lockstepv1.Problem{

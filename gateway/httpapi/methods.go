@@ -14,11 +14,10 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// maxReflection limits the total size of the requests on one server reflection stream. The responses are much larger.
-const maxReflection = 4 << 10
+// maxReflectionBytes limits the total size of the requests on one server reflection stream. The responses are much larger.
+const maxReflectionBytes = 4 << 10
 
-// methods returns the methods of all services.
-func methods() (all []protoreflect.MethodDescriptor) {
+func allServiceMethods() (all []protoreflect.MethodDescriptor) {
 	for _, file := range []protoreflect.FileDescriptor{
 		lockstepv1.File_lockstep_v1_lease_proto, lockstepv1.File_lockstep_v1_ratelimit_proto,
 		lockstepv1.File_lockstep_v1_run_proto, lockstepv1.File_lockstep_v1_client_proto,
@@ -32,97 +31,97 @@ func methods() (all []protoreflect.MethodDescriptor) {
 	return all
 }
 
-func pathOf(m protoreflect.MethodDescriptor) string {
+func methodURLPath(m protoreflect.MethodDescriptor) string {
 	return fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name())
 }
 
-// routes derives the routes from the protobuf services, so a new method needs no code in this package.
-func routes() map[string]route {
+// buildRoutes derives the routes from the protobuf services, so a new method needs no code in this package.
+func buildRoutes() map[string]route {
 	all := map[string]route{}
 	var services []string
-	for _, m := range methods() {
-		all[pathOf(m)] = routeOf(m)
+	for _, m := range allServiceMethods() {
+		all[methodURLPath(m)] = newMethodRoute(m)
 		if m.Index() == 0 {
 			services = append(services, string(m.Parent().FullName()))
 		}
 	}
 	reflector := grpcreflect.NewStaticReflector(services...)
-	options := connect.WithHandlerOptions(readLimit(maxReflection), connect.WithInterceptors(reflectionThrottle{}))
+	options := connect.WithHandlerOptions(withReadLimit(maxReflectionBytes), connect.WithInterceptors(reflectionThrottle{}))
 	path, handler := grpcreflect.NewHandlerV1(reflector, options)
-	all[path+"ServerReflectionInfo"] = reflectionRoute(handler)
+	all[path+"ServerReflectionInfo"] = newReflectionRoute(handler)
 	path, handler = grpcreflect.NewHandlerV1Alpha(reflector, options)
-	all[path+"ServerReflectionInfo"] = reflectionRoute(handler)
+	all[path+"ServerReflectionInfo"] = newReflectionRoute(handler)
 	return all
 }
 
-func reflectionRoute(handler http.Handler) route {
-	return route{Handler: handler, maxBytes: maxReflection, serverStreams: true, clientStreams: true, describes: true}
+func newReflectionRoute(handler http.Handler) route {
+	return route{Handler: handler, maxBodyBytes: maxReflectionBytes, isServerStream: true, isClientStream: true, servesSchema: true}
 }
 
-// readLimit limits the size of a message. It also disables compression, so that a small request cannot expand into a large one.
-func readLimit(maxBytes int) connect.HandlerOption {
+// withReadLimit limits the size of a message. It also disables compression, so that a small request cannot expand into a large one.
+func withReadLimit(maxBytes int) connect.HandlerOption {
 	return connect.WithHandlerOptions(connect.WithReadMaxBytes(maxBytes), connect.WithCompression("gzip", nil, nil))
 }
 
-func routeOf(m protoreflect.MethodDescriptor) route {
-	to := route{maxBytes: maxBody, serverStreams: m.IsStreamingServer(), follows: m.Name() == "Follow"}
-	requests, responses := typeOf(m.Input()), typeOf(m.Output())
-	to.request = frameOf(requests.New().Interface()).BodyName()
+func newMethodRoute(m protoreflect.MethodDescriptor) route {
+	rt := route{maxBodyBytes: maxBodyBytes, isServerStream: m.IsStreamingServer(), isFollowMethod: m.Name() == "Follow"}
+	requests, responses := messageType(m.Input()), messageType(m.Output())
+	rt.frameBodyName = newClientFrame(requests.New().Interface()).BodyName()
 	switch m.Name() {
 	case "SetACL", "SetClusters", "SetRoutes", "ActivateCluster", "CopyValues":
-		to.maxBytes = maxOperatorBody
+		rt.maxBodyBytes = maxAdminBodyBytes
 	case "Watch":
-		to.maxBytes = maxWatchBody
+		rt.maxBodyBytes = maxWatchBodyBytes
 	}
-	options := connect.WithHandlerOptions(readLimit(int(to.maxBytes)),
-		connect.WithCodec(codec("proto")), connect.WithCodec(codec("json")), connect.WithCodec(codec("json; charset=utf-8")))
+	options := connect.WithHandlerOptions(withReadLimit(int(rt.maxBodyBytes)),
+		connect.WithCodec(connectCodec("proto")), connect.WithCodec(connectCodec("json")), connect.WithCodec(connectCodec("json; charset=utf-8")))
 	if m.Name() != "Backup" { // backups are already compressed
-		options = connect.WithHandlerOptions(options, compression())
+		options = connect.WithHandlerOptions(options, withGzipResponses())
 	}
-	if to.serverStreams {
-		stream := func(ctx context.Context, in *input, out *connect.ServerStream[output]) error {
-			c, request := callOf(ctx), requests.New().Interface()
-			if err := c.decode(in, request, to.maxBytes); err != nil {
+	if rt.isServerStream {
+		stream := func(ctx context.Context, in *rawRequest, out *connect.ServerStream[responseMessage]) error {
+			c, request := callFromContext(ctx), requests.New().Interface()
+			if err := c.decodeRequest(in, request, rt.maxBodyBytes); err != nil {
 				return toConnectError(err)
 			}
-			return toConnectError(c.stream(ctx, request, func(m proto.Message) error { return out.Send(c.output(m)) }))
+			return toConnectError(c.serveStream(ctx, request, func(m proto.Message) error { return out.Send(c.wrapResponse(m)) }))
 		}
-		to.Handler = connect.NewServerStreamHandlerSimple(pathOf(m), stream, options)
-		return to
+		rt.Handler = connect.NewServerStreamHandlerSimple(methodURLPath(m), stream, options)
+		return rt
 	}
-	unary := func(ctx context.Context, in *input) (*output, error) {
-		c, request := callOf(ctx), requests.New().Interface()
-		if err := c.decode(in, request, to.maxBytes); err != nil {
+	unary := func(ctx context.Context, in *rawRequest) (*responseMessage, error) {
+		c, request := callFromContext(ctx), requests.New().Interface()
+		if err := c.decodeRequest(in, request, rt.maxBodyBytes); err != nil {
 			return nil, toConnectError(err)
 		}
-		response, err := c.respond(ctx, request, responses)
-		return c.output(response), toConnectError(err)
+		response, err := c.serveUnary(ctx, request, responses)
+		return c.wrapResponse(response), toConnectError(err)
 	}
-	to.Handler = connect.NewUnaryHandlerSimple(pathOf(m), unary, options)
-	return to
+	rt.Handler = connect.NewUnaryHandlerSimple(methodURLPath(m), unary, options)
+	return rt
 }
 
-func typeOf(m protoreflect.MessageDescriptor) protoreflect.MessageType {
+func messageType(m protoreflect.MessageDescriptor) protoreflect.MessageType {
 	found, _ := protoregistry.GlobalTypes.FindMessageByName(m.FullName()) // package lockstepv1 has registered it
 	return found
 }
 
-// respond executes a unary method. Except for the methods listed here, a request is the body of a ClientFrame, and a response
+// serveUnary executes a unary method. Except for the methods listed here, a request is the body of a ClientFrame, and a response
 // has the same field numbers as NodeFrame.
-func (c *call) respond(ctx context.Context, request proto.Message, responses protoreflect.MessageType) (proto.Message, error) {
+func (c *apiCall) serveUnary(ctx context.Context, request proto.Message, responses protoreflect.MessageType) (proto.Message, error) {
 	switch m := request.(type) {
 	case *lockstepv1.LeaseServiceAcquireRequest:
-		return c.acquire(ctx, m)
+		return c.acquireLease(ctx, m)
 	case *lockstepv1.LeaseServiceAdoptRequest:
-		return c.adopt(ctx, m)
+		return c.adoptLease(ctx, m)
 	case *lockstepv1.LeaseServiceExtendRequest:
-		return c.extend(ctx, m)
+		return c.extendLease(ctx, m)
 	case *lockstepv1.LeaseServiceReleaseRequest:
-		return c.release(ctx, m)
+		return c.releaseLease(ctx, m)
 	case *lockstepv1.RateLimitServiceTakeRequest:
-		return c.take(ctx, m)
+		return c.takePermits(ctx, m)
 	case *lockstepv1.ResetLimiter:
-		return c.reset(ctx, m)
+		return c.resetLimiter(ctx, m)
 	case *lockstepv1.StartRun:
 		return c.startRun(ctx, m)
 	case *lockstepv1.DeleteRun:
@@ -132,19 +131,19 @@ func (c *call) respond(ctx context.Context, request proto.Message, responses pro
 	case *lockstepv1.PingRequest:
 		return &lockstepv1.PingResponse{Payload: m.GetPayload()}, nil
 	case *lockstepv1.GetRun:
-		response, err := c.ask(ctx, frameOf(m))
+		response, err := c.send(ctx, newClientFrame(m))
 		return response.GetRunInfo(), err
 	case *lockstepv1.FinishRun:
-		response, err := c.ask(ctx, frameOf(m))
+		response, err := c.send(ctx, newClientFrame(m))
 		return response.GetRunFinished(), err
 	case *lockstepv1.ListRuns:
-		response, err := c.ask(ctx, frameOf(m))
+		response, err := c.send(ctx, newClientFrame(m))
 		return response.GetRunList(), err
 	}
-	if err := c.parseSessions(request); err != nil {
+	if err := c.parseSessionHeaders(request); err != nil {
 		return nil, err
 	}
-	answer, err := c.ask(ctx, frameOf(request))
+	answer, err := c.send(ctx, newClientFrame(request))
 	if err != nil {
 		return nil, err
 	}
@@ -159,8 +158,8 @@ func (c *call) respond(ctx context.Context, request proto.Message, responses pro
 	return response.Interface(), nil
 }
 
-// frameOf wraps a request in a ClientFrame.
-func frameOf(request proto.Message) *lockstepv1.ClientFrame {
+// newClientFrame wraps a request in a ClientFrame.
+func newClientFrame(request proto.Message) *lockstepv1.ClientFrame {
 	f, body := new(lockstepv1.ClientFrame), request.ProtoReflect()
 	fields := f.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {

@@ -16,8 +16,7 @@ import (
 
 const openAPIPath = "/openapi.json"
 
-// object is a JSON object.
-type object = map[string]any
+type jsonObject = map[string]any
 
 func serveOpenAPI(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
@@ -30,127 +29,127 @@ func serveOpenAPI(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(document()) // fails only if the client is gone
 }
 
-var openAPIGzipped = sync.OnceValue(func() []byte { return gzipped(openAPIDocument()) })
+var openAPIGzipped = sync.OnceValue(func() []byte { return gzipBytes(openAPIDocument()) })
 
 // openAPIDocument describes the API in OpenAPI 3.0, using the JSON mapping of https://protobuf.dev/programming-guides/json/.
 var openAPIDocument = sync.OnceValue(func() []byte {
-	text := object{"type": "string"}
-	d := describer{comments: comments(), schemas: object{"Error": object{"type": "object", "properties": object{
-		"code": text, "message": text, "details": object{"type": "array", "items": object{"type": "object"}},
+	text := jsonObject{"type": "string"}
+	d := openAPIBuilder{commentsByName: parseProtoComments(), schemasByName: jsonObject{"Error": jsonObject{"type": "object", "properties": jsonObject{
+		"code": text, "message": text, "details": jsonObject{"type": "array", "items": jsonObject{"type": "object"}},
 	}}}}
-	paths := object{}
-	for _, m := range methods() {
-		paths[pathOf(m)] = object{"post": d.operation(m)}
+	paths := jsonObject{}
+	for _, m := range allServiceMethods() {
+		paths[methodURLPath(m)] = jsonObject{"post": d.describeMethod(m)}
 	}
-	data, _ := json.Marshal(object{ // maps, slices and strings always encode
-		"openapi": "3.0.3", "servers": []object{{"url": "/"}}, "paths": paths,
-		"security": []object{{"basic": []string{}}, {"bearer": []string{}}, {}},
-		"info": object{
+	data, _ := json.Marshal(jsonObject{ // maps, slices and strings always encode
+		"openapi": "3.0.3", "servers": []jsonObject{{"url": "/"}}, "paths": paths,
+		"security": []jsonObject{{"basic": []string{}}, {"bearer": []string{}}, {}},
+		"info": jsonObject{
 			"title": "Lockstep", "version": "1", "description": "Authenticate with a certificate or password. See docs/clients/http.md.",
 		},
-		"components": object{"schemas": d.schemas, "securitySchemes": object{
-			"basic": object{"type": "http", "scheme": "basic"}, "bearer": object{"type": "http", "scheme": "bearer"},
+		"components": jsonObject{"schemas": d.schemasByName, "securitySchemes": jsonObject{
+			"basic": jsonObject{"type": "http", "scheme": "basic"}, "bearer": jsonObject{"type": "http", "scheme": "bearer"},
 		}},
 	})
 	return data
 })
 
-// describer converts protobuf descriptors to OpenAPI. It collects the schemas of the messages that it has seen.
-type describer struct {
-	comments map[string]string
-	schemas  object
+// openAPIBuilder converts protobuf descriptors to OpenAPI. It collects the schemas of the messages that it has seen.
+type openAPIBuilder struct {
+	commentsByName map[string]string
+	schemasByName  jsonObject
 }
 
-func nameOf(d protoreflect.Descriptor) string {
+func shortProtoName(d protoreflect.Descriptor) string {
 	return strings.TrimPrefix(string(d.FullName()), "lockstep.v1.")
 }
 
-func reference(name string) object { return object{"$ref": "#/components/schemas/" + name} }
+func schemaRef(name string) jsonObject { return jsonObject{"$ref": "#/components/schemas/" + name} }
 
-func (d describer) operation(m protoreflect.MethodDescriptor) object {
+func (d openAPIBuilder) describeMethod(m protoreflect.MethodDescriptor) jsonObject {
 	media, header := "application/json", headerSession
-	text := object{"type": "string"}
+	text := jsonObject{"type": "string"}
 	if m.IsStreamingServer() {
 		media = "application/connect+json"
 	}
 	if m.ParentFile() != lockstepv1.File_lockstep_v1_client_proto { // the other services are sessionless
-		header = headerKey
+		header = headerIdempotencyKey
 	}
-	return object{
-		"operationId": strings.ReplaceAll(nameOf(m), ".", "_"), "summary": m.Name(), "tags": []string{nameOf(m.Parent())},
-		"description": cmp.Or(d.comments[nameOf(m)], d.comments[nameOf(m.Input())]),
-		"parameters":  []object{{"name": header, "in": "header", "schema": text}},
-		"requestBody": object{"required": true, "content": object{media: object{"schema": d.message(m.Input())}}},
-		"responses": object{
-			"200": object{"description": "Successful response.", "content": object{media: object{"schema": d.message(m.Output())}}},
-			"default": object{
-				"description": "Error response.", "headers": object{headerReason: object{"schema": text}},
-				"content": object{"application/json": object{"schema": reference("Error")}},
+	return jsonObject{
+		"operationId": strings.ReplaceAll(shortProtoName(m), ".", "_"), "summary": m.Name(), "tags": []string{shortProtoName(m.Parent())},
+		"description": cmp.Or(d.commentsByName[shortProtoName(m)], d.commentsByName[shortProtoName(m.Input())]),
+		"parameters":  []jsonObject{{"name": header, "in": "header", "schema": text}},
+		"requestBody": jsonObject{"required": true, "content": jsonObject{media: jsonObject{"schema": d.addMessageSchema(m.Input())}}},
+		"responses": jsonObject{
+			"200": jsonObject{"description": "Successful response.", "content": jsonObject{media: jsonObject{"schema": d.addMessageSchema(m.Output())}}},
+			"default": jsonObject{
+				"description": "Error response.", "headers": jsonObject{headerReason: jsonObject{"schema": text}},
+				"content": jsonObject{"application/json": jsonObject{"schema": schemaRef("Error")}},
 			},
 		},
 	}
 }
 
-// message adds the schema of a message and returns a reference to it.
-func (d describer) message(m protoreflect.MessageDescriptor) object {
-	if d.schemas[nameOf(m)] != nil {
-		return reference(nameOf(m))
+// addMessageSchema adds the schema of a message and returns a reference to it.
+func (d openAPIBuilder) addMessageSchema(m protoreflect.MessageDescriptor) jsonObject {
+	if d.schemasByName[shortProtoName(m)] != nil {
+		return schemaRef(shortProtoName(m))
 	}
-	properties := object{}
-	d.schemas[nameOf(m)] = object{"type": "object", "description": d.comments[nameOf(m)], "properties": properties}
+	properties := jsonObject{}
+	d.schemasByName[shortProtoName(m)] = jsonObject{"type": "object", "description": d.commentsByName[shortProtoName(m)], "properties": properties}
 	for i := range m.Fields().Len() {
 		f := m.Fields().Get(i)
-		schema := d.value(f)
+		schema := d.fieldSchema(f)
 		if f.IsList() {
-			schema = object{"type": "array", "items": schema}
+			schema = jsonObject{"type": "array", "items": schema}
 		}
-		if comment := d.comments[nameOf(f)]; comment != "" && schema["$ref"] == nil {
+		if comment := d.commentsByName[shortProtoName(f)]; comment != "" && schema["$ref"] == nil {
 			schema["description"] = comment
 		}
 		properties[f.JSONName()] = schema
 	}
-	return reference(nameOf(m))
+	return schemaRef(shortProtoName(m))
 }
 
-func (d describer) value(f protoreflect.FieldDescriptor) object {
+func (d openAPIBuilder) fieldSchema(f protoreflect.FieldDescriptor) jsonObject {
 	switch kind := f.Kind().String(); {
 	case kind == "message":
-		return d.message(f.Message())
+		return d.addMessageSchema(f.Message())
 	case kind == "enum":
-		return object{"type": "string", "enum": valuesOf(f.Enum())}
+		return jsonObject{"type": "string", "enum": enumValueNames(f.Enum())}
 	case kind == "bool":
-		return object{"type": "boolean"}
+		return jsonObject{"type": "boolean"}
 	case kind == "bytes":
-		return object{"type": "string", "format": "byte"}
+		return jsonObject{"type": "string", "format": "byte"}
 	case kind == "string":
-		return object{"type": "string"}
+		return jsonObject{"type": "string"}
 	case strings.HasSuffix(kind, "64"):
-		return object{"type": "string", "pattern": "^-?[0-9]+$"}
+		return jsonObject{"type": "string", "pattern": "^-?[0-9]+$"}
 	case strings.HasSuffix(kind, "32"):
-		return object{"type": "integer", "format": "int64"}
+		return jsonObject{"type": "integer", "format": "int64"}
 	default:
-		return object{"type": "number"}
+		return jsonObject{"type": "number"}
 	}
 }
 
-func valuesOf(enum protoreflect.EnumDescriptor) (names []protoreflect.Name) {
+func enumValueNames(enum protoreflect.EnumDescriptor) (names []protoreflect.Name) {
 	for i := range enum.Values().Len() {
 		names = append(names, enum.Values().Get(i).Name())
 	}
 	return names
 }
 
-// comments returns the comments of messages, fields and methods, by name. It assumes one declaration per line.
-func comments() map[string]string {
+// parseProtoComments returns the comments of messages, fields and methods, by name. It assumes one declaration per line.
+func parseProtoComments() map[string]string {
 	declaration := regexp.MustCompile(`^(?:message|enum|service|rpc) (\w+)|(\w+) = \d+;`)
 	all := map[string]string{}
-	files, _ := fs.Glob(lockstepv1.Sources, "*") // the files are embedded
+	files, _ := fs.Glob(lockstepv1.ProtoSources, "*") // the files are embedded
 	for _, file := range files {
-		source, _ := lockstepv1.Sources.ReadFile(file)
+		source, _ := lockstepv1.ProtoSources.ReadFile(file)
 		scopes, comment := []string{""}, ""
 		for line := range strings.Lines(string(source)) {
 			line = strings.TrimSpace(line)
-			if text, is := strings.CutPrefix(line, "//"); is {
+			if text, ok := strings.CutPrefix(line, "//"); ok {
 				if !strings.HasPrefix(text, " buf:") {
 					comment += text
 				}

@@ -14,11 +14,11 @@ import (
 // forgery, because browsers send that header with every state-changing request.
 func (s *Server) handleCORS(w http.ResponseWriter, r *http.Request) bool {
 	origins := r.Header["Origin"]
-	if len(origins) == 0 || fromOwnUI(r) {
+	if len(origins) == 0 || isSameOrigin(r) {
 		return true
 	}
 	if len(origins) > 1 || !slices.Contains(s.cfg.Origins, origins[0]) {
-		rejectAnonymous(w, r, failure(connect.CodePermissionDenied, "not_permitted",
+		rejectAnonymous(w, r, connectErrorf(connect.CodePermissionDenied, "not_permitted",
 			"origin %.100q is not allowed: add it to http.origins in the node configuration", origins[0]))
 		return false
 	}
@@ -38,6 +38,6 @@ func (s *Server) handleCORS(w http.ResponseWriter, r *http.Request) bool {
 	return false
 }
 
-// fromOwnUI reports whether r is a same-origin request. It relies on Sec-Fetch-Site because a proxy
+// isSameOrigin reports whether r is a same-origin request. It relies on Sec-Fetch-Site because a proxy
 // may rewrite Host. Scripts cannot set this header (https://www.w3.org/TR/fetch-metadata/).
-func fromOwnUI(r *http.Request) bool { return r.Header.Get("Sec-Fetch-Site") == "same-origin" }
+func isSameOrigin(r *http.Request) bool { return r.Header.Get("Sec-Fetch-Site") == "same-origin" }

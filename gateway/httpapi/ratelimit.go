@@ -11,14 +11,14 @@ import (
 	"lockstep/engine"
 )
 
-// take implements RateLimitService.Take.
-func (c *call) take(ctx context.Context, m *lockstepv1.RateLimitServiceTakeRequest) (*lockstepv1.RateLimitServiceTakeResponse, error) {
-	request, err := c.permitsFor(m)
+// takePermits implements RateLimitService.Take.
+func (c *apiCall) takePermits(ctx context.Context, m *lockstepv1.RateLimitServiceTakeRequest) (*lockstepv1.RateLimitServiceTakeResponse, error) {
+	request, err := c.buildPermitsRequest(m)
 	if err != nil {
 		return nil, err
 	}
 	began := c.conn.clock.Now()
-	response, err := c.ask(ctx, permitsFrame(request))
+	response, err := c.send(ctx, newPermitsFrame(request))
 	decision := response.GetRateDecision()
 	if decision.GetQueued() && !m.GetPoll() {
 		decision, err = c.awaitPermits(ctx, request, began, time.Duration(decision.GetRetryAfterNs()))
@@ -33,20 +33,20 @@ func (c *call) take(ctx context.Context, m *lockstepv1.RateLimitServiceTakeReque
 	}, nil
 }
 
-func permitsFrame(m *lockstepv1.TakePermits) *lockstepv1.ClientFrame {
+func newPermitsFrame(m *lockstepv1.TakePermits) *lockstepv1.ClientFrame {
 	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TakePermits{TakePermits: m}}
 }
 
-// permitsFor validates a request and fills in the defaults.
-func (c *call) permitsFor(m *lockstepv1.RateLimitServiceTakeRequest) (*lockstepv1.TakePermits, error) {
+// buildPermitsRequest validates a request and fills in the defaults.
+func (c *apiCall) buildPermitsRequest(m *lockstepv1.RateLimitServiceTakeRequest) (*lockstepv1.TakePermits, error) {
 	id, err := c.requestID(m.GetRequestId())
 	switch {
 	case err != nil:
 		return nil, err
-	case (m.GetPoll() || m.GetWithdraw()) && m.GetRequestId() == "" && c.header.Get(headerKey) == "":
-		return nil, invalid("poll and withdraw require a request ID: add `requestId`")
+	case (m.GetPoll() || m.GetWithdraw()) && m.GetRequestId() == "" && c.header.Get(headerIdempotencyKey) == "":
+		return nil, invalidf("poll and withdraw require a request ID: add `requestId`")
 	case m.GetWaitMs() < -1:
-		return nil, invalid("invalid waitMs %d: use -1 to wait indefinitely", m.GetWaitMs())
+		return nil, invalidf("invalid waitMs %d: use -1 to wait indefinitely", m.GetWaitMs())
 	}
 	request := &lockstepv1.TakePermits{RequestId: id, WaitNs: max(-1, int64(m.GetWaitMs())*1e6), Withdraw: m.GetWithdraw(), Peek: m.GetPeek()}
 	first := []*lockstepv1.RateLimitServiceTakeRequest_Limit{
@@ -54,7 +54,7 @@ func (c *call) permitsFor(m *lockstepv1.RateLimitServiceTakeRequest) (*lockstepv
 	}
 	for _, l := range append(first, m.GetAdditionalLimits()...) {
 		if longest := uint64(engine.MaxPeriod.Milliseconds()); l.GetPeriodMs() == 0 || l.GetPeriodMs() > longest {
-			return nil, invalid("invalid periodMs %d: must be between 1 and %d", l.GetPeriodMs(), longest)
+			return nil, invalidf("invalid periodMs %d: must be between 1 and %d", l.GetPeriodMs(), longest)
 		}
 		request.Limits = append(request.Limits, &lockstepv1.RateLimit{
 			Path: l.GetPath(), Key: []byte(l.GetKey()), Rate: l.GetRate(), PeriodNs: int64(l.GetPeriodMs()) * 1e6,
@@ -66,7 +66,7 @@ func (c *call) permitsFor(m *lockstepv1.RateLimitServiceTakeRequest) (*lockstepv
 
 // requestID returns the ID from the request body, or derives it from the Idempotency-Key header. If
 // neither is set, it generates an ID so that the gateway can retry safely.
-func (c *call) requestID(given string) (string, error) {
+func (c *apiCall) requestID(given string) (string, error) {
 	switch key, err := c.idempotencyKey(); {
 	case err != nil || given != "":
 		return given, err
@@ -79,37 +79,37 @@ func (c *call) requestID(given string) (string, error) {
 
 // awaitPermits polls a queued request until it is allowed or denied. It withdraws the request if the
 // client disconnects.
-func (c *call) awaitPermits(
+func (c *apiCall) awaitPermits(
 	ctx context.Context, first *lockstepv1.TakePermits, began time.Time, pause time.Duration,
 ) (*lockstepv1.RateDecision, error) {
-	c.lasts = true
+	c.isLongRunning = true
 	for c.sleep(ctx, pause) {
 		wait := first.GetWaitNs()
 		if wait > 0 {
 			wait = max(0, wait-int64(c.conn.clock.Since(began)))
 		}
 		poll := &lockstepv1.TakePermits{Limits: first.GetLimits(), RequestId: first.GetRequestId(), WaitNs: wait}
-		response, err := c.ask(ctx, permitsFrame(poll))
+		response, err := c.send(ctx, newPermitsFrame(poll))
 		switch decision := response.GetRateDecision(); {
 		case decision.GetQueued():
 			pause = time.Duration(decision.GetRetryAfterNs())
-		case wait != 0 && codeOf(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
+		case wait != 0 && problemCode(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
 			pause = quotaBackoff // stay queued even though other requests have used up the quota
 		case err == nil || ctx.Err() == nil:
 			return decision, err
 		}
 	}
-	c.cleanUp(ctx, permitsFrame(&lockstepv1.TakePermits{Limits: first.GetLimits(), RequestId: first.GetRequestId(), Withdraw: true}))
+	c.sendBestEffort(ctx, newPermitsFrame(&lockstepv1.TakePermits{Limits: first.GetLimits(), RequestId: first.GetRequestId(), Withdraw: true}))
 	return nil, context.Cause(ctx)
 }
 
-// reset implements RateLimitService.Reset.
-func (c *call) reset(ctx context.Context, m *lockstepv1.ResetLimiter) (*lockstepv1.RateLimitServiceResetResponse, error) {
+// resetLimiter implements RateLimitService.Reset.
+func (c *apiCall) resetLimiter(ctx context.Context, m *lockstepv1.ResetLimiter) (*lockstepv1.RateLimitServiceResetResponse, error) {
 	id, err := c.requestID(m.GetRequestId())
 	if err != nil {
 		return nil, err
 	}
 	m.RequestId = id
-	_, err = c.ask(ctx, frameOf(m))
+	_, err = c.send(ctx, newClientFrame(m))
 	return new(lockstepv1.RateLimitServiceResetResponse), err
 }

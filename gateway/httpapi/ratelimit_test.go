@@ -12,36 +12,38 @@ func TestRateLimitRequestIsChargedOnce(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		const daily = `{"path":"/x","key":%q,"rate":3,"periodMs":86400000,"cost":%d}`
 		key := "../" + strings.Repeat("k", 10_000)
-		as := func(principal, node string) user { return b.user(principal, node).with(headerKey, "0123456789abcdef") }
+		as := func(principal, node string) testClient {
+			return b.newClient(principal, node).withHeader(headerIdempotencyKey, "0123456789abcdef")
+		}
 		for _, node := range b.Names() {
-			require.JSONEq(t, `{"allowed":true,"remaining":2,"retryAfterMs":0}`, as("a", node).want("200", "RateLimit/Take", daily, key, 1).body)
+			require.JSONEq(t, `{"allowed":true,"remaining":2,"retryAfterMs":0}`, as("a", node).mustPost("200", "RateLimit/Take", daily, key, 1).body)
 		}
 		// Reusing the ID for a different principal or request is not treated as a retry.
-		require.Equal(t, "1", as("b", "n1").want("200", "RateLimit/Take", daily, key, 1).field("remaining"))
-		require.Equal(t, "false", as("a", "n1").want("200", "RateLimit/Take", daily, key, 2).field("allowed"))
+		require.Equal(t, "1", as("b", "n1").mustPost("200", "RateLimit/Take", daily, key, 1).jsonField("remaining"))
+		require.Equal(t, "false", as("a", "n1").mustPost("200", "RateLimit/Take", daily, key, 2).jsonField("allowed"))
 
-		u := b.user("a", "n2")
-		require.Equal(t, "true", u.want("200", "RateLimit/Take", daily, "other", 3).field("allowed"))
-		u.want("400 invalid", "RateLimit/Reset", `{"path":"/x","key":%q}`, key)
-		u.want("200", "RateLimit/Reset", `{"path":"/x","key":%q,"periodMs":86400000}`, key)
-		require.Equal(t, "true", u.want("200", "RateLimit/Take", daily, key, 3).field("allowed"))
+		u := b.newClient("a", "n2")
+		require.Equal(t, "true", u.mustPost("200", "RateLimit/Take", daily, "other", 3).jsonField("allowed"))
+		u.mustPost("400 invalid", "RateLimit/Reset", `{"path":"/x","key":%q}`, key)
+		u.mustPost("200", "RateLimit/Reset", `{"path":"/x","key":%q,"periodMs":86400000}`, key)
+		require.Equal(t, "true", u.mustPost("200", "RateLimit/Take", daily, key, 3).jsonField("allowed"))
 	})
 }
 
 func TestGatewayWaitsForPermits(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		const take = `{"path":"/x","rate":1,"periodMs":12000,"waitMs":%d}`
-		u, began := b.user("a", b.Followers()[0]), clock.Now()
-		u.want("200", "RateLimit/Take", take, 0)
-		u.leavingAfter(time.Second).want("none", "RateLimit/Take", take, -1)
+		u, began := b.newClient("a", b.Followers()[0]), clock.Now()
+		u.mustPost("200", "RateLimit/Take", take, 0)
+		u.withTimeout(time.Second).mustPost("none", "RateLimit/Take", take, -1)
 		clock.Sleep(100 * time.Millisecond)
-		first := u.begin("RateLimit/Take", take, 12_000) // succeeds only if the last request was withdrawn
-		second := u.begin("RateLimit/Take", take, -1)
-		require.Equal(t, "false", u.want("200", "RateLimit/Take", take, 30_000).field("allowed"))
+		first := u.postAsync("RateLimit/Take", take, 12_000) // succeeds only if the last request was withdrawn
+		second := u.postAsync("RateLimit/Take", take, -1)
+		require.Equal(t, "false", u.mustPost("200", "RateLimit/Take", take, 30_000).jsonField("allowed"))
 		require.JSONEq(t, `{"allowed":false,"remaining":0,"retryAfterMs":5000,"queued":true}`,
-			u.want("200", "RateLimit/Take", `{"path":"/x","rate":1,"periodMs":12000,"waitMs":-1,"poll":true,"requestId":"0123456789abcdef"}`).body)
-		for i, waiter := range []<-chan reply{first, second} {
-			require.Equal(t, "true", (<-waiter).field("allowed"))
+			u.mustPost("200", "RateLimit/Take", `{"path":"/x","rate":1,"periodMs":12000,"waitMs":-1,"poll":true,"requestId":"0123456789abcdef"}`).body)
+		for i, waiter := range []<-chan testResponse{first, second} {
+			require.Equal(t, "true", (<-waiter).jsonField("allowed"))
 			require.InDelta(t, 12*(i+1), clock.Since(began).Seconds(), 0.1)
 		}
 	})
@@ -62,7 +64,7 @@ func TestInvalidRateLimits(t *testing.T) {
 			`"rate":1,"periodMs":1,"poll":true`:     "requestId",
 			`"rate":1,"periodMs":1,"requestId":"1"`: "random bytes",
 		} {
-			require.Contains(t, b.user("a", "n1").want("400 invalid", "RateLimit/Take", `{"path":"/x",%s}`, fields).body, message)
+			require.Contains(t, b.newClient("a", "n1").mustPost("400 invalid", "RateLimit/Take", `{"path":"/x",%s}`, fields).body, message)
 		}
 	})
 }

@@ -7,9 +7,9 @@ import (
 	"connectrpc.com/connect"
 )
 
-// costPerReflection is the CPU time charged for each reflection request. It covers the largest file and its
+// cpuCostPerReflection is the CPU time charged for each reflection request. It covers the largest file and its
 // imports, which grpcreflect encodes again for every request.
-const costPerReflection = 4 * time.Millisecond
+const cpuCostPerReflection = 4 * time.Millisecond
 
 // reflectionThrottle charges for each reflection request before its response is built. Charging afterward would
 // let a client avoid the cost by resetting its streams.
@@ -25,18 +25,18 @@ func (reflectionThrottle) WrapStreamingClient(next connect.StreamingClientFunc) 
 
 func (reflectionThrottle) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return func(ctx context.Context, stream connect.StreamingHandlerConn) error {
-		return next(ctx, throttledStream{stream, callOf(ctx)})
+		return next(ctx, throttledStream{stream, callFromContext(ctx)})
 	}
 }
 
 type throttledStream struct {
 	connect.StreamingHandlerConn
-	call *call
+	call *apiCall
 }
 
 func (s throttledStream) Receive(request any) error {
 	if err := s.StreamingHandlerConn.Receive(request); err != nil {
 		return err
 	}
-	return toConnectError(s.call.work(costPerReflection, func() {}))
+	return toConnectError(s.call.runThrottled(cpuCostPerReflection, func() {}))
 }

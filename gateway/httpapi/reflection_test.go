@@ -11,8 +11,8 @@ import (
 
 func TestReflectionIsChargedPerRequest(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.allow("")
-		stream := grpcreflect.NewClient(b.user("nobody", "n1").overHTTP2(), "http://node", connect.WithGRPC()).NewStream(t.Context())
+		b.setUpACL("")
+		stream := grpcreflect.NewClient(b.newClient("nobody", "n1").withHTTP2(), "http://node", connect.WithGRPC()).NewStream(t.Context())
 		defer stream.Close()
 		timeRequests := func(n int) time.Duration {
 			began := clock.Now()

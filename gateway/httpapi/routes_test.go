@@ -15,45 +15,45 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// inFederation runs a test with one user each for clusters a and b. Cluster a owns all paths.
-func inFederation(t *testing.T, test func(t *testing.T, f *clienttest.Federation, a, b user)) {
+// withFederation runs a test with one user each for clusters a and b. Cluster a owns all paths.
+func withFederation(t *testing.T, test func(t *testing.T, f *clienttest.Federation, a, b testClient)) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { clock.Sleep(time.Minute) })
 		f := clienttest.StartFederation(t, nodestest.Config{}, "a", "b")
-		userOf := func(name string) user {
+		userOf := func(name string) testClient {
 			b := &fixture{Cluster: f.Clusters[name].Cluster, t: t, servers: map[string]*Server{}}
 			node := b.Followers()[0]
-			b.serve(node)
+			b.startServer(node)
 			t.Cleanup(b.servers[node].Close)
-			return b.user("root", node)
+			return b.newClient("root", node)
 		}
 		test(t, f, userOf("a"), userOf("b"))
 	})
 }
 
-func TestMoveIsReported(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *clienttest.Federation, a, b user) {
-		held := a.want("200", "Lease/Acquire", `{"path":"/open/x"}`).field("secret")
-		mover, _, header := a.open()
-		mover.want("200", "Cluster/Drain", `{%s,"range":{"prefix":"/open"},"targetCluster":"b","timeoutNs":30e9}`, header(1))
+func TestRangeMoveReturnsMovingThenMoved(t *testing.T) {
+	withFederation(t, func(t *testing.T, f *clienttest.Federation, a, b testClient) {
+		held := a.mustPost("200", "Lease/Acquire", `{"path":"/open/x"}`).jsonField("secret")
+		mover, _, header := a.openSession()
+		mover.mustPost("200", "Cluster/Drain", `{%s,"range":{"prefix":"/open"},"targetCluster":"b","timeoutNs":30e9}`, header(1))
 		request := `{"path":"/open/y","secret":"` + rand.Text() + `"}`
-		require.Equal(t, "1", a.want("503 moving", "Lease/Acquire", "%s", request).header.Get("Retry-After"))
-		a.state("503 moving", "LOCK", "one")
-		a.want("200", "Lease/Extend", bySecret, held)
-		a.want("200", "Lease/Release", bySecret, held)
+		require.Equal(t, "1", a.mustPost("503 moving", "Lease/Acquire", "%s", request).header.Get("Retry-After"))
+		a.mustSendTerraform("503 moving", "LOCK", "one")
+		a.mustPost("200", "Lease/Extend", secretBody, held)
+		a.mustPost("200", "Lease/Release", secretBody, held)
 
 		f.Move(t, "/open", "b")
-		b.want("200", "Lease/Acquire", "%s", request)
-		b.state("200", "LOCK", "one")
+		b.mustPost("200", "Lease/Acquire", "%s", request)
+		b.mustSendTerraform("200", "LOCK", "one")
 		addresses := strings.Join(f.Clusters["b"].Addresses(), ",")
-		for _, r := range []reply{
-			a.want("421 moved", "Lease/Acquire", "%s", request), a.want("421 moved", "Lock/ListLocks", `{"prefix":"/open"}`),
-			a.state("421 moved", "LOCK", "two"), a.state("421 moved", "UNLOCK", "one"),
+		for _, r := range []testResponse{
+			a.mustPost("421 moved", "Lease/Acquire", "%s", request), a.mustPost("421 moved", "Lock/ListLocks", `{"prefix":"/open"}`),
+			a.mustSendTerraform("421 moved", "LOCK", "two"), a.mustSendTerraform("421 moved", "UNLOCK", "one"),
 		} {
 			require.Equal(t, addresses, r.header.Get(headerAddresses))
-			require.Contains(t, r.field("message"), "cluster b")
+			require.Contains(t, r.jsonField("message"), "cluster b")
 		}
-		require.Equal(t, "b", a.want("200", "Cluster/GetRoutes", "{}").field("routes", "table", "routes", 1, "cluster"))
+		require.Equal(t, "b", a.mustPost("200", "Cluster/GetRoutes", "{}").jsonField("routes", "table", "routes", 1, "cluster"))
 
 		for _, via := range []connect.ClientOption{connect.WithGRPC(), connect.WithGRPCWeb(), connect.WithProtoJSON()} {
 			c := connect.NewClient[lockstepv1.LeaseServiceAcquireRequest, lockstepv1.LeaseServiceAcquireResponse](a, "http://node"+acquirePath, via)
@@ -66,14 +66,14 @@ func TestMoveIsReported(t *testing.T) {
 	})
 }
 
-func TestMoveEndsAWatch(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *clienttest.Federation, a, _ user) {
+func TestRangeMoveEndsWatch(t *testing.T) {
+	withFederation(t, func(t *testing.T, f *clienttest.Federation, a, _ testClient) {
 		for range 2 { // the second watch begins after the move
-			watch := streamOf[lockstepv1.WatchFrame](a, "LockService/Watch", watchSet("/open"), connect.WithProtoJSON())
-			frame := next(t, watch)
+			watch := openStream[lockstepv1.WatchFrame](a, "LockService/Watch", newWatchSet("/open"), connect.WithProtoJSON())
+			frame := receiveNext(t, watch)
 			f.Move(t, "/open", "b")
 			for began := clock.Now(); frame.GetEnded() == nil && clock.Since(began) < time.Minute; {
-				frame = next(t, watch)
+				frame = receiveNext(t, watch)
 			}
 			require.Equal(t, lockstepv1.WatchEnded_REASON_MOVED, frame.GetEnded().GetReason())
 			require.Equal(t, f.Clusters["b"].Addresses(), frame.GetEnded().GetAddresses())
@@ -84,11 +84,11 @@ func TestMoveEndsAWatch(t *testing.T) {
 }
 
 func TestUnroutableRequests(t *testing.T) {
-	inFederation(t, func(t *testing.T, _ *clienttest.Federation, a, _ user) {
-		root, _, header := a.open()
-		root.want("200", "Cluster/SpreadNamespace", `{%s,"path":"/open"}`, header(1))
-		root.want("400 route_conflict", "Cluster/InitRoutes", `{%s,"federation":"other"}`, header(2))
-		a.want("400 spread_root", "Lease/Acquire", `{"path":"/open"}`)
-		a.want("400 cross_shard", "Lease/Acquire", `{"path":"/open/x","additionalLocks":[{"path":"/open/y"}]}`)
+	withFederation(t, func(t *testing.T, _ *clienttest.Federation, a, _ testClient) {
+		root, _, header := a.openSession()
+		root.mustPost("200", "Cluster/SpreadNamespace", `{%s,"path":"/open"}`, header(1))
+		root.mustPost("400 route_conflict", "Cluster/InitRoutes", `{%s,"federation":"other"}`, header(2))
+		a.mustPost("400 spread_root", "Lease/Acquire", `{"path":"/open"}`)
+		a.mustPost("400 cross_shard", "Lease/Acquire", `{"path":"/open/x","additionalLocks":[{"path":"/open/y"}]}`)
 	})
 }

@@ -37,13 +37,13 @@ const (
 	// idleTimeout is how long a connection stays open without requests.
 	idleTimeout = 2 * time.Minute
 	// Size limits for request headers and bodies. Administrative methods accept larger bodies.
-	maxHeader       = 16 << 10
-	maxBody         = 64 << 10
-	maxOperatorBody = 1 << 20
-	// maxWatchBody is large enough for the maximum number of watches with maximum-length paths.
-	maxWatchBody = 1 << 20
-	// requestOverhead estimates the memory that a request needs besides its body: a stack, headers and buffers.
-	requestOverhead = 16 << 10
+	maxHeaderBytes    = 16 << 10
+	maxBodyBytes      = 64 << 10
+	maxAdminBodyBytes = 1 << 20
+	// maxWatchBodyBytes is large enough for the maximum number of watches with maximum-length paths.
+	maxWatchBodyBytes = 1 << 20
+	// requestOverheadBytes estimates the memory that a request needs besides its body: a stack, headers and buffers.
+	requestOverheadBytes = 16 << 10
 	// maxStreams limits concurrent HTTP/2 streams. It is higher than the per-principal limit on waiting
 	// leases, so that a gRPC client can still send a release while its other requests are waiting.
 	maxStreams = 4096
@@ -66,7 +66,7 @@ type Conn interface {
 	// MarkAuthenticated lifts the limits for unauthenticated connections.
 	MarkAuthenticated()
 	// ReportRejection logs that the client was rejected.
-	ReportRejection(why error)
+	ReportRejection(err error)
 	// Throttle delays the response to an unauthenticated request and reports whether the request is
 	// within the rate limit.
 	Throttle(ctx context.Context, cost authn.ResponseCost) bool
@@ -80,48 +80,50 @@ type Config struct {
 
 // Server serves HTTP/1.1 and HTTP/2. It is safe for concurrent use.
 type Server struct {
-	cfg      Config
-	node     Node
-	clock    clockwork.Clock
-	routes   map[string]route
-	http     *http.Server
-	listener listener
+	cfg          Config
+	node         Node
+	clock        clockwork.Clock
+	routesByPath map[string]route
+	httpServer   *http.Server
+	listener     chanListener
 }
 
 // route is the handler and the limits for one URL path.
 type route struct {
 	http.Handler
-	// maxBytes limits the size of the request body.
-	maxBytes int64
-	// serverStreams is set for streaming responses. clientStreams is set if the request is also streamed.
-	serverStreams, clientStreams bool
-	// request is the name of the method's request in ClientFrame, if it has one.
-	request protoreflect.Name
-	// describes is set for OpenAPI and reflection routes, which bypass the quota accounting in serve.Handle.
-	describes bool
-	// follows is set for the Follow method, which is charged to the quota when it sends its GetSession request.
-	follows bool
+	// maxBodyBytes limits the size of the request body.
+	maxBodyBytes int64
+	// isServerStream is set for streaming responses. isClientStream is set if the request is also streamed.
+	isServerStream, isClientStream bool
+	// frameBodyName is the name of the method's request in ClientFrame, if it has one.
+	frameBodyName protoreflect.Name
+	// servesSchema is set for OpenAPI and reflection routes, which bypass the quota accounting in serve.Handle.
+	servesSchema bool
+	// isFollowMethod is set for the Follow method, which is charged to the quota when it sends its GetSession request.
+	isFollowMethod bool
 }
 
 // New starts a Server. The caller must call Close. clock must be the clock that connections use for their deadlines.
 func New(cfg Config, node Node, clock clockwork.Clock, logger *slog.Logger) *Server {
-	s := &Server{cfg: cfg, node: node, clock: clock, routes: routes()}
-	s.listener = listener{conns: make(chan net.Conn), closed: make(chan struct{})}
-	s.http = &http.Server{
-		Handler:           recoverPanics(http.HandlerFunc(s.serve), logger),
-		ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
+	s := &Server{cfg: cfg, node: node, clock: clock, routesByPath: buildRoutes()}
+	s.listener = chanListener{conns: make(chan net.Conn), closedCh: make(chan struct{})}
+	s.httpServer = &http.Server{
+		Handler:           recoverPanics(http.HandlerFunc(s.serveHTTP), logger),
+		ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
 		Protocols: new(http.Protocols), DisableGeneralOptionsHandler: true,
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: 16 << 10,
-			MaxReceiveBufferPerConnection: 2 * maxBody, MaxReceiveBufferPerStream: maxBody,
+			MaxReceiveBufferPerConnection: 2 * maxBodyBytes, MaxReceiveBufferPerStream: maxBodyBytes,
 		},
 		// Unauthenticated peers can trigger these messages, so they must not fill the log.
-		ErrorLog:    slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
-		ConnContext: func(ctx context.Context, v net.Conn) context.Context { return context.WithValue(ctx, connKey{}, v) },
+		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
+		ConnContext: func(ctx context.Context, v net.Conn) context.Context {
+			return context.WithValue(ctx, connContextKey{}, v)
+		},
 	}
-	s.http.Protocols.SetHTTP1(true)
-	s.http.Protocols.SetUnencryptedHTTP2(true)    // Conn has already handled TLS
-	go func() { _ = s.http.Serve(&s.listener) }() // it fails only after Close
+	s.httpServer.Protocols.SetHTTP1(true)
+	s.httpServer.Protocols.SetUnencryptedHTTP2(true)    // Conn has already handled TLS
+	go func() { _ = s.httpServer.Serve(&s.listener) }() // it fails only after Close
 	return s
 }
 
@@ -131,29 +133,29 @@ func (s *Server) Serve(conn Conn) {
 	// open forever.
 	_ = conn.SetReadDeadline(s.clock.Now().Add(headerTimeout)) // fails only if the connection is closed
 	cc := &clientConn{
-		Conn: conn, node: s.node, clock: s.clock, address: conn.RemoteAddr().String(), opened: s.clock.Now(),
-		loggedIn: make(chan struct{}), done: make(chan struct{}),
+		Conn: conn, node: s.node, clock: s.clock, remoteAddr: conn.RemoteAddr().String(), openedAt: s.clock.Now(),
+		loggedInCh: make(chan struct{}), closedCh: make(chan struct{}),
 	}
 	if peer, err := conn.CertificatePeer(); err == nil && !peer.ExpiresAt.IsZero() {
 		now := s.clock.Now()
-		cc.renewAt = now.Add(peer.RenewalDelay(now))
+		cc.reconnectAt = now.Add(peer.RenewalDelay(now))
 	}
 	select {
 	case s.listener.conns <- cc:
-	case <-s.listener.closed:
+	case <-s.listener.closedCh:
 		_ = conn.Close()
 	}
 }
 
 // Close closes all connections.
 func (s *Server) Close() {
-	_ = s.http.Close() // closing the listener never fails
+	_ = s.httpServer.Close() // closing the listener never fails
 }
 
-// serve is the root handler. It authenticates the client, checks permissions and reserves memory
+// serveHTTP is the root handler. It authenticates the client, checks permissions and reserves memory
 // before reading the body.
-func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
-	if webui.Requested(r) {
+func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
+	if webui.IsUIRequest(r) {
 		serveUI(w, r)
 		return
 	}
@@ -161,89 +163,90 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	arrived := s.clock.Now()
-	c, err := connOf(r).newCall(w, r)
-	defer s.measure(w, r, c, arrived)
+	c, err := connFromRequest(r).newCall(w, r)
+	defer s.recordRequestMetrics(w, r, c, arrived)
 	if connect.CodeOf(err) == connect.CodeUnauthenticated {
 		rejectAnonymous(w, r, err)
 		return
 	}
 	if err != nil {
-		reject(w, r, err)
+		rejectAndClose(w, r, err)
 		return
 	}
-	defer c.end()
-	to, err := s.route(r)
+	defer c.finish()
+	rt, err := s.findRoute(r)
 	if err == nil {
-		err = c.begin(w, r, to)
+		err = c.admitAndReadBody(w, r, rt)
 	}
-	if reasonOf(err) != 0 {
-		writeError(&c.out, r, err) // the request was charged, so keep the connection open
+	if rejectionReason(err) != 0 {
+		writeError(&c.writer, r, err) // the request was charged, so keep the connection open
 		return
 	}
 	if err != nil {
-		reject(w, r, err)
+		rejectAndClose(w, r, err)
 		return
 	}
-	if to.describes {
-		c.out.pace = func() error { return c.work(costPerDescription, func() {}) }
+	if rt.servesSchema {
+		c.writer.throttleWrite = func() error { return c.runThrottled(cpuCostPerSchemaWrite, func() {}) }
 	}
-	c.lasts = to.serverStreams
+	c.isLongRunning = rt.isServerStream
 	r = r.WithContext(c)
-	if !to.clientStreams {
+	if !rt.isClientStream {
 		r.Body = io.NopCloser(bytes.NewReader(c.body))
 	}
-	to.ServeHTTP(&c.out, r)
+	rt.ServeHTTP(&c.writer, r)
 }
 
-// begin reserves memory for the request and reads its body. The caller must call end, even after an error.
-func (c *call) begin(w http.ResponseWriter, r *http.Request, to route) (err error) {
+// admitAndReadBody reserves memory for the request and reads its body. The caller must call finish,
+// even after an error.
+func (c *apiCall) admitAndReadBody(w http.ResponseWriter, r *http.Request, rt route) (err error) {
 	size := r.ContentLength
 	if size < 0 {
-		size, r.Body = to.maxBytes, http.MaxBytesReader(w, r.Body, to.maxBytes)
+		size, r.Body = rt.maxBodyBytes, http.MaxBytesReader(w, r.Body, rt.maxBodyBytes)
 	}
-	err = c.reserve(requestOverhead)
-	if err == nil && (to.serverStreams && !to.follows || to.describes) {
+	err = c.setReservedBytes(requestOverheadBytes)
+	if err == nil && (rt.isServerStream && !rt.isFollowMethod || rt.servesSchema) {
 		err = c.chargeQuota()
 	}
 	if err == nil {
-		err = c.charged.PreAuthorize(c, to.request, r.ContentLength)
+		err = c.billedCaller.PreAuthorize(c, rt.frameBodyName, r.ContentLength)
 	}
 	if err == nil {
-		err = c.reserve(int(size) + requestOverhead)
+		err = c.setReservedBytes(int(size) + requestOverheadBytes)
 	}
-	if err != nil || to.clientStreams {
+	if err != nil || rt.isClientStream {
 		return err
 	}
 	c.body, err = readBody(r)
 	if err != nil {
 		return err
 	}
-	if err := c.charged.ThrottleLargeRequest(c, len(c.body)); err != nil {
+	if err := c.billedCaller.ThrottleLargeRequest(c, len(c.body)); err != nil {
 		return err
 	}
-	return c.reserve(len(c.body) + requestOverhead)
+	return c.setReservedBytes(len(c.body) + requestOverheadBytes)
 }
 
-// reserve sets the number of bytes that the principal is charged for this request.
-func (c *call) reserve(bytes int) error {
-	err := c.charged.ReserveMemory(bytes - c.reserved)
+// setReservedBytes sets the number of bytes that the principal is charged for this request.
+func (c *apiCall) setReservedBytes(bytes int) error {
+	err := c.billedCaller.ReserveMemory(bytes - c.reservedBytes)
 	if err == nil {
-		c.reserved = bytes
+		c.reservedBytes = bytes
 	}
 	return err
 }
 
-// end releases the request's memory and makes sure that it has counted toward the quota.
-func (c *call) end() {
-	if c.reserved == 0 { // charge the connection instead, or an unlimited number of requests could block here
+// finish releases the request's memory and makes sure that it has counted toward the quota.
+func (c *apiCall) finish() {
+	if c.reservedBytes == 0 { // charge the connection instead, or an unlimited number of requests could block here
 		return
 	}
-	_ = c.chargeQuota() // it is too late to reject the request
-	_ = c.reserve(0)    // releasing never fails
-	if c.Err() == nil { // canceled requests get no refund, because resetting a stream is cheap for the client
-		c.conn.credit(len(c.body), c.out.multiplexed)
+	_ = c.chargeQuota()       // it is too late to reject the request
+	_ = c.setReservedBytes(0) // releasing never fails
+	if c.Err() == nil {       // canceled requests get no refund, because resetting a stream is cheap for the client
+		c.conn.refundInputCost(len(c.body), c.writer.isHTTP2)
 	} else {
-		c.conn.spent.Add(requestCredit)
+		c.conn.unbilledInputCost.Add(inputCreditPerRequest)
 	}
 }
 
@@ -255,57 +258,56 @@ func readBody(r *http.Request) (body []byte, err error) {
 		body = make([]byte, r.ContentLength)
 		_, err = io.ReadFull(r.Body, body)
 	}
-	switch large, is := errors.AsType[*http.MaxBytesError](err); {
-	case is:
-		return nil, tooLarge(large.Limit)
+	switch large, ok := errors.AsType[*http.MaxBytesError](err); {
+	case ok:
+		return nil, bodyTooLargeError(large.Limit)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, failure(connect.CodeInvalidArgument, "too_slow", "timed out reading the request body after %v", readTimeout)
+		return nil, connectErrorf(connect.CodeInvalidArgument, "too_slow", "timed out reading the request body after %v", readTimeout)
 	case err != nil:
-		return nil, invalid("failed to read the request body: %v", err)
+		return nil, invalidf("failed to read the request body: %v", err)
 	}
 	return body, nil
 }
 
-func tooLarge(maxBytes int64) error {
-	return failure(connect.CodeResourceExhausted, "too_large", "request body is too large: must be at most %d bytes", maxBytes)
+func bodyTooLargeError(maxBytes int64) error {
+	return connectErrorf(connect.CodeResourceExhausted, "too_large", "request body is too large: must be at most %d bytes", maxBytes)
 }
 
-// route finds the route for a request and validates its method and headers.
-func (s *Server) route(r *http.Request) (route, error) {
-	to, found := s.routes[r.URL.Path]
+// findRoute finds the route for a request and validates its method and headers.
+func (s *Server) findRoute(r *http.Request) (route, error) {
+	rt, found := s.routesByPath[r.URL.Path]
 	media := r.Header.Get("Content-Type")
 	grpc := strings.HasPrefix(media, "application/grpc")
 	switch {
-	case isTerraform(r):
-		to = route{Handler: http.HandlerFunc(terraform), maxBytes: maxBody}
+	case isTerraformRequest(r):
+		rt = route{Handler: http.HandlerFunc(serveTerraform), maxBodyBytes: maxBodyBytes}
 	case r.URL.Path == openAPIPath && r.Method == http.MethodGet:
-		to = route{Handler: http.HandlerFunc(serveOpenAPI), describes: true}
+		rt = route{Handler: http.HandlerFunc(serveOpenAPI), servesSchema: true}
 	case !found && grpc:
-		return to, failure(connect.CodeUnimplemented, "unknown_method", "unknown method %.100q: list methods with server reflection", r.URL.Path)
+		return rt, connectErrorf(connect.CodeUnimplemented, "unknown_method", "unknown method %.100q: list methods with server reflection", r.URL.Path)
 	case !found && strings.HasPrefix(r.URL.Path, "/terraform/"):
-		return to, invalid("Lockstep does not store state: use this URL as lock_address and unlock_address") // 404 would mean an empty state
+		return rt, invalidf("Lockstep does not store state: use this URL as lock_address and unlock_address") // 404 would mean an empty state
 	case !found:
-		return to, failure(connect.CodeNotFound, "unknown_method", "unknown method %.100q: see %s for available methods", r.URL.Path, openAPIPath)
+		return rt, connectErrorf(connect.CodeNotFound, "unknown_method", "unknown method %.100q: see %s for available methods", r.URL.Path, openAPIPath)
 	case r.Method != http.MethodPost:
-		return to, invalid("unsupported HTTP method %.20q: use POST with a JSON body", r.Method)
+		return rt, invalidf("unsupported HTTP method %.20q: use POST with a JSON body", r.Method)
 	case r.Header["Content-Encoding"] != nil && r.Header.Get("Content-Encoding") != "identity":
-		return to, invalid("compressed requests are not supported: send the body uncompressed")
-	case grpc, to.serverStreams && strings.HasPrefix(media, "application/connect+"):
-	case to.serverStreams:
-		return to, invalid("this is a streaming method: use gRPC, gRPC-Web, or the content type application/connect+json")
+		return rt, invalidf("compressed requests are not supported: send the body uncompressed")
+	case grpc, rt.isServerStream && strings.HasPrefix(media, "application/connect+"):
+	case rt.isServerStream:
+		return rt, invalidf("this is a streaming method: use gRPC, gRPC-Web, or the content type application/connect+json")
 	case media != "application/json" && media != "application/proto":
 		r.Header.Set("Content-Type", "application/json") // curl -d labels every body as a form
 	}
-	if r.ContentLength > to.maxBytes {
-		return to, tooLarge(to.maxBytes)
+	if r.ContentLength > rt.maxBodyBytes {
+		return rt, bodyTooLargeError(rt.maxBodyBytes)
 	}
-	return to, nil
+	return rt, nil
 }
 
-// reject responds with an error and closes the connection.
-func reject(w http.ResponseWriter, r *http.Request, err error) {
+func rejectAndClose(w http.ResponseWriter, r *http.Request, err error) {
 	respondUncharged(w, r, func() {
-		connOf(r).closeOrCharge(w, r)
+		connFromRequest(r).closeOrPenalize(w, r)
 		writeError(w, r, err)
 	})
 }
@@ -325,25 +327,25 @@ func recoverPanics(next http.Handler, logger *slog.Logger) http.Handler {
 	})
 }
 
-// listener is a net.Listener that passes the connections from Server.Serve to net/http.
-type listener struct {
-	conns  chan net.Conn
-	closed chan struct{}
-	once   sync.Once
+// chanListener is a net.Listener that passes the connections from Server.Serve to net/http.
+type chanListener struct {
+	conns     chan net.Conn
+	closedCh  chan struct{}
+	closeOnce sync.Once
 }
 
-func (d *listener) Accept() (net.Conn, error) {
+func (d *chanListener) Accept() (net.Conn, error) {
 	select {
 	case conn := <-d.conns:
 		return conn, nil
-	case <-d.closed:
+	case <-d.closedCh:
 		return nil, net.ErrClosed
 	}
 }
 
-func (d *listener) Close() error {
-	d.once.Do(func() { close(d.closed) })
+func (d *chanListener) Close() error {
+	d.closeOnce.Do(func() { close(d.closedCh) })
 	return nil
 }
 
-func (*listener) Addr() net.Addr { return new(net.TCPAddr) }
+func (*chanListener) Addr() net.Addr { return new(net.TCPAddr) }

@@ -23,10 +23,10 @@ const acquirePath = "/lockstep.v1.LeaseService/Acquire"
 
 func TestBadInputGetsATypedError(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		u, huge := b.user("a", "n1"), strings.Repeat(" ", 2*maxBody)
+		u, huge := b.newClient("a", "n1"), strings.Repeat(" ", 2*maxBodyBytes)
 		for i, test := range []struct {
-			got           reply
-			outcome, says string
+			got                  testResponse
+			outcome, wantMessage string
 		}{
 			{u.post("Lease/Acquire", `{"path":`), "400 invalid", "malformed"},
 			{u.post("Lease/Acquire", `{"path":"/x","ttl":5}`), "400 invalid", `unknown field "ttl"; valid fields are {path, ttlMs,`},
@@ -36,44 +36,44 @@ func TestBadInputGetsATypedError(t *testing.T) {
 			{u.post("Lease/Acquire", `{"path":"/x","waitMs":-2}`), "400 invalid", "invalid waitMs -2"},
 			{u.post("Lease/Acquire", `{"path":"/x","ttlMs":1,"untilReleased":true}`), "400 invalid", "mutually exclusive"},
 			{u.post("Lease/Acquire", `{"path":"/x","secret":"short"}`), "400 invalid", "length 5"},
-			{u.with(headerKey, "short").post("Lease/Acquire", `{"path":"/x"}`), "400 invalid", "5 bytes"},
-			{u.with("Content-Type", "application/proto").post("Lease/Acquire", "\x0a\x02/x\x4a\x02\x78\x01"), "400 invalid", "unknown field"},
+			{u.withHeader(headerIdempotencyKey, "short").post("Lease/Acquire", `{"path":"/x"}`), "400 invalid", "5 bytes"},
+			{u.withHeader("Content-Type", "application/proto").post("Lease/Acquire", "\x0a\x02/x\x4a\x02\x78\x01"), "400 invalid", "unknown field"},
 			{u.post("Lock/Acquire", `{"path":"/x"}`), "400 invalid", "LeaseService"},
 			{u.post("Session/SendHeartbeats", `{}`), "400 invalid", headerSession},
 			{u.post("Lease/Acquire", `{"path":"/x","mode":"shared"}`), "400 invalid", "MODE_SHARED"},
 			{u.post("Lease/Acquire", `{"path":"/x","permits":2}`), "400 invalid", "add `totalPermits`"},
 			{u.post("Lease/Release", `{"path":"/x"}`), "400 invalid", "no secret"},
-			{u.with("Content-Encoding", "gzip").post("Lease/Acquire", `{}`), "400 invalid", "compressed"},
+			{u.withHeader("Content-Encoding", "gzip").post("Lease/Acquire", `{}`), "400 invalid", "compressed"},
 			{u.send(http.MethodGet, "/terraform/x", nil), "400 invalid", "does not store state"},
 			{u.post("Lock/Watch", `{}`), "400 invalid", "stream"},
 			{u.post("Lease/Take", `{}`), "404 unknown_method", openAPIPath},
 			{u.send(http.MethodGet, acquirePath, nil), "400 invalid", "use POST"},
 			{u.send(http.MethodPost, acquirePath, strings.NewReader(huge)), "429 too_large", "65536"},
 			{u.send(http.MethodPost, acquirePath, io.MultiReader(strings.NewReader(huge))), "429 too_large", "65536"},
-			{b.user("", "n1").post("Lease/Acquire", `{"path":"/x"}`), "401 unauthenticated", "no credentials"},
-			{u.with("Authorization", "Digest x").post("Lease/Acquire", `{"path":"/x"}`), "401 unauthenticated", "Basic"},
-			{u.with("Authorization", "Bearer x").post("Lease/Acquire", `{"path":"/x"}`), "401 unauthenticated", "password"},
-			{u.with("Origin", "null").post("Lease/Acquire", `{"path":"/x"}`), "403 not_permitted", "http.origins"},
-			{u.with("Origin", "http://node").send("LOCK", "/x", strings.NewReader(`{"ID":"1"}`)), "403 not_permitted", "http.origins"},
+			{b.newClient("", "n1").post("Lease/Acquire", `{"path":"/x"}`), "401 unauthenticated", "no credentials"},
+			{u.withHeader("Authorization", "Digest x").post("Lease/Acquire", `{"path":"/x"}`), "401 unauthenticated", "Basic"},
+			{u.withHeader("Authorization", "Bearer x").post("Lease/Acquire", `{"path":"/x"}`), "401 unauthenticated", "password"},
+			{u.withHeader("Origin", "null").post("Lease/Acquire", `{"path":"/x"}`), "403 not_permitted", "http.origins"},
+			{u.withHeader("Origin", "http://node").send("LOCK", "/x", strings.NewReader(`{"ID":"1"}`)), "403 not_permitted", "http.origins"},
 		} {
 			assert.Equal(t, test.outcome, test.got.outcome, "row %d: %s", i, test.got.body)
-			assert.Contains(t, test.got.field("message"), test.says, "row %d", i)
+			assert.Contains(t, test.got.jsonField("message"), test.wantMessage, "row %d", i)
 		}
-		require.Equal(t, "204", b.user("", "n1").with("Origin", friend).send(http.MethodOptions, acquirePath, nil).outcome)
-		allowed := u.with("Origin", friend).want("200", "Lease/Acquire", `{"path":"/x"}`)
-		require.Equal(t, friend, allowed.header.Get("Access-Control-Allow-Origin"))
+		require.Equal(t, "204", b.newClient("", "n1").withHeader("Origin", allowedOrigin).send(http.MethodOptions, acquirePath, nil).outcome)
+		allowed := u.withHeader("Origin", allowedOrigin).mustPost("200", "Lease/Acquire", `{"path":"/x"}`)
+		require.Equal(t, allowedOrigin, allowed.header.Get("Access-Control-Allow-Origin"))
 	})
 }
 
 func TestSlowCallersTimeOut(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		head := "POST " + acquirePath + " HTTP/1.1\r\nHost: n\r\n"
-		for sent, told := range map[string]string{"": "", head: "", head + "Content-Length: 9\r\n\r\n{": "Lockstep-Reason: too_slow"} {
-			conn, began := dial(b.servers["n1"], "a"), clock.Now()
+		for sent, want := range map[string]string{"": "", head: "", head + "Content-Length: 9\r\n\r\n{": "Lockstep-Reason: too_slow"} {
+			conn, began := dialServer(b.servers["n1"], "a"), clock.Now()
 			_, _ = io.WriteString(conn, sent)
 			response, _ := io.ReadAll(conn)
-			assert.Contains(t, string(response), told)
-			if told == "" {
+			assert.Contains(t, string(response), want)
+			if want == "" {
 				assert.Equal(t, headerTimeout, clock.Since(began))
 			} else {
 				assert.Less(t, clock.Since(began), 2*readTimeout+time.Second)
@@ -82,45 +82,45 @@ func TestSlowCallersTimeOut(t *testing.T) {
 	})
 }
 
-func TestFirstRequestMayArriveLate(t *testing.T) {
+func TestDelayedFirstRequestIsServed(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		for _, u := range []user{b.user("a", "n1"), b.user("a", "n1").overHTTP2()} {
+		for _, u := range []testClient{b.newClient("a", "n1"), b.newClient("a", "n1").withHTTP2()} {
 			u.Transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) {
-				conn := dial(b.servers["n1"], "a")
+				conn := dialServer(b.servers["n1"], "a")
 				clock.Sleep(25 * time.Second)
 				return conn, nil
 			}
-			u.want("200", "Cluster/GetStatus", `{}`)
+			u.mustPost("200", "Cluster/GetStatus", `{}`)
 		}
 	})
 }
 
 func TestMalformedRequestsCountTowardsTheQuota(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.allow(`{"principal":"a","requests":3}`)
-		u := b.user("a", "n1")
+		b.setUpACL(`{"principal":"a","requests":3}`)
+		u := b.newClient("a", "n1")
 		for range 3 {
-			u.want("400 invalid", "Lease/Acquire", "{")
+			u.mustPost("400 invalid", "Lease/Acquire", "{")
 		}
-		require.Equal(t, "1", u.want("503 busy", "Lease/Acquire", `{"path":"/open/x"}`).header.Get("Retry-After"))
-		require.Contains(t, u.with("Content-Type", "application/connect+json").post("Cluster/Backup", "").body, "busy")
+		require.Equal(t, "1", u.mustPost("503 busy", "Lease/Acquire", `{"path":"/open/x"}`).header.Get("Retry-After"))
+		require.Contains(t, u.withHeader("Content-Type", "application/connect+json").post("Cluster/Backup", "").body, "busy")
 	})
 }
 
 func TestAllMethodsAreDescribedAndServed(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		require.Equal(t, "401 unauthenticated", b.user("", "n1").send(http.MethodGet, openAPIPath, nil).outcome)
-		d := b.user("a", "n1").send(http.MethodGet, openAPIPath, nil)
-		require.Contains(t, d.field("components", "schemas", "LeaseServiceAcquireRequest", "properties", "ttlMs", "description"), "30 seconds")
+		require.Equal(t, "401 unauthenticated", b.newClient("", "n1").send(http.MethodGet, openAPIPath, nil).outcome)
+		d := b.newClient("a", "n1").send(http.MethodGet, openAPIPath, nil)
+		require.Contains(t, d.jsonField("components", "schemas", "LeaseServiceAcquireRequest", "properties", "ttlMs", "description"), "30 seconds")
 		for _, name := range regexp.MustCompile(`#/components/schemas/([\w.]+)`).FindAllStringSubmatch(d.body, -1) {
 			require.Contains(t, d.body, `"`+name[1]+`":{`)
 		}
-		for _, m := range methods() {
-			require.Contains(t, d.body, `"`+pathOf(m)+`"`)
+		for _, m := range allServiceMethods() {
+			require.Contains(t, d.body, `"`+methodURLPath(m)+`"`)
 			if !m.IsStreamingServer() && m.Parent().Name() != "LeaseService" && m.Name() != "Take" && m.Name() != "Ping" {
-				require.NotNil(t, frameOf(typeOf(m.Input()).New().Interface()).GetBody(), m.Name())
+				require.NotNil(t, newClientFrame(messageType(m.Input()).New().Interface()).GetBody(), m.Name())
 			}
-			require.Regexp(t, "^(200|400 )", b.user("a", "n1").send(http.MethodPost, pathOf(m), nil).outcome, m.Name())
+			require.Regexp(t, "^(200|400 )", b.newClient("a", "n1").send(http.MethodPost, methodURLPath(m), nil).outcome, m.Name())
 		}
 	})
 }
@@ -141,16 +141,16 @@ func FuzzConnection(f *testing.F) {
 	f.Add("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00", "")
 	f.Fuzz(func(t *testing.T, head, body string) {
 		withFixture(t, func(t *testing.T, b *fixture) {
-			b.allow("")
-			victim, node := b.user("b", b.AwaitLeader()), b.Followers()[0]
-			secret := victim.want("200", "Lease/Acquire", `{"path":"/open/x"}`).field("secret")
-			conn := dial(b.servers[node], "a")
+			b.setUpACL("")
+			victim, node := b.newClient("b", b.AwaitLeader()), b.Followers()[0]
+			secret := victim.mustPost("200", "Lease/Acquire", `{"path":"/open/x"}`).jsonField("secret")
+			conn := dialServer(b.servers[node], "a")
 			_ = conn.SetDeadline(clock.Now().Add(time.Second))
 			go fmt.Fprintf(conn, "%sContent-Length: %d\r\n\r\n%s", head, len(body), body)
 			_, _ = io.Copy(io.Discard, conn)
 			require.NoError(t, conn.Close())
 			clock.Sleep(3 * time.Second)
-			victim.want("200", "Lease/Extend", bySecret, secret)
+			victim.mustPost("200", "Lease/Extend", secretBody, secret)
 			for _, kind := range fairshare.AllResources() {
 				require.Zero(t, b.Node(node).Stats().Peers.ResourceUsage[kind].Used, kind)
 			}
@@ -175,7 +175,7 @@ func TestPipelinedAndAmbiguousRequests(t *testing.T) {
 			{request("Content-Length: 1\r\n", waits), "400"},
 			{request("Origin: null\r\n", request("", waits)), "403"},
 		} {
-			conn := dial(b.servers["n1"], "a")
+			conn := dialServer(b.servers["n1"], "a")
 			go io.WriteString(conn, test.sent)
 			responses, _ := io.ReadAll(conn)
 			var got []string
@@ -189,18 +189,18 @@ func TestPipelinedAndAmbiguousRequests(t *testing.T) {
 
 func TestUnauthenticatedPeerCannotKeepAnHTTP2Connection(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		u, dials := b.user("", "n1").overHTTP2(), 0
+		u, dials := b.newClient("", "n1").withHTTP2(), 0
 		u.Transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) {
 			dials++
-			return dial(b.servers["n1"], ""), nil
+			return dialServer(b.servers["n1"], ""), nil
 		}
 		for _, via := range []connect.ClientOption{connect.WithGRPC(), connect.WithGRPCWeb(), connect.WithProtoJSON()} {
-			watch := streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", watchSet(""), via)
+			watch := openStream[lockstepv1.WatchFrame](u, "LockService/Watch", newWatchSet(""), via)
 			require.False(t, watch.Receive())
 			require.Equal(t, connect.CodeUnauthenticated, connect.CodeOf(watch.Err()))
 			clock.Sleep(5 * time.Second)
 		}
-		u.want("401 unauthenticated", "Cluster/GetStatus", "{}")
+		u.mustPost("401 unauthenticated", "Cluster/GetStatus", "{}")
 		require.Equal(t, 2, dials)
 	})
 }

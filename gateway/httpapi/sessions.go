@@ -16,22 +16,21 @@ import (
 // The gateway binds the session to that connection by presenting the secret to the leader.
 
 const (
-	headerSession = "Lockstep-Session"
-	sessionFormat = "%d.%x"
-	// maxBound is the maximum number of bound sessions cached per caller.
-	maxBound = 64
+	headerSession       = "Lockstep-Session"
+	sessionHeaderFormat = "%d.%x"
+	// maxBoundSessions is the maximum number of bound sessions cached per caller.
+	maxBoundSessions = 64
 )
 
-// session is the value of a Lockstep-Session header.
-type session struct {
+// sessionCredential is the value of a Lockstep-Session header.
+type sessionCredential struct {
 	id     uint64
 	secret string
 }
 
-func (s session) String() string { return fmt.Sprintf(sessionFormat, s.id, s.secret) }
+func (s sessionCredential) String() string { return fmt.Sprintf(sessionHeaderFormat, s.id, s.secret) }
 
-// sessionsOf returns the session IDs referenced by a request.
-func sessionsOf(request proto.Message) (ids []uint64) {
+func referencedSessionIDs(request proto.Message) (ids []uint64) {
 	switch m := request.(type) {
 	case *lockstepv1.BindSession: // the secret is in the body, so no header is needed
 	case *lockstepv1.SendHeartbeats:
@@ -48,17 +47,17 @@ func sessionsOf(request proto.Message) (ids []uint64) {
 	return ids
 }
 
-var errNoSession = invalid("no session specified: send the " + headerSession +
+var errNoSession = invalidf("no session specified: send the " + headerSession +
 	" header returned by OpenSession, or use LeaseService, which does not require a session")
 
-// defaultSessions fills in missing session IDs from the request headers.
-func defaultSessions(request proto.Message, presented []session) {
-	if m, is := request.(*lockstepv1.SendHeartbeats); is && len(m.GetHeartbeats()) == 0 {
+// fillMissingSessionIDs fills in missing session IDs from the request headers.
+func fillMissingSessionIDs(request proto.Message, presented []sessionCredential) {
+	if m, ok := request.(*lockstepv1.SendHeartbeats); ok && len(m.GetHeartbeats()) == 0 {
 		for _, s := range presented {
 			m.Heartbeats = append(m.Heartbeats, &lockstepv1.Heartbeat{Session: s.id})
 		}
 	}
-	if len(presented) != 1 || !slices.Equal(sessionsOf(request), []uint64{0}) {
+	if len(presented) != 1 || !slices.Equal(referencedSessionIDs(request), []uint64{0}) {
 		return
 	}
 	m := request.ProtoReflect()
@@ -70,34 +69,34 @@ func defaultSessions(request proto.Message, presented []session) {
 	}
 }
 
-// parseSessions sets c.sessions from the headers. A header is required for every session in the
+// parseSessionHeaders sets c.sessions from the headers. A header is required for every session in the
 // request, even if the session is already bound to this connection.
-func (c *call) parseSessions(request proto.Message) error {
+func (c *apiCall) parseSessionHeaders(request proto.Message) error {
 	if m, binds := request.(*lockstepv1.BindSession); binds {
 		m.WithoutEvents = true // events are only delivered by Follow
 	}
-	var all []session
-	presented := map[uint64]session{}
+	var all []sessionCredential
+	presented := map[uint64]sessionCredential{}
 	for _, line := range c.header[headerSession] {
 		for text := range strings.SplitSeq(line, ",") {
-			var s session
-			if _, err := fmt.Sscanf(text, sessionFormat+"\n", &s.id, &s.secret); err != nil {
-				return invalid("malformed %s header: use the exact value returned by OpenSession", headerSession)
+			var s sessionCredential
+			if _, err := fmt.Sscanf(text, sessionHeaderFormat+"\n", &s.id, &s.secret); err != nil {
+				return invalidf("malformed %s header: use the exact value returned by OpenSession", headerSession)
 			}
 			presented[s.id], all = s, append(all, s)
 		}
 	}
-	defaultSessions(request, all)
-	if m, is := request.(*lockstepv1.SendHeartbeats); is && len(m.GetHeartbeats()) == 0 {
+	fillMissingSessionIDs(request, all)
+	if m, ok := request.(*lockstepv1.SendHeartbeats); ok && len(m.GetHeartbeats()) == 0 {
 		return errNoSession
 	}
-	for _, id := range sessionsOf(request) {
+	for _, id := range referencedSessionIDs(request) {
 		s, found := presented[id]
 		switch {
 		case id == 0:
 			return errNoSession
 		case !found:
-			return problem(lockstepv1.Code_CODE_NOT_BOUND, fmt.Sprintf(
+			return newProblem(lockstepv1.Code_CODE_NOT_BOUND, fmt.Sprintf(
 				"missing %s header for session %d, or the session is listed twice: send the header returned by OpenSession", headerSession, id))
 		}
 		delete(presented, id)
@@ -107,23 +106,23 @@ func (c *call) parseSessions(request proto.Message) error {
 }
 
 // setSessionHeader sets the response header for a session that was opened.
-func (c *call) setSessionHeader(request proto.Message, answer *lockstepv1.NodeFrame) {
+func (c *apiCall) setSessionHeader(request proto.Message, response *lockstepv1.NodeFrame) {
 	if m, opens := request.(*lockstepv1.OpenSession); opens {
-		c.out.Header().Set(headerSession, session{answer.GetSessionOpened().GetSession(), string(m.GetSecret())}.String())
+		c.writer.Header().Set(headerSession, sessionCredential{response.GetSessionOpened().GetSession(), string(m.GetSecret())}.String())
 	}
 }
 
-func (s session) binding(withoutEvents bool) *lockstepv1.ClientFrame {
-	return frameOf(&lockstepv1.BindSession{Session: s.id, Secret: []byte(s.secret), WithoutEvents: withoutEvents})
+func (s sessionCredential) newBindFrame(withoutEvents bool) *lockstepv1.ClientFrame {
+	return newClientFrame(&lockstepv1.BindSession{Session: s.id, Secret: []byte(s.secret), WithoutEvents: withoutEvents})
 }
 
-// skipHeartbeat reports whether f should still be sent after binding s failed with err. One rejected
+// skipRejectedHeartbeat reports whether f should still be sent after binding s failed with err. One rejected
 // session must not block heartbeats for the others. The rejected heartbeat is redirected to session 0,
 // which always returns "not bound". Otherwise it could succeed, because an earlier request with the
 // correct secret may have bound s on this connection.
-func (s session) skipHeartbeat(f *lockstepv1.ClientFrame, err error) bool {
+func (s sessionCredential) skipRejectedHeartbeat(f *lockstepv1.ClientFrame, err error) bool {
 	heartbeats := f.GetSendHeartbeats().GetHeartbeats()
-	if len(heartbeats) < 2 || reasonOf(err) == 0 {
+	if len(heartbeats) < 2 || rejectionReason(err) == 0 {
 		return false
 	}
 	for _, h := range heartbeats {
@@ -134,36 +133,36 @@ func (s session) skipHeartbeat(f *lockstepv1.ClientFrame, err error) bool {
 	return true
 }
 
-// restoreSessionIDs undoes skipHeartbeat in a response. Results are in the order of c.sessions.
-func (c *call) restoreSessionIDs(response *lockstepv1.NodeFrame) {
+// restoreSessionIDs undoes skipRejectedHeartbeat in a response. Results are in the order of c.sessions.
+func (c *apiCall) restoreSessionIDs(response *lockstepv1.NodeFrame) {
 	for i, result := range response.GetHeartbeatReply().GetResults() {
 		result.Session = c.sessions[i].id
 	}
 }
 
-// bind binds s to the caller. It does nothing if s is already bound with the same secret.
-func (c *caller) bind(ctx context.Context, s session) error {
+// bindSession binds s to the caller. It does nothing if s is already bound with the same secret.
+func (c *sessionCaller) bindSession(ctx context.Context, s sessionCredential) error {
 	c.mu.Lock()
-	bound := c.bound[s]
+	bound := c.boundSessions[s]
 	c.mu.Unlock()
 	if bound {
 		return nil
 	}
-	if _, err := handle(ctx, c.Caller, s.binding(true /* withoutEvents */)); err != nil {
+	if _, err := handleFrame(ctx, c.Caller, s.newBindFrame(true /* withoutEvents */)); err != nil {
 		return err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.bound == nil || len(c.bound) == maxBound {
-		c.bound = map[session]bool{}
+	if c.boundSessions == nil || len(c.boundSessions) == maxBoundSessions {
+		c.boundSessions = map[sessionCredential]bool{}
 	}
-	c.bound[s] = true
+	c.boundSessions[s] = true
 	return nil
 }
 
-// forget clears the cache, so that later requests bind their sessions again.
-func (c *caller) forget() {
+// clearBoundSessions clears the cache, so that later requests bind their sessions again.
+func (c *sessionCaller) clearBoundSessions() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.bound = nil
+	c.boundSessions = nil
 }

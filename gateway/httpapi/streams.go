@@ -13,43 +13,43 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// sender sends the next message of a stream.
-type sender func(proto.Message) error
+// streamSender sends the next message of a stream.
+type streamSender func(proto.Message) error
 
-// stream serves a streaming method. Each stream gets a dedicated caller so that watches survive leader
+// serveStream serves a streaming method. Each stream gets a dedicated caller so that watches survive leader
 // changes, which close the connection's shared caller.
-func (c *call) stream(ctx context.Context, request proto.Message, send sender) (err error) {
-	dedicated, err := c.conn.admit(c.peer)
+func (c *apiCall) serveStream(ctx context.Context, request proto.Message, send streamSender) (err error) {
+	dedicated, err := c.conn.admitCaller(c.peer)
 	if err != nil {
 		return err
 	}
 	defer func() {
 		dedicated.Close()
 		if errors.Is(err, serve.ErrCallerClosed) { // re-admit to find the cause, such as revoked credentials
-			if again, revoked := c.conn.admit(c.peer); revoked != nil {
+			if again, revoked := c.conn.admitCaller(c.peer); revoked != nil {
 				err = revoked
 			} else {
 				again.Close()
 			}
 		}
 	}()
-	c.out.Header().Set("X-Accel-Buffering", "no") // disable response buffering in nginx
+	c.writer.Header().Set("X-Accel-Buffering", "no") // disable response buffering in nginx
 	switch m := request.(type) {
 	case *lockstepv1.WatchSet:
 		for _, start := range m.GetWatches() {
 			start.Watch = max(start.GetWatch(), 1) // a single watch needs no ID
 		}
 		if err := watch.CheckWatchSet(m); err != nil {
-			return invalid("%v", err)
+			return invalidf("%v", err)
 		}
 		return c.conn.node.Watch(ctx, dedicated, m, func(_ context.Context, f *lockstepv1.WatchFrame) error { return send(f) })
 	case *lockstepv1.FollowRequest:
-		if err := c.parseSessions(m); err != nil {
+		if err := c.parseSessionHeaders(m); err != nil {
 			return err
 		}
-		return c.follow(ctx, dedicated, time.Duration(m.GetKeepaliveMs())*time.Millisecond, send)
+		return c.followSession(ctx, dedicated, time.Duration(m.GetKeepaliveMs())*time.Millisecond, send)
 	case *lockstepv1.BackupRequest:
-		abort := func() { c.out.setDeadline(c.conn.clock.Now()) }
+		abort := func() { c.writer.setDeadline(c.conn.clock.Now()) }
 		if m.GetBugReport() {
 			err = dedicated.WriteBugReport(send, abort)
 		} else {
@@ -65,8 +65,8 @@ func (c *call) stream(ctx context.Context, request proto.Message, send sender) (
 }
 
 // Write implements io.Writer by sending p as a sequence of backup frames.
-func (send sender) Write(p []byte) (n int, err error) {
-	for part := range slices.Chunk(p, maxBody) {
+func (send streamSender) Write(p []byte) (n int, err error) {
+	for part := range slices.Chunk(p, maxBodyBytes) {
 		if err := send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Data{Data: part}}); err != nil {
 			return n, err
 		}

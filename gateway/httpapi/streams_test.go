@@ -16,8 +16,8 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// watchSet returns a request with one watch per prefix. Watch IDs start at 1.
-func watchSet(prefixes ...string) *lockstepv1.WatchSet {
+// newWatchSet returns a request with one watch per prefix. Watch IDs start at 1.
+func newWatchSet(prefixes ...string) *lockstepv1.WatchSet {
 	set := new(lockstepv1.WatchSet)
 	for i, prefix := range prefixes {
 		set.Watches = append(set.Watches, &lockstepv1.StartWatch{Watch: uint64(i + 1), Prefix: prefix})
@@ -25,32 +25,32 @@ func watchSet(prefixes ...string) *lockstepv1.WatchSet {
 	return set
 }
 
-// untilConfirmed reads a stream until the next confirmation and returns the reason for each closed watch.
-func untilConfirmed(t *testing.T, stream *connect.ServerStreamForClient[lockstepv1.WatchFrame]) map[uint64]string {
+// readUntilConfirmed reads a stream until the next confirmation and returns the reason for each closed watch.
+func readUntilConfirmed(t *testing.T, stream *connect.ServerStreamForClient[lockstepv1.WatchFrame]) map[uint64]string {
 	t.Helper()
 	ended := map[uint64]string{}
-	for f := next(t, stream); f.GetConfirmed() == nil; f = next(t, stream) {
+	for f := receiveNext(t, stream); f.GetConfirmed() == nil; f = receiveNext(t, stream) {
 		if f.GetEnded() != nil {
-			ended[f.GetWatch()] = reasonName(f.GetEnded().GetReason())
+			ended[f.GetWatch()] = enumToReasonName(f.GetEnded().GetReason())
 		}
 	}
 	return ended
 }
 
-func (u user) watch(set *lockstepv1.WatchSet) *connect.ServerStreamForClient[lockstepv1.WatchFrame] {
-	return streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", set, connect.WithProtoJSON())
+func (u testClient) openWatch(set *lockstepv1.WatchSet) *connect.ServerStreamForClient[lockstepv1.WatchFrame] {
+	return openStream[lockstepv1.WatchFrame](u, "LockService/Watch", set, connect.WithProtoJSON())
 }
 
 func TestInvalidWatchSetsAreRejected(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		one := watchSet("/").GetWatches()
+		one := newWatchSet("/").GetWatches()
 		for want, set := range map[string]*lockstepv1.WatchSet{
 			"at least one":         {},
 			"at least 250":         {Watches: one, ConfirmIntervalMs: 1},
 			"maximum 64":           {Watches: one, StreamId: strings.Repeat("x", 65)},
 			"duplicate watch ID 1": {Watches: slices.Repeat(one, 2)},
 		} {
-			stream := b.user("a", "n1").watch(set)
+			stream := b.newClient("a", "n1").openWatch(set)
 			require.False(t, stream.Receive())
 			require.ErrorContains(t, stream.Err(), want)
 			require.NoError(t, stream.Close())
@@ -58,18 +58,18 @@ func TestInvalidWatchSetsAreRejected(t *testing.T) {
 	})
 }
 
-func TestWatchesShareAStreamAndFailAlone(t *testing.T) {
+func TestWatchesOnOneStreamFailIndependently(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.allow(`{"principal":"a","requests":5}`)
+		b.setUpACL(`{"principal":"a","requests":5}`)
 		longest := ("/open" + strings.Repeat("/"+strings.Repeat("x", 99), 20))[:lockpath.MaxBytes]
-		u := b.user("a", "n1")
-		stream := u.watch(watchSet(slices.Concat([]string{"/closed", "/open/a"}, slices.Repeat([]string{longest}, 1024))...))
+		u := b.newClient("a", "n1")
+		stream := u.openWatch(newWatchSet(slices.Concat([]string{"/closed", "/open/a"}, slices.Repeat([]string{longest}, 1024))...))
 		defer stream.Close()
-		require.Equal(t, map[uint64]string{1: "forbidden", 1026: "quota"}, untilConfirmed(t, stream))
-		u.want("200", "Lease/Acquire", `{"path":"/open/a"}`)
-		f := next(t, stream)
+		require.Equal(t, map[uint64]string{1: "forbidden", 1026: "quota"}, readUntilConfirmed(t, stream))
+		u.mustPost("200", "Lease/Acquire", `{"path":"/open/a"}`)
+		f := receiveNext(t, stream)
 		for len(f.GetEvents().GetEvents()) == 0 {
-			f = next(t, stream)
+			f = receiveNext(t, stream)
 		}
 		require.EqualValues(t, 2, f.GetWatch())
 	})
@@ -77,35 +77,35 @@ func TestWatchesShareAStreamAndFailAlone(t *testing.T) {
 
 func TestReopenedStreamTakesOverTheWatchQuota(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.allow(`{"principal":"a","watches":2}`)
-		set := watchSet("/open/a", "/open/b", "/open/c")
+		b.setUpACL(`{"principal":"a","watches":2}`)
+		set := newWatchSet("/open/a", "/open/b", "/open/c")
 		set.StreamId = "same"
-		other := b.user("b", "n1").watch(set)
+		other := b.newClient("b", "n1").openWatch(set)
 		defer other.Close()
-		require.Empty(t, untilConfirmed(t, other))
+		require.Empty(t, readUntilConfirmed(t, other))
 		for range 3 {
-			stream := b.user("a", "n1").watch(set)
+			stream := b.newClient("a", "n1").openWatch(set)
 			defer stream.Close()
-			require.Equal(t, map[uint64]string{3: "quota"}, untilConfirmed(t, stream))
+			require.Equal(t, map[uint64]string{3: "quota"}, readUntilConfirmed(t, stream))
 		}
-		require.Empty(t, untilConfirmed(t, other), "another principal's stream is not replaced")
+		require.Empty(t, readUntilConfirmed(t, other), "another principal's stream is not replaced")
 	})
 }
 
-func TestResumedStreamIsCurrentAtItsFirstConfirmation(t *testing.T) {
+func TestResumedWatchCatchesUpBeforeConfirmation(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		u, set := b.user("a", b.AwaitLeader()), watchSet("/quiet", "/busy")
-		old := u.watch(set)
+		u, set := b.newClient("a", b.AwaitLeader()), newWatchSet("/quiet", "/busy")
+		old := u.openWatch(set)
 		for _, start := range set.GetWatches() {
-			start.AfterPosition = next(t, old).GetStarted().GetPosition()
+			start.AfterPosition = receiveNext(t, old).GetStarted().GetPosition()
 		}
 		require.NoError(t, old.Close())
-		u.want("200", "Lease/Acquire", `{"path":"/busy"}`)
+		u.mustPost("200", "Lease/Acquire", `{"path":"/busy"}`)
 
-		began, stream := clock.Now(), u.watch(set)
+		began, stream := clock.Now(), u.openWatch(set)
 		defer stream.Close()
 		got := map[uint64]*lockstepv1.WatchEvents{}
-		for f := next(t, stream); f.GetConfirmed() == nil; f = next(t, stream) {
+		for f := receiveNext(t, stream); f.GetConfirmed() == nil; f = receiveNext(t, stream) {
 			got[f.GetWatch()] = f.GetEvents()
 		}
 		require.Less(t, clock.Since(began), time.Second)
@@ -114,38 +114,38 @@ func TestResumedStreamIsCurrentAtItsFirstConfirmation(t *testing.T) {
 	})
 }
 
-func TestIdleWatchDiffersFromADeadOne(t *testing.T) {
+func TestWatchIsUnconfirmedOnlyWhilePartitioned(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		node := b.Followers()[0]
-		u := b.user("a", node)
-		watch := streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", watchSet("/x"), connect.WithProtoJSON())
+		u := b.newClient("a", node)
+		watch := openStream[lockstepv1.WatchFrame](u, "LockService/Watch", newWatchSet("/x"), connect.WithProtoJSON())
 		defer watch.Close()
-		verdict := func() string {
+		nextStatus := func() string {
 			for began := clock.Now(); ; {
-				f := next(t, watch)
+				f := receiveNext(t, watch)
 				require.Less(t, clock.Since(began), 7*time.Second)
 				if f.GetConfirmed() != nil || f.GetUnconfirmed() != nil {
 					return f.GetUnconfirmed().GetDetail()
 				}
 			}
 		}
-		require.Empty(t, verdict())
+		require.Empty(t, nextStatus())
 		b.Isolate(node)
-		require.Contains(t, verdict(), "may have missed events")
+		require.Contains(t, nextStatus(), "may have missed events")
 		b.Net().HealAll()
-		verdict() // the node may still be connecting
-		require.Empty(t, verdict())
+		nextStatus() // the node may still be connecting
+		require.Empty(t, nextStatus())
 	})
 }
 
 func TestResponseCompression(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		u := b.user("a", b.AwaitLeader()).with("Accept-Encoding", "deflate, gzip")
+		u := b.newClient("a", b.AwaitLeader()).withHeader("Accept-Encoding", "deflate, gzip")
 		for i := range 100 {
-			require.Empty(t, u.want("200", "Lease/Acquire", `{"path":"/x/%d"}`, i).header.Get("Content-Encoding"))
+			require.Empty(t, u.mustPost("200", "Lease/Acquire", `{"path":"/x/%d"}`, i).header.Get("Content-Encoding"))
 		}
-		for word, r := range map[string]reply{
-			"/x/99": u.want("200", "Lock/ListLocks", `{"prefix":"/x"}`), "openapi": u.send(http.MethodGet, openAPIPath, nil),
+		for word, r := range map[string]testResponse{
+			"/x/99": u.mustPost("200", "Lock/ListLocks", `{"prefix":"/x"}`), "openapi": u.send(http.MethodGet, openAPIPath, nil),
 		} {
 			require.Equal(t, "gzip", r.header.Get("Content-Encoding"))
 			reader, err := gzip.NewReader(strings.NewReader(r.body))
@@ -155,11 +155,11 @@ func TestResponseCompression(t *testing.T) {
 			require.Contains(t, string(plain), word)
 			require.Less(t, 3*len(r.body), len(plain))
 		}
-		plain := b.user("a", b.AwaitLeader()).with("Accept-Encoding", "identity")
-		require.Contains(t, plain.want("200", "Lock/ListLocks", `{"prefix":"/x"}`).body, "/x/99")
+		plain := b.newClient("a", b.AwaitLeader()).withHeader("Accept-Encoding", "identity")
+		require.Contains(t, plain.mustPost("200", "Lock/ListLocks", `{"prefix":"/x"}`).body, "/x/99")
 
 		via := connect.WithClientOptions(connect.WithGRPCWeb(), connect.WithSendGzip())
-		bomb := streamOf[lockstepv1.WatchFrame](plain, "LockService/Watch", watchSet("/x"), via)
+		bomb := openStream[lockstepv1.WatchFrame](plain, "LockService/Watch", newWatchSet("/x"), via)
 		defer bomb.Close()
 		require.False(t, bomb.Receive())
 		require.ErrorContains(t, bomb.Err(), "send the body uncompressed")

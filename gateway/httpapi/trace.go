@@ -10,9 +10,9 @@ import (
 	"lockstep/internal/tracecontext"
 )
 
-// traceContext encodes the request's trace context. It returns nil unless there is exactly one valid
+// encodeTraceContext encodes the request's trace context. It returns nil unless there is exactly one valid
 // traceparent header.
-func traceContext(h http.Header) []byte {
+func encodeTraceContext(h http.Header) []byte {
 	values := h["Traceparent"]
 	if len(values) != 1 {
 		return nil

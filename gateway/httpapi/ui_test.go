@@ -11,28 +11,28 @@ import (
 	"lockstep/transport/authn"
 )
 
-type overBudget struct{ pipe }
+type overBudgetConn struct{ pipeConn }
 
-func (overBudget) Throttle(context.Context, authn.ResponseCost) bool { return false }
+func (overBudgetConn) Throttle(context.Context, authn.ResponseCost) bool { return false }
 
-func TestPageIsPublicAndRateLimited(t *testing.T) {
+func TestWebUIIsPublicAndRateLimited(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		stranger := b.user("", "n1")
-		require.Contains(t, stranger.send(http.MethodGet, "/", nil).body, "<title>Lockstep</title>")
-		stranger = b.user("", "n1")
-		stranger.Transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) {
-			near, far := net.Pipe()
-			b.servers["n1"].Serve(overBudget{pipe{far, ""}})
-			return near, nil
+		anonymous := b.newClient("", "n1")
+		require.Contains(t, anonymous.send(http.MethodGet, "/", nil).body, "<title>Lockstep</title>")
+		anonymous = b.newClient("", "n1")
+		anonymous.Transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) {
+			clientSide, serverSide := net.Pipe()
+			b.servers["n1"].Serve(overBudgetConn{pipeConn{serverSide, ""}})
+			return clientSide, nil
 		}
-		require.Equal(t, "429", stranger.send(http.MethodGet, "/", nil).outcome)
+		require.Equal(t, "429", anonymous.send(http.MethodGet, "/", nil).outcome)
 	})
 }
 
 func TestOnlySameOriginSkipsAllowlist(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		from := func(principal, site string) reply {
-			browser := b.user(principal, "n1").with("Origin", "https://proxy.example").with("Sec-Fetch-Site", site)
+		from := func(principal, site string) testResponse {
+			browser := b.newClient(principal, "n1").withHeader("Origin", "https://proxy.example").withHeader("Sec-Fetch-Site", site)
 			return browser.post("Lock/ListLocks", `{"prefix":"/"}`)
 		}
 		require.Equal(t, "200", from("a", "same-origin").outcome)

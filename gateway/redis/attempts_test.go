@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestOnlyAttemptsToAcquireCountAsRejected(t *testing.T) {
+func TestOnlyAcquireAttemptsCountAsRejected(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.allow("", "")
+		b.setUpACL("", "")
 		for i, c := range []struct {
 			principal, commands string
 			rejected            uint64
@@ -28,13 +28,13 @@ func TestOnlyAttemptsToAcquireCountAsRejected(t *testing.T) {
 			{"reader", "SET $ w NX", 0},
 		} {
 			name := fmt.Sprint("k", i)
-			holder, rival := b.dial("a", b.Names()[0]), b.dial(c.principal, b.Names()[1])
+			holder, contender := b.dial("a", b.Names()[0]), b.dial(c.principal, b.Names()[1])
 			require.Contains(t, holder.do("SET "+name+" v NX PX 60000"), "OK")
 			for range 2 { // the second attempt finds the key in the node's cache
-				rival.pipeline(strings.Split(strings.ReplaceAll(c.commands, "$", name), ";")...)
+				contender.pipeline(strings.Split(strings.ReplaceAll(c.commands, "$", name), ";")...)
 			}
-			holder.oneByOne("DEL "+name, "SET "+name+" v NX")
-			got := b.request(`explain {path: %q}`, Path(0, name)).GetExplanation().GetLock().GetAttempts()
+			holder.doEach("DEL "+name, "SET "+name+" v NX")
+			got := b.sendAsRoot(`explain {path: %q}`, LockPathForKey(0, name)).GetExplanation().GetLock().GetAttempts()
 			assert.Equal(t, c.rejected, got.GetRejected(), c.commands)
 			assert.Equal(t, min(c.rejected, 1), got.GetGranted(), c.commands)
 			assert.Zero(t, got.GetRejectedSinceNs(), c.commands)

@@ -10,42 +10,42 @@ import (
 // unknown outcome. The connection is not read during the wait. Single commands are not throttled.
 
 const (
-	// longPipeline is the minimum number of commands for a pipeline to be throttled.
-	longPipeline = 8
-	// windowSize limits the number of in-flight pipeline transactions per principal and node.
-	windowSize = 16
-	// quotaPatience is how long a throttled transaction waits for quota.
-	quotaPatience = 30 * time.Second
+	// minThrottledPipeline is the minimum number of commands for a pipeline to be throttled.
+	minThrottledPipeline = 8
+	// pipelineWindowSize limits the number of in-flight pipeline transactions per principal and node.
+	pipelineWindowSize = 16
+	// quotaWaitTimeout is how long a throttled transaction waits for quota.
+	quotaWaitTimeout = 30 * time.Second
 )
 
-// window is a semaphore that limits in-flight transactions.
-type window struct {
-	places chan struct{}
-	// refs counts the principal's links. links.mu guards it.
-	refs int
+// pipelineWindow is a semaphore that limits in-flight transactions.
+type pipelineWindow struct {
+	slots chan struct{}
+	// refCount counts the principal's shared callers. callerPool.mu guards it.
+	refCount int
 }
 
-// transactInTurn is like transact but first waits for a slot in the principal's window.
-func (c *conn) transactInTurn(calls []call) (n int, err error) {
-	c.out.flush() // do not delay the replies: a lock's TTL is already running
-	places, clock := c.login.sender.link.window.places, c.server.clocks.Mono
-	places <- struct{}{} // slots are freed within seconds of a failure or shutdown
-	defer func() { <-places }()
+// executeTxnThrottled is like executeTxn but first waits for a slot in the principal's pipeline window.
+func (c *conn) executeTxnThrottled(calls []commandCall) (n int, err error) {
+	c.writer.flush() // do not delay the replies: a lock's TTL is already running
+	slots, clock := c.login.sender.shared.pipelineWindow.slots, c.server.clocks.Mono
+	slots <- struct{}{} // slots are freed within seconds of a failure or shutdown
+	defer func() { <-slots }()
 	failedBefore := c.pipelineErr != nil
 	for began := clock.Now(); ; c.pipelineErr = nil {
-		if !c.active() {
-			return 1, errStopping
+		if !c.isActive() {
+			return 1, errNodeStopping
 		}
 		if c.inOutage() {
-			return 1, errOutage
+			return 1, errNodeUnavailable
 		}
-		n, err = c.transact(calls)
-		over, is := errors.AsType[*limitError](err)
-		if !is || failedBefore || clock.Since(began)+over.retryAfter > quotaPatience {
+		n, err = c.executeTxn(calls)
+		limitErr, ok := errors.AsType[*limitError](err)
+		if !ok || failedBefore || clock.Since(began)+limitErr.retryAfter > quotaWaitTimeout {
 			return n, err
 		}
 		c.txn.reset()
-		clock.Sleep(min(over.retryAfter, commandTimeout))
+		clock.Sleep(min(limitErr.retryAfter, commandTimeout))
 	}
 }
 

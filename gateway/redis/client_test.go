@@ -11,26 +11,27 @@ import (
 	"strings"
 )
 
-// closed is the placeholder reply for a closed connection.
-const closed = "closed"
+// closedReply is the placeholder reply for a closed connection.
+const closedReply = "closed"
 
-// release is a script that deletes a key if its value matches.
-const release = "`return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1]) or 0`"
+// releaseScript is a script that deletes a key if its value matches.
+const releaseScript = "`return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1]) or 0`"
 
-// client is a minimal raw RESP client.
-type client struct {
+// testClient is a minimal raw RESP client.
+type testClient struct {
 	net.Conn
-	in *bufio.Reader
-	// terse shortens errors to their first word.
-	terse bool
+	reader         *bufio.Reader
+	errorCodesOnly bool
 }
 
-func newClient(conn net.Conn) *client { return &client{Conn: conn, in: bufio.NewReader(conn)} }
+func newClient(conn net.Conn) *testClient {
+	return &testClient{Conn: conn, reader: bufio.NewReader(conn)}
+}
 
-var manyBytes = regexp.MustCompile(`^(\d+)\*(.)$`)
+var repeatedBytePattern = regexp.MustCompile(`^(\d+)\*(.)$`)
 
-// encode converts commands to RESP. Arguments may use Go quoting, and 3*x expands to xxx.
-func encode(commands ...string) string {
+// encodeCommands converts commands to RESP. Arguments may use Go quoting, and 3*x expands to xxx.
+func encodeCommands(commands ...string) string {
 	var out strings.Builder
 	for _, rest := range commands {
 		var words []string
@@ -40,7 +41,7 @@ func encode(commands ...string) string {
 			if quoted, err := strconv.QuotedPrefix(rest); err == nil {
 				word, _ = strconv.Unquote(quoted)
 				length = len(quoted)
-			} else if parts := manyBytes.FindStringSubmatch(word); parts != nil {
+			} else if parts := repeatedBytePattern.FindStringSubmatch(word); parts != nil {
 				n, _ := strconv.Atoi(parts[1])
 				word = strings.Repeat(parts[2], n)
 			}
@@ -52,25 +53,25 @@ func encode(commands ...string) string {
 }
 
 // send writes in the background because the pipe is unbuffered.
-func (c *client) send(bytes string) { go io.WriteString(c, bytes) }
+func (c *testClient) send(bytes string) { go io.WriteString(c, bytes) }
 
 // receive reads the next reply and formats it as a single line.
-func (c *client) receive() string {
-	line, err := c.in.ReadString('\n')
+func (c *testClient) receive() string {
+	line, err := c.reader.ReadString('\n')
 	if os.IsTimeout(err) {
 		return "no reply"
 	} else if err != nil {
-		return closed
+		return closedReply
 	}
 	line = strings.TrimSuffix(line, "\r\n")
 	switch n, _ := strconv.Atoi(line[1:]); {
 	case line[0] == '$' && n >= 0:
 		text := make([]byte, n+2)
-		_, _ = io.ReadFull(c.in, text)
+		_, _ = io.ReadFull(c.reader, text)
 		return strconv.Quote(strings.TrimSuffix(string(text), "\r\n"))
 	case line[0] == '*' && n >= 0:
 		return "[" + strings.Join(c.receiveAll(n), " ") + "]"
-	case line[0] == '-' && c.terse:
+	case line[0] == '-' && c.errorCodesOnly:
 		return strings.Fields(line)[0]
 	case line[0] == '>':
 		return ">[" + strings.Join(c.receiveAll(n), " ") + "]"
@@ -80,29 +81,29 @@ func (c *client) receive() string {
 	return line
 }
 
-func (c *client) receiveAll(n int) (replies []string) {
+func (c *testClient) receiveAll(n int) (replies []string) {
 	for range n {
 		replies = append(replies, c.receive())
 	}
 	return replies
 }
 
-func (c *client) pipeline(commands ...string) []string {
-	c.send(encode(commands...))
+func (c *testClient) pipeline(commands ...string) []string {
+	c.send(encodeCommands(commands...))
 	return c.receiveAll(len(commands))
 }
 
-func (c *client) oneByOne(commands ...string) (replies []string) {
+func (c *testClient) doEach(commands ...string) (replies []string) {
 	for _, command := range commands {
 		replies = append(replies, c.do(command))
 	}
 	return replies
 }
 
-func (c *client) do(command string) string { return c.pipeline(command)[0] }
+func (c *testClient) do(command string) string { return c.pipeline(command)[0] }
 
-// numbered returns n copies of text, replacing each # with the copy's number.
-func numbered(n int, text string) (all []string) {
+// numberedCopies returns n copies of text, replacing each # with the copy's number.
+func numberedCopies(n int, text string) (all []string) {
 	for i := range n {
 		all = append(all, strings.ReplaceAll(text, "#", strconv.Itoa(i)))
 	}

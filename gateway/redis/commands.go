@@ -6,116 +6,116 @@ import (
 	"time"
 )
 
-// command describes a Redis command. Exactly one of onKeys and onConn is set.
-type command struct {
+// commandSpec describes a Redis command. Exactly one of txnHandler and connHandler is set.
+type commandSpec struct {
 	// arity is the number of arguments including the command's name, as in Redis: -n means n or more.
 	arity int
-	// onKeys is the handler for a command that runs in a transaction. It may be called several times, so it must
+	// txnHandler is the handler for a command that runs in a transaction. It may be called several times, so it must
 	// have no side effects outside the transaction. If it returns an error, its changes are rolled back.
-	onKeys func(t *txn, args []string) (reply, error)
-	// onConn is the handler for a command that runs outside a transaction. It is called once and must
+	txnHandler func(t *txn, args []string) (reply, error)
+	// connHandler is the handler for a command that runs outside a transaction. It is called once and must
 	// write the reply.
-	onConn func(c *conn, args []string)
-	// writes is set if onKeys itself may change keys.
-	writes bool
-	// noAuth is set if the command is allowed before authentication, and noQueue if it runs immediately inside MULTI.
-	noAuth, noQueue bool
-	// whileSubscribed is set if the command is allowed in RESP2 subscriber mode.
-	whileSubscribed bool
-	keys            keyPositions
+	connHandler func(c *conn, args []string)
+	// isWrite is set if txnHandler itself may change keys.
+	isWrite bool
+	// allowedBeforeAuth is set if the command is allowed before authentication, and bypassesMulti if it runs immediately inside MULTI.
+	allowedBeforeAuth, bypassesMulti bool
+	// allowedWhenSubscribed is set if the command is allowed in RESP2 subscriber mode.
+	allowedWhenSubscribed bool
+	keyArgs               keyPositions
 }
 
-// keyPositions identifies the key arguments, in the format used by COMMAND. last is -1 for the final argument.
-type keyPositions struct{ first, last, step int64 }
+// keyPositions identifies the key arguments, in the format used by COMMAND. lastKey is -1 for the final argument.
+type keyPositions struct{ firstKey, lastKey, keyStep int64 }
 
-var oneKey, allKeys, keysAndValues = keyPositions{1, 1, 1}, keyPositions{1, -1, 1}, keyPositions{1, -1, 2}
+var singleKeyArg, allKeyArgs, keyValueArgs = keyPositions{1, 1, 1}, keyPositions{1, -1, 1}, keyPositions{1, -1, 2}
 
-// commands maps lower-case names to commands.
-var commands map[string]*command
+// commandTable maps lower-case names to commands.
+var commandTable map[string]*commandSpec
 
 func init() { // scripts call commands, so a plain initializer would be an initialization cycle
-	commands = map[string]*command{
-		"get":            {arity: 2, keys: oneKey, onKeys: get},
-		"mget":           {arity: -2, keys: allKeys, onKeys: getMany},
-		"getrange":       {arity: 4, keys: oneKey, onKeys: getRange},
-		"strlen":         {arity: 2, keys: oneKey, onKeys: length},
-		"exists":         {arity: -2, keys: allKeys, onKeys: exists},
-		"type":           {arity: 2, keys: oneKey, onKeys: typeOf},
-		"lockstep.token": {arity: -2, keys: oneKey, onKeys: token},
+	commandTable = map[string]*commandSpec{
+		"get":            {arity: 2, keyArgs: singleKeyArg, txnHandler: cmdGet},
+		"mget":           {arity: -2, keyArgs: allKeyArgs, txnHandler: cmdMGet},
+		"getrange":       {arity: 4, keyArgs: singleKeyArg, txnHandler: cmdGetRange},
+		"strlen":         {arity: 2, keyArgs: singleKeyArg, txnHandler: cmdStrLen},
+		"exists":         {arity: -2, keyArgs: allKeyArgs, txnHandler: cmdExists},
+		"type":           {arity: 2, keyArgs: singleKeyArg, txnHandler: cmdType},
+		"lockstep.token": {arity: -2, keyArgs: singleKeyArg, txnHandler: cmdLockstepToken},
 
-		"set":     {arity: -3, keys: oneKey, onKeys: set, writes: true},
-		"setex":   {arity: 4, keys: oneKey, onKeys: setWith("ex"), writes: true},
-		"psetex":  {arity: 4, keys: oneKey, onKeys: setWith("px"), writes: true},
-		"getset":  {arity: 3, keys: oneKey, onKeys: getSet, writes: true},
-		"mset":    {arity: -3, keys: keysAndValues, onKeys: setMany, writes: true},
-		"setnx":   {arity: 3, keys: oneKey, onKeys: setNX, writes: true},
-		"msetnx":  {arity: -3, keys: keysAndValues, onKeys: setNX, writes: true},
-		"del":     {arity: -2, keys: allKeys, onKeys: del, writes: true},
-		"unlink":  {arity: -2, keys: allKeys, onKeys: del, writes: true},
-		"getdel":  {arity: 2, keys: oneKey, onKeys: getDel, writes: true},
-		"delex":   {arity: -2, keys: oneKey, onKeys: delIf, writes: true},
-		"delifeq": {arity: 3, keys: oneKey, onKeys: delIfEqual, writes: true},
+		"set":     {arity: -3, keyArgs: singleKeyArg, txnHandler: cmdSet, isWrite: true},
+		"setex":   {arity: 4, keyArgs: singleKeyArg, txnHandler: setExHandler("ex"), isWrite: true},
+		"psetex":  {arity: 4, keyArgs: singleKeyArg, txnHandler: setExHandler("px"), isWrite: true},
+		"getset":  {arity: 3, keyArgs: singleKeyArg, txnHandler: cmdGetSet, isWrite: true},
+		"mset":    {arity: -3, keyArgs: keyValueArgs, txnHandler: cmdMSet, isWrite: true},
+		"setnx":   {arity: 3, keyArgs: singleKeyArg, txnHandler: cmdSetNX, isWrite: true},
+		"msetnx":  {arity: -3, keyArgs: keyValueArgs, txnHandler: cmdSetNX, isWrite: true},
+		"del":     {arity: -2, keyArgs: allKeyArgs, txnHandler: cmdDel, isWrite: true},
+		"unlink":  {arity: -2, keyArgs: allKeyArgs, txnHandler: cmdDel, isWrite: true},
+		"getdel":  {arity: 2, keyArgs: singleKeyArg, txnHandler: cmdGetDel, isWrite: true},
+		"delex":   {arity: -2, keyArgs: singleKeyArg, txnHandler: cmdDelEx, isWrite: true},
+		"delifeq": {arity: 3, keyArgs: singleKeyArg, txnHandler: cmdDelIfEq, isWrite: true},
 
-		"incr":   {arity: 2, keys: oneKey, onKeys: increment(+1), writes: true},
-		"incrby": {arity: 3, keys: oneKey, onKeys: increment(+1), writes: true},
-		"decr":   {arity: 2, keys: oneKey, onKeys: increment(-1), writes: true},
-		"decrby": {arity: 3, keys: oneKey, onKeys: increment(-1), writes: true},
+		"incr":   {arity: 2, keyArgs: singleKeyArg, txnHandler: incrHandler(+1), isWrite: true},
+		"incrby": {arity: 3, keyArgs: singleKeyArg, txnHandler: incrHandler(+1), isWrite: true},
+		"decr":   {arity: 2, keyArgs: singleKeyArg, txnHandler: incrHandler(-1), isWrite: true},
+		"decrby": {arity: 3, keyArgs: singleKeyArg, txnHandler: incrHandler(-1), isWrite: true},
 
-		"scan":   {arity: -2, onConn: replying((*conn).scan)},
-		"keys":   {arity: 2, onConn: replying((*conn).listKeys)},
-		"dbsize": {arity: 1, onConn: replying((*conn).countKeys)},
+		"scan":   {arity: -2, connHandler: withReply((*conn).cmdScan)},
+		"keys":   {arity: 2, connHandler: withReply((*conn).cmdKeys)},
+		"dbsize": {arity: 1, connHandler: withReply((*conn).cmdDBSize)},
 
-		"ttl":       {arity: 2, keys: oneKey, onKeys: timeToLive(time.Second)},
-		"pttl":      {arity: 2, keys: oneKey, onKeys: timeToLive(time.Millisecond)},
-		"expire":    {arity: -3, keys: oneKey, onKeys: expire("ex"), writes: true},
-		"pexpire":   {arity: -3, keys: oneKey, onKeys: expire("px"), writes: true},
-		"expireat":  {arity: -3, keys: oneKey, onKeys: expire("exat"), writes: true},
-		"pexpireat": {arity: -3, keys: oneKey, onKeys: expire("pxat"), writes: true},
-		"persist":   {arity: 2, keys: oneKey, onKeys: persist, writes: true},
-		"time":      {arity: 1, onKeys: serverTime},
+		"ttl":       {arity: 2, keyArgs: singleKeyArg, txnHandler: ttlHandler(time.Second)},
+		"pttl":      {arity: 2, keyArgs: singleKeyArg, txnHandler: ttlHandler(time.Millisecond)},
+		"expire":    {arity: -3, keyArgs: singleKeyArg, txnHandler: expireHandler("ex"), isWrite: true},
+		"pexpire":   {arity: -3, keyArgs: singleKeyArg, txnHandler: expireHandler("px"), isWrite: true},
+		"expireat":  {arity: -3, keyArgs: singleKeyArg, txnHandler: expireHandler("exat"), isWrite: true},
+		"pexpireat": {arity: -3, keyArgs: singleKeyArg, txnHandler: expireHandler("pxat"), isWrite: true},
+		"persist":   {arity: 2, keyArgs: singleKeyArg, txnHandler: cmdPersist, isWrite: true},
+		"time":      {arity: 1, txnHandler: cmdTime},
 
-		"eval":    {arity: -3, onKeys: eval((*conn).compile)},
-		"evalsha": {arity: -3, onKeys: eval((*conn).findScript)},
-		"script":  {arity: -2, onConn: replying((*conn).script)},
+		"eval":    {arity: -3, txnHandler: evalHandler((*conn).compileScript)},
+		"evalsha": {arity: -3, txnHandler: evalHandler((*conn).findScript)},
+		"script":  {arity: -2, connHandler: withReply((*conn).cmdScript)},
 
-		"multi":   {arity: 1, onConn: replying((*conn).begin), noQueue: true},
-		"exec":    {arity: 1, onConn: (*conn).exec, noQueue: true},
-		"discard": {arity: 1, onConn: replying((*conn).discard), noQueue: true},
-		"watch":   {arity: -2, keys: allKeys, onConn: replying((*conn).watch), noQueue: true},
-		"unwatch": {arity: 1, onConn: replying((*conn).unwatch)},
+		"multi":   {arity: 1, connHandler: withReply((*conn).cmdMulti), bypassesMulti: true},
+		"exec":    {arity: 1, connHandler: (*conn).cmdExec, bypassesMulti: true},
+		"discard": {arity: 1, connHandler: withReply((*conn).cmdDiscard), bypassesMulti: true},
+		"watch":   {arity: -2, keyArgs: allKeyArgs, connHandler: withReply((*conn).cmdWatch), bypassesMulti: true},
+		"unwatch": {arity: 1, connHandler: withReply((*conn).cmdUnwatch)},
 
-		"sentinel":     {arity: -2, onConn: (*conn).sentinel},
-		"role":         {arity: 1, onConn: replying((*conn).role)},
-		"subscribe":    {arity: -2, onConn: subscribe(byName), whileSubscribed: true},
-		"psubscribe":   {arity: -2, onConn: subscribe(byPattern), whileSubscribed: true},
-		"unsubscribe":  {arity: -1, onConn: unsubscribe(byName), whileSubscribed: true},
-		"punsubscribe": {arity: -1, onConn: unsubscribe(byPattern), whileSubscribed: true},
+		"sentinel":     {arity: -2, connHandler: (*conn).cmdSentinel},
+		"role":         {arity: 1, connHandler: withReply((*conn).cmdRole)},
+		"subscribe":    {arity: -2, connHandler: subscribeHandler(subscriptionByName), allowedWhenSubscribed: true},
+		"psubscribe":   {arity: -2, connHandler: subscribeHandler(subscriptionByPattern), allowedWhenSubscribed: true},
+		"unsubscribe":  {arity: -1, connHandler: unsubscribeHandler(subscriptionByName), allowedWhenSubscribed: true},
+		"punsubscribe": {arity: -1, connHandler: unsubscribeHandler(subscriptionByPattern), allowedWhenSubscribed: true},
 
-		"hello":   {arity: -1, onConn: (*conn).hello, noAuth: true},
-		"auth":    {arity: -2, onConn: replying((*conn).auth), noAuth: true},
-		"quit":    {arity: -1, onConn: replying((*conn).quit), noAuth: true, noQueue: true, whileSubscribed: true},
-		"select":  {arity: 2, onConn: replying((*conn).selectDB)},
-		"client":  {arity: -2, onConn: replying((*conn).client)},
-		"command": {arity: -1, onConn: replying((*conn).commandInfo)},
-		"info":    {arity: -1, onKeys: info},
-		"ping":    {arity: -1, onKeys: ping},
-		"echo":    {arity: 2, onKeys: ping},
-		"wait":    {arity: 3, onKeys: wait},
-		"post":    {arity: -1, onConn: (*conn).rejectHTTP, noAuth: true, noQueue: true},
-		"host:":   {arity: -1, onConn: (*conn).rejectHTTP, noAuth: true, noQueue: true},
+		"hello":   {arity: -1, connHandler: (*conn).cmdHello, allowedBeforeAuth: true},
+		"auth":    {arity: -2, connHandler: withReply((*conn).cmdAuth), allowedBeforeAuth: true},
+		"quit":    {arity: -1, connHandler: withReply((*conn).cmdQuit), allowedBeforeAuth: true, bypassesMulti: true, allowedWhenSubscribed: true},
+		"select":  {arity: 2, connHandler: withReply((*conn).cmdSelect)},
+		"client":  {arity: -2, connHandler: withReply((*conn).cmdClient)},
+		"command": {arity: -1, connHandler: withReply((*conn).cmdCommand)},
+		"info":    {arity: -1, txnHandler: cmdInfo},
+		"ping":    {arity: -1, txnHandler: cmdPing},
+		"echo":    {arity: 2, txnHandler: cmdPing},
+		"wait":    {arity: 3, txnHandler: cmdWait},
+		"post":    {arity: -1, connHandler: (*conn).rejectHTTP, allowedBeforeAuth: true, bypassesMulti: true},
+		"host:":   {arity: -1, connHandler: (*conn).rejectHTTP, allowedBeforeAuth: true, bypassesMulti: true},
 	}
 }
 
-// call is a command with its arguments. args[0] is the command's name.
-type call struct {
-	*command
+// commandCall is a command with its arguments. args[0] is the command's name.
+type commandCall struct {
+	*commandSpec
 	args []string
-	// invalid is the error for an unknown command or a wrong number of arguments. onConn then replies with it.
-	invalid error
+	// parseErr is the error for an unknown command or a wrong number of arguments. connHandler then replies with it.
+	parseErr error
 }
 
-// callOf looks up a command and checks its arity. args must not be empty.
-func callOf(args []string) call {
+// lookUpCommand looks up a command and checks its arity. args must not be empty.
+func lookUpCommand(args []string) commandCall {
 	var buf [16]byte
 	name := buf[:copy(buf[:], args[0])] // buf is longer than any valid command name
 	for i, c := range name {
@@ -123,44 +123,45 @@ func callOf(args []string) call {
 			name[i] = c + 'a' - 'A'
 		}
 	}
-	var invalid error
-	switch found := commands[string(name)]; {
+	var parseErr error
+	switch found := commandTable[string(name)]; {
 	case found == nil:
-		invalid = errUnknownCommand(args[0])
+		parseErr = errUnknownCommand(args[0])
 	case len(args) != found.arity && (found.arity > 0 || len(args) < -found.arity):
-		invalid = errArity(args[0])
+		parseErr = errWrongArgCount(args[0])
 	default:
-		return call{command: found, args: args}
+		return commandCall{commandSpec: found, args: args}
 	}
-	rejected := invalidCall(invalid)
+	rejected := newInvalidCall(parseErr)
 	rejected.args = args[:1]
 	return rejected
 }
 
-func invalidCall(invalid error) call {
-	return call{invalid: invalid, command: &command{onConn: func(c *conn, _ []string) { c.out.reply(failure(invalid)) }}}
+func newInvalidCall(parseErr error) commandCall {
+	return commandCall{parseErr: parseErr, commandSpec: &commandSpec{connHandler: func(c *conn, _ []string) { c.writer.writeReply(errorReply(parseErr)) }}}
 }
 
-// replying adapts a function that returns its reply to command.onConn.
-func replying(execute func(*conn, []string) (reply, error)) func(*conn, []string) {
-	return func(c *conn, args []string) { c.send([]reply{replyOrError(execute(c, args))}) }
+// withReply adapts a function that returns its reply to commandSpec.connHandler.
+func withReply(execute func(*conn, []string) (reply, error)) func(*conn, []string) {
+	return func(c *conn, args []string) { c.sendReplies([]reply{replyOrError(execute(c, args))}) }
 }
 
 func replyOrError(r reply, err error) reply {
 	if err != nil {
-		return failure(err)
+		return errorReply(err)
 	}
 	return r
 }
 
-// is reports whether word equals option, ignoring case.
-func is(word, option string) bool { return len(word) == len(option) && strings.EqualFold(word, option) }
+func equalFold(word, option string) bool {
+	return len(word) == len(option) && strings.EqualFold(word, option)
+}
 
-// number parses an integer. Like Redis, it rejects a plus sign and leading zeros.
-func number(word string) (int64, error) {
+// parseInt parses an integer. Like Redis, it rejects a plus sign and leading zeros.
+func parseInt(word string) (int64, error) {
 	n, err := strconv.ParseInt(word, 10, 64)
 	if err != nil || word[0] == '+' || word != "0" && strings.TrimPrefix(word, "-")[0] == '0' {
-		return 0, errInteger
+		return 0, errNotInteger
 	}
 	return n, nil
 }

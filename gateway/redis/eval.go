@@ -8,41 +8,41 @@ import (
 	"lockstep/gateway/redis/lua"
 )
 
-// eval returns the handler for EVAL or EVALSHA.
-func eval(find func(*conn, string) (*lua.Script, error)) func(*txn, []string) (reply, error) {
+// evalHandler returns the handler for EVAL or EVALSHA.
+func evalHandler(find func(*conn, string) (*lua.Script, error)) func(*txn, []string) (reply, error) {
 	return func(t *txn, args []string) (reply, error) {
-		keys, err := number(args[2])
+		keys, err := parseInt(args[2])
 		switch {
-		case t.script != noScript:
-			return null, errNotInScript
+		case t.scriptState != scriptNotRunning:
+			return nullReply, errNotAllowedInScript
 		case err != nil:
-			return null, err
+			return nullReply, err
 		case keys < 0:
-			return null, errors.New("ERR Number of keys can't be negative")
+			return nullReply, errors.New("ERR Number of keys can't be negative")
 		case keys > int64(len(args)-3):
-			return null, errors.New("ERR Number of keys can't be greater than number of args")
+			return nullReply, errors.New("ERR Number of keys can't be greater than number of args")
 		}
 		s, err := find(t.conn, args[1])
-		r := null
+		r := nullReply
 		if err == nil {
-			t.declared = args[3 : 3+keys]
-			r, err = t.interpret(s, t.declared, args[3+keys:])
+			t.declaredScriptKeys = args[3 : 3+keys]
+			r, err = t.runLightThenHeavy(s, t.declaredScriptKeys, args[3+keys:])
 		} else {
-			t.batching = max(t.batching, batchLast) // otherwise a later command could load the script and change this result on a retry
+			t.batchPolicy = max(t.batchPolicy, batchLast) // otherwise a later command could load the script and change this result on a retry
 		}
-		if errors.Is(err, errBusy) {
-			t.exceed(err)
+		if errors.Is(err, errScriptCPUExceeded) {
+			t.failWithLimitError(err)
 		}
 		return r, err
 	}
 }
 
-// interpret runs a script with the lua.Light limits, which are enough for lock scripts. A script that
+// runLightThenHeavy runs a script with lua.LightLimits, which are enough for lock scripts. A script that
 // exceeds them is restarted as a heavy task.
-func (t *txn) interpret(s *lua.Script, keys, args []string) (r reply, err error) {
-	if t.conn.work < maxDebt {
-		t.conn.runThrottled(func() { r, err = t.runScript(s, lua.Light, keys, args) })
-		if !errors.Is(err, lua.ErrHeavy) {
+func (t *txn) runLightThenHeavy(s *lua.Script, keys, args []string) (r reply, err error) {
+	if t.conn.cpuDebt < maxCPUDebt {
+		t.conn.runShortTask(func() { r, err = t.runScript(s, lua.LightLimits, keys, args) })
+		if !errors.Is(err, lua.ErrLightLimitExceeded) {
 			return r, err
 		}
 	}
@@ -50,66 +50,66 @@ func (t *txn) interpret(s *lua.Script, keys, args []string) (r reply, err error)
 }
 
 func (t *txn) runHeavyScript(s *lua.Script, keys, args []string) (r reply, err error) {
-	if busy := t.conn.runHeavy(func() { r, err = t.runScript(s, lua.Heavy, keys, args) }); busy != nil {
-		return null, busy
+	if busy := t.conn.runHeavyTask(func() { r, err = t.runScript(s, lua.HeavyLimits, keys, args) }); busy != nil {
+		return nullReply, busy
 	}
 	return r, err
 }
 
 // runScript runs a script once. If the script fails, its changes are undone.
-func (t *txn) runScript(s *lua.Script, class lua.Class, keys, args []string) (reply, error) {
-	db, usedPlaceholder := t.db, t.usedPlaceholder
-	mark := t.save()
-	t.script, t.noWrites = scriptRunning, s.NoWrites()
+func (t *txn) runScript(s *lua.Script, class lua.LimitProfile, keys, args []string) (reply, error) {
+	db, usedPlaceholder := t.selectedDB, t.usedPlaceholderToken
+	mark := t.pushSavepoint()
+	t.scriptState, t.isReadOnlyScript = scriptRunning, s.IsReadOnly()
 	r, used, err := s.Run(t, class, keys, args)
-	sealed := t.script == scriptSealed
-	t.script = noScript
-	t.db = db
-	t.charge(used.Steps)
-	t.conn.work += costPerByte * time.Duration(max(used.Bytes-2*bufferSize, 0)) // page faults and garbage collection
-	t.restore(mark, err)
+	sealed := t.scriptState == scriptWritesForbidden
+	t.scriptState = scriptNotRunning
+	t.selectedDB = db
+	t.chargeSteps(used.Steps)
+	t.conn.cpuDebt += cpuCostPerByte * time.Duration(max(used.Bytes-2*bufferSize, 0)) // page faults and garbage collection
+	t.popSavepoint(mark, err)
 	if err != nil {
-		t.usedPlaceholder = usedPlaceholder
-		if errors.Is(err, lua.ErrHeavy) {
-			return null, err
+		t.usedPlaceholderToken = usedPlaceholder
+		if errors.Is(err, lua.ErrLightLimitExceeded) {
+			return nullReply, err
 		}
 		if sealed {
-			err = errAfterToken // the script's own error may contain the placeholder
-			t.batching = batchAlone
+			err = errWriteAfterTokenRead // the script's own error may contain the placeholder
+			t.batchPolicy = batchSeparately
 		}
 	}
-	t.bytes += used.Bytes // a short reply or value can keep a long string alive
-	if full := t.conn.reserveForCommand(t.bytes); full != nil {
-		t.exceed(full)
+	t.scriptBytes += used.Bytes // a short reply or value can keep a long string alive
+	if full := t.conn.reserveForCommand(t.scriptBytes); full != nil {
+		t.failWithLimitError(full)
 	}
 	return r, err
 }
 
 // Call implements lua.Host.
 func (t *txn) Call(args []string) (r reply, steps int) {
-	before := t.steps
-	r = t.fromScript(callOf(args))
-	steps = t.steps - before
-	t.charge(-steps) // runScript charges them as part of the script's steps
+	before := t.scriptSteps
+	r = t.executeScriptCommand(lookUpCommand(args))
+	steps = t.scriptSteps - before
+	t.chargeSteps(-steps) // runScript charges them as part of the script's steps
 	return r, steps
 }
 
-// fromScript executes a command for redis.call or redis.pcall.
-func (t *txn) fromScript(c call) reply {
+// executeScriptCommand executes a command for redis.call or redis.pcall.
+func (t *txn) executeScriptCommand(c commandCall) reply {
 	switch {
-	case c.invalid != nil:
-		return failure(c.invalid)
-	case is(c.args[0], "select"):
-		return replyOrError(ok, t.conn.server.selectDB(&t.db, c.args[1]))
-	case c.onKeys == nil:
-		return failure(errNotInScript)
+	case c.parseErr != nil:
+		return errorReply(c.parseErr)
+	case equalFold(c.args[0], "select"):
+		return replyOrError(okReply, t.conn.server.selectDB(&t.selectedDB, c.args[1]))
+	case c.txnHandler == nil:
+		return errorReply(errNotAllowedInScript)
 	case len(c.args) > 1+engine.MaxKeysPerRequest: // the step limit cannot interrupt a command
-		return failure(errTooManyKeys)
-	case c.writes && t.noWrites:
-		return failure(errors.New("ERR Write commands are not allowed from read-only scripts"))
-	case c.writes && t.script == scriptSealed:
-		t.batching = batchAlone // it may succeed once the commands before it are committed
-		return failure(errAfterToken)
+		return errorReply(errTooManyKeys)
+	case c.isWrite && t.isReadOnlyScript:
+		return errorReply(errors.New("ERR Write commands are not allowed from read-only scripts"))
+	case c.isWrite && t.scriptState == scriptWritesForbidden:
+		t.batchPolicy = batchSeparately // it may succeed once the commands before it are committed
+		return errorReply(errWriteAfterTokenRead)
 	}
-	return t.nested(c)
+	return t.runNestedCommand(c)
 }

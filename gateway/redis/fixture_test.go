@@ -36,10 +36,11 @@ type fixture struct {
 	*nodestest.Cluster
 	t       testing.TB
 	servers map[string]*Server
-	// changes counts the applied ChangeKeys commands, and bug holds any error logged by a Server.
-	changes atomic.Int64
-	bug     atomic.Value
-	meter   nodestest.CountingMeter
+	// keyChangeCount counts the applied ChangeKeys commands, and loggedError holds any error logged by
+	// a Server.
+	keyChangeCount atomic.Int64
+	loggedError    atomic.Value
+	meter          nodestest.CountingMeter
 }
 
 func newFixture(t testing.TB, cfg nodestest.Config) *fixture {
@@ -48,7 +49,7 @@ func newFixture(t testing.TB, cfg nodestest.Config) *fixture {
 	cfg.ApplySink, cfg.NewObserver = b, b.meter.ObserverFor
 	b.Cluster = nodestest.Start(t, cfg)
 	for _, name := range b.Names() {
-		b.serve(name, Config{})
+		b.startServer(name, Config{})
 	}
 	b.AwaitLeader()
 	return b
@@ -76,11 +77,11 @@ func (b *fixture) close() {
 	b.Net().HealAll()
 	for _, s := range b.servers {
 		s.Close()
-		assert.Empty(b.t, s.links.byPeer)
-		assert.Empty(b.t, s.links.windows)
+		assert.Empty(b.t, s.callerPool.byPeer)
+		assert.Empty(b.t, s.callerPool.windowsByPrincipal)
 	}
 	clock.Sleep(5 * time.Second)
-	assert.Nil(b.t, b.bug.Load())
+	assert.Nil(b.t, b.loggedError.Load())
 	for _, name := range b.Names() {
 		if node := b.Node(name); node != nil {
 			assert.Zero(b.t, node.Stats().PanicCount)
@@ -91,16 +92,16 @@ func (b *fixture) close() {
 	}
 }
 
-func (b *fixture) serve(node string, cfg Config) {
+func (b *fixture) startServer(node string, cfg Config) {
 	if old := b.servers[node]; old != nil {
 		old.Close()
 	}
-	cfg.Address = cmp.Or(cfg.Address, node+":6379")
+	cfg.AdvertisedAddress = cmp.Or(cfg.AdvertisedAddress, node+":6379")
 	b.servers[node] = New(cfg, b.Node(node), b.Clocks(), slog.New(slog.NewTextHandler(b, &slog.HandlerOptions{Level: slog.LevelError})))
 }
 
 func (b *fixture) Write(line []byte) (int, error) {
-	b.bug.Store(string(line))
+	b.loggedError.Store(string(line))
 	return len(line), nil
 }
 
@@ -108,45 +109,45 @@ func (b *fixture) OnRestore(*engine.Engine) {}
 
 func (b *fixture) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	for _, command := range a.Entry.Commands {
-		if _, is := command.(*engine.ChangeKeys); is {
-			b.changes.Add(1)
+		if _, ok := command.(*engine.ChangeKeys); ok {
+			b.keyChangeCount.Add(1)
 		}
 	}
 }
 
-// logged returns the number of ChangeKeys commands logged since the previous call.
-func (b *fixture) logged() int {
+// takeKeyChangeCount returns the number of ChangeKeys commands logged since the previous call.
+func (b *fixture) takeKeyChangeCount() int {
 	clock.Sleep(time.Second)
-	return int(b.changes.Swap(0)) / len(b.servers)
+	return int(b.keyChangeCount.Swap(0)) / len(b.servers)
 }
 
-// pipe is a connection with an optional client certificate.
-type pipe struct {
+// pipeConn is a connection with an optional client certificate.
+type pipeConn struct {
 	net.Conn
 	principal string
 }
 
-func (p pipe) CertificatePeer() (transport.Peer, error) {
+func (p pipeConn) CertificatePeer() (transport.Peer, error) {
 	if p.principal == "" {
 		return transport.Peer{}, certs.ErrNoCertificate
 	}
 	return transport.Peer{Principal: p.principal, Address: "door:1"}, nil
 }
 
-func (pipe) MarkAuthenticated()    {}
-func (pipe) ReportRejection(error) {}
+func (pipeConn) MarkAuthenticated()    {}
+func (pipeConn) ReportRejection(error) {}
 
-func (pipe) Throttle(context.Context, authn.ResponseCost) bool { return true }
+func (pipeConn) Throttle(context.Context, authn.ResponseCost) bool { return true }
 
-func (b *fixture) dial(principal, node string) *client {
-	near, far := net.Pipe()
-	_ = near.SetReadDeadline(clock.Now().Add(time.Minute))
-	b.servers[node].Serve(pipe{far, principal})
-	return newClient(near)
+func (b *fixture) dial(principal, node string) *testClient {
+	clientSide, serverSide := net.Pipe()
+	_ = clientSide.SetReadDeadline(clock.Now().Add(time.Minute))
+	b.servers[node].Serve(pipeConn{serverSide, principal})
+	return newClient(clientSide)
 }
 
-// request sends a native protocol frame as "root".
-func (b *fixture) request(format string, args ...any) *lockstepv1.NodeFrame {
+// sendAsRoot sends a native protocol frame as "root".
+func (b *fixture) sendAsRoot(format string, args ...any) *lockstepv1.NodeFrame {
 	b.t.Helper()
 	caller, err := b.Node(b.AwaitLeader()).Admit(transport.Peer{Principal: "root"})
 	require.NoError(b.t, err)
@@ -164,17 +165,17 @@ func (b *fixture) request(format string, args ...any) *lockstepv1.NodeFrame {
 	return send(strings.Replace(fmt.Sprintf(format, args...), "HEADER", header, 1))
 }
 
-// allow makes "root" the operator. In database 0, it lets "a" and "b" acquire locks and gives "reader"
+// setUpACL makes "root" the operator. In database 0, it lets "a" and "b" acquire locks and gives "reader"
 // read access. acl and change hold additional fields.
-func (b *fixture) allow(acl, change string) {
+func (b *fixture) setUpACL(acl, change string) {
 	b.t.Helper()
-	b.request(`set_acl {HEADER version: %d %s acl {%s rules: [{principal: "root" path: "/" permissions: 31},
+	b.sendAsRoot(`set_acl {HEADER version: %d %s acl {%s rules: [{principal: "root" path: "/" permissions: 31},
 		{principal: "a" path: "/redis/0" permissions: 3}, {principal: "b" path: "/redis/0" permissions: 3},
-		{principal: "reader" path: "/redis/0" permissions: 1}]}}`, b.request("get_acl {}").GetAcl().GetVersion(), change, acl)
+		{principal: "reader" path: "/redis/0" permissions: 1}]}}`, b.sendAsRoot("get_acl {}").GetAcl().GetVersion(), change, acl)
 	clock.Sleep(time.Second)
 }
 
-func took(f func()) time.Duration {
+func measureDuration(f func()) time.Duration {
 	began := clock.Now()
 	f()
 	return clock.Since(began)

@@ -2,16 +2,16 @@ package redis
 
 import "strings"
 
-// glob is a KEYS or SCAN pattern supporting *, ?, [a-z], [^a] and \. Unlike path.Match, it operates on
+// globPattern is a KEYS or SCAN pattern supporting *, ?, [a-z], [^a] and \. Unlike path.Match, it operates on
 // bytes and has no invalid patterns.
-type glob string
+type globPattern string
 
 // match reports whether the pattern matches all of name. steps measures the work done, which is
 // O(len(g) * len(name)).
-func (g glob) match(name string) (matches bool, steps int) {
+func (g globPattern) match(name string) (matches bool, steps int) {
 	// Only the most recent star needs backtracking. afterStar is the rest of the pattern, and untried is
 	// the input it has not consumed.
-	var afterStar glob
+	var afterStar globPattern
 	var untried string
 	for name != "" {
 		if strings.HasPrefix(string(g), "*") {
@@ -20,7 +20,7 @@ func (g glob) match(name string) (matches bool, steps int) {
 			steps++
 			continue
 		}
-		accepted, rest := g.first(name[0])
+		accepted, rest := g.matchFirstElement(name[0])
 		steps += 1 + len(g) - len(rest)
 		switch {
 		case accepted:
@@ -35,25 +35,25 @@ func (g glob) match(name string) (matches bool, steps int) {
 	return strings.Trim(string(g), "*") == "", steps + len(g)
 }
 
-// first matches b against the first element of the pattern, which must not be a star.
-func (g glob) first(b byte) (accepted bool, rest glob) {
+// matchFirstElement matches b against the first element of the pattern, which must not be a star.
+func (g globPattern) matchFirstElement(b byte) (accepted bool, rest globPattern) {
 	switch {
 	case g == "":
 		return false, ""
 	case strings.HasPrefix(string(g), "[^"):
-		accepted, rest = g[2:].inClass(b)
+		accepted, rest = g[2:].matchCharClass(b)
 		return !accepted, rest
 	case g[0] == '[':
-		return g[1:].inClass(b)
+		return g[1:].matchCharClass(b)
 	case g[0] == '\\' && len(g) > 1:
 		return g[1] == b, g[2:]
 	}
 	return g[0] == '?' || g[0] == b, g[1:]
 }
 
-// inClass matches b against the character class at the start of g. The class extends to the next
+// matchCharClass matches b against the character class at the start of g. The class extends to the next
 // closing bracket or to the end of the pattern.
-func (g glob) inClass(b byte) (accepted bool, rest glob) {
+func (g globPattern) matchCharClass(b byte) (accepted bool, rest globPattern) {
 	for g != "" && g[0] != ']' {
 		low, high, size := g[0], g[0], 1
 		if g[0] == '\\' && len(g) > 1 {
@@ -67,10 +67,10 @@ func (g glob) inClass(b byte) (accepted bool, rest glob) {
 	return accepted, g[min(1, len(g)):]
 }
 
-// bounds returns the range of lock paths that can match the pattern. All matching paths sort after the
+// pathBounds returns the range of lock paths that can match the pattern. All matching paths sort after the
 // first result and start with the second. Both results may be empty.
-func (g glob) bounds(db int) (after, prefix string) {
-	literal := string(g[:min(len(g), longKeyPrefix)])
+func (g globPattern) pathBounds(db int) (after, prefix string) {
+	literal := string(g[:min(len(g), hashedPathPrefixBytes)])
 	// Non-ASCII bytes and dots are encoded differently depending on the rest of the key.
 	if end := strings.IndexFunc(literal, func(r rune) bool { return r > '~' || strings.ContainsRune(`*?[\`, r) }); end >= 0 {
 		literal = literal[:end]
@@ -78,5 +78,5 @@ func (g glob) bounds(db int) (after, prefix string) {
 	if len(strings.TrimLeft(literal, ".")) < 2 {
 		return "", ""
 	}
-	return Path(db, literal[:len(literal)-1]), Path(db, literal)
+	return LockPathForKey(db, literal[:len(literal)-1]), LockPathForKey(db, literal)
 }

@@ -22,19 +22,19 @@ import (
 )
 
 func TestWithoutALeaderCommandsWaitForTwoSeconds(t *testing.T) {
-	for _, commands := range [][]string{{"GET held"}, {"EVAL " + release + " 1 held v"}, {"EVALSHA 40*a 0"}, numbered(1000, "SET k# v NX")} {
+	for _, commands := range [][]string{{"GET held"}, {"EVAL " + releaseScript + " 1 held v"}, {"EVALSHA 40*a 0"}, numberedCopies(1000, "SET k# v NX")} {
 		withFixture(t, func(t *testing.T, b *fixture) {
 			node := b.Followers()[0]
 			c, other := b.dial("a", node), b.dial("b", node)
 			require.Equal(t, "+OK", other.do("SET held v"))
 			b.Isolate(node)
 			go func() {
-				waited := took(func() { assert.Regexp(t, "^-TRYAGAIN .*may have taken effect", other.do("SET sent v NX")) })
+				waited := measureDuration(func() { assert.Regexp(t, "^-TRYAGAIN .*may have taken effect", other.do("SET sent v NX")) })
 				assert.InDelta(t, 2, waited.Seconds(), 0.3)
 			}()
 			b.Await("the node to miss its leader", func() bool { return b.Node(node).CheckReadiness() != nil })
 			var replies []string
-			require.InDelta(t, 2, took(func() { replies = c.pipeline(commands...) }).Seconds(), 0.3, commands[0])
+			require.InDelta(t, 2, measureDuration(func() { replies = c.pipeline(commands...) }).Seconds(), 0.3, commands[0])
 			for _, reply := range replies {
 				require.Regexp(t, "^-LOADING", reply)
 			}
@@ -49,11 +49,11 @@ func TestWithoutALeaderCommandsWaitForTwoSeconds(t *testing.T) {
 // stallingLog can stall its next write for longer than the command timeout.
 type stallingLog struct {
 	*memstore.Store
-	stall atomic.Bool
+	stallNextWrite atomic.Bool
 }
 
 func (l *stallingLog) StoreLogs(entries []*raft.Log) error {
-	if l.stall.Swap(false) {
+	if l.stallNextWrite.Swap(false) {
 		clock.Sleep(commandTimeout + time.Second/2)
 	}
 	return l.Store.StoreLogs(entries)
@@ -66,10 +66,10 @@ func TestConnectionWorksAfterACommandHasTimedOut(t *testing.T) {
 	stores := func(string) raftwire.Stores { return raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk} }
 	withCluster(t, nodestest.Config{Nodes: 1, NewStores: stores}, func(t *testing.T, b *fixture) {
 		c := b.dial("a", b.AwaitLeader())
-		disk.stall.Store(true)
+		disk.stallNextWrite.Store(true)
 		require.Regexp(t, "^-TRYAGAIN .*may have taken effect", c.do("SET k v"))
 		clock.Sleep(time.Second)
-		require.Equal(t, []string{"+OK", `"w"`}, c.oneByOne("SET k w", "GET k"))
+		require.Equal(t, []string{"+OK", `"w"`}, c.doEach("SET k w", "GET k"))
 	})
 }
 
@@ -78,7 +78,7 @@ func TestIdleClusterEvictsOldReceipts(t *testing.T) {
 	withCluster(t, small, func(t *testing.T, b *fixture) {
 		c := b.dial("a", b.AwaitLeader())
 		for range 100 {
-			c.oneByOne("SET k v", "DEL k")
+			c.doEach("SET k v", "DEL k")
 		}
 		require.Regexp(t, "^-ERR the limit on memory", c.do("SET k v"))
 		clock.Sleep(engine.ReceiptRetention)
@@ -98,7 +98,7 @@ func TestPollersEvictOldReceipts(t *testing.T) {
 			clock.Sleep(pause)
 		}
 		rejected := func() bool {
-			return strings.HasPrefix(c.oneByOne("MULTI", "SET k v", "SET l v", "EXEC")[3], "-")
+			return strings.HasPrefix(c.doEach("MULTI", "SET k v", "SET l v", "EXEC")[3], "-")
 		}
 		require.True(t, rejected())
 		for waited := time.Duration(0); rejected(); waited += pause / 4 {
@@ -108,12 +108,12 @@ func TestPollersEvictOldReceipts(t *testing.T) {
 	})
 }
 
-func TestReplyOverLimitIsUnknownOutcome(t *testing.T) {
+func TestReplyOverMemoryLimitIsUnknownOutcome(t *testing.T) {
 	small := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceRequestBytes] = 16 << 20 }}
 	withCluster(t, small, func(t *testing.T, b *fixture) {
 		c := b.dial("a", b.AwaitLeader())
-		c.oneByOne("MULTI", "SET k 4096*a")
-		c.oneByOne(slices.Repeat([]string{"MGET" + strings.Repeat(" k", 64)}, 70)...)
+		c.doEach("MULTI", "SET k 4096*a")
+		c.doEach(slices.Repeat([]string{"MGET" + strings.Repeat(" k", 64)}, 70)...)
 		require.Regexp(t, "^-TRYAGAIN .*may have taken effect", c.do("EXEC"))
 		require.Equal(t, ":1", b.dial("a", b.AwaitLeader()).do("EXISTS k"))
 	})
@@ -124,9 +124,9 @@ func TestNodeWithoutALeaderClosesItsConnections(t *testing.T) {
 		node := b.AwaitLeader()
 		idle, elsewhere := b.dial("a", node), b.dial("a", b.Followers()[0])
 		b.Isolate(node)
-		require.InDelta(t, 4.5, took(func() { require.Equal(t, closed, idle.receive()) }).Seconds(), 1.5)
+		require.InDelta(t, 4.5, measureDuration(func() { require.Equal(t, closedReply, idle.receive()) }).Seconds(), 1.5)
 		clock.Sleep(time.Millisecond)
-		require.Equal(t, []string{"-" + errOutage.Error(), closed}, b.dial("a", node).oneByOne("PING", "PING"))
+		require.Equal(t, []string{"-" + errNodeUnavailable.Error(), closedReply}, b.dial("a", node).doEach("PING", "PING"))
 		require.Equal(t, "+OK", elsewhere.do("SET k v"), "an election closes nothing")
 		b.Net().HealAll()
 		b.Await("the node to be ready", func() bool { return b.Node(node).CheckReadiness() == nil })
@@ -134,33 +134,33 @@ func TestNodeWithoutALeaderClosesItsConnections(t *testing.T) {
 	})
 }
 
-func TestPipelineFreesWindowInOutage(t *testing.T) {
+func TestPipelineReleasesWindowSlotDuringOutage(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		node := b.Followers()[0]
 		c := b.dial("a", node)
 		require.Equal(t, "+OK", c.do("SET k v"))
-		all := &b.servers[node].links
+		all := &b.servers[node].callerPool
 		all.mu.Lock()
-		places := all.windows["a"].places
+		slots := all.windowsByPrincipal["a"].slots
 		all.mu.Unlock()
 		b.Isolate(node)
 		b.Await("the node to miss its leader", func() bool { return b.Node(node).CheckReadiness() != nil })
-		clock.Sleep(outageAfter*readyInterval - 3*commandTimeout/4) // the outage begins while the pipeline waits for a leader
-		require.Contains(t, c.pipeline(numbered(longPipeline, "GET k#")...), "-"+errOutage.Error())
-		require.Empty(t, places)
+		clock.Sleep(outageFailureThreshold*readyCheckInterval - 3*commandTimeout/4) // the outage begins while the pipeline waits for a leader
+		require.Contains(t, c.pipeline(numberedCopies(minThrottledPipeline, "GET k#")...), "-"+errNodeUnavailable.Error())
+		require.Empty(t, slots)
 	})
 }
 
 func TestOverloadHasDefiniteOutcome(t *testing.T) {
 	for length, want := range map[int]string{50: `^\+OK$`, 5: `^(\+OK|-TRYAGAIN .*(quota|was not executed))`} {
 		withFixture(t, func(t *testing.T, b *fixture) {
-			b.allow(fmt.Sprintf(`quotas {principal: "a" requests: %d}`, 20*length), "")
-			b.slowDown()
+			b.setUpACL(fmt.Sprintf(`quotas {principal: "a" requests: %d}`, 20*length), "")
+			b.addLatency()
 			var clients sync.WaitGroup
 			for i := range 200 {
 				c := b.dial("a", b.Names()[i%3])
 				clients.Go(func() {
-					replies := c.pipeline(numbered(length, fmt.Sprintf("SET k%d-# v NX", i))...)
+					replies := c.pipeline(numberedCopies(length, fmt.Sprintf("SET k%d-# v NX", i))...)
 					for _, reply := range slices.Compact(replies) {
 						assert.Regexp(t, want, reply)
 						assert.NotContains(t, reply, "may have")
@@ -181,8 +181,8 @@ func TestPartitionedLeaderServesNoLocalReads(t *testing.T) {
 	})
 }
 
-// slowDown adds 10 ms of latency between nodes.
-func (b *fixture) slowDown() {
+// addLatency adds 10 ms of latency between nodes.
+func (b *fixture) addLatency() {
 	for _, from := range b.Names() {
 		for _, to := range b.Names() {
 			b.Net().SetLatency(from, to, 10*time.Millisecond)
@@ -195,16 +195,16 @@ func TestCommandInFlightTakesEffectOnceWhenTheLeaderDies(t *testing.T) {
 	for _, after := range []time.Duration{5, 15, 25, 35} {
 		withFixture(t, func(t *testing.T, b *fixture) {
 			leader, node := b.AwaitLeader(), b.Followers()[0]
-			counter, taker, giver := b.dial("a", node), b.dial("a", node), b.dial("a", node)
-			counter.oneByOne(count, "SET held v")
-			b.slowDown()
-			counter.send(encode(count))
-			taker.send(encode("SET k v NX", "LOCKSTEP.TOKEN k v"))
-			giver.send(encode("DELEX held IFEQ v"))
+			counter, acquirer, releaser := b.dial("a", node), b.dial("a", node), b.dial("a", node)
+			counter.doEach(count, "SET held v")
+			b.addLatency()
+			counter.send(encodeCommands(count))
+			acquirer.send(encodeCommands("SET k v NX", "LOCKSTEP.TOKEN k v"))
+			releaser.send(encodeCommands("DELEX held IFEQ v"))
 			clock.Sleep(after * time.Millisecond)
 			b.Crash(leader)
-			require.Equal(t, []string{`"1"`, "+OK", ":1"}, []string{counter.receive(), taker.receive(), giver.receive()}, after)
-			require.Equal(t, []string{taker.receive(), `"2"`}, counter.oneByOne("LOCKSTEP.TOKEN k", "GET n"))
+			require.Equal(t, []string{`"1"`, "+OK", ":1"}, []string{counter.receive(), acquirer.receive(), releaser.receive()}, after)
+			require.Equal(t, []string{acquirer.receive(), `"2"`}, counter.doEach("LOCKSTEP.TOKEN k", "GET n"))
 		})
 	}
 }
@@ -215,9 +215,9 @@ func TestLateReplyOmitsNextHoldersToken(t *testing.T) {
 		c := b.dial("a", node)
 		c.do("GET k")
 		b.Net().PartitionOneWay(leader, node)
-		c.send(encode("SET k v NX", "LOCKSTEP.TOKEN k v"))
+		c.send(encodeCommands("SET k v NX", "LOCKSTEP.TOKEN k v"))
 		clock.Sleep(time.Millisecond)
-		require.Equal(t, []string{":1", "+OK"}, b.dial("a", leader).oneByOne("DEL k", "SET k v NX"))
+		require.Equal(t, []string{":1", "+OK"}, b.dial("a", leader).doEach("DEL k", "SET k v NX"))
 		b.Net().ResetConnections(leader, node)
 		b.Net().HealAll()
 		require.Contains(t, c.receiveAll(2)[1], "the token is unknown")
@@ -226,25 +226,25 @@ func TestLateReplyOmitsNextHoldersToken(t *testing.T) {
 
 func TestCloseLetsCommandsFinish(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		busy, idle, deaf := b.dial("a", "n1"), b.dial("", "n1"), b.dial("a", "n1")
-		b.slowDown()
-		busy.send(encode("SET k v NX"))
-		deaf.send(encode("ECHO 100000*x"))
+		busy, idle, nonReading := b.dial("a", "n1"), b.dial("", "n1"), b.dial("a", "n1")
+		b.addLatency()
+		busy.send(encodeCommands("SET k v NX"))
+		nonReading.send(encodeCommands("ECHO 100000*x"))
 		clock.Sleep(time.Millisecond)
 		closing := make(chan time.Duration, 1)
-		go func() { closing <- took(b.servers["n1"].Close) }()
-		require.Less(t, took(func() {
-			require.Equal(t, []string{"+OK", closed, closed}, append(busy.receiveAll(2), idle.receive()))
+		go func() { closing <- measureDuration(b.servers["n1"].Close) }()
+		require.Less(t, measureDuration(func() {
+			require.Equal(t, []string{"+OK", closedReply, closedReply}, append(busy.receiveAll(2), idle.receive()))
 		}), time.Second)
 		require.Less(t, <-closing, 3*time.Second)
-		require.Equal(t, closed, b.dial("a", "n1").do("PING"))
+		require.Equal(t, closedReply, b.dial("a", "n1").do("PING"))
 	})
 }
 
-func TestLargestChangeViaFollower(t *testing.T) {
+func TestMaxSizeWriteViaFollower(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		c, key := b.dial("a", b.Followers()[0]), strings.Repeat("k", 500)+"#"
-		require.Equal(t, ":1", c.do("MSETNX "+strings.Join(numbered(64, key+" 4096*v"), " ")))
-		require.Equal(t, ":64", c.do("DEL "+strings.Join(numbered(64, key), " ")))
+		require.Equal(t, ":1", c.do("MSETNX "+strings.Join(numberedCopies(64, key+" 4096*v"), " ")))
+		require.Equal(t, ":64", c.do("DEL "+strings.Join(numberedCopies(64, key), " ")))
 	})
 }

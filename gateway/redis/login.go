@@ -17,30 +17,30 @@ import (
 // Per-connection limits on unauthenticated commands and failed login attempts.
 const maxUnauthCommands, maxAuthFailures = 64, 10
 
-// login is the state of an authenticated connection. Another successful AUTH replaces it.
-type login struct {
-	// account tracks the connection, memory and CPU usage charged to the principal. It sends no
+// loginState is the state of an authenticated connection. Another successful AUTH replaces it.
+type loginState struct {
+	// billedCaller tracks the connection, memory and CPU usage charged to the principal. It sends no
 	// requests, so it survives leader changes and is only closed by shutdown or credential revocation.
-	account *serve.Caller
-	// reserved is the number of bytes charged to account. logOut releases them.
-	reserved int
-	// release cancels the callback that interrupts the connection when account is closed.
-	release func()
-	sender  requestSender
+	billedCaller *serve.Caller
+	// reservedBytes is the number of bytes charged to billedCaller. logOut releases them.
+	reservedBytes int
+	// stopInterrupt cancels the callback that interrupts the connection when billedCaller is closed.
+	stopInterrupt func()
+	sender        requestSender
 }
 
-func (l *login) reserve(bytes int) error {
-	if err := l.account.ReserveMemory(bytes); err != nil {
-		return errorf(classLimited, "TRYAGAIN %s", causeOf(err))
+func (l *loginState) reserveMemory(bytes int) error {
+	if err := l.billedCaller.ReserveMemory(bytes); err != nil {
+		return classifiedErrorf(errClassLimited, "TRYAGAIN %s", formatNodeError(err))
 	}
-	l.reserved += bytes
+	l.reservedBytes += bytes
 	return nil
 }
 
 // autoLogIn logs in a client without a password, using its certificate or the anonymous principal.
 func (c *conn) autoLogIn() {
 	peer, err := c.socket.CertificatePeer()
-	switch anonymous := c.server.cfg.Anonymous; {
+	switch anonymous := c.server.cfg.AnonymousPrincipal; {
 	case errors.Is(err, certs.ErrNoCertificate) && anonymous == "":
 		c.authErr = errNoAuth
 		return
@@ -50,42 +50,42 @@ func (c *conn) autoLogIn() {
 			IssuedAt: time.Unix(1, 0), // use a fixed time so that revocations still apply after a restart
 		}
 	case err != nil:
-		c.authErr = errorf(classUnauthenticated, "NOAUTH %v", err)
+		c.authErr = classifiedErrorf(errClassUnauthenticated, "NOAUTH %v", err)
 		return
 	}
 	if err := c.logIn(peer); err != nil {
-		c.closeWith(c.notAdmitted("NOAUTH", err))
+		c.closeWithError(c.handleLoginError("NOAUTH", err))
 	}
 }
 
 // allowUnauthenticated reports whether a command may run before authentication. If not, it writes an
 // error reply.
-func (c *conn) allowUnauthenticated(first call) bool {
-	c.unauthCommands++
-	if c.unauthCommands > maxUnauthCommands {
+func (c *conn) allowUnauthenticated(first commandCall) bool {
+	c.unauthCommandCount++
+	if c.unauthCommandCount > maxUnauthCommands {
 		c.dropUnauthenticated()
-	} else if !first.noAuth {
-		c.out.reply(failure(c.authErr))
+	} else if !first.allowedBeforeAuth {
+		c.writer.writeReply(errorReply(c.authErr))
 	}
-	return first.noAuth && !c.closing
+	return first.allowedBeforeAuth && !c.closing
 }
 
 // dropUnauthenticated closes a connection that has sent too much without authenticating.
 func (c *conn) dropUnauthenticated() {
 	c.socket.ReportRejection(errors.New("client sent too much data to the Redis port without logging in"))
-	c.socket.Throttle(c.server.running, authn.CostReconnect)
-	c.closeWith(c.authErr)
+	c.socket.Throttle(c.server.commandsCtx, authn.CostReconnect)
+	c.closeWithError(c.authErr)
 }
 
-// auth implements AUTH [user] password.
-func (c *conn) auth(args []string) (reply, error) {
+// cmdAuth implements AUTH [user] password.
+func (c *conn) cmdAuth(args []string) (reply, error) {
 	switch len(args) {
 	case 2:
-		return ok, c.authenticate("", args[1])
+		return okReply, c.authenticate("", args[1])
 	case 3:
-		return ok, c.authenticate(args[1], args[2])
+		return okReply, c.authenticate(args[1], args[2])
 	default:
-		return null, errSyntax
+		return nullReply, errSyntax
 	}
 }
 
@@ -94,65 +94,66 @@ func (c *conn) authenticate(user, password string) error {
 		user = ""
 	}
 	s := c.server
-	c.work += costPerLogin
+	c.cpuDebt += cpuCostPerLogin
 	retry := serve.RetryPolicy{Clock: s.clocks.Mono, Deadline: s.clocks.Mono.Now().Add(commandTimeout), ReadOnly: true}
-	_, err := retry.Do(s.running, func(bool) (*lockstepv1.NodeFrame, error) {
-		peer, err := s.node.Authenticate(s.running, user, password, c.socket.RemoteAddr().String())
+	_, err := retry.Do(s.commandsCtx, func(bool) (*lockstepv1.NodeFrame, error) {
+		peer, err := s.node.Authenticate(s.commandsCtx, user, password, c.socket.RemoteAddr().String())
 		if err != nil {
 			return nil, err
 		}
 		return nil, c.logIn(peer)
 	})
 	if err != nil {
-		return c.notAdmitted("WRONGPASS", err)
+		return c.handleLoginError("WRONGPASS", err)
 	}
 	return nil
 }
 
-// notAdmitted translates an error from Authenticate or Admit. rejected is the error prefix for wrong credentials.
-func (c *conn) notAdmitted(rejected string, err error) error {
+// handleLoginError translates an error from Authenticate or Admit. prefix is the error code for wrong
+// credentials.
+func (c *conn) handleLoginError(prefix string, err error) error {
 	p := serve.ProblemOf(err)
 	if p.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED {
 		c.socket.ReportRejection(err)
-		c.socket.Throttle(c.server.running, authn.CostReconnect) // libraries reconnect after a failed login
+		c.socket.Throttle(c.server.commandsCtx, authn.CostReconnect) // libraries reconnect after a failed login
 		if meter := c.server.node.RequestMeter(); meter != nil {
 			meter.RecordLoginFailure(serve.ProtocolRedis)
 		}
-		c.authFailures++
-		if c.authFailures >= maxAuthFailures {
+		c.authFailureCount++
+		if c.authFailureCount >= maxAuthFailures {
 			c.closing = true
 		}
-		return errorf(classUnauthenticated, "%s %s", rejected, p.GetDetail())
+		return classifiedErrorf(errClassUnauthenticated, "%s %s", prefix, p.GetDetail())
 	}
 	c.closing = true // the next commands would get NOAUTH, which no client retries
 	if p.GetCode() == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED {
-		return errorf(classLimited, "ERR max number of clients reached: %s", p.GetDetail())
+		return classifiedErrorf(errClassLimited, "ERR max number of clients reached: %s", p.GetDetail())
 	}
 	if p.GetCode() == lockstepv1.Code_CODE_NO_LEADER {
 		return fmt.Errorf("%w: %s", errNoLeader, p.GetDetail())
 	}
-	return errStopping
+	return errNodeStopping
 }
 
 // logIn switches the connection to a new principal and transfers its memory reservation. On error, the
 // previous login remains in effect.
 func (c *conn) logIn(peer transport.Peer) error {
-	own, err := c.server.node.Admit(peer)
+	account, err := c.server.node.Admit(peer)
 	if err != nil {
 		return err
 	}
-	next := &login{account: own}
+	next := &loginState{billedCaller: account}
 	if c.login != nil {
-		next.reserved = c.login.reserved
+		next.reservedBytes = c.login.reservedBytes
 	}
-	if err := own.ReserveMemory(next.reserved); err != nil {
-		own.Close()
+	if err := account.ReserveMemory(next.reservedBytes); err != nil {
+		account.Close()
 		return err
 	}
-	ctx, cancel := own.Context(context.Background())
-	stop := context.AfterFunc(ctx, c.interrupt)
-	next.release = func() { stop(); cancel() }
-	next.sender.link = c.server.links.join(peer)
+	ctx, cancel := account.Context(context.Background())
+	stop := context.AfterFunc(ctx, c.interruptRead)
+	next.stopInterrupt = func() { stop(); cancel() }
+	next.sender.shared = c.server.callerPool.acquire(peer)
 	c.logOut()
 	c.login = next
 	c.socket.MarkAuthenticated()
@@ -161,17 +162,17 @@ func (c *conn) logIn(peer transport.Peer) error {
 
 func (c *conn) logOut() {
 	if l := c.login; l != nil {
-		l.release()
+		l.stopInterrupt()
 		l.sender.close()
-		c.server.links.leave(l.sender.link)
-		_ = l.account.ReserveMemory(-l.reserved) // releasing never fails
-		l.account.Close()
+		c.server.callerPool.release(l.sender.shared)
+		_ = l.billedCaller.ReserveMemory(-l.reservedBytes) // releasing never fails
+		l.billedCaller.Close()
 	}
 }
 
-func (c *conn) principal() string { return c.login.account.Principal() }
+func (c *conn) principal() string { return c.login.billedCaller.Principal() }
 
-func hostOf(address string) string {
+func hostWithoutPort(address string) string {
 	if host, _, err := net.SplitHostPort(address); err == nil {
 		return host
 	}

@@ -7,49 +7,49 @@ import "time"
 // balancer or Sentinel discovery.
 
 const (
-	// readyInterval is the interval between node readiness checks.
-	readyInterval = time.Second
-	// outageAfter is the number of consecutive failed checks that indicates an outage. It is long enough
+	// readyCheckInterval is the interval between node readiness checks.
+	readyCheckInterval = time.Second
+	// outageFailureThreshold is the number of consecutive failed checks that indicates an outage. It is long enough
 	// to ride out an election.
-	outageAfter = 4
+	outageFailureThreshold = 4
 )
 
-var errOutage = errorf(classUnavailable,
+var errNodeUnavailable = classifiedErrorf(errClassUnavailable,
 	"LOADING this node has no leader or is unhealthy, and the command was not executed: connect to another node")
 
-// watchNode closes the connections during an outage, until the Server is closed.
-func (s *Server) watchNode() {
+// monitorNodeReadiness closes the connections during an outage, until the Server is closed.
+func (s *Server) monitorNodeReadiness() {
 	for failed := 0; ; {
 		select {
-		case <-s.running.Done():
+		case <-s.commandsCtx.Done():
 			return
-		case <-s.clocks.Mono.After(readyInterval):
+		case <-s.clocks.Mono.After(readyCheckInterval):
 		}
 		failed++
 		if s.node.CheckReadiness() == nil {
 			failed = 0
 		}
-		s.outage.Store(failed >= outageAfter)
-		if failed >= outageAfter {
-			s.endConnections()
+		s.inOutage.Store(failed >= outageFailureThreshold)
+		if failed >= outageFailureThreshold {
+			s.interruptConnections()
 		}
 	}
 }
 
-// endConnections closes each connection once it has replied to the commands already read.
-func (s *Server) endConnections() {
+// interruptConnections closes each connection once it has replied to the commands already read.
+func (s *Server) interruptConnections() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
-		c.interrupt()
+		c.interruptRead()
 	}
 }
 
 // inOutage reports whether the connection must reject all remaining commands. The result is sticky,
 // because otherwise the connection could reject MULTI and then execute the rest of the transaction.
 func (c *conn) inOutage() bool {
-	if !c.rejecting && c.server.outage.Load() && c.server.node.CheckReadiness() != nil {
-		c.rejecting = true
+	if !c.sawOutage && c.server.inOutage.Load() && c.server.node.CheckReadiness() != nil {
+		c.sawOutage = true
 	}
-	return c.rejecting
+	return c.sawOutage
 }

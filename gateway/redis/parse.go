@@ -12,21 +12,21 @@ import (
 const (
 	// maxArguments limits the number of arguments of a command.
 	maxArguments = 1024
-	// maxInline limits the product of an inline command's length and its number of spaces. This bounds
+	// maxInlineParseCost limits the product of an inline command's length and its number of spaces. This bounds
 	// memory use, because redcon allocates a buffer for the rest of the line for each argument.
-	maxInline = 64 << 10
+	maxInlineParseCost = 64 << 10
 )
 
-// parse returns the first command, if it is complete.
-func (c *conn) parse(in []byte) (args []string, rest []byte, complete bool, err error) {
+// parseCommand returns the first command, if it is complete.
+func (c *conn) parseCommand(in []byte) (args []string, rest []byte, complete bool, err error) {
 	if len(in) == 0 {
 		return nil, in, false, nil
 	}
-	if err := c.precheck(in); err != nil {
+	if err := c.checkCommandHeader(in); err != nil {
 		return nil, in, false, err
 	}
-	complete, words, rest, err := nextCommand(in, c.words[:])
-	defer clear(c.words[:])
+	complete, words, rest, err := readNextCommand(in, c.argBuf[:])
+	defer clear(c.argBuf[:])
 	if !complete || err != nil {
 		return nil, in, false, err
 	}
@@ -44,17 +44,17 @@ func (c *conn) parse(in []byte) (args []string, rest []byte, complete bool, err 
 	return args, rest, true, nil
 }
 
-// precheck rejects the first command if redcon would allocate too much for it, or would parse it as Tile38, another protocol that
+// checkCommandHeader rejects the first command if redcon would allocate too much for it, or would parse it as Tile38, another protocol that
 // it supports.
-func (c *conn) precheck(in []byte) error {
+func (c *conn) checkCommandHeader(in []byte) error {
 	words := 0
 	switch in[0] {
 	case '$':
-		return errMalformed
+		return errInvalidLength
 	case '*':
 		for i := 1; i < len(in) && in[i] != '\r'; i++ {
 			if in[i] < '0' || in[i] > '9' { // reject negative counts, which can overflow in redcon
-				return errMalformed
+				return errInvalidLength
 			}
 			words = 10*words + int(in[i]-'0')
 			if words > maxArguments {
@@ -64,20 +64,20 @@ func (c *conn) precheck(in []byte) error {
 	default:
 		line := in[:bytes.IndexByte(in, '\n')+1]
 		words = bytes.Count(line, []byte{' '})
-		if words > 0 && len(line) > maxInline/words {
-			return errLongInline
+		if words > 0 && len(line) > maxInlineParseCost/words {
+			return errInlineTooLong
 		}
-		c.work += costPerByte * time.Duration(words*len(line))
+		c.cpuDebt += cpuCostPerByte * time.Duration(words*len(line))
 	}
-	c.work += costPerCommand + costPerArg*time.Duration(words)
+	c.cpuDebt += cpuCostPerCommand + cpuCostPerArg*time.Duration(words)
 	return nil
 }
 
-// nextCommand calls redcon and recovers from the panics of redcon 1.6 on negative or overflowing lengths.
-func nextCommand(in []byte, buf [][]byte) (complete bool, words [][]byte, rest []byte, err error) {
+// readNextCommand calls redcon and recovers from the panics of redcon 1.6 on negative or overflowing lengths.
+func readNextCommand(in []byte, buf [][]byte) (complete bool, words [][]byte, rest []byte, err error) {
 	defer func() {
 		if recover() != nil {
-			err = errMalformed
+			err = errInvalidLength
 		}
 	}()
 	complete, words, _, rest, err = redcon.ReadNextCommand(in, buf)

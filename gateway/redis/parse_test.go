@@ -14,11 +14,11 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// endings lists inputs that close the connection, along with the expected final reply.
-var endings = []struct{ principal, bytes, reply string }{
-	{"a", "POST / HTTP/1.1\r\n", closed},
-	{"", "POST / HTTP/1.1\r\n", closed},
-	{"a", "MULTI\r\nPUT / HTTP/1.1\r\nhost: node\r\n", closed},
+// connClosingInputs lists inputs that close the connection, along with the expected final reply.
+var connClosingInputs = []struct{ principal, bytes, reply string }{
+	{"a", "POST / HTTP/1.1\r\n", closedReply},
+	{"", "POST / HTTP/1.1\r\n", closedReply},
+	{"a", "MULTI\r\nPUT / HTTP/1.1\r\nhost: node\r\n", closedReply},
 	{"a", "$4 PING\r\n", "Protocol error"},
 	{"a", "*1\r\n$-2\r\n", "Protocol error"},
 	{"a", "*1\r\n$9223372036854775807\r\n", "Protocol error"},
@@ -28,19 +28,19 @@ var endings = []struct{ principal, bytes, reply string }{
 	{"a", "*1025\r\n", "more than 1024 arguments"},
 	{"", strings.Repeat("a ", 4000) + "\n", "too big inline"},
 	{"", strings.Repeat("\n", 20_000), "NOAUTH"},
-	{"", encode("AUTH 9000*x"), "unauthenticated client"},
-	{"a", encode("ECHO 600000*x"), "exceeds 524288 bytes"},
+	{"", encodeCommands("AUTH 9000*x"), "unauthenticated client"},
+	{"a", encodeCommands("ECHO 600000*x"), "exceeds 524288 bytes"},
 }
 
 func TestBadInputClosesConnection(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		for _, e := range endings {
+		for _, e := range connClosingInputs {
 			c := b.dial(e.principal, "n1")
 			c.send(e.bytes + "SET k v\r\nPING\r\n")
 			require.Regexp(t, e.reply, c.receive(), "%.30q", e.bytes)
-			require.Equal(t, closed, c.receive(), "%.30q", e.bytes)
+			require.Equal(t, closedReply, c.receive(), "%.30q", e.bytes)
 		}
-		require.Zero(t, b.logged())
+		require.Zero(t, b.takeKeyChangeCount())
 	})
 }
 
@@ -48,7 +48,7 @@ func TestCommandsMayArriveByteByByte(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		c := b.dial("a", "n1")
 		go func() {
-			for _, one := range []byte("\r\n*0\r\nSET k 'a b' NX\n" + encode("GET k")) {
+			for _, one := range []byte("\r\n*0\r\nSET k 'a b' NX\n" + encodeCommands("GET k")) {
 				c.Write([]byte{one})
 			}
 		}()
@@ -56,26 +56,26 @@ func TestCommandsMayArriveByteByByte(t *testing.T) {
 	})
 }
 
-// tape is a connection that replays fixed input in chunks.
-type tape struct {
+// replayConn is a connection that replays fixed input in chunks.
+type replayConn struct {
 	net.Conn
-	in, out *bytes.Buffer
-	piece   int
+	in, out   *bytes.Buffer
+	chunkSize int
 }
 
-func (t tape) Read(p []byte) (int, error)  { return t.in.Read(p[:min(len(p), t.piece)]) }
-func (t tape) Write(p []byte) (int, error) { return t.out.Write(p) }
+func (t replayConn) Read(p []byte) (int, error)  { return t.in.Read(p[:min(len(p), t.chunkSize)]) }
+func (t replayConn) Write(p []byte) (int, error) { return t.out.Write(p) }
 
 func FuzzConnection(f *testing.F) {
-	for _, e := range endings {
+	for _, e := range connClosingInputs {
 		f.Add(e.principal != "", uint8(255), []byte(e.bytes[:min(len(e.bytes), 100)]))
 	}
-	d := commandGenerator{rand.New(rand.NewPCG(3, 3)), slices.Concat(forms, newForms, []string{
+	d := commandGenerator{rand.New(rand.NewPCG(3, 3)), slices.Concat(commandTemplates, redis84Templates, []string{
 		"HELLO 3 <AUTH a b|SETNAME a>", "CLIENT <ID|SETNAME a>", "SCRIPT <LOAD return|EXISTS a|FLUSH>", "LOCKSTEP.TOKEN K <V|>", "<INFO|TIME>",
 	})}
 	for i := range 40 {
-		commands := d.commands()
-		f.Add(i > 3, uint8(i), []byte(encode(commands...)))
+		commands := d.generateCommands()
+		f.Add(i > 3, uint8(i), []byte(encodeCommands(commands...)))
 		f.Add(i > 3, uint8(255), []byte(strings.ReplaceAll(strings.Join(commands, "\n"), "`", `"`)+"\n")) // survives more mutations
 	}
 	b, runs := newFixture(f, nodestest.Config{Nodes: 1}), 0
@@ -87,11 +87,11 @@ func FuzzConnection(f *testing.F) {
 		if known {
 			principal = fmt.Sprint("p", runs/16) // a single principal would exhaust its CPU share
 		}
-		s.Serve(pipe{tape{unused, bytes.NewBuffer(in), out, 1 + int(piece)*int(piece)}, principal})
-		s.serving.Wait()
-		require.Nil(t, b.bug.Load())
+		s.Serve(pipeConn{replayConn{unused, bytes.NewBuffer(in), out, 1 + int(piece)*int(piece)}, principal})
+		s.connsWG.Wait()
+		require.Nil(t, b.loggedError.Load())
 		require.Zero(t, node.Stats().PanicCount)
-		for replies := newClient(tape{in: out, piece: out.Len()}); out.Len()+replies.in.Buffered() > 0; {
+		for replies := newClient(replayConn{in: out, chunkSize: out.Len()}); out.Len()+replies.reader.Buffered() > 0; {
 			reply := replies.receive()
 			require.True(t, reply[0] == '-' || reply == "+OK" || known && strings.Contains(`+:$*_"[{`, reply[:1]), reply)
 		}

@@ -11,22 +11,22 @@ import (
 	"lockstep/api/lockpath"
 )
 
-// namespace is the parent path of all Redis databases.
-const namespace = "/redis"
+// redisNamespace is the parent path of all Redis databases.
+const redisNamespace = "/redis"
 
-// longKeyPrefix is how many bytes of an overlong path are kept before the hash.
-const longKeyPrefix = 128
+// hashedPathPrefixBytes is how many bytes of an overlong path are kept before the hash.
+const hashedPathPrefixBytes = 128
 
-// Path returns the lock path for a key: /redis/DB/KEY. The key is one segment, so that keys never nest. Slashes, percent signs, spaces,
+// LockPathForKey returns the lock path for a key: /redis/DB/KEY. The key is one segment, so that keys never nest. Slashes, percent signs, spaces,
 // control characters and invalid UTF-8 are percent-encoded, and so are the keys "." and "..". The empty key is "%". If the path would
 // be too long, it ends in "%%" and the key's SHA-256.
 //
 // This mapping must never change. Otherwise nodes running different versions could grant the same key
 // to two clients.
-func Path(db int, key string) string {
+func LockPathForKey(db int, key string) string {
 	const digits = "0123456789ABCDEF"
-	var buf [longKeyPrefix]byte
-	path := append(strconv.AppendInt(append(buf[:0], namespace+"/"...), int64(db), 10), '/')
+	var buf [hashedPathPrefixBytes]byte
+	path := append(strconv.AppendInt(append(buf[:0], redisNamespace+"/"...), int64(db), 10), '/')
 	if key == "" {
 		return string(path) + "%"
 	}
@@ -40,7 +40,7 @@ func Path(db int, key string) string {
 		} else {
 			path, i = append(path, '%', digits[c>>4], digits[c&15]), i+1
 		}
-		if len(path) <= longKeyPrefix {
+		if len(path) <= hashedPathPrefixBytes {
 			prefixLen = len(path)
 		} else if len(path) > lockpath.MaxBytes {
 			sum := sha256.Sum256([]byte(key))
@@ -50,9 +50,9 @@ func Path(db int, key string) string {
 	return string(path)
 }
 
-// keyOf is the inverse of Path. It returns false if the key was too long and had to be hashed, or if
-// the path does not correspond to a key.
-func keyOf(db int, path string) (key string, found bool) {
+// keyFromLockPath is the inverse of LockPathForKey. It returns false if the key was too long and had to
+// be hashed, or if the path does not correspond to a key.
+func keyFromLockPath(db int, path string) (key string, found bool) {
 	key, _ = url.PathUnescape(path[strings.LastIndexByte(path, '/')+1:]) // an error leaves the empty key, which is right for "%"
-	return key, Path(db, key) == path
+	return key, LockPathForKey(db, key) == path
 }

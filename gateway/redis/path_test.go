@@ -13,9 +13,9 @@ import (
 	"lockstep/api/lockpath"
 )
 
-// segments maps keys to their path segments. The mapping must never change, or nodes running different
+// goldenPathSegments maps keys to their path segments. The mapping must never change, or nodes running different
 // versions could grant the same key twice.
-var segments = map[string]string{
+var goldenPathSegments = map[string]string{
 	"": "%", "%": "%25", ".": "%2E", "..": "%2E%2E", "...": "...", "a/b c": "a%2Fb%20c", `{Job}:1*?\~!`: `{Job}:1*?\~!`,
 	"\x00\n\x7f": "%00%0A%7F", "¡é锁\ufffd🔒": "¡é锁\ufffd🔒", "\u0085\u00a0": "%C2%85%C2%A0", "\xff\xed\xa0\x80\xc3": "%FF%ED%A0%80%C3",
 
@@ -25,20 +25,20 @@ var segments = map[string]string{
 	strings.Repeat("é", 252): strings.Repeat("é", 59) + "%%86be8b43fe736b4ffdf8d89ade900626bc8fee691678db779991baf6a25a6501",
 }
 
-func TestPathsNeverChange(t *testing.T) {
-	for key, segment := range segments {
-		assert.Equal(t, "/redis/7/"+segment, Path(7, key))
+func TestKeyToPathMappingIsStable(t *testing.T) {
+	for key, segment := range goldenPathSegments {
+		assert.Equal(t, "/redis/7/"+segment, LockPathForKey(7, key))
 	}
 }
 
 // FuzzPath checks that each path contains its key or the key's hash, which rules out collisions.
 func FuzzPath(f *testing.F) {
-	for key := range segments {
+	for key := range goldenPathSegments {
 		f.Add(uint16(0), key)
 	}
 	f.Add(uint16(1000), "\u2028\u202e\u200b\ufeff\uffff\u00ad")
 	f.Fuzz(func(t *testing.T, db uint16, key string) {
-		path := Path(int(db), key)
+		path := LockPathForKey(int(db), key)
 		require.NoError(t, lockpath.Validate(path))
 		segment := strings.TrimPrefix(path, fmt.Sprintf("/redis/%d/", db))
 		require.NotContains(t, segment, "/")

@@ -11,52 +11,53 @@ import (
 // these attempts (see DESIGN.md). Queuing must not delay other commands on the connection, and a
 // client that disconnects while queued must not keep the lock.
 
-// polling tracks whether a client is polling for a lock.
-type polling struct {
-	// path is the last key that the client failed to acquire. If the client tries the same key again, it
+// pollingState tracks whether a client is polling for a lock.
+type pollingState struct {
+	// lastFailedPath is the last key that the client failed to acquire. If the client tries the same key again, it
 	// is considered to be polling.
-	path string
-	// multiplexed is set if the client has ever sent a command while an acquire attempt was pending.
+	lastFailedPath string
+	// isConnShared is set if the client has ever sent a command while an acquire attempt was pending.
 	// This suggests that several threads share the connection. One of them may need to release the lock,
 	// so later attempts are not queued.
-	multiplexed bool
+	isConnShared bool
 }
 
 // isAcquire reports whether the transaction creates a single new key and does nothing else.
 func (t *txn) isAcquire() bool {
-	return len(t.keys) == 1 && t.keys[0].action == put && t.keys[0].was.token == 0
+	return len(t.keys) == 1 && t.keys[0].action == actionPut && t.keys[0].base.token == 0
 }
 
-// acquire sends a transaction that satisfies isAcquire. alone is true if no other commands are pending.
-func (c *conn) acquire(alone bool, deadline time.Time) (*lockstepv1.NodeFrame, error) {
-	f := c.txn.request(true /* changes */)
+// submitAcquire sends a transaction that satisfies isAcquire. isOnlyCommand is true if no other
+// commands are pending.
+func (c *conn) submitAcquire(isOnlyCommand bool, deadline time.Time) (*lockstepv1.NodeFrame, error) {
+	f := c.txn.buildRequest(true /* changes */)
 	path := c.txn.keys[0].path
-	if alone && c.polling.path == path && !c.polling.multiplexed {
-		return c.poll(f, deadline)
+	if isOnlyCommand && c.pollingState.lastFailedPath == path && !c.pollingState.isConnShared {
+		return c.submitQueueableAcquire(f, deadline)
 	}
-	response, err := c.ask(f, true /* changes */, deadline)
+	response, err := c.sendRequest(f, true /* changes */, deadline)
 	if err == nil && !response.GetKeys().GetChanged() {
-		c.polling.path = path
+		c.pollingState.lastFailedPath = path
 	}
 	return response, err
 }
 
-// poll sends an acquire attempt that the leader may queue. While waiting, it monitors the connection
+// submitQueueableAcquire sends an acquire attempt that the leader may queue. While waiting, it monitors the connection
 // for new commands or a disconnect.
-func (c *conn) poll(f *lockstepv1.ClientFrame, deadline time.Time) (*lockstepv1.NodeFrame, error) {
+func (c *conn) submitQueueableAcquire(f *lockstepv1.ClientFrame, deadline time.Time) (*lockstepv1.NodeFrame, error) {
 	f.GetChangeKeys().IsPolling = true
-	c.ahead.start()
-	response, err := c.ask(f, true /* changes */, deadline)
-	switch c.ahead.status() {
+	c.reader.startRead()
+	response, err := c.sendRequest(f, true /* changes */, deadline)
+	switch c.reader.status() {
 	case readPending: // the client is waiting for the reply
-	case readData:
-		c.polling.multiplexed = true
+	case readHasData:
+		c.pollingState.isConnShared = true
 	case readFailed:
 		disconnected := !c.interrupted.Load() // a client interrupted by the server can still receive the reply
 		keys := response.GetKeys()
 		acquired := keys.GetChanged() && keys.GetKeys()[0].GetCreated()
 		if disconnected && acquired {
-			return nil, c.undoAcquire(stateOf(keys.GetKeys()[0]), deadline)
+			return nil, c.undoAcquire(keyStateFromProto(keys.GetKeys()[0]), deadline)
 		}
 	}
 	return response, err
@@ -64,8 +65,8 @@ func (c *conn) poll(f *lockstepv1.ClientFrame, deadline time.Time) (*lockstepv1.
 
 // undoAcquire deletes the key that a disconnected client has just acquired. The deletion is conditional on the token, so it cannot
 // affect a later holder. undoAcquire always returns an error, because a client that has only half-closed must not read "OK".
-func (c *conn) undoAcquire(acquired state, deadline time.Time) error {
-	c.txn.keys[0] = key{path: c.txn.keys[0].path, was: acquired, action: remove}
-	_, _ = c.ask(c.txn.request(true /* changes */), true /* changes */, deadline) // if this fails, the key lasts until its TTL
-	return fmt.Errorf("%w: the connection is closing", errInDoubt)
+func (c *conn) undoAcquire(acquired keyState, deadline time.Time) error {
+	c.txn.keys[0] = txnKey{path: c.txn.keys[0].path, base: acquired, action: actionDelete}
+	_, _ = c.sendRequest(c.txn.buildRequest(true /* changes */), true /* changes */, deadline) // if this fails, the key lasts until its TTL
+	return fmt.Errorf("%w: the connection is closing", errUnknownOutcome)
 }

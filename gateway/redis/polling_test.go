@@ -8,21 +8,21 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// inLine returns a client that holds a key and polling clients whose attempts to acquire it are
+// startQueuedPollers returns a client that holds a key and polling clients whose attempts to acquire it are
 // queued. The holder has just extended the key, which takes 20 ms.
-func (b *fixture) inLine(principals ...string) (holder *client, pollers []*client) {
+func (b *fixture) startQueuedPollers(principals ...string) (holder *testClient, pollers []*testClient) {
 	holder = b.dial("a", b.AwaitLeader())
 	require.Equal(b.t, "+OK", holder.do("SET k v NX"))
 	for i, principal := range principals {
 		pollers = append(pollers, b.dial(principal, b.AwaitLeader()))
 		require.Equal(b.t, "$-1", pollers[i].do("SET k w NX"))
 	}
-	b.slowDown()
-	b.logged()
-	holder.send(encode("EXPIRE k 60"))
+	b.addLatency()
+	b.takeKeyChangeCount()
+	holder.send(encodeCommands("EXPIRE k 60"))
 	for _, c := range pollers {
 		synctest.Wait()
-		c.send(encode("SET k w NX"))
+		c.send(encodeCommands("SET k w NX"))
 	}
 	require.Equal(b.t, ":1", holder.receive())
 	return holder, pollers
@@ -30,31 +30,31 @@ func (b *fixture) inLine(principals ...string) (holder *client, pollers []*clien
 
 func TestReleaseGrantsFirstEligiblePoller(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.allow(`quotas {principal: "b" locks: 1}`, "" /* change */)
+		b.setUpACL(`quotas {principal: "b" locks: 1}`, "" /* change */)
 		require.Equal(t, "+OK", b.dial("b", "n1").do("SET other v"))
-		holder, pollers := b.inLine("reader", "b", "a", "a")
+		holder, pollers := b.startQueuedPollers("reader", "b", "a", "a")
 		require.Equal(t, ":1", holder.do("DEL k"))
 		for i, want := range []string{"$-1", "$-1", "+OK", "$-1"} {
 			require.Equal(t, want, pollers[i].receive(), i)
 		}
-		require.Equal(t, 3, b.logged())
+		require.Equal(t, 3, b.takeKeyChangeCount())
 	})
 }
 
-func TestDepartedPollerHoldsNoKey(t *testing.T) {
+func TestDisconnectedPollerDoesNotKeepKey(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		holder, pollers := b.inLine("a")
+		holder, pollers := b.startQueuedPollers("a")
 		pollers[0].Close()
 		require.Equal(t, ":1", holder.do("DEL k"))
-		require.Equal(t, 4, b.logged())
+		require.Equal(t, 4, b.takeKeyChangeCount())
 		require.Equal(t, ":0", holder.do("EXISTS k"))
 	})
 }
 
-func TestCommandsBehindAnAttemptAreKept(t *testing.T) {
+func TestCommandsSentDuringQueuedAcquireAreExecuted(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		holder, pollers := b.inLine("a")
-		pollers[0].send(encode("STRLEN 2000*k", "GET k"))
+		holder, pollers := b.startQueuedPollers("a")
+		pollers[0].send(encodeCommands("STRLEN 2000*k", "GET k"))
 		require.Equal(t, ":1", holder.do("DEL k"))
 		require.Equal(t, []string{"+OK", ":0", `"w"`}, pollers[0].receiveAll(3))
 	})
@@ -62,15 +62,15 @@ func TestCommandsBehindAnAttemptAreKept(t *testing.T) {
 
 func TestHolderCannotKeepPollersQueued(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		holder, pollers := b.inLine("a")
-		go holder.oneByOne(numbered(50, "EXPIRE k 60")...)
-		require.Less(t, took(func() { require.Equal(t, "$-1", pollers[0].receive()) }), 100*time.Millisecond)
+		holder, pollers := b.startQueuedPollers("a")
+		go holder.doEach(numberedCopies(50, "EXPIRE k 60")...)
+		require.Less(t, measureDuration(func() { require.Equal(t, "$-1", pollers[0].receive()) }), 100*time.Millisecond)
 	})
 }
 
-func TestPollerQueueEndsWithItsLeader(t *testing.T) {
+func TestQueuedPollersFailWhenLeaderIsPartitioned(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		holder, pollers := b.inLine("a", "a")
+		holder, pollers := b.startQueuedPollers("a", "a")
 		b.Isolate(b.AwaitLeader())
 		for _, reply := range []string{holder.do("DEL k"), pollers[0].receive(), pollers[1].receive()} {
 			require.Regexp(t, "^-(TRYAGAIN|LOADING)", reply)

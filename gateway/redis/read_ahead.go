@@ -2,74 +2,74 @@ package redis
 
 import "io"
 
-// readAhead is a reader that can read in the background while a command runs, to notice that the client has disconnected.
+// backgroundReader is a reader that can read in the background while a command runs, to notice that the client has disconnected.
 // Only the connection's goroutine may call its methods.
-type readAhead struct {
-	from io.Reader
+type backgroundReader struct {
+	src io.Reader
 	// buf is the buffer for background reads. It is allocated on first use.
 	buf []byte
-	// pending delivers the result of the background read. It is nil if no result is outstanding.
-	pending chan []byte
+	// resultCh delivers the result of the background read. It is nil if no result is outstanding.
+	resultCh chan []byte
 	// unread is the part of buf that Read has not returned yet.
 	//
-	// Invariant: unread is empty while pending is not nil.
+	// Invariant: unread is empty while resultCh is not nil.
 	unread []byte
 }
 
-// readStatus is the state of a background read.
-type readStatus uint8
+// backgroundReadStatus is the state of a background read.
+type backgroundReadStatus uint8
 
 const (
 	// readPending means that nothing has arrived.
-	readPending readStatus = iota
-	// readData means that the client has sent more bytes.
-	readData
+	readPending backgroundReadStatus = iota
+	// readHasData means that the client has sent more bytes.
+	readHasData
 	// readFailed means that the connection was closed, or that the read was interrupted.
 	readFailed
 )
 
-// start begins a background read, unless the previous one is still pending or unread.
-func (r *readAhead) start() {
-	if r.pending != nil || len(r.unread) > 0 {
+// startRead begins a background read, unless the previous one is still pending or unread.
+func (r *backgroundReader) startRead() {
+	if r.resultCh != nil || len(r.unread) > 0 {
 		return
 	}
 	if r.buf == nil {
 		r.buf = make([]byte, 1024)
 	}
 	result := make(chan []byte, 1)
-	r.pending = result
+	r.resultCh = result
 	go func() {
-		n, _ := r.from.Read(r.buf) // the next read returns the error again
+		n, _ := r.src.Read(r.buf) // the next read returns the error again
 		result <- r.buf[:n]
 	}()
 }
 
-// status returns the state of the background read without blocking. Call it after start and before the
+// status returns the state of the background read without blocking. Call it after startRead and before the
 // next Read.
-func (r *readAhead) status() readStatus {
+func (r *backgroundReader) status() backgroundReadStatus {
 	select {
-	case r.unread = <-r.pending:
-		r.pending = nil
+	case r.unread = <-r.resultCh:
+		r.resultCh = nil
 	default:
 	}
 	switch {
-	case r.pending != nil:
+	case r.resultCh != nil:
 		return readPending
 	case len(r.unread) > 0:
-		return readData
+		return readHasData
 	default:
 		return readFailed
 	}
 }
 
 // Read implements io.Reader.
-func (r *readAhead) Read(p []byte) (int, error) {
-	if r.pending != nil {
-		r.unread = <-r.pending
-		r.pending = nil
+func (r *backgroundReader) Read(p []byte) (int, error) {
+	if r.resultCh != nil {
+		r.unread = <-r.resultCh
+		r.resultCh = nil
 	}
 	if len(r.unread) == 0 {
-		return r.from.Read(p)
+		return r.src.Read(p)
 	}
 	n := copy(p, r.unread)
 	r.unread = r.unread[n:]

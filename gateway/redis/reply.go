@@ -14,78 +14,77 @@ import (
 type reply = lua.Reply
 
 var (
-	null = reply{}
-	ok   = status("OK")
+	nullReply = reply{}
+	okReply   = statusReply("OK")
 )
 
-func status(text string) reply   { return reply{Kind: lua.Status, Text: text} }
-func bulk(text string) reply     { return reply{Kind: lua.Bulk, Text: text} }
-func integer(n int64) reply      { return reply{Kind: lua.Integer, Int: n} }
-func array(items ...reply) reply { return reply{Kind: lua.Array, Items: items} }
+func statusReply(text string) reply   { return reply{Kind: lua.KindStatus, Text: text} }
+func bulkReply(text string) reply     { return reply{Kind: lua.KindBulk, Text: text} }
+func intReply(n int64) reply          { return reply{Kind: lua.KindInteger, Int: n} }
+func arrayReply(items ...reply) reply { return reply{Kind: lua.KindArray, Items: items} }
 
-func bulks(texts ...string) []reply {
+func bulkReplies(texts ...string) []reply {
 	all := make([]reply, len(texts))
 	for i, text := range texts {
-		all[i] = bulk(text)
+		all[i] = bulkReply(text)
 	}
 	return all
 }
 
-// failure converts err to an error reply. The message must start with a Redis error code.
-func failure(err error) reply {
-	return reply{Kind: lua.Error, ErrorClass: classOf(err), Text: err.Error()}
+// errorReply converts err to an error reply. The message must start with a Redis error code.
+func errorReply(err error) reply {
+	return reply{Kind: lua.KindError, ErrorClass: errorClassOf(err), Text: err.Error()}
 }
 
-func boolean(is bool) reply {
-	if is {
-		return integer(1)
+func boolReply(b bool) reply {
+	if b {
+		return intReply(1)
 	}
-	return integer(0)
+	return intReply(0)
 }
 
-// sizeOf estimates the memory used by replies, in bytes.
-func sizeOf(replies []reply) (bytes int) {
+func estimateReplyBytes(replies []reply) (bytes int) {
 	for i := range replies {
-		bytes += 64 + len(replies[i].Text) + sizeOf(replies[i].Items)
+		bytes += 64 + len(replies[i].Text) + estimateReplyBytes(replies[i].Items)
 	}
 	return bytes
 }
 
-// writer encodes and buffers replies. After a failed write, it discards all further output.
-type writer struct {
-	to     io.Writer
-	resp3  bool
-	buffer []byte
-	// written counts the bytes flushed since the last call to work.
-	written int
-	failed  error
-	// replied counts the replies since the last conn.measure, and errors lists the error replies among them.
-	replied int
-	errors  []errorReply
+// replyWriter encodes and buffers replies. After a failed write, it discards all further output.
+type replyWriter struct {
+	dst     io.Writer
+	isRESP3 bool
+	buffer  []byte
+	// unchargedBytes counts the bytes flushed since the last call to takeCPUCost.
+	unchargedBytes int
+	err            error
+	// replyCount counts the replies since the last conn.recordMetrics, and errorReplies lists the
+	// errors among them.
+	replyCount   int
+	errorReplies []recordedErrorReply
 }
 
-// reply writes the reply to a command.
-func (w *writer) reply(r reply) {
-	if labels := classify(r); labels != nil {
-		w.errors = append(w.errors, errorReply{w.replied, labels})
+func (w *replyWriter) writeReply(r reply) {
+	if labels := errorLabelsForReply(r); labels != nil {
+		w.errorReplies = append(w.errorReplies, recordedErrorReply{w.replyCount, labels})
 	}
-	w.replied++
+	w.replyCount++
 	w.encode(r)
 }
 
-func (w *writer) encode(r reply) {
+func (w *replyWriter) encode(r reply) {
 	switch r.Kind {
-	case lua.Null:
-		w.null("$-1\r\n")
-	case lua.Integer:
+	case lua.KindNull:
+		w.writeNull("$-1\r\n")
+	case lua.KindInteger:
 		w.buffer = redcon.AppendInt(w.buffer, r.Int)
-	case lua.Bulk:
+	case lua.KindBulk:
 		w.buffer = redcon.AppendBulkString(w.buffer, r.Text)
-	case lua.Status:
+	case lua.KindStatus:
 		w.buffer = redcon.AppendString(w.buffer, r.Text)
-	case lua.Error:
+	case lua.KindError:
 		w.buffer = redcon.AppendError(w.buffer, r.Text)
-	case lua.Array:
+	case lua.KindArray:
 		w.buffer = redcon.AppendArray(w.buffer, len(r.Items))
 		for i := range r.Items {
 			w.encode(r.Items[i])
@@ -96,24 +95,24 @@ func (w *writer) encode(r reply) {
 	}
 }
 
-func (w *writer) replies(all []reply) {
+func (w *replyWriter) writeReplies(all []reply) {
 	for i := range all {
-		w.reply(all[i])
+		w.writeReply(all[i])
 	}
 }
 
-// null writes a null reply. RESP2 has two kinds of null, so the caller passes the encoding to use for RESP2.
-func (w *writer) null(encoding string) {
-	if w.resp3 {
+// writeNull writes a null reply. RESP2 has two kinds of null, so the caller passes the encoding to use for RESP2.
+func (w *replyWriter) writeNull(encoding string) {
+	if w.isRESP3 {
 		encoding = "_\r\n"
 	}
 	w.buffer = append(w.buffer, encoding...)
 }
 
-// pairs writes name/value pairs as a RESP3 map or a RESP2 array.
-func (w *writer) pairs(items ...reply) {
-	if !w.resp3 {
-		w.reply(array(items...))
+// writeMap writes name/value pairs as a RESP3 map or a RESP2 array.
+func (w *replyWriter) writeMap(items ...reply) {
+	if !w.isRESP3 {
+		w.writeReply(arrayReply(items...))
 		return
 	}
 	w.buffer = append(w.buffer, "%"+strconv.Itoa(len(items)/2)+"\r\n"...)
@@ -122,18 +121,18 @@ func (w *writer) pairs(items ...reply) {
 	}
 }
 
-// records writes an array of maps, each encoded by pairs.
-func (w *writer) records(all ...[]reply) {
+// writeMapArray writes an array of maps, each encoded by writeMap.
+func (w *replyWriter) writeMapArray(all ...[]reply) {
 	w.buffer = redcon.AppendArray(w.buffer, len(all))
 	for _, items := range all {
-		w.pairs(items...)
+		w.writeMap(items...)
 	}
 }
 
-// push writes a notification as a RESP3 push or a RESP2 array.
-func (w *writer) push(items ...reply) {
+// writePush writes a notification as a RESP3 push or a RESP2 array.
+func (w *replyWriter) writePush(items ...reply) {
 	kind := "*"
-	if w.resp3 {
+	if w.isRESP3 {
 		kind = ">"
 	}
 	w.buffer = append(w.buffer, kind+strconv.Itoa(len(items))+"\r\n"...)
@@ -142,19 +141,19 @@ func (w *writer) push(items ...reply) {
 	}
 }
 
-func (w *writer) flush() {
-	if len(w.buffer) > 0 && w.failed == nil {
-		_, w.failed = w.to.Write(w.buffer)
+func (w *replyWriter) flush() {
+	if len(w.buffer) > 0 && w.err == nil {
+		_, w.err = w.dst.Write(w.buffer)
 	}
-	w.written += len(w.buffer)
+	w.unchargedBytes += len(w.buffer)
 	w.buffer = w.buffer[:0]
 	if cap(w.buffer) > 2*bufferSize {
 		w.buffer = nil
 	}
 }
 
-// work returns the estimated CPU time spent on replies since it was last called.
-func (w *writer) work() time.Duration {
-	defer func() { w.written = 0 }()
-	return costPerByte * time.Duration(w.written)
+// takeCPUCost returns the estimated CPU time spent on replies since it was last called.
+func (w *replyWriter) takeCPUCost() time.Duration {
+	defer func() { w.unchargedBytes = 0 }()
+	return cpuCostPerByte * time.Duration(w.unchargedBytes)
 }

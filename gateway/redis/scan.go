@@ -19,80 +19,78 @@ import (
 // scripts or transactions.
 
 const (
-	// maxExamined is the maximum number of locks read per command.
-	maxExamined = 100_000
-	// maxPattern is the maximum pattern length in bytes.
-	maxPattern = 512
+	// maxScannedLocks is the maximum number of locks read per command.
+	maxScannedLocks = 100_000
+	maxPatternBytes = 512
 	// minScanCount is the minimum effective COUNT. Every SCAN call reads all candidates anyway, so it
 	// returns as many keys as a single DEL accepts.
 	minScanCount = engine.MaxKeysPerRequest
-	// bytesPerMatch is the number of bytes charged for each matching key, excluding its path.
-	bytesPerMatch = 128
+	// matchOverheadBytes is the number of bytes charged for each matching key, excluding its path.
+	matchOverheadBytes = 128
 )
 
 var (
-	errCursor      = errors.New("ERR invalid cursor")
-	errLongPattern = errUnsupported("ERR pattern exceeds %d bytes", maxPattern)
-	errLongListing = errUnsupported("ERR the command would read more than %d keys, so use a pattern with a longer prefix, "+
-		"or `lockstep locks`", maxExamined)
+	errInvalidCursor  = errors.New("ERR invalid cursor")
+	errPatternTooLong = errUnsupported("ERR pattern exceeds %d bytes", maxPatternBytes)
+	errScanTooLarge   = errUnsupported("ERR the command would read more than %d keys, so use a pattern with a longer prefix, "+
+		"or `lockstep locks`", maxScannedLocks)
 )
 
-// countKeys implements DBSIZE.
-func (c *conn) countKeys([]string) (reply, error) {
+func (c *conn) cmdDBSize([]string) (reply, error) {
 	var count int64
-	err := c.eachPath("*", func(path string) {
-		if _, found := keyOf(c.db, path); found || strings.Contains(path, "%%") {
+	err := c.forEachLockPath("*", func(path string) {
+		if _, found := keyFromLockPath(c.selectedDB, path); found || strings.Contains(path, "%%") {
 			count++
 		}
 	})
-	return integer(count), err
+	return intReply(count), err
 }
 
-// listKeys implements KEYS pattern.
-func (c *conn) listKeys(args []string) (reply, error) {
-	names, err := c.matchingKeys(glob(args[1]))
-	return array(bulks(names...)...), err
+// cmdKeys implements KEYS pattern.
+func (c *conn) cmdKeys(args []string) (reply, error) {
+	names, err := c.matchingKeys(globPattern(args[1]))
+	return arrayReply(bulkReplies(names...)...), err
 }
 
-// scan implements SCAN cursor [MATCH pattern] [COUNT count] [TYPE type].
-func (c *conn) scan(args []string) (reply, error) {
+// cmdScan implements SCAN cursor [MATCH pattern] [COUNT count] [TYPE type].
+func (c *conn) cmdScan(args []string) (reply, error) {
 	cursor, err := strconv.ParseUint(args[1], 10, 64)
 	if err != nil {
-		return null, errCursor
+		return nullReply, errInvalidCursor
 	}
 	options, err := parseScanOptions(args[2:])
 	if err != nil {
-		return null, err
+		return nullReply, err
 	}
 	names, err := c.matchingKeys(options.pattern)
 	if err != nil {
-		return null, err
+		return nullReply, err
 	}
-	if !is(options.kind, "string") {
+	if !equalFold(options.keyType, "string") {
 		names = nil
 	}
-	page, next := pageAt(names, cursor, max(options.count, minScanCount))
-	return array(bulk(strconv.FormatUint(next, 10)), array(bulks(page...)...)), nil
+	page, next := scanPageAt(names, cursor, max(options.count, minScanCount))
+	return arrayReply(bulkReply(strconv.FormatUint(next, 10)), arrayReply(bulkReplies(page...)...)), nil
 }
 
 type scanOptions struct {
-	pattern glob
+	pattern globPattern
 	count   int64
-	kind    string
+	keyType string
 }
 
 func parseScanOptions(words []string) (s scanOptions, err error) {
-	s = scanOptions{pattern: "*", count: minScanCount, kind: "string"}
+	s = scanOptions{pattern: "*", count: minScanCount, keyType: "string"}
 	for pair := range slices.Chunk(words, 2) {
 		switch {
 		case len(pair) < 2:
 			err = errSyntax
-		case is(pair[0], "match"):
-			s.pattern = glob(pair[1])
-		case is(pair[0], "type"):
-			s.kind = pair[1]
-		case is(pair[0], "count"):
-			s.count, err = number(pair[1])
+		case equalFold(pair[0], "match"):
+			s.pattern = globPattern(pair[1])
+		case equalFold(pair[0], "type"):
+			s.keyType = pair[1]
+		case equalFold(pair[0], "count"):
+			s.count, err = parseInt(pair[1])
 		default:
 			err = errSyntax
 		}
@@ -103,11 +101,11 @@ func parseScanOptions(words []string) (s scanOptions, err error) {
 	return s, nil
 }
 
-// pageAt returns about count names starting at cursor, along with the next cursor (0 on the last page).
+// scanPageAt returns about count names starting at cursor, along with the next cursor (0 on the last page).
 //
 // Client libraries parse cursors as numbers, so the cursor is a position in hash order rather than a
 // name. It is valid on any node and is unaffected by keys being added or removed.
-func pageAt(names []string, cursor uint64, count int64) (page []string, next uint64) {
+func scanPageAt(names []string, cursor uint64, count int64) (page []string, next uint64) {
 	type entry struct {
 		hash uint64
 		name string
@@ -130,36 +128,36 @@ func pageAt(names []string, cursor uint64, count int64) (page []string, next uin
 }
 
 // matchingKeys returns the keys that match a pattern. It cannot find overlong keys, because the cluster has only their hashes.
-func (c *conn) matchingKeys(pattern glob) (names []string, err error) {
-	if len(pattern) > maxPattern {
-		return nil, errLongPattern
+func (c *conn) matchingKeys(pattern globPattern) (names []string, err error) {
+	if len(pattern) > maxPatternBytes {
+		return nil, errPatternTooLong
 	}
 	var bytes int
-	var noRoom error
-	err = c.eachPath(pattern, func(path string) {
-		name, found := keyOf(c.db, path)
+	var reserveErr error
+	err = c.forEachLockPath(pattern, func(path string) {
+		name, found := keyFromLockPath(c.selectedDB, path)
 		matches, steps := pattern.match(name)
-		c.work += costPerByte * time.Duration(steps)
-		if found && matches && noRoom == nil {
+		c.cpuDebt += cpuCostPerByte * time.Duration(steps)
+		if found && matches && reserveErr == nil {
 			names = append(names, name)
-			bytes += bytesPerMatch + len(path)
-			noRoom = c.reserveForCommand(bytes)
+			bytes += matchOverheadBytes + len(path)
+			reserveErr = c.reserveForCommand(bytes)
 		}
 	})
-	return names, cmp.Or(err, noRoom)
+	return names, cmp.Or(err, reserveErr)
 }
 
-// eachPath visits the locks in use in the selected database. It narrows the scan to the pattern's
+// forEachLockPath visits the locks in use in the selected database. It narrows the scan to the pattern's
 // prefix, but may still visit paths that do not match.
-func (c *conn) eachPath(pattern glob, visit func(path string)) error {
-	after, prefix := pattern.bounds(c.db)
-	for examined := 0; examined < maxExamined; {
-		page, err := c.listLocks(&lockstepv1.ListLocks{Prefix: namespace + "/" + strconv.Itoa(c.db), AfterPath: after})
+func (c *conn) forEachLockPath(pattern globPattern, visit func(path string)) error {
+	after, prefix := pattern.pathBounds(c.selectedDB)
+	for examined := 0; examined < maxScannedLocks; {
+		page, err := c.listLocks(&lockstepv1.ListLocks{Prefix: redisNamespace + "/" + strconv.Itoa(c.selectedDB), AfterPath: after})
 		if err != nil {
 			return err
 		}
 		examined += len(page.GetLocks())
-		c.work += costPerLock * time.Duration(len(page.GetLocks()))
+		c.cpuDebt += cpuCostPerListedLock * time.Duration(len(page.GetLocks()))
 		for _, l := range page.GetLocks() {
 			after = l.GetPath()
 			if after > prefix && !strings.HasPrefix(after, prefix) {
@@ -168,22 +166,22 @@ func (c *conn) eachPath(pattern glob, visit func(path string)) error {
 			if len(l.GetHolders()) > 0 || len(l.GetLockDelays()) > 0 || l.GetWaiters() > 0 {
 				visit(after)
 			}
-			if c.work >= maxCredit {
-				c.payWork()
+			if c.cpuDebt >= maxCPUCredit {
+				c.chargeCPUDebt()
 			}
-			if !c.active() {
-				return errStopping
+			if !c.isActive() {
+				return errNodeStopping
 			}
 		}
 		if !page.GetMore() {
 			return nil
 		}
 	}
-	return errLongListing
+	return errScanTooLarge
 }
 
 func (c *conn) listLocks(m *lockstepv1.ListLocks) (*lockstepv1.LockList, error) {
 	f := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
-	response, err := c.ask(f, false /* changes */, c.server.clocks.Mono.Now().Add(commandTimeout))
+	response, err := c.sendRequest(f, false /* changes */, c.server.clocks.Mono.Now().Add(commandTimeout))
 	return response.GetLockList(), err
 }

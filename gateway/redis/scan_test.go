@@ -9,20 +9,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// elements returns the quoted strings in a reply. The strings must not contain spaces.
-func elements(reply string) []string {
+// quotedElements returns the quoted strings in a reply. The strings must not contain spaces.
+func quotedElements(reply string) []string {
 	return strings.Fields(strings.NewReplacer(` ["`, ` "`, " []", "").Replace(strings.Trim(reply, "[]")))
 }
 
-func TestScanFindsEachKeyOnceAtChangingNodes(t *testing.T) {
+func TestScanCursorWorksAcrossNodes(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		c := b.dial("a", "n1")
-		c.pipeline(append(numbered(1200, "SET task:# v"), "MSET task v task; v a v 600*z v")...)
+		c.pipeline(append(numberedCopies(1200, "SET task:# v"), "MSET task v task; v a v 600*z v")...)
 		require.Equal(t, ":1204", c.do("DBSIZE"))
 		var found []string
 		cursor := `"0"`
 		for _, node := range b.Names() {
-			page := elements(b.dial("a", node).do("SCAN " + cursor + " MATCH task:* COUNT 10"))
+			page := quotedElements(b.dial("a", node).do("SCAN " + cursor + " MATCH task:* COUNT 10"))
 			cursor = page[0]
 			found = append(found, page[1:]...)
 			if node != "n2" {
@@ -30,41 +30,41 @@ func TestScanFindsEachKeyOnceAtChangingNodes(t *testing.T) {
 			}
 		}
 		require.Equal(t, `"0"`, cursor)
-		require.ElementsMatch(t, numbered(1200, `"task:#"`), found)
+		require.ElementsMatch(t, numberedCopies(1200, `"task:#"`), found)
 	})
 }
 
 func TestListingsAreFilteredByACL(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.dial("a", "n1").do("MSET shown v hidden v")
-		b.allow(`rules {principal: "narrow" path: "/redis/0/shown" permissions: 1}`, "" /* change */)
+		b.setUpACL(`rules {principal: "narrow" path: "/redis/0/shown" permissions: 1}`, "" /* change */)
 		c := b.dial("narrow", b.Followers()[0])
-		c.terse = true
+		c.errorCodesOnly = true
 		require.Equal(t, []string{`["shown"]`, `["0" ["shown"]]`, ":1", "+OK", "-NOPERM"},
-			c.oneByOne("KEYS *", "SCAN 0", "DBSIZE", "SELECT 1", "KEYS *"))
+			c.doEach("KEYS *", "SCAN 0", "DBSIZE", "SELECT 1", "KEYS *"))
 	})
 }
 
-func TestRedisFindsTheSameKeys(t *testing.T) {
-	theirs, rng := newClient(startRedis(t)), rand.New(rand.NewPCG(3, 3))
-	word := func(letters string, length int) (drawn []byte) {
+func TestKeysAndScanMatchRedis(t *testing.T) {
+	realRedis, rng := newClient(startRedis(t)), rand.New(rand.NewPCG(3, 3))
+	word := func(letters string, length int) (generated []byte) {
 		for range 1 + rng.IntN(length) {
-			drawn = append(drawn, letters[rng.IntN(len(letters))])
+			generated = append(generated, letters[rng.IntN(len(letters))])
 		}
-		return drawn
+		return generated
 	}
 	withFixture(t, func(t *testing.T, b *fixture) {
-		ours := b.dial("a", "n1")
-		ours.terse, theirs.terse = true, true
+		gateway := b.dial("a", "n1")
+		gateway.errorCodesOnly, realRedis.errorCodesOnly = true, true
 		commands := []string{`SET "" v`, "KEYS *", "SCAN 0 TYPE string", "SCAN 0 TYPE list", `DEL ""`, "SCAN x", "SCAN 0 COUNT 0", "SCAN 0 MATCH"}
 		for range 150 {
 			commands = append(commands, fmt.Sprintf("SET %q v", word("aaab./%-*\\]\xc3\xa9", 4)))
 		}
 		commands = append(commands, "DBSIZE")
-		require.Equal(t, theirs.pipeline(commands...), ours.pipeline(commands...))
+		require.Equal(t, realRedis.pipeline(commands...), gateway.pipeline(commands...))
 		for range 600 {
 			command := fmt.Sprintf("KEYS %q", word(`aaab./%***?[[]]^-\`, 6))
-			require.ElementsMatch(t, elements(theirs.do(command)), elements(ours.do(command)), command)
+			require.ElementsMatch(t, quotedElements(realRedis.do(command)), quotedElements(gateway.do(command)), command)
 		}
 	})
 }
@@ -74,29 +74,29 @@ func FuzzGlob(f *testing.F) {
 	f.Add("..*", "..")
 	f.Add("ab\xc3*", "abé")
 	f.Fuzz(func(t *testing.T, pattern, name string) {
-		matches, steps := glob(pattern).match(name)
+		matches, steps := globPattern(pattern).match(name)
 		require.LessOrEqual(t, steps, 2*(len(pattern)+1)*(len(name)+1))
-		path := Path(0, name)
+		path := LockPathForKey(0, name)
 		if strings.Contains(path, "%%") {
 			return
 		}
-		key, found := keyOf(0, path)
+		key, found := keyFromLockPath(0, path)
 		require.True(t, found && key == name, path)
-		after, prefix := glob(pattern).bounds(0)
+		after, prefix := globPattern(pattern).pathBounds(0)
 		require.True(t, !matches || path > after && strings.HasPrefix(path, prefix), path)
 	})
 }
 
-func TestScriptFindsTheFirstFreeKeyOfHundreds(t *testing.T) {
+func TestScriptCanSearchHundredsOfKeys(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.dial("b", b.AwaitLeader()).pipeline(numbered(400, "SET slot# v EX 900")...)
-		b.allow("", "" /* change */) // the default quota does not allow a round trip for each key
-		c, slots := b.dial("a", b.Followers()[0]), strings.Join(numbered(512, "slot#"), " ")
+		b.dial("b", b.AwaitLeader()).pipeline(numberedCopies(400, "SET slot# v EX 900")...)
+		b.setUpACL("", "" /* change */) // the default quota does not allow a round trip for each key
+		c, slots := b.dial("a", b.Followers()[0]), strings.Join(numberedCopies(512, "slot#"), " ")
 		const take = "`for i, k in ipairs(KEYS) do if redis.call('set', k, 'v', 'nx') then return {i, redis.call('lockstep.token', k)} end end`"
 		require.Regexp(t, `^\[:401 :\d+\]$`, c.do("EVAL "+take+" 512 "+slots))
 		require.Regexp(t, `^\[:402 :\d+\]$`, c.do("EVAL "+take+" 512 "+slots))
 		require.Equal(t, ":512", c.do("EVAL `return #redis.call('mget', unpack(KEYS))` 512 "+slots))
-		require.Contains(t, c.do("MSET "+strings.Join(numbered(65, "new# v"), " ")), "may set at most 64 keys")
+		require.Contains(t, c.do("MSET "+strings.Join(numberedCopies(65, "new# v"), " ")), "may set at most 64 keys")
 		require.Contains(t, c.do("EXISTS more "+slots), "may use at most 512 keys")
 	})
 }

@@ -11,20 +11,22 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// shortSource is the size in bytes above which compiling a script is treated as a heavy task.
-const shortSource = 1024
+// maxLightScriptBytes is the size in bytes above which compiling a script is treated as a heavy task.
+const maxLightScriptBytes = 1024
 
-// compile compiles a script and shares it so that other nodes can look it up by SHA-1.
-func (c *conn) compile(text string) (*lua.Script, error) { return c.load(text, false /* again */) }
+// compileScript compiles a script and shares it so that other nodes can look it up by SHA-1.
+func (c *conn) compileScript(text string) (*lua.Script, error) {
+	return c.loadScript(text, false /* reshare */)
+}
 
-// load compiles an uncached script and sends its source to the leader. If again is set, it sends the
-// source even if the script is cached, because the leader may have changed.
-func (c *conn) load(text string, again bool) (s *lua.Script, err error) {
+// loadScript compiles an uncached script and sends its source to the leader. If reshare is set, it
+// sends the source even if the script is cached, because the leader may have changed.
+func (c *conn) loadScript(text string, reshare bool) (s *lua.Script, err error) {
 	s, found := c.server.scripts.Get(c.principal(), serve.ScriptSHA1([]byte(text)))
 	if !found {
 		s, err = c.compileAndCache([]byte(text))
 	}
-	if err == nil && (again || !found) {
+	if err == nil && (reshare || !found) {
 		_, _ = c.shareScript(&lockstepv1.ShareScript{Text: []byte(text)}) // on failure, other nodes return NOSCRIPT, which clients handle
 	}
 	return s, err
@@ -32,12 +34,12 @@ func (c *conn) load(text string, again bool) (s *lua.Script, err error) {
 
 func (c *conn) compileAndCache(text []byte) (s *lua.Script, err error) {
 	compile := func() {
-		c.work += costPerSourceByte * time.Duration(min(len(text), lua.MaxSource))
+		c.cpuDebt += cpuCostPerSourceByte * time.Duration(min(len(text), lua.MaxSourceBytes))
 		s, err = lua.Compile(string(text))
 	}
-	if len(text) <= shortSource && c.work < maxDebt {
-		c.runThrottled(func() { onNewStack(compile) })
-	} else if busy := c.runHeavy(compile); busy != nil {
+	if len(text) <= maxLightScriptBytes && c.cpuDebt < maxCPUDebt {
+		c.runShortTask(func() { runOnNewGoroutine(compile) })
+	} else if busy := c.runHeavyTask(compile); busy != nil {
 		return nil, busy
 	}
 	if err != nil {
@@ -68,31 +70,31 @@ func (c *conn) findScript(name string) (*lua.Script, error) {
 
 func (c *conn) shareScript(m *lockstepv1.ShareScript) (text []byte, err error) {
 	f := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ShareScript{ShareScript: m}}
-	response, err := c.ask(f, false /* changes */, c.server.clocks.Mono.Now().Add(commandTimeout))
+	response, err := c.sendRequest(f, false /* changes */, c.server.clocks.Mono.Now().Add(commandTimeout))
 	return response.GetScript().GetText(), err
 }
 
-// script implements SCRIPT LOAD, EXISTS, FLUSH and KILL.
-func (c *conn) script(args []string) (reply, error) {
+// cmdScript implements SCRIPT LOAD, EXISTS, FLUSH and KILL.
+func (c *conn) cmdScript(args []string) (reply, error) {
 	switch {
-	case is(args[1], "load") && len(args) == 3:
-		_, err := c.load(args[2], true /* again */)
-		return bulk(serve.ScriptSHA1([]byte(args[2]))), err
-	case is(args[1], "exists") && len(args) > 2:
+	case equalFold(args[1], "load") && len(args) == 3:
+		_, err := c.loadScript(args[2], true /* reshare */)
+		return bulkReply(serve.ScriptSHA1([]byte(args[2]))), err
+	case equalFold(args[1], "exists") && len(args) > 2:
 		var known []reply
 		for _, name := range args[2:] {
 			_, err := c.findScript(name)
-			known = append(known, boolean(err == nil))
+			known = append(known, boolReply(err == nil))
 		}
-		return array(known...), nil
-	case is(args[1], "flush"):
+		return arrayReply(known...), nil
+	case equalFold(args[1], "flush"):
 		c.server.scripts.RemovePrincipal(c.principal())
 		_, err := c.shareScript(&lockstepv1.ShareScript{Flush: true})
-		return ok, err
-	case is(args[1], "kill"):
-		return null, errors.New("NOTBUSY scripts finish on their own within milliseconds")
-	case is(args[1], "load"), is(args[1], "exists"):
-		return null, errArity("script|" + args[1])
+		return okReply, err
+	case equalFold(args[1], "kill"):
+		return nullReply, errors.New("NOTBUSY scripts finish on their own within milliseconds")
+	case equalFold(args[1], "load"), equalFold(args[1], "exists"):
+		return nullReply, errWrongArgCount("script|" + args[1])
 	}
-	return null, errUnknown(classUnknownSubcommand, "subcommand", args[1])
+	return nullReply, errUnknownName(errClassUnknownSubcommand, "subcommand", args[1])
 }

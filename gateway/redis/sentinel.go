@@ -11,30 +11,30 @@ import (
 // Every node accepts writes, so each node reports itself as the master. An unavailable node returns
 // LOADING, which makes the client try the next Sentinel. Safety does not depend on these responses.
 
-// masterName is the name that SENTINEL MASTERS lists. The other subcommands accept any name.
-const masterName = "mymaster"
+// sentinelMasterName is the name that SENTINEL MASTERS lists. The other subcommands accept any name.
+const sentinelMasterName = "mymaster"
 
-// sentinel implements SENTINEL, with the subcommands that clients use for discovery.
-func (c *conn) sentinel(args []string) {
+// cmdSentinel implements SENTINEL, with the subcommands that clients use for discovery.
+func (c *conn) cmdSentinel(args []string) {
 	if err := c.respondAsSentinel(args); err != nil {
-		c.out.reply(failure(err))
+		c.writer.writeReply(errorReply(err))
 	}
 }
 
 // respondAsSentinel writes a reply, or returns an error.
 func (c *conn) respondAsSentinel(args []string) error {
 	cfg := &c.server.cfg
-	subcommand := option(args[1], "get-master-addr-by-name", "master", "masters", "sentinels", "replicas", "slaves")
+	subcommand := matchOption(args[1], "get-master-addr-by-name", "master", "masters", "sentinels", "replicas", "slaves")
 	switch {
-	case subcommand == "" || cfg.Address == "":
-		return errUnknown(classUnknownSubcommand, "subcommand", args[1])
+	case subcommand == "" || cfg.AdvertisedAddress == "":
+		return errUnknownName(errClassUnknownSubcommand, "subcommand", args[1])
 	case subcommand == "masters" && len(args) != 2, subcommand != "masters" && len(args) != 3:
-		return errArity("sentinel|" + subcommand)
+		return errWrongArgCount("sentinel|" + subcommand)
 	case subcommand == "sentinels":
-		c.out.records(cfg.otherSentinels()...)
+		c.writer.writeMapArray(cfg.describeOtherSentinels()...)
 		return nil
 	case subcommand == "replicas", subcommand == "slaves":
-		c.out.records()
+		c.writer.writeMapArray()
 		return nil
 	}
 	if err := c.checkServing(); err != nil {
@@ -42,12 +42,12 @@ func (c *conn) respondAsSentinel(args []string) error {
 	}
 	switch subcommand {
 	case "masters":
-		c.out.records(cfg.master(masterName))
+		c.writer.writeMapArray(cfg.describeMaster(sentinelMasterName))
 	case "master":
-		c.out.pairs(cfg.master(args[2][:min(len(args[2]), maxName)])...)
+		c.writer.writeMap(cfg.describeMaster(args[2][:min(len(args[2]), maxClientNameBytes)])...)
 	default:
-		host, port, _ := net.SplitHostPort(cfg.Address)
-		c.out.reply(array(bulk(host), bulk(port)))
+		host, port, _ := net.SplitHostPort(cfg.AdvertisedAddress)
+		c.writer.writeReply(arrayReply(bulkReply(host), bulkReply(port)))
 	}
 	return nil
 }
@@ -55,26 +55,26 @@ func (c *conn) respondAsSentinel(args []string) error {
 // checkServing performs a linearizable read to verify that this node can reach a leader with a quorum
 // and that its cluster owns the keys. Like other commands, it waits if an election is in progress.
 func (c *conn) checkServing() error {
-	_, err := c.listLocks(&lockstepv1.ListLocks{Prefix: namespace, Limit: 1})
+	_, err := c.listLocks(&lockstepv1.ListLocks{Prefix: redisNamespace, Limit: 1})
 	if _, limited := errors.AsType[*limitError](err); !limited && !errors.Is(err, errNoPerm) {
 		return err
 	}
 	// The error is specific to the principal, so other nodes would return it too.
 	if c.server.node.CheckReadiness() != nil {
-		return errOutage
+		return errNodeUnavailable
 	}
 	return nil
 }
 
-func (cfg *Config) master(name string) []reply {
-	others := strconv.Itoa(len(cfg.otherSentinels()))
-	more := bulks("role-reported", "master", "config-epoch", "0", "num-slaves", "0", "num-other-sentinels", others)
-	return append(describeInstance(name, cfg.Address, "master"), more...)
+func (cfg *Config) describeMaster(name string) []reply {
+	others := strconv.Itoa(len(cfg.describeOtherSentinels()))
+	more := bulkReplies("role-reported", "master", "config-epoch", "0", "num-slaves", "0", "num-other-sentinels", others)
+	return append(describeInstance(name, cfg.AdvertisedAddress, "master"), more...)
 }
 
-func (cfg *Config) otherSentinels() (all [][]reply) {
-	for _, address := range cfg.Sentinels {
-		if address != cfg.Address {
+func (cfg *Config) describeOtherSentinels() (all [][]reply) {
+	for _, address := range cfg.SentinelAddresses {
+		if address != cfg.AdvertisedAddress {
 			all = append(all, describeInstance(address, address, "sentinel"))
 		}
 	}
@@ -83,8 +83,10 @@ func (cfg *Config) otherSentinels() (all [][]reply) {
 
 func describeInstance(name, address, flags string) []reply {
 	host, port, _ := net.SplitHostPort(address)
-	return bulks("name", name, "ip", host, "port", port, "flags", flags)
+	return bulkReplies("name", name, "ip", host, "port", port, "flags", flags)
 }
 
-// role implements ROLE, which clients use to verify the address returned by a Sentinel.
-func (*conn) role([]string) (reply, error) { return array(bulk("master"), integer(0), array()), nil }
+// cmdRole implements ROLE, which clients use to verify the address returned by a Sentinel.
+func (*conn) cmdRole([]string) (reply, error) {
+	return arrayReply(bulkReply("master"), intReply(0), arrayReply()), nil
+}

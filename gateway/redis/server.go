@@ -19,8 +19,8 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// DefaultDatabases is the number of databases that Redis has by default.
-const DefaultDatabases = 16
+// DefaultDatabaseCount is the number of databases that Redis has by default.
+const DefaultDatabaseCount = 16
 
 // Node is the backend for a Server. It is implemented by *nodes.Node.
 type Node interface {
@@ -40,7 +40,7 @@ type Conn interface {
 	// MarkAuthenticated lifts the limits for unauthenticated connections.
 	MarkAuthenticated()
 	// ReportRejection logs that the client was rejected.
-	ReportRejection(why error)
+	ReportRejection(err error)
 	// Throttle delays the response to an unauthenticated request and reports whether the request is
 	// within the rate limit.
 	Throttle(ctx context.Context, cost authn.ResponseCost) bool
@@ -48,51 +48,52 @@ type Conn interface {
 
 // Config configures a Server.
 type Config struct {
-	// Anonymous is the principal of clients that present neither a password nor a certificate. If it is empty, they must authenticate.
-	Anonymous string
-	// Databases is the number of databases that SELECT accepts. 0 means DefaultDatabases.
-	Databases int
-	// Address is the host:port advertised to clients. If it is empty, Sentinel emulation is disabled.
-	Address string
-	// Sentinels optionally lists the advertised addresses of the cluster's nodes. It may include Address.
-	Sentinels []string
+	// AnonymousPrincipal is the principal of clients that present neither a password nor a certificate. If it is empty, they must authenticate.
+	AnonymousPrincipal string
+	// DatabaseCount is the number of databases that SELECT accepts. 0 means DefaultDatabaseCount.
+	DatabaseCount int
+	// AdvertisedAddress is the host:port advertised to clients. If it is empty, Sentinel emulation is disabled.
+	AdvertisedAddress string
+	// SentinelAddresses optionally lists the advertised addresses of the cluster's nodes. It may include AdvertisedAddress.
+	SentinelAddresses []string
 }
 
 // Server serves RESP2 and RESP3. It is safe for concurrent use.
 type Server struct {
-	cfg     Config
-	node    Node
-	clocks  clocks.Clocks
-	logger  *slog.Logger
-	scripts *fairshare.Cache[*lua.Script]
-	guesses guesses
-	// shortTasks serializes short tasks from connections that have no CPU credit left. See runThrottled.
-	shortTasks *fairshare.FairSemaphore
-	links      links
-	errorLog   errorLog
-	// running is canceled to stop connections from accepting commands. alive is canceled to close their sockets.
-	running, alive context.Context //nolint:containedctx // they belong to the server, not to a request
-	stop, abort    context.CancelFunc
-	serving        sync.WaitGroup
-	// outage is set once the node has been unavailable for several seconds, until it recovers.
-	outage atomic.Bool
+	cfg      Config
+	node     Node
+	clocks   clocks.Clocks
+	logger   *slog.Logger
+	scripts  *fairshare.Cache[*lua.Script]
+	keyCache keyStateCache
+	// shortTaskSemaphore serializes short tasks from connections that have no CPU credit left. See runShortTask.
+	shortTaskSemaphore *fairshare.FairSemaphore
+	callerPool         callerPool
+	errorLogLimiter    errorLogLimiter
+	// commandsCtx is canceled to stop connections from accepting commands. socketsCtx is canceled to
+	// close their sockets.
+	commandsCtx, socketsCtx    context.Context //nolint:containedctx // they belong to the server, not to a request
+	stopCommands, closeSockets context.CancelFunc
+	connsWG                    sync.WaitGroup
+	// inOutage is set once the node has been unavailable for several seconds, until it recovers.
+	inOutage atomic.Bool
 
-	// mu guards lastID and conns. It also ensures that Serve adds no connection after Close has called stop.
-	mu     sync.Mutex
-	lastID int64
-	conns  map[*conn]struct{}
+	// mu guards lastConnID and conns. It also ensures that Serve adds no connection after Close has called stopCommands.
+	mu         sync.Mutex
+	lastConnID int64
+	conns      map[*conn]struct{}
 }
 
 // New returns a Server. The caller must call Close.
 func New(cfg Config, node Node, clocks clocks.Clocks, logger *slog.Logger) *Server {
-	cfg.Databases = cmp.Or(cfg.Databases, DefaultDatabases)
+	cfg.DatabaseCount = cmp.Or(cfg.DatabaseCount, DefaultDatabaseCount)
 	s := &Server{cfg: cfg, node: node, clocks: clocks, logger: logger, scripts: serve.NewScriptCache[*lua.Script]()}
-	s.guesses.seed, s.links.byPeer = maphash.MakeSeed(), map[transport.Peer]*link{}
-	s.shortTasks = fairshare.NewFairSemaphore(1)
-	s.alive, s.abort = context.WithCancel(context.Background())
-	s.running, s.stop = context.WithCancel(s.alive)
-	s.conns, s.links.windows = map[*conn]struct{}{}, map[string]*window{}
-	go s.watchNode()
+	s.keyCache.hashSeed, s.callerPool.byPeer = maphash.MakeSeed(), map[transport.Peer]*sharedCaller{}
+	s.shortTaskSemaphore = fairshare.NewFairSemaphore(1)
+	s.socketsCtx, s.closeSockets = context.WithCancel(context.Background())
+	s.commandsCtx, s.stopCommands = context.WithCancel(s.socketsCtx)
+	s.conns, s.callerPool.windowsByPrincipal = map[*conn]struct{}{}, map[string]*pipelineWindow{}
+	go s.monitorNodeReadiness()
 	return s
 }
 
@@ -100,23 +101,23 @@ func New(cfg Config, node Node, clocks clocks.Clocks, logger *slog.Logger) *Serv
 func (s *Server) Serve(socket Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.running.Err() != nil {
+	if s.commandsCtx.Err() != nil {
 		go socket.Close() //nolint:errcheck // nothing was written
 		return
 	}
-	s.lastID++
-	c := newConn(s, socket, s.lastID)
+	s.lastConnID++
+	c := newConn(s, socket, s.lastConnID)
 	s.conns[c] = struct{}{}
-	s.serving.Go(func() {
-		defer s.forget(c)
-		defer context.AfterFunc(s.alive, func() { _ = socket.Close() })()
+	s.connsWG.Go(func() {
+		defer s.removeConn(c)
+		defer context.AfterFunc(s.socketsCtx, func() { _ = socket.Close() })()
 		defer s.recoverPanic()
 		defer c.close()
 		c.serve()
 	})
 }
 
-func (s *Server) forget(c *conn) {
+func (s *Server) removeConn(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)
@@ -133,10 +134,10 @@ func (s *Server) recoverPanic() {
 // that a graceful shutdown does not leave clients with unknown outcomes.
 func (s *Server) Close() {
 	s.mu.Lock()
-	s.stop()
+	s.stopCommands()
 	s.mu.Unlock()
-	s.endConnections()
-	defer s.clocks.Mono.AfterFunc(commandTimeout+100*time.Millisecond, s.abort).Stop()
-	s.serving.Wait()
-	s.abort()
+	s.interruptConnections()
+	defer s.clocks.Mono.AfterFunc(commandTimeout+100*time.Millisecond, s.closeSockets).Stop()
+	s.connsWG.Wait()
+	s.closeSockets()
 }

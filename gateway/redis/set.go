@@ -6,41 +6,41 @@ import (
 	"time"
 )
 
-// condition represents an NX, XX, IFEQ or IFNE option. The zero condition always holds.
-type condition struct{ name, value string }
+// writeCondition represents an NX, XX, IFEQ or IFNE option. The zero condition always holds.
+type writeCondition struct{ optionName, expectedValue string }
 
-func (c condition) holds(k *key) bool {
-	switch c.name {
+func (c writeCondition) isSatisfied(k *txnKey) bool {
+	switch c.optionName {
 	case "nx":
 		return !k.exists() // fail even if the value matches, since many applications use a constant value
 	case "xx":
 		return k.exists()
 	case "ifeq":
-		return k.has(c.value)
+		return k.hasValue(c.expectedValue)
 	case "ifne":
-		return !k.exists() || k.value() != c.value
+		return !k.exists() || k.value() != c.expectedValue
 	}
 	return true
 }
 
-// option returns the option that matches word, or "".
-func option(word string, options ...string) string {
-	if i := slices.IndexFunc(options, func(o string) bool { return is(word, o) }); i >= 0 {
+// matchOption returns the option that matches word, or "".
+func matchOption(word string, options ...string) string {
+	if i := slices.IndexFunc(options, func(o string) bool { return equalFold(word, o) }); i >= 0 {
 		return options[i]
 	}
 	return ""
 }
 
-// setOptions holds the options of SET. expiry is "ex", "px", "exat", "pxat", "keepttl" or "".
+// setOptions holds the options of SET. expiryOption is "ex", "px", "exat", "pxat", "keepttl" or "".
 type setOptions struct {
-	when           condition
-	expiry, amount string
-	get            bool
+	condition               writeCondition
+	expiryOption, expiryArg string
+	returnOldValue          bool
 }
 
 func parseSetOptions(words []string) (s setOptions, err error) {
 	for len(words) > 0 {
-		name, value := option(words[0], "nx", "px", "ex", "xx", "ifeq", "ifne", "exat", "pxat", "keepttl", "get"), ""
+		name, value := matchOption(words[0], "nx", "px", "ex", "xx", "ifeq", "ifne", "exat", "pxat", "keepttl", "get"), ""
 		words = words[1:]
 		if name != "nx" && name != "xx" && name != "keepttl" && name != "get" {
 			if name == "" || len(words) == 0 {
@@ -51,12 +51,12 @@ func parseSetOptions(words []string) (s setOptions, err error) {
 		earlier := ""
 		switch name {
 		case "get":
-			s.get = true
+			s.returnOldValue = true
 		case "nx", "xx", "ifeq", "ifne":
-			earlier, s.when = s.when.name, condition{name, value}
+			earlier, s.condition = s.condition.optionName, writeCondition{name, value}
 		default:
-			earlier = s.expiry
-			s.expiry, s.amount = name, value
+			earlier = s.expiryOption
+			s.expiryOption, s.expiryArg = name, value
 		}
 		if cmp.Or(earlier, name) != name {
 			return s, errSyntax
@@ -65,122 +65,122 @@ func parseSetOptions(words []string) (s setOptions, err error) {
 	return s, nil
 }
 
-func set(t *txn, args []string) (reply, error) {
+func cmdSet(t *txn, args []string) (reply, error) {
 	s, err := parseSetOptions(args[3:])
 	if err != nil {
-		return null, err
+		return nullReply, err
 	}
 	return s.apply(t, args[0], args[1], args[2])
 }
 
-// setWith returns the handler for SETEX or PSETEX.
-func setWith(end string) func(*txn, []string) (reply, error) {
+// setExHandler returns the handler for SETEX or PSETEX.
+func setExHandler(expiryOption string) func(*txn, []string) (reply, error) {
 	return func(t *txn, args []string) (reply, error) {
-		return setOptions{expiry: end, amount: args[2]}.apply(t, args[0], args[1], args[3])
+		return setOptions{expiryOption: expiryOption, expiryArg: args[2]}.apply(t, args[0], args[1], args[3])
 	}
 }
 
-func getSet(t *txn, args []string) (reply, error) {
-	return setOptions{get: true}.apply(t, args[0], args[1], args[2])
+func cmdGetSet(t *txn, args []string) (reply, error) {
+	return setOptions{returnOldValue: true}.apply(t, args[0], args[1], args[2])
 }
 
 func (s setOptions) apply(t *txn, command, name, value string) (r reply, err error) {
 	var d time.Duration
-	ends := s.expiry != "" && s.expiry != "keepttl"
-	if ends {
-		d, err = t.parseExpiry(command, s.expiry, s.amount)
+	hasExpiry := s.expiryOption != "" && s.expiryOption != "keepttl"
+	if hasExpiry {
+		d, err = t.parseExpiry(command, s.expiryOption, s.expiryArg)
 		if err != nil {
-			return null, err
-		} else if s.amount[0] == '0' || s.amount[0] == '-' {
-			return null, errExpiry(command)
+			return nullReply, err
+		} else if s.expiryArg[0] == '0' || s.expiryArg[0] == '-' {
+			return nullReply, errInvalidExpiry(command)
 		}
 	}
 	used := len(t.keys)
-	k := t.key(name)
-	tested := t.script != noScript && len(t.keys) == used // the script has looked at the key before
-	k.wanted = k.wanted || s.when.name == "nx" || tested && !k.exists()
-	holds := s.when.holds(k)
-	if s.get && k.exists() {
-		r = bulk(k.value())
-	} else if !s.get && holds {
-		r = ok
+	k := t.keyByName(name)
+	tested := t.scriptState != scriptNotRunning && len(t.keys) == used // the script has looked at the key before
+	k.isCreateIfAbsent = k.isCreateIfAbsent || s.condition.optionName == "nx" || tested && !k.exists()
+	satisfied := s.condition.isSatisfied(k)
+	if s.returnOldValue && k.exists() {
+		r = bulkReply(k.value())
+	} else if !s.returnOldValue && satisfied {
+		r = okReply
 	}
 	switch {
-	case !holds:
+	case !satisfied:
 		return r, nil
-	case s.expiry == "keepttl":
-		d = t.remaining(k)
-	case ends && d <= 0: // the expiry time is in the past
+	case s.expiryOption == "keepttl":
+		d = t.remainingTTL(k)
+	case hasExpiry && d <= 0: // the expiry time is in the past
 		return r, k.delete()
 	}
 	return r, k.set(value, d)
 }
 
-func setMany(t *txn, args []string) (reply, error) {
+func cmdMSet(t *txn, args []string) (reply, error) {
 	if len(args)%2 == 0 {
-		return null, errArity(args[0])
+		return nullReply, errWrongArgCount(args[0])
 	}
 	for i := 1; i < len(args); i += 2 {
-		if err := t.key(args[i]).set(args[i+1], 0); err != nil {
-			return null, err
+		if err := t.keyByName(args[i]).set(args[i+1], 0); err != nil {
+			return nullReply, err
 		}
 	}
-	return ok, nil
+	return okReply, nil
 }
 
-// setNX implements SETNX and MSETNX.
-func setNX(t *txn, args []string) (reply, error) {
+// cmdSetNX implements SETNX and MSETNX.
+func cmdSetNX(t *txn, args []string) (reply, error) {
 	for i := 1; i < len(args) && len(args)%2 == 1; i += 2 {
-		k := t.key(args[i])
-		k.wanted = true
+		k := t.keyByName(args[i])
+		k.isCreateIfAbsent = true
 		if k.exists() {
-			return integer(0), nil
+			return intReply(0), nil
 		}
 	}
-	_, err := setMany(t, args)
-	return integer(1), err
+	_, err := cmdMSet(t, args)
+	return intReply(1), err
 }
 
-func del(t *txn, args []string) (reply, error) {
-	deleted := integer(0)
+func cmdDel(t *txn, args []string) (reply, error) {
+	deleted := intReply(0)
 	for _, name := range args[1:] {
-		one, err := condition{}.delete(t.key(name))
+		result, err := writeCondition{}.deleteIfSatisfied(t.keyByName(name))
 		if err != nil {
-			return null, err
+			return nullReply, err
 		}
-		deleted.Int += one.Int
+		deleted.Int += result.Int
 	}
 	return deleted, nil
 }
 
-func getDel(t *txn, args []string) (reply, error) {
-	k := t.key(args[1])
+func cmdGetDel(t *txn, args []string) (reply, error) {
+	k := t.keyByName(args[1])
 	if !k.exists() {
-		return null, nil
+		return nullReply, nil
 	}
-	value := bulk(k.value())
+	value := bulkReply(k.value())
 	return value, k.delete()
 }
 
-// delIf implements DELEX key [IFEQ value | IFNE value].
-func delIf(t *txn, args []string) (reply, error) {
-	var when condition
+// cmdDelEx implements DELEX key [IFEQ value | IFNE value].
+func cmdDelEx(t *txn, args []string) (reply, error) {
+	var cond writeCondition
 	if len(args) == 4 {
-		when = condition{option(args[2], "ifeq", "ifne"), args[3]}
+		cond = writeCondition{matchOption(args[2], "ifeq", "ifne"), args[3]}
 	}
-	if len(args) > 2 && when.name == "" {
-		return null, errSyntax
+	if len(args) > 2 && cond.optionName == "" {
+		return nullReply, errSyntax
 	}
-	return when.delete(t.key(args[1]))
+	return cond.deleteIfSatisfied(t.keyByName(args[1]))
 }
 
-func delIfEqual(t *txn, args []string) (reply, error) {
-	return condition{"ifeq", args[2]}.delete(t.key(args[1]))
+func cmdDelIfEq(t *txn, args []string) (reply, error) {
+	return writeCondition{"ifeq", args[2]}.deleteIfSatisfied(t.keyByName(args[1]))
 }
 
-func (c condition) delete(k *key) (reply, error) {
-	if !k.exists() || !c.holds(k) {
-		return integer(0), nil
+func (c writeCondition) deleteIfSatisfied(k *txnKey) (reply, error) {
+	if !k.exists() || !c.isSatisfied(k) {
+		return intReply(0), nil
 	}
-	return integer(1), k.delete()
+	return intReply(1), k.delete()
 }

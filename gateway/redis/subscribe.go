@@ -12,43 +12,43 @@ import (
 // accepted but never receive messages, because an unavailable node closes its connections instead.
 // Other channels are rejected so that subscribers don't wait forever.
 
-// sentinelChannel matches Sentinel event channels and patterns. The set is finite, which limits
+// sentinelChannelPattern matches Sentinel event channels and patterns. The set is finite, which limits
 // subscriptions per connection.
-var sentinelChannel = regexp.MustCompile(`^(|[-+]|\[-\+\])(switch-master|[so]down|sentinel|reboot|(slave|replica)(-reconf-done)?)$`)
+var sentinelChannelPattern = regexp.MustCompile(`^(|[-+]|\[-\+\])(switch-master|[so]down|sentinel|reboot|(slave|replica)(-reconf-done)?)$`)
 
 var (
-	errChannel    = fmt.Errorf("%w. %s", errUnsupported("ERR only Sentinel channels are supported"), messagesHint)
-	errSubscribed = errors.New("ERR only (P)SUBSCRIBE, (P)UNSUBSCRIBE, PING and QUIT are allowed while the connection has subscriptions")
+	errUnsupportedChannel       = fmt.Errorf("%w. %s", errUnsupported("ERR only Sentinel channels are supported"), hintPubSubUnsupported)
+	errNotAllowedWhenSubscribed = errors.New("ERR only (P)SUBSCRIBE, (P)UNSUBSCRIBE, PING and QUIT are allowed while the connection has subscriptions")
 )
 
 // subscriptionKind distinguishes SUBSCRIBE from PSUBSCRIBE. Its value is the prefix of the command name.
 type subscriptionKind string
 
-const byName, byPattern subscriptionKind = "", "p"
+const subscriptionByName, subscriptionByPattern subscriptionKind = "", "p"
 
 type subscription struct {
 	kind    subscriptionKind
 	channel string
 }
 
-// subscribe returns the handler for SUBSCRIBE or PSUBSCRIBE.
-func subscribe(kind subscriptionKind) func(*conn, []string) {
+// subscribeHandler returns the handler for SUBSCRIBE or PSUBSCRIBE.
+func subscribeHandler(kind subscriptionKind) func(*conn, []string) {
 	return func(c *conn, args []string) {
-		if slices.ContainsFunc(args[1:], func(channel string) bool { return !sentinelChannel.MatchString(channel) }) {
-			c.out.reply(failure(errChannel))
+		if slices.ContainsFunc(args[1:], func(channel string) bool { return !sentinelChannelPattern.MatchString(channel) }) {
+			c.writer.writeReply(errorReply(errUnsupportedChannel))
 			return
 		}
 		for _, channel := range args[1:] {
 			if !slices.Contains(c.subscriptions, subscription{kind, channel}) {
 				c.subscriptions = append(c.subscriptions, subscription{kind, strings.Clone(channel)})
 			}
-			c.confirm(kind, "subscribe", bulk(channel))
+			c.writeSubscriptionAck(kind, "subscribe", bulkReply(channel))
 		}
 	}
 }
 
-// unsubscribe returns the handler for UNSUBSCRIBE or PUNSUBSCRIBE.
-func unsubscribe(kind subscriptionKind) func(*conn, []string) {
+// unsubscribeHandler returns the handler for UNSUBSCRIBE or PUNSUBSCRIBE.
+func unsubscribeHandler(kind subscriptionKind) func(*conn, []string) {
 	return func(c *conn, args []string) {
 		channels := args[1:]
 		for _, s := range c.subscriptions {
@@ -57,24 +57,24 @@ func unsubscribe(kind subscriptionKind) func(*conn, []string) {
 			}
 		}
 		if len(channels) == 0 {
-			c.confirm(kind, "unsubscribe", null)
+			c.writeSubscriptionAck(kind, "unsubscribe", nullReply)
 		}
 		for _, channel := range channels {
 			c.subscriptions = slices.DeleteFunc(c.subscriptions, func(s subscription) bool { return s == subscription{kind, channel} })
-			c.confirm(kind, "unsubscribe", bulk(channel))
+			c.writeSubscriptionAck(kind, "unsubscribe", bulkReply(channel))
 		}
 	}
 }
 
-func (c *conn) confirm(kind subscriptionKind, verb string, channel reply) {
-	c.work += costPerCommand
-	c.out.push(bulk(string(kind)+verb), channel, integer(int64(len(c.subscriptions))))
+func (c *conn) writeSubscriptionAck(kind subscriptionKind, verb string, channel reply) {
+	c.cpuDebt += cpuCostPerCommand
+	c.writer.writePush(bulkReply(string(kind)+verb), channel, intReply(int64(len(c.subscriptions))))
 }
 
 // replyToSubscriber handles a regular command sent in RESP2 subscriber mode.
-func replyToSubscriber(c call) reply {
-	if c.invalid != nil || !is(c.args[0], "ping") || len(c.args) > 2 {
-		return failure(errSubscribed)
+func replyToSubscriber(c commandCall) reply {
+	if c.parseErr != nil || !equalFold(c.args[0], "ping") || len(c.args) > 2 {
+		return errorReply(errNotAllowedWhenSubscribed)
 	}
-	return array(bulk("pong"), bulk(strings.Join(c.args[1:], "")))
+	return arrayReply(bulkReply("pong"), bulkReply(strings.Join(c.args[1:], "")))
 }

@@ -22,22 +22,22 @@ import (
 const (
 	// dialTimeout is the total time allowed for connecting to any node.
 	dialTimeout = 5 * time.Second
-	// headStart is how long to wait for a node before dialing the next one in parallel.
-	headStart = 250 * time.Millisecond
-	// verifyInterval is how often the node certificate of an open connection is verified again.
-	verifyInterval = 5 * time.Second
+	// parallelDialDelay is how long to wait for a node before dialing the next one in parallel.
+	parallelDialDelay = 250 * time.Millisecond
+	// certVerifyInterval is how often the node certificate of an open connection is verified again.
+	certVerifyInterval = 5 * time.Second
 )
 
-// Cluster provides node addresses and credentials. Both functions are called for every new connection
+// ClusterConfig provides node addresses and credentials. Both functions are called for every new connection
 // and must be safe for concurrent use.
-type Cluster struct {
+type ClusterConfig struct {
 	Addresses   func() []string
 	Credentials func() (*certs.Credentials, error)
 }
 
-// proxy returns a handler that passes each request to a node of one cluster.
-func (f *federation) proxy(to Cluster) http.Handler {
-	d := &dialer{Cluster: to}
+// newClusterProxy returns a handler that passes each request to a node of one cluster.
+func (f *federationProxy) newClusterProxy(target ClusterConfig) http.Handler {
+	d := &clusterDialer{ClusterConfig: target}
 	return &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: "https", Host: certs.NodeServerName})
@@ -47,32 +47,32 @@ func (f *federation) proxy(to Cluster) http.Handler {
 			if origins := r.In.Header["Origin"]; origins != nil { // always forward Origin, even if Connection marks it as hop-by-hop
 				r.Out.Header["Origin"] = origins
 			}
-			if r.In.URL.Path == routesPath { // disable compression so that inspect can parse the response
+			if r.In.URL.Path == getRoutesPath { // disable compression so that inspectResponse can parse the response
 				r.Out.Header.Del("Accept-Encoding")
 			}
 		},
-		ModifyResponse: f.inspect,
+		ModifyResponse: f.inspectResponse,
 		Transport: &http.Transport{
 			ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: 2 * time.Second, PingTimeout: 3 * time.Second},
 			IdleConnTimeout: 5 * time.Second, DialTLSContext: d.dial,
 		},
 		ErrorLog: log.New(io.Discard, "", 0),
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-			f.announce(w.Header())
-			reject(w, r, connect.CodeUnavailable, "unknown_outcome", fmt.Errorf("no response from any node: retry the request (%w)", err))
+			f.setClustersHeader(w.Header())
+			writeError(w, r, connect.CodeUnavailable, "unknown_outcome", fmt.Errorf("no response from any node: retry the request (%w)", err))
 		},
 	}
 }
 
-type dialer struct {
-	Cluster
-	// turn rotates the first node dialed. Otherwise the proxy would keep reconnecting to a partitioned node.
-	turn atomic.Uint32
+type clusterDialer struct {
+	ClusterConfig
+	// roundRobinCounter rotates the first node dialed. Otherwise the proxy would keep reconnecting to a partitioned node.
+	roundRobinCounter atomic.Uint32
 }
 
 // dial returns a connection to the first node that responds.
-func (d *dialer) dial(ctx context.Context, network, _ string) (net.Conn, error) {
-	own, err := d.Credentials()
+func (d *clusterDialer) dial(ctx context.Context, network, _ string) (net.Conn, error) {
+	creds, err := d.Credentials()
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (d *dialer) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 	connected := make(chan net.Conn)
 	failed := make(chan error, len(addresses))
 	attempt := func(address string) {
-		conn, err := (&tls.Dialer{Config: own.ClientTLS("h2")}).DialContext(ctx, network, address)
+		conn, err := (&tls.Dialer{Config: creds.ClientTLS("h2")}).DialContext(ctx, network, address)
 		if err != nil {
 			failed <- err
 			return
@@ -94,7 +94,7 @@ func (d *dialer) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 			failed <- ctx.Err()
 		}
 	}
-	first := int(d.turn.Add(1) - 1)
+	first := int(d.roundRobinCounter.Add(1) - 1)
 	err = errors.New("no node addresses available")
 	for started, failures := 0, 0; failures < len(addresses); started++ {
 		if started < len(addresses) {
@@ -102,27 +102,27 @@ func (d *dialer) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 		}
 		select {
 		case conn := <-connected:
-			go d.closeWhenUntrusted(conn.(*tls.Conn), own)
+			go d.closeWhenUntrusted(conn.(*tls.Conn), creds)
 			return conn, nil
 		case err = <-failed:
 			failures++
-		case <-time.After(headStart): //nolint:forbidigo // real sockets, which are never simulated
+		case <-time.After(parallelDialDelay): //nolint:forbidigo // real sockets, which are never simulated
 		}
 	}
 	return nil, err
 }
 
 // closeWhenUntrusted closes a connection once the node certificate has expired or its CA is no longer trusted.
-func (d *dialer) closeWhenUntrusted(conn *tls.Conn, own *certs.Credentials) {
+func (d *clusterDialer) closeWhenUntrusted(conn *tls.Conn, creds *certs.Credentials) {
 	defer conn.Close()
 	for conn.SetReadDeadline(time.Time{}) == nil { // fails once the connection is closed
-		trust, err := own.VerifyServer(conn.ConnectionState().PeerCertificates)
+		trust, err := creds.VerifyServer(conn.ConnectionState().PeerCertificates)
 		if err != nil {
 			return
 		}
-		<-time.After(min(own.TimeUntil(trust.ExpiresAt), verifyInterval)) //nolint:forbidigo // real sockets, which are never simulated
+		<-time.After(min(creds.TimeUntil(trust.ExpiresAt), certVerifyInterval)) //nolint:forbidigo // real sockets, which are never simulated
 		if current, err := d.Credentials(); err == nil {
-			own = current
+			creds = current
 		}
 	}
 }

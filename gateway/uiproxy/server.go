@@ -24,22 +24,22 @@ func Listen(port uint16) (net.Listener, error) {
 // Serve serves the web UI in the background and passes all other requests to api. It only accepts
 // requests addressed to 127.0.0.1, localhost or one of extraHosts. The caller must close the result.
 func Serve(listener net.Listener, api http.Handler, extraHosts ...string) io.Closer {
-	server := &http.Server{Handler: route(api, extraHosts...), ReadHeaderTimeout: 10 * time.Second, Protocols: new(http.Protocols)}
+	server := &http.Server{Handler: newRootHandler(api, extraHosts...), ReadHeaderTimeout: 10 * time.Second, Protocols: new(http.Protocols)}
 	server.Protocols.SetHTTP1(true)
 	server.Protocols.SetUnencryptedHTTP2(true)
 	go func() { _ = server.Serve(listener) }() // it fails only after Close
 	return server
 }
 
-func route(api http.Handler, extraHosts ...string) http.Handler {
+func newRootHandler(api http.Handler, extraHosts ...string) http.Handler {
 	hosts := append([]string{"127.0.0.1", "localhost"}, extraHosts...)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host := (&url.URL{Host: r.Host}).Hostname()
 		switch {
 		case !slices.Contains(hosts, host): // prevents DNS rebinding attacks
-			reject(w, r, connect.CodePermissionDenied, "not_permitted",
+			writeError(w, r, connect.CodePermissionDenied, "not_permitted",
 				fmt.Errorf("host %.100q is not allowed on this port: use %s, or connect to a node's TLS port", host, strings.Join(hosts, " or ")))
-		case webui.Requested(r):
+		case webui.IsUIRequest(r):
 			webui.Serve(w, r)
 		default:
 			api.ServeHTTP(w, r)
@@ -47,8 +47,8 @@ func route(api http.Handler, extraHosts ...string) http.Handler {
 	})
 }
 
-func reject(w http.ResponseWriter, r *http.Request, code connect.Code, reason string, why error) {
-	err := connect.NewError(code, why)
+func writeError(w http.ResponseWriter, r *http.Request, code connect.Code, reason string, cause error) {
+	err := connect.NewError(code, cause)
 	err.Meta().Set("Lockstep-Reason", reason)
 	_ = connect.NewErrorWriter().Write(w, r, err) // fails only if the client has disconnected
 }

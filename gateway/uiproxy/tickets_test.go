@@ -9,11 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTicketWorksOnceAndOnlyForThePage(t *testing.T) {
+func TestTicketIsSingleUseAndLimitedToWebUI(t *testing.T) {
 	const listing = "http://127.0.0.1/lockstep.v1.LockService/ListLocks"
 	var tickets []string
 	node := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { assert.Empty(t, r.Header["Authorization"]) })
-	handler := route(NewTickets(node, func(ticket string) { tickets = append(tickets, ticket) }))
+	handler := newRootHandler(NewTicketAuth(node, func(ticket string) { tickets = append(tickets, ticket) }))
 	status := func(method, url, key string) int {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(method, url, nil)
 		r.Header.Set("Authorization", "Bearer "+key)

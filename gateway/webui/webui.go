@@ -13,34 +13,34 @@ import (
 )
 
 //go:embed index.html
-var document []byte
+var indexHTML []byte
 
-// policy is the content security policy. It allows only the bundled script and style, and same-origin requests.
-var policy = sync.OnceValue(func() string {
+// contentSecurityPolicy is the content security policy. It allows only the bundled script and style, and same-origin requests.
+var contentSecurityPolicy = sync.OnceValue(func() string {
 	return strings.Join([]string{
-		"default-src 'none'", "script-src " + hashOf("script"), "style-src " + hashOf("style"), "connect-src 'self'", "img-src data:",
+		"default-src 'none'", "script-src " + cspHashForTag("script"), "style-src " + cspHashForTag("style"), "connect-src 'self'", "img-src data:",
 		"base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'", "require-trusted-types-for 'script'", "trusted-types 'none'",
 	}, "; ")
 })
 
-// hashOf returns the CSP hash source for the first element with the given tag.
-func hashOf(tag string) string {
-	_, rest, _ := bytes.Cut(document, []byte("<"+tag+">"))
+// cspHashForTag returns the CSP hash source for the first element with the given tag.
+func cspHashForTag(tag string) string {
+	_, rest, _ := bytes.Cut(indexHTML, []byte("<"+tag+">"))
 	content, _, _ := bytes.Cut(rest, []byte("</"+tag+">"))
 	sum := sha256.Sum256(content)
 	return "'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
 }
 
-var compressed = sync.OnceValue(func() []byte {
+var gzippedIndexHTML = sync.OnceValue(func() []byte {
 	var b bytes.Buffer
 	w := gzip.NewWriter(&b)
-	_, _ = w.Write(document) // writes to a bytes.Buffer cannot fail
+	_, _ = w.Write(indexHTML) // writes to a bytes.Buffer cannot fail
 	_ = w.Close()
 	return b.Bytes()
 })
 
-// Requested reports whether r is a request for the web UI.
-func Requested(r *http.Request) bool {
+// IsUIRequest reports whether r is a request for the web UI.
+func IsUIRequest(r *http.Request) bool {
 	return r.URL.Path == "/" && (r.Method == http.MethodGet || r.Method == http.MethodHead)
 }
 
@@ -48,16 +48,16 @@ func Requested(r *http.Request) bool {
 func Serve(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
-	h.Set("Content-Security-Policy", policy())
+	h.Set("Content-Security-Policy", contentSecurityPolicy())
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Cache-Control", "no-cache")
 	h.Set("Vary", "Accept-Encoding")
-	body := document
+	body := indexHTML
 	if acceptsGzip(r) {
 		h.Set("Content-Encoding", "gzip")
-		body = compressed()
+		body = gzippedIndexHTML()
 	}
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	_, _ = w.Write(body) // fails only if the client disconnected
@@ -73,8 +73,8 @@ func acceptsGzip(r *http.Request) bool {
 	return false
 }
 
-// Calls reports whether the web UI uses the API method at the given URL path.
-func Calls(path string) bool {
+// UsesAPIMethod reports whether the web UI uses the API method at the given URL path.
+func UsesAPIMethod(path string) bool {
 	switch strings.TrimPrefix(path, "/lockstep.v1.") {
 	case "ClusterService/GetACL", "ClusterService/GetCluster", "ClusterService/GetRoutes",
 		"ClusterService/GetStatus", "ClusterService/ListMembers",

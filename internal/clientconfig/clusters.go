@@ -29,50 +29,50 @@ func UserFile() string {
 	return filepath.Join(dir, "lockstep", "client.yaml")
 }
 
-// Clusters holds the clusters defined in one or more configuration files.
-type Clusters struct {
-	// Files lists the configuration files that were read.
-	Files []string
-	// All lists the clusters, sorted by name. Parse leaves them in file order instead.
-	All []*Cluster
-	// Default is the name of the default cluster, or empty, and DefaultAt is where it was set.
-	Default   string
-	DefaultAt Origin
-	// Denied is the permission error if the system file was skipped as unreadable.
-	Denied error
+// ClusterSet holds the clusters defined in one or more configuration files.
+type ClusterSet struct {
+	// SourceFiles lists the configuration files that were read.
+	SourceFiles []string
+	// Clusters lists the clusters, sorted by name. Parse leaves them in file order instead.
+	Clusters []*Cluster
+	// DefaultName is the name of the default cluster, or empty, and DefaultOrigin is where it was set.
+	DefaultName   string
+	DefaultOrigin Origin
+	// SystemFileErr is the permission error if the system file was skipped as unreadable.
+	SystemFileErr error
 }
 
 // ReadFile reads a configuration file, which must exist. The null device is treated as an empty configuration.
-func ReadFile(name string) (*Clusters, error) {
-	c := &Clusters{}
+func ReadFile(name string) (*ClusterSet, error) {
+	c := &ClusterSet{}
 	if name == os.DevNull {
 		return c, nil
 	}
-	return c, c.add(name)
+	return c, c.mergeFile(name)
 }
 
 // ReadFiles merges the system and user files, if they exist. The user file takes precedence. If there is a user
 // file, the system file may be unreadable, since its directory is often restricted to protect keys.
-func ReadFiles(system, user string) (*Clusters, error) {
-	c := &Clusters{}
-	if err := c.add(system); errors.Is(err, fs.ErrPermission) {
-		c.Denied = err
+func ReadFiles(system, user string) (*ClusterSet, error) {
+	c := &ClusterSet{}
+	if err := c.mergeFile(system); errors.Is(err, fs.ErrPermission) {
+		c.SystemFileErr = err
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	// After switching users, HOME may still point to the original user's directory.
 	if _, err := os.Stat(user); user != "" && !errors.Is(err, fs.ErrPermission) {
-		if err := c.add(user); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := c.mergeFile(user); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
 	}
-	if len(c.Files) == 0 && c.Denied != nil {
-		return nil, c.Denied
+	if len(c.SourceFiles) == 0 && c.SystemFileErr != nil {
+		return nil, c.SystemFileErr
 	}
 	return c, nil
 }
 
-func (c *Clusters) add(name string) error {
+func (c *ClusterSet) mergeFile(name string) error {
 	data, err := configfile.Read(name)
 	if err != nil {
 		return fmt.Errorf("cannot read the configuration file: %w", err)
@@ -81,65 +81,65 @@ func (c *Clusters) add(name string) error {
 	if err != nil {
 		return err
 	}
-	c.Files = append(c.Files, name)
-	if file.Default != "" {
-		c.Default, c.DefaultAt = file.Default, file.DefaultAt
+	c.SourceFiles = append(c.SourceFiles, name)
+	if file.DefaultName != "" {
+		c.DefaultName, c.DefaultOrigin = file.DefaultName, file.DefaultOrigin
 	}
-	for _, own := range file.All {
-		c.All = slices.DeleteFunc(c.All, func(other *Cluster) bool { return other.Name == own.Name })
-		c.All = append(c.All, own)
+	for _, own := range file.Clusters {
+		c.Clusters = slices.DeleteFunc(c.Clusters, func(other *Cluster) bool { return other.Name == own.Name })
+		c.Clusters = append(c.Clusters, own)
 	}
-	slices.SortFunc(c.All, func(a, b *Cluster) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(c.Clusters, func(a, b *Cluster) int { return strings.Compare(a.Name, b.Name) })
 	return nil
 }
 
-// Named returns the cluster with this name, or nil.
-func (c *Clusters) Named(name string) *Cluster {
-	if i := slices.IndexFunc(c.All, func(one *Cluster) bool { return one.Name == name }); i >= 0 {
-		return c.All[i]
+// Lookup returns the cluster with this name, or nil.
+func (c *ClusterSet) Lookup(name string) *Cluster {
+	if i := slices.IndexFunc(c.Clusters, func(cluster *Cluster) bool { return cluster.Name == name }); i >= 0 {
+		return c.Clusters[i]
 	}
 	return nil
 }
 
 // Names lists the names of all clusters.
-func (c *Clusters) Names() []string {
-	names := make([]string, len(c.All))
-	for i, one := range c.All {
-		names[i] = one.Name
+func (c *ClusterSet) Names() []string {
+	names := make([]string, len(c.Clusters))
+	for i, cluster := range c.Clusters {
+		names[i] = cluster.Name
 	}
 	return names
 }
 
-// Choose returns the named cluster. If name is empty, it returns the default or only cluster. At least
+// SelectCluster returns the named cluster. If name is empty, it returns the default or only cluster. At least
 // one file must have been read. Errors are of type *Error.
-func (c *Clusters) Choose(name string) (*Cluster, error) {
-	at := Origin{File: strings.Join(c.Files, " and ")}
+func (c *ClusterSet) SelectCluster(name string) (*Cluster, error) {
+	origin := Origin{File: strings.Join(c.SourceFiles, " and ")}
 	if name == "" {
-		if len(c.All) == 1 && c.Default == "" {
-			return c.All[0], nil
+		if len(c.Clusters) == 1 && c.DefaultName == "" {
+			return c.Clusters[0], nil
 		}
-		if c.Default == "" {
+		if c.DefaultName == "" {
 			return nil, &Error{
-				File: at.File,
+				File: origin.File,
 				Detail: fmt.Sprintf("there are several clusters (%s): "+
 					"choose one with --cluster or LOCKSTEP_CLUSTER, or set a default with `lockstep config use`",
 					strings.Join(c.Names(), ", ")),
 			}
 		}
-		name, at = c.Default, c.DefaultAt
+		name, origin = c.DefaultName, c.DefaultOrigin
 	}
-	if found := c.Named(name); found != nil {
+	if found := c.Lookup(name); found != nil {
 		return found, nil
 	}
 	known := "there are none"
-	if len(c.All) > 0 {
+	if len(c.Clusters) > 0 {
 		known = "the clusters are: " + strings.Join(c.Names(), ", ")
 	}
-	if c.Denied != nil {
-		known += fmt.Sprintf("; there may be more: %v", c.Denied)
+	if c.SystemFileErr != nil {
+		known += fmt.Sprintf("; there may be more: %v", c.SystemFileErr)
 	}
 	return nil, &Error{
-		File: at.File, Line: at.Line, Word: name, Choices: c.Names(),
+		File: origin.File, Line: origin.Line, UnknownName: name, ValidNames: c.Names(),
 		Detail: fmt.Sprintf("there is no cluster %q; %s", name, known),
 	}
 }

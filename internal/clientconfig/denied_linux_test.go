@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// asNobody calls do with the file permissions of user ID 65534.
-func asNobody(t *testing.T, do func()) {
+// runAsNobody calls do with the file permissions of user ID 65534.
+func runAsNobody(t *testing.T, do func()) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
@@ -31,21 +31,21 @@ func asNobody(t *testing.T, do func()) {
 }
 
 func TestUnreadableFileFailsWithoutFallback(t *testing.T) {
-	system, user := write(t, "", "x:1", "a"), write(t, "", "x:1", "b")
+	system, user := writeConfigFile(t, "", "x:1", "a"), writeConfigFile(t, "", "x:1", "b")
 	for _, file := range []string{system, user} {
 		require.NoError(t, os.Chmod(file, 0o644))
 		require.NoError(t, os.Chmod(filepath.Dir(file), 0o755))
 		require.NoError(t, os.Chmod(filepath.Dir(filepath.Dir(file)), 0o755))
 	}
-	read := func() (all *Clusters, err error) {
-		asNobody(t, func() { all, err = ReadFiles(system, user) })
+	read := func() (all *ClusterSet, err error) {
+		runAsNobody(t, func() { all, err = ReadFiles(system, user) })
 		return all, err
 	}
 	require.NoError(t, os.Chmod(filepath.Dir(system), 0o700))
 	all, err := read()
 	require.NoError(t, err)
 	assert.Equal(t, []string{"b"}, all.Names())
-	_, err = all.Choose("a")
+	_, err = all.SelectCluster("a")
 	require.ErrorContains(t, err, "there may be more: cannot read the configuration file: open "+system)
 
 	require.NoError(t, os.Remove(user))

@@ -9,7 +9,7 @@
 //	    cert: client.pem
 //	    key: client-key.pem
 //
-// [Find] uses the first source that has a value:
+// [Resolve] uses the first source that has a value:
 //
 //  1. the caller's options: endpoints, certificates, a data directory
 //  2. the cluster that the caller names, if a configuration file has it

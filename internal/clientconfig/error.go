@@ -11,18 +11,18 @@ type Error struct {
 	File string
 	// Line is 0 if the error is not tied to a specific line.
 	Line int
-	// Key is the path of the option, such as "clusters.orders.ca". It may be empty.
-	Key string
+	// OptionPath is the path of the option, such as "clusters.orders.ca". It may be empty.
+	OptionPath string
 	// Detail describes the problem and how to fix it.
 	Detail string
-	// Word is the unrecognized name, if any, and Choices lists the valid names.
-	Word    string
-	Choices []string
+	// UnknownName is the unrecognized name, if any, and ValidNames lists the valid names.
+	UnknownName string
+	ValidNames  []string
 }
 
 // Error implements error.
 func (e *Error) Error() string {
-	parts := slices.DeleteFunc([]string{Origin{e.File, e.Line}.String(), e.Key}, func(part string) bool { return part == "" })
+	parts := slices.DeleteFunc([]string{Origin{e.File, e.Line}.String(), e.OptionPath}, func(part string) bool { return part == "" })
 	return strings.Join(append(parts, e.Detail), ": ")
 }
 

@@ -23,240 +23,241 @@ const (
 	fileKey       = "client-key.pem"
 )
 
-// ErrUnknown is returned if no cluster is configured.
-var ErrUnknown = errors.New("no cluster is configured")
+// ErrNoCluster is returned if no cluster is configured.
+var ErrNoCluster = errors.New("no cluster is configured")
 
-// Find resolves the connection settings, reading configuration files only when needed. Errors in those
+// Resolve resolves the connection settings, reading configuration files only when needed. Errors in those
 // files are of type *Error.
-func Find(r Request) (*Found, error) { return find(r, SystemFile) }
+func Resolve(r Options) (*Resolved, error) { return resolve(r, SystemFile) }
 
-// LoadClusters reads the same configuration files as Find and returns their clusters.
-func LoadClusters(r Request) (*Clusters, error) { return clusters(r, SystemFile) }
+// LoadClusters reads the same configuration files as Resolve and returns their clusters.
+func LoadClusters(r Options) (*ClusterSet, error) { return loadClusters(r, SystemFile) }
 
-func clusters(r Request, system string) (*Clusters, error) {
+func loadClusters(r Options, system string) (*ClusterSet, error) {
 	if chosen := cmp.Or(r.ConfigFile, os.Getenv(EnvConfig)); chosen != "" {
 		return ReadFile(chosen)
 	}
 	return ReadFiles(system, UserFile())
 }
 
-type finder struct {
-	request Request
-	found   Found
-	// system is the path of the configuration file for all users.
-	system string
+type resolver struct {
+	options  Options
+	resolved Resolved
+	// systemFile is the path of the configuration file for all users.
+	systemFile string
 }
 
-// Given is like Find, but ignores configuration files and the default data directory.
-func Given(r Request) (*Found, error) {
-	f := newFinder(r, "")
-	if err := f.first(f.options, f.variables); err != nil {
+// ResolveExplicit is like Resolve, but ignores configuration files and the default data directory.
+func ResolveExplicit(r Options) (*Resolved, error) {
+	f := newResolver(r, "")
+	if err := f.applySources(f.applyOptions, f.applyEnv); err != nil {
 		return nil, err
 	}
 	switch {
-	case len(f.found.Endpoints) == 0:
+	case len(f.resolved.Endpoints) == 0:
 		return nil, fmt.Errorf("no endpoints configured: specify nodes with --endpoints or %s", EnvEndpoints)
 	case !f.hasCertificates():
 		return nil, fmt.Errorf("no certificates configured: specify them with --ca, --cert and --key, or %s, %s and %s", EnvCA, EnvCert, EnvKey)
 	}
-	return f.checked()
+	return f.validateResult()
 }
 
-func find(r Request, system string) (*Found, error) {
-	f := newFinder(r, system)
-	sources := []func() error{f.options, f.named, f.variables, f.files, f.development}
+func resolve(r Options, system string) (*Resolved, error) {
+	f := newResolver(r, system)
+	sources := []func() error{f.applyOptions, f.applyNamedCluster, f.applyEnv, f.applyConfigFiles, f.applyDevDataDir}
 	if r.ConfigFile != "" { // an explicit file takes precedence over variables
-		sources = slices.Insert(sources, 2, f.files)
+		sources = slices.Insert(sources, 2, f.applyConfigFiles)
 	}
-	if err := f.first(sources...); err != nil {
+	if err := f.applySources(sources...); err != nil {
 		return nil, err
 	}
-	return f.checked()
+	return f.validateResult()
 }
 
-func newFinder(r Request, system string) *finder {
-	f := &finder{request: r, system: system}
-	f.request.Endpoints = clean(r.Endpoints)
+func newResolver(r Options, system string) *resolver {
+	f := &resolver{options: r, systemFile: system}
+	f.options.Endpoints = trimAndDropEmpty(r.Endpoints)
 	if r.Cluster != "" {
-		f.found.Cluster = Value{r.Cluster, Option}
+		f.resolved.Cluster = SourcedValue{r.Cluster, SourceOption}
 	}
-	f.found.Transport.fill(r.Transport, Option)
-	f.found.Transport.fill(os.Getenv(EnvTransport), EnvTransport)
-	f.found.ServerName.fill(r.ServerName, Option)
-	f.found.ServerName.fill(os.Getenv(EnvServerName), EnvServerName)
+	f.resolved.Transport.setIfEmpty(r.Transport, SourceOption)
+	f.resolved.Transport.setIfEmpty(os.Getenv(EnvTransport), EnvTransport)
+	f.resolved.ServerName.setIfEmpty(r.ServerName, SourceOption)
+	f.resolved.ServerName.setIfEmpty(os.Getenv(EnvServerName), EnvServerName)
 	if r.OnlyEndpoints {
-		f.found.OnlyEndpoints.fill("true", Option)
+		f.resolved.OnlyEndpoints.setIfEmpty("true", SourceOption)
 	}
-	f.found.OnlyEndpoints.fill(os.Getenv(EnvOnlyEndpoints), EnvOnlyEndpoints)
+	f.resolved.OnlyEndpoints.setIfEmpty(os.Getenv(EnvOnlyEndpoints), EnvOnlyEndpoints)
 	return f
 }
 
-// first tries each source in order until both endpoints and certificates are found.
-func (f *finder) first(sources ...func() error) error {
+// applySources tries each source in order until both endpoints and certificates are found.
+func (f *resolver) applySources(sources ...func() error) error {
 	for _, source := range sources {
-		if err := source(); err != nil || len(f.found.Endpoints) > 0 && f.hasCertificates() {
+		if err := source(); err != nil || len(f.resolved.Endpoints) > 0 && f.hasCertificates() {
 			return err
 		}
 	}
 	return nil
 }
 
-// checked validates and returns the resolved settings.
-func (f *finder) checked() (*Found, error) {
-	for _, address := range f.found.Endpoints {
+// validateResult validates and returns the resolved settings.
+func (f *resolver) validateResult() (*Resolved, error) {
+	for _, address := range f.resolved.Endpoints {
 		if err := CheckAddress(address); err != nil {
-			return nil, withOrigin(f.found.EndpointsFrom, err)
+			return nil, withOrigin(f.resolved.EndpointsSource, err)
 		}
 	}
-	if err := transport.Name(f.found.Transport.Value).Validate(); err != nil {
-		return nil, withOrigin(f.found.Transport.Source, err)
+	if err := transport.Name(f.resolved.Transport.Value).Validate(); err != nil {
+		return nil, withOrigin(f.resolved.Transport.Source, err)
 	}
-	if err := checkServerName(f.found.ServerName.Value); err != nil {
-		return nil, withOrigin(f.found.ServerName.Source, err)
+	if err := checkServerName(f.resolved.ServerName.Value); err != nil {
+		return nil, withOrigin(f.resolved.ServerName.Source, err)
 	}
-	if err := checkBoolean(f.found.OnlyEndpoints.Value); err != nil {
-		return nil, withOrigin(f.found.OnlyEndpoints.Source, err)
+	if err := checkBoolean(f.resolved.OnlyEndpoints.Value); err != nil {
+		return nil, withOrigin(f.resolved.OnlyEndpoints.Source, err)
 	}
-	if err := f.found.hideText(); err != nil {
+	if err := f.resolved.extractInlinePEM(); err != nil {
 		return nil, err
 	}
-	return &f.found, nil
+	return &f.resolved, nil
 }
 
 // withOrigin prefixes err with the source of the invalid value, unless it was passed as an option.
 func withOrigin(from string, err error) error {
-	if from == Option {
+	if from == SourceOption {
 		return err
 	}
 	return fmt.Errorf("%s: %w", from, err)
 }
 
-func (f *finder) hasCertificates() bool { return f.request.HasCertificates || f.found.CA.Value != "" }
+func (f *resolver) hasCertificates() bool {
+	return f.options.HasCertificates || f.resolved.CA.Value != ""
+}
 
-// options applies the caller's explicit options.
-func (f *finder) options() error {
-	f.endpoints(f.request.Endpoints, Option)
-	if f.request.CA+f.request.Cert+f.request.Key != "" {
-		if err := f.certificateFiles(f.request.CA, f.request.Cert, f.request.Key); err != nil {
+// applyOptions applies the caller's explicit options.
+func (f *resolver) applyOptions() error {
+	f.fillEndpoints(f.options.Endpoints, SourceOption)
+	if f.options.CA+f.options.Cert+f.options.Key != "" {
+		if err := f.applyCertificateFiles(f.options.CA, f.options.Cert, f.options.Key); err != nil {
 			return err
 		}
 	}
-	if f.request.DataDir != "" {
-		return f.directory(f.request.DataDir)
+	if f.options.DataDir != "" {
+		return f.applyDataDir(f.options.DataDir)
 	}
 	return nil
 }
 
-// named applies the configuration for the requested cluster. If no file defines it, the name is only
+// applyNamedCluster applies the configuration for the requested cluster. If no file defines it, the name is only
 // used to verify the cluster on connection.
-func (f *finder) named() error {
-	if f.request.Cluster == "" {
+func (f *resolver) applyNamedCluster() error {
+	if f.options.Cluster == "" {
 		return nil
 	}
-	all, err := clusters(f.request, f.system)
+	all, err := loadClusters(f.options, f.systemFile)
 	if err != nil {
 		return err
 	}
-	if c := all.Named(f.request.Cluster); c != nil {
-		f.cluster(c)
+	if c := all.Lookup(f.options.Cluster); c != nil {
+		f.applyCluster(c)
 	}
 	return nil
 }
 
-func (f *finder) variables() error {
-	f.variableCluster()
-	f.endpoints(clean(strings.Split(os.Getenv(EnvEndpoints), ",")), EnvEndpoints)
+func (f *resolver) applyEnv() error {
+	f.applyEnvClusterName()
+	f.fillEndpoints(trimAndDropEmpty(strings.Split(os.Getenv(EnvEndpoints), ",")), EnvEndpoints)
 	if os.Getenv(EnvCA)+os.Getenv(EnvCert)+os.Getenv(EnvKey) != "" {
-		if err := f.certificateFiles("", "", ""); err != nil {
+		if err := f.applyCertificateFiles("", "", ""); err != nil {
 			return err
 		}
 	}
 	if dir := os.Getenv(EnvData); dir != "" {
-		return f.directory(dir)
+		return f.applyDataDir(dir)
 	}
 	return nil
 }
 
-// variableCluster reads the cluster name from the environment.
-func (f *finder) variableCluster() {
-	if name := os.Getenv(EnvCluster); f.found.Cluster.Value == "" && name != "" {
-		f.found.Cluster = Value{name, EnvCluster}
+func (f *resolver) applyEnvClusterName() {
+	if name := os.Getenv(EnvCluster); f.resolved.Cluster.Value == "" && name != "" {
+		f.resolved.Cluster = SourcedValue{name, EnvCluster}
 	}
 }
 
-// files applies the selected or default cluster from the configuration files, if any exist.
-func (f *finder) files() error {
-	f.variableCluster()
-	all, err := clusters(f.request, f.system)
-	if err != nil || len(all.Files) == 0 {
+// applyConfigFiles applies the selected or default cluster from the configuration files, if any exist.
+func (f *resolver) applyConfigFiles() error {
+	f.applyEnvClusterName()
+	all, err := loadClusters(f.options, f.systemFile)
+	if err != nil || len(all.SourceFiles) == 0 {
 		return err
 	}
-	c, err := all.Choose(f.found.Cluster.Value)
+	c, err := all.SelectCluster(f.resolved.Cluster.Value)
 	if err != nil {
 		return err
 	}
-	f.cluster(c)
+	f.applyCluster(c)
 	return nil
 }
 
-// development falls back to the `lockstepd dev` data directory in the working directory.
-func (f *finder) development() error {
+// applyDevDataDir falls back to the `lockstepd dev` data directory in the working directory.
+func (f *resolver) applyDevDataDir() error {
 	ca := filepath.Join(DefaultDataDir, "client", fileCA)
-	if _, err := os.Stat(ca); len(f.found.Endpoints) > 0 && errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(ca); len(f.resolved.Endpoints) > 0 && errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("no certificates: specify them with flags, with %s, %s and %s, or in %s (`lockstep config add`); there is no %s",
-			EnvCA, EnvCert, EnvKey, filesToWrite(), ca)
+			EnvCA, EnvCert, EnvKey, suggestedConfigFiles(), ca)
 	}
-	err := f.directory(DefaultDataDir)
+	err := f.applyDataDir(DefaultDataDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: list its nodes in %s (`lockstep config add`), or start one with `lockstepd dev` and pass its data directory (%s)",
-			ErrUnknown, filesToWrite(), EnvData)
+			ErrNoCluster, suggestedConfigFiles(), EnvData)
 	}
 	return err
 }
 
-// filesToWrite returns the configuration files to suggest in errors. It always includes the system
+// suggestedConfigFiles returns the configuration files to suggest in errors. It always includes the system
 // file, because the home directory may not exist under cron or a service manager.
-func filesToWrite() string {
+func suggestedConfigFiles() string {
 	if user := UserFile(); user != "" {
 		return SystemFile + " or " + user
 	}
 	return SystemFile
 }
 
-// note records place as the source of both endpoints and certificates, if neither has been found yet.
-func (f *finder) note(place string) {
-	if len(f.found.Endpoints) == 0 && f.found.CA.Value == "" && !f.request.HasCertificates {
-		f.found.both = place
+// recordCommonOrigin records place as the source of both endpoints and certificates, if neither has been found yet.
+func (f *resolver) recordCommonOrigin(place string) {
+	if len(f.resolved.Endpoints) == 0 && f.resolved.CA.Value == "" && !f.options.HasCertificates {
+		f.resolved.commonSource = place
 	}
 }
 
-// endpoints sets the endpoints unless an earlier source provided them.
-func (f *finder) endpoints(endpoints []string, from string) {
-	if len(f.found.Endpoints) == 0 && len(endpoints) > 0 {
-		f.found.Endpoints, f.found.EndpointsFrom = endpoints, from
+// fillEndpoints sets the endpoints unless an earlier source provided them.
+func (f *resolver) fillEndpoints(endpoints []string, from string) {
+	if len(f.resolved.Endpoints) == 0 && len(endpoints) > 0 {
+		f.resolved.Endpoints, f.resolved.EndpointsSource = endpoints, from
 	}
 }
 
-// fill sets v unless an earlier source had a value.
-func (v *Value) fill(value, from string) {
+// setIfEmpty sets v unless an earlier source had a value.
+func (v *SourcedValue) setIfEmpty(value, from string) {
 	if v.Value == "" && value != "" {
-		*v = Value{value, from}
+		*v = SourcedValue{value, from}
 	}
 }
 
-// certificates sets the CA, certificate and key as a unit, unless an earlier source provided them.
-func (f *finder) certificates(ca, cert, key Value) {
+// fillCertificates sets the CA, certificate and key as a unit, unless an earlier source provided them.
+func (f *resolver) fillCertificates(ca, cert, key SourcedValue) {
 	if !f.hasCertificates() {
-		f.found.CA, f.found.Cert, f.found.Key = ca, cert, key
+		f.resolved.CA, f.resolved.Cert, f.resolved.Key = ca, cert, key
 	}
 }
 
-// certificateFiles uses the given files, falling back to environment variables for empty arguments.
-func (f *finder) certificateFiles(ca, cert, key string) error {
-	values := []Value{{ca, Option}, {cert, Option}, {key, Option}}
+// applyCertificateFiles uses the given files, falling back to environment variables for empty arguments.
+func (f *resolver) applyCertificateFiles(ca, cert, key string) error {
+	values := []SourcedValue{{ca, SourceOption}, {cert, SourceOption}, {key, SourceOption}}
 	for i, variable := range []string{EnvCA, EnvCert, EnvKey} {
 		if values[i].Value == "" {
-			values[i] = Value{os.Getenv(variable), variable}
+			values[i] = SourcedValue{os.Getenv(variable), variable}
 		}
 		if values[i].Value == "" && !f.hasCertificates() {
 			missing := variable + " is not set"
@@ -266,49 +267,48 @@ func (f *finder) certificateFiles(ca, cert, key string) error {
 			return fmt.Errorf("specify all three files, or none: %s", missing) // omit the values, which may contain a private key
 		}
 	}
-	f.certificates(values[0], values[1], values[2])
+	f.fillCertificates(values[0], values[1], values[2])
 	return nil
 }
 
-// cluster applies a configured cluster. The client then verifies the cluster name on connection.
-func (f *finder) cluster(c *Cluster) {
-	f.note(c.At.String())
-	f.found.Transport.fill(c.Transport, c.Origin("transport").String())
-	f.found.ServerName.fill(c.ServerName, c.Origin("server-name").String())
-	f.found.OnlyEndpoints.fill(c.OnlyEndpoints, c.Origin("only-endpoints").String())
-	f.endpoints(c.Endpoints, c.Origin("endpoints").String())
-	f.certificates(Value{c.CA, c.Origin("ca").String()}, Value{c.Cert, c.Origin("cert").String()}, Value{c.Key, c.Origin("key").String()})
-	if f.found.Cluster.Value == "" {
-		f.found.Cluster = Value{c.Name, c.At.String()}
+// applyCluster applies a configured cluster. The client then verifies the cluster name on connection.
+func (f *resolver) applyCluster(c *Cluster) {
+	f.recordCommonOrigin(c.DefinedAt.String())
+	f.resolved.Transport.setIfEmpty(c.Transport, c.OptionOrigin("transport").String())
+	f.resolved.ServerName.setIfEmpty(c.ServerName, c.OptionOrigin("server-name").String())
+	f.resolved.OnlyEndpoints.setIfEmpty(c.OnlyEndpoints, c.OptionOrigin("only-endpoints").String())
+	f.fillEndpoints(c.Endpoints, c.OptionOrigin("endpoints").String())
+	f.fillCertificates(SourcedValue{c.CA, c.OptionOrigin("ca").String()}, SourcedValue{c.Cert, c.OptionOrigin("cert").String()}, SourcedValue{c.Key, c.OptionOrigin("key").String()})
+	if f.resolved.Cluster.Value == "" {
+		f.resolved.Cluster = SourcedValue{c.Name, c.DefinedAt.String()}
 	}
 }
 
-// directory reads the endpoints and certificate paths from a `lockstepd dev` data directory.
-func (f *finder) directory(dir string) error {
+// applyDataDir reads the endpoints and certificate paths from a `lockstepd dev` data directory.
+func (f *resolver) applyDataDir(dir string) error {
 	dir = filepath.Join(dir, "client")
-	f.note(dir)
-	if len(f.found.Endpoints) == 0 {
+	f.recordCommonOrigin(dir)
+	if len(f.resolved.Endpoints) == 0 {
 		file := filepath.Join(dir, fileEndpoints)
 		data, err := configfile.Read(file)
 		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%w there: start one with `lockstepd dev --data %s`: %w", ErrUnknown, prose.ShellArg(filepath.Dir(dir), "DIR"), err)
+			return fmt.Errorf("%w there: start one with `lockstepd dev --data %s`: %w", ErrNoCluster, prose.SafeShellArg(filepath.Dir(dir), "DIR"), err)
 		}
 		if err != nil {
 			return fmt.Errorf("cannot read the endpoints: %w", err)
 		}
-		endpoints := clean(strings.FieldsFunc(string(data), func(r rune) bool { return r == '\n' || r == ',' }))
+		endpoints := trimAndDropEmpty(strings.FieldsFunc(string(data), func(r rune) bool { return r == '\n' || r == ',' }))
 		if len(endpoints) == 0 {
 			return fmt.Errorf("%s lists no endpoints", file)
 		}
-		f.endpoints(endpoints, dir)
-		f.found.DataDir = filepath.Dir(dir)
+		f.fillEndpoints(endpoints, dir)
+		f.resolved.DataDir = filepath.Dir(dir)
 	}
-	f.certificates(Value{filepath.Join(dir, fileCA), dir}, Value{filepath.Join(dir, fileCert), dir}, Value{filepath.Join(dir, fileKey), dir})
+	f.fillCertificates(SourcedValue{filepath.Join(dir, fileCA), dir}, SourcedValue{filepath.Join(dir, fileCert), dir}, SourcedValue{filepath.Join(dir, fileKey), dir})
 	return nil
 }
 
-// clean trims the values and drops empty ones.
-func clean(values []string) []string {
+func trimAndDropEmpty(values []string) []string {
 	var out []string
 	for _, v := range values {
 		v = strings.TrimSpace(v)

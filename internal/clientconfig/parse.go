@@ -18,15 +18,15 @@ import (
 
 // Names of the options.
 const (
-	keyDefault       = "default"
-	keyClusters      = "clusters"
-	keyEndpoints     = "endpoints"
-	keyCA            = "ca"
-	keyCert          = "cert"
-	keyKey           = "key"
-	keyTransport     = "transport"
-	keyServerName    = "server-name"
-	keyOnlyEndpoints = "only-endpoints"
+	optionDefault       = "default"
+	optionClusters      = "clusters"
+	optionEndpoints     = "endpoints"
+	optionCA            = "ca"
+	optionCert          = "cert"
+	optionKey           = "key"
+	optionTransport     = "transport"
+	optionServerName    = "server-name"
+	optionOnlyEndpoints = "only-endpoints"
 )
 
 // Cluster holds the connection settings for a cluster.
@@ -41,54 +41,57 @@ type Cluster struct {
 	Transport string
 	// ServerName is the optional TLS server name. OnlyEndpoints is "true", "false" or empty.
 	ServerName, OnlyEndpoints string
-	// At is the location of the cluster definition, and Lines maps each option to its line number.
-	At    Origin
-	Lines map[string]int
+	// DefinedAt is the location of the cluster definition, and OptionLines maps each option to its line
+	// number.
+	DefinedAt   Origin
+	OptionLines map[string]int
 }
 
-// Origin returns where an option of the cluster was set, such as "ca".
-func (c *Cluster) Origin(option string) Origin { return Origin{c.At.File, c.Lines[option]} }
+// OptionOrigin returns where an option of the cluster was set, such as "ca".
+func (c *Cluster) OptionOrigin(option string) Origin {
+	return Origin{c.DefinedAt.File, c.OptionLines[option]}
+}
 
 // Parse parses a configuration file and returns its clusters in order. A file may define no clusters
 // if it sets a default that is defined elsewhere. The error joins one *Error per problem.
-func Parse(name string, data []byte) (*Clusters, error) {
-	root, err := configfile.Document(name, data)
+func Parse(name string, data []byte) (*ClusterSet, error) {
+	root, err := configfile.ParseYAMLDocument(name, data)
 	if err != nil {
 		return nil, err
 	}
 	if root == nil || root.Tag == "!!null" {
 		return nil, &Error{File: name, Detail: "the file defines no clusters: add one with `lockstep config add`, or remove the file"}
 	}
-	if node := value(root, "node"); node != nil && node.Value != "" && root.Kind == yaml.MappingNode { // a server configuration file
+	if node := mappingValue(root, "node"); node != nil && node.Value != "" && root.Kind == yaml.MappingNode { // a server configuration file
 		return nil, &Error{File: name, Detail: "this is the configuration of node " + node.Value + ", not of a client: write one with " +
 			"`lockstep config add`, or copy the directory created by `lockstepd certs client --endpoints`"}
 	}
-	r := reader{name: name, file: &Clusters{}}
+	r := fileParser{fileName: name, parsed: &ClusterSet{}}
 	r.checkSyntax(root)
-	r.options("", root, []string{keyDefault, keyClusters}, r.option)
-	if len(r.problems) == 0 && len(r.file.All) == 0 && r.file.Default == "" {
-		r.addError(root, keyClusters, "is missing: add a cluster with `lockstep config add`")
+	r.forEachOption("", root, []string{optionDefault, optionClusters}, r.parseTopLevelOption)
+	if len(r.errs) == 0 && len(r.parsed.Clusters) == 0 && r.parsed.DefaultName == "" {
+		r.addError(root, optionClusters, "is missing: add a cluster with `lockstep config add`")
 	}
-	return r.file, errors.Join(r.problems...)
+	return r.parsed, errors.Join(r.errs...)
 }
 
-// reader collects errors instead of stopping at the first, so that they can all be reported together.
-type reader struct {
-	name     string
-	file     *Clusters
-	problems []error
+// fileParser collects errors instead of stopping at the first, so that they can all be reported together.
+type fileParser struct {
+	fileName string
+	parsed   *ClusterSet
+	errs     []error
 }
 
 // addError records an error at the given YAML node and returns it.
-func (r *reader) addError(at *yaml.Node, key, format string, args ...any) *Error {
-	problem := &Error{File: r.name, Line: at.Line, Key: key, Detail: fmt.Sprintf(format, args...)}
-	r.problems = append(r.problems, problem)
+func (r *fileParser) addError(node *yaml.Node, key, format string, args ...any) *Error {
+	problem := &Error{File: r.fileName, Line: node.Line, OptionPath: key, Detail: fmt.Sprintf(format, args...)}
+	r.errs = append(r.errs, problem)
 	return problem
 }
 
 // checkSyntax rejects the YAML features that not every client can parse, so that a file that works
 // with the CLI works in every language.
-func (r *reader) checkSyntax(node *yaml.Node) {
+func (r *fileParser) checkSyntax(node *yaml.Node) {
 	if node.Anchor != "" || node.Style&(yaml.TaggedStyle|yaml.LiteralStyle|yaml.FoldedStyle) != 0 {
 		r.addError(node, "", "YAML anchors, tags and block scalars are not supported: write a plain or quoted value")
 	}
@@ -97,9 +100,9 @@ func (r *reader) checkSyntax(node *yaml.Node) {
 	}
 }
 
-// options calls read for each option of a mapping. It accepts only the known names, or any name if
+// forEachOption calls read for each option of a mapping. It accepts only the known names, or any name if
 // known is nil.
-func (r *reader) options(prefix string, node *yaml.Node, known []string, read func(key string, name, value *yaml.Node)) {
+func (r *fileParser) forEachOption(prefix string, node *yaml.Node, known []string, read func(key string, name, value *yaml.Node)) {
 	if node.Kind != yaml.MappingNode {
 		r.addError(node, strings.TrimSuffix(prefix, "."), "expected `name: value` pairs")
 		return
@@ -117,7 +120,7 @@ func (r *reader) options(prefix string, node *yaml.Node, known []string, read fu
 			r.addError(name, key, "is set twice, first on line %d", first)
 		case known != nil && !slices.Contains(known, name.Value):
 			unknown := r.addError(name, key, "no such option; the options are: %s", strings.Join(known, ", "))
-			unknown.Word, unknown.Choices = name.Value, known
+			unknown.UnknownName, unknown.ValidNames = name.Value, known
 		case value.Tag == "!!null":
 			r.addError(name, key, "has no value: set one, or remove the line")
 		default:
@@ -126,64 +129,63 @@ func (r *reader) options(prefix string, node *yaml.Node, known []string, read fu
 	}
 }
 
-// option reads a top-level option.
-func (r *reader) option(key string, name, value *yaml.Node) {
-	if name.Value == keyClusters {
-		r.options(keyClusters+".", value, nil, r.cluster)
+func (r *fileParser) parseTopLevelOption(key string, name, value *yaml.Node) {
+	if name.Value == optionClusters {
+		r.forEachOption(optionClusters+".", value, nil, r.parseCluster)
 		return
 	}
-	r.file.Default, r.file.DefaultAt = r.text(key, value), Origin{r.name, name.Line}
+	r.parsed.DefaultName, r.parsed.DefaultOrigin = r.parseString(key, value), Origin{r.fileName, name.Line}
 }
 
-func (r *reader) cluster(key string, name, value *yaml.Node) {
-	c := &Cluster{Name: name.Value, At: Origin{r.name, name.Line}, Lines: map[string]int{}}
-	required := []string{keyEndpoints, keyCA, keyCert, keyKey}
-	before := len(r.problems)
-	r.options(key+".", value, append(required, keyTransport, keyServerName, keyOnlyEndpoints), func(key string, name, value *yaml.Node) {
-		c.Lines[name.Value] = name.Line
+func (r *fileParser) parseCluster(key string, name, value *yaml.Node) {
+	c := &Cluster{Name: name.Value, DefinedAt: Origin{r.fileName, name.Line}, OptionLines: map[string]int{}}
+	required := []string{optionEndpoints, optionCA, optionCert, optionKey}
+	before := len(r.errs)
+	r.forEachOption(key+".", value, append(required, optionTransport, optionServerName, optionOnlyEndpoints), func(key string, name, value *yaml.Node) {
+		c.OptionLines[name.Value] = name.Line
 		var err error
 		switch name.Value {
-		case keyEndpoints:
-			c.Endpoints = r.endpoints(key, value)
-		case keyCA:
-			c.CA = r.path(key, value)
-		case keyCert:
-			c.Cert = r.path(key, value)
-		case keyKey:
-			c.Key = r.path(key, value)
-		case keyServerName:
-			c.ServerName = r.text(key, value)
+		case optionEndpoints:
+			c.Endpoints = r.parseEndpoints(key, value)
+		case optionCA:
+			c.CA = r.parsePath(key, value)
+		case optionCert:
+			c.Cert = r.parsePath(key, value)
+		case optionKey:
+			c.Key = r.parsePath(key, value)
+		case optionServerName:
+			c.ServerName = r.parseString(key, value)
 			err = checkServerName(c.ServerName)
-		case keyOnlyEndpoints:
-			c.OnlyEndpoints = r.text(key, value)
+		case optionOnlyEndpoints:
+			c.OnlyEndpoints = r.parseString(key, value)
 			err = checkBoolean(c.OnlyEndpoints)
-		case keyTransport:
-			c.Transport = r.text(key, value)
+		case optionTransport:
+			c.Transport = r.parseString(key, value)
 			err = transport.Name(c.Transport).Validate()
 		}
 		if err != nil {
 			r.addError(value, key, "%v", err)
 		}
 	})
-	r.file.All = append(r.file.All, c)
-	if len(r.problems) > before {
+	r.parsed.Clusters = append(r.parsed.Clusters, c)
+	if len(r.errs) > before {
 		return // do not also report a misspelled option as missing
 	}
 	for _, option := range required {
-		if c.Lines[option] == 0 {
+		if c.OptionLines[option] == 0 {
 			r.addError(name, key, "%s is missing", option)
 		}
 	}
 }
 
-func (r *reader) endpoints(key string, value *yaml.Node) []string {
+func (r *fileParser) parseEndpoints(key string, value *yaml.Node) []string {
 	if value.Kind != yaml.SequenceNode || len(value.Content) == 0 {
 		r.addError(value, key, "expected a list of addresses, such as [10.0.0.1:7411, 10.0.0.2:7411]")
 		return nil
 	}
 	var endpoints []string
 	for _, item := range value.Content {
-		address := r.text(key, item)
+		address := r.parseString(key, item)
 		if err := CheckAddress(address); address != "" && err != nil {
 			r.addError(item, key, "%v", err)
 		}
@@ -218,9 +220,9 @@ func checkBoolean(value string) error {
 	return nil
 }
 
-// path resolves a path relative to the configuration file.
-func (r *reader) path(key string, value *yaml.Node) string {
-	path := r.text(key, value)
+// parsePath resolves a path relative to the configuration file.
+func (r *fileParser) parsePath(key string, value *yaml.Node) string {
+	path := r.parseString(key, value)
 	if strings.Contains(path, "-----BEGIN") {
 		r.addError(value, key, "must be a file path, not inline PEM data")
 		return ""
@@ -228,10 +230,10 @@ func (r *reader) path(key string, value *yaml.Node) string {
 	if path == "" || filepath.IsAbs(path) {
 		return path
 	}
-	return filepath.Join(filepath.Dir(r.name), path)
+	return filepath.Join(filepath.Dir(r.fileName), path)
 }
 
-func (r *reader) text(key string, value *yaml.Node) string {
+func (r *fileParser) parseString(key string, value *yaml.Node) string {
 	if value.Kind != yaml.ScalarNode || value.Value == "" {
 		r.addError(value, key, "needs a single value")
 		return ""

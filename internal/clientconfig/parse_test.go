@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const whole = `# Clusters of the shop.
+const fullConfigYAML = `# Clusters of the shop.
 default: orders # most jobs
 
 clusters:
@@ -28,19 +28,19 @@ clusters:
 `
 
 func TestParse(t *testing.T) {
-	f, err := Parse("/etc/lockstep/client.yaml", []byte(whole))
+	f, err := Parse("/etc/lockstep/client.yaml", []byte(fullConfigYAML))
 	require.NoError(t, err)
-	assert.Equal(t, "orders", f.Default)
-	assert.Equal(t, "/etc/lockstep/client.yaml:2", f.DefaultAt.String())
-	require.Len(t, f.All, 2)
-	c := f.All[0]
+	assert.Equal(t, "orders", f.DefaultName)
+	assert.Equal(t, "/etc/lockstep/client.yaml:2", f.DefaultOrigin.String())
+	require.Len(t, f.Clusters, 2)
+	c := f.Clusters[0]
 	assert.Equal(t, "orders", c.Name)
 	assert.Equal(t, []string{"10.0.0.1:7411", "10.0.0.2:7411"}, c.Endpoints)
 	assert.Equal(t, "/etc/lockstep/ca.pem", c.CA, "relative to the file's directory")
 	assert.Equal(t, "/secret/client-key.pem", c.Key)
-	assert.Equal(t, "/etc/lockstep/client.yaml:6", c.At.String())
-	assert.Equal(t, "/etc/lockstep/client.yaml:10", c.Origin("key").String())
-	assert.Equal(t, "/etc/lockstep/billing/client.pem", f.All[1].Cert)
+	assert.Equal(t, "/etc/lockstep/client.yaml:6", c.DefinedAt.String())
+	assert.Equal(t, "/etc/lockstep/client.yaml:10", c.OptionOrigin("key").String())
+	assert.Equal(t, "/etc/lockstep/billing/client.pem", f.Clusters[1].Cert)
 }
 
 // Each error must include the key, the line number and a suggested fix.
@@ -89,13 +89,13 @@ func TestReportsAllErrors(t *testing.T) {
 	require.ErrorContains(t, err, "f.yaml:4: ")
 	var first *Error
 	require.ErrorAs(t, err, &first)
-	assert.Equal(t, "defalt", first.Word)
-	assert.Equal(t, []string{"default", "clusters"}, first.Choices)
+	assert.Equal(t, "defalt", first.UnknownName)
+	assert.Equal(t, []string{"default", "clusters"}, first.ValidNames)
 }
 
-// write creates a configuration file that defines the named clusters, each with one endpoint, and
+// writeConfigFile creates a configuration file that defines the named clusters, each with one endpoint, and
 // returns its path.
-func write(t *testing.T, head, endpoint string, names ...string) string {
+func writeConfigFile(t *testing.T, head, endpoint string, names ...string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "client.yaml")
 	if len(names) > 0 {
@@ -109,19 +109,19 @@ func write(t *testing.T, head, endpoint string, names ...string) string {
 }
 
 func TestUserFileOverridesSystemFile(t *testing.T) {
-	system := write(t, "default: a\n", "system:1", "b", "a")
-	user := write(t, "default: c\n", "user:1", "c", "b")
+	system := writeConfigFile(t, "default: a\n", "system:1", "b", "a")
+	user := writeConfigFile(t, "default: c\n", "user:1", "c", "b")
 	all, err := ReadFiles(system, user)
 	require.NoError(t, err)
 	assert.Equal(t, []string{"a", "b", "c"}, all.Names())
-	assert.Equal(t, []string{"system:1"}, all.Named("a").Endpoints)
-	assert.Equal(t, []string{"user:1"}, all.Named("b").Endpoints)
-	assert.Equal(t, filepath.Join(filepath.Dir(user), "ca.pem"), all.Named("b").CA)
-	assert.Equal(t, "c", all.Default)
+	assert.Equal(t, []string{"system:1"}, all.Lookup("a").Endpoints)
+	assert.Equal(t, []string{"user:1"}, all.Lookup("b").Endpoints)
+	assert.Equal(t, filepath.Join(filepath.Dir(user), "ca.pem"), all.Lookup("b").CA)
+	assert.Equal(t, "c", all.DefaultName)
 
-	only, err := ReadFiles(system, write(t, "default: b\n", ""))
+	only, err := ReadFiles(system, writeConfigFile(t, "default: b\n", ""))
 	require.NoError(t, err, "a file may have nothing but a default")
-	chosen, err := only.Choose("")
+	chosen, err := only.SelectCluster("")
 	require.NoError(t, err)
 	assert.Equal(t, "b", chosen.Name)
 }
@@ -131,33 +131,33 @@ func TestMissingFilesHaveNoClusters(t *testing.T) {
 	for _, user := range []string{"", missing} {
 		all, err := ReadFiles(missing, user)
 		require.NoError(t, err)
-		assert.Empty(t, all.Files)
+		assert.Empty(t, all.SourceFiles)
 	}
 	_, err := ReadFile(missing)
 	require.ErrorIs(t, err, os.ErrNotExist, "a file that was chosen must exist")
 	all, err := ReadFile(os.DevNull)
 	require.NoError(t, err)
-	assert.Empty(t, all.Files)
+	assert.Empty(t, all.SourceFiles)
 }
 
-func TestChoose(t *testing.T) {
+func TestSelectCluster(t *testing.T) {
 	for _, c := range []struct {
-		name, file, ask, want, says string
+		name, file, requested, want, wantErr string
 	}{
-		{"the only one", write(t, "", "x:1", "a"), "", "a", ""},
-		{"the default", write(t, "default: b\n", "x:1", "a", "b"), "", "b", ""},
-		{"by name", write(t, "default: b\n", "x:1", "a", "b"), "a", "a", ""},
-		{"one of several", write(t, "", "x:1", "a", "b"), "", "", "there are several clusters (a, b): choose one"},
-		{"unknown", write(t, "", "x:1", "a", "b"), "c", "", `client.yaml: there is no cluster "c"; the clusters are: a, b`},
-		{"unknown default", write(t, "default: c\n", "x:1", "a"), "", "", `client.yaml:1: there is no cluster "c"; the clusters are: a`},
-		{"default of nothing", write(t, "default: c\n", ""), "", "", `client.yaml:1: there is no cluster "c"; there are none`},
+		{"the only one", writeConfigFile(t, "", "x:1", "a"), "", "a", ""},
+		{"the default", writeConfigFile(t, "default: b\n", "x:1", "a", "b"), "", "b", ""},
+		{"by name", writeConfigFile(t, "default: b\n", "x:1", "a", "b"), "a", "a", ""},
+		{"one of several", writeConfigFile(t, "", "x:1", "a", "b"), "", "", "there are several clusters (a, b): choose one"},
+		{"unknown", writeConfigFile(t, "", "x:1", "a", "b"), "c", "", `client.yaml: there is no cluster "c"; the clusters are: a, b`},
+		{"unknown default", writeConfigFile(t, "default: c\n", "x:1", "a"), "", "", `client.yaml:1: there is no cluster "c"; the clusters are: a`},
+		{"default of nothing", writeConfigFile(t, "default: c\n", ""), "", "", `client.yaml:1: there is no cluster "c"; there are none`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			all, err := ReadFile(c.file)
 			require.NoError(t, err)
-			chosen, err := all.Choose(c.ask)
-			if c.says != "" {
-				require.ErrorContains(t, err, c.says)
+			chosen, err := all.SelectCluster(c.requested)
+			if c.wantErr != "" {
+				require.ErrorContains(t, err, c.wantErr)
 				return
 			}
 			require.NoError(t, err)
@@ -166,7 +166,7 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-func TestUser(t *testing.T) {
+func TestUserFilePath(t *testing.T) {
 	t.Setenv("HOME", "/home/eva")
 	t.Setenv("XDG_CONFIG_HOME", "")
 	assert.Equal(t, "/home/eva/.config/lockstep/client.yaml", UserFile())
@@ -179,7 +179,7 @@ func TestUser(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add([]byte(whole))
+	f.Add([]byte(fullConfigYAML))
 	f.Add([]byte("clusters: &a\n  a: *a\n"))
 	f.Add([]byte("default: a\nclusters: {a: {endpoints: [b:1], ca: c, cert: d, key: e}}\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -187,11 +187,11 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if file.Default == "" && len(file.All) == 0 {
+		if file.DefaultName == "" && len(file.Clusters) == 0 {
 			t.Fatal("a file without a cluster was accepted")
 		}
-		for _, c := range file.All {
-			if c.Name == "" || len(c.Endpoints) == 0 || c.CA == "" || c.Cert == "" || c.Key == "" || c.At.Line == 0 {
+		for _, c := range file.Clusters {
+			if c.Name == "" || len(c.Endpoints) == 0 || c.CA == "" || c.Cert == "" || c.Key == "" || c.DefinedAt.Line == 0 {
 				t.Fatalf("an incomplete cluster was accepted: %+v", c)
 			}
 		}
@@ -200,7 +200,7 @@ func FuzzParse(f *testing.F) {
 
 // The end-to-end tests also run the Python and TypeScript clients on these files, and compare their
 // results and error positions with this package's.
-func TestSharedFiles(t *testing.T) {
+func TestCrossLanguageConfigFixtures(t *testing.T) {
 	files, err := filepath.Glob("testdata/*valid/*.yaml")
 	require.NoError(t, err)
 	require.NotEmpty(t, files)
@@ -213,7 +213,7 @@ func TestSharedFiles(t *testing.T) {
 				return
 			}
 			require.NoError(t, err)
-			c := all.Named("a")
+			c := all.Lookup("a")
 			assert.Equal(t, []string{"h:1", "[::1]:2"}, c.Endpoints)
 			assert.Equal(t, filepath.Join(dir, "ca.pem"), c.CA)
 			assert.Equal(t, filepath.Join(dir, "cert.pem"), c.Cert)

@@ -19,8 +19,8 @@ const (
 // DefaultDataDir is the default data directory of `lockstepd dev`.
 const DefaultDataDir = "./data"
 
-// Request holds the caller's explicit options. Find resolves the fields left empty.
-type Request struct {
+// Options holds the caller's explicit options. Resolve fills in the fields left empty.
+type Options struct {
 	Endpoints []string
 	// CA, Cert and Key are file paths or inline PEM data.
 	CA, Cert, Key string
@@ -39,51 +39,50 @@ type Request struct {
 	OnlyEndpoints bool
 }
 
-// Option is the source of a value passed explicitly by the caller.
-const Option = "option"
+// SourceOption is the source of a value passed explicitly by the caller.
+const SourceOption = "option"
 
-// Value is a setting and its source: Option, an environment variable name, or a file location.
-type Value struct {
+// SourcedValue is a setting and its source: SourceOption, an environment variable name, or a file location.
+type SourcedValue struct {
 	Value  string `json:"value"`
 	Source string `json:"source"`
 }
 
-// Found holds the resolved connection settings.
-type Found struct {
+// Resolved holds the resolved connection settings.
+type Resolved struct {
 	// Cluster is the expected cluster name. If empty, any cluster is accepted.
-	Cluster Value
+	Cluster SourcedValue
 	// Endpoints has at least one address.
-	Endpoints     []string
-	EndpointsFrom string
+	Endpoints       []string
+	EndpointsSource string
 	// DataDir is the `lockstepd dev` data directory that provided the endpoints, if any.
 	DataDir string
-	// CA, Cert and Key are PEM file paths or AsText. They are empty if the caller already has credentials.
-	CA, Cert, Key Value
+	// CA, Cert and Key are PEM file paths or InlinePEMPlaceholder. They are empty if the caller already has credentials.
+	CA, Cert, Key SourcedValue
 	// Transport is auto, quic, tcp, or empty if unset.
-	Transport Value
+	Transport SourcedValue
 	// ServerName is a DNS name, and OnlyEndpoints is true or false. Both may be empty.
-	ServerName, OnlyEndpoints Value
-	// text holds any inline PEM data.
-	text PEM
-	// both is the common source of the endpoints and certificates, if they share one.
-	both string
+	ServerName, OnlyEndpoints SourcedValue
+	inlinePEM                 PEMCredentials
+	// commonSource is the common source of the endpoints and certificates, if they share one.
+	commonSource string
 }
 
-// Origins describes where the endpoints and certificates came from, omitting explicit options.
-func (f *Found) Origins() string {
-	of := ""
+// DescribeSources describes where the endpoints and certificates came from, omitting explicit options.
+func (f *Resolved) DescribeSources() string {
+	ofCluster := ""
 	if f.Cluster.Value != "" {
-		of = " of cluster " + f.Cluster.Value
+		ofCluster = " of cluster " + f.Cluster.Value
 	}
 	var parts []string
-	if f.EndpointsFrom != Option {
-		parts = append(parts, "endpoints"+of+" from "+f.EndpointsFrom)
+	if f.EndpointsSource != SourceOption {
+		parts = append(parts, "endpoints"+ofCluster+" from "+f.EndpointsSource)
 	}
-	if f.Cert.Value != "" && f.Cert.Source != Option {
-		parts = append(parts, "certificate"+of+" from "+f.Cert.Source)
+	if f.Cert.Value != "" && f.Cert.Source != SourceOption {
+		parts = append(parts, "certificate"+ofCluster+" from "+f.Cert.Source)
 	}
-	if f.both != "" {
-		return "endpoints and certificate" + of + " from " + f.both
+	if f.commonSource != "" {
+		return "endpoints and certificate" + ofCluster + " from " + f.commonSource
 	}
 	return strings.Join(parts, ", ")
 }

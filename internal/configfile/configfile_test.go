@@ -13,7 +13,7 @@ import (
 func TestWriteReplacesWholeFiles(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "f.yaml")
 	for _, content := range []string{"a long first content\n", "b\n"} {
-		require.NoError(t, Write(name, []byte(content), 0o640))
+		require.NoError(t, WriteAtomic(name, []byte(content), 0o640))
 		data, err := Read(name)
 		require.NoError(t, err)
 		assert.Equal(t, content, string(data))
@@ -28,19 +28,19 @@ func TestWriteReplacesWholeFiles(t *testing.T) {
 
 func TestRejectsLargeFiles(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "f.yaml")
-	require.NoError(t, os.WriteFile(name, bytes.Repeat([]byte("#"), maxFile), 0o600))
+	require.NoError(t, os.WriteFile(name, bytes.Repeat([]byte("#"), maxFileBytes), 0o600))
 	_, err := Read(name)
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(name, bytes.Repeat([]byte("#"), maxFile+1), 0o600))
+	require.NoError(t, os.WriteFile(name, bytes.Repeat([]byte("#"), maxFileBytes+1), 0o600))
 	_, err = Read(name)
 	require.ErrorContains(t, err, "larger than 1 MiB")
 }
 
-func TestDocument(t *testing.T) {
-	root, err := Document("f", []byte("# nothing\n"))
+func TestParseYAMLDocument(t *testing.T) {
+	root, err := ParseYAMLDocument("f", []byte("# nothing\n"))
 	require.NoError(t, err)
 	assert.Nil(t, root)
-	root, err = Document("f", []byte("\na: b\n"))
+	root, err = ParseYAMLDocument("f", []byte("\na: b\n"))
 	require.NoError(t, err)
 	assert.Equal(t, 2, root.Content[0].Line)
 }

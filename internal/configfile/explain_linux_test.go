@@ -31,7 +31,7 @@ func readAsNobody(t *testing.T, name string) error {
 	return <-result
 }
 
-func TestDeniedPermissionNamesTheOwner(t *testing.T) {
+func TestPermissionErrorIncludesOwner(t *testing.T) {
 	dir := t.TempDir()
 	for parent := dir; parent != filepath.Dir(parent) && parent != os.TempDir(); parent = filepath.Dir(parent) {
 		require.NoError(t, os.Chmod(parent, 0o755))

@@ -4,5 +4,5 @@ package configfile
 
 import "io/fs"
 
-// owner always returns false on systems without user IDs.
-func owner(fs.FileInfo) (uid int, known bool) { return 0, false }
+// fileOwnerUID always returns false on systems without user IDs.
+func fileOwnerUID(fs.FileInfo) (uid int, known bool) { return 0, false }

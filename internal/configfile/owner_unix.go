@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// owner returns the user ID of a file's owner.
-func owner(info fs.FileInfo) (uid int, known bool) {
+// fileOwnerUID returns the user ID of a file's owner.
+func fileOwnerUID(info fs.FileInfo) (uid int, known bool) {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
 		return 0, false

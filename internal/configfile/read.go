@@ -11,30 +11,29 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// maxFile is the maximum size of a file in bytes.
-const maxFile = 1 << 20
+const maxFileBytes = 1 << 20
 
 // Read returns the contents of a file, which must not exceed 1 MiB. Permission errors include the
 // owner of the inaccessible file or directory.
 func Read(name string) ([]byte, error) {
 	file, err := os.Open(name)
 	if err != nil {
-		return nil, explain(name, err)
+		return nil, annotatePermissionError(name, err)
 	}
 	defer file.Close()
-	data, err := io.ReadAll(io.LimitReader(file, maxFile+1))
+	data, err := io.ReadAll(io.LimitReader(file, maxFileBytes+1))
 	if err != nil {
 		return nil, err
 	}
-	if len(data) > maxFile {
+	if len(data) > maxFileBytes {
 		return nil, fmt.Errorf("%s is larger than 1 MiB: is it a configuration file?", name)
 	}
 	return data, nil
 }
 
-// Document parses a single YAML document and returns its root node, or nil if it is empty. Nodes
+// ParseYAMLDocument parses a single YAML document and returns its root node, or nil if it is empty. Nodes
 // retain their line numbers, and errors are prefixed with name.
-func Document(name string, data []byte) (*yaml.Node, error) {
+func ParseYAMLDocument(name string, data []byte) (*yaml.Node, error) {
 	var document yaml.Node
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	if err := decoder.Decode(&document); err != nil {

@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 )
 
-// Write atomically creates or replaces a file, so a crash leaves either the old or the new contents.
+// WriteAtomic atomically creates or replaces a file, so a crash leaves either the old or the new contents.
 // The parent directory must exist.
-func Write(name string, data []byte, mode os.FileMode) error {
+func WriteAtomic(name string, data []byte, mode os.FileMode) error {
 	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+"-*")
 	if err != nil {
 		return err

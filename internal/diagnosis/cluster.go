@@ -9,13 +9,13 @@ import (
 	"lockstep/internal/prose"
 )
 
-// checkPorts is the advice for nodes that respond to clients but cannot reach each other. This can
+// checkPortsAdvice is the advice for nodes that respond to clients but cannot reach each other. This can
 // happen because clients prefer TCP while nodes prefer UDP.
-const checkPorts = "check UDP and TCP between the nodes, and their `transport` setting"
+const checkPortsAdvice = "check UDP and TCP between the nodes, and their `transport` setting"
 
-// Problems returns a cluster's problems, most severe first. The caller must determine c.Leader beforehand.
-func Problems(c *lockstepv1.Cluster) (all health.Problems) {
-	if unknown := noClusterData(c); unknown != nil {
+// ClusterProblems returns a cluster's problems, most severe first. The caller must determine c.Leader beforehand.
+func ClusterProblems(c *lockstepv1.Cluster) (all health.Problems) {
+	if unknown := emptyNodeProblems(c); unknown != nil {
 		return unknown
 	}
 	for _, n := range c.GetNodes() {
@@ -25,61 +25,61 @@ func Problems(c *lockstepv1.Cluster) (all health.Problems) {
 			}
 		}
 	}
-	all = slices.Concat(splitBrain(c), outage(c, all), all, BrokenLinks(HealthyVoters(c, all)),
-		noBackups(c), nearLimits(c), tooFar(c), versions(c))
-	all.Sort()
+	all = slices.Concat(splitBrainProblems(c), outageProblems(c, all), all, BrokenLinkWarnings(HealthyVoters(c, all)),
+		missingBackupWarnings(c), nearLimitWarnings(c), highLatencyWarnings(c), mixedVersionWarnings(c))
+	all.SortBySeverity()
 	return all
 }
 
-// Summary describes a cluster with the given problems in one line.
-func Summary(c *lockstepv1.Cluster, all health.Problems) string {
-	if len(all.WithSeverity(health.Critical)) > 0 {
+// HealthSummary describes a cluster with the given problems in one line.
+func HealthSummary(c *lockstepv1.Cluster, all health.Problems) string {
+	if len(all.WithSeverity(health.SeverityCritical)) > 0 {
 		return all[0].Message
 	}
 	up := 0
 	for _, n := range c.GetNodes() {
-		if len(all.Failures(nameOf(n))) == 0 {
+		if len(all.NodeFailures(nodeName(n))) == 0 {
 			up++
 		}
 	}
 	return fmt.Sprintf("%d of %d nodes are up (leader: %s)", up, len(c.GetNodes()), c.GetLeader())
 }
 
-// Leader returns the node that reports being the leader with a quorum, or "".
-func Leader(c *lockstepv1.Cluster) (leader string) {
+// FindLeader returns the node that reports being the leader with a quorum, or "".
+func FindLeader(c *lockstepv1.Cluster) (leader string) {
 	var term uint64
 	for _, n := range c.GetNodes() {
 		// A deposed leader may still claim leadership, so prefer the highest term.
 		if s := n.GetStatus(); s.GetServing() && s.GetQuorum() && s.GetTerm() >= term {
-			leader, term = nameOf(n), s.GetTerm()
+			leader, term = nodeName(n), s.GetTerm()
 		}
 	}
 	return leader
 }
 
-func nameOf(n *lockstepv1.Cluster_Node) string { return n.GetMember().GetNode() }
+func nodeName(n *lockstepv1.Cluster_Node) string { return n.GetMember().GetNode() }
 
 // nodeProblems returns a node's reported problems, adjusted using the other nodes' status.
 func nodeProblems(c *lockstepv1.Cluster, n *lockstepv1.Cluster_Node) health.Problems {
-	name, s := nameOf(n), n.GetStatus()
-	all := health.FromProto(s.GetProblems()).Without(health.SplitBrain, health.NoBackups) // reported once per cluster
+	name, s := nodeName(n), n.GetStatus()
+	all := health.FromProto(s.GetProblems()).WithoutCodes(health.SplitBrain, health.NoBackups) // reported once per cluster
 	if s == nil {
-		all.Add(health.Unreachable, name, name+": "+n.GetProblem(), "start "+name+", or check its log and the network"+
-			prose.If(c.GetLeader() != "", "; if it is permanently lost, see `lockstep members replace --help`"))
+		all.Add(health.NodeUnreachable, name, name+": "+n.GetProblem(), "start "+name+", or check its log and the network"+
+			prose.TextIf(c.GetLeader() != "", "; if it is permanently lost, see `lockstep members replace --help`"))
 		return all
 	}
 	if n.GetProblem() != "" {
 		all.Add(health.AddressUnreachable, name, n.GetProblem(), "")
 	}
 	if name != c.GetLeader() { // a follower's route table may be stale
-		all = all.Without(health.ClusterInactive, health.ClusterRemoved)
+		all = all.WithoutCodes(health.ClusterInactive, health.ClusterRemoved)
 	}
 	if c.GetLeader() == "" {
-		return withoutQuorum(all, s)
+		return adjustForLostQuorum(all, s)
 	}
 	var leader *lockstepv1.Status
 	for _, other := range c.GetNodes() {
-		if nameOf(other) == c.GetLeader() {
+		if nodeName(other) == c.GetLeader() {
 			leader = other.GetStatus()
 		}
 	}
@@ -87,27 +87,27 @@ func nodeProblems(c *lockstepv1.Cluster, n *lockstepv1.Cluster_Node) health.Prob
 	applied := s.GetPosition().GetIndex()
 	switch {
 	case len(leader.GetMembers()) > 0 && !member && !hasNotJoined(all): // it may never learn of its removal
-		all = all.Without(health.NoLeader)
-		all.Add(health.NotJoined, name, name+" is no longer a member of the cluster, but is still running", "stop it")
-	case all.Has(health.NoLeader):
-		all = all.Without(health.NoLeader)
+		all = all.WithoutCodes(health.NoLeader)
+		all.Add(health.NodeNotJoined, name, name+" is no longer a member of the cluster, but is still running", "stop it")
+	case all.HasCode(health.NoLeader):
+		all = all.WithoutCodes(health.NoLeader)
 		all.Add(health.NoLeader, name, name+" is running, but is not receiving heartbeats from the leader "+c.GetLeader(),
-			"if this persists, "+checkPorts)
-	case applied < leader.GetLagThresholdIndex() && !s.GetQuorum() && len(all.Failures(name)) == 0:
+			"if this persists, "+checkPortsAdvice)
+	case applied < leader.GetLagThresholdIndex() && !s.GetQuorum() && len(all.NodeFailures(name)) == 0:
 		// The node may not have heard from the leader in time to notice. With a quorum, the lag would
 		// only be a sampling artifact.
-		all = append(all, Lagging(name, leader.GetPosition().GetIndex()-applied)...)
+		all = append(all, LagProblems(name, leader.GetPosition().GetIndex()-applied)...)
 	}
 	return all
 }
 
 func hasNotJoined(all health.Problems) bool {
-	return all.Has(health.NotJoined) || all.Has(health.DiskRejected)
+	return all.HasCode(health.NodeNotJoined) || all.HasCode(health.DiskRejected)
 }
 
-// withoutQuorum adjusts a node's problems during an outage. A rejected node cannot tell whether the
+// adjustForLostQuorum adjusts a node's problems during an outage. A rejected node cannot tell whether the
 // cluster has a quorum, so it suggests a member replacement, which is impossible without one.
-func withoutQuorum(all health.Problems, s *lockstepv1.Status) health.Problems {
+func adjustForLostQuorum(all health.Problems, s *lockstepv1.Status) health.Problems {
 	for i, p := range all {
 		if p.Code == health.DiskRejected {
 			all[i].Message = p.Node + " is using a disk that has been replaced or is an old copy"
@@ -117,14 +117,14 @@ func withoutQuorum(all health.Problems, s *lockstepv1.Status) health.Problems {
 			all[i].Advice = "start it with its latest data directory; a lost disk can only be replaced while the cluster has a quorum"
 		}
 	}
-	return all.Without(health.NoLeader)
+	return all.WithoutCodes(health.NoLeader)
 }
 
-// outage explains why a cluster cannot commit, given the problems of its nodes.
-func outage(c *lockstepv1.Cluster, known health.Problems) (all health.Problems) {
+// outageProblems explains why a cluster cannot commit, given the problems of its nodes.
+func outageProblems(c *lockstepv1.Cluster, known health.Problems) (all health.Problems) {
 	var voters, responding, withData, broken int
 	formed := false
-	faults := known.Without(health.NoLeader, health.Lagging, health.NotJoined, health.DiskRejected)
+	faults := known.WithoutCodes(health.NoLeader, health.NodeLagging, health.NodeNotJoined, health.DiskRejected)
 	for _, n := range c.GetNodes() {
 		hasData := n.GetStatus().GetClusterId() != ""
 		formed = formed || hasData
@@ -138,7 +138,7 @@ func outage(c *lockstepv1.Cluster, known health.Problems) (all health.Problems) 
 		if hasData {
 			withData++
 		}
-		if hasData && len(faults.Failures(nameOf(n))) > 0 {
+		if hasData && len(faults.NodeFailures(nodeName(n))) > 0 {
 			broken++
 		}
 	}
@@ -157,14 +157,14 @@ func outage(c *lockstepv1.Cluster, known health.Problems) (all health.Problems) 
 	case 2*withData <= voters:
 		message = "no quorum: " + up
 		advice = "start a majority of the nodes with their own data directories, or repair the network; " +
-			prose.If(known.Has(health.AddressUnreachable), `if their addresses have changed, see docs/operate/nodes.md; `) +
+			prose.TextIf(known.HasCode(health.AddressUnreachable), `if their addresses have changed, see docs/operate/nodes.md; `) +
 			"if a majority of the disks is permanently lost, see `lockstepd recover --help`"
-	case len(tooFar(c)) > 0:
-		message, advice = "no leader, although "+up+": they are too far apart for their timeouts", tooFar(c)[0].Advice
+	case len(highLatencyWarnings(c)) > 0:
+		message, advice = "no leader, although "+up+": they are too far apart for their timeouts", highLatencyWarnings(c)[0].Advice
 	case hasNotJoined(known):
 		message, advice = "no leader yet", "see what each node is waiting for"
 	default:
-		message, advice = "no leader, although "+up, "an election takes a few seconds; if this persists, "+checkPorts
+		message, advice = "no leader, although "+up, "an election takes a few seconds; if this persists, "+checkPortsAdvice
 	}
 	all.Add(health.NoQuorum, "", message, advice)
 	return all

@@ -13,7 +13,7 @@ import (
 	"lockstep/internal/prose"
 )
 
-func TestOutlierIsNamedOnlyIfTheOthersAgree(t *testing.T) {
+func TestDivergedNodeIsNamedOnlyIfOthersAgree(t *testing.T) {
 	for reports, want := range map[string]string{
 		"n1-n3 n3-n1":             "",
 		"n1-n3 n2-n3":             "n3",
@@ -25,22 +25,22 @@ func TestOutlierIsNamedOnlyIfTheOthersAgree(t *testing.T) {
 		for report := range strings.FieldsSeq(reports) {
 			by, node, _ := strings.Cut(report, "-")
 			status := &lockstepv1.Status{SplitBrain: []*lockstepv1.SplitBrain{{Kind: "diverged_replica", Node: node}}}
-			c.Nodes = append(c.Nodes, voter(by, status))
+			c.Nodes = append(c.Nodes, newVoter(by, status))
 		}
-		all := splitBrain(&c)
+		all := splitBrainProblems(&c)
 		assert.Equal(t, want, all[len(all)-1].Node, reports)
 	}
 }
 
-var today = time.Date(2026, 12, 22, 0, 0, 0, 0, time.UTC)
+var testNow = time.Date(2026, 12, 22, 0, 0, 0, 0, time.UTC)
 
-func voter(name string, s *lockstepv1.Status) *lockstepv1.Cluster_Node {
+func newVoter(name string, s *lockstepv1.Status) *lockstepv1.Cluster_Node {
 	return &lockstepv1.Cluster_Node{Member: &lockstepv1.Member{Node: name, Voter: true}, Status: s}
 }
 
-// reporting returns a cluster in which each node reports the corresponding problem code. An empty code
+// clusterWithProblems returns a cluster in which each node reports the corresponding problem code. An empty code
 // means that the node is healthy.
-func reporting(leader string, codes ...health.Code) *lockstepv1.Cluster {
+func clusterWithProblems(leader string, codes ...health.Code) *lockstepv1.Cluster {
 	c := &lockstepv1.Cluster{Leader: leader}
 	for i, code := range codes {
 		name := fmt.Sprint("n", i+1)
@@ -48,27 +48,27 @@ func reporting(leader string, codes ...health.Code) *lockstepv1.Cluster {
 		if code != "" {
 			all.Add(code, name, "it has a problem: run `lockstep members replace`", "")
 		}
-		s := &lockstepv1.Status{ClusterId: prose.If(code != health.NotJoined && code != health.DiskRejected, "id"), Problems: all.Proto()}
-		if code == health.Unreachable {
+		s := &lockstepv1.Status{ClusterId: prose.TextIf(code != health.NodeNotJoined && code != health.DiskRejected, "id"), Problems: all.ToProto()}
+		if code == health.NodeUnreachable {
 			s = nil
 		}
-		c.Nodes = append(c.Nodes, voter(name, s))
+		c.Nodes = append(c.Nodes, newVoter(name, s))
 	}
 	return c
 }
 
-func TestProblems(t *testing.T) {
+func TestClusterStateAndProblemCodes(t *testing.T) {
 	for want, c := range map[string]*lockstepv1.Cluster{
-		"OK":                            reporting("n1", health.NoBackups, health.NoBackups, health.ClusterInactive),
-		"OK no_backups":                 reporting("n1", health.NoBackups, health.NoBackups),
-		"DEGRADED unreachable disk_low": reporting("n1", health.DiskLow, "", health.Unreachable),
-		"DEGRADED no_leader":            reporting("n1", "", "", health.NoLeader),
-		"DOWN cluster_inactive":         reporting("n1", health.ClusterInactive, health.ClusterInactive),
-		"DOWN no_quorum":                reporting("", health.NoLeader, health.NoLeader),
-		"DOWN no_quorum disk_stalled unreachable": reporting("n1", "", health.DiskStalled, health.Unreachable),
+		"OK":                            clusterWithProblems("n1", health.NoBackups, health.NoBackups, health.ClusterInactive),
+		"OK no_backups":                 clusterWithProblems("n1", health.NoBackups, health.NoBackups),
+		"DEGRADED unreachable disk_low": clusterWithProblems("n1", health.DiskLow, "", health.NodeUnreachable),
+		"DEGRADED no_leader":            clusterWithProblems("n1", "", "", health.NoLeader),
+		"DOWN cluster_inactive":         clusterWithProblems("n1", health.ClusterInactive, health.ClusterInactive),
+		"DOWN no_quorum":                clusterWithProblems("", health.NoLeader, health.NoLeader),
+		"DOWN no_quorum disk_stalled unreachable": clusterWithProblems("n1", "", health.DiskStalled, health.NodeUnreachable),
 	} {
-		all := Problems(c)
-		got := string(all.State())
+		all := ClusterProblems(c)
+		got := string(all.ClusterState())
 		for _, p := range all {
 			got += " " + string(p.Code)
 		}
@@ -76,24 +76,24 @@ func TestProblems(t *testing.T) {
 	}
 }
 
-func TestAdviceDuringAnOutageNeedsNoQuorum(t *testing.T) {
-	all := Problems(reporting("", health.NoLeader, health.DiskRejected, health.Unreachable))
+func TestOutageAdviceDoesNotRequireQuorum(t *testing.T) {
+	all := ClusterProblems(clusterWithProblems("", health.NoLeader, health.DiskRejected, health.NodeUnreachable))
 	assert.Regexp(t, "^no quorum: 1 of 3 .*lockstepd recover", all[0].String())
 	assert.NotContains(t, fmt.Sprint(all), "lockstep members")
 	assert.Contains(t, fmt.Sprint(all), "n2 has an empty disk")
 
-	sameText := Problems(reporting("", health.NoLeader, health.NotJoined, health.Unreachable))
+	sameText := ClusterProblems(clusterWithProblems("", health.NoLeader, health.NodeNotJoined, health.NodeUnreachable))
 	assert.Contains(t, fmt.Sprint(sameText), "lockstep members", "only the code matters")
 
-	moved := reporting("", health.NoLeader, health.Unreachable, health.Unreachable)
+	moved := clusterWithProblems("", health.NoLeader, health.NodeUnreachable, health.NodeUnreachable)
 	moved.Nodes[0].Problem = "n1 responds only at the endpoint"
-	assert.Contains(t, Problems(moved)[0].Advice, "if their addresses have changed")
+	assert.Contains(t, ClusterProblems(moved)[0].Advice, "if their addresses have changed")
 }
 
 func TestProblemsFromComparingNodes(t *testing.T) {
-	leader := voter("n1", &lockstepv1.Status{Version: "1", Position: &lockstepv1.Position{Index: 5000}, LagThresholdIndex: 1})
+	leader := newVoter("n1", &lockstepv1.Status{Version: "1", Position: &lockstepv1.Position{Index: 5000}, LagThresholdIndex: 1})
 	problems := func(s *lockstepv1.Status) health.Problems {
-		return Problems(&lockstepv1.Cluster{Leader: "n1", Nodes: []*lockstepv1.Cluster_Node{leader, voter("n2", s)}})
+		return ClusterProblems(&lockstepv1.Cluster{Leader: "n1", Nodes: []*lockstepv1.Cluster_Node{leader, newVoter("n2", s)}})
 	}
 	assert.Empty(t, problems(&lockstepv1.Status{Quorum: true}), "it merely responded earlier")
 	assert.Empty(t, problems(&lockstepv1.Status{Position: &lockstepv1.Position{Index: 1}}), "the other entries are recent")
@@ -112,41 +112,41 @@ func TestProblemsFromComparingNodes(t *testing.T) {
 }
 
 func TestBrokenLinkIsReportedOnlyBetweenHealthyVoters(t *testing.T) {
-	c := reporting("n1", "", "", "", health.Unreachable)
+	c := clusterWithProblems("n1", "", "", "", health.NodeUnreachable)
 	for _, n := range c.Nodes[:3] {
 		n.Status.Quorum, n.Status.UnreachableVoters = true, []string{"n4"}
 	}
-	assert.False(t, Problems(c).Has(health.PeerUnreachable))
+	assert.False(t, ClusterProblems(c).HasCode(health.PeerUnreachable))
 	c.Nodes[2].Status.UnreachableVoters = []string{"n2"}
-	assert.Contains(t, fmt.Sprint(Problems(c)), "n2 and n3 cannot reach each other")
+	assert.Contains(t, fmt.Sprint(ClusterProblems(c)), "n2 and n3 cannot reach each other")
 }
 
 func TestEmptyNodeDoesNotReportAnOutage(t *testing.T) {
-	const empty, unreachable = health.NotJoined, health.Unreachable
+	const empty, unreachable = health.NodeNotJoined, health.NodeUnreachable
 	state := func(collector string, codes ...health.Code) health.State {
-		c := reporting("", codes...)
+		c := clusterWithProblems("", codes...)
 		c.Node = collector
-		return Problems(c).State()
+		return ClusterProblems(c).ClusterState()
 	}
-	assert.Equal(t, health.Unknown, state("", empty), "it has no member list")
-	assert.Equal(t, health.Unknown, state("n1", empty, unreachable, unreachable))
-	assert.Equal(t, health.Down, state("", empty, unreachable, unreachable), "the client tried the others")
-	assert.Equal(t, health.Down, state("n1", empty, empty, unreachable))
-	assert.Equal(t, health.Down, state("n1", empty, health.NoLeader, unreachable))
+	assert.Equal(t, health.StateUnknown, state("", empty), "it has no member list")
+	assert.Equal(t, health.StateUnknown, state("n1", empty, unreachable, unreachable))
+	assert.Equal(t, health.StateDown, state("", empty, unreachable, unreachable), "the client tried the others")
+	assert.Equal(t, health.StateDown, state("n1", empty, empty, unreachable))
+	assert.Equal(t, health.StateDown, state("n1", empty, health.NoLeader, unreachable))
 }
 
-func TestExpiry(t *testing.T) {
-	assert.Empty(t, Expiry("x", today.AddDate(0, 0, 30), today))
-	assert.Equal(t, []string{"x expires in 7 hours, on " + today.Add(7*time.Hour).Format("2006-01-02 15:04 MST")},
-		Expiry("x", today.Add(7*time.Hour), today))
-	assert.Equal(t, []string{"x expires in 29 days, on 2027-01-20"}, Expiry("x", today.AddDate(0, 0, 29), today))
-	assert.Equal(t, []string{"x expired on 2026-12-21"}, Expiry("x", today.AddDate(0, 0, -1), today))
+func TestExpiryWarnings(t *testing.T) {
+	assert.Empty(t, ExpiryWarnings("x", testNow.AddDate(0, 0, 30), testNow))
+	assert.Equal(t, []string{"x expires in 7 hours, on " + testNow.Add(7*time.Hour).Format("2006-01-02 15:04 MST")},
+		ExpiryWarnings("x", testNow.Add(7*time.Hour), testNow))
+	assert.Equal(t, []string{"x expires in 29 days, on 2027-01-20"}, ExpiryWarnings("x", testNow.AddDate(0, 0, 29), testNow))
+	assert.Equal(t, []string{"x expired on 2026-12-21"}, ExpiryWarnings("x", testNow.AddDate(0, 0, -1), testNow))
 }
 
 func TestOnlyAnExpiredCertificateInUseFailsANode(t *testing.T) {
-	own := &lockstepv1.Certificates{ValidUntilS: today.Unix(), Issuer: "new", Cas: []*lockstepv1.CA{{Id: "old", ValidUntilS: 1}}}
-	assert.Len(t, Certificates("n1", own, today).WithSeverity(health.Warning), 2)
-	assert.Len(t, Certificates("n1", own, today.Add(time.Second)).Failures("n1"), 1)
+	own := &lockstepv1.Certificates{ValidUntilS: testNow.Unix(), Issuer: "new", Cas: []*lockstepv1.CA{{Id: "old", ValidUntilS: 1}}}
+	assert.Len(t, CertificateProblems("n1", own, testNow).WithSeverity(health.SeverityWarning), 2)
+	assert.Len(t, CertificateProblems("n1", own, testNow.Add(time.Second)).NodeFailures("n1"), 1)
 	own.Issuer = "old"
-	assert.Len(t, Certificates("n1", own, today).Failures("n1"), 1)
+	assert.Len(t, CertificateProblems("n1", own, testNow).NodeFailures("n1"), 1)
 }

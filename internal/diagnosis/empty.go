@@ -7,10 +7,10 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// noClusterData returns the problems of a status that shows only an empty node's view, and nil for any
+// emptyNodeProblems returns the problems of a status that shows only an empty node's view, and nil for any
 // other status. That node may not know the members, and they reject its connections, so their absence
 // is no evidence of an outage.
-func noClusterData(c *lockstepv1.Cluster) (all health.Problems) {
+func emptyNodeProblems(c *lockstepv1.Cluster) (all health.Problems) {
 	responding := slices.DeleteFunc(slices.Clone(c.GetNodes()), func(n *lockstepv1.Cluster_Node) bool { return n.GetStatus() == nil })
 	hasData := func(n *lockstepv1.Cluster_Node) bool { return n.GetStatus().GetClusterId() != "" }
 	if c.GetLeader() != "" || len(responding) == 0 || slices.ContainsFunc(responding, hasData) {
@@ -22,11 +22,11 @@ func noClusterData(c *lockstepv1.Cluster) (all health.Problems) {
 	if len(c.GetNodes()) > 1 && (!isCollectedByNode || isMajorityEmpty) {
 		return nil
 	}
-	all.Add(health.NoClusterData, "", nameOf(responding[0])+" has no cluster data and cannot report the cluster's health",
+	all.Add(health.NoClusterData, "", nodeName(responding[0])+" has no cluster data and cannot report the cluster's health",
 		"if the cluster exists, ask another node: `lockstep status --endpoints ADDRESS`")
 	for _, n := range responding {
-		all = append(all, health.FromProto(n.GetStatus().GetProblems()).Without(health.NoBackups)...)
+		all = append(all, health.FromProto(n.GetStatus().GetProblems()).WithoutCodes(health.NoBackups)...)
 	}
-	all.Sort()
+	all.SortBySeverity()
 	return all
 }

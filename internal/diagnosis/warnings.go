@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// Latency is too high if a round trip exceeds the heartbeat timeout divided by roundTripDivisor.
-	roundTripDivisor = 2
+	// Latency is too high if a round trip exceeds the heartbeat timeout divided by maxRoundTripDivisor.
+	maxRoundTripDivisor = 2
 	// roundTripsPerTimeout is the number of round trips that a heartbeat timeout should span.
 	roundTripsPerTimeout = 4
 )
 
-// noBackups warns if no node has backups configured.
-func noBackups(c *lockstepv1.Cluster) (all health.Problems) {
+// missingBackupWarnings warns if no node has backups configured.
+func missingBackupWarnings(c *lockstepv1.Cluster) (all health.Problems) {
 	mayHave := func(n *lockstepv1.Cluster_Node) bool {
-		return !health.FromProto(n.GetStatus().GetProblems()).Has(health.NoBackups)
+		return !health.FromProto(n.GetStatus().GetProblems()).HasCode(health.NoBackups)
 	}
 	if len(c.GetNodes()) > 0 && !slices.ContainsFunc(c.GetNodes(), mayHave) {
 		all.Add(health.NoBackups, "", "no backups are configured",
@@ -30,14 +30,14 @@ func noBackups(c *lockstepv1.Cluster) (all health.Problems) {
 	return all
 }
 
-// versions warns if the nodes run different versions.
-func versions(c *lockstepv1.Cluster) (all health.Problems) {
+// mixedVersionWarnings warns if the nodes run different versions.
+func mixedVersionWarnings(c *lockstepv1.Cluster) (all health.Problems) {
 	var each []string
 	seen := map[string]bool{}
 	for _, n := range c.GetNodes() {
 		if version := n.GetStatus().GetVersion(); version != "" {
 			seen[version] = true
-			each = append(each, nameOf(n)+" "+version)
+			each = append(each, nodeName(n)+" "+version)
 		}
 	}
 	if len(seen) < 2 {
@@ -48,19 +48,19 @@ func versions(c *lockstepv1.Cluster) (all health.Problems) {
 	return all
 }
 
-// tooFar warns if the latency between nodes is too high for the Raft timeouts.
-func tooFar(c *lockstepv1.Cluster) (all health.Problems) {
+// highLatencyWarnings warns if the latency between nodes is too high for the Raft timeouts.
+func highLatencyWarnings(c *lockstepv1.Cluster) (all health.Problems) {
 	var pair string // the nodes that are farthest apart
 	var longest, timeout time.Duration
 	for _, n := range c.GetNodes() {
 		own := time.Duration(n.GetStatus().GetHeartbeatTimeoutNs())
 		for _, d := range n.GetStatus().GetPeerLatencies() {
 			trip := time.Duration(d.GetRoundTripNs())
-			if trip <= own/roundTripDivisor {
+			if trip <= own/maxRoundTripDivisor {
 				continue
 			}
 			timeout = max(timeout, own)
-			names := min(nameOf(n), d.GetNode()) + " and " + max(nameOf(n), d.GetNode())
+			names := min(nodeName(n), d.GetNode()) + " and " + max(nodeName(n), d.GetNode())
 			if trip > longest || trip == longest && names < pair {
 				pair, longest = names, trip
 			}
@@ -72,7 +72,7 @@ func tooFar(c *lockstepv1.Cluster) (all health.Problems) {
 	need := (roundTripsPerTimeout*longest + time.Second - 1).Truncate(time.Second)
 	all.Add(health.HighLatency, "",
 		fmt.Sprintf("%s are too far apart for their timeouts: a round trip takes %s, and raft.heartbeat-timeout is %s",
-			pair, prose.Duration(longest), prose.Duration(timeout)),
+			pair, prose.FormatDuration(longest), prose.FormatDuration(timeout)),
 		fmt.Sprintf("set raft.heartbeat-timeout and raft.election-timeout to %s on all nodes, and restart them one at a time", need))
 	return all
 }

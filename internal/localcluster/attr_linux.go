@@ -2,6 +2,6 @@ package localcluster
 
 import "syscall"
 
-func attributes() *syscall.SysProcAttr {
+func childSysProcAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }

@@ -5,4 +5,4 @@ package localcluster
 import "syscall"
 
 // Pdeathsig is only used on Linux, so a child can outlive its parent on other systems.
-func attributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+func childSysProcAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

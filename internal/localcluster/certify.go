@@ -16,29 +16,29 @@ import (
 	"lockstep/transport/quictcp"
 )
 
-// Principal is the identity in a development cluster's client certificate.
-const Principal = "operator"
+// ClientPrincipal is the identity in a development cluster's client certificate.
+const ClientPrincipal = "operator"
 
-// Certificates that expire within renewBefore are renewed at startup.
-const renewBefore = 60 * 24 * time.Hour
+// Certificates that expire within certRenewalWindow are renewed at startup.
+const certRenewalWindow = 60 * 24 * time.Hour
 
-// certify creates the CA, node and client certificates if they are missing, and renews node and client
+// ensureCertificates creates the CA, node and client certificates if they are missing, and renews node and client
 // certificates that are about to expire.
-func (l Layout) certify(p *Plan) error {
+func (l DirLayout) ensureCertificates(p *Topology) error {
 	now := system.Clocks().Wall()
-	if missing(filepath.Join(l.PKI(), pki.CAFile)) {
-		if err := pki.InitCA(l.PKI(), p.Cluster, certs.Validity{IssuedAt: now, Lifetime: pki.DefaultCAValidity}); err != nil {
+	if isFileMissing(filepath.Join(l.CADir(), pki.CAFile)) {
+		if err := pki.InitCA(l.CADir(), p.Cluster, certs.Validity{IssuedAt: now, Lifetime: pki.DefaultCAValidity}); err != nil {
 			return fmt.Errorf("failed to create the certificate authority: %w", err)
 		}
 	}
-	ca, err := pki.ReadCA(l.PKI())
+	ca, err := pki.ReadCA(l.CADir())
 	if err != nil {
 		return err
 	}
 	leaf := certs.Validity{IssuedAt: now, Lifetime: pki.DefaultLeafValidity}
 	for _, m := range p.Members {
-		if file := filepath.Join(l.NodeDir(m.Node), pki.NodeFile); !missing(file) {
-			if err := renew(ca, file, leaf); err != nil {
+		if file := filepath.Join(l.NodeDir(m.Node), pki.NodeFile); !isFileMissing(file) {
+			if err := renewIfExpiring(ca, file, leaf); err != nil {
 				return err
 			}
 			continue
@@ -51,17 +51,17 @@ func (l Layout) certify(p *Plan) error {
 			return fmt.Errorf("failed to issue a certificate for %s: %w", m.Node, err)
 		}
 	}
-	if file := filepath.Join(l.ClientDir(), pki.ClientFile); !missing(file) {
-		return renew(ca, file, leaf)
+	if file := filepath.Join(l.ClientDir(), pki.ClientFile); !isFileMissing(file) {
+		return renewIfExpiring(ca, file, leaf)
 	}
-	if err := pki.IssueClient(ca, l.ClientDir(), Principal, leaf); err != nil {
+	if err := pki.IssueClient(ca, l.ClientDir(), ClientPrincipal, leaf); err != nil {
 		return fmt.Errorf("failed to issue the client certificate: %w", err)
 	}
 	return nil
 }
 
-// Credentials loads the cluster's client credentials.
-func (l Layout) Credentials() (*certs.Credentials, error) {
+// LoadClientCredentials loads the cluster's client credentials.
+func (l DirLayout) LoadClientCredentials() (*certs.Credentials, error) {
 	var files [3][]byte
 	for i, name := range []string{pki.CAFile, pki.ClientFile, pki.ClientKeyFile} {
 		var err error
@@ -73,23 +73,23 @@ func (l Layout) Credentials() (*certs.Credentials, error) {
 	return certs.Load(files[0], certs.KeyPair{Cert: files[1], Key: files[2]}, system.Clocks().Wall)
 }
 
-// Network returns a network that authenticates with the cluster's client certificate. If from is not
+// NewClientNetwork returns a network that authenticates with the cluster's client certificate. If from is not
 // empty, it is used as the source address. The caller must close the network.
-func (l Layout) Network(from string, via transport.Name) (*quictcp.Network, error) {
-	own, err := l.Credentials()
+func (l DirLayout) NewClientNetwork(from string, via transport.Name) (*quictcp.Network, error) {
+	creds, err := l.LoadClientCredentials()
 	if err != nil {
 		return nil, err
 	}
 	cfg := quictcp.DefaultConfig(via)
 	cfg.QUIC.DialFrom = from
-	return quictcp.New(cfg, quictcp.Deps{Auth: authn.NewStatic(own)})
+	return quictcp.New(cfg, quictcp.Deps{Auth: authn.NewStatic(creds)})
 }
 
-// renew renews the certificate in file if it is about to expire.
-func renew(ca *certs.CA, file string, validity certs.Validity) error {
+// renewIfExpiring renews the certificate in file if it is about to expire.
+func renewIfExpiring(ca *certs.CA, file string, validity certs.Validity) error {
 	dir := filepath.Dir(file)
 	old, err := pki.ReadCertificate(file)
-	if err == nil && old.NotAfter.Before(validity.IssuedAt.Add(renewBefore)) {
+	if err == nil && old.NotAfter.Before(validity.IssuedAt.Add(certRenewalWindow)) {
 		_, err = pki.RenewCerts(ca, dir, validity)
 	}
 	if err != nil {
@@ -98,7 +98,7 @@ func renew(ca *certs.CA, file string, validity certs.Validity) error {
 	return nil
 }
 
-func missing(file string) bool {
+func isFileMissing(file string) bool {
 	_, err := os.Stat(file)
 	return errors.Is(err, os.ErrNotExist)
 }

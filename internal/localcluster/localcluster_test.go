@@ -13,84 +13,84 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRejectsAnotherSize(t *testing.T) {
+func TestPrepareRejectsDifferentClusterSize(t *testing.T) {
 	dir := t.TempDir()
-	_, err := Layout{Root: dir}.Prepare(1, DefaultPorts())
+	_, err := DirLayout{RootDir: dir}.Prepare(1, DefaultBasePorts())
 	require.NoError(t, err)
-	_, err = Layout{Root: dir}.Prepare(3, DefaultPorts())
-	require.ErrorIs(t, err, ErrPlan)
+	_, err = DirLayout{RootDir: dir}.Prepare(3, DefaultBasePorts())
+	require.ErrorIs(t, err, ErrDataDirUnusable)
 	assert.Contains(t, err.Error(), "contains a 1-node cluster: omit --nodes 3")
-	_, err = Layout{Root: dir}.Prepare(10, DefaultPorts())
-	require.ErrorIs(t, err, ErrPlan)
+	_, err = DirLayout{RootDir: dir}.Prepare(10, DefaultBasePorts())
+	require.ErrorIs(t, err, ErrDataDirUnusable)
 }
 
 func TestRejectsPortInUse(t *testing.T) {
 	dir := t.TempDir()
-	plan, err := Layout{Root: dir}.Prepare(1, DefaultPorts())
+	topology, err := DirLayout{RootDir: dir}.Prepare(1, DefaultBasePorts())
 	require.NoError(t, err)
-	conn, err := net.ListenPacket("udp", plan.Members[0].Address)
+	conn, err := net.ListenPacket("udp", topology.Members[0].Address)
 	require.NoError(t, err)
 	defer conn.Close()
-	_, err = Layout{Root: dir}.Prepare(0, DefaultPorts())
-	require.ErrorIs(t, err, ErrBusy)
-	assert.Contains(t, err.Error(), plan.Members[0].Address+" for node n1 is in use")
+	_, err = DirLayout{RootDir: dir}.Prepare(0, DefaultBasePorts())
+	require.ErrorIs(t, err, ErrInUse)
+	assert.Contains(t, err.Error(), topology.Members[0].Address+" for node n1 is in use")
 }
 
 func TestFallsBackToFreePorts(t *testing.T) {
 	// Occupy the default port, unless another process already has, so that the cluster must pick a different one.
-	if conn, err := net.ListenPacket("udp", loopback(DefaultPorts().Listen)); err == nil {
+	if conn, err := net.ListenPacket("udp", loopbackAddress(DefaultBasePorts().ListenPort)); err == nil {
 		defer conn.Close()
 	}
-	plan, err := Layout{}.pick(3, DefaultPorts())
+	topology, err := DirLayout{}.newTopology(3, DefaultBasePorts())
 	require.NoError(t, err)
-	assert.NotEqual(t, loopback(DefaultPorts().Listen), plan.Members[0].Address)
-	require.NoError(t, plan.taken())
+	assert.NotEqual(t, loopbackAddress(DefaultBasePorts().ListenPort), topology.Members[0].Address)
+	require.NoError(t, topology.checkPortsFree())
 }
 
-func TestNodesNeedTheirPortForTCPToo(t *testing.T) {
+func TestNodePortMustBeFreeForTCP(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer listener.Close()
 	port := listener.Addr().(*net.TCPAddr).Port
-	plan, err := Layout{}.pick(1, Ports{Listen: port, Admin: port})
+	topology, err := DirLayout{}.newTopology(1, BasePorts{ListenPort: port, AdminPort: port})
 	require.NoError(t, err)
-	assert.NotContains(t, []string{loopback(port), plan.Members[0].Admin}, plan.Members[0].Address)
-	plan.Members[0].Address = loopback(port)
-	require.ErrorIs(t, plan.taken(), ErrBusy)
+	assert.NotContains(t, []string{loopbackAddress(port), topology.Members[0].Admin}, topology.Members[0].Address)
+	topology.Members[0].Address = loopbackAddress(port)
+	require.ErrorIs(t, topology.checkPortsFree(), ErrInUse)
 }
 
-func TestRejectsAForeignPlan(t *testing.T) {
+func TestRejectsUnknownTopologyVersion(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "dev.json"), []byte(`{"version": 99}`), 0o600))
-	_, err := Layout{Root: dir}.Plan()
-	require.ErrorIs(t, err, ErrPlan)
+	_, err := DirLayout{RootDir: dir}.ReadTopology()
+	require.ErrorIs(t, err, ErrDataDirUnusable)
 }
 
-func TestCertificateFailureSavesNoPlan(t *testing.T) {
+func TestCertificateFailureSavesNoTopology(t *testing.T) {
 	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(Layout{Root: dir}.PKI(), nil, 0o600))
-	_, err := Layout{Root: dir}.Prepare(0, DefaultPorts())
+	require.NoError(t, os.WriteFile(DirLayout{RootDir: dir}.CADir(), nil, 0o600))
+	_, err := DirLayout{RootDir: dir}.Prepare(0, DefaultBasePorts())
 	require.ErrorContains(t, err, "certificate authority")
-	plan, err := Layout{Root: dir}.Plan()
+	topology, err := DirLayout{RootDir: dir}.ReadTopology()
 	require.NoError(t, err)
-	assert.Nil(t, plan)
+	assert.Nil(t, topology)
 }
 
-func TestRedisPortsLastForOneStart(t *testing.T) {
-	l := Layout{Root: t.TempDir()}
-	plan, err := l.Prepare(2, Ports{Listen: 10_000 + rand.IntN(20_000), Admin: 10_000 + rand.IntN(20_000)})
+func TestPrepareClearsRedisAddresses(t *testing.T) {
+	l := DirLayout{RootDir: t.TempDir()}
+	topology, err := l.Prepare(2, BasePorts{ListenPort: 10_000 + rand.IntN(20_000), AdminPort: 10_000 + rand.IntN(20_000)})
 	require.NoError(t, err)
-	require.ErrorIs(t, l.PickRedis(plan, netip.MustParseAddrPort(plan.Members[1].Admin)), ErrBusy)
-	require.NoError(t, l.PickRedis(plan, netip.MustParseAddrPort("127.0.0.1:0")))
-	plan, err = l.Plan()
+	require.ErrorIs(t, l.AssignRedisAddresses(topology, netip.MustParseAddrPort(topology.Members[1].Admin)), ErrInUse)
+	require.NoError(t, l.AssignRedisAddresses(topology, netip.MustParseAddrPort("127.0.0.1:0")))
+	topology, err = l.ReadTopology()
 	require.NoError(t, err)
-	require.Less(t, plan.Members[0].Redis, plan.Members[1].Redis)
-	plan, err = l.Prepare(0, Ports{})
+	require.Less(t, topology.Members[0].Redis, topology.Members[1].Redis)
+	topology, err = l.Prepare(0, BasePorts{})
 	require.NoError(t, err)
-	require.Empty(t, plan.Members[0].Redis)
+	require.Empty(t, topology.Members[0].Redis)
 }
 
-func loopback(port int) string { return net.JoinHostPort(localhost, strconv.Itoa(port)) }
+func loopbackAddress(port int) string { return net.JoinHostPort(localhost, strconv.Itoa(port)) }
 
 func TestPrepareRejectsADifferentHost(t *testing.T) {
 	for _, tt := range []struct{ first, second, want string }{
@@ -99,10 +99,10 @@ func TestPrepareRejectsADifferentHost(t *testing.T) {
 		{"locks", "other", "created with --insecure-host locks"},
 	} {
 		dir := t.TempDir()
-		_, err := Layout{Root: dir, Host: tt.first}.Prepare(1, DefaultPorts())
+		_, err := DirLayout{RootDir: dir, AdvertiseHost: tt.first}.Prepare(1, DefaultBasePorts())
 		require.NoError(t, err)
-		_, err = Layout{Root: dir, Host: tt.second}.Prepare(1, DefaultPorts())
-		require.ErrorIs(t, err, ErrPlan)
+		_, err = DirLayout{RootDir: dir, AdvertiseHost: tt.second}.Prepare(1, DefaultBasePorts())
+		require.ErrorIs(t, err, ErrDataDirUnusable)
 		assert.ErrorContains(t, err, tt.want)
 	}
 }

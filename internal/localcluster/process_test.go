@@ -11,31 +11,31 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// run runs a script and returns its output and exit code.
-func run(t *testing.T, script string, input ...string) (lines []string, code int) {
+// runScript runs a script and returns its output and exit code.
+func runScript(t *testing.T, script string, input ...string) (lines []string, code int) {
 	t.Helper()
 	path, err := exec.LookPath("sh")
 	require.NoError(t, err)
-	p, err := StartProcess(Command{Path: path, Args: []string{"-c", script}, Env: []string{"A=1", "A=2"}, Line: func(line []byte) {
+	p, err := StartProcess(Command{Path: path, Args: []string{"-c", script}, Env: []string{"A=1", "A=2"}, OnLine: func(line []byte) {
 		lines = append(lines, string(line))
 	}})
 	require.NoError(t, err)
 	t.Cleanup(p.Kill)
 	for _, text := range input {
-		p.Send([]byte(text))
+		p.WriteStdin([]byte(text))
 	}
-	<-p.Ended()
-	return lines, p.Code()
+	<-p.Exited()
+	return lines, p.ExitCode()
 }
 
 func TestLinesAreNotSplit(t *testing.T) {
 	long := strings.Repeat("x", 300<<10)
-	lines, code := run(t, `printf on; printf 'e\ntwo\n' >&2; read long; echo "$long"; printf $A; exit 3`, long, "\n")
+	lines, code := runScript(t, `printf on; printf 'e\ntwo\n' >&2; read long; echo "$long"; printf $A; exit 3`, long, "\n")
 	assert.Equal(t, []string{"one\n", "two\n", long + "\n", "2"}, lines)
 	assert.Equal(t, 3, code)
 }
 
-func TestSendDoesNotWait(t *testing.T) {
-	_, code := run(t, "kill -9 $$", strings.Repeat("x", 1<<20), "y")
+func TestWriteStdinDoesNotBlock(t *testing.T) {
+	_, code := runScript(t, "kill -9 $$", strings.Repeat("x", 1<<20), "y")
 	assert.Equal(t, 128+9, code)
 }

@@ -22,28 +22,28 @@ type Command struct {
 	Dir  string
 	// Env lists variables that extend or override the parent's environment.
 	Env []string
-	// Line is called from a single goroutine for each line of output, including the trailing newline if
+	// OnLine is called from a single goroutine for each line of output, including the trailing newline if
 	// there is one. It must not retain the slice.
-	Line func([]byte)
-	// Errors receives standard error. If nil, standard error is passed to Line as well.
-	Errors *os.File
+	OnLine func([]byte)
+	// Stderr receives standard error. If nil, standard error is passed to OnLine as well.
+	Stderr *os.File
 }
 
 // Process is a child process started by StartProcess.
 type Process struct {
-	cmd   *exec.Cmd
-	stdin io.WriteCloser
-	ended chan struct{}
+	cmd      *exec.Cmd
+	stdin    io.WriteCloser
+	exitedCh chan struct{}
 
-	// mu guards unsent and sending.
-	mu      sync.Mutex
-	unsent  []byte
-	sending bool
+	// mu guards pendingStdin and isWritingStdin.
+	mu             sync.Mutex
+	pendingStdin   []byte
+	isWritingStdin bool
 }
 
-// maxLine is the length in bytes at which a line is split, so that a child cannot exhaust the
+// maxLineBytes is the length in bytes at which a line is split, so that a child cannot exhaust the
 // parent's memory.
-const maxLine = 64 << 20
+const maxLineBytes = 64 << 20
 
 // StartProcess runs a command in a new process group and reads its output. On Linux, the child is
 // killed if the parent exits for any reason.
@@ -55,10 +55,10 @@ func StartProcess(p Command) (*Process, error) {
 	defer stdout.Close()
 	cmd := &exec.Cmd{
 		Path: p.Path, Args: append([]string{p.Path}, p.Args...), Dir: p.Dir, Env: append(os.Environ(), p.Env...),
-		Stdout: stdout, Stderr: cmp.Or(p.Errors, stdout), SysProcAttr: attributes(),
+		Stdout: stdout, Stderr: cmp.Or(p.Stderr, stdout), SysProcAttr: childSysProcAttr(),
 	}
-	process, started := &Process{cmd: cmd, ended: make(chan struct{})}, make(chan error)
-	go process.run(out, p.Line, started)
+	process, started := &Process{cmd: cmd, exitedCh: make(chan struct{})}, make(chan error)
+	go process.run(out, p.OnLine, started)
 	if err := <-started; err != nil {
 		return nil, err
 	}
@@ -66,19 +66,19 @@ func StartProcess(p Command) (*Process, error) {
 }
 
 // run starts the process, reads its output and waits for it to exit.
-func (p *Process) run(out *os.File, line func([]byte), started chan<- error) {
+func (p *Process) run(out *os.File, onLine func([]byte), started chan<- error) {
 	// The kernel sends Pdeathsig when the thread that started the child exits, even if the rest of the
 	// process is still running. Keep this thread alive until the child has exited.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	defer close(p.ended)
+	defer close(p.exitedCh)
 	defer out.Close()
 	var err error
 	p.stdin, err = p.cmd.StdinPipe()
 	if err == nil {
 		err = p.cmd.Start()
 	}
-	if failed, is := errors.AsType[*os.PathError](err); is {
+	if failed, ok := errors.AsType[*os.PathError](err); ok {
 		failed.Op = "start"
 	}
 	started <- err
@@ -86,48 +86,48 @@ func (p *Process) run(out *os.File, line func([]byte), started chan<- error) {
 		return
 	}
 	var reading sync.WaitGroup
-	reading.Go(func() { readLines(out, line) })
-	_ = p.cmd.Wait() // the exit status is available from Code
+	reading.Go(func() { readLines(out, onLine) })
+	_ = p.cmd.Wait() // the exit status is available from ExitCode
 	reading.Wait()
 }
 
-func readLines(out *os.File, line func([]byte)) {
+func readLines(out *os.File, onLine func([]byte)) {
 	in := bufio.NewReaderSize(out, 256<<10)
-	var whole []byte
+	var line []byte
 	for {
 		part, err := in.ReadSlice('\n')
-		whole = append(whole, part...)
+		line = append(line, part...)
 		full := errors.Is(err, bufio.ErrBufferFull)
-		if full && len(whole) < maxLine {
+		if full && len(line) < maxLineBytes {
 			continue
 		}
-		if len(whole) > 0 {
-			line(whole)
+		if len(line) > 0 {
+			onLine(line)
 		}
 		if err != nil && !full {
 			return
 		}
-		whole = whole[:0]
+		line = line[:0]
 	}
 }
 
-// Send queues text for the process's standard input. It does not block.
-func (p *Process) Send(text []byte) {
+// WriteStdin queues text for the process's standard input. It does not block.
+func (p *Process) WriteStdin(text []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.unsent = append(p.unsent, text...)
-	if !p.sending {
-		p.sending = true
-		go p.send()
+	p.pendingStdin = append(p.pendingStdin, text...)
+	if !p.isWritingStdin {
+		p.isWritingStdin = true
+		go p.flushStdin()
 	}
 }
 
-func (p *Process) send() {
+func (p *Process) flushStdin() {
 	for {
 		p.mu.Lock()
-		text := p.unsent
-		p.unsent = nil
-		p.sending = len(text) > 0
+		text := p.pendingStdin
+		p.pendingStdin = nil
+		p.isWritingStdin = len(text) > 0
 		p.mu.Unlock()
 		if len(text) == 0 {
 			return
@@ -147,16 +147,16 @@ func (p *Process) Signal(sig syscall.Signal) { _ = syscall.Kill(-p.Pid(), sig) }
 // Kill sends SIGKILL to the process group and waits for the process to exit.
 func (p *Process) Kill() {
 	p.Signal(syscall.SIGKILL)
-	<-p.ended
+	<-p.exitedCh
 }
 
-// Ended returns a channel that is closed after the process has exited and all of its output has been
-// passed to Line.
-func (p *Process) Ended() <-chan struct{} { return p.ended }
+// Exited returns a channel that is closed after the process has exited and all of its output has been
+// passed to OnLine.
+func (p *Process) Exited() <-chan struct{} { return p.exitedCh }
 
-// Code returns the exit code, or 128+n if the process was killed by signal n. It must only be called
+// ExitCode returns the exit code, or 128+n if the process was killed by signal n. It must only be called
 // after the process has exited.
-func (p *Process) Code() int {
+func (p *Process) ExitCode() int {
 	status := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
 	if status.Signaled() {
 		return 128 + int(status.Signal())

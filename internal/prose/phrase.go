@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// If returns text if the condition holds, and otherwise "".
-func If(condition bool, text string) string {
+// TextIf returns text if the condition holds, and otherwise "".
+func TextIf(condition bool, text string) string {
 	if condition {
 		return text
 	}
 	return ""
 }
 
-// Count formats n with a noun, adding "s" for the plural, as in "2 locks".
-func Count[N ~int | ~uint32 | ~uint64](n N, noun string) string {
-	return strconv.FormatUint(uint64(n), 10) + " " + noun + If(n != 1, "s")
+// Pluralize formats n with a noun, adding "s" for the plural, as in "2 locks".
+func Pluralize[N ~int | ~uint32 | ~uint64](n N, noun string) string {
+	return strconv.FormatUint(uint64(n), 10) + " " + noun + TextIf(n != 1, "s")
 }
 
 // Capitalize converts the first letter of an ASCII string to upper case.
@@ -28,8 +28,8 @@ func Capitalize(s string) string {
 	return strings.ToUpper(s[:1]) + s[1:]
 }
 
-// Duration formats a duration with its two largest units.
-func Duration(d time.Duration) string {
+// FormatDuration formats a duration with its two largest units.
+func FormatDuration(d time.Duration) string {
 	switch {
 	case d < 0:
 		return "0s"
@@ -40,21 +40,21 @@ func Duration(d time.Duration) string {
 	case d < time.Minute:
 		return fmt.Sprintf("%ds", d/time.Second)
 	case d < time.Hour:
-		return inUnits(d, time.Minute, "m", time.Second, "s")
+		return formatTwoUnits(d, time.Minute, "m", time.Second, "s")
 	case d < 24*time.Hour:
-		return inUnits(d, time.Hour, "h", time.Minute, "m")
+		return formatTwoUnits(d, time.Hour, "h", time.Minute, "m")
 	default:
-		return inUnits(d, 24*time.Hour, "d", time.Hour, "h")
+		return formatTwoUnits(d, 24*time.Hour, "d", time.Hour, "h")
 	}
 }
 
-func inUnits(d, large time.Duration, largeName string, small time.Duration, smallName string) string {
+func formatTwoUnits(d, large time.Duration, largeName string, small time.Duration, smallName string) string {
 	rest := int(d % large / small)
-	return strconv.Itoa(int(d/large)) + largeName + If(rest > 0, strconv.Itoa(rest)+smallName)
+	return strconv.Itoa(int(d/large)) + largeName + TextIf(rest > 0, strconv.Itoa(rest)+smallName)
 }
 
-// Size formats a number of bytes.
-func Size(n int64) string {
+// FormatBytes formats a number of bytes.
+func FormatBytes(n int64) string {
 	switch {
 	case n < 1<<10:
 		return fmt.Sprintf("%d B", n)

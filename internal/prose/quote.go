@@ -9,13 +9,13 @@ import (
 	"unicode/utf8"
 )
 
-// Escape makes s safe to print on one terminal line. It replaces control characters, line breaks and
+// EscapeControl makes s safe to print on one terminal line. It replaces control characters, line breaks and
 // bidirectional overrides with escape sequences such as \x1b or \u202e.
-func Escape(s string) string { return escape(s, dangerous) }
+func EscapeControl(s string) string { return escapeRunes(s, isUnsafeRune) }
 
-// EscapeLines is like Escape, but keeps newlines and tabs.
-func EscapeLines(s string) string {
-	return escape(s, func(r rune) bool { return r != '\n' && r != '\t' && dangerous(r) })
+// EscapeMultiline is like EscapeControl, but keeps newlines and tabs.
+func EscapeMultiline(s string) string {
+	return escapeRunes(s, func(r rune) bool { return r != '\n' && r != '\t' && isUnsafeRune(r) })
 }
 
 // EscapeJSON escapes dangerous characters in a JSON document. The result is still valid, because they
@@ -26,7 +26,7 @@ func EscapeJSON(document []byte) []byte {
 	}
 	out := make([]byte, 0, len(document))
 	for _, r := range string(document) {
-		if r == '\n' || r == '\t' || !dangerous(r) {
+		if r == '\n' || r == '\t' || !isUnsafeRune(r) {
 			out = utf8.AppendRune(out, r)
 			continue
 		}
@@ -37,8 +37,8 @@ func EscapeJSON(document []byte) []byte {
 	return out
 }
 
-// dangerous reports whether r is a control or formatting character.
-func dangerous(r rune) bool {
+// isUnsafeRune reports whether r is a control or formatting character.
+func isUnsafeRune(r rune) bool {
 	if r < unicode.MaxASCII {
 		return r < ' '
 	}
@@ -49,7 +49,7 @@ func dangerous(r rune) bool {
 	return r != ' ' && !unicode.IsGraphic(r) || unicode.In(r, unicode.Zl, unicode.Zp)
 }
 
-func escape(s string, bad func(rune) bool) string {
+func escapeRunes(s string, bad func(rune) bool) string {
 	if utf8.ValidString(s) && strings.IndexFunc(s, bad) < 0 {
 		return s
 	}
@@ -78,19 +78,19 @@ func escape(s string, bad func(rune) bool) string {
 // Characters that sh, bash, zsh, fish, PowerShell and cmd all pass on literally. At the start of an
 // argument, "-" would begin a flag, and "@" and "=" an expansion.
 const (
-	safeAtStart = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/_.:"
-	safeInside  = safeAtStart + "-+@="
+	shellSafeFirstChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/_.:"
+	shellSafeChars      = shellSafeFirstChars + "-+@="
 )
 
-// terraformLock is the suffix of Terraform lock paths. It is safe because "#" does not start a comment
+// terraformLockSuffix is the suffix of Terraform lock paths. It is safe because "#" does not start a comment
 // inside a word. At worst, zsh with extendedglob rejects the command.
-const terraformLock = "/#state"
+const terraformLockSuffix = "/#state"
 
-// ShellArg returns s for use as an argument in a suggested command, or the placeholder, such as
+// SafeShellArg returns s for use as an argument in a suggested command, or the placeholder, such as
 // "PATH", if a shell or a flag parser could interpret s. It never quotes, because the reader's shell
 // is unknown and no quoting works in all of them.
-func ShellArg(s, placeholder string) string {
-	if s == "" || !strings.Contains(safeAtStart, s[:1]) || strings.Trim(strings.TrimSuffix(s, terraformLock), safeInside) != "" {
+func SafeShellArg(s, placeholder string) string {
+	if s == "" || !strings.Contains(shellSafeFirstChars, s[:1]) || strings.Trim(strings.TrimSuffix(s, terraformLockSuffix), shellSafeChars) != "" {
 		return placeholder
 	}
 	return s

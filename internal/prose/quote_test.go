@@ -8,7 +8,7 @@ import (
 	"lockstep/internal/prose"
 )
 
-func TestText(t *testing.T) {
+func TestEscapeControl(t *testing.T) {
 	for in, want := range map[string]string{
 		"/orders/eu 42": "/orders/eu 42",
 		"Zürich 東京 נעל 🔒 می\u200cروم": "Zürich 東京 נעל 🔒 می\u200cروم",
@@ -17,21 +17,21 @@ func TestText(t *testing.T) {
 		"\u202eoops\u2028\u0085": `\u202eoops\u2028\u0085`,
 		"\xff\U000e0041":         `\xff\U000e0041`,
 	} {
-		assert.Equal(t, want, prose.Escape(in))
+		assert.Equal(t, want, prose.EscapeControl(in))
 	}
-	assert.Equal(t, "two\nlines\t\\x1b", prose.EscapeLines("two\nlines\t\x1b"))
+	assert.Equal(t, "two\nlines\t\\x1b", prose.EscapeMultiline("two\nlines\t\x1b"))
 }
 
 func TestShellArg(t *testing.T) {
 	for _, s := range []string{
 		"/orders/eu-1", "n1.example.com:7411", "ann@example.com", "./data", "/prod/#state", "2030-01-01T00:00:00+01:00",
 	} {
-		assert.Equal(t, s, prose.ShellArg(s, "ARG"))
+		assert.Equal(t, s, prose.SafeShellArg(s, "ARG"))
 	}
 	for _, s := range []string{"", "-rf", "--force", "@args", "=ls", "+x", "#state", "/a;b/#state", "/a\xff"} {
-		assert.Equal(t, "ARG", prose.ShellArg(s, "ARG"), "%q", s)
+		assert.Equal(t, "ARG", prose.SafeShellArg(s, "ARG"), "%q", s)
 	}
 	for _, r := range " \t\r\n\x00\x1b!\"#$%&'()*,;<>?[\\]^`{|}~\u2019\u02ba\u202e" {
-		assert.Equal(t, "ARG", prose.ShellArg("/a"+string(r)+"b", "ARG"), "%q", r)
+		assert.Equal(t, "ARG", prose.SafeShellArg("/a"+string(r)+"b", "ARG"), "%q", r)
 	}
 }

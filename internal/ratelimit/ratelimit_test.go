@@ -17,8 +17,8 @@ func TestTokenBucket(t *testing.T) {
 	for _, after := range []time.Duration{time.Second, 0, time.Second} {
 		assert.Equal(t, 3*time.Second, b.Take(l, 0, now.Add(after)), "no time counts twice")
 	}
-	assert.False(t, b.Full(l, now.Add(5*time.Second)))
-	assert.True(t, b.Full(l, now.Add(6*time.Second)))
+	assert.False(t, b.IsFull(l, now.Add(5*time.Second)))
+	assert.True(t, b.IsFull(l, now.Add(6*time.Second)))
 	now = now.Add(time.Hour)
 	assert.Zero(t, b.Take(l, -100, now))
 	assert.Equal(t, l.Burst, b.Tokens(l, now), "neither time nor a refund overfills it")
@@ -27,7 +27,7 @@ func TestTokenBucket(t *testing.T) {
 func TestThrottlePausesAfterEachSlice(t *testing.T) {
 	var pauses []time.Duration
 	now := time.Unix(1000, 0)
-	throttle := Throttle{TimeSlice: 10, MaxPause: 50, Now: func() time.Time { return now }, Sleep: func(d time.Duration) {
+	throttle := CPUThrottle{TimeSlice: 10, MaxPause: 50, Now: func() time.Time { return now }, Sleep: func(d time.Duration) {
 		pauses = append(pauses, d)
 		now = now.Add(d)
 	}}

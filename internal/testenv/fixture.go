@@ -11,27 +11,27 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// envRecord is the environment variable that selects the version to record fixtures for. `make
+// envRecordVersion is the environment variable that selects the version to record fixtures for. `make
 // fixtures` sets it.
-const envRecord = "LOCKSTEP_RECORD"
+const envRecordVersion = "LOCKSTEP_RECORD"
 
-// EachFixture runs check as a subtest for each testdata/releases/VERSION/NAME.json.gz file, and fails if there
+// ForEachReleaseFixture runs check as a subtest for each testdata/releases/VERSION/NAME.json.gz file, and fails if there
 // are none. Under `make fixtures`, it first calls record to create the current version's fixture.
-func EachFixture[T any](t *testing.T, name string, record func(*testing.T) T, check func(*testing.T, T)) {
+func ForEachReleaseFixture[T any](t *testing.T, name string, record func(*testing.T) T, check func(*testing.T, T)) {
 	t.Helper()
 	path := func(version string) string { return filepath.Join("testdata", "releases", version, name+".json.gz") }
-	if version := os.Getenv(envRecord); version != "" {
-		t.Run("record", func(t *testing.T) { write(t, path(version), record(t)) })
+	if version := os.Getenv(envRecordVersion); version != "" {
+		t.Run("record", func(t *testing.T) { writeFixture(t, path(version), record(t)) })
 	}
 	files, err := filepath.Glob(path("*"))
 	require.NoError(t, err)
 	require.NotEmpty(t, files, "run make fixtures")
 	for _, file := range files {
-		t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) { check(t, read[T](t, file)) })
+		t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) { check(t, readFixture[T](t, file)) })
 	}
 }
 
-func write(t *testing.T, file string, value any) {
+func writeFixture(t *testing.T, file string, value any) {
 	t.Helper()
 	require.False(t, t.Failed(), "not saving the fixture because the recording failed")
 	var data bytes.Buffer
@@ -42,7 +42,7 @@ func write(t *testing.T, file string, value any) {
 	require.NoError(t, os.WriteFile(file, data.Bytes(), 0o644))
 }
 
-func read[T any](t *testing.T, file string) (value T) {
+func readFixture[T any](t *testing.T, file string) (value T) {
 	t.Helper()
 	data, err := os.ReadFile(file)
 	require.NoError(t, err)

@@ -12,9 +12,9 @@ import (
 	"testing"
 )
 
-// Binary returns the path of the named executable or the first installed alternative. It skips the
+// FindBinaryOrSkip returns the path of the named executable or the first installed alternative. It skips the
 // test if none is found.
-func Binary(t testing.TB, name string, alternatives ...string) string {
+func FindBinaryOrSkip(t testing.TB, name string, alternatives ...string) string {
 	t.Helper()
 	for _, candidate := range append([]string{name}, alternatives...) {
 		if path, err := exec.LookPath(candidate); err == nil {
@@ -25,17 +25,17 @@ func Binary(t testing.TB, name string, alternatives ...string) string {
 	return ""
 }
 
-// Slow skips the test under -short, which `make test` uses. why explains what makes the test slow.
-func Slow(t testing.TB, why string) {
+// SkipIfShort skips the test under -short, which `make test` uses. why explains what makes the test slow.
+func SkipIfShort(t testing.TB, why string) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("not with -short: " + why)
 	}
 }
 
-// SQLite skips the test unless the SQLite driver is linked. The driver takes a minute to compile, so
+// SkipWithoutSQLite skips the test unless the SQLite driver is linked. The driver takes a minute to compile, so
 // test packages import it in a file with the sqlite build tag, which `make test` does not set.
-func SQLite(t testing.TB) {
+func SkipWithoutSQLite(t testing.TB) {
 	t.Helper()
 	if !slices.Contains(sql.Drivers(), "sqlite") {
 		t.Skip("needs -tags sqlite (make ci)")

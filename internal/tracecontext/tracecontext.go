@@ -9,8 +9,8 @@ import (
 
 // The offsets of the fields that follow the trace ID.
 const (
-	spanAt  = len(trace.TraceID{})
-	flagsAt = spanAt + len(trace.SpanID{})
+	spanIDOffset = len(trace.TraceID{})
+	flagsOffset  = spanIDOffset + len(trace.SpanID{})
 )
 
 // Encode returns the trace ID, the span ID and the flags of a span, or nil if it is not valid.
@@ -24,11 +24,11 @@ func Encode(span trace.SpanContext) []byte {
 
 // Decode is the inverse of Encode. It returns an invalid span context for malformed input.
 func Decode(data []byte) trace.SpanContext {
-	if len(data) != flagsAt+1 {
+	if len(data) != flagsOffset+1 {
 		return trace.SpanContext{}
 	}
 	span := trace.NewSpanContext(trace.SpanContextConfig{
-		TraceID: trace.TraceID(data), SpanID: trace.SpanID(data[spanAt:]), TraceFlags: trace.TraceFlags(data[flagsAt]), Remote: true,
+		TraceID: trace.TraceID(data), SpanID: trace.SpanID(data[spanIDOffset:]), TraceFlags: trace.TraceFlags(data[flagsOffset]), Remote: true,
 	})
 	if !span.IsValid() {
 		return trace.SpanContext{} // otherwise the SDK would reuse the trace ID of an invalid span

@@ -81,7 +81,7 @@ func (r *admissionControl) countDropped(a QuotaAccount, after Position, now time
 // takePendingGaps removes and returns the pending gap records. Unless all is set, it skips gaps newer than minGapInterval.
 func (r *admissionControl) takePendingGaps(now time.Time, all bool) (gaps []*Record) {
 	clear(r.eventsByAccount)
-	maps.DeleteFunc(r.rejectionBuckets, func(_ QuotaAccount, b *ratelimit.TokenBucket) bool { return b.Full(rejectionRateLimit, now) })
+	maps.DeleteFunc(r.rejectionBuckets, func(_ QuotaAccount, b *ratelimit.TokenBucket) bool { return b.IsFull(rejectionRateLimit, now) })
 	for a, gap := range r.pendingGaps {
 		if all || now.Sub(gap.GapSince).Abs() >= minGapInterval {
 			gaps = append(gaps, gap)

@@ -8,7 +8,7 @@ import (
 	"lockstep/api/routes"
 )
 
-func formatRouteChanges(c *routes.Change) string {
+func formatRouteChanges(c *routes.TableChange) string {
 	var changes []string
 	before := c.Before
 	if before == nil {
@@ -32,7 +32,7 @@ func formatRouteChanges(c *routes.Change) string {
 		}
 	}
 	for _, r := range c.After.Routes {
-		if !slices.Equal(before.Routes.In(r.Range), routes.Routes{r}) || r.SlotCount != 0 && !before.Routes.IsSpread(r.Prefix) {
+		if !slices.Equal(before.Routes.ClipToRange(r.Range), routes.Routes{r}) || r.SlotCount != 0 && !before.Routes.IsSpread(r.Prefix) {
 			changes = append(changes, formatRoute(r))
 		}
 	}
@@ -40,7 +40,7 @@ func formatRouteChanges(c *routes.Change) string {
 }
 
 func formatRoute(r routes.Route) string {
-	if r.Pending() {
+	if r.IsPending() {
 		return fmt.Sprintf("%v is moving from %s to %s", r.Range, r.SourceCluster, r.Cluster)
 	}
 	return fmt.Sprintf("%v belongs to %s", r.Range, r.Cluster)

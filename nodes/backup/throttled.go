@@ -25,13 +25,13 @@ type throttledImage struct {
 
 // WriteSnapshot implements snapshotfile.StateImage.
 func (t throttledImage) WriteSnapshot(w io.Writer) error {
-	throttle := &ratelimit.Throttle{TimeSlice: encodeTimeSlice, MaxPause: 10 * encodeTimeSlice, Now: t.clock.Now, Sleep: t.clock.Sleep}
+	throttle := &ratelimit.CPUThrottle{TimeSlice: encodeTimeSlice, MaxPause: 10 * encodeTimeSlice, Now: t.clock.Now, Sleep: t.clock.Sleep}
 	return t.StateImage.WriteSnapshot(throttledWriter{w, throttle})
 }
 
 type throttledWriter struct {
 	dst      io.Writer
-	throttle *ratelimit.Throttle
+	throttle *ratelimit.CPUThrottle
 }
 
 func (w throttledWriter) Write(p []byte) (int, error) {

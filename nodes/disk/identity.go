@@ -104,7 +104,7 @@ func writeIdentity(directory string, identity Identity) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	if err := configfile.Write(filepath.Join(directory, identityFile), append(data, '\n'), 0o600); err != nil {
+	if err := configfile.WriteAtomic(filepath.Join(directory, identityFile), append(data, '\n'), 0o600); err != nil {
 		return Identity{}, err
 	}
 	return identity, SyncDir(directory)

@@ -12,9 +12,9 @@ func TestReferenceDocs(t *testing.T) {
 	rows := [][]string{{"Resource", "Per principal", "Per node"}}
 	limits := fairshare.DefaultLimits()
 	for _, k := range fairshare.AllResources() {
-		rows = append(rows, []string{docgen.Text(k.String()), formatLimit(limits[k]), formatLimit(2 * limits[k])})
+		rows = append(rows, []string{docgen.FormatHelpText(k.String()), formatLimit(limits[k]), formatLimit(2 * limits[k])})
 	}
-	docgen.Sync(t, "../../docs/reference/limits.md", "shares", docgen.Table(rows))
+	docgen.SyncSection(t, "../../docs/reference/limits.md", "shares", docgen.MarkdownTable(rows))
 }
 
 func formatLimit(n int64) string {

@@ -17,7 +17,7 @@ import (
 func CanAllocate(own, n, used, limit int64) bool { return own+n <= 2*limit-(used+n) }
 
 // ReportUsage adds a resource's usage to the capacity report. It is for resources whose limit is enforced with CanAllocate.
-func ReportUsage(r capacity.Report, l *capacity.Limit, top capacity.Top, used, limit int64) {
+func ReportUsage(r capacity.UsageReport, l *capacity.Limit, top capacity.TopConsumer, used, limit int64) {
 	r.ObserveShared(l, top, used, 2*limit, 1)
 }
 
@@ -62,12 +62,12 @@ var resourceInfo = [numResources]struct {
 }{
 	ResourceConnections:   {capacity.Connections, "connections", "close unused connections, share one between goroutines, or use another node"},
 	ResourceStreams:       {capacity.Streams, "streams", "close unused streams or use another node"},
-	ResourceRelays:        {capacity.Relays, "streams relayed to the leader", "close unused streams or connect to the leader"},
+	ResourceRelays:        {capacity.RelayedStreams, "streams relayed to the leader", "close unused streams or connect to the leader"},
 	ResourceRequestBytes:  {capacity.RequestBytes, "bytes of unfinished requests", "send fewer large requests at once"},
 	ResourceResponseBytes: {capacity.ResponseBytes, "bytes of unread responses", "read pending responses first"},
-	ResourceReads:         {capacity.Reads, "reads in progress", "wait for some to finish"},
-	ResourceBindings:      {capacity.Bindings, "sessions bound on connections", "close connections that you do not need"},
-	ResourceSearches:      {capacity.Searches, "audit log searches in progress", "wait for one to finish"},
+	ResourceReads:         {capacity.ConcurrentReads, "reads in progress", "wait for some to finish"},
+	ResourceBindings:      {capacity.SessionBindings, "sessions bound on connections", "close connections that you do not need"},
+	ResourceSearches:      {capacity.AuditSearches, "audit log searches in progress", "wait for one to finish"},
 }
 
 // String returns the name of the resource.
@@ -224,13 +224,13 @@ func (t *UsageTable) Usage(k Resource) Usage {
 }
 
 // MeasureCapacity adds the usage of every resource to the capacity report.
-func (t *UsageTable) MeasureCapacity(r capacity.Report) {
+func (t *UsageTable) MeasureCapacity(r capacity.UsageReport) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for k := range numResources {
-		var top capacity.Top
+		var top capacity.TopConsumer
 		for principal, a := range t.accounts {
-			top = top.Max(capacity.Principal(principal, a.usage[k].Load()))
+			top = top.Max(capacity.TopPrincipal(principal, a.usage[k].Load()))
 		}
 		ReportUsage(r, resourceInfo[k].capacityLimit, top, t.totalUsage[k].Load(), t.limits[k])
 	}

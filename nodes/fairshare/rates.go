@@ -51,7 +51,7 @@ type principalLimiters struct {
 }
 
 func (s *principalLimiters) isOverdrawn() bool {
-	return s.requestBytes.Overdrawn() || s.overheadBytes.Overdrawn() || s.measuredCPUTime.Overdrawn()
+	return s.requestBytes.IsOverdrawn() || s.overheadBytes.IsOverdrawn() || s.measuredCPUTime.IsOverdrawn()
 }
 
 // limitersForLocked returns a principal's token buckets, creating them if necessary. t.mu must be held.

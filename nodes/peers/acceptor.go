@@ -94,7 +94,7 @@ func (a *streamAcceptor) chargeNewStream(now time.Time) time.Duration {
 	if left >= shortStreamRateLimit.Burst-unchargedShortStreams {
 		return 0
 	}
-	return max(shortStreamRateLimit.TimeFor(-left), a.account.ChargeOverhead(streamOverheadBytes, now))
+	return max(shortStreamRateLimit.RefillTime(-left), a.account.ChargeOverhead(streamOverheadBytes, now))
 }
 
 // releaseStream frees a stream's resources.

@@ -229,7 +229,7 @@ func TestShortStreamsAreThrottled(t *testing.T) {
 			if took := monoClock.Since(startedAt); keeps {
 				require.Less(t, took, 2*time.Second)
 			} else {
-				require.Greater(t, took, 90*shortStreamRateLimit.TimeFor(1))
+				require.Greater(t, took, 90*shortStreamRateLimit.RefillTime(1))
 			}
 		})
 	}

@@ -54,4 +54,4 @@ func (m *Manager) Stats() Stats {
 }
 
 // MeasureCapacity reports the usage of the resources that clients share on this node.
-func (m *Manager) MeasureCapacity(r capacity.Report) { m.fairShares.MeasureCapacity(r) }
+func (m *Manager) MeasureCapacity(r capacity.UsageReport) { m.fairShares.MeasureCapacity(r) }

@@ -68,7 +68,7 @@ func (s *Server) requireOperator(client *transport.Peer, reason string) error {
 	if !s.accessControl.IsOperator(client.Principal) {
 		err = fmt.Errorf("%q is not an operator of this cluster; operator access is required because %s", client.Principal, reason)
 	}
-	if s.Routes().Removed() {
+	if s.Routes().IsClusterRemoved() {
 		err = errors.New(engine.ClusterRemovedDetail)
 	}
 	if err == nil {

@@ -23,18 +23,18 @@ const (
 // capacityCache shares one capacity report among status requests and scrapes.
 type capacityCache struct {
 	mu      sync.Mutex
-	sources []func(capacity.Report)
+	sources []func(capacity.UsageReport)
 	// refreshDoneCh is closed when the current measurement ends. It is nil between measurements.
 	refreshDoneCh chan struct{}
 	// totalsReport holds the values that are cheap to compute, and scanReport holds those that need a
 	// full scan. They are updated separately, because scanning a large state can take longer than
 	// capacityReportTimeout.
-	totalsReport, scanReport capacity.Report
+	totalsReport, scanReport capacity.UsageReport
 	expiresAt                time.Time
 }
 
 // AddCapacitySource registers a function that measures limits enforced outside the server.
-func (s *Server) AddCapacitySource(measure func(capacity.Report)) {
+func (s *Server) AddCapacitySource(measure func(capacity.UsageReport)) {
 	s.capacityCache.mu.Lock()
 	defer s.capacityCache.mu.Unlock()
 	s.capacityCache.sources = append(s.capacityCache.sources, measure)
@@ -42,7 +42,7 @@ func (s *Server) AddCapacitySource(measure func(capacity.Report)) {
 
 // Capacity returns the usage of all limits. If scanning the state is slow, the entries for the
 // largest lock, session and namespace come from the previous scan.
-func (s *Server) Capacity() capacity.Report {
+func (s *Server) Capacity() capacity.UsageReport {
 	c := &s.capacityCache
 	c.mu.Lock()
 	if c.refreshDoneCh == nil && !s.clocks.Mono.Now().Before(c.expiresAt) {
@@ -56,16 +56,16 @@ func (s *Server) Capacity() capacity.Report {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	report := capacity.Report{}
+	report := capacity.UsageReport{}
 	maps.Copy(report, c.totalsReport)
 	maps.Copy(report, c.scanReport)
 	return report
 }
 
-func (s *Server) measureCapacity(sources []func(capacity.Report)) {
+func (s *Server) measureCapacity(sources []func(capacity.UsageReport)) {
 	var state *engine.CapacityView
 	s.replica.WithLock(func(e *engine.Engine) { state = e.CapacityView() })
-	start, report := s.clocks.Mono.Now(), capacity.Report{}
+	start, report := s.clocks.Mono.Now(), capacity.UsageReport{}
 	state.MeasureTotals(report)
 	s.quotaLimiter.measureCapacity(report, start)
 	if leadership := s.leaderTracker.Current(); leadership != nil {
@@ -79,7 +79,7 @@ func (s *Server) measureCapacity(sources []func(capacity.Report)) {
 	c.totalsReport = report
 	c.mu.Unlock()
 
-	scanned := capacity.Report{}
+	scanned := capacity.UsageReport{}
 	state.MeasureLargest(scanned)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,7 +93,7 @@ func (s *Server) addCapacityToStatus(st *lockstepv1.Status) {
 	report := s.Capacity()
 	for _, l := range capacity.All() {
 		if u, applies := report[l]; applies {
-			st.Capacity = append(st.Capacity, &lockstepv1.Capacity{Name: l.Name, Used: uint64(u.Used), Limit: uint64(u.Limit), Subject: u.Subject})
+			st.Capacity = append(st.Capacity, &lockstepv1.Capacity{Name: l.Name, Used: uint64(u.Used), Limit: uint64(u.Limit), Subject: u.TopConsumer})
 		}
 	}
 }

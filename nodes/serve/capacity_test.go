@@ -14,7 +14,7 @@ func TestRequestQuotaIsFullAfterARejectedBurst(t *testing.T) {
 	var limiter quotaLimiter
 	start := time.Unix(1, 0)
 	percentAfter := func(d time.Duration) float64 {
-		r := capacity.Report{}
+		r := capacity.UsageReport{}
 		limiter.measureCapacity(r, start.Add(d))
 		return r[capacity.RequestQuota].Percent()
 	}

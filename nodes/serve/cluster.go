@@ -65,7 +65,7 @@ func (s *Server) ClusterStatus() *lockstepv1.Cluster {
 
 func (s *Server) refreshStatusCache() {
 	c := s.fetchMemberStatuses()
-	c.Leader = cmp.Or(diagnosis.Leader(c), findUnresponsiveLeader(c))
+	c.Leader = cmp.Or(diagnosis.FindLeader(c), findUnresponsiveLeader(c))
 	cache := &s.statusCache
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
@@ -172,7 +172,7 @@ func getClusterStatus(q *request) {
 			visible.filterStatus(n.GetStatus())
 		}
 	}
-	problems := diagnosis.Problems(c)
-	c.Problems, c.Health, c.Summary = problems.Proto(), string(problems.State()), diagnosis.Summary(c, problems)
+	problems := diagnosis.ClusterProblems(c)
+	c.Problems, c.Health, c.Summary = problems.ToProto(), string(problems.ClusterState()), diagnosis.HealthSummary(c, problems)
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Cluster{Cluster: c}})
 }

@@ -145,7 +145,7 @@ func (s *Server) addHealthToStatus(st *lockstepv1.Status) {
 	}
 	st.HeartbeatTimeoutNs = int64(s.heartbeatTimeout)
 	st.AuditRecordsLost = s.recentAuditLoss()
-	st.Problems = s.healthProblems().Proto()
+	st.Problems = s.healthProblems().ToProto()
 	st.UnreachableVoters = slices.DeleteFunc(s.otherVoters(), s.peers.IsConnected)
 	h := &s.measurements
 	h.mu.Lock()
@@ -176,7 +176,7 @@ func (s *Server) recentAuditLoss() uint64 {
 func (s *Server) HealthProblems() (all health.Problems) {
 	node := s.identity.Node
 	if entries, isLagging := s.lag.currentLag(); isLagging {
-		all = diagnosis.Lagging(node, entries)
+		all = diagnosis.LagProblems(node, entries)
 	}
 	if lost := s.recentAuditLoss(); lost > 0 {
 		all.Add(health.AuditFailing, node, fmt.Sprintf("%s dropped audit records (%d in total)", node, lost), "see its log for the cause")
@@ -190,7 +190,7 @@ func (s *Server) HealthProblems() (all health.Problems) {
 	}
 	switch table := s.Routes(); {
 	case table == nil:
-	case table.Removed():
+	case table.IsClusterRemoved():
 		all.Add(health.ClusterRemoved, "", "cluster "+s.identity.Cluster+" was removed from its federation and only redirects clients",
 			"point its clients to another cluster, then stop its nodes")
 	case !table.Active:

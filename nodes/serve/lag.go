@@ -78,7 +78,7 @@ func (a *applyTimeHistory) recordIndex(index uint64, now time.Time) {
 	a.recentSamples = append(a.recentSamples, applySample{index, now.Add(applyTimeResolution)})
 }
 
-// lagThresholdIndex returns the last index that was applied at least diagnosis.MaxLag ago, or 0.
+// lagThresholdIndex returns the last index that was applied at least diagnosis.MaxApplyLag ago, or 0.
 func (a *applyTimeHistory) lagThresholdIndex(now time.Time) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -87,7 +87,7 @@ func (a *applyTimeHistory) lagThresholdIndex(now time.Time) uint64 {
 }
 
 func (a *applyTimeHistory) pruneSamples(now time.Time) {
-	for len(a.recentSamples) > 0 && now.Sub(a.recentSamples[0].appliedBy) >= diagnosis.MaxLag {
+	for len(a.recentSamples) > 0 && now.Sub(a.recentSamples[0].appliedBy) >= diagnosis.MaxApplyLag {
 		a.lastOverdueIndex, a.recentSamples = a.recentSamples[0].index, a.recentSamples[1:]
 	}
 }
@@ -107,14 +107,14 @@ type lagState struct {
 }
 
 // recordReadIndex compares the applied index with the leader's. A node stops lagging once it has stayed
-// within the limit for diagnosis.MaxLag, so that it does not flap near the limit.
+// within the limit for diagnosis.MaxApplyLag, so that it does not flap near the limit.
 func (l *lagState) recordReadIndex(leader *lockstepv1.ReadIndexReply, applied uint64, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.leaderCommitIndex = max(l.leaderCommitIndex, leader.GetIndex(), leader.GetLagThresholdIndex())
 	if applied < leader.GetLagThresholdIndex() {
 		l.isLagging, l.lastLaggingAt, l.entriesBehind = true, now, l.leaderCommitIndex-applied
-	} else if now.Sub(l.lastLaggingAt) >= diagnosis.MaxLag {
+	} else if now.Sub(l.lastLaggingAt) >= diagnosis.MaxApplyLag {
 		l.isLagging = false
 	}
 }
@@ -182,7 +182,7 @@ func (s *Server) RefreshLag() {
 	switch {
 	case syncedAt.monoTime.IsZero():
 		_ = s.syncWithLeader()
-	case s.includeStatusCounts && !isLagging && s.elapsedSince(syncedAt) > diagnosis.MaxLag:
+	case s.includeStatusCounts && !isLagging && s.elapsedSince(syncedAt) > diagnosis.MaxApplyLag:
 		s.waitWithTimeout(s.startReadIndexRound().done, lagRefreshTimeout)
 	}
 }

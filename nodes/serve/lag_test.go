@@ -41,12 +41,12 @@ func TestLagThresholdIndexTrailsByMaxLag(t *testing.T) {
 		times.recordIndex(index, at(index))
 	}
 	assert.EqualValues(t, 6999, times.lagThresholdIndex(at(10_000)))
-	assert.LessOrEqual(t, len(times.recentSamples), int(diagnosis.MaxLag/applyTimeResolution))
+	assert.LessOrEqual(t, len(times.recentSamples), int(diagnosis.MaxApplyLag/applyTimeResolution))
 
 	later := start.Add(time.Hour)
 	times.recordIndex(10_000, later)
-	assert.EqualValues(t, 9999, times.lagThresholdIndex(later.Add(diagnosis.MaxLag-1)), "an idle period does not age the next entry")
-	assert.EqualValues(t, 10_000, times.lagThresholdIndex(later.Add(diagnosis.MaxLag+applyTimeResolution)))
+	assert.EqualValues(t, 9999, times.lagThresholdIndex(later.Add(diagnosis.MaxApplyLag-1)), "an idle period does not age the next entry")
+	assert.EqualValues(t, 10_000, times.lagThresholdIndex(later.Add(diagnosis.MaxApplyLag+applyTimeResolution)))
 }
 
 func TestLaggingDoesNotFlapNearTheLimit(t *testing.T) {
@@ -59,6 +59,6 @@ func TestLaggingDoesNotFlapNearTheLimit(t *testing.T) {
 	}
 	assert.False(t, isLagging(7, 0))
 	assert.True(t, isLagging(6, 0))
-	assert.True(t, isLagging(7, diagnosis.MaxLag-1))
-	assert.False(t, isLagging(7, diagnosis.MaxLag))
+	assert.True(t, isLagging(7, diagnosis.MaxApplyLag-1))
+	assert.False(t, isLagging(7, diagnosis.MaxApplyLag))
 }

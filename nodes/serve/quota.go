@@ -72,7 +72,7 @@ func (m *quotaLimiter) takeTokens(principal string, quota uint32, weight int, mi
 		if weight > 0 {
 			b.reportExhaustedUntil = now.Add(rejectionReportWindow)
 		}
-		return limit.TimeFor(minTokens - left)
+		return limit.RefillTime(minTokens - left)
 	}
 	b.Take(limit, float64(weight), now)
 	b.chargeRate.add(float64(weight)*ratePerEvent, now)
@@ -81,7 +81,7 @@ func (m *quotaLimiter) takeTokens(principal string, quota uint32, weight int, mi
 
 // measureCapacity reports the highest recent request rate relative to its quota. The token count would not
 // provide an early warning, because a bucket stays full until the rate exceeds the quota.
-func (m *quotaLimiter) measureCapacity(r capacity.Report, now time.Time) {
+func (m *quotaLimiter) measureCapacity(r capacity.UsageReport, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, b := range m.buckets {
@@ -91,7 +91,7 @@ func (m *quotaLimiter) measureCapacity(r capacity.Report, now time.Time) {
 		}
 		if perSecond > 0 {
 			principal := strings.TrimLeft(name, bindingBucketPrefix+heartbeatBucketPrefix)
-			r.Observe(capacity.RequestQuota, capacity.Principal(principal, perSecond), int64(b.limit.PerSecond))
+			r.Observe(capacity.RequestQuota, capacity.TopPrincipal(principal, perSecond), int64(b.limit.PerSecond))
 		}
 	}
 }
@@ -108,7 +108,7 @@ func (m *quotaLimiter) pruneIdleBuckets(now time.Time) {
 		m.buckets = map[string]*quotaBucket{}
 	}
 	if len(m.buckets) >= bucketPruneThreshold {
-		maps.DeleteFunc(m.buckets, func(_ string, b *quotaBucket) bool { return b.Full(b.limit, now) })
+		maps.DeleteFunc(m.buckets, func(_ string, b *quotaBucket) bool { return b.IsFull(b.limit, now) })
 	}
 }
 

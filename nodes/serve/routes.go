@@ -41,7 +41,7 @@ func (c *Caller) rejectionFrame(rejected *engine.Rejected) *lockstepv1.NodeFrame
 // checkClusterRemoved restricts a cluster that has left its federation to the requests needed for redirects.
 // The cluster no longer receives revocations, so it cannot trust any credential.
 func (q *request) checkClusterRemoved() *engine.Rejected {
-	if !q.server.Routes().Removed() {
+	if !q.server.Routes().IsClusterRemoved() {
 		return nil
 	}
 	switch q.frame.BodyName() {
@@ -101,7 +101,7 @@ func getRange(q *request) {
 			out.Locks = append(out.Locks, protoconv.Lock(&summary.Locks[i], max(view.Time(), q.leadership.Now()), view.Unfiltered().IsLease))
 		}
 	}
-	out.Served = !table.Active || slices.ContainsFunc(table.Routes.In(r), table.Owns)
+	out.Served = !table.Active || slices.ContainsFunc(table.Routes.ClipToRange(r), table.OwnsRoute)
 	out.DrainNumber = uint64(view.ActiveDrain().DrainNumber)
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RangeState{RangeState: out}})
 }
@@ -126,12 +126,12 @@ const maxTokensAheadOfClock = 60 * engine.TokensPerEpoch
 // predecessor. The clock normally provides that guarantee, but not after a high form.first-token or
 // --above-token has spread through the federation.
 func checkTokensWillIncrease(c *engine.ActivateCluster) error {
-	if !c.OldClusterStopped || c.Table.Highest() <= max(uint64(c.Token), c.Table.Self().Epoch)+maxTokensAheadOfClock {
+	if !c.OldClusterStopped || c.Table.MaxToken() <= max(uint64(c.Token), c.Table.OwnCluster().Epoch)+maxTokensAheadOfClock {
 		return nil
 	}
 	return fmt.Errorf("the federation's tokens are ahead of this cluster's clock, so new tokens could be too low: correct the clock, or "+
 		"restore this cluster with an --above-token that exceeds %d and every token that a resource has seen (if it is empty, back it up first)",
-		c.Table.Highest())
+		c.Table.MaxToken())
 }
 
 // transferRange proposes a TransferRange if the range is idle and its values match the target's.

@@ -37,7 +37,7 @@ func redactClusterCounts(st *lockstepv1.Status) {
 	st.Backups, st.Capacity = nil, nil
 	st.DiskFreeBytes, st.AuditRecordsLost = nil, 0
 	st.Problems = health.FromProto(st.GetProblems()).
-		Without(health.DiskLow, health.AuditFailing, health.BackupFailing, health.NoBackups).Proto()
+		WithoutCodes(health.DiskLow, health.AuditFailing, health.BackupFailing, health.NoBackups).ToProto()
 	st.CountsHidden = true
 }
 

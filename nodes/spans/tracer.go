@@ -62,7 +62,7 @@ func (t *Tracer) spanBudget(principal string, now time.Time) *ratelimit.TokenBuc
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if now.Sub(t.lastSweepAt) >= budgetSweepInterval {
-		maps.DeleteFunc(t.budgetsByPrincipal, func(_ string, b *ratelimit.TokenBucket) bool { return b.Full(spanRateLimit, now) })
+		maps.DeleteFunc(t.budgetsByPrincipal, func(_ string, b *ratelimit.TokenBucket) bool { return b.IsFull(spanRateLimit, now) })
 		t.lastSweepAt = now
 	}
 	if t.budgetsByPrincipal[principal] == nil {

@@ -45,7 +45,7 @@ func (g *logGenerator) routingCommand(r engine.Request) engine.Command {
 			return &engine.ActivateCluster{Request: r, Table: g.modifiedRouteTable(*table, name), OldClusterStopped: !g.oneIn(3), Token: g.recentToken()}
 		}
 		return &engine.SetRoutes{Request: r, Table: g.modifiedRouteTable(*table, name)}
-	case slices.ContainsFunc(table.Routes, table.Awaits) && g.oneIn(2):
+	case slices.ContainsFunc(table.Routes, table.IsMoveTarget) && g.oneIn(2):
 		return g.handoffCommand(r, table)
 	case n == 6 && d.DrainNumber != 0:
 		return &engine.SpreadNamespace{Request: r, Path: d.Range.Prefix}
@@ -78,7 +78,7 @@ func (g *logGenerator) drainCommand(r engine.Request) engine.Command {
 		return g.routingCommand(r)
 	case len(table.Routes.OwnedBy("b")) > 0:
 		back, gone := *table, table.Routes.OwnedBy("b")[0]
-		back.Routes = table.Routes.With(routes.Route{Range: gone.Range, Cluster: "a", Version: gone.Version + 1})
+		back.Routes = table.Routes.WithRoute(routes.Route{Range: gone.Range, Cluster: "a", Version: gone.Version + 1})
 		return &engine.SetRoutes{Request: r, Table: back}
 	case d.DrainNumber == 0:
 		return &engine.Drain{Request: r, Range: g.randomRange(table), TargetCluster: "b", Timeout: time.Minute, Writable: g.oneIn(2)}
@@ -90,7 +90,7 @@ func (g *logGenerator) drainCommand(r engine.Request) engine.Command {
 
 // handoffCommand generates a command that copies data for an incoming range or accepts the range.
 func (g *logGenerator) handoffCommand(r engine.Request, table *routes.Table) engine.Command {
-	route := table.Routes[slices.IndexFunc(table.Routes, table.Awaits)]
+	route := table.Routes[slices.IndexFunc(table.Routes, table.IsMoveTarget)]
 	number := engine.Token(route.Version)
 	if g.oneIn(8) {
 		route.Range, number = g.randomRange(table), pickOne(g, number, g.recentToken())
@@ -127,7 +127,7 @@ func (g *logGenerator) randomRange(table *routes.Table) routes.Range {
 		return r
 	default:
 		r.SlotCount = pickOne[uint32](g, 1, 16, 128)
-		r.FirstSlot = routes.Slot(path) / r.SlotCount * r.SlotCount
+		r.FirstSlot = routes.SlotForPath(path) / r.SlotCount * r.SlotCount
 		return r
 	}
 }
@@ -139,7 +139,7 @@ func (g *logGenerator) modifiedRouteTable(table routes.Table, federation string)
 	if len(table.Routes) == 0 || g.oneIn(6) {
 		table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: owner(), Version: pickOne(g, 0, uint64(g.recentToken()))}}
 	}
-	table.Routes = table.Routes.With(routes.Route{
+	table.Routes = table.Routes.WithRoute(routes.Route{
 		Range: g.randomRange(&table), Cluster: owner(), Version: uint64(g.recentToken()), SourceCluster: pickOne(g, "", "b"),
 	})
 	if g.oneIn(8) {
@@ -153,7 +153,7 @@ func (g *logGenerator) modifiedRouteTable(table routes.Table, federation string)
 
 func (g *logGenerator) copyValues(c *engine.CopyValues, table *routes.Table) engine.Command {
 	for _, path := range slices.Sorted(slices.Values(g.paths)) {
-		if table.Routes.Contains(c.Range, path) && g.oneIn(2) || g.oneIn(60) {
+		if table.Routes.RangeContains(c.Range, path) && g.oneIn(2) || g.oneIn(60) {
 			v := engine.CopiedValue{Path: path, Data: pickOne(g, "", "a", "bbb"), Principal: g.principalOf(pickOne(g, g.clients...))}
 			if v.Data != "" || g.oneIn(20) {
 				v.Version = engine.Version(g.recentToken())
@@ -215,6 +215,6 @@ func TestProp_ModelAgreesOnDrains(t *testing.T) {
 func TestModelAgreesOnSlots(t *testing.T) {
 	assert.Equal(t, 0x31C3/64, model.HashSlot("/s/123456789"), "the example of the Redis Cluster specification")
 	for _, key := range []string{"", "/1", "/1/2", "/{1}", "/a{1}{2}", "/{}{1}", "/{{1}}", "/}{", "/{1/2}", "/ä"} {
-		assert.EqualValues(t, routes.Slot("/s"+key), model.HashSlot("/s"+key), key)
+		assert.EqualValues(t, routes.SlotForPath("/s"+key), model.HashSlot("/s"+key), key)
 	}
 }

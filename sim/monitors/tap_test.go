@@ -12,7 +12,7 @@ import (
 )
 
 func TestMessagesParsedAcrossWrites(t *testing.T) {
-	testenv.Slow(t, "tries many ways to split a stream")
+	testenv.SkipIfShort(t, "tries many ways to split a stream")
 	want := []string{"first", "", strings.Repeat("x", transport.MaxFrame+1), "last"}
 	var stream []byte
 	for _, m := range want {

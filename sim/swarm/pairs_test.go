@@ -11,7 +11,7 @@ import (
 )
 
 func TestBalancedSwarmCoversMorePairs(t *testing.T) {
-	testenv.Slow(t, "generates many plans")
+	testenv.SkipIfShort(t, "generates many plans")
 	cfg := Config{Seeds: DeriveSeeds("pairs", 60)}
 	plain, _ := runSwarm(t, cfg, newFakeSimulator(nil))
 	cfg.BalanceCoverage = true

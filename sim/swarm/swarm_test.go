@@ -303,7 +303,7 @@ func TestCrashesClassifiedByMessage(t *testing.T) {
 }
 
 func TestCoverageRequirements(t *testing.T) {
-	testenv.Slow(t, "generates many plans")
+	testenv.SkipIfShort(t, "generates many plans")
 	never := func(kind string) func(res *checker.Result, _ int) {
 		return func(res *checker.Result, _ int) {
 			res.RunnerResult.World.Faults = slices.DeleteFunc(res.RunnerResult.World.Faults, func(t nemesis.FaultTally) bool { return t.Kind == kind })

@@ -19,7 +19,7 @@ import (
 // script has run. The test fails if the page writes to the browser's console.
 func renderInBrowser(t *testing.T, page string) string {
 	t.Helper()
-	browser := testenv.Binary(t, "chromium")
+	browser := testenv.FindBinaryOrSkip(t, "chromium")
 	dir := t.TempDir()
 	file := filepath.Join(dir, "page.html")
 	require.NoError(t, os.WriteFile(file, []byte(page), 0o600))
@@ -44,7 +44,7 @@ func renderInBrowser(t *testing.T, page string) string {
 
 // The page scripts can only be tested in a real browser.
 func TestPagesRenderInBrowser(t *testing.T) {
-	testenv.Slow(t, "starts a browser")
+	testenv.SkipIfShort(t, "starts a browser")
 	d := renderPage(t, partitionResult(t))
 	document := renderInBrowser(t, d.source)
 	require.Contains(t, document, fmt.Sprintf(`data-drawn="%d"`, len(d.elementsByTag("i"))), "the script did not come to its end")

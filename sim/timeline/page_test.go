@@ -236,7 +236,7 @@ func largeResult(n int) *checker.Result {
 // A long run must produce a reasonably small page in linear time. Measure CPU time so that machine
 // load does not affect the result.
 func TestPageSizeAndRenderTimeAreLimited(t *testing.T) {
-	testenv.Slow(t, "renders a long history")
+	testenv.SkipIfShort(t, "renders a long history")
 	const events, maxBytes, scale, maxWork = 5_000, 3 << 20, 4, 8
 	var b bytes.Buffer
 	measure := func(events int) time.Duration {

@@ -187,7 +187,7 @@ func (m *rangeMover) terminateProcess(fate history.ProcessTransition, err error)
 func (m *rangeMover) moveRange(ctx context.Context, o *federation.Operator, to string) error {
 	r := routes.Range{Prefix: lockpath.Namespace(m.Path), SlotCount: uint32(m.SlotCount)}
 	if r.SlotCount > 0 {
-		r.FirstSlot = min(uint32(model.HashSlot(m.Path))/r.SlotCount*r.SlotCount, routes.Slots-r.SlotCount)
+		r.FirstSlot = min(uint32(model.HashSlot(m.Path))/r.SlotCount*r.SlotCount, routes.SlotsPerNamespace-r.SlotCount)
 		if err := o.Spread(ctx, r.Prefix); err != nil {
 			return err
 		}

@@ -55,7 +55,7 @@ func startDistantLockstep(s serviceSetup) (service, error) {
 	// The relay does not delay the TCP handshake, which would give TCP a head start over QUIC.
 	r.BlockProtocol(relay.TCP)
 	c := &distantLockstep{newLockstepCluster(s.dir), r}
-	plan := &localcluster.Plan{Cluster: localcluster.Cluster}
+	plan := &localcluster.Topology{Cluster: localcluster.DefaultClusterName}
 	for i := range clusterSize {
 		plan.Members = append(plan.Members, localcluster.Member{Node: nodeName(i), Address: advertised[i], Admin: admins[i]})
 		c.listenAddresses[advertised[i]] = listen[i]
@@ -67,13 +67,13 @@ func startDistantLockstep(s serviceSetup) (service, error) {
 	return c, nil
 }
 
-func (c *distantLockstep) startNodes(s serviceSetup, plan *localcluster.Plan) error {
-	layout := localcluster.Layout{Root: c.data}
-	if err := layout.Write(plan); err != nil {
+func (c *distantLockstep) startNodes(s serviceSetup, plan *localcluster.Topology) error {
+	layout := localcluster.DirLayout{RootDir: c.data}
+	if err := layout.WriteFiles(plan); err != nil {
 		return err
 	}
 	for _, m := range plan.Members {
-		args := layout.Serve(m.Node, "--listen", c.listenAddresses[m.Address], "--advertise", m.Address)
+		args := layout.ServeArgs(m.Node, "--listen", c.listenAddresses[m.Address], "--advertise", m.Address)
 		if err := c.start(s.dir, "lockstep-"+m.Node, append([]string{s.lockstepd}, args...)...); err != nil {
 			return err
 		}

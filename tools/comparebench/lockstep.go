@@ -62,15 +62,15 @@ func (c *lockstepCluster) dial(ctx context.Context) (connection, error) {
 }
 
 func (c *lockstepCluster) newClient(ctx context.Context) (*client.Client, error) {
-	layout := localcluster.Layout{Root: c.data}
-	plan, err := layout.Plan()
+	layout := localcluster.DirLayout{RootDir: c.data}
+	plan, err := layout.ReadTopology()
 	if err != nil {
 		return nil, err
 	}
 	if plan == nil {
 		return nil, errors.New("the cluster has not started yet")
 	}
-	network, err := layout.Network("", transport.Auto)
+	network, err := layout.NewClientNetwork("", transport.Auto)
 	if err != nil {
 		return nil, err
 	}

@@ -88,7 +88,7 @@ func freeAddresses(n int) ([]string, error) {
 		}
 		address := l.Addr().String()
 		_ = l.Close()
-		if !usedAddresses[address] && localcluster.Free(address) {
+		if !usedAddresses[address] && localcluster.IsAddressFree(address) {
 			usedAddresses[address] = true
 			addresses = append(addresses, address)
 		}

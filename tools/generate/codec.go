@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// frequent lists the hot-path messages that get generated codecs; see api/lockstep/v1/frequent.go. The
+// frequent lists the hot-path messages that get generated codecs; see api/lockstep/v1/fast_path.go. The
 // codecs fall back to the protobuf library for other messages, optional numbers, and repeated fields
 // other than keys and limits.
 var frequent = []protoreflect.Name{
@@ -32,13 +32,13 @@ func (g *generator) codec() *source {
 		}
 		slices.SortFunc(fields, func(a, b protoreflect.FieldDescriptor) int { return int(a.Number() - b.Number()) })
 		s.encoder(m, fields)
-		s.line("func (x *%s) decode(d *decoder) {\nfor len(d.rest) > 0 {\nswitch d.number() {", name)
+		s.line("func (x *%s) decode(d *decoder) {\nfor len(d.unread) > 0 {\nswitch d.readVarint() {", name)
 		for _, f := range fields {
 			if isFrequent(f) {
 				s.line("case %d:\n%s", tagOf(f), g.decoding(f))
 			}
 		}
-		s.line("default:\nd.giveUp()\n}\n}\n}\n")
+		s.line("default:\nd.abort()\n}\n}\n}\n")
 	}
 	s.line("// BodyName returns the name of the field that is the body, or \"\" if there is none.")
 	s.line("func (x *ClientFrame) BodyName() protoreflect.Name {\nswitch x.GetBody().(type) {")
@@ -59,25 +59,25 @@ func tagOf(f protoreflect.FieldDescriptor) uint64 {
 // encoder generates a message's encode method. Like the protobuf library, it writes the fields in
 // field number order, followed by the body oneof.
 func (s *source) encoder(m protoreflect.MessageDescriptor, fields []protoreflect.FieldDescriptor) {
-	const nested = "begin := e.begin(%d)\n%s.encode(e)\ne.end(begin)"
-	s.line("func (x *%s) encode(e *encoder) {\nif x == nil || len(x.unknownFields) > 0 {\ne.gaveUp = true\nreturn\n}", m.Name())
+	const nested = "begin := e.beginMessage(%d)\n%s.encode(e)\ne.endMessage(begin)"
+	s.line("func (x *%s) encode(e *encoder) {\nif x == nil || len(x.unknownFields) > 0 {\ne.needsFallback = true\nreturn\n}", m.Name())
 	for _, f := range fields {
 		switch value := "x." + apiName(f); {
 		case f.ContainingOneof() != nil && !f.HasOptionalKeyword():
 		case !isFrequent(f):
-			s.line("e.gaveUp = e.gaveUp || %s != nil", value)
+			s.line("e.needsFallback = e.needsFallback || %s != nil", value)
 		case f.IsList():
 			s.line("for _, element := range %s {\n"+nested+"\n}", value, tagOf(f), "element")
 		case f.Message() != nil:
 			s.line("if %s != nil {\n"+nested+"\n}", value, tagOf(f), value)
 		case f.Kind() == protoreflect.StringKind:
-			s.line("e.text(%d, %s)", tagOf(f), value)
+			s.line("e.writeString(%d, %s)", tagOf(f), value)
 		case f.Kind() == protoreflect.BytesKind:
-			s.line("e.data(%d, %s)", tagOf(f), value)
+			s.line("e.writeBytes(%d, %s)", tagOf(f), value)
 		case f.Kind() == protoreflect.BoolKind:
-			s.line("e.number(%d, protowire.EncodeBool(%s))", tagOf(f), value)
+			s.line("e.writeVarint(%d, protowire.EncodeBool(%s))", tagOf(f), value)
 		default:
-			s.line("e.number(%d, uint64(%s))", tagOf(f), value)
+			s.line("e.writeVarint(%d, uint64(%s))", tagOf(f), value)
 		}
 	}
 	if m.Oneofs().ByName("body") != nil {
@@ -87,7 +87,7 @@ func (s *source) encoder(m protoreflect.MessageDescriptor, fields []protoreflect
 				s.line("case *%s_%s:\n"+nested, m.Name(), apiName(f), tagOf(f), "body."+apiName(f))
 			}
 		}
-		s.line("default:\ne.gaveUp = true\n}")
+		s.line("default:\ne.needsFallback = true\n}")
 	}
 	s.line("}\n")
 }
@@ -97,23 +97,24 @@ func (g *generator) decoding(f protoreflect.FieldDescriptor) string {
 	switch name, kind, oneof := apiName(f), f.Kind(), f.ContainingOneof(); {
 	case oneof != nil && (oneof.Name() != "body" || f.Message() == nil):
 	case oneof != nil:
-		return fmt.Sprintf("rest, body := d.enter(x.Body != nil), &%[1]s_%[2]s{new(%[3]s)}\n"+
-			"x.Body = body\nbody.%[2]s.decode(d)\nd.leave(rest)", f.Parent().Name(), name, f.Message().Name())
+		return fmt.Sprintf("rest, body := d.enterField(x.Body != nil), &%[1]s_%[2]s{new(%[3]s)}\n"+
+			"x.Body = body\nbody.%[2]s.decode(d)\nd.leaveField(rest)", f.Parent().Name(), name, f.Message().Name())
 	case f.IsList():
-		return fmt.Sprintf("rest, element := d.enter(len(x.%[1]s) == maxElements), new(%[2]s)\n"+
-			"x.%[1]s = append(x.%[1]s, element)\nelement.decode(d)\nd.leave(rest)", name, f.Message().Name())
+		return fmt.Sprintf("rest, element := d.enterField(len(x.%[1]s) == maxListElements), new(%[2]s)\n"+
+			"x.%[1]s = append(x.%[1]s, element)\nelement.decode(d)\nd.leaveField(rest)", name, f.Message().Name())
 	case f.Message() != nil:
-		return fmt.Sprintf("rest := d.enter(x.%[1]s != nil)\nx.%[1]s = new(%[2]s)\nx.%[1]s.decode(d)\nd.leave(rest)", name, f.Message().Name())
+		return fmt.Sprintf("rest := d.enterField(x.%[1]s != nil)\nx.%[1]s = new(%[2]s)\n"+
+			"x.%[1]s.decode(d)\nd.leaveField(rest)", name, f.Message().Name())
 	case kind == protoreflect.StringKind:
-		return fmt.Sprintf("x.%s = d.text()", name)
+		return fmt.Sprintf("x.%s = d.readString()", name)
 	case kind == protoreflect.BytesKind:
-		return fmt.Sprintf("x.%s = d.data()", name)
+		return fmt.Sprintf("x.%s = d.readBytes()", name)
 	case kind == protoreflect.BoolKind:
-		return fmt.Sprintf("x.%s = d.number() != 0", name)
+		return fmt.Sprintf("x.%s = d.readVarint() != 0", name)
 	case kind == protoreflect.EnumKind:
-		return fmt.Sprintf("x.%s = %s(d.number())", name, f.Enum().Name())
+		return fmt.Sprintf("x.%s = %s(d.readVarint())", name, f.Enum().Name())
 	case kind == protoreflect.Uint64Kind, kind == protoreflect.Uint32Kind, kind == protoreflect.Int64Kind:
-		return fmt.Sprintf("x.%s = %v(d.number())", name, kind)
+		return fmt.Sprintf("x.%s = %v(d.readVarint())", name, kind)
 	}
 	g.fail("%s is part of a frequent message, and codec.go has no encoding for its type", fullName(f))
 	return ""

@@ -41,7 +41,7 @@ func TestFieldWithTwoTypesIsRejected(t *testing.T) {
 }
 
 func TestMistakesAreRejected(t *testing.T) {
-	testenv.Slow(t, "compiles programs")
+	testenv.SkipIfShort(t, "compiles programs")
 	dirs := []string{
 		"api/lockstep/v1", "client", "client/admin", "client/inspect", "engine", "engine/mode", "engine/logtime", "engine/queue", "engine/authz",
 		"engine/tokenbucket", "api/routes", "nodes/protoconv",

@@ -60,7 +60,7 @@ func startAsSentinels(t *testing.T) (*cluster, sentinelAccess) {
 				access.addresses = append(access.addresses, n.Redis)
 			}
 			for _, n := range c.Nodes {
-				file := c.Layout().Config(n.Name)
+				file := c.Layout().NodeConfigPath(n.Name)
 				config, err := os.ReadFile(file)
 				require.NoError(t, err)
 				config = fmt.Appendf(config, "redis:\n  sentinels: [%s]\n", strings.Join(access.addresses, ", "))

@@ -38,7 +38,7 @@ var limitChecks = map[string][]*capacity.Limit{
 	"limitWaitsPerSession": {capacity.SessionWaiters},
 	"limitWaitsOnLock":     {capacity.SessionWaiters},
 	"limitWaitingLeases":   {capacity.WaitingLeases},
-	"limitHoldCount":       {capacity.Reentries},
+	"limitHoldCount":       {capacity.ReentrantAcquires},
 	"limitSlots":           nil, // the size of one request
 	"limitPriority":        nil, // a field of one request
 	"limitHierarchyValues": nil, // the work of one request
@@ -53,28 +53,28 @@ var limitChecks = map[string][]*capacity.Limit{
 
 	"peers.AdmitClient":           {capacity.Connections},
 	"peers.rejectOverStreamLimit": {capacity.Connections, capacity.Streams},
-	"propose.Submit":              {capacity.Commands},
-	"serve.problemFromError":      {capacity.Commands, capacity.QuorumChecks},
+	"propose.Submit":              {capacity.PendingCommands},
+	"serve.problemFromError":      {capacity.PendingCommands, capacity.QuorumChecks},
 	"serve.overQuotaProblem":      {capacity.RequestQuota},
 	"tcp.markAuthenticated":       {capacity.TCPSockets, capacity.RedisSockets},
 	"watch.registerWatch":         {capacity.Watches, capacity.WatchQuota},
 	"watch.handleStart":           {capacity.StreamWatches},
 	"serve.exhaustedProblem": {
-		capacity.Relays, capacity.Bindings, capacity.RequestBytes, capacity.ResponseBytes, capacity.Reads, capacity.Searches,
+		capacity.RelayedStreams, capacity.SessionBindings, capacity.RequestBytes, capacity.ResponseBytes, capacity.ConcurrentReads, capacity.AuditSearches,
 	},
 
-	"attempts.addPath":       nil, // drops statistics, not requests
-	"audit.tryAdmit":         nil, // drops records; see lockstep_audit_lost_total
-	"authn.BeginHandshake":   nil, // paces handshakes
-	"authn.canStart":         nil, // paces handshakes
-	"httpapi.retryableLimit": nil, // translates an engine rejection
-	"peerrpc.handleRequest":  nil, // flow control
-	"quic.tryAdd":            nil, // flow control
-	"quic.tryGrow":           nil, // flow control
-	"tcp.tryAdd":             nil, // flow control
-	"serve.errQueueTimeout":  nil, // a timeout
-	"serve.writeBackup":      nil, // one at a time
-	"serve.sendBugReport":    nil, // one at a time
+	"attempts.addPath":                nil, // drops statistics, not requests
+	"audit.tryAdmit":                  nil, // drops records; see lockstep_audit_lost_total
+	"authn.BeginHandshake":            nil, // paces handshakes
+	"authn.canStart":                  nil, // paces handshakes
+	"httpapi.makeLimitErrorRetryable": nil, // translates an engine rejection
+	"peerrpc.handleRequest":           nil, // flow control
+	"quic.tryAdd":                     nil, // flow control
+	"quic.tryGrow":                    nil, // flow control
+	"tcp.tryAdd":                      nil, // flow control
+	"serve.errQueueTimeout":           nil, // a timeout
+	"serve.writeBackup":               nil, // one at a time
+	"serve.sendBugReport":             nil, // one at a time
 }
 
 func TestEveryLimitHasACapacityEntry(t *testing.T) {
@@ -98,7 +98,7 @@ func TestEveryLimitHasACapacityEntry(t *testing.T) {
 				} else if name == "engine/reject.go" && strings.HasPrefix(first, "limit") {
 					checks[first] = true
 				}
-				if path.Dir(name) == "api/capacity" && len(n.Values) == 1 && strings.HasPrefix(types.ExprString(n.Values[0]), "define(") {
+				if path.Dir(name) == "api/capacity" && len(n.Values) == 1 && strings.HasPrefix(types.ExprString(n.Values[0]), "newLimit(") {
 					defined = append(defined, "capacity."+n.Names[0].Name)
 				}
 			case *ast.SelectorExpr:

@@ -52,7 +52,7 @@ func TestDocumentedCodeCompiles(t *testing.T) {
 
 // Each mistake must be reported with its location.
 func TestWrongDocumentedCodeIsFound(t *testing.T) {
-	testenv.Slow(t, "compiles code")
+	testenv.SkipIfShort(t, "compiles code")
 	chdirToRoot(t)
 	named := clientTypes(t)
 	for name, c := range map[string]struct{ text, problem string }{

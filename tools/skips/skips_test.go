@@ -18,7 +18,7 @@ const tiny = "lockstep/tools/skips/testdata/tiny"
 
 // Each case checks the output of the go command for a package in testdata.
 func TestVerdict(t *testing.T) {
-	testenv.Slow(t, "runs other tests")
+	testenv.SkipIfShort(t, "runs other tests")
 	const both = tiny + " TestNeedsATool no tool\n" + tiny + " TestHasParts/one no part\n"
 	for name, c := range map[string]struct {
 		folder    string // subdirectory of testdata

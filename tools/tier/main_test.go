@@ -37,7 +37,7 @@ func newTier(t *testing.T, out io.Writer) tier {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("Makefile", []byte(makefile), 0o600))
 	require.NoError(t, os.WriteFile("findings.txt", []byte("from an earlier run"), 0o600))
-	return tier{name: "all", makePath: testenv.Binary(t, "make"), findingsFile: "findings.txt", out: out}
+	return tier{name: "all", makePath: testenv.FindBinaryOrSkip(t, "make"), findingsFile: "findings.txt", out: out}
 }
 
 func TestTier(t *testing.T) {

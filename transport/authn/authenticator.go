@@ -45,7 +45,7 @@ type Authenticator struct {
 	// peersByTLSConn holds the gateway and admin connections that have a client certificate.
 	peersByTLSConn map[net.Conn]*VerifiedPeer
 	// pendingTLSConns and pendingPlainConns hold the GatewayConns that have not authenticated yet.
-	pendingTLSConns, pendingPlainConns ratelimit.Lobby[netip.Prefix]
+	pendingTLSConns, pendingPlainConns ratelimit.PendingConnSet[netip.Prefix]
 }
 
 // New returns an Authenticator.

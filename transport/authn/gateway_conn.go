@@ -39,7 +39,7 @@ type GatewayConn struct {
 	authTimer *ClientTimer
 	closedCh  chan struct{}
 	// pendingConns holds the connection until it authenticates. It is guarded by Authenticator.mu.
-	pendingConns *ratelimit.Lobby[netip.Prefix]
+	pendingConns *ratelimit.PendingConnSet[netip.Prefix]
 	host         netip.Prefix
 
 	mu sync.Mutex
@@ -89,7 +89,7 @@ func (auth *Authenticator) startAuthTimer(c *GatewayConn, capacity int) *Gateway
 	}
 	auth.mu.Lock()
 	defer auth.mu.Unlock()
-	if evicted := c.pendingConns.Enter(c, c.host, capacity); evicted != nil {
+	if evicted := c.pendingConns.Add(c, c.host, capacity); evicted != nil {
 		go evicted.Close() //nolint:errcheck // closing a TLS connection may block
 	}
 	return c
@@ -104,7 +104,7 @@ func (c *GatewayConn) stopAuthTimer() bool {
 	}
 	c.auth.mu.Lock()
 	defer c.auth.mu.Unlock()
-	c.pendingConns.Leave(c)
+	c.pendingConns.Remove(c)
 	return true
 }
 

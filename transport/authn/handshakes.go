@@ -62,8 +62,8 @@ type handshakeLimiter struct {
 
 	mu sync.Mutex
 	// Tally counts recent handshakes. All three are per host.
-	ratelimit.Tally[netip.Prefix]
-	openConns, queuedWeight ratelimit.Tally[netip.Prefix]
+	ratelimit.UsageCounter[netip.Prefix]
+	openConns, queuedWeight ratelimit.UsageCounter[netip.Prefix]
 	// queuesByHost holds each host's queued handshakes, oldest first.
 	queuesByHost    map[netip.Prefix][]*Handshake
 	isQueueTimerSet bool
@@ -103,12 +103,12 @@ func (h *handshakeLimiter) canStart(host netip.Prefix) bool {
 	h.pruneExpired()
 	known := h.isKnownHost(host)
 	switch {
-	case h.Fits(host, 1, maxHostHandshakes), known && h.Of[host] < maxHostHandshakes && h.Fits(host, 1, maxTotalForKnownHosts/2):
+	case h.HasCapacityFor(host, 1, maxHostHandshakes), known && h.ByKey[host] < maxHostHandshakes && h.HasCapacityFor(host, 1, maxTotalForKnownHosts/2):
 		return true
 	case h.isSuspectHost(host):
 		return false
 	default:
-		return h.Of[host] < reservedPerHost && (h.All < maxTotalHandshakes || known && h.All < maxTotalForKnownHosts+maxHostHandshakes || h.isNodeHost(host))
+		return h.ByKey[host] < reservedPerHost && (h.Total < maxTotalHandshakes || known && h.Total < maxTotalForKnownHosts+maxHostHandshakes || h.isNodeHost(host))
 	}
 }
 
@@ -121,7 +121,7 @@ func (h *handshakeLimiter) isSuspectHost(host netip.Prefix) bool {
 // isKnownHost reports whether a peer recently authenticated from host. This outweighs any failures, since
 // the host may be a shared proxy and legitimate clients also abandon handshakes when the node is busy.
 func (h *handshakeLimiter) isKnownHost(host netip.Prefix) bool {
-	return h.openConns.Of[host] > 0 || h.authenticatedHosts.contains(host, h.clock.Now()) || h.isNodeHost(host)
+	return h.openConns.ByKey[host] > 0 || h.authenticatedHosts.contains(host, h.clock.Now()) || h.isNodeHost(host)
 }
 
 func (h *handshakeLimiter) isNodeHost(host netip.Prefix) bool {

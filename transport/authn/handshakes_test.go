@@ -77,7 +77,7 @@ func TestHandshakesLimitedPerHost(t *testing.T) {
 		for range 2 * maxHostHandshakes {
 			f.connect("192.0.2.9:1") // successful handshakes are not limited
 		}
-		assert.Zero(t, f.All)
+		assert.Zero(t, f.Total)
 		began, fail := f.exhaustLimit("[2001:db8::1]:1")
 		assert.Equal(t, maxHostHandshakes, began)
 		_, _, err := f.beginHandshake("[2001:db8::2]:2")
@@ -139,12 +139,12 @@ func TestNewHostsLeaveCapacityForKnownHosts(t *testing.T) {
 				f.connect("192.0.2.1:1")
 			}
 		}
-		assert.EqualValues(t, maxTotalHandshakes, f.All)
+		assert.EqualValues(t, maxTotalHandshakes, f.Total)
 		f.connect("192.0.2.1:1")
 		for n := range 100 {
 			f.exhaustLimit(host(1, n))
 		}
-		assert.EqualValues(t, maxTotalForKnownHosts+maxHostHandshakes, f.All)
+		assert.EqualValues(t, maxTotalForKnownHosts+maxHostHandshakes, f.Total)
 		f.connect("192.0.2.2:1")
 	})
 }
@@ -170,7 +170,7 @@ func TestSuccessMarksHostKnown(t *testing.T) {
 			end()
 		}
 		synctest.Wait()
-		assert.Empty(t, f.openConns.Of)
+		assert.Empty(t, f.openConns.ByKey)
 	})
 }
 
@@ -211,7 +211,7 @@ func TestShortConnectionsCountTowardLimit(t *testing.T) {
 		f.clock.Advance(handshakeWindow + time.Millisecond)
 		end()
 		synctest.Wait()
-		assert.Zero(t, f.All)
+		assert.Zero(t, f.Total)
 	})
 }
 
@@ -262,8 +262,8 @@ func TestHandshakesOverLimitAreQueued(t *testing.T) {
 		}
 		close(closed)
 		require.ErrorIs(t, <-last, errTooManyHandshakes)
-		assert.Empty(t, f.queuedWeight.Of)
-		assert.Zero(t, f.queuedWeight.All)
+		assert.Empty(t, f.queuedWeight.ByKey)
+		assert.Zero(t, f.queuedWeight.Total)
 	})
 }
 
@@ -294,7 +294,7 @@ func TestSuccessfulHandshakeReleasesSlot(t *testing.T) {
 		}
 		for _, a := range arrivals {
 			require.NoError(t, a.AwaitAdmission(nil))
-			require.LessOrEqual(t, f.All, int64(maxHostHandshakes))
+			require.LessOrEqual(t, f.Total, int64(maxHostHandshakes))
 			a.markSucceeded()
 		}
 		assert.Empty(t, f.queuesByHost)

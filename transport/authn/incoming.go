@@ -51,7 +51,7 @@ func (auth *Authenticator) BeginHandshake(ctx context.Context, from net.Addr, ve
 	h.startQueued(a.host) // serve the queue first, so that a reconnect loop cannot starve others at the same address
 	a.record = h.tryStart(a.host)
 	if a.record == nil {
-		if !h.queuedWeight.Fits(a.host, int64(weight), maxQueuedWeight) {
+		if !h.queuedWeight.HasCapacityFor(a.host, int64(weight), maxQueuedWeight) {
 			return nil, errTooManyHandshakes
 		}
 		if h.queuesByHost == nil {
@@ -70,7 +70,7 @@ func (auth *Authenticator) Overloaded() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.pruneExpired()
-	return h.All >= overloadThreshold
+	return h.Total >= overloadThreshold
 }
 
 // AwaitAdmission blocks until the handshake may continue, or returns an error if it is rejected. It waits for
@@ -102,7 +102,7 @@ func (a *Handshake) awaitCPU(cancelCh <-chan struct{}) error {
 	if !h.acquireYieldSlot(cancelCh) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if h.isNodeHost(a.host) && h.Of[a.host] <= reservedPerHost {
+		if h.isNodeHost(a.host) && h.ByKey[a.host] <= reservedPerHost {
 			return nil // the cluster may need this connection for its quorum
 		}
 		a.withdrawn = true // don't record a failure for the host
@@ -145,7 +145,7 @@ func (a *Handshake) applyRateLimit() (time.Duration, error) {
 	if h.isSuspectHost(a.host) {
 		bucket = &h.suspectBucket
 	}
-	if newHostRateLimit().TimeFor(1-bucket.Tokens(newHostRateLimit(), now)) > minQueueTimeout {
+	if newHostRateLimit().RefillTime(1-bucket.Tokens(newHostRateLimit(), now)) > minQueueTimeout {
 		a.withdrawn = true // don't record a failure for the host
 		return minQueueTimeout, errTooManyHandshakes
 	}

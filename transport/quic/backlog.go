@@ -18,14 +18,14 @@ const (
 // backlogLimiter counts the client connections whose accept queues are full.
 type backlogLimiter struct {
 	mu sync.Mutex
-	ratelimit.Tally[string]
+	ratelimit.UsageCounter[string]
 }
 
 // tryAdd adds n (1 or -1) to the principal's count. It returns false if that would exceed the limit.
 func (b *backlogLimiter) tryAdd(principal string, n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if n > 0 && !b.Fits(principal, n, maxFullAcceptQueues) {
+	if n > 0 && !b.HasCapacityFor(principal, n, maxFullAcceptQueues) {
 		return false
 	}
 	b.Add(principal, n)

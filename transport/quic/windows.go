@@ -28,7 +28,7 @@ type windowLimiter struct {
 	mu            sync.Mutex
 	openConnCount int
 	// Tally tracks window growth per principal.
-	ratelimit.Tally[string]
+	ratelimit.UsageCounter[string]
 }
 
 // connWindow tracks the growth of an incoming connection's receive window. Its fields are guarded by windowLimiter.mu.
@@ -79,7 +79,7 @@ func (s *windowLimiter) tryGrow(ctx context.Context, change int64) bool {
 		return false
 	case w.isNode:
 		return true
-	case !s.Fits(w.principal, change, maxWindowGrowth):
+	case !s.HasCapacityFor(w.principal, change, maxWindowGrowth):
 		return false
 	}
 	w.grownBytes += change

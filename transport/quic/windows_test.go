@@ -36,7 +36,7 @@ func TestWindowsLimitedPerPrincipal(t *testing.T) {
 		synctest.Wait()
 		assert.False(t, s.tryGrow(greedy, 1))
 		assert.True(t, s.tryGrow(second, maxWindowGrowth/2))
-		assert.Equal(t, map[string]int64{"greedy": maxWindowGrowth/2 + 1, "other": maxWindowGrowth / 2}, s.Of)
+		assert.Equal(t, map[string]int64{"greedy": maxWindowGrowth/2 + 1, "other": maxWindowGrowth / 2}, s.ByKey)
 	})
 }
 

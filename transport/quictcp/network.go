@@ -81,7 +81,7 @@ func New(cfg Config, deps Deps) (*Network, error) {
 }
 
 // MeasureCapacity reports the usage of TCP sockets. QUIC connections need no file descriptors.
-func (n *Network) MeasureCapacity(r capacity.Report) { n.tcp.MeasureCapacity(r) }
+func (n *Network) MeasureCapacity(r capacity.UsageReport) { n.tcp.MeasureCapacity(r) }
 
 // Close notifies the peers and closes all connections and sockets.
 func (n *Network) Close() error {

@@ -137,7 +137,7 @@ func FuzzFrames(f *testing.F) {
 			require.NotErrorIs(t, context.Cause(w.ctx), io.EOF)
 			require.Empty(t, w.streams)
 			require.Zero(t, w.peerStreamCount)
-			require.Zero(t, w.network.windowLimiter.All)
+			require.Zero(t, w.network.windowLimiter.Total)
 			require.Empty(t, w.network.listConns())
 		})
 	})

@@ -88,7 +88,7 @@ func (s *stream) growWindow() int {
 // windowLimiter limits each principal's total window growth, so that a client cannot exhaust memory with unread data.
 type windowLimiter struct {
 	mu sync.Mutex
-	ratelimit.Tally[string]
+	ratelimit.UsageCounter[string]
 }
 
 // tryAdd adds n bytes to the principal's total, or returns false if that would exceed the limit. n may
@@ -96,7 +96,7 @@ type windowLimiter struct {
 func (g *windowLimiter) tryAdd(principal string, n int) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if n > 0 && !g.Fits(principal, int64(n), maxWindowGrowth) {
+	if n > 0 && !g.HasCapacityFor(principal, int64(n), maxWindowGrowth) {
 		return false
 	}
 	g.Add(principal, int64(n))

@@ -123,7 +123,7 @@ func TestSocketsLimitedPerHost(t *testing.T) {
 		dialIdle()
 		require.Equal(t, []int{7, 3, 2, 1, 0}, []int{kept(1, false), kept(2, false), kept(3, false), kept(4, false), kept(5, false)})
 		require.Equal(t, len(all)-open(all), rejected)
-		report := capacity.Report{}
+		report := capacity.UsageReport{}
 		n.MeasureCapacity(report)
 		require.GreaterOrEqual(t, report[capacity.TCPSockets].Percent(), 100.0)
 		require.Equal(t, 1, kept(6, true), "there is capacity for a node")

@@ -91,7 +91,7 @@ func New(cfg Config, deps Deps) (*Network, error) {
 }
 
 // MeasureCapacity reports the usage of Config.MaxSockets.
-func (n *Network) MeasureCapacity(r capacity.Report) {
+func (n *Network) MeasureCapacity(r capacity.UsageReport) {
 	n.socketLimiter.measureCapacity(r, capacity.TCPSockets)
 }
 

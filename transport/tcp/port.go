@@ -53,7 +53,7 @@ type PortDeps struct {
 	// OnSocketLimit, if not nil, is called when a socket is rejected or evicted because of MaxSockets.
 	OnSocketLimit func()
 	// AddCapacitySource, if not nil, receives a function that measures the usage of MaxSockets.
-	AddCapacitySource func(measure func(capacity.Report))
+	AddCapacitySource func(measure func(capacity.UsageReport))
 }
 
 type gatewayPort struct {
@@ -68,7 +68,7 @@ func ServePort(listener net.Listener, cfg PortConfig, deps PortDeps) {
 	defer stop()
 	p, limiter := &gatewayPort{cfg, deps}, &socketLimiter{maxSockets: cfg.MaxSockets, onLimit: deps.OnSocketLimit}
 	if deps.AddCapacitySource != nil {
-		deps.AddCapacitySource(func(r capacity.Report) { limiter.measureCapacity(r, capacity.RedisSockets) })
+		deps.AddCapacitySource(func(r capacity.UsageReport) { limiter.measureCapacity(r, capacity.RedisSockets) })
 	}
 	for raw := range acceptedConns(ctx, listener, deps.Clock) {
 		go p.admitSocket(ctx, limiter.registerSocket(raw))

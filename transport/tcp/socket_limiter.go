@@ -30,8 +30,8 @@ type socketLimiter struct {
 	onLimit func()
 
 	mu              sync.Mutex
-	unauthenticated ratelimit.Lobby[netip.Prefix]
-	authenticated   ratelimit.Tally[netip.Prefix]
+	unauthenticated ratelimit.PendingConnSet[netip.Prefix]
+	authenticated   ratelimit.UsageCounter[netip.Prefix]
 }
 
 // registerSocket registers a new connection, evicting an older unauthenticated one if necessary.
@@ -39,8 +39,8 @@ func (a *socketLimiter) registerSocket(raw net.Conn) *socket {
 	s := newSocket(raw)
 	s.limiter, s.host = a, authn.HostKey(raw.RemoteAddr())
 	a.mu.Lock()
-	free := a.maxSockets - int(a.authenticated.All)
-	evicted := a.unauthenticated.Enter(s, s.host, min(maxUnauthenticatedSockets, free))
+	free := a.maxSockets - int(a.authenticated.Total)
+	evicted := a.unauthenticated.Add(s, s.host, min(maxUnauthenticatedSockets, free))
 	s.arrivedInFlood = a.isFlooded(s)
 	a.mu.Unlock()
 	if evicted == nil {
@@ -57,9 +57,9 @@ func (a *socketLimiter) registerSocket(raw net.Conn) *socket {
 func (a *socketLimiter) moveToProxiedHost(s *socket) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.unauthenticated.Leave(s) {
+	if a.unauthenticated.Remove(s) {
 		s.host = authn.HostKey(s.RemoteAddr())
-		a.unauthenticated.Enter(s, s.host, maxUnauthenticatedSockets) // cannot evict, since Leave freed a slot
+		a.unauthenticated.Add(s, s.host, maxUnauthenticatedSockets) // cannot evict, since Leave freed a slot
 		s.arrivedInFlood = a.isFlooded(s)
 	}
 }
@@ -75,7 +75,7 @@ func (a *socketLimiter) hasSpareCapacity(s *socket) bool {
 // isFlooded reports whether there are too many unauthenticated sockets to give s extra time. A flood
 // from a few hosts does not affect the others. The caller must hold mu.
 func (a *socketLimiter) isFlooded(s *socket) bool {
-	free := a.maxSockets - int(a.authenticated.All)
+	free := a.maxSockets - int(a.authenticated.Total)
 	return !a.unauthenticated.IsWithinShare(s, min(maxSlowSockets, free/socketReserveDivisor))
 }
 
@@ -83,8 +83,8 @@ func (a *socketLimiter) isFlooded(s *socket) bool {
 // socket instead, and the client falls back to QUIC, which does not need a file descriptor.
 func (a *socketLimiter) markAuthenticated(s *socket, isNode bool) {
 	a.mu.Lock()
-	fits := a.authenticated.Fits(s.host, 1, a.hostLimit(isNode))
-	if fits && a.unauthenticated.Leave(s) {
+	fits := a.authenticated.HasCapacityFor(s.host, 1, a.hostLimit(isNode))
+	if fits && a.unauthenticated.Remove(s) {
 		s.isAuthenticated = true
 		a.authenticated.Add(s.host, 1)
 	}
@@ -109,21 +109,21 @@ func (a *socketLimiter) hostLimit(isNode bool) int64 {
 }
 
 // measureCapacity reports the number of authenticated sockets against limit l.
-func (a *socketLimiter) measureCapacity(r capacity.Report, l *capacity.Limit) {
+func (a *socketLimiter) measureCapacity(r capacity.UsageReport, l *capacity.Limit) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	var top capacity.Top
-	for host, n := range a.authenticated.Of {
-		top = top.Max(capacity.Top{Kind: "host", Name: host.Addr().String(), Used: n})
+	var top capacity.TopConsumer
+	for host, n := range a.authenticated.ByKey {
+		top = top.Max(capacity.TopConsumer{Kind: "host", Name: host.Addr().String(), Used: n})
 	}
-	r.ObserveShared(l, top, a.authenticated.All, 2*a.hostLimit(false /* isNode */), 1)
+	r.ObserveShared(l, top, a.authenticated.Total, 2*a.hostLimit(false /* isNode */), 1)
 }
 
 // releaseSocket frees a closed socket's slot.
 func (a *socketLimiter) releaseSocket(s *socket) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.unauthenticated.Leave(s)
+	a.unauthenticated.Remove(s)
 	if s.isAuthenticated {
 		s.isAuthenticated = false
 		a.authenticated.Add(s.host, -1)

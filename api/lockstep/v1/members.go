@@ -1,8 +1,8 @@
 package lockstepv1
 
-// MaxMembershipConflicts is how many times a caller sends a ChangeMember request with a fresh version
+// MaxChangeMemberAttempts is how many times a caller sends a ChangeMember request with a fresh version
 // before it gives up. The leader changes the version several times while a node is joining.
-const MaxMembershipConflicts = 10
+const MaxChangeMemberAttempts = 10
 
 // SetPreconditions makes the change conditional on a member list, so that it is safe to retry.
 func (x *ChangeMember) SetPreconditions(list *MemberList) {

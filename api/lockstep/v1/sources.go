@@ -2,7 +2,7 @@ package lockstepv1
 
 import "embed"
 
-// Sources embeds the client-facing .proto files, because the generated descriptors do not include comments.
+// ProtoSources embeds the client-facing .proto files, because the generated descriptors do not include comments.
 //
 //go:embed client.proto lease.proto lock.proto ratelimit.proto run.proto
-var Sources embed.FS
+var ProtoSources embed.FS

@@ -9,839 +9,839 @@ import (
 
 func (x *ClientFrame) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
-	e.number(8, uint64(x.Id))
-	e.data(146, x.TraceContext)
+	e.writeVarint(8, uint64(x.Id))
+	e.writeBytes(146, x.TraceContext)
 	switch body := x.Body.(type) {
 	case *ClientFrame_Acquire:
-		begin := e.begin(58)
+		begin := e.beginMessage(58)
 		body.Acquire.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	case *ClientFrame_Release:
-		begin := e.begin(66)
+		begin := e.beginMessage(66)
 		body.Release.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	case *ClientFrame_AcquireLease:
-		begin := e.begin(962)
+		begin := e.beginMessage(962)
 		body.AcquireLease.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	case *ClientFrame_ReleaseLease:
-		begin := e.begin(978)
+		begin := e.beginMessage(978)
 		body.ReleaseLease.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	case *ClientFrame_ChangeKeys:
-		begin := e.begin(994)
+		begin := e.beginMessage(994)
 		body.ChangeKeys.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	case *ClientFrame_TakePermits:
-		begin := e.begin(1122)
+		begin := e.beginMessage(1122)
 		body.TakePermits.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	default:
-		e.gaveUp = true
+		e.needsFallback = true
 	}
 }
 
 func (x *ClientFrame) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 8:
-			x.Id = uint64(d.number())
+			x.Id = uint64(d.readVarint())
 		case 58:
-			rest, body := d.enter(x.Body != nil), &ClientFrame_Acquire{new(Acquire)}
+			rest, body := d.enterField(x.Body != nil), &ClientFrame_Acquire{new(Acquire)}
 			x.Body = body
 			body.Acquire.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 66:
-			rest, body := d.enter(x.Body != nil), &ClientFrame_Release{new(Release)}
+			rest, body := d.enterField(x.Body != nil), &ClientFrame_Release{new(Release)}
 			x.Body = body
 			body.Release.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 146:
-			x.TraceContext = d.data()
+			x.TraceContext = d.readBytes()
 		case 962:
-			rest, body := d.enter(x.Body != nil), &ClientFrame_AcquireLease{new(AcquireLease)}
+			rest, body := d.enterField(x.Body != nil), &ClientFrame_AcquireLease{new(AcquireLease)}
 			x.Body = body
 			body.AcquireLease.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 978:
-			rest, body := d.enter(x.Body != nil), &ClientFrame_ReleaseLease{new(ReleaseLease)}
+			rest, body := d.enterField(x.Body != nil), &ClientFrame_ReleaseLease{new(ReleaseLease)}
 			x.Body = body
 			body.ReleaseLease.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 994:
-			rest, body := d.enter(x.Body != nil), &ClientFrame_ChangeKeys{new(ChangeKeys)}
+			rest, body := d.enterField(x.Body != nil), &ClientFrame_ChangeKeys{new(ChangeKeys)}
 			x.Body = body
 			body.ChangeKeys.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 1122:
-			rest, body := d.enter(x.Body != nil), &ClientFrame_TakePermits{new(TakePermits)}
+			rest, body := d.enterField(x.Body != nil), &ClientFrame_TakePermits{new(TakePermits)}
 			x.Body = body
 			body.TakePermits.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *RequestHeader) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
-	e.number(8, uint64(x.Session))
-	e.number(24, uint64(x.Sequence))
-	e.number(32, uint64(x.AckedThrough))
+	e.writeVarint(8, uint64(x.Session))
+	e.writeVarint(24, uint64(x.Sequence))
+	e.writeVarint(32, uint64(x.AckedThrough))
 	if x.EventsSeenThrough != nil {
-		begin := e.begin(42)
+		begin := e.beginMessage(42)
 		x.EventsSeenThrough.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	}
 }
 
 func (x *RequestHeader) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 8:
-			x.Session = uint64(d.number())
+			x.Session = uint64(d.readVarint())
 		case 24:
-			x.Sequence = uint64(d.number())
+			x.Sequence = uint64(d.readVarint())
 		case 32:
-			x.AckedThrough = uint64(d.number())
+			x.AckedThrough = uint64(d.readVarint())
 		case 42:
-			rest := d.enter(x.EventsSeenThrough != nil)
+			rest := d.enterField(x.EventsSeenThrough != nil)
 			x.EventsSeenThrough = new(Position)
 			x.EventsSeenThrough.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *Acquire) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
 	if x.Header != nil {
-		begin := e.begin(10)
+		begin := e.beginMessage(10)
 		x.Header.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	}
-	e.number(16, uint64(x.Owner))
-	e.text(26, x.Path)
-	e.number(32, uint64(x.Mode))
-	e.number(40, uint64(x.WaitNs))
-	e.number(48, uint64(x.HoldNs))
-	e.number(56, uint64(x.LockDelayNs))
-	e.number(320, protowire.EncodeBool(x.Persistent))
-	e.number(400, uint64(x.Permits))
-	e.number(408, uint64(x.TotalPermits))
-	e.number(416, uint64(x.Priority))
-	e.gaveUp = e.gaveUp || x.AdditionalLocks != nil
-	e.text(442, x.Link)
+	e.writeVarint(16, uint64(x.Owner))
+	e.writeString(26, x.Path)
+	e.writeVarint(32, uint64(x.Mode))
+	e.writeVarint(40, uint64(x.WaitNs))
+	e.writeVarint(48, uint64(x.HoldNs))
+	e.writeVarint(56, uint64(x.LockDelayNs))
+	e.writeVarint(320, protowire.EncodeBool(x.Persistent))
+	e.writeVarint(400, uint64(x.Permits))
+	e.writeVarint(408, uint64(x.TotalPermits))
+	e.writeVarint(416, uint64(x.Priority))
+	e.needsFallback = e.needsFallback || x.AdditionalLocks != nil
+	e.writeString(442, x.Link)
 }
 
 func (x *Acquire) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 10:
-			rest := d.enter(x.Header != nil)
+			rest := d.enterField(x.Header != nil)
 			x.Header = new(RequestHeader)
 			x.Header.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 16:
-			x.Owner = uint64(d.number())
+			x.Owner = uint64(d.readVarint())
 		case 26:
-			x.Path = d.text()
+			x.Path = d.readString()
 		case 32:
-			x.Mode = Mode(d.number())
+			x.Mode = Mode(d.readVarint())
 		case 40:
-			x.WaitNs = int64(d.number())
+			x.WaitNs = int64(d.readVarint())
 		case 48:
-			x.HoldNs = int64(d.number())
+			x.HoldNs = int64(d.readVarint())
 		case 56:
-			x.LockDelayNs = int64(d.number())
+			x.LockDelayNs = int64(d.readVarint())
 		case 320:
-			x.Persistent = d.number() != 0
+			x.Persistent = d.readVarint() != 0
 		case 400:
-			x.Permits = uint32(d.number())
+			x.Permits = uint32(d.readVarint())
 		case 408:
-			x.TotalPermits = uint32(d.number())
+			x.TotalPermits = uint32(d.readVarint())
 		case 416:
-			x.Priority = uint32(d.number())
+			x.Priority = uint32(d.readVarint())
 		case 442:
-			x.Link = d.text()
+			x.Link = d.readString()
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *Release) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
 	if x.Header != nil {
-		begin := e.begin(10)
+		begin := e.beginMessage(10)
 		x.Header.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	}
-	e.number(16, uint64(x.Owner))
-	e.text(26, x.Path)
-	e.number(32, uint64(x.Token))
+	e.writeVarint(16, uint64(x.Owner))
+	e.writeString(26, x.Path)
+	e.writeVarint(32, uint64(x.Token))
 }
 
 func (x *Release) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 10:
-			rest := d.enter(x.Header != nil)
+			rest := d.enterField(x.Header != nil)
 			x.Header = new(RequestHeader)
 			x.Header.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 16:
-			x.Owner = uint64(d.number())
+			x.Owner = uint64(d.readVarint())
 		case 26:
-			x.Path = d.text()
+			x.Path = d.readString()
 		case 32:
-			x.Token = uint64(d.number())
+			x.Token = uint64(d.readVarint())
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *NodeFrame) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
-	e.number(8, uint64(x.Id))
-	e.number(152, uint64(x.Session))
-	e.number(160, uint64(x.Sequence))
+	e.writeVarint(8, uint64(x.Id))
+	e.writeVarint(152, uint64(x.Session))
+	e.writeVarint(160, uint64(x.Sequence))
 	switch body := x.Body.(type) {
 	case *NodeFrame_Granted:
-		begin := e.begin(66)
+		begin := e.beginMessage(66)
 		body.Granted.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	case *NodeFrame_Queued:
-		begin := e.begin(74)
+		begin := e.beginMessage(74)
 		body.Queued.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	case *NodeFrame_Released:
-		begin := e.begin(82)
+		begin := e.beginMessage(82)
 		body.Released.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	case *NodeFrame_Keys:
-		begin := e.begin(994)
+		begin := e.beginMessage(994)
 		body.Keys.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	case *NodeFrame_RateDecision:
-		begin := e.begin(1122)
+		begin := e.beginMessage(1122)
 		body.RateDecision.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	default:
-		e.gaveUp = true
+		e.needsFallback = true
 	}
 }
 
 func (x *NodeFrame) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 8:
-			x.Id = uint64(d.number())
+			x.Id = uint64(d.readVarint())
 		case 66:
-			rest, body := d.enter(x.Body != nil), &NodeFrame_Granted{new(Granted)}
+			rest, body := d.enterField(x.Body != nil), &NodeFrame_Granted{new(Granted)}
 			x.Body = body
 			body.Granted.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 74:
-			rest, body := d.enter(x.Body != nil), &NodeFrame_Queued{new(Queued)}
+			rest, body := d.enterField(x.Body != nil), &NodeFrame_Queued{new(Queued)}
 			x.Body = body
 			body.Queued.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 82:
-			rest, body := d.enter(x.Body != nil), &NodeFrame_Released{new(Released)}
+			rest, body := d.enterField(x.Body != nil), &NodeFrame_Released{new(Released)}
 			x.Body = body
 			body.Released.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 152:
-			x.Session = uint64(d.number())
+			x.Session = uint64(d.readVarint())
 		case 160:
-			x.Sequence = uint64(d.number())
+			x.Sequence = uint64(d.readVarint())
 		case 994:
-			rest, body := d.enter(x.Body != nil), &NodeFrame_Keys{new(Keys)}
+			rest, body := d.enterField(x.Body != nil), &NodeFrame_Keys{new(Keys)}
 			x.Body = body
 			body.Keys.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 1122:
-			rest, body := d.enter(x.Body != nil), &NodeFrame_RateDecision{new(RateDecision)}
+			rest, body := d.enterField(x.Body != nil), &NodeFrame_RateDecision{new(RateDecision)}
 			x.Body = body
 			body.RateDecision.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *Granted) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
 	if x.Grant != nil {
-		begin := e.begin(10)
+		begin := e.beginMessage(10)
 		x.Grant.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	}
-	e.number(16, uint64(x.HoldRemainingNs))
+	e.writeVarint(16, uint64(x.HoldRemainingNs))
 	if x.Position != nil {
-		begin := e.begin(26)
+		begin := e.beginMessage(26)
 		x.Position.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	}
-	e.gaveUp = e.gaveUp || x.AdditionalGrants != nil
+	e.needsFallback = e.needsFallback || x.AdditionalGrants != nil
 }
 
 func (x *Granted) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 10:
-			rest := d.enter(x.Grant != nil)
+			rest := d.enterField(x.Grant != nil)
 			x.Grant = new(Grant)
 			x.Grant.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 16:
-			x.HoldRemainingNs = int64(d.number())
+			x.HoldRemainingNs = int64(d.readVarint())
 		case 26:
-			rest := d.enter(x.Position != nil)
+			rest := d.enterField(x.Position != nil)
 			x.Position = new(Position)
 			x.Position.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *Queued) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
-	e.number(8, uint64(x.Waiter))
+	e.writeVarint(8, uint64(x.Waiter))
 	if x.Position != nil {
-		begin := e.begin(18)
+		begin := e.beginMessage(18)
 		x.Position.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	}
-	e.number(24, uint64(x.WaitersAhead))
+	e.writeVarint(24, uint64(x.WaitersAhead))
 }
 
 func (x *Queued) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 8:
-			x.Waiter = uint64(d.number())
+			x.Waiter = uint64(d.readVarint())
 		case 18:
-			rest := d.enter(x.Position != nil)
+			rest := d.enterField(x.Position != nil)
 			x.Position = new(Position)
 			x.Position.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 24:
-			x.WaitersAhead = uint32(d.number())
+			x.WaitersAhead = uint32(d.readVarint())
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *Released) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
-	e.number(8, uint64(x.RemainingHolds))
+	e.writeVarint(8, uint64(x.RemainingHolds))
 	if x.Position != nil {
-		begin := e.begin(18)
+		begin := e.beginMessage(18)
 		x.Position.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	}
 }
 
 func (x *Released) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 8:
-			x.RemainingHolds = uint32(d.number())
+			x.RemainingHolds = uint32(d.readVarint())
 		case 18:
-			rest := d.enter(x.Position != nil)
+			rest := d.enterField(x.Position != nil)
 			x.Position = new(Position)
 			x.Position.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *Grant) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
-	e.text(10, x.Path)
-	e.number(16, uint64(x.Session))
-	e.number(24, uint64(x.Owner))
-	e.number(32, uint64(x.Mode))
-	e.number(40, uint64(x.Token))
-	e.number(48, uint64(x.Floor))
-	e.number(56, uint64(x.HoldCount))
+	e.writeString(10, x.Path)
+	e.writeVarint(16, uint64(x.Session))
+	e.writeVarint(24, uint64(x.Owner))
+	e.writeVarint(32, uint64(x.Mode))
+	e.writeVarint(40, uint64(x.Token))
+	e.writeVarint(48, uint64(x.Floor))
+	e.writeVarint(56, uint64(x.HoldCount))
 	if x.GrantedPosition != nil {
-		begin := e.begin(66)
+		begin := e.beginMessage(66)
 		x.GrantedPosition.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	}
-	e.number(72, uint64(x.Waiter))
-	e.number(80, uint64(x.ExpiresAtNs))
-	e.number(88, uint64(x.GrantedAtNs))
-	e.number(96, uint64(x.FirstToken))
-	e.number(320, uint64(x.RevocationNumber))
-	e.number(328, protowire.EncodeBool(x.Persistent))
-	e.number(336, protowire.EncodeBool(x.IsLease))
-	e.text(346, x.Link)
-	e.text(354, x.TraceId)
-	e.number(400, uint64(x.Permits))
+	e.writeVarint(72, uint64(x.Waiter))
+	e.writeVarint(80, uint64(x.ExpiresAtNs))
+	e.writeVarint(88, uint64(x.GrantedAtNs))
+	e.writeVarint(96, uint64(x.FirstToken))
+	e.writeVarint(320, uint64(x.RevocationNumber))
+	e.writeVarint(328, protowire.EncodeBool(x.Persistent))
+	e.writeVarint(336, protowire.EncodeBool(x.IsLease))
+	e.writeString(346, x.Link)
+	e.writeString(354, x.TraceId)
+	e.writeVarint(400, uint64(x.Permits))
 }
 
 func (x *Grant) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 10:
-			x.Path = d.text()
+			x.Path = d.readString()
 		case 16:
-			x.Session = uint64(d.number())
+			x.Session = uint64(d.readVarint())
 		case 24:
-			x.Owner = uint64(d.number())
+			x.Owner = uint64(d.readVarint())
 		case 32:
-			x.Mode = Mode(d.number())
+			x.Mode = Mode(d.readVarint())
 		case 40:
-			x.Token = uint64(d.number())
+			x.Token = uint64(d.readVarint())
 		case 48:
-			x.Floor = uint64(d.number())
+			x.Floor = uint64(d.readVarint())
 		case 56:
-			x.HoldCount = uint32(d.number())
+			x.HoldCount = uint32(d.readVarint())
 		case 66:
-			rest := d.enter(x.GrantedPosition != nil)
+			rest := d.enterField(x.GrantedPosition != nil)
 			x.GrantedPosition = new(Position)
 			x.GrantedPosition.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 72:
-			x.Waiter = uint64(d.number())
+			x.Waiter = uint64(d.readVarint())
 		case 80:
-			x.ExpiresAtNs = uint64(d.number())
+			x.ExpiresAtNs = uint64(d.readVarint())
 		case 88:
-			x.GrantedAtNs = uint64(d.number())
+			x.GrantedAtNs = uint64(d.readVarint())
 		case 96:
-			x.FirstToken = uint64(d.number())
+			x.FirstToken = uint64(d.readVarint())
 		case 320:
-			x.RevocationNumber = uint64(d.number())
+			x.RevocationNumber = uint64(d.readVarint())
 		case 328:
-			x.Persistent = d.number() != 0
+			x.Persistent = d.readVarint() != 0
 		case 336:
-			x.IsLease = d.number() != 0
+			x.IsLease = d.readVarint() != 0
 		case 346:
-			x.Link = d.text()
+			x.Link = d.readString()
 		case 354:
-			x.TraceId = d.text()
+			x.TraceId = d.readString()
 		case 400:
-			x.Permits = uint32(d.number())
+			x.Permits = uint32(d.readVarint())
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *Position) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
-	e.number(8, uint64(x.Index))
-	e.number(16, uint64(x.Ordinal))
+	e.writeVarint(8, uint64(x.Index))
+	e.writeVarint(16, uint64(x.Ordinal))
 }
 
 func (x *Position) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 8:
-			x.Index = uint64(d.number())
+			x.Index = uint64(d.readVarint())
 		case 16:
-			x.Ordinal = uint32(d.number())
+			x.Ordinal = uint32(d.readVarint())
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *AcquireLease) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
-	e.data(10, x.Secret)
-	e.text(18, x.Label)
-	e.text(26, x.Path)
-	e.number(32, uint64(x.Mode))
-	e.number(40, uint64(x.WaitNs))
-	e.number(48, uint64(x.HoldNs))
-	e.number(56, uint64(x.LockDelayNs))
-	e.number(64, uint64(x.Permits))
-	e.number(72, uint64(x.TotalPermits))
-	e.number(80, uint64(x.Priority))
-	e.gaveUp = e.gaveUp || x.AdditionalLocks != nil
-	e.data(98, x.Data)
-	e.gaveUp = e.gaveUp || x.IfVersion != nil
-	e.text(114, x.Link)
-	e.text(122, x.Host)
-	e.text(130, x.ClientKind)
+	e.writeBytes(10, x.Secret)
+	e.writeString(18, x.Label)
+	e.writeString(26, x.Path)
+	e.writeVarint(32, uint64(x.Mode))
+	e.writeVarint(40, uint64(x.WaitNs))
+	e.writeVarint(48, uint64(x.HoldNs))
+	e.writeVarint(56, uint64(x.LockDelayNs))
+	e.writeVarint(64, uint64(x.Permits))
+	e.writeVarint(72, uint64(x.TotalPermits))
+	e.writeVarint(80, uint64(x.Priority))
+	e.needsFallback = e.needsFallback || x.AdditionalLocks != nil
+	e.writeBytes(98, x.Data)
+	e.needsFallback = e.needsFallback || x.IfVersion != nil
+	e.writeString(114, x.Link)
+	e.writeString(122, x.Host)
+	e.writeString(130, x.ClientKind)
 }
 
 func (x *AcquireLease) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 10:
-			x.Secret = d.data()
+			x.Secret = d.readBytes()
 		case 18:
-			x.Label = d.text()
+			x.Label = d.readString()
 		case 26:
-			x.Path = d.text()
+			x.Path = d.readString()
 		case 32:
-			x.Mode = Mode(d.number())
+			x.Mode = Mode(d.readVarint())
 		case 40:
-			x.WaitNs = int64(d.number())
+			x.WaitNs = int64(d.readVarint())
 		case 48:
-			x.HoldNs = int64(d.number())
+			x.HoldNs = int64(d.readVarint())
 		case 56:
-			x.LockDelayNs = int64(d.number())
+			x.LockDelayNs = int64(d.readVarint())
 		case 64:
-			x.Permits = uint32(d.number())
+			x.Permits = uint32(d.readVarint())
 		case 72:
-			x.TotalPermits = uint32(d.number())
+			x.TotalPermits = uint32(d.readVarint())
 		case 80:
-			x.Priority = uint32(d.number())
+			x.Priority = uint32(d.readVarint())
 		case 98:
-			x.Data = d.data()
+			x.Data = d.readBytes()
 		case 114:
-			x.Link = d.text()
+			x.Link = d.readString()
 		case 122:
-			x.Host = d.text()
+			x.Host = d.readString()
 		case 130:
-			x.ClientKind = d.text()
+			x.ClientKind = d.readString()
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *ReleaseLease) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
-	e.data(10, x.Secret)
-	e.text(18, x.Path)
-	e.number(24, uint64(x.Token))
-	e.number(32, uint64(x.Adopter))
+	e.writeBytes(10, x.Secret)
+	e.writeString(18, x.Path)
+	e.writeVarint(24, uint64(x.Token))
+	e.writeVarint(32, uint64(x.Adopter))
 }
 
 func (x *ReleaseLease) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 10:
-			x.Secret = d.data()
+			x.Secret = d.readBytes()
 		case 18:
-			x.Path = d.text()
+			x.Path = d.readString()
 		case 24:
-			x.Token = uint64(d.number())
+			x.Token = uint64(d.readVarint())
 		case 32:
-			x.Adopter = uint64(d.number())
+			x.Adopter = uint64(d.readVarint())
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *ChangeKeys) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
-	e.data(10, x.Secret)
-	e.text(18, x.Label)
+	e.writeBytes(10, x.Secret)
+	e.writeString(18, x.Label)
 	for _, element := range x.Keys {
-		begin := e.begin(26)
+		begin := e.beginMessage(26)
 		element.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	}
-	e.number(32, protowire.EncodeBool(x.IsRetry))
-	e.number(40, protowire.EncodeBool(x.IsPolling))
-	e.text(50, x.Host)
+	e.writeVarint(32, protowire.EncodeBool(x.IsRetry))
+	e.writeVarint(40, protowire.EncodeBool(x.IsPolling))
+	e.writeString(50, x.Host)
 }
 
 func (x *ChangeKeys) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 10:
-			x.Secret = d.data()
+			x.Secret = d.readBytes()
 		case 18:
-			x.Label = d.text()
+			x.Label = d.readString()
 		case 26:
-			rest, element := d.enter(len(x.Keys) == maxElements), new(KeyChange)
+			rest, element := d.enterField(len(x.Keys) == maxListElements), new(KeyChange)
 			x.Keys = append(x.Keys, element)
 			element.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 32:
-			x.IsRetry = d.number() != 0
+			x.IsRetry = d.readVarint() != 0
 		case 40:
-			x.IsPolling = d.number() != 0
+			x.IsPolling = d.readVarint() != 0
 		case 50:
-			x.Host = d.text()
+			x.Host = d.readString()
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *KeyChange) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
-	e.text(10, x.Path)
-	e.number(16, uint64(x.ExpectedToken))
-	e.number(24, uint64(x.ExpectedExpiryNs))
-	e.number(32, protowire.EncodeBool(x.ExpectedBlocked))
-	e.number(40, uint64(x.Action))
-	e.data(50, x.Data)
-	e.number(56, uint64(x.HoldNs))
-	e.number(64, protowire.EncodeBool(x.Forced))
-	e.number(72, protowire.EncodeBool(x.IsAcquireAttempt))
+	e.writeString(10, x.Path)
+	e.writeVarint(16, uint64(x.ExpectedToken))
+	e.writeVarint(24, uint64(x.ExpectedExpiryNs))
+	e.writeVarint(32, protowire.EncodeBool(x.ExpectedBlocked))
+	e.writeVarint(40, uint64(x.Action))
+	e.writeBytes(50, x.Data)
+	e.writeVarint(56, uint64(x.HoldNs))
+	e.writeVarint(64, protowire.EncodeBool(x.Forced))
+	e.writeVarint(72, protowire.EncodeBool(x.IsAcquireAttempt))
 }
 
 func (x *KeyChange) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 10:
-			x.Path = d.text()
+			x.Path = d.readString()
 		case 16:
-			x.ExpectedToken = uint64(d.number())
+			x.ExpectedToken = uint64(d.readVarint())
 		case 24:
-			x.ExpectedExpiryNs = int64(d.number())
+			x.ExpectedExpiryNs = int64(d.readVarint())
 		case 32:
-			x.ExpectedBlocked = d.number() != 0
+			x.ExpectedBlocked = d.readVarint() != 0
 		case 40:
-			x.Action = KeyAction(d.number())
+			x.Action = KeyAction(d.readVarint())
 		case 50:
-			x.Data = d.data()
+			x.Data = d.readBytes()
 		case 56:
-			x.HoldNs = int64(d.number())
+			x.HoldNs = int64(d.readVarint())
 		case 64:
-			x.Forced = d.number() != 0
+			x.Forced = d.readVarint() != 0
 		case 72:
-			x.IsAcquireAttempt = d.number() != 0
+			x.IsAcquireAttempt = d.readVarint() != 0
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *Keys) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
-	e.number(8, protowire.EncodeBool(x.Changed))
+	e.writeVarint(8, protowire.EncodeBool(x.Changed))
 	for _, element := range x.Keys {
-		begin := e.begin(18)
+		begin := e.beginMessage(18)
 		element.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	}
-	e.number(24, uint64(x.TimeNs))
+	e.writeVarint(24, uint64(x.TimeNs))
 	if x.Position != nil {
-		begin := e.begin(34)
+		begin := e.beginMessage(34)
 		x.Position.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	}
 }
 
 func (x *Keys) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 8:
-			x.Changed = d.number() != 0
+			x.Changed = d.readVarint() != 0
 		case 18:
-			rest, element := d.enter(len(x.Keys) == maxElements), new(KeyState)
+			rest, element := d.enterField(len(x.Keys) == maxListElements), new(KeyState)
 			x.Keys = append(x.Keys, element)
 			element.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 24:
-			x.TimeNs = int64(d.number())
+			x.TimeNs = int64(d.readVarint())
 		case 34:
-			rest := d.enter(x.Position != nil)
+			rest := d.enterField(x.Position != nil)
 			x.Position = new(Position)
 			x.Position.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *KeyState) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
-	e.number(8, uint64(x.Token))
-	e.number(16, uint64(x.ExpiresAtNs))
-	e.number(24, protowire.EncodeBool(x.Blocked))
-	e.data(34, x.Data)
-	e.number(40, protowire.EncodeBool(x.Created))
+	e.writeVarint(8, uint64(x.Token))
+	e.writeVarint(16, uint64(x.ExpiresAtNs))
+	e.writeVarint(24, protowire.EncodeBool(x.Blocked))
+	e.writeBytes(34, x.Data)
+	e.writeVarint(40, protowire.EncodeBool(x.Created))
 }
 
 func (x *KeyState) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 8:
-			x.Token = uint64(d.number())
+			x.Token = uint64(d.readVarint())
 		case 16:
-			x.ExpiresAtNs = int64(d.number())
+			x.ExpiresAtNs = int64(d.readVarint())
 		case 24:
-			x.Blocked = d.number() != 0
+			x.Blocked = d.readVarint() != 0
 		case 34:
-			x.Data = d.data()
+			x.Data = d.readBytes()
 		case 40:
-			x.Created = d.number() != 0
+			x.Created = d.readVarint() != 0
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *TakePermits) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
 	for _, element := range x.Limits {
-		begin := e.begin(10)
+		begin := e.beginMessage(10)
 		element.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	}
-	e.text(18, x.RequestId)
-	e.number(24, uint64(x.WaitNs))
-	e.number(32, protowire.EncodeBool(x.Withdraw))
-	e.number(40, protowire.EncodeBool(x.Peek))
+	e.writeString(18, x.RequestId)
+	e.writeVarint(24, uint64(x.WaitNs))
+	e.writeVarint(32, protowire.EncodeBool(x.Withdraw))
+	e.writeVarint(40, protowire.EncodeBool(x.Peek))
 }
 
 func (x *TakePermits) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 10:
-			rest, element := d.enter(len(x.Limits) == maxElements), new(RateLimit)
+			rest, element := d.enterField(len(x.Limits) == maxListElements), new(RateLimit)
 			x.Limits = append(x.Limits, element)
 			element.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		case 18:
-			x.RequestId = d.text()
+			x.RequestId = d.readString()
 		case 24:
-			x.WaitNs = int64(d.number())
+			x.WaitNs = int64(d.readVarint())
 		case 32:
-			x.Withdraw = d.number() != 0
+			x.Withdraw = d.readVarint() != 0
 		case 40:
-			x.Peek = d.number() != 0
+			x.Peek = d.readVarint() != 0
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *RateLimit) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
-	e.text(10, x.Path)
-	e.data(18, x.Key)
-	e.number(24, uint64(x.Rate))
-	e.number(32, uint64(x.PeriodNs))
-	e.number(40, uint64(x.Burst))
-	e.number(48, uint64(x.Cost))
+	e.writeString(10, x.Path)
+	e.writeBytes(18, x.Key)
+	e.writeVarint(24, uint64(x.Rate))
+	e.writeVarint(32, uint64(x.PeriodNs))
+	e.writeVarint(40, uint64(x.Burst))
+	e.writeVarint(48, uint64(x.Cost))
 }
 
 func (x *RateLimit) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 10:
-			x.Path = d.text()
+			x.Path = d.readString()
 		case 18:
-			x.Key = d.data()
+			x.Key = d.readBytes()
 		case 24:
-			x.Rate = uint64(d.number())
+			x.Rate = uint64(d.readVarint())
 		case 32:
-			x.PeriodNs = int64(d.number())
+			x.PeriodNs = int64(d.readVarint())
 		case 40:
-			x.Burst = uint64(d.number())
+			x.Burst = uint64(d.readVarint())
 		case 48:
-			x.Cost = uint64(d.number())
+			x.Cost = uint64(d.readVarint())
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }
 
 func (x *RateDecision) encode(e *encoder) {
 	if x == nil || len(x.unknownFields) > 0 {
-		e.gaveUp = true
+		e.needsFallback = true
 		return
 	}
-	e.number(8, protowire.EncodeBool(x.Allowed))
-	e.number(16, uint64(x.Remaining))
-	e.number(24, uint64(x.RetryAfterNs))
-	e.number(32, protowire.EncodeBool(x.Queued))
+	e.writeVarint(8, protowire.EncodeBool(x.Allowed))
+	e.writeVarint(16, uint64(x.Remaining))
+	e.writeVarint(24, uint64(x.RetryAfterNs))
+	e.writeVarint(32, protowire.EncodeBool(x.Queued))
 	if x.Position != nil {
-		begin := e.begin(42)
+		begin := e.beginMessage(42)
 		x.Position.encode(e)
-		e.end(begin)
+		e.endMessage(begin)
 	}
 }
 
 func (x *RateDecision) decode(d *decoder) {
-	for len(d.rest) > 0 {
-		switch d.number() {
+	for len(d.unread) > 0 {
+		switch d.readVarint() {
 		case 8:
-			x.Allowed = d.number() != 0
+			x.Allowed = d.readVarint() != 0
 		case 16:
-			x.Remaining = uint64(d.number())
+			x.Remaining = uint64(d.readVarint())
 		case 24:
-			x.RetryAfterNs = int64(d.number())
+			x.RetryAfterNs = int64(d.readVarint())
 		case 32:
-			x.Queued = d.number() != 0
+			x.Queued = d.readVarint() != 0
 		case 42:
-			rest := d.enter(x.Position != nil)
+			rest := d.enterField(x.Position != nil)
 			x.Position = new(Position)
 			x.Position.decode(d)
-			d.leave(rest)
+			d.leaveField(rest)
 		default:
-			d.giveUp()
+			d.abort()
 		}
 	}
 }

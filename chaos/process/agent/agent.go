@@ -104,7 +104,7 @@ func (a *agent) readParentMessages(decoder *json.Decoder, stop context.CancelCau
 
 func (a *agent) runWorkload(ctx context.Context) error {
 	clocks := system.Clocks()
-	network, err := localcluster.Layout{Root: a.cfg.Dir}.Network(a.cfg.From, a.cfg.Transport)
+	network, err := localcluster.DirLayout{RootDir: a.cfg.Dir}.NewClientNetwork(a.cfg.From, a.cfg.Transport)
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (a *agent) runWorkload(ctx context.Context) error {
 			})
 		},
 		DialHTTP:      a.dialHTTP,
-		Principal:     localcluster.Principal,
+		Principal:     localcluster.ClientPrincipal,
 		Now:           a.cfg.elapsed,
 		DialRedis:     a.dialRedis,
 		Network:       network,

@@ -20,7 +20,7 @@ func (a *agent) dialRedis(ctx context.Context, node string) (net.Conn, error) {
 	if (a.cfg.ClientNumber+uint64(a.cfg.Incarnation))%2 == 0 {
 		return plain.DialContext(ctx, "tcp", a.cfg.Redis[node])
 	}
-	creds, err := localcluster.Layout{Root: a.cfg.Dir}.Credentials()
+	creds, err := localcluster.DirLayout{RootDir: a.cfg.Dir}.LoadClientCredentials()
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (a *agent) dialHTTP(ctx context.Context, node, protocol string) (net.Conn, 
 	if err != nil {
 		return nil, err
 	}
-	creds, err := localcluster.Layout{Root: a.cfg.Dir}.Credentials()
+	creds, err := localcluster.DirLayout{RootDir: a.cfg.Dir}.LoadClientCredentials()
 	if err != nil {
 		return nil, err
 	}

@@ -36,7 +36,7 @@ type Config struct {
 	From    string            `json:"from"`
 	// Transport is used for outgoing connections.
 	Transport transport.Name `json:"transport"`
-	// Dir is the root of the cluster's localcluster.Layout.
+	// Dir is the root of the cluster's localcluster.DirLayout.
 	Dir string `json:"dir"`
 }
 

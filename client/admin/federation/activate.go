@@ -80,7 +80,7 @@ func (o *Operator) finishActivation(ctx context.Context, name string, opts Activ
 		return err
 	}
 	for _, r := range o.clusters[name].table.Routes {
-		involved := r.Pending() && (r.Cluster == name || r.SourceCluster == name)
+		involved := r.IsPending() && (r.Cluster == name || r.SourceCluster == name)
 		if involved && isLostCopy(o.finishHandoff(ctx, r, false /* allowLoss */)) {
 			opts.reportMissing(r)
 			if err := o.finishHandoff(ctx, r, true /* allowLoss */); err != nil {
@@ -116,7 +116,7 @@ func (o *Operator) discover(ctx context.Context, v *survey, names []string) (*St
 		asked := o.known
 		v.extend(ctx, asked...)
 		for _, n := range v.nodes {
-			if n.federation != o.federation || n.table.Removed() || slices.Contains(o.known.Names(), n.name) {
+			if n.federation != o.federation || n.table.IsClusterRemoved() || slices.Contains(o.known.Names(), n.name) {
 				continue
 			}
 			c, err := o.dial(n.name, []string{n.address})
@@ -226,14 +226,14 @@ func (c *cluster) reportMissingData(ctx context.Context, merged routes.Routes, o
 			return c.wrap(err)
 		}
 		if state.Records() > 0 { // the backup is older than the federation
-			saved = routes.AllTo(c.name)
+			saved = routes.InitialRoutes(c.name)
 		}
 	}
 	for _, r := range merged.OwnedBy(c.name) {
 		differs := func(old routes.Route) bool {
-			return old.Cluster != c.name || old.Pending() || old.AcceptedVersion != r.AcceptedVersion
+			return old.Cluster != c.name || old.IsPending() || old.AcceptedVersion != r.AcceptedVersion
 		}
-		if !r.Pending() && (len(saved) == 0 || slices.ContainsFunc(saved.In(r.Range), differs)) {
+		if !r.IsPending() && (len(saved) == 0 || slices.ContainsFunc(saved.ClipToRange(r.Range), differs)) {
 			opts.reportMissing(r)
 		}
 	}
@@ -284,7 +284,7 @@ func (o *Operator) announce(ctx context.Context, all []*cluster) error {
 // checkCounterKnown returns an error if c has never served, but its token counter has been raised above
 // those of all active clusters. Copying it could use up the federation's tokens.
 func (c *cluster) checkCounterKnown(active []*cluster) error {
-	if len(active) == 0 || c.recency() > 0 || c.table.LastToken <= max(c.table.Self().Epoch, merge(active).LastToken) {
+	if len(active) == 0 || c.recency() > 0 || c.table.LastToken <= max(c.table.OwnCluster().Epoch, merge(active).LastToken) {
 		return nil
 	}
 	return reject("cluster %s has no routes, but its token counter was raised to %d, possibly with a revoked operator key: recreate it",
@@ -296,7 +296,7 @@ func (c *cluster) checkCounterKnown(active []*cluster) error {
 func reassignOrphans(merged *routes.Table, heir string) routes.Routes {
 	names, all := merged.Clusters.Names(), slices.Clone(merged.Routes)
 	if len(all) == 0 {
-		return routes.AllTo(heir)
+		return routes.InitialRoutes(heir)
 	}
 	for i, r := range all {
 		if !slices.Contains(names, r.Cluster) {
@@ -308,7 +308,7 @@ func reassignOrphans(merged *routes.Table, heir string) routes.Routes {
 
 func errInactive(name string) error {
 	return reject("cluster %s is inactive: run `lockstep routes activate %s`, or rerun `lockstep routes add` if it was interrupted",
-		name, prose.ShellArg(name, "CLUSTER"))
+		name, prose.SafeShellArg(name, "CLUSTER"))
 }
 
 func errRemoved(name string) error {

@@ -209,7 +209,7 @@ func TestInterruptedAddIsRepeatedOrActivated(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		announce := func(name string) {
 			addresses := b.StartCluster(t, name).Addresses()
-			entry := b.table(name).Self()
+			entry := b.table(name).OwnCluster()
 			entry.Addresses, entry.AddressRevision = addresses, 1
 			update := admin.ClusterUpdate{Federation: nodestest.DefaultClusterName, Clusters: routes.Clusters{entry}}
 			require.NoError(t, admin.New(b.at("b")).SetClusters(t.Context(), update))

@@ -16,10 +16,10 @@ import (
 func (m *move) check(ctx context.Context) error {
 	entry, _ := m.operator.known.Find(m.TargetCluster)
 	switch {
-	case entry.State() != routes.Active:
+	case entry.State() != routes.StateActive:
 		return reject("cluster %s is %v and cannot accept ranges: choose another cluster", m.TargetCluster, entry.State())
 	case m.Range.SlotCount != 0 && !m.source.table.Routes.IsSpread(m.Range.Prefix):
-		return reject("%s has no slots: first run `lockstep routes spread %s`", m.Range.Prefix, prose.ShellArg(m.Range.Prefix, "NAMESPACE"))
+		return reject("%s has no slots: first run `lockstep routes spread %s`", m.Range.Prefix, prose.SafeShellArg(m.Range.Prefix, "NAMESPACE"))
 	}
 	source, err := m.inspect(ctx, m.source)
 	if err != nil {
@@ -65,7 +65,7 @@ func (m *move) inspect(ctx context.Context, c *cluster) (s side, err error) {
 	}
 	s.settings, err = readSettings(ctx, c.client)
 	s.rules = slices.DeleteFunc(s.rules, func(r client.Rules) bool {
-		return r.Path != routes.Root && r.Path != m.Range.Prefix && !m.source.table.Routes.Contains(m.Range, r.Path)
+		return r.Path != routes.Root && r.Path != m.Range.Prefix && !m.source.table.Routes.RangeContains(m.Range, r.Path)
 	})
 	return s, c.wrap(err)
 }

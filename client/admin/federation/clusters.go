@@ -69,7 +69,7 @@ func (o *Operator) Add(ctx context.Context, addresses []string, opts SyncOptions
 	if err != nil {
 		return "", err
 	}
-	if c.table.Removed() {
+	if c.table.IsClusterRemoved() {
 		c.disconnect()
 		return "", errRemoved(c.name)
 	}
@@ -114,7 +114,7 @@ func (o *Operator) join(ctx context.Context, s *Status, c *cluster, opts SyncOpt
 		return reject("cluster %s has routes, locks, values, rate limiters or run records that would be lost: add an empty cluster", c.name)
 	}
 	o.known = o.known.Merge(routes.Cluster{Name: c.name})
-	if entry, _ := o.known.Find(c.name); entry.State() == routes.Removed {
+	if entry, _ := o.known.Find(c.name); entry.State() == routes.StateRemoved {
 		o.known = o.known.Merge(routes.Cluster{Name: c.name, StateChanges: entry.StateChanges + 1})
 	}
 	return o.admit(ctx, c, ActivateOptions{Copied: opts.Copied})
@@ -124,9 +124,9 @@ func (o *Operator) join(ctx context.Context, s *Status, c *cluster, opts SyncOpt
 // may be c itself.
 func (c *cluster) checkMayJoin(s *Status, m Member) error {
 	if m.Name == c.name {
-		if m.Epoch != c.table.Self().Epoch || len(c.table.Routes) > 0 || len(s.Routes.OwnedBy(c.name)) > 0 {
+		if m.Epoch != c.table.OwnCluster().Epoch || len(c.table.Routes) > 0 || len(s.Routes.OwnedBy(c.name)) > 0 {
 			return reject("the federation already has a cluster named %s: to replace it, run `lockstep routes activate %s --address ADDRESS`",
-				c.name, prose.ShellArg(c.name, "CLUSTER"))
+				c.name, prose.SafeShellArg(c.name, "CLUSTER"))
 		}
 		return nil
 	}
@@ -179,21 +179,21 @@ func (o *Operator) Remove(ctx context.Context, name, heir string, opts MoveOptio
 	if err := s.failures(); err != nil {
 		return err
 	}
-	if err := o.enter(ctx, name, routes.Leaving); err != nil {
+	if err := o.enter(ctx, name, routes.StateLeaving); err != nil {
 		return err
 	}
 	// The cluster can no longer receive ranges, so its table lists everything we need to move.
-	if entry, _ := o.known.Find(name); entry.State() == routes.Leaving {
+	if entry, _ := o.known.Find(name); entry.State() == routes.StateLeaving {
 		if err := o.moveAll(ctx, evacuation(o.clusters[name].table.Routes, name, heir, heirs), opts); err != nil {
 			return err
 		}
 	}
-	return o.enter(ctx, name, routes.Removed)
+	return o.enter(ctx, name, routes.StateRemoved)
 }
 
 // enter advances a cluster to state if it is in the preceding state. It syncs all tables before and
 // after the change.
-func (o *Operator) enter(ctx context.Context, name string, state routes.State) error {
+func (o *Operator) enter(ctx context.Context, name string, state routes.ClusterState) error {
 	names := o.known.Names()
 	if err := o.finishHandoffs(ctx, "", names...); err != nil {
 		return err
@@ -205,7 +205,7 @@ func (o *Operator) enter(ctx context.Context, name string, state routes.State) e
 	var all []*cluster
 	for _, other := range names {
 		all = append(all, o.clusters[other])
-		if state == routes.Removed && len(o.clusters[other].table.Routes.OwnedBy(name)) > 0 {
+		if state == routes.StateRemoved && len(o.clusters[other].table.Routes.OwnedBy(name)) > 0 {
 			return reject("cluster %s still routes ranges to %s: try again", other, name)
 		}
 	}
@@ -228,7 +228,7 @@ func (o *Operator) enter(ctx context.Context, name string, state routes.State) e
 // active returns the names of the clusters that can accept ranges.
 func (s *Status) active() (names []string) {
 	for _, m := range s.Clusters {
-		if m.State() == routes.Active {
+		if m.State() == routes.StateActive {
 			names = append(names, m.Name)
 		}
 	}
@@ -239,7 +239,7 @@ func (s *Status) active() (names []string) {
 func evacuation(all routes.Routes, name, heir string, heirs []string) (moves []routes.Route) {
 	for _, prefix := range routes.Routes(all.OwnedBy(name)).Prefixes() {
 		if all.IsSpread(prefix) {
-			moves = append(moves, balance(all.Below(prefix), heirs)...)
+			moves = append(moves, balance(all.ForPrefix(prefix), heirs)...)
 		} else {
 			moves = append(moves, routes.Route{Range: routes.Range{Prefix: prefix}, Cluster: heir})
 		}

@@ -23,7 +23,7 @@ func (b *fixture) routes() routes.Routes {
 
 func (b *fixture) shares() map[string]uint32 {
 	shares := map[string]uint32{}
-	for _, r := range b.routes().Below("/orders") {
+	for _, r := range b.routes().ForPrefix("/orders") {
 		shares[r.Cluster] += r.SlotCount
 	}
 	return shares
@@ -71,11 +71,11 @@ func TestSlotsRebalanceOnAddAndRemove(t *testing.T) {
 func TestChangedMembersAreReportedUntilSync(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		leader := b.Clusters["b"].Node(b.Clusters["b"].AwaitLeader())
-		require.False(t, leader.Problems().Has(health.StaleAddresses))
+		require.False(t, leader.Problems().HasCode(health.StaleAddresses))
 		require.NoError(t, leader.AddReplica(t.Context(), "added", "added:1"))
-		require.True(t, leader.Problems().Has(health.StaleAddresses))
+		require.True(t, leader.Problems().HasCode(health.StaleAddresses))
 		require.NoError(t, b.sync("a"))
-		require.False(t, leader.Problems().Has(health.StaleAddresses))
+		require.False(t, leader.Problems().HasCode(health.StaleAddresses))
 	})
 }
 

@@ -55,7 +55,7 @@ func (o *Operator) conflicts(ctx context.Context, s *Status, v *survey) []string
 			outsiders = append(outsiders, n.table)
 		case listed && m.isActive():
 			all = append(all, fmt.Sprintf("two clusters named %s are active, one of them at %s", n.name, n.address))
-		case n.table.Self().Epoch < entry.Epoch:
+		case n.table.OwnCluster().Epoch < entry.Epoch:
 			all = append(all, fmt.Sprintf("cluster %s was replaced, but the old one is still active at %s", n.name, n.address))
 		}
 	}
@@ -81,7 +81,7 @@ func (s *Status) selfActivated() (all []string) {
 		for _, other := range active {
 			entry, listed := other.Table.Clusters.Find(m.Name)
 			_, knowsOther := m.Table.Clusters.Find(other.Name)
-			if listed && !knowsOther && entry.Epoch < m.Table.Self().Epoch {
+			if listed && !knowsOther && entry.Epoch < m.Table.OwnCluster().Epoch {
 				all = append(all, fmt.Sprintf("cluster %s has lost data, and was initialized or activated without cluster %s", m.Name, other.Name))
 				break
 			}
@@ -113,7 +113,7 @@ func (s *Status) checkActivationsAnnounced() error {
 				announced = max(announced, entry.Epoch)
 			}
 		}
-		if m.isActive() && announced != 0 && m.Table.Self().Epoch > announced {
+		if m.isActive() && announced != 0 && m.Table.OwnCluster().Epoch > announced {
 			return reject("cluster %s was activated without the other clusters, possibly with a revoked operator key: "+
 				"stop it, recreate it empty or from an earlier backup, and activate it again", m.Name)
 		}
@@ -162,9 +162,9 @@ func overlaps(a, b *routes.Table) (all []doubleClaim) {
 		if mayHide(a, prefix) || mayHide(b, prefix) {
 			continue
 		}
-		for _, first := range a.Routes.In(routes.Range{Prefix: prefix}) {
-			for _, second := range b.Routes.In(first.Range) {
-				if a.Owns(first) && b.Owns(second) {
+		for _, first := range a.Routes.ClipToRange(routes.Range{Prefix: prefix}) {
+			for _, second := range b.Routes.ClipToRange(first.Range) {
+				if a.OwnsRoute(first) && b.OwnsRoute(second) {
 					all = append(all, doubleClaim{first, second})
 				}
 			}
@@ -189,7 +189,7 @@ func (o *Operator) deactivatePredecessors(ctx context.Context, s *Status, v *sur
 				return false
 			}
 			entry, _ := m.Table.Clusters.Find(n.name)
-			return entry.Epoch > n.table.Self().Epoch && slices.Contains(entry.AllAddresses(), n.address)
+			return entry.Epoch > n.table.OwnCluster().Epoch && slices.Contains(entry.AllAddresses(), n.address)
 		})
 		if replaced {
 			failed = errors.Join(failed, o.deactivate(ctx, n))

@@ -21,7 +21,7 @@ type LostCopyError struct{ routes.Route }
 
 func (e *LostCopyError) Error() string {
 	return fmt.Sprintf("%v was moving from cluster %s to %s, and both have lost its data: restore a newer backup of either, "+
-		"or run `lockstep routes activate %s` to serve what is left", e.Range, e.SourceCluster, e.Cluster, prose.ShellArg(e.Cluster, "CLUSTER"))
+		"or run `lockstep routes activate %s` to serve what is left", e.Range, e.SourceCluster, e.Cluster, prose.SafeShellArg(e.Cluster, "CLUSTER"))
 }
 
 // Unwrap returns [client.ErrInvalid].
@@ -42,7 +42,7 @@ func (o *Operator) finishHandoffs(ctx context.Context, prefix string, names ...s
 	for _, name := range names {
 		table := o.clusters[name].table
 		for _, r := range table.Routes {
-			if !table.Awaits(r) || prefix != "" && r.Prefix != table.Routes.Find(prefix).Prefix {
+			if !table.IsMoveTarget(r) || prefix != "" && r.Prefix != table.Routes.Find(prefix).Prefix {
 				continue
 			}
 			err := o.finishHandoff(ctx, r, false /* allowLoss */)
@@ -88,7 +88,7 @@ func (o *Operator) accept(ctx context.Context, r routes.Route, allowLoss bool) e
 		return err
 	}
 	// The digest excludes rate limiters, so a restored target may be missing them even if it matches.
-	if intact := state.Digest == r.Digest; !intact || target.table.Self().Epoch > r.Version {
+	if intact := state.Digest == r.Digest; !intact || target.table.OwnCluster().Epoch > r.Version {
 		if err := o.recopy(ctx, r, intact, allowLoss); err != nil {
 			return err
 		}
@@ -120,7 +120,7 @@ func (o *Operator) recopy(ctx context.Context, r routes.Route, targetIntact, all
 
 // sourceCopy summarizes the data remaining on a pending route's source.
 func (o *Operator) sourceCopy(ctx context.Context, r routes.Route) (admin.RangeState, error) {
-	if entry, _ := o.known.Find(r.SourceCluster); entry.State() == routes.Removed {
+	if entry, _ := o.known.Find(r.SourceCluster); entry.State() == routes.StateRemoved {
 		return admin.RangeState{Digest: ^r.Digest}, nil // a restore brought back an old handoff
 	}
 	// Sync the routes first so that the range covers the same paths on both clusters.

@@ -124,7 +124,7 @@ func (o *Operator) moveAll(ctx context.Context, moves []routes.Route, opts MoveO
 
 // steps splits a move into steps.
 func steps(all routes.Routes, r routes.Range, to string) (list []Step) {
-	for _, route := range all.In(r) {
+	for _, route := range all.ClipToRange(r) {
 		if route.Cluster == to {
 			continue
 		}

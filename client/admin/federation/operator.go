@@ -127,7 +127,7 @@ func (c *cluster) isActive() bool { return c.table.Active }
 
 // checkCurrent returns an error if entry has a newer epoch than c, which means that c has been replaced.
 func (c *cluster) checkCurrent(entry routes.Cluster) error {
-	if c.table.Self().Epoch >= entry.Epoch {
+	if c.table.OwnCluster().Epoch >= entry.Epoch {
 		return nil
 	}
 	return reject("cluster %s was replaced by a newer one at %q: stop the old cluster. If the newer one is gone, back up the old one and "+

@@ -77,7 +77,7 @@ func (c *cluster) checkPasswordsKnown(ctx context.Context, trusted []*cluster) e
 	}
 	keep := "lockstep passwords issue PRINCIPAL --file FILE"
 	if c.isActive() {
-		keep = "lockstep routes sync --from " + prose.ShellArg(c.name, "CLUSTER")
+		keep = "lockstep routes sync --from " + prose.SafeShellArg(c.name, "CLUSTER")
 	}
 	return reject("cluster %s has passwords that are missing in %s (%s): keep them with `%s`, or run `lockstep passwords revoke ID`",
 		c.name, strings.Join(names, ", "), strings.Join(unknown, ", "), keep)

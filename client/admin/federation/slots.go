@@ -13,7 +13,7 @@ import (
 // called. This cannot be undone. Afterward, the namespace itself cannot be locked or hold a value, and
 // all locks in a request must map to the same slot.
 func (o *Operator) Spread(ctx context.Context, namespace string) error {
-	if err := (routes.Range{Prefix: namespace, SlotCount: routes.Slots}).Validate(); err != nil {
+	if err := (routes.Range{Prefix: namespace, SlotCount: routes.SlotsPerNamespace}).Validate(); err != nil {
 		return reject("%v", err)
 	}
 	s, err := o.Status(ctx)
@@ -45,11 +45,11 @@ func (o *Operator) Balance(ctx context.Context, namespace string, opts MoveOptio
 		return !s.Routes.IsSpread(prefix) || namespace != "" && prefix != namespace
 	})
 	if len(spread) == 0 || len(s.active()) == 0 {
-		return reject("there are no slots to balance: first run `lockstep routes spread %s`", prose.ShellArg(namespace, "NAMESPACE"))
+		return reject("there are no slots to balance: first run `lockstep routes spread %s`", prose.SafeShellArg(namespace, "NAMESPACE"))
 	}
 	var moves []routes.Route
 	for _, prefix := range spread {
-		moves = append(moves, balance(s.Routes.Below(prefix), s.active())...)
+		moves = append(moves, balance(s.Routes.ForPrefix(prefix), s.active())...)
 	}
 	return o.moveAll(ctx, moves, opts)
 }
@@ -63,7 +63,7 @@ func balance(slots routes.Routes, among []string) (moves []routes.Route) {
 	// Assign the remainder to the clusters that already have the most slots.
 	among = slices.SortedStableFunc(slices.Values(among), func(a, b string) int { return surplus[b] - surplus[a] })
 	for i, name := range among {
-		surplus[name] -= (routes.Slots + len(among) - 1 - i) / len(among)
+		surplus[name] -= (routes.SlotsPerNamespace + len(among) - 1 - i) / len(among)
 	}
 	for _, r := range slices.Backward(slots) {
 		for _, name := range among {

@@ -197,7 +197,7 @@ func (m *move) revoke(ctx context.Context) error {
 			return m.source.wrap(err)
 		}
 		for _, g := range l.Holders {
-			if g.RevocationNumber != 0 || g.Persistent || lasts(g) || !m.source.table.Routes.Contains(m.Range, l.Path) {
+			if g.RevocationNumber != 0 || g.Persistent || lasts(g) || !m.source.table.Routes.RangeContains(m.Range, l.Path) {
 				continue
 			}
 			if err := m.keepDrain(ctx); err != nil {

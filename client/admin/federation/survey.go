@@ -35,7 +35,7 @@ type probeResult struct {
 }
 
 func (n probeResult) isActive() bool {
-	return n.table != nil && n.table.Active && !n.table.Removed()
+	return n.table != nil && n.table.Active && !n.table.IsClusterRemoved()
 }
 
 // survey probes each address separately to detect clusters with the same name. A regular connection
@@ -75,7 +75,7 @@ func (v *survey) extend(ctx context.Context, clusters ...routes.Cluster) {
 	}
 	for _, c := range clusters {
 		add(c.Name, c.AllAddresses(), v.retiredTimeout) // an old copy of a removed cluster may still be running
-		if c.State() != routes.Removed {
+		if c.State() != routes.StateRemoved {
 			add(c.Name, c.Addresses, v.timeout)
 		}
 	}
@@ -105,7 +105,7 @@ func (v *survey) probe(ctx context.Context, at endpoint, timeout time.Duration) 
 // checkUnique returns an error if another cluster with the same name has any running nodes.
 func (v *survey) checkUnique(c *cluster) error {
 	for _, n := range v.nodes {
-		if n.name == c.name && n.clusterID != c.id && !n.table.Removed() {
+		if n.name == c.name && n.clusterID != c.id && !n.table.IsClusterRemoved() {
 			return reject("another cluster named %s is running at %s: permanently shut down one of the two clusters", c.name, n.address)
 		}
 	}

@@ -23,7 +23,7 @@ func (o *Operator) agree(ctx context.Context, names []string) ([]*cluster, error
 			return nil, err
 		}
 		for _, c := range all {
-			if c.table.Removed() {
+			if c.table.IsClusterRemoved() {
 				return nil, errRemoved(c.name)
 			}
 			if !c.isActive() {
@@ -153,7 +153,7 @@ func (o *Operator) noteIdentity(ctx context.Context, c *cluster) error {
 		return err
 	}
 	next := routes.Cluster{
-		Name: c.name, Epoch: c.table.Self().Epoch, AddressRevision: old.AddressRevision + 1, FormerAddresses: old.FormerAddresses,
+		Name: c.name, Epoch: c.table.OwnCluster().Epoch, AddressRevision: old.AddressRevision + 1, FormerAddresses: old.FormerAddresses,
 	}
 	for _, m := range members {
 		next.Addresses = append(next.Addresses, m.Address)

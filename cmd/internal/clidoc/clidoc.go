@@ -42,7 +42,7 @@ func description(help string) string {
 	var b strings.Builder
 	blocks := indented.FindAllString(help+"\n", -1)
 	for i, text := range indented.Split(help+"\n", -1) {
-		text = literal.ReplaceAllStringFunc(docgen.Escape(text), func(s string) string { return docgen.Code(strings.Trim(s, `"`)) })
+		text = literal.ReplaceAllStringFunc(docgen.EscapeMarkdown(text), func(s string) string { return docgen.CodeSpans(strings.Trim(s, `"`)) })
 		b.WriteString(docsPath.ReplaceAllString(strings.TrimSpace(text), "[$0](../$1)") + "\n\n")
 		if i < len(blocks) {
 			b.WriteString(Block(blocks[i]))
@@ -59,7 +59,7 @@ func ExitCodes(cmd *cobra.Command) string {
 	rows := [][]string{{"Code", "Meaning"}}
 	_, section, _ := strings.Cut(cmd.UsageString(), "Exit Codes:\n")
 	for _, match := range exitCode.FindAllStringSubmatch(section, -1) {
-		rows = append(rows, []string{match[1], description(docgen.Text(match[2]))})
+		rows = append(rows, []string{match[1], description(docgen.FormatHelpText(match[2]))})
 	}
-	return docgen.Table(rows)
+	return docgen.MarkdownTable(rows)
 }

@@ -87,7 +87,7 @@ func (l *Loaded) ChangedKeys(next *Loaded) (keys []string) {
 }
 
 func (l *Loaded) read(data []byte) error {
-	root, err := configfile.Document(l.File, data)
+	root, err := configfile.ParseYAMLDocument(l.File, data)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrSettings, err)
 	}

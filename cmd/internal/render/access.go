@@ -98,10 +98,10 @@ func WriteAccessChange(w io.Writer, f Format, c AccessChange) error {
 	}
 	var p page
 	for _, r := range c.Removed {
-		p.printf("- %s has %v on %s\n", prose.Escape(r.Principal), r.Permissions, prose.Escape(r.Path))
+		p.printf("- %s has %v on %s\n", prose.EscapeControl(r.Principal), r.Permissions, prose.EscapeControl(r.Path))
 	}
 	for _, r := range c.Added {
-		p.printf("+ %s has %v on %s\n", prose.Escape(r.Principal), r.Permissions, prose.Escape(r.Path))
+		p.printf("+ %s has %v on %s\n", prose.EscapeControl(r.Principal), r.Permissions, prose.EscapeControl(r.Path))
 	}
 	for _, q := range c.RemovedQuotas {
 		p.printf("- %s\n", quota(q))
@@ -114,7 +114,7 @@ func WriteAccessChange(w io.Writer, f Format, c AccessChange) error {
 	}
 	p.WriteString(Losses(c.Losses))
 	if c.Rejection != "" {
-		p.printf("The cluster would reject this: %s.\n", prose.Escape(c.Rejection))
+		p.printf("The cluster would reject this: %s.\n", prose.EscapeControl(c.Rejection))
 	}
 	switch {
 	case !c.Changed:
@@ -141,17 +141,17 @@ func quota(q admin.Quota) string {
 	bound("watches", q.Watches)
 	bound("requests/s", q.Requests)
 	bound("priority below", q.PriorityBelow)
-	return fmt.Sprintf("quota for %s: %s", prose.Escape(q.Principal+q.Namespace), strings.Join(parts, ", "))
+	return fmt.Sprintf("quota for %s: %s", prose.EscapeControl(q.Principal+q.Namespace), strings.Join(parts, ", "))
 }
 
 // Credentials describes the credentials covered by a revocation.
 func Credentials(r admin.RevokedCertificate) string {
-	of := onlyIf(r.Principal != "", " of "+prose.Escape(r.Principal))
+	of := onlyIf(r.Principal != "", " of "+prose.EscapeControl(r.Principal))
 	switch {
 	case r.Serial != "":
-		return fmt.Sprintf("certificate%s with serial number %s", of, prose.Escape(r.Serial))
+		return fmt.Sprintf("certificate%s with serial number %s", of, prose.EscapeControl(r.Serial))
 	case r.Password != "":
-		return "password " + prose.Escape(r.Password) + of
+		return "password " + prose.EscapeControl(r.Password) + of
 	}
 	return fmt.Sprintf("certificates and passwords%s issued before %s", of, r.IssuedBefore.UTC().Format(time.RFC3339))
 }
@@ -168,7 +168,7 @@ type Disconnected struct {
 
 // String describes the connections in one line.
 func (d Disconnected) String() string {
-	return fmt.Sprintf("%s to %s (cluster %s): %s", counted(int(d.Connections), "connection"), prose.Escape(d.Node), prose.Escape(d.Cluster),
+	return fmt.Sprintf("%s to %s (cluster %s): %s", counted(int(d.Connections), "connection"), prose.EscapeControl(d.Node), prose.EscapeControl(d.Cluster),
 		Credentials(admin.RevokedCertificate{Principal: d.Principal, Serial: d.Serial, Password: d.Password}))
 }
 
@@ -187,7 +187,7 @@ func Losses(losses []acledit.Loss) string {
 		if len(l.AwaitedLocks) > 0 {
 			parts = append(parts, fmt.Sprintf("loses %s (%s)", counted(len(l.AwaitedLocks), "waiting request"), abbreviate(l.AwaitedLocks)))
 		}
-		p.printf("%s %s.\n", prose.Escape(l.Principal), strings.Join(parts, ", "))
+		p.printf("%s %s.\n", prose.EscapeControl(l.Principal), strings.Join(parts, ", "))
 	}
 	return p.String()
 }
@@ -195,7 +195,7 @@ func Losses(losses []acledit.Loss) string {
 // abbreviate joins the first few paths and elides the rest.
 func abbreviate(paths []string) string {
 	const limit = 3
-	return prose.Escape(strings.Join(paths[:min(limit, len(paths))], ", ")) + onlyIf(len(paths) > limit, ", ...")
+	return prose.EscapeControl(strings.Join(paths[:min(limit, len(paths))], ", ")) + onlyIf(len(paths) > limit, ", ...")
 }
 
 // AccessTest is the output of `lockstep acl test`.
@@ -213,15 +213,15 @@ func WriteAccessTest(w io.Writer, f Format, t AccessTest) error {
 	if f != Table {
 		return Document(w, f, t)
 	}
-	what := fmt.Sprintf("%s has the %v permission on %s", prose.Escape(t.Principal), t.Permission, prose.Escape(t.Path))
+	what := fmt.Sprintf("%s has the %v permission on %s", prose.EscapeControl(t.Principal), t.Permission, prose.EscapeControl(t.Path))
 	switch {
 	case !t.Allowed:
 		return Fprintf(w, "No: no rule grants %s the %v permission on %s. To grant it:\n  lockstep acl allow %s %s %[2]v\n",
-			prose.Escape(t.Principal), t.Permission, prose.Escape(t.Path), prose.ShellArg(t.Principal, "PRINCIPAL"), prose.ShellArg(t.Path, "PATH"))
+			prose.EscapeControl(t.Principal), t.Permission, prose.EscapeControl(t.Path), prose.SafeShellArg(t.Principal, "PRINCIPAL"), prose.SafeShellArg(t.Path, "PATH"))
 	case t.Rule.Principal == "":
 		return Fprintf(w, "Yes: %s, because there are no rules.\n", what)
 	default:
-		return Fprintf(w, "Yes: %s, because %s has %v on %s.\n", what, prose.Escape(t.Rule.Principal), t.Rule.Permissions,
-			prose.Escape(t.Rule.Path))
+		return Fprintf(w, "Yes: %s, because %s has %v on %s.\n", what, prose.EscapeControl(t.Rule.Principal), t.Rule.Permissions,
+			prose.EscapeControl(t.Rule.Path))
 	}
 }

@@ -124,7 +124,7 @@ func WriteBackup(w io.Writer, f Format, b Backup, limit int, now time.Time) erro
 	for _, l := range b.Locks {
 		value := ""
 		if l.Value != nil {
-			value = prose.Size(int64(len(*l.Value)))
+			value = prose.FormatBytes(int64(len(*l.Value)))
 		}
 		if len(l.Holders) == 0 {
 			locks.add(l.Path, onlyIf(l.Delayed, "lock delay"), "", "", "", value)
@@ -168,7 +168,7 @@ func WriteBackup(w io.Writer, f Format, b Backup, limit int, now time.Time) erro
 func BackupLine(file string, bytes int64, h backup.Header, now time.Time) Lines {
 	var p page
 	p.printf("%s (%s): cluster %s, epoch %d, saved at %s (%s ago) by %s, %s.",
-		file, prose.Size(bytes), h.Cluster, h.Epoch, h.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"), span(now.Sub(h.SavedAt)), h.Node, h.Version)
+		file, prose.FormatBytes(bytes), h.Cluster, h.Epoch, h.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"), span(now.Sub(h.SavedAt)), h.Node, h.Version)
 	p.WriteString(onlyIf(h.Offline, "\nThis backup was taken from a stopped node's data directory. Other nodes may have had newer data."))
 	return Lines(p.String())
 }

@@ -47,7 +47,7 @@ func Blocked(x *inspect.Explanation, w *inspect.ExplainedWaiter) string {
 // leftLocked describes a persistent lock whose session has ended, and how to release it.
 func leftLocked(x *inspect.Explanation, g *client.GrantInfo) string {
 	return fmt.Sprintf("has been locked for %s by a command that failed; "+
-		"check for incomplete work, then run: lockstep release %s --force", ago(x, g.GrantedAt), prose.ShellArg(g.Path, "PATH"))
+		"check for incomplete work, then run: lockstep release %s --force", ago(x, g.GrantedAt), prose.SafeShellArg(g.Path, "PATH"))
 }
 
 // Held describes a lock's holder or lock delay. It returns "" if the lock is free.

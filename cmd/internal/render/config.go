@@ -23,17 +23,17 @@ type Config struct {
 // Connection holds the connection settings and the source of each value.
 type Connection struct {
 	// Cluster is empty if the client accepts any cluster name.
-	Cluster   clientconfig.Value `json:"cluster"`
-	Endpoints Endpoints          `json:"endpoints"`
+	Cluster   clientconfig.SourcedValue `json:"cluster"`
+	Endpoints Endpoints                 `json:"endpoints"`
 	// These three fields are omitted when unset.
-	ServerName    clientconfig.Value `json:"server_name,omitzero"`
-	OnlyEndpoints clientconfig.Value `json:"only_endpoints,omitzero"`
-	Transport     clientconfig.Value `json:"transport,omitzero"`
+	ServerName    clientconfig.SourcedValue `json:"server_name,omitzero"`
+	OnlyEndpoints clientconfig.SourcedValue `json:"only_endpoints,omitzero"`
+	Transport     clientconfig.SourcedValue `json:"transport,omitzero"`
 	// CA, Cert and Key are file paths.
-	CA          clientconfig.Value `json:"ca"`
-	Cert        clientconfig.Value `json:"cert"`
-	Key         clientconfig.Value `json:"key"`
-	Certificate Certificate        `json:"certificate"`
+	CA          clientconfig.SourcedValue `json:"ca"`
+	Cert        clientconfig.SourcedValue `json:"cert"`
+	Key         clientconfig.SourcedValue `json:"key"`
+	Certificate Certificate               `json:"certificate"`
 }
 
 // Endpoints holds the node addresses and their source.
@@ -92,11 +92,11 @@ func WriteConfig(w io.Writer, f Format, c Config) error {
 func (p *page) connection(c Connection) {
 	t := newTable("USED", "VALUE", "FROM")
 	if c.Cluster.Value == "" {
-		c.Cluster = clientconfig.Value{Value: "any"}
+		c.Cluster = clientconfig.SourcedValue{Value: "any"}
 	}
 	t.add("cluster", c.Cluster.Value, c.Cluster.Source)
 	t.add("endpoints", strings.Join(c.Endpoints.Value, ","), c.Endpoints.Source)
-	addIfSet := func(name string, v clientconfig.Value) {
+	addIfSet := func(name string, v clientconfig.SourcedValue) {
 		if v.Value != "" {
 			t.add(name, v.Value, v.Source)
 		}
@@ -112,7 +112,7 @@ func (p *page) connection(c Connection) {
 		return
 	}
 	p.printf("\nThe certificate belongs to %s and is valid until %s.\n",
-		cmp.Or(c.Certificate.Principal, prose.Escape(strings.Join(c.Certificate.Names, " or "))), c.Certificate.ValidUntil.Format(time.RFC3339))
+		cmp.Or(c.Certificate.Principal, prose.EscapeControl(strings.Join(c.Certificate.Names, " or "))), c.Certificate.ValidUntil.Format(time.RFC3339))
 	if len(c.Certificate.Names) > 0 {
 		p.WriteString("The nodes choose one of these names. To see your principal: lockstep acl -o json\n")
 	}

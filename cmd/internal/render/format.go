@@ -176,7 +176,7 @@ func block(node *yaml.Node, plain map[string]bool) {
 			var parsed any
 			err := yaml.Unmarshal([]byte(text), &parsed)
 			_, isString := parsed.(string)
-			plain[text] = err == nil && isString && prose.EscapeLines(text) == text
+			plain[text] = err == nil && isString && prose.EscapeMultiline(text) == text
 		}
 		if plain[text] {
 			node.Style = 0

@@ -106,7 +106,7 @@ func (v HistoryView) notes(h *admin.History) string {
 	}
 	for _, gap := range h.Gaps {
 		at := gap.Until.In(v.Zone).Format(time.DateTime)
-		in := onlyIf(gap.Cluster != "", "Cluster "+prose.Escape(gap.Cluster)+": ")
+		in := onlyIf(gap.Cluster != "", "Cluster "+prose.EscapeControl(gap.Cluster)+": ")
 		switch {
 		case gap.Action != "":
 			if !gap.Until.Before(v.Since) {
@@ -123,7 +123,7 @@ func (v HistoryView) notes(h *admin.History) string {
 	}
 	for _, n := range h.Nodes {
 		if n.Problem != "" {
-			notes = append(notes, prose.Escape(n.Node+" could not be searched: "+n.Problem+"."))
+			notes = append(notes, prose.EscapeControl(n.Node+" could not be searched: "+n.Problem+"."))
 		}
 	}
 	return onlyIf(len(notes) > 0, "\n"+strings.Join(notes, "\n")+"\n")
@@ -135,12 +135,12 @@ func leftOut(gap admin.HistoryGap) string {
 	if gap.LostRecords > 0 {
 		text = fmt.Sprintf("Up to %d records", gap.LostRecords)
 	}
-	return text + onlyIf(gap.Action != "use", " ("+gap.Action+")") + onlyIf(gap.Principal != "", " of "+prose.Escape(gap.Principal))
+	return text + onlyIf(gap.Action != "use", " ("+gap.Action+")") + onlyIf(gap.Principal != "", " of "+prose.EscapeControl(gap.Principal))
 }
 
 // TakenAway describes a revocation, including the operator and the reason.
 func TakenAway(path string, by *client.Revoker) string {
-	return prose.Escape("an operator is revoking " + path + ": " + by.String())
+	return prose.EscapeControl("an operator is revoking " + path + ": " + by.String())
 }
 
 // taken describes a past revocation from the audit log.
@@ -151,5 +151,5 @@ func taken(r *admin.HistoryRecord, now time.Time) string {
 	}
 	by := client.Revoker{Principal: r.Actor, Label: r.ActorClient}
 	words := fmt.Sprintf("%s ago, %v "+did, span(now.Sub(r.Time)), by, from, r.Path)
-	return prose.Escape(words + onlyIf(r.Reason != "", ": "+r.Reason))
+	return prose.EscapeControl(words + onlyIf(r.Reason != "", ": "+r.Reason))
 }

@@ -133,7 +133,7 @@ func TestHostileNamesAreQuotedEverywhere(t *testing.T) {
 				f.Call(args)
 				says := fmt.Sprintf("%s as %s, with %d", name, format, n)
 				text := out.String()
-				require.Equal(t, prose.EscapeLines(text), text, says)
+				require.Equal(t, prose.EscapeMultiline(text), text, says)
 				if format != Table {
 					continue
 				}

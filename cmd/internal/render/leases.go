@@ -14,7 +14,7 @@ func kindOf(lease bool) string { return cmp.Or(onlyIf(lease, "lease"), "session"
 
 // numbered formats a session or lease, such as "lease 12 (curl/8.5)".
 func numbered(id client.SessionID, lease bool, label string) string {
-	return kindOf(lease) + " " + number(id) + onlyIf(label != "", " ("+prose.Escape(label)+")")
+	return kindOf(lease) + " " + number(id) + onlyIf(label != "", " ("+prose.EscapeControl(label)+")")
 }
 
 // Client returns a session's client label, which may be empty. For a lease, it includes the lease ID.
@@ -22,7 +22,7 @@ func Client(s *client.SessionInfo) string {
 	if s.IsLease {
 		return numbered(s.Session, s.IsLease, s.Label)
 	}
-	return prose.Escape(s.Label)
+	return prose.EscapeControl(s.Label)
 }
 
 // andLeases returns the separator and the lease count, or "" if n is 0.

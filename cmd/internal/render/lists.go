@@ -128,7 +128,7 @@ func (p *Part) WriteLocks(l Locks, prefix string) error {
 	}
 	if len(l.Locks) == 0 {
 		return emptyRead(l.Read, "No locks are in use%s. To acquire one:\n  lockstep lock %s -- sleep 60\n",
-			below(prefix), prose.ShellArg(example(prefix), "PATH"))
+			below(prefix), prose.SafeShellArg(example(prefix), "PATH"))
 	}
 	t := lockTable(l)
 	if l.Continues || p.widths != nil { // all pages must have the same columns

@@ -18,11 +18,11 @@ func Fprintf(w io.Writer, format string, args ...any) error {
 	for i, arg := range args {
 		switch arg := arg.(type) {
 		case Lines:
-			args[i] = prose.EscapeLines(string(arg))
+			args[i] = prose.EscapeMultiline(string(arg))
 		case string:
-			args[i] = prose.Escape(arg)
+			args[i] = prose.EscapeControl(arg)
 		case error:
-			args[i] = prose.Escape(arg.Error())
+			args[i] = prose.EscapeControl(arg.Error())
 		}
 	}
 	_, err := fmt.Fprintf(w, format, args...)

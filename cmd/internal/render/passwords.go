@@ -48,7 +48,7 @@ func WritePassword(w io.Writer, f Format, p Password) error {
 	case f != Table:
 		return Document(w, f, p)
 	case p.Text != "":
-		return Fprintf(w, "%s\n", prose.Escape(p.Text))
+		return Fprintf(w, "%s\n", prose.EscapeControl(p.Text))
 	case p.State == PasswordRevoked:
 		return Fprintf(w, "revoked: %s\n", Credentials(admin.RevokedCertificate{Principal: p.Principal, Password: p.ID}))
 	default:

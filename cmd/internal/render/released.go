@@ -59,7 +59,7 @@ func WriteReleased(w io.Writer, f Format, all []Released, path string) error {
 	}
 	if slices.ContainsFunc(all, func(r Released) bool { return !r.Ended }) {
 		p.printf("If the holder is no longer running, release the lock immediately: "+
-			"lockstep release %s --force --now --reason \"...\"\n", prose.ShellArg(path, "PATH"))
+			"lockstep release %s --force --now --reason \"...\"\n", prose.SafeShellArg(path, "PATH"))
 	}
 	return p.print(w)
 }

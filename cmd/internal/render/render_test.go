@@ -116,11 +116,11 @@ var (
 	expiry = time.Date(2030, 12, 20, 13, 0, 0, 0, time.UTC)
 	config = Config{
 		Effective: &Connection{
-			Cluster:   clientconfig.Value{Value: "orders", Source: "/etc/lockstep/client.yaml:3"},
+			Cluster:   clientconfig.SourcedValue{Value: "orders", Source: "/etc/lockstep/client.yaml:3"},
 			Endpoints: Endpoints{[]string{"10.0.0.2:7411"}, "--endpoints"},
-			CA:        clientconfig.Value{Value: "/etc/lockstep/ca.pem", Source: "/etc/lockstep/client.yaml:5"},
-			Cert:      clientconfig.Value{Value: "/etc/lockstep/client.pem", Source: "/etc/lockstep/client.yaml:6"},
-			Key:       clientconfig.Value{Value: "/etc/lockstep/client-key.pem", Source: "/etc/lockstep/client.yaml:7"},
+			CA:        clientconfig.SourcedValue{Value: "/etc/lockstep/ca.pem", Source: "/etc/lockstep/client.yaml:5"},
+			Cert:      clientconfig.SourcedValue{Value: "/etc/lockstep/client.pem", Source: "/etc/lockstep/client.yaml:6"},
+			Key:       clientconfig.SourcedValue{Value: "/etc/lockstep/client-key.pem", Source: "/etc/lockstep/client.yaml:7"},
 
 			Certificate: Certificate{Principal: "backup", ValidUntil: &expiry},
 		},
@@ -278,14 +278,14 @@ func TestGolden(t *testing.T) {
 		{"status_waits", func(w io.Writer, f Format) error {
 			wiped := node("n3", "follower", 0)
 			wiped.Status.ClusterID, wiped.Status.JoinWaitReason = "", "n3 has an empty disk"
-			wiped.Status.Problems.Add(health.NotJoined, wiped.Node, wiped.Status.JoinWaitReason, "")
+			wiped.Status.Problems.Add(health.NodeNotJoined, wiped.Node, wiped.Status.JoinWaitReason, "")
 			return WriteStatus(w, f, NewCluster([]Node{node("n1", "leader", 98), node("n2", "follower", 98), wiped}))
 		}},
 		{"status_restored", func(w io.Writer, f Format) error {
 			first := node("n1", "follower", 98)
 			first.Status.Members = []client.Member{{Node: "n1", Voter: true}}
 			first.Status.JoinWaitReason = "n1 has begun a new epoch, and serves as soon as 2 of its members have the data: start n2 and n3"
-			first.Status.Problems.Add(health.NotJoined, first.Node, first.Status.JoinWaitReason, "")
+			first.Status.Problems.Add(health.NodeNotJoined, first.Node, first.Status.JoinWaitReason, "")
 			return WriteStatus(w, f, NewCluster([]Node{first}))
 		}},
 		{"status_removed", func(w io.Writer, f Format) error {
@@ -296,7 +296,7 @@ func TestGolden(t *testing.T) {
 		{"status_not_formed", func(w io.Writer, f Format) error {
 			first := node("n1", "follower", 0)
 			first.Status.ClusterID, first.Status.JoinWaitReason = "", "n1 waits for n2"
-			first.Status.Problems.Add(health.NotJoined, first.Node, first.Status.JoinWaitReason, "")
+			first.Status.Problems.Add(health.NodeNotJoined, first.Node, first.Status.JoinWaitReason, "")
 			return WriteStatus(w, f, NewCluster([]Node{first, down("n2")}))
 		}},
 		{"history", func(w io.Writer, f Format) error {

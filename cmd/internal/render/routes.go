@@ -57,7 +57,7 @@ func NewRoutes(s *federation.Status, prefix string, explain func(error) string) 
 	}
 	unserved := s.Unserved()
 	var ownerless []string
-	for _, r := range s.Routes.Below(prefix) {
+	for _, r := range s.Routes.ForPrefix(prefix) {
 		state := cmp.Or(onlyIf(silent[r.Cluster], noResponse), onlyIf(slices.Contains(unserved, r), "no owner"), "served")
 		v.addRoute(Route{r.Range, r.Cluster, state})
 	}
@@ -83,16 +83,16 @@ func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
 	case m.Err != nil:
 		state = noResponse
 		v.Problems.Add(health.RoutesBroken, "", explain(m.Err),
-			"start its nodes. If they were replaced, run `lockstep routes sync --cluster "+prose.ShellArg(m.Name, "CLUSTER")+
+			"start its nodes. If they were replaced, run `lockstep routes sync --cluster "+prose.SafeShellArg(m.Name, "CLUSTER")+
 				" --endpoints NEW_ADDRESS`. If it is permanently lost, see docs/operate/sharding.md to restore it")
 	case !m.Table.Active:
 		state = "inactive"
 		v.Problems.Add(health.ClusterInactive, "", "cluster "+m.Name+" is inactive and is not serving any paths",
-			"if it was wiped or restored, run `lockstep routes activate "+prose.ShellArg(m.Name, "CLUSTER")+"`. "+
+			"if it was wiped or restored, run `lockstep routes activate "+prose.SafeShellArg(m.Name, "CLUSTER")+"`. "+
 				"If it is new, run `lockstep routes add` with its address against an active cluster")
-	case m.State() == routes.Leaving:
+	case m.State() == routes.StateLeaving:
 		v.Problems.Add(health.FederationMismatch, "", "cluster "+m.Name+" is leaving and cannot accept ranges",
-			"to finish: `lockstep routes remove "+prose.ShellArg(m.Name, "CLUSTER")+"`")
+			"to finish: `lockstep routes remove "+prose.SafeShellArg(m.Name, "CLUSTER")+"`")
 	}
 	v.Clusters = append(v.Clusters, RoutesCluster{m.Name, state, nonNil(m.Addresses)})
 	if m.Drain.DrainNumber != 0 {
@@ -146,7 +146,7 @@ func (v *Routes) AddConflicts(all []string) {
 }
 
 // Critical reports whether some paths may be unavailable.
-func (v *Routes) Critical() bool { return v.Problems.State() == health.Down }
+func (v *Routes) Critical() bool { return v.Problems.ClusterState() == health.StateDown }
 
 // WriteRoutes prints the routes and the clusters.
 func WriteRoutes(w io.Writer, f Format, v Routes) error {
@@ -214,7 +214,7 @@ func WriteMoves(w io.Writer, f Format, m Moves) error {
 	}
 	for _, s := range m.Steps {
 		p.printf("Would move %s from %s to %s: %s (%s)%s, %s in use.\n", s.Range.String(), s.SourceCluster, s.TargetCluster,
-			counted(s.State.Values, "value"), prose.Size(int64(s.State.ValueBytes)), otherRecords(&s.State), counted(s.State.BusyLocks, "lock"))
+			counted(s.State.Values, "value"), prose.FormatBytes(int64(s.State.ValueBytes)), otherRecords(&s.State), counted(s.State.BusyLocks, "lock"))
 		p.blockers(&s)
 	}
 	p.WriteString(callerView)
@@ -249,6 +249,6 @@ func (p *page) blockers(s *MoveStep) {
 	}
 	p.section("", t)
 	if more := s.State.BusyLocks - uint64(len(s.State.Locks)); more > 0 {
-		p.printf("... and %d more (list them with: lockstep locks %s)\n", more, prose.ShellArg(s.Range.Prefix, "PATH"))
+		p.printf("... and %d more (list them with: lockstep locks %s)\n", more, prose.SafeShellArg(s.Range.Prefix, "PATH"))
 	}
 }

@@ -69,7 +69,7 @@ func NewCluster(nodes []Node) Cluster {
 		}
 		c.ClusterID = cmp.Or(c.ClusterID, n.Status.ClusterID)
 	}
-	c.Leader = diagnosis.Leader(c.message())
+	c.Leader = diagnosis.FindLeader(c.message())
 	c.Quorum = c.Leader != ""
 	replicas := make(map[string]bool)
 	for i, n := range nodes {

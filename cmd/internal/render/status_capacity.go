@@ -16,14 +16,14 @@ func (p *page) capacity(c Cluster) {
 	t := newTable("CAPACITY", "USED>", "LIMIT>", "USE%>", "NODE", "LARGEST")
 	var budgets []string
 	for _, l := range capacity.All() {
-		u, node := diagnosis.Usage(m, l)
+		u, node := diagnosis.HighestUsage(m, l)
 		if u.Limit == 0 {
 			t.add(l.Name)
 			continue
 		}
 		percent := fmt.Sprintf("%d%%", int(u.Percent()))
-		t.add(l.Name, diagnosis.Amount(l, u.Used), diagnosis.Amount(l, u.Limit), percent, node, u.Subject)
-		if l.Scope == capacity.Budget {
+		t.add(l.Name, diagnosis.FormatLimitValue(l, u.Used), diagnosis.FormatLimitValue(l, u.Limit), percent, node, u.TopConsumer)
+		if l.Scope == capacity.ScopeBudget {
 			budgets = append(budgets, l.Name+" "+percent)
 		}
 	}
@@ -38,7 +38,7 @@ func (p *page) capacity(c Cluster) {
 	p.printf("\n")
 	for _, n := range c.Nodes {
 		if n.Status != nil && n.Status.DiskFreeBytes != nil {
-			p.printf("%s has %s of free disk space.\n", n.Node, prose.Size(int64(*n.Status.DiskFreeBytes)))
+			p.printf("%s has %s of free disk space.\n", n.Node, prose.FormatBytes(int64(*n.Status.DiskFreeBytes)))
 		}
 	}
 }

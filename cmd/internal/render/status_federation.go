@@ -31,7 +31,7 @@ func (c *Cluster) SetFederation(f *Federation) {
 	var states []string
 	var all health.Problems
 	for _, cluster := range c.All() {
-		if cluster.Problems.Has(health.ClusterRemoved) { // a removed cluster serves no paths, so ignore its health
+		if cluster.Problems.HasCode(health.ClusterRemoved) { // a removed cluster serves no paths, so ignore its health
 			states = append(states, cluster.Cluster+" was removed")
 			continue
 		}
@@ -46,10 +46,10 @@ func (c *Cluster) SetFederation(f *Federation) {
 		}
 	}
 	f.Problems = nonNil(f.Problems)
-	f.Problems.Sort()
-	c.Health = append(all, f.Problems...).State()
+	f.Problems.SortBySeverity()
+	c.Health = append(all, f.Problems...).ClusterState()
 	c.Summary = fmt.Sprintf("federation %s has %s (%s)", f.Name, counted(len(states), "cluster"), strings.Join(states, ", "))
-	if f.Problems.State() == health.Down {
+	if f.Problems.ClusterState() == health.StateDown {
 		c.Summary = f.Problems[0].Message
 	}
 }
@@ -60,7 +60,7 @@ func writeFederation(w io.Writer, c Cluster) error {
 	for _, cluster := range c.All() {
 		cluster.Federation = nil
 		cluster.AllLimits = c.AllLimits
-		cluster.Health, cluster.Summary = cluster.Problems.State(), diagnosis.Summary(cluster.message(), cluster.Problems)
+		cluster.Health, cluster.Summary = cluster.Problems.ClusterState(), diagnosis.HealthSummary(cluster.message(), cluster.Problems)
 		p.printf("\n# Cluster %s\n", cluster.Cluster)
 		_ = WriteStatus(&p, Table, cluster) // writing to a page never fails
 	}

@@ -15,14 +15,14 @@ import (
 // Diagnose computes the cluster's health from the node statuses and any problems detected by the client.
 func (c *Cluster) Diagnose(extra ...health.Problem) {
 	m := c.message()
-	c.Problems = nonNil(append(diagnosis.Problems(m), extra...))
+	c.Problems = nonNil(append(diagnosis.ClusterProblems(m), extra...))
 	if !c.Quorum && slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.OtherProtocol }) {
-		c.Problems = c.Problems.Without(health.NoQuorum)
+		c.Problems = c.Problems.WithoutCodes(health.NoQuorum)
 		c.Problems.Add(health.NoQuorum, "", "some nodes use another protocol version, and may be serving clients of that version",
 			`run the same version on all nodes and clients: see docs/operate/upgrades.md`)
 	}
-	c.Problems.Sort()
-	c.Health, c.Summary = c.Problems.State(), diagnosis.Summary(m, c.Problems)
+	c.Problems.SortBySeverity()
+	c.Health, c.Summary = c.Problems.ClusterState(), diagnosis.HealthSummary(m, c.Problems)
 }
 
 // headline prints the overall health and summary, followed by any problems.
@@ -66,7 +66,7 @@ func statusMessage(s *admin.Status) *lockstepv1.Status {
 		return nil
 	}
 	m := &lockstepv1.Status{
-		Version: s.Version, ClusterId: s.ClusterID, Term: s.Term, Serving: s.Serving, Quorum: s.Quorum, Problems: s.Problems.Proto(),
+		Version: s.Version, ClusterId: s.ClusterID, Term: s.Term, Serving: s.Serving, Quorum: s.Quorum, Problems: s.Problems.ToProto(),
 		Position: &lockstepv1.Position{Index: indexOf(s)}, HeartbeatTimeoutNs: int64(s.HeartbeatTimeout), UnreachableVoters: s.UnreachableVoters,
 		LagThresholdIndex: s.LagThresholdIndex,
 	}
@@ -89,7 +89,7 @@ func statusMessage(s *admin.Status) *lockstepv1.Status {
 func backupState(node string, b *admin.ScheduledBackups, now time.Time) string {
 	last := "none yet"
 	if b.LastTime != nil {
-		last = prose.Duration(now.Sub(*b.LastTime)) + " ago"
+		last = prose.FormatDuration(now.Sub(*b.LastTime)) + " ago"
 	} else if b.Problem != "" { // the node may be unable to read the directory
 		last = "unknown"
 	}

@@ -13,9 +13,9 @@ import (
 
 func TestFederationIsAsHealthyAsItsWorstCluster(t *testing.T) {
 	for want, nodes := range map[health.State][]Node{
-		health.OK:       {node("n1", "leader", 9)},
-		health.Degraded: {node("n1", "leader", 9), node("n2", "follower", 9), down("n3")},
-		health.Down:     nil,
+		health.StateOK:       {node("n1", "leader", 9)},
+		health.StateDegraded: {node("n1", "leader", 9), node("n2", "follower", 9), down("n3")},
+		health.StateDown:     nil,
 	} {
 		home := NewCluster([]Node{node("n1", "leader", 9)})
 		home.SetFederation(&Federation{Name: "shop", OtherClusters: []Cluster{NewCluster(nodes)}})
@@ -28,8 +28,8 @@ func TestFederationIsAsHealthyAsItsWorstCluster(t *testing.T) {
 
 func TestSharedProblemIsPrintedOnce(t *testing.T) {
 	var all health.Problems
-	all.Add(health.NotJoined, "n1", "n3 is missing", "")
-	all.Add(health.NotJoined, "n2", "n3 is missing", "")
+	all.Add(health.NodeNotJoined, "n1", "n3 is missing", "")
+	all.Add(health.NodeNotJoined, "n2", "n3 is missing", "")
 	var p page
 	p.problems(all)
 	assert.Equal(t, "Error: n3 is missing\n", p.String())

@@ -32,7 +32,7 @@ func (t *table) add(cells ...string) {
 	for i := range row {
 		row[i] = none
 		if i < len(cells) && cells[i] != "" {
-			row[i] = prose.Escape(cells[i])
+			row[i] = prose.EscapeControl(cells[i])
 		}
 	}
 	t.rows = append(t.rows, row)
@@ -137,7 +137,7 @@ func (p *page) continueTable(t *table, widths []int) []int {
 	return widths
 }
 
-func onlyIf(condition bool, text string) string { return prose.If(condition, text) }
+func onlyIf(condition bool, text string) string { return prose.TextIf(condition, text) }
 
 type integer interface{ ~int | ~uint32 | ~uint64 }
 
@@ -146,8 +146,8 @@ func number[N integer](n N) string { return strconv.FormatUint(uint64(n), 10) }
 // unlessZero formats n, or returns "" if it is 0.
 func unlessZero[N integer](n N) string { return onlyIf(n != 0, number(n)) }
 
-func counted[N integer](n N, noun string) string { return prose.Count(n, noun) }
+func counted[N integer](n N, noun string) string { return prose.Pluralize(n, noun) }
 
 func onOff(on bool) string { return cmp.Or(onlyIf(on, "on"), "off") }
 
-func span(d time.Duration) string { return prose.Duration(d) }
+func span(d time.Duration) string { return prose.FormatDuration(d) }

@@ -187,7 +187,7 @@ func (t *Top) AddSessions(sessions []client.SessionInfo) {
 		}
 		if !s.IsLease && (s.Grants+s.Waiters > 0 || s.RequestsPerSecond >= minShownRate) {
 			t.Sessions = append(t.Sessions, TopSession{
-				Session: s.Session, Cluster: s.Cluster, State: s.State, Label: prose.Escape(s.Label), Principal: s.Principal,
+				Session: s.Session, Cluster: s.Cluster, State: s.State, Label: prose.EscapeControl(s.Label), Principal: s.Principal,
 				Grants: s.Grants, Waiters: s.Waiters, Unresponsive: s.Unresponsive, RequestsPerSecond: s.RequestsPerSecond, Address: s.Address,
 			})
 		}

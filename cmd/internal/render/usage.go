@@ -53,7 +53,7 @@ func usageTable(principals []PrincipalUsage) *table {
 		t.add(p.Principal, p.Cluster, ofQuota(p.Sessions, p.Quota.Sessions), number(p.Leases),
 			ofQuota(p.Locks, p.Quota.Locks), ofQuota(p.Waiters, p.Quota.Waiters),
 			ofQuota(p.Limiters, p.Quota.Limiters), ofQuota(p.Runs, p.Quota.Runs),
-			number(p.OrphanedLocks), number(p.Values), number(p.Rules), prose.Size(int64(p.MemoryBytes+p.ValueBytes)),
+			number(p.OrphanedLocks), number(p.Values), number(p.Rules), prose.FormatBytes(int64(p.MemoryBytes+p.ValueBytes)),
 			perSecond(p.RequestsPerSecond), p.BusiestAddress)
 	}
 	t.column("CLUSTER", len(principals) > 0 && principals[0].Cluster != "")

@@ -1,147 +1,149 @@
 package lua
 
-// An expression yields one value and leaves the stack unchanged.
-type expression func(*machine) value
+// A compiledExpr yields one value and leaves the stack unchanged.
+type compiledExpr func(*vm) value
 
 // An operand is a compiled expression. Some operands can also yield several values, or be assigned to.
 type operand struct {
-	eval   expression
-	name   label
-	known  value                                    // the value, if it is a constant
-	spread func(*machine) (top int)                 // set for calls and varargs; pushes all values and returns the first index
-	place  []expression                             // the table and the key, if the operand is a field
-	store  func(m *machine, place []value, v value) // nil unless the operand is assignable
+	eval          compiledExpr
+	debugName     valueLabel
+	constValue    value                                     // set if the operand is a constant
+	pushAllValues func(*vm) (top int)                       // set for calls and varargs; pushes all values and returns the first index
+	tableAndKey   []compiledExpr                            // set if the operand is a field
+	assign        func(m *vm, tableAndKey []value, v value) // nil unless the operand is assignable
 }
 
-func constant(v value) operand {
-	return operand{known: v, eval: func(*machine) value { return v }}
+func constantOperand(v value) operand {
+	return operand{constValue: v, eval: func(*vm) value { return v }}
 }
 
-func multiple(spread func(*machine) int) operand {
-	return operand{spread: spread, eval: func(m *machine) value { return nth(m.pop(spread(m)), 0) }}
+func multiValueOperand(pushAll func(*vm) int) operand {
+	return operand{pushAllValues: pushAll, eval: func(m *vm) value { return valueAtOrNil(m.pop(pushAll(m)), 0) }}
 }
 
-// A list is a comma-separated list of expressions. Only the last can yield several values.
-type list struct {
-	single []expression
-	last   func(*machine) int
+// An exprList is a comma-separated list of expressions. Only the last can yield several values.
+type exprList struct {
+	singleValueExprs []compiledExpr
+	multiValueTail   func(*vm) int
 }
 
-func listOf(operands ...operand) (l list) {
+func newExprList(operands ...operand) (l exprList) {
 	for i, o := range operands {
-		if i == len(operands)-1 && o.spread != nil {
-			l.last = o.spread
+		if i == len(operands)-1 && o.pushAllValues != nil {
+			l.multiValueTail = o.pushAllValues
 		} else {
-			l.single = append(l.single, o.eval)
+			l.singleValueExprs = append(l.singleValueExprs, o.eval)
 		}
 	}
 	return l
 }
 
-// push evaluates the list onto the stack and returns the index of its first value.
-func (l list) push(m *machine) (top int) {
+// pushValues evaluates the list onto the stack and returns the index of its first value.
+func (l exprList) pushValues(m *vm) (top int) {
 	top = len(m.stack)
-	for _, e := range l.single {
+	for _, e := range l.singleValueExprs {
 		m.push(e(m))
 	}
-	if l.last != nil {
-		l.last(m)
+	if l.multiValueTail != nil {
+		l.multiValueTail(m)
 	}
 	return top
 }
 
-func (p *parser) list() list {
-	var before []expression
-	o := p.expression()
-	for ; p.accept(","); o = p.expression() {
+func (p *parser) parseExprList() exprList {
+	var before []compiledExpr
+	o := p.parseExpr()
+	for ; p.accept(","); o = p.parseExpr() {
 		before = append(before, o.eval)
 	}
-	l := listOf(o)
-	l.single = append(before, l.single...)
+	l := newExprList(o)
+	l.singleValueExprs = append(before, l.singleValueExprs...)
 	return l
 }
 
-func (p *parser) expression() operand { return p.operation(0) }
+func (p *parser) parseExpr() operand { return p.parseOperatorExpr(0) }
 
-func (p *parser) simple() operand {
-	switch literal := p.literal; {
+func (p *parser) parseSimpleExpr() operand {
+	switch literal := p.literalValue; {
 	case p.accept(numberToken), p.accept(stringToken):
-		return constant(literal)
+		return constantOperand(literal)
 	case p.accept("nil"):
-		return constant(value{})
+		return constantOperand(value{})
 	case p.accept("true"):
-		return constant(boolean(true))
+		return constantOperand(boolValue(true))
 	case p.accept("false"):
-		return constant(boolean(false))
+		return constantOperand(boolValue(false))
 	case p.accept("function"):
-		return p.definition()
+		return p.parseFunctionDef()
 	case p.accept("{"):
-		return p.constructor()
-	case p.kind == "..." && !p.scope.variadic:
+		return p.parseTableConstructor()
+	case p.tokenKind == "..." && !p.scope.isVariadic:
 		p.failf("cannot use '...' outside a vararg function")
 	case p.accept("..."):
-		return multiple(func(m *machine) int {
+		return multiValueOperand(func(m *vm) int {
 			m.pushAll(m.varargs...)
 			return len(m.stack) - len(m.varargs)
 		})
 	}
-	return p.suffixed()
+	return p.parseSuffixedExpr()
 }
 
-// suffixed parses a name or parenthesized expression, followed by any field accesses and calls.
-func (p *parser) suffixed() (o operand) {
+// parseSuffixedExpr parses a name or parenthesized expression, followed by any field accesses and calls.
+func (p *parser) parseSuffixedExpr() (o operand) {
 	switch {
-	case p.kind == nameToken:
-		o = p.variable(p.expect(nameToken))
+	case p.tokenKind == nameToken:
+		o = p.resolveVariable(p.expect(nameToken))
 	case p.accept("("):
-		o = p.expression()
-		o.spread, o.store = nil, nil
+		o = p.parseExpr()
+		o.pushAllValues, o.assign = nil, nil
 		p.expect(")")
 	default:
 		p.failf("unexpected symbol")
 	}
-	for ; ; p.grow() {
+	for ; ; p.incrementTreeHeight() {
 		switch {
 		case p.accept("."):
-			o = p.field(o)
+			o = p.parseFieldAccess(o)
 		case p.accept("["):
-			o = indexed(o, p.expression())
+			o = indexOperand(o, p.parseExpr())
 			p.expect("]")
 		case p.accept(":"):
-			o = p.method(o.eval, o.name)
-		case p.kind == "(" || p.kind == "{" || p.kind == stringToken:
-			o = p.call(o.eval, o.name)
+			o = p.parseMethodCall(o.eval, o.debugName)
+		case p.tokenKind == "(" || p.tokenKind == "{" || p.tokenKind == stringToken:
+			o = p.parseCall(o.eval, o.debugName)
 		default:
 			return o
 		}
 	}
 }
 
-func (p *parser) field(of operand) operand { return indexed(of, constant(text(p.expect(nameToken)))) }
+func (p *parser) parseFieldAccess(base operand) operand {
+	return indexOperand(base, constantOperand(stringValue(p.expect(nameToken))))
+}
 
-func indexed(of, by operand) operand {
-	container, key, name := of.eval, by.eval, of.name
+func indexOperand(base, index operand) operand {
+	container, key, name := base.eval, index.eval, base.debugName
 	o := operand{
-		name:  "field '?'",
-		eval:  func(m *machine) value { return m.index(container(m), key(m), name) },
-		place: []expression{container, key},
-		store: func(m *machine, place []value, v value) {
-			if !place[0].isTable() {
-				m.failType("index", place[0], name)
+		debugName:   "field '?'",
+		eval:        func(m *vm) value { return m.indexValue(container(m), key(m), name) },
+		tableAndKey: []compiledExpr{container, key},
+		assign: func(m *vm, tableAndKey []value, v value) {
+			if !tableAndKey[0].isTable() {
+				m.failType("index", tableAndKey[0], name)
 			}
-			place[0].obj.set(m, place[1], v)
+			tableAndKey[0].obj.set(m, tableAndKey[1], v)
 		},
 	}
-	if by.known.isString() {
-		o.name = labeled("field", by.known.str)
-		if of.known.isTable() { // libraries are immutable, so look up the field at compile time
-			o.eval = constant(of.known.obj.get(new(machine), by.known)).eval
+	if index.constValue.isString() {
+		o.debugName = newValueLabel("field", index.constValue.str)
+		if base.constValue.isTable() { // libraries are immutable, so look up the field at compile time
+			o.eval = constantOperand(base.constValue.obj.get(new(vm), index.constValue)).eval
 		}
 	}
 	return o
 }
 
-func (m *machine) index(container, key value, name label) value {
+func (m *vm) indexValue(container, key value, name valueLabel) value {
 	if container.isString() {
 		container = stringLibrary
 	} else if !container.isTable() {
@@ -150,88 +152,89 @@ func (m *machine) index(container, key value, name label) value {
 	return container.obj.get(m, key)
 }
 
-func (p *parser) arguments() (args list, line int) {
+func (p *parser) parseCallArgs() (args exprList, line int) {
 	line = p.line
-	if p.kind == "{" || p.kind == stringToken {
-		return listOf(p.simple()), line
+	if p.tokenKind == "{" || p.tokenKind == stringToken {
+		return newExprList(p.parseSimpleExpr()), line
 	}
-	if p.kind == "(" && line != p.lastLine {
+	if p.tokenKind == "(" && line != p.prevTokenLine {
 		p.failf("ambiguous syntax (function call x new statement)")
 	}
 	p.expect("(")
-	if p.kind != ")" {
-		args = p.list()
+	if p.tokenKind != ")" {
+		args = p.parseExprList()
 	}
 	p.expect(")")
 	return args, line
 }
 
-func (p *parser) call(callee expression, name label) operand {
-	args, line := p.arguments()
-	return multiple(func(m *machine) int {
-		f, top := callee(m), args.push(m)
+func (p *parser) parseCall(callee compiledExpr, name valueLabel) operand {
+	args, line := p.parseCallArgs()
+	return multiValueOperand(func(m *vm) int {
+		f, top := callee(m), args.pushValues(m)
 		m.line = line
 		m.call(f, name, top)
 		return top
 	})
 }
 
-func (p *parser) method(receiver expression, receiverName label) operand {
-	key := text(p.expect(nameToken))
-	name := labeled("method", key.str)
-	args, line := p.arguments()
-	return multiple(func(m *machine) int {
+func (p *parser) parseMethodCall(receiver compiledExpr, receiverName valueLabel) operand {
+	key := stringValue(p.expect(nameToken))
+	name := newValueLabel("method", key.str)
+	args, line := p.parseCallArgs()
+	return multiValueOperand(func(m *vm) int {
 		self := receiver(m)
 		m.push(self)
-		f, top := m.index(self, key, receiverName), args.push(m)-1
+		f, top := m.indexValue(self, key, receiverName), args.pushValues(m)-1
 		m.line = line
 		m.call(f, name, top)
 		return top
 	})
 }
 
-// An item is an entry in a table constructor. If it has no key, its values are assigned consecutive indexes.
-type item struct {
-	key, value expression
-	spread     func(*machine) int
+// A constructorItem is an entry in a table constructor. If it has no key, its values are assigned
+// consecutive indexes.
+type constructorItem struct {
+	key, value    compiledExpr
+	pushAllValues func(*vm) int
 }
 
-func (p *parser) item() item {
+func (p *parser) parseConstructorItem() constructorItem {
 	var key operand
 	switch {
 	case p.accept("["):
-		key = p.expression()
+		key = p.parseExpr()
 		p.expect("]")
-	case p.kind == nameToken && p.peek() == "=":
-		key = constant(text(p.expect(nameToken)))
+	case p.tokenKind == nameToken && p.peek() == "=":
+		key = constantOperand(stringValue(p.expect(nameToken)))
 	default:
-		o := p.expression()
-		return item{value: o.eval, spread: o.spread}
+		o := p.parseExpr()
+		return constructorItem{value: o.eval, pushAllValues: o.pushAllValues}
 	}
 	p.expect("=")
-	return item{key: key.eval, value: p.expression().eval}
+	return constructorItem{key: key.eval, value: p.parseExpr().eval}
 }
 
-func (p *parser) constructor() operand {
-	var items []item
-	for more := true; more && p.kind != "}"; more = p.accept(",") || p.accept(";") {
-		items = append(items, p.item())
+func (p *parser) parseTableConstructor() operand {
+	var items []constructorItem
+	for more := true; more && p.tokenKind != "}"; more = p.accept(",") || p.accept(";") {
+		items = append(items, p.parseConstructorItem())
 	}
 	p.expect("}")
-	return operand{eval: func(m *machine) value {
+	return operand{eval: func(m *vm) value {
 		t, top := m.newObject("table"), len(m.stack)
 		for i, it := range items {
 			switch {
 			case it.key != nil:
 				t.set(m, it.key(m), it.value(m))
-			case it.spread != nil && i == len(items)-1:
-				it.spread(m)
+			case it.pushAllValues != nil && i == len(items)-1:
+				it.pushAllValues(m)
 			default:
 				m.push(it.value(m))
 			}
 		}
 		for i, v := range m.pop(top) {
-			t.set(m, integer(i+1), v)
+			t.set(m, intValue(i+1), v)
 		}
 		return value{obj: t}
 	}}

@@ -2,39 +2,39 @@ package lua
 
 import "slices"
 
-// A function is a compiled function definition. Each function value created from it has its own upvalues.
-type function struct {
-	body                      statement
-	parameters, slots, height int
+// Each function value created from a compiledFunction has its own upvalues.
+type compiledFunction struct {
+	body                              compiledStmt
+	paramCount, slotCount, treeHeight int
 }
 
-// A scope is the parser's state for the function being parsed.
-type scope struct {
-	outer    *scope
-	locals   []*variable // indexed by slot
-	upvalues []*variable
-	slots    int
-	loops    int
-	variadic bool
+// A funcScope is the parser's state for the function being parsed.
+type funcScope struct {
+	outer      *funcScope
+	locals     []*localVariable // indexed by slot
+	upvalues   []*localVariable
+	slotCount  int
+	loopDepth  int
+	isVariadic bool
 }
 
-type variable struct {
-	name     string
-	owner    *scope
-	slot     int
-	shadowed *variable // the outer variable with the same name, or nil
+type localVariable struct {
+	name           string
+	declaringScope *funcScope
+	slot           int
+	shadowed       *localVariable // the outer variable with the same name, or nil
 }
 
-// declare assigns consecutive slots to new variables.
-func (p *parser) declare(names ...string) (first int) {
+// declareLocals assigns consecutive slots to new variables.
+func (p *parser) declareLocals(names ...string) (first int) {
 	s := p.scope
 	first = len(s.locals)
 	for i, name := range names {
-		p.visible[name] = &variable{name: name, owner: s, slot: first + i, shadowed: p.visible[name]}
-		s.locals = append(s.locals, p.visible[name])
+		p.visibleLocals[name] = &localVariable{name: name, declaringScope: s, slot: first + i, shadowed: p.visibleLocals[name]}
+		s.locals = append(s.locals, p.visibleLocals[name])
 	}
-	s.slots = max(s.slots, len(s.locals))
-	if s.slots > maxLocals {
+	s.slotCount = max(s.slotCount, len(s.locals))
+	if s.slotCount > maxLocals {
 		p.failf("function has more than %d local variables", maxLocals)
 	}
 	return first
@@ -43,13 +43,13 @@ func (p *parser) declare(names ...string) (first int) {
 // closeScope removes all variables whose slot is at least first from the current scope.
 func (p *parser) closeScope(first int) {
 	for _, v := range slices.Backward(p.scope.locals[first:]) {
-		p.visible[v.name] = v.shadowed
+		p.visibleLocals[v.name] = v.shadowed
 	}
 	p.scope.locals = p.scope.locals[:first]
 }
 
-// upvalue returns the current function's upvalue index for v, adding it if necessary.
-func (p *parser) upvalue(v *variable) int {
+// upvalueIndex returns the current function's upvalue index for v, adding it if necessary.
+func (p *parser) upvalueIndex(v *localVariable) int {
 	s := p.scope
 	if i := slices.Index(s.upvalues, v); i >= 0 {
 		return i
@@ -61,95 +61,95 @@ func (p *parser) upvalue(v *variable) int {
 	return len(s.upvalues) - 1
 }
 
-func (p *parser) variable(name string) operand {
-	v := p.visible[name]
+func (p *parser) resolveVariable(name string) operand {
+	v := p.visibleLocals[name]
 	if v == nil {
-		return global(name)
+		return resolveGlobal(name)
 	}
-	if i := v.slot; v.owner == p.scope {
+	if i := v.slot; v.declaringScope == p.scope {
 		return operand{
-			name:  labeled("local", name),
-			eval:  func(m *machine) value { return *m.local(i) },
-			store: func(m *machine, _ []value, v value) { *m.local(i) = v },
+			debugName: newValueLabel("local", name),
+			eval:      func(m *vm) value { return *m.localRef(i) },
+			assign:    func(m *vm, _ []value, v value) { *m.localRef(i) = v },
 		}
 	}
-	i := p.upvalue(v)
+	i := p.upvalueIndex(v)
 	return operand{
-		name:  labeled("upvalue", name),
-		eval:  func(m *machine) value { return *m.upvalues[i] },
-		store: func(m *machine, _ []value, v value) { *m.upvalues[i] = v },
+		debugName: newValueLabel("upvalue", name),
+		eval:      func(m *vm) value { return *m.upvalues[i] },
+		assign:    func(m *vm, _ []value, v value) { *m.upvalues[i] = v },
 	}
 }
 
-func (p *parser) chunk() *function {
-	p.advance()
-	return p.body(&scope{variadic: true}, nil /* parameters */, endToken)
+func (p *parser) parseChunk() *compiledFunction {
+	p.nextToken()
+	return p.parseFunctionBody(&funcScope{isVariadic: true}, nil /* parameters */, eofToken)
 }
 
-func (p *parser) body(s *scope, parameters []string, end string) *function {
-	outer := p.enter()
+func (p *parser) parseFunctionBody(s *funcScope, parameters []string, end string) *compiledFunction {
+	outer := p.enterLevel()
 	s.outer, p.scope = p.scope, s
-	p.declare(parameters...)
-	body := p.statements()
+	p.declareLocals(parameters...)
+	body := p.parseStatements()
 	p.expect(end)
 	p.closeScope(0)
 	p.scope = s.outer
-	f := &function{body: body, parameters: len(parameters), slots: s.slots, height: p.height}
-	p.leave(outer)
+	f := &compiledFunction{body: body, paramCount: len(parameters), slotCount: s.slotCount, treeHeight: p.treeHeight}
+	p.leaveLevel(outer)
 	return f
 }
 
-// definition parses a function, starting at its opening parenthesis. For a method, the caller passes the parameter self.
-func (p *parser) definition(parameters ...string) operand {
-	s := &scope{}
+// parseFunctionDef parses a function, starting at its opening parenthesis. For a method, the caller passes the parameter self.
+func (p *parser) parseFunctionDef(parameters ...string) operand {
+	s := &funcScope{}
 	p.expect("(")
-	for more := p.kind != ")"; more; more = !s.variadic && p.accept(",") {
-		s.variadic = p.accept("...")
-		if !s.variadic {
+	for more := p.tokenKind != ")"; more; more = !s.isVariadic && p.accept(",") {
+		s.isVariadic = p.accept("...")
+		if !s.isVariadic {
 			parameters = append(parameters, p.expect(nameToken))
 		}
 	}
 	p.expect(")")
-	f := p.body(s, parameters, "end")
-	captures := make([]func(*machine) *value, len(s.upvalues))
+	f := p.parseFunctionBody(s, parameters, "end")
+	captures := make([]func(*vm) *value, len(s.upvalues))
 	for i, v := range s.upvalues {
-		captures[i] = p.capture(v)
+		captures[i] = p.compileUpvalueCapture(v)
 	}
-	return operand{eval: func(m *machine) value {
-		m.allocate((1 + len(captures)) * valueBytes)
+	return operand{eval: func(m *vm) value {
+		m.chargeMemory((1 + len(captures)) * bytesPerValue)
 		upvalues := make([]*value, len(captures))
 		for i, capture := range captures {
 			upvalues[i] = capture(m)
 		}
-		return m.newFunction(func(m *machine, args []value) { f.run(m, upvalues, args) })
+		return m.newFunction(func(m *vm, args []value) { f.run(m, upvalues, args) })
 	}}
 }
 
-func (p *parser) capture(v *variable) func(*machine) *value {
-	if i := v.slot; v.owner == p.scope {
-		return func(m *machine) *value { return m.capture(i) }
+func (p *parser) compileUpvalueCapture(v *localVariable) func(*vm) *value {
+	if i := v.slot; v.declaringScope == p.scope {
+		return func(m *vm) *value { return m.captureLocal(i) }
 	}
-	i := p.upvalue(v)
-	return func(m *machine) *value { return m.upvalues[i] }
+	i := p.upvalueIndex(v)
+	return func(m *vm) *value { return m.upvalues[i] }
 }
 
-func (f *function) run(m *machine, upvalues []*value, args []value) {
-	caller := m.frame
-	m.base = len(m.slots)
+func (f *compiledFunction) run(m *vm, upvalues []*value, args []value) {
+	caller := m.callFrame
+	m.firstSlotIndex = len(m.localSlots)
 	m.upvalues = upvalues
-	m.varargs = args[min(f.parameters, len(args)):]
-	m.descend(f.height)
-	m.charge(1 + f.slots)
-	checkStack(m.base + f.slots)
-	m.slots = slices.Grow(m.slots, f.slots)[:m.base+f.slots]
-	m.declareAll(0, f.parameters, args)
+	m.varargs = args[min(f.paramCount, len(args)):]
+	m.increaseDepth(f.treeHeight)
+	m.chargeSteps(1 + f.slotCount)
+	checkStackLimit(m.firstSlotIndex + f.slotCount)
+	m.localSlots = slices.Grow(m.localSlots, f.slotCount)[:m.firstSlotIndex+f.slotCount]
+	m.initLocals(0, f.paramCount, args)
 	f.body(m)
-	m.slots = m.slots[:m.base]
-	m.frame = caller
+	m.localSlots = m.localSlots[:m.firstSlotIndex]
+	m.callFrame = caller
 }
 
-func (m *machine) declareAll(first, count int, values []value) {
+func (m *vm) initLocals(first, count int, values []value) {
 	for i := range count {
-		m.declare(first+i, nth(values, i))
+		m.initLocal(first+i, valueAtOrNil(values, i))
 	}
 }

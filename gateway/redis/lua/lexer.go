@@ -11,21 +11,21 @@ const (
 	nameToken   = "<name>"
 	numberToken = "<number>"
 	stringToken = "<string>"
-	endToken    = "<eof>"
+	eofToken    = "<eof>"
 )
 
 var keywords = strings.Fields("and break do else elseif end false for function if in local nil not or repeat return then true until while")
 
 // A lexer holds the current token. To look ahead, advance a copy.
 type lexer struct {
-	kind        string
-	lexeme      string
-	literal     value  // the value of a number or string token
-	rest        string // the source after the token
-	line        int
-	lastLine    int // line of the previous token
-	slowNumbers int // count of numeric literals that were slow to parse
-	tokens      int // tokens not yet charged to a statement
+	tokenKind       string
+	lexeme          string
+	literalValue    value // the value of a number or string token
+	unreadSource    string
+	line            int
+	prevTokenLine   int
+	slowNumberCount int // count of numeric literals that were slow to parse
+	unchargedTokens int // unchargedTokens not yet charged to a statement
 }
 
 type syntaxError string
@@ -33,14 +33,14 @@ type syntaxError string
 func (e syntaxError) Error() string { return string(e) }
 
 func (l *lexer) failf(format string, args ...any) {
-	panic(syntaxError(oneLine(fmt.Sprintf("%s%s near '%.40s'", position(l.line), fmt.Sprintf(format, args...), l.lexeme))))
+	panic(syntaxError(toSingleLine(fmt.Sprintf("%s%s near '%.40s'", errorLinePrefix(l.line), fmt.Sprintf(format, args...), l.lexeme))))
 }
 
-func isDigit(c byte) bool   { return '0' <= c && c <= '9' }
-func isLetter(c byte) bool  { return 'a' <= c|0x20 && c|0x20 <= 'z' }
-func isWord(c byte) bool    { return isLetter(c) || isDigit(c) || c == '_' }
-func isNewline(c byte) bool { return c == '\n' || c == '\r' }
-func isSpace(c byte) bool   { return c == ' ' || '\t' <= c && c <= '\r' }
+func isDigit(c byte) bool          { return '0' <= c && c <= '9' }
+func isLetter(c byte) bool         { return 'a' <= c|0x20 && c|0x20 <= 'z' }
+func isIdentifierByte(c byte) bool { return isLetter(c) || isDigit(c) || c == '_' }
+func isNewline(c byte) bool        { return c == '\n' || c == '\r' }
+func isSpace(c byte) bool          { return c == ' ' || '\t' <= c && c <= '\r' }
 
 // byteAt returns s[i], or 0 if i is out of range.
 func byteAt(s string, i int) byte {
@@ -50,10 +50,10 @@ func byteAt(s string, i int) byte {
 	return s[i]
 }
 
-// skip consumes the first prefix that matches.
-func (l *lexer) skip(prefixes ...string) (found bool) {
+// skipPrefix consumes the first prefix that matches.
+func (l *lexer) skipPrefix(prefixes ...string) (found bool) {
 	for _, prefix := range prefixes {
-		l.rest, found = strings.CutPrefix(l.rest, prefix)
+		l.unreadSource, found = strings.CutPrefix(l.unreadSource, prefix)
 		if found {
 			break
 		}
@@ -62,42 +62,44 @@ func (l *lexer) skip(prefixes ...string) (found bool) {
 }
 
 func (l *lexer) skipWhile(in func(byte) bool) string {
-	start := l.rest
-	for l.rest != "" && in(l.rest[0]) {
-		l.rest = l.rest[1:]
+	start := l.unreadSource
+	for l.unreadSource != "" && in(l.unreadSource[0]) {
+		l.unreadSource = l.unreadSource[1:]
 	}
-	return l.since(start)
+	return l.consumedSince(start)
 }
 
-func (l *lexer) since(start string) string { return start[:len(start)-len(l.rest)] }
+func (l *lexer) consumedSince(start string) string { return start[:len(start)-len(l.unreadSource)] }
 
-func (l *lexer) restOfLine() string { return l.skipWhile(func(c byte) bool { return !isNewline(c) }) }
+func (l *lexer) readRestOfLine() string {
+	return l.skipWhile(func(c byte) bool { return !isNewline(c) })
+}
 
-// take consumes and returns one byte, normalizing line breaks to \n. At the end of the input, it fails
+// readByte consumes and returns one byte, normalizing line breaks to \n. At the end of the input, it fails
 // with the error "unfinished <what>".
-func (l *lexer) take(what string) byte {
-	if l.rest == "" {
-		l.lexeme = endToken
+func (l *lexer) readByte(what string) byte {
+	if l.unreadSource == "" {
+		l.lexeme = eofToken
 		l.failf("unfinished %s", what)
 	}
-	c := l.rest[0]
+	c := l.unreadSource[0]
 	if isNewline(c) {
-		l.skip("\r\n", "\n\r", "\n", "\r")
+		l.skipPrefix("\r\n", "\n\r", "\n", "\r")
 		l.line++
 		return '\n'
 	}
-	l.rest = l.rest[1:]
+	l.unreadSource = l.unreadSource[1:]
 	return c
 }
 
-// shebang reads a first line like "#!lua flags=no-writes", if there is one.
-func (l *lexer) shebang() (noWrites bool) {
-	if !strings.HasPrefix(l.rest, "#!") {
+// parseShebang reads a first line like "#!lua flags=no-writes", if there is one.
+func (l *lexer) parseShebang() (noWrites bool) {
+	if !strings.HasPrefix(l.unreadSource, "#!") {
 		return false
 	}
-	l.lexeme = l.restOfLine()
+	l.lexeme = l.readRestOfLine()
 	words := strings.Fields(l.lexeme)
-	if words[0] != "#!lua" || l.rest == "" {
+	if words[0] != "#!lua" || l.unreadSource == "" {
 		l.failf("a line with '#!lua' expected")
 	}
 	for _, word := range words[1:] {
@@ -112,118 +114,118 @@ func (l *lexer) shebang() (noWrites bool) {
 	return noWrites
 }
 
-func (l *lexer) advance() {
-	l.tokens++
-	l.lastLine = l.line
-	l.skipBlanks()
-	start := l.rest
+func (l *lexer) nextToken() {
+	l.unchargedTokens++
+	l.prevTokenLine = l.line
+	l.skipSpaceAndComments()
+	start := l.unreadSource
 	switch c := byteAt(start, 0); {
 	case start == "":
-		l.kind, l.lexeme = endToken, endToken
+		l.tokenKind, l.lexeme = eofToken, eofToken
 		return
 	case isDigit(c) || c == '.' && isDigit(byteAt(start, 1)):
-		l.kind, l.literal = numberToken, l.number()
-	case isWord(c):
-		l.kind = l.skipWhile(isWord)
-		if !slices.Contains(keywords, l.kind) {
-			l.kind = nameToken
+		l.tokenKind, l.literalValue = numberToken, l.scanNumber()
+	case isIdentifierByte(c):
+		l.tokenKind = l.skipWhile(isIdentifierByte)
+		if !slices.Contains(keywords, l.tokenKind) {
+			l.tokenKind = nameToken
 		}
 	case c == '"' || c == '\'':
-		l.kind, l.literal = stringToken, l.quoted()
-	case l.bracket('[') > 0:
-		l.kind, l.literal = stringToken, l.long("long string")
+		l.tokenKind, l.literalValue = stringToken, l.scanQuotedString()
+	case l.longBracketLength('[') > 0:
+		l.tokenKind, l.literalValue = stringToken, l.scanLongString("long string")
 	default:
-		l.skip("...", "..", "==", "~=", "<=", ">=", start[:1])
-		l.kind = l.since(start)
+		l.skipPrefix("...", "..", "==", "~=", "<=", ">=", start[:1])
+		l.tokenKind = l.consumedSince(start)
 	}
-	l.lexeme = l.since(start)
+	l.lexeme = l.consumedSince(start)
 }
 
-func (l *lexer) skipBlanks() {
+func (l *lexer) skipSpaceAndComments() {
 	for {
 		switch {
-		case isSpace(byteAt(l.rest, 0)):
-			l.take("space")
-		case !l.skip("--"):
+		case isSpace(byteAt(l.unreadSource, 0)):
+			l.readByte("space")
+		case !l.skipPrefix("--"):
 			return
-		case l.bracket('[') > 0:
-			l.long("long comment")
+		case l.longBracketLength('[') > 0:
+			l.scanLongString("long comment")
 		default:
-			l.restOfLine()
+			l.readRestOfLine()
 		}
 	}
 }
 
-func (l *lexer) number() value {
-	start := l.rest
+func (l *lexer) scanNumber() value {
+	start := l.unreadSource
 	l.skipWhile(func(c byte) bool { return isDigit(c) || c == '.' })
-	l.skip("e+", "e-", "E+", "E-")
-	l.skipWhile(isWord)
-	l.lexeme = l.since(start)
+	l.skipPrefix("e+", "e-", "E+", "E-")
+	l.skipWhile(isIdentifierByte)
+	l.lexeme = l.consumedSince(start)
 	n, ok := parseNumber(l.lexeme)
 	if !ok {
 		l.failf("malformed number")
 	}
-	if wasSlow(l.lexeme, n) {
-		l.slowNumbers++
-		if l.slowNumbers > maxSlowNumbers {
-			l.failf("script has more than %d very large, small or long numbers", maxSlowNumbers)
+	if wasSlowToParse(l.lexeme, n) {
+		l.slowNumberCount++
+		if l.slowNumberCount > maxSlowNumberLiterals {
+			l.failf("script has more than %d very large, small or long numbers", maxSlowNumberLiterals)
 		}
 	}
-	return number(n)
+	return numberValue(n)
 }
 
-func (l *lexer) quoted() value {
+func (l *lexer) scanQuotedString() value {
 	var s []byte
-	start := l.rest
-	for quote := l.take("string"); ; {
-		l.lexeme = l.since(start)
-		if isNewline(byteAt(l.rest, 0)) {
+	start := l.unreadSource
+	for quote := l.readByte("string"); ; {
+		l.lexeme = l.consumedSince(start)
+		if isNewline(byteAt(l.unreadSource, 0)) {
 			l.failf("unfinished string")
 		}
-		switch c := l.take("string"); c {
+		switch c := l.readByte("string"); c {
 		case quote:
-			return text(string(s))
+			return stringValue(string(s))
 		case '\\':
-			s = append(s, l.escape())
+			s = append(s, l.scanEscape())
 		default:
 			s = append(s, c)
 		}
 	}
 }
 
-func (l *lexer) escape() byte {
-	if n, digits := leadingDigits(l.rest, 3); digits > 0 {
+func (l *lexer) scanEscape() byte {
+	if n, digits := parseLeadingDigits(l.unreadSource, 3); digits > 0 {
 		if n > 255 {
 			l.failf("escape sequence too large")
 		}
-		l.rest = l.rest[digits:]
+		l.unreadSource = l.unreadSource[digits:]
 		return byte(n)
 	}
-	c := l.take("string")
+	c := l.readByte("string")
 	if i := strings.IndexByte("abfnrtv", c); i >= 0 {
 		return "\a\b\f\n\r\t\v"[i]
 	}
 	return c
 }
 
-// bracket returns the length of the long bracket (such as [==[) at the current position, or 0.
-func (l *lexer) bracket(c byte) int {
-	if byteAt(l.rest, 0) == c {
-		if after := strings.TrimLeft(l.rest[1:], "="); byteAt(after, 0) == c {
-			return len(l.rest) - len(after) + 1
+// longBracketLength returns the length of the long bracket (such as [==[) at the current position, or 0.
+func (l *lexer) longBracketLength(c byte) int {
+	if byteAt(l.unreadSource, 0) == c {
+		if after := strings.TrimLeft(l.unreadSource[1:], "="); byteAt(after, 0) == c {
+			return len(l.unreadSource) - len(after) + 1
 		}
 	}
 	return 0
 }
 
-func (l *lexer) long(what string) value {
+func (l *lexer) scanLongString(what string) value {
 	var s []byte
-	width := l.bracket('[')
-	l.rest = l.rest[width:]
-	for l.bracket(']') != width {
-		s = append(s, l.take(what))
+	width := l.longBracketLength('[')
+	l.unreadSource = l.unreadSource[width:]
+	for l.longBracketLength(']') != width {
+		s = append(s, l.readByte(what))
 	}
-	l.rest = l.rest[width:]
-	return text(strings.TrimPrefix(string(s), "\n"))
+	l.unreadSource = l.unreadSource[width:]
+	return stringValue(strings.TrimPrefix(string(s), "\n"))
 }

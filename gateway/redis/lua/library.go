@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-var libraries = map[string]value{
+var librariesByName = map[string]value{
 	"redis": redisLibrary, "server": redisLibrary, "string": stringLibrary, "table": tableLibrary, "math": mathLibrary,
 	"cjson": cjsonLibrary,
 }
@@ -16,20 +16,20 @@ var libraries = map[string]value{
 var unsupportedGlobals = strings.Fields(`_G bit cmsgpack collectgarbage coroutine gcinfo getmetatable load loadstring os
 	rawequal rawget rawset setmetatable struct xpcall`)
 
-// global resolves a name at compile time, because scripts cannot change globals.
-func global(name string) operand {
-	v, ok := libraries[name]
+// resolveGlobal resolves a name at compile time, because scripts cannot change globals.
+func resolveGlobal(name string) operand {
+	v, ok := librariesByName[name]
 	if !ok {
-		v = baseLibrary.obj.get(new(machine), text(name))
+		v = baseLibrary.obj.get(new(vm), stringValue(name))
 	}
-	o := constant(v)
+	o := constantOperand(v)
 	switch {
 	case name == "KEYS":
-		o.eval = func(m *machine) value { return m.keys }
+		o.eval = func(m *vm) value { return m.keysTable }
 	case name == "ARGV":
-		o.eval = func(m *machine) value { return m.argv }
+		o.eval = func(m *vm) value { return m.argvTable }
 	case v.isNil():
-		o.eval = func(m *machine) value {
+		o.eval = func(m *vm) value {
 			if slices.Contains(unsupportedGlobals, name) {
 				m.failUnsupported(name)
 			}
@@ -37,43 +37,43 @@ func global(name string) operand {
 			return value{}
 		}
 	}
-	o.name, o.store = labeled("global", name), func(m *machine, _ []value, _ value) { m.failf(readOnly) }
+	o.debugName, o.assign = newValueLabel("global", name), func(m *vm, _ []value, _ value) { m.failf(readOnlyTableMessage) }
 	return o
 }
 
-type builtins map[string]func(*machine, arguments)
+type builtinFuncs map[string]func(*vm, builtinArgs)
 
 // newLibrary returns a read-only table. The functions listed in unsupported exist, but fail when called.
-func newLibrary(functions builtins, constants map[string]value, unsupported string) value {
+func newLibrary(functions builtinFuncs, constants map[string]value, unsupported string) value {
 	for name := range strings.FieldsSeq(unsupported) {
-		functions[name] = func(m *machine, _ arguments) { m.failUnsupported("the function " + name) }
+		functions[name] = func(m *vm, _ builtinArgs) { m.failUnsupported("the function " + name) }
 	}
-	t := &object{typeName: "table"}
+	t := &heapObject{typeName: "table"}
 	for _, name := range slices.Sorted(maps.Keys(functions)) {
-		t.add(text(name), builtin(name, functions[name]))
+		t.appendEntry(stringValue(name), newBuiltin(name, functions[name]))
 	}
 	for _, name := range slices.Sorted(maps.Keys(constants)) {
-		t.add(text(name), constants[name])
+		t.appendEntry(stringValue(name), constants[name])
 	}
 	return value{obj: t}
 }
 
-func builtin(name string, f func(*machine, arguments)) value {
-	return value{obj: &object{typeName: "function", run: func(m *machine, args []value) { f(m, arguments{m, name, args}) }}}
+func newBuiltin(name string, f func(*vm, builtinArgs)) value {
+	return value{obj: &heapObject{typeName: "function", invoke: func(m *vm, args []value) { f(m, builtinArgs{m, name, args}) }}}
 }
 
-// arguments checks and converts the arguments of a library function. Indexes start at 0.
-type arguments struct {
-	m        *machine
-	function string
+// builtinArgs checks and converts the arguments of a library function. Indexes start at 0.
+type builtinArgs struct {
+	vm       *vm
+	funcName string
 	values   []value
 }
 
-func (a arguments) fail(i int, why string) {
-	a.m.failf("bad argument #%d to '%s' (%s)", i+1, a.function, why)
+func (a builtinArgs) fail(i int, reason string) {
+	a.vm.failf("bad argument #%d to '%s' (%s)", i+1, a.funcName, reason)
 }
 
-func (a arguments) want(i int, typeName string, ok bool) {
+func (a builtinArgs) checkType(i int, typeName string, ok bool) {
 	if i >= len(a.values) {
 		a.fail(i, typeName+" expected, got no value")
 	} else if !ok {
@@ -81,54 +81,54 @@ func (a arguments) want(i int, typeName string, ok bool) {
 	}
 }
 
-func (a arguments) optional(i int) value { return nth(a.values, i) }
+func (a builtinArgs) valueOrNil(i int) value { return valueAtOrNil(a.values, i) }
 
-func (a arguments) first() value {
+func (a builtinArgs) requireFirst() value {
 	if len(a.values) == 0 {
 		a.fail(0, "value expected")
 	}
 	return a.values[0]
 }
 
-func (a arguments) firstTable() *object {
-	a.want(0, "table", a.optional(0).isTable())
+func (a builtinArgs) requireFirstTable() *heapObject {
+	a.checkType(0, "table", a.valueOrNil(0).isTable())
 	return a.values[0].obj
 }
 
-func (a arguments) text(i int) string {
-	s, ok := a.m.toString(a.optional(i))
-	a.want(i, "string", ok)
+func (a builtinArgs) stringAt(i int) string {
+	s, ok := a.vm.toString(a.valueOrNil(i))
+	a.checkType(i, "string", ok)
 	return s
 }
 
-func (a arguments) textOr(i int, otherwise string) string {
-	if a.optional(i).isNil() {
-		return otherwise
+func (a builtinArgs) stringOr(i int, fallback string) string {
+	if a.valueOrNil(i).isNil() {
+		return fallback
 	}
-	return a.text(i)
+	return a.stringAt(i)
 }
 
-func (a arguments) number(i int) float64 {
-	n, ok := a.m.toNumber(a.optional(i))
-	a.want(i, "number", ok)
+func (a builtinArgs) numberAt(i int) float64 {
+	n, ok := a.vm.toNumber(a.valueOrNil(i))
+	a.checkType(i, "number", ok)
 	return n
 }
 
-// integer returns argument i as an integer. The result is clamped so that index arithmetic cannot overflow.
-func (a arguments) integer(i int) int {
-	return int(max(math.MinInt32/2, min(truncate(a.number(i)), math.MaxInt32/2)))
+// integerAt returns argument i as an integer. The result is clamped so that index arithmetic cannot overflow.
+func (a builtinArgs) integerAt(i int) int {
+	return int(max(math.MinInt32/2, min(truncateToInt64(a.numberAt(i)), math.MaxInt32/2)))
 }
 
-func (a arguments) integerOr(i, otherwise int) int {
-	if a.optional(i).isNil() {
-		return otherwise
+func (a builtinArgs) integerOr(i, fallback int) int {
+	if a.valueOrNil(i).isNil() {
+		return fallback
 	}
-	return a.integer(i)
+	return a.integerAt(i)
 }
 
-// write appends s to b. It charges twice the length, because the builder copies when it grows.
-func (m *machine) write(b *strings.Builder, s string) {
-	m.allocate(2 * len(s))
+// writeAndCharge appends s to b. It charges twice the length, because the builder copies when it grows.
+func (m *vm) writeAndCharge(b *strings.Builder, s string) {
+	m.chargeMemory(2 * len(s))
 	b.Grow(len(s))
 	b.WriteString(s)
 }

@@ -7,88 +7,88 @@ import (
 	"strings"
 )
 
-var baseLibrary = newLibrary(builtins{
+var baseLibrary = newLibrary(builtinFuncs{
 	"assert":   baseAssert,
 	"error":    baseError,
-	"ipairs":   func(m *machine, a arguments) { m.pushAll(listIterator, value{obj: a.firstTable()}, integer(0)) },
+	"ipairs":   func(m *vm, a builtinArgs) { m.pushAll(ipairsIterator, value{obj: a.requireFirstTable()}, intValue(0)) },
 	"next":     baseNext,
-	"pairs":    func(m *machine, a arguments) { m.pushAll(tableIterator, value{obj: a.firstTable()}, value{}) },
+	"pairs":    func(m *vm, a builtinArgs) { m.pushAll(pairsIterator, value{obj: a.requireFirstTable()}, value{}) },
 	"pcall":    basePcall,
 	"select":   baseSelect,
 	"tonumber": baseTonumber,
-	"tostring": func(m *machine, a arguments) { m.push(text(m.display(a.first()))) },
-	"type":     func(m *machine, a arguments) { m.push(text(a.first().typeName())) },
+	"tostring": func(m *vm, a builtinArgs) { m.push(stringValue(m.toDisplayString(a.requireFirst()))) },
+	"type":     func(m *vm, a builtinArgs) { m.push(stringValue(a.requireFirst().typeName())) },
 	"unpack":   baseUnpack,
-}, map[string]value{"_VERSION": text("Lua 5.1")}, "" /* unsupported */)
+}, map[string]value{"_VERSION": stringValue("Lua 5.1")}, "" /* unsupported */)
 
-var tableIterator = builtin("next", baseNext)
+var pairsIterator = newBuiltin("next", baseNext)
 
-var listIterator = builtin("ipairs", func(m *machine, a arguments) {
-	key := integer(a.integer(1) + 1)
-	if v := a.firstTable().get(m, key); !v.isNil() {
+var ipairsIterator = newBuiltin("ipairs", func(m *vm, a builtinArgs) {
+	key := intValue(a.integerAt(1) + 1)
+	if v := a.requireFirstTable().get(m, key); !v.isNil() {
 		m.pushAll(key, v)
 	}
 })
 
-func baseNext(m *machine, a arguments) {
-	e := a.firstTable().after(m, a.optional(1))
+func baseNext(m *vm, a builtinArgs) {
+	e := a.requireFirstTable().nextEntry(m, a.valueOrNil(1))
 	m.push(e.key)
 	if !e.key.isNil() {
 		m.push(e.value)
 	}
 }
 
-func baseAssert(m *machine, a arguments) {
-	if !a.first().isTrue() {
-		m.failf("%s", a.textOr(1, "assertion failed!"))
+func baseAssert(m *vm, a builtinArgs) {
+	if !a.requireFirst().isTruthy() {
+		m.failf("%s", a.stringOr(1, "assertion failed!"))
 	}
 	m.pushAll(a.values...)
 }
 
-func baseError(m *machine, a arguments) {
-	if message, ok := m.toString(a.optional(0)); ok && a.integerOr(1, 1) > 0 {
+func baseError(m *vm, a builtinArgs) {
+	if message, ok := m.toString(a.valueOrNil(0)); ok && a.integerOr(1, 1) > 0 {
 		m.failf("%s", message)
 	}
-	m.throw(a.optional(0))
+	m.throw(a.valueOrNil(0))
 }
 
-func basePcall(m *machine, a arguments) {
-	f := a.first()
-	top, slots := len(m.stack), len(m.slots)
-	caller := m.frame
-	m.push(boolean(true))
+func basePcall(m *vm, a builtinArgs) {
+	f := a.requireFirst()
+	top, slots := len(m.stack), len(m.localSlots)
+	caller := m.callFrame
+	m.push(boolValue(true))
 	m.pushAll(a.values[1:]...)
-	m.descend(4)
+	m.increaseDepth(4)
 	m.line = 0
-	failure := m.catch(f, top+1)
-	m.slots, m.frame = m.slots[:slots], caller
+	failure := m.protectedCall(f, top+1)
+	m.localSlots, m.callFrame = m.localSlots[:slots], caller
 	if failure == nil {
 		return
 	}
-	v := failure.(thrown).value
+	v := failure.(thrownError).value
 	// Redis returns the message of an error table, because redis.call threw strings before version 7.
-	if v.isTable() && v.obj.get(m, text("err")).isString() {
-		v = v.obj.get(m, text("err"))
+	if v.isTable() && v.obj.get(m, stringValue("err")).isString() {
+		v = v.obj.get(m, stringValue("err"))
 	}
 	m.pop(top)
-	m.pushAll(boolean(false), v)
+	m.pushAll(boolValue(false), v)
 }
 
-// catch calls f and returns the error it threw, if any.
-func (m *machine) catch(f value, top int) any {
-	failure := try(func() { m.call(f, "", top) })
-	if bound, ok := failure.(exceeded); ok {
-		panic(bound)
+// protectedCall calls f and returns the error it threw, if any.
+func (m *vm) protectedCall(f value, top int) any {
+	failure := recoverLuaPanic(func() { m.call(f, "", top) })
+	if limitErr, ok := failure.(limitExceededPanic); ok {
+		panic(limitErr)
 	}
 	return failure
 }
 
-func baseSelect(m *machine, a arguments) {
-	if strings.HasPrefix(a.optional(0).str, "#") {
-		m.push(integer(len(a.values) - 1))
+func baseSelect(m *vm, a builtinArgs) {
+	if strings.HasPrefix(a.valueOrNil(0).str, "#") {
+		m.push(intValue(len(a.values) - 1))
 		return
 	}
-	i := a.integer(0)
+	i := a.integerAt(0)
 	if i < 0 {
 		i += len(a.values)
 	}
@@ -98,34 +98,34 @@ func baseSelect(m *machine, a arguments) {
 	m.pushAll(a.values[min(i, len(a.values)):]...)
 }
 
-func baseUnpack(m *machine, a arguments) {
-	t := a.firstTable()
+func baseUnpack(m *vm, a builtinArgs) {
+	t := a.requireFirstTable()
 	for i, last := a.integerOr(1, 1), a.integerOr(2, t.length(m)); i <= last; i++ {
-		m.pushAll(t.get(m, integer(i)))
+		m.pushAll(t.get(m, intValue(i)))
 	}
 }
 
-func baseTonumber(m *machine, a arguments) {
+func baseTonumber(m *vm, a builtinArgs) {
 	var n float64
 	var ok bool
 	switch base := a.integerOr(1, 10); {
 	case base == 10:
-		n, ok = m.toNumber(a.first())
+		n, ok = m.toNumber(a.requireFirst())
 	case base < 2 || base > 36:
 		a.fail(1, "base out of range")
 	default:
-		n, ok = m.parseInBase(a.text(0), base)
+		n, ok = m.parseInBase(a.stringAt(0), base)
 	}
 	if ok {
-		m.push(number(n))
+		m.push(numberValue(n))
 	} else {
 		m.push(value{})
 	}
 }
 
-func (m *machine) parseInBase(s string, base int) (float64, bool) {
-	m.charge(4 + len(s))
-	s = strings.TrimPrefix(strings.Trim(s, spaces), "+")
+func (m *vm) parseInBase(s string, base int) (float64, bool) {
+	m.chargeSteps(4 + len(s))
+	s = strings.TrimPrefix(strings.Trim(s, whitespaceChars), "+")
 	if base == 16 {
 		s = strings.TrimPrefix(strings.ToLower(s), "0x")
 	}
@@ -133,16 +133,16 @@ func (m *machine) parseInBase(s string, base int) (float64, bool) {
 	return float64(n), err == nil || errors.Is(err, strconv.ErrRange)
 }
 
-// display implements tostring.
-func (m *machine) display(v value) string {
+// toDisplayString implements tostring.
+func (m *vm) toDisplayString(v value) string {
 	switch s, ok := m.toString(v); {
 	case ok:
 		return s
 	case v.isNil():
 		return "nil"
 	case v.typeName() == "boolean":
-		return strconv.FormatBool(v.isTrue())
+		return strconv.FormatBool(v.isTruthy())
 	}
-	m.allocate(objectBytes)
+	m.chargeMemory(bytesPerObject)
 	return fmt.Sprintf("%s: 0x%012x", v.typeName(), v.obj.id)
 }

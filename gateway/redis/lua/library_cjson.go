@@ -7,58 +7,58 @@ import (
 )
 
 // jsonNull is cjson.null. Unlike nil, it is truthy and can be stored in a table.
-var jsonNull = value{obj: &object{typeName: "userdata"}}
+var jsonNull = value{obj: &heapObject{typeName: "userdata"}}
 
-var cjsonLibrary = newLibrary(builtins{"decode": cjsonDecode}, map[string]value{"null": jsonNull}, "encode")
+var cjsonLibrary = newLibrary(builtinFuncs{"decode": cjsonDecode}, map[string]value{"null": jsonNull}, "encode")
 
-// The memory used by a json.Decoder is estimated as decoderBytes plus decoderCopies times the input size.
-const decoderBytes, decoderCopies = 1024, 6
+// The memory used by a json.Decoder is estimated as jsonDecoderBaseBytes plus jsonDecoderInputCopies times the input size.
+const jsonDecoderBaseBytes, jsonDecoderInputCopies = 1024, 6
 
-func cjsonDecode(m *machine, a arguments) {
-	source := a.text(0)
-	m.allocate(decoderBytes + decoderCopies*len(source))
-	m.charge(len(source) / 2)
+func cjsonDecode(m *vm, a builtinArgs) {
+	source := a.stringAt(0)
+	m.chargeMemory(jsonDecoderBaseBytes + jsonDecoderInputCopies*len(source))
+	m.chargeSteps(len(source) / 2)
 	// encoding/json replaces invalid UTF-8, which could make two different owner names compare equal.
 	if !utf8.ValidString(source) || !json.Valid([]byte(source)) {
 		a.fail(0, "invalid JSON")
 	}
 	d := json.NewDecoder(strings.NewReader(source))
 	d.UseNumber()
-	m.push(m.jsonValue(d))
+	m.push(m.decodeJSONValue(d))
 }
 
-// jsonValue decodes the next value from d. The input must already have been validated.
-func (m *machine) jsonValue(d *json.Decoder) value {
-	m.allocate(objectBytes)
-	m.charge(jsonTokenSteps)
+// decodeJSONValue decodes the next value from d. The input must already have been validated.
+func (m *vm) decodeJSONValue(d *json.Decoder) value {
+	m.chargeMemory(bytesPerObject)
+	m.chargeSteps(stepsPerJSONToken)
 	token, _ := d.Token()
 	switch token := token.(type) {
 	case json.Delim:
-		return m.jsonTable(d, token)
+		return m.decodeJSONTable(d, token)
 	case json.Number:
-		n, _ := m.toNumber(text(string(token)))
-		return number(n)
+		n, _ := m.toNumber(stringValue(string(token)))
+		return numberValue(n)
 	case string:
-		return text(token)
+		return stringValue(token)
 	case bool:
-		return boolean(token)
+		return boolValue(token)
 	}
 	return jsonNull
 }
 
-// jsonTable reads the rest of an array or an object.
-func (m *machine) jsonTable(d *json.Decoder, opening json.Delim) value {
-	const height = 2 // one stack frame each for jsonValue and jsonTable
-	m.descend(height)
+// decodeJSONTable reads the rest of an array or an object.
+func (m *vm) decodeJSONTable(d *json.Decoder, opening json.Delim) value {
+	const height = 2 // one stack frame each for decodeJSONValue and decodeJSONTable
+	m.increaseDepth(height)
 	t := m.newObject("table")
 	for i := 1; d.More(); i++ {
-		key := integer(i)
+		key := intValue(i)
 		if opening == '{' {
-			key = m.jsonValue(d)
+			key = m.decodeJSONValue(d)
 		}
-		t.set(m, key, m.jsonValue(d))
+		t.set(m, key, m.decodeJSONValue(d))
 	}
 	_, _ = d.Token() // the closing bracket
-	m.depth -= height
+	m.stackDepth -= height
 	return value{obj: t}
 }

@@ -2,25 +2,25 @@ package lua
 
 import "math"
 
-var mathLibrary = newLibrary(builtins{
-	"abs":   func(m *machine, a arguments) { m.push(number(math.Abs(a.number(0)))) },
-	"ceil":  func(m *machine, a arguments) { m.push(number(math.Ceil(a.number(0)))) },
-	"floor": func(m *machine, a arguments) { m.push(number(math.Floor(a.number(0)))) },
-	"max":   func(m *machine, a arguments) { m.push(best(a, func(x, y float64) bool { return x > y })) },
-	"min":   func(m *machine, a arguments) { m.push(best(a, func(x, y float64) bool { return x < y })) },
-	"pow": func(m *machine, a arguments) {
-		m.charge(powerSteps)
-		m.push(number(math.Pow(a.number(0), a.number(1))))
+var mathLibrary = newLibrary(builtinFuncs{
+	"abs":   func(m *vm, a builtinArgs) { m.push(numberValue(math.Abs(a.numberAt(0)))) },
+	"ceil":  func(m *vm, a builtinArgs) { m.push(numberValue(math.Ceil(a.numberAt(0)))) },
+	"floor": func(m *vm, a builtinArgs) { m.push(numberValue(math.Floor(a.numberAt(0)))) },
+	"max":   func(m *vm, a builtinArgs) { m.push(extremeArg(a, func(x, y float64) bool { return x > y })) },
+	"min":   func(m *vm, a builtinArgs) { m.push(extremeArg(a, func(x, y float64) bool { return x < y })) },
+	"pow": func(m *vm, a builtinArgs) {
+		m.chargeSteps(stepsPerPow)
+		m.push(numberValue(math.Pow(a.numberAt(0), a.numberAt(1))))
 	},
-}, map[string]value{"huge": number(math.Inf(1)), "pi": number(math.Pi)},
+}, map[string]value{"huge": numberValue(math.Inf(1)), "pi": numberValue(math.Pi)},
 	"acos asin atan atan2 cos cosh deg exp fmod frexp ldexp log log10 mod modf rad random randomseed sin sinh sqrt tan tanh")
 
-func best(a arguments, better func(x, y float64) bool) value {
-	found := a.number(0)
+func extremeArg(a builtinArgs, better func(x, y float64) bool) value {
+	found := a.numberAt(0)
 	for i := 1; i < len(a.values); i++ {
-		if n := a.number(i); better(n, found) {
+		if n := a.numberAt(i); better(n, found) {
 			found = n
 		}
 	}
-	return number(found)
+	return numberValue(found)
 }

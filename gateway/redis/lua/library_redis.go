@@ -2,73 +2,73 @@ package lua
 
 import "strings"
 
-var redisLibrary = newLibrary(builtins{
+var redisLibrary = newLibrary(builtinFuncs{
 	"call":               redisCall,
-	"error_reply":        func(m *machine, a arguments) { m.push(m.replyTable("err", a.values)) },
-	"log":                func(*machine, arguments) {},
-	"pcall":              func(m *machine, a arguments) { m.push(m.fromReply(m.execute(a.values))) },
-	"replicate_commands": func(m *machine, _ arguments) { m.push(boolean(true)) },
+	"error_reply":        func(m *vm, a builtinArgs) { m.push(m.newReplyTable("err", a.values)) },
+	"log":                func(*vm, builtinArgs) {},
+	"pcall":              func(m *vm, a builtinArgs) { m.push(m.replyToValue(m.executeRedisCommand(a.values))) },
+	"replicate_commands": func(m *vm, _ builtinArgs) { m.push(boolValue(true)) },
 	"setresp":            redisSetresp,
 	"sha1hex":            redisSha1hex,
-	"status_reply":       func(m *machine, a arguments) { m.push(m.replyTable("ok", a.values)) },
+	"status_reply":       func(m *vm, a builtinArgs) { m.push(m.newReplyTable("ok", a.values)) },
 }, map[string]value{
-	"LOG_DEBUG": integer(0), "LOG_VERBOSE": integer(1), "LOG_NOTICE": integer(2), "LOG_WARNING": integer(3),
+	"LOG_DEBUG": intValue(0), "LOG_VERBOSE": intValue(1), "LOG_NOTICE": intValue(2), "LOG_WARNING": intValue(3),
 }, "acl_check_cmd breakpoint debug set_repl")
 
-func redisCall(m *machine, a arguments) {
-	reply := m.execute(a.values)
-	if reply.Kind == Error {
-		m.throw(m.fromReply(reply))
+func redisCall(m *vm, a builtinArgs) {
+	reply := m.executeRedisCommand(a.values)
+	if reply.Kind == KindError {
+		m.throw(m.replyToValue(reply))
 	}
-	m.push(m.fromReply(reply))
+	m.push(m.replyToValue(reply))
 }
 
-func (m *machine) execute(args []value) Reply {
+func (m *vm) executeRedisCommand(args []value) Reply {
 	if len(args) == 0 {
-		return Reply{Kind: Error, Text: "ERR Please specify at least one argument for this redis lib call"}
+		return Reply{Kind: KindError, Text: "ERR Please specify at least one argument for this redis lib call"}
 	}
-	m.command = m.command[:0]
+	m.hostCommandArgs = m.hostCommandArgs[:0]
 	for _, v := range args {
 		if v.isNumber() {
-			v = text(m.formatNumber(v.num, 17))
+			v = stringValue(m.formatNumber(v.num, 17))
 		} else if !v.isString() {
-			return Reply{Kind: Error, Text: "ERR Lua redis lib command arguments must be strings or integers"}
+			return Reply{Kind: KindError, Text: "ERR Lua redis lib command arguments must be strings or integers"}
 		}
-		m.charge(1 + len(v.str)/slowBytesPerStep)
-		m.command = append(m.command, v.str)
+		m.chargeSteps(1 + len(v.str)/slowBytesPerStep)
+		m.hostCommandArgs = append(m.hostCommandArgs, v.str)
 	}
-	reply, steps := m.host.Call(m.command)
-	m.charge(hostSteps + steps)
+	reply, steps := m.host.Call(m.hostCommandArgs)
+	m.chargeSteps(stepsPerHostCall + steps)
 	return reply
 }
 
-func (m *machine) replyTable(field string, args []value) value {
+func (m *vm) newReplyTable(field string, args []value) value {
 	if len(args) != 1 || !args[0].isString() {
-		return m.wrap("err", "ERR wrong number or type of arguments")
+		return m.newSingleFieldTable("err", "ERR wrong number or type of arguments")
 	}
 	if field == "ok" {
-		return m.wrap(field, args[0].str)
+		return m.newSingleFieldTable(field, args[0].str)
 	}
-	m.allocate(len(args[0].str))
+	m.chargeMemory(len(args[0].str))
 	code, message, ok := strings.Cut(strings.TrimPrefix(args[0].str, "-"), " ")
 	if !ok {
 		code, message = "ERR", code
 	}
-	return m.wrap(field, code+" "+strings.Trim(message, "\r\n"))
+	return m.newSingleFieldTable(field, code+" "+strings.Trim(message, "\r\n"))
 }
 
-func redisSetresp(m *machine, a arguments) {
-	if a.integer(0) != 2 {
+func redisSetresp(m *vm, a builtinArgs) {
+	if a.integerAt(0) != 2 {
 		m.failUnsupported("RESP3 types")
 	}
 }
 
-func redisSha1hex(m *machine, a arguments) {
+func redisSha1hex(m *vm, a builtinArgs) {
 	if len(a.values) != 1 {
-		m.throw(m.wrap("err", "ERR wrong number of arguments"))
+		m.throw(m.newSingleFieldTable("err", "ERR wrong number of arguments"))
 	}
 	s, _ := m.toString(a.values[0])
-	m.allocate(valueBytes + len(s))
-	m.charge(10 + len(s)/slowBytesPerStep)
-	m.push(text(sha1Hex(s)))
+	m.chargeMemory(bytesPerValue + len(s))
+	m.chargeSteps(10 + len(s)/slowBytesPerStep)
+	m.push(stringValue(sha1Hex(s)))
 }

@@ -2,56 +2,56 @@ package lua
 
 import "strings"
 
-var tableLibrary = newLibrary(builtins{
+var tableLibrary = newLibrary(builtinFuncs{
 	"concat": tableConcat,
-	"getn":   func(m *machine, a arguments) { m.push(integer(a.firstTable().length(m))) },
+	"getn":   func(m *vm, a builtinArgs) { m.push(intValue(a.requireFirstTable().length(m))) },
 	"insert": tableInsert,
 	"remove": tableRemove,
 }, nil /* constants */, "foreach foreachi maxn setn sort")
 
-func tableConcat(m *machine, a arguments) {
+func tableConcat(m *vm, a builtinArgs) {
 	var b strings.Builder
-	t, separator := a.firstTable(), a.textOr(1, "")
+	t, separator := a.requireFirstTable(), a.stringOr(1, "")
 	for i, last := a.integerOr(2, 1), a.integerOr(3, t.length(m)); i <= last; i++ {
-		v := t.get(m, integer(i))
+		v := t.get(m, intValue(i))
 		s, ok := m.toString(v)
 		if !ok {
 			m.failf("invalid value (%s) at index %d in table for 'concat'", v.typeName(), i)
 		}
-		m.write(&b, s)
+		m.writeAndCharge(&b, s)
 		if i < last {
-			m.write(&b, separator)
+			m.writeAndCharge(&b, separator)
 		}
 	}
-	m.push(text(b.String()))
+	m.push(stringValue(b.String()))
 }
 
-func tableInsert(m *machine, a arguments) {
-	t := a.firstTable()
+func tableInsert(m *vm, a builtinArgs) {
+	t := a.requireFirstTable()
 	end := t.length(m) + 1
-	at := end
+	pos := end
 	if len(a.values) == 3 {
-		at = a.integer(1)
+		pos = a.integerAt(1)
 	} else if len(a.values) != 2 {
 		m.failf("wrong number of arguments to 'insert'")
 	}
-	for i := end; i > at; i-- {
-		m.charge(1)
-		t.set(m, integer(i), t.get(m, integer(i-1)))
+	for i := end; i > pos; i-- {
+		m.chargeSteps(1)
+		t.set(m, intValue(i), t.get(m, intValue(i-1)))
 	}
-	t.set(m, integer(at), a.values[len(a.values)-1])
+	t.set(m, intValue(pos), a.values[len(a.values)-1])
 }
 
-func tableRemove(m *machine, a arguments) {
-	t := a.firstTable()
+func tableRemove(m *vm, a builtinArgs) {
+	t := a.requireFirstTable()
 	last := t.length(m)
-	at := a.integerOr(1, last)
-	if at < 1 || at > last {
+	pos := a.integerOr(1, last)
+	if pos < 1 || pos > last {
 		return
 	}
-	m.push(t.get(m, integer(at)))
-	for i := at; i <= last; i++ {
-		m.charge(1)
-		t.set(m, integer(i), t.get(m, integer(i+1)))
+	m.push(t.get(m, intValue(pos)))
+	for i := pos; i <= last; i++ {
+		m.chargeSteps(1)
+		t.set(m, intValue(i), t.get(m, intValue(i+1)))
 	}
 }

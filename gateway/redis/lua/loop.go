@@ -1,107 +1,107 @@
 package lua
 
-// afterLoop converts the flow that exited a loop body into the flow of the loop statement. A break
+// flowAfterLoop converts the flow that exited a loop body into the flow of the loop statement. A break
 // does not propagate beyond the loop.
-func (f flow) afterLoop() flow {
+func (f controlFlow) flowAfterLoop() controlFlow {
 	if f == flowBreak {
 		return flowNext
 	}
 	return f
 }
 
-// loopBody parses a do...end block with the loop variables in scope. It also returns their first slot.
-func (p *parser) loopBody(names ...string) (body statement, first int) {
+// parseLoopBody parses a do...end block with the loop variables in scope. It also returns their first slot.
+func (p *parser) parseLoopBody(names ...string) (body compiledStmt, first int) {
 	p.expect("do")
-	first = p.declare(names...)
-	p.scope.loops++
-	body = p.statements()
-	p.scope.loops--
+	first = p.declareLocals(names...)
+	p.scope.loopDepth++
+	body = p.parseStatements()
+	p.scope.loopDepth--
 	p.closeScope(first)
 	p.expect("end")
 	return body, first
 }
 
-func (p *parser) whileLoop() statement {
-	condition, steps := p.expression().eval, p.cost()
-	body, _ := p.loopBody()
-	return func(m *machine) flow {
-		for ; condition(m).isTrue(); m.charge(steps) {
+func (p *parser) parseWhileLoop() compiledStmt {
+	condition, steps := p.parseExpr().eval, p.statementSteps()
+	body, _ := p.parseLoopBody()
+	return func(m *vm) controlFlow {
+		for ; condition(m).isTruthy(); m.chargeSteps(steps) {
 			if f := body(m); f != flowNext {
-				return f.afterLoop()
+				return f.flowAfterLoop()
 			}
 		}
 		return flowNext
 	}
 }
 
-func (p *parser) repeatLoop() statement {
+func (p *parser) parseRepeatLoop() compiledStmt {
 	first := len(p.scope.locals)
-	p.scope.loops++
-	body := p.statements()
-	p.scope.loops--
+	p.scope.loopDepth++
+	body := p.parseStatements()
+	p.scope.loopDepth--
 	p.expect("until")
-	condition, steps := p.expression().eval, p.cost()
+	condition, steps := p.parseExpr().eval, p.statementSteps()
 	p.closeScope(first) // the body's variables must remain visible in the condition
-	return func(m *machine) flow {
-		for ; ; m.charge(steps) {
-			if f := body(m); f != flowNext || condition(m).isTrue() {
-				return f.afterLoop()
+	return func(m *vm) controlFlow {
+		for ; ; m.chargeSteps(steps) {
+			if f := body(m); f != flowNext || condition(m).isTruthy() {
+				return f.flowAfterLoop()
 			}
 		}
 	}
 }
 
-func (p *parser) forLoop() statement {
-	names := p.names()
+func (p *parser) parseForLoop() compiledStmt {
+	names := p.parseNameList()
 	if len(names) == 1 && p.accept("=") {
-		return p.numericFor(names[0])
+		return p.parseNumericFor(names[0])
 	}
 	p.expect("in")
-	values := p.list()
-	body, first := p.loopBody(names...)
-	return func(m *machine) flow {
-		top := values.push(m)
+	values := p.parseExprList()
+	body, first := p.parseLoopBody(names...)
+	return func(m *vm) controlFlow {
+		top := values.pushValues(m)
 		start := m.pop(top)
-		for iterator, state, key := nth(start, 0), nth(start, 1), nth(start, 2); ; m.charge(len(names)) {
+		for iterator, state, key := valueAtOrNil(start, 0), valueAtOrNil(start, 1), valueAtOrNil(start, 2); ; m.chargeSteps(len(names)) {
 			m.push(state)
 			m.push(key)
 			m.call(iterator, "", top)
 			results := m.pop(top)
-			key = nth(results, 0)
+			key = valueAtOrNil(results, 0)
 			if key.isNil() {
 				return flowNext
 			}
-			m.declareAll(first, len(names), results)
+			m.initLocals(first, len(names), results)
 			if f := body(m); f != flowNext {
-				return f.afterLoop()
+				return f.flowAfterLoop()
 			}
 		}
 	}
 }
 
-func (p *parser) numericFor(name string) statement {
-	from := p.expression().eval
+func (p *parser) parseNumericFor(name string) compiledStmt {
+	from := p.parseExpr().eval
 	p.expect(",")
-	to, by := p.expression().eval, constant(number(1)).eval
+	to, by := p.parseExpr().eval, constantOperand(numberValue(1)).eval
 	if p.accept(",") {
-		by = p.expression().eval
+		by = p.parseExpr().eval
 	}
-	body, counter := p.loopBody(name)
-	return func(m *machine) flow {
-		i, limit, step := m.loopNumber(from, "initial value"), m.loopNumber(to, "limit"), m.loopNumber(by, "step")
+	body, counter := p.parseLoopBody(name)
+	return func(m *vm) controlFlow {
+		i, limit, step := m.evalLoopNumber(from, "initial value"), m.evalLoopNumber(to, "limit"), m.evalLoopNumber(by, "step")
 		// Lua subtracts the step and adds it back before the first iteration. Do the same to get identical rounding.
 		for i = i - step + step; step > 0 && i <= limit || step <= 0 && i >= limit; i += step {
-			m.charge(1)
-			m.declare(counter, number(i))
+			m.chargeSteps(1)
+			m.initLocal(counter, numberValue(i))
 			if f := body(m); f != flowNext {
-				return f.afterLoop()
+				return f.flowAfterLoop()
 			}
 		}
 		return flowNext
 	}
 }
 
-func (m *machine) loopNumber(e expression, what string) float64 {
+func (m *vm) evalLoopNumber(e compiledExpr, what string) float64 {
 	n, ok := m.toNumber(e(m))
 	if !ok {
 		m.failf("'for' %s must be a number", what)

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// precedence holds how tightly each operator binds its left and right operands.
-var precedence = map[string]struct{ left, right int }{
+// operatorPrecedence holds how tightly each operator binds its left and right operands.
+var operatorPrecedence = map[string]struct{ left, right int }{
 	"or": {1, 1}, "and": {2, 2},
 	"==": {3, 3}, "~=": {3, 3}, "<": {3, 3}, "<=": {3, 3}, ">": {3, 3}, ">=": {3, 3},
 	"..": {5, 4}, "+": {6, 6}, "-": {6, 6}, "*": {7, 7}, "/": {7, 7}, "%": {7, 7}, "^": {10, 9},
@@ -14,7 +14,7 @@ var precedence = map[string]struct{ left, right int }{
 
 const unaryPrecedence = 8
 
-var arithmetic = map[string]func(a, b float64) float64{
+var arithmeticOps = map[string]func(a, b float64) float64{
 	"+": func(a, b float64) float64 { return a + b },
 	"-": func(a, b float64) float64 { return a - b },
 	"*": func(a, b float64) float64 { return a * b },
@@ -23,81 +23,81 @@ var arithmetic = map[string]func(a, b float64) float64{
 	"^": math.Pow,
 }
 
-// operation parses an expression whose operators bind more strongly than the limit.
-func (p *parser) operation(limit int) (o operand) {
-	outer := p.enter()
-	if op := p.kind; p.accept("not") || p.accept("-") || p.accept("#") {
-		o = p.operation(unaryPrecedence)
-		o = operand{eval: unary(op, o.eval, o.name)}
+// parseOperatorExpr parses an expression whose operators bind more strongly than the limit.
+func (p *parser) parseOperatorExpr(limit int) (o operand) {
+	outer := p.enterLevel()
+	if op := p.tokenKind; p.accept("not") || p.accept("-") || p.accept("#") {
+		o = p.parseOperatorExpr(unaryPrecedence)
+		o = operand{eval: compileUnaryOp(op, o.eval, o.debugName)}
 	} else {
-		o = p.simple()
+		o = p.parseSimpleExpr()
 	}
-	for op := p.kind; precedence[op].left > limit; op = p.kind {
-		p.advance()
+	for op := p.tokenKind; operatorPrecedence[op].left > limit; op = p.tokenKind {
+		p.nextToken()
 		if op == "^" {
-			p.tokens += powerSteps * tokensPerStep
+			p.unchargedTokens += stepsPerPow * tokensPerStep
 		}
-		o = operand{eval: binary(op, o, p.operation(precedence[op].right))}
-		p.grow()
+		o = operand{eval: compileBinaryOp(op, o, p.parseOperatorExpr(operatorPrecedence[op].right))}
+		p.incrementTreeHeight()
 	}
-	p.leave(outer)
+	p.leaveLevel(outer)
 	return o
 }
 
-func unary(op string, e expression, name label) expression {
+func compileUnaryOp(op string, e compiledExpr, name valueLabel) compiledExpr {
 	switch op {
 	case "not":
-		return func(m *machine) value { return boolean(!e(m).isTrue()) }
+		return func(m *vm) value { return boolValue(!e(m).isTruthy()) }
 	case "-":
-		return func(m *machine) value { return number(-m.arithOperand(e(m), name)) }
+		return func(m *vm) value { return numberValue(-m.arithOperand(e(m), name)) }
 	}
-	return func(m *machine) value {
+	return func(m *vm) value {
 		v := e(m)
 		if v.isTable() {
-			return integer(v.obj.length(m))
+			return intValue(v.obj.length(m))
 		}
 		if !v.isString() {
 			m.failType("get length of", v, name)
 		}
-		return integer(len(v.str))
+		return intValue(len(v.str))
 	}
 }
 
-func binary(op string, l, r operand) expression {
-	left, right, leftName, rightName := l.eval, r.eval, l.name, r.name
+func compileBinaryOp(op string, l, r operand) compiledExpr {
+	left, right, leftName, rightName := l.eval, r.eval, l.debugName, r.debugName
 	switch op {
 	case "and", "or":
-		return func(m *machine) value {
-			if v := left(m); v.isTrue() == (op == "or") {
+		return func(m *vm) value {
+			if v := left(m); v.isTruthy() == (op == "or") {
 				return v
 			}
 			return right(m)
 		}
 	case "==", "~=":
-		return func(m *machine) value { return boolean(m.equal(left(m), right(m)) == (op == "==")) }
+		return func(m *vm) value { return boolValue(m.equal(left(m), right(m)) == (op == "==")) }
 	case "<", "<=":
-		return func(m *machine) value { return boolean(m.less(left(m), right(m), op == "<=")) }
+		return func(m *vm) value { return boolValue(m.less(left(m), right(m), op == "<=")) }
 	case ">", ">=":
-		return func(m *machine) value {
+		return func(m *vm) value {
 			a, b := left(m), right(m)
-			return boolean(m.less(b, a, op == ">="))
+			return boolValue(m.less(b, a, op == ">="))
 		}
 	case "..":
-		return func(m *machine) value {
+		return func(m *vm) value {
 			a, b := left(m), right(m)
 			head, tail := m.concatOperand(a, leftName), m.concatOperand(b, rightName)
-			m.allocate(len(head) + len(tail))
-			return text(head + tail)
+			m.chargeMemory(len(head) + len(tail))
+			return stringValue(head + tail)
 		}
 	}
-	compute := arithmetic[op]
-	return func(m *machine) value {
+	compute := arithmeticOps[op]
+	return func(m *vm) value {
 		a, b := left(m), right(m)
-		return number(compute(m.arithOperand(a, leftName), m.arithOperand(b, rightName)))
+		return numberValue(compute(m.arithOperand(a, leftName), m.arithOperand(b, rightName)))
 	}
 }
 
-func (m *machine) arithOperand(v value, name label) float64 {
+func (m *vm) arithOperand(v value, name valueLabel) float64 {
 	n, ok := m.toNumber(v)
 	if !ok {
 		m.failType("perform arithmetic on", v, name)
@@ -105,7 +105,7 @@ func (m *machine) arithOperand(v value, name label) float64 {
 	return n
 }
 
-func (m *machine) concatOperand(v value, name label) string {
+func (m *vm) concatOperand(v value, name valueLabel) string {
 	s, ok := m.toString(v)
 	if !ok {
 		m.failType("concatenate", v, name)
@@ -113,16 +113,16 @@ func (m *machine) concatOperand(v value, name label) string {
 	return s
 }
 
-func (m *machine) equal(a, b value) bool {
-	m.charge(min(len(a.str), len(b.str)) / bytesPerStep)
+func (m *vm) equal(a, b value) bool {
+	m.chargeSteps(min(len(a.str), len(b.str)) / bytesPerStep)
 	return a == b
 }
 
-func (m *machine) less(a, b value, orEqual bool) bool {
+func (m *vm) less(a, b value, orEqual bool) bool {
 	switch {
 	case a.isString() && b.isString():
-		m.charge(min(len(a.str), len(b.str)) / bytesPerStep)
-		a, b = integer(strings.Compare(a.str, b.str)), integer(0)
+		m.chargeSteps(min(len(a.str), len(b.str)) / bytesPerStep)
+		a, b = intValue(strings.Compare(a.str, b.str)), intValue(0)
 	case a.typeName() != b.typeName():
 		m.failf("attempt to compare %s with %s", a.typeName(), b.typeName())
 	case !a.isNumber():

@@ -3,17 +3,17 @@ package lua
 // A parser turns tokens into Go functions.
 type parser struct {
 	lexer
-	scope   *scope
-	visible map[string]*variable
-	nesting int
-	height  int // height of the tallest tree of compiled functions since the last enter
+	scope         *funcScope
+	visibleLocals map[string]*localVariable
+	nestingDepth  int
+	treeHeight    int // of the tallest tree of compiled functions since the last enterLevel
 }
 
 func (p *parser) accept(kind string) bool {
-	if p.kind != kind {
+	if p.tokenKind != kind {
 		return false
 	}
-	p.advance()
+	p.nextToken()
 	return true
 }
 
@@ -27,11 +27,11 @@ func (p *parser) expect(kind string) (lexeme string) {
 
 func (p *parser) peek() (kind string) {
 	ahead := p.lexer
-	ahead.advance()
-	return ahead.kind
+	ahead.nextToken()
+	return ahead.tokenKind
 }
 
-func (p *parser) names() []string {
+func (p *parser) parseNameList() []string {
 	names := []string{p.expect(nameToken)}
 	for p.accept(",") {
 		names = append(names, p.expect(nameToken))
@@ -39,30 +39,29 @@ func (p *parser) names() []string {
 	return names
 }
 
-// enter begins a nesting level. The caller passes the result to leave.
-func (p *parser) enter() (outerHeight int) {
-	p.nesting++
-	if p.nesting > maxNesting {
+// enterLevel begins a nesting level. The caller passes the result to leaveLevel.
+func (p *parser) enterLevel() (outerHeight int) {
+	p.nestingDepth++
+	if p.nestingDepth > maxNesting {
 		p.failf("chunk has too many syntax levels")
 	}
-	outerHeight, p.height = p.height, 0
+	outerHeight, p.treeHeight = p.treeHeight, 0
 	return outerHeight
 }
 
-func (p *parser) leave(outerHeight int) {
-	p.grow()
-	p.nesting--
-	p.height = max(p.height, outerHeight)
+func (p *parser) leaveLevel(outerHeight int) {
+	p.incrementTreeHeight()
+	p.nestingDepth--
+	p.treeHeight = max(p.treeHeight, outerHeight)
 }
 
-// grow adds one level to the tree of compiled functions.
-func (p *parser) grow() {
-	p.height++
-	if p.height > maxHeight {
-		p.failf("expression has a chain of more than %d operations", maxHeight)
+func (p *parser) incrementTreeHeight() {
+	p.treeHeight++
+	if p.treeHeight > maxTreeHeight {
+		p.failf("expression has a chain of more than %d operations", maxTreeHeight)
 	}
 }
 
-// cost returns the number of steps to charge for the current statement, based on its token count excluding
+// statementSteps returns the number of steps to charge for the current statement, based on its token count excluding
 // nested blocks. The steps are charged up front so that simple expressions need no accounting.
-func (p *parser) cost() int { return 1 + p.tokens/tokensPerStep }
+func (p *parser) statementSteps() int { return 1 + p.unchargedTokens/tokensPerStep }

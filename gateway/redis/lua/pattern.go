@@ -2,9 +2,9 @@ package lua
 
 import "strings"
 
-// A matcher matches a Lua pattern by backtracking. That can take exponential time, so each item that it tries costs a step.
-type matcher struct {
-	m        *machine
+// A patternMatcher matches a Lua pattern by backtracking. That can take exponential time, so each item that it tries costs a step.
+type patternMatcher struct {
+	vm       *vm
 	subject  string
 	captures []capture
 }
@@ -15,12 +15,12 @@ const (
 	noMatch = -1
 
 	// Special values of capture.end.
-	unfinished   = -1
-	positionOnly = -2
+	captureUnfinished   = -1
+	capturePositionOnly = -2
 )
 
 // search finds the first match at or after from. If there is no match, end is noMatch.
-func (x *matcher) search(from int, pattern string, anchored bool) (start, end int) {
+func (x *patternMatcher) search(from int, pattern string, anchored bool) (start, end int) {
 	for start = from; start <= len(x.subject); start++ {
 		x.captures = x.captures[:0]
 		end = x.match(start, pattern)
@@ -32,67 +32,67 @@ func (x *matcher) search(from int, pattern string, anchored bool) (start, end in
 }
 
 // match matches p against the subject starting at the given offset. It returns the end offset, or noMatch.
-func (x *matcher) match(at int, p string) int {
-	x.m.descend(2)
-	for p != "" && at != noMatch {
-		x.m.charge(1)
-		at, p = x.matchItem(at, p)
+func (x *patternMatcher) match(pos int, p string) int {
+	x.vm.increaseDepth(2)
+	for p != "" && pos != noMatch {
+		x.vm.chargeSteps(1)
+		pos, p = x.matchItem(pos, p)
 	}
-	x.m.depth -= 2
-	return at
+	x.vm.stackDepth -= 2
+	return pos
 }
 
 // matchItem matches the first item of the pattern. If that item may need backtracking, it matches the rest as well.
-func (x *matcher) matchItem(at int, p string) (end int, rest string) {
+func (x *patternMatcher) matchItem(pos int, p string) (end int, rest string) {
 	switch second := byteAt(p, 1); {
 	case p[0] == '(' && second == ')':
-		return x.open(capture{at, positionOnly}, p[2:]), ""
+		return x.startCapture(capture{pos, capturePositionOnly}, p[2:]), ""
 	case p[0] == '(':
-		return x.open(capture{at, unfinished}, p[1:]), ""
+		return x.startCapture(capture{pos, captureUnfinished}, p[1:]), ""
 	case p[0] == ')':
-		return x.finish(at, p[1:]), ""
-	case p == "$" && at == len(x.subject):
-		return at, ""
+		return x.endCapture(pos, p[1:]), ""
+	case p == "$" && pos == len(x.subject):
+		return pos, ""
 	case p == "$":
 		return noMatch, ""
 	case p[0] == '%' && (second == 'b' || second == 'f' || isDigit(second)):
-		x.m.failUnsupported("the pattern " + p[:2])
+		x.vm.failUnsupported("the pattern " + p[:2])
 	}
-	class := p[:x.classLength(p)]
-	rest = p[len(class):]
+	profile := p[:x.classLength(p)]
+	rest = p[len(profile):]
 	if rest != "" && strings.Contains("?*+-", rest[:1]) {
-		return x.repeat(at, class, rest[0], rest[1:]), ""
+		return x.matchRepetition(pos, profile, rest[0], rest[1:]), ""
 	}
-	if x.has(at, class) {
-		return at + 1, rest
+	if x.matchesClassAt(pos, profile) {
+		return pos + 1, rest
 	}
 	return noMatch, ""
 }
 
-func (x *matcher) repeat(at int, class string, how byte, rest string) int {
-	for ; how == '-'; at++ {
-		if end := x.match(at, rest); end != noMatch || !x.has(at, class) {
+func (x *patternMatcher) matchRepetition(pos int, profile string, quantifier byte, rest string) int {
+	for ; quantifier == '-'; pos++ {
+		if end := x.match(pos, rest); end != noMatch || !x.matchesClassAt(pos, profile) {
 			return end
 		}
 	}
 	count := 0
-	for (how != '?' || count == 0) && x.has(at+count, class) {
+	for (quantifier != '?' || count == 0) && x.matchesClassAt(pos+count, profile) {
 		count++
 	}
-	for ; count > 0 || count == 0 && how != '+'; count-- {
-		if end := x.match(at+count, rest); end != noMatch {
+	for ; count > 0 || count == 0 && quantifier != '+'; count-- {
+		if end := x.match(pos+count, rest); end != noMatch {
 			return end
 		}
 	}
 	return noMatch
 }
 
-func (x *matcher) open(c capture, rest string) int {
+func (x *patternMatcher) startCapture(c capture, rest string) int {
 	if len(x.captures) == maxCaptures {
-		x.m.failf("too many captures")
+		x.vm.failf("too many captures")
 	}
 	if len(x.captures) == cap(x.captures) {
-		x.m.allocate((1 + len(x.captures)) * valueBytes / 2)
+		x.vm.chargeMemory((1 + len(x.captures)) * bytesPerValue / 2)
 	}
 	x.captures = append(x.captures, c)
 	end := x.match(c.start, rest)
@@ -102,27 +102,27 @@ func (x *matcher) open(c capture, rest string) int {
 	return end
 }
 
-func (x *matcher) finish(at int, rest string) int {
+func (x *patternMatcher) endCapture(pos int, rest string) int {
 	i := len(x.captures) - 1
-	for i >= 0 && x.captures[i].end != unfinished {
+	for i >= 0 && x.captures[i].end != captureUnfinished {
 		i--
 	}
 	if i < 0 {
-		x.m.failf("invalid pattern capture")
+		x.vm.failf("invalid pattern capture")
 	}
-	x.captures[i].end = at
-	end := x.match(at, rest)
+	x.captures[i].end = pos
+	end := x.match(pos, rest)
 	if end == noMatch {
-		x.captures[i].end = unfinished
+		x.captures[i].end = captureUnfinished
 	}
 	return end
 }
 
 // classLength returns the length of the character class (a, %a or [a-z]) at the start of p.
-func (x *matcher) classLength(p string) int {
+func (x *patternMatcher) classLength(p string) int {
 	switch {
 	case p == "%":
-		x.m.failf("malformed pattern (ends with '%%')")
+		x.vm.failf("malformed pattern (ends with '%%')")
 	case p[0] == '%':
 		return 2
 	case p[0] != '[':
@@ -130,38 +130,38 @@ func (x *matcher) classLength(p string) int {
 	}
 	first := len(p) - len(strings.TrimPrefix(p[1:], "^"))
 	for i := first; i < len(p); i++ {
-		x.m.charge(1)
+		x.vm.chargeSteps(1)
 		if p[i] == '%' {
 			i++
 		} else if p[i] == ']' && i > first {
 			return i + 1
 		}
 	}
-	x.m.failf("malformed pattern (missing ']')")
+	x.vm.failf("malformed pattern (missing ']')")
 	return 0
 }
 
-// has reports whether the byte at the given position belongs to class.
-func (x *matcher) has(at int, class string) bool {
-	x.m.charge(1 + len(class)/4)
-	switch c := byteAt(x.subject, at); {
-	case at >= len(x.subject):
+// matchesClassAt reports whether the byte at the given position belongs to class.
+func (x *patternMatcher) matchesClassAt(pos int, profile string) bool {
+	x.vm.chargeSteps(1 + len(profile)/4)
+	switch c := byteAt(x.subject, pos); {
+	case pos >= len(x.subject):
 		return false
-	case class[0] == '%':
-		return inClass(c, class[1])
-	case class[0] == '[':
-		set, negated := strings.CutPrefix(class[1:len(class)-1], "^")
-		return inSet(c, set) != negated
+	case profile[0] == '%':
+		return inCharClass(c, profile[1])
+	case profile[0] == '[':
+		set, negated := strings.CutPrefix(profile[1:len(profile)-1], "^")
+		return inCharSet(c, set) != negated
 	default:
-		return class == "." || class[0] == c
+		return profile == "." || profile[0] == c
 	}
 }
 
-func inSet(c byte, set string) (found bool) {
+func inCharSet(c byte, set string) (found bool) {
 	for set != "" && !found {
 		switch {
 		case len(set) >= 2 && set[0] == '%':
-			found, set = inClass(c, set[1]), set[2:]
+			found, set = inCharClass(c, set[1]), set[2:]
 		case len(set) >= 3 && set[1] == '-':
 			found, set = set[0] <= c && c <= set[2], set[3:]
 		default:
@@ -171,37 +171,37 @@ func inSet(c byte, set string) (found bool) {
 	return found
 }
 
-// classes defines the byte ranges for %a, %c and so on.
-var classes = [256]string{
+// charClassRanges defines the byte ranges for %a, %c and so on.
+var charClassRanges = [256]string{
 	'a': "a-zA-Z", 'c': "\x00-\x1f\x7f", 'd': "0-9", 'l': "a-z", 'p': "!-/:-@[-`{-~",
 	's': " \t-\r", 'u': "A-Z", 'w': "a-zA-Z0-9", 'x': "0-9a-fA-F", 'z': "\x00",
 }
 
-// inClass reports whether c is in the named class. An uppercase name negates the class.
-func inClass(c, name byte) bool {
-	if set := classes[name|0x20]; set != "" {
-		return inSet(c, set) == (name >= 'a')
+// inCharClass reports whether c is in the named class. An uppercase name negates the class.
+func inCharClass(c, name byte) bool {
+	if set := charClassRanges[name|0x20]; set != "" {
+		return inCharSet(c, set) == (name >= 'a')
 	}
 	return c == name
 }
 
-func (x *matcher) pushCaptures() {
+func (x *patternMatcher) pushCaptures() {
 	for _, c := range x.captures {
 		switch c.end {
-		case unfinished:
-			x.m.failf("unfinished capture")
-		case positionOnly:
-			x.m.push(integer(c.start + 1))
+		case captureUnfinished:
+			x.vm.failf("unfinished capture")
+		case capturePositionOnly:
+			x.vm.push(intValue(c.start + 1))
 		default:
-			x.m.push(text(x.subject[c.start:c.end]))
+			x.vm.push(stringValue(x.subject[c.start:c.end]))
 		}
 	}
 }
 
 // pushMatch pushes the captures, or the whole match if the pattern has none.
-func (x *matcher) pushMatch(start, end int) {
+func (x *patternMatcher) pushMatch(start, end int) {
 	x.pushCaptures()
 	if len(x.captures) == 0 {
-		x.m.push(text(x.subject[start:end]))
+		x.vm.push(stringValue(x.subject[start:end]))
 	}
 }

@@ -18,31 +18,31 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// TestRedisAgrees verifies the recorded replies against a real Redis server. To record replies for new
-// scripts, use -run TestRedisAgrees -rewrite.
-func TestRedisAgrees(t *testing.T) {
+// TestRecordedRepliesMatchRedis verifies the recorded replies against a real Redis server. To record replies for new
+// scripts, use -run TestRecordedRepliesMatchRedis -rewrite.
+func TestRecordedRepliesMatchRedis(t *testing.T) {
 	conn := startRedis(t)
 	in := bufio.NewReader(conn)
-	ask := func(t *testing.T, args ...string) Reply {
+	send := func(t *testing.T, args ...string) Reply {
 		fmt.Fprintf(conn, "*%d\r\n", len(args))
 		for _, arg := range args {
 			fmt.Fprintf(conn, "$%d\r\n%s\r\n", len(arg), arg)
 		}
 		return readReply(t, in)
 	}
-	ask(t, "set", "held", "token")
-	eachScript(t, func(t *testing.T, source string) string {
-		if loaded := ask(t, "script", "load", source); loaded.Kind == Error {
-			return rejection(loaded.Text)
+	send(t, "set", "held", "token")
+	forEachTestScript(t, func(t *testing.T, source string) string {
+		if loaded := send(t, "script", "load", source); loaded.Kind == KindError {
+			return normalizeSyntaxError(loaded.Text)
 		}
-		return show(ask(t, slices.Concat([]string{"eval", source, "2"}, testKeys, testArgs)...))
+		return formatReply(send(t, slices.Concat([]string{"eval", source, "2"}, testKeys, testArgs)...))
 	})
 }
 
 func startRedis(t *testing.T) (conn net.Conn) {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "s")
-	server := exec.CommandContext(t.Context(), testenv.Binary(t, "redis-server"), "--port", "0", "--unixsocket", socket, "--save", "")
+	server := exec.CommandContext(t.Context(), testenv.FindBinaryOrSkip(t, "redis-server"), "--port", "0", "--unixsocket", socket, "--save", "")
 	server.Env = []string{"LC_ALL=C"} // string ordering depends on the locale
 	require.NoError(t, server.Start())
 	t.Cleanup(func() { server.Wait() })
@@ -58,17 +58,17 @@ func readReply(t *testing.T, in *bufio.Reader) Reply {
 	t.Helper()
 	line, err := in.ReadString('\n')
 	require.NoError(t, err)
-	r := Reply{Kind: Kind(strings.IndexByte("_:$+-*", line[0])), Text: line[1 : len(line)-2]}
+	r := Reply{Kind: ReplyKind(strings.IndexByte("_:$+-*", line[0])), Text: line[1 : len(line)-2]}
 	r.Int, _ = strconv.ParseInt(r.Text, 10, 64)
 	switch {
-	case r.Kind == Bulk && r.Int < 0:
+	case r.Kind == KindBulk && r.Int < 0:
 		return Reply{}
-	case r.Kind == Bulk:
+	case r.Kind == KindBulk:
 		data := make([]byte, r.Int+2)
 		_, err = io.ReadFull(in, data)
 		require.NoError(t, err)
 		r.Text = string(data[:r.Int])
-	case r.Kind == Array:
+	case r.Kind == KindArray:
 		for range r.Int {
 			r.Items = append(r.Items, readReply(t, in))
 		}

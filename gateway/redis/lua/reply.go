@@ -1,16 +1,16 @@
 package lua
 
-// Kind is the type of a Reply.
-type Kind uint8
+// ReplyKind is the type of a Reply.
+type ReplyKind uint8
 
 // Scripts see the reply types of RESP2. Each comment names the field of Reply that holds the value.
 const (
-	Null    Kind = iota // no field
-	Integer             // Int
-	Bulk                // Text: any bytes
-	Status              // Text: one line
-	Error               // Text: one line that begins with the code, like "ERR syntax error"
-	Array               // Items
+	KindNull    ReplyKind = iota // no field
+	KindInteger                  // Int
+	KindBulk                     // Text: any bytes
+	KindStatus                   // Text: one line
+	KindError                    // Text: one line that begins with the code, like "ERR syntax error"
+	KindArray                    // Items
 )
 
 // ErrorClass is a category of errors that the Host defines. Scripts cannot read or set it.
@@ -18,7 +18,7 @@ type ErrorClass uint8
 
 // A Reply is the result of a command or a script.
 type Reply struct {
-	Kind Kind
+	Kind ReplyKind
 	// ErrorClass is chosen by the Host for its error replies, and is preserved if a script raises or
 	// returns them. It is 0 for a script's own errors.
 	ErrorClass ErrorClass
@@ -27,83 +27,82 @@ type Reply struct {
 	Items      []Reply
 }
 
-func (m *machine) fromReply(r Reply) value {
-	m.allocate(len(r.Text))
+func (m *vm) replyToValue(r Reply) value {
+	m.chargeMemory(len(r.Text))
 	switch r.Kind {
-	case Integer:
-		return number(float64(r.Int))
-	case Bulk:
-		return text(r.Text)
-	case Status:
-		return m.wrap("ok", r.Text)
-	case Error:
-		v := m.wrap("err", r.Text)
+	case KindInteger:
+		return numberValue(float64(r.Int))
+	case KindBulk:
+		return stringValue(r.Text)
+	case KindStatus:
+		return m.newSingleFieldTable("ok", r.Text)
+	case KindError:
+		v := m.newSingleFieldTable("err", r.Text)
 		v.obj.errorClass = r.ErrorClass
 		return v
-	case Array:
+	case KindArray:
 		t := m.newObject("table")
 		for i, item := range r.Items {
-			t.set(m, integer(i+1), m.fromReply(item))
+			t.set(m, intValue(i+1), m.replyToValue(item))
 		}
 		return value{obj: t}
-	case Null:
+	case KindNull:
 	}
-	return boolean(false)
+	return boolValue(false)
 }
 
-// wrap returns a table with one field.
-func (m *machine) wrap(field, s string) value {
+func (m *vm) newSingleFieldTable(field, s string) value {
 	t := m.newObject("table")
-	m.allocate(valueBytes)
-	t.add(text(field), text(s))
+	m.chargeMemory(bytesPerValue)
+	t.appendEntry(stringValue(field), stringValue(s))
 	return value{obj: t}
 }
 
-// toReply converts a script's result. It charges for every occurrence of a string or table, because each is written to the client.
-func (m *machine) toReply(v value, depth int) Reply {
-	m.allocate(len(v.str))
+// valueToReply converts a script's result. It charges for every occurrence of a string or table, because each is written to the client.
+func (m *vm) valueToReply(v value, depth int) Reply {
+	m.chargeMemory(len(v.str))
 	switch {
 	case v.isNumber():
-		return Reply{Kind: Integer, Int: truncate(v.num)}
+		return Reply{Kind: KindInteger, Int: truncateToInt64(v.num)}
 	case v.isString():
-		return Reply{Kind: Bulk, Text: v.str}
+		return Reply{Kind: KindBulk, Text: v.str}
 	case v.obj == trueTag:
-		return Reply{Kind: Integer, Int: 1}
+		return Reply{Kind: KindInteger, Int: 1}
 	case v.isTable():
-		return m.tableReply(v.obj, depth)
+		return m.tableToReply(v.obj, depth)
 	}
 	return Reply{}
 }
 
-func (m *machine) tableReply(t *object, depth int) Reply {
+func (m *vm) tableToReply(t *heapObject, depth int) Reply {
 	if depth > maxReplyDepth {
-		exceed("returns tables more than %d deep", maxReplyDepth)
+		abortOnLimit("returns tables more than %d deep", maxReplyDepth)
 	}
-	if v := t.get(m, text("err")); v.isString() {
-		r := m.lineReply(Error, v.str)
+	if v := t.get(m, stringValue("err")); v.isString() {
+		r := m.singleLineReply(KindError, v.str)
 		r.ErrorClass = t.errorClass
 		return r
 	}
-	if v := t.get(m, text("ok")); v.isString() {
-		return m.lineReply(Status, v.str)
+	if v := t.get(m, stringValue("ok")); v.isString() {
+		return m.singleLineReply(KindStatus, v.str)
 	}
-	if t.get(m, text("double")).isNumber() || t.get(m, text("big_number")).isString() ||
-		t.get(m, text("map")).isTable() || t.get(m, text("set")).isTable() || t.get(m, text("verbatim_string")).isTable() {
+	if t.get(m, stringValue("double")).isNumber() || t.get(m, stringValue("big_number")).isString() ||
+		t.get(m, stringValue("map")).isTable() || t.get(m, stringValue("set")).isTable() || t.get(m, stringValue("verbatim_string")).isTable() {
 		m.failUnsupported("RESP3 types")
 	}
 	count := 0
-	for !t.get(m, integer(count+1)).isNil() {
+	for !t.get(m, intValue(count+1)).isNil() {
 		count++
 	}
-	m.allocate(count * valueBytes)
+	m.chargeMemory(count * bytesPerValue)
 	items := make([]Reply, count)
 	for i := range items {
-		items[i] = m.toReply(t.get(m, integer(i+1)), depth+1)
+		items[i] = m.valueToReply(t.get(m, intValue(i+1)), depth+1)
 	}
-	return Reply{Kind: Array, Items: items}
+	return Reply{Kind: KindArray, Items: items}
 }
 
-func (m *machine) lineReply(kind Kind, s string) Reply {
-	m.allocate(2 * len(s))
-	return Reply{Kind: kind, Text: oneLine(s)}
+func (m *vm) singleLineReply(kind ReplyKind, s string) Reply {
+	m.chargeMemory(2 * len(s))
+	return Reply{Kind: kind, Text: toSingleLine(s)}
 }

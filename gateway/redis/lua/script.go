@@ -18,26 +18,26 @@ type Host interface {
 
 // A Script is a compiled script. It is immutable.
 type Script struct {
-	main     *function
-	digest   string
-	noWrites bool
+	mainFunction *compiledFunction
+	sha1Digest   string
+	isReadOnly   bool
 }
 
 // Compile compiles a script, in time and memory proportional to its length. A syntax error includes the line number.
 func Compile(source string) (*Script, error) {
-	if len(source) > MaxSource {
-		return nil, fmt.Errorf("the script is longer than %d bytes; see docs/reference/redis-commands.md", MaxSource)
+	if len(source) > MaxSourceBytes {
+		return nil, fmt.Errorf("the script is longer than %d bytes; see docs/reference/redis-commands.md", MaxSourceBytes)
 	}
-	s := &Script{digest: sha1Hex(source)}
-	p := &parser{lexer: lexer{rest: source, line: 1}, visible: map[string]*variable{}}
-	if err, failed := try(func() { s.noWrites, s.main = p.shebang(), p.chunk() }).(syntaxError); failed {
+	s := &Script{sha1Digest: sha1Hex(source)}
+	p := &parser{lexer: lexer{unreadSource: source, line: 1}, visibleLocals: map[string]*localVariable{}}
+	if err, failed := recoverLuaPanic(func() { s.isReadOnly, s.mainFunction = p.parseShebang(), p.parseChunk() }).(syntaxError); failed {
 		return nil, err
 	}
 	return s, nil
 }
 
-// NoWrites reports whether the script's first line has the no-writes flag. The Host must enforce it.
-func (s *Script) NoWrites() bool { return s.noWrites }
+// IsReadOnly reports whether the script's first line has the no-writes flag. The Host must enforce it.
+func (s *Script) IsReadOnly() bool { return s.isReadOnly }
 
 // AbortError is returned by Run if a script raises an error or exceeds a limit.
 type AbortError struct {
@@ -48,68 +48,68 @@ type AbortError struct {
 
 func (e *AbortError) Error() string { return e.message }
 
-var machines = sync.Pool{New: func() any { return new(machine) }}
+var vmPool = sync.Pool{New: func() any { return new(vm) }}
 
 // Run executes the script and returns its reply and its cost. It is safe for concurrent use. The result depends only on keys,
 // args and the host's replies.
 //
 // An error means that the script was aborted. Its message is one line for the client, starting with the Redis error code. A
-// script that returns an error table was not aborted: its reply has the kind Error.
-func (s *Script) Run(host Host, class Class, keys, args []string) (reply Reply, used Usage, err error) {
-	m := machines.Get().(*machine)
-	m.host, m.Class = host, class
+// script that returns an error table was not aborted: its reply has KindError.
+func (s *Script) Run(host Host, profile LimitProfile, keys, args []string) (reply Reply, used ResourceUsage, err error) {
+	m := vmPool.Get().(*vm)
+	m.host, m.LimitProfile = host, profile
 	m.line = 1
-	failure := try(func() {
-		m.keys, m.argv = m.stringList(keys), m.stringList(args)
-		s.main.run(m, nil /* upvalues */, nil /* args */)
-		reply = m.toReply(nth(m.stack, 0), 1 /* depth */)
+	failure := recoverLuaPanic(func() {
+		m.keysTable, m.argvTable = m.newStringArray(keys), m.newStringArray(args)
+		s.mainFunction.run(m, nil /* upvalues */, nil /* args */)
+		reply = m.valueToReply(valueAtOrNil(m.stack, 0), 1 /* depth */)
 	})
-	if _, atBound := failure.(exceeded); atBound && class == Light {
-		err = ErrHeavy
+	if _, atLimit := failure.(limitExceededPanic); atLimit && profile == LightLimits {
+		err = ErrLightLimitExceeded
 	} else if failure != nil {
-		abort := &AbortError{message: fmt.Sprintf("%s script: %s, on @user_script:%d.", oneLine(describe(failure)), s.digest, m.line)}
-		if t, ok := failure.(thrown); ok && t.value.isTable() {
+		abort := &AbortError{message: fmt.Sprintf("%s script: %s, on @user_script:%d.", toSingleLine(formatScriptFailure(failure)), s.sha1Digest, m.line)}
+		if t, ok := failure.(thrownError); ok && t.value.isTable() {
 			abort.ErrorClass = t.value.obj.errorClass
 		}
 		err = abort
 	}
-	used = Usage{Steps: min(m.steps, maxSteps-class.fewerSteps), Bytes: min(m.memory, maxMemory)}
+	used = ResourceUsage{Steps: min(m.stepsUsed, maxSteps-profile.stepLimitReduction), Bytes: min(m.bytesUsed, maxMemoryBytes)}
 	m.reset()
-	machines.Put(m)
+	vmPool.Put(m)
 	return reply, used, err
 }
 
-func (m *machine) stringList(items []string) value {
+func (m *vm) newStringArray(items []string) value {
 	t := m.newObject("table")
-	m.allocate(len(items) * valueBytes)
-	t.list = slices.Grow(t.list, len(items))
+	m.chargeMemory(len(items) * bytesPerValue)
+	t.arrayPart = slices.Grow(t.arrayPart, len(items))
 	for _, item := range items {
-		t.list = append(t.list, text(item))
+		t.arrayPart = append(t.arrayPart, stringValue(item))
 	}
 	return value{obj: t}
 }
 
-func describe(failure any) string {
-	t, ok := failure.(thrown)
+func formatScriptFailure(failure any) string {
+	t, ok := failure.(thrownError)
 	if !ok {
 		return fmt.Sprintf("ERR the script %s; see docs/reference/redis-commands.md.", failure)
 	}
-	var m machine // use a new machine, since the script may have reached its step limit
+	var m vm // use a new vm, since the script may have reached its step limit
 	if !t.value.isTable() {
-		return "ERR " + m.display(t.value)
+		return "ERR " + m.toDisplayString(t.value)
 	}
-	if message, ok := m.toString(t.value.obj.get(&m, text("err"))); ok {
+	if message, ok := m.toString(t.value.obj.get(&m, stringValue("err"))); ok {
 		return message
 	}
 	return "ERR unknown error"
 }
 
-var lineBreaks = strings.NewReplacer("\r", " ", "\n", " ")
+var lineBreakReplacer = strings.NewReplacer("\r", " ", "\n", " ")
 
-// oneLine sanitizes s so that a script cannot forge replies. Like Redis, it truncates at the first NUL byte.
-func oneLine(s string) string {
+// toSingleLine sanitizes s so that a script cannot forge replies. Like Redis, it truncates at the first NUL byte.
+func toSingleLine(s string) string {
 	s, _, _ = strings.Cut(s, "\x00")
-	return lineBreaks.Replace(s)
+	return lineBreakReplacer.Replace(s)
 }
 
 func sha1Hex(s string) string {

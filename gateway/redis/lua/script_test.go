@@ -19,95 +19,95 @@ type hostFunc func([]string) Reply
 
 func (f hostFunc) Call(args []string) (Reply, int) { return f(args), 0 }
 
-// oneKey simulates a Redis server in which the key "held" has the value "token".
-func oneKey(args []string) Reply {
+// fakeRedisCall simulates a Redis server in which the key "held" has the value "token".
+func fakeRedisCall(args []string) Reply {
 	switch last := args[len(args)-1]; args[0] {
 	case "get", "getrange":
 		if last == "free" {
 			return Reply{}
 		}
-		return Reply{Kind: Bulk, Text: "token"}
+		return Reply{Kind: KindBulk, Text: "token"}
 	case "mget":
-		return Reply{Kind: Array, Items: []Reply{{Kind: Bulk, Text: "token"}, {}}}
+		return Reply{Kind: KindArray, Items: []Reply{{Kind: KindBulk, Text: "token"}, {}}}
 	case "set":
 		if last == "nx" {
 			return Reply{}
 		}
-		return Reply{Kind: Status, Text: "OK"}
+		return Reply{Kind: KindStatus, Text: "OK"}
 	case "exists", "del":
-		return Reply{Kind: Integer, Int: 1}
+		return Reply{Kind: KindInteger, Int: 1}
 	case "echo":
-		return Reply{Kind: Bulk, Text: last}
+		return Reply{Kind: KindBulk, Text: last}
 	case "ping":
-		return Reply{Kind: Status, Text: "PONG"}
+		return Reply{Kind: KindStatus, Text: "PONG"}
 	}
-	return Reply{Kind: Error, Text: "WRONGTYPE Operation against a key holding the wrong kind of value"}
+	return Reply{Kind: KindError, Text: "WRONGTYPE Operation against a key holding the wrong kind of value"}
 }
 
-func compile(t testing.TB, source string) *Script {
+func mustCompile(t testing.TB, source string) *Script {
 	t.Helper()
 	s, err := Compile(source)
 	require.NoError(t, err)
 	return s
 }
 
-func run(s *Script) (Reply, int, error) {
-	reply, used, err := s.Run(hostFunc(oneKey), Heavy, testKeys, testArgs)
+func runScript(s *Script) (Reply, int, error) {
+	reply, used, err := s.Run(hostFunc(fakeRedisCall), HeavyLimits, testKeys, testArgs)
 	return reply, used.Steps, err
 }
 
-func outcome(s *Script) string {
-	reply, _, err := run(s)
+func runAndFormat(s *Script) string {
+	reply, _, err := runScript(s)
 	if err != nil {
 		return "-" + err.Error()
 	}
-	return show(reply)
+	return formatReply(reply)
 }
 
-func show(r Reply) string {
+func formatReply(r Reply) string {
 	switch r.Kind {
-	case Integer:
+	case KindInteger:
 		return fmt.Sprint(r.Int)
-	case Bulk:
+	case KindBulk:
 		return strconv.Quote(r.Text)
-	case Status:
+	case KindStatus:
 		return "+" + r.Text
-	case Error:
+	case KindError:
 		return "-" + r.Text
-	case Array:
+	case KindArray:
 		var items []string
 		for _, item := range r.Items {
-			items = append(items, show(item))
+			items = append(items, formatReply(item))
 		}
 		return "[" + strings.Join(items, ", ") + "]"
 	}
 	return "null"
 }
 
-// rejection strips the details from a syntax error, since the wording may differ from Redis.
-func rejection(message string) string {
+// normalizeSyntaxError strips the details from a syntax error, since the wording may differ from Redis.
+func normalizeSyntaxError(message string) string {
 	if found := regexp.MustCompile(`user_script:(\d+)`).FindStringSubmatch(message); found != nil {
 		return "wrong syntax in line " + found[1]
 	}
 	return "wrong syntax in line 1"
 }
 
-func eachScript(t *testing.T, eval func(t *testing.T, source string) string) {
+func forEachTestScript(t *testing.T, eval func(t *testing.T, source string) string) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string { return eval(t, d.Input) })
 	})
 }
 
-func TestScriptsGiveTheRecordedReplies(t *testing.T) {
-	eachScript(t, func(t *testing.T, source string) string {
+func TestScriptsReturnRecordedReplies(t *testing.T) {
+	forEachTestScript(t, func(t *testing.T, source string) string {
 		s, err := Compile(source)
 		if err != nil {
-			return rejection(err.Error())
+			return normalizeSyntaxError(err.Error())
 		}
-		first := outcome(s)
+		first := runAndFormat(s)
 		var others sync.WaitGroup
 		for range 3 {
-			others.Go(func() { assert.Equal(t, first, outcome(s), "a run has changed another: %s", source) })
+			others.Go(func() { assert.Equal(t, first, runAndFormat(s), "a run has changed another: %s", source) })
 		}
 		others.Wait()
 		return first
@@ -119,18 +119,18 @@ func TestUnsupportedFeaturesLinkToDocs(t *testing.T) {
 		"cjson.encode(1)", "setmetatable({}, {})", "coroutine", "loadstring('')", "math.random()", "redis.setresp(3)",
 		"{double = 1}", "('a'):gsub('a', 'b')", "('a'):match('%b()')", "('%q'):format('')",
 	} {
-		require.Regexp(t, "^-ERR .* does not support .*docs/reference/redis-commands.md", outcome(compile(t, "return "+e)))
+		require.Regexp(t, "^-ERR .* does not support .*docs/reference/redis-commands.md", runAndFormat(mustCompile(t, "return "+e)))
 	}
 }
 
 func TestReturnedErrorIsNotAbort(t *testing.T) {
-	reply, _, err := run(compile(t, "return server.error_reply('BUSY now')"))
+	reply, _, err := runScript(mustCompile(t, "return server.error_reply('BUSY now')"))
 	require.NoError(t, err)
-	require.Equal(t, Reply{Kind: Error, Text: "BUSY now"}, reply)
+	require.Equal(t, Reply{Kind: KindError, Text: "BUSY now"}, reply)
 }
 
 func TestErrorCannotForgeAReply(t *testing.T) {
-	require.Contains(t, outcome(compile(t, `error("a\r\n+OK", 0)`)), "-ERR a  +OK script:")
+	require.Contains(t, runAndFormat(mustCompile(t, `error("a\r\n+OK", 0)`)), "-ERR a  +OK script:")
 }
 
 func TestLineEndingStyles(t *testing.T) {
@@ -139,13 +139,13 @@ func TestLineEndingStyles(t *testing.T) {
 }
 
 func TestNoWritesShebangFlag(t *testing.T) {
-	require.True(t, compile(t, "#!lua flags=no-writes,allow-oom\n").NoWrites())
-	require.False(t, compile(t, "#!lua flags=allow-oom\n").NoWrites())
+	require.True(t, mustCompile(t, "#!lua flags=no-writes,allow-oom\n").IsReadOnly())
+	require.False(t, mustCompile(t, "#!lua flags=allow-oom\n").IsReadOnly())
 }
 
 func TestHostPanicPropagates(t *testing.T) {
-	s := compile(t, "pcall(redis.call, 'ping')")
-	require.PanicsWithValue(t, "host", func() { s.Run(hostFunc(func([]string) Reply { panic("host") }), Heavy, nil, nil) })
+	s := mustCompile(t, "pcall(redis.call, 'ping')")
+	require.PanicsWithValue(t, "host", func() { s.Run(hostFunc(func([]string) Reply { panic("host") }), HeavyLimits, nil, nil) })
 }
 
 func BenchmarkLockScripts(b *testing.B) {
@@ -158,15 +158,15 @@ func BenchmarkLockScripts(b *testing.B) {
 				return redis.call("set", KEYS[1], ARGV[1], "px", ARGV[2])
 			end`,
 	} {
-		b.Run(name, func(b *testing.B) { measure(b, source) })
+		b.Run(name, func(b *testing.B) { benchmarkScript(b, source) })
 	}
 }
 
-func measure(b *testing.B, source string) {
-	s, steps := compile(b, source), 0
+func benchmarkScript(b *testing.B, source string) {
+	s, steps := mustCompile(b, source), 0
 	b.ReportAllocs()
 	for b.Loop() {
-		_, steps, _ = run(s)
+		_, steps, _ = runScript(s)
 	}
 	b.ReportMetric(float64(b.Elapsed())/float64(b.N*steps), "ns/step")
 }

@@ -2,50 +2,50 @@ package lua
 
 import "slices"
 
-// A statement is a compiled Lua statement. It leaves the stack unchanged, except that return pushes its results.
-type statement func(*machine) flow
+// A compiledStmt leaves the stack unchanged, except that return pushes its results.
+type compiledStmt func(*vm) controlFlow
 
-// flow indicates where execution continues after a statement.
-type flow uint8
+// controlFlow indicates where execution continues after a statement.
+type controlFlow uint8
 
 const (
-	flowNext flow = iota
+	flowNext controlFlow = iota
 	flowBreak
 	flowReturn
 )
 
 func (p *parser) atBlockEnd() bool {
-	return slices.Contains([]string{"end", "else", "elseif", "until", endToken}, p.kind)
+	return slices.Contains([]string{"end", "else", "elseif", "until", eofToken}, p.tokenKind)
 }
 
-func (p *parser) block() statement {
+func (p *parser) parseBlock() compiledStmt {
 	first := len(p.scope.locals)
-	body := p.statements()
+	body := p.parseStatements()
 	p.closeScope(first)
 	return body
 }
 
-// statements parses a block and leaves its variables in scope.
-func (p *parser) statements() statement {
+// parseStatements parses a block and leaves its variables in scope.
+func (p *parser) parseStatements() compiledStmt {
 	type compiled struct {
-		run         statement
+		run         compiledStmt
 		line, steps int
 	}
 	var all []compiled
-	outer, tokens := p.enter(), p.tokens
+	outer, tokens := p.enterLevel(), p.unchargedTokens
 	for last := false; !last && !p.atBlockEnd(); p.accept(";") {
-		last, p.tokens = p.kind == "return" || p.kind == "break", 0
-		line, height := p.line, p.height
-		p.height = 0
-		all = append(all, compiled{p.statement(), line, p.cost()})
-		p.height = max(height, p.height)
+		last, p.unchargedTokens = p.tokenKind == "return" || p.tokenKind == "break", 0
+		line, height := p.line, p.treeHeight
+		p.treeHeight = 0
+		all = append(all, compiled{p.parseStatement(), line, p.statementSteps()})
+		p.treeHeight = max(height, p.treeHeight)
 	}
-	p.tokens = tokens
-	p.leave(outer)
-	return func(m *machine) flow {
+	p.unchargedTokens = tokens
+	p.leaveLevel(outer)
+	return func(m *vm) controlFlow {
 		for _, s := range all {
 			m.line = s.line
-			m.charge(s.steps)
+			m.chargeSteps(s.steps)
 			if f := s.run(m); f != flowNext {
 				return f
 			}
@@ -54,50 +54,50 @@ func (p *parser) statements() statement {
 	}
 }
 
-func (p *parser) statement() statement {
+func (p *parser) parseStatement() compiledStmt {
 	switch {
 	case p.accept("if"):
-		return p.ifStatement()
+		return p.parseIf()
 	case p.accept("local"):
-		return p.local()
+		return p.parseLocalDecl()
 	case p.accept("return"):
-		return p.returnStatement()
+		return p.parseReturn()
 	case p.accept("for"):
-		return p.forLoop()
+		return p.parseForLoop()
 	case p.accept("while"):
-		return p.whileLoop()
+		return p.parseWhileLoop()
 	case p.accept("repeat"):
-		return p.repeatLoop()
+		return p.parseRepeatLoop()
 	case p.accept("function"):
-		return p.namedFunction()
+		return p.parseFunctionStatement()
 	case p.accept("do"):
-		body := p.block()
+		body := p.parseBlock()
 		p.expect("end")
 		return body
 	case p.accept("break"):
-		if p.scope.loops == 0 {
+		if p.scope.loopDepth == 0 {
 			p.failf("no loop to break")
 		}
-		return func(*machine) flow { return flowBreak }
+		return func(*vm) controlFlow { return flowBreak }
 	}
-	return p.callOrAssignment()
+	return p.parseCallOrAssignment()
 }
 
-func (p *parser) ifStatement() statement {
-	var conditions []expression
-	var bodies []statement
+func (p *parser) parseIf() compiledStmt {
+	var conditions []compiledExpr
+	var bodies []compiledStmt
 	for more := true; more; more = p.accept("elseif") {
-		conditions = append(conditions, p.expression().eval)
+		conditions = append(conditions, p.parseExpr().eval)
 		p.expect("then")
-		bodies = append(bodies, p.block())
+		bodies = append(bodies, p.parseBlock())
 	}
 	if p.accept("else") {
-		conditions, bodies = append(conditions, constant(boolean(true)).eval), append(bodies, p.block())
+		conditions, bodies = append(conditions, constantOperand(boolValue(true)).eval), append(bodies, p.parseBlock())
 	}
 	p.expect("end")
-	return func(m *machine) flow {
+	return func(m *vm) controlFlow {
 		for i, condition := range conditions {
-			if condition(m).isTrue() {
+			if condition(m).isTruthy() {
 				return bodies[i](m)
 			}
 		}
@@ -105,82 +105,82 @@ func (p *parser) ifStatement() statement {
 	}
 }
 
-func (p *parser) local() statement {
+func (p *parser) parseLocalDecl() compiledStmt {
 	if p.accept("function") {
-		i, f := p.declare(p.expect(nameToken)), p.definition().eval
-		return func(m *machine) flow {
-			m.declare(i, value{})
+		i, f := p.declareLocals(p.expect(nameToken)), p.parseFunctionDef().eval
+		return func(m *vm) controlFlow {
+			m.initLocal(i, value{})
 			v := f(m) // evaluate f first, because capturing the variable moves it to the heap
-			*m.local(i) = v
+			*m.localRef(i) = v
 			return flowNext
 		}
 	}
-	var values list
-	names := p.names()
+	var values exprList
+	names := p.parseNameList()
 	if p.accept("=") {
-		values = p.list()
+		values = p.parseExprList()
 	}
-	first := p.declare(names...)
-	return func(m *machine) flow {
-		m.declareAll(first, len(names), m.pop(values.push(m)))
+	first := p.declareLocals(names...)
+	return func(m *vm) controlFlow {
+		m.initLocals(first, len(names), m.pop(values.pushValues(m)))
 		return flowNext
 	}
 }
 
-func (p *parser) returnStatement() statement {
-	var values list
-	if !p.atBlockEnd() && p.kind != ";" {
-		values = p.list()
+func (p *parser) parseReturn() compiledStmt {
+	var values exprList
+	if !p.atBlockEnd() && p.tokenKind != ";" {
+		values = p.parseExprList()
 	}
-	return func(m *machine) flow {
-		values.push(m)
+	return func(m *vm) controlFlow {
+		values.pushValues(m)
 		return flowReturn
 	}
 }
 
-func (p *parser) namedFunction() statement {
-	target := p.variable(p.expect(nameToken))
+func (p *parser) parseFunctionStatement() compiledStmt {
+	target := p.resolveVariable(p.expect(nameToken))
 	for p.accept(".") {
-		target = p.field(target)
-		p.grow()
+		target = p.parseFieldAccess(target)
+		p.incrementTreeHeight()
 	}
 	if p.accept(":") {
-		return assignment([]operand{p.field(target)}, listOf(p.definition("self")))
+		return compileAssignment([]operand{p.parseFieldAccess(target)}, newExprList(p.parseFunctionDef("self")))
 	}
-	return assignment([]operand{target}, listOf(p.definition()))
+	return compileAssignment([]operand{target}, newExprList(p.parseFunctionDef()))
 }
 
-func (p *parser) callOrAssignment() statement {
-	targets := []operand{p.suffixed()}
-	if call := targets[0].spread; call != nil {
-		return func(m *machine) flow {
+func (p *parser) parseCallOrAssignment() compiledStmt {
+	targets := []operand{p.parseSuffixedExpr()}
+	if call := targets[0].pushAllValues; call != nil {
+		return func(m *vm) controlFlow {
 			m.pop(call(m))
 			return flowNext
 		}
 	}
 	for p.accept(",") {
-		targets = append(targets, p.suffixed())
+		targets = append(targets, p.parseSuffixedExpr())
 	}
-	if slices.ContainsFunc(targets, func(o operand) bool { return o.store == nil }) {
+	if slices.ContainsFunc(targets, func(o operand) bool { return o.assign == nil }) {
 		p.failf("syntax error")
 	}
 	p.expect("=")
-	return assignment(targets, p.list())
+	return compileAssignment(targets, p.parseExprList())
 }
 
-// assignment evaluates from left to right, and then stores from right to left, as Lua does.
-func assignment(targets []operand, values list) statement {
-	return func(m *machine) flow {
+// compileAssignment evaluates from left to right, and then stores from right to left, as Lua does.
+func compileAssignment(targets []operand, values exprList) compiledStmt {
+	return func(m *vm) controlFlow {
 		top := len(m.stack)
 		for i := range targets {
-			for _, part := range targets[i].place {
+			for _, part := range targets[i].tableAndKey {
 				m.push(part(m))
 			}
 		}
-		first := values.push(m)
-		for i, at := len(targets)-1, first; i >= 0; i-- {
-			at -= len(targets[i].place)
-			targets[i].store(m, m.stack[at:], nth(m.stack, first+i))
+		first := values.pushValues(m)
+		for i, pos := len(targets)-1, first; i >= 0; i-- {
+			pos -= len(targets[i].tableAndKey)
+			targets[i].assign(m, m.stack[pos:], valueAtOrNil(m.stack, first+i))
 		}
 		m.pop(top)
 		return flowNext

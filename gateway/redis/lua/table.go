@@ -5,97 +5,95 @@ import "math"
 // A table keeps its keys in insertion order, so that runs are deterministic. A key that is set to nil keeps its place, so that
 // next can continue from it.
 type table struct {
-	list    []value       // the values of the keys 1 to len(list)
-	entries []entry       // all other keys
-	index   map[value]int // positions in entries, once there are more than maxLinearEntries
+	arrayPart       []value       // the values of the keys 1 to len(arrayPart)
+	hashEntries     []tableEntry  // all other keys
+	entryIndexByKey map[value]int // positions in hashEntries, once there are more than maxLinearEntries
 }
 
-type entry struct{ key, value value }
+type tableEntry struct{ key, value value }
 
 const maxLinearEntries = 4
 
-// inList returns the position of a key in the list.
-func (t *table) inList(key value) (int, bool) {
+func (t *table) findInArray(key value) (int, bool) {
 	i := int(key.num)
-	return i - 1, i >= 1 && i <= len(t.list) && float64(i) == key.num
+	return i - 1, i >= 1 && i <= len(t.arrayPart) && float64(i) == key.num
 }
 
-// inEntries returns the position of a key in the entries.
-func (t *table) inEntries(m *machine, key value) (int, bool) {
-	m.charge(1 + maxLinearEntries*len(key.str)/bytesPerStep)
-	if t.index != nil {
-		m.charge(1)
-		i, ok := t.index[key]
+func (t *table) findInHash(m *vm, key value) (int, bool) {
+	m.chargeSteps(1 + maxLinearEntries*len(key.str)/bytesPerStep)
+	if t.entryIndexByKey != nil {
+		m.chargeSteps(1)
+		i, ok := t.entryIndexByKey[key]
 		return i, ok
 	}
-	for i := range t.entries {
-		if t.entries[i].key == key {
+	for i := range t.hashEntries {
+		if t.hashEntries[i].key == key {
 			return i, true
 		}
 	}
 	return 0, false
 }
 
-func (t *table) get(m *machine, key value) value {
-	if i, ok := t.inList(key); ok {
-		return t.list[i]
+func (t *table) get(m *vm, key value) value {
+	if i, ok := t.findInArray(key); ok {
+		return t.arrayPart[i]
 	}
-	if i, ok := t.inEntries(m, key); ok {
-		return t.entries[i].value
+	if i, ok := t.findInHash(m, key); ok {
+		return t.hashEntries[i].value
 	}
 	return value{}
 }
 
-const readOnly = "Attempt to modify a readonly table"
+const readOnlyTableMessage = "Attempt to modify a readonly table"
 
-func (o *object) set(m *machine, key, v value) {
+func (o *heapObject) set(m *vm, key, v value) {
 	switch {
 	case o.id == 0:
-		m.failf(readOnly)
+		m.failf(readOnlyTableMessage)
 	case key.isNil():
 		m.failf("table index is nil")
 	case math.IsNaN(key.num):
 		m.failf("table index is NaN")
 	}
-	if i, ok := o.inList(key); ok {
-		o.list[i] = v
-	} else if i, ok := o.inEntries(m, key); ok {
-		o.entries[i].value = v
-	} else if key == integer(len(o.list)+1) {
-		m.allocate(itemBytes)
-		o.list = append(o.list, v)
+	if i, ok := o.findInArray(key); ok {
+		o.arrayPart[i] = v
+	} else if i, ok := o.findInHash(m, key); ok {
+		o.hashEntries[i].value = v
+	} else if key == intValue(len(o.arrayPart)+1) {
+		m.chargeMemory(bytesPerListItem)
+		o.arrayPart = append(o.arrayPart, v)
 	} else {
-		m.allocate(entryBytes)
-		o.add(key, v)
+		m.chargeMemory(bytesPerTableEntry)
+		o.appendEntry(key, v)
 	}
 }
 
-// add appends a new entry. The key must not already exist.
-func (t *table) add(key, v value) {
-	t.entries = append(t.entries, entry{key, v})
-	if len(t.entries) <= maxLinearEntries {
+// appendEntry appends a new entry. The key must not already exist.
+func (t *table) appendEntry(key, v value) {
+	t.hashEntries = append(t.hashEntries, tableEntry{key, v})
+	if len(t.hashEntries) <= maxLinearEntries {
 		return
 	}
-	if t.index == nil {
-		t.index = map[value]int{}
+	if t.entryIndexByKey == nil {
+		t.entryIndexByKey = map[value]int{}
 	}
-	for i := len(t.index); i < len(t.entries); i++ {
-		t.index[t.entries[i].key] = i
+	for i := len(t.entryIndexByKey); i < len(t.hashEntries); i++ {
+		t.entryIndexByKey[t.hashEntries[i].key] = i
 	}
 }
 
 // length implements the # operator. It returns an index whose value is not nil and is followed by nil, or 0.
-func (t *table) length(m *machine) int {
-	low, high := 0, len(t.list)
-	if high == 0 || !t.list[high-1].isNil() {
-		for !t.get(m, integer(high+1)).isNil() {
+func (t *table) length(m *vm) int {
+	low, high := 0, len(t.arrayPart)
+	if high == 0 || !t.arrayPart[high-1].isNil() {
+		for !t.get(m, intValue(high+1)).isNil() {
 			high++
 		}
 		return high
 	}
-	m.charge(1)
+	m.chargeSteps(1)
 	for high-low > 1 {
-		if middle := (low + high) / 2; t.list[middle-1].isNil() {
+		if middle := (low + high) / 2; t.arrayPart[middle-1].isNil() {
 			high = middle
 		} else {
 			low = middle
@@ -104,28 +102,28 @@ func (t *table) length(m *machine) int {
 	return low
 }
 
-// after returns the entry following key, or the first entry if key is nil. It returns a nil key at the
+// nextEntry returns the entry following key, or the first entry if key is nil. It returns a nil key at the
 // end of the table.
-func (t *table) after(m *machine, key value) entry {
-	at := 0
-	if i, ok := t.inList(key); ok {
-		at = i + 1
-	} else if i, ok := t.inEntries(m, key); ok {
-		at = len(t.list) + i + 1
+func (t *table) nextEntry(m *vm, key value) tableEntry {
+	pos := 0
+	if i, ok := t.findInArray(key); ok {
+		pos = i + 1
+	} else if i, ok := t.findInHash(m, key); ok {
+		pos = len(t.arrayPart) + i + 1
 	} else if !key.isNil() {
-		m.throw(text("invalid key to 'next'"))
+		m.throw(stringValue("invalid key to 'next'"))
 	}
-	for ; at < len(t.list); at++ {
-		m.charge(1)
-		if !t.list[at].isNil() {
-			return entry{integer(at + 1), t.list[at]}
+	for ; pos < len(t.arrayPart); pos++ {
+		m.chargeSteps(1)
+		if !t.arrayPart[pos].isNil() {
+			return tableEntry{intValue(pos + 1), t.arrayPart[pos]}
 		}
 	}
-	for _, e := range t.entries[at-len(t.list):] {
-		m.charge(1)
+	for _, e := range t.hashEntries[pos-len(t.arrayPart):] {
+		m.chargeSteps(1)
 		if !e.value.isNil() {
 			return e
 		}
 	}
-	return entry{}
+	return tableEntry{}
 }

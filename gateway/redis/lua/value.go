@@ -13,30 +13,30 @@ import (
 type value struct {
 	str string
 	num float64
-	obj *object // a table, a function, or one of the tags below
+	obj *heapObject // a table, a function, or one of the tags below
 }
 
-// An object is a table or a function.
-type object struct {
+// A heapObject is a table or a function.
+type heapObject struct {
 	typeName   string
 	id         int        // printed instead of an address; 0 for the read-only objects that all runs share
 	errorClass ErrorClass // set if this table holds an error reply from the Host
 	table
-	run func(m *machine, args []value) // pushes the results; nil unless this is a function
+	invoke func(m *vm, args []value) // pushes the results; nil unless this is a function
 }
 
 var (
-	numberTag = &object{typeName: "number"}
-	stringTag = &object{typeName: "string"}
-	trueTag   = &object{typeName: "boolean"}
-	falseTag  = &object{typeName: "boolean"}
+	numberTag = &heapObject{typeName: "number"}
+	stringTag = &heapObject{typeName: "string"}
+	trueTag   = &heapObject{typeName: "boolean"}
+	falseTag  = &heapObject{typeName: "boolean"}
 )
 
-func number(n float64) value { return value{num: n, obj: numberTag} }
-func integer(n int) value    { return number(float64(n)) }
-func text(s string) value    { return value{str: s, obj: stringTag} }
+func numberValue(n float64) value { return value{num: n, obj: numberTag} }
+func intValue(n int) value        { return numberValue(float64(n)) }
+func stringValue(s string) value  { return value{str: s, obj: stringTag} }
 
-func boolean(b bool) value {
+func boolValue(b bool) value {
 	if b {
 		return value{obj: trueTag}
 	}
@@ -44,7 +44,7 @@ func boolean(b bool) value {
 }
 
 func (v value) isNil() bool    { return v.obj == nil }
-func (v value) isTrue() bool   { return v.obj != nil && v.obj != falseTag }
+func (v value) isTruthy() bool { return v.obj != nil && v.obj != falseTag }
 func (v value) isNumber() bool { return v.obj == numberTag }
 func (v value) isString() bool { return v.obj == stringTag }
 func (v value) isTable() bool  { return v.typeName() == "table" }
@@ -57,36 +57,38 @@ func (v value) typeName() string {
 }
 
 // toNumber converts a number or a numeric string.
-func (m *machine) toNumber(v value) (float64, bool) {
+func (m *vm) toNumber(v value) (float64, bool) {
 	if !v.isString() {
 		return v.num, v.isNumber()
 	}
-	m.charge(2 + 3*len(v.str))
+	m.chargeSteps(2 + 3*len(v.str))
 	n, ok := parseNumber(v.str)
-	if ok && wasSlow(v.str, n) {
-		m.charge(slowNumberSteps)
+	if ok && wasSlowToParse(v.str, n) {
+		m.chargeSteps(stepsPerSlowNumber)
 	}
 	return n, ok
 }
 
-// wasSlow reports whether parseNumber may have used arbitrary-precision arithmetic. A zero result may
+// wasSlowToParse reports whether parseNumber may have used arbitrary-precision arithmetic. A zero result may
 // be an underflow.
-func wasSlow(s string, n float64) bool {
-	return isExtreme(n) || len(s) > 40 || n == 0 && strings.Contains(s, "-")
+func wasSlowToParse(s string, n float64) bool {
+	return hasExtremeMagnitude(n) || len(s) > 40 || n == 0 && strings.Contains(s, "-")
 }
 
-func isExtreme(n float64) bool { return n != 0 && (math.Abs(n) > 1e30 || math.Abs(n) < 1e-30) }
+func hasExtremeMagnitude(n float64) bool {
+	return n != 0 && (math.Abs(n) > 1e30 || math.Abs(n) < 1e-30)
+}
 
-const spaces = " \t\n\v\f\r"
+const whitespaceChars = " \t\n\v\f\r"
 
 // parseNumber accepts the same syntax as C's strtod, ignoring surrounding whitespace.
 func parseNumber(s string) (float64, bool) {
-	if n, digits := leadingDigits(s, 15); digits > 0 && digits == len(s) {
+	if n, digits := parseLeadingDigits(s, 15); digits > 0 && digits == len(s) {
 		return float64(n), true
 	}
 	s, _, _ = strings.Cut(s, "\x00")
-	s = strings.ToLower(strings.Trim(s, spaces))
-	if !numeral.MatchString(s) {
+	s = strings.ToLower(strings.Trim(s, whitespaceChars))
+	if !numberPattern.MatchString(s) {
 		return 0, false
 	}
 	if strings.Contains(s, "x") && !strings.Contains(s, "p") {
@@ -96,12 +98,12 @@ func parseNumber(s string) (float64, bool) {
 	return n, err == nil || errors.Is(err, strconv.ErrRange)
 }
 
-// numeral matches Lua's number syntax. It excludes underscores, which Go allows, and malformed input
+// numberPattern matches Lua's number syntax. It excludes underscores, which Go allows, and malformed input
 // that ParseFloat would be slow to reject.
-var numeral = regexp.MustCompile(`^[-+]?((\d+(\.\d*)?|\.\d+)(e[-+]?\d+)?|0x[\da-f.]+(p[-+]?\d+)?|inf|infinity|nan)$`)
+var numberPattern = regexp.MustCompile(`^[-+]?((\d+(\.\d*)?|\.\d+)(e[-+]?\d+)?|0x[\da-f.]+(p[-+]?\d+)?|inf|infinity|nan)$`)
 
-// leadingDigits parses up to limit decimal digits.
-func leadingDigits(s string, limit int) (n int64, digits int) {
+// parseLeadingDigits parses up to limit decimal digits.
+func parseLeadingDigits(s string, limit int) (n int64, digits int) {
 	for ; digits < min(len(s), limit) && isDigit(s[digits]); digits++ {
 		n = n*10 + int64(s[digits]-'0')
 	}
@@ -109,7 +111,7 @@ func leadingDigits(s string, limit int) (n int64, digits int) {
 }
 
 // toString converts a string or number to a string. It returns false for other types.
-func (m *machine) toString(v value) (string, bool) {
+func (m *vm) toString(v value) (string, bool) {
 	if v.isNumber() {
 		return m.formatNumber(v.num, 14), true
 	}
@@ -117,8 +119,8 @@ func (m *machine) toString(v value) (string, bool) {
 }
 
 // formatNumber formats a number like C's %g with the given precision, which is 14 or more.
-func (m *machine) formatNumber(n float64, precision int) string {
-	m.allocate(24)
+func (m *vm) formatNumber(n float64, precision int) string {
+	m.chargeMemory(24)
 	switch {
 	case n == math.Trunc(n) && n >= 1 && n < 1e14:
 		return strconv.FormatInt(int64(n), 10)
@@ -129,12 +131,12 @@ func (m *machine) formatNumber(n float64, precision int) string {
 	case math.IsInf(n, -1):
 		return "-inf"
 	}
-	m.charge(5)
+	m.chargeSteps(5)
 	return strconv.FormatFloat(n, 'g', precision, 64)
 }
 
-// truncate converts n to an integer. Out-of-range values produce the amd64 result on every architecture.
-func truncate(n float64) int64 {
+// truncateToInt64 converts n to an integer. Out-of-range values produce the amd64 result on every architecture.
+func truncateToInt64(n float64) int64 {
 	if math.Abs(n) < 1<<63 {
 		return int64(n)
 	}

@@ -16,7 +16,7 @@ export function escape(text: string): string {
   });
 }
 
-/** shellArg returns the text if no shell would need it quoted, or else the placeholder. It matches prose.ShellArg in Go. */
+/** shellArg returns the text if no shell would need it quoted, or else the placeholder. It matches prose.SafeShellArg in Go. */
 function shellArg(text: string, placeholder: string): string {
   return /^[\w/.:][\w/.:+@=-]*(\/#state)?$/.test(text) ? text : placeholder;
 }

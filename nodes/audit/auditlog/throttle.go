@@ -13,16 +13,16 @@ const (
 	bytesPerYieldCheck = 16 << 10
 )
 
-// byteThrottle adapts a ratelimit.Throttle to work that is measured in bytes, and that stops when the log is closed.
+// byteThrottle adapts a ratelimit.CPUThrottle to work that is measured in bytes, and that stops when the log is closed.
 type byteThrottle struct {
-	ratelimit.Throttle
+	ratelimit.CPUThrottle
 	bytesSinceYield int
 	// sleepErr is the first error from fileStore.throttleSleep. Once it is set, the throttle stops pausing.
 	sleepErr error
 }
 
 func (f *fileStore) newThrottle() *byteThrottle {
-	t := &byteThrottle{Throttle: ratelimit.Throttle{TimeSlice: compressionTimeSlice, MaxPause: 40 * compressionTimeSlice, Now: time.Now}}
+	t := &byteThrottle{CPUThrottle: ratelimit.CPUThrottle{TimeSlice: compressionTimeSlice, MaxPause: 40 * compressionTimeSlice, Now: time.Now}}
 	t.Sleep = func(d time.Duration) { t.sleepErr = f.throttleSleep(d) }
 	return t
 }

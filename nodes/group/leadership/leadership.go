@@ -107,7 +107,7 @@ func (t *Leadership) ConfirmWithQuorum(urgent bool, done quorum.ConfirmCallback)
 func (t *Leadership) Stats() propose.Stats { return t.proposer.Stats() }
 
 // MeasureCapacity reports the usage of the leader's queues.
-func (t *Leadership) MeasureCapacity(r capacity.Report) {
+func (t *Leadership) MeasureCapacity(r capacity.UsageReport) {
 	t.proposer.MeasureCapacity(r)
 	t.quorumChecker.MeasureCapacity(r)
 }

@@ -449,12 +449,12 @@ func failBatch(batch []queuedCommand, err error) {
 }
 
 // MeasureCapacity reports the usage of the command queue.
-func (p *Proposer) MeasureCapacity(r capacity.Report) {
+func (p *Proposer) MeasureCapacity(r capacity.UsageReport) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var top capacity.Top
+	var top capacity.TopConsumer
 	for principal, n := range p.queuedByPrincipal {
-		top = top.Max(capacity.Principal(principal, int64(n)))
+		top = top.Max(capacity.TopPrincipal(principal, int64(n)))
 	}
-	fairshare.ReportUsage(r, capacity.Commands, top, int64(len(p.queue)), int64(p.cfg.MaxQueued))
+	fairshare.ReportUsage(r, capacity.PendingCommands, top, int64(len(p.queue)), int64(p.cfg.MaxQueued))
 }

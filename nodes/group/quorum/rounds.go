@@ -356,8 +356,8 @@ func runCallbacks(callbacks []func()) {
 func (r *Checker) urgentQueueLimit() int { return (r.cfg.MaxQueued + 1) / 2 }
 
 // MeasureCapacity reports the usage of the queue.
-func (r *Checker) MeasureCapacity(report capacity.Report) {
+func (r *Checker) MeasureCapacity(report capacity.UsageReport) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	report.Observe(capacity.QuorumChecks, capacity.Top{Used: int64(len(r.waitingRequests))}, int64(r.urgentQueueLimit()))
+	report.Observe(capacity.QuorumChecks, capacity.TopConsumer{Used: int64(len(r.waitingRequests))}, int64(r.urgentQueueLimit()))
 }

@@ -13,7 +13,7 @@ import (
 // Rolling upgrades require every message to be encoded exactly as in earlier releases. Decoding is
 // covered by the round-trip tests.
 func TestRaftFramesOfEveryRelease(t *testing.T) {
-	testenv.EachFixture(t, "frames", sampleFrames, func(t *testing.T, released map[string][]byte) {
+	testenv.ForEachReleaseFixture(t, "frames", sampleFrames, func(t *testing.T, released map[string][]byte) {
 		current := sampleFrames(t)
 		for name, frame := range released {
 			assert.Equal(t, frame, current[name], name)

@@ -298,16 +298,16 @@ func (h *Hub) Stats() Stats {
 }
 
 // MeasureCapacity reports the usage of the watch limits, and of the quotas in acl, which may be nil.
-func (h *Hub) MeasureCapacity(r capacity.Report, acl *authz.ACL) {
-	var stream, top capacity.Top
+func (h *Hub) MeasureCapacity(r capacity.UsageReport, acl *authz.ACL) {
+	var stream, top capacity.TopConsumer
 	h.mu.RLock()
 	total, watches := h.stats.OpenWatches, maps.Clone(h.watchesByPrincipal)
 	for u := range h.streamUsages {
-		stream = stream.Max(capacity.Principal(u.principal, int64(u.watchCount)))
+		stream = stream.Max(capacity.TopPrincipal(u.principal, int64(u.watchCount)))
 	}
 	h.mu.RUnlock()
 	for principal, n := range watches {
-		own := capacity.Principal(principal, int64(n))
+		own := capacity.TopPrincipal(principal, int64(n))
 		top = top.Max(own)
 		r.Observe(capacity.WatchQuota, own, int64(acl.PrincipalQuota(principal).Watches))
 	}

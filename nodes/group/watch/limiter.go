@@ -65,7 +65,7 @@ func (p *cpuLimiter) registerStream(principal string) *principalLoad {
 	if w == nil {
 		if len(p.loadsByPrincipal) >= principalPruneThreshold {
 			for other, w := range p.loadsByPrincipal {
-				if w.streamCount == 0 && !w.cpuBudget.Overdrawn() {
+				if w.streamCount == 0 && !w.cpuBudget.IsOverdrawn() {
 					delete(p.loadsByPrincipal, other)
 				}
 			}

@@ -19,7 +19,7 @@ import (
 func (h *Hub) routesBefore(seq uint64) *routes.Table {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	if h.routes.Removed() {
+	if h.routes.IsClusterRemoved() {
 		return h.routes // a removed cluster does not replay its history
 	}
 	for n := max(seq, h.firstSeq); n < h.routeChangeEndSeq; n++ {
@@ -34,22 +34,22 @@ func (h *Hub) routesBefore(seq uint64) *routes.Table {
 // serves "/" and any namespace that is spread across clusters.
 func (w *activeWatch) isServedByCluster() bool {
 	if w.routes != nil && (w.prefix == lockpath.Root || w.routes.Routes.IsSpread(w.prefix)) {
-		return w.routes.Active && !w.routes.Removed()
+		return w.routes.Active && !w.routes.IsClusterRemoved()
 	}
-	return w.routes.Serves(w.prefix)
+	return w.routes.ServesPath(w.prefix)
 }
 
 // isForeignEvent reports whether the event's path belongs to another cluster. This happens when a restored
 // cluster releases old grants on paths that have since moved.
 func (w *activeWatch) isForeignEvent(e *engine.Event) bool {
-	return len(e.Path) > len(lockpath.Root) && !w.routes.Serves(e.Path)
+	return len(e.Path) > len(lockpath.Root) && !w.routes.ServesPath(e.Path)
 }
 
 // applyRouteChange applies a routing change and reports whether the watch can continue. The change applies even if the
 // watcher resumed from a later position, because WatchStarted described the routes before the change.
 func (w *activeWatch) applyRouteChange(e *engine.Event) bool {
 	w.routes = e.Routes.After
-	return w.isServedByCluster() && !e.Routes.Concerns(w.prefix)
+	return w.isServedByCluster() && !e.Routes.AffectsPrefix(w.prefix)
 }
 
 // closeReroutedWatches closes the watches affected by a routing change. It does so even if the watcher cannot read
@@ -77,8 +77,8 @@ func (p *eventPump) sendMoved(w *activeWatch) {
 	end := &lockstepv1.WatchEnded{Reason: lockstepv1.WatchEnded_REASON_MOVED, OldestPosition: protoconv.Position(p.hub.OldestPosition())}
 	switch {
 	case !w.routes.Active:
-		end.Detail = routes.InactiveDetail
-	case w.isServedByCluster(), w.routes.Awaits(w.routes.Routes.Find(w.prefix)):
+		end.Detail = routes.ClusterInactiveMessage
+	case w.isServedByCluster(), w.routes.IsMoveTarget(w.routes.Routes.Find(w.prefix)):
 		end.Detail = "watched paths have moved between clusters; restart the watch with a listing"
 	default:
 		owner, _ := w.routes.Clusters.Find(w.routes.Routes.Find(w.prefix).Cluster)
@@ -93,7 +93,7 @@ func (p *eventPump) sendMoved(w *activeWatch) {
 // the watched paths, and nil otherwise. Unlike protoconv.RoutesIfPartiallyServed, it uses the table saved in the
 // watch, because the state at the watch's starting position may no longer be available.
 func (p *eventPump) partialRoutes(w *activeWatch) *lockstepv1.RouteTable {
-	if w.routes == nil || w.prefix != lockpath.Root && w.routes.ServesAll(w.prefix) {
+	if w.routes == nil || w.prefix != lockpath.Root && w.routes.ServesPrefix(w.prefix) {
 		return nil
 	}
 	table := *w.routes
@@ -101,7 +101,7 @@ func (p *eventPump) partialRoutes(w *activeWatch) *lockstepv1.RouteTable {
 	return protoconv.RouteTable(&table)
 }
 
-func routeChangeSize(change *routes.Change) int {
+func routeChangeSize(change *routes.TableChange) int {
 	if change == nil {
 		return 0
 	}

@@ -90,7 +90,7 @@ func (d *lockDescriber) formatSessionID(id uint64) string {
 // formatAge formats the time elapsed since a log time, including outages during which log time was paused.
 func (d *lockDescriber) formatAge(since uint64) string {
 	now := d.lock.GetNowNs()
-	return prose.Duration(time.Duration(now-since) + max(0, d.clockOffset(now)-d.clockOffset(since)))
+	return prose.FormatDuration(time.Duration(now-since) + max(0, d.clockOffset(now)-d.clockOffset(since)))
 }
 
 // clockOffset returns the offset from log time to wall clock time at t.
@@ -112,7 +112,7 @@ func formatRemaining(remaining time.Duration) string {
 	if remaining <= 0 {
 		return "now"
 	}
-	return "in " + prose.Duration(remaining)
+	return "in " + prose.FormatDuration(remaining)
 }
 
 // enumCLIName returns the CLI spelling of an enum value.
@@ -133,10 +133,10 @@ func formatMode(m modeGetter) string {
 	if w, isWaiter := m.(*lockstepv1.Waiter); isWaiter {
 		return fmt.Sprintf("%d of %d permits", w.GetPermits(), w.GetTotalPermits())
 	}
-	return prose.Count(m.GetPermits(), "permit")
+	return prose.Pluralize(m.GetPermits(), "permit")
 }
 
 // nonExclusiveModeSuffix returns the mode in parentheses, unless it is exclusive.
 func nonExclusiveModeSuffix(m modeGetter) string {
-	return prose.If(m.GetMode() != lockstepv1.Mode_MODE_EXCLUSIVE, " ("+formatMode(m)+")")
+	return prose.TextIf(m.GetMode() != lockstepv1.Mode_MODE_EXCLUSIVE, " ("+formatMode(m)+")")
 }

@@ -81,7 +81,7 @@ func (h *holderDescriber) sinceLastHeartbeat() time.Duration {
 func (h *holderDescriber) describeSessionExpiry() string {
 	ttl := time.Duration(h.session.GetTtlNs())
 	if h.session.GetHeartbeatAgeNs() == 0 {
-		return "once the leader has seen no heartbeat for " + prose.Duration(ttl)
+		return "once the leader has seen no heartbeat for " + prose.FormatDuration(ttl)
 	}
 	return formatRemaining(ttl - h.sinceLastHeartbeat())
 }
@@ -108,7 +108,7 @@ func (h *holderDescriber) heldByPhrase() string {
 }
 
 func (h *holderDescriber) waitingForPhrase() string {
-	return "is itself waiting for " + h.WaitsFor + prose.If(h.NestedSessionWaits, ", in a nested session")
+	return "is itself waiting for " + h.WaitsFor + prose.TextIf(h.NestedSessionWaits, ", in a nested session")
 }
 
 func (h *holderDescriber) summarySentence() string {
@@ -116,9 +116,9 @@ func (h *holderDescriber) summarySentence() string {
 	who, facts := "A persistent grant", fmt.Sprintf("%s, token %d", formatMode(g), g.GetToken())
 	if h.kind() != holderOrphaned {
 		who = h.sentenceSubject(g.GetSession())
-		facts += prose.If(who == s.GetLabel(), ", "+h.formatSessionID(g.GetSession()))
+		facts += prose.TextIf(who == s.GetLabel(), ", "+h.formatSessionID(g.GetSession()))
 	}
-	facts += prose.If(s.GetPrincipal() != "", ", principal "+s.GetPrincipal()) + prose.If(s.GetAddress() != "", ", from "+s.GetAddress())
+	facts += prose.TextIf(s.GetPrincipal() != "", ", principal "+s.GetPrincipal()) + prose.TextIf(s.GetAddress() != "", ", from "+s.GetAddress())
 	return fmt.Sprintf("%s has held %s for %s (%s).", who, g.GetPath(), h.formatAge(g.GetGrantedAtNs()), facts)
 }
 
@@ -138,20 +138,20 @@ func (h *holderDescriber) describeOutlook() string {
 	leased := h.session.GetIsLease()
 	canExpire := h.hasExpiry() || !leased && !h.outlivesSession()
 	unextended := leased && h.hasExpiry() && h.grant.GetExpiresAtNs()-h.grant.GetGrantedAtNs() == uint64(h.session.GetTtlNs())
-	return prose.If(unextended, "It has never extended the "+h.leaseNoun()+". ") +
-		prose.If(h.isBeingRevoked() && !leased, "It has been asked to release the lock but has not done so yet. ") +
-		prose.If(h.WaitsFor != "", "It "+h.waitingForPhrase()+". ") +
+	return prose.TextIf(unextended, "It has never extended the "+h.leaseNoun()+". ") +
+		prose.TextIf(h.isBeingRevoked() && !leased, "It has been asked to release the lock but has not done so yet. ") +
+		prose.TextIf(h.WaitsFor != "", "It "+h.waitingForPhrase()+". ") +
 		h.describeLiveness() +
-		prose.If(h.hasExpiry() && !leased, " Its hold expires "+h.describeGrantExpiry()+".") +
-		prose.If(canExpire && !h.session.GetEnded(), h.lockDelayNotice())
+		prose.TextIf(h.hasExpiry() && !leased, " Its hold expires "+h.describeGrantExpiry()+".") +
+		prose.TextIf(canExpire && !h.session.GetEnded(), h.lockDelayNotice())
 }
 
 func (h *holderDescriber) lockDelayNotice() string {
-	return prose.If(h.LockDelay > 0, " If the lock expires, a lock delay of "+prose.Duration(h.LockDelay)+" applies.")
+	return prose.TextIf(h.LockDelay > 0, " If the lock expires, a lock delay of "+prose.FormatDuration(h.LockDelay)+" applies.")
 }
 
 func (h *holderDescriber) describeLiveness() (s string) {
-	lastHeartbeat := "Its last heartbeat was " + prose.If(h.session.GetHeartbeatAgeNs() == 0, "at least ") + prose.Duration(h.sinceLastHeartbeat()) + " ago"
+	lastHeartbeat := "Its last heartbeat was " + prose.TextIf(h.session.GetHeartbeatAgeNs() == 0, "at least ") + prose.FormatDuration(h.sinceLastHeartbeat()) + " ago"
 	then := "the lock will be released automatically " + h.describeSessionExpiry() + "."
 	if h.outlivesSession() {
 		then = "the lock will remain held because it is persistent."
@@ -172,10 +172,10 @@ func (h *holderDescriber) describeLiveness() (s string) {
 			s = "Its session has ended, but " + then
 		}
 	case holderOrphaned:
-		s = "Its command failed or was killed" + prose.If(!h.hasExpiry(), ", and the lock will not be released automatically") +
+		s = "Its command failed or was killed" + prose.TextIf(!h.hasExpiry(), ", and the lock will not be released automatically") +
 			". Check for unfinished work, then release the lock."
 	case holderLeaseWithTTL:
-		s = "The " + h.leaseExpiryPhrase() + "." + prose.If(h.CannotExtend, " The holder can use the lock until then.")
+		s = "The " + h.leaseExpiryPhrase() + "." + prose.TextIf(h.CannotExtend, " The holder can use the lock until then.")
 	case holderLeaseNoTTL:
 		s = "The " + h.leaseExpiryPhrase() + ". The server cannot tell whether the holder is still running."
 	}

@@ -36,7 +36,7 @@ func (d *lockDescriber) describeWaiter(position int, x *lockstepv1.ExplainedWait
 	if w.GetDeadlineNs() != 0 {
 		deadline = "and will time out " + d.formatTimeUntil(w.GetDeadlineNs())
 	}
-	who := d.sentenceSubject(w.GetSession()) + prose.If(isNext, ", next in line,")
+	who := d.sentenceSubject(w.GetSession()) + prose.TextIf(isNext, ", next in line,")
 	summary := fmt.Sprintf("%s has been waiting %s %s, %s", who, d.formatAge(w.GetQueuedAtNs()), what, deadline)
 	return &lockstepv1.Description_Request{Waiter: w.GetWaiter(), Summary: summary, Reasons: reasons}
 }
@@ -54,19 +54,19 @@ func (d *lockDescriber) describeBlocker(w *lockstepv1.Waiter, b *lockstepv1.Bloc
 	if h.grant.GetSession() == w.GetSession() && h.grant.GetOwner() == w.GetOwner() {
 		return s + "; the waiter holds this lock itself and must release it first"
 	}
-	return s + prose.If(h.WaitsFor != "", "; its holder "+h.waitingForPhrase())
+	return s + prose.TextIf(h.WaitsFor != "", "; its holder "+h.waitingForPhrase())
 }
 
 // releaseTimingClause returns a clause that explains when the lock will be released. It is appended to the result
 // of heldByPhrase.
 func (h *holderDescriber) releaseTimingClause() string {
-	s := prose.If(h.hasExpiry(), "; the hold expires "+h.describeGrantExpiry()) +
-		prose.If(h.isBeingRevoked(), "; the holder has been asked to release it but may still be using it")
+	s := prose.TextIf(h.hasExpiry(), "; the hold expires "+h.describeGrantExpiry()) +
+		prose.TextIf(h.isBeingRevoked(), "; the holder has been asked to release it but may still be using it")
 	switch h.kind() {
 	case holderLeaseWithTTL, holderLeaseNoTTL:
 		return "; the " + h.leaseExpiryPhrase()
 	case holderOrphaned:
-		s += prose.If(!h.hasExpiry(), "; an operator must release it")
+		s += prose.TextIf(!h.hasExpiry(), "; an operator must release it")
 	case holderUnresponsive:
 		s += "; the session is unresponsive and expires " + h.describeSessionExpiry()
 	case holderSessionEnded:
@@ -104,6 +104,6 @@ func (d *lockDescriber) describeWaiterAhead(w, ahead *lockstepv1.Waiter) string 
 	case policy == lockstepv1.Policy_POLICY_RANDOM:
 		reason = "the order is random"
 	}
-	elsewhere := prose.If(ahead.GetPath() != d.lock.GetPath(), ", which is waiting for "+ahead.GetPath()+",")
+	elsewhere := prose.TextIf(ahead.GetPath() != d.lock.GetPath(), ", which is waiting for "+ahead.GetPath()+",")
 	return fmt.Sprintf("%s%s is ahead of it%s: %s", d.sessionLabel(ahead.GetSession()), elsewhere, nonExclusiveModeSuffix(ahead), reason)
 }

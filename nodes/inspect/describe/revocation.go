@@ -46,7 +46,7 @@ func (h *holderDescriber) describeForceEffect() string {
 	}
 	next := "Other clients can acquire the lock in the meantime."
 	if h.LockDelay > 0 {
-		next = "Other clients can acquire the lock after a lock delay of " + prose.Duration(h.LockDelay) + "."
+		next = "Other clients can acquire the lock after a lock delay of " + prose.FormatDuration(h.LockDelay) + "."
 	}
 	protection := "Only resources that check fencing tokens are protected."
 	if h.isTerraformLock() {
@@ -62,6 +62,6 @@ func (h *holderDescriber) otherLocksWarning() string {
 	if h.kind() != holderLeaseWithTTL || h.session.GetGrants() < 2 {
 		return ""
 	}
-	return " The lease will also lose its " + prose.Count(h.session.GetGrants()-1, "other lock") + " " + h.describeGrantExpiry() +
+	return " The lease will also lose its " + prose.Pluralize(h.session.GetGrants()-1, "other lock") + " " + h.describeGrantExpiry() +
 		", because it can no longer be extended."
 }

@@ -18,7 +18,7 @@ func (d *lockDescriber) summarizeLock() string {
 			break
 		}
 	}
-	return s + d.describePollers() + prose.If(d.Neighbors.Truncated, fmt.Sprintf(" Only the first %d locks below it were checked.", engine.MaxNeighbors))
+	return s + d.describePollers() + prose.TextIf(d.Neighbors.Truncated, fmt.Sprintf(" Only the first %d locks below it were checked.", engine.MaxNeighbors))
 }
 
 func (d *lockDescriber) describeLockState() string {
@@ -26,7 +26,7 @@ func (d *lockDescriber) describeLockState() string {
 	if n := len(d.lock.GetHolders()); n == 1 {
 		parts = append(parts, "is "+d.newHolderDescriber(d.Holders[0]).heldByPhrase())
 	} else if n > 1 {
-		parts = append(parts, fmt.Sprintf("is %s, and by %s", d.newHolderDescriber(d.Holders[0]).heldByPhrase(), prose.Count(n-1, "other")))
+		parts = append(parts, fmt.Sprintf("is %s, and by %s", d.newHolderDescriber(d.Holders[0]).heldByPhrase(), prose.Pluralize(n-1, "other")))
 	}
 	var last *lockstepv1.LockDelay
 	for _, delay := range d.lock.GetLockDelays() {
@@ -60,18 +60,18 @@ func (d *lockDescriber) describeHierarchyBlockers() string {
 	}
 	add(d.Neighbors.HeldPaths, "held")
 	add(d.Neighbors.DelayedPaths, "blocked by a lock delay that ends "+d.formatTimeUntil(uint64(d.Neighbors.DelayedUntil)))
-	return prose.If(len(reasons) > 0, ", but cannot be acquired exclusively because "+strings.Join(reasons, ", and "))
+	return prose.TextIf(len(reasons) > 0, ", but cannot be acquired exclusively because "+strings.Join(reasons, ", and "))
 }
 
 // abbreviatePaths abbreviates a list of paths, as in "/a and 2 more above or below it".
 func abbreviatePaths(paths []string) string {
-	return paths[0] + prose.If(len(paths) > 1, fmt.Sprintf(" and %d more above or below it", len(paths)-1))
+	return paths[0] + prose.TextIf(len(paths) > 1, fmt.Sprintf(" and %d more above or below it", len(paths)-1))
 }
 
 func (d *lockDescriber) describeQueue() string {
 	waiters, awaited := d.Explanation.GetWaiters(), d.Neighbors.AwaitedPaths
 	if len(waiters) == 0 && d.lock.GetWaiters() > 0 { // waiters on descendants exhausted the search limit
-		return prose.Count(d.lock.GetWaiters(), "request") + " in the queue"
+		return prose.Pluralize(d.lock.GetWaiters(), "request") + " in the queue"
 	}
 	if len(waiters) == 0 {
 		if len(awaited) > 0 {
@@ -97,8 +97,8 @@ func (d *lockDescriber) describePollers() string {
 		return ""
 	}
 	s := fmt.Sprintf(" Clients are polling: %d of %s failed",
-		a.GetRejected(), prose.Count(a.GetRejected()+a.GetGranted(), "recent attempt"))
-	return s + prose.If(a.GetRejectedSinceNs() != 0, ", and none has succeeded for "+d.formatAge(a.GetRejectedSinceNs())) + "."
+		a.GetRejected(), prose.Pluralize(a.GetRejected()+a.GetGranted(), "recent attempt"))
+	return s + prose.TextIf(a.GetRejectedSinceNs() != 0, ", and none has succeeded for "+d.formatAge(a.GetRejectedSinceNs())) + "."
 }
 
 // describeQueueOrder describes the order in which requests are served.
@@ -111,7 +111,7 @@ func describeQueueOrder(r *lockstepv1.Rules) string {
 		first = "Requests are served by priority, then in order of arrival"
 	case lockstepv1.Policy_POLICY_HYBRID:
 		first = "Requests are served by priority, which increases by one for every " +
-			prose.Duration(time.Duration(r.GetAgingStepNs())) + " waited"
+			prose.FormatDuration(time.Duration(r.GetAgingStepNs())) + " waited"
 	case lockstepv1.Policy_POLICY_DEADLINE:
 		first = "The request with the earliest deadline is served first"
 	case lockstepv1.Policy_POLICY_RANDOM:

@@ -141,7 +141,7 @@ func (l *committedLog) addSessionState(e *engine.Engine, id engine.SessionID) {
 
 // addEvent adds an event. inResponse is true if the command's response already reports it.
 func (l *committedLog) addEvent(e *engine.Engine, ev *engine.Event, inResponse bool) {
-	if len(ev.Path) <= len("/") || e.Routes().Serves(ev.Path) { // watches leave out the paths of other clusters
+	if len(ev.Path) <= len("/") || e.Routes().ServesPath(ev.Path) { // watches leave out the paths of other clusters
 		l.watchEvents = append(l.watchEvents, watchEvent{ev.Position, ev.Path})
 	}
 	if ev.Session == 0 {

@@ -162,7 +162,7 @@ func replaceFile(path string, data []byte, mode os.FileMode) error {
 	if err == nil {
 		mode = old.Mode().Perm()
 	}
-	if err := configfile.Write(path, data, mode); err != nil || old == nil {
+	if err := configfile.WriteAtomic(path, data, mode); err != nil || old == nil {
 		return err
 	}
 	if owner, ok := old.Sys().(*syscall.Stat_t); ok {

@@ -117,7 +117,7 @@ func AddCA(dir string, validity certs.Validity) (added bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if err := configfile.Write(inactiveKeyPath(dir, next.Certificate()), pair.Key, 0o600); err != nil {
+	if err := configfile.WriteAtomic(inactiveKeyPath(dir, next.Certificate()), pair.Key, 0o600); err != nil {
 		return false, err
 	}
 	return true, replaceFile(filepath.Join(dir, CAFile), certs.EncodeBundle(append(bundle, next.Certificate())), 0o644)
@@ -147,7 +147,7 @@ func UseCA(dir, id string) error {
 		if err != nil {
 			return err
 		}
-		if err := configfile.Write(inactiveKeyPath(dir, bundle[issuing]), current, 0o600); err != nil {
+		if err := configfile.WriteAtomic(inactiveKeyPath(dir, bundle[issuing]), current, 0o600); err != nil {
 			return err
 		}
 	}

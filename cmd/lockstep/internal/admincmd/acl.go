@@ -132,7 +132,7 @@ The first rule must grant admin on /, so that the cluster still has an operator.
 		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
 			if len(now.Rules) == 0 && (rule.Path != "/" || rule.Permissions&admin.PermissionAdmin == 0) {
 				return admin.ACL{}, fmt.Errorf("%w; to add yourself, run: lockstep acl allow %s / admin",
-					errFirstRule, prose.ShellArg(now.Principal, "PRINCIPAL"))
+					errFirstRule, prose.SafeShellArg(now.Principal, "PRINCIPAL"))
 			}
 			return acledit.Allow(now.ACL, rule), nil
 		})

@@ -40,7 +40,7 @@ func revocationAdvice(lists []*admin.Access, revocations []admin.RevokedCertific
 		if locks[principal] > waiters[principal] { // the lock count includes requested locks
 			advice = append(advice, fmt.Sprintf("%s may still hold locks. List them with `lockstep locks --client %s`. Once a holder has stopped, "+
 				"release its lock with `lockstep release PATH --force --now --token TOKEN`.",
-				prose.Escape(principal), prose.ShellArg(principal, "PRINCIPAL")))
+				prose.EscapeControl(principal), prose.SafeShellArg(principal, "PRINCIPAL")))
 		}
 	}
 	if slices.ContainsFunc(revocations, func(r admin.RevokedCertificate) bool { return mayAffectOperator(lists, r) }) {
@@ -51,8 +51,8 @@ func revocationAdvice(lists []*admin.Access, revocations []admin.RevokedCertific
 
 func waiterAdvice(caller, principal string, waiters uint32) string {
 	remains := fmt.Sprintf("%s has queued requests (%d) that can still be granted, even if the revoked credential sent them. ",
-		prose.Escape(principal), waiters)
-	command := "lockstep acl revoke " + prose.ShellArg(principal, "PRINCIPAL")
+		prose.EscapeControl(principal), waiters)
+	command := "lockstep acl revoke " + prose.SafeShellArg(principal, "PRINCIPAL")
 	if principal == caller { // callers cannot revoke the credential that they are using
 		return remains + "To cancel them, run `" + command + " --before TIME`, which also revokes its credentials issued before TIME."
 	}

@@ -45,7 +45,7 @@ func losses(ctx context.Context, c *client.Cluster, now *admin.Access, next admi
 	}
 	for holders := range slices.Chunk(preview.Holders, holdersPerSearch(len(preview.Holders), usage)) {
 		for _, prefix := range preview.Prefixes(holders...) {
-			if table != nil && !slices.ContainsFunc(table.Routes.Below(prefix), table.Owns) {
+			if table != nil && !slices.ContainsFunc(table.Routes.ForPrefix(prefix), table.OwnsRoute) {
 				continue
 			}
 			if err := previewLocks(ctx, c, preview, prefix, holders); err != nil {

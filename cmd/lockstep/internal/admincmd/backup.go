@@ -130,9 +130,9 @@ func (p *progressWriter) Write(data []byte) (int, error) {
 	if now := time.Now(); now.Sub(p.began) >= every && now.Sub(p.printed) >= every {
 		p.printed = now
 		if p.terminal {
-			fmt.Fprintf(p.out.Stderr, "\r%s ", prose.Size(p.bytes))
+			fmt.Fprintf(p.out.Stderr, "\r%s ", prose.FormatBytes(p.bytes))
 		} else {
-			p.out.Notef("backup in progress: %s so far", prose.Size(p.bytes))
+			p.out.Notef("backup in progress: %s so far", prose.FormatBytes(p.bytes))
 		}
 	}
 	return n, err

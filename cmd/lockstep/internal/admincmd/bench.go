@@ -125,11 +125,11 @@ func startCluster(ctx context.Context, conn *cli.Connector, out cli.Output, bina
 	}
 	stop = func() {
 		daemon.Signal(syscall.SIGTERM)
-		<-daemon.Ended()
+		<-daemon.Exited()
 		_ = log.Close()
 		_ = os.RemoveAll(dir)
 	}
-	conn.Target = clientconfig.Request{
+	conn.Target = clientconfig.Options{
 		DataDir: data, Cluster: conn.Target.Cluster, ConfigFile: conn.Target.ConfigFile, Transport: conn.Target.Transport,
 	}
 	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey} {
@@ -157,7 +157,7 @@ func startDaemon(binary, data string, log *os.File) (*localcluster.Process, erro
 		return nil, err
 	}
 	return localcluster.StartProcess(localcluster.Command{
-		Path: path, Args: []string{"dev", "--data", data}, Line: func(line []byte) { _, _ = log.Write(line) },
+		Path: path, Args: []string{"dev", "--data", data}, OnLine: func(line []byte) { _, _ = log.Write(line) },
 	})
 }
 

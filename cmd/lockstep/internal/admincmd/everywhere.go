@@ -74,7 +74,7 @@ func (e *everywhere) err() error {
 	}
 	advice := "run the command again"
 	if !e.mustRerun {
-		advice += ", or `lockstep routes sync --from " + prose.ShellArg(done[0], "CLUSTER") + "`"
+		advice += ", or `lockstep routes sync --from " + prose.SafeShellArg(done[0], "CLUSTER") + "`"
 	}
 	return fmt.Errorf("the change was applied to %s, but NOT to %s; to complete it, %s\n%w",
 		strings.Join(done, ", "), strings.Join(failed, ", "), advice, errors.Join(e.errs...))
@@ -134,7 +134,7 @@ func checkAllListed(tables []*routes.Table) error {
 	}
 	for _, name := range known.Names() {
 		entry, _ := known.Find(name)
-		if !slices.ContainsFunc(tables, func(t *routes.Table) bool { return t.Cluster == name && t.Self().Epoch >= entry.Epoch }) {
+		if !slices.ContainsFunc(tables, func(t *routes.Table) bool { return t.Cluster == name && t.OwnCluster().Epoch >= entry.Epoch }) {
 			return incomplete("the change may have missed cluster " + name + ", which was added or replaced")
 		}
 	}
@@ -142,7 +142,7 @@ func checkAllListed(tables []*routes.Table) error {
 		return incomplete("the change only reached inactive clusters, whose cluster lists may be out of date")
 	}
 	for _, t := range tables {
-		if !t.Active && !isAnnounced(t.Self(), tables) {
+		if !t.Active && !isAnnounced(t.OwnCluster(), tables) {
 			return &cli.Error{
 				Text: "cluster " + t.Cluster + " is inactive, and its predecessor may still be serving without the change",
 				Code: cli.ExitUnavailable, Hint: "stop the old nodes; see lockstep routes activate --help",

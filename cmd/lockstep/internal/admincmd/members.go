@@ -107,8 +107,8 @@ func adviseRoutesSync(out cli.Output, c *client.Client, members []client.Member)
 	}
 	var addresses []string
 	for _, m := range members {
-		addresses = append(addresses, prose.ShellArg(m.Address, "ADDRESS"))
+		addresses = append(addresses, prose.SafeShellArg(m.Address, "ADDRESS"))
 	}
 	out.Notef("once the change is complete, update the federation's node addresses: lockstep routes sync --cluster %s --endpoints %s",
-		prose.ShellArg(c.Home().Name(), "CLUSTER"), strings.Join(addresses, ","))
+		prose.SafeShellArg(c.Home().Name(), "CLUSTER"), strings.Join(addresses, ","))
 }

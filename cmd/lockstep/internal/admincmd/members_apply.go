@@ -146,7 +146,7 @@ func (r *reconciler) conflict(members []admin.MemberInfo) error {
 	for _, w := range r.wanted {
 		if m, found := memberOf(members, w.Node); found && m.Address != w.Address {
 			return fmt.Errorf("%s is at %s; to move it, run `lockstep members set-address %s %s`",
-				m.Node, m.Address, m.Node, prose.ShellArg(w.Address, "ADDRESS"))
+				m.Node, m.Address, m.Node, prose.SafeShellArg(w.Address, "ADDRESS"))
 		}
 	}
 	if !slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Voter && r.isWanted(m.Node) }) {

@@ -55,7 +55,7 @@ func startInstructions(c *client.Client, node, address string) string {
     --tls-ca ca.pem --tls-certificate node.pem --tls-key node-key.pem --operators NAMES
 If you installed a package, set these options in /etc/lockstep/node.yaml and run "systemctl start lockstepd".
 To issue its certificate, see "lockstepd certs node --help".`,
-		prose.ShellArg(node, "NODE"), prose.ShellArg(c.Home().Name(), "CLUSTER"), prose.ShellArg(address, "ADDRESS"))
+		prose.SafeShellArg(node, "NODE"), prose.SafeShellArg(c.Home().Name(), "CLUSTER"), prose.SafeShellArg(address, "ADDRESS"))
 }
 
 func promoteMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {

@@ -104,7 +104,7 @@ To import your own password with --file, generate it like this:
 			result := render.NewPassword(p, time.Now())
 			result.Text = text
 			if cli.IsTerminal(out.Stderr) {
-				out.Notef("issued a password for %s with ID %s. Save it now; it cannot be shown again.", prose.Escape(p.Principal), p.ID)
+				out.Notef("issued a password for %s with ID %s. Save it now; it cannot be shown again.", prose.EscapeControl(p.Principal), p.ID)
 			}
 			adviseOnPassword(out, p, list)
 			return errors.Join(render.WritePassword(out.Stdout, *format, result), e.err())
@@ -127,7 +127,7 @@ func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, for
 			return e.err()
 		}
 		if slices.ContainsFunc(trusted, revokesPassword(id)) { // only warn, because an error would block deployments
-			out.Notef("the password %s is permanently revoked: put a new one in %s.", id, prose.Escape(file))
+			out.Notef("the password %s is permanently revoked: put a new one in %s.", id, prose.EscapeControl(file))
 			p.ID = id
 			storeRevocations(cmd.Context(), e, admin.RevokedCertificate{Principal: p.Principal, Password: id})
 			return errors.Join(render.WritePassword(out.Stdout, format, render.Password{Password: p, State: render.PasswordRevoked}), e.err())
@@ -157,14 +157,14 @@ func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, for
 
 // adviseOnPassword warns if a new password has no permissions, unrestricted access or operator access.
 func adviseOnPassword(out cli.Output, p admin.Password, list admin.ACL) {
-	who := prose.Escape(p.Principal)
+	who := prose.EscapeControl(p.Principal)
 	switch of := acledit.List(list).PermissionsOf(p.Principal); {
 	case len(list.Rules) == 0:
 		out.Notef("the ACL is empty, so this password gives access to every lock and may have operator permissions. See `lockstep " +
 			"acl allow --help`.")
 	case !of.HasAnyPermission():
 		out.Notef("%s has no permissions yet. To grant them, run: lockstep acl allow %s PATH acquire",
-			who, prose.ShellArg(p.Principal, "PRINCIPAL"))
+			who, prose.SafeShellArg(p.Principal, "PRINCIPAL"))
 	case of.IsOperator():
 		out.Notef("%s is an operator, so anyone with this password can change permissions and issue passwords.", who)
 	}
@@ -281,7 +281,7 @@ func printAffectedPasswords(out cli.Output, now *admin.Access, next admin.ACL) {
 	for _, p := range now.Passwords {
 		issued := admin.Credential{Principal: p.Principal, Issued: p.Issued}
 		if slices.ContainsFunc(next.Revoked, func(r admin.RevokedCertificate) bool { return acledit.Covers(r, issued) }) {
-			out.Notef("this change also revokes password %s (principal %s).", p.ID, prose.Escape(p.Principal))
+			out.Notef("this change also revokes password %s (principal %s).", p.ID, prose.EscapeControl(p.Principal))
 		}
 	}
 }

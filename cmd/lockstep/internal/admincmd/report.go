@@ -82,7 +82,7 @@ and labels. Review it before sharing.`,
 			_, err := out.Stdout.Write(archive)
 			return err
 		}
-		if err := configfile.Write(file, archive, 0o600); err != nil {
+		if err := configfile.WriteAtomic(file, archive, 0o600); err != nil {
 			return fmt.Errorf("cannot write %s: %w", file, err)
 		}
 		saved := savedReport{file, int64(len(archive)), nodes}
@@ -91,7 +91,7 @@ and labels. Review it before sharing.`,
 		}
 		return render.Fprintf(out.Stdout,
 			"Saved %s (%s).\nThe report contains no secrets or values, but it includes lock, client and host names.\n",
-			file, prose.Size(saved.Bytes))
+			file, prose.FormatBytes(saved.Bytes))
 	}
 	return cmd
 }

@@ -62,8 +62,8 @@ func parseSlots(text string) (routes.Range, error) {
 	}
 	first, errFirst := strconv.ParseUint(from, 10, 32)
 	last, errLast := strconv.ParseUint(to, 10, 32)
-	if errFirst != nil || errLast != nil || first > last || last >= routes.Slots {
-		return routes.Range{}, fmt.Errorf("expected a slot from 0 to %d, or a range such as 0-63", routes.Slots-1)
+	if errFirst != nil || errLast != nil || first > last || last >= routes.SlotsPerNamespace {
+		return routes.Range{}, fmt.Errorf("expected a slot from 0 to %d, or a range such as 0-63", routes.SlotsPerNamespace-1)
 	}
 	return routes.Range{FirstSlot: uint32(first), SlotCount: uint32(last - first + 1)}, nil
 }
@@ -77,7 +77,7 @@ func balanceCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 not taken into account. See "lockstep routes move --help" for the effect on clients.`,
 		Example: `  lockstep routes balance --dry-run
   lockstep routes balance /orders`,
-		Args: cobra.MatchAll(cli.MinArgs(0, "NAMESPACE"), namespaceArg(routes.Slots)),
+		Args: cobra.MatchAll(cli.MinArgs(0, "NAMESPACE"), namespaceArg(routes.SlotsPerNamespace)),
 	}
 	opts := addMoveFlags(cmd)
 	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
@@ -150,11 +150,11 @@ func (r *routesRun) move(ctx context.Context, opts *federation.MoveOptions, run 
 	case len(targets) > 0 && !opts.DryRun:
 		for _, name := range slices.Compact(targets) {
 			r.out.Notef("existing backups do not include the moved data; take a new one: lockstep backup save DIRECTORY --cluster %s",
-				prose.ShellArg(name, "CLUSTER"))
+				prose.SafeShellArg(name, "CLUSTER"))
 		}
 	}
 	if err != nil && ctx.Err() != nil { // the caller does not print errors after a signal
-		r.out.Notef("interrupted after %s (%s); run the command again to resume", prose.Count(len(p.result.Steps), "step"), cli.Message(err))
+		r.out.Notef("interrupted after %s (%s); run the command again to resume", prose.Pluralize(len(p.result.Steps), "step"), cli.Message(err))
 	}
 	return errors.Join(err, written)
 }
@@ -193,7 +193,7 @@ func (p *moveProgress) note(s federation.Step) {
 	case federation.PhaseDraining:
 		if len(s.State.Locks) > 0 {
 			p.sometimes("%s: waiting for %s to be released, including %s",
-				s.Range.String(), prose.Count(s.State.BusyLocks, "lock"), s.State.Locks[0].Path)
+				s.Range.String(), prose.Pluralize(s.State.BusyLocks, "lock"), s.State.Locks[0].Path)
 		}
 	case federation.PhaseCopying:
 		p.sometimes("%s: copied %d of %d records", s.Range.String(), s.CopiedRecords, s.State.Records())

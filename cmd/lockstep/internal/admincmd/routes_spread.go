@@ -39,7 +39,7 @@ This cannot be undone, and some requests will no longer be allowed. Use --dry-ru
 ones.`,
 		Example: `  lockstep routes spread /orders --dry-run
   lockstep routes spread /orders --yes && lockstep routes balance`,
-		Args: cobra.MatchAll(cli.ExactArgs("NAMESPACE"), namespaceArg(routes.Slots)),
+		Args: cobra.MatchAll(cli.ExactArgs("NAMESPACE"), namespaceArg(routes.SlotsPerNamespace)),
 	}
 	dryRun := cmd.Flags().Bool("dry-run", false, "show the restrictions that would apply without changing anything")
 	yes := cmd.Flags().Bool("yes", false, "confirm that you want to spread the namespace permanently")
@@ -72,7 +72,7 @@ func (r *routesRun) explainSpread(ctx context.Context, namespace string) error {
 		if err != nil {
 			return err
 		}
-		slots[routes.Slot(l.Path)] = true
+		slots[routes.SlotForPath(l.Path)] = true
 		locks++
 		if locks == spreadSample {
 			break
@@ -81,8 +81,8 @@ func (r *routesRun) explainSpread(ctx context.Context, namespace string) error {
 	if r.format != render.Table {
 		return render.Document(r.out.Stdout, r.format, map[string]any{"dry_run": true, "sampled_locks": locks, "used_slots": len(slots)})
 	}
-	return render.Fprintf(r.out.Stdout, spreadEffects, namespace, prose.Count(locks, "lock"), len(slots), routes.Slots,
-		prose.ShellArg(namespace, "NAMESPACE"))
+	return render.Fprintf(r.out.Stdout, spreadEffects, namespace, prose.Pluralize(locks, "lock"), len(slots), routes.SlotsPerNamespace,
+		prose.SafeShellArg(namespace, "NAMESPACE"))
 }
 
 // namespaceArg returns a validator for the optional NAMESPACE argument. If slots is nonzero, the

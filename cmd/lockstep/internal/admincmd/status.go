@@ -94,7 +94,7 @@ Exit Codes:
 			if splitBrain(cluster) {
 				return cli.ExitError(cli.ExitSplitBrain)
 			}
-			if cluster.Problems.Has(health.NoQuorum) || cluster.Health == health.Unknown || *wait == 0 && cluster.Health == health.Down {
+			if cluster.Problems.HasCode(health.NoQuorum) || cluster.Health == health.StateUnknown || *wait == 0 && cluster.Health == health.StateDown {
 				return cli.ExitError(cli.ExitUnavailable)
 			}
 			if len(missing) > 0 {
@@ -116,8 +116,8 @@ Exit Codes:
 
 // splitBrain reports whether a split brain was detected within a cluster or between clusters.
 func splitBrain(home render.Cluster) bool {
-	return home.Federation != nil && home.Federation.Problems.Has(health.SplitBrain) ||
-		slices.ContainsFunc(home.All(), func(c render.Cluster) bool { return c.Problems.Has(health.SplitBrain) })
+	return home.Federation != nil && home.Federation.Problems.HasCode(health.SplitBrain) ||
+		slices.ContainsFunc(home.All(), func(c render.Cluster) bool { return c.Problems.HasCode(health.SplitBrain) })
 }
 
 func unreachableCluster() render.Cluster { return render.NewCluster([]render.Node{}) }
@@ -152,10 +152,10 @@ func explainMoves(ctx context.Context, c client.Target, cluster *render.Cluster)
 
 // explainUnreachable adds the failure reason for nodes that `lockstepd dev` has stopped restarting.
 func explainUnreachable(conn *cli.Connector, nodes []render.Node) {
-	layout := localcluster.Layout{Root: conn.Locate().DataDir}
+	layout := localcluster.DirLayout{RootDir: conn.Locate().DataDir}
 	for i, n := range nodes {
-		if layout.Root != "" && n.Status == nil {
-			nodes[i].Problem = cmp.Or(layout.Down(n.Node), n.Problem)
+		if layout.RootDir != "" && n.Status == nil {
+			nodes[i].Problem = cmp.Or(layout.DownReason(n.Node), n.Problem)
 		}
 	}
 }

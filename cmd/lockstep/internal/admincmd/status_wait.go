@@ -82,7 +82,7 @@ func absentMembers(members []admin.MemberInfo) (names []string) {
 // unreadyNodes returns the nodes that are unhealthy or have not caught up to goal.
 func unreadyNodes(cluster render.Cluster, goal client.Position) (names []string) {
 	for _, n := range cluster.Nodes {
-		if n.Status == nil || len(cluster.Problems.Failures(n.Node)) > 0 || n.Status.Position.Compare(goal) < 0 {
+		if n.Status == nil || len(cluster.Problems.NodeFailures(n.Node)) > 0 || n.Status.Position.Compare(goal) < 0 {
 			names = append(names, n.Node)
 		}
 	}

@@ -70,7 +70,7 @@ func (w *world) move() {
 	if w.oneIn(3) {
 		w.startJobs()
 	}
-	slot := fmt.Sprint("/orders --slots ", routes.Slot(paths[0]))
+	slot := fmt.Sprint("/orders --slots ", routes.SlotForPath(paths[0]))
 	moved := pick(w, "/", "/", "/jobs", "/jobs", "/orders", slot)
 	w.try(newCommand(w.home(), "routes move %s --to %s %s", moved, w.anyName(), w.moveFlags()))
 }

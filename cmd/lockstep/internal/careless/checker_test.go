@@ -38,16 +38,16 @@ func (in *incarnation) String() string { return fmt.Sprintf("%s#%d", in.cluster,
 // isMember reports whether the incarnation is active and not removed.
 func (in *incarnation) isMember() bool {
 	table := in.table.Load()
-	return !in.retired && table != nil && table.Active && !table.Removed()
+	return !in.retired && table != nil && table.Active && !table.IsClusterRemoved()
 }
 
 func (in *incarnation) serves(path string) bool {
 	table := in.table.Load()
-	return table != nil && table.Serves(path)
+	return table != nil && table.ServesPath(path)
 }
 
 func (in *incarnation) drains(path string) bool {
-	return in.drain.DrainNumber != 0 && in.table.Load().Routes.Contains(in.drain.Range, path)
+	return in.drain.DrainNumber != 0 && in.table.Load().Routes.RangeContains(in.drain.Range, path)
 }
 
 // lockState is the observed state of a path.

@@ -23,7 +23,7 @@ func (w *world) probe() (granted []string) {
 		})
 		if s.isMember() {
 			w.checkCredentials(s)
-			if slices.ContainsFunc(s.table.Load().Routes, routes.Route.Pending) {
+			if slices.ContainsFunc(s.table.Load().Routes, routes.Route.IsPending) {
 				w.reach("pending handoff")
 			}
 		}

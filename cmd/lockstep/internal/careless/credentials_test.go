@@ -122,7 +122,7 @@ func (w *world) attack() {
 	thief := pick(w, certificates...)
 	for _, s := range filter(w.sites, (*site).hasLeader) {
 		switch {
-		case s.table.Load().Removed():
+		case s.table.Load().IsClusterRemoved():
 			w.reach("attack on a removed cluster")
 		case !s.isMember() || !w.revokedAt(s.incarnation)[thief]:
 			continue
@@ -133,8 +133,8 @@ func (w *world) attack() {
 		})
 		w.withClient(s, host, func(ctx context.Context, c *client.Client) {
 			a, table := admin.New(c.Home()), *s.table.Load()
-			table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: s.Name(), Version: table.Highest() + 1}}
-			rejoin := routes.Clusters{{Name: s.Name(), StateChanges: table.Self().StateChanges + 1}}
+			table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: s.Name(), Version: table.MaxToken() + 1}}
+			rejoin := routes.Clusters{{Name: s.Name(), StateChanges: table.OwnCluster().StateChanges + 1}}
 			for request, err := range map[string]error{
 				"SetRoutes":       a.SetRoutes(ctx, &table),
 				"ActivateCluster": a.ActivateCluster(ctx, &table, admin.Assertions{OldClusterStopped: true}),

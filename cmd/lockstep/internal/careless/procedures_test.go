@@ -73,7 +73,7 @@ func (w *world) reuseName() {
 func (w *world) memberNames() []string {
 	sites := filter(w.currentSites(), (*site).isMember)
 	if len(sites) == 0 {
-		sites = filter(w.currentSites(), func(s *site) bool { return !s.table.Load().Removed() })
+		sites = filter(w.currentSites(), func(s *site) bool { return !s.table.Load().IsClusterRemoved() })
 	}
 	var known routes.Clusters
 	for range clusterNames {
@@ -181,7 +181,7 @@ func (w *world) reviveOldCluster() {
 			continue
 		}
 		// The address is unknown if it was never synced, or if all tables that had it were lost.
-		if len(old.nodes) > 1 || !slices.Contains(successor.table.Load().Self().AllAddresses(), old.address()) {
+		if len(old.nodes) > 1 || !slices.Contains(successor.table.Load().OwnCluster().AllAddresses(), old.address()) {
 			continue
 		}
 		w.stopJobs(paths...)

@@ -14,8 +14,8 @@ import (
 
 // CheckCertificate loads and validates the client certificate. On failure, the error is also recorded
 // in the result's Problem field.
-func CheckCertificate(found *clientconfig.Found, now time.Time) (render.Certificate, error) {
-	pem, err := found.Read()
+func CheckCertificate(found *clientconfig.Resolved, now time.Time) (render.Certificate, error) {
+	pem, err := found.ReadCredentials()
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrConfig, err)
 		return render.Certificate{Problem: Message(err)}, err
@@ -41,7 +41,7 @@ func CheckCertificate(found *clientconfig.Found, now time.Time) (render.Certific
 		result.Principal, result.Names = "", names
 	}
 	if credentials.ExpiresSoon(certreload.ExpiryWarningPeriod) {
-		result.Warning = strings.Join(diagnosis.Expiry(what, until, now), "")
+		result.Warning = strings.Join(diagnosis.ExpiryWarnings(what, until, now), "")
 	}
 	return result, nil
 }

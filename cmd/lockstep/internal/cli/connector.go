@@ -23,7 +23,7 @@ const DefaultTimeout = 10 * time.Second
 // parsing, and commands may modify them before connecting.
 type Connector struct {
 	// Target selects the cluster and the certificates.
-	Target clientconfig.Request
+	Target clientconfig.Options
 	// Timeout is how long to retry while the cluster is unavailable.
 	Timeout time.Duration
 	// AnyNode makes the client prefer the nodes in --endpoints. It is set by commands that do not need the leader.
@@ -145,7 +145,7 @@ func (conn *Connector) RunE(fn func(ctx context.Context, c *client.Client, args 
 
 // Locate returns the endpoints and certificates in use. If the configuration is invalid, it returns an
 // empty result and leaves Open to report the error.
-func (conn *Connector) Locate() *clientconfig.Found {
-	found, _ := clientconfig.Find(conn.Target)
-	return cmp.Or(found, new(clientconfig.Found))
+func (conn *Connector) Locate() *clientconfig.Resolved {
+	found, _ := clientconfig.Resolve(conn.Target)
+	return cmp.Or(found, new(clientconfig.Resolved))
 }

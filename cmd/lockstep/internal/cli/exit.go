@@ -163,7 +163,7 @@ func Report(out Output, err error) int {
 		if command, problem, found := strings.Cut(text, ": "); found {
 			text = command + ": " + Message(errors.New(problem))
 		}
-		fmt.Fprintln(out.Stderr, prose.EscapeLines(text))
+		fmt.Fprintln(out.Stderr, prose.EscapeMultiline(text))
 		return ExitUsage
 	case errors.As(err, &missing):
 		out.Notef("%v", err)
@@ -177,7 +177,7 @@ func Report(out Output, err error) int {
 	}
 	out.Notef("%s", render.Lines(Message(err)))
 	if file, is := errors.AsType[*clientconfig.Error](err); is { // suggest a fix for a typo in the configuration file
-		if near := cmdline.Closest(file.Word, file.Choices); near != "" {
+		if near := cmdline.Closest(file.UnknownName, file.ValidNames); near != "" {
 			out.Notef("did you mean %q?", near)
 		}
 	}

@@ -72,7 +72,7 @@ func (conn *Connector) dialInFederation(ctx context.Context, connections int, fa
 	}
 	found := usual.Locate()
 	other.Target.Transport = found.Transport.Value
-	if found.CA.Value != clientconfig.AsText && found.Cert.Value != clientconfig.AsText && found.Key.Value != clientconfig.AsText {
+	if found.CA.Value != clientconfig.InlinePEMPlaceholder && found.Cert.Value != clientconfig.InlinePEMPlaceholder && found.Key.Value != clientconfig.InlinePEMPlaceholder {
 		other.Target.CA, other.Target.Cert, other.Target.Key = found.CA.Value, found.Cert.Value, found.Key.Value
 	}
 	c, err := other.dial(ctx, connections)

@@ -22,7 +22,7 @@ func Watch(ctx context.Context, c *client.Client, out Output, prefix string, opt
 			switch event.Kind { //nolint:exhaustive // other events are passed through
 			case client.EventUnconfirmed:
 				if !silent[event.Cluster] {
-					who := cmp.Or(prose.If(event.Cluster != "", "cluster "+event.Cluster), "the cluster")
+					who := cmp.Or(prose.TextIf(event.Cluster != "", "cluster "+event.Cluster), "the cluster")
 					out.Notef("%s has no leader or is unreachable; waiting for it to recover (see `lockstep status`)", who)
 				}
 				silent[event.Cluster] = true

@@ -46,30 +46,30 @@ Clusters in ~/.config/lockstep/client.yaml override clusters with the same name 
 func configuration(conn *cli.Connector, now time.Time) (render.Config, error) {
 	config := render.Config{Clusters: []render.ConfiguredCluster{}}
 	if all, err := clientconfig.LoadClusters(conn.Target); err == nil { // Find reports any relevant error below
-		for _, c := range all.All {
+		for _, c := range all.Clusters {
 			certificate, _ := cli.CheckCertificate(
-				&clientconfig.Found{
-					CA: clientconfig.Value{Value: c.CA}, Cert: clientconfig.Value{Value: c.Cert},
-					Key: clientconfig.Value{Value: c.Key},
+				&clientconfig.Resolved{
+					CA: clientconfig.SourcedValue{Value: c.CA}, Cert: clientconfig.SourcedValue{Value: c.Cert},
+					Key: clientconfig.SourcedValue{Value: c.Key},
 				}, now)
 			config.Clusters = append(config.Clusters, render.ConfiguredCluster{
-				Name: c.Name, Default: c.Name == all.Default || len(all.All) == 1,
-				Endpoints: c.Endpoints, Certificate: certificate, Source: c.At.String(),
+				Name: c.Name, Default: c.Name == all.DefaultName || len(all.Clusters) == 1,
+				Endpoints: c.Endpoints, Certificate: certificate, Source: c.DefinedAt.String(),
 			})
 		}
 	}
-	found, err := clientconfig.Find(conn.Target)
+	found, err := clientconfig.Resolve(conn.Target)
 	if err != nil {
 		return config, fmt.Errorf("%w: %w", cli.ErrConfig, err)
 	}
 	certificate, err := cli.CheckCertificate(found, now)
-	flag := func(v clientconfig.Value, name string) clientconfig.Value {
-		if v.Source == clientconfig.Option && v.Value != "" {
+	flag := func(v clientconfig.SourcedValue, name string) clientconfig.SourcedValue {
+		if v.Source == clientconfig.SourceOption && v.Value != "" {
 			v.Source = name
 		}
 		return v
 	}
-	endpoints := flag(clientconfig.Value{Value: found.Endpoints[0], Source: found.EndpointsFrom}, "--endpoints")
+	endpoints := flag(clientconfig.SourcedValue{Value: found.Endpoints[0], Source: found.EndpointsSource}, "--endpoints")
 	config.Effective = &render.Connection{
 		Cluster: flag(found.Cluster, "--cluster"), Endpoints: render.Endpoints{Value: found.Endpoints, Source: endpoints.Source},
 		CA: flag(found.CA, "--ca"), Cert: flag(found.Cert, "--cert"), Key: flag(found.Key, "--key"), Certificate: certificate,

@@ -42,7 +42,7 @@ func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) 
 	}
 	request := conn.Target
 	request.Cluster = ""
-	found, err := clientconfig.Given(request)
+	found, err := clientconfig.ResolveExplicit(request)
 	if err != nil {
 		return fmt.Errorf("%w: %w", cli.ErrConfig, err)
 	}
@@ -51,7 +51,7 @@ func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) 
 			return cli.Usagef("lockstep config add: --endpoints: %w", err)
 		}
 	}
-	if slices.Contains([]string{found.CA.Value, found.Cert.Value, found.Key.Value}, clientconfig.AsText) {
+	if slices.Contains([]string{found.CA.Value, found.Cert.Value, found.Key.Value}, clientconfig.InlinePEMPlaceholder) {
 		return cli.Usagef("lockstep config add: cannot save inline certificates; specify files with --ca, --cert and --key")
 	}
 	if _, err := cli.CheckCertificate(found, time.Now()); err != nil {
@@ -59,24 +59,24 @@ func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) 
 	}
 	before, err := readClusters(conn)
 	if errors.Is(err, fs.ErrPermission) { // the system file may be unreadable, but the user file can still be written
-		before, err = &clientconfig.Clusters{}, nil
+		before, err = &clientconfig.ClusterSet{}, nil
 	}
 	if err != nil {
 		return err
 	}
-	return editFile(conn, out, func(edit *clientconfig.Edit) (done string, err error) {
-		err = edit.Put(&clientconfig.Cluster{
+	return editFile(conn, out, func(edit *clientconfig.FileEditor) (done string, err error) {
+		err = edit.PutCluster(&clientconfig.Cluster{
 			Name: name, Endpoints: found.Endpoints, CA: found.CA.Value, Cert: found.Cert.Value, Key: found.Key.Value,
 			Transport: found.Transport.Value, ServerName: found.ServerName.Value, OnlyEndpoints: found.OnlyEndpoints.Value,
 		}, replace)
-		if errors.Is(err, clientconfig.ErrExists) {
+		if errors.Is(err, clientconfig.ErrClusterExists) {
 			return "", cli.Usagef("lockstep config add: %w; use --replace to overwrite it", err)
 		}
 		// A single cluster is the implicit default. Keep it as the default when adding a second one.
-		if before.Default == "" && len(before.All) == 1 && before.All[0].Name != name {
-			edit.SetDefault(before.All[0].Name)
+		if before.DefaultName == "" && len(before.Clusters) == 1 && before.Clusters[0].Name != name {
+			edit.SetDefault(before.Clusters[0].Name)
 			return fmt.Sprintf("Added cluster %s. The default is still %s; run `lockstep config use %s` to switch.",
-				name, before.All[0].Name, prose.ShellArg(name, "NAME")), err
+				name, before.Clusters[0].Name, prose.SafeShellArg(name, "NAME")), err
 		}
 		return fmt.Sprintf("Added cluster %s.", name), err
 	})
@@ -97,10 +97,10 @@ or LOCKSTEP_CONFIG.`,
 			if err != nil {
 				return err
 			}
-			if _, err := all.Choose(args[0]); err != nil {
+			if _, err := all.SelectCluster(args[0]); err != nil {
 				return fmt.Errorf("%w: %w", cli.ErrConfig, err)
 			}
-			return editFile(conn, out, func(edit *clientconfig.Edit) (string, error) {
+			return editFile(conn, out, func(edit *clientconfig.FileEditor) (string, error) {
 				edit.SetDefault(args[0])
 				return fmt.Sprintf("The default cluster is now %s.", args[0]), nil
 			})
@@ -109,10 +109,10 @@ or LOCKSTEP_CONFIG.`,
 }
 
 // readClusters reads the configuration files. A missing file is treated as empty.
-func readClusters(conn *cli.Connector) (*clientconfig.Clusters, error) {
+func readClusters(conn *cli.Connector) (*clientconfig.ClusterSet, error) {
 	all, err := clientconfig.LoadClusters(conn.Target)
 	if errors.Is(err, fs.ErrNotExist) {
-		return &clientconfig.Clusters{}, nil
+		return &clientconfig.ClusterSet{}, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", cli.ErrConfig, err)
@@ -121,12 +121,12 @@ func readClusters(conn *cli.Connector) (*clientconfig.Clusters, error) {
 }
 
 // editFile applies change to the configuration file, and prints the summary that it returns.
-func editFile(conn *cli.Connector, out cli.Output, change func(*clientconfig.Edit) (done string, err error)) error {
+func editFile(conn *cli.Connector, out cli.Output, change func(*clientconfig.FileEditor) (done string, err error)) error {
 	name := cmp.Or(conn.Target.ConfigFile, os.Getenv(clientconfig.EnvConfig), clientconfig.UserFile())
 	if name == "" {
 		return cli.Usagef("lockstep config: this user has no home directory: specify the file with --config")
 	}
-	edit, err := clientconfig.Change(name)
+	edit, err := clientconfig.OpenForEdit(name)
 	if err != nil {
 		return fmt.Errorf("%w: %w", cli.ErrConfig, err)
 	}

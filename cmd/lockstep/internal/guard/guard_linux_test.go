@@ -284,7 +284,7 @@ func TestEarlierClockDecides(t *testing.T) {
 
 // A process that relies on the locks is killed with the command, even if it daemonizes.
 func TestLingeringProcessEndsWithCommand(t *testing.T) {
-	testenv.Binary(t, "setsid")
+	testenv.FindBinaryOrSkip(t, "setsid")
 	for _, keep := range []bool{false, true} {
 		p, out := shell(t, long, `setsid sh -c 'echo $$; exec sleep 600' & sleep 0.5; exit 3`)
 		daemon := child(t, out)
@@ -300,7 +300,7 @@ func TestLingeringProcessEndsWithCommand(t *testing.T) {
 
 // A daemon inherits the command's environment but is not part of the command.
 func TestDaemonDoesNotBelongToTheCommand(t *testing.T) {
-	testenv.Binary(t, "setsid")
+	testenv.FindBinaryOrSkip(t, "setsid")
 	p, out := shell(t, long, `sh -c 'setsid sh -c "echo \$\$; exec sleep 600" >&3 &' 3>&1; sleep 600 & echo $!; wait`)
 	one, other := child(t, out), child(t, out)
 	defer func() {
@@ -330,7 +330,7 @@ func TestExitBeforeDeadlineIsNotATimeout(t *testing.T) {
 
 // The stop signal kills the parent, while its child keeps running in a separate session.
 func TestSignaledProcessIsNotADaemon(t *testing.T) {
-	testenv.Binary(t, "setsid")
+	testenv.FindBinaryOrSkip(t, "setsid")
 	for name, tell := range map[string]func(*Process, syscall.Signal){"by lockstep": (*Process).Signal, "by its caller": relayNow} {
 		t.Run(name, func(t *testing.T) {
 			p, out := shell(t, long, `setsid sh -c 'trap "" TERM; echo $$; exec sleep 60' & wait`)
@@ -343,7 +343,7 @@ func TestSignaledProcessIsNotADaemon(t *testing.T) {
 }
 
 func TestKillDaemons(t *testing.T) {
-	testenv.Binary(t, "setsid")
+	testenv.FindBinaryOrSkip(t, "setsid")
 	for name, stop := range map[string]func(*Process){
 		"the first process dies": func(p *Process) { _ = syscall.Kill(p.command.first, syscall.SIGKILL) },
 		"the deadline passes":    func(p *Process) { p.Renew(time.Now()) },

@@ -70,7 +70,7 @@ run that is in progress cannot be deleted. To free capacity, use "lockstep runs 
 				return &cli.Error{
 					Text: fmt.Sprintf("%s has no run %q", path, id),
 					Code: cli.ExitFailure,
-					Hint: "to list its runs: lockstep runs " + prose.ShellArg(path, "PATH"),
+					Hint: "to list its runs: lockstep runs " + prose.SafeShellArg(path, "PATH"),
 				}
 			}
 			return render.Fprintf(out.Stdout, "Deleted run %s of %s.\n", id, path)
@@ -101,16 +101,16 @@ The job keeps one record, its floor, which prevents the deleted times from runni
 			return err
 		}
 		if pruned == (once.Pruned{}) && !options.Floor {
-			out.Notef("%s has no run history; to list the jobs below it, run: lockstep runs %s", path, prose.ShellArg(path, "PATH"))
+			out.Notef("%s has no run history; to list the jobs below it, run: lockstep runs %s", path, prose.SafeShellArg(path, "PATH"))
 		}
 		if pruned.Running > 0 {
 			out.Notef("kept a run that is in progress")
 		}
 		if pruned.Named > 0 {
-			out.Notef("kept %s; to delete named runs, add --named", prose.Count(pruned.Named, "named run"))
+			out.Notef("kept %s; to delete named runs, add --named", prose.Pluralize(pruned.Named, "named run"))
 		}
-		floor := prose.If(pruned.Floor != "", " Scheduled times up to "+pruned.Floor+" cannot run again.")
-		return render.Fprintf(out.Stdout, "Deleted %s of %s.%s\n", prose.Count(pruned.Deleted, "run"), path, floor)
+		floor := prose.TextIf(pruned.Floor != "", " Scheduled times up to "+pruned.Floor+" cannot run again.")
+		return render.Fprintf(out.Stdout, "Deleted %s of %s.%s\n", prose.Pluralize(pruned.Deleted, "run"), path, floor)
 	})
 	return cmd
 }

@@ -53,7 +53,7 @@ func serveUI(ctx context.Context, conn *cli.Connector, out cli.Output, port uint
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
-	proxy := uiproxy.Proxy(uiproxy.Cluster{
+	proxy := uiproxy.NewProxy(uiproxy.ClusterConfig{
 		Addresses: func() []string { return addressesOf(c, found) },
 		Credentials: func() (*certs.Credentials, error) {
 			credentials.ReloadIfChanged()
@@ -61,7 +61,7 @@ func serveUI(ctx context.Context, conn *cli.Connector, out cli.Output, port uint
 		},
 	})
 	intro := "open this URL in a browser (press Ctrl-C to stop the web UI)"
-	server := uiproxy.Serve(listener, uiproxy.NewTickets(proxy, func(ticket string) {
+	server := uiproxy.Serve(listener, uiproxy.NewTicketAuth(proxy, func(ticket string) {
 		out.Notef("%s", intro)
 		_, _ = fmt.Fprintf(out.Stdout, "http://%s/#/?ticket=%s\n", listener.Addr(), ticket)
 		intro = "a browser has logged in; if this was not you, press Ctrl-C. To log in again, use:"
@@ -71,7 +71,7 @@ func serveUI(ctx context.Context, conn *cli.Connector, out cli.Output, port uint
 }
 
 // addressesOf returns the configured endpoints, plus the other members' addresses unless OnlyEndpoints is set.
-func addressesOf(c *client.Client, found *clientconfig.Found) []string {
+func addressesOf(c *client.Client, found *clientconfig.Resolved) []string {
 	addresses := slices.Clone(found.Endpoints)
 	for _, m := range c.Home().Members() {
 		if found.OnlyEndpoints.Value != "true" && !slices.Contains(addresses, m.Address) {
@@ -83,9 +83,9 @@ func addressesOf(c *client.Client, found *clientconfig.Found) []string {
 
 // credentialsOf returns a reloader for the client certificate. It continues to use the old certificate
 // while the files are being replaced.
-func credentialsOf(found *clientconfig.Found) (*certreload.Reloader, error) {
+func credentialsOf(found *clientconfig.Resolved) (*certreload.Reloader, error) {
 	read := func() (certreload.CredentialFiles, error) {
-		files, err := found.Read()
+		files, err := found.ReadCredentials()
 		return certreload.CredentialFiles(files), err
 	}
 	load := func(files certreload.CredentialFiles) (*certs.Credentials, error) {

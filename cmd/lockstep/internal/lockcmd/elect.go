@@ -36,7 +36,7 @@ was lost.`,
 			switch {
 			case dash < 0 && len(args) > 1:
 				return cli.Usagef("lockstep elect: missing -- before the command; try: lockstep elect %s -- %s ...",
-					prose.ShellArg(args[0], "PATH"), prose.ShellArg(args[1], "CMD"))
+					prose.SafeShellArg(args[0], "PATH"), prose.SafeShellArg(args[1], "CMD"))
 			case len(args) == 0 || dash == 0 || args[0] == "":
 				return cli.Usagef("lockstep elect: NAME is missing; usage: %s", cmd.UseLine())
 			case dash < 0 || len(args) == dash:

@@ -168,13 +168,13 @@ func writeSecret(name, text string) error {
 	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() { // a pipe or a terminal
 		return os.WriteFile(name, []byte(text), 0o600)
 	}
-	return configfile.Write(name, []byte(text), 0o600)
+	return configfile.WriteAtomic(name, []byte(text), 0o600)
 }
 
-// quoteForEval quotes s for use in a shell assignment. Unlike prose.ShellArg, it never substitutes a
+// quoteForEval quotes s for use in a shell assignment. Unlike prose.SafeShellArg, it never substitutes a
 // placeholder. Backslashes are escaped outside the quotes so that fish and POSIX shells parse them the same way.
 func quoteForEval(s string) string {
-	return prose.ShellArg(s, "'"+strings.NewReplacer(`'`, `'\''`, `\`, `'\\'`).Replace(s)+"'")
+	return prose.SafeShellArg(s, "'"+strings.NewReplacer(`'`, `'\''`, `\`, `'\\'`).Replace(s)+"'")
 }
 
 func writeAcquired(out cli.Output, format render.Format, got acquired, inFile, env bool) error {

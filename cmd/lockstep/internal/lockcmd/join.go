@@ -89,7 +89,7 @@ To add a node to the cluster, use "lockstep members add".`,
 			if errors.As(err, new(conflict)) || errors.Is(err, members.ErrNameInUse) {
 				hint := "use a unique NAME for each process; after a restore, an old session can hold the name for several minutes; " +
 					"to see the holder, run: lockstep explain " +
-					prose.ShellArg(at, "PATH")
+					prose.SafeShellArg(at, "PATH")
 				return &cli.Error{Text: at + ": " + members.ErrNameInUse.Error(), Code: cli.ExitNotAcquired, Hint: hint}
 			}
 			return err
@@ -170,7 +170,7 @@ func (f lockFlags) awaitJoin(
 ) (*members.Membership, error) {
 	defer showProgress(out, progressDelay,
 		"waiting to join: the name may be in use, or the group may be frozen or moving; see: lockstep locks "+
-			prose.ShellArg(lockpath.Parent(at), "PATH"))()
+			prose.SafeShellArg(lockpath.Parent(at), "PATH"))()
 	opts := []members.Option{members.WithLockOptions(client.WithWait(f.wait), client.WithLink(f.jobLink(os.Getenv)))}
 	if !f.joinBy.IsZero() {
 		opts = append(opts, members.WithWait(max(time.Until(f.joinBy), time.Millisecond)))
@@ -218,5 +218,5 @@ func leaveGroup(ctx, revoked context.Context, out cli.Output, member *members.Me
 }
 
 func frozenHint(member string) string {
-	return "the group may be frozen; see: lockstep explain " + prose.ShellArg(lockpath.Parent(member)+"/.gate", "PATH")
+	return "the group may be frozen; see: lockstep explain " + prose.SafeShellArg(lockpath.Parent(member)+"/.gate", "PATH")
 }

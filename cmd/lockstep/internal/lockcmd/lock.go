@@ -128,7 +128,7 @@ Exit Codes:
 			switch {
 			case dash < 0 && len(args) > 1:
 				return cli.Usagef("lockstep lock: missing -- before the command; try: lockstep lock %s -- %s ...",
-					prose.ShellArg(args[0], "PATH"), prose.ShellArg(args[1], "CMD"))
+					prose.SafeShellArg(args[0], "PATH"), prose.SafeShellArg(args[1], "CMD"))
 			case len(args) == 0 || dash == 0:
 				return cli.Usagef("lockstep lock: PATH is missing; usage: %s", cmd.UseLine())
 			case dash < 0 || len(args) == dash:

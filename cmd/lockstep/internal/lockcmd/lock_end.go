@@ -37,7 +37,7 @@ func keepOrRelease(ctx context.Context, out cli.Output, c *client.Cluster, all *
 	if failed {
 		for _, g := range all.All() {
 			out.Notef("the command failed, so %s stays locked; after checking for partial work, run: lockstep release %s --force",
-				g.Path(), prose.ShellArg(g.Path(), "PATH"))
+				g.Path(), prose.SafeShellArg(g.Path(), "PATH"))
 		}
 		return
 	}
@@ -49,7 +49,7 @@ func keepOrRelease(ctx context.Context, out cli.Output, c *client.Cluster, all *
 	if err := freePersistent(ctx, out, c, all); err != nil { // the session may have expired while this process was stalled
 		for _, g := range all.All() {
 			out.Notef("failed to release persistent lock %s: %s; to release it manually, run: lockstep release %s --force",
-				g.Path(), cli.Message(err), prose.ShellArg(g.Path(), "PATH"))
+				g.Path(), cli.Message(err), prose.SafeShellArg(g.Path(), "PATH"))
 		}
 	}
 }

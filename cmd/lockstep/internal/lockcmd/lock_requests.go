@@ -31,7 +31,7 @@ func lockRequests(out cli.Output, command string, args []string) ([]client.LockR
 		if path, how := cutModeSuffix(args[i]); how != "" && w.Path == args[i] {
 			out.Notef("treating %s as a literal path: the suffix %s is not a mode; to lock %s in that mode, use %s; "+
 				"to silence this warning, add a mode prefix, such as %s",
-				w.Path, how, path, how+":"+prose.ShellArg(path, "PATH"), "X:"+prose.ShellArg(w.Path, "PATH"))
+				w.Path, how, path, how+":"+prose.SafeShellArg(path, "PATH"), "X:"+prose.SafeShellArg(w.Path, "PATH"))
 		}
 	}
 	return all, nil

@@ -108,7 +108,7 @@ func runOnce(ctx context.Context, conn *cli.Connector, out cli.Output, locks []c
 		if !isOutage(err) || time.Until(r.deadline) <= outagePause {
 			if isOutage(err) || errors.Is(err, client.ErrTimeout) {
 				out.Notef("run %s was not started on this host; to check its status, run: lockstep runs %s",
-					prose.Escape(cmp.Or(r.id, r.schedule)), prose.ShellArg(locks[0].Path, "PATH"))
+					prose.EscapeControl(cmp.Or(r.id, r.schedule)), prose.SafeShellArg(locks[0].Path, "PATH"))
 			}
 			return err
 		}

@@ -64,7 +64,7 @@ func permitNumbers(
 		done := func() {}
 		if !f.skip || isInteractive(out) {
 			done = showProgress(out, cli.EndTimeout,
-				"waiting for a previous holder to release a permit number; see: lockstep locks "+prose.ShellArg(l.Path, "PATH"))
+				"waiting for a previous holder to release a permit number; see: lockstep locks "+prose.SafeShellArg(l.Path, "PATH"))
 		}
 		numbers, err := taker.take(ctx, l)
 		done()

@@ -60,7 +60,7 @@ version.`,
 		case response.Value != nil:
 			err = printData(out.Stdout, response.Value.Data)
 		default:
-			out.Notef("%s has no value; to set one: lockstep set %s VALUE", args[0], prose.ShellArg(args[0], "PATH"))
+			out.Notef("%s has no value; to set one: lockstep set %s VALUE", args[0], prose.SafeShellArg(args[0], "PATH"))
 		}
 		if err == nil && response.Value == nil {
 			return cli.ExitError(cli.ExitFailure)
@@ -79,7 +79,7 @@ version.`,
 // printData writes the value, and a newline if it does not end with one.
 func printData(w io.Writer, data []byte) error {
 	if cli.IsTerminal(w) { // pipes and files receive the raw value
-		data = []byte(prose.EscapeLines(string(data)))
+		data = []byte(prose.EscapeMultiline(string(data)))
 	}
 	if len(data) > 0 && data[len(data)-1] != '\n' {
 		data = append(data, '\n')
@@ -143,7 +143,7 @@ the fencing token is passed automatically.`,
 		if f.untilReleased {
 			if f.token == 0 {
 				return cli.Usagef("lockstep set: --until-released requires a held lock; pass --token, or run this inside `lockstep lock %s`",
-					prose.ShellArg(args[0], "PATH"))
+					prose.SafeShellArg(args[0], "PATH"))
 			}
 			options = append(options, client.UntilReleased())
 		}

@@ -48,10 +48,10 @@ func TestStatusThroughEmptyNodeFindsTheCluster(t *testing.T) {
 		})
 		require.NoError(t, err)
 		defer operator.Close()
-		assert.Equal(t, health.Unknown, render.NewCluster(Nodes(t.Context(), operator.Home())).Health)
+		assert.Equal(t, health.StateUnknown, render.NewCluster(Nodes(t.Context(), operator.Home())).Health)
 		c.Net().HealAll()
 		status := render.NewCluster(Nodes(t.Context(), operator.Home()))
-		assert.Equal(t, health.Degraded, status.Health)
+		assert.Equal(t, health.StateDegraded, status.Health)
 		assert.Contains(t, status.Summary, "3 of 4 nodes are up")
 	})
 }

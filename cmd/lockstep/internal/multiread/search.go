@@ -104,7 +104,7 @@ func Locks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, options
 			if err != nil {
 				return err
 			}
-			if change := (routes.Change{Before: before, After: after}); before != nil && change.Concerns(s.Prefix) {
+			if change := (routes.TableChange{Before: before, After: after}); before != nil && change.AffectsPrefix(s.Prefix) {
 				return errMoved
 			}
 			before = after

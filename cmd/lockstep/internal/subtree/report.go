@@ -93,6 +93,6 @@ func (c *Change) summarize(counts map[Outcome]int) {
 	}
 	if c.newer > 0 {
 		c.Out.Notef("skipped grants created after the command started: %d; to list them, run: lockstep locks %s",
-			c.newer, prose.ShellArg(c.Path, "PATH"))
+			c.newer, prose.SafeShellArg(c.Path, "PATH"))
 	}
 }

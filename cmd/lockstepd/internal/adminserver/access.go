@@ -60,7 +60,7 @@ func readToken(path string) (string, error) {
 	if info, err := f.Stat(); err != nil {
 		return "", fmt.Errorf("%w: %w", ErrToken, err)
 	} else if info.Mode().Perm()&0o007 != 0 {
-		return "", fmt.Errorf("%w: all users can read %s: run chmod o= %s", ErrToken, path, prose.ShellArg(path, "FILE"))
+		return "", fmt.Errorf("%w: all users can read %s: run chmod o= %s", ErrToken, path, prose.SafeShellArg(path, "FILE"))
 	}
 	data, err := io.ReadAll(io.LimitReader(f, maxToken+1))
 	if err != nil {

@@ -19,7 +19,7 @@ type limitListener struct {
 	most int
 
 	mu   sync.Mutex
-	open ratelimit.Lobby[source]
+	open ratelimit.PendingConnSet[source]
 }
 
 // source is the key by which connections are grouped for eviction. A host's authenticated connections
@@ -58,8 +58,8 @@ func markAuthenticated(ctx context.Context) {
 	l := c.listener
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.open.Leave(c) {
-		l.open.Enter(c, source{host: authn.HostKey(c.RemoteAddr()), authenticated: true}, l.most)
+	if l.open.Remove(c) {
+		l.open.Add(c, source{host: authn.HostKey(c.RemoteAddr()), authenticated: true}, l.most)
 	}
 }
 
@@ -72,7 +72,7 @@ func (l *limitListener) Accept() (net.Conn, error) {
 	}
 	c := &conn{Conn: accepted, listener: l}
 	l.mu.Lock()
-	evicted := l.open.Enter(c, source{host: authn.HostKey(c.RemoteAddr())}, l.most)
+	evicted := l.open.Add(c, source{host: authn.HostKey(c.RemoteAddr())}, l.most)
 	l.mu.Unlock()
 	if evicted != nil {
 		_ = evicted.Close()
@@ -83,7 +83,7 @@ func (l *limitListener) Accept() (net.Conn, error) {
 // Close implements net.Conn.
 func (c *conn) Close() error {
 	c.listener.mu.Lock()
-	c.listener.open.Leave(c)
+	c.listener.open.Remove(c)
 	c.listener.mu.Unlock()
 	c.cancel()
 	return c.Conn.Close()

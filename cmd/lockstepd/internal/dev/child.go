@@ -27,7 +27,7 @@ const (
 // child is a supervised node process.
 type child struct {
 	name   string
-	layout localcluster.Layout
+	layout localcluster.DirLayout
 	path   string
 	args   []string
 	output *prefixer
@@ -87,18 +87,18 @@ func (c *child) runOnce(ctx context.Context) (exitcode.Code, error) {
 		return exitcode.OK, nil //nolint:nilerr // shutting down
 	}
 	process, err := localcluster.StartProcess(localcluster.Command{
-		Path: c.path, Args: c.args, Env: []string{EnvNode + "=1"}, Line: c.output.line,
+		Path: c.path, Args: c.args, Env: []string{EnvNode + "=1"}, OnLine: c.output.line,
 	})
 	c.process = process
 	c.mu.Unlock()
 	if err != nil {
 		return exitcode.Failure, err
 	}
-	<-process.Ended()
+	<-process.Exited()
 	c.mu.Lock()
 	c.process = nil
 	c.mu.Unlock()
-	return exitcode.Code(process.Code()), nil
+	return exitcode.Code(process.ExitCode()), nil
 }
 
 // signal sends sig to the child if it is running.

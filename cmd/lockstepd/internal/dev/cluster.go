@@ -43,13 +43,13 @@ type Config struct {
 	// zero, Run starts the existing clusters, or creates one if there are none.
 	Clusters int
 	// Ports holds the port numbers at which a new cluster starts searching for free ports.
-	Ports localcluster.Ports
+	Ports localcluster.BasePorts
 	// InsecureHost, if set, makes the cluster listen on all interfaces and advertise this host name
 	// or IPv4 address. Anyone who can connect gets full access.
 	InsecureHost string
 	// HTTPPort is the port for the plaintext HTTP API and the web UI. Zero disables both.
 	HTTPPort uint16
-	// Redis is the first node's Redis address (see localcluster.Layout.PickRedis). The zero value
+	// Redis is the first node's Redis address (see localcluster.DirLayout.AssignRedisAddresses). The zero value
 	// disables the Redis listeners.
 	Redis netip.AddrPort
 	// RedisLogin requires Redis clients to authenticate with a password or a certificate.
@@ -73,7 +73,7 @@ type Deps struct {
 	// Binary is the path of the lockstepd executable.
 	Binary string
 	// Ask returns the health of a running cluster.
-	Ask func(context.Context, localcluster.Layout, *localcluster.Plan) Health
+	Ask func(context.Context, localcluster.DirLayout, *localcluster.Topology) Health
 	// Out receives messages for the user and the nodes' output.
 	Out io.Writer
 	// Serve lists extra arguments for `lockstepd serve`, such as a log level.
@@ -84,8 +84,8 @@ type Deps struct {
 // Closing hurry during shutdown kills the nodes immediately. Run returns an error if the cluster fails
 // to start or if every node has failed permanently.
 func Run(ctx context.Context, hurry <-chan struct{}, cfg Config, deps Deps) error {
-	layout := localcluster.Layout{Root: cfg.Data, Host: cfg.InsecureHost}
-	lock, err := layout.Claim()
+	layout := localcluster.DirLayout{RootDir: cfg.Data, AdvertiseHost: cfg.InsecureHost}
+	lock, err := layout.LockDataDir()
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func Run(ctx context.Context, hurry <-chan struct{}, cfg Config, deps Deps) erro
 		}
 		defer plain.Close()
 	}
-	if err := layout.SetHTTP(c.api); err != nil {
+	if err := layout.WriteHTTPURLFile(c.api); err != nil {
 		return err
 	}
 	if cfg.Redis.IsValid() {
@@ -120,8 +120,8 @@ func Run(ctx context.Context, hurry <-chan struct{}, cfg Config, deps Deps) erro
 }
 
 type cluster struct {
-	layout   localcluster.Layout
-	plan     *localcluster.Plan
+	layout   localcluster.DirLayout
+	plan     *localcluster.Topology
 	deps     Deps
 	children []*child
 	verbose  bool
@@ -155,7 +155,7 @@ func (c *cluster) addChildren(s site, color bool) {
 		}
 		c.children = append(c.children, &child{
 			name: m.Node, path: c.deps.Binary, layout: s.layout,
-			args:   s.layout.Serve(m.Node, c.deps.Serve...),
+			args:   s.layout.ServeArgs(m.Node, c.deps.Serve...),
 			output: &prefixer{mu: &c.out, w: c.deps.Out, prefix: []byte(prefix)},
 			say:    c.printf,
 		})
@@ -172,12 +172,12 @@ func (c *cluster) printf(format string, args ...any) {
 // keep supervises a node. If the node fails permanently, keep records the reason so that `lockstep
 // status` can show it.
 func (c *cluster) keep(ctx context.Context, node *child) error {
-	if err := node.layout.SetDown(node.name, ""); err != nil {
+	if err := node.layout.SetDownReason(node.name, ""); err != nil {
 		c.printf("%v", err)
 	}
 	given := node.supervise(ctx)
 	if given != nil {
-		if err := node.layout.SetDown(node.name, given.Error()); err != nil {
+		if err := node.layout.SetDownReason(node.name, given.Error()); err != nil {
 			c.printf("%v", err)
 		}
 	}
@@ -185,7 +185,7 @@ func (c *cluster) keep(ctx context.Context, node *child) error {
 }
 
 func (c *cluster) run(ctx context.Context, hurry <-chan struct{}) error {
-	c.printf("Starting %s (data directory: %s)", prose.Count(len(c.children), "node"), c.layout.Root)
+	c.printf("Starting %s (data directory: %s)", prose.Pluralize(len(c.children), "node"), c.layout.RootDir)
 	supervised, stopSupervising := context.WithCancel(ctx)
 	defer stopSupervising()
 	ended := make(chan error, len(c.children))
@@ -306,13 +306,13 @@ func (c *cluster) banner(h Health, took time.Duration) string {
 			lockstep = "./" + relative
 		}
 	}
-	lockstep = prose.ShellArg(lockstep, "lockstep")
+	lockstep = prose.SafeShellArg(lockstep, "lockstep")
 	where := ""
 	// Add --data unless the CLI would find this cluster by default. A configuration file or an
 	// environment variable could point it at a different one.
-	if found, err := clientconfig.Find(clientconfig.Request{}); filepath.Clean(c.layout.Root) != "data" || err != nil ||
+	if found, err := clientconfig.Resolve(clientconfig.Options{}); filepath.Clean(c.layout.RootDir) != "data" || err != nil ||
 		found.DataDir != "data" {
-		where = " --data " + prose.ShellArg(c.layout.Root, "DIR")
+		where = " --data " + prose.SafeShellArg(c.layout.RootDir, "DIR")
 	}
 	fmt.Fprintf(&b, "\nTry these commands in another terminal:\n"+
 		"  %s lock /demo%s -- sh -c 'echo \"holding with token $LOCKSTEP_TOKEN\"; sleep 30'\n  %s locks%s\n",

@@ -84,7 +84,7 @@ func deps(t *testing.T, out *output) Deps {
 	require.NoError(t, err)
 	return Deps{
 		Binary: program,
-		Ask: func(_ context.Context, _ localcluster.Layout, p *localcluster.Plan) Health {
+		Ask: func(_ context.Context, _ localcluster.DirLayout, p *localcluster.Topology) Health {
 			return Health{Leader: p.Members[0].Node, Responding: strings.Count(out.String(), "serves")}
 		},
 		Out: out,
@@ -131,7 +131,7 @@ func TestBannerLeadsToThisCluster(t *testing.T) {
 	t.Setenv(clientconfig.EnvConfig, os.DevNull)
 	require.NoError(t, os.MkdirAll("data/client", 0o700))
 	require.NoError(t, os.WriteFile("data/client/endpoints", []byte("127.0.0.1:7411\n"), 0o600))
-	c := &cluster{layout: localcluster.Layout{Root: "./data"}, plan: &localcluster.Plan{}}
+	c := &cluster{layout: localcluster.DirLayout{RootDir: "./data"}, plan: &localcluster.Topology{}}
 	assert.Contains(t, c.banner(Health{}, 0), "lock /demo -- sh")
 	require.NoError(t, os.WriteFile("client.yaml", []byte("clusters: {orders: {endpoints: ['a:1'], ca: a, cert: b, key: c}}\n"), 0o600))
 	t.Setenv(clientconfig.EnvConfig, "client.yaml")
@@ -140,7 +140,7 @@ func TestBannerLeadsToThisCluster(t *testing.T) {
 
 func TestStartPersistAndStop(t *testing.T) {
 	dir := t.TempDir()
-	w := start(t, Config{Data: dir, Ports: localcluster.DefaultPorts()})
+	w := start(t, Config{Data: dir, Ports: localcluster.DefaultBasePorts()})
 	w.eventually(t, "The cluster is healthy")
 	for _, n := range []string{"n1", "n2", "n3"} {
 		assert.Contains(t, w.out.String(), n+" | process")
@@ -154,7 +154,7 @@ func TestStartPersistAndStop(t *testing.T) {
 
 	first, err := os.ReadFile(filepath.Join(dir, "dev.json"))
 	require.NoError(t, err)
-	again := start(t, Config{Data: dir, Ports: localcluster.DefaultPorts()})
+	again := start(t, Config{Data: dir, Ports: localcluster.DefaultBasePorts()})
 	again.eventually(t, "The cluster is healthy")
 	require.NoError(t, again.end(t))
 	second, err := os.ReadFile(filepath.Join(dir, "dev.json"))
@@ -165,7 +165,7 @@ func TestStartPersistAndStop(t *testing.T) {
 // A node's last lines are shown if it does not stop cleanly.
 func TestFailureToStopIsShown(t *testing.T) {
 	dir := t.TempDir()
-	w := start(t, Config{Data: dir, Ports: localcluster.DefaultPorts()})
+	w := start(t, Config{Data: dir, Ports: localcluster.DefaultBasePorts()})
 	w.eventually(t, "The cluster is healthy")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "n2", "exitCode"), []byte("74"), 0o600))
 	require.NoError(t, w.end(t))
@@ -176,16 +176,16 @@ func TestFailureToStopIsShown(t *testing.T) {
 
 func TestWritesValidConfigurations(t *testing.T) {
 	dir := t.TempDir()
-	plan, err := localcluster.Layout{Root: dir}.Prepare(5, localcluster.DefaultPorts())
+	plan, err := localcluster.DirLayout{RootDir: dir}.Prepare(5, localcluster.DefaultBasePorts())
 	require.NoError(t, err)
 	for _, m := range plan.Members {
 		l := nodeconfig.New()
-		require.NoError(t, l.ReadFile(localcluster.Layout{Root: dir}.Config(m.Node)))
+		require.NoError(t, l.ReadFile(localcluster.DirLayout{RootDir: dir}.NodeConfigPath(m.Node)))
 		require.NoError(t, l.Validate())
 		assert.Equal(t, m.Node, l.Node)
 		assert.Len(t, l.Members, 5)
 		assert.Zero(t, l.Form.FirstToken, "tokens must be as large as in production")
-		assert.Equal(t, localcluster.Layout{Root: dir}.Data(m.Node), l.Data)
+		assert.Equal(t, localcluster.DirLayout{RootDir: dir}.NodeDataDir(m.Node), l.Data)
 	}
 	endpoints, err := os.ReadFile(filepath.Join(dir, "client", "endpoints"))
 	require.NoError(t, err)
@@ -193,7 +193,7 @@ func TestWritesValidConfigurations(t *testing.T) {
 }
 
 func TestRestartsAfterCrash(t *testing.T) {
-	w := start(t, Config{Data: t.TempDir(), Nodes: 1, Ports: localcluster.DefaultPorts()})
+	w := start(t, Config{Data: t.TempDir(), Nodes: 1, Ports: localcluster.DefaultBasePorts()})
 	w.eventually(t, "The cluster is healthy")
 	pid := regexp.MustCompile(`process (\d+) serves`).FindStringSubmatch(w.out.String())[1]
 	n, err := strconv.Atoi(pid)
@@ -208,13 +208,13 @@ func TestNoRestartOnPermanentFailure(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "n1"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exitcode.DiskFull)), 0o600))
-	w := start(t, Config{Data: dir, Nodes: 2, Ports: localcluster.DefaultPorts()})
+	w := start(t, Config{Data: dir, Nodes: 2, Ports: localcluster.DefaultBasePorts()})
 	w.eventually(t, "n1 halted because its disk is full: free some space")
 	w.eventually(t, "1 of 2 nodes are still running")
 	assert.Equal(t, 1, strings.Count(w.out.String(), "serves n1"))
-	layout := localcluster.Layout{Root: dir}
-	require.Eventually(t, func() bool { return strings.HasPrefix(layout.Down("n1"), "n1 ") }, 10*time.Second, 10*time.Millisecond)
-	assert.Empty(t, layout.Down("n2"))
+	layout := localcluster.DirLayout{RootDir: dir}
+	require.Eventually(t, func() bool { return strings.HasPrefix(layout.DownReason("n1"), "n1 ") }, 10*time.Second, 10*time.Millisecond)
+	assert.Empty(t, layout.DownReason("n2"))
 	require.NoError(t, w.end(t))
 }
 
@@ -222,7 +222,7 @@ func TestExitsWhenAllNodesFail(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "n1"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exitcode.Config)), 0o600))
-	w := start(t, Config{Data: dir, Nodes: 1, Ports: localcluster.DefaultPorts()})
+	w := start(t, Config{Data: dir, Nodes: 1, Ports: localcluster.DefaultBasePorts()})
 	err := <-w.result
 	w.result <- nil
 	require.Error(t, err)
@@ -231,10 +231,10 @@ func TestExitsWhenAllNodesFail(t *testing.T) {
 
 func TestRejectsADirectoryInUse(t *testing.T) {
 	dir := t.TempDir()
-	w := start(t, Config{Data: dir, Nodes: 1, Ports: localcluster.DefaultPorts()})
+	w := start(t, Config{Data: dir, Nodes: 1, Ports: localcluster.DefaultBasePorts()})
 	w.eventually(t, "The cluster is healthy")
-	err := Run(t.Context(), nil, Config{Data: dir, Ports: localcluster.DefaultPorts()}, deps(t, &output{}))
-	require.ErrorIs(t, err, localcluster.ErrBusy)
+	err := Run(t.Context(), nil, Config{Data: dir, Ports: localcluster.DefaultBasePorts()}, deps(t, &output{}))
+	require.ErrorIs(t, err, localcluster.ErrInUse)
 	assert.Contains(t, err.Error(), "is in use by another lockstepd dev (process "+strconv.Itoa(os.Getpid())+")")
 	require.NoError(t, w.end(t))
 }

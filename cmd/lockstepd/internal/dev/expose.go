@@ -35,7 +35,7 @@ func (c *cluster) expose() error {
 		}
 	}
 	// Containers that share the data volume usually run as a different user.
-	modes := map[string]os.FileMode{c.layout.Root: 0o011, c.layout.ClientDir(): 0o055}
+	modes := map[string]os.FileMode{c.layout.RootDir: 0o011, c.layout.ClientDir(): 0o055}
 	for _, name := range clientFiles {
 		modes[filepath.Join(c.layout.ClientDir(), name)] = 0o044
 	}
@@ -63,7 +63,7 @@ func listenOnAllInterfaces(port uint16) (net.Listener, error) {
 
 // withClientFiles serves clientFiles under /client/, for CI jobs that cannot share a volume with the
 // cluster. Callers of api already act as the operator, so the key grants no additional permissions.
-func withClientFiles(layout localcluster.Layout, api http.Handler) http.Handler {
+func withClientFiles(layout localcluster.DirLayout, api http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name, ok := strings.CutPrefix(r.URL.Path, "/client/")
 		if !ok || r.Method != http.MethodGet || !slices.Contains(clientFiles, name) {

@@ -30,13 +30,13 @@ const (
 
 // site pairs a cluster's plan with its directory layout.
 type site struct {
-	layout localcluster.Layout
-	plan   *localcluster.Plan
+	layout localcluster.DirLayout
+	plan   *localcluster.Topology
 }
 
 // initCluster waits for the nodes to start, and creates the cluster unless it exists.
 func (s site) initCluster(ctx context.Context) error {
-	c, err := client.Open(ctx, client.WithDataDir(s.layout.Root), client.WithCluster(s.plan.Cluster),
+	c, err := client.Open(ctx, client.WithDataDir(s.layout.RootDir), client.WithCluster(s.plan.Cluster),
 		client.WithEndpoints(s.plan.LocalAddresses()...), client.WithAgent(version.Agent("lockstepd-dev")), client.WithBackgroundConnect())
 	if err != nil {
 		return err
@@ -50,15 +50,15 @@ func (s site) initCluster(ctx context.Context) error {
 
 // prepare creates the files for all clusters. The first cluster uses the data directory itself, and
 // the others use subdirectories named b, c and so on.
-func prepare(first localcluster.Layout, cfg Config) (sites []site, err error) {
+func prepare(first localcluster.DirLayout, cfg Config) (sites []site, err error) {
 	if cfg.Clusters > 1 {
-		first.Name = "a"
+		first.ClusterName = "a"
 	}
-	layouts := []localcluster.Layout{first}
+	layouts := []localcluster.DirLayout{first}
 	for i := 1; i < MaxClusters; i++ {
 		name := string(rune('a' + i))
-		layout := localcluster.Layout{Root: filepath.Join(first.Root, name), Name: name, CA: first.PKI(), Host: first.Host}
-		plan, err := layout.Plan()
+		layout := localcluster.DirLayout{RootDir: filepath.Join(first.RootDir, name), ClusterName: name, SharedCADir: first.CADir(), AdvertiseHost: first.AdvertiseHost}
+		plan, err := layout.ReadTopology()
 		if err != nil {
 			return nil, err
 		}
@@ -68,10 +68,10 @@ func prepare(first localcluster.Layout, cfg Config) (sites []site, err error) {
 	}
 	if cfg.Clusters != 0 && cfg.Clusters < len(layouts) {
 		return nil, fmt.Errorf("%w: %s has %d clusters, not %d: omit --clusters, or use a different --data directory",
-			localcluster.ErrPlan, first.Root, len(layouts), cfg.Clusters)
+			localcluster.ErrDataDirUnusable, first.RootDir, len(layouts), cfg.Clusters)
 	}
 	for i, layout := range layouts {
-		plan, err := layout.Prepare(cfg.Nodes, localcluster.Ports{Listen: cfg.Ports.Listen + i*portStep, Admin: cfg.Ports.Admin + i*portStep})
+		plan, err := layout.Prepare(cfg.Nodes, localcluster.BasePorts{ListenPort: cfg.Ports.ListenPort + i*portStep, AdminPort: cfg.Ports.AdminPort + i*portStep})
 		if err != nil {
 			return nil, err
 		}
@@ -92,7 +92,7 @@ func federate(ctx context.Context, sites []site) error {
 	var clients []*client.Client
 	var tables []*routes.Table
 	for _, s := range sites {
-		c, err := client.Open(ctx, client.WithDataDir(s.layout.Root), client.WithCluster(s.plan.Cluster),
+		c, err := client.Open(ctx, client.WithDataDir(s.layout.RootDir), client.WithCluster(s.plan.Cluster),
 			client.WithAgent(version.Agent("lockstepd-dev")))
 		if err != nil {
 			return err

@@ -15,7 +15,7 @@ const DefaultHTTPPort = 7410
 
 // servePlain serves the web UI and the HTTP API without TLS or authentication, and returns the base
 // URL. It proxies requests to the cluster using the operator's client certificate.
-func servePlain(layout localcluster.Layout, plan *localcluster.Plan, port uint16) (address string, server io.Closer, err error) {
+func servePlain(layout localcluster.DirLayout, plan *localcluster.Topology, port uint16) (address string, server io.Closer, err error) {
 	listen := uiproxy.Listen
 	if plan.Host != "" {
 		listen = listenOnAllInterfaces
@@ -25,9 +25,9 @@ func servePlain(layout localcluster.Layout, plan *localcluster.Plan, port uint16
 		listener, err = listen(0)
 	}
 	if err != nil {
-		return "", nil, fmt.Errorf("port %d is %w: choose a different port with --http-port (%w)", port, localcluster.ErrBusy, err)
+		return "", nil, fmt.Errorf("port %d is %w: choose a different port with --http-port (%w)", port, localcluster.ErrInUse, err)
 	}
-	proxy := uiproxy.Proxy(uiproxy.Cluster{Addresses: plan.LocalAddresses, Credentials: layout.Credentials})
+	proxy := uiproxy.NewProxy(uiproxy.ClusterConfig{Addresses: plan.LocalAddresses, Credentials: layout.LoadClientCredentials})
 	if plan.Host != "" {
 		server = uiproxy.Serve(listener, withClientFiles(layout, proxy), plan.Host)
 		return "http://" + localcluster.WithHost(listener.Addr().String(), plan.Host), server, nil

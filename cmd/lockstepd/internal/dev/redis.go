@@ -15,7 +15,7 @@ import (
 func (c *cluster) openRedis(cfg Config) error {
 	first := cfg.Redis
 	for _, s := range c.sites() {
-		if err := s.layout.PickRedis(s.plan, first); err != nil {
+		if err := s.layout.AssignRedisAddresses(s.plan, first); err != nil {
 			return err
 		}
 		if first.Port() != 0 {
@@ -23,7 +23,7 @@ func (c *cluster) openRedis(cfg Config) error {
 		}
 	}
 	if !cfg.RedisLogin {
-		c.anonymous = localcluster.Principal
+		c.anonymous = localcluster.ClientPrincipal
 	}
 	for i, node := range c.children {
 		node.args = append(node.args, localcluster.RedisFlags(c.members()[i].Redis, c.anonymous)...)

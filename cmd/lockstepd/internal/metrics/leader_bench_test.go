@@ -42,7 +42,7 @@ func BenchmarkScrape(b *testing.B) {
 	m.Attach(Deps{
 		Stats: func() nodes.Stats { return nodes.Stats{} }, Problems: func() health.Problems { return nil },
 		Lag: func() serve.ReplicationLag { return serve.ReplicationLag{} }, RejectedCertificates: func() uint64 { return 0 },
-		Blocked: func() serve.BlockingAges { return serve.BlockingAges{} }, Capacity: func() capacity.Report { return nil },
+		Blocked: func() serve.BlockingAges { return serve.BlockingAges{} }, Capacity: func() capacity.UsageReport { return nil },
 		DiskFree: func() (uint64, error) { return 0, nil }, Certificates: func() []Certificate { return nil },
 	})
 	for b.Loop() {

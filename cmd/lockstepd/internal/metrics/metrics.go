@@ -37,7 +37,7 @@ type Deps struct {
 	Stats    func() nodes.Stats
 	Problems func() health.Problems
 	// Capacity returns the usage of all limits.
-	Capacity func() capacity.Report
+	Capacity func() capacity.UsageReport
 	// Blocked returns the waiting requests and the grants blocking them.
 	Blocked func() serve.BlockingAges
 	// Lag queries the leader for this node's replication lag.

@@ -19,10 +19,10 @@ func (r *reading) reportRoutes(metric declare) {
 		return
 	}
 	active(number(table.Active), table.Federation)
-	settled := table.Highest()
+	settled := table.MaxToken()
 	highest := map[string]uint64{}
 	for _, route := range table.Routes {
-		if table.Awaits(route) { // the alert must fire until the range is accepted
+		if table.IsMoveTarget(route) { // the alert must fire until the range is accepted
 			settled = min(settled, max(route.Version, 1)-1)
 		}
 		if route.Cluster != table.Cluster {

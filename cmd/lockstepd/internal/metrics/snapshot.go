@@ -22,7 +22,7 @@ type reading struct {
 	stats    nodes.Stats
 	problems health.Problems
 	lag      serve.ReplicationLag
-	capacity capacity.Report
+	capacity capacity.UsageReport
 	// waits and grants hold the age of the oldest waiting request and the oldest blocking grant in each namespace.
 	waits, grants map[string]time.Duration
 	// failedLogins is keyed by protocol.
@@ -46,11 +46,11 @@ func (r *reading) report(metric declare) {
 	s := &r.stats
 	gauge("lockstep_leader", "Whether this node is the leader (1) or not (0).", number(s.IsServingAsLeader))
 	gauge("lockstep_ready", "Whether this node can serve clients (1) or not (0). Matches `/readyz`.",
-		number(len(r.problems.Failures(r.deps.Node)) == 0))
+		number(len(r.problems.NodeFailures(r.deps.Node)) == 0))
 	problem := metric("lockstep_problem", Gauge, "Whether this node is reporting the given health problem (1) or not (0).", "code",
 		"severity")
-	for _, code := range health.NodeCodes() {
-		problem(number(r.problems.Has(code)), string(code), string(code.Severity()))
+	for _, code := range health.NodeLocalCodes() {
+		problem(number(r.problems.HasCode(code)), string(code), string(code.Severity()))
 	}
 	gauge("lockstep_raft_term", "Current Raft term. Increases with each election.", float64(s.Raft.Term))
 	gauge("lockstep_raft_commit_index", "Index of the last log entry known to be committed.", float64(s.Raft.CommitIndex))

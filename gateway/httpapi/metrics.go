@@ -10,29 +10,29 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// measure records metrics for a completed request. c is nil if the client was not admitted.
-func (s *Server) measure(w http.ResponseWriter, r *http.Request, c *call, arrived time.Time) {
+// recordRequestMetrics records metrics for a completed request. c is nil if the client was not admitted.
+func (s *Server) recordRequestMetrics(w http.ResponseWriter, r *http.Request, c *apiCall, arrived time.Time) {
 	meter := s.node.RequestMeter()
 	if meter == nil {
 		return
 	}
 	protocol, took := serve.ProtocolHTTP, s.clock.Since(arrived)
-	if isTerraform(r) {
+	if isTerraformRequest(r) {
 		protocol = serve.ProtocolTerraform
 	}
-	if c == nil || c.lasts {
+	if c == nil || c.isLongRunning {
 		took = serve.NoLatency
 	}
-	outcome := outcomeOf(cmp.Or(w.Header().Get(headerReason), w.Header().Get(http.TrailerPrefix+headerReason)))
+	outcome := outcomeForReason(cmp.Or(w.Header().Get(headerReason), w.Header().Get(http.TrailerPrefix+headerReason)))
 	if outcome == serve.OutcomeFailed && r.Context().Err() != nil {
 		outcome = serve.OutcomeCancelled
 	}
 	meter.RecordRequest(protocol, outcome, took)
 }
 
-// outcomeOf maps a Lockstep-Reason value to a metrics outcome.
-func outcomeOf(reason string) serve.Outcome {
-	switch code := codes[reason]; {
+// outcomeForReason maps a Lockstep-Reason value to a metrics outcome.
+func outcomeForReason(reason string) serve.Outcome {
+	switch code := statusCodesByReason[reason]; {
 	case reason == "":
 		return serve.OutcomeOK
 	case code == connect.CodeInvalidArgument, reason == "unknown_method", reason == "too_large", reason == "too_slow":
@@ -48,9 +48,9 @@ func outcomeOf(reason string) serve.Outcome {
 	}
 }
 
-// loginFailed logs and counts an authentication failure.
-func (cc *clientConn) loginFailed(why error) {
-	cc.ReportRejection(why)
+// recordLoginFailure logs and counts an authentication failure.
+func (cc *clientConn) recordLoginFailure(err error) {
+	cc.ReportRejection(err)
 	if meter := cc.node.RequestMeter(); meter != nil {
 		meter.RecordLoginFailure(serve.ProtocolHTTP)
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestCommandsCountOnceWithTheirOutcome(t *testing.T) {
+func TestCommandMetricsRecordOutcomeOnce(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.allow("", "")
+		b.setUpACL("", "")
 		node := b.Followers()[0]
 		counts := func(principal string, commands ...string) map[string]int {
 			b.dial(principal, node).pipeline(commands...)
@@ -32,15 +32,15 @@ func TestCommandsCountOnceWithTheirOutcome(t *testing.T) {
 	})
 }
 
-func TestErrorsAreLoggedWithALimitAndWithoutValues(t *testing.T) {
+func TestErrorLogIsRateLimitedAndOmitsValues(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		var log strings.Builder
 		b.servers["n1"].Close()
 		b.servers["n1"] = New(Config{}, b.Node("n1"), b.Clocks(), slog.New(slog.NewTextHandler(&log, nil)))
 		c := b.dial("a", "n1")
-		c.oneByOne(numbered(50, "hset k f hidden")...)
+		c.doEach(numberedCopies(50, "hset k f hidden")...)
 		c.pipeline("GET k", `EVAL "return {err=ARGV[1]}" 0 hidden`)
-		clock.Sleep(errorLogPause)
+		clock.Sleep(errorLogInterval)
 		c.do("hidden_4711")
 		assert.Regexp(t, `^.* command=HSET reason=unknown_command principal=a .* rejected=1\n`+
 			`.* command=EVAL reason=invalid .*\n.* command="" reason=unknown_command .* rejected=50\n$`, log.String())
