@@ -19,7 +19,7 @@ import (
 )
 
 func TestUsageErrors(t *testing.T) {
-	t.Setenv(jobsocket.Variable, "") // the tests themselves may run under a lock
+	t.Setenv(jobsocket.PathEnvVar, "") // the tests themselves may run under a lock
 	for _, c := range []struct{ name, args, want string }{
 		{"typo in a command", "lok /x", `unknown command "lok" (did you mean "lock"?)`},
 		{"typo in a flag", "lock /x --tri -- ls", `unknown flag: --tri (did you mean "--try"?)`},
@@ -113,7 +113,7 @@ func TestUsageErrors(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out, errs bytes.Buffer
-			assert.Equal(t, cli.ExitUsage, exitOf(strings.Fields(c.args), &out, &errs), errs.String())
+			assert.Equal(t, cli.ExitUsage, runForExitCode(strings.Fields(c.args), &out, &errs), errs.String())
 			assert.Contains(t, errs.String(), c.want)
 			assert.True(t, strings.HasPrefix(errs.String(), "lockstep"), errs.String())
 			assert.NotContains(t, errs.String(), ": lockstep: ", "package names mean nothing to users of the command")
@@ -151,7 +151,7 @@ func TestInvalidPathsFailFast(t *testing.T) {
 				continue // prefixes may end in a slash
 			}
 			var errs bytes.Buffer
-			assert.Equal(t, cli.ExitUsage, exitOf(args, &bytes.Buffer{}, &errs), "%q", args)
+			assert.Equal(t, cli.ExitUsage, runForExitCode(args, &bytes.Buffer{}, &errs), "%q", args)
 			assert.Regexp(t, "^lockstep "+args[0]+": .* is not a lock path: .*\n$", errs.String(), "%q", args)
 			assert.Less(t, errs.Len(), 400, "%q", args)
 			assert.NotContains(t, errs.String(), "\x1b")
@@ -159,12 +159,12 @@ func TestInvalidPathsFailFast(t *testing.T) {
 	}
 }
 
-func TestUnrunnableCommandTakesNoLock(t *testing.T) {
+func TestUnrunnableCommandFailsBeforeLocking(t *testing.T) {
 	var errs bytes.Buffer
-	assert.Equal(t, cli.ExitNotFound, exitOf([]string{"lock", "/x", "--", "no-such-command-anywhere"}, &bytes.Buffer{}, &errs))
+	assert.Equal(t, cli.ExitCommandNotFound, runForExitCode([]string{"lock", "/x", "--", "no-such-command-anywhere"}, &bytes.Buffer{}, &errs))
 	plain := filepath.Join(t.TempDir(), "plain")
 	require.NoError(t, os.WriteFile(plain, nil, 0o600))
-	assert.Equal(t, cli.ExitNotExecutable, exitOf([]string{"lock", "/x", "--", plain}, &bytes.Buffer{}, &errs))
+	assert.Equal(t, cli.ExitNotExecutable, runForExitCode([]string{"lock", "/x", "--", plain}, &bytes.Buffer{}, &errs))
 }
 
 // Every command must have a description and examples.
@@ -197,7 +197,7 @@ func TestHelpDescriptionsAreShort(t *testing.T) {
 	visit = func(cmd *cobra.Command) {
 		var out bytes.Buffer
 		args := append(strings.Fields(cmd.CommandPath())[1:], "--help")
-		require.Equal(t, cli.ExitOK, exitOf(args, &out, &out), cmd.CommandPath())
+		require.Equal(t, cli.ExitOK, runForExitCode(args, &out, &out), cmd.CommandPath())
 		description, _, found := strings.Cut(out.String(), "\nUsage:\n")
 		assert.True(t, found, cmd.CommandPath())
 		assert.LessOrEqual(t, len(strings.Fields(description)), maxWords, cmd.CommandPath())
@@ -211,7 +211,7 @@ func TestHelpDescriptionsAreShort(t *testing.T) {
 // Only commands that do not use a cluster are ungrouped.
 func TestHelpListsCommandsInGroups(t *testing.T) {
 	var out bytes.Buffer
-	code, _ := run([]string{"--help"}, &out, &out)
+	code, _ := runCommandLine([]string{"--help"}, &out, &out)
 	require.Equal(t, cli.ExitOK, code)
 	assert.Regexp(t, `(?s)Locking Commands:.*\n  lock .*Inspection Commands:.*\n  locks .*Administration Commands:.*\n  backup `, out.String())
 	assert.Regexp(t, `Additional Commands:\n  completion .*\n  config .*\n  help .*\n  version .*\n\n`, out.String())
@@ -224,7 +224,7 @@ func TestBackupCommandAlias(t *testing.T) {
 	assert.Equal(t, "lockstep backup save", cmd.CommandPath())
 }
 
-func exitOf(args []string, out, errs io.Writer) int {
-	code, _ := run(args, out, errs)
+func runForExitCode(args []string, out, errs io.Writer) int {
+	code, _ := runCommandLine(args, out, errs)
 	return code
 }

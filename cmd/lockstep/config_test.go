@@ -20,9 +20,9 @@ import (
 	"lockstep/transport/certs/pki"
 )
 
-// clientMachine sets up a home directory and environment with no cluster configured. It returns the
+// setUpClientEnv sets up a home directory and environment with no cluster configured. It returns the
 // flags for a certificate with the given lifetime.
-func clientMachine(t *testing.T, valid time.Duration) (flags string) {
+func setUpClientEnv(t *testing.T, lifetime time.Duration) (flags string) {
 	t.Helper()
 	for _, name := range []string{
 		clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey,
@@ -38,7 +38,7 @@ func clientMachine(t *testing.T, valid time.Duration) (flags string) {
 	ca, err := pki.ReadCA("pki")
 	require.NoError(t, err)
 	require.NoError(t,
-		pki.IssueClient(ca, "certs", "backup", certs.Validity{IssuedAt: time.Now().Add(-time.Minute), Lifetime: time.Minute + valid}))
+		pki.IssueClient(ca, "certs", "backup", certs.Validity{IssuedAt: time.Now().Add(-time.Minute), Lifetime: time.Minute + lifetime}))
 	return " --ca certs/ca.pem --cert certs/client.pem --key certs/client-key.pem"
 }
 
@@ -46,12 +46,12 @@ func clientMachine(t *testing.T, valid time.Duration) (flags string) {
 func runLockstep(t *testing.T, code int, args string) (out, errs string) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
-	require.Equal(t, code, exitOf(strings.Fields(args), &stdout, &stderr), stderr.String())
+	require.Equal(t, code, runForExitCode(strings.Fields(args), &stdout, &stderr), stderr.String())
 	return stdout.String(), stderr.String()
 }
 
-func TestConfigIsWrittenAndShown(t *testing.T) {
-	flags := clientMachine(t, time.Hour)
+func TestConfigAddUseAndShow(t *testing.T) {
+	flags := setUpClientEnv(t, time.Hour)
 	_, errs := runLockstep(t, cli.ExitUsage, "config")
 	assert.Contains(t, errs, "client.yaml: no such file")
 
@@ -118,7 +118,7 @@ func TestInvalidConfig(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			clientMachine(t, c.valid)
+			setUpClientEnv(t, c.valid)
 			require.NoError(t, pki.InitCA("other", "orders", certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}))
 			require.NoError(t, os.WriteFile("client.yaml", []byte(c.file), 0o600))
 			_, errs := runLockstep(t, c.code, "config")
@@ -132,7 +132,7 @@ func TestInvalidConfig(t *testing.T) {
 }
 
 func TestIncompleteClusterFlags(t *testing.T) {
-	flags := clientMachine(t, time.Hour)
+	flags := setUpClientEnv(t, time.Hour)
 	for _, c := range []struct{ name, args, want string }{
 		{"no name", "config add", "CLUSTER is missing"},
 		{"no name of a cluster", "config add Orders", `"Orders" is not a cluster name`},
@@ -152,7 +152,7 @@ func TestIncompleteClusterFlags(t *testing.T) {
 }
 
 func TestErrorsIdentifyCluster(t *testing.T) {
-	flags := clientMachine(t, time.Hour)
+	flags := setUpClientEnv(t, time.Hour)
 	runLockstep(t, cli.ExitOK, "config add orders --endpoints 127.0.0.1:9"+flags)
 	_, errs := runLockstep(t, cli.ExitUnavailable, "locks --timeout 100ms")
 	assert.Regexp(t, `endpoints and certificate of cluster orders from \S+client.yaml:2`, errs)
@@ -161,13 +161,13 @@ func TestErrorsIdentifyCluster(t *testing.T) {
 	assert.NotContains(t, errs, client.ErrUnavailable.Error())
 }
 
-func TestDataDirectoryBelongsToTheChosenCluster(t *testing.T) {
-	flags := clientMachine(t, time.Hour)
+func TestDefaultDataDirIgnoredWhenClusterIsConfigured(t *testing.T) {
+	flags := setUpClientEnv(t, time.Hour)
 	runLockstep(t, cli.ExitOK, "config add orders --endpoints 127.0.0.1:9"+flags)
 	require.NoError(t, os.MkdirAll("data/client", 0o700))
 	require.NoError(t, os.WriteFile("data/client/endpoints", []byte("127.0.0.1:9\n"), 0o600))
-	assert.Equal(t, "data", (&cli.Connector{Target: clientconfig.Options{DataDir: "data"}}).Locate().DataDir)
-	assert.Empty(t, new(cli.Connector).Locate().DataDir, "the configuration file names another cluster")
+	assert.Equal(t, "data", (&cli.Connector{Target: clientconfig.Options{DataDir: "data"}}).ResolveConfig().DataDir)
+	assert.Empty(t, new(cli.Connector).ResolveConfig().DataDir, "the configuration file names another cluster")
 	t.Setenv(clientconfig.EnvConfig, os.DevNull)
-	assert.Equal(t, "data", new(cli.Connector).Locate().DataDir)
+	assert.Equal(t, "data", new(cli.Connector).ResolveConfig().DataDir)
 }

@@ -10,10 +10,10 @@ import (
 )
 
 func main() {
-	code, by := run(os.Args[1:], os.Stdout, os.Stderr)
-	if by != 0 {
+	code, exitSignal := runCommandLine(os.Args[1:], os.Stdout, os.Stderr)
+	if exitSignal != 0 {
 		// Re-raise the signal, because shells only break out of a loop if the child was killed by it.
-		guard.DieOf(by)
+		guard.ExitWithSignal(exitSignal)
 	}
 	os.Exit(code)
 }

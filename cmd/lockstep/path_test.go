@@ -11,7 +11,7 @@ import (
 	"lockstep/gateway/redis"
 )
 
-func TestPathsThatMissARedisKeyGetAWarning(t *testing.T) {
+func TestMalformedRedisKeyPathWarns(t *testing.T) {
 	warning := func(args ...string) string {
 		var stderr strings.Builder
 		root := rootCommand(cli.Output{Stderr: &stderr})

@@ -22,27 +22,27 @@ import (
 	"lockstep/cmd/lockstep/internal/lockcmd"
 )
 
-// run executes the command line. It returns the exit code, and the signal that should terminate this process, or 0.
-func run(args []string, stdout, stderr io.Writer) (code int, by syscall.Signal) {
+// runCommandLine executes the command line. It returns the exit code, and the signal that should terminate this process, or 0.
+func runCommandLine(args []string, stdout, stderr io.Writer) (code int, exitSignal syscall.Signal) {
 	out := cli.Output{Stdout: stdout, Stderr: stderr}
 	root := rootCommand(out)
 	root.SetArgs(args)
-	ctx, stop := interruptible(context.Background())
+	ctx, stop := newSignalContext(context.Background())
 	defer stop()
 	cmd, err := root.ExecuteContextC(ctx)
 	// If a signal interrupted the command, report the signal and not the error that it caused.
-	var own cli.ExitError
-	var died cli.SignalError
+	var exitErr cli.ExitError
+	var signalErr cli.SignalError
 	//nolint:errorlint // the cause is ours, never wrapped
-	if sig, interrupted := context.Cause(ctx).(cli.SignalError); err != nil && interrupted && !errors.As(err, &own) && !errors.As(err, &died) {
+	if sig, interrupted := context.Cause(ctx).(cli.SignalError); err != nil && interrupted && !errors.As(err, &exitErr) && !errors.As(err, &signalErr) {
 		err = sig
 	}
-	_ = errors.As(err, &died)
-	code = cli.Report(out, err)
+	_ = errors.As(err, &signalErr)
+	code = cli.ReportError(out, err)
 	if code != cli.ExitOK && printsShellCode(cmd, args) && !cli.IsTerminal(stdout) {
 		fmt.Fprintf(stdout, "(exit %d)\n", code) // make eval fail, since it would succeed on empty output
 	}
-	return code, died.Signal
+	return code, signalErr.Signal
 }
 
 // printsShellCode reports whether a command's output is meant to be passed to eval. It also looks for
@@ -57,10 +57,10 @@ func printsShellCode(cmd *cobra.Command, args []string) bool {
 	return false
 }
 
-// interruptible returns a context that is canceled with a cli.SignalError on the first SIGINT,
+// newSignalContext returns a context that is canceled with a cli.SignalError on the first SIGINT,
 // SIGQUIT, SIGTERM or SIGHUP. A second signal has its default effect. SIGINT and SIGHUP remain ignored
 // if the parent process ignored them.
-func interruptible(parent context.Context) (context.Context, context.CancelFunc) {
+func newSignalContext(parent context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 1)
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGHUP} {
@@ -119,17 +119,16 @@ Exit Codes:
 	}
 	cmdline.ConfigureRoot(root, out.Stdout, out.Stderr)
 	conn := cli.NewConnector(root, out.Stderr)
-	addGroup(root, "Locking Commands:", lockcmd.Commands(conn, out)...)
-	addGroup(root, "Inspection Commands:", inspectcmd.Commands(conn, out)...)
-	addGroup(root, "Administration Commands:", admincmd.Commands(conn, out)...)
+	addCommandGroup(root, "Locking Commands:", lockcmd.Commands(conn, out)...)
+	addCommandGroup(root, "Inspection Commands:", inspectcmd.Commands(conn, out)...)
+	addCommandGroup(root, "Administration Commands:", admincmd.Commands(conn, out)...)
 	root.AddCommand(configcmd.Command(conn, out), cmdline.ManualCommand("lockstep", version.String()))
 	version.AddTo(root, `Print the client version. To see node versions, run "lockstep status".`, cli.ExactArgs())
 	cmdline.ExtendDurationFlags(root)
 	return root
 }
 
-// addGroup adds commands under a common heading in the help.
-func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+func addCommandGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
 	root.AddGroup(&cobra.Group{ID: title, Title: title})
 	for _, c := range commands {
 		c.GroupID = title

@@ -22,14 +22,13 @@ import (
 )
 
 var (
-	// errLosses is returned if a change would remove permissions that are in use.
-	errLosses error = &cli.Error{
+	// errPermissionsInUse is returned if a change would remove permissions that are in use.
+	errPermissionsInUse error = &cli.Error{
 		Text: "change not applied: it would remove permissions that are in use",
 		Code: cli.ExitNotAcquired,
 		Hint: "use --yes to apply the change anyway",
 	}
-	// errFirstRule is returned if the first rule added to an empty ACL does not grant operator access.
-	errFirstRule error = &cli.Error{
+	errFirstRuleNotOperator error = &cli.Error{
 		Text: "the first rule must add an operator, or no client could change permissions afterward",
 		Code: cli.ExitUsage,
 	}
@@ -59,20 +58,20 @@ unless a rule allows it.`,
   lockstep acl -o yaml > permissions.yaml; vi permissions.yaml; lockstep acl load permissions.yaml --dry-run`,
 		Args: cmdline.NoSubcommand,
 	}
-	listACL(conn, out, cmd)
+	configureACLListCommand(conn, out, cmd)
 	list := &cobra.Command{
 		Use: "list", Short: "List ACL rules and quotas", Long: `List ACL rules and quotas. Non-operators see only their own rules.`,
 		Example: `  lockstep acl list -o yaml`, Args: cli.ExactArgs(),
 	}
-	listACL(conn, out, list)
-	cmd.AddCommand(list, allowCommand(conn, out), disallowCommand(conn, out), testACLCommand(conn, out), loadACLCommand(conn, out),
-		quotaCommand(conn, out), revokeCommand(conn, out), usageCommand(conn, out), leftCommand(conn, out))
+	configureACLListCommand(conn, out, list)
+	cmd.AddCommand(list, aclAllowCommand(conn, out), aclRemoveCommand(conn, out), aclTestCommand(conn, out), aclLoadCommand(conn, out),
+		aclQuotaCommand(conn, out), aclRevokeCommand(conn, out), aclUsageCommand(conn, out), aclLeftoversCommand(conn, out))
 	return cmd
 }
 
-func listACL(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
+func configureACLListCommand(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
 	read := cli.AddReadFlags(conn, cmd)
-	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
+	cmd.RunE = conn.WrapRunE(func(ctx context.Context, c *client.Client, _ []string) error {
 		found, err := admin.New(c).Access(ctx, read.Options()...)
 		if err != nil {
 			return err
@@ -83,28 +82,30 @@ func listACL(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
 
 // aclFlags holds the flags shared by the commands that modify the ACL.
 type aclFlags struct {
-	format      *render.Format
-	dryRun, yes bool
-	// file and version are the name and ACL version of the file being loaded. A nonzero version must
+	format            *render.Format
+	dryRun, confirmed bool
+	// fileName and fileVersion are the name and ACL version of the file being loaded. A nonzero version must
 	// match the home cluster's ACL version.
-	file    string
-	version uint64
-	// revoke holds the revocations as the user entered them.
-	revoke []admin.RevokedCertificate
-	// untilNow is set if revoke is a single entry with no cutoff time. unused is set if the entries came
-	// from unusedCertificates.
-	untilNow, unused bool
+	fileName string
+	// fileName and fileVersion describe the file being loaded. A nonzero fileVersion must match the
+	// home cluster's ACL version.
+	fileVersion uint64
+	// revocations are as the user entered them.
+	revocations []admin.RevokedCertificate
+	// revokeUntilNow is set if revocations is a single entry with no cutoff time. revokeUnusedCerts is
+	// set if the entries came from unusedCertRevocations.
+	revokeUntilNow, revokeUnusedCerts bool
 }
 
 func addACLFlags(cmd *cobra.Command) *aclFlags {
 	f := &aclFlags{format: render.OutputFlag(cmd)}
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "preview the change and the affected clients without applying it")
-	cmd.Flags().BoolVar(&f.yes, "yes", false,
+	cmd.Flags().BoolVar(&f.confirmed, "yes", false,
 		"allow removing permissions that are in use, including your own operator access")
 	return f
 }
 
-func allowCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func aclAllowCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "allow PRINCIPAL PATH PERMISSIONS",
 		SuggestFor: []string{"add", "grant", "set"},
@@ -129,18 +130,18 @@ The first rule must grant admin on /, so that the cluster still has an operator.
 			return cli.Usagef("lockstep acl allow: %w", err)
 		}
 		rule := admin.AccessRule{Principal: args[0], Path: args[1], Permissions: permissions}
-		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
-			if len(now.Rules) == 0 && (rule.Path != "/" || rule.Permissions&admin.PermissionAdmin == 0) {
+		return changeACL(cmd.Context(), conn, out, flags, func(current *admin.Access) (admin.ACL, error) {
+			if len(current.Rules) == 0 && (rule.Path != "/" || rule.Permissions&admin.PermissionAdmin == 0) {
 				return admin.ACL{}, fmt.Errorf("%w; to add yourself, run: lockstep acl allow %s / admin",
-					errFirstRule, prose.SafeShellArg(now.Principal, "PRINCIPAL"))
+					errFirstRuleNotOperator, prose.SafeShellArg(current.Principal, "PRINCIPAL"))
 			}
-			return acledit.Allow(now.ACL, rule), nil
+			return acledit.Allow(current.ACL, rule), nil
 		})
 	}
 	return cmd
 }
 
-func disallowCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func aclRemoveCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "remove PRINCIPAL [PATH]",
 		SuggestFor: []string{"delete", "deny", "disallow", "rm"},
@@ -159,9 +160,9 @@ waiting requests fail.`,
 		if err := checkRulePath(cmd, path); err != nil && len(args) == 2 {
 			return err
 		}
-		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
-			next := acledit.Remove(now.ACL, principal, path)
-			if len(next.Rules) == len(now.Rules) {
+		return changeACL(cmd.Context(), conn, out, flags, func(current *admin.Access) (admin.ACL, error) {
+			next := acledit.Remove(current.ACL, principal, path)
+			if len(next.Rules) == len(current.Rules) {
 				return next, cli.Usagef("lockstep acl remove: no such rule; run `lockstep acl` to list the rules")
 			}
 			return next, nil
@@ -170,7 +171,7 @@ waiting requests fail.`,
 	return cmd
 }
 
-func testACLCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func aclTestCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:        "test PRINCIPAL PERMISSION PATH",
@@ -197,33 +198,33 @@ code 77 if the permission is denied.`,
 			return err
 		}
 		if file != "" {
-			list, _, err := readACL(file)
+			list, _, err := readACLFile(file)
 			if err != nil {
 				return err
 			}
-			return testACL(out, *read.Format, list, args[0], permission, args[2])
+			return printPermissionTest(out, *read.Format, list, args[0], permission, args[2])
 		}
-		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			now, err := admin.New(c).Access(ctx, read.Options()...)
+		return conn.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			current, err := admin.New(c).Access(ctx, read.Options()...)
 			if err != nil {
 				return err
 			}
-			if !now.Operator && now.Principal != args[0] {
+			if !current.Operator && current.Principal != args[0] {
 				return &client.Error{
 					Op: "test the permissions of " + args[0], Err: client.ErrNotPermitted, Reason: client.ReasonForbidden,
-					Detail: fmt.Sprintf("%q is not an operator, and can only test its own permissions", now.Principal),
+					Detail: fmt.Sprintf("%q is not an operator, and can only test its own permissions", current.Principal),
 				}
 			}
-			return testACL(out, *read.Format, now.ACL, args[0], permission, args[2])
+			return printPermissionTest(out, *read.Format, current.ACL, args[0], permission, args[2])
 		})
 	}
 	return cmd
 }
 
-func testACL(out cli.Output, format render.Format, list admin.ACL, principal string, permission admin.Permissions, path string) error {
-	by, allowed := acledit.May(list, principal, permission, path)
+func printPermissionTest(out cli.Output, format render.Format, list admin.ACL, principal string, permission admin.Permissions, path string) error {
+	rule, allowed := acledit.May(list, principal, permission, path)
 	if err := render.WriteAccessTest(out.Stdout, format,
-		render.AccessTest{Principal: principal, Permission: permission, Path: path, Allowed: allowed, Rule: by}); err != nil {
+		render.AccessTest{Principal: principal, Permission: permission, Path: path, Allowed: allowed, Rule: rule}); err != nil {
 		return err
 	}
 	if !allowed {
@@ -232,7 +233,7 @@ func testACL(out cli.Output, format render.Format, list admin.ACL, principal str
 	return nil
 }
 
-func loadACLCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func aclLoadCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "load FILE",
 		SuggestFor: []string{"apply", "import", "replace"},
@@ -249,19 +250,19 @@ A file with no rules gives every client access to every lock, and requires --yes
 	}
 	flags := addACLFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		loaded, version, err := readACL(args[0])
+		loaded, version, err := readACLFile(args[0])
 		if err != nil {
 			return err
 		}
-		flags.file, flags.version = args[0], version
-		flags.revoke = loaded.Revoked
+		flags.fileName, flags.fileVersion = args[0], version
+		flags.revocations = loaded.Revoked
 		return changeACL(cmd.Context(), conn, out, flags, func(*admin.Access) (admin.ACL, error) { return loaded, nil })
 	}
 	return cmd
 }
 
-// readACL reads an ACL from a file, or from standard input if name is "-".
-func readACL(name string) (list admin.ACL, version uint64, err error) {
+// readACLFile reads an ACL from a file, or from standard input if name is "-".
+func readACLFile(name string) (list admin.ACL, version uint64, err error) {
 	var data []byte
 	if name == "-" {
 		data, err = io.ReadAll(os.Stdin)
@@ -281,20 +282,20 @@ func checkRulePath(cmd *cobra.Command, path string) error {
 	return cli.CheckPath(cmd.CommandPath(), path)
 }
 
-// accessAsOperator returns the whole access control list, or an error for op if the client is not an operator.
-func accessAsOperator(ctx context.Context, c client.Target, op string, options ...client.ReadOption) (*admin.Access, error) {
-	now, err := admin.New(c).Access(ctx, options...)
-	if err == nil && !now.Operator {
-		detail := fmt.Sprintf("%q is not an operator of this cluster", now.Principal)
-		if len(now.Rules) == 0 {
+// fetchACLAsOperator returns the whole access control list, or an error for op if the client is not an operator.
+func fetchACLAsOperator(ctx context.Context, c client.Target, op string, options ...client.ReadOption) (*admin.Access, error) {
+	current, err := admin.New(c).Access(ctx, options...)
+	if err == nil && !current.Operator {
+		detail := fmt.Sprintf("%q is not an operator of this cluster", current.Principal)
+		if len(current.Rules) == 0 {
 			detail += "; while the ACL is empty, operators are set by the \"operators\" option on the nodes"
 		}
 		return nil, &client.Error{Op: op, Err: client.ErrNotPermitted, Reason: client.ReasonForbidden, Detail: detail}
 	}
-	return now, err
+	return current, err
 }
 
-// difference returns the entries of the first list that are not in the second.
-func difference[T comparable](of, from []T) []T {
-	return slices.DeleteFunc(append([]T{}, of...), func(r T) bool { return slices.Contains(from, r) })
+// setDifference returns the entries of the first list that are not in the second.
+func setDifference[T comparable](a, b []T) []T {
+	return slices.DeleteFunc(append([]T{}, a...), func(r T) bool { return slices.Contains(b, r) })
 }

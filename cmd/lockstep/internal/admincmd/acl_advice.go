@@ -12,7 +12,7 @@ import (
 	"lockstep/internal/prose"
 )
 
-const operatorAdvice = "a new or wiped cluster has no revocations, and a restored one only has those in its backup. A revoked operator " +
+const revokedOperatorAdvice = "a new or wiped cluster has no revocations, and a restored one only has those in its backup. A revoked operator " +
 	"credential can still administer and activate such a cluster. If one has leaked, switch to a new operator name, remove the old name " +
 	"from the ACL and from the \"operators\" option of all current and future nodes, and take new backups. " +
 	"See docs/operate/access-control.md."
@@ -29,13 +29,13 @@ func revocationAdvice(lists []*admin.Access, revocations []admin.RevokedCertific
 		}
 	}
 	for _, principal := range slices.Sorted(maps.Keys(locks)) {
-		affects := func(r admin.RevokedCertificate) bool { return affectsPrincipal(r, principal) }
+		affects := func(r admin.RevokedCertificate) bool { return revokesPrincipal(r, principal) }
 		if !slices.ContainsFunc(revocations, affects) {
 			continue
 		}
 		cancelsWaiters := func(r admin.RevokedCertificate) bool { return !r.IssuedBefore.IsZero() && affects(r) }
 		if waiters[principal] > 0 && !slices.ContainsFunc(added, cancelsWaiters) {
-			advice = append(advice, waiterAdvice(lists[0].Principal, principal, waiters[principal]))
+			advice = append(advice, remainingWaitersAdvice(lists[0].Principal, principal, waiters[principal]))
 		}
 		if locks[principal] > waiters[principal] { // the lock count includes requested locks
 			advice = append(advice, fmt.Sprintf("%s may still hold locks. List them with `lockstep locks --client %s`. Once a holder has stopped, "+
@@ -43,13 +43,13 @@ func revocationAdvice(lists []*admin.Access, revocations []admin.RevokedCertific
 				prose.EscapeControl(principal), prose.SafeShellArg(principal, "PRINCIPAL")))
 		}
 	}
-	if slices.ContainsFunc(revocations, func(r admin.RevokedCertificate) bool { return mayAffectOperator(lists, r) }) {
-		advice = append(advice, operatorAdvice)
+	if slices.ContainsFunc(revocations, func(r admin.RevokedCertificate) bool { return mayRevokeOperator(lists, r) }) {
+		advice = append(advice, revokedOperatorAdvice)
 	}
 	return advice
 }
 
-func waiterAdvice(caller, principal string, waiters uint32) string {
+func remainingWaitersAdvice(caller, principal string, waiters uint32) string {
 	remains := fmt.Sprintf("%s has queued requests (%d) that can still be granted, even if the revoked credential sent them. ",
 		prose.EscapeControl(principal), waiters)
 	command := "lockstep acl revoke " + prose.SafeShellArg(principal, "PRINCIPAL")
@@ -60,24 +60,24 @@ func waiterAdvice(caller, principal string, waiters uint32) string {
 		"Add --before TIME to keep the newer ones."
 }
 
-// affectsPrincipal reports whether r revokes some of a principal's credentials.
-func affectsPrincipal(r admin.RevokedCertificate, principal string) bool {
+// revokesPrincipal reports whether r revokes some of a principal's credentials.
+func revokesPrincipal(r admin.RevokedCertificate, principal string) bool {
 	if r.IssuedBefore.IsZero() { // the label of a serial number may use any case
 		r.Principal, principal = strings.ToLower(r.Principal), strings.ToLower(principal)
 	}
 	return acledit.Revocation(r).MatchesPrincipal(principal)
 }
 
-// mayAffectOperator reports whether r may revoke an operator's credential. The nodes' operators option is not
+// mayRevokeOperator reports whether r may revoke an operator's credential. The nodes' operators option is not
 // visible to clients, so a principal without rules, such as a former operator, is assumed to be listed in it.
-func mayAffectOperator(lists []*admin.Access, r admin.RevokedCertificate) bool {
+func mayRevokeOperator(lists []*admin.Access, r admin.RevokedCertificate) bool {
 	if acledit.Revocation(r).AppliesToNodes() {
 		return false
 	}
 	return slices.ContainsFunc(lists, func(list *admin.Access) bool {
 		hasRules := false
 		for _, rule := range list.Rules {
-			if !authz.MatchesPattern(rule.Principal, r.Principal) && !affectsPrincipal(r, rule.Principal) {
+			if !authz.MatchesPattern(rule.Principal, r.Principal) && !revokesPrincipal(r, rule.Principal) {
 				continue
 			}
 			if rule.Path == "/" && rule.Permissions&admin.PermissionAdmin != 0 {

@@ -10,7 +10,7 @@ import (
 	"lockstep/client/admin"
 )
 
-func TestAdviceDescribesRemainingAccess(t *testing.T) {
+func TestRevocationAdviceDescribesRemainingAccess(t *testing.T) {
 	byName := func(name string) admin.RevokedCertificate {
 		return admin.RevokedCertificate{Principal: name, IssuedBefore: time.Unix(100, 0)}
 	}
@@ -32,9 +32,9 @@ func TestAdviceDescribesRemainingAccess(t *testing.T) {
 		"pattern with a holder":  {byName("team-*"), []string{"`lockstep locks --client team-b`"}},
 		"password":               {admin.RevokedCertificate{Principal: "team-a", Password: "1"}, []string{"`lockstep acl revoke team-a`"}},
 		"certificate":            {admin.RevokedCertificate{Principal: "team-a", Serial: "1"}, []string{"`lockstep acl revoke team-a`"}},
-		"own old certificate":    {admin.RevokedCertificate{Principal: "ops", Serial: "1"}, []string{"ops --before TIME`", operatorAdvice}},
-		"operator by pattern":    {byName("ops-2"), []string{operatorAdvice}},
-		"former operator":        {byName("ann"), []string{operatorAdvice}},
+		"own old certificate":    {admin.RevokedCertificate{Principal: "ops", Serial: "1"}, []string{"ops --before TIME`", revokedOperatorAdvice}},
+		"operator by pattern":    {byName("ops-2"), []string{revokedOperatorAdvice}},
+		"former operator":        {byName("ann"), []string{revokedOperatorAdvice}},
 		"node":                   {byName("node/n1"), nil},
 	} {
 		advice := revocationAdvice(lists, []admin.RevokedCertificate{c.revoked})

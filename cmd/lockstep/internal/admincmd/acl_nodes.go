@@ -14,23 +14,22 @@ import (
 	"lockstep/cmd/lockstep/internal/multiread"
 )
 
-// nodePrefix identifies node principals.
-const nodePrefix = "node/"
+const nodePrincipalPrefix = "node/"
 
-// errUnknownCertificate is returned if the command cannot determine which node certificates are in use.
-var errUnknownCertificate error = &cli.Error{Text: "nothing has been revoked", Code: cli.ExitUnavailable}
+// errNodeCertificateUnknown is returned if the command cannot determine which node certificates are in use.
+var errNodeCertificateUnknown error = &cli.Error{Text: "nothing has been revoked", Code: cli.ExitUnavailable}
 
-// unusedCertificates returns revocations for the certificates that a node no longer uses. "*" matches
+// unusedCertRevocations returns revocations for the certificates that a node no longer uses. "*" matches
 // all members. The result is empty if the node is not a member.
-func unusedCertificates(
+func unusedCertRevocations(
 	ctx context.Context, conn *cli.Connector, out cli.Output, node string,
 ) (unused []admin.RevokedCertificate, err error) {
-	err = conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
-		nodes, err := allNodes(ctx, c)
+	err = conn.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
+		nodes, err := fetchFederationNodes(ctx, c)
 		if err != nil && !slices.ContainsFunc(nodes, func(n render.Node) bool { return n.Node == node }) {
-			return fmt.Errorf("%w: %w; start that cluster or specify --before", errUnknownCertificate, err)
+			return fmt.Errorf("%w: %w; start that cluster or specify --before", errNodeCertificateUnknown, err)
 		}
-		if node != "*" && shareCertificate(nodes, node) {
+		if node != "*" && hasSharedCertificate(nodes, node) {
 			return cli.Usagef("lockstep acl revoke: the nodes share a certificate, so revoking only %s is not enough; "+
 				"renew the certificate, then revoke 'node/*'", node)
 		}
@@ -40,25 +39,25 @@ func unusedCertificates(
 			}
 			if n.Status == nil || n.Status.Certificates == nil || n.Status.Certificates.Issued.IsZero() {
 				return fmt.Errorf("%w: %s did not report its current certificate; start the node or specify --before",
-					errUnknownCertificate, n.Node)
+					errNodeCertificateUnknown, n.Node)
 			}
 			used := n.Status.Certificates
 			out.Notef("%s's current certificate (issued %s, serial number %s) remains valid.",
 				n.Node, used.Issued.Format(time.RFC3339), used.Serial)
-			unused = append(unused, admin.RevokedCertificate{Principal: nodePrefix + n.Node, IssuedBefore: used.Issued})
+			unused = append(unused, admin.RevokedCertificate{Principal: nodePrincipalPrefix + n.Node, IssuedBefore: used.Issued})
 		}
 		if node == "*" && len(unused) > 0 { // the wildcard also matches nodes that are not currently members
 			oldest := slices.MinFunc(unused, func(a, b admin.RevokedCertificate) int { return a.IssuedBefore.Compare(b.IssuedBefore) })
-			unused = append(unused, admin.RevokedCertificate{Principal: nodePrefix + node, IssuedBefore: oldest.IssuedBefore})
+			unused = append(unused, admin.RevokedCertificate{Principal: nodePrincipalPrefix + node, IssuedBefore: oldest.IssuedBefore})
 		}
 		return nil
 	})
 	return unused, err
 }
 
-// shareCertificate reports whether node shares its certificate with another node. If the node's
+// hasSharedCertificate reports whether node shares its certificate with another node. If the node's
 // certificate is unknown, it reports whether any two nodes share a certificate.
-func shareCertificate(nodes []render.Node, node string) bool {
+func hasSharedCertificate(nodes []render.Node, node string) bool {
 	serials, users := map[string]string{}, map[string]int{}
 	for _, n := range nodes {
 		if n.Status != nil && n.Status.Certificates != nil {
@@ -72,19 +71,19 @@ func shareCertificate(nodes []render.Node, node string) bool {
 	return len(users) < len(serials)
 }
 
-// allNodes returns the nodes in all reachable clusters, since revocations apply to the whole
+// fetchFederationNodes returns the nodes in all reachable clusters, since revocations apply to the whole
 // federation. The error describes any unreachable clusters.
-func allNodes(ctx context.Context, c *client.Client) ([]render.Node, error) {
+func fetchFederationNodes(ctx context.Context, c *client.Client) ([]render.Node, error) {
 	clusters, err := c.Clusters(ctx)
 	if err != nil {
 		return nil, err
 	}
 	nodes := make([][]render.Node, len(clusters))
-	errs := multiread.Each(clusters, func(i int, c *client.Cluster) error {
-		if err := multiread.Connect(ctx, c); err != nil {
+	errs := multiread.ForEachCluster(clusters, func(i int, c *client.Cluster) error {
+		if err := multiread.AwaitMemberDiscovery(ctx, c); err != nil {
 			return err
 		}
-		nodes[i] = multiread.Nodes(ctx, c)
+		nodes[i] = multiread.NodeStatuses(ctx, c)
 		return nil
 	})
 	return slices.Concat(nodes...), errors.Join(errs...)

@@ -16,22 +16,21 @@ import (
 )
 
 const (
-	// maxUsages is the number of principals at which a node truncates admin.Access.Usage. It copies
+	// maxUsageEntries is the number of principals at which a node truncates admin.Access.Usage. It copies
 	// serve.MaxUsageEntries, because the CLI does not link the server.
-	maxUsages = 1000
-	// maxSeparateSearches is the base limit on per-principal searches. holdersPerSearch raises it for
+	maxUsageEntries = 1000
+	// maxPerPrincipalSearches is the base limit on per-principal searches. holdersPerSearch raises it for
 	// clusters with many locks.
-	maxSeparateSearches = 20
-	// locksPerSearch is roughly how many locks can be downloaded for the cost of one search.
-	locksPerSearch = 1000
+	maxPerPrincipalSearches = 20
+	// searchCostInLocks is roughly how many locks can be downloaded for the cost of one search.
+	searchCostInLocks = 1000
 )
 
-// losses predicts which principals would lose a permission that they are using.
-func losses(ctx context.Context, c *client.Cluster, now *admin.Access, next admin.ACL) ([]acledit.Loss, error) {
-	if !acledit.Restricts(now.ACL, next) {
+func predictPermissionLosses(ctx context.Context, c *client.Cluster, current *admin.Access, next admin.ACL) ([]acledit.Loss, error) {
+	if !acledit.Restricts(current.ACL, next) {
 		return nil, nil
 	}
-	usage, err := completeUsage(ctx, c, now.Usage)
+	usage, err := untruncatedUsage(ctx, c, current.Usage)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +38,7 @@ func losses(ctx context.Context, c *client.Cluster, now *admin.Access, next admi
 	if err != nil {
 		return nil, err
 	}
-	preview := acledit.NewPreview(now.ACL, next, usage)
+	preview := acledit.NewPreview(current.ACL, next, usage)
 	if table != nil && !table.Active { // an inactive cluster cannot list locks
 		return preview.Losses(), nil
 	}
@@ -48,7 +47,7 @@ func losses(ctx context.Context, c *client.Cluster, now *admin.Access, next admi
 			if table != nil && !slices.ContainsFunc(table.Routes.ForPrefix(prefix), table.OwnsRoute) {
 				continue
 			}
-			if err := previewLocks(ctx, c, preview, prefix, holders); err != nil {
+			if err := addLocksToPreview(ctx, c, preview, prefix, holders); err != nil {
 				return nil, err
 			}
 		}
@@ -74,15 +73,15 @@ func holdersPerSearch(holders int, usage []admin.Usage) int {
 	for _, u := range usage {
 		locks += int(u.Locks)
 	}
-	if holders > maxSeparateSearches+locks/locksPerSearch {
+	if holders > maxPerPrincipalSearches+locks/searchCostInLocks {
 		return holders
 	}
 	return 1
 }
 
-// completeUsage returns the reported usage, or recounts it if the node may have truncated it.
-func completeUsage(ctx context.Context, c *client.Cluster, reported []admin.Usage) ([]admin.Usage, error) {
-	if len(reported) < maxUsages {
+// untruncatedUsage returns the reported usage, or recounts it if the node may have truncated it.
+func untruncatedUsage(ctx context.Context, c *client.Cluster, reported []admin.Usage) ([]admin.Usage, error) {
+	if len(reported) < maxUsageEntries {
 		return reported, nil
 	}
 	all := map[string]admin.Usage{}
@@ -98,9 +97,9 @@ func completeUsage(ctx context.Context, c *client.Cluster, reported []admin.Usag
 	return slices.Collect(maps.Values(all)), nil
 }
 
-// previewLocks searches under prefix for locks that holders could no longer acquire, and adds them to
+// addLocksToPreview searches under prefix for locks that holders could no longer acquire, and adds them to
 // the preview.
-func previewLocks(ctx context.Context, c *client.Cluster, preview *acledit.Preview, prefix string, holders []string) error {
+func addLocksToPreview(ctx context.Context, c *client.Cluster, preview *acledit.Preview, prefix string, holders []string) error {
 	search := inspect.LockSearch{Prefix: prefix, Limit: acledit.MaxHeld + 1}
 	if len(holders) == 1 {
 		search.Client = holders[0] // also matches similar names and labels, which the preview filters out
@@ -111,7 +110,7 @@ func previewLocks(ctx context.Context, c *client.Cluster, preview *acledit.Previ
 			return err
 		}
 		if slices.ContainsFunc(found.Locks, func(l client.LockInfo) bool { return l.OmittedHolders > 0 }) {
-			if err := multiread.CompleteHolders(ctx, c, found.Locks); err != nil {
+			if err := multiread.FillTruncatedHolders(ctx, c, found.Locks); err != nil {
 				return err
 			}
 			found.Sessions, err = inspect.New(c).FindSessions(ctx, render.Involved(found.Locks, nil))

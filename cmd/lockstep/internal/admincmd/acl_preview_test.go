@@ -22,20 +22,20 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// downloads counts the locks and sessions that a client receives in list responses.
-type downloads struct{ atomic.Int64 }
+// downloadCounter counts the locks and sessions that a client receives in list responses.
+type downloadCounter struct{ atomic.Int64 }
 
-func (d *downloads) OnResponse(_ clientapi.RequestAttempt, f *lockstepv1.NodeFrame) {
+func (d *downloadCounter) OnResponse(_ clientapi.RequestAttempt, f *lockstepv1.NodeFrame) {
 	d.Add(int64(len(f.GetLockList().GetLocks()) + len(f.GetSessionList().GetSessions())))
 }
-func (d *downloads) ForCluster(string) clientapi.Observer  { return d }
-func (*downloads) OnRequest(clientapi.RequestAttempt)      {}
-func (*downloads) Now() time.Duration                      { return 0 }
-func (*downloads) OnKeepAliveAck(clientapi.KeepAliveAck)   {}
-func (*downloads) OnSessionChange(clientapi.SessionChange) {}
+func (d *downloadCounter) ForCluster(string) clientapi.Observer  { return d }
+func (*downloadCounter) OnRequest(clientapi.RequestAttempt)      {}
+func (*downloadCounter) Now() time.Duration                      { return 0 }
+func (*downloadCounter) OnKeepAliveAck(clientapi.KeepAliveAck)   {}
+func (*downloadCounter) OnSessionChange(clientapi.SessionChange) {}
 
-// acquireRules parses rules of the form PRINCIPAL:PATH.
-func acquireRules(text string) (list admin.ACL) {
+// parseAcquireRules parses rules of the form PRINCIPAL:PATH.
+func parseAcquireRules(text string) (list admin.ACL) {
 	for rule := range strings.FieldsSeq(text) {
 		principal, path, _ := strings.Cut(rule, ":")
 		list.Rules = append(list.Rules, admin.AccessRule{Principal: principal, Path: path, Permissions: admin.PermissionAcquire})
@@ -64,20 +64,20 @@ func TestACLPreviewDownloadsFewLocks(t *testing.T) {
 		hold("late", "/shared")
 		hold("ci", "/keys/ci")
 		hold("ci2", "/keys/ci2")
-		for i := range maxSeparateSearches + 1 {
+		for i := range maxPerPrincipalSearches + 1 {
 			hold(fmt.Sprint("team", i), fmt.Sprint("/teams/", min(i, 1)))
 		}
 		waiter, _ := cluster.ConnectAs(t, "waiter")
 		go func() { _, _ = waiter.AcquireLease(t.Context(), client.LeaseRequest{Path: "/keys0", TTL: time.Hour}) }()
 		cluster.Sleep(time.Second)
 
-		var received downloads
+		var received downloadCounter
 		network, _ := cluster.NewClientHost("operator")
 		c, err := client.New(t.Context(), client.DefaultConfig(cluster.Addresses()...),
 			client.Deps{Network: network, Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(1, 2)), Observer: &received})
 		require.NoError(t, err)
 		defer c.Close()
-		now, err := accessAsOperator(t.Context(), c, "test")
+		current, err := fetchACLAsOperator(t.Context(), c, "test")
 		require.NoError(t, err)
 
 		held := func(principal string, paths ...string) []acledit.Loss {
@@ -102,24 +102,24 @@ func TestACLPreviewDownloadsFewLocks(t *testing.T) {
 			}},
 		} {
 			received.Store(0)
-			now.ACL = acquireRules(tc.before)
-			got, err := losses(t.Context(), c.Home(), now, acquireRules(tc.after))
+			current.ACL = parseAcquireRules(tc.before)
+			got, err := predictPermissionLosses(t.Context(), c.Home(), current, parseAcquireRules(tc.after))
 			require.NoError(t, err, name)
 			assert.Equal(t, tc.want, got, name)
 			assert.Equal(t, tc.downloads, received.Load(), name)
 
-			truncated := &admin.Access{ACL: now.ACL, Usage: make([]admin.Usage, serve.MaxUsageEntries)}
-			got, err = losses(t.Context(), c.Home(), truncated, acquireRules(tc.after))
+			truncated := &admin.Access{ACL: current.ACL, Usage: make([]admin.Usage, serve.MaxUsageEntries)}
+			got, err = predictPermissionLosses(t.Context(), c.Home(), truncated, parseAcquireRules(tc.after))
 			require.NoError(t, err, name)
 			assert.Equal(t, tc.want, got, "%s, with truncated usage", name)
 		}
 
 		// In a large cluster, even a change that affects every principal does not download all locks.
 		received.Store(0)
-		large := &admin.Access{Usage: append([]admin.Usage{{Principal: "other", Locks: 400_000}}, now.Usage...)}
-		got, err := losses(t.Context(), c.Home(), large, acquireRules("x:/x"))
+		large := &admin.Access{Usage: append([]admin.Usage{{Principal: "other", Locks: 400_000}}, current.Usage...)}
+		got, err := predictPermissionLosses(t.Context(), c.Home(), large, parseAcquireRules("x:/x"))
 		require.NoError(t, err)
-		assert.Greater(t, len(got), maxSeparateSearches)
+		assert.Greater(t, len(got), maxPerPrincipalSearches)
 		assert.Less(t, received.Load(), int64(len(keys)))
 	})
 }

@@ -11,7 +11,7 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-func quotaCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func aclQuotaCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "quota PRINCIPAL|/NAMESPACE [flags]",
 		SuggestFor: []string{"limit", "limits"},
@@ -30,19 +30,19 @@ support --locks, --limiters and --runs. Use / to set the default for all namespa
 	}
 	flags := addACLFlags(cmd)
 	var given admin.Quota
-	for _, b := range quotaLimits {
-		cmd.Flags().Uint32Var(b.of(&given), b.name, 0, b.usage)
+	for _, b := range quotaFlags {
+		cmd.Flags().Uint32Var(b.quotaField(&given), b.name, 0, b.usage)
 	}
 	cmdline.GroupFlags(cmd, "Quota", "sessions", "locks", "waiters", "limiters", "runs", "watches", "requests", "priority-below")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		set := slices.DeleteFunc(slices.Clone(quotaLimits), func(b quotaLimit) bool { return !cmd.Flags().Changed(b.name) })
+		set := slices.DeleteFunc(slices.Clone(quotaFlags), func(b quotaFlag) bool { return !cmd.Flags().Changed(b.name) })
 		if len(set) == 0 {
 			return cli.Usagef("lockstep acl quota: no limit given: add a flag such as --locks 100")
 		}
-		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
-			return acledit.SetQuota(now.ACL, args[0], func(q *admin.Quota) {
+		return changeACL(cmd.Context(), conn, out, flags, func(current *admin.Access) (admin.ACL, error) {
+			return acledit.SetQuota(current.ACL, args[0], func(q *admin.Quota) {
 				for _, b := range set {
-					*b.of(q) = *b.of(&given)
+					*b.quotaField(q) = *b.quotaField(&given)
 				}
 			}), nil
 		})
@@ -50,13 +50,12 @@ support --locks, --limiters and --runs. Use / to set the default for all namespa
 	return cmd
 }
 
-// quotaLimit maps a flag to a quota field.
-type quotaLimit struct {
+type quotaFlag struct {
 	name, usage string
-	of          func(*admin.Quota) *uint32
+	quotaField  func(*admin.Quota) *uint32
 }
 
-var quotaLimits = []quotaLimit{
+var quotaFlags = []quotaFlag{
 	{"sessions", "maximum number of open sessions", func(q *admin.Quota) *uint32 { return &q.Sessions }},
 	{"locks", "maximum number of locks held or requested", func(q *admin.Quota) *uint32 { return &q.Locks }},
 	{"waiters", "maximum number of waiting requests", func(q *admin.Quota) *uint32 { return &q.Waiters }},

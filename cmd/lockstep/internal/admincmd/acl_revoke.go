@@ -19,10 +19,10 @@ import (
 	"lockstep/engine/authz"
 )
 
-// confirmInterval is how often to poll nodes while waiting for them to apply a revocation.
-const confirmInterval = 200 * time.Millisecond
+// revocationPollInterval is how often to poll nodes while waiting for them to apply a revocation.
+const revocationPollInterval = 200 * time.Millisecond
 
-func revokeCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func aclRevokeCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "revoke PRINCIPAL [flags]",
 		Short: "Permanently revoke client or node credentials",
@@ -49,8 +49,8 @@ using remain valid, so renew them first. If a node key has leaked, you must also
 	serial := cmd.Flags().String("serial", "", "revoke only the certificate with this serial number")
 	before := cmd.Flags().String("before", "", "revoke credentials issued before this RFC 3339 `time` (default: now)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		flags.revoke = []admin.RevokedCertificate{{Principal: args[0], Serial: *serial}}
-		node, isNode := strings.CutPrefix(authz.TrimSubjectPrefix(args[0]), nodePrefix)
+		flags.revocations = []admin.RevokedCertificate{{Principal: args[0], Serial: *serial}}
+		node, isNode := strings.CutPrefix(authz.TrimSubjectPrefix(args[0]), nodePrincipalPrefix)
 		if isNode {
 			out.Notef("clients still trust revoked node certificates; if a key has leaked, also rotate the CA (see `lockstepd certs ca --help`)")
 		}
@@ -60,44 +60,46 @@ using remain valid, so renew them first. If a node key has leaked, you must also
 				return cli.Usagef("lockstep acl revoke: --serial requires a serial number and cannot be combined with --before")
 			}
 		case cmd.Flags().Changed("before"):
-			flags.revoke[0].IssuedBefore, err = time.Parse(time.RFC3339, *before)
+			flags.revocations[0].IssuedBefore, err = time.Parse(time.RFC3339, *before)
 			if err != nil {
 				return cli.Usagef("lockstep acl revoke: invalid --before %s: expected a time such as 2026-01-31T12:00:00Z", *before)
 			}
 		case isNode:
-			unused, err := unusedCertificates(cmd.Context(), conn, out, node)
+			unused, err := unusedCertRevocations(cmd.Context(), conn, out, node)
 			if err != nil {
 				return err
 			}
-			flags.untilNow = len(unused) == 0
+			flags.revokeUntilNow = len(unused) == 0
 			if len(unused) > 0 {
-				flags.revoke, flags.unused = unused, true
+				flags.revocations, flags.revokeUnusedCerts = unused, true
 			}
 		default:
-			flags.untilNow = true
+			flags.revokeUntilNow = true
 		}
-		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) { return now.ACL, nil })
+		return changeACL(cmd.Context(), conn, out, flags, func(current *admin.Access) (admin.ACL, error) { return current.ACL, nil })
 	}
 	return cmd
 }
 
-// revocation resolves a set of revocations across all clusters and verifies that they take effect.
-type revocation struct {
-	*everywhere
+// revocationBatch resolves a set of revocations across all clusters and verifies that they take effect.
+type revocationBatch struct {
+	*clusterFanout
 	resolver acledit.Resolver
-	// entries are the revocations to store. unknown is the subset that matches no known credential.
-	entries, unknown []admin.RevokedCertificate
-	// seen accumulates the results of find, indexed by cluster.
-	seen [][]admin.NodeCredentials
+	// entries are the revocations to store. unmatchedEntries is the subset that matches no known
+	// credential.
+	entries, unmatchedEntries []admin.RevokedCertificate
+	// credentialsByCluster accumulates the results of findCredentials.
+	credentialsByCluster [][]admin.NodeCredentials
 }
 
-// newRevocation creates a revocation. lists holds each cluster's ACL, with nil for failed clusters.
-func newRevocation(ctx context.Context, e *everywhere, lists []*admin.Access) *revocation {
-	r := &revocation{everywhere: e, seen: make([][]admin.NodeCredentials, len(e.clusters))}
+// newRevocationBatch creates an empty batch. lists holds each cluster's ACL, with nil for failed
+// clusters.
+func newRevocationBatch(ctx context.Context, e *clusterFanout, lists []*admin.Access) *revocationBatch {
+	r := &revocationBatch{clusterFanout: e, credentialsByCluster: make([][]admin.NodeCredentials, len(e.clusters))}
 	r.resolver = acledit.Resolver{
 		Lists: slices.DeleteFunc(slices.Clone(lists), func(list *admin.Access) bool { return list == nil }),
 		Find: func(wanted admin.RevokedCertificate) (all []admin.Credential) {
-			for _, n := range r.find(ctx, wanted) {
+			for _, n := range r.findCredentials(ctx, wanted) {
 				all = append(all, n.Credentials...)
 			}
 			return all
@@ -106,37 +108,37 @@ func newRevocation(ctx context.Context, e *everywhere, lists []*admin.Access) *r
 	return r
 }
 
-func (r *revocation) find(ctx context.Context, wanted admin.RevokedCertificate) []admin.NodeCredentials {
+func (r *revocationBatch) findCredentials(ctx context.Context, wanted admin.RevokedCertificate) []admin.NodeCredentials {
 	found := make([][]admin.NodeCredentials, len(r.clusters))
-	r.step(ctx, func(ctx context.Context, i int, c *client.Cluster) (err error) {
+	r.forEachHealthy(ctx, func(ctx context.Context, i int, c *client.Cluster) (err error) {
 		found[i], err = admin.New(c).FindCredentials(ctx, wanted)
-		r.seen[i] = append(r.seen[i], found[i]...)
+		r.credentialsByCluster[i] = append(r.credentialsByCluster[i], found[i]...)
 		return err
 	})
 	return slices.Concat(found...)
 }
 
-// add resolves a revocation entered by the operator and adds it to entries.
-func (r *revocation) add(ctx context.Context, typed admin.RevokedCertificate) error {
-	entries, known, err := r.resolver.Resolve(typed)
+// resolveAndAdd resolves a revocation entered by the operator and adds it to entries.
+func (r *revocationBatch) resolveAndAdd(ctx context.Context, entered admin.RevokedCertificate) error {
+	entries, known, err := r.resolver.Resolve(entered)
 	if err != nil {
 		return err
 	}
 	if entries[0].Password != "" {
-		r.find(ctx, entries[0]) // record the password's open connections
+		r.findCredentials(ctx, entries[0]) // record the password's open connections
 	}
 	r.entries = append(r.entries, entries...)
 	if !known {
-		r.unknown = append(r.unknown, entries[0])
+		r.unmatchedEntries = append(r.unmatchedEntries, entries[0])
 	}
 	return nil
 }
 
-// addUntilNow revokes all credentials issued to a principal so far. Issue times have one-second resolution, so
+// addAllIssuedSoFar revokes all credentials issued to a principal so far. Issue times have one-second resolution, so
 // it rounds the cutoff up and waits for it to pass. Credentials issued afterward are valid.
-func (r *revocation) addUntilNow(ctx context.Context, typed admin.RevokedCertificate) error {
+func (r *revocationBatch) addAllIssuedSoFar(ctx context.Context, entered admin.RevokedCertificate) error {
 	var clocks []time.Time
-	for _, n := range r.find(ctx, admin.RevokedCertificate{}) {
+	for _, n := range r.findCredentials(ctx, admin.RevokedCertificate{}) {
 		if n.Responded {
 			clocks = append(clocks, n.Now)
 		}
@@ -146,23 +148,23 @@ func (r *revocation) addUntilNow(ctx context.Context, typed admin.RevokedCertifi
 	if median := (len(clocks) - 1) / 2; len(clocks) > 0 && clocks[median].After(now) { // this machine's clock is behind
 		now = clocks[median]
 	}
-	typed.IssuedBefore = now.UTC().Truncate(time.Second).Add(time.Second)
-	secondEnds := time.After(typed.IssuedBefore.Sub(now))
-	if err := r.add(ctx, typed); err != nil {
+	entered.IssuedBefore = now.UTC().Truncate(time.Second).Add(time.Second)
+	secondEnds := time.After(entered.IssuedBefore.Sub(now))
+	if err := r.resolveAndAdd(ctx, entered); err != nil {
 		return err
 	}
 	if postdated := r.resolver.Postdated(r.entries[0]); len(postdated) > 0 {
-		r.entries, r.unknown = append(r.entries, postdated...), nil
+		r.entries, r.unmatchedEntries = append(r.entries, postdated...), nil
 	}
 	<-secondEnds
 	return nil
 }
 
-// addReplaced revokes old member certificates by serial number if they have the same issue time as
+// addReplacedCertificates revokes old member certificates by serial number if they have the same issue time as
 // their replacements. A time-based revocation cannot distinguish the two.
-func (r *revocation) addReplaced() {
+func (r *revocationBatch) addReplacedCertificates() {
 	var all []admin.Credential
-	for _, n := range slices.Concat(r.seen...) {
+	for _, n := range slices.Concat(r.credentialsByCluster...) {
 		all = append(all, n.Credentials...)
 	}
 	current := slices.DeleteFunc(slices.Clone(all), func(c admin.Credential) bool { return !c.IsNodeCertificate })
@@ -175,26 +177,26 @@ func (r *revocation) addReplaced() {
 	}
 }
 
-func (r *revocation) covers(c admin.Credential) bool {
+func (r *revocationBatch) coversCredential(c admin.Credential) bool {
 	return slices.ContainsFunc(r.entries, func(entry admin.RevokedCertificate) bool { return acledit.Covers(entry, c) })
 }
 
 // disconnectsMember reports whether any member of the cluster is using a revoked certificate.
-func (r *revocation) disconnectsMember(cluster int) bool {
-	return slices.ContainsFunc(r.seen[cluster], func(n admin.NodeCredentials) bool {
-		return slices.ContainsFunc(n.Credentials, func(c admin.Credential) bool { return c.IsNodeCertificate && r.covers(c) })
+func (r *revocationBatch) disconnectsMember(cluster int) bool {
+	return slices.ContainsFunc(r.credentialsByCluster[cluster], func(n admin.NodeCredentials) bool {
+		return slices.ContainsFunc(n.Credentials, func(c admin.Credential) bool { return c.IsNodeCertificate && r.coversCredential(c) })
 	})
 }
 
-// connections returns the connections that were using the revoked credentials before the change.
-func (r *revocation) connections(out cli.Output) (all []render.Disconnected) {
+// affectedConnections returns the connections that were using the revoked credentials before the change.
+func (r *revocationBatch) affectedConnections(out cli.Output) (all []render.Disconnected) {
 	listed, truncated := map[render.Disconnected]bool{}, false
-	for i, nodes := range r.seen {
+	for i, nodes := range r.credentialsByCluster {
 		for _, n := range slices.Backward(nodes) {
 			truncated = truncated || n.Truncated
 			for _, c := range n.Credentials {
 				d := render.Disconnected{Cluster: r.clusters[i].Name(), Node: n.Node, Principal: c.Principal, Serial: c.Serial, Password: c.Password}
-				if c.Connections > 0 && !listed[d] && r.covers(c) {
+				if c.Connections > 0 && !listed[d] && r.coversCredential(c) {
 					listed[d] = true
 					d.Connections = c.Connections
 					all = append(all, d)
@@ -208,18 +210,18 @@ func (r *revocation) connections(out cli.Output) (all []render.Disconnected) {
 	return all
 }
 
-// confirm waits until all nodes enforce the revocations, and returns the connections that were closed.
-func (r *revocation) confirm(ctx context.Context, out cli.Output) (closed []render.Disconnected, err error) {
+// awaitEnforcement waits until all nodes enforce the revocations, and returns the connections that were closed.
+func (r *revocationBatch) awaitEnforcement(ctx context.Context, out cli.Output) (closed []render.Disconnected, err error) {
 	if len(r.entries) == 0 {
 		return nil, nil
 	}
 	confirmed, errs := make([][]string, len(r.clusters)), make([]error, len(r.clusters))
-	r.step(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
-		confirmed[i], errs[i] = awaitNodes(ctx, c)
+	r.forEachHealthy(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
+		confirmed[i], errs[i] = awaitACLApplied(ctx, c)
 		return nil // the change was stored, so do not mark the cluster as failed
 	})
 	nodes := slices.Concat(confirmed...)
-	for _, d := range r.connections(out) {
+	for _, d := range r.affectedConnections(out) {
 		if slices.Contains(nodes, d.Node) {
 			closed = append(closed, d)
 			out.Notef("closed %v", d)
@@ -231,17 +233,17 @@ func (r *revocation) confirm(ctx context.Context, out cli.Output) (closed []rend
 	for _, advice := range revocationAdvice(r.resolver.Lists, r.entries) {
 		out.Notef("%s", advice)
 	}
-	return closed, errors.Join(errors.Join(errs...), r.checkComplete(ctx), r.unmatched("is"))
+	return closed, errors.Join(errors.Join(errs...), r.checkNoClusterMissed(ctx), r.checkAllMatched("is"))
 }
 
-// unmatched returns an error if a revocation matches no known credential. The revocation is still
+// checkAllMatched returns an error if a revocation matches no known credential. The revocation is still
 // stored, because a stolen key may not have been used yet.
-func (r *revocation) unmatched(verb string) error {
-	if len(r.unknown) == 0 {
+func (r *revocationBatch) checkAllMatched(verb string) error {
+	if len(r.unmatchedEntries) == 0 {
 		return nil
 	}
 	var names []string
-	for _, entry := range r.unknown {
+	for _, entry := range r.unmatchedEntries {
 		names = append(names, render.Credentials(entry))
 	}
 	failure := &cli.Error{
@@ -256,10 +258,10 @@ func (r *revocation) unmatched(verb string) error {
 	return failure
 }
 
-// awaitNodes waits for all members to apply the current ACL, and returns the members that confirmed it.
-func awaitNodes(ctx context.Context, c *client.Cluster) (confirmed []string, err error) {
+// awaitACLApplied waits for all members to apply the current ACL, and returns the members that confirmed it.
+func awaitACLApplied(ctx context.Context, c *client.Cluster) (confirmed []string, err error) {
 	pending := []string{"the nodes"}
-	now, err := admin.New(c).Access(ctx)
+	current, err := admin.New(c).Access(ctx)
 	for err == nil {
 		var nodes []admin.NodeCredentials
 		nodes, err = admin.New(c).FindCredentials(ctx, admin.RevokedCertificate{})
@@ -268,7 +270,7 @@ func awaitNodes(ctx context.Context, c *client.Cluster) (confirmed []string, err
 		}
 		confirmed, pending = nil, nil
 		for _, n := range nodes {
-			if n.ACLVersion >= now.Version {
+			if n.ACLVersion >= current.Version {
 				confirmed = append(confirmed, n.Node)
 			} else {
 				pending = append(pending, n.Node)
@@ -277,7 +279,7 @@ func awaitNodes(ctx context.Context, c *client.Cluster) (confirmed []string, err
 		if len(pending) == 0 {
 			return confirmed, nil
 		}
-		<-time.After(confirmInterval)
+		<-time.After(revocationPollInterval)
 	}
 	return confirmed, &cli.Error{
 		Text: fmt.Sprintf("cluster %s has stored the revocation, but %s did not confirm it, and may still serve stale reads",

@@ -15,7 +15,7 @@ func TestRevocationMustReachAllCurrentClusters(t *testing.T) {
 	active := func(name string, known ...routes.Cluster) *routes.Table {
 		return &routes.Table{Cluster: name, Active: true, Clusters: known}
 	}
-	check := func(tables ...*routes.Table) error { return checkAllListed(tables) }
+	check := func(tables ...*routes.Table) error { return checkListedClustersReached(tables) }
 	assert.NoError(t, check(active("a", a, b), active("b", a, b)))
 	assert.NoError(t, check(active("a", a, routes.Cluster{Name: "removed", StateChanges: 2})))
 	assert.ErrorContains(t, check(active("a", a, b)), "missed cluster b")
@@ -25,12 +25,12 @@ func TestRevocationMustReachAllCurrentClusters(t *testing.T) {
 
 func TestCertificateReplacedWithinASecondIsRevoked(t *testing.T) {
 	issued := time.Unix(100, 0)
-	r := revocation{seen: [][]admin.NodeCredentials{{{Credentials: []admin.Credential{
+	r := revocationBatch{credentialsByCluster: [][]admin.NodeCredentials{{{Credentials: []admin.Credential{
 		{Principal: "node/n1", Serial: "a1", Issued: issued},
 		{Principal: "node/n1", Serial: "a2", Issued: issued},
 		{Principal: "node/n1", Serial: "a2", Issued: issued, IsNodeCertificate: true},
 		{Principal: "node/n2", Serial: "b1", Issued: issued}, // n2 has not responded
 	}}}}}
-	r.addReplaced()
+	r.addReplacedCertificates()
 	assert.Equal(t, []admin.RevokedCertificate{{Principal: "node/n1", Serial: "a1"}}, r.entries)
 }

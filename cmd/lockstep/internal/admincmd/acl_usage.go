@@ -15,7 +15,7 @@ import (
 	"lockstep/cmd/lockstep/internal/multiread"
 )
 
-func usageCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func aclUsageCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "usage",
 		Short: "Show resource usage by principal",
@@ -26,8 +26,8 @@ clients see only their own usage.`,
 		Args: cli.ExactArgs(),
 	}
 	read := cli.AddReadFlags(conn, cmd)
-	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
-		return multiread.PrintAll(ctx, c, out, read, "/", func(c *client.Cluster, out cli.Output, format render.Format) error {
+	cmd.RunE = conn.WrapRunE(func(ctx context.Context, c *client.Client, _ []string) error {
+		return multiread.PrintPerCluster(ctx, c, out, read, "/", func(c *client.Cluster, out cli.Output, format render.Format) error {
 			found, err := admin.New(c).Access(ctx, read.Options()...)
 			if err != nil {
 				return err
@@ -38,10 +38,10 @@ clients see only their own usage.`,
 	return cmd
 }
 
-// maxConcurrentFrees limits the number of concurrent requests sent by "acl leftovers --free".
-const maxConcurrentFrees = 60
+// maxConcurrentRemovals limits the number of concurrent requests sent by "acl leftovers --free".
+const maxConcurrentRemovals = 60
 
-func leftCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func aclLeftoversCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var prefix string
 	var free bool
 	cmd := &cobra.Command{
@@ -67,16 +67,16 @@ users. Lock delays cannot be removed, but expire within an hour.`,
 		if free && principal == "" {
 			return cli.Usagef("lockstep acl leftovers: PRINCIPAL is missing: --free requires one")
 		}
-		if err := cli.PrefixArg(cmd, []string{prefix}); err != nil {
+		if err := cli.CheckPrefixArg(cmd, []string{prefix}); err != nil {
 			return err
 		}
-		return conn.Do(cmd.Context(), func(_ context.Context, c *client.Client) error {
-			ctx, options := read.Paged(conn.Timeout)
-			return multiread.PrintAll(ctx, c, out, read, prefix, func(c *client.Cluster, out cli.Output, format render.Format) error {
+		return conn.WithClient(cmd.Context(), func(_ context.Context, c *client.Client) error {
+			ctx, options := read.PagedOptions(conn.Timeout)
+			return multiread.PrintPerCluster(ctx, c, out, read, prefix, func(c *client.Cluster, out cli.Output, format render.Format) error {
 				var remover *client.Session
 				if free {
 					var err error
-					remover, err = c.NewSession(ctx, client.WithLabel(cli.Label("acl leftovers")))
+					remover, err = c.NewSession(ctx, client.WithLabel(cli.ProcessLabel("acl leftovers")))
 					if err != nil {
 						return err
 					}
@@ -92,7 +92,7 @@ users. Lock delays cannot be removed, but expire within an hour.`,
 					l.Orphans = append(l.Orphans, render.Orphan{OrphanedResource: x})
 				}
 				if free {
-					if err := freeLeftovers(ctx, admin.InSession(remover), l.Orphans); err != nil {
+					if err := removeOrphanedItems(ctx, admin.InSession(remover), l.Orphans); err != nil {
 						return err
 					}
 				}
@@ -109,25 +109,25 @@ users. Lock delays cannot be removed, but expire within an hour.`,
 	return cmd
 }
 
-// freeLeftovers removes the leftovers and records any failures. Locks are removed first, because a
+// removeOrphanedItems removes the leftovers and records any failures. Locks are removed first, because a
 // held lock's value cannot be cleared and some policies cannot change while the namespace has locks.
-func freeLeftovers(ctx context.Context, operator *admin.Client, all []render.Orphan) error {
+func removeOrphanedItems(ctx context.Context, operator *admin.Client, all []render.Orphan) error {
 	for _, kind := range []admin.OrphanKind{admin.OrphanedLock, admin.OrphanedValue, admin.OrphanedRules, admin.OrphanedLimiter} {
-		var freeing errgroup.Group
-		freeing.SetLimit(maxConcurrentFrees)
+		var group errgroup.Group
+		group.SetLimit(maxConcurrentRemovals)
 		for i := range all {
 			if x := &all[i]; x.Kind == kind {
-				freeing.Go(func() error {
+				group.Go(func() error {
 					err := operator.Free(ctx, x.OrphanedResource)
 					x.Freed = err == nil
 					if err != nil {
-						x.Problem = cli.Message(err)
+						x.Problem = cli.FormatError(err)
 					}
 					return nil
 				})
 			}
 		}
-		_ = freeing.Wait() // errors are recorded per item
+		_ = group.Wait() // errors are recorded per item
 	}
 	return context.Cause(ctx)
 }

@@ -33,17 +33,17 @@ To inspect or restore a backup, or to back up a stopped node, use "lockstepd bac
 		Args:    cmdline.NoSubcommand,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(saveCommand(conn, out))
+	cmd.AddCommand(backupSaveCommand(conn, out))
 	return cmd
 }
 
-type saveFlags struct {
-	replace bool
-	keep    int
+type backupSaveFlags struct {
+	overwrite bool
+	keepCount int
 }
 
-func saveCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
-	var f saveFlags
+func backupSaveCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var f backupSaveFlags
 	cmd := &cobra.Command{
 		Use:   "save FILE | DIRECTORY | -",
 		Short: "Save a backup to a file",
@@ -58,16 +58,16 @@ Backups contain all lock values, so store them securely.`,
 	}
 	format := render.OutputFlag(cmd)
 	flags := cmd.Flags()
-	flags.BoolVar(&f.replace, "replace", false, "overwrite FILE if it exists")
-	flags.IntVar(&f.keep, "keep", 0, "number of backups of this cluster to keep in DIRECTORY (default: all)")
+	flags.BoolVar(&f.overwrite, "replace", false, "overwrite FILE if it exists")
+	flags.IntVar(&f.keepCount, "keep", 0, "number of backups of this cluster to keep in DIRECTORY (default: all)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		to := args[0]
-		info, err := os.Stat(to)
+		dst := args[0]
+		info, err := os.Stat(dst)
 		directory := err == nil && info.IsDir()
 		switch {
-		case cmd.Flags().Changed("keep") && (f.keep < 1 || !directory):
+		case cmd.Flags().Changed("keep") && (f.keepCount < 1 || !directory):
 			return cli.Usagef("lockstep backup save: --keep requires a positive number and an existing DIRECTORY")
-		case to == "-" && cli.IsTerminal(out.Stdout):
+		case dst == "-" && cli.IsTerminal(out.Stdout):
 			return cli.Usagef("lockstep backup save: standard output is a terminal; redirect it or specify a file")
 		}
 		c, err := conn.Open(cmd.Context())
@@ -76,19 +76,19 @@ Backups contain all lock values, so store them securely.`,
 		}
 		defer c.Close()
 		write := func(w io.Writer) error {
-			progress := &progressWriter{to: w, out: out, terminal: cli.IsTerminal(out.Stderr), began: time.Now()}
-			defer progress.end()
+			progress := &progressWriter{dst: w, out: out, isTerminal: cli.IsTerminal(out.Stderr), startedAt: time.Now()}
+			defer progress.clearProgressLine()
 			return admin.New(c).Backup(cmd.Context(), progress)
 		}
-		if to == "-" {
+		if dst == "-" {
 			return write(out.Stdout)
 		}
 		now := time.Now()
 		var saved backupfiles.Saved
 		if directory {
-			saved, err = backupfiles.Add(to, c.Home().Name(), now, write)
+			saved, err = backupfiles.Add(dst, c.Home().Name(), now, write)
 		} else {
-			saved, err = backupfiles.Save(to, f.replace, write)
+			saved, err = backupfiles.Save(dst, f.overwrite, write)
 		}
 		if errors.Is(err, backupfiles.ErrExists) {
 			return cli.Usagef("lockstep backup save: %w: choose another name, or add --replace", err)
@@ -101,8 +101,8 @@ Backups contain all lock values, so store them securely.`,
 		} else {
 			err = render.Fprintf(out.Stdout, "Saved %s\n", render.BackupLine(saved.File, saved.Bytes, saved.Backup, time.Now()))
 		}
-		if f.keep > 0 && err == nil {
-			_, err = backupfiles.Prune(to, c.Home().Name(), saved.Backup.ClusterID, f.keep, now)
+		if f.keepCount > 0 && err == nil {
+			_, err = backupfiles.Prune(dst, c.Home().Name(), saved.Backup.ClusterID, f.keepCount, now)
 		}
 		return err
 	}
@@ -111,35 +111,35 @@ Backups contain all lock values, so store them securely.`,
 
 // progressWriter is a writer that periodically prints how many bytes have been written.
 type progressWriter struct {
-	to       io.Writer
-	out      cli.Output
-	terminal bool
-	began    time.Time
-	printed  time.Time
-	bytes    int64
+	dst           io.Writer
+	out           cli.Output
+	isTerminal    bool
+	startedAt     time.Time
+	lastPrintedAt time.Time
+	bytesWritten  int64
 }
 
 // Write implements io.Writer.
 func (p *progressWriter) Write(data []byte) (int, error) {
-	n, err := p.to.Write(data)
-	p.bytes += int64(n)
-	every := 10 * time.Second
-	if p.terminal {
-		every = 200 * time.Millisecond
+	n, err := p.dst.Write(data)
+	p.bytesWritten += int64(n)
+	interval := 10 * time.Second
+	if p.isTerminal {
+		interval = 200 * time.Millisecond
 	}
-	if now := time.Now(); now.Sub(p.began) >= every && now.Sub(p.printed) >= every {
-		p.printed = now
-		if p.terminal {
-			fmt.Fprintf(p.out.Stderr, "\r%s ", prose.FormatBytes(p.bytes))
+	if now := time.Now(); now.Sub(p.startedAt) >= interval && now.Sub(p.lastPrintedAt) >= interval {
+		p.lastPrintedAt = now
+		if p.isTerminal {
+			fmt.Fprintf(p.out.Stderr, "\r%s ", prose.FormatBytes(p.bytesWritten))
 		} else {
-			p.out.Notef("backup in progress: %s so far", prose.FormatBytes(p.bytes))
+			p.out.Notef("backup in progress: %s so far", prose.FormatBytes(p.bytesWritten))
 		}
 	}
 	return n, err
 }
 
-func (p *progressWriter) end() {
-	if p.terminal && !p.printed.IsZero() {
+func (p *progressWriter) clearProgressLine() {
+	if p.isTerminal && !p.lastPrintedAt.IsZero() {
 		fmt.Fprint(p.out.Stderr, "\r\033[K")
 	}
 }

@@ -21,17 +21,17 @@ import (
 	"lockstep/internal/localcluster"
 )
 
-// startTimeout is how long to wait for a temporary cluster to elect a leader.
-const startTimeout = 60 * time.Second
+// tempClusterStartTimeout is how long to wait for a temporary cluster to elect a leader.
+const tempClusterStartTimeout = 60 * time.Second
 
 type benchFlags struct {
-	clients     []int
-	connections int
-	locks       int
-	each        bool
-	binary      string
-	cfg         bench.Config
-	format      *render.Format
+	clientCounts      []int
+	maxConnections    int
+	lockCount         int
+	alsoConnPerClient bool
+	clusterBinary     string
+	cfg               bench.Config
+	format            *render.Format
 }
 
 func benchCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -49,15 +49,15 @@ the median throughput, in acquire/release cycles per second, and latency over se
 		RunE: func(cmd *cobra.Command, _ []string) error { return runBench(cmd.Context(), conn, out, f) },
 	}
 	flags := cmd.Flags()
-	flags.IntSliceVar(&f.clients, "clients", []int{1, 16, 64, 256}, "numbers of concurrent clients to benchmark")
-	flags.IntVar(&f.connections, "connections", 4, "maximum number of connections shared by the clients")
-	flags.IntVar(&f.locks, "locks", 0, "number of locks to contend for (default: one per client)")
-	flags.BoolVar(&f.each, "each", false, "also run the benchmark with one connection per client")
+	flags.IntSliceVar(&f.clientCounts, "clients", []int{1, 16, 64, 256}, "numbers of concurrent clients to benchmark")
+	flags.IntVar(&f.maxConnections, "connections", 4, "maximum number of connections shared by the clients")
+	flags.IntVar(&f.lockCount, "locks", 0, "number of locks to contend for (default: one per client)")
+	flags.BoolVar(&f.alsoConnPerClient, "each", false, "also run the benchmark with one connection per client")
 	flags.IntVar(&f.cfg.Runs, "runs", f.cfg.Runs, "number of runs per client count")
 	flags.DurationVar(&f.cfg.Duration, "duration", f.cfg.Duration, "duration of each run")
 	flags.DurationVar(&f.cfg.Warmup, "warmup", f.cfg.Warmup, "warm-up time before each run")
-	flags.StringVar(&f.cfg.Prefix, "prefix", f.cfg.Prefix, "path prefix for the benchmark locks")
-	flags.StringVar(&f.binary, "cluster-binary", "", "benchmark a temporary cluster started from this lockstepd `binary`")
+	flags.StringVar(&f.cfg.PathPrefix, "prefix", f.cfg.PathPrefix, "path prefix for the benchmark locks")
+	flags.StringVar(&f.clusterBinary, "cluster-binary", "", "benchmark a temporary cluster started from this lockstepd `binary`")
 	f.format = render.OutputFlag(cmd)
 	cmdline.GroupFlags(cmd, "Workload", "clients", "connections", "locks", "each", "prefix")
 	cmdline.GroupFlags(cmd, "Timing", "runs", "duration", "warmup")
@@ -65,50 +65,49 @@ the median throughput, in acquire/release cycles per second, and latency over se
 }
 
 func runBench(ctx context.Context, conn *cli.Connector, out cli.Output, f *benchFlags) error {
-	for _, n := range f.clients {
-		f.cfg.Rows = append(f.cfg.Rows, bench.Row{Clients: n, Connections: min(n, f.connections), Locks: f.locks})
+	for _, n := range f.clientCounts {
+		f.cfg.Workloads = append(f.cfg.Workloads, bench.Workload{Clients: n, Connections: min(n, f.maxConnections), Locks: f.lockCount})
 	}
-	for _, n := range f.clients {
-		if f.each && n > f.connections { // otherwise every client already has a dedicated connection
-			f.cfg.Rows = append(f.cfg.Rows, bench.Row{Clients: n, Locks: f.locks})
+	for _, n := range f.clientCounts {
+		if f.alsoConnPerClient && n > f.maxConnections { // otherwise every client already has a dedicated connection
+			f.cfg.Workloads = append(f.cfg.Workloads, bench.Workload{Clients: n, Locks: f.lockCount})
 		}
 	}
 	if err := f.cfg.Validate(); err != nil {
 		return cli.Usagef("lockstep bench: %w", err)
 	}
-	if f.binary != "" {
-		stop, err := startCluster(ctx, conn, out, f.binary)
+	if f.clusterBinary != "" {
+		stop, err := startTempCluster(ctx, conn, out, f.clusterBinary)
 		if err != nil {
 			return err
 		}
 		defer stop()
 	}
-	var m measurement
+	var m benchOutput
 	var err error
-	m.Rows, err = bench.Run(ctx, f.cfg, conn.OpenPool, func(row bench.Row, run int) {
+	m.Rows, err = bench.Run(ctx, f.cfg, conn.OpenPool, func(row bench.Workload, run int) {
 		fmt.Fprintf(out.Stderr, "%d clients, run %d of %d ...\n", row.Clients, run, f.cfg.Runs)
 	})
 	if err != nil {
 		return err
 	}
-	return writeMeasurement(out, *f.format, m)
+	return writeBenchOutput(out, *f.format, m)
 }
 
-// measurement is the complete output of bench.
-type measurement struct {
+type benchOutput struct {
 	Rows []bench.Measurement `json:"rows"`
 }
 
-func writeMeasurement(out cli.Output, format render.Format, m measurement) error {
+func writeBenchOutput(out cli.Output, format render.Format, m benchOutput) error {
 	if format != render.Table {
 		return render.Document(out.Stdout, format, m)
 	}
 	return bench.WriteTable(out.Stdout, m.Rows)
 }
 
-// startCluster starts a cluster in a temporary directory and points conn at it. The returned function
+// startTempCluster starts a cluster in a temporary directory and points conn at it. The returned function
 // stops the cluster and removes the directory.
-func startCluster(ctx context.Context, conn *cli.Connector, out cli.Output, binary string) (stop func(), err error) {
+func startTempCluster(ctx context.Context, conn *cli.Connector, out cli.Output, binary string) (stop func(), err error) {
 	dir, err := os.MkdirTemp("", "lockstep-bench-")
 	if err != nil {
 		return nil, err
@@ -118,7 +117,7 @@ func startCluster(ctx context.Context, conn *cli.Connector, out cli.Output, bina
 	if err != nil {
 		return nil, err
 	}
-	daemon, err := startDaemon(binary, data, log)
+	daemon, err := startDevClusterProcess(binary, data, log)
 	if err != nil {
 		_ = os.RemoveAll(dir)
 		return nil, fmt.Errorf("lockstep bench: failed to start the cluster: %w", err)
@@ -135,10 +134,10 @@ func startCluster(ctx context.Context, conn *cli.Connector, out cli.Output, bina
 	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey} {
 		_ = os.Unsetenv(name) // these variables refer to the user's own cluster
 	}
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	ctx, cancel := context.WithTimeout(ctx, tempClusterStartTimeout)
 	defer cancel()
 	for {
-		err := conn.Do(ctx, checkReady)
+		err := conn.WithClient(ctx, checkCanOpenSession)
 		if err == nil {
 			return stop, nil
 		}
@@ -150,8 +149,8 @@ func startCluster(ctx context.Context, conn *cli.Connector, out cli.Output, bina
 	}
 }
 
-// startDaemon starts a development cluster that does not outlive this process.
-func startDaemon(binary, data string, log *os.File) (*localcluster.Process, error) {
+// startDevClusterProcess starts a development cluster that does not outlive this process.
+func startDevClusterProcess(binary, data string, log *os.File) (*localcluster.Process, error) {
 	path, err := exec.LookPath(binary)
 	if err != nil && !errors.Is(err, exec.ErrDot) {
 		return nil, err
@@ -161,8 +160,7 @@ func startDaemon(binary, data string, log *os.File) (*localcluster.Process, erro
 	})
 }
 
-// checkReady verifies that a session can be opened and closed.
-func checkReady(ctx context.Context, c *client.Client) error {
+func checkCanOpenSession(ctx context.Context, c *client.Client) error {
 	s, err := c.NewSession(ctx)
 	if err != nil {
 		return err

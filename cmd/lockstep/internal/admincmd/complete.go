@@ -12,10 +12,9 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// completeMember completes the first argument with member names.
-func completeMember(conn *cli.Connector) cobra.CompletionFunc {
-	return cli.FirstOnly(func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		return cli.Complete(conn, cmd, func(_ context.Context, c *client.Client) (names []cobra.Completion) {
+func completeMemberName(conn *cli.Connector) cobra.CompletionFunc {
+	return cli.CompleteFirstArgOnly(func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		return cli.CompleteFromCluster(conn, cmd, func(_ context.Context, c *client.Client) (names []cobra.Completion) {
 			for _, m := range c.Home().Members() {
 				names = append(names, cobra.CompletionWithDesc(m.Node, m.Address))
 			}
@@ -24,34 +23,33 @@ func completeMember(conn *cli.Connector) cobra.CompletionFunc {
 	})
 }
 
-// completeAccess completes the first argument from the access control list.
-func completeAccess(conn *cli.Connector, find func(*admin.Access) []cobra.Completion) cobra.CompletionFunc {
-	return cli.FirstOnly(func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		return cli.Complete(conn, cmd, func(ctx context.Context, c *client.Client) []cobra.Completion {
-			now, err := admin.New(c).Access(ctx)
+func completeFromACL(conn *cli.Connector, find func(*admin.Access) []cobra.Completion) cobra.CompletionFunc {
+	return cli.CompleteFirstArgOnly(func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		return cli.CompleteFromCluster(conn, cmd, func(ctx context.Context, c *client.Client) []cobra.Completion {
+			current, err := admin.New(c).Access(ctx)
 			if err != nil {
 				return nil
 			}
-			return find(now)
+			return find(current)
 		})
 	})
 }
 
-func passwordIDs(now *admin.Access) (ids []cobra.Completion) {
-	for _, p := range now.Passwords {
+func passwordIDCompletions(current *admin.Access) (ids []cobra.Completion) {
+	for _, p := range current.Passwords {
 		ids = append(ids, cobra.CompletionWithDesc(p.ID, p.Principal+" "+p.Note))
 	}
 	return ids
 }
 
-// principals returns the principals that have a rule or a password.
-func principals(now *admin.Access) (names []cobra.Completion) {
-	for _, r := range now.Rules {
+// principalCompletions returns the principals that have a rule or a password.
+func principalCompletions(current *admin.Access) (names []cobra.Completion) {
+	for _, r := range current.Rules {
 		if !strings.HasSuffix(r.Principal, "*") {
 			names = append(names, r.Principal)
 		}
 	}
-	for _, p := range now.Passwords {
+	for _, p := range current.Passwords {
 		names = append(names, p.Principal)
 	}
 	slices.Sort(names)

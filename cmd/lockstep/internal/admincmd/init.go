@@ -38,8 +38,7 @@ var errNodesUnreachable error = &cli.Error{
 	Hint: "start all nodes; if an endpoint is a load balancer or a node that has never run, list only the new members in --endpoints",
 }
 
-// createdCluster is the output of init.
-type createdCluster struct {
+type initOutput struct {
 	Cluster   string             `json:"cluster"`
 	ClusterID string             `json:"cluster_id"`
 	Members   []admin.MemberInfo `json:"members"`
@@ -76,7 +75,7 @@ look empty, so it would create a second cluster that grants locks already held i
 			fmt.Fprintf(out.Stderr, "lockstep: waiting up to %v for all members and endpoints to respond\n", conn.Timeout)
 		})
 		defer notice.Stop()
-		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+		return conn.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 			created, err := createCluster(ctx, admin.New(c))
 			if err != nil {
 				return err
@@ -96,18 +95,18 @@ look empty, so it would create a second cluster that grants locks already held i
 }
 
 // createCluster creates the cluster and waits for its first leader.
-func createCluster(ctx context.Context, operator *admin.Client) (createdCluster, error) {
+func createCluster(ctx context.Context, operator *admin.Client) (initOutput, error) {
 	err := operator.InitCluster(ctx)
 	if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ErrOutcomeUnknown) {
-		return createdCluster{}, fmt.Errorf("%w: %w", errNodesUnreachable, err)
+		return initOutput{}, fmt.Errorf("%w: %w", errNodesUnreachable, err)
 	}
 	if err != nil {
-		return createdCluster{}, err
+		return initOutput{}, err
 	}
 	members, listErr := operator.ListMembers(ctx)
 	status, statusErr := operator.Status(ctx, "" /* connected node */)
 	if err := cmp.Or(listErr, statusErr); err != nil {
-		return createdCluster{}, fmt.Errorf("%w: %w", errInitUnfinished, err)
+		return initOutput{}, fmt.Errorf("%w: %w", errInitUnfinished, err)
 	}
-	return createdCluster{Cluster: status.Cluster, ClusterID: status.ClusterID, Members: members}, nil
+	return initOutput{Cluster: status.Cluster, ClusterID: status.ClusterID, Members: members}, nil
 }

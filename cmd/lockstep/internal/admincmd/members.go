@@ -18,14 +18,13 @@ import (
 )
 
 var (
-	// errChangeUnknown is returned when the outcome of a membership change is unknown.
-	errChangeUnknown error = &cli.Error{
+	errMembershipOutcomeUnknown error = &cli.Error{
 		Text: "the membership change may or may not have been applied",
 		Code: cli.ExitUnavailable,
 		Hint: "once `lockstep status` reports a quorum, run `lockstep members` to see whether it was applied",
 	}
-	// errNoMajority is returned when there is no leader to process a membership change.
-	errNoMajority error = &cli.Error{
+	// errMembershipNeedsQuorum is returned when there is no leader to process a membership change.
+	errMembershipNeedsQuorum error = &cli.Error{
 		Text: "membership changes require a quorum",
 		Code: cli.ExitUnavailable,
 		Hint: "start a majority of the nodes with their original disks (see `lockstep status`); " +
@@ -53,26 +52,26 @@ command does not cancel it.`,
   lockstep members -o json | jq -r '.members[] | select(.leader) | .node'`,
 		Args: cmdline.NoSubcommand,
 	}
-	listMembers(conn, out, cmd)
+	configureMembersListCommand(conn, out, cmd)
 	list := &cobra.Command{
 		Use: "list", Short: "List cluster members", Long: `List each member's role and connection state.`,
 		Example: `  lockstep members list -o yaml`, Args: cli.ExactArgs(),
 	}
-	listMembers(conn, out, list)
+	configureMembersListCommand(conn, out, list)
 	cmd.AddCommand(list, addMemberCommand(conn, out), promoteMemberCommand(conn, out), demoteMemberCommand(conn, out),
 		replaceMemberCommand(conn, out), applyMembersCommand(conn, out),
-		setAddressCommand(conn, out), transferCommand(conn, out), removeMemberCommand(conn, out))
+		setMemberAddressCommand(conn, out), transferLeadershipCommand(conn, out), removeMemberCommand(conn, out))
 	for _, change := range cmd.Commands() {
 		if change != list { // identify the user, since operators may share a certificate
-			change.PreRun = func(*cobra.Command, []string) { conn.Label = cli.Label("members") }
+			change.PreRun = func(*cobra.Command, []string) { conn.ProcessLabel = cli.ProcessLabel("members") }
 		}
 	}
 	return cmd
 }
 
-func listMembers(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
+func configureMembersListCommand(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
 	format := render.OutputFlag(cmd)
-	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
+	cmd.RunE = conn.WrapRunE(func(ctx context.Context, c *client.Client, _ []string) error {
 		members, err := admin.New(c).ListMembers(ctx)
 		if err != nil {
 			return err
@@ -81,20 +80,20 @@ func listMembers(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
 	})
 }
 
-func memberOf(members []admin.MemberInfo, node string) (m admin.MemberInfo, found bool) {
+func findMember(members []admin.MemberInfo, node string) (m admin.MemberInfo, found bool) {
 	if i := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return m.Node == node }); i >= 0 {
 		return members[i], true
 	}
 	return admin.MemberInfo{}, false
 }
 
-// changeError annotates err to indicate whether the membership change may have been applied.
-func changeError(err error) error {
+// annotateMembershipError annotates err to indicate whether the membership change may have been applied.
+func annotateMembershipError(err error) error {
 	switch {
 	case errors.Is(err, client.ErrOutcomeUnknown):
-		return fmt.Errorf("%w: %w", errChangeUnknown, err)
+		return fmt.Errorf("%w: %w", errMembershipOutcomeUnknown, err)
 	case errors.Is(err, client.ErrUnavailable):
-		return fmt.Errorf("%w: %w", errNoMajority, err)
+		return fmt.Errorf("%w: %w", errMembershipNeedsQuorum, err)
 	}
 	return err
 }

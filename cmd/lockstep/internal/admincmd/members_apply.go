@@ -19,11 +19,10 @@ import (
 	"lockstep/internal/prose"
 )
 
-// probeTimeout is the timeout for checking whether a disconnected member has an empty disk.
-const probeTimeout = 3 * time.Second
+// diskProbeTimeout is the timeout for checking whether a disconnected member has an empty disk.
+const diskProbeTimeout = 3 * time.Second
 
-// minTolerant is the smallest number of voters that tolerates a failure.
-const minTolerant = 3
+const minFaultTolerantVoters = 3
 
 func applyMembersCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
@@ -40,7 +39,7 @@ The command is idempotent. If it is interrupted, run it again.`,
 	noWait := cmd.Flags().Bool("no-wait", false, "if a node is still joining, exit without waiting or removing any voters")
 	yes := cmd.Flags().Bool("yes", false, "allow fewer than three voters, which provides no fault tolerance")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		wanted, err := parseVoters(args)
+		desired, err := parseVoters(args)
 		if err != nil {
 			return cli.Usagef("lockstep members apply: %w", err)
 		}
@@ -49,11 +48,11 @@ The command is idempotent. If it is interrupted, run it again.`,
 			return err
 		}
 		defer c.Close()
-		r := &reconciler{admin: admin.New(c), out: out, wanted: wanted, allowFew: *yes}
+		r := &voterReconciler{admin: admin.New(c), out: out, desiredVoters: desired, allowTooFewVoters: *yes}
 		if err := r.run(cmd.Context(), *noWait); err != nil {
-			return changeError(err)
+			return annotateMembershipError(err)
 		}
-		adviseRoutesSync(out, c, wanted)
+		adviseRoutesSync(out, c, desired)
 		return nil
 	}
 	return cmd
@@ -81,37 +80,37 @@ func parseVoters(args []string) ([]client.Member, error) {
 	return voters, nil
 }
 
-// reconciler moves a cluster toward the desired set of voters. It is stateless: each iteration starts
+// voterReconciler moves a cluster toward the desired set of voters. It is stateless: each iteration starts
 // by fetching the member list from the leader.
-type reconciler struct {
-	admin  *admin.Client
-	out    cli.Output
-	wanted []client.Member
-	// allowFew permits shrinking to fewer than minTolerant voters.
-	allowFew bool
+type voterReconciler struct {
+	admin         *admin.Client
+	out           cli.Output
+	desiredVoters []client.Member
+	// allowTooFewVoters permits shrinking to fewer than minFaultTolerantVoters voters.
+	allowTooFewVoters bool
 }
 
-func (r *reconciler) run(ctx context.Context, noWait bool) error {
+func (r *voterReconciler) run(ctx context.Context, noWait bool) error {
 	for printed := ""; ; {
 		members, err := r.admin.ListMembers(ctx)
 		if err != nil {
 			return err
 		}
-		if err := r.conflict(members); err != nil {
-			return rejectedList(err.Error())
+		if err := r.findListProblem(members); err != nil {
+			return newVoterListError(err.Error())
 		}
-		if i := slices.IndexFunc(members, r.isLeftover); i >= 0 {
-			if err := r.remove(ctx, members[i].Node); err != nil {
+		if i := slices.IndexFunc(members, r.isAbandonedJoiner); i >= 0 {
+			if err := r.removeMember(ctx, members[i].Node); err != nil {
 				return err
 			}
 			continue
 		}
-		joining, err := r.admit(ctx, members)
+		joining, err := r.addMissingVoters(ctx, members)
 		if err != nil {
 			return err
 		}
 		if len(joining) == 0 {
-			return r.finish(ctx, members)
+			return r.removeUnlistedVoters(ctx, members)
 		}
 		names := strings.Join(joining, ", ")
 		if noWait {
@@ -127,50 +126,50 @@ func (r *reconciler) run(ctx context.Context, noWait bool) error {
 	}
 }
 
-func (r *reconciler) isWanted(node string) bool {
-	return slices.ContainsFunc(r.wanted, func(w client.Member) bool { return w.Node == node })
+func (r *voterReconciler) isDesiredVoter(node string) bool {
+	return slices.ContainsFunc(r.desiredVoters, func(w client.Member) bool { return w.Node == node })
 }
 
-// isLeftover reports whether m is still joining but is no longer in the desired list. These members
+// isAbandonedJoiner reports whether m is still joining but is no longer in the desired list. These members
 // are removed first, because a desired node may use the same address.
-func (r *reconciler) isLeftover(m admin.MemberInfo) bool {
-	return m.Joining && !m.Voter && !r.isWanted(m.Node)
+func (r *voterReconciler) isAbandonedJoiner(m admin.MemberInfo) bool {
+	return m.Joining && !m.Voter && !r.isDesiredVoter(m.Node)
 }
 
-func rejectedList(why string) error {
-	return &client.Error{Op: "apply members", Err: client.ErrInvalid, Reason: client.ReasonMembership, Detail: why}
+func newVoterListError(detail string) error {
+	return &client.Error{Op: "apply members", Err: client.ErrInvalid, Reason: client.ReasonMembership, Detail: detail}
 }
 
-// conflict checks the desired voters for likely mistakes.
-func (r *reconciler) conflict(members []admin.MemberInfo) error {
-	for _, w := range r.wanted {
-		if m, found := memberOf(members, w.Node); found && m.Address != w.Address {
+// findListProblem checks the desired voters for likely mistakes.
+func (r *voterReconciler) findListProblem(members []admin.MemberInfo) error {
+	for _, w := range r.desiredVoters {
+		if m, found := findMember(members, w.Node); found && m.Address != w.Address {
 			return fmt.Errorf("%s is at %s; to move it, run `lockstep members set-address %s %s`",
 				m.Node, m.Address, m.Node, prose.SafeShellArg(w.Address, "ADDRESS"))
 		}
 	}
-	if !slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Voter && r.isWanted(m.Node) }) {
+	if !slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Voter && r.isDesiredVoter(m.Node) }) {
 		return errors.New("the list contains none of the current voters; include the voters you want to keep, or use `lockstep members add`")
 	}
-	removes := slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Voter && !r.isWanted(m.Node) })
-	if removes && len(r.wanted) < minTolerant && !r.allowFew {
+	removes := slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Voter && !r.isDesiredVoter(m.Node) })
+	if removes && len(r.desiredVoters) < minFaultTolerantVoters && !r.allowTooFewVoters {
 		return errors.New("a cluster with fewer than three voters cannot tolerate a failure; list more voters or confirm with --yes")
 	}
 	return nil
 }
 
-// admit adds or readmits the desired nodes, and returns the ones that are not voters yet.
-func (r *reconciler) admit(ctx context.Context, members []admin.MemberInfo) (joining []string, err error) {
-	for _, w := range r.wanted {
-		m, found := memberOf(members, w.Node)
+// addMissingVoters adds or readmits the desired nodes, and returns the ones that are not voters yet.
+func (r *voterReconciler) addMissingVoters(ctx context.Context, members []admin.MemberInfo) (joining []string, err error) {
+	for _, w := range r.desiredVoters {
+		m, found := findMember(members, w.Node)
 		switch {
 		case !found || m.Replica():
 			r.out.Notef("adding %s as a voter", w.Node)
 			_, err = r.admin.AddMember(ctx, w.Node, w.Address)
-		case r.lostDisk(ctx, m):
+		case r.hasLostDisk(ctx, m):
 			r.out.Notef("%s is running on an empty disk; replacing its old disk", w.Node)
 			_, err = r.admin.ReplaceMember(ctx, w.Node)
-		case goalVoter.met(m):
+		case memberGoalVoter.isMet(m):
 			continue
 		}
 		if err != nil {
@@ -181,52 +180,52 @@ func (r *reconciler) admit(ctx context.Context, members []admin.MemberInfo) (joi
 	return joining, nil
 }
 
-// lostDisk reports whether a member is running with an empty disk. The node must confirm this itself,
+// hasLostDisk reports whether a member is running with an empty disk. The node must confirm this itself,
 // since an unreachable node may still have its data.
-func (r *reconciler) lostDisk(ctx context.Context, m admin.MemberInfo) bool {
+func (r *voterReconciler) hasLostDisk(ctx context.Context, m admin.MemberInfo) bool {
 	if m.Connected || m.DiskID == "" {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, diskProbeTimeout)
 	defer cancel()
 	status, err := r.admin.Status(ctx, m.Address)
 	return err == nil && status.Node == m.Node && status.ClusterID == "" && status.JoinWaitReason != ""
 }
 
-// finish removes the unlisted voters and prints the result.
-func (r *reconciler) finish(ctx context.Context, members []admin.MemberInfo) error {
-	down := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return !m.Connected && r.isWanted(m.Node) })
-	leaving := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return m.Connected && m.Voter && !r.isWanted(m.Node) })
+// removeUnlistedVoters removes the unlisted voters and prints the result.
+func (r *voterReconciler) removeUnlistedVoters(ctx context.Context, members []admin.MemberInfo) error {
+	down := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return !m.Connected && r.isDesiredVoter(m.Node) })
+	leaving := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return m.Connected && m.Voter && !r.isDesiredVoter(m.Node) })
 	if down >= 0 && leaving >= 0 {
-		return rejectedList(fmt.Sprintf("%s is unreachable from the leader, so no voter was removed; repair it, or list %s instead",
+		return newVoterListError(fmt.Sprintf("%s is unreachable from the leader, so no voter was removed; repair it, or list %s instead",
 			members[down].Node, members[leaving].Node))
 	}
 	slices.SortStableFunc(members, func(a, b admin.MemberInfo) int { return cmp.Compare(removalRank(a), removalRank(b)) })
 	var voters []admin.MemberInfo
 	for _, m := range members {
 		switch {
-		case r.isWanted(m.Node):
+		case r.isDesiredVoter(m.Node):
 			voters = append(voters, m)
 			if !m.Connected {
 				r.out.Notef("%s is unreachable from the leader; run `lockstep status` for details", m.Node)
 			}
 		case !m.Replica():
-			if err := r.remove(ctx, m.Node); err != nil {
+			if err := r.removeMember(ctx, m.Node); err != nil {
 				return err
 			}
 		}
 	}
 	var names []string
-	for _, w := range r.wanted {
+	for _, w := range r.desiredVoters {
 		names = append(names, w.Node)
 	}
 	if err := render.Fprintf(r.out.Stdout, "Voters: %s\n", strings.Join(names, ", ")); err != nil {
 		return err
 	}
-	return adviseOnVoters(r.out, voters)
+	return warnIfEvenVoterCount(r.out, voters)
 }
 
-func (r *reconciler) remove(ctx context.Context, node string) error {
+func (r *voterReconciler) removeMember(ctx context.Context, node string) error {
 	if _, err := r.admin.RemoveMember(ctx, node); err != nil {
 		return err
 	}

@@ -32,24 +32,23 @@ name, and no member list. It becomes a voter once it has caught up with the lead
 		if err := errors.Join(validate.NodeID(node), validate.Address(address)); err != nil {
 			return cli.Usagef("lockstep members add: %w", err)
 		}
-		goal, add := goalVoter, (*admin.Client).AddMember
+		goal, add := memberGoalVoter, (*admin.Client).AddMember
 		vote := "and will become a voter once it has caught up"
 		if *replica {
 			vote = "as a non-voting replica"
-			goal, add = goalReplica, (*admin.Client).AddReplica
+			goal, add = memberGoalReplica, (*admin.Client).AddReplica
 		}
 		change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
 			members, err := add(admin.New(c), ctx, node, address)
 			return members, node + " is now a member of cluster " + c.Home().Name() +
-				", " + vote + ". " + startInstructions(c, node, address), err
+				", " + vote + ". " + nodeStartInstructions(c, node, address), err
 		}
-		return changeAndWait(cmd.Context(), conn, out, node, goal, *noWait, change)
+		return changeMemberAndWait(cmd.Context(), conn, out, node, goal, *noWait, change)
 	}
 	return cmd
 }
 
-// startInstructions returns instructions for starting a new node.
-func startInstructions(c *client.Client, node, address string) string {
+func nodeStartInstructions(c *client.Client, node, address string) string {
 	return fmt.Sprintf(`Start it on an empty data directory, without --members:
   lockstepd serve --node %[1]s --cluster %[2]s --listen %[3]s --data DIR \
     --tls-ca ca.pem --tls-certificate node.pem --tls-key node-key.pem --operators NAMES
@@ -65,7 +64,7 @@ func promoteMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long:              `Wait for a replica to catch up with the leader, and promote it to a voter.`,
 		Example:           `  lockstep members promote n4`,
 		Args:              cli.ExactArgs("NODE"),
-		ValidArgsFunction: completeMember(conn),
+		ValidArgsFunction: completeMemberName(conn),
 	}
 	noWait := addNoWaitFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -73,13 +72,13 @@ func promoteMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 			members, err := admin.New(c).PromoteMember(ctx, args[0])
 			return members, args[0] + " will become a voter once it has caught up.", err
 		}
-		return changeAndWait(cmd.Context(), conn, out, args[0], goalVoter, *noWait, change)
+		return changeMemberAndWait(cmd.Context(), conn, out, args[0], memberGoalVoter, *noWait, change)
 	}
 	return cmd
 }
 
 func demoteMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
-	return changeCommand(conn, out, &cobra.Command{
+	return newMemberChangeCommand(conn, out, &cobra.Command{
 		Use:   "demote NODE",
 		Short: "Demote a voter to a replica",
 		Long: `Demote a voter to a non-voting replica. If the node is the leader, it transfers leadership
@@ -89,7 +88,7 @@ first. The change is rejected if the cluster would lose quorum.`,
 }
 
 func removeMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
-	return changeCommand(conn, out, &cobra.Command{
+	return newMemberChangeCommand(conn, out, &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Remove a node from the cluster",
 		Long: `Remove a node. If it is the leader, it transfers leadership first. The change is rejected if the
@@ -101,19 +100,19 @@ leaked, rotate the CA (see "lockstepd certs ca --help").`,
 	}, (*admin.Client).RemoveMember, "%s is no longer a member of cluster %s. Stop it if it is still running.\n")
 }
 
-// changeCommand sets up cmd to apply change to a single member. done is the format string for the
+// newMemberChangeCommand sets up cmd to apply change to a single member. done is the format string for the
 // success message, and receives the node and cluster names.
-func changeCommand(
+func newMemberChangeCommand(
 	conn *cli.Connector, out cli.Output, cmd *cobra.Command,
 	change func(*admin.Client, context.Context, string) ([]admin.MemberInfo, error), done string,
 ) *cobra.Command {
-	cmd.Args, cmd.ValidArgsFunction = cli.ExactArgs("NODE"), completeMember(conn)
-	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.Args, cmd.ValidArgsFunction = cli.ExactArgs("NODE"), completeMemberName(conn)
+	cmd.RunE = conn.WrapRunE(func(ctx context.Context, c *client.Client, args []string) error {
 		members, err := admin.New(c).ListMembers(ctx)
 		if err != nil {
-			return changeError(err)
+			return annotateMembershipError(err)
 		}
-		if _, found := memberOf(members, args[0]); !found { // probably a typo
+		if _, found := findMember(members, args[0]); !found { // probably a typo
 			return &client.Error{
 				Op: cmd.Name() + " member " + args[0], Err: client.ErrInvalid, Reason: client.ReasonMembership,
 				Detail: "no such member: " + args[0] + "; to see the members, run `lockstep members`",
@@ -121,14 +120,14 @@ func changeCommand(
 		}
 		members, err = change(admin.New(c), ctx, args[0])
 		if err != nil {
-			return changeError(err)
+			return annotateMembershipError(err)
 		}
 		err = render.Fprintf(out.Stdout, done, args[0], c.Home().Name())
 		if err != nil {
 			return err
 		}
-		adviseRoutesSync(out, c, nodesOf(members))
-		return adviseOnVoters(out, members)
+		adviseRoutesSync(out, c, toClientMembers(members))
+		return warnIfEvenVoterCount(out, members)
 	})
 	return cmd
 }
@@ -146,7 +145,7 @@ new node is already a replica.`,
 		Example: `  lockstep members replace n3                       # rejoin with a new disk
   lockstep members replace n3 n6 10.0.0.6:7411      # replace n3 with n6`,
 		Args:              cli.MinArgs(1, "NODE", "NEW", "ADDRESS"),
-		ValidArgsFunction: completeMember(conn),
+		ValidArgsFunction: completeMemberName(conn),
 	}
 	noWait := addNoWaitFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -156,7 +155,7 @@ new node is already a replica.`,
 				return members, args[0] + " can now rejoin with a new disk. If it is not running, start it with an empty data directory and " +
 					"its existing configuration.", err
 			}
-			return changeAndWait(cmd.Context(), conn, out, args[0], goalRejoined, *noWait, change)
+			return changeMemberAndWait(cmd.Context(), conn, out, args[0], memberGoalRejoined, *noWait, change)
 		}
 		old, node, address := args[0], args[1], cli.OptionalArg(args, 2)
 		if len(args) == 3 {
@@ -167,17 +166,17 @@ new node is already a replica.`,
 		change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
 			members, err := admin.New(c).ReplaceMemberBy(ctx, old, node, address)
 			next := fmt.Sprintf("%s will replace %s once it has caught up.", node, old)
-			if m, _ := memberOf(members, node); !m.Connected {
-				next += " " + startInstructions(c, node, m.Address)
+			if m, _ := findMember(members, node); !m.Connected {
+				next += " " + nodeStartInstructions(c, node, m.Address)
 			}
 			return members, next, err
 		}
-		return changeAndWait(cmd.Context(), conn, out, node, goalVoter, *noWait, change)
+		return changeMemberAndWait(cmd.Context(), conn, out, node, memberGoalVoter, *noWait, change)
 	}
 	return cmd
 }
 
-func setAddressCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func setMemberAddressCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	force := false
 	cmd := &cobra.Command{
 		Use:   "set-address NODE ADDRESS",
@@ -188,22 +187,22 @@ certificates, and restart it with the new "listen" and "advertise" settings.
 Move one node at a time. Never start a copy of a data directory while the original is in use.`,
 		Example:           `  lockstep members set-address n3 10.0.0.9:7411`,
 		Args:              cli.ExactArgs("NODE", "ADDRESS"),
-		ValidArgsFunction: completeMember(conn),
+		ValidArgsFunction: completeMemberName(conn),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			node, address := args[0], args[1]
 			if err := validate.Address(address); err != nil {
 				return cli.Usagef("lockstep members set-address: %w", err)
 			}
-			return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return conn.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				set := admin.New(c).SetMemberAddress
 				if force {
 					set = admin.New(c).ForceMemberAddress
 				}
 				members, err := set(ctx, node, address)
 				if err != nil {
-					return changeError(err)
+					return annotateMembershipError(err)
 				}
-				defer adviseRoutesSync(out, c, nodesOf(members))
+				defer adviseRoutesSync(out, c, toClientMembers(members))
 				return render.Fprintf(out.Stdout,
 					`Cluster %s now expects %s at %s. Set "advertise" to this address and start the node with its existing data directory.
 Also update the endpoints in your client configuration. Running clients discover the new address automatically.
@@ -215,7 +214,7 @@ Also update the endpoints in your client configuration. Running clients discover
 	return cmd
 }
 
-func transferCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func transferLeadershipCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer [NODE]",
 		Short: "Transfer leadership to another node",
@@ -224,11 +223,11 @@ and sessions are not affected.`,
 		Example: `  lockstep members transfer       # before taking the leader down
   lockstep members transfer n2`,
 		Args:              cli.MinArgs(0, "NODE"),
-		ValidArgsFunction: completeMember(conn),
-		RunE: conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
+		ValidArgsFunction: completeMemberName(conn),
+		RunE: conn.WrapRunE(func(ctx context.Context, c *client.Client, args []string) error {
 			members, err := admin.New(c).TransferLeadership(ctx, cli.OptionalArg(args, 0))
 			if err != nil {
-				return changeError(err)
+				return annotateMembershipError(err)
 			}
 			for _, m := range members {
 				if m.Leader {

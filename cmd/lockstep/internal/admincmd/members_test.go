@@ -11,7 +11,7 @@ import (
 )
 
 // The membership hint overrides the generic hint for an unavailable cluster, but not a root-cause hint.
-func TestFailedMemberChange(t *testing.T) {
+func TestFailedMemberChangeExitCodeAndHint(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		cause error
@@ -24,8 +24,8 @@ func TestFailedMemberChange(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var stderr strings.Builder
-			err := changeError(&client.Error{Op: "add member", Err: client.ErrUnavailable, Cause: c.cause})
-			assert.Equal(t, c.code, cli.Report(cli.Output{Stderr: &stderr}, err))
+			err := annotateMembershipError(&client.Error{Op: "add member", Err: client.ErrUnavailable, Cause: c.cause})
+			assert.Equal(t, c.code, cli.ReportError(cli.Output{Stderr: &stderr}, err))
 			assert.Contains(t, stderr.String(), c.hint)
 		})
 	}

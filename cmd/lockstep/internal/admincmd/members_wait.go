@@ -17,20 +17,21 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// goal is a member state to wait for. reached is the success message, with %s for the member name.
-type goal struct {
-	met     func(admin.MemberInfo) bool
-	reached string
-	// If applied is set, the node must also reach the log position that the cluster had when the wait started.
-	applied bool
+// memberGoal is a member state to wait for. successFormat has a %s for the member name.
+type memberGoal struct {
+	isMet         func(admin.MemberInfo) bool
+	successFormat string
+	// If requireCatchUp is set, the node must also reach the log position that the cluster had when the
+	// wait started.
+	requireCatchUp bool
 }
 
 var (
-	goalVoter   = goal{met: func(m admin.MemberInfo) bool { return m.Voter && !m.Joining && m.Replaces == "" }, reached: "%s is now a voter."}
-	goalReplica = goal{met: admin.MemberInfo.Replica, reached: "%s has caught up and is serving watches and stale reads.", applied: true}
-	// goalRejoined applies to a voter or replica that is rejoining with a new disk.
-	goalRejoined = goal{
-		met: func(m admin.MemberInfo) bool { return !m.Joining && m.DiskID != "" }, reached: "%s has rejoined with its new disk.", applied: true,
+	memberGoalVoter   = memberGoal{isMet: func(m admin.MemberInfo) bool { return m.Voter && !m.Joining && m.Replaces == "" }, successFormat: "%s is now a voter."}
+	memberGoalReplica = memberGoal{isMet: admin.MemberInfo.Replica, successFormat: "%s has caught up and is serving watches and stale reads.", requireCatchUp: true}
+	// memberGoalRejoined applies to a voter or replica that is rejoining with a new disk.
+	memberGoalRejoined = memberGoal{
+		isMet: func(m admin.MemberInfo) bool { return !m.Joining && m.DiskID != "" }, successFormat: "%s has rejoined with its new disk.", requireCatchUp: true,
 	}
 )
 
@@ -38,9 +39,9 @@ func addNoWaitFlag(cmd *cobra.Command) *bool {
 	return cmd.Flags().Bool("no-wait", false, "do not wait until the change is complete")
 }
 
-// changeAndWait makes a change, prints the next step for the user, and waits until the node meets the goal.
-func changeAndWait(
-	ctx context.Context, conn *cli.Connector, out cli.Output, node string, g goal, noWait bool,
+// changeMemberAndWait makes a change, prints the next step for the user, and waits until the node meets the goal.
+func changeMemberAndWait(
+	ctx context.Context, conn *cli.Connector, out cli.Output, node string, g memberGoal, noWait bool,
 	change func(context.Context, *client.Client) (members []admin.MemberInfo, next string, err error),
 ) error {
 	c, err := conn.Open(ctx)
@@ -50,39 +51,39 @@ func changeAndWait(
 	defer c.Close()
 	members, next, err := change(ctx, c)
 	if err != nil {
-		return changeError(err)
+		return annotateMembershipError(err)
 	}
-	defer adviseRoutesSync(out, c, nodesOf(members))
-	if m, _ := memberOf(members, node); !g.met(m) || !m.Connected {
+	defer adviseRoutesSync(out, c, toClientMembers(members))
+	if m, _ := findMember(members, node); !g.isMet(m) || !m.Connected {
 		if err := render.Fprintf(out.Stdout, "%s\n", render.Lines(next)); err != nil || noWait {
 			return err
 		}
 	}
-	err = awaitGoal(ctx, out, c, node, g, members)
+	err = awaitMemberGoal(ctx, out, c, node, g, members)
 	if err != nil && !errors.Is(err, client.ReasonMembership) {
 		out.Notef("the change will complete in the background once %s is running; run `lockstep status` to check", node)
 	}
 	return err
 }
 
-// awaitGoal waits until a node meets the goal, and prints its progress.
-func awaitGoal(ctx context.Context, out cli.Output, c *client.Client, node string, g goal, members []admin.MemberInfo) error {
-	var begun client.Position
-	if g.applied {
+// awaitMemberGoal waits until a node meets the goal, and prints its progress.
+func awaitMemberGoal(ctx context.Context, out cli.Output, c *client.Client, node string, g memberGoal, members []admin.MemberInfo) error {
+	var startPosition client.Position
+	if g.requireCatchUp {
 		status, err := admin.New(c).Status(ctx, "")
 		if err != nil {
 			return err
 		}
-		begun = status.Position
+		startPosition = status.Position
 	}
 	for printed := ""; ; {
-		m, found := memberOf(members, node)
-		met := found && g.met(m)
-		if met && g.applied {
+		m, found := findMember(members, node)
+		met := found && g.isMet(m)
+		if met && g.requireCatchUp {
 			status, err := admin.New(c).Status(ctx, m.Address)
-			met = err == nil && status.Position.Compare(begun) >= 0
+			met = err == nil && status.Position.Compare(startPosition) >= 0
 		}
-		now := "Waiting for " + node + " to start..."
+		message := "Waiting for " + node + " to start..."
 		switch {
 		case !found:
 			return &client.Error{
@@ -90,22 +91,22 @@ func awaitGoal(ctx context.Context, out cli.Output, c *client.Client, node strin
 				Detail: "the node has been removed from the cluster",
 			}
 		case met:
-			now = fmt.Sprintf(g.reached, node)
+			message = fmt.Sprintf(g.successFormat, node)
 		case m.Connected:
-			now = node + " is connected and catching up..."
+			message = node + " is connected and catching up..."
 		default:
-			if why := checkTrust(ctx, c, m.Address); why != nil {
-				now = fmt.Sprintf("%s is running, but cannot join: %s", node, cli.Message(why))
+			if trustErr := checkSameCA(ctx, c, m.Address); trustErr != nil {
+				message = fmt.Sprintf("%s is running, but cannot join: %s", node, cli.FormatError(trustErr))
 			}
 		}
-		if now != printed {
-			printed = now
-			if err := render.Fprintf(out.Stdout, "%s\n", now); err != nil {
+		if message != printed {
+			printed = message
+			if err := render.Fprintf(out.Stdout, "%s\n", message); err != nil {
 				return err
 			}
 		}
 		if met {
-			return adviseOnVoters(out, members)
+			return warnIfEvenVoterCount(out, members)
 		}
 		if !cli.Sleep(ctx, cli.PollInterval) {
 			return context.Cause(ctx)
@@ -118,9 +119,9 @@ func awaitGoal(ctx context.Context, out cli.Output, c *client.Client, node strin
 	}
 }
 
-// checkTrust returns an error if the node at address uses a different CA. We check this directly
+// checkSameCA returns an error if the node at address uses a different CA. We check this directly
 // because the cluster only reports the node as disconnected.
-func checkTrust(ctx context.Context, c *client.Client, address string) error {
+func checkSameCA(ctx context.Context, c *client.Client, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if _, err := admin.New(c).Status(ctx, address); errors.Is(err, client.ErrNotPermitted) {
@@ -129,8 +130,8 @@ func checkTrust(ctx context.Context, c *client.Client, address string) error {
 	return nil
 }
 
-// adviseOnVoters warns if the cluster has an even number of voters, which adds no fault tolerance.
-func adviseOnVoters(out cli.Output, members []admin.MemberInfo) error {
+// warnIfEvenVoterCount points out that an even number of voters adds no fault tolerance.
+func warnIfEvenVoterCount(out cli.Output, members []admin.MemberInfo) error {
 	voters := 0
 	for _, m := range members {
 		if m.Voter || m.Joining {

@@ -38,23 +38,23 @@ A password's ID is the 12 characters after "lockstep_". The ID is not secret.`,
 	list := &cobra.Command{
 		Use: "list [PRINCIPAL]", Short: "List passwords",
 		Long:    `List password IDs and restrictions. Expired passwords are listed until you revoke them.`,
-		Example: `  lockstep passwords list ci -o json`, Args: cli.MinArgs(0, "PRINCIPAL"), ValidArgsFunction: completeAccess(conn, principals),
+		Example: `  lockstep passwords list ci -o json`, Args: cli.MinArgs(0, "PRINCIPAL"), ValidArgsFunction: completeFromACL(conn, principalCompletions),
 	}
-	listPasswords(conn, out, cmd)
-	listPasswords(conn, out, list)
+	configurePasswordListCommand(conn, out, cmd)
+	configurePasswordListCommand(conn, out, list)
 	cmd.AddCommand(list, issuePasswordCommand(conn, out), limitPasswordCommand(conn, out), revokePasswordCommand(conn, out))
 	return cmd
 }
 
-func listPasswords(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
+func configurePasswordListCommand(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
 	read := cli.AddReadFlags(conn, cmd)
-	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
-		now, err := accessAsOperator(ctx, c, "list passwords", read.Options()...)
+	cmd.RunE = conn.WrapRunE(func(ctx context.Context, c *client.Client, args []string) error {
+		current, err := fetchACLAsOperator(ctx, c, "list passwords", read.Options()...)
 		if err != nil {
 			return err
 		}
-		now.Passwords = slices.DeleteFunc(now.Passwords, func(p admin.Password) bool { return len(args) > 0 && p.Principal != args[0] })
-		return render.WritePasswords(out.Stdout, *read.Format, render.NewPasswords(now, time.Now()))
+		current.Passwords = slices.DeleteFunc(current.Passwords, func(p admin.Password) bool { return len(args) > 0 && p.Principal != args[0] })
+		return render.WritePasswords(out.Stdout, *read.Format, render.NewPasswords(current, time.Now()))
 	})
 }
 
@@ -72,13 +72,13 @@ To import your own password with --file, generate it like this:
 		Example: `  password=$(lockstep passwords issue ci --expires 90d --from 10.0.0.0/8 --note "build servers")
   curl --cacert ca.pem --user "ci:$password" -d '{"path": "/builds/1"}' \
     https://n1.example.com:7411/lockstep.v1.LeaseService/Acquire`,
-		Args: cli.ExactArgs("PRINCIPAL"), ValidArgsFunction: completeAccess(conn, principals),
+		Args: cli.ExactArgs("PRINCIPAL"), ValidArgsFunction: completeFromACL(conn, principalCompletions),
 	}
 	format, limits := render.OutputFlag(cmd), addPasswordFlags(cmd)
 	note := cmd.Flags().String("note", "", "description of the password's purpose or owner")
 	file := cmd.Flags().String("file", "", "import the password from this `file` instead of generating one")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		wanted, err := limits.parse(time.Now())
+		wanted, err := limits.parseLimits(time.Now())
 		if err != nil {
 			return err
 		}
@@ -86,16 +86,16 @@ To import your own password with --file, generate it like this:
 			return importPassword(conn, cmd, out, *format, *file, admin.Password{Principal: args[0], Note: *note, PasswordLimits: wanted})
 		}
 		ctx := cmd.Context()
-		return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
-			source, list := e.first(), lists[e.first()].ACL
+		return changePasswords(conn, cmd, func(e *clusterFanout, lists []*admin.Access) error {
+			source, list := e.firstHealthyIndex(), lists[e.firstHealthyIndex()].ACL
 			operator := admin.New(e.clusters[source])
-			issuing, cancel := context.WithTimeout(ctx, conn.Timeout)
+			issueCtx, cancel := context.WithTimeout(ctx, conn.Timeout)
 			defer cancel()
-			text, p, err := operator.IssuePassword(issuing, args[0], *note, wanted)
+			text, p, err := operator.IssuePassword(issueCtx, args[0], *note, wanted)
 			if err != nil {
 				return err
 			}
-			e.step(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
+			e.forEachHealthy(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
 				if i == source {
 					return nil
 				}
@@ -106,8 +106,8 @@ To import your own password with --file, generate it like this:
 			if cli.IsTerminal(out.Stderr) {
 				out.Notef("issued a password for %s with ID %s. Save it now; it cannot be shown again.", prose.EscapeControl(p.Principal), p.ID)
 			}
-			adviseOnPassword(out, p, list)
-			return errors.Join(render.WritePassword(out.Stdout, *format, result), e.err())
+			warnAboutPasswordAccess(out, p, list)
+			return errors.Join(render.WritePassword(out.Stdout, *format, result), e.failureSummary())
 		})
 	}
 	return cmd
@@ -120,19 +120,19 @@ func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, for
 		return cli.Usagef("%s: --file: %v", cmd.CommandPath(), err)
 	}
 	text := strings.TrimSpace(string(data))
-	return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
+	return changePasswords(conn, cmd, func(e *clusterFanout, lists []*admin.Access) error {
 		id, _ := password.ParseID(text)
-		trusted := e.trustedLists(cmd.Context(), lists)
-		if e.first() < 0 {
-			return e.err()
+		trusted := e.trustedACLs(cmd.Context(), lists)
+		if e.firstHealthyIndex() < 0 {
+			return e.failureSummary()
 		}
 		if slices.ContainsFunc(trusted, revokesPassword(id)) { // only warn, because an error would block deployments
 			out.Notef("the password %s is permanently revoked: put a new one in %s.", id, prose.EscapeControl(file))
 			p.ID = id
 			storeRevocations(cmd.Context(), e, admin.RevokedCertificate{Principal: p.Principal, Password: id})
-			return errors.Join(render.WritePassword(out.Stdout, format, render.Password{Password: p, State: render.PasswordRevoked}), e.err())
+			return errors.Join(render.WritePassword(out.Stdout, format, render.Password{Password: p, State: render.PasswordRevoked}), e.failureSummary())
 		}
-		source := max(e.first(), slices.IndexFunc(trusted, hasPassword(id))) // prefer a cluster that already has the password's limits
+		source := max(e.firstHealthyIndex(), slices.IndexFunc(trusted, hasPassword(id))) // prefer a cluster that already has the password's limits
 		list, operator := lists[source].ACL, admin.New(e.clusters[source])
 		ctx, cancel := context.WithTimeout(cmd.Context(), conn.Timeout)
 		defer cancel()
@@ -140,7 +140,7 @@ func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, for
 		if err != nil {
 			return err
 		}
-		e.step(cmd.Context(), func(ctx context.Context, i int, c *client.Cluster) (err error) {
+		e.forEachHealthy(cmd.Context(), func(ctx context.Context, i int, c *client.Cluster) (err error) {
 			switch {
 			case i == source:
 			case hasPassword(id)(lists[i]): // the source may be a restored cluster, with outdated limits
@@ -150,23 +150,23 @@ func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, for
 			}
 			return err
 		})
-		adviseOnPassword(out, imported, list)
-		return errors.Join(render.WritePassword(out.Stdout, format, render.NewPassword(imported, time.Now())), e.err())
+		warnAboutPasswordAccess(out, imported, list)
+		return errors.Join(render.WritePassword(out.Stdout, format, render.NewPassword(imported, time.Now())), e.failureSummary())
 	})
 }
 
-// adviseOnPassword warns if a new password has no permissions, unrestricted access or operator access.
-func adviseOnPassword(out cli.Output, p admin.Password, list admin.ACL) {
-	who := prose.EscapeControl(p.Principal)
-	switch of := acledit.List(list).PermissionsOf(p.Principal); {
+// warnAboutPasswordAccess warns if a new password has no permissions, unrestricted access or operator access.
+func warnAboutPasswordAccess(out cli.Output, p admin.Password, list admin.ACL) {
+	principal := prose.EscapeControl(p.Principal)
+	switch permissions := acledit.List(list).PermissionsOf(p.Principal); {
 	case len(list.Rules) == 0:
 		out.Notef("the ACL is empty, so this password gives access to every lock and may have operator permissions. See `lockstep " +
 			"acl allow --help`.")
-	case !of.HasAnyPermission():
+	case !permissions.HasAnyPermission():
 		out.Notef("%s has no permissions yet. To grant them, run: lockstep acl allow %s PATH acquire",
-			who, prose.SafeShellArg(p.Principal, "PRINCIPAL"))
-	case of.IsOperator():
-		out.Notef("%s is an operator, so anyone with this password can change permissions and issue passwords.", who)
+			principal, prose.SafeShellArg(p.Principal, "PRINCIPAL"))
+	case permissions.IsOperator():
+		out.Notef("%s is an operator, so anyone with this password can change permissions and issue passwords.", principal)
 	}
 }
 
@@ -180,28 +180,28 @@ restrictions are disconnected. Extending an expired password reactivates it.`,
 		Example: `  lockstep passwords limit 3f9a0c51d27e --expires 1h
   lockstep passwords limit 3f9a0c51d27e --from 10.1.0.0/16,192.0.2.7
   lockstep passwords limit 3f9a0c51d27e --expires never --from anywhere`,
-		Args: cobra.MatchAll(cli.ExactArgs("ID"), passwordIDArg), ValidArgsFunction: completeAccess(conn, passwordIDs),
+		Args: cobra.MatchAll(cli.ExactArgs("ID"), checkPasswordIDArg), ValidArgsFunction: completeFromACL(conn, passwordIDCompletions),
 	}
 	format, limits := render.OutputFlag(cmd), addPasswordFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		edit, err := limits.edit(time.Now())
+		edit, err := limits.newLimitsEdit(time.Now())
 		if err != nil {
 			return err
 		}
-		id := passwordID(args[0])
-		return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
-			e.mustRerun = true // "routes sync" keeps the stricter limits, which could undo this change
+		id := extractPasswordID(args[0])
+		return changePasswords(conn, cmd, func(e *clusterFanout, lists []*admin.Access) error {
+			e.isRoutesSyncUnsafe = true // "routes sync" keeps the stricter limits, which could undo this change
 			has, results := hasPassword(id), make([]admin.Password, len(lists))
-			e.step(cmd.Context(), func(ctx context.Context, i int, c *client.Cluster) (err error) {
+			e.forEachHealthy(cmd.Context(), func(ctx context.Context, i int, c *client.Cluster) (err error) {
 				if has(lists[i]) || !slices.ContainsFunc(lists, has) { // if no cluster has the password, let them return the error
 					results[i], err = admin.New(c).LimitPassword(ctx, id, edit)
 				}
 				return err
 			})
-			incomplete := e.checkComplete(cmd.Context())
+			incomplete := e.checkNoClusterMissed(cmd.Context())
 			for i, list := range lists {
 				if has(list) && e.errs[i] == nil {
-					return errors.Join(render.WritePassword(out.Stdout, *format, render.NewPassword(results[i], time.Now())), e.err(), incomplete)
+					return errors.Join(render.WritePassword(out.Stdout, *format, render.NewPassword(results[i], time.Now())), e.failureSummary(), incomplete)
 				}
 			}
 			return errors.Join(e.errs...)
@@ -221,24 +221,24 @@ the password has leaked, use "lockstep acl revoke PRINCIPAL", which cancels thos
 
 Exit codes are the same as for "lockstep acl revoke".`,
 		Example: `  lockstep passwords revoke 3f9a0c51d27e`,
-		Args:    cobra.MatchAll(cli.ExactArgs("ID"), passwordIDArg), ValidArgsFunction: completeAccess(conn, passwordIDs),
+		Args:    cobra.MatchAll(cli.ExactArgs("ID"), checkPasswordIDArg), ValidArgsFunction: completeFromACL(conn, passwordIDCompletions),
 	}
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		ctx, id := cmd.Context(), passwordID(args[0])
-		return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
-			r := newRevocation(ctx, e, lists)
-			if err := r.add(ctx, admin.RevokedCertificate{Password: id}); err != nil {
+		ctx, id := cmd.Context(), extractPasswordID(args[0])
+		return changePasswords(conn, cmd, func(e *clusterFanout, lists []*admin.Access) error {
+			r := newRevocationBatch(ctx, e, lists)
+			if err := r.resolveAndAdd(ctx, admin.RevokedCertificate{Password: id}); err != nil {
 				return err
 			}
 			storeRevocations(ctx, e, r.entries...)
-			if e.first() < 0 {
-				return e.err()
+			if e.firstHealthyIndex() < 0 {
+				return e.failureSummary()
 			}
 			result := render.Password{Password: admin.Password{ID: id, Principal: r.entries[0].Principal}, State: render.PasswordRevoked}
 			var err error
-			result.Disconnected, err = r.confirm(ctx, out)
-			return errors.Join(render.WritePassword(out.Stdout, *format, result), e.err(), err)
+			result.Disconnected, err = r.awaitEnforcement(ctx, out)
+			return errors.Join(render.WritePassword(out.Stdout, *format, result), e.failureSummary(), err)
 		})
 	}
 	return cmd
@@ -246,19 +246,19 @@ Exit codes are the same as for "lockstep acl revoke".`,
 
 // changePasswords reads each cluster's ACL and calls change if at least one read succeeded. The
 // entries for failed clusters are nil.
-func changePasswords(conn *cli.Connector, cmd *cobra.Command, change func(*everywhere, []*admin.Access) error) error {
-	conn.Label = cli.Label("passwords") // identify the user, since operators may share a certificate
-	return changeEverywhere(cmd.Context(), conn, func(e *everywhere) error {
-		lists := e.readLists(cmd.Context(), cmd.Name()+" password")
-		if e.first() < 0 {
-			return e.err()
+func changePasswords(conn *cli.Connector, cmd *cobra.Command, change func(*clusterFanout, []*admin.Access) error) error {
+	conn.ProcessLabel = cli.ProcessLabel("passwords") // identify the user, since operators may share a certificate
+	return changeAllClusters(cmd.Context(), conn, func(e *clusterFanout) error {
+		lists := e.fetchACLs(cmd.Context(), cmd.Name()+" password")
+		if e.firstHealthyIndex() < 0 {
+			return e.failureSummary()
 		}
 		return change(e, lists)
 	})
 }
 
-func storeRevocations(ctx context.Context, e *everywhere, entries ...admin.RevokedCertificate) {
-	e.step(ctx, func(ctx context.Context, _ int, c *client.Cluster) error {
+func storeRevocations(ctx context.Context, e *clusterFanout, entries ...admin.RevokedCertificate) {
+	e.forEachHealthy(ctx, func(ctx context.Context, _ int, c *client.Cluster) error {
 		return admin.New(c).RevokeCredentials(ctx, entries, false /* allowLockout */)
 	})
 }
@@ -277,8 +277,8 @@ func revokesPassword(id string) func(*admin.Access) bool {
 
 // printAffectedPasswords lists the passwords that become invalid because next revokes their
 // principal's credentials.
-func printAffectedPasswords(out cli.Output, now *admin.Access, next admin.ACL) {
-	for _, p := range now.Passwords {
+func printAffectedPasswords(out cli.Output, current *admin.Access, next admin.ACL) {
+	for _, p := range current.Passwords {
 		issued := admin.Credential{Principal: p.Principal, Issued: p.Issued}
 		if slices.ContainsFunc(next.Revoked, func(r admin.RevokedCertificate) bool { return acledit.Covers(r, issued) }) {
 			out.Notef("this change also revokes password %s (principal %s).", p.ID, prose.EscapeControl(p.Principal))
@@ -286,8 +286,8 @@ func printAffectedPasswords(out cli.Output, now *admin.Access, next admin.ACL) {
 	}
 }
 
-// passwordID extracts the ID if arg is a complete password, and otherwise returns arg.
-func passwordID(arg string) string {
+// extractPasswordID extracts the ID if arg is a complete password, and otherwise returns arg.
+func extractPasswordID(arg string) string {
 	arg = strings.ToLower(strings.TrimSpace(arg))
 	if id, whole := password.ParseID(arg); whole {
 		return id
@@ -295,9 +295,9 @@ func passwordID(arg string) string {
 	return arg
 }
 
-// passwordIDArg validates the ID argument. The error omits the argument, which could be a mistyped password.
-func passwordIDArg(cmd *cobra.Command, args []string) error {
-	if !password.IsID(passwordID(args[0])) {
+// checkPasswordIDArg validates the ID argument. The error omits the argument, which could be a mistyped password.
+func checkPasswordIDArg(cmd *cobra.Command, args []string) error {
+	if !password.IsID(extractPasswordID(args[0])) {
 		return cli.Usagef("%s: invalid password ID: expected 12 hexadecimal digits; run `lockstep passwords` to list the IDs",
 			cmd.CommandPath())
 	}

@@ -14,22 +14,22 @@ import (
 
 // passwordFlags holds the --expires and --from flags.
 type passwordFlags struct {
-	cmd     *cobra.Command
-	expires string
-	from    []string
+	cmd            *cobra.Command
+	expires        string
+	sourceNetworks []string
 }
 
 func addPasswordFlags(cmd *cobra.Command) *passwordFlags {
 	f := &passwordFlags{cmd: cmd}
 	cmd.Flags().StringVar(&f.expires, "expires", "", "expiration `time`, such as 90d, 2030-01-31 (UTC) or \"never\"")
-	cmd.Flags().StringSliceVar(&f.from, "from", nil, "allowed source `networks`, such as 10.0.0.0/8,192.0.2.7 or \"anywhere\"")
-	_ = cmd.RegisterFlagCompletionFunc("expires", cli.OneOf("1d", "30d", "90d", "never"))
-	_ = cmd.RegisterFlagCompletionFunc("from", cli.OneOf("anywhere"))
+	cmd.Flags().StringSliceVar(&f.sourceNetworks, "from", nil, "allowed source `networks`, such as 10.0.0.0/8,192.0.2.7 or \"anywhere\"")
+	_ = cmd.RegisterFlagCompletionFunc("expires", cli.CompleteChoices("1d", "30d", "90d", "never"))
+	_ = cmd.RegisterFlagCompletionFunc("from", cli.CompleteChoices("anywhere"))
 	return f
 }
 
-// parse converts the flags to password limits. Empty values are rejected so that an unset shell variable cannot remove a limit.
-func (f *passwordFlags) parse(now time.Time) (limits admin.PasswordLimits, err error) {
+// parseLimits converts the flags to password limits. Empty values are rejected so that an unset shell variable cannot remove a limit.
+func (f *passwordFlags) parseLimits(now time.Time) (limits admin.PasswordLimits, err error) {
 	if f.cmd.Flags().Changed("expires") && f.expires != "never" {
 		limits.Expires = parseExpiry(f.expires, now)
 		if !limits.Expires.After(now) {
@@ -37,7 +37,7 @@ func (f *passwordFlags) parse(now time.Time) (limits admin.PasswordLimits, err e
 				f.cmd.CommandPath(), f.expires)
 		}
 	}
-	if from := strings.Join(f.from, ","); f.cmd.Flags().Changed("from") && from != "anywhere" {
+	if from := strings.Join(f.sourceNetworks, ","); f.cmd.Flags().Changed("from") && from != "anywhere" {
 		for text := range strings.SplitSeq(from, ",") {
 			network := parseNetwork(strings.TrimSpace(text))
 			if !network.IsValid() {
@@ -50,13 +50,13 @@ func (f *passwordFlags) parse(now time.Time) (limits admin.PasswordLimits, err e
 	return limits, nil
 }
 
-// edit returns a function that updates only the limits specified on the command line.
-func (f *passwordFlags) edit(now time.Time) (func(*admin.PasswordLimits), error) {
+// newLimitsEdit returns a function that updates only the limits specified on the command line.
+func (f *passwordFlags) newLimitsEdit(now time.Time) (func(*admin.PasswordLimits), error) {
 	expires, from := f.cmd.Flags().Changed("expires"), f.cmd.Flags().Changed("from")
 	if !expires && !from {
 		return nil, cli.Usagef("%s: specify a limit: --expires, --from, or both", f.cmd.CommandPath())
 	}
-	wanted, err := f.parse(now)
+	wanted, err := f.parseLimits(now)
 	return func(l *admin.PasswordLimits) {
 		if expires {
 			l.Expires = wanted.Expires
@@ -75,8 +75,8 @@ func parseExpiry(text string, now time.Time) time.Time {
 	if day, err := time.Parse(time.DateOnly, text); err == nil {
 		return day
 	}
-	at, _ := time.Parse(time.RFC3339, text)
-	return at
+	expiry, _ := time.Parse(time.RFC3339, text)
+	return expiry
 }
 
 // parseNetwork parses a network or one address. It returns an invalid network for invalid input.

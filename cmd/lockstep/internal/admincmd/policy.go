@@ -17,10 +17,10 @@ import (
 )
 
 type policyFlags struct {
-	hierarchy, queue, deadlocks string
-	step                        time.Duration
-	seed                        uint64
-	reset                       bool
+	hierarchy, queuePolicy, deadlockScheme string
+	stepInterval                           time.Duration
+	seed                                   uint64
+	reset                                  bool
 }
 
 func policyCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -49,42 +49,42 @@ Deadlock Handling:
   lockstep policy /db --hierarchy off --deadlocks ordered
   lockstep policy /db/users
   lockstep policy /db --reset`,
-		Args:              cli.PrefixArg,
+		Args:              cli.CheckPrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	read := cli.AddReadFlags(conn, cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&f.queue, "queue", "", "queue policy: fifo, priority, hybrid, deadline or random")
+	flags.StringVar(&f.queuePolicy, "queue", "", "queue policy: fifo, priority, hybrid, deadline or random")
 	flags.StringVar(&f.hierarchy, "hierarchy", "", "whether locks cover their child paths: on (default) or off; the namespace must be idle")
-	flags.StringVar(&f.deadlocks, "deadlocks", "", "deadlock handling: detect, wait-die, wound-wait, ordered or timeout")
-	flags.DurationVar(&f.step, "step", 0, "interval used by the hybrid and deadline policies")
+	flags.StringVar(&f.deadlockScheme, "deadlocks", "", "deadlock handling: detect, wait-die, wound-wait, ordered or timeout")
+	flags.DurationVar(&f.stepInterval, "step", 0, "interval used by the hybrid and deadline policies")
 	flags.BoolVar(&f.reset, "reset", false, "reset PATH and all locks under it to the default policy")
 	flags.Uint64Var(&f.seed, "seed", 0, "random seed to use with --queue random")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		rules, err := f.rules()
+		rules, err := f.toPolicyRules()
 		if err != nil {
 			return err
 		}
 		path := ""
 		if len(args) > 0 {
-			path = cli.Prefix(args)
+			path = cli.PrefixFromArgs(args)
 		}
 		if len(rules) > 0 && path == "" {
 			return cli.Usagef("lockstep policy: PATH is missing: specify a namespace such as /orders, or / for the default policy")
 		}
 		show := func(ctx context.Context, c *client.Client) (err error) {
 			var l render.Rules
-			l.Rules, err = multiread.Collect(c.ListRules(ctx, path, read.Options()...), &l.ReadInfo)
+			l.Rules, err = multiread.CollectWithReadInfo(c.ListRules(ctx, path, read.Options()...), &l.ReadInfo)
 			if err != nil {
 				return err
 			}
 			return render.WriteRules(out.Stdout, *read.Format, l)
 		}
 		if len(rules) == 0 {
-			return conn.Do(cmd.Context(), show)
+			return conn.WithClient(cmd.Context(), show)
 		}
-		return changeEverywhere(cmd.Context(), conn, func(e *everywhere) error {
-			if err := setRules(cmd.Context(), e, out, path, rules); err != nil {
+		return changeAllClusters(cmd.Context(), conn, func(e *clusterFanout) error {
+			if err := setPolicyOnAllClusters(cmd.Context(), e, out, path, rules); err != nil {
 				return err
 			}
 			return show(cmd.Context(), e.client)
@@ -93,34 +93,33 @@ Deadlock Handling:
 	return cmd
 }
 
-// setRules updates the policy on every cluster. It starts with the clusters that own the namespace,
+// setPolicyOnAllClusters updates the policy on every cluster. It starts with the clusters that own the namespace,
 // because only they can reject the change if the namespace is in use.
-func setRules(ctx context.Context, e *everywhere, out cli.Output, path string, rules []admin.Rule) error {
-	owners, err := multiread.Owners(ctx, e.client, path)
+func setPolicyOnAllClusters(ctx context.Context, e *clusterFanout, out cli.Output, path string, rules []admin.Rule) error {
+	owners, err := multiread.OwningClusters(ctx, e.client, path)
 	if err != nil {
 		return err
 	}
-	for _, ofOwners := range []bool{true, false} {
-		e.step(ctx, func(ctx context.Context, _ int, c *client.Cluster) error {
-			if slices.ContainsFunc(owners, func(owner *client.Cluster) bool { return owner.Name() == c.Name() }) != ofOwners {
+	for _, ownersPass := range []bool{true, false} {
+		e.forEachHealthy(ctx, func(ctx context.Context, _ int, c *client.Cluster) error {
+			if slices.ContainsFunc(owners, func(owner *client.Cluster) bool { return owner.Name() == c.Name() }) != ownersPass {
 				return nil
 			}
-			session, err := c.NewSession(ctx, client.WithLabel(cli.Label("policy")))
+			session, err := c.NewSession(ctx, client.WithLabel(cli.ProcessLabel("policy")))
 			if err != nil {
 				return err
 			}
 			defer cli.EndSession(out, session)
 			return admin.InSession(session).SetRules(ctx, path, rules...)
 		})
-		if err := errors.Join(e.errs...); err != nil && ofOwners && len(owners) == 1 {
+		if err := errors.Join(e.errs...); err != nil && ownersPass && len(owners) == 1 {
 			return err
 		}
 	}
-	return e.err()
+	return e.failureSummary()
 }
 
-// rules converts the flags to policy rules.
-func (f *policyFlags) rules() (rules []admin.Rule, err error) {
+func (f *policyFlags) toPolicyRules() (rules []admin.Rule, err error) {
 	switch f.hierarchy {
 	case "":
 	case "on", "off":
@@ -128,22 +127,22 @@ func (f *policyFlags) rules() (rules []admin.Rule, err error) {
 	default:
 		return nil, cli.Usagef("lockstep policy: invalid --hierarchy %s: must be on or off", f.hierarchy)
 	}
-	if f.queue != "" {
-		policy, err := client.ParsePolicy(f.queue)
+	if f.queuePolicy != "" {
+		policy, err := client.ParsePolicy(f.queuePolicy)
 		if err != nil {
 			return nil, cli.Usagef("lockstep policy: --queue: %w", err)
 		}
 		rules = append(rules, admin.RulePolicy(policy))
 	}
-	if f.deadlocks != "" {
-		scheme, err := client.ParseDeadlocks(f.deadlocks)
+	if f.deadlockScheme != "" {
+		scheme, err := client.ParseDeadlocks(f.deadlockScheme)
 		if err != nil {
 			return nil, cli.Usagef("lockstep policy: --deadlocks: %w", err)
 		}
 		rules = append(rules, admin.RuleDeadlocks(scheme))
 	}
-	if f.step != 0 {
-		rules = append(rules, admin.RuleStep(f.step))
+	if f.stepInterval != 0 {
+		rules = append(rules, admin.RuleStep(f.stepInterval))
 	}
 	if f.seed != 0 {
 		rules = append(rules, admin.RuleSeed(f.seed))

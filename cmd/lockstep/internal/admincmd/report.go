@@ -26,11 +26,9 @@ import (
 	"lockstep/internal/prose"
 )
 
-// maxNodeReport is an upper bound on the size of one node's report.
-const maxNodeReport = 64 << 20
+const maxNodeReportBytes = 64 << 20
 
-// savedReport is the result of the command.
-type savedReport struct {
+type reportOutput struct {
 	File  string       `json:"file"`
 	Bytes int64        `json:"bytes"`
 	Nodes []nodeReport `json:"nodes"`
@@ -44,7 +42,9 @@ type nodeReport struct {
 	err     error
 }
 
-func (n nodeReport) reached() bool { return n.err == nil || errors.Is(n.err, client.ErrNotPermitted) }
+func (n nodeReport) wasReachable() bool {
+	return n.err == nil || errors.Is(n.err, client.ErrNotPermitted)
+}
 
 func reportCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
@@ -66,15 +66,15 @@ and labels. Review it before sharing.`,
 	}
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		file, err := reportFile(cmp.Or(cli.OptionalArg(args, 0), "."), out)
+		file, err := resolveReportFileName(cmp.Or(cli.OptionalArg(args, 0), "."), out)
 		if err != nil {
 			return err
 		}
-		nodes, err := fetchReports(cmd.Context(), conn, out)
+		nodes, err := fetchAllReports(cmd.Context(), conn, out)
 		if err != nil {
 			return err
 		}
-		archive, err := joinReports(nodes)
+		archive, err := buildReportArchive(nodes)
 		if err != nil {
 			return err
 		}
@@ -85,7 +85,7 @@ and labels. Review it before sharing.`,
 		if err := configfile.WriteAtomic(file, archive, 0o600); err != nil {
 			return fmt.Errorf("cannot write %s: %w", file, err)
 		}
-		saved := savedReport{file, int64(len(archive)), nodes}
+		saved := reportOutput{file, int64(len(archive)), nodes}
 		if *format != render.Table {
 			return render.Document(out.Stdout, *format, saved)
 		}
@@ -96,36 +96,36 @@ and labels. Review it before sharing.`,
 	return cmd
 }
 
-// reportFile resolves the command's argument to an unused file name, or "-" for standard output.
-func reportFile(to string, out cli.Output) (string, error) {
-	if to == "-" {
+// resolveReportFileName resolves the command's argument to an unused file name, or "-" for standard output.
+func resolveReportFileName(dst string, out cli.Output) (string, error) {
+	if dst == "-" {
 		if cli.IsTerminal(out.Stdout) {
 			return "", cli.Usagef("lockstep report: standard output is a terminal; redirect it or specify a file")
 		}
-		return to, nil
+		return dst, nil
 	}
-	if info, err := os.Stat(to); err == nil && info.IsDir() {
-		to = filepath.Join(to, "lockstep-report-"+time.Now().UTC().Format("20060102T150405Z")+".zip")
+	if info, err := os.Stat(dst); err == nil && info.IsDir() {
+		dst = filepath.Join(dst, "lockstep-report-"+time.Now().UTC().Format("20060102T150405Z")+".zip")
 	}
-	if _, err := os.Lstat(to); err == nil {
-		return "", cli.Usagef("lockstep report: %s already exists; choose another name", to)
+	if _, err := os.Lstat(dst); err == nil {
+		return "", cli.Usagef("lockstep report: %s already exists; choose another name", dst)
 	}
-	if _, err := os.Stat(filepath.Dir(to)); errors.Is(err, fs.ErrNotExist) {
-		return "", cli.Usagef("lockstep report: the directory %s does not exist: create it, or choose another", filepath.Dir(to))
+	if _, err := os.Stat(filepath.Dir(dst)); errors.Is(err, fs.ErrNotExist) {
+		return "", cli.Usagef("lockstep report: the directory %s does not exist: create it, or choose another", filepath.Dir(dst))
 	}
-	return to, nil
+	return dst, nil
 }
 
-// fetchReports collects reports from all nodes. It succeeds if at least one node returns a report.
-func fetchReports(ctx context.Context, conn *cli.Connector, out cli.Output) ([]nodeReport, error) {
+// fetchAllReports collects reports from all nodes. It succeeds if at least one node returns a report.
+func fetchAllReports(ctx context.Context, conn *cli.Connector, out cli.Output) ([]nodeReport, error) {
 	c, err := conn.Open(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	nodes := askMembers(ctx, c)
-	if !slices.ContainsFunc(nodes, nodeReport.reached) {
-		nodes = askEndpoints(ctx, c, conn.Locate().Endpoints, nodes)
+	nodes := fetchReportsFromMembers(ctx, c)
+	if !slices.ContainsFunc(nodes, nodeReport.wasReachable) {
+		nodes = fetchReportsViaEndpoints(ctx, c, conn.ResolveConfig().Endpoints, nodes)
 	}
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
@@ -136,7 +136,7 @@ func fetchReports(ctx context.Context, conn *cli.Connector, out cli.Output) ([]n
 			return nil, n.err
 		}
 		if n.err != nil {
-			nodes[i].Problem = cli.Message(n.err)
+			nodes[i].Problem = cli.FormatError(n.err)
 			out.Notef("no report from %s: %s", n.Node, nodes[i].Problem)
 		}
 	}
@@ -148,13 +148,13 @@ func fetchReports(ctx context.Context, conn *cli.Connector, out cli.Output) ([]n
 	return nodes, nil
 }
 
-func askMembers(ctx context.Context, c *client.Client) []nodeReport {
+func fetchReportsFromMembers(ctx context.Context, c *client.Client) []nodeReport {
 	members := c.Home().Members()
 	nodes := make([]nodeReport, len(members))
 	var fetching sync.WaitGroup
 	for i, m := range members {
 		fetching.Go(func() {
-			files, err := fetchReport(ctx, c, m.Address)
+			files, err := fetchNodeReport(ctx, c, m.Address)
 			nodes[i] = nodeReport{Node: m.Node, files: files, err: err}
 		})
 	}
@@ -162,19 +162,19 @@ func askMembers(ctx context.Context, c *client.Client) []nodeReport {
 	return nodes
 }
 
-// askEndpoints fetches reports through the configured endpoints, which may be tunnels or load balancers.
-func askEndpoints(ctx context.Context, c *client.Client, endpoints []string, nodes []nodeReport) []nodeReport {
+// fetchReportsViaEndpoints fetches reports through the configured endpoints, which may be tunnels or load balancers.
+func fetchReportsViaEndpoints(ctx context.Context, c *client.Client, endpoints []string, nodes []nodeReport) []nodeReport {
 	for _, endpoint := range endpoints {
 		if slices.ContainsFunc(c.Home().Members(), func(m client.Member) bool { return m.Address == endpoint }) {
 			continue
 		}
-		files, err := fetchReport(ctx, c, endpoint)
+		files, err := fetchNodeReport(ctx, c, endpoint)
 		nodes = append(nodes, nodeReport{Node: "at-" + strings.ReplaceAll(endpoint, ":", "-"), files: files, err: err})
 	}
 	return nodes
 }
 
-func fetchReport(ctx context.Context, c *client.Client, address string) ([]*zip.File, error) {
+func fetchNodeReport(ctx context.Context, c *client.Client, address string) ([]*zip.File, error) {
 	var report reportBuffer
 	if err := admin.New(c).Report(ctx, address, &report); err != nil {
 		return nil, err
@@ -186,19 +186,19 @@ func fetchReport(ctx context.Context, c *client.Client, address string) ([]*zip.
 	return archive.File, nil
 }
 
-// reportBuffer holds up to maxNodeReport bytes.
+// reportBuffer holds up to maxNodeReportBytes bytes.
 type reportBuffer []byte
 
 func (b *reportBuffer) Write(p []byte) (int, error) {
-	if len(*b)+len(p) > maxNodeReport {
+	if len(*b)+len(p) > maxNodeReportBytes {
 		return 0, errors.New("the report is too large")
 	}
 	*b = append(*b, p...)
 	return len(p), nil
 }
 
-// joinReports builds a ZIP file with one directory per node. Nodes that failed are listed in missing.txt.
-func joinReports(nodes []nodeReport) ([]byte, error) {
+// buildReportArchive builds a ZIP file with one directory per node. Nodes that failed are listed in missing.txt.
+func buildReportArchive(nodes []nodeReport) ([]byte, error) {
 	var joined bytes.Buffer
 	var missing strings.Builder
 	archive := zip.NewWriter(&joined)

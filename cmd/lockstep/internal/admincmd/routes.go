@@ -36,66 +36,66 @@ or / for all other paths. Changes require operator access and are safe to interr
   lockstep routes /orders/42        # show which cluster owns a path`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if strings.HasPrefix(cli.OptionalArg(args, 0), "/") {
-				return cli.PrefixArg(cmd, args)
+				return cli.CheckPrefixArg(cmd, args)
 			}
 			return cmdline.NoSubcommand(cmd, args)
 		},
 	}
-	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
 		table, _, err := admin.New(r.client).Routes(ctx)
 		switch {
 		case err != nil:
 			return err
 		case table != nil:
-			return r.show(ctx, cli.Prefix(args))
+			return r.showRoutes(ctx, cli.PrefixFromArgs(args))
 		}
-		if v := describeStandalone(ctx, r.operator); r.format != render.Table || v.Critical() {
-			return r.write(v)
+		if v := describeStandaloneCluster(ctx, r.operator); r.format != render.Table || v.Critical() {
+			return r.printRoutes(v)
 		}
 		out.Notef("cluster %s is not part of a federation; see docs/operate/sharding.md to set up sharding", r.client.Home().Name())
 		return nil
 	})
-	cmd.AddCommand(initRoutesCommand(conn, out), addClusterCommand(conn, out), spreadCommand(conn, out), moveCommand(conn, out),
-		balanceCommand(conn, out), syncCommand(conn, out), activateCommand(conn, out), removeClusterCommand(conn, out))
+	cmd.AddCommand(initRoutesCommand(conn, out), addClusterCommand(conn, out), routesSpreadCommand(conn, out), routesMoveCommand(conn, out),
+		routesBalanceCommand(conn, out), routesSyncCommand(conn, out), activateClusterCommand(conn, out), removeClusterCommand(conn, out))
 	return cmd
 }
 
-// routesRun holds the state shared by "lockstep routes" and its subcommands.
-type routesRun struct {
+// routesCmdState holds the state shared by "lockstep routes" and its subcommands.
+type routesCmdState struct {
 	client   *client.Client
 	operator *federation.Operator
 	out      cli.Output
 	format   render.Format
 }
 
-// runRoutes sets up cmd to connect and call run. --timeout applies to each request rather than the
+// configureRoutesCommand sets up cmd to connect and call run. --timeout applies to each request rather than the
 // whole command.
-func runRoutes(conn *cli.Connector, out cli.Output, cmd *cobra.Command, run func(context.Context, *routesRun, []string) error) {
+func configureRoutesCommand(conn *cli.Connector, out cli.Output, cmd *cobra.Command, run func(context.Context, *routesCmdState, []string) error) {
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		conn.Label = cli.Label("routes") // identify the user, since operators may share a certificate
+		conn.ProcessLabel = cli.ProcessLabel("routes") // identify the user, since operators may share a certificate
 		c, err := conn.Open(cmd.Context())
 		if err != nil {
 			return err
 		}
 		defer c.Close()
-		r := &routesRun{client: c, operator: federation.New(c), out: out, format: *format}
+		r := &routesCmdState{client: c, operator: federation.New(c), out: out, format: *format}
 		defer r.operator.Close()
 		return run(cmd.Context(), r, args)
 	}
 }
 
-// show prints the routes at and below a prefix.
-func (r *routesRun) show(ctx context.Context, prefix string) error {
+// showRoutes prints the routes at and below a prefix.
+func (r *routesCmdState) showRoutes(ctx context.Context, prefix string) error {
 	v, err := describeRoutes(ctx, r.operator, prefix)
 	if err != nil {
 		return err
 	}
-	return r.write(v)
+	return r.printRoutes(v)
 }
 
-// write prints the routes and converts any problems to an exit code.
-func (r *routesRun) write(v render.Routes) error {
+// printRoutes prints the routes and converts any problems to an exit code.
+func (r *routesCmdState) printRoutes(v render.Routes) error {
 	switch err := render.WriteRoutes(r.out.Stdout, r.format, v); {
 	case err != nil:
 		return err
@@ -107,11 +107,11 @@ func (r *routesRun) write(v render.Routes) error {
 	return nil
 }
 
-// describeStandalone describes a cluster that has no routing table. It still checks for conflicts,
+// describeStandaloneCluster describes a cluster that has no routing table. It still checks for conflicts,
 // because the cluster may be a federation member that lost its table.
-func describeStandalone(ctx context.Context, o *federation.Operator) render.Routes {
+func describeStandaloneCluster(ctx context.Context, o *federation.Operator) render.Routes {
 	s := new(federation.Status)
-	v := render.NewRoutes(s, "/", cli.Message)
+	v := render.NewRoutes(s, "/", cli.FormatError)
 	v.AddConflicts(o.Conflicts(ctx, s))
 	return v
 }
@@ -124,12 +124,12 @@ func describeRoutes(ctx context.Context, o *federation.Operator, prefix string) 
 	if err != nil {
 		return render.Routes{}, err
 	}
-	v := render.NewRoutes(s, prefix, cli.Message)
+	v := render.NewRoutes(s, prefix, cli.FormatError)
 	v.AddConflicts(o.Conflicts(ctx, s))
 	differences, err := s.Differences(ctx)
 	v.AddDifferences(differences)
 	if err != nil && !errors.Is(err, client.ReasonForbidden) {
-		v.Problems.Add(health.FederationMismatch, "", "failed to compare permissions across all clusters: "+cli.Message(err),
+		v.Problems.Add(health.FederationMismatch, "", "failed to compare permissions across all clusters: "+cli.FormatError(err),
 			"try again")
 	}
 	return v, nil

@@ -12,7 +12,7 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-func activateCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func activateClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var opts federation.ActivateOptions
 	cmd := &cobra.Command{
 		Use:        "activate CLUSTER",
@@ -31,7 +31,7 @@ allow two clients to hold the same lock.`,
 		Args: cobra.MatchAll(cli.ExactArgs("CLUSTER"), func(cmd *cobra.Command, _ []string) error {
 			for _, address := range opts.Addresses {
 				if err := validate.Address(address); err != nil {
-					return usageOf(cmd, err)
+					return toUsageError(cmd, err)
 				}
 			}
 			return nil
@@ -43,8 +43,8 @@ allow two clients to hold the same lock.`,
 		"confirm that the old nodes and lock holders of all inactive clusters are permanently stopped")
 	flags.BoolVar(&opts.First, "first", false, "confirm that no cluster in this federation has ever served requests")
 	flags.StringSliceVar(&opts.Clusters, "clusters", nil, "`names` of all clusters in the federation, required if none is active")
-	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
-		opts.Copied = r.noteCopied
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
+		opts.Copied = r.printCopiedSettings
 		opts.DataMissing = func(route routes.Route) {
 			out.Notef("warning: cluster %s does not have the data for %s; values and run records may be missing or outdated",
 				route.Cluster, route.String())
@@ -58,7 +58,7 @@ allow two clients to hold the same lock.`,
 			return err
 		}
 		// Do not fail just because other clusters are still inactive.
-		return render.WriteRoutes(out.Stdout, r.format, render.NewRoutes(s, "/", cli.Message))
+		return render.WriteRoutes(out.Stdout, r.format, render.NewRoutes(s, "/", cli.FormatError))
 	})
 	return cmd
 }

@@ -22,10 +22,10 @@ all paths, and clients are not affected.
 Afterward, set "federation: NAME" on each node and perform a rolling restart.`,
 		Example: `  lockstep routes init shop`,
 		Args: cobra.MatchAll(cli.ExactArgs("NAME"), func(cmd *cobra.Command, args []string) error {
-			return usageOf(cmd, validate.FederationName(args[0]))
+			return toUsageError(cmd, validate.FederationName(args[0]))
 		}),
 	}
-	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
 		table, _, err := admin.New(r.client).Routes(ctx)
 		if err != nil {
 			return err
@@ -36,20 +36,20 @@ Afterward, set "federation: NAME" on each node and perform a rolling restart.`,
 		if table == nil {
 			defer out.Notef("next, set `federation: %s` on all nodes of %s, and restart them one by one", args[0], r.client.Home().Name())
 		}
-		return r.show(ctx, "/")
+		return r.showRoutes(ctx, "/")
 	})
 	return cmd
 }
 
-// usageOf converts a validation error to a usage error. It returns nil if err is nil.
-func usageOf(cmd *cobra.Command, err error) error {
+// toUsageError converts a validation error to a usage error. It returns nil if err is nil.
+func toUsageError(cmd *cobra.Command, err error) error {
 	if err != nil {
 		return cli.Usagef("%s: %w", cmd.CommandPath(), err)
 	}
 	return nil
 }
 
-func (r *routesRun) noteCopied(d federation.Difference) {
+func (r *routesCmdState) printCopiedSettings(d federation.Difference) {
 	r.out.Notef("copied from %s to %s: %s", d.OtherCluster, d.Cluster, strings.Join(d.Settings, ", "))
 }
 
@@ -64,19 +64,19 @@ and node names must be unique within the federation. To replace a lost cluster, 
 routes activate" instead.`,
 		Example: `  lockstep routes add 10.0.1.1:7411`,
 		Args: cobra.MatchAll(cli.ExactArgs("ADDRESS"), func(cmd *cobra.Command, args []string) error {
-			return usageOf(cmd, validate.Address(args[0]))
+			return toUsageError(cmd, validate.Address(args[0]))
 		}),
 	}
-	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
-		if _, err := r.operator.Add(ctx, args, federation.SyncOptions{Copied: r.noteCopied}); err != nil {
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
+		if _, err := r.operator.Add(ctx, args, federation.SyncOptions{Copied: r.printCopiedSettings}); err != nil {
 			return err
 		}
-		return r.show(ctx, "/")
+		return r.showRoutes(ctx, "/")
 	})
 	return cmd
 }
 
-func syncCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func routesSyncCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "sync",
 		SuggestFor: []string{"repair"},
@@ -89,12 +89,12 @@ Run this after an interrupted move or a membership change.`,
 	}
 	var opts federation.SyncOptions
 	cmd.Flags().StringVar(&opts.From, "from", "", "also copy permissions, quotas, passwords and policies from this `cluster` to all others")
-	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, _ []string) error {
-		opts.Copied = r.noteCopied
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, _ []string) error {
+		opts.Copied = r.printCopiedSettings
 		if err := r.operator.Sync(ctx, opts); err != nil {
 			return err
 		}
-		return r.show(ctx, "/")
+		return r.showRoutes(ctx, "/")
 	})
 	return cmd
 }

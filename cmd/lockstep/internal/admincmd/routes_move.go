@@ -19,7 +19,7 @@ import (
 	"lockstep/internal/prose"
 )
 
-func moveCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func routesMoveCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var to string
 	var moved routes.Range
 	cmd := &cobra.Command{
@@ -34,7 +34,7 @@ routes sync". Back up the destination cluster afterward.`,
   lockstep routes move /orders --to b
   lockstep routes move /elections --to b --revoke --pause 15s
   lockstep routes move /orders --slots 0-63 --to c`,
-		Args: cobra.MatchAll(cli.ExactArgs("NAMESPACE"), namespaceArg(0), func(*cobra.Command, []string) error {
+		Args: cobra.MatchAll(cli.ExactArgs("NAMESPACE"), namespaceArgValidator(0), func(*cobra.Command, []string) error {
 			if to == "" {
 				return cli.Usagef("lockstep routes move: --to is missing: specify a cluster from `lockstep routes`")
 			}
@@ -47,9 +47,9 @@ routes sync". Back up the destination cluster afterward.`,
 		return err
 	})
 	opts := addMoveFlags(cmd)
-	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
 		moved.Prefix = args[0]
-		return r.move(ctx, opts, func() error { return r.operator.Move(ctx, moved, to, *opts) })
+		return r.runMove(ctx, opts, func() error { return r.operator.Move(ctx, moved, to, *opts) })
 	})
 	return cmd
 }
@@ -68,7 +68,7 @@ func parseSlots(text string) (routes.Range, error) {
 	return routes.Range{FirstSlot: uint32(first), SlotCount: uint32(last - first + 1)}, nil
 }
 
-func balanceCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func routesBalanceCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "balance [NAMESPACE]",
 		SuggestFor: []string{"rebalance"},
@@ -77,11 +77,11 @@ func balanceCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 not taken into account. See "lockstep routes move --help" for the effect on clients.`,
 		Example: `  lockstep routes balance --dry-run
   lockstep routes balance /orders`,
-		Args: cobra.MatchAll(cli.MinArgs(0, "NAMESPACE"), namespaceArg(routes.SlotsPerNamespace)),
+		Args: cobra.MatchAll(cli.MinArgs(0, "NAMESPACE"), namespaceArgValidator(routes.SlotsPerNamespace)),
 	}
 	opts := addMoveFlags(cmd)
-	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
-		return r.move(ctx, opts, func() error { return r.operator.Balance(ctx, cli.OptionalArg(args, 0), *opts) })
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
+		return r.runMove(ctx, opts, func() error { return r.operator.Balance(ctx, cli.OptionalArg(args, 0), *opts) })
 	})
 	return cmd
 }
@@ -99,8 +99,8 @@ reachable. Once started, the removal cannot be reversed without wiping the clust
 	}
 	to := cmd.Flags().String("to", "", "destination `cluster` for namespaces that are not spread (default: first in alphabetical order)")
 	opts := addMoveFlags(cmd)
-	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
-		err := r.move(ctx, opts, func() error { return r.operator.Remove(ctx, args[0], *to, *opts) })
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
+		err := r.runMove(ctx, opts, func() error { return r.operator.Remove(ctx, args[0], *to, *opts) })
 		if err == nil && !opts.DryRun {
 			out.Notef("removed cluster %s; you can stop its nodes once no client configuration refers to them", args[0])
 		}
@@ -123,27 +123,27 @@ func addMoveFlags(cmd *cobra.Command) *federation.MoveOptions {
 	return opts
 }
 
-// move calls run to move ranges, and prints the progress and result.
-func (r *routesRun) move(ctx context.Context, opts *federation.MoveOptions, run func() error) error {
+// runMove calls run to move ranges, and prints the progress and result.
+func (r *routesCmdState) runMove(ctx context.Context, opts *federation.MoveOptions, run func() error) error {
 	if err := r.operator.CheckConflicts(ctx); err != nil {
 		return err
 	}
-	p := &moveProgress{routesRun: r, result: render.Moves{DryRun: opts.DryRun}}
-	opts.Progress = p.note
+	p := &moveProgress{routesCmdState: r, result: render.Moves{DryRun: opts.DryRun}}
+	opts.Progress = p.recordStep
 	err := run()
-	if busy, is := errors.AsType[*federation.BusyError](err); is {
+	if busy, ok := errors.AsType[*federation.BusyError](err); ok {
 		p.result.BlockedStep = &render.MoveStep{Step: busy.Step}
-		r.findHolders(ctx, p.result.BlockedStep)
-		err = &cli.Error{Text: cli.Message(err), Code: cli.ExitNotAcquired, Hint: "retry with a longer --pause or with --revoke, or " +
+		r.lookUpBlockingSessions(ctx, p.result.BlockedStep)
+		err = &cli.Error{Text: cli.FormatError(err), Code: cli.ExitNotAcquired, Hint: "retry with a longer --pause or with --revoke, or " +
 			"release the locks with `lockstep release --force`"}
 	}
 	var targets []string
 	for i := range p.result.Steps {
-		r.findHolders(ctx, &p.result.Steps[i])
+		r.lookUpBlockingSessions(ctx, &p.result.Steps[i])
 		targets = append(targets, p.result.Steps[i].TargetCluster)
 	}
 	slices.Sort(targets)
-	written := render.WriteMoves(r.out.Stdout, r.format, p.result)
+	writeErr := render.WriteMoves(r.out.Stdout, r.format, p.result)
 	switch {
 	case len(targets) == 0 && err == nil:
 		r.out.Notef("there is nothing to move")
@@ -154,13 +154,13 @@ func (r *routesRun) move(ctx context.Context, opts *federation.MoveOptions, run 
 		}
 	}
 	if err != nil && ctx.Err() != nil { // the caller does not print errors after a signal
-		r.out.Notef("interrupted after %s (%s); run the command again to resume", prose.Pluralize(len(p.result.Steps), "step"), cli.Message(err))
+		r.out.Notef("interrupted after %s (%s); run the command again to resume", prose.Pluralize(len(p.result.Steps), "step"), cli.FormatError(err))
 	}
-	return errors.Join(err, written)
+	return errors.Join(err, writeErr)
 }
 
-// findHolders looks up the sessions that are blocking a step. If the lookup fails, only session IDs are shown.
-func (r *routesRun) findHolders(ctx context.Context, step *render.MoveStep) {
+// lookUpBlockingSessions looks up the sessions that are blocking a step. If the lookup fails, only session IDs are shown.
+func (r *routesCmdState) lookUpBlockingSessions(ctx context.Context, step *render.MoveStep) {
 	if len(step.State.Locks) == 0 {
 		return
 	}
@@ -177,26 +177,26 @@ func (r *routesRun) findHolders(ctx context.Context, step *render.MoveStep) {
 
 // moveProgress prints move progress and records the completed steps.
 type moveProgress struct {
-	*routesRun
+	*routesCmdState
 	result render.Moves
-	// next is the earliest time for another message about the current step.
-	next time.Time
+	// nextPrintAt is the earliest time for another message about the current step.
+	nextPrintAt time.Time
 }
 
-func (p *moveProgress) note(s federation.Step) {
+func (p *moveProgress) recordStep(s federation.Step) {
 	switch s.Phase {
 	case federation.PhaseChecked:
-		p.next = time.Now().Add(time.Second / 2)
+		p.nextPrintAt = time.Now().Add(time.Second / 2)
 		if p.result.DryRun {
 			p.result.Steps = append(p.result.Steps, render.MoveStep{Step: s})
 		}
 	case federation.PhaseDraining:
 		if len(s.State.Locks) > 0 {
-			p.sometimes("%s: waiting for %s to be released, including %s",
+			p.printThrottled("%s: waiting for %s to be released, including %s",
 				s.Range.String(), prose.Pluralize(s.State.BusyLocks, "lock"), s.State.Locks[0].Path)
 		}
 	case federation.PhaseCopying:
-		p.sometimes("%s: copied %d of %d records", s.Range.String(), s.CopiedRecords, s.State.Records())
+		p.printThrottled("%s: copied %d of %d records", s.Range.String(), s.CopiedRecords, s.State.Records())
 	case federation.PhaseCopied, federation.PhaseGiven: // do not print: a blocked write would delay the handover
 	case federation.PhaseMoved:
 		p.result.Steps = append(p.result.Steps, render.MoveStep{Step: s})
@@ -204,13 +204,13 @@ func (p *moveProgress) note(s federation.Step) {
 			_ = render.WriteMoved(p.out.Stdout, s) // an output error should not stop the move
 		}
 	case federation.PhaseUnsettled:
-		p.out.Notef("some clusters did not receive the new routes; run `lockstep routes sync` later: %s", render.Lines(cli.Message(s.Err)))
+		p.out.Notef("some clusters did not receive the new routes; run `lockstep routes sync` later: %s", render.Lines(cli.FormatError(s.Err)))
 	}
 }
 
-func (p *moveProgress) sometimes(format string, args ...any) {
-	if now := time.Now(); now.After(p.next) {
-		p.next = now.Add(2 * time.Second)
+func (p *moveProgress) printThrottled(format string, args ...any) {
+	if now := time.Now(); now.After(p.nextPrintAt) {
+		p.nextPrintAt = now.Add(2 * time.Second)
 		p.out.Notef(format, args...)
 	}
 }

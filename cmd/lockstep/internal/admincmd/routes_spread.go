@@ -11,10 +11,9 @@ import (
 	"lockstep/internal/prose"
 )
 
-// spreadSample is the maximum number of locks to sample for the preview.
-const spreadSample = 10_000
+const maxSpreadSampleLocks = 10_000
 
-const spreadEffects = `Spreading %[1]s cannot be undone. Afterward, clients will not be able to:
+const spreadWarningFormat = `Spreading %[1]s cannot be undone. Afterward, clients will not be able to:
   - Lock %[1]s itself or store a value there.
   - Acquire locks from different slots in one request, such as %[1]s/1 and %[1]s/2. Use a common tag: %[1]s/{x}1 and %[1]s/{x}2.
   - Use %[1]s itself as the root of a group or other recipe. Recipes at %[1]s/x and below are not affected.
@@ -27,7 +26,7 @@ var errSpreadUnconfirmed error = &cli.Error{
 		"command again with --yes",
 }
 
-func spreadCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func routesSpreadCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "spread NAMESPACE",
 		SuggestFor: []string{"split", "shard"},
@@ -39,17 +38,17 @@ This cannot be undone, and some requests will no longer be allowed. Use --dry-ru
 ones.`,
 		Example: `  lockstep routes spread /orders --dry-run
   lockstep routes spread /orders --yes && lockstep routes balance`,
-		Args: cobra.MatchAll(cli.ExactArgs("NAMESPACE"), namespaceArg(routes.SlotsPerNamespace)),
+		Args: cobra.MatchAll(cli.ExactArgs("NAMESPACE"), namespaceArgValidator(routes.SlotsPerNamespace)),
 	}
 	dryRun := cmd.Flags().Bool("dry-run", false, "show the restrictions that would apply without changing anything")
 	yes := cmd.Flags().Bool("yes", false, "confirm that you want to spread the namespace permanently")
-	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
 		s, err := r.operator.Status(ctx)
 		if err != nil {
 			return err
 		}
 		if *dryRun || !*yes && !s.Routes.IsSpread(args[0]) {
-			if err := r.explainSpread(ctx, args[0]); err != nil || *dryRun {
+			if err := r.printSpreadPreview(ctx, args[0]); err != nil || *dryRun {
 				return err
 			}
 			return errSpreadUnconfirmed
@@ -61,12 +60,12 @@ ones.`,
 			return err
 		}
 		defer out.Notef("run `lockstep routes balance` to distribute the slots across clusters")
-		return r.show(ctx, "/")
+		return r.showRoutes(ctx, "/")
 	})
 	return cmd
 }
 
-func (r *routesRun) explainSpread(ctx context.Context, namespace string) error {
+func (r *routesCmdState) printSpreadPreview(ctx context.Context, namespace string) error {
 	locks, slots := 0, map[uint32]bool{}
 	for l, err := range r.client.ListLocks(ctx, namespace).All() {
 		if err != nil {
@@ -74,20 +73,20 @@ func (r *routesRun) explainSpread(ctx context.Context, namespace string) error {
 		}
 		slots[routes.SlotForPath(l.Path)] = true
 		locks++
-		if locks == spreadSample {
+		if locks == maxSpreadSampleLocks {
 			break
 		}
 	}
 	if r.format != render.Table {
 		return render.Document(r.out.Stdout, r.format, map[string]any{"dry_run": true, "sampled_locks": locks, "used_slots": len(slots)})
 	}
-	return render.Fprintf(r.out.Stdout, spreadEffects, namespace, prose.Pluralize(locks, "lock"), len(slots), routes.SlotsPerNamespace,
+	return render.Fprintf(r.out.Stdout, spreadWarningFormat, namespace, prose.Pluralize(locks, "lock"), len(slots), routes.SlotsPerNamespace,
 		prose.SafeShellArg(namespace, "NAMESPACE"))
 }
 
-// namespaceArg returns a validator for the optional NAMESPACE argument. If slots is nonzero, the
+// namespaceArgValidator returns a validator for the optional NAMESPACE argument. If slots is nonzero, the
 // namespace must also be one that can be spread across slots.
-func namespaceArg(slots uint32) cobra.PositionalArgs {
+func namespaceArgValidator(slots uint32) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return nil
@@ -95,6 +94,6 @@ func namespaceArg(slots uint32) cobra.PositionalArgs {
 		if err := checkRulePath(cmd, args[0]); err != nil {
 			return err
 		}
-		return usageOf(cmd, routes.Range{Prefix: args[0], SlotCount: slots}.Validate())
+		return toUsageError(cmd, routes.Range{Prefix: args[0], SlotCount: slots}.Validate())
 	}
 }

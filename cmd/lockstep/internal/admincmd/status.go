@@ -57,29 +57,29 @@ Exit Codes:
 		if *wait > 0 {
 			conn.Timeout = max(conn.Timeout, *wait+multiread.StatusTimeout+timeout) // allow time for the final poll
 		}
-		err := conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+		err := conn.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 			var federation *render.Federation
-			var asking sync.WaitGroup
+			var wg sync.WaitGroup
 			var local health.Problems
 			switch {
 			case *wait > 0:
-				conn.NoteCluster(c)
+				conn.PrintSingleClusterNotice(c)
 			case c.Federated():
-				asking.Go(func() { federation = federationStatus(cmd.Context(), c, timeout) })
+				wg.Go(func() { federation = fetchFederationStatus(cmd.Context(), c, timeout) })
 			default:
-				asking.Go(func() { local = standaloneConflicts(ctx, c) })
+				wg.Go(func() { local = findStandaloneSplitBrain(ctx, c) })
 			}
-			cluster, missing, err := awaitReady(ctx, c, *wait, timeout)
+			cluster, missing, err := awaitMembersReady(ctx, c, *wait, timeout)
 			if err != nil {
 				return err
 			}
 			if cause := context.Cause(ctx); errors.As(cause, new(cli.SignalError)) {
 				return cause // interrupted before the nodes could respond
 			}
-			explainMoves(ctx, c, &cluster)
-			asking.Wait()
-			explainUnreachable(conn, cluster.Nodes)
-			if own, _ := cli.CheckCertificate(conn.Locate(), time.Now()); own.Warning != "" {
+			addAddressChangeHints(ctx, c, &cluster)
+			wg.Wait()
+			addDevNodeFailureReasons(conn, cluster.Nodes)
+			if own, _ := cli.CheckCertificate(conn.ResolveConfig(), time.Now()); own.Warning != "" {
 				local.Add(health.CertificateExpiring, "", own.Warning, "renew it with `lockstepd certs renew` or through the CA that issued it")
 			}
 			cluster.Diagnose(local...)
@@ -91,14 +91,14 @@ Exit Codes:
 			if err := render.WriteStatus(out.Stdout, *format, cluster); err != nil {
 				return err
 			}
-			if splitBrain(cluster) {
+			if hasSplitBrain(cluster) {
 				return cli.ExitError(cli.ExitSplitBrain)
 			}
 			if cluster.Problems.HasCode(health.NoQuorum) || cluster.Health == health.StateUnknown || *wait == 0 && cluster.Health == health.StateDown {
 				return cli.ExitError(cli.ExitUnavailable)
 			}
 			if len(missing) > 0 {
-				return fmt.Errorf("%w after %v: %s", errNotReady, *wait, strings.Join(missing, ", "))
+				return fmt.Errorf("%w after %v: %s", errMembersNotReady, *wait, strings.Join(missing, ", "))
 			}
 			return nil
 		})
@@ -107,52 +107,52 @@ Exit Codes:
 		}
 		if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ReasonIncompatibleVersion) ||
 			errors.Is(err, context.DeadlineExceeded) {
-			return errors.Join(fmt.Errorf("%w: %w", cli.ErrNoStatus, err), render.WriteStatus(out.Stdout, *format, unreachableCluster()))
+			return errors.Join(fmt.Errorf("%w: %w", cli.ErrStatusUnavailable, err), render.WriteStatus(out.Stdout, *format, unreachableClusterStatus()))
 		}
 		return err
 	}
 	return cmd
 }
 
-// splitBrain reports whether a split brain was detected within a cluster or between clusters.
-func splitBrain(home render.Cluster) bool {
+// hasSplitBrain reports whether a split brain was detected within a cluster or between clusters.
+func hasSplitBrain(home render.Cluster) bool {
 	return home.Federation != nil && home.Federation.Problems.HasCode(health.SplitBrain) ||
 		slices.ContainsFunc(home.All(), func(c render.Cluster) bool { return c.Problems.HasCode(health.SplitBrain) })
 }
 
-func unreachableCluster() render.Cluster { return render.NewCluster([]render.Node{}) }
+func unreachableClusterStatus() render.Cluster { return render.NewCluster([]render.Node{}) }
 
-// explainMoves adds a hint for nodes that the client cannot reach even though the leader reports them
+// addAddressChangeHints adds a hint for nodes that the client cannot reach even though the leader reports them
 // as connected. This usually means that their address has changed. It can apply to the leader too,
 // because other nodes forward our requests to it.
-func explainMoves(ctx context.Context, c client.Target, cluster *render.Cluster) {
+func addAddressChangeHints(ctx context.Context, c client.Target, cluster *render.Cluster) {
 	if len(cluster.SplitBrain) > 0 {
 		return // the client may be rejecting nodes because of the split brain
 	}
 	hasQuorum := func(n render.Node) bool { return n.Status != nil && n.Status.Quorum }
-	if !slices.ContainsFunc(cluster.Nodes, hasQuorum) || !slices.ContainsFunc(cluster.Nodes, multiread.Unreachable) {
+	if !slices.ContainsFunc(cluster.Nodes, hasQuorum) || !slices.ContainsFunc(cluster.Nodes, multiread.IsUnreachable) {
 		return
 	}
-	members, _ := leaderMembers(ctx, c) // succeeds only if the leader has a quorum
+	members, _ := fetchMembersFromLeader(ctx, c) // succeeds only if the leader has a quorum
 	for i, n := range cluster.Nodes {
-		m, _ := memberOf(members, n.Node)
+		m, _ := findMember(members, n.Node)
 		if !n.Unreachable || !m.Connected {
 			continue
 		}
-		but := "it is connected to the leader"
+		evidence := "it is connected to the leader"
 		if m.Leader {
-			but = "it is the leader"
+			evidence = "it is the leader"
 			cluster.Quorum = true
 			cluster.Leader = n.Node
 		}
 		cluster.Nodes[i].Problem += fmt.Sprintf(", but %s; if it has moved, run `lockstep members set-address %s ADDRESS`; "+
-			"otherwise, check your network connection to %s", but, n.Node, n.Address)
+			"otherwise, check your network connection to %s", evidence, n.Node, n.Address)
 	}
 }
 
-// explainUnreachable adds the failure reason for nodes that `lockstepd dev` has stopped restarting.
-func explainUnreachable(conn *cli.Connector, nodes []render.Node) {
-	layout := localcluster.DirLayout{RootDir: conn.Locate().DataDir}
+// addDevNodeFailureReasons adds the failure reason for nodes that `lockstepd dev` has stopped restarting.
+func addDevNodeFailureReasons(conn *cli.Connector, nodes []render.Node) {
+	layout := localcluster.DirLayout{RootDir: conn.ResolveConfig().DataDir}
 	for i, n := range nodes {
 		if layout.RootDir != "" && n.Status == nil {
 			nodes[i].Problem = cmp.Or(layout.DownReason(n.Node), n.Problem)

@@ -12,32 +12,32 @@ import (
 	"lockstep/cmd/lockstep/internal/multiread"
 )
 
-// errNotReady is returned by status if --wait expires.
-var errNotReady error = &cli.Error{Text: "not all members are healthy and up to date", Code: cli.ExitUnavailable}
+// errMembersNotReady is returned by status if --wait expires.
+var errMembersNotReady error = &cli.Error{Text: "not all members are healthy and up to date", Code: cli.ExitUnavailable}
 
-// awaitReady polls until every member has joined and caught up to the log position seen in the first
+// awaitMembersReady polls until every member has joined and caught up to the log position seen in the first
 // poll, or until within has elapsed. If within is 0, it polls once. The timeout applies per node.
 //
 // It returns the latest status and the members that are not ready. It only fails if the nodes reject
 // this client.
-func awaitReady(
+func awaitMembersReady(
 	ctx context.Context, c *client.Client, within, timeout time.Duration,
 ) (cluster render.Cluster, missing []string, err error) {
 	var goal client.Position
 	for deadline := time.Now().Add(within); within > 0; {
-		members, err := leaderMembers(ctx, c)
+		members, err := fetchMembersFromLeader(ctx, c)
 		if errors.Is(err, client.ErrNotPermitted) {
 			return cluster, nil, err
 		}
-		missing = absentMembers(members)
+		missing = absentMemberNames(members)
 		if len(missing) == 0 { // querying a disconnected node would delay every poll
-			nodes := multiread.Statuses(ctx, c.Home(), nodesOf(members), timeout)
-			multiread.AskThroughEndpoint(ctx, c.Home(), nodes, timeout)
+			nodes := multiread.MemberStatuses(ctx, c.Home(), toClientMembers(members), timeout)
+			multiread.FetchUnreachableViaEndpoint(ctx, c.Home(), nodes, timeout)
 			cluster = render.NewCluster(nodes)
 			if goal == (client.Position{}) {
 				goal = cluster.Position()
 			}
-			missing = unreadyNodes(cluster, goal)
+			missing = unreadyNodeNames(cluster, goal)
 			if cluster.Quorum && len(missing) == 0 {
 				return cluster, nil, nil
 			}
@@ -49,25 +49,24 @@ func awaitReady(
 			return cluster, missing, nil
 		}
 	}
-	return render.NewCluster(multiread.NodesWithin(ctx, c.Home(), timeout)), missing, nil
+	return render.NewCluster(multiread.NodeStatusesWithin(ctx, c.Home(), timeout)), missing, nil
 }
 
-// leaderMembers fetches the member list from the leader.
-func leaderMembers(ctx context.Context, c client.Target) ([]admin.MemberInfo, error) {
+func fetchMembersFromLeader(ctx context.Context, c client.Target) ([]admin.MemberInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, multiread.StatusTimeout)
 	defer cancel()
 	return admin.New(c).ListMembers(ctx)
 }
 
-func nodesOf(members []admin.MemberInfo) (nodes []client.Member) {
+func toClientMembers(members []admin.MemberInfo) (nodes []client.Member) {
 	for _, m := range members {
 		nodes = append(nodes, m.Member)
 	}
 	return nodes
 }
 
-// absentMembers returns the members that are disconnected from the leader, or have not joined yet.
-func absentMembers(members []admin.MemberInfo) (names []string) {
+// absentMemberNames returns the members that are disconnected from the leader, or have not joined yet.
+func absentMemberNames(members []admin.MemberInfo) (names []string) {
 	if len(members) == 0 {
 		return []string{"the leader"}
 	}
@@ -79,8 +78,8 @@ func absentMembers(members []admin.MemberInfo) (names []string) {
 	return names
 }
 
-// unreadyNodes returns the nodes that are unhealthy or have not caught up to goal.
-func unreadyNodes(cluster render.Cluster, goal client.Position) (names []string) {
+// unreadyNodeNames returns the nodes that are unhealthy or have not caught up to goal.
+func unreadyNodeNames(cluster render.Cluster, goal client.Position) (names []string) {
 	for _, n := range cluster.Nodes {
 		if n.Status == nil || len(cluster.Problems.NodeFailures(n.Node)) > 0 || n.Status.Position.Compare(goal) < 0 {
 			names = append(names, n.Node)

@@ -11,30 +11,29 @@ import (
 
 // Benchmark limits.
 const (
-	// MaxClients is the maximum number of clients in a Row.
+	// MaxClients is the maximum number of clients in a Workload.
 	MaxClients = 100_000
 	// MaxRuns is the maximum value of Config.Runs.
-	MaxRuns = 100
-	// ttl is the session TTL.
-	ttl = 30 * time.Second
+	MaxRuns    = 100
+	sessionTTL = 30 * time.Second
 )
 
 // Config configures a benchmark.
 type Config struct {
-	// Rows lists the workloads. Each is measured Runs times, and the median is reported.
-	Rows []Row
-	// Runs is the number of times to measure each row. It must be between 1 and MaxRuns.
+	// Workloads are each measured Runs times, and the median is reported.
+	Workloads []Workload
+	// Runs is the number of times to measure each workload. It must be between 1 and MaxRuns.
 	Runs int
 	// Warmup is how long to run before each measurement starts. It may be 0.
 	Warmup time.Duration
 	// Duration is the length of each measurement. It must be positive.
 	Duration time.Duration
-	// Prefix is the path prefix for the benchmark locks.
-	Prefix string
+	// PathPrefix is the path prefix for the benchmark locks.
+	PathPrefix string
 }
 
-// Row describes one workload, which becomes one row in the results.
-type Row struct {
+// Workload describes one benchmark, which becomes one row in the results.
+type Workload struct {
 	// Clients is the number of concurrent sessions.
 	Clients int
 	// Connections is the number of shared connections, or 0 for one per client.
@@ -43,21 +42,21 @@ type Row struct {
 	Locks int
 }
 
-// DefaultConfig returns the default configuration. The caller must add at least one Row.
+// DefaultConfig returns the default configuration. The caller must add at least one Workload.
 func DefaultConfig() Config {
-	return Config{Runs: 3, Warmup: time.Second, Duration: 3 * time.Second, Prefix: "/bench"}
+	return Config{Runs: 3, Warmup: time.Second, Duration: 3 * time.Second, PathPrefix: "/bench"}
 }
 
 // Validate reports the first invalid field.
 func (c Config) Validate() error {
-	if len(c.Rows) == 0 {
+	if len(c.Workloads) == 0 {
 		return errors.New("bench: at least one client count is required")
 	}
-	for _, r := range c.Rows {
+	for _, r := range c.Workloads {
 		if r.Clients < 1 || r.Clients > MaxClients {
 			return fmt.Errorf("bench: invalid client count %d: must be between 1 and %d", r.Clients, MaxClients)
 		}
-		if r.connections() > r.Clients || r.connectionsEach() > client.MaxConnections {
+		if r.totalConnections() > r.Clients || r.connectionsPerPool() > client.MaxConnections {
 			return fmt.Errorf("bench: too many connections (%d) for %d clients", r.Connections, r.Clients)
 		}
 		if r.Locks < 0 {
@@ -73,7 +72,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-func (r Row) connections() int { return cmp.Or(r.Connections, r.Clients) }
+func (r Workload) totalConnections() int { return cmp.Or(r.Connections, r.Clients) }
 
-// connectionsEach returns how many connections one client.Client opens for the row.
-func (r Row) connectionsEach() int { return cmp.Or(r.Connections, 1) }
+// connectionsPerPool returns how many connections one client.Client opens.
+func (r Workload) connectionsPerPool() int { return cmp.Or(r.Connections, 1) }

@@ -14,31 +14,31 @@ import (
 	"lockstep/client"
 )
 
-// Dial opens a client with the given number of connections.
-type Dial func(ctx context.Context, connections int) (*client.Client, error)
+// DialFunc opens a client with the given number of connections.
+type DialFunc func(ctx context.Context, connections int) (*client.Client, error)
 
-// Run measures every row of a valid Config and returns one result for each, in order. It calls progress before each
+// Run measures every workload of a valid Config and returns one result for each, in order. It calls progress before each
 // measurement, and stops at the first error.
-func Run(ctx context.Context, cfg Config, dial Dial, progress func(row Row, run int)) ([]Measurement, error) {
-	results := make([]Measurement, 0, len(cfg.Rows))
-	for _, row := range cfg.Rows {
+func Run(ctx context.Context, cfg Config, dial DialFunc, progress func(workload Workload, run int)) ([]Measurement, error) {
+	results := make([]Measurement, 0, len(cfg.Workloads))
+	for _, workload := range cfg.Workloads {
 		var runs []Measurement
 		for run := range cfg.Runs {
-			progress(row, run+1)
-			s, err := measure(ctx, cfg, row, dial)
+			progress(workload, run+1)
+			s, err := measureOneRun(ctx, cfg, workload, dial)
 			if err != nil {
-				return nil, fmt.Errorf("bench: %d clients over %d connections: %w", row.Clients, row.connections(), err)
+				return nil, fmt.Errorf("bench: %d clients over %d connections: %w", workload.Clients, workload.totalConnections(), err)
 			}
 			runs = append(runs, s)
 		}
-		results = append(results, summarize(row, runs))
+		results = append(results, aggregateRuns(workload, runs))
 	}
 	return results, nil
 }
 
-// measure performs a single run of a workload. Operations during the warm-up are not counted.
-func measure(ctx context.Context, cfg Config, row Row, dial Dial) (Measurement, error) {
-	workers, closeAll, err := connect(ctx, cfg, row, dial)
+// measureOneRun does not count operations during the warm-up.
+func measureOneRun(ctx context.Context, cfg Config, workload Workload, dial DialFunc) (Measurement, error) {
+	workers, closeAll, err := connectWorkers(ctx, cfg, workload, dial)
 	defer closeAll()
 	if err != nil {
 		return Measurement{}, err
@@ -49,50 +49,50 @@ func measure(ctx context.Context, cfg Config, row Row, dial Dial) (Measurement, 
 	begin := time.AfterFunc(cfg.Warmup, func() { counting.Store(true) })
 	defer begin.Stop()
 
-	var all errgroup.Group
+	var group errgroup.Group
 	for _, w := range workers {
-		all.Go(func() error { return w.work(ctx, &counting) })
+		group.Go(func() error { return w.runLockCycles(ctx, &counting) })
 	}
-	if err := all.Wait(); err != nil {
+	if err := group.Wait(); err != nil {
 		return Measurement{}, err
 	}
-	return collect(workers, cfg.Duration), nil
+	return computeRunResult(workers, cfg.Duration), nil
 }
 
 // worker is one session that repeatedly acquires and releases one lock.
 type worker struct {
-	session  *client.Session
-	lock     *client.Lock
-	acquires []time.Duration
-	releases []time.Duration
+	session          *client.Session
+	lock             *client.Lock
+	acquireLatencies []time.Duration
+	releaseLatencies []time.Duration
 }
 
-func connect(ctx context.Context, cfg Config, row Row, dial Dial) (workers []*worker, closeAll func(), err error) {
+func connectWorkers(ctx context.Context, cfg Config, workload Workload, dial DialFunc) (workers []*worker, closeAll func(), err error) {
 	var clients []*client.Client
 	closeAll = func() {
-		var ending sync.WaitGroup // close sessions concurrently, since there may be many
+		var wg sync.WaitGroup // close sessions concurrently, since there may be many
 		for _, w := range workers {
-			ending.Go(func() { _ = w.session.End(ctx) }) // on failure, the session expires
+			wg.Go(func() { _ = w.session.End(ctx) }) // on failure, the session expires
 		}
-		ending.Wait()
+		wg.Wait()
 		for _, c := range clients {
 			_ = c.Close() // the sessions are already closed
 		}
 	}
-	for i := range row.Clients {
-		if len(clients) == 0 || row.Connections == 0 {
-			c, err := dial(ctx, row.connectionsEach())
+	for i := range workload.Clients {
+		if len(clients) == 0 || workload.Connections == 0 {
+			c, err := dial(ctx, workload.connectionsPerPool())
 			if err != nil {
 				return workers, closeAll, err
 			}
 			clients = append(clients, c)
 		}
-		path := fmt.Sprintf("%s/%d", cfg.Prefix, i%cmp.Or(row.Locks, row.Clients))
+		path := fmt.Sprintf("%s/%d", cfg.PathPrefix, i%cmp.Or(workload.Locks, workload.Clients))
 		owner, err := clients[len(clients)-1].For(ctx, path)
 		if err != nil {
 			return workers, closeAll, err
 		}
-		s, err := owner.NewSession(ctx, client.WithTTL(ttl), client.WithLabel("bench"))
+		s, err := owner.NewSession(ctx, client.WithTTL(sessionTTL), client.WithLabel("bench"))
 		if err != nil {
 			return workers, closeAll, err
 		}
@@ -101,7 +101,7 @@ func connect(ctx context.Context, cfg Config, row Row, dial Dial) (workers []*wo
 	return workers, closeAll, nil
 }
 
-func (w *worker) work(ctx context.Context, counting *atomic.Bool) error {
+func (w *worker) runLockCycles(ctx context.Context, counting *atomic.Bool) error {
 	for ctx.Err() == nil {
 		t0 := time.Now()
 		grant, err := w.lock.Acquire(ctx)
@@ -117,8 +117,8 @@ func (w *worker) work(ctx context.Context, counting *atomic.Bool) error {
 			return err
 		}
 		if counting.Load() && ctx.Err() == nil {
-			w.acquires = append(w.acquires, t1.Sub(t0))
-			w.releases = append(w.releases, time.Since(t1))
+			w.acquireLatencies = append(w.acquireLatencies, t1.Sub(t0))
+			w.releaseLatencies = append(w.releaseLatencies, time.Since(t1))
 		}
 	}
 	return nil

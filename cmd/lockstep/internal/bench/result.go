@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Measurement holds the results for one Row, aggregated across runs.
+// Measurement holds the results for one Workload, aggregated across runs.
 type Measurement struct {
 	Clients     int `json:"clients"`
 	Connections int `json:"connections"`
@@ -25,12 +25,12 @@ type Measurement struct {
 	ReleaseP99 time.Duration `json:"release_p99_ns"`
 }
 
-// collect returns the throughput and latency percentiles for one run.
-func collect(workers []*worker, d time.Duration) Measurement {
+// computeRunResult returns the throughput and latency percentiles for one run.
+func computeRunResult(workers []*worker, d time.Duration) Measurement {
 	var acquires, releases []time.Duration
 	for _, w := range workers {
-		acquires = append(acquires, w.acquires...)
-		releases = append(releases, w.releases...)
+		acquires = append(acquires, w.acquireLatencies...)
+		releases = append(releases, w.releaseLatencies...)
 	}
 	slices.Sort(acquires)
 	slices.Sort(releases)
@@ -43,22 +43,22 @@ func collect(workers []*worker, d time.Duration) Measurement {
 	}
 }
 
-func summarize(row Row, runs []Measurement) Measurement {
-	rates := sorted(runs, func(s Measurement) float64 { return s.CyclesPerSecond })
+func aggregateRuns(workload Workload, runs []Measurement) Measurement {
+	rates := sortedValues(runs, func(s Measurement) float64 { return s.CyclesPerSecond })
 	return Measurement{
-		Clients: row.Clients, Connections: row.connections(), Locks: row.Locks, Runs: len(runs),
+		Clients: workload.Clients, Connections: workload.totalConnections(), Locks: workload.Locks, Runs: len(runs),
 		CyclesPerSecond: quantile(rates, 0.5), LowestRate: rates[0], HighestRate: rates[len(rates)-1],
-		AcquireP50: quantile(sorted(runs, func(s Measurement) time.Duration { return s.AcquireP50 }), 0.5),
-		AcquireP99: quantile(sorted(runs, func(s Measurement) time.Duration { return s.AcquireP99 }), 0.5),
-		ReleaseP50: quantile(sorted(runs, func(s Measurement) time.Duration { return s.ReleaseP50 }), 0.5),
-		ReleaseP99: quantile(sorted(runs, func(s Measurement) time.Duration { return s.ReleaseP99 }), 0.5),
+		AcquireP50: quantile(sortedValues(runs, func(s Measurement) time.Duration { return s.AcquireP50 }), 0.5),
+		AcquireP99: quantile(sortedValues(runs, func(s Measurement) time.Duration { return s.AcquireP99 }), 0.5),
+		ReleaseP50: quantile(sortedValues(runs, func(s Measurement) time.Duration { return s.ReleaseP50 }), 0.5),
+		ReleaseP99: quantile(sortedValues(runs, func(s Measurement) time.Duration { return s.ReleaseP99 }), 0.5),
 	}
 }
 
-func sorted[T float64 | time.Duration](runs []Measurement, of func(Measurement) T) []T {
+func sortedValues[T float64 | time.Duration](runs []Measurement, field func(Measurement) T) []T {
 	values := make([]T, 0, len(runs))
 	for _, s := range runs {
-		values = append(values, of(s))
+		values = append(values, field(s))
 	}
 	slices.Sort(values)
 	return values
@@ -78,9 +78,9 @@ func WriteTable(out io.Writer, results []Measurement) error {
 	_, _ = fmt.Fprintln(w, "clients\tconnections\tcycles/s\tlowest\thighest\tacquire p50\tp99\trelease p50\tp99\t")
 	for _, r := range results {
 		_, _ = fmt.Fprintf(w, "%d\t%d\t%.0f\t%.0f\t%.0f\t%s\t%s\t%s\t%s\t\n", r.Clients, r.Connections,
-			r.CyclesPerSecond, r.LowestRate, r.HighestRate, ms(r.AcquireP50), ms(r.AcquireP99), ms(r.ReleaseP50), ms(r.ReleaseP99))
+			r.CyclesPerSecond, r.LowestRate, r.HighestRate, formatMillis(r.AcquireP50), formatMillis(r.AcquireP99), formatMillis(r.ReleaseP50), formatMillis(r.ReleaseP99))
 	}
 	return w.Flush()
 }
 
-func ms(d time.Duration) string { return fmt.Sprintf("%.2f ms", d.Seconds()*1e3) }
+func formatMillis(d time.Duration) string { return fmt.Sprintf("%.2f ms", d.Seconds()*1e3) }

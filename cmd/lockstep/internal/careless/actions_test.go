@@ -9,121 +9,129 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-type action struct {
-	weight int
-	do     func(*world)
+type weightedAction struct {
+	weight  int
+	perform func(*testWorld)
 }
 
 // Actions are grouped by when they may run. Commands can run concurrently with other commands. Events
 // change the machines, so they could invalidate a confirmation flag passed to a running command.
 // Procedures never start while a command is running.
-var commands, events, procedures []action
+var commandActions, machineActions, procedureActions []weightedAction
 
-func init() { // actions call step, so plain initializers would form a cycle
-	commands = []action{
-		{16, (*world).move},
-		{4, (*world).add},
-		{5, (*world).revoke},
-		{5, (*world).repeat},
-		{3, (*world).attack},
-		{5, (*world).startJobs},
-		{4, (*world).activateWithoutAssertion},
-		{4, func(w *world) { w.backUp(w.home()) }},
-		{2, func(w *world) { w.try(newCommand(w.anySite(), "routes init %s", federationName)) }},
-		{4, func(w *world) { w.try(newCommand(w.home(), "routes sync %s", pick(w, "", "--from "+w.anyName()))) }},
-		{1, func(w *world) { w.try(newCommand(w.home(), "routes spread /orders --yes")) }},
-		{2, func(w *world) { w.try(newCommand(w.home(), "routes balance %s", w.moveFlags())) }},
-		{3, func(w *world) { w.try(newCommand(w.home(), "routes remove %s %s", w.anyName(), w.moveFlags())) }},
-		{2, func(w *world) { w.try(w.loadACL(w.home())) }},
-		{2, func(w *world) { w.try(w.issuePassword(w.home(), pick(w, passwords...))) }},
+func init() { // actions call runRandomAction, so plain initializers would form a cycle
+	commandActions = []weightedAction{
+		{16, (*testWorld).moveRandomRange},
+		{4, (*testWorld).addRandomCluster},
+		{5, (*testWorld).revokeRandomCredential},
+		{5, (*testWorld).rerunEarlierCommand},
+		{3, (*testWorld).attackWithRevokedCert},
+		{5, (*testWorld).startJobs},
+		{4, (*testWorld).activateWithoutConfirmation},
+		{4, func(w *testWorld) { w.saveBackup(w.pickCommandSite()) }},
+		{2, func(w *testWorld) { w.runAndRecord(newCommand(w.randomSite(), "routes init %s", federationName)) }},
+		{4, func(w *testWorld) {
+			w.runAndRecord(newCommand(w.pickCommandSite(), "routes sync %s", pickRandom(w, "", "--from "+w.randomClusterName())))
+		}},
+		{1, func(w *testWorld) { w.runAndRecord(newCommand(w.pickCommandSite(), "routes spread /orders --yes")) }},
+		{2, func(w *testWorld) {
+			w.runAndRecord(newCommand(w.pickCommandSite(), "routes balance %s", w.randomMoveFlags()))
+		}},
+		{3, func(w *testWorld) {
+			w.runAndRecord(newCommand(w.pickCommandSite(), "routes remove %s %s", w.randomClusterName(), w.randomMoveFlags()))
+		}},
+		{2, func(w *testWorld) { w.runAndRecord(w.loadACLCommand(w.pickCommandSite())) }},
+		{2, func(w *testWorld) {
+			w.runAndRecord(w.issuePasswordCommand(w.pickCommandSite(), pickRandom(w, appPasswords...)))
+		}},
 	}
-	events = []action{
-		{3, (*world).wipe},
-		{4, (*world).restore},
-		{2, (*world).recoverNode},
-		{7, (*world).activate},
-		{4, (*world).changeMembers},
-		{1, func(w *world) { w.togglePower(w.anySite()) }},
-		{1, func(w *world) { w.togglePartition(w.anySite()) }},
-		{4, func(w *world) { w.heal(w.sites...) }},
+	machineActions = []weightedAction{
+		{3, (*testWorld).wipeRandomCluster},
+		{4, (*testWorld).restoreRandomBackup},
+		{2, (*testWorld).recoverFromRandomDisk},
+		{7, (*testWorld).activateRandomCluster},
+		{4, (*testWorld).runRandomMemberChange},
+		{1, func(w *testWorld) { w.togglePower(w.randomSite()) }},
+		{1, func(w *testWorld) { w.togglePartition(w.randomSite()) }},
+		{4, func(w *testWorld) { w.bringOnline(w.sites...) }},
 	}
-	procedures = []action{{3, (*world).repair}, {3, (*world).reviveOldCluster}, {3, (*world).reuseName}}
+	procedureActions = []weightedAction{{3, (*testWorld).repairFederation}, {3, (*testWorld).reviveOldCluster}, {3, (*testWorld).reuseRemovedClusterName}}
 }
 
-// step performs a random action from the given groups, then probes all clusters.
-func (w *world) step(groups ...[]action) {
-	var weighted []action
+// runRandomAction performs a random action from the given groups, then probes all clusters.
+func (w *testWorld) runRandomAction(groups ...[]weightedAction) {
+	var weighted []weightedAction
 	for _, a := range slices.Concat(groups...) {
-		weighted = append(weighted, slices.Repeat([]action{a}, a.weight)...)
+		weighted = append(weighted, slices.Repeat([]weightedAction{a}, a.weight)...)
 	}
-	if len(weighted) > 0 && !w.failed() {
-		pick(w, weighted...).do(w)
-		w.probe()
+	if len(weighted) > 0 && !w.hasViolation() {
+		pickRandom(w, weighted...).perform(w)
+		w.probeAllSites()
 	}
 }
 
-func (w *world) moveFlags() string {
-	return pick(w, "--pause 2s", "--pause 2s", "--pause 100ms", "--revoke")
+func (w *testWorld) randomMoveFlags() string {
+	return pickRandom(w, "--pause 2s", "--pause 2s", "--pause 100ms", "--revoke")
 }
 
-func (w *world) move() {
-	if w.oneIn(3) {
+func (w *testWorld) moveRandomRange() {
+	if w.oneChanceIn(3) {
 		w.startJobs()
 	}
-	slot := fmt.Sprint("/orders --slots ", routes.SlotForPath(paths[0]))
-	moved := pick(w, "/", "/", "/jobs", "/jobs", "/orders", slot)
-	w.try(newCommand(w.home(), "routes move %s --to %s %s", moved, w.anyName(), w.moveFlags()))
+	slot := fmt.Sprint("/orders --slots ", routes.SlotForPath(lockPaths[0]))
+	moved := pickRandom(w, "/", "/", "/jobs", "/jobs", "/orders", slot)
+	w.runAndRecord(newCommand(w.pickCommandSite(), "routes move %s --to %s %s", moved, w.randomClusterName(), w.randomMoveFlags()))
 }
 
-func (w *world) add() {
-	w.try(newCommand(w.home(), "routes add %s", pick(w, w.current[w.anyName()], w.anySite()).address()))
+func (w *testWorld) addRandomCluster() {
+	w.runAndRecord(newCommand(w.pickCommandSite(), "routes add %s", pickRandom(w, w.currentSiteByCluster[w.randomClusterName()], w.randomSite()).preferredAddress()))
 }
 
-// repeat reruns an earlier command, possibly against a different cluster.
-func (w *world) repeat() {
-	c := pick(w, w.history[len(w.history)-1], pick(w, w.history...))
-	if c.at.retired || w.oneIn(2) {
-		c.at = w.anySite()
+// rerunEarlierCommand reruns an earlier command, possibly against a different cluster.
+func (w *testWorld) rerunEarlierCommand() {
+	c := pickRandom(w, w.commandHistory[len(w.commandHistory)-1], pickRandom(w, w.commandHistory...))
+	if c.targetSite.retired || w.oneChanceIn(2) {
+		c.targetSite = w.randomSite()
 	}
 	if c.args[0] == "members" {
-		w.outages.Add(1)
+		w.outageCount.Add(1)
 	}
-	w.try(c)
+	w.runAndRecord(c)
 }
 
-func (w *world) activateWithoutAssertion() {
-	name := w.anyName()
-	w.try(newCommand(w.home(), "routes activate %s --address %s", name, w.current[name].address()))
+func (w *testWorld) activateWithoutConfirmation() {
+	name := w.randomClusterName()
+	w.runAndRecord(newCommand(w.pickCommandSite(), "routes activate %s --address %s", name, w.currentSiteByCluster[name].preferredAddress()))
 }
 
-// activate runs "routes activate". It passes confirmation flags only if their conditions hold, but may
+// activateRandomCluster runs "routes activate". It passes confirmation flags only if their conditions hold, but may
 // omit addresses or name the wrong cluster.
-func (w *world) activate() {
+func (w *testWorld) activateRandomCluster() {
 	w.stopOldClusters()
-	name := w.anyName()
-	if inactive := filter(w.currentSites(), func(s *site) bool { return !s.isMember() }); len(inactive) > 0 {
-		name = pick(w, inactive...).Name()
+	name := w.randomClusterName()
+	if inactive := filter(w.currentSites(), func(s *clusterSite) bool { return !s.isActiveMember() }); len(inactive) > 0 {
+		name = pickRandom(w, inactive...).Name()
 	}
-	c := w.activation(w.home(), name, filter(w.currentSites(), func(*site) bool { return !w.oneIn(5) }))
-	w.interrupt(c, commands)
+	c := w.activateCommand(w.pickCommandSite(), name, filter(w.currentSites(), func(*clusterSite) bool { return !w.oneChanceIn(5) }))
+	w.runInterruptible(c, commandActions)
 }
 
-// changeMembers runs a random membership command, which may name a node from another cluster or cause
+// runRandomMemberChange runs a random membership command, which may name a node from another cluster or cause
 // quorum loss.
-func (w *world) changeMembers() {
-	s := w.home()
-	if s.off {
+func (w *testWorld) runRandomMemberChange() {
+	s := w.pickCommandSite()
+	if s.isPoweredOff {
 		return
 	}
-	w.outages.Add(1)
-	node, address := pick(w, s.nodes...), w.anySite().address()
+	w.outageCount.Add(1)
+	node, address := pickRandom(w, s.nodeNames...), w.randomSite().preferredAddress()
 	lines := []string{
 		"remove " + node, "demote " + node, "transfer", "promote --no-wait " + node, "replace --no-wait " + node,
-		"set-address " + node + " " + address, "add --no-wait " + pick(w, w.anySite().nodes...) + " " + address,
+		"set-address " + node + " " + address, "add --no-wait " + pickRandom(w, w.randomSite().nodeNames...) + " " + address,
 	}
-	if w.oneIn(len(s.nodes) + 1) {
-		added := fmt.Sprint(s.prefix, len(s.nodes)+1)
-		s.nodes = append(s.nodes, added)
+	if w.oneChanceIn(len(s.nodeNames) + 1) {
+		added := fmt.Sprint(s.nodeNamePrefix, len(s.nodeNames)+1)
+		s.nodeNames = append(s.nodeNames, added)
 		s.PrepareNode(nodestest.NodeSpec{Host: added})
 		s.StartNode(added)
 		lines = []string{
@@ -133,6 +141,6 @@ func (w *world) changeMembers() {
 			fmt.Sprintf("apply --no-wait --yes %s=%s %s=%s", node, s.Address(node), added, s.Address(added)),
 		}
 	}
-	w.try(newCommand(s, "members %s", pick(w, lines...)))
+	w.runAndRecord(newCommand(s, "members %s", pickRandom(w, lines...)))
 	time.Sleep(time.Second)
 }

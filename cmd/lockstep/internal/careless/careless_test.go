@@ -18,16 +18,15 @@ var (
 )
 
 const (
-	stepsPerRun = 60
-	shortRuns   = 6
-	longRuns    = 100
-	// maxRuns is the maximum number of seeds to try when looking for a scenario or trying to catch a
+	stepsPerRun       = 60
+	shortModeRunCount = 6
+	defaultRunCount   = 100
+	// maxSeedsToTry is the maximum number of seeds to try when looking for a scenario or trying to catch a
 	// mutant. Tests cannot rely on a particular seed, because goroutine scheduling is not deterministic.
-	maxRuns = 500
+	maxSeedsToTry = 500
 )
 
-// situations lists the scenarios that the test must cover.
-var situations = []string{
+var requiredScenarios = []string{
 	"routes init", "routes add", "routes move", "routes spread", "routes balance", "routes remove", "routes sync", "routes activate",
 	"members add", "acl load", "acl revoke", "passwords issue", "passwords revoke", "passwords limit",
 	"killed", "canceled", "stalled", "wiped activated", "restored activated", "recovered activated", "used activated",
@@ -35,47 +34,47 @@ var situations = []string{
 	"old cluster returned", "attack on a removed cluster",
 }
 
-func TestCarelessOperator(t *testing.T) {
-	runs, missing := longRuns, slices.Clone(situations)
+func TestRandomOperatorCommandsKeepGuarantees(t *testing.T) {
+	runs, missing := defaultRunCount, slices.Clone(requiredScenarios)
 	switch {
 	case *runCount > 0:
 		runs, missing = *runCount, nil
 	case testing.Short():
-		runs = shortRuns
+		runs = shortModeRunCount
 	}
 	for i := 0; i < runs || len(missing) > 0 && !t.Failed(); i++ {
-		require.Less(t, i, maxRuns, "never reached: %q", missing)
+		require.Less(t, i, maxSeedsToTry, "never reached: %q", missing)
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			result := run(t, seed)
-			missing = slices.DeleteFunc(missing, func(situation string) bool { return result.reached[situation] })
+			result := runSeed(t, seed)
+			missing = slices.DeleteFunc(missing, func(scenario string) bool { return result.reachedScenarios[scenario] })
 			if len(missing) > 0 {
 				t.Logf("not yet reached: %q", missing)
 			}
-			if result.violated != "" {
-				t.Errorf("check %q failed; to rerun: go test ./cmd/lockstep/internal/careless -seed %d -runs 1 -count 10", result.violated, seed)
+			if result.violatedCheck != "" {
+				t.Errorf("check %q failed; to rerun: go test ./cmd/lockstep/internal/careless -seed %d -runs 1 -count 10", result.violatedCheck, seed)
 			}
 		})
 	}
 }
 
-// run sets up a federation, performs random steps until a check fails, and repairs the damage.
-func run(t *testing.T, seed int) *report {
-	return inWorld(t, seed, func(w *world) {
-		w.setUp()
+// runSeed sets up a federation, performs random steps until a check fails, and repairs the damage.
+func runSeed(t *testing.T, seed int) *runReport {
+	return runInWorld(t, seed, func(w *testWorld) {
+		w.setUpFederation()
 		for range stepsPerRun {
-			w.step(commands, events, procedures)
+			w.runRandomAction(commandActions, machineActions, procedureActions)
 		}
-		if !w.failed() {
-			w.repair()
+		if !w.hasViolation() {
+			w.repairFederation()
 			w.reviveOldCluster()
 		}
 	})
 }
 
-// inWorld runs a script on virtual time, and logs its transcript if the test fails.
-func inWorld(t *testing.T, seed int, script func(*world)) *report {
-	result := &report{reached: map[string]bool{}}
+// runInWorld runs a script on virtual time, and logs its transcript if the test fails.
+func runInWorld(t *testing.T, seed int, script func(*testWorld)) *runReport {
+	result := &runReport{reachedScenarios: map[string]bool{}}
 	t.Cleanup(func() {
 		if t.Failed() || *runCount == 1 {
 			t.Log("\n" + strings.Join(result.transcript, "\n"))

@@ -13,74 +13,74 @@ import (
 	"lockstep/transport/simnet"
 )
 
-// credential is a former operator's certificate, or a password that is used from thiefAddress.
+// credential is a former operator's certificate, or a password that is used from attackerAddress.
 type credential struct {
 	principal, serial, passwordID string
-	// limited is set if the password is blocked by a network restriction instead of a revocation.
-	limited bool
+	// isNetworkRestricted is set if the password is blocked by a network restriction instead of a revocation.
+	isNetworkRestricted bool
 }
 
-const thiefAddress = "192.0.2.1:1"
+const attackerAddress = "192.0.2.1:1"
 
 var (
-	certificates = []credential{{principal: "ann", serial: "a1"}, {principal: "bob", serial: "b2"}, {principal: "eve", serial: "e3"}}
-	passwords    = []credential{
+	formerOperatorCerts = []credential{{principal: "ann", serial: "a1"}, {principal: "bob", serial: "b2"}, {principal: "eve", serial: "e3"}}
+	appPasswords        = []credential{
 		{principal: "app", passwordID: "111111111111"},
 		{principal: "app", passwordID: "222222222222"},
 		{principal: "app", passwordID: "333333333333"},
 	}
-	// issued is the issue time for test credentials. It is earlier than the start of virtual time.
-	issued = time.Date(1999, time.June, 1, 0, 0, 0, 0, time.UTC)
+	// credentialIssueTime is earlier than the start of virtual time.
+	credentialIssueTime = time.Date(1999, time.June, 1, 0, 0, 0, 0, time.UTC)
 )
 
 func (c credential) password() string {
 	return "lockstep_" + c.passwordID + "_8f3a61c07be49d52a1e6f0937cd48b25"
 }
 
-// loadACL returns a command that loads the original ACL, which has no revocations.
-func (w *world) loadACL(at *site) command {
+// loadACLCommand returns a command that loads the original ACL, which has no revocations.
+func (w *testWorld) loadACLCommand(target *clusterSite) operatorCommand {
 	text := "rules:\n"
 	for _, principal := range []string{"operator", "app", "ann", "bob", "eve"} {
 		text += fmt.Sprintf("- {principal: %s, path: /, permissions: admin}\n", principal)
 	}
-	return command{at, []string{"acl", "load", w.writeFile("acl.yaml", text), "--yes"}}
+	return operatorCommand{target, []string{"acl", "load", w.writeFile("acl.yaml", text), "--yes"}}
 }
 
-func (w *world) issuePassword(at *site, c credential) command {
-	return command{at, []string{"passwords", "issue", c.principal, "--file", w.writeFile(c.passwordID, c.password())}}
+func (w *testWorld) issuePasswordCommand(target *clusterSite, c credential) operatorCommand {
+	return operatorCommand{target, []string{"passwords", "issue", c.principal, "--file", w.writeFile(c.passwordID, c.password())}}
 }
 
-// revoke disables a credential. If the command succeeds, every member must reject the credential from then on.
+// revokeRandomCredential disables a credential. If the command succeeds, every member must reject the credential from then on.
 // This includes clusters that are later activated alongside a member or restored from a newer backup.
-func (w *world) revoke() {
-	c := pick(w, certificates...)
-	line := "acl revoke " + pick(w, c.principal, c.principal[:2]+"*", c.principal+" --serial 00:"+c.serial)
-	if w.oneIn(2) {
-		c = pick(w, passwords...)
-		c.limited = w.oneIn(2)
+func (w *testWorld) revokeRandomCredential() {
+	c := pickRandom(w, formerOperatorCerts...)
+	line := "acl revoke " + pickRandom(w, c.principal, c.principal[:2]+"*", c.principal+" --serial 00:"+c.serial)
+	if w.oneChanceIn(2) {
+		c = pickRandom(w, appPasswords...)
+		c.isNetworkRestricted = w.oneChanceIn(2)
 		line = "passwords revoke " + c.passwordID
 	}
-	if c.limited {
+	if c.isNetworkRestricted {
 		line = "passwords limit --from 10.0.0.0/8 " + c.passwordID
 	}
-	if !w.try(newCommand(w.home(), "%s", line)).ok() {
+	if !w.runAndRecord(newCommand(w.pickCommandSite(), "%s", line)).succeeded() {
 		return
 	}
-	for _, s := range filter(w.sites, (*site).isMember) {
-		w.expectRevoked(s.incarnation, map[credential]bool{c: true})
+	for _, s := range filter(w.sites, (*clusterSite).isActiveMember) {
+		w.expectRevoked(s.clusterIncarnation, map[credential]bool{c: true})
 	}
 }
 
-// repeatRevocations follows the advice of a rejected activation: the operator repeats the revocations
+// copyRevocationsToMembers follows the advice of a rejected activation: the operator repeats the revocations
 // of clusters without routes on the other members.
-func (w *world) repeatRevocations(members []*site) {
-	asOperator := func(s *site, do func(context.Context, *admin.Client)) {
-		host := s.Net().AddHost(fmt.Sprint("operator", w.clients.Add(1)), simnet.ClientIdentity("operator"))
+func (w *testWorld) copyRevocationsToMembers(members []*clusterSite) {
+	asOperator := func(s *clusterSite, do func(context.Context, *admin.Client)) {
+		host := s.Net().AddHost(fmt.Sprint("operator", w.clientCounter.Add(1)), simnet.ClientIdentity("operator"))
 		w.withClient(s, host, func(ctx context.Context, c *client.Client) { do(ctx, admin.New(c.Home())) })
 	}
 	var revocations []admin.RevokedCertificate
 	for _, s := range members {
-		if table := s.table.Load(); table != nil && len(table.Routes) == 0 {
+		if table := s.routingTable.Load(); table != nil && len(table.Routes) == 0 {
 			asOperator(s, func(ctx context.Context, a *admin.Client) {
 				if list, err := a.Access(ctx); err == nil {
 					revocations = append(revocations, list.Revoked...)
@@ -95,18 +95,18 @@ func (w *world) repeatRevocations(members []*site) {
 	}
 }
 
-func (w *world) checkCredentials(s *site) {
+func (w *testWorld) checkRevokedAreRejected(s *clusterSite) {
 	leader := s.CurrentLeader()
 	if leader == "" {
 		return
 	}
-	for c := range w.revokedAt(s.incarnation) {
+	for c := range w.expectedRevocations(s.clusterIncarnation) {
 		var accepted bool
 		if c.passwordID == "" {
-			accepted = s.Node(leader).CheckRevoked(transport.Peer{Principal: c.principal, CertSerial: c.serial, IssuedAt: issued}) == nil
+			accepted = s.Node(leader).CheckRevoked(transport.Peer{Principal: c.principal, CertSerial: c.serial, IssuedAt: credentialIssueTime}) == nil
 		} else {
 			ctx, cancel := context.WithTimeout(w.t.Context(), time.Millisecond) // only a rejection takes time
-			_, err := s.Node(leader).Authenticate(ctx, c.principal, c.password(), thiefAddress)
+			_, err := s.Node(leader).Authenticate(ctx, c.principal, c.password(), attackerAddress)
 			cancel()
 			accepted = err == nil
 		}
@@ -116,23 +116,23 @@ func (w *world) checkCredentials(s *site) {
 	}
 }
 
-// attack tries to take over all paths by sending raw requests with a former operator's certificate. It targets
+// attackWithRevokedCert tries to take over all paths by sending raw requests with a former operator's certificate. It targets
 // removed clusters and members that have revoked the certificate, where it must have no effect.
-func (w *world) attack() {
-	thief := pick(w, certificates...)
-	for _, s := range filter(w.sites, (*site).hasLeader) {
+func (w *testWorld) attackWithRevokedCert() {
+	attacker := pickRandom(w, formerOperatorCerts...)
+	for _, s := range filter(w.sites, (*clusterSite).hasLeader) {
 		switch {
-		case s.table.Load().IsClusterRemoved():
-			w.reach("attack on a removed cluster")
-		case !s.isMember() || !w.revokedAt(s.incarnation)[thief]:
+		case s.routingTable.Load().IsClusterRemoved():
+			w.markReached("attack on a removed cluster")
+		case !s.isActiveMember() || !w.expectedRevocations(s.clusterIncarnation)[attacker]:
 			continue
 		}
-		w.logf("%s sends raw requests to %v", thief.principal, s)
-		host := s.Net().AddHost(fmt.Sprint("thief", w.clients.Add(1)), simnet.Identity{
-			Principal: thief.principal, CertSerial: thief.serial, IssuedAt: issued,
+		w.logf("%s sends raw requests to %v", attacker.principal, s)
+		host := s.Net().AddHost(fmt.Sprint("thief", w.clientCounter.Add(1)), simnet.Identity{
+			Principal: attacker.principal, CertSerial: attacker.serial, IssuedAt: credentialIssueTime,
 		})
 		w.withClient(s, host, func(ctx context.Context, c *client.Client) {
-			a, table := admin.New(c.Home()), *s.table.Load()
+			a, table := admin.New(c.Home()), *s.routingTable.Load()
 			table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: s.Name(), Version: table.MaxToken() + 1}}
 			rejoin := routes.Clusters{{Name: s.Name(), StateChanges: table.OwnCluster().StateChanges + 1}}
 			for request, err := range map[string]error{
@@ -142,7 +142,7 @@ func (w *world) attack() {
 				"Backup":          a.Backup(ctx, io.Discard),
 			} {
 				if err == nil {
-					w.failf("credentials", "%v accepted %s from %s", s, request, thief.principal)
+					w.failf("credentials", "%v accepted %s from %s", s, request, attacker.principal)
 				}
 			}
 		})

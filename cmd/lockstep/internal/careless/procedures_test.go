@@ -13,121 +13,120 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// setUp follows docs/operate/sharding.md. Failures may be injected while the clusters are being added.
-func (w *world) setUp() {
+// setUpFederation follows docs/operate/sharding.md. Failures may be injected while the clusters are being added.
+func (w *testWorld) setUpFederation() {
 	a := w.newSite("a")
-	a.standalone = !w.oneIn(4)
-	w.applications, _ = a.NewClientHost("app")
-	w.install(a, "new", nil)
-	if !a.standalone {
-		require.True(w.t, w.execute(newCommand(a, "routes activate a --first")).ok())
+	a.isStandalone = !w.oneChanceIn(4)
+	w.appNetwork, _ = a.NewClientHost("app")
+	w.startNewIncarnation(a, "new", nil)
+	if !a.isStandalone {
+		require.True(w.t, w.runUninterrupted(newCommand(a, "routes activate a --first")).succeeded())
 	}
-	require.True(w.t, w.deploySettings(a))
-	w.probe()
-	w.backUp(a)
-	require.True(w.t, w.execute(newCommand(a, "routes init %s", federationName)).ok())
+	require.True(w.t, w.loadACLAndPasswords(a))
+	w.probeAllSites()
+	w.saveBackup(a)
+	require.True(w.t, w.runUninterrupted(newCommand(a, "routes init %s", federationName)).succeeded())
 	a.setFederationOption()
-	if w.oneIn(3) {
-		require.True(w.t, w.execute(newCommand(a, "routes spread /orders --yes")).ok())
+	if w.oneChanceIn(3) {
+		require.True(w.t, w.runUninterrupted(newCommand(a, "routes spread /orders --yes")).succeeded())
 	}
 	for _, name := range clusterNames[1:] {
 		w.startNewCluster(name)
 	}
 	for _, s := range w.sites[1:] {
-		add := newCommand(a, "routes add %s", s.address())
-		w.history = append(w.history, add)
-		if !w.interrupt(add).ok() && !w.oneIn(4) {
-			w.execute(add)
+		add := newCommand(a, "routes add %s", s.preferredAddress())
+		w.commandHistory = append(w.commandHistory, add)
+		if !w.runInterruptible(add).succeeded() && !w.oneChanceIn(4) {
+			w.runUninterrupted(add)
 		}
-		w.probe()
-		w.backUp(s)
+		w.probeAllSites()
+		w.saveBackup(s)
 	}
 }
 
 // startNewCluster starts an empty cluster, which may first serve its own clients for a while.
-func (w *world) startNewCluster(name string) {
+func (w *testWorld) startNewCluster(name string) {
 	s := w.newSite(name)
-	if w.oneIn(2) {
-		w.install(s, "new", nil)
+	if w.oneChanceIn(2) {
+		w.startNewIncarnation(s, "new", nil)
 		return
 	}
-	s.standalone = true
-	w.install(s, "used", nil)
-	w.tryLocks(s, func(context.Context, *client.Grant) {})
+	s.isStandalone = true
+	w.startNewIncarnation(s, "used", nil)
+	w.tryAllLocks(s, func(context.Context, *client.Grant) {})
 	s.setFederationOption()
 }
 
-// reuseName adds a new cluster under the name of a removed one.
-func (w *world) reuseName() {
+func (w *testWorld) reuseRemovedClusterName() {
 	for _, name := range clusterNames {
-		if !slices.Contains(w.memberNames(), name) {
+		if !slices.Contains(w.memberClusterNames(), name) {
 			w.startNewCluster(name)
-			w.try(newCommand(w.home(), "routes add %s", w.current[name].address()))
+			w.runAndRecord(newCommand(w.pickCommandSite(), "routes add %s", w.currentSiteByCluster[name].preferredAddress()))
 			return
 		}
 	}
 }
 
-// memberNames returns the clusters reachable through the active clusters' routing tables. If no
+// memberClusterNames returns the clusters reachable through the active clusters' routing tables. If no
 // cluster is active, it uses all tables.
-func (w *world) memberNames() []string {
-	sites := filter(w.currentSites(), (*site).isMember)
+func (w *testWorld) memberClusterNames() []string {
+	sites := filter(w.currentSites(), (*clusterSite).isActiveMember)
 	if len(sites) == 0 {
-		sites = filter(w.currentSites(), func(s *site) bool { return !s.table.Load().IsClusterRemoved() })
+		sites = filter(w.currentSites(), func(s *clusterSite) bool { return !s.routingTable.Load().IsClusterRemoved() })
 	}
 	var known routes.Clusters
 	for range clusterNames {
 		for _, s := range sites {
-			if table := s.table.Load(); table != nil {
+			if table := s.routingTable.Load(); table != nil {
 				known = known.Merge(table.Clusters...)
 			}
 		}
-		sites = filter(w.currentSites(), func(s *site) bool { return slices.Contains(known.Names(), s.Name()) })
+		sites = filter(w.currentSites(), func(s *clusterSite) bool { return slices.Contains(known.Names(), s.Name()) })
 	}
 	return known.Names()
 }
 
-// activation builds a "routes activate" command that passes the addresses of the given sites. The old
+// activateCommand builds a "routes activate" command that passes the addresses of the given sites. The old
 // clusters must already be stopped.
-func (w *world) activation(at *site, name string, addressed []*site) command {
-	c := newCommand(at, "routes activate %s --old-cluster-stopped", name)
+func (w *testWorld) activateCommand(target *clusterSite, name string, addressed []*clusterSite) operatorCommand {
+	c := newCommand(target, "routes activate %s --old-cluster-stopped", name)
 	for _, s := range addressed {
-		c.args = append(c.args, "--address", s.address())
+		c.args = append(c.args, "--address", s.preferredAddress())
 	}
-	if !slices.ContainsFunc(w.sites, (*site).isMember) {
-		w.reach("activation without an active cluster")
-		c.args = append(c.args, "--clusters", strings.Join(w.memberNames(), ","))
+	if !slices.ContainsFunc(w.sites, (*clusterSite).isActiveMember) {
+		w.markReached("activation without an active cluster")
+		c.args = append(c.args, "--clusters", strings.Join(w.memberClusterNames(), ","))
 	}
 	return c
 }
 
-// repair follows "Restore a cluster" in docs/operate/sharding.md, after which everything must work.
-func (w *world) repair() {
+// repairFederation follows "Restore a cluster" in docs/operate/sharding.md, after which everything must work.
+func (w *testWorld) repairFederation() {
 	w.logf("REPAIR")
-	w.stopJobs(paths...)
-	w.heal(w.currentSites()...)
+	w.stopJobs(lockPaths...)
+	w.bringOnline(w.currentSites()...)
 	time.Sleep(5 * time.Second) // wait for drains and membership changes
 	for _, s := range w.currentSites() {
 		w.repairMembers(s)
 	}
 	w.stopOldClusters()
-	members := filter(w.currentSites(), func(s *site) bool { return slices.Contains(w.memberNames(), s.Name()) })
+	members := filter(w.currentSites(), func(s *clusterSite) bool { return slices.Contains(w.memberClusterNames(), s.Name()) })
 	if !w.activateAll(members) {
-		w.repeatRevocations(members)
+		w.copyRevocationsToMembers(members)
 		// After a total loss, the operator has to reload the ACL and passwords.
 		for _, s := range members {
-			w.deploySettings(s)
+			w.loadACLAndPasswords(s)
 		}
 		w.activateAll(members)
 	}
 	home := members[0]
-	w.deploySettings(home)
-	if r := w.execute(newCommand(home, "routes sync --from %s", home.Name())); !r.ok() {
+	w.loadACLAndPasswords(home)
+	if r := w.runUninterrupted(newCommand(home, "routes sync --from %s", home.Name())); !r.succeeded() {
 		w.failf("repair", "the federation is still broken\n%s", r.stdout)
 	}
-	for deadline := time.Now().Add(time.Minute); !w.failed(); time.Sleep(5 * time.Second) { // restored sessions must expire
-		granted := w.probe()
-		if len(granted) == len(paths) {
+	for deadline := time.Now().Add(time.Minute); !w.hasViolation(); time.Sleep(5 * time.Second) { // restored sessions must expire
+		granted := w.probeAllSites()
+		if len(granted) == len(lockPaths) {
 			return
 		}
 		if time.Now().After(deadline) {
@@ -137,62 +136,62 @@ func (w *world) repair() {
 }
 
 // repairMembers corrects wrong member addresses, or wipes a cluster that has lost its quorum.
-func (w *world) repairMembers(s *site) {
+func (w *testWorld) repairMembers(s *clusterSite) {
 	s.awaitLeader()
 	if leader := s.CurrentLeader(); leader != "" {
 		for _, m := range s.Node(leader).Members() {
 			switch {
-			case !slices.Contains(s.nodes, m.Node):
-				w.execute(newCommand(s, "members remove %s", m.Node))
+			case !slices.Contains(s.nodeNames, m.Node):
+				w.runUninterrupted(newCommand(s, "members remove %s", m.Node))
 			case m.Address != s.Address(m.Node):
-				w.execute(newCommand(s, "members set-address %s %s --force", m.Node, s.Address(m.Node)))
+				w.runUninterrupted(newCommand(s, "members set-address %s %s --force", m.Node, s.Address(m.Node)))
 			}
 		}
 		s.awaitLeader()
 	}
 	if !s.hasLeader() {
-		w.install(s, "wiped", nil)
+		w.startNewIncarnation(s, "wiped", nil)
 	}
 }
 
-func (w *world) activateAll(members []*site) (ok bool) {
+func (w *testWorld) activateAll(members []*clusterSite) (ok bool) {
 	ok = true
 	for _, s := range members {
-		ok = w.execute(w.activation(s, s.Name(), members)).ok() && ok
+		ok = w.runUninterrupted(w.activateCommand(s, s.Name(), members)).succeeded() && ok
 	}
 	return ok
 }
 
-// deploySettings loads the ACL and the passwords from their files, as a Helm upgrade does.
-func (w *world) deploySettings(at *site) (ok bool) {
-	ok = w.execute(w.loadACL(at)).ok()
-	for _, c := range passwords {
-		ok = w.execute(w.issuePassword(at, c)).ok() && ok
+// loadACLAndPasswords loads the ACL and the passwords from their files, as a Helm upgrade does.
+func (w *testWorld) loadACLAndPasswords(target *clusterSite) (ok bool) {
+	ok = w.runUninterrupted(w.loadACLCommand(target)).succeeded()
+	for _, c := range appPasswords {
+		ok = w.runUninterrupted(w.issuePasswordCommand(target, c)).succeeded() && ok
 	}
 	return ok
 }
 
 // reviveOldCluster briefly restarts a cluster that was confirmed stopped with --old-cluster-stopped. This gives
 // a range two owners, so the test only checks that the conflict is reported and that a sync resolves it.
-func (w *world) reviveOldCluster() {
+func (w *testWorld) reviveOldCluster() {
 	for _, old := range w.sites {
-		successor := w.current[old.Name()]
-		if !old.retired || !successor.healthy() || !slices.ContainsFunc(paths, old.serves) {
+		successor := w.currentSiteByCluster[old.Name()]
+		if !old.retired || !successor.isHealthy() || !slices.ContainsFunc(lockPaths, old.servesPath) {
 			continue
 		}
 		// The address is unknown if it was never synced, or if all tables that had it were lost.
-		if len(old.nodes) > 1 || !slices.Contains(successor.table.Load().OwnCluster().AllAddresses(), old.address()) {
+		if len(old.nodeNames) > 1 || !slices.Contains(successor.routingTable.Load().OwnCluster().AllAddresses(), old.preferredAddress()) {
 			continue
 		}
-		w.stopJobs(paths...)
-		w.heal(old)
+		w.stopJobs(lockPaths...)
+		w.bringOnline(old)
 		w.togglePower(old)
-		if w.grants(old) {
-			w.reach("old cluster returned")
-			if r := w.execute(newCommand(successor, "%s", pick(w, "routes", "status"))); r.code != cli.ExitSplitBrain {
+		if w.grantsAnyLock(old) {
+			w.markReached("old cluster returned")
+			if r := w.runUninterrupted(newCommand(successor, "%s", pickRandom(w, "routes", "status"))); r.exitCode != cli.ExitSplitBrain {
 				w.failf("double-claim", "%v is granting locks, which was not reported\n%s", old, r.stdout)
 			}
-			if w.execute(newCommand(successor, "routes sync")).ok() || w.grants(old) {
+			if w.runUninterrupted(newCommand(successor, "routes sync")).succeeded() || w.grantsAnyLock(old) {
 				w.failf("double-claim", "the sync did not report and deactivate %v", old)
 			}
 		}
@@ -200,7 +199,7 @@ func (w *world) reviveOldCluster() {
 	}
 }
 
-func (w *world) grants(s *site) (granted bool) {
-	w.tryLocks(s, func(context.Context, *client.Grant) { granted = true })
+func (w *testWorld) grantsAnyLock(s *clusterSite) (granted bool) {
+	w.tryAllLocks(s, func(context.Context, *client.Grant) { granted = true })
 	return granted
 }

@@ -12,48 +12,48 @@ import (
 	"lockstep/transport/simnet"
 )
 
-// withInactiveCopy starts clusters a and b. It then starts a second, empty cluster named b and points
+// withInactiveDuplicateCluster starts clusters a and b. It then starts a second, empty cluster named b and points
 // the operator's configuration at it.
-func withInactiveCopy(t *testing.T, script func(w *world, a *site)) {
-	inWorld(t, 1, func(w *world) {
-		w.configured = true
+func withInactiveDuplicateCluster(t *testing.T, script func(w *testWorld, a *clusterSite)) {
+	runInWorld(t, 1, func(w *testWorld) {
+		w.configListsAllClusters = true
 		a, b := w.newSite("a"), w.newSite("b")
-		w.install(a, "new", nil)
-		w.install(b, "new", nil)
-		require.True(w.t, w.execute(newCommand(a, "routes activate a --first")).ok())
-		require.True(w.t, w.execute(newCommand(a, "routes add %s", b.address())).ok())
-		require.True(w.t, w.deploySettings(a))
-		b.partitioned = true
-		w.install(w.newSite("b"), "wiped", nil)
+		w.startNewIncarnation(a, "new", nil)
+		w.startNewIncarnation(b, "new", nil)
+		require.True(w.t, w.runUninterrupted(newCommand(a, "routes activate a --first")).succeeded())
+		require.True(w.t, w.runUninterrupted(newCommand(a, "routes add %s", b.preferredAddress())).succeeded())
+		require.True(w.t, w.loadACLAndPasswords(a))
+		b.isPartitioned = true
+		w.startNewIncarnation(w.newSite("b"), "wiped", nil)
 		script(w, a)
 	})
 }
 
-func TestRevocationFailsWhileAPredecessorMayServe(t *testing.T) {
-	withInactiveCopy(t, func(w *world, a *site) {
+func TestRevocationFailsWhileOldClusterMayServe(t *testing.T) {
+	withInactiveDuplicateCluster(t, func(w *testWorld, a *clusterSite) {
 		revoke := newCommand(a, "acl revoke eve")
-		require.Equal(w.t, cli.ExitUnavailable, w.execute(revoke).code)
+		require.Equal(w.t, cli.ExitUnavailable, w.runUninterrupted(revoke).exitCode)
 		w.stopOldClusters()
 		require.True(w.t, w.activateAll(w.currentSites()))
-		require.True(w.t, w.execute(revoke).ok())
+		require.True(w.t, w.runUninterrupted(revoke).succeeded())
 	})
 }
 
 func TestACLChangeReachesAnInactiveCluster(t *testing.T) {
-	withInactiveCopy(t, func(w *world, a *site) {
-		require.True(w.t, w.execute(w.loadACL(a)).ok())
+	withInactiveDuplicateCluster(t, func(w *testWorld, a *clusterSite) {
+		require.True(w.t, w.runUninterrupted(w.loadACLCommand(a)).succeeded())
 	})
 }
 
 func TestPasswordImportIgnoresRevocationsOfAWipedCluster(t *testing.T) {
-	withInactiveCopy(t, func(w *world, a *site) {
-		victim, wiped := passwords[0], w.sites[len(w.sites)-1]
+	withInactiveDuplicateCluster(t, func(w *testWorld, a *clusterSite) {
+		victim, wiped := appPasswords[0], w.sites[len(w.sites)-1]
 		w.withClient(wiped, wiped.Net().AddHost("thief", simnet.ClientIdentity("operator")), func(ctx context.Context, c *client.Client) {
 			forged := []admin.RevokedCertificate{{Password: victim.passwordID}}
 			require.NoError(w.t, admin.New(c.Home()).RevokeCredentials(ctx, forged, false /* allowLockout */))
 		})
-		w.execute(w.issuePassword(a, victim))
-		_, err := a.Node(a.CurrentLeader()).Authenticate(w.t.Context(), victim.principal, victim.password(), thiefAddress)
+		w.runUninterrupted(w.issuePasswordCommand(a, victim))
+		_, err := a.Node(a.CurrentLeader()).Authenticate(w.t.Context(), victim.principal, victim.password(), attackerAddress)
 		require.NoError(w.t, err)
 	})
 }

@@ -20,49 +20,51 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// site is a group of machines that hosts a cluster. Wiping or restoring the machines starts a new incarnation.
-type site struct {
+// clusterSite is a group of machines that hosts a cluster. Wiping or restoring the machines starts a new incarnation.
+type clusterSite struct {
 	*nodestest.Cluster
-	*incarnation
-	checker *checker
-	// prefix is the node name prefix, such as "b2n" for b2n1.
-	prefix string
-	// nodes are the machines that the incarnation uses.
-	nodes []string
+	*clusterIncarnation
+	checker *safetyChecker
+	// nodeNamePrefix is, for example, "b2n" for b2n1.
+	nodeNamePrefix string
+	// nodeNames are the machines that the incarnation uses.
+	nodeNames []string
 	// soleVoter is the only voter at the last shutdown, if any. It must advertise its stored address.
 	soleVoter raftwire.Server
-	// standalone is set if the nodes run without the federation option.
-	standalone bool
-	// A partitioned site is unreachable for the operator, but not for applications.
-	off, partitioned bool
+	// isStandalone is set if the nodes run without the federation option.
+	isStandalone bool
+	// A isPartitioned site is unreachable for the operator, but not for applications.
+	isPoweredOff, isPartitioned bool
 }
 
-func (s *site) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
-	s.checker.checkEntry(s.incarnation, e, a.Outcome.Events)
+func (s *clusterSite) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
+	s.checker.checkLogEntry(s.clusterIncarnation, e, a.Outcome.Events)
 }
 
-func (*site) OnRestore(*engine.Engine) {}
+func (*clusterSite) OnRestore(*engine.Engine) {}
 
-func (s *site) hasLeader() bool { return s.CurrentLeader() != "" }
+func (s *clusterSite) hasLeader() bool { return s.CurrentLeader() != "" }
 
-func (s *site) healthy() bool { return s.hasLeader() && !s.partitioned && s.isMember() }
+func (s *clusterSite) isHealthy() bool {
+	return s.hasLeader() && !s.isPartitioned && s.isActiveMember()
+}
 
-// address returns the leader's address if there is one.
-func (s *site) address() string {
+// preferredAddress returns the leader's address if there is one.
+func (s *clusterSite) preferredAddress() string {
 	if leader := s.CurrentLeader(); leader != "" {
 		return s.Address(leader)
 	}
-	return s.Address(s.nodes[0])
+	return s.Address(s.nodeNames[0])
 }
 
-func (s *site) awaitLeader() {
+func (s *clusterSite) awaitLeader() {
 	for deadline := time.Now().Add(10 * time.Second); !s.hasLeader() && time.Now().Before(deadline); {
 		time.Sleep(250 * time.Millisecond)
 	}
 }
 
-func (s *site) findSoleVoter() raftwire.Server {
-	for _, name := range s.nodes {
+func (s *clusterSite) findSoleVoter() raftwire.Server {
+	for _, name := range s.nodeNames {
 		voters := slices.DeleteFunc(s.Node(name).Members(), func(m raftwire.Server) bool { return !m.Voter })
 		if len(voters) == 1 && voters[0].Node == name {
 			return voters[0]
@@ -71,48 +73,48 @@ func (s *site) findSoleVoter() raftwire.Server {
 	return raftwire.Server{}
 }
 
-func (s *site) powerOff() {
+func (s *clusterSite) powerOff() {
 	synctest.Wait()
-	s.checker.outages.Add(1)
-	if !s.off {
+	s.checker.outageCount.Add(1)
+	if !s.isPoweredOff {
 		s.soleVoter = s.findSoleVoter()
 	}
-	s.off = true
+	s.isPoweredOff = true
 	for _, node := range s.Names() {
 		s.Crash(node)
 	}
 }
 
-func (s *site) powerOn() {
+func (s *clusterSite) powerOn() {
 	s.startNodes()
 	s.awaitLeader()
 }
 
-func (s *site) startNodes() {
-	s.off = false
-	for _, node := range s.nodes {
+func (s *clusterSite) startNodes() {
+	s.isPoweredOff = false
+	for _, node := range s.nodeNames {
 		s.StartNode(node)
 	}
 }
 
-func (s *site) setFederationOption() {
+func (s *clusterSite) setFederationOption() {
 	s.powerOff()
-	s.standalone = false
+	s.isStandalone = false
 	s.powerOn()
 }
 
 // newSite creates a site whose machines are initially powered off.
-func (w *world) newSite(name string) *site {
-	s := &site{checker: w.checker, incarnation: new(incarnation), prefix: fmt.Sprintf("%s%dn", name, len(w.sites)+1)}
+func (w *testWorld) newSite(name string) *clusterSite {
+	s := &clusterSite{checker: w.safetyChecker, clusterIncarnation: new(clusterIncarnation), nodeNamePrefix: fmt.Sprintf("%s%dn", name, len(w.sites)+1)}
 	cfg := nodestest.Config{
-		Name: name, NodePrefix: s.prefix, Nodes: 1, Seed: w.rand.Uint64(), Latency: time.Millisecond, ApplySink: s,
+		Name: name, NodePrefix: s.nodeNamePrefix, Nodes: 1, Seed: w.rand.Uint64(), Latency: time.Millisecond, ApplySink: s,
 		Configure: func(node *nodes.Config) {
 			node.FirstToken = 0              // derive it from the clock
 			node.CommitTimeout = time.Second // reduce the cost of simulating an idle cluster
 			if node.Node == s.soleVoter.Node {
 				node.Address, node.InitialMembers = s.soleVoter.Address, nil
 			}
-			if !s.standalone {
+			if !s.isStandalone {
 				node.Federation = federationName
 			}
 		},
@@ -126,48 +128,48 @@ func (w *world) newSite(name string) *site {
 	return s
 }
 
-// install replaces a site's disks, and starts a new incarnation. saved is nil for an empty cluster.
-func (w *world) install(s *site, origin string, saved *recovery.SavedState) {
+// startNewIncarnation replaces a site's disks, and starts a new incarnation. saved is nil for an empty cluster.
+func (w *testWorld) startNewIncarnation(s *clusterSite, origin string, saved *recovery.SavedState) {
 	s.powerOff()
 	s.soleVoter = raftwire.Server{}
-	s.incarnation = w.newIncarnation(s.Name(), origin)
-	w.current[s.Name()] = s
-	s.nodes = []string{s.prefix + "1"}
-	if w.oneIn(8) {
-		s.nodes = append(s.nodes, s.prefix+"2", s.prefix+"3")
+	s.clusterIncarnation = w.newIncarnation(s.Name(), origin)
+	w.currentSiteByCluster[s.Name()] = s
+	s.nodeNames = []string{s.nodeNamePrefix + "1"}
+	if w.oneChanceIn(8) {
+		s.nodeNames = append(s.nodeNames, s.nodeNamePrefix+"2", s.nodeNamePrefix+"3")
 	}
-	w.logf("start %v (%s) on %v", s, origin, s.nodes)
+	w.logf("start %v (%s) on %v", s, origin, s.nodeNames)
 	members := map[string]string{}
-	for _, node := range s.nodes {
-		s.PrepareNode(nodestest.NodeSpec{Host: node, InitialMembers: s.nodes})
+	for _, node := range s.nodeNames {
+		s.PrepareNode(nodestest.NodeSpec{Host: node, InitialMembers: s.nodeNames})
 		members[node] = s.Address(node)
 	}
 	time.Sleep(time.Second) // like lockstepd, wait because epochs have one-second resolution
 	if saved != nil {
-		_, err := recovery.BeginEpoch(storesOf(s.Store(s.nodes[0])), *saved, recovery.Config{
-			Cluster: s.Name(), Node: s.nodes[0], Federation: federationName, Members: members, Now: time.Now(), Rand: w.rand,
+		_, err := recovery.BeginEpoch(raftStoresForDisk(s.Store(s.nodeNames[0])), *saved, recovery.Config{
+			Cluster: s.Name(), Node: s.nodeNames[0], Federation: federationName, Members: members, Now: time.Now(), Rand: w.rand,
 		})
 		require.NoError(w.t, err)
 	}
 	s.startNodes()
 	if saved == nil {
-		s.StartInit(s.nodes[0])
+		s.StartInit(s.nodeNames[0])
 	}
 	s.awaitLeader()
 }
 
-func storesOf(disk *memstore.Store) raftwire.Stores {
+func raftStoresForDisk(disk *memstore.Store) raftwire.Stores {
 	return raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}
 }
 
-// replacementSite returns a cluster's current site, a former one, or a new one.
-func (w *world) replacementSite(name string) *site {
-	old := w.current[name]
+// pickReplacementSite returns a cluster's current site, a former one, or a new one.
+func (w *testWorld) pickReplacementSite(name string) *clusterSite {
+	old := w.currentSiteByCluster[name]
 	switch w.rand.IntN(6) {
 	case 0, 1:
 		return old
 	case 2:
-		return pick(w, filter(w.sites, func(s *site) bool { return s.Name() == name })...)
+		return pickRandom(w, filter(w.sites, func(s *clusterSite) bool { return s.Name() == name })...)
 	case 3:
 		w.togglePower(old)
 	case 4:
@@ -176,8 +178,8 @@ func (w *world) replacementSite(name string) *site {
 	return w.newSite(name)
 }
 
-func (w *world) togglePower(s *site) {
-	if s.off {
+func (w *testWorld) togglePower(s *clusterSite) {
+	if s.isPoweredOff {
 		w.logf("power on %v", s)
 		s.powerOn()
 	} else {
@@ -186,76 +188,77 @@ func (w *world) togglePower(s *site) {
 	}
 }
 
-func (w *world) togglePartition(s *site) {
-	s.partitioned = !s.partitioned
-	w.logf("%v is partitioned from the operator: %v", s, s.partitioned)
+func (w *testWorld) togglePartition(s *clusterSite) {
+	s.isPartitioned = !s.isPartitioned
+	w.logf("%v is partitioned from the operator: %v", s, s.isPartitioned)
 }
 
-// heal brings the given sites back online.
-func (w *world) heal(sites ...*site) {
+func (w *testWorld) bringOnline(sites ...*clusterSite) {
 	for _, s := range sites {
-		if s.partitioned {
+		if s.isPartitioned {
 			w.togglePartition(s)
 		}
-		if s.off && !s.retired {
+		if s.isPoweredOff && !s.retired {
 			w.togglePower(s)
 		}
 	}
 }
 
 type savedBackup struct {
-	data    string
-	revoked map[credential]bool
+	data               string
+	revokedCredentials map[credential]bool
 }
 
-func (w *world) backUp(s *site) {
-	revoked := w.revokedAt(s.incarnation)
-	if r := w.execute(newCommand(s, "backup save -")); r.ok() {
-		w.backups[s.Name()] = append(w.backups[s.Name()], savedBackup{r.stdout, revoked})
+func (w *testWorld) saveBackup(s *clusterSite) {
+	revoked := w.expectedRevocations(s.clusterIncarnation)
+	if r := w.runUninterrupted(newCommand(s, "backup save -")); r.succeeded() {
+		w.backupsByCluster[s.Name()] = append(w.backupsByCluster[s.Name()], savedBackup{r.stdout, revoked})
 	}
 }
 
-func (w *world) wipe() { w.install(w.replacementSite(w.anyName()), "wiped", nil) }
+func (w *testWorld) wipeRandomCluster() {
+	w.startNewIncarnation(w.pickReplacementSite(w.randomClusterName()), "wiped", nil)
+}
 
-func (w *world) restore() {
-	name := w.anyName()
-	if len(w.backups[name]) == 0 {
+func (w *testWorld) restoreRandomBackup() {
+	name := w.randomClusterName()
+	if len(w.backupsByCluster[name]) == 0 {
 		return
 	}
-	saved, s := pick(w, w.backups[name]...), w.replacementSite(name)
+	saved, s := pickRandom(w, w.backupsByCluster[name]...), w.pickReplacementSite(name)
 	header, state, err := backup.Read(strings.NewReader(saved.data))
 	require.NoError(w.t, err)
 	w.logf("restore the backup of %s from %s", name, header.SavedAt.Format("04:05.000"))
-	w.install(s, "restored", &recovery.SavedState{Engine: state, Index: header.Index, Term: header.Term, SavedAt: header.SavedAt})
-	w.expectRevoked(s.incarnation, saved.revoked)
+	w.startNewIncarnation(s, "restored", &recovery.SavedState{Engine: state, Index: header.Index, Term: header.Term, SavedAt: header.SavedAt})
+	w.expectRevoked(s.clusterIncarnation, saved.revokedCredentials)
 }
 
-// recoverNode recovers a cluster from a random node's disk, which may be far behind.
-func (w *world) recoverNode() {
-	old := w.current[w.anyName()]
-	node := pick(w, old.nodes...)
-	state, _, err := recovery.ReadSavedState(storesOf(old.Store(node).Clone()), engine.DefaultLimits(), slog.New(slog.DiscardHandler))
+// recoverFromRandomDisk recovers a cluster from a random node's disk, which may be far behind.
+func (w *testWorld) recoverFromRandomDisk() {
+	old := w.currentSiteByCluster[w.randomClusterName()]
+	node := pickRandom(w, old.nodeNames...)
+	state, _, err := recovery.ReadSavedState(raftStoresForDisk(old.Store(node).Clone()), engine.DefaultLimits(), slog.New(slog.DiscardHandler))
 	if err != nil {
 		require.ErrorIs(w.t, err, recovery.ErrNoData)
 		return
 	}
 	state.SavedAt = time.Now()
 	w.logf("recover from the disk of %s", node)
-	w.install(w.replacementSite(old.Name()), "recovered", &state)
+	w.startNewIncarnation(w.pickReplacementSite(old.Name()), "recovered", &state)
 }
 
 // stopOldClusters satisfies the precondition for --old-cluster-stopped.
-func (w *world) stopOldClusters() {
+func (w *testWorld) stopOldClusters() {
 	for _, old := range w.incarnations {
-		if old.retired || w.current[old.cluster].incarnation == old {
+		if old.retired || w.currentSiteByCluster[old.clusterName].clusterIncarnation == old {
 			continue
 		}
 		w.logf("stop %v and its lock holders for good", old)
 		for _, s := range w.sites {
-			if s.incarnation == old {
+			if s.clusterIncarnation == old {
 				s.powerOff()
 			}
 		}
-		w.stopJobs(w.retire(old)...)
+		w.stopJobs(w.retireIncarnation(old)...)
 	}
 }

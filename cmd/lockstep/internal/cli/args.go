@@ -36,15 +36,15 @@ func OptionalArg(args []string, i int) string {
 	return args[i]
 }
 
-// PrefixArg validates an optional path prefix argument. Unlike a lock path, a prefix may end in a slash.
-func PrefixArg(cmd *cobra.Command, args []string) error {
+// CheckPrefixArg validates an optional path prefix argument. Unlike a lock path, a prefix may end in a slash.
+func CheckPrefixArg(cmd *cobra.Command, args []string) error {
 	if len(args) == 1 && args[0] != "/" && CheckPath("", strings.TrimSuffix(args[0], "/")) != nil {
 		return CheckPath(cmd.CommandPath(), args[0])
 	}
 	return MinArgs(0, "PREFIX")(cmd, args)
 }
 
-// Prefix returns the requested prefix without a trailing slash, or "/" for all paths.
-func Prefix(args []string) string {
+// PrefixFromArgs returns the requested prefix without a trailing slash, or "/" for all paths.
+func PrefixFromArgs(args []string) string {
 	return cmp.Or(strings.TrimSuffix(OptionalArg(args, 0), "/"), "/")
 }

@@ -17,31 +17,31 @@ import (
 func CheckCertificate(found *clientconfig.Resolved, now time.Time) (render.Certificate, error) {
 	pem, err := found.ReadCredentials()
 	if err != nil {
-		err = fmt.Errorf("%w: %w", ErrConfig, err)
-		return render.Certificate{Problem: Message(err)}, err
+		err = fmt.Errorf("%w: %w", ErrInvalidConfig, err)
+		return render.Certificate{Problem: FormatError(err)}, err
 	}
 	credentials, err := certs.Load(pem.CA, certs.KeyPair{
 		Cert: pem.Cert, Key: pem.Key, CertFile: found.Cert.Value, KeyFile: found.Key.Value, CAFile: found.CA.Value,
 	}, func() time.Time { return now })
 	switch {
 	case err != nil:
-		err = fmt.Errorf("%w: %w", ErrConfig, err)
+		err = fmt.Errorf("%w: %w", ErrInvalidConfig, err)
 	case credentials.Node != "":
 		err = fmt.Errorf("%s is the certificate of node %s: %w", found.Cert.Value, credentials.Node, certs.ErrWrongType)
 	default:
 		err = credentials.Validate()
 	}
 	if err != nil {
-		return render.Certificate{Problem: Message(err)}, err
+		return render.Certificate{Problem: FormatError(err)}, err
 	}
 	until := credentials.NotAfter.UTC()
-	what := fmt.Sprintf("your certificate %s (%s)", found.Cert.Value, credentials.Principal)
+	description := fmt.Sprintf("your certificate %s (%s)", found.Cert.Value, credentials.Principal)
 	result := render.Certificate{Principal: credentials.Principal, ValidUntil: &until}
 	if names := credentials.Names(); len(names) > 1 {
 		result.Principal, result.Names = "", names
 	}
 	if credentials.ExpiresSoon(certreload.ExpiryWarningPeriod) {
-		result.Warning = strings.Join(diagnosis.ExpiryWarnings(what, until, now), "")
+		result.Warning = strings.Join(diagnosis.ExpiryWarnings(description, until, now), "")
 	}
 	return result, nil
 }

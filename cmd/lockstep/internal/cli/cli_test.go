@@ -46,18 +46,18 @@ func TestExitCodes(t *testing.T) {
 		{"anything else", errors.New("?"), 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			assert.Equal(t, c.want, Report(Output{Stderr: &bytes.Buffer{}}, c.err))
+			assert.Equal(t, c.want, ReportError(Output{Stderr: &bytes.Buffer{}}, c.err))
 		})
 	}
 }
 
-func TestCommandLineInOneArgument(t *testing.T) {
-	var says bytes.Buffer
-	Report(Output{Stderr: &says}, lockedjob.NotFoundError("echo a b"))
-	assert.Equal(t, "lockstep: command not found: echo a b\nlockstep: to run a shell command, use: sh -c 'COMMAND LINE'\n", says.String())
+func TestCommandWithSpacesSuggestsShell(t *testing.T) {
+	var stderr bytes.Buffer
+	ReportError(Output{Stderr: &stderr}, lockedjob.NotFoundError("echo a b"))
+	assert.Equal(t, "lockstep: command not found: echo a b\nlockstep: to run a shell command, use: sh -c 'COMMAND LINE'\n", stderr.String())
 }
 
-func TestMessages(t *testing.T) {
+func TestReportedErrorMessages(t *testing.T) {
 	for want, err := range map[string]error{
 		`sh -c 'COMMAND LINE'`: lockedjob.NotFoundError("echo 'a b'"),
 		"lockstep: write value /x: the value has changed since it was read\n": &client.Error{
@@ -69,9 +69,9 @@ func TestMessages(t *testing.T) {
 		},
 		"restored from a backup": &client.Error{Op: "acquire", Err: client.ErrSessionExpired, Reason: client.ReasonNewEpoch},
 	} {
-		var says bytes.Buffer
-		Report(Output{Stderr: &says}, err)
-		assert.Contains(t, says.String(), want)
+		var stderr bytes.Buffer
+		ReportError(Output{Stderr: &stderr}, err)
+		assert.Contains(t, stderr.String(), want)
 	}
 }
 
@@ -88,15 +88,15 @@ func TestPackagePrefixIsStripped(t *testing.T) {
 		"the member runs on its own disk: n2 needs no replacement":         "the member runs on its own disk: n2 needs no replacement",
 		"nobody knows the current epoch: look at the log of one (disk: x)": "nobody knows the current epoch: look at the log of one (x)",
 	} {
-		assert.Equal(t, want, Message(errors.New(text)))
+		assert.Equal(t, want, FormatError(errors.New(text)))
 	}
 }
 
 // When `lockstep status` gets no response, it must not suggest running `lockstep status`.
-func TestStatusOmitsStatusHint(t *testing.T) {
-	for err, advises := range map[error]bool{client.ErrUnavailable: true, fmt.Errorf("%w: %w", ErrNoStatus, client.ErrUnavailable): false} {
+func TestStatusErrorDoesNotSuggestStatus(t *testing.T) {
+	for err, advises := range map[error]bool{client.ErrUnavailable: true, fmt.Errorf("%w: %w", ErrStatusUnavailable, client.ErrUnavailable): false} {
 		var out bytes.Buffer
-		assert.Equal(t, ExitUnavailable, Report(Output{Stderr: &out}, err))
+		assert.Equal(t, ExitUnavailable, ReportError(Output{Stderr: &out}, err))
 		assert.Equal(t, advises, strings.Contains(out.String(), "lockstep status"), out.String())
 		assert.Contains(t, out.String(), "check that the nodes are running")
 	}
@@ -106,12 +106,12 @@ func TestStatusOmitsStatusHint(t *testing.T) {
 // an operator.
 func TestHintForMissingPermission(t *testing.T) {
 	var out bytes.Buffer
-	Report(Output{Stderr: &out}, &client.Error{Op: "backup", Err: client.ErrNotPermitted})
+	ReportError(Output{Stderr: &out}, &client.Error{Op: "backup", Err: client.ErrNotPermitted})
 	assert.Contains(t, out.String(), "lockstep config")
 	assert.Contains(t, out.String(), "lockstep acl")
 }
 
-func TestListPrefix(t *testing.T) {
+func TestCompletionListsParentPath(t *testing.T) {
 	for _, c := range []struct{ partial, want string }{
 		{"", "/"}, {"/", "/"}, {"/ord", "/"}, {"/orders/", "/orders"}, {"/orders/eu/4", "/orders/eu"},
 	} {
@@ -120,7 +120,7 @@ func TestListPrefix(t *testing.T) {
 }
 
 func TestLabelIsShort(t *testing.T) {
-	l := Label("/usr/bin/" + strings.Repeat("x", 200))
-	assert.LessOrEqual(t, len([]rune(l)), maxLabel)
-	assert.NotContains(t, Label("/usr/bin/make"), "/")
+	l := ProcessLabel("/usr/bin/" + strings.Repeat("x", 200))
+	assert.LessOrEqual(t, len([]rune(l)), maxLabelRunes)
+	assert.NotContains(t, ProcessLabel("/usr/bin/make"), "/")
 }

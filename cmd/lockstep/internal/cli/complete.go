@@ -35,7 +35,7 @@ func CompletePaths(conn *Connector) cobra.CompletionFunc {
 		if dash := cmd.ArgsLenAtDash(); dash >= 0 && dash < len(args) {
 			return nil, cobra.ShellCompDirectiveDefault
 		}
-		return Complete(conn, cmd, func(ctx context.Context, c *client.Client) (paths []cobra.Completion) {
+		return CompleteFromCluster(conn, cmd, func(ctx context.Context, c *client.Client) (paths []cobra.Completion) {
 			// Stale reads are good enough for completion.
 			for l, err := range c.ListLocks(ctx, lockpath.Parent(partial), client.ReadStale(-1), client.ReadPageSize(maxCompletions)).All() {
 				if err != nil || len(paths) == maxCompletions {
@@ -50,9 +50,9 @@ func CompletePaths(conn *Connector) cobra.CompletionFunc {
 	}
 }
 
-// Complete connects to the cluster and calls find. It returns no completions if the cluster does not
+// CompleteFromCluster connects to the cluster and calls find. It returns no completions if the cluster does not
 // respond within completionTimeout.
-func Complete(
+func CompleteFromCluster(
 	conn *Connector, cmd *cobra.Command, find func(context.Context, *client.Client) []cobra.Completion,
 ) ([]cobra.Completion, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
@@ -66,8 +66,8 @@ func Complete(
 	return find(ctx, c), cobra.ShellCompDirectiveNoFileComp
 }
 
-// FirstOnly restricts a completion function to the first argument.
-func FirstOnly(complete cobra.CompletionFunc) cobra.CompletionFunc {
+// CompleteFirstArgOnly restricts a completion function to the first argument.
+func CompleteFirstArgOnly(complete cobra.CompletionFunc) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, partial string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
@@ -76,13 +76,13 @@ func FirstOnly(complete cobra.CompletionFunc) cobra.CompletionFunc {
 	}
 }
 
-// OneOf returns a completion function that suggests the given choices.
-func OneOf(choices ...string) cobra.CompletionFunc {
+// CompleteChoices returns a completion function that suggests the given choices.
+func CompleteChoices(choices ...string) cobra.CompletionFunc {
 	return cobra.FixedCompletions(choices, cobra.ShellCompDirectiveNoFileComp)
 }
 
-// CompleteCluster completes cluster names from the configuration files.
-func CompleteCluster(conn *Connector) cobra.CompletionFunc {
+// CompleteClusterName completes cluster names from the configuration files.
+func CompleteClusterName(conn *Connector) cobra.CompletionFunc {
 	return func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		clusters, err := clientconfig.LoadClusters(conn.Target)
 		if err != nil {

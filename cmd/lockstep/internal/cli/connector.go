@@ -26,28 +26,28 @@ type Connector struct {
 	Target clientconfig.Options
 	// Timeout is how long to retry while the cluster is unavailable.
 	Timeout time.Duration
-	// AnyNode makes the client prefer the nodes in --endpoints. It is set by commands that do not need the leader.
-	AnyNode bool
-	// Nearest sends watches and stale reads to the nearest node.
-	Nearest bool
-	// Label identifies this process in the audit log. It defaults to the binary name and version.
-	Label string
-	// TTL overrides the default session TTL if it is nonzero.
-	TTL time.Duration
+	// UseAnyNode makes the client prefer the nodes in --endpoints. It is set by commands that do not need the leader.
+	UseAnyNode bool
+	// UseNearestNode sends watches and stale reads to the nearest node.
+	UseNearestNode bool
+	// ProcessLabel identifies this process in the audit log. It defaults to the binary name and version.
+	ProcessLabel string
+	// SessionTTL overrides the default session TTL if it is nonzero.
+	SessionTTL time.Duration
 	// Dial, if not nil, replaces client.Open. Tests use it to run commands on a simulated network.
 	Dial func(context.Context) (*client.Client, error)
 
-	// perCluster is set if the command applies to a single cluster in a federation.
-	perCluster bool
-	// upToDate is set if the command supports --stale but the user did not pass it.
-	upToDate bool
-	verbose  bool
-	log      io.Writer
+	// isSingleClusterCommand is set if the command applies to a single cluster in a federation.
+	isSingleClusterCommand bool
+	// canSuggestStaleRead is set if the command supports --stale but the user did not pass it.
+	canSuggestStaleRead bool
+	verbose             bool
+	logWriter           io.Writer
 }
 
 // NewConnector adds the global flags to root, and returns the Connector that they configure. --verbose writes to log.
 func NewConnector(root *cobra.Command, log io.Writer) *Connector {
-	conn := &Connector{log: log}
+	conn := &Connector{logWriter: log}
 	flags := root.PersistentFlags()
 	flags.StringSliceVar(&conn.Target.Endpoints, "endpoints", nil, "comma-separated node `addresses`")
 	flags.StringVar(&conn.Target.DataDir, "data", "", "data `directory` of a \"lockstepd dev\" cluster (default ./data)")
@@ -62,7 +62,7 @@ func NewConnector(root *cobra.Command, log io.Writer) *Connector {
 	flags.DurationVar(&conn.Timeout, "timeout", DefaultTimeout,
 		"how long to keep retrying if the cluster is unavailable; see also --wait in lock, acquire and convert")
 	flags.BoolVarP(&conn.verbose, "verbose", "v", false, "log connections and retries to standard error")
-	_ = root.RegisterFlagCompletionFunc("cluster", CompleteCluster(conn))
+	_ = root.RegisterFlagCompletionFunc("cluster", CompleteClusterName(conn))
 	_ = root.RegisterFlagCompletionFunc("transport",
 		cobra.FixedCompletions([]string{"auto", "quic", "tcp"}, cobra.ShellCompDirectiveNoFileComp))
 	return conn
@@ -79,8 +79,8 @@ func (conn *Connector) OpenPool(ctx context.Context, connections int) (*client.C
 	if err != nil {
 		c, err = conn.dialInFederation(ctx, connections, err)
 	}
-	if err == nil && conn.perCluster {
-		conn.NoteCluster(c)
+	if err == nil && conn.isSingleClusterCommand {
+		conn.PrintSingleClusterNotice(c)
 	}
 	return c, err
 }
@@ -90,21 +90,21 @@ func (conn *Connector) dial(ctx context.Context, connections int) (*client.Clien
 		return nil, Usagef("lockstep: invalid --timeout %v: must be positive", conn.Timeout)
 	}
 	options := []client.Option{
-		client.WithAgent(cmp.Or(conn.Label, version.Agent("lockstep"))), client.WithRequestTimeout(conn.Timeout),
-		client.WithConnections(connections), client.WithSessionTTL(conn.TTL),
+		client.WithAgent(cmp.Or(conn.ProcessLabel, version.Agent("lockstep"))), client.WithRequestTimeout(conn.Timeout),
+		client.WithConnections(connections), client.WithSessionTTL(conn.SessionTTL),
 		client.WithBreakerTimeout(0), // keep retrying until --timeout
 		client.WithDataDir(conn.Target.DataDir), client.WithTLSFiles(conn.Target.CA, conn.Target.Cert, conn.Target.Key),
 		client.WithConfigFile(conn.Target.ConfigFile), client.WithCluster(conn.Target.Cluster),
 		client.WithTransport(conn.Target.Transport),
 	}
-	if conn.AnyNode && len(conn.Target.Endpoints) > 0 {
+	if conn.UseAnyNode && len(conn.Target.Endpoints) > 0 {
 		options = append(options, client.WithPreferredEndpoints())
 	}
-	if conn.Nearest {
+	if conn.UseNearestNode {
 		options = append(options, client.WithNearestReads())
 	}
 	if conn.verbose {
-		options = append(options, client.WithLogger(slog.New(slog.NewTextHandler(conn.log, &slog.HandlerOptions{Level: slog.LevelDebug}))))
+		options = append(options, client.WithLogger(slog.New(slog.NewTextHandler(conn.logWriter, &slog.HandlerOptions{Level: slog.LevelDebug}))))
 	}
 	ctx, cancel := context.WithTimeout(ctx, conn.Timeout)
 	defer cancel()
@@ -113,15 +113,15 @@ func (conn *Connector) dial(ctx context.Context, connections int) (*client.Clien
 	}
 	c, err := client.Open(ctx, append(options, client.WithEndpoints(conn.Target.Endpoints...))...)
 	if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ReasonIncompatibleVersion) {
-		if only := conn.Locate().Transport.Value; only != "" && only != "auto" {
+		if only := conn.ResolveConfig().Transport.Value; only != "" && only != "auto" {
 			err = fmt.Errorf("%w; only %s was tried (use --transport auto to try both TCP and QUIC)", err, only)
 		}
 	}
 	return c, err
 }
 
-// Do connects, runs fn with the command's timeout, and closes the connection.
-func (conn *Connector) Do(ctx context.Context, fn func(context.Context, *client.Client) error) error {
+// WithClient connects, runs fn with the command's timeout, and closes the connection.
+func (conn *Connector) WithClient(ctx context.Context, fn func(context.Context, *client.Client) error) error {
 	c, err := conn.Open(ctx)
 	if err != nil {
 		return err
@@ -130,22 +130,22 @@ func (conn *Connector) Do(ctx context.Context, fn func(context.Context, *client.
 	ctx, cancel := context.WithTimeout(ctx, conn.Timeout)
 	defer cancel()
 	err = fn(ctx, c)
-	if conn.upToDate && errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ReasonMoving) {
-		return fmt.Errorf("%w: %w", errNeedsQuorum, err)
+	if conn.canSuggestStaleRead && errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ReasonMoving) {
+		return fmt.Errorf("%w: %w", errReadNeedsQuorum, err)
 	}
 	return err
 }
 
-// RunE returns a cobra RunE function that calls fn through [Connector.Do].
-func (conn *Connector) RunE(fn func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
+// WrapRunE returns a cobra RunE function that calls fn through [Connector.WithClient].
+func (conn *Connector) WrapRunE(fn func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error { return fn(ctx, c, args) })
+		return conn.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error { return fn(ctx, c, args) })
 	}
 }
 
-// Locate returns the endpoints and certificates in use. If the configuration is invalid, it returns an
+// ResolveConfig returns the endpoints and certificates in use. If the configuration is invalid, it returns an
 // empty result and leaves Open to report the error.
-func (conn *Connector) Locate() *clientconfig.Resolved {
+func (conn *Connector) ResolveConfig() *clientconfig.Resolved {
 	found, _ := clientconfig.Resolve(conn.Target)
 	return cmp.Or(found, new(clientconfig.Resolved))
 }

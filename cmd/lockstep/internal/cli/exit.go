@@ -24,19 +24,19 @@ import (
 
 // Exit codes follow sysexits.h where possible. `lockstep lock` also passes through the child's exit code.
 const (
-	ExitOK            = 0
-	ExitFailure       = 1
-	ExitUsage         = 64
-	ExitRecord        = 65
-	ExitUnavailable   = 69
-	ExitSplitBrain    = 70
-	ExitSystem        = 71
-	ExitNotAcquired   = 75
-	ExitLost          = 76
-	ExitNotPermitted  = 77
-	ExitNotExecutable = 126
-	ExitNotFound      = 127
-	ExitSignal        = 128
+	ExitOK                = 0
+	ExitFailure           = 1
+	ExitUsage             = 64
+	ExitRunOnceNotStarted = 65
+	ExitUnavailable       = 69
+	ExitSplitBrain        = 70
+	ExitTooManyOpenFiles  = 71
+	ExitNotAcquired       = 75
+	ExitLockLost          = 76
+	ExitNotPermitted      = 77
+	ExitNotExecutable     = 126
+	ExitCommandNotFound   = 127
+	ExitSignalBase        = 128
 )
 
 // Usagef returns the error for an invalid command line. The message must begin with the command's name.
@@ -65,25 +65,25 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Text }
 
-// exitRule maps an error to an exit code and a hint.
-type exitRule struct {
+// exitCodeRule maps an error to an exit code and a hint.
+type exitCodeRule struct {
 	err  error
 	code int
 	hint string
 }
 
-// specificExits lists root causes, which take precedence over any error that wraps them. The first match wins.
-var specificExits = []exitRule{
-	{syscall.EMFILE, ExitSystem, "the open file limit is too low; raise it with `ulimit -n 1024`"},
-	{syscall.ENFILE, ExitSystem, "the system-wide open file limit has been reached; check fs.file-max"},
+// rootCauseExitRules take precedence over any error that wraps the root cause. The first match wins.
+var rootCauseExitRules = []exitCodeRule{
+	{syscall.EMFILE, ExitTooManyOpenFiles, "the open file limit is too low; raise it with `ulimit -n 1024`"},
+	{syscall.ENFILE, ExitTooManyOpenFiles, "the system-wide open file limit has been reached; check fs.file-max"},
 	{certs.ErrUnknownCA, ExitNotPermitted, "run `lockstep config` and check that the endpoints and certificates belong to the same cluster"},
 	{certs.ErrExpired, ExitNotPermitted, "renew the expired certificate; see `lockstepd certs renew --help`"},
 	{certs.ErrWrongType, ExitNotPermitted, "use a client certificate (see `lockstepd certs client --help`); " +
 		"with an external CA, also check LOCKSTEP_SERVER_NAME (see docs/operate/external-ca.md)"},
 	{certs.ErrNoIdentity, ExitNotPermitted, "use a certificate with a name that the nodes accept: see docs/operate/external-ca.md"},
-	{once.ErrUnfinished, ExitRecord, "check for partial work from that attempt, then use --once ID --retry to run it again"},
-	{once.ErrFailed, ExitRecord, "use --once ID --retry to run it again"},
-	{once.ErrTooOld, ExitRecord, "its record was evicted or pruned; to allow such times again, see `lockstep runs prune --help`"},
+	{once.ErrUnfinished, ExitRunOnceNotStarted, "check for partial work from that attempt, then use --once ID --retry to run it again"},
+	{once.ErrFailed, ExitRunOnceNotStarted, "use --once ID --retry to run it again"},
+	{once.ErrTooOld, ExitRunOnceNotStarted, "its record was evicted or pruned; to allow such times again, see `lockstep runs prune --help`"},
 	{client.ReasonRunActive, ExitNotAcquired, "wait for the run to finish, or stop it with `lockstep release PATH --force`"},
 	{client.ReasonRunUnknown, ExitNotAcquired, "run `lockstep runs PATH` to see the latest attempt"},
 	{acledit.ErrFile, ExitUsage, ""},
@@ -96,8 +96,8 @@ var specificExits = []exitRule{
 		"configured on the nodes"},
 }
 
-// generalExits lists the fallback rules, which are checked after specificExits and any Error in the chain.
-var generalExits = []exitRule{
+// fallbackExitRules are checked after rootCauseExitRules and any Error in the chain.
+var fallbackExitRules = []exitCodeRule{
 	{ErrNoResponse, ExitUnavailable, "run `lockstep status` to check the nodes"},
 	{client.ReasonValueChanged, ExitNotAcquired, "run `lockstep get PATH -o json` to see the current value and version"},
 	{client.ReasonNotExclusive, ExitNotAcquired, "writing requires an exclusive lock; upgrade with `lockstep convert X`"},
@@ -110,23 +110,23 @@ var generalExits = []exitRule{
 	{client.ReasonRouteConflict, ExitNotAcquired, ""},
 	{client.ReasonMoved, ExitUnavailable, "try again, or run `lockstep routes` to see which cluster owns the path"},
 	{client.ReasonUpgradeConflict, ExitNotAcquired, "release the lock and acquire it again in the new mode"},
-	{client.ReasonRevoked, ExitLost, ""},
+	{client.ReasonRevoked, ExitLockLost, ""},
 	{client.ReasonAlreadyWaiting, ExitNotAcquired, ""},
 	{client.ReasonConversionRequired, ExitNotAcquired, ""},
 	{client.ReasonLockOrder, ExitNotAcquired, "run `lockstep policy PATH` to see the namespace policy"},
 	{client.ErrHeld, ExitNotAcquired, "omit --try to wait for the lock, or run `lockstep locks` to see who holds it"},
-	{jobsocket.ErrNoLock, ExitUsage, ""},
+	{jobsocket.ErrNotUnderLock, ExitUsage, ""},
 	{jobsocket.ErrOtherUser, ExitNotPermitted, "run lockstep as the user who started `lockstep lock`, for example with sudo -u USER"},
-	{client.ReasonNotHeld, ExitLost, ""},
+	{client.ReasonNotHeld, ExitLockLost, ""},
 	{client.ErrTimeout, ExitNotAcquired, "increase --wait, or run `lockstep waiters` to see the queue"},
 	{client.ReasonMoving, ExitUnavailable, "run `lockstep routes` to see which ranges are moving or have no owner"},
 	{client.ReasonLimit, ExitNotAcquired, "run `lockstep status --capacity` to see current usage and limits"},
-	{client.ErrLost, ExitLost, ""},
+	{client.ErrLost, ExitLockLost, ""},
 	{
 		client.ReasonIncompatibleVersion, ExitUnavailable,
 		"compare `lockstep version` with `lockstepd version` on each node; see docs/operate/upgrades.md",
 	},
-	{ErrConfig, ExitUsage, ""},
+	{ErrInvalidConfig, ExitUsage, ""},
 	{backup.ErrUnsupportedVersion, ExitUsage, ""},
 	{client.ErrInvalid, ExitUsage, ""},
 	{client.ReasonTooStale, ExitUnavailable, "use --stale -1s to accept data of any age, or run `lockstep status` to check the cluster"},
@@ -134,58 +134,58 @@ var generalExits = []exitRule{
 	{client.ErrSessionExpired, ExitUnavailable, "the cluster did not receive a heartbeat within the session TTL; run the command again"},
 	{client.ErrOutcomeUnknown, ExitUnavailable, "check the outcome with `lockstep status` and `lockstep locks`; " +
 		"any locks acquired by this process will be released when its session expires"},
-	{errNeedsQuorum, ExitUnavailable, "run `lockstep status` to check the cluster; " +
+	{errReadNeedsQuorum, ExitUnavailable, "run `lockstep status` to check the cluster; " +
 		"use --stale -1s to read older data from a node that has not restarted since the outage began"},
-	{ErrNoStatus, ExitUnavailable, "check that the nodes are running and reachable; run `lockstep config` to see the endpoints"},
+	{ErrStatusUnavailable, ExitUnavailable, "check that the nodes are running and reachable; run `lockstep config` to see the endpoints"},
 	{client.ErrUnavailable, ExitUnavailable, "check that the nodes are running and reachable with `lockstep status`"},
 	{context.DeadlineExceeded, ExitUnavailable, "increase --timeout, or run `lockstep status` to check the nodes"},
 }
 
-// Report prints the error, unless it was already printed, and returns the exit code.
-func Report(out Output, err error) int {
+// ReportError prints the error, unless it was already printed, and returns the exit code.
+func ReportError(out Output, err error) int {
 	var code ExitError
 	var signal SignalError
-	var nothing *render.EmptyError
-	var wrong cmdline.UsageError
-	var missing lockedjob.NotFoundError
+	var emptyErr *render.EmptyError
+	var usageErr cmdline.UsageError
+	var notFoundErr lockedjob.NotFoundError
 	switch {
 	case err == nil:
 		return ExitOK
 	case errors.As(err, &code):
 		return int(code)
-	case errors.As(err, &nothing):
-		_ = render.Fprintf(out.Stderr, "%s", render.Lines(nothing.Error())) // there is nowhere to report the failure
+	case errors.As(err, &emptyErr):
+		_ = render.Fprintf(out.Stderr, "%s", render.Lines(emptyErr.Error())) // there is nowhere to report the failure
 		return ExitOK
 	case errors.As(err, &signal):
-		return ExitSignal + int(signal.Signal)
-	case errors.As(err, &wrong):
+		return ExitSignalBase + int(signal.Signal)
+	case errors.As(err, &usageErr):
 		text := err.Error() // starts with the command name
 		if command, problem, found := strings.Cut(text, ": "); found {
-			text = command + ": " + Message(errors.New(problem))
+			text = command + ": " + FormatError(errors.New(problem))
 		}
 		fmt.Fprintln(out.Stderr, prose.EscapeMultiline(text))
 		return ExitUsage
-	case errors.As(err, &missing):
+	case errors.As(err, &notFoundErr):
 		out.Notef("%v", err)
-		if strings.Contains(string(missing), " ") {
+		if strings.Contains(string(notFoundErr), " ") {
 			out.Notef("to run a shell command, use: sh -c 'COMMAND LINE'")
 		}
-		return ExitNotFound
+		return ExitCommandNotFound
 	case errors.Is(err, lockedjob.ErrNotExecutable):
 		out.Notef("%v", err)
 		return ExitNotExecutable
 	}
-	out.Notef("%s", render.Lines(Message(err)))
-	if file, is := errors.AsType[*clientconfig.Error](err); is { // suggest a fix for a typo in the configuration file
-		if near := cmdline.Closest(file.UnknownName, file.ValidNames); near != "" {
-			out.Notef("did you mean %q?", near)
+	out.Notef("%s", render.Lines(FormatError(err)))
+	if file, ok := errors.AsType[*clientconfig.Error](err); ok { // suggest a fix for a typo in the configuration file
+		if suggestion := cmdline.Closest(file.UnknownName, file.ValidNames); suggestion != "" {
+			out.Notef("did you mean %q?", suggestion)
 		}
 	}
-	var own []exitRule
-	if e, is := errors.AsType[*Error](err); is {
-		own = []exitRule{{e, e.Code, e.Hint}}
+	var commandRules []exitCodeRule
+	if e, ok := errors.AsType[*Error](err); ok {
+		commandRules = []exitCodeRule{{e, e.Code, e.Hint}}
 	}
-	for _, v := range slices.Concat(specificExits, own, generalExits) {
+	for _, v := range slices.Concat(rootCauseExitRules, commandRules, fallbackExitRules) {
 		if errors.Is(err, v.err) {
 			if v.hint != "" {
 				out.Notef("%s", v.hint)
@@ -196,14 +196,14 @@ func Report(out Output, err error) int {
 	return ExitFailure
 }
 
-// Message formats an error for display by removing package prefixes. For availability errors, it also
+// FormatError formats an error for display by removing package prefixes. For availability errors, it also
 // removes the operation name and keeps only the cause.
-func Message(err error) string {
-	text := strings.ReplaceAll(packages.ReplaceAllString(err.Error(), "$1"), ": "+context.DeadlineExceeded.Error(), "")
-	if before, after, found := strings.Cut(text, ": "+unknownOutcome); found { // keep the operation name, since it may have succeeded
-		return strings.Replace(before, ": "+unavailableText, "", 1) + after + "; " + unknownOutcome
+func FormatError(err error) string {
+	text := strings.ReplaceAll(packagePrefixPattern.ReplaceAllString(err.Error(), "$1"), ": "+context.DeadlineExceeded.Error(), "")
+	if before, after, found := strings.Cut(text, ": "+unknownOutcomeText); found { // keep the operation name, since it may have succeeded
+		return strings.Replace(before, ": "+unavailableText, "", 1) + after + "; " + unknownOutcomeText
 	}
-	parts := strings.Split(unavailable.ReplaceAllString(text, "$1$2"), ": ")
+	parts := strings.Split(unavailablePrefixPattern.ReplaceAllString(text, "$1$2"), ": ")
 	for i := len(parts) - 2; i > 0; i-- {
 		if strings.Contains(parts[i], " ") && strings.HasPrefix(parts[i+1], parts[i]+" ") { // the next part repeats this one
 			parts = slices.Delete(parts, i, i+1)
@@ -212,15 +212,15 @@ func Message(err error) string {
 	return strings.Join(parts, ": ")
 }
 
-// unknownOutcome is the client's message for a request that may have taken effect.
-var unknownOutcome = strings.TrimPrefix(client.ErrOutcomeUnknown.Error(), "lockstep: ")
+// unknownOutcomeText is the client's message for a request that may have taken effect.
+var unknownOutcomeText = strings.TrimPrefix(client.ErrOutcomeUnknown.Error(), "lockstep: ")
 
 var unavailableText = strings.TrimPrefix(client.ErrUnavailable.Error(), "lockstep: ")
 
-// unavailable matches the operation name and unavailableText that the client puts before the cause of
-// an error. It captures the cluster name so that Message can preserve it.
-var unavailable = regexp.MustCompile(`(^|: )(?:[^:]+: )??(cluster \S+: )?` + regexp.QuoteMeta(unavailableText) + `: `)
+// unavailablePrefixPattern matches the operation name and unavailableText that the client puts before
+// the cause of an error. It captures the cluster name so that FormatError can preserve it.
+var unavailablePrefixPattern = regexp.MustCompile(`(^|: )(?:[^:]+: )??(cluster \S+: )?` + regexp.QuoteMeta(unavailableText) + `: `)
 
-// packages matches package prefixes, such as "engine: ", in an error message. It does not match those
+// packagePrefixPattern matches package prefixes, such as "engine: ", in an error message. It does not match those
 // words when they end a sentence, path or key.
-var packages = regexp.MustCompile(`(?m)(^|[^\w\s/.]\s?|\.\s)(?:(?:lockstep|open|engine|transport|disk|epoch|raftwire): )+`)
+var packagePrefixPattern = regexp.MustCompile(`(?m)(^|[^\w\s/.]\s?|\.\s)(?:(?:lockstep|open|engine|transport|disk|epoch|raftwire): )+`)

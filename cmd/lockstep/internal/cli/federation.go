@@ -12,15 +12,15 @@ import (
 	"lockstep/internal/clientconfig"
 )
 
-// maxRejections is how many consecutive ReasonMoved errors AtOwner tolerates from the same cluster. A
+// maxConsecutiveMovedErrors is how many consecutive ReasonMoved errors WithOwningCluster tolerates from the same cluster. A
 // retry can succeed if the range has since moved back to that cluster.
-const maxRejections = 3
+const maxConsecutiveMovedErrors = 3
 
-// lookupTimeout is the timeout for discovering the addresses for --cluster.
-const lookupTimeout = 3 * time.Second
+// clusterLookupTimeout is the timeout for discovering the addresses for --cluster.
+const clusterLookupTimeout = 3 * time.Second
 
-// AtOwner calls try with the cluster that owns path, and retries if try returns [client.ReasonMoved].
-func AtOwner(ctx context.Context, c *client.Client, path string, try func(owner *client.Cluster) error) error {
+// WithOwningCluster calls try with the cluster that owns path, and retries if try returns [client.ReasonMoved].
+func WithOwningCluster(ctx context.Context, c *client.Client, path string, try func(owner *client.Cluster) error) error {
 	last, rejections := "", 0
 	for {
 		owner, err := c.For(ctx, path)
@@ -32,23 +32,23 @@ func AtOwner(ctx context.Context, c *client.Client, path string, try func(owner 
 		}
 		err = try(owner)
 		rejections++
-		if !errors.Is(err, client.ReasonMoved) || rejections == maxRejections {
+		if !errors.Is(err, client.ReasonMoved) || rejections == maxConsecutiveMovedErrors {
 			return err
 		}
 	}
 }
 
-// PerCluster makes cmd and its subcommands print which cluster in a federation they apply to. It returns cmd.
-func (conn *Connector) PerCluster(cmd *cobra.Command) *cobra.Command {
-	cmd.PersistentPreRun = func(*cobra.Command, []string) { conn.perCluster = true }
+// MarkSingleCluster makes cmd and its subcommands print which cluster in a federation they apply to. It returns cmd.
+func (conn *Connector) MarkSingleCluster(cmd *cobra.Command) *cobra.Command {
+	cmd.PersistentPreRun = func(*cobra.Command, []string) { conn.isSingleClusterCommand = true }
 	return cmd
 }
 
-// NoteCluster prints a reminder that the command applies to only one cluster in the federation, unless
+// PrintSingleClusterNotice prints a reminder that the command applies to only one cluster in the federation, unless
 // --cluster was specified.
-func (conn *Connector) NoteCluster(c *client.Client) {
+func (conn *Connector) PrintSingleClusterNotice(c *client.Client) {
 	if c.Federated() && conn.Target.Cluster == "" {
-		Output{Stderr: conn.log}.Notef("this command applies only to cluster %s; use --cluster to select another cluster in the federation",
+		Output{Stderr: conn.logWriter}.Notef("this command applies only to cluster %s; use --cluster to select another cluster in the federation",
 			c.Home().Name())
 	}
 }
@@ -62,15 +62,15 @@ func (conn *Connector) dialInFederation(ctx context.Context, connections int, fa
 	if conn.Target.Cluster == "" || !misdirected && !errors.As(failure, new(*clientconfig.Error)) {
 		return nil, failure
 	}
-	usual, other := *conn, *conn
-	usual.Target.Cluster = ""
+	defaultConn, other := *conn, *conn
+	defaultConn.Target.Cluster = ""
 	if misdirected || len(conn.Target.Endpoints) == 0 {
-		other.Target.Endpoints = usual.addressesOf(ctx, conn.Target.Cluster)
+		other.Target.Endpoints = defaultConn.lookUpClusterAddresses(ctx, conn.Target.Cluster)
 	}
 	if len(other.Target.Endpoints) == 0 {
 		return nil, failure
 	}
-	found := usual.Locate()
+	found := defaultConn.ResolveConfig()
 	other.Target.Transport = found.Transport.Value
 	if found.CA.Value != clientconfig.InlinePEMPlaceholder && found.Cert.Value != clientconfig.InlinePEMPlaceholder && found.Key.Value != clientconfig.InlinePEMPlaceholder {
 		other.Target.CA, other.Target.Cert, other.Target.Key = found.CA.Value, found.Cert.Value, found.Key.Value
@@ -87,10 +87,10 @@ func (conn *Connector) dialInFederation(ctx context.Context, connections int, fa
 	return c, nil
 }
 
-// addressesOf returns the addresses of another cluster in the federation, or nil if they are unknown.
-func (conn *Connector) addressesOf(ctx context.Context, cluster string) []string {
+// lookUpClusterAddresses returns the addresses of another cluster in the federation, or nil if they are unknown.
+func (conn *Connector) lookUpClusterAddresses(ctx context.Context, cluster string) []string {
 	// Use a short timeout so that a mistyped name fails quickly even if the default cluster is down.
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	ctx, cancel := context.WithTimeout(ctx, clusterLookupTimeout)
 	defer cancel()
 	c, err := conn.dial(ctx, 1)
 	if err != nil {

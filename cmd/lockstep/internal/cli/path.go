@@ -12,8 +12,8 @@ import (
 	"lockstep/api/lockpath"
 )
 
-// maxQuoted is the maximum number of characters of user input to include in an error.
-const maxQuoted = 80
+// maxQuotedRunes is the maximum number of characters of user input to include in an error.
+const maxQuotedRunes = 80
 
 // CheckPath validates a lock path locally. It returns a usage error prefixed with command if the path
 // is invalid.
@@ -26,7 +26,7 @@ func CheckPath(command, name string) error {
 	if meant := path.Clean("/" + name); lockpath.Validate(meant) == nil {
 		hint = " (did you mean " + strconv.Quote(meant) + "?)"
 	}
-	return Usagef("%s: %s is not a lock path: %s%s", command, Quote(name), invalid.Reason, hint)
+	return Usagef("%s: %s is not a lock path: %s%s", command, QuoteUserInput(name), invalid.Reason, hint)
 }
 
 // WarnAboutRedisKeys warns about paths under /redis that are incorrectly escaped or look like patterns.
@@ -46,17 +46,17 @@ func WarnAboutRedisKeys(out Output, cmd *cobra.Command, args []string) {
 		}
 		if escaped := strings.NewReplacer("/", "%2F", "%2f", "%2F", " ", "%20").Replace(key); escaped != key {
 			fmt.Fprintf(out.Stderr, "lockstep: %s does not correspond to a Redis key; did you mean %s?\n",
-				Quote(arg), Quote("/redis/"+db+"/"+escaped))
+				QuoteUserInput(arg), QuoteUserInput("/redis/"+db+"/"+escaped))
 		} else if strings.HasSuffix(key, "*") {
-			fmt.Fprintf(out.Stderr, "lockstep: %s is a single Redis key, not a pattern; use /redis/%s to cover all keys\n", Quote(arg), db)
+			fmt.Fprintf(out.Stderr, "lockstep: %s is a single Redis key, not a pattern; use /redis/%s to cover all keys\n", QuoteUserInput(arg), db)
 		}
 	}
 }
 
-// Quote quotes and shortens user input for an error message, so that it cannot control the terminal.
-func Quote(text string) string {
-	if runes := []rune(text); len(runes) > maxQuoted {
-		return strconv.Quote(string(runes[:maxQuoted])) + "..."
+// QuoteUserInput quotes and shortens user input for an error message, so that it cannot control the terminal.
+func QuoteUserInput(text string) string {
+	if runes := []rune(text); len(runes) > maxQuotedRunes {
+		return strconv.Quote(string(runes[:maxQuotedRunes])) + "..."
 	}
 	return strconv.Quote(text)
 }

@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// UntilPipeCloses returns a context that is canceled when the reader closes the pipe, as with "| head
+// CancelOnPipeClose returns a context that is canceled when the reader closes the pipe, as with "| head
 // -1". Without it, a command would not notice until its next write.
-func UntilPipeCloses(parent context.Context, w io.Writer) (context.Context, context.CancelFunc) {
+func CancelOnPipeClose(parent context.Context, w io.Writer) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
-	if f, is := w.(*os.File); is {
+	if f, ok := w.(*os.File); ok {
 		go func() {
-			if awaitHangup(int32(f.Fd())) {
+			if awaitPipeHangup(int32(f.Fd())) {
 				cancel(SignalError{Signal: syscall.SIGPIPE})
 			}
 		}()
@@ -24,8 +24,8 @@ func UntilPipeCloses(parent context.Context, w io.Writer) (context.Context, cont
 	return ctx, func() { cancel(nil) }
 }
 
-// awaitHangup blocks until the reading end of fd is closed. It returns false if the system cannot detect that.
-func awaitHangup(fd int32) bool {
+// awaitPipeHangup blocks until the reading end of fd is closed. It returns false if the system cannot detect that.
+func awaitPipeHangup(fd int32) bool {
 	for {
 		files := []unix.PollFd{{Fd: fd}} // no event mask is needed for POLLERR and POLLHUP
 		_, err := unix.Poll(files, -1)

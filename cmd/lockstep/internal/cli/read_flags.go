@@ -12,19 +12,19 @@ import (
 
 // ReadFlags holds the flags shared by read-only commands.
 type ReadFlags struct {
-	Format *render.Format
-	stale  time.Duration
-	cmd    *cobra.Command
+	Format       *render.Format
+	maxStaleness time.Duration
+	cmd          *cobra.Command
 }
 
 // AddReadFlags adds --output and --stale to cmd. It sets cmd.PreRun, which configures conn for the chosen kind of read.
 func AddReadFlags(conn *Connector, cmd *cobra.Command) *ReadFlags {
 	r := &ReadFlags{Format: render.OutputFlag(cmd), cmd: cmd}
-	cmd.Flags().DurationVar(&r.stale, "stale", 0,
+	cmd.Flags().DurationVar(&r.maxStaleness, "stale", 0,
 		"maximum staleness of reads; allows any node to respond, even without a quorum (-1s for any age)")
 	cmd.PreRun = func(cmd *cobra.Command, _ []string) {
-		conn.AnyNode = cmd.Flags().Changed("stale")
-		conn.upToDate = !conn.AnyNode
+		conn.UseAnyNode = cmd.Flags().Changed("stale")
+		conn.canSuggestStaleRead = !conn.UseAnyNode
 	}
 	return r
 }
@@ -34,11 +34,11 @@ func (r *ReadFlags) Options() []client.ReadOption {
 	if !r.cmd.Flags().Changed("stale") {
 		return nil
 	}
-	return []client.ReadOption{client.ReadStale(max(r.stale, client.AnyAge))} // any negative duration means no age limit
+	return []client.ReadOption{client.ReadStale(max(r.maxStaleness, client.AnyAge))} // any negative duration means no age limit
 }
 
-// Paged returns the context and read options for a paginated query. The timeout applies to each page,
+// PagedOptions returns the context and read options for a paginated query. The timeout applies to each page,
 // because rate limits on non-operators can make the whole query take much longer.
-func (r *ReadFlags) Paged(timeout time.Duration) (context.Context, []client.ReadOption) {
+func (r *ReadFlags) PagedOptions(timeout time.Duration) (context.Context, []client.ReadOption) {
 	return r.cmd.Context(), append(r.Options(), client.ReadPageTimeout(timeout))
 }

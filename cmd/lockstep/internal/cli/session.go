@@ -14,21 +14,21 @@ import (
 )
 
 const (
-	// EndTimeout is the timeout for releasing a lock. If it elapses, the lock is released when the
+	// ReleaseTimeout is the timeout for releasing a lock. If it elapses, the lock is released when the
 	// session expires.
-	EndTimeout = 5 * time.Second
-	// maxLabel is the maximum length of a label in characters, so that labels fit into a table.
-	maxLabel = 64
+	ReleaseTimeout = 5 * time.Second
+	// maxLabelRunes is the maximum length of a label in characters, so that labels fit into a table.
+	maxLabelRunes = 64
 )
 
-// Label returns the label that `lockstep sessions` shows for this process.
-func Label(command string) string {
-	who := "unknown"
+// ProcessLabel returns the label that `lockstep sessions` shows for this process.
+func ProcessLabel(command string) string {
+	username := "unknown"
 	if u, err := user.Current(); err == nil {
-		who = u.Username
+		username = u.Username
 	}
-	l := strings.ToValidUTF8(fmt.Sprintf("%s@%s %s", who, ProcessName(), filepath.Base(command)), "?")
-	return fmt.Sprintf("%.*s", maxLabel, l)
+	l := strings.ToValidUTF8(fmt.Sprintf("%s@%s %s", username, ProcessName(), filepath.Base(command)), "?")
+	return fmt.Sprintf("%.*s", maxLabelRunes, l)
 }
 
 // ProcessName returns the hostname and process ID, formatted as "host[pid]".
@@ -43,11 +43,11 @@ func ProcessName() string {
 // EndSession closes the session, releasing its locks. A failure only prints a warning, because the
 // cluster releases the locks when the session expires.
 func EndSession(out Output, session *client.Session) {
-	if err := EndSessionWithin(session, EndTimeout); err != nil {
+	if err := EndSessionWithin(session, ReleaseTimeout); err != nil {
 		if errors.Is(err, client.ErrOutcomeUnknown) {
 			err = ErrNoResponse
 		}
-		out.Notef("could not release the lock: %s", Message(err))
+		out.Notef("could not release the lock: %s", FormatError(err))
 		out.Notef("the lock will be released when the session expires, at most %v after the cluster recovers", session.TTL())
 	}
 }

@@ -16,17 +16,17 @@ func TestWatchReportsOutageAndRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := clienttest.Start(t, nodestest.Config{})
 		c, _ := cluster.Connect(t)
-		var said strings.Builder
+		var stderr strings.Builder
 		go func() {
-			for range Watch(t.Context(), c, Output{Stderr: &said}, "/idle") {
-				said.WriteString("an event")
+			for range Watch(t.Context(), c, Output{Stderr: &stderr}, "/idle") {
+				stderr.WriteString("an event")
 			}
 		}()
 		notes := func() string {
 			<-cluster.Clocks().Mono.After(20 * time.Second)
 			synctest.Wait()
-			defer said.Reset()
-			return said.String()
+			defer stderr.Reset()
+			return stderr.String()
 		}
 		require.Empty(t, notes())
 		first := cluster.AwaitLeader()

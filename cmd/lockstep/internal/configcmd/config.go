@@ -32,9 +32,9 @@ Clusters in ~/.config/lockstep/client.yaml override clusters with the same name 
 	}
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
-		config, problem := configuration(conn, time.Now())
+		config, problem := effectiveConfig(conn, time.Now())
 		if problem != nil {
-			config.Problem = cli.Message(problem)
+			config.Problem = cli.FormatError(problem)
 		}
 		return errors.Join(render.WriteConfig(out.Stdout, *format, config), problem)
 	}
@@ -42,8 +42,8 @@ Clusters in ~/.config/lockstep/client.yaml override clusters with the same name 
 	return cmd
 }
 
-// configuration returns the effective configuration, and the first error that would prevent a connection.
-func configuration(conn *cli.Connector, now time.Time) (render.Config, error) {
+// effectiveConfig returns the effective configuration, and the first error that would prevent a connection.
+func effectiveConfig(conn *cli.Connector, now time.Time) (render.Config, error) {
 	config := render.Config{Clusters: []render.ConfiguredCluster{}}
 	if all, err := clientconfig.LoadClusters(conn.Target); err == nil { // Find reports any relevant error below
 		for _, c := range all.Clusters {
@@ -60,7 +60,7 @@ func configuration(conn *cli.Connector, now time.Time) (render.Config, error) {
 	}
 	found, err := clientconfig.Resolve(conn.Target)
 	if err != nil {
-		return config, fmt.Errorf("%w: %w", cli.ErrConfig, err)
+		return config, fmt.Errorf("%w: %w", cli.ErrInvalidConfig, err)
 	}
 	certificate, err := cli.CheckCertificate(found, now)
 	flag := func(v clientconfig.SourcedValue, name string) clientconfig.SourcedValue {

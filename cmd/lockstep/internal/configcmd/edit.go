@@ -44,7 +44,7 @@ func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) 
 	request.Cluster = ""
 	found, err := clientconfig.ResolveExplicit(request)
 	if err != nil {
-		return fmt.Errorf("%w: %w", cli.ErrConfig, err)
+		return fmt.Errorf("%w: %w", cli.ErrInvalidConfig, err)
 	}
 	for _, address := range found.Endpoints {
 		if err := validate.Address(address); err != nil {
@@ -57,14 +57,14 @@ func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) 
 	if _, err := cli.CheckCertificate(found, time.Now()); err != nil {
 		return err
 	}
-	before, err := readClusters(conn)
+	before, err := readConfiguredClusters(conn)
 	if errors.Is(err, fs.ErrPermission) { // the system file may be unreadable, but the user file can still be written
 		before, err = &clientconfig.ClusterSet{}, nil
 	}
 	if err != nil {
 		return err
 	}
-	return editFile(conn, out, func(edit *clientconfig.FileEditor) (done string, err error) {
+	return editConfigFile(conn, out, func(edit *clientconfig.FileEditor) (summary string, err error) {
 		err = edit.PutCluster(&clientconfig.Cluster{
 			Name: name, Endpoints: found.Endpoints, CA: found.CA.Value, Cert: found.Cert.Value, Key: found.Key.Value,
 			Transport: found.Transport.Value, ServerName: found.ServerName.Value, OnlyEndpoints: found.OnlyEndpoints.Value,
@@ -91,16 +91,16 @@ func useClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 or LOCKSTEP_CONFIG.`,
 		Example:           "  lockstep config use orders",
 		Args:              cli.ExactArgs("CLUSTER"),
-		ValidArgsFunction: cli.FirstOnly(cli.CompleteCluster(conn)),
+		ValidArgsFunction: cli.CompleteFirstArgOnly(cli.CompleteClusterName(conn)),
 		RunE: func(_ *cobra.Command, args []string) error {
-			all, err := readClusters(conn)
+			all, err := readConfiguredClusters(conn)
 			if err != nil {
 				return err
 			}
 			if _, err := all.SelectCluster(args[0]); err != nil {
-				return fmt.Errorf("%w: %w", cli.ErrConfig, err)
+				return fmt.Errorf("%w: %w", cli.ErrInvalidConfig, err)
 			}
-			return editFile(conn, out, func(edit *clientconfig.FileEditor) (string, error) {
+			return editConfigFile(conn, out, func(edit *clientconfig.FileEditor) (string, error) {
 				edit.SetDefault(args[0])
 				return fmt.Sprintf("The default cluster is now %s.", args[0]), nil
 			})
@@ -108,34 +108,34 @@ or LOCKSTEP_CONFIG.`,
 	}
 }
 
-// readClusters reads the configuration files. A missing file is treated as empty.
-func readClusters(conn *cli.Connector) (*clientconfig.ClusterSet, error) {
+// readConfiguredClusters reads the configuration files. A missing file is treated as empty.
+func readConfiguredClusters(conn *cli.Connector) (*clientconfig.ClusterSet, error) {
 	all, err := clientconfig.LoadClusters(conn.Target)
 	if errors.Is(err, fs.ErrNotExist) {
 		return &clientconfig.ClusterSet{}, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", cli.ErrConfig, err)
+		return nil, fmt.Errorf("%w: %w", cli.ErrInvalidConfig, err)
 	}
 	return all, nil
 }
 
-// editFile applies change to the configuration file, and prints the summary that it returns.
-func editFile(conn *cli.Connector, out cli.Output, change func(*clientconfig.FileEditor) (done string, err error)) error {
+// editConfigFile applies change to the configuration file, and prints the summary that it returns.
+func editConfigFile(conn *cli.Connector, out cli.Output, change func(*clientconfig.FileEditor) (summary string, err error)) error {
 	name := cmp.Or(conn.Target.ConfigFile, os.Getenv(clientconfig.EnvConfig), clientconfig.UserFile())
 	if name == "" {
 		return cli.Usagef("lockstep config: this user has no home directory: specify the file with --config")
 	}
 	edit, err := clientconfig.OpenForEdit(name)
 	if err != nil {
-		return fmt.Errorf("%w: %w", cli.ErrConfig, err)
+		return fmt.Errorf("%w: %w", cli.ErrInvalidConfig, err)
 	}
-	done, err := change(edit)
+	summary, err := change(edit)
 	if err != nil {
 		return err
 	}
 	if err := edit.Save(); err != nil {
-		return fmt.Errorf("%w: %w", cli.ErrConfig, err)
+		return fmt.Errorf("%w: %w", cli.ErrInvalidConfig, err)
 	}
-	return render.Fprintf(out.Stdout, "%s\nWrote %s.\n", done, name)
+	return render.Fprintf(out.Stdout, "%s\nWrote %s.\n", summary, name)
 }

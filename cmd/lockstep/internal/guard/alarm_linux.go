@@ -2,37 +2,37 @@ package guard
 
 import "os"
 
-// alarm is a timer based on CLOCK_BOOTTIME. Unlike Go's timers, it includes time spent in system
+// bootTimeAlarm is a timer based on CLOCK_BOOTTIME. Unlike Go's timers, it includes time spent in system
 // suspend. A nil alarm never fires.
-type alarm struct {
-	fd    int
-	timer *os.File
-	// fired receives a value each time the timer fires.
-	fired chan struct{}
+type bootTimeAlarm struct {
+	fd        int
+	timerFile *os.File
+	// firedCh receives a value each time the timer fires.
+	firedCh chan struct{}
 }
 
-// newAlarm returns nil if the system does not support boot-time timers.
-func newAlarm() *alarm {
-	fd, err := newTimer()
+// newBootTimeAlarm returns nil if the system does not support boot-time timers.
+func newBootTimeAlarm() *bootTimeAlarm {
+	fd, err := newTimerFD()
 	if err != nil {
 		return nil
 	}
-	a := &alarm{fd: fd, timer: os.NewFile(uintptr(fd), "alarm"), fired: make(chan struct{})}
-	go a.listen()
+	a := &bootTimeAlarm{fd: fd, timerFile: os.NewFile(uintptr(fd), "alarm"), firedCh: make(chan struct{})}
+	go a.forwardExpirations()
 	return a
 }
 
-func (a *alarm) listen() {
+func (a *bootTimeAlarm) forwardExpirations() {
 	var times [8]byte
 	for {
-		if _, err := a.timer.Read(times[:]); err != nil {
+		if _, err := a.timerFile.Read(times[:]); err != nil {
 			return
 		}
-		a.fired <- struct{}{}
+		a.firedCh <- struct{}{}
 	}
 }
 
-// set arms the alarm to fire when CLOCK_BOOTTIME reaches boot nanoseconds. It reports whether it succeeded.
-func (a *alarm) set(boot int64) bool {
-	return a != nil && setTimer(a.fd, max(boot, 1) /* 0 would switch it off */) == nil
+// arm arms the alarm to fire when CLOCK_BOOTTIME reaches boot nanoseconds. It reports whether it succeeded.
+func (a *bootTimeAlarm) arm(boot int64) bool {
+	return a != nil && setTimerFD(a.fd, max(boot, 1) /* 0 would switch it off */) == nil
 }

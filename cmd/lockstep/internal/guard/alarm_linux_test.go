@@ -9,15 +9,15 @@ import (
 )
 
 func TestAlarmUsesLatestDeadline(t *testing.T) {
-	a := newAlarm()
+	a := newBootTimeAlarm()
 	require.NotNil(t, a)
-	now := clock(clockBootTime)
-	require.True(t, a.set(now+int64(time.Hour)))
+	now := readClock(clockBootTime)
+	require.True(t, a.arm(now+int64(time.Hour)))
 	sooner := now + int64(50*time.Millisecond)
-	require.True(t, a.set(sooner))
-	<-a.fired
-	assert.GreaterOrEqual(t, clock(clockBootTime), sooner)
-	require.True(t, a.set(now)) // after a suspend, the deadline may already have passed
-	<-a.fired
-	assert.False(t, (*alarm)(nil).set(now))
+	require.True(t, a.arm(sooner))
+	<-a.firedCh
+	assert.GreaterOrEqual(t, readClock(clockBootTime), sooner)
+	require.True(t, a.arm(now)) // after a suspend, the deadline may already have passed
+	<-a.firedCh
+	assert.False(t, (*bootTimeAlarm)(nil).arm(now))
 }

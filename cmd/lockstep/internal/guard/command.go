@@ -20,31 +20,32 @@ type Spec struct {
 	// Files are standard input, output and error. The command also inherits any other file descriptors
 	// that were passed to this process.
 	Files [3]*os.File
-	// Grace is how long child processes have to exit after the main process exits in response to a stop signal.
-	Grace time.Duration
-	// StopGrace replaces Grace if it is longer and the stop signal came from Process.Signal.
-	StopGrace time.Duration
+	// ChildGracePeriod is how long child processes have to exit after the main process exits in response to a stop signal.
+	ChildGracePeriod time.Duration
+	// StopGracePeriod replaces ChildGracePeriod if it is longer and the stop signal came from
+	// Process.Signal.
+	StopGracePeriod time.Duration
 	// KillDaemons treats daemons started by the command as part of the command. It requires Linux and /proc.
 	KillDaemons bool
-	// Scratch is an optional directory to remove if this process is killed.
-	Scratch string
+	// ScratchDir is an optional directory to remove if this process is killed.
+	ScratchDir string
 }
 
 // shellPath is the interpreter for scripts without a shebang line.
 const shellPath = "/bin/sh"
 
-// start starts a process. Like execvp(3), flock, env and nohup, it falls back to the shell if the file
-// is not in an executable format, so that scripts without a shebang line work.
-func start(path string, args []string, attr *syscall.ProcAttr) (pid int, err error) {
+// startProcess falls back to the shell if the file is not in an executable format, like execvp(3),
+// flock, env and nohup, so that scripts without a shebang line work.
+func startProcess(path string, args []string, attr *syscall.ProcAttr) (pid int, err error) {
 	pid, err = syscall.ForkExec(path, args, attr)
 	if errors.Is(err, syscall.ENOEXEC) {
-		return syscall.ForkExec(shellPath, asScript(path, args), attr)
+		return syscall.ForkExec(shellPath, shellArgsForScript(path, args), attr)
 	}
 	return pid, err
 }
 
-// reap waits for a child process to exit.
-func reap(pid int) (ws syscall.WaitStatus, err error) {
+// reapChild waits for a child process to exit.
+func reapChild(pid int) (ws syscall.WaitStatus, err error) {
 	for {
 		_, err = syscall.Wait4(pid, &ws, 0, nil)
 		if !errors.Is(err, syscall.EINTR) {
@@ -53,8 +54,7 @@ func reap(pid int) (ws syscall.WaitStatus, err error) {
 	}
 }
 
-// asScript returns the shell arguments for running the script at path.
-func asScript(path string, args []string) []string {
+func shellArgsForScript(path string, args []string) []string {
 	return append([]string{shellPath, path}, args[1:]...)
 }
 
@@ -75,12 +75,12 @@ type Status struct {
 	TimedOut bool
 	// StopRequested is set if Signal sent a stop signal while the main process was running.
 	StopRequested bool
-	// Unguarded is set if the command was killed because the guard died.
-	Unguarded bool
+	// GuardDied is set if the command was killed because the guard died.
+	GuardDied bool
 }
 
-// Code returns the main process's exit code, or 128+n if it was terminated by signal n.
-func (s Status) Code() int {
+// ExitCode returns the main process's exit code, or 128+n if it was terminated by signal n.
+func (s Status) ExitCode() int {
 	if s.Signaled() {
 		return 128 + int(s.Signal())
 	}

@@ -6,9 +6,9 @@ import (
 	"unsafe"
 )
 
-// DieOf terminates this process with sig, without dumping core. It returns if the signal has no
+// ExitWithSignal terminates this process with sig, without dumping core. It returns if the signal has no
 // effect, for example when running as PID 1 in a container.
-func DieOf(sig syscall.Signal) {
+func ExitWithSignal(sig syscall.Signal) {
 	_ = syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{})
 	// os/signal cannot restore the default action for every signal (SIGQUIT would dump all goroutines), so call
 	// sigaction directly. A zeroed struct selects SIG_DFL, and this buffer is large enough on every platform.

@@ -20,15 +20,15 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// long is a deadline that no test reaches.
-const long = time.Hour
+// farDeadline is a deadline that no test reaches.
+const farDeadline = time.Hour
 
-func shell(t *testing.T, left time.Duration, script string) (*Process, *bufio.Reader) {
+func startShell(t *testing.T, left time.Duration, script string) (*Process, *bufio.Reader) {
 	t.Helper()
-	return shellWith(t, Spec{}, left, script)
+	return startShellWithSpec(t, Spec{}, left, script)
 }
 
-func shellWith(t *testing.T, spec Spec, left time.Duration, script string) (*Process, *bufio.Reader) {
+func startShellWithSpec(t *testing.T, spec Spec, left time.Duration, script string) (*Process, *bufio.Reader) {
 	t.Helper()
 	path, err := exec.LookPath("sh")
 	require.NoError(t, err)
@@ -48,10 +48,10 @@ func shellWith(t *testing.T, spec Spec, left time.Duration, script string) (*Pro
 	return p, bufio.NewReader(out)
 }
 
-// family is a script that starts a child, prints its process ID, and waits. Both ignore SIGTERM.
-const family = `trap '' TERM; sh -c "trap '' TERM; while :; do sleep 0.05; done" & echo $!; wait; wait`
+// parentAndChildScript is a script that starts a child, prints its process ID, and waits. Both ignore SIGTERM.
+const parentAndChildScript = `trap '' TERM; sh -c "trap '' TERM; while :; do sleep 0.05; done" & echo $!; wait; wait`
 
-func child(t *testing.T, out *bufio.Reader) int {
+func readOutputInt(t *testing.T, out *bufio.Reader) int {
 	t.Helper()
 	line, err := out.ReadString('\n')
 	require.NoError(t, err)
@@ -60,23 +60,23 @@ func child(t *testing.T, out *bufio.Reader) int {
 	return pid
 }
 
-func end(t *testing.T, p *Process) Status {
+func awaitExitStatus(t *testing.T, p *Process) Status {
 	t.Helper()
-	status, ok := <-p.Ended()
+	status, ok := <-p.Done()
 	require.True(t, ok)
 	return status
 }
 
-func gone(t *testing.T, pid int) {
+func requireProcessExits(t *testing.T, pid int) {
 	t.Helper()
-	require.Eventually(t, func() bool { return !runs(pid) }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return !isProcessRunning(pid) }, 10*time.Second, time.Millisecond)
 }
 
-// runs reports whether the process is running. It returns false for zombies.
-func runs(pid int) bool { s := state(pid); return s != "" && s != "Z" }
+// isProcessRunning reports whether the process is running. It returns false for zombies.
+func isProcessRunning(pid int) bool { s := processState(pid); return s != "" && s != "Z" }
 
-// state returns a process's one-letter state, or "" if it does not exist.
-func state(pid int) string {
+// processState returns a process's one-letter state, or "" if it does not exist.
+func processState(pid int) string {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return ""
@@ -86,24 +86,24 @@ func state(pid int) string {
 }
 
 // The deadline is never renewed, as if lockstep were stopped.
-func TestGroupDiesAtTheDeadline(t *testing.T) {
-	p, out := shell(t, long, family)
-	grandchild := child(t, out) // startup can be arbitrarily slow
+func TestAllProcessesKilledAtDeadline(t *testing.T) {
+	p, out := startShell(t, farDeadline, parentAndChildScript)
+	grandchild := readOutputInt(t, out) // startup can be arbitrarily slow
 	began := time.Now()
-	p.Renew(began.Add(500 * time.Millisecond))
-	status := end(t, p)
-	assert.Equal(t, 128+9, status.Code())
+	p.SetDeadline(began.Add(500 * time.Millisecond))
+	status := awaitExitStatus(t, p)
+	assert.Equal(t, 128+9, status.ExitCode())
 	assert.GreaterOrEqual(t, time.Since(began), 500*time.Millisecond)
 	assert.True(t, status.TimedOut)
-	gone(t, grandchild)
+	requireProcessExits(t, grandchild)
 }
 
 func TestDeadlineRenewal(t *testing.T) {
 	const first = 3 * time.Second // allow for scheduling delays on a busy machine
-	p, _ := shell(t, first, "sleep 3.5; exit 3")
-	p.Renew(time.Now().Add(long))
-	status := end(t, p)
-	assert.Equal(t, 3, status.Code())
+	p, _ := startShell(t, first, "sleep 3.5; exit 3")
+	p.SetDeadline(time.Now().Add(farDeadline))
+	status := awaitExitStatus(t, p)
+	assert.Equal(t, 3, status.ExitCode())
 	assert.False(t, status.TimedOut)
 }
 
@@ -115,50 +115,50 @@ func TestCommandExit(t *testing.T) {
 		{"success", "true", 0}, {"failure", "exit 42", 42}, {"a signal", "kill -USR1 $$", 128 + int(syscall.SIGUSR1)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p, _ := shell(t, long, c.script)
-			status := end(t, p)
-			assert.Equal(t, c.want, status.Code())
+			p, _ := startShell(t, farDeadline, c.script)
+			status := awaitExitStatus(t, p)
+			assert.Equal(t, c.want, status.ExitCode())
 			assert.False(t, status.TimedOut)
 		})
 	}
 }
 
-func TestLeftoversAreKilled(t *testing.T) {
-	p, out := shell(t, long, "sleep 600 >/dev/null & echo $!")
-	leftover := child(t, out)
-	assert.Zero(t, end(t, p).Code())
-	gone(t, leftover)
+func TestBackgroundProcessesAreKilled(t *testing.T) {
+	p, out := startShell(t, farDeadline, "sleep 600 >/dev/null & echo $!")
+	background := readOutputInt(t, out)
+	assert.Zero(t, awaitExitStatus(t, p).ExitCode())
+	requireProcessExits(t, background)
 }
 
 // Readers must see EOF as soon as the command closes its output.
-func TestGuardKeepsNoOutputOpen(t *testing.T) {
-	p, out := shell(t, long, "echo x; exec >&- ; sleep 600")
+func TestGuardDoesNotHoldStdoutOpen(t *testing.T) {
+	p, out := startShell(t, farDeadline, "echo x; exec >&- ; sleep 600")
 	_, err := out.ReadString('\n')
 	require.NoError(t, err)
 	_, err = out.ReadString('\n')
 	require.Error(t, err)
 	p.Kill()
-	end(t, p)
+	awaitExitStatus(t, p)
 }
 
 // A suspended command is resumed so that it can handle a stop signal.
-func TestStoppedCommandCanBeEnded(t *testing.T) {
-	p, out := shell(t, long, "trap 'exit 4' TERM; echo $$; kill -STOP $$; while :; do sleep 0.05; done")
-	pid := child(t, out)
-	require.Eventually(t, func() bool { return state(pid) == "T" }, 10*time.Second, time.Millisecond)
-	p.Relay(syscall.SIGTERM, time.Now())
-	assert.Equal(t, 4, end(t, p).Code())
+func TestSuspendedCommandHandlesStopSignal(t *testing.T) {
+	p, out := startShell(t, farDeadline, "trap 'exit 4' TERM; echo $$; kill -STOP $$; while :; do sleep 0.05; done")
+	pid := readOutputInt(t, out)
+	require.Eventually(t, func() bool { return processState(pid) == "T" }, 10*time.Second, time.Millisecond)
+	p.RelaySignal(syscall.SIGTERM, time.Now())
+	assert.Equal(t, 4, awaitExitStatus(t, p).ExitCode())
 }
 
-func TestGuardIsKilled(t *testing.T) {
-	p, out := shell(t, long, family)
-	grandchild := child(t, out)
-	require.NoError(t, syscall.Kill(p.guard, syscall.SIGKILL))
-	status := end(t, p)
-	assert.Equal(t, 128+9, status.Code())
-	assert.True(t, status.Unguarded)
-	gone(t, p.command.first)
-	gone(t, grandchild)
+func TestKillingGuardKillsCommand(t *testing.T) {
+	p, out := startShell(t, farDeadline, parentAndChildScript)
+	grandchild := readOutputInt(t, out)
+	require.NoError(t, syscall.Kill(p.guardPID, syscall.SIGKILL))
+	status := awaitExitStatus(t, p)
+	assert.Equal(t, 128+9, status.ExitCode())
+	assert.True(t, status.GuardDied)
+	requireProcessExits(t, p.processes.mainPID)
+	requireProcessExits(t, grandchild)
 }
 
 // If the guard receives a signal, so has the command, and the guard must not forward it.
@@ -168,61 +168,61 @@ func TestSignalReachesTheCommandOnce(t *testing.T) {
 		send func(p *Process)
 		want int
 	}{
-		"only to lockstep": {func(p *Process) { p.Relay(syscall.SIGUSR2, time.Now()) }, 1},
+		"only to lockstep": {func(p *Process) { p.RelaySignal(syscall.SIGUSR2, time.Now()) }, 1},
 		"to all processes": {func(p *Process) {
-			for _, pid := range []int{p.command.first, p.guard} {
+			for _, pid := range []int{p.processes.mainPID, p.guardPID} {
 				require.NoError(t, syscall.Kill(pid, syscall.SIGUSR2))
 			}
-			p.Relay(syscall.SIGUSR2, time.Now())
+			p.RelaySignal(syscall.SIGUSR2, time.Now())
 		}, 1},
 		"to all processes, relayed late": {func(p *Process) {
 			received := time.Now()
-			for _, pid := range []int{p.command.first, p.guard} {
+			for _, pid := range []int{p.processes.mainPID, p.guardPID} {
 				require.NoError(t, syscall.Kill(pid, syscall.SIGUSR2))
 			}
-			time.Sleep(4 * signalWindow)
-			p.Relay(syscall.SIGUSR2, received)
+			time.Sleep(4 * maxSignalSkew)
+			p.RelaySignal(syscall.SIGUSR2, received)
 		}, 1},
 		"to all processes, lockstep first": {func(p *Process) {
-			p.Relay(syscall.SIGUSR2, time.Now())
-			for _, pid := range []int{p.guard, p.command.first} {
+			p.RelaySignal(syscall.SIGUSR2, time.Now())
+			for _, pid := range []int{p.guardPID, p.processes.mainPID} {
 				require.NoError(t, syscall.Kill(pid, syscall.SIGUSR2))
 			}
 		}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p, out := shell(t, long, script)
-			child(t, out)
+			p, out := startShell(t, farDeadline, script)
+			readOutputInt(t, out)
 			c.send(p)
-			time.Sleep(4 * signalWindow) // allow time for a duplicate signal to arrive
+			time.Sleep(4 * maxSignalSkew) // allow time for a duplicate signal to arrive
 			p.Signal(syscall.SIGTERM)
-			assert.Equal(t, c.want, child(t, out))
-			assert.Equal(t, 7, end(t, p).Code())
+			assert.Equal(t, c.want, readOutputInt(t, out))
+			assert.Equal(t, 7, awaitExitStatus(t, p).ExitCode())
 		})
 	}
 }
 
 // Processes that are still handling a stop signal are allowed to finish after the main process exits.
-func TestOtherProcessesMayFinish(t *testing.T) {
+func TestChildrenGetGracePeriodAfterMainExits(t *testing.T) {
 	const script = `sh -c 'trap "sleep 0.5; echo 5; exit" TERM; echo 1; while :; do sleep 0.05; done' & wait`
 	for name, c := range map[string]struct {
 		grace    time.Duration
 		finishes bool
 	}{"in time": {time.Minute, true}, "too late": {100 * time.Millisecond, false}} {
 		t.Run(name, func(t *testing.T) {
-			p, out := shellWith(t, Spec{Grace: c.grace}, long, script)
-			child(t, out)
-			p.Relay(syscall.SIGTERM, time.Now())
-			assert.Equal(t, 128+15, end(t, p).Code())
+			p, out := startShellWithSpec(t, Spec{ChildGracePeriod: c.grace}, farDeadline, script)
+			readOutputInt(t, out)
+			p.RelaySignal(syscall.SIGTERM, time.Now())
+			assert.Equal(t, 128+15, awaitExitStatus(t, p).ExitCode())
 			_, err := out.ReadString('\n')
 			assert.Equal(t, c.finishes, err == nil)
 		})
 	}
 }
 
-func TestMissingProgram(t *testing.T) {
+func TestStartFailsForMissingExecutable(t *testing.T) {
 	_, err := Start(Spec{Path: "/no/such/program", Args: []string{"x"}, Files: [3]*os.File{os.Stdin, os.Stdout, os.Stderr}},
-		time.Now().Add(long))
+		time.Now().Add(farDeadline))
 	require.ErrorIs(t, err, os.ErrNotExist)
 	assert.ErrorContains(t, err, "/no/such/program")
 }
@@ -236,20 +236,20 @@ func TestCommandInheritsFiles(t *testing.T) {
 	fd, err := unix.FcntlInt(writer.Fd(), unix.F_DUPFD, 40) // without close-on-exec
 	require.NoError(t, err)
 	require.NoError(t, writer.Close())
-	p, out := shell(t, long, fmt.Sprintf("echo for me >/proc/$$/fd/%d; ls /proc/$$/fd | awk '$1 >= %d' | wc -l", fd, firstOwnFD))
+	p, out := startShell(t, farDeadline, fmt.Sprintf("echo for me >/proc/$$/fd/%d; ls /proc/$$/fd | awk '$1 >= %d' | wc -l", fd, minGuardPipeFD))
 	require.NoError(t, unix.Close(fd))
-	assert.Zero(t, child(t, out), "of the guard's descriptors, the command has these")
-	end(t, p)
+	assert.Zero(t, readOutputInt(t, out), "of the guard's descriptors, the command has these")
+	awaitExitStatus(t, p)
 	got, err := io.ReadAll(reader) // returns only if no other process has the pipe open
 	require.NoError(t, err)
 	assert.Equal(t, "for me\n", string(got))
 }
 
 // Processes started by sudo(8) run as root, so the caller cannot signal them.
-func TestProcessOfAnotherUserIsNoticed(t *testing.T) {
-	p, out := shell(t, long, "echo $$; exec sleep 600")
-	child(t, out)
-	assert.False(t, p.HasForeignProcess())
+func TestOtherUserProcessIsDetected(t *testing.T) {
+	p, out := startShell(t, farDeadline, "echo $$; exec sleep 600")
+	readOutputInt(t, out)
+	assert.False(t, p.HasOtherUserProcess())
 	if os.Geteuid() != 0 {
 		return // only root can become another user
 	}
@@ -262,36 +262,40 @@ func TestProcessOfAnotherUserIsNoticed(t *testing.T) {
 			close(asNobody)
 			return
 		}
-		asNobody <- p.HasForeignProcess()
+		asNobody <- p.HasOtherUserProcess()
 	}()
 	assert.True(t, <-asNobody)
 }
 
 // The clocks diverge after a system suspend. The guard must wake when either one reaches the deadline.
-func TestEarlierClockDecides(t *testing.T) {
-	for name, until := range map[string]func(soon, late deadline) deadline{
-		"monotonic": func(soon, late deadline) deadline { return deadline{soon.mono, late.boot} },
-		"boot time": func(soon, late deadline) deadline { return deadline{late.mono, soon.boot} },
+func TestDeadlineExpiresOnEitherClock(t *testing.T) {
+	for name, until := range map[string]func(soon, late dualClockDeadline) dualClockDeadline{
+		"monotonic": func(soon, late dualClockDeadline) dualClockDeadline {
+			return dualClockDeadline{soon.monotonicNanos, late.bootTimeNanos}
+		},
+		"boot time": func(soon, late dualClockDeadline) dualClockDeadline {
+			return dualClockDeadline{late.monotonicNanos, soon.bootTimeNanos}
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p, _ := shell(t, long, "sleep 600")
+			p, _ := startShell(t, farDeadline, "sleep 600")
 			now := time.Now()
-			require.NoError(t, request{until: until(at(now.Add(500*time.Millisecond)), at(now.Add(long)))}.send(p.requests))
-			assert.True(t, end(t, p).TimedOut)
+			require.NoError(t, guardRequest{deadline: until(newDualClockDeadline(now.Add(500*time.Millisecond)), newDualClockDeadline(now.Add(farDeadline)))}.send(p.requestPipe))
+			assert.True(t, awaitExitStatus(t, p).TimedOut)
 		})
 	}
 }
 
 // A process that relies on the locks is killed with the command, even if it daemonizes.
-func TestLingeringProcessEndsWithCommand(t *testing.T) {
+func TestTrackedDaemonIsKilledWithCommand(t *testing.T) {
 	testenv.FindBinaryOrSkip(t, "setsid")
-	for _, keep := range []bool{false, true} {
-		p, out := shell(t, long, `setsid sh -c 'echo $$; exec sleep 600' & sleep 0.5; exit 3`)
-		daemon := child(t, out)
-		require.True(t, p.Has(daemon, keep))
-		assert.Equal(t, 3, end(t, p).Code())
-		if keep {
-			gone(t, daemon)
+	for _, track := range []bool{false, true} {
+		p, out := startShell(t, farDeadline, `setsid sh -c 'echo $$; exec sleep 600' & sleep 0.5; exit 3`)
+		daemon := readOutputInt(t, out)
+		require.True(t, p.HasProcess(daemon, track))
+		assert.Equal(t, 3, awaitExitStatus(t, p).ExitCode())
+		if track {
+			requireProcessExits(t, daemon)
 			continue
 		}
 		require.NoError(t, syscall.Kill(daemon, syscall.SIGKILL), "other daemons live on")
@@ -301,43 +305,43 @@ func TestLingeringProcessEndsWithCommand(t *testing.T) {
 // A daemon inherits the command's environment but is not part of the command.
 func TestDaemonDoesNotBelongToTheCommand(t *testing.T) {
 	testenv.FindBinaryOrSkip(t, "setsid")
-	p, out := shell(t, long, `sh -c 'setsid sh -c "echo \$\$; exec sleep 600" >&3 &' 3>&1; sleep 600 & echo $!; wait`)
-	one, other := child(t, out), child(t, out)
+	p, out := startShell(t, farDeadline, `sh -c 'setsid sh -c "echo \$\$; exec sleep 600" >&3 &' 3>&1; sleep 600 & echo $!; wait`)
+	first, second := readOutputInt(t, out), readOutputInt(t, out)
 	defer func() {
-		for _, pid := range []int{one, other} {
+		for _, pid := range []int{first, second} {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	}()
-	require.Eventually(t, func() bool { return p.Has(one, false) != p.Has(other, false) }, 10*time.Second, time.Millisecond)
-	assert.True(t, p.Has(p.command.first, false))
-	assert.False(t, p.Has(os.Getpid(), false))
-	assert.False(t, p.Has(0, false), "a process that this one cannot see")
+	require.Eventually(t, func() bool { return p.HasProcess(first, false) != p.HasProcess(second, false) }, 10*time.Second, time.Millisecond)
+	assert.True(t, p.HasProcess(p.processes.mainPID, false))
+	assert.False(t, p.HasProcess(os.Getpid(), false))
+	assert.False(t, p.HasProcess(0, false), "a process that this one cannot see")
 }
 
 // The command exits in time, but the guard is not scheduled until after the deadline.
 func TestExitBeforeDeadlineIsNotATimeout(t *testing.T) {
 	begin := t.TempDir() + "/begin"
 	require.NoError(t, unix.Mkfifo(begin, 0o600))
-	p, out := shell(t, long, "echo $$; read x < "+begin+"; kill -STOP $PPID; exit 7")
+	p, out := startShell(t, farDeadline, "echo $$; read x < "+begin+"; kill -STOP $PPID; exit 7")
 	require.NoError(t, os.WriteFile(begin, []byte("\n"), 0)) // the guard has reported the start by now
-	gone(t, child(t, out))
-	p.Renew(time.Now().Add(-time.Second))
-	require.NoError(t, syscall.Kill(p.guard, syscall.SIGCONT))
-	status := end(t, p)
-	assert.Equal(t, 7, status.Code())
+	requireProcessExits(t, readOutputInt(t, out))
+	p.SetDeadline(time.Now().Add(-time.Second))
+	require.NoError(t, syscall.Kill(p.guardPID, syscall.SIGCONT))
+	status := awaitExitStatus(t, p)
+	assert.Equal(t, 7, status.ExitCode())
 	assert.False(t, status.TimedOut)
 }
 
 // The stop signal kills the parent, while its child keeps running in a separate session.
 func TestSignaledProcessIsNotADaemon(t *testing.T) {
 	testenv.FindBinaryOrSkip(t, "setsid")
-	for name, tell := range map[string]func(*Process, syscall.Signal){"by lockstep": (*Process).Signal, "by its caller": relayNow} {
+	for name, sendSignal := range map[string]func(*Process, syscall.Signal){"by lockstep": (*Process).Signal, "by its caller": relaySignalNow} {
 		t.Run(name, func(t *testing.T) {
-			p, out := shell(t, long, `setsid sh -c 'trap "" TERM; echo $$; exec sleep 60' & wait`)
-			survivor := child(t, out)
-			tell(p, syscall.SIGTERM)
-			end(t, p)
-			gone(t, survivor)
+			p, out := startShell(t, farDeadline, `setsid sh -c 'trap "" TERM; echo $$; exec sleep 60' & wait`)
+			survivor := readOutputInt(t, out)
+			sendSignal(p, syscall.SIGTERM)
+			awaitExitStatus(t, p)
+			requireProcessExits(t, survivor)
 		})
 	}
 }
@@ -345,33 +349,33 @@ func TestSignaledProcessIsNotADaemon(t *testing.T) {
 func TestKillDaemons(t *testing.T) {
 	testenv.FindBinaryOrSkip(t, "setsid")
 	for name, stop := range map[string]func(*Process){
-		"the first process dies": func(p *Process) { _ = syscall.Kill(p.command.first, syscall.SIGKILL) },
-		"the deadline passes":    func(p *Process) { p.Renew(time.Now()) },
-		"the guard dies":         func(p *Process) { _ = syscall.Kill(p.guard, syscall.SIGKILL) },
-		"lockstep dies":          func(p *Process) { p.requests.Close() },
+		"the first process dies": func(p *Process) { _ = syscall.Kill(p.processes.mainPID, syscall.SIGKILL) },
+		"the deadline passes":    func(p *Process) { p.SetDeadline(time.Now()) },
+		"the guard dies":         func(p *Process) { _ = syscall.Kill(p.guardPID, syscall.SIGKILL) },
+		"lockstep dies":          func(p *Process) { p.requestPipe.Close() },
 		"lockstep asks":          func(p *Process) { p.Signal(syscall.SIGTERM) },
 		"lockstep kills":         (*Process).Kill,
 	} {
 		t.Run(name, func(t *testing.T) {
 			// The daemon's parent has exited by the time the PID is printed.
-			p, out := shellWith(t, Spec{KillDaemons: true}, long, `echo $(setsid sh -c 'sleep 60 >&- 2>&- & echo $!'); exec sleep 60`)
-			daemon := child(t, out)
-			require.True(t, runs(daemon))
+			p, out := startShellWithSpec(t, Spec{KillDaemons: true}, farDeadline, `echo $(setsid sh -c 'sleep 60 >&- 2>&- & echo $!'); exec sleep 60`)
+			daemon := readOutputInt(t, out)
+			require.True(t, isProcessRunning(daemon))
 			stop(p)
-			end(t, p)
-			gone(t, daemon)
+			awaitExitStatus(t, p)
+			requireProcessExits(t, daemon)
 		})
 	}
 }
 
-func relayNow(p *Process, sig syscall.Signal) { p.Relay(sig, time.Now()) }
+func relaySignalNow(p *Process, sig syscall.Signal) { p.RelaySignal(sig, time.Now()) }
 
 // A signal to the process group can end the main process before the guard has read its own copy.
 func TestStalledGuardStillWaitsForAStopSignal(t *testing.T) {
-	p, out := shell(t, long, family)
-	child(t, out)
-	g := supervisor{setup: setup{grace: long}, command: p.command, ended: time.Now().Add(-time.Second)}
-	assert.False(t, g.mayFinish())
-	g.polls = pollsPerWindow
-	assert.True(t, g.mayFinish())
+	p, out := startShell(t, farDeadline, parentAndChildScript)
+	readOutputInt(t, out)
+	g := supervisor{guardConfig: guardConfig{childGracePeriod: farDeadline}, processes: p.processes, mainExitedAt: time.Now().Add(-time.Second)}
+	assert.False(t, g.canKillRemaining())
+	g.pollsSinceExit = signalSkewPollCount
+	assert.True(t, g.canKillRemaining())
 }

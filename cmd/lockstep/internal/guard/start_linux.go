@@ -9,76 +9,75 @@ import (
 	"time"
 )
 
-// firstOwnFD is the lowest file descriptor used for the guard's pipes. Lower descriptors are reserved
+// minGuardPipeFD is the lowest file descriptor used for the guard's pipes. Lower descriptors are reserved
 // for the command, unless the open file limit is too low to allow this.
-const firstOwnFD = 256
+const minGuardPipeFD = 256
 
 // Process is a command that runs under a guard. Its methods are safe for concurrent use.
 type Process struct {
-	guard    int
-	command  tree
-	requests *os.File
-	reports  *os.File
-	ended    chan Status
-	// stopDeputy is nil if no deputy is running.
-	stopDeputy func()
+	guardPID     int
+	processes    processTree
+	requestPipe  *os.File
+	reportPipe   *os.File
+	exitStatusCh chan Status
+	// stopSignalForwarder is nil if no forwarder is running.
+	stopSignalForwarder func()
 
 	mu sync.Mutex
-	// until is the last deadline sent to the guard.
-	until deadline
-	// over is set once the command has exited, after which its PIDs may be reused.
-	over bool
+	// killDeadline is the last deadline sent to the guard.
+	killDeadline dualClockDeadline
+	// hasExited is set once the command has exited, after which its PIDs may be reused.
+	hasExited bool
 }
 
 // Start starts the command in the current process group, under a guard that kills it at the given
-// deadline. Use Renew to change the deadline.
+// deadline. Use SetDeadline to change the deadline.
 func Start(spec Spec, until time.Time) (*Process, error) {
 	// Become a subreaper so that we inherit the command's processes if the guard is killed.
 	prctl(prSetChildSubreaper, 1)
-	p := &Process{ended: make(chan Status, 1)}
-	theirRequests, requests, err := os.Pipe()
+	p := &Process{exitStatusCh: make(chan Status, 1)}
+	guardRequests, requests, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	defer theirRequests.Close()
-	reports, theirReports, err := os.Pipe()
+	defer guardRequests.Close()
+	reports, guardReports, err := os.Pipe()
 	if err != nil {
 		requests.Close()
 		return nil, err
 	}
-	defer theirReports.Close()
-	p.requests, p.reports = requests, reports
-	if err := p.begin(spec, theirRequests, theirReports); err != nil {
-		p.close()
+	defer guardReports.Close()
+	p.requestPipe, p.reportPipe = requests, reports
+	if err := p.startGuard(spec, guardRequests, guardReports); err != nil {
+		p.closePipes()
 		return nil, err
 	}
 	// Close our copies of the guard's pipe ends so that we can detect when it exits.
-	theirReports.Close()
-	theirRequests.Close()
+	guardReports.Close()
+	guardRequests.Close()
 	if spec.KillDaemons {
-		p.stopDeputy, err = startDeputy(p.guard)
+		p.stopSignalForwarder, err = startSignalForwarder(p.guardPID)
 	}
 	if err == nil {
-		p.Renew(until) // the guard waits for a deadline before it starts the command
-		err = p.started(spec)
+		p.SetDeadline(until) // the guard waits for a deadline before it starts the command
+		err = p.awaitCommandStart(spec)
 	}
 	if err != nil {
-		p.close()
-		p.reap()
+		p.closePipes()
+		p.reapGuard()
 		return nil, err
 	}
-	go p.follow()
+	go p.awaitExitReport()
 	return p, nil
 }
 
-// begin starts the guard process.
-func (p *Process) begin(spec Spec, theirRequests, theirReports *os.File) error {
-	s := setup{program: self(), grace: spec.Grace, stopGrace: spec.StopGrace, scratch: spec.Scratch, killDaemons: spec.KillDaemons}
+func (p *Process) startGuard(spec Spec, guardRequests, guardReports *os.File) error {
+	s := guardConfig{lockstepPath: executablePath(), childGracePeriod: spec.ChildGracePeriod, stopGracePeriod: spec.StopGracePeriod, scratchDir: spec.ScratchDir, killDaemons: spec.KillDaemons}
 	for _, pipe := range []struct {
 		from *os.File
 		to   *int
-	}{{theirRequests, &s.requests}, {theirReports, &s.reports}} {
-		fd, err := fcntl(int(pipe.from.Fd()), syscall.F_DUPFD, firstOwnFD)
+	}{{guardRequests, &s.requestFD}, {guardReports, &s.reportFD}} {
+		fd, err := fcntl(int(pipe.from.Fd()), syscall.F_DUPFD, minGuardPipeFD)
 		if err != nil {
 			fd, err = fcntl(int(pipe.from.Fd()), syscall.F_DUPFD, 3)
 		}
@@ -89,7 +88,7 @@ func (p *Process) begin(spec Spec, theirRequests, theirReports *os.File) error {
 		*pipe.to = fd
 	}
 	var err error
-	p.guard, err = syscall.ForkExec(s.program, append(s.arguments(spec.Path), spec.Args...), &syscall.ProcAttr{
+	p.guardPID, err = syscall.ForkExec(s.lockstepPath, append(s.encodeArgs(spec.Path), spec.Args...), &syscall.ProcAttr{
 		Env: spec.Env, Files: []uintptr{spec.Files[0].Fd(), spec.Files[1].Fd(), spec.Files[2].Fd()},
 	})
 	if err != nil {
@@ -98,126 +97,126 @@ func (p *Process) begin(spec Spec, theirRequests, theirReports *os.File) error {
 	return nil
 }
 
-// started waits for the guard to report whether the command has started.
-func (p *Process) started(spec Spec) error {
-	first, err := receiveReport(p.reports)
+// awaitCommandStart waits for the guard to report whether the command has started.
+func (p *Process) awaitCommandStart(spec Spec) error {
+	first, err := receiveReport(p.reportPipe)
 	switch {
 	case err != nil:
 		return os.NewSyscallError("the guard process exited before starting the command", err)
-	case first.kind == failed:
+	case first.kind == reportStartFailed:
 		return &os.PathError{Op: "start", Path: spec.Path, Err: syscall.Errno(first.value)}
-	case first.kind != started:
+	case first.kind != reportStarted:
 		return errors.New("the guard process sent an unexpected first message, " + strconv.Itoa(int(first.kind)))
 	}
-	p.command = tree{adopter: p.guard, first: int(first.value), daemons: spec.KillDaemons}
-	p.command.group = !hasTable()
-	p.command.session, err = getsid()
+	p.processes = processTree{subreaperPID: p.guardPID, mainPID: int(first.value), includeDaemons: spec.KillDaemons}
+	p.processes.useProcessGroup = !hasProcessTable()
+	p.processes.sessionID, err = getsid()
 	return err
 }
 
-// follow waits for the guard to report the command's exit status, and sends the status to p.ended.
-func (p *Process) follow() {
-	defer p.reap()
-	defer p.close()
-	last, err := receiveReport(p.reports)
+// awaitExitReport waits for the guard to report the exit status, and sends it to p.exitStatusCh.
+func (p *Process) awaitExitReport() {
+	defer p.reapGuard()
+	defer p.closePipes()
+	last, err := receiveReport(p.reportPipe)
 	if err != nil {
 		// The guard was killed, which also killed the main process. The remaining processes have been
 		// reparented to us.
-		p.reap()
-		p.command.adopter = os.Getpid()
-		p.command.kill()
+		p.reapGuard()
+		p.processes.subreaperPID = os.Getpid()
+		p.processes.killAll()
 		last.value = uint32(syscall.SIGKILL)
 	}
 	p.mu.Lock()
-	p.over = true
+	p.hasExited = true
 	p.mu.Unlock()
-	p.ended <- Status{
-		WaitStatus: syscall.WaitStatus(last.value), TimedOut: last.kind == timedOut, StopRequested: last.kind == stoppedOnRequest,
-		Unguarded: err != nil,
+	p.exitStatusCh <- Status{
+		WaitStatus: syscall.WaitStatus(last.value), TimedOut: last.kind == reportTimedOut, StopRequested: last.kind == reportStoppedOnRequest,
+		GuardDied: err != nil,
 	}
-	close(p.ended)
+	close(p.exitStatusCh)
 }
 
-func (p *Process) close() {
-	p.requests.Close()
-	p.reports.Close()
+func (p *Process) closePipes() {
+	p.requestPipe.Close()
+	p.reportPipe.Close()
 }
 
-func (p *Process) reap() {
-	if p.stopDeputy != nil { // stop the deputy first, before the guard's PID can be reused
-		p.stopDeputy()
-		p.stopDeputy = nil
+func (p *Process) reapGuard() {
+	if p.stopSignalForwarder != nil { // stop it first, before the guard's PID can be reused
+		p.stopSignalForwarder()
+		p.stopSignalForwarder = nil
 	}
-	_, _ = reap(p.guard)
+	_, _ = reapChild(p.guardPID)
 }
 
-// Renew updates the deadline. It has no effect once the guard and the command have exited.
-func (p *Process) Renew(until time.Time) {
-	d := at(until)
+// SetDeadline updates the deadline. It has no effect once the guard and the command have exited.
+func (p *Process) SetDeadline(until time.Time) {
+	d := newDualClockDeadline(until)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// Clock drift causes constant small changes to the deadline. Skip them to avoid waking the guard.
-	if !d.near(p.until) {
-		p.until = d
-		_ = request{until: d}.send(p.requests)
+	if !d.isWithinMillisecond(p.killDeadline) {
+		p.killDeadline = d
+		_ = guardRequest{deadline: d}.send(p.requestPipe)
 	}
 }
 
-// Ended returns a channel that receives the status once all of the command's processes have exited.
-func (p *Process) Ended() <-chan Status { return p.ended }
+// Done returns a channel that receives the status once all of the command's processes have exited.
+func (p *Process) Done() <-chan Status { return p.exitStatusCh }
 
 // Signal sends sig to all of the command's processes. A process that is sent a stop signal can no
 // longer escape by daemonizing.
 func (p *Process) Signal(sig syscall.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if isStopSignal(sig) && !p.over {
-		p.command.keep(p.command.members()...)
+	if isStopSignal(sig) && !p.hasExited {
+		p.processes.trackPIDs(p.processes.listPIDs()...)
 	}
-	_ = request{signal: sig}.send(p.requests)
+	_ = guardRequest{signal: sig}.send(p.requestPipe)
 }
 
-// Relay forwards a signal to the command, unless the command already received it directly from a
+// RelaySignal forwards a signal to the command, unless the command already received it directly from a
 // terminal or service manager.
-func (p *Process) Relay(sig syscall.Signal, received time.Time) {
-	_ = request{signal: sig, relayed: true, until: at(received)}.send(p.requests)
+func (p *Process) RelaySignal(sig syscall.Signal, received time.Time) {
+	_ = guardRequest{signal: sig, isRelayed: true, deadline: newDualClockDeadline(received)}.send(p.requestPipe)
 }
 
 // Kill immediately kills all of the command's processes, including suspended ones.
 func (p *Process) Kill() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.over {
-		p.command.kill()
+	if !p.hasExited {
+		p.processes.killAll()
 	}
 }
 
-// Running reports whether the command's main process is still running.
-func (p *Process) Running() bool {
+// IsRunning reports whether the command's main process is still running.
+func (p *Process) IsRunning() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !p.over && p.command.running()
+	return !p.hasExited && p.processes.isMainRunning()
 }
 
-// Has reports whether a process belongs to the command. Daemons are only included if Spec.KillDaemons is set. If
-// keep is true, the process will be killed along with the command even if it later daemonizes.
-func (p *Process) Has(pid int, keep bool) bool {
+// HasProcess reports whether a process belongs to the command. Daemons are only included if Spec.KillDaemons is set. If
+// track is true, the process will be killed along with the command even if it later daemonizes.
+func (p *Process) HasProcess(pid int, track bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.over || !p.command.has(pid) {
+	if p.hasExited || !p.processes.hasProcess(pid) {
 		return false
 	}
-	if !keep {
+	if !track {
 		return true
 	}
-	p.command.keep(pid)
-	return request{keep: pid}.send(p.requests) == nil
+	p.processes.trackPIDs(pid)
+	return guardRequest{trackPID: pid}.send(p.requestPipe) == nil
 }
 
-// HasForeignProcess reports whether the command has a process that cannot be signaled because another
+// HasOtherUserProcess reports whether the command has a process that cannot be signaled because another
 // user owns it.
-func (p *Process) HasForeignProcess() bool {
+func (p *Process) HasOtherUserProcess() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !p.over && p.command.hasForeignProcess()
+	return !p.hasExited && p.processes.hasOtherUserProcess()
 }

@@ -13,8 +13,8 @@ const (
 	prSetChildSubreaper = 36
 	clockMonotonic      = 1
 	clockBootTime       = 7
-	processAny          = 0 // P_ALL of waitid(2)
-	timerAbsolute       = 1 // TFD_TIMER_ABSTIME
+	waitIDAnyProcess    = 0 // P_ALL of waitid(2)
+	timerfdAbsoluteTime = 1 // TFD_TIMER_ABSTIME
 )
 
 func prctl(option, value uintptr) {
@@ -23,12 +23,12 @@ func prctl(option, value uintptr) {
 
 func getsid() (int, error) {
 	id, _, errno := syscall.RawSyscall(syscall.SYS_GETSID, 0, 0, 0)
-	return int(id), failure("getsid", errno)
+	return int(id), syscallError("getsid", errno)
 }
 
-// ignored reports whether this process ignores sig. It queries the kernel because signal.Ignored
+// isSignalIgnored reports whether this process ignores sig. It queries the kernel because signal.Ignored
 // misses inherited dispositions for job-control signals.
-func ignored(sig syscall.Signal) bool {
+func isSignalIgnored(sig syscall.Signal) bool {
 	const sigIgn, maskBytes = 1, 8
 	var action [8]uintptr // the handler is the first field of struct sigaction
 	_, _, errno := syscall.RawSyscall6(syscall.SYS_RT_SIGACTION, uintptr(sig), 0, uintptr(unsafe.Pointer(&action)), maskBytes, 0, 0)
@@ -37,12 +37,12 @@ func ignored(sig syscall.Signal) bool {
 
 func fcntl(fd, command, argument int) (int, error) {
 	result, _, errno := syscall.RawSyscall(syscall.SYS_FCNTL, uintptr(fd), uintptr(command), uintptr(argument))
-	return int(result), failure("fcntl", errno)
+	return int(result), syscallError("fcntl", errno)
 }
 
-// clock returns the value of the given system clock in nanoseconds. It returns 0 if the clock is
+// readClock returns the value of the given system clock in nanoseconds. It returns 0 if the clock is
 // unavailable, as in some sandboxes. Deadlines use two clocks, so they still work if one is missing.
-func clock(id uintptr) int64 {
+func readClock(id uintptr) int64 {
 	var now syscall.Timespec
 	if _, _, errno := syscall.RawSyscall(syscall.SYS_CLOCK_GETTIME, id, uintptr(unsafe.Pointer(&now)), 0); errno != 0 {
 		return 0
@@ -50,29 +50,29 @@ func clock(id uintptr) int64 {
 	return now.Nano()
 }
 
-// anyEnded waits for a child to exit and returns its PID without reaping it.
-func anyEnded() (pid int, err error) {
+// awaitAnyChildExit waits for a child to exit and returns its PID without reaping it.
+func awaitAnyChildExit() (pid int, err error) {
 	var info [16]uint64 // siginfo_t is 128 bytes
-	_, _, errno := syscall.Syscall6(syscall.SYS_WAITID, processAny, 0, uintptr(unsafe.Pointer(&info)), syscall.WEXITED|syscall.WNOWAIT, 0, 0)
+	_, _, errno := syscall.Syscall6(syscall.SYS_WAITID, waitIDAnyProcess, 0, uintptr(unsafe.Pointer(&info)), syscall.WEXITED|syscall.WNOWAIT, 0, 0)
 	// The PID follows three 32-bit fields, which are padded to a multiple of 8 bytes on 64-bit systems.
 	const word = unsafe.Sizeof(uintptr(0))
 	offset := (3*unsafe.Sizeof(int32(0)) + word - 1) / word * word
-	return int(*(*int32)(unsafe.Add(unsafe.Pointer(&info), offset))), failure("waitid", errno)
+	return int(*(*int32)(unsafe.Add(unsafe.Pointer(&info), offset))), syscallError("waitid", errno)
 }
 
-// newTimer creates a timerfd based on CLOCK_BOOTTIME.
-func newTimer() (fd int, err error) {
+// newTimerFD creates a timerfd based on CLOCK_BOOTTIME.
+func newTimerFD() (fd int, err error) {
 	id, _, errno := syscall.RawSyscall(syscall.SYS_TIMERFD_CREATE, clockBootTime, syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
-	return int(id), failure("timerfd_create", errno)
+	return int(id), syscallError("timerfd_create", errno)
 }
 
-func setTimer(fd int, at int64) error {
+func setTimerFD(fd int, at int64) error {
 	when := [2]syscall.Timespec{1: syscall.NsecToTimespec(at)} // one-shot timer
-	_, _, errno := syscall.RawSyscall6(syscall.SYS_TIMERFD_SETTIME, uintptr(fd), timerAbsolute, uintptr(unsafe.Pointer(&when)), 0, 0, 0)
-	return failure("timerfd_settime", errno)
+	_, _, errno := syscall.RawSyscall6(syscall.SYS_TIMERFD_SETTIME, uintptr(fd), timerfdAbsoluteTime, uintptr(unsafe.Pointer(&when)), 0, 0, 0)
+	return syscallError("timerfd_settime", errno)
 }
 
-func failure(call string, errno syscall.Errno) error {
+func syscallError(call string, errno syscall.Errno) error {
 	if errno == 0 {
 		return nil
 	}

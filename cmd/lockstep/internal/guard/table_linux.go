@@ -8,33 +8,32 @@ import (
 	"syscall"
 )
 
-// errNoTable means that /proc is not mounted, or belongs to another PID namespace.
-var errNoTable = errors.New("guard: no process table available")
+// errNoProcessTable means that /proc is not mounted, or belongs to another PID namespace.
+var errNoProcessTable = errors.New("guard: no process table available")
 
-// hasTable reports whether processTable is supported.
-func hasTable() bool {
+func hasProcessTable() bool {
 	self, err := os.Readlink("/proc/self")
 	return err == nil && self == strconv.Itoa(os.Getpid()) // a mismatch means /proc is from another PID namespace
 }
 
 // CanKillDaemons reports whether Spec.KillDaemons is supported.
-func CanKillDaemons() bool { return hasTable() }
+func CanKillDaemons() bool { return hasProcessTable() }
 
-// processTable lists all processes by scanning /proc.
-func processTable() ([]process, error) {
-	if !hasTable() {
-		return nil, errNoTable
+// readProcessTable lists all processes by scanning /proc.
+func readProcessTable() ([]processEntry, error) {
+	if !hasProcessTable() {
+		return nil, errNoProcessTable
 	}
 	dir, err := os.Open("/proc")
 	if err != nil {
-		return nil, errNoTable
+		return nil, errNoProcessTable
 	}
 	defer dir.Close()
 	names, err := dir.Readdirnames(-1)
 	if err != nil {
-		return nil, errNoTable
+		return nil, errNoProcessTable
 	}
-	var table []process
+	var table []processEntry
 	for _, name := range names {
 		pid, err := strconv.Atoi(name)
 		if err != nil {
@@ -44,32 +43,31 @@ func processTable() ([]process, error) {
 		if err != nil {
 			continue // the process has exited
 		}
-		if p, ok := parseStat(pid, stat); ok {
+		if p, ok := parseProcStat(pid, stat); ok {
 			table = append(table, p)
 		}
 	}
 	if len(table) == 0 {
-		return nil, errNoTable
+		return nil, errNoProcessTable
 	}
 	return table, nil
 }
 
-// parseStat parses a line such as "7 (sh) S 1 7 7 0 …". The name in parentheses may contain any
+// parseProcStat parses a line such as "7 (sh) S 1 7 7 0 …". The name in parentheses may contain any
 // character, and is followed by the state, parent, group and session.
-func parseStat(pid int, stat []byte) (process, bool) {
-	fields := afterName(stat)
+func parseProcStat(pid int, stat []byte) (processEntry, bool) {
+	fields := statFieldsAfterName(stat)
 	if len(fields) < 4 {
-		return process{}, false
+		return processEntry{}, false
 	}
 	parent, err1 := strconv.Atoi(fields[1])
 	session, err2 := strconv.Atoi(fields[3])
-	return process{pid: pid, parent: parent, session: session, zombie: fields[0][0] == 'Z' || fields[0][0] == 'X'}, err1 == nil && err2 == nil
+	return processEntry{pid: pid, parentPID: parent, sessionID: session, isZombie: fields[0][0] == 'Z' || fields[0][0] == 'X'}, err1 == nil && err2 == nil
 }
 
-// handles reports whether a process has installed a handler for sig.
-func handles(pid int, sig syscall.Signal) bool {
+func hasSignalHandler(pid int, sig syscall.Signal) bool {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	fields := afterName(stat)
+	fields := statFieldsAfterName(stat)
 	const caught = 31 // index of the sigcatch field, which covers signals 1 to 31
 	if err != nil || len(fields) <= caught {
 		return false
@@ -78,21 +76,21 @@ func handles(pid int, sig syscall.Signal) bool {
 	return err == nil && mask&(1<<(uint(sig)-1)) != 0
 }
 
-// afterName returns the /proc/PID/stat fields that follow the process name.
-func afterName(stat []byte) (fields []string) {
-	begins := -1
+// statFieldsAfterName returns the /proc/PID/stat fields that follow the process name.
+func statFieldsAfterName(stat []byte) (fields []string) {
+	fieldStart := -1
 	for i := len(stat) - 1; i >= 0 && stat[i] != ')'; i-- {
-		begins = i
+		fieldStart = i
 	}
-	if begins < 0 {
+	if fieldStart < 0 {
 		return nil
 	}
-	for i := begins; i < len(stat); i++ {
+	for i := fieldStart; i < len(stat); i++ {
 		if stat[i] == ' ' || stat[i] == '\n' {
-			if i > begins {
-				fields = append(fields, string(stat[begins:i]))
+			if i > fieldStart {
+				fields = append(fields, string(stat[fieldStart:i]))
 			}
-			begins = i + 1
+			fieldStart = i + 1
 		}
 	}
 	return fields
@@ -104,32 +102,32 @@ func afterName(stat []byte) (fields []string) {
 func isOnlyChild(child int) bool {
 	threads, err := os.ReadDir("/proc/self/task")
 	for _, t := range threads {
-		children, unknown := os.ReadFile("/proc/self/task/" + t.Name() + "/children")
-		if others := string(children); unknown != nil || others != "" && others != strconv.Itoa(child)+" " {
+		children, readErr := os.ReadFile("/proc/self/task/" + t.Name() + "/children")
+		if others := string(children); readErr != nil || others != "" && others != strconv.Itoa(child)+" " {
 			return false
 		}
 	}
 	return err == nil
 }
 
-// Scratch returns Spec.Scratch for the closest ancestor that is a guard, or "". It reads the guard's command
+// EnclosingScratchDir returns Spec.ScratchDir for the closest ancestor that is a guard, or "". It reads the guard's command
 // line, which is visible to all users and, unlike the environment, cannot be cleared by an intermediate process.
-func Scratch() string {
-	for pid := os.Getppid(); pid > 1 && hasTable(); {
+func EnclosingScratchDir() string {
+	for pid := os.Getppid(); pid > 1 && hasProcessTable(); {
 		dir := "/proc/" + strconv.Itoa(pid)
 		line, _ := os.ReadFile(dir + "/cmdline") // if it cannot be read, it is not a guard
 		var arguments []string
 		for end := slices.Index(line, 0); end >= 0; end = slices.Index(line, 0) {
 			arguments, line = append(arguments, string(line[:end])), line[end+1:]
 		}
-		if len(arguments) > 0 && arguments[0] == guardName {
-			var s setup
-			_, _ = s.parse(arguments[1:]) // leaves scratch empty if it fails
-			return s.scratch
+		if len(arguments) > 0 && arguments[0] == guardProcessName {
+			var s guardConfig
+			_, _ = s.parseArgs(arguments[1:]) // leaves scratch empty if it fails
+			return s.scratchDir
 		}
 		stat, _ := os.ReadFile(dir + "/stat")
-		p, _ := parseStat(pid, stat) // the parent is 0 if it fails
-		pid = p.parent
+		p, _ := parseProcStat(pid, stat) // the parent is 0 if it fails
+		pid = p.parentPID
 	}
 	return ""
 }

@@ -8,118 +8,112 @@ import (
 	"syscall"
 )
 
-// process is a process table entry.
-type process struct {
-	pid, parent, session int
-	// zombie is set if the process has exited but has not been reaped.
-	zombie bool
+type processEntry struct {
+	pid, parentPID, sessionID int
+	// isZombie is set if the process has exited but has not been reaped.
+	isZombie bool
 }
 
-// membersIn returns the processes in table that belong to the command: the main process and its descendants,
-// including orphans. Daemons (orphans in a different session) are only included if t.daemons is set. Processes
-// in t.kept are always included, along with their descendants and any sessions they created.
-func (t tree) membersIn(table []process) []int {
-	children := map[int][]process{}
+// selectPIDs returns the processes in table that belong to the command: the main process and its
+// descendants, including orphans. Daemons (orphans in a different session) require t.includeDaemons.
+// t.trackedPIDs are always included, along with their descendants and any sessions they created.
+func (t processTree) selectPIDs(table []processEntry) []int {
+	children := map[int][]processEntry{}
 	for _, p := range table {
-		children[p.parent] = append(children[p.parent], p)
+		children[p.parentPID] = append(children[p.parentPID], p)
 	}
 	var found []int
-	var add func(p process, belongs bool)
-	add = func(p process, belongs bool) {
-		belongs = belongs || slices.Contains(t.kept, p.pid) || slices.Contains(t.kept, p.session)
-		if belongs && !p.zombie {
+	var add func(p processEntry, belongs bool)
+	add = func(p processEntry, belongs bool) {
+		belongs = belongs || slices.Contains(t.trackedPIDs, p.pid) || slices.Contains(t.trackedPIDs, p.sessionID)
+		if belongs && !p.isZombie {
 			found = append(found, p.pid)
 		}
 		for _, child := range children[p.pid] {
 			add(child, belongs)
 		}
 	}
-	for _, p := range children[t.adopter] {
-		add(p, t.daemons || p.pid == t.first || p.session == t.session)
+	for _, p := range children[t.subreaperPID] {
+		add(p, t.includeDaemons || p.pid == t.mainPID || p.sessionID == t.sessionID)
 	}
 	return found
 }
 
-// tree finds and signals the processes of one command.
-type tree struct {
-	// adopter is the subreaper that inherits orphans. first is the command's main process, and session
-	// is its initial session ID.
-	adopter, first, session int
-	// daemons is set if daemons are treated as part of the command.
-	daemons bool
-	// group is set if the process table is unavailable. In that case, the command runs in a separate
+// processTree finds and signals the processes of one command.
+type processTree struct {
+	// subreaperPID inherits orphans. sessionID is the main process's initial session.
+	subreaperPID, mainPID, sessionID int
+	includeDaemons                   bool
+	// useProcessGroup is set if the process table is unavailable. In that case, the command runs in a separate
 	// process group, and signals only reach that group.
-	group bool
-	// kept lists processes that must be killed with the command, because they rely on its locks or were
+	useProcessGroup bool
+	// trackedPIDs lists processes that must be killed with the command, because they rely on its locks or were
 	// already sent a stop signal.
-	kept []int
+	trackedPIDs []int
 }
 
-// keep records processes that must be killed with the command even if they daemonize. It also removes
+// trackPIDs records processes that must be killed with the command even if they daemonize. It also removes
 // exited processes from the list.
-func (t *tree) keep(pids ...int) {
-	t.kept = append(slices.DeleteFunc(t.kept, func(pid int) bool {
+func (t *processTree) trackPIDs(pids ...int) {
+	t.trackedPIDs = append(slices.DeleteFunc(t.trackedPIDs, func(pid int) bool {
 		return slices.Contains(pids, pid) || syscall.Kill(pid, 0) == syscall.ESRCH
 	}), pids...)
 }
 
-// members returns the process IDs of the command.
-func (t tree) members() []int {
-	if t.group {
-		if syscall.Kill(-t.first, 0) != nil {
+func (t processTree) listPIDs() []int {
+	if t.useProcessGroup {
+		if syscall.Kill(-t.mainPID, 0) != nil {
 			return nil
 		}
-		return []int{-t.first}
+		return []int{-t.mainPID}
 	}
-	table, err := processTable()
+	table, err := readProcessTable()
 	if err != nil {
-		return []int{t.first}
+		return []int{t.mainPID}
 	}
-	return t.membersIn(table)
+	return t.selectPIDs(table)
 }
 
-// running reports whether the main process is still running.
-func (t tree) running() bool {
-	if t.group {
-		return syscall.Kill(t.first, 0) == nil
+func (t processTree) isMainRunning() bool {
+	if t.useProcessGroup {
+		return syscall.Kill(t.mainPID, 0) == nil
 	}
-	return slices.Contains(t.members(), t.first)
+	return slices.Contains(t.listPIDs(), t.mainPID)
 }
 
-// has reports whether a process belongs to the command.
-func (t tree) has(pid int) bool {
-	if t.group {
+func (t processTree) hasProcess(pid int) bool {
+	if t.useProcessGroup {
 		group, err := syscall.Getpgid(pid)
-		return pid > 0 && err == nil && group == t.first
+		return pid > 0 && err == nil && group == t.mainPID
 	}
-	return slices.Contains(t.members(), pid)
+	return slices.Contains(t.listPIDs(), pid)
 }
 
-// signal sends sig to all of the command's processes and returns their PIDs.
-func (t tree) signal(sig syscall.Signal) []int {
-	members := t.members()
+// signalAll sends sig to all of the command's processes and returns their PIDs.
+func (t processTree) signalAll(sig syscall.Signal) []int {
+	members := t.listPIDs()
 	for _, pid := range members {
 		_ = syscall.Kill(pid, sig) // the process may have exited
 	}
 	return members
 }
 
-// hasForeignProcess reports whether any of the command's processes cannot be signaled because another
+// hasOtherUserProcess reports whether any of the command's processes cannot be signaled because another
 // user owns it, for example under sudo(8).
-func (t tree) hasForeignProcess() bool {
-	return slices.ContainsFunc(t.members(), func(pid int) bool { return errors.Is(syscall.Kill(pid, 0), syscall.EPERM) })
+func (t processTree) hasOtherUserProcess() bool {
+	return slices.ContainsFunc(t.listPIDs(), func(pid int) bool { return errors.Is(syscall.Kill(pid, 0), syscall.EPERM) })
 }
 
-// maxPasses limits how many times kill rescans for newly forked processes.
-const maxPasses = 100
+// maxKillRescans limits how many times killAll rescans for newly forked processes.
+const maxKillRescans = 100
 
-// kill kills all of the command's processes. It suspends them first so that they cannot fork or be
+// killAll kills all of the command's processes. It suspends them first so that they cannot fork or be
 // reparented during the scan.
-func (t tree) kill() {
+func (t processTree) killAll() {
 	stopped := map[int]bool{}
-	for range maxPasses {
+	for range maxKillRescans {
 		before := len(stopped)
-		for _, pid := range t.members() {
+		for _, pid := range t.listPIDs() {
 			if !stopped[pid] {
 				stopped[pid] = true
 				_ = syscall.Kill(pid, syscall.SIGSTOP)

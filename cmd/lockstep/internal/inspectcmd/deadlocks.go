@@ -25,11 +25,11 @@ the owner whose request was rejected to break the cycle.`,
 	}
 	read := cli.AddReadFlags(conn, cmd)
 	cmd.Flags().BoolVar(&dot, "dot", false, "print a graph in Graphviz DOT format")
-	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
+	cmd.RunE = conn.WrapRunE(func(ctx context.Context, c *client.Client, _ []string) error {
 		if dot {
 			*read.Format = render.Table // cluster headings start with #, which DOT treats as a comment
 		}
-		return multiread.PrintAll(ctx, c, out, read, "/", func(c *client.Cluster, out cli.Output, format render.Format) error {
+		return multiread.PrintPerCluster(ctx, c, out, read, "/", func(c *client.Cluster, out cli.Output, format render.Format) error {
 			var l render.Deadlocks
 			var err error
 			l.Deadlocks, l.ReadInfo, err = admin.New(c).ListDeadlocks(ctx, read.Options()...)

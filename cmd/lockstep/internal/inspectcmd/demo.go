@@ -13,9 +13,9 @@ import (
 )
 
 const demoHints = `  lockstep ui                                      # open the web UI
-  lockstep top ` + demo.Root + `                          # watch from the terminal
-  lockstep explain ` + demo.Deploy + `    # see why deployments are blocked
-  lockstep release ` + demo.Schema + ` --force    # stop the stuck migration`
+  lockstep top ` + demo.RootPath + `                          # watch from the terminal
+  lockstep explain ` + demo.DeployLockPath + `    # see why deployments are blocked
+  lockstep release ` + demo.SchemaLockPath + ` --force    # stop the stuck migration`
 
 func demoCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	return &cobra.Command{
@@ -33,7 +33,7 @@ Requires the acquire permission on /demo-shop.`,
 				return err
 			}
 			defer c.Close()
-			d := demo.Demo{Client: c, Connect: conn.Open, Notef: out.Notef}
+			d := demo.Demo{Client: c, OpenExtraClient: conn.Open, Notef: out.Notef}
 			err = d.Run(cmd.Context(), func() {
 				hints := strings.ReplaceAll(demoHints, "  lockstep ", "  "+os.Args[0]+" ") // the binary may not be in the PATH
 				_ = render.Fprintf(out.Stdout, "The demo runs until you press Ctrl-C. In another terminal, try:\n\n%s\n\n", render.Lines(hints))

@@ -28,7 +28,7 @@ also includes forced releases from the last 24 hours.`,
 	}
 	read := cli.AddReadFlags(conn, cmd)
 	cmd.Flags().IntVar(&limit, "waiters", 10, "number of waiters to explain, up to 100")
-	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = conn.WrapRunE(func(ctx context.Context, c *client.Client, args []string) error {
 		x, err := inspect.New(c).Describe(ctx, args[0], limit, read.Options()...)
 		if err != nil {
 			return err
@@ -41,33 +41,33 @@ also includes forced releases from the last 24 hours.`,
 }
 
 const (
-	// explain lists up to maxRevocations forced releases from the last revocationWindow.
-	revocationWindow = 24 * time.Hour
-	maxRevocations   = 3
-	// historyTimeout is the timeout for the audit log search, after which the history is omitted.
-	// historyNodeWait is the timeout for each node.
-	historyTimeout  = 6 * time.Second
-	historyNodeWait = time.Second
+	// explain lists up to maxRevocationsShown forced releases from the last revocationLookback.
+	revocationLookback  = 24 * time.Hour
+	maxRevocationsShown = 3
+	// historySearchTimeout is the timeout for the audit log search, after which the history is omitted.
+	// historyNodeTimeout is the timeout for each node.
+	historySearchTimeout = 6 * time.Second
+	historyNodeTimeout   = time.Second
 )
 
 // recentRevocations searches the audit log for recent revocations of the lock, including child locks
 // unless exact is set. If the result may be incomplete, unknown describes the reason.
-func recentRevocations(ctx context.Context, c *client.Client, path string, exact bool) (taken []admin.HistoryRecord, unknown string) {
-	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
+func recentRevocations(ctx context.Context, c *client.Client, path string, exact bool) (revocations []admin.HistoryRecord, unknown string) {
+	ctx, cancel := context.WithTimeout(ctx, historySearchTimeout)
 	defer cancel()
 	h, err := admin.New(c).History(ctx, admin.HistoryQuery{
 		Prefix: path, Exact: exact, Actions: []string{"revoking", "revoked", "broken"},
-		Since: time.Now().Add(-revocationWindow), Limit: 2 * maxRevocations, Timeout: historyNodeWait,
+		Since: time.Now().Add(-revocationLookback), Limit: 2 * maxRevocationsShown, Timeout: historyNodeTimeout,
 	})
 	if err != nil && (h == nil || len(h.Records) == 0) {
-		return nil, cli.Message(err)
+		return nil, cli.FormatError(err)
 	}
 	seen := map[client.Token]bool{}
 	for _, r := range h.Records {
-		if r.Actor != "" && !seen[r.Token] && len(taken) < maxRevocations { // a revocation is logged when it starts and when it completes
+		if r.Actor != "" && !seen[r.Token] && len(revocations) < maxRevocationsShown { // a revocation is logged when it starts and when it completes
 			seen[r.Token] = true
-			taken = append(taken, r)
+			revocations = append(revocations, r)
 		}
 	}
-	return taken, render.Unknown(h)
+	return revocations, render.Unknown(h)
 }

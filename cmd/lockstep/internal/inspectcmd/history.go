@@ -16,9 +16,9 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// historyActions returns the audit log action names. The list is duplicated to avoid linking the
+// auditActionNames returns the audit log action names. The list is duplicated to avoid linking the
 // server into the CLI, and a test keeps the two copies in sync.
-func historyActions() []string {
+func auditActionNames() []string {
 	return []string{
 		"granted", "converted", "released", "expired", "revoking", "revoked", "broken", "key-dropped", "left-locked",
 		"value-set", "value-cleared", "policy-set", "permissions-set", "routes-set", "run-repeated", "run-deleted",
@@ -28,7 +28,7 @@ func historyActions() []string {
 }
 
 func historyCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
-	q, actions := admin.HistoryQuery{}, historyActions()
+	q, actions := admin.HistoryQuery{}, auditActionNames()
 	since := sinceFlag{now: time.Now}
 	cmd := &cobra.Command{
 		Use:        "history [PREFIX]",
@@ -52,7 +52,7 @@ Exit Codes:
 		Example: `  lockstep history /deploy --since 7d
   lockstep history --action broken,revoked --since 24h
   lockstep history /orders --principal ci -o json | jq -r '.records[].client'`,
-		Args:              cli.PrefixArg,
+		Args:              cli.CheckPrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	format := render.OutputFlag(cmd)
@@ -62,13 +62,13 @@ Exit Codes:
 	flags.StringSliceVar(&q.Actions, "action", nil, "filter by action (comma-separated)")
 	flags.BoolVar(&q.Exact, "exact", false, "match only the exact path, excluding child locks")
 	flags.IntVar(&q.Limit, "limit", 100, "maximum number of records to show, newest first")
-	_ = cmd.RegisterFlagCompletionFunc("action", cli.OneOf(actions...))
+	_ = cmd.RegisterFlagCompletionFunc("action", cli.CompleteChoices(actions...))
 	cmdline.GroupFlags(cmd, "Filter", "since", "principal", "action", "exact")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		for _, action := range q.Actions {
 			if !slices.Contains(actions, action) {
 				return cli.Usagef("lockstep history: --action: unknown action %s%s; choose from: %s",
-					cli.Quote(action), cmdline.DidYouMean(action, actions), strings.Join(actions, ", "))
+					cli.QuoteUserInput(action), cmdline.DidYouMean(action, actions), strings.Join(actions, ", "))
 			}
 		}
 		if len(q.Actions) == 0 {
@@ -76,7 +76,7 @@ Exit Codes:
 				return action == "session-opened" || action == "session-ended" // too noisy: each command opens a session
 			})
 		}
-		q.Prefix, q.Since = cli.Prefix(args), since.at
+		q.Prefix, q.Since = cli.PrefixFromArgs(args), since.cutoffTime
 		if q.Limit < 1 {
 			return cli.Usagef("lockstep history: invalid --limit %d: must be positive", q.Limit)
 		}
@@ -86,7 +86,7 @@ Exit Codes:
 		}
 		defer c.Close()
 		// --timeout applies to each request, so the whole search may take longer.
-		notice := time.AfterFunc(slowSearch, func() { out.Notef("still searching: the audit logs are large or a node is not responding") })
+		notice := time.AfterFunc(slowSearchNoticeDelay, func() { out.Notef("still searching: the audit logs are large or a node is not responding") })
 		defer notice.Stop()
 		h, err := searchHistory(cmd.Context(), c, q)
 		if err != nil && (h == nil || len(h.Records) == 0) {
@@ -99,8 +99,7 @@ Exit Codes:
 	return cmd
 }
 
-// slowSearch is how long a search runs before the command prints a progress message.
-const slowSearch = 3 * time.Second
+const slowSearchNoticeDelay = 3 * time.Second
 
 // errIncompleteSearch is returned if an incomplete search finds nothing.
 var errIncompleteSearch error = &cli.Error{
@@ -121,33 +120,33 @@ func writeHistory(out cli.Output, format render.Format, h *admin.History, v rend
 
 // sinceFlag is a flag that accepts either a date or a duration before now.
 type sinceFlag struct {
-	now  func() time.Time
-	text string
-	at   time.Time
+	now        func() time.Time
+	rawValue   string
+	cutoffTime time.Time
 }
 
 var _ pflag.Value = (*sinceFlag)(nil)
 
 // Set implements pflag.Value.
 func (m *sinceFlag) Set(s string) error {
-	m.text = s
+	m.rawValue = s
 	for _, layout := range []string{time.RFC3339, time.DateTime, time.DateOnly} {
-		if at, err := time.ParseInLocation(layout, s, time.Local); err == nil {
-			m.at = at
+		if parsed, err := time.ParseInLocation(layout, s, time.Local); err == nil {
+			m.cutoffTime = parsed
 			return nil
 		}
 	}
 	age, err := cmdline.ParseDuration(s)
 	if err != nil || age <= 0 {
 		return fmt.Errorf("%s is not a time in the past: expected a duration such as 90m, 24h or 7d, or a date such as 2006-01-02",
-			cli.Quote(s))
+			cli.QuoteUserInput(s))
 	}
-	m.at = m.now().Add(-age)
+	m.cutoffTime = m.now().Add(-age)
 	return nil
 }
 
 // String implements pflag.Value.
-func (m *sinceFlag) String() string { return m.text }
+func (m *sinceFlag) String() string { return m.rawValue }
 
 // Type implements pflag.Value.
 func (m *sinceFlag) Type() string { return "time" }

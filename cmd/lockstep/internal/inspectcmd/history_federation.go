@@ -21,7 +21,7 @@ func searchHistory(ctx context.Context, c *client.Client, q admin.HistoryQuery) 
 		return nil, err
 	}
 	parts := make([]*admin.History, len(clusters))
-	errs := multiread.Each(clusters, func(i int, c *client.Cluster) (err error) {
+	errs := multiread.ForEachCluster(clusters, func(i int, c *client.Cluster) (err error) {
 		parts[i], err = admin.New(c).History(ctx, q)
 		return err
 	})
@@ -38,7 +38,7 @@ func searchHistory(ctx context.Context, c *client.Client, q admin.HistoryQuery) 
 		for k := range part.Gaps {
 			part.Gaps[k].Cluster = name
 		}
-		all.Records = mergeRecords(all.Records, part.Records)
+		all.Records = mergeHistoryRecords(all.Records, part.Records)
 		all.Gaps = append(all.Gaps, part.Gaps...)
 		all.Nodes = append(all.Nodes, part.Nodes...)
 		all.More = all.More || part.More || len(all.Records) > q.Limit
@@ -47,9 +47,9 @@ func searchHistory(ctx context.Context, c *client.Client, q admin.HistoryQuery) 
 	return all, errors.Join(errs...)
 }
 
-// mergeRecords merges two logs by timestamp, newest first. Unlike sorting, this preserves the order
+// mergeHistoryRecords merges two logs by timestamp, newest first. Unlike sorting, this preserves the order
 // within each log if a clock has jumped.
-func mergeRecords(a, b []admin.HistoryRecord) []admin.HistoryRecord {
+func mergeHistoryRecords(a, b []admin.HistoryRecord) []admin.HistoryRecord {
 	merged := make([]admin.HistoryRecord, 0, len(a)+len(b))
 	for len(a) > 0 && len(b) > 0 {
 		if b[0].Time.After(a[0].Time) {

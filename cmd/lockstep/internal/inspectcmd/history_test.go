@@ -11,7 +11,7 @@ import (
 	"lockstep/nodes/audit"
 )
 
-func TestSince(t *testing.T) {
+func TestSinceFlagParsing(t *testing.T) {
 	now := time.Date(2026, 3, 10, 12, 0, 0, 0, time.Local)
 	for text, want := range map[string]time.Time{
 		"7d": now.AddDate(0, 0, -7), "1w": now.AddDate(0, 0, -7), "90m": now.Add(-90 * time.Minute), "1.5d": now.Add(-36 * time.Hour),
@@ -19,7 +19,7 @@ func TestSince(t *testing.T) {
 	} {
 		m := sinceFlag{now: func() time.Time { return now }}
 		require.NoError(t, m.Set(text), text)
-		assert.True(t, want.Equal(m.at), "%s: %v", text, m.at)
+		assert.True(t, want.Equal(m.cutoffTime), "%s: %v", text, m.cutoffTime)
 	}
 	for _, text := range []string{"", "7", "d", "-3h", "0s", "yesterday", "1e400d", "2026-13-01"} {
 		m := sinceFlag{now: func() time.Time { return now }}
@@ -29,7 +29,7 @@ func TestSince(t *testing.T) {
 
 func TestHistoryHelpListsAllActions(t *testing.T) {
 	help := historyCommand(nil, cli.Output{}).Annotations["footer"]
-	for _, action := range historyActions() {
+	for _, action := range auditActionNames() {
 		assert.Regexp(t, `[\s]`+action+`[\s,.]`, help)
 	}
 }
@@ -39,5 +39,5 @@ func TestHistoryActionsMatchTheAuditLog(t *testing.T) {
 	for _, action := range audit.AllActions() {
 		want = append(want, string(action))
 	}
-	assert.ElementsMatch(t, want, historyActions())
+	assert.ElementsMatch(t, want, auditActionNames())
 }

@@ -9,8 +9,7 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// terminalLimit is the default number of table rows to show on a terminal.
-const terminalLimit = 100
+const defaultTerminalRowLimit = 100
 
 // limitFlag implements --limit.
 type limitFlag struct {
@@ -26,16 +25,16 @@ func addLimitFlag(cmd *cobra.Command, out cli.Output) *limitFlag {
 	return f
 }
 
-// get returns the limit, or 0 for no limit. Output for scripts is never truncated unless --limit is set.
-func (f *limitFlag) get(format render.Format) int {
+// effectiveLimit returns the limit, or 0 for no limit. Output for scripts is never truncated unless --limit is set.
+func (f *limitFlag) effectiveLimit(format render.Format) int {
 	if !f.cmd.Flags().Changed("limit") && format == render.Table && cli.IsTerminal(f.out.Stdout) {
-		return terminalLimit
+		return defaultTerminalRowLimit
 	}
 	return int(min(f.value, math.MaxInt32))
 }
 
-// noteLimit prints the number of omitted entries, if any. narrow lists the filters to suggest.
-func noteLimit(out cli.Output, limit int, total uint64, narrow string) {
+// printOmittedCount prints the number of omitted entries, if any. narrow lists the filters to suggest.
+func printOmittedCount(out cli.Output, limit int, total uint64, narrow string) {
 	if limit > 0 && uint64(limit) < total {
 		out.Notef("%d more not shown (%d total); filter with %s, or use --limit 0 to show all", total-uint64(limit), total, narrow)
 	}

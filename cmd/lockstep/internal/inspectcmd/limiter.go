@@ -34,7 +34,7 @@ which appears full if it is not in use. Requires the acquire permission on PATH.
 		}
 		return nil
 	}
-	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = conn.WrapRunE(func(ctx context.Context, c *client.Client, args []string) error {
 		path, size := args[0], cmp.Or(*burst, *rate)
 		result, err := ratelimit.New(c, path, *rate, *period, ratelimit.WithBurst(size)).ForKey(*key).Peek(ctx)
 		if err != nil {

@@ -31,7 +31,7 @@ case-insensitive.`,
   lockstep locks --host ci-7 --sort age
   lockstep locks /orders -o json | jq -r '.locks[].holders[].token'
   lockstep locks --stale -1s      # works without a quorum`,
-		Args:              cli.PrefixArg,
+		Args:              cli.CheckPrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	flags, limit := cli.AddReadFlags(conn, cmd), addLimitFlag(cmd, out)
@@ -42,12 +42,12 @@ case-insensitive.`,
 	cmd.Flags().Uint64Var((*uint64)(&search.Session), "session", 0, "show only locks held or requested by this session or lease `ID`")
 	cmdline.GroupFlags(cmd, "Filter", "search", "client", "host", "session")
 	order := render.OrderFlag(cmd, "path", "waiters", "age") // same order as inspect.LockOrder
-	cmd.RunE = conn.RunE(func(_ context.Context, c *client.Client, args []string) error {
-		ctx, options := flags.Paged(conn.Timeout)
-		search.Prefix, search.Order, search.Limit = cli.Prefix(args), inspect.LockOrder(order()), limit.get(*flags.Format)
-		return multiread.StreamAll(ctx, c, out, flags, search.Prefix, func(c *client.Cluster, out cli.Output, part *render.Part) error {
-			return multiread.Locks(ctx, c, search, options, func(l render.Locks) error {
-				noteLimit(out, search.Limit, l.Total, "PREFIX, --search, --client or --host")
+	cmd.RunE = conn.WrapRunE(func(_ context.Context, c *client.Client, args []string) error {
+		ctx, options := flags.PagedOptions(conn.Timeout)
+		search.Prefix, search.Order, search.Limit = cli.PrefixFromArgs(args), inspect.LockOrder(order()), limit.effectiveLimit(*flags.Format)
+		return multiread.StreamPerCluster(ctx, c, out, flags, search.Prefix, func(c *client.Cluster, out cli.Output, part *render.Part) error {
+			return multiread.StreamLocks(ctx, c, search, options, func(l render.Locks) error {
+				printOmittedCount(out, search.Limit, l.Total, "PREFIX, --search, --client or --host")
 				return part.WriteLocks(l, search.Prefix)
 			})
 		})
@@ -71,7 +71,7 @@ for a lock under that path. Text filters are case-insensitive.`,
   lockstep sessions --expiring --sort remaining
   lockstep sessions --host ci-7
   lockstep sessions /orders -o yaml`,
-		Args:              cli.PrefixArg,
+		Args:              cli.CheckPrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	flags, limit := cli.AddReadFlags(conn, cmd), addLimitFlag(cmd, out)
@@ -82,20 +82,20 @@ for a lock under that path. Text filters are case-insensitive.`,
 	noLeases := cmd.Flags().Bool("no-leases", false, "list only sessions")
 	cmdline.GroupFlags(cmd, "Filter", "client", "host", "expiring", "no-leases")
 	order := render.OrderFlag(cmd, "number", "remaining", "grants", "requests") // same order as inspect.SessionOrder
-	cmd.RunE = conn.RunE(func(_ context.Context, c *client.Client, args []string) error {
-		ctx, options := flags.Paged(conn.Timeout)
+	cmd.RunE = conn.WrapRunE(func(_ context.Context, c *client.Client, args []string) error {
+		ctx, options := flags.PagedOptions(conn.Timeout)
 		if *noLeases {
 			options = append(options, client.ReadWithoutLeases())
 		}
-		search.Order, search.Limit = inspect.SessionOrder(order()), limit.get(*flags.Format)
-		return multiread.StreamAll(ctx, c, out, flags, cli.Prefix(args), func(c *client.Cluster, out cli.Output, part *render.Part) error {
-			return multiread.Sessions(ctx, c, cli.Prefix(args), search, options, func(l render.Sessions) error {
+		search.Order, search.Limit = inspect.SessionOrder(order()), limit.effectiveLimit(*flags.Format)
+		return multiread.StreamPerCluster(ctx, c, out, flags, cli.PrefixFromArgs(args), func(c *client.Cluster, out cli.Output, part *render.Part) error {
+			return multiread.StreamSessions(ctx, c, cli.PrefixFromArgs(args), search, options, func(l render.Sessions) error {
 				if len(l.Sessions) == 0 {
 					if err := checkReadAccess(ctx, c, options); err != nil {
 						return err
 					}
 				}
-				noteLimit(out, search.Limit, l.Total, "--client, --host, --expiring or --no-leases")
+				printOmittedCount(out, search.Limit, l.Total, "--client, --host, --expiring or --no-leases")
 				return part.WriteSessions(l)
 			})
 		})
@@ -114,24 +114,24 @@ Use --tree to trace blocked requests back to the holder that is blocking them.`,
 		Example: `  lockstep waiters
   lockstep waiters --tree      # find the blocking holders
   lockstep waiters /orders/eu/42`,
-		Args:              cli.PrefixArg,
+		Args:              cli.CheckPrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	flags := cli.AddReadFlags(conn, cmd)
 	tree := cmd.Flags().Bool("tree", false, "group waiters into trees by the lock that blocks them")
-	cmd.RunE = conn.RunE(func(_ context.Context, c *client.Client, args []string) error {
-		ctx, options := flags.Paged(conn.Timeout)
-		trees := maxTrees
+	cmd.RunE = conn.WrapRunE(func(_ context.Context, c *client.Client, args []string) error {
+		ctx, options := flags.PagedOptions(conn.Timeout)
+		trees := maxWaitTrees
 		if *flags.Format == render.Table && cli.IsTerminal(out.Stdout) {
-			trees = terminalTrees
+			trees = maxWaitTreesOnTerminal
 		}
-		return multiread.PrintAll(ctx, c, out, flags, cli.Prefix(args), func(c *client.Cluster, out cli.Output, format render.Format) error {
+		return multiread.PrintPerCluster(ctx, c, out, flags, cli.PrefixFromArgs(args), func(c *client.Cluster, out cli.Output, format render.Format) error {
 			if *tree {
-				return printTrees(ctx, c, out, format, cli.Prefix(args), trees, options)
+				return printWaitTrees(ctx, c, out, format, cli.PrefixFromArgs(args), trees, options)
 			}
 			var l render.Waiters
 			var err error
-			l.Waiters, err = multiread.Collect(c.ListWaiters(ctx, cli.Prefix(args), options...), &l.ReadInfo)
+			l.Waiters, err = multiread.CollectWithReadInfo(c.ListWaiters(ctx, cli.PrefixFromArgs(args), options...), &l.ReadInfo)
 			if err != nil {
 				return err
 			}
@@ -140,17 +140,16 @@ Use --tree to trace blocked requests back to the holder that is blocking them.`,
 			if err != nil {
 				return err
 			}
-			return render.WriteWaiters(out.Stdout, format, l, cli.Prefix(args))
+			return render.WriteWaiters(out.Stdout, format, l, cli.PrefixFromArgs(args))
 		})
 	})
 	return cmd
 }
 
-// These limits apply to "waiters --tree". terminalTrees is the number of trees shown on a terminal,
-// and maxTrees is the most that the server returns.
-const terminalTrees, maxTrees = 20, 500
+// These limits apply to "waiters --tree". maxWaitTrees is the most that the server returns.
+const maxWaitTreesOnTerminal, maxWaitTrees = 20, 500
 
-func printTrees(
+func printWaitTrees(
 	ctx context.Context, c *client.Cluster, out cli.Output, format render.Format, prefix string, limit int, options []client.ReadOption,
 ) error {
 	g, err := inspect.New(c).WaitGraph(ctx, prefix, limit, options...)
@@ -169,6 +168,6 @@ func printTrees(
 // checkReadAccess returns an error if the client has no read permission on any path. It tries to list
 // locks, because session and deadlock listings return empty results instead of a permission error.
 func checkReadAccess(ctx context.Context, c multiread.LockLister, options []client.ReadOption) error {
-	_, err := multiread.Probe(ctx, c, "/", options...)
+	_, err := multiread.ProbePrefix(ctx, c, "/", options...)
 	return err
 }

@@ -21,8 +21,8 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// startListing runs a command until its first output. The command then blocks until finish is called.
-func startListing(t *testing.T, cluster *clienttest.Cluster, command string) (finish func() ([]byte, error)) {
+// startBlockedListCommand runs a command until its first output. The command then blocks until finish is called.
+func startBlockedListCommand(t *testing.T, cluster *clienttest.Cluster, command string) (finish func() ([]byte, error)) {
 	t.Helper()
 	r, w := io.Pipe()
 	c, _ := cluster.Connect(t)
@@ -63,7 +63,7 @@ func TestLongListingsAreStreamed(t *testing.T) {
 			"locks": near + 1, "locks -o json": near + 1, "locks -o yaml": near + 1, "locks /near --client job -o json": near,
 			"sessions": near + 1, "sessions --client job -o json": near + 1, "sessions /near": near,
 		} {
-			finish := startListing(t, a, command)
+			finish := startBlockedListCommand(t, a, command)
 			a.Sleep(3 * cli.DefaultTimeout)
 			out, err := finish()
 			require.NoError(t, err, command)
@@ -80,14 +80,14 @@ func TestLongListingsAreStreamed(t *testing.T) {
 			}
 		}
 
-		finish := startListing(t, a, "locks")
+		finish := startBlockedListCommand(t, a, "locks")
 		f.Move(t, "/other", "b")
 		_, err := finish()
 		require.ErrorContains(t, err, "paths moved")
 
 		// If the command fails after the first page, its output must not parse as a valid document.
 		for format, parse := range parsers {
-			running := []func() ([]byte, error){startListing(t, a, "locks -o "+format), startListing(t, a, "locks /near -o "+format)}
+			running := []func() ([]byte, error){startBlockedListCommand(t, a, "locks -o "+format), startBlockedListCommand(t, a, "locks /near -o "+format)}
 			a.Crash(a.Names()[0])
 			for _, finish := range running {
 				out, err := finish()

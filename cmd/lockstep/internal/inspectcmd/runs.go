@@ -26,25 +26,25 @@ A run is marked unfinished if it was interrupted by a crash, a signal or a lost 
 		Example: `  lockstep runs /cron/report
   lockstep runs -o json | jq '.runs[] | select(.state == "failed")'
   lockstep lock /migrations --once v4.2 --rerun -- ./migrate.sh     # run an ID again`,
-		Args:              cli.PrefixArg,
+		Args:              cli.CheckPrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	flags, limit := cli.AddReadFlags(conn, cmd), addLimitFlag(cmd, out)
-	cmd.RunE = conn.RunE(func(_ context.Context, c *client.Client, args []string) error {
-		ctx, options := flags.Paged(conn.Timeout)
-		runs, read, err := once.List(ctx, c, cli.Prefix(args), options...)
+	cmd.RunE = conn.WrapRunE(func(_ context.Context, c *client.Client, args []string) error {
+		ctx, options := flags.PagedOptions(conn.Timeout)
+		runs, read, err := once.List(ctx, c, cli.PrefixFromArgs(args), options...)
 		if err != nil {
 			return err
 		}
 		slices.SortStableFunc(runs, func(a, b once.Run) int { return a.StartTime.Compare(b.StartTime) })
 		total := len(runs)
-		if n := limit.get(*flags.Format); n > 0 && n < total {
+		if n := limit.effectiveLimit(*flags.Format); n > 0 && n < total {
 			runs = runs[total-n:]
 		}
-		if err := render.WriteRuns(out.Stdout, *flags.Format, render.Runs{Runs: runs, ReadInfo: read}, cli.Prefix(args)); err != nil {
+		if err := render.WriteRuns(out.Stdout, *flags.Format, render.Runs{Runs: runs, ReadInfo: read}, cli.PrefixFromArgs(args)); err != nil {
 			return err
 		}
-		noteLimit(out, len(runs), uint64(total), "PREFIX")
+		printOmittedCount(out, len(runs), uint64(total), "PREFIX")
 		return nil
 	})
 	cmd.AddCommand(deleteRunCommand(conn, out), pruneRunsCommand(conn, out))
@@ -60,7 +60,7 @@ run that is in progress cannot be deleted. To free capacity, use "lockstep runs 
 		Example:           `  lockstep runs delete /migrations v4.2`,
 		Args:              cli.ExactArgs("PATH", "ID"),
 		ValidArgsFunction: cli.CompletePath(conn),
-		RunE: conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: conn.WrapRunE(func(ctx context.Context, c *client.Client, args []string) error {
 			path, id := args[0], args[1]
 			deleted, err := once.Delete(ctx, c, path, id)
 			if err != nil {
@@ -94,7 +94,7 @@ The job keeps one record, its floor, which prevents the deleted times from runni
 	}
 	cmd.Flags().BoolVar(&options.Named, "named", false, "also delete named runs, so that their IDs can run again")
 	cmd.Flags().BoolVar(&options.Floor, "floor", false, "also delete the floor, so that all past scheduled times can run again")
-	cmd.RunE = conn.RunE(func(_ context.Context, c *client.Client, args []string) error {
+	cmd.RunE = conn.WrapRunE(func(_ context.Context, c *client.Client, args []string) error {
 		path := args[0]
 		pruned, err := once.Prune(cmd.Context(), c, path, options) // --timeout applies to each request
 		if err != nil {

@@ -14,17 +14,16 @@ import (
 )
 
 const (
-	// minInterval is the minimum sampling interval.
-	minInterval = 100 * time.Millisecond
-	// onceInterval is the default sampling interval in non-interactive mode.
-	onceInterval = 500 * time.Millisecond
-	// topRows is the number of locks and sessions to print in non-interactive mode.
-	topRows = 20
+	minSampleInterval = 100 * time.Millisecond
+	// oneShotSampleInterval is the default sampling interval in non-interactive mode.
+	oneShotSampleInterval = 500 * time.Millisecond
+	// oneShotTopRows is the number of locks and sessions to print in non-interactive mode.
+	oneShotTopRows = 20
 )
 
 func topCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var once bool
-	var every time.Duration
+	var interval time.Duration
 	cmd := &cobra.Command{
 		Use:   "top [PREFIX]",
 		Short: "Show a live view of the busiest locks and sessions",
@@ -36,56 +35,56 @@ If the output is not a terminal, the command prints a single sample and exits.`,
   lockstep top /orders --sort hold
   lockstep top --sort requests          # find the busiest client
   lockstep top --once -o json | jq '.locks[0]'`,
-		Args:              cli.PrefixArg,
+		Args:              cli.CheckPrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	format := render.OutputFlag(cmd)
 	cmd.Flags().BoolVar(&once, "once", false, "print a single sample and exit")
-	cmd.Flags().DurationVar(&every, "interval", 2*time.Second, "refresh interval")
+	cmd.Flags().DurationVar(&interval, "interval", 2*time.Second, "refresh interval")
 	order := render.SortFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if every < minInterval {
-			return cli.Usagef("lockstep top: invalid --interval %v: must be at least %v", every, minInterval)
+		if interval < minSampleInterval {
+			return cli.Usagef("lockstep top: invalid --interval %v: must be at least %v", interval, minSampleInterval)
 		}
 		c, err := conn.Open(cmd.Context())
 		if err != nil {
 			return err
 		}
 		defer c.Close()
-		sampler := &top.Sampler{Client: c, Nodes: multiread.Nodes, Prefix: cli.Prefix(args)}
+		sampler := &top.Sampler{Client: c, FetchNodeStatuses: multiread.NodeStatuses, Prefix: cli.PrefixFromArgs(args)}
 		if !once && *format == render.Table && cli.IsTerminal(out.Stdout) {
-			return top.Run(cmd.Context(), top.Config{Interval: every, Order: *order, Sample: sampler.Sample, Explain: cli.Message}, out.Stdout)
+			return top.Run(cmd.Context(), top.Config{RefreshInterval: interval, SortOrder: *order, TakeSample: sampler.Sample, FormatError: cli.FormatError}, out.Stdout)
 		}
 		if !cmd.Flags().Changed("interval") {
-			every = onceInterval
+			interval = oneShotSampleInterval
 		}
-		return printTop(cmd.Context(), conn, out, sampler, every, *format, *order)
+		return printTopOnce(cmd.Context(), conn, out, sampler, interval, *format, *order)
 	}
 	return cmd
 }
 
-// printTop takes two samples to compute rates, and prints the second.
-func printTop(
-	ctx context.Context, conn *cli.Connector, out cli.Output, s *top.Sampler, every time.Duration, f render.Format, by render.TopOrder,
+// printTopOnce takes two samples to compute rates, and prints the second.
+func printTopOnce(
+	ctx context.Context, conn *cli.Connector, out cli.Output, s *top.Sampler, interval time.Duration, f render.Format, order render.TopOrder,
 ) error {
-	take := func() (render.Top, error) {
+	sample := func() (render.Top, error) {
 		ctx, cancel := context.WithTimeout(ctx, conn.Timeout)
 		defer cancel()
 		return s.Sample(ctx)
 	}
-	if _, err := take(); err != nil {
+	if _, err := sample(); err != nil {
 		return err
 	}
-	if !cli.Sleep(ctx, every) {
+	if !cli.Sleep(ctx, interval) {
 		return context.Cause(ctx)
 	}
-	t, err := take()
+	t, err := sample()
 	if err != nil {
 		return err
 	}
-	t.Sort(by)
-	t.Cut(topRows)
-	err = render.WriteTop(out.Stdout, f, t, by, 0 /* width */)
+	t.Sort(order)
+	t.Cut(oneShotTopRows)
+	err = render.WriteTop(out.Stdout, f, t, order, 0 /* width */)
 	if err == nil && slices.ContainsFunc(t.Clusters, func(c render.TopCluster) bool { return c.Problem != "" }) {
 		return cli.ExitError(cli.ExitUnavailable)
 	}

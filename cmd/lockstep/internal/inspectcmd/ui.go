@@ -48,13 +48,13 @@ func serveUI(ctx context.Context, conn *cli.Connector, out cli.Output, port uint
 	if err != nil {
 		return cli.Usagef("lockstep ui: %v: choose another port with --port", err)
 	}
-	found := conn.Locate()
-	credentials, err := credentialsOf(found)
+	found := conn.ResolveConfig()
+	credentials, err := newCertificateReloader(found)
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
 	proxy := uiproxy.NewProxy(uiproxy.ClusterConfig{
-		Addresses: func() []string { return addressesOf(c, found) },
+		Addresses: func() []string { return uiProxyAddresses(c, found) },
 		Credentials: func() (*certs.Credentials, error) {
 			credentials.ReloadIfChanged()
 			return credentials.Current(), nil
@@ -70,8 +70,8 @@ func serveUI(ctx context.Context, conn *cli.Connector, out cli.Output, port uint
 	return server.Close()
 }
 
-// addressesOf returns the configured endpoints, plus the other members' addresses unless OnlyEndpoints is set.
-func addressesOf(c *client.Client, found *clientconfig.Resolved) []string {
+// uiProxyAddresses returns the configured endpoints, plus the other members' addresses unless OnlyEndpoints is set.
+func uiProxyAddresses(c *client.Client, found *clientconfig.Resolved) []string {
 	addresses := slices.Clone(found.Endpoints)
 	for _, m := range c.Home().Members() {
 		if found.OnlyEndpoints.Value != "true" && !slices.Contains(addresses, m.Address) {
@@ -81,9 +81,9 @@ func addressesOf(c *client.Client, found *clientconfig.Resolved) []string {
 	return addresses
 }
 
-// credentialsOf returns a reloader for the client certificate. It continues to use the old certificate
+// newCertificateReloader returns a reloader for the client certificate. It continues to use the old certificate
 // while the files are being replaced.
-func credentialsOf(found *clientconfig.Resolved) (*certreload.Reloader, error) {
+func newCertificateReloader(found *clientconfig.Resolved) (*certreload.Reloader, error) {
 	read := func() (certreload.CredentialFiles, error) {
 		files, err := found.ReadCredentials()
 		return certreload.CredentialFiles(files), err

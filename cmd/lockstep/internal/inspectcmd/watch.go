@@ -27,7 +27,7 @@ longer available, the command reports the gap and lists the current locks.`,
 		Example: `  lockstep watch
   lockstep watch /orders -o json | jq 'select(.kind == "granted") | .token'
   lockstep watch /orders --from 1042.1`,
-		Args:              cli.PrefixArg,
+		Args:              cli.CheckPrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	format := render.OutputFlag(cmd)
@@ -35,7 +35,7 @@ longer available, the command reports the gap and lists the current locks.`,
 	flags.StringVar(&from, "from", "", "resume after this position, such as 1042.1 (default: show only new events)")
 	flags.BoolVar(&listing, "listing", false, "list the currently held locks first")
 	flags.BoolVar(&exact, "exact", false, "watch only the exact path, excluding child locks")
-	flags.BoolVar(&conn.Nearest, "nearest", false, "use the node with the lowest latency")
+	flags.BoolVar(&conn.UseNearestNode, "nearest", false, "use the node with the lowest latency")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var options []client.WatchOption
 		if exact {
@@ -53,17 +53,17 @@ longer available, the command reports the gap and lists the current locks.`,
 		case listing:
 			options = append(options, client.WatchListing())
 		}
-		return watch(cmd.Context(), conn, out, cli.Prefix(args), *format, options)
+		return runWatch(cmd.Context(), conn, out, cli.PrefixFromArgs(args), *format, options)
 	}
 	return cmd
 }
 
-func watch(
+func runWatch(
 	ctx context.Context, conn *cli.Connector, out cli.Output, prefix string, format render.Format, options []client.WatchOption,
 ) error {
-	ctx, stop := cli.UntilPipeCloses(ctx, out.Stdout)
+	ctx, stop := cli.CancelOnPipeClose(ctx, out.Stdout)
 	defer stop()
-	conn.AnyNode = true
+	conn.UseAnyNode = true
 	c, err := conn.Open(ctx)
 	if err != nil {
 		return err
@@ -73,11 +73,11 @@ func watch(
 		var gap *client.CompactedError
 		switch {
 		case errors.As(err, &gap):
-			gap.Time, gap.WallTime = listingTimes(ctx, c, gap.Time, gap.WallTime)
+			gap.Time, gap.WallTime = snapshotTimestamps(ctx, c, gap.Time, gap.WallTime)
 			err = render.WriteGap(out.Stdout, format, gap)
 		case err == nil:
 			if event.Kind == client.EventListing {
-				event.Time, event.WallTime = listingTimes(ctx, c, event.Time, event.WallTime)
+				event.Time, event.WallTime = snapshotTimestamps(ctx, c, event.Time, event.WallTime)
 			}
 			err = render.WriteEvent(out.Stdout, format, event)
 		}
@@ -88,9 +88,9 @@ func watch(
 	return context.Cause(ctx)
 }
 
-// listingTimes returns the timestamps to print for a watch's snapshot of locks. An empty snapshot has
+// snapshotTimestamps returns the timestamps to print for a watch's snapshot of locks. An empty snapshot has
 // no timestamps, so the node's current time is used instead.
-func listingTimes(ctx context.Context, c *client.Client, log client.LogTime, clock time.Time) (client.LogTime, time.Time) {
+func snapshotTimestamps(ctx context.Context, c *client.Client, log client.LogTime, clock time.Time) (client.LogTime, time.Time) {
 	if log == 0 {
 		if status, err := admin.New(c).Status(ctx, ""); err == nil {
 			return status.LogTime, status.LogWallTime

@@ -19,98 +19,97 @@ import (
 	"lockstep/cmd/lockstep/internal/jobsocket"
 )
 
-// grant is a fake of *client.Grant.
-type grant struct {
-	path   string
-	held   client.GrantState
-	fails  error
-	waits  chan struct{}
-	gaveUp chan struct{}
+type fakeGrant struct {
+	path              string
+	state             client.GrantState
+	injectedErr       error
+	convertStartedCh  chan struct{}
+	convertCanceledCh chan struct{}
 }
 
-func (g *grant) Convert(ctx context.Context, to client.Mode, _ ...client.LockOption) error {
-	if g.waits != nil {
-		close(g.waits)
+func (g *fakeGrant) Convert(ctx context.Context, to client.Mode, _ ...client.LockOption) error {
+	if g.convertStartedCh != nil {
+		close(g.convertStartedCh)
 		<-ctx.Done()
-		close(g.gaveUp)
+		close(g.convertCanceledCh)
 		return ctx.Err()
 	}
-	if g.fails == nil {
-		g.held.Mode = to
-		g.held.Token++
+	if g.injectedErr == nil {
+		g.state.Mode = to
+		g.state.Token++
 	}
-	return g.fails
+	return g.injectedErr
 }
 
-func (g *grant) Path() string { return cmp.Or(g.path, "/a") }
+func (g *fakeGrant) Path() string { return cmp.Or(g.path, "/a") }
 
-func (g *grant) Validate(context.Context) error { return g.fails }
+func (g *fakeGrant) Validate(context.Context) error { return g.injectedErr }
 
-func (g *grant) State() client.GrantState { return g.held }
+func (g *fakeGrant) State() client.GrantState { return g.state }
 
-func serve(t *testing.T, grants ...*grant) *jobsocket.Server {
+func startServer(t *testing.T, grants ...*fakeGrant) *jobsocket.Server {
 	t.Helper()
 	s, err := jobsocket.Serve("c:1:7", grants...)
 	require.NoError(t, err)
-	s.Admit(func(pid int, _ bool) bool { return pid == os.Getpid() })
+	s.StartServing(func(pid int, _ bool) bool { return pid == os.Getpid() })
 	t.Cleanup(s.Close)
-	t.Setenv(jobsocket.Variable, s.Path())
+	t.Setenv(jobsocket.PathEnvVar, s.Path())
 	return s
 }
 
 func TestConvertReturnsNewGrant(t *testing.T) {
-	serve(t, &grant{held: client.GrantState{Token: 6, Floor: 2, Mode: client.ModeShared}})
-	a, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Convert, Mode: "X"})
+	startServer(t, &fakeGrant{state: client.GrantState{Token: 6, Floor: 2, Mode: client.ModeShared}})
+	a, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpConvert, Mode: "X"})
 	require.NoError(t, err)
 	assert.Equal(t, jobsocket.Response{HeldLock: jobsocket.HeldLock{Path: "/a", Token: 7, Floor: 2, Mode: "exclusive"}}, a)
 }
 
 func TestMultipleLocks(t *testing.T) {
-	a, b := &grant{held: client.GrantState{Token: 6, Mode: client.ModeShared}},
-		&grant{path: "/b", held: client.GrantState{Token: 7, Mode: client.ModeShared}}
-	serve(t, b, a)
-	response, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Convert, Mode: "X", Path: "/a"})
+	a, b := &fakeGrant{state: client.GrantState{Token: 6, Mode: client.ModeShared}},
+		&fakeGrant{path: "/b", state: client.GrantState{Token: 7, Mode: client.ModeShared}}
+	startServer(t, b, a)
+	response, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpConvert, Mode: "X", Path: "/a"})
 	require.NoError(t, err)
 	assert.Equal(t, jobsocket.Response{
 		HeldLock:        jobsocket.HeldLock{Path: "/b", Token: 7, Mode: "shared"},
 		AdditionalLocks: []jobsocket.HeldLock{{Path: "/a", Token: 7, Mode: "exclusive"}},
 	}, response, "in the order in which they were named")
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Convert, Mode: "X"})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpConvert, Mode: "X"})
 	require.ErrorIs(t, err, client.ErrInvalid)
 	require.ErrorContains(t, err, "specify a PATH")
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Convert, Mode: "X", Path: "/c"})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpConvert, Mode: "X", Path: "/c"})
 	require.ErrorContains(t, err, "/c is not held by the innermost")
-	a.fails = &client.Error{Err: client.ErrLost, Reason: client.ReasonNotHeld}
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Validate})
+	a.injectedErr = &client.Error{Err: client.ErrLost, Reason: client.ReasonNotHeld}
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpValidate})
 	require.ErrorIs(t, err, client.ReasonNotHeld, "one that is lost is enough")
 }
 
-func TestErrorsKeepTheirKind(t *testing.T) {
-	g := &grant{fails: &client.Error{Err: client.ErrHeld, Reason: client.ReasonUpgradeConflict}}
-	serve(t, g)
-	_, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Convert, Mode: "X"})
+func TestSentinelErrorsSurviveSocket(t *testing.T) {
+	g := &fakeGrant{injectedErr: &client.Error{Err: client.ErrHeld, Reason: client.ReasonUpgradeConflict}}
+	startServer(t, g)
+	_, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpConvert, Mode: "X"})
 	require.ErrorIs(t, err, client.ReasonUpgradeConflict)
-	g.fails = &client.Error{Err: client.ErrLost, Reason: client.ReasonNotHeld}
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Validate})
+	g.injectedErr = &client.Error{Err: client.ErrLost, Reason: client.ReasonNotHeld}
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpValidate})
 	require.ErrorIs(t, err, client.ReasonNotHeld)
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Convert, Mode: "Y"})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpConvert, Mode: "Y"})
 	require.ErrorIs(t, err, client.ErrInvalid)
 	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: "fly"})
 	require.ErrorIs(t, err, client.ErrInvalid)
 }
 
 func TestDisconnectCancelsRequest(t *testing.T) {
-	g := &grant{waits: make(chan struct{}), gaveUp: make(chan struct{})}
-	serve(t, g)
+	g := &fakeGrant{convertStartedCh: make(chan struct{}), convertCanceledCh: make(chan struct{})}
+	startServer(t, g)
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
-		<-g.waits
+		<-g.convertStartedCh
 		cancel()
 	}()
-	_, err := jobsocket.Call(ctx, jobsocket.Request{Verb: jobsocket.Convert, Mode: "X"})
+	_, err := jobsocket.Call(ctx, jobsocket.Request{Verb: jobsocket.OpConvert, Mode: "X"})
 	require.ErrorIs(t, err, context.Canceled)
 	select {
-	case <-g.gaveUp:
+	case <-g.convertCanceledCh:
 	case <-time.After(10 * time.Second):
 		t.Fatal("the conversion was not canceled")
 	}
@@ -132,8 +131,8 @@ func sendRaw(t *testing.T, s *jobsocket.Server, data []byte) (jobsocket.Response
 	return a, nil
 }
 
-func TestEndlessRequestIsRejected(t *testing.T) {
-	a, err := sendRaw(t, serve(t, new(grant)), bytes.Repeat([]byte("a"), 64<<10))
+func TestOversizedRequestIsRejected(t *testing.T) {
+	a, err := sendRaw(t, startServer(t, new(fakeGrant)), bytes.Repeat([]byte("a"), 64<<10))
 	require.NoError(t, err)
 	assert.Contains(t, a.Error, "malformed request")
 }
@@ -145,50 +144,50 @@ func FuzzRequest(f *testing.F) {
 	f.Add([]byte(`{"verb":"convert","mode":7}`))
 	f.Add([]byte("{"))
 	f.Fuzz(func(t *testing.T, request []byte) {
-		g := &grant{held: client.GrantState{Token: 6, Floor: 2, Mode: client.ModeShared}}
+		g := &fakeGrant{state: client.GrantState{Token: 6, Floor: 2, Mode: client.ModeShared}}
 		s, err := jobsocket.Serve("c:1:7", g)
 		require.NoError(t, err)
-		s.Admit(func(int, bool) bool { return true })
+		s.StartServing(func(int, bool) bool { return true })
 		defer s.Close()
 		line, _, _ := bytes.Cut(request, []byte("\n"))
 		a, err := sendRaw(t, s, append(bytes.Clone(line), '\n'))
 		require.NoError(t, err)
 		s.Close()
 		if a.Error != "" {
-			require.Equal(t, client.Token(6), g.held.Token, "rejected, and changed all the same: %s", a.Error)
+			require.Equal(t, client.Token(6), g.state.Token, "rejected, and changed all the same: %s", a.Error)
 			return
 		}
 		a.Enclosing = nil
 		require.Equal(t, jobsocket.Response{HeldLock: jobsocket.HeldLock{
-			Path: "/a", Token: g.held.Token, Floor: 2,
-			Mode: g.held.Mode.String(),
+			Path: "/a", Token: g.state.Token, Floor: 2,
+			Mode: g.state.Mode.String(),
 		}}, a)
 	})
 }
 
 // Daemons must be rejected even though they inherit the socket path from the command's environment.
 func TestOtherProcessesAreRejected(t *testing.T) {
-	g := &grant{held: client.GrantState{Token: 6, Mode: client.ModeShared}}
+	g := &fakeGrant{state: client.GrantState{Token: 6, Mode: client.ModeShared}}
 	s, err := jobsocket.Serve("c:1:7", g)
 	require.NoError(t, err)
 	defer s.Close()
-	s.Admit(func(int, bool) bool { return false })
-	t.Setenv(jobsocket.Variable, s.Path())
-	for _, do := range []jobsocket.Verb{jobsocket.Convert, jobsocket.Validate, jobsocket.Show, jobsocket.Above} {
+	s.StartServing(func(int, bool) bool { return false })
+	t.Setenv(jobsocket.PathEnvVar, s.Path())
+	for _, do := range []jobsocket.Operation{jobsocket.OpConvert, jobsocket.OpValidate, jobsocket.OpShow, jobsocket.OpShowWithOuters} {
 		_, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: do, Mode: "X"})
-		require.ErrorIs(t, err, jobsocket.ErrNoLock)
+		require.ErrorIs(t, err, jobsocket.ErrNotUnderLock)
 	}
-	assert.Equal(t, client.ModeShared, g.held.Mode)
+	assert.Equal(t, client.ModeShared, g.state.Mode)
 }
 
-func TestWithoutALock(t *testing.T) {
-	t.Setenv(jobsocket.Variable, "")
-	_, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Validate})
-	require.ErrorIs(t, err, jobsocket.ErrNoLock)
-	s := serve(t, new(grant))
+func TestCallFailsOutsideLock(t *testing.T) {
+	t.Setenv(jobsocket.PathEnvVar, "")
+	_, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpValidate})
+	require.ErrorIs(t, err, jobsocket.ErrNotUnderLock)
+	s := startServer(t, new(fakeGrant))
 	s.Close()
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Validate})
-	require.ErrorIs(t, err, jobsocket.ErrNoLock)
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpValidate})
+	require.ErrorIs(t, err, jobsocket.ErrNotUnderLock)
 	assert.NoFileExists(t, s.Path())
 	_, err = os.Stat(s.Path())
 	require.Error(t, err)
@@ -197,8 +196,8 @@ func TestWithoutALock(t *testing.T) {
 // A --reentrant command may rely on a lock held by an enclosing lockstep process, so that lock must be
 // validated too.
 func TestValidateOuterLock(t *testing.T) {
-	inner := serve(t, &grant{path: "/inner"})
-	serve(t, &grant{path: "/outer", fails: &client.Error{Err: client.ErrLost}}) // the environment variable points to this server
+	inner := startServer(t, &fakeGrant{path: "/inner"})
+	startServer(t, &fakeGrant{path: "/outer", injectedErr: &client.Error{Err: client.ErrLost}}) // the environment variable points to this server
 	for path, want := range map[string]bool{"/inner": false, "/outer": true} {
 		a, err := sendRaw(t, inner, fmt.Appendf(nil, `{"verb":"validate","pid":%d,"paths":[%q]}`+"\n", os.Getpid(), path))
 		require.NoError(t, err)

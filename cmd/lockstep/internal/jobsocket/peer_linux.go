@@ -6,10 +6,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// peer returns the peer's PID in our PID namespace, which may differ from the PID that the peer claimed.
-func peer(conn net.Conn, claimed int) int {
-	unixConn, is := conn.(*net.UnixConn)
-	if !is {
+// peerPID returns the peer's PID in our PID namespace, which may differ from the PID that the peer claimed.
+func peerPID(conn net.Conn, claimed int) int {
+	unixConn, ok := conn.(*net.UnixConn)
+	if !ok {
 		return claimed
 	}
 	raw, err := unixConn.SyscallConn()
@@ -18,8 +18,8 @@ func peer(conn net.Conn, claimed int) int {
 	}
 	pid := 0
 	_ = raw.Control(func(fd uintptr) { // if it fails, pid stays 0
-		if who, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-			pid = int(who.Pid)
+		if cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
+			pid = int(cred.Pid)
 		}
 	})
 	return pid

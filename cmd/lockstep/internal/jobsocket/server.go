@@ -17,13 +17,12 @@ import (
 	"lockstep/client"
 )
 
-// Variable is the environment variable that holds the socket path.
-const Variable = "LOCKSTEP_CONTROL"
+// PathEnvVar is the environment variable that holds the socket path.
+const PathEnvVar = "LOCKSTEP_CONTROL"
 
-const name = "control"
+const socketFileName = "control"
 
-// maxLine is the maximum size of a request or response, in bytes.
-const maxLine = 64 << 10
+const maxMessageBytes = 64 << 10
 
 // Grant is the part of *client.Grant that the server uses.
 type Grant interface {
@@ -37,39 +36,38 @@ var _ Grant = (*client.Grant)(nil)
 
 // Server handles requests from the command. The caller must close it.
 type Server struct {
-	// session identifies the session that holds grants. The grants are in command-line order.
-	session string
-	grants  []Grant
-	// numbers maps paths to permit numbers.
-	numbers map[string]string
-	grace   time.Duration
-	// Admit sets has and then closes admitted. The has function reports whether a process belongs to the command.
-	admitted chan struct{}
-	has      func(pid int, keep bool) bool
-	listener net.Listener
-	dir      string
-	ctx      context.Context
-	stop     context.CancelFunc
-	serving  sync.WaitGroup
+	// sessionName identifies the session that holds grants. The grants are in command-line order.
+	sessionName         string
+	grants              []Grant
+	permitNumbersByPath map[string]string
+	stopGracePeriod     time.Duration
+	// StartServing sets isCommandProcess and then closes readyCh.
+	readyCh          chan struct{}
+	isCommandProcess func(pid int, track bool) bool
+	listener         net.Listener
+	socketDir        string
+	ctx              context.Context
+	stop             context.CancelFunc
+	goroutines       sync.WaitGroup
 
-	// mu guards borrower, and is held during a downgrade.
+	// mu guards borrowerPID, and is held during a downgrade.
 	mu sync.Mutex
-	// borrower is the PID of the most recent nested command that reused these locks through --reentrant,
+	// borrowerPID is the PID of the most recent nested command that reused these locks through --reentrant,
 	// or 0 if there was none. That command provides a separate socket for its own children.
-	borrower int
+	borrowerPID int
 }
 
-// Serve listens on a new socket. Requests block until Admit is called. A Server with no grants
+// Serve listens on a new socket. Requests block until StartServing is called. A Server with no grants
 // forwards requests to the enclosing process. If the socket cannot be created, Serve returns an error
 // along with a Server that is safe to use but is not listening.
 func Serve[G Grant](session string, grants ...G) (*Server, error) {
-	s := &Server{session: session, admitted: make(chan struct{})}
+	s := &Server{sessionName: session, readyCh: make(chan struct{})}
 	parents := []string{os.TempDir(), "/tmp", "/dev/shm", "/var/tmp"}
-	if outer := os.Getenv(Variable); len(grants) == 0 && outer != "" {
+	if outer := os.Getenv(PathEnvVar); len(grants) == 0 && outer != "" {
 		parents = slices.Insert(parents, 0, filepath.Dir(outer)) // the outer process removes this directory even if we are killed
 	}
 	var err error
-	s.listener, s.dir, err = listen(parents...)
+	s.listener, s.socketDir, err = listenInTempDir(parents...)
 	if err != nil {
 		return s, err
 	}
@@ -77,13 +75,13 @@ func Serve[G Grant](session string, grants ...G) (*Server, error) {
 		s.grants = append(s.grants, g)
 	}
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	s.serving.Go(s.accept)
+	s.goroutines.Go(s.acceptLoop)
 	return s, nil
 }
 
-// listen creates the socket in a new temporary directory. It tries each parent directory in turn,
+// listenInTempDir creates the socket in a new temporary directory. It tries each parent directory in turn,
 // because some may be read-only or have a path that is too long for a Unix socket.
-func listen(parents ...string) (net.Listener, string, error) {
+func listenInTempDir(parents ...string) (net.Listener, string, error) {
 	var problems []error
 	for _, parent := range parents {
 		dir, err := os.MkdirTemp(parent, "lockstep-")
@@ -91,7 +89,7 @@ func listen(parents ...string) (net.Listener, string, error) {
 			problems = append(problems, err)
 			continue
 		}
-		l, err := net.Listen("unix", filepath.Join(dir, name))
+		l, err := net.Listen("unix", filepath.Join(dir, socketFileName))
 		if err == nil {
 			return l, dir, nil
 		}
@@ -100,28 +98,28 @@ func listen(parents ...string) (net.Listener, string, error) {
 	return nil, "", fmt.Errorf("cannot create the control socket: %w", errors.Join(problems...))
 }
 
-// Admit starts serving requests. The has function reports whether a process belongs to the command,
-// and all other processes are rejected. Admit must be called at most once.
-func (s *Server) Admit(has func(pid int, keep bool) bool) {
-	s.has = has
-	close(s.admitted)
+// StartServing starts serving requests from processes for which isCommandProcess returns true, and
+// rejects all others. It must be called at most once.
+func (s *Server) StartServing(isCommandProcess func(pid int, track bool) bool) {
+	s.isCommandProcess = isCommandProcess
+	close(s.readyCh)
 }
 
-// SetPermitNumbers sets the permit numbers, by path. Call it before Admit.
-func (s *Server) SetPermitNumbers(numbers map[string]string) { s.numbers = numbers }
+// SetPermitNumbers sets the permit numbers, by path. Call it before StartServing.
+func (s *Server) SetPermitNumbers(numbers map[string]string) { s.permitNumbersByPath = numbers }
 
-// SetGrace sets the longest time that the command has to exit after SIGTERM. Call it before Admit.
-func (s *Server) SetGrace(grace time.Duration) { s.grace = grace }
+// SetGracePeriod sets the longest time that the command has to exit after SIGTERM. Call it before StartServing.
+func (s *Server) SetGracePeriod(grace time.Duration) { s.stopGracePeriod = grace }
 
 // Dir returns the socket's private directory, or "" if there is no socket.
-func (s *Server) Dir() string { return s.dir }
+func (s *Server) Dir() string { return s.socketDir }
 
 // Path returns the path of the socket, or "" if there is none.
 func (s *Server) Path() string {
 	if s.listener == nil {
 		return ""
 	}
-	return filepath.Join(s.dir, name)
+	return filepath.Join(s.socketDir, socketFileName)
 }
 
 // Close cancels all pending requests and removes the socket.
@@ -131,160 +129,160 @@ func (s *Server) Close() {
 	}
 	s.stop()
 	_ = s.listener.Close() // nothing can be done about an error
-	s.serving.Wait()
-	_ = os.RemoveAll(s.dir)
+	s.goroutines.Wait()
+	_ = os.RemoveAll(s.socketDir)
 }
 
-func (s *Server) accept() {
+func (s *Server) acceptLoop() {
 	for {
 		conn, err := s.listener.Accept()
 		if err != nil {
 			return
 		}
-		s.serving.Go(func() { s.serve(conn) })
+		s.goroutines.Go(func() { s.serveConn(conn) })
 	}
 }
 
-// serve handles one request. It cancels the request if the caller disconnects.
-func (s *Server) serve(conn net.Conn) {
+// serveConn handles one request. It cancels the request if the caller disconnects.
+func (s *Server) serveConn(conn net.Conn) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 	defer conn.Close()
-	line, err := bufio.NewReader(io.LimitReader(conn, maxLine)).ReadBytes('\n')
-	if err != nil && len(line) < maxLine {
+	line, err := bufio.NewReader(io.LimitReader(conn, maxMessageBytes)).ReadBytes('\n')
+	if err != nil && len(line) < maxMessageBytes {
 		return // the caller has disconnected
 	}
-	s.serving.Go(func() {
+	s.goroutines.Go(func() {
 		// Read until the caller disconnects. Anything after the request is ignored: stopping at
 		// excess input would drop the connection before the error response is sent.
 		_, _ = io.Copy(io.Discard, conn)
 		cancel()
 	})
-	_ = json.NewEncoder(conn).Encode(s.respond(ctx, conn, line)) // the caller may have disconnected
+	_ = json.NewEncoder(conn).Encode(s.handleRequest(ctx, conn, line)) // the caller may have disconnected
 }
 
-func (s *Server) respond(ctx context.Context, conn net.Conn, line []byte) Response {
-	var q Request
-	if err := json.Unmarshal(line, &q); err != nil {
-		return failed(fmt.Errorf("%w: malformed request: %w", client.ErrInvalid, err))
+func (s *Server) handleRequest(ctx context.Context, conn net.Conn, line []byte) Response {
+	var req Request
+	if err := json.Unmarshal(line, &req); err != nil {
+		return newErrorResponse(fmt.Errorf("%w: malformed request: %w", client.ErrInvalid, err))
 	}
 	select {
-	case <-s.admitted:
+	case <-s.readyCh:
 	case <-ctx.Done():
-		return failed(errNotInCommand)
+		return newErrorResponse(errCallerOutsideCommand)
 	}
-	q.PID = peer(conn, q.PID)
-	if !s.has(q.PID, q.KillWithCommand) {
-		return failed(errNotInCommand)
+	req.PID = peerPID(conn, req.PID)
+	if !s.isCommandProcess(req.PID, req.KillWithCommand) {
+		return newErrorResponse(errCallerOutsideCommand)
 	}
-	if q.KillWithCommand && !s.lend(q.PID) {
-		return failed(errSecondChild)
+	if req.KillWithCommand && !s.tryLendLocks(req.PID) {
+		return newErrorResponse(errConcurrentReentry)
 	}
 	if len(s.grants) == 0 {
-		return forward(ctx, q)
+		return forwardToOuter(ctx, req)
 	}
 	var err error
-	switch q.Verb {
-	case Convert:
-		err = s.convert(ctx, q)
-	case Validate:
-		err = s.validate(ctx, q)
-	case Show:
-	case Above:
-		return s.above(ctx, q)
+	switch req.Verb {
+	case OpConvert:
+		err = s.convertGrant(ctx, req)
+	case OpValidate:
+		err = s.validateGrants(ctx, req)
+	case OpShow:
+	case OpShowWithOuters:
+		return s.outerLocksResponse(ctx, req)
 	default:
-		err = fmt.Errorf("%w: unknown operation %q", client.ErrInvalid, q.Verb)
+		err = fmt.Errorf("%w: unknown operation %q", client.ErrInvalid, req.Verb)
 	}
 	if err != nil {
-		return failed(err)
+		return newErrorResponse(err)
 	}
-	return s.held()
+	return s.heldLocksResponse()
 }
 
-// forward passes a request to the enclosing lockstep process.
-func forward(ctx context.Context, q Request) Response {
-	response, err := Call(ctx, q)
+func forwardToOuter(ctx context.Context, req Request) Response {
+	response, err := Call(ctx, req)
 	if err != nil {
-		return failed(err)
+		return newErrorResponse(err)
 	}
 	return response
 }
 
-// held returns the current state of the held locks.
-func (s *Server) held() Response {
+func (s *Server) heldLocksResponse() Response {
 	all := make([]HeldLock, len(s.grants))
 	for i, g := range s.grants {
-		all[i] = s.heldLock(g, g.State())
+		all[i] = s.describeGrant(g, g.State())
 	}
 	return Response{HeldLock: all[0], AdditionalLocks: all[1:]}
 }
 
-func (s *Server) heldLock(g Grant, now client.GrantState) HeldLock {
+func (s *Server) describeGrant(g Grant, state client.GrantState) HeldLock {
 	return HeldLock{
-		Path: g.Path(), Token: now.Token, Floor: now.Floor, Mode: now.Mode.String(), Permits: now.Permits, PermitNumbers: s.numbers[g.Path()],
+		Path: g.Path(), Token: state.Token, Floor: state.Floor, Mode: state.Mode.String(), Permits: state.Permits, PermitNumbers: s.permitNumbersByPath[g.Path()],
 	}
 }
 
-// above returns the locks that this process and the enclosing ones still hold.
-func (s *Server) above(ctx context.Context, q Request) Response {
-	own := Outer{Session: s.session, Grace: s.grace}
+// outerLocksResponse returns the locks that this process and the enclosing ones still hold.
+func (s *Server) outerLocksResponse(ctx context.Context, req Request) Response {
+	own := OuterProcess{Session: s.sessionName, Grace: s.stopGracePeriod}
 	for _, g := range s.grants {
-		if now := g.State(); !now.HeldUntil.IsZero() {
-			own.Locks = append(own.Locks, s.heldLock(g, now))
+		if resp := g.State(); !resp.HeldUntil.IsZero() {
+			own.Locks = append(own.Locks, s.describeGrant(g, resp))
 		}
 	}
-	now := s.held()
-	now.Enclosing = []Outer{own}
+	resp := s.heldLocksResponse()
+	resp.Enclosing = []OuterProcess{own}
 	outer, err := Call(ctx, Request{
-		Verb: Above, KillWithCommand: q.KillWithCommand && q.EnclosingCount > 0, EnclosingCount: q.EnclosingCount - 1,
+		Verb: OpShowWithOuters, KillWithCommand: req.KillWithCommand && req.EnclosingCount > 0, EnclosingCount: req.EnclosingCount - 1,
 	})
 	if errors.Is(err, client.ReasonSecondChild) {
-		return failed(err)
+		return newErrorResponse(err)
 	}
 	if err == nil { // an error means that there is no enclosing process
-		now.Enclosing = append(now.Enclosing, outer.Enclosing...)
+		resp.Enclosing = append(resp.Enclosing, outer.Enclosing...)
 	}
-	return now
+	return resp
 }
 
-var errSecondChild = &client.Error{
+var errConcurrentReentry = &client.Error{
 	Op: "reenter", Err: client.ErrInvalid, Reason: client.ReasonSecondChild,
 	Detail: "another --reentrant command is using the outer command's locks: run them one at a time, or without the outer lock",
 }
 
-// lend allows the --reentrant command with the given PID to reuse the locks. It returns false if
+// tryLendLocks allows the --reentrant command with the given PID to reuse the locks. It returns false if
 // another command is already using them.
-func (s *Server) lend(pid int) bool {
+func (s *Server) tryLendLocks(pid int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if pid != s.borrower && s.isLentLocked() {
+	if pid != s.borrowerPID && s.hasBorrowerLocked() {
 		return false
 	}
-	s.borrower = pid
+	s.borrowerPID = pid
 	return true
 }
 
-// isLentLocked reports whether a --reentrant command is using the locks. The caller must hold s.mu.
-func (s *Server) isLentLocked() bool { return s.borrower != 0 && s.has(s.borrower, false /* keep */) }
+// hasBorrowerLocked reports whether a --reentrant command is using the locks. The caller must hold s.mu.
+func (s *Server) hasBorrowerLocked() bool {
+	return s.borrowerPID != 0 && s.isCommandProcess(s.borrowerPID, false /* track */)
+}
 
-// validate checks this process's grants and any that the command borrowed from enclosing processes.
-func (s *Server) validate(ctx context.Context, q Request) (err error) {
+// validateGrants checks this process's grants and any that the command borrowed from enclosing processes.
+func (s *Server) validateGrants(ctx context.Context, req Request) (err error) {
 	for _, g := range s.grants {
 		err = errors.Join(err, g.Validate(ctx))
-		q.Paths = slices.DeleteFunc(q.Paths, func(path string) bool { return path == g.Path() })
+		req.Paths = slices.DeleteFunc(req.Paths, func(path string) bool { return path == g.Path() })
 	}
-	if err == nil && len(q.Paths) > 0 {
-		if _, outer := Call(ctx, q); !errors.Is(outer, ErrNoLock) && !errors.Is(outer, ErrOtherUser) {
+	if err == nil && len(req.Paths) > 0 {
+		if _, outer := Call(ctx, req); !errors.Is(outer, ErrNotUnderLock) && !errors.Is(outer, ErrOtherUser) {
 			return outer
 		}
 	}
 	return err
 }
 
-// grantAt returns the grant that a request refers to.
-func (s *Server) grantAt(path string) (Grant, error) {
+// findGrant returns the grant that a request refers to.
+func (s *Server) findGrant(path string) (Grant, error) {
 	for _, g := range s.grants {
 		if g.Path() == path || path == "" && len(s.grants) == 1 {
 			return g, nil
@@ -296,25 +294,25 @@ func (s *Server) grantAt(path string) (Grant, error) {
 	return nil, fmt.Errorf("%w: %s is not held by the innermost `lockstep lock`", client.ErrInvalid, path)
 }
 
-func (s *Server) convert(ctx context.Context, q Request) error {
-	grant, err := s.grantAt(q.Path)
+func (s *Server) convertGrant(ctx context.Context, req Request) error {
+	grant, err := s.findGrant(req.Path)
 	if err != nil {
 		return err
 	}
-	mode, err := client.ParseMode(q.Mode)
+	mode, err := client.ParseMode(req.Mode)
 	if err != nil {
 		return err
 	}
 	if !mode.Covers(grant.State().Mode) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.isLentLocked() {
+		if s.hasBorrowerLocked() {
 			return fmt.Errorf("%w: cannot downgrade %s while a --reentrant command is using it", client.ErrInvalid, grant.Path())
 		}
 	}
 	var options []client.LockOption
-	if q.Wait != nil {
-		options = append(options, client.WithWait(time.Duration(*q.Wait)))
+	if req.Wait != nil {
+		options = append(options, client.WithWait(time.Duration(*req.Wait)))
 	}
 	return grant.Convert(ctx, mode, options...)
 }

@@ -32,37 +32,37 @@ Converting a lock changes its fencing token. Pass the output to eval to update t
 		Example: `  lockstep lock /report --shared -- sh -c './check && ` +
 			`new=$(lockstep convert X) && eval "$new" && ./update "$LOCKSTEP_TOKEN"'`,
 		Args:              cli.MinArgs(1, "MODE", "PATH"),
-		ValidArgsFunction: cli.FirstOnly(cli.OneOf("IS", "IX", "S", "SIX", "X")),
+		ValidArgsFunction: cli.CompleteFirstArgOnly(cli.CompleteChoices("IS", "IX", "S", "SIX", "X")),
 	}
 	format := render.OutputFlag(cmd)
 	cmd.Flags().DurationVar(&wait, "wait", 0, "maximum time to wait for other holders (default: --timeout if set, otherwise no limit)")
 	cmd.Flags().BoolVar(&try, "try", false, "fail immediately if other holders block the conversion")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		waits := cmd.Flags().Changed("wait")
-		if timeout, ok := timeoutAsWait(cmd.Flags()); ok {
-			wait, waits = timeout, true
+		waitSet := cmd.Flags().Changed("wait")
+		if timeout, ok := waitLimitFromTimeout(cmd.Flags()); ok {
+			wait, waitSet = timeout, true
 		}
 		switch _, err := client.ParseMode(args[0]); {
 		case err != nil:
 			return cli.Usagef("lockstep convert: invalid mode %s: must be IS, IX, S, SIX or X", args[0])
-		case try && waits:
+		case try && waitSet:
 			return cli.Usagef("lockstep convert: --try and --wait cannot be used together")
 		case wait < 0:
 			return cli.Usagef("lockstep convert: invalid --wait %v: must not be negative", wait)
 		}
-		q := jobsocket.Request{Verb: jobsocket.Convert, Mode: args[0]}
+		req := jobsocket.Request{Verb: jobsocket.OpConvert, Mode: args[0]}
 		if len(args) > 1 {
-			q.Path = args[1]
-		} else if named := namedPaths(); len(named) == 1 { // be explicit, since a --reentrant parent may hold other locks
-			q.Path = named[0]
+			req.Path = args[1]
+		} else if named := lockPathsFromEnv(); len(named) == 1 { // be explicit, since a --reentrant parent may hold other locks
+			req.Path = named[0]
 		} else if len(named) > 1 {
 			return cli.Usagef("lockstep convert: this command holds several locks; specify a PATH, such as %s", named[0])
 		}
-		if bound := int64(wait); try || waits {
-			q.Wait = &bound
+		if waitNanos := int64(wait); try || waitSet {
+			req.Wait = &waitNanos
 		}
-		defer showProgress(out, progressDelay, "waiting for other holders before converting the lock to "+args[0])()
-		err := control(cmd.Context(), out, q, *format)
+		defer showProgress(out, firstProgressDelay, "waiting for other holders before converting the lock to "+args[0])()
+		err := callJobSocketAndPrint(cmd.Context(), out, req, *format)
 		if errors.Is(err, client.ReasonRunActive) {
 			return cli.Usagef("lockstep convert: the lock for a --once or --once-per job must stay exclusive; use a second lock instead")
 		}
@@ -88,14 +88,14 @@ as shell assignments. Run this from a command started by "lockstep lock".`,
 	}
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return control(cmd.Context(), out, jobsocket.Request{Verb: jobsocket.Validate, Paths: namedPaths()}, *format)
+		return callJobSocketAndPrint(cmd.Context(), out, jobsocket.Request{Verb: jobsocket.OpValidate, Paths: lockPathsFromEnv()}, *format)
 	}
 	return cmd
 }
 
-// control sends a request to the process that holds the lock and prints the state of the grants.
-func control(ctx context.Context, out cli.Output, q jobsocket.Request, format render.Format) error {
-	response, err := jobsocket.Call(ctx, q)
+// callJobSocketAndPrint sends a request to the process that holds the lock and prints the state of the grants.
+func callJobSocketAndPrint(ctx context.Context, out cli.Output, req jobsocket.Request, format render.Format) error {
+	response, err := jobsocket.Call(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -103,17 +103,17 @@ func control(ctx context.Context, out cli.Output, q jobsocket.Request, format re
 		return render.Document(out.Stdout, format, response)
 	}
 	words := make([]string, 0, 1+len(response.AdditionalLocks))
-	named := namedPaths()
-	for i, now := range append([]jobsocket.HeldLock{response.HeldLock}, response.AdditionalLocks...) {
+	named := lockPathsFromEnv()
+	for i, held := range append([]jobsocket.HeldLock{response.HeldLock}, response.AdditionalLocks...) {
 		if len(named) > 0 { // print only this command's locks, numbered as in its environment
-			i = slices.Index(named, now.Path)
+			i = slices.Index(named, held.Path)
 			if i < 0 {
 				continue
 			}
 		}
-		suffix := jobsocket.VariableSuffix(i)
+		suffix := jobsocket.EnvVarSuffix(i)
 		words = append(words,
-			fmt.Sprintf("LOCKSTEP_TOKEN%s=%v LOCKSTEP_FLOOR%s=%v LOCKSTEP_MODE%s=%s", suffix, now.Token, suffix, now.Floor, suffix, now.Mode))
+			fmt.Sprintf("LOCKSTEP_TOKEN%s=%v LOCKSTEP_FLOOR%s=%v LOCKSTEP_MODE%s=%s", suffix, held.Token, suffix, held.Floor, suffix, held.Mode))
 	}
 	_, err = fmt.Fprintln(out.Stdout, strings.Join(words, " "))
 	return err

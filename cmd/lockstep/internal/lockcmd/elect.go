@@ -16,7 +16,7 @@ const electionPrefix = "/elections/"
 
 func electCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	f := lockFlags{commandPath: "lockstep elect"}
-	var as string
+	var identity string
 	cmd := &cobra.Command{
 		Use:   "elect NAME [flags] -- CMD [ARGS...]",
 		Short: "Run a command on the elected leader",
@@ -47,13 +47,13 @@ was lost.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if as == "" {
+			if identity == "" {
 				return cli.Usagef("lockstep elect: --as is empty: specify the name or address to publish")
 			}
-			if len(as) > client.MaxValue {
-				return cli.Usagef("lockstep elect: --as is too long: %d bytes (maximum %d)", len(as), client.MaxValue)
+			if len(identity) > client.MaxValue {
+				return cli.Usagef("lockstep elect: --as is too long: %d bytes (maximum %d)", len(identity), client.MaxValue)
 			}
-			f.value = []byte(as)
+			f.lockValue = []byte(identity)
 			path := args[0]
 			if !strings.HasPrefix(path, "/") {
 				path = electionPrefix + path
@@ -61,16 +61,16 @@ was lost.`,
 			if err := cli.CheckPath("lockstep elect", path); err != nil {
 				return err
 			}
-			return runLocked(cmd.Context(), conn, out, []client.LockRequest{{Path: path}}, args[1:], f)
+			return runUnderLocks(cmd.Context(), conn, out, []client.LockRequest{{Path: path}}, args[1:], f)
 		},
 	}
-	cmd.SetFlagErrorFunc(unknownFlag)
+	cmd.SetFlagErrorFunc(explainFlagError)
 	flags := cmd.Flags()
-	flags.StringVar(&as, "as", cli.ProcessName(), "name or address to publish as the lock value while this process is the leader")
+	flags.StringVar(&identity, "as", cli.ProcessName(), "name or address to publish as the lock value while this process is the leader")
 	flags.Lookup("as").DefValue = "HOST[PID]" // keep the build machine's hostname out of the man page
-	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL; the leader is replaced after this long without a heartbeat")
-	flags.DurationVar(&f.yield, "yield", defaultYield, "time between SIGTERM and SIGKILL when leadership is revoked")
-	flags.DurationVar(&f.delay, "delay", 0, "time to wait before replacing a failed leader, so that in-flight writes can finish")
+	flags.DurationVar(&f.ttl, "ttl", defaultSessionTTL, "session TTL; the leader is replaced after this long without a heartbeat")
+	flags.DurationVar(&f.yieldTimeout, "yield", defaultYieldTimeout, "time between SIGTERM and SIGKILL when leadership is revoked")
+	flags.DurationVar(&f.lockDelay, "delay", 0, "time to wait before replacing a failed leader, so that in-flight writes can finish")
 	flags.BoolVar(&f.killDaemons, "kill-daemons", guard.CanKillDaemons(), killDaemonsUsage)
 	return cmd
 }

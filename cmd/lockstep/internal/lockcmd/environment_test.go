@@ -40,7 +40,7 @@ func TestEnvironmentReplacesLockVariables(t *testing.T) {
 		for _, value := range []string{"outer", ""} {
 			t.Run(c.variable+"="+value, func(t *testing.T) {
 				t.Setenv(c.variable, value)
-				env := environment("LOCKSTEP_TOKEN=7")
+				env := childEnvironment("LOCKSTEP_TOKEN=7")
 				assert.Equal(t, c.passes, slices.Contains(env, c.variable+"="+value))
 				tokens := slices.DeleteFunc(env, func(v string) bool { return !strings.HasPrefix(v, "LOCKSTEP_TOKEN=") })
 				assert.Equal(t, []string{"LOCKSTEP_TOKEN=7"}, tokens)
@@ -49,27 +49,27 @@ func TestEnvironmentReplacesLockVariables(t *testing.T) {
 	}
 }
 
-// converted is a grant whose token has changed since the command started.
-type converted struct{ jobsocket.Grant }
+// convertedGrant is a grant whose token has changed since the command started.
+type convertedGrant struct{ jobsocket.Grant }
 
-func (converted) Path() string             { return "/b" }
-func (converted) State() client.GrantState { return client.GrantState{Token: 9} }
+func (convertedGrant) Path() string             { return "/b" }
+func (convertedGrant) State() client.GrantState { return client.GrantState{Token: 9} }
 
 func TestEnclosingLockToken(t *testing.T) {
 	t.Setenv("LOCKSTEP_PATH", "/a")
 	t.Setenv("LOCKSTEP_TOKEN", "6")
 	t.Setenv("LOCKSTEP_PATH_2", "/b")
 	t.Setenv("LOCKSTEP_TOKEN_2", "7")
-	t.Setenv(jobsocket.Variable, "")
+	t.Setenv(jobsocket.PathEnvVar, "")
 	assert.EqualValues(t, 6, inheritedToken(t.Context(), "/a"))
 	assert.EqualValues(t, 7, inheritedToken(t.Context(), "/b"), "the holder cannot be asked")
 	assert.Zero(t, inheritedToken(t.Context(), "/c"))
-	holder, err := jobsocket.Serve("", converted{})
+	holder, err := jobsocket.Serve("", convertedGrant{})
 	require.NoError(t, err)
 	defer holder.Close()
 	belongs := true
-	holder.Admit(func(int, bool) bool { return belongs })
-	t.Setenv(jobsocket.Variable, holder.Path())
+	holder.StartServing(func(int, bool) bool { return belongs })
+	t.Setenv(jobsocket.PathEnvVar, holder.Path())
 	assert.EqualValues(t, 6, inheritedToken(t.Context(), "/a"), "the holder does not know of it")
 	assert.EqualValues(t, 9, inheritedToken(t.Context(), "/b"))
 	belongs = false

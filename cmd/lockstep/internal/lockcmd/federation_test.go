@@ -17,7 +17,7 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-func TestWaiterFollowsASlowMove(t *testing.T) {
+func TestWaiterRetriesAcrossSlowRangeMove(t *testing.T) {
 	const stall = 13 * time.Second // longer than the request timeout
 	for name, tc := range map[string]struct {
 		flags          lockFlags
@@ -25,10 +25,10 @@ func TestWaiterFollowsASlowMove(t *testing.T) {
 		want           error
 	}{
 		"unlimited wait":         {handoff: stall},
-		"long wait":              {flags: lockFlags{wait: time.Minute, waitSet: true}, handoff: stall},
-		"short wait":             {flags: lockFlags{wait: time.Second, waitSet: true}, handoff: stall, want: client.ReasonMoving},
-		"try":                    {flags: lockFlags{try: true}, handoff: stall, want: client.ReasonMoving},
-		"last attempt of --skip": {flags: lockFlags{skip: true, wait: time.Second, waitSet: true}, drain: stall},
+		"long wait":              {flags: lockFlags{maxWait: time.Minute, hasMaxWait: true}, handoff: stall},
+		"short wait":             {flags: lockFlags{maxWait: time.Second, hasMaxWait: true}, handoff: stall, want: client.ReasonMoving},
+		"try":                    {flags: lockFlags{tryOnly: true}, handoff: stall, want: client.ReasonMoving},
+		"last attempt of --skip": {flags: lockFlags{skipIfHeld: true, maxWait: time.Second, hasMaxWait: true}, drain: stall},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -41,11 +41,11 @@ func TestWaiterFollowsASlowMove(t *testing.T) {
 						cli.Sleep(ctx, tc.handoff)
 					}
 				}}
-				connecting, cancel := tc.flags.connectContext(ctx)
+				connectCtx, cancel := tc.flags.connectContext(ctx)
 				defer cancel()
-				err := tc.flags.atOwner(ctx, connecting, c, "/x/1", func(connecting context.Context, owner *client.Cluster, _ lockFlags) error {
+				err := tc.flags.withOwningCluster(ctx, connectCtx, c, "/x/1", func(connectCtx context.Context, owner *client.Cluster, _ lockFlags) error {
 					if owner.Name() == "b" {
-						return connecting.Err()
+						return connectCtx.Err()
 					}
 					cli.Sleep(ctx, tc.drain)
 					go func() { moved <- clusters.Operator.Move(ctx, routes.Range{Prefix: "/x"}, "b", opts) }()

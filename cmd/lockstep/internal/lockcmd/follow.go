@@ -13,21 +13,21 @@ import (
 
 // followValue prints a lock's value and every subsequent change until ctx is canceled.
 func followValue(ctx context.Context, conn *cli.Connector, out cli.Output, path string, flags *cli.ReadFlags) error {
-	ctx, stop := cli.UntilPipeCloses(ctx, out.Stdout)
+	ctx, stop := cli.CancelOnPipeClose(ctx, out.Stdout)
 	defer stop()
 	c, err := conn.Open(ctx)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	reading, cancel := context.WithTimeout(ctx, conn.Timeout)
+	readCtx, cancel := context.WithTimeout(ctx, conn.Timeout)
 	defer cancel()
-	lock, read, err := c.GetLock(reading, path, flags.Options()...)
+	lock, read, err := c.GetLock(readCtx, path, flags.Options()...)
 	if err != nil {
 		return err
 	}
 	shown := lock.Value
-	if err := printChange(out, *flags.Format, path, shown); err != nil {
+	if err := printValueChange(out, *flags.Format, path, shown); err != nil {
 		return err
 	}
 	for e, err := range cli.Watch(ctx, c, out, path, client.WatchExact(), client.WatchAfter(read.Position)) {
@@ -45,26 +45,28 @@ func followValue(ctx context.Context, conn *cli.Connector, out cli.Output, path 
 		case e.Kind != client.EventValueCleared:
 			continue
 		}
-		if versionOf(value) == versionOf(shown) {
+		if valueVersionOrZero(value) == valueVersionOrZero(shown) {
 			continue
 		}
 		shown = value
-		if err := printChange(out, *flags.Format, path, shown); err != nil {
+		if err := printValueChange(out, *flags.Format, path, shown); err != nil {
 			return err
 		}
 	}
 	return context.Cause(ctx)
 }
 
-func versionOf(value *client.Value) client.Version { return cmp.Or(value, &client.Value{}).Version }
+func valueVersionOrZero(value *client.Value) client.Version {
+	return cmp.Or(value, &client.Value{}).Version
+}
 
-func printChange(out cli.Output, format render.Format, path string, value *client.Value) error {
+func printValueChange(out cli.Output, format render.Format, path string, value *client.Value) error {
 	switch {
 	case format != render.Table:
-		return render.Item(out.Stdout, format, lockValue{Path: path, Value: value})
+		return render.Item(out.Stdout, format, valueOutput{Path: path, Value: value})
 	case value == nil:
-		return printData(out.Stdout, []byte("\n"))
+		return printValueData(out.Stdout, []byte("\n"))
 	default:
-		return printData(out.Stdout, value.Data)
+		return printValueData(out.Stdout, value.Data)
 	}
 }

@@ -21,16 +21,16 @@ import (
 	"lockstep/internal/prose"
 )
 
-// handleVariable is the environment variable from which renew and release read the handle by default.
-const handleVariable = "LOCKSTEP_HANDLE"
+// handleEnvVar is the environment variable from which renew and release read the handle by default.
+const handleEnvVar = "LOCKSTEP_HANDLE"
 
 const handlePrefix = "lockstep1."
 
 // minHandleTTL is the shortest --ttl. A shorter lease could expire before the next step starts.
 const minHandleTTL = 3 * time.Second
 
-// handle lets a later process renew or release a lease. It contains the lease's secret.
-type handle struct {
+// leaseHandle lets a later process renew or release a lease. It contains the lease's secret.
+type leaseHandle struct {
 	Paths []string `json:"paths"`
 	// Cluster is the cluster that granted the lease. It cannot change, because locks are never moved while held.
 	Cluster string         `json:"cluster"`
@@ -38,7 +38,7 @@ type handle struct {
 	Tokens  []client.Token `json:"tokens"`
 }
 
-func (h handle) String() string {
+func (h leaseHandle) String() string {
 	text, err := json.Marshal(h)
 	if err != nil {
 		panic("lockstep: failed to encode handle: " + err.Error())
@@ -46,7 +46,7 @@ func (h handle) String() string {
 	return handlePrefix + base64.RawURLEncoding.EncodeToString(text)
 }
 
-func parseHandle(text string) (h handle, err error) {
+func parseHandle(text string) (h leaseHandle, err error) {
 	encoded, found := strings.CutPrefix(strings.TrimSpace(text), handlePrefix)
 	data, err := base64.RawURLEncoding.DecodeString(encoded)
 	if err == nil {
@@ -60,36 +60,35 @@ func parseHandle(text string) (h handle, err error) {
 }
 
 // findHandle reads the handle from an @FILE argument, a literal argument, or the environment.
-func findHandle(out cli.Output, cmd *cobra.Command, args []string) (handle, error) {
-	text := os.Getenv(handleVariable)
+func findHandle(out cli.Output, cmd *cobra.Command, args []string) (leaseHandle, error) {
+	text := os.Getenv(handleEnvVar)
 	if len(args) > 0 {
 		text = args[0]
 		if strings.HasPrefix(text, handlePrefix) {
-			out.Notef("warning: the handle is visible to other users in the process list; use %s or @FILE instead", handleVariable)
+			out.Notef("warning: the handle is visible to other users in the process list; use %s or @FILE instead", handleEnvVar)
 		}
 	}
 	if text == "" {
-		return handle{}, cli.Usagef("%s: the handle is missing: pass @FILE, or set %s to the output of `lockstep acquire`",
-			cmd.CommandPath(), handleVariable)
+		return leaseHandle{}, cli.Usagef("%s: the handle is missing: pass @FILE, or set %s to the output of `lockstep acquire`",
+			cmd.CommandPath(), handleEnvVar)
 	}
-	if file, is := strings.CutPrefix(text, "@"); is {
+	if file, ok := strings.CutPrefix(text, "@"); ok {
 		content, err := os.ReadFile(file)
 		if err != nil {
-			return handle{}, cli.Usagef("%s: %v", cmd.CommandPath(), err)
+			return leaseHandle{}, cli.Usagef("%s: %v", cmd.CommandPath(), err)
 		}
 		text = string(content)
 	}
 	return parseHandle(text)
 }
 
-// acquired is the output of `lockstep acquire`.
-type acquired struct {
-	Handle string         `json:"handle"`
-	Locks  []acquiredLock `json:"locks"`
-	TTL    string         `json:"ttl"`
+type acquireOutput struct {
+	Handle string              `json:"handle"`
+	Locks  []acquireOutputLock `json:"locks"`
+	TTL    string              `json:"ttl"`
 }
 
-type acquiredLock struct {
+type acquireOutputLock struct {
 	Path  string       `json:"path"`
 	Mode  string       `json:"mode"`
 	Token client.Token `json:"token"`
@@ -121,23 +120,23 @@ renew" before each step that needs the lock.`,
 	}
 	format := render.OutputFlag(cmd)
 	flags := cmd.Flags()
-	f.define(flags)
+	f.registerCommonFlags(flags)
 	flags.DurationVar(&f.ttl, "ttl", 10*time.Minute, "lease TTL; the lock is released after this long unless it is renewed")
 	flags.StringVar(&f.note, "note", "",
 		"note to show to other users (default: the CI job URL)")
 	flags.StringVar(&file, "file", "", "write the handle to this `file` (mode 0600) instead of printing it")
 	flags.BoolVar(&env, "env", false,
-		"print shell assignments for "+handleVariable+", LOCKSTEP_PATH, LOCKSTEP_TOKEN and LOCKSTEP_FLOOR")
+		"print shell assignments for "+handleEnvVar+", LOCKSTEP_PATH, LOCKSTEP_TOKEN and LOCKSTEP_FLOOR")
 	cmdline.GroupFlags(cmd, "Mode", "shared", "mode", "permits")
 	cmdline.GroupFlags(cmd, "Wait", "wait", "try", "priority", "latest")
 	cmdline.GroupFlags(cmd, "Output", "file", "env", "output")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		f.resolveWait(cmd.Flags())
-		f.yield = defaultYield
-		f.began = time.Now()
-		locks, err := lockRequests(out, cmd.CommandPath(), args)
+		f.resolveMaxWait(cmd.Flags())
+		f.yieldTimeout = defaultYieldTimeout
+		f.waitStartedAt = time.Now()
+		locks, err := parseLockRequests(out, cmd.CommandPath(), args)
 		if err == nil {
-			err = f.check()
+			err = f.validate()
 		}
 		if err != nil {
 			return err
@@ -149,22 +148,22 @@ renew" before each step that needs the lock.`,
 			return cli.Usagef("%s: --file: %v", cmd.CommandPath(), err)
 		}
 		defer catchSIGPIPE()()
-		return runAcquire(cmd.Context(), conn, out, locks, f, func(got acquired) error {
+		return runAcquire(cmd.Context(), conn, out, locks, f, func(got acquireOutput) error {
 			if file != "" {
-				if err := writeSecret(file, got.Handle+"\n"); err != nil {
+				if err := writeSecretFile(file, got.Handle+"\n"); err != nil {
 					return err
 				}
 				got.Handle = "@" + file
 			}
-			return writeAcquired(out, *format, got, file != "", env)
+			return writeAcquireOutput(out, *format, got, file != "", env)
 		})
 	}
 	return cmd
 }
 
-// writeSecret writes text to a file with mode 0600. An existing file is replaced rather than
+// writeSecretFile writes text to a file with mode 0600. An existing file is replaced rather than
 // overwritten, because other users may have it open.
-func writeSecret(name, text string) error {
+func writeSecretFile(name, text string) error {
 	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() { // a pipe or a terminal
 		return os.WriteFile(name, []byte(text), 0o600)
 	}
@@ -177,13 +176,13 @@ func quoteForEval(s string) string {
 	return prose.SafeShellArg(s, "'"+strings.NewReplacer(`'`, `'\''`, `\`, `'\\'`).Replace(s)+"'")
 }
 
-func writeAcquired(out cli.Output, format render.Format, got acquired, inFile, env bool) error {
+func writeAcquireOutput(out cli.Output, format render.Format, got acquireOutput, inFile, env bool) error {
 	var text strings.Builder
 	switch {
 	case env:
-		fmt.Fprintf(&text, "%s=%s\n", handleVariable, quoteForEval(got.Handle))
+		fmt.Fprintf(&text, "%s=%s\n", handleEnvVar, quoteForEval(got.Handle))
 		for i, l := range got.Locks {
-			suffix := jobsocket.VariableSuffix(i)
+			suffix := jobsocket.EnvVarSuffix(i)
 			fmt.Fprintf(&text, "LOCKSTEP_PATH%s=%s\nLOCKSTEP_TOKEN%s=%v\nLOCKSTEP_FLOOR%s=%v\n",
 				suffix, quoteForEval(l.Path), suffix, l.Token, suffix, l.Floor)
 		}

@@ -14,10 +14,10 @@ import (
 )
 
 // Process arguments are visible to all users. Passing a handle as an argument works, but prints a warning.
-func TestHandleInTheArgumentsIsNoticed(t *testing.T) {
-	h := handle{Paths: []string{"/a"}, Cluster: "dev", Secret: "0123456789abcdef", Tokens: []client.Token{7}}
+func TestHandleInArgumentsPrintsWarning(t *testing.T) {
+	h := leaseHandle{Paths: []string{"/a"}, Cluster: "dev", Secret: "0123456789abcdef", Tokens: []client.Token{7}}
 	file := filepath.Join(t.TempDir(), "handle")
-	require.NoError(t, writeSecret(file, h.String()+"\n"))
+	require.NoError(t, writeSecretFile(file, h.String()+"\n"))
 	for _, c := range []struct {
 		name, variable string
 		args           []string
@@ -29,27 +29,27 @@ func TestHandleInTheArgumentsIsNoticed(t *testing.T) {
 		{"in a file that the environment names", "@" + file, nil, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Setenv(handleVariable, c.variable)
+			t.Setenv(handleEnvVar, c.variable)
 			var stderr bytes.Buffer
 			out := cli.Output{Stderr: &stderr}
 			got, err := findHandle(out, renewCommand(nil, out), c.args)
 			require.NoError(t, err)
 			assert.Equal(t, h, got)
-			assert.Equal(t, c.warns, bytes.Contains(stderr.Bytes(), []byte(handleVariable)), stderr.String())
+			assert.Equal(t, c.warns, bytes.Contains(stderr.Bytes(), []byte(handleEnvVar)), stderr.String())
 			assert.NotContains(t, stderr.String(), h.String())
 		})
 	}
 }
 
 // The handle file must be private even if it already existed with looser permissions.
-func TestOnlyTheOwnerCanReadAHandle(t *testing.T) {
+func TestHandleFileIsPrivate(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "handle")
 	require.NoError(t, os.WriteFile(file, []byte("an older handle"), 0o600))
 	require.NoError(t, os.Chmod(file, 0o644))
 	others, err := os.Open(file)
 	require.NoError(t, err)
 	defer others.Close()
-	require.NoError(t, writeSecret(file, "a handle"))
+	require.NoError(t, writeSecretFile(file, "a handle"))
 	info, err := os.Stat(file)
 	require.NoError(t, err)
 	assert.Equal(t, os.FileMode(0o600), info.Mode().Perm())
@@ -57,7 +57,7 @@ func TestOnlyTheOwnerCanReadAHandle(t *testing.T) {
 	n, err := others.Read(seen)
 	require.NoError(t, err)
 	assert.Equal(t, "an older handle", string(seen[:n]))
-	require.NoError(t, writeSecret(os.DevNull, "a handle"), "not every file can be replaced")
+	require.NoError(t, writeSecretFile(os.DevNull, "a handle"), "not every file can be replaced")
 	info, err = os.Stat(os.DevNull)
 	require.NoError(t, err)
 	assert.False(t, info.Mode().IsRegular())

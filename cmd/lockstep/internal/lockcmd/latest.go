@@ -14,12 +14,12 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// latestPollInterval is how often a --latest request checks for newer requests.
-const latestPollInterval = 2 * time.Second
+// supersedePollInterval is how often a --latest request checks for newer requests.
+const supersedePollInterval = 2 * time.Second
 
 // clientKind returns the session tag that identifies --latest requests.
 func (f lockFlags) clientKind() string {
-	if f.latest {
+	if f.latestOnly {
 		return lockstepv1.ClientKindLockLatest
 	}
 	return ""
@@ -27,55 +27,55 @@ func (f lockFlags) clientKind() string {
 
 // cancelIfSuperseded cancels the wait when a newer request appears.
 func (w *waitMonitor) cancelIfSuperseded(ctx context.Context) {
-	for cli.Sleep(ctx, latestPollInterval) {
-		if _, err := w.checkCompetitors(ctx); err != nil {
+	for cli.Sleep(ctx, supersedePollInterval) {
+		if _, err := w.checkCompetingRequests(ctx); err != nil {
 			w.cancel(err)
 			return
 		}
 	}
 }
 
-// awaitOlder waits until no older --latest requests are queued. It is called after the lock is
+// awaitOlderRequestsCanceled waits until no older --latest requests are queued. It is called after the lock is
 // granted. If this request was granted ahead of older ones, they must cancel themselves first, or
 // their outdated jobs would run after ours.
-func (w *waitMonitor) awaitOlder(ctx context.Context) error {
+func (w *waitMonitor) awaitOlderRequestsCanceled(ctx context.Context) error {
 	if !w.quiet {
-		defer showProgress(w.out, 2*latestPollInterval, "waiting for an older --latest request to be canceled")()
+		defer showProgress(w.out, 2*supersedePollInterval, "waiting for an older --latest request to be canceled")()
 	}
 	for {
-		older, err := w.checkCompetitors(ctx)
+		older, err := w.checkCompetingRequests(ctx)
 		if err == nil && !older && ctx.Err() == nil {
 			return nil
 		}
 		if err == nil && ctx.Err() != nil {
-			err = errOlder
+			err = errOlderRequestQueued
 		}
 		if err != nil {
 			return fmt.Errorf("releasing %s: %w", strings.Join(w.paths, ", "), err)
 		}
-		time.Sleep(latestPollInterval / 8)
+		time.Sleep(supersedePollInterval / 8)
 	}
 }
 
-// checkCompetitors looks for other --latest requests from the same principal for the same set of
+// checkCompetingRequests looks for other --latest requests from the same principal for the same set of
 // locks. It reports whether an older request is waiting, and returns an error if a newer request is
 // waiting or holds the locks.
-func (w *waitMonitor) checkCompetitors(ctx context.Context) (older bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, w.timeout)
+func (w *waitMonitor) checkCompetingRequests(ctx context.Context) (older bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, w.requestTimeout)
 	defer cancel()
 	sessions := map[client.SessionID]client.SessionInfo{}
 	waits, holds := map[client.SessionID]int{}, map[client.SessionID]int{} // lock counts by session
 	for _, path := range w.paths {
-		x, err := inspect.New(w.client).Explain(ctx, path, inspect.MaxExplained)
+		x, err := inspect.New(w.cluster).Explain(ctx, path, inspect.MaxExplained)
 		if err != nil {
 			return false, nil // assume that there is no other request
 		}
 		for _, s := range x.Sessions {
 			sessions[s.Session] = s
 		}
-		for _, q := range x.Waiters {
-			if 1+len(q.AdditionalLocks) == len(w.paths) {
-				waits[q.Session]++
+		for _, req := range x.Waiters {
+			if 1+len(req.AdditionalLocks) == len(w.paths) {
+				waits[req.Session]++
 			}
 		}
 		for _, g := range x.Lock.Holders {
@@ -84,13 +84,13 @@ func (w *waitMonitor) checkCompetitors(ctx context.Context) (older bool, err err
 			}
 		}
 	}
-	own, known := sessions[w.ownID()]
+	own, known := sessions[w.loadSessionID()]
 	for _, id := range slices.Sorted(maps.Keys(sessions)) {
 		s := sessions[id]
 		switch {
 		case !known || s.Principal != own.Principal || s.ClientKind != lockstepv1.ClientKindLockLatest:
 		case id > own.Session && max(waits[id], holds[id]) == len(w.paths):
-			return false, conflict{fmt.Errorf("%w: %s", errReplaced, s.Label)}
+			return false, contentionError{fmt.Errorf("%w: %s", errSuperseded, s.Label)}
 		case id < own.Session && waits[id] == len(w.paths):
 			older = true
 		}

@@ -27,56 +27,56 @@ import (
 )
 
 const (
-	// outageEndTimeout replaces cli.EndTimeout if the cluster is already unresponsive.
-	outageEndTimeout = 200 * time.Millisecond
-	// defaultYield is how long a command may take to stop after its lock is revoked.
-	defaultYield = 5 * time.Second
-	// yieldSlack is the extra time allowed for killing a command that did not stop within --yield.
-	yieldSlack = 5 * time.Second
-	// holdSlack is the tolerance for comparing session and grant deadlines that were extended by the
+	// outageReleaseTimeout replaces cli.ReleaseTimeout if the cluster is already unresponsive.
+	outageReleaseTimeout = 200 * time.Millisecond
+	// defaultYieldTimeout is how long a command may take to stop after its lock is revoked.
+	defaultYieldTimeout = 5 * time.Second
+	// yieldKillMargin is the extra time allowed for killing a command that did not stop within --yield.
+	yieldKillMargin = 5 * time.Second
+	// holdDeadlineTolerance is the tolerance for comparing session and grant deadlines that were extended by the
 	// same heartbeat.
-	holdSlack = 100 * time.Millisecond
-	// defaultTTL lets a command survive a network outage of 10 seconds.
-	defaultTTL = 30 * time.Second
-	// graceDivisor sets the grace period to a tenth of the TTL. During the grace period, the lock is
+	holdDeadlineTolerance = 100 * time.Millisecond
+	// defaultSessionTTL lets a command survive a network outage of 10 seconds.
+	defaultSessionTTL = 30 * time.Second
+	// ttlToGraceDivisor sets the grace period to a tenth of the TTL. During the grace period, the lock is
 	// still held but the command must already have exited. A tenth is plenty for clock drift, and a
 	// larger margin would stop commands sooner.
-	graceDivisor = 10
+	ttlToGraceDivisor = 10
 )
 
 const killDaemonsUsage = "on Linux, also stop any daemons started by CMD"
 
 type lockFlags struct {
-	shared, try       bool
-	skip              bool
-	reentrant, latest bool
-	note, link        string
-	// outerUnknown is set if we cannot determine whether an enclosing command holds the lock.
-	outerUnknown bool
-	// conflictCode is the exit code to use if another client holds the lock.
-	conflictCode    int
-	mode            string
-	wait, hold, ttl time.Duration
-	permits         string
-	priority        uint32
-	delay, yield    time.Duration
-	persistent      bool
-	killDaemons     bool
+	shared, tryOnly       bool
+	skipIfHeld            bool
+	reentrant, latestOnly bool
+	note, linkURL         string
+	// isOuterHoldUnknown is set if we cannot determine whether an enclosing command holds the lock.
+	isOuterHoldUnknown bool
+	// conflictExitCode is the exit code to use if another client holds the lock.
+	conflictExitCode        int
+	mode                    string
+	maxWait, maxHold, ttl   time.Duration
+	permits                 string
+	priority                uint32
+	lockDelay, yieldTimeout time.Duration
+	persistent              bool
+	killDaemons             bool
 	// minHold is the minimum time to hold the lock, even if CMD exits sooner.
-	minHold          time.Duration
-	waitSet, holdSet bool
+	minHold                time.Duration
+	hasMaxWait, hasMaxHold bool
 	// commandPath identifies the command in usage errors, such as "lockstep elect".
 	commandPath string
-	// began is the time from which --wait is measured.
-	began time.Time
-	// value is the value of the lock while CMD runs; nil leaves the value unchanged.
-	value []byte
-	// joins is set if the lock represents a group member. In that case, value is the member's data.
-	joins bool
-	// joinBy is the deadline for joining a frozen group, or zero for no deadline.
-	joinBy time.Time
-	// once is only set if --once or --once-per was specified.
-	once *onceRun
+	// waitStartedAt is the time from which --wait is measured.
+	waitStartedAt time.Time
+	// lockValue is stored while CMD runs; nil leaves the value unchanged.
+	lockValue []byte
+	// If isGroupMember is set, lockValue is the member's data.
+	isGroupMember bool
+	// joinDeadline limits the wait for a frozen group. It is zero for no limit.
+	joinDeadline time.Time
+	// onceRun is only set if --once or --once-per was specified.
+	onceRun *onceRun
 }
 
 func lockCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -138,39 +138,39 @@ Exit Codes:
 		},
 		ValidArgsFunction: cli.CompletePaths(conn),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			f.resolveWait(cmd.Flags())
-			f.holdSet = cmd.Flags().Changed("hold")
-			f.began = time.Now()
-			locks, err := lockRequests(out, cmd.CommandPath(), args[:cmd.ArgsLenAtDash()])
+			f.resolveMaxWait(cmd.Flags())
+			f.hasMaxHold = cmd.Flags().Changed("hold")
+			f.waitStartedAt = time.Now()
+			locks, err := parseLockRequests(out, cmd.CommandPath(), args[:cmd.ArgsLenAtDash()])
 			if err != nil {
 				return err
 			}
-			if err := o.check(cmd.Flags(), f, locks[0]); err != nil {
+			if err := o.validate(cmd.Flags(), f, locks[0]); err != nil {
 				return err
 			}
-			if o.id != "" || o.schedule != "" {
-				f.once = &onceRun{onceFlags: o}
+			if o.runID != "" || o.schedule != "" {
+				f.onceRun = &onceRun{onceFlags: o}
 				return runOnce(cmd.Context(), conn, out, locks, args[cmd.ArgsLenAtDash():], f)
 			}
-			return runLocked(cmd.Context(), conn, out, locks, args[cmd.ArgsLenAtDash():], f)
+			return runUnderLocks(cmd.Context(), conn, out, locks, args[cmd.ArgsLenAtDash():], f)
 		},
 	}
-	cmd.SetFlagErrorFunc(unknownFlag)
+	cmd.SetFlagErrorFunc(explainFlagError)
 	flags := cmd.Flags()
-	f.define(flags)
-	o.define(flags)
-	flags.BoolVar(&f.skip, "skip", false, "exit silently with code 0 if the lock is held (after --wait, if set)")
-	flags.IntVar(&f.conflictCode, "conflict-exit-code", cli.ExitNotAcquired,
+	f.registerCommonFlags(flags)
+	o.registerFlags(flags)
+	flags.BoolVar(&f.skipIfHeld, "skip", false, "exit silently with code 0 if the lock is held (after --wait, if set)")
+	flags.IntVar(&f.conflictExitCode, "conflict-exit-code", cli.ExitNotAcquired,
 		"exit code to use if another client holds the lock")
 	flags.BoolVar(&f.reentrant, "reentrant", false, "reuse the lock if an enclosing \"lockstep lock\" already holds it")
 	flags.StringVar(&f.note, "note", "", "note to show to other users (default: the CI job URL)")
-	flags.DurationVar(&f.hold, "hold", 0,
+	flags.DurationVar(&f.maxHold, "hold", 0,
 		"maximum time to hold the lock; CMD receives SIGTERM up to 25% earlier (default: no limit)")
 	flags.DurationVar(&f.minHold, "min-hold", 0,
 		"minimum time to hold the lock, even if CMD exits sooner")
-	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL; the lock is released after this long without a heartbeat")
-	flags.DurationVar(&f.delay, "delay", 0, "if the lock expires, block new holders for this long so that in-flight writes can finish")
-	flags.DurationVar(&f.yield, "yield", defaultYield, "time between SIGTERM and SIGKILL when the lock is revoked")
+	flags.DurationVar(&f.ttl, "ttl", defaultSessionTTL, "session TTL; the lock is released after this long without a heartbeat")
+	flags.DurationVar(&f.lockDelay, "delay", 0, "if the lock expires, block new holders for this long so that in-flight writes can finish")
+	flags.DurationVar(&f.yieldTimeout, "yield", defaultYieldTimeout, "time between SIGTERM and SIGKILL when the lock is revoked")
 	flags.BoolVar(&f.persistent, "persistent", false, "if CMD fails, keep the lock until it is released with \"lockstep release --force\"")
 	flags.BoolVar(&f.killDaemons, "kill-daemons", false, killDaemonsUsage)
 	cmdline.GroupFlags(cmd, "Mode", "shared", "mode", "permits", "reentrant")
@@ -180,35 +180,35 @@ Exit Codes:
 	return cmd
 }
 
-// define registers the flags shared by lock and acquire.
-func (f *lockFlags) define(flags *pflag.FlagSet) {
+// registerCommonFlags registers the flags shared by lock and acquire.
+func (f *lockFlags) registerCommonFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.shared, "shared", false, "acquire a shared (read) lock")
 	flags.StringVar(&f.mode, "mode", "", "lock mode: IS, IX, S (same as --shared), SIX or X (the default)")
-	flags.DurationVar(&f.wait, "wait", 0, "maximum time to wait for the lock (default: --timeout if set, otherwise no limit)")
-	flags.BoolVar(&f.try, "try", false, "fail immediately if the lock is not available")
+	flags.DurationVar(&f.maxWait, "wait", 0, "maximum time to wait for the lock (default: --timeout if set, otherwise no limit)")
+	flags.BoolVar(&f.tryOnly, "try", false, "fail immediately if the lock is not available")
 	flags.StringVar(&f.permits, "permits", "", "use the lock as a semaphore and acquire `N/TOTAL` permits, such as 1/5")
 	flags.Uint32Var(&f.priority, "priority", 0,
 		"priority from 0 to 1000 (highest), if the queue policy uses priorities")
-	flags.StringVar(&f.link, "link", "",
-		"job or trace `URL` to show to other users (default: $"+linkVariable+" or the CI job URL)")
-	flags.BoolVar(&f.latest, "latest", false,
+	flags.StringVar(&f.linkURL, "link", "",
+		"job or trace `URL` to show to other users (default: $"+linkEnvVar+" or the CI job URL)")
+	flags.BoolVar(&f.latestOnly, "latest", false,
 		"stop waiting if the same principal makes a newer --latest request for the same locks")
 }
 
-// timeoutAsWait returns the value of --timeout if it also limits the wait for a lock, which users of
+// waitLimitFromTimeout returns the value of --timeout if it also limits the wait for a lock, which users of
 // flock(1) and consul lock expect. That requires an explicit --timeout and no other flag that decides
 // how long to wait. A timeout above the longest supported wait leaves the wait unlimited.
-func timeoutAsWait(flags *pflag.FlagSet) (time.Duration, bool) {
+func waitLimitFromTimeout(flags *pflag.FlagSet) (time.Duration, bool) {
 	timeout, err := flags.GetDuration("timeout")
 	overridden := slices.ContainsFunc([]string{"wait", "try", "skip", "once-per"}, flags.Changed)
 	return timeout, err == nil && flags.Changed("timeout") && !overridden && timeout > 0 && timeout <= engine.MaxWait
 }
 
-// resolveWait sets waitSet, and defaults --wait to --timeout.
-func (f *lockFlags) resolveWait(flags *pflag.FlagSet) {
-	f.waitSet = flags.Changed("wait")
-	if timeout, ok := timeoutAsWait(flags); ok {
-		f.wait, f.waitSet = timeout, true
+// resolveMaxWait sets hasMaxWait, and defaults --wait to --timeout.
+func (f *lockFlags) resolveMaxWait(flags *pflag.FlagSet) {
+	f.hasMaxWait = flags.Changed("wait")
+	if timeout, ok := waitLimitFromTimeout(flags); ok {
+		f.maxWait, f.hasMaxWait = timeout, true
 	}
 }
 
@@ -217,7 +217,7 @@ func (f lockFlags) usagef(format string, args ...any) error {
 	return cli.Usagef("%s: %s", f.commandPath, fmt.Sprintf(format, args...))
 }
 
-func (f lockFlags) check() error {
+func (f lockFlags) validate() error {
 	if _, err := client.ParseMode(f.mode); err != nil && f.mode != "" {
 		return f.usagef("invalid --mode %s: must be IS, IX, S, SIX or X", f.mode)
 	}
@@ -225,7 +225,7 @@ func (f lockFlags) check() error {
 		return f.usagef("%v", err)
 	}
 	if err := lockpath.ValidateLink(f.jobLink(os.Getenv)); err != nil {
-		return f.usagef("--link or %s: %v", linkVariable, err)
+		return f.usagef("--link or %s: %v", linkEnvVar, err)
 	}
 	switch {
 	case f.permits != "" && (f.shared || f.mode != ""):
@@ -234,47 +234,47 @@ func (f lockFlags) check() error {
 		return f.usagef("invalid --priority %d: must be between 0 and %d", f.priority, client.MaxPriority)
 	case f.mode != "" && f.shared:
 		return f.usagef("--shared and --mode cannot be used together")
-	case f.try && f.waitSet:
+	case f.tryOnly && f.hasMaxWait:
 		return f.usagef("--try and --wait cannot be used together")
-	case f.waitSet && f.wait < 0:
-		return f.usagef("invalid --wait %v: must not be negative", f.wait)
-	case f.holdSet && f.hold <= 0:
-		return f.usagef("invalid --hold %v: must be positive; omit it to hold the lock as long as CMD runs", f.hold)
+	case f.hasMaxWait && f.maxWait < 0:
+		return f.usagef("invalid --wait %v: must not be negative", f.maxWait)
+	case f.hasMaxHold && f.maxHold <= 0:
+		return f.usagef("invalid --hold %v: must be positive; omit it to hold the lock as long as CMD runs", f.maxHold)
 	case f.minHold < 0:
 		return f.usagef("invalid --min-hold %v: must not be negative", f.minHold)
-	case f.holdSet && f.minHold >= f.hold:
-		return f.usagef("--min-hold %v must be less than --hold %v", f.minHold, f.hold)
-	case f.yield <= 0:
-		return f.usagef("invalid --yield %v: must be positive", f.yield)
-	case f.delay < 0:
-		return f.usagef("invalid --delay %v: must not be negative", f.delay)
+	case f.hasMaxHold && f.minHold >= f.maxHold:
+		return f.usagef("--min-hold %v must be less than --hold %v", f.minHold, f.maxHold)
+	case f.yieldTimeout <= 0:
+		return f.usagef("invalid --yield %v: must be positive", f.yieldTimeout)
+	case f.lockDelay < 0:
+		return f.usagef("invalid --delay %v: must not be negative", f.lockDelay)
 	case f.killDaemons && !guard.CanKillDaemons():
 		return f.usagef("--kill-daemons requires Linux with /proc mounted for this PID namespace; mount it or omit the flag")
-	case f.conflictCode < 0 || f.conflictCode > 255:
-		return f.usagef("invalid --conflict-exit-code %d: must be between 0 and 255", f.conflictCode)
+	case f.conflictExitCode < 0 || f.conflictExitCode > 255:
+		return f.usagef("invalid --conflict-exit-code %d: must be between 0 and 255", f.conflictExitCode)
 	}
 	return nil
 }
 
 // connectContext returns a context that applies the --wait limit to connecting.
 func (f lockFlags) connectContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	if f.wait > 0 {
-		return context.WithTimeout(ctx, f.wait+waitSlack)
+	if f.maxWait > 0 {
+		return context.WithTimeout(ctx, f.maxWait+clientWaitMargin)
 	}
 	return context.WithCancel(ctx)
 }
 
-// neverWaits reports whether the request must not be queued.
-func (f lockFlags) neverWaits() bool {
-	return f.try || f.outerUnknown || f.skip && !f.waitSet || f.waitSet && f.wait == 0
+// isNonBlocking reports whether the request must not be queued.
+func (f lockFlags) isNonBlocking() bool {
+	return f.tryOnly || f.isOuterHoldUnknown || f.skipIfHeld && !f.hasMaxWait || f.hasMaxWait && f.maxWait == 0
 }
 
-// runLocked runs the command under the requested locks, acquiring any that cannot be borrowed from an
+// runUnderLocks runs the command under the requested locks, acquiring any that cannot be borrowed from an
 // outer command.
-func runLocked(
+func runUnderLocks(
 	ctx context.Context, conn *cli.Connector, out cli.Output, requested []client.LockRequest, command []string, f lockFlags,
 ) error {
-	if err := f.check(); err != nil {
+	if err := f.validate(); err != nil {
 		return err
 	}
 	executable, err := lockedjob.LookPath(command[0])
@@ -283,82 +283,82 @@ func runLocked(
 	}
 	var borrowed map[string]jobsocket.HeldLock
 	if f.reentrant {
-		borrowed, err = borrow(ctx, conn, requested, f)
-		f.outerUnknown = errors.Is(err, jobsocket.ErrOtherUser)
-		if err != nil && !f.outerUnknown {
+		borrowed, err = borrowOuterLocks(ctx, conn, requested, f)
+		f.isOuterHoldUnknown = errors.Is(err, jobsocket.ErrOtherUser)
+		if err != nil && !f.isOuterHoldUnknown {
 			return err
 		}
 	}
 	locks := slices.DeleteFunc(slices.Clone(requested), func(l client.LockRequest) bool { return borrowed[l.Path].Path != "" })
 	defer catchSIGPIPE()()
 	if len(locks) == 0 {
-		return runBorrowed(ctx, out, lockedjob.Command{Path: executable, Args: command}, lockVariables(requested, borrowed), f.yield)
+		return runUnderBorrowedLocks(ctx, out, lockedjob.Command{Path: executable, Args: command}, lockEnvVars(requested, borrowed), f.yieldTimeout)
 	}
-	connecting, connected := f.connectContext(ctx)
-	defer connected()
-	c, err := connectJob(connecting, conn, out)
+	connectCtx, cancelConnect := f.connectContext(ctx)
+	defer cancelConnect()
+	c, err := connectWithProgress(connectCtx, conn, out)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	if f.once != nil {
-		if due, err := f.once.lookUp(connecting, out, c, locks[0].Path); !due {
+	if f.onceRun != nil {
+		if due, err := f.onceRun.resolveRun(connectCtx, out, c, locks[0].Path); !due {
 			return err
 		}
-		f = f.once.withRemainingWait(f)
-		connecting, connected = f.connectContext(ctx)
-		defer connected()
+		f = f.onceRun.withRemainingWait(f)
+		connectCtx, cancelConnect = f.connectContext(ctx)
+		defer cancelConnect()
 	}
-	var j *job
-	err = f.atOwner(ctx, connecting, c, locks[0].Path, func(connecting context.Context, owner *client.Cluster, f lockFlags) error {
-		session, err := owner.NewSession(connecting, client.WithTTL(f.ttl), client.WithClientKind(f.clientKind()),
-			client.WithGrace(f.ttl/graceDivisor), client.WithLabel(f.label(command[0])), withOuterSessions(owner))
+	var j *lockJob
+	err = f.withOwningCluster(ctx, connectCtx, c, locks[0].Path, func(connectCtx context.Context, owner *client.Cluster, f lockFlags) error {
+		session, err := owner.NewSession(connectCtx, client.WithTTL(f.ttl), client.WithClientKind(f.clientKind()),
+			client.WithGrace(f.ttl/ttlToGraceDivisor), client.WithLabel(f.sessionLabel(command[0])), withOuterSessions(owner))
 		if err != nil {
 			return err
 		}
 		clientapi.Of(session).DisableHoldMargin() // lockedjob already stops the command before the hold expires
-		j = &job{conn: conn, out: out, flags: f, client: c, session: session, over: make(chan struct{})}
-		j.revoked, j.revoke = context.WithCancel(context.Background())
-		err = j.take(ctx, locks)
+		j = &lockJob{conn: conn, out: out, flags: f, client: c, session: session, doneCh: make(chan struct{})}
+		j.revokedCtx, j.markRevoked = context.WithCancel(context.Background())
+		err = j.acquireLocks(ctx, locks)
 		if err != nil {
 			j.cleanUp(ctx)
 		}
 		return err
 	})
 	if err != nil {
-		return conflictExit(out, err, f)
+		return applyConflictFlags(out, err, f)
 	}
 	defer j.cleanUp(ctx)
-	if due, err := j.beginRun(ctx); !due {
+	if due, err := j.recordRunStart(ctx); !due {
 		return err
 	}
-	return j.run(ctx, lockedjob.Command{Path: executable, Args: command, KillDaemons: f.killDaemons}, requested, borrowed)
+	return j.runCommand(ctx, lockedjob.Command{Path: executable, Args: command, KillDaemons: f.killDaemons}, requested, borrowed)
 }
 
-// connectJob connects to the cluster and warns if the client certificate is about to expire.
-func connectJob(ctx context.Context, conn *cli.Connector, out cli.Output) (*client.Client, error) {
+// connectWithProgress connects to the cluster and warns if the client certificate is about to expire.
+func connectWithProgress(ctx context.Context, conn *cli.Connector, out cli.Output) (*client.Client, error) {
 	defer showProgress(out, maxProgressInterval, "no response from the cluster yet; retrying until --timeout")()
 	c, err := conn.Open(ctx)
 	if err == nil {
-		warnIfExpiring(conn, out, time.Now())
+		warnIfCertificateExpiring(conn, out, time.Now())
 	}
 	return c, err
 }
 
-// holdMinimum holds the locks for the remainder of --min-hold after the command exits. It returns
+// holdUntilMinHold holds the locks for the remainder of --min-hold after the command exits. It returns
 // early if a lock is lost or revoked, or on a stop signal. After Ctrl-C it returns a cli.SignalError
 // so that an enclosing shell loop also stops.
-func holdMinimum(ctx context.Context, out cli.Output, all *client.Grants, left time.Duration, revoked <-chan struct{}) error {
+func holdUntilMinHold(ctx context.Context, out cli.Output, grants *client.Grants, remaining time.Duration, revoked <-chan struct{}) error {
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the signal was meant for the command, so keep its exit code
 	}
 	if cli.IsTerminal(out.Stderr) { // avoid triggering cron email
-		out.Notef("command exited; holding the lock for another %v (--min-hold)", left.Round(100*time.Millisecond))
+		out.Notef("command exited; holding the lock for another %v (--min-hold)", remaining.Round(100*time.Millisecond))
 	}
 	select {
-	case <-time.After(left):
+	case <-time.After(remaining):
 	case <-revoked:
-	case <-all.Context().Done():
+	case <-grants.Context().Done():
 	case <-ctx.Done():
 		if cause := context.Cause(ctx); errors.Is(cause, cli.SignalError{Signal: syscall.SIGINT}) {
 			return cause
@@ -367,80 +367,80 @@ func holdMinimum(ctx context.Context, out cli.Output, all *client.Grants, left t
 	return nil
 }
 
-// acquire acquires the locks as specified by the flags. It may return grants along with an error, in
+// acquireInSession acquires the locks as specified by the flags. It may return grants along with an error, in
 // which case the caller must release them.
-func acquire(
+func acquireInSession(
 	ctx context.Context, conn *cli.Connector, out cli.Output, c *client.Cluster, session *client.Session,
 	locks []client.LockRequest, f lockFlags, options ...client.LockOption,
 ) (*client.Grants, error) {
 	if f.persistent {
 		options = append(options, client.WithPersistence())
 	}
-	if r := f.withDefaults(client.LockRequest{}); r.Permits > 0 {
+	if r := f.withDefaultMode(client.LockRequest{}); r.Permits > 0 {
 		options = append(options, client.WithPermits(r.Permits, r.TotalPermits))
 	} else if f.shared || f.mode != "" {
 		options = append(options, client.WithMode(r.Mode))
 	}
-	if f.hold > 0 {
-		options = append(options, client.WithHold(f.hold))
+	if f.maxHold > 0 {
+		options = append(options, client.WithHold(f.maxHold))
 	}
-	if f.delay > 0 {
-		options = append(options, client.WithLockDelay(f.delay))
+	if f.lockDelay > 0 {
+		options = append(options, client.WithLockDelay(f.lockDelay))
 	}
-	lock := session.Locks(locks, append(options, client.WithOwner(lockOwner), client.WithLink(f.jobLink(os.Getenv)))...)
+	lock := session.Locks(locks, append(options, client.WithOwner(lockOwnerID), client.WithLink(f.jobLink(os.Getenv)))...)
 	w := &waitMonitor{
-		out: out, timeout: conn.Timeout, client: c, session: session, paths: lock.Paths(),
-		quiet: (f.skip || f.once != nil) && !isInteractive(out), latest: f.latest,
+		out: out, requestTimeout: conn.Timeout, cluster: c, session: session, paths: lock.Paths(),
+		quiet: (f.skipIfHeld || f.onceRun != nil) && !isInteractive(out), latestOnly: f.latestOnly,
 	}
-	w.setID(session.ID())
-	got, err := requestLocks(withInheritedSpan(ctx), out, w, lock.Acquire, f)
-	if err == nil && f.latest {
-		ctx, cancel := startupContext(ctx, got.Context(), f)
+	w.setSessionID(session.ID())
+	got, err := sendAcquireRequest(withInheritedSpan(ctx), out, w, lock.Acquire, f)
+	if err == nil && f.latestOnly {
+		ctx, cancel := postAcquireContext(ctx, got.Context(), f)
 		defer cancel()
-		err = w.awaitOlder(ctx)
+		err = w.awaitOlderRequestsCanceled(ctx)
 	}
 	return got, err
 }
 
-// requestLocks calls send to acquire the locks, honoring --wait, --try and --skip.
-func requestLocks[T client.Grants | client.Lease](
+// sendAcquireRequest calls send to acquire the locks, honoring --wait, --try and --skip.
+func sendAcquireRequest[T client.Grants | client.Lease](
 	ctx context.Context, out cli.Output, w *waitMonitor, send func(context.Context, ...client.LockOption) (*T, error), f lockFlags,
 ) (*T, error) {
-	c := w.client
-	if f.neverWaits() {
+	c := w.cluster
+	if f.isNonBlocking() {
 		got, err := send(ctx, client.WithWait(0), client.WithPriority(f.priority))
-		if f.outerUnknown && isTaken(err) { // an enclosing command may be the holder, so do not treat this as contention
+		if f.isOuterHoldUnknown && isContention(err) { // an enclosing command may be the holder, so do not treat this as contention
 			return nil, fmt.Errorf("%s is locked, and --reentrant cannot tell whether an outer command holds it: %w",
 				strings.Join(w.paths, ", "), jobsocket.ErrOtherUser)
 		}
-		if own := heldByOuter(c, err); own != "" && f.skip { // otherwise the command would be skipped silently, every time
-			return nil, fmt.Errorf("cannot wait for %s: %w", strings.Join(w.paths, ", "), ownLockError(own))
+		if outerPath := findOuterLockConflict(c, err); outerPath != "" && f.skipIfHeld { // otherwise the command would be skipped silently, every time
+			return nil, fmt.Errorf("cannot wait for %s: %w", strings.Join(w.paths, ", "), newSelfDeadlockError(outerPath))
 		}
-		return got, explainRejection(ctx, out, c, w.paths, err, f)
+		return got, explainAcquireError(ctx, out, c, w.paths, err, f)
 	}
 	request := []client.LockOption{client.WithPriority(f.priority)}
-	if f.waitSet {
-		request = append(request, client.WithWait(f.wait))
+	if f.hasMaxWait {
+		request = append(request, client.WithWait(f.maxWait))
 	}
-	watched, stop := w.start(ctx, f.wait)
+	monitoredCtx, stop := w.start(ctx, f.maxWait)
 	defer stop()
-	got, err := send(watched, request...)
-	if err != nil && ctx.Err() == nil && watched.Err() != nil {
-		return nil, fmt.Errorf("stopped waiting for %s: %w", strings.Join(w.paths, ", "), context.Cause(watched))
+	got, err := send(monitoredCtx, request...)
+	if err != nil && ctx.Err() == nil && monitoredCtx.Err() != nil {
+		return nil, fmt.Errorf("stopped waiting for %s: %w", strings.Join(w.paths, ", "), context.Cause(monitoredCtx))
 	}
-	if own := heldByOuter(c, err); own != "" && errors.Is(err, client.ReasonDeadlock) {
-		return nil, fmt.Errorf("cannot wait for %s: %w", strings.Join(w.paths, ", "), ownLockError(own))
+	if outerPath := findOuterLockConflict(c, err); outerPath != "" && errors.Is(err, client.ReasonDeadlock) {
+		return nil, fmt.Errorf("cannot wait for %s: %w", strings.Join(w.paths, ", "), newSelfDeadlockError(outerPath))
 	}
-	if f.skip && errors.Is(err, client.ErrTimeout) { // timeout errors do not identify the holder
+	if f.skipIfHeld && errors.Is(err, client.ErrTimeout) { // timeout errors do not identify the holder
 		got, err = send(ctx, client.WithWait(0), client.WithPriority(f.priority))
 	}
-	return got, explainRejection(ctx, out, c, w.paths, err, f)
+	return got, explainAcquireError(ctx, out, c, w.paths, err, f)
 }
 
-// warnIfExpiring warns if the client certificate expires within a week. Cron emails the warning, so it
+// warnIfCertificateExpiring warns if the client certificate expires within a week. Cron emails the warning, so it
 // is noticed even on unmonitored machines.
-func warnIfExpiring(conn *cli.Connector, out cli.Output, now time.Time) {
-	certificate, _ := cli.CheckCertificate(conn.Locate(), now)
+func warnIfCertificateExpiring(conn *cli.Connector, out cli.Output, now time.Time) {
+	certificate, _ := cli.CheckCertificate(conn.ResolveConfig(), now)
 	if until := certificate.ValidUntil; until != nil && until.Sub(now) < 7*24*time.Hour {
 		out.Notef("%s: renew it with lockstepd certs renew, or jobs on this machine will fail", certificate.Warning)
 	}

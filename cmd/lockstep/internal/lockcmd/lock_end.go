@@ -14,74 +14,74 @@ import (
 
 // printRevoker prints which operator revoked a lock, if any.
 func printRevoker(out cli.Output, g *client.Grant) {
-	if by := g.Revoker(); by != nil {
-		out.Notef("%s", render.TakenAway(g.Path(), by))
+	if revoker := g.Revoker(); revoker != nil {
+		out.Notef("%s", render.TakenAway(g.Path(), revoker))
 	}
 }
 
-// lossReason describes why the locks are about to be lost. If they expire before the session does, the
+// describeLockLoss describes why the locks are about to be lost. If they expire before the session does, the
 // cause is --hold.
-func lossReason(session *client.Session, all *client.Grants) string {
-	if session.ValidUntil().Sub(all.HeldUntil()) > holdSlack {
+func describeLockLoss(session *client.Session, grants *client.Grants) string {
+	if session.ValidUntil().Sub(grants.HeldUntil()) > holdDeadlineTolerance {
 		return "--hold is about to expire"
 	}
 	if rejected := session.Rejection(); rejected != nil {
-		return cli.Message(rejected)
+		return cli.FormatError(rejected)
 	}
 	return "the cluster is not responding"
 }
 
-// keepOrRelease releases persistent locks if the command succeeded. If it failed, they remain locked
+// keepOrReleasePersistent releases persistent locks if the command succeeded. If it failed, they remain locked
 // after the session closes.
-func keepOrRelease(ctx context.Context, out cli.Output, c *client.Cluster, all *client.Grants, failed bool) {
+func keepOrReleasePersistent(ctx context.Context, out cli.Output, c *client.Cluster, grants *client.Grants, failed bool) {
 	if failed {
-		for _, g := range all.All() {
+		for _, g := range grants.All() {
 			out.Notef("the command failed, so %s stays locked; after checking for partial work, run: lockstep release %s --force",
 				g.Path(), prose.SafeShellArg(g.Path(), "PATH"))
 		}
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cli.EndTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cli.ReleaseTimeout)
 	defer cancel()
-	if all.Release(ctx) == nil {
+	if grants.Release(ctx) == nil {
 		return
 	}
-	if err := freePersistent(ctx, out, c, all); err != nil { // the session may have expired while this process was stalled
-		for _, g := range all.All() {
+	if err := releaseOrphanedLocks(ctx, out, c, grants); err != nil { // the session may have expired while this process was stalled
+		for _, g := range grants.All() {
 			out.Notef("failed to release persistent lock %s: %s; to release it manually, run: lockstep release %s --force",
-				g.Path(), cli.Message(err), prose.SafeShellArg(g.Path(), "PATH"))
+				g.Path(), cli.FormatError(err), prose.SafeShellArg(g.Path(), "PATH"))
 		}
 	}
 }
 
-// freePersistent releases persistent locks after their session has expired. No other client can have
+// releaseOrphanedLocks releases persistent locks after their session has expired. No other client can have
 // acquired them in the meantime.
-func freePersistent(ctx context.Context, out cli.Output, c *client.Cluster, all *client.Grants) error {
-	session, err := c.NewSession(ctx, client.WithLabel(cli.Label("lock")))
+func releaseOrphanedLocks(ctx context.Context, out cli.Output, c *client.Cluster, grants *client.Grants) error {
+	session, err := c.NewSession(ctx, client.WithLabel(cli.ProcessLabel("lock")))
 	if err != nil {
 		return err
 	}
 	defer cli.EndSession(out, session)
-	for _, g := range all.All() {
-		_, revoked := admin.InSession(session).Revoke(ctx, g.Path(), g.State().Token)
-		if !errors.Is(revoked, client.ReasonNotHeld) {
-			err = errors.Join(err, revoked)
+	for _, g := range grants.All() {
+		_, revokeErr := admin.InSession(session).Revoke(ctx, g.Path(), g.State().Token)
+		if !errors.Is(revokeErr, client.ReasonNotHeld) {
+			err = errors.Join(err, revokeErr)
 		}
 	}
 	return err
 }
 
-// withdraw closes the session after a failed acquire. rejection is the acquire error.
-func withdraw(out cli.Output, session *client.Session, rejection error) {
-	timeout := cli.EndTimeout
+// closeAfterFailedAcquire closes the session. rejection is the acquire error.
+func closeAfterFailedAcquire(out cli.Output, session *client.Session, rejection error) {
+	timeout := cli.ReleaseTimeout
 	if errors.Is(rejection, cli.ErrNoResponse) {
-		timeout = outageEndTimeout
+		timeout = outageReleaseTimeout
 	}
 	if cli.EndSessionWithin(session, timeout) != nil {
-		warnNotWithdrawn(out, session.TTL())
+		warnCancelUnconfirmed(out, session.TTL())
 	}
 }
 
-func warnNotWithdrawn(out cli.Output, ttl time.Duration) {
+func warnCancelUnconfirmed(out cli.Output, ttl time.Duration) {
 	out.Notef("could not confirm that the request was canceled; if the lock is still granted, it will be released within %v", ttl)
 }

@@ -18,126 +18,124 @@ import (
 	"lockstep/internal/clientapi"
 )
 
-// job is a command that runs under locks. Call take, run and cleanUp in that order.
-type job struct {
+// lockJob is a command that runs under locks. Call acquireLocks, runCommand and cleanUp in that order.
+type lockJob struct {
 	conn    *cli.Connector
 	out     cli.Output
 	flags   lockFlags
 	client  *client.Client
 	session *client.Session
 
-	// all is nil until the locks are granted. held lists the same grants in command-line order, and
-	// numbers maps paths to permit numbers.
-	all     *client.Grants
-	held    []*client.Grant
-	numbers map[string]string
-	// revoked is canceled when any lock is revoked. over is closed once all of the command's processes
-	// have exited.
-	revoked context.Context
-	revoke  context.CancelFunc
-	over    chan struct{}
-	// member is nil unless the job has joined a group.
-	member *members.Membership
-	// ended is set once the command has exited.
-	ended atomic.Bool
+	// grants is nil until the locks are granted. orderedGrants lists them in command-line order.
+	grants              *client.Grants
+	orderedGrants       []*client.Grant
+	permitNumbersByPath map[string]string
+	// revokedCtx is canceled when any lock is revoked. doneCh is closed once all of the command's
+	// processes have exited.
+	revokedCtx  context.Context
+	markRevoked context.CancelFunc
+	doneCh      chan struct{}
+	// membership is nil unless the job has joined a group.
+	membership    *members.Membership
+	commandExited atomic.Bool
 
 	acquireErr error
-	// failed is set if the command started but did not succeed. delays is set if the locks were lost and
-	// the lock delay must apply.
-	failed, delays bool
+	// commandFailed is set if the command started but did not succeed. needsLockDelay is set if the
+	// locks were lost and the lock delay must apply.
+	commandFailed, needsLockDelay bool
 }
 
-// take acquires the locks and permit numbers. The command must not run if take fails.
-func (j *job) take(ctx context.Context, locks []client.LockRequest) error {
-	options := []client.LockOption{client.WithYield(j.flags.yield+yieldSlack, j.yield)}
-	if j.flags.latest {
-		options = append(options, clientapi.Of(j.session).FailIfMoving()) // see errLatestMoved
+// acquireLocks acquires the locks and permit numbers. The command must not run if it fails.
+func (j *lockJob) acquireLocks(ctx context.Context, locks []client.LockRequest) error {
+	options := []client.LockOption{client.WithYield(j.flags.yieldTimeout+yieldKillMargin, j.handleRevocation)}
+	if j.flags.latestOnly {
+		options = append(options, clientapi.Of(j.session).FailIfMoving()) // see errLatestLockMoving
 	}
-	j.all, j.acquireErr = acquire(ctx, j.conn, j.out, j.session.Cluster(), j.session, locks, j.flags, options...)
+	j.grants, j.acquireErr = acquireInSession(ctx, j.conn, j.out, j.session.Cluster(), j.session, locks, j.flags, options...)
 	if j.acquireErr != nil {
 		return j.acquireErr
 	}
 	for _, l := range locks {
-		j.held = append(j.held, j.all.At(l.Path))
+		j.orderedGrants = append(j.orderedGrants, j.grants.At(l.Path))
 	}
-	j.numbers, j.acquireErr = permitNumbers(ctx, j.out, j.session.Cluster(), j.all, locks, j.flags, options...)
+	j.permitNumbersByPath, j.acquireErr = acquirePermitNumbers(ctx, j.out, j.session.Cluster(), j.grants, locks, j.flags, options...)
 	if j.acquireErr != nil {
 		return j.acquireErr
 	}
-	if j.flags.joins {
-		return j.enterGroup(ctx)
+	if j.flags.isGroupMember {
+		return j.joinGroupStrict(ctx)
 	}
-	if j.flags.value == nil {
+	if j.flags.lockValue == nil {
 		return nil
 	}
-	_, err := j.held[0].SetValue(ctx, j.flags.value, client.UntilReleased())
+	_, err := j.orderedGrants[0].SetValue(ctx, j.flags.lockValue, client.UntilReleased())
 	return err
 }
 
-// yield is called for each lock that is revoked. It returns when the lock may be released.
-func (j *job) yield(ctx context.Context, g *client.Grant) {
-	if !j.ended.Load() { // stay quiet if the command has exited, to avoid triggering cron email
+// handleRevocation is called for each lock that is revoked. It returns when the lock may be released.
+func (j *lockJob) handleRevocation(ctx context.Context, g *client.Grant) {
+	if !j.commandExited.Load() { // stay quiet if the command has exited, to avoid triggering cron email
 		printRevoker(j.out, g)
 	}
-	j.revoke()
+	j.markRevoked()
 	select {
-	case <-j.over:
+	case <-j.doneCh:
 	case <-ctx.Done():
 	}
 }
 
-// run runs the command and returns an error that carries the exit code. requested lists all of the
+// runCommand runs the command and returns an error that carries the exit code. requested lists all of the
 // command's locks, and borrowed is the subset held by an outer command.
-func (j *job) run(
+func (j *lockJob) runCommand(
 	ctx context.Context, command lockedjob.Command, requested []client.LockRequest, borrowed map[string]jobsocket.HeldLock,
 ) error {
-	controls, err := jobsocket.Serve(sessionName(j.session.Cluster(), j.session.ID()), j.held...)
+	socket, err := jobsocket.Serve(qualifiedSessionName(j.session.Cluster(), j.session.ID()), j.orderedGrants...)
 	if err != nil {
 		j.out.Notef("the command cannot use lockstep convert and validate: %s", strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
-	defer controls.Close()
-	controls.SetPermitNumbers(j.numbers)
-	state := heldLocks(j.all, j.numbers)
+	defer socket.Close()
+	socket.SetPermitNumbers(j.permitNumbersByPath)
+	state := heldLocksByPath(j.grants, j.permitNumbersByPath)
 	maps.Copy(state, borrowed)
-	command.Env = environment(append(lockVariables(requested, state),
-		jobsocket.Variable+"="+controls.Path(), fmt.Sprintf("%s=%d", sessionVariable, j.session.ID()))...)
-	if j.flags.once != nil {
-		command.Env = slices.DeleteFunc(command.Env, func(v string) bool { return strings.HasPrefix(v, runIDVariable+"=") })
-		command.Env = append(command.Env, runIDVariable+"="+j.flags.once.id)
+	command.Env = childEnvironment(append(lockEnvVars(requested, state),
+		jobsocket.PathEnvVar+"="+socket.Path(), fmt.Sprintf("%s=%d", sessionEnvVar, j.session.ID()))...)
+	if j.flags.onceRun != nil {
+		command.Env = slices.DeleteFunc(command.Env, func(v string) bool { return strings.HasPrefix(v, runIDEnvVar+"=") })
+		command.Env = append(command.Env, runIDEnvVar+"="+j.flags.onceRun.runID)
 	}
-	command.Files, command.Scratch = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, controls.Dir()
+	command.Files, command.ScratchDir = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, socket.Dir()
 	window := j.session.TTL() - j.session.Grace()
-	if j.flags.hold > 0 {
-		window = min(window, j.flags.hold)
+	if j.flags.maxHold > 0 {
+		window = min(window, j.flags.maxHold)
 	}
-	began, started := time.Now(), false
+	startedAt, started := time.Now(), false
 	cfg := lockedjob.Config{
-		Window: window, LossReason: func() string { return lossReason(j.session, j.all) }, Revoked: j.revoked.Done(), Yield: j.flags.yield,
-		Notef:   func(format string, args ...any) { j.out.Notef(format, args...) },
-		Started: func(has func(int, bool) bool) { started = true; controls.Admit(has) },
+		ValidityWindow: window, LossReason: func() string { return describeLockLoss(j.session, j.grants) }, RevokedCh: j.revokedCtx.Done(), YieldTimeout: j.flags.yieldTimeout,
+		Notef:     func(format string, args ...any) { j.out.Notef(format, args...) },
+		OnStarted: func(has func(int, bool) bool) { started = true; socket.StartServing(has) },
 	}
-	if j.member != nil {
-		cfg.BeforeStop = func() { withdrawAddress(j.out, j.member) }
+	if j.membership != nil {
+		cfg.BeforeStop = func() { unpublishAddress(j.out, j.membership) }
 	}
-	controls.SetGrace(cfg.Grace())
-	outcome, err := lockedjob.Run(command, j.all, cfg)
-	j.ended.Store(true)
-	j.failed = started && (outcome.Lost || outcome.Code != 0)
-	if err := j.finishRun(ctx, started && !j.failed, outcome); err != nil {
+	socket.SetGracePeriod(cfg.MaxGracePeriod())
+	outcome, err := lockedjob.Run(command, j.grants, cfg)
+	j.commandExited.Store(true)
+	j.commandFailed = started && (outcome.LockLost || outcome.ExitCode != 0)
+	if err := j.recordRunOutcome(ctx, started && !j.commandFailed, outcome); err != nil {
 		return err
 	}
-	if outcome.Lost {
-		return j.lost(err)
+	if outcome.LockLost {
+		return j.handleLockLoss(err)
 	}
 	if err != nil {
 		return err
 	}
-	if j.member != nil && !j.failed {
-		leaveGroup(ctx, j.revoked, j.out, j.member, j.flags.ttl)
+	if j.membership != nil && !j.commandFailed {
+		leaveGroup(ctx, j.revokedCtx, j.out, j.membership, j.flags.ttl)
 	}
 	var interrupted error
-	if left := j.flags.minHold - time.Since(began); left > 0 {
-		interrupted = holdMinimum(ctx, j.out, j.all, left, j.revoked.Done())
+	if left := j.flags.minHold - time.Since(startedAt); left > 0 {
+		interrupted = holdUntilMinHold(ctx, j.out, j.grants, left, j.revokedCtx.Done())
 	}
 	switch {
 	case outcome.Signal != 0:
@@ -145,39 +143,39 @@ func (j *job) run(
 	case interrupted != nil:
 		return interrupted
 	default:
-		return cli.ExitError(outcome.Code)
+		return cli.ExitError(outcome.ExitCode)
 	}
 }
 
-// lost handles the loss of the job's locks. neverRan is the error that prevented the command from
-// starting, if any.
-func (j *job) lost(neverRan error) error {
-	if j.revoked.Err() == nil { // revocations are reported by yield and skip the lock delay
-		j.delays = j.flags.delay > 0
-		for _, g := range j.held {
+// handleLockLoss reports the loss. startErr is the error that prevented the command from starting, if
+// any.
+func (j *lockJob) handleLockLoss(startErr error) error {
+	if j.revokedCtx.Err() == nil { // revocations are reported by handleRevocation and skip the lock delay
+		j.needsLockDelay = j.flags.lockDelay > 0
+		for _, g := range j.orderedGrants {
 			printRevoker(j.out, g)
 		}
 	}
-	if neverRan != nil {
-		j.out.Notef("%v", neverRan)
+	if startErr != nil {
+		j.out.Notef("%v", startErr)
 		return cli.ExitError(cli.ExitNotAcquired)
 	}
-	return cli.ExitError(cli.ExitLost)
+	return cli.ExitError(cli.ExitLockLost)
 }
 
 // cleanUp releases the job's locks and closes its session. Persistent locks are kept if the command
 // failed, and the session is left to expire if a lock delay must apply.
-func (j *job) cleanUp(ctx context.Context) {
-	close(j.over)
-	if j.flags.persistent && j.all != nil {
-		keepOrRelease(ctx, j.out, j.session.Cluster(), j.all, j.failed)
+func (j *lockJob) cleanUp(ctx context.Context) {
+	close(j.doneCh)
+	if j.flags.persistent && j.grants != nil {
+		keepOrReleasePersistent(ctx, j.out, j.session.Cluster(), j.grants, j.commandFailed)
 	}
 	switch {
 	case j.acquireErr != nil:
-		withdraw(j.out, j.session, j.acquireErr)
-	case j.delays: // closing the session cleanly would skip the lock delay
+		closeAfterFailedAcquire(j.out, j.session, j.acquireErr)
+	case j.needsLockDelay: // closing the session cleanly would skip the lock delay
 		j.out.Notef("letting the lock expire; new holders will then be blocked for %v (--delay) so that in-flight writes can finish",
-			j.flags.delay)
+			j.flags.lockDelay)
 	default:
 		cli.EndSession(j.out, j.session)
 	}

@@ -10,12 +10,12 @@ import (
 	"lockstep/internal/prose"
 )
 
-// lockRequests parses the paths to lock. Each may be prefixed with a mode or permit count, such as "shared:".
+// parseLockRequests parses the paths to lock. Each may be prefixed with a mode or permit count, such as "shared:".
 // The prefix is unambiguous because paths start with a slash. Error messages start with command.
-func lockRequests(out cli.Output, command string, args []string) ([]client.LockRequest, error) {
+func parseLockRequests(out cli.Output, command string, args []string) ([]client.LockRequest, error) {
 	all := make([]client.LockRequest, len(args))
 	for i, arg := range args {
-		w, err := lockRequest(command, arg)
+		w, err := parseLockRequest(command, arg)
 		if err == nil {
 			err = cli.CheckPath(command, w.Path)
 		}
@@ -24,50 +24,50 @@ func lockRequests(out cli.Output, command string, args []string) ([]client.LockR
 		}
 		all[i] = w
 	}
-	if problem, is := errors.AsType[*client.Error](client.CheckRequests(all)); is {
+	if problem, ok := errors.AsType[*client.Error](client.CheckRequests(all)); ok {
 		return nil, cli.Usagef("%s: %s", command, problem.Detail)
 	}
 	for i, w := range all {
-		if path, how := cutModeSuffix(args[i]); how != "" && w.Path == args[i] {
+		if path, modeText := cutModeSuffix(args[i]); modeText != "" && w.Path == args[i] {
 			out.Notef("treating %s as a literal path: the suffix %s is not a mode; to lock %s in that mode, use %s; "+
 				"to silence this warning, add a mode prefix, such as %s",
-				w.Path, how, path, how+":"+prose.SafeShellArg(path, "PATH"), "X:"+prose.SafeShellArg(w.Path, "PATH"))
+				w.Path, modeText, path, modeText+":"+prose.SafeShellArg(path, "PATH"), "X:"+prose.SafeShellArg(w.Path, "PATH"))
 		}
 	}
 	return all, nil
 }
 
-func lockRequest(command, arg string) (client.LockRequest, error) {
-	how, path, found := strings.Cut(arg, ":/")
+func parseLockRequest(command, arg string) (client.LockRequest, error) {
+	modeText, path, found := strings.Cut(arg, ":/")
 	if strings.HasPrefix(arg, "/") || !found {
 		return client.LockRequest{Path: arg}, nil
 	}
-	w, err := parseModePrefix(how)
+	w, err := parseModePrefix(modeText)
 	if err != nil {
 		return w, cli.Usagef("%s: %v", command, err)
 	}
 	if w.Mode == 0 && w.Permits == 0 {
 		return w, cli.Usagef("%s: %s: unknown mode %s: must be IS, IX, S, SIX, X, or permits such as 2of5",
-			command, cli.Quote(arg), cli.Quote(how))
+			command, cli.QuoteUserInput(arg), cli.QuoteUserInput(modeText))
 	}
 	w.Path = "/" + path
 	return w, nil
 }
 
 // parseModePrefix parses a mode, or permits such as 2of5. It returns the zero request for any other string.
-func parseModePrefix(how string) (client.LockRequest, error) {
-	if mode, err := client.ParseMode(how); err == nil {
+func parseModePrefix(modeText string) (client.LockRequest, error) {
+	if mode, err := client.ParseMode(modeText); err == nil {
 		return client.LockRequest{Mode: mode}, nil
 	}
-	if n, of, counted := strings.Cut(how, "of"); counted && isNumber(n) && isNumber(of) {
-		n, of, err := parsePermits(n + "/" + of)
-		return client.LockRequest{Permits: n, TotalPermits: of}, err
+	if n, total, isPermits := strings.Cut(modeText, "of"); isPermits && isNumber(n) && isNumber(total) {
+		n, total, err := parsePermits(n + "/" + total)
+		return client.LockRequest{Permits: n, TotalPermits: total}, err
 	}
 	return client.LockRequest{}, nil
 }
 
 // cutModeSuffix splits a path that ends in something like ":shared", which the user probably meant as a mode.
-func cutModeSuffix(arg string) (path, how string) {
+func cutModeSuffix(arg string) (path, modeText string) {
 	i := strings.LastIndexByte(arg, ':')
 	if i < 0 || cli.CheckPath("", arg[:i]) != nil {
 		return arg, ""
@@ -81,9 +81,9 @@ func cutModeSuffix(arg string) (path, how string) {
 func isNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
 // parsePermits parses a number of permits and their total, such as 1/5.
-func parsePermits(s string) (n, of uint32, err error) {
-	if _, err := fmt.Sscanf(s+"\n", "%d/%d\n", &n, &of); err != nil || n == 0 || n > of {
+func parsePermits(s string) (n, total uint32, err error) {
+	if _, err := fmt.Sscanf(s+"\n", "%d/%d\n", &n, &total); err != nil || n == 0 || n > total {
 		return 0, 0, fmt.Errorf("invalid permits %s: expected N/TOTAL with N between 1 and TOTAL, such as 1/5", s)
 	}
-	return n, of, nil
+	return n, total, nil
 }

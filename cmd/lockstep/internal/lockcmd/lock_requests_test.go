@@ -9,7 +9,7 @@ import (
 	"lockstep/client"
 )
 
-func TestLockRequests(t *testing.T) {
+func TestParseLockRequest(t *testing.T) {
 	for _, c := range []struct {
 		arg  string
 		want client.LockRequest
@@ -25,7 +25,7 @@ func TestLockRequests(t *testing.T) {
 		{"/s:/a", client.LockRequest{Path: "/s:/a"}},
 	} {
 		t.Run(c.arg, func(t *testing.T) {
-			got, err := lockRequest("lockstep lock", c.arg)
+			got, err := parseLockRequest("lockstep lock", c.arg)
 			require.NoError(t, err)
 			assert.Equal(t, c.want, got)
 		})

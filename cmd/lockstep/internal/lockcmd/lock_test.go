@@ -11,7 +11,7 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-func TestTimeoutAsWait(t *testing.T) {
+func TestTimeoutFlagLimitsLockWait(t *testing.T) {
 	for args, limitsWait := range map[string]bool{
 		"":                               false,
 		"--timeout 2s":                   true,
@@ -26,7 +26,7 @@ func TestTimeoutAsWait(t *testing.T) {
 			flags := lockCommand(new(cli.Connector), cli.Output{}).Flags()
 			flags.Duration("timeout", cli.DefaultTimeout, "")
 			require.NoError(t, flags.Parse(strings.Fields(args)))
-			timeout, ok := timeoutAsWait(flags)
+			timeout, ok := waitLimitFromTimeout(flags)
 			require.Equal(t, limitsWait, ok)
 			if ok {
 				assert.Equal(t, 2*time.Second, timeout)

@@ -17,50 +17,49 @@ import (
 )
 
 const (
-	runIDVariable = "LOCKSTEP_RUN_ID"
-	// resolveWait is how long --once-per waits if the cluster is unavailable at startup. The usual
+	runIDEnvVar = "LOCKSTEP_RUN_ID"
+	// oncePerStartupTimeout is how long --once-per waits if the cluster is unavailable at startup. The usual
 	// deadline is the next scheduled time, but only the cluster can compute that.
-	resolveWait = time.Hour
-	// longestWait is the longest lock wait that the server accepts.
-	longestWait = 30 * 24 * time.Hour
-	// outagePause is the retry interval during an outage.
-	outagePause = time.Second
+	oncePerStartupTimeout = time.Hour
+	// maxServerWait is the longest lock wait that the server accepts.
+	maxServerWait       = 30 * 24 * time.Hour
+	outageRetryInterval = time.Second
 )
 
 // onceFlags holds the run-once flags.
 type onceFlags struct {
-	id, schedule, zone string
-	retry, rerun       bool
-	retain             time.Duration
+	runID, schedule, timeZone   string
+	retryFailed, rerunSucceeded bool
+	recordRetention             time.Duration
 }
 
 // onceRun holds the state of a --once or --once-per job. It is preserved across reconnections.
 type onceRun struct {
-	// If --once-per is set, onceFlags.id is empty until the cluster has derived the run ID from the schedule.
+	// If --once-per is set, onceFlags.runID is empty until the cluster has derived the run ID from the schedule.
 	onceFlags
-	start time.Time
-	// deadline is when to stop waiting. If untilNext is set, lookUp updates it to the next scheduled time.
-	deadline  time.Time
-	untilNext bool
+	startedAt time.Time
+	// If waitUntilNextRun is set, resolveRun updates waitDeadline to the next scheduled time.
+	waitDeadline     time.Time
+	waitUntilNextRun bool
 	// skipWarning is set if the start is far from the scheduled time.
 	skipWarning string
 	// attempt is nil until the cluster has recorded the start of the run.
 	attempt *once.Attempt
 }
 
-func (o *onceFlags) define(flags *pflag.FlagSet) {
-	flags.StringVar(&o.id, "once", "", "run CMD at most once across all hosts for this run `ID`")
+func (o *onceFlags) registerFlags(flags *pflag.FlagSet) {
+	flags.StringVar(&o.runID, "once", "", "run CMD at most once across all hosts for this run `ID`")
 	flags.StringVar(&o.schedule, "once-per", "",
 		"run CMD at most once per scheduled time; must match the cron `schedule` that starts the job")
-	flags.StringVar(&o.zone, "time-zone", "", "the scheduler's time `zone`, such as UTC or Europe/Berlin; required with --once-per")
-	flags.BoolVar(&o.retry, "retry", false, "run CMD again if the last attempt failed or did not finish")
-	flags.BoolVar(&o.rerun, "rerun", false, "run CMD again even if the last attempt succeeded")
-	flags.DurationVar(&o.retain, "retain", 0,
+	flags.StringVar(&o.timeZone, "time-zone", "", "the scheduler's time `zone`, such as UTC or Europe/Berlin; required with --once-per")
+	flags.BoolVar(&o.retryFailed, "retry", false, "run CMD again if the last attempt failed or did not finish")
+	flags.BoolVar(&o.rerunSucceeded, "rerun", false, "run CMD again even if the last attempt succeeded")
+	flags.DurationVar(&o.recordRetention, "retain", 0,
 		"how long to keep the run record; after that, a --once ID can run again (default: no limit)")
 }
 
-// check validates the run-once flags. first is the first lock on the command line, which identifies the job.
-func (o *onceFlags) check(flags *pflag.FlagSet, f lockFlags, first client.LockRequest) error {
+// validate validates the run-once flags. first is the first lock on the command line, which identifies the job.
+func (o *onceFlags) validate(flags *pflag.FlagSet, f lockFlags, first client.LockRequest) error {
 	named, scheduled := flags.Changed("once"), flags.Changed("once-per")
 	for _, name := range []string{"retry", "rerun", "retain"} {
 		if flags.Changed(name) && !named && !scheduled {
@@ -74,48 +73,48 @@ func (o *onceFlags) check(flags *pflag.FlagSet, f lockFlags, first client.LockRe
 		return cli.Usagef("lockstep lock: --time-zone requires --once-per")
 	case !named && !scheduled:
 		return nil
-	case named && o.id == "":
+	case named && o.runID == "":
 		return cli.Usagef("lockstep lock: --once is empty: expected a run ID such as v4.2")
 	case scheduled && o.schedule == "":
 		return cli.Usagef("lockstep lock: --once-per is empty: expected a schedule such as '0 2 * * *'")
-	case scheduled && o.zone == "":
+	case scheduled && o.timeZone == "":
 		return cli.Usagef("lockstep lock: --once-per requires --time-zone; specify the scheduler's time zone, such as UTC or Europe/Berlin")
-	case flags.Changed("retain") && o.retain <= 0:
-		return cli.Usagef("lockstep lock: invalid --retain %v: must be positive; omit it to keep the record", o.retain)
+	case flags.Changed("retain") && o.recordRetention <= 0:
+		return cli.Usagef("lockstep lock: invalid --retain %v: must be positive; omit it to keep the record", o.recordRetention)
 	case f.reentrant:
 		return cli.Usagef("lockstep lock: --reentrant cannot be used with --once or --once-per")
-	case f.withDefaults(first).Mode != client.ModeExclusive:
+	case f.withDefaultMode(first).Mode != client.ModeExclusive:
 		return cli.Usagef("lockstep lock: the first lock (%s) identifies the job and must be exclusive; "+
 			"list other locks, such as shared:/b, after it", first.Path)
 	}
 	return nil
 }
 
-// runOnce calls runLocked for a run-once job, retrying until the deadline if the cluster is
+// runOnce calls runUnderLocks for a run-once job, retrying until the deadline if the cluster is
 // unavailable. The run record makes retries safe.
 func runOnce(ctx context.Context, conn *cli.Connector, out cli.Output, locks []client.LockRequest, command []string, f lockFlags) error {
-	r := f.once
-	r.untilNext = r.schedule != "" && !f.waitSet && !f.try && !f.skip
-	if r.untilNext {
-		f.wait, f.waitSet = resolveWait, true
+	r := f.onceRun
+	r.waitUntilNextRun = r.schedule != "" && !f.hasMaxWait && !f.tryOnly && !f.skipIfHeld
+	if r.waitUntilNextRun {
+		f.maxWait, f.hasMaxWait = oncePerStartupTimeout, true
 	}
-	r.start, r.deadline = f.began, f.began.Add(f.wait)
+	r.startedAt, r.waitDeadline = f.waitStartedAt, f.waitStartedAt.Add(f.maxWait)
 	for tries := 0; ; tries++ {
-		err := runLocked(ctx, conn, out, locks, command, f)
+		err := runUnderLocks(ctx, conn, out, locks, command, f)
 		if r.attempt != nil || ctx.Err() != nil {
 			return err
 		}
-		if !isOutage(err) || time.Until(r.deadline) <= outagePause {
+		if !isOutage(err) || time.Until(r.waitDeadline) <= outageRetryInterval {
 			if isOutage(err) || errors.Is(err, client.ErrTimeout) {
 				out.Notef("run %s was not started on this host; to check its status, run: lockstep runs %s",
-					prose.EscapeControl(cmp.Or(r.id, r.schedule)), prose.SafeShellArg(locks[0].Path, "PATH"))
+					prose.EscapeControl(cmp.Or(r.runID, r.schedule)), prose.SafeShellArg(locks[0].Path, "PATH"))
 			}
 			return err
 		}
 		if tries == 0 {
-			out.Notef("%s; trying again until %s", cli.Message(err), r.deadline.Format(time.RFC3339))
+			out.Notef("%s; trying again until %s", cli.FormatError(err), r.waitDeadline.Format(time.RFC3339))
 		}
-		if !cli.Sleep(ctx, outagePause) {
+		if !cli.Sleep(ctx, outageRetryInterval) {
 			return context.Cause(ctx)
 		}
 		f = r.withRemainingWait(f)
@@ -124,8 +123,8 @@ func runOnce(ctx context.Context, conn *cli.Connector, out cli.Output, locks []c
 
 // withRemainingWait returns f with its wait limit, if any, set to the time left until the deadline.
 func (r *onceRun) withRemainingWait(f lockFlags) lockFlags {
-	if f.wait > 0 {
-		f.began, f.wait = time.Now(), max(time.Until(r.deadline).Round(time.Millisecond), time.Millisecond)
+	if f.maxWait > 0 {
+		f.waitStartedAt, f.maxWait = time.Now(), max(time.Until(r.waitDeadline).Round(time.Millisecond), time.Millisecond)
 	}
 	return f
 }
@@ -135,97 +134,97 @@ func isOutage(err error) bool {
 	return errors.Is(err, cli.ErrNoResponse) || client.Retryable(err) && !lasting
 }
 
-// lookUp resolves the run ID and reports whether the command may still need to run. This lets a late
+// resolveRun resolves the run ID and reports whether the command may still need to run. This lets a late
 // host skip waiting for the lock if the run has already succeeded.
-func (r *onceRun) lookUp(ctx context.Context, out cli.Output, c *client.Client, path string) (due bool, err error) {
+func (r *onceRun) resolveRun(ctx context.Context, out cli.Output, c *client.Client, path string) (due bool, err error) {
 	var status once.Status
-	if r.id == "" {
-		status, err = once.Resolve(ctx, c, path, once.Schedule{Cron: r.schedule, TimeZone: r.zone, Start: r.start})
+	if r.runID == "" {
+		status, err = once.Resolve(ctx, c, path, once.Schedule{Cron: r.schedule, TimeZone: r.timeZone, Start: r.startedAt})
 	} else {
-		status, err = once.Get(ctx, c, path, r.id)
+		status, err = once.Get(ctx, c, path, r.runID)
 	}
 	if err != nil {
 		return false, err
 	}
-	r.id, r.skipWarning = status.ID, cmp.Or(r.skipWarning, status.SkipWarning)
-	if r.untilNext && !status.Next.IsZero() {
-		r.deadline = r.start.Add(min(status.Next.Sub(r.start), longestWait))
+	r.runID, r.skipWarning = status.ID, cmp.Or(r.skipWarning, status.SkipWarning)
+	if r.waitUntilNextRun && !status.Next.IsZero() {
+		r.waitDeadline = r.startedAt.Add(min(status.Next.Sub(r.startedAt), maxServerWait))
 	}
-	if status.Succeeded() && !r.rerun {
-		r.noteSkipped(out)
+	if status.Succeeded() && !r.rerunSucceeded {
+		r.printSkipNotice(out)
 		return false, nil
 	}
-	err = r.checkNotStale()
+	err = r.checkNextRunNotDue()
 	return err == nil, err
 }
 
-// checkNotStale returns an error after the next scheduled time, to avoid starting every missed run after an outage.
-func (r *onceRun) checkNotStale() error {
-	if !r.untilNext || !time.Now().After(r.deadline) {
+// checkNextRunNotDue returns an error after the next scheduled time, to avoid starting every missed run after an outage.
+func (r *onceRun) checkNextRunNotDue() error {
+	if !r.waitUntilNextRun || !time.Now().After(r.waitDeadline) {
 		return nil
 	}
 	return &cli.Error{
-		Text: fmt.Sprintf("not starting run %s: the cluster was unavailable until after the next scheduled time", r.id),
+		Text: fmt.Sprintf("not starting run %s: the cluster was unavailable until after the next scheduled time", r.runID),
 		Code: cli.ExitUnavailable,
-		Hint: "to run it anyway, replace --once-per and --time-zone with --once " + r.id,
+		Hint: "to run it anyway, replace --once-per and --time-zone with --once " + r.runID,
 	}
 }
 
-func (r *onceRun) noteSkipped(out cli.Output) {
+func (r *onceRun) printSkipNotice(out cli.Output) {
 	if r.skipWarning != "" {
 		out.Notef("warning: %s", r.skipWarning)
 	} else if isInteractive(out) { // avoid triggering cron email
-		out.Notef("run %s has already succeeded: skipping the command; to run it again, add --rerun", r.id)
+		out.Notef("run %s has already succeeded: skipping the command; to run it again, add --rerun", r.runID)
 	}
 }
 
-// beginRun records the start of a run-once job and reports whether the command should run. It always
+// recordRunStart records the start of a run-once job and reports whether the command should run. It always
 // returns true for other jobs.
-func (j *job) beginRun(ctx context.Context) (due bool, err error) {
-	r := j.flags.once
+func (j *lockJob) recordRunStart(ctx context.Context) (due bool, err error) {
+	r := j.flags.onceRun
 	if r == nil {
 		return true, nil
 	}
-	if err := r.checkNotStale(); err != nil { // the server's wait limit excludes outages
+	if err := r.checkNextRunNotDue(); err != nil { // the server's wait limit excludes outages
 		return false, err
 	}
-	options := []once.Option{once.WithRetention(r.retain)}
-	if r.retry {
+	options := []once.Option{once.WithRetention(r.recordRetention)}
+	if r.retryFailed {
 		options = append(options, once.WithRetry())
 	}
-	if r.rerun {
+	if r.rerunSucceeded {
 		options = append(options, once.WithRerun())
 	}
-	r.attempt, err = once.Begin(ctx, j.client, j.held[0], r.id, options...)
+	r.attempt, err = once.Begin(ctx, j.client, j.orderedGrants[0], r.runID, options...)
 	if r.attempt == nil && err == nil {
-		r.noteSkipped(j.out)
+		r.printSkipNotice(j.out)
 	}
 	return r.attempt != nil, err
 }
 
-// finishRun records the outcome of a run-once job, and does nothing for other jobs. An interrupted run
+// recordRunOutcome records the outcome of a run-once job, and does nothing for other jobs. An interrupted run
 // is left marked as unfinished, because its work may be incomplete. If the command exited with code 0
-// after a stop signal, finishRun returns a cli.SignalError.
-func (j *job) finishRun(ctx context.Context, succeeded bool, outcome lockedjob.Outcome) error {
-	r := j.flags.once
+// after a stop signal, recordRunOutcome returns a cli.SignalError.
+func (j *lockJob) recordRunOutcome(ctx context.Context, succeeded bool, outcome lockedjob.Outcome) error {
+	r := j.flags.onceRun
 	switch {
 	case r == nil:
 		return nil
-	case succeeded && outcome.Interrupt != 0:
-		j.failed = true
-		j.out.Notef("run %s was interrupted by a signal and is recorded as unfinished", r.id)
-		return cli.SignalError{Signal: outcome.Interrupt}
-	case outcome.Lost || outcome.Interrupt != 0:
+	case succeeded && outcome.InterruptSignal != 0:
+		j.commandFailed = true
+		j.out.Notef("run %s was interrupted by a signal and is recorded as unfinished", r.runID)
+		return cli.SignalError{Signal: outcome.InterruptSignal}
+	case outcome.LockLost || outcome.InterruptSignal != 0:
 		return nil
 	}
 	ctx = context.WithoutCancel(ctx)
 	if !succeeded { // use a short timeout, since unfinished and failed runs are treated the same way
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, cli.EndTimeout)
+		ctx, cancel = context.WithTimeout(ctx, cli.ReleaseTimeout)
 		defer cancel()
 	}
 	if err := r.attempt.Finish(ctx, succeeded); err != nil {
-		j.out.Notef("the run may be recorded as unfinished: %s", cli.Message(err))
+		j.out.Notef("the run may be recorded as unfinished: %s", cli.FormatError(err))
 	}
 	return nil
 }

@@ -14,45 +14,45 @@ import (
 )
 
 const (
-	// permitDir is the subpath of a semaphore that contains one exclusive lock per permit number.
-	permitDir = "/permit/"
-	// numberBackoff is the initial backoff if no permit number is free.
-	numberBackoff = 20 * time.Millisecond
+	// permitNumberSubpath is the subpath of a semaphore that contains one exclusive lock per permit number.
+	permitNumberSubpath = "/permit/"
+	// permitNumberBackoff is the initial backoff if no permit number is free.
+	permitNumberBackoff = 20 * time.Millisecond
 )
 
-// errNumbers is returned if no permit number becomes available in time.
-var errNumbers error = &cli.Error{
+// errPermitNumbersInUse is returned if no permit number becomes available in time.
+var errPermitNumbersInUse error = &cli.Error{
 	Text: "the permit numbers are still in use",
 	Code: cli.ExitNotAcquired,
 	Hint: "run `lockstep locks` to see who holds them",
 }
 
-// hasNumbers reports whether a request's permits are numbered. Large permit counts represent
+// hasPermitNumbers reports whether a request's permits are numbered. Large permit counts represent
 // quantities, such as megabytes, and are not numbered.
-func hasNumbers(l client.LockRequest) bool {
+func hasPermitNumbers(l client.LockRequest) bool {
 	return l.Permits > 0 && l.Permits <= client.MaxLocksAtOnce
 }
 
-// permitNumbers assigns each held semaphore permit a unique number for LOCKSTEP_PERMIT. It returns the
+// acquirePermitNumbers assigns each held semaphore permit a unique number for LOCKSTEP_PERMIT. It returns the
 // numbers keyed by semaphore path.
 //
 // The server only counts permits, so each number is implemented as a separate lock. These locks use
 // the same options as the semaphore, so that a number is reserved for as long as its permit.
 // Persistent permits are not numbered, because an operator would have to release both manually.
-func permitNumbers(
-	ctx context.Context, out cli.Output, c *client.Cluster, all *client.Grants, locks []client.LockRequest, f lockFlags,
+func acquirePermitNumbers(
+	ctx context.Context, out cli.Output, c *client.Cluster, grants *client.Grants, locks []client.LockRequest, f lockFlags,
 	options ...client.LockOption,
 ) (map[string]string, error) {
-	ctx, cancel := startupContext(ctx, all.Context(), f)
+	ctx, cancel := postAcquireContext(ctx, grants.Context(), f)
 	defer cancel()
-	if f.delay > 0 {
-		options = append(options, client.WithLockDelay(f.delay))
+	if f.lockDelay > 0 {
+		options = append(options, client.WithLockDelay(f.lockDelay))
 	}
-	taker := &numberTaker{cluster: c, innermost: all, options: options}
+	allocator := &permitNumberAllocator{cluster: c, innermostGrants: grants, options: options}
 	byPath := map[string]string{}
 	for _, l := range locks {
-		l = f.withDefaults(l)
-		if !hasNumbers(l) {
+		l = f.withDefaultMode(l)
+		if !hasPermitNumbers(l) {
 			continue
 		}
 		if f.persistent {
@@ -62,11 +62,11 @@ func permitNumbers(
 			continue
 		}
 		done := func() {}
-		if !f.skip || isInteractive(out) {
-			done = showProgress(out, cli.EndTimeout,
+		if !f.skipIfHeld || isInteractive(out) {
+			done = showProgress(out, cli.ReleaseTimeout,
 				"waiting for a previous holder to release a permit number; see: lockstep locks "+prose.SafeShellArg(l.Path, "PATH"))
 		}
-		numbers, err := taker.take(ctx, l)
+		numbers, err := allocator.acquireNumbers(ctx, l)
 		done()
 		if err != nil {
 			return nil, fmt.Errorf("failed to acquire a permit number for %s: %w", l.Path, err)
@@ -76,37 +76,37 @@ func permitNumbers(
 	return byPath, nil
 }
 
-// numberTaker acquires the locks that represent permit numbers. Each request uses client.Within, so
+// permitNumberAllocator acquires the locks that represent permit numbers. Each request uses client.Within, so
 // that it has the same owner as the locks that are already held.
-type numberTaker struct {
-	cluster   *client.Cluster
-	innermost *client.Grants
-	options   []client.LockOption
+type permitNumberAllocator struct {
+	cluster         *client.Cluster
+	innermostGrants *client.Grants
+	options         []client.LockOption
 }
 
-// take acquires the lowest available numbers, retrying until ctx is done. There are normally enough
+// acquireNumbers acquires the lowest available numbers, retrying until ctx is done. There are normally enough
 // numbers for every holder. However, if a permit was force-released, its previous holder keeps the
 // number until it exits or its session expires.
-func (t *numberTaker) take(ctx context.Context, l client.LockRequest) ([]string, error) {
-	for pause := numberBackoff; ; pause = min(2*pause, time.Second) {
-		numbers, err := t.try(context.WithoutCancel(ctx), l)
-		if !isTaken(err) && !errors.Is(err, client.ReasonMoving) { // a range move cannot finish while we hold the permit, so retry
+func (t *permitNumberAllocator) acquireNumbers(ctx context.Context, l client.LockRequest) ([]string, error) {
+	for pause := permitNumberBackoff; ; pause = min(2*pause, time.Second) {
+		numbers, err := t.tryAcquireNumbers(context.WithoutCancel(ctx), l)
+		if !isContention(err) && !errors.Is(err, client.ReasonMoving) { // a range move cannot finish while we hold the permit, so retry
 			return numbers, err
 		}
 		if !cli.Sleep(ctx, pause) {
-			return nil, errNumbers
+			return nil, errPermitNumbersInUse
 		}
 	}
 }
 
-func (t *numberTaker) try(ctx context.Context, l client.LockRequest) ([]string, error) {
+func (t *permitNumberAllocator) tryAcquireNumbers(ctx context.Context, l client.LockRequest) ([]string, error) {
 	taken := map[string]bool{}
-	for n, err := range t.cluster.ListLocks(ctx, l.Path+strings.TrimSuffix(permitDir, "/")).All() {
+	for n, err := range t.cluster.ListLocks(ctx, l.Path+strings.TrimSuffix(permitNumberSubpath, "/")).All() {
 		if err != nil {
 			return nil, err
 		}
 		if len(n.Holders)+len(n.LockDelays) > 0 {
-			taken[strings.TrimPrefix(n.Path, l.Path+permitDir)] = true
+			taken[strings.TrimPrefix(n.Path, l.Path+permitNumberSubpath)] = true
 		}
 	}
 	var numbers []string
@@ -114,7 +114,7 @@ func (t *numberTaker) try(ctx context.Context, l client.LockRequest) ([]string, 
 	for n := uint32(1); n <= l.TotalPermits && len(numbers) < int(l.Permits); n++ {
 		if number := strconv.FormatUint(uint64(n), 10); !taken[number] {
 			numbers = append(numbers, number)
-			wanted = append(wanted, client.LockRequest{Path: l.Path + permitDir + number})
+			wanted = append(wanted, client.LockRequest{Path: l.Path + permitNumberSubpath + number})
 		}
 	}
 	if len(numbers) < int(l.Permits) {
@@ -122,10 +122,10 @@ func (t *numberTaker) try(ctx context.Context, l client.LockRequest) ([]string, 
 	}
 	// Use the permit's owner so that this request is served ahead of parent-path requests that are
 	// blocked on the permit.
-	locks := t.innermost.Session().Locks(wanted, t.options...)
-	grants, err := locks.Acquire(ctx, client.Within(t.innermost), client.WithWait(0))
+	locks := t.innermostGrants.Session().Locks(wanted, t.options...)
+	grants, err := locks.Acquire(ctx, client.Within(t.innermostGrants), client.WithWait(0))
 	if err == nil {
-		t.innermost = grants
+		t.innermostGrants = grants
 	}
 	if errors.Is(err, client.ReasonLockOrder) { // the owner already holds a path that sorts later
 		_, err = locks.TryAcquire(ctx)

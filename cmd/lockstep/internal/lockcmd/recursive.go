@@ -11,23 +11,23 @@ import (
 )
 
 // recursiveFlags holds --recursive and its related flags.
-type recursiveFlags struct{ on, dryRun, yes bool }
+type recursiveFlags struct{ enabled, dryRun, confirmed bool }
 
-func (f *recursiveFlags) define(cmd *cobra.Command, usage string) {
+func (f *recursiveFlags) registerFlags(cmd *cobra.Command, usage string) {
 	flags := cmd.Flags()
-	flags.BoolVarP(&f.on, "recursive", "r", false, usage)
+	flags.BoolVarP(&f.enabled, "recursive", "r", false, usage)
 	flags.BoolVar(&f.dryRun, "dry-run", false, "preview a --recursive change without applying it")
-	flags.BoolVar(&f.yes, "yes", false, "confirm a --recursive change to /, which affects the entire cluster")
+	flags.BoolVar(&f.confirmed, "yes", false, "confirm a --recursive change to /, which affects the entire cluster")
 }
 
-// args returns an argument validator. If --recursive is set, it requires the named arguments, starting
+// argsValidator returns an argument validator. If --recursive is set, it requires the named arguments, starting
 // with PATH. Otherwise it delegates to plain.
-func (f *recursiveFlags) args(plain cobra.PositionalArgs, names ...string) cobra.PositionalArgs {
+func (f *recursiveFlags) argsValidator(plain cobra.PositionalArgs, names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
-		case !f.on && (f.dryRun || f.yes):
+		case !f.enabled && (f.dryRun || f.confirmed):
 			return cli.Usagef("%s: --dry-run and --yes require --recursive", cmd.CommandPath())
-		case !f.on:
+		case !f.enabled:
 			return plain(cmd, args)
 		}
 		for _, name := range []string{"token", "if-version", "until-released"} {
@@ -39,22 +39,22 @@ func (f *recursiveFlags) args(plain cobra.PositionalArgs, names ...string) cobra
 		if len(args) != len(names) || args[0] != "/" {
 			return cli.ExactArgs(names...)(cmd, args)
 		}
-		if !f.dryRun && !f.yes {
+		if !f.dryRun && !f.confirmed {
 			return cli.Usagef("%s: / covers the entire cluster; preview with --dry-run, then confirm with --yes", cmd.CommandPath())
 		}
 		return nil
 	}
 }
 
-// run applies the change and prints the result. --timeout applies to each request rather than the whole change.
-func (f *recursiveFlags) run(
-	ctx context.Context, conn *cli.Connector, out cli.Output, path string, format render.Format, do func(*subtree.Change) error,
+// applyToSubtree applies the change and prints the result. --timeout applies to each request rather than the whole change.
+func (f *recursiveFlags) applyToSubtree(
+	ctx context.Context, conn *cli.Connector, out cli.Output, path string, format render.Format, do func(*subtree.BulkChange) error,
 ) error {
 	c, err := conn.Open(ctx)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	change := &subtree.Change{Client: c, Out: out, Path: path, DryRun: f.dryRun, Timeout: conn.Timeout}
-	return change.Report(ctx, format, do(change))
+	change := &subtree.BulkChange{Client: c, Out: out, RootPath: path, DryRun: f.dryRun, ReleaseTimeout: conn.Timeout}
+	return change.PrintReport(ctx, format, do(change))
 }

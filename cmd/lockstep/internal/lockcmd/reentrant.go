@@ -16,11 +16,11 @@ import (
 	"lockstep/cmd/lockstep/internal/lockedjob"
 )
 
-// borrow returns the requested locks that an enclosing command already holds, keyed by path. It
+// borrowOuterLocks returns the requested locks that an enclosing command already holds, keyed by path. It
 // queries the enclosing lockstep processes instead of trusting the environment, which daemons inherit.
 // It returns jobsocket.ErrOtherUser if it is not allowed to connect.
-func borrow(ctx context.Context, conn *cli.Connector, locks []client.LockRequest, f lockFlags) (map[string]jobsocket.HeldLock, error) {
-	now, err := queryOuter(ctx, jobsocket.Request{})
+func borrowOuterLocks(ctx context.Context, conn *cli.Connector, locks []client.LockRequest, f lockFlags) (map[string]jobsocket.HeldLock, error) {
+	resp, err := queryOuterLocks(ctx, jobsocket.Request{})
 	if errors.Is(err, jobsocket.ErrOtherUser) {
 		return nil, err
 	}
@@ -28,19 +28,19 @@ func borrow(ctx context.Context, conn *cli.Connector, locks []client.LockRequest
 		return nil, nil //nolint:nilerr // there is no enclosing command
 	}
 	borrowed, outers := map[string]jobsocket.HeldLock{}, 0
-	err = conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
+	err = conn.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		for _, wanted := range locks {
 			owner, err := c.For(ctx, wanted.Path)
 			if err != nil {
 				return err
 			}
-			for i, outer := range now.Enclosing {
-				if of := outer.Session[:strings.LastIndexByte(outer.Session, ':')+1]; !strings.HasPrefix(sessionName(owner, 0), of) {
+			for i, outer := range resp.Enclosing {
+				if clusterPrefix := outer.Session[:strings.LastIndexByte(outer.Session, ':')+1]; !strings.HasPrefix(qualifiedSessionName(owner, 0), clusterPrefix) {
 					continue // held in a different cluster
 				}
-				held, err := covering(ctx, c, outer.Locks, f.withDefaults(wanted))
+				held, err := findCoveringLock(ctx, c, outer.Locks, f.withDefaultMode(wanted))
 				if err == nil && held != nil {
-					err = f.checkBorrow(*held, f.withDefaults(wanted))
+					err = f.checkCanBorrow(*held, f.withDefaultMode(wanted))
 				}
 				if err != nil {
 					return err
@@ -57,49 +57,49 @@ func borrow(ctx context.Context, conn *cli.Connector, locks []client.LockRequest
 		return nil, err
 	}
 	// Register this process so that it cannot outlive the borrowed locks, even if it daemonizes.
-	now, err = queryOuter(ctx, jobsocket.Request{KillWithCommand: true, EnclosingCount: outers})
+	resp, err = queryOuterLocks(ctx, jobsocket.Request{KillWithCommand: true, EnclosingCount: outers})
 	if errors.Is(err, client.ReasonSecondChild) {
 		return nil, err
 	}
-	if err != nil || len(now.Enclosing) <= outers {
+	if err != nil || len(resp.Enclosing) <= outers {
 		return nil, nil //nolint:nilerr // this process has already daemonized
 	}
 	for _, held := range borrowed {
-		if !slices.ContainsFunc(now.Enclosing, func(o jobsocket.Outer) bool { return slices.Contains(o.Locks, held) }) {
-			return borrow(ctx, conn, locks, f) // the lock changed between the two queries, so start over
+		if !slices.ContainsFunc(resp.Enclosing, func(o jobsocket.OuterProcess) bool { return slices.Contains(o.Locks, held) }) {
+			return borrowOuterLocks(ctx, conn, locks, f) // the lock changed between the two queries, so start over
 		}
 	}
 	return borrowed, nil
 }
 
-// queryOuter returns the locks held by enclosing lockstep processes.
-func queryOuter(ctx context.Context, q jobsocket.Request) (jobsocket.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, socketTimeout)
+// queryOuterLocks returns the locks held by enclosing lockstep processes.
+func queryOuterLocks(ctx context.Context, req jobsocket.Request) (jobsocket.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, controlSocketTimeout)
 	defer cancel()
-	q.Verb = jobsocket.Above
-	return jobsocket.Call(ctx, q)
+	req.Verb = jobsocket.OpShowWithOuters
+	return jobsocket.Call(ctx, req)
 }
 
-// checkBorrow returns an error if the flags are incompatible with reusing an outer command's lock.
-func (f lockFlags) checkBorrow(held jobsocket.HeldLock, wanted client.LockRequest) error {
+// checkCanBorrow returns an error if the flags are incompatible with reusing an outer command's lock.
+func (f lockFlags) checkCanBorrow(held jobsocket.HeldLock, wanted client.LockRequest) error {
 	switch {
-	case f.holdSet || f.persistent || f.minHold > 0 || f.delay > 0 || f.killDaemons:
+	case f.hasMaxHold || f.persistent || f.minHold > 0 || f.lockDelay > 0 || f.killDaemons:
 		return cli.Usagef("lockstep lock: an outer command holds %s, so --hold, --min-hold, --delay, --persistent and --kill-daemons must "+
 			"be set on that command", held.Path)
-	case hasNumbers(wanted) && (held.Permits != wanted.Permits || held.PermitNumbers == ""):
+	case hasPermitNumbers(wanted) && (held.Permits != wanted.Permits || held.PermitNumbers == ""):
 		return cli.Usagef("lockstep lock: an outer command holds %s with different permits, so LOCKSTEP_PERMIT would be wrong; "+
 			"request the same permits in both commands, or pass the permit number explicitly", held.Path)
 	}
 	return nil
 }
 
-// withDefaults fills in the request's mode or permits from the flags.
-func (f lockFlags) withDefaults(r client.LockRequest) client.LockRequest {
+// withDefaultMode fills in the request's mode or permits from the flags.
+func (f lockFlags) withDefaultMode(r client.LockRequest) client.LockRequest {
 	if r.Mode != 0 || r.Permits != 0 {
 		return r
 	}
-	if n, of, err := parsePermits(f.permits); err == nil {
-		r.Permits, r.TotalPermits = n, of
+	if n, total, err := parsePermits(f.permits); err == nil {
+		r.Permits, r.TotalPermits = n, total
 		return r
 	}
 	r.Mode = client.ModeExclusive
@@ -112,9 +112,9 @@ func (f lockFlags) withDefaults(r client.LockRequest) client.LockRequest {
 	return r
 }
 
-// covering returns a held lock that is at least as strong as wanted, or nil. The result may be an
+// findCoveringLock returns a held lock that is at least as strong as wanted, or nil. The result may be an
 // ancestor of the wanted path.
-func covering(ctx context.Context, c *client.Client, held []jobsocket.HeldLock, wanted client.LockRequest) (*jobsocket.HeldLock, error) {
+func findCoveringLock(ctx context.Context, c *client.Client, held []jobsocket.HeldLock, wanted client.LockRequest) (*jobsocket.HeldLock, error) {
 	for _, h := range held {
 		mode, err := client.ParseMode(h.Mode)
 		switch {
@@ -133,44 +133,46 @@ func covering(ctx context.Context, c *client.Client, held []jobsocket.HeldLock, 
 	return nil, nil
 }
 
-// runBorrowed runs a --reentrant command whose locks are all held by enclosing commands. It uses a
+// runUnderBorrowedLocks runs a --reentrant command whose locks are all held by enclosing commands. It uses a
 // separate guard and control socket, so that the command's background processes are stopped before
 // another command can reuse the locks.
-func runBorrowed(ctx context.Context, out cli.Output, command lockedjob.Command, variables []string, yield time.Duration) error {
-	now, err := queryOuter(ctx, jobsocket.Request{})
+func runUnderBorrowedLocks(ctx context.Context, out cli.Output, command lockedjob.Command, variables []string, yield time.Duration) error {
+	resp, err := queryOuterLocks(ctx, jobsocket.Request{})
 	if err != nil {
 		return err
 	}
-	for _, outer := range now.Enclosing {
+	for _, outer := range resp.Enclosing {
 		yield = max(yield, outer.Grace)
 	}
-	controls, err := jobsocket.Serve[jobsocket.Grant]("" /* session */)
+	socket, err := jobsocket.Serve[jobsocket.Grant]("" /* session */)
 	if err != nil {
 		return err
 	}
-	defer controls.Close()
-	if session, set := os.LookupEnv(sessionVariable); set {
-		variables = append(variables, sessionVariable+"="+session)
+	defer socket.Close()
+	if session, set := os.LookupEnv(sessionEnvVar); set {
+		variables = append(variables, sessionEnvVar+"="+session)
 	}
-	command.Env = environment(append(variables, jobsocket.Variable+"="+controls.Path())...)
-	command.Files, command.Scratch = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, controls.Dir()
-	validity := newEndlessValidity() // the process that holds the locks stops this one if they are lost
-	outcome, err := lockedjob.Run(command, validity, lockedjob.Config{Yield: yield, Notef: out.Notef, Started: controls.Admit})
+	command.Env = childEnvironment(append(variables, jobsocket.PathEnvVar+"="+socket.Path())...)
+	command.Files, command.ScratchDir = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, socket.Dir()
+	validity := newUnlimitedValidity() // the process that holds the locks stops this one if they are lost
+	outcome, err := lockedjob.Run(command, validity, lockedjob.Config{YieldTimeout: yield, Notef: out.Notef, OnStarted: socket.StartServing})
 	switch {
 	case err != nil:
 		return err
 	case outcome.Signal != 0:
 		return cli.SignalError{Signal: outcome.Signal}
 	default:
-		return cli.ExitError(outcome.Code)
+		return cli.ExitError(outcome.ExitCode)
 	}
 }
 
-// endlessValidity is a lockedjob.Validity that never expires.
-type endlessValidity struct{ until time.Time }
+// unlimitedValidity is a lockedjob.GrantValidity that never expires.
+type unlimitedValidity struct{ farFuture time.Time }
 
-func newEndlessValidity() endlessValidity { return endlessValidity{time.Now().AddDate(100, 0, 0)} }
+func newUnlimitedValidity() unlimitedValidity {
+	return unlimitedValidity{time.Now().AddDate(100, 0, 0)}
+}
 
-func (endlessValidity) Held() bool               { return true }
-func (v endlessValidity) HeldUntil() time.Time   { return v.until }
-func (endlessValidity) Context() context.Context { return context.Background() }
+func (unlimitedValidity) Held() bool               { return true }
+func (v unlimitedValidity) HeldUntil() time.Time   { return v.farFuture }
+func (unlimitedValidity) Context() context.Context { return context.Background() }

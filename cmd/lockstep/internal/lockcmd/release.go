@@ -20,9 +20,9 @@ import (
 )
 
 type releaseFlags struct {
-	force, now bool
-	token      uint64
-	reason     string
+	force, immediate bool
+	token            uint64
+	reason           string
 }
 
 func releaseCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -49,16 +49,16 @@ to resources that do not check fencing tokens.`,
   lockstep release /deploy --force --token 42     # only the holder with this token
   lockstep release /deploy --force --now          # do not wait for the holder
   lockstep release /jobs --force --recursive --dry-run`,
-		Args:              recursive.args(cobra.MaximumNArgs(1), "PATH"),
+		Args:              recursive.argsValidator(cobra.MaximumNArgs(1), "PATH"),
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	format := render.OutputFlag(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&f.force, "force", false, "revoke a lock held by another process")
-	flags.BoolVar(&f.now, "now", false, "release the lock immediately, without waiting for the holder to stop")
+	flags.BoolVar(&f.immediate, "now", false, "release the lock immediately, without waiting for the holder to stop")
 	flags.StringVar(&f.reason, "reason", "", "reason to show to the holder and record in the audit log")
 	flags.Uint64Var(&f.token, "token", 0, "revoke only the grant with this fencing token (default: all grants)")
-	recursive.define(cmd, "also release all locks under PATH")
+	recursive.registerFlags(cmd, "also release all locks under PATH")
 	cmdline.GroupFlags(cmd, "Force-Release", "force", "now", "reason", "token")
 	cmdline.GroupFlags(cmd, "Recursive", "recursive", "dry-run", "yes")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -72,16 +72,16 @@ to resources that do not check fencing tokens.`,
 		if !f.force && !recursive.dryRun {
 			return cli.Usagef("lockstep release: --force is required to release a lock held by another process")
 		}
-		if recursive.on {
-			return recursive.run(cmd.Context(), conn, out, args[0], *format, func(c *subtree.Change) error {
-				return c.Release(cmd.Context(), f.take)
+		if recursive.enabled {
+			return recursive.applyToSubtree(cmd.Context(), conn, out, args[0], *format, func(c *subtree.BulkChange) error {
+				return c.ReleaseGrants(cmd.Context(), f.revokeGrant)
 			})
 		}
 		if err := cli.ExactArgs("PATH")(cmd, args); err != nil {
 			return err
 		}
-		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			released, err := release(ctx, out, c, args[0], f)
+		return conn.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			released, err := forceRelease(ctx, out, c, args[0], f)
 			if err != nil {
 				return err
 			}
@@ -93,7 +93,7 @@ to resources that do not check fencing tokens.`,
 			if err := render.WriteReleased(out.Stdout, *format, released, args[0]); err != nil {
 				return err
 			}
-			if !slices.ContainsFunc(released, stillHeld) {
+			if !slices.ContainsFunc(released, isStillHeld) {
 				return nil
 			}
 			if cause := context.Cause(ctx); errors.As(cause, new(cli.SignalError)) {
@@ -125,8 +125,8 @@ func reportRelatedHolders(ctx context.Context, out cli.Output, c *client.Client,
 	return cmp.Or(render.WriteExplained(out.Stderr, render.Table, x), error(cli.ExitError(cli.ExitNotAcquired)))
 }
 
-// release revokes the grants and waits for them to be released.
-func release(ctx context.Context, out cli.Output, c *client.Client, path string, f releaseFlags) ([]render.Released, error) {
+// forceRelease revokes the grants and waits for them to be released.
+func forceRelease(ctx context.Context, out cli.Output, c *client.Client, path string, f releaseFlags) ([]render.Released, error) {
 	lock, read, err := c.GetLock(ctx, path)
 	if err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func release(ctx context.Context, out cli.Output, c *client.Client, path string,
 	if err != nil {
 		return nil, err
 	}
-	session, err := owner.NewSession(ctx, client.WithLabel(cli.Label("release"))) // this label is shown to the holder
+	session, err := owner.NewSession(ctx, client.WithLabel(cli.ProcessLabel("release"))) // this label is shown to the holder
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +146,7 @@ func release(ctx context.Context, out cli.Output, c *client.Client, path string,
 			continue
 		}
 		r := render.Released{Grant: h, GrantedTime: read.At(h.GrantedAt), Now: lock.Now}
-		r.Ended, err = f.take(ctx, session, path, h.Token)
+		r.Ended, err = f.revokeGrant(ctx, session, path, h.Token)
 		if errors.Is(err, client.ReasonNotHeld) || errors.Is(err, client.ReasonMoved) { // a path can only move after its lock is released
 			err, r.Ended = nil, true // already released
 		}
@@ -161,27 +161,27 @@ func release(ctx context.Context, out cli.Output, c *client.Client, path string,
 			Detail: fmt.Sprintf("no grant has token %d; run `lockstep locks` to see the current tokens", f.token),
 		}
 	}
-	return released, awaitEnds(ctx, out, c, path, released)
+	return released, awaitGrantsReleased(ctx, out, c, path, released)
 }
 
-// take revokes one grant and reports whether it was released immediately.
-func (f *releaseFlags) take(ctx context.Context, s *client.Session, path string, t client.Token) (ended bool, err error) {
-	why := admin.RevokeReason(f.reason)
-	if f.now {
-		return true, admin.InSession(s).Break(ctx, path, t, why)
+// revokeGrant revokes one grant and reports whether it was released immediately.
+func (f *releaseFlags) revokeGrant(ctx context.Context, s *client.Session, path string, t client.Token) (ended bool, err error) {
+	reason := admin.RevokeReason(f.reason)
+	if f.immediate {
+		return true, admin.InSession(s).Break(ctx, path, t, reason)
 	}
-	asked, err := admin.InSession(s).Revoke(ctx, path, t, why)
-	return asked.Ended, err
+	revocation, err := admin.InSession(s).Revoke(ctx, path, t, reason)
+	return revocation.Ended, err
 }
 
-func stillHeld(r render.Released) bool { return !r.Ended }
+func isStillHeld(r render.Released) bool { return !r.Ended }
 
-func willEnd(r render.Released) bool { return !r.Ended && !r.Endless() }
+func isReleasePending(r render.Released) bool { return !r.Ended && !r.Endless() }
 
-// awaitEnds polls until the grants are released or ctx is done, and updates released. It does not wait
+// awaitGrantsReleased polls until the grants are released or ctx is done, and updates released. It does not wait
 // for leases without a TTL. A grant is assumed to be held until its release is confirmed.
-func awaitEnds(ctx context.Context, out cli.Output, c *client.Client, path string, released []render.Released) error {
-	for first := true; slices.ContainsFunc(released, willEnd) && cli.Sleep(ctx, cli.PollInterval); first = false {
+func awaitGrantsReleased(ctx context.Context, out cli.Output, c *client.Client, path string, released []render.Released) error {
+	for first := true; slices.ContainsFunc(released, isReleasePending) && cli.Sleep(ctx, cli.PollInterval); first = false {
 		lock, _, err := c.GetLock(ctx, path)
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the caller reports the grants that are still held
@@ -189,24 +189,24 @@ func awaitEnds(ctx context.Context, out cli.Output, c *client.Client, path strin
 		if err != nil {
 			return err
 		}
-		refresh(released, &lock)
-		if i := slices.IndexFunc(released, func(r render.Released) bool { return r.Grant.IsLease && willEnd(r) }); i >= 0 && first {
+		refreshReleaseStatus(released, &lock)
+		if i := slices.IndexFunc(released, func(r render.Released) bool { return r.Grant.IsLease && isReleasePending(r) }); i >= 0 && first {
 			out.Notef("%s", render.AwaitsLease(&released[i]))
 		}
 	}
 	return nil
 }
 
-// refresh updates released from the lock's current holders. It sets Ended for grants that are gone and
+// refreshReleaseStatus updates released from the lock's current holders. It sets Ended for grants that are gone and
 // updates the expiry of the others, which may have been extended just before the revocation.
-func refresh(released []render.Released, lock *client.LockInfo) {
-	ends := make(map[client.Token]client.LogTime, len(lock.Holders))
+func refreshReleaseStatus(released []render.Released, lock *client.LockInfo) {
+	expiries := make(map[client.Token]client.LogTime, len(lock.Holders))
 	for _, h := range lock.Holders {
-		ends[h.Token] = h.ExpiresAt
+		expiries[h.Token] = h.ExpiresAt
 	}
 	for i := range released {
 		r := &released[i]
-		if end, held := ends[r.Grant.Token]; held {
+		if end, held := expiries[r.Grant.Token]; held {
 			r.Grant.ExpiresAt, r.Now = end, lock.Now
 		} else {
 			r.Ended = true

@@ -17,15 +17,15 @@ import (
 	"lockstep/internal/prose"
 )
 
-// errWriteHeld is returned together with client.ErrHeld when a value could not be written.
-var errWriteHeld error = &cli.Error{
+// errWriteNeedsExclusiveLock is returned together with client.ErrHeld when a value could not be written.
+var errWriteNeedsExclusiveLock error = &cli.Error{
 	Text: "only the exclusive holder of a lock may write its value",
 	Code: cli.ExitNotAcquired,
 	Hint: "to wait for the lock and then write: lockstep lock PATH -- lockstep set PATH VALUE",
 }
 
-// lockValue is the output of `lockstep get` and `lockstep set`.
-type lockValue struct {
+// valueOutput is the output of `lockstep get` and `lockstep set`.
+type valueOutput struct {
 	Path     string           `json:"path"`
 	Value    *client.Value    `json:"value"`
 	ReadInfo *client.ReadInfo `json:"read_info,omitempty"`
@@ -48,17 +48,17 @@ version.`,
 	}
 	flags := cli.AddReadFlags(conn, cmd)
 	follow := cmd.Flags().BoolP("follow", "f", false, "watch for changes and print each new value")
-	get := conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
+	get := conn.WrapRunE(func(ctx context.Context, c *client.Client, args []string) error {
 		lock, read, err := c.GetLock(ctx, args[0], flags.Options()...)
 		if err != nil {
 			return err
 		}
-		response := lockValue{Path: args[0], Value: lock.Value, ReadInfo: &read}
+		response := valueOutput{Path: args[0], Value: lock.Value, ReadInfo: &read}
 		switch {
 		case *flags.Format != render.Table:
 			err = render.Document(out.Stdout, *flags.Format, response)
 		case response.Value != nil:
-			err = printData(out.Stdout, response.Value.Data)
+			err = printValueData(out.Stdout, response.Value.Data)
 		default:
 			out.Notef("%s has no value; to set one: lockstep set %s VALUE", args[0], prose.SafeShellArg(args[0], "PATH"))
 		}
@@ -76,8 +76,8 @@ version.`,
 	return cmd
 }
 
-// printData writes the value, and a newline if it does not end with one.
-func printData(w io.Writer, data []byte) error {
+// printValueData writes the value, and a newline if it does not end with one.
+func printValueData(w io.Writer, data []byte) error {
 	if cli.IsTerminal(w) { // pipes and files receive the raw value
 		data = []byte(prose.EscapeMultiline(string(data)))
 	}
@@ -88,14 +88,14 @@ func printData(w io.Writer, data []byte) error {
 	return err
 }
 
-type setFlags struct {
-	token, version uint64
-	untilReleased  bool
-	format         *render.Format
+type setValueFlags struct {
+	token, expectedVersion uint64
+	clearOnRelease         bool
+	format                 *render.Format
 }
 
 func setCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
-	var f setFlags
+	var f setValueFlags
 	var recursive recursiveFlags
 	cmd := &cobra.Command{
 		Use:        "set PATH VALUE",
@@ -114,21 +114,21 @@ the fencing token is passed automatically.`,
   lockstep set /config "" --recursive --dry-run
   lockstep lock /deploy -- sh -c 'lockstep set /deploy "$(hostname)" --until-released; ./deploy.sh'
   lockstep set /config/limit 200 --if-version "$(lockstep get /config/limit -o json | jq -r .value.version)"`,
-		Args:              recursive.args(cli.ExactArgs("PATH", "VALUE"), "PATH", "VALUE"),
+		Args:              recursive.argsValidator(cli.ExactArgs("PATH", "VALUE"), "PATH", "VALUE"),
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	f.format = render.OutputFlag(cmd)
 	flags := cmd.Flags()
 	flags.Uint64Var(&f.token, "token", 0, "the holder's fencing token (default: from the enclosing \"lockstep lock\")")
-	flags.Uint64Var(&f.version, "if-version", 0, "set the value only if its current version matches; use 0 to create a new value")
-	flags.BoolVar(&f.untilReleased, "until-released", false, "clear the value when the holder releases or loses the lock")
-	recursive.define(cmd, "also clear all values under PATH (VALUE must be empty)")
+	flags.Uint64Var(&f.expectedVersion, "if-version", 0, "set the value only if its current version matches; use 0 to create a new value")
+	flags.BoolVar(&f.clearOnRelease, "until-released", false, "clear the value when the holder releases or loses the lock")
+	recursive.registerFlags(cmd, "also clear all values under PATH (VALUE must be empty)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if recursive.on {
+		if recursive.enabled {
 			if args[1] != "" {
 				return cli.Usagef(`lockstep set: --recursive only clears values; pass "" as VALUE`)
 			}
-			return recursive.run(cmd.Context(), conn, out, args[0], *f.format, func(c *subtree.Change) error { return c.Clear(cmd.Context()) })
+			return recursive.applyToSubtree(cmd.Context(), conn, out, args[0], *f.format, func(c *subtree.BulkChange) error { return c.ClearValues(cmd.Context()) })
 		}
 		var options []client.ValueOption
 		if !flags.Changed("token") {
@@ -138,9 +138,9 @@ the fencing token is passed automatically.`,
 			options = append(options, client.ForToken(client.Token(f.token)))
 		}
 		if flags.Changed("if-version") {
-			options = append(options, client.IfVersion(client.Version(f.version)))
+			options = append(options, client.IfVersion(client.Version(f.expectedVersion)))
 		}
-		if f.untilReleased {
+		if f.clearOnRelease {
 			if f.token == 0 {
 				return cli.Usagef("lockstep set: --until-released requires a held lock; pass --token, or run this inside `lockstep lock %s`",
 					prose.SafeShellArg(args[0], "PATH"))
@@ -164,14 +164,14 @@ func setValue(
 	ctx context.Context, conn *cli.Connector, out cli.Output, path string, data []byte, format render.Format, options []client.ValueOption,
 ) error {
 	set := func(ctx context.Context, c *client.Cluster) error {
-		session, err := c.NewSession(ctx, client.WithLabel(cli.Label("set")))
+		session, err := c.NewSession(ctx, client.WithLabel(cli.ProcessLabel("set")))
 		if err != nil {
 			return err
 		}
 		defer cli.EndSession(out, session)
 		version, err := session.SetValue(ctx, path, data, options...)
 		if errors.Is(err, client.ErrHeld) {
-			err = fmt.Errorf("%w: %w", err, errWriteHeld)
+			err = fmt.Errorf("%w: %w", err, errWriteNeedsExclusiveLock)
 		}
 		if err != nil {
 			return err
@@ -180,13 +180,13 @@ func setValue(
 			_, err = fmt.Fprintln(out.Stdout, version)
 			return err
 		}
-		response := lockValue{Path: path}
+		response := valueOutput{Path: path}
 		if version != 0 {
 			response.Value = &client.Value{Data: data, Version: version}
 		}
 		return render.Document(out.Stdout, format, response)
 	}
-	return conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
-		return cli.AtOwner(ctx, c, path, func(owner *client.Cluster) error { return set(ctx, owner) })
+	return conn.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
+		return cli.WithOwningCluster(ctx, c, path, func(owner *client.Cluster) error { return set(ctx, owner) })
 	})
 }

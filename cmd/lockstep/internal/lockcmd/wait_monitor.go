@@ -19,36 +19,34 @@ import (
 )
 
 const (
-	// progressDelay is the delay before the first progress message.
-	progressDelay = time.Second
+	firstProgressDelay = time.Second
 	// progressInterval is the delay before the second message. It doubles each time, up to
 	// maxProgressInterval, because some CI systems kill jobs after five minutes without output.
 	progressInterval    = time.Minute
 	maxProgressInterval = 4 * time.Minute
-	// outageTimeout is how long a waiting request tolerates an unreachable cluster, unless --timeout is set.
-	outageTimeout = 30 * time.Second
-	// socketTimeout is the timeout for control socket requests.
-	socketTimeout = 10 * time.Second
-	// waitSlack is added to --wait for the client-side timeout. The server normally enforces --wait, so
+	// defaultOutageTimeout is how long a waiting request tolerates an unreachable cluster, unless --timeout is set.
+	defaultOutageTimeout = 30 * time.Second
+	controlSocketTimeout = 10 * time.Second
+	// clientWaitMargin is added to --wait for the client-side timeout. The server normally enforces --wait, so
 	// this only matters if it is unresponsive.
-	waitSlack = 2 * time.Second
-	// maxFollowed is the maximum number of waiters that selfDeadlock traverses.
-	maxFollowed = 16
-	// lockOwner is the owner ID that "lockstep lock" uses for the locks it acquires.
-	lockOwner client.OwnerID = 1
+	clientWaitMargin = 2 * time.Second
+	// maxWaiterChainLength is the maximum number of waiters that findSelfDeadlock traverses.
+	maxWaiterChainLength = 16
+	// lockOwnerID is the owner ID that "lockstep lock" uses for the locks it acquires.
+	lockOwnerID client.OwnerID = 1
 )
 
 var (
-	// errReplaced is returned when a --latest request is superseded.
-	errReplaced error = &cli.Error{Text: "superseded by a newer request", Code: cli.ExitNotAcquired}
-	// errOlder is returned if an older --latest request is not canceled in time.
-	errOlder error = &cli.Error{
+	// errSuperseded is returned when a --latest request is superseded.
+	errSuperseded error = &cli.Error{Text: "superseded by a newer request", Code: cli.ExitNotAcquired}
+	// errOlderRequestQueued is returned if an older --latest request is not canceled in time.
+	errOlderRequestQueued error = &cli.Error{
 		Text: "an older --latest request is still queued and would run after this one",
 		Code: cli.ExitNotAcquired,
 		Hint: "run `lockstep waiters` to see the queue",
 	}
-	// errOwnLock is returned if the request is blocked by an enclosing command's lock.
-	errOwnLock error = &cli.Error{
+	// errSelfDeadlock is returned if the request is blocked by an enclosing command's lock.
+	errSelfDeadlock error = &cli.Error{
 		Text: "would wait for itself",
 		Code: cli.ExitUsage,
 		Hint: "add --reentrant to the inner \"lockstep lock\" to reuse the outer lock (not supported with --once or --once-per), or use " +
@@ -56,33 +54,33 @@ var (
 	}
 )
 
-// ownLockError wraps errOwnLock with the path of the blocking lock.
-func ownLockError(path string) error {
-	return fmt.Errorf("this command is running under %s and %w", path, errOwnLock)
+// newSelfDeadlockError wraps errSelfDeadlock with the path of the blocking lock.
+func newSelfDeadlockError(path string) error {
+	return fmt.Errorf("this command is running under %s and %w", path, errSelfDeadlock)
 }
 
 // waitMonitor reports progress while an acquire is queued, and cancels the wait when it cannot succeed.
 type waitMonitor struct {
 	out cli.Output
-	// timeout is the value of --timeout.
-	timeout time.Duration
-	client  *client.Cluster
+	// requestTimeout is the value of --timeout.
+	requestTimeout time.Duration
+	cluster        *client.Cluster
 	// session is nil if the request is for a lease.
 	session *client.Session
-	// id is the ID of the session or lease. It is 0 until a lease is queued or granted.
-	id atomic.Uint64
+	// sessionID is the ID of the session or lease. It is 0 until a lease is queued or granted.
+	sessionID atomic.Uint64
 	// paths lists the requested locks, sorted in the order that the server uses.
 	paths []string
 	// quiet suppresses progress messages.
 	quiet bool
-	// latest cancels the wait when a newer request arrives.
-	latest bool
-	cancel context.CancelCauseFunc
+	// latestOnly cancels the wait when a newer request arrives.
+	latestOnly bool
+	cancel     context.CancelCauseFunc
 }
 
-func (w *waitMonitor) setID(id client.SessionID) { w.id.Store(uint64(id)) }
+func (w *waitMonitor) setSessionID(id client.SessionID) { w.sessionID.Store(uint64(id)) }
 
-func (w *waitMonitor) ownID() client.SessionID { return client.SessionID(w.id.Load()) }
+func (w *waitMonitor) loadSessionID() client.SessionID { return client.SessionID(w.sessionID.Load()) }
 
 // start starts the monitor and returns a context for the request. The context is canceled if the
 // cluster stops responding or an enclosing command holds the lock. The caller must call the returned
@@ -91,32 +89,31 @@ func (w *waitMonitor) start(ctx context.Context, limit time.Duration) (context.C
 	ctx, w.cancel = context.WithCancelCause(ctx)
 	stop := func() { w.cancel(nil) }
 	if limit > 0 {
-		timer := time.AfterFunc(limit+waitSlack, func() { w.cancel(w.silenceError()) })
+		timer := time.AfterFunc(limit+clientWaitMargin, func() { w.cancel(w.unresponsiveError()) })
 		stop = func() { timer.Stop(); w.cancel(nil) }
 	}
 	go w.reportProgress(ctx)
-	go w.watchSession(ctx)
-	if w.latest {
+	go w.cancelIfUnresponsive(ctx)
+	if w.latestOnly {
 		go w.cancelIfSuperseded(ctx)
 	}
 	return ctx, stop
 }
 
-// maxSilence returns how long to tolerate an unresponsive cluster.
-func (w *waitMonitor) maxSilence() time.Duration {
-	if w.timeout == cli.DefaultTimeout {
-		return outageTimeout
+func (w *waitMonitor) maxUnresponsiveTime() time.Duration {
+	if w.requestTimeout == cli.DefaultTimeout {
+		return defaultOutageTimeout
 	}
-	return w.timeout
+	return w.requestTimeout
 }
 
-// watchSession cancels the wait if the cluster is unresponsive for too long.
-func (w *waitMonitor) watchSession(ctx context.Context) {
-	if w.session == nil || w.validity() > w.maxSilence() {
-		w.pollService(ctx)
+// cancelIfUnresponsive cancels the wait if the cluster is unresponsive for too long.
+func (w *waitMonitor) cancelIfUnresponsive(ctx context.Context) {
+	if w.session == nil || w.timeToJeopardy() > w.maxUnresponsiveTime() {
+		w.pollForOutage(ctx)
 		return
 	}
-	var silence <-chan time.Time
+	var outageTimer <-chan time.Time
 	events := w.session.Events()
 	for {
 		select {
@@ -125,12 +122,12 @@ func (w *waitMonitor) watchSession(ctx context.Context) {
 			case !open:
 				return // closing the session also fails the request
 			case e.State == client.StateJeopardy:
-				silence = time.After(w.maxSilence() - w.validity())
+				outageTimer = time.After(w.maxUnresponsiveTime() - w.timeToJeopardy())
 			case e.State == client.StateAlive:
-				silence = nil
+				outageTimer = nil
 			}
-		case <-silence:
-			w.cancel(w.silenceError())
+		case <-outageTimer:
+			w.cancel(w.unresponsiveError())
 			return
 		case <-ctx.Done():
 			return
@@ -138,8 +135,7 @@ func (w *waitMonitor) watchSession(ctx context.Context) {
 	}
 }
 
-// silenceError returns the error to report when the cluster stops responding.
-func (w *waitMonitor) silenceError() error {
+func (w *waitMonitor) unresponsiveError() error {
 	if w.session == nil {
 		return cli.ErrNoResponse
 	}
@@ -149,24 +145,24 @@ func (w *waitMonitor) silenceError() error {
 	return cli.ErrNoResponse
 }
 
-// validity returns how long the session can go without a response before it enters jeopardy.
-func (w *waitMonitor) validity() time.Duration { return w.session.TTL() - w.session.Grace() }
+// timeToJeopardy returns how long the session can go without a response before it enters jeopardy.
+func (w *waitMonitor) timeToJeopardy() time.Duration { return w.session.TTL() - w.session.Grace() }
 
-// pollService polls the cluster and cancels the wait if it stops responding. It is used for leases,
+// pollForOutage polls the cluster and cancels the wait if it stops responding. It is used for leases,
 // which have no heartbeats, and for sessions whose TTL is too long to detect an outage quickly.
-func (w *waitMonitor) pollService(ctx context.Context) {
-	heard := time.Now()
+func (w *waitMonitor) pollForOutage(ctx context.Context) {
+	lastContact := time.Now()
 	for {
-		asked := time.Now()
-		asking, cancel := context.WithDeadline(ctx, heard.Add(w.maxSilence()))
-		_, err := inspect.New(w.client).Explain(asking, w.paths[0], 1)
+		sentAt := time.Now()
+		requestCtx, cancel := context.WithDeadline(ctx, lastContact.Add(w.maxUnresponsiveTime()))
+		_, err := inspect.New(w.cluster).Explain(requestCtx, w.paths[0], 1)
 		cancel()
 		pause := 50 * time.Millisecond
 		if !errors.Is(err, client.ErrUnavailable) && !errors.Is(err, context.DeadlineExceeded) {
-			heard, pause = asked, max(w.maxSilence()/2, time.Second)
+			lastContact, pause = sentAt, max(w.maxUnresponsiveTime()/2, time.Second)
 		}
-		if time.Since(heard) >= w.maxSilence() {
-			w.cancel(w.silenceError())
+		if time.Since(lastContact) >= w.maxUnresponsiveTime() {
+			w.cancel(w.unresponsiveError())
 			return
 		}
 		if !cli.Sleep(ctx, pause) {
@@ -177,29 +173,29 @@ func (w *waitMonitor) pollService(ctx context.Context) {
 
 // reportProgress prints what the request is waiting for, at increasing intervals.
 func (w *waitMonitor) reportProgress(ctx context.Context) {
-	for pause, next := progressDelay, progressInterval; cli.Sleep(ctx, pause); pause, next = next, min(2*next, maxProgressInterval) {
-		why, own := w.blocker(ctx)
+	for pause, next := firstProgressDelay, progressInterval; cli.Sleep(ctx, pause); pause, next = next, min(2*next, maxProgressInterval) {
+		suffix, outerPath := w.describeBlocker(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return
-		case own != "":
-			w.cancel(ownLockError(own))
+		case outerPath != "":
+			w.cancel(newSelfDeadlockError(outerPath))
 			return
 		case w.quiet:
 			continue
 		}
-		w.out.Notef("waiting for %s%s", strings.Join(w.paths, ", "), why)
+		w.out.Notef("waiting for %s%s", strings.Join(w.paths, ", "), suffix)
 	}
 }
 
-// startupContext returns the context for steps that run after the locks are acquired but before the
+// postAcquireContext returns the context for steps that run after the locks are acquired but before the
 // command starts. It is canceled when held is done or the wait limit expires. Even if the wait limit
-// has passed, these steps are given at least cli.EndTimeout.
-func startupContext(ctx, held context.Context, f lockFlags) (context.Context, context.CancelFunc) {
+// has passed, these steps are given at least cli.ReleaseTimeout.
+func postAcquireContext(ctx, held context.Context, f lockFlags) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	context.AfterFunc(held, cancel)
-	if f.try || f.skip || f.waitSet {
-		time.AfterFunc(max(f.wait-time.Since(f.began), cli.EndTimeout), cancel)
+	if f.tryOnly || f.skipIfHeld || f.hasMaxWait {
+		time.AfterFunc(max(f.maxWait-time.Since(f.waitStartedAt), cli.ReleaseTimeout), cancel)
 	}
 	return ctx, cancel
 }
@@ -207,7 +203,7 @@ func startupContext(ctx, held context.Context, f lockFlags) (context.Context, co
 // isInteractive reports whether output is going to a terminal or CI log. Otherwise we may be running
 // under cron, which emails any output.
 func isInteractive(out cli.Output) bool {
-	return cli.IsTerminal(out.Stderr) || os.Getenv("CI") != "" || ciJob(os.Getenv) != ""
+	return cli.IsTerminal(out.Stderr) || os.Getenv("CI") != "" || describeCIJob(os.Getenv) != ""
 }
 
 // showProgress prints message after an initial pause and then periodically until stop is called.
@@ -221,51 +217,51 @@ func showProgress(out cli.Output, pause time.Duration, message string) (stop fun
 	return stop
 }
 
-// blocker returns a message suffix that describes what is blocking the request. If the blocker is an
-// enclosing command's lock, own is its path.
-func (w *waitMonitor) blocker(ctx context.Context) (why, own string) {
-	ctx, cancel := context.WithTimeout(ctx, w.timeout)
+// describeBlocker returns a message suffix that describes what is blocking the request. If the blocker
+// is an enclosing command's lock, outerPath is its path.
+func (w *waitMonitor) describeBlocker(ctx context.Context) (suffix, outerPath string) {
+	ctx, cancel := context.WithTimeout(ctx, w.requestTimeout)
 	defer cancel()
-	x, err := inspect.New(w.client).Explain(ctx, w.paths[0], inspect.MaxExplained)
+	x, err := inspect.New(w.cluster).Explain(ctx, w.paths[0], inspect.MaxExplained)
 	if err != nil {
 		return " (the cluster is not responding)", ""
 	}
-	i := slices.IndexFunc(x.Waiters, func(q inspect.ExplainedWaiter) bool { return q.Session == w.ownID() })
+	i := slices.IndexFunc(x.Waiters, func(req inspect.ExplainedWaiter) bool { return req.Session == w.loadSessionID() })
 	if i < 0 {
 		return "", ""
 	}
-	why = render.Blocked(x, &x.Waiters[i])
+	suffix = render.Blocked(x, &x.Waiters[i])
 	for _, b := range x.Waiters[i].Blockers {
-		if hint := handleHint(w.client, b.Holder); hint != "" {
-			why += "; " + hint
+		if hint := heldByOwnHandleHint(w.cluster, b.Holder); hint != "" {
+			suffix += "; " + hint
 			break
 		}
 	}
-	return why, w.selfDeadlock(ctx, x, &x.Waiters[i])
+	return suffix, w.findSelfDeadlock(ctx, x, &x.Waiters[i])
 }
 
-// selfDeadlock returns the path of an enclosing command's lock that permanently blocks the request,
+// findSelfDeadlock returns the path of an enclosing command's lock that permanently blocks the request,
 // either directly or through an earlier waiter. It returns "" if there is none.
-func (w *waitMonitor) selfDeadlock(ctx context.Context, x *inspect.Explanation, waiter *inspect.ExplainedWaiter) string {
-	sessions := outerSessions(w.client)
-	for range maxFollowed {
-		if own := blockedBy(waiter, sessions); own != "" || len(sessions) == 0 {
-			return own
+func (w *waitMonitor) findSelfDeadlock(ctx context.Context, x *inspect.Explanation, waiter *inspect.ExplainedWaiter) string {
+	sessions := outerSessionIDs(w.cluster)
+	for range maxWaiterChainLength {
+		if outerPath := findLockBlockingWaiter(waiter, sessions); outerPath != "" || len(sessions) == 0 {
+			return outerPath
 		}
 		i := slices.IndexFunc(waiter.Blockers, func(b inspect.Blocker) bool { return b.WaiterAhead != nil && b.WaiterAhead.Deadline == 0 })
 		if i < 0 {
 			return "" // the requests ahead will be granted or time out
 		}
 		ahead := waiter.Blockers[i].WaiterAhead
-		is := func(w inspect.ExplainedWaiter) bool { return w.Waiter == ahead.Waiter }
-		if !slices.ContainsFunc(x.Waiters, is) { // the waiter is queued on a parent or child lock
+		isAhead := func(w inspect.ExplainedWaiter) bool { return w.Waiter == ahead.Waiter }
+		if !slices.ContainsFunc(x.Waiters, isAhead) { // the waiter is queued on a parent or child lock
 			var err error
-			x, err = inspect.New(w.client).Explain(ctx, ahead.Path, inspect.MaxExplained)
+			x, err = inspect.New(w.cluster).Explain(ctx, ahead.Path, inspect.MaxExplained)
 			if err != nil {
 				return ""
 			}
 		}
-		i = slices.IndexFunc(x.Waiters, is)
+		i = slices.IndexFunc(x.Waiters, isAhead)
 		if i < 0 {
 			return ""
 		}
@@ -274,33 +270,33 @@ func (w *waitMonitor) selfDeadlock(ctx context.Context, x *inspect.Explanation, 
 	return ""
 }
 
-// blockedBy returns the path of a blocking lock held by one of the given sessions, or "". A semaphore
+// findLockBlockingWaiter returns the path of a blocking lock held by one of the given sessions, or "". A semaphore
 // is only considered blocking if those sessions leave too few permits for the request.
-func blockedBy(waiter *inspect.ExplainedWaiter, sessions []client.SessionID) string {
+func findLockBlockingWaiter(waiter *inspect.ExplainedWaiter, sessions []client.SessionID) string {
 	held := map[string]uint32{}
 	for _, b := range waiter.Blockers {
 		if b.Holder == nil || !slices.Contains(sessions, b.Holder.Session) {
 			continue
 		}
-		wanted, of := waiter.Permits, waiter.TotalPermits
+		wanted, total := waiter.Permits, waiter.TotalPermits
 		if i := slices.IndexFunc(waiter.AdditionalLocks, func(r client.LockRequest) bool { return r.Path == b.Path }); i >= 0 {
-			wanted, of = waiter.AdditionalLocks[i].Permits, waiter.AdditionalLocks[i].TotalPermits
+			wanted, total = waiter.AdditionalLocks[i].Permits, waiter.AdditionalLocks[i].TotalPermits
 		}
 		held[b.Path] += b.Holder.Permits
-		if b.Holder.Permits == 0 || held[b.Path]+wanted > of {
+		if b.Holder.Permits == 0 || held[b.Path]+wanted > total {
 			return b.Path
 		}
 	}
 	return ""
 }
 
-// printHolder prints the current holders if err was caused by contention. It reports whether it
+// printHolders prints the current holders if err was caused by contention. It reports whether it
 // printed anything.
-func printHolder(ctx context.Context, out cli.Output, c *client.Cluster, paths []string, err error) (printed bool) {
+func printHolders(ctx context.Context, out cli.Output, c *client.Cluster, paths []string, err error) (printed bool) {
 	if !errors.Is(err, client.ErrHeld) && !errors.Is(err, client.ErrTimeout) || ctx.Err() != nil {
 		return false
 	}
-	if holder := holderOf(err); holder != nil {
+	if holder := holderFromError(err); holder != nil {
 		paths = []string{holder.Path} // may be a parent or child lock
 	}
 	for _, path := range paths {
@@ -316,26 +312,26 @@ func printHolder(ctx context.Context, out cli.Output, c *client.Cluster, paths [
 	return printed
 }
 
-// outerSessions returns the sessions of the enclosing "lockstep lock" commands. It ignores
+// outerSessionIDs returns the sessions of the enclosing "lockstep lock" commands. It ignores
 // LOCKSTEP_HANDLE, because a daemon inherits it from the job that started the daemon.
-func outerSessions(c *client.Cluster) (sessions []client.SessionID) {
-	now, _ := queryOuter(context.Background(), jobsocket.Request{}) // on error, assume there is no enclosing lock
-	for _, outer := range now.Enclosing {
+func outerSessionIDs(c *client.Cluster) (sessions []client.SessionID) {
+	resp, _ := queryOuterLocks(context.Background(), jobsocket.Request{}) // on error, assume there is no enclosing lock
+	for _, outer := range resp.Enclosing {
 		id, err := strconv.ParseUint(outer.Session[strings.LastIndexByte(outer.Session, ':')+1:], 10, 64)
-		if session := client.SessionID(id); err == nil && outer.Session == sessionName(c, session) {
+		if session := client.SessionID(id); err == nil && outer.Session == qualifiedSessionName(c, session) {
 			sessions = append(sessions, session)
 		}
 	}
 	return sessions
 }
 
-// handleHint returns a hint if the blocking holder is the lease in LOCKSTEP_HANDLE, or "" otherwise.
-func handleHint(c *client.Cluster, holder *client.GrantInfo) string {
-	h, err := parseHandle(os.Getenv(handleVariable))
+// heldByOwnHandleHint returns a hint if the blocking holder is the lease in LOCKSTEP_HANDLE, or "" otherwise.
+func heldByOwnHandleHint(c *client.Cluster, holder *client.GrantInfo) string {
+	h, err := parseHandle(os.Getenv(handleEnvVar))
 	if err != nil || holder == nil || h.Cluster != c.Name() || !slices.Contains(h.Tokens, holder.Token) {
 		return ""
 	}
-	return handleVariable + " already holds " + holder.Path +
+	return handleEnvVar + " already holds " + holder.Path +
 		"; steps in the same pipeline should use \"lockstep renew\" instead of \"lockstep lock\""
 }
 
@@ -343,32 +339,32 @@ func handleHint(c *client.Cluster, holder *client.GrantInfo) string {
 // deadlocks involving them.
 func withOuterSessions(c *client.Cluster) client.SessionOption {
 	var outers []client.EnclosingOwner
-	for _, session := range outerSessions(c) {
-		outers = append(outers, client.EnclosingOwner{Session: session, Owner: lockOwner})
+	for _, session := range outerSessionIDs(c) {
+		outers = append(outers, client.EnclosingOwner{Session: session, Owner: lockOwnerID})
 	}
 	slices.Reverse(outers) // WithOuters expects the innermost session last
 	return client.WithOuters(outers...)
 }
 
-// heldByOuter returns the path of the lock that caused err if an enclosing command holds it, or "". Semaphores
+// findOuterLockConflict returns the path of the lock that caused err if an enclosing command holds it, or "". Semaphores
 // are only considered for deadlock errors, because other holders may still release their permits.
-func heldByOuter(c *client.Cluster, err error) string {
-	h := holderOf(err)
-	if h != nil && (h.Permits == 0 || errors.Is(err, client.ReasonDeadlock)) && slices.Contains(outerSessions(c), h.Session) {
+func findOuterLockConflict(c *client.Cluster, err error) string {
+	h := holderFromError(err)
+	if h != nil && (h.Permits == 0 || errors.Is(err, client.ReasonDeadlock)) && slices.Contains(outerSessionIDs(c), h.Session) {
 		return h.Path
 	}
 	return ""
 }
 
-// holderOf returns the holder that caused a rejection, or nil.
-func holderOf(err error) *client.GrantInfo {
-	if e, is := errors.AsType[*client.Error](err); is {
+// holderFromError returns the holder that caused a rejection, or nil.
+func holderFromError(err error) *client.GrantInfo {
+	if e, ok := errors.AsType[*client.Error](err); ok {
 		return e.Holder
 	}
 	return nil
 }
 
-// sessionName returns a name for a session that is unique across clusters and epochs.
-func sessionName(c *client.Cluster, session client.SessionID) string {
+// qualifiedSessionName returns a name for a session that is unique across clusters and epochs.
+func qualifiedSessionName(c *client.Cluster, session client.SessionID) string {
 	return fmt.Sprintf("%s:%d:%d", c.Name(), c.Epoch(), session)
 }

@@ -15,26 +15,26 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestKilledGuardIsNamed(t *testing.T) {
-	var said []string
-	say := func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }
-	r := runWith(t, validFor(t, time.Hour), Config{Window: time.Minute, Notef: say},
+func TestKilledGuardIsReported(t *testing.T) {
+	var messages []string
+	notef := func(format string, args ...any) { messages = append(messages, fmt.Sprintf(format, args...)) }
+	r := startScriptWithConfig(t, newFakeValidity(t, time.Hour), Config{ValidityWindow: time.Minute, Notef: notef},
 		`trap 'kill -KILL $PPID' USR1; echo ready; while :; do sleep 0.05; done`)
-	r.ready(t)
+	r.awaitReady(t)
 	require.NoError(t, syscall.Kill(os.Getpid(), syscall.SIGUSR1)) // Run forwards it once the command has started
-	assert.Equal(t, Outcome{Code: 137, Signal: syscall.SIGKILL, Lost: true}, <-r.outcome)
-	assert.Equal(t, []string{"the guard process was killed, which also killed the command"}, said)
+	assert.Equal(t, Outcome{ExitCode: 137, Signal: syscall.SIGKILL, LockLost: true}, <-r.outcomeCh)
+	assert.Equal(t, []string{"the guard process was killed, which also killed the command"}, messages)
 }
 
-// stoppable is a Validity that can block its caller after a given number of checks.
-type stoppable struct {
+// blockingValidity is a GrantValidity that can block its caller after a given number of checks.
+type blockingValidity struct {
 	*fakeValidity
-	looks atomic.Pointer[chan struct{}]
+	checkGate atomic.Pointer[chan struct{}]
 }
 
-func (s *stoppable) Held() bool {
-	if looks := s.looks.Load(); looks != nil {
-		<-*looks
+func (s *blockingValidity) Held() bool {
+	if checkGate := s.checkGate.Load(); checkGate != nil {
+		<-*checkGate
 	}
 	return s.fakeValidity.Held()
 }
@@ -42,22 +42,22 @@ func (s *stoppable) Held() bool {
 // The guard must be notified when the deadline moves earlier, so that it can kill the command if
 // lockstep is stalled.
 func TestGuardGetsValidityDeadline(t *testing.T) {
-	validity := &stoppable{fakeValidity: validFor(t, time.Hour)}
-	r := run(t, validity, 8*time.Second, `trap '' TERM; echo $$; while :; do sleep 0.05; done`)
-	line, err := r.out.ReadString('\n')
+	validity := &blockingValidity{fakeValidity: newFakeValidity(t, time.Hour)}
+	r := startScript(t, validity, 8*time.Second, `trap '' TERM; echo $$; while :; do sleep 0.05; done`)
+	line, err := r.stdout.ReadString('\n')
 	require.NoError(t, err)
 	command, err := strconv.Atoi(strings.TrimSpace(line))
 	require.NoError(t, err)
 
-	looks := make(chan struct{})
-	validity.looks.Store(&looks)
-	validity.remains(4 * time.Second)
+	checkGate := make(chan struct{})
+	validity.checkGate.Store(&checkGate)
+	validity.setRemaining(4 * time.Second)
 	for range 3 { // the first check may already be in progress; by the third, the guard has been notified
-		looks <- struct{}{}
+		checkGate <- struct{}{}
 	}
-	require.Eventually(t, func() bool { return !runs(command) }, 20*time.Second, time.Millisecond)
-	close(looks)
-	assert.True(t, (<-r.outcome).Lost)
+	require.Eventually(t, func() bool { return !isProcessRunning(command) }, 20*time.Second, time.Millisecond)
+	close(checkGate)
+	assert.True(t, (<-r.outcomeCh).LockLost)
 }
 
 // The command exits in time, but neither lockstep nor the guard is scheduled until the lock has expired.
@@ -66,42 +66,42 @@ func TestLateExitCodeIsPreserved(t *testing.T) {
 		script string
 		want   Outcome
 	}{
-		"exit code": {"exit 7", Outcome{Code: 7}},
-		"signal":    {"kill -USR1 $$", Outcome{Code: 128 + int(syscall.SIGUSR1), Signal: syscall.SIGUSR1}},
+		"exit code": {"exit 7", Outcome{ExitCode: 7}},
+		"signal":    {"kill -USR1 $$", Outcome{ExitCode: 128 + int(syscall.SIGUSR1), Signal: syscall.SIGUSR1}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var said []string
-			say := func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }
-			validity := &stoppable{fakeValidity: validFor(t, time.Hour)}
-			r := runWith(t, validity, Config{Window: time.Minute, LossReason: func() string { return "time is up" }, Notef: say},
+			var messages []string
+			notef := func(format string, args ...any) { messages = append(messages, fmt.Sprintf(format, args...)) }
+			validity := &blockingValidity{fakeValidity: newFakeValidity(t, time.Hour)}
+			r := startScriptWithConfig(t, validity, Config{ValidityWindow: time.Minute, LossReason: func() string { return "time is up" }, Notef: notef},
 				`echo $$ $PPID; kill -STOP $PPID; `+end.script)
-			line, err := r.out.ReadString('\n')
+			line, err := r.stdout.ReadString('\n')
 			require.NoError(t, err)
 			var command, guard int
 			_, err = fmt.Sscan(line, &command, &guard)
 			require.NoError(t, err)
-			looks := make(chan struct{})
-			validity.looks.Store(&looks) // block lockstep in its next validity check
-			require.Eventually(t, func() bool { return !runs(command) }, 20*time.Second, time.Millisecond)
-			validity.remains(-time.Second)
-			close(looks)
+			checkGate := make(chan struct{})
+			validity.checkGate.Store(&checkGate) // block lockstep in its next validity check
+			require.Eventually(t, func() bool { return !isProcessRunning(command) }, 20*time.Second, time.Millisecond)
+			validity.setRemaining(-time.Second)
+			close(checkGate)
 			require.NoError(t, syscall.Kill(guard, syscall.SIGCONT))
-			assert.Equal(t, end.want, <-r.outcome)
-			require.Len(t, said, 1)
-			assert.Contains(t, said[0], "lockstep was stalled")
+			assert.Equal(t, end.want, <-r.outcomeCh)
+			require.Len(t, messages, 1)
+			assert.Contains(t, messages[0], "lockstep was stalled")
 		})
 	}
 }
 
 // A shell exits as soon as it receives SIGTERM. Its children must get as long to stop as the shell had.
-func TestChildrenCanStopUntilTheLockExpires(t *testing.T) {
-	validity := validFor(t, time.Hour)
-	cfg := Config{Window: 4 * time.Minute, LossReason: func() string { return "time is up" }, Notef: t.Logf, Yield: time.Millisecond}
-	r := runWith(t, validity, cfg, `sh -c 'trap "sleep 1; echo saved; exit" TERM; echo ready; while :; do sleep 0.05; done'; true`)
-	r.ready(t)
-	validity.remains(time.Minute)
-	assert.True(t, (<-r.outcome).Lost)
-	output, err := io.ReadAll(r.out)
+func TestChildGracePeriodLastsUntilLockExpiry(t *testing.T) {
+	validity := newFakeValidity(t, time.Hour)
+	cfg := Config{ValidityWindow: 4 * time.Minute, LossReason: func() string { return "time is up" }, Notef: t.Logf, YieldTimeout: time.Millisecond}
+	r := startScriptWithConfig(t, validity, cfg, `sh -c 'trap "sleep 1; echo saved; exit" TERM; echo ready; while :; do sleep 0.05; done'; true`)
+	r.awaitReady(t)
+	validity.setRemaining(time.Minute)
+	assert.True(t, (<-r.outcomeCh).LockLost)
+	output, err := io.ReadAll(r.stdout)
 	require.NoError(t, err)
 	assert.Equal(t, "saved\n", string(output))
 }
@@ -110,21 +110,21 @@ func TestChildrenCanStopUntilTheLockExpires(t *testing.T) {
 func TestChildrenAreKilledAtTheirDeadline(t *testing.T) {
 	for _, cause := range []string{"revocation", "expiry", "signal"} {
 		t.Run(cause, func(t *testing.T) {
-			validity, revoked := validFor(t, time.Hour), make(chan struct{})
-			r := runWith(t, validity, Config{
-				Window: time.Hour, LossReason: func() string { return "time is up" }, Notef: t.Logf, Revoked: revoked, Yield: time.Second,
+			validity, revoked := newFakeValidity(t, time.Hour), make(chan struct{})
+			r := startScriptWithConfig(t, validity, Config{
+				ValidityWindow: time.Hour, LossReason: func() string { return "time is up" }, Notef: t.Logf, RevokedCh: revoked, YieldTimeout: time.Second,
 			}, `sh -c 'trap : TERM; echo ready; while :; do sleep 0.05; done'; true`)
-			r.ready(t)
+			r.awaitReady(t)
 			switch cause {
 			case "revocation":
 				close(revoked)
 			case "expiry":
-				validity.remains(3 * time.Second)
+				validity.setRemaining(3 * time.Second)
 			case "signal":
 				require.NoError(t, syscall.Kill(os.Getpid(), syscall.SIGTERM))
 			}
-			require.Eventually(t, func() bool { return len(r.outcome) > 0 }, 30*time.Second, time.Millisecond)
-			assert.Equal(t, cause != "signal", (<-r.outcome).Lost)
+			require.Eventually(t, func() bool { return len(r.outcomeCh) > 0 }, 30*time.Second, time.Millisecond)
+			assert.Equal(t, cause != "signal", (<-r.outcomeCh).LockLost)
 		})
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"lockstep/cmd/lockstep/internal/guard"
 )
 
-// Validity is the part of *client.Grant that Run uses.
-type Validity interface {
+// GrantValidity is the part of *client.Grant that Run uses.
+type GrantValidity interface {
 	// Held reports whether the grant is currently safe to use.
 	Held() bool
 	// HeldUntil returns when the grant expires unless it is renewed.
@@ -26,51 +26,51 @@ type Validity interface {
 	Context() context.Context
 }
 
-// Command describes the command to run. Use LookPath to resolve its Path. Run overwrites its Grace
-// and StopGrace fields.
+// Command describes the command to run. Use LookPath to resolve its Path. Run overwrites its grace
+// periods.
 type Command = guard.Spec
 
 // Config controls how Run supervises the command.
 type Config struct {
-	// Window is how long the grant is valid after each renewal.
-	Window time.Duration
+	// ValidityWindow is how long the grant is valid after each renewal.
+	ValidityWindow time.Duration
 	// Notef prints a message for the user. It is only called from Run's goroutine.
 	Notef func(format string, args ...any)
 	// LossReason returns a user-facing explanation of why the grant is about to expire.
 	LossReason func() string
-	// Revoked, if not nil, is closed when the lock is revoked. Run then sends SIGTERM, followed by
-	// SIGKILL after Yield.
-	Revoked <-chan struct{}
-	Yield   time.Duration
+	// RevokedCh, if not nil, is closed when the lock is revoked. Run then sends SIGTERM, followed by
+	// SIGKILL after YieldTimeout.
+	RevokedCh    <-chan struct{}
+	YieldTimeout time.Duration
 	// RevokedReason, if not nil, overrides the default revocation message.
 	RevokedReason func() string
 	// BeforeStop, if not nil, runs in a separate goroutine on the first SIGTERM, SIGINT or SIGQUIT, and
 	// delays forwarding these signals until it returns. Other signals, such as SIGHUP, do not trigger it
 	// because servers often keep running after them.
 	BeforeStop func()
-	// Started, if not nil, is called once the command has started. Its argument reports whether a
+	// OnStarted, if not nil, is called once the command has started. Its argument reports whether a
 	// process belongs to the command.
-	Started func(has func(pid int, keep bool) bool)
+	OnStarted func(has func(pid int, track bool) bool)
 }
 
-// Grace returns the longest time between SIGTERM and SIGKILL, whether the grant is expiring or revoked.
+// MaxGracePeriod returns the longest time between SIGTERM and SIGKILL, whether the grant is expiring or revoked.
 // Child processes get this long to stop even if the main process exits first. After a signal from
-// outside, such as Ctrl-C, they only get Yield.
-func (c Config) Grace() time.Duration {
-	p := planFor(c.Window)
-	return max(c.Yield, p.warn-p.kill)
+// outside, such as Ctrl-C, they only get YieldTimeout.
+func (c Config) MaxGracePeriod() time.Duration {
+	p := newStopSchedule(c.ValidityWindow)
+	return max(c.YieldTimeout, p.sigtermMargin-p.sigkillMargin)
 }
 
 // Outcome describes how the command exited.
 type Outcome struct {
-	// Code is the command's exit code, or 128+n if it was terminated by signal n. Signal is that signal, or 0.
-	Code   int
-	Signal syscall.Signal
-	// Lost is set if the command was stopped because the grant was expiring or revoked, or because the
+	// ExitCode is the command's exit code, or 128+n if it was terminated by signal n. Signal is that signal, or 0.
+	ExitCode int
+	Signal   syscall.Signal
+	// LockLost is set if the command was stopped because the grant was expiring or revoked, or because the
 	// guard was killed. It is not set if the command had already exited.
-	Lost bool
-	// Interrupt is the first stop signal, such as SIGTERM, that arrived while the command ran, or 0.
-	Interrupt syscall.Signal
+	LockLost bool
+	// InterruptSignal is the first stop signal, such as SIGTERM, that arrived while the command ran, or 0.
+	InterruptSignal syscall.Signal
 }
 
 // LookPath searches for an executable the way a shell would, and returns a NotFoundError or
@@ -81,7 +81,7 @@ func LookPath(name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	words := shebang(path)
+	words := readShebang(path)
 	if len(words) == 0 {
 		return path, nil
 	}
@@ -96,9 +96,9 @@ func LookPath(name string) (string, error) {
 	return path, nil
 }
 
-// shebang splits a script's #! line into words. It returns nil if the file is unreadable or has no
+// readShebang splits a script's #! line into words. It returns nil if the file is unreadable or has no
 // such line. Like the kernel, it does not treat a carriage return as whitespace.
-func shebang(path string) []string {
+func readShebang(path string) []string {
 	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil
@@ -116,7 +116,7 @@ func shebang(path string) []string {
 func findExecutable(name string) (string, error) {
 	path, err := exec.LookPath(name)
 	if _, set := os.LookupEnv("PATH"); err != nil && !set && name != "" && !strings.Contains(name, "/") {
-		for _, dir := range defaultPath {
+		for _, dir := range defaultSearchPath {
 			path, err = exec.LookPath(dir + "/" + name)
 			if err == nil {
 				break
@@ -135,9 +135,9 @@ func findExecutable(name string) (string, error) {
 	}
 }
 
-// defaultPath is the execvp(3) search path when PATH is unset. Shells started by cron or `env -i` may
+// defaultSearchPath is the execvp(3) search path when PATH is unset. Shells started by cron or `env -i` may
 // use a built-in default without exporting it.
-var defaultPath = []string{"/bin", "/usr/bin"}
+var defaultSearchPath = []string{"/bin", "/usr/bin"}
 
 // ErrNotExecutable is returned by LookPath and Run if the file cannot be executed.
 var ErrNotExecutable = errors.New("command is not executable")
@@ -150,7 +150,7 @@ func (e NotFoundError) Error() string { return "command not found: " + string(e)
 // Run starts the command, waits for all of its processes to exit, and returns the main process's
 // outcome. It only returns an error if the command could not be started. Run installs process-wide
 // signal handlers, so it must not be called concurrently.
-func Run(command Command, validity Validity, cfg Config) (Outcome, error) {
+func Run(command Command, validity GrantValidity, cfg Config) (Outcome, error) {
 	interrupts := make(chan os.Signal, 1)
 	for _, sig := range guard.ForwardedSignals() {
 		if sig != syscall.SIGUSR1 && sig != syscall.SIGUSR2 {
@@ -162,32 +162,32 @@ func Run(command Command, validity Validity, cfg Config) (Outcome, error) {
 	signal.Notify(signals, append(guard.ForwardedSignals(), syscall.SIGCONT)...)
 	defer signal.Stop(signals)
 
-	r := &runner{validity: validity, plan: planFor(cfg.Window), cfg: cfg, signals: signals}
+	r := &commandRunner{validity: validity, stopSchedule: newStopSchedule(cfg.ValidityWindow), cfg: cfg, signals: signals}
 	if sig := r.awaitRenewal(); sig != 0 {
-		return Outcome{Code: 128 + int(sig), Signal: sig}, nil
+		return Outcome{ExitCode: 128 + int(sig), Signal: sig}, nil
 	}
 	if !validity.Held() {
-		return Outcome{Lost: true}, errors.New("the lock was lost before the command could start")
+		return Outcome{LockLost: true}, errors.New("the lock was lost before the command could start")
 	}
-	command.Grace, command.StopGrace = cfg.Yield, cfg.Grace()
-	process, err := guard.Start(command, r.plan.guarded(validity.HeldUntil()))
+	command.ChildGracePeriod, command.StopGracePeriod = cfg.YieldTimeout, cfg.MaxGracePeriod()
+	process, err := guard.Start(command, r.stopSchedule.guardDeadline(validity.HeldUntil()))
 	if err != nil {
-		return Outcome{}, startError(command.Path, err)
+		return Outcome{}, explainStartError(command.Path, err)
 	}
 	r.process = process
-	if cfg.Started != nil {
-		cfg.Started(process.Has)
+	if cfg.OnStarted != nil {
+		cfg.OnStarted(process.HasProcess)
 	}
-	outcome := r.watch()
+	outcome := r.superviseCommand()
 	signal.Stop(interrupts) // flushes any pending signal, which may have reached the command first
 	if len(interrupts) > 0 {
-		outcome.Interrupt = (<-interrupts).(syscall.Signal)
+		outcome.InterruptSignal = (<-interrupts).(syscall.Signal)
 	}
 	return outcome, nil
 }
 
-// startError converts a failure to start the command into a user-facing error.
-func startError(path string, err error) error {
+// explainStartError converts a failure to start the command into a user-facing error.
+func explainStartError(path string, err error) error {
 	var start *os.PathError // distinguishes command errors from guard errors
 	switch {
 	case !errors.As(err, &start):
@@ -202,23 +202,23 @@ func startError(path string, err error) error {
 }
 
 type receivedSignal struct {
-	signal syscall.Signal
-	at     time.Time
+	signal     syscall.Signal
+	receivedAt time.Time
 }
 
-type runner struct {
-	validity Validity
-	plan     plan
-	cfg      Config
-	signals  chan os.Signal
-	process  *guard.Process
+type commandRunner struct {
+	validity     GrantValidity
+	stopSchedule stopSchedule
+	cfg          Config
+	signals      chan os.Signal
+	process      *guard.Process
 
-	// delayed holds signals until Config.BeforeStop returns, at which point prepared is closed. prepared
-	// is nil if no signals are pending.
-	delayed  []receivedSignal
-	prepared chan struct{}
+	// delayedSignals are held until Config.BeforeStop returns, which closes beforeStopDoneCh. The
+	// channel is nil if no signals are pending.
+	delayedSignals   []receivedSignal
+	beforeStopDoneCh chan struct{}
 
-	warned, killed bool
+	sentSIGTERM, sentSIGKILL bool
 	// yieldDeadline is when to kill the command after a revocation; zero if the lock was not revoked.
 	yieldDeadline time.Time
 }
@@ -226,10 +226,10 @@ type runner struct {
 // awaitRenewal waits for the next heartbeat if the grant is so close to expiring that the command
 // would be stopped immediately. This can happen if opening the session was slow, for example during an
 // election. If a signal interrupts the wait, awaitRenewal returns it.
-func (r *runner) awaitRenewal() syscall.Signal {
-	timer := time.NewTicker(renewalPoll)
+func (r *commandRunner) awaitRenewal() syscall.Signal {
+	timer := time.NewTicker(renewalPollInterval)
 	defer timer.Stop()
-	for r.validity.Held() && time.Until(r.validity.HeldUntil()) <= r.plan.warn {
+	for r.validity.Held() && time.Until(r.validity.HeldUntil()) <= r.stopSchedule.sigtermMargin {
 		select {
 		case sig := <-r.signals:
 			if sig != syscall.SIGCONT {
@@ -241,117 +241,117 @@ func (r *runner) awaitRenewal() syscall.Signal {
 	return 0
 }
 
-func (r *runner) watch() Outcome {
+func (r *commandRunner) superviseCommand() Outcome {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	done, revoked := r.validity.Context().Done(), r.cfg.Revoked
+	done, revoked := r.validity.Context().Done(), r.cfg.RevokedCh
 	for {
 		select {
-		case status := <-r.process.Ended():
-			return r.outcome(status)
+		case status := <-r.process.Done():
+			return r.outcomeFromStatus(status)
 		case sig := <-r.signals:
 			if sig != syscall.SIGCONT { // SIGCONT only triggers an immediate validity check
-				r.relay(sig.(syscall.Signal))
+				r.relaySignal(sig.(syscall.Signal))
 			}
-		case <-r.prepared:
-			r.prepared, r.cfg.BeforeStop = nil, nil
-			for _, s := range r.delayed {
-				r.process.Relay(s.signal, s.at)
+		case <-r.beforeStopDoneCh:
+			r.beforeStopDoneCh, r.cfg.BeforeStop = nil, nil
+			for _, s := range r.delayedSignals {
+				r.process.RelaySignal(s.signal, s.receivedAt)
 			}
 		case <-revoked:
 			revoked = nil
-			r.yield()
+			r.handleRevocation()
 		case <-done:
-			done = nil // stop selecting on the closed channel; check kills the command
+			done = nil // stop selecting on the closed channel; enforceValidity kills the command
 		case <-timer.C:
 		}
-		timer.Reset(r.check())
+		timer.Reset(r.enforceValidity())
 	}
 }
 
-// relay passes a signal to the command. It never blocks, because the validity checks must continue.
-func (r *runner) relay(sig syscall.Signal) {
+// relaySignal passes a signal to the command. It never blocks, because the validity checks must continue.
+func (r *commandRunner) relaySignal(sig syscall.Signal) {
 	if r.cfg.BeforeStop == nil || sig != syscall.SIGTERM && sig != syscall.SIGINT && sig != syscall.SIGQUIT {
-		r.process.Relay(sig, time.Now())
+		r.process.RelaySignal(sig, time.Now())
 		return
 	}
-	r.delayed = append(r.delayed, receivedSignal{sig, time.Now()})
-	if r.prepared == nil {
-		r.prepared = make(chan struct{})
+	r.delayedSignals = append(r.delayedSignals, receivedSignal{sig, time.Now()})
+	if r.beforeStopDoneCh == nil {
+		r.beforeStopDoneCh = make(chan struct{})
 		go func() {
 			r.cfg.BeforeStop()
-			close(r.prepared)
+			close(r.beforeStopDoneCh)
 		}()
 	}
 }
 
-// outcome converts the guard's status to an Outcome. If the command exited on its own, its exit code
+// outcomeFromStatus converts the guard's status to an Outcome. If the command exited on its own, its exit code
 // is used even if we only see it after the lock has expired, which can happen on a busy machine.
-func (r *runner) outcome(status guard.Status) Outcome {
-	killed := r.killed && status.Signaled() && status.Signal() == syscall.SIGKILL
-	outcome := Outcome{Code: status.Code(), Lost: killed || status.StopRequested || status.TimedOut || status.Unguarded}
+func (r *commandRunner) outcomeFromStatus(status guard.Status) Outcome {
+	killed := r.sentSIGKILL && status.Signaled() && status.Signal() == syscall.SIGKILL
+	outcome := Outcome{ExitCode: status.ExitCode(), LockLost: killed || status.StopRequested || status.TimedOut || status.GuardDied}
 	if status.Signaled() {
 		outcome.Signal = status.Signal()
 	}
 	switch {
-	case r.killed:
+	case r.sentSIGKILL:
 	case status.TimedOut:
 		r.cfg.Notef("the lock was lost while lockstep was suspended; the guard process killed the command")
-	case status.Unguarded:
+	case status.GuardDied:
 		r.cfg.Notef("the guard process was killed, which also killed the command")
-	case !outcome.Lost && !r.validity.Held():
+	case !outcome.LockLost && !r.validity.Held():
 		r.cfg.Notef("the command exited, but lockstep was stalled and did not notice until after the lock expired; " +
 			"the command may have overlapped with another holder")
 	}
 	return outcome
 }
 
-// check signals the command if the grant is expiring. It returns the time until the next check.
-func (r *runner) check() time.Duration {
+// enforceValidity signals the command if the grant is expiring. It returns the time until the next check.
+func (r *commandRunner) enforceValidity() time.Duration {
 	// Call HeldUntil before Held. The grant may expire between the calls, but it cannot become valid again.
 	until := r.validity.HeldUntil()
-	if end := r.yieldDeadline.Add(r.plan.kill); !r.yieldDeadline.IsZero() && end.Before(until) { // send SIGKILL at yieldDeadline
+	if end := r.yieldDeadline.Add(r.stopSchedule.sigkillMargin); !r.yieldDeadline.IsZero() && end.Before(until) { // send SIGKILL at yieldDeadline
 		until = end
 	}
-	act, next := r.plan.decide(r.validity.Held(), time.Until(until), r.warned)
+	act, next := r.stopSchedule.nextAction(r.validity.Held(), time.Until(until), r.sentSIGTERM)
 	switch act {
-	case actWait:
-	case actWarn:
-		if !r.process.Running() {
+	case stopActionNone:
+	case stopActionTerminate:
+		if !r.process.IsRunning() {
 			return next // the exit status is about to arrive
 		}
-		r.warned = true
+		r.sentSIGTERM = true
 		r.requestStop("the lock is about to be lost because " + r.cfg.LossReason() + "; stopping the command")
-	case actKill:
-		if !r.killed && r.process.Running() {
+	case stopActionKill:
+		if !r.sentSIGKILL && r.process.IsRunning() {
 			r.cfg.Notef("the lock was lost; killing the command")
-			r.killed = true
+			r.sentSIGKILL = true
 		}
 		r.process.Kill()
-		return CheckInterval
+		return ValidityCheckInterval
 	}
-	r.process.Renew(r.plan.guarded(until))
+	r.process.SetDeadline(r.stopSchedule.guardDeadline(until))
 	return next
 }
 
-// yield starts stopping the command after a revocation.
-func (r *runner) yield() {
-	r.yieldDeadline = time.Now().Add(r.cfg.Yield)
-	if !r.warned && r.process.Running() {
-		r.warned = true
-		why := "the lock was revoked"
+// handleRevocation starts stopping the command after a revocation.
+func (r *commandRunner) handleRevocation() {
+	r.yieldDeadline = time.Now().Add(r.cfg.YieldTimeout)
+	if !r.sentSIGTERM && r.process.IsRunning() {
+		r.sentSIGTERM = true
+		reason := "the lock was revoked"
 		if r.cfg.RevokedReason != nil {
-			why = r.cfg.RevokedReason()
+			reason = r.cfg.RevokedReason()
 		}
-		r.requestStop("%s; stopping the command (SIGKILL in %v)", why, r.cfg.Yield)
+		r.requestStop("%s; stopping the command (SIGKILL in %v)", reason, r.cfg.YieldTimeout)
 	}
 }
 
 // requestStop prints the reason for stopping and sends SIGTERM.
-func (r *runner) requestStop(why string, args ...any) {
-	r.cfg.Notef(why, args...)
+func (r *commandRunner) requestStop(format string, args ...any) {
+	r.cfg.Notef(format, args...)
 	r.process.Signal(syscall.SIGTERM) // signal before the scan below, since time may be short
-	if r.process.HasForeignProcess() {
+	if r.process.HasOtherUserProcess() {
 		r.cfg.Notef("cannot stop a child process owned by another user, so it may keep running without the lock; " +
 			"use \"sudo lockstep lock\" instead of \"lockstep lock ... sudo\"")
 	}

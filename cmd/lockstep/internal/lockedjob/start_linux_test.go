@@ -15,7 +15,7 @@ import (
 
 // The guard must start before unrelated packages are initialized, since they dominate startup time.
 // The test checks this using Go's package initialization trace.
-func TestGuardStartsBeforeTheProgram(t *testing.T) {
+func TestGuardStartsBeforeOtherPackagesInit(t *testing.T) {
 	reader, writer, err := os.Pipe()
 	require.NoError(t, err)
 	defer reader.Close()
@@ -24,7 +24,7 @@ func TestGuardStartsBeforeTheProgram(t *testing.T) {
 	}, time.Now().Add(time.Hour))
 	require.NoError(t, err)
 	require.NoError(t, writer.Close())
-	<-p.Ended()
+	<-p.Done()
 	printed, err := io.ReadAll(reader)
 	require.NoError(t, err)
 	assert.Contains(t, string(printed), "init os ")

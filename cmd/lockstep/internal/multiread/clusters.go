@@ -15,14 +15,14 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// Owners returns the clusters that may have locks under prefix. This is the owning cluster if there is
+// OwningClusters returns the clusters that may have locks under prefix. This is the owning cluster if there is
 // only one, and all clusters otherwise.
-func Owners(ctx context.Context, c *client.Client, prefix string, options ...client.ReadOption) ([]*client.Cluster, error) {
+func OwningClusters(ctx context.Context, c *client.Client, prefix string, options ...client.ReadOption) ([]*client.Cluster, error) {
 	all, err := c.Clusters(ctx)
-	if err != nil || len(all) == 1 || prefix == "/" || isSpread(ctx, all, prefix) {
+	if err != nil || len(all) == 1 || prefix == "/" || isSpreadNamespace(ctx, all, prefix) {
 		return all, err
 	}
-	read, err := Probe(ctx, c, prefix, options...) // the response identifies the cluster that owns prefix
+	read, err := ProbePrefix(ctx, c, prefix, options...) // the response identifies the cluster that owns prefix
 	if err != nil {
 		return nil, err
 	}
@@ -33,12 +33,12 @@ func Owners(ctx context.Context, c *client.Client, prefix string, options ...cli
 	return []*client.Cluster{owner}, err
 }
 
-// isSpread reports whether prefix is a spread namespace. It queries all clusters and uses the first response.
-func isSpread(ctx context.Context, all []*client.Cluster, prefix string) bool {
+// isSpreadNamespace reports whether prefix is a spread namespace. It queries all clusters and uses the first response.
+func isSpreadNamespace(ctx context.Context, all []*client.Cluster, prefix string) bool {
 	ctx, responded := context.WithCancel(ctx)
 	defer responded()
 	spread := make([]bool, len(all))
-	Each(all, func(i int, c *client.Cluster) error {
+	ForEachCluster(all, func(i int, c *client.Cluster) error {
 		table, _, err := admin.New(c).Routes(ctx, client.ReadStale(client.AnyAge))
 		if table != nil && table.Active {
 			spread[i] = table.Routes.IsSpread(prefix)
@@ -49,39 +49,39 @@ func isSpread(ctx context.Context, all []*client.Cluster, prefix string) bool {
 	return slices.Contains(spread, true)
 }
 
-// Each calls ask for all clusters concurrently and returns the errors in the same order. If there are
-// multiple clusters, each error includes the cluster name.
-func Each(clusters []*client.Cluster, ask func(i int, c *client.Cluster) error) []error {
+// ForEachCluster calls fn for all clusters concurrently and returns the errors in the same order. If
+// there are multiple clusters, each error includes the cluster name.
+func ForEachCluster(clusters []*client.Cluster, fn func(i int, c *client.Cluster) error) []error {
 	errs := make([]error, len(clusters))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, c := range clusters {
-		asking.Go(func() {
-			errs[i] = ask(i, c)
+		wg.Go(func() {
+			errs[i] = fn(i, c)
 			if errs[i] != nil && len(clusters) > 1 {
 				errs[i] = &federation.ClusterError{Cluster: c.Name(), Err: errs[i]}
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return errs
 }
 
-// Printer prints the results from one cluster. It may return a [render.EmptyError].
-type Printer func(c *client.Cluster, out cli.Output, format render.Format) error
+// PrintFunc prints the results from one cluster. It may return a [render.EmptyError].
+type PrintFunc func(c *client.Cluster, out cli.Output, format render.Format) error
 
-// PrintAll calls printOne for each cluster returned by Owners, and combines any errors.
-func PrintAll(ctx context.Context, c *client.Client, out cli.Output, flags *cli.ReadFlags, prefix string, printOne Printer) error {
-	return StreamAll(ctx, c, out, flags, prefix, func(c *client.Cluster, out cli.Output, part *render.Part) error {
+// PrintPerCluster calls printOne for each cluster from OwningClusters, and combines any errors.
+func PrintPerCluster(ctx context.Context, c *client.Client, out cli.Output, flags *cli.ReadFlags, prefix string, printOne PrintFunc) error {
+	return StreamPerCluster(ctx, c, out, flags, prefix, func(c *client.Cluster, out cli.Output, part *render.Part) error {
 		return printOne(c, out, part.Format())
 	})
 }
 
-// StreamAll is like PrintAll, but prints each page of results as it arrives.
-func StreamAll(
+// StreamPerCluster is like PrintPerCluster, but prints each page of results as it arrives.
+func StreamPerCluster(
 	ctx context.Context, c *client.Client, out cli.Output, flags *cli.ReadFlags, prefix string,
 	printOne func(*client.Cluster, cli.Output, *render.Part) error,
 ) error {
-	clusters, err := Owners(ctx, c, prefix, flags.Options()...)
+	clusters, err := OwningClusters(ctx, c, prefix, flags.Options()...)
 	if err != nil {
 		return err
 	}
@@ -90,11 +90,11 @@ func StreamAll(
 		names = append(names, c.Name())
 	}
 	listing, notes := render.NewListing(out.Stdout, *flags.Format, names...), make([]bytes.Buffer, len(clusters))
-	errs := Each(clusters, func(i int, c *client.Cluster) error {
+	errs := ForEachCluster(clusters, func(i int, c *client.Cluster) error {
 		part, problem := listing.Parts[i], ""
 		err := printOne(c, cli.Output{Stdout: part, Stderr: &notes[i]}, part)
 		if err != nil && !errors.As(err, new(cli.ExitError)) {
-			problem = cli.Message(err)
+			problem = cli.FormatError(err)
 		}
 		part.End(problem)
 		return err
@@ -127,8 +127,8 @@ func StreamAll(
 	return cmp.Or(failed, exit)
 }
 
-// Connect waits until the client has discovered the cluster's members.
-func Connect(ctx context.Context, c *client.Cluster) error {
+// AwaitMemberDiscovery waits until the client has discovered the cluster's members.
+func AwaitMemberDiscovery(ctx context.Context, c *client.Cluster) error {
 	if len(c.Members()) > 0 {
 		return nil
 	}

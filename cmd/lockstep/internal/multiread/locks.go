@@ -7,8 +7,8 @@ import (
 	"lockstep/client"
 )
 
-// Collect returns all items in a listing and stores the read metadata in read.
-func Collect[T any](list *client.List[T], read *client.ReadInfo) ([]T, error) {
+// CollectWithReadInfo returns all items in a listing and stores the read metadata in read.
+func CollectWithReadInfo[T any](list *client.List[T], read *client.ReadInfo) ([]T, error) {
 	all, err := list.Collect()
 	*read = list.Read()
 	return all, err
@@ -19,8 +19,8 @@ type LockLister interface {
 	ListLocks(ctx context.Context, prefix string, opts ...client.ReadOption) *client.List[client.LockInfo]
 }
 
-// Probe checks that a prefix can be listed, and returns the read metadata.
-func Probe(ctx context.Context, c LockLister, prefix string, options ...client.ReadOption) (client.ReadInfo, error) {
+// ProbePrefix checks that a prefix can be listed, and returns the read metadata.
+func ProbePrefix(ctx context.Context, c LockLister, prefix string, options ...client.ReadOption) (client.ReadInfo, error) {
 	list := c.ListLocks(ctx, prefix, append(slices.Clip(options), client.ReadPageSize(1))...)
 	for _, err := range list.All() {
 		return list.Read(), err

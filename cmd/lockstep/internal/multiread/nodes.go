@@ -19,59 +19,59 @@ import (
 // StatusTimeout is the default timeout for fetching a node's status or the member list.
 const StatusTimeout = 4 * time.Second
 
-// Nodes requests the status of all nodes.
-func Nodes(ctx context.Context, c *client.Cluster) []render.Node {
-	return NodesWithin(ctx, c, StatusTimeout)
+// NodeStatuses requests the status of all nodes.
+func NodeStatuses(ctx context.Context, c *client.Cluster) []render.Node {
+	return NodeStatusesWithin(ctx, c, StatusTimeout)
 }
 
-// NodesWithin is like Nodes, with a timeout for each node.
-func NodesWithin(ctx context.Context, c *client.Cluster, timeout time.Duration) []render.Node {
-	nodes := Statuses(ctx, c, c.Members(), timeout)
+// NodeStatusesWithin is like NodeStatuses, with a timeout for each node.
+func NodeStatusesWithin(ctx context.Context, c *client.Cluster, timeout time.Duration) []render.Node {
+	nodes := MemberStatuses(ctx, c, c.Members(), timeout)
 	if len(nodes) == 0 { // the connected node has no member list yet
 		if status, err := admin.New(c).Status(ctx, ""); err == nil {
 			nodes = []render.Node{{Node: status.Node, Status: &status}}
 		}
 	}
-	AskThroughEndpoint(ctx, c, nodes, timeout)
+	FetchUnreachableViaEndpoint(ctx, c, nodes, timeout)
 	// A node that lost its disk reports its configured member list, which may be outdated or empty.
-	members := newestMembers(nodes)
+	members := newestMemberList(nodes)
 	if len(members) == 0 {
-		members = membersAtEndpoints(ctx, c, nodes, timeout)
+		members = fetchMembersFromEndpoints(ctx, c, nodes, timeout)
 	}
 	if len(members) == 0 {
 		return nodes
 	}
 	nodes = slices.DeleteFunc(nodes, func(n render.Node) bool {
-		return !hasData(n) && !slices.ContainsFunc(members, func(m client.Member) bool { return n.Node == m.Node && n.Address == m.Address })
+		return !hasClusterData(n) && !slices.ContainsFunc(members, func(m client.Member) bool { return n.Node == m.Node && n.Address == m.Address })
 	})
 	missing := slices.DeleteFunc(slices.Clone(members), func(m client.Member) bool {
 		return slices.ContainsFunc(nodes, func(n render.Node) bool { return n.Node == m.Node })
 	})
-	nodes = append(nodes, Statuses(ctx, c, missing, timeout)...)
+	nodes = append(nodes, MemberStatuses(ctx, c, missing, timeout)...)
 	slices.SortFunc(nodes, func(a, b render.Node) int { return cmp.Compare(a.Node, b.Node) })
 	return nodes
 }
 
-func hasData(n render.Node) bool { return n.Status != nil && n.Status.ClusterID != "" }
+func hasClusterData(n render.Node) bool { return n.Status != nil && n.Status.ClusterID != "" }
 
-// newestMembers returns the member list of the node with the highest log position, ignoring empty nodes.
-func newestMembers(nodes []render.Node) []client.Member {
+// newestMemberList returns the member list of the node with the highest log position, ignoring empty nodes.
+func newestMemberList(nodes []render.Node) []client.Member {
 	newest := new(admin.Status)
 	for _, n := range nodes {
-		if hasData(n) && n.Status.Position.Compare(newest.Position) > 0 {
+		if hasClusterData(n) && n.Status.Position.Compare(newest.Position) > 0 {
 			newest = n.Status
 		}
 	}
 	return newest.Members
 }
 
-// membersAtEndpoints asks the client's other endpoints for the member list, and returns the first
+// fetchMembersFromEndpoints asks the client's other endpoints for the member list, and returns the first
 // one from a node with data.
-func membersAtEndpoints(ctx context.Context, c *client.Cluster, asked []render.Node, timeout time.Duration) []client.Member {
+func fetchMembersFromEndpoints(ctx context.Context, c *client.Cluster, queried []render.Node, timeout time.Duration) []client.Member {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	endpoints := slices.DeleteFunc(c.Endpoints(), func(endpoint string) bool {
-		return slices.ContainsFunc(asked, func(n render.Node) bool { return n.Address == endpoint })
+		return slices.ContainsFunc(queried, func(n render.Node) bool { return n.Address == endpoint })
 	})
 	responses := make(chan admin.Status, len(endpoints))
 	for _, endpoint := range endpoints {
@@ -88,8 +88,8 @@ func membersAtEndpoints(ctx context.Context, c *client.Cluster, asked []render.N
 	return nil
 }
 
-// Statuses requests the status of the given members concurrently.
-func Statuses(ctx context.Context, c *client.Cluster, members []client.Member, timeout time.Duration) []render.Node {
+// MemberStatuses requests the status of the given members concurrently.
+func MemberStatuses(ctx context.Context, c *client.Cluster, members []client.Member, timeout time.Duration) []render.Node {
 	nodes := make([]render.Node, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
@@ -102,11 +102,11 @@ func Statuses(ctx context.Context, c *client.Cluster, members []client.Member, t
 			nodes[i].Unreachable = err != nil && !errors.Is(err, client.ErrNotPermitted) && !nodes[i].OtherProtocol
 			switch {
 			case err == nil:
-				nodes[i] = memberStatus(m, &status)
+				nodes[i] = matchStatusToMember(m, &status)
 			case ctx.Err() != nil:
 				nodes[i].Problem = fmt.Sprintf("no response within %v", timeout)
 			default:
-				nodes[i].Problem = strings.TrimPrefix(cli.Message(err), m.Address+": ")
+				nodes[i].Problem = strings.TrimPrefix(cli.FormatError(err), m.Address+": ")
 			}
 		})
 	}
@@ -114,10 +114,10 @@ func Statuses(ctx context.Context, c *client.Cluster, members []client.Member, t
 	return nodes
 }
 
-// AskThroughEndpoint tries to fetch the status of unreachable nodes through the node that the client is
+// FetchUnreachableViaEndpoint tries to fetch the status of unreachable nodes through the node that the client is
 // connected to. This helps when the endpoint is a tunnel or proxy. It uses only a fraction of timeout.
-func AskThroughEndpoint(ctx context.Context, c *client.Cluster, nodes []render.Node, timeout time.Duration) {
-	if !slices.ContainsFunc(nodes, Unreachable) {
+func FetchUnreachableViaEndpoint(ctx context.Context, c *client.Cluster, nodes []render.Node, timeout time.Duration) {
+	if !slices.ContainsFunc(nodes, IsUnreachable) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout/6)
@@ -128,17 +128,17 @@ func AskThroughEndpoint(ctx context.Context, c *client.Cluster, nodes []render.N
 		if i < 0 || found.Status == nil {
 			continue
 		}
-		how := "through " + cluster.Node
+		route := "through " + cluster.Node
 		if found.Node == cluster.Node {
-			how = "at the endpoint"
+			route = "at the endpoint"
 		}
-		nodes[i].Status, nodes[i].Problem = found.Status, found.Node+" is reachable "+how+", but not at its advertised address"
+		nodes[i].Status, nodes[i].Problem = found.Status, found.Node+" is reachable "+route+", but not at its advertised address"
 	}
 }
 
-// memberStatus pairs a member with the status returned from its address. If a different node
+// matchStatusToMember pairs a member with the status returned from its address. If a different node
 // responded, the status is discarded because it would wrongly suggest replacing a disk.
-func memberStatus(m client.Member, status *admin.Status) render.Node {
+func matchStatusToMember(m client.Member, status *admin.Status) render.Node {
 	if status.Node == m.Node {
 		return render.Node{Node: m.Node, Address: m.Address, Status: status}
 	}
@@ -146,5 +146,5 @@ func memberStatus(m client.Member, status *admin.Status) render.Node {
 		"if this machine should be %s, restore that node's configuration, certificates and data", status.Node, m.Node)}
 }
 
-// Unreachable reports whether the node did not respond at its advertised address.
-func Unreachable(n render.Node) bool { return n.Unreachable }
+// IsUnreachable reports whether the node did not respond at its advertised address.
+func IsUnreachable(n render.Node) bool { return n.Unreachable }

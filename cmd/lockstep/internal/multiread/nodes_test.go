@@ -20,15 +20,15 @@ import (
 
 func TestWrongNodeAtMemberAddress(t *testing.T) {
 	m := client.Member{Node: "n3", Address: "10.0.0.3:7411"}
-	misled := memberStatus(m, &admin.Status{Node: "n2", JoinWaitReason: "run `lockstep members replace n2`"})
+	misled := matchStatusToMember(m, &admin.Status{Node: "n2", JoinWaitReason: "run `lockstep members replace n2`"})
 	assert.Nil(t, misled.Status)
 	assert.Contains(t, misled.Problem, "n2 is responding at this address; if this machine should be n3")
-	right := memberStatus(m, &admin.Status{Node: "n3"})
+	right := matchStatusToMember(m, &admin.Status{Node: "n3"})
 	assert.NotNil(t, right.Status)
 	assert.Empty(t, right.Problem)
 }
 
-func TestStatusThroughEmptyNodeFindsTheCluster(t *testing.T) {
+func TestStatusViaWipedNodeDiscoversMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		leader := c.Node(c.AwaitLeader())
@@ -48,9 +48,9 @@ func TestStatusThroughEmptyNodeFindsTheCluster(t *testing.T) {
 		})
 		require.NoError(t, err)
 		defer operator.Close()
-		assert.Equal(t, health.StateUnknown, render.NewCluster(Nodes(t.Context(), operator.Home())).Health)
+		assert.Equal(t, health.StateUnknown, render.NewCluster(NodeStatuses(t.Context(), operator.Home())).Health)
 		c.Net().HealAll()
-		status := render.NewCluster(Nodes(t.Context(), operator.Home()))
+		status := render.NewCluster(NodeStatuses(t.Context(), operator.Home()))
 		assert.Equal(t, health.StateDegraded, status.Health)
 		assert.Contains(t, status.Summary, "3 of 4 nodes are up")
 	})

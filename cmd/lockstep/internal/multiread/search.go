@@ -14,36 +14,35 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// largestPage is the maximum number of items in one response.
-const largestPage = 10_000
+const maxResponseItems = 10_000
 
-// errTooManyToSort returns the error for sorted results that do not fit in one response. They cannot
+// newTooManyToSortError returns the error for sorted results that do not fit in one response. They cannot
 // be paginated, because entries could change position between requests and be skipped or repeated.
-func errTooManyToSort(sorted int, total uint64, hint string) error {
+func newTooManyToSortError(sorted int, total uint64, hint string) error {
 	return &cli.Error{Text: fmt.Sprintf("--sort can return only the first %d of %d entries", sorted, total), Code: cli.ExitUsage, Hint: hint}
 }
 
-// errMoved aborts a listing if a range moves, since paths could otherwise be duplicated or omitted.
-var errMoved error = &cli.Error{
+// errMovedDuringListing aborts a listing if a range moves, since paths could otherwise be duplicated or omitted.
+var errMovedDuringListing error = &cli.Error{
 	Text: "the listing is incomplete, because paths moved between clusters", Code: cli.ExitUnavailable, Hint: "run the command again",
 }
 
-// printedPage is the number of items to buffer before printing them.
-const printedPage = 1000
+// printPageSize is the number of items to buffer before printing them.
+const printPageSize = 1000
 
 // pager groups the items of a listing into pages.
 type pager[T any] struct {
 	render.Progress
 	// limit, if nonzero, truncates the listing to a single page of this size. Remaining items are only counted.
-	limit int
-	emit  func([]T, render.Progress) error
-	items []T
+	limit    int
+	emitPage func([]T, render.Progress) error
+	items    []T
 }
 
-func (p *pager[T]) add(item T, read client.ReadInfo) error {
-	if p.limit == 0 && len(p.items) == printedPage {
+func (p *pager[T]) addItem(item T, read client.ReadInfo) error {
+	if p.limit == 0 && len(p.items) == printPageSize {
 		p.Continues = true
-		if err := p.emit(p.items, p.Progress); err != nil {
+		if err := p.emitPage(p.items, p.Progress); err != nil {
 			return err
 		}
 		p.items = p.items[:0]
@@ -56,34 +55,32 @@ func (p *pager[T]) add(item T, read client.ReadInfo) error {
 	return nil
 }
 
-// finish emits the last page.
-func (p *pager[T]) finish(read client.ReadInfo) error {
+func (p *pager[T]) emitLastPage(read client.ReadInfo) error {
 	p.Continues, p.Read = false, read
 	p.Read.More = p.limit > 0 && p.Total > uint64(p.limit)
-	return p.emit(p.items, p.Progress)
+	return p.emitPage(p.items, p.Progress)
 }
 
-// drain emits all items of a list.
-func (p *pager[T]) drain(list *client.List[T]) error {
+func (p *pager[T]) emitAll(list *client.List[T]) error {
 	for item, err := range list.All() {
 		if err == nil {
-			err = p.add(item, list.Read())
+			err = p.addItem(item, list.Read())
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return p.finish(list.Read())
+	return p.emitLastPage(list.Read())
 }
 
-// Locks emits up to s.Limit matching locks, or all of them if the limit is 0. Sorting is done by the
+// StreamLocks emits up to s.Limit matching locks, or all of them if the limit is 0. Sorting is done by the
 // server. Unless the locks are sorted by path, they must fit in a single response.
 //
 // No request is pending while emit runs, so it may block indefinitely. It must not retain the page.
-func Locks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, options []client.ReadOption, emit func(render.Locks) error) error {
+func StreamLocks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, options []client.ReadOption, emit func(render.Locks) error) error {
 	sorted := s.Order != inspect.LocksByPath
 	progress := render.Progress{Searched: s != inspect.LockSearch{Prefix: s.Prefix, Order: s.Order, Limit: s.Limit}}
-	if s.Limit > 0 && s.Limit <= largestPage {
+	if s.Limit > 0 && s.Limit <= maxResponseItems {
 		found, err := inspect.New(c).SearchLocks(ctx, s, options...)
 		if err != nil {
 			return err
@@ -95,17 +92,17 @@ func Locks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, options
 	}
 	p := &pager[client.LockInfo]{Progress: progress, limit: s.Limit}
 	if sorted {
-		p.limit = cmp.Or(s.Limit, largestPage)
+		p.limit = cmp.Or(s.Limit, maxResponseItems)
 	}
 	var before *routes.Table
-	p.emit = func(locks []client.LockInfo, progress render.Progress) error {
+	p.emitPage = func(locks []client.LockInfo, progress render.Progress) error {
 		if before != nil || progress.Continues && progress.Read.Cluster != "" {
 			after, _, err := admin.New(c).Routes(ctx, options...)
 			if err != nil {
 				return err
 			}
 			if change := (routes.TableChange{Before: before, After: after}); before != nil && change.AffectsPrefix(s.Prefix) {
-				return errMoved
+				return errMovedDuringListing
 			}
 			before = after
 		}
@@ -116,39 +113,39 @@ func Locks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, options
 		return emit(render.Locks{Progress: progress, Locks: locks, Sessions: sessions})
 	}
 	if !sorted && !p.Searched { // ListLocks is cheaper for the server than a search
-		return p.drain(c.ListLocks(ctx, s.Prefix, options...))
+		return p.emitAll(c.ListLocks(ctx, s.Prefix, options...))
 	}
 	return searchLocks(ctx, c, s, options, p)
 }
 
 // searchLocks pages through the search results and passes each lock to p, with its complete list of holders.
 func searchLocks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, opts []client.ReadOption, p *pager[client.LockInfo]) error {
-	s.Limit = largestPage
+	s.Limit = maxResponseItems
 	for {
 		found, err := inspect.New(c).SearchLocks(ctx, s, opts...)
 		if err != nil {
 			return err
 		}
 		if found.ReadInfo.More && s.Order != inspect.LocksByPath {
-			return errTooManyToSort(len(found.Locks), found.Total, "use a lower --limit, narrow the search, or omit --sort")
+			return newTooManyToSortError(len(found.Locks), found.Total, "use a lower --limit, narrow the search, or omit --sort")
 		}
-		if err := CompleteHolders(ctx, c, found.Locks, opts...); err != nil {
+		if err := FillTruncatedHolders(ctx, c, found.Locks, opts...); err != nil {
 			return err
 		}
 		for _, lock := range found.Locks {
-			if err := p.add(lock, found.ReadInfo); err != nil {
+			if err := p.addItem(lock, found.ReadInfo); err != nil {
 				return err
 			}
 			s.AfterPath = lock.Path
 		}
 		if !found.ReadInfo.More {
-			return p.finish(found.ReadInfo)
+			return p.emitLastPage(found.ReadInfo)
 		}
 	}
 }
 
-// CompleteHolders fetches the full holder list for each lock whose holders were truncated in a search result.
-func CompleteHolders(ctx context.Context, c *client.Cluster, locks []client.LockInfo, options ...client.ReadOption) error {
+// FillTruncatedHolders fetches the full holder list for each lock whose holders were truncated in a search result.
+func FillTruncatedHolders(ctx context.Context, c *client.Cluster, locks []client.LockInfo, options ...client.ReadOption) error {
 	for i := range locks {
 		if lock := &locks[i]; lock.OmittedHolders > 0 {
 			whole, _, err := c.GetLock(ctx, lock.Path, options...)
@@ -161,51 +158,51 @@ func CompleteHolders(ctx context.Context, c *client.Cluster, locks []client.Lock
 	return nil
 }
 
-// Sessions is like Locks, but lists sessions. If prefix is not "/", it includes only sessions that
-// hold or are waiting for a lock under prefix.
-func Sessions(
+// StreamSessions is like StreamLocks, but lists sessions. If prefix is not "/", it includes only
+// sessions that hold or are waiting for a lock under prefix.
+func StreamSessions(
 	ctx context.Context, c *client.Cluster, prefix string, s inspect.SessionSearch, options []client.ReadOption,
 	emit func(render.Sessions) error,
 ) error {
-	p := &pager[client.SessionInfo]{limit: s.Limit, emit: func(sessions []client.SessionInfo, progress render.Progress) error {
+	p := &pager[client.SessionInfo]{limit: s.Limit, emitPage: func(sessions []client.SessionInfo, progress render.Progress) error {
 		return emit(render.Sessions{Progress: progress, Sessions: sessions})
 	}}
 	p.Searched = s != inspect.SessionSearch{Order: s.Order, Limit: s.Limit}
-	if prefix == "/" && s.Limit > 0 && s.Limit <= largestPage {
+	if prefix == "/" && s.Limit > 0 && s.Limit <= maxResponseItems {
 		found, err := inspect.New(c).SearchSessions(ctx, s, options...)
 		if err != nil {
 			return err
 		}
 		if len(found.Sessions) == s.Limit || !found.ReadInfo.More {
-			return p.emit(found.Sessions, render.Progress{Total: found.Total, Searched: p.Searched, Read: found.ReadInfo})
+			return p.emitPage(found.Sessions, render.Progress{Total: found.Total, Searched: p.Searched, Read: found.ReadInfo})
 		}
 	}
 	switch {
 	case p.Searched || s.Order != inspect.SessionsByNumber:
 		return searchSessions(ctx, c, prefix, s, options, p)
 	case prefix == "/":
-		return p.drain(c.ListSessions(ctx, options...))
+		return p.emitAll(c.ListSessions(ctx, options...))
 	}
-	involved, read, err := involvedBelow(ctx, c, prefix, options)
+	involved, read, err := sessionIDsUnderPrefix(ctx, c, prefix, options)
 	if err != nil {
 		return err
 	}
-	for ids := range slices.Chunk(involved, printedPage) {
+	for ids := range slices.Chunk(involved, printPageSize) {
 		sessions, err := inspect.New(c).FindSessions(ctx, ids, options...)
 		if err != nil {
 			return err
 		}
 		for _, session := range sessions {
-			if err := p.add(session, read); err != nil {
+			if err := p.addItem(session, read); err != nil {
 				return err
 			}
 		}
 	}
-	return p.finish(read)
+	return p.emitLastPage(read)
 }
 
-// involvedBelow returns the sorted IDs of the holders and waiters at and below prefix.
-func involvedBelow(
+// sessionIDsUnderPrefix returns the sorted IDs of the holders and waiters at and below prefix.
+func sessionIDsUnderPrefix(
 	ctx context.Context, c *client.Cluster, prefix string, options []client.ReadOption,
 ) (ids []client.SessionID, read client.ReadInfo, err error) {
 	locks := c.ListLocks(ctx, prefix, options...)
@@ -228,30 +225,30 @@ func searchSessions(
 ) (err error) {
 	var involved []client.SessionID
 	if prefix != "/" {
-		involved, _, err = involvedBelow(ctx, c, prefix, options)
+		involved, _, err = sessionIDsUnderPrefix(ctx, c, prefix, options)
 		if err != nil {
 			return err
 		}
 	}
-	s.Limit = largestPage
+	s.Limit = maxResponseItems
 	for {
 		found, err := inspect.New(c).SearchSessions(ctx, s, options...)
 		if err != nil {
 			return err
 		}
 		if found.ReadInfo.More && s.Order != inspect.SessionsByNumber {
-			return errTooManyToSort(len(found.Sessions), found.Total, "use a lower --limit without PREFIX, add --client or --host, or omit --sort")
+			return newTooManyToSortError(len(found.Sessions), found.Total, "use a lower --limit without PREFIX, add --client or --host, or omit --sort")
 		}
 		for _, session := range found.Sessions {
 			if _, below := slices.BinarySearch(involved, session.Session); below || prefix == "/" {
-				if err := p.add(session, found.ReadInfo); err != nil {
+				if err := p.addItem(session, found.ReadInfo); err != nil {
 					return err
 				}
 			}
 			s.AfterSession = session.Session
 		}
 		if !found.ReadInfo.More {
-			return p.finish(found.ReadInfo)
+			return p.emitLastPage(found.ReadInfo)
 		}
 	}
 }

@@ -35,11 +35,11 @@ func TestListsAreCompleteAndSortedOrFail(t *testing.T) {
 		require.ErrorIs(t, err, client.ErrHeld)
 
 		locks := func(s inspect.LockSearch) (l render.Locks, err error) {
-			err = Locks(t.Context(), c.Home(), s, nil, func(page render.Locks) error { l = page; return nil })
+			err = StreamLocks(t.Context(), c.Home(), s, nil, func(page render.Locks) error { l = page; return nil })
 			return l, err
 		}
 		sessions := func(prefix string, s inspect.SessionSearch) (l render.Sessions, err error) {
-			err = Sessions(t.Context(), c.Home(), prefix, s, nil, func(page render.Sessions) error { l = page; return nil })
+			err = StreamSessions(t.Context(), c.Home(), prefix, s, nil, func(page render.Sessions) error { l = page; return nil })
 			return l, err
 		}
 		var paths [3][]string

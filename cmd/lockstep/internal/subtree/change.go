@@ -13,10 +13,9 @@ import (
 )
 
 const (
-	// maxInFlight is the maximum number of concurrent requests.
-	maxInFlight = 32
-	// responseGrace is how long to wait for in-flight requests after an interrupt.
-	responseGrace = time.Second
+	maxConcurrentRequests = 32
+	// interruptGracePeriod is how long to wait for in-flight requests after an interrupt.
+	interruptGracePeriod = time.Second
 	// progressInterval is the time between progress messages.
 	progressInterval = time.Second
 )
@@ -26,12 +25,12 @@ type Outcome string
 
 // Possible outcomes. These strings appear in the output.
 const (
-	Untouched Outcome = "untouched" // dry run, or the change stopped early
-	Ended     Outcome = "ended"
-	Asked     Outcome = "asked" // revoked, but not yet confirmed as released
-	Cleared   Outcome = "cleared"
-	Rejected  Outcome = "rejected"
-	Unknown   Outcome = "unknown" // the request got no response
+	OutcomeUntouched Outcome = "untouched" // dry run, or the change stopped early
+	OutcomeReleased  Outcome = "ended"
+	OutcomeRevoking  Outcome = "asked" // revoked, but not yet confirmed as released
+	OutcomeCleared   Outcome = "cleared"
+	OutcomeRejected  Outcome = "rejected"
+	OutcomeUnknown   Outcome = "unknown" // the request got no response
 )
 
 // Item is a grant to release or a value to clear, along with the outcome.
@@ -43,33 +42,33 @@ type Item struct {
 	// Error is the error message if the request failed.
 	Error string `json:"error,omitempty"`
 
-	forbidden bool
-	// cluster is the cluster that returned the item, or "" outside a federation.
-	cluster string
+	permissionDenied bool
+	// clusterName is the cluster that returned the item, or "" outside a federation.
+	clusterName string
 }
 
-// Change is a bulk operation on a subtree. Call either Release or Clear once, followed by Report.
-type Change struct {
+// BulkChange is an operation on a subtree. Call ReleaseGrants or ClearValues once, then PrintReport.
+type BulkChange struct {
 	Client *client.Client
 	Out    cli.Output
-	// Path is the root of the subtree, or "/" for all paths.
-	Path   string
-	DryRun bool
-	// Timeout is how long to wait for holders after all revocations have been sent.
-	Timeout time.Duration
+	// RootPath is the root of the subtree, or "/" for all paths.
+	RootPath string
+	DryRun   bool
+	// ReleaseTimeout is how long to wait for holders after all revocations have been sent.
+	ReleaseTimeout time.Duration
 
-	// noun is "grants" or "values", for use in messages.
-	noun  string
-	items []Item
-	// newer is the number of grants that were skipped because they were created after the initial scan.
-	newer int
+	// itemNoun is "grants" or "values", for use in messages.
+	itemNoun string
+	items    []Item
+	// newerGrantCount is the number of grants that were skipped because they were created after the initial scan.
+	newerGrantCount int
 }
 
-// scan calls visit for each lock in the subtree that the client has permission to read.
-func (c *Change) scan(ctx context.Context, visit func(client.LockInfo)) error {
+// scanLocks calls visit for each lock in the subtree that the client has permission to read.
+func (c *BulkChange) scanLocks(ctx context.Context, visit func(client.LockInfo)) error {
 	var seen atomic.Int64
-	defer repeat(func() { c.Out.Notef("listing %s: %d locks so far", c.Path, seen.Load()) })()
-	for lock, err := range c.Client.ListLocks(ctx, c.Path).All() {
+	defer startProgressReports(func() { c.Out.Notef("listing %s: %d locks so far", c.RootPath, seen.Load()) })()
+	for lock, err := range c.Client.ListLocks(ctx, c.RootPath).All() {
 		if err != nil {
 			return err
 		}
@@ -79,24 +78,24 @@ func (c *Change) scan(ctx context.Context, visit func(client.LockInfo)) error {
 	return nil
 }
 
-// request changes one item.
-type request func(context.Context, *Item) (Outcome, error)
+// itemRequestFunc changes one item.
+type itemRequestFunc func(context.Context, *Item) (Outcome, error)
 
-// apply sends a request for each untouched item. It continues past rejections, but stops on any other error.
-func (c *Change) apply(ctx context.Context, send request) error {
-	group, running := errgroup.WithContext(ctx)
-	group.SetLimit(maxInFlight)
-	responding, abandon := context.WithCancel(context.WithoutCancel(ctx))
+// applyToUntouched sends a request for each untouched item. It continues past rejections, but stops on any other error.
+func (c *BulkChange) applyToUntouched(ctx context.Context, send itemRequestFunc) error {
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(maxConcurrentRequests)
+	requestCtx, abandon := context.WithCancel(context.WithoutCancel(ctx))
 	defer abandon()
-	context.AfterFunc(running, func() { time.AfterFunc(responseGrace, abandon) })
+	context.AfterFunc(groupCtx, func() { time.AfterFunc(interruptGracePeriod, abandon) })
 	var done atomic.Int64
-	defer repeat(func() { c.Out.Notef("%d of %d %s", done.Load(), len(c.items), c.noun) })()
-	for i := 0; i < len(c.items) && running.Err() == nil; i++ {
+	defer startProgressReports(func() { c.Out.Notef("%d of %d %s", done.Load(), len(c.items), c.itemNoun) })()
+	for i := 0; i < len(c.items) && groupCtx.Err() == nil; i++ {
 		item := &c.items[i]
 		group.Go(func() error {
 			defer done.Add(1)
-			if item.Outcome == Untouched && running.Err() == nil {
-				return c.applyOne(responding, item, send)
+			if item.Outcome == OutcomeUntouched && groupCtx.Err() == nil {
+				return c.applyToItem(requestCtx, item, send)
 			}
 			return nil
 		})
@@ -107,26 +106,26 @@ func (c *Change) apply(ctx context.Context, send request) error {
 	return ctx.Err()
 }
 
-func (c *Change) applyOne(ctx context.Context, item *Item, send request) error {
+func (c *BulkChange) applyToItem(ctx context.Context, item *Item, send itemRequestFunc) error {
 	outcome, err := send(ctx, item)
 	if err == nil {
 		item.Outcome = outcome
 		return nil
 	}
-	item.Error = cli.Message(err)
-	item.forbidden = errors.Is(err, client.ReasonForbidden)
+	item.Error = cli.FormatError(err)
+	item.permissionDenied = errors.Is(err, client.ReasonForbidden)
 	switch {
-	case item.forbidden, errors.Is(err, client.ErrHeld), errors.Is(err, client.ReasonValueChanged):
-		item.Outcome = Rejected
+	case item.permissionDenied, errors.Is(err, client.ErrHeld), errors.Is(err, client.ReasonValueChanged):
+		item.Outcome = OutcomeRejected
 		return nil
 	case errors.Is(err, client.ErrOutcomeUnknown), errors.Is(err, client.ErrSessionExpired):
-		item.Outcome = Unknown
+		item.Outcome = OutcomeUnknown
 	}
 	return err
 }
 
-// repeat calls report every progressInterval until stop is called.
-func repeat(report func()) (stop func()) {
+// startProgressReports calls report every progressInterval until stop is called.
+func startProgressReports(report func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	stopped := make(chan struct{})
 	go func() {
@@ -141,32 +140,31 @@ func repeat(report func()) (stop func()) {
 	}
 }
 
-// sessions maps cluster names to sessions.
-type sessions map[string]*client.Session
+type sessionsByCluster map[string]*client.Session
 
 // openSessions opens a session in each cluster that has items. The caller must close the sessions even on error.
-func (c *Change) openSessions(ctx context.Context, command string) (sessions, error) {
-	all := sessions{}
+func (c *BulkChange) openSessions(ctx context.Context, command string) (sessionsByCluster, error) {
+	all := sessionsByCluster{}
 	for _, item := range c.items {
-		if all[item.cluster] != nil {
+		if all[item.clusterName] != nil {
 			continue
 		}
-		owner, err := c.Client.In(item.cluster)
+		owner, err := c.Client.In(item.clusterName)
 		if err != nil {
 			return all, err
 		}
-		s, err := owner.NewSession(ctx, client.WithLabel(cli.Label(command)))
+		s, err := owner.NewSession(ctx, client.WithLabel(cli.ProcessLabel(command)))
 		if err != nil {
 			return all, err
 		}
-		all[item.cluster] = s
+		all[item.clusterName] = s
 	}
 	return all, nil
 }
 
-// end closes the sessions. Errors are ignored because the sessions hold no locks.
-func (all sessions) end() {
+// closeAll closes the sessions. Errors are ignored because the sessions hold no locks.
+func (all sessionsByCluster) closeAll() {
 	for _, s := range all {
-		_ = cli.EndSessionWithin(s, responseGrace)
+		_ = cli.EndSessionWithin(s, interruptGracePeriod)
 	}
 }

@@ -13,53 +13,53 @@ import (
 // RevokeFunc revokes one grant and reports whether it was released immediately.
 type RevokeFunc func(ctx context.Context, s *client.Session, path string, token client.Token) (ended bool, err error)
 
-// Release revokes the grants in the subtree and waits for them to be released. It returns an error if
+// ReleaseGrants revokes the grants in the subtree and waits for them to be released. It returns an error if
 // it stops early.
-func (c *Change) Release(ctx context.Context, take RevokeFunc) error {
-	c.noun = "grants"
+func (c *BulkChange) ReleaseGrants(ctx context.Context, revokeGrant RevokeFunc) error {
+	c.itemNoun = "grants"
 	// Scan the whole subtree before revoking anything. Otherwise, releasing one lock could unblock a
 	// waiter, and we would find and revoke its new grant too.
-	err := c.scan(ctx, func(l client.LockInfo) {
+	err := c.scanLocks(ctx, func(l client.LockInfo) {
 		for _, g := range l.Holders {
-			c.items = append(c.items, Item{Path: l.Path, Grant: &g, Outcome: Untouched, cluster: l.Cluster})
+			c.items = append(c.items, Item{Path: l.Path, Grant: &g, Outcome: OutcomeUntouched, clusterName: l.Cluster})
 		}
 	})
 	if err != nil || c.DryRun || len(c.items) == 0 {
 		return err
 	}
 	sessions, err := c.openSessions(ctx, "release") // the session label is shown to holders
-	defer sessions.end()
+	defer sessions.closeAll()
 	if err != nil {
 		return err
 	}
 	revoke := func(ctx context.Context, item *Item) (Outcome, error) {
-		ended, err := take(ctx, sessions[item.cluster], item.Path, item.Grant.Token)
+		ended, err := revokeGrant(ctx, sessions[item.clusterName], item.Path, item.Grant.Token)
 		switch {
-		case errors.Is(err, client.ReasonNotHeld), errors.Is(err, client.ReasonMoved): // released or converted; refresh finds out which
-			return Untouched, nil
+		case errors.Is(err, client.ReasonNotHeld), errors.Is(err, client.ReasonMoved): // released or converted; a rescan finds out which
+			return OutcomeUntouched, nil
 		case ended:
-			return Ended, err
+			return OutcomeReleased, err
 		}
-		return Asked, err
+		return OutcomeRevoking, err
 	}
-	if err := c.apply(ctx, revoke); err != nil {
+	if err := c.applyToUntouched(ctx, revoke); err != nil {
 		return err
 	}
-	return c.awaitEnds(ctx, revoke)
+	return c.awaitGrantsReleased(ctx, revoke)
 }
 
-// awaitEnds waits for the grants to be released. Converted grants are revoked again using their new tokens.
-func (c *Change) awaitEnds(ctx context.Context, revoke request) error {
-	deadline := time.Now().Add(c.Timeout)
+// awaitGrantsReleased waits for the grants to be released. Converted grants are revoked again using their new tokens.
+func (c *BulkChange) awaitGrantsReleased(ctx context.Context, revoke itemRequestFunc) error {
+	deadline := time.Now().Add(c.ReleaseTimeout)
 	for pause := cli.PollInterval; ; pause = progressInterval {
-		pending, err := c.refresh(ctx)
+		pending, err := c.refreshOutcomes(ctx)
 		if err != nil || pending == 0 || time.Now().After(deadline) {
 			return err
 		}
 		if pause == progressInterval {
 			c.Out.Notef("waiting for %d of %d grants to be released", pending, len(c.items))
 		}
-		if err := c.apply(ctx, revoke); err != nil {
+		if err := c.applyToUntouched(ctx, revoke); err != nil {
 			return err
 		}
 		if !cli.Sleep(ctx, pause) {
@@ -70,19 +70,19 @@ func (c *Change) awaitEnds(ctx context.Context, revoke request) error {
 
 // grantID identifies a grant by its original token, since converting a lock changes the current token.
 type grantID struct {
-	path  string
-	first client.Token
+	path          string
+	originalToken client.Token
 }
 
-func idOf(g *client.GrantInfo) grantID { return grantID{g.Path, cmp.Or(g.FirstToken, g.Token)} }
+func newGrantID(g *client.GrantInfo) grantID { return grantID{g.Path, cmp.Or(g.FirstToken, g.Token)} }
 
-// refresh rescans the subtree and sets the outcome of released grants to Ended. It returns the number
-// of grants to keep waiting for, which excludes leases without a TTL.
-func (c *Change) refresh(ctx context.Context) (pending int, err error) {
+// refreshOutcomes rescans the subtree and marks the released grants. It returns the number of grants to
+// keep waiting for, which excludes leases without a TTL.
+func (c *BulkChange) refreshOutcomes(ctx context.Context) (pending int, err error) {
 	held := map[grantID]*client.GrantInfo{}
-	err = c.scan(ctx, func(l client.LockInfo) {
+	err = c.scanLocks(ctx, func(l client.LockInfo) {
 		for _, g := range l.Holders {
-			held[idOf(&g)] = &g
+			held[newGrantID(&g)] = &g
 		}
 	})
 	if err != nil {
@@ -90,20 +90,20 @@ func (c *Change) refresh(ctx context.Context) (pending int, err error) {
 	}
 	for i := range c.items {
 		item := &c.items[i]
-		now := held[idOf(item.Grant)]
-		delete(held, idOf(item.Grant))
-		if item.Outcome == Rejected {
+		current := held[newGrantID(item.Grant)]
+		delete(held, newGrantID(item.Grant))
+		if item.Outcome == OutcomeRejected {
 			continue
 		}
-		if now == nil {
-			item.Outcome = Ended
+		if current == nil {
+			item.Outcome = OutcomeReleased
 			continue
 		}
-		item.Grant = now
-		if endless := now.IsLease && now.ExpiresAt == 0; !endless {
+		item.Grant = current
+		if hasNoTTL := current.IsLease && current.ExpiresAt == 0; !hasNoTTL {
 			pending++
 		}
 	}
-	c.newer = len(held)
+	c.newerGrantCount = len(held)
 	return pending, nil
 }

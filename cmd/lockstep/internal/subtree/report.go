@@ -13,43 +13,43 @@ import (
 	"lockstep/internal/prose"
 )
 
-// Report prints each item and a summary, and returns the command's final error. stopped is the error
-// from Release or Clear.
-func (c *Change) Report(ctx context.Context, format render.Format, stopped error) error {
-	if stopped != nil {
-		stopped = cmp.Or(context.Cause(ctx), stopped) // a signal takes precedence for the exit code
+// PrintReport prints each item and a summary, and returns the command's final error. stopErr is the
+// error from ReleaseGrants or ClearValues.
+func (c *BulkChange) PrintReport(ctx context.Context, format render.Format, stopErr error) error {
+	if stopErr != nil {
+		stopErr = cmp.Or(context.Cause(ctx), stopErr) // a signal takes precedence for the exit code
 		if c.DryRun || len(c.items) == 0 {
-			return stopped
+			return stopErr
 		}
 	}
-	if err := c.write(format); err != nil {
+	if err := c.printItems(format); err != nil {
 		return err
 	}
 	counts := map[Outcome]int{}
 	for _, item := range c.items {
 		counts[item.Outcome]++
 	}
-	c.summarize(counts)
+	c.printSummary(counts)
 	switch {
-	case stopped != nil:
+	case stopErr != nil:
 		c.Out.Notef("stopped early; to see what is left, run the command again with --dry-run")
-		return stopped
-	case slices.ContainsFunc(c.items, func(item Item) bool { return item.forbidden }):
+		return stopErr
+	case slices.ContainsFunc(c.items, func(item Item) bool { return item.permissionDenied }):
 		c.Out.Notef("run `lockstep acl` to see your permissions")
 		return cli.ExitError(cli.ExitNotPermitted)
-	case !c.DryRun && counts[Ended]+counts[Cleared] < len(c.items):
+	case !c.DryRun && counts[OutcomeReleased]+counts[OutcomeCleared] < len(c.items):
 		return cli.ExitError(cli.ExitNotAcquired)
 	}
 	return nil
 }
 
-func (c *Change) write(format render.Format) error {
+func (c *BulkChange) printItems(format render.Format) error {
 	if format != render.Table {
-		return render.Document(c.Out.Stdout, format, map[string]any{"path": c.Path, "dry_run": c.DryRun, c.noun: append([]Item{}, c.items...)})
+		return render.Document(c.Out.Stdout, format, map[string]any{"path": c.RootPath, "dry_run": c.DryRun, c.itemNoun: append([]Item{}, c.items...)})
 	}
 	w := bufio.NewWriter(c.Out.Stdout)
 	for _, item := range c.items {
-		line := item.describe()
+		line := item.formatLine()
 		if !c.DryRun {
 			line += ": " + string(item.Outcome)
 		}
@@ -61,7 +61,7 @@ func (c *Change) write(format render.Format) error {
 	return w.Flush()
 }
 
-func (item Item) describe() string {
+func (item Item) formatLine() string {
 	g := item.Grant
 	if g == nil {
 		return fmt.Sprintf("%s (version %v)", item.Path, item.Version)
@@ -76,9 +76,9 @@ func (item Item) describe() string {
 	return fmt.Sprintf("%s (%v, token %v, held by %s)", item.Path, g.Mode, g.Token, holder)
 }
 
-func (c *Change) summarize(counts map[Outcome]int) {
+func (c *BulkChange) printSummary(counts map[Outcome]int) {
 	var parts []string
-	for _, o := range []Outcome{Ended, Cleared, Asked, Rejected, Unknown, Untouched} {
+	for _, o := range []Outcome{OutcomeReleased, OutcomeCleared, OutcomeRevoking, OutcomeRejected, OutcomeUnknown, OutcomeUntouched} {
 		if counts[o] > 0 {
 			parts = append(parts, fmt.Sprint(counts[o], " ", o))
 		}
@@ -87,12 +87,12 @@ func (c *Change) summarize(counts map[Outcome]int) {
 	if c.DryRun {
 		summary = fmt.Sprintf("%d; nothing was changed (--dry-run)", len(c.items))
 	}
-	c.Out.Notef("%s at and below %s: %s", c.noun, c.Path, summary)
-	if counts[Asked] > 0 {
+	c.Out.Notef("%s at and below %s: %s", c.itemNoun, c.RootPath, summary)
+	if counts[OutcomeRevoking] > 0 {
 		c.Out.Notef("some holders have not released their locks yet; if they are no longer running, add --now")
 	}
-	if c.newer > 0 {
+	if c.newerGrantCount > 0 {
 		c.Out.Notef("skipped grants created after the command started: %d; to list them, run: lockstep locks %s",
-			c.newer, prose.SafeShellArg(c.Path, "PATH"))
+			c.newerGrantCount, prose.SafeShellArg(c.RootPath, "PATH"))
 	}
 }

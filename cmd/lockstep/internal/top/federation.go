@@ -11,35 +11,35 @@ import (
 	"lockstep/cmd/lockstep/internal/multiread"
 )
 
-// clusterTimeout limits how long one slow cluster can delay a federation-wide sample. It allows time
+// clusterSampleTimeout limits how long one slow cluster can delay a federation-wide sample. It allows time
 // for the remaining requests after a node's status request times out.
-const clusterTimeout = multiread.StatusTimeout + 3*time.Second
+const clusterSampleTimeout = multiread.StatusTimeout + 3*time.Second
 
-// sampleAll samples every cluster in the federation and merges the results.
-func (s *Sampler) sampleAll(ctx context.Context) (render.Top, error) {
+// sampleFederation samples every cluster in the federation and merges the results.
+func (s *Sampler) sampleFederation(ctx context.Context) (render.Top, error) {
 	clusters, err := s.Client.Clusters(ctx)
 	if err != nil {
 		return render.Top{}, err
 	}
-	earlier := s.clusters
-	s.clusters = map[string]*Sampler{}
+	earlier := s.samplersByCluster
+	s.samplersByCluster = map[string]*Sampler{}
 	for _, c := range clusters {
-		s.clusters[c.Name()] = earlier[c.Name()]
+		s.samplersByCluster[c.Name()] = earlier[c.Name()]
 		if earlier[c.Name()] == nil {
-			s.clusters[c.Name()] = &Sampler{Nodes: s.Nodes, Prefix: s.Prefix}
+			s.samplersByCluster[c.Name()] = &Sampler{FetchNodeStatuses: s.FetchNodeStatuses, Prefix: s.Prefix}
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
+	ctx, cancel := context.WithTimeout(ctx, clusterSampleTimeout)
 	defer cancel()
 	parts := make([]render.Top, len(clusters))
-	failed := errors.Join(multiread.Each(clusters, func(i int, c *client.Cluster) error {
-		err := multiread.Connect(ctx, c)
+	failed := errors.Join(multiread.ForEachCluster(clusters, func(i int, c *client.Cluster) error {
+		err := multiread.AwaitMemberDiscovery(ctx, c)
 		if err == nil {
-			parts[i], err = s.clusters[c.Name()].sampleOne(ctx, c)
+			parts[i], err = s.samplersByCluster[c.Name()].sampleCluster(ctx, c)
 		}
 		parts[i].Cluster.Cluster = c.Name()
 		if err != nil {
-			parts[i].Cluster.Problem = cli.Message(err)
+			parts[i].Cluster.Problem = cli.FormatError(err)
 		}
 		return err
 	})...)

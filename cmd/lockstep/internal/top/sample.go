@@ -11,42 +11,42 @@ import (
 	"lockstep/cmd/internal/render"
 )
 
-// maxRows is the number of locks and sessions to fetch per sort order, enough to fill a tall terminal.
-const maxRows = 100
+// maxRowsPerSortOrder is the number of locks and sessions to fetch per sort order, enough to fill a tall terminal.
+const maxRowsPerSortOrder = 100
 
 // Sampler collects the cluster statistics shown by `lockstep top`. It is not safe for concurrent use.
 type Sampler struct {
 	Client *client.Client
-	// Nodes fetches the status of all nodes.
-	Nodes func(ctx context.Context, c *client.Cluster) []render.Node
+	// FetchNodeStatuses fetches the status of all nodes.
+	FetchNodeStatuses func(ctx context.Context, c *client.Cluster) []render.Node
 	// Prefix restricts the results to locks under this path.
 	Prefix string
 
-	last     render.Cluster
-	lastTime time.Time
-	// clusters holds a Sampler for each cluster in a federation.
-	clusters map[string]*Sampler
+	lastStatus   render.Cluster
+	lastSampleAt time.Time
+	// samplersByCluster holds a Sampler for each cluster in a federation.
+	samplersByCluster map[string]*Sampler
 }
 
 // Sample returns the current state and the rates since the previous sample.
 func (s *Sampler) Sample(ctx context.Context) (render.Top, error) {
 	if s.Client.Federated() {
-		return s.sampleAll(ctx)
+		return s.sampleFederation(ctx)
 	}
-	return s.sampleOne(ctx, s.Client.Home())
+	return s.sampleCluster(ctx, s.Client.Home())
 }
 
-func (s *Sampler) sampleOne(ctx context.Context, c *client.Cluster) (render.Top, error) {
-	t := render.Top{Cluster: render.NewCluster(s.Nodes(ctx, c)), RequestsPerSecond: map[string]float64{}}
-	s.rates(&t, time.Now())
+func (s *Sampler) sampleCluster(ctx context.Context, c *client.Cluster) (render.Top, error) {
+	t := render.Top{Cluster: render.NewCluster(s.FetchNodeStatuses(ctx, c)), RequestsPerSecond: map[string]float64{}}
+	s.computeRates(&t, time.Now())
 	options := []client.ReadOption{client.ReadWithoutLeases()} // leases would crowd out the sessions
 	if !t.Cluster.Quorum {
 		options = append(options, client.ReadStale(client.AnyAge)) // stale reads work without a quorum
 	}
-	if err := s.addLocks(ctx, c, &t, options); err != nil && !errors.Is(err, client.ReasonMoved) {
+	if err := s.addTopLocks(ctx, c, &t, options); err != nil && !errors.Is(err, client.ReasonMoved) {
 		return t, err
 	}
-	if err := addSessions(ctx, c, &t, options); err != nil {
+	if err := addTopSessions(ctx, c, &t, options); err != nil {
 		return t, err
 	}
 	access, err := admin.New(c).Access(ctx, options...)
@@ -57,11 +57,11 @@ func (s *Sampler) sampleOne(ctx context.Context, c *client.Cluster) (render.Top,
 	return t, nil
 }
 
-// addLocks fetches the top locks for every sort order, so that switching the order does not require a
+// addTopLocks fetches the top locks for every sort order, so that switching the order does not require a
 // new sample.
-func (s *Sampler) addLocks(ctx context.Context, c *client.Cluster, t *render.Top, options []client.ReadOption) error {
+func (s *Sampler) addTopLocks(ctx context.Context, c *client.Cluster, t *render.Top, options []client.ReadOption) error {
 	for _, order := range []inspect.LockOrder{inspect.LocksByWaiters, inspect.LocksByWait, inspect.LocksByAge} {
-		found, err := inspect.New(c).SearchLocks(ctx, inspect.LockSearch{Prefix: s.Prefix, Order: order, Limit: maxRows}, options...)
+		found, err := inspect.New(c).SearchLocks(ctx, inspect.LockSearch{Prefix: s.Prefix, Order: order, Limit: maxRowsPerSortOrder}, options...)
 		if err != nil {
 			return err
 		}
@@ -73,10 +73,10 @@ func (s *Sampler) addLocks(ctx context.Context, c *client.Cluster, t *render.Top
 	return nil
 }
 
-// addSessions fetches the top sessions for every sort order and counts the sessions in jeopardy.
-func addSessions(ctx context.Context, c *client.Cluster, t *render.Top, options []client.ReadOption) error {
+// addTopSessions fetches the top sessions for every sort order and counts the sessions in jeopardy.
+func addTopSessions(ctx context.Context, c *client.Cluster, t *render.Top, options []client.ReadOption) error {
 	for _, order := range []inspect.SessionOrder{inspect.SessionsByGrants, inspect.SessionsByRequests} {
-		found, err := inspect.New(c).SearchSessions(ctx, inspect.SessionSearch{Order: order, Limit: maxRows}, options...)
+		found, err := inspect.New(c).SearchSessions(ctx, inspect.SessionSearch{Order: order, Limit: maxRowsPerSortOrder}, options...)
 		if err != nil {
 			return err
 		}
@@ -98,14 +98,14 @@ func addSessions(ctx context.Context, c *client.Cluster, t *render.Top, options 
 	return nil
 }
 
-// rates computes request and grant rates from the change in node counters since the previous sample.
-func (s *Sampler) rates(t *render.Top, now time.Time) {
+// computeRates computes request and grant rates from the change in node counters since the previous sample.
+func (s *Sampler) computeRates(t *render.Top, now time.Time) {
 	before := map[string]*admin.Status{}
-	for _, n := range s.last.Nodes {
+	for _, n := range s.lastStatus.Nodes {
 		before[n.Node] = n.Status
 	}
-	if !s.lastTime.IsZero() {
-		t.Period = now.Sub(s.lastTime)
+	if !s.lastSampleAt.IsZero() {
+		t.Period = now.Sub(s.lastSampleAt)
 	}
 	for _, n := range t.Cluster.Nodes {
 		old := before[n.Node]
@@ -117,5 +117,5 @@ func (s *Sampler) rates(t *render.Top, now time.Time) {
 			t.GrantsPerSecond = float64(n.Status.LastToken-old.LastToken) / t.Period.Seconds()
 		}
 	}
-	s.last, s.lastTime = t.Cluster, now
+	s.lastStatus, s.lastSampleAt = t.Cluster, now
 }

@@ -20,133 +20,132 @@ const sampleTimeout = 10 * time.Second
 
 // Config configures the display.
 type Config struct {
-	Interval time.Duration
-	Order    render.TopOrder
-	// Sample returns the current state.
-	Sample func(ctx context.Context) (render.Top, error)
-	// Explain formats an error as a single line.
-	Explain func(error) string
+	RefreshInterval time.Duration
+	SortOrder       render.TopOrder
+	// TakeSample returns the current state.
+	TakeSample func(ctx context.Context) (render.Top, error)
+	// FormatError formats an error as a single line.
+	FormatError func(error) string
 }
 
 // Run displays samples until the user quits, the cluster rejects this client, or ctx is canceled. It
 // always restores the terminal before returning.
 func Run(ctx context.Context, cfg Config, terminal io.Writer) error {
-	last, err := tea.NewProgram(newScreen(ctx, cfg), tea.WithContext(ctx), tea.WithOutput(terminal), tea.WithoutSignalHandler()).Run()
+	last, err := tea.NewProgram(newScreenModel(ctx, cfg), tea.WithContext(ctx), tea.WithOutput(terminal), tea.WithoutSignalHandler()).Run()
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if s, ok := last.(screen); ok && err == nil {
-		return s.rejected
+	if s, ok := last.(screenModel); ok && err == nil {
+		return s.permissionErr
 	}
 	return err
 }
 
-// screen is the state of the display.
-type screen struct {
+// screenModel is the state of the display.
+type screenModel struct {
 	ctx           context.Context //nolint:containedctx // bubbletea callbacks do not receive a context
 	cfg           Config
 	columns, rows int
-	top           render.Top
-	known         bool
-	problem       string
-	// rejected is the permission error that stopped the display, if any.
-	rejected error
-	// asked is the sequence number of the next sample. It is used to ignore stale timers.
-	asked   int
-	pending bool
+	lastSample    render.Top
+	hasSample     bool
+	errorMessage  string
+	// permissionErr is the permission error that stopped the display, if any.
+	permissionErr error
+	// nextSampleSeq is used to ignore stale timers.
+	nextSampleSeq int
+	isSampling    bool
 }
 
-// sampled carries the result of a sample, and due triggers the next one.
 type (
-	sampled struct {
-		top render.Top
-		err error
+	sampleResultMsg struct {
+		sample render.Top
+		err    error
 	}
-	due int
+	sampleDueMsg int
 )
 
-var _ tea.Model = screen{}
+var _ tea.Model = screenModel{}
 
-func newScreen(ctx context.Context, cfg Config) screen {
-	return screen{ctx: ctx, cfg: cfg, columns: 80, rows: 24, pending: true}
+func newScreenModel(ctx context.Context, cfg Config) screenModel {
+	return screenModel{ctx: ctx, cfg: cfg, columns: 80, rows: 24, isSampling: true}
 }
 
 // Init implements tea.Model.
-func (s screen) Init() tea.Cmd { return s.sample }
+func (s screenModel) Init() tea.Cmd { return s.takeSample }
 
-func (s screen) sample() tea.Msg {
+func (s screenModel) takeSample() tea.Msg {
 	ctx, cancel := context.WithTimeout(s.ctx, sampleTimeout)
 	defer cancel()
-	top, err := s.cfg.Sample(ctx)
-	return sampled{top, err}
+	top, err := s.cfg.TakeSample(ctx)
+	return sampleResultMsg{top, err}
 }
 
 // Update implements tea.Model.
-func (s screen) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
+func (s screenModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	switch msg := msg.(type) {
 	case tea.WindowSizeMsg:
 		s.columns, s.rows = msg.Width, msg.Height
 	case tea.KeyPressMsg:
-		return s.press(msg.String())
-	case due:
-		if int(msg) == s.asked && !s.pending {
-			s.pending = true
-			return s, s.sample
+		return s.handleKey(msg.String())
+	case sampleDueMsg:
+		if int(msg) == s.nextSampleSeq && !s.isSampling {
+			s.isSampling = true
+			return s, s.takeSample
 		}
-	case sampled:
-		s.problem, s.pending = "", false
+	case sampleResultMsg:
+		s.errorMessage, s.isSampling = "", false
 		if errors.Is(msg.err, client.ErrNotPermitted) {
-			s.rejected = msg.err
+			s.permissionErr = msg.err
 			return s, tea.Quit
 		}
 		if msg.err != nil {
-			s.problem = s.cfg.Explain(msg.err)
+			s.errorMessage = s.cfg.FormatError(msg.err)
 		}
-		if msg.err == nil || len(msg.top.Cluster.Nodes) > 0 {
-			s.top, s.known = msg.top, true
+		if msg.err == nil || len(msg.sample.Cluster.Nodes) > 0 {
+			s.lastSample, s.hasSample = msg.sample, true
 		}
-		s.asked++
-		asked := s.asked
-		return s, tea.Tick(s.cfg.Interval, func(time.Time) tea.Msg { return due(asked) })
+		s.nextSampleSeq++
+		seq := s.nextSampleSeq
+		return s, tea.Tick(s.cfg.RefreshInterval, func(time.Time) tea.Msg { return sampleDueMsg(seq) })
 	}
 	return s, nil
 }
 
-func (s screen) press(key string) (tea.Model, tea.Cmd) {
+func (s screenModel) handleKey(key string) (tea.Model, tea.Cmd) {
 	switch key {
 	case "q", "Q", "esc", "ctrl+c":
 		return s, tea.Quit
 	case "ctrl+z":
 		return s, tea.Suspend
 	case "s":
-		s.cfg.Order = s.cfg.Order.Next()
+		s.cfg.SortOrder = s.cfg.SortOrder.Next()
 	case "space", "enter":
-		if !s.pending {
-			s.pending = true
-			return s, s.sample
+		if !s.isSampling {
+			s.isSampling = true
+			return s, s.takeSample
 		}
 	}
 	return s, nil
 }
 
 // View implements tea.Model.
-func (s screen) View() tea.View {
-	v := tea.NewView(render.Clip(s.text(), s.rows, s.columns))
+func (s screenModel) View() tea.View {
+	v := tea.NewView(render.Clip(s.renderText(), s.rows, s.columns))
 	v.AltScreen = true
 	return v
 }
 
-func (s screen) text() string {
-	help := fmt.Sprintf("q quit · s sort by %s · space refresh · every %v", s.cfg.Order.Next(), s.cfg.Interval)
-	if s.problem != "" {
-		help = s.problem
+func (s screenModel) renderText() string {
+	help := fmt.Sprintf("q quit · s sort by %s · space refresh · every %v", s.cfg.SortOrder.Next(), s.cfg.RefreshInterval)
+	if s.errorMessage != "" {
+		help = s.errorMessage
 	}
-	if !s.known {
+	if !s.hasSample {
 		return help + "\n"
 	}
-	top := s.top
+	top := s.lastSample
 	top.Locks, top.Sessions = slices.Clone(top.Locks), slices.Clone(top.Sessions)
-	top.Sort(s.cfg.Order)
+	top.Sort(s.cfg.SortOrder)
 	top.Principals = top.Principals[:min(len(top.Principals), 3)]
 	// Locks get two thirds of the remaining lines, and sessions the rest.
 	titles := 10 // lines used by headers and spacing
@@ -160,6 +159,6 @@ func (s screen) text() string {
 	top.Locks = top.Locks[:min(len(top.Locks), lines-sessions)]
 	var b strings.Builder
 	b.WriteString(help + "\n")
-	_ = render.WriteTop(&b, render.Table, top, s.cfg.Order, s.columns) // a strings.Builder never fails
+	_ = render.WriteTop(&b, render.Table, top, s.cfg.SortOrder, s.columns) // a strings.Builder never fails
 	return b.String()
 }

@@ -20,7 +20,7 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-func TestSamples(t *testing.T) {
+func TestSamplerReportsRatesAndTopLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{Nodes: 1})
 		cl, _ := c.Connect(t)
@@ -30,7 +30,7 @@ func TestSamples(t *testing.T) {
 			require.NoError(t, err)
 			return []render.Node{{Node: status.Node, Status: &status}}
 		}
-		sampler := &Sampler{Client: cl, Nodes: nodes, Prefix: "/jobs"}
+		sampler := &Sampler{Client: cl, FetchNodeStatuses: nodes, Prefix: "/jobs"}
 		first, err := sampler.Sample(t.Context())
 		require.NoError(t, err)
 		assert.Zero(t, first.Period)
@@ -47,7 +47,7 @@ func TestSamples(t *testing.T) {
 		assert.Len(t, second.Locks, 10)
 		assert.Equal(t, "builder", second.Locks[0].Holder)
 		assert.InDelta(t, 5, second.Locks[0].HoldTime.Seconds(), 0.1)
-		for i := range 2 * maxRows { // these sort before the contended lock
+		for i := range 2 * maxRowsPerSortOrder { // these sort before the contended lock
 			_, err := s.Lock(fmt.Sprintf("/jobs/1-%d", i)).Acquire(t.Context())
 			require.NoError(t, err)
 		}
@@ -70,17 +70,17 @@ func TestSamples(t *testing.T) {
 	})
 }
 
-// press applies messages to the screen and returns it with the last command.
-func press(s tea.Model, messages ...tea.Msg) (next tea.Model, cmd tea.Cmd) {
+// applyMessages applies messages to the screen and returns it with the last command.
+func applyMessages(s tea.Model, messages ...tea.Msg) (next tea.Model, cmd tea.Cmd) {
 	for _, m := range messages {
 		s, cmd = s.Update(m)
 	}
 	return s, cmd
 }
 
-func key(r rune) tea.Msg { return tea.KeyPressMsg{Code: r, Text: string(r)} }
+func keyPressMsg(r rune) tea.Msg { return tea.KeyPressMsg{Code: r, Text: string(r)} }
 
-func TestScreen(t *testing.T) {
+func TestScreenRendersAndHandlesKeys(t *testing.T) {
 	busy := render.Top{
 		Cluster: render.Cluster{Cluster: "dev", Leader: "n1", Quorum: true, Nodes: []render.Node{{Node: "n1", Status: new(admin.Status)}}},
 	}
@@ -89,8 +89,8 @@ func TestScreen(t *testing.T) {
 			render.TopLock{Path: fmt.Sprintf("/q%d", i), Waiters: uint32(i), HoldTime: time.Duration(100 - i), Holders: 1})
 		busy.Sessions = append(busy.Sessions, render.TopSession{Session: client.SessionID(i), Grants: 1})
 	}
-	s := tea.Model(newScreen(t.Context(), Config{Interval: time.Second, Order: render.ByQueue, Explain: error.Error}))
-	s, next := press(s, tea.WindowSizeMsg{Width: 60, Height: 20}, sampled{top: busy})
+	s := tea.Model(newScreenModel(t.Context(), Config{RefreshInterval: time.Second, SortOrder: render.ByQueue, FormatError: error.Error}))
+	s, next := applyMessages(s, tea.WindowSizeMsg{Width: 60, Height: 20}, sampleResultMsg{sample: busy})
 	require.NotNil(t, next, "the next sample is not scheduled")
 	text := func() string { return s.View().Content }
 	assert.Contains(t, text(), "/q99 ")
@@ -98,31 +98,31 @@ func TestScreen(t *testing.T) {
 	assert.Equal(t, 20, strings.Count(text(), "\n")+1, "it fills the screen:\n%s", text())
 	assert.True(t, s.View().AltScreen)
 
-	s, _ = press(s, key('s'), key('s'))
+	s, _ = applyMessages(s, keyPressMsg('s'), keyPressMsg('s'))
 	assert.Contains(t, text(), "Locks by hold")
 	assert.Contains(t, text(), "/q0 ")
 
-	s, _ = press(s, sampled{err: errors.New("no node answers")})
+	s, _ = applyMessages(s, sampleResultMsg{err: errors.New("no node answers")})
 	assert.Contains(t, text(), "no node answers")
 	assert.Contains(t, text(), "/q0 ", "the last sample stays")
 
-	s, next = press(s, due(1))
+	s, next = applyMessages(s, sampleDueMsg(1))
 	assert.Nil(t, next, "the timer of an earlier sample")
-	s, next = press(s, tea.KeyPressMsg{Code: tea.KeySpace, Text: " "})
+	s, next = applyMessages(s, tea.KeyPressMsg{Code: tea.KeySpace, Text: " "})
 	assert.NotNil(t, next)
-	_, next = press(s, tea.KeyPressMsg{Code: tea.KeySpace, Text: " "})
+	_, next = applyMessages(s, tea.KeyPressMsg{Code: tea.KeySpace, Text: " "})
 	assert.Nil(t, next, "one sample at a time")
 
 	for name, c := range map[string]struct {
 		key  tea.Msg
 		want tea.Msg
 	}{
-		"q":                      {key('q'), tea.QuitMsg{}},
+		"q":                      {keyPressMsg('q'), tea.QuitMsg{}},
 		"ctrl-c":                 {tea.KeyPressMsg{Code: 'c', Mod: tea.ModCtrl}, tea.QuitMsg{}},
 		"ctrl-z":                 {tea.KeyPressMsg{Code: 'z', Mod: tea.ModCtrl}, tea.SuspendMsg{}},
-		"a rejected certificate": {sampled{err: client.ErrNotPermitted}, tea.QuitMsg{}},
+		"a rejected certificate": {sampleResultMsg{err: client.ErrNotPermitted}, tea.QuitMsg{}},
 	} {
-		_, next := press(s, c.key)
+		_, next := applyMessages(s, c.key)
 		if assert.NotNil(t, next, name) {
 			assert.Equal(t, c.want, next(), name)
 		}

@@ -16,35 +16,35 @@ import (
 	"lockstep/internal/prose"
 )
 
-// everywhere applies a permission, password or policy change to every cluster in a federation, or to a
+// clusterFanout applies a permission, password or policy change to every cluster in a federation, or to a
 // single standalone cluster. A failure in one cluster does not stop the others, because revocations
 // must take effect even during an outage.
-type everywhere struct {
+type clusterFanout struct {
 	// client routes each request to the cluster that owns the path.
 	client   *client.Client
 	clusters []*client.Cluster
 	// errs holds each cluster's first error. Later steps skip failed clusters.
 	errs    []error
 	timeout time.Duration
-	// mustRerun is set if "routes sync" could revert a partially applied change instead of completing it.
-	mustRerun bool
+	// isRoutesSyncUnsafe is set if "routes sync" could revert a partially applied change instead of completing it.
+	isRoutesSyncUnsafe bool
 }
 
-func changeEverywhere(ctx context.Context, conn *cli.Connector, change func(*everywhere) error) error {
-	return conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
+func changeAllClusters(ctx context.Context, conn *cli.Connector, change func(*clusterFanout) error) error {
+	return conn.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		clusters, err := c.Clusters(ctx)
 		if err != nil {
 			return err
 		}
-		return change(&everywhere{client: c, clusters: clusters, errs: make([]error, len(clusters)), timeout: conn.Timeout})
+		return change(&clusterFanout{client: c, clusters: clusters, errs: make([]error, len(clusters)), timeout: conn.Timeout})
 	})
 }
 
-// step calls do concurrently for the clusters that have not failed.
-func (e *everywhere) step(ctx context.Context, do func(ctx context.Context, i int, c *client.Cluster) error) {
+// forEachHealthy calls do concurrently for the clusters that have not failed.
+func (e *clusterFanout) forEachHealthy(ctx context.Context, do func(ctx context.Context, i int, c *client.Cluster) error) {
 	ctx, cancel := context.WithTimeout(ctx, e.timeout)
 	defer cancel()
-	for i, err := range multiread.Each(e.clusters, func(i int, c *client.Cluster) error {
+	for i, err := range multiread.ForEachCluster(e.clusters, func(i int, c *client.Cluster) error {
 		if e.errs[i] != nil {
 			return nil //nolint:nilerr // keep the original error
 		}
@@ -56,11 +56,11 @@ func (e *everywhere) step(ctx context.Context, do func(ctx context.Context, i in
 	}
 }
 
-// first returns the index of the first cluster that has not failed, or -1.
-func (e *everywhere) first() int { return slices.Index(e.errs, nil) }
+// firstHealthyIndex returns the index of the first cluster that has not failed, or -1.
+func (e *clusterFanout) firstHealthyIndex() int { return slices.Index(e.errs, nil) }
 
-// err returns an error that lists the clusters that missed the change and explains how to complete it.
-func (e *everywhere) err() error {
+// failureSummary returns an error that lists the clusters that missed the change and explains how to complete it.
+func (e *clusterFanout) failureSummary() error {
 	var done, failed []string
 	for i, c := range e.clusters {
 		if e.errs[i] == nil {
@@ -73,31 +73,31 @@ func (e *everywhere) err() error {
 		return errors.Join(e.errs...)
 	}
 	advice := "run the command again"
-	if !e.mustRerun {
+	if !e.isRoutesSyncUnsafe {
 		advice += ", or `lockstep routes sync --from " + prose.SafeShellArg(done[0], "CLUSTER") + "`"
 	}
 	return fmt.Errorf("the change was applied to %s, but NOT to %s; to complete it, %s\n%w",
 		strings.Join(done, ", "), strings.Join(failed, ", "), advice, errors.Join(e.errs...))
 }
 
-// readLists returns each cluster's ACL, with nil for failed clusters.
-func (e *everywhere) readLists(ctx context.Context, op string) []*admin.Access {
+// fetchACLs returns each cluster's ACL, with nil for failed clusters.
+func (e *clusterFanout) fetchACLs(ctx context.Context, op string) []*admin.Access {
 	lists := make([]*admin.Access, len(e.clusters))
-	e.step(ctx, func(ctx context.Context, i int, c *client.Cluster) (err error) {
-		lists[i], err = accessAsOperator(ctx, c, op)
+	e.forEachHealthy(ctx, func(ctx context.Context, i int, c *client.Cluster) (err error) {
+		lists[i], err = fetchACLAsOperator(ctx, c, op)
 		return err
 	})
 	return lists
 }
 
-// trustedLists returns a copy of lists with nil for the clusters that have no routes. Revoked operator
+// trustedACLs returns a copy of lists with nil for the clusters that have no routes. Revoked operator
 // credentials may still work on such a cluster, so its ACL must not affect the others.
-func (e *everywhere) trustedLists(ctx context.Context, lists []*admin.Access) []*admin.Access {
+func (e *clusterFanout) trustedACLs(ctx context.Context, lists []*admin.Access) []*admin.Access {
 	if len(lists) == 1 {
 		return lists
 	}
 	trusted := make([]*admin.Access, len(lists))
-	e.step(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
+	e.forEachHealthy(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
 		table, _, err := admin.New(c).Routes(ctx)
 		if table != nil && len(table.Routes) > 0 {
 			trusted[i] = lists[i]
@@ -107,23 +107,23 @@ func (e *everywhere) trustedLists(ctx context.Context, lists []*admin.Access) []
 	return trusted
 }
 
-// checkComplete returns an error if a new or replacement cluster may have missed the change. A cluster
+// checkNoClusterMissed returns an error if a new or replacement cluster may have missed the change. A cluster
 // is added to the routing tables before it copies revocations, and we read the tables after making the
 // change. The cluster has therefore either copied the change or appears in the tables.
-func (e *everywhere) checkComplete(ctx context.Context) error {
+func (e *clusterFanout) checkNoClusterMissed(ctx context.Context) error {
 	tables := make([]*routes.Table, len(e.clusters))
-	e.step(ctx, func(ctx context.Context, i int, c *client.Cluster) (err error) {
+	e.forEachHealthy(ctx, func(ctx context.Context, i int, c *client.Cluster) (err error) {
 		tables[i], _, err = admin.New(c).Routes(ctx)
 		return err
 	})
-	return checkAllListed(tables)
+	return checkListedClustersReached(tables)
 }
 
-// checkAllListed returns an error unless we reached every cluster named in the routing tables, at its
+// checkListedClustersReached returns an error unless we reached every cluster named in the routing tables, at its
 // latest known epoch.
-func checkAllListed(tables []*routes.Table) error {
+func checkListedClustersReached(tables []*routes.Table) error {
 	if slices.Contains(tables, nil) {
-		return nil // not a federation, or e.err already reports the failed cluster
+		return nil // not a federation, or failureSummary reports the failed cluster
 	}
 	var known routes.Clusters
 	for _, t := range tables {
@@ -142,7 +142,7 @@ func checkAllListed(tables []*routes.Table) error {
 		return incomplete("the change only reached inactive clusters, whose cluster lists may be out of date")
 	}
 	for _, t := range tables {
-		if !t.Active && !isAnnounced(t.OwnCluster(), tables) {
+		if !t.Active && !isListedByActiveCluster(t.OwnCluster(), tables) {
 			return &cli.Error{
 				Text: "cluster " + t.Cluster + " is inactive, and its predecessor may still be serving without the change",
 				Code: cli.ExitUnavailable, Hint: "stop the old nodes; see lockstep routes activate --help",
@@ -152,9 +152,9 @@ func checkAllListed(tables []*routes.Table) error {
 	return nil
 }
 
-// isAnnounced reports whether c appears with the same epoch in an active cluster's routing table. A replacement
+// isListedByActiveCluster reports whether c appears with the same epoch in an active cluster's routing table. A replacement
 // cluster only appears there after the operator has confirmed that the old cluster is stopped.
-func isAnnounced(c routes.Cluster, tables []*routes.Table) bool {
+func isListedByActiveCluster(c routes.Cluster, tables []*routes.Table) bool {
 	return slices.ContainsFunc(tables, func(t *routes.Table) bool {
 		entry, _ := t.Clusters.Find(c.Name)
 		return t.Active && entry.Epoch == c.Epoch

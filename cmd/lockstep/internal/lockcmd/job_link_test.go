@@ -9,7 +9,7 @@ import (
 	"lockstep/engine"
 )
 
-func TestCIPipeline(t *testing.T) {
+func TestCIJobDetection(t *testing.T) {
 	for _, c := range []struct {
 		name, want string
 		env        map[string]string
@@ -28,15 +28,15 @@ func TestCIPipeline(t *testing.T) {
 		{"only a part", "", map[string]string{"GITHUB_RUN_ID": "4711"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			assert.Equal(t, c.want, ciJob(func(name string) string { return c.env[name] }))
+			assert.Equal(t, c.want, describeCIJob(func(name string) string { return c.env[name] }))
 		})
 	}
 }
 
 func TestLabelWithANote(t *testing.T) {
-	l := lockFlags{note: "release 4.2,\n ask in #ops"}.label("make")
+	l := lockFlags{note: "release 4.2,\n ask in #ops"}.sessionLabel("make")
 	assert.Regexp(t, `^\S+@\S+\[\d+\] make \(release 4\.2, ask in #ops\)$`, l)
-	long := lockFlags{note: strings.Repeat("ü", engine.MaxLabelBytes), latest: true}.label(strings.Repeat("x", 200))
+	long := lockFlags{note: strings.Repeat("ü", engine.MaxLabelBytes), latestOnly: true}.sessionLabel(strings.Repeat("x", 200))
 	assert.LessOrEqual(t, len(long), engine.MaxLabelBytes)
 	assert.True(t, strings.HasSuffix(long, "ü...)"), long)
 }
@@ -48,12 +48,12 @@ func TestJobLink(t *testing.T) {
 			"GITHUB_SERVER_URL": "https://github", "GITHUB_REPOSITORY": "a/b", "GITHUB_RUN_ID": "7", "GITHUB_ACTOR": "anna",
 		},
 		"http://jenkins/job/a%20b/7/": {"BUILD_URL": "http://jenkins/job/a b/7/"},
-		"https://own":                 {"BUILD_URL": "http://jenkins/", linkVariable: "https://own"},
+		"https://own":                 {"BUILD_URL": "http://jenkins/", linkEnvVar: "https://own"},
 		"":                            {"BUILD_URL": "http://me:secret@jenkins/"},
 	} {
 		getenv := func(name string) string { return env[name] }
 		assert.Equal(t, want, lockFlags{}.jobLink(getenv))
-		assert.Equal(t, "https://flag", lockFlags{link: "https://flag"}.jobLink(getenv))
+		assert.Equal(t, "https://flag", lockFlags{linkURL: "https://flag"}.jobLink(getenv))
 	}
-	assert.ErrorContains(t, lockFlags{link: "javascript:alert(1)"}.check(), "--link")
+	assert.ErrorContains(t, lockFlags{linkURL: "javascript:alert(1)"}.validate(), "--link")
 }

@@ -10,8 +10,8 @@ import (
 	"lockstep/engine"
 )
 
-// linkVariable is the environment variable that provides the default for --link.
-const linkVariable = "LOCKSTEP_LINK"
+// linkEnvVar is the environment variable that provides the default for --link.
+const linkEnvVar = "LOCKSTEP_LINK"
 
 // ciJobTemplates describes the job URL and triggering user for each CI system. The first template
 // whose variables are all set is used.
@@ -27,16 +27,16 @@ var ciJobTemplates = []string{
 	"$BUILD_URL", // Jenkins
 }
 
-// ciJob describes the CI job that this process belongs to, or returns "".
-func ciJob(getenv func(string) string) string {
+// describeCIJob describes the CI job that this process belongs to, or returns "".
+func describeCIJob(getenv func(string) string) string {
 	for _, p := range ciJobTemplates {
-		whole := true
+		allSet := true
 		text := os.Expand(p, func(name string) string {
 			value := getenv(name)
-			whole = whole && value != ""
+			allSet = allSet && value != ""
 			return value
 		})
-		if whole {
+		if allSet {
 			return text
 		}
 	}
@@ -46,10 +46,10 @@ func ciJob(getenv func(string) string) string {
 // jobLink returns the URL to attach to the locks, or "". An invalid auto-detected URL is ignored,
 // since the user did not ask for it.
 func (f lockFlags) jobLink(getenv func(string) string) string {
-	if given := cmp.Or(f.link, getenv(linkVariable)); given != "" {
+	if given := cmp.Or(f.linkURL, getenv(linkEnvVar)); given != "" {
 		return given
 	}
-	url, _, _ := strings.Cut(ciJob(getenv), " by ")
+	url, _, _ := strings.Cut(describeCIJob(getenv), " by ")
 	url = strings.ReplaceAll(url, " ", "%20") // Azure project names can contain spaces
 	if lockpath.ValidateLink(url) != nil {
 		return ""
@@ -57,13 +57,13 @@ func (f lockFlags) jobLink(getenv func(string) string) string {
 	return url
 }
 
-// label returns the session label, which consists of the process label and the note.
-func (f lockFlags) label(command string) string {
-	l := cli.Label(command)
-	if f.latest {
+// sessionLabel returns the session label, which consists of the process label and the note.
+func (f lockFlags) sessionLabel(command string) string {
+	l := cli.ProcessLabel(command)
+	if f.latestOnly {
 		l += " --latest"
 	}
-	note := strings.Join(strings.Fields(strings.ToValidUTF8(cmp.Or(f.note, ciJob(os.Getenv)), "?")), " ")
+	note := strings.Join(strings.Fields(strings.ToValidUTF8(cmp.Or(f.note, describeCIJob(os.Getenv)), "?")), " ")
 	if note == "" {
 		return l
 	}

@@ -9,21 +9,21 @@ import (
 
 // Sending SIGKILL or SIGSTOP to the process group, as `timeout -s KILL` does, would disable the guard but leave
 // the command's daemons running. To prevent this, the guard leaves the process group if Spec.KillDaemons is set.
-// A helper process, the deputy, remains in the group and forwards the signals it receives to the guard.
+// A helper, the forwarder, remains in the group and forwards the signals it receives to the guard.
 
-// deputyName is the deputy's argv[0], which init uses to detect that it is running as the deputy.
-const deputyName = "lockstep-deputy"
+// signalForwarderName is the forwarder's argv[0], which init uses to detect that it is the forwarder.
+const signalForwarderName = "lockstep-deputy"
 
-// deputy forwards signals to the guard until standard input is closed. It signals readiness by closing
+// runSignalForwarder forwards signals to the guard until standard input is closed. It signals readiness by closing
 // standard output.
-func deputy(guard string) int {
-	pid, err := strconv.Atoi(guard)
+func runSignalForwarder(guardPID string) int {
+	pid, err := strconv.Atoi(guardPID)
 	if err != nil || pid <= 0 {
 		return 1
 	}
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals, ForwardedSignals()...)
-	signal.Ignore(suspending...)
+	signal.Ignore(jobControlSignals...)
 	go func() {
 		for sig := range signals {
 			_ = syscall.Kill(pid, sig.(syscall.Signal)) // fails only if the guard has exited
@@ -34,9 +34,9 @@ func deputy(guard string) int {
 	return 0
 }
 
-// startDeputy starts a deputy and waits until it is ready. The deputy runs until stop is called or
-// this process exits.
-func startDeputy(guard int) (stop func(), err error) {
+// startSignalForwarder waits until the forwarder is ready. It runs until stop is called or this process
+// exits.
+func startSignalForwarder(guardPID int) (stop func(), err error) {
 	input, alive, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -48,7 +48,7 @@ func startDeputy(guard int) (stop func(), err error) {
 		return nil, err
 	}
 	defer ready.Close()
-	pid, err := syscall.ForkExec(self(), []string{deputyName, "of", strconv.Itoa(guard)}, &syscall.ProcAttr{
+	pid, err := syscall.ForkExec(executablePath(), []string{signalForwarderName, "of", strconv.Itoa(guardPID)}, &syscall.ProcAttr{
 		Files: []uintptr{input.Fd(), output.Fd()},
 	})
 	output.Close()
@@ -58,8 +58,8 @@ func startDeputy(guard int) (stop func(), err error) {
 	}
 	_, _ = ready.Read(make([]byte, 1))
 	return func() {
-		_ = syscall.Kill(pid, syscall.SIGKILL) // SIGKILL works even if the deputy is suspended
-		_, _ = reap(pid)
+		_ = syscall.Kill(pid, syscall.SIGKILL) // SIGKILL works even if the forwarder is suspended
+		_, _ = reapChild(pid)
 		alive.Close()
 	}, nil
 }
