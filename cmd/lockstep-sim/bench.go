@@ -17,16 +17,16 @@ import (
 	"lockstep/sim/swarm"
 )
 
-// targets lists the single-core performance goals.
-var targets = []struct {
+// benchmarkTargets lists the single-core performance goals.
+var benchmarkTargets = []struct {
 	name      string
 	scene     plan.Scene
 	transport plan.Transport
-	// virtual is the run duration. Zero uses the scene's default.
-	virtual time.Duration
-	// least is the target rate: virtual seconds per second for an idle cluster, or operations per second
+	// virtualDuration is the run duration. Zero uses the scene's default.
+	virtualDuration time.Duration
+	// minRate is the target rate: virtual seconds per second for an idle cluster, or operations per second
 	// under load.
-	least float64
+	minRate float64
 }{
 	{"idle, plain", plan.SceneIdle, plan.TransportPlain, time.Hour, 300},
 	{"idle, quic", plan.SceneIdle, plan.TransportQUIC, 0, 20},
@@ -34,11 +34,11 @@ var targets = []struct {
 	{"load, quic", plan.SceneLoad, plan.TransportQUIC, time.Second, 100},
 }
 
-// maxShare is the maximum share of a run's real time that the reference-model oracle may take.
-const maxShare = 0.05
+// maxModelOracleTimeShare is the maximum share of a run's real time that the reference-model oracle may take.
+const maxModelOracleTimeShare = 0.05
 
-// measurement is the median result for one benchmark target.
-type measurement struct {
+// benchmarkResult is the median result for one benchmark target.
+type benchmarkResult struct {
 	Name string `json:"name"`
 	Unit string `json:"unit"`
 	// Ratio is Figure divided by Target.
@@ -53,12 +53,12 @@ type measurement struct {
 	WallTime      time.Duration      `json:"wall_time_ns"`
 }
 
-// benchmark holds all results and a description of the machine.
-type benchmark struct {
-	CPUs         int           `json:"cpus"`
-	Go           string        `json:"go"`
-	Runs         int           `json:"runs"`
-	Measurements []measurement `json:"measurements"`
+// benchmarkReport holds all results and a description of the machine.
+type benchmarkReport struct {
+	CPUs         int               `json:"cpus"`
+	Go           string            `json:"go"`
+	Runs         int               `json:"runs"`
+	Measurements []benchmarkResult `json:"measurements"`
 }
 
 func (a *app) benchCommand() *cobra.Command {
@@ -72,70 +72,70 @@ time spent in oracles.
 Results are medians, and RATIO is the result divided by its target. Use an idle machine.`,
 		Example: `  lockstep-sim bench
   lockstep-sim bench --runs 5 -o json`,
-		Args: noArguments,
+		Args: rejectArguments,
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	var runs int
 	cmd.Flags().IntVar(&runs, "runs", 3, "number of runs per benchmark")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if runs < 1 {
-			return usage("%s: --runs %d: must be at least 1", cmd.CommandPath(), runs)
+			return usageErrorf("%s: --runs %d: must be at least 1", cmd.CommandPath(), runs)
 		}
-		return a.withRunner(cmd.Context(), func(play swarm.SimulateFunc) error {
-			b, err := measure(cmd, play, runs)
+		return a.withPlanRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error {
+			b, err := runBenchmarks(cmd, simulate, runs)
 			if err != nil {
 				return err
 			}
-			return a.show(format, b, b.write)
+			return a.printResult(format, b, b.writeTable)
 		})
 	}
 	return cmd
 }
 
-func measure(cmd *cobra.Command, play swarm.SimulateFunc, runs int) (benchmark, error) {
-	b := benchmark{CPUs: runtime.NumCPU(), Go: runtime.Version(), Runs: runs}
-	for _, t := range targets {
-		recipe := swarm.PlanConfig{Limits: plan.GenerateOptions{Scene: t.scene, Transport: t.transport, Duration: t.virtual}}
-		var all []measurement
+func runBenchmarks(cmd *cobra.Command, simulate swarm.SimulateFunc, runs int) (benchmarkReport, error) {
+	b := benchmarkReport{CPUs: runtime.NumCPU(), Go: runtime.Version(), Runs: runs}
+	for _, t := range benchmarkTargets {
+		recipe := swarm.PlanConfig{Limits: plan.GenerateOptions{Scene: t.scene, Transport: t.transport, Duration: t.virtualDuration}}
+		var all []benchmarkResult
 		for seed := range uint64(runs) {
-			j, err := play(cmd.Context(), recipe.GeneratePlan(seed+1), checker.Options{AllowPartialWorkload: true})
+			result, err := simulate(cmd.Context(), recipe.GeneratePlan(seed+1), checker.Options{AllowPartialWorkload: true})
 			if err != nil {
 				return b, err
 			}
-			if j.Verdict != checker.OK {
-				fmt.Fprint(cmd.ErrOrStderr(), swarm.FormatRun(swarm.NewRunSummary(seed+1, j), recipe.SeedReplayCommand(seed+1)))
-				return b, errorOf(j.Verdict)
+			if result.Verdict != checker.OK {
+				fmt.Fprint(cmd.ErrOrStderr(), swarm.FormatRun(swarm.NewRunSummary(seed+1, result), recipe.SeedReplayCommand(seed+1)))
+				return b, verdictToError(result.Verdict)
 			}
-			m := figure(j, t.scene)
+			m := newBenchmarkResult(result, t.scene)
 			m.Name = t.name
-			m.Target = t.least
-			m.Ratio = m.Value / t.least
+			m.Target = t.minRate
+			m.Ratio = m.Value / t.minRate
 			all = append(all, m)
 			fmt.Fprintf(cmd.ErrOrStderr(), "%s, run %d of %d: %.1f %s\n", m.Name, seed+1, runs, m.Value, m.Unit)
 		}
-		slices.SortFunc(all, func(x, y measurement) int { return int(x.WallTime - y.WallTime) })
+		slices.SortFunc(all, func(x, y benchmarkResult) int { return int(x.WallTime - y.WallTime) })
 		b.Measurements = append(b.Measurements, all[len(all)/2])
 	}
 	return b, nil
 }
 
-func figure(j *checker.Result, scene plan.Scene) measurement {
-	m := measurement{
-		Unit: "operations/s", Operations: j.Counts.Operations, VirtualTime: j.RunnerResult.World.VirtualTime, WallTime: j.WallTime,
+func newBenchmarkResult(result *checker.Result, scene plan.Scene) benchmarkResult {
+	m := benchmarkResult{
+		Unit: "operations/s", Operations: result.Counts.Operations, VirtualTime: result.RunnerResult.World.VirtualTime, WallTime: result.WallTime,
 		ShareByOracle: map[string]float64{},
 	}
-	m.Value = float64(m.Operations) / j.WallTime.Seconds()
+	m.Value = float64(m.Operations) / result.WallTime.Seconds()
 	if scene == plan.SceneIdle {
-		m.Unit, m.Value = "virtual s/s", j.RunnerResult.World.VirtualTime.Seconds()/j.WallTime.Seconds()
+		m.Unit, m.Value = "virtual s/s", result.RunnerResult.World.VirtualTime.Seconds()/result.WallTime.Seconds()
 	}
-	for name, o := range j.Assessments {
-		m.ShareByOracle[name] = o.WallTime.Seconds() / j.WallTime.Seconds()
+	for name, o := range result.Assessments {
+		m.ShareByOracle[name] = o.WallTime.Seconds() / result.WallTime.Seconds()
 		m.OraclesShare += m.ShareByOracle[name]
 	}
 	return m
 }
 
-func (b benchmark) write(out io.Writer) error {
+func (b benchmarkReport) writeTable(out io.Writer) error {
 	fmt.Fprintf(out, "one core of %d, %s, medians of %d runs\n\n", b.CPUs, b.Go, b.Runs)
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "BENCHMARK\tRESULT\tUNIT\tTARGET\tRATIO\tORACLES\tMODEL\t")
@@ -146,6 +146,6 @@ func (b benchmark) write(out io.Writer) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "\ntargets: every ratio at least 1, and the reference-model oracle below %.0f %% of a run\n", 100*maxShare)
+	_, err := fmt.Fprintf(out, "\ntargets: every ratio at least 1, and the reference-model oracle below %.0f %% of a run\n", 100*maxModelOracleTimeShare)
 	return err
 }

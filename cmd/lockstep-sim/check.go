@@ -17,7 +17,7 @@ import (
 	"lockstep/sim/timeline"
 )
 
-const standardInput = "-"
+const stdinArgument = "-"
 
 // checkOutput is the JSON or YAML output of `lockstep-sim check`.
 type checkOutput struct {
@@ -60,28 +60,28 @@ Exit codes:
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch len(args) {
 			case 0:
-				return usage("%s: FILE is missing: specify a history written by lockstep-sim run --history", cmd.CommandPath())
+				return usageErrorf("%s: FILE is missing: specify a history written by lockstep-sim run --history", cmd.CommandPath())
 			case 1:
 				return nil
 			}
-			return usage("%s: unexpected argument %q: check one history at a time", cmd.CommandPath(), args[1])
+			return usageErrorf("%s: unexpected argument %q: check one history at a time", cmd.CommandPath(), args[1])
 		},
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	flags := cmd.Flags()
 	page := flags.String("page", "", "write an HTML report to this file")
 	steps := flags.Int("steps", oracle.DefaultMaxSteps, "maximum linearizability search steps per lock")
 	_ = cmd.MarkFlagFilename("page", "html")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *steps <= 0 {
-			return usage("%s: --steps %v: must be at least 1", cmd.CommandPath(), *steps)
+			return usageErrorf("%s: --steps %v: must be at least 1", cmd.CommandPath(), *steps)
 		}
-		return a.check(args[0], *page, *steps, format)
+		return a.checkHistoryFile(args[0], *page, *steps, format)
 	}
 	return cmd
 }
 
-func (a *app) check(file, page string, steps int, format *render.Format) error {
+func (a *app) checkHistoryFile(file, page string, steps int, format *render.Format) error {
 	log, name, err := readHistory(file)
 	if err != nil {
 		return err
@@ -97,20 +97,20 @@ func (a *app) check(file, page string, steps int, format *render.Format) error {
 		}
 	}
 	result := checkOutput{File: file, Report: j.Report(), Timeline: page}
-	if err := a.show(format, result, func(w io.Writer) error { return result.WriteText(w, name) }); err != nil {
+	if err := a.printResult(format, result, func(w io.Writer) error { return result.WriteText(w, name) }); err != nil {
 		return err
 	}
-	if page != "" && *format == render.Table {
+	if page != "" && *format == render.FormatTable {
 		fmt.Fprintf(a.stdout, "report written to %s\n", page)
 	}
-	fmt.Fprintf(a.progress(format), "verdict=%v\n", j.Verdict)
-	return errorOf(j.Verdict)
+	fmt.Fprintf(a.progressWriter(format), "verdict=%v\n", j.Verdict)
+	return verdictToError(j.Verdict)
 }
 
 // readHistory reads a history from a file or standard input. It also returns a name to use in messages.
 func readHistory(file string) (log *history.Log, name string, err error) {
 	in, name := os.Stdin, "standard input"
-	if file != standardInput {
+	if file != stdinArgument {
 		in, err = os.Open(file)
 		if err != nil {
 			return nil, "", err

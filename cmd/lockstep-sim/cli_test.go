@@ -46,7 +46,7 @@ func TestUsageErrors(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out, errs bytes.Buffer
-			assert.Equal(t, exitUsage, run(strings.Fields(c.args), &out, &errs), errs.String())
+			assert.Equal(t, exitUsage, runCommandLine(strings.Fields(c.args), &out, &errs), errs.String())
 			assert.Contains(t, errs.String(), c.want)
 			assert.True(t, strings.HasPrefix(errs.String(), "lockstep-sim"), errs.String())
 			assert.Empty(t, out.String())
@@ -55,13 +55,13 @@ func TestUsageErrors(t *testing.T) {
 }
 
 func TestDemoPlanIsValid(t *testing.T) {
-	require.NoError(t, parsed(t, demoPlan).Validate())
+	require.NoError(t, mustParsePlan(t, demoPlanText).Validate())
 }
 
 func TestMissingGuestHint(t *testing.T) {
-	t.Setenv(guestVariable, filepath.Join(t.TempDir(), "nothing.wasm"))
+	t.Setenv(guestPathEnvVar, filepath.Join(t.TempDir(), "nothing.wasm"))
 	var out, errs bytes.Buffer
-	assert.Equal(t, exitMissing, run([]string{"swarm"}, &out, &errs))
+	assert.Equal(t, exitFileNotFound, runCommandLine([]string{"swarm"}, &out, &errs))
 	assert.Contains(t, errs.String(), "nothing.wasm; run `make guest`, or set its path with --guest or LOCKSTEP_GUEST")
 }
 
@@ -72,33 +72,33 @@ func TestExitCodes(t *testing.T) {
 		want int
 	}{
 		{"nothing", nil, 0},
-		{"ok", errorOf(checker.OK), 0},
-		{"safety", errorOf(checker.SafetyViolation), 10},
-		{"liveness", errorOf(checker.LivenessViolation), 11},
-		{"crash", errorOf(checker.Crash), 12},
-		{"nondeterminism", errorOf(checker.Nondeterminism), 13},
-		{"vacuous", errorOf(checker.Vacuous), 14},
-		{"usage", usage("x"), 64},
+		{"ok", verdictToError(checker.OK), 0},
+		{"safety", verdictToError(checker.SafetyViolation), 10},
+		{"liveness", verdictToError(checker.LivenessViolation), 11},
+		{"crash", verdictToError(checker.Crash), 12},
+		{"nondeterminism", verdictToError(checker.Nondeterminism), 13},
+		{"vacuous", verdictToError(checker.Vacuous), 14},
+		{"usage", usageErrorf("x"), 64},
 		{"bad plan", fmt.Errorf("f: %w", plan.ErrInvalid), 64},
 		{"no file", &fs.PathError{Err: fs.ErrNotExist}, 66},
 		{"interrupted", context.Canceled, 130},
 		{"a mutant lives", fmt.Errorf("%w: readers-pass-writer", errCheckFailed), 1},
 		{"anything else", errors.New("?"), 1},
 	} {
-		t.Run(c.name, func(t *testing.T) { assert.Equal(t, c.want, report(&bytes.Buffer{}, c.err)) })
+		t.Run(c.name, func(t *testing.T) { assert.Equal(t, c.want, reportError(&bytes.Buffer{}, c.err)) })
 	}
 }
 
 // A swarm must fail if it times out before starting any runs.
-func TestZeroRunsFail(t *testing.T) {
+func TestSwarmWithNoRunsFails(t *testing.T) {
 	var out bytes.Buffer
-	assert.Equal(t, 14, report(&out, swarmVerdict(t.Context(), &swarm.Report{PlannedRuns: 3}, &out)))
+	assert.Equal(t, 14, reportError(&out, checkSwarmReport(t.Context(), &swarm.Report{PlannedRuns: 3}, &out)))
 	assert.Contains(t, out.String(), "VACUOUS: the time limit expired before any run started")
 }
 
-func TestDrawPrintsAPlan(t *testing.T) {
+func TestGeneratePrintsPlan(t *testing.T) {
 	var out, errs bytes.Buffer
-	require.Zero(t, run([]string{"generate", "--seed", "7", "--kinds", "zombie"}, &out, &errs), errs.String())
+	require.Zero(t, runCommandLine([]string{"generate", "--seed", "7", "--kinds", "zombie"}, &out, &errs), errs.String())
 	p, err := plan.Parse(out.String())
 	require.NoError(t, err)
 	require.NotEmpty(t, p.Faults)
@@ -109,9 +109,9 @@ func TestDrawPrintsAPlan(t *testing.T) {
 }
 
 // tla/record.mjs selects faults using the names printed by "kinds".
-func TestKindsTakesWholeNames(t *testing.T) {
+func TestKindsFlagAcceptsFullFaultNames(t *testing.T) {
 	var out, errs bytes.Buffer
-	require.Zero(t, run([]string{"generate", "--seed", "7", "--kinds", "partition shape=split"}, &out, &errs), errs.String())
+	require.Zero(t, runCommandLine([]string{"generate", "--seed", "7", "--kinds", "partition shape=split"}, &out, &errs), errs.String())
 	p, err := plan.Parse(out.String())
 	require.NoError(t, err)
 	require.NotEmpty(t, p.Faults)
@@ -121,22 +121,22 @@ func TestKindsTakesWholeNames(t *testing.T) {
 	assert.Contains(t, out.String(), `--kinds partition\ shape=split`)
 }
 
-func TestBadPlanIsNamed(t *testing.T) {
+func TestInvalidPlanErrorNamesFileAndLine(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "bad.plan")
 	require.NoError(t, os.WriteFile(file, []byte("plan 2\nseed 7\nset voter=3\n"), 0o600))
 	var out, errs bytes.Buffer
-	assert.Equal(t, exitUsage, run([]string{"run", "--plan", file}, &out, &errs))
+	assert.Equal(t, exitUsage, runCommandLine([]string{"run", "--plan", file}, &out, &errs))
 	assert.Contains(t, errs.String(), "line 3")
 	assert.Contains(t, errs.String(), file)
-	assert.Equal(t, exitMissing, run([]string{"run", "--plan", file + ".not"}, &out, &errs))
+	assert.Equal(t, exitFileNotFound, runCommandLine([]string{"run", "--plan", file + ".not"}, &out, &errs))
 }
 
-func TestLists(t *testing.T) {
+func TestListCommandsPrintTableAndJSON(t *testing.T) {
 	for command, want := range map[string]string{"kinds": "zombie", "mutants list": "readers-pass-writer", "marks": "engine: "} {
 		for _, format := range []string{"table", "json"} {
 			t.Run(command+" "+format, func(t *testing.T) {
 				var out, errs bytes.Buffer
-				require.Zero(t, run(append(strings.Fields(command), "-o", format), &out, &errs), errs.String())
+				require.Zero(t, runCommandLine(append(strings.Fields(command), "-o", format), &out, &errs), errs.String())
 				assert.Contains(t, out.String(), want)
 				assert.Greater(t, strings.Count(out.String(), "\n"), 30)
 			})
@@ -161,5 +161,5 @@ func TestHelpText(t *testing.T) {
 			assert.LessOrEqual(t, len(line), 100, "%s: %s", cmd.CommandPath(), line)
 		}
 	}
-	visit(a.root())
+	visit(a.rootCommand())
 }

@@ -15,7 +15,7 @@ import (
 )
 
 //go:embed demo.plan
-var demoPlan string
+var demoPlanText string
 
 const demoBugDescription = `
 Now the same run with a bug in the Go client: it keeps using a lock until the server reports the
@@ -33,7 +33,7 @@ Exits with 0 if the bug was caught.
 
 The demo needs the guest that includes mutants. "make sim-demo" builds it and runs this command.`,
 		Example: "  lockstep-sim demo",
-		Args:    noArguments,
+		Args:    rejectArguments,
 	}
 	cfg := swarm.DefaultConfig(2) // a fixed number of workers gives the same result on every machine
 	// This is enough to remove the irrelevant faults and steps. More runs would only shorten the
@@ -43,16 +43,16 @@ The demo needs the guest that includes mutants. "make sim-demo" builds it and ru
 		Mutants:         []string{"valid-until-told"},
 		DisabledOracles: []string{history.OracleProtocolRules},
 	}
-	failureFlags(cmd, &cfg)
+	addFailureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		a.needsMutants = true
-		return a.withRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error { return a.runDemo(cmd.Context(), cfg, simulate) })
+		return a.withPlanRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error { return a.runDemo(cmd.Context(), cfg, simulate) })
 	}
 	return cmd
 }
 
 func (a *app) runDemo(ctx context.Context, cfg swarm.Config, simulate swarm.SimulateFunc) error {
-	p, err := plan.Parse(demoPlan)
+	p, err := plan.Parse(demoPlanText)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (a *app) runDemo(ctx context.Context, cfg swarm.Config, simulate swarm.Simu
 	}
 	fmt.Fprint(a.stdout, swarm.FormatRun(swarm.NewRunSummary(p.Seed, control), "" /* replay */))
 	if control.Verdict != checker.OK {
-		return errorOf(control.Verdict)
+		return verdictToError(control.Verdict)
 	}
 	fmt.Fprint(a.stdout, demoBugDescription)
 	result, err := simulate(ctx, p, cfg.CheckerOptions())
@@ -75,7 +75,7 @@ func (a *app) runDemo(ctx context.Context, cfg swarm.Config, simulate swarm.Simu
 		return fmt.Errorf("%w: the run did not have two holders", errCheckFailed)
 	}
 	const name = "demo"
-	failure, err := swarm.InvestigateFailure(ctx, a.deps(requireTwoHolders(simulate), a.stdout), cfg, swarm.FailingCase{
+	failure, err := swarm.InvestigateFailure(ctx, a.newSwarmDeps(keepOnlyTwoHolderFailures(simulate), a.stdout), cfg, swarm.FailingCase{
 		Name: name, Plan: p, Options: cfg.CheckerOptions(), Class: swarm.ClassifyFailure(result.Verdict, result.Findings),
 		ReplayCommand: cfg.PlanReplayCommand(filepath.Join(cfg.FailureDir, name, swarm.GeneratedPlanFile)),
 	})
@@ -86,10 +86,10 @@ func (a *app) runDemo(ctx context.Context, cfg swarm.Config, simulate swarm.Simu
 	return nil
 }
 
-// requireTwoHolders discards failures that lack overlapping grants or a write that the fence
+// keepOnlyTwoHolderFailures discards failures that lack overlapping grants or a write that the fence
 // rejected. Otherwise the shrinker would remove both, because one client that considers an expired
 // grant valid already violates exclusion.
-func requireTwoHolders(simulate swarm.SimulateFunc) swarm.SimulateFunc {
+func keepOnlyTwoHolderFailures(simulate swarm.SimulateFunc) swarm.SimulateFunc {
 	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
 		result, err := simulate(ctx, p, opts)
 		if err == nil && (result.Counts.Overlaps == 0 || result.Counts.RejectedWrites == 0) {

@@ -17,14 +17,14 @@ import (
 
 // General exit codes. See checker.Verdict.ExitCode for the verdict exit codes.
 const (
-	exitFailure     = 1
-	exitUsage       = 64
-	exitMissing     = 66
-	exitInterrupted = 130
+	exitFailure      = 1
+	exitUsage        = 64
+	exitFileNotFound = 66
+	exitInterrupted  = 130
 )
 
-// usage returns a usage error. The message must start with the command name.
-func usage(format string, args ...any) error {
+// usageErrorf returns a usage error. The message must start with the command name.
+func usageErrorf(format string, args ...any) error {
 	return cmdline.UsageError{Err: fmt.Errorf(format, args...)}
 }
 
@@ -33,8 +33,8 @@ type verdictError checker.Verdict
 
 func (e verdictError) Error() string { return "verdict " + checker.Verdict(e).String() }
 
-// errorOf converts a verdict into an error; OK becomes nil.
-func errorOf(v checker.Verdict) error {
+// verdictToError converts a verdict into an error; OK becomes nil.
+func verdictToError(v checker.Verdict) error {
 	if v == checker.OK {
 		return nil
 	}
@@ -45,17 +45,17 @@ func errorOf(v checker.Verdict) error {
 // its expected result.
 var errCheckFailed = errors.New("check failed")
 
-// report prints the error, unless it was already printed, and returns the exit code.
-func report(w io.Writer, err error) int {
+// reportError prints the error, unless it was already printed, and returns the exit code.
+func reportError(w io.Writer, err error) int {
 	var verdict verdictError
-	var wrong cmdline.UsageError
+	var usageErr cmdline.UsageError
 	var damage *history.CorruptLineError
 	switch {
 	case err == nil:
 		return 0
 	case errors.As(err, &verdict):
 		return checker.Verdict(verdict).ExitCode()
-	case errors.As(err, &wrong):
+	case errors.As(err, &usageErr):
 		fmt.Fprintln(w, err) // the message begins with the command
 		return exitUsage
 	}
@@ -63,8 +63,8 @@ func report(w io.Writer, err error) int {
 	switch {
 	case errors.Is(err, context.Canceled):
 		return exitInterrupted
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, errNoGuest):
-		return exitMissing
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, errGuestNotFound):
+		return exitFileNotFound
 	case errors.Is(err, plan.ErrInvalid), errors.Is(err, swarm.ErrInvalidConfig),
 		errors.Is(err, regression.ErrUnknownMark), errors.As(err, &damage):
 		return exitUsage

@@ -26,28 +26,27 @@ import (
 // be realistic.
 
 const (
-	quiet = "plan 2\nseed 7\nset duration=1s\n"
-	once  = quiet + "step c1/w1 acquire keep=10ms\n"
-	again = quiet + "worker c1/w1\nstep c1/w1 acquire again=1 keep=10ms\n"
+	idlePlan             = "plan 2\nseed 7\nset duration=1s\n"
+	singleAcquirePlan    = idlePlan + "step c1/w1 acquire keep=10ms\n"
+	reentrantAcquirePlan = idlePlan + "worker c1/w1\nstep c1/w1 acquire again=1 keep=10ms\n"
 )
 
-// gated runs a command with the guest. It returns the exit code, and stderr followed by stdout.
-func gated(t *testing.T, args ...string) (int, string) {
+// runWithGuest runs a command with the guest. It returns the exit code, and stderr followed by stdout.
+func runWithGuest(t *testing.T, args ...string) (int, string) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	code := run(append(args, "--guest", simtest.GuestPath(t)), &out, &errs)
+	code := runCommandLine(append(args, "--guest", simtest.GuestPath(t)), &out, &errs)
 	return code, errs.String() + out.String()
 }
 
-// file writes a string to a new file.
-func file(t *testing.T, dir, name, text string) string {
+func writeTestFile(t *testing.T, dir, name, text string) string {
 	t.Helper()
 	path := filepath.Join(dir, name)
 	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
-func parsed(t *testing.T, text string) plan.Plan {
+func mustParsePlan(t *testing.T, text string) plan.Plan {
 	t.Helper()
 	p, err := plan.Parse(text)
 	require.NoError(t, err)
@@ -55,137 +54,137 @@ func parsed(t *testing.T, text string) plan.Plan {
 }
 
 func TestIdleRunIsVacuous(t *testing.T) {
-	code, says := gated(t, "run", "--once", "--plan", file(t, t.TempDir(), "quiet.plan", quiet))
-	assert.Equal(t, 14, code, says)
-	assert.Contains(t, says, "no client sent a request")
-	assert.Contains(t, last(says), "verdict=vacuous")
+	code, output := runWithGuest(t, "run", "--once", "--plan", writeTestFile(t, t.TempDir(), "quiet.plan", idlePlan))
+	assert.Equal(t, 14, code, output)
+	assert.Contains(t, output, "no client sent a request")
+	assert.Contains(t, lastLine(output), "verdict=vacuous")
 }
 
 // A linearizability search cannot finish in a single step.
 func TestUndecidedRunFails(t *testing.T) {
-	code, says := gated(t, "run", "--once", "--no-shrink", "--steps", "1", "--plan", file(t, t.TempDir(), "again.plan", again))
-	assert.Equal(t, 15, code, says)
-	assert.Contains(t, says, "could not be decided in 1 steps")
-	assert.Contains(t, last(says), "verdict=undecided")
+	code, output := runWithGuest(t, "run", "--once", "--no-shrink", "--steps", "1", "--plan", writeTestFile(t, t.TempDir(), "again.plan", reentrantAcquirePlan))
+	assert.Equal(t, 15, code, output)
+	assert.Contains(t, output, "could not be decided in 1 steps")
+	assert.Contains(t, lastLine(output), "verdict=undecided")
 }
 
 func TestPlansThatMissTheirExpectationsFail(t *testing.T) {
 	dir := t.TempDir()
 	const unreached = "engine: an ended session had more grants and waiters than one entry can release"
 	for name, text := range map[string]string{
-		"right": "# reaches engine: an owner acquired a lock that it already held\n" + again,
-		"mark":  "# reaches " + unreached + "\n" + once,
-		"quiet": quiet,
+		"right": "# reaches engine: an owner acquired a lock that it already held\n" + reentrantAcquirePlan,
+		"mark":  "# reaches " + unreached + "\n" + singleAcquirePlan,
+		"quiet": idlePlan,
 	} {
-		file(t, dir, name+".plan", text+"set voters=1\n")
+		writeTestFile(t, dir, name+".plan", text+"set voters=1\n")
 	}
-	code, says := gated(t, "plans", dir)
-	assert.Equal(t, exitFailure, code, says)
-	assert.Contains(t, says, "quiet.plan: the verdict is vacuous instead of ok")
-	assert.Contains(t, says, "1 of 3 plans")
+	code, output := runWithGuest(t, "plans", dir)
+	assert.Equal(t, exitFailure, code, output)
+	assert.Contains(t, output, "quiet.plan: the verdict is vacuous instead of ok")
+	assert.Contains(t, output, "1 of 3 plans")
 
-	code, says = gated(t, "plans", "--claims", dir)
-	assert.Equal(t, exitFailure, code, says)
+	code, output = runWithGuest(t, "plans", "--claims", dir)
+	assert.Equal(t, exitFailure, code, output)
 	for _, want := range []string{
 		`ok .*right.plan`,
 		`mark.plan: "` + unreached + `" was reached in 0 of 16 schedules`,
 		`1 of 2 plans`,
 	} {
-		assert.Regexp(t, want, says)
+		assert.Regexp(t, want, output)
 	}
 }
 
-// small holds the flags for a run that finishes in a fraction of a second.
-var small = []string{"--again", "0", "--time", "1s", "--clients", "1", "--rate", "5"}
+// shortRunFlags holds the flags for a run that finishes in a fraction of a second.
+var shortRunFlags = []string{"--again", "0", "--time", "1s", "--clients", "1", "--rate", "5"}
 
 func TestSwarmFailsOnIncompleteCoverage(t *testing.T) {
-	code, says := gated(t, append([]string{"swarm", "--seed", "1", "--coverage"}, small...)...)
-	assert.Equal(t, 14, code, says)
-	assert.Contains(t, says, "too little happened: the fault ")
-	assert.Contains(t, says, " marks were not reached in 1 runs: ")
-	assert.Contains(t, last(says), "verdict=vacuous")
+	code, output := runWithGuest(t, append([]string{"swarm", "--seed", "1", "--coverage"}, shortRunFlags...)...)
+	assert.Equal(t, 14, code, output)
+	assert.Contains(t, output, "too little happened: the fault ")
+	assert.Contains(t, output, " marks were not reached in 1 runs: ")
+	assert.Contains(t, lastLine(output), "verdict=vacuous")
 }
 
 func TestSwarmFailsOnLowActivity(t *testing.T) {
-	code, says := swarmWith(t, swarm.Config{Seeds: swarm.ConsecutiveSeeds(1, 10), Workers: 1, RequireMinCoverage: true}, machine(func(*host.RunParams) {}).simulate(t))
-	assert.Equal(t, 14, code, says)
-	assert.Regexp(t, `10 runs had \d+ operations in total, expected at least 50 per run`, says)
+	code, output := runSwarmWithConfig(t, swarm.Config{Seeds: swarm.ConsecutiveSeeds(1, 10), Workers: 1, RequireMinCoverage: true}, runModifier(func(*host.RunParams) {}).newPlanRunner(t))
+	assert.Equal(t, 14, code, output)
+	assert.Regexp(t, `10 runs had \d+ operations in total, expected at least 50 per run`, output)
 }
 
-// swarmOf runs a swarm of one run with play. It returns the exit code and the output.
-func swarmOf(t *testing.T, play swarm.SimulateFunc) (int, string) {
+// runSingleSeedSwarm returns the exit code and the output of a swarm with one run.
+func runSingleSeedSwarm(t *testing.T, simulate swarm.SimulateFunc) (int, string) {
 	t.Helper()
-	return swarmWith(t, swarm.Config{Seeds: []uint64{1}, Workers: 1, RerunEveryNthSeed: 1}, play)
+	return runSwarmWithConfig(t, swarm.Config{Seeds: []uint64{1}, Workers: 1, RerunEveryNthSeed: 1}, simulate)
 }
 
-func swarmWith(t *testing.T, cfg swarm.Config, play swarm.SimulateFunc) (int, string) {
+func runSwarmWithConfig(t *testing.T, cfg swarm.Config, simulate swarm.SimulateFunc) (int, string) {
 	t.Helper()
 	var out bytes.Buffer
 	a := &app{stdout: &out, stderr: &out}
 	cmd := new(cobra.Command)
 	cmd.SetContext(t.Context())
-	err := a.runSwarm(cmd, cfg, a.deps(play, &out), new(render.Table))
-	return report(&out, err), out.String()
+	err := a.runSwarm(cmd, cfg, a.newSwarmDeps(simulate, &out), new(render.FormatTable))
+	return reportError(&out, err), out.String()
 }
 
-// machine modifies the host's settings for a guest run.
-type machine func(r *host.RunParams)
+// runModifier modifies the host's settings for a guest run.
+type runModifier func(r *host.RunParams)
 
-func (m machine) simulate(t *testing.T) swarm.SimulateFunc {
+func (m runModifier) newPlanRunner(t *testing.T) swarm.SimulateFunc {
 	t.Helper()
 	h := simtest.SharedHost(t)
 	return func(ctx context.Context, _ plan.Plan, opts checker.Options) (*checker.Result, error) {
-		return checker.Simulate(ctx, changed{h, m}, parsed(t, again), opts)
+		return checker.Simulate(ctx, modifiedMachine{h, m}, mustParsePlan(t, reentrantAcquirePlan), opts)
 	}
 }
 
-type changed struct {
+type modifiedMachine struct {
 	checker.Simulator
-	by machine
+	modify runModifier
 }
 
-func (c changed) Run(ctx context.Context, r host.RunParams) (host.Outcome, error) {
-	c.by(&r)
+func (c modifiedMachine) Run(ctx context.Context, r host.RunParams) (host.Outcome, error) {
+	c.modify(&r)
 	return c.Simulator.Run(ctx, r)
 }
 
 func TestNondeterministicRunFails(t *testing.T) {
-	var plays atomic.Uint64
-	code, says := swarmOf(t, machine(func(r *host.RunParams) { r.Seed += plays.Add(1) }).simulate(t))
-	assert.Equal(t, 13, code, says)
-	assert.Contains(t, says, "two runs of the same plan differ: digest")
-	assert.Contains(t, last(says), "verdict=nondeterminism")
+	var runCount atomic.Uint64
+	code, output := runSingleSeedSwarm(t, runModifier(func(r *host.RunParams) { r.Seed += runCount.Add(1) }).newPlanRunner(t))
+	assert.Equal(t, 13, code, output)
+	assert.Contains(t, output, "two runs of the same plan differ: digest")
+	assert.Contains(t, lastLine(output), "verdict=nondeterminism")
 }
 
 func TestTruncatedRunIsACrash(t *testing.T) {
 	for name, c := range map[string]struct {
-		by   machine
-		says string
+		modify     runModifier
+		wantOutput string
 	}{
 		"the guest rejects": {func(r *host.RunParams) { r.Args = []string{"-mutants=nothing"} }, `no mutant "nothing"`},
 		"its plan is cut":   {func(r *host.RunParams) { r.Stdin = strings.NewReader("plan 2\nseed") }, "exit status"},
-		"its result is cut": {func(r *host.RunParams) { r.Stdout = &cut{to: r.Stdout} }, "the guest exited without a result"},
+		"its result is cut": {func(r *host.RunParams) { r.Stdout = &truncatingWriter{w: r.Stdout} }, "the guest exited without a result"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			code, says := swarmOf(t, c.by.simulate(t))
-			assert.Equal(t, 12, code, says)
-			assert.Contains(t, says, c.says)
-			assert.Contains(t, last(says), "verdict=crash")
+			code, wantOutput := runSingleSeedSwarm(t, c.modify.newPlanRunner(t))
+			assert.Equal(t, 12, code, wantOutput)
+			assert.Contains(t, wantOutput, c.wantOutput)
+			assert.Contains(t, lastLine(wantOutput), "verdict=crash")
 		})
 	}
 }
 
-// cut is a writer that omits the final result from the guest's output.
-type cut struct {
-	to   io.Writer
-	over bool
+// truncatingWriter is a writer that omits the final result from the guest's output.
+type truncatingWriter struct {
+	w         io.Writer
+	truncated bool
 }
 
-func (c *cut) Write(p []byte) (int, error) {
+func (c *truncatingWriter) Write(p []byte) (int, error) {
 	head, _, found := bytes.Cut(p, []byte("result {"))
-	if !c.over {
-		_, _ = c.to.Write(head)
+	if !c.truncated {
+		_, _ = c.w.Write(head)
 	}
-	c.over = c.over || found
+	c.truncated = c.truncated || found
 	return len(p), nil
 }

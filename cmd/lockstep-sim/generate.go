@@ -18,16 +18,16 @@ func (a *app) generateCommand() *cobra.Command {
 You can edit the output and run it with lockstep-sim run --plan. Omitted fields use their defaults.`,
 		Example: `  lockstep-sim generate --seed 7 > mine.plan
   lockstep-sim generate --seed 7 --kinds pause-leader,zombie`,
-		Args: noArguments,
+		Args: rejectArguments,
 	}
 	recipe := addRecipeFlags(cmd)
 	var seed uint64
 	cmd.Flags().Uint64Var(&seed, "seed", 0, "generate the plan from this seed")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if !cmd.Flags().Changed("seed") {
-			return usage("%s: no plan to print: specify a --seed", cmd.CommandPath())
+			return usageErrorf("%s: no plan to print: specify a --seed", cmd.CommandPath())
 		}
-		r, err := recipe.recipe(cmd)
+		r, err := recipe.buildRecipe(cmd)
 		if err != nil {
 			return err
 		}
@@ -46,29 +46,29 @@ the same verdict. The result is saved in the --out directory with its history an
 If interrupted, the command saves the smallest failing plan found so far.`,
 		Example: `  lockstep-sim shrink --seed 7
   lockstep-sim shrink --plan sim-failures/seed-7/shrunk.plan --shrink-for 30m`,
-		Args: noArguments,
+		Args: rejectArguments,
 	}
-	src := addSourceFlags(cmd)
+	src := addPlanSourceFlags(cmd)
 	cfg := swarm.DefaultConfig(1)
-	failureFlags(cmd, &cfg)
+	addFailureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		o, err := src.resolve()
+		o, err := src.selectPlan()
 		if err != nil {
 			return err
 		}
-		cfg.Workers = a.workers
-		return a.withRunner(cmd.Context(), func(play swarm.SimulateFunc) error {
+		cfg.Workers = a.workerCount
+		return a.withPlanRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error {
 			opts := checker.Options{Mutants: o.Mutants, DisabledOracles: o.DisabledOracles, MaxSearchSteps: o.MaxOracleSteps, Timeout: cfg.RunTimeout, AllowPartialWorkload: true}
-			_, run, err := swarm.RunOne(cmd.Context(), play, o.seed, o.plan, opts, false)
+			_, run, err := swarm.RunOne(cmd.Context(), simulate, o.seed, o.plan, opts, false)
 			if err != nil {
 				return err
 			}
-			fmt.Fprint(a.stdout, swarm.FormatRun(run, o.replay))
+			fmt.Fprint(a.stdout, swarm.FormatRun(run, o.replayCommand))
 			if run.Verdict.IsShrinkable() {
-				_, err = swarm.InvestigateFailure(cmd.Context(), a.deps(play, a.stdout), cfg, o.failure(run, opts))
+				_, err = swarm.InvestigateFailure(cmd.Context(), a.newSwarmDeps(simulate, a.stdout), cfg, o.newFailureCase(run, opts))
 			}
 			fmt.Fprintln(a.stdout, run.FormatResultLine())
-			return cmp.Or(err, errorOf(run.Verdict))
+			return cmp.Or(err, verdictToError(run.Verdict))
 		})
 	}
 	return cmd

@@ -19,16 +19,16 @@ import (
 )
 
 const (
-	guestVariable = "LOCKSTEP_GUEST"
-	cacheVariable = "LOCKSTEP_SIM_CACHE"
-	guestFile     = "guest.wasm"
+	guestPathEnvVar = "LOCKSTEP_GUEST"
+	cacheDirEnvVar  = "LOCKSTEP_SIM_CACHE"
+	guestFileName   = "guest.wasm"
 )
 
-var errNoGuest = errors.New("WebAssembly guest not found")
+var errGuestNotFound = errors.New("WebAssembly guest not found")
 
-// findProgram returns path, which defaults to file in the executable's directory. It returns an error
+// findBinary returns path, which defaults to file in the executable's directory. It returns an error
 // if the file does not exist.
-func (a *app) findProgram(path, file string) (string, error) {
+func (a *app) findBinary(path, file string) (string, error) {
 	if path == "" {
 		self, err := os.Executable()
 		if err != nil {
@@ -43,26 +43,26 @@ func (a *app) findProgram(path, file string) (string, error) {
 	return path, err
 }
 
-// host loads the WebAssembly guest, compiling it if it is not cached.
-func (a *app) host(ctx context.Context) (*wasm.Host, error) {
-	path, err := a.findProgram(cmp.Or(a.guest, os.Getenv(guestVariable)), guestFile)
+// loadWasmHost loads the WebAssembly guest, compiling it if it is not cached.
+func (a *app) loadWasmHost(ctx context.Context) (*wasm.Host, error) {
+	path, err := a.findBinary(cmp.Or(a.guestPath, os.Getenv(guestPathEnvVar)), guestFileName)
 	if errors.Is(err, fs.ErrNotExist) {
 		target := "guest"
 		if a.needsMutants {
 			target = "mutant-guest"
 		}
-		return nil, fmt.Errorf("%w: %s; run `make %s`, or set its path with --guest or %s", errNoGuest, path, target, guestVariable)
+		return nil, fmt.Errorf("%w: %s; run `make %s`, or set its path with --guest or %s", errGuestNotFound, path, target, guestPathEnvVar)
 	}
-	code, unread := os.ReadFile(path)
-	if err := cmp.Or(err, unread); err != nil {
+	code, readErr := os.ReadFile(path)
+	if err := cmp.Or(err, readErr); err != nil {
 		return nil, err
 	}
-	defer a.reportCompiling()()
-	return wasm.New(ctx, code, cmp.Or(a.cache, os.Getenv(cacheVariable), wasm.CacheDir()))
+	defer a.startCompileProgress()()
+	return wasm.New(ctx, code, cmp.Or(a.cacheDir, os.Getenv(cacheDirEnvVar), wasm.CacheDir()))
 }
 
-// reportCompiling prints progress until stop is called. Loading a cached guest is too quick to be reported.
-func (a *app) reportCompiling() (stop func()) {
+// startCompileProgress prints progress until stop is called. Loading a cached guest is too quick to be reported.
+func (a *app) startCompileProgress() (stop func()) {
 	start, done := time.Now(), make(chan struct{})
 	var reporter sync.WaitGroup
 	reporter.Go(func() {
@@ -81,28 +81,28 @@ func (a *app) reportCompiling() (stop func()) {
 	}
 }
 
-// withRunner calls do with a plan runner. The runner uses the WebAssembly guest unless --native is set.
-func (a *app) withRunner(ctx context.Context, do func(play swarm.SimulateFunc) error) error {
-	if a.workers < 1 {
-		return usage("lockstep-sim: --workers %d: must be at least 1", a.workers)
+// withPlanRunner calls do with a plan runner. The runner uses the WebAssembly guest unless --native is set.
+func (a *app) withPlanRunner(ctx context.Context, do func(simulate swarm.SimulateFunc) error) error {
+	if a.workerCount < 1 {
+		return usageErrorf("lockstep-sim: --workers %d: must be at least 1", a.workerCount)
 	}
-	if a.native != "" {
-		return do(simulateOn(host.NativeRunner{BinaryPath: a.native}))
+	if a.nativeBinaryPath != "" {
+		return do(newPlanRunner(host.NativeRunner{BinaryPath: a.nativeBinaryPath}))
 	}
-	return a.withGuest(ctx, do)
+	return a.withGuestRunner(ctx, do)
 }
 
-// withGuest calls do with a function that runs plans deterministically in the guest.
-func (a *app) withGuest(ctx context.Context, do func(play swarm.SimulateFunc) error) error {
-	h, err := a.host(ctx)
+// withGuestRunner calls do with a function that runs plans deterministically in the guest.
+func (a *app) withGuestRunner(ctx context.Context, do func(simulate swarm.SimulateFunc) error) error {
+	h, err := a.loadWasmHost(ctx)
 	if err != nil {
 		return err
 	}
 	defer h.Close()
-	return do(simulateOn(h))
+	return do(newPlanRunner(h))
 }
 
-func simulateOn(m checker.Simulator) swarm.SimulateFunc {
+func newPlanRunner(m checker.Simulator) swarm.SimulateFunc {
 	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
 		return checker.Simulate(ctx, m, p, opts)
 	}

@@ -15,27 +15,27 @@ import (
 
 // A seed must produce the same digest in this test binary and in an unoptimized build that runs the
 // guest in wazero.
-func TestBuildsOfTheHostAgree(t *testing.T) {
+func TestHostBuildsProduceSameDigest(t *testing.T) {
 	guest := simtest.GuestPath(t)
 	args := []string{"run", "--guest", guest, "--seed", "3", "--time", "2s", "--rate", "20", "--clients", "2", "--no-shrink", "--once"}
 	var out, errs bytes.Buffer
-	code := run(args, &out, &errs)
+	code := runCommandLine(args, &out, &errs)
 	require.Less(t, code, exitUsage, errs.String())
 
 	other := filepath.Join(t.TempDir(), "lockstep-sim")
 	build := exec.Command("go", "build", "-tags=wazero", "-gcflags=lockstep/...=-N -l", "-ldflags=-s -w", "-o", other, ".")
 	built, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", built)
-	again, err := exec.Command(other, args...).Output()
+	otherOutput, err := exec.Command(other, args...).Output()
 	if code == 0 {
 		require.NoError(t, err)
 	}
-	line := last(out.String())
+	line := lastLine(out.String())
 	assert.Regexp(t, `^seed=3 digest=[0-9a-f]{64} verdict=[a-z]+$`, line)
-	assert.Equal(t, line, last(string(again)))
+	assert.Equal(t, line, lastLine(string(otherOutput)))
 }
 
-func last(text string) string {
+func lastLine(text string) string {
 	lines := strings.Split(strings.TrimSpace(text), "\n")
 	return lines[len(lines)-1]
 }

@@ -12,8 +12,8 @@ import (
 	"lockstep/sim/swarm"
 )
 
-// maxHunted caps the number of seeds. In practice, the time limit is reached first.
-const maxHunted = 1 << 20
+// maxHuntSeeds caps the number of seeds. In practice, the time limit is reached first.
+const maxHuntSeeds = 1 << 20
 
 func (a *app) huntCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -29,39 +29,39 @@ to sim/testdata/plans. "make plans" then fails until the bug is fixed.
 Press Ctrl-C to stop early and print the summary.`,
 		Example: `  lockstep-sim hunt --time 1h
   lockstep-sim hunt --time 10m --seeds-of "second hunt"`,
-		Args: noArguments,
+		Args: rejectArguments,
 	}
-	format := render.OutputFlag(cmd)
-	var of string
+	format := render.AddOutputFlag(cmd)
+	var seedString string
 	cfg := swarm.DefaultConfig(1)
 	cmd.Flags().DurationVar(&cfg.TimeLimit, "time", 10*time.Minute, "stop starting new runs after this duration")
-	cmd.Flags().StringVar(&of, "seeds-of", "", "derive the seeds from this string (default: random seeds)")
+	cmd.Flags().StringVar(&seedString, "seeds-of", "", "derive the seeds from this string (default: random seeds)")
 	cmd.Flags().StringSliceVar(&cfg.Mutants, "with-mutant", nil,
 		"enable these mutants, to see how failures are handled (see lockstep-sim mutants list)")
-	cmd.Flags().BoolVar(&a.details, "details", false, detailsHelp)
+	cmd.Flags().BoolVar(&a.showDetails, "details", false, detailsFlagHelp)
 	cmd.Flags().IntVar(&cfg.MaxFailuresToShrink, "max-shrunk", 1, "how many kinds of failure to reproduce and shrink; the rest are saved unshrunk")
 	cfg.ShrinkTimeout = 3 * time.Minute
-	failureFlags(cmd, &cfg)
+	addFailureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if cfg.TimeLimit < time.Second {
-			return usage("%s: --time %v: must be at least 1s", cmd.CommandPath(), cfg.TimeLimit)
+			return usageErrorf("%s: --time %v: must be at least 1s", cmd.CommandPath(), cfg.TimeLimit)
 		}
-		if a.workers < 1 {
-			return usage("%s: --workers %d: must be at least 1", cmd.CommandPath(), a.workers)
+		if a.workerCount < 1 {
+			return usageErrorf("%s: --workers %d: must be at least 1", cmd.CommandPath(), a.workerCount)
 		}
-		if err := checkNames(cmd, "with-mutant", cfg.Mutants, mutantNames()); err != nil {
+		if err := checkFlagValues(cmd, "with-mutant", cfg.Mutants, mutantNames()); err != nil {
 			return err
 		}
-		cfg.Workers = a.workers
+		cfg.Workers = a.workerCount
 		cfg.RerunEveryNthSeed = 0
 		cfg.RequireMinCoverage = false // coverage depends on the time limit, so it is reported but not required
 		cfg.BriefOutput = true
 		cfg.BalanceCoverage = true
-		of = cmp.Or(of, rand.Text())
-		cfg.Seeds = swarm.DeriveSeeds(of, maxHunted)
-		fmt.Fprintf(a.progress(format), "hunting for %v with seeds derived from %q\n", cfg.TimeLimit, of)
-		return a.withGuest(cmd.Context(), func(exact swarm.SimulateFunc) error {
-			deps, err := a.huntingDeps(cmd.Context(), exact, a.progress(format))
+		seedString = cmp.Or(seedString, rand.Text())
+		cfg.Seeds = swarm.DeriveSeeds(seedString, maxHuntSeeds)
+		fmt.Fprintf(a.progressWriter(format), "hunting for %v with seeds derived from %q\n", cfg.TimeLimit, seedString)
+		return a.withGuestRunner(cmd.Context(), func(exact swarm.SimulateFunc) error {
+			deps, err := a.newHuntDeps(cmd.Context(), exact, a.progressWriter(format))
 			if err != nil {
 				return err
 			}

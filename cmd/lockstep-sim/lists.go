@@ -15,16 +15,16 @@ import (
 	"lockstep/sim/mutants/catalog"
 )
 
-// list returns a command that prints a fixed list.
-func (a *app) list(use, short, long string, table func(w io.Writer), document any) *cobra.Command {
+// newListCommand returns a command that prints a fixed list.
+func (a *app) newListCommand(use, short, long string, table func(w io.Writer), document any) *cobra.Command {
 	words := strings.Fields(use)
 	cmd := &cobra.Command{
-		Use: words[len(words)-1], Short: short, Long: long, Args: noArguments,
+		Use: words[len(words)-1], Short: short, Long: long, Args: rejectArguments,
 		Example: "  lockstep-sim " + use + "\n  lockstep-sim " + use + " -o json",
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
-		return a.show(format, document, func(out io.Writer) error {
+		return a.printResult(format, document, func(out io.Writer) error {
 			w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 			table(w)
 			return w.Flush()
@@ -33,8 +33,8 @@ func (a *app) list(use, short, long string, table func(w io.Writer), document an
 	return cmd
 }
 
-// kind is the JSON or YAML output for one kind of fault.
-type kind struct {
+// faultKindOutput is the JSON or YAML output for one kind of fault.
+type faultKindOutput struct {
 	Name          string             `json:"name"`
 	Family        string             `json:"family"`
 	Description   string             `json:"description"`
@@ -44,12 +44,12 @@ type kind struct {
 	TestedPromise fault.GuaranteeRef `json:"tested_promise"`
 }
 
-func (a *app) kindsCommand() *cobra.Command {
-	var all []kind
+func (a *app) faultKindsCommand() *cobra.Command {
+	var all []faultKindOutput
 	for _, k := range fault.Kinds() {
-		all = append(all, kind{k.Name, k.Family, k.Description, k.HealDescription, k.Needs.String(), k.MinDuration, k.Guarantee})
+		all = append(all, faultKindOutput{k.Name, k.Family, k.Description, k.HealDescription, k.Needs.String(), k.MinDuration, k.Guarantee})
 	}
-	return a.list("kinds", "List the kinds of faults",
+	return a.newListCommand("kinds", "List the kinds of faults",
 		`Lists the kinds of faults that plans can use. The --kinds flag accepts a full name or a single
 word. For example, "partition" selects all partitions and "shape=ring" selects one shape.
 MIN is the minimum duration. TESTS shows the guarantee that the fault stresses (see
@@ -64,8 +64,8 @@ guarantee's text and the required target capabilities.`,
 		}, all)
 }
 
-func (a *app) catalogCommand() *cobra.Command {
-	return a.list("mutants list", "List the mutants",
+func (a *app) listMutantsCommand() *cobra.Command {
+	return a.newListCommand("mutants list", "List the mutants",
 		`Lists the mutants, which are deliberate bugs, with the rule or oracle that must catch each one.
 To try one, run "make mutant-guest" and pass its name to --with-mutant.`,
 		func(w io.Writer) {
@@ -76,12 +76,12 @@ To try one, run "make mutant-guest" and pass its name to --with-mutant.`,
 		}, catalog.All())
 }
 
-func (a *app) marksCommand() *cobra.Command {
+func (a *app) coverageMarksCommand() *cobra.Command {
 	var marks []string
 	for _, m := range testprobe.AllMarks() {
 		marks = append(marks, m.String())
 	}
-	return a.list("marks", "List the coverage marks that a swarm must reach",
+	return a.newListCommand("marks", "List the coverage marks that a swarm must reach",
 		`Lists the coverage marks, which count how often rare code paths are executed. Use
 lockstep-sim swarm --details to see which marks were not reached.`,
 		func(w io.Writer) { fmt.Fprintln(w, strings.Join(marks, "\n")) }, marks)

@@ -26,46 +26,46 @@ It needs a simulator build that contains the mutants, so run it through "make mu
 		Example: `  lockstep-sim mutants --native bin/mutants/world.test
   lockstep-sim mutants --run 'snapshot|lock-delay'
   lockstep-sim mutants --shard 3/7 -o json`,
-		Args: noArguments,
+		Args: rejectArguments,
 	}
-	cmd.AddCommand(a.catalogCommand())
-	format := render.OutputFlag(cmd)
+	cmd.AddCommand(a.listMutantsCommand())
+	format := render.AddOutputFlag(cmd)
 	var cfg mutants.Config
 	flags := cmd.Flags()
 	pattern := flags.String("run", "", "only mutants whose name matches this regular expression")
 	shard := flags.String("shard", "1/1", "run only shard `K/N` of the mutants")
 	seeds := flags.Int("seeds", 300, "maximum number of random seeds")
 	seedsOf := flags.String("seeds-of", "lockstep", "derive the seeds from this string")
-	dirs := flags.StringSlice("plans", plansDirs, "stored plans to run between the seeds; empty for none")
+	dirs := flags.StringSlice("plans", storedPlanDirs, "stored plans to run between the seeds; empty for none")
 	flags.DurationVar(&cfg.Timeout, "run-timeout", time.Minute, "wall-clock timeout for each run")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if *seeds < 1 {
-			return usage("%s: --seeds %d: must be at least 1", cmd.CommandPath(), *seeds)
+			return usageErrorf("%s: --seeds %d: must be at least 1", cmd.CommandPath(), *seeds)
 		}
 		cfg.Mutants, err = selectMutants(*pattern, *shard)
 		if err != nil {
-			return usage("%s: %w", cmd.CommandPath(), err)
+			return usageErrorf("%s: %w", cmd.CommandPath(), err)
 		}
 		cfg.Plans, err = readPlans(cmd, *dirs)
 		if err != nil {
 			return err
 		}
-		cfg.Seeds, cfg.Workers = swarm.DeriveSeeds(*seedsOf, *seeds), a.workers
+		cfg.Seeds, cfg.Workers = swarm.DeriveSeeds(*seedsOf, *seeds), a.workerCount
 		a.needsMutants = true
-		return a.withRunner(cmd.Context(), func(play swarm.SimulateFunc) error {
-			r, err := mutants.Hunt(cmd.Context(), cfg, play, func(r mutants.Result) { fmt.Fprintln(a.progress(format), r) })
-			return cmp.Or(a.show(format, r, r.WriteSummary), err, verdictOf(r))
+		return a.withPlanRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error {
+			r, err := mutants.Hunt(cmd.Context(), cfg, simulate, func(r mutants.Result) { fmt.Fprintln(a.progressWriter(format), r) })
+			return cmp.Or(a.printResult(format, r, r.WriteSummary), err, checkMutantReport(r))
 		})
 	}
 	return cmd
 }
 
-func verdictOf(r mutants.Report) error {
+func checkMutantReport(r mutants.Report) error {
 	if len(r.BaselineFailures) > 0 {
 		return fmt.Errorf("%w: %d runs failed without any mutant", errCheckFailed, len(r.BaselineFailures))
 	}
-	if alive := r.Survivors(); len(alive) > 0 {
-		return fmt.Errorf("%w: not caught: %s", errCheckFailed, strings.Join(alive, ", "))
+	if survivors := r.Survivors(); len(survivors) > 0 {
+		return fmt.Errorf("%w: not caught: %s", errCheckFailed, strings.Join(survivors, ", "))
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const oraclePlans = "../../sim/testdata/oracles/"
+const oraclePlansDir = "../../sim/testdata/oracles/"
 
 // runWithMutants runs a command on the native build with mutants, and returns its exit code and output.
 func runWithMutants(t *testing.T, args ...string) (int, string) {
@@ -22,7 +22,7 @@ func runWithMutants(t *testing.T, args ...string) (int, string) {
 		t.Skip("`make mutants` builds the mutants and runs this")
 	}
 	var out bytes.Buffer
-	code := run(append(args, "--native", world), &out, &out)
+	code := runCommandLine(append(args, "--native", world), &out, &out)
 	return code, out.String()
 }
 
@@ -32,7 +32,7 @@ func TestWithMutants(t *testing.T) {
 	t.Run("a stored history has the verdict of its run", func(t *testing.T) {
 		for mutant, want := range map[string]int{"": 0, "valid-until-told": 10} {
 			file := filepath.Join(t.TempDir(), "run.jsonl")
-			code, out := runWithMutants(t, "run", "--plan", oraclePlans+"exclusion.plan", "--with-mutant", mutant, "--history", file, "--no-shrink")
+			code, out := runWithMutants(t, "run", "--plan", oraclePlansDir+"exclusion.plan", "--with-mutant", mutant, "--history", file, "--no-shrink")
 			require.Equal(t, want, code, out)
 			code, out = runWithMutants(t, "check", file)
 			require.Equal(t, want, code, out)

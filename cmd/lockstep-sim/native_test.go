@@ -17,15 +17,15 @@ import (
 	"lockstep/sim/simtest"
 )
 
-// fakeVariable is set if the fake native program prints a result.
-const fakeVariable = "LOCKSTEP_FAKE_NATIVE"
+// fakeNativeEnvVar is set if the fake native program prints a result.
+const fakeNativeEnvVar = "LOCKSTEP_FAKE_NATIVE"
 
 // TestMain doubles as the fake native simulator for TestHuntFallsBackToGuest.
 func TestMain(m *testing.M) {
-	if _, is := os.LookupEnv(host.NativeArgsEnvVar); !is {
+	if _, ok := os.LookupEnv(host.NativeArgsEnvVar); !ok {
 		os.Exit(m.Run())
 	}
-	if os.Getenv(fakeVariable) != "" {
+	if os.Getenv(fakeNativeEnvVar) != "" {
 		fmt.Fprint(os.Stdout, runner.ResultLinePrefix, " {}")
 	}
 }
@@ -39,24 +39,24 @@ func TestHuntFallsBackToGuest(t *testing.T) {
 	dir, version := t.TempDir(), runtime.Version()
 	other := version[:len(version)-1] + "x"
 	for name, c := range map[string]struct {
-		program string
-		works   string
-		says    string
+		program    string
+		works      string
+		wantOutput string
 	}{
-		"it was not built": {program: filepath.Join(dir, "missing"), says: "native simulator not found"},
-		"it is no program": {program: file(t, dir, "text", "text"), says: "unrecognized file format"},
+		"it was not built": {program: filepath.Join(dir, "missing"), wantOutput: "native simulator not found"},
+		"it is no program": {program: writeTestFile(t, dir, "text", "text"), wantOutput: "unrecognized file format"},
 		"another Go version": {
-			program: file(t, dir, "other", string(bytes.ReplaceAll(code, []byte(version), []byte(other)))), says: "was built by " + other,
+			program: writeTestFile(t, dir, "other", string(bytes.ReplaceAll(code, []byte(version), []byte(other)))), wantOutput: "was built by " + other,
 		},
-		"it may not be executed":   {program: file(t, dir, "copy", string(code)), says: "permission denied"},
-		"it ends without a result": {program: self, says: "does not work: the guest exited without a result"},
+		"it may not be executed":   {program: writeTestFile(t, dir, "copy", string(code)), wantOutput: "permission denied"},
+		"it ends without a result": {program: self, wantOutput: "does not work: the guest exited without a result"},
 		"it works":                 {program: self, works: "yes"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Setenv(fakeVariable, c.works)
+			t.Setenv(fakeNativeEnvVar, c.works)
 			var out bytes.Buffer
-			a := &app{native: c.program}
-			deps, err := a.huntingDeps(t.Context(), simtest.NewSimulateFunc(t), &out)
+			a := &app{nativeBinaryPath: c.program}
+			deps, err := a.newHuntDeps(t.Context(), simtest.NewSimulateFunc(t), &out)
 			require.NoError(t, err)
 			if c.works != "" {
 				assert.NotNil(t, deps.SimulateDeterministic)
@@ -65,11 +65,11 @@ func TestHuntFallsBackToGuest(t *testing.T) {
 			}
 			assert.Nil(t, deps.SimulateDeterministic)
 			assert.Contains(t, out.String(), "running in the guest: ")
-			assert.Contains(t, out.String(), c.says)
-			j, err := deps.Simulate(t.Context(), parsed(t, once), checker.Options{AllowPartialWorkload: true})
+			assert.Contains(t, out.String(), c.wantOutput)
+			result, err := deps.Simulate(t.Context(), mustParsePlan(t, singleAcquirePlan), checker.Options{AllowPartialWorkload: true})
 			require.NoError(t, err)
-			assert.Equal(t, checker.OK, j.Verdict, "%v", j.Findings)
-			assert.NotZero(t, j.OutputDigest, "only runs in the guest have a digest")
+			assert.Equal(t, checker.OK, result.Verdict, "%v", result.Findings)
+			assert.NotZero(t, result.OutputDigest, "only runs in the guest have a digest")
 		})
 	}
 }

@@ -14,16 +14,16 @@ import (
 	"lockstep/sim/swarm"
 )
 
-// plansDirs hold the stored plans: one minimal scenario per oracle, the directed plans that reach
+// storedPlanDirs hold the stored plans: one minimal scenario per oracle, the directed plans that reach
 // rare branches, and the regression plans.
-var plansDirs = []string{"sim/testdata/oracles", "chaos/plan/directed", "sim/testdata/plans"}
+var storedPlanDirs = []string{"sim/testdata/oracles", "chaos/plan/directed", "sim/testdata/plans"}
 
 func (a *app) plansCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "plans [DIR|FILE]...",
 		Short: "Run stored plans, or check the coverage marks that they claim",
 		Long: `Runs each plan once. Every verdict must be ok. The default directories are
-` + strings.Join(plansDirs, ", ") + `.
+` + strings.Join(storedPlanDirs, ", ") + `.
 
 Comments in a plan may claim that it reaches a coverage mark:
 
@@ -42,11 +42,11 @@ Before adding a plan, use the stricter --admit to make sure that its claims are 
 	flags.BoolVar(&claims, "claims", false, "each claim must hold in 1 of 16 schedules")
 	flags.BoolVar(&admit, "admit", false, "each claim must hold in 10 of 20 schedules")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := chooseOne(cmd, "claims", "admit"); err != nil {
+		if err := checkMutuallyExclusive(cmd, "claims", "admit"); err != nil {
 			return err
 		}
 		if len(args) == 0 {
-			args = plansDirs
+			args = storedPlanDirs
 		}
 		plans, err := readPlans(cmd, args)
 		if err != nil {
@@ -56,17 +56,17 @@ Before adding a plan, use the stricter --admit to make sure that its claims are 
 			plans = slices.DeleteFunc(plans, func(p regression.Plan) bool { return !p.RequiresMarks() })
 		}
 		if len(plans) == 0 {
-			return usage("%s: none of the plans names a coverage mark", cmd.CommandPath())
+			return usageErrorf("%s: none of the plans names a coverage mark", cmd.CommandPath())
 		}
-		return a.withRunner(cmd.Context(), func(play swarm.SimulateFunc) error {
+		return a.withPlanRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error {
 			return a.checkPlans(cmd.Context(), plans, func(ctx context.Context, p regression.Plan) (regression.Result, error) {
 				switch {
 				case claims:
-					return p.CheckRequiredMarks(ctx, play, opts, regression.DefaultBudget())
+					return p.CheckRequiredMarks(ctx, simulate, opts, regression.DefaultBudget())
 				case admit:
-					return p.CheckRequiredMarks(ctx, play, opts, regression.NewPlanBudget())
+					return p.CheckRequiredMarks(ctx, simulate, opts, regression.NewPlanBudget())
 				}
-				return p.Check(ctx, play, opts)
+				return p.Check(ctx, simulate, opts)
 			})
 		})
 	}
@@ -77,22 +77,22 @@ Before adding a plan, use the stricter --admit to make sure that its claims are 
 func readPlans(cmd *cobra.Command, paths []string) ([]regression.Plan, error) {
 	var plans []regression.Plan
 	for _, path := range paths {
-		some, err := regression.Read(path)
+		found, err := regression.Read(path)
 		if err != nil {
 			return nil, err
 		}
-		if len(some) == 0 {
-			return nil, usage("%s: no *%s files in %s", cmd.CommandPath(), regression.PlanFileExtension, path)
+		if len(found) == 0 {
+			return nil, usageErrorf("%s: no *%s files in %s", cmd.CommandPath(), regression.PlanFileExtension, path)
 		}
-		plans = append(plans, some...)
+		plans = append(plans, found...)
 	}
 	return plans, nil
 }
 
-type planCheck func(context.Context, regression.Plan) (regression.Result, error)
+type planCheckFunc func(context.Context, regression.Plan) (regression.Result, error)
 
 // checkPlans checks all plans and prints each result. The returned error lists the failed plans.
-func (a *app) checkPlans(ctx context.Context, plans []regression.Plan, check planCheck) error {
+func (a *app) checkPlans(ctx context.Context, plans []regression.Plan, check planCheckFunc) error {
 	type outcome struct {
 		regression.Result
 		name string
@@ -109,7 +109,7 @@ func (a *app) checkPlans(ctx context.Context, plans []regression.Plan, check pla
 			fmt.Fprintf(a.stdout, "FAIL  %s: %s\n", o.name, problem)
 		}
 	}
-	_, err := swarm.ParallelMap(ctx, a.workers, plans, show, func(ctx context.Context, p regression.Plan) (outcome, error) {
+	_, err := swarm.ParallelMap(ctx, a.workerCount, plans, show, func(ctx context.Context, p regression.Plan) (outcome, error) {
 		start := time.Now()
 		r, err := check(ctx, p)
 		if err != nil {

@@ -14,45 +14,45 @@ import (
 	"lockstep/sim/swarm"
 )
 
-const transportHelp = "transport of all processes: plain (TCP without TLS), tcp, quic or auto"
+const transportFlagHelp = "transport of all processes: plain (TCP without TLS), tcp, quic or auto"
 
 // recipeFlags set how plans are generated and which mutants are enabled.
 type recipeFlags struct {
-	given swarm.PlanConfig
-	scene string
+	base      swarm.PlanConfig
+	sceneName string
 }
 
 func addRecipeFlags(cmd *cobra.Command) *recipeFlags {
 	r := new(recipeFlags)
-	flags, limits := cmd.Flags(), &r.given.Limits
-	flags.Var(&limits.Transport, "transport", transportHelp+" (default: chosen by the seed)")
-	flags.StringVar(&r.scene, "scene", "", "workload and faults of the run: "+strings.Join(scenes(), ", ")+" (default: mostly mixed)")
+	flags, limits := cmd.Flags(), &r.base.Limits
+	flags.Var(&limits.Transport, "transport", transportFlagHelp+" (default: chosen by the seed)")
+	flags.StringVar(&r.sceneName, "scene", "", "workload and faults of the run: "+strings.Join(sceneNames(), ", ")+" (default: mostly mixed)")
 	flags.DurationVar(&limits.Duration, "time", 0, "virtual time under faults (default: chosen by the seed)")
 	flags.StringSliceVar(&limits.FaultKinds, "kinds", nil, "inject faults of exactly these kinds (see lockstep-sim kinds)")
 	flags.BoolVar(&limits.NoFaults, "calm", false, "inject no faults")
 	flags.IntVar(&limits.MaxClients, "clients", 0, "maximum number of client processes (default: set by the scene)")
 	flags.IntVar(&limits.MaxOpsPerSecond, "rate", 0, "maximum planned operations per second (default: set by the scene)")
-	flags.StringSliceVar(&r.given.Mutants, "with-mutant", nil, "enable these mutants (see lockstep-sim mutants list)")
-	flags.StringSliceVar(&r.given.DisabledOracles, "disable-oracles", nil, "disable these oracles")
-	flags.IntVar(&r.given.MaxOracleSteps, "steps", 0,
+	flags.StringSliceVar(&r.base.Mutants, "with-mutant", nil, "enable these mutants (see lockstep-sim mutants list)")
+	flags.StringSliceVar(&r.base.DisabledOracles, "disable-oracles", nil, "disable these oracles")
+	flags.IntVar(&r.base.MaxOracleSteps, "steps", 0,
 		"maximum linearizability search steps per lock (default: same as lockstep-sim check)")
 	for flag, words := range map[string][]string{
-		"scene": scenes(), "transport": plan.TransportNames(),
-		"kinds": kindNames(), "with-mutant": mutantNames(), "disable-oracles": history.OracleNames(),
+		"scene": sceneNames(), "transport": plan.TransportNames(),
+		"kinds": faultKindNames(), "with-mutant": mutantNames(), "disable-oracles": history.OracleNames(),
 	} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
 	}
 	return r
 }
 
-// recipe validates the flags and builds a recipe from them.
-func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.PlanConfig, error) {
-	recipe := r.given
+// buildRecipe validates the flags and builds a recipe from them.
+func (r *recipeFlags) buildRecipe(cmd *cobra.Command) (swarm.PlanConfig, error) {
+	recipe := r.base
 	l := &recipe.Limits
-	for flag, c := range map[string]struct{ words, of []string }{
-		"kinds": {l.FaultKinds, kindNames()}, "with-mutant": {recipe.Mutants, mutantNames()}, "disable-oracles": {recipe.DisabledOracles, history.OracleNames()},
+	for flag, c := range map[string]struct{ words, known []string }{
+		"kinds": {l.FaultKinds, faultKindNames()}, "with-mutant": {recipe.Mutants, mutantNames()}, "disable-oracles": {recipe.DisabledOracles, history.OracleNames()},
 	} {
-		if err := checkNames(cmd, flag, c.words, c.of); err != nil {
+		if err := checkFlagValues(cmd, flag, c.words, c.known); err != nil {
 			return swarm.PlanConfig{}, err
 		}
 	}
@@ -61,30 +61,30 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.PlanConfig, error) {
 		"time": int64(l.Duration), "clients": int64(l.MaxClients), "rate": int64(l.MaxOpsPerSecond), "steps": int64(recipe.MaxOracleSteps),
 	} {
 		if n <= 0 && cmd.Flags().Changed(flag) {
-			return swarm.PlanConfig{}, usage("%s: --%s %v: must be greater than 0", cmd.CommandPath(), flag, cmd.Flag(flag).Value)
+			return swarm.PlanConfig{}, usageErrorf("%s: --%s %v: must be greater than 0", cmd.CommandPath(), flag, cmd.Flag(flag).Value)
 		}
 	}
-	if r.scene != "" {
+	if r.sceneName != "" {
 		var err error
-		l.Scene, err = plan.ParseScene(r.scene)
+		l.Scene, err = plan.ParseScene(r.sceneName)
 		if err != nil {
-			return swarm.PlanConfig{}, usage("%s: --scene: %w", cmd.CommandPath(), err)
+			return swarm.PlanConfig{}, usageErrorf("%s: --scene: %w", cmd.CommandPath(), err)
 		}
 	}
 	return recipe, nil
 }
 
-// checkNames returns an error for the first word that is not a known name.
-func checkNames(cmd *cobra.Command, flag string, words, of []string) error {
+// checkFlagValues returns an error for the first word that is not a known name.
+func checkFlagValues(cmd *cobra.Command, flag string, words, known []string) error {
 	for _, w := range words {
-		if !slices.Contains(of, w) {
-			return usage("%s: --%s: unknown name %q%s", cmd.CommandPath(), flag, w, cmdline.DidYouMean(w, of))
+		if !slices.Contains(known, w) {
+			return usageErrorf("%s: --%s: unknown name %q%s", cmd.CommandPath(), flag, w, cmdline.DidYouMean(w, known))
 		}
 	}
 	return nil
 }
 
-func scenes() []string {
+func sceneNames() []string {
 	var names []string
 	for s := plan.SceneMixed; s <= plan.SceneDegraded; s++ {
 		names = append(names, s.String())
@@ -92,7 +92,7 @@ func scenes() []string {
 	return names
 }
 
-func kindNames() []string {
+func faultKindNames() []string {
 	var names []string
 	for _, k := range fault.Kinds() {
 		names = append(append(names, k.Name), strings.Fields(k.Name)...)

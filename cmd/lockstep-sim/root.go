@@ -19,28 +19,28 @@ import (
 type app struct {
 	stdout, stderr io.Writer
 
-	guest, cache, native string
-	workers              int
-	// needsMutants makes findProgram look in the mutants subdirectory, which holds the builds that
+	guestPath, cacheDir, nativeBinaryPath string
+	workerCount                           int
+	// needsMutants makes findBinary look in the mutants subdirectory, which holds the builds that
 	// include mutants.
 	needsMutants bool
-	// details adds fault, oracle and coverage statistics to the swarm summary.
-	details bool
+	// showDetails adds fault, oracle and coverage statistics to the swarm summary.
+	showDetails bool
 }
 
-// run executes the command line and returns the exit code. The first interrupt stops the runs and
+// runCommandLine executes the command line and returns the exit code. The first interrupt stops the runs and
 // prints partial results. A second interrupt exits immediately.
-func run(args []string, stdout, stderr io.Writer) int {
+func runCommandLine(args []string, stdout, stderr io.Writer) int {
 	a := &app{stdout: stdout, stderr: stderr}
-	root := a.root()
+	root := a.rootCommand()
 	root.SetArgs(args)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop)
-	return report(stderr, root.ExecuteContext(ctx))
+	return reportError(stderr, root.ExecuteContext(ctx))
 }
 
-func (a *app) root() *cobra.Command {
+func (a *app) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "lockstep-sim",
 		Short: "Simulate whole clusters under faults and check their histories",
@@ -82,29 +82,28 @@ Exit codes:
 	cmdline.ConfigureRoot(root, a.stdout, a.stderr)
 	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) { a.needsMutants = cmd.Flags().Changed("with-mutant") }
 	flags := root.PersistentFlags()
-	flags.StringVar(&a.guest, "guest", "", "path to the WebAssembly guest (default $LOCKSTEP_GUEST, or guest.wasm next to this binary)")
-	flags.StringVar(&a.cache, "cache", "", "directory for compiled guests (default $LOCKSTEP_SIM_CACHE, or the user's cache directory)")
-	flags.StringVar(&a.native, "native", "",
+	flags.StringVar(&a.guestPath, "guest", "", "path to the WebAssembly guest (default $LOCKSTEP_GUEST, or guest.wasm next to this binary)")
+	flags.StringVar(&a.cacheDir, "cache", "", "directory for compiled guests (default $LOCKSTEP_SIM_CACHE, or the user's cache directory)")
+	flags.StringVar(&a.nativeBinaryPath, "native", "",
 		"path to a native simulator (built by make native), which is faster than the guest but not deterministic")
-	flags.IntVar(&a.workers, "workers", runtime.NumCPU(), "how many runs to execute in parallel, each on one core")
-	root.AddCommand(a.demoCommand(), a.swarmCommand(), a.huntCommand(), a.runCommand(),
+	flags.IntVar(&a.workerCount, "workers", runtime.NumCPU(), "how many runs to execute in parallel, each on one core")
+	root.AddCommand(a.demoCommand(), a.swarmCommand(), a.huntCommand(), a.runSubcommand(),
 		a.generateCommand(), a.shrinkCommand(), a.checkCommand(), a.plansCommand(),
-		a.mutantsCommand(), a.benchCommand(), a.kindsCommand(), a.marksCommand())
+		a.mutantsCommand(), a.benchCommand(), a.faultKindsCommand(), a.coverageMarksCommand())
 	root.AddCommand(a.chaosCommands()...)
-	version.AddTo(root, "Prints the lockstep-sim version and the Go version it was built with.", noArguments)
+	version.AddToCommand(root, "Prints the lockstep-sim version and the Go version it was built with.", rejectArguments)
 	return root
 }
 
-// noArguments rejects positional arguments.
-func noArguments(cmd *cobra.Command, args []string) error {
+func rejectArguments(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return usage("%s: unexpected argument %q; see %s --help", cmd.CommandPath(), args[0], cmd.CommandPath())
+		return usageErrorf("%s: unexpected argument %q; see %s --help", cmd.CommandPath(), args[0], cmd.CommandPath())
 	}
 	return nil
 }
 
-// chooseOne returns an error if more than one of the flags is set.
-func chooseOne(cmd *cobra.Command, flags ...string) error {
+// checkMutuallyExclusive returns an error if more than one of the flags is set.
+func checkMutuallyExclusive(cmd *cobra.Command, flags ...string) error {
 	var set []string
 	for _, f := range flags {
 		if cmd.Flags().Changed(f) {
@@ -112,23 +111,23 @@ func chooseOne(cmd *cobra.Command, flags ...string) error {
 		}
 	}
 	if len(set) > 1 {
-		return usage("%s: choose one of %s", cmd.CommandPath(), strings.Join(set, " and "))
+		return usageErrorf("%s: choose one of %s", cmd.CommandPath(), strings.Join(set, " and "))
 	}
 	return nil
 }
 
-// progress returns the writer for progress messages: stdout for table output, or stderr for JSON and YAML.
-func (a *app) progress(f *render.Format) io.Writer {
-	if *f == render.Table {
+// progressWriter returns the writer for progress messages: stdout for table output, or stderr for JSON and YAML.
+func (a *app) progressWriter(f *render.Format) io.Writer {
+	if *f == render.FormatTable {
 		return a.stdout
 	}
 	return a.stderr
 }
 
-// show prints a result to standard output as JSON or YAML. For table output, it calls text instead.
-func (a *app) show(f *render.Format, result any, text func(io.Writer) error) error {
-	if *f != render.Table {
-		return render.Document(a.stdout, *f, result)
+// printResult prints a result to standard output as JSON or YAML. For table output, it calls text instead.
+func (a *app) printResult(f *render.Format, result any, text func(io.Writer) error) error {
+	if *f != render.FormatTable {
+		return render.EncodeDocument(a.stdout, *f, result)
 	}
 	return text(a.stdout)
 }

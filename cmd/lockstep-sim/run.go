@@ -18,64 +18,63 @@ import (
 	"lockstep/sim/swarm"
 )
 
-// source holds the flags that select one plan: a seed or a file.
-type source struct {
-	cmd    *cobra.Command
-	recipe *recipeFlags
-	seed   uint64
-	plan   string
-	// schedule overrides the seed in the plan file.
-	schedule uint64
+// planSourceFlags holds the flags that select one plan: a seed or a file.
+type planSourceFlags struct {
+	cmd         *cobra.Command
+	recipeFlags *recipeFlags
+	seed        uint64
+	planFile    string
+	// scheduleSeed overrides the seed in the plan file.
+	scheduleSeed uint64
 }
 
-func addSourceFlags(cmd *cobra.Command) *source {
-	s := &source{cmd: cmd, recipe: addRecipeFlags(cmd)}
+func addPlanSourceFlags(cmd *cobra.Command) *planSourceFlags {
+	s := &planSourceFlags{cmd: cmd, recipeFlags: addRecipeFlags(cmd)}
 	cmd.Flags().Uint64Var(&s.seed, "seed", 0, "generate the plan from this seed")
-	cmd.Flags().StringVar(&s.plan, "plan", "", "read the plan from this file")
-	cmd.Flags().Uint64Var(&s.schedule, "schedule", 0, "override the schedule seed in the --plan file")
+	cmd.Flags().StringVar(&s.planFile, "plan", "", "read the plan from this file")
+	cmd.Flags().Uint64Var(&s.scheduleSeed, "schedule", 0, "override the schedule seed in the --plan file")
 	return s
 }
 
-// selection is a plan with everything needed to run it.
-type selection struct {
+// selectedPlan is a plan with everything needed to run it.
+type selectedPlan struct {
 	swarm.PlanConfig
 	// seed comes from --seed or from the plan file.
-	seed uint64
-	name string
-	plan plan.Plan
-	// replay is the command that runs the plan again.
-	replay   string
-	fromFile bool
+	seed          uint64
+	name          string
+	plan          plan.Plan
+	replayCommand string
+	fromFile      bool
 }
 
-func (s *source) resolve() (selection, error) {
-	if err := cmp.Or(chooseOne(s.cmd, "seed", "plan"), chooseOne(s.cmd, "seed", "schedule")); err != nil {
-		return selection{}, err
+func (s *planSourceFlags) selectPlan() (selectedPlan, error) {
+	if err := cmp.Or(checkMutuallyExclusive(s.cmd, "seed", "plan"), checkMutuallyExclusive(s.cmd, "seed", "schedule")); err != nil {
+		return selectedPlan{}, err
 	}
-	if !s.cmd.Flags().Changed("seed") && s.plan == "" {
-		return selection{}, usage("%s: nothing to run: specify a --seed or a --plan", s.cmd.CommandPath())
+	if !s.cmd.Flags().Changed("seed") && s.planFile == "" {
+		return selectedPlan{}, usageErrorf("%s: nothing to run: specify a --seed or a --plan", s.cmd.CommandPath())
 	}
-	recipe, err := s.recipe.recipe(s.cmd)
+	recipe, err := s.recipeFlags.buildRecipe(s.cmd)
 	if err != nil {
-		return selection{}, err
+		return selectedPlan{}, err
 	}
-	if s.plan == "" {
-		return selection{
+	if s.planFile == "" {
+		return selectedPlan{
 			PlanConfig: recipe, seed: s.seed, name: fmt.Sprintf("seed-%d", s.seed),
-			plan: recipe.GeneratePlan(s.seed), replay: recipe.SeedReplayCommand(s.seed),
+			plan: recipe.GeneratePlan(s.seed), replayCommand: recipe.SeedReplayCommand(s.seed),
 		}, nil
 	}
-	p, err := readPlan(s.plan)
+	p, err := readPlan(s.planFile)
 	if err != nil {
-		return selection{}, err
+		return selectedPlan{}, err
 	}
-	replay := recipe.PlanReplayCommand(s.plan)
+	replay := recipe.PlanReplayCommand(s.planFile)
 	if s.cmd.Flags().Changed("schedule") {
-		p.Seed = s.schedule
-		replay += fmt.Sprintf(" --schedule %d", s.schedule)
+		p.Seed = s.scheduleSeed
+		replay += fmt.Sprintf(" --schedule %d", s.scheduleSeed)
 	}
-	name := strings.TrimSuffix(filepath.Base(s.plan), filepath.Ext(s.plan))
-	return selection{PlanConfig: recipe, seed: p.Seed, name: "plan-" + name, plan: p, replay: replay, fromFile: true}, nil
+	name := strings.TrimSuffix(filepath.Base(s.planFile), filepath.Ext(s.planFile))
+	return selectedPlan{PlanConfig: recipe, seed: p.Seed, name: "plan-" + name, plan: p, replayCommand: replay, fromFile: true}, nil
 }
 
 // readPlan parses and validates a plan file.
@@ -91,13 +90,12 @@ func readPlan(file string) (plan.Plan, error) {
 	return p, nil
 }
 
-// failure builds the swarm.FailingCase for a failed run.
-func (o selection) failure(run swarm.RunSummary, opts checker.Options) swarm.FailingCase {
+func (o selectedPlan) newFailureCase(run swarm.RunSummary, opts checker.Options) swarm.FailingCase {
 	opts.LogOutput, opts.HistoryOutput = nil, nil
-	return swarm.FailingCase{Name: o.name, Plan: o.plan, Class: swarm.ClassifyFailure(run.Verdict, run.Findings), ReplayCommand: o.replay, Options: opts}
+	return swarm.FailingCase{Name: o.name, Plan: o.plan, Class: swarm.ClassifyFailure(run.Verdict, run.Findings), ReplayCommand: o.replayCommand, Options: opts}
 }
 
-func (a *app) runCommand() *cobra.Command {
+func (a *app) runSubcommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run",
 		Short: "Run one seed or one plan twice, and analyze a failure",
@@ -111,10 +109,10 @@ client logs.`,
   lockstep-sim run --seed 7 --transport quic --log 2> log.txt
   lockstep-sim run --seed 7 --with-mutant valid-until-told --no-shrink
   lockstep-sim run --plan sim-failures/seed-7/shrunk.plan --history run.jsonl`,
-		Args: noArguments,
+		Args: rejectArguments,
 	}
-	src := addSourceFlags(cmd)
-	format := render.OutputFlag(cmd)
+	src := addPlanSourceFlags(cmd)
+	format := render.AddOutputFlag(cmd)
 	cfg := swarm.DefaultConfig(1)
 	var history string
 	var log, once, noShrink bool
@@ -124,46 +122,46 @@ client logs.`,
 	flags.BoolVar(&log, "log", false, "print the logs of nodes and clients to standard error")
 	flags.BoolVar(&once, "once", false, "skip the second run that checks determinism")
 	flags.BoolVar(&noShrink, "no-shrink", false, "do not shrink or save a failed run")
-	failureFlags(cmd, &cfg)
+	addFailureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		o, err := src.resolve()
+		o, err := src.selectPlan()
 		if err != nil {
 			return err
 		}
 		cfg.PlanConfig = o.PlanConfig
 		cfg.Seeds = []uint64{o.seed}
-		cfg.Workers = a.workers
+		cfg.Workers = a.workerCount
 		if o.fromFile && !flags.Changed("shrink-runs") {
 			cfg.MaxShrinkRuns = 0
 		}
-		return a.withRunner(cmd.Context(), func(play swarm.SimulateFunc) error {
+		return a.withPlanRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error {
 			opts := checker.Options{Mutants: o.Mutants, DisabledOracles: o.DisabledOracles, MaxSearchSteps: o.MaxOracleSteps, Timeout: cfg.RunTimeout, AllowPartialWorkload: o.fromFile}
 			if log {
 				opts.LogOutput = a.stderr
 			}
-			var kept bytes.Buffer
-			opts.HistoryOutput = &kept
-			j, run, err := swarm.RunOne(cmd.Context(), play, o.seed, o.plan, opts, !once)
+			var historyBuf bytes.Buffer
+			opts.HistoryOutput = &historyBuf
+			result, run, err := swarm.RunOne(cmd.Context(), simulate, o.seed, o.plan, opts, !once)
 			if err == nil && history != "" {
-				err = os.WriteFile(history, kept.Bytes(), 0o644)
+				err = os.WriteFile(history, historyBuf.Bytes(), 0o644)
 			}
-			out := a.progress(format)
+			out := a.progressWriter(format)
 			if err == nil && cfg.TimelineFile != "" {
-				err = swarm.WriteTimeline(cfg.TimelineFile, a.deps(play, out), j)
+				err = swarm.WriteTimeline(cfg.TimelineFile, a.newSwarmDeps(simulate, out), result)
 			}
 			if err != nil {
 				return err
 			}
-			fmt.Fprint(out, swarm.FormatRun(run, o.replay))
+			fmt.Fprint(out, swarm.FormatRun(run, o.replayCommand))
 			var failure *swarm.Failure
 			if run.Verdict.IsShrinkable() && !noShrink {
-				f, err := swarm.InvestigateFailure(cmd.Context(), a.deps(play, out), cfg, o.failure(run, opts))
+				f, err := swarm.InvestigateFailure(cmd.Context(), a.newSwarmDeps(simulate, out), cfg, o.newFailureCase(run, opts))
 				if err != nil {
 					return err
 				}
 				failure = &f
 			}
-			return a.writeRun(format, runOutput{RunSummary: run, Failure: failure, Timeline: cfg.TimelineFile}, j)
+			return a.printRunResult(format, runOutput{RunSummary: run, Failure: failure, Timeline: cfg.TimelineFile}, result)
 		})
 	}
 	return cmd
@@ -179,21 +177,21 @@ type runOutput struct {
 	Timeline string               `json:"timeline,omitempty"`
 }
 
-func (a *app) writeRun(format *render.Format, r runOutput, j *checker.Result) error {
-	r.Faults, r.Checks, r.Marks = j.RunnerResult.World.Faults, map[string]uint64{}, map[string]uint64{}
-	for name, o := range j.Assessments {
+func (a *app) printRunResult(format *render.Format, r runOutput, result *checker.Result) error {
+	r.Faults, r.Checks, r.Marks = result.RunnerResult.World.Faults, map[string]uint64{}, map[string]uint64{}
+	for name, o := range result.Assessments {
 		r.Checks[name] = o.Checks
 	}
-	for _, m := range j.RunnerResult.Marks {
+	for _, m := range result.RunnerResult.Marks {
 		if m.Hits > 0 {
 			r.Marks[m.Mark] = m.Hits
 		}
 	}
-	if err := a.show(format, r, r.writeSummary); err != nil {
+	if err := a.printResult(format, r, r.writeSummary); err != nil {
 		return err
 	}
-	fmt.Fprintln(a.progress(format), r.FormatResultLine())
-	return errorOf(r.Verdict)
+	fmt.Fprintln(a.progressWriter(format), r.FormatResultLine())
+	return verdictToError(r.Verdict)
 }
 
 // writeSummary prints the run's statistics.

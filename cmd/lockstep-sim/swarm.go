@@ -17,7 +17,7 @@ import (
 	"lockstep/sim/timeline"
 )
 
-const detailsHelp = "also print statistics for each fault, oracle and coverage mark"
+const detailsFlagHelp = "also print statistics for each fault, oracle and coverage mark"
 
 func (a *app) swarmCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -35,26 +35,26 @@ The command also fails if the runs had too little activity, unless you set --no-
   lockstep-sim swarm --from 1000 --seeds 300 --transport quic
   lockstep-sim swarm --seeds-of $(git rev-parse HEAD) --seeds 100 -o json
   lockstep-sim swarm --with-mutant readers-pass-writer --seeds 5`,
-		Args: noArguments,
+		Args: rejectArguments,
 	}
 	recipe := addRecipeFlags(cmd)
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	cfg := swarm.DefaultConfig(1)
 	var seeds struct {
-		count    int
-		from     uint64
-		named    []uint
-		of       string
-		extra    int
-		plans    []string
-		noShrink bool
-		noGates  bool
+		count      int
+		from       uint64
+		explicit   []uint
+		seedString string
+		extra      int
+		plans      []string
+		noShrink   bool
+		noGates    bool
 	}
 	flags := cmd.Flags()
 	flags.IntVar(&seeds.count, "seeds", 20, "how many seeds to run")
-	flags.UintSliceVar(&seeds.named, "seed", nil, "run these seeds")
+	flags.UintSliceVar(&seeds.explicit, "seed", nil, "run these seeds")
 	flags.Uint64Var(&seeds.from, "from", 0, "run consecutive seeds, starting with this one")
-	flags.StringVar(&seeds.of, "seeds-of", "", "derive the seeds from this string, such as a commit hash")
+	flags.StringVar(&seeds.seedString, "seeds-of", "", "derive the seeds from this string, such as a commit hash")
 	flags.IntVar(&seeds.extra, "extra-seeds", 0, "maximum number of additional seeds to run if --coverage is not yet satisfied")
 	flags.StringSliceVar(&seeds.plans, "except-marks-of", nil, "do not require the marks that the plans in these directories claim to reach")
 	flags.IntVar(&cfg.RerunEveryNthSeed, "again", cfg.RerunEveryNthSeed, "repeat every Nth run to check determinism (0 repeats only failing runs)")
@@ -65,22 +65,22 @@ The command also fails if the runs had too little activity, unless you set --no-
 	flags.BoolVar(&cfg.RequireFullCoverage, "coverage", false,
 		"fail unless every possible fault fired, every coverage mark was reached and every oracle checked something")
 	flags.BoolVar(&seeds.noShrink, "no-shrink", false, "do not shrink failures")
-	flags.BoolVar(&a.details, "details", false, detailsHelp)
-	failureFlags(cmd, &cfg)
+	flags.BoolVar(&a.showDetails, "details", false, detailsFlagHelp)
+	addFailureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		err := errors.Join(chooseOne(cmd, "seed", "from", "seeds-of"), chooseOne(cmd, "seed", "extra-seeds"),
-			chooseOne(cmd, "seed", "seeds"), chooseOne(cmd, "coverage", "no-gates"))
+		err := errors.Join(checkMutuallyExclusive(cmd, "seed", "from", "seeds-of"), checkMutuallyExclusive(cmd, "seed", "extra-seeds"),
+			checkMutuallyExclusive(cmd, "seed", "seeds"), checkMutuallyExclusive(cmd, "coverage", "no-gates"))
 		if err != nil {
 			return err
 		}
-		cfg.PlanConfig, err = recipe.recipe(cmd)
+		cfg.PlanConfig, err = recipe.buildRecipe(cmd)
 		if err != nil {
 			return err
 		}
 		if seeds.count < 1 {
-			return usage("%s: --seeds %d: must be at least 1", cmd.CommandPath(), seeds.count)
+			return usageErrorf("%s: --seeds %d: must be at least 1", cmd.CommandPath(), seeds.count)
 		}
-		cfg.OptionalMarks, err = claimedMarks(cmd, seeds.plans)
+		cfg.OptionalMarks, err = readClaimedCoverageMarks(cmd, seeds.plans)
 		if err != nil {
 			return err
 		}
@@ -89,31 +89,31 @@ The command also fails if the runs had too little activity, unless you set --no-
 			seeds.count += seeds.extra
 		}
 		switch {
-		case len(seeds.named) > 0:
-			for _, s := range seeds.named {
+		case len(seeds.explicit) > 0:
+			for _, s := range seeds.explicit {
 				cfg.Seeds = append(cfg.Seeds, uint64(s))
 			}
 		case cmd.Flags().Changed("from"):
 			cfg.Seeds = swarm.ConsecutiveSeeds(seeds.from, seeds.count)
 		default:
-			cfg.Seeds = swarm.DeriveSeeds(cmp.Or(seeds.of, rand.Text()), seeds.count)
+			cfg.Seeds = swarm.DeriveSeeds(cmp.Or(seeds.seedString, rand.Text()), seeds.count)
 			cfg.BalanceCoverage = true
 		}
 		cfg.RequireMinCoverage = !seeds.noGates
 		if seeds.noShrink {
 			cfg.MaxShrinkRuns = 0
 		}
-		cfg.Workers = a.workers
-		return a.withRunner(cmd.Context(), func(play swarm.SimulateFunc) error {
-			fmt.Fprintln(a.progress(format), "Simulating clusters under faults. Each seed is one run, with its own workload and faults.")
-			return a.runSwarm(cmd, cfg, a.deps(play, a.progress(format)), format)
+		cfg.Workers = a.workerCount
+		return a.withPlanRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error {
+			fmt.Fprintln(a.progressWriter(format), "Simulating clusters under faults. Each seed is one run, with its own workload and faults.")
+			return a.runSwarm(cmd, cfg, a.newSwarmDeps(simulate, a.progressWriter(format)), format)
 		})
 	}
 	return cmd
 }
 
-// claimedMarks returns the coverage marks that the plans in the directories claim to reach.
-func claimedMarks(cmd *cobra.Command, dirs []string) (marks []string, err error) {
+// readClaimedCoverageMarks returns the coverage marks that the plans in the directories claim to reach.
+func readClaimedCoverageMarks(cmd *cobra.Command, dirs []string) (marks []string, err error) {
 	plans, err := readPlans(cmd, dirs)
 	for _, p := range plans {
 		marks = append(marks, p.RequiredMarks...)
@@ -121,8 +121,8 @@ func claimedMarks(cmd *cobra.Command, dirs []string) (marks []string, err error)
 	return marks, err
 }
 
-// failureFlags adds the flags that control how failures are shrunk and stored.
-func failureFlags(cmd *cobra.Command, cfg *swarm.Config) {
+// addFailureFlags adds the flags that control how failures are shrunk and stored.
+func addFailureFlags(cmd *cobra.Command, cfg *swarm.Config) {
 	flags := cmd.Flags()
 	flags.StringVar(&cfg.FailureDir, "out", cfg.FailureDir, "directory to save failed runs in")
 	flags.DurationVar(&cfg.RunTimeout, "run-timeout", cfg.RunTimeout, "wall-clock timeout for each run")
@@ -135,34 +135,34 @@ func (a *app) runSwarm(cmd *cobra.Command, cfg swarm.Config, deps swarm.Deps, fo
 	if err != nil {
 		return err
 	}
-	if a.details && *format == render.Table {
+	if a.showDetails && *format == render.FormatTable {
 		if err := r.WriteTable(a.stdout); err != nil {
 			return err
 		}
 	}
-	if err := a.show(format, r, r.WriteSummary); err != nil {
+	if err := a.printResult(format, r, r.WriteSummary); err != nil {
 		return err
 	}
-	return swarmVerdict(cmd.Context(), r, a.progress(format))
+	return checkSwarmReport(cmd.Context(), r, a.progressWriter(format))
 }
 
-// swarmVerdict returns the worst verdict as an error. If the time limit expired before any run
+// checkSwarmReport returns the worst verdict as an error. If the time limit expired before any run
 // started, the verdict is checker.Vacuous.
-func swarmVerdict(ctx context.Context, r *swarm.Report, out io.Writer) error {
+func checkSwarmReport(ctx context.Context, r *swarm.Report, out io.Writer) error {
 	worst, found := r.WorstRun()
 	switch {
 	case !found && ctx.Err() != nil:
 		return ctx.Err()
 	case !found:
 		fmt.Fprintln(out, "VACUOUS: the time limit expired before any run started")
-		return errorOf(checker.Vacuous)
+		return verdictToError(checker.Vacuous)
 	}
 	if r.Interrupted && worst.Verdict == checker.OK {
 		return ctx.Err()
 	}
-	return errorOf(worst.Verdict)
+	return verdictToError(worst.Verdict)
 }
 
-func (a *app) deps(play swarm.SimulateFunc, out io.Writer) swarm.Deps {
-	return swarm.Deps{Simulate: play, Now: time.Now, Out: out, RenderTimeline: timeline.WritePage, SummarizeFailure: timeline.SummaryLines}
+func (a *app) newSwarmDeps(simulate swarm.SimulateFunc, out io.Writer) swarm.Deps {
+	return swarm.Deps{Simulate: simulate, Now: time.Now, Out: out, RenderTimeline: timeline.WritePage, SummarizeFailure: timeline.SummaryLines}
 }

@@ -73,9 +73,9 @@ func TestConfigAddUseAndShow(t *testing.T) {
 	out, _ = runLockstep(t, cli.ExitOK, "config add billing --endpoints 10.1.0.1:7411"+flags)
 	assert.Contains(t, out, "The default is still orders")
 	out, _ = runLockstep(t, cli.ExitOK, "config --endpoints a:1 -o json")
-	var shown render.Config
+	var shown render.ClientConfig
 	require.NoError(t, json.Unmarshal([]byte(out), &shown))
-	assert.Equal(t, render.Endpoints{Value: []string{"a:1"}, Source: "--endpoints"}, shown.Effective.Endpoints)
+	assert.Equal(t, render.EndpointsSetting{Value: []string{"a:1"}, Source: "--endpoints"}, shown.Effective.Endpoints)
 	assert.Equal(t, "orders", shown.Effective.Cluster.Value)
 	assert.Len(t, shown.Clusters, 2)
 	key, err := os.ReadFile("certs/client-key.pem")
@@ -124,7 +124,7 @@ func TestInvalidConfig(t *testing.T) {
 			_, errs := runLockstep(t, c.code, "config")
 			assert.Contains(t, errs, c.want)
 			out, _ := runLockstep(t, c.code, "config -o json")
-			var shown render.Config
+			var shown render.ClientConfig
 			require.NoError(t, json.Unmarshal([]byte(out), &shown))
 			assert.NotEmpty(t, shown.Problem)
 		})

@@ -16,10 +16,10 @@ import (
 func TestReferenceDocs(t *testing.T) {
 	const dir = "../../docs/reference/"
 	root := rootCommand(cli.Output{Stdout: io.Discard, Stderr: io.Discard})
-	docgen.SyncSection(t, dir+"errors.md", "lockstep", clidoc.ExitCodes(root))
+	docgen.SyncSection(t, dir+"errors.md", "lockstep", clidoc.FormatExitCodes(root))
 
 	// List the global flags once instead of under every command.
-	docgen.SyncSection(t, dir+"cli.md", "flags", clidoc.Block(root.PersistentFlags().FlagUsagesWrapped(100)))
+	docgen.SyncSection(t, dir+"cli.md", "flags", clidoc.FormatCodeBlock(root.PersistentFlags().FlagUsagesWrapped(100)))
 	root.PersistentFlags().VisitAll(func(f *pflag.Flag) { f.Hidden = true })
 
 	pageByGroup := map[string]string{
@@ -33,7 +33,7 @@ func TestReferenceDocs(t *testing.T) {
 		if cmd.IsAvailableCommand() {
 			require.Contains(t, pageByGroup, cmd.GroupID)
 			page := pageByGroup[cmd.GroupID]
-			pages[page] += clidoc.Command(cmd)
+			pages[page] += clidoc.FormatCommand(cmd)
 			index = append(index, []string{fmt.Sprintf("[`%[1]s`](%[2]s#lockstep-%[1]s)", cmd.Name(), page), cmd.Short})
 		}
 	}

@@ -50,7 +50,7 @@ func runCommandLine(args []string, stdout, stderr io.Writer) (code int, exitSign
 func printsShellCode(cmd *cobra.Command, args []string) bool {
 	switch cmd.Name() {
 	case "convert", "validate":
-		return cmd.Flag("output").Value.String() == string(render.Table)
+		return cmd.Flag("output").Value.String() == string(render.FormatTable)
 	case "acquire":
 		return cmd.Flag("env").Value.String() == "true" || slices.Contains(args, "--env")
 	}
@@ -89,7 +89,7 @@ locks, inspect locks and sessions, and manage a cluster.
 Connection settings come from flags, environment variables, ~/.config/lockstep/client.yaml and
 /etc/lockstep/client.yaml, in that order of precedence. If there is no configuration, lockstep
 looks for a development cluster in ./data. Run "lockstep config" to see the current settings.`,
-		Annotations: cmdline.Footer(`Environment Variables:
+		Annotations: cmdline.FooterAnnotation(`Environment Variables:
   LOCKSTEP_ENDPOINTS        default for --endpoints
   LOCKSTEP_CA               default for --ca
   LOCKSTEP_CERT             default for --cert
@@ -122,8 +122,8 @@ Exit Codes:
 	addCommandGroup(root, "Locking Commands:", lockcmd.Commands(conn, out)...)
 	addCommandGroup(root, "Inspection Commands:", inspectcmd.Commands(conn, out)...)
 	addCommandGroup(root, "Administration Commands:", admincmd.Commands(conn, out)...)
-	root.AddCommand(configcmd.Command(conn, out), cmdline.ManualCommand("lockstep", version.String()))
-	version.AddTo(root, `Print the client version. To see node versions, run "lockstep status".`, cli.ExactArgs())
+	root.AddCommand(configcmd.Command(conn, out), cmdline.ManPagesCommand("lockstep", version.String()))
+	version.AddToCommand(root, `Print the client version. To see node versions, run "lockstep status".`, cli.ExactArgs())
 	cmdline.ExtendDurationFlags(root)
 	return root
 }

@@ -7,5 +7,5 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-// applied returns nil, because only test builds record applied entries.
-func applied(*nodeconfig.Settings) (replica.Sink, error) { return nil, nil } //nolint:nilnil // no sink in this build
+// newAppliedEntrySink returns nil, because only test builds record applied entries.
+func newAppliedEntrySink(*nodeconfig.Settings) (replica.Sink, error) { return nil, nil } //nolint:nilnil // no sink in this build

@@ -16,13 +16,13 @@ import (
 	"lockstep/transport/clocks/system"
 )
 
-// appliedVariable is the environment variable that names the file for recording applied entries.
-const appliedVariable = "LOCKSTEP_APPLIED"
+// appliedFileEnvVar is the environment variable that names the file for recording applied entries.
+const appliedFileEnvVar = "LOCKSTEP_APPLIED"
 
-// applied returns a sink that records applied entries for chaos/process, or nil if no file is
+// newAppliedEntrySink returns a sink that records applied entries for chaos/process, or nil if no file is
 // configured. It is excluded from production builds.
-func applied(s *nodeconfig.Settings) (replica.Sink, error) {
-	path := os.Getenv(appliedVariable)
+func newAppliedEntrySink(s *nodeconfig.Settings) (replica.Sink, error) {
+	path := os.Getenv(appliedFileEnvVar)
 	if path == "" {
 		return nil, nil //nolint:nilnil // recording is disabled
 	}
@@ -30,50 +30,52 @@ func applied(s *nodeconfig.Settings) (replica.Sink, error) {
 	if err != nil {
 		return nil, fmt.Errorf("applied: %w", err)
 	}
-	w := &appliedFile{node: s.Node, file: file}
-	w.lines = history.NewWriter(&w.pending)
+	w := &appliedEntryRecorder{nodeID: s.NodeID, file: file}
+	w.historyWriter = history.NewWriter(&w.pendingLines)
 	return w, nil
 }
 
-// appliedFile records each applied entry, timestamped with the clock shared by all processes. The
+// appliedEntryRecorder records each applied entry, timestamped with the clock shared by all processes. The
 // record is written before the rest of the node sees the entry, so killing the process cannot lose an
 // entry whose effects were visible.
-type appliedFile struct {
-	node    string
-	file    *os.File
-	pending bytes.Buffer
-	lines   *history.Writer
+type appliedEntryRecorder struct {
+	nodeID        string
+	file          *os.File
+	pendingLines  bytes.Buffer
+	historyWriter *history.Writer
 }
 
-var _ replica.Sink = (*appliedFile)(nil)
+var _ replica.Sink = (*appliedEntryRecorder)(nil)
 
 // OnApply implements replica.Sink.
-func (w *appliedFile) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
+func (w *appliedEntryRecorder) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	at := system.SharedMonotonicTime()
-	w.take(a.Entry.Index, at, historyconv.ConvertEntry(a))
+	w.appendEvent(a.Entry.Index, at, historyconv.ConvertEntry(a))
 	for i, c := range a.Entry.Commands {
-		tracker, is := c.(*engine.BecomeLeader)
-		if _, taken := a.Outcome.Results[i].(*engine.BecameLeader); is && taken && tracker.Node == w.node {
-			w.take(a.Entry.Index, at, history.Role{Node: tracker.Node, Term: tracker.Term, Leader: true, Serving: true})
+		cmd, isBecomeLeader := c.(*engine.BecomeLeader)
+		if _, succeeded := a.Outcome.Results[i].(*engine.BecameLeader); isBecomeLeader && succeeded && cmd.Node == w.nodeID {
+			w.appendEvent(a.Entry.Index, at, history.Role{Node: cmd.Node, Term: cmd.Term, Leader: true, Serving: true})
 		}
 	}
-	w.applied(at, e)
+	w.recordDigestAndFlush(at, e)
 }
 
 // OnRestore implements replica.Sink.
-func (w *appliedFile) OnRestore(e *engine.Engine) { w.applied(system.SharedMonotonicTime(), e) }
-
-func (w *appliedFile) applied(at time.Duration, e *engine.Engine) {
-	w.take(e.Index(), at, history.Applied{Node: w.node, Index: e.Index(), Digest: fmt.Sprintf("%016x", e.Digest())})
-	if _, err := w.file.Write(w.pending.Bytes()); err != nil {
-		panic("applied: " + err.Error()) // an unrecorded entry must not take effect
-	}
-	w.pending.Reset()
+func (w *appliedEntryRecorder) OnRestore(e *engine.Engine) {
+	w.recordDigestAndFlush(system.SharedMonotonicTime(), e)
 }
 
-// take appends an event as a self-contained line, tagged with its log index.
-func (w *appliedFile) take(index uint64, at time.Duration, e history.Event) {
-	if err := w.lines.WriteLine(history.Line{Seq: index, At: at, Event: e}); err != nil {
+func (w *appliedEntryRecorder) recordDigestAndFlush(at time.Duration, e *engine.Engine) {
+	w.appendEvent(e.Index(), at, history.Applied{Node: w.nodeID, Index: e.Index(), Digest: fmt.Sprintf("%016x", e.Digest())})
+	if _, err := w.file.Write(w.pendingLines.Bytes()); err != nil {
+		panic("applied: " + err.Error()) // an unrecorded entry must not take effect
+	}
+	w.pendingLines.Reset()
+}
+
+// appendEvent appends an event as a self-contained line, tagged with its log index.
+func (w *appliedEntryRecorder) appendEvent(index uint64, at time.Duration, e history.Event) {
+	if err := w.historyWriter.WriteLine(history.Line{Seq: index, At: at, Event: e}); err != nil {
 		panic("applied: " + err.Error()) // every event can be encoded
 	}
 }

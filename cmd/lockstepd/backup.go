@@ -34,7 +34,7 @@ save".
 See docs/operate/backup-and-restore.md for the full procedure.`,
 		Example: `  lockstepd backup inspect orders-20260501T030000Z.backup
   lockstepd backup restore orders-20260501T030000Z.backup --rehearse rehearsal`,
-		Args: cmdline.NoSubcommand,
+		Args: cmdline.RejectUnknownSubcommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(backupSaveCommand(stdout), backupInspectCommand(stdout), backupRestoreCommand(stdout, stderr))
@@ -51,65 +51,65 @@ automatically, or "-" to write to standard output.
 Use this as a last resort after losing a majority of nodes. Back up every surviving disk, then
 restore the backup with the highest term and log index.`,
 		Example: `  lockstepd backup save last-resort.backup --from /var/lib/lockstep`,
-		Args:    rangeArgs(1, 1, "FILE"),
+		Args:    requireArgCount(1, 1, "FILE"),
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	replace := cmd.Flags().Bool("replace", false, "replace FILE if it exists")
 	from := cmd.Flags().String("from", "", "data `directory` of a stopped node (required)")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		to := args[0]
+		destination := args[0]
 		if *from == "" {
-			return usagef("backup save: --from is missing; to back up a running cluster, use `lockstep backup save`")
+			return usageErrorf("backup save: --from is missing; to back up a running cluster, use `lockstep backup save`")
 		}
-		if f, ok := stdout.(*os.File); ok && to == "-" && term.IsTerminal(int(f.Fd())) {
-			return usagef("backup save: standard output is a terminal: redirect it, or specify a file")
+		if f, ok := stdout.(*os.File); ok && destination == "-" && term.IsTerminal(int(f.Fd())) {
+			return usageErrorf("backup save: standard output is a terminal: redirect it, or specify a file")
 		}
-		cluster, write, err := readStoppedNode(*from)
+		cluster, write, err := readStoppedNodeData(*from)
 		if err != nil {
 			return err
 		}
-		if to == "-" {
+		if destination == "-" {
 			return write(stdout)
 		}
-		var saved backupfiles.Saved
-		if info, statErr := os.Stat(to); statErr == nil && info.IsDir() {
-			saved, err = backupfiles.Add(to, cluster, time.Now(), write)
+		var saved backupfiles.SavedFile
+		if info, statErr := os.Stat(destination); statErr == nil && info.IsDir() {
+			saved, err = backupfiles.AddToSeries(destination, cluster, time.Now(), write)
 		} else {
-			saved, err = backupfiles.Save(to, *replace, write)
+			saved, err = backupfiles.Save(destination, *replace, write)
 		}
 		switch {
 		case errors.Is(err, backupfiles.ErrExists):
-			return usagef("backup save: %w: choose another name, or add --replace", err)
+			return usageErrorf("backup save: %w: choose another name, or add --replace", err)
 		case err != nil:
 			return err
-		case *format != render.Table:
-			return render.Document(stdout, *format, saved)
+		case *format != render.FormatTable:
+			return render.EncodeDocument(stdout, *format, saved)
 		}
-		return render.Fprintf(stdout, "Saved %s\n", render.BackupLine(saved.File, saved.Bytes, saved.Backup, time.Now()))
+		return render.Fprintf(stdout, "Saved %s\n", render.FormatBackupSummary(saved.File, saved.Bytes, saved.Backup, time.Now()))
 	}
 	return cmd
 }
 
-// readStoppedNode reads a stopped node's data directory and returns a function that writes it as a backup.
-func readStoppedNode(directory string) (cluster string, write func(io.Writer) error, err error) {
-	have, err := offline.Read(directory, slog.New(slog.DiscardHandler))
+// readStoppedNodeData reads a stopped node's data directory and returns a function that writes it as a backup.
+func readStoppedNodeData(directory string) (cluster string, write func(io.Writer) error, err error) {
+	stored, err := offline.Read(directory, slog.New(slog.DiscardHandler))
 	if err != nil {
-		return "", nil, offlineDirectoryError(err)
+		return "", nil, withOfflineDataDirHint(err)
 	}
-	view := have.Engine.View()
+	view := stored.Engine.View()
 	h := backup.Header{
-		Cluster: have.Identity.Cluster, Node: have.Identity.Node, Version: "offline", Offline: true,
-		Index: have.Index, Term: have.Term, SavedAt: have.SavedAt.UTC().Truncate(time.Second),
+		Cluster: stored.Identity.Cluster, Node: stored.Identity.Node, Version: "offline", Offline: true,
+		Index: stored.Index, Term: stored.Term, SavedAt: stored.SavedAt.UTC().Truncate(time.Second),
 	}
-	for _, s := range have.LogEnd.Servers {
+	for _, s := range stored.LogEnd.Servers {
 		h.Members = append(h.Members, backup.Member{Node: s.Node, Address: s.Address, Voter: s.Voter})
 	}
 	h.FillFromView(view)
 	return h.Cluster, func(w io.Writer) error { return backup.Write(w, h, view) }, nil
 }
 
-// inspectRows is the maximum number of rows per table that `lockstepd backup inspect` prints.
-const inspectRows = 100
+// maxInspectTableRows is the maximum number of rows per table that `lockstepd backup inspect` prints.
+const maxInspectTableRows = 100
 
 func backupInspectCommand(stdout io.Writer) *cobra.Command {
 	cmd := &cobra.Command{
@@ -120,27 +120,27 @@ inspect its newest backup, or "-" to read from standard input.`,
 		Example: `  lockstepd backup inspect orders.backup
   lockstepd backup inspect orders.backup -o json | jq -r '.locks[].path'
   lockstepd backup inspect orders.backup -o json | jq .acl | lockstep acl load - --dry-run`,
-		Args: rangeArgs(1, 1, "FILE"),
+		Args: requireArgCount(1, 1, "FILE"),
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		saved, state, err := readBackup(args[0], "" /* cluster */)
 		if err != nil {
 			return err
 		}
-		contents := render.NewBackup(saved.File, saved.Bytes, saved.Backup, state.Engine.View())
-		return render.WriteBackup(stdout, *format, contents, inspectRows, time.Now())
+		contents := render.NewBackupContents(saved.File, saved.Bytes, saved.Backup, state.Engine.View())
+		return render.WriteBackup(stdout, *format, contents, maxInspectTableRows, time.Now())
 	}
 	return cmd
 }
 
 // readBackup reads and verifies a backup file. For a directory, it reads the newest backup of the
 // cluster, which may be empty if the directory is not shared.
-func readBackup(file, cluster string) (saved backupfiles.Saved, s recovery.SavedState, err error) {
-	if info, unknown := os.Stat(file); unknown == nil && info.IsDir() {
-		file, err = backupfiles.Newest(file, cluster)
-		if errors.Is(err, backupfiles.ErrSeveralClusters) || errors.Is(err, backupfiles.ErrOtherCluster) {
-			return saved, s, usagef("%w", err)
+func readBackup(file, cluster string) (saved backupfiles.SavedFile, s recovery.SavedState, err error) {
+	if info, statErr := os.Stat(file); statErr == nil && info.IsDir() {
+		file, err = backupfiles.FindNewest(file, cluster)
+		if errors.Is(err, backupfiles.ErrMultipleClusters) || errors.Is(err, backupfiles.ErrOtherCluster) {
+			return saved, s, usageErrorf("%w", err)
 		}
 		if err != nil {
 			return saved, s, err
@@ -158,12 +158,12 @@ func readBackup(file, cluster string) (saved backupfiles.Saved, s recovery.Saved
 	h, state, err := backup.Read(counted)
 	switch {
 	case errors.Is(err, backup.ErrNotBackup), errors.Is(err, backup.ErrUnsupportedVersion):
-		return saved, s, usagef("%s: %w", file, err)
+		return saved, s, usageErrorf("%s: %w", file, err)
 	case errors.Is(err, backup.ErrCorrupt):
 		return saved, s, fmt.Errorf("%s: %w; nothing was changed; try another backup", file, err)
 	case err != nil:
 		return saved, s, fmt.Errorf("%s: %w", file, err)
 	}
-	saved = backupfiles.Saved{File: file, Bytes: math.MaxInt64 - counted.N, Backup: h}
+	saved = backupfiles.SavedFile{File: file, Bytes: math.MaxInt64 - counted.N, Backup: h}
 	return saved, recovery.SavedState{Engine: state, Index: h.Index, Term: h.Term, SavedAt: h.SavedAt}, nil
 }

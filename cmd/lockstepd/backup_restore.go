@@ -34,32 +34,30 @@ import (
 	"lockstep/transport/clocks/system"
 )
 
-// errDirectory is returned if the node's data directory is unusable.
-var errDirectory = errors.New("the data directory cannot be used")
+var errUnusableDataDir = errors.New("the data directory cannot be used")
 
-// errOldCluster is returned if the cluster being replaced still has running nodes.
-var errOldCluster = errors.New("nodes of the old cluster are still running")
+var errOldClusterRunning = errors.New("nodes of the old cluster are still running")
 
-// The operator passes stoppedFlag to confirm that the old cluster is stopped, because restore and recover cannot
+// The operator passes oldClusterStoppedFlag to confirm that the old cluster is stopped, because restore and recover cannot
 // verify that. In a federation, the flag is passed to "lockstep routes activate" instead.
 const (
-	stoppedFlag   = "old-cluster-stopped"
-	stoppedUsage  = "confirm that the old nodes are permanently stopped and their lock holders have exited"
-	stoppedAdvice = "unreachable nodes of the old cluster may still be running, and both clusters would grant the same locks; " +
-		"stop the old nodes permanently, stop their lock holders or wait for the longest TTL, and then add --" + stoppedFlag
+	oldClusterStoppedFlag  = "old-cluster-stopped"
+	oldClusterStoppedUsage = "confirm that the old nodes are permanently stopped and their lock holders have exited"
+	stopOldClusterAdvice   = "unreachable nodes of the old cluster may still be running, and both clusters would grant the same locks; " +
+		"stop the old nodes permanently, stop their lock holders or wait for the longest TTL, and then add --" + oldClusterStoppedFlag
 )
 
 type restoreFlags struct {
-	config, members string
-	rehearsal       string
-	stopped         bool
-	above           uint64
-	keepLeases      *time.Duration
-	format          *render.Format
+	configFile, membersSource string
+	rehearsalDir              string
+	oldClusterStopped         bool
+	aboveToken                uint64
+	keepLeasesDuration        *time.Duration
+	format                    *render.Format
 }
 
-// restored is the result of a restore or a rehearsal.
-type restored struct {
+// restoreResult is the result of a restore or a rehearsal.
+type restoreResult struct {
 	recovery.EpochInfo
 	Node      string        `json:"node"`
 	Directory string        `json:"directory"`
@@ -73,36 +71,36 @@ type restored struct {
 
 // Valid values for --members.
 const (
-	fromBackup = "backup"
-	fromConfig = "config"
+	membersFromBackup = "backup"
+	membersFromConfig = "config"
 )
 
-// membersOf returns the restored cluster's members. The configuration lists the initial members, which
+// chooseMembers returns the restored cluster's members. The configuration lists the initial members, which
 // may be long out of date, so the user must choose if it differs from the backup.
-func (f *restoreFlags) membersOf(s *nodeconfig.Loaded, h backup.Header) (map[string]string, error) {
+func (f *restoreFlags) chooseMembers(s *nodeconfig.Config, h backup.Header) (map[string]string, error) {
 	configured, saved := s.Members, make(map[string]string)
 	if len(configured) == 0 {
-		configured = map[string]string{s.Node: s.AdvertiseAddress()}
+		configured = map[string]string{s.NodeID: s.AdvertiseAddress()}
 	}
 	for _, m := range h.Members {
 		if m.Voter {
 			saved[m.Node] = m.Address
 		}
 	}
-	switch f.members {
-	case fromBackup:
+	switch f.membersSource {
+	case membersFromBackup:
 		return saved, nil
-	case fromConfig:
+	case membersFromConfig:
 		return configured, nil
 	case "":
 		if maps.Equal(configured, saved) {
 			return configured, nil
 		}
-		return nil, usagef("backup restore: which members should the restored cluster have?\n"+
+		return nil, usageErrorf("backup restore: which members should the restored cluster have?\n"+
 			"  --members %s  %s\n  --members %s  %s, as in %s",
-			fromBackup, formatMembers(saved), fromConfig, formatMembers(configured), f.config)
+			membersFromBackup, formatMembers(saved), membersFromConfig, formatMembers(configured), f.configFile)
 	default:
-		return nil, usagef("backup restore: --members %s: must be %s or %s", f.members, fromBackup, fromConfig)
+		return nil, usageErrorf("backup restore: --members %s: must be %s or %s", f.membersSource, membersFromBackup, membersFromConfig)
 	}
 }
 
@@ -133,52 +131,52 @@ If only one node has lost its disk, use "lockstep members replace" instead. See
 docs/operate/backup-and-restore.md for the full procedure.`,
 		Example: `  lockstepd backup restore orders.backup --config /etc/lockstep/node.yaml --old-cluster-stopped
   lockstepd backup restore orders.backup --rehearse rehearsal`,
-		Args: rangeArgs(1, 1, "FILE"),
+		Args: requireArgCount(1, 1, "FILE"),
 	}
-	f.format = render.OutputFlag(cmd)
+	f.format = render.AddOutputFlag(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&f.config, "config", nodeconfig.StandardFile, "node configuration `file`")
+	flags.StringVar(&f.configFile, "config", nodeconfig.DefaultFilePath, "node configuration `file`")
 	for _, option := range []string{"node", "advertise"} { // needed if several nodes share a configuration file
 		flags.AddFlag(s.Flags.Lookup(option))
 	}
-	flags.StringVar(&f.members, "members", "", "member `list` to use if the backup and configuration differ: backup or config")
-	_ = cmd.RegisterFlagCompletionFunc("members", cobra.FixedCompletions([]string{fromBackup, fromConfig}, cobra.ShellCompDirectiveNoFileComp))
-	flags.BoolVar(&f.stopped, stoppedFlag, false, stoppedUsage)
-	flags.StringVar(&f.rehearsal, "rehearse", "", "restore to a separate test cluster in this new `directory`")
-	flags.Uint64Var(&f.above, "above-token", 0, "start issuing fencing tokens above this `token`")
-	f.keepLeases = nodeconfig.KeepLeasesFlag(flags)
+	flags.StringVar(&f.membersSource, "members", "", "member `list` to use if the backup and configuration differ: backup or config")
+	_ = cmd.RegisterFlagCompletionFunc("members", cobra.FixedCompletions([]string{membersFromBackup, membersFromConfig}, cobra.ShellCompDirectiveNoFileComp))
+	flags.BoolVar(&f.oldClusterStopped, oldClusterStoppedFlag, false, oldClusterStoppedUsage)
+	flags.StringVar(&f.rehearsalDir, "rehearse", "", "restore to a separate test cluster in this new `directory`")
+	flags.Uint64Var(&f.aboveToken, "above-token", 0, "start issuing fencing tokens above this `token`")
+	f.keepLeasesDuration = nodeconfig.KeepLeasesFlag(flags)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !flags.Changed("rehearse") {
 			return f.restore(cmd.Context(), s, args[0], stdout, stderr)
 		}
-		for _, name := range []string{"config", "node", "advertise", "members", stoppedFlag} {
+		for _, name := range []string{"config", "node", "advertise", "members", oldClusterStoppedFlag} {
 			if flags.Changed(name) {
-				return usagef("backup restore: --rehearse creates a separate cluster with its own configuration: remove --%s", name)
+				return usageErrorf("backup restore: --rehearse creates a separate cluster with its own configuration: remove --%s", name)
 			}
 		}
-		return f.dryRun(args[0], stdout)
+		return f.runRehearsal(args[0], stdout)
 	}
 	return cmd
 }
 
 // restore writes a backup to the data directory of the configured node.
-func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Loaded, file string, stdout, stderr io.Writer) error {
-	if err := s.ReadFile(f.config); err != nil {
+func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Config, file string, stdout, stderr io.Writer) error {
+	if err := s.ReadFile(f.configFile); err != nil {
 		return fmt.Errorf("%w; specify the file with --config", err)
 	}
 	if err := s.Validate(); err != nil {
 		return err
 	}
-	quiet := slog.New(slog.DiscardHandler)
-	if isNodeRunning(s.Data) {
+	discardLogger := slog.New(slog.DiscardHandler)
+	if isNodeRunning(s.DataDir) {
 		return fmt.Errorf("%w: %w: a node is running on %s: %s; to restore the backup, stop all nodes first",
-			errDirectory, disk.ErrNotEmpty, s.Data, replaceHint)
+			errUnusableDataDir, disk.ErrNotEmpty, s.DataDir, replaceMemberHint)
 	}
-	if err := offline.CheckUnused(s.Data, quiet); err != nil { // fail before reading a large backup
-		return offlineDirectoryError(err)
+	if err := offline.CheckUnused(s.DataDir, discardLogger); err != nil { // fail before reading a large backup
+		return withOfflineDataDirHint(err)
 	}
-	_, missing := os.Stat(s.Data)
-	saved, state, err := readBackup(file, s.Cluster)
+	_, statErr := os.Stat(s.DataDir)
+	saved, state, err := readBackup(file, s.ClusterName)
 	if err != nil {
 		return err
 	}
@@ -186,61 +184,61 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Loaded, file s
 	if err := checkBackupOrigin(s, saved.File, h.Cluster, table); err != nil {
 		return err
 	}
-	members, err := f.membersOf(s, h)
+	members, err := f.chooseMembers(s, h)
 	if err != nil {
 		return err
 	}
 	if err := checkClusterStopped(ctx, stderr, s, h, members); err != nil {
 		return err
 	}
-	federated := table != nil || s.Federation != ""
-	if !federated && !f.stopped {
-		return usagef("backup restore: %s; %s", stoppedAdvice, rehearseHint)
+	federated := table != nil || s.FederationName != ""
+	if !federated && !f.oldClusterStopped {
+		return usageErrorf("backup restore: %s; %s", stopOldClusterAdvice, rehearseHint)
 	}
-	if listed := members[s.Node]; listed != "" && listed != s.AdvertiseAddress() {
-		return usagef("backup restore: the member list has %s at %s, but it advertises %s: "+
-			"set the members option to the current addresses of all nodes, and use --members %s", s.Node, listed, s.AdvertiseAddress(), fromConfig)
+	if listed := members[s.NodeID]; listed != "" && listed != s.AdvertiseAddress() {
+		return usageErrorf("backup restore: the member list has %s at %s, but it advertises %s: "+
+			"set the members option to the current addresses of all nodes, and use --members %s", s.NodeID, listed, s.AdvertiseAddress(), membersFromConfig)
 	}
-	result := restored{Node: s.Node, Directory: s.Data, Backup: h, Ranges: savedRanges(table)}
+	result := restoreResult{Node: s.NodeID, Directory: s.DataDir, Backup: h, Ranges: ownedRangeNames(table)}
 	state.LatestKnownEpoch = auditlog.ReadLastEpoch(s.AuditDirectory())
-	result.EpochInfo, err = offline.Create(s.Data, state, recovery.Config{
-		Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), KnownIssuedToken: f.above, MinLeaseRetention: *f.keepLeases,
-		Federation: s.Federation, Rand: system.Rand(),
-	}, quiet)
+	result.EpochInfo, err = offline.Create(s.DataDir, state, recovery.Config{
+		Cluster: s.ClusterName, Node: s.NodeID, Members: members, Now: time.Now(), KnownIssuedToken: f.aboveToken, MinLeaseRetention: *f.keepLeasesDuration,
+		Federation: s.FederationName, Rand: system.Rand(),
+	}, discardLogger)
 	if err != nil {
-		return offlineDirectoryError(err)
+		return withOfflineDataDirHint(err)
 	}
 	time.Sleep(time.Second) // ensure that another restore gets different tokens; see recovery.NextEpoch
-	if *f.format != render.Table {
-		return render.Document(stdout, *f.format, result)
+	if *f.format != render.FormatTable {
+		return render.EncodeDocument(stdout, *f.format, result)
 	}
-	text := restoredText(s, h, result.EpochInfo, *f.keepLeases, members)
+	text := formatRestoreResult(s, h, result.EpochInfo, *f.keepLeasesDuration, members)
 	if federated {
-		text += "\n" + rangesText(result.Ranges) + activationText(s.Cluster, members[s.Node])
+		text += "\n" + formatOwnedRanges(result.Ranges) + formatActivationSteps(s.ClusterName, members[s.NodeID])
 	}
-	if missing != nil && os.Geteuid() == 0 {
+	if statErr != nil && os.Geteuid() == 0 {
 		text += fmt.Sprintf("\n%s was created as root. If the node runs as another user, run: chown -R USER %s\n",
-			s.Data, prose.SafeShellArg(s.Data, "DIR"))
+			s.DataDir, prose.SafeShellArg(s.DataDir, "DIR"))
 	}
-	return render.Fprintf(stdout, "%s", render.Lines(text))
+	return render.Fprintf(stdout, "%s", render.EscapedLines(text))
 }
 
 const rehearseHint = "to test the backup, use --rehearse DIR instead of --config"
 
 // checkBackupOrigin rejects a backup from a different cluster or federation.
-func checkBackupOrigin(s *nodeconfig.Loaded, file, cluster string, table *routes.Table) error {
+func checkBackupOrigin(s *nodeconfig.Config, file, cluster string, table *routes.Table) error {
 	const mismatch = "backup restore: %s is from %s %q, but %s is for %[2]s %[5]q: choose the matching backup or configuration; %s"
 	switch {
-	case cluster != s.Cluster:
-		return usagef(mismatch, file, "cluster", cluster, s.File, s.Cluster, rehearseHint)
-	case table != nil && s.Federation != "" && table.Federation != s.Federation:
-		return usagef(mismatch, file, "federation", table.Federation, s.File, s.Federation, rehearseHint)
+	case cluster != s.ClusterName:
+		return usageErrorf(mismatch, file, "cluster", cluster, s.File, s.ClusterName, rehearseHint)
+	case table != nil && s.FederationName != "" && table.Federation != s.FederationName:
+		return usageErrorf(mismatch, file, "federation", table.Federation, s.File, s.FederationName, rehearseHint)
 	}
 	return nil
 }
 
-// savedRanges returns the ranges for which the cluster has data, or nil if table is nil.
-func savedRanges(table *routes.Table) []string {
+// ownedRangeNames returns the ranges for which the cluster has data, or nil if table is nil.
+func ownedRangeNames(table *routes.Table) []string {
 	if table == nil {
 		return nil
 	}
@@ -253,16 +251,16 @@ func savedRanges(table *routes.Table) []string {
 	return ranges
 }
 
-// rangesText formats the result of savedRanges as a line.
-func rangesText(ranges []string) string {
+// formatOwnedRanges formats the result of ownedRangeNames as a line.
+func formatOwnedRanges(ranges []string) string {
 	if ranges == nil {
 		return ""
 	}
 	return "Ranges in the saved data: " + cmp.Or(strings.Join(ranges, ", "), "none") + "\n"
 }
 
-// activationText returns instructions for activating a restored or recovered cluster in its federation.
-func activationText(cluster, address string) string {
+// formatActivationSteps returns instructions for activating a restored or recovered cluster in its federation.
+func formatActivationSteps(cluster, address string) string {
 	return fmt.Sprintf(`This cluster is part of a federation and will not serve any paths until you activate it. Once it is
 running, run this command against another cluster, if there is one:
   lockstep routes activate %s --address %s
@@ -271,52 +269,52 @@ It lists any ranges with missing data and the confirmations required. See docs/o
 }
 
 // checkClusterStopped returns an error if a node of the old cluster is still running, because clients would keep using it.
-func checkClusterStopped(ctx context.Context, stderr io.Writer, s *nodeconfig.Loaded, h backup.Header, members map[string]string) error {
+func checkClusterStopped(ctx context.Context, stderr io.Writer, s *nodeconfig.Config, h backup.Header, members map[string]string) error {
 	addresses := make(map[string]string)
 	for _, m := range h.Members {
 		addresses[m.Node] = m.Address
 	}
-	run, err := livenodes.Find(ctx, "lockstepd backup restore", s.Cluster, func() (*certs.Credentials, error) {
-		files, err := s.TLS.Read()
+	liveNodes, err := livenodes.Find(ctx, "lockstepd backup restore", s.ClusterName, func() (*certs.Credentials, error) {
+		files, err := s.TLS.ReadFiles()
 		if err != nil {
 			return nil, err
 		}
-		own, err := s.TLS.Load(files, s.Node)
+		creds, err := s.TLS.LoadCredentials(files, s.NodeID)
 		if errors.Is(err, certs.ErrWrongType) { // the node is being renamed, but its old certificate works for this check
-			own, err = certs.Load(files.CA, certs.KeyPair{Cert: files.Cert, Key: files.Key}, time.Now)
+			creds, err = certs.Load(files.CA, certs.KeyPair{Cert: files.Cert, Key: files.Key}, time.Now)
 		}
 		if err != nil {
 			return nil, err
 		}
-		return own, own.Validate()
+		return creds, creds.Validate()
 	}, addresses, members, s.Members)
 	switch {
 	case err != nil: // the certificate may not be installed yet
-		notef(stderr, "could not check whether nodes of the old cluster are still running: %s", err.Error())
+		printStderrf(stderr, "could not check whether nodes of the old cluster are still running: %s", err.Error())
 		return nil
-	case len(run) > 0:
+	case len(liveNodes) > 0:
 		return fmt.Errorf("%w: %s; if they still have a quorum, do not restore (lockstep status); otherwise stop them first",
-			errOldCluster, strings.Join(slices.Sorted(maps.Keys(run)), ", "))
+			errOldClusterRunning, strings.Join(slices.Sorted(maps.Keys(liveNodes)), ", "))
 	}
 	return nil
 }
 
-// restoredText formats the result of a restore, followed by the next steps and caveats.
-func restoredText(s *nodeconfig.Loaded, h backup.Header, begun recovery.EpochInfo, keepLeases time.Duration, members map[string]string) string {
+// formatRestoreResult formats the result of a restore, followed by the next steps and caveats.
+func formatRestoreResult(s *nodeconfig.Config, h backup.Header, begun recovery.EpochInfo, keepLeases time.Duration, members map[string]string) string {
 	text := fmt.Sprintf("Restored cluster %s on %s (backup taken %s) to %s.\n"+
 		"The cluster is now in epoch %d with ID %s. Fencing tokens start at %d.\n\n",
-		s.Cluster, s.Node, h.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"), s.Data, begun.Epoch, begun.ClusterID, begun.FirstToken)
-	others := slices.DeleteFunc(slices.Sorted(maps.Keys(members)), func(node string) bool { return node == s.Node })
+		s.ClusterName, s.NodeID, h.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"), s.DataDir, begun.Epoch, begun.ClusterID, begun.FirstToken)
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(members)), func(node string) bool { return node == s.NodeID })
 	if len(others) == 0 {
 		text += fmt.Sprintf("Next: start %s. Then add more nodes with \"lockstep members add\".\n"+
-			"If you installed a package, start the node with \"systemctl start lockstepd\".\n", s.Node)
+			"If you installed a package, start the node with \"systemctl start lockstepd\".\n", s.NodeID)
 	} else {
 		text += fmt.Sprintf(`Next:
   1. Make sure the other members have empty data directories: %s. Do not restore the backup on them.
   2. Start %s, then the others. They replicate the data automatically.
      If you installed a package, use "systemctl start lockstepd".
   3. Run "lockstep status". The cluster is available as soon as %d members have the data.
-`, strings.Join(others, ", "), s.Node, len(members)/2+1)
+`, strings.Join(others, ", "), s.NodeID, len(members)/2+1)
 	}
 	return text + `
 Before clients reconnect:
@@ -324,11 +322,11 @@ Before clients reconnect:
   - Check "lockstep runs". Runs started after the backup were lost, so run-once jobs may run again.
   - If a resource has seen a higher fencing token, empty the directory and restore again with --above-token.
 
-` + begun.LockRetention.Explain(keepLeases) + render.RestoredLeases(h.Leases)
+` + begun.LockRetention.Explain(keepLeases) + render.FormatRestoredLeasesNote(h.Leases)
 }
 
-// replaceHint points to the right procedure for a single lost node.
-const replaceHint = "if only one node has lost its disk, do not restore: run \"lockstep members replace\""
+// replaceMemberHint points to the right procedure for a single lost node.
+const replaceMemberHint = "if only one node has lost its disk, do not restore: run \"lockstep members replace\""
 
 // isNodeRunning reports whether another process has locked the data directory.
 func isNodeRunning(directory string) bool {
@@ -340,18 +338,18 @@ func isNodeRunning(directory string) bool {
 	return errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB), unix.EWOULDBLOCK)
 }
 
-// offlineDirectoryError adds a suggested fix to a data directory error.
-func offlineDirectoryError(err error) error {
-	next := ""
+// withOfflineDataDirHint adds a suggested fix to a data directory error.
+func withOfflineDataDirHint(err error) error {
+	hint := ""
 	switch {
 	case errors.Is(err, disk.ErrNotEmpty):
-		next = ": move everything except audit/ elsewhere, and keep it until the restored cluster is healthy; " + replaceHint
+		hint = ": move everything except audit/ elsewhere, and keep it until the restored cluster is healthy; " + replaceMemberHint
 	case errors.Is(err, disk.ErrLocked):
-		next = ": stop the node first"
+		hint = ": stop the node first"
 	case errors.Is(err, fs.ErrNotExist):
-		next = ": it contains no node data"
+		hint = ": it contains no node data"
 	case errors.Is(err, recovery.ErrClockBehind):
-		next = "; if the backup has the wrong time, use --above-token (pass 1 if no lock was ever granted)"
+		hint = "; if the backup has the wrong time, use --above-token (pass 1 if no lock was ever granted)"
 	}
-	return fmt.Errorf("%w: %w%s", errDirectory, err, next)
+	return fmt.Errorf("%w: %w%s", errUnusableDataDir, err, hint)
 }

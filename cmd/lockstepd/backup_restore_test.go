@@ -23,7 +23,7 @@ import (
 func TestRestoreUsesIntendedMembers(t *testing.T) {
 	formed := map[string]string{"n1": "a:1", "n2": "a:2", "n3": "a:3"}
 	later := map[string]string{"n1": "a:1", "n4": "a:4", "n5": "a:5"}
-	alone := map[string]string{"n1": "a:1"}
+	single := map[string]string{"n1": "a:1"}
 	for name, c := range map[string]struct {
 		flags      restoreFlags
 		configured map[string]string
@@ -33,19 +33,19 @@ func TestRestoreUsesIntendedMembers(t *testing.T) {
 		"equal":               {saved: formed, configured: formed, want: formed},
 		"another list":        {saved: later, configured: formed},
 		"no list":             {saved: later},
-		"no list, one node":   {saved: alone, want: alone},
-		"those of the backup": {flags: restoreFlags{members: "backup"}, saved: later, configured: formed, want: later},
-		"a new list":          {flags: restoreFlags{members: "config"}, saved: later, configured: formed, want: formed},
-		"a typo":              {flags: restoreFlags{members: "both"}, saved: formed, configured: formed},
+		"no list, one node":   {saved: single, want: single},
+		"those of the backup": {flags: restoreFlags{membersSource: "backup"}, saved: later, configured: formed, want: later},
+		"a new list":          {flags: restoreFlags{membersSource: "config"}, saved: later, configured: formed, want: formed},
+		"a typo":              {flags: restoreFlags{membersSource: "both"}, saved: formed, configured: formed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := nodeconfig.New()
-			s.Node, s.Advertise, s.Members = "n1", "a:1", c.configured
+			s.NodeID, s.Advertise, s.Members = "n1", "a:1", c.configured
 			h := backup.Header{Members: []backup.Member{{Node: "n9", Address: "a:9"}}} // a replica
 			for node, address := range c.saved {
 				h.Members = append(h.Members, backup.Member{Node: node, Address: address, Voter: true})
 			}
-			members, err := c.flags.membersOf(s, h)
+			members, err := c.flags.chooseMembers(s, h)
 			assert.Equal(t, c.want, members)
 			if c.want == nil {
 				require.ErrorContains(t, err, "--members")
@@ -65,7 +65,7 @@ func TestRestoreOnRunningNodeOmitsMoveHint(t *testing.T) {
 		os.WriteFile(config, []byte("node: n1\ncluster: orders\ndata: "+cfg.Directory+"\ntls: {ca: a, certificate: b, key: c}\n"), 0o600))
 	restore := func() string {
 		var out bytes.Buffer
-		code := run([]string{"backup", "restore", "x.backup", "--config", config}, io.Discard, &out)
+		code := runCommandLine([]string{"backup", "restore", "x.backup", "--config", config}, io.Discard, &out)
 		assert.Equal(t, exitcode.Failure, code)
 		assert.Contains(t, out.String(), "lockstep members replace")
 		return out.String()

@@ -36,16 +36,16 @@ Clusters in a federation share one CA, so run "certs init" only once (see docs/o
   lockstepd certs node n1 --ca-dir pki --dir n1 --host 10.0.0.1
   lockstepd certs client operator --ca-dir pki --dir operator
   lockstepd certs renew n1 operator --ca-dir pki`,
-		Args: cmdline.NoSubcommand,
+		Args: cmdline.RejectUnknownSubcommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(certsInit(stdout), certsNode(stdout), certsClient(stdout), certsRenew(stdout), certsCA(stdout))
+	cmd.AddCommand(certsInitCommand(stdout), certsNodeCommand(stdout), certsClientCommand(stdout), certsRenewCommand(stdout), certsCACommand(stdout))
 	return cmd
 }
 
-func certsInit(stdout io.Writer) *cobra.Command {
+func certsInitCommand(stdout io.Writer) *cobra.Command {
 	var dir, cluster string
-	var valid time.Duration
+	var validity time.Duration
 	cmd := &cobra.Command{
 		Use:     "init",
 		Short:   "Create a CA for a new cluster",
@@ -53,10 +53,10 @@ func certsInit(stdout io.Writer) *cobra.Command {
 		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if err := validate.ClusterName(cluster); err != nil {
-				return usagef("certs init: --cluster: %w", err)
+				return usageErrorf("certs init: --cluster: %w", err)
 			}
-			if err := pki.InitCA(dir, cluster, certs.Validity{IssuedAt: time.Now(), Lifetime: valid}); err != nil {
-				return certError(err)
+			if err := pki.InitCA(dir, cluster, certs.Validity{IssuedAt: time.Now(), Lifetime: validity}); err != nil {
+				return withCertExitCode(err)
 			}
 			_, err := fmt.Fprintf(stdout, "Created the CA for cluster %s in %s. Keep %s secret.\n", cluster, dir, pki.CAKeyFile)
 			return err
@@ -64,44 +64,44 @@ func certsInit(stdout io.Writer) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&dir, "dir", "pki", "output directory")
 	cmd.Flags().StringVar(&cluster, "cluster", "lockstep", "cluster name")
-	cmd.Flags().DurationVar(&valid, "valid", pki.DefaultCAValidity, "CA validity period")
+	cmd.Flags().DurationVar(&validity, "valid", pki.DefaultCAValidity, "CA validity period")
 	return cmd
 }
 
-func certsNode(stdout io.Writer) *cobra.Command {
+func certsNodeCommand(stdout io.Writer) *cobra.Command {
 	var ca, dir string
 	var hosts []string
-	var valid time.Duration
+	var validity time.Duration
 	cmd := &cobra.Command{
 		Use:     "node ID",
 		Short:   "Issue a node certificate",
 		Example: "  lockstepd certs node n1 --ca-dir pki --dir n1 --host 10.0.0.1",
-		Args:    rangeArgs(1, 1, "ID"),
+		Args:    requireArgCount(1, 1, "ID"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := validate.NodeID(args[0]); err != nil {
-				return usagef("certs node: %w", err)
+				return usageErrorf("certs node: %w", err)
 			}
-			if err := checkHosts(hosts); err != nil {
-				return usagef("certs node: %w", err)
+			if err := checkHostFlags(hosts); err != nil {
+				return usageErrorf("certs node: %w", err)
 			}
 			a, err := pki.ReadCA(ca)
 			if err != nil {
-				return certError(err)
+				return withCertExitCode(err)
 			}
-			if err := pki.IssueNode(a, dir, args[0], hosts, certs.Validity{IssuedAt: time.Now(), Lifetime: valid}); err != nil {
-				return certError(err)
+			if err := pki.IssueNode(a, dir, args[0], hosts, certs.Validity{IssuedAt: time.Now(), Lifetime: validity}); err != nil {
+				return withCertExitCode(err)
 			}
 			_, err = fmt.Fprintf(stdout, "Issued a certificate for node %s (saved in directory %s).\n", args[0], dir)
 			return err
 		},
 	}
-	leafFlags(cmd, &ca, &dir, &valid)
+	addLeafCertFlags(cmd, &ca, &dir, &validity)
 	cmd.Flags().StringSliceVar(&hosts, "host", nil, "comma-separated host names and addresses of the node")
 	return cmd
 }
 
-// checkHosts verifies that every --host value is a DNS name or an IP address.
-func checkHosts(hosts []string) error {
+// checkHostFlags verifies that every --host value is a DNS name or an IP address.
+func checkHostFlags(hosts []string) error {
 	for _, host := range hosts {
 		if net.ParseIP(host) == nil && certs.CheckDNSName(strings.ToLower(strings.TrimPrefix(host, "*."))) != nil {
 			return fmt.Errorf("--host %q: must be a DNS name or an IP address, without a port", host)
@@ -110,43 +110,43 @@ func checkHosts(hosts []string) error {
 	return nil
 }
 
-func certsClient(stdout io.Writer) *cobra.Command {
-	var ca, dir, named string
+func certsClientCommand(stdout io.Writer) *cobra.Command {
+	var ca, dir, clusterFlag string
 	var endpoints []string
-	var valid time.Duration
+	var validity time.Duration
 	cmd := &cobra.Command{
 		Use:   "client PRINCIPAL",
 		Short: "Issue a client certificate",
 		Long: `Issue a client certificate. If you specify --endpoints, the command also writes client.yaml.
 You can then set up a client machine by copying the output directory to /etc/lockstep.`,
 		Example: "  lockstepd certs client operator --ca-dir pki --dir operator --endpoints 10.0.0.1:7411,10.0.0.2:7411",
-		Args:    rangeArgs(1, 1, "PRINCIPAL"),
+		Args:    requireArgCount(1, 1, "PRINCIPAL"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			for _, address := range endpoints {
 				if err := validate.Address(address); err != nil {
-					return usagef("certs client: --endpoints: %w", err)
+					return usageErrorf("certs client: --endpoints: %w", err)
 				}
 			}
 			a, err := pki.ReadCA(ca)
 			if err != nil {
-				return certError(err)
+				return withCertExitCode(err)
 			}
 			cluster, err := a.ClusterName()
 			if err != nil {
-				return certError(err)
+				return withCertExitCode(err)
 			}
-			cluster = cmp.Or(named, cluster)
-			if err := validate.ClusterName(cluster); err != nil && named != "" {
-				return usagef("certs client: --cluster: %w", err)
+			cluster = cmp.Or(clusterFlag, cluster)
+			if err := validate.ClusterName(cluster); err != nil && clusterFlag != "" {
+				return usageErrorf("certs client: --cluster: %w", err)
 			}
-			if err := pki.IssueClient(a, dir, args[0], certs.Validity{IssuedAt: time.Now(), Lifetime: valid}); err != nil {
-				return certError(err)
+			if err := pki.IssueClient(a, dir, args[0], certs.Validity{IssuedAt: time.Now(), Lifetime: validity}); err != nil {
+				return withCertExitCode(err)
 			}
 			next := fmt.Sprintf("On the client's machine, run: lockstep config add %s --endpoints HOST:PORT --ca %s --cert %s --key %s",
 				prose.SafeShellArg(cluster, "NAME"), pki.CAFile, pki.ClientFile, pki.ClientKeyFile)
 			if len(endpoints) > 0 {
-				if err := clientConfig(dir, cluster, endpoints); err != nil {
-					return certError(err)
+				if err := writeClientConfig(dir, cluster, endpoints); err != nil {
+					return withCertExitCode(err)
 				}
 				next = "Copy this directory to /etc/lockstep on the client machine. Users who run lockstep need read access to " +
 					pki.ClientKeyFile + "."
@@ -155,14 +155,14 @@ You can then set up a client machine by copying the output directory to /etc/loc
 			return err
 		},
 	}
-	leafFlags(cmd, &ca, &dir, &valid)
+	addLeafCertFlags(cmd, &ca, &dir, &validity)
 	cmd.Flags().StringSliceVar(&endpoints, "endpoints", nil, "comma-separated node addresses to write to client.yaml")
-	cmd.Flags().StringVar(&named, "cluster", "", "cluster name to write to client.yaml (default: the CA's cluster name)")
+	cmd.Flags().StringVar(&clusterFlag, "cluster", "", "cluster name to write to client.yaml (default: the CA's cluster name)")
 	return cmd
 }
 
-// clientConfig writes a client configuration file next to the client certificate.
-func clientConfig(dir, cluster string, endpoints []string) error {
+// writeClientConfig writes a client configuration file next to the client certificate.
+func writeClientConfig(dir, cluster string, endpoints []string) error {
 	edit, err := clientconfig.OpenForEdit(filepath.Join(dir, pki.ClientConfigFile))
 	if err != nil {
 		return err
@@ -177,15 +177,15 @@ func clientConfig(dir, cluster string, endpoints []string) error {
 	return edit.Save()
 }
 
-func leafFlags(cmd *cobra.Command, ca, dir *string, valid *time.Duration) {
+func addLeafCertFlags(cmd *cobra.Command, ca, dir *string, validity *time.Duration) {
 	cmd.Flags().StringVar(ca, "ca-dir", "pki", "CA directory")
 	cmd.Flags().StringVar(dir, "dir", ".", "output directory")
-	cmd.Flags().DurationVar(valid, "valid", pki.DefaultLeafValidity, "certificate validity period")
+	cmd.Flags().DurationVar(validity, "valid", pki.DefaultLeafValidity, "certificate validity period")
 }
 
-func certError(err error) error {
+func withCertExitCode(err error) error {
 	if errors.Is(err, certs.ErrInvalidName) {
-		return &codedError{exitcode.Usage, err}
+		return &exitCodeError{exitcode.Usage, err}
 	}
-	return &codedError{exitcode.Config, err}
+	return &exitCodeError{exitcode.InvalidConfig, err}
 }

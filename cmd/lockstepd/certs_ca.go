@@ -16,7 +16,7 @@ import (
 	"lockstep/transport/certs/pki"
 )
 
-func certsCA(stdout io.Writer) *cobra.Command {
+func certsCACommand(stdout io.Writer) *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
 		Use:   "ca",
@@ -32,16 +32,16 @@ renew" and distribute the files to all nodes and clients.
 
 Each step is safe to repeat. See docs/operate/tls.md to verify each step or replace a lost CA key.`,
 		Example: "  lockstepd certs ca --dir pki",
-		Args:    cmdline.NoSubcommand,
-		RunE:    func(*cobra.Command, []string) error { return showCAs(stdout, dir, "") },
+		Args:    cmdline.RejectUnknownSubcommand,
+		RunE:    func(*cobra.Command, []string) error { return printCAs(stdout, dir, "") },
 	}
 	cmd.PersistentFlags().StringVar(&dir, "dir", "pki", "CA directory")
-	cmd.AddCommand(caAdd(stdout, &dir), caUse(stdout, &dir), caDrop(stdout, &dir))
+	cmd.AddCommand(caAddCommand(stdout, &dir), caUseCommand(stdout, &dir), caDropCommand(stdout, &dir))
 	return cmd
 }
 
-func caAdd(stdout io.Writer, dir *string) *cobra.Command {
-	var valid time.Duration
+func caAddCommand(stdout io.Writer, dir *string) *cobra.Command {
+	var validity time.Duration
 	cmd := &cobra.Command{
 		Use:   "add",
 		Short: "Create a new CA and add it to the trust bundle",
@@ -50,66 +50,66 @@ The old CA key is not required. If a new CA already exists, this command does no
 		Example: "  lockstepd certs ca add --dir pki",
 		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
-			added, err := pki.AddCA(*dir, certs.Validity{IssuedAt: time.Now(), Lifetime: valid})
+			added, err := pki.AddCA(*dir, certs.Validity{IssuedAt: time.Now(), Lifetime: validity})
 			if err != nil {
-				return certError(err)
+				return withCertExitCode(err)
 			}
-			said := "Created a new CA.\n"
+			message := "Created a new CA.\n"
 			if !added {
-				said = "There are already two CAs, so nothing has changed.\n"
+				message = "There are already two CAs, so nothing has changed.\n"
 			}
-			return showCAs(stdout, *dir, said)
+			return printCAs(stdout, *dir, message)
 		},
 	}
-	cmd.Flags().DurationVar(&valid, "valid", pki.DefaultCAValidity, "CA validity period")
+	cmd.Flags().DurationVar(&validity, "valid", pki.DefaultCAValidity, "CA validity period")
 	return cmd
 }
 
-func caUse(stdout io.Writer, dir *string) *cobra.Command {
+func caUseCommand(stdout io.Writer, dir *string) *cobra.Command {
 	return &cobra.Command{
 		Use:   "use [ID]",
 		Short: "Start issuing certificates from the new CA",
 		Long: `Start issuing certificates from the newest CA. All nodes and clients must already trust it. To roll
 back, pass the old CA's ID.`,
 		Example: "  lockstepd certs ca use --dir pki",
-		Args:    rangeArgs(0, 1, "ID"),
+		Args:    requireArgCount(0, 1, "ID"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := pki.UseCA(*dir, strings.Join(args, "")); err != nil {
-				return certError(err)
+				return withCertExitCode(err)
 			}
-			return showCAs(stdout, *dir, "")
+			return printCAs(stdout, *dir, "")
 		},
 	}
 }
 
-func caDrop(stdout io.Writer, dir *string) *cobra.Command {
+func caDropCommand(stdout io.Writer, dir *string) *cobra.Command {
 	return &cobra.Command{
 		Use:   "drop [ID]",
 		Short: "Stop trusting the old CA",
 		Long: `Remove the old CA and its key. All nodes and clients must already have certificates from the new CA.
 To cancel a rotation, pass the new CA's ID.`,
 		Example: "  lockstepd certs ca drop --dir pki",
-		Args:    rangeArgs(0, 1, "ID"),
+		Args:    requireArgCount(0, 1, "ID"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			dropped, err := pki.DropCA(*dir, strings.Join(args, ""))
 			if err != nil {
-				return certError(err)
+				return withCertExitCode(err)
 			}
-			said := "There is no such CA, so nothing has changed.\n"
+			message := "There is no such CA, so nothing has changed.\n"
 			if len(dropped) > 0 {
-				said = fmt.Sprintf("Removed the CA %s.\n", strings.Join(dropped, " and "))
+				message = fmt.Sprintf("Removed the CA %s.\n", strings.Join(dropped, " and "))
 			}
-			return showCAs(stdout, *dir, said)
+			return printCAs(stdout, *dir, message)
 		},
 	}
 }
 
-// showCAs prints the result of a rotation step, the trusted CAs and the next step.
-func showCAs(stdout io.Writer, dir, said string) error {
-	fmt.Fprint(stdout, said) // a write error will surface below
+// printCAs prints the result of a rotation step, the trusted CAs and the next step.
+func printCAs(stdout io.Writer, dir, message string) error {
+	fmt.Fprint(stdout, message) // a write error will surface below
 	all, err := pki.ListCAs(dir)
 	if err != nil {
-		return certError(err)
+		return withCertExitCode(err)
 	}
 	w := tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "CA\tNAME\tVALID UNTIL\tSTATE\n")

@@ -15,10 +15,10 @@ import (
 	"lockstep/transport/certs/pki"
 )
 
-func certsRenew(stdout io.Writer) *cobra.Command {
+func certsRenewCommand(stdout io.Writer) *cobra.Command {
 	var ca string
 	var hosts []string
-	var valid time.Duration
+	var validity time.Duration
 	cmd := &cobra.Command{
 		Use:   "renew DIR...",
 		Short: "Renew node and client certificates",
@@ -28,18 +28,18 @@ not required.
 Afterward, copy the files to their machines. Nodes and clients reload them without a restart.`,
 		Example: `  lockstepd certs renew n1 n2 n3 operator --ca-dir pki
   lockstepd certs renew n1 n2 n3 --ca-dir pki --host locks.example.com`,
-		Args: rangeArgs(1, math.MaxInt, "DIR"),
+		Args: requireArgCount(1, math.MaxInt, "DIR"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			if err := checkHosts(hosts); err != nil {
-				return usagef("certs renew: %w", err)
+			if err := checkHostFlags(hosts); err != nil {
+				return usageErrorf("certs renew: %w", err)
 			}
 			a, err := pki.ReadCA(ca)
 			if err != nil {
-				return certError(err)
+				return withCertExitCode(err)
 			}
 			var errs []error
 			for _, dir := range args {
-				renewed, err := pki.RenewCerts(a, dir, certs.Validity{IssuedAt: time.Now(), Lifetime: valid}, hosts...)
+				renewed, err := pki.RenewCerts(a, dir, certs.Validity{IssuedAt: time.Now(), Lifetime: validity}, hosts...)
 				errs = append(errs, err)
 				for _, r := range renewed {
 					fmt.Fprintf(stdout, "%s: renewed the certificate for %s (CA %s, valid until %s).\n",
@@ -47,13 +47,13 @@ Afterward, copy the files to their machines. Nodes and clients reload them witho
 				}
 			}
 			if err := errors.Join(errs...); err != nil {
-				return certError(err)
+				return withCertExitCode(err)
 			}
 			return nil
 		},
 	}
 	cmd.Flags().StringVar(&ca, "ca-dir", "pki", "CA directory")
-	cmd.Flags().DurationVar(&valid, "valid", pki.DefaultLeafValidity, "certificate validity period")
+	cmd.Flags().DurationVar(&validity, "valid", pki.DefaultLeafValidity, "certificate validity period")
 	cmd.Flags().StringSliceVar(&hosts, "host", nil, "comma-separated host names and addresses to add to node certificates")
 	return cmd
 }

@@ -26,47 +26,47 @@ import (
 	"lockstep/transport/certs"
 )
 
-// check verifies that the node can access everything it needs, then prints the effective
+// runConfigCheck verifies that the node can access everything it needs, then prints the effective
 // configuration. Root bypasses permission checks, so when run as root, it checks as the lockstepd
 // service or the data directory's owner instead.
-func check(stdout io.Writer, loaded *nodeconfig.Loaded) error {
+func runConfigCheck(stdout io.Writer, nodeCfg *nodeconfig.Config) error {
 	if os.Geteuid() == 0 {
-		if command := asService(loaded); command != nil {
-			if asked, err := runAsService(command, stdout); asked {
+		if command := buildServiceCheckCommand(nodeCfg); command != nil {
+			if ran, err := runCheckAsService(command, stdout); ran {
 				return err
 			}
 		}
 	}
-	if err := becomeOwner(loaded.Data); err != nil {
+	if err := switchToDataDirOwner(nodeCfg.DataDir); err != nil {
 		return err
 	}
-	credentials, err := credentials(&loaded.Settings)
-	if err := errors.Join(err, checkAccess(&loaded.Settings)); err != nil {
+	credentials, err := loadNodeCredentials(&nodeCfg.Settings)
+	if err := errors.Join(err, checkFilesAndPorts(&nodeCfg.Settings)); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(stdout, "%s\nThe configuration is valid for the user %s. The certificate for %s is valid until %s.\n",
-		loaded.Explain(), userName(os.Geteuid()), credentials.Principal, credentials.NotAfter.UTC().Format("2006-01-02 15:04 MST"))
-	if len(loaded.Operators) == 0 {
+		nodeCfg.FormatEffectiveConfig(), userName(os.Geteuid()), credentials.Principal, credentials.NotAfter.UTC().Format("2006-01-02 15:04 MST"))
+	if len(nodeCfg.Operators) == 0 {
 		fmt.Fprintln(stdout,
 			"Note: operators is empty. No client can create the cluster, or administer one that has no ACL rules.")
 	}
-	for _, warning := range warnings(&loaded.Settings, credentials) {
+	for _, warning := range configWarnings(&nodeCfg.Settings, credentials) {
 		fmt.Fprintf(stdout, "Warning: %s.\n", warning)
 	}
 	return err
 }
 
-// warnings returns likely mistakes in otherwise valid settings. They may be harmless in deployments
+// configWarnings returns likely mistakes in otherwise valid settings. They may be harmless in deployments
 // that use passwords or a load balancer.
-func warnings(s *nodeconfig.Settings, own *certs.Credentials) []string {
+func configWarnings(s *nodeconfig.Settings, creds *certs.Credentials) []string {
 	var found []string
-	for _, warning := range []string{s.ListenWarning(), s.Redis.Warning()} {
+	for _, warning := range []string{s.ListenWarning(), s.Redis.SecurityWarning()} {
 		if warning != "" {
 			found = append(found, warning)
 		}
 	}
-	if s.Redis.Listen != "" && !s.Redis.Plain {
-		if host, _, _ := net.SplitHostPort(s.RedisAddress()); !own.MatchesHost(host) {
+	if s.Redis.ListenAddress != "" && !s.Redis.AllowPlaintext {
+		if host, _, _ := net.SplitHostPort(s.RedisAddress()); !creds.MatchesHost(host) {
 			found = append(found, "Sentinel clients will dial "+host+", which is not in the node certificate: add it, or set redis.advertise")
 		}
 	}
@@ -81,54 +81,54 @@ func warnings(s *nodeconfig.Settings, own *certs.Credentials) []string {
 	return found
 }
 
-// checkAccess returns an error for each configured file, directory or port that this process cannot use.
-func checkAccess(s *nodeconfig.Settings) error {
+// checkFilesAndPorts returns an error for each configured file, directory or port that this process cannot use.
+func checkFilesAndPorts(s *nodeconfig.Settings) error {
 	var problems []error
-	if s.Admin.Listen != "" {
-		_, err := adminPair(s)
+	if s.Admin.ListenAddress != "" {
+		_, err := loadAdminKeyPair(s)
 		problems = append(problems, err)
-		if err := checkToken(s); err != nil { // the node would still start, but reject the token
-			problems = append(problems, coded(exitcode.Config, "admin.token: %w", err))
+		if err := checkAdminToken(s); err != nil { // the node would still start, but reject the token
+			problems = append(problems, exitErrorf(exitcode.InvalidConfig, "admin.token: %w", err))
 		}
 	}
-	problems = append(problems, checkWritable("data", s.Data), checkIdentity(s))
-	if s.Audit.Size > 0 && s.Audit.Directory != "" { // otherwise it is inside the data directory
+	problems = append(problems, checkWritable("data", s.DataDir), checkDataDirIdentity(s))
+	if s.Audit.MaxSize > 0 && s.Audit.Directory != "" { // otherwise it is inside the data directory
 		problems = append(problems, checkWritable("audit.directory", s.Audit.Directory))
 	}
 	if s.Backup.Directory != "" { // the node would still start, but backups would fail
-		problems = append(problems, backupDirectory(s.Backup.Directory))
+		problems = append(problems, checkBackupDirectory(s.Backup.Directory))
 	}
 	const anyPort = "127.0.0.1:0"
 	// Try each port separately, so that a busy port does not mask a permission error on another.
-	for _, one := range []*nodeconfig.Settings{{Listen: s.Listen}, {Listen: anyPort, Admin: s.Admin}, {Listen: anyPort, Redis: s.Redis}} {
-		ports, err := listen(one)
+	for _, portSettings := range []*nodeconfig.Settings{{Listen: s.Listen}, {Listen: anyPort, Admin: s.Admin}, {Listen: anyPort, Redis: s.Redis}} {
+		ports, err := openSockets(portSettings)
 		if err == nil {
 			ports.Close()
-		} else if codeOf(err) != exitcode.Busy { // Busy is expected if the node is running or is on another machine
+		} else if exitCodeForError(err) != exitcode.ResourceBusy { // Busy is expected if the node is running or is on another machine
 			problems = append(problems, err)
 		}
 	}
 	return errors.Join(append(problems, checkFreeSpace(s))...)
 }
 
-// checkIdentity returns an error if the data directory belongs to another node or its identity is unreadable.
-func checkIdentity(s *nodeconfig.Settings) error {
-	have, err := disk.ReadIdentity(s.Data)
+// checkDataDirIdentity returns an error if the data directory belongs to another node or its identity is unreadable.
+func checkDataDirIdentity(s *nodeconfig.Settings) error {
+	stored, err := disk.ReadIdentity(s.DataDir)
 	switch {
 	case errors.Is(err, disk.ErrUnsupportedFormat), errors.Is(err, disk.ErrCorrupt):
-		return directoryError(s, err)
-	case err == nil && (have.Node != s.Node || have.Cluster != s.Cluster):
-		return directoryError(s, disk.ErrIdentityMismatch)
+		return annotateDataDirError(s, err)
+	case err == nil && (stored.Node != s.NodeID || stored.Cluster != s.ClusterName):
+		return annotateDataDirError(s, disk.ErrIdentityMismatch)
 	}
 	return nil // the directory is new, or checkWritable reports the error
 }
 
-// backupDirectory is like checkWritable, but requires the directory to exist. The node never creates
+// checkBackupDirectory is like checkWritable, but requires the directory to exist. The node never creates
 // it, because a missing directory may indicate an unmounted volume.
-func backupDirectory(directory string) error {
+func checkBackupDirectory(directory string) error {
 	_, err := os.ReadDir(directory)
-	if errors.Is(err, fs.ErrNotExist) && !temporary(directory) {
-		return coded(exitcode.Config,
+	if errors.Is(err, fs.ErrNotExist) && !isClearedBySystemd(directory) {
+		return exitErrorf(exitcode.InvalidConfig,
 			"backup.directory: %w: create it for the node's user (install -d -m 700 -o %s %s)",
 			err, prose.SafeShellArg(userName(os.Geteuid()), "USER"), prose.SafeShellArg(directory, "DIR"))
 	}
@@ -138,17 +138,17 @@ func backupDirectory(directory string) error {
 // checkFreeSpace returns an error if the data volume has too little free space to start the node.
 func checkFreeSpace(s *nodeconfig.Settings) error {
 	// Ignore errors here, since checkWritable reports them.
-	if free, err := disk.FreeBytes(nearestExisting(s.Data)); err == nil && free < uint64(s.Disk.MinFree) {
+	if free, err := disk.FreeBytes(nearestExistingPath(s.DataDir)); err == nil && free < uint64(s.Disk.MinFree) {
 		return fmt.Errorf("data: %w: %s has %d MiB free, but the node needs %d MiB to start: free some space, or lower disk.min-free",
-			disk.ErrNoSpace, s.Data, free>>20, s.Disk.MinFree>>20)
+			disk.ErrNoSpace, s.DataDir, free>>20, s.Disk.MinFree>>20)
 	}
 	return nil
 }
 
 // checkWritable verifies that this process can create the directory, or write to it and all of its contents.
 func checkWritable(key, directory string) error {
-	if temporary(directory) {
-		return coded(exitcode.Config,
+	if isClearedBySystemd(directory) {
+		return exitErrorf(exitcode.InvalidConfig,
 			"%s: %s is in a temporary directory that is cleared when the service or machine stops: choose another directory", key, directory)
 	}
 	err := filepath.WalkDir(directory, func(path string, entry fs.DirEntry, err error) error {
@@ -161,23 +161,23 @@ func checkWritable(key, directory string) error {
 		if entry.Name() == "lost+found" {
 			return fs.SkipDir
 		}
-		return mayWrite(path, entry.IsDir())
+		return checkWritePermission(path, entry.IsDir())
 	})
 	advice := "chown -R"
 	if errors.Is(err, fs.ErrNotExist) {
-		advice, err = "install -d -m 700 -o", mayWrite(nearestExisting(directory), true)
+		advice, err = "install -d -m 700 -o", checkWritePermission(nearestExistingPath(directory), true)
 	}
 	if err == nil {
 		return nil
 	}
 	name := userName(os.Geteuid())
-	remedy := cmp.Or(pathRemedy(directory, err),
+	remedy := cmp.Or(suggestPathFix(directory, err),
 		fmt.Sprintf("change its owner (%s %s %s), or choose another directory", advice, name, directory))
-	return coded(exitcode.Config, "%s: the user %s cannot write to %s: %w; %s", key, name, directory, err, remedy)
+	return exitErrorf(exitcode.InvalidConfig, "%s: the user %s cannot write to %s: %w; %s", key, name, directory, err, remedy)
 }
 
-// nearestExisting returns path if it exists, or else its closest accessible ancestor.
-func nearestExisting(path string) string {
+// nearestExistingPath returns path if it exists, or else its closest accessible ancestor.
+func nearestExistingPath(path string) string {
 	for path != filepath.Dir(path) {
 		if _, err := os.Stat(path); err == nil {
 			break
@@ -187,7 +187,7 @@ func nearestExisting(path string) string {
 	return path
 }
 
-func mayWrite(path string, directory bool) error {
+func checkWritePermission(path string, directory bool) error {
 	mode := uint32(unix.W_OK)
 	if directory {
 		mode |= unix.X_OK
@@ -198,24 +198,24 @@ func mayWrite(path string, directory bool) error {
 	return nil
 }
 
-// checkOwner prevents root from using another user's data directory, because that user would be unable
+// checkDataDirOwner prevents root from using another user's data directory, because that user would be unable
 // to open the files created by root.
-func checkOwner(data string) error {
+func checkDataDirOwner(data string) error {
 	info, err := os.Stat(data)
 	if err != nil || os.Geteuid() != 0 {
 		return nil //nolint:nilerr // disk.Open creates the directory or reports the error
 	}
 	if owner, ok := info.Sys().(*syscall.Stat_t); ok && owner.Uid != 0 {
-		return coded(exitcode.Config, "data: %s belongs to the user %s, who would be unable to open files created by root: "+
+		return exitErrorf(exitcode.InvalidConfig, "data: %s belongs to the user %s, who would be unable to open files created by root: "+
 			"run the node as that user, for example with `systemctl start lockstepd`", data, userName(int(owner.Uid)))
 	}
 	return nil
 }
 
-// becomeOwner drops root privileges and switches to the data directory's owner. If the directory does
+// switchToDataDirOwner drops root privileges and switches to the data directory's owner. If the directory does
 // not exist yet, it uses the owner of the closest ancestor.
-func becomeOwner(data string) error {
-	data = nearestExisting(data)
+func switchToDataDirOwner(data string) error {
+	data = nearestExistingPath(data)
 	info, err := os.Stat(data)
 	if err != nil || os.Geteuid() != 0 {
 		return nil //nolint:nilerr // checkWritable reports the error

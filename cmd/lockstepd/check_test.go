@@ -16,9 +16,9 @@ import (
 )
 
 func TestCheckRunsAsTheService(t *testing.T) {
-	unit := packaged(t, "systemd/lockstepd.service")
-	command := transient(unit, nodeconfig.StandardFile)
-	assert.Equal(t, []string{"--", "/usr/bin/lockstepd", "serve", "--config", nodeconfig.StandardFile, "--check"}, command[len(command)-6:])
+	unit := readPackagingFile(t, "systemd/lockstepd.service")
+	command := buildSystemdRunCommand(unit, nodeconfig.DefaultFilePath)
+	assert.Equal(t, []string{"--", "/usr/bin/lockstepd", "serve", "--config", nodeconfig.DefaultFilePath, "--check"}, command[len(command)-6:])
 	for _, property := range []string{
 		"User=lockstep", "ProtectHome=yes", "ProtectSystem=full", "StateDirectory=lockstep", "CapabilityBoundingSet=",
 	} {
@@ -30,24 +30,24 @@ func TestCheckRunsAsTheService(t *testing.T) {
 	}), command)
 
 	// Overrides added with `systemctl edit` also apply.
-	more := transient(unit+"\n# /etc/systemd/system/lockstepd.service.d/override.conf\n[Service]\nReadOnlyPaths=/srv\nExecStart=\n"+
-		"ExecStart=/opt/lockstepd serve --config "+nodeconfig.StandardFile+" --log-level debug\n", nodeconfig.StandardFile)
+	more := buildSystemdRunCommand(unit+"\n# /etc/systemd/system/lockstepd.service.d/override.conf\n[Service]\nReadOnlyPaths=/srv\nExecStart=\n"+
+		"ExecStart=/opt/lockstepd serve --config "+nodeconfig.DefaultFilePath+" --log-level debug\n", nodeconfig.DefaultFilePath)
 	assert.Contains(t, more, "--property=ReadOnlyPaths=/srv")
 	assert.Contains(t, more, "/opt/lockstepd")
 
-	assert.Nil(t, transient(unit, "/etc/other.yaml"), "the service does not use this file")
-	assert.Nil(t, transient(unit+"\n[Service]\nUser=root\n", nodeconfig.StandardFile), "root can check that itself")
+	assert.Nil(t, buildSystemdRunCommand(unit, "/etc/other.yaml"), "the service does not use this file")
+	assert.Nil(t, buildSystemdRunCommand(unit+"\n[Service]\nUser=root\n", nodeconfig.DefaultFilePath), "root can check that itself")
 }
 
-func TestWritableDirectories(t *testing.T) {
+func TestCheckWritable(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "data"), 0o700))
 	file := filepath.Join(dir, "file")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
-	for path, fine := range map[string]bool{
+	for path, ok := range map[string]bool{
 		filepath.Join(dir, "data"): true, filepath.Join(dir, "new/one"): true, filepath.Join(file, "data"): false,
 	} {
 		err := checkWritable("data", path)
-		assert.Equal(t, fine, err == nil, "%s: %v", path, err)
+		assert.Equal(t, ok, err == nil, "%s: %v", path, err)
 	}
 }

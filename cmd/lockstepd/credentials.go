@@ -20,47 +20,47 @@ import (
 	"lockstep/transport/certs"
 )
 
-// certificateInterval is how often the node polls its certificate files for changes. The reload times
+// certPollInterval is how often the node polls its certificate files for changes. The reload times
 // in docs/operate/tls.md depend on it.
-const certificateInterval = 5 * time.Second
+const certPollInterval = 5 * time.Second
 
-// credentials reads and validates the node certificate, private key and CA certificates.
-func credentials(s *nodeconfig.Settings) (*certs.Credentials, error) {
-	files, err := readCredentials(s)
+// loadNodeCredentials reads and validates the node certificate, private key and CA certificates.
+func loadNodeCredentials(s *nodeconfig.Settings) (*certs.Credentials, error) {
+	files, err := readCredentialFiles(s)
 	if err != nil {
 		return nil, err
 	}
-	return loadCredentials(s, files)
+	return parseCredentialFiles(s, files)
 }
 
-func readCredentials(s *nodeconfig.Settings) (files certreload.CredentialFiles, err error) {
-	files, err = s.TLS.Read()
+func readCredentialFiles(s *nodeconfig.Settings) (files certreload.CredentialFiles, err error) {
+	files, err = s.TLS.ReadFiles()
 	if err != nil {
-		return files, coded(exitcode.Config, "%w", withRemedy(err, "install the files created by `lockstepd certs node "+s.Node+"`"))
+		return files, exitErrorf(exitcode.InvalidConfig, "%w", withSuggestedFix(err, "install the files created by `lockstepd certs node "+s.NodeID+"`"))
 	}
 	return files, nil
 }
 
-// loadCredentials parses the files. It fails if the certificate belongs to another node or would be
+// parseCredentialFiles parses the files. It fails if the certificate belongs to another node or would be
 // rejected by peers, or if other users can read the key.
-func loadCredentials(s *nodeconfig.Settings, files certreload.CredentialFiles) (*certs.Credentials, error) {
-	c, err := s.TLS.Load(files, s.Node)
+func parseCredentialFiles(s *nodeconfig.Settings, files certreload.CredentialFiles) (*certs.Credentials, error) {
+	c, err := s.TLS.LoadCredentials(files, s.NodeID)
 	if err == nil {
 		err = c.Validate()
 	}
 	switch {
 	case errors.Is(err, certs.ErrUnknownCA):
-		return nil, coded(exitcode.Config, "certificates: %w; if the CA is being rotated, update tls.ca with the new ca.pem first", err)
+		return nil, exitErrorf(exitcode.InvalidConfig, "certificates: %w; if the CA is being rotated, update tls.ca with the new ca.pem first", err)
 	case errors.Is(err, certs.ErrWrongType):
-		return nil, coded(exitcode.Config,
+		return nil, exitErrorf(exitcode.InvalidConfig,
 			"tls.certificate: %w; check the node ID, issue a certificate with `lockstepd certs node %s`, or see docs/operate/external-ca.md",
-			err, s.Node)
+			err, s.NodeID)
 	case errors.Is(err, certs.ErrExpired):
-		return nil, coded(exitcode.Config, "tls.certificate: %w; renew it with `lockstepd certs renew` or through your external CA", err)
+		return nil, exitErrorf(exitcode.InvalidConfig, "tls.certificate: %w; renew it with `lockstepd certs renew` or through your external CA", err)
 	case err != nil:
-		return nil, coded(exitcode.Config, "certificates: %w", err)
+		return nil, exitErrorf(exitcode.InvalidConfig, "certificates: %w", err)
 	}
-	if err := checkKeyPermissions(s.TLS.Key); err != nil {
+	if err := checkKeyPermissions(s.TLS.KeyFile); err != nil {
 		return nil, err
 	}
 	return c, nil
@@ -71,44 +71,44 @@ func loadCredentials(s *nodeconfig.Settings, files certreload.CredentialFiles) (
 func checkKeyPermissions(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
-		return coded(exitcode.Config, "tls.key: %w", err)
+		return exitErrorf(exitcode.InvalidConfig, "tls.key: %w", err)
 	}
 	owner, ok := info.Sys().(*syscall.Stat_t)
-	ofRoot := ok && owner.Uid == 0
+	ownedByRoot := ok && owner.Uid == 0
 	others := os.FileMode(0o077)
-	if ofRoot {
+	if ownedByRoot {
 		others = 0o037
 	}
 	switch {
 	case info.Mode().Perm()&others == 0:
 		return nil
-	case ofRoot && os.Geteuid() != 0:
-		return coded(exitcode.Config, "tls.key: other users can read %s: run chgrp %d %s && chmod 640 %[3]s",
+	case ownedByRoot && os.Geteuid() != 0:
+		return exitErrorf(exitcode.InvalidConfig, "tls.key: other users can read %s: run chgrp %d %s && chmod 640 %[3]s",
 			path, os.Getegid(), prose.SafeShellArg(path, "FILE"))
 	default:
-		return coded(exitcode.Config, "tls.key: other users can read %s: run chmod 600 %s", path, prose.SafeShellArg(path, "FILE"))
+		return exitErrorf(exitcode.InvalidConfig, "tls.key: other users can read %s: run chmod 600 %s", path, prose.SafeShellArg(path, "FILE"))
 	}
 }
 
-// newIdentity returns a reloader for the node's certificates, so that they can be rotated without a restart.
-func newIdentity(s *nodeconfig.Settings, logger *slog.Logger) (*certreload.Reloader, error) {
-	files, err := readCredentials(s)
+// newCertReloader returns a reloader for the node's certificates, so that they can be rotated without a restart.
+func newCertReloader(s *nodeconfig.Settings, logger *slog.Logger) (*certreload.Reloader, error) {
+	files, err := readCredentialFiles(s)
 	if err != nil {
 		return nil, err
 	}
 	return certreload.New(files, certreload.Deps{
-		ReadFiles:       func() (certreload.CredentialFiles, error) { return readCredentials(s) },
-		LoadCredentials: func(f certreload.CredentialFiles) (*certs.Credentials, error) { return loadCredentials(s, f) },
+		ReadFiles:       func() (certreload.CredentialFiles, error) { return readCredentialFiles(s) },
+		LoadCredentials: func(f certreload.CredentialFiles) (*certs.Credentials, error) { return parseCredentialFiles(s, f) },
 		Clock:           clockwork.NewRealClock(),
 		Logger:          logger,
 	})
 }
 
-// certificateReport builds the certificate section of the node status.
-func certificateReport(own *certs.Credentials, gate *authn.Authenticator) *lockstepv1.Certificates {
-	clients := gate.ClientCountsByCA()
-	report := &lockstepv1.Certificates{Serial: own.Serial, IssuedS: own.IssuedAt.Unix(), ValidUntilS: own.NotAfter.Unix(), Issuer: own.IssuerID}
-	for _, a := range own.CAs() {
+// buildCertificateStatus builds the certificate section of the node status.
+func buildCertificateStatus(creds *certs.Credentials, authenticator *authn.Authenticator) *lockstepv1.Certificates {
+	clients := authenticator.ClientCountsByCA()
+	report := &lockstepv1.Certificates{Serial: creds.Serial, IssuedS: creds.IssuedAt.Unix(), ValidUntilS: creds.NotAfter.Unix(), Issuer: creds.IssuerID}
+	for _, a := range creds.CAs() {
 		report.Cas = append(report.Cas,
 			&lockstepv1.CA{Id: a.ID, Name: a.Name, ValidUntilS: a.NotAfter.Unix(), Clients: uint64(clients[a.ID])})
 	}

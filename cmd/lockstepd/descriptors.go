@@ -8,25 +8,25 @@ import (
 	"syscall"
 )
 
-// reservedDescriptors is the number of file descriptors reserved for the Raft log, snapshots, audit
+// reservedFileDescriptors is the number of file descriptors reserved for the Raft log, snapshots, audit
 // log, admin server and peer connections. It is capped at half of the process limit.
-const reservedDescriptors = 1024
+const reservedFileDescriptors = 1024
 
-// spareDescriptors derives a listener's TCP connection limit from the open file limit. The most argument is an
-// upper bound. It also returns a function that logs a one-time warning when the limit is reached.
+// tcpConnectionLimit derives a listener's connection limit, at most maxConns, from the open file limit.
+// It also returns a function that logs a one-time warning when the limit is reached.
 //
-// If Redis is enabled, the two listeners each get half, so that Redis clients cannot lock out peers
-// and operators.
-func spareDescriptors(most int, withRedis bool, logger *slog.Logger) (spare int, warn func()) {
+// If Redis is enabled, the two listeners each get half, so that Redis clients cannot lock out peers and
+// operators.
+func tcpConnectionLimit(maxConns int, withRedis bool, logger *slog.Logger) (connLimit int, warn func()) {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) == nil { // Go raises the soft limit at startup
-		most = min(most, int(min(limit.Cur-min(limit.Cur/2, reservedDescriptors), 1<<30)))
+		maxConns = min(maxConns, int(min(limit.Cur-min(limit.Cur/2, reservedFileDescriptors), 1<<30)))
 	}
 	if withRedis {
-		most /= 2
+		maxConns /= 2
 	}
-	return most, sync.OnceFunc(func() {
+	return maxConns, sync.OnceFunc(func() {
 		logger.Warn("rejecting TCP connections because file descriptors are running low; raise the open file limit (LimitNOFILE "+
-			"in systemd) or check for a client leaking connections", "limit", limit.Cur, "connections", most, "from_one_host", most/2)
+			"in systemd) or check for a client leaking connections", "limit", limit.Cur, "connections", maxConns, "from_one_host", maxConns/2)
 	})
 }

@@ -26,7 +26,7 @@ import (
 )
 
 func devCommand(stdout io.Writer) *cobra.Command {
-	cfg := dev.Config{Ports: localcluster.DefaultBasePorts()}
+	cfg := dev.Config{BasePorts: localcluster.DefaultBasePorts()}
 	level := nodeconfig.New().Flags.Lookup("log-level")
 	// At the info level, startup messages would bury the banner.
 	level.DefValue = "warn"
@@ -59,25 +59,25 @@ By default, the cluster only listens on loopback. To connect from other containe
 				return err
 			}
 			cfg.Verbose = level.Value.String() == "debug"
-			return runDev(cmd.Context(), cfg, level.Value.String(), stdout)
+			return runDevCluster(cmd.Context(), cfg, level.Value.String(), stdout)
 		},
 	}
-	cmd.Flags().StringVar(&cfg.Data, "data", cmp.Or(os.Getenv(clientconfig.EnvData), client.DefaultDataDir),
+	cmd.Flags().StringVar(&cfg.DataDir, "data", cmp.Or(os.Getenv(clientconfig.EnvData), client.DefaultDataDir),
 		"`directory` for cluster data, configuration and certificates; overrides $LOCKSTEP_DATA")
-	cmd.Flags().IntVar(&cfg.Nodes, "nodes", 0, "number of nodes in a new cluster, from 1 to 9 (default 3)")
-	cmd.Flags().IntVar(&cfg.Clusters, "clusters", 0, "number of clusters to shard locks across, from 1 to 8 (default 1 on first start)")
+	cmd.Flags().IntVar(&cfg.NodeCount, "nodes", 0, "number of nodes in a new cluster, from 1 to 9 (default 3)")
+	cmd.Flags().IntVar(&cfg.ClusterCount, "clusters", 0, "number of clusters to shard locks across, from 1 to 8 (default 1 on first start)")
 	cmd.Flags().Uint16Var(&cfg.HTTPPort, "http-port", dev.DefaultHTTPPort, "`port` for the web UI and plaintext HTTP API, or 0 to disable")
 	cmd.Flags().StringVar(&cfg.InsecureHost, "insecure-host", "",
 		"listen on all interfaces and advertise this `host`; anyone who can connect gets full access")
 	cmd.Flags().Func("redis", "accept Redis clients at this `address`; additional nodes use the next free ports", func(text string) error {
 		var err error
-		cfg.Redis, err = netip.ParseAddrPort(strings.Replace(text, "localhost:", "127.0.0.1:", 1))
+		cfg.RedisAddress, err = netip.ParseAddrPort(strings.Replace(text, "localhost:", "127.0.0.1:", 1))
 		if err != nil {
 			return errors.New("must be an IP address and port, such as 127.0.0.1:6379")
 		}
 		return nil
 	})
-	cmd.Flags().BoolVar(&cfg.RedisLogin, "redis-login", false, "require a password or certificate from Redis clients")
+	cmd.Flags().BoolVar(&cfg.RequireRedisLogin, "redis-login", false, "require a password or certificate from Redis clients")
 	cmd.Flags().AddFlag(level)
 	return cmd
 }
@@ -85,24 +85,24 @@ By default, the cluster only listens on loopback. To connect from other containe
 func checkDevFlags(cmd *cobra.Command, cfg dev.Config) error {
 	changed, host := cmd.Flags().Changed, cfg.InsecureHost
 	switch {
-	case changed("nodes") && (cfg.Nodes < 1 || cfg.Nodes > localcluster.MaxNodes):
-		return usagef("dev: invalid --nodes %d: must be between 1 and %d", cfg.Nodes, localcluster.MaxNodes)
-	case changed("clusters") && (cfg.Clusters < 1 || cfg.Clusters > dev.MaxClusters):
-		return usagef("dev: invalid --clusters %d: must be between 1 and %d", cfg.Clusters, dev.MaxClusters)
-	case changed("insecure-host") && (nodeconfig.Anywhere(host) || !devHost.MatchString(host)):
-		return usagef("dev: invalid --insecure-host %q: must be the host name or IPv4 address that clients connect to "+
+	case changed("nodes") && (cfg.NodeCount < 1 || cfg.NodeCount > localcluster.MaxNodes):
+		return usageErrorf("dev: invalid --nodes %d: must be between 1 and %d", cfg.NodeCount, localcluster.MaxNodes)
+	case changed("clusters") && (cfg.ClusterCount < 1 || cfg.ClusterCount > dev.MaxClusters):
+		return usageErrorf("dev: invalid --clusters %d: must be between 1 and %d", cfg.ClusterCount, dev.MaxClusters)
+	case changed("insecure-host") && (nodeconfig.IsWildcardHost(host) || !devHostPattern.MatchString(host)):
+		return usageErrorf("dev: invalid --insecure-host %q: must be the host name or IPv4 address that clients connect to "+
 			"(lowercase letters, digits, dashes and dots only)", host)
-	case cfg.RedisLogin && !cfg.Redis.IsValid():
-		return usagef("dev: --redis-login requires --redis, for example --redis 127.0.0.1:6379")
-	case cfg.Redis.IsValid() && !cfg.Redis.Addr().IsLoopback() && host == "":
-		return usagef("dev: --redis %s is not a loopback address: use 127.0.0.1, or add --insecure-host to allow remote clients", cfg.Redis)
+	case cfg.RequireRedisLogin && !cfg.RedisAddress.IsValid():
+		return usageErrorf("dev: --redis-login requires --redis, for example --redis 127.0.0.1:6379")
+	case cfg.RedisAddress.IsValid() && !cfg.RedisAddress.Addr().IsLoopback() && host == "":
+		return usageErrorf("dev: --redis %s is not a loopback address: use 127.0.0.1, or add --insecure-host to allow remote clients", cfg.RedisAddress)
 	}
 	return nil
 }
 
-var devHost = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*(\.[a-z0-9-]+)*$`)
+var devHostPattern = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*(\.[a-z0-9-]+)*$`)
 
-func runDev(parent context.Context, cfg dev.Config, level string, stdout io.Writer) error {
+func runDevCluster(parent context.Context, cfg dev.Config, level string, stdout io.Writer) error {
 	program, err := os.Executable()
 	if err != nil {
 		return err
@@ -110,34 +110,34 @@ func runDev(parent context.Context, cfg dev.Config, level string, stdout io.Writ
 	if f, ok := stdout.(*os.File); ok {
 		cfg.Color = term.IsTerminal(int(f.Fd())) && os.Getenv("NO_COLOR") == ""
 	}
-	ctx, hurry, release := stopping(parent)
+	ctx, forceCh, release := newShutdownContext(parent)
 	defer release()
-	asker := healthChecker{steer: cfg.Redis.IsValid()}
-	defer asker.close()
-	return dev.Run(ctx, hurry, cfg, dev.Deps{
-		Binary: program,
-		Ask:    asker.ask,
-		Out:    stdout,
-		Serve:  []string{"--log-level", level},
+	checker := devHealthChecker{needsLeaderTransfer: cfg.RedisAddress.IsValid()}
+	defer checker.close()
+	return dev.Run(ctx, forceCh, cfg, dev.Deps{
+		Binary:      program,
+		CheckHealth: checker.checkHealth,
+		Out:         stdout,
+		ServeArgs:   []string{"--log-level", level},
 	})
 }
 
-// healthChecker checks cluster health using the regular Go client.
-type healthChecker struct {
+// devHealthChecker checks cluster health using the regular Go client.
+type devHealthChecker struct {
 	// mu is held during a health check.
 	mu     sync.Mutex
 	client *client.Client
-	// steer requests a one-time leadership transfer to the first node. Redis clients do not follow
+	// needsLeaderTransfer requests a one-time leadership transfer to the first node. Redis clients do not follow
 	// the leader, so this avoids forwarding every command from the address shown in the banner.
-	steer bool
+	needsLeaderTransfer bool
 }
 
-func (a *healthChecker) ask(ctx context.Context, l localcluster.DirLayout, p *localcluster.Topology) dev.Health {
+func (a *devHealthChecker) checkHealth(ctx context.Context, l localcluster.DirLayout, p *localcluster.Topology) dev.Health {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.client == nil {
 		c, err := client.Open(ctx, client.WithDataDir(l.RootDir), client.WithEndpoints(p.LocalAddresses()...),
-			client.WithAgent(version.Agent("lockstepd-dev")))
+			client.WithAgent(version.UserAgent("lockstepd-dev")))
 		if err != nil {
 			return dev.Health{}
 		}
@@ -152,7 +152,7 @@ func (a *healthChecker) ask(ctx context.Context, l localcluster.DirLayout, p *lo
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {
-				h.Responding++
+				h.RespondingNodes++
 				if s.Serving && s.Quorum {
 					h.Leader = m.Node
 				}
@@ -160,10 +160,10 @@ func (a *healthChecker) ask(ctx context.Context, l localcluster.DirLayout, p *lo
 		})
 	}
 	wg.Wait()
-	if first := p.Members[0].Node; a.steer && h.Leader != "" && h.Leader != first && h.Responding == len(p.Members) {
-		a.steer = false
+	if first := p.Members[0].Node; a.needsLeaderTransfer && h.Leader != "" && h.Leader != first && h.RespondingNodes == len(p.Members) {
+		a.needsLeaderTransfer = false
 		_, _ = admin.New(a.client).TransferLeadership(ctx, first) // best effort
-		return dev.Health{Responding: h.Responding}
+		return dev.Health{RespondingNodes: h.RespondingNodes}
 	}
 	if h.Leader != "" {
 		a.closeLocked() // this is usually the last check, and an open client would keep waking the nodes
@@ -171,13 +171,13 @@ func (a *healthChecker) ask(ctx context.Context, l localcluster.DirLayout, p *lo
 	return h
 }
 
-func (a *healthChecker) close() {
+func (a *devHealthChecker) close() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.closeLocked()
 }
 
-func (a *healthChecker) closeLocked() {
+func (a *devHealthChecker) closeLocked() {
 	if a.client != nil {
 		_ = a.client.Close()
 		a.client = nil

@@ -21,7 +21,7 @@ import (
 func TestReferenceDocs(t *testing.T) {
 	const dir = "../../docs/reference/"
 	docgen.SyncSection(t, dir+"cli-lockstepd.md", "commands", commandReference(t))
-	docgen.SyncSection(t, dir+"errors.md", "lockstepd", clidoc.ExitCodes(rootCommand(io.Discard, io.Discard)))
+	docgen.SyncSection(t, dir+"errors.md", "lockstepd", clidoc.FormatExitCodes(rootCommand(io.Discard, io.Discard)))
 	docgen.SyncSection(t, dir+"configuration.md", "options", optionReference())
 	docgen.SyncSection(t, dir+"metrics.md", "metrics", metricReference())
 	docgen.SyncSection(t, dir+"limits.md", "capacity", capacityReference())
@@ -38,7 +38,7 @@ func commandReference(t *testing.T) string {
 
 	var b strings.Builder
 	for _, cmd := range root.Commands() {
-		b.WriteString(clidoc.Command(cmd))
+		b.WriteString(clidoc.FormatCommand(cmd))
 	}
 	return b.String()
 }

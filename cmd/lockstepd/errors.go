@@ -14,37 +14,37 @@ import (
 	"lockstep/nodes/disk"
 )
 
-// codedError is an error with an exit code.
-type codedError struct {
+type exitCodeError struct {
 	code exitcode.Code
 	err  error
 }
 
-func (e *codedError) Error() string { return e.err.Error() }
-func (e *codedError) Unwrap() error { return e.err }
+func (e *exitCodeError) Error() string { return e.err.Error() }
+func (e *exitCodeError) Unwrap() error { return e.err }
 
-func coded(code exitcode.Code, format string, args ...any) error {
-	return &codedError{code, fmt.Errorf(format, args...)}
+func exitErrorf(code exitcode.Code, format string, args ...any) error {
+	return &exitCodeError{code, fmt.Errorf(format, args...)}
 }
 
-func usagef(format string, args ...any) error { return coded(exitcode.Usage, format, args...) }
+func usageErrorf(format string, args ...any) error {
+	return exitErrorf(exitcode.Usage, format, args...)
+}
 
-// codeOf returns the exit code for an error.
-func codeOf(err error) exitcode.Code {
-	var known *codedError
+func exitCodeForError(err error) exitcode.Code {
+	var known *exitCodeError
 	switch {
 	case errors.As(err, &known):
 		return known.code
-	case errors.Is(err, nodeconfig.ErrSettings), errors.Is(err, disk.ErrIdentityMismatch), errors.Is(err, disk.ErrUnsupportedFormat):
-		return exitcode.Config
+	case errors.Is(err, nodeconfig.ErrInvalidConfig), errors.Is(err, disk.ErrIdentityMismatch), errors.Is(err, disk.ErrUnsupportedFormat):
+		return exitcode.InvalidConfig
 	case errors.Is(err, disk.ErrNoSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return exitcode.DiskFull
 	case errors.Is(err, disk.ErrCorrupt), errors.Is(err, nodes.ErrDiskDisabled), errors.Is(err, syscall.EIO):
-		return exitcode.Disk
+		return exitcode.DiskFailure
 	case errors.Is(err, disk.ErrLocked), errors.Is(err, syscall.EADDRINUSE), errors.Is(err, localcluster.ErrInUse):
-		return exitcode.Busy
+		return exitcode.ResourceBusy
 	case errors.Is(err, localcluster.ErrDataDirUnusable), errors.As(err, new(*nodes.AddressError)):
-		return exitcode.Config
+		return exitcode.InvalidConfig
 	default:
 		return exitcode.Failure
 	}

@@ -11,55 +11,55 @@ import (
 )
 
 const (
-	// minHeapGoal keeps a busy node with little data from collecting garbage many times a second.
-	minHeapGoal = 64 << 20
-	// goMinHeap is Go's own minimum heap size. See https://go.dev/doc/gc-guide#GOGC, which also defines the heap goal.
-	goMinHeap = 4 << 20
+	// minHeapGoalBytes keeps a busy node with little data from collecting garbage many times a second.
+	minHeapGoalBytes = 64 << 20
+	// goMinHeapBytes is Go's own minimum heap size. See https://go.dev/doc/gc-guide#GOGC, which also defines the heap goal.
+	goMinHeapBytes = 4 << 20
 	// minGCPercent is how much a large heap may grow between collections. Large heaps consist mostly of
 	// long-lived locks, so Go's default of 100 would double the memory used per lock.
 	minGCPercent = 50
-	// maxUncollected is how much a node may allocate at startup before the first collection. The limit
+	// maxAllocBeforeFirstGC is how much a node may allocate at startup before the first collection. The limit
 	// is needed because reading the whole log can create enough garbage to exhaust memory.
-	maxUncollected = 512 << 20
-	// loadPollInterval is how often tuneGC checks whether the node has loaded its snapshot.
-	loadPollInterval = 20 * time.Millisecond
+	maxAllocBeforeFirstGC = 512 << 20
+	// snapshotLoadPollInterval is how often tuneGC checks whether the node has loaded its snapshot.
+	snapshotLoadPollInterval = 20 * time.Millisecond
 )
 
 // tuneGC configures the garbage collector. GOMEMLIMIT and GOGC override these settings.
 //
 // Loading a snapshot creates little garbage, so regular collections are disabled at startup. They resume once
-// loading returns false or the node has allocated maxUncollected bytes. The memory limit applies throughout.
+// loading returns false or the node has allocated maxAllocBeforeFirstGC bytes. The memory limit applies throughout.
 func tuneGC(loading func() bool) {
-	debug.SetMemoryLimit(heapLimit())
+	debug.SetMemoryLimit(softHeapLimit())
 	if os.Getenv("GOGC") != "" {
 		return
 	}
 	debug.SetGCPercent(-1)
 	go func() {
-		ticker := time.NewTicker(loadPollInterval)
+		ticker := time.NewTicker(snapshotLoadPollInterval)
 		defer ticker.Stop()
-		for loading() && runtimeMetric("/gc/heap/allocs:bytes") < maxUncollected {
+		for loading() && readRuntimeMetric("/gc/heap/allocs:bytes") < maxAllocBeforeFirstGC {
 			<-ticker.C
 		}
-		keepMinHeapGoal()
+		enforceMinHeapGoal()
 	}()
 }
 
-// keepMinHeapGoal raises the GC percentage above minGCPercent if the heap goal would otherwise be below minHeapGoal.
+// enforceMinHeapGoal raises the GC percentage above minGCPercent if the heap goal would otherwise be below minHeapGoalBytes.
 // It runs again after each collection.
-func keepMinHeapGoal() {
+func enforceMinHeapGoal() {
 	s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}, {Name: "/gc/scan/globals:bytes"}}
 	metrics.Read(s)
 	live := int64(s[0].Value.Uint64())
 	roots := int64(s[1].Value.Uint64() + s[2].Value.Uint64())
-	percent := 100 * (minHeapGoal - live) / max(live+roots, goMinHeap)
+	percent := 100 * (minHeapGoalBytes - live) / max(live+roots, goMinHeapBytes)
 	debug.SetGCPercent(max(minGCPercent, int(percent)))
 	// Allocate an unreferenced object whose cleanup runs after the next collection. It must contain a
 	// pointer, because cleanups may never run for tiny pointer-free objects.
-	runtime.AddCleanup(new(*byte), func(struct{}) { keepMinHeapGoal() }, struct{}{})
+	runtime.AddCleanup(new(*byte), func(struct{}) { enforceMinHeapGoal() }, struct{}{})
 }
 
-func runtimeMetric(name string) uint64 {
+func readRuntimeMetric(name string) uint64 {
 	s := []metrics.Sample{{Name: name}}
 	metrics.Read(s)
 	return s[0].Value.Uint64()

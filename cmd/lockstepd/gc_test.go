@@ -13,20 +13,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestHeapGoalHasAFloor(t *testing.T) {
-	if !inSubprocess(t, "GOGC=", "GOMEMLIMIT=") {
+func TestMinHeapGoalIsEnforced(t *testing.T) {
+	if !runInSubprocess(t, "GOGC=", "GOMEMLIMIT=") {
 		return
 	}
-	var loaded atomic.Bool
-	tuneGC(func() bool { return !loaded.Load() })
-	require.Negative(t, int64(runtimeMetric("/gc/gogc:percent")))
-	loaded.Store(true)
-	require.EqualValues(t, min(heapLimit(), maxHeap), runtimeMetric("/gc/gomemlimit:bytes"))
+	var nodeCfg atomic.Bool
+	tuneGC(func() bool { return !nodeCfg.Load() })
+	require.Negative(t, int64(readRuntimeMetric("/gc/gogc:percent")))
+	nodeCfg.Store(true)
+	require.EqualValues(t, min(softHeapLimit(), maxHeapBytes), readRuntimeMetric("/gc/gomemlimit:bytes"))
 	for _, mib := range []struct{ live, goal uint64 }{{0, 64}, {16, 64}, {100, 150}, {0, 64}} {
 		live := make([]byte, mib.live<<20)
 		require.Eventually(t, func() bool {
 			runtime.GC()
-			goal := runtimeMetric("/gc/heap/goal:bytes") >> 20
+			goal := readRuntimeMetric("/gc/heap/goal:bytes") >> 20
 			return goal > mib.goal*9/10 && goal < mib.goal*11/10
 		}, 10*time.Second, 10*time.Millisecond, "%+v", mib)
 		runtime.KeepAlive(live)
@@ -34,26 +34,26 @@ func TestHeapGoalHasAFloor(t *testing.T) {
 }
 
 func TestGarbageIsBoundedDuringStartup(t *testing.T) {
-	if !inSubprocess(t, "GOGC=", "GOMEMLIMIT=") {
+	if !runInSubprocess(t, "GOGC=", "GOMEMLIMIT=") {
 		return
 	}
 	tuneGC(func() bool { return true })
-	runtime.KeepAlive(make([]byte, maxUncollected))
-	require.Eventually(t, func() bool { return int64(runtimeMetric("/gc/gogc:percent")) > 0 }, 10*time.Second, 10*time.Millisecond)
+	runtime.KeepAlive(make([]byte, maxAllocBeforeFirstGC))
+	require.Eventually(t, func() bool { return int64(readRuntimeMetric("/gc/gogc:percent")) > 0 }, 10*time.Second, 10*time.Millisecond)
 }
 
 func TestEnvironmentOverridesGCDefaults(t *testing.T) {
-	if !inSubprocess(t, "GOGC=50", "GOMEMLIMIT=1GiB") {
+	if !runInSubprocess(t, "GOGC=50", "GOMEMLIMIT=1GiB") {
 		return
 	}
 	tuneGC(func() bool { return true })
-	require.EqualValues(t, 50, runtimeMetric("/gc/gogc:percent"))
-	require.EqualValues(t, 1<<30, runtimeMetric("/gc/gomemlimit:bytes"))
+	require.EqualValues(t, 50, readRuntimeMetric("/gc/gogc:percent"))
+	require.EqualValues(t, 1<<30, readRuntimeMetric("/gc/gomemlimit:bytes"))
 }
 
-// inSubprocess reports whether the test is running in a dedicated process. If not, it reruns the test
+// runInSubprocess reports whether the test is running in a dedicated process. If not, it reruns the test
 // in a subprocess with the given environment variables.
-func inSubprocess(t *testing.T, env ...string) bool {
+func runInSubprocess(t *testing.T, env ...string) bool {
 	t.Helper()
 	if os.Getenv("LOCKSTEP_TEST_SUBPROCESS") != "" {
 		return true

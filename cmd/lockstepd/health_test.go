@@ -19,7 +19,7 @@ import (
 	"lockstep/cmd/lockstepd/internal/exitcode"
 )
 
-func TestHealth(t *testing.T) {
+func TestHealthCommand(t *testing.T) {
 	responses := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/readyz" {
 			w.WriteHeader(http.StatusServiceUnavailable)
@@ -31,9 +31,9 @@ func TestHealth(t *testing.T) {
 	served, encrypted := httptest.NewServer(responses), httptest.NewTLSServer(responses)
 	defer served.Close()
 	defer encrypted.Close()
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	unresponsive, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	defer silent.Close()
+	defer unresponsive.Close()
 	closed, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	closed.Close()
@@ -52,40 +52,40 @@ func TestHealth(t *testing.T) {
 		{"listens on all addresses", "--admin-listen 0.0.0.0:" + port, "ok", exitcode.OK},
 		{"requires HTTPS", "--admin-listen 127.0.0.1:" + port, "pass the node's configuration with --config", exitcode.Failure},
 		{"flag before file", "--admin-listen " + closed.Addr().String() + " --config " + file, "no node is running here", exitcode.Failure},
-		{"silent", "--timeout 20ms --admin-listen " + silent.Addr().String(), "did not respond in time", exitcode.Failure},
-		{"no admin server", "--admin-listen=", "admin.listen is empty", exitcode.Config},
-		{"no file", "--config /no/such/file", "cannot read the configuration file", exitcode.Config},
+		{"silent", "--timeout 20ms --admin-listen " + unresponsive.Addr().String(), "did not respond in time", exitcode.Failure},
+		{"no admin server", "--admin-listen=", "admin.listen is empty", exitcode.InvalidConfig},
+		{"no file", "--config /no/such/file", "cannot read the configuration file", exitcode.InvalidConfig},
 		{"two questions", "--ready --may-stop", "cannot be used together", exitcode.Usage},
 		{"never ready", "--config " + file + " --ready --wait 20ms", "no leader is known", exitcode.Failure},
 		{"no time", "--timeout 0s", "must be positive", exitcode.Usage},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out bytes.Buffer
-			assert.Equal(t, c.code, run(append([]string{"health"}, strings.Fields(c.args)...), &out, &out), out.String())
+			assert.Equal(t, c.code, runCommandLine(append([]string{"health"}, strings.Fields(c.args)...), &out, &out), out.String())
 			assert.Contains(t, out.String(), c.want)
 		})
 	}
 }
 
 // Packaged installs use the standard configuration file, so the command reads it by default.
-func TestHealthReadsTheStandardFile(t *testing.T) {
+func TestHealthReadsDefaultConfigFile(t *testing.T) {
 	served := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok\n") }))
 	defer served.Close()
 	address := served.Listener.Addr().String()
-	folder := t.TempDir()
+	dir := t.TempDir()
 	write := func(name, content string) string {
 		t.Helper()
-		file := filepath.Join(folder, name)
+		file := filepath.Join(dir, name)
 		require.NoError(t, os.WriteFile(file, []byte(content), 0o600))
 		return file
 	}
 	exists := write("node.yaml", "admin:\n  listen: "+address+"\n")
 	disabled := write("disabled.yaml", "admin:\n  listen: \"\"\n")
-	missing := filepath.Join(folder, "missing.yaml")
+	missing := filepath.Join(dir, "missing.yaml")
 
 	for _, c := range []struct {
-		name, standard, want string
-		args                 []string
+		name, defaultFile, want string
+		args                    []string
 	}{
 		{"no flags", exists, "", nil},
 		{"a flag names another file", exists, "admin.listen is empty", []string{"--config", disabled}},
@@ -97,7 +97,7 @@ func TestHealthReadsTheStandardFile(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out bytes.Buffer
-			cmd := healthCommand(&out, c.standard)
+			cmd := healthCommand(&out, c.defaultFile)
 			cmd.SetArgs(append([]string{}, c.args...)) // if args is nil, cobra falls back to os.Args
 			cmd.SilenceErrors, cmd.SilenceUsage = true, true
 			err := cmd.Execute()

@@ -20,76 +20,75 @@ import (
 
 const (
 	// hostCheckInterval is the interval between directory checks.
-	hostCheckInterval = 2 * time.Second
-	// lowDisk is the threshold for the low disk space warning, in bytes.
-	lowDisk = 1_000_000_000
+	hostCheckInterval   = 2 * time.Second
+	lowDiskWarningBytes = 1_000_000_000
 )
 
 // hostMonitor detects problems with the node's directories and listeners. Checks run in the background, so that
 // an idle node still notices problems and a stalled disk cannot block a health probe.
 type hostMonitor struct {
-	node string
+	nodeID string
 
 	mu sync.Mutex
-	// permanent problems last until the node restarts.
-	permanent health.Problems
-	checks    []*hostCheck
+	// permanentProblems last until the node restarts.
+	permanentProblems health.Problems
+	checks            []*hostCheck
 }
 
 // hostCheck is the state of one periodic check.
 type hostCheck struct {
-	// began is the start time of the check in progress, or zero between checks. found holds the last
-	// result. If a check takes longer than nodes.DiskStallThreshold, stalled is reported instead.
-	began          time.Time
-	found, stalled health.Problems
+	// startedAt is zero between checks. If a check takes longer than nodes.StallTime, stallProblems is
+	// reported instead of lastProblems.
+	startedAt                   time.Time
+	lastProblems, stallProblems health.Problems
 }
 
 // start monitors the node's directories until ctx is canceled. It calls halt if the node has lost data.
 func (m *hostMonitor) start(ctx context.Context, s *nodeconfig.Settings, data *disk.Directory, auditing bool, halt func(error)) {
-	m.watch(ctx, health.DiskStalled, "disk", func() health.Problems {
+	m.startPeriodicCheck(ctx, health.DiskStalled, "disk", func() health.Problems {
 		if err := data.VerifyFiles(); err != nil && ctx.Err() == nil {
 			halt(err)
 		}
-		return diskProblems(s, data.ProbeWrites(), free(data))
+		return diskProblems(s, data.ProbeWrites(), freeDiskSpace(data))
 	})
 	if auditing {
 		m.watchDirectory(ctx, health.AuditFailing, "audit records", s.AuditDirectory())
-	} else if s.Audit.Size > 0 {
-		m.report(health.AuditFailing, m.node+" could not open its audit log", "see its log for the cause, then restart it")
+	} else if s.Audit.MaxSize > 0 {
+		m.addPermanentProblem(health.AuditFailing, m.nodeID+" could not open its audit log", "see its log for the cause, then restart it")
 	}
 	if s.Backup.Directory != "" {
 		m.watchDirectory(ctx, health.BackupFailing, "backups", s.Backup.Directory)
-	} else if !s.Backup.Optional {
-		m.report(health.NoBackups, m.node+" has no backups configured", "set backup.directory on at least one node")
+	} else if !s.Backup.SuppressMissingWarning {
+		m.addPermanentProblem(health.NoBackups, m.nodeID+" has no backups configured", "set backup.directory on at least one node")
 	}
 }
 
 func (m *hostMonitor) watchDirectory(ctx context.Context, code health.Code, contents, path string) {
-	m.watch(ctx, code, "directory for "+contents, func() (all health.Problems) {
+	m.startPeriodicCheck(ctx, code, "directory for "+contents, func() (all health.Problems) {
 		if err := disk.CheckWritable(path); err != nil {
-			all.Add(code, m.node, fmt.Sprintf("%s cannot write %s to %s: %v", m.node, contents, path, err),
+			all.Add(code, m.nodeID, fmt.Sprintf("%s cannot write %s to %s: %v", m.nodeID, contents, path, err),
 				"check that the directory exists, is writable, and has space")
 		}
 		return all
 	})
 }
 
-// watch runs check periodically in the background. If a check hangs, the monitor reports a problem
-// whose code is given by stalled.
-func (m *hostMonitor) watch(ctx context.Context, stalled health.Code, subject string, check func() health.Problems) {
+// startPeriodicCheck runs check in the background. If it hangs, the monitor reports a problem with
+// stallCode.
+func (m *hostMonitor) startPeriodicCheck(ctx context.Context, stallCode health.Code, subject string, check func() health.Problems) {
 	c := new(hostCheck)
-	c.stalled.Add(stalled, m.node, "the "+subject+" on "+m.node+" is stalled", "check the volume and the kernel log")
+	c.stallProblems.Add(stallCode, m.nodeID, "the "+subject+" on "+m.nodeID+" is stalled", "check the volume and the kernel log")
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.checks = append(m.checks, c)
 	go func() {
 		for ctx.Err() == nil {
 			m.mu.Lock()
-			c.began = time.Now()
+			c.startedAt = time.Now()
 			m.mu.Unlock()
 			found := check()
 			m.mu.Lock()
-			c.began, c.found = time.Time{}, found
+			c.startedAt, c.lastProblems = time.Time{}, found
 			m.mu.Unlock()
 			select {
 			case <-ctx.Done():
@@ -99,22 +98,21 @@ func (m *hostMonitor) watch(ctx context.Context, stalled health.Code, subject st
 	}()
 }
 
-// report adds a problem that lasts until the node restarts.
-func (m *hostMonitor) report(code health.Code, message, advice string) {
+func (m *hostMonitor) addPermanentProblem(code health.Code, message, advice string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.permanent.Add(code, m.node, message, advice)
+	m.permanentProblems.Add(code, m.nodeID, message, advice)
 }
 
-func (m *hostMonitor) problems() health.Problems {
+func (m *hostMonitor) currentProblems() health.Problems {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	all := slices.Clone(m.permanent)
+	all := slices.Clone(m.permanentProblems)
 	for _, c := range m.checks {
-		if !c.began.IsZero() && time.Since(c.began) > nodes.DiskStallThreshold {
-			all = append(all, c.stalled...)
+		if !c.startedAt.IsZero() && time.Since(c.startedAt) > nodes.DiskStallThreshold {
+			all = append(all, c.stallProblems...)
 		} else {
-			all = append(all, c.found...)
+			all = append(all, c.lastProblems...)
 		}
 	}
 	return all
@@ -122,18 +120,18 @@ func (m *hostMonitor) problems() health.Problems {
 
 // diskProblems returns any disk health problems, based on the error from a test write and the amount
 // of free space.
-func diskProblems(s *nodeconfig.Settings, probe error, free nodeconfig.Bytes) (all health.Problems) {
-	subject := "the disk on " + s.Node
+func diskProblems(s *nodeconfig.Settings, probe error, free nodeconfig.ByteSize) (all health.Problems) {
+	subject := "the disk on " + s.NodeID
 	errno, _ := errors.AsType[syscall.Errno](probe) // omit the path, since health endpoints are unauthenticated
 	switch {
 	case errno == syscall.EMFILE, errno == syscall.ENFILE:
-		all.Add(health.NoFileDescriptors, s.Node, s.Node+" has no file descriptors left", "raise the open file limit (LimitNOFILE in systemd)")
+		all.Add(health.NoFileDescriptors, s.NodeID, s.NodeID+" has no file descriptors left", "raise the open file limit (LimitNOFILE in systemd)")
 	case errno == syscall.ENOSPC, errno == syscall.EDQUOT, free < s.Disk.SegmentSize:
-		all.Add(health.DiskFull, s.Node, subject+" is full", "free some space or inodes; the node halts when it needs a new file")
+		all.Add(health.DiskFull, s.NodeID, subject+" is full", "free some space or inodes; the node halts when it needs a new file")
 	case probe != nil:
-		all.Add(health.DiskUnwritable, s.Node, subject+" is not writable: "+errno.Error(), "check the mount, the permissions and the kernel log")
-	case free < max(lowDisk, s.Disk.MinFree):
-		all.Add(health.DiskLow, s.Node, subject+" is nearly full: "+prose.FormatBytes(int64(free))+" available",
+		all.Add(health.DiskUnwritable, s.NodeID, subject+" is not writable: "+errno.Error(), "check the mount, the permissions and the kernel log")
+	case free < max(lowDiskWarningBytes, s.Disk.MinFree):
+		all.Add(health.DiskLow, s.NodeID, subject+" is nearly full: "+prose.FormatBytes(int64(free))+" available",
 			"free some space"+prose.TextIf(free < s.Disk.MinFree,
 				" before you stop the node, because it cannot restart with less than disk.min-free"))
 	}

@@ -18,29 +18,29 @@ import (
 
 func TestDiskProblems(t *testing.T) {
 	s := &nodeconfig.New().Settings
-	assert.Empty(t, diskProblems(s, nil, lowDisk))
-	assert.True(t, diskProblems(s, nil, lowDisk-1).HasCode(health.DiskLow))
+	assert.Empty(t, diskProblems(s, nil, lowDiskWarningBytes))
+	assert.True(t, diskProblems(s, nil, lowDiskWarningBytes-1).HasCode(health.DiskLow))
 	assert.Contains(t, diskProblems(s, nil, s.Disk.MinFree-1)[0].Advice, "cannot restart")
 	assert.True(t, diskProblems(s, nil, s.Disk.SegmentSize-1).HasCode(health.DiskFull))
 	for errno, want := range map[error]health.Code{
 		syscall.ENOSPC: health.DiskFull, syscall.EROFS: health.DiskUnwritable, syscall.EMFILE: health.NoFileDescriptors,
 	} {
-		found := diskProblems(s, &fs.PathError{Path: "/secret", Err: errno}, lowDisk)[0]
+		found := diskProblems(s, &fs.PathError{Path: "/secret", Err: errno}, lowDiskWarningBytes)[0]
 		assert.Equal(t, want, found.Code)
 		assert.NotContains(t, found.String(), "/secret")
 	}
 }
 
-func TestHangingCheckIsAProblem(t *testing.T) {
+func TestStalledHostCheckIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, resume := &hostMonitor{node: "n1"}, make(chan health.Problems)
-		m.watch(t.Context(), health.DiskStalled, "disk", func() health.Problems { return <-resume })
+		m, resume := &hostMonitor{nodeID: "n1"}, make(chan health.Problems)
+		m.startPeriodicCheck(t.Context(), health.DiskStalled, "disk", func() health.Problems { return <-resume })
 		<-time.After(nodes.DiskStallThreshold)
-		assert.Empty(t, m.problems())
+		assert.Empty(t, m.currentProblems())
 		<-time.After(time.Second)
-		assert.True(t, m.problems().HasCode(health.DiskStalled))
+		assert.True(t, m.currentProblems().HasCode(health.DiskStalled))
 		close(resume)
 		synctest.Wait()
-		assert.Empty(t, m.problems())
+		assert.Empty(t, m.currentProblems())
 	})
 }

@@ -20,11 +20,11 @@ import (
 )
 
 func main() {
-	os.Exit(int(run(os.Args[1:], os.Stdout, os.Stderr)))
+	os.Exit(int(runCommandLine(os.Args[1:], os.Stdout, os.Stderr)))
 }
 
-// run executes the command line and returns the exit code.
-func run(args []string, stdout, stderr io.Writer) exitcode.Code {
+// runCommandLine executes the command line and returns the exit code.
+func runCommandLine(args []string, stdout, stderr io.Writer) exitcode.Code {
 	root := rootCommand(stdout, stderr)
 	root.SetArgs(args)
 	err := root.Execute()
@@ -35,12 +35,12 @@ func run(args []string, stdout, stderr io.Writer) exitcode.Code {
 		fmt.Fprintln(stderr, err)
 		return exitcode.Usage
 	}
-	notef(stderr, "%s", render.Lines(err.Error()))
-	return codeOf(err)
+	printStderrf(stderr, "%s", render.EscapedLines(err.Error()))
+	return exitCodeForError(err)
 }
 
-// notef prints a message. It escapes the arguments, which may come from a file or another node.
-func notef(stderr io.Writer, format string, args ...any) {
+// printStderrf prints a message. It escapes the arguments, which may come from a file or another node.
+func printStderrf(stderr io.Writer, format string, args ...any) {
 	_ = render.Fprintf(stderr, "lockstepd: "+format+"\n", args...) // there is nowhere to report the failure
 }
 
@@ -49,7 +49,7 @@ func rootCommand(stdout, stderr io.Writer) *cobra.Command {
 		Use:   "lockstepd",
 		Short: "Run a Lockstep node or a development cluster",
 		Long:  `lockstepd is the server for Lockstep, a distributed lock service.`,
-		Annotations: cmdline.Footer(`Exit Codes:
+		Annotations: cmdline.FooterAnnotation(`Exit Codes:
    0  clean shutdown
    1  other error
   64  invalid flags or arguments
@@ -63,27 +63,27 @@ func rootCommand(stdout, stderr io.Writer) *cobra.Command {
 	}
 	cmdline.ConfigureRoot(root, stdout, stderr)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return usagef("%s: %w", cmd.Name(), cmdline.SuggestFlag(cmd, err))
+		return usageErrorf("%s: %w", cmd.Name(), cmdline.AddFlagSuggestion(cmd, err))
 	})
-	root.AddCommand(serveCommand(stdout, stderr), healthCommand(stdout, nodeconfig.StandardFile), devCommand(stdout), certsCommand(stdout),
-		prestopCommand(stdout), recoverCommand(stdout), backupCommand(stdout, stderr), cmdline.ManualCommand("lockstepd", version.String()))
-	version.AddTo(root, "", noArgs)
+	root.AddCommand(serveCommand(stdout, stderr), healthCommand(stdout, nodeconfig.DefaultFilePath), devCommand(stdout), certsCommand(stdout),
+		prestopCommand(stdout), recoverCommand(stdout), backupCommand(stdout, stderr), cmdline.ManPagesCommand("lockstepd", version.String()))
+	version.AddToCommand(root, "", noArgs)
 	cmdline.ExtendDurationFlags(root)
 	return root
 }
 
-// rangeArgs validates the argument count. name identifies a missing argument in error messages.
-func rangeArgs(least, most int, name string) cobra.PositionalArgs {
+// requireArgCount validates the argument count. name identifies a missing argument in error messages.
+func requireArgCount(minArgs, maxArgs int, name string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
-		case len(args) < least:
-			return usagef("%s: %s is missing: %s", cmd.Name(), name, cmd.UseLine())
-		case len(args) > most:
-			return usagef("%s: unexpected argument %q: %s", cmd.Name(), args[most], cmd.UseLine())
+		case len(args) < minArgs:
+			return usageErrorf("%s: %s is missing: %s", cmd.Name(), name, cmd.UseLine())
+		case len(args) > maxArgs:
+			return usageErrorf("%s: unexpected argument %q: %s", cmd.Name(), args[maxArgs], cmd.UseLine())
 		}
 		return nil
 	}
 }
 
 // noArgs reports any argument as an error.
-var noArgs = rangeArgs(0, 0, "")
+var noArgs = requireArgCount(0, 0, "")

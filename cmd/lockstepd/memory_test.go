@@ -13,11 +13,11 @@ import (
 )
 
 func TestLimitsScaleWithMemory(t *testing.T) {
-	if !inSubprocess(t, "GOMEMLIMIT=1536MiB") {
+	if !runInSubprocess(t, "GOMEMLIMIT=1536MiB") {
 		return
 	}
-	assert.EqualValues(t, 2048, nodeConfig(new(nodeconfig.Settings)).ShareLimits[fairshare.ResourceConnections])
-	assert.Equal(t, fairshare.DefaultLimits(), sharesFor(math.MaxInt64))
-	assert.EqualValues(t, 8<<20, sharesFor(1)[fairshare.ResourceResponseBytes])
-	assert.EqualValues(t, 1, sharesFor(1)[fairshare.ResourceSearches])
+	assert.EqualValues(t, 2048, nodeConfigFromSettings(new(nodeconfig.Settings)).ShareLimits[fairshare.ResourceConnections])
+	assert.Equal(t, fairshare.DefaultLimits(), clientLimitsForHeap(math.MaxInt64))
+	assert.EqualValues(t, 8<<20, clientLimitsForHeap(1)[fairshare.ResourceResponseBytes])
+	assert.EqualValues(t, 1, clientLimitsForHeap(1)[fairshare.ResourceSearches])
 }

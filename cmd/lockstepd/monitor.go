@@ -11,15 +11,15 @@ import (
 	"lockstep/cmd/lockstepd/internal/report"
 )
 
-// monitor attaches the metrics to a node and returns its bug reporter. Call it before starting the node.
-func monitor(s *nodeconfig.Loaded, d adminDeps, log *report.Log) *report.Reporter {
-	d.measured.Attach(metrics.Deps{
-		Node: s.Node, Cluster: s.Cluster, Version: version.String(),
-		Stats: d.node.Stats, Problems: d.node.Problems, Lag: d.node.Lag, Blocked: d.node.BlockingAges, Capacity: d.node.Capacity,
-		DiskFree: d.directory.FreeBytes, Certificates: d.certificates, RejectedCertificates: d.gate.RejectedCertCount,
+// setUpMonitoring attaches the metrics to a node and returns its bug reporter. Call it before starting the node.
+func setUpMonitoring(s *nodeconfig.Config, d adminDeps, log *report.LogBuffer) *report.Reporter {
+	d.metrics.SetDataSources(metrics.Deps{
+		Node: s.NodeID, Cluster: s.ClusterName, Version: version.String(),
+		Stats: d.node.Stats, Problems: d.node.Problems, ReplicationLag: d.node.Lag, BlockedRequests: d.node.BlockingAges, Capacity: d.node.Capacity,
+		DiskFree: d.dataDir.FreeBytes, Certificates: d.certificates, RejectedCertificates: d.authenticator.RejectedCertCount,
 	})
 	return report.New(report.Deps{
-		Node: d.node, Samples: d.measured.Samples, Log: log,
-		Version: version.String(), Configuration: s.Explain(), Environment: os.Environ(),
+		Node: d.node, MetricSamples: d.metrics.Samples, Log: log,
+		Version: version.String(), Configuration: s.FormatEffectiveConfig(), Environment: os.Environ(),
 	})
 }

@@ -45,28 +45,28 @@ import (
 )
 
 // runNode creates a node from its settings and runs it until ctx is canceled.
-func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (err error) {
-	s, recentLog := &loaded.Settings, new(report.Log)
+func runNode(ctx context.Context, nodeCfg *nodeconfig.Config, stderr io.Writer) (err error) {
+	s, recentLog := &nodeCfg.Settings, new(report.LogBuffer)
 	level, logOutput := new(slog.LevelVar), io.MultiWriter(recentLog, stderr)
 	level.Set(s.Log.Level)
 	logger := newLogger(s, level, logOutput)
-	identity, err := newIdentity(s, logger)
+	certReloader, err := newCertReloader(s, logger)
 	if err != nil {
 		return err
 	}
 	// Always log reload results regardless of log.level, since an operator is waiting for them.
 	reloader := &configReloader{
-		started: loaded, level: level, logger: newLogger(s, slog.LevelInfo, logOutput), badCertificates: identity.FilesUnusable,
+		startupConfig: nodeCfg, logLevel: level, logger: newLogger(s, slog.LevelInfo, logOutput), hasUnusableCertFiles: certReloader.FilesUnusable,
 	}
-	defer onSignal(func() {
+	defer handleSignals(func() {
 		reloader.reload()
-		identity.Reload()
+		certReloader.Reload()
 	}, syscall.SIGHUP)()
-	adminConfig, own, err := adminConfig(s, identity, logger)
+	adminConfig, adminCert, err := newAdminConfig(s, certReloader, logger)
 	if err != nil {
 		return err
 	}
-	ports, err := listen(s)
+	ports, err := openSockets(s)
 	if err != nil {
 		return err
 	}
@@ -74,113 +74,112 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 	if warning := s.ListenWarning(); warning != "" {
 		logger.Warn(warning)
 	}
-	directory, err := openDirectory(s, logger)
+	directory, err := openDataDir(s, logger)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, directory.Close()) }()
-	cfg := configFor(s, directory)
-	files, err := openAudit(s, cfg.Epoch, logger)
+	cfg := nodeConfigForDataDir(s, directory)
+	auditLog, err := openAuditLog(s, cfg.Epoch, logger)
 	if err != nil {
 		return err
 	}
 	var records audit.Log
 	var rejected func(remote string, why error)
 	var archiveAudit func()
-	if files != nil {
-		archiveAudit = files.ArchivePreviousCluster
-		defer files.Close() // runs after the node stops; missing records are replayed on restart
-		records, rejected = files, func(remote string, why error) {
-			files.AddRecord(audit.Record{Action: audit.ActionConnectionRejected, Host: remote, Address: remote, Reason: why.Error()})
+	if auditLog != nil {
+		archiveAudit = auditLog.ArchivePreviousCluster
+		defer auditLog.Close() // runs after the node stops; missing records are replayed on restart
+		records, rejected = auditLog, func(remote string, why error) {
+			auditLog.AddRecord(audit.Record{Action: audit.ActionConnectionRejected, Host: remote, Address: remote, Reason: why.Error()})
 		}
 	}
 	clocks := system.Clocks()
-	gate := authn.New(authn.Deps{Credentials: identity.HandshakeCredentials, Logger: logger, OnRejected: rejected})
-	transports, with := quictcp.DefaultConfig(s.Transport), quictcp.Deps{Auth: gate, ListenUDP: ports.sockets, TCPSockets: ports}
-	transports.TCP.MaxSockets, with.OnSocketLimit = spareDescriptors(transports.TCP.MaxSockets, ports.redis != nil, logger)
-	transports.TCP.Proxies = tcp.TrustedProxies{Networks: s.Proxy.From, ReadHeader: proxyproto.ReadHeader}
-	network, err := quictcp.New(transports, with)
+	authenticator := authn.New(authn.Deps{Credentials: certReloader.HandshakeCredentials, Logger: logger, OnRejected: rejected})
+	transports, transportDeps := quictcp.DefaultConfig(s.Transport), quictcp.Deps{Auth: authenticator, ListenUDP: ports.listenUDP, TCPSockets: ports}
+	transports.TCP.MaxSockets, transportDeps.OnSocketLimit = tcpConnectionLimit(transports.TCP.MaxSockets, ports.redisListener != nil, logger)
+	transports.TCP.Proxies = tcp.TrustedProxies{Networks: s.Proxy.TrustedNetworks, ReadHeader: proxyproto.ReadHeader}
+	network, err := quictcp.New(transports, transportDeps)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, network.Close()) }()
 	var background sync.WaitGroup
 	defer background.Wait()
-	following, stop := context.WithCancel(context.Background())
+	backgroundCtx, stop := context.WithCancel(context.Background())
 	defer stop()
-	background.Go(func() { identity.Watch(following, certificateInterval, network) })
-	tracing, flushSpans := otlp.Start(otlp.Node{Name: s.Node, Cluster: s.Cluster, Version: cfg.Version}, logger)
+	background.Go(func() { certReloader.Watch(backgroundCtx, certPollInterval, network) })
+	tracing, flushSpans := otlp.Start(otlp.NodeInfo{Name: s.NodeID, Cluster: s.ClusterName, Version: cfg.Version}, logger)
 	defer flushSpans()
-	seen, err := applied(s)
+	appliedSink, err := newAppliedEntrySink(s)
 	if err != nil {
 		return err
 	}
-	measured, stores := metrics.New(s.Alerts.Ignore...), directory.RaftStores()
-	stores.Log = measured.Log(stores.Log)
+	nodeMetrics, stores := metrics.New(s.Alerts.IgnoredPaths...), directory.RaftStores()
+	stores.Log = nodeMetrics.InstrumentLogStore(stores.Log)
 	haltNode := func(reason error) {
-		halt(stderr, s.Node, reason, haltCode(reason, free(directory), s.Disk.SegmentSize))
+		haltProcess(stderr, s.NodeID, reason, haltExitCode(reason, freeDiskSpace(directory), s.Disk.SegmentSize))
 	}
-	host := &hostMonitor{node: s.Node}
-	host.start(following, s, directory, files != nil, haltNode)
+	host := &hostMonitor{nodeID: s.NodeID}
+	host.start(backgroundCtx, s, directory, auditLog != nil, haltNode)
 	var reporter *report.Reporter
 	node, err := nodes.New(cfg, nodes.Deps{
 		Network: network, Stores: stores, Clocks: clocks, Rand: system.Rand(), Logger: logger, TracerProvider: tracing,
-		ApplySink: seen, Observer: measured, AuditLog: records, OnCreateCluster: archiveAudit,
-		Certificates:   func() *lockstepv1.Certificates { return certificateReport(identity.Current(), gate) },
+		ApplySink: appliedSink, Observer: nodeMetrics, AuditLog: records, OnCreateCluster: archiveAudit,
+		Certificates:   func() *lockstepv1.Certificates { return buildCertificateStatus(certReloader.Current(), authenticator) },
 		FreeDiskBytes:  directory.FreeBytes,
 		WriteBugReport: func(w io.Writer) error { return reporter.Write(w) },
-		HostProblems:   func() health.Problems { return append(host.problems(), reloader.problems()...) },
+		HostProblems:   func() health.Problems { return append(host.currentProblems(), reloader.currentProblems()...) },
 		Halt:           haltNode,
 	})
 	if err != nil {
-		return &codedError{exitcode.Config, err}
+		return &exitCodeError{exitcode.InvalidConfig, err}
 	}
 	node.AddCapacitySource(network.MeasureCapacity)
-	watched := adminDeps{node: node, measured: measured, directory: directory, identity: identity, own: own, gate: gate}
-	reporter = monitor(loaded, watched, recentLog)
-	tuneGC(func() bool { return following.Err() == nil && errors.Is(node.CheckLiveness(), nodes.ErrNotRunning) })
-	if heap := heapLimit(); heap < maxHeap {
+	deps := adminDeps{node: node, metrics: nodeMetrics, dataDir: directory, certReloader: certReloader, adminCert: adminCert, authenticator: authenticator}
+	reporter = setUpMonitoring(nodeCfg, deps, recentLog)
+	tuneGC(func() bool { return backgroundCtx.Err() == nil && errors.Is(node.CheckLiveness(), nodes.ErrNotRunning) })
+	if heap := softHeapLimit(); heap < maxHeapBytes {
 		logger.Info("scaled client limits to fit the memory limit", "heap_bytes", heap, "connections", cfg.ShareLimits[fairshare.ResourceConnections])
 	}
 	api := httpapi.New(httpapi.Config{Origins: s.HTTP.Origins}, node, clocks.Mono, logger)
 	defer api.Close()
-	gate.SetGateway(func(v *authn.GatewayConn) { api.Serve(v) })
-	if ports.admin != nil {
-		adminConfig.Access.Revoked = node.CheckRevoked
-		adminConfig.Track = gate.TrackTLS
-		server := adminserver.New(adminConfig, adminHandler(s, watched), logger)
+	authenticator.SetGateway(func(v *authn.GatewayConn) { api.Serve(v) })
+	if ports.adminListener != nil {
+		adminConfig.Access.RevocationReason = node.CheckRevoked
+		adminConfig.TrackCertificate = authenticator.TrackTLS
+		server := adminserver.New(adminConfig, newAdminHandler(s, deps), logger)
 		go func() {
-			server.Serve(ports.admin)
-			host.report(health.AdminListenerFailed, s.Node+" no longer serves probes and metrics", "restart it")
+			server.Serve(ports.adminListener)
+			host.addPermanentProblem(health.AdminListenerFailed, s.NodeID+" no longer serves probes and metrics", "restart it")
 		}()
 		defer server.Close()
 	}
-	go notify(ctx, node, notifyInterval, logger)
+	go notifySystemd(ctx, node, systemdNotifyInterval, logger)
 	if s.Backup.Directory != "" {
 		schedule, stop := context.WithCancel(ctx)
 		defer stop()
-		go scheduleOf(s, node, measured, logger).Run(schedule)
+		go newBackupScheduler(s, node, nodeMetrics, logger).Run(schedule)
 	}
-	if ports.redis != nil {
-		port := redisPort{Redis: s.Redis, address: s.RedisAddress(), listener: ports.redis, gate: gate, limits: transports.TCP, full: with.OnSocketLimit}
-		return port.run(ctx, node, host, logger)
+	if ports.redisListener != nil {
+		port := redisListener{Redis: s.Redis, advertiseAddress: s.RedisAddress(), listener: ports.redisListener, authenticator: authenticator, tcpConfig: transports.TCP, onConnectionLimit: transportDeps.OnSocketLimit}
+		return port.serveWithNode(ctx, node, host, logger)
 	}
 	return node.Run(ctx)
 }
 
-// configFor returns the node configuration for a data directory.
-func configFor(s *nodeconfig.Settings, directory *disk.Directory) nodes.Config {
-	cfg := nodeConfig(s)
+func nodeConfigForDataDir(s *nodeconfig.Settings, directory *disk.Directory) nodes.Config {
+	cfg := nodeConfigFromSettings(s)
 	cfg.Epoch = directory.Identity().Epoch
-	if hasState(directory.RaftStores()) {
+	if hasRaftState(directory.RaftStores()) {
 		cfg.InitialMembers = nil // the log has the members
 	}
 	return cfg
 }
 
-// hasState reports whether the node has ever joined a cluster. It returns true on a read error, which
+// hasRaftState reports whether the node has ever joined a cluster. It returns true on a read error, which
 // the node reports at startup.
-func hasState(stores raftwire.Stores) bool {
+func hasRaftState(stores raftwire.Stores) bool {
 	last, err := stores.Log.LastIndex()
 	if err != nil || last > 0 {
 		return true
@@ -189,143 +188,142 @@ func hasState(stores raftwire.Stores) bool {
 	return err != nil || len(snapshots) > 0
 }
 
-// scheduleOf returns the node's backup schedule. File names include the node ID, so nodes can share a directory.
-func scheduleOf(s *nodeconfig.Settings, node *nodes.Node, measured *metrics.Metrics, logger *slog.Logger) *backupfiles.Schedule {
-	return &backupfiles.Schedule{
-		Directory: s.Backup.Directory, Series: s.Cluster + "-" + s.Node,
-		Every: s.Backup.Every, Keep: int(s.Backup.Keep), MinFree: uint64(s.Disk.MinFree), Free: disk.FreeBytes,
-		Source: node.Backup, LastArrival: node.HighestOwnedRouteNumber, Logger: logger,
-		Epoch: func() uint64 {
+// newBackupScheduler returns the node's backup schedule. File names include the node ID, so nodes can share a directory.
+func newBackupScheduler(s *nodeconfig.Settings, node *nodes.Node, nodeMetrics *metrics.Metrics, logger *slog.Logger) *backupfiles.Scheduler {
+	return &backupfiles.Scheduler{
+		Directory: s.Backup.Directory, SeriesName: s.ClusterName + "-" + s.NodeID,
+		Interval: s.Backup.Interval, MaxBackups: int(s.Backup.MaxBackups), MinFreeBytes: uint64(s.Disk.MinFree), FreeBytes: disk.FreeBytes,
+		WriteBackup: node.Backup, LastRangeArrivalToken: node.HighestOwnedRouteNumber, Logger: logger,
+		CurrentEpoch: func() uint64 {
 			if node.CheckReadiness() != nil {
 				return 0
 			}
 			return node.Status().GetEpoch()
 		},
-		Report: func(state *lockstepv1.ScheduledBackups) {
+		OnStatus: func(state *lockstepv1.ScheduledBackups) {
 			node.SetBackupStatus(state)
-			measured.Backups(state)
+			nodeMetrics.SetBackupStatus(state)
 		},
 	}
 }
 
-// nodeConfig converts the settings to a nodes.Config.
-func nodeConfig(s *nodeconfig.Settings) nodes.Config {
+func nodeConfigFromSettings(s *nodeconfig.Settings) nodes.Config {
 	cfg := nodes.DefaultConfig()
 	cfg.Config = s.Raft
-	cfg.Node = s.Node
-	cfg.Cluster = s.Cluster
-	cfg.Federation = s.Federation
-	cfg.AlertIgnoredPaths = s.Alerts.Ignore
-	cfg.Version = version.Agent("lockstepd")
-	cfg.IsDevelopment = os.Getenv(dev.EnvNode) != ""
+	cfg.Node = s.NodeID
+	cfg.Cluster = s.ClusterName
+	cfg.Federation = s.FederationName
+	cfg.AlertIgnoredPaths = s.Alerts.IgnoredPaths
+	cfg.Version = version.UserAgent("lockstepd")
+	cfg.IsDevelopment = os.Getenv(dev.NodeEnvVar) != ""
 	if !cfg.IsDevelopment {
 		cfg.MinUptimeForInit = peers.MaxRedialInterval
 	}
-	cfg.ShareLimits = sharesFor(heapLimit())
+	cfg.ShareLimits = clientLimitsForHeap(softHeapLimit())
 	cfg.ListenAddress = s.Listen
 	cfg.Address = s.AdvertiseAddress()
 	cfg.InitialMembers = s.Members
 	cfg.Operators = s.Operators
-	cfg.StopTimeout = s.Stop.Timeout
-	cfg.FirstToken = engine.Token(s.Form.FirstToken)
+	cfg.StopTimeout = s.Shutdown.Timeout
+	cfg.FirstToken = engine.Token(s.Bootstrap.FirstToken)
 	cfg.RecordWallTime = true
 	return cfg
 }
 
-func openDirectory(s *nodeconfig.Settings, logger *slog.Logger) (*disk.Directory, error) {
-	if err := checkOwner(s.Data); err != nil {
+func openDataDir(s *nodeconfig.Settings, logger *slog.Logger) (*disk.Directory, error) {
+	if err := checkDataDirOwner(s.DataDir); err != nil {
 		return nil, err
 	}
 	cfg := disk.DefaultConfig()
-	cfg.Directory = s.Data
-	cfg.Identity = disk.Identity{Cluster: s.Cluster, Node: s.Node} // leave Epoch unset to accept any epoch
+	cfg.Directory = s.DataDir
+	cfg.Identity = disk.Identity{Cluster: s.ClusterName, Node: s.NodeID} // leave Epoch unset to accept any epoch
 	cfg.MinFreeBytes, cfg.SegmentSize = uint64(s.Disk.MinFree), int(s.Disk.SegmentSize)
 	directory, err := disk.Open(cfg, logger)
 	if err != nil {
-		return nil, directoryError(s, err)
+		return nil, annotateDataDirError(s, err)
 	}
 	return directory, nil
 }
 
-// directoryError annotates a data directory error. If the directory belongs to another node, the
+// annotateDataDirError annotates a data directory error. If the directory belongs to another node, the
 // message warns against deleting it, because it may be the only copy of that node's data.
-func directoryError(s *nodeconfig.Settings, err error) error {
-	have, unreadable := disk.ReadIdentity(s.Data)
+func annotateDataDirError(s *nodeconfig.Settings, err error) error {
+	stored, readErr := disk.ReadIdentity(s.DataDir)
 	taken := errors.Is(err, disk.ErrIdentityMismatch) || errors.Is(err, disk.ErrLocked)
 	switch {
-	case taken && unreadable == nil && (have.Node != s.Node || have.Cluster != s.Cluster):
-		return coded(exitcode.Config, "data: %s is the data directory of node %s of cluster %q, but this is node %s of cluster %q: "+
+	case taken && readErr == nil && (stored.Node != s.NodeID || stored.Cluster != s.ClusterName):
+		return exitErrorf(exitcode.InvalidConfig, "data: %s is the data directory of node %s of cluster %q, but this is node %s of cluster %q: "+
 			"check the data, node and cluster options. Do not remove %s unless %s was never used",
-			s.Data, have.Node, have.Cluster, s.Node, s.Cluster, s.Data, have.Node)
+			s.DataDir, stored.Node, stored.Cluster, s.NodeID, s.ClusterName, s.DataDir, stored.Node)
 	case errors.Is(err, disk.ErrLocked):
-		return fmt.Errorf("data directory %s: %w: this node is already running, or a command is reading its data", s.Data, disk.ErrLocked)
+		return fmt.Errorf("data directory %s: %w: this node is already running, or a command is reading its data", s.DataDir, disk.ErrLocked)
 	case errors.Is(err, fs.ErrPermission):
-		return coded(exitcode.Config, "data directory %s: %w; to change its owner: chown -R %s %s",
-			s.Data, err, prose.SafeShellArg(userName(os.Geteuid()), "USER"), prose.SafeShellArg(s.Data, "DIR"))
+		return exitErrorf(exitcode.InvalidConfig, "data directory %s: %w; to change its owner: chown -R %s %s",
+			s.DataDir, err, prose.SafeShellArg(userName(os.Geteuid()), "USER"), prose.SafeShellArg(s.DataDir, "DIR"))
 	default:
-		return fmt.Errorf("data directory %s: %w", s.Data, err)
+		return fmt.Errorf("data directory %s: %w", s.DataDir, err)
 	}
 }
 
-// ports holds the node's sockets. They are opened first, so that an address conflict is reported
+// nodeSockets holds the node's sockets. They are opened first, so that an address conflict is reported
 // before any state changes.
-type ports struct {
+type nodeSockets struct {
 	tcp.SystemSockets
-	address string
-	udp     net.PacketConn
-	tcp     net.Listener
-	admin   net.Listener
-	redis   net.Listener
+	listenAddress string
+	udpConn       net.PacketConn
+	tcpListener   net.Listener
+	adminListener net.Listener
+	redisListener net.Listener
 }
 
-func listen(s *nodeconfig.Settings) (*ports, error) {
-	p := &ports{address: s.Listen}
+func openSockets(s *nodeconfig.Settings) (*nodeSockets, error) {
+	p := &nodeSockets{listenAddress: s.Listen}
 	var err error
-	p.udp, err = quic.ListenUDP(s.Listen)
+	p.udpConn, err = quic.ListenUDP(s.Listen)
 	if err != nil {
-		return nil, portError("listen", s.Listen, err)
+		return nil, annotateListenError("listen", s.Listen, err)
 	}
-	p.tcp, err = p.SystemSockets.Listen(s.Listen)
+	p.tcpListener, err = p.SystemSockets.Listen(s.Listen)
 	if err != nil {
 		p.Close()
-		return nil, portError("listen", s.Listen+" (TCP)", err)
+		return nil, annotateListenError("listen", s.Listen+" (TCP)", err)
 	}
-	p.LocalAddr = p.tcp.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap() // dial from the listen address, as QUIC does
-	if s.Admin.Listen != "" {
-		p.admin, err = net.Listen("tcp", s.Admin.Listen)
+	p.LocalAddr = p.tcpListener.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap() // dial from the listen address, as QUIC does
+	if s.Admin.ListenAddress != "" {
+		p.adminListener, err = net.Listen("tcp", s.Admin.ListenAddress)
 		if err != nil {
 			p.Close()
-			return nil, portError("admin.listen", s.Admin.Listen, err)
+			return nil, annotateListenError("admin.listen", s.Admin.ListenAddress, err)
 		}
 	}
-	if s.Redis.Listen != "" {
-		p.redis, err = p.SystemSockets.Listen(s.Redis.Listen)
+	if s.Redis.ListenAddress != "" {
+		p.redisListener, err = p.SystemSockets.Listen(s.Redis.ListenAddress)
 		if err != nil {
 			p.Close()
-			return nil, portError("redis.listen", s.Redis.Listen, err)
+			return nil, annotateListenError("redis.listen", s.Redis.ListenAddress, err)
 		}
 	}
 	return p, nil
 }
 
-func portError(key, address string, err error) error {
+func annotateListenError(key, address string, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRNOTAVAIL): // may be temporary while the machine is booting
-		return coded(exitcode.Busy,
+		return exitErrorf(exitcode.ResourceBusy,
 			"%s: %s is not an address on this machine: choose one listed by `ip address`, or use 0.0.0.0 for all interfaces", key, address)
 	case errors.Is(err, syscall.EADDRINUSE):
-		return coded(exitcode.Busy,
+		return exitErrorf(exitcode.ResourceBusy,
 			"%s: %s is in use by another process: stop that process (find it with `ss -tulpn`), or choose another address", key, address)
 	}
-	return coded(exitcode.Config, "%s: cannot listen on %s: %w", key, address, err)
+	return exitErrorf(exitcode.InvalidConfig, "%s: cannot listen on %s: %w", key, address, err)
 }
 
-// sockets returns the UDP socket that was opened at startup if address is the node's listen address.
+// listenUDP returns the UDP socket that was opened at startup if address is the node's listen address.
 // Otherwise it opens a new socket.
-func (p *ports) sockets(address string) (net.PacketConn, error) {
-	if address == p.address && p.udp != nil {
-		socket := p.udp
-		p.udp = nil
+func (p *nodeSockets) listenUDP(address string) (net.PacketConn, error) {
+	if address == p.listenAddress && p.udpConn != nil {
+		socket := p.udpConn
+		p.udpConn = nil
 		return socket, nil
 	}
 	return quic.ListenUDP(address)
@@ -333,60 +331,59 @@ func (p *ports) sockets(address string) (net.PacketConn, error) {
 
 // Listen returns the TCP listener that was opened at startup if address is the node's listen address.
 // Otherwise it opens a new listener.
-func (p *ports) Listen(address string) (net.Listener, error) {
-	if address == p.address && p.tcp != nil {
-		socket := p.tcp
-		p.tcp = nil
+func (p *nodeSockets) Listen(address string) (net.Listener, error) {
+	if address == p.listenAddress && p.tcpListener != nil {
+		socket := p.tcpListener
+		p.tcpListener = nil
 		return socket, nil
 	}
 	return p.SystemSockets.Listen(address)
 }
 
 // Close closes any sockets that have not been handed over to the transport.
-func (p *ports) Close() {
-	for _, socket := range []io.Closer{p.udp, p.tcp, p.admin, p.redis} {
+func (p *nodeSockets) Close() {
+	for _, socket := range []io.Closer{p.udpConn, p.tcpListener, p.adminListener, p.redisListener} {
 		if socket != nil {
 			socket.Close()
 		}
 	}
 }
 
-// halt exits immediately, because continuing could violate a safety guarantee.
-func halt(stderr io.Writer, node string, reason error, code exitcode.Code) {
-	fmt.Fprintf(stderr, "lockstepd: %s has halted: %s\nlockstepd: %s\n", node, reason, advice(code))
+// haltProcess exits immediately, because continuing could violate a safety guarantee.
+func haltProcess(stderr io.Writer, node string, reason error, code exitcode.Code) {
+	fmt.Fprintf(stderr, "lockstepd: %s has halted: %s\nlockstepd: %s\n", node, reason, adviceAfterHalt(code))
 	os.Exit(int(code))
 }
 
-// free returns the free space on the node's disk.
-func free(d *disk.Directory) nodeconfig.Bytes {
+func freeDiskSpace(d *disk.Directory) nodeconfig.ByteSize {
 	bytes, err := d.FreeBytes()
 	if err != nil {
-		return nodeconfig.Bytes(math.MaxUint64) // if the free space is unknown, assume there is enough
+		return nodeconfig.ByteSize(math.MaxUint64) // if the free space is unknown, assume there is enough
 	}
-	return nodeconfig.Bytes(bytes)
+	return nodeconfig.ByteSize(bytes)
 }
 
-// haltCode distinguishes disk problems from other reasons to halt. The log store does not report a full disk
-// when it fails to allocate a segment, so haltCode also compares the free space with the segment size.
-func haltCode(reason error, free, segment nodeconfig.Bytes) exitcode.Code {
-	_, store := errors.AsType[*raftwire.StoreError](reason)
-	switch code := codeOf(reason); {
+// haltExitCode distinguishes disk problems from other reasons to halt. The log store does not report a full disk
+// when it fails to allocate a segment, so haltExitCode also compares the free space with the segment size.
+func haltExitCode(reason error, free, segment nodeconfig.ByteSize) exitcode.Code {
+	_, isStoreError := errors.AsType[*raftwire.StoreError](reason)
+	switch code := exitCodeForError(reason); {
 	case errors.Is(reason, disk.ErrDataLost):
-		return exitcode.Disk
+		return exitcode.DiskFailure
 	case code == exitcode.DiskFull, free < segment:
 		return exitcode.DiskFull
-	case code == exitcode.Disk, store:
-		return exitcode.Disk
+	case code == exitcode.DiskFailure, isStoreError:
+		return exitcode.DiskFailure
 	default:
 		return exitcode.Halted
 	}
 }
 
-func advice(code exitcode.Code) string {
+func adviceAfterHalt(code exitcode.Code) string {
 	switch code { //nolint:exhaustive // the other codes do not mean a halt
 	case exitcode.DiskFull:
 		return "free some disk space, then restart the node; no acknowledged data is lost"
-	case exitcode.Disk:
+	case exitcode.DiskFailure:
 		return "check the disk and put back any moved files before you restart the node; " +
 			"if data is lost, `lockstep status` shows how to continue (docs/troubleshoot/disaster-recovery.md)"
 	default:
@@ -394,18 +391,18 @@ func advice(code exitcode.Code) string {
 	}
 }
 
-// openAudit opens the audit log. It returns nil if audit logging is disabled.
-func openAudit(s *nodeconfig.Settings, epoch uint64, logger *slog.Logger) (*auditlog.Log, error) {
-	if s.Audit.Size == 0 {
+// openAuditLog opens the audit log. It returns nil if audit logging is disabled.
+func openAuditLog(s *nodeconfig.Settings, epoch uint64, logger *slog.Logger) (*auditlog.Log, error) {
+	if s.Audit.MaxSize == 0 {
 		return nil, nil
 	}
 	log, err := auditlog.Open(auditlog.Config{
-		Node: s.Node, Epoch: epoch, Directory: s.AuditDirectory(),
-		MaxTotalBytes: uint64(s.Audit.Size), Retention: s.Audit.Keep, MinFreeBytes: uint64(s.Disk.MinFree),
+		Node: s.NodeID, Epoch: epoch, Directory: s.AuditDirectory(),
+		MaxTotalBytes: uint64(s.Audit.MaxSize), Retention: s.Audit.Retention, MinFreeBytes: uint64(s.Disk.MinFree),
 	}, logger)
 	switch {
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
-		return nil, coded(exitcode.Config, "audit.directory: %w (to run without an audit log, set audit.size to 0B)", err)
+		return nil, exitErrorf(exitcode.InvalidConfig, "audit.directory: %w (to run without an audit log, set audit.size to 0B)", err)
 	case err != nil: // an audit disk failure must not take the node down
 		logger.Error("the audit log is disabled until this node restarts", "reason", err)
 	}

@@ -11,20 +11,20 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 )
 
-// notifyInterval is how often the node's state is reported to systemd. It is far below any sensible
+// systemdNotifyInterval is how often the node's state is reported to systemd. It is far below any sensible
 // WatchdogSec.
-const notifyInterval = time.Second
+const systemdNotifyInterval = time.Second
 
-// reported is the node that notify reports on. *nodes.Node implements it.
-type reported interface {
+// healthSource is implemented by *nodes.Node.
+type healthSource interface {
 	CheckLiveness() error
 	CheckReadiness() error
 }
 
-// notify reports the node's state to systemd through $NOTIFY_SOCKET until ctx is canceled. It signals
+// notifySystemd reports the node's state to systemd through $NOTIFY_SOCKET until ctx is canceled. It signals
 // readiness as soon as the node is running, even without a quorum, so that starting the first node
 // does not block on the others. While the node is healthy, each report also resets the watchdog.
-func notify(ctx context.Context, node reported, interval time.Duration, logger *slog.Logger) {
+func notifySystemd(ctx context.Context, node healthSource, interval time.Duration, logger *slog.Logger) {
 	send := func(state string) bool {
 		sent, err := daemon.SdNotify(false, state)
 		if err != nil {
@@ -37,7 +37,7 @@ func notify(ctx context.Context, node reported, interval time.Duration, logger *
 	for last := ""; ; {
 		if node.CheckLiveness() == nil {
 			state := daemon.SdNotifyWatchdog
-			if now := statusLine(node); now != last {
+			if now := systemdStatusLine(node); now != last {
 				state += "\n" + daemon.SdNotifyReady + "\nSTATUS=" + now
 				last = now
 			}
@@ -54,8 +54,8 @@ func notify(ctx context.Context, node reported, interval time.Duration, logger *
 	}
 }
 
-// statusLine returns the one-line status shown by `systemctl status`.
-func statusLine(node reported) string {
+// systemdStatusLine returns the one-line status shown by `systemctl status`.
+func systemdStatusLine(node healthSource) string {
 	if err := node.CheckReadiness(); err != nil {
 		return "Running, but cannot serve clients: " + strings.TrimPrefix(err.Error(), "nodes: ")
 	}

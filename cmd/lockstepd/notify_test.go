@@ -18,31 +18,30 @@ import (
 
 // fakeNode simulates a node that starts, waits for a leader, and then serves requests.
 type fakeNode struct {
-	healthy, ready atomic.Bool
-	// asked counts the liveness checks.
-	asked atomic.Int64
+	healthy, ready   atomic.Bool
+	healthCheckCount atomic.Int64
 }
 
 func (p *fakeNode) CheckLiveness() error {
-	p.asked.Add(1)
-	return unless(p.healthy.Load(), "nodes: not running")
+	p.healthCheckCount.Add(1)
+	return errorUnless(p.healthy.Load(), "nodes: not running")
 }
 
 func (p *fakeNode) CheckReadiness() error {
 	if !p.healthy.Load() {
 		return errors.New("nodes: not running")
 	}
-	return unless(p.ready.Load(), "nodes: no leader is known")
+	return errorUnless(p.ready.Load(), "nodes: no leader is known")
 }
 
-func unless(fine bool, problem string) error {
-	if fine {
+func errorUnless(ok bool, problem string) error {
+	if ok {
 		return nil
 	}
 	return errors.New(problem)
 }
 
-func TestNotify(t *testing.T) {
+func TestNotifySystemd(t *testing.T) {
 	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(t.TempDir(), "notify"), Net: "unixgram"})
 	require.NoError(t, err)
 	defer socket.Close()
@@ -55,7 +54,7 @@ func TestNotify(t *testing.T) {
 		return string(message[:n])
 	}
 	// news returns the next message, skipping watchdog pings.
-	news := func() string {
+	nextStatus := func() string {
 		for {
 			if m := next(); m != "WATCHDOG=1" {
 				return m
@@ -67,24 +66,24 @@ func TestNotify(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		notify(ctx, node, time.Millisecond, slog.New(slog.DiscardHandler))
+		notifySystemd(ctx, node, time.Millisecond, slog.New(slog.DiscardHandler))
 	}()
-	require.Eventually(t, func() bool { return node.asked.Load() > 1 }, 30*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return node.healthCheckCount.Load() > 1 }, 30*time.Second, time.Millisecond)
 	node.healthy.Store(true)
 	assert.Equal(t, "WATCHDOG=1\nREADY=1\nSTATUS=Running, but cannot serve clients: no leader is known", next(),
 		"a node that does not run reports nothing")
 	assert.Equal(t, "WATCHDOG=1", next())
 	node.ready.Store(true)
-	assert.Equal(t, "WATCHDOG=1\nREADY=1\nSTATUS=Serving clients", news())
+	assert.Equal(t, "WATCHDOG=1\nREADY=1\nSTATUS=Serving clients", nextStatus())
 	stop()
-	assert.Equal(t, "STOPPING=1\nSTATUS=Stopping", news())
+	assert.Equal(t, "STOPPING=1\nSTATUS=Stopping", nextStatus())
 	<-done
 }
 
-// Without systemd, notify returns immediately.
+// Without systemd, notifySystemd returns immediately.
 func TestNotifyWithoutSupervisor(t *testing.T) {
 	t.Setenv("NOTIFY_SOCKET", "")
 	node := new(fakeNode)
 	node.healthy.Store(true)
-	notify(t.Context(), node, time.Hour, slog.New(slog.DiscardHandler))
+	notifySystemd(t.Context(), node, time.Hour, slog.New(slog.DiscardHandler))
 }

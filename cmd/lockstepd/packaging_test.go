@@ -26,20 +26,20 @@ import (
 // and with each other.
 
 const (
-	dataDir = "/var/lib/lockstep"
-	port    = "7411"
-	uid     = 7411
+	packagedDataDir = "/var/lib/lockstep"
+	packagedPort    = "7411"
+	packagedUID     = 7411
 )
 
-func packaged(t *testing.T, name string) string {
+func readPackagingFile(t *testing.T, name string) string {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join("../../packaging", name))
 	require.NoError(t, err)
 	return string(data)
 }
 
-// accepts checks that lockstepd supports the command and its flags, and returns the configuration file path.
-func accepts(t *testing.T, line []string) string {
+// requireValidCommandLine checks that lockstepd supports the command and its flags, and returns the configuration file path.
+func requireValidCommandLine(t *testing.T, line []string) string {
 	t.Helper()
 	require.Equal(t, "/usr/bin/lockstepd", line[0])
 	cmd, flags, err := rootCommand(io.Discard, io.Discard).Find(line[1:])
@@ -50,24 +50,24 @@ func accepts(t *testing.T, line []string) string {
 }
 
 // validateConfig validates a configuration file combined with `lockstepd serve` flags.
-func validateConfig(t *testing.T, content string, flags ...string) *nodeconfig.Loaded {
+func validateConfig(t *testing.T, content string, flags ...string) *nodeconfig.Config {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "node.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(content), 0o600))
-	loaded := nodeconfig.New()
-	require.NoError(t, loaded.Flags.Parse(flags))
-	require.NoError(t, loaded.ReadFile(file))
-	require.NoError(t, loaded.Validate())
-	assert.Equal(t, dataDir, loaded.Data)
-	assert.True(t, strings.HasSuffix(loaded.Listen, ":"+port), loaded.Listen)
-	return loaded
+	nodeCfg := nodeconfig.New()
+	require.NoError(t, nodeCfg.Flags.Parse(flags))
+	require.NoError(t, nodeCfg.ReadFile(file))
+	require.NoError(t, nodeCfg.Validate())
+	assert.Equal(t, packagedDataDir, nodeCfg.DataDir)
+	assert.True(t, strings.HasSuffix(nodeCfg.Listen, ":"+packagedPort), nodeCfg.Listen)
+	return nodeCfg
 }
 
-// unit parses a systemd unit into a map from options to values.
-func unit(t *testing.T, name string) map[string][]string {
+// parseSystemdUnit parses a systemd unit into a map from options to values.
+func parseSystemdUnit(t *testing.T, name string) map[string][]string {
 	t.Helper()
 	options := map[string][]string{}
-	for line := range strings.Lines(packaged(t, name)) {
+	for line := range strings.Lines(readPackagingFile(t, name)) {
 		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && !strings.HasPrefix(key, "#") {
 			options[key] = append(options[key], value)
 		}
@@ -76,37 +76,37 @@ func unit(t *testing.T, name string) map[string][]string {
 }
 
 func TestSystemdUnit(t *testing.T) {
-	u := unit(t, "systemd/lockstepd.service")
-	config := accepts(t, strings.Fields(u["ExecStart"][0]))
+	u := parseSystemdUnit(t, "systemd/lockstepd.service")
+	config := requireValidCommandLine(t, strings.Fields(u["ExecStart"][0]))
 	assert.Equal(t, []string{config}, u["ConditionPathExists"])
-	assert.Equal(t, dataDir, "/var/lib/"+u["StateDirectory"][0])
-	assert.Contains(t, packaged(t, "systemd/lockstep.sysusers"), "u "+u["User"][0]+" ")
+	assert.Equal(t, packagedDataDir, "/var/lib/"+u["StateDirectory"][0])
+	assert.Contains(t, readPackagingFile(t, "systemd/lockstep.sysusers"), "u "+u["User"][0]+" ")
 	assert.Equal(t, []string{"notify"}, u["Type"])
 
 	var never []string
 	for code := exitcode.Code(0); code < 128; code++ {
-		if !code.Restart() {
+		if !code.ShouldRestart() {
 			never = append(never, strconv.Itoa(int(code)))
 		}
 	}
 	assert.Equal(t, never, strings.Fields(u["RestartPreventExitStatus"][0]))
-	for key, least := range map[string]time.Duration{"TimeoutStopSec": nodeconfig.Default().Stop.Timeout, "WatchdogSec": 10 * notifyInterval} {
+	for key, minimum := range map[string]time.Duration{"TimeoutStopSec": nodeconfig.DefaultSettings().Shutdown.Timeout, "WatchdogSec": 10 * systemdNotifyInterval} {
 		limit, err := time.ParseDuration(u[key][0])
 		require.NoError(t, err)
-		assert.Greater(t, limit, least, key)
+		assert.Greater(t, limit, minimum, key)
 	}
 }
 
 func TestDebianExampleConfig(t *testing.T) {
-	example := packaged(t, "debian/node.yaml")
+	example := readPackagingFile(t, "debian/node.yaml")
 	validateConfig(t, example)
 	all := validateConfig(t, regexp.MustCompile(`(?m)^#(\w|  )`).ReplaceAllString(example, "$1"))
 	assert.NotEmpty(t, all.Backup.Directory)
-	assert.NotEmpty(t, all.Admin.Token)
+	assert.NotEmpty(t, all.Admin.TokenFile)
 }
 
 func TestContainerImage(t *testing.T) {
-	build, final, found := strings.Cut(packaged(t, "container/Dockerfile"), "\nFROM scratch\n")
+	build, final, found := strings.Cut(readPackagingFile(t, "container/Dockerfile"), "\nFROM scratch\n")
 	require.True(t, found)
 	t.Run("the compiler's image can be pinned", func(t *testing.T) {
 		assert.Contains(t, build,
@@ -128,12 +128,12 @@ func TestContainerImage(t *testing.T) {
 		return words
 	}
 	assert.Contains(t, instruction(`COPY --from=build (.+) /usr/bin/`), "/out/release/lockstepd")
-	assert.Equal(t, fmt.Sprintf("%d:%d", uid, uid), instruction(`USER (.+)`))
-	assert.Equal(t, instruction(`USER (.+)`), instruction(`COPY --from=build --chown=(\S+) .* `+dataDir))
-	assert.Equal(t, dataDir, instruction(`VOLUME (.+)`))
-	assert.Equal(t, port+"/udp "+port+"/tcp", instruction(`EXPOSE (.+)`))
-	config := accepts(t, append(words(instruction(`ENTRYPOINT (.+)`)), words(instruction(`CMD (.+)`))...))
-	assert.Equal(t, config, accepts(t, words(instruction(`HEALTHCHECK .*CMD (.+)`))))
+	assert.Equal(t, fmt.Sprintf("%d:%d", packagedUID, packagedUID), instruction(`USER (.+)`))
+	assert.Equal(t, instruction(`USER (.+)`), instruction(`COPY --from=build --chown=(\S+) .* `+packagedDataDir))
+	assert.Equal(t, packagedDataDir, instruction(`VOLUME (.+)`))
+	assert.Equal(t, packagedPort+"/udp "+packagedPort+"/tcp", instruction(`EXPOSE (.+)`))
+	config := requireValidCommandLine(t, append(words(instruction(`ENTRYPOINT (.+)`)), words(instruction(`CMD (.+)`))...))
+	assert.Equal(t, config, requireValidCommandLine(t, words(instruction(`HEALTHCHECK .*CMD (.+)`))))
 }
 
 // goVersion returns the major and minor version of Go that the module needs.

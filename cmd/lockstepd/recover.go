@@ -31,16 +31,16 @@ import (
 	"lockstep/transport/clocks/system"
 )
 
-// recoverFlags lists the node options shown in the help for recover. The rest are accepted but hidden.
-var recoverFlags = []string{"node", "cluster", "data", "listen", "advertise", "tls-ca", "tls-certificate", "tls-key"}
+// visibleRecoverFlags lists the node options shown in the help for recover. The rest are accepted but hidden.
+var visibleRecoverFlags = []string{"node", "cluster", "data", "listen", "advertise", "tls-ca", "tls-certificate", "tls-key"}
 
 type recoverOptions struct {
-	accept, stopped bool
-	keepLeases      *time.Duration
+	acceptLoss, oldClusterStopped bool
+	keepLeasesDuration            *time.Duration
 }
 
 func recoverCommand(stdout io.Writer) *cobra.Command {
-	loaded := nodeconfig.New()
+	nodeCfg := nodeconfig.New()
 	var file string
 	var o recoverOptions
 	cmd := &cobra.Command{
@@ -60,61 +60,61 @@ All "lockstepd serve" flags are accepted. See docs/troubleshoot/disaster-recover
   lockstepd recover --config node.yaml --accept-loss --old-cluster-stopped    # on one node only`,
 		Args: noArgs,
 	}
-	o.keepLeases = nodeconfig.KeepLeasesFlag(cmd.Flags())
+	o.keepLeasesDuration = nodeconfig.KeepLeasesFlag(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := load(loaded, file); err != nil {
+		if err := loadAndValidateConfig(nodeCfg, file); err != nil {
 			return err
 		}
-		return recoverFrom(cmd.Context(), &loaded.Settings, file, o, stdout)
+		return recoverCluster(cmd.Context(), &nodeCfg.Settings, file, o, stdout)
 	}
 	cmd.Flags().StringVar(&file, "config", "", "node configuration file (YAML)")
-	cmd.Flags().BoolVar(&o.stopped, stoppedFlag, false, stoppedUsage)
-	cmd.Flags().BoolVar(&o.accept, "accept-loss", false, "recover from this node's data, accepting possible data loss; use on one node only")
-	loaded.Flags.VisitAll(func(f *pflag.Flag) { f.Hidden = !slices.Contains(recoverFlags, f.Name) })
-	cmd.Flags().AddFlagSet(loaded.Flags)
+	cmd.Flags().BoolVar(&o.oldClusterStopped, oldClusterStoppedFlag, false, oldClusterStoppedUsage)
+	cmd.Flags().BoolVar(&o.acceptLoss, "accept-loss", false, "recover from this node's data, accepting possible data loss; use on one node only")
+	nodeCfg.Flags.VisitAll(func(f *pflag.Flag) { f.Hidden = !slices.Contains(visibleRecoverFlags, f.Name) })
+	cmd.Flags().AddFlagSet(nodeCfg.Flags)
 	return cmd
 }
 
-// recoverFrom prints a summary of the data directory. If --accept-loss is set, it also recovers the
+// recoverCluster prints a summary of the data directory. If --accept-loss is set, it also recovers the
 // cluster in a new epoch.
-func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, o recoverOptions, out io.Writer) error {
-	quiet := slog.New(slog.DiscardHandler)
-	have, err := offline.Read(s.Data, quiet)
+func recoverCluster(ctx context.Context, s *nodeconfig.Settings, file string, o recoverOptions, out io.Writer) error {
+	discardLogger := slog.New(slog.DiscardHandler)
+	stored, err := offline.Read(s.DataDir, discardLogger)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, recovery.ErrNoData):
-		return coded(exitcode.Config, "recover: %s contains no cluster data: run this on a node whose disk survived", s.Data)
+		return exitErrorf(exitcode.InvalidConfig, "recover: %s contains no cluster data: run this on a node whose disk survived", s.DataDir)
 	case errors.Is(err, disk.ErrLocked):
 		return fmt.Errorf("recover: %w: a node is running on it; "+
 			"if `lockstep status` confirms that quorum is lost, stop this node first", err)
 	case err != nil:
 		return fmt.Errorf("recover: %w", err)
-	case have.Identity.Node != s.Node || have.Identity.Cluster != s.Cluster:
-		return coded(exitcode.Config,
+	case stored.Identity.Node != s.NodeID || stored.Identity.Cluster != s.ClusterName:
+		return exitErrorf(exitcode.InvalidConfig,
 			"recover: %s belongs to node %s of cluster %s, but the configuration is for node %s of cluster %s: check both",
-			s.Data, have.Identity.Node, have.Identity.Cluster, s.Node, s.Cluster)
+			s.DataDir, stored.Identity.Node, stored.Identity.Cluster, s.NodeID, s.ClusterName)
 	}
-	others := slices.DeleteFunc(slices.Clone(have.LogEnd.Servers), func(m raftwire.Server) bool { return !m.Voter || m.Node == s.Node })
-	address := addressOf(s, have.LogEnd.Servers)
-	voters, err := locateVoters(s, have.LogEnd.Servers)
+	others := slices.DeleteFunc(slices.Clone(stored.LogEnd.Servers), func(m raftwire.Server) bool { return !m.Voter || m.Node == s.NodeID })
+	address := recoveredNodeAddress(s, stored.LogEnd.Servers)
+	voters, err := locateVoters(s, stored.LogEnd.Servers)
 	if err != nil {
 		return err
 	}
-	run, err := livenodes.Find(ctx, "lockstepd recover", s.Cluster,
-		func() (*certs.Credentials, error) { return credentials(s) }, voters.current, voters.configured, voters.former)
+	liveNodes, err := livenodes.Find(ctx, "lockstepd recover", s.ClusterName,
+		func() (*certs.Credentials, error) { return loadNodeCredentials(s) }, voters.current, voters.configured, voters.former)
 	if err != nil {
 		return err
 	}
-	own := livenodes.Node{Term: have.LogEnd.Term, Index: have.LogEnd.Index, Epoch: have.Engine.Epoch(), HasMoved: voters.former != nil}
-	counts := have.Engine.Counts()
+	self := livenodes.RunningNode{LastLogTerm: stored.LogEnd.Term, LastLogIndex: stored.LogEnd.Index, Epoch: stored.Engine.Epoch(), HasChangedAddress: voters.former != nil}
+	counts := stored.Engine.Counts()
 	fmt.Fprintf(out, `Node %s of cluster %s, data directory %s:
   log       ends at entry %d of term %d, last used %s
   state     epoch %d, %s, %s, %s, %s, last token %d
   members   %s
-`, s.Node, s.Cluster, s.Data, have.LogEnd.Index, have.LogEnd.Term, have.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"),
-		have.Engine.Epoch(), prose.Pluralize(counts.Locks, "lock"), prose.Pluralize(counts.Sessions, "session"),
-		prose.Pluralize(counts.Leases, "lease"), prose.Pluralize(counts.Values, "value"), have.Engine.LastToken(),
-		describeMembers(have.LogEnd.Servers, run))
-	if err := checkRecoveryNeeded(s.Node, own, others, run); err != nil {
+`, s.NodeID, s.ClusterName, s.DataDir, stored.LogEnd.Index, stored.LogEnd.Term, stored.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"),
+		stored.Engine.Epoch(), prose.Pluralize(counts.Locks, "lock"), prose.Pluralize(counts.Sessions, "session"),
+		prose.Pluralize(counts.Leases, "lease"), prose.Pluralize(counts.Values, "value"), stored.Engine.LastToken(),
+		formatMemberStatuses(stored.LogEnd.Servers, liveNodes))
+	if err := checkRecoveryNeeded(s.NodeID, self, others, liveNodes); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, `
@@ -123,24 +123,24 @@ run-once jobs may run again.
 If other nodes still have their data, run this command on each and recover the one with the newest
 log.
 `)
-	if !o.accept {
+	if !o.acceptLoss {
 		_, err := fmt.Fprintf(out, `
 Nothing has been changed. To recover from this data, stop the other nodes permanently, and
 stop the lock holders or wait for the longest TTL. Then run, on this node only:
   lockstepd recover%s --accept-loss --old-cluster-stopped
-`, configFlag(file))
+`, formatConfigFlag(file))
 		return err
 	}
-	federated := s.Federation != "" || have.Engine.Routes() != nil
-	if !federated && !o.stopped {
-		return usagef("recover: %s", stoppedAdvice)
+	federated := s.FederationName != "" || stored.Engine.Routes() != nil
+	if !federated && !o.oldClusterStopped {
+		return usageErrorf("recover: %s", stopOldClusterAdvice)
 	}
-	begun, old, err := offline.StartEpochInPlace(s.Data, recovery.Config{
-		Cluster: s.Cluster, Node: s.Node, Members: map[string]string{s.Node: address}, Federation: s.Federation,
-		FormerMembers: voters.current, FormerAddresses: voters.former, Now: time.Now(), MinLeaseRetention: *o.keepLeases, Rand: system.Rand(),
-	}, quiet)
+	begun, old, err := offline.StartEpochInPlace(s.DataDir, recovery.Config{
+		Cluster: s.ClusterName, Node: s.NodeID, Members: map[string]string{s.NodeID: address}, Federation: s.FederationName,
+		FormerMembers: voters.current, FormerAddresses: voters.former, Now: time.Now(), MinLeaseRetention: *o.keepLeasesDuration, Rand: system.Rand(),
+	}, discardLogger)
 	if errors.Is(err, recovery.ErrClockBehind) {
-		return coded(exitcode.Config, "recover: %w", err)
+		return exitErrorf(exitcode.InvalidConfig, "recover: %w", err)
 	}
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
@@ -157,10 +157,10 @@ What to do next:
   2. On every other node, move the data directory aside. The cluster rejects the old data.
   3. Add each of them:  lockstep members add NODE ADDRESS
      and start it with its empty data directory.
-`, s.Cluster, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.LockRetention.Explain(*o.keepLeases), configFlag(file))
+`, s.ClusterName, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.LockRetention.Explain(*o.keepLeasesDuration), formatConfigFlag(file))
 	if err == nil && federated {
 		_, err = fmt.Fprintf(out, "\n%s%sAfter step 3, publish the new addresses:  lockstep routes sync\n",
-			rangesText(savedRanges(have.Engine.Routes())), activationText(s.Cluster, address))
+			formatOwnedRanges(ownedRangeNames(stored.Engine.Routes())), formatActivationSteps(s.ClusterName, address))
 	}
 	return err
 }
@@ -177,12 +177,12 @@ type voterAddresses struct {
 // the configuration must list them. A second recovery would otherwise go unnoticed.
 func locateVoters(s *nodeconfig.Settings, members []raftwire.Server) (voterAddresses, error) {
 	stored, configured := make(map[string]string), make(map[string]string)
-	address, movedFrom := addressOf(s, members), ""
+	address, movedFrom := recoveredNodeAddress(s, members), ""
 	for _, m := range members {
 		switch {
-		case m.Node == s.Node && m.Address != address:
+		case m.Node == s.NodeID && m.Address != address:
 			movedFrom = m.Address
-		case m.Node != s.Node && m.Voter:
+		case m.Node != s.NodeID && m.Voter:
 			stored[m.Node] = m.Address
 			if s.Members[m.Node] != "" {
 				configured[m.Node] = s.Members[m.Node]
@@ -192,51 +192,51 @@ func locateVoters(s *nodeconfig.Settings, members []raftwire.Server) (voterAddre
 	if movedFrom == "" {
 		return voterAddresses{current: stored, configured: configured}, nil
 	}
-	if len(stored) > 0 && (len(configured) < len(stored) || s.Members[s.Node] != address) {
-		return voterAddresses{}, coded(exitcode.Config, "recover: %s has moved from %s to %s, and cannot find the other voters (%s): "+
+	if len(stored) > 0 && (len(configured) < len(stored) || s.Members[s.NodeID] != address) {
+		return voterAddresses{}, exitErrorf(exitcode.InvalidConfig, "recover: %s has moved from %s to %s, and cannot find the other voters (%s): "+
 			"set the members option to the current addresses of all voters, using the old address for any that is lost",
-			s.Node, movedFrom, address, formatMembers(stored))
+			s.NodeID, movedFrom, address, formatMembers(stored))
 	}
-	stored[s.Node] = movedFrom
+	stored[s.NodeID] = movedFrom
 	return voterAddresses{current: configured, configured: configured, former: stored}, nil
 }
 
 // checkRecoveryNeeded returns an error if recovery is unnecessary or another node may have newer data.
-func checkRecoveryNeeded(node string, own livenodes.Node, others []raftwire.Server, run map[string]livenodes.Node) error {
+func checkRecoveryNeeded(node string, self livenodes.RunningNode, others []raftwire.Server, liveNodes map[string]livenodes.RunningNode) error {
 	for _, m := range others {
-		if run[m.Node].Epoch > own.Epoch {
-			return coded(exitcode.Config, "recover: %s has already been recovered and is in epoch %d: "+
+		if liveNodes[m.Node].Epoch > self.Epoch {
+			return exitErrorf(exitcode.InvalidConfig, "recover: %s has already been recovered and is in epoch %d: "+
 				"remove the data directory of %s, and run `lockstep members add %s ADDRESS`",
-				m.Node, run[m.Node].Epoch, node, node)
+				m.Node, liveNodes[m.Node].Epoch, node, node)
 		}
 	}
-	if reason := run[node].Rejects; reason != "" {
-		return coded(exitcode.Config, "recover: an unidentified Lockstep node is running at the old address of %s (%s): "+
+	if reason := liveNodes[node].RejectionReason; reason != "" {
+		return exitErrorf(exitcode.InvalidConfig, "recover: an unidentified Lockstep node is running at the old address of %s (%s): "+
 			"stop it, or if it belongs to another cluster, block this machine's access to that address", node, reason)
 	}
-	if _, isRunning := run[node]; isRunning {
-		return coded(exitcode.Config, "recover: %s is still running at its old address, so this data directory is a copy: "+
+	if _, isRunning := liveNodes[node]; isRunning {
+		return exitErrorf(exitcode.InvalidConfig, "recover: %s is still running at its old address, so this data directory is a copy: "+
 			"to test with real data, use `lockstepd backup restore FILE --rehearse DIR`", node)
 	}
-	if len(others) > 0 && canFormQuorum(append(slices.Collect(maps.Values(run)), own), len(others)+1) {
-		return coded(exitcode.Config,
+	if len(others) > 0 && canFormQuorum(append(slices.Collect(maps.Values(liveNodes)), self), len(others)+1) {
+		return exitErrorf(exitcode.InvalidConfig,
 			"recover: a majority of the voters is still available: start %s with its data directory to avoid data loss; "+
 				"if a node is waiting because of its address, correct its advertise option; "+
 				"once the cluster has a quorum, replace the lost disks: `lockstep members replace --help`", node)
 	}
 	for _, m := range others {
-		theirs := run[m.Node]
+		peer := liveNodes[m.Node]
 		switch {
-		case theirs.HasLeader:
-			return coded(exitcode.Config, "recover: %s has a leader, so the cluster does not need a recovery: start %s, "+
+		case peer.HasLeader:
+			return exitErrorf(exitcode.InvalidConfig, "recover: %s has a leader, so the cluster does not need a recovery: start %s, "+
 				"and if its address has changed, run `lockstep members set-address %[2]s ADDRESS`", m.Node, node)
-		case theirs.Rejects != "":
-			return coded(exitcode.Config, "recover: %s is running, but did not report its data (%s): "+
+		case peer.RejectionReason != "":
+			return exitErrorf(exitcode.InvalidConfig, "recover: %s is running, but did not report its data (%s): "+
 				"stop it, and compare its data with `lockstepd recover` there; "+
-				"if another cluster now has its address, block this machine's access to that address", m.Node, theirs.Rejects)
-		case cmp.Or(cmp.Compare(theirs.Term, own.Term), cmp.Compare(theirs.Index, own.Index)) > 0:
-			return coded(exitcode.Config,
-				"recover: %s has more data, up to entry %d of term %d: stop it, and run this command there", m.Node, theirs.Index, theirs.Term)
+				"if another cluster now has its address, block this machine's access to that address", m.Node, peer.RejectionReason)
+		case cmp.Or(cmp.Compare(peer.LastLogTerm, self.LastLogTerm), cmp.Compare(peer.LastLogIndex, self.LastLogIndex)) > 0:
+			return exitErrorf(exitcode.InvalidConfig,
+				"recover: %s has more data, up to entry %d of term %d: stop it, and run this command there", m.Node, peer.LastLogIndex, peer.LastLogTerm)
 		}
 	}
 	return nil
@@ -244,51 +244,51 @@ func checkRecoveryNeeded(node string, own livenodes.Node, others []raftwire.Serv
 
 // canFormQuorum reports whether the available voters can elect a leader. Those that have moved only
 // join if at least half of all voters have not.
-func canFormQuorum(available []livenodes.Node, totalVoters int) bool {
+func canFormQuorum(available []livenodes.RunningNode, totalVoters int) bool {
 	unmoved := 0
 	for _, n := range available {
-		if !n.HasMoved {
+		if !n.HasChangedAddress {
 			unmoved++
 		}
 	}
 	return 2*len(available) > totalVoters && 2*unmoved >= totalVoters
 }
 
-// addressOf returns the node's advertised address. If that is a wildcard, it uses the address recorded
+// recoveredNodeAddress returns the node's advertised address. If that is a wildcard, it uses the address recorded
 // in the cluster membership.
-func addressOf(s *nodeconfig.Settings, members []raftwire.Server) string {
-	own := s.AdvertiseAddress()
-	if host, _, err := net.SplitHostPort(own); err == nil && !nodeconfig.Anywhere(host) {
-		return own
+func recoveredNodeAddress(s *nodeconfig.Settings, members []raftwire.Server) string {
+	advertised := s.AdvertiseAddress()
+	if host, _, err := net.SplitHostPort(advertised); err == nil && !nodeconfig.IsWildcardHost(host) {
+		return advertised
 	}
-	if i := slices.IndexFunc(members, func(m raftwire.Server) bool { return m.Node == s.Node }); i >= 0 {
+	if i := slices.IndexFunc(members, func(m raftwire.Server) bool { return m.Node == s.NodeID }); i >= 0 {
 		return members[i].Address
 	}
-	return own
+	return advertised
 }
 
-func configFlag(file string) string {
+func formatConfigFlag(file string) string {
 	if file == "" {
 		return " [node flags]"
 	}
 	return " --config " + prose.SafeShellArg(file, "FILE")
 }
 
-// describeMembers formats each member's address and status.
-func describeMembers(members []raftwire.Server, run map[string]livenodes.Node) string {
+// formatMemberStatuses formats each member's address and status.
+func formatMemberStatuses(members []raftwire.Server, liveNodes map[string]livenodes.RunningNode) string {
 	var all []string
 	for _, m := range members {
-		what := m.Node + " at " + m.Address
-		other, runs := run[m.Node]
+		text := m.Node + " at " + m.Address
+		other, isRunning := liveNodes[m.Node]
 		switch {
 		case !m.Voter:
-			what += " (non-voter)"
-		case other.Rejects != "":
-			what += " (running, but rejected the query: " + other.Rejects + ")"
-		case runs:
-			what += " (running with its data)"
+			text += " (non-voter)"
+		case other.RejectionReason != "":
+			text += " (running, but rejected the query: " + other.RejectionReason + ")"
+		case isRunning:
+			text += " (running with its data)"
 		}
-		all = append(all, what)
+		all = append(all, text)
 	}
 	return strings.Join(all, ", ")
 }

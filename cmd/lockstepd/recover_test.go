@@ -22,42 +22,42 @@ func TestRecoveredNodeAddressIsReachable(t *testing.T) {
 		{"10.0.0.9:7411", "", "10.0.0.9:7411"},
 		{"0.0.0.0:7411", "n2.example.org:7411", "n2.example.org:7411"},
 	} {
-		s := &nodeconfig.Settings{Node: "n2", Listen: c.listen, Advertise: c.advertise}
-		assert.Equal(t, c.want, addressOf(s, members), "%+v", c)
+		s := &nodeconfig.Settings{NodeID: "n2", Listen: c.listen, Advertise: c.advertise}
+		assert.Equal(t, c.want, recoveredNodeAddress(s, members), "%+v", c)
 	}
 }
 
 // Two nodes may survive in a five-node cluster. Recovering both would create two active clusters.
-func TestUnnecessaryRecovery(t *testing.T) {
+func TestUnneededOrUnsafeRecoveryIsRejected(t *testing.T) {
 	others := []raftwire.Server{{Node: "n2"}, {Node: "n3"}, {Node: "n4"}, {Node: "n5"}}
 	for name, c := range map[string]struct {
-		run  map[string]livenodes.Node
-		want string
+		liveNodes map[string]livenodes.RunningNode
+		want      string
 	}{
 		"no other node is running":     {nil, ""},
-		"another one has less":         {map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 1}}, ""},
-		"another one has more":         {map[string]livenodes.Node{"n2": {Term: 3, Index: 11, Epoch: 1}}, "run this command there"},
-		"another one has a later term": {map[string]livenodes.Node{"n2": {Term: 4, Index: 9, Epoch: 1}}, "run this command there"},
-		"another one rejects":          {map[string]livenodes.Node{"n2": {Rejects: "no"}}, "did not report its data (no)"},
-		"a majority rejects":           {map[string]livenodes.Node{"n2": {Rejects: "no"}, "n3": {Rejects: "no"}}, "avoid data loss"},
+		"another one has less":         {map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 1}}, ""},
+		"another one has more":         {map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 11, Epoch: 1}}, "run this command there"},
+		"another one has a later term": {map[string]livenodes.RunningNode{"n2": {LastLogTerm: 4, LastLogIndex: 9, Epoch: 1}}, "run this command there"},
+		"another one rejects":          {map[string]livenodes.RunningNode{"n2": {RejectionReason: "no"}}, "did not report its data (no)"},
+		"a majority rejects":           {map[string]livenodes.RunningNode{"n2": {RejectionReason: "no"}, "n3": {RejectionReason: "no"}}, "avoid data loss"},
 		"another one has recovered": {
-			map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 1700000000}}, "n2 has already been recovered and is in epoch 1700000000",
+			map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 1700000000}}, "n2 has already been recovered and is in epoch 1700000000",
 		},
-		"another one has a leader":  {map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 1, HasLeader: true}}, "set-address n1"},
-		"the old address is reused": {map[string]livenodes.Node{"n1": {Rejects: "unknown CA"}}, "unidentified Lockstep node"},
-		"the original is running":   {map[string]livenodes.Node{"n1": {}}, "is a copy"},
+		"another one has a leader":  {map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 1, HasLeader: true}}, "set-address n1"},
+		"the old address is reused": {map[string]livenodes.RunningNode{"n1": {RejectionReason: "unknown CA"}}, "unidentified Lockstep node"},
+		"the original is running":   {map[string]livenodes.RunningNode{"n1": {}}, "is a copy"},
 		"a majority has moved": {
-			map[string]livenodes.Node{"n2": {}, "n3": {HasMoved: true}, "n4": {HasMoved: true}, "n5": {HasMoved: true}}, "",
+			map[string]livenodes.RunningNode{"n2": {}, "n3": {HasChangedAddress: true}, "n4": {HasChangedAddress: true}, "n5": {HasChangedAddress: true}}, "",
 		},
-		"a minority has moved": {map[string]livenodes.Node{"n2": {}, "n3": {}, "n4": {HasMoved: true}}, "avoid data loss"},
+		"a minority has moved": {map[string]livenodes.RunningNode{"n2": {}, "n3": {}, "n4": {HasChangedAddress: true}}, "avoid data loss"},
 		"a majority runs": {
-			map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 1}, "n3": {Term: 3, Index: 9, Epoch: 1}}, "avoid data loss",
+			map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 1}, "n3": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 1}}, "avoid data loss",
 		},
 		"a majority runs in a new one": {
-			map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 2}, "n3": {Term: 3, Index: 9, Epoch: 2}}, "lockstep members add n1 ADDRESS",
+			map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 2}, "n3": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 2}}, "lockstep members add n1 ADDRESS",
 		},
 	} {
-		err := checkRecoveryNeeded("n1", livenodes.Node{Term: 3, Index: 10, Epoch: 1}, others, c.run)
+		err := checkRecoveryNeeded("n1", livenodes.RunningNode{LastLogTerm: 3, LastLogIndex: 10, Epoch: 1}, others, c.liveNodes)
 		if c.want == "" {
 			assert.NoError(t, err, name)
 			continue

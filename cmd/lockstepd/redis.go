@@ -18,39 +18,38 @@ import (
 	"lockstep/transport/tcp"
 )
 
-// redisPort holds the configuration and dependencies of the Redis listener.
-type redisPort struct {
+// redisListener holds the configuration and dependencies of the Redis listener.
+type redisListener struct {
 	nodeconfig.Redis
-	// address is the advertised address.
-	address  string
-	listener net.Listener
-	gate     *authn.Authenticator
-	// limits and full are shared with the main TCP listener.
-	limits tcp.Config
-	full   func()
+	advertiseAddress string
+	listener         net.Listener
+	authenticator    *authn.Authenticator
+	// tcpConfig and onConnectionLimit are shared with the main TCP listener.
+	tcpConfig         tcp.Config
+	onConnectionLimit func()
 }
 
-// run runs the node and the Redis listener. When ctx is canceled, in-flight commands complete before
+// serveWithNode runs the node and the Redis listener. When ctx is canceled, in-flight commands complete before
 // the node stops.
-func (p redisPort) run(ctx context.Context, node *nodes.Node, host *hostMonitor, logger *slog.Logger) error {
+func (p redisListener) serveWithNode(ctx context.Context, node *nodes.Node, host *hostMonitor, logger *slog.Logger) error {
 	clocks := system.Clocks()
-	cfg := redis.Config{AnonymousPrincipal: p.Anonymous, DatabaseCount: int(p.Databases), AdvertisedAddress: p.address, SentinelAddresses: p.Sentinels}
+	cfg := redis.Config{AnonymousPrincipal: p.AnonymousPrincipal, DatabaseCount: int(p.DatabaseCount), AdvertisedAddress: p.advertiseAddress, SentinelAddresses: p.SentinelAddresses}
 	server := redis.New(cfg, node, clocks, logger)
 	go func() {
 		tcp.ServePort(p.listener, tcp.PortConfig{
-			AllowPlaintext: p.Plain, AllowTLS12: p.TLS12, AllowAnonymous: p.Anonymous != "", AllowedNetworks: p.From,
-			Proxies: p.limits.Proxies, MaxSockets: p.limits.MaxSockets, HandshakeTimeout: p.limits.HandshakeTimeout,
+			AllowPlaintext: p.AllowPlaintext, AllowTLS12: p.AllowTLS12, AllowAnonymous: p.AnonymousPrincipal != "", AllowedNetworks: p.AllowedNetworks,
+			Proxies: p.tcpConfig.Proxies, MaxSockets: p.tcpConfig.MaxSockets, HandshakeTimeout: p.tcpConfig.HandshakeTimeout,
 		}, tcp.PortDeps{
-			Auth: p.gate, Clock: clocks.Mono, Serve: func(v *authn.GatewayConn) { server.Serve(v) }, FormatRejection: redisRejection, OnSocketLimit: p.full,
+			Auth: p.authenticator, Clock: clocks.Mono, Serve: func(v *authn.GatewayConn) { server.Serve(v) }, FormatRejection: formatRedisRejection, OnSocketLimit: p.onConnectionLimit,
 			AddCapacitySource: node.AddCapacitySource,
 		})
 		if ctx.Err() == nil {
-			host.report(health.ListenerFailed, host.node+" no longer accepts Redis connections", "restart it")
+			host.addPermanentProblem(health.ListenerFailed, host.nodeID+" no longer accepts Redis connections", "restart it")
 		}
 	}()
-	logger.Info("listening for Redis clients", "address", p.listener.Addr().String(), "plain", p.Plain, "anonymous", p.Anonymous,
-		"advertise", p.address)
-	if warning := p.Warning(); warning != "" {
+	logger.Info("listening for Redis clients", "address", p.listener.Addr().String(), "plain", p.AllowPlaintext, "anonymous", p.AnonymousPrincipal,
+		"advertise", p.advertiseAddress)
+	if warning := p.SecurityWarning(); warning != "" {
 		logger.Warn(warning)
 	}
 	running, stopNode := context.WithCancel(context.WithoutCancel(ctx))
@@ -64,10 +63,10 @@ func (p redisPort) run(ctx context.Context, node *nodes.Node, host *hostMonitor,
 	return node.Run(running)
 }
 
-func redisRejection(why error) string {
+func formatRedisRejection(reason error) string {
 	remedy := "an operator can add it to redis.from"
-	if errors.Is(why, tcp.ErrTLSRequired) {
+	if errors.Is(reason, tcp.ErrTLSRequired) {
 		remedy = "use rediss:// or redis-cli --tls, or ask an operator to set redis.plain"
 	}
-	return "-ERR " + why.Error() + ": " + remedy + " (see Lockstep's docs/guides/migrate-from-redis.md)\r\n"
+	return "-ERR " + reason.Error() + ": " + remedy + " (see Lockstep's docs/guides/migrate-from-redis.md)\r\n"
 }

@@ -13,33 +13,31 @@ import (
 
 // configReloader compares the configuration file with the settings of the running node.
 type configReloader struct {
-	// started holds the settings loaded at startup.
-	started *nodeconfig.Loaded
-	level   *slog.LevelVar
-	logger  *slog.Logger
-	found   atomic.Pointer[health.Problems]
-	// badCertificates reports whether the certificate files are unusable.
-	badCertificates func() bool
+	startupConfig        *nodeconfig.Config
+	logLevel             *slog.LevelVar
+	logger               *slog.Logger
+	reloadProblems       atomic.Pointer[health.Problems]
+	hasUnusableCertFiles func() bool
 }
 
 // reload applies log.level, and reports every other changed setting as needing a restart. It logs
 // the names of settings, never their values.
 func (r *configReloader) reload() {
-	node, found := r.started.Node, new(health.Problems)
-	defer r.found.Store(found)
-	next, err := r.started.Reread()
+	node, found := r.startupConfig.NodeID, new(health.Problems)
+	defer r.reloadProblems.Store(found)
+	next, err := r.startupConfig.Reread()
 	if err != nil {
 		r.logger.Error("the configuration file is invalid; no setting was changed, and a restart would fail", "error", err)
 		found.Add(health.ConfigInvalid, node, "the configuration file on "+node+" is invalid", "see its log, correct the file, and reload")
 		return
 	}
 	applied := "none"
-	if r.level.Level() != next.Log.Level {
+	if r.logLevel.Level() != next.Log.Level {
 		applied = "log.level"
-		r.level.Set(next.Log.Level)
+		r.logLevel.Set(next.Log.Level)
 	}
-	next.Log.Level = r.started.Log.Level
-	pending := r.started.ChangedKeys(next)
+	next.Log.Level = r.startupConfig.Log.Level
+	pending := r.startupConfig.ChangedKeys(next)
 	if len(pending) == 0 {
 		r.logger.Info("reloaded the configuration", "applied", applied)
 		return
@@ -50,12 +48,12 @@ func (r *configReloader) reload() {
 		"applied", applied, "restart_required", strings.Join(pending, ","))
 }
 
-// problems returns the warnings about the configuration file and the certificate files.
-func (r *configReloader) problems() (all health.Problems) {
-	if found := r.found.Load(); found != nil {
+// currentProblems returns the warnings about the configuration file and the certificate files.
+func (r *configReloader) currentProblems() (all health.Problems) {
+	if found := r.reloadProblems.Load(); found != nil {
 		all = append(all, *found...)
 	}
-	if node := r.started.Node; r.badCertificates() {
+	if node := r.startupConfig.NodeID; r.hasUnusableCertFiles() {
 		all.Add(health.ConfigInvalid, node, "the certificate files on "+node+" are unusable, so it is still using the previous ones",
 			"see its log, and correct the files before you restart it")
 	}

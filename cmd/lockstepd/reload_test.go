@@ -24,10 +24,10 @@ func TestReloadReportsChangedSettings(t *testing.T) {
 	write("")
 	started := nodeconfig.New()
 	require.NoError(t, started.Flags.Parse([]string{"--backup-keep=3"}))
-	require.NoError(t, load(started, file))
+	require.NoError(t, loadAndValidateConfig(started, file))
 	var log bytes.Buffer
-	r := &configReloader{started: started, level: new(slog.LevelVar), logger: slog.New(slog.NewTextHandler(&log, nil))}
-	r.badCertificates = func() bool { return false }
+	r := &configReloader{startupConfig: started, logLevel: new(slog.LevelVar), logger: slog.New(slog.NewTextHandler(&log, nil))}
+	r.hasUnusableCertFiles = func() bool { return false }
 	const changed = "log: {level: debug}\nadmin: {token: hunter2}\noperators: [ops]"
 	for _, step := range []struct{ name, extra, want string }{
 		{"a flag overrides the change", "backup: {keep: 9}", "applied=none\n"},
@@ -41,9 +41,9 @@ func TestReloadReportsChangedSettings(t *testing.T) {
 		r.reload()
 		assert.Contains(t, log.String(), step.want, step.name)
 		assert.NotContains(t, log.String(), "hunter2", step.name)
-		assert.Equal(t, step.extra == changed, r.problems().HasCode(health.RestartRequired), step.name)
-		assert.Equal(t, step.name == "invalid", r.problems().HasCode(health.ConfigInvalid), step.name)
+		assert.Equal(t, step.extra == changed, r.currentProblems().HasCode(health.RestartRequired), step.name)
+		assert.Equal(t, step.name == "invalid", r.currentProblems().HasCode(health.ConfigInvalid), step.name)
 	}
-	r.badCertificates = func() bool { return true }
-	assert.True(t, r.problems().HasCode(health.ConfigInvalid))
+	r.hasUnusableCertFiles = func() bool { return true }
+	assert.True(t, r.currentProblems().HasCode(health.ConfigInvalid))
 }

@@ -21,7 +21,7 @@ import (
 )
 
 func serveCommand(stdout, stderr io.Writer) *cobra.Command {
-	loaded := nodeconfig.New()
+	nodeCfg := nodeconfig.New()
 	var file string
 	var checkOnly bool
 	cmd := &cobra.Command{
@@ -37,19 +37,19 @@ SIGHUP reloads the certificates and log.level.`,
   lockstepd serve --config node.yaml --log-level debug`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := load(loaded, file); err != nil {
+			if err := loadAndValidateConfig(nodeCfg, file); err != nil {
 				return err
 			}
 			if checkOnly {
-				return check(stdout, loaded)
+				return runConfigCheck(stdout, nodeCfg)
 			}
-			return serve(cmd.Context(), loaded, stderr)
+			return serveUntilSignal(cmd.Context(), nodeCfg, stderr)
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", "", "node configuration file (YAML)")
 	cmd.Flags().BoolVar(&checkOnly, "check", false,
 		"validate and print the configuration, then exit; when run as root, checks access as the service user")
-	cmd.Flags().AddFlagSet(loaded.Flags)
+	cmd.Flags().AddFlagSet(nodeCfg.Flags)
 	groupServeFlags(cmd)
 	return cmd
 }
@@ -75,14 +75,13 @@ func groupServeFlags(cmd *cobra.Command) {
 	group("Raft", "raft")
 }
 
-// load reads the configuration file, if one is given, and validates the configuration.
-func load(loaded *nodeconfig.Loaded, file string) error {
+func loadAndValidateConfig(nodeCfg *nodeconfig.Config, file string) error {
 	if file != "" {
-		if err := loaded.ReadFile(file); err != nil {
+		if err := nodeCfg.ReadFile(file); err != nil {
 			return err
 		}
 	}
-	err := loaded.Validate()
+	err := nodeCfg.Validate()
 	if err != nil && file == "" {
 		err = fmt.Errorf("%w\nno --config FILE was given: "+
 			"`lockstepd serve --help` lists all options, and `lockstepd dev` writes an example file for each of its nodes", err)
@@ -94,21 +93,20 @@ func load(loaded *nodeconfig.Loaded, file string) error {
 func newLogger(s *nodeconfig.Settings, level slog.Leveler, w io.Writer) *slog.Logger {
 	options := &slog.HandlerOptions{Level: level}
 	var handler slog.Handler = slog.NewTextHandler(w, options)
-	if s.Log.Format == nodeconfig.FormatJSON {
+	if s.Log.Format == nodeconfig.LogFormatJSON {
 		handler = slog.NewJSONHandler(w, options)
 	}
-	return slog.New(newSampledHandler(handler, time.Now)).With("node", s.Node)
+	return slog.New(newRateLimitedLogHandler(handler, time.Now)).With("node", s.NodeID)
 }
 
-// serve runs the node until a signal stops it.
-func serve(parent context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) error {
-	ctx, hurry, release := stopping(parent)
+func serveUntilSignal(parent context.Context, nodeCfg *nodeconfig.Config, stderr io.Writer) error {
+	ctx, forceCh, release := newShutdownContext(parent)
 	defer release()
-	defer reapOrphans()()
+	defer reapOrphanProcesses()()
 	go func() {
-		<-hurry // closed by the second signal
+		<-forceCh // closed by the second signal
 		fmt.Fprintln(stderr, "lockstepd: forced shutdown; no acknowledged data is lost")
 		os.Exit(int(exitcode.Failure))
 	}()
-	return runNode(ctx, loaded, stderr)
+	return runNode(ctx, nodeCfg, stderr)
 }

@@ -9,24 +9,24 @@ import (
 	"syscall"
 )
 
-// stopping returns a context that is canceled on the first SIGINT or SIGTERM, and a channel that is
+// newShutdownContext returns a context that is canceled on the first SIGINT or SIGTERM, and a channel that is
 // closed on the second.
-func stopping(parent context.Context) (ctx context.Context, hurry <-chan struct{}, release func()) {
+func newShutdownContext(parent context.Context) (ctx context.Context, forceCh <-chan struct{}, release func()) {
 	ctx, cancel := context.WithCancel(parent)
-	second, hurried := context.WithCancel(context.Background())
+	forceCtx, cancelForce := context.WithCancel(context.Background())
 	next := cancel
-	stop := onSignal(func() {
+	stop := handleSignals(func() {
 		next()
-		next = hurried
+		next = cancelForce
 	}, syscall.SIGINT, syscall.SIGTERM)
-	return ctx, second.Done(), func() {
+	return ctx, forceCtx.Done(), func() {
 		stop()
 		cancel()
 	}
 }
 
-// onSignal calls do after each signal, on another goroutine, until stop is called.
-func onSignal(do func(), sigs ...os.Signal) (stop func()) {
+// handleSignals calls do after each signal, on another goroutine, until stop is called.
+func handleSignals(do func(), sigs ...os.Signal) (stop func()) {
 	signals := make(chan os.Signal, len(sigs))
 	signal.Notify(signals, sigs...)
 	go func() {
@@ -40,13 +40,13 @@ func onSignal(do func(), sigs ...os.Signal) (stop func()) {
 	}
 }
 
-// reapOrphans reaps orphaned processes when running as PID 1 in a container, so that they do not
+// reapOrphanProcesses reaps orphaned processes when running as PID 1 in a container, so that they do not
 // become zombies. The node starts no subprocesses, so this cannot interfere with another wait call.
-func reapOrphans() (stop func()) {
+func reapOrphanProcesses() (stop func()) {
 	if os.Getpid() != 1 {
 		return func() {}
 	}
-	return onSignal(func() {
+	return handleSignals(func() {
 		for {
 			if pid, err := syscall.Wait4(-1, nil, syscall.WNOHANG, nil); pid <= 0 && err != syscall.EINTR {
 				return

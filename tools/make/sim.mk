@@ -63,7 +63,7 @@ holds: simulator native ## run 100,000 holds with clock drift at the limit, and 
 history: simulator ## check a stored history and render its timeline (FILE=run.jsonl, PAGE=run.html)
 	@$(SIM) check '$(or $(FILE),$(error usage: make history FILE=run.jsonl))' --page '$(or $(PAGE),$(basename $(FILE)).html)' $(SIM_ARGS)
 
-WAZERO_TEST := ^TestBuildsOfTheHostAgree$$
+WAZERO_TEST := ^TestHostBuildsProduceSameDigest$$
 wazero: export LOCKSTEP_GUEST := $(abspath $(GUEST))
 wazero: guest ## check that the pure-Go WebAssembly runtime agrees with Wasmtime
 	@$(GO_TEST) -count=1 -timeout 15m -run '$(WAZERO_TEST)' ./cmd/lockstep-sim | $(REPORT)

@@ -12,7 +12,7 @@ import (
 	"lockstep/engine/authz"
 )
 
-var list = admin.ACL{
+var testACL = admin.ACL{
 	Rules: []admin.AccessRule{
 		{Principal: "ops", Path: "/", Permissions: admin.PermissionAdmin},
 		{Principal: "a", Path: "/a", Permissions: admin.PermissionAcquire},
@@ -21,106 +21,106 @@ var list = admin.ACL{
 }
 
 func TestRulesAreAddedAndRemoved(t *testing.T) {
-	more := Allow(list, admin.AccessRule{Principal: "a", Path: "/a", Permissions: admin.PermissionValue | admin.PermissionRead})
+	more := AddPermissions(testACL, admin.AccessRule{Principal: "a", Path: "/a", Permissions: admin.PermissionValue | admin.PermissionRead})
 	assert.Equal(t, admin.PermissionAcquire|admin.PermissionValue, more.Rules[1].Permissions, "read is included in the others")
-	assert.Equal(t, admin.PermissionAcquire, list.Rules[1].Permissions, "the list itself stays as it is")
+	assert.Equal(t, admin.PermissionAcquire, testACL.Rules[1].Permissions, "the list itself stays as it is")
 	assert.Equal(t, admin.PermissionAdmin,
-		Allow(more, admin.AccessRule{Principal: "a", Path: "/a", Permissions: admin.PermissionAdmin}).Rules[1].Permissions)
-	assert.Len(t, Allow(list, admin.AccessRule{Principal: "a", Path: "/c", Permissions: admin.PermissionRead}).Rules, 4)
+		AddPermissions(more, admin.AccessRule{Principal: "a", Path: "/a", Permissions: admin.PermissionAdmin}).Rules[1].Permissions)
+	assert.Len(t, AddPermissions(testACL, admin.AccessRule{Principal: "a", Path: "/c", Permissions: admin.PermissionRead}).Rules, 4)
 
-	assert.Equal(t, []admin.AccessRule{list.Rules[0], list.Rules[2]}, Remove(list, "a", "").Rules)
-	assert.Equal(t, list, Remove(list, "a", "/b"))
+	assert.Equal(t, []admin.AccessRule{testACL.Rules[0], testACL.Rules[2]}, RemoveRules(testACL, "a", "").Rules)
+	assert.Equal(t, testACL, RemoveRules(testACL, "a", "/b"))
 }
 
-func TestQuotasReplaceEarlierOnes(t *testing.T) {
-	one := SetQuota(list, "a", func(q *admin.Quota) { q.Locks = 3 })
+func TestSetQuotaUpdatesExistingQuota(t *testing.T) {
+	one := SetQuota(testACL, "a", func(q *admin.Quota) { q.Locks = 3 })
 	two := SetQuota(one, "a", func(q *admin.Quota) { q.Waiters = 4 })
 	assert.Equal(t, []admin.Quota{{Principal: "a", Locks: 3, Waiters: 4}}, two.Quotas)
 	assert.Empty(t, SetQuota(one, "a", func(q *admin.Quota) { q.Locks = 0 }).Quotas)
 
-	assert.Equal(t, []admin.Quota{{Namespace: "/a", Locks: 3}}, SetQuota(list, "/a", func(q *admin.Quota) { q.Locks = 3 }).Quotas)
+	assert.Equal(t, []admin.Quota{{Namespace: "/a", Locks: 3}}, SetQuota(testACL, "/a", func(q *admin.Quota) { q.Locks = 3 }).Quotas)
 }
 
 // Converting between the admin and engine ACL types must not change the meaning.
-func TestListsOfClustersAreTranslated(t *testing.T) {
+func TestFromAuthzListPreservesAllFields(t *testing.T) {
 	assert.Equal(t, admin.ACL{
 		Rules:   []admin.AccessRule{{Principal: "a", Path: "/a", Permissions: admin.PermissionAcquire | admin.PermissionValue}},
 		Quotas:  []admin.Quota{{Principal: "b", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 5}, {Namespace: "/c", Locks: 6}},
 		Revoked: []admin.RevokedCertificate{{Principal: "d", IssuedBefore: time.Unix(7, 0).UTC()}, {Serial: "8f"}},
-	}, ACL(authz.ACL{
+	}, FromAuthzList(authz.ACL{
 		Rules:   []authz.Rule{{Principal: "a", Path: "/a", Permissions: authz.Acquire | authz.Value}},
 		Quotas:  []authz.Quota{{Principal: "b", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 5}, {Namespace: "/c", Locks: 6}},
 		Revoked: []authz.Revocation{{Principal: "d", IssuedBefore: 7}, {Serial: "8f"}},
 	}))
 }
 
-func TestLossesListActiveUsage(t *testing.T) {
+func TestLossesListHeldLocksAndWaiters(t *testing.T) {
 	sessions := []client.SessionInfo{{Session: 1, Principal: "a"}, {Session: 2, Principal: "b"}, {Session: 3, Principal: "ops"}}
 	locks := []client.LockInfo{
 		{Path: "/a/1", Holders: []client.GrantInfo{{Session: 1}, {Session: 1}}},
 		{Path: "/b/1", Holders: []client.GrantInfo{{Session: 3}, {Session: 0}}},
 	}
 	waiters := []client.WaiterInfo{{Session: 1, Path: "/a/2"}, {Session: 3, Path: "/a/1"}}
-	losses := func(before, after admin.ACL) []Loss {
-		p := NewPreview(before, after, []admin.Usage{{Principal: "a", Sessions: 1}, {Principal: "b", Leases: 1}, {Principal: "ops", Sessions: 1}})
-		p.Add(sessions, locks, waiters)
-		assert.Equal(t, len(p.Losses()) > 0, Restricts(before, after))
+	losses := func(before, after admin.ACL) []PermissionLoss {
+		p := NewLossPreview(before, after, []admin.Usage{{Principal: "a", Sessions: 1}, {Principal: "b", Leases: 1}, {Principal: "ops", Sessions: 1}})
+		p.RecordLosses(sessions, locks, waiters)
+		assert.Equal(t, len(p.Losses()) > 0, MayRemovePermissions(before, after))
 		return p.Losses()
 	}
-	assert.Empty(t, losses(list, list))
-	assert.Empty(t, losses(list, admin.ACL{}), "an empty ACL allows everything")
-	less := admin.ACL{Rules: list.Rules[:1]}
-	assert.Equal(t, []Loss{
+	assert.Empty(t, losses(testACL, testACL))
+	assert.Empty(t, losses(testACL, admin.ACL{}), "an empty ACL allows everything")
+	less := admin.ACL{Rules: testACL.Rules[:1]}
+	assert.Equal(t, []PermissionLoss{
 		{Principal: "a", HeldLocks: []string{"/a/1"}, AwaitedLocks: []string{"/a/2"}, LosesAllPermissions: true},
 		{Principal: "b", LosesAllPermissions: true},
-	}, losses(list, less))
-	assert.Equal(t, "b", losses(admin.ACL{}, admin.ACL{Rules: list.Rules[:2]})[0].Principal)
+	}, losses(testACL, less))
+	assert.Equal(t, "b", losses(admin.ACL{}, admin.ACL{Rules: testACL.Rules[:2]})[0].Principal)
 }
 
 func TestServerRejectionsArePredicted(t *testing.T) {
 	for name, c := range map[string]struct {
-		before, after admin.ACL
-		author        string
-		want          string
-		final         bool
+		before, after      admin.ACL
+		author             string
+		want               string
+		rejectsIfConfirmed bool
 	}{
 		"more rules": {
-			before: list, after: Allow(list, admin.AccessRule{Principal: "c", Path: "/c", Permissions: admin.PermissionRead}),
+			before: testACL, after: AddPermissions(testACL, admin.AccessRule{Principal: "c", Path: "/c", Permissions: admin.PermissionRead}),
 			author: "ops",
 		},
 		"no admin": {
-			before: list, after: admin.ACL{Rules: list.Rules[1:]}, author: "ops", want: "could never be changed again", final: true,
+			before: testACL, after: admin.ACL{Rules: testACL.Rules[1:]}, author: "ops", want: "could never be changed again", rejectsIfConfirmed: true,
 		},
-		"no rules any more":  {before: list, author: "ops", want: "disables access control"},
+		"no rules any more":  {before: testACL, author: "ops", want: "disables access control"},
 		"no rules as before": {author: "ops"},
-		"another operator":   {before: list, after: list, author: "former", want: "former (you) would lose"},
+		"another operator":   {before: testACL, after: testACL, author: "former", want: "former (you) would lose"},
 		"the same twice": {
-			before: list,
-			after:  admin.ACL{Rules: append(list.Rules[:3:3], admin.AccessRule{Principal: "a", Path: "/a", Permissions: admin.PermissionRead})},
-			author: "ops", want: "duplicate rules", final: true,
+			before: testACL,
+			after:  admin.ACL{Rules: append(testACL.Rules[:3:3], admin.AccessRule{Principal: "a", Path: "/a", Permissions: admin.PermissionRead})},
+			author: "ops", want: "duplicate rules", rejectsIfConfirmed: true,
 		},
 		"quota without use": {
-			before: list, after: admin.ACL{Rules: list.Rules, Quotas: []admin.Quota{{Principal: "a"}}},
-			author: "ops", want: "sets no limit", final: true,
+			before: testACL, after: admin.ACL{Rules: testACL.Rules, Quotas: []admin.Quota{{Principal: "a"}}},
+			author: "ops", want: "sets no limit", rejectsIfConfirmed: true,
 		},
 		"no path": {
-			before: list, after: Allow(list, admin.AccessRule{Principal: "a", Path: "a", Permissions: admin.PermissionRead}),
-			author: "ops", want: "path", final: true,
+			before: testACL, after: AddPermissions(testACL, admin.AccessRule{Principal: "a", Path: "a", Permissions: admin.PermissionRead}),
+			author: "ops", want: "path", rejectsIfConfirmed: true,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if err := Rejection(c.before, c.after, c.author, false); c.want == "" {
+			if err := PredictRejection(c.before, c.after, c.author, false); c.want == "" {
 				assert.NoError(t, err)
 			} else {
 				assert.ErrorContains(t, err, c.want)
 			}
-			assert.Equal(t, c.final, Rejection(c.before, c.after, c.author, true) != nil)
+			assert.Equal(t, c.rejectsIfConfirmed, PredictRejection(c.before, c.after, c.author, true) != nil)
 		})
 	}
 }
 
-func TestFiles(t *testing.T) {
-	got, version, err := Parse([]byte("version: 3\nrules:\n- {principal: a, path: /a, permissions: 'acquire,value'}\nquotas:\n" +
+func TestParseACLFile(t *testing.T) {
+	got, version, err := ParseFile([]byte("version: 3\nrules:\n- {principal: a, path: /a, permissions: 'acquire,value'}\nquotas:\n" +
 		"- {principal: '*', locks: 5, priority_below: 1}\nrevoked:\n- {principal: b, before: 2026-01-31T12:00:00Z}\noperator: true\n"))
 	require.NoError(t, err)
 	assert.EqualValues(t, 3, version)
@@ -134,8 +134,8 @@ func TestFiles(t *testing.T) {
 		"rulez: []\n": "rulez",
 		"rules: [\n":  "is invalid",
 	} {
-		_, _, err := Parse([]byte(text))
-		require.ErrorIs(t, err, ErrFile, text)
+		_, _, err := ParseFile([]byte(text))
+		require.ErrorIs(t, err, ErrInvalidFile, text)
 		assert.ErrorContains(t, err, want)
 	}
 }
@@ -143,7 +143,7 @@ func TestFiles(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("rules:\n- {principal: a, path: /a, permissions: read}\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if acl, _, err := Parse(data); err == nil {
+		if acl, _, err := ParseFile(data); err == nil {
 			for _, r := range acl.Rules {
 				require.NotZero(t, r.Permissions)
 			}

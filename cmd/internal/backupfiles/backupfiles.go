@@ -18,8 +18,8 @@ import (
 	"lockstep/nodes/backup"
 )
 
-// Suffix is the file extension for backups.
-const Suffix = ".backup"
+// FileExtension is the file extension for backups.
+const FileExtension = ".backup"
 
 const (
 	// timeLayout is the timestamp format used in file names. It sorts chronologically.
@@ -35,34 +35,34 @@ var ErrExists = errors.New("the file exists")
 // ErrNoDirectory is returned by Save if the parent directory does not exist.
 var ErrNoDirectory = errors.New("the directory does not exist")
 
-// Saved describes a backup file that was written and verified.
-type Saved struct {
+// SavedFile describes a backup file that was written and verified.
+type SavedFile struct {
 	File   string        `json:"file"`
 	Bytes  int64         `json:"bytes"`
 	Backup backup.Header `json:"backup"`
 }
 
-// Name returns a backup's file name. A series is a set of backups that are rotated together.
-func Name(series string, at time.Time) string {
-	return series + "-" + at.UTC().Format(timeLayout) + Suffix
+// FileName returns a backup's file name. A series is a set of backups that are rotated together.
+func FileName(series string, at time.Time) string {
+	return series + "-" + at.UTC().Format(timeLayout) + FileExtension
 }
 
 // Save writes a backup to a temporary file, syncs and verifies it, and renames it. An incomplete backup never appears
 // under the final name.
-func Save(file string, replace bool, write func(io.Writer) error) (Saved, error) {
+func Save(file string, replace bool, write func(io.Writer) error) (SavedFile, error) {
 	if _, err := os.Lstat(file); err == nil && !replace {
-		return Saved{}, fmt.Errorf("%w: %s", ErrExists, file)
+		return SavedFile{}, fmt.Errorf("%w: %s", ErrExists, file)
 	}
-	return save(file, write, func(temporary string) (string, error) { return file, publish(temporary, file, replace) })
+	return saveViaTempFile(file, write, func(temporary string) (string, error) { return file, moveToFinalName(temporary, file, replace) })
 }
 
-// Add saves a new backup in a series, using at as the timestamp in the file name. If that name is
+// AddToSeries saves a new backup in a series, using at as the timestamp in the file name. If that name is
 // taken, the timestamp is advanced by one second until the name is unique.
-func Add(directory, series string, at time.Time, write func(io.Writer) error) (Saved, error) {
-	return save(filepath.Join(directory, Name(series, at)), write, func(temporary string) (file string, err error) {
+func AddToSeries(directory, series string, at time.Time, write func(io.Writer) error) (SavedFile, error) {
+	return saveViaTempFile(filepath.Join(directory, FileName(series, at)), write, func(temporary string) (file string, err error) {
 		for next := at; ; next = next.Add(time.Second) {
-			file = filepath.Join(directory, Name(series, next))
-			err = publish(temporary, file, false /* replace */)
+			file = filepath.Join(directory, FileName(series, next))
+			err = moveToFinalName(temporary, file, false /* replace */)
 			if !errors.Is(err, ErrExists) {
 				return file, err
 			}
@@ -70,24 +70,24 @@ func Add(directory, series string, at time.Time, write func(io.Writer) error) (S
 	})
 }
 
-// save writes a temporary file next to file, and calls name to rename it.
-func save(file string, write func(io.Writer) error, name func(temporary string) (string, error)) (Saved, error) {
+// saveViaTempFile writes a temporary file next to file, and calls rename to give it its final name.
+func saveViaTempFile(file string, write func(io.Writer) error, rename func(temporary string) (string, error)) (SavedFile, error) {
 	f, err := os.CreateTemp(filepath.Dir(file), tempPrefix+filepath.Base(file)+"-*") // only the owner can read it
 	if errors.Is(err, fs.ErrNotExist) {
-		return Saved{}, fmt.Errorf("%w: %s: create it first", ErrNoDirectory, filepath.Dir(file))
+		return SavedFile{}, fmt.Errorf("%w: %s: create it first", ErrNoDirectory, filepath.Dir(file))
 	}
 	if err != nil {
-		return Saved{}, err
+		return SavedFile{}, err
 	}
 	defer os.Remove(f.Name()) //nolint:errcheck // fails only if already renamed or the directory is unusable
 	saved, err := writeAndVerify(f, write)
 	err = errors.Join(err, f.Close())
 	if err != nil {
-		return Saved{}, err
+		return SavedFile{}, err
 	}
-	saved.File, err = name(f.Name())
+	saved.File, err = rename(f.Name())
 	if err != nil {
-		return Saved{}, err
+		return SavedFile{}, err
 	}
 	return saved, syncDir(filepath.Dir(file))
 }
@@ -101,8 +101,7 @@ func syncDir(path string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// publish moves a temporary file to its final name.
-func publish(temporary, file string, replace bool) error {
+func moveToFinalName(temporary, file string, replace bool) error {
 	if replace {
 		return os.Rename(temporary, file)
 	}
@@ -119,12 +118,12 @@ func publish(temporary, file string, replace bool) error {
 	return os.Rename(temporary, file)
 }
 
-func writeAndVerify(f *os.File, write func(io.Writer) error) (saved Saved, err error) {
-	to := bufio.NewWriterSize(f, 256<<10)
-	if err := write(to); err != nil {
+func writeAndVerify(f *os.File, write func(io.Writer) error) (saved SavedFile, err error) {
+	buffered := bufio.NewWriterSize(f, 256<<10)
+	if err := write(buffered); err != nil {
 		return saved, err
 	}
-	if err := errors.Join(to.Flush(), f.Sync()); err != nil {
+	if err := errors.Join(buffered.Flush(), f.Sync()); err != nil {
 		return saved, err
 	}
 	saved.Bytes, err = f.Seek(0, io.SeekEnd)
@@ -135,52 +134,52 @@ func writeAndVerify(f *os.File, write func(io.Writer) error) (saved Saved, err e
 	return saved, err
 }
 
-// List returns the backup files in a series and their timestamps, oldest first.
-func List(directory, series string) (files []string, at []time.Time, err error) {
+// ListSeries returns the backup files in a series and their timestamps, oldest first.
+func ListSeries(directory, series string) (files []string, timestamps []time.Time, err error) {
 	entries, err := os.ReadDir(directory) // sorted by name
 	for _, e := range entries {
-		if when, ours := timeOf(e.Name(), series); ours && e.Type().IsRegular() {
-			files, at = append(files, filepath.Join(directory, e.Name())), append(at, when)
+		if when, inSeries := parseFileTimestamp(e.Name(), series); inSeries && e.Type().IsRegular() {
+			files, timestamps = append(files, filepath.Join(directory, e.Name())), append(timestamps, when)
 		}
 	}
-	return files, at, err
+	return files, timestamps, err
 }
 
-func timeOf(name, series string) (time.Time, bool) {
-	rest, ours := strings.CutPrefix(name, series+"-")
-	text, whole := strings.CutSuffix(rest, Suffix)
+func parseFileTimestamp(name, series string) (time.Time, bool) {
+	rest, hasPrefix := strings.CutPrefix(name, series+"-")
+	text, hasSuffix := strings.CutSuffix(rest, FileExtension)
 	at, err := time.Parse(timeLayout, text)
-	return at, ours && whole && err == nil
+	return at, hasPrefix && hasSuffix && err == nil
 }
 
-// ErrOtherCluster is returned by Newest if all backups are from other clusters.
+// ErrOtherCluster is returned by FindNewest if all backups are from other clusters.
 var ErrOtherCluster = errors.New("the directory only has backups of other clusters")
 
-// ErrSeveralClusters is returned by Newest if it cannot tell which cluster's backup is wanted.
-var ErrSeveralClusters = errors.New("the directory has backups of several clusters")
+// ErrMultipleClusters is returned by FindNewest if it cannot tell which cluster's backup is wanted.
+var ErrMultipleClusters = errors.New("the directory has backups of several clusters")
 
-// Newest returns a cluster's most recent backup in a directory across all series, based on the
+// FindNewest returns a cluster's most recent backup in a directory across all series, based on the
 // timestamp in the file name. Ties are broken by log index. cluster may be empty if all backups are
 // from the same cluster.
-func Newest(directory, cluster string) (file string, err error) {
+func FindNewest(directory, cluster string) (file string, err error) {
 	clusters := map[string]bool{}
 	entries, err := os.ReadDir(directory)
 	var latest time.Time
 	for _, e := range entries {
-		series := e.Name()[:max(0, len(e.Name())-len("-"+timeLayout+Suffix))]
-		at, named := timeOf(e.Name(), series)
-		if !named || !e.Type().IsRegular() {
+		series := e.Name()[:max(0, len(e.Name())-len("-"+timeLayout+FileExtension))]
+		at, isBackupName := parseFileTimestamp(e.Name(), series)
+		if !isBackupName || !e.Type().IsRegular() {
 			continue
 		}
 		path := filepath.Join(directory, e.Name())
-		h := headerOf(path)
+		h := peekHeader(path)
 		if h.Cluster != "" {
 			clusters[h.Cluster] = true
 		}
-		if cluster != "" && !mayBelongTo(cluster, e.Name(), h) {
+		if cluster != "" && !mayBelongToCluster(cluster, e.Name(), h) {
 			continue
 		}
-		if at.After(latest) || at.Equal(latest) && h.Index > headerOf(file).Index {
+		if at.After(latest) || at.Equal(latest) && h.Index > peekHeader(file).Index {
 			file, latest = path, at
 		}
 	}
@@ -189,7 +188,7 @@ func Newest(directory, cluster string) (file string, err error) {
 	case err != nil:
 		return "", err
 	case cluster == "" && len(names) > 1:
-		return "", fmt.Errorf("%s: %w, %q: specify a file", directory, ErrSeveralClusters, names)
+		return "", fmt.Errorf("%s: %w, %q: specify a file", directory, ErrMultipleClusters, names)
 	case file == "" && len(names) > 0:
 		return "", fmt.Errorf("%s: %w: found %q, but the configuration is for %q", directory, ErrOtherCluster, names, cluster)
 	case file == "":
@@ -198,15 +197,15 @@ func Newest(directory, cluster string) (file string, err error) {
 	return file, nil
 }
 
-// mayBelongTo reports whether a file could be a backup of the cluster. The name alone is ambiguous,
+// mayBelongToCluster reports whether a file could be a backup of the cluster. The name alone is ambiguous,
 // because cluster names can contain dashes. The header alone may be damaged, and skipping such a file
 // would silently restore older data.
-func mayBelongTo(cluster, name string, h backup.Header) bool {
+func mayBelongToCluster(cluster, name string, h backup.Header) bool {
 	return h.Cluster == cluster || strings.HasPrefix(name, cluster+"-") && !strings.HasPrefix(name, h.Cluster+"-")
 }
 
-// headerOf returns as much of a backup's header as can be read, even if another version wrote it.
-func headerOf(file string) backup.Header {
+// peekHeader returns as much of a backup's header as can be read, even if another version wrote it.
+func peekHeader(file string) backup.Header {
 	f, err := os.Open(file)
 	if err != nil {
 		return backup.Header{}
@@ -219,19 +218,19 @@ func headerOf(file string) backup.Header {
 // Prune removes all but the newest keep files in a series, along with abandoned temporary files. It ignores
 // backups with a different cluster ID, because they may be the only copy of an earlier cluster's data.
 func Prune(directory, series, clusterID string, keep int, now time.Time) (removed []string, err error) {
-	files, _, err := List(directory, series)
+	files, _, err := ListSeries(directory, series)
 	if err != nil {
 		return nil, err
 	}
-	files = slices.DeleteFunc(files, func(file string) bool { return headerOf(file).ClusterID != clusterID })
+	files = slices.DeleteFunc(files, func(file string) bool { return peekHeader(file).ClusterID != clusterID })
 	removed = files[:max(0, len(files)-keep)]
-	left, err := filepath.Glob(filepath.Join(directory, tempPrefix+"*"))
-	left = slices.DeleteFunc(left, func(file string) bool {
+	abandoned, err := filepath.Glob(filepath.Join(directory, tempPrefix+"*"))
+	abandoned = slices.DeleteFunc(abandoned, func(file string) bool {
 		info, err := os.Lstat(file)
 		return !strings.HasPrefix(filepath.Base(file), tempPrefix+series+"-") || err != nil || now.Sub(info.ModTime()) < tempMaxAge
 	})
 	problems := []error{err}
-	for _, file := range slices.Concat(removed, left) {
+	for _, file := range slices.Concat(removed, abandoned) {
 		problems = append(problems, os.Remove(file))
 	}
 	return removed, errors.Join(problems...)

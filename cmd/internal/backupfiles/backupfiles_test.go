@@ -22,21 +22,20 @@ import (
 	"lockstep/nodes/disk"
 )
 
-var errBroken = errors.New("the node stopped")
+var errSourceFailed = errors.New("the node stopped")
 
-// state writes a backup of an empty cluster.
-func state(w io.Writer) (backup.Header, error) {
+func writeEmptyBackup(w io.Writer) (backup.Header, error) {
 	view := engine.New(engine.DefaultConfig(1)).View()
 	h := backup.Header{Cluster: "orders", SavedAt: time.Now().UTC()}
 	return h, backup.Write(w, h, view)
 }
 
-func write(w io.Writer) error {
-	_, err := state(w)
+func writeTestBackup(w io.Writer) error {
+	_, err := writeEmptyBackup(w)
 	return err
 }
 
-func names(t *testing.T, directory string) (all []string) {
+func listFileNames(t *testing.T, directory string) (all []string) {
 	t.Helper()
 	files, err := os.ReadDir(directory)
 	require.NoError(t, err)
@@ -52,7 +51,7 @@ func TestFileIsWrittenAtomically(t *testing.T) {
 	for name, bad := range map[string]func(io.Writer) error{
 		"the source fails": func(w io.Writer) error {
 			_, err := w.Write([]byte("LOCKSTEP BACKUP 7\n"))
-			return errors.Join(err, errBroken)
+			return errors.Join(err, errSourceFailed)
 		},
 		"the source stops early": func(w io.Writer) error {
 			_, err := w.Write([]byte("LOCKSTEP BACKUP 7\n{}\n"))
@@ -62,10 +61,10 @@ func TestFileIsWrittenAtomically(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, err := Save(file, false, bad)
 			require.Error(t, err)
-			assert.Empty(t, names(t, dir))
+			assert.Empty(t, listFileNames(t, dir))
 		})
 	}
-	saved, err := Save(file, false, write)
+	saved, err := Save(file, false, writeTestBackup)
 	require.NoError(t, err)
 	assert.Equal(t, "orders", saved.Backup.Cluster)
 	info, err := os.Stat(file)
@@ -73,20 +72,20 @@ func TestFileIsWrittenAtomically(t *testing.T) {
 	assert.Equal(t, saved.Bytes, info.Size())
 	assert.Equal(t, os.FileMode(0o600), info.Mode(), "it contains the values of locks")
 
-	_, err = Save(file, false, write)
+	_, err = Save(file, false, writeTestBackup)
 	require.ErrorIs(t, err, ErrExists)
 	other := filepath.Join(dir, "y.backup")
 	_, err = Save(other, false, func(w io.Writer) error { // simulate another process creating the file first
 		require.NoError(t, os.WriteFile(other, []byte("precious"), 0o600))
-		return write(w)
+		return writeTestBackup(w)
 	})
 	require.ErrorIs(t, err, ErrExists)
 	kept, err := os.ReadFile(other)
 	require.NoError(t, err)
 	assert.Equal(t, "precious", string(kept))
-	_, err = Save(file, true, func(io.Writer) error { return errBroken })
-	require.ErrorIs(t, err, errBroken)
-	_, err = Save(file, true, write)
+	_, err = Save(file, true, func(io.Writer) error { return errSourceFailed })
+	require.ErrorIs(t, err, errSourceFailed)
+	_, err = Save(file, true, writeTestBackup)
 	require.NoError(t, err)
 }
 
@@ -94,11 +93,11 @@ func TestSameSecondBackupsAreKept(t *testing.T) {
 	dir := t.TempDir()
 	at := time.Date(2026, 5, 1, 3, 0, 0, 0, time.UTC)
 	for i := range 3 {
-		saved, err := Add(dir, "orders", at, write)
+		saved, err := AddToSeries(dir, "orders", at, writeTestBackup)
 		require.NoError(t, err)
-		assert.Equal(t, filepath.Join(dir, Name("orders", at.Add(time.Duration(i)*time.Second))), saved.File)
+		assert.Equal(t, filepath.Join(dir, FileName("orders", at.Add(time.Duration(i)*time.Second))), saved.File)
 	}
-	files, _, err := List(dir, "orders")
+	files, _, err := ListSeries(dir, "orders")
 	require.NoError(t, err)
 	assert.Len(t, files, 3)
 }
@@ -111,41 +110,41 @@ func TestMissingParentDir(t *testing.T) {
 	assert.NotContains(t, err.Error(), tempPrefix)
 }
 
-func TestNewestBackupOfAnySeries(t *testing.T) {
+func TestFindNewestSearchesAllSeries(t *testing.T) {
 	dir, at := t.TempDir(), time.Date(2026, 5, 1, 3, 0, 0, 0, time.UTC)
-	_, err := Newest(dir, "")
+	_, err := FindNewest(dir, "")
 	require.ErrorContains(t, err, "contains no backup file")
 	for _, name := range []string{
-		Name("orders-n1", at), Name("orders", at.Add(time.Hour)), Name("a", at),
-		"orders-notes.backup", "z.backup", tempPrefix + Name("a", at.Add(2*time.Hour)) + "-1",
+		FileName("orders-n1", at), FileName("orders", at.Add(time.Hour)), FileName("a", at),
+		"orders-notes.backup", "z.backup", tempPrefix + FileName("a", at.Add(2*time.Hour)) + "-1",
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
-	newest, err := Newest(dir, "")
+	newest, err := FindNewest(dir, "")
 	require.NoError(t, err)
-	assert.Equal(t, filepath.Join(dir, Name("orders", at.Add(time.Hour))), newest)
+	assert.Equal(t, filepath.Join(dir, FileName("orders", at.Add(time.Hour))), newest)
 }
 
 func TestNewestBackupInSharedDirectory(t *testing.T) {
 	dir, at := t.TempDir(), time.Date(2026, 5, 1, 3, 0, 0, 0, time.UTC)
 	files := map[string]string{}
 	for i, cluster := range []string{"orders", "orders-eu", "billing"} {
-		saved, err := Add(dir, cluster+"-n1", at.Add(time.Duration(i)*time.Minute), func(w io.Writer) error {
+		saved, err := AddToSeries(dir, cluster+"-n1", at.Add(time.Duration(i)*time.Minute), func(w io.Writer) error {
 			return backup.Write(w, backup.Header{Cluster: cluster}, engine.New(engine.DefaultConfig(1)).View())
 		})
 		require.NoError(t, err)
 		files[cluster] = saved.File
 	}
-	files["billing"] = filepath.Join(dir, Name("billing-n1", at.Add(time.Hour)))
+	files["billing"] = filepath.Join(dir, FileName("billing-n1", at.Add(time.Hour)))
 	require.NoError(t, os.WriteFile(files["billing"], []byte("damaged, but must not be skipped"), 0o600))
 	for cluster, want := range files {
-		newest, err := Newest(dir, cluster)
+		newest, err := FindNewest(dir, cluster)
 		require.NoError(t, err)
 		assert.Equal(t, want, newest)
 	}
-	_, err := Newest(dir, "")
-	require.ErrorIs(t, err, ErrSeveralClusters)
-	_, err = Newest(dir, "users")
+	_, err := FindNewest(dir, "")
+	require.ErrorIs(t, err, ErrMultipleClusters)
+	_, err = FindNewest(dir, "users")
 	require.ErrorIs(t, err, ErrOtherCluster)
 }
 
@@ -153,34 +152,34 @@ func TestPruneRemovesOnlyOldFilesOfItsSeries(t *testing.T) {
 	dir := t.TempDir()
 	at := time.Date(2026, 5, 1, 3, 0, 0, 0, time.UTC)
 	others := []string{
-		Name("orders-n1", at), Name("other", at), "orders-notes.backup", "orders-20260501T030000Z.txt", "readme",
-		tempPrefix + Name("other", at) + "-1",
+		FileName("orders-n1", at), FileName("other", at), "orders-notes.backup", "orders-20260501T030000Z.txt", "readme",
+		tempPrefix + FileName("other", at) + "-1",
 	}
 	for i := range 4 {
-		others = append(others, Name("orders", at.Add(time.Duration(i)*time.Hour)))
+		others = append(others, FileName("orders", at.Add(time.Duration(i)*time.Hour)))
 	}
-	left := tempPrefix + Name("orders", at) + "-1"
-	for _, name := range append(others, left) {
+	abandoned := tempPrefix + FileName("orders", at) + "-1"
+	for _, name := range append(others, abandoned) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
 	removed, err := Prune(dir, "orders", "", 2, time.Now())
 	require.NoError(t, err)
 	assert.Len(t, removed, 2)
-	assert.Contains(t, names(t, dir), left, "a process may still write it")
+	assert.Contains(t, listFileNames(t, dir), abandoned, "a process may still write it")
 	_, err = Prune(dir, "orders", "", 2, time.Now().Add(tempMaxAge+time.Hour))
 	require.NoError(t, err)
-	assert.ElementsMatch(t, append(others[:6], others[8:]...), names(t, dir))
+	assert.ElementsMatch(t, append(others[:6], others[8:]...), listFileNames(t, dir))
 }
 
-// run runs a schedule for d and returns the last reported state.
-func run(t *testing.T, s *Schedule, d time.Duration) (last *lockstepv1.ScheduledBackups) {
+// runScheduler runs a schedule for d and returns the last reported state.
+func runScheduler(t *testing.T, s *Scheduler, d time.Duration) (last *lockstepv1.ScheduledBackups) {
 	t.Helper()
-	s.Logger, s.Report = slog.New(slog.DiscardHandler), func(state *lockstepv1.ScheduledBackups) { last = state }
-	if s.Epoch == nil {
-		s.Epoch = func() uint64 { return 0 }
+	s.Logger, s.OnStatus = slog.New(slog.DiscardHandler), func(state *lockstepv1.ScheduledBackups) { last = state }
+	if s.CurrentEpoch == nil {
+		s.CurrentEpoch = func() uint64 { return 0 }
 	}
-	if s.LastArrival == nil {
-		s.LastArrival = func() uint64 { return 0 }
+	if s.LastRangeArrivalToken == nil {
+		s.LastRangeArrivalToken = func() uint64 { return 0 }
 	}
 	ctx, stop := context.WithTimeout(t.Context(), d)
 	defer stop()
@@ -192,65 +191,65 @@ func TestScheduleKeepsItsIntervalAndReportsFailures(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		broken := false
-		s := &Schedule{Directory: dir, Series: "orders-n1", Every: 6 * time.Hour, Keep: 3, Source: func(w io.Writer) (backup.Header, error) {
+		s := &Scheduler{Directory: dir, SeriesName: "orders-n1", Interval: 6 * time.Hour, MaxBackups: 3, WriteBackup: func(w io.Writer) (backup.Header, error) {
 			if broken {
-				return backup.Header{}, errBroken
+				return backup.Header{}, errSourceFailed
 			}
-			return state(w)
+			return writeEmptyBackup(w)
 		}}
-		last := run(t, s, 25*time.Hour)
-		assert.Len(t, names(t, dir), 3)
+		last := runScheduler(t, s, 25*time.Hour)
+		assert.Len(t, listFileNames(t, dir), 3)
 		assert.Empty(t, last.GetProblem())
 		assert.NotZero(t, last.GetLastBytes())
 
 		// The last backup is an hour old, so a restart must not trigger a new one early.
-		kept := names(t, dir)
-		run(t, s, 4*time.Hour)
-		assert.Equal(t, kept, names(t, dir))
+		kept := listFileNames(t, dir)
+		runScheduler(t, s, 4*time.Hour)
+		assert.Equal(t, kept, listFileNames(t, dir))
 
 		broken = true
-		last = run(t, s, 90*time.Minute)
-		assert.Contains(t, last.GetProblem(), errBroken.Error())
+		last = runScheduler(t, s, 90*time.Minute)
+		assert.Contains(t, last.GetProblem(), errSourceFailed.Error())
 		assert.Greater(t, last.GetFailures(), uint64(20), "it tries again every minute")
 		assert.Equal(t, filepath.Join(dir, kept[2]), last.GetLastFile())
-		assert.Equal(t, kept, names(t, dir), "a failure removes nothing")
+		assert.Equal(t, kept, listFileNames(t, dir), "a failure removes nothing")
 
 		broken = false
-		last = run(t, s, 2*time.Minute)
+		last = runScheduler(t, s, 2*time.Minute)
 		assert.Empty(t, last.GetProblem())
-		assert.NotEqual(t, kept, names(t, dir))
+		assert.NotEqual(t, kept, listFileNames(t, dir))
 	})
 }
 
 func TestMissingDirectoryFailsFast(t *testing.T) {
-	s := &Schedule{Directory: filepath.Join(t.TempDir(), "not mounted"), Series: "x", Every: time.Hour, Keep: 1}
-	assert.Contains(t, run(t, s, time.Millisecond).GetProblem(), "no such file")
+	s := &Scheduler{Directory: filepath.Join(t.TempDir(), "not mounted"), SeriesName: "x", Interval: time.Hour, MaxBackups: 1}
+	assert.Contains(t, runScheduler(t, s, time.Millisecond).GetProblem(), "no such file")
 }
 
 func TestScheduledBackupsDoNotFillTheDisk(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		s := &Schedule{Directory: dir, Series: "x", Every: time.Hour, Keep: 1, MinFree: 1 << 60, Free: disk.FreeBytes, Source: state}
-		last := run(t, s, 2*time.Hour)
+		s := &Scheduler{Directory: dir, SeriesName: "x", Interval: time.Hour, MaxBackups: 1, MinFreeBytes: 1 << 60, FreeBytes: disk.FreeBytes, WriteBackup: writeEmptyBackup}
+		last := runScheduler(t, s, 2*time.Hour)
 		assert.Contains(t, last.GetProblem(), "free some space")
 	})
-	assert.Empty(t, names(t, dir))
+	assert.Empty(t, listFileNames(t, dir))
 }
 
 func TestBackupOnNewEpoch(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		var epoch uint64
-		var serves time.Time
+		var servingAt time.Time
 		var broken error
-		s := &Schedule{Directory: dir, Series: "x", Every: 6 * time.Hour, Keep: 9}
-		s.Epoch = func() uint64 {
-			if time.Now().Before(serves) {
+		s := &Scheduler{Directory: dir, SeriesName: "x", Interval: 6 * time.Hour, MaxBackups: 9}
+		s.CurrentEpoch = func() uint64 {
+			if time.Now().Before(servingAt) {
 				return 0
 			}
 			return epoch
 		}
-		s.Source = func(w io.Writer) (backup.Header, error) {
+		s.WriteBackup = func(w io.Writer) (backup.Header, error) {
 			h := backup.Header{Cluster: "orders", Epoch: epoch, SavedAt: time.Now().UTC()}
 			return h, errors.Join(broken, backup.Write(w, h, engine.New(engine.DefaultConfig(epoch)).View()))
 		}
@@ -259,13 +258,13 @@ func TestBackupOnNewEpoch(t *testing.T) {
 			epoch uint64
 			files int
 		}{{"a new cluster", 1, 1}, {"a restart", 1, 1}, {"a restore", 7, 2}, {"an empty cluster that was formed by mistake", 1, 2}} {
-			epoch, serves = c.epoch, time.Now().Add(10*time.Second)
-			last := run(t, s, 15*time.Second)
-			require.Len(t, names(t, dir), c.files, c.name)
-			assert.Equal(t, filepath.Join(dir, names(t, dir)[c.files-1]), last.GetLastFile(), c.name)
+			epoch, servingAt = c.epoch, time.Now().Add(10*time.Second)
+			last := runScheduler(t, s, 15*time.Second)
+			require.Len(t, listFileNames(t, dir), c.files, c.name)
+			assert.Equal(t, filepath.Join(dir, listFileNames(t, dir)[c.files-1]), last.GetLastFile(), c.name)
 		}
-		epoch, broken = 8, errBroken
-		last := run(t, s, 90*time.Second)
+		epoch, broken = 8, errSourceFailed
+		last := runScheduler(t, s, 90*time.Second)
 		assert.Empty(t, last.GetLastFile(), "this epoch has no backup")
 		assert.EqualValues(t, 2, last.GetFailures(), "it tries again after a minute")
 	})
@@ -275,50 +274,50 @@ func TestBackupsOfAnotherClusterAreNeverPruned(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		for _, id := range []string{"old", "new"} {
-			run(t, &Schedule{Directory: dir, Series: "x", Every: time.Hour, Keep: 2, Source: func(w io.Writer) (backup.Header, error) {
+			runScheduler(t, &Scheduler{Directory: dir, SeriesName: "x", Interval: time.Hour, MaxBackups: 2, WriteBackup: func(w io.Writer) (backup.Header, error) {
 				h := backup.Header{Cluster: "orders", ClusterID: id, SavedAt: time.Now()}
 				return h, backup.Write(w, h, engine.New(engine.DefaultConfig(1)).View())
 			}}, 5*time.Hour)
 		}
 	})
 	var ids []string
-	for _, name := range names(t, dir) {
-		ids = append(ids, headerOf(filepath.Join(dir, name)).ClusterID)
+	for _, name := range listFileNames(t, dir) {
+		ids = append(ids, peekHeader(filepath.Join(dir, name)).ClusterID)
 	}
 	assert.Equal(t, []string{"old", "old", "new", "new"}, ids)
 }
 
-func TestArrivingRangesAreSavedWithoutDisplacingOlderBackups(t *testing.T) {
+func TestRangeArrivalBackupKeepsRegularBackups(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		var broken error
-		s := &Schedule{Directory: dir, Series: "x", Every: time.Hour, Keep: 2}
-		s.Source = func(w io.Writer) (backup.Header, error) {
-			h := backup.Header{Cluster: "orders", LastToken: s.LastArrival(), SavedAt: time.Now()}
+		s := &Scheduler{Directory: dir, SeriesName: "x", Interval: time.Hour, MaxBackups: 2}
+		s.WriteBackup = func(w io.Writer) (backup.Header, error) {
+			h := backup.Header{Cluster: "orders", LastToken: s.LastRangeArrivalToken(), SavedAt: time.Now()}
 			return h, errors.Join(broken, backup.Write(w, h, engine.New(engine.DefaultConfig(1)).View()))
 		}
-		run(t, s, 70*time.Minute)
-		regular, began := names(t, dir), time.Now()
+		runScheduler(t, s, 70*time.Minute)
+		regular, began := listFileNames(t, dir), time.Now()
 		require.Len(t, regular, 2)
 		check := func(token uint64, when string) {
-			newest, err := Newest(dir, "")
+			newest, err := FindNewest(dir, "")
 			require.NoError(t, err)
-			assert.Equal(t, token, headerOf(newest).LastToken, when)
-			assert.ElementsMatch(t, []string{regular[0], regular[1], filepath.Base(newest)}, names(t, dir), when)
+			assert.Equal(t, token, peekHeader(newest).LastToken, when)
+			assert.ElementsMatch(t, []string{regular[0], regular[1], filepath.Base(newest)}, listFileNames(t, dir), when)
 		}
-		s.LastArrival = func() uint64 { return min(5, uint64(time.Since(began)/(3*time.Second))) }
-		run(t, s, time.Minute)
+		s.LastRangeArrivalToken = func() uint64 { return min(5, uint64(time.Since(began)/(3*time.Second))) }
+		runScheduler(t, s, time.Minute)
 		check(5, "after five moves")
 
-		s.LastArrival = func() uint64 { return 6 }
-		broken = errBroken
-		assert.EqualValues(t, 2, run(t, s, 90*time.Second).GetFailures(), "it retries after a minute")
+		s.LastRangeArrivalToken = func() uint64 { return 6 }
+		broken = errSourceFailed
+		assert.EqualValues(t, 2, runScheduler(t, s, 90*time.Second).GetFailures(), "it retries after a minute")
 		broken = nil
-		run(t, s, 5*time.Second)
+		runScheduler(t, s, 5*time.Second)
 		check(6, "after a restart")
 
-		kept := names(t, dir)
-		run(t, s, 5*time.Minute)
-		assert.Equal(t, kept, names(t, dir), "no range has arrived")
+		kept := listFileNames(t, dir)
+		runScheduler(t, s, 5*time.Minute)
+		assert.Equal(t, kept, listFileNames(t, dir), "no range has arrived")
 	})
 }

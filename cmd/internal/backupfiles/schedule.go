@@ -14,64 +14,66 @@ import (
 	"lockstep/nodes/backup"
 )
 
-// retryAfter is the delay before a failed backup is retried. It is capped at the backup interval.
-const retryAfter = time.Minute
+// retryDelay is the delay before a failed backup is retried. It is capped at the backup interval.
+const retryDelay = time.Minute
 
 // pollInterval is how often to check whether the epoch has changed or a range has moved to this cluster.
 const pollInterval = time.Second
 
-// arrivalSuffix marks the extra backups taken after a range moves to this cluster. Only the newest is
-// kept, and it does not count toward Schedule.Keep, so frequent moves cannot displace regular backups.
-const arrivalSuffix = ".arrival"
+// rangeArrivalSuffix marks the extra backups taken after a range moves to this cluster. Only the newest is
+// kept, and it does not count toward Scheduler.MaxBackups, so frequent moves cannot displace regular backups.
+const rangeArrivalSuffix = ".arrival"
 
-// Schedule writes periodic backups.
-type Schedule struct {
+// Scheduler writes periodic backups.
+type Scheduler struct {
 	Directory string
-	// Series is the prefix of this schedule's file names.
-	Series string
-	Every  time.Duration
-	Keep   int
-	// MinFree is the number of bytes that a backup must leave free on the disk.
-	MinFree uint64
-	// Free returns the number of free bytes on a directory's file system. It is required if MinFree is set.
-	Free func(directory string) (uint64, error)
-	// Source writes a backup. Report receives the state after each attempt and must not modify it.
-	Source func(io.Writer) (backup.Header, error)
-	Report func(*lockstepv1.ScheduledBackups)
-	// Epoch returns the epoch of the node's state, or 0 while the node cannot serve.
-	Epoch func() uint64
-	// LastArrival identifies the most recent move of a range to this cluster. A backup includes that
+	// SeriesName is the prefix of this schedule's file names.
+	SeriesName string
+	Interval   time.Duration
+	MaxBackups int
+	// MinFreeBytes is the number of bytes that a backup must leave free on the disk.
+	MinFreeBytes uint64
+	// FreeBytes returns the free space on a directory's file system. It is required if MinFreeBytes is
+	// set.
+	FreeBytes func(directory string) (uint64, error)
+	// WriteBackup writes a backup. OnStatus receives the state after each attempt and must not modify
+	// it.
+	WriteBackup func(io.Writer) (backup.Header, error)
+	OnStatus    func(*lockstepv1.ScheduledBackups)
+	// CurrentEpoch returns the epoch of the node's state, or 0 while the node cannot serve.
+	CurrentEpoch func() uint64
+	// LastRangeArrivalToken identifies the most recent move of a range to this cluster. A backup includes that
 	// range only if its LastToken is at least the returned value.
-	LastArrival func() uint64
-	Logger      *slog.Logger
+	LastRangeArrivalToken func() uint64
+	Logger                *slog.Logger
 }
 
 // Run writes backups until ctx is canceled. After a restart, the interval is measured from the newest
 // file. Failed attempts are retried and leave earlier backups intact. A new epoch, or a range arriving
 // from another cluster, triggers an immediate backup.
-func (s *Schedule) Run(ctx context.Context) {
-	state := &lockstepv1.ScheduledBackups{Directory: s.Directory, IntervalNs: int64(s.Every)}
-	wait, newest := s.first(state), s.newestHeader(s.Series)
-	s.Report(state)
+func (s *Scheduler) Run(ctx context.Context) {
+	state := &lockstepv1.ScheduledBackups{Directory: s.Directory, IntervalNs: int64(s.Interval)}
+	wait, newest := s.computeInitialDelay(state), s.newestHeader(s.SeriesName)
+	s.OnStatus(state)
 	due := time.Now().Add(wait)
-	epoch, token := newest.Epoch, max(newest.LastToken, s.newestHeader(s.Series+arrivalSuffix).LastToken)
-	for s.await(ctx, wait, epoch, token) {
-		began := time.Now()
+	epoch, token := newest.Epoch, max(newest.LastToken, s.newestHeader(s.SeriesName+rangeArrivalSuffix).LastToken)
+	for s.waitUntilDue(ctx, wait, epoch, token) {
+		startedAt := time.Now()
 		next := &lockstepv1.ScheduledBackups{
-			Directory: s.Directory, IntervalNs: int64(s.Every), Failures: state.GetFailures(),
+			Directory: s.Directory, IntervalNs: int64(s.Interval), Failures: state.GetFailures(),
 			LastUnixNs: state.GetLastUnixNs(), LastFile: state.GetLastFile(), LastBytes: state.GetLastBytes(),
 		}
-		if now := s.Epoch(); now > epoch { // the last backup predates a restore or recovery
-			epoch, due = now, began
+		if now := s.CurrentEpoch(); now > epoch { // the last backup predates a restore or recovery
+			epoch, due = now, startedAt
 			next.LastUnixNs = 0
 			next.LastFile = ""
 			next.LastBytes = 0
 		}
-		token = max(token, s.LastArrival()) // if the backup fails, retry on the timer rather than on every poll
-		regular := !began.Before(due)
-		saved, err := s.once(began, regular)
+		token = max(token, s.LastRangeArrivalToken()) // if the backup fails, retry on the timer rather than on every poll
+		regular := !startedAt.Before(due)
+		saved, err := s.backUpAndPrune(startedAt, regular)
 		if regular && err == nil {
-			due = time.Now().Add(s.Every)
+			due = time.Now().Add(s.Interval)
 		}
 		wait = time.Until(due)
 		if saved.File != "" {
@@ -80,25 +82,25 @@ func (s *Schedule) Run(ctx context.Context) {
 			next.LastUnixNs = saved.Backup.SavedAt.UnixNano()
 			next.LastFile = saved.File
 			next.LastBytes = uint64(saved.Bytes)
-			s.Logger.Info("wrote a backup", "file", saved.File, "bytes", saved.Bytes, "index", saved.Backup.Index, "took", time.Since(began))
+			s.Logger.Info("wrote a backup", "file", saved.File, "bytes", saved.Bytes, "index", saved.Backup.Index, "took", time.Since(startedAt))
 		}
 		if err != nil {
-			wait = min(retryAfter, s.Every)
+			wait = min(retryDelay, s.Interval)
 			next.Problem = err.Error()
 			next.Failures++
 			s.Logger.Error("backup failed; retrying", "error", err, "directory", s.Directory, "again_in", wait)
 		}
 		state = next
-		s.Report(state)
+		s.OnStatus(state)
 	}
 }
 
-// await blocks until the next backup is due. That happens when wait has elapsed, s.Epoch exceeds
-// epoch, or s.LastArrival exceeds token. It returns false if ctx is canceled first.
+// waitUntilDue blocks until wait has elapsed, s.CurrentEpoch exceeds epoch, or s.LastRangeArrivalToken
+// exceeds token. It returns false if ctx is canceled first.
 //
 // Earlier epochs are ignored. Nodes that lost their disks may form an empty cluster by mistake, and an
 // immediate backup would make that empty state the newest backup.
-func (s *Schedule) await(ctx context.Context, wait time.Duration, epoch, token uint64) bool {
+func (s *Scheduler) waitUntilDue(ctx context.Context, wait time.Duration, epoch, token uint64) bool {
 	for due := time.After(wait); ; {
 		select {
 		case <-ctx.Done():
@@ -106,32 +108,32 @@ func (s *Schedule) await(ctx context.Context, wait time.Duration, epoch, token u
 		case <-due:
 			return true
 		case <-time.After(pollInterval):
-			if s.Epoch() > epoch || s.LastArrival() > token {
+			if s.CurrentEpoch() > epoch || s.LastRangeArrivalToken() > token {
 				return true
 			}
 		}
 	}
 }
 
-// first returns the delay until the next backup, and records the newest existing backup in state.
-func (s *Schedule) first(state *lockstepv1.ScheduledBackups) time.Duration {
-	files, at, err := List(s.Directory, s.Series)
+// computeInitialDelay returns the delay until the next backup, and records the newest existing backup in state.
+func (s *Scheduler) computeInitialDelay(state *lockstepv1.ScheduledBackups) time.Duration {
+	files, timestamps, err := ListSeries(s.Directory, s.SeriesName)
 	if err != nil { // report it at startup, while an operator is watching
 		state.Problem = err.Error()
 		s.Logger.Error("failed to read backup directory", "error", err)
 	}
 	if len(files) == 0 {
-		return min(retryAfter, s.Every) // allow time for the node to join its cluster
+		return min(retryDelay, s.Interval) // allow time for the node to join its cluster
 	}
 	last := len(files) - 1
-	state.LastFile, state.LastUnixNs = files[last], at[last].UnixNano()
-	return min(max(min(retryAfter, s.Every), time.Until(at[last].Add(s.Every))), s.Every)
+	state.LastFile, state.LastUnixNs = files[last], timestamps[last].UnixNano()
+	return min(max(min(retryDelay, s.Interval), time.Until(timestamps[last].Add(s.Interval))), s.Interval)
 }
 
 // newestHeader returns the header of the newest backup of a series. It is zero if there is none, or
 // if the file is unreadable or damaged.
-func (s *Schedule) newestHeader(series string) backup.Header {
-	files, _, _ := List(s.Directory, series)
+func (s *Scheduler) newestHeader(series string) backup.Header {
+	files, _, _ := ListSeries(s.Directory, series)
 	if len(files) == 0 {
 		return backup.Header{}
 	}
@@ -147,23 +149,23 @@ func (s *Schedule) newestHeader(series string) backup.Header {
 	return h
 }
 
-func (s *Schedule) once(now time.Time, regular bool) (Saved, error) {
-	series, keep := s.Series, s.Keep
+func (s *Scheduler) backUpAndPrune(now time.Time, regular bool) (SavedFile, error) {
+	series, keep := s.SeriesName, s.MaxBackups
 	if !regular {
-		series, keep = s.Series+arrivalSuffix, 1
+		series, keep = s.SeriesName+rangeArrivalSuffix, 1
 	}
-	if _, _, err := List(s.Directory, s.Series); err != nil {
-		return Saved{}, err
+	if _, _, err := ListSeries(s.Directory, s.SeriesName); err != nil {
+		return SavedFile{}, err
 	}
-	saved, err := Add(s.Directory, series, now, func(w io.Writer) error {
-		if s.MinFree > 0 {
-			w = &spaceCheckingWriter{Writer: w, directory: s.Directory, minFree: s.MinFree, free: s.Free}
+	saved, err := AddToSeries(s.Directory, series, now, func(w io.Writer) error {
+		if s.MinFreeBytes > 0 {
+			w = &spaceCheckingWriter{Writer: w, directory: s.Directory, minFreeBytes: s.MinFreeBytes, freeBytes: s.FreeBytes}
 		}
-		_, err := s.Source(w)
+		_, err := s.WriteBackup(w)
 		return err
 	})
 	if err != nil {
-		return Saved{}, err
+		return SavedFile{}, err
 	}
 	if _, err := Prune(s.Directory, series, saved.Backup.ClusterID, keep, now); err != nil {
 		return saved, fmt.Errorf("backup succeeded, but failed to remove old backups: %w", err)

@@ -10,16 +10,16 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// daysOrWeeks matches the units that time.ParseDuration does not support.
-var daysOrWeeks = regexp.MustCompile(`(\d+(?:\.\d+)?)([dw])`)
+// daysOrWeeksPattern matches the units that time.ParseDuration does not support.
+var daysOrWeeksPattern = regexp.MustCompile(`(\d+(?:\.\d+)?)([dw])`)
 
-// zeroUnits shortens the defaults shown in the help, for example from 1h0m0s to 1h.
-var zeroUnits = strings.NewReplacer("h0m0s", "h", "m0s", "m")
+// zeroUnitTrimmer shortens the defaults shown in the help, for example from 1h0m0s to 1h.
+var zeroUnitTrimmer = strings.NewReplacer("h0m0s", "h", "m0s", "m")
 
 // ParseDuration is like time.ParseDuration, but also accepts days and weeks, such as 1d, 1d12h or 2w.
 // A day is always 24 hours.
 func ParseDuration(s string) (time.Duration, error) {
-	return time.ParseDuration(daysOrWeeks.ReplaceAllStringFunc(s, func(part string) string {
+	return time.ParseDuration(daysOrWeeksPattern.ReplaceAllStringFunc(s, func(part string) string {
 		hours := 24.0
 		if part[len(part)-1] == 'w' {
 			hours = 7 * 24
@@ -29,11 +29,11 @@ func ParseDuration(s string) (time.Duration, error) {
 	}))
 }
 
-// value wraps a duration flag so that it is parsed with ParseDuration.
-type value struct{ pflag.Value }
+// extendedDurationFlag wraps a duration flag so that it is parsed with ParseDuration.
+type extendedDurationFlag struct{ pflag.Value }
 
 // Set implements pflag.Value.
-func (v value) Set(s string) error {
+func (v extendedDurationFlag) Set(s string) error {
 	d, err := ParseDuration(s)
 	if err != nil {
 		return v.Value.Set(s) // return pflag's own error
@@ -45,16 +45,16 @@ func (v value) Set(s string) error {
 func ExtendDurationFlags(cmd *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
 		flags.VisitAll(func(f *pflag.Flag) {
-			if _, already := f.Value.(value); !already && f.Value.Type() == "duration" {
-				f.Value = value{f.Value}
-				f.DefValue = zeroUnits.Replace(f.DefValue)
+			if _, already := f.Value.(extendedDurationFlag); !already && f.Value.Type() == "duration" {
+				f.Value = extendedDurationFlag{f.Value}
+				f.DefValue = zeroUnitTrimmer.Replace(f.DefValue)
 				if f.DefValue == "0s" {
 					f.DefValue = "0" // pflag only hides a "0s" default for its built-in duration type
 				}
 			}
 		})
 	}
-	for _, below := range cmd.Commands() {
-		ExtendDurationFlags(below)
+	for _, sub := range cmd.Commands() {
+		ExtendDurationFlags(sub)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestDaysAndWeeks(t *testing.T) {
+func TestParseDurationAcceptsDaysAndWeeks(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"1d": 24 * time.Hour, "1.5d": 36 * time.Hour, "2w": 14 * 24 * time.Hour,
 		"1d12h30m": 36*time.Hour + 30*time.Minute, "-1d": -24 * time.Hour, "90s": 90 * time.Second,
@@ -24,11 +24,11 @@ func TestDaysAndWeeks(t *testing.T) {
 	}
 }
 
-func TestEveryFlagReadsDays(t *testing.T) {
+func TestSubcommandDurationFlagsAcceptDays(t *testing.T) {
 	var got time.Duration
-	root, below := &cobra.Command{Use: "root"}, &cobra.Command{Use: "below", Run: func(*cobra.Command, []string) {}}
-	root.AddCommand(below)
-	below.Flags().DurationVar(&got, "ttl", time.Second, "")
+	root, sub := &cobra.Command{Use: "root"}, &cobra.Command{Use: "below", Run: func(*cobra.Command, []string) {}}
+	root.AddCommand(sub)
+	sub.Flags().DurationVar(&got, "ttl", time.Second, "")
 	ExtendDurationFlags(root)
 	root.SetArgs([]string{"below", "--ttl", "2d"})
 	require.NoError(t, root.Execute())

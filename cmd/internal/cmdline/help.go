@@ -15,14 +15,16 @@ const helpWidth = 100
 
 // Annotation keys.
 const (
-	footerKey = "footer"
-	// groupKey holds a flag's group title. On a command, it holds the titles of all its flag groups, one per line.
-	groupKey = "flag-group"
+	footerAnnotationKey = "footer"
+	// flagGroupAnnotationKey holds a flag's group title. On a command, it holds the titles of all its flag groups, one per line.
+	flagGroupAnnotationKey = "flag-group"
 )
 
-// Footer returns command annotations that print text after the flags. Use it for reference
+// FooterAnnotation returns command annotations that print text after the flags. Use it for reference
 // material, such as exit codes and environment variables.
-func Footer(text string) map[string]string { return map[string]string{footerKey: text} }
+func FooterAnnotation(text string) map[string]string {
+	return map[string]string{footerAnnotationKey: text}
+}
 
 // GroupFlags lists the named flags under a separate title in the help. Groups appear in call order,
 // followed by the remaining flags. It panics if a flag has not been defined yet.
@@ -30,9 +32,9 @@ func GroupFlags(cmd *cobra.Command, title string, names ...string) {
 	if cmd.Annotations == nil {
 		cmd.Annotations = map[string]string{}
 	}
-	cmd.Annotations[groupKey] += title + "\n"
+	cmd.Annotations[flagGroupAnnotationKey] += title + "\n"
 	for _, name := range names {
-		if err := cmd.Flags().SetAnnotation(name, groupKey, []string{title}); err != nil {
+		if err := cmd.Flags().SetAnnotation(name, flagGroupAnnotationKey, []string{title}); err != nil {
 			panic(err)
 		}
 	}
@@ -54,7 +56,7 @@ func writeUsage(cmd *cobra.Command) error {
 	writeSection(&b, "Examples:", cmd.Example)
 	writeCommands(&b, cmd)
 	writeFlags(&b, cmd)
-	if footer := cmd.Annotations[footerKey]; footer != "" {
+	if footer := cmd.Annotations[footerAnnotationKey]; footer != "" {
 		fmt.Fprintf(&b, "\n%s\n", footer)
 	}
 	if cmd.HasAvailableSubCommands() {
@@ -84,14 +86,14 @@ func writeFlags(b *strings.Builder, cmd *cobra.Command) {
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 		flags.SortFlags = false // VisitAll already uses the command's order
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			if slices.Equal(f.Annotations[groupKey], group) {
+			if slices.Equal(f.Annotations[flagGroupAnnotationKey], group) {
 				flags.AddFlag(f)
 			}
 		})
 		return flags.FlagUsagesWrapped(helpWidth)
 	}
 	rest := "Flags:"
-	for line := range strings.Lines(cmd.Annotations[groupKey]) {
+	for line := range strings.Lines(cmd.Annotations[flagGroupAnnotationKey]) {
 		title := strings.TrimSpace(line)
 		writeSection(b, title+" Flags:", usages([]string{title}))
 		rest = "Other Flags:"

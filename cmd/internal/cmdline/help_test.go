@@ -18,7 +18,7 @@ func TestHelpGroupsFlags(t *testing.T) {
 	cmdline.ConfigureRoot(root, &out, io.Discard)
 	root.PersistentFlags().Bool("verbose", false, "log more")
 	work := &cobra.Command{
-		Use: "work", Long: "Do the work.", Example: "  tool work", Annotations: cmdline.Footer("Exit Codes:\n  75  busy"),
+		Use: "work", Long: "Do the work.", Example: "  tool work", Annotations: cmdline.FooterAnnotation("Exit Codes:\n  75  busy"),
 		Run: func(*cobra.Command, []string) {},
 	}
 	root.AddCommand(work)
@@ -61,7 +61,7 @@ func TestPlainUsageMatchesCobra(t *testing.T) {
 	root := &cobra.Command{Use: "tool", Aliases: []string{"t"}, Example: "  tool work", Run: run}
 	root.Flags().Bool("verbose", false, "log more")
 	root.AddGroup(&cobra.Group{ID: "main", Title: "Main Commands:"})
-	root.AddCommand(&cobra.Command{Use: "work", Short: "Work", GroupID: "main", Run: run}, cmdline.ManualCommand("tool", "1.2"))
+	root.AddCommand(&cobra.Command{Use: "work", Short: "Work", GroupID: "main", Run: run}, cmdline.ManPagesCommand("tool", "1.2"))
 	root.InitDefaultHelpCmd()
 	want := root.UsageString()
 	cmdline.ConfigureRoot(root, io.Discard, io.Discard)

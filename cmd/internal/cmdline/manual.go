@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra/doc"
 )
 
-// ManualCommand returns a hidden subcommand that generates a man page for each command. It is used to
+// ManPagesCommand returns a hidden subcommand that generates a man page for each command. It is used to
 // build the Linux packages.
-func ManualCommand(program, version string) *cobra.Command {
+func ManPagesCommand(program, version string) *cobra.Command {
 	return &cobra.Command{
 		Use:     "manual DIRECTORY",
 		Short:   "Generate man pages",
@@ -24,22 +24,22 @@ func ManualCommand(program, version string) *cobra.Command {
 				return err
 			}
 			root := cmd.Root()
-			escape(root)
+			convertHelpToMarkdown(root)
 			root.DisableAutoGenTag = true // keep the output reproducible
 			return doc.GenManTree(root, &doc.GenManHeader{Section: "1", Source: "Lockstep " + version, Manual: "Lockstep"}, args[0])
 		},
 	}
 }
 
-// escape converts the help text, including the footer, to the Markdown that package doc expects.
-func escape(cmd *cobra.Command) {
-	cmd.Long = marks.Replace(cmd.Long)
-	if footer := cmd.Annotations[footerKey]; footer != "" {
+// convertHelpToMarkdown converts the help text, including the footer, to the Markdown that package doc expects.
+func convertHelpToMarkdown(cmd *cobra.Command) {
+	cmd.Long = markdownEscaper.Replace(cmd.Long)
+	if footer := cmd.Annotations[footerAnnotationKey]; footer != "" {
 		cmd.Long += "\n\n```\n" + footer + "\n```"
 	}
 	for _, c := range cmd.Commands() {
-		escape(c)
+		convertHelpToMarkdown(c)
 	}
 }
 
-var marks = strings.NewReplacer("*", `\*`, "_", `\_`, "<", `\<`)
+var markdownEscaper = strings.NewReplacer("*", `\*`, "_", `\_`, "<", `\<`)

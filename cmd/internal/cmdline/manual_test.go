@@ -12,12 +12,12 @@ import (
 	"lockstep/cmd/internal/cmdline"
 )
 
-func TestPages(t *testing.T) {
+func TestManPagesAreGenerated(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "man")
 	root := &cobra.Command{Use: "tool"}
-	root.AddCommand(cmdline.ManualCommand("tool", "1.2"), &cobra.Command{
+	root.AddCommand(cmdline.ManPagesCommand("tool", "1.2"), &cobra.Command{
 		Use: "work", Short: "Work", Long: "Reads *.txt and LOCKSTEP_TOKEN_2 from <stdin>.", Run: func(*cobra.Command, []string) {},
-		Annotations: cmdline.Footer("Exit Codes:\n  75  busy"),
+		Annotations: cmdline.FooterAnnotation("Exit Codes:\n  75  busy"),
 	})
 	root.SetArgs([]string{"manual", dir})
 	require.NoError(t, root.Execute())

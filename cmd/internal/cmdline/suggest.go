@@ -10,39 +10,41 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Closest returns the candidate that is most similar to word, or "" if none is similar.
-func Closest(word string, candidates []string) string {
+// ClosestMatch returns the candidate that is most similar to word, or "" if none is similar.
+func ClosestMatch(word string, candidates []string) string {
 	parent := new(cobra.Command)
 	for _, c := range candidates {
 		parent.AddCommand(&cobra.Command{Use: c, Run: func(*cobra.Command, []string) {}})
 	}
-	return command(parent, word)
+	return closestSubcommand(parent, word)
 }
 
-// command returns the name of the subcommand closest to word, or "". Prefix and SuggestFor matches are
+// closestSubcommand returns the name of the subcommand closest to word, or "". Prefix and SuggestFor matches are
 // preferred. Otherwise it picks the smallest edit distance, up to two (one for a three-letter word).
-func command(parent *cobra.Command, word string) string {
+func closestSubcommand(parent *cobra.Command, word string) string {
 	if word == "" {
 		return "" // cobra would suggest every command
 	}
 	for distance := range min(2, len(word)/2) + 1 {
 		parent.SuggestionsMinimumDistance = distance
-		if near := parent.SuggestionsFor(word); len(near) > 0 {
-			return near[0]
+		if match := parent.SuggestionsFor(word); len(match) > 0 {
+			return match[0]
 		}
 	}
 	return ""
 }
 
-// DidYouMean formats the result of Closest as an error suffix, such as ` (did you mean "x"?)`. It
+// DidYouMean formats the result of ClosestMatch as an error suffix, such as ` (did you mean "x"?)`. It
 // returns "" if there is no match.
-func DidYouMean(word string, candidates []string) string { return ask(Closest(word, candidates)) }
+func DidYouMean(word string, candidates []string) string {
+	return formatSuggestion(ClosestMatch(word, candidates))
+}
 
-func ask(near string) string {
-	if near == "" {
+func formatSuggestion(match string) string {
+	if match == "" {
 		return ""
 	}
-	return fmt.Sprintf(" (did you mean %q?)", near)
+	return fmt.Sprintf(" (did you mean %q?)", match)
 }
 
 // UsageError reports an invalid command line. The message starts with the command name.
@@ -54,31 +56,31 @@ func (e UsageError) Unwrap() error { return e.Err }
 // ConfigureRoot sets up the output, help layout and usage errors for a root command. The caller is
 // responsible for printing errors. Running the command without arguments prints the help.
 func ConfigureRoot(root *cobra.Command, stdout, stderr io.Writer) {
-	root.Args, root.SilenceErrors, root.SilenceUsage = NoSubcommand, true, true
+	root.Args, root.SilenceErrors, root.SilenceUsage = RejectUnknownSubcommand, true, true
 	root.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	root.SetUsageFunc(writeUsage)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	root.SetFlagErrorFunc(FlagError)
+	root.SetFlagErrorFunc(NewFlagUsageError)
 }
 
-// NoSubcommand is the Args validator for commands with subcommands. It returns a UsageError with a
+// RejectUnknownSubcommand is the Args validator for commands with subcommands. It returns a UsageError with a
 // suggestion if the subcommand is unknown.
-func NoSubcommand(cmd *cobra.Command, args []string) error {
+func RejectUnknownSubcommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
 	return UsageError{fmt.Errorf("%s: unknown command %q%s; run `%s --help` for usage",
-		cmd.Root().Name(), args[0], ask(command(cmd, args[0])), cmd.CommandPath())}
+		cmd.Root().Name(), args[0], formatSuggestion(closestSubcommand(cmd, args[0])), cmd.CommandPath())}
 }
 
-// FlagError wraps the result of SuggestFlag in a UsageError.
-func FlagError(cmd *cobra.Command, err error) error {
-	return UsageError{fmt.Errorf("%s: %w", cmd.CommandPath(), SuggestFlag(cmd, err))}
+// NewFlagUsageError wraps the result of AddFlagSuggestion in a UsageError.
+func NewFlagUsageError(cmd *cobra.Command, err error) error {
+	return UsageError{fmt.Errorf("%s: %w", cmd.CommandPath(), AddFlagSuggestion(cmd, err))}
 }
 
-// SuggestFlag rewrites a flag parsing error to suggest the correct flag name or value format.
-func SuggestFlag(cmd *cobra.Command, err error) error {
+// AddFlagSuggestion rewrites a flag parsing error to suggest the correct flag name or value format.
+func AddFlagSuggestion(cmd *cobra.Command, err error) error {
 	var unknown *pflag.NotExistError
 	var invalid *pflag.InvalidValueError
 	switch {
@@ -87,11 +89,11 @@ func SuggestFlag(cmd *cobra.Command, err error) error {
 	case errors.As(err, &unknown):
 		var names []string
 		cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-		near := Closest(unknown.GetSpecifiedName(), names)
-		if near != "" {
-			near = "--" + near
+		match := ClosestMatch(unknown.GetSpecifiedName(), names)
+		if match != "" {
+			match = "--" + match
 		}
-		return fmt.Errorf("unknown flag: --%s%s; run `%s --help` for usage", unknown.GetSpecifiedName(), ask(near), cmd.CommandPath())
+		return fmt.Errorf("unknown flag: --%s%s; run `%s --help` for usage", unknown.GetSpecifiedName(), formatSuggestion(match), cmd.CommandPath())
 	case errors.As(err, &invalid) && strings.HasPrefix(invalid.Unwrap().Error(), "time: "):
 		return fmt.Errorf("invalid --%s %s: expected a duration with a unit, such as 30s, 5m or 1h30m",
 			invalid.GetFlag().Name, invalid.GetValue())

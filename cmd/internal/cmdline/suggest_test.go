@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestNear(t *testing.T) {
+func TestClosestMatch(t *testing.T) {
 	keys := []string{"listen", "advertise", "data", "members", "node"}
 	for _, c := range []struct{ name, word, want string }{
 		{"one letter wrong", "listem", "listen"},
@@ -19,12 +19,12 @@ func TestNear(t *testing.T) {
 		{"short words are not twisted beyond recognition", "dxyz", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			assert.Equal(t, c.want, Closest(c.word, keys))
+			assert.Equal(t, c.want, ClosestMatch(c.word, keys))
 		})
 	}
 }
 
-func TestAsk(t *testing.T) {
+func TestDidYouMean(t *testing.T) {
 	assert.Equal(t, ` (did you mean "listen"?)`, DidYouMean("lisen", []string{"listen"}))
 	assert.Empty(t, DidYouMean("zzz", []string{"listen"}))
 }

@@ -10,12 +10,12 @@ import (
 	"lockstep/transport/certs"
 )
 
-// Read reads the PEM files.
-func (t TLS) Read() (files certreload.CredentialFiles, err error) {
+// ReadFiles reads the PEM files.
+func (t TLS) ReadFiles() (files certreload.CredentialFiles, err error) {
 	for _, f := range []struct {
 		key, path string
 		into      *[]byte
-	}{{"tls.ca", t.CA, &files.CA}, {"tls.certificate", t.Certificate, &files.Cert}, {"tls.key", t.Key, &files.Key}} {
+	}{{"tls.ca", t.CAFile, &files.CA}, {"tls.certificate", t.CertFile, &files.Cert}, {"tls.key", t.KeyFile, &files.Key}} {
 		*f.into, err = configfile.Read(f.path)
 		if err != nil {
 			return certreload.CredentialFiles{}, fmt.Errorf("%s: %w", f.key, err)
@@ -24,30 +24,29 @@ func (t TLS) Read() (files certreload.CredentialFiles, err error) {
 	return files, nil
 }
 
-// Load parses the files returned by Read as the given node's credentials.
-func (t TLS) Load(files certreload.CredentialFiles, node string) (*certs.Credentials, error) {
-	own := certs.KeyPair{Cert: files.Cert, Key: files.Key, CertFile: t.Certificate, KeyFile: t.Key, CAFile: t.CA}
-	return certs.LoadNode(files.CA, own, time.Now, t.NamingRules, node)
+// LoadCredentials parses the files returned by ReadFiles as the given node's credentials.
+func (t TLS) LoadCredentials(files certreload.CredentialFiles, node string) (*certs.Credentials, error) {
+	pair := certs.KeyPair{Cert: files.Cert, Key: files.Key, CertFile: t.CertFile, KeyFile: t.KeyFile, CAFile: t.CAFile}
+	return certs.LoadNode(files.CA, pair, time.Now, t.NamingRules, node)
 }
 
-func (c *checker) naming() {
-	naming := c.loaded.TLS.NamingRules
-	c.check("tls.nodes", naming.NodePatterns == nil || len(naming.NodePatterns) > 0, "is empty: set a pattern such as dns:*.locks.example.com")
+func (c *configValidator) checkTLSNaming() {
+	naming := c.config.TLS.NamingRules
+	c.require("tls.nodes", naming.NodePatterns == nil || len(naming.NodePatterns) > 0, "is empty: set a pattern such as dns:*.locks.example.com")
 	for _, pattern := range naming.NodePatterns {
-		c.verdict("tls.nodes", pattern.CheckForNodes())
+		c.requireNoError("tls.nodes", pattern.CheckForNodes())
 	}
-	c.check("tls.clients", naming.ClientPatterns == nil || len(naming.ClientPatterns) > 0, "is empty: set a pattern such as dns:*.apps.example.com")
+	c.require("tls.clients", naming.ClientPatterns == nil || len(naming.ClientPatterns) > 0, "is empty: set a pattern such as dns:*.apps.example.com")
 	for _, pattern := range naming.ClientPatterns {
-		c.verdict("tls.clients", pattern.Check())
+		c.requireNoError("tls.clients", pattern.Check())
 	}
-	c.verdict("tls.server-name", certs.CheckDNSName(naming.ServerName))
+	c.requireNoError("tls.server-name", certs.CheckDNSName(naming.ServerName))
 }
 
-// patterns is a flag value holding certificate name patterns.
-type patterns []certs.NamePattern
+type certPatternsFlag []certs.NamePattern
 
-func (v *patterns) Set(s string) error {
-	*v = patterns{} // nil would select the default
+func (v *certPatternsFlag) Set(s string) error {
+	*v = certPatternsFlag{} // nil would select the default
 	if s == "" {
 		return nil
 	}
@@ -57,7 +56,7 @@ func (v *patterns) Set(s string) error {
 	return nil
 }
 
-func (v *patterns) String() string {
+func (v *certPatternsFlag) String() string {
 	var texts []string
 	for _, pattern := range *v {
 		texts = append(texts, string(pattern))
@@ -65,4 +64,4 @@ func (v *patterns) String() string {
 	return strings.Join(texts, ",")
 }
 
-func (v *patterns) Type() string { return "pattern,..." }
+func (v *certPatternsFlag) Type() string { return "pattern,..." }

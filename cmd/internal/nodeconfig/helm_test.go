@@ -42,8 +42,8 @@ func TestHelmSchemaMatchesOptions(t *testing.T) {
 	flatten("", root.Properties["config"])
 
 	New().Flags.VisitAll(func(f *pflag.Flag) {
-		assert.Equal(t, helmSchemaFor(f), got[keyOf(f)], "update config.%s in %s", keyOf(f), file)
-		delete(got, keyOf(f))
+		assert.Equal(t, helmSchemaFor(f), got[keyForFlag(f)], "update config.%s in %s", keyForFlag(f), file)
+		delete(got, keyForFlag(f))
 	})
 	assert.Empty(t, got, "remove these options from %s", file)
 }

@@ -14,17 +14,17 @@ const defaultKeepLeases = time.Minute
 
 // KeepLeasesFlag defines --keep-leases for commands that start a new epoch.
 func KeepLeasesFlag(flags *pflag.FlagSet) *time.Duration {
-	v := &hold{duration(defaultKeepLeases)}
+	v := &keepLeasesValue{durationFlag(defaultKeepLeases)}
 	flags.Var(v, "keep-leases", "minimum time that restored leases keep their locks; set to the longest TTL your clients use")
-	return (*time.Duration)(&v.duration)
+	return (*time.Duration)(&v.durationFlag)
 }
 
-// hold is a flag value that accepts a duration from 0 to engine.MaxHold.
-type hold struct{ duration }
+// keepLeasesValue is a flag value that accepts a duration from 0 to engine.MaxHold.
+type keepLeasesValue struct{ durationFlag }
 
-func (v *hold) Set(s string) error {
-	if err := v.duration.Set(s); err != nil {
+func (v *keepLeasesValue) Set(s string) error {
+	if err := v.durationFlag.Set(s); err != nil {
 		return err
 	}
-	return recovery.CheckLeaseRetention(time.Duration(v.duration))
+	return recovery.CheckLeaseRetention(time.Duration(v.durationFlag))
 }

@@ -15,51 +15,50 @@ import (
 	"lockstep/internal/configfile"
 )
 
-// ErrSettings is wrapped by every error from this package. It indicates an invalid configuration,
+// ErrInvalidConfig is wrapped by every error from this package. It indicates an invalid configuration,
 // which a restart will not fix.
-var ErrSettings = errors.New("configuration")
+var ErrInvalidConfig = errors.New("configuration")
 
-// StandardFile is the configuration file path used by the systemd unit and the container image.
-const StandardFile = "/etc/lockstep/node.yaml"
+// DefaultFilePath is the configuration file path used by the systemd unit and the container image.
+const DefaultFilePath = "/etc/lockstep/node.yaml"
 
-// problem describes an invalid option: its position, what is wrong, and how to correct it.
-type problem string
+// optionError describes an invalid option: its position, what is wrong, and how to correct it.
+type optionError string
 
-func (p problem) Error() string { return string(p) }
-func (p problem) Unwrap() error { return ErrSettings }
+func (p optionError) Error() string { return string(p) }
+func (p optionError) Unwrap() error { return ErrInvalidConfig }
 
-// Loaded is a configuration together with the origin of each option.
-type Loaded struct {
+// Config is a configuration together with the origin of each option.
+type Config struct {
 	Settings
 	// Flags holds a flag for each option. Explicitly set flags override the file.
 	Flags *pflag.FlagSet
 	// File is the path of the configuration file, or empty.
-	File string
-	// line maps each key to its line number in the file.
-	line map[string]int
+	File       string
+	linesByKey map[string]int
 }
 
 // New returns a configuration with the default settings.
-func New() *Loaded {
-	l := &Loaded{Settings: Default(), line: map[string]int{}}
-	l.Flags = options(&l.Settings)
+func New() *Config {
+	l := &Config{Settings: DefaultSettings(), linesByKey: map[string]int{}}
+	l.Flags = newOptionFlags(&l.Settings)
 	return l
 }
 
 // ReadFile applies a configuration file. Call it after parsing the flags, which take precedence. The
 // error lists every problem in the file. Relative paths in the file are relative to its directory.
-func (l *Loaded) ReadFile(name string) error {
+func (l *Config) ReadFile(name string) error {
 	data, err := configfile.Read(name)
 	if err != nil {
-		return fmt.Errorf("%w: cannot read the configuration file: %w", ErrSettings, err)
+		return fmt.Errorf("%w: cannot read the configuration file: %w", ErrInvalidConfig, err)
 	}
 	l.File = name
-	return l.read(data)
+	return l.parseFile(data)
 }
 
 // Reread reloads and validates the configuration file, keeping the original command-line flags. It
 // does not modify l.
-func (l *Loaded) Reread() (*Loaded, error) {
+func (l *Config) Reread() (*Config, error) {
 	next := New()
 	var err error
 	l.Flags.VisitAll(func(f *pflag.Flag) {
@@ -77,127 +76,127 @@ func (l *Loaded) Reread() (*Loaded, error) {
 }
 
 // ChangedKeys returns the keys of the options whose values differ in next.
-func (l *Loaded) ChangedKeys(next *Loaded) (keys []string) {
+func (l *Config) ChangedKeys(next *Config) (keys []string) {
 	l.Flags.VisitAll(func(f *pflag.Flag) {
 		if f.Value.String() != next.Flags.Lookup(f.Name).Value.String() {
-			keys = append(keys, keyOf(f))
+			keys = append(keys, keyForFlag(f))
 		}
 	})
 	return keys
 }
 
-func (l *Loaded) read(data []byte) error {
+func (l *Config) parseFile(data []byte) error {
 	root, err := configfile.ParseYAMLDocument(l.File, data)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrSettings, err)
+		return fmt.Errorf("%w: %w", ErrInvalidConfig, err)
 	}
 	if root == nil {
 		return nil // an empty file sets nothing
 	}
-	return l.group("", root)
+	return l.parseGroup("", root)
 }
 
-// group parses a YAML mapping of options and nested groups. It continues after an error so that all
+// parseGroup parses a YAML mapping of options and nested groups. It continues after an error so that all
 // errors are reported together.
 //
-// We walk the tree by hand because Origin needs line numbers, which the strict decoders in yaml/v4 and
+// We walk the tree by hand because we need line numbers, which the strict decoders in yaml/v4 and
 // goccy/go-yaml discard. koanf and ff discard them too, parse a node named 012 as 10, and ignore
 // additional documents.
-func (l *Loaded) group(prefix string, node *yaml.Node) error {
+func (l *Config) parseGroup(prefix string, node *yaml.Node) error {
 	if node.Tag == "!!null" {
 		return nil // all options of the group are commented out
 	}
 	if node.Kind != yaml.MappingNode {
-		return l.problem(node, strings.TrimSuffix(prefix, "."), "expected `name: value` pairs")
+		return l.newOptionError(node, strings.TrimSuffix(prefix, "."), "expected `name: value` pairs")
 	}
 	var problems []error
 	for i := 0; i+1 < len(node.Content); i += 2 {
-		problems = append(problems, l.entry(prefix, node.Content[i], node.Content[i+1]))
+		problems = append(problems, l.parseEntry(prefix, node.Content[i], node.Content[i+1]))
 	}
 	return errors.Join(problems...)
 }
 
-// entry reads one option or group.
-func (l *Loaded) entry(prefix string, name, value *yaml.Node) error {
+// parseEntry reads one option or group.
+func (l *Config) parseEntry(prefix string, name, value *yaml.Node) error {
 	key := prefix + name.Value
-	if first, twice := l.line[key]; twice {
-		return l.problem(name, key, "is set twice, first on line %d", first)
+	if first, isDuplicate := l.linesByKey[key]; isDuplicate {
+		return l.newOptionError(name, key, "is set twice, first on line %d", first)
 	}
-	l.line[key] = name.Line
-	if len(l.keys(key+".")) > 0 {
-		return l.group(key+".", value)
+	l.linesByKey[key] = name.Line
+	if len(l.keysInGroup(key+".")) > 0 {
+		return l.parseGroup(key+".", value)
 	}
-	option := l.option(key)
+	option := l.flagForKey(key)
 	if option == nil {
-		return l.problem(name, key, "no such option%s", l.suggestion(prefix, name.Value))
+		return l.newOptionError(name, key, "no such option%s", l.suggestOption(prefix, name.Value))
 	}
-	written := value.Value
+	text := value.Value
 	switch {
 	case key == "members" && value.Kind == yaml.MappingNode:
 		var parts []string
 		for i := 0; i+1 < len(value.Content); i += 2 {
 			if value.Content[i+1].Value == "" {
-				return l.problem(value.Content[i], key, "expected `node: host:port` pairs")
+				return l.newOptionError(value.Content[i], key, "expected `node: host:port` pairs")
 			}
 			parts = append(parts, value.Content[i].Value+"="+value.Content[i+1].Value)
 		}
-		written = strings.Join(parts, ",")
+		text = strings.Join(parts, ",")
 	case key != "members" && strings.HasSuffix(option.Value.Type(), ",...") && value.Kind == yaml.SequenceNode:
 		var parts []string
 		for _, item := range value.Content {
 			if item.Value == "" {
-				return l.problem(item, key, "expected a list of names, such as alice,bob")
+				return l.newOptionError(item, key, "expected a list of names, such as alice,bob")
 			}
 			parts = append(parts, item.Value)
 		}
-		written = strings.Join(parts, ",")
+		text = strings.Join(parts, ",")
 	case value.Kind != yaml.ScalarNode:
-		return l.problem(value, key, "needs a single value")
+		return l.newOptionError(value, key, "needs a single value")
 	case value.Tag == "!!null":
-		return l.problem(value, key, "has no value: remove the line to use the default")
+		return l.newOptionError(value, key, "has no value: remove the line to use the default")
 	case slices.Contains([]string{
 		"data", "audit.directory", "backup.directory", "tls.ca", "tls.certificate", "tls.key", "admin.certificate", "admin.key", "admin.token",
-	}, key) && written != "" && !filepath.IsAbs(written):
-		written = filepath.Join(filepath.Dir(l.File), written)
+	}, key) && text != "" && !filepath.IsAbs(text):
+		text = filepath.Join(filepath.Dir(l.File), text)
 	}
-	given := option.Value.String()
-	if err := option.Value.Set(written); err != nil {
-		return l.problem(value, key, "%v", err)
+	flagValue := option.Value.String()
+	if err := option.Value.Set(text); err != nil {
+		return l.newOptionError(value, key, "%v", err)
 	}
 	if option.Changed {
-		return option.Value.Set(given)
+		return option.Value.Set(flagValue)
 	}
 	return nil
 }
 
-// suggestion returns a "did you mean" hint for an unknown option, preferring options in the same group.
-func (l *Loaded) suggestion(prefix, name string) string {
-	here := l.keys(prefix)
+// suggestOption returns a "did you mean" hint for an unknown option, preferring options in the same group.
+func (l *Config) suggestOption(prefix, name string) string {
+	groupKeys := l.keysInGroup(prefix)
 	// Users often type underscores instead of dashes.
-	if near := cmdline.Closest(strings.ReplaceAll(name, "_", "-"), here); near != "" {
-		return fmt.Sprintf(" (did you mean %q?)", prefix+near)
+	if match := cmdline.ClosestMatch(strings.ReplaceAll(name, "_", "-"), groupKeys); match != "" {
+		return fmt.Sprintf(" (did you mean %q?)", prefix+match)
 	}
 	var all []string
 	elsewhere := ""
 	l.Flags.VisitAll(func(f *pflag.Flag) {
-		all = append(all, keyOf(f))
-		if elsewhere == "" && strings.HasSuffix(keyOf(f), "."+name) {
-			elsewhere = fmt.Sprintf(" here (did you mean %q?)", keyOf(f))
+		all = append(all, keyForFlag(f))
+		if elsewhere == "" && strings.HasSuffix(keyForFlag(f), "."+name) {
+			elsewhere = fmt.Sprintf(" here (did you mean %q?)", keyForFlag(f))
 		}
 	})
-	return cmp.Or(elsewhere, cmdline.DidYouMean(prefix+name, all)+"; the options are: "+strings.Join(here, ", "))
+	return cmp.Or(elsewhere, cmdline.DidYouMean(prefix+name, all)+"; the options are: "+strings.Join(groupKeys, ", "))
 }
 
-func (l *Loaded) problem(at *yaml.Node, key, format string, args ...any) error {
-	return problem(fmt.Sprintf("%s:%d: %s: ", l.File, at.Line, key) + fmt.Sprintf(format, args...))
+func (l *Config) newOptionError(node *yaml.Node, key, format string, args ...any) error {
+	return optionError(fmt.Sprintf("%s:%d: %s: ", l.File, node.Line, key) + fmt.Sprintf(format, args...))
 }
 
-// Origin returns where the option was set: "default", "FILE:LINE" or the name of the flag.
-func (l *Loaded) Origin(key string) string {
-	if f := l.option(key); f.Changed {
+// OptionSource returns where the option was set: "default", "FILE:LINE" or the name of the flag.
+func (l *Config) OptionSource(key string) string {
+	if f := l.flagForKey(key); f.Changed {
 		return "--" + f.Name
 	}
-	if line, ok := l.line[key]; ok {
+	if line, ok := l.linesByKey[key]; ok {
 		return fmt.Sprintf("%s:%d", l.File, line)
 	}
 	return "default"

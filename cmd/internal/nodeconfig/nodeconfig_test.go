@@ -15,7 +15,7 @@ import (
 	"lockstep/nodes/disk"
 )
 
-const whole = `node: n1
+const fullConfigYAML = `node: n1
 cluster: dev
 listen: 127.0.0.1:7411
 data: data
@@ -35,7 +35,7 @@ log:
   level: warn
 `
 
-func load(t *testing.T, content string) (*Loaded, error) {
+func loadFromYAML(t *testing.T, content string) (*Config, error) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "node.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(content), 0o600))
@@ -44,18 +44,18 @@ func load(t *testing.T, content string) (*Loaded, error) {
 }
 
 func TestReadsWholeFile(t *testing.T) {
-	l, err := load(t, whole)
+	l, err := loadFromYAML(t, fullConfigYAML)
 	require.NoError(t, err)
 	require.NoError(t, l.Validate())
-	assert.Equal(t, "n1", l.Node)
+	assert.Equal(t, "n1", l.NodeID)
 	assert.Equal(t, map[string]string{"n1": "127.0.0.1:7411", "n2": "127.0.0.1:7412"}, l.Members)
 	assert.Equal(t, time.Second, l.Raft.HeartbeatTimeout)
-	assert.Equal(t, Bytes(1<<30), l.Disk.MinFree)
+	assert.Equal(t, ByteSize(1<<30), l.Disk.MinFree)
 	assert.Equal(t, 750*time.Millisecond, l.Raft.LeaderLease, "untouched options keep their defaults")
 	dir := filepath.Dir(l.File)
-	assert.Equal(t, filepath.Join(dir, "data"), l.Data, "relative paths are relative to the file")
-	assert.Equal(t, filepath.Join(dir, "pki/ca.pem"), l.TLS.CA)
-	assert.Equal(t, "/etc/lockstep/node.pem", l.TLS.Certificate)
+	assert.Equal(t, filepath.Join(dir, "data"), l.DataDir, "relative paths are relative to the file")
+	assert.Equal(t, filepath.Join(dir, "pki/ca.pem"), l.TLS.CAFile)
+	assert.Equal(t, "/etc/lockstep/node.pem", l.TLS.CertFile)
 }
 
 func TestReadsListsOfNames(t *testing.T) {
@@ -64,14 +64,14 @@ func TestReadsListsOfNames(t *testing.T) {
 		"value": "operators: alice, ops-*\nadmin:\n  principals: alice, ops-*\n  hosts: alice, ops-*\n",
 	} {
 		t.Run(name, func(t *testing.T) {
-			l, err := load(t, file)
+			l, err := loadFromYAML(t, file)
 			require.NoError(t, err)
 			assert.Equal(t, []string{"alice", "ops-*"}, l.Operators)
 			assert.Equal(t, []string{"alice", "ops-*"}, l.Admin.Principals)
-			assert.Equal(t, []string{"alice", "ops-*"}, l.Admin.Hosts)
+			assert.Equal(t, []string{"alice", "ops-*"}, l.Admin.AllowedHosts)
 		})
 	}
-	l, err := load(t, "operators: \"\"\n")
+	l, err := loadFromYAML(t, "operators: \"\"\n")
 	require.NoError(t, err)
 	assert.Empty(t, l.Operators, "nobody")
 }
@@ -108,15 +108,15 @@ func TestRejectsBadFiles(t *testing.T) {
 		{"members as a list", "members: [n1]\n", "members: needs a single value"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			_, err := load(t, c.file)
-			require.ErrorIs(t, err, ErrSettings)
+			_, err := loadFromYAML(t, c.file)
+			require.ErrorIs(t, err, ErrInvalidConfig)
 			assert.Contains(t, err.Error(), c.want)
 		})
 	}
 }
 
 func TestShowsAllProblemsAtOnce(t *testing.T) {
-	_, err := load(t, "nod: a\nlisen: b\n")
+	_, err := loadFromYAML(t, "nod: a\nlisen: b\n")
 	require.Error(t, err)
 	assert.Contains(t, err.Error(), `"node"`)
 	assert.Contains(t, err.Error(), `"listen"`)
@@ -155,75 +155,75 @@ func TestValidate(t *testing.T) {
 		{"admin principals without TLS", "log:", "admin:\n  principals: [prometheus]\nlog:", "client certificates require TLS"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			require.Contains(t, whole, c.from)
-			l, err := load(t, strings.Replace(whole, c.from, c.to, 1))
+			require.Contains(t, fullConfigYAML, c.from)
+			l, err := loadFromYAML(t, strings.Replace(fullConfigYAML, c.from, c.to, 1))
 			require.NoError(t, err)
 			err = l.Validate()
-			require.ErrorIs(t, err, ErrSettings)
+			require.ErrorIs(t, err, ErrInvalidConfig)
 			assert.Contains(t, err.Error(), c.want)
 		})
 	}
 }
 
-func TestAddressForSentinelClients(t *testing.T) {
+func TestRedisAddressAdvertisedToSentinelClients(t *testing.T) {
 	for options, want := range map[string]string{
 		"listen: '0.0.0.0:6379'":                      "n1.example.com:6379",
 		"listen: '[::1]:6379'":                        "[::1]:6379",
 		"listen: ':6379', advertise: 'outside:16379'": "outside:16379",
 	} {
-		l, err := load(t, whole+"redis: {"+options+"}\n")
+		l, err := loadFromYAML(t, fullConfigYAML+"redis: {"+options+"}\n")
 		require.NoError(t, err)
 		l.Advertise = "n1.example.com:7411"
 		assert.Equal(t, want, l.RedisAddress())
 	}
 }
 
-func TestRedisForListedNetworks(t *testing.T) {
-	l, err := load(t, whole+"redis: {listen: ':6379', plain: true, anonymous: app, from: [10.0.0.0/8, '::1']}\n")
+func TestAnonymousRedisIsValidWithAllowedNetworks(t *testing.T) {
+	l, err := loadFromYAML(t, fullConfigYAML+"redis: {listen: ':6379', plain: true, anonymous: app, from: [10.0.0.0/8, '::1']}\n")
 	require.NoError(t, err)
 	require.NoError(t, l.Validate())
-	assert.Contains(t, l.Explain(), "10.0.0.0/8,::1/128")
-	assert.Contains(t, l.Redis.Warning(), "unencrypted")
+	assert.Contains(t, l.FormatEffectiveConfig(), "10.0.0.0/8,::1/128")
+	assert.Contains(t, l.Redis.SecurityWarning(), "unencrypted")
 }
 
 // Nodes that join an existing cluster have no member list.
-func TestMembersMayBeMissing(t *testing.T) {
-	l, err := load(t, whole)
+func TestMemberListIsOptional(t *testing.T) {
+	l, err := loadFromYAML(t, fullConfigYAML)
 	require.NoError(t, err)
 	l.Members = nil
 	require.NoError(t, l.Validate())
 }
 
 // A node can move after bootstrap, leaving its old address in the member list.
-func TestMembersApplyOnlyToNewNode(t *testing.T) {
-	l, err := load(t, strings.Replace(whole, "listen: 127.0.0.1:7411", "listen: 10.0.0.8:7411", 1))
+func TestMembersAreNotValidatedAfterBootstrap(t *testing.T) {
+	l, err := loadFromYAML(t, strings.Replace(fullConfigYAML, "listen: 127.0.0.1:7411", "listen: 10.0.0.8:7411", 1))
 	require.NoError(t, err)
 	require.ErrorContains(t, l.Validate(), "its address is 10.0.0.8:7411")
-	require.NoError(t, os.Mkdir(l.Data, 0o700))
+	require.NoError(t, os.Mkdir(l.DataDir, 0o700))
 	identity, err := json.Marshal(disk.Identity{Cluster: "dev", Node: "n1", Epoch: 1})
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(l.Data, "identity.json"), append([]byte(`{"format":10,`), identity[1:]...), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(l.DataDir, "identity.json"), append([]byte(`{"format":10,`), identity[1:]...), 0o600))
 	require.NoError(t, l.Validate())
 }
 
 func TestFlagsOverrideFile(t *testing.T) {
-	l, err := load(t, whole)
+	l, err := loadFromYAML(t, fullConfigYAML)
 	require.NoError(t, err)
 	require.NoError(t, l.Flags.Set("raft-heartbeat-timeout", "2s"))
 	require.NoError(t, l.Flags.Set("members", "n1=127.0.0.1:7411"))
 	require.NoError(t, l.Validate())
 	assert.Equal(t, 2*time.Second, l.Raft.HeartbeatTimeout)
 	assert.Len(t, l.Members, 1)
-	assert.Equal(t, "--raft-heartbeat-timeout", l.Origin("raft.heartbeat-timeout"))
-	assert.Equal(t, l.File+":2", l.Origin("cluster"))
-	assert.Equal(t, "default", l.Origin("raft.leader-lease"))
+	assert.Equal(t, "--raft-heartbeat-timeout", l.OptionSource("raft.heartbeat-timeout"))
+	assert.Equal(t, l.File+":2", l.OptionSource("cluster"))
+	assert.Equal(t, "default", l.OptionSource("raft.leader-lease"))
 
 	err = l.Flags.Set("raft-leader-lease", "1")
 	require.ErrorContains(t, err, "--raft-leader-lease")
 }
 
 func TestPrintParseRoundTrip(t *testing.T) {
-	l, err := load(t, whole)
+	l, err := loadFromYAML(t, fullConfigYAML)
 	require.NoError(t, err)
 	l.Flags.VisitAll(func(f *pflag.Flag) {
 		printed := f.Value.String()
@@ -233,29 +233,29 @@ func TestPrintParseRoundTrip(t *testing.T) {
 		again := New().Flags.Lookup(f.Name).Value
 		require.NoError(t, again.Set(printed), f.Name)
 		assert.Equal(t, printed, again.String(), f.Name)
-		assert.Contains(t, l.Explain(), keyOf(f)+":")
+		assert.Contains(t, l.FormatEffectiveConfig(), keyForFlag(f)+":")
 	})
 }
 
 func TestEmptyFileSetsNothing(t *testing.T) {
-	l, err := load(t, "# nothing yet\n")
+	l, err := loadFromYAML(t, "# nothing yet\n")
 	require.NoError(t, err)
-	assert.Equal(t, Default(), l.Settings)
+	assert.Equal(t, DefaultSettings(), l.Settings)
 }
 
 func FuzzRead(f *testing.F) {
-	f.Add([]byte(whole))
+	f.Add([]byte(fullConfigYAML))
 	f.Add([]byte("raft: &a\n  leader-lease: *a\n"))
 	f.Fuzz(func(_ *testing.T, data []byte) {
 		l := New()
-		if l.read(data) == nil {
+		if l.parseFile(data) == nil {
 			_ = l.Validate()
-			_ = l.Explain()
+			_ = l.FormatEffectiveConfig()
 		}
 	})
 }
 
-func TestKeepLeasesIsAHold(t *testing.T) {
+func TestKeepLeasesFlagRejectsInvalidDurations(t *testing.T) {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	keep := KeepLeasesFlag(flags)
 	for _, bad := range []string{"-1s", "721h", "5"} {

@@ -20,172 +20,175 @@ import (
 
 // Limits on option values.
 const (
-	// MaxMembers is the maximum initial cluster size. More voters would only slow the cluster down.
-	MaxMembers = 9
-	// MinTimeout is the shortest sensible timeout, given the latency of disk syncs and scheduling.
-	MinTimeout = 50 * time.Millisecond
-	// MaxTimeout caps timeouts so that a failover cannot take many minutes.
-	MaxTimeout = time.Minute
-	// MinBackupEvery is the minimum interval between scheduled backups.
-	MinBackupEvery = time.Second
+	// MaxInitialMembers is the maximum initial cluster size. More voters would only slow the cluster down.
+	MaxInitialMembers = 9
+	// MinRaftTimeout is the shortest sensible timeout, given the latency of disk syncs and scheduling.
+	MinRaftTimeout = 50 * time.Millisecond
+	// MaxRaftTimeout caps timeouts so that a failover cannot take many minutes.
+	MaxRaftTimeout = time.Minute
+	// MinBackupInterval is the minimum interval between scheduled backups.
+	MinBackupInterval = time.Second
 	// MaxStopTimeout is the longest graceful shutdown timeout.
 	MaxStopTimeout = 5 * time.Minute
-	// MinAudit is the smallest useful size of the audit log.
-	MinAudit Bytes = 1 << 20
+	// MinAuditLogSize is the smallest useful size of the audit log.
+	MinAuditLogSize ByteSize = 1 << 20
 )
 
-var origin = regexp.MustCompile(`^https?://([a-z0-9.-]+|\[[0-9a-f:]+\])(:[0-9]+)?$`)
+var httpOriginPattern = regexp.MustCompile(`^https?://([a-z0-9.-]+|\[[0-9a-f:]+\])(:[0-9]+)?$`)
 
 // Validate returns an error that lists every problem with the settings.
-func (l *Loaded) Validate() error {
-	c := checker{loaded: l}
-	c.names()
-	c.addresses()
-	c.files()
-	c.naming()
-	c.raft()
-	c.redis()
+func (l *Config) Validate() error {
+	c := configValidator{config: l}
+	c.checkNames()
+	c.checkAddresses()
+	c.checkRequiredPaths()
+	c.checkTLSNaming()
+	c.checkRaftOptions()
+	c.checkRedisOptions()
 	for _, text := range l.HTTP.Origins {
-		c.check("http.origins", origin.MatchString(text), "%q is not an origin: use https://HOST or https://HOST:PORT, in lowercase", text)
+		c.require("http.origins", httpOriginPattern.MatchString(text), "%q is not an origin: use https://HOST or https://HOST:PORT, in lowercase", text)
 	}
-	c.check("disk.segment-size", l.Disk.SegmentSize >= 64<<10 && l.Disk.SegmentSize <= 1<<30,
+	c.require("disk.segment-size", l.Disk.SegmentSize >= 64<<10 && l.Disk.SegmentSize <= 1<<30,
 		"%v is outside the range 64KiB to 1GiB", &l.Disk.SegmentSize)
-	c.check("audit.size", l.Audit.Size == 0 || l.Audit.Size >= MinAudit,
-		"%v is too small: must be at least %v, or 0B to disable the audit log", &l.Audit.Size, new(MinAudit))
-	c.check("audit.keep", l.Audit.Keep >= time.Hour, "%v is shorter than 1h; to disable the audit log, set audit.size to 0B", l.Audit.Keep)
-	c.check("backup.every", l.Backup.Every >= MinBackupEvery, "%v is below %v", l.Backup.Every, MinBackupEvery)
-	c.check("backup.keep", l.Backup.Keep >= 1, "%d is below 1", l.Backup.Keep)
-	c.verdict("form.first-token", recovery.CheckFirstToken(l.Form.FirstToken))
-	c.check("stop.timeout", l.Stop.Timeout > 0 && l.Stop.Timeout <= MaxStopTimeout,
-		"%v is outside the range 0 to %v", l.Stop.Timeout, MaxStopTimeout)
-	return errors.Join(c.problems...)
+	c.require("audit.size", l.Audit.MaxSize == 0 || l.Audit.MaxSize >= MinAuditLogSize,
+		"%v is too small: must be at least %v, or 0B to disable the audit log", &l.Audit.MaxSize, new(MinAuditLogSize))
+	c.require("audit.keep", l.Audit.Retention >= time.Hour, "%v is shorter than 1h; to disable the audit log, set audit.size to 0B", l.Audit.Retention)
+	c.require("backup.every", l.Backup.Interval >= MinBackupInterval, "%v is below %v", l.Backup.Interval, MinBackupInterval)
+	c.require("backup.keep", l.Backup.MaxBackups >= 1, "%d is below 1", l.Backup.MaxBackups)
+	c.requireNoError("form.first-token", recovery.CheckFirstToken(l.Bootstrap.FirstToken))
+	c.require("stop.timeout", l.Shutdown.Timeout > 0 && l.Shutdown.Timeout <= MaxStopTimeout,
+		"%v is outside the range 0 to %v", l.Shutdown.Timeout, MaxStopTimeout)
+	return errors.Join(c.errs...)
 }
 
-type checker struct {
-	loaded   *Loaded
-	problems []error
+type configValidator struct {
+	config *Config
+	errs   []error
 }
 
-// check records a validation error for key unless fine is true.
-func (c *checker) check(key string, fine bool, format string, args ...any) {
-	if fine {
+// require records a validation error for key unless ok is true.
+func (c *configValidator) require(key string, ok bool, format string, args ...any) {
+	if ok {
 		return
 	}
-	where := c.loaded.Origin(key)
+	where := c.config.OptionSource(key)
 	if where == "default" {
 		where = key
-	} else if !c.loaded.option(key).Changed {
+	} else if !c.config.flagForKey(key).Changed {
 		where += ": " + key
 	}
-	c.problems = append(c.problems, problem(where+": "+fmt.Sprintf(format, args...)))
+	c.errs = append(c.errs, optionError(where+": "+fmt.Sprintf(format, args...)))
 }
 
-// verdict records err as a validation error for key unless err is nil.
-func (c *checker) verdict(key string, err error) { c.check(key, err == nil, "%v", err) }
+func (c *configValidator) requireNoError(key string, err error) {
+	c.require(key, err == nil, "%v", err)
+}
 
-func (c *checker) names() {
-	l := c.loaded
-	c.check("node", l.Node != "", "is missing: give this node an ID such as n1")
-	if l.Node != "" {
-		c.verdict("node", validate.NodeID(l.Node))
+func (c *configValidator) checkNames() {
+	l := c.config
+	c.require("node", l.NodeID != "", "is missing: give this node an ID such as n1")
+	if l.NodeID != "" {
+		c.requireNoError("node", validate.NodeID(l.NodeID))
 	}
-	c.verdict("cluster", validate.ClusterName(l.Cluster))
-	if l.Federation != "" {
-		c.verdict("federation", validate.FederationName(l.Federation))
-		c.check("form.first-token", l.Form.FirstToken == 0,
+	c.requireNoError("cluster", validate.ClusterName(l.ClusterName))
+	if l.FederationName != "" {
+		c.requireNoError("federation", validate.FederationName(l.FederationName))
+		c.require("form.first-token", l.Bootstrap.FirstToken == 0,
 			"cannot be set in a federation, which uses clock-based tokens to detect wiped clusters: remove this option")
 	}
 }
 
-// samePort reports whether two listen addresses conflict.
-func samePort(a, b string) bool {
+// addressesConflict reports whether two listen addresses conflict.
+func addressesConflict(a, b string) bool {
 	hostA, portA, _ := net.SplitHostPort(a)
 	hostB, portB, _ := net.SplitHostPort(b)
-	return portA != "" && portA == portB && (hostA == hostB || Anywhere(hostA) || Anywhere(hostB))
+	return portA != "" && portA == portB && (hostA == hostB || IsWildcardHost(hostA) || IsWildcardHost(hostB))
 }
 
-func (c *checker) addresses() {
-	l := c.loaded
-	c.address("listen", l.Listen)
-	c.verdict("transport", l.Transport.Validate())
+func (c *configValidator) checkAddresses() {
+	l := c.config
+	c.checkAddress("listen", l.Listen)
+	c.requireNoError("transport", l.Transport.Validate())
 	if l.Advertise != "" {
-		c.address("advertise", l.Advertise)
+		c.checkAddress("advertise", l.Advertise)
 	}
 	host, _, err := net.SplitHostPort(l.AdvertiseAddress())
-	c.check("advertise", err != nil || !Anywhere(host),
+	c.require("advertise", err != nil || !IsWildcardHost(host),
 		"%q is not reachable from other machines: set the address at which others reach this node", l.AdvertiseAddress())
-	if l.Admin.Listen != "" {
-		c.address("admin.listen", l.Admin.Listen)
-		c.check("admin.listen", !samePort(l.Listen, l.Admin.Listen), "uses the same TCP port as listen: choose another one")
-		c.check("admin.certificate", l.Admin.Certificate != "" || l.Admin.Key == "", "is missing, but admin.key is set")
-		c.check("admin.key", l.Admin.Key != "" || l.Admin.Certificate == "", "is missing, but admin.certificate is set")
-		c.check("admin.principals", len(l.Admin.Principals) == 0 || l.Admin.TLS(),
+	if l.Admin.ListenAddress != "" {
+		c.checkAddress("admin.listen", l.Admin.ListenAddress)
+		c.require("admin.listen", !addressesConflict(l.Listen, l.Admin.ListenAddress), "uses the same TCP port as listen: choose another one")
+		c.require("admin.certificate", l.Admin.CertFile != "" || l.Admin.KeyFile == "", "is missing, but admin.key is set")
+		c.require("admin.key", l.Admin.KeyFile != "" || l.Admin.CertFile == "", "is missing, but admin.certificate is set")
+		c.require("admin.principals", len(l.Admin.Principals) == 0 || l.Admin.UsesTLS(),
 			"client certificates require TLS, which is off by default on loopback: set admin.certificate, or use admin.token")
 	}
 	// Skip the member list if the data directory is initialized, because addresses may have changed
 	// since bootstrap. The node validates the list itself if the cluster has not formed yet.
-	if _, err := disk.ReadIdentity(l.Data); err != nil {
-		c.members()
+	if _, err := disk.ReadIdentity(l.DataDir); err != nil {
+		c.checkMembers()
 	}
 }
 
-func (c *checker) members() {
-	l := c.loaded
-	c.check("members", len(l.Members) <= MaxMembers, "%d members exceed the maximum of %d", len(l.Members), MaxMembers)
-	at := map[string]string{}
+func (c *configValidator) checkMembers() {
+	l := c.config
+	c.require("members", len(l.Members) <= MaxInitialMembers, "%d members exceed the maximum of %d", len(l.Members), MaxInitialMembers)
+	nodesByAddress := map[string]string{}
 	for _, node := range slices.Sorted(maps.Keys(l.Members)) {
 		address := l.Members[node]
-		c.verdict("members", validate.NodeID(node))
-		c.address("members", address)
-		if other, twice := at[address]; twice {
-			c.check("members", false, "%s and %s have the same address %s", min(node, other), max(node, other), address)
+		c.requireNoError("members", validate.NodeID(node))
+		c.checkAddress("members", address)
+		if other, isDuplicate := nodesByAddress[address]; isDuplicate {
+			c.require("members", false, "%s and %s have the same address %s", min(node, other), max(node, other), address)
 		}
-		at[address] = node
+		nodesByAddress[address] = node
 	}
-	if own, listed := l.Members[l.Node]; len(l.Members) > 0 && l.Node != "" {
-		c.check("members", listed, "this node, %s, is missing from the list", l.Node)
-		c.check("members", !listed || own == l.AdvertiseAddress(),
-			"this node is listed as %s, but its address is %s: check node, advertise and members", own, l.AdvertiseAddress())
+	if ownAddress, listed := l.Members[l.NodeID]; len(l.Members) > 0 && l.NodeID != "" {
+		c.require("members", listed, "this node, %s, is missing from the list", l.NodeID)
+		c.require("members", !listed || ownAddress == l.AdvertiseAddress(),
+			"this node is listed as %s, but its address is %s: check node, advertise and members", ownAddress, l.AdvertiseAddress())
 	}
 }
 
-func (c *checker) address(key, address string) { c.verdict(key, validate.Address(address)) }
+func (c *configValidator) checkAddress(key, address string) {
+	c.requireNoError(key, validate.Address(address))
+}
 
-func (c *checker) files() {
-	l := c.loaded
-	c.check("data", l.Data != "", "is missing: set the directory for this node's data")
+func (c *configValidator) checkRequiredPaths() {
+	l := c.config
+	c.require("data", l.DataDir != "", "is missing: set the directory for this node's data")
 	const missing = "is missing: set the path to %s (create it with `lockstepd certs`)"
-	c.check("tls.ca", l.TLS.CA != "", missing, "the CA certificate")
-	c.check("tls.certificate", l.TLS.Certificate != "", missing, "this node's certificate")
-	c.check("tls.key", l.TLS.Key != "", missing, "this node's private key")
+	c.require("tls.ca", l.TLS.CAFile != "", missing, "the CA certificate")
+	c.require("tls.certificate", l.TLS.CertFile != "", missing, "this node's certificate")
+	c.require("tls.key", l.TLS.KeyFile != "", missing, "this node's private key")
 }
 
-func (c *checker) raft() {
-	r := c.loaded.Raft
+func (c *configValidator) checkRaftOptions() {
+	r := c.config.Raft
 	timeout := func(key string, d time.Duration) {
-		c.check(key, d >= MinTimeout && d <= MaxTimeout, "%v is outside the range %v to %v", d, MinTimeout, MaxTimeout)
+		c.require(key, d >= MinRaftTimeout && d <= MaxRaftTimeout, "%v is outside the range %v to %v", d, MinRaftTimeout, MaxRaftTimeout)
 	}
 	timeout("raft.heartbeat-timeout", r.HeartbeatTimeout)
 	timeout("raft.election-timeout", r.ElectionTimeout)
 	timeout("raft.leader-lease", r.LeaderLease)
-	c.check("raft.election-timeout", r.ElectionTimeout >= r.HeartbeatTimeout,
+	c.require("raft.election-timeout", r.ElectionTimeout >= r.HeartbeatTimeout,
 		"%v is shorter than raft.heartbeat-timeout, %v", r.ElectionTimeout, r.HeartbeatTimeout)
-	c.check("raft.leader-lease", r.LeaderLease <= r.HeartbeatTimeout,
+	c.require("raft.leader-lease", r.LeaderLease <= r.HeartbeatTimeout,
 		"%v is longer than raft.heartbeat-timeout, %v", r.LeaderLease, r.HeartbeatTimeout)
-	c.check("raft.commit-timeout", r.CommitTimeout >= time.Millisecond && r.CommitTimeout <= r.HeartbeatTimeout,
+	c.require("raft.commit-timeout", r.CommitTimeout >= time.Millisecond && r.CommitTimeout <= r.HeartbeatTimeout,
 		"%v is outside the range 1ms to raft.heartbeat-timeout", r.CommitTimeout)
-	c.check("raft.snapshot-threshold", r.SnapshotThreshold >= 1, "must be at least 1")
-	c.check("raft.snapshot-interval", r.SnapshotInterval >= time.Second, "%v is shorter than 1s", r.SnapshotInterval)
-	c.check("raft.trailing-logs", r.TrailingLogs >= 1, "must be at least 1")
-	c.check("raft.write-deadline", r.WriteDeadline >= time.Second && r.WriteDeadline <= 10*time.Minute,
+	c.require("raft.snapshot-threshold", r.SnapshotThreshold >= 1, "must be at least 1")
+	c.require("raft.snapshot-interval", r.SnapshotInterval >= time.Second, "%v is shorter than 1s", r.SnapshotInterval)
+	c.require("raft.trailing-logs", r.TrailingLogs >= 1, "must be at least 1")
+	c.require("raft.write-deadline", r.WriteDeadline >= time.Second && r.WriteDeadline <= 10*time.Minute,
 		"%v is outside the range 1s to 10m", r.WriteDeadline)
 }
 
-// Explain returns the effective configuration, one option per line, with the origin of each value.
-func (l *Loaded) Explain() string {
+// FormatEffectiveConfig returns the effective configuration, one option per line, with the origin of each value.
+func (l *Config) FormatEffectiveConfig() string {
 	var b strings.Builder
 	l.Flags.VisitAll(func(f *pflag.Flag) {
-		fmt.Fprintf(&b, "%-24s %-32s # %s; %s\n", keyOf(f)+":", cmp.Or(f.Value.String(), "-"), l.Origin(keyOf(f)), f.Usage)
+		fmt.Fprintf(&b, "%-24s %-32s # %s; %s\n", keyForFlag(f)+":", cmp.Or(f.Value.String(), "-"), l.OptionSource(keyForFlag(f)), f.Usage)
 	})
 	return b.String()
 }

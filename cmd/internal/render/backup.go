@@ -13,14 +13,14 @@ import (
 	"lockstep/nodes/backup"
 )
 
-// Backup is the output of `lockstepd backup inspect`.
-type Backup struct {
+// BackupContents is the output of `lockstepd backup inspect`.
+type BackupContents struct {
 	File     string          `json:"file"`
 	Bytes    int64           `json:"bytes"`
 	Backup   backup.Header   `json:"backup"`
 	Locks    []BackupLock    `json:"locks"`
 	Sessions []BackupSession `json:"sessions"`
-	Rules    []BackupRules   `json:"rules"`
+	Rules    []BackupPolicy  `json:"rules"`
 	// ACL is in the format accepted by `lockstep acl load`.
 	ACL admin.ACL `json:"acl"`
 	// Passwords lists the password IDs.
@@ -60,20 +60,20 @@ type BackupSession struct {
 	Remaining time.Duration `json:"remaining_ns,omitempty"`
 }
 
-// BackupRules is a namespace policy in a backup.
-type BackupRules struct {
+// BackupPolicy is a namespace policy in a backup.
+type BackupPolicy struct {
 	Path           string `json:"path"`
 	Policy         string `json:"policy"`
 	Hierarchy      bool   `json:"hierarchy"`
 	DeadlockScheme string `json:"deadlock_scheme"`
 }
 
-// NewBackup collects a backup's contents for printing.
-func NewBackup(file string, bytes int64, h backup.Header, v *engine.View) Backup {
-	b := Backup{File: file, Bytes: bytes, Backup: h, Locks: []BackupLock{}, Sessions: []BackupSession{}, Rules: []BackupRules{}}
-	places := map[engine.SessionID]int{}
+// NewBackupContents collects a backup's contents for printing.
+func NewBackupContents(file string, bytes int64, h backup.Header, v *engine.View) BackupContents {
+	b := BackupContents{File: file, Bytes: bytes, Backup: h, Locks: []BackupLock{}, Sessions: []BackupSession{}, Rules: []BackupPolicy{}}
+	sessionIndexes := map[engine.SessionID]int{}
 	for s := range v.Sessions(0) {
-		places[s.ID] = len(b.Sessions)
+		sessionIndexes[s.ID] = len(b.Sessions)
 		b.Sessions = append(b.Sessions, BackupSession{uint64(s.ID), s.Principal, s.Label, s.TTL, s.Grants, s.Waiters, s.IsLease, 0})
 	}
 	for l := range v.Locks("/", "") {
@@ -84,7 +84,7 @@ func NewBackup(file string, bytes int64, h backup.Header, v *engine.View) Backup
 		for _, g := range l.Holders {
 			s := new(BackupSession)
 			if g.Session != 0 {
-				s = &b.Sessions[places[g.Session]]
+				s = &b.Sessions[sessionIndexes[g.Session]]
 			}
 			if s.Lease && g.ExpiresAt != 0 {
 				s.Remaining = max(g.ExpiresAt.Sub(v.Time()), 1)
@@ -94,10 +94,10 @@ func NewBackup(file string, bytes int64, h backup.Header, v *engine.View) Backup
 		b.Locks = append(b.Locks, lock)
 	}
 	for path, r := range v.AllRules() {
-		b.Rules = append(b.Rules, BackupRules{path, r.Policy.String(), r.Hierarchy, r.DeadlockScheme.String()})
+		b.Rules = append(b.Rules, BackupPolicy{path, r.Policy.String(), r.Hierarchy, r.DeadlockScheme.String()})
 	}
 	list, _ := v.ACL()
-	b.ACL = acledit.ACL(list)
+	b.ACL = acledit.FromAuthzList(list)
 	for i := range list.Passwords {
 		b.Passwords = append(b.Passwords, list.Passwords[i].ID)
 	}
@@ -105,21 +105,21 @@ func NewBackup(file string, bytes int64, h backup.Header, v *engine.View) Backup
 }
 
 // WriteBackup prints a backup's contents, with at most limit rows per table.
-func WriteBackup(w io.Writer, f Format, b Backup, limit int, now time.Time) error {
-	if f != Table {
-		return Document(w, f, b)
+func WriteBackup(w io.Writer, f Format, b BackupContents, limit int, now time.Time) error {
+	if f != FormatTable {
+		return EncodeDocument(w, f, b)
 	}
 	h := b.Backup
-	var p page
+	var p textBuffer
 	p.printf("%s\nTerm %d, log index %d, last token %d. Members: %s.\n%s, %s, %s, %s with rules.\nPermissions: %s, %s, %s.\n",
-		BackupLine(b.File, b.Bytes, h, now), h.Term, h.Index, h.LastToken, members(h.Members),
-		counted(h.Sessions, "session")+andLeases(", ", h.Leases),
-		counted(h.Grants, "held lock"), counted(h.Values, "value"), counted(len(b.Rules), "namespace"),
-		counted(len(b.ACL.Rules), "rule"), counted(len(b.ACL.Quotas), "quota"), counted(len(b.ACL.Revoked), "revocation"))
+		FormatBackupSummary(b.File, b.Bytes, h, now), h.Term, h.Index, h.LastToken, formatBackupMembers(h.Members),
+		formatCount(h.Sessions, "session")+formatLeaseCountSuffix(", ", h.Leases),
+		formatCount(h.Grants, "held lock"), formatCount(h.Values, "value"), formatCount(len(b.Rules), "namespace"),
+		formatCount(len(b.ACL.Rules), "rule"), formatCount(len(b.ACL.Quotas), "quota"), formatCount(len(b.ACL.Revoked), "revocation"))
 	if len(b.Passwords) > 0 {
-		p.printf("Restoring this backup reinstates %s, including any revoked since it was taken.\n", counted(len(b.Passwords), "password"))
+		p.printf("Restoring this backup reinstates %s, including any revoked since it was taken.\n", formatCount(len(b.Passwords), "password"))
 	}
-	p.WriteString(RestoredLeases(h.Leases))
+	p.WriteString(FormatRestoredLeasesNote(h.Leases))
 	locks := newTable("LOCK", "MODE", "TOKEN>", "SESSION>", "HOLDER", "VALUE")
 	for _, l := range b.Locks {
 		value := ""
@@ -127,56 +127,56 @@ func WriteBackup(w io.Writer, f Format, b Backup, limit int, now time.Time) erro
 			value = prose.FormatBytes(int64(len(*l.Value)))
 		}
 		if len(l.Holders) == 0 {
-			locks.add(l.Path, onlyIf(l.Delayed, "lock delay"), "", "", "", value)
+			locks.addRow(l.Path, textIf(l.Delayed, "lock delay"), "", "", "", value)
 		}
 		for _, g := range l.Holders {
-			session, holder := unlessZero(g.Session), g.Label
+			session, holder := formatNonZero(g.Session), g.Label
 			if g.Lease {
-				session, holder = "", numbered(client.SessionID(g.Session), g.Lease, g.Label)
+				session, holder = "", formatSessionName(client.SessionID(g.Session), g.Lease, g.Label)
 			}
 			if g.Persistent {
 				holder = strings.TrimSpace("persistent " + holder)
 			}
-			locks.add(l.Path, g.Mode, number(g.Token), session, holder, value)
+			locks.addRow(l.Path, g.Mode, formatNumber(g.Token), session, holder, value)
 		}
 	}
 	rules := newTable("SET AT", "QUEUE", "HIERARCHY", "DEADLOCKS")
 	for _, r := range b.Rules {
-		rules.add(r.Path, r.Policy, onOff(r.Hierarchy), r.DeadlockScheme)
+		rules.addRow(r.Path, r.Policy, formatOnOff(r.Hierarchy), r.DeadlockScheme)
 	}
 	sessions := newTable("SESSION>", "PRINCIPAL", "LABEL", "TTL>", "LOCKS>", "WAITS>")
 	leases := newTable("LEASE>", "PRINCIPAL", "LABEL", "TTL>", "LOCKS>", "TIME LEFT>")
 	for _, s := range b.Sessions {
 		if s.Lease {
-			leases.add(number(s.Session), s.Principal, s.Label, ttlOf(s.TTL), number(s.Grants), onlyIf(s.Remaining > 0, span(s.Remaining)))
+			leases.addRow(formatNumber(s.Session), s.Principal, s.Label, formatTTL(s.TTL), formatNumber(s.Grants), textIf(s.Remaining > 0, formatDuration(s.Remaining)))
 			continue
 		}
-		sessions.add(number(s.Session), s.Principal, s.Label, span(s.TTL), number(s.Grants), number(s.Waiters))
+		sessions.addRow(formatNumber(s.Session), s.Principal, s.Label, formatDuration(s.TTL), formatNumber(s.Grants), formatNumber(s.Waiters))
 	}
 	for _, t := range []*table{locks, sessions, leases, rules} {
 		more := len(t.rows) - limit
 		t.rows = t.rows[:min(len(t.rows), limit)]
-		p.section("\n", t)
+		p.printTableIfNotEmpty("\n", t)
 		if more > 0 {
 			p.printf("... and %d more (use -o json to list all)\n", more)
 		}
 	}
-	return p.print(w)
+	return p.flushTo(w)
 }
 
-// BackupLine describes a backup in a sentence.
-func BackupLine(file string, bytes int64, h backup.Header, now time.Time) Lines {
-	var p page
+// FormatBackupSummary describes a backup in a sentence.
+func FormatBackupSummary(file string, bytes int64, h backup.Header, now time.Time) EscapedLines {
+	var p textBuffer
 	p.printf("%s (%s): cluster %s, epoch %d, saved at %s (%s ago) by %s, %s.",
-		file, prose.FormatBytes(bytes), h.Cluster, h.Epoch, h.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"), span(now.Sub(h.SavedAt)), h.Node, h.Version)
-	p.WriteString(onlyIf(h.Offline, "\nThis backup was taken from a stopped node's data directory. Other nodes may have had newer data."))
-	return Lines(p.String())
+		file, prose.FormatBytes(bytes), h.Cluster, h.Epoch, h.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"), formatDuration(now.Sub(h.SavedAt)), h.Node, h.Version)
+	p.WriteString(textIf(h.Offline, "\nThis backup was taken from a stopped node's data directory. Other nodes may have had newer data."))
+	return EscapedLines(p.String())
 }
 
-func members(all []backup.Member) string {
+func formatBackupMembers(all []backup.Member) string {
 	var texts []string
 	for _, m := range all {
-		texts = append(texts, m.Node+" at "+m.Address+onlyIf(!m.Voter, " (non-voter)"))
+		texts = append(texts, m.Node+" at "+m.Address+textIf(!m.Voter, " (non-voter)"))
 	}
 	return strings.Join(texts, ", ")
 }

@@ -9,8 +9,8 @@ import (
 	"lockstep/client/admin"
 )
 
-// CA describes a certificate authority, as reported by all reachable nodes.
-type CA struct {
+// TrustedCA describes a certificate authority, as reported by all reachable nodes.
+type TrustedCA struct {
 	ID         string    `json:"id"`
 	Name       string    `json:"name"`
 	ValidUntil time.Time `json:"valid_until"`
@@ -22,18 +22,18 @@ type CA struct {
 	Clients uint64 `json:"clients"`
 }
 
-// cas merges the CAs reported by the nodes and sorts them by expiry.
-func cas(nodes []Node) []CA {
-	var all []CA
+// mergeCAs merges the CAs reported by the nodes and sorts them by expiry.
+func mergeCAs(nodes []NodeStatus) []TrustedCA {
+	var all []TrustedCA
 	for _, n := range nodes {
 		if n.Status == nil || n.Status.Certificates == nil {
 			continue
 		}
 		for _, a := range n.Status.Certificates.CAs {
-			i := slices.IndexFunc(all, func(b CA) bool { return a.ID == b.ID })
+			i := slices.IndexFunc(all, func(b TrustedCA) bool { return a.ID == b.ID })
 			if i < 0 {
 				i = len(all)
-				all = append(all, CA{ID: a.ID, Name: a.Name, ValidUntil: a.ValidUntil, TrustedBy: []string{}, Nodes: []string{}})
+				all = append(all, TrustedCA{ID: a.ID, Name: a.Name, ValidUntil: a.ValidUntil, TrustedBy: []string{}, Nodes: []string{}})
 			}
 			all[i].TrustedBy = append(all[i].TrustedBy, n.Node)
 			all[i].Clients += a.Clients
@@ -42,31 +42,30 @@ func cas(nodes []Node) []CA {
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b CA) int { return cmp.Or(a.ValidUntil.Compare(b.ValidUntil), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(all, func(a, b TrustedCA) int { return cmp.Or(a.ValidUntil.Compare(b.ValidUntil), cmp.Compare(a.ID, b.ID)) })
 	return all
 }
 
-// validity formats the node certificate's expiry date.
-func validity(c *admin.Certificates) string {
+func formatCertExpiry(c *admin.Certificates) string {
 	if c == nil {
 		return ""
 	}
 	return "until " + c.ValidUntil.Format(time.DateOnly)
 }
 
-// certificates prints a table of CAs if the cluster trusts more than one.
-func (p *page) certificates(c Cluster) {
+// printCATable prints a table of CAs if the cluster trusts more than one.
+func (p *textBuffer) printCATable(c ClusterStatus) {
 	if len(c.CAs) > 1 {
 		t := newTable("CA", "VALID UNTIL", "TRUSTED BY", "ISSUED TO", "CLIENTS>")
-		hidden := slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Status != nil && n.Status.CountsHidden })
+		hidden := slices.ContainsFunc(c.Nodes, func(n NodeStatus) bool { return n.Status != nil && n.Status.CountsHidden })
 		for _, a := range c.CAs {
-			clients := number(a.Clients)
+			clients := formatNumber(a.Clients)
 			if hidden { // printing 0 would wrongly suggest that the CA is unused
 				clients = "?"
 			}
-			t.add(a.ID, a.ValidUntil.Format(time.DateOnly), strings.Join(a.TrustedBy, ","), strings.Join(a.Nodes, ","), clients)
+			t.addRow(a.ID, a.ValidUntil.Format(time.DateOnly), strings.Join(a.TrustedBy, ","), strings.Join(a.Nodes, ","), clients)
 		}
-		p.table(t)
+		p.printTable(t)
 		p.printf("\n")
 	}
 }

@@ -10,21 +10,21 @@ import (
 	"lockstep/internal/prose"
 )
 
-// Config is the output of `lockstep config`. It contains key file paths, but never the keys themselves.
-type Config struct {
+// ClientConfig is the output of `lockstep config`. It contains key file paths, but never the keys themselves.
+type ClientConfig struct {
 	// Effective holds the effective connection settings. It is nil if no cluster was found; see Problem.
-	Effective *Connection `json:"effective,omitempty"`
+	Effective *ConnectionSettings `json:"effective,omitempty"`
 	// Clusters lists the clusters defined in the configuration files.
 	Clusters []ConfiguredCluster `json:"clusters"`
 	// Problem is the error message if the configuration is invalid.
 	Problem string `json:"problem,omitempty"`
 }
 
-// Connection holds the connection settings and the source of each value.
-type Connection struct {
+// ConnectionSettings holds the connection settings and the source of each value.
+type ConnectionSettings struct {
 	// Cluster is empty if the client accepts any cluster name.
 	Cluster   clientconfig.SourcedValue `json:"cluster"`
-	Endpoints Endpoints                 `json:"endpoints"`
+	Endpoints EndpointsSetting          `json:"endpoints"`
 	// These three fields are omitted when unset.
 	ServerName    clientconfig.SourcedValue `json:"server_name,omitzero"`
 	OnlyEndpoints clientconfig.SourcedValue `json:"only_endpoints,omitzero"`
@@ -36,8 +36,8 @@ type Connection struct {
 	Certificate Certificate               `json:"certificate"`
 }
 
-// Endpoints holds the node addresses and their source.
-type Endpoints struct {
+// EndpointsSetting holds the node addresses and their source.
+type EndpointsSetting struct {
 	Value  []string `json:"value"`
 	Source string   `json:"source"`
 }
@@ -55,7 +55,7 @@ type Certificate struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-func (c Certificate) short() string {
+func (c Certificate) formatValidity() string {
 	if c.Problem != "" {
 		return "unusable"
 	}
@@ -72,42 +72,42 @@ type ConfiguredCluster struct {
 }
 
 // WriteConfig prints the effective connection settings and the configured clusters. Table output omits
-// Config.Problem, which the caller reports as an error.
-func WriteConfig(w io.Writer, f Format, c Config) error {
-	if f != Table {
-		return Document(w, f, c)
+// ClientConfig.Problem, which the caller reports as an error.
+func WriteConfig(w io.Writer, f Format, c ClientConfig) error {
+	if f != FormatTable {
+		return EncodeDocument(w, f, c)
 	}
-	var p page
+	var p textBuffer
 	if c.Effective != nil {
-		p.connection(*c.Effective)
+		p.printConnectionSettings(*c.Effective)
 	}
 	t := newTable("CLUSTER", "DEFAULT", "CERTIFICATE", "ENDPOINTS", "FROM")
-	for _, one := range c.Clusters {
-		t.add(one.Name, onlyIf(one.Default, "yes"), one.Certificate.short(), strings.Join(one.Endpoints, ","), one.Source)
+	for _, cluster := range c.Clusters {
+		t.addRow(cluster.Name, textIf(cluster.Default, "yes"), cluster.Certificate.formatValidity(), strings.Join(cluster.Endpoints, ","), cluster.Source)
 	}
-	p.section(onlyIf(c.Effective != nil, "\n"), t)
-	return p.print(w)
+	p.printTableIfNotEmpty(textIf(c.Effective != nil, "\n"), t)
+	return p.flushTo(w)
 }
 
-func (p *page) connection(c Connection) {
+func (p *textBuffer) printConnectionSettings(c ConnectionSettings) {
 	t := newTable("USED", "VALUE", "FROM")
 	if c.Cluster.Value == "" {
 		c.Cluster = clientconfig.SourcedValue{Value: "any"}
 	}
-	t.add("cluster", c.Cluster.Value, c.Cluster.Source)
-	t.add("endpoints", strings.Join(c.Endpoints.Value, ","), c.Endpoints.Source)
+	t.addRow("cluster", c.Cluster.Value, c.Cluster.Source)
+	t.addRow("endpoints", strings.Join(c.Endpoints.Value, ","), c.Endpoints.Source)
 	addIfSet := func(name string, v clientconfig.SourcedValue) {
 		if v.Value != "" {
-			t.add(name, v.Value, v.Source)
+			t.addRow(name, v.Value, v.Source)
 		}
 	}
 	addIfSet("transport", c.Transport)
 	addIfSet("server-name", c.ServerName)
 	addIfSet("only-endpoints", c.OnlyEndpoints)
-	t.add("ca", c.CA.Value, c.CA.Source)
-	t.add("cert", c.Cert.Value, c.Cert.Source)
-	t.add("key", c.Key.Value, c.Key.Source)
-	p.table(t)
+	t.addRow("ca", c.CA.Value, c.CA.Source)
+	t.addRow("cert", c.Cert.Value, c.Cert.Source)
+	t.addRow("key", c.Key.Value, c.Key.Source)
+	p.printTable(t)
 	if c.Certificate.Problem != "" {
 		return
 	}

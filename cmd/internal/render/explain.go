@@ -10,8 +10,8 @@ import (
 	"lockstep/client/inspect"
 )
 
-// Explained is the output of `lockstep explain`.
-type Explained struct {
+// LockExplanation is the output of `lockstep explain`.
+type LockExplanation struct {
 	Path string `json:"path"`
 	// Summary describes the lock state, and Order describes the queue order.
 	Summary    string `json:"summary"`
@@ -30,19 +30,19 @@ type Explained struct {
 	ReadInfo client.ReadInfo      `json:"read_info"`
 }
 
-// Explain prepares the response of inspect.Client.Describe for printing.
-func Explain(x *inspect.Explanation) Explained {
+// NewLockExplanation prepares the response of inspect.Client.Describe for printing.
+func NewLockExplanation(x *inspect.Explanation) LockExplanation {
 	d, facts := cmp.Or(x.Description, &inspect.Description{}), *x
-	facts.Waiters, facts.Sessions = nonNil(x.Waiters), nonNil(x.Sessions)
-	return Explained{
-		Path: x.Lock.Path, Summary: d.Summary, QueueOrder: d.QueueOrder, Holders: nonNil(d.Holders),
-		Waiters: nonNil(d.Requests), Advice: nonNil(d.Advice),
+	facts.Waiters, facts.Sessions = emptyIfNil(x.Waiters), emptyIfNil(x.Sessions)
+	return LockExplanation{
+		Path: x.Lock.Path, Summary: d.Summary, QueueOrder: d.QueueOrder, Holders: emptyIfNil(d.Holders),
+		Waiters: emptyIfNil(d.Requests), Advice: emptyIfNil(d.Advice),
 		Facts: &facts, ReadInfo: x.ReadInfo,
 	}
 }
 
-// holder prints a grant's description and its start time in the local time zone.
-func (p *page) holder(h *inspect.DescribedHolder, read *client.ReadInfo) {
+// printHolder prints a grant's description and its start time in the local time zone.
+func (p *textBuffer) printHolder(h *inspect.DescribedHolder, read *client.ReadInfo) {
 	p.printf("   - %s\n     %s\n", h.Summary, h.Outlook)
 	detail := func(name, text string) {
 		if text != "" {
@@ -60,12 +60,12 @@ func (p *page) holder(h *inspect.DescribedHolder, read *client.ReadInfo) {
 	}
 }
 
-// WriteExplained prints a lock's holders and the reason each request is waiting.
-func WriteExplained(w io.Writer, f Format, x Explained) error {
-	if f != Table {
-		return documentWithTimes(w, f, x, x.ReadInfo.At)
+// WriteLockExplanation prints a lock's holders and the reason each request is waiting.
+func WriteLockExplanation(w io.Writer, f Format, x LockExplanation) error {
+	if f != FormatTable {
+		return encodeWithWallTimes(w, f, x, x.ReadInfo.At)
 	}
-	var p page
+	var p textBuffer
 	p.printf("%s\n", x.Summary)
 	if len(x.Waiters) > 0 {
 		p.printf("%s\n", x.QueueOrder)
@@ -74,12 +74,12 @@ func WriteExplained(w io.Writer, f Format, x Explained) error {
 		p.printf("\nHeld by:\n")
 	}
 	for i := range x.Holders {
-		p.holder(&x.Holders[i], &x.ReadInfo)
+		p.printHolder(&x.Holders[i], &x.ReadInfo)
 	}
 	for i, q := range x.Waiters {
 		p.printf("\n%d. %s, because\n", i+1, q.Summary)
-		for _, why := range q.Reasons {
-			p.printf("   - %s\n", why)
+		for _, reason := range q.Reasons {
+			p.printf("   - %s\n", reason)
 		}
 	}
 	if more := int(x.Facts.Lock.Waiters) - len(x.Waiters); more > 0 {
@@ -88,7 +88,7 @@ func WriteExplained(w io.Writer, f Format, x Explained) error {
 	if len(x.Revocations) > 0 {
 		p.printf("\nRecent revocations:\n")
 		for i := range x.Revocations {
-			p.printf("   - %s\n", taken(&x.Revocations[i], time.Now()))
+			p.printf("   - %s\n", formatPastRevocation(&x.Revocations[i], time.Now()))
 		}
 	}
 	if x.RevocationsError != "" {
@@ -104,6 +104,6 @@ func WriteExplained(w io.Writer, f Format, x Explained) error {
 			p.printf("  %-*s  # %s\n", width, a.Command, a.Effect)
 		}
 	}
-	p.age(x.ReadInfo)
-	return p.print(w)
+	p.printStaleness(x.ReadInfo)
+	return p.flushTo(w)
 }

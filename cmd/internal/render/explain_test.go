@@ -11,16 +11,16 @@ import (
 	"lockstep/client/inspect"
 )
 
-func holder(path string, session client.SessionID, more func(*client.GrantInfo)) *client.GrantInfo {
-	g := &client.GrantInfo{Path: path, Session: session, Owner: 1, Mode: client.ModeExclusive, Token: 9, GrantedAt: 40 * second}
-	if more != nil {
-		more(g)
+func newTestGrant(path string, session client.SessionID, modify func(*client.GrantInfo)) *client.GrantInfo {
+	g := &client.GrantInfo{Path: path, Session: session, Owner: 1, Mode: client.ModeExclusive, Token: 9, GrantedAt: 40 * logTimeSecond}
+	if modify != nil {
+		modify(g)
 	}
 	return g
 }
 
-func TestEmptyListsOfAnExplanationAreNotNull(t *testing.T) {
+func TestExplanationEncodesEmptyListsAsArrays(t *testing.T) {
 	var b bytes.Buffer
-	require.NoError(t, WriteExplained(&b, JSON, Explain(&inspect.Explanation{Lock: client.LockInfo{Path: "/a"}})))
+	require.NoError(t, WriteLockExplanation(&b, FormatJSON, NewLockExplanation(&inspect.Explanation{Lock: client.LockInfo{Path: "/a"}})))
 	assert.NotContains(t, b.String(), "null")
 }

@@ -13,8 +13,8 @@ import (
 	"lockstep/internal/prose"
 )
 
-// HistoryView holds the display options for WriteHistory.
-type HistoryView struct {
+// HistoryOptions holds the display options for WriteHistory.
+type HistoryOptions struct {
 	// Prefix and Since are the query's path prefix and start time. Since is zero if no start time was given.
 	Prefix string
 	Since  time.Time
@@ -25,12 +25,12 @@ type HistoryView struct {
 }
 
 // WriteHistory prints audit log records, newest first.
-func WriteHistory(w io.Writer, f Format, h *admin.History, v HistoryView) error {
-	if f != Table {
-		return Document(w, f, h)
+func WriteHistory(w io.Writer, f Format, h *admin.History, v HistoryOptions) error {
+	if f != FormatTable {
+		return EncodeDocument(w, f, h)
 	}
 	if len(h.Records) == 0 {
-		return emptyResult("The audit log has no matching records%s.\n%s", Lines(below(v.Prefix)), Lines(v.notes(h)))
+		return newEmptyResultError("The audit log has no matching records%s.\n%s", EscapedLines(formatPrefixClause(v.Prefix)), EscapedLines(v.formatFootnotes(h)))
 	}
 	t := newTable("WHEN", "CLUSTER", "WHAT", "PATH", "WHO", "CLIENT", "HELD>", "TOKEN>", "WHY")
 	epochs := map[string]uint64{"": v.Epoch} // by cluster
@@ -38,28 +38,28 @@ func WriteHistory(w io.Writer, f Format, h *admin.History, v HistoryView) error 
 		r := &h.Records[i]
 		if r.Node == "" { // node-local records may be written before the epoch is known
 			if r.Epoch < epochs[r.Cluster] {
-				t.add("", r.Cluster, "new epoch", "", "", "", "", "",
+				t.addRow("", r.Cluster, "new epoch", "", "", "", "", "",
 					"the cluster was restored or recovered: grants below this line may have no release record")
 			}
 			epochs[r.Cluster] = r.Epoch
 		}
-		what := r.Action + onlyIf(r.Actor != "", ", held by") // the principal is the former holder
-		held := onlyIf(r.HeldMS > 0, span(time.Duration(r.HeldMS)*time.Millisecond))
-		t.add(r.Time.In(v.Zone).Format(time.DateTime), r.Cluster, what, r.Path, r.Principal, cmp.Or(clientOf(r), r.Host),
-			held, unlessZero(r.Token), formatReason(r))
+		what := r.Action + textIf(r.Actor != "", ", held by") // the principal is the former holder
+		held := textIf(r.HeldMS > 0, formatDuration(time.Duration(r.HeldMS)*time.Millisecond))
+		t.addRow(r.Time.In(v.Zone).Format(time.DateTime), r.Cluster, what, r.Path, r.Principal, cmp.Or(formatRecordClient(r), r.Host),
+			held, formatNonZero(r.Token), formatReason(r))
 	}
-	t.column("CLUSTER", h.Records[0].Cluster != "")
+	t.keepColumnIf("CLUSTER", h.Records[0].Cluster != "")
 	// Hide the path column only if every record is about the prefix itself.
-	t.column("PATH", slices.ContainsFunc(h.Records, func(r admin.HistoryRecord) bool { return cmp.Or(r.Path, "/") != v.Prefix }))
-	var p page
-	p.table(t)
-	p.WriteString(v.notes(h))
-	return p.print(w)
+	t.keepColumnIf("PATH", slices.ContainsFunc(h.Records, func(r admin.HistoryRecord) bool { return cmp.Or(r.Path, "/") != v.Prefix }))
+	var p textBuffer
+	p.printTable(t)
+	p.WriteString(v.formatFootnotes(h))
+	return p.flushTo(w)
 }
 
-// Unknown returns an explanation if no records were found but the search was incomplete. Otherwise it
+// IncompleteSearchReason returns an explanation if no records were found but the search was incomplete. Otherwise it
 // returns "".
-func Unknown(h *admin.History) string {
+func IncompleteSearchReason(h *admin.History) string {
 	var missing []string
 	for _, n := range h.Nodes {
 		if n.Problem != "" {
@@ -77,10 +77,10 @@ func Unknown(h *admin.History) string {
 	return ""
 }
 
-// clientOf formats a record's client label and lease ID.
-func clientOf(r *admin.HistoryRecord) string {
+// formatRecordClient formats a record's client label and lease ID.
+func formatRecordClient(r *admin.HistoryRecord) string {
 	if r.Lease {
-		return numbered(r.Session, r.Lease, r.Client)
+		return formatSessionName(r.Session, r.Lease, r.Client)
 	}
 	return r.Client
 }
@@ -91,34 +91,34 @@ func formatReason(r *admin.HistoryRecord) string {
 	if r.Actor != "" {
 		text = "by " + client.Revoker{Principal: r.Actor, Label: r.ActorClient, Reason: r.Reason}.String()
 	}
-	text += onlyIf(r.LostRecords > 0, fmt.Sprintf(" (and %d more before)", r.LostRecords))
+	text += textIf(r.LostRecords > 0, fmt.Sprintf(" (and %d more before)", r.LostRecords))
 	if r.RelayNode != "" { // put this first, because the rest is client-controlled
 		text = strings.TrimSuffix("via "+r.RelayNode+": "+text, ": ")
 	}
 	return text
 }
 
-// notes returns footnotes about missing records.
-func (v HistoryView) notes(h *admin.History) string {
+// formatFootnotes returns footnotes about missing records.
+func (v HistoryOptions) formatFootnotes(h *admin.History) string {
 	var notes []string
 	if h.More {
 		notes = append(notes, "There are older records. Increase --limit to see them.")
 	}
 	for _, gap := range h.Gaps {
-		at := gap.Until.In(v.Zone).Format(time.DateTime)
-		in := onlyIf(gap.Cluster != "", "Cluster "+prose.EscapeControl(gap.Cluster)+": ")
+		untilText := gap.Until.In(v.Zone).Format(time.DateTime)
+		clusterPrefix := textIf(gap.Cluster != "", "Cluster "+prose.EscapeControl(gap.Cluster)+": ")
 		switch {
 		case gap.Action != "":
 			if !gap.Until.Before(v.Since) {
 				notes = append(notes,
-					in+leftOut(gap)+" between "+gap.Since.In(v.Zone).Format(time.DateTime)+" and "+at+" were dropped due to high volume.")
+					clusterPrefix+formatMissingRecords(gap)+" between "+gap.Since.In(v.Zone).Format(time.DateTime)+" and "+untilText+" were dropped due to high volume.")
 			}
 		case gap.Until.IsZero():
-			notes = append(notes, in+"The audit log is empty.")
+			notes = append(notes, clusterPrefix+"The audit log is empty.")
 		case gap.FromStart && (v.Since.IsZero() || v.Since.Before(gap.Until)):
-			notes = append(notes, in+"The audit log begins at "+at+".")
+			notes = append(notes, clusterPrefix+"The audit log begins at "+untilText+".")
 		case !gap.FromStart && !gap.Until.Before(v.Since):
-			notes = append(notes, in+"Records from before "+at+" are missing on all reachable nodes.")
+			notes = append(notes, clusterPrefix+"Records from before "+untilText+" are missing on all reachable nodes.")
 		}
 	}
 	for _, n := range h.Nodes {
@@ -126,30 +126,30 @@ func (v HistoryView) notes(h *admin.History) string {
 			notes = append(notes, prose.EscapeControl(n.Node+" could not be searched: "+n.Problem+"."))
 		}
 	}
-	return onlyIf(len(notes) > 0, "\n"+strings.Join(notes, "\n")+"\n")
+	return textIf(len(notes) > 0, "\n"+strings.Join(notes, "\n")+"\n")
 }
 
-// leftOut describes the number and kind of records missing in a gap.
-func leftOut(gap admin.HistoryGap) string {
+// formatMissingRecords describes the number and kind of records missing in a gap.
+func formatMissingRecords(gap admin.HistoryGap) string {
 	text := "Some records"
 	if gap.LostRecords > 0 {
 		text = fmt.Sprintf("Up to %d records", gap.LostRecords)
 	}
-	return text + onlyIf(gap.Action != "use", " ("+gap.Action+")") + onlyIf(gap.Principal != "", " of "+prose.EscapeControl(gap.Principal))
+	return text + textIf(gap.Action != "use", " ("+gap.Action+")") + textIf(gap.Principal != "", " of "+prose.EscapeControl(gap.Principal))
 }
 
-// TakenAway describes a revocation, including the operator and the reason.
-func TakenAway(path string, by *client.Revoker) string {
-	return prose.EscapeControl("an operator is revoking " + path + ": " + by.String())
+// FormatRevocationNotice describes a revocation, including the operator and the reason.
+func FormatRevocationNotice(path string, order *client.Revoker) string {
+	return prose.EscapeControl("an operator is revoking " + path + ": " + order.String())
 }
 
-// taken describes a past revocation from the audit log.
-func taken(r *admin.HistoryRecord, now time.Time) string {
-	from, did := cmp.Or(clientOf(r), r.Principal, "a former holder"), "revoked %[4]s from %[3]s"
+// formatPastRevocation describes a past revocation from the audit log.
+func formatPastRevocation(r *admin.HistoryRecord, now time.Time) string {
+	from, actionFormat := cmp.Or(formatRecordClient(r), r.Principal, "a former holder"), "revoked %[4]s from %[3]s"
 	if r.Action == "revoking" {
-		did = "asked %[3]s to release %[4]s"
+		actionFormat = "asked %[3]s to release %[4]s"
 	}
-	by := client.Revoker{Principal: r.Actor, Label: r.ActorClient}
-	words := fmt.Sprintf("%s ago, %v "+did, span(now.Sub(r.Time)), by, from, r.Path)
-	return prose.EscapeControl(words + onlyIf(r.Reason != "", ": "+r.Reason))
+	order := client.Revoker{Principal: r.Actor, Label: r.ActorClient}
+	words := fmt.Sprintf("%s ago, %v "+actionFormat, formatDuration(now.Sub(r.Time)), order, from, r.Path)
+	return prose.EscapeControl(words + textIf(r.Reason != "", ": "+r.Reason))
 }

@@ -12,74 +12,74 @@ import (
 )
 
 var (
-	noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	past = &admin.History{
+	testNoon    = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	testHistory = &admin.History{
 		Records: []admin.HistoryRecord{
 			{
-				Time: noon, Action: "broken", Path: "/deploy", Principal: "ci", Host: "build-7", Client: "ci@build-7[4711] make", Session: 7,
+				Time: testNoon, Action: "broken", Path: "/deploy", Principal: "ci", Host: "build-7", Client: "ci@build-7[4711] make", Session: 7,
 				Mode: "exclusive", Token: 42, HeldMS: 5_400_000, Actor: "alice", ActorClient: "alice@laptop[12] release",
 				Reason: "it is stuck \x1b[2J", RelayNode: "n3", Epoch: 1, Index: 99, Ordinal: 1,
 			},
 			{
-				Time: noon.Add(-90 * time.Minute), Action: "granted", Path: "/deploy",
+				Time: testNoon.Add(-90 * time.Minute), Action: "granted", Path: "/deploy",
 				Principal: "ci", Host: "build-7", Client: "ci@build-7[4711] make",
 				Session: 7, Mode: "exclusive", Token: 42, Epoch: 1, Index: 90, Ordinal: 1,
 			},
 			{
-				Time: noon.Add(-2 * time.Hour), Action: "connection-rejected", Host: "192.0.2.7:5000",
+				Time: testNoon.Add(-2 * time.Hour), Action: "connection-rejected", Host: "192.0.2.7:5000",
 				Reason: "unknown authority", LostRecords: 3, Epoch: 1, Index: 80, Ordinal: 1, Node: "n2",
 			},
 		},
 		More: true,
 		Gaps: []admin.HistoryGap{
-			{FromStart: true, Until: noon.Add(-30 * time.Minute)},
-			{Until: noon.Add(-20 * time.Minute)},
-			{Until: noon.Add(-20 * time.Hour)},
-			{Action: "use", Principal: "mallory", LostRecords: 48211, Since: noon.Add(-3 * time.Hour), Until: noon.Add(-time.Hour)},
-			{Action: "rejected", Since: noon.Add(-3 * time.Hour), Until: noon.Add(-time.Hour)},
+			{FromStart: true, Until: testNoon.Add(-30 * time.Minute)},
+			{Until: testNoon.Add(-20 * time.Minute)},
+			{Until: testNoon.Add(-20 * time.Hour)},
+			{Action: "use", Principal: "mallory", LostRecords: 48211, Since: testNoon.Add(-3 * time.Hour), Until: testNoon.Add(-time.Hour)},
+			{Action: "rejected", Since: testNoon.Add(-3 * time.Hour), Until: testNoon.Add(-time.Hour)},
 		},
 		Nodes: []admin.HistoryNode{{Node: "n1"}, {Node: "n2"}, {Node: "n3", Problem: "it did not answer"}},
 	}
 )
 
-func TestExplainNamesOperators(t *testing.T) {
+func TestPastRevocationNamesOperator(t *testing.T) {
 	assert.Equal(t, `2m ago, alice (alice@laptop[12] release) revoked /deploy from ci@build-7[4711] make: it is stuck \x1b[2J`,
-		taken(&past.Records[0], noon.Add(2*time.Minute)))
-	asked := past.Records[0]
-	asked.Action, asked.Reason = "revoking", ""
+		formatPastRevocation(&testHistory.Records[0], testNoon.Add(2*time.Minute)))
+	revoking := testHistory.Records[0]
+	revoking.Action, revoking.Reason = "revoking", ""
 	assert.Equal(t, "2m ago, alice (alice@laptop[12] release) asked ci@build-7[4711] make to release /deploy",
-		taken(&asked, noon.Add(2*time.Minute)))
+		formatPastRevocation(&revoking, testNoon.Add(2*time.Minute)))
 }
 
 // An empty result must be reported as inconclusive if any node could not be searched.
 func TestIncompleteHistoryWarning(t *testing.T) {
-	whole := admin.History{Nodes: past.Nodes[:2]}
-	assert.Empty(t, Unknown(&whole))
-	assert.Contains(t, Unknown(&admin.History{Nodes: past.Nodes}), "n3: it did not answer")
-	assert.NotEmpty(t, Unknown(&admin.History{Nodes: past.Nodes[:2], More: true}))
-	assert.Empty(t, Unknown(past), "a matching record is conclusive")
+	complete := admin.History{Nodes: testHistory.Nodes[:2]}
+	assert.Empty(t, IncompleteSearchReason(&complete))
+	assert.Contains(t, IncompleteSearchReason(&admin.History{Nodes: testHistory.Nodes}), "n3: it did not answer")
+	assert.NotEmpty(t, IncompleteSearchReason(&admin.History{Nodes: testHistory.Nodes[:2], More: true}))
+	assert.Empty(t, IncompleteSearchReason(testHistory), "a matching record is conclusive")
 }
 
-func historyTable(t *testing.T, v HistoryView, records ...admin.HistoryRecord) string {
+func renderHistoryTable(t *testing.T, v HistoryOptions, records ...admin.HistoryRecord) string {
 	t.Helper()
 	var b strings.Builder
 	v.Zone = time.UTC
-	require.NoError(t, WriteHistory(&b, Table, &admin.History{Records: records}, v))
+	require.NoError(t, WriteHistory(&b, FormatTable, &admin.History{Records: records}, v))
 	return b.String()
 }
 
-func TestHistoryNamesLocksBelowThePrefix(t *testing.T) {
+func TestHistoryShowsPathColumnForDescendants(t *testing.T) {
 	r := admin.HistoryRecord{Action: "granted", Path: "/deploy/prod"}
-	assert.Contains(t, historyTable(t, HistoryView{Prefix: "/deploy"}, r, r), "/deploy/prod")
-	assert.NotContains(t, historyTable(t, HistoryView{Prefix: "/deploy/prod"}, r, r), "PATH")
-	assert.NotContains(t, historyTable(t, HistoryView{Prefix: "/"}, admin.HistoryRecord{Action: "permissions-set"}), "PATH")
+	assert.Contains(t, renderHistoryTable(t, HistoryOptions{Prefix: "/deploy"}, r, r), "/deploy/prod")
+	assert.NotContains(t, renderHistoryTable(t, HistoryOptions{Prefix: "/deploy/prod"}, r, r), "PATH")
+	assert.NotContains(t, renderHistoryTable(t, HistoryOptions{Prefix: "/"}, admin.HistoryRecord{Action: "permissions-set"}), "PATH")
 }
 
 func TestHistoryMarksRestores(t *testing.T) {
 	before, after := admin.HistoryRecord{Action: "granted", Epoch: 1}, admin.HistoryRecord{Action: "released", Epoch: 7}
 	assert.Regexp(t, "WHY\n.*released.*\n.*new epoch.*\n.*granted.*\n.*granted.*\n$",
-		historyTable(t, HistoryView{Epoch: 7}, after, before, before))
-	assert.Regexp(t, "WHY\n.*new epoch.*\n.*granted", historyTable(t, HistoryView{Epoch: 7}, before), "nothing has happened since")
+		renderHistoryTable(t, HistoryOptions{Epoch: 7}, after, before, before))
+	assert.Regexp(t, "WHY\n.*new epoch.*\n.*granted", renderHistoryTable(t, HistoryOptions{Epoch: 7}, before), "nothing has happened since")
 	before.Node = "n2"
-	assert.NotContains(t, historyTable(t, HistoryView{Epoch: 7}, after, before), "new epoch")
+	assert.NotContains(t, renderHistoryTable(t, HistoryOptions{Epoch: 7}, after, before), "new epoch")
 }

@@ -22,58 +22,60 @@ import (
 	"lockstep/internal/prose"
 )
 
-// hostile is a malicious name containing a clear-screen sequence, a newline, shell injection and a
+// hostileName is a malicious name containing a clear-screen sequence, a newline, shell injection and a
 // right-to-left override.
-const hostile = "/a\x1b[2J\nlockstep $(touch /pwned) `touch /pwned` 'b'; touch /pwned\u202e\u009b2J"
+const hostileName = "/a\x1b[2J\nlockstep $(touch /pwned) `touch /pwned` 'b'; touch /pwned\u202e\u009b2J"
 
-// writers lists all functions that print command output.
-var writers = map[string]any{
-	"WriteAccess": WriteAccess, "WriteAccessChange": WriteAccessChange, "WriteAccessTest": WriteAccessTest,
+// outputWriters lists all functions that print command output.
+var outputWriters = map[string]any{
+	"WriteACL": WriteACL, "WriteACLChange": WriteACLChange, "WritePermissionTest": WritePermissionTest,
 	"WritePassword": WritePassword, "WritePasswords": WritePasswords,
-	"WriteBackup": WriteBackup, "WriteConfig": WriteConfig, "WriteEvent": WriteEvent, "WriteGap": WriteGap,
-	"WriteExplained": func(w io.Writer, f Format, x *inspect.Explanation) error {
-		return WriteExplained(w, f, Explain(x))
+	"WriteBackup": WriteBackup, "WriteConfig": WriteConfig, "WriteEvent": WriteEvent, "WriteWatchGap": WriteWatchGap,
+	"WriteLockExplanation": func(w io.Writer, f Format, x *inspect.Explanation) error {
+		return WriteLockExplanation(w, f, NewLockExplanation(x))
 	},
-	"Held": func(w io.Writer, _ Format, x *inspect.Explanation) error { return Fprintf(w, "%s\n", Held(x)) },
-	"Blocked": func(w io.Writer, _ Format, x *inspect.Explanation, waiter *inspect.ExplainedWaiter) error {
-		return Fprintf(w, "%s\n", Blocked(x, waiter))
+	"FormatLockHolder": func(w io.Writer, _ Format, x *inspect.Explanation) error {
+		return Fprintf(w, "%s\n", FormatLockHolder(x))
+	},
+	"FormatBlockedReason": func(w io.Writer, _ Format, x *inspect.Explanation, waiter *inspect.ExplainedWaiter) error {
+		return Fprintf(w, "%s\n", FormatBlockedReason(x, waiter))
 	},
 	"WriteHistory": WriteHistory, "WriteLocks": writeLocks, "WriteSessions": writeSessions,
 	"WriteWaitGraph": WriteWaitGraph, "WriteRuns": WriteRuns, "WriteLimiter": WriteLimiter,
-	"WriteWaiters": WriteWaiters, "WriteMembers": WriteMembers, "WriteReleased": WriteReleased, "WriteRules": WriteRules,
+	"WriteWaiters": WriteWaiters, "WriteMembers": WriteMembers, "WriteRevokedGrants": WriteRevokedGrants, "WritePolicies": WritePolicies,
 	"WriteUsage": WriteUsage, "WriteOrphans": WriteOrphans,
 	"WriteDeadlocks": WriteDeadlocks, "WriteStatus": WriteStatus, "WriteTop": WriteTop,
 	"WriteRoutes": WriteRoutes, "WriteMoves": WriteMoves,
 	"Write": func(w io.Writer, f Format, cluster, problem string) error {
-		l := NewListing(w, f, cluster, cluster)
-		l.Parts[0].End(problem)
-		return errors.Join(l.Parts[1].WriteLocks(locks, "/"), l.Close())
+		l := NewListingWriter(w, f, cluster, cluster)
+		l.Sections[0].Finish(problem)
+		return errors.Join(l.Sections[1].WriteLocks(testLocks, "/"), l.Close())
 	},
-	"WriteMoved": func(w io.Writer, _ Format, s MoveStep) error { return WriteMoved(w, s.Step) },
-	"WriteStatus of one cluster": func(w io.Writer, f Format, c Cluster) error {
+	"WriteCompletedMove": func(w io.Writer, _ Format, s MoveStep) error { return WriteCompletedMove(w, s.Step) },
+	"WriteStatus of one cluster": func(w io.Writer, f Format, c ClusterStatus) error {
 		c.Federation = nil
 		return WriteStatus(w, f, c)
 	},
-	"WriteTop of one cluster": func(w io.Writer, f Format, t Top) error {
+	"WriteTop of one cluster": func(w io.Writer, f Format, t TopSample) error {
 		t.Clusters, t.Cluster.Problem = nil, ""
-		return WriteTop(w, f, t, ByQueue, 0 /* width */)
+		return WriteTop(w, f, t, SortByQueueLength, 0 /* width */)
 	},
 }
 
-// fill populates v with hostile for strings, n for numbers and n%3 elements for slices. Varying n
-// exercises different branches.
-func fill(v reflect.Value, n, depth int) {
+// fillWithHostileValues populates v with hostileName for strings, n for numbers and n%3 elements for
+// slices. Varying n exercises different branches.
+func fillWithHostileValues(v reflect.Value, n, depth int) {
 	if !v.CanSet() || depth > 12 {
 		return
 	}
-	if _, is := v.Interface().(time.Time); is {
+	if _, ok := v.Interface().(time.Time); ok {
 		v.Set(reflect.ValueOf(time.Now().Add(-time.Duration(n) * time.Minute)))
 		return
 	}
 	switch v.Kind() {
 	case reflect.String:
 		if v.Type() == reflect.TypeFor[string]() {
-			v.SetString(hostile)
+			v.SetString(hostileName)
 		}
 	case reflect.Bool:
 		v.SetBool(n%2 == 1)
@@ -85,26 +87,26 @@ func fill(v reflect.Value, n, depth int) {
 		v.SetFloat(float64(n))
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		fill(v.Elem(), n, depth+1)
+		fillWithHostileValues(v.Elem(), n, depth+1)
 	case reflect.Slice:
 		if v.Type().Elem().Kind() == reflect.Uint8 {
-			v.SetBytes([]byte(hostile))
+			v.SetBytes([]byte(hostileName))
 			return
 		}
 		v.Set(reflect.MakeSlice(v.Type(), n%3, n%3))
 		for i := range v.Len() {
-			fill(v.Index(i), n, depth+1)
+			fillWithHostileValues(v.Index(i), n, depth+1)
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
-			fill(v.Field(i), n, depth+1)
+			fillWithHostileValues(v.Field(i), n, depth+1)
 		}
 	default: // maps and interfaces stay empty
 	}
 }
 
-// proposed extracts the suggested commands that a user might paste into a shell.
-func proposed(text string) (commands []string) {
+// extractSuggestedCommands extracts the suggested commands that a user might paste into a shell.
+func extractSuggestedCommands(text string) (commands []string) {
 	for line := range strings.Lines(text) {
 		if _, command, found := strings.Cut(line, "lockstep "); found && !strings.HasPrefix(command, "$(touch") {
 			command, _, _ = strings.Cut(command, "  # ")
@@ -119,28 +121,28 @@ func TestHostileNamesAreQuotedEverywhere(t *testing.T) {
 	bash, err := exec.LookPath("bash")
 	require.NoError(t, err)
 	tried := map[string]bool{}
-	for name, writer := range writers {
+	for name, writer := range outputWriters {
 		f := reflect.ValueOf(writer)
-		for _, format := range []Format{Table, JSON, YAML} {
+		for _, format := range []Format{FormatTable, FormatJSON, FormatYAML} {
 			for n := range 8 {
 				var out bytes.Buffer
 				args := []reflect.Value{reflect.ValueOf(&out), reflect.ValueOf(format)}
 				for i := 2; i < f.Type().NumIn(); i++ {
 					arg := reflect.New(f.Type().In(i)).Elem()
-					fill(arg, n, 0)
+					fillWithHostileValues(arg, n, 0)
 					args = append(args, arg)
 				}
 				f.Call(args)
-				says := fmt.Sprintf("%s as %s, with %d", name, format, n)
+				message := fmt.Sprintf("%s as %s, with %d", name, format, n)
 				text := out.String()
-				require.Equal(t, prose.EscapeMultiline(text), text, says)
-				if format != Table {
+				require.Equal(t, prose.EscapeMultiline(text), text, message)
+				if format != FormatTable {
 					continue
 				}
 				for line := range strings.Lines(text) {
-					require.False(t, strings.HasPrefix(line, "lockstep $(touch"), "%s: a name begins a line:\n%s", says, text)
+					require.False(t, strings.HasPrefix(line, "lockstep $(touch"), "%s: a name begins a line:\n%s", message, text)
 				}
-				for _, command := range proposed(text) {
+				for _, command := range extractSuggestedCommands(text) {
 					tried[command] = true
 				}
 			}
@@ -154,15 +156,15 @@ func TestHostileNamesAreQuotedEverywhere(t *testing.T) {
 	}
 }
 
-func TestAllWritersGetHostileNames(t *testing.T) {
+func TestInjectionTestCoversAllWriters(t *testing.T) {
 	files, err := filepath.Glob("[^_]*.go")
 	require.NoError(t, err)
 	for _, name := range files {
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
 		require.NoError(t, err)
 		for _, d := range file.Decls {
-			if f, is := d.(*ast.FuncDecl); is && strings.HasPrefix(f.Name.Name, "Write") {
-				assert.Contains(t, writers, f.Name.Name)
+			if f, ok := d.(*ast.FuncDecl); ok && strings.HasPrefix(f.Name.Name, "Write") {
+				assert.Contains(t, outputWriters, f.Name.Name)
 			}
 		}
 	}

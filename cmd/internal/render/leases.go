@@ -9,81 +9,80 @@ import (
 	"lockstep/internal/prose"
 )
 
-// kindOf returns "lease" or "session".
-func kindOf(lease bool) string { return cmp.Or(onlyIf(lease, "lease"), "session") }
+// sessionKindName returns "lease" or "session".
+func sessionKindName(lease bool) string { return cmp.Or(textIf(lease, "lease"), "session") }
 
-// numbered formats a session or lease, such as "lease 12 (curl/8.5)".
-func numbered(id client.SessionID, lease bool, label string) string {
-	return kindOf(lease) + " " + number(id) + onlyIf(label != "", " ("+prose.EscapeControl(label)+")")
+// formatSessionName formats a session or lease, such as "lease 12 (curl/8.5)".
+func formatSessionName(id client.SessionID, lease bool, label string) string {
+	return sessionKindName(lease) + " " + formatNumber(id) + textIf(label != "", " ("+prose.EscapeControl(label)+")")
 }
 
-// Client returns a session's client label, which may be empty. For a lease, it includes the lease ID.
-func Client(s *client.SessionInfo) string {
+// FormatClientLabel returns a session's client label, which may be empty. For a lease, it includes the lease ID.
+func FormatClientLabel(s *client.SessionInfo) string {
 	if s.IsLease {
-		return numbered(s.Session, s.IsLease, s.Label)
+		return formatSessionName(s.Session, s.IsLease, s.Label)
 	}
 	return prose.EscapeControl(s.Label)
 }
 
-// andLeases returns the separator and the lease count, or "" if n is 0.
-func andLeases(separator string, n uint64) string {
-	return onlyIf(n > 0, separator+counted(n, "lease"))
+// formatLeaseCountSuffix returns the separator and the lease count, or "" if n is 0.
+func formatLeaseCountSuffix(separator string, n uint64) string {
+	return textIf(n > 0, separator+formatCount(n, "lease"))
 }
 
-// whenReleased is shown as the expiry of a lease without a TTL.
-const whenReleased = "when released"
+// noTTLExpiryText is shown as the expiry of a lease without a TTL.
+const noTTLExpiryText = "when released"
 
-// endOf formats a grant's expiry. It returns "" if the grant lasts as long as its session.
-func endOf(g *client.GrantInfo, now client.LogTime) string {
-	return cmp.Or(until(g.ExpiresAt, now), onlyIf(g.IsLease, whenReleased))
+// formatGrantExpiry formats a grant's expiry. It returns "" if the grant lasts as long as its session.
+func formatGrantExpiry(g *client.GrantInfo, now client.LogTime) string {
+	return cmp.Or(formatTimeUntil(g.ExpiresAt, now), textIf(g.IsLease, noTTLExpiryText))
 }
 
-// leaseEnds describes a lease's expiry. The result follows the words "the lease".
-func leaseEnds(g *client.GrantInfo, now client.LogTime) string {
+// describeLeaseExpiry describes a lease's expiry. The result follows the words "the lease".
+func describeLeaseExpiry(g *client.GrantInfo, now client.LogTime) string {
 	switch {
 	case g.ExpiresAt == 0:
 		return "has no TTL and is held until released"
 	case g.RevocationNumber != 0:
-		return "expires " + until(g.ExpiresAt, now) + " and can no longer be extended"
+		return "expires " + formatTimeUntil(g.ExpiresAt, now) + " and can no longer be extended"
 	default:
-		return "expires " + until(g.ExpiresAt, now) + " unless it is extended"
+		return "expires " + formatTimeUntil(g.ExpiresAt, now) + " unless it is extended"
 	}
 }
 
-// ifLeased returns a clause describing the grant's expiry, or "" if it does not belong to a lease.
-func ifLeased(x *inspect.Explanation, g *client.GrantInfo) string {
+// formatLeaseExpiryClause returns a clause describing the grant's expiry, or "" if it does not belong to a lease.
+func formatLeaseExpiryClause(x *inspect.Explanation, g *client.GrantInfo) string {
 	for i := range x.Sessions {
 		if s := &x.Sessions[i]; s.Session == g.Session && s.IsLease {
-			return "; the lease " + leaseEnds(g, x.Lock.Now)
+			return "; the lease " + describeLeaseExpiry(g, x.Lock.Now)
 		}
 	}
 	return ""
 }
 
-// ttlOf formats the TTL of a session or a lease.
-func ttlOf(ttl time.Duration) string { return cmp.Or(onlyIf(ttl > 0, span(ttl)), "none") }
+func formatTTL(ttl time.Duration) string { return cmp.Or(textIf(ttl > 0, formatDuration(ttl)), "none") }
 
-// leaseTable builds a table of leases, skipping regular sessions.
-func leaseTable(sessions []client.SessionInfo) *table {
+// newLeaseTable builds a table of leases, skipping regular sessions.
+func newLeaseTable(sessions []client.SessionInfo) *table {
 	t := newTable("LEASE>", "STATE", "LABEL", "PRINCIPAL", "TTL>", "LOCKS>", "EXPIRES")
 	for i := range sessions {
 		s := &sessions[i]
 		if !s.IsLease {
 			continue
 		}
-		state, ends := "HOLDING", whenReleased
+		state, expiry := "HOLDING", noTTLExpiryText
 		if s.Waiters > 0 {
-			state, ends = "WAITING", ""
+			state, expiry = "WAITING", ""
 		} else if s.TTL > 0 {
-			ends = "in " + span(s.Remaining)
+			expiry = "in " + formatDuration(s.Remaining)
 		}
-		t.add(number(s.Session), state, s.Label, s.Principal, ttlOf(s.TTL), number(s.Grants), ends)
+		t.addRow(formatNumber(s.Session), state, s.Label, s.Principal, formatTTL(s.TTL), formatNumber(s.Grants), expiry)
 	}
 	return t
 }
 
-// RestoredLeases explains how a restore affects the n leases in a backup. It returns "" if n is 0.
-func RestoredLeases(n uint64) string {
-	return onlyIf(n > 0, "The backup has "+counted(n, "lease")+". Restored leases can be released but not extended.\nTo "+
+// FormatRestoredLeasesNote explains how a restore affects the n leases in a backup. It returns "" if n is 0.
+func FormatRestoredLeasesNote(n uint64) string {
+	return textIf(n > 0, "The backup has "+formatCount(n, "lease")+". Restored leases can be released but not extended.\nTo "+
 		"clear a lease without a TTL, run: lockstep release PATH --force --now\n")
 }

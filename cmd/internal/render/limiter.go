@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Limiter is the output of `lockstep limiter`.
-type Limiter struct {
+// RateLimiterStatus is the output of `lockstep limiter`.
+type RateLimiterStatus struct {
 	Path      string `json:"path"`
 	Remaining int    `json:"remaining"`
 	Burst     int    `json:"burst"`
@@ -16,13 +16,13 @@ type Limiter struct {
 }
 
 // WriteLimiter prints the state of a rate limiter.
-func WriteLimiter(w io.Writer, f Format, l Limiter) error {
-	if f != Table {
-		return Document(w, f, l)
+func WriteLimiter(w io.Writer, f Format, l RateLimiterStatus) error {
+	if f != FormatTable {
+		return EncodeDocument(w, f, l)
 	}
 	t := newTable("PATH", "REMAINING>", "NEXT PERMIT")
-	t.add(l.Path, number(l.Remaining)+" of "+number(l.Burst), cmp.Or(onlyIf(l.RetryAfter == 0, "now"), "in "+span(l.RetryAfter)))
-	var p page
-	p.table(t)
-	return p.print(w)
+	t.addRow(l.Path, formatNumber(l.Remaining)+" of "+formatNumber(l.Burst), cmp.Or(textIf(l.RetryAfter == 0, "now"), "in "+formatDuration(l.RetryAfter)))
+	var p textBuffer
+	p.printTable(t)
+	return p.flushTo(w)
 }

@@ -13,20 +13,20 @@ import (
 	"lockstep/internal/prose"
 )
 
-// Progress describes the state of a paginated listing as of the current page.
-type Progress struct {
-	// Continues is set on every page except the last. A page is empty only if there are no results at all.
-	Continues bool
-	// Total counts the matches so far, including those beyond the limit.
-	Total uint64
-	// Searched is set if filters other than the prefix were applied.
-	Searched bool
-	Read     client.ReadInfo
+// PageInfo describes the state of a paginated listing as of the current page.
+type PageInfo struct {
+	// HasMorePages is set on every page except the last. A page is empty only if there are no results at all.
+	HasMorePages bool
+	// TotalMatches counts the matches so far, including those beyond the limit.
+	TotalMatches uint64
+	// IsFiltered is set if filters other than the prefix were applied.
+	IsFiltered bool
+	ReadInfo   client.ReadInfo
 }
 
-// Locks is a page of `lockstep locks`.
-type Locks struct {
-	Progress
+// LocksPage is a page of `lockstep locks`.
+type LocksPage struct {
+	PageInfo
 	Locks []client.LockInfo
 	// Sessions describes the holders.
 	Sessions []client.SessionInfo
@@ -51,7 +51,7 @@ type listedClient struct {
 	Address   string `json:"address,omitempty"`
 }
 
-func (l *Locks) listed() []listedLock {
+func (l *LocksPage) toListedLocks() []listedLock {
 	clients := make(map[client.SessionID]listedClient, len(l.Sessions))
 	for _, s := range l.Sessions {
 		clients[s.Session] = listedClient{s.Principal, s.Label, s.Host, s.Address}
@@ -66,14 +66,14 @@ func (l *Locks) listed() []listedLock {
 	return all
 }
 
-// Sessions is a page of `lockstep sessions`.
-type Sessions struct {
-	Progress
+// SessionsPage is a page of `lockstep sessions`.
+type SessionsPage struct {
+	PageInfo
 	Sessions []client.SessionInfo
 }
 
-// PrincipalSum holds the totals for a principal's sessions and leases.
-type PrincipalSum struct {
+// PrincipalTotals holds the totals for a principal's sessions and leases.
+type PrincipalTotals struct {
 	Principal         string  `json:"principal"`
 	Sessions          int     `json:"sessions"`
 	Leases            int     `json:"leases,omitempty"`
@@ -82,7 +82,7 @@ type PrincipalSum struct {
 	RequestsPerSecond float64 `json:"requests_per_second"`
 }
 
-func addSums(sums map[string]PrincipalSum, sessions []client.SessionInfo) {
+func addToPrincipalTotals(sums map[string]PrincipalTotals, sessions []client.SessionInfo) {
 	for _, s := range sessions {
 		sum := sums[s.Principal]
 		sum.Principal = s.Principal
@@ -98,15 +98,15 @@ func addSums(sums map[string]PrincipalSum, sessions []client.SessionInfo) {
 	}
 }
 
-func busiestFirst(sums map[string]PrincipalSum) []PrincipalSum {
-	return slices.SortedFunc(maps.Values(sums), func(a, b PrincipalSum) int {
+func sortByRequestRate(sums map[string]PrincipalTotals) []PrincipalTotals {
+	return slices.SortedFunc(maps.Values(sums), func(a, b PrincipalTotals) int {
 		return cmp.Or(cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond), cmp.Compare(b.Sessions, a.Sessions),
 			cmp.Compare(a.Principal, b.Principal))
 	})
 }
 
-// Waiters is the output of `lockstep waiters`.
-type Waiters struct {
+// WaiterList is the output of `lockstep waiters`.
+type WaiterList struct {
 	Waiters []client.WaiterInfo `json:"waiters"`
 	// Sessions describes the waiting clients.
 	Sessions []client.SessionInfo `json:"sessions,omitempty"`
@@ -116,161 +116,159 @@ type Waiters struct {
 }
 
 // WriteLocks prints a page of locks. prefix is the requested prefix.
-func (p *Part) WriteLocks(l Locks, prefix string) error {
-	if p.Format() != Table {
-		if err := streamItems(p, "locks", l.listed(), l.Read); err != nil || l.Continues {
+func (p *ClusterSection) WriteLocks(l LocksPage, prefix string) error {
+	if p.Format() != FormatTable {
+		if err := streamItems(p, "locks", l.toListedLocks(), l.ReadInfo); err != nil || l.HasMorePages {
 			return err
 		}
-		return p.summarize(summary{Total: l.Total, ReadInfo: l.Read})
+		return p.bufferSummary(listingSummary{Total: l.TotalMatches, ReadInfo: l.ReadInfo})
 	}
-	if len(l.Locks) == 0 && l.Searched {
-		return emptyRead(l.Read, "No matching locks%s. Unused locks are not listed.\n", below(prefix))
+	if len(l.Locks) == 0 && l.IsFiltered {
+		return newEmptyReadError(l.ReadInfo, "No matching locks%s. Unused locks are not listed.\n", formatPrefixClause(prefix))
 	}
 	if len(l.Locks) == 0 {
-		return emptyRead(l.Read, "No locks are in use%s. To acquire one:\n  lockstep lock %s -- sleep 60\n",
-			below(prefix), prose.SafeShellArg(example(prefix), "PATH"))
+		return newEmptyReadError(l.ReadInfo, "No locks are in use%s. To acquire one:\n  lockstep lock %s -- sleep 60\n",
+			formatPrefixClause(prefix), prose.SafeShellArg(exampleLockPath(prefix), "PATH"))
 	}
-	t := lockTable(l)
-	if l.Continues || p.widths != nil { // all pages must have the same columns
-		t.column("REJECTED>", l.Searched) // only searches report attempts
+	t := newLockTable(l)
+	if l.HasMorePages || p.columnWidths != nil { // all pages must have the same columns
+		t.keepColumnIf("REJECTED>", l.IsFiltered) // only searches report attempts
 	} else {
-		t.column("REJECTED>", slices.ContainsFunc(l.Locks, func(l client.LockInfo) bool { return l.Attempts.Rejected > 0 }))
-		t.column("VALUE", slices.ContainsFunc(l.Locks, func(l client.LockInfo) bool { return l.Value != nil }))
+		t.keepColumnIf("REJECTED>", slices.ContainsFunc(l.Locks, func(l client.LockInfo) bool { return l.Attempts.Rejected > 0 }))
+		t.keepColumnIf("VALUE", slices.ContainsFunc(l.Locks, func(l client.LockInfo) bool { return l.Value != nil }))
 	}
-	var text page
-	p.widths = text.continueTable(t, p.widths)
-	if !l.Continues {
-		text.age(l.Read)
+	var text textBuffer
+	p.columnWidths = text.printTablePage(t, p.columnWidths)
+	if !l.HasMorePages {
+		text.printStaleness(l.ReadInfo)
 	}
-	return text.print(p)
+	return text.flushTo(p)
 }
 
-func lockTable(l Locks) *table {
+func newLockTable(l LocksPage) *table {
 	t := newTable("PATH", "STATE", "MODE", "HOLDER", "TOKEN>", "HELD>", "EXPIRES", "WAITERS>", "REJECTED>", "VALUE")
-	who := labelsOf(l.Sessions)
+	labels := newSessionLabels(l.Sessions)
 	for _, lock := range l.Locks {
 		// Properties of the lock itself appear only in its first row.
-		own := []string{number(lock.Waiters), rejectedShare(lock.Attempts), Text(lock.Value)}
-		row := func(cells ...string) {
-			t.add(append(cells, own...)...)
-			own = nil
+		lockCells := []string{formatNumber(lock.Waiters), formatRejectedPercent(lock.Attempts), FormatLockValue(lock.Value)}
+		addRow := func(cells ...string) {
+			t.addRow(append(cells, lockCells...)...)
+			lockCells = nil
 		}
 		for _, h := range lock.Holders {
-			row(lock.Path, lock.State.String(), h.Mode.String(), who.holder(&h), h.Token.String(),
-				span(l.Read.Passed(h.GrantedAt, lock.Now)), endOf(&h, lock.Now))
+			addRow(lock.Path, lock.State.String(), h.Mode.String(), labels.holderName(&h), h.Token.String(),
+				formatDuration(l.ReadInfo.Passed(h.GrantedAt, lock.Now)), formatGrantExpiry(&h, lock.Now))
 		}
 		if lock.OmittedHolders > 0 {
-			row(lock.Path, lock.State.String(), "", number(lock.OmittedHolders)+" more: use --limit 0")
+			addRow(lock.Path, lock.State.String(), "", formatNumber(lock.OmittedHolders)+" more: use --limit 0")
 		}
 		for _, c := range lock.LockDelays {
-			row(lock.Path, "DELAYED", c.Mode.String(), "", c.Token.String(), "", until(c.ExpiresAt, lock.Now))
+			addRow(lock.Path, "DELAYED", c.Mode.String(), "", c.Token.String(), "", formatTimeUntil(c.ExpiresAt, lock.Now))
 		}
 		if len(lock.Holders)+len(lock.LockDelays) == 0 {
-			row(lock.Path, lock.State.String(), "", "", "", "", "")
+			addRow(lock.Path, lock.State.String(), "", "", "", "", "")
 		}
 	}
 	return t
 }
 
-// labels maps sessions to their labels, such as "ci@host[17] make".
-type labels map[client.SessionID]string
+// sessionLabels maps sessions to their labels, such as "ci@host[17] make".
+type sessionLabels map[client.SessionID]string
 
-func labelsOf(sessions []client.SessionInfo) labels {
-	l := make(labels, len(sessions))
+func newSessionLabels(sessions []client.SessionInfo) sessionLabels {
+	l := make(sessionLabels, len(sessions))
 	for i := range sessions {
-		l[sessions[i].Session] = Client(&sessions[i])
+		l[sessions[i].Session] = FormatClientLabel(&sessions[i])
 	}
 	return l
 }
 
-// of returns the display name for a session.
-func (l labels) of(id client.SessionID) string {
+// sessionName returns the display name for a session.
+func (l sessionLabels) sessionName(id client.SessionID) string {
 	if id == 0 {
 		return "an ended session" // only persistent grants outlive their session
 	}
 	if label := l[id]; label != "" {
 		return label
 	}
-	return "session " + number(id)
+	return "session " + formatNumber(id)
 }
 
-// holder returns the display name for a grant's holder. A lease has no label if it expired before the lookup.
-func (l labels) holder(g *client.GrantInfo) string {
+// holderName returns the display name for a grant's holder. A lease has no label if it expired before the lookup.
+func (l sessionLabels) holderName(g *client.GrantInfo) string {
 	if g.IsLease && l[g.Session] == "" {
-		return numbered(g.Session, g.IsLease, "")
+		return formatSessionName(g.Session, g.IsLease, "")
 	}
-	return l.of(g.Session)
+	return l.sessionName(g.Session)
 }
 
 // WriteSessions prints a page of sessions and leases, which appear in separate tables. If there are
 // multiple pages, it prints the leases as they arrive and buffers the sessions until the end. Leases
 // can be far more numerous, since every Redis key has one.
-func (p *Part) WriteSessions(l Sessions) error {
-	addSums(p.sums, l.Sessions)
-	if p.Format() != Table {
-		if err := streamItems(p, "sessions", l.Sessions, l.Read); err != nil || l.Continues {
+func (p *ClusterSection) WriteSessions(l SessionsPage) error {
+	addToPrincipalTotals(p.principalTotals, l.Sessions)
+	if p.Format() != FormatTable {
+		if err := streamItems(p, "sessions", l.Sessions, l.ReadInfo); err != nil || l.HasMorePages {
 			return err
 		}
-		return p.summarize(summary{Total: l.Total, Principals: nonNil(busiestFirst(p.sums)), ReadInfo: l.Read})
+		return p.bufferSummary(listingSummary{Total: l.TotalMatches, Principals: emptyIfNil(sortByRequestRate(p.principalTotals)), ReadInfo: l.ReadInfo})
 	}
-	if len(l.Sessions) == 0 && l.Searched {
-		return emptyRead(l.Read, "No matching sessions or leases.\n")
+	if len(l.Sessions) == 0 && l.IsFiltered {
+		return newEmptyReadError(l.ReadInfo, "No matching sessions or leases.\n")
 	}
 	if len(l.Sessions) == 0 {
-		return emptyRead(l.Read, "No open sessions. A client opens a session when it acquires a lock:\n  lockstep lock /demo -- sleep 60\n")
+		return newEmptyReadError(l.ReadInfo, "No open sessions. A client opens a session when it acquires a lock:\n  lockstep lock /demo -- sleep 60\n")
 	}
 	for _, s := range l.Sessions {
 		if !s.IsLease {
-			p.sessions = append(p.sessions, s)
+			p.bufferedSessions = append(p.bufferedSessions, s)
 		}
 	}
-	var text page
-	leases := leaseTable(l.Sessions)
-	if len(leases.rows) > 0 && (l.Continues || p.widths != nil) {
-		p.widths = text.continueTable(leases, p.widths)
+	var text textBuffer
+	leases := newLeaseTable(l.Sessions)
+	if len(leases.rows) > 0 && (l.HasMorePages || p.columnWidths != nil) {
+		p.columnWidths = text.printTablePage(leases, p.columnWidths)
 		leases.rows = nil
 	}
-	if l.Continues {
-		return text.print(p)
+	if l.HasMorePages {
+		return text.flushTo(p)
 	}
-	text.section(onlyIf(p.widths != nil, "\n"), sessionTable(p.sessions))
-	text.section(onlyIf(len(p.sessions) > 0, "\n"), leases)
-	if l.Total > 1 && !l.Read.More { // partial totals would be misleading
-		text.section("\n", sumTable(busiestFirst(p.sums)))
+	text.printTableIfNotEmpty(textIf(p.columnWidths != nil, "\n"), newSessionTable(p.bufferedSessions))
+	text.printTableIfNotEmpty(textIf(len(p.bufferedSessions) > 0, "\n"), leases)
+	if l.TotalMatches > 1 && !l.ReadInfo.More { // partial totals would be misleading
+		text.printTableIfNotEmpty("\n", newPrincipalTotalsTable(sortByRequestRate(p.principalTotals)))
 	}
-	text.age(l.Read)
-	return text.print(p)
+	text.printStaleness(l.ReadInfo)
+	return text.flushTo(p)
 }
 
-func sessionTable(sessions []client.SessionInfo) *table {
+func newSessionTable(sessions []client.SessionInfo) *table {
 	t := newTable("SESSION>", "STATE", "LABEL", "PRINCIPAL", "ADDRESS", "REQUESTS/S>", "TTL>", "GRACE>", "LOCKS>", "WAITING>", "HEARTBEAT>")
 	for i := range sessions {
 		s := &sessions[i]
-		t.add(number(s.Session), stateOf(s), s.Label, s.Principal, s.Address, perSecond(s.RequestsPerSecond), span(s.TTL), span(s.Grace),
-			number(s.Grants), number(s.Waiters), onlyIf(s.Unresponsive != 0, span(max(s.Unresponsive, s.HeartbeatAge))))
+		t.addRow(formatNumber(s.Session), formatSessionState(s), s.Label, s.Principal, s.Address, formatRate(s.RequestsPerSecond), formatDuration(s.TTL), formatDuration(s.Grace),
+			formatNumber(s.Grants), formatNumber(s.Waiters), textIf(s.Unresponsive != 0, formatDuration(max(s.Unresponsive, s.HeartbeatAge))))
 	}
 	return t
 }
 
-func sumTable(sums []PrincipalSum) *table {
+func newPrincipalTotalsTable(sums []PrincipalTotals) *table {
 	t := newTable("PRINCIPAL", "SESSIONS>", "LEASES>", "REQUESTS/S>", "LOCKS>", "WAITING>")
 	for _, sum := range sums {
-		t.add(sum.Principal, number(sum.Sessions), number(sum.Leases), perSecond(sum.RequestsPerSecond), number(sum.Grants), number(sum.Waiters))
+		t.addRow(sum.Principal, formatNumber(sum.Sessions), formatNumber(sum.Leases), formatRate(sum.RequestsPerSecond), formatNumber(sum.Grants), formatNumber(sum.Waiters))
 	}
-	t.column("LEASES>", slices.ContainsFunc(sums, func(sum PrincipalSum) bool { return sum.Leases > 0 }))
+	t.keepColumnIf("LEASES>", slices.ContainsFunc(sums, func(sum PrincipalTotals) bool { return sum.Leases > 0 }))
 	return t
 }
 
-// stateOf formats a session's state for table output.
-func stateOf(s *client.SessionInfo) string {
+func formatSessionState(s *client.SessionInfo) string {
 	if s.Ended {
 		return "ENDED"
 	}
 	return s.State.String()
 }
 
-// perSecond formats a rate.
-func perSecond(n float64) string {
+func formatRate(n float64) string {
 	switch {
 	case n < 0.05:
 		return ""
@@ -281,76 +279,75 @@ func perSecond(n float64) string {
 }
 
 // WriteWaiters prints waiting requests in the order in which they will be served.
-func WriteWaiters(w io.Writer, f Format, l Waiters, prefix string) error {
-	if f != Table {
-		l.Waiters = nonNil(l.Waiters)
-		return documentWithTimes(w, f, l, l.ReadInfo.At)
+func WriteWaiters(w io.Writer, f Format, l WaiterList, prefix string) error {
+	if f != FormatTable {
+		l.Waiters = emptyIfNil(l.Waiters)
+		return encodeWithWallTimes(w, f, l, l.ReadInfo.At)
 	}
 	if len(l.Waiters) == 0 {
-		return emptyRead(l.ReadInfo, "No requests are waiting%s.\n", below(prefix))
+		return newEmptyReadError(l.ReadInfo, "No requests are waiting%s.\n", formatPrefixClause(prefix))
 	}
 	t := newTable("PATH", "AHEAD>", "MODE", "WHO", "WAITER>", "WAITING>", "TIMES OUT", "TOGETHER WITH")
-	who := labelsOf(l.Sessions)
+	labels := newSessionLabels(l.Sessions)
 	for _, q := range l.Waiters {
-		waiting, ends := "", ""
+		waiting, expiry := "", ""
 		if l.Now > 0 {
-			waiting, ends = span(l.ReadInfo.Passed(q.QueuedAt, l.Now)), until(q.Deadline, l.Now)
+			waiting, expiry = formatDuration(l.ReadInfo.Passed(q.QueuedAt, l.Now)), formatTimeUntil(q.Deadline, l.Now)
 		}
 		if q.Deadline == 0 {
-			ends = "never"
+			expiry = "never"
 		}
-		t.add(q.Path, number(q.WaitersAhead), q.Mode.String(), who.of(q.Session), number(q.Waiter), waiting, ends, otherLocks(q.AdditionalLocks))
+		t.addRow(q.Path, formatNumber(q.WaitersAhead), q.Mode.String(), labels.sessionName(q.Session), formatNumber(q.Waiter), waiting, expiry, formatAdditionalLocks(q.AdditionalLocks))
 	}
-	t.column("TOGETHER WITH", slices.ContainsFunc(l.Waiters, func(q client.WaiterInfo) bool { return len(q.AdditionalLocks) > 0 }))
-	return withAge(w, t, l.ReadInfo)
+	t.keepColumnIf("TOGETHER WITH", slices.ContainsFunc(l.Waiters, func(q client.WaiterInfo) bool { return len(q.AdditionalLocks) > 0 }))
+	return printTableWithStaleness(w, t, l.ReadInfo)
 }
 
-// otherLocks lists the remaining paths in a multi-lock request.
-func otherLocks(and []client.LockRequest) string {
+func formatAdditionalLocks(locks []client.LockRequest) string {
 	const limit = 3
 	var names []string
-	for _, w := range and[:min(limit, len(and))] {
+	for _, w := range locks[:min(limit, len(locks))] {
 		names = append(names, w.Path)
 	}
-	return strings.Join(names, ", ") + onlyIf(len(and) > limit, fmt.Sprintf(", %d more", len(and)-limit))
+	return strings.Join(names, ", ") + textIf(len(locks) > limit, fmt.Sprintf(", %d more", len(locks)-limit))
 }
 
-// until formats a log time relative to now.
-func until(t, now client.LogTime) string {
+// formatTimeUntil formats a log time relative to now.
+func formatTimeUntil(t, now client.LogTime) string {
 	switch {
 	case t == 0:
 		return ""
 	case t <= now:
 		return "now"
 	default:
-		return "in " + span(t.Sub(now))
+		return "in " + formatDuration(t.Sub(now))
 	}
 }
 
-// textRunes is the maximum number of characters to show for a lock value.
-const textRunes = 40
+// maxValueRunes is the maximum number of characters to show for a lock value.
+const maxValueRunes = 40
 
-// Text quotes and truncates a lock value so that it fits on one line. It returns "" if there is no value.
-func Text(v *client.Value) string {
+// FormatLockValue quotes and truncates a lock value so that it fits on one line. It returns "" if there is no value.
+func FormatLockValue(v *client.Value) string {
 	if v == nil {
 		return ""
 	}
 	runes := []rune(string(v.Data))
-	if len(runes) <= textRunes {
+	if len(runes) <= maxValueRunes {
 		return strconv.Quote(string(v.Data))
 	}
-	return strconv.Quote(string(runes[:textRunes])) + "..."
+	return strconv.Quote(string(runes[:maxValueRunes])) + "..."
 }
 
-// below returns " at or below PREFIX", or "" if the prefix covers all paths.
-func below(prefix string) string {
-	return onlyIf(prefix != "" && prefix != "/", " at or below "+prefix)
+// formatPrefixClause returns " at or below PREFIX", or "" if the prefix covers all paths.
+func formatPrefixClause(prefix string) string {
+	return textIf(prefix != "" && prefix != "/", " at or below "+prefix)
 }
 
-func example(prefix string) string { return cmp.Or(strings.TrimSuffix(prefix, "/"), "/demo") }
+func exampleLockPath(prefix string) string { return cmp.Or(strings.TrimSuffix(prefix, "/"), "/demo") }
 
-// Involved returns the session and lease IDs of all holders and waiters. The result may contain duplicates.
-func Involved(locks []client.LockInfo, waiters []client.WaiterInfo) (ids []client.SessionID) {
+// CollectSessionIDs returns the session and lease IDs of all holders and waiters. The result may contain duplicates.
+func CollectSessionIDs(locks []client.LockInfo, waiters []client.WaiterInfo) (ids []client.SessionID) {
 	for i := range locks {
 		for k := range locks[i].Holders {
 			ids = append(ids, locks[i].Holders[k].Session)

@@ -8,8 +8,8 @@ import (
 
 // WriteMembers prints the members of the cluster.
 func WriteMembers(w io.Writer, f Format, members []admin.MemberInfo) error {
-	if f != Table {
-		return Document(w, f, map[string][]admin.MemberInfo{"members": members})
+	if f != FormatTable {
+		return EncodeDocument(w, f, map[string][]admin.MemberInfo{"members": members})
 	}
 	t := newTable("NODE", "ADDRESS", "VOTE", "DISK", "STATE")
 	var plans []string
@@ -38,12 +38,12 @@ func WriteMembers(w io.Writer, f Format, members []admin.MemberInfo) error {
 		case m.Connected:
 			state = "connected"
 		}
-		t.add(m.Node, m.Address, vote, disk, state)
+		t.addRow(m.Node, m.Address, vote, disk, state)
 	}
-	var p page
-	p.table(t)
+	var p textBuffer
+	p.printTable(t)
 	for _, plan := range plans {
 		p.printf("\n%s once it is running and has caught up.\n", plan)
 	}
-	return p.print(w)
+	return p.flushTo(w)
 }

@@ -29,7 +29,7 @@ type Password struct {
 	admin.Password
 	State PasswordState `json:"state"`
 	// Disconnected lists the connections closed by revoking the password.
-	Disconnected []Disconnected `json:"disconnected,omitempty"`
+	Disconnected []ClosedConnections `json:"disconnected,omitempty"`
 }
 
 // NewPassword adds the current state to a password.
@@ -45,25 +45,25 @@ func NewPassword(p admin.Password, now time.Time) Password {
 // existing one.
 func WritePassword(w io.Writer, f Format, p Password) error {
 	switch {
-	case f != Table:
-		return Document(w, f, p)
+	case f != FormatTable:
+		return EncodeDocument(w, f, p)
 	case p.Text != "":
 		return Fprintf(w, "%s\n", prose.EscapeControl(p.Text))
 	case p.State == PasswordRevoked:
-		return Fprintf(w, "revoked: %s\n", Credentials(admin.RevokedCertificate{Principal: p.Principal, Password: p.ID}))
+		return Fprintf(w, "revoked: %s\n", FormatRevokedCredentials(admin.RevokedCertificate{Principal: p.Principal, Password: p.ID}))
 	default:
-		return WritePasswords(w, f, Passwords{Passwords: []Password{p}})
+		return WritePasswords(w, f, PasswordList{Passwords: []Password{p}})
 	}
 }
 
-// Passwords is the output of `lockstep passwords`.
-type Passwords struct {
+// PasswordList is the output of `lockstep passwords`.
+type PasswordList struct {
 	Passwords []Password      `json:"passwords"`
 	Read      client.ReadInfo `json:"-"`
 }
 
-// NewPasswords returns the ACL's passwords, sorted by principal and then by issue time.
-func NewPasswords(a *admin.Access, now time.Time) Passwords {
+// NewPasswordList returns the ACL's passwords, sorted by principal and then by issue time.
+func NewPasswordList(a *admin.Access, now time.Time) PasswordList {
 	all := []Password{}
 	for _, p := range a.Passwords {
 		all = append(all, NewPassword(p, now))
@@ -71,16 +71,16 @@ func NewPasswords(a *admin.Access, now time.Time) Passwords {
 	slices.SortStableFunc(all, func(p, q Password) int {
 		return cmp.Or(cmp.Compare(p.Principal, q.Principal), p.Issued.Compare(q.Issued))
 	})
-	return Passwords{Passwords: all, Read: a.ReadInfo}
+	return PasswordList{Passwords: all, Read: a.ReadInfo}
 }
 
 // WritePasswords prints password IDs and restrictions.
-func WritePasswords(w io.Writer, f Format, l Passwords) error {
-	if f != Table {
-		return Document(w, f, l)
+func WritePasswords(w io.Writer, f Format, l PasswordList) error {
+	if f != FormatTable {
+		return EncodeDocument(w, f, l)
 	}
 	if len(l.Passwords) == 0 {
-		return emptyRead(l.Read, "No passwords found. To issue one:\n  lockstep passwords issue PRINCIPAL\n")
+		return newEmptyReadError(l.Read, "No passwords found. To issue one:\n  lockstep passwords issue PRINCIPAL\n")
 	}
 	t := newTable("ID", "PRINCIPAL", "STATE", "ISSUED", "EXPIRES", "FROM", "NOTE")
 	for _, p := range l.Passwords {
@@ -88,8 +88,8 @@ func WritePasswords(w io.Writer, f Format, l Passwords) error {
 		for _, network := range p.Networks {
 			from = append(from, network.String())
 		}
-		t.add(p.ID, p.Principal, string(p.State), p.Issued.Format(time.DateOnly),
-			cmp.Or(onlyIf(p.Expires.IsZero(), "never"), p.Expires.Format(time.RFC3339)), cmp.Or(strings.Join(from, ","), "anywhere"), p.Note)
+		t.addRow(p.ID, p.Principal, string(p.State), p.Issued.Format(time.DateOnly),
+			cmp.Or(textIf(p.Expires.IsZero(), "never"), p.Expires.Format(time.RFC3339)), cmp.Or(strings.Join(from, ","), "anywhere"), p.Note)
 	}
-	return withAge(w, t, l.Read)
+	return printTableWithStaleness(w, t, l.Read)
 }

@@ -25,50 +25,50 @@ import (
 	"lockstep/internal/clientconfig"
 )
 
-var update = flag.Bool("update", false, "rewrite the golden files")
+var updateGolden = flag.Bool("update", false, "rewrite the golden files")
 
-const second = client.LogTime(time.Second)
+const logTimeSecond = client.LogTime(time.Second)
 
 var (
-	locks = Locks{
+	testLocks = LocksPage{
 		Locks: []client.LockInfo{
 			{
-				Path: "/orders/eu/42", State: client.LockHeld, Waiters: 2, LastToken: 18446744073709551615, Now: 100 * second,
+				Path: "/orders/eu/42", State: client.LockHeld, Waiters: 2, LastToken: 18446744073709551615, Now: 100 * logTimeSecond,
 				Holders: []client.GrantInfo{{
 					Path: "/orders/eu/42", Session: 7, Owner: 1 << 32, Mode: client.ModeExclusive, Token: 18446744073709551615, Floor: 41, HoldCount: 1,
-					GrantedPosition: position(90, 1), GrantedAt: 25 * second, ExpiresAt: 130 * second,
+					GrantedPosition: newPosition(90, 1), GrantedAt: 25 * logTimeSecond, ExpiresAt: 130 * logTimeSecond,
 				}},
 			},
 			{
-				Path: "/reports", State: client.LockHeld, LastToken: 6, Now: 100 * second,
+				Path: "/reports", State: client.LockHeld, LastToken: 6, Now: 100 * logTimeSecond,
 				Holders: []client.GrantInfo{
-					{Path: "/reports", Session: 8, Mode: client.ModeShared, Token: 5, Floor: 3, HoldCount: 1, GrantedAt: 96 * second},
-					{Path: "/reports", Session: 9, Mode: client.ModeShared, Token: 6, Floor: 3, HoldCount: 2, GrantedAt: 99 * second},
+					{Path: "/reports", Session: 8, Mode: client.ModeShared, Token: 5, Floor: 3, HoldCount: 1, GrantedAt: 96 * logTimeSecond},
+					{Path: "/reports", Session: 9, Mode: client.ModeShared, Token: 6, Floor: 3, HoldCount: 2, GrantedAt: 99 * logTimeSecond},
 				},
 			},
 			{
-				Path: "/settling", State: client.LockDelayed, LastToken: 4, Now: 100 * second,
-				LockDelays: []client.LockDelayInfo{{Mode: client.ModeExclusive, Token: 4, ExpiresAt: 4000 * second}},
+				Path: "/settling", State: client.LockDelayed, LastToken: 4, Now: 100 * logTimeSecond,
+				LockDelays: []client.LockDelayInfo{{Mode: client.ModeExclusive, Token: 4, ExpiresAt: 4000 * logTimeSecond}},
 			},
 		},
-		Sessions: sessions.Sessions[:1],
-		Progress: Progress{Total: 3, Read: client.ReadInfo{Node: "n1", Position: position(120, 2), Linearizable: true}},
+		Sessions: testSessions.Sessions[:1],
+		PageInfo: PageInfo{TotalMatches: 3, ReadInfo: client.ReadInfo{Node: "n1", Position: newPosition(120, 2), Linearizable: true}},
 	}
-	valued = Locks{
+	testLocksWithValues = LocksPage{
 		Locks: []client.LockInfo{
-			locks.Locks[1],
+			testLocks.Locks[1],
 			{
-				Path: "/unfinished", State: client.LockHeld, LastToken: 8, Now: 100 * second,
+				Path: "/unfinished", State: client.LockHeld, LastToken: 8, Now: 100 * logTimeSecond,
 				Holders: []client.GrantInfo{
-					{Path: "/unfinished", Mode: client.ModeExclusive, Token: 8, HoldCount: 1, GrantedAt: 10 * second, Persistent: true},
+					{Path: "/unfinished", Mode: client.ModeExclusive, Token: 8, HoldCount: 1, GrantedAt: 10 * logTimeSecond, Persistent: true},
 				},
 			},
 			{Path: "/z", State: client.LockFree, LastToken: 9, Value: &client.Value{Data: []byte(strings.Repeat("long ", 9)), Version: 10}},
 			{Path: "/zz", State: client.LockFree, LastToken: 9, Value: &client.Value{Data: []byte{0xff}, Version: 11, GrantToken: 3}},
 		},
-		Progress: Progress{Total: 4, Read: client.ReadInfo{Linearizable: true}},
+		PageInfo: PageInfo{TotalMatches: 4, ReadInfo: client.ReadInfo{Linearizable: true}},
 	}
-	permissions = admin.Access{
+	testAccess = admin.Access{
 		ACL: admin.ACL{
 			Rules: []admin.AccessRule{
 				{Principal: "ops", Path: "/", Permissions: admin.PermissionAdmin},
@@ -88,7 +88,7 @@ var (
 			{Principal: "ops", Sessions: 1, Rules: 2},
 		},
 	}
-	sessions = Sessions{
+	testSessions = SessionsPage{
 		Sessions: []client.SessionInfo{
 			{
 				Session: 7, State: client.StateAlive, Principal: "operator",
@@ -100,29 +100,29 @@ var (
 			},
 			{Session: 9, State: client.StateExpired, Ended: true, Principal: "operator", TTL: 36 * time.Hour, Grace: time.Hour},
 		},
-		Progress: Progress{Total: 3, Read: client.ReadInfo{Node: "n2", Position: position(118, 0), Staleness: 300 * time.Millisecond}},
+		PageInfo: PageInfo{TotalMatches: 3, ReadInfo: client.ReadInfo{Node: "n2", Position: newPosition(118, 0), Staleness: 300 * time.Millisecond}},
 	}
-	waiters = Waiters{
+	testWaiters = WaiterList{
 		Waiters: []client.WaiterInfo{
-			{Waiter: 3, Path: "/orders/eu/42", Session: 8, Mode: client.ModeExclusive, QueuedAt: 40 * second},
-			{Waiter: 5, Path: "/orders/eu/42", Session: 11, Mode: client.ModeShared, QueuedAt: 98 * second, Deadline: 108 * second, WaitersAhead: 1},
+			{Waiter: 3, Path: "/orders/eu/42", Session: 8, Mode: client.ModeExclusive, QueuedAt: 40 * logTimeSecond},
+			{Waiter: 5, Path: "/orders/eu/42", Session: 11, Mode: client.ModeShared, QueuedAt: 98 * logTimeSecond, Deadline: 108 * logTimeSecond, WaitersAhead: 1},
 		},
 		Sessions: []client.SessionInfo{{Session: 11, Label: "eva@desk[99] report"}},
-		ReadInfo: client.ReadInfo{Linearizable: true}, Now: 100 * second,
+		ReadInfo: client.ReadInfo{Linearizable: true}, Now: 100 * logTimeSecond,
 	}
 )
 
 var (
-	expiry = time.Date(2030, 12, 20, 13, 0, 0, 0, time.UTC)
-	config = Config{
-		Effective: &Connection{
+	testCertExpiry = time.Date(2030, 12, 20, 13, 0, 0, 0, time.UTC)
+	testConfig     = ClientConfig{
+		Effective: &ConnectionSettings{
 			Cluster:   clientconfig.SourcedValue{Value: "orders", Source: "/etc/lockstep/client.yaml:3"},
-			Endpoints: Endpoints{[]string{"10.0.0.2:7411"}, "--endpoints"},
+			Endpoints: EndpointsSetting{[]string{"10.0.0.2:7411"}, "--endpoints"},
 			CA:        clientconfig.SourcedValue{Value: "/etc/lockstep/ca.pem", Source: "/etc/lockstep/client.yaml:5"},
 			Cert:      clientconfig.SourcedValue{Value: "/etc/lockstep/client.pem", Source: "/etc/lockstep/client.yaml:6"},
 			Key:       clientconfig.SourcedValue{Value: "/etc/lockstep/client-key.pem", Source: "/etc/lockstep/client.yaml:7"},
 
-			Certificate: Certificate{Principal: "backup", ValidUntil: &expiry},
+			Certificate: Certificate{Principal: "backup", ValidUntil: &testCertExpiry},
 		},
 		Clusters: []ConfiguredCluster{
 			{
@@ -131,80 +131,82 @@ var (
 			},
 			{
 				Name: "orders", Default: true, Endpoints: []string{"10.0.0.1:7411", "10.0.0.2:7411"},
-				Certificate: Certificate{Principal: "backup", ValidUntil: &expiry}, Source: "/etc/lockstep/client.yaml:3",
+				Certificate: Certificate{Principal: "backup", ValidUntil: &testCertExpiry}, Source: "/etc/lockstep/client.yaml:3",
 			},
 		},
 	}
 )
 
-func node(name, role string, index uint64) Node {
+func newTestNode(name, role string, index uint64) NodeStatus {
 	s := &admin.Status{
-		Node: name, Version: "v1", Cluster: "dev", ClusterID: "6b1f0c9d", Epoch: 1, Role: role, Term: 4, Position: position(index, 1),
+		Node: name, Version: "v1", Cluster: "dev", ClusterID: "6b1f0c9d", Epoch: 1, Role: role, Term: 4, Position: newPosition(index, 1),
 		Serving: role == "leader", Quorum: role == "leader", Sessions: 1, Locks: 2, LastToken: 17, SnapshotIndex: 64, Uptime: 93 * time.Minute,
 	}
-	return Node{Node: name, Address: "127.0.0.1:741" + name[1:], Status: s}
+	return NodeStatus{Node: name, Address: "127.0.0.1:741" + name[1:], Status: s}
 }
 
-func down(name string) Node {
-	return Node{Node: name, Address: "127.0.0.1:741" + name[1:], Problem: "no answer within 2s"}
+func newUnreachableNode(name string) NodeStatus {
+	return NodeStatus{Node: name, Address: "127.0.0.1:741" + name[1:], Problem: "no answer within 2s"}
 }
 
 func TestGolden(t *testing.T) {
 	event := func(e client.Event) func(io.Writer, Format) error {
 		return func(w io.Writer, f Format) error { return WriteEvent(w, f, e) }
 	}
-	at := position(12, 3)
+	pos := newPosition(12, 3)
 	for _, c := range []struct {
 		name  string
 		write func(io.Writer, Format) error
 	}{
-		{"locks", func(w io.Writer, f Format) error { return writeLocks(w, f, locks, "/") }},
-		{"locks_none", func(w io.Writer, f Format) error { return writeLocks(w, f, Locks{}, "/orders/") }},
+		{"locks", func(w io.Writer, f Format) error { return writeLocks(w, f, testLocks, "/") }},
+		{"locks_none", func(w io.Writer, f Format) error { return writeLocks(w, f, LocksPage{}, "/orders/") }},
 		{"locks_none_of_unknown_age", func(w io.Writer, f Format) error {
-			read := client.ReadInfo{Node: "n2", Position: position(118, 0), Staleness: client.AnyAge}
-			return writeLocks(w, f, Locks{Progress: Progress{Read: read}}, "/")
+			read := client.ReadInfo{Node: "n2", Position: newPosition(118, 0), Staleness: client.AnyAge}
+			return writeLocks(w, f, LocksPage{PageInfo: PageInfo{ReadInfo: read}}, "/")
 		}},
 		{"deadlocks", func(w io.Writer, f Format) error {
-			return WriteDeadlocks(w, f, Deadlocks{
+			return WriteDeadlocks(w, f, DeadlockList{
 				Deadlocks: []admin.Deadlock{
-					{Position: position(40, 1), CycleLength: 2, Links: []admin.DeadlockLink{
+					{Position: newPosition(40, 1), CycleLength: 2, Links: []admin.DeadlockLink{
 						{Session: 8, Owner: 1, Path: "/b", Token: 6}, {Session: 9, Owner: 1, Path: "/a"},
 					}},
-					{Position: position(42, 1), CycleLength: 1, Links: []admin.DeadlockLink{{Session: 11, Owner: 1, Path: "/a", Token: 7}}},
+					{Position: newPosition(42, 1), CycleLength: 1, Links: []admin.DeadlockLink{{Session: 11, Owner: 1, Path: "/a", Token: 7}}},
 				},
 				Clients: map[client.SessionID]string{8: "ci@build[17] make", 9: ""}, ReadInfo: client.ReadInfo{Linearizable: true},
 			})
 		}},
-		{"locks_with_values", func(w io.Writer, f Format) error { return writeLocks(w, f, valued, "/") }},
-		{"sessions", func(w io.Writer, f Format) error { return writeSessions(w, f, sessions) }},
-		{"sessions_none", func(w io.Writer, f Format) error { return writeSessions(w, f, Sessions{}) }},
-		{"waiters", func(w io.Writer, f Format) error { return WriteWaiters(w, f, waiters, "/") }},
+		{"locks_with_values", func(w io.Writer, f Format) error { return writeLocks(w, f, testLocksWithValues, "/") }},
+		{"sessions", func(w io.Writer, f Format) error { return writeSessions(w, f, testSessions) }},
+		{"sessions_none", func(w io.Writer, f Format) error { return writeSessions(w, f, SessionsPage{}) }},
+		{"waiters", func(w io.Writer, f Format) error { return WriteWaiters(w, f, testWaiters, "/") }},
 		{"waiters_of_several", func(w io.Writer, f Format) error {
-			of := waiters
-			of.Waiters = slices.Clone(of.Waiters)
-			of.Waiters[1].AdditionalLocks = []client.LockRequest{
+			multiLock := testWaiters
+			multiLock.Waiters = slices.Clone(multiLock.Waiters)
+			multiLock.Waiters[1].AdditionalLocks = []client.LockRequest{
 				{Path: "/b", Mode: client.ModeShared}, {Path: "/c"}, {Path: "/d"}, {Path: "/e"}, {Path: "/f"},
 			}
-			return WriteWaiters(w, f, of, "/")
+			return WriteWaiters(w, f, multiLock, "/")
 		}},
-		{"waiters_none", func(w io.Writer, f Format) error { return WriteWaiters(w, f, Waiters{}, "/orders") }},
+		{"waiters_none", func(w io.Writer, f Format) error { return WriteWaiters(w, f, WaiterList{}, "/orders") }},
 		{"status", func(w io.Writer, f Format) error {
-			return WriteStatus(w, f, NewCluster([]Node{node("n1", "follower", 98), node("n2", "leader", 100), down("n3")}))
+			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{newTestNode("n1", "follower", 98), newTestNode("n2", "leader", 100), newUnreachableNode("n3")}))
 		}},
 		{"status_certificates", func(w io.Writer, f Format) error {
-			return WriteStatus(w, f, replacing())
+			return WriteStatus(w, f, newClusterRotatingCA())
 		}},
 		{"status_no_quorum", func(w io.Writer, f Format) error {
-			return WriteStatus(w, f, NewCluster([]Node{node("n1", "follower", 98), down("n2"), down("n3")}))
+			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{newTestNode("n1", "follower", 98), newUnreachableNode("n2"), newUnreachableNode("n3")}))
 		}},
-		{"top", func(w io.Writer, f Format) error { return WriteTop(w, f, busy(), ByQueue, 0 /* width */) }},
+		{"top", func(w io.Writer, f Format) error {
+			return WriteTop(w, f, newBusyTopSample(), SortByQueueLength, 0 /* width */)
+		}},
 		{"top_no_quorum", func(w io.Writer, f Format) error {
-			return WriteTop(w, f, Top{Cluster: NewCluster([]Node{node("n1", "follower", 98), down("n2")})}, ByQueue, 0 /* width */)
+			return WriteTop(w, f, TopSample{Cluster: NewClusterStatus([]NodeStatus{newTestNode("n1", "follower", 98), newUnreachableNode("n2")})}, SortByQueueLength, 0 /* width */)
 		}},
 		{"status_replica", func(w io.Writer, f Format) error {
-			first, replica := node("n1", "follower", 98), node("n3", "follower", 97)
+			first, replica := newTestNode("n1", "follower", 98), newTestNode("n3", "follower", 97)
 			first.Status.Members = []client.Member{{Node: "n1", Voter: true}, {Node: "n2", Voter: true}, {Node: "n3"}}
-			return WriteStatus(w, f, NewCluster([]Node{first, down("n2"), replica}))
+			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{first, newUnreachableNode("n2"), replica}))
 		}},
 		{"members", func(w io.Writer, f Format) error {
 			n1 := admin.MemberInfo{
@@ -216,7 +218,7 @@ func TestGolden(t *testing.T) {
 			return WriteMembers(w, f, []admin.MemberInfo{n1, n2, n3, n4})
 		}},
 		{"status_capacity", func(w io.Writer, f Format) error {
-			n1, n2 := node("n1", "follower", 97), node("n2", "leader", 98)
+			n1, n2 := newTestNode("n1", "follower", 97), newTestNode("n2", "leader", 98)
 			n1.Status.Capacity = []admin.Capacity{{Name: "locks", Used: 99, Limit: 100}, {Name: "watches", Used: 9, Limit: 10}}
 			n2.Status.Capacity = []admin.Capacity{
 				{Name: "locks", Used: 79, Limit: 100},
@@ -224,125 +226,127 @@ func TestGolden(t *testing.T) {
 				{Name: "watches", Used: 1, Limit: 10},
 			}
 			n2.Status.DiskFreeBytes = new(uint64(5 << 30))
-			c := NewCluster([]Node{n1, n2})
+			c := NewClusterStatus([]NodeStatus{n1, n2})
 			c.AllLimits = true
 			return WriteStatus(w, f, c)
 		}},
 		{"status_hidden", func(w io.Writer, f Format) error {
-			n := node("n1", "leader", 98)
+			n := newTestNode("n1", "leader", 98)
 			n.Status.CountsHidden, n.Status.Sessions, n.Status.Locks, n.Status.Waiters, n.Status.LastToken = true, 0, 0, 0, 0
-			return WriteStatus(w, f, NewCluster([]Node{n}))
+			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{n}))
 		}},
-		{"usage", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&permissions)) }},
-		{"usage_none", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&admin.Access{})) }},
+		{"usage", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsageList(&testAccess)) }},
+		{"usage_none", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsageList(&admin.Access{})) }},
 		{"left", func(w io.Writer, f Format) error {
 			return WriteOrphans(w, f, Orphans{Orphans: []Orphan{
 				{OrphanedResource: admin.OrphanedResource{Path: "/a", Kind: admin.OrphanedLock, Token: 7, Principal: "team-a"}, Freed: true},
 				{OrphanedResource: admin.OrphanedResource{Path: "/a", Kind: admin.OrphanedLockDelay, Token: 8, Principal: "team-a"}},
 				{OrphanedResource: admin.OrphanedResource{Path: "/b", Kind: admin.OrphanedValue, Principal: "team-a"}, Problem: "the lock is not free"},
-			}, ReadInfo: permissions.ReadInfo})
+			}, ReadInfo: testAccess.ReadInfo})
 		}},
 		{"left_none", func(w io.Writer, f Format) error { return WriteOrphans(w, f, Orphans{}) }},
-		{"acl", func(w io.Writer, f Format) error { return WriteAccess(w, f, NewAccess(&permissions)) }},
+		{"acl", func(w io.Writer, f Format) error { return WriteACL(w, f, NewACLOutput(&testAccess)) }},
 		{"acl_own", func(w io.Writer, f Format) error {
-			own := admin.Access{ACL: admin.ACL{Rules: permissions.Rules[1:2]}, Principal: "team-a", ReadInfo: permissions.ReadInfo}
-			return WriteAccess(w, f, NewAccess(&own))
+			own := admin.Access{ACL: admin.ACL{Rules: testAccess.Rules[1:2]}, Principal: "team-a", ReadInfo: testAccess.ReadInfo}
+			return WriteACL(w, f, NewACLOutput(&own))
 		}},
 		{"acl_none", func(w io.Writer, f Format) error {
-			return WriteAccess(w, f, NewAccess(&admin.Access{Operator: true, ReadInfo: permissions.ReadInfo}))
+			return WriteACL(w, f, NewACLOutput(&admin.Access{Operator: true, ReadInfo: testAccess.ReadInfo}))
 		}},
 		{"acl_change", func(w io.Writer, f Format) error {
-			return WriteAccessChange(w, f, AccessChange{
-				Removed: permissions.Rules[1:2], Added: []admin.AccessRule{},
-				Losses: []acledit.Loss{{
+			return WriteACLChange(w, f, ACLChange{
+				Removed: testAccess.Rules[1:2], Added: []admin.AccessRule{},
+				Losses: []acledit.PermissionLoss{{
 					Principal: "team-a", HeldLocks: []string{"/team-a/1", "/team-a/2", "/team-a/3", "/team-a/4"},
 					AwaitedLocks: []string{"/team-a/5"}, LosesAllPermissions: true,
 				}},
 			})
 		}},
 		{"acl_change_bounds", func(w io.Writer, f Format) error {
-			return WriteAccessChange(w, f, AccessChange{
+			return WriteACLChange(w, f, ACLChange{
 				Changed: true, Added: []admin.AccessRule{}, Removed: []admin.AccessRule{},
 				RemovedQuotas: []admin.Quota{{Principal: "ci", Locks: 5}},
 				AddedQuotas:   []admin.Quota{{Principal: "ci", Locks: 50, Requests: 2000, PriorityBelow: 1}, {Namespace: "/", Locks: 7}},
-				Revoked:       []admin.RevokedCertificate{{Principal: "ann", IssuedBefore: noon}, {Serial: "91"}, {Password: "3f9a0c51d27e"}},
+				Revoked:       []admin.RevokedCertificate{{Principal: "ann", IssuedBefore: testNoon}, {Serial: "91"}, {Password: "3f9a0c51d27e"}},
 			})
 		}},
 		{"acl_test", func(w io.Writer, f Format) error {
-			return WriteAccessTest(w, f,
-				AccessTest{Principal: "team-a", Permission: admin.PermissionValue, Path: "/team-a/1", Allowed: true, Rule: permissions.Rules[1]})
+			return WritePermissionTest(w, f,
+				PermissionTest{Principal: "team-a", Permission: admin.PermissionValue, Path: "/team-a/1", Allowed: true, Rule: testAccess.Rules[1]})
 		}},
 		{"acl_test_no", func(w io.Writer, f Format) error {
-			return WriteAccessTest(w, f, AccessTest{Principal: "team-b", Permission: admin.PermissionValue, Path: "/team-a/1"})
+			return WritePermissionTest(w, f, PermissionTest{Principal: "team-b", Permission: admin.PermissionValue, Path: "/team-a/1"})
 		}},
 		{"status_waits", func(w io.Writer, f Format) error {
-			wiped := node("n3", "follower", 0)
+			wiped := newTestNode("n3", "follower", 0)
 			wiped.Status.ClusterID, wiped.Status.JoinWaitReason = "", "n3 has an empty disk"
 			wiped.Status.Problems.Add(health.NodeNotJoined, wiped.Node, wiped.Status.JoinWaitReason, "")
-			return WriteStatus(w, f, NewCluster([]Node{node("n1", "leader", 98), node("n2", "follower", 98), wiped}))
+			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{newTestNode("n1", "leader", 98), newTestNode("n2", "follower", 98), wiped}))
 		}},
 		{"status_restored", func(w io.Writer, f Format) error {
-			first := node("n1", "follower", 98)
+			first := newTestNode("n1", "follower", 98)
 			first.Status.Members = []client.Member{{Node: "n1", Voter: true}}
 			first.Status.JoinWaitReason = "n1 has begun a new epoch, and serves as soon as 2 of its members have the data: start n2 and n3"
 			first.Status.Problems.Add(health.NodeNotJoined, first.Node, first.Status.JoinWaitReason, "")
-			return WriteStatus(w, f, NewCluster([]Node{first}))
+			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{first}))
 		}},
 		{"status_removed", func(w io.Writer, f Format) error {
-			leader := node("n1", "leader", 98)
+			leader := newTestNode("n1", "leader", 98)
 			leader.Status.Members = []client.Member{{Node: "n1", Voter: true}, {Node: "n2", Voter: true}}
-			return WriteStatus(w, f, NewCluster([]Node{leader, down("n2"), node("n3", "candidate", 90)}))
+			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{leader, newUnreachableNode("n2"), newTestNode("n3", "candidate", 90)}))
 		}},
 		{"status_not_formed", func(w io.Writer, f Format) error {
-			first := node("n1", "follower", 0)
+			first := newTestNode("n1", "follower", 0)
 			first.Status.ClusterID, first.Status.JoinWaitReason = "", "n1 waits for n2"
 			first.Status.Problems.Add(health.NodeNotJoined, first.Node, first.Status.JoinWaitReason, "")
-			return WriteStatus(w, f, NewCluster([]Node{first, down("n2")}))
+			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{first, newUnreachableNode("n2")}))
 		}},
 		{"history", func(w io.Writer, f Format) error {
-			return WriteHistory(w, f, past, HistoryView{Prefix: "/", Since: noon.Add(-time.Hour), Zone: time.UTC})
+			return WriteHistory(w, f, testHistory, HistoryOptions{Prefix: "/", Since: testNoon.Add(-time.Hour), Zone: time.UTC})
 		}},
 		{"history_of_one_lock", func(w io.Writer, f Format) error {
-			one := admin.History{Records: past.Records[:2], Gaps: past.Gaps[:1], Nodes: past.Nodes[:1]}
-			return WriteHistory(w, f, &one, HistoryView{Prefix: "/deploy", Zone: time.UTC})
+			one := admin.History{Records: testHistory.Records[:2], Gaps: testHistory.Gaps[:1], Nodes: testHistory.Nodes[:1]}
+			return WriteHistory(w, f, &one, HistoryOptions{Prefix: "/deploy", Zone: time.UTC})
 		}},
 		{"history_none", func(w io.Writer, f Format) error {
-			none := admin.History{Records: []admin.HistoryRecord{}, Gaps: []admin.HistoryGap{{FromStart: true}}, Nodes: past.Nodes[:1]}
-			return WriteHistory(w, f, &none, HistoryView{Prefix: "/deploy", Zone: time.UTC})
+			none := admin.History{Records: []admin.HistoryRecord{}, Gaps: []admin.HistoryGap{{FromStart: true}}, Nodes: testHistory.Nodes[:1]}
+			return WriteHistory(w, f, &none, HistoryOptions{Prefix: "/deploy", Zone: time.UTC})
 		}},
-		{"config", func(w io.Writer, f Format) error { return WriteConfig(w, f, config) }},
+		{"config", func(w io.Writer, f Format) error { return WriteConfig(w, f, testConfig) }},
 		{"config_unusable", func(w io.Writer, f Format) error {
-			return WriteConfig(w, f, Config{Clusters: []ConfiguredCluster{}, Problem: "no cluster is known"})
+			return WriteConfig(w, f, ClientConfig{Clusters: []ConfiguredCluster{}, Problem: "no cluster is known"})
 		}},
-		{"status_nobody", func(w io.Writer, f Format) error { return WriteStatus(w, f, NewCluster([]Node{down("n1")})) }},
+		{"status_nobody", func(w io.Writer, f Format) error {
+			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{newUnreachableNode("n1")}))
+		}},
 		{"event_granted", event(client.Event{
-			Position: at, Kind: client.EventGranted, Time: 5 * second, Path: "/a", Session: 7, Owner: 1 << 32,
-			Mode: client.ModeExclusive, Token: 9, Floor: 8, HoldCount: 1, Waiter: 4, ExpiresAt: 65 * second,
+			Position: pos, Kind: client.EventGranted, Time: 5 * logTimeSecond, Path: "/a", Session: 7, Owner: 1 << 32,
+			Mode: client.ModeExclusive, Token: 9, Floor: 8, HoldCount: 1, Waiter: 4, ExpiresAt: 65 * logTimeSecond,
 		})},
-		{"event_leadership", event(client.Event{Position: at, Kind: client.EventLeadershipBegan, Node: "n2", Term: 4})},
+		{"event_leadership", event(client.Event{Position: pos, Kind: client.EventLeadershipBegan, Node: "n2", Term: 4})},
 		{"event_ended", event(client.Event{
-			Position: at, Kind: client.EventGrantEnded, Path: "/a", Session: 7, Mode: client.ModeShared, Token: 9, Reason: client.EndSessionExpired,
+			Position: pos, Kind: client.EventGrantEnded, Path: "/a", Session: 7, Mode: client.ModeShared, Token: 9, Reason: client.EndSessionExpired,
 		})},
 		{"event_value", event(client.Event{
-			Position: at, Kind: client.EventValueSet, Path: "/a", Session: 7, Token: 9, Value: &client.Value{Data: []byte("node 3"), Version: 10},
+			Position: pos, Kind: client.EventValueSet, Path: "/a", Session: 7, Token: 9, Value: &client.Value{Data: []byte("node 3"), Version: 10},
 		})},
-		{"event_listing", event(client.Event{Position: at, Kind: client.EventListing, Locks: locks.Locks})},
+		{"event_listing", event(client.Event{Position: pos, Kind: client.EventListing, Locks: testLocks.Locks})},
 		{"gap", func(w io.Writer, f Format) error {
-			return WriteGap(w, f, &client.CompactedError{OldestPosition: position(40, 0), Locks: locks.Locks[1:2], Position: at})
+			return WriteWatchGap(w, f, &client.CompactedError{OldestPosition: newPosition(40, 0), Locks: testLocks.Locks[1:2], Position: pos})
 		}},
 	} {
-		for _, format := range Formats() {
+		for _, format := range FormatNames() {
 			t.Run(c.name+"/"+format, func(t *testing.T) {
 				var b bytes.Buffer
 				err := c.write(&b, Format(format))
-				if nothing := new(EmptyError); errors.As(err, &nothing) {
+				if nothing := new(EmptyResultError); errors.As(err, &nothing) {
 					require.Empty(t, b.String(), "scripts take it for an entry")
 					b.WriteString("on standard error: " + nothing.Error())
 				} else {
 					require.NoError(t, err)
 				}
 				file := filepath.Join("testdata", c.name+"."+format)
-				if *update {
+				if *updateGolden {
 					require.NoError(t, os.WriteFile(file, b.Bytes(), 0o644))
 				}
 				want, err := os.ReadFile(file)
@@ -353,7 +357,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-func TestSpan(t *testing.T) {
+func TestFormatDuration(t *testing.T) {
 	for _, c := range []struct {
 		d    time.Duration
 		want string
@@ -369,14 +373,14 @@ func TestSpan(t *testing.T) {
 		{93 * time.Minute, "1h33m"},
 		{49 * time.Hour, "2d1h"},
 	} {
-		t.Run(c.want, func(t *testing.T) { assert.Equal(t, c.want, span(c.d)) })
+		t.Run(c.want, func(t *testing.T) { assert.Equal(t, c.want, formatDuration(c.d)) })
 	}
 }
 
-func TestSetFormat(t *testing.T) {
+func TestOutputFlagParsesFormats(t *testing.T) {
 	cmd := new(cobra.Command)
-	got, set := OutputFlag(cmd), cmd.Flag("output").Value.Set
-	for _, f := range Formats() {
+	got, set := AddOutputFlag(cmd), cmd.Flag("output").Value.Set
+	for _, f := range FormatNames() {
 		require.NoError(t, set(f))
 		assert.Equal(t, f, string(*got))
 	}
@@ -385,14 +389,14 @@ func TestSetFormat(t *testing.T) {
 
 // A deposed leader that still claims leadership must not be shown as the leader.
 func TestHighestTermLeaderWins(t *testing.T) {
-	old, current := node("n1", "leader", 90), node("n2", "leader", 95)
+	old, current := newTestNode("n1", "leader", 90), newTestNode("n2", "leader", 95)
 	current.Status.Term = 5
-	for _, nodes := range [][]Node{{old, current}, {current, old}} {
-		assert.Equal(t, "n2", NewCluster(nodes).Leader)
+	for _, nodes := range [][]NodeStatus{{old, current}, {current, old}} {
+		assert.Equal(t, "n2", NewClusterStatus(nodes).Leader)
 	}
 }
 
-func position(index uint64, n uint32) client.Position {
+func newPosition(index uint64, n uint32) client.Position {
 	p, err := client.ParsePosition(fmt.Sprintf("%d.%d", index, n))
 	if err != nil {
 		panic(err)
@@ -404,45 +408,45 @@ func position(index uint64, n uint32) client.Position {
 func TestUntrustedTextIsEscaped(t *testing.T) {
 	sessions := []client.SessionInfo{{Session: 11, Label: "eva\n\x1b[31m"}}
 	var out bytes.Buffer
-	require.NoError(t, writeSessions(&out, Table, Sessions{Sessions: sessions}))
+	require.NoError(t, writeSessions(&out, FormatTable, SessionsPage{Sessions: sessions}))
 	assert.Equal(t, 2, strings.Count(out.String(), "\n"))
 	x := &inspect.Explanation{Sessions: sessions, Lock: client.LockInfo{Path: "/a", Holders: []client.GrantInfo{{Session: 11}}}}
-	assert.Contains(t, Held(x), `eva\n\x1b[31m`)
-	assert.NotContains(t, out.String()+Held(x), "\x1b")
+	assert.Contains(t, FormatLockHolder(x), `eva\n\x1b[31m`)
+	assert.NotContains(t, out.String()+FormatLockHolder(x), "\x1b")
 }
 
-func TestPrintedPermissionsCanBeLoaded(t *testing.T) {
-	for _, format := range []Format{YAML, JSON} {
+func TestPrintedACLCanBeParsed(t *testing.T) {
+	for _, format := range []Format{FormatYAML, FormatJSON} {
 		var b bytes.Buffer
-		require.NoError(t, WriteAccess(&b, format, NewAccess(&permissions)))
-		got, version, err := acledit.Parse(b.Bytes())
+		require.NoError(t, WriteACL(&b, format, NewACLOutput(&testAccess)))
+		got, version, err := acledit.ParseFile(b.Bytes())
 		require.NoError(t, err)
-		assert.Equal(t, permissions.ACL, got)
-		assert.Equal(t, permissions.Version, version)
+		assert.Equal(t, testAccess.ACL, got)
+		assert.Equal(t, testAccess.Version, version)
 	}
 }
 
 // Operators need wall-clock times to correlate events with other logs.
-func TestLogTimesHaveATimeOfDay(t *testing.T) {
+func TestLogTimesIncludeWallClockTime(t *testing.T) {
 	noon := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	text := string(addTimes([]byte("{\n  \"granted_at_ns\": 25000000000,\n  \"time_ns\": 0,\n"+
-		"  \"ttl_ns\": 5,\n  \"label\": \"\\n  \\\"granted_at_ns\\\": 1\"\n}"), clockOf(20*second, noon)))
+	text := string(insertWallTimes([]byte("{\n  \"granted_at_ns\": 25000000000,\n  \"time_ns\": 0,\n"+
+		"  \"ttl_ns\": 5,\n  \"label\": \"\\n  \\\"granted_at_ns\\\": 1\"\n}"), newLogTimeConverter(20*logTimeSecond, noon)))
 	assert.JSONEq(t, `{"granted_time":"2026-03-01T12:00:05Z","granted_at_ns":25000000000,"time":"2026-03-01T11:59:40Z","time_ns":0,`+
 		`"ttl_ns":5,"label":"\n  \"granted_at_ns\": 1"}`, text)
 	var b bytes.Buffer
-	require.NoError(t, WriteEvent(&b, Table, client.Event{Kind: client.EventGranted, Path: "/a", WallTime: noon}))
+	require.NoError(t, WriteEvent(&b, FormatTable, client.Event{Kind: client.EventGranted, Path: "/a", WallTime: noon}))
 	assert.Contains(t, b.String(), noon.Local().Format("2006-01-02T15:04:05.000"))
 }
 
 func TestSessionsAreSummedForEachPrincipal(t *testing.T) {
-	l := Sessions{Sessions: []client.SessionInfo{
+	l := SessionsPage{Sessions: []client.SessionInfo{
 		{Principal: "a", RequestsPerSecond: 2, Grants: 1}, {Principal: "b", RequestsPerSecond: 40},
 		{Principal: "a", RequestsPerSecond: 1, Grants: 2},
 	}}
-	sums := map[string]PrincipalSum{}
-	addSums(sums, l.Sessions)
+	sums := map[string]PrincipalTotals{}
+	addToPrincipalTotals(sums, l.Sessions)
 	assert.Equal(t,
-		[]PrincipalSum{
+		[]PrincipalTotals{
 			{Principal: "b", Sessions: 1, RequestsPerSecond: 40}, {Principal: "a", Sessions: 2, RequestsPerSecond: 3, Grants: 3},
-		}, busiestFirst(sums))
+		}, sortByRequestRate(sums))
 }

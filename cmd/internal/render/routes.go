@@ -16,11 +16,11 @@ import (
 	"lockstep/internal/prose"
 )
 
-// Routes is the output of `lockstep routes`.
-type Routes struct {
-	Federation string          `json:"federation"`
-	Routes     []Route         `json:"routes"`
-	Clusters   []RoutesCluster `json:"clusters"`
+// RoutesStatus is the output of `lockstep routes`.
+type RoutesStatus struct {
+	Federation string             `json:"federation"`
+	Routes     []Route            `json:"routes"`
+	Clusters   []FederationMember `json:"clusters"`
 	// Differences and Drains are only visible to operators.
 	Differences []federation.Difference `json:"differences,omitempty"`
 	Drains      []admin.Drain           `json:"drains,omitempty"`
@@ -36,29 +36,29 @@ type Route struct {
 	State   string `json:"state"`
 }
 
-// RoutesCluster is a federation member. State is "active", "leaving", "inactive", "invalid" or "no response".
-type RoutesCluster struct {
+// FederationMember is a federation member. State is "active", "leaving", "inactive", "invalid" or "no response".
+type FederationMember struct {
 	Name      string   `json:"name"`
 	State     string   `json:"state"`
 	Addresses []string `json:"addresses"`
 }
 
-const noResponse = "no response"
+const stateNoResponse = "no response"
 
-// NewRoutes converts a federation's status for printing, including only the routes under prefix.
+// NewRoutesStatus converts a federation's status for printing, including only the routes under prefix.
 // explain is used to format errors.
-func NewRoutes(s *federation.Status, prefix string, explain func(error) string) Routes {
-	v := Routes{Federation: s.Federation, Routes: []Route{}, Problems: health.Problems{}}
-	silent := map[string]bool{}
+func NewRoutesStatus(s *federation.Status, prefix string, explain func(error) string) RoutesStatus {
+	v := RoutesStatus{Federation: s.Federation, Routes: []Route{}, Problems: health.Problems{}}
+	unresponsive := map[string]bool{}
 	for _, m := range s.Clusters {
-		silent[m.Name] = m.Err != nil
+		unresponsive[m.Name] = m.Err != nil
 		v.addCluster(m, explain)
 		v.checkAddresses(m, s.Clusters)
 	}
 	unserved := s.Unserved()
 	var ownerless []string
 	for _, r := range s.Routes.ForPrefix(prefix) {
-		state := cmp.Or(onlyIf(silent[r.Cluster], noResponse), onlyIf(slices.Contains(unserved, r), "no owner"), "served")
+		state := cmp.Or(textIf(unresponsive[r.Cluster], stateNoResponse), textIf(slices.Contains(unserved, r), "no owner"), "served")
 		v.addRoute(Route{r.Range, r.Cluster, state})
 	}
 	for _, r := range v.Routes {
@@ -73,7 +73,7 @@ func NewRoutes(s *federation.Status, prefix string, explain func(error) string) 
 	return v
 }
 
-func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
+func (v *RoutesStatus) addCluster(m federation.Member, explain func(error) string) {
 	state := m.State().String()
 	switch {
 	case errors.Is(m.Err, client.ReasonRouteConflict):
@@ -81,7 +81,7 @@ func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
 		v.Problems.Add(health.RoutesBroken, "", explain(m.Err),
 			`see docs/operate/sharding.md to restore it`)
 	case m.Err != nil:
-		state = noResponse
+		state = stateNoResponse
 		v.Problems.Add(health.RoutesBroken, "", explain(m.Err),
 			"start its nodes. If they were replaced, run `lockstep routes sync --cluster "+prose.SafeShellArg(m.Name, "CLUSTER")+
 				" --endpoints NEW_ADDRESS`. If it is permanently lost, see docs/operate/sharding.md to restore it")
@@ -94,14 +94,14 @@ func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
 		v.Problems.Add(health.FederationMismatch, "", "cluster "+m.Name+" is leaving and cannot accept ranges",
 			"to finish: `lockstep routes remove "+prose.SafeShellArg(m.Name, "CLUSTER")+"`")
 	}
-	v.Clusters = append(v.Clusters, RoutesCluster{m.Name, state, nonNil(m.Addresses)})
+	v.Clusters = append(v.Clusters, FederationMember{m.Name, state, emptyIfNil(m.Addresses)})
 	if m.Drain.DrainNumber != 0 {
 		v.Drains = append(v.Drains, m.Drain)
 	}
 }
 
 // checkAddresses warns if m missed a sync that updated another cluster's addresses.
-func (v *Routes) checkAddresses(m federation.Member, all []federation.Member) {
+func (v *RoutesStatus) checkAddresses(m federation.Member, all []federation.Member) {
 	if m.Err != nil || !m.Table.Active {
 		return
 	}
@@ -114,7 +114,7 @@ func (v *Routes) checkAddresses(m federation.Member, all []federation.Member) {
 }
 
 // addRoute appends r, merging adjacent slots with the same prefix, cluster and state.
-func (v *Routes) addRoute(r Route) {
+func (v *RoutesStatus) addRoute(r Route) {
 	if n := len(v.Routes); n > 0 {
 		if last := &v.Routes[n-1]; last.Prefix == r.Prefix && last.Cluster == r.Cluster && last.State == r.State {
 			last.SlotCount += r.SlotCount
@@ -125,7 +125,7 @@ func (v *Routes) addRoute(r Route) {
 }
 
 // AddDifferences records the differences between clusters and reports each as a problem.
-func (v *Routes) AddDifferences(all []federation.Difference) {
+func (v *RoutesStatus) AddDifferences(all []federation.Difference) {
 	v.Differences = all
 	for _, d := range all {
 		v.Problems.Add(health.FederationMismatch, "",
@@ -135,7 +135,7 @@ func (v *Routes) AddDifferences(all []federation.Difference) {
 }
 
 // AddConflicts records the ownership conflicts and reports them ahead of all other problems.
-func (v *Routes) AddConflicts(all []string) {
+func (v *RoutesStatus) AddConflicts(all []string) {
 	v.Conflicts = all
 	var found health.Problems
 	for _, conflict := range all {
@@ -145,36 +145,38 @@ func (v *Routes) AddConflicts(all []string) {
 	v.Problems = slices.Insert(v.Problems, 0, found...)
 }
 
-// Critical reports whether some paths may be unavailable.
-func (v *Routes) Critical() bool { return v.Problems.ClusterState() == health.StateDown }
+// HasCriticalProblems reports whether some paths may be unavailable.
+func (v *RoutesStatus) HasCriticalProblems() bool {
+	return v.Problems.ClusterState() == health.StateDown
+}
 
 // WriteRoutes prints the routes and the clusters.
-func WriteRoutes(w io.Writer, f Format, v Routes) error {
-	if f != Table {
-		return Document(w, f, v)
+func WriteRoutes(w io.Writer, f Format, v RoutesStatus) error {
+	if f != FormatTable {
+		return EncodeDocument(w, f, v)
 	}
 	ranges, clusters := newTable("RANGE", "CLUSTER", "STATE"), newTable("CLUSTER", "STATE", "ADDRESSES")
 	for _, r := range v.Routes {
-		ranges.add(r.String()+onlyIf(r.Prefix == routes.Root, " (all other paths)"), r.Cluster, r.State)
+		ranges.addRow(r.String()+textIf(r.Prefix == routes.Root, " (all other paths)"), r.Cluster, r.State)
 	}
 	for _, c := range v.Clusters {
-		clusters.add(c.Name, c.State, strings.Join(c.Addresses, ","))
+		clusters.addRow(c.Name, c.State, strings.Join(c.Addresses, ","))
 	}
-	var p page
-	p.section("", ranges)
-	p.section(onlyIf(len(v.Routes) > 0, "\n"), clusters)
+	var p textBuffer
+	p.printTableIfNotEmpty("", ranges)
+	p.printTableIfNotEmpty(textIf(len(v.Routes) > 0, "\n"), clusters)
 	if v.Federation != "" {
-		p.printf("\nFederation %s has %s.\n", v.Federation, counted(len(v.Clusters), "cluster"))
+		p.printf("\nFederation %s has %s.\n", v.Federation, formatCount(len(v.Clusters), "cluster"))
 	}
 	for _, d := range v.Drains {
 		p.printf("%s is moving to %s. New requests are paused.\n", d.Range.String(), d.TargetCluster)
 	}
-	p.problems(v.Problems)
-	return p.print(w)
+	p.printProblems(v.Problems)
+	return p.flushTo(w)
 }
 
-// Moves is the output of the commands that move ranges.
-type Moves struct {
+// MoveReport is the output of the commands that move ranges.
+type MoveReport struct {
 	DryRun bool `json:"dry_run"`
 	// Steps lists the completed steps, or the planned steps for a dry run.
 	Steps []MoveStep `json:"steps"`
@@ -188,7 +190,7 @@ type MoveStep struct {
 	Sessions []client.SessionInfo `json:"sessions,omitempty"`
 }
 
-const callerView = `
+const moveClientImpactText = `
 Nothing was changed. During a move, holders keep their locks and new requests for the range wait.
 After the move:
   - The CLI and the Go, Python and TypeScript clients switch automatically. They must be able to reach the new cluster.
@@ -199,55 +201,55 @@ After the move:
 `
 
 // WriteMoves prints a dry run's plan, or the locks that blocked a move. Table output omits completed
-// steps, which WriteMoved prints.
-func WriteMoves(w io.Writer, f Format, m Moves) error {
-	if f != Table {
-		m.Steps = nonNil(m.Steps)
-		return Document(w, f, m)
+// steps, which WriteCompletedMove prints.
+func WriteMoves(w io.Writer, f Format, m MoveReport) error {
+	if f != FormatTable {
+		m.Steps = emptyIfNil(m.Steps)
+		return EncodeDocument(w, f, m)
 	}
-	var p page
+	var p textBuffer
 	if m.BlockedStep != nil {
-		p.blockers(m.BlockedStep)
+		p.printMoveBlockers(m.BlockedStep)
 	}
 	if !m.DryRun || len(m.Steps) == 0 {
-		return p.print(w)
+		return p.flushTo(w)
 	}
 	for _, s := range m.Steps {
 		p.printf("Would move %s from %s to %s: %s (%s)%s, %s in use.\n", s.Range.String(), s.SourceCluster, s.TargetCluster,
-			counted(s.State.Values, "value"), prose.FormatBytes(int64(s.State.ValueBytes)), otherRecords(&s.State), counted(s.State.BusyLocks, "lock"))
-		p.blockers(&s)
+			formatCount(s.State.Values, "value"), prose.FormatBytes(int64(s.State.ValueBytes)), formatLimiterAndRunCounts(&s.State), formatCount(s.State.BusyLocks, "lock"))
+		p.printMoveBlockers(&s)
 	}
-	p.WriteString(callerView)
+	p.WriteString(moveClientImpactText)
 	if slices.ContainsFunc(m.Steps, func(s MoveStep) bool { return s.Range.Prefix == routes.Root || s.Range.Prefix == "/redis" }) {
 		p.printf("  - If /redis moves, Redis clients get an error that names the new cluster. Point them to its Redis port.\n")
 	}
-	return p.print(w)
+	return p.flushTo(w)
 }
 
-// WriteMoved prints one line for a completed step.
-func WriteMoved(w io.Writer, s federation.Step) error {
+// WriteCompletedMove prints one line for a completed step.
+func WriteCompletedMove(w io.Writer, s federation.Step) error {
 	return Fprintf(w, "Moved %s from %s to %s: %s%s, paused for %s.\n", s.Range.String(), s.SourceCluster, s.TargetCluster,
-		counted(s.State.Values, "value"), otherRecords(&s.State), span(s.PauseTime))
+		formatCount(s.State.Values, "value"), formatLimiterAndRunCounts(&s.State), formatDuration(s.PauseTime))
 }
 
-// otherRecords formats a range's rate limiter and run record counts, omitting zeros.
-func otherRecords(s *admin.RangeState) string {
-	return onlyIf(s.Limiters > 0, ", "+counted(s.Limiters, "rate limiter")) + onlyIf(s.Runs > 0, ", "+counted(s.Runs, "run record"))
+// formatLimiterAndRunCounts formats a range's rate limiter and run record counts, omitting zeros.
+func formatLimiterAndRunCounts(s *admin.RangeState) string {
+	return textIf(s.Limiters > 0, ", "+formatCount(s.Limiters, "rate limiter")) + textIf(s.Runs > 0, ", "+formatCount(s.Runs, "run record"))
 }
 
-// blockers prints the locks that are blocking a step.
-func (p *page) blockers(s *MoveStep) {
-	t, who := newTable("IN USE", "HOLDER", "SESSION>", "HELD>", "EXPIRES", "WAITERS>"), labelsOf(s.Sessions)
+// printMoveBlockers prints the locks that are blocking a step.
+func (p *textBuffer) printMoveBlockers(s *MoveStep) {
+	t, labels := newTable("IN USE", "HOLDER", "SESSION>", "HELD>", "EXPIRES", "WAITERS>"), newSessionLabels(s.Sessions)
 	for _, l := range s.State.Locks {
 		for _, h := range l.Holders {
-			ends := cmp.Or(onlyIf(h.Persistent, "persistent"), endOf(&h, l.Now))
-			t.add(l.Path, who.holder(&h), unlessZero(h.Session), span(l.Now.Sub(h.GrantedAt)), ends, number(l.Waiters))
+			expiry := cmp.Or(textIf(h.Persistent, "persistent"), formatGrantExpiry(&h, l.Now))
+			t.addRow(l.Path, labels.holderName(&h), formatNonZero(h.Session), formatDuration(l.Now.Sub(h.GrantedAt)), expiry, formatNumber(l.Waiters))
 		}
 		for _, d := range l.LockDelays {
-			t.add(l.Path, "a lock delay", "", "", until(d.ExpiresAt, l.Now), number(l.Waiters))
+			t.addRow(l.Path, "a lock delay", "", "", formatTimeUntil(d.ExpiresAt, l.Now), formatNumber(l.Waiters))
 		}
 	}
-	p.section("", t)
+	p.printTableIfNotEmpty("", t)
 	if more := s.State.BusyLocks - uint64(len(s.State.Locks)); more > 0 {
 		p.printf("... and %d more (list them with: lockstep locks %s)\n", more, prose.SafeShellArg(s.Range.Prefix, "PATH"))
 	}

@@ -15,7 +15,7 @@ func TestClusterThatMissedAnAddressSyncIsReported(t *testing.T) {
 		{Cluster: a, Table: &routes.Table{Active: true, Clusters: routes.Clusters{a, {Name: "b", Addresses: []string{"old:1"}}}}},
 		{Cluster: b, Table: &routes.Table{Active: true, Clusters: routes.Clusters{a, b}}},
 	}}
-	problems := NewRoutes(s, "/", error.Error).Problems
+	problems := NewRoutesStatus(s, "/", error.Error).Problems
 	require.Len(t, problems, 1)
 	require.Equal(t, "cluster a has outdated node addresses for cluster b", problems[0].Message)
 }

@@ -10,32 +10,32 @@ import (
 	"lockstep/client/admin"
 )
 
-// Rules is the output of `lockstep policy`.
-type Rules struct {
+// PolicyList is the output of `lockstep policy`.
+type PolicyList struct {
 	Rules    []client.Rules  `json:"rules"`
 	ReadInfo client.ReadInfo `json:"read_info"`
 }
 
-// WriteRules prints namespace policies.
-func WriteRules(w io.Writer, f Format, l Rules) error {
-	if f != Table {
-		l.Rules = nonNil(l.Rules)
-		return documentWithTimes(w, f, l, l.ReadInfo.At)
+// WritePolicies prints namespace policies.
+func WritePolicies(w io.Writer, f Format, l PolicyList) error {
+	if f != FormatTable {
+		l.Rules = emptyIfNil(l.Rules)
+		return encodeWithWallTimes(w, f, l, l.ReadInfo.At)
 	}
 	if len(l.Rules) == 0 {
-		return emptyRead(l.ReadInfo, "All namespaces use the default policy. To view or change a policy:\n"+
+		return newEmptyReadError(l.ReadInfo, "All namespaces use the default policy. To view or change a policy:\n"+
 			"  lockstep policy /demo\n  lockstep policy /demo --queue hybrid\n")
 	}
 	t := newTable("SET AT", "QUEUE", "HIERARCHY", "DEADLOCKS", "STEP>")
 	for _, r := range l.Rules {
-		step := onlyIf(r.Policy == client.PolicyHybrid || r.Policy == client.PolicyDeadline, span(r.AgingStep))
-		t.add(cmp.Or(r.Path, "(default)"), r.Policy.String(), onOff(r.Hierarchy), r.DeadlockScheme.String(), step)
+		step := textIf(r.Policy == client.PolicyHybrid || r.Policy == client.PolicyDeadline, formatDuration(r.AgingStep))
+		t.addRow(cmp.Or(r.Path, "(default)"), r.Policy.String(), formatOnOff(r.Hierarchy), r.DeadlockScheme.String(), step)
 	}
-	return withAge(w, t, l.ReadInfo)
+	return printTableWithStaleness(w, t, l.ReadInfo)
 }
 
-// Deadlocks is the output of `lockstep deadlocks`.
-type Deadlocks struct {
+// DeadlockList is the output of `lockstep deadlocks`.
+type DeadlockList struct {
 	Deadlocks []admin.Deadlock `json:"deadlocks"`
 	// Clients maps sessions to their labels, where known.
 	Clients  map[client.SessionID]string `json:"clients,omitempty"`
@@ -43,15 +43,15 @@ type Deadlocks struct {
 }
 
 // WriteDeadlocks prints the wait cycle for each deadlock.
-func WriteDeadlocks(w io.Writer, f Format, l Deadlocks) error {
-	if f != Table {
-		l.Deadlocks = nonNil(l.Deadlocks)
-		return documentWithTimes(w, f, l, l.ReadInfo.At)
+func WriteDeadlocks(w io.Writer, f Format, l DeadlockList) error {
+	if f != FormatTable {
+		l.Deadlocks = emptyIfNil(l.Deadlocks)
+		return encodeWithWallTimes(w, f, l, l.ReadInfo.At)
 	}
 	if len(l.Deadlocks) == 0 {
-		return emptyRead(l.ReadInfo, "No deadlocks found. Detection is enabled by default. To check the namespace policies:\n  lockstep policy\n")
+		return newEmptyReadError(l.ReadInfo, "No deadlocks found. Detection is enabled by default. To check the namespace policies:\n  lockstep policy\n")
 	}
-	var p page
+	var p textBuffer
 	for _, d := range l.Deadlocks {
 		when := "At " + d.Position.String()
 		if at := l.ReadInfo.At(d.Time); !at.IsZero() {
@@ -63,16 +63,16 @@ func WriteDeadlocks(w io.Writer, f Format, l Deadlocks) error {
 		}
 		p.printf("%s: %s.\n", when, what)
 		for i, link := range d.Links {
-			p.printf("  %d. %s waited for %s, %s\n", i+1, labels(l.Clients).of(link.Session), link.Path, blockerOf(d, i))
+			p.printf("  %d. %s waited for %s, %s\n", i+1, sessionLabels(l.Clients).sessionName(link.Session), link.Path, formatDeadlockBlocker(d, i))
 		}
 	}
-	p.age(l.ReadInfo)
-	return p.print(w)
+	p.printStaleness(l.ReadInfo)
+	return p.flushTo(w)
 }
 
-// blockerOf describes what blocked request i in a deadlock. The lock may be held by the next request's
+// formatDeadlockBlocker describes what blocked request i in a deadlock. The lock may be held by the next request's
 // command or by an enclosing command, since neither can finish while that request is waiting.
-func blockerOf(d admin.Deadlock, i int) string {
+func formatDeadlockBlocker(d admin.Deadlock, i int) string {
 	next, token := fmt.Sprintf("request %d", (i+1)%int(max(d.CycleLength, 1))+1), d.Links[i].Token
 	switch {
 	case token == 0:
@@ -83,20 +83,20 @@ func blockerOf(d admin.Deadlock, i int) string {
 	return fmt.Sprintf("held by %s (token %v)", next, token)
 }
 
-// DeadlocksDOT prints the deadlocks as a Graphviz graph. Arrows lead from a waiting owner to the
+// PrintDeadlocksDOT prints the deadlocks as a Graphviz graph. Arrows lead from a waiting owner to the
 // owner that blocks it.
-func DeadlocksDOT(w io.Writer, l Deadlocks) error {
-	var p page
+func PrintDeadlocksDOT(w io.Writer, l DeadlockList) error {
+	var p textBuffer
 	p.printf("digraph deadlocks {\n  node [shape=box fontname=\"sans-serif\"];\n  edge [fontname=\"sans-serif\"];\n")
 	for i, d := range l.Deadlocks {
 		p.printf("  subgraph cluster_%d {\n    label=%q;\n", i, d.Position.String())
 		for k, link := range d.Links {
-			style := onlyIf(k == 0, " style=dashed")
+			style := textIf(k == 0, " style=dashed")
 			p.printf("    d%d_%d [label=\"session %d\\nowner %d\"%s];\n", i, k, link.Session, link.Owner, style)
 			p.printf("    d%d_%d -> d%d_%d [label=%q];\n", i, k, i, (k+1)%len(d.Links), link.Path)
 		}
 		p.printf("  }\n")
 	}
 	p.printf("}\n")
-	return p.print(w)
+	return p.flushTo(w)
 }

@@ -8,25 +8,25 @@ import (
 	"lockstep/client/once"
 )
 
-// Runs is the output of `lockstep runs`.
-type Runs struct {
+// RunList is the output of `lockstep runs`.
+type RunList struct {
 	Runs     []once.Run      `json:"runs"`
 	ReadInfo client.ReadInfo `json:"read_info"`
 }
 
 // WriteRuns prints one row for each run.
-func WriteRuns(w io.Writer, f Format, l Runs, prefix string) error {
-	if f != Table {
-		l.Runs = nonNil(l.Runs)
-		return documentWithTimes(w, f, l, l.ReadInfo.At)
+func WriteRuns(w io.Writer, f Format, l RunList, prefix string) error {
+	if f != FormatTable {
+		l.Runs = emptyIfNil(l.Runs)
+		return encodeWithWallTimes(w, f, l, l.ReadInfo.At)
 	}
 	if len(l.Runs) == 0 {
-		return emptyRead(l.ReadInfo, "No runs are recorded%s.\n", below(prefix))
+		return newEmptyReadError(l.ReadInfo, "No runs are recorded%s.\n", formatPrefixClause(prefix))
 	}
 	t := newTable("PATH", "RUN ID", "STATE", "HOST", "STARTED", "DURATION>", "ATTEMPTS>")
 	for _, r := range l.Runs {
-		duration := onlyIf(r.State != once.Running, span(r.Duration))
-		t.add(r.Path, r.ID, string(r.State), r.Host, r.StartTime.Local().Format(time.DateTime), duration, number(r.Attempts))
+		duration := textIf(r.State != once.Running, formatDuration(r.Duration))
+		t.addRow(r.Path, r.ID, string(r.State), r.Host, r.StartTime.Local().Format(time.DateTime), duration, formatNumber(r.Attempts))
 	}
-	return withAge(w, t, l.ReadInfo)
+	return printTableWithStaleness(w, t, l.ReadInfo)
 }

@@ -12,8 +12,8 @@ import (
 	"lockstep/internal/logpos"
 )
 
-// Node is the status of one node in `lockstep status`.
-type Node struct {
+// NodeStatus is the status of one node in `lockstep status`.
+type NodeStatus struct {
 	Node    string        `json:"node"`
 	Address string        `json:"address"`
 	Status  *admin.Status `json:"status,omitempty"`
@@ -29,8 +29,8 @@ type Node struct {
 	Replica bool `json:"replica,omitempty"`
 }
 
-// Cluster is the output of `lockstep status`.
-type Cluster struct {
+// ClusterStatus is the output of `lockstep status`.
+type ClusterStatus struct {
 	// If Federation is set, Health and Summary cover the whole federation. Problems always covers only
 	// this cluster.
 	Health    health.State    `json:"health"`
@@ -40,43 +40,43 @@ type Cluster struct {
 	ClusterID string          `json:"cluster_id,omitempty"`
 	Epoch     uint64          `json:"epoch"`
 	// Quorum reports whether a leader is serving and has contacted a quorum in the last few seconds.
-	Quorum bool   `json:"quorum"`
-	Leader string `json:"leader,omitempty"`
-	Nodes  []Node `json:"nodes"`
+	Quorum bool         `json:"quorum"`
+	Leader string       `json:"leader,omitempty"`
+	Nodes  []NodeStatus `json:"nodes"`
 	// CAs lists the certificate authorities that any node trusts.
-	CAs []CA `json:"cas,omitempty"`
+	CAs []TrustedCA `json:"cas,omitempty"`
 	// SplitBrain is empty unless a node sees a split brain.
-	SplitBrain []SplitBrain `json:"split_brain,omitempty"`
+	SplitBrain []SplitBrainReport `json:"split_brain,omitempty"`
 	// Federation is nil unless the other federation members were queried. Problem holds the error for a
 	// member that did not respond.
-	Federation *Federation `json:"federation,omitempty"`
-	Problem    string      `json:"problem,omitempty"`
+	Federation *FederationStatus `json:"federation,omitempty"`
+	Problem    string            `json:"problem,omitempty"`
 	// AllLimits prints a table of all capacity limits instead of a one-line summary.
 	AllLimits bool `json:"-"`
 }
 
-// NewCluster builds the cluster status from the node responses.
-func NewCluster(nodes []Node) Cluster {
-	c := Cluster{Nodes: nodes, SplitBrain: splitBrains(nodes)}
-	var furthest uint64
+// NewClusterStatus builds the cluster status from the node responses.
+func NewClusterStatus(nodes []NodeStatus) ClusterStatus {
+	c := ClusterStatus{Nodes: nodes, SplitBrain: collectSplitBrains(nodes)}
+	var maxIndex uint64
 	for _, n := range nodes {
 		if n.Status == nil {
 			continue
 		}
-		furthest = max(furthest, indexOf(n.Status))
+		maxIndex = max(maxIndex, logIndex(n.Status))
 		if c.Cluster == "" {
 			c.Cluster, c.Epoch = n.Status.Cluster, n.Status.Epoch
 		}
 		c.ClusterID = cmp.Or(c.ClusterID, n.Status.ClusterID)
 	}
-	c.Leader = diagnosis.FindLeader(c.message())
+	c.Leader = diagnosis.FindLeader(c.toProto())
 	c.Quorum = c.Leader != ""
 	replicas := make(map[string]bool)
 	for i, n := range nodes {
 		if n.Status == nil {
 			continue
 		}
-		nodes[i].LagEntries = furthest - indexOf(n.Status)
+		nodes[i].LagEntries = maxIndex - logIndex(n.Status)
 		if nodes[i].LagEntries == 0 {
 			for _, m := range n.Status.Members {
 				replicas[m.Node] = !m.Voter
@@ -86,13 +86,13 @@ func NewCluster(nodes []Node) Cluster {
 	for i, n := range nodes {
 		nodes[i].Replica = replicas[n.Node]
 	}
-	c.CAs = cas(nodes)
+	c.CAs = mergeCAs(nodes)
 	c.Diagnose()
 	return c
 }
 
-// Position returns the highest log position among the nodes.
-func (c *Cluster) Position() (furthest client.Position) {
+// HighestPosition returns the highest log position among the nodes.
+func (c *ClusterStatus) HighestPosition() (furthest client.Position) {
 	for _, n := range c.Nodes {
 		if n.Status != nil && n.Status.Position.Compare(furthest) > 0 {
 			furthest = n.Status.Position
@@ -101,31 +101,31 @@ func (c *Cluster) Position() (furthest client.Position) {
 	return furthest
 }
 
-// indexOf returns a node's current log index.
-func indexOf(s *admin.Status) uint64 { return logpos.Position(s.Position).Index() }
+// logIndex returns a node's current log index.
+func logIndex(s *admin.Status) uint64 { return logpos.Position(s.Position).Index() }
 
 // WriteStatus prints the status of the cluster.
-func WriteStatus(w io.Writer, f Format, c Cluster) error {
-	if f != Table {
-		return Document(w, f, c)
+func WriteStatus(w io.Writer, f Format, c ClusterStatus) error {
+	if f != FormatTable {
+		return EncodeDocument(w, f, c)
 	}
 	if c.Federation != nil {
-		return writeFederation(w, c)
+		return writeFederationStatus(w, c)
 	}
-	var p page
-	p.headline(c.Health, c.Summary, c.Problems)
+	var p textBuffer
+	p.printHealthSummary(c.Health, c.Summary, c.Problems)
 	if c.Problem != "" {
 		p.printf("Error: %s\n", c.Problem)
 	}
 	if len(c.Nodes) == 0 {
-		return p.print(w)
+		return p.flushTo(w)
 	}
 	t := newTable("NODE", "ADDRESS", "ROLE", "TERM>", "POSITION>", "LAG>", "SNAPSHOT>", "UP>", "CERTIFICATE", "VERSION")
 	var leader *admin.Status
 	for _, n := range c.Nodes {
 		s := n.Status
 		if s == nil {
-			t.add(n.Node, n.Address, cmp.Or(onlyIf(n.OtherProtocol, "other protocol"), "no response"))
+			t.addRow(n.Node, n.Address, cmp.Or(textIf(n.OtherProtocol, "other protocol"), "no response"))
 			continue
 		}
 		if n.Node == c.Leader {
@@ -138,27 +138,27 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 		case n.Replica:
 			role = "replica"
 		}
-		t.add(n.Node, n.Address, role, number(s.Term), s.Position.String(), number(n.LagEntries),
-			number(s.SnapshotIndex), span(s.Uptime), validity(s.Certificates), s.Version)
+		t.addRow(n.Node, n.Address, role, formatNumber(s.Term), s.Position.String(), formatNumber(n.LagEntries),
+			formatNumber(s.SnapshotIndex), formatDuration(s.Uptime), formatCertExpiry(s.Certificates), s.Version)
 	}
 	p.printf("\n")
-	p.table(t)
+	p.printTable(t)
 	p.printf("\n")
 	for _, n := range c.Nodes {
 		if n.Status != nil && n.Status.Backups != nil {
-			p.printf("%s\n", backupState(n.Node, n.Status.Backups, time.Now()))
+			p.printf("%s\n", formatBackupStatus(n.Node, n.Status.Backups, time.Now()))
 		}
 	}
-	p.capacity(c)
-	p.certificates(c)
+	p.printCapacity(c)
+	p.printCATable(c)
 	switch {
 	case leader == nil:
 	case leader.CountsHidden:
 		p.printf("Cluster %s with ID %s, epoch %d. Viewing counts requires the read permission on /.\n", c.Cluster, c.ClusterID, c.Epoch)
 	default:
 		p.printf("Cluster %s with ID %s, epoch %d: %s, %s, %s, last token %v.\n",
-			c.Cluster, c.ClusterID, c.Epoch, counted(leader.Sessions, "session")+andLeases(", ", leader.Leases),
-			counted(leader.Locks, "lock"), counted(leader.Waiters, "waiter"), leader.LastToken)
+			c.Cluster, c.ClusterID, c.Epoch, formatCount(leader.Sessions, "session")+formatLeaseCountSuffix(", ", leader.Leases),
+			formatCount(leader.Locks, "lock"), formatCount(leader.Waiters, "waiter"), leader.LastToken)
 	}
-	return p.print(w)
+	return p.flushTo(w)
 }

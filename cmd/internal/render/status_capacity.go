@@ -9,20 +9,20 @@ import (
 	"lockstep/internal/prose"
 )
 
-// capacity prints a summary of capacity usage, or a full table if c.AllLimits is set. It prints
+// printCapacity prints a summary of capacity usage, or a full table if c.AllLimits is set. It prints
 // nothing if the user does not have permission to view usage.
-func (p *page) capacity(c Cluster) {
-	m := c.message()
+func (p *textBuffer) printCapacity(c ClusterStatus) {
+	m := c.toProto()
 	t := newTable("CAPACITY", "USED>", "LIMIT>", "USE%>", "NODE", "LARGEST")
 	var budgets []string
 	for _, l := range capacity.All() {
 		u, node := diagnosis.HighestUsage(m, l)
 		if u.Limit == 0 {
-			t.add(l.Name)
+			t.addRow(l.Name)
 			continue
 		}
 		percent := fmt.Sprintf("%d%%", int(u.Percent()))
-		t.add(l.Name, diagnosis.FormatLimitValue(l, u.Used), diagnosis.FormatLimitValue(l, u.Limit), percent, node, u.TopConsumer)
+		t.addRow(l.Name, diagnosis.FormatLimitValue(l, u.Used), diagnosis.FormatLimitValue(l, u.Limit), percent, node, u.TopConsumer)
 		if l.Scope == capacity.ScopeBudget {
 			budgets = append(budgets, l.Name+" "+percent)
 		}
@@ -34,7 +34,7 @@ func (p *page) capacity(c Cluster) {
 		p.printf("Capacity used: %s (all limits: --capacity).\n", strings.Join(budgets, ", "))
 		return
 	}
-	p.table(t)
+	p.printTable(t)
 	p.printf("\n")
 	for _, n := range c.Nodes {
 		if n.Status != nil && n.Status.DiskFreeBytes != nil {

@@ -9,28 +9,28 @@ import (
 	"lockstep/internal/diagnosis"
 )
 
-// Federation holds the additional `lockstep status` output for a federated cluster.
-type Federation struct {
+// FederationStatus holds the additional `lockstep status` output for a federated cluster.
+type FederationStatus struct {
 	Name          string          `json:"name"`
-	OtherClusters []Cluster       `json:"other_clusters"`
+	OtherClusters []ClusterStatus `json:"other_clusters"`
 	Problems      health.Problems `json:"problems"`
 }
 
-// All returns this cluster followed by the other federation members.
-func (c *Cluster) All() []Cluster {
+// AllClusters returns this cluster followed by the other federation members.
+func (c *ClusterStatus) AllClusters() []ClusterStatus {
 	if c.Federation == nil {
-		return []Cluster{*c}
+		return []ClusterStatus{*c}
 	}
-	return append([]Cluster{*c}, c.Federation.OtherClusters...)
+	return append([]ClusterStatus{*c}, c.Federation.OtherClusters...)
 }
 
 // SetFederation attaches the status of the other clusters and recomputes Health and Summary for the
 // whole federation.
-func (c *Cluster) SetFederation(f *Federation) {
+func (c *ClusterStatus) SetFederation(f *FederationStatus) {
 	c.Federation = f
 	var states []string
 	var all health.Problems
-	for _, cluster := range c.All() {
+	for _, cluster := range c.AllClusters() {
 		if cluster.Problems.HasCode(health.ClusterRemoved) { // a removed cluster serves no paths, so ignore its health
 			states = append(states, cluster.Cluster+" was removed")
 			continue
@@ -45,24 +45,24 @@ func (c *Cluster) SetFederation(f *Federation) {
 			}
 		}
 	}
-	f.Problems = nonNil(f.Problems)
+	f.Problems = emptyIfNil(f.Problems)
 	f.Problems.SortBySeverity()
 	c.Health = append(all, f.Problems...).ClusterState()
-	c.Summary = fmt.Sprintf("federation %s has %s (%s)", f.Name, counted(len(states), "cluster"), strings.Join(states, ", "))
+	c.Summary = fmt.Sprintf("federation %s has %s (%s)", f.Name, formatCount(len(states), "cluster"), strings.Join(states, ", "))
 	if f.Problems.ClusterState() == health.StateDown {
 		c.Summary = f.Problems[0].Message
 	}
 }
 
-func writeFederation(w io.Writer, c Cluster) error {
-	var p page
-	p.headline(c.Health, c.Summary, c.Federation.Problems)
-	for _, cluster := range c.All() {
+func writeFederationStatus(w io.Writer, c ClusterStatus) error {
+	var p textBuffer
+	p.printHealthSummary(c.Health, c.Summary, c.Federation.Problems)
+	for _, cluster := range c.AllClusters() {
 		cluster.Federation = nil
 		cluster.AllLimits = c.AllLimits
-		cluster.Health, cluster.Summary = cluster.Problems.ClusterState(), diagnosis.HealthSummary(cluster.message(), cluster.Problems)
+		cluster.Health, cluster.Summary = cluster.Problems.ClusterState(), diagnosis.HealthSummary(cluster.toProto(), cluster.Problems)
 		p.printf("\n# Cluster %s\n", cluster.Cluster)
-		_ = WriteStatus(&p, Table, cluster) // writing to a page never fails
+		_ = WriteStatus(&p, FormatTable, cluster) // a textBuffer never fails
 	}
-	return p.print(w)
+	return p.flushTo(w)
 }

@@ -13,10 +13,10 @@ import (
 )
 
 // Diagnose computes the cluster's health from the node statuses and any problems detected by the client.
-func (c *Cluster) Diagnose(extra ...health.Problem) {
-	m := c.message()
-	c.Problems = nonNil(append(diagnosis.ClusterProblems(m), extra...))
-	if !c.Quorum && slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.OtherProtocol }) {
+func (c *ClusterStatus) Diagnose(extra ...health.Problem) {
+	m := c.toProto()
+	c.Problems = emptyIfNil(append(diagnosis.ClusterProblems(m), extra...))
+	if !c.Quorum && slices.ContainsFunc(c.Nodes, func(n NodeStatus) bool { return n.OtherProtocol }) {
 		c.Problems = c.Problems.WithoutCodes(health.NoQuorum)
 		c.Problems.Add(health.NoQuorum, "", "some nodes use another protocol version, and may be serving clients of that version",
 			`run the same version on all nodes and clients: see docs/operate/upgrades.md`)
@@ -25,49 +25,49 @@ func (c *Cluster) Diagnose(extra ...health.Problem) {
 	c.Health, c.Summary = c.Problems.ClusterState(), diagnosis.HealthSummary(m, c.Problems)
 }
 
-// headline prints the overall health and summary, followed by any problems.
-func (p *page) headline(state health.State, summary string, all health.Problems) {
+// printHealthSummary prints the overall health and summary, followed by any problems.
+func (p *textBuffer) printHealthSummary(state health.State, summary string, all health.Problems) {
 	p.printf("%s: %s\n", string(state), summary)
 	if len(all) > 0 && all[0].Message == summary {
-		p.advice(all[0])
+		p.printAdvice(all[0])
 		all = all[1:]
 	}
-	p.problems(all)
+	p.printProblems(all)
 }
 
-func (p *page) problems(all health.Problems) {
+func (p *textBuffer) printProblems(all health.Problems) {
 	for i, problem := range all {
 		if i > 0 && problem.String() == all[i-1].String() { // several nodes may report the same problem
 			continue
 		}
 		p.printf("%s: %s\n", prose.Capitalize(string(problem.Severity)), problem.Message)
-		p.advice(problem)
+		p.printAdvice(problem)
 	}
 }
 
-func (p *page) advice(problem health.Problem) {
+func (p *textBuffer) printAdvice(problem health.Problem) {
 	if problem.Advice != "" {
 		p.printf("  %s.\n", prose.Capitalize(problem.Advice))
 	}
 }
 
-// message converts c to the protobuf form used by package diagnosis.
-func (c *Cluster) message() *lockstepv1.Cluster {
+// toProto converts c to the protobuf form used by package diagnosis.
+func (c *ClusterStatus) toProto() *lockstepv1.Cluster {
 	m := &lockstepv1.Cluster{Name: c.Cluster, Leader: c.Leader}
 	for _, n := range c.Nodes {
 		member := &lockstepv1.Member{Node: n.Node, Voter: !n.Replica}
-		m.Nodes = append(m.Nodes, &lockstepv1.Cluster_Node{Member: member, Status: statusMessage(n.Status), Problem: n.Problem})
+		m.Nodes = append(m.Nodes, &lockstepv1.Cluster_Node{Member: member, Status: statusToProto(n.Status), Problem: n.Problem})
 	}
 	return m
 }
 
-func statusMessage(s *admin.Status) *lockstepv1.Status {
+func statusToProto(s *admin.Status) *lockstepv1.Status {
 	if s == nil {
 		return nil
 	}
 	m := &lockstepv1.Status{
 		Version: s.Version, ClusterId: s.ClusterID, Term: s.Term, Serving: s.Serving, Quorum: s.Quorum, Problems: s.Problems.ToProto(),
-		Position: &lockstepv1.Position{Index: indexOf(s)}, HeartbeatTimeoutNs: int64(s.HeartbeatTimeout), UnreachableVoters: s.UnreachableVoters,
+		Position: &lockstepv1.Position{Index: logIndex(s)}, HeartbeatTimeoutNs: int64(s.HeartbeatTimeout), UnreachableVoters: s.UnreachableVoters,
 		LagThresholdIndex: s.LagThresholdIndex,
 	}
 	for _, member := range s.Members {
@@ -85,8 +85,8 @@ func statusMessage(s *admin.Status) *lockstepv1.Status {
 	return m
 }
 
-// backupState describes a node's scheduled backups.
-func backupState(node string, b *admin.ScheduledBackups, now time.Time) string {
+// formatBackupStatus describes a node's scheduled backups.
+func formatBackupStatus(node string, b *admin.ScheduledBackups, now time.Time) string {
 	last := "none yet"
 	if b.LastTime != nil {
 		last = prose.FormatDuration(now.Sub(*b.LastTime)) + " ago"

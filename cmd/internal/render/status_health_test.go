@@ -12,15 +12,15 @@ import (
 )
 
 func TestFederationIsAsHealthyAsItsWorstCluster(t *testing.T) {
-	for want, nodes := range map[health.State][]Node{
-		health.StateOK:       {node("n1", "leader", 9)},
-		health.StateDegraded: {node("n1", "leader", 9), node("n2", "follower", 9), down("n3")},
+	for want, nodes := range map[health.State][]NodeStatus{
+		health.StateOK:       {newTestNode("n1", "leader", 9)},
+		health.StateDegraded: {newTestNode("n1", "leader", 9), newTestNode("n2", "follower", 9), newUnreachableNode("n3")},
 		health.StateDown:     nil,
 	} {
-		home := NewCluster([]Node{node("n1", "leader", 9)})
-		home.SetFederation(&Federation{Name: "shop", OtherClusters: []Cluster{NewCluster(nodes)}})
+		home := NewClusterStatus([]NodeStatus{newTestNode("n1", "leader", 9)})
+		home.SetFederation(&FederationStatus{Name: "shop", OtherClusters: []ClusterStatus{NewClusterStatus(nodes)}})
 		var out strings.Builder
-		assert.NoError(t, WriteStatus(&out, Table, home))
+		assert.NoError(t, WriteStatus(&out, FormatTable, home))
 		assert.Regexp(t, "^"+string(want)+": federation shop", out.String())
 		assert.Contains(t, out.String(), "# Cluster dev\nOK: 1 of 1")
 	}
@@ -30,19 +30,19 @@ func TestSharedProblemIsPrintedOnce(t *testing.T) {
 	var all health.Problems
 	all.Add(health.NodeNotJoined, "n1", "n3 is missing", "")
 	all.Add(health.NodeNotJoined, "n2", "n3 is missing", "")
-	var p page
-	p.problems(all)
+	var p textBuffer
+	p.printProblems(all)
 	assert.Equal(t, "Error: n3 is missing\n", p.String())
 }
 
 func TestOfflineBackupIsNotedOnSeparateLine(t *testing.T) {
 	var out strings.Builder
-	assert.NoError(t, Fprintf(&out, "%s", BackupLine("a\nb", 1, backup.Header{Offline: true}, noon)))
+	assert.NoError(t, Fprintf(&out, "%s", FormatBackupSummary("a\nb", 1, backup.Header{Offline: true}, testNoon)))
 	assert.Contains(t, out.String(), ".\nThis backup was taken from a stopped node's data directory.")
 	assert.Equal(t, 1, strings.Count(out.String(), "\n"), "the name of the file begins no line")
 }
 
 func TestUnreadableBackupsAreReported(t *testing.T) {
-	assert.Contains(t, backupState("n1", &admin.ScheduledBackups{}, noon), "none yet")
-	assert.NotContains(t, backupState("n1", &admin.ScheduledBackups{Problem: "permission denied"}, noon), "none yet")
+	assert.Contains(t, formatBackupStatus("n1", &admin.ScheduledBackups{}, testNoon), "none yet")
+	assert.NotContains(t, formatBackupStatus("n1", &admin.ScheduledBackups{Problem: "permission denied"}, testNoon), "none yet")
 }

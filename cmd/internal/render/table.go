@@ -12,25 +12,24 @@ import (
 	"lockstep/internal/prose"
 )
 
-// none is the placeholder shown in empty cells.
-const none = "-"
+const emptyCellText = "-"
 
 // columnGap separates the columns of a table.
 const columnGap = "  "
 
 // table is a text table. A column is right-aligned if its title ends in ">".
 type table struct {
-	head []string
-	rows [][]string
+	titles []string
+	rows   [][]string
 }
 
-func newTable(head ...string) *table { return &table{head: head} }
+func newTable(titles ...string) *table { return &table{titles: titles} }
 
-// add appends a row. Missing trailing cells are left empty.
-func (t *table) add(cells ...string) {
-	row := make([]string, len(t.head))
+// addRow appends a row. Missing trailing cells are left empty.
+func (t *table) addRow(cells ...string) {
+	row := make([]string, len(t.titles))
 	for i := range row {
-		row[i] = none
+		row[i] = emptyCellText
 		if i < len(cells) && cells[i] != "" {
 			row[i] = prose.EscapeControl(cells[i])
 		}
@@ -38,21 +37,20 @@ func (t *table) add(cells ...string) {
 	t.rows = append(t.rows, row)
 }
 
-// column removes the column with the given title if needed is false.
-func (t *table) column(title string, needed bool) {
+func (t *table) keepColumnIf(title string, needed bool) {
 	if needed {
 		return
 	}
-	at := slices.Index(t.head, title)
-	t.head = slices.Delete(slices.Clone(t.head), at, at+1)
+	index := slices.Index(t.titles, title)
+	t.titles = slices.Delete(slices.Clone(t.titles), index, index+1)
 	for i, row := range t.rows {
-		t.rows[i] = slices.Delete(row, at, at+1)
+		t.rows[i] = slices.Delete(row, index, index+1)
 	}
 }
 
 // columnWidths returns the width of each column, and the total width with the gaps between them.
 func (t *table) columnWidths() (widths []int, total int) {
-	for i, title := range t.head {
+	for i, title := range t.titles {
 		width := len(strings.TrimSuffix(title, ">"))
 		for _, row := range t.rows {
 			width = max(width, utf8.RuneCountInString(row[i]))
@@ -66,8 +64,8 @@ func (t *table) columnWidths() (widths []int, total int) {
 // dropToFit removes the given columns, in order, until the table is no wider than limit.
 func (t *table) dropToFit(limit int, titles ...string) {
 	for _, title := range titles {
-		if _, total := t.columnWidths(); total > limit && slices.Contains(t.head, title) {
-			t.column(title, false /* needed */)
+		if _, total := t.columnWidths(); total > limit && slices.Contains(t.titles, title) {
+			t.keepColumnIf(title, false /* needed */)
 		}
 	}
 }
@@ -79,7 +77,7 @@ func (t *table) shortenToFit(limit int, titles ...string) {
 	widths, total := t.columnWidths()
 	var columns []int
 	for _, title := range titles {
-		columns = append(columns, slices.Index(t.head, title))
+		columns = append(columns, slices.Index(t.titles, title))
 	}
 	for range total - limit {
 		widest := slices.MaxFunc(columns, func(a, b int) int { return cmp.Compare(widths[a], widths[b]) })
@@ -96,23 +94,22 @@ func (t *table) shortenToFit(limit int, titles ...string) {
 	}
 }
 
-// section prints a heading and a table, unless the table has no rows.
-func (p *page) section(before string, t *table) {
+func (p *textBuffer) printTableIfNotEmpty(heading string, t *table) {
 	if len(t.rows) > 0 {
-		p.WriteString(before)
-		p.table(t)
+		p.WriteString(heading)
+		p.printTable(t)
 	}
 }
 
-func (p *page) table(t *table) { p.continueTable(t, nil /* widths */) }
+func (p *textBuffer) printTable(t *table) { p.printTablePage(t, nil /* widths */) }
 
-// continueTable prints one page of a table and returns the column widths to use for the next page. If widths is
+// printTablePage prints one page of a table and returns the column widths to use for the next page. If widths is
 // nil, this is the first page and the header is printed too. Columns may widen but never shrink.
-func (p *page) continueTable(t *table, widths []int) []int {
+func (p *textBuffer) printTablePage(t *table, widths []int) []int {
 	rows := t.rows
 	if widths == nil {
-		titles := make([]string, len(t.head))
-		for i, title := range t.head {
+		titles := make([]string, len(t.titles))
+		for i, title := range t.titles {
 			titles[i] = strings.TrimSuffix(title, ">")
 		}
 		rows, widths = append([][]string{titles}, rows...), make([]int, len(titles))
@@ -127,7 +124,7 @@ func (p *page) continueTable(t *table, widths []int) []int {
 		line = line[:0]
 		for i, cell := range row {
 			left, right := cell, strings.Repeat(" ", widths[i]-utf8.RuneCountInString(cell))
-			if strings.HasSuffix(t.head[i], ">") {
+			if strings.HasSuffix(t.titles[i], ">") {
 				left, right = right, left
 			}
 			line = append(append(append(line, left...), right...), columnGap...)
@@ -137,17 +134,17 @@ func (p *page) continueTable(t *table, widths []int) []int {
 	return widths
 }
 
-func onlyIf(condition bool, text string) string { return prose.TextIf(condition, text) }
+func textIf(condition bool, text string) string { return prose.TextIf(condition, text) }
 
 type integer interface{ ~int | ~uint32 | ~uint64 }
 
-func number[N integer](n N) string { return strconv.FormatUint(uint64(n), 10) }
+func formatNumber[N integer](n N) string { return strconv.FormatUint(uint64(n), 10) }
 
-// unlessZero formats n, or returns "" if it is 0.
-func unlessZero[N integer](n N) string { return onlyIf(n != 0, number(n)) }
+// formatNonZero formats n, or returns "" if it is 0.
+func formatNonZero[N integer](n N) string { return textIf(n != 0, formatNumber(n)) }
 
-func counted[N integer](n N, noun string) string { return prose.Pluralize(n, noun) }
+func formatCount[N integer](n N, noun string) string { return prose.Pluralize(n, noun) }
 
-func onOff(on bool) string { return cmp.Or(onlyIf(on, "on"), "off") }
+func formatOnOff(on bool) string { return cmp.Or(textIf(on, "on"), "off") }
 
-func span(d time.Duration) string { return prose.FormatDuration(d) }
+func formatDuration(d time.Duration) string { return prose.FormatDuration(d) }

@@ -17,34 +17,34 @@ import (
 	"lockstep/internal/prose"
 )
 
-// TopOrder is the order of the locks in `lockstep top`.
-type TopOrder string
+// TopSortOrder is the order of the locks in `lockstep top`.
+type TopSortOrder string
 
 // Sort orders. All are descending.
 const (
-	ByQueue TopOrder = "queue"
-	ByWait  TopOrder = "wait"
-	ByHold  TopOrder = "hold"
-	// ByRequests sorts sessions and principals by request rate.
-	ByRequests TopOrder = "requests"
+	SortByQueueLength TopSortOrder = "queue"
+	SortByWaitTime    TopSortOrder = "wait"
+	SortByHoldTime    TopSortOrder = "hold"
+	// SortByRequestRate sorts sessions and principals by request rate.
+	SortByRequestRate TopSortOrder = "requests"
 )
 
-var topOrders = []string{string(ByQueue), string(ByWait), string(ByHold), string(ByRequests)}
+var topSortOrders = []string{string(SortByQueueLength), string(SortByWaitTime), string(SortByHoldTime), string(SortByRequestRate)}
 
-// SortFlag adds the --sort flag to cmd and returns its value.
-func SortFlag(cmd *cobra.Command) *TopOrder {
-	f := choice[TopOrder]{value: new(ByQueue), kind: "order", what: "order", of: topOrders}
-	return f.define(cmd, "sort", "", "sort order: ")
+// AddTopSortFlag adds the --sort flag to cmd and returns its value.
+func AddTopSortFlag(cmd *cobra.Command) *TopSortOrder {
+	f := enumFlag[TopSortOrder]{value: new(SortByQueueLength), helpPlaceholder: "order", nameInErrors: "order", allowedValues: topSortOrders}
+	return f.addToCommand(cmd, "sort", "", "sort order: ")
 }
 
 // Next returns the next sort order.
-func (o TopOrder) Next() TopOrder {
-	return TopOrder(topOrders[(slices.Index(topOrders, string(o))+1)%len(topOrders)])
+func (o TopSortOrder) Next() TopSortOrder {
+	return TopSortOrder(topSortOrders[(slices.Index(topSortOrders, string(o))+1)%len(topSortOrders)])
 }
 
-// Top is the output of `lockstep top`.
-type Top struct {
-	Cluster Cluster `json:"cluster"`
+// TopSample is the output of `lockstep top`.
+type TopSample struct {
+	Cluster ClusterStatus `json:"cluster"`
 	// Period is the interval over which rates were measured. It is 0 for the first sample, which has no rates.
 	Period time.Duration `json:"period_ns"`
 	// GrantsPerSecond is the number of grants and conversions per second.
@@ -65,19 +65,19 @@ type Top struct {
 
 // TopCluster holds the data for a cluster's summary line.
 type TopCluster struct {
-	Cluster
+	ClusterStatus
 	GrantsPerSecond    float64 `json:"grants_per_second"`
 	SessionsInJeopardy int     `json:"sessions_in_jeopardy"`
 }
 
-// JoinTops merges the samples from a federation's clusters. Principals get one row per cluster,
+// MergeTopSamples merges the samples from a federation's clusters. Principals get one row per cluster,
 // because quotas are enforced per cluster.
-func JoinTops(parts []Top) Top {
-	all := Top{
-		Cluster: parts[0].Cluster, ReadInfo: parts[0].ReadInfo, RequestsPerSecond: map[string]float64{},
+func MergeTopSamples(samples []TopSample) TopSample {
+	all := TopSample{
+		Cluster: samples[0].Cluster, ReadInfo: samples[0].ReadInfo, RequestsPerSecond: map[string]float64{},
 		Locks: []TopLock{}, Sessions: []TopSession{},
 	}
-	for _, t := range parts {
+	for _, t := range samples {
 		all.Clusters = append(all.Clusters, TopCluster{t.Cluster, t.GrantsPerSecond, t.SessionsInJeopardy})
 		all.Period = max(all.Period, t.Period)
 		all.GrantsPerSecond += t.GrantsPerSecond
@@ -96,7 +96,7 @@ func JoinTops(parts []Top) Top {
 	return all
 }
 
-func (t *Top) clusters() []TopCluster {
+func (t *TopSample) clusterSummaries() []TopCluster {
 	if len(t.Clusters) == 0 {
 		return []TopCluster{{t.Cluster, t.GrantsPerSecond, t.SessionsInJeopardy}}
 	}
@@ -104,8 +104,8 @@ func (t *Top) clusters() []TopCluster {
 }
 
 // Nodes returns the nodes of all clusters.
-func (t *Top) Nodes() (all []Node) {
-	for _, c := range t.clusters() {
+func (t *TopSample) Nodes() (all []NodeStatus) {
+	for _, c := range t.clusterSummaries() {
 		all = append(all, c.Nodes...)
 	}
 	return all
@@ -131,8 +131,8 @@ type TopLock struct {
 	LeaseExpiry string `json:"lease_expiry,omitempty"`
 }
 
-// minShownRate is the lowest request rate at which a session without locks is shown.
-const minShownRate = 0.1
+// minShownRequestRate is the lowest request rate at which a session without locks is shown.
+const minShownRequestRate = 0.1
 
 // TopSession is a session that holds locks, is waiting for locks, or has recently sent requests.
 type TopSession struct {
@@ -150,9 +150,9 @@ type TopSession struct {
 }
 
 // AddLocks adds locks from a search result, skipping duplicates.
-func (t *Top) AddLocks(found *inspect.FoundLocks) {
-	t.Locks, t.ReadInfo = nonNil(t.Locks), found.ReadInfo
-	who, now := labelsOf(found.Sessions), found.ReadInfo.Now
+func (t *TopSample) AddLocks(found *inspect.FoundLocks) {
+	t.Locks, t.ReadInfo = emptyIfNil(t.Locks), found.ReadInfo
+	labels, now := newSessionLabels(found.Sessions), found.ReadInfo.Now
 	for _, l := range found.Locks {
 		idle := len(l.Holders) == 0 && l.Waiters == 0 && l.Attempts.Rejected == 0 // the entry only has a lock delay or a value
 		if idle || slices.ContainsFunc(t.Locks, func(known TopLock) bool { return known.Path == l.Path }) {
@@ -163,13 +163,13 @@ func (t *Top) AddLocks(found *inspect.FoundLocks) {
 		for _, h := range l.Holders {
 			if held := t.ReadInfo.Passed(h.GrantedAt, now); row.Holder == "" || held > row.HoldTime {
 				row.HoldTime = max(held, 0)
-				row.Holder = who.holder(&h)
+				row.Holder = labels.holderName(&h)
 				row.Mode = h.Mode
-				row.LeaseExpiry = onlyIf(h.IsLease, endOf(&h, now))
+				row.LeaseExpiry = textIf(h.IsLease, formatGrantExpiry(&h, now))
 			}
 		}
 		if l.WaitingSession != 0 {
-			row.WaitTime, row.Waiter = max(t.ReadInfo.Passed(l.WaitingSince, now), 0), who.of(l.WaitingSession)
+			row.WaitTime, row.Waiter = max(t.ReadInfo.Passed(l.WaitingSince, now), 0), labels.sessionName(l.WaitingSession)
 		}
 		if since := l.Attempts.RejectedSince; since != 0 && (row.Waiter == "" || since < l.WaitingSince) {
 			row.WaitTime, row.Waiter = max(t.ReadInfo.Passed(since, now), 0), "(polling)"
@@ -179,13 +179,13 @@ func (t *Top) AddLocks(found *inspect.FoundLocks) {
 }
 
 // AddSessions adds active sessions, skipping duplicates.
-func (t *Top) AddSessions(sessions []client.SessionInfo) {
-	t.Sessions = nonNil(t.Sessions)
+func (t *TopSample) AddSessions(sessions []client.SessionInfo) {
+	t.Sessions = emptyIfNil(t.Sessions)
 	for _, s := range sessions {
 		if slices.ContainsFunc(t.Sessions, func(known TopSession) bool { return known.Session == s.Session }) {
 			continue
 		}
-		if !s.IsLease && (s.Grants+s.Waiters > 0 || s.RequestsPerSecond >= minShownRate) {
+		if !s.IsLease && (s.Grants+s.Waiters > 0 || s.RequestsPerSecond >= minShownRequestRate) {
 			t.Sessions = append(t.Sessions, TopSession{
 				Session: s.Session, Cluster: s.Cluster, State: s.State, Label: prose.EscapeControl(s.Label), Principal: s.Principal,
 				Grants: s.Grants, Waiters: s.Waiters, Unresponsive: s.Unresponsive, RequestsPerSecond: s.RequestsPerSecond, Address: s.Address,
@@ -195,14 +195,14 @@ func (t *Top) AddSessions(sessions []client.SessionInfo) {
 }
 
 // Sort sorts the locks by the given order, and the sessions by their number of locks and waiting requests.
-func (t *Top) Sort(by TopOrder) {
+func (t *TopSample) Sort(order TopSortOrder) {
 	key := func(l *TopLock) time.Duration {
-		switch by {
-		case ByWait:
+		switch order {
+		case SortByWaitTime:
 			return l.WaitTime
-		case ByHold:
+		case SortByHoldTime:
 			return l.HoldTime
-		case ByQueue, ByRequests:
+		case SortByQueueLength, SortByRequestRate:
 		}
 		return time.Duration(l.Waiters)
 	}
@@ -213,14 +213,14 @@ func (t *Top) Sort(by TopOrder) {
 	slices.SortStableFunc(t.Sessions, func(a, b TopSession) int {
 		return cmp.Or(cmp.Compare(b.Grants, a.Grants), cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(a.Session, b.Session))
 	})
-	if by == ByRequests {
+	if order == SortByRequestRate {
 		slices.SortStableFunc(t.Sessions, func(a, b TopSession) int { return cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond) })
 		slices.SortStableFunc(t.Principals, func(a, b PrincipalUsage) int { return cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond) })
 	}
 }
 
-// Cut truncates each list to limit entries.
-func (t *Top) Cut(limit int) {
+// TruncateLists truncates each list to limit entries.
+func (t *TopSample) TruncateLists(limit int) {
 	t.Locks = t.Locks[:min(limit, len(t.Locks))]
 	t.Sessions = t.Sessions[:min(limit, len(t.Sessions))]
 	t.Principals = t.Principals[:min(limit, len(t.Principals))]
@@ -228,63 +228,62 @@ func (t *Top) Cut(limit int) {
 
 // WriteTop prints a sample. If width is positive, the lock and session tables are fitted to that many
 // terminal columns.
-func WriteTop(w io.Writer, f Format, t Top, by TopOrder, width int) error {
-	if f != Table {
-		return Document(w, f, t)
+func WriteTop(w io.Writer, f Format, t TopSample, order TopSortOrder, width int) error {
+	if f != FormatTable {
+		return EncodeDocument(w, f, t)
 	}
-	var p page
-	for _, c := range t.clusters() {
-		p.printf("%s\n", t.headline(c))
+	var p textBuffer
+	for _, c := range t.clusterSummaries() {
+		p.printf("%s\n", t.formatClusterSummary(c))
 	}
 	p.printf("\n")
 	nodes := newTable("NODE", "ROLE", "LAG>", "CLIENTS>", "REQUESTS/S>", "UP>", "VERSION")
 	for _, n := range t.Nodes() {
 		if n.Status == nil {
-			nodes.add(n.Node, "no response")
+			nodes.addRow(n.Node, "no response")
 			continue
 		}
 		rate, known := t.RequestsPerSecond[n.Node]
-		nodes.add(n.Node, n.Status.Role, number(n.LagEntries), number(n.Status.Clients), onlyIf(known, fmt.Sprintf("%.0f", rate)),
-			span(n.Status.Uptime), n.Status.Version)
+		nodes.addRow(n.Node, n.Status.Role, formatNumber(n.LagEntries), formatNumber(n.Status.Clients), textIf(known, fmt.Sprintf("%.0f", rate)),
+			formatDuration(n.Status.Uptime), n.Status.Version)
 	}
 	locks := newTable("LOCK", "CLUSTER", "WAITERS>", "REJECTED>", "WAITED>", "FIRST WAITER", "MODE", "HELD>", "EXPIRES", "HOLDER")
 	for _, l := range t.Locks {
-		holder := l.Holder + onlyIf(l.Holders > 1, fmt.Sprintf(" and %d more", l.Holders-1))
-		locks.add(l.Path, l.Cluster, number(l.Waiters), rejectedShare(l.Attempts), onlyIf(l.Waiter != "", span(l.WaitTime)), l.Waiter,
-			onlyIf(l.Holders > 0, l.Mode.String()), onlyIf(l.Holders > 0, span(l.HoldTime)), l.LeaseExpiry, holder)
+		holder := l.Holder + textIf(l.Holders > 1, fmt.Sprintf(" and %d more", l.Holders-1))
+		locks.addRow(l.Path, l.Cluster, formatNumber(l.Waiters), formatRejectedPercent(l.Attempts), textIf(l.Waiter != "", formatDuration(l.WaitTime)), l.Waiter,
+			textIf(l.Holders > 0, l.Mode.String()), textIf(l.Holders > 0, formatDuration(l.HoldTime)), l.LeaseExpiry, holder)
 	}
-	locks.column("REJECTED>", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.Attempts.Rejected > 0 }))
-	locks.column("EXPIRES", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.LeaseExpiry != "" }))
+	locks.keepColumnIf("REJECTED>", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.Attempts.Rejected > 0 }))
+	locks.keepColumnIf("EXPIRES", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.LeaseExpiry != "" }))
 	sessions := newTable("SESSION>", "CLUSTER", "STATE", "LOCKS>", "WAITING>", "REQUESTS/S>", "HEARTBEAT>", "LABEL", "PRINCIPAL", "ADDRESS")
 	for _, s := range t.Sessions {
-		sessions.add(number(s.Session), s.Cluster, s.State.String(), number(s.Grants), number(s.Waiters), perSecond(s.RequestsPerSecond),
-			onlyIf(s.Unresponsive > 0, span(s.Unresponsive)), s.Label, s.Principal, s.Address)
+		sessions.addRow(formatNumber(s.Session), s.Cluster, s.State.String(), formatNumber(s.Grants), formatNumber(s.Waiters), formatRate(s.RequestsPerSecond),
+			textIf(s.Unresponsive > 0, formatDuration(s.Unresponsive)), s.Label, s.Principal, s.Address)
 	}
-	locks.column("CLUSTER", len(t.Clusters) > 0)
-	sessions.column("CLUSTER", len(t.Clusters) > 0)
+	locks.keepColumnIf("CLUSTER", len(t.Clusters) > 0)
+	sessions.keepColumnIf("CLUSTER", len(t.Clusters) > 0)
 	if width > 0 {
 		locks.dropToFit(width, "FIRST WAITER", "MODE", "EXPIRES", "CLUSTER")
 		locks.shortenToFit(width, "LOCK", "HOLDER")
 		sessions.dropToFit(width, "ADDRESS", "PRINCIPAL", "HEARTBEAT>", "CLUSTER")
 		sessions.shortenToFit(width, "LABEL")
 	}
-	p.table(nodes)
-	if by == ByRequests { // print the sorted tables first, since the terminal may clip the rest
-		p.section("\nSessions by requests:\n", sessions)
-		p.section("\nPrincipals by requests:\n", usageTable(t.Principals))
-		p.section("\nLocks by queue:\n", locks)
+	p.printTable(nodes)
+	if order == SortByRequestRate { // print the sorted tables first, since the terminal may clip the rest
+		p.printTableIfNotEmpty("\nSessions by requests:\n", sessions)
+		p.printTableIfNotEmpty("\nPrincipals by requests:\n", newUsageTable(t.Principals))
+		p.printTableIfNotEmpty("\nLocks by queue:\n", locks)
 	} else {
-		p.section("\nLocks by "+string(by)+":\n", locks)
-		p.section("\nSessions by locks:\n", sessions)
-		p.section("\nPrincipals by memory:\n", usageTable(t.Principals))
+		p.printTableIfNotEmpty("\nLocks by "+string(order)+":\n", locks)
+		p.printTableIfNotEmpty("\nSessions by locks:\n", sessions)
+		p.printTableIfNotEmpty("\nPrincipals by memory:\n", newUsageTable(t.Principals))
 	}
-	return p.print(w)
+	return p.flushTo(w)
 }
 
-// headline returns a one-line cluster summary.
-func (t *Top) headline(c TopCluster) string {
+func (t *TopSample) formatClusterSummary(c TopCluster) string {
 	if c.Problem != "" {
-		return c.Cluster.Cluster + ": NO DATA: " + c.Problem
+		return c.ClusterStatus.Cluster + ": NO DATA: " + c.Problem
 	}
 	s := "no leader with a quorum"
 	if c.Quorum {
@@ -294,18 +293,18 @@ func (t *Top) headline(c TopCluster) string {
 		if n.Status == nil || c.Leader != "" && n.Node != c.Leader {
 			continue
 		}
-		s += " · " + counted(n.Status.Sessions, "session") +
-			onlyIf(c.SessionsInJeopardy > 0, fmt.Sprintf(" (%d in jeopardy)", c.SessionsInJeopardy))
-		s += andLeases(" · ", n.Status.Leases)
-		s += fmt.Sprintf(" · %s · %s", counted(n.Status.Locks, "lock"), counted(n.Status.Waiters, "waiter"))
+		s += " · " + formatCount(n.Status.Sessions, "session") +
+			textIf(c.SessionsInJeopardy > 0, fmt.Sprintf(" (%d in jeopardy)", c.SessionsInJeopardy))
+		s += formatLeaseCountSuffix(" · ", n.Status.Leases)
+		s += fmt.Sprintf(" · %s · %s", formatCount(n.Status.Locks, "lock"), formatCount(n.Status.Waiters, "waiter"))
 		break
 	}
-	s += onlyIf(t.Period > 0, fmt.Sprintf(" · %.0f grants/s", c.GrantsPerSecond))
-	return fmt.Sprintf("%s: %s", cmp.Or(c.Cluster.Cluster, "Lockstep"), s)
+	s += textIf(t.Period > 0, fmt.Sprintf(" · %.0f grants/s", c.GrantsPerSecond))
+	return fmt.Sprintf("%s: %s", cmp.Or(c.ClusterStatus.Cluster, "Lockstep"), s)
 }
 
-// Clip truncates text to the given number of lines and columns.
-func Clip(text string, lines, columns int) string {
+// ClipToScreen truncates text to the given number of lines and columns.
+func ClipToScreen(text string, lines, columns int) string {
 	all := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	all = all[:min(len(all), max(lines, 0))]
 	for i, line := range all {

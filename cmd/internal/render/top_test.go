@@ -13,34 +13,34 @@ import (
 	"lockstep/client/inspect"
 )
 
-func busy() Top {
-	t := Top{
-		Cluster: NewCluster([]Node{node("n1", "leader", 100), node("n2", "follower", 98), down("n3")}),
+func newBusyTopSample() TopSample {
+	t := TopSample{
+		Cluster: NewClusterStatus([]NodeStatus{newTestNode("n1", "leader", 100), newTestNode("n2", "follower", 98), newUnreachableNode("n3")}),
 		Period:  2 * time.Second, GrantsPerSecond: 1234.5, RequestsPerSecond: map[string]float64{"n1": 2469, "n2": 0.4},
-		ReadInfo: waiters.ReadInfo,
+		ReadInfo: testWaiters.ReadInfo,
 	}
 	t.Cluster.Nodes[0].Status.Clients = 12
-	t.Principals = NewUsage(&permissions).Principals
-	found := inspect.FoundLocks{Sessions: append(sessions.Sessions, waiters.Sessions...), ReadInfo: waiters.ReadInfo}
-	found.ReadInfo.Now = waiters.Now
-	for _, l := range locks.Locks {
-		if w := waiters.Waiters[0]; w.Path == l.Path {
+	t.Principals = NewUsageList(&testAccess).Principals
+	found := inspect.FoundLocks{Sessions: append(testSessions.Sessions, testWaiters.Sessions...), ReadInfo: testWaiters.ReadInfo}
+	found.ReadInfo.Now = testWaiters.Now
+	for _, l := range testLocks.Locks {
+		if w := testWaiters.Waiters[0]; w.Path == l.Path {
 			l.WaitingSession, l.WaitingSince = w.Session, w.QueuedAt
 		}
 		found.Locks = append(found.Locks, l)
 	}
 	found.Locks = append(found.Locks, client.LockInfo{
-		Path: "/redis/0/hot", Holders: locks.Locks[0].Holders[:1], Attempts: client.Attempts{Granted: 9, Rejected: 91, RejectedSince: 1},
+		Path: "/redis/0/hot", Holders: testLocks.Locks[0].Holders[:1], Attempts: client.Attempts{Granted: 9, Rejected: 91, RejectedSince: 1},
 	})
 	t.AddLocks(&found)
 	t.AddSessions(found.Sessions)
 	t.SessionsInJeopardy = 1
-	t.Sort(ByQueue)
+	t.Sort(SortByQueueLength)
 	return t
 }
 
 func TestTopShowsTheHolderOnNarrowTerminals(t *testing.T) {
-	top := busy()
+	top := newBusyTopSample()
 	top.Locks = []TopLock{{
 		Path: "/shop/orders/europe/warehouse-7/42", Mode: client.ModeExclusive, Holders: 1, Holder: "deploy@ci-runner-17[24530] migrate.sh",
 		HoldTime: time.Minute, Waiters: 3, WaitTime: time.Second, Waiter: "deploy@ci-runner-18[24531] release.sh",
@@ -52,20 +52,20 @@ func TestTopShowsTheHolderOnNarrowTerminals(t *testing.T) {
 		80:  `/shop/orders/\S*…\S*7/42 +3 +1s +1m +deploy@ci\S*…\S* migrate.sh\n`,
 	} {
 		var b strings.Builder
-		require.NoError(t, WriteTop(&b, Table, top, ByQueue, width))
-		screen := Clip(b.String(), 100, width)
+		require.NoError(t, WriteTop(&b, FormatTable, top, SortByQueueLength, width))
+		screen := ClipToScreen(b.String(), 100, width)
 		assert.Regexp(t, want, screen, width)
 		assert.Regexp(t, `ALIVE .* deploy@ci.* migrate.sh`, screen, width)
 	}
 }
 
-func TestTopOrders(t *testing.T) {
-	top := busy()
+func TestTopSortOrders(t *testing.T) {
+	top := newBusyTopSample()
 	top.Locks = []TopLock{
 		{Path: "/a", Waiters: 1, WaitTime: 3, HoldTime: 2}, {Path: "/b", Waiters: 2, WaitTime: 1, HoldTime: 3},
 		{Path: "/c", Waiters: 2, WaitTime: 2, HoldTime: 1},
 	}
-	for order, want := range map[TopOrder][]string{ByQueue: {"/b", "/c", "/a"}, ByWait: {"/a", "/c", "/b"}, ByHold: {"/b", "/a", "/c"}} {
+	for order, want := range map[TopSortOrder][]string{SortByQueueLength: {"/b", "/c", "/a"}, SortByWaitTime: {"/a", "/c", "/b"}, SortByHoldTime: {"/b", "/a", "/c"}} {
 		top.Sort(order)
 		var got []string
 		for _, l := range top.Locks {
@@ -73,30 +73,30 @@ func TestTopOrders(t *testing.T) {
 		}
 		assert.Equal(t, want, got, order)
 	}
-	top.Cut(2)
+	top.TruncateLists(2)
 	assert.Len(t, top.Locks, 2)
 	cmd := new(cobra.Command)
-	order, set := SortFlag(cmd), cmd.Flag("sort").Value.Set
+	order, set := AddTopSortFlag(cmd), cmd.Flag("sort").Value.Set
 	require.ErrorContains(t, set("hodl"), `did you mean "hold"?`)
-	for range topOrders {
+	for range topSortOrders {
 		require.NoError(t, set(string(order.Next())))
 	}
-	assert.Equal(t, ByQueue, *order)
+	assert.Equal(t, SortByQueueLength, *order)
 }
 
 func TestTopShowsSortColumnFirst(t *testing.T) {
-	for order, want := range map[TopOrder]string{
-		ByQueue:    "(?s)Locks by .*Sessions by .*Principals by ",
-		ByRequests: "(?s)Sessions by .*Principals by .*Locks by ",
+	for order, want := range map[TopSortOrder]string{
+		SortByQueueLength: "(?s)Locks by .*Sessions by .*Principals by ",
+		SortByRequestRate: "(?s)Sessions by .*Principals by .*Locks by ",
 	} {
 		var b strings.Builder
-		require.NoError(t, WriteTop(&b, Table, busy(), order, 0 /* width */))
+		require.NoError(t, WriteTop(&b, FormatTable, newBusyTopSample(), order, 0 /* width */))
 		assert.Regexp(t, want, b.String())
 	}
 }
 
-func TestClip(t *testing.T) {
-	assert.Equal(t, "äb\ncd", Clip("äbc\ncd\nefg\n", 2, 2))
-	assert.Empty(t, Clip("a\n", 0, 5))
-	assert.Equal(t, "a\nb", Clip("a\nb", 9, 9))
+func TestClipToScreen(t *testing.T) {
+	assert.Equal(t, "äb\ncd", ClipToScreen("äbc\ncd\nefg\n", 2, 2))
+	assert.Empty(t, ClipToScreen("a\n", 0, 5))
+	assert.Equal(t, "a\nb", ClipToScreen("a\nb", 9, 9))
 }

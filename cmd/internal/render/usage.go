@@ -11,8 +11,8 @@ import (
 	"lockstep/internal/prose"
 )
 
-// Usage is the output of `lockstep acl usage`.
-type Usage struct {
+// UsageList is the output of `lockstep acl usage`.
+type UsageList struct {
 	Principals []PrincipalUsage `json:"principals"`
 	ReadInfo   client.ReadInfo  `json:"read_info"`
 }
@@ -25,10 +25,10 @@ type PrincipalUsage struct {
 	Cluster string `json:"cluster,omitempty"`
 }
 
-// NewUsage pairs each principal's usage with its quota.
-func NewUsage(a *admin.Access) Usage {
-	u := Usage{Principals: []PrincipalUsage{}, ReadInfo: a.ReadInfo}
-	quotas := acledit.List(a.ACL)
+// NewUsageList pairs each principal's usage with its quota.
+func NewUsageList(a *admin.Access) UsageList {
+	u := UsageList{Principals: []PrincipalUsage{}, ReadInfo: a.ReadInfo}
+	quotas := acledit.ToAuthzList(a.ACL)
 	for _, used := range a.Usage {
 		u.Principals = append(u.Principals, PrincipalUsage{Usage: used, Quota: admin.Quota(quotas.PrincipalQuota(used.Principal))})
 	}
@@ -36,34 +36,36 @@ func NewUsage(a *admin.Access) Usage {
 }
 
 // WriteUsage prints resource usage by principal.
-func WriteUsage(w io.Writer, f Format, u Usage) error {
-	if f != Table {
-		return Document(w, f, u)
+func WriteUsage(w io.Writer, f Format, u UsageList) error {
+	if f != FormatTable {
+		return EncodeDocument(w, f, u)
 	}
 	if len(u.Principals) == 0 {
-		return emptyRead(u.ReadInfo, "No principals have open sessions or leftovers.\n")
+		return newEmptyReadError(u.ReadInfo, "No principals have open sessions or leftovers.\n")
 	}
-	return withAge(w, usageTable(u.Principals), u.ReadInfo)
+	return printTableWithStaleness(w, newUsageTable(u.Principals), u.ReadInfo)
 }
 
-func usageTable(principals []PrincipalUsage) *table {
+func newUsageTable(principals []PrincipalUsage) *table {
 	t := newTable("PRINCIPAL", "CLUSTER", "SESSIONS>", "LEASES>", "LOCKS>", "WAITING>", "LIMITERS>", "RUNS>",
 		"LEFT BEHIND>", "VALUES>", "RULES>", "MEMORY>", "REQUESTS/S>", "MOSTLY FROM")
 	for _, p := range principals {
-		t.add(p.Principal, p.Cluster, ofQuota(p.Sessions, p.Quota.Sessions), number(p.Leases),
-			ofQuota(p.Locks, p.Quota.Locks), ofQuota(p.Waiters, p.Quota.Waiters),
-			ofQuota(p.Limiters, p.Quota.Limiters), ofQuota(p.Runs, p.Quota.Runs),
-			number(p.OrphanedLocks), number(p.Values), number(p.Rules), prose.FormatBytes(int64(p.MemoryBytes+p.ValueBytes)),
-			perSecond(p.RequestsPerSecond), p.BusiestAddress)
+		t.addRow(p.Principal, p.Cluster, formatUsageAndQuota(p.Sessions, p.Quota.Sessions), formatNumber(p.Leases),
+			formatUsageAndQuota(p.Locks, p.Quota.Locks), formatUsageAndQuota(p.Waiters, p.Quota.Waiters),
+			formatUsageAndQuota(p.Limiters, p.Quota.Limiters), formatUsageAndQuota(p.Runs, p.Quota.Runs),
+			formatNumber(p.OrphanedLocks), formatNumber(p.Values), formatNumber(p.Rules), prose.FormatBytes(int64(p.MemoryBytes+p.ValueBytes)),
+			formatRate(p.RequestsPerSecond), p.BusiestAddress)
 	}
-	t.column("CLUSTER", len(principals) > 0 && principals[0].Cluster != "")
-	t.column("LEASES>", slices.ContainsFunc(principals, func(p PrincipalUsage) bool { return p.Leases > 0 }))
-	t.column("LIMITERS>", slices.ContainsFunc(principals, func(p PrincipalUsage) bool { return p.Limiters > 0 }))
-	t.column("RUNS>", slices.ContainsFunc(principals, func(p PrincipalUsage) bool { return p.Runs > 0 }))
+	t.keepColumnIf("CLUSTER", len(principals) > 0 && principals[0].Cluster != "")
+	t.keepColumnIf("LEASES>", slices.ContainsFunc(principals, func(p PrincipalUsage) bool { return p.Leases > 0 }))
+	t.keepColumnIf("LIMITERS>", slices.ContainsFunc(principals, func(p PrincipalUsage) bool { return p.Limiters > 0 }))
+	t.keepColumnIf("RUNS>", slices.ContainsFunc(principals, func(p PrincipalUsage) bool { return p.Runs > 0 }))
 	return t
 }
 
-func ofQuota(n, quota uint32) string { return number(n) + onlyIf(quota != 0, " of "+number(quota)) }
+func formatUsageAndQuota(n, quota uint32) string {
+	return formatNumber(n) + textIf(quota != 0, " of "+formatNumber(quota))
+}
 
 // Orphans is the output of `lockstep acl leftovers`.
 type Orphans struct {
@@ -81,16 +83,16 @@ type Orphan struct {
 
 // WriteOrphans prints resources that outlive their sessions.
 func WriteOrphans(w io.Writer, f Format, l Orphans) error {
-	if f != Table {
-		l.Orphans = nonNil(l.Orphans)
-		return Document(w, f, l)
+	if f != FormatTable {
+		l.Orphans = emptyIfNil(l.Orphans)
+		return EncodeDocument(w, f, l)
 	}
 	if len(l.Orphans) == 0 {
-		return emptyRead(l.ReadInfo, "No leftovers found.\n")
+		return newEmptyReadError(l.ReadInfo, "No leftovers found.\n")
 	}
 	t := newTable("PATH", "WHAT", "TOKEN>", "PRINCIPAL", "")
 	for _, x := range l.Orphans {
-		t.add(x.Path, x.Kind.String(), unlessZero(x.Token), x.Principal, cmp.Or(onlyIf(x.Freed, "freed"), x.Problem))
+		t.addRow(x.Path, x.Kind.String(), formatNonZero(x.Token), x.Principal, cmp.Or(textIf(x.Freed, "freed"), x.Problem))
 	}
-	return withAge(w, t, l.ReadInfo)
+	return printTableWithStaleness(w, t, l.ReadInfo)
 }

@@ -11,85 +11,87 @@ import (
 
 // WriteWaitGraph prints the wait-for graph under prefix, with one tree per root blocker.
 func WriteWaitGraph(w io.Writer, f Format, g inspect.WaitGraph, prefix string) error {
-	if f != Table {
-		g.Roots, g.Sessions = nonNil(g.Roots), nonNil(g.Sessions)
-		return documentWithTimes(w, f, g, g.ReadInfo.At)
+	if f != FormatTable {
+		g.Roots, g.Sessions = emptyIfNil(g.Roots), emptyIfNil(g.Sessions)
+		return encodeWithWallTimes(w, f, g, g.ReadInfo.At)
 	}
 	if len(g.Roots) == 0 {
-		return emptyRead(g.ReadInfo, "No requests are waiting%s.\n", below(prefix))
+		return newEmptyReadError(g.ReadInfo, "No requests are waiting%s.\n", formatPrefixClause(prefix))
 	}
-	var p page
-	t := treeWriter{who: labelsOf(g.Sessions), read: &g.ReadInfo}
+	var p textBuffer
+	t := waitTreeBuilder{labels: newSessionLabels(g.Sessions), readInfo: &g.ReadInfo}
 	for i := range g.Roots {
-		root := t.lock(&g.Roots[i])
-		p.WriteString(onlyIf(i > 0, "\n"))
-		p.printf("%s%s\n", treeLabel(&g.Roots[i]), root.text)
-		p.outline(root.below, "")
+		root := t.buildLockNode(&g.Roots[i])
+		p.WriteString(textIf(i > 0, "\n"))
+		p.printf("%s%s\n", rootStatusPrefix(&g.Roots[i]), root.text)
+		p.printTree(root.children, "")
 	}
-	p.age(g.ReadInfo)
-	return p.print(w)
+	p.printStaleness(g.ReadInfo)
+	return p.flushTo(w)
 }
 
-// outline is a line in a tree, along with its children.
-type outline struct {
-	text  string
-	below []outline
+// treeNode is a line in a tree, along with its children.
+type treeNode struct {
+	text     string
+	children []treeNode
 }
 
-func (o *outline) add(text string) { o.below = append(o.below, outline{text: text}) }
+func (o *treeNode) addLeaf(text string) { o.children = append(o.children, treeNode{text: text}) }
 
-func (p *page) outline(lines []outline, indent string) {
+func (p *textBuffer) printTree(lines []treeNode, indent string) {
 	for i, line := range lines {
 		fork, stem := "├─ ", "│  "
 		if i == len(lines)-1 {
 			fork, stem = "└─ ", "   "
 		}
 		p.printf("%s%s%s\n", indent, fork, line.text)
-		p.outline(line.below, indent+stem)
+		p.printTree(line.children, indent+stem)
 	}
 }
 
-type treeWriter struct {
-	who  labels
-	read *client.ReadInfo
+type waitTreeBuilder struct {
+	labels   sessionLabels
+	readInfo *client.ReadInfo
 }
 
-func (t treeWriter) since(then client.LogTime) string { return span(t.read.Passed(then, t.read.Now)) }
+func (t waitTreeBuilder) formatElapsed(then client.LogTime) string {
+	return formatDuration(t.readInfo.Passed(then, t.readInfo.Now))
+}
 
-func (t treeWriter) lock(l *inspect.BlockingLock) outline {
+func (t waitTreeBuilder) buildLockNode(l *inspect.BlockingLock) treeNode {
 	if l.AlreadyListed {
-		return outline{text: l.Path + " again, which closes the cycle"}
+		return treeNode{text: l.Path + " again, which closes the cycle"}
 	}
-	o := outline{text: t.state(l) + onlyIf(l.Waiters > 0, "; "+counted(l.Waiters, "waiter"))}
+	o := treeNode{text: t.formatLockState(l) + textIf(l.Waiters > 0, "; "+formatCount(l.Waiters, "waiter"))}
 	for i := range l.Requests {
-		o.below = append(o.below, t.request(&l.Requests[i], l.Path))
+		o.children = append(o.children, t.buildRequestNode(&l.Requests[i], l.Path))
 	}
 	if l.OmittedRequests > 0 {
-		o.add(counted(l.OmittedRequests, "more request"))
+		o.addLeaf(formatCount(l.OmittedRequests, "more request"))
 	}
 	if a := l.Attempts; a.RejectedSince != 0 {
-		o.add("non-blocking attempts have been rejected for " + t.since(a.RejectedSince) + " (" + counted(a.Rejected, "recent attempt") + ")")
+		o.addLeaf("non-blocking attempts have been rejected for " + t.formatElapsed(a.RejectedSince) + " (" + formatCount(a.Rejected, "recent attempt") + ")")
 	}
 	return o
 }
 
-func (t treeWriter) state(l *inspect.BlockingLock) string {
+func (t waitTreeBuilder) formatLockState(l *inspect.BlockingLock) string {
 	var holders []string
 	for i := range l.Holders {
 		h := &l.Holders[i]
-		who := t.who.holder(h)
+		name := t.labels.holderName(h)
 		if h.Session == 0 {
-			who = "an ended session"
+			name = "an ended session"
 		}
-		holders = append(holders, fmt.Sprintf("%s for %s (%v)", who, t.since(h.GrantedAt), h.Mode))
+		holders = append(holders, fmt.Sprintf("%s for %s (%v)", name, t.formatElapsed(h.GrantedAt), h.Mode))
 	}
-	held := "held by " + strings.Join(holders, ", ") + onlyIf(l.OmittedHolders > 0, fmt.Sprintf(" and %d more", l.OmittedHolders))
+	held := "held by " + strings.Join(holders, ", ") + textIf(l.OmittedHolders > 0, fmt.Sprintf(" and %d more", l.OmittedHolders))
 	switch {
 	case l.Path == "":
 		return "Locks you do not have permission to view"
 	case l.LockDelay != nil:
-		closed := "blocked by a lock delay that expires " + until(l.LockDelay.ExpiresAt, t.read.Now)
-		return l.Path + " is " + onlyIf(len(holders) > 0, held+", and ") + closed
+		delayText := "blocked by a lock delay that expires " + formatTimeUntil(l.LockDelay.ExpiresAt, t.readInfo.Now)
+		return l.Path + " is " + textIf(len(holders) > 0, held+", and ") + delayText
 	case len(holders) == 0:
 		return l.Path + " is about to change hands"
 	default:
@@ -97,24 +99,24 @@ func (t treeWriter) state(l *inspect.BlockingLock) string {
 	}
 }
 
-// request formats a request for display under the lock at path.
-func (t treeWriter) request(r *inspect.BlockedRequest, path string) outline {
+// buildRequestNode formats a request for display under the lock at path.
+func (t waitTreeBuilder) buildRequestNode(r *inspect.BlockedRequest, path string) treeNode {
 	w := &r.Waiter
-	o := outline{text: t.who.of(w.Session) + " has waited " + t.since(w.QueuedAt) + onlyIf(w.Path != path, " for "+w.Path)}
-	o.text += " (" + onlyIf(w.ConvertingToken != 0, "to convert to ") + w.Mode.String() + ")"
-	o.text += onlyIf(len(w.AdditionalLocks) > 0, ", together with "+otherLocks(w.AdditionalLocks)) +
-		onlyIf(r.BehindWaiter != 0, ", behind another request")
+	o := treeNode{text: t.labels.sessionName(w.Session) + " has waited " + t.formatElapsed(w.QueuedAt) + textIf(w.Path != path, " for "+w.Path)}
+	o.text += " (" + textIf(w.ConvertingToken != 0, "to convert to ") + w.Mode.String() + ")"
+	o.text += textIf(len(w.AdditionalLocks) > 0, ", together with "+formatAdditionalLocks(w.AdditionalLocks)) +
+		textIf(r.BehindWaiter != 0, ", behind another request")
 	for i := range r.HeldLocks {
-		o.below = append(o.below, t.lock(&r.HeldLocks[i]))
+		o.children = append(o.children, t.buildLockNode(&r.HeldLocks[i]))
 	}
 	if r.OmittedLocks > 0 {
-		o.add(counted(r.OmittedLocks, "more lock") + " with waiters")
+		o.addLeaf(formatCount(r.OmittedLocks, "more lock") + " with waiters")
 	}
 	return o
 }
 
-// rejectedShare formats the percentage of recent attempts that were rejected, or returns "" if none were.
-func rejectedShare(a client.Attempts) string {
+// formatRejectedPercent formats the percentage of recent attempts that were rejected, or returns "" if none were.
+func formatRejectedPercent(a client.Attempts) string {
 	if a.Rejected == 0 {
 		return ""
 	}
@@ -122,7 +124,7 @@ func rejectedShare(a client.Attempts) string {
 	return fmt.Sprintf("%d%% of %d", max(100*a.Rejected/all, 1), all)
 }
 
-func treeLabel(root *inspect.BlockingLock) string {
+func rootStatusPrefix(root *inspect.BlockingLock) string {
 	switch {
 	case root.InDeadlock:
 		return "DEADLOCK: "

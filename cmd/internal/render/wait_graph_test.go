@@ -32,7 +32,7 @@ func TestWaitGraphIsATree(t *testing.T) {
 		},
 	}
 	var out strings.Builder
-	require.NoError(t, WriteWaitGraph(&out, Table, g, "/"))
+	require.NoError(t, WriteWaitGraph(&out, FormatTable, g, "/"))
 	require.Equal(t, `DEADLOCK: /a is held by ci-7 for 4m (exclusive); 5 waiters
 ├─ evil\n\x1b[2J has waited 5m (shared)
 │  └─ /b is held by evil\n\x1b[2J for 4m (exclusive); 1 waiter
@@ -54,6 +54,6 @@ Locks you do not have permission to view; 1 waiter
 func TestWaitGraphLabelsStuckAndExpectedTrees(t *testing.T) {
 	g := inspect.WaitGraph{Roots: []inspect.BlockingLock{{Path: "/a", Stuck: true}, {Path: "/b"}, {Path: "/c", LongWaitExpected: true}}}
 	var out strings.Builder
-	require.NoError(t, WriteWaitGraph(&out, Table, g, "/"))
+	require.NoError(t, WriteWaitGraph(&out, FormatTable, g, "/"))
 	require.Regexp(t, `^STUCK: /a.*\n\n/b.*\n\nExpected: /c`, out.String())
 }

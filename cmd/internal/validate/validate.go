@@ -16,9 +16,9 @@ func ClusterName(cluster string) error { return checkName(cluster, "cluster name
 // FederationName returns an error if federation is not a valid federation name.
 func FederationName(federation string) error { return checkName(federation, "federation name") }
 
-func checkName(text, what string) error {
-	if !name.MatchString(text) {
-		return fmt.Errorf("%q is not a %s: use up to 59 lowercase letters, digits and dashes", text, what)
+func checkName(text, kind string) error {
+	if !namePattern.MatchString(text) {
+		return fmt.Errorf("%q is not a %s: use up to 59 lowercase letters, digits and dashes", text, kind)
 	}
 	return nil
 }
@@ -35,4 +35,4 @@ func Address(address string) error {
 	return nil
 }
 
-var name = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,58}$`)
+var namePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,58}$`)

@@ -23,30 +23,30 @@ func String() string {
 	return "devel"
 }
 
-// Agent returns the user agent string sent to nodes, such as "lockstep/1.2.0".
-func Agent(program string) string { return program + "/" + String() }
+// UserAgent returns the user agent string sent to nodes, such as "lockstep/1.2.0".
+func UserAgent(program string) string { return program + "/" + String() }
 
-// AddTo adds the --version flag and the version subcommand to root. help and args configure the subcommand.
-func AddTo(root *cobra.Command, help string, args cobra.PositionalArgs) {
+// AddToCommand adds the --version flag and the version subcommand to root. help and args configure the subcommand.
+func AddToCommand(root *cobra.Command, help string, args cobra.PositionalArgs) {
 	root.Version = String()
-	root.SetVersionTemplate(Line(root.Name()) + "\n")
+	root.SetVersionTemplate(FormatBuildInfo(root.Name()) + "\n")
 	root.AddCommand(&cobra.Command{
 		Use: "version", Short: "Print version information", Long: help, Args: args,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := fmt.Fprintln(cmd.OutOrStdout(), Line(root.Name()))
+			_, err := fmt.Fprintln(cmd.OutOrStdout(), FormatBuildInfo(root.Name()))
 			return err
 		},
 	})
 }
 
-// Line returns the output of `PROGRAM version`.
-func Line(program string) string {
-	return fmt.Sprintf("%s %s (%s, %s/%s%s)", program, String(), runtime.Version(), runtime.GOOS, runtime.GOARCH, commit())
+// FormatBuildInfo returns the output of `PROGRAM version`.
+func FormatBuildInfo(program string) string {
+	return fmt.Sprintf("%s %s (%s, %s/%s%s)", program, String(), runtime.Version(), runtime.GOOS, runtime.GOARCH, formatCommitSuffix())
 }
 
-// commit formats the VCS revision, which distinguishes builds that share a version number. It returns
+// formatCommitSuffix formats the VCS revision, which distinguishes builds that share a version number. It returns
 // "" if the build has no VCS information.
-func commit() string {
+func formatCommitSuffix() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return ""

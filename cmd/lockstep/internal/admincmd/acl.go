@@ -56,7 +56,7 @@ unless a rule allows it.`,
   lockstep acl test team-b acquire /team-a/deploy
   lockstep acl usage                      # show usage by principal
   lockstep acl -o yaml > permissions.yaml; vi permissions.yaml; lockstep acl load permissions.yaml --dry-run`,
-		Args: cmdline.NoSubcommand,
+		Args: cmdline.RejectUnknownSubcommand,
 	}
 	configureACLListCommand(conn, out, cmd)
 	list := &cobra.Command{
@@ -76,7 +76,7 @@ func configureACLListCommand(conn *cli.Connector, out cli.Output, cmd *cobra.Com
 		if err != nil {
 			return err
 		}
-		return render.WriteAccess(out.Stdout, *read.Format, render.NewAccess(found))
+		return render.WriteACL(out.Stdout, *read.Format, render.NewACLOutput(found))
 	})
 }
 
@@ -98,7 +98,7 @@ type aclFlags struct {
 }
 
 func addACLFlags(cmd *cobra.Command) *aclFlags {
-	f := &aclFlags{format: render.OutputFlag(cmd)}
+	f := &aclFlags{format: render.AddOutputFlag(cmd)}
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "preview the change and the affected clients without applying it")
 	cmd.Flags().BoolVar(&f.confirmed, "yes", false,
 		"allow removing permissions that are in use, including your own operator access")
@@ -114,7 +114,7 @@ func aclAllowCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 PRINCIPAL matches any suffix.
 
 The first rule must grant admin on /, so that the cluster still has an operator.`,
-		Annotations: cmdline.Footer(permissionsHelp),
+		Annotations: cmdline.FooterAnnotation(permissionsHelp),
 		Example: `  lockstep acl allow ops / admin
   lockstep acl allow team-a /team-a admin
   lockstep acl allow 'ci-*' /builds acquire,value`,
@@ -135,7 +135,7 @@ The first rule must grant admin on /, so that the cluster still has an operator.
 				return admin.ACL{}, fmt.Errorf("%w; to add yourself, run: lockstep acl allow %s / admin",
 					errFirstRuleNotOperator, prose.SafeShellArg(current.Principal, "PRINCIPAL"))
 			}
-			return acledit.Allow(current.ACL, rule), nil
+			return acledit.AddPermissions(current.ACL, rule), nil
 		})
 	}
 	return cmd
@@ -161,7 +161,7 @@ waiting requests fail.`,
 			return err
 		}
 		return changeACL(cmd.Context(), conn, out, flags, func(current *admin.Access) (admin.ACL, error) {
-			next := acledit.Remove(current.ACL, principal, path)
+			next := acledit.RemoveRules(current.ACL, principal, path)
 			if len(next.Rules) == len(current.Rules) {
 				return next, cli.Usagef("lockstep acl remove: no such rule; run `lockstep acl` to list the rules")
 			}
@@ -179,7 +179,7 @@ func aclTestCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short:      "Check whether a principal has a permission",
 		Long: `Check whether a principal has a permission on PATH, and show the rule that grants it. Exits with
 code 77 if the permission is denied.`,
-		Annotations: cmdline.Footer(permissionsHelp),
+		Annotations: cmdline.FooterAnnotation(permissionsHelp),
 		Example: `  lockstep acl test team-a acquire /team-a/deploy
   lockstep acl test team-a force /team-b/x --file permissions.yaml`,
 		Args: cli.ExactArgs("PRINCIPAL", "PERMISSION", "PATH or /"),
@@ -222,9 +222,9 @@ code 77 if the permission is denied.`,
 }
 
 func printPermissionTest(out cli.Output, format render.Format, list admin.ACL, principal string, permission admin.Permissions, path string) error {
-	rule, allowed := acledit.May(list, principal, permission, path)
-	if err := render.WriteAccessTest(out.Stdout, format,
-		render.AccessTest{Principal: principal, Permission: permission, Path: path, Allowed: allowed, Rule: rule}); err != nil {
+	rule, allowed := acledit.CheckPermission(list, principal, permission, path)
+	if err := render.WritePermissionTest(out.Stdout, format,
+		render.PermissionTest{Principal: principal, Permission: permission, Path: path, Allowed: allowed, Rule: rule}); err != nil {
 		return err
 	}
 	if !allowed {
@@ -270,9 +270,9 @@ func readACLFile(name string) (list admin.ACL, version uint64, err error) {
 		data, err = configfile.Read(name)
 	}
 	if err != nil {
-		return list, 0, fmt.Errorf("%w cannot be read: %w", acledit.ErrFile, err)
+		return list, 0, fmt.Errorf("%w cannot be read: %w", acledit.ErrInvalidFile, err)
 	}
-	return acledit.Parse(data)
+	return acledit.ParseFile(data)
 }
 
 func checkRulePath(cmd *cobra.Command, path string) error {

@@ -65,13 +65,13 @@ func revokesPrincipal(r admin.RevokedCertificate, principal string) bool {
 	if r.IssuedBefore.IsZero() { // the label of a serial number may use any case
 		r.Principal, principal = strings.ToLower(r.Principal), strings.ToLower(principal)
 	}
-	return acledit.Revocation(r).MatchesPrincipal(principal)
+	return acledit.ToAuthzRevocation(r).MatchesPrincipal(principal)
 }
 
 // mayRevokeOperator reports whether r may revoke an operator's credential. The nodes' operators option is not
 // visible to clients, so a principal without rules, such as a former operator, is assumed to be listed in it.
 func mayRevokeOperator(lists []*admin.Access, r admin.RevokedCertificate) bool {
-	if acledit.Revocation(r).AppliesToNodes() {
+	if acledit.ToAuthzRevocation(r).AppliesToNodes() {
 		return false
 	}
 	return slices.ContainsFunc(lists, func(list *admin.Access) bool {

@@ -31,7 +31,7 @@ type aclChange struct {
 
 	current *admin.Access
 	planned admin.ACL
-	result  render.AccessChange
+	result  render.ACLChange
 	// notFoundErr holds the error from edit if the entry to be removed does not exist in this cluster.
 	notFoundErr error
 }
@@ -59,7 +59,7 @@ func changeACL(ctx context.Context, conn *cli.Connector, out cli.Output, flags *
 		}
 		result := summarizeACLChanges(out, changes)
 		if errors.Is(e.failureSummary(), errPermissionsInUse) {
-			for line := range strings.Lines(render.Losses(result.Losses)) {
+			for line := range strings.Lines(render.FormatPermissionLosses(result.Losses)) {
 				out.Notef("%s", strings.TrimSpace(line))
 			}
 		}
@@ -72,10 +72,10 @@ func changeACL(ctx context.Context, conn *cli.Connector, out cli.Output, flags *
 			for _, d := range r.affectedConnections(out) {
 				out.Notef("would close %v", d)
 			}
-			return errors.Join(render.WriteAccessChange(out.Stdout, *flags.format, result), planErr, r.checkAllMatched("would be"))
+			return errors.Join(render.WriteACLChange(out.Stdout, *flags.format, result), planErr, r.checkAllMatched("would be"))
 		}
 		result.Disconnected, err = r.awaitEnforcement(ctx, out)
-		return errors.Join(render.WriteAccessChange(out.Stdout, *flags.format, result), e.failureSummary(), err)
+		return errors.Join(render.WriteACLChange(out.Stdout, *flags.format, result), e.failureSummary(), err)
 	})
 }
 
@@ -89,11 +89,11 @@ func (f *aclFlags) resolveRevocations(ctx context.Context, e *clusterFanout) (*r
 	}
 	fresh := f.revocations
 	if f.fileName != "" { // an exported ACL includes old entries whose credentials the nodes no longer track
-		for _, list := range r.resolver.Lists {
+		for _, list := range r.resolver.ClusterACLs {
 			fresh = list.Missing(fresh)
 		}
 		stored := (&admin.ACL{Revoked: fresh}).Missing(f.revocations)
-		for _, list := range r.resolver.Lists {
+		for _, list := range r.resolver.ClusterACLs {
 			r.entries = append(r.entries, list.Missing(stored)...)
 		}
 	}
@@ -133,7 +133,7 @@ func (a *aclChange) hasChanges() bool {
 
 // summarizeACLChanges returns the diff for the first cluster that changes, combined with the lost permissions
 // from all clusters. It also prints the affected passwords.
-func summarizeACLChanges(out cli.Output, changes []aclChange) render.AccessChange {
+func summarizeACLChanges(out cli.Output, changes []aclChange) render.ACLChange {
 	i := slices.IndexFunc(changes, func(c aclChange) bool { return c.current != nil && c.hasChanges() })
 	if i >= 0 && (changes[i].flags.dryRun || changes[i].result.Changed) {
 		printAffectedPasswords(out, changes[i].current, changes[i].planned)
@@ -169,14 +169,14 @@ func (a *aclChange) computePlan(ctx context.Context, c *client.Cluster) error {
 	}
 	next.Revoked = current.Missing(a.revocations)
 	a.current, a.planned = current, next
-	a.result = render.AccessChange{
+	a.result = render.ACLChange{
 		Added: setDifference(next.Rules, current.Rules), Removed: setDifference(current.Rules, next.Rules),
 		AddedQuotas: setDifference(next.Quotas, current.Quotas), RemovedQuotas: setDifference(current.Quotas, next.Quotas),
 		Revoked: next.Revoked,
 	}
 	a.result.Losses, err = predictPermissionLosses(ctx, c, current, next)
 	if a.flags.dryRun {
-		if rejection := acledit.Rejection(current.ACL, next, current.Principal, a.flags.confirmed); rejection != nil {
+		if rejection := acledit.PredictRejection(current.ACL, next, current.Principal, a.flags.confirmed); rejection != nil {
 			a.result.Rejection = rejection.Error()
 		}
 	} else if len(a.result.Losses) > 0 && !a.flags.confirmed {

@@ -26,7 +26,7 @@ func unusedCertRevocations(
 ) (unused []admin.RevokedCertificate, err error) {
 	err = conn.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		nodes, err := fetchFederationNodes(ctx, c)
-		if err != nil && !slices.ContainsFunc(nodes, func(n render.Node) bool { return n.Node == node }) {
+		if err != nil && !slices.ContainsFunc(nodes, func(n render.NodeStatus) bool { return n.Node == node }) {
 			return fmt.Errorf("%w: %w; start that cluster or specify --before", errNodeCertificateUnknown, err)
 		}
 		if node != "*" && hasSharedCertificate(nodes, node) {
@@ -57,7 +57,7 @@ func unusedCertRevocations(
 
 // hasSharedCertificate reports whether node shares its certificate with another node. If the node's
 // certificate is unknown, it reports whether any two nodes share a certificate.
-func hasSharedCertificate(nodes []render.Node, node string) bool {
+func hasSharedCertificate(nodes []render.NodeStatus, node string) bool {
 	serials, users := map[string]string{}, map[string]int{}
 	for _, n := range nodes {
 		if n.Status != nil && n.Status.Certificates != nil {
@@ -73,12 +73,12 @@ func hasSharedCertificate(nodes []render.Node, node string) bool {
 
 // fetchFederationNodes returns the nodes in all reachable clusters, since revocations apply to the whole
 // federation. The error describes any unreachable clusters.
-func fetchFederationNodes(ctx context.Context, c *client.Client) ([]render.Node, error) {
+func fetchFederationNodes(ctx context.Context, c *client.Client) ([]render.NodeStatus, error) {
 	clusters, err := c.Clusters(ctx)
 	if err != nil {
 		return nil, err
 	}
-	nodes := make([][]render.Node, len(clusters))
+	nodes := make([][]render.NodeStatus, len(clusters))
 	errs := multiread.ForEachCluster(clusters, func(i int, c *client.Cluster) error {
 		if err := multiread.AwaitMemberDiscovery(ctx, c); err != nil {
 			return err

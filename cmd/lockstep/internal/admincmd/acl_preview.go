@@ -26,8 +26,8 @@ const (
 	searchCostInLocks = 1000
 )
 
-func predictPermissionLosses(ctx context.Context, c *client.Cluster, current *admin.Access, next admin.ACL) ([]acledit.Loss, error) {
-	if !acledit.Restricts(current.ACL, next) {
+func predictPermissionLosses(ctx context.Context, c *client.Cluster, current *admin.Access, next admin.ACL) ([]acledit.PermissionLoss, error) {
+	if !acledit.MayRemovePermissions(current.ACL, next) {
 		return nil, nil
 	}
 	usage, err := untruncatedUsage(ctx, c, current.Usage)
@@ -38,12 +38,12 @@ func predictPermissionLosses(ctx context.Context, c *client.Cluster, current *ad
 	if err != nil {
 		return nil, err
 	}
-	preview := acledit.NewPreview(current.ACL, next, usage)
+	preview := acledit.NewLossPreview(current.ACL, next, usage)
 	if table != nil && !table.Active { // an inactive cluster cannot list locks
 		return preview.Losses(), nil
 	}
-	for holders := range slices.Chunk(preview.Holders, holdersPerSearch(len(preview.Holders), usage)) {
-		for _, prefix := range preview.Prefixes(holders...) {
+	for holders := range slices.Chunk(preview.AffectedPrincipals, holdersPerSearch(len(preview.AffectedPrincipals), usage)) {
+		for _, prefix := range preview.LostPrefixes(holders...) {
 			if table != nil && !slices.ContainsFunc(table.Routes.ForPrefix(prefix), table.OwnsRoute) {
 				continue
 			}
@@ -57,11 +57,11 @@ func predictPermissionLosses(ctx context.Context, c *client.Cluster, current *ad
 		if err != nil {
 			return nil, err
 		}
-		sessions, err := inspect.New(c).FindSessions(ctx, render.Involved(nil, waiters))
+		sessions, err := inspect.New(c).FindSessions(ctx, render.CollectSessionIDs(nil, waiters))
 		if err != nil {
 			return nil, err
 		}
-		preview.Add(sessions, nil /* locks */, waiters)
+		preview.RecordLosses(sessions, nil /* locks */, waiters)
 	}
 	return preview.Losses(), nil
 }
@@ -99,12 +99,12 @@ func untruncatedUsage(ctx context.Context, c *client.Cluster, reported []admin.U
 
 // addLocksToPreview searches under prefix for locks that holders could no longer acquire, and adds them to
 // the preview.
-func addLocksToPreview(ctx context.Context, c *client.Cluster, preview *acledit.Preview, prefix string, holders []string) error {
-	search := inspect.LockSearch{Prefix: prefix, Limit: acledit.MaxHeld + 1}
+func addLocksToPreview(ctx context.Context, c *client.Cluster, preview *acledit.LossPreview, prefix string, holders []string) error {
+	search := inspect.LockSearch{Prefix: prefix, Limit: acledit.MaxHeldLocks + 1}
 	if len(holders) == 1 {
 		search.Client = holders[0] // also matches similar names and labels, which the preview filters out
 	}
-	for preview.Needs(prefix, holders...) {
+	for preview.NeedsScan(prefix, holders...) {
 		found, err := inspect.New(c).SearchLocks(ctx, search)
 		if err != nil {
 			return err
@@ -113,19 +113,19 @@ func addLocksToPreview(ctx context.Context, c *client.Cluster, preview *acledit.
 			if err := multiread.FillTruncatedHolders(ctx, c, found.Locks); err != nil {
 				return err
 			}
-			found.Sessions, err = inspect.New(c).FindSessions(ctx, render.Involved(found.Locks, nil))
+			found.Sessions, err = inspect.New(c).FindSessions(ctx, render.CollectSessionIDs(found.Locks, nil))
 			if err != nil {
 				return err
 			}
 		}
-		preview.Add(found.Sessions, found.Locks, nil /* waiters */)
+		preview.RecordLosses(found.Sessions, found.Locks, nil /* waiters */)
 		if !found.ReadInfo.More {
 			break
 		}
 		last := found.Locks[len(found.Locks)-1].Path
 		search.AfterPath, search.Limit = last, 4*len(found.Locks)
 		for ancestor := range lockpath.Ancestors(last) {
-			if end := ancestor + "/" + string(unicode.MaxRune); lockpath.Validate(end) == nil && !preview.Needs(ancestor, holders...) {
+			if end := ancestor + "/" + string(unicode.MaxRune); lockpath.Validate(end) == nil && !preview.NeedsScan(ancestor, holders...) {
 				search.AfterPath = max(search.AfterPath, end) // skip the rest of this subtree
 			}
 		}

@@ -80,13 +80,13 @@ func TestACLPreviewDownloadsFewLocks(t *testing.T) {
 		current, err := fetchACLAsOperator(t.Context(), c, "test")
 		require.NoError(t, err)
 
-		held := func(principal string, paths ...string) []acledit.Loss {
-			return []acledit.Loss{{Principal: principal, HeldLocks: paths}}
+		held := func(principal string, paths ...string) []acledit.PermissionLoss {
+			return []acledit.PermissionLoss{{Principal: principal, HeldLocks: paths}}
 		}
 		for name, tc := range map[string]struct {
 			before, after string
 			downloads     int64
-			want          []acledit.Loss
+			want          []acledit.PermissionLoss
 		}{
 			"added rule":      {"cache:/keys", "cache:/keys ci:/", 0, nil},
 			"idle principal":  {"cache:/ idle:/", "cache:/", 0, nil},
@@ -96,8 +96,8 @@ func TestACLPreviewDownloadsFewLocks(t *testing.T) {
 			"first rules":     {"", "*:/keys *:/keys0 *:/shared *:/teams", 229, held("cache", "/keys-old")},
 			"omitted holder":  {"late:/", "late:/x", 102, held("late", "/shared")},
 			"many principals": {"team*:/teams", "team*:/teams/1", 2, held("team0", "/teams/0")},
-			"waiter":          {"waiter:/", "waiter:/x", 2, []acledit.Loss{{Principal: "waiter", AwaitedLocks: []string{"/keys0"}}}},
-			"many locks": {"cache:/keys", "x:/x", 101, []acledit.Loss{
+			"waiter":          {"waiter:/", "waiter:/x", 2, []acledit.PermissionLoss{{Principal: "waiter", AwaitedLocks: []string{"/keys0"}}}},
+			"many locks": {"cache:/keys", "x:/x", 101, []acledit.PermissionLoss{
 				{Principal: "cache", HeldLocks: keys[:100], HasMoreHeldLocks: true, LosesAllPermissions: true},
 			}},
 		} {

@@ -35,7 +35,7 @@ held until they expire or are force-released.
 
 Use node/ID or node/* for node certificates. By default, certificates that members are still
 using remain valid, so renew them first. If a node key has leaked, you must also rotate the CA.`,
-		Annotations: cmdline.Footer(`Exit Codes:
+		Annotations: cmdline.FooterAnnotation(`Exit Codes:
   1    the revocation was stored, but does not match any known credential
   64   the revocation is invalid and was not stored
   69   a node or cluster did not confirm the revocation`),
@@ -84,7 +84,7 @@ using remain valid, so renew them first. If a node key has leaked, you must also
 // revocationBatch resolves a set of revocations across all clusters and verifies that they take effect.
 type revocationBatch struct {
 	*clusterFanout
-	resolver acledit.Resolver
+	resolver acledit.RevocationResolver
 	// entries are the revocations to store. unmatchedEntries is the subset that matches no known
 	// credential.
 	entries, unmatchedEntries []admin.RevokedCertificate
@@ -96,9 +96,9 @@ type revocationBatch struct {
 // clusters.
 func newRevocationBatch(ctx context.Context, e *clusterFanout, lists []*admin.Access) *revocationBatch {
 	r := &revocationBatch{clusterFanout: e, credentialsByCluster: make([][]admin.NodeCredentials, len(e.clusters))}
-	r.resolver = acledit.Resolver{
-		Lists: slices.DeleteFunc(slices.Clone(lists), func(list *admin.Access) bool { return list == nil }),
-		Find: func(wanted admin.RevokedCertificate) (all []admin.Credential) {
+	r.resolver = acledit.RevocationResolver{
+		ClusterACLs: slices.DeleteFunc(slices.Clone(lists), func(list *admin.Access) bool { return list == nil }),
+		FindCredentials: func(wanted admin.RevokedCertificate) (all []admin.Credential) {
 			for _, n := range r.findCredentials(ctx, wanted) {
 				all = append(all, n.Credentials...)
 			}
@@ -153,7 +153,7 @@ func (r *revocationBatch) addAllIssuedSoFar(ctx context.Context, entered admin.R
 	if err := r.resolveAndAdd(ctx, entered); err != nil {
 		return err
 	}
-	if postdated := r.resolver.Postdated(r.entries[0]); len(postdated) > 0 {
+	if postdated := r.resolver.FindPostdatedCredentials(r.entries[0]); len(postdated) > 0 {
 		r.entries, r.unmatchedEntries = append(r.entries, postdated...), nil
 	}
 	<-secondEnds
@@ -178,7 +178,7 @@ func (r *revocationBatch) addReplacedCertificates() {
 }
 
 func (r *revocationBatch) coversCredential(c admin.Credential) bool {
-	return slices.ContainsFunc(r.entries, func(entry admin.RevokedCertificate) bool { return acledit.Covers(entry, c) })
+	return slices.ContainsFunc(r.entries, func(entry admin.RevokedCertificate) bool { return acledit.IsRevokedBy(entry, c) })
 }
 
 // disconnectsMember reports whether any member of the cluster is using a revoked certificate.
@@ -189,13 +189,13 @@ func (r *revocationBatch) disconnectsMember(cluster int) bool {
 }
 
 // affectedConnections returns the connections that were using the revoked credentials before the change.
-func (r *revocationBatch) affectedConnections(out cli.Output) (all []render.Disconnected) {
-	listed, truncated := map[render.Disconnected]bool{}, false
+func (r *revocationBatch) affectedConnections(out cli.Output) (all []render.ClosedConnections) {
+	listed, truncated := map[render.ClosedConnections]bool{}, false
 	for i, nodes := range r.credentialsByCluster {
 		for _, n := range slices.Backward(nodes) {
 			truncated = truncated || n.Truncated
 			for _, c := range n.Credentials {
-				d := render.Disconnected{Cluster: r.clusters[i].Name(), Node: n.Node, Principal: c.Principal, Serial: c.Serial, Password: c.Password}
+				d := render.ClosedConnections{Cluster: r.clusters[i].Name(), Node: n.Node, Principal: c.Principal, Serial: c.Serial, Password: c.Password}
 				if c.Connections > 0 && !listed[d] && r.coversCredential(c) {
 					listed[d] = true
 					d.Connections = c.Connections
@@ -211,7 +211,7 @@ func (r *revocationBatch) affectedConnections(out cli.Output) (all []render.Disc
 }
 
 // awaitEnforcement waits until all nodes enforce the revocations, and returns the connections that were closed.
-func (r *revocationBatch) awaitEnforcement(ctx context.Context, out cli.Output) (closed []render.Disconnected, err error) {
+func (r *revocationBatch) awaitEnforcement(ctx context.Context, out cli.Output) (closed []render.ClosedConnections, err error) {
 	if len(r.entries) == 0 {
 		return nil, nil
 	}
@@ -230,7 +230,7 @@ func (r *revocationBatch) awaitEnforcement(ctx context.Context, out cli.Output) 
 	if len(closed) == 0 && len(nodes) > 0 {
 		out.Notef("no matching connection was open on %s.", strings.Join(nodes, ", "))
 	}
-	for _, advice := range revocationAdvice(r.resolver.Lists, r.entries) {
+	for _, advice := range revocationAdvice(r.resolver.ClusterACLs, r.entries) {
 		out.Notef("%s", advice)
 	}
 	return closed, errors.Join(errors.Join(errs...), r.checkNoClusterMissed(ctx), r.checkAllMatched("is"))
@@ -244,7 +244,7 @@ func (r *revocationBatch) checkAllMatched(verb string) error {
 	}
 	var names []string
 	for _, entry := range r.unmatchedEntries {
-		names = append(names, render.Credentials(entry))
+		names = append(names, render.FormatRevokedCredentials(entry))
 	}
 	failure := &cli.Error{
 		Text: "the revocation " + verb + " stored, but no known credential matches: " + strings.Join(names, "; "),

@@ -32,7 +32,7 @@ clients see only their own usage.`,
 			if err != nil {
 				return err
 			}
-			return render.WriteUsage(out.Stdout, format, render.NewUsage(found))
+			return render.WriteUsage(out.Stdout, format, render.NewUsageList(found))
 		})
 	})
 	return cmd
@@ -52,7 +52,7 @@ principal whose quota they count toward.
 
 Use --free to remove a principal's leftovers. Removing a rate limiter refills it for all of its
 users. Lock delays cannot be removed, but expire within an hour.`,
-		Annotations: cmdline.Footer(`Exit Codes:
+		Annotations: cmdline.FooterAnnotation(`Exit Codes:
   75   some items could not be removed`),
 		Example: `  lockstep acl leftovers
   lockstep acl leftovers team-a --at /shared

@@ -30,7 +30,7 @@ cluster remains available during the backup.
 
 To inspect or restore a backup, or to back up a stopped node, use "lockstepd backup".`,
 		Example: `  lockstep backup save /var/backups/lockstep/`,
-		Args:    cmdline.NoSubcommand,
+		Args:    cmdline.RejectUnknownSubcommand,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(backupSaveCommand(conn, out))
@@ -56,7 +56,7 @@ Backups contain all lock values, so store them securely.`,
   lockstep backup save - | ssh backup1 'cat > orders.backup'`,
 		Args: cli.ExactArgs("FILE"),
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&f.overwrite, "replace", false, "overwrite FILE if it exists")
 	flags.IntVar(&f.keepCount, "keep", 0, "number of backups of this cluster to keep in DIRECTORY (default: all)")
@@ -84,9 +84,9 @@ Backups contain all lock values, so store them securely.`,
 			return write(out.Stdout)
 		}
 		now := time.Now()
-		var saved backupfiles.Saved
+		var saved backupfiles.SavedFile
 		if directory {
-			saved, err = backupfiles.Add(dst, c.Home().Name(), now, write)
+			saved, err = backupfiles.AddToSeries(dst, c.Home().Name(), now, write)
 		} else {
 			saved, err = backupfiles.Save(dst, f.overwrite, write)
 		}
@@ -96,10 +96,10 @@ Backups contain all lock values, so store them securely.`,
 		if err != nil {
 			return err
 		}
-		if *format != render.Table {
-			err = render.Document(out.Stdout, *format, saved)
+		if *format != render.FormatTable {
+			err = render.EncodeDocument(out.Stdout, *format, saved)
 		} else {
-			err = render.Fprintf(out.Stdout, "Saved %s\n", render.BackupLine(saved.File, saved.Bytes, saved.Backup, time.Now()))
+			err = render.Fprintf(out.Stdout, "Saved %s\n", render.FormatBackupSummary(saved.File, saved.Bytes, saved.Backup, time.Now()))
 		}
 		if f.keepCount > 0 && err == nil {
 			_, err = backupfiles.Prune(dst, c.Home().Name(), saved.Backup.ClusterID, f.keepCount, now)

@@ -58,7 +58,7 @@ the median throughput, in acquire/release cycles per second, and latency over se
 	flags.DurationVar(&f.cfg.Warmup, "warmup", f.cfg.Warmup, "warm-up time before each run")
 	flags.StringVar(&f.cfg.PathPrefix, "prefix", f.cfg.PathPrefix, "path prefix for the benchmark locks")
 	flags.StringVar(&f.clusterBinary, "cluster-binary", "", "benchmark a temporary cluster started from this lockstepd `binary`")
-	f.format = render.OutputFlag(cmd)
+	f.format = render.AddOutputFlag(cmd)
 	cmdline.GroupFlags(cmd, "Workload", "clients", "connections", "locks", "each", "prefix")
 	cmdline.GroupFlags(cmd, "Timing", "runs", "duration", "warmup")
 	return cmd
@@ -99,8 +99,8 @@ type benchOutput struct {
 }
 
 func writeBenchOutput(out cli.Output, format render.Format, m benchOutput) error {
-	if format != render.Table {
-		return render.Document(out.Stdout, format, m)
+	if format != render.FormatTable {
+		return render.EncodeDocument(out.Stdout, format, m)
 	}
 	return bench.WriteTable(out.Stdout, m.Rows)
 }

@@ -56,7 +56,7 @@ already exists, it fails and changes nothing.
 
 Never run this command from a startup script or deployment hook. Nodes whose volumes are not mounted
 look empty, so it would create a second cluster that grants locks already held in the real one.`,
-		Annotations: cmdline.Footer(`Exit Codes:
+		Annotations: cmdline.FooterAnnotation(`Exit Codes:
   69   a member or endpoint is unreachable
   75   the cluster already exists, or the member lists differ
   77   the certificate is not an operator's`),
@@ -64,7 +64,7 @@ look empty, so it would create a second cluster that grants locks already held i
   lockstep init --timeout 5m`,
 		Args: cli.ExactArgs(),
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	cmd.PreRun = func(cmd *cobra.Command, _ []string) {
 		if !cmd.Flags().Changed("timeout") {
 			conn.Timeout = initTimeout
@@ -80,8 +80,8 @@ look empty, so it would create a second cluster that grants locks already held i
 			if err != nil {
 				return err
 			}
-			if *format != render.Table {
-				return render.Document(out.Stdout, *format, created)
+			if *format != render.FormatTable {
+				return render.EncodeDocument(out.Stdout, *format, created)
 			}
 			var names []string
 			for _, m := range created.Members {

@@ -42,7 +42,7 @@ are rejected.
 
 Make one change at a time. Once the cluster has accepted a change, interrupting the
 command does not cancel it.`,
-		Annotations: cmdline.Footer(`Exit Codes:
+		Annotations: cmdline.FooterAnnotation(`Exit Codes:
   69   the cluster has no quorum
   75   the change was rejected`),
 		Example: `  lockstep members
@@ -50,7 +50,7 @@ command does not cancel it.`,
   lockstep members replace n3                       # rejoin with a new disk
   lockstep members replace n3 n6 10.0.0.6:7411      # replace n3 with n6
   lockstep members -o json | jq -r '.members[] | select(.leader) | .node'`,
-		Args: cmdline.NoSubcommand,
+		Args: cmdline.RejectUnknownSubcommand,
 	}
 	configureMembersListCommand(conn, out, cmd)
 	list := &cobra.Command{
@@ -70,7 +70,7 @@ command does not cancel it.`,
 }
 
 func configureMembersListCommand(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	cmd.RunE = conn.WrapRunE(func(ctx context.Context, c *client.Client, _ []string) error {
 		members, err := admin.New(c).ListMembers(ctx)
 		if err != nil {

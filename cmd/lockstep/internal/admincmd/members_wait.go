@@ -55,7 +55,7 @@ func changeMemberAndWait(
 	}
 	defer adviseRoutesSync(out, c, toClientMembers(members))
 	if m, _ := findMember(members, node); !g.isMet(m) || !m.Connected {
-		if err := render.Fprintf(out.Stdout, "%s\n", render.Lines(next)); err != nil || noWait {
+		if err := render.Fprintf(out.Stdout, "%s\n", render.EscapedLines(next)); err != nil || noWait {
 			return err
 		}
 	}

@@ -33,7 +33,7 @@ A password's ID is the 12 characters after "lockstep_". The ID is not secret.`,
   lockstep passwords issue ci --expires 90d
   lockstep passwords
   lockstep passwords revoke 3f9a0c51d27e`,
-		Args: cmdline.NoSubcommand,
+		Args: cmdline.RejectUnknownSubcommand,
 	}
 	list := &cobra.Command{
 		Use: "list [PRINCIPAL]", Short: "List passwords",
@@ -54,7 +54,7 @@ func configurePasswordListCommand(conn *cli.Connector, out cli.Output, cmd *cobr
 			return err
 		}
 		current.Passwords = slices.DeleteFunc(current.Passwords, func(p admin.Password) bool { return len(args) > 0 && p.Principal != args[0] })
-		return render.WritePasswords(out.Stdout, *read.Format, render.NewPasswords(current, time.Now()))
+		return render.WritePasswords(out.Stdout, *read.Format, render.NewPasswordList(current, time.Now()))
 	})
 }
 
@@ -74,7 +74,7 @@ To import your own password with --file, generate it like this:
     https://n1.example.com:7411/lockstep.v1.LeaseService/Acquire`,
 		Args: cli.ExactArgs("PRINCIPAL"), ValidArgsFunction: completeFromACL(conn, principalCompletions),
 	}
-	format, limits := render.OutputFlag(cmd), addPasswordFlags(cmd)
+	format, limits := render.AddOutputFlag(cmd), addPasswordFlags(cmd)
 	note := cmd.Flags().String("note", "", "description of the password's purpose or owner")
 	file := cmd.Flags().String("file", "", "import the password from this `file` instead of generating one")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -158,7 +158,7 @@ func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, for
 // warnAboutPasswordAccess warns if a new password has no permissions, unrestricted access or operator access.
 func warnAboutPasswordAccess(out cli.Output, p admin.Password, list admin.ACL) {
 	principal := prose.EscapeControl(p.Principal)
-	switch permissions := acledit.List(list).PermissionsOf(p.Principal); {
+	switch permissions := acledit.ToAuthzList(list).PermissionsOf(p.Principal); {
 	case len(list.Rules) == 0:
 		out.Notef("the ACL is empty, so this password gives access to every lock and may have operator permissions. See `lockstep " +
 			"acl allow --help`.")
@@ -182,7 +182,7 @@ restrictions are disconnected. Extending an expired password reactivates it.`,
   lockstep passwords limit 3f9a0c51d27e --expires never --from anywhere`,
 		Args: cobra.MatchAll(cli.ExactArgs("ID"), checkPasswordIDArg), ValidArgsFunction: completeFromACL(conn, passwordIDCompletions),
 	}
-	format, limits := render.OutputFlag(cmd), addPasswordFlags(cmd)
+	format, limits := render.AddOutputFlag(cmd), addPasswordFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		edit, err := limits.newLimitsEdit(time.Now())
 		if err != nil {
@@ -223,7 +223,7 @@ Exit codes are the same as for "lockstep acl revoke".`,
 		Example: `  lockstep passwords revoke 3f9a0c51d27e`,
 		Args:    cobra.MatchAll(cli.ExactArgs("ID"), checkPasswordIDArg), ValidArgsFunction: completeFromACL(conn, passwordIDCompletions),
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx, id := cmd.Context(), extractPasswordID(args[0])
 		return changePasswords(conn, cmd, func(e *clusterFanout, lists []*admin.Access) error {
@@ -280,7 +280,7 @@ func revokesPassword(id string) func(*admin.Access) bool {
 func printAffectedPasswords(out cli.Output, current *admin.Access, next admin.ACL) {
 	for _, p := range current.Passwords {
 		issued := admin.Credential{Principal: p.Principal, Issued: p.Issued}
-		if slices.ContainsFunc(next.Revoked, func(r admin.RevokedCertificate) bool { return acledit.Covers(r, issued) }) {
+		if slices.ContainsFunc(next.Revoked, func(r admin.RevokedCertificate) bool { return acledit.IsRevokedBy(r, issued) }) {
 			out.Notef("this change also revokes password %s (principal %s).", p.ID, prose.EscapeControl(p.Principal))
 		}
 	}

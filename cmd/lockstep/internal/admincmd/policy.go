@@ -32,7 +32,7 @@ func policyCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 first segment of a path, such as /orders. Use / to set the default policy.
 
 Changing a policy requires the admin permission on PATH.`,
-		Annotations: cmdline.Footer(`Queue Policies:
+		Annotations: cmdline.FooterAnnotation(`Queue Policies:
   fifo         in order of arrival
   priority     highest priority first; low-priority requests can starve
   hybrid       like priority, but a request's priority increases by one every --step
@@ -73,12 +73,12 @@ Deadlock Handling:
 			return cli.Usagef("lockstep policy: PATH is missing: specify a namespace such as /orders, or / for the default policy")
 		}
 		show := func(ctx context.Context, c *client.Client) (err error) {
-			var l render.Rules
+			var l render.PolicyList
 			l.Rules, err = multiread.CollectWithReadInfo(c.ListRules(ctx, path, read.Options()...), &l.ReadInfo)
 			if err != nil {
 				return err
 			}
-			return render.WriteRules(out.Stdout, *read.Format, l)
+			return render.WritePolicies(out.Stdout, *read.Format, l)
 		}
 		if len(rules) == 0 {
 			return conn.WithClient(cmd.Context(), show)

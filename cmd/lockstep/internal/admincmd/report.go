@@ -56,7 +56,7 @@ a ZIP file. Requires operator access, and works without a quorum.
 
 The report contains no secrets or lock values, but it does include lock paths, client addresses
 and labels. Review it before sharing.`,
-		Annotations: cmdline.Footer(`Exit Codes:
+		Annotations: cmdline.FooterAnnotation(`Exit Codes:
   69   no node returned a report
   77   permission denied`),
 		Example: `  lockstep report
@@ -64,7 +64,7 @@ and labels. Review it before sharing.`,
   ssh ops1 lockstep report - > report.zip`,
 		Args: cli.MinArgs(0, "FILE"),
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		file, err := resolveReportFileName(cmp.Or(cli.OptionalArg(args, 0), "."), out)
 		if err != nil {
@@ -86,8 +86,8 @@ and labels. Review it before sharing.`,
 			return fmt.Errorf("cannot write %s: %w", file, err)
 		}
 		saved := reportOutput{file, int64(len(archive)), nodes}
-		if *format != render.Table {
-			return render.Document(out.Stdout, *format, saved)
+		if *format != render.FormatTable {
+			return render.EncodeDocument(out.Stdout, *format, saved)
 		}
 		return render.Fprintf(out.Stdout,
 			"Saved %s (%s).\nThe report contains no secrets or values, but it includes lock, client and host names.\n",

@@ -26,7 +26,7 @@ deployments need only one cluster. See docs/operate/sharding.md.
 
 Each cluster owns a set of ranges. A range is a namespace, a set of slots in a spread namespace,
 or / for all other paths. Changes require operator access and are safe to interrupt and retry.`,
-		Annotations: cmdline.Footer(`Exit Codes:
+		Annotations: cmdline.FooterAnnotation(`Exit Codes:
   69   a cluster is unreachable or inactive, or a range has no owner
   70   two clusters claim the same range
   75   the change was rejected, or is blocked by held locks`),
@@ -38,7 +38,7 @@ or / for all other paths. Changes require operator access and are safe to interr
 			if strings.HasPrefix(cli.OptionalArg(args, 0), "/") {
 				return cli.CheckPrefixArg(cmd, args)
 			}
-			return cmdline.NoSubcommand(cmd, args)
+			return cmdline.RejectUnknownSubcommand(cmd, args)
 		},
 	}
 	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
@@ -49,7 +49,7 @@ or / for all other paths. Changes require operator access and are safe to interr
 		case table != nil:
 			return r.showRoutes(ctx, cli.PrefixFromArgs(args))
 		}
-		if v := describeStandaloneCluster(ctx, r.operator); r.format != render.Table || v.Critical() {
+		if v := describeStandaloneCluster(ctx, r.operator); r.format != render.FormatTable || v.HasCriticalProblems() {
 			return r.printRoutes(v)
 		}
 		out.Notef("cluster %s is not part of a federation; see docs/operate/sharding.md to set up sharding", r.client.Home().Name())
@@ -71,7 +71,7 @@ type routesCmdState struct {
 // configureRoutesCommand sets up cmd to connect and call run. --timeout applies to each request rather than the
 // whole command.
 func configureRoutesCommand(conn *cli.Connector, out cli.Output, cmd *cobra.Command, run func(context.Context, *routesCmdState, []string) error) {
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		conn.ProcessLabel = cli.ProcessLabel("routes") // identify the user, since operators may share a certificate
 		c, err := conn.Open(cmd.Context())
@@ -95,13 +95,13 @@ func (r *routesCmdState) showRoutes(ctx context.Context, prefix string) error {
 }
 
 // printRoutes prints the routes and converts any problems to an exit code.
-func (r *routesCmdState) printRoutes(v render.Routes) error {
+func (r *routesCmdState) printRoutes(v render.RoutesStatus) error {
 	switch err := render.WriteRoutes(r.out.Stdout, r.format, v); {
 	case err != nil:
 		return err
 	case len(v.Conflicts) > 0:
 		return cli.ExitError(cli.ExitSplitBrain)
-	case v.Critical():
+	case v.HasCriticalProblems():
 		return cli.ExitError(cli.ExitUnavailable)
 	}
 	return nil
@@ -109,22 +109,22 @@ func (r *routesCmdState) printRoutes(v render.Routes) error {
 
 // describeStandaloneCluster describes a cluster that has no routing table. It still checks for conflicts,
 // because the cluster may be a federation member that lost its table.
-func describeStandaloneCluster(ctx context.Context, o *federation.Operator) render.Routes {
+func describeStandaloneCluster(ctx context.Context, o *federation.Operator) render.RoutesStatus {
 	s := new(federation.Status)
-	v := render.NewRoutes(s, "/", cli.FormatError)
+	v := render.NewRoutesStatus(s, "/", cli.FormatError)
 	v.AddConflicts(o.Conflicts(ctx, s))
 	return v
 }
 
-func describeRoutes(ctx context.Context, o *federation.Operator, prefix string) (render.Routes, error) {
+func describeRoutes(ctx context.Context, o *federation.Operator, prefix string) (render.RoutesStatus, error) {
 	s, err := o.Status(ctx)
 	if err == nil && len(s.Unserved()) > 0 && cli.Sleep(ctx, cli.PollInterval) { // ranges are briefly unowned during a move
 		s, err = o.Status(ctx)
 	}
 	if err != nil {
-		return render.Routes{}, err
+		return render.RoutesStatus{}, err
 	}
-	v := render.NewRoutes(s, prefix, cli.FormatError)
+	v := render.NewRoutesStatus(s, prefix, cli.FormatError)
 	v.AddConflicts(o.Conflicts(ctx, s))
 	differences, err := s.Differences(ctx)
 	v.AddDifferences(differences)

@@ -58,7 +58,7 @@ allow two clients to hold the same lock.`,
 			return err
 		}
 		// Do not fail just because other clusters are still inactive.
-		return render.WriteRoutes(out.Stdout, r.format, render.NewRoutes(s, "/", cli.FormatError))
+		return render.WriteRoutes(out.Stdout, r.format, render.NewRoutesStatus(s, "/", cli.FormatError))
 	})
 	return cmd
 }

@@ -128,7 +128,7 @@ func (r *routesCmdState) runMove(ctx context.Context, opts *federation.MoveOptio
 	if err := r.operator.CheckConflicts(ctx); err != nil {
 		return err
 	}
-	p := &moveProgress{routesCmdState: r, result: render.Moves{DryRun: opts.DryRun}}
+	p := &moveProgress{routesCmdState: r, result: render.MoveReport{DryRun: opts.DryRun}}
 	opts.Progress = p.recordStep
 	err := run()
 	if busy, ok := errors.AsType[*federation.BusyError](err); ok {
@@ -170,7 +170,7 @@ func (r *routesCmdState) lookUpBlockingSessions(ctx context.Context, step *rende
 	}
 	for _, m := range s.Clusters {
 		if m.Name == step.SourceCluster && m.Err == nil {
-			step.Sessions, _ = inspect.New(m.Client).FindSessions(ctx, render.Involved(step.State.Locks, nil))
+			step.Sessions, _ = inspect.New(m.Client).FindSessions(ctx, render.CollectSessionIDs(step.State.Locks, nil))
 		}
 	}
 }
@@ -178,7 +178,7 @@ func (r *routesCmdState) lookUpBlockingSessions(ctx context.Context, step *rende
 // moveProgress prints move progress and records the completed steps.
 type moveProgress struct {
 	*routesCmdState
-	result render.Moves
+	result render.MoveReport
 	// nextPrintAt is the earliest time for another message about the current step.
 	nextPrintAt time.Time
 }
@@ -200,11 +200,11 @@ func (p *moveProgress) recordStep(s federation.Step) {
 	case federation.PhaseCopied, federation.PhaseGiven: // do not print: a blocked write would delay the handover
 	case federation.PhaseMoved:
 		p.result.Steps = append(p.result.Steps, render.MoveStep{Step: s})
-		if p.format == render.Table {
-			_ = render.WriteMoved(p.out.Stdout, s) // an output error should not stop the move
+		if p.format == render.FormatTable {
+			_ = render.WriteCompletedMove(p.out.Stdout, s) // an output error should not stop the move
 		}
 	case federation.PhaseUnsettled:
-		p.out.Notef("some clusters did not receive the new routes; run `lockstep routes sync` later: %s", render.Lines(cli.FormatError(s.Err)))
+		p.out.Notef("some clusters did not receive the new routes; run `lockstep routes sync` later: %s", render.EscapedLines(cli.FormatError(s.Err)))
 	}
 }
 

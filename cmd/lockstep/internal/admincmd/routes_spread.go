@@ -77,8 +77,8 @@ func (r *routesCmdState) printSpreadPreview(ctx context.Context, namespace strin
 			break
 		}
 	}
-	if r.format != render.Table {
-		return render.Document(r.out.Stdout, r.format, map[string]any{"dry_run": true, "sampled_locks": locks, "used_slots": len(slots)})
+	if r.format != render.FormatTable {
+		return render.EncodeDocument(r.out.Stdout, r.format, map[string]any{"dry_run": true, "sampled_locks": locks, "used_slots": len(slots)})
 	}
 	return render.Fprintf(r.out.Stdout, spreadWarningFormat, namespace, prose.Pluralize(locks, "lock"), len(slots), routes.SlotsPerNamespace,
 		prose.SafeShellArg(namespace, "NAMESPACE"))

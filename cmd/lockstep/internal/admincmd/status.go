@@ -30,7 +30,7 @@ func statusCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 federation, all clusters are included.
 
 Use --wait during a rolling restart to wait until every member has caught up.`,
-		Annotations: cmdline.Footer(`Health States:
+		Annotations: cmdline.FooterAnnotation(`Health States:
   OK         all nodes are serving, possibly with warnings
   DEGRADED   the cluster is available, but at least one node is not
   DOWN       the cluster is unavailable or has a split brain
@@ -46,7 +46,7 @@ Exit Codes:
   lockstep status -o json | jq -r .health`,
 		Args: cli.ExactArgs(),
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	wait := cmd.Flags().Duration("wait", 0, "maximum time to wait for all members to be healthy and up to date")
 	allLimits := cmd.Flags().Bool("capacity", false, "show usage for all limits and quotas")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -58,7 +58,7 @@ Exit Codes:
 			conn.Timeout = max(conn.Timeout, *wait+multiread.StatusTimeout+timeout) // allow time for the final poll
 		}
 		err := conn.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			var federation *render.Federation
+			var federation *render.FederationStatus
 			var wg sync.WaitGroup
 			var local health.Problems
 			switch {
@@ -115,21 +115,23 @@ Exit Codes:
 }
 
 // hasSplitBrain reports whether a split brain was detected within a cluster or between clusters.
-func hasSplitBrain(home render.Cluster) bool {
+func hasSplitBrain(home render.ClusterStatus) bool {
 	return home.Federation != nil && home.Federation.Problems.HasCode(health.SplitBrain) ||
-		slices.ContainsFunc(home.All(), func(c render.Cluster) bool { return c.Problems.HasCode(health.SplitBrain) })
+		slices.ContainsFunc(home.AllClusters(), func(c render.ClusterStatus) bool { return c.Problems.HasCode(health.SplitBrain) })
 }
 
-func unreachableClusterStatus() render.Cluster { return render.NewCluster([]render.Node{}) }
+func unreachableClusterStatus() render.ClusterStatus {
+	return render.NewClusterStatus([]render.NodeStatus{})
+}
 
 // addAddressChangeHints adds a hint for nodes that the client cannot reach even though the leader reports them
 // as connected. This usually means that their address has changed. It can apply to the leader too,
 // because other nodes forward our requests to it.
-func addAddressChangeHints(ctx context.Context, c client.Target, cluster *render.Cluster) {
+func addAddressChangeHints(ctx context.Context, c client.Target, cluster *render.ClusterStatus) {
 	if len(cluster.SplitBrain) > 0 {
 		return // the client may be rejecting nodes because of the split brain
 	}
-	hasQuorum := func(n render.Node) bool { return n.Status != nil && n.Status.Quorum }
+	hasQuorum := func(n render.NodeStatus) bool { return n.Status != nil && n.Status.Quorum }
 	if !slices.ContainsFunc(cluster.Nodes, hasQuorum) || !slices.ContainsFunc(cluster.Nodes, multiread.IsUnreachable) {
 		return
 	}
@@ -151,7 +153,7 @@ func addAddressChangeHints(ctx context.Context, c client.Target, cluster *render
 }
 
 // addDevNodeFailureReasons adds the failure reason for nodes that `lockstepd dev` has stopped restarting.
-func addDevNodeFailureReasons(conn *cli.Connector, nodes []render.Node) {
+func addDevNodeFailureReasons(conn *cli.Connector, nodes []render.NodeStatus) {
 	layout := localcluster.DirLayout{RootDir: conn.ResolveConfig().DataDir}
 	for i, n := range nodes {
 		if layout.RootDir != "" && n.Status == nil {

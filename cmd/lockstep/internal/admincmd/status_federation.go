@@ -15,8 +15,8 @@ import (
 )
 
 // fetchFederationStatus fetches the status of the other clusters in the federation. The timeout applies per node.
-func fetchFederationStatus(ctx context.Context, c *client.Client, timeout time.Duration) *render.Federation {
-	f := &render.Federation{OtherClusters: []render.Cluster{}}
+func fetchFederationStatus(ctx context.Context, c *client.Client, timeout time.Duration) *render.FederationStatus {
+	f := &render.FederationStatus{OtherClusters: []render.ClusterStatus{}}
 	clusters, err := c.Clusters(ctx)
 	if err != nil {
 		f.Problems = routesUnreadableProblem(err)
@@ -33,7 +33,7 @@ func fetchFederationStatus(ctx context.Context, c *client.Client, timeout time.D
 		f.Name, f.Problems = routes.Federation, routes.Problems
 	})
 	others := slices.DeleteFunc(clusters, func(other *client.Cluster) bool { return other.Name() == c.Home().Name() })
-	f.OtherClusters = make([]render.Cluster, len(others))
+	f.OtherClusters = make([]render.ClusterStatus, len(others))
 	for i, other := range others {
 		wg.Go(func() { f.OtherClusters[i] = fetchOtherClusterStatus(ctx, other, timeout) })
 	}
@@ -46,13 +46,13 @@ func routesUnreadableProblem(err error) (all health.Problems) {
 	return all
 }
 
-func fetchOtherClusterStatus(ctx context.Context, c *client.Cluster, timeout time.Duration) render.Cluster {
+func fetchOtherClusterStatus(ctx context.Context, c *client.Cluster, timeout time.Duration) render.ClusterStatus {
 	if err := multiread.AwaitMemberDiscovery(ctx, c); err != nil {
 		cluster := unreachableClusterStatus()
 		cluster.Cluster, cluster.Problem = c.Name(), cli.FormatError(err)
 		return cluster
 	}
-	cluster := render.NewCluster(multiread.NodeStatusesWithin(ctx, c, timeout))
+	cluster := render.NewClusterStatus(multiread.NodeStatusesWithin(ctx, c, timeout))
 	cluster.Cluster = c.Name()
 	addAddressChangeHints(ctx, c, &cluster)
 	cluster.Diagnose()

@@ -22,7 +22,7 @@ var errMembersNotReady error = &cli.Error{Text: "not all members are healthy and
 // this client.
 func awaitMembersReady(
 	ctx context.Context, c *client.Client, within, timeout time.Duration,
-) (cluster render.Cluster, missing []string, err error) {
+) (cluster render.ClusterStatus, missing []string, err error) {
 	var goal client.Position
 	for deadline := time.Now().Add(within); within > 0; {
 		members, err := fetchMembersFromLeader(ctx, c)
@@ -33,9 +33,9 @@ func awaitMembersReady(
 		if len(missing) == 0 { // querying a disconnected node would delay every poll
 			nodes := multiread.MemberStatuses(ctx, c.Home(), toClientMembers(members), timeout)
 			multiread.FetchUnreachableViaEndpoint(ctx, c.Home(), nodes, timeout)
-			cluster = render.NewCluster(nodes)
+			cluster = render.NewClusterStatus(nodes)
 			if goal == (client.Position{}) {
-				goal = cluster.Position()
+				goal = cluster.HighestPosition()
 			}
 			missing = unreadyNodeNames(cluster, goal)
 			if cluster.Quorum && len(missing) == 0 {
@@ -49,7 +49,7 @@ func awaitMembersReady(
 			return cluster, missing, nil
 		}
 	}
-	return render.NewCluster(multiread.NodeStatusesWithin(ctx, c.Home(), timeout)), missing, nil
+	return render.NewClusterStatus(multiread.NodeStatusesWithin(ctx, c.Home(), timeout)), missing, nil
 }
 
 func fetchMembersFromLeader(ctx context.Context, c client.Target) ([]admin.MemberInfo, error) {
@@ -79,7 +79,7 @@ func absentMemberNames(members []admin.MemberInfo) (names []string) {
 }
 
 // unreadyNodeNames returns the nodes that are unhealthy or have not caught up to goal.
-func unreadyNodeNames(cluster render.Cluster, goal client.Position) (names []string) {
+func unreadyNodeNames(cluster render.ClusterStatus, goal client.Position) (names []string) {
 	for _, n := range cluster.Nodes {
 		if n.Status == nil || len(cluster.Problems.NodeFailures(n.Node)) > 0 || n.Status.Position.Compare(goal) < 0 {
 			names = append(names, n.Node)

@@ -90,7 +90,7 @@ func (conn *Connector) dial(ctx context.Context, connections int) (*client.Clien
 		return nil, Usagef("lockstep: invalid --timeout %v: must be positive", conn.Timeout)
 	}
 	options := []client.Option{
-		client.WithAgent(cmp.Or(conn.ProcessLabel, version.Agent("lockstep"))), client.WithRequestTimeout(conn.Timeout),
+		client.WithAgent(cmp.Or(conn.ProcessLabel, version.UserAgent("lockstep"))), client.WithRequestTimeout(conn.Timeout),
 		client.WithConnections(connections), client.WithSessionTTL(conn.SessionTTL),
 		client.WithBreakerTimeout(0), // keep retrying until --timeout
 		client.WithDataDir(conn.Target.DataDir), client.WithTLSFiles(conn.Target.CA, conn.Target.Cert, conn.Target.Key),

@@ -86,8 +86,8 @@ var rootCauseExitRules = []exitCodeRule{
 	{once.ErrTooOld, ExitRunOnceNotStarted, "its record was evicted or pruned; to allow such times again, see `lockstep runs prune --help`"},
 	{client.ReasonRunActive, ExitNotAcquired, "wait for the run to finish, or stop it with `lockstep release PATH --force`"},
 	{client.ReasonRunUnknown, ExitNotAcquired, "run `lockstep runs PATH` to see the latest attempt"},
-	{acledit.ErrFile, ExitUsage, ""},
-	{acledit.ErrRevocation, ExitUsage, ""},
+	{acledit.ErrInvalidFile, ExitUsage, ""},
+	{acledit.ErrInvalidRevocation, ExitUsage, ""},
 	{client.ReasonLockout, ExitNotAcquired, "review the rules with `lockstep acl`, or use --yes to confirm the change"},
 	{client.ReasonForbidden, ExitNotPermitted, "run `lockstep acl` to see your permissions"},
 	{client.ErrNotPermitted, ExitNotPermitted, "run `lockstep config` to see which certificate you are using, and `lockstep acl` to see " +
@@ -145,7 +145,7 @@ var fallbackExitRules = []exitCodeRule{
 func ReportError(out Output, err error) int {
 	var code ExitError
 	var signal SignalError
-	var emptyErr *render.EmptyError
+	var emptyErr *render.EmptyResultError
 	var usageErr cmdline.UsageError
 	var notFoundErr lockedjob.NotFoundError
 	switch {
@@ -154,7 +154,7 @@ func ReportError(out Output, err error) int {
 	case errors.As(err, &code):
 		return int(code)
 	case errors.As(err, &emptyErr):
-		_ = render.Fprintf(out.Stderr, "%s", render.Lines(emptyErr.Error())) // there is nowhere to report the failure
+		_ = render.Fprintf(out.Stderr, "%s", render.EscapedLines(emptyErr.Error())) // there is nowhere to report the failure
 		return ExitOK
 	case errors.As(err, &signal):
 		return ExitSignalBase + int(signal.Signal)
@@ -175,9 +175,9 @@ func ReportError(out Output, err error) int {
 		out.Notef("%v", err)
 		return ExitNotExecutable
 	}
-	out.Notef("%s", render.Lines(FormatError(err)))
+	out.Notef("%s", render.EscapedLines(FormatError(err)))
 	if file, ok := errors.AsType[*clientconfig.Error](err); ok { // suggest a fix for a typo in the configuration file
-		if suggestion := cmdline.Closest(file.UnknownName, file.ValidNames); suggestion != "" {
+		if suggestion := cmdline.ClosestMatch(file.UnknownName, file.ValidNames); suggestion != "" {
 			out.Notef("did you mean %q?", suggestion)
 		}
 	}

@@ -19,7 +19,7 @@ type ReadFlags struct {
 
 // AddReadFlags adds --output and --stale to cmd. It sets cmd.PreRun, which configures conn for the chosen kind of read.
 func AddReadFlags(conn *Connector, cmd *cobra.Command) *ReadFlags {
-	r := &ReadFlags{Format: render.OutputFlag(cmd), cmd: cmd}
+	r := &ReadFlags{Format: render.AddOutputFlag(cmd), cmd: cmd}
 	cmd.Flags().DurationVar(&r.maxStaleness, "stale", 0,
 		"maximum staleness of reads; allows any node to respond, even without a quorum (-1s for any age)")
 	cmd.PreRun = func(cmd *cobra.Command, _ []string) {

@@ -28,9 +28,9 @@ Clusters in ~/.config/lockstep/client.yaml override clusters with the same name 
   lockstep config --cluster orders -o json
   lockstep config add orders --endpoints 10.0.0.1:7411 --ca ca.pem --cert client.pem --key client-key.pem
   lockstep config use orders`,
-		Args: cmdline.NoSubcommand,
+		Args: cmdline.RejectUnknownSubcommand,
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
 		config, problem := effectiveConfig(conn, time.Now())
 		if problem != nil {
@@ -43,8 +43,8 @@ Clusters in ~/.config/lockstep/client.yaml override clusters with the same name 
 }
 
 // effectiveConfig returns the effective configuration, and the first error that would prevent a connection.
-func effectiveConfig(conn *cli.Connector, now time.Time) (render.Config, error) {
-	config := render.Config{Clusters: []render.ConfiguredCluster{}}
+func effectiveConfig(conn *cli.Connector, now time.Time) (render.ClientConfig, error) {
+	config := render.ClientConfig{Clusters: []render.ConfiguredCluster{}}
 	if all, err := clientconfig.LoadClusters(conn.Target); err == nil { // Find reports any relevant error below
 		for _, c := range all.Clusters {
 			certificate, _ := cli.CheckCertificate(
@@ -70,8 +70,8 @@ func effectiveConfig(conn *cli.Connector, now time.Time) (render.Config, error) 
 		return v
 	}
 	endpoints := flag(clientconfig.SourcedValue{Value: found.Endpoints[0], Source: found.EndpointsSource}, "--endpoints")
-	config.Effective = &render.Connection{
-		Cluster: flag(found.Cluster, "--cluster"), Endpoints: render.Endpoints{Value: found.Endpoints, Source: endpoints.Source},
+	config.Effective = &render.ConnectionSettings{
+		Cluster: flag(found.Cluster, "--cluster"), Endpoints: render.EndpointsSetting{Value: found.Endpoints, Source: endpoints.Source},
 		CA: flag(found.CA, "--ca"), Cert: flag(found.Cert, "--cert"), Key: flag(found.Key, "--key"), Certificate: certificate,
 		Transport: flag(found.Transport, "--transport"), ServerName: found.ServerName, OnlyEndpoints: found.OnlyEndpoints,
 	}

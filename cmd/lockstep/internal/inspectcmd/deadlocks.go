@@ -27,10 +27,10 @@ the owner whose request was rejected to break the cycle.`,
 	cmd.Flags().BoolVar(&dot, "dot", false, "print a graph in Graphviz DOT format")
 	cmd.RunE = conn.WrapRunE(func(ctx context.Context, c *client.Client, _ []string) error {
 		if dot {
-			*read.Format = render.Table // cluster headings start with #, which DOT treats as a comment
+			*read.Format = render.FormatTable // cluster headings start with #, which DOT treats as a comment
 		}
 		return multiread.PrintPerCluster(ctx, c, out, read, "/", func(c *client.Cluster, out cli.Output, format render.Format) error {
-			var l render.Deadlocks
+			var l render.DeadlockList
 			var err error
 			l.Deadlocks, l.ReadInfo, err = admin.New(c).ListDeadlocks(ctx, read.Options()...)
 			if err == nil && len(l.Deadlocks) == 0 {
@@ -41,7 +41,7 @@ the owner whose request was rejected to break the cycle.`,
 			}
 			l.Clients = sessionLabels(l.Deadlocks)
 			if dot {
-				return render.DeadlocksDOT(out.Stdout, l)
+				return render.PrintDeadlocksDOT(out.Stdout, l)
 			}
 			return render.WriteDeadlocks(out.Stdout, format, l)
 		})

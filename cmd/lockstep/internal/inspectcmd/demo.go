@@ -36,7 +36,7 @@ Requires the acquire permission on /demo-shop.`,
 			d := demo.Demo{Client: c, OpenExtraClient: conn.Open, Notef: out.Notef}
 			err = d.Run(cmd.Context(), func() {
 				hints := strings.ReplaceAll(demoHints, "  lockstep ", "  "+os.Args[0]+" ") // the binary may not be in the PATH
-				_ = render.Fprintf(out.Stdout, "The demo runs until you press Ctrl-C. In another terminal, try:\n\n%s\n\n", render.Lines(hints))
+				_ = render.Fprintf(out.Stdout, "The demo runs until you press Ctrl-C. In another terminal, try:\n\n%s\n\n", render.EscapedLines(hints))
 			})
 			if errors.As(err, new(cli.SignalError)) {
 				return nil // Ctrl-C is the normal way to stop the demo

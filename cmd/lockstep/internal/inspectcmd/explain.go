@@ -33,9 +33,9 @@ also includes forced releases from the last 24 hours.`,
 		if err != nil {
 			return err
 		}
-		explained := render.Explain(x)
+		explained := render.NewLockExplanation(x)
 		explained.Revocations, explained.RevocationsError = recentRevocations(ctx, c, args[0], !explained.Facts.Rules.Hierarchy)
-		return render.WriteExplained(out.Stdout, *read.Format, explained)
+		return render.WriteLockExplanation(out.Stdout, *read.Format, explained)
 	})
 	return cmd
 }
@@ -69,5 +69,5 @@ func recentRevocations(ctx context.Context, c *client.Client, path string, exact
 			revocations = append(revocations, r)
 		}
 	}
-	return revocations, render.Unknown(h)
+	return revocations, render.IncompleteSearchReason(h)
 }

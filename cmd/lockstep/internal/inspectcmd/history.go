@@ -39,7 +39,7 @@ also includes cluster events such as membership changes.
 
 The command searches all reachable nodes and does not require a quorum. Records can take about a
 second to appear.`,
-		Annotations: cmdline.Footer(`Actions:
+		Annotations: cmdline.FooterAnnotation(`Actions:
   Locks      granted, converted, released, expired, lease-queued, left-locked (persistent lock)
   Forced     revoking, revoked, broken (released with --now), key-dropped (by a Redis client)
   Data       value-set, value-cleared, run-repeated, run-deleted
@@ -55,7 +55,7 @@ Exit Codes:
 		Args:              cli.CheckPrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	flags := cmd.Flags()
 	flags.Var(&since, "since", "show records newer than a duration (24h, 7d) or date (2006-01-02)")
 	flags.StringVar(&q.Principal, "principal", "", "filter by the holder's or operator's principal")
@@ -93,7 +93,7 @@ Exit Codes:
 			return err
 		}
 		return errors.Join(writeHistory(out, *format, h,
-			render.HistoryView{Prefix: q.Prefix, Since: q.Since, Epoch: c.Home().Epoch(), Zone: time.Local}),
+			render.HistoryOptions{Prefix: q.Prefix, Since: q.Since, Epoch: c.Home().Epoch(), Zone: time.Local}),
 			err)
 	}
 	return cmd
@@ -108,9 +108,9 @@ var errIncompleteSearch error = &cli.Error{
 	Hint: "try again when all nodes are reachable (see `lockstep status`)",
 }
 
-func writeHistory(out cli.Output, format render.Format, h *admin.History, v render.HistoryView) error {
-	unknown := render.Unknown(h)
-	if unknown == "" || format != render.Table {
+func writeHistory(out cli.Output, format render.Format, h *admin.History, v render.HistoryOptions) error {
+	unknown := render.IncompleteSearchReason(h)
+	if unknown == "" || format != render.FormatTable {
 		if err := render.WriteHistory(out.Stdout, format, h, v); err != nil || unknown == "" {
 			return err
 		}

@@ -23,7 +23,7 @@ which appears full if it is not in use. Requires the acquire permission on PATH.
   lockstep limiter /rates/login --rate 5 --period 1h --key ann@example.com`,
 		Args: cli.ExactArgs("PATH"),
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	rate := cmd.Flags().Int("rate", 0, "number of permits per period")
 	period := cmd.Flags().Duration("period", 0, "the limit's period")
 	burst := cmd.Flags().Int("burst", 0, "bucket size (default: the rate)")
@@ -40,7 +40,7 @@ which appears full if it is not in use. Requires the acquire permission on PATH.
 		if err != nil {
 			return err
 		}
-		limiter := render.Limiter{Path: path, Remaining: result.Remaining, Burst: size, RetryAfter: result.RetryAfter}
+		limiter := render.RateLimiterStatus{Path: path, Remaining: result.Remaining, Burst: size, RetryAfter: result.RetryAfter}
 		return render.WriteLimiter(out.Stdout, *format, limiter)
 	})
 	return cmd

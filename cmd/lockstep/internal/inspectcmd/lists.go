@@ -20,7 +20,7 @@ func locksCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short:      "List locks and their holders",
 		Long: `List the locks under PREFIX that have a holder, waiter, lock delay or value. Text filters are
 case-insensitive.`,
-		Annotations: cmdline.Footer(`Columns:
+		Annotations: cmdline.FooterAnnotation(`Columns:
   STATE      HELD, DELAYED (lock delay), QUEUED (waiters are blocked by another lock) or FREE
   TOKEN      the holder's fencing token; use -o json to see its floor
   HELD       how long the lock has been held
@@ -41,13 +41,13 @@ case-insensitive.`,
 	cmd.Flags().StringVar(&search.Host, "host", "", "filter by `TEXT` in a holder's or waiter's hostname or address")
 	cmd.Flags().Uint64Var((*uint64)(&search.Session), "session", 0, "show only locks held or requested by this session or lease `ID`")
 	cmdline.GroupFlags(cmd, "Filter", "search", "client", "host", "session")
-	order := render.OrderFlag(cmd, "path", "waiters", "age") // same order as inspect.LockOrder
+	order := render.AddSortFlag(cmd, "path", "waiters", "age") // same order as inspect.LockOrder
 	cmd.RunE = conn.WrapRunE(func(_ context.Context, c *client.Client, args []string) error {
 		ctx, options := flags.PagedOptions(conn.Timeout)
 		search.Prefix, search.Order, search.Limit = cli.PrefixFromArgs(args), inspect.LockOrder(order()), limit.effectiveLimit(*flags.Format)
-		return multiread.StreamPerCluster(ctx, c, out, flags, search.Prefix, func(c *client.Cluster, out cli.Output, part *render.Part) error {
-			return multiread.StreamLocks(ctx, c, search, options, func(l render.Locks) error {
-				printOmittedCount(out, search.Limit, l.Total, "PREFIX, --search, --client or --host")
+		return multiread.StreamPerCluster(ctx, c, out, flags, search.Prefix, func(c *client.Cluster, out cli.Output, part *render.ClusterSection) error {
+			return multiread.StreamLocks(ctx, c, search, options, func(l render.LocksPage) error {
+				printOmittedCount(out, search.Limit, l.TotalMatches, "PREFIX, --search, --client or --host")
 				return part.WriteLocks(l, search.Prefix)
 			})
 		})
@@ -62,7 +62,7 @@ func sessionsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short:      "List sessions and leases",
 		Long: `List client sessions and leases. Specify PREFIX to show only clients that hold or are waiting
 for a lock under that path. Text filters are case-insensitive.`,
-		Annotations: cmdline.Footer(`Columns:
+		Annotations: cmdline.FooterAnnotation(`Columns:
   HEARTBEAT    time since the last heartbeat; the session expires when this reaches the TTL
   EXPIRES      when the lease expires unless it is renewed
   REQUESTS/S   recent request rate, as seen by the leader`),
@@ -81,21 +81,21 @@ for a lock under that path. Text filters are case-insensitive.`,
 	cmd.Flags().BoolVar(&search.NearExpiry, "expiring", false, "show only sessions and leases that are about to expire")
 	noLeases := cmd.Flags().Bool("no-leases", false, "list only sessions")
 	cmdline.GroupFlags(cmd, "Filter", "client", "host", "expiring", "no-leases")
-	order := render.OrderFlag(cmd, "number", "remaining", "grants", "requests") // same order as inspect.SessionOrder
+	order := render.AddSortFlag(cmd, "number", "remaining", "grants", "requests") // same order as inspect.SessionOrder
 	cmd.RunE = conn.WrapRunE(func(_ context.Context, c *client.Client, args []string) error {
 		ctx, options := flags.PagedOptions(conn.Timeout)
 		if *noLeases {
 			options = append(options, client.ReadWithoutLeases())
 		}
 		search.Order, search.Limit = inspect.SessionOrder(order()), limit.effectiveLimit(*flags.Format)
-		return multiread.StreamPerCluster(ctx, c, out, flags, cli.PrefixFromArgs(args), func(c *client.Cluster, out cli.Output, part *render.Part) error {
-			return multiread.StreamSessions(ctx, c, cli.PrefixFromArgs(args), search, options, func(l render.Sessions) error {
+		return multiread.StreamPerCluster(ctx, c, out, flags, cli.PrefixFromArgs(args), func(c *client.Cluster, out cli.Output, part *render.ClusterSection) error {
+			return multiread.StreamSessions(ctx, c, cli.PrefixFromArgs(args), search, options, func(l render.SessionsPage) error {
 				if len(l.Sessions) == 0 {
 					if err := checkReadAccess(ctx, c, options); err != nil {
 						return err
 					}
 				}
-				printOmittedCount(out, search.Limit, l.Total, "--client, --host, --expiring or --no-leases")
+				printOmittedCount(out, search.Limit, l.TotalMatches, "--client, --host, --expiring or --no-leases")
 				return part.WriteSessions(l)
 			})
 		})
@@ -122,21 +122,21 @@ Use --tree to trace blocked requests back to the holder that is blocking them.`,
 	cmd.RunE = conn.WrapRunE(func(_ context.Context, c *client.Client, args []string) error {
 		ctx, options := flags.PagedOptions(conn.Timeout)
 		trees := maxWaitTrees
-		if *flags.Format == render.Table && cli.IsTerminal(out.Stdout) {
+		if *flags.Format == render.FormatTable && cli.IsTerminal(out.Stdout) {
 			trees = maxWaitTreesOnTerminal
 		}
 		return multiread.PrintPerCluster(ctx, c, out, flags, cli.PrefixFromArgs(args), func(c *client.Cluster, out cli.Output, format render.Format) error {
 			if *tree {
 				return printWaitTrees(ctx, c, out, format, cli.PrefixFromArgs(args), trees, options)
 			}
-			var l render.Waiters
+			var l render.WaiterList
 			var err error
 			l.Waiters, err = multiread.CollectWithReadInfo(c.ListWaiters(ctx, cli.PrefixFromArgs(args), options...), &l.ReadInfo)
 			if err != nil {
 				return err
 			}
 			l.Now = l.ReadInfo.Now
-			l.Sessions, err = inspect.New(c).FindSessions(ctx, render.Involved(nil, l.Waiters), options...)
+			l.Sessions, err = inspect.New(c).FindSessions(ctx, render.CollectSessionIDs(nil, l.Waiters), options...)
 			if err != nil {
 				return err
 			}

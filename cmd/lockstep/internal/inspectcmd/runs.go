@@ -41,7 +41,7 @@ A run is marked unfinished if it was interrupted by a crash, a signal or a lost 
 		if n := limit.effectiveLimit(*flags.Format); n > 0 && n < total {
 			runs = runs[total-n:]
 		}
-		if err := render.WriteRuns(out.Stdout, *flags.Format, render.Runs{Runs: runs, ReadInfo: read}, cli.PrefixFromArgs(args)); err != nil {
+		if err := render.WriteRuns(out.Stdout, *flags.Format, render.RunList{Runs: runs, ReadInfo: read}, cli.PrefixFromArgs(args)); err != nil {
 			return err
 		}
 		printOmittedCount(out, len(runs), uint64(total), "PREFIX")

@@ -38,10 +38,10 @@ If the output is not a terminal, the command prints a single sample and exits.`,
 		Args:              cli.CheckPrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	cmd.Flags().BoolVar(&once, "once", false, "print a single sample and exit")
 	cmd.Flags().DurationVar(&interval, "interval", 2*time.Second, "refresh interval")
-	order := render.SortFlag(cmd)
+	order := render.AddTopSortFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if interval < minSampleInterval {
 			return cli.Usagef("lockstep top: invalid --interval %v: must be at least %v", interval, minSampleInterval)
@@ -52,7 +52,7 @@ If the output is not a terminal, the command prints a single sample and exits.`,
 		}
 		defer c.Close()
 		sampler := &top.Sampler{Client: c, FetchNodeStatuses: multiread.NodeStatuses, Prefix: cli.PrefixFromArgs(args)}
-		if !once && *format == render.Table && cli.IsTerminal(out.Stdout) {
+		if !once && *format == render.FormatTable && cli.IsTerminal(out.Stdout) {
 			return top.Run(cmd.Context(), top.Config{RefreshInterval: interval, SortOrder: *order, TakeSample: sampler.Sample, FormatError: cli.FormatError}, out.Stdout)
 		}
 		if !cmd.Flags().Changed("interval") {
@@ -65,9 +65,9 @@ If the output is not a terminal, the command prints a single sample and exits.`,
 
 // printTopOnce takes two samples to compute rates, and prints the second.
 func printTopOnce(
-	ctx context.Context, conn *cli.Connector, out cli.Output, s *top.Sampler, interval time.Duration, f render.Format, order render.TopOrder,
+	ctx context.Context, conn *cli.Connector, out cli.Output, s *top.Sampler, interval time.Duration, f render.Format, order render.TopSortOrder,
 ) error {
-	sample := func() (render.Top, error) {
+	sample := func() (render.TopSample, error) {
 		ctx, cancel := context.WithTimeout(ctx, conn.Timeout)
 		defer cancel()
 		return s.Sample(ctx)
@@ -83,7 +83,7 @@ func printTopOnce(
 		return err
 	}
 	t.Sort(order)
-	t.Cut(oneShotTopRows)
+	t.TruncateLists(oneShotTopRows)
 	err = render.WriteTop(out.Stdout, f, t, order, 0 /* width */)
 	if err == nil && slices.ContainsFunc(t.Clusters, func(c render.TopCluster) bool { return c.Problem != "" }) {
 		return cli.ExitError(cli.ExitUnavailable)

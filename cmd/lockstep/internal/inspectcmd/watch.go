@@ -30,7 +30,7 @@ longer available, the command reports the gap and lists the current locks.`,
 		Args:              cli.CheckPrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&from, "from", "", "resume after this position, such as 1042.1 (default: show only new events)")
 	flags.BoolVar(&listing, "listing", false, "list the currently held locks first")
@@ -74,7 +74,7 @@ func runWatch(
 		switch {
 		case errors.As(err, &gap):
 			gap.Time, gap.WallTime = snapshotTimestamps(ctx, c, gap.Time, gap.WallTime)
-			err = render.WriteGap(out.Stdout, format, gap)
+			err = render.WriteWatchGap(out.Stdout, format, gap)
 		case err == nil:
 			if event.Kind == client.EventListing {
 				event.Time, event.WallTime = snapshotTimestamps(ctx, c, event.Time, event.WallTime)

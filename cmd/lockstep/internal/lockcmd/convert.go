@@ -27,14 +27,14 @@ func convertCommand(out cli.Output) *cobra.Command {
 started by "lockstep lock". PATH is required if the command holds multiple locks.
 
 Converting a lock changes its fencing token. Pass the output to eval to update the environment.`,
-		Annotations: cmdline.Footer(`Exit Codes:
+		Annotations: cmdline.FooterAnnotation(`Exit Codes:
   75   the conversion is blocked, or another shared holder is already upgrading`),
 		Example: `  lockstep lock /report --shared -- sh -c './check && ` +
 			`new=$(lockstep convert X) && eval "$new" && ./update "$LOCKSTEP_TOKEN"'`,
 		Args:              cli.MinArgs(1, "MODE", "PATH"),
 		ValidArgsFunction: cli.CompleteFirstArgOnly(cli.CompleteChoices("IS", "IX", "S", "SIX", "X")),
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	cmd.Flags().DurationVar(&wait, "wait", 0, "maximum time to wait for other holders (default: --timeout if set, otherwise no limit)")
 	cmd.Flags().BoolVar(&try, "try", false, "fail immediately if other holders block the conversion")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -81,12 +81,12 @@ func validateCommand(out cli.Output) *cobra.Command {
 		Short: "Check that a lock is still held",
 		Long: `Confirm with the cluster that the current locks are still held, and print their fencing tokens
 as shell assignments. Run this from a command started by "lockstep lock".`,
-		Annotations: cmdline.Footer(`Exit Codes:
+		Annotations: cmdline.FooterAnnotation(`Exit Codes:
   76   at least one lock was lost`),
 		Example: `  lockstep lock /deploy -- sh -c './prepare && lockstep validate && ./switch-over'`,
 		Args:    cli.ExactArgs(),
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return callJobSocketAndPrint(cmd.Context(), out, jobsocket.Request{Verb: jobsocket.OpValidate, Paths: lockPathsFromEnv()}, *format)
 	}
@@ -99,8 +99,8 @@ func callJobSocketAndPrint(ctx context.Context, out cli.Output, req jobsocket.Re
 	if err != nil {
 		return err
 	}
-	if format != render.Table {
-		return render.Document(out.Stdout, format, response)
+	if format != render.FormatTable {
+		return render.EncodeDocument(out.Stdout, format, response)
 	}
 	words := make([]string, 0, 1+len(response.AdditionalLocks))
 	named := lockPathsFromEnv()

@@ -19,7 +19,7 @@ var flockFlagEquivalents = map[string]string{"n": "try", "s": "shared", "w": "wa
 func explainFlagError(cmd *cobra.Command, err error) error {
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	if !ok {
-		return cmdline.FlagError(cmd, err)
+		return cmdline.NewFlagUsageError(cmd, err)
 	}
 	if before := cmd.Flags().Args(); len(before) > 1 && !strings.HasPrefix(before[1], "/") {
 		return cli.Usagef("%s: missing -- before the command; try: %s %s -- %s ...", cmd.CommandPath(), cmd.CommandPath(), before[0], before[1])
@@ -29,5 +29,5 @@ func explainFlagError(cmd *cobra.Command, err error) error {
 		return cli.Usagef("%s: unknown flag: -%s (did you mean %q?); run `%s --help` for usage",
 			cmd.CommandPath(), name, "--"+known, cmd.CommandPath())
 	}
-	return cmdline.FlagError(cmd, err)
+	return cmdline.NewFlagUsageError(cmd, err)
 }

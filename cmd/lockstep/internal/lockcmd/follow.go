@@ -34,7 +34,7 @@ func followValue(ctx context.Context, conn *cli.Connector, out cli.Output, path 
 		var value *client.Value
 		switch gap, isGap := errors.AsType[*client.CompactedError](err); {
 		case isGap:
-			out.Notef("%s; continuing from the current value", render.GapReason(gap))
+			out.Notef("%s; continuing from the current value", render.FormatWatchGapReason(gap))
 			if i := slices.IndexFunc(gap.Locks, func(l client.LockInfo) bool { return l.Path == path }); i >= 0 {
 				value = gap.Locks[i].Value
 			}
@@ -62,8 +62,8 @@ func valueVersionOrZero(value *client.Value) client.Version {
 
 func printValueChange(out cli.Output, format render.Format, path string, value *client.Value) error {
 	switch {
-	case format != render.Table:
-		return render.Item(out.Stdout, format, valueOutput{Path: path, Value: value})
+	case format != render.FormatTable:
+		return render.EncodeStreamItem(out.Stdout, format, valueOutput{Path: path, Value: value})
 	case value == nil:
 		return printValueData(out.Stdout, []byte("\n"))
 	default:

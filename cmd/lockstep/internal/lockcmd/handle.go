@@ -118,7 +118,7 @@ renew" before each step that needs the lock.`,
 			return nil
 		},
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	flags := cmd.Flags()
 	f.registerCommonFlags(flags)
 	flags.DurationVar(&f.ttl, "ttl", 10*time.Minute, "lease TTL; the lock is released after this long unless it is renewed")
@@ -186,8 +186,8 @@ func writeAcquireOutput(out cli.Output, format render.Format, got acquireOutput,
 			fmt.Fprintf(&text, "LOCKSTEP_PATH%s=%s\nLOCKSTEP_TOKEN%s=%v\nLOCKSTEP_FLOOR%s=%v\n",
 				suffix, quoteForEval(l.Path), suffix, l.Token, suffix, l.Floor)
 		}
-	case format != render.Table:
-		return render.Document(out.Stdout, format, got)
+	case format != render.FormatTable:
+		return render.EncodeDocument(out.Stdout, format, got)
 	case !inFile:
 		text.WriteString(got.Handle + "\n")
 	}
@@ -201,7 +201,7 @@ func renewCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short: "Renew locks acquired with \"lockstep acquire\"",
 		Long: `Extend a lease by its original TTL. The handle is read from FILE, or from LOCKSTEP_HANDLE if no
 file is given.`,
-		Annotations: cmdline.Footer(`Exit Codes:
+		Annotations: cmdline.FooterAnnotation(`Exit Codes:
   76   the locks were lost or are being revoked; stop the job and run "lockstep release"`),
 		Example: `  lockstep renew @deploy.lock && ./next-step`,
 		Args:    cobra.MaximumNArgs(1),

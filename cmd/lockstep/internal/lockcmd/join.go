@@ -44,7 +44,7 @@ cluster is unavailable at startup, CMD starts after --timeout and joins when the
 Use --strict to provide a token and only run CMD while its lock is held, as "lockstep lock" does.
 
 To add a node to the cluster, use "lockstep members add".`,
-		Annotations: cmdline.Footer(`Exit Codes:
+		Annotations: cmdline.FooterAnnotation(`Exit Codes:
   75   timed out because the name is in use or the group is frozen
   76   CMD was stopped because the name was revoked or lost`),
 		Example: `  lockstep join /workers "$(hostname)" --as "$(hostname):8080" -- ./worker --listen :8080

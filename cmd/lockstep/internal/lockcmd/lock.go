@@ -92,7 +92,7 @@ started through sudo, ssh or docker are not stopped. Use --kill-daemons to stop 
 
 Multiple locks are acquired atomically. To set the mode for a single path, add a prefix such as
 shared:/a, IX:/b or 2of5:/c.`,
-		Annotations: cmdline.Footer(`Environment Variables (set for CMD):
+		Annotations: cmdline.FooterAnnotation(`Environment Variables (set for CMD):
   LOCKSTEP_PATH      lock path
   LOCKSTEP_TOKEN     fencing token
   LOCKSTEP_FLOOR     fencing floor; reject tokens at or below the highest floor seen

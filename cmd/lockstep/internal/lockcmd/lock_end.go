@@ -15,7 +15,7 @@ import (
 // printRevoker prints which operator revoked a lock, if any.
 func printRevoker(out cli.Output, g *client.Grant) {
 	if revoker := g.Revoker(); revoker != nil {
-		out.Notef("%s", render.TakenAway(g.Path(), revoker))
+		out.Notef("%s", render.FormatRevocationNotice(g.Path(), revoker))
 	}
 }
 

@@ -40,7 +40,7 @@ This stops any command running under "lockstep lock". It also clears persistent 
 
 Use --now only if the holder has stopped, or in an emergency. A running holder may keep writing
 to resources that do not check fencing tokens.`,
-		Annotations: cmdline.Footer(`Exit Codes:
+		Annotations: cmdline.FooterAnnotation(`Exit Codes:
   75   the lock is still held, or only its parent or child locks are held
   76   the handle or token no longer holds the lock
   77   permission denied`),
@@ -52,7 +52,7 @@ to resources that do not check fencing tokens.`,
 		Args:              recursive.argsValidator(cobra.MaximumNArgs(1), "PATH"),
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
-	format := render.OutputFlag(cmd)
+	format := render.AddOutputFlag(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&f.force, "force", false, "revoke a lock held by another process")
 	flags.BoolVar(&f.immediate, "now", false, "release the lock immediately, without waiting for the holder to stop")
@@ -90,7 +90,7 @@ to resources that do not check fencing tokens.`,
 					return err
 				}
 			}
-			if err := render.WriteReleased(out.Stdout, *format, released, args[0]); err != nil {
+			if err := render.WriteRevokedGrants(out.Stdout, *format, released, args[0]); err != nil {
 				return err
 			}
 			if !slices.ContainsFunc(released, isStillHeld) {
@@ -112,21 +112,21 @@ func reportRelatedHolders(ctx context.Context, out cli.Output, c *client.Client,
 	if err != nil {
 		return err
 	}
-	x := render.Explain(described)
+	x := render.NewLockExplanation(described)
 	if len(x.Holders) == 0 {
 		return nil
 	}
-	if format != render.Table {
-		if err := render.WriteReleased(out.Stdout, format, nil, path); err != nil {
+	if format != render.FormatTable {
+		if err := render.WriteRevokedGrants(out.Stdout, format, nil, path); err != nil {
 			return err
 		}
 	}
 	out.Notef("nothing was released")
-	return cmp.Or(render.WriteExplained(out.Stderr, render.Table, x), error(cli.ExitError(cli.ExitNotAcquired)))
+	return cmp.Or(render.WriteLockExplanation(out.Stderr, render.FormatTable, x), error(cli.ExitError(cli.ExitNotAcquired)))
 }
 
 // forceRelease revokes the grants and waits for them to be released.
-func forceRelease(ctx context.Context, out cli.Output, c *client.Client, path string, f releaseFlags) ([]render.Released, error) {
+func forceRelease(ctx context.Context, out cli.Output, c *client.Client, path string, f releaseFlags) ([]render.RevokedGrant, error) {
 	lock, read, err := c.GetLock(ctx, path)
 	if err != nil {
 		return nil, err
@@ -140,12 +140,12 @@ func forceRelease(ctx context.Context, out cli.Output, c *client.Client, path st
 		return nil, err
 	}
 	defer cli.EndSession(out, session)
-	var released []render.Released
+	var released []render.RevokedGrant
 	for _, h := range lock.Holders {
 		if f.token != 0 && uint64(h.Token) != f.token {
 			continue
 		}
-		r := render.Released{Grant: h, GrantedTime: read.At(h.GrantedAt), Now: lock.Now}
+		r := render.RevokedGrant{Grant: h, GrantedTime: read.At(h.GrantedAt), Now: lock.Now}
 		r.Ended, err = f.revokeGrant(ctx, session, path, h.Token)
 		if errors.Is(err, client.ReasonNotHeld) || errors.Is(err, client.ReasonMoved) { // a path can only move after its lock is released
 			err, r.Ended = nil, true // already released
@@ -174,13 +174,13 @@ func (f *releaseFlags) revokeGrant(ctx context.Context, s *client.Session, path 
 	return revocation.Ended, err
 }
 
-func isStillHeld(r render.Released) bool { return !r.Ended }
+func isStillHeld(r render.RevokedGrant) bool { return !r.Ended }
 
-func isReleasePending(r render.Released) bool { return !r.Ended && !r.Endless() }
+func isReleasePending(r render.RevokedGrant) bool { return !r.Ended && !r.IsLeaseWithoutTTL() }
 
 // awaitGrantsReleased polls until the grants are released or ctx is done, and updates released. It does not wait
 // for leases without a TTL. A grant is assumed to be held until its release is confirmed.
-func awaitGrantsReleased(ctx context.Context, out cli.Output, c *client.Client, path string, released []render.Released) error {
+func awaitGrantsReleased(ctx context.Context, out cli.Output, c *client.Client, path string, released []render.RevokedGrant) error {
 	for first := true; slices.ContainsFunc(released, isReleasePending) && cli.Sleep(ctx, cli.PollInterval); first = false {
 		lock, _, err := c.GetLock(ctx, path)
 		if ctx.Err() != nil {
@@ -190,8 +190,8 @@ func awaitGrantsReleased(ctx context.Context, out cli.Output, c *client.Client, 
 			return err
 		}
 		refreshReleaseStatus(released, &lock)
-		if i := slices.IndexFunc(released, func(r render.Released) bool { return r.Grant.IsLease && isReleasePending(r) }); i >= 0 && first {
-			out.Notef("%s", render.AwaitsLease(&released[i]))
+		if i := slices.IndexFunc(released, func(r render.RevokedGrant) bool { return r.Grant.IsLease && isReleasePending(r) }); i >= 0 && first {
+			out.Notef("%s", render.FormatLeaseWaitMessage(&released[i]))
 		}
 	}
 	return nil
@@ -199,7 +199,7 @@ func awaitGrantsReleased(ctx context.Context, out cli.Output, c *client.Client, 
 
 // refreshReleaseStatus updates released from the lock's current holders. It sets Ended for grants that are gone and
 // updates the expiry of the others, which may have been extended just before the revocation.
-func refreshReleaseStatus(released []render.Released, lock *client.LockInfo) {
+func refreshReleaseStatus(released []render.RevokedGrant, lock *client.LockInfo) {
 	expiries := make(map[client.Token]client.LogTime, len(lock.Holders))
 	for _, h := range lock.Holders {
 		expiries[h.Token] = h.ExpiresAt

@@ -38,7 +38,7 @@ func getCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short:      "Print the value stored with a lock",
 		Long: `Print the value stored at PATH. The lock does not need to be held. Use -o json to include the
 version.`,
-		Annotations: cmdline.Footer(`Exit Codes:
+		Annotations: cmdline.FooterAnnotation(`Exit Codes:
   1   the lock has no value`),
 		Example: `  lockstep get /elections/scheduler
   lockstep get /config/limit -o json | jq -r .value.version
@@ -55,8 +55,8 @@ version.`,
 		}
 		response := valueOutput{Path: args[0], Value: lock.Value, ReadInfo: &read}
 		switch {
-		case *flags.Format != render.Table:
-			err = render.Document(out.Stdout, *flags.Format, response)
+		case *flags.Format != render.FormatTable:
+			err = render.EncodeDocument(out.Stdout, *flags.Format, response)
 		case response.Value != nil:
 			err = printValueData(out.Stdout, response.Value.Data)
 		default:
@@ -106,7 +106,7 @@ standard input, or an empty string to clear it.
 
 While a lock is held, only its exclusive holder can set the value. Inside "lockstep lock PATH",
 the fencing token is passed automatically.`,
-		Annotations: cmdline.Footer(`Exit Codes:
+		Annotations: cmdline.FooterAnnotation(`Exit Codes:
   75   the lock is held by another client, or the version does not match
   76   the token no longer holds the lock
   77   permission denied`),
@@ -117,7 +117,7 @@ the fencing token is passed automatically.`,
 		Args:              recursive.argsValidator(cli.ExactArgs("PATH", "VALUE"), "PATH", "VALUE"),
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
-	f.format = render.OutputFlag(cmd)
+	f.format = render.AddOutputFlag(cmd)
 	flags := cmd.Flags()
 	flags.Uint64Var(&f.token, "token", 0, "the holder's fencing token (default: from the enclosing \"lockstep lock\")")
 	flags.Uint64Var(&f.expectedVersion, "if-version", 0, "set the value only if its current version matches; use 0 to create a new value")
@@ -176,7 +176,7 @@ func setValue(
 		if err != nil {
 			return err
 		}
-		if format == render.Table {
+		if format == render.FormatTable {
 			_, err = fmt.Fprintln(out.Stdout, version)
 			return err
 		}
@@ -184,7 +184,7 @@ func setValue(
 		if version != 0 {
 			response.Value = &client.Value{Data: data, Version: version}
 		}
-		return render.Document(out.Stdout, format, response)
+		return render.EncodeDocument(out.Stdout, format, response)
 	}
 	return conn.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		return cli.WithOwningCluster(ctx, c, path, func(owner *client.Cluster) error { return set(ctx, owner) })

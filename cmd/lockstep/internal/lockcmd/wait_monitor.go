@@ -230,7 +230,7 @@ func (w *waitMonitor) describeBlocker(ctx context.Context) (suffix, outerPath st
 	if i < 0 {
 		return "", ""
 	}
-	suffix = render.Blocked(x, &x.Waiters[i])
+	suffix = render.FormatBlockedReason(x, &x.Waiters[i])
 	for _, b := range x.Waiters[i].Blockers {
 		if hint := heldByOwnHandleHint(w.cluster, b.Holder); hint != "" {
 			suffix += "; " + hint
@@ -304,7 +304,7 @@ func printHolders(ctx context.Context, out cli.Output, c *client.Cluster, paths 
 		if err != nil {
 			return printed // fall back to the original error
 		}
-		if held := render.Held(x); held != "" {
+		if held := render.FormatLockHolder(x); held != "" {
 			out.Notef("%s", held)
 			printed = true
 		}

@@ -66,12 +66,12 @@ func ForEachCluster(clusters []*client.Cluster, fn func(i int, c *client.Cluster
 	return errs
 }
 
-// PrintFunc prints the results from one cluster. It may return a [render.EmptyError].
+// PrintFunc prints the results from one cluster. It may return a [render.EmptyResultError].
 type PrintFunc func(c *client.Cluster, out cli.Output, format render.Format) error
 
 // PrintPerCluster calls printOne for each cluster from OwningClusters, and combines any errors.
 func PrintPerCluster(ctx context.Context, c *client.Client, out cli.Output, flags *cli.ReadFlags, prefix string, printOne PrintFunc) error {
-	return StreamPerCluster(ctx, c, out, flags, prefix, func(c *client.Cluster, out cli.Output, part *render.Part) error {
+	return StreamPerCluster(ctx, c, out, flags, prefix, func(c *client.Cluster, out cli.Output, part *render.ClusterSection) error {
 		return printOne(c, out, part.Format())
 	})
 }
@@ -79,7 +79,7 @@ func PrintPerCluster(ctx context.Context, c *client.Client, out cli.Output, flag
 // StreamPerCluster is like PrintPerCluster, but prints each page of results as it arrives.
 func StreamPerCluster(
 	ctx context.Context, c *client.Client, out cli.Output, flags *cli.ReadFlags, prefix string,
-	printOne func(*client.Cluster, cli.Output, *render.Part) error,
+	printOne func(*client.Cluster, cli.Output, *render.ClusterSection) error,
 ) error {
 	clusters, err := OwningClusters(ctx, c, prefix, flags.Options()...)
 	if err != nil {
@@ -89,14 +89,14 @@ func StreamPerCluster(
 	for _, c := range clusters {
 		names = append(names, c.Name())
 	}
-	listing, notes := render.NewListing(out.Stdout, *flags.Format, names...), make([]bytes.Buffer, len(clusters))
+	listing, notes := render.NewListingWriter(out.Stdout, *flags.Format, names...), make([]bytes.Buffer, len(clusters))
 	errs := ForEachCluster(clusters, func(i int, c *client.Cluster) error {
-		part, problem := listing.Parts[i], ""
+		part, problem := listing.Sections[i], ""
 		err := printOne(c, cli.Output{Stdout: part, Stderr: &notes[i]}, part)
 		if err != nil && !errors.As(err, new(cli.ExitError)) {
 			problem = cli.FormatError(err)
 		}
-		part.End(problem)
+		part.Finish(problem)
 		return err
 	})
 	failed := listing.Close()
@@ -108,7 +108,7 @@ func StreamPerCluster(
 	var empty []error
 	for _, err := range errs {
 		switch {
-		case errors.As(err, new(*render.EmptyError)):
+		case errors.As(err, new(*render.EmptyResultError)):
 			empty = append(empty, err)
 		case errors.As(err, new(cli.ExitError)): // joining an ExitError would suppress the other messages
 			exit = err

@@ -20,16 +20,16 @@ import (
 const StatusTimeout = 4 * time.Second
 
 // NodeStatuses requests the status of all nodes.
-func NodeStatuses(ctx context.Context, c *client.Cluster) []render.Node {
+func NodeStatuses(ctx context.Context, c *client.Cluster) []render.NodeStatus {
 	return NodeStatusesWithin(ctx, c, StatusTimeout)
 }
 
 // NodeStatusesWithin is like NodeStatuses, with a timeout for each node.
-func NodeStatusesWithin(ctx context.Context, c *client.Cluster, timeout time.Duration) []render.Node {
+func NodeStatusesWithin(ctx context.Context, c *client.Cluster, timeout time.Duration) []render.NodeStatus {
 	nodes := MemberStatuses(ctx, c, c.Members(), timeout)
 	if len(nodes) == 0 { // the connected node has no member list yet
 		if status, err := admin.New(c).Status(ctx, ""); err == nil {
-			nodes = []render.Node{{Node: status.Node, Status: &status}}
+			nodes = []render.NodeStatus{{Node: status.Node, Status: &status}}
 		}
 	}
 	FetchUnreachableViaEndpoint(ctx, c, nodes, timeout)
@@ -41,21 +41,21 @@ func NodeStatusesWithin(ctx context.Context, c *client.Cluster, timeout time.Dur
 	if len(members) == 0 {
 		return nodes
 	}
-	nodes = slices.DeleteFunc(nodes, func(n render.Node) bool {
+	nodes = slices.DeleteFunc(nodes, func(n render.NodeStatus) bool {
 		return !hasClusterData(n) && !slices.ContainsFunc(members, func(m client.Member) bool { return n.Node == m.Node && n.Address == m.Address })
 	})
 	missing := slices.DeleteFunc(slices.Clone(members), func(m client.Member) bool {
-		return slices.ContainsFunc(nodes, func(n render.Node) bool { return n.Node == m.Node })
+		return slices.ContainsFunc(nodes, func(n render.NodeStatus) bool { return n.Node == m.Node })
 	})
 	nodes = append(nodes, MemberStatuses(ctx, c, missing, timeout)...)
-	slices.SortFunc(nodes, func(a, b render.Node) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(nodes, func(a, b render.NodeStatus) int { return cmp.Compare(a.Node, b.Node) })
 	return nodes
 }
 
-func hasClusterData(n render.Node) bool { return n.Status != nil && n.Status.ClusterID != "" }
+func hasClusterData(n render.NodeStatus) bool { return n.Status != nil && n.Status.ClusterID != "" }
 
 // newestMemberList returns the member list of the node with the highest log position, ignoring empty nodes.
-func newestMemberList(nodes []render.Node) []client.Member {
+func newestMemberList(nodes []render.NodeStatus) []client.Member {
 	newest := new(admin.Status)
 	for _, n := range nodes {
 		if hasClusterData(n) && n.Status.Position.Compare(newest.Position) > 0 {
@@ -67,11 +67,11 @@ func newestMemberList(nodes []render.Node) []client.Member {
 
 // fetchMembersFromEndpoints asks the client's other endpoints for the member list, and returns the first
 // one from a node with data.
-func fetchMembersFromEndpoints(ctx context.Context, c *client.Cluster, queried []render.Node, timeout time.Duration) []client.Member {
+func fetchMembersFromEndpoints(ctx context.Context, c *client.Cluster, queried []render.NodeStatus, timeout time.Duration) []client.Member {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	endpoints := slices.DeleteFunc(c.Endpoints(), func(endpoint string) bool {
-		return slices.ContainsFunc(queried, func(n render.Node) bool { return n.Address == endpoint })
+		return slices.ContainsFunc(queried, func(n render.NodeStatus) bool { return n.Address == endpoint })
 	})
 	responses := make(chan admin.Status, len(endpoints))
 	for _, endpoint := range endpoints {
@@ -89,11 +89,11 @@ func fetchMembersFromEndpoints(ctx context.Context, c *client.Cluster, queried [
 }
 
 // MemberStatuses requests the status of the given members concurrently.
-func MemberStatuses(ctx context.Context, c *client.Cluster, members []client.Member, timeout time.Duration) []render.Node {
-	nodes := make([]render.Node, len(members))
+func MemberStatuses(ctx context.Context, c *client.Cluster, members []client.Member, timeout time.Duration) []render.NodeStatus {
+	nodes := make([]render.NodeStatus, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
-		nodes[i] = render.Node{Node: m.Node, Address: m.Address}
+		nodes[i] = render.NodeStatus{Node: m.Node, Address: m.Address}
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
@@ -116,7 +116,7 @@ func MemberStatuses(ctx context.Context, c *client.Cluster, members []client.Mem
 
 // FetchUnreachableViaEndpoint tries to fetch the status of unreachable nodes through the node that the client is
 // connected to. This helps when the endpoint is a tunnel or proxy. It uses only a fraction of timeout.
-func FetchUnreachableViaEndpoint(ctx context.Context, c *client.Cluster, nodes []render.Node, timeout time.Duration) {
+func FetchUnreachableViaEndpoint(ctx context.Context, c *client.Cluster, nodes []render.NodeStatus, timeout time.Duration) {
 	if !slices.ContainsFunc(nodes, IsUnreachable) {
 		return
 	}
@@ -124,7 +124,7 @@ func FetchUnreachableViaEndpoint(ctx context.Context, c *client.Cluster, nodes [
 	defer cancel()
 	cluster, _ := admin.New(c).Cluster(ctx) // on error, the nodes are reported as unreachable
 	for _, found := range cluster.Nodes {
-		i := slices.IndexFunc(nodes, func(n render.Node) bool { return n.Unreachable && n.Node == found.Node })
+		i := slices.IndexFunc(nodes, func(n render.NodeStatus) bool { return n.Unreachable && n.Node == found.Node })
 		if i < 0 || found.Status == nil {
 			continue
 		}
@@ -138,13 +138,13 @@ func FetchUnreachableViaEndpoint(ctx context.Context, c *client.Cluster, nodes [
 
 // matchStatusToMember pairs a member with the status returned from its address. If a different node
 // responded, the status is discarded because it would wrongly suggest replacing a disk.
-func matchStatusToMember(m client.Member, status *admin.Status) render.Node {
+func matchStatusToMember(m client.Member, status *admin.Status) render.NodeStatus {
 	if status.Node == m.Node {
-		return render.Node{Node: m.Node, Address: m.Address, Status: status}
+		return render.NodeStatus{Node: m.Node, Address: m.Address, Status: status}
 	}
-	return render.Node{Node: m.Node, Address: m.Address, Problem: fmt.Sprintf("%s is responding at this address; "+
+	return render.NodeStatus{Node: m.Node, Address: m.Address, Problem: fmt.Sprintf("%s is responding at this address; "+
 		"if this machine should be %s, restore that node's configuration, certificates and data", status.Node, m.Node)}
 }
 
 // IsUnreachable reports whether the node did not respond at its advertised address.
-func IsUnreachable(n render.Node) bool { return n.Unreachable }
+func IsUnreachable(n render.NodeStatus) bool { return n.Unreachable }

@@ -32,17 +32,17 @@ const printPageSize = 1000
 
 // pager groups the items of a listing into pages.
 type pager[T any] struct {
-	render.Progress
+	render.PageInfo
 	// limit, if nonzero, truncates the listing to a single page of this size. Remaining items are only counted.
 	limit    int
-	emitPage func([]T, render.Progress) error
+	emitPage func([]T, render.PageInfo) error
 	items    []T
 }
 
 func (p *pager[T]) addItem(item T, read client.ReadInfo) error {
 	if p.limit == 0 && len(p.items) == printPageSize {
-		p.Continues = true
-		if err := p.emitPage(p.items, p.Progress); err != nil {
+		p.HasMorePages = true
+		if err := p.emitPage(p.items, p.PageInfo); err != nil {
 			return err
 		}
 		p.items = p.items[:0]
@@ -50,15 +50,15 @@ func (p *pager[T]) addItem(item T, read client.ReadInfo) error {
 	if p.limit == 0 || len(p.items) < p.limit {
 		p.items = append(p.items, item)
 	}
-	p.Total++
-	p.Read = read
+	p.TotalMatches++
+	p.ReadInfo = read
 	return nil
 }
 
 func (p *pager[T]) emitLastPage(read client.ReadInfo) error {
-	p.Continues, p.Read = false, read
-	p.Read.More = p.limit > 0 && p.Total > uint64(p.limit)
-	return p.emitPage(p.items, p.Progress)
+	p.HasMorePages, p.ReadInfo = false, read
+	p.ReadInfo.More = p.limit > 0 && p.TotalMatches > uint64(p.limit)
+	return p.emitPage(p.items, p.PageInfo)
 }
 
 func (p *pager[T]) emitAll(list *client.List[T]) error {
@@ -77,26 +77,26 @@ func (p *pager[T]) emitAll(list *client.List[T]) error {
 // server. Unless the locks are sorted by path, they must fit in a single response.
 //
 // No request is pending while emit runs, so it may block indefinitely. It must not retain the page.
-func StreamLocks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, options []client.ReadOption, emit func(render.Locks) error) error {
+func StreamLocks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, options []client.ReadOption, emit func(render.LocksPage) error) error {
 	sorted := s.Order != inspect.LocksByPath
-	progress := render.Progress{Searched: s != inspect.LockSearch{Prefix: s.Prefix, Order: s.Order, Limit: s.Limit}}
+	progress := render.PageInfo{IsFiltered: s != inspect.LockSearch{Prefix: s.Prefix, Order: s.Order, Limit: s.Limit}}
 	if s.Limit > 0 && s.Limit <= maxResponseItems {
 		found, err := inspect.New(c).SearchLocks(ctx, s, options...)
 		if err != nil {
 			return err
 		}
 		if len(found.Locks) == s.Limit || !found.ReadInfo.More {
-			progress.Total, progress.Read = found.Total, found.ReadInfo
-			return emit(render.Locks{Progress: progress, Locks: found.Locks, Sessions: found.Sessions})
+			progress.TotalMatches, progress.ReadInfo = found.Total, found.ReadInfo
+			return emit(render.LocksPage{PageInfo: progress, Locks: found.Locks, Sessions: found.Sessions})
 		}
 	}
-	p := &pager[client.LockInfo]{Progress: progress, limit: s.Limit}
+	p := &pager[client.LockInfo]{PageInfo: progress, limit: s.Limit}
 	if sorted {
 		p.limit = cmp.Or(s.Limit, maxResponseItems)
 	}
 	var before *routes.Table
-	p.emitPage = func(locks []client.LockInfo, progress render.Progress) error {
-		if before != nil || progress.Continues && progress.Read.Cluster != "" {
+	p.emitPage = func(locks []client.LockInfo, progress render.PageInfo) error {
+		if before != nil || progress.HasMorePages && progress.ReadInfo.Cluster != "" {
 			after, _, err := admin.New(c).Routes(ctx, options...)
 			if err != nil {
 				return err
@@ -106,13 +106,13 @@ func StreamLocks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, o
 			}
 			before = after
 		}
-		sessions, err := inspect.New(c).FindSessions(ctx, render.Involved(locks, nil), options...)
+		sessions, err := inspect.New(c).FindSessions(ctx, render.CollectSessionIDs(locks, nil), options...)
 		if err != nil {
 			return err
 		}
-		return emit(render.Locks{Progress: progress, Locks: locks, Sessions: sessions})
+		return emit(render.LocksPage{PageInfo: progress, Locks: locks, Sessions: sessions})
 	}
-	if !sorted && !p.Searched { // ListLocks is cheaper for the server than a search
+	if !sorted && !p.IsFiltered { // ListLocks is cheaper for the server than a search
 		return p.emitAll(c.ListLocks(ctx, s.Prefix, options...))
 	}
 	return searchLocks(ctx, c, s, options, p)
@@ -162,23 +162,23 @@ func FillTruncatedHolders(ctx context.Context, c *client.Cluster, locks []client
 // sessions that hold or are waiting for a lock under prefix.
 func StreamSessions(
 	ctx context.Context, c *client.Cluster, prefix string, s inspect.SessionSearch, options []client.ReadOption,
-	emit func(render.Sessions) error,
+	emit func(render.SessionsPage) error,
 ) error {
-	p := &pager[client.SessionInfo]{limit: s.Limit, emitPage: func(sessions []client.SessionInfo, progress render.Progress) error {
-		return emit(render.Sessions{Progress: progress, Sessions: sessions})
+	p := &pager[client.SessionInfo]{limit: s.Limit, emitPage: func(sessions []client.SessionInfo, progress render.PageInfo) error {
+		return emit(render.SessionsPage{PageInfo: progress, Sessions: sessions})
 	}}
-	p.Searched = s != inspect.SessionSearch{Order: s.Order, Limit: s.Limit}
+	p.IsFiltered = s != inspect.SessionSearch{Order: s.Order, Limit: s.Limit}
 	if prefix == "/" && s.Limit > 0 && s.Limit <= maxResponseItems {
 		found, err := inspect.New(c).SearchSessions(ctx, s, options...)
 		if err != nil {
 			return err
 		}
 		if len(found.Sessions) == s.Limit || !found.ReadInfo.More {
-			return p.emitPage(found.Sessions, render.Progress{Total: found.Total, Searched: p.Searched, Read: found.ReadInfo})
+			return p.emitPage(found.Sessions, render.PageInfo{TotalMatches: found.Total, IsFiltered: p.IsFiltered, ReadInfo: found.ReadInfo})
 		}
 	}
 	switch {
-	case p.Searched || s.Order != inspect.SessionsByNumber:
+	case p.IsFiltered || s.Order != inspect.SessionsByNumber:
 		return searchSessions(ctx, c, prefix, s, options, p)
 	case prefix == "/":
 		return p.emitAll(c.ListSessions(ctx, options...))
@@ -215,7 +215,7 @@ func sessionIDsUnderPrefix(
 		}
 	}
 	waiters, err := c.ListWaiters(ctx, prefix, options...).Collect()
-	ids = append(ids, render.Involved(nil, waiters)...)
+	ids = append(ids, render.CollectSessionIDs(nil, waiters)...)
 	slices.Sort(ids)
 	return slices.Compact(ids), locks.Read(), err
 }

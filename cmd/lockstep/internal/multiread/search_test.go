@@ -34,19 +34,19 @@ func TestListsAreCompleteAndSortedOrFail(t *testing.T) {
 		_, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: "/own/99"}, client.WithWait(0))
 		require.ErrorIs(t, err, client.ErrHeld)
 
-		locks := func(s inspect.LockSearch) (l render.Locks, err error) {
-			err = StreamLocks(t.Context(), c.Home(), s, nil, func(page render.Locks) error { l = page; return nil })
+		locks := func(s inspect.LockSearch) (l render.LocksPage, err error) {
+			err = StreamLocks(t.Context(), c.Home(), s, nil, func(page render.LocksPage) error { l = page; return nil })
 			return l, err
 		}
-		sessions := func(prefix string, s inspect.SessionSearch) (l render.Sessions, err error) {
-			err = StreamSessions(t.Context(), c.Home(), prefix, s, nil, func(page render.Sessions) error { l = page; return nil })
+		sessions := func(prefix string, s inspect.SessionSearch) (l render.SessionsPage, err error) {
+			err = StreamSessions(t.Context(), c.Home(), prefix, s, nil, func(page render.SessionsPage) error { l = page; return nil })
 			return l, err
 		}
 		var paths [3][]string
 		for i, limit := range []int{20, 290, 0} {
 			l, err := locks(inspect.LockSearch{Client: "JOB", Limit: limit})
 			require.NoError(t, err)
-			require.Equal(t, []any{uint64(leases + 1), limit != 0}, []any{l.Total, l.Read.More})
+			require.Equal(t, []any{uint64(leases + 1), limit != 0}, []any{l.TotalMatches, l.ReadInfo.More})
 			for _, lock := range l.Locks {
 				paths[i] = append(paths[i], lock.Path)
 				require.True(t, lock.Path != "/shared" || len(lock.Holders)+int(lock.OmittedHolders) == leases/2)
@@ -62,7 +62,7 @@ func TestListsAreCompleteAndSortedOrFail(t *testing.T) {
 			l, err := locks(s)
 			require.NoError(t, err)
 			require.Equal(t, "/own/99", l.Locks[0].Path)
-			require.Equal(t, s.Limit != 0, l.Read.More)
+			require.Equal(t, s.Limit != 0, l.ReadInfo.More)
 		}
 		for _, order := range []inspect.SessionOrder{inspect.SessionsByNumber, inspect.SessionsByRemaining, inspect.SessionsByGrants} {
 			some, err := sessions("/", inspect.SessionSearch{Order: order, Limit: 50})

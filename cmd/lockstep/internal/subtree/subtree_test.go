@@ -95,7 +95,7 @@ func (w *subtreeFixture) remainingPaths() (paths []string) {
 // assertReport checks the exit code and that the output contains text.
 func (w *subtreeFixture) assertReport(ctx context.Context, stopErr error, code int, text string) {
 	w.t.Helper()
-	assert.Equal(w.t, code, cli.ReportError(w.Out, w.PrintReport(ctx, render.Table, stopErr)), stopErr)
+	assert.Equal(w.t, code, cli.ReportError(w.Out, w.PrintReport(ctx, render.FormatTable, stopErr)), stopErr)
 	assert.Contains(w.t, w.output.String(), text)
 }
 

@@ -16,10 +16,10 @@ import (
 const clusterSampleTimeout = multiread.StatusTimeout + 3*time.Second
 
 // sampleFederation samples every cluster in the federation and merges the results.
-func (s *Sampler) sampleFederation(ctx context.Context) (render.Top, error) {
+func (s *Sampler) sampleFederation(ctx context.Context) (render.TopSample, error) {
 	clusters, err := s.Client.Clusters(ctx)
 	if err != nil {
-		return render.Top{}, err
+		return render.TopSample{}, err
 	}
 	earlier := s.samplersByCluster
 	s.samplersByCluster = map[string]*Sampler{}
@@ -31,7 +31,7 @@ func (s *Sampler) sampleFederation(ctx context.Context) (render.Top, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, clusterSampleTimeout)
 	defer cancel()
-	parts := make([]render.Top, len(clusters))
+	parts := make([]render.TopSample, len(clusters))
 	failed := errors.Join(multiread.ForEachCluster(clusters, func(i int, c *client.Cluster) error {
 		err := multiread.AwaitMemberDiscovery(ctx, c)
 		if err == nil {
@@ -44,7 +44,7 @@ func (s *Sampler) sampleFederation(ctx context.Context) (render.Top, error) {
 		return err
 	})...)
 	if errors.Is(failed, client.ErrNotPermitted) {
-		return render.Top{}, failed
+		return render.TopSample{}, failed
 	}
-	return render.JoinTops(parts), nil
+	return render.MergeTopSamples(parts), nil
 }

@@ -18,26 +18,26 @@ const maxRowsPerSortOrder = 100
 type Sampler struct {
 	Client *client.Client
 	// FetchNodeStatuses fetches the status of all nodes.
-	FetchNodeStatuses func(ctx context.Context, c *client.Cluster) []render.Node
+	FetchNodeStatuses func(ctx context.Context, c *client.Cluster) []render.NodeStatus
 	// Prefix restricts the results to locks under this path.
 	Prefix string
 
-	lastStatus   render.Cluster
+	lastStatus   render.ClusterStatus
 	lastSampleAt time.Time
 	// samplersByCluster holds a Sampler for each cluster in a federation.
 	samplersByCluster map[string]*Sampler
 }
 
 // Sample returns the current state and the rates since the previous sample.
-func (s *Sampler) Sample(ctx context.Context) (render.Top, error) {
+func (s *Sampler) Sample(ctx context.Context) (render.TopSample, error) {
 	if s.Client.Federated() {
 		return s.sampleFederation(ctx)
 	}
 	return s.sampleCluster(ctx, s.Client.Home())
 }
 
-func (s *Sampler) sampleCluster(ctx context.Context, c *client.Cluster) (render.Top, error) {
-	t := render.Top{Cluster: render.NewCluster(s.FetchNodeStatuses(ctx, c)), RequestsPerSecond: map[string]float64{}}
+func (s *Sampler) sampleCluster(ctx context.Context, c *client.Cluster) (render.TopSample, error) {
+	t := render.TopSample{Cluster: render.NewClusterStatus(s.FetchNodeStatuses(ctx, c)), RequestsPerSecond: map[string]float64{}}
 	s.computeRates(&t, time.Now())
 	options := []client.ReadOption{client.ReadWithoutLeases()} // leases would crowd out the sessions
 	if !t.Cluster.Quorum {
@@ -53,13 +53,13 @@ func (s *Sampler) sampleCluster(ctx context.Context, c *client.Cluster) (render.
 	if err != nil {
 		return t, err
 	}
-	t.Principals = render.NewUsage(access).Principals
+	t.Principals = render.NewUsageList(access).Principals
 	return t, nil
 }
 
 // addTopLocks fetches the top locks for every sort order, so that switching the order does not require a
 // new sample.
-func (s *Sampler) addTopLocks(ctx context.Context, c *client.Cluster, t *render.Top, options []client.ReadOption) error {
+func (s *Sampler) addTopLocks(ctx context.Context, c *client.Cluster, t *render.TopSample, options []client.ReadOption) error {
 	for _, order := range []inspect.LockOrder{inspect.LocksByWaiters, inspect.LocksByWait, inspect.LocksByAge} {
 		found, err := inspect.New(c).SearchLocks(ctx, inspect.LockSearch{Prefix: s.Prefix, Order: order, Limit: maxRowsPerSortOrder}, options...)
 		if err != nil {
@@ -74,7 +74,7 @@ func (s *Sampler) addTopLocks(ctx context.Context, c *client.Cluster, t *render.
 }
 
 // addTopSessions fetches the top sessions for every sort order and counts the sessions in jeopardy.
-func addTopSessions(ctx context.Context, c *client.Cluster, t *render.Top, options []client.ReadOption) error {
+func addTopSessions(ctx context.Context, c *client.Cluster, t *render.TopSample, options []client.ReadOption) error {
 	for _, order := range []inspect.SessionOrder{inspect.SessionsByGrants, inspect.SessionsByRequests} {
 		found, err := inspect.New(c).SearchSessions(ctx, inspect.SessionSearch{Order: order, Limit: maxRowsPerSortOrder}, options...)
 		if err != nil {
@@ -99,7 +99,7 @@ func addTopSessions(ctx context.Context, c *client.Cluster, t *render.Top, optio
 }
 
 // computeRates computes request and grant rates from the change in node counters since the previous sample.
-func (s *Sampler) computeRates(t *render.Top, now time.Time) {
+func (s *Sampler) computeRates(t *render.TopSample, now time.Time) {
 	before := map[string]*admin.Status{}
 	for _, n := range s.lastStatus.Nodes {
 		before[n.Node] = n.Status

@@ -21,9 +21,9 @@ const sampleTimeout = 10 * time.Second
 // Config configures the display.
 type Config struct {
 	RefreshInterval time.Duration
-	SortOrder       render.TopOrder
+	SortOrder       render.TopSortOrder
 	// TakeSample returns the current state.
-	TakeSample func(ctx context.Context) (render.Top, error)
+	TakeSample func(ctx context.Context) (render.TopSample, error)
 	// FormatError formats an error as a single line.
 	FormatError func(error) string
 }
@@ -46,7 +46,7 @@ type screenModel struct {
 	ctx           context.Context //nolint:containedctx // bubbletea callbacks do not receive a context
 	cfg           Config
 	columns, rows int
-	lastSample    render.Top
+	lastSample    render.TopSample
 	hasSample     bool
 	errorMessage  string
 	// permissionErr is the permission error that stopped the display, if any.
@@ -58,7 +58,7 @@ type screenModel struct {
 
 type (
 	sampleResultMsg struct {
-		sample render.Top
+		sample render.TopSample
 		err    error
 	}
 	sampleDueMsg int
@@ -130,7 +130,7 @@ func (s screenModel) handleKey(key string) (tea.Model, tea.Cmd) {
 
 // View implements tea.Model.
 func (s screenModel) View() tea.View {
-	v := tea.NewView(render.Clip(s.renderText(), s.rows, s.columns))
+	v := tea.NewView(render.ClipToScreen(s.renderText(), s.rows, s.columns))
 	v.AltScreen = true
 	return v
 }
@@ -159,6 +159,6 @@ func (s screenModel) renderText() string {
 	top.Locks = top.Locks[:min(len(top.Locks), lines-sessions)]
 	var b strings.Builder
 	b.WriteString(help + "\n")
-	_ = render.WriteTop(&b, render.Table, top, s.cfg.SortOrder, s.columns) // a strings.Builder never fails
+	_ = render.WriteTop(&b, render.FormatTable, top, s.cfg.SortOrder, s.columns) // a strings.Builder never fails
 	return b.String()
 }

@@ -25,10 +25,10 @@ func TestSamplerReportsRatesAndTopLocks(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{Nodes: 1})
 		cl, _ := c.Connect(t)
 		s := c.Session(t, client.WithLabel("builder"))
-		nodes := func(ctx context.Context, c *client.Cluster) []render.Node {
+		nodes := func(ctx context.Context, c *client.Cluster) []render.NodeStatus {
 			status, err := admin.New(c).Status(ctx, "")
 			require.NoError(t, err)
-			return []render.Node{{Node: status.Node, Status: &status}}
+			return []render.NodeStatus{{Node: status.Node, Status: &status}}
 		}
 		sampler := &Sampler{Client: cl, FetchNodeStatuses: nodes, Prefix: "/jobs"}
 		first, err := sampler.Sample(t.Context())
@@ -59,7 +59,7 @@ func TestSamplerReportsRatesAndTopLocks(t *testing.T) {
 		time.AfterFunc(2*time.Second, func() {
 			third, err := sampler.Sample(t.Context())
 			assert.NoError(t, err)
-			third.Sort(render.ByQueue)
+			third.Sort(render.SortByQueueLength)
 			assert.Equal(t, "/jobs/7", third.Locks[0].Path)
 			assert.Equal(t, "/jobs/1-199", third.Locks[1].Path, "it has rejected an attempt")
 			assert.Equal(t, "tester", third.Locks[0].Waiter)
@@ -81,15 +81,15 @@ func applyMessages(s tea.Model, messages ...tea.Msg) (next tea.Model, cmd tea.Cm
 func keyPressMsg(r rune) tea.Msg { return tea.KeyPressMsg{Code: r, Text: string(r)} }
 
 func TestScreenRendersAndHandlesKeys(t *testing.T) {
-	busy := render.Top{
-		Cluster: render.Cluster{Cluster: "dev", Leader: "n1", Quorum: true, Nodes: []render.Node{{Node: "n1", Status: new(admin.Status)}}},
+	busy := render.TopSample{
+		Cluster: render.ClusterStatus{Cluster: "dev", Leader: "n1", Quorum: true, Nodes: []render.NodeStatus{{Node: "n1", Status: new(admin.Status)}}},
 	}
 	for i := range 100 {
 		busy.Locks = append(busy.Locks,
 			render.TopLock{Path: fmt.Sprintf("/q%d", i), Waiters: uint32(i), HoldTime: time.Duration(100 - i), Holders: 1})
 		busy.Sessions = append(busy.Sessions, render.TopSession{Session: client.SessionID(i), Grants: 1})
 	}
-	s := tea.Model(newScreenModel(t.Context(), Config{RefreshInterval: time.Second, SortOrder: render.ByQueue, FormatError: error.Error}))
+	s := tea.Model(newScreenModel(t.Context(), Config{RefreshInterval: time.Second, SortOrder: render.SortByQueueLength, FormatError: error.Error}))
 	s, next := applyMessages(s, tea.WindowSizeMsg{Width: 60, Height: 20}, sampleResultMsg{sample: busy})
 	require.NotNil(t, next, "the next sample is not scheduled")
 	text := func() string { return s.View().Content }

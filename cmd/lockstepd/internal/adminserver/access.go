@@ -19,34 +19,33 @@ import (
 )
 
 const (
-	// minToken and maxToken bound the length of a token in bytes.
-	minToken, maxToken = 16, 4096
+	minTokenBytes, maxTokenBytes = 16, 4096
 )
 
-// ErrToken is wrapped by errors returned from CheckToken.
-var ErrToken = errors.New("unusable token")
+// ErrUnusableToken is wrapped by errors returned from CheckTokenFile.
+var ErrUnusableToken = errors.New("unusable token")
 
-// Access controls access to all endpoints other than the health checks.
-type Access struct {
-	// Public disables authentication.
-	Public bool
-	// Token is the path of a file with a bearer token. The server reads it for each request that sends a
+// AccessControl controls access to all endpoints other than the health checks.
+type AccessControl struct {
+	// DisableAuth allows all requests without credentials.
+	DisableAuth bool
+	// TokenFile is the path of a file with a bearer token. The server reads it for each request that sends a
 	// token, so it can be replaced at any time.
-	Token string
+	TokenFile string
 	// Principals lists the client names or patterns, such as mon-*, that may authenticate with a
 	// certificate. The TLS configuration is responsible for verifying the certificates.
 	Principals []string
-	// Identify extracts the principal and node ID from a verified certificate chain. It is required if
+	// IdentifyCert extracts the principal and node ID from a verified certificate chain. It is required if
 	// TLS is enabled.
-	Identify func(shown []*x509.Certificate) (principal, node string, err error)
-	// Hosts lists accepted host names or patterns other than localhost, for use behind a local proxy.
-	Hosts []string
-	// Revoked, if set, returns an error for a revoked client certificate.
-	Revoked func(transport.Peer) error
+	IdentifyCert func(shown []*x509.Certificate) (principal, node string, err error)
+	// AllowedHosts lists accepted host names or patterns other than localhost, for use behind a local proxy.
+	AllowedHosts []string
+	// RevocationReason, if set, returns an error for a revoked client certificate.
+	RevocationReason func(transport.Peer) error
 }
 
-// CheckToken returns an error if the file has no usable token.
-func CheckToken(path string) error {
+// CheckTokenFile returns an error if the file has no usable token.
+func CheckTokenFile(path string) error {
 	_, err := readToken(path)
 	return err
 }
@@ -54,50 +53,50 @@ func CheckToken(path string) error {
 func readToken(path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return "", fmt.Errorf("%w: %w", ErrToken, err)
+		return "", fmt.Errorf("%w: %w", ErrUnusableToken, err)
 	}
 	defer f.Close()
 	if info, err := f.Stat(); err != nil {
-		return "", fmt.Errorf("%w: %w", ErrToken, err)
+		return "", fmt.Errorf("%w: %w", ErrUnusableToken, err)
 	} else if info.Mode().Perm()&0o007 != 0 {
-		return "", fmt.Errorf("%w: all users can read %s: run chmod o= %s", ErrToken, path, prose.SafeShellArg(path, "FILE"))
+		return "", fmt.Errorf("%w: all users can read %s: run chmod o= %s", ErrUnusableToken, path, prose.SafeShellArg(path, "FILE"))
 	}
-	data, err := io.ReadAll(io.LimitReader(f, maxToken+1))
+	data, err := io.ReadAll(io.LimitReader(f, maxTokenBytes+1))
 	if err != nil {
-		return "", fmt.Errorf("%w: %w", ErrToken, err)
+		return "", fmt.Errorf("%w: %w", ErrUnusableToken, err)
 	}
 	token := strings.TrimSpace(string(data))
-	if len(token) < minToken || len(data) > maxToken || strings.ContainsAny(token, " \t\r\n") {
+	if len(token) < minTokenBytes || len(data) > maxTokenBytes || strings.ContainsAny(token, " \t\r\n") {
 		return "", fmt.Errorf("%w: %s must contain a single token of %d to %d characters: create it with `openssl rand -hex 32`",
-			ErrToken, path, minToken, maxToken)
+			ErrUnusableToken, path, minTokenBytes, maxTokenBytes)
 	}
 	return token, nil
 }
 
-// protect returns a handler that requires authentication on all but the open paths. It also rejects
-// cross-site browser requests.
+// wrapHandler requires authentication on all paths but publicPaths. It also rejects cross-site browser
+// requests.
 //
 // Rejected, anonymous and authenticated requests have separate rate limits, so that one group cannot
 // delay another even if they come from the same address.
-func (a Access) protect(next http.Handler, open []string) http.Handler {
-	rejected, anonymous, authenticated := newPacer(), newPacer(), newPacer()
+func (a AccessControl) wrapHandler(next http.Handler, publicPaths []string) http.Handler {
+	rejected, anonymous, authenticated := newRequestPacer(), newRequestPacer(), newRequestPacer()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		reject := func(err error, status int) {
 			rejected.wait(r)
 			http.Error(w, err.Error(), status)
 		}
-		if err := checkSite(r); err != nil {
+		if err := checkNotCrossSite(r); err != nil {
 			reject(err, http.StatusForbidden)
 			return
 		}
-		if a.Public || slices.Contains(open, r.URL.Path) {
+		if a.DisableAuth || slices.Contains(publicPaths, r.URL.Path) {
 			if err := a.checkHost(r); err != nil {
 				reject(err, http.StatusForbidden)
 				return
 			}
 			anonymous.wait(r)
 		} else {
-			if err := a.check(r); err != nil {
+			if err := a.authorize(r); err != nil {
 				w.Header().Set("WWW-Authenticate", `Bearer realm="lockstep"`)
 				reject(err, http.StatusUnauthorized)
 				return
@@ -110,32 +109,31 @@ func (a Access) protect(next http.Handler, open []string) http.Handler {
 }
 
 var (
-	errNobody = errors.New("permission denied: this node serves only " +
+	errAuthNotConfigured = errors.New("permission denied: this node serves only " +
 		"/healthz and /readyz here until admin.token or admin.principals is configured")
-	errUnknown = errors.New("permission denied: send the token from admin.token as `Authorization: Bearer TOKEN`, " +
+	errMissingCredentials = errors.New("permission denied: send the token from admin.token as `Authorization: Bearer TOKEN`, " +
 		"or present a client certificate for a principal listed in admin.principals")
 	errWrongToken = errors.New("permission denied: the token does not match admin.token")
 )
 
-// check returns an error if the request is not authorized.
-func (a Access) check(r *http.Request) error {
-	if a.Token == "" && len(a.Principals) == 0 {
-		return errNobody
+func (a AccessControl) authorize(r *http.Request) error {
+	if a.TokenFile == "" && len(a.Principals) == 0 {
+		return errAuthNotConfigured
 	}
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
-		shown := r.TLS.PeerCertificates[0]
-		principal, node, err := a.Identify(r.TLS.PeerCertificates)
+		leaf := r.TLS.PeerCertificates[0]
+		principal, node, err := a.IdentifyCert(r.TLS.PeerCertificates)
 		if err == nil && slices.ContainsFunc(a.Principals, func(pattern string) bool { return authz.MatchesPattern(pattern, principal) }) {
 			return a.checkRevoked(transport.Peer{
-				Principal: principal, Node: node, Address: r.RemoteAddr, CertSerial: shown.SerialNumber.Text(16), IssuedAt: certs.IssueTime(shown),
+				Principal: principal, Node: node, Address: r.RemoteAddr, CertSerial: leaf.SerialNumber.Text(16), IssuedAt: certs.IssueTime(leaf),
 			})
 		}
 	}
 	scheme, sent, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	if !strings.EqualFold(scheme, "Bearer") || a.Token == "" {
-		return errUnknown
+	if !strings.EqualFold(scheme, "Bearer") || a.TokenFile == "" {
+		return errMissingCredentials
 	}
-	token, err := readToken(a.Token)
+	token, err := readToken(a.TokenFile)
 	if err != nil {
 		return errors.New("permission denied: this node's admin.token file is unusable; run `lockstepd serve --check` for details")
 	}
@@ -146,11 +144,11 @@ func (a Access) check(r *http.Request) error {
 	return nil
 }
 
-func (a Access) checkRevoked(peer transport.Peer) error {
-	if a.Revoked == nil {
+func (a AccessControl) checkRevoked(peer transport.Peer) error {
+	if a.RevocationReason == nil {
 		return nil
 	}
-	if err := a.Revoked(peer); err != nil {
+	if err := a.RevocationReason(peer); err != nil {
 		return fmt.Errorf("permission denied: %w", err)
 	}
 	return nil

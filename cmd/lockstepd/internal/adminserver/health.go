@@ -33,17 +33,17 @@ type Node interface {
 //	/status    the node's status as JSON; 64-bit numbers are strings
 func HealthHandler(node Node) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /healthz", check(node.CheckLiveness))
-	mux.Handle("GET /readyz", check(node.CheckReadiness))
-	mux.Handle("GET /may-stop", check(node.CheckSafeToStop))
-	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) { status(w, node.Status()) })
+	mux.Handle("GET /healthz", newProbeHandler(node.CheckLiveness))
+	mux.Handle("GET /readyz", newProbeHandler(node.CheckReadiness))
+	mux.Handle("GET /may-stop", newProbeHandler(node.CheckSafeToStop))
+	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) { writeStatusJSON(w, node.Status()) })
 	return mux
 }
 
-func check(ask func() error) http.Handler {
+func newProbeHandler(probe func() error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		if err := ask(); err != nil {
+		if err := probe(); err != nil {
 			code := http.StatusServiceUnavailable
 			if errors.Is(err, nodes.ErrTooFewVoters) {
 				code = http.StatusConflict
@@ -58,7 +58,7 @@ func check(ask func() error) http.Handler {
 	})
 }
 
-func status(w http.ResponseWriter, s *lockstepv1.Status) {
+func writeStatusJSON(w http.ResponseWriter, s *lockstepv1.Status) {
 	body, err := protojson.MarshalOptions{Multiline: true, UseProtoNames: true, EmitUnpopulated: true}.Marshal(s)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)

@@ -15,44 +15,44 @@ import (
 	"lockstep/nodes"
 )
 
-type node struct{ healthy, ready error }
+type fakeNode struct{ healthErr, readyErr error }
 
-func (n node) CheckLiveness() error   { return n.healthy }
-func (n node) CheckSafeToStop() error { return n.ready }
-func (n node) CheckReadiness() error  { return n.ready }
-func (n node) Status() *lockstepv1.Status {
+func (n fakeNode) CheckLiveness() error   { return n.healthErr }
+func (n fakeNode) CheckSafeToStop() error { return n.readyErr }
+func (n fakeNode) CheckReadiness() error  { return n.readyErr }
+func (n fakeNode) Status() *lockstepv1.Status {
 	return &lockstepv1.Status{Node: "n1", Term: 7, Leader: &lockstepv1.Member{Node: "n2"}}
 }
 
-func get(n node, method, path string) *httptest.ResponseRecorder {
+func sendRequest(n fakeNode, method, path string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	adminserver.HealthHandler(n).ServeHTTP(w, httptest.NewRequest(method, path, nil))
 	return w
 }
 
-func TestChecks(t *testing.T) {
+func TestHealthEndpointStatusCodes(t *testing.T) {
 	for name, c := range map[string]struct {
-		node node
+		node fakeNode
 		path string
 		code int
 	}{
-		"healthy":           {node{}, "/healthz", http.StatusOK},
-		"stopping":          {node{healthy: errors.New("stopping")}, "/healthz", http.StatusServiceUnavailable},
-		"needed for quorum": {node{ready: nodes.ErrWouldLoseQuorum}, "/may-stop", http.StatusServiceUnavailable},
-		"keep running":      {node{ready: nodes.ErrNeededForQuorum}, "/may-stop", http.StatusLocked},
-		"too few voters":    {node{ready: nodes.ErrTooFewVoters}, "/may-stop", http.StatusConflict},
-		"ready":             {node{}, "/readyz", http.StatusOK},
-		"no leader":         {node{ready: errors.New("no leader")}, "/readyz", http.StatusServiceUnavailable},
-		"runs, not ready":   {node{ready: errors.New("no leader")}, "/healthz", http.StatusOK},
-		"nothing else here": {node{}, "/", http.StatusNotFound},
+		"healthy":           {fakeNode{}, "/healthz", http.StatusOK},
+		"stopping":          {fakeNode{healthErr: errors.New("stopping")}, "/healthz", http.StatusServiceUnavailable},
+		"needed for quorum": {fakeNode{readyErr: nodes.ErrWouldLoseQuorum}, "/may-stop", http.StatusServiceUnavailable},
+		"keep running":      {fakeNode{readyErr: nodes.ErrNeededForQuorum}, "/may-stop", http.StatusLocked},
+		"too few voters":    {fakeNode{readyErr: nodes.ErrTooFewVoters}, "/may-stop", http.StatusConflict},
+		"ready":             {fakeNode{}, "/readyz", http.StatusOK},
+		"no leader":         {fakeNode{readyErr: errors.New("no leader")}, "/readyz", http.StatusServiceUnavailable},
+		"runs, not ready":   {fakeNode{readyErr: errors.New("no leader")}, "/healthz", http.StatusOK},
+		"nothing else here": {fakeNode{}, "/", http.StatusNotFound},
 	} {
-		t.Run(name, func(t *testing.T) { assert.Equal(t, c.code, get(c.node, http.MethodGet, c.path).Code) })
+		t.Run(name, func(t *testing.T) { assert.Equal(t, c.code, sendRequest(c.node, http.MethodGet, c.path).Code) })
 	}
-	assert.Equal(t, http.StatusMethodNotAllowed, get(node{}, http.MethodPost, "/status").Code)
+	assert.Equal(t, http.StatusMethodNotAllowed, sendRequest(fakeNode{}, http.MethodPost, "/status").Code)
 }
 
 func TestStatusIsJSON(t *testing.T) {
-	w := get(node{}, http.MethodGet, "/status")
+	w := sendRequest(fakeNode{}, http.MethodGet, "/status")
 	var got map[string]any
 	require.NoError(t, json.Unmarshal(w.Body.Bytes(), &got))
 	assert.Equal(t, "n1", got["node"])

@@ -16,63 +16,63 @@ import (
 // connection from the host that has the most connections.
 type limitListener struct {
 	net.Listener
-	most int
+	maxConns int
 
-	mu   sync.Mutex
-	open ratelimit.PendingConnSet[source]
+	mu        sync.Mutex
+	openConns ratelimit.PendingConnSet[evictionGroup]
 }
 
-// source is the key by which connections are grouped for eviction. A host's authenticated connections
+// evictionGroup is the key by which connections are grouped for eviction. A host's authenticated connections
 // form a separate group, so that anonymous clients behind the same proxy can only evict each other.
-type source struct {
+type evictionGroup struct {
 	host          netip.Prefix
 	authenticated bool
 }
 
-type conn struct {
+type trackedConn struct {
 	net.Conn
 	listener *limitListener
-	// untrack stops monitoring the client certificate. Only the connection's goroutine accesses it.
-	untrack func()
-	// cancel cancels the connection's requests. It is needed because net/http does not detect a closed
+	// untrackCert stops monitoring the client certificate. Only the connection's goroutine accesses it.
+	untrackCert func()
+	// cancelRequests cancels the connection's requests. It is needed because net/http does not detect a closed
 	// connection until the request body has been read.
-	cancel context.CancelFunc
+	cancelRequests context.CancelFunc
 }
 
-type connKey struct{}
+type connContextKey struct{}
 
 // connContext returns a context that is canceled when the connection is closed. It needs no locking,
 // because it runs on the Accept goroutine before the connection can be evicted.
 func connContext(ctx context.Context, accepted net.Conn) context.Context {
-	if secure, is := accepted.(*tls.Conn); is {
+	if secure, ok := accepted.(*tls.Conn); ok {
 		accepted = secure.NetConn()
 	}
-	c := accepted.(*conn)
-	ctx, c.cancel = context.WithCancel(context.WithValue(ctx, connKey{}, c))
+	c := accepted.(*trackedConn)
+	ctx, c.cancelRequests = context.WithCancel(context.WithValue(ctx, connContextKey{}, c))
 	return ctx
 }
 
 // markAuthenticated records that a request on the connection had valid credentials.
 func markAuthenticated(ctx context.Context) {
-	c := ctx.Value(connKey{}).(*conn)
+	c := ctx.Value(connContextKey{}).(*trackedConn)
 	l := c.listener
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.open.Remove(c) {
-		l.open.Add(c, source{host: authn.HostKey(c.RemoteAddr()), authenticated: true}, l.most)
+	if l.openConns.Remove(c) {
+		l.openConns.Add(c, evictionGroup{host: authn.HostKey(c.RemoteAddr()), authenticated: true}, l.maxConns)
 	}
 }
 
 // Accept implements net.Listener.
 func (l *limitListener) Accept() (net.Conn, error) {
-	time.Sleep(acceptPause)
+	time.Sleep(minAcceptInterval)
 	accepted, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	c := &conn{Conn: accepted, listener: l}
+	c := &trackedConn{Conn: accepted, listener: l}
 	l.mu.Lock()
-	evicted := l.open.Add(c, source{host: authn.HostKey(c.RemoteAddr())}, l.most)
+	evicted := l.openConns.Add(c, evictionGroup{host: authn.HostKey(c.RemoteAddr())}, l.maxConns)
 	l.mu.Unlock()
 	if evicted != nil {
 		_ = evicted.Close()
@@ -81,10 +81,10 @@ func (l *limitListener) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Conn.
-func (c *conn) Close() error {
+func (c *trackedConn) Close() error {
 	c.listener.mu.Lock()
-	c.listener.open.Remove(c)
+	c.listener.openConns.Remove(c)
 	c.listener.mu.Unlock()
-	c.cancel()
+	c.cancelRequests()
 	return c.Conn.Close()
 }

@@ -12,17 +12,17 @@ import (
 	"lockstep/engine/authz"
 )
 
-var errOtherSite = errors.New("rejected: requests from another site are not allowed; enter the URL directly, or use a tool such as curl")
+var errCrossSiteRequest = errors.New("rejected: requests from another site are not allowed; enter the URL directly, or use a tool such as curl")
 
-// checkSite rejects cross-site browser requests. Without this check, any website could reach the
+// checkNotCrossSite rejects cross-site browser requests. Without this check, any website could reach the
 // server through a visitor's browser, even on loopback.
-func checkSite(r *http.Request) error {
+func checkNotCrossSite(r *http.Request) error {
 	if r.Header.Get("Sec-Fetch-Site") == "cross-site" {
-		return errOtherSite
+		return errCrossSiteRequest
 	}
 	if sent := r.Header.Get("Origin"); sent != "" {
 		if origin, err := url.Parse(sent); err != nil || origin.Host != r.Host {
-			return errOtherSite
+			return errCrossSiteRequest
 		}
 	}
 	return nil
@@ -31,15 +31,15 @@ func checkSite(r *http.Request) error {
 // checkHost rejects unknown host names to prevent DNS rebinding, in which an attacker points their
 // domain at this machine to bypass the browser's same-origin policy. TLS connections are exempt,
 // because the browser would detect the certificate mismatch.
-func (a Access) checkHost(r *http.Request) error {
+func (a AccessControl) checkHost(r *http.Request) error {
 	host := (&url.URL{Host: r.Host}).Hostname()
 	name := strings.ToLower(strings.TrimSuffix(host, "."))
-	_, notIP := netip.ParseAddr(host)
+	_, parseErr := netip.ParseAddr(host)
 	known := r.TLS != nil || // the browser verifies the host name
 		host == "" || // browsers always send a Host header
-		notIP == nil || // IP addresses cannot be rebound
+		parseErr == nil || // IP addresses cannot be rebound
 		name == "localhost" || strings.HasSuffix(name, ".localhost") ||
-		slices.ContainsFunc(a.Hosts, func(pattern string) bool { return authz.MatchesPattern(strings.ToLower(pattern), name) })
+		slices.ContainsFunc(a.AllowedHosts, func(pattern string) bool { return authz.MatchesPattern(strings.ToLower(pattern), name) })
 	if known {
 		return nil
 	}

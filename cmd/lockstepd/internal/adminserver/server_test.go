@@ -26,15 +26,15 @@ import (
 	"lockstep/transport/certs"
 )
 
-const token = "0123456789abcdef0123456789abcdef"
+const testToken = "0123456789abcdef0123456789abcdef"
 
-// start serves "secret" on a free port until the test ends, and returns its address.
-func start(t *testing.T, cfg Config) string {
+// startServer serves "secret" on a free port until the test ends, and returns its address.
+func startServer(t *testing.T, cfg Config) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	cfg.Access.Identify = newCA(t).node(t)().Identify
-	cfg.Open = []string{"/healthz"}
+	cfg.Access.IdentifyCert = newTestCA(t).issueNodeCredentials(t)().Identify
+	cfg.PublicPaths = []string{"/healthz"}
 	s := New(cfg, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "secret") }),
 		slog.New(slog.DiscardHandler))
 	go s.Serve(listener)
@@ -42,7 +42,7 @@ func start(t *testing.T, cfg Config) string {
 	return listener.Addr().String()
 }
 
-func write(t *testing.T, text string, mode os.FileMode) (path string) {
+func writeTempFile(t *testing.T, text string, mode os.FileMode) (path string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
@@ -53,37 +53,37 @@ func write(t *testing.T, text string, mode os.FileMode) (path string) {
 // testCA issues certificates for tests.
 type testCA struct {
 	*certs.CA
-	ca certs.KeyPair
+	pair certs.KeyPair
 }
 
-var hour = certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}
+var oneHourValidity = certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}
 
-func newCA(t *testing.T) testCA {
+func newTestCA(t *testing.T) testCA {
 	t.Helper()
-	a, err := certs.NewCA("test", hour)
+	a, err := certs.NewCA("test", oneHourValidity)
 	require.NoError(t, err)
 	ca, err := a.KeyPair()
 	require.NoError(t, err)
 	return testCA{a, ca}
 }
 
-// node returns a provider for node credentials.
-func (a testCA) node(t *testing.T) func() *certs.Credentials {
+// issueNodeCredentials returns a provider for node credentials.
+func (a testCA) issueNodeCredentials(t *testing.T) func() *certs.Credentials {
 	t.Helper()
-	pair, err := a.IssueNode("n1", nil, hour)
+	pair, err := a.IssueNode("n1", nil, oneHourValidity)
 	require.NoError(t, err)
-	c, err := certs.Load(a.ca.Cert, pair, time.Now)
+	c, err := certs.Load(a.pair.Cert, pair, time.Now)
 	require.NoError(t, err)
 	return func() *certs.Credentials { return c }
 }
 
-// client returns a TLS configuration that trusts the CA and authenticates as principal.
-func (a testCA) client(t *testing.T, principal string) *tls.Config {
+// clientTLSConfig returns a TLS configuration that trusts the CA and authenticates as principal.
+func (a testCA) clientTLSConfig(t *testing.T, principal string) *tls.Config {
 	t.Helper()
 	cfg := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: certs.NodeServerName}
-	require.True(t, cfg.RootCAs.AppendCertsFromPEM(a.ca.Cert))
+	require.True(t, cfg.RootCAs.AppendCertsFromPEM(a.pair.Cert))
 	if principal != "" {
-		pair, err := a.IssueClient(principal, hour)
+		pair, err := a.IssueClient(principal, oneHourValidity)
 		require.NoError(t, err)
 		c, err := tls.X509KeyPair(pair.Cert, pair.Key)
 		require.NoError(t, err)
@@ -92,7 +92,7 @@ func (a testCA) client(t *testing.T, principal string) *tls.Config {
 	return cfg
 }
 
-func get(t *testing.T, cfg *tls.Config, url, bearer string) (status int, body string, err error) {
+func httpGet(t *testing.T, cfg *tls.Config, url, bearer string) (status int, body string, err error) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
 	require.NoError(t, err)
@@ -110,57 +110,57 @@ func get(t *testing.T, cfg *tls.Config, url, bearer string) (status int, body st
 	return response.StatusCode, string(data), err
 }
 
-func TestAccess(t *testing.T) {
-	a, foreign := newCA(t), newCA(t)
-	file := write(t, token+"\n", 0o600)
-	both := Access{Token: file, Principals: []string{"prometheus"}}
+func TestTokenAndCertificateAuthentication(t *testing.T) {
+	a, foreign := newTestCA(t), newTestCA(t)
+	file := writeTempFile(t, testToken+"\n", 0o600)
+	both := AccessControl{TokenFile: file, Principals: []string{"prometheus"}}
 	revoked := both
-	revoked.Revoked = func(peer transport.Peer) error {
+	revoked.RevocationReason = func(peer transport.Peer) error {
 		if peer.Principal == "prometheus" && peer.CertSerial != "" && !peer.IssuedAt.IsZero() {
 			return errors.New("it is revoked")
 		}
 		return nil
 	}
 	for name, c := range map[string]struct {
-		access                  Access
+		access                  AccessControl
 		path, bearer, principal string
 		status                  int
-		says                    string
+		want                    string
 	}{
 		"probe":                              {both, "/healthz", "", "", 200, "secret"},
 		"no credentials":                     {both, "/metrics", "", "", 401, "send the token"},
-		"token":                              {both, "/metrics", token, "", 200, "secret"},
-		"wrong token":                        {both, "/metrics", token + "0", "", 401, "the token does not match"},
+		"token":                              {both, "/metrics", testToken, "", 200, "secret"},
+		"wrong token":                        {both, "/metrics", testToken + "0", "", 401, "the token does not match"},
 		"empty token":                        {both, "/metrics", " ", "", 401, "permission denied"},
 		"certificate":                        {both, "/metrics", "", "prometheus", 200, "secret"},
-		"certificate that matches a pattern": {Access{Principals: []string{"prom*"}}, "/metrics", "", "prometheus", 200, "secret"},
+		"certificate that matches a pattern": {AccessControl{Principals: []string{"prom*"}}, "/metrics", "", "prometheus", 200, "secret"},
 		"revoked certificate":                {revoked, "/metrics", "", "prometheus", 401, "it is revoked"},
 		"unlisted principal":                 {both, "/metrics", "", "backup", 401, "admin.principals"},
-		"unlisted principal with the token":  {both, "/metrics", token, "backup", 200, "secret"},
+		"unlisted principal with the token":  {both, "/metrics", testToken, "backup", 200, "secret"},
 		"probe with another certificate":     {both, "/healthz", "", "backup", 200, "secret"},
 		"no access configured": {
-			Access{}, "/metrics", token, "prometheus", 401, "until admin.token or admin.principals is configured",
+			AccessControl{}, "/metrics", testToken, "prometheus", 401, "until admin.token or admin.principals is configured",
 		},
-		"token without a file": {Access{Principals: []string{"x"}}, "/metrics", token, "", 401, "permission denied"},
-		"unusable token file":  {Access{Token: write(t, token, 0o644)}, "/metrics", token, "", 401, "lockstepd serve --check"},
+		"token without a file": {AccessControl{Principals: []string{"x"}}, "/metrics", testToken, "", 401, "permission denied"},
+		"unusable token file":  {AccessControl{TokenFile: writeTempFile(t, testToken, 0o644)}, "/metrics", testToken, "", 401, "lockstepd serve --check"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			address := start(t, Config{TLS: TLS(a.node(t), nil), Access: c.access})
-			status, body, err := get(t, a.client(t, c.principal), "https://"+address+c.path, c.bearer)
+			address := startServer(t, Config{TLS: NewTLSConfig(a.issueNodeCredentials(t), nil), Access: c.access})
+			status, body, err := httpGet(t, a.clientTLSConfig(t, c.principal), "https://"+address+c.path, c.bearer)
 			require.NoError(t, err)
 			assert.Equal(t, c.status, status)
-			assert.Contains(t, body, c.says)
+			assert.Contains(t, body, c.want)
 		})
 	}
 	t.Run("certificate of another CA", func(t *testing.T) {
-		address := start(t, Config{TLS: TLS(a.node(t), nil), Access: both})
-		cfg := foreign.client(t, "prometheus")
-		cfg.RootCAs = a.client(t, "").RootCAs
-		_, _, err := get(t, cfg, "https://"+address+"/healthz", token)
+		address := startServer(t, Config{TLS: NewTLSConfig(a.issueNodeCredentials(t), nil), Access: both})
+		cfg := foreign.clientTLSConfig(t, "prometheus")
+		cfg.RootCAs = a.clientTLSConfig(t, "").RootCAs
+		_, _, err := httpGet(t, cfg, "https://"+address+"/healthz", testToken)
 		require.Error(t, err)
 	})
 	t.Run("everybody", func(t *testing.T) {
-		status, body, err := get(t, nil, "http://"+start(t, Config{Access: Access{Public: true}})+"/metrics", "")
+		status, body, err := httpGet(t, nil, "http://"+startServer(t, Config{Access: AccessControl{DisableAuth: true}})+"/metrics", "")
 		require.NoError(t, err)
 		assert.Equal(t, http.StatusOK, status)
 		assert.Equal(t, "secret", body)
@@ -169,49 +169,49 @@ func TestAccess(t *testing.T) {
 
 // A malicious website can make a visitor's browser send requests to this machine, using any domain
 // that the attacker controls.
-func TestBrowserRequests(t *testing.T) {
-	a := newCA(t)
-	everybody, behindProxy := Access{Public: true}, Access{Public: true, Hosts: []string{"Metrics.example", "locks-*"}}
-	withToken := Access{Token: write(t, token, 0o600)}
+func TestCrossSiteAndDNSRebindingAreRejected(t *testing.T) {
+	a := newTestCA(t)
+	public, behindProxy := AccessControl{DisableAuth: true}, AccessControl{DisableAuth: true, AllowedHosts: []string{"Metrics.example", "locks-*"}}
+	withToken := AccessControl{TokenFile: writeTempFile(t, testToken, 0o600)}
 	for name, c := range map[string]struct {
-		access             Access
+		access             AccessControl
 		tls                bool
 		path, host, header string
 		status             int
 	}{
-		"its address":                           {everybody, false, "/metrics", "", "", 200},
-		"localhost, through a forwarded port":   {everybody, false, "/metrics", "LocalHost:9000", "", 200},
-		"a name that always means this machine": {everybody, false, "/metrics", "n1.localhost.:9000", "", 200},
-		"the address of a load balancer":        {everybody, false, "/healthz", "[2001:db8::1]:80", "", 200},
-		"a foreign name":                        {everybody, false, "/metrics", "evil.example:7421", "", 403},
+		"its address":                           {public, false, "/metrics", "", "", 200},
+		"localhost, through a forwarded port":   {public, false, "/metrics", "LocalHost:9000", "", 200},
+		"a name that always means this machine": {public, false, "/metrics", "n1.localhost.:9000", "", 200},
+		"the address of a load balancer":        {public, false, "/healthz", "[2001:db8::1]:80", "", 200},
+		"a foreign name":                        {public, false, "/metrics", "evil.example:7421", "", 403},
 		"a foreign name for an open path":       {withToken, false, "/healthz", "evil.example", "", 403},
-		"a name that ends like a known one":     {everybody, false, "/metrics", "evil-localhost", "", 403},
+		"a name that ends like a known one":     {public, false, "/metrics", "evil-localhost", "", 403},
 		"a configured name":                     {behindProxy, false, "/metrics", "metrics.example", "", 200},
 		"a pattern of configured names":         {behindProxy, false, "/metrics", "locks-1:80", "", 200},
 		"any name with the token": {
-			withToken, false, "/metrics", "lockstep-0.lockstep.svc:7421", "Authorization: Bearer " + token, 200,
+			withToken, false, "/metrics", "lockstep-0.lockstep.svc:7421", "Authorization: Bearer " + testToken, 200,
 		},
 		"any name with TLS":                {withToken, true, "/healthz", "lockstep-0.lockstep.svc:7421", "", 200},
-		"cross-site link":                  {everybody, false, "/metrics", "", "Sec-Fetch-Site: cross-site", 403},
+		"cross-site link":                  {public, false, "/metrics", "", "Sec-Fetch-Site: cross-site", 403},
 		"cross-site script":                {withToken, true, "/healthz", "", "Origin: https://evil.example", 403},
-		"a script without a page":          {everybody, false, "/metrics", "", "Origin: null", 403},
-		"a script of another server here":  {everybody, false, "/metrics", "localhost:7421", "Origin: http://localhost:3000", 403},
-		"a page of this server":            {everybody, false, "/metrics", "localhost:7421", "Origin: http://localhost:7421", 200},
-		"URL typed by the user":            {everybody, false, "/metrics", "", "Sec-Fetch-Site: none", 200},
+		"a script without a page":          {public, false, "/metrics", "", "Origin: null", 403},
+		"a script of another server here":  {public, false, "/metrics", "localhost:7421", "Origin: http://localhost:3000", 403},
+		"a page of this server":            {public, false, "/metrics", "localhost:7421", "Origin: http://localhost:7421", 200},
+		"URL typed by the user":            {public, false, "/metrics", "", "Sec-Fetch-Site: none", 200},
 		"cross-site script with the token": {withToken, false, "/metrics", "", "Sec-Fetch-Site: cross-site", 403},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg, scheme := Config{Access: c.access}, "http://"
 			if c.tls {
-				cfg.TLS, scheme = TLS(a.node(t), nil), "https://"
+				cfg.TLS, scheme = NewTLSConfig(a.issueNodeCredentials(t), nil), "https://"
 			}
-			request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, scheme+start(t, cfg)+c.path, nil)
+			request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, scheme+startServer(t, cfg)+c.path, nil)
 			require.NoError(t, err)
 			request.Host = c.host
 			if key, value, ok := strings.Cut(c.header, ": "); ok {
 				request.Header.Set(key, value)
 			}
-			response, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: a.client(t, ""), DisableKeepAlives: true}}).Do(request)
+			response, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: a.clientTLSConfig(t, ""), DisableKeepAlives: true}}).Do(request)
 			require.NoError(t, err)
 			defer response.Body.Close()
 			assert.Equal(t, c.status, response.StatusCode)
@@ -228,47 +228,47 @@ func TestBrowserRequests(t *testing.T) {
 	}
 }
 
-func TestCheckToken(t *testing.T) {
-	require.NoError(t, CheckToken(write(t, token+"\n", 0o640)))
-	for says, path := range map[string]string{
+func TestCheckTokenFile(t *testing.T) {
+	require.NoError(t, CheckTokenFile(writeTempFile(t, testToken+"\n", 0o640)))
+	for want, path := range map[string]string{
 		"no such file":                            "missing",
-		"all users can read":                      write(t, token, 0o644),
-		"a single token of 16 to 4096 characters": write(t, "short", 0o600),
-		"must contain a single token":             write(t, token+" "+token, 0o600),
-		"create it with `openssl rand -hex 32`":   write(t, strings.Repeat("x", maxToken+1), 0o600),
+		"all users can read":                      writeTempFile(t, testToken, 0o644),
+		"a single token of 16 to 4096 characters": writeTempFile(t, "short", 0o600),
+		"must contain a single token":             writeTempFile(t, testToken+" "+testToken, 0o600),
+		"create it with `openssl rand -hex 32`":   writeTempFile(t, strings.Repeat("x", maxTokenBytes+1), 0o600),
 	} {
-		err := CheckToken(path)
-		require.ErrorIs(t, err, ErrToken)
-		assert.ErrorContains(t, err, says)
+		err := CheckTokenFile(path)
+		require.ErrorIs(t, err, ErrUnusableToken)
+		assert.ErrorContains(t, err, want)
 	}
 }
 
 // The server certificate can be rotated at runtime. Partially written files are ignored.
-func TestOwnCertificate(t *testing.T) {
-	a, public := newCA(t), newCA(t)
-	pair, err := public.IssueNode("web", nil, hour)
+func TestCustomServerCertificateIsReloaded(t *testing.T) {
+	a, public := newTestCA(t), newTestCA(t)
+	pair, err := public.IssueNode("web", nil, oneHourValidity)
 	require.NoError(t, err)
-	cert, key := write(t, string(pair.Cert), 0o600), write(t, string(pair.Key), 0o600)
-	own, err := LoadPair(cert, key)
+	cert, key := writeTempFile(t, string(pair.Cert), 0o600), writeTempFile(t, string(pair.Key), 0o600)
+	keyPair, err := LoadKeyPair(cert, key)
 	require.NoError(t, err)
-	address := start(t, Config{TLS: TLS(a.node(t), own), Access: Access{Principals: []string{"prometheus"}}})
-	cfg := a.client(t, "prometheus")
-	_, _, err = get(t, cfg, "https://"+address+"/metrics", "")
+	address := startServer(t, Config{TLS: NewTLSConfig(a.issueNodeCredentials(t), keyPair), Access: AccessControl{Principals: []string{"prometheus"}}})
+	cfg := a.clientTLSConfig(t, "prometheus")
+	_, _, err = httpGet(t, cfg, "https://"+address+"/metrics", "")
 	require.ErrorContains(t, err, "unknown authority")
-	cfg.RootCAs = public.client(t, "").RootCAs
+	cfg.RootCAs = public.clientTLSConfig(t, "").RootCAs
 	for _, text := range []string{string(pair.Cert), "half"} {
 		require.NoError(t, os.WriteFile(cert, []byte(text), 0o600))
-		status, _, err := get(t, cfg, "https://"+address+"/metrics", "")
+		status, _, err := httpGet(t, cfg, "https://"+address+"/metrics", "")
 		require.NoError(t, err)
 		assert.Equal(t, http.StatusOK, status)
 	}
-	_, err = LoadPair(cert, key)
+	_, err = LoadKeyPair(cert, key)
 	require.Error(t, err)
 }
 
 // Connecting requires no authentication, so idle connections must not lock out other clients.
-func TestNewConnectionsReplaceTheOldest(t *testing.T) {
-	address := start(t, Config{})
+func TestConnectionLimitEvictsOldest(t *testing.T) {
+	address := startServer(t, Config{})
 	var held []net.Conn
 	for range 2 * MaxConnections {
 		c, err := net.Dial("tcp", address)
@@ -276,7 +276,7 @@ func TestNewConnectionsReplaceTheOldest(t *testing.T) {
 		defer c.Close()
 		held = append(held, c)
 	}
-	status, _, err := get(t, nil, "http://"+address+"/healthz", "")
+	status, _, err := httpGet(t, nil, "http://"+address+"/healthz", "")
 	require.NoError(t, err)
 	assert.Equal(t, http.StatusOK, status)
 	for i, c := range held {
@@ -302,7 +302,7 @@ func TestRequestsAreRateLimited(t *testing.T) {
 }
 
 func TestAnonymousConnectionsDoNotEvictAScraperAtTheSameAddress(t *testing.T) {
-	address := start(t, Config{Access: Access{Token: write(t, token, 0o600)}})
+	address := startServer(t, Config{Access: AccessControl{TokenFile: writeTempFile(t, testToken, 0o600)}})
 	dial := func() net.Conn {
 		c, err := net.Dial("tcp", address)
 		require.NoError(t, err)
@@ -310,7 +310,7 @@ func TestAnonymousConnectionsDoNotEvictAScraperAtTheSameAddress(t *testing.T) {
 		return c
 	}
 	scrape := func(c net.Conn) {
-		_, _ = io.WriteString(c, "GET /metrics HTTP/1.1\r\nHost: n\r\nAuthorization: Bearer "+token+"\r\n\r\n")
+		_, _ = io.WriteString(c, "GET /metrics HTTP/1.1\r\nHost: n\r\nAuthorization: Bearer "+testToken+"\r\n\r\n")
 		response, err := http.ReadResponse(bufio.NewReader(c), nil)
 		require.NoError(t, err)
 		require.NoError(t, response.Body.Close())
@@ -327,7 +327,7 @@ func TestAnonymousConnectionsDoNotEvictAScraperAtTheSameAddress(t *testing.T) {
 
 func TestRejectedAndAbandonedRequestsDoNotDelayProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		handler := New(Config{Open: []string{"/healthz"}}, http.NotFoundHandler(), slog.New(slog.DiscardHandler)).http.Handler
+		handler := New(Config{PublicPaths: []string{"/healthz"}}, http.NotFoundHandler(), slog.New(slog.DiscardHandler)).http.Handler
 		serve := func(ctx context.Context, path string) {
 			defer func() { _ = recover() }() // http.ErrAbortHandler
 			handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+path, nil))
@@ -343,6 +343,6 @@ func TestRejectedAndAbandonedRequestsDoNotDelayProbes(t *testing.T) {
 		abandon()
 		began := time.Now()
 		serve(t.Context(), "/healthz")
-		assert.LessOrEqual(t, time.Since(began), 2*requestPause)
+		assert.LessOrEqual(t, time.Since(began), 2*minRequestInterval)
 	})
 }

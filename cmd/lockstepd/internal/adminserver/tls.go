@@ -7,9 +7,10 @@ import (
 	"lockstep/transport/certs"
 )
 
-// TLS returns a server configuration in which client certificates are optional, but must be issued by
-// the cluster CA if present. The server presents own, or the node certificate if own is nil.
-func TLS(node func() *certs.Credentials, own *Pair) *tls.Config {
+// NewTLSConfig returns a server configuration in which client certificates are optional, but must be
+// issued by the cluster CA if present. The server presents keyPair, or the node certificate if it is
+// nil.
+func NewTLSConfig(node func() *certs.Credentials, keyPair *KeyPair) *tls.Config {
 	const protocol = "http/1.1"
 	return &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		cfg := node().ServerTLS(protocol, nil)
@@ -21,37 +22,37 @@ func TLS(node func() *certs.Credentials, own *Pair) *tls.Config {
 			}
 			return verify(state)
 		}
-		if own != nil {
+		if keyPair != nil {
 			cfg.Certificates = nil
-			cfg.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own.Current(), nil }
+			cfg.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return keyPair.Current(), nil }
 		}
 		return cfg, nil
 	}}
 }
 
-// Pair is a certificate and private key loaded from files.
-type Pair struct {
-	cert, key string
-	last      atomic.Pointer[tls.Certificate]
+// KeyPair is a certificate and private key loaded from files.
+type KeyPair struct {
+	certFile, keyFile string
+	lastValidCert     atomic.Pointer[tls.Certificate]
 }
 
-// LoadPair reads a certificate and its key from PEM files.
-func LoadPair(cert, key string) (*Pair, error) {
-	p := &Pair{cert: cert, key: key}
-	return p, p.read()
+// LoadKeyPair reads a certificate and its key from PEM files.
+func LoadKeyPair(cert, key string) (*KeyPair, error) {
+	p := &KeyPair{certFile: cert, keyFile: key}
+	return p, p.reload()
 }
 
-func (p *Pair) read() error {
-	c, err := tls.LoadX509KeyPair(p.cert, p.key)
+func (p *KeyPair) reload() error {
+	c, err := tls.LoadX509KeyPair(p.certFile, p.keyFile)
 	if err == nil {
-		p.last.Store(&c)
+		p.lastValidCert.Store(&c)
 	}
 	return err
 }
 
 // Current reloads and returns the certificate. If the files are invalid, for example during a
 // rotation, it returns the last valid certificate.
-func (p *Pair) Current() *tls.Certificate {
-	_ = p.read()
-	return p.last.Load()
+func (p *KeyPair) Current() *tls.Certificate {
+	_ = p.reload()
+	return p.lastValidCert.Load()
 }

@@ -53,74 +53,74 @@ func TestMain(m *testing.M) {
 	os.Exit(0)
 }
 
-type output struct {
-	mu sync.Mutex
-	b  bytes.Buffer
+type syncBuffer struct {
+	mu  sync.Mutex
+	buf bytes.Buffer
 }
 
-func (o *output) Write(p []byte) (int, error) {
+func (o *syncBuffer) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.b.Write(p)
+	return o.buf.Write(p)
 }
 
-func (o *output) String() string {
+func (o *syncBuffer) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.b.String()
+	return o.buf.String()
 }
 
-type world struct {
-	out    *output
-	stop   context.CancelFunc
-	hurry  chan struct{}
-	result chan error
+type testCluster struct {
+	out      *syncBuffer
+	cancel   context.CancelFunc
+	forceCh  chan struct{}
+	runErrCh chan error
 }
 
-func deps(t *testing.T, out *output) Deps {
+func newTestDeps(t *testing.T, out *syncBuffer) Deps {
 	t.Helper()
 	t.Setenv("LOCKSTEP_TEST_NODE", "1")
 	program, err := os.Executable()
 	require.NoError(t, err)
 	return Deps{
 		Binary: program,
-		Ask: func(_ context.Context, _ localcluster.DirLayout, p *localcluster.Topology) Health {
-			return Health{Leader: p.Members[0].Node, Responding: strings.Count(out.String(), "serves")}
+		CheckHealth: func(_ context.Context, _ localcluster.DirLayout, p *localcluster.Topology) Health {
+			return Health{Leader: p.Members[0].Node, RespondingNodes: strings.Count(out.String(), "serves")}
 		},
 		Out: out,
 	}
 }
 
-func start(t *testing.T, cfg Config) *world {
+func startTestCluster(t *testing.T, cfg Config) *testCluster {
 	t.Helper()
-	w := &world{out: &output{}, hurry: make(chan struct{}), result: make(chan error, 1)}
-	d := deps(t, w.out)
+	w := &testCluster{out: &syncBuffer{}, forceCh: make(chan struct{}), runErrCh: make(chan error, 1)}
+	d := newTestDeps(t, w.out)
 	ctx, stop := context.WithCancel(t.Context())
-	w.stop = stop
-	go func() { w.result <- Run(ctx, w.hurry, cfg, d) }()
+	w.cancel = stop
+	go func() { w.runErrCh <- Run(ctx, w.forceCh, cfg, d) }()
 	t.Cleanup(func() {
 		stop()
-		<-w.result
+		<-w.runErrCh
 	})
 	return w
 }
 
-func (w *world) eventually(t *testing.T, want string) {
+func (w *testCluster) waitForOutput(t *testing.T, want string) {
 	t.Helper()
 	require.Eventually(t, func() bool { return strings.Contains(w.out.String(), want) }, 20*time.Second, time.Millisecond,
 		"never printed %q", want)
 }
 
-func (w *world) end(t *testing.T) error {
+func (w *testCluster) stopAndWait(t *testing.T) error {
 	t.Helper()
-	w.stop()
-	err := <-w.result
-	w.result <- nil
+	w.cancel()
+	err := <-w.runErrCh
+	w.runErrCh <- nil
 	return err
 }
 
 // The suggested commands reach this cluster, even if a configuration file names another one.
-func TestBannerLeadsToThisCluster(t *testing.T) {
+func TestBannerCommandsTargetThisCluster(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, name := range []string{
 		clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey,
@@ -131,22 +131,22 @@ func TestBannerLeadsToThisCluster(t *testing.T) {
 	t.Setenv(clientconfig.EnvConfig, os.DevNull)
 	require.NoError(t, os.MkdirAll("data/client", 0o700))
 	require.NoError(t, os.WriteFile("data/client/endpoints", []byte("127.0.0.1:7411\n"), 0o600))
-	c := &cluster{layout: localcluster.DirLayout{RootDir: "./data"}, plan: &localcluster.Topology{}}
-	assert.Contains(t, c.banner(Health{}, 0), "lock /demo -- sh")
+	c := &supervisor{dirLayout: localcluster.DirLayout{RootDir: "./data"}, firstClusterPlan: &localcluster.Topology{}}
+	assert.Contains(t, c.formatBanner(Health{}, 0), "lock /demo -- sh")
 	require.NoError(t, os.WriteFile("client.yaml", []byte("clusters: {orders: {endpoints: ['a:1'], ca: a, cert: b, key: c}}\n"), 0o600))
 	t.Setenv(clientconfig.EnvConfig, "client.yaml")
-	assert.Contains(t, c.banner(Health{}, 0), "lock /demo --data ./data -- sh")
+	assert.Contains(t, c.formatBanner(Health{}, 0), "lock /demo --data ./data -- sh")
 }
 
-func TestStartPersistAndStop(t *testing.T) {
+func TestRestartedClusterKeepsItsPorts(t *testing.T) {
 	dir := t.TempDir()
-	w := start(t, Config{Data: dir, Ports: localcluster.DefaultBasePorts()})
-	w.eventually(t, "The cluster is healthy")
+	w := startTestCluster(t, Config{DataDir: dir, BasePorts: localcluster.DefaultBasePorts()})
+	w.waitForOutput(t, "The cluster is healthy")
 	for _, n := range []string{"n1", "n2", "n3"} {
 		assert.Contains(t, w.out.String(), n+" | process")
 	}
 	assert.Contains(t, w.out.String(), "lock /demo --data "+dir)
-	require.NoError(t, w.end(t))
+	require.NoError(t, w.stopAndWait(t))
 	for _, n := range []string{"n1", "n2", "n3"} {
 		assert.Contains(t, w.out.String(), "\n"+n+" stopped\n")
 	}
@@ -154,21 +154,21 @@ func TestStartPersistAndStop(t *testing.T) {
 
 	first, err := os.ReadFile(filepath.Join(dir, "dev.json"))
 	require.NoError(t, err)
-	again := start(t, Config{Data: dir, Ports: localcluster.DefaultBasePorts()})
-	again.eventually(t, "The cluster is healthy")
-	require.NoError(t, again.end(t))
+	again := startTestCluster(t, Config{DataDir: dir, BasePorts: localcluster.DefaultBasePorts()})
+	again.waitForOutput(t, "The cluster is healthy")
+	require.NoError(t, again.stopAndWait(t))
 	second, err := os.ReadFile(filepath.Join(dir, "dev.json"))
 	require.NoError(t, err)
 	assert.Equal(t, string(first), string(second), "the ports are remembered")
 }
 
 // A node's last lines are shown if it does not stop cleanly.
-func TestFailureToStopIsShown(t *testing.T) {
+func TestUncleanShutdownShowsNodeOutput(t *testing.T) {
 	dir := t.TempDir()
-	w := start(t, Config{Data: dir, Ports: localcluster.DefaultBasePorts()})
-	w.eventually(t, "The cluster is healthy")
+	w := startTestCluster(t, Config{DataDir: dir, BasePorts: localcluster.DefaultBasePorts()})
+	w.waitForOutput(t, "The cluster is healthy")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "n2", "exitCode"), []byte("74"), 0o600))
-	require.NoError(t, w.end(t))
+	require.NoError(t, w.stopAndWait(t))
 	// Shutdown messages from the other nodes may appear between the two lines.
 	assert.Regexp(t, `n2 \| cannot stop cleanly\n(n\d stopped\n)*n2 halted because its disk failed`, w.out.String())
 	assert.NotContains(t, w.out.String(), "n1 | stopped")
@@ -182,10 +182,10 @@ func TestWritesValidConfigurations(t *testing.T) {
 		l := nodeconfig.New()
 		require.NoError(t, l.ReadFile(localcluster.DirLayout{RootDir: dir}.NodeConfigPath(m.Node)))
 		require.NoError(t, l.Validate())
-		assert.Equal(t, m.Node, l.Node)
+		assert.Equal(t, m.Node, l.NodeID)
 		assert.Len(t, l.Members, 5)
-		assert.Zero(t, l.Form.FirstToken, "tokens must be as large as in production")
-		assert.Equal(t, localcluster.DirLayout{RootDir: dir}.NodeDataDir(m.Node), l.Data)
+		assert.Zero(t, l.Bootstrap.FirstToken, "tokens must be as large as in production")
+		assert.Equal(t, localcluster.DirLayout{RootDir: dir}.NodeDataDir(m.Node), l.DataDir)
 	}
 	endpoints, err := os.ReadFile(filepath.Join(dir, "client", "endpoints"))
 	require.NoError(t, err)
@@ -193,75 +193,75 @@ func TestWritesValidConfigurations(t *testing.T) {
 }
 
 func TestRestartsAfterCrash(t *testing.T) {
-	w := start(t, Config{Data: t.TempDir(), Nodes: 1, Ports: localcluster.DefaultBasePorts()})
-	w.eventually(t, "The cluster is healthy")
+	w := startTestCluster(t, Config{DataDir: t.TempDir(), NodeCount: 1, BasePorts: localcluster.DefaultBasePorts()})
+	w.waitForOutput(t, "The cluster is healthy")
 	pid := regexp.MustCompile(`process (\d+) serves`).FindStringSubmatch(w.out.String())[1]
 	n, err := strconv.Atoi(pid)
 	require.NoError(t, err)
 	require.NoError(t, syscall.Kill(n, syscall.SIGKILL))
-	w.eventually(t, "n1 was killed by signal 9; restarting it in 250ms")
+	w.waitForOutput(t, "n1 was killed by signal 9; restarting it in 250ms")
 	require.Eventually(t, func() bool { return strings.Count(w.out.String(), "serves n1") == 2 }, 20*time.Second, time.Millisecond)
-	require.NoError(t, w.end(t))
+	require.NoError(t, w.stopAndWait(t))
 }
 
 func TestNoRestartOnPermanentFailure(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "n1"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exitcode.DiskFull)), 0o600))
-	w := start(t, Config{Data: dir, Nodes: 2, Ports: localcluster.DefaultBasePorts()})
-	w.eventually(t, "n1 halted because its disk is full: free some space")
-	w.eventually(t, "1 of 2 nodes are still running")
+	w := startTestCluster(t, Config{DataDir: dir, NodeCount: 2, BasePorts: localcluster.DefaultBasePorts()})
+	w.waitForOutput(t, "n1 halted because its disk is full: free some space")
+	w.waitForOutput(t, "1 of 2 nodes are still running")
 	assert.Equal(t, 1, strings.Count(w.out.String(), "serves n1"))
 	layout := localcluster.DirLayout{RootDir: dir}
 	require.Eventually(t, func() bool { return strings.HasPrefix(layout.DownReason("n1"), "n1 ") }, 10*time.Second, 10*time.Millisecond)
 	assert.Empty(t, layout.DownReason("n2"))
-	require.NoError(t, w.end(t))
+	require.NoError(t, w.stopAndWait(t))
 }
 
 func TestExitsWhenAllNodesFail(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "n1"), 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exitcode.Config)), 0o600))
-	w := start(t, Config{Data: dir, Nodes: 1, Ports: localcluster.DefaultBasePorts()})
-	err := <-w.result
-	w.result <- nil
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exitcode.InvalidConfig)), 0o600))
+	w := startTestCluster(t, Config{DataDir: dir, NodeCount: 1, BasePorts: localcluster.DefaultBasePorts()})
+	err := <-w.runErrCh
+	w.runErrCh <- nil
 	require.Error(t, err)
 	assert.Contains(t, err.Error(), "rejected its configuration")
 }
 
 func TestRejectsADirectoryInUse(t *testing.T) {
 	dir := t.TempDir()
-	w := start(t, Config{Data: dir, Nodes: 1, Ports: localcluster.DefaultBasePorts()})
-	w.eventually(t, "The cluster is healthy")
-	err := Run(t.Context(), nil, Config{Data: dir, Ports: localcluster.DefaultBasePorts()}, deps(t, &output{}))
+	w := startTestCluster(t, Config{DataDir: dir, NodeCount: 1, BasePorts: localcluster.DefaultBasePorts()})
+	w.waitForOutput(t, "The cluster is healthy")
+	err := Run(t.Context(), nil, Config{DataDir: dir, BasePorts: localcluster.DefaultBasePorts()}, newTestDeps(t, &syncBuffer{}))
 	require.ErrorIs(t, err, localcluster.ErrInUse)
 	assert.Contains(t, err.Error(), "is in use by another lockstepd dev (process "+strconv.Itoa(os.Getpid())+")")
-	require.NoError(t, w.end(t))
+	require.NoError(t, w.stopAndWait(t))
 }
 
 func TestLinesHavePrefixAndNewline(t *testing.T) {
 	var out bytes.Buffer
-	p := &prefixer{mu: &sync.Mutex{}, w: &out, prefix: []byte("n1 | ")}
-	p.line([]byte("one\n"))
-	p.line([]byte("two"))
+	p := &linePrefixer{mu: &sync.Mutex{}, w: &out, prefix: []byte("n1 | ")}
+	p.writeLine([]byte("one\n"))
+	p.writeLine([]byte("two"))
 	assert.Equal(t, "n1 | one\nn1 | two\n", out.String())
 }
 
-func TestWithheldLinesAreBounded(t *testing.T) {
+func TestBufferedOutputIsLimited(t *testing.T) {
 	var out bytes.Buffer
-	p := &prefixer{mu: &sync.Mutex{}, w: &out}
-	p.withhold()
+	p := &linePrefixer{mu: &sync.Mutex{}, w: &out}
+	p.startBuffering()
 	line := strings.Repeat("x", 1000) + "\n"
 	for range 100 {
-		p.line([]byte(line))
+		p.writeLine([]byte(line))
 	}
-	p.line([]byte("last\n"))
+	p.writeLine([]byte("last\n"))
 	assert.Zero(t, out.Len())
-	p.release()
-	assert.LessOrEqual(t, out.Len(), maxWithheld)
-	assert.Greater(t, out.Len(), maxWithheld/2)
+	p.stopBuffering()
+	assert.LessOrEqual(t, out.Len(), maxBufferedOutputBytes)
+	assert.Greater(t, out.Len(), maxBufferedOutputBytes/2)
 	assert.True(t, strings.HasPrefix(out.String(), line), "whole lines")
 	assert.True(t, strings.HasSuffix(out.String(), line+"last\n"))
-	p.line([]byte("after\n"))
+	p.writeLine([]byte("after\n"))
 	assert.True(t, strings.HasSuffix(out.String(), "last\nafter\n"))
 }

@@ -16,40 +16,40 @@ import (
 	"lockstep/transport/certs/pki"
 )
 
-// clientFiles lists the files in the client directory that a client needs in order to connect.
-var clientFiles = []string{"endpoints", pki.CAFile, pki.ClientFile, pki.ClientKeyFile}
+// clientFileNames lists the files in the client directory that a client needs in order to connect.
+var clientFileNames = []string{"endpoints", pki.CAFile, pki.ClientFile, pki.ClientKeyFile}
 
-// expose makes the cluster usable from other containers and machines. It passes flags instead of
+// exposeOnAllInterfaces makes the cluster usable from other containers and machines. It passes flags instead of
 // editing the configuration files, so a node that is started by hand still listens on loopback.
-func (c *cluster) expose() error {
+func (c *supervisor) exposeOnAllInterfaces() error {
 	c.printf("WARNING: --insecure-host is set, so the cluster is listening on all interfaces. Anyone who can\n" +
 		"connect to its HTTP or Redis ports or read its data directory can get full operator access.\n" +
 		"Use it only on a private network, and never in production.\n")
-	for i, m := range c.members() {
-		node := c.children[i]
+	for i, m := range c.allMembers() {
+		node := c.processes[i]
 		node.args = append(node.args, "--listen="+localcluster.WithHost(m.Address, "0.0.0.0"), "--redis-from=0.0.0.0/0,::/0")
-		if c.api != "" {
+		if c.httpURL != "" {
 			// Allow the web UI's origin explicitly. Nodes normally recognize its requests by the
 			// Sec-Fetch-Site header, but browsers only send that header to localhost or over HTTPS.
-			node.args = append(node.args, "--http-origins="+c.api)
+			node.args = append(node.args, "--http-origins="+c.httpURL)
 		}
 	}
 	// Containers that share the data volume usually run as a different user.
-	modes := map[string]os.FileMode{c.layout.RootDir: 0o011, c.layout.ClientDir(): 0o055}
-	for _, name := range clientFiles {
-		modes[filepath.Join(c.layout.ClientDir(), name)] = 0o044
+	modes := map[string]os.FileMode{c.dirLayout.RootDir: 0o011, c.dirLayout.ClientDir(): 0o055}
+	for _, name := range clientFileNames {
+		modes[filepath.Join(c.dirLayout.ClientDir(), name)] = 0o044
 	}
 	for path, bits := range modes {
-		if err := addMode(path, bits); err != nil {
+		if err := addPermissionBits(path, bits); err != nil {
 			return fmt.Errorf("failed to make the client credentials readable by other users: %w", err)
 		}
 	}
 	return nil
 }
 
-// addMode adds permission bits to a file. It skips the chmod if they are already set, because a
+// addPermissionBits adds permission bits to a file. It skips the chmod if they are already set, because a
 // mounted volume may be owned by another user.
-func addMode(path string, bits os.FileMode) error {
+func addPermissionBits(path string, bits os.FileMode) error {
 	info, err := os.Stat(path)
 	if err != nil || info.Mode()&bits == bits {
 		return err
@@ -61,12 +61,12 @@ func listenOnAllInterfaces(port uint16) (net.Listener, error) {
 	return net.Listen("tcp", fmt.Sprintf(":%d", port))
 }
 
-// withClientFiles serves clientFiles under /client/, for CI jobs that cannot share a volume with the
+// withClientFiles serves clientFileNames under /client/, for CI jobs that cannot share a volume with the
 // cluster. Callers of api already act as the operator, so the key grants no additional permissions.
 func withClientFiles(layout localcluster.DirLayout, api http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name, ok := strings.CutPrefix(r.URL.Path, "/client/")
-		if !ok || r.Method != http.MethodGet || !slices.Contains(clientFiles, name) {
+		if !ok || r.Method != http.MethodGet || !slices.Contains(clientFileNames, name) {
 			api.ServeHTTP(w, r)
 			return
 		}
@@ -74,19 +74,19 @@ func withClientFiles(layout localcluster.DirLayout, api http.Handler) http.Handl
 	})
 }
 
-// advertised replaces a wildcard IP in a listen address with the advertised host.
-func (c *cluster) advertised(listen string) string {
+// advertisedAddress replaces a wildcard IP in a listen address with the advertised host.
+func (c *supervisor) advertisedAddress(listen string) string {
 	if address, err := netip.ParseAddrPort(listen); err == nil && address.Addr().IsUnspecified() {
-		return localcluster.WithHost(listen, c.plan.Host)
+		return localcluster.WithHost(listen, c.firstClusterPlan.Host)
 	}
 	return listen
 }
 
-// tryRemote returns the banner section for remote clients, or "" if they cannot download credentials.
-func (c *cluster) tryRemote() string {
-	if c.plan.Host == "" || c.api == "" {
+// formatRemoteClientHint returns the banner section for remote clients, or "" if they cannot download credentials.
+func (c *supervisor) formatRemoteClientHint() string {
+	if c.firstClusterPlan.Host == "" || c.httpURL == "" {
 		return ""
 	}
 	return fmt.Sprintf("\nTo connect from another container, first download the client credentials:\n"+
-		"  curl -fsS --create-dirs -o 'data/client/#1' '%s/client/{%s}'\n", c.api, strings.Join(clientFiles, ","))
+		"  curl -fsS --create-dirs -o 'data/client/#1' '%s/client/{%s}'\n", c.httpURL, strings.Join(clientFileNames, ","))
 }

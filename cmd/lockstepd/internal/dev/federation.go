@@ -20,24 +20,24 @@ import (
 )
 
 const (
-	// MaxClusters is the upper limit for Config.Clusters.
+	// MaxClusters is the upper limit for Config.ClusterCount.
 	MaxClusters = 8
 	// federationName is the name of every development federation.
 	federationName = "dev"
-	// portStep is the offset between the port ranges of consecutive clusters.
-	portStep = 100
+	// clusterPortOffset is the offset between the port ranges of consecutive clusters.
+	clusterPortOffset = 100
 )
 
-// site pairs a cluster's plan with its directory layout.
-type site struct {
-	layout localcluster.DirLayout
-	plan   *localcluster.Topology
+// clusterSpec pairs a cluster's plan with its directory layout.
+type clusterSpec struct {
+	dirLayout localcluster.DirLayout
+	plan      *localcluster.Topology
 }
 
 // initCluster waits for the nodes to start, and creates the cluster unless it exists.
-func (s site) initCluster(ctx context.Context) error {
-	c, err := client.Open(ctx, client.WithDataDir(s.layout.RootDir), client.WithCluster(s.plan.Cluster),
-		client.WithEndpoints(s.plan.LocalAddresses()...), client.WithAgent(version.Agent("lockstepd-dev")), client.WithBackgroundConnect())
+func (s clusterSpec) initCluster(ctx context.Context) error {
+	c, err := client.Open(ctx, client.WithDataDir(s.dirLayout.RootDir), client.WithCluster(s.plan.Cluster),
+		client.WithEndpoints(s.plan.LocalAddresses()...), client.WithAgent(version.UserAgent("lockstepd-dev")), client.WithBackgroundConnect())
 	if err != nil {
 		return err
 	}
@@ -48,10 +48,10 @@ func (s site) initCluster(ctx context.Context) error {
 	return nil
 }
 
-// prepare creates the files for all clusters. The first cluster uses the data directory itself, and
+// prepareClusterFiles creates the files for all clusters. The first cluster uses the data directory itself, and
 // the others use subdirectories named b, c and so on.
-func prepare(first localcluster.DirLayout, cfg Config) (sites []site, err error) {
-	if cfg.Clusters > 1 {
+func prepareClusterFiles(first localcluster.DirLayout, cfg Config) (clusters []clusterSpec, err error) {
+	if cfg.ClusterCount > 1 {
 		first.ClusterName = "a"
 	}
 	layouts := []localcluster.DirLayout{first}
@@ -62,38 +62,39 @@ func prepare(first localcluster.DirLayout, cfg Config) (sites []site, err error)
 		if err != nil {
 			return nil, err
 		}
-		if plan != nil || i < cfg.Clusters {
+		if plan != nil || i < cfg.ClusterCount {
 			layouts = append(layouts, layout)
 		}
 	}
-	if cfg.Clusters != 0 && cfg.Clusters < len(layouts) {
+	if cfg.ClusterCount != 0 && cfg.ClusterCount < len(layouts) {
 		return nil, fmt.Errorf("%w: %s has %d clusters, not %d: omit --clusters, or use a different --data directory",
-			localcluster.ErrDataDirUnusable, first.RootDir, len(layouts), cfg.Clusters)
+			localcluster.ErrDataDirUnusable, first.RootDir, len(layouts), cfg.ClusterCount)
 	}
 	for i, layout := range layouts {
-		plan, err := layout.Prepare(cfg.Nodes, localcluster.BasePorts{ListenPort: cfg.Ports.ListenPort + i*portStep, AdminPort: cfg.Ports.AdminPort + i*portStep})
+		plan, err := layout.Prepare(cfg.NodeCount, localcluster.BasePorts{ListenPort: cfg.BasePorts.ListenPort + i*clusterPortOffset, AdminPort: cfg.BasePorts.AdminPort + i*clusterPortOffset})
 		if err != nil {
 			return nil, err
 		}
-		cfg.Nodes = len(plan.Members)
-		sites = append(sites, site{layout, plan})
+		cfg.NodeCount = len(plan.Members)
+		clusters = append(clusters, clusterSpec{layout, plan})
 	}
-	return sites, nil
+	return clusters, nil
 }
 
-// sites returns all clusters.
-func (c *cluster) sites() []site { return append([]site{{c.layout, c.plan}}, c.others...) }
+func (c *supervisor) allClusters() []clusterSpec {
+	return append([]clusterSpec{{c.dirLayout, c.firstClusterPlan}}, c.otherClusters...)
+}
 
-// federate adds new clusters to the federation, creating the federation first if necessary. Clusters
+// setUpFederation adds new clusters to the federation, creating the federation first if necessary. Clusters
 // that were wiped or restored have to be reactivated manually.
-func federate(ctx context.Context, sites []site) error {
+func setUpFederation(ctx context.Context, clusters []clusterSpec) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	var clients []*client.Client
 	var tables []*routes.Table
-	for _, s := range sites {
-		c, err := client.Open(ctx, client.WithDataDir(s.layout.RootDir), client.WithCluster(s.plan.Cluster),
-			client.WithAgent(version.Agent("lockstepd-dev")))
+	for _, s := range clusters {
+		c, err := client.Open(ctx, client.WithDataDir(s.dirLayout.RootDir), client.WithCluster(s.plan.Cluster),
+			client.WithAgent(version.UserAgent("lockstepd-dev")))
 		if err != nil {
 			return err
 		}
@@ -109,12 +110,12 @@ func federate(ctx context.Context, sites []site) error {
 	o := federation.New(clients[home])
 	defer o.Close()
 	if !hasRoutes(tables[home]) {
-		if err := o.Activate(ctx, sites[home].plan.Cluster, federation.ActivateOptions{First: true}); err != nil {
+		if err := o.Activate(ctx, clusters[home].plan.Cluster, federation.ActivateOptions{First: true}); err != nil {
 			return err
 		}
 	}
 	var failed error
-	for i, s := range sites {
+	for i, s := range clusters {
 		if i != home && !hasRoutes(tables[i]) {
 			_, err := o.Add(ctx, s.plan.Addresses(), federation.SyncOptions{})
 			failed = errors.Join(failed, err)
@@ -123,15 +124,15 @@ func federate(ctx context.Context, sites []site) error {
 	return failed
 }
 
-// tryRoutes returns the sharding section of the banner, or "" for a single cluster.
-func (c *cluster) tryRoutes(lockstep, where string) (lines string) {
-	if len(c.others) == 0 {
+// formatShardingHint returns the sharding section of the banner, or "" for a single cluster.
+func (c *supervisor) formatShardingHint(lockstep, dataFlag string) (lines string) {
+	if len(c.otherClusters) == 0 {
 		return ""
 	}
 	var names []string
-	for _, s := range c.sites() {
+	for _, s := range c.allClusters() {
 		names = append(names, s.plan.Cluster)
 	}
 	return fmt.Sprintf("\nLocks are sharded across clusters %[1]s (see docs/operate/sharding.md). To move a path, run:\n"+
-		"  %[2]s routes move /demo --to %[4]s%[3]s\n  %[2]s routes%[3]s\n", strings.Join(names, ", "), lockstep, where, names[1])
+		"  %[2]s routes move /demo --to %[4]s%[3]s\n  %[2]s routes%[3]s\n", strings.Join(names, ", "), lockstep, dataFlag, names[1])
 }

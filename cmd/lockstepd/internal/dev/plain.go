@@ -13,9 +13,9 @@ import (
 // DefaultHTTPPort is the default port for the plaintext HTTP API and the web UI.
 const DefaultHTTPPort = 7410
 
-// servePlain serves the web UI and the HTTP API without TLS or authentication, and returns the base
+// servePlaintextHTTP serves the web UI and the HTTP API without TLS or authentication, and returns the base
 // URL. It proxies requests to the cluster using the operator's client certificate.
-func servePlain(layout localcluster.DirLayout, plan *localcluster.Topology, port uint16) (address string, server io.Closer, err error) {
+func servePlaintextHTTP(layout localcluster.DirLayout, plan *localcluster.Topology, port uint16) (address string, server io.Closer, err error) {
 	listen := uiproxy.Listen
 	if plan.Host != "" {
 		listen = listenOnAllInterfaces

@@ -7,47 +7,44 @@ import (
 	"sync"
 )
 
-// maxWithheld is the maximum amount of buffered output, in bytes.
-const maxWithheld = 64 << 10
+const maxBufferedOutputBytes = 64 << 10
 
-// prefixer prepends a node name to each line. Prefixers that share a mutex can write to the same
-// writer without interleaving their output.
-type prefixer struct {
+// linePrefixer prepends a node name to each line. Those that share a mutex can write to the same writer
+// without interleaving their output.
+type linePrefixer struct {
 	mu     *sync.Mutex
 	w      io.Writer
 	prefix []byte
-	// While withholding is set, lines are buffered in withheld instead of being written to w. Both
-	// fields are guarded by mu.
-	withholding bool
-	withheld    []byte
+	// While isBuffering is set, lines go to buffer instead of w. Both fields are guarded by mu.
+	isBuffering bool
+	buffer      []byte
 }
 
-// withhold buffers output until release is called.
-func (p *prefixer) withhold() {
+func (p *linePrefixer) startBuffering() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.withholding = true
+	p.isBuffering = true
 }
 
-// release flushes the buffered output and stops buffering.
-func (p *prefixer) release() {
+// stopBuffering flushes the buffered output and stops buffering.
+func (p *linePrefixer) stopBuffering() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, _ = p.w.Write(p.withheld)
-	p.withholding, p.withheld = false, nil
+	_, _ = p.w.Write(p.buffer)
+	p.isBuffering, p.buffer = false, nil
 }
 
-// line writes or buffers one line. If the buffer exceeds maxWithheld, the oldest lines are dropped.
-func (p *prefixer) line(line []byte) {
+// writeLine writes or buffers one line. If the buffer exceeds maxBufferedOutputBytes, the oldest lines are dropped.
+func (p *linePrefixer) writeLine(line []byte) {
 	out := slices.Concat(p.prefix, bytes.TrimSuffix(line, []byte("\n")), []byte("\n"))
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.withholding {
+	if !p.isBuffering {
 		_, _ = p.w.Write(out)
 		return
 	}
-	p.withheld = append(p.withheld, out...)
-	for len(p.withheld) > maxWithheld {
-		_, p.withheld, _ = bytes.Cut(p.withheld, []byte("\n"))
+	p.buffer = append(p.buffer, out...)
+	for len(p.buffer) > maxBufferedOutputBytes {
+		_, p.buffer, _ = bytes.Cut(p.buffer, []byte("\n"))
 	}
 }

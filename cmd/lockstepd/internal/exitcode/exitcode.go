@@ -19,23 +19,23 @@ const (
 	Halted Code = 70
 	// DiskFull means the disk is full. Free some space before restarting.
 	DiskFull Code = 73
-	// Disk indicates a disk failure or corrupt data. Repair it before restarting.
-	Disk Code = 74
-	// Busy means the port or data directory is in use, or the address is unavailable. Retry later.
-	Busy Code = 75
-	// Config means the configuration is invalid, or the data directory or certificates belong to another
+	// DiskFailure indicates a disk failure or corrupt data. Repair it before restarting.
+	DiskFailure Code = 74
+	// ResourceBusy means the port or data directory is in use, or the address is unavailable. Retry later.
+	ResourceBusy Code = 75
+	// InvalidConfig means the configuration is invalid, or the data directory or certificates belong to another
 	// node or cluster. Restarting will not help.
-	Config Code = 78
+	InvalidConfig Code = 78
 )
 
-// Restart reports whether restarting the node may help.
-func (c Code) Restart() bool {
-	return c != DiskFull && c != Disk && c != Config && c != Usage // also restart after a signal or panic
+// ShouldRestart reports whether restarting the node may help.
+func (c Code) ShouldRestart() bool {
+	return c != DiskFull && c != DiskFailure && c != InvalidConfig && c != Usage // also restart after a signal or panic
 }
 
-// Meaning describes why a node exited, with a suggested fix if there is one. It is meant to be printed
+// Description describes why a node exited, with a suggested fix if there is one. It is meant to be printed
 // after the node name.
-func (c Code) Meaning() string {
+func (c Code) Description() string {
 	switch c {
 	case OK:
 		return "stopped"
@@ -47,11 +47,11 @@ func (c Code) Meaning() string {
 		return "halted to protect its guarantees"
 	case DiskFull:
 		return "halted because its disk is full: free some space, then start the cluster again; no acknowledged data is lost"
-	case Disk:
+	case DiskFailure:
 		return "halted because its disk failed or is damaged: check the end of its log, and docs/troubleshoot/disaster-recovery.md"
-	case Busy:
+	case ResourceBusy:
 		return "failed to start: its port or data directory is in use, or its address is unavailable"
-	case Config:
+	case InvalidConfig:
 		return "rejected its configuration: check the end of its log"
 	}
 	if c > 128 {

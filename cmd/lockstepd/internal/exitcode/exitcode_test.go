@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestRestart(t *testing.T) {
+func TestShouldRestart(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		code Code
@@ -15,17 +15,17 @@ func TestRestart(t *testing.T) {
 		{"halted", Halted, true},
 		{"killed", 128 + 9, true},
 		{"panic of the runtime", 2, true},
-		{"port in use", Busy, true},
+		{"port in use", ResourceBusy, true},
 		{"full disk", DiskFull, false},
-		{"damaged disk", Disk, false},
-		{"configuration", Config, false},
+		{"damaged disk", DiskFailure, false},
+		{"configuration", InvalidConfig, false},
 		{"flags", Usage, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			assert.Equal(t, c.want, c.code.Restart())
-			assert.NotEmpty(t, c.code.Meaning())
+			assert.Equal(t, c.want, c.code.ShouldRestart())
+			assert.NotEmpty(t, c.code.Description())
 		})
 	}
-	assert.Equal(t, "was killed by signal 9", Code(137).Meaning())
-	assert.Equal(t, "exited with 2", Code(2).Meaning())
+	assert.Equal(t, "was killed by signal 9", Code(137).Description())
+	assert.Equal(t, "exited with 2", Code(2).Description())
 }

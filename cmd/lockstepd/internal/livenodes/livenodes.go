@@ -20,19 +20,19 @@ import (
 	"lockstep/transport/quictcp"
 )
 
-// timeout limits how long Find waits for responses.
-const timeout = 5 * time.Second
+// probeTimeout limits how long Find waits for responses.
+const probeTimeout = 5 * time.Second
 
-// Node describes a running node that has the cluster's data.
-type Node struct {
-	// Term and Index identify the node's last log entry. Both are 0 if it did not report them.
-	Term, Index, Epoch uint64
-	// HasMoved is set if the node has changed its advertised address to one that its log does not have.
-	HasMoved bool
+// RunningNode describes a running node that has the cluster's data.
+type RunningNode struct {
+	// LastLogTerm and LastLogIndex are 0 if the node did not report them.
+	LastLogTerm, LastLogIndex, Epoch uint64
+	// HasChangedAddress is set if the node has changed its advertised address to one that its log does not have.
+	HasChangedAddress bool
 	// HasLeader is set if the node is following a leader or is the leader.
 	HasLeader bool
-	// Rejects is the error message if the node rejected the query.
-	Rejects string
+	// RejectionReason is the error message if the node rejected the query.
+	RejectionReason string
 }
 
 // Find probes the nodes in lists, which map node IDs to addresses, and returns the ones running with the
@@ -40,28 +40,28 @@ type Node struct {
 // the caller in the nodes' logs. credentials is not called if there are no addresses.
 func Find(
 	ctx context.Context, command, cluster string, credentials func() (*certs.Credentials, error), lists ...map[string]string,
-) (map[string]Node, error) {
+) (map[string]RunningNode, error) {
 	if !slices.ContainsFunc(lists, func(addresses map[string]string) bool { return len(addresses) > 0 }) {
-		return make(map[string]Node), nil
+		return make(map[string]RunningNode), nil
 	}
-	own, err := credentials()
+	creds, err := credentials()
 	if err != nil {
 		return nil, err
 	}
-	network, err := quictcp.New(quictcp.DefaultConfig(transport.Auto), quictcp.Deps{Auth: authn.NewStatic(own)})
+	network, err := quictcp.New(quictcp.DefaultConfig(transport.Auto), quictcp.Deps{Auth: authn.NewStatic(creds)})
 	if err != nil {
 		return nil, err
 	}
 	defer network.Close()
-	return ask(ctx, network, &lockstepv1.Hello{Cluster: cluster, FromNode: own.Node, Agent: version.Agent(command)}, lists...), nil
+	return probeNodes(ctx, network, &lockstepv1.Hello{Cluster: cluster, FromNode: creds.Node, Agent: version.UserAgent(command)}, lists...), nil
 }
 
-func ask(ctx context.Context, network transport.Network, hello *lockstepv1.Hello, lists ...map[string]string) map[string]Node {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+func probeNodes(ctx context.Context, network transport.Network, hello *lockstepv1.Hello, lists ...map[string]string) map[string]RunningNode {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	run := make(map[string]Node)
+	liveNodes := make(map[string]RunningNode)
 	type target struct{ node, address string }
 	targets := make(map[target]bool)
 	for _, addresses := range lists {
@@ -69,42 +69,42 @@ func ask(ctx context.Context, network transport.Network, hello *lockstepv1.Hello
 			targets[target{node, address}] = true
 		}
 	}
-	for to := range targets {
+	for dest := range targets {
 		wg.Go(func() {
-			if found, runs := call(ctx, network, hello, to.node, to.address); runs {
+			if found, isRunning := probeNode(ctx, network, hello, dest.node, dest.address); isRunning {
 				mu.Lock()
 				defer mu.Unlock()
-				if known, isKnown := run[to.node]; !isKnown || known.HasMoved { // prefer the original to a copy
-					run[to.node] = found
+				if known, isKnown := liveNodes[dest.node]; !isKnown || known.HasChangedAddress { // prefer the original to a copy
+					liveNodes[dest.node] = found
 				}
 			}
 		})
 	}
 	wg.Wait()
-	return run
+	return liveNodes
 }
 
-// call probes one node by performing the peer handshake, which returns its epoch and last log entry.
+// probeNode probes one node by performing the peer handshake, which returns its epoch and last log entry.
 // The handshake only requires a node certificate.
-func call(ctx context.Context, network transport.Network, from *lockstepv1.Hello, node, address string) (_ Node, runs bool) {
+func probeNode(ctx context.Context, network transport.Network, from *lockstepv1.Hello, node, address string) (_ RunningNode, isRunning bool) {
 	conn, err := network.Dial(ctx, address)
 	if err != nil {
-		return Node{Rejects: err.Error()}, errors.Is(err, transport.ErrRejected) || errors.Is(err, transport.ErrBusy)
+		return RunningNode{RejectionReason: err.Error()}, errors.Is(err, transport.ErrRejected) || errors.Is(err, transport.ErrBusy)
 	}
 	defer conn.Close("probe finished")
 	if conn.Peer().Node != node {
-		return Node{}, false
+		return RunningNode{}, false
 	}
 	welcome, err := peers.SendHello(ctx, conn, transport.PurposeHeartbeat, &lockstepv1.Hello{
 		Kind: lockstepv1.Hello_KIND_PEER, Version: peers.ProtocolVersion, Cluster: from.GetCluster(), Agent: from.GetAgent(),
 		FromNode: from.GetFromNode(), ToNode: node, Handshake: new(lockstepv1.PeerHandshake),
 	})
 	if err != nil {
-		return Node{Rejects: err.Error()}, true
+		return RunningNode{RejectionReason: err.Error()}, true
 	}
-	said := welcome.GetHandshake()
-	return Node{
-		Term: said.GetLastTerm(), Index: said.GetLastIndex(), Epoch: welcome.GetEpoch(), Rejects: welcome.GetProblem().GetDetail(),
-		HasMoved: said.GetOldAddress() != "", HasLeader: said.GetLastIndex() > 0 && !said.GetQuorumUncertain(),
+	handshake := welcome.GetHandshake()
+	return RunningNode{
+		LastLogTerm: handshake.GetLastTerm(), LastLogIndex: handshake.GetLastIndex(), Epoch: welcome.GetEpoch(), RejectionReason: welcome.GetProblem().GetDetail(),
+		HasChangedAddress: handshake.GetOldAddress() != "", HasLeader: handshake.GetLastIndex() > 0 && !handshake.GetQuorumUncertain(),
 	}, welcome.GetCluster() == from.GetCluster() && welcome.GetClusterId() != ""
 }

@@ -12,7 +12,7 @@ import (
 	"lockstep/cmd/lockstepd/internal/metrics"
 )
 
-const root = "../../../../"
+const repoRoot = "../../../../"
 
 // This check needs no extra dependencies. tools/alerttest validates the expressions with the Prometheus parser.
 func TestAlertsAndDashboardUseMetricsThatExist(t *testing.T) {
@@ -24,7 +24,7 @@ func TestAlertsAndDashboardUseMetricsThatExist(t *testing.T) {
 	for _, file := range []string{
 		"packaging/prometheus/alerts.yaml", "packaging/prometheus/alerts_test.yaml", "packaging/grafana/dashboard.json",
 	} {
-		text, err := os.ReadFile(root + file)
+		text, err := os.ReadFile(repoRoot + file)
 		require.NoError(t, err)
 		names := regexp.MustCompile(`lockstep_\w+`).FindAllString(string(text), -1)
 		require.Greater(t, len(names), 15, "the test looks at the wrong place")
@@ -36,14 +36,14 @@ func TestAlertsAndDashboardUseMetricsThatExist(t *testing.T) {
 
 func TestEveryAlertLinksToItsRunbook(t *testing.T) {
 	const runbooks = "docs/troubleshoot/alerts.md"
-	page, err := os.ReadFile(root + runbooks)
+	page, err := os.ReadFile(repoRoot + runbooks)
 	require.NoError(t, err)
 	var headings, alerts []string
 	for _, m := range regexp.MustCompile(`(?m)^## (.+)\n\n[^#]`).FindAllStringSubmatch(string(page), -1) {
 		headings = append(headings, m[1])
 	}
 	for _, file := range []string{"packaging/prometheus/alerts.yaml", "packaging/helm/lockstep/templates/monitoring.yaml"} {
-		text, err := os.ReadFile(root + file)
+		text, err := os.ReadFile(repoRoot + file)
 		require.NoError(t, err)
 		rules := strings.Split(string(text), "- alert: ")[1:]
 		require.NotEmpty(t, rules, file)

@@ -17,111 +17,111 @@ import (
 // leaderMetrics records metrics for entries applied while this node is the leader. Its maps are only
 // accessed by the apply goroutine.
 type leaderMetrics struct {
-	commits, batches, handoffs prometheus.Observer
-	commands                   counts[reflect.Type]
-	rejections                 counts[engine.Reason]
-	leasesEnded                counts[engine.EndReason]
-	stale                      *prometheus.CounterVec
-	events                     map[engine.EventKind]prometheus.Counter
-	acquired, held, queued     *prometheus.HistogramVec
-	waitsFailed, grantsEnded   *prometheus.CounterVec
-	leasesExpired              *prometheus.CounterVec
-	attemptsRejected           *prometheus.CounterVec
-	rateDecisions, runsEnded   *prometheus.CounterVec
-	lastFailedRun              *prometheus.GaugeVec
-	ignore                     engine.IgnoredPaths
-	labels                     *namespaceLabels
-	namespaces                 map[string]*namespace
+	commitDuration, commandsPerEntry, handoffDuration prometheus.Observer
+	commandsApplied                                   counterCache[reflect.Type]
+	commandsRejected                                  counterCache[engine.Reason]
+	leasesEnded                                       counterCache[engine.EndReason]
+	staleTokenRejections                              *prometheus.CounterVec
+	countersByEventKind                               map[engine.EventKind]prometheus.Counter
+	acquireDuration, holdDuration, queueLength        *prometheus.HistogramVec
+	waitsFailed, grantsEnded                          *prometheus.CounterVec
+	leasesExpired                                     *prometheus.CounterVec
+	attemptsRejected                                  *prometheus.CounterVec
+	rateLimitDecisions, runsEnded                     *prometheus.CounterVec
+	lastFailedRunTime                                 *prometheus.GaugeVec
+	alertIgnoredPaths                                 engine.IgnoredPaths
+	namespaceLabels                                   *namespaceLabels
+	metricsByNamespace                                map[string]*namespaceMetrics
 }
 
 var _ nodes.MetricsObserver = (*Metrics)(nil)
 
-func newLed(m *Metrics) leaderMetrics {
-	sessions := m.counter("lockstep_sessions_ended_total", "Total number of sessions closed by the client (`ended`) or timed out (`expired`).",
+func newLeaderMetrics(m *Metrics) leaderMetrics {
+	sessions := m.registerCounter("lockstep_sessions_ended_total", "Total number of sessions closed by the client (`ended`) or timed out (`expired`).",
 		"reason")
 	l := leaderMetrics{
-		commits: m.histogram("lockstep_commit_duration_seconds",
-			"Latency from sealing a command batch to applying it on the leader.", fast).WithLabelValues(),
-		batches: m.histogram("lockstep_commit_commands",
+		commitDuration: m.registerHistogram("lockstep_commit_duration_seconds",
+			"Latency from sealing a command batch to applying it on the leader.", latencyBuckets).WithLabelValues(),
+		commandsPerEntry: m.registerHistogram("lockstep_commit_commands",
 			"Number of commands per committed log entry.", prometheus.ExponentialBuckets(1, 2, 11)).WithLabelValues(),
-		handoffs: m.histogram("lockstep_handoff_duration_seconds",
-			"Latency from sealing the batch that releases a lock to granting it to the next waiter.", fast).WithLabelValues(),
-		commands: countsOf(m.counter("lockstep_commands_total", "Total number of commands applied by the leader.", "command"), nameOf),
-		rejections: countsOf(m.counter("lockstep_rejections_total",
-			"Total number of commands rejected by the leader.", "reason"), label[engine.Reason]),
-		stale: m.counter("lockstep_rejected_tokens_total",
+		handoffDuration: m.registerHistogram("lockstep_handoff_duration_seconds",
+			"Latency from sealing the batch that releases a lock to granting it to the next waiter.", latencyBuckets).WithLabelValues(),
+		commandsApplied: newCounterCache(m.registerCounter("lockstep_commands_total", "Total number of commands applied by the leader.", "command"), commandLabel),
+		commandsRejected: newCounterCache(m.registerCounter("lockstep_rejections_total",
+			"Total number of commands rejected by the leader.", "reason"), reasonLabel[engine.Reason]),
+		staleTokenRejections: m.registerCounter("lockstep_rejected_tokens_total",
 			"Total number of requests rejected because of a stale fencing token.", "command"),
-		events: map[engine.EventKind]prometheus.Counter{
-			engine.EventLeadershipBegan: m.counter("lockstep_leaderships_total", "Number of times this node became leader.").WithLabelValues(),
-			engine.EventSessionOpened:   m.counter("lockstep_sessions_opened_total", "Total number of sessions opened.").WithLabelValues(),
-			engine.EventSessionJeopardy: m.counter("lockstep_sessions_jeopardy_total",
+		countersByEventKind: map[engine.EventKind]prometheus.Counter{
+			engine.EventLeadershipBegan: m.registerCounter("lockstep_leaderships_total", "Number of times this node became leader.").WithLabelValues(),
+			engine.EventSessionOpened:   m.registerCounter("lockstep_sessions_opened_total", "Total number of sessions opened.").WithLabelValues(),
+			engine.EventSessionJeopardy: m.registerCounter("lockstep_sessions_jeopardy_total",
 				"Number of times a session entered jeopardy because of missed heartbeats.").WithLabelValues(),
 			engine.EventSessionExpired: sessions.WithLabelValues("expired"),
 			engine.EventSessionEnded:   sessions.WithLabelValues("ended"),
 		},
-		acquired: m.histogram("lockstep_acquire_duration_seconds",
-			"Time taken to acquire a lock, including time in the queue.", long, namespaceLabel),
-		held: m.histogram("lockstep_hold_duration_seconds",
-			"Time a lock was held, measured from its grant or last mode conversion.", long, namespaceLabel),
-		queued: m.histogram("lockstep_queue_length",
-			"Lock queue length, sampled each time a request is queued.", prometheus.ExponentialBuckets(1, 2, 15), namespaceLabel),
-		waitsFailed: m.counter("lockstep_waits_failed_total",
-			"Total number of waits that failed to acquire the lock, by reason, such as `wait_timed_out`.", namespaceLabel, "reason"),
-		grantsEnded: m.counter("lockstep_grants_ended_total",
-			"Total number of grants ended, by reason, such as `released` or `session_expired`.", namespaceLabel, "reason"),
-		leasesEnded: countsOf(m.counter("lockstep_lease_grants_ended_total",
+		acquireDuration: m.registerHistogram("lockstep_acquire_duration_seconds",
+			"Time taken to acquire a lock, including time in the queue.", waitAndHoldBuckets, namespaceLabelName),
+		holdDuration: m.registerHistogram("lockstep_hold_duration_seconds",
+			"Time a lock was held, measured from its grant or last mode conversion.", waitAndHoldBuckets, namespaceLabelName),
+		queueLength: m.registerHistogram("lockstep_queue_length",
+			"Lock queue length, sampled each time a request is queued.", prometheus.ExponentialBuckets(1, 2, 15), namespaceLabelName),
+		waitsFailed: m.registerCounter("lockstep_waits_failed_total",
+			"Total number of waits that failed to acquire the lock, by reason, such as `wait_timed_out`.", namespaceLabelName, "reason"),
+		grantsEnded: m.registerCounter("lockstep_grants_ended_total",
+			"Total number of grants ended, by reason, such as `released` or `session_expired`.", namespaceLabelName, "reason"),
+		leasesEnded: newCounterCache(m.registerCounter("lockstep_lease_grants_ended_total",
 			"Total number of lease grants ended, by reason: `released`, `hold_expired` (TTL elapsed), `abandoned` or `broken`.", "reason"),
-			label[engine.EndReason]),
-		leasesExpired: m.counter("lockstep_leases_expired_total",
-			"Total number of expired lease grants and Redis keys, excluding paths in `alerts.ignore`.", namespaceLabel),
-		attemptsRejected: m.counter("lockstep_attempts_rejected_total",
-			"Total number of non-blocking attempts (try-lock, lease, Terraform, Redis) rejected because the lock was held.", namespaceLabel),
-		rateDecisions: m.counter("lockstep_rate_limit_decisions_total",
-			"Total number of rate limit decisions: `allowed`, `denied` or `queued`. Each poll by a waiter is counted.", namespaceLabel, "decision"),
-		runsEnded: m.counter("lockstep_runs_ended_total",
+			reasonLabel[engine.EndReason]),
+		leasesExpired: m.registerCounter("lockstep_leases_expired_total",
+			"Total number of expired lease grants and Redis keys, excluding paths in `alerts.ignore`.", namespaceLabelName),
+		attemptsRejected: m.registerCounter("lockstep_attempts_rejected_total",
+			"Total number of non-blocking attempts (try-lock, lease, Terraform, Redis) rejected because the lock was held.", namespaceLabelName),
+		rateLimitDecisions: m.registerCounter("lockstep_rate_limit_decisions_total",
+			"Total number of rate limit decisions: `allowed`, `denied` or `queued`. Each poll by a waiter is counted.", namespaceLabelName, "decision"),
+		runsEnded: m.registerCounter("lockstep_runs_ended_total",
 			"Total number of run attempts by outcome: `succeeded`, `failed` or `unfinished`. Outcomes reported late are counted again.",
-			namespaceLabel,
+			namespaceLabelName,
 			"outcome"),
-		lastFailedRun: m.gauge("lockstep_last_failed_run_timestamp_seconds",
-			"Unix time of the last failed or unfinished run recorded by this leader.", namespaceLabel),
-		ignore:     m.ignore,
-		labels:     &namespaceLabels{named: map[string]bool{}},
-		namespaces: map[string]*namespace{},
+		lastFailedRunTime: m.registerGauge("lockstep_last_failed_run_timestamp_seconds",
+			"Unix time of the last failed or unfinished run recorded by this leader.", namespaceLabelName),
+		alertIgnoredPaths:  m.alertIgnoredPaths,
+		namespaceLabels:    &namespaceLabels{labeledNamespaces: map[string]bool{}},
+		metricsByNamespace: map[string]*namespaceMetrics{},
 	}
 	for _, command := range []string{"release", "convert", "set_value"} {
-		l.stale.WithLabelValues(command) // Prometheus misses the first increase of a series that did not exist
+		l.staleTokenRejections.WithLabelValues(command) // Prometheus misses the first increase of a series that did not exist
 	}
 	for _, reason := range []engine.EndReason{engine.EndReleased, engine.EndHoldExpired, engine.EndAbandoned, engine.EndBroken} {
-		l.leasesEnded.of(reason)
+		l.leasesEnded.get(reason)
 	}
 	return l
 }
 
 // ObserveLeaderApply implements nodes.MetricsObserver.
 func (m *Metrics) ObserveLeaderApply(_ *engine.Engine, a *replica.AppliedEntry, now engine.LogTime) {
-	l := &m.led
-	closed := a.Entry.Time
-	if closed == 0 {
-		closed = now // the entry was not timestamped by this leader
+	l := &m.leader
+	sealedAt := a.Entry.Time
+	if sealedAt == 0 {
+		sealedAt = now // the entry was not timestamped by this leader
 	} else {
-		l.commits.Observe(seconds(closed, now))
+		l.commitDuration.Observe(secondsBetween(sealedAt, now))
 	}
-	l.batches.Observe(float64(len(a.Entry.Commands)))
+	l.commandsPerEntry.Observe(float64(len(a.Entry.Commands)))
 	for i, c := range a.Entry.Commands {
-		l.decided(c, a.Outcome.Results[i])
+		l.recordCommand(c, a.Outcome.Results[i])
 	}
 	for i := range a.Outcome.RunChanges {
-		l.runChanged(&a.Outcome.RunChanges[i])
+		l.recordRunChange(&a.Outcome.RunChanges[i])
 	}
 	for i := range a.Outcome.Events {
 		ev := &a.Outcome.Events[i]
 		if ev.IsAdditionalLock {
 			continue // count a multi-lock wait only once
 		}
-		l.event(ev, closed, now)
+		l.recordEvent(ev, sealedAt, now)
 		if ev.Kind == engine.EventQueued && ev.Command != 0 { // lease requests are retried, but only queued once
-			if r, is := a.Outcome.Results[ev.Command-1].(*engine.Leased); is {
-				l.namespace(ev.Path).queued.Observe(float64(r.WaitersAhead) + 1)
+			if r, ok := a.Outcome.Results[ev.Command-1].(*engine.Leased); ok {
+				l.metricsForPath(ev.Path).queueLength.Observe(float64(r.WaitersAhead) + 1)
 			}
 		}
 	}
@@ -129,77 +129,78 @@ func (m *Metrics) ObserveLeaderApply(_ *engine.Engine, a *replica.AppliedEntry, 
 
 // RecordFailedTryLock implements serve.RequestMeter.
 func (m *Metrics) RecordFailedTryLock(path string) {
-	m.led.attemptsRejected.WithLabelValues(m.led.labels.of(lockpath.Namespace(path))).Inc()
+	m.leader.attemptsRejected.WithLabelValues(m.leader.namespaceLabels.labelFor(lockpath.Namespace(path))).Inc()
 }
 
-// decided counts a command and its result.
-func (l *leaderMetrics) decided(c engine.Command, result engine.Result) {
+// recordCommand counts a command and its result.
+func (l *leaderMetrics) recordCommand(c engine.Command, result engine.Result) {
 	t := reflect.TypeOf(c)
-	l.commands.of(t).Inc()
+	l.commandsApplied.get(t).Inc()
 	switch r := result.(type) {
 	case *engine.Queued:
-		l.namespace(pathOf(c)).queued.Observe(float64(r.WaitersAhead) + 1)
+		l.metricsForPath(commandLockPath(c)).queueLength.Observe(float64(r.WaitersAhead) + 1)
 	case *engine.RateDecision:
-		l.rateDecided(c.(*engine.TakePermits), r)
+		l.recordRateLimitDecision(c.(*engine.TakePermits), r)
 	case *engine.Rejected:
-		l.rejections.of(r.Reason).Inc()
+		l.commandsRejected.get(r.Reason).Inc()
 		if r.Reason == engine.ReasonNotHolder {
-			l.stale.WithLabelValues(nameOf(t)).Inc()
+			l.staleTokenRejections.WithLabelValues(commandLabel(t)).Inc()
 		}
 	}
 }
 
-// event records metrics for an event. closed is the log time at which its batch was sealed.
-func (l *leaderMetrics) event(ev *engine.Event, closed, now engine.LogTime) {
+// recordEvent records metrics for an event. sealedAt is the log time at which its batch was sealed.
+func (l *leaderMetrics) recordEvent(ev *engine.Event, sealedAt, now engine.LogTime) {
 	switch ev.Kind { //nolint:exhaustive // other events only increment a counter, if any
 	case engine.EventGranted:
-		begun := closed
+		start := sealedAt
 		if ev.Waiter != 0 {
-			begun = ev.StartedAt
-			l.handoffs.Observe(seconds(closed, now))
+			start = ev.StartedAt
+			l.handoffDuration.Observe(secondsBetween(sealedAt, now))
 		}
-		l.namespace(ev.Path).acquired.Observe(seconds(begun, now))
+		l.metricsForPath(ev.Path).acquireDuration.Observe(secondsBetween(start, now))
 	case engine.EventGrantEnded:
-		n := l.namespace(ev.Path)
-		n.held.Observe(seconds(ev.StartedAt, ev.Time))
-		n.grantsEnded.of(ev.Reason).Inc()
+		n := l.metricsForPath(ev.Path)
+		n.holdDuration.Observe(secondsBetween(ev.StartedAt, ev.Time))
+		n.grantsEnded.get(ev.Reason).Inc()
 		if ev.Client != nil && ev.Client.IsLease {
-			l.leasesEnded.of(ev.Reason).Inc()
-			if ev.Reason == engine.EndHoldExpired && !l.ignore.Contains(ev.Path) {
+			l.leasesEnded.get(ev.Reason).Inc()
+			if ev.Reason == engine.EndHoldExpired && !l.alertIgnoredPaths.Contains(ev.Path) {
 				n.leasesExpired.Inc()
 			}
 		}
 	case engine.EventWaitEnded:
-		l.namespace(ev.Path).waitsFailed.of(ev.Reason).Inc()
+		l.metricsForPath(ev.Path).waitsFailed.get(ev.Reason).Inc()
 	default:
-		if c := l.events[ev.Kind]; c != nil {
+		if c := l.countersByEventKind[ev.Kind]; c != nil {
 			c.Inc()
 		}
 	}
 }
 
-func seconds(from, to engine.LogTime) float64 { return max(0, to.Sub(from).Seconds()) }
+func secondsBetween(from, to engine.LogTime) float64 { return max(0, to.Sub(from).Seconds()) }
 
-// counts caches counters by key to avoid vector lookups. name converts a key to the value of the last label.
-type counts[K comparable] struct {
-	vector *prometheus.CounterVec
-	name   func(K) string
-	known  map[K]prometheus.Counter
+// counterCache caches counters by key to avoid vector lookups. labelForKey returns the value of the
+// last label.
+type counterCache[K comparable] struct {
+	vector        *prometheus.CounterVec
+	labelForKey   func(K) string
+	countersByKey map[K]prometheus.Counter
 }
 
-func countsOf[K comparable](vector *prometheus.CounterVec, name func(K) string) counts[K] {
-	return counts[K]{vector, name, map[K]prometheus.Counter{}}
+func newCounterCache[K comparable](vector *prometheus.CounterVec, labelForKey func(K) string) counterCache[K] {
+	return counterCache[K]{vector, labelForKey, map[K]prometheus.Counter{}}
 }
 
-func (c counts[K]) of(key K) prometheus.Counter {
-	if c.known[key] == nil {
-		c.known[key] = c.vector.WithLabelValues(c.name(key))
+func (c counterCache[K]) get(key K) prometheus.Counter {
+	if c.countersByKey[key] == nil {
+		c.countersByKey[key] = c.vector.WithLabelValues(c.labelForKey(key))
 	}
-	return c.known[key]
+	return c.countersByKey[key]
 }
 
-// nameOf returns the name of a command's type, such as "set_value".
-func nameOf(command reflect.Type) string {
+// commandLabel returns the name of a command's type, such as "set_value".
+func commandLabel(command reflect.Type) string {
 	var b strings.Builder
 	for i, r := range command.Elem().Name() {
 		if unicode.IsUpper(r) && i > 0 {
@@ -210,7 +211,7 @@ func nameOf(command reflect.Type) string {
 	return b.String()
 }
 
-// label formats a reason as a label value.
-func label[R fmt.Stringer](reason R) string {
+// reasonLabel formats a reason as a label value.
+func reasonLabel[R fmt.Stringer](reason R) string {
 	return strings.NewReplacer(" ", "_", "-", "").Replace(reason.String())
 }

@@ -13,8 +13,8 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// BenchmarkLed measures the leader's metrics overhead per acquire and release.
-func BenchmarkLed(b *testing.B) {
+// BenchmarkLeaderMetrics measures the leader's metrics overhead per acquire and release.
+func BenchmarkLeaderMetrics(b *testing.B) {
 	m := New()
 	const pairs = 16
 	a := &replica.AppliedEntry{Entry: engine.Entry{Batch: engine.Batch{Time: 1}}}
@@ -35,14 +35,14 @@ func BenchmarkLed(b *testing.B) {
 // BenchmarkScrape measures scraping a leader with the maximum number of namespaces.
 func BenchmarkScrape(b *testing.B) {
 	m := New()
-	for i := range 2 * MaxNamespaces {
+	for i := range 2 * MaxNamespaceLabels {
 		m.ObserveLeaderApply(nil,
 			&replica.AppliedEntry{Outcome: engine.ApplyResult{Events: []engine.Event{{Kind: engine.EventGranted, Path: "/" + string(rune('A'+i))}}}}, 0)
 	}
-	m.Attach(Deps{
+	m.SetDataSources(Deps{
 		Stats: func() nodes.Stats { return nodes.Stats{} }, Problems: func() health.Problems { return nil },
-		Lag: func() serve.ReplicationLag { return serve.ReplicationLag{} }, RejectedCertificates: func() uint64 { return 0 },
-		Blocked: func() serve.BlockingAges { return serve.BlockingAges{} }, Capacity: func() capacity.UsageReport { return nil },
+		ReplicationLag: func() serve.ReplicationLag { return serve.ReplicationLag{} }, RejectedCertificates: func() uint64 { return 0 },
+		BlockedRequests: func() serve.BlockingAges { return serve.BlockingAges{} }, Capacity: func() capacity.UsageReport { return nil },
 		DiskFree: func() (uint64, error) { return 0, nil }, Certificates: func() []Certificate { return nil },
 	})
 	for b.Loop() {

@@ -38,10 +38,10 @@ type Deps struct {
 	Problems func() health.Problems
 	// Capacity returns the usage of all limits.
 	Capacity func() capacity.UsageReport
-	// Blocked returns the waiting requests and the grants blocking them.
-	Blocked func() serve.BlockingAges
-	// Lag queries the leader for this node's replication lag.
-	Lag func() serve.ReplicationLag
+	// BlockedRequests returns the waiting requests and the grants blocking them.
+	BlockedRequests func() serve.BlockingAges
+	// ReplicationLag queries the leader for this node's replication lag.
+	ReplicationLag func() serve.ReplicationLag
 	// RejectedCertificates returns the number of connections rejected because of a bad certificate.
 	RejectedCertificates func() uint64
 	// DiskFree returns the available space on the data volume, in bytes.
@@ -52,39 +52,39 @@ type Deps struct {
 
 // Metrics holds a node's Prometheus metrics.
 type Metrics struct {
-	deps      Deps
-	registry  *prometheus.Registry
-	described []Description
-	ignore    engine.IgnoredPaths
+	deps              Deps
+	registry          *prometheus.Registry
+	descriptions      []Description
+	alertIgnoredPaths engine.IgnoredPaths
 
-	led        leaderMetrics
-	requests   *requestMetrics
-	heartbeats prometheus.Observer
-	expiries   prometheus.Observer
-	logWrites  prometheus.Observer
-	logEntries prometheus.Counter
-	// backups is nil if scheduled backups are disabled.
-	backups atomic.Pointer[lockstepv1.ScheduledBackups]
+	leader            leaderMetrics
+	requests          *requestMetrics
+	heartbeatDuration prometheus.Observer
+	expiryLag         prometheus.Observer
+	logWriteDuration  prometheus.Observer
+	logEntriesWritten prometheus.Counter
+	// backupStatus is nil if scheduled backups are disabled.
+	backupStatus atomic.Pointer[lockstepv1.ScheduledBackups]
 }
 
 // New creates a node's metrics. Pass the result to the node as its Observer, and wrap the log store
-// with Log. ignore is the value of alerts.ignore.
+// with InstrumentLogStore. ignore is the value of alerts.ignore.
 func New(ignore ...string) *Metrics {
-	m := &Metrics{registry: prometheus.NewRegistry(), ignore: ignore}
-	m.led, m.requests = newLed(m), newRequests(m)
-	m.heartbeats = m.histogram("lockstep_heartbeat_duration_seconds",
-		"Time taken by the leader to acknowledge a heartbeat.", fast).WithLabelValues()
-	m.expiries = m.histogram("lockstep_expiry_lag_seconds",
-		"Time taken by the leader to detect that a session's deadline has passed.", fast).WithLabelValues()
-	m.logWrites = m.histogram("lockstep_log_write_duration_seconds",
-		"Latency of Raft log writes, including fsync.", fast).WithLabelValues()
-	m.logEntries = m.counter("lockstep_log_written_entries_total", "Total number of entries written to the Raft log.").WithLabelValues()
-	m.registry.MustRegister(newSnapshot(m), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m := &Metrics{registry: prometheus.NewRegistry(), alertIgnoredPaths: ignore}
+	m.leader, m.requests = newLeaderMetrics(m), newRequestMetrics(m)
+	m.heartbeatDuration = m.registerHistogram("lockstep_heartbeat_duration_seconds",
+		"Time taken by the leader to acknowledge a heartbeat.", latencyBuckets).WithLabelValues()
+	m.expiryLag = m.registerHistogram("lockstep_expiry_lag_seconds",
+		"Time taken by the leader to detect that a session's deadline has passed.", latencyBuckets).WithLabelValues()
+	m.logWriteDuration = m.registerHistogram("lockstep_log_write_duration_seconds",
+		"Latency of Raft log writes, including fsync.", latencyBuckets).WithLabelValues()
+	m.logEntriesWritten = m.registerCounter("lockstep_log_written_entries_total", "Total number of entries written to the Raft log.").WithLabelValues()
+	m.registry.MustRegister(newScrapeCollector(m), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
 
-// Attach sets the data sources. It must be called before the first scrape or call to Samples.
-func (m *Metrics) Attach(deps Deps) { m.deps = deps }
+// SetDataSources sets the data sources. It must be called before the first scrape or call to Samples.
+func (m *Metrics) SetDataSources(deps Deps) { m.deps = deps }
 
 // Handler serves the metrics in the Prometheus exposition formats.
 func (m *Metrics) Handler() http.Handler {
@@ -94,34 +94,34 @@ func (m *Metrics) Handler() http.Handler {
 }
 
 // ObserveHeartbeat implements nodes.MetricsObserver.
-func (m *Metrics) ObserveHeartbeat(took time.Duration) { m.heartbeats.Observe(took.Seconds()) }
+func (m *Metrics) ObserveHeartbeat(took time.Duration) { m.heartbeatDuration.Observe(took.Seconds()) }
 
 // ObserveExpiry implements nodes.MetricsObserver.
-func (m *Metrics) ObserveExpiry(late time.Duration) { m.expiries.Observe(late.Seconds()) }
+func (m *Metrics) ObserveExpiry(late time.Duration) { m.expiryLag.Observe(late.Seconds()) }
 
-// Backups updates the scheduled backup metrics. The caller must not modify state afterward.
-func (m *Metrics) Backups(state *lockstepv1.ScheduledBackups) { m.backups.Store(state) }
+// SetBackupStatus updates the scheduled backup metrics. The caller must not modify state afterward.
+func (m *Metrics) SetBackupStatus(state *lockstepv1.ScheduledBackups) { m.backupStatus.Store(state) }
 
-func (m *Metrics) describe(name string, kind Kind, help string, labels []string) {
-	m.described = append(m.described, Description{Name: name, Kind: kind, Help: help, Labels: labels})
+func (m *Metrics) addDescription(name string, kind Kind, help string, labels []string) {
+	m.descriptions = append(m.descriptions, Description{Name: name, Kind: kind, Help: help, Labels: labels})
 }
 
-func (m *Metrics) counter(name, help string, labels ...string) *prometheus.CounterVec {
-	m.describe(name, Counter, help, labels)
+func (m *Metrics) registerCounter(name, help string, labels ...string) *prometheus.CounterVec {
+	m.addDescription(name, KindCounter, help, labels)
 	v := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 	m.registry.MustRegister(v)
 	return v
 }
 
-func (m *Metrics) gauge(name, help string, labels ...string) *prometheus.GaugeVec {
-	m.describe(name, Gauge, help, labels)
+func (m *Metrics) registerGauge(name, help string, labels ...string) *prometheus.GaugeVec {
+	m.addDescription(name, KindGauge, help, labels)
 	v := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, labels)
 	m.registry.MustRegister(v)
 	return v
 }
 
-func (m *Metrics) histogram(name, help string, buckets []float64, labels ...string) *prometheus.HistogramVec {
-	m.describe(name, Histogram, help, labels)
+func (m *Metrics) registerHistogram(name, help string, buckets []float64, labels ...string) *prometheus.HistogramVec {
+	m.addDescription(name, KindHistogram, help, labels)
 	v := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, labels)
 	m.registry.MustRegister(v)
 	return v

@@ -31,8 +31,8 @@ import (
 // scrape returns the value of each series.
 func scrape(t *testing.T, m *Metrics, node *nodes.Node) map[string]float64 {
 	t.Helper()
-	m.Attach(Deps{
-		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Problems: node.Problems, Lag: node.Lag, Blocked: node.BlockingAges,
+	m.SetDataSources(Deps{
+		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Problems: node.Problems, ReplicationLag: node.Lag, BlockedRequests: node.BlockingAges,
 		Capacity:             node.Capacity,
 		RejectedCertificates: func() uint64 { return 7 },
 		DiskFree:             func() (uint64, error) { return 4 << 30, nil },
@@ -61,7 +61,7 @@ func TestLeaderMetrics(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{
 			Nodes: 1, NewObserver: func(string) nodes.MetricsObserver { return m },
 			NewStores: func(string) raftwire.Stores {
-				return raftwire.Stores{Log: m.Log(store), Stable: store, Snapshots: store}
+				return raftwire.Stores{Log: m.InstrumentLogStore(store), Stable: store, Snapshots: store}
 			},
 		})
 		ctx := t.Context()
@@ -133,7 +133,7 @@ func TestBackupMetrics(t *testing.T) {
 		for series := range scrape(t, m, c.Node("n1")) {
 			assert.NotRegexp(t, `^\w*backup`, series)
 		}
-		m.Backups(&lockstepv1.ScheduledBackups{IntervalNs: int64(6 * time.Hour), LastUnixNs: 2e18, Failures: 3})
+		m.SetBackupStatus(&lockstepv1.ScheduledBackups{IntervalNs: int64(6 * time.Hour), LastUnixNs: 2e18, Failures: 3})
 		s := scrape(t, m, c.Node("n1"))
 		assert.InDelta(t, 2e9, s["lockstep_last_backup_timestamp_seconds"], 0)
 		assert.InDelta(t, 21600, s["lockstep_backup_interval_seconds"], 0)
@@ -142,29 +142,29 @@ func TestBackupMetrics(t *testing.T) {
 }
 
 // Clients control namespace names, so the number of label values must be limited.
-func TestNamespacesAreBounded(t *testing.T) {
+func TestNamespaceLabelCardinalityIsLimited(t *testing.T) {
 	m := New()
-	for i := range 10 * MaxNamespaces {
+	for i := range 10 * MaxNamespaceLabels {
 		m.ObserveLeaderApply(nil, &replica.AppliedEntry{Outcome: engine.ApplyResult{Events: []engine.Event{
 			{Kind: engine.EventGranted, Path: fmt.Sprintf("/n%d/a/b", i)},
 			{Kind: engine.EventGranted, Path: fmt.Sprintf("/n%d", i)},
 		}}}, 0)
 	}
-	series := make(chan prometheus.Metric, 100*MaxNamespaces)
-	m.led.acquired.Collect(series)
-	assert.Len(t, series, MaxNamespaces+1)
+	series := make(chan prometheus.Metric, 100*MaxNamespaceLabels)
+	m.leader.acquireDuration.Collect(series)
+	assert.Len(t, series, MaxNamespaceLabels+1)
 }
 
 // A full disk must not hide all other metrics.
-func TestScrapeWithoutDisk(t *testing.T) {
+func TestScrapeSucceedsWhenDiskQueryFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodestest.Start(t, nodestest.Config{Nodes: 1})
 		defer c.Stop()
 		c.AwaitLeader()
 		m := New()
-		m.Attach(Deps{
+		m.SetDataSources(Deps{
 			Stats: c.Node("n1").Stats, Problems: c.Node("n1").Problems, Certificates: func() []Certificate { return nil },
-			Lag: c.Node("n1").Lag, Blocked: c.Node("n1").BlockingAges, RejectedCertificates: func() uint64 { return 0 },
+			ReplicationLag: c.Node("n1").Lag, BlockedRequests: c.Node("n1").BlockingAges, RejectedCertificates: func() uint64 { return 0 },
 			DiskFree: func() (uint64, error) { return 0, errors.New("broken") }, Capacity: c.Node("n1").Capacity,
 		})
 		w := httptest.NewRecorder()
@@ -179,14 +179,14 @@ func TestLeaseMetrics(t *testing.T) {
 		m := New()
 		c := clienttest.Start(t, nodestest.Config{Nodes: 1, NewObserver: func(string) nodes.MetricsObserver { return m }})
 		caller, _ := c.Connect(t)
-		take := func() *client.Lease {
+		acquire := func() *client.Lease {
 			lease, err := caller.AcquireLease(t.Context(), client.LeaseRequest{Path: "/jobs/a", TTL: 10 * time.Second})
 			require.NoError(t, err)
 			return lease
 		}
-		take()
-		require.NoError(t, take().Release(t.Context())) // the request is retried several times while it waits
-		take()
+		acquire()
+		require.NoError(t, acquire().Release(t.Context())) // the request is retried several times while it waits
+		acquire()
 		s := scrape(t, m, c.Node("n1"))
 		for series, want := range map[string]float64{
 			`lockstep_leases_expired_total{lock_namespace="/jobs"}`: 1,
@@ -214,7 +214,7 @@ func TestNoReservedLabels(t *testing.T) {
 }
 
 func TestBucketsMatchDocs(t *testing.T) {
-	for _, bounds := range [][]float64{fast, long} {
+	for _, bounds := range [][]float64{latencyBuckets, waitAndHoldBuckets} {
 		for i, upper := range bounds[1:] {
 			limit := 1.601
 			if upper > 0.001 && upper <= 100 {
@@ -226,18 +226,18 @@ func TestBucketsMatchDocs(t *testing.T) {
 	}
 }
 
-func TestOldPasswordsDoNotHideTheNextToExpire(t *testing.T) {
+func TestPasswordExpiryMetricSkipsLongExpiredPasswords(t *testing.T) {
 	now := time.Unix(2e9, 0)
 	var all []nodes.PasswordExpiry
 	for day := 100; day > -100; day-- {
 		all = append(all, nodes.PasswordExpiry{ID: strconv.Itoa(day), ExpiresAt: now.AddDate(0, 0, day)})
 	}
-	next := nextToExpire(all, now.Add(time.Minute))
-	require.Len(t, next, maxPasswords)
+	next := nextPasswordsToExpire(all, now.Add(time.Minute))
+	require.Len(t, next, maxPasswordExpirySeries)
 	assert.Equal(t, "0", next[0].ID)
 }
 
-func TestIgnoredLocksNeitherShowNorHideOthers(t *testing.T) {
+func TestAlertMetricsExcludeOnlyIgnoredPaths(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := New("/shop/primary", "/shop/leader:*")
 		c := clienttest.Start(t, nodestest.Config{Nodes: 1, NewObserver: func(string) nodes.MetricsObserver { return m }})

@@ -13,100 +13,99 @@ import (
 )
 
 const (
-	// namespaceLabel avoids the name "namespace", which Kubernetes scrapers use for the pod's namespace.
-	namespaceLabel = "lock_namespace"
-	// MaxNamespaces limits the label's cardinality. Lock paths are client-controlled, so without a
+	// namespaceLabelName avoids the name "namespace", which Kubernetes scrapers use for the pod's namespace.
+	namespaceLabelName = "lock_namespace"
+	// MaxNamespaceLabels limits the label's cardinality. Lock paths are client-controlled, so without a
 	// limit, clients could exhaust Prometheus's memory.
-	MaxNamespaces = 50
-	// otherNamespaces is the label value for namespaces beyond the limit. It cannot collide with a real
+	MaxNamespaceLabels = 50
+	// overflowNamespaceLabel is the label value for namespaces beyond the limit. It cannot collide with a real
 	// namespace, which always starts with a slash.
-	otherNamespaces = "other"
+	overflowNamespaceLabel = "other"
 )
 
-// namespace caches a namespace's metrics to avoid a vector lookup per event.
-type namespace struct {
-	acquired, held, queued   prometheus.Observer
-	grantsEnded, waitsFailed counts[engine.EndReason]
-	leasesExpired            prometheus.Counter
-	rateDecisions            counts[string]
-	runsEnded                counts[engine.RunState]
-	label                    string
+// namespaceMetrics caches a namespace's metrics to avoid a vector lookup per event.
+type namespaceMetrics struct {
+	acquireDuration, holdDuration, queueLength prometheus.Observer
+	grantsEnded, waitsFailed                   counterCache[engine.EndReason]
+	leasesExpired                              prometheus.Counter
+	rateLimitDecisions                         counterCache[string]
+	runsEnded                                  counterCache[engine.RunState]
+	label                                      string
 }
 
 // namespaceLabels tracks which namespaces have a dedicated label value. It is safe for concurrent use.
 type namespaceLabels struct {
-	mu    sync.Mutex
-	named map[string]bool
+	mu                sync.Mutex
+	labeledNamespaces map[string]bool
 }
 
-// of returns the label value for a namespace. Once MaxNamespaces is reached, new namespaces share the
-// value otherNamespaces.
-func (n *namespaceLabels) of(name string) string {
+// labelFor returns the label value for a namespace. Once MaxNamespaceLabels is reached, new namespaces share the
+// value overflowNamespaceLabel.
+func (n *namespaceLabels) labelFor(name string) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.named[name] {
-		if len(n.named) >= MaxNamespaces {
-			return otherNamespaces
+	if !n.labeledNamespaces[name] {
+		if len(n.labeledNamespaces) >= MaxNamespaceLabels {
+			return overflowNamespaceLabel
 		}
-		n.named[strings.Clone(name)] = true
+		n.labeledNamespaces[strings.Clone(name)] = true
 	}
 	return name
 }
 
-// oldest returns the age of the oldest entry in each namespace, keyed by label value. Namespaces with
+// oldestAgeByNamespace returns the age of the oldest entry in each namespace, keyed by label value. Namespaces with
 // no entries report 0.
-func (n *namespaceLabels) oldest(all []serve.PathAge, ignore engine.IgnoredPaths) map[string]time.Duration {
-	ages := map[string]time.Duration{otherNamespaces: 0}
+func (n *namespaceLabels) oldestAgeByNamespace(all []serve.PathAge, ignore engine.IgnoredPaths) map[string]time.Duration {
+	ages := map[string]time.Duration{overflowNamespaceLabel: 0}
 	n.mu.Lock()
-	for name := range n.named {
+	for name := range n.labeledNamespaces {
 		ages[name] = 0
 	}
 	n.mu.Unlock()
 	for _, a := range all {
 		if !ignore.Contains(a.Path) {
-			label := n.of(lockpath.Namespace(a.Path))
+			label := n.labelFor(lockpath.Namespace(a.Path))
 			ages[label] = max(ages[label], a.Age)
 		}
 	}
 	return ages
 }
 
-// namespace returns the metrics of the namespace that a path belongs to.
-func (l *leaderMetrics) namespace(path string) *namespace {
+func (l *leaderMetrics) metricsForPath(path string) *namespaceMetrics {
 	name := lockpath.Namespace(path)
-	if n := l.namespaces[name]; n != nil {
+	if n := l.metricsByNamespace[name]; n != nil {
 		return n
 	}
-	name = l.labels.of(name)
-	if l.namespaces[name] == nil {
+	name = l.namespaceLabels.labelFor(name)
+	if l.metricsByNamespace[name] == nil {
 		name = strings.Clone(name)
-		l.namespaces[name] = l.newNamespace(name)
+		l.metricsByNamespace[name] = l.newNamespaceMetrics(name)
 	}
-	return l.namespaces[name]
+	return l.metricsByNamespace[name]
 }
 
-func (l *leaderMetrics) newNamespace(name string) *namespace {
-	own := prometheus.Labels{namespaceLabel: name}
-	n := &namespace{
-		grantsEnded: countsOf(l.grantsEnded.MustCurryWith(own), label[engine.EndReason]),
-		waitsFailed: countsOf(l.waitsFailed.MustCurryWith(own), label[engine.EndReason]),
-		acquired:    l.acquired.WithLabelValues(name), held: l.held.WithLabelValues(name), queued: l.queued.WithLabelValues(name),
-		leasesExpired: l.leasesExpired.WithLabelValues(name),
-		rateDecisions: countsOf(l.rateDecisions.MustCurryWith(own), func(decision string) string { return decision }),
-		runsEnded:     countsOf(l.runsEnded.MustCurryWith(own), label[engine.RunState]),
-		label:         name,
+func (l *leaderMetrics) newNamespaceMetrics(name string) *namespaceMetrics {
+	labels := prometheus.Labels{namespaceLabelName: name}
+	n := &namespaceMetrics{
+		grantsEnded:     newCounterCache(l.grantsEnded.MustCurryWith(labels), reasonLabel[engine.EndReason]),
+		waitsFailed:     newCounterCache(l.waitsFailed.MustCurryWith(labels), reasonLabel[engine.EndReason]),
+		acquireDuration: l.acquireDuration.WithLabelValues(name), holdDuration: l.holdDuration.WithLabelValues(name), queueLength: l.queueLength.WithLabelValues(name),
+		leasesExpired:      l.leasesExpired.WithLabelValues(name),
+		rateLimitDecisions: newCounterCache(l.rateLimitDecisions.MustCurryWith(labels), func(decision string) string { return decision }),
+		runsEnded:          newCounterCache(l.runsEnded.MustCurryWith(labels), reasonLabel[engine.RunState]),
+		label:              name,
 	}
 	// Initialize the series used by alerts, because Prometheus misses the first increase of a new series.
-	n.runsEnded.of(engine.RunFailed)
-	n.runsEnded.of(engine.RunUnfinished)
-	n.grantsEnded.of(engine.EndSessionExpired)
-	n.waitsFailed.of(engine.EndWaitTimedOut)
+	n.runsEnded.get(engine.RunFailed)
+	n.runsEnded.get(engine.RunUnfinished)
+	n.grantsEnded.get(engine.EndSessionExpired)
+	n.waitsFailed.get(engine.EndWaitTimedOut)
 	l.attemptsRejected.WithLabelValues(name) // the dashboard's sum would be empty if this series were missing
 	return n
 }
 
-// pathOf returns the lock path of an Acquire or Convert command, or "" for other commands.
-func pathOf(c engine.Command) string {
+// commandLockPath returns the lock path of an Acquire or Convert command, or "" for other commands.
+func commandLockPath(c engine.Command) string {
 	switch c := c.(type) {
 	case *engine.Acquire:
 		return c.Path

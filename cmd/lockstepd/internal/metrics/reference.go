@@ -10,9 +10,9 @@ type Kind string
 
 // The types of metrics.
 const (
-	Counter   Kind = "counter"
-	Gauge     Kind = "gauge"
-	Histogram Kind = "histogram"
+	KindCounter   Kind = "counter"
+	KindGauge     Kind = "gauge"
+	KindHistogram Kind = "histogram"
 )
 
 // Description describes an exported metric.
@@ -26,5 +26,5 @@ type Description struct {
 // Descriptions returns all Lockstep metrics, sorted by name. It excludes the standard Go runtime and
 // process metrics, which the node also exports.
 func Descriptions() []Description {
-	return slices.SortedFunc(slices.Values(New().described), func(a, b Description) int { return strings.Compare(a.Name, b.Name) })
+	return slices.SortedFunc(slices.Values(New().descriptions), func(a, b Description) int { return strings.Compare(a.Name, b.Name) })
 }

@@ -6,19 +6,19 @@ package metrics
 // range but the destination has not accepted it. Each route has a version number that increases when
 // it moves. If a move is incomplete, the version that the source reports for the destination is higher
 // than any version that the destination reports itself.
-func (r *reading) reportRoutes(metric declare) {
-	active := metric("lockstep_routes_active", Gauge,
+func (r *scrapeData) reportRoutes(metric declareMetricFunc) {
+	active := metric("lockstep_routes_active", KindGauge,
 		"Whether the cluster is active (1), or is new, wiped or restored and awaiting activation (0). Federations only.", "federation")
-	known := metric("lockstep_routes_known_number", Gauge,
+	known := metric("lockstep_routes_known_number", KindGauge,
 		"Highest route number known to this cluster (`owner`), held back while a route awaits acceptance. Federations only.",
 		"federation", "owner")
-	given := metric("lockstep_routes_transferred_number", Gauge,
+	transferred := metric("lockstep_routes_transferred_number", KindGauge,
 		"Highest route number that this cluster has for each other `owner`. Federations only.", "federation", "owner")
 	table := r.stats.Routes
 	if table == nil {
 		return
 	}
-	active(number(table.Active), table.Federation)
+	active(boolToFloat(table.Active), table.Federation)
 	settled := table.MaxToken()
 	highest := map[string]uint64{}
 	for _, route := range table.Routes {
@@ -31,6 +31,6 @@ func (r *reading) reportRoutes(metric declare) {
 	}
 	known(float64(settled), table.Federation, table.Cluster)
 	for owner, n := range highest {
-		given(float64(n), table.Federation, owner)
+		transferred(float64(n), table.Federation, owner)
 	}
 }

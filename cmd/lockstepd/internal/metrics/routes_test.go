@@ -16,13 +16,13 @@ import (
 func TestMetricsShowARangeWithoutAnOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := clienttest.StartFederation(t, nodestest.Config{Nodes: 1}, "a", "b", "c")
-		of := func(c *clienttest.Cluster) map[string]float64 { return scrape(t, New(), c.Node(c.AwaitLeader())) }
+		scrapeLeader := func(c *clienttest.Cluster) map[string]float64 { return scrape(t, New(), c.Node(c.AwaitLeader())) }
 		// alerting reports whether the LockstepRangeWithoutOwner alert would fire for a cluster.
 		alerting := func(owner string) (fires bool) {
 			labels := `{federation="test",owner="` + owner + `"}`
-			known := of(f.Clusters[owner])["lockstep_routes_known_number"+labels]
+			known := scrapeLeader(f.Clusters[owner])["lockstep_routes_known_number"+labels]
 			for _, c := range f.Clusters {
-				fires = fires || of(c)["lockstep_routes_transferred_number"+labels] > known
+				fires = fires || scrapeLeader(c)["lockstep_routes_transferred_number"+labels] > known
 			}
 			return fires
 		}
@@ -42,7 +42,7 @@ func TestMetricsShowARangeWithoutAnOwner(t *testing.T) {
 			require.NoError(t, f.Operator.Move(t.Context(), routes.Range{Prefix: "/orders"}, to, opts))
 		}
 		const active = `lockstep_routes_active{federation="test"}`
-		require.Subset(t, of(f.Clusters["b"]), map[string]float64{active: 1})
-		require.Subset(t, of(f.StartCluster(t, "d")), map[string]float64{active: 0})
+		require.Subset(t, scrapeLeader(f.Clusters["b"]), map[string]float64{active: 1})
+		require.Subset(t, scrapeLeader(f.StartCluster(t, "d")), map[string]float64{active: 0})
 	})
 }

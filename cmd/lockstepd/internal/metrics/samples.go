@@ -11,16 +11,16 @@ type Sample struct {
 	Name string
 	// Labels has the form `a="x",b="y"`.
 	Labels string
-	// Bound is the upper bound of a histogram bucket. It is 0 for all other samples.
-	Bound float64
-	Value float64
+	// BucketUpperBound is the upper bound of a histogram bucket. It is 0 for all other samples.
+	BucketUpperBound float64
+	Value            float64
 }
 
 // String returns the sample in the Prometheus text format.
 func (s Sample) String() string {
 	labels := s.Labels
-	if s.Bound != 0 {
-		labels = strings.TrimPrefix(fmt.Sprintf(`%s,le="%v"`, labels, s.Bound), ",")
+	if s.BucketUpperBound != 0 {
+		labels = strings.TrimPrefix(fmt.Sprintf(`%s,le="%v"`, labels, s.BucketUpperBound), ",")
 	}
 	if labels != "" {
 		labels = "{" + labels + "}"

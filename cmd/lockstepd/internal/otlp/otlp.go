@@ -23,13 +23,13 @@ import (
 // flushTimeout is how long to wait for the collector during shutdown.
 const flushTimeout = 2 * time.Second
 
-// Node identifies this node in exported spans.
-type Node struct{ Name, Cluster, Version string }
+// NodeInfo identifies this node in exported spans.
+type NodeInfo struct{ Name, Cluster, Version string }
 
 // Start returns a provider that exports spans in the background, dropping them if the collector falls
 // behind. The provider is nil if tracing is disabled or misconfigured. Configuration errors are
 // logged. stop flushes the remaining spans.
-func Start(node Node, logger *slog.Logger) (provider trace.TracerProvider, stop func()) {
+func Start(node NodeInfo, logger *slog.Logger) (provider trace.TracerProvider, stop func()) {
 	exporter, err := newExporter(logger)
 	if err != nil {
 		logger.Error("failed to set up tracing", "reason", err)
@@ -55,27 +55,27 @@ func Start(node Node, logger *slog.Logger) (provider trace.TracerProvider, stop 
 
 // newExporter creates the OTLP exporter selected by the environment. It returns nil if tracing is disabled.
 func newExporter(logger *slog.Logger) (sdk.SpanExporter, error) {
-	env := environment(os.Getenv)
-	for _, why := range env.ignored() {
-		logger.Warn("ignoring environment variable", "reason", why)
+	env := envLookup(os.Getenv)
+	for _, reason := range env.ignoredVariableWarnings() {
+		logger.Warn("ignoring environment variable", "reason", reason)
 	}
-	protocol, err := env.protocol()
+	protocol, err := env.exporterProtocol()
 	if protocol == "" {
 		return nil, err
 	}
-	logProblems(logger)
+	forwardSDKErrors(logger)
 	if protocol == "grpc" {
 		return otlptracegrpc.New(context.Background())
 	}
 	return otlptracehttp.New(context.Background())
 }
 
-// logProblems forwards SDK errors and warnings to the node's log, limited to one per minute after an
+// forwardSDKErrors forwards SDK errors and warnings to the node's log, limited to one per minute after an
 // initial burst.
-func logProblems(logger *slog.Logger) {
-	var lines ratelimit.TokenBucket
+func forwardSDKErrors(logger *slog.Logger) {
+	var limiter ratelimit.TokenBucket
 	warn := func(reason string) {
-		if lines.Allow(ratelimit.Limit{PerSecond: 1.0 / 60, Burst: 5}, 1, time.Now()) {
+		if limiter.Allow(ratelimit.Limit{PerSecond: 1.0 / 60, Burst: 5}, 1, time.Now()) {
 			logger.Warn("traces may be lost: check the collector and the OTEL_ variables", "reason", reason)
 		}
 	}

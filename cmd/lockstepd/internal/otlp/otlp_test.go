@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// setVariables replaces the OTEL_ variables. Their names are given without that prefix.
-func setVariables(t *testing.T, variables string) {
+// setOTELVariables replaces the OTEL_ variables. Their names are given without that prefix.
+func setOTELVariables(t *testing.T, variables string) {
 	t.Helper()
 	for _, v := range os.Environ() {
 		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "OTEL_") {
@@ -29,7 +29,7 @@ func setVariables(t *testing.T, variables string) {
 	}
 }
 
-func TestVariablesAreHonouredOrReported(t *testing.T) {
+func TestVariablesAreAppliedOrReported(t *testing.T) {
 	const on = "EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:9 "
 	for _, c := range []struct {
 		variables string
@@ -55,9 +55,9 @@ func TestVariablesAreHonouredOrReported(t *testing.T) {
 		{"METRICS_EXPORTER=otlp", false, "/metrics"},
 	} {
 		t.Run(c.variables, func(t *testing.T) {
-			setVariables(t, c.variables)
+			setOTELVariables(t, c.variables)
 			var log strings.Builder
-			provider, stop := Start(Node{}, slog.New(slog.NewTextHandler(&log, nil)))
+			provider, stop := Start(NodeInfo{}, slog.New(slog.NewTextHandler(&log, nil)))
 			stop()
 			assert.Equal(t, c.exports, provider != nil)
 			assert.Regexp(t, c.log, log.String())
@@ -66,12 +66,12 @@ func TestVariablesAreHonouredOrReported(t *testing.T) {
 	}
 }
 
-type receiver struct {
+type fakeCollector struct {
 	collector.UnimplementedTraceServiceServer
 	requests chan string
 }
 
-func (r receiver) Export(_ context.Context, m *collector.ExportTraceServiceRequest) (*collector.ExportTraceServiceResponse, error) {
+func (r fakeCollector) Export(_ context.Context, m *collector.ExportTraceServiceRequest) (*collector.ExportTraceServiceResponse, error) {
 	r.requests <- m.String()
 	return new(collector.ExportTraceServiceResponse), nil
 }
@@ -79,12 +79,12 @@ func (r receiver) Export(_ context.Context, m *collector.ExportTraceServiceReque
 func TestExportOverGRPC(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	server, r := grpc.NewServer(), receiver{requests: make(chan string, 1)}
+	server, r := grpc.NewServer(), fakeCollector{requests: make(chan string, 1)}
 	collector.RegisterTraceServiceServer(server, r)
 	go server.Serve(listener)
 	defer server.Stop()
-	setVariables(t, "SERVICE_NAME=locks EXPORTER_OTLP_PROTOCOL=grpc EXPORTER_OTLP_ENDPOINT=http://"+listener.Addr().String())
-	provider, stop := Start(Node{Name: "n7"}, slog.New(slog.DiscardHandler))
+	setOTELVariables(t, "SERVICE_NAME=locks EXPORTER_OTLP_PROTOCOL=grpc EXPORTER_OTLP_ENDPOINT=http://"+listener.Addr().String())
+	provider, stop := Start(NodeInfo{Name: "n7"}, slog.New(slog.DiscardHandler))
 	_, span := provider.Tracer("test").Start(t.Context(), "last")
 	span.End()
 	stop()
@@ -92,12 +92,12 @@ func TestExportOverGRPC(t *testing.T) {
 	assert.Regexp(t, `"n7".*"locks".*"last"`, <-r.requests)
 }
 
-func TestSilentCollectorBlocksNothing(t *testing.T) {
+func TestUnresponsiveCollectorDoesNotBlock(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer listener.Close()
-	setVariables(t, "BSP_EXPORT_TIMEOUT=3600000 EXPORTER_OTLP_TIMEOUT=3600000 EXPORTER_OTLP_ENDPOINT=http://"+listener.Addr().String())
-	provider, stop := Start(Node{}, slog.New(slog.DiscardHandler))
+	setOTELVariables(t, "BSP_EXPORT_TIMEOUT=3600000 EXPORTER_OTLP_TIMEOUT=3600000 EXPORTER_OTLP_ENDPOINT=http://"+listener.Addr().String())
+	provider, stop := Start(NodeInfo{}, slog.New(slog.DiscardHandler))
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -12,24 +12,23 @@ import (
 	"lockstep/nodes/protoconv"
 )
 
-// holdersPerLine is the maximum number of lock holders printed on one line.
-const holdersPerLine = 100
+const maxHoldersPerLine = 100
 
-// contents lists the files in a report. Files may be truncated, so each starts with its most important data.
-func (r *Reporter) contents() []*part {
+// defineFiles lists the files in a report. Files may be truncated, so each starts with its most important data.
+func (r *Reporter) defineFiles() []*bundleFile {
 	node := r.deps.Node
-	state := func(write func(*output, *engine.View)) func(*output) {
-		return func(out *output) { write(out, node.Replica().View()) }
+	state := func(write func(*redactingWriter, *engine.View)) func(*redactingWriter) {
+		return func(out *redactingWriter) { write(out, node.Replica().View()) }
 	}
-	return []*part{
+	return []*bundleFile{
 		{name: "goroutines.txt", write: writeGoroutines},
 		{name: "log.txt", write: r.writeLog},
-		{name: "configuration.txt", write: func(out *output) { out.text(r.deps.Configuration) }},
-		{name: "events-notable.jsonl", write: func(out *output) { writeEvents(out, r.events.of(&r.events.notable)) }},
-		{name: "events-routine.jsonl", write: func(out *output) { writeEvents(out, r.events.of(&r.events.routine)) }},
+		{name: "configuration.txt", write: func(out *redactingWriter) { out.writeText(r.deps.Configuration) }},
+		{name: "events-notable.jsonl", write: func(out *redactingWriter) { writeEvents(out, r.events.copyEvents(&r.events.notableEvents)) }},
+		{name: "events-routine.jsonl", write: func(out *redactingWriter) { writeEvents(out, r.events.copyEvents(&r.events.routineEvents)) }},
 		{name: "metrics.txt", write: r.writeMetrics},
-		{name: "status.json", write: func(out *output) { out.message(proto.CloneOf(node.Status())) }},
-		{name: "blocked.json", write: func(out *output) { out.message(node.WaitGraph()) }},
+		{name: "status.json", write: func(out *redactingWriter) { out.writeProto(proto.CloneOf(node.Status())) }},
+		{name: "blocked.json", write: func(out *redactingWriter) { out.writeProto(node.WaitGraph()) }},
 		{name: "locks.jsonl", write: state(writeLocks)},
 		{name: "sessions.jsonl", write: state(writeSessions)},
 		{name: "deadlocks.jsonl", write: state(writeDeadlocks)},
@@ -37,70 +36,70 @@ func (r *Reporter) contents() []*part {
 	}
 }
 
-func writeGoroutines(out *output) {
+func writeGoroutines(out *redactingWriter) {
 	var stacks strings.Builder
 	_ = pprof.Lookup("goroutine").WriteTo(&stacks, 1 /* text, without arguments */) // a Builder never fails
-	out.text(stacks.String())
+	out.writeText(stacks.String())
 }
 
-func (r *Reporter) writeLog(out *output) {
-	for _, line := range slices.Backward(r.deps.Log.all()) {
-		out.text(line)
+func (r *Reporter) writeLog(out *redactingWriter) {
+	for _, line := range slices.Backward(r.deps.Log.copyLines()) {
+		out.writeText(line)
 	}
 }
 
-func (r *Reporter) writeMetrics(out *output) {
-	for _, s := range r.deps.Samples() {
-		if s.Bound == 0 || s.Value > 0 {
-			out.text(s.String())
+func (r *Reporter) writeMetrics(out *redactingWriter) {
+	for _, s := range r.deps.MetricSamples() {
+		if s.BucketUpperBound == 0 || s.Value > 0 {
+			out.writeText(s.String())
 		}
 	}
 }
 
-// writeEvents writes the events within eventWindow of the newest event, rather than of the current
+// writeEvents writes the events within eventHistoryWindow of the newest event, rather than of the current
 // time, so that the report shows how a long outage started.
-func writeEvents(out *output, all []timedEvent) {
+func writeEvents(out *redactingWriter, all []timedEvent) {
 	var newest time.Time
-	for _, event := range slices.Backward(all) {
+	for _, timed := range slices.Backward(all) {
 		if newest.IsZero() {
-			newest = event.at
+			newest = timed.time
 		}
-		m := protoconv.Event(&event.value)
-		m.WallTimeNs = event.at.UnixNano()
-		if client := event.value.Client; client != nil {
+		m := protoconv.Event(&timed.event)
+		m.WallTimeNs = timed.time.UnixNano()
+		if client := timed.event.Client; client != nil {
 			m.Principal, m.Label = client.Principal, client.Label
 		}
-		if newest.Sub(event.at) > eventWindow || !out.message(m) {
+		if newest.Sub(timed.time) > eventHistoryWindow || !out.writeProto(m) {
 			return
 		}
 	}
 }
 
-func writeLocks(out *output, view *engine.View) {
+func writeLocks(out *redactingWriter, view *engine.View) {
 	isLease := view.Unfiltered().IsLease
-	for lock := range view.LockChunks("/", "", holdersPerLine) {
-		if !out.message(protoconv.Lock(&lock, view.Time(), isLease)) {
+	for lock := range view.LockChunks("/", "", maxHoldersPerLine) {
+		if !out.writeProto(protoconv.Lock(&lock, view.Time(), isLease)) {
 			return
 		}
 	}
 }
 
-func writeSessions(out *output, view *engine.View) {
+func writeSessions(out *redactingWriter, view *engine.View) {
 	for session := range view.Sessions(0) {
-		if !out.message(protoconv.Session(&session)) {
+		if !out.writeProto(protoconv.Session(&session)) {
 			return
 		}
 	}
 }
 
-func writeDeadlocks(out *output, view *engine.View) {
+func writeDeadlocks(out *redactingWriter, view *engine.View) {
 	for _, deadlock := range slices.Backward(view.Deadlocks()) {
-		out.message(protoconv.Deadlock(&deadlock))
+		out.writeProto(protoconv.Deadlock(&deadlock))
 	}
 }
 
-func writePolicies(out *output, view *engine.View) {
+func writePolicies(out *redactingWriter, view *engine.View) {
 	for path, rules := range view.AllRules() {
-		out.message(protoconv.Rules(path, rules))
+		out.writeProto(protoconv.Rules(path, rules))
 	}
 }

@@ -11,69 +11,71 @@ import (
 )
 
 const (
-	// eventWindow is how much event history a report includes. It is long enough that a report taken
+	// eventHistoryWindow is how much event history a report includes. It is long enough that a report taken
 	// just after an alert fires includes the grant that caused the alert.
-	eventWindow = 15 * time.Minute
-	// maxEvents is the capacity of each of the two event buffers.
-	maxEvents = 8192
-	// maxLines is the number of log lines kept in memory, and maxLine is the maximum line length in bytes.
-	maxLines, maxLine = 1000, 8 << 10
+	eventHistoryWindow = 15 * time.Minute
+	// maxBufferedEvents is the capacity of each of the two event buffers.
+	maxBufferedEvents = 8192
+	// maxLogLines is the number of log lines kept in memory.
+	maxLogLines, maxLogLineBytes = 1000, 8 << 10
 )
 
 type timedEvent struct {
-	at    time.Time
-	value engine.Event
+	time  time.Time
+	event engine.Event
 }
 
-// ring is a ring buffer of the most recent items.
-type ring[T any] struct {
-	items  []T
-	oldest int
+// ringBuffer is a ring buffer of the most recent items.
+type ringBuffer[T any] struct {
+	items       []T
+	oldestIndex int
 }
 
-func (r *ring[T]) add(item T, capacity int) {
+func (r *ringBuffer[T]) add(item T, capacity int) {
 	if len(r.items) < capacity {
 		r.items = append(r.items, item)
 		return
 	}
-	r.items[r.oldest] = item
-	r.oldest = (r.oldest + 1) % capacity
+	r.items[r.oldestIndex] = item
+	r.oldestIndex = (r.oldestIndex + 1) % capacity
 }
 
-// all returns a copy, oldest first.
-func (r *ring[T]) all() []T { return slices.Concat(r.items[r.oldest:], r.items[:r.oldest]) }
+// copyItems returns the items, oldest first.
+func (r *ringBuffer[T]) copyItems() []T {
+	return slices.Concat(r.items[r.oldestIndex:], r.items[:r.oldestIndex])
+}
 
-// Log retains the most recent log lines. The zero value is ready to use and safe for concurrent use.
-type Log struct {
+// LogBuffer retains the most recent log lines. The zero value is ready to use and safe for concurrent use.
+type LogBuffer struct {
 	mu    sync.Mutex
-	lines ring[string]
+	lines ringBuffer[string]
 }
 
 // Write records one line. It never fails.
-func (l *Log) Write(line []byte) (int, error) {
+func (l *LogBuffer) Write(line []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lines.add(strings.TrimSuffix(string(line[:min(len(line), maxLine)]), "\n"), maxLines)
+	l.lines.add(strings.TrimSuffix(string(line[:min(len(line), maxLogLineBytes)]), "\n"), maxLogLines)
 	return len(line), nil
 }
 
-func (l *Log) all() []string {
+func (l *LogBuffer) copyLines() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.lines.all()
+	return l.lines.copyItems()
 }
 
-// events retains recently applied events. Routine events have a separate buffer, because a busy node
+// eventBuffer retains recently applied events. Routine events have a separate buffer, because a busy node
 // produces thousands per second and they would displace the notable ones.
-type events struct {
-	mu               sync.Mutex
-	routine, notable ring[timedEvent]
+type eventBuffer struct {
+	mu                           sync.Mutex
+	routineEvents, notableEvents ringBuffer[timedEvent]
 }
 
-var _ replica.Sink = (*events)(nil)
+var _ replica.Sink = (*eventBuffer)(nil)
 
 // OnApply implements replica.Sink.
-func (e *events) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
+func (e *eventBuffer) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	at := a.ProposedAt
 	if at.IsZero() {
 		at = time.Now()
@@ -82,18 +84,18 @@ func (e *events) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	defer e.mu.Unlock()
 	for _, event := range a.Outcome.Events {
 		event.Value = nil
-		to := &e.routine
-		if isNotable(&event) {
-			to = &e.notable
+		buffer := &e.routineEvents
+		if isNotableEvent(&event) {
+			buffer = &e.notableEvents
 		}
-		to.add(timedEvent{at, event}, maxEvents)
+		buffer.add(timedEvent{at, event}, maxBufferedEvents)
 	}
 }
 
 // OnRestore implements replica.Sink.
-func (*events) OnRestore(*engine.Engine) {}
+func (*eventBuffer) OnRestore(*engine.Engine) {}
 
-func isNotable(e *engine.Event) bool {
+func isNotableEvent(e *engine.Event) bool {
 	switch e.Kind { //nolint:exhaustive // the others are routine
 	case engine.EventGrantEnded:
 		return e.Reason != engine.EndReleased && e.Reason != engine.EndSessionEnded
@@ -105,9 +107,9 @@ func isNotable(e *engine.Event) bool {
 	}
 }
 
-// of returns a copy of the events in r, which must be e.routine or e.notable.
-func (e *events) of(r *ring[timedEvent]) []timedEvent {
+// copyEvents returns a copy of r, which must be e.routineEvents or e.notableEvents.
+func (e *eventBuffer) copyEvents(r *ringBuffer[timedEvent]) []timedEvent {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return r.all()
+	return r.copyItems()
 }

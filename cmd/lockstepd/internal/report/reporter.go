@@ -12,10 +12,10 @@ import (
 
 // Deps holds a Reporter's data sources. All fields are required.
 type Deps struct {
-	Node    *nodes.Node
-	Samples func() []metrics.Sample
+	Node          *nodes.Node
+	MetricSamples func() []metrics.Sample
 	// Log holds the node's recent log lines.
-	Log *Log
+	Log *LogBuffer
 	// Version and Configuration are the build version and the effective settings.
 	Version, Configuration string
 	// Environment is the process environment. It is only used to find secrets to redact, and is not
@@ -26,15 +26,15 @@ type Deps struct {
 // Reporter generates a node's bug reports.
 type Reporter struct {
 	deps     Deps
-	events   events
-	scrubber scrubber
-	parts    []*part
+	events   eventBuffer
+	scrubber secretScrubber
+	files    []*bundleFile
 }
 
 // New returns a Reporter. It must be called before the node runs.
 func New(deps Deps) *Reporter {
-	r := &Reporter{deps: deps, scrubber: newScrubber(deps.Environment)}
-	r.parts = r.contents()
+	r := &Reporter{deps: deps, scrubber: newSecretScrubber(deps.Environment)}
+	r.files = r.defineFiles()
 	deps.Node.Replica().Subscribe(&r.events)
 	return r
 }
@@ -48,7 +48,7 @@ func (r *Reporter) Write(w io.Writer) error {
 	if err := addFile(archive, "about.txt", about); err != nil {
 		return err
 	}
-	for _, p := range r.parts {
+	for _, p := range r.files {
 		if err := addFile(archive, p.name, p.collect(r.scrubber)); err != nil {
 			return err
 		}

@@ -20,7 +20,7 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-func fileIn(t *testing.T, report []byte, name string) string {
+func readZipFile(t *testing.T, report []byte, name string) string {
 	archive, err := zip.NewReader(bytes.NewReader(report), int64(len(report)))
 	require.NoError(t, err)
 	contents, err := fs.ReadFile(archive, name)
@@ -31,7 +31,7 @@ func fileIn(t *testing.T, report []byte, name string) string {
 func TestReportHasRecentEventsAndWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{Nodes: 1})
-		r := New(Deps{Node: c.Node("n1"), Samples: func() []metrics.Sample { return nil }, Log: new(Log)})
+		r := New(Deps{Node: c.Node("n1"), MetricSamples: func() []metrics.Sample { return nil }, Log: new(LogBuffer)})
 		holder, waiter := c.Session(t), c.Session(t)
 		_, err := holder.Lock("/deploy").Acquire(t.Context())
 		require.NoError(t, err)
@@ -48,36 +48,36 @@ func TestReportHasRecentEventsAndWaiters(t *testing.T) {
 		var report bytes.Buffer
 		require.NoError(t, r.Write(&report))
 		<-done
-		assert.Regexp(t, `"/deploy".*"sessions"`, fileIn(t, report.Bytes(), "blocked.json"))
-		assert.Regexp(t, `GRANTED.*/deploy`, fileIn(t, report.Bytes(), "events-routine.jsonl"))
-		assert.Contains(t, fileIn(t, report.Bytes(), "events-notable.jsonl"), "WAIT_TIMED_OUT")
+		assert.Regexp(t, `"/deploy".*"sessions"`, readZipFile(t, report.Bytes(), "blocked.json"))
+		assert.Regexp(t, `GRANTED.*/deploy`, readZipFile(t, report.Bytes(), "events-routine.jsonl"))
+		assert.Contains(t, readZipFile(t, report.Bytes(), "events-notable.jsonl"), "WAIT_TIMED_OUT")
 	})
 }
 
-func TestHangingOrPanickingPart(t *testing.T) {
+func TestFileCollectionSurvivesHangPanicAndOverflow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		hangs := part{write: func(*output) { <-t.Context().Done() }}
+		hangs := bundleFile{write: func(*redactingWriter) { <-t.Context().Done() }}
 		assert.Contains(t, string(hangs.collect(nil)), "timed out")
 		assert.Contains(t, string(hangs.collect(nil)), "from an earlier report")
-		panics := part{write: func(*output) { panic("broken") }}
+		panics := bundleFile{write: func(*redactingWriter) { panic("broken") }}
 		assert.Contains(t, string(panics.collect(nil)), "panic: broken")
-		endless := part{write: func(out *output) {
-			for room := true; room; {
-				room = out.text(strings.Repeat("x", 1000))
+		endless := bundleFile{write: func(out *redactingWriter) {
+			for hasSpace := true; hasSpace; {
+				hasSpace = out.writeText(strings.Repeat("x", 1000))
 			}
 		}}
-		assert.InDelta(t, maxPart, len(endless.collect(nil)), 1000)
+		assert.InDelta(t, maxFileBytes, len(endless.collect(nil)), 1000)
 	})
 }
 
-func TestRoutineEventsDisplaceNoOthers(t *testing.T) {
-	var e events
+func TestRoutineEventsDoNotEvictNotableEvents(t *testing.T) {
+	var e eventBuffer
 	all := []engine.Event{{Kind: engine.EventSessionExpired}}
-	for token := range engine.Token(maxEvents + 5) {
+	for token := range engine.Token(maxBufferedEvents + 5) {
 		all = append(all, engine.Event{Kind: engine.EventGranted, Token: token})
 	}
 	e.OnApply(nil, &replica.AppliedEntry{Outcome: engine.ApplyResult{Events: all}})
-	assert.Len(t, e.of(&e.notable), 1)
-	assert.Equal(t, maxEvents, len(e.of(&e.routine)))
-	assert.EqualValues(t, 5, e.of(&e.routine)[0].value.Token)
+	assert.Len(t, e.copyEvents(&e.notableEvents), 1)
+	assert.Equal(t, maxBufferedEvents, len(e.copyEvents(&e.routineEvents)))
+	assert.EqualValues(t, 5, e.copyEvents(&e.routineEvents)[0].event.Token)
 }

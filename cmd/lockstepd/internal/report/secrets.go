@@ -15,10 +15,10 @@ import (
 // cannot contain session or lease secrets. This file redacts the remaining sensitive fields, and any
 // secrets embedded in free-form text.
 
-const hidden = "(hidden)"
+const redactedPlaceholder = "(hidden)"
 
-// strip clears links, maps and bytes fields. The bytes fields hold lock values and hashes.
-func strip(m protoreflect.Message) {
+// clearSensitiveFields clears links, maps and bytes fields. The bytes fields hold lock values and hashes.
+func clearSensitiveFields(m protoreflect.Message) {
 	m.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
 		switch {
 		case field.Kind() == protoreflect.BytesKind, field.Name() == "link", field.IsMap():
@@ -26,38 +26,38 @@ func strip(m protoreflect.Message) {
 		case field.Message() == nil:
 		case field.IsList():
 			for i := range value.List().Len() {
-				strip(value.List().Get(i).Message())
+				clearSensitiveFields(value.List().Get(i).Message())
 			}
 		default:
-			strip(value.Message())
+			clearSensitiveFields(value.Message())
 		}
 		return true
 	})
 }
 
-// untilEnd matches up to the closing quote of a quoted string. untilSpace also stops at whitespace.
-const untilEnd, untilSpace = `(?:[^"\\]|\\.)*`, `(?:[^\s"\\]|\\.)*`
+// untilQuotePattern matches up to the closing quote of a quoted string. untilSpacePattern also stops at whitespace.
+const untilQuotePattern, untilSpacePattern = `(?:[^"\\]|\\.)*`, `(?:[^\s"\\]|\\.)*`
 
-// secretTexts lists the redactions applied to each line. Every pattern has a literal prefix for fast matching.
-var secretTexts = []struct {
-	pattern *regexp.Regexp
-	by      string
+// redactionRules lists the redactions applied to each line. Every pattern has a literal prefix for fast matching.
+var redactionRules = []struct {
+	pattern     *regexp.Regexp
+	replacement string
 }{
-	{regexp.MustCompile(password.Prefix + `([0-9a-f]{12})_[0-9a-f]+`), password.Prefix + "${1}_" + hidden},
-	{regexp.MustCompile(`://[^\s"/]*@`), "://" + hidden + "@"},
-	{regexp.MustCompile(`://([^\s"?#]*[?#])` + untilSpace), "://${1}" + hidden},
-	{regexp.MustCompile(`#state\?` + untilEnd), "#state?" + hidden}, // Terraform lock paths include the URL query
-	{regexp.MustCompile(`\(\{*0x[0-9a-fx{}, .?_]*\)`), "(...)"},     // arguments in stack traces
+	{regexp.MustCompile(password.Prefix + `([0-9a-f]{12})_[0-9a-f]+`), password.Prefix + "${1}_" + redactedPlaceholder},
+	{regexp.MustCompile(`://[^\s"/]*@`), "://" + redactedPlaceholder + "@"},
+	{regexp.MustCompile(`://([^\s"?#]*[?#])` + untilSpacePattern), "://${1}" + redactedPlaceholder},
+	{regexp.MustCompile(`#state\?` + untilQuotePattern), "#state?" + redactedPlaceholder}, // Terraform lock paths include the URL query
+	{regexp.MustCompile(`\(\{*0x[0-9a-fx{}, .?_]*\)`), "(...)"},                           // arguments in stack traces
 }
 
-// minSecret is the minimum length of a redacted header value. Shorter values would match ordinary text.
-const minSecret = 6
+// minSecretLength is the minimum length of a redacted header value. Shorter values would match ordinary text.
+const minSecretLength = 6
 
-// scrubber redacts secrets from lines of text or JSON. It holds the OpenTelemetry header values, which
+// secretScrubber redacts secrets from lines of text or JSON. It holds the OpenTelemetry header values, which
 // an exporter or collector may echo in an error.
-type scrubber []string
+type secretScrubber []string
 
-func newScrubber(environment []string) (s scrubber) {
+func newSecretScrubber(environment []string) (s secretScrubber) {
 	for _, variable := range environment {
 		name, headers, _ := strings.Cut(variable, "=")
 		if !strings.HasPrefix(name, "OTEL_") || !strings.HasSuffix(name, "_HEADERS") {
@@ -67,7 +67,7 @@ func newScrubber(environment []string) (s scrubber) {
 			value := header[strings.IndexByte(strings.TrimRight(header, "="), '=')+1:] // the whole header if it has no name
 			decoded, _ := url.PathUnescape(value)
 			for word := range strings.FieldsSeq(value + " " + decoded) {
-				if quoted := strconv.Quote(word); len(word) >= minSecret {
+				if quoted := strconv.Quote(word); len(word) >= minSecretLength {
 					s = append(s, quoted[1:len(quoted)-1], word)
 				}
 			}
@@ -76,13 +76,13 @@ func newScrubber(environment []string) (s scrubber) {
 	return s
 }
 
-func (s scrubber) scrub(line string) string {
+func (s secretScrubber) scrub(line string) string {
 	for _, secret := range s {
-		line = strings.ReplaceAll(line, secret, hidden)
+		line = strings.ReplaceAll(line, secret, redactedPlaceholder)
 	}
-	for _, text := range secretTexts {
-		if text.pattern.MatchString(line) {
-			line = text.pattern.ReplaceAllString(line, text.by)
+	for _, rule := range redactionRules {
+		if rule.pattern.MatchString(line) {
+			line = rule.pattern.ReplaceAllString(line, rule.replacement)
 		}
 	}
 	return line

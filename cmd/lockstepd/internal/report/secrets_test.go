@@ -11,7 +11,7 @@ import (
 )
 
 func TestSecretsAreRedacted(t *testing.T) {
-	s := newScrubber([]string{"HOME=/home/ordinary", "OTEL_EXPORTER_OTLP_TRACES_HEADERS=authorization=Basic%20c2VjcmV0==,id=1,no-name-here"})
+	s := newSecretScrubber([]string{"HOME=/home/ordinary", "OTEL_EXPORTER_OTLP_TRACES_HEADERS=authorization=Basic%20c2VjcmV0==,id=1,no-name-here"})
 	for line, want := range map[string]string{
 		"/home/ordinary 1 lockstep_leader https://ci/job/7": "/home/ordinary 1 lockstep_leader https://ci/job/7",
 		"rejected c2VjcmV0== and no-name-here":              "rejected (hidden) and (hidden)",
@@ -25,8 +25,8 @@ func TestSecretsAreRedacted(t *testing.T) {
 }
 
 func TestValuesAndLinksAreOmitted(t *testing.T) {
-	var out output
-	out.message(&lockstepv1.Lock{Value: &lockstepv1.Value{Data: []byte("v")}, Holders: []*lockstepv1.Grant{{Token: 7, Link: "https://ci"}}})
+	var out redactingWriter
+	out.writeProto(&lockstepv1.Lock{Value: &lockstepv1.Value{Data: []byte("v")}, Holders: []*lockstepv1.Grant{{Token: 7, Link: "https://ci"}}})
 	assert.JSONEq(t, `{"holders":[{"token":"7"}],"value":{}}`, out.buffer.String())
 }
 
@@ -35,6 +35,6 @@ func FuzzScrubbedJSONStaysValid(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		line, err := json.Marshal([]string{text, text})
 		require.NoError(t, err)
-		require.True(t, json.Valid([]byte(scrubber{}.scrub(string(line)))))
+		require.True(t, json.Valid([]byte(secretScrubber{}.scrub(string(line)))))
 	})
 }

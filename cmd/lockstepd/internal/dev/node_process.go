@@ -1,0 +1,111 @@
+//go:build unix
+
+package dev
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"syscall"
+	"time"
+
+	"lockstep/cmd/lockstepd/internal/exitcode"
+	"lockstep/internal/localcluster"
+)
+
+// NodeEnvVar is an environment variable that tells a node that it was started by `lockstepd dev`.
+const NodeEnvVar = "LOCKSTEP_DEV_NODE"
+
+const (
+	// minRestartBackoff and maxRestartBackoff limit the delay before a child is restarted. The delay doubles with each restart.
+	minRestartBackoff = 250 * time.Millisecond
+	maxRestartBackoff = 10 * time.Second
+	// backoffResetUptime is how long a child must run before its restart delay is reset.
+	backoffResetUptime = 30 * time.Second
+)
+
+// nodeProcess is a supervised node process.
+type nodeProcess struct {
+	nodeID     string
+	dirLayout  localcluster.DirLayout
+	binaryPath string
+	args       []string
+	output     *linePrefixer
+	// printf prints a message for the user.
+	printf func(format string, args ...any)
+
+	mu      sync.Mutex
+	process *localcluster.Process
+}
+
+// supervise runs the child and restarts it whenever it exits. Once ctx is canceled, it waits for the
+// child to exit; the caller is responsible for signaling it. If the child fails in a way that a
+// restart cannot fix, supervise returns the error.
+func (c *nodeProcess) supervise(ctx context.Context) error {
+	backoff := minRestartBackoff
+	for {
+		startedAt := time.Now()
+		exit, err := c.runOnce(ctx)
+		if ctx.Err() != nil {
+			c.reportShutdownExit(exit)
+			return nil //nolint:nilerr // shutting down
+		}
+		if err != nil {
+			return err
+		}
+		if !exit.ShouldRestart() {
+			return fmt.Errorf("%s %s", c.nodeID, exit.Description())
+		}
+		if time.Since(startedAt) > backoffResetUptime {
+			backoff = minRestartBackoff
+		}
+		c.printf("%s %s; restarting it in %v", c.nodeID, exit.Description(), backoff)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(backoff):
+		}
+		backoff = min(2*backoff, maxRestartBackoff)
+	}
+}
+
+// reportShutdownExit reports that a child has exited during shutdown. Its final log lines are shown only on
+// failure, because nodes that shut down together always log connection errors.
+func (c *nodeProcess) reportShutdownExit(exit exitcode.Code) {
+	if exit != exitcode.OK {
+		c.output.stopBuffering()
+	}
+	c.printf("%s %s", c.nodeID, exit.Description())
+}
+
+// runOnce starts the child and waits for it to exit. It does nothing if ctx is already canceled,
+// because a child started that late would miss the shutdown signal.
+func (c *nodeProcess) runOnce(ctx context.Context) (exitcode.Code, error) {
+	c.mu.Lock()
+	if ctx.Err() != nil {
+		c.mu.Unlock()
+		return exitcode.OK, nil //nolint:nilerr // shutting down
+	}
+	process, err := localcluster.StartProcess(localcluster.Command{
+		Path: c.binaryPath, Args: c.args, Env: []string{NodeEnvVar + "=1"}, OnLine: c.output.writeLine,
+	})
+	c.process = process
+	c.mu.Unlock()
+	if err != nil {
+		return exitcode.Failure, err
+	}
+	<-process.Exited()
+	c.mu.Lock()
+	c.process = nil
+	c.mu.Unlock()
+	return exitcode.Code(process.ExitCode()), nil
+}
+
+// signal sends sig to the child if it is running.
+func (c *nodeProcess) signal(sig syscall.Signal) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.process != nil {
+		c.process.Signal(sig)
+	}
+}
