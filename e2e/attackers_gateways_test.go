@@ -23,8 +23,8 @@ import (
 	"lockstep/transport/certs/pki"
 )
 
-// gatewayTLS returns the TLS configuration for an HTTP or Redis client. It uses the certificate in dir, if set.
-func gatewayTLS(dir string, protocols ...string) *tls.Config {
+// gatewayTLSConfig returns the TLS configuration for an HTTP or Redis client. It uses the certificate in dir, if set.
+func gatewayTLSConfig(dir string, protocols ...string) *tls.Config {
 	cfg := &tls.Config{InsecureSkipVerify: true, NextProtos: protocols}
 	if dir != "" {
 		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
@@ -35,16 +35,16 @@ func gatewayTLS(dir string, protocols ...string) *tls.Config {
 	return cfg
 }
 
-func post(method, body string) string {
+func formatHTTPPost(method, body string) string {
 	return fmt.Sprintf("POST /lockstep.v1.%s HTTP/1.1\r\nHost: n\r\nContent-Length: %d\r\n\r\n%s", method, len(body), body)
 }
 
-// newcomers acquires a lock over new HTTP and Redis connections five times per second until stop is
+// startNewClientProbes acquires a lock over new HTTP and Redis connections five times per second until stop is
 // called. It fails if a request is rejected or the leader changes.
-func newcomers(b *testing.B, c *harness.Cluster) (stop func()) {
+func startNewClientProbes(b *testing.B, c *harness.Cluster) (stop func()) {
 	b.Helper()
-	ask := func(address, request string) string {
-		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: 5 * time.Second}, "tcp", address, gatewayTLS(filepath.Join(c.Data, "other")))
+	send := func(address, request string) string {
+		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: 5 * time.Second}, "tcp", address, gatewayTLSConfig(filepath.Join(c.DataDir, "other")))
 		if err != nil {
 			return err.Error()
 		}
@@ -53,7 +53,7 @@ func newcomers(b *testing.B, c *harness.Cluster) (stop func()) {
 		_, _ = io.WriteString(conn, request)
 		return fmt.Sprint(bufio.NewReader(conn).ReadString('\n'))
 	}
-	term, done := c.Status(c.WaitLeader(b)).Term, make(chan struct{})
+	term, done := c.NodeStatus(c.WaitLeader(b)).Term, make(chan struct{})
 	go func() {
 		for i := 0; ; i++ {
 			select {
@@ -64,24 +64,24 @@ func newcomers(b *testing.B, c *harness.Cluster) (stop func()) {
 			case <-time.After(200 * time.Millisecond):
 			}
 			n := c.Nodes[i%len(c.Nodes)]
-			assert.Contains(b, ask(n.Address, post("LeaseService/Acquire", fmt.Sprintf(`{"path":"/other/new/%d"}`, i))), " 200 ")
-			assert.Contains(b, ask(n.Redis, fmt.Sprintf("SET new%d v NX PX 100\r\n", i)), "+OK")
+			assert.Contains(b, send(n.Address, formatHTTPPost("LeaseService/Acquire", fmt.Sprintf(`{"path":"/other/new/%d"}`, i))), " 200 ")
+			assert.Contains(b, send(n.RedisAddress, fmt.Sprintf("SET new%d v NX PX 100\r\n", i)), "+OK")
 		}
 	}()
 	return func() {
 		done <- struct{}{}
-		assert.Equal(b, term, c.Status(c.WaitLeader(b)).Term, "the leader has changed")
+		assert.Equal(b, term, c.NodeStatus(c.WaitLeader(b)).Term, "the leader has changed")
 	}
 }
 
-// http2Frames sends unknown frames, pings, settings and rapid resets. Half of the connections authenticate.
-func (h *hostile) http2Frames() error {
+// floodHTTP2Frames sends unknown frames, pings, settings and rapid resets. Half of the connections authenticate.
+func (h *attackClient) floodHTTP2Frames() error {
 	var block bytes.Buffer
 	for _, f := range [][2]string{{":method", "POST"}, {":scheme", "https"}, {":path", "/lockstep.v1.ClusterService/ListMembers"}} {
 		_ = hpack.NewEncoder(&block).WriteField(hpack.HeaderField{Name: f[0], Value: f[1]})
 	}
-	h.sockets(100*len(h.nodes), []string{"127.9.0.3"}, func(i int, socket net.Conn) {
-		conn := tls.Client(socket, gatewayTLS([]string{"", os.Getenv("LOCKSTEP_DATA")}[i%2], "h2"))
+	h.runOnSockets(100*len(h.nodeAddrs), []string{"127.9.0.3"}, func(i int, socket net.Conn) {
+		conn := tls.Client(socket, gatewayTLSConfig([]string{"", os.Getenv("LOCKSTEP_DATA")}[i%2], "h2"))
 		go func() { _, _ = io.Copy(io.Discard, conn) }()
 		_ = socket.(*net.TCPConn).SetWriteBuffer(16 << 10)
 		_, _ = io.WriteString(conn, http2.ClientPreface)
@@ -107,16 +107,16 @@ func (h *hostile) http2Frames() error {
 	select {}
 }
 
-// costlyBodies sends JSON that is expensive to decode, requests the API description, and disconnects early.
-func (h *hostile) costlyBodies() error {
+// sendCostlyHTTPBodies sends JSON that is expensive to decode, requests the API description, and disconnects early.
+func (h *attackClient) sendCostlyHTTPBodies() error {
 	requests := []string{
-		post("ClusterService/SetACL", `{"acl":{"passwords":[`+strings.Repeat("{},", 340_000)+"{}]}}"),
-		post("LeaseService/Acquire", `{"additionalLocks":[`+strings.Repeat("{},", 20_000)+"{}]}"),
-		strings.Repeat(post("LeaseService/Acquire", `{"additionalLocks":[`+strings.Repeat("{},", 1600)+"{}]}"), 50),
+		formatHTTPPost("ClusterService/SetACL", `{"acl":{"passwords":[`+strings.Repeat("{},", 340_000)+"{}]}}"),
+		formatHTTPPost("LeaseService/Acquire", `{"additionalLocks":[`+strings.Repeat("{},", 20_000)+"{}]}"),
+		strings.Repeat(formatHTTPPost("LeaseService/Acquire", `{"additionalLocks":[`+strings.Repeat("{},", 1600)+"{}]}"), 50),
 		strings.Repeat("GET /openapi.json HTTP/1.1\r\nHost: n\r\n\r\n", 500),
 	}
-	h.sockets(16*len(h.nodes), []string{"127.9.0.4"}, func(i int, socket net.Conn) {
-		conn := tls.Client(socket, gatewayTLS(os.Getenv("LOCKSTEP_DATA")))
+	h.runOnSockets(16*len(h.nodeAddrs), []string{"127.9.0.4"}, func(i int, socket net.Conn) {
+		conn := tls.Client(socket, gatewayTLSConfig(os.Getenv("LOCKSTEP_DATA")))
 		_ = conn.SetDeadline(time.Now().Add(time.Second))
 		_, _ = io.WriteString(conn, requests[i%len(requests)])
 		_, _ = io.Copy(io.Discard, conn)
@@ -124,15 +124,15 @@ func (h *hostile) costlyBodies() error {
 	select {}
 }
 
-// silentSockets holds 4,800 sockets open on each of a node's ports, from 24 addresses. A third send
+// holdIdleSockets holds 4,800 sockets open on each of a node's ports, from 24 addresses. A third send
 // the first byte of a TLS handshake, and another third send the first byte of a command.
-func (h *hostile) silentSockets() error {
+func (h *attackClient) holdIdleSockets() error {
 	var hosts []string
 	for i := range 24 {
 		hosts = append(hosts, fmt.Sprintf("127.9.4.%d", i+1))
 	}
-	for _, port := range []string{h.nodes[0], h.redis[0]} {
-		(&hostile{nodes: []string{port}}).sockets(4800, hosts, func(i int, socket net.Conn) {
+	for _, port := range []string{h.nodeAddrs[0], h.redisAddrs[0]} {
+		(&attackClient{nodeAddrs: []string{port}}).runOnSockets(4800, hosts, func(i int, socket net.Conn) {
 			_, _ = io.WriteString(socket, []string{"", "\x16", "*"}[i/len(hosts)%3])
 			_, _ = socket.Read(make([]byte, 1))
 		})
@@ -140,18 +140,18 @@ func (h *hostile) silentSockets() error {
 	select {}
 }
 
-// redisPipelines sends endless pipelines of unauthorized commands. Half of the connections try wrong
+// floodRedisPipelines sends endless pipelines of unauthorized commands. Half of the connections try wrong
 // passwords instead.
-func (h *hostile) redisPipelines() error {
+func (h *attackClient) floodRedisPipelines() error {
 	var sets strings.Builder
 	for i := range 50 {
 		fmt.Fprintf(&sets, "SET k%d v NX PX 1000\r\n", i)
 	}
-	(&hostile{nodes: h.redis}).sockets(200, []string{"127.9.0.5"}, func(i int, conn net.Conn) {
+	(&attackClient{nodeAddrs: h.redisAddrs}).runOnSockets(200, []string{"127.9.0.5"}, func(i int, conn net.Conn) {
 		commands := strings.Repeat("AUTH wrong\r\n", 50)
 		_ = conn.(*net.TCPConn).SetWriteBuffer(16 << 10)
 		if i%2 == 0 {
-			conn, commands = tls.Client(conn, gatewayTLS(os.Getenv("LOCKSTEP_DATA"))), sets.String()
+			conn, commands = tls.Client(conn, gatewayTLSConfig(os.Getenv("LOCKSTEP_DATA"))), sets.String()
 		}
 		go func() { _, _ = io.Copy(io.Discard, conn) }()
 		for err := error(nil); err == nil; {

@@ -16,14 +16,14 @@ import (
 	"lockstep/transport/tcp"
 )
 
-// sockets runs use on n TCP connections from the given hosts, reconnecting whenever it returns.
-func (h *hostile) sockets(n int, hosts []string, use func(i int, socket net.Conn)) {
+// runOnSockets runs use on n TCP connections from the given hosts, reconnecting whenever it returns.
+func (h *attackClient) runOnSockets(n int, hosts []string, use func(i int, socket net.Conn)) {
 	for i := range n {
 		from := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(hosts[i%len(hosts)])}}
 		go func() {
 			for {
-				if socket, err := from.Dial("tcp", h.nodes[i%len(h.nodes)]); err == nil {
-					use(i/len(h.nodes), socket)
+				if socket, err := from.Dial("tcp", h.nodeAddrs[i%len(h.nodeAddrs)]); err == nil {
+					use(i/len(h.nodeAddrs), socket)
 					_ = socket.(*net.TCPConn).SetLinger(0) // avoid port exhaustion
 					socket.Close()
 				}
@@ -32,10 +32,10 @@ func (h *hostile) sockets(n int, hosts []string, use func(i int, socket net.Conn
 	}
 }
 
-// slowHandshakes opens thousands of sockets. A third are idle, a third send garbage, and a third send
+// sendSlowHandshakes opens thousands of sockets. A third are idle, a third send garbage, and a third send
 // a handshake one byte at a time.
-func (h *hostile) slowHandshakes() error {
-	h.sockets(3000, []string{"127.9.0.1"}, func(i int, socket net.Conn) {
+func (h *attackClient) sendSlowHandshakes() error {
+	h.runOnSockets(3000, []string{"127.9.0.1"}, func(i int, socket net.Conn) {
 		switch i % 3 {
 		case 1:
 			_, _ = io.CopyN(socket, rand.Reader, 1<<10)
@@ -50,9 +50,9 @@ func (h *hostile) slowHandshakes() error {
 	select {}
 }
 
-// uselessFrames sends transport-level frames that bypass flow control. See transport/tcp/DESIGN.md for
+// floodTransportFrames sends transport-level frames that bypass flow control. See transport/tcp/DESIGN.md for
 // the format.
-func (h *hostile) uselessFrames() error {
+func (h *attackClient) floodTransportFrames() error {
 	dir := os.Getenv("LOCKSTEP_DATA")
 	own, err := tls.LoadX509KeyPair(filepath.Join(dir, pki.ClientFile), filepath.Join(dir, pki.ClientKeyFile))
 	if err != nil {
@@ -61,7 +61,7 @@ func (h *hostile) uselessFrames() error {
 	frame := func(kind, stream, value byte) []byte { return []byte{kind, 0, 0, 0, stream, 0, 0, 0, value} }
 	const hello, data, credit, ping = 1, 3, 6, 8
 	useless := [][]byte{frame(ping, 0, 0), frame(credit, 0, 0), frame(data, 7, 0)}
-	h.sockets(2*len(useless)*len(h.nodes), []string{"127.9.0.2"}, func(i int, socket net.Conn) {
+	h.runOnSockets(2*len(useless)*len(h.nodeAddrs), []string{"127.9.0.2"}, func(i int, socket net.Conn) {
 		cfg := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{tcp.ALPNProtocol}, Certificates: []tls.Certificate{own}}
 		conn := tls.Client(socket, cfg)
 		go func() { _, _ = io.Copy(io.Discard, conn) }()

@@ -36,132 +36,129 @@ import (
 )
 
 const (
-	roleAttacker = "attacker"
-	envAdmins    = "LOCKSTEP_E2E_ADMINS"
-	envRedis     = "LOCKSTEP_E2E_REDIS"
-	// harmless is the process that generates CPU load for the baseline.
-	harmless = "harmless"
+	roleAttacker      = "attacker"
+	envAdminAddresses = "LOCKSTEP_E2E_ADMINS"
+	envRedisAddresses = "LOCKSTEP_E2E_REDIS"
+	// baselineLoadName is the process that generates CPU load for the baseline.
+	baselineLoadName = "harmless"
 )
 
-// attack describes an attack by an authenticated client with limited permissions.
-type attack struct {
+// attackSpec describes an attack by an authenticated client with limited permissions.
+type attackSpec struct {
 	name string
 	// permissions lists the attacker's permissions on its prefix, if any.
 	permissions string
-	// run attacks until the process is killed or an error occurs. If nil, the attacks in together run
+	// run attacks until the process is killed or an error occurs. If nil, the combinedAttacks run
 	// concurrently.
-	run      func(h *hostile) error
-	together []string
-	// prepares is set if run has a setup phase that acquires locks. Each attacking session must call
-	// begin when its setup is complete.
-	prepares bool
-	// gateways is set for HTTP and Redis attacks, during which new clients must still be able to acquire locks.
-	gateways bool
+	run             func(h *attackClient) error
+	combinedAttacks []string
+	// hasSetupPhase is set if run first acquires locks. Each attacking session must then call
+	// finishSetup.
+	hasSetupPhase bool
+	// targetsGateways is set for HTTP and Redis attacks, during which new clients must still be able to acquire locks.
+	targetsGateways bool
 }
 
-var attacks = []attack{
-	{name: "requests and listings", permissions: "acquire,value", run: (*hostile).floods},
-	{name: "random requests", run: (*hostile).random},
-	{name: "requests for deep paths", permissions: "acquire", run: (*hostile).deepPaths},
-	{name: "queues and unread responses", permissions: "acquire", run: (*hostile).queues},
-	{name: "large listings", permissions: "acquire", run: (*hostile).listings, prepares: true},
-	{name: "states of sessions", permissions: "acquire", run: (*hostile).states, prepares: true},
-	{name: "searches for deadlocks", permissions: "acquire", run: (*hostile).deadlocks, prepares: true},
-	{name: "searches in nested sessions", permissions: "acquire", run: (*hostile).nested, prepares: true},
-	{name: "long requests", run: (*hostile).long},
-	{name: "changes of rules", permissions: "admin", run: (*hostile).rules},
-	{name: "locks and values left behind", permissions: "admin", run: (*hostile).leftBehind},
-	{name: "long names and labels", permissions: "acquire", run: (*hostile).longNames},
-	{name: "stated ages", permissions: "admin", run: (*hostile).ages},
-	{name: "key of a node that is no member", run: (*hostile).oldNode},
-	{name: "foreign host", run: (*hostile).foreignHost},
-	{name: "watches", permissions: "acquire", run: (*hostile).watches},
-	{name: "heartbeats", permissions: "acquire", run: (*hostile).heartbeats},
-	{name: "searches of the history", permissions: "acquire", run: (*hostile).searches},
-	{name: "handshakes", run: func(h *hostile) error { return h.handshakes("127.0.0.1") }},
-	{name: "handshakes from many addresses", run: func(h *hostile) error {
+var attackSpecs = []attackSpec{
+	{name: "requests and listings", permissions: "acquire,value", run: (*attackClient).floodSessionsAndListings},
+	{name: "random requests", run: (*attackClient).floodRandomRequests},
+	{name: "requests for deep paths", permissions: "acquire", run: (*attackClient).floodDeepPaths},
+	{name: "queues and unread responses", permissions: "acquire", run: (*attackClient).floodWaitQueue},
+	{name: "large listings", permissions: "acquire", run: (*attackClient).floodLockListings, hasSetupPhase: true},
+	{name: "states of sessions", permissions: "acquire", run: (*attackClient).floodSessionStateReads, hasSetupPhase: true},
+	{name: "searches for deadlocks", permissions: "acquire", run: (*attackClient).floodDeadlocks, hasSetupPhase: true},
+	{name: "searches in nested sessions", permissions: "acquire", run: (*attackClient).floodNestedDeadlockChecks, hasSetupPhase: true},
+	{name: "long requests", run: (*attackClient).floodOversizedRequests},
+	{name: "changes of rules", permissions: "admin", run: (*attackClient).floodRuleChanges},
+	{name: "locks and values left behind", permissions: "admin", run: (*attackClient).leavePersistentState},
+	{name: "long names and labels", permissions: "acquire", run: (*attackClient).floodLongNames},
+	{name: "stated ages", permissions: "admin", run: (*attackClient).floodWoundWait},
+	{name: "key of a node that is no member", run: (*attackClient).impersonatePeer},
+	{name: "foreign host", run: (*attackClient).attemptDNSRebinding},
+	{name: "watches", permissions: "acquire", run: (*attackClient).floodWatches},
+	{name: "heartbeats", permissions: "acquire", run: (*attackClient).floodHeartbeats},
+	{name: "searches of the history", permissions: "acquire", run: (*attackClient).floodAuditSearches},
+	{name: "handshakes", run: func(h *attackClient) error { return h.floodHandshakes("127.0.0.1") }},
+	{name: "handshakes from many addresses", run: func(h *attackClient) error {
 		var hosts []string
 		for i := range 250 {
 			hosts = append(hosts, fmt.Sprintf("127.9.%d.%d", i/100, i%100+1))
 		}
-		return h.handshakes(hosts...)
+		return h.floodHandshakes(hosts...)
 	}},
-	{name: "slow handshakes over TCP", run: (*hostile).slowHandshakes},
-	{name: "useless frames over TCP", run: (*hostile).uselessFrames},
-	{name: "gateway: frames of HTTP2", run: (*hostile).http2Frames, gateways: true},
-	{name: "gateway: costly bodies", run: (*hostile).costlyBodies, gateways: true},
-	{name: "gateway: idle sockets", run: (*hostile).silentSockets, gateways: true},
-	{name: "gateway: Redis pipelines", run: (*hostile).redisPipelines, gateways: true},
-	{name: "five at once", permissions: "admin", together: []string{
+	{name: "slow handshakes over TCP", run: (*attackClient).sendSlowHandshakes},
+	{name: "useless frames over TCP", run: (*attackClient).floodTransportFrames},
+	{name: "gateway: frames of HTTP2", run: (*attackClient).floodHTTP2Frames, targetsGateways: true},
+	{name: "gateway: costly bodies", run: (*attackClient).sendCostlyHTTPBodies, targetsGateways: true},
+	{name: "gateway: idle sockets", run: (*attackClient).holdIdleSockets, targetsGateways: true},
+	{name: "gateway: Redis pipelines", run: (*attackClient).floodRedisPipelines, targetsGateways: true},
+	{name: "five at once", permissions: "admin", combinedAttacks: []string{
 		"random requests", "requests for deep paths", "locks and values left behind", "watches", "handshakes",
 	}},
 	{name: "all at once", permissions: "admin"},
 }
 
-// processes returns the names of the attacks that run at the same time.
-func (a attack) processes() (names []string) {
+// attackerNames returns the names of the attacks that run at the same time.
+func (a attackSpec) attackerNames() (names []string) {
 	switch {
 	case a.run != nil:
 		return []string{a.name}
-	case a.together != nil:
-		return a.together
+	case a.combinedAttacks != nil:
+		return a.combinedAttacks
 	}
-	for _, one := range attacks {
-		if one.run != nil {
-			names = append(names, one.name)
+	for _, other := range attackSpecs {
+		if other.run != nil {
+			names = append(names, other.name)
 		}
 	}
 	return names
 }
 
-// hostile is the attacker.
-type hostile struct {
-	network transport.Network
-	// nodes, admins and redis are the nodes' client, admin and Redis addresses.
-	nodes, admins, redis []string
-	// preparing is the number of attacking sessions that are still in their setup phase.
-	preparing atomic.Int32
-	// say announces the start of the attack, which starts the measurement. Only the first call has an effect.
-	say func()
+type attackClient struct {
+	network                           transport.Network
+	nodeAddrs, adminAddrs, redisAddrs []string
+	sessionsInSetup                   atomic.Int32
+	// announceStart starts the measurement. Only the first call has an effect.
+	announceStart func()
 }
 
-// begin records that one attacking session has completed its setup.
-func (h *hostile) begin() {
-	if h.preparing.Add(-1) == 0 {
-		h.say()
+// finishSetup records that one attacking session has completed its setup.
+func (h *attackClient) finishSetup() {
+	if h.sessionsInSetup.Add(-1) == 0 {
+		h.announceStart()
 	}
 }
 
 // runAttacker attacks until it is killed.
 func runAttacker() error {
-	name := os.Getenv(envPath)
-	if name == harmless {
-		cores, err := strconv.ParseFloat(os.Getenv(envTTL), 64)
+	name := os.Getenv(envLockPath)
+	if name == baselineLoadName {
+		cores, err := strconv.ParseFloat(os.Getenv(envSessionTTL), 64)
 		fmt.Println("attacking")
-		burn(cores)
+		burnCPU(cores)
 		return err
 	}
-	network, err := networkOf(os.Getenv("LOCKSTEP_DATA"), pki.ClientFile, pki.ClientKeyFile)
+	network, err := newNetworkWithCert(os.Getenv("LOCKSTEP_DATA"), pki.ClientFile, pki.ClientKeyFile)
 	if err != nil {
 		return err
 	}
-	for _, a := range attacks {
+	for _, a := range attackSpecs {
 		if a.name == name {
-			h := &hostile{network: network, nodes: strings.Split(os.Getenv(envResource), ","), admins: strings.Split(os.Getenv(envAdmins), ",")}
-			h.redis = strings.Split(os.Getenv(envRedis), ",")
-			h.say = sync.OnceFunc(func() { fmt.Println("attacking") })
-			if !a.prepares {
-				h.say()
+			h := &attackClient{network: network, nodeAddrs: strings.Split(os.Getenv(envResourceURL), ","), adminAddrs: strings.Split(os.Getenv(envAdminAddresses), ",")}
+			h.redisAddrs = strings.Split(os.Getenv(envRedisAddresses), ",")
+			h.announceStart = sync.OnceFunc(func() { fmt.Println("attacking") })
+			if !a.hasSetupPhase {
+				h.announceStart()
 			}
-			time.AfterFunc(20*time.Second, h.say) // concurrent attacks may keep setup from finishing
+			time.AfterFunc(20*time.Second, h.announceStart) // concurrent attacks may keep setup from finishing
 			return a.run(h)
 		}
 	}
 	return errors.New("no such attack: " + name)
 }
 
-// networkOf returns a network that uses the given certificate and key files in dir.
-func networkOf(dir, cert, key string) (transport.Network, error) {
+// newNetworkWithCert returns a network that uses the given certificate and key files in dir.
+func newNetworkWithCert(dir, cert, key string) (transport.Network, error) {
 	read := func(name string) []byte {
 		data, _ := os.ReadFile(filepath.Join(dir, name)) // Load reports what is missing
 		return data
@@ -170,54 +167,54 @@ func networkOf(dir, cert, key string) (transport.Network, error) {
 	if err != nil {
 		return nil, err
 	}
-	return quictcp.New(quictcp.DefaultConfig(attackersTransport()), quictcp.Deps{Auth: authn.NewStatic(own)})
+	return quictcp.New(quictcp.DefaultConfig(attackerTransport()), quictcp.Deps{Auth: authn.NewStatic(own)})
 }
 
-// attackersTransport returns the transport set in the environment, or the client default.
-func attackersTransport() transport.Name {
+// attackerTransport returns the transport set in the environment, or the client default.
+func attackerTransport() transport.Name {
 	return cmp.Or(transport.Name(os.Getenv(clientconfig.EnvTransport)), transport.TCP)
 }
 
-// client returns a regular client with the attacker's certificate.
-func (h *hostile) client(ctx context.Context) (*client.Client, error) {
+// openClient returns a regular client with the attacker's certificate.
+func (h *attackClient) openClient(ctx context.Context) (*client.Client, error) {
 	dir := os.Getenv("LOCKSTEP_DATA")
 	file := func(name string) string { return filepath.Join(dir, name) }
-	return client.Open(ctx, client.WithEndpoints(h.nodes...),
+	return client.Open(ctx, client.WithEndpoints(h.nodeAddrs...),
 		client.WithTLSFiles(file(pki.CAFile), file(pki.ClientFile), file(pki.ClientKeyFile)))
 }
 
-// floods opens sessions and lists locks as fast as possible, reading only half of the responses. It
+// floodSessionsAndListings opens sessions and lists locks as fast as possible, reading only half of the responses. It
 // also sends large, truncated requests.
-func (h *hostile) floods() error {
+func (h *attackClient) floodSessionsAndListings() error {
 	session := &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: &lockstepv1.OpenSession{
 		Secret: []byte("a secret with at least 16 bytes"), TtlNs: int64(time.Hour), GraceNs: int64(20 * time.Minute),
 	}}}
 	listing := &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Limit: 10_000}}}
-	for _, address := range h.nodes {
+	for _, address := range h.nodeAddrs {
 		for range 5 {
-			go h.flood(address, session, true /* reads */)
-			go h.flood(address, listing, true /* reads */)
-			go h.flood(address, listing, false /* reads */)
-			go h.flood(address, nil, false /* reads */)
+			go h.floodRequest(address, session, true /* reads */)
+			go h.floodRequest(address, listing, true /* reads */)
+			go h.floodRequest(address, listing, false /* reads */)
+			go h.floodRequest(address, nil, false /* reads */)
 		}
 	}
 	select {}
 }
 
-// long sends invalid requests that are slow to decode.
-func (h *hostile) long() error {
+// floodOversizedRequests sends invalid requests that are slow to decode.
+func (h *attackClient) floodOversizedRequests() error {
 	open := &lockstepv1.OpenSession{EnclosingOwners: slices.Repeat([]*lockstepv1.OpenSession_EnclosingOwner{{}}, 30_000)}
-	for _, address := range h.nodes {
+	for _, address := range h.nodeAddrs {
 		for range 5 {
-			go h.flood(address, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: open}}, true /* reads */)
+			go h.floodRequest(address, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: open}}, true /* reads */)
 		}
 	}
 	select {}
 }
 
-// flood sends a request as fast as possible over dedicated connections. If request is nil, it sends
+// floodRequest sends a request as fast as possible over dedicated connections. If request is nil, it sends
 // large, truncated requests.
-func (h *hostile) flood(address string, request *lockstepv1.ClientFrame, reads bool) {
+func (h *attackClient) floodRequest(address string, request *lockstepv1.ClientFrame, reads bool) {
 	frames := transport.AppendFrame(nil, make([]byte, 1<<20))[:1<<20]
 	if request != nil {
 		frames = frames[:0]
@@ -231,7 +228,7 @@ func (h *hostile) flood(address string, request *lockstepv1.ClientFrame, reads b
 			continue
 		}
 		for conn.Context().Err() == nil {
-			stream, err := h.open(conn, transport.PurposeOps)
+			stream, err := h.openStream(conn, transport.PurposeOps)
 			if err != nil {
 				break
 			}
@@ -248,8 +245,8 @@ func (h *hostile) flood(address string, request *lockstepv1.ClientFrame, reads b
 	}
 }
 
-// open opens a stream and sends a Hello.
-func (h *hostile) open(conn transport.Conn, purpose transport.StreamPurpose) (transport.Stream, error) {
+// openStream opens a stream and sends a Hello.
+func (h *attackClient) openStream(conn transport.Conn, purpose transport.StreamPurpose) (transport.Stream, error) {
 	stream, err := conn.OpenStream(conn.Context(), purpose)
 	if err != nil {
 		return nil, err
@@ -260,9 +257,9 @@ func (h *hostile) open(conn transport.Conn, purpose transport.StreamPurpose) (tr
 	return stream, err
 }
 
-// random sends requests of all kinds.
-func (h *hostile) random() error {
-	for i, address := range h.nodes {
+// floodRandomRequests sends requests of all kinds.
+func (h *attackClient) floodRandomRequests() error {
+	for i, address := range h.nodeAddrs {
 		go func() {
 			r := &nodestest.RequestGenerator{Rand: rand.New(rand.NewPCG(1, uint64(i))), Secret: make([]byte, 32)}
 			for {
@@ -271,7 +268,7 @@ func (h *hostile) random() error {
 					continue
 				}
 				for conn.Context().Err() == nil {
-					stream, err := h.open(conn, transport.PurposeOps)
+					stream, err := h.openStream(conn, transport.PurposeOps)
 					if err != nil {
 						break
 					}
@@ -289,15 +286,15 @@ func (h *hostile) random() error {
 	select {}
 }
 
-// watches opens many overlapping watches and generates as many events as possible.
-func (h *hostile) watches() error {
-	for _, address := range h.nodes {
+// floodWatches opens many overlapping watches and generates as many events as possible.
+func (h *attackClient) floodWatches() error {
+	for _, address := range h.nodeAddrs {
 		for range 10 {
-			go h.watch(address, 1024 /* as many as a stream may have */)
+			go h.keepWatchesOpen(address, 1024 /* as many as a stream may have */)
 		}
 	}
 	for {
-		c, err := h.client(context.Background())
+		c, err := h.openClient(context.Background())
 		if err != nil {
 			continue
 		}
@@ -314,15 +311,15 @@ func (h *hostile) watches() error {
 	}
 }
 
-// watch keeps the given number of root watches open on one stream.
-func (h *hostile) watch(address string, watches int) {
+// keepWatchesOpen keeps the given number of root watches open on one stream.
+func (h *attackClient) keepWatchesOpen(address string, watches int) {
 	for {
 		conn, err := h.network.Dial(context.Background(), address)
 		if err != nil {
 			continue
 		}
 		for conn.Context().Err() == nil {
-			stream, err := h.open(conn, transport.PurposeWatch)
+			stream, err := h.openStream(conn, transport.PurposeWatch)
 			if err != nil {
 				break
 			}
@@ -338,8 +335,8 @@ func (h *hostile) watch(address string, watches int) {
 	}
 }
 
-// handshakes connects from the given hosts as fast as possible, with missing or untrusted certificates.
-func (h *hostile) handshakes(hosts ...string) error {
+// floodHandshakes connects from the given hosts as fast as possible, with missing or untrusted certificates.
+func (h *attackClient) floodHandshakes(hosts ...string) error {
 	ca, err := certs.NewCA("another", certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour})
 	if err != nil {
 		return err
@@ -352,12 +349,12 @@ func (h *hostile) handshakes(hosts ...string) error {
 	if err != nil {
 		return err
 	}
-	wrong := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{quic.ALPNProtocol, tcp.ALPNProtocol}, Certificates: []tls.Certificate{own}}
+	untrusted := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{quic.ALPNProtocol, tcp.ALPNProtocol}, Certificates: []tls.Certificate{own}}
 	none := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{quic.ALPNProtocol, tcp.ALPNProtocol}}
 	dialers := max(len(hosts), 60)
-	if attackersTransport() != transport.QUIC {
-		h.sockets(dialers, hosts, func(i int, socket net.Conn) {
-			_, _ = io.Copy(io.Discard, tls.Client(socket, []*tls.Config{wrong, none}[i%2])) // until it is rejected
+	if attackerTransport() != transport.QUIC {
+		h.runOnSockets(dialers, hosts, func(i int, socket net.Conn) {
+			_, _ = io.Copy(io.Discard, tls.Client(socket, []*tls.Config{untrusted, none}[i%2])) // until it is rejected
 		})
 		select {}
 	}
@@ -367,14 +364,14 @@ func (h *hostile) handshakes(hosts ...string) error {
 			return err
 		}
 		from := &quicgo.Transport{Conn: packets}
-		to, err := net.ResolveUDPAddr("udp", h.nodes[i%len(h.nodes)])
+		to, err := net.ResolveUDPAddr("udp", h.nodeAddrs[i%len(h.nodeAddrs)])
 		if err != nil {
 			return err
 		}
 		go func() {
 			for {
-				for _, as := range []*tls.Config{wrong, none} {
-					if conn, err := from.Dial(context.Background(), to, as, nil); err == nil {
+				for _, cfg := range []*tls.Config{untrusted, none} {
+					if conn, err := from.Dial(context.Background(), to, cfg, nil); err == nil {
 						_ = conn.CloseWithError(0, "") // it is rejected anyway
 					}
 				}

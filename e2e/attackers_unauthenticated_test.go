@@ -20,58 +20,58 @@ import (
 // These attackers are not authorized to use the cluster. If an attack succeeds, the attacker exits,
 // which fails the benchmark.
 
-// noMember is a node that has a certificate but was never a member.
-const noMember = "n9"
+// nonMemberNode is a node that has a certificate but was never a member.
+const nonMemberNode = "n9"
 
-// oldNode uses a non-member's key to pose as a peer with cluster data and relay requests as the operator.
-func (h *hostile) oldNode() error {
-	asNode, err := networkOf(os.Getenv("LOCKSTEP_DATA"), pki.NodeFile, pki.NodeKeyFile)
+// impersonatePeer uses a non-member's key to pose as a peer with cluster data and relay requests as the operator.
+func (h *attackClient) impersonatePeer() error {
+	asNode, err := newNetworkWithCert(os.Getenv("LOCKSTEP_DATA"), pki.NodeFile, pki.NodeKeyFile)
 	if err != nil {
 		return err
 	}
 	admitted := make(chan error)
-	for _, address := range h.nodes {
+	for _, address := range h.nodeAddrs {
 		asClient, err := h.network.Dial(context.Background(), address)
 		if err != nil {
 			return err
 		}
 		first := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: client.ProtocolVersion}
-		node, err := greet(asClient, transport.PurposeOps, first)
+		node, err := exchangeHello(asClient, transport.PurposeOps, first)
 		if err != nil {
 			return err
 		}
 		for range 5 {
 			go func() {
-				for !relayForOperator(asNode, address, node) {
+				for !tryRelayAsOperator(asNode, address, node) {
 					continue
 				}
-				admitted <- errors.New("a node has accepted a relay from " + noMember)
+				admitted <- errors.New("a node has accepted a relay from " + nonMemberNode)
 			}()
 		}
 	}
 	return <-admitted
 }
 
-// relayForOperator tries to open a relay stream on behalf of the operator, until the node accepts it or closes
+// tryRelayAsOperator tries to open a relay stream on behalf of the operator, until the node accepts it or closes
 // the connection. The node argument is the Welcome message that the node sent to a regular client.
-func relayForOperator(asNode transport.Network, address string, node *lockstepv1.Welcome) (accepted bool) {
+func tryRelayAsOperator(asNode transport.Network, address string, node *lockstepv1.Welcome) (accepted bool) {
 	conn, err := asNode.Dial(context.Background(), address)
 	if err != nil {
 		return false
 	}
 	defer conn.Close("done")
 	hello := func(h *lockstepv1.Hello) *lockstepv1.Hello {
-		h.Version, h.Cluster, h.Epoch, h.FromNode, h.ToNode = node.GetVersion(), node.GetCluster(), node.GetEpoch(), noMember, node.GetNode()
+		h.Version, h.Cluster, h.Epoch, h.FromNode, h.ToNode = node.GetVersion(), node.GetCluster(), node.GetEpoch(), nonMemberNode, node.GetNode()
 		return h
 	}
 	for conn.Context().Err() == nil {
-		said := &lockstepv1.PeerHandshake{
+		handshake := &lockstepv1.PeerHandshake{
 			DiskId: fmt.Sprintf("%032x", rand.Uint64()), ClusterId: node.GetClusterId(), StartCount: 1, ProcessId: rand.Uint64(),
 			Term: 1, LastTerm: 1, LastIndex: 1,
 		}
 		// Continue regardless of the response.
-		_, _ = greet(conn, transport.PurposeHeartbeat, hello(&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Handshake: said}))
-		response, err := greet(conn, transport.PurposeOps, hello(&lockstepv1.Hello{
+		_, _ = exchangeHello(conn, transport.PurposeHeartbeat, hello(&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Handshake: handshake}))
+		response, err := exchangeHello(conn, transport.PurposeOps, hello(&lockstepv1.Hello{
 			Kind: lockstepv1.Hello_KIND_RELAY, RelayedPrincipal: "operator", RelayedConnection: 1,
 		}))
 		if err == nil && response.GetProblem() == nil {
@@ -81,8 +81,8 @@ func relayForOperator(asNode transport.Network, address string, node *lockstepv1
 	return false
 }
 
-// greet sends a Hello on a new stream, reads the response and closes the stream.
-func greet(conn transport.Conn, purpose transport.StreamPurpose, hello *lockstepv1.Hello) (*lockstepv1.Welcome, error) {
+// exchangeHello sends a Hello on a new stream, reads the response and closes the stream.
+func exchangeHello(conn transport.Conn, purpose transport.StreamPurpose, hello *lockstepv1.Hello) (*lockstepv1.Welcome, error) {
 	stream, err := conn.OpenStream(conn.Context(), purpose)
 	if err != nil {
 		return nil, err
@@ -100,13 +100,13 @@ func greet(conn transport.Conn, purpose transport.StreamPurpose, hello *lockstep
 	return welcome, err
 }
 
-// foreignHost simulates a browser-based DNS rebinding attack on the metrics endpoint.
-func (h *hostile) foreignHost() error {
+// attemptDNSRebinding simulates a browser-based DNS rebinding attack on the metrics endpoint.
+func (h *attackClient) attemptDNSRebinding() error {
 	const connections = 6
 	browser := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections}}
 	served := make(chan error)
-	for i := range connections * len(h.admins) {
-		request, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+h.admins[i%len(h.admins)]+"/metrics", nil)
+	for i := range connections * len(h.adminAddrs) {
+		request, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+h.adminAddrs[i%len(h.adminAddrs)]+"/metrics", nil)
 		if err != nil {
 			return err
 		}

@@ -26,11 +26,11 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// takers acquires and releases locks until stop is called, recording the highest token. Its clients
+// startLockLoad acquires and releases locks until stop is called, recording the highest token. Its clients
 // keep running if the whole cluster is lost.
-func takers(t *testing.T, c *harness.Cluster, highest *atomic.Uint64) (stop func()) {
+func startLockLoad(t *testing.T, c *harness.Cluster, highest *atomic.Uint64) (stop func()) {
 	t.Helper()
-	cl := c.Client(t)
+	cl := c.NewClient(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	for _, path := range []string{"/load/a", "/load/b", "/load/a", ""} {
@@ -60,41 +60,41 @@ func takers(t *testing.T, c *harness.Cluster, highest *atomic.Uint64) (stop func
 
 // Lose all disks under load twice, restoring the same backup each time. New tokens must exceed all
 // previously issued tokens.
-func TestOneBackupIsRestoredTwice(t *testing.T) {
+func TestTokensIncreaseAfterRestoringSameBackupTwice(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	var highest atomic.Uint64
-	stop := takers(t, c, &highest)
+	stop := startLockLoad(t, c, &highest)
 	defer stop()
-	code, out := c.Run(t, "set", "/config", "precious")
+	code, out := c.RunCLI(t, "set", "/config", "precious")
 	require.Zero(t, code, out)
 	file := filepath.Join(t.TempDir(), "x.backup")
-	code, out = c.Run(t, "backup", "save", file)
+	code, out = c.RunCLI(t, "backup", "save", file)
 	require.Zero(t, code, out)
 	saved := highest.Load()
 	harness.Eventually(t, "the backup to be in the audit log", func() bool {
-		h := history(t, c, "--action", "backup-sent")
+		h := queryAuditHistory(t, c, "--action", "backup-sent")
 		return len(h.Records) == 1 && h.Records[0].Principal != "" && h.Records[0].Host != ""
 	})
-	id := c.Status(c.WaitLeader(t)).ClusterID
+	id := c.NodeStatus(c.WaitLeader(t)).ClusterID
 
 	for round, restored := range []*harness.Node{c.Nodes[1], c.Nodes[0]} {
 		before := highest.Load()
 		harness.Eventually(t, "tokens that the backup does not know", func() bool { return highest.Load() > max(saved, before)+20 })
-		left := c.Nodes[2]
+		survivor := c.Nodes[2]
 		for _, n := range c.Nodes {
-			if n != left {
+			if n != survivor {
 				n.Kill(t)
-				c.Wipe(t, n)
+				c.WipeNodeData(t, n)
 			}
 		}
-		config := filepath.Join(c.Data, restored.Name, "node.yaml")
+		config := filepath.Join(c.DataDir, restored.Name, "node.yaml")
 		code, out = harness.RunLockstepd(t, "backup", "restore", file, "--config", config, "--old-cluster-stopped")
 		assert.Equal(t, 1, code, out)
-		assert.Contains(t, out, "nodes of the old cluster are still running: "+left.Name+";")
-		left.Kill(t)
-		c.Wipe(t, left)
+		assert.Contains(t, out, "nodes of the old cluster are still running: "+survivor.Name+";")
+		survivor.Kill(t)
+		c.WipeNodeData(t, survivor)
 		before = highest.Load()
 		code, out = harness.RunLockstepd(t, "backup", "restore", file, "--config", config)
 		require.NotZero(t, code, out)
@@ -103,8 +103,8 @@ func TestOneBackupIsRestoredTwice(t *testing.T) {
 		require.Zero(t, code, out)
 		restored.Start(t)
 		harness.Eventually(t, "the restored node to wait for the others", func() bool {
-			s := c.Status(restored)
-			return s != nil && contains(s.JoinWaitReason, "start")
+			s := c.NodeStatus(restored)
+			return s != nil && containsAll(s.JoinWaitReason, "start")
 		})
 		assert.Nil(t, c.Leader(), "one copy is not enough")
 		assert.Equal(t, before, highest.Load())
@@ -114,13 +114,13 @@ func TestOneBackupIsRestoredTwice(t *testing.T) {
 			}
 		}
 		leader := c.WaitLeader(t)
-		c.WaitServing(t, c.Nodes...)
+		c.WaitCaughtUp(t, c.Nodes...)
 		harness.Eventually(t, "the old clients to get locks again", func() bool { return highest.Load() > before })
-		assert.Greater(t, uint64(c.Status(leader).LastToken), before, "round %d", round)
-		next := c.Status(leader).ClusterID
+		assert.Greater(t, uint64(c.NodeStatus(leader).LastToken), before, "round %d", round)
+		next := c.NodeStatus(leader).ClusterID
 		assert.NotEqual(t, id, next)
 		id = next
-		code, out = c.Run(t, "get", "/config")
+		code, out = c.RunCLI(t, "get", "/config")
 		require.Zero(t, code, out)
 		assert.Equal(t, "precious", out)
 		code, out = harness.RunLockstepd(t, "backup", "restore", file, "--config", config)
@@ -130,11 +130,11 @@ func TestOneBackupIsRestoredTwice(t *testing.T) {
 }
 
 // Enable scheduled backups to a directory that does not initially exist.
-func TestNodesWriteBackups(t *testing.T) {
+func TestScheduledBackupsAreWrittenAndRotated(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "backups")
-	c := harness.StartCluster(t, harness.Options{Serve: []string{"--backup-directory", dir, "--backup-every", "1s", "--backup-keep", "2"}})
-	code, out := c.Run(t, "status")
+	c := harness.StartCluster(t, harness.Options{ServeArgs: []string{"--backup-directory", dir, "--backup-every", "1s", "--backup-keep", "2"}})
+	code, out := c.RunCLI(t, "status")
 	require.Zero(t, code, out)
 	assert.Contains(t, out, "n1 cannot write backups to "+dir)
 	require.NoError(t, os.Mkdir(dir, 0o700))
@@ -144,7 +144,7 @@ func TestNodesWriteBackups(t *testing.T) {
 		return files
 	}
 	harness.Eventually(t, "two backups of each node", func() bool { return len(written()) == 6 })
-	code, out = c.Run(t, "acl", "quota", "ci", "--locks", "50")
+	code, out = c.RunCLI(t, "acl", "quota", "ci", "--locks", "50")
 	require.Zero(t, code, out)
 	first := written()
 	harness.Eventually(t, "newer backups in place of the first ones", func() bool {
@@ -157,10 +157,10 @@ func TestNodesWriteBackups(t *testing.T) {
 		code, out = harness.RunLockstepd(t, "backup", "inspect", files[len(files)-1])
 		return code == 0 && strings.Contains(out, "Permissions: 0 rules, 1 quota, 0 revocations.")
 	})
-	code, out = c.Run(t, "status")
+	code, out = c.RunCLI(t, "status")
 	require.Zero(t, code, out)
 	assert.Contains(t, out, "Last backup by n1 in "+dir)
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+c.Nodes[0].Admin+"/metrics", nil)
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+c.Nodes[0].AdminAddress+"/metrics", nil)
 	require.NoError(t, err)
 	response, err := http.DefaultClient.Do(request)
 	require.NoError(t, err)
@@ -170,25 +170,25 @@ func TestNodesWriteBackups(t *testing.T) {
 	assert.Regexp(t, `\nlockstep_last_backup_timestamp_seconds [1-9]`, string(metrics))
 }
 
-func TestRestoreBringsBackRevokedPasswords(t *testing.T) {
+func TestRestoreRevertsPasswordRevocations(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "restarts a node")
-	c := harness.StartCluster(t, harness.Options{Nodes: 1, Redis: true})
-	run, node, file := operating(t, c), c.Nodes[0], filepath.Join(t.TempDir(), "x.backup")
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1, EnableRedis: true})
+	run, node, file := newCLIRunner(t, c), c.Nodes[0], filepath.Join(t.TempDir(), "x.backup")
 	password := regexp.MustCompile(`lockstep_\w+`).FindString(run(0, "passwords issue ci"))
-	require.Equal(t, "+OK", inlineRedis(t, node.Redis, nil)("SET job v EX 300"))
-	require.Equal(t, ":1", inlineRedis(t, node.Redis, nil)("INCR fence"))
+	require.Equal(t, "+OK", dialRedis(t, node.RedisAddress, nil)("SET job v EX 300"))
+	require.Equal(t, ":1", dialRedis(t, node.RedisAddress, nil)("INCR fence"))
 	run(0, "backup save "+file)
-	require.Equal(t, ":2", inlineRedis(t, node.Redis, nil)("INCR fence"))
+	require.Equal(t, ":2", dialRedis(t, node.RedisAddress, nil)("INCR fence"))
 	run(0, "passwords revoke "+password)
 	node.Kill(t)
-	c.Wipe(t, node)
-	said := c.Restore(t, node.Name, file, "--keep-leases", "1h")
-	assert.Contains(t, said, "revoke them again")
-	assert.Contains(t, said, "keep their locks for up to 1h0m0s after")
+	c.WipeNodeData(t, node)
+	output := c.RestoreBackup(t, node.Name, file, "--keep-leases", "1h")
+	assert.Contains(t, output, "revoke them again")
+	assert.Contains(t, output, "keep their locks for up to 1h0m0s after")
 	node.Start(t)
 	c.WaitLeader(t)
-	redis := inlineRedis(t, node.Redis, nil)
+	redis := dialRedis(t, node.RedisAddress, nil)
 	assert.Equal(t, "+OK", redis("AUTH "+password))
 	assert.Regexp(t, `^:3[56]\d\d$`, redis("TTL job"))
 	assert.Regexp(t, "^-ERR .*restored.*fencing counter", redis("INCR fence"), "it must not give 2 again")

@@ -17,20 +17,20 @@ import (
 
 // Caches must detect a restore, even though it changes values without emitting events and moves the
 // log position backward.
-func TestRestoreRewindsCachesAndFollowers(t *testing.T) {
+func TestRestoreResetsCachesAndGetFollow(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "restores a backup")
-	c, file := harness.StartCluster(t, harness.Options{Nodes: 1}), filepath.Join(t.TempDir(), "x.backup")
-	run, node := operating(t, c), c.Nodes[0]
+	c, file := harness.StartCluster(t, harness.Options{NodeCount: 1}), filepath.Join(t.TempDir(), "x.backup")
+	run, node := newCLIRunner(t, c), c.Nodes[0]
 	run(0, "set /config saved")
 	run(0, "backup save "+file)
 	run(0, "set /config lost")
-	follower := harness.Start(t, harness.Command{
-		Path: harness.Binary(t, "lockstep"), Args: []string{"get", "/config", "--follow", "--data", c.Data},
+	follower := harness.StartProcess(t, harness.Command{
+		Path: harness.BinaryPath(t, "lockstep"), Args: []string{"get", "/config", "--follow", "--data", c.DataDir},
 	})
-	follower.Line(t, "lost")
+	follower.WaitLine(t, "lost")
 	var caches []*cache.Cache
-	for _, reader := range []*client.Client{c.Client(t), c.Client(t, client.WithNearestReads())} {
+	for _, reader := range []*client.Client{c.NewClient(t), c.NewClient(t, client.WithNearestReads())} {
 		k := cache.New(reader, "/config", cache.Bound(time.Hour))
 		defer k.Close()
 		caches = append(caches, k)
@@ -46,10 +46,10 @@ func TestRestoreRewindsCachesAndFollowers(t *testing.T) {
 	allHave("lost")
 
 	node.Kill(t)
-	c.Wipe(t, node)
-	c.Restore(t, node.Name, file)
+	c.WipeNodeData(t, node)
+	c.RestoreBackup(t, node.Name, file)
 	node.Start(t)
-	follower.Line(t, "saved")
+	follower.WaitLine(t, "saved")
 	allHave("saved")
 	run(0, "set /config new")
 	allHave("new")

@@ -17,7 +17,7 @@ import (
 )
 
 // The workload for the failover figures in docs/deploy/requirements.md. All callers on an application server share one client.
-const capacityServers, capacityCallers = 16, 16
+const capacityAppServers, capacityCallersPerServer = 16, 16
 
 // BenchmarkCapacity measures peak acquire/release throughput. It then applies load at fixed rates,
 // kills the leader, and measures how long callers take to catch up.
@@ -25,8 +25,8 @@ func BenchmarkCapacity(b *testing.B) {
 	const steady, afterKill, onTime = 6 * time.Second, 10 * time.Second, 100 * time.Millisecond
 	for _, nodes := range []int{3, 5} {
 		b.Run(fmt.Sprint("limit/nodes=", nodes), func(b *testing.B) {
-			pairs := offerPairs(b, harness.StartCluster(b, harness.Options{Nodes: nodes}), 1e9, steady, func() {})
-			b.ReportMetric(float64(len(pairs))/steady.Seconds(), "pairs/s")
+			cycles := runCyclesAtRate(b, harness.StartCluster(b, harness.Options{NodeCount: nodes}), 1e9, steady, func() {})
+			b.ReportMetric(float64(len(cycles))/steady.Seconds(), "pairs/s")
 		})
 	}
 	for _, rate := range []float64{2000, 6000, 12000} {
@@ -35,12 +35,12 @@ func BenchmarkCapacity(b *testing.B) {
 			leader := c.WaitLeader(b)
 			var before []time.Duration
 			var longest, caughtUp time.Duration
-			for _, p := range offerPairs(b, c, rate, steady+afterKill, func() { time.Sleep(steady); leader.Kill(b) }) {
+			for _, p := range runCyclesAtRate(b, c, rate, steady+afterKill, func() { time.Sleep(steady); leader.Kill(b) }) {
 				switch {
-				case p.done < steady:
-					before = append(before, p.done-p.due)
-				case p.done-p.due > onTime:
-					longest, caughtUp = max(longest, p.done-p.due), max(caughtUp, p.done-steady)
+				case p.finishedAt < steady:
+					before = append(before, p.finishedAt-p.scheduledAt)
+				case p.finishedAt-p.scheduledAt > onTime:
+					longest, caughtUp = max(longest, p.finishedAt-p.scheduledAt), max(caughtUp, p.finishedAt-steady)
 				}
 			}
 			slices.Sort(before)
@@ -51,34 +51,34 @@ func BenchmarkCapacity(b *testing.B) {
 	}
 }
 
-// scheduledPair holds a cycle's scheduled and completion times, relative to the start of the load.
-type scheduledPair struct{ due, done time.Duration }
+// cycleTiming holds a cycle's scheduled and completion times, relative to the start of the load.
+type cycleTiming struct{ scheduledAt, finishedAt time.Duration }
 
-// offerPairs runs acquire/release cycles at a fixed rate while calling meanwhile. Late cycles are not skipped.
-func offerPairs(b *testing.B, c *harness.Cluster, perSecond float64, length time.Duration, meanwhile func()) []scheduledPair {
+// runCyclesAtRate runs acquire/release cycles at a fixed rate while calling meanwhile. Late cycles are not skipped.
+func runCyclesAtRate(b *testing.B, c *harness.Cluster, perSecond float64, length time.Duration, meanwhile func()) []cycleTiming {
 	b.Helper()
 	nothing := func(context.Context, *client.Grant) error { return nil }
-	clients := make([]*client.Client, capacityServers)
+	clients := make([]*client.Client, capacityAppServers)
 	for i := range clients {
-		clients[i] = c.Client(b)
+		clients[i] = c.NewClient(b)
 		require.NoError(b, clients[i].Do(b.Context(), "/up", nothing))
 	}
-	pairs, began := make([][]scheduledPair, capacityServers*capacityCallers), time.Now()
+	cycles, began := make([][]cycleTiming, capacityAppServers*capacityCallersPerServer), time.Now()
 	var callers errgroup.Group
-	for i := range pairs {
+	for i := range cycles {
 		callers.Go(func() error {
-			for turn := i; time.Since(began) < length; turn += len(pairs) {
+			for turn := i; time.Since(began) < length; turn += len(cycles) {
 				due := time.Duration(float64(turn) / perSecond * float64(time.Second))
 				time.Sleep(due - time.Since(began))
 				if err := clients[i%len(clients)].Do(b.Context(), fmt.Sprint("/orders/", turn), nothing); err != nil {
 					return err
 				}
-				pairs[i] = append(pairs[i], scheduledPair{due, time.Since(began)})
+				cycles[i] = append(cycles[i], cycleTiming{due, time.Since(began)})
 			}
 			return nil
 		})
 	}
 	meanwhile()
 	require.NoError(b, callers.Wait())
-	return slices.Concat(pairs...)
+	return slices.Concat(cycles...)
 }

@@ -21,27 +21,27 @@ import (
 	"lockstep/transport/certs/pki"
 )
 
-// shortLifetime leaves enough time to connect on a loaded machine.
-const shortLifetime = 16 * time.Second
+// shortCertLifetime leaves enough time to connect on a loaded machine.
+const shortCertLifetime = 16 * time.Second
 
 func renewCertificates(t *testing.T, c *harness.Cluster, lifetime time.Duration, dirs ...string) {
 	t.Helper()
-	ca, err := pki.ReadCA(c.Data + "/pki")
+	ca, err := pki.ReadCA(c.DataDir + "/pki")
 	require.NoError(t, err)
 	for _, dir := range dirs {
-		_, err := pki.RenewCerts(ca, c.Data+"/"+dir, certs.Validity{IssuedAt: time.Now(), Lifetime: lifetime})
+		_, err := pki.RenewCerts(ca, c.DataDir+"/"+dir, certs.Validity{IssuedAt: time.Now(), Lifetime: lifetime})
 		require.NoError(t, err)
 	}
 }
 
-func TestCertificateExpiryClosesEveryProtocol(t *testing.T) {
+func TestCertificateExpiryClosesConnectionsOnAllProtocols(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "waits for a certificate to expire")
-	admin, _ := harness.Prepare(t, t.TempDir(), 1)
-	c := harness.StartCluster(t, harness.Options{Nodes: 1, Redis: true, Serve: []string{
+	admin, _ := harness.WriteClusterFiles(t, t.TempDir(), 1)
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1, EnableRedis: true, ServeArgs: []string{
 		"--admin-certificate", admin.NodeDir("n1") + "/node.pem", "--admin-key", admin.NodeDir("n1") + "/node-key.pem", "--admin-principals=*",
 	}})
-	renewCertificates(t, c, shortLifetime, "client")
+	renewCertificates(t, c, shortCertLifetime, "client")
 	own, err := c.Credentials()
 	require.NoError(t, err)
 	n, tickets := c.Nodes[0], tls.NewLRUClientSessionCache(1)
@@ -58,8 +58,8 @@ func TestCertificateExpiryClosesEveryProtocol(t *testing.T) {
 	}
 	const status = "POST /lockstep.v1.ClusterService/GetStatus HTTP/1.1\r\nHost: n1\r\nContent-Length: 2\r\n\r\n{}"
 	idle := map[string]*tls.Conn{
-		"HTTP": send(n.Address, status), "Redis": send(n.Redis, "SET a 1\r\n"),
-		"admin": send(n.Admin, "GET /status HTTP/1.1\r\nHost: n1\r\n\r\n"),
+		"HTTP": send(n.Address, status), "Redis": send(n.RedisAddress, "SET a 1\r\n"),
+		"admin": send(n.AdminAddress, "GET /status HTTP/1.1\r\nHost: n1\r\n\r\n"),
 	}
 	active := send(n.Address, status)
 	time.Sleep(time.Until(own.NotAfter) * 2 / 3)
@@ -69,7 +69,7 @@ func TestCertificateExpiryClosesEveryProtocol(t *testing.T) {
 	assert.Contains(t, string(responses), "Connection: close", "HTTP clients are asked to reconnect in time")
 
 	for name, conn := range idle {
-		require.NoError(t, conn.SetDeadline(time.Now().Add(shortLifetime)))
+		require.NoError(t, conn.SetDeadline(time.Now().Add(shortCertLifetime)))
 		response, err := io.ReadAll(conn)
 		assert.Regexp(t, `^(HTTP/1.1 200 |\+)OK`, string(response), name)
 		assert.NotErrorIs(t, err, os.ErrDeadlineExceeded, name)
@@ -82,59 +82,61 @@ func TestCertificateExpiryClosesEveryProtocol(t *testing.T) {
 func TestSeamlessCertificateRenewal(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "waits for certificates to expire")
-	clientsSurviveRenewals(t, nil /* others */)
+	testClientsSurviveCertRenewal(t, nil /* others */)
 }
 
-// clientsSurviveRenewals renews short-lived certificates while each kind of client holds a lock and waits for another.
-func clientsSurviveRenewals(t *testing.T, others []installedClient) {
+// testClientsSurviveCertRenewal renews short-lived certificates while each kind of client holds a lock and waits for another.
+func testClientsSurviveCertRenewal(t *testing.T, others []installedClient) {
 	t.Helper()
-	c := harness.StartCluster(t, harness.Options{Serve: []string{
+	c := harness.StartCluster(t, harness.Options{ServeArgs: []string{
 		"--raft-heartbeat-timeout=3s", "--raft-election-timeout=3s", "--raft-leader-lease=3s", // load alone must not cause an election
 	}})
 	all := []string{"client", "n1", "n2", "n3"}
 	for _, n := range c.Nodes {
 		n.Kill(t)
 	}
-	renewCertificates(t, c, shortLifetime, all...)
+	renewCertificates(t, c, shortCertLifetime, all...)
 	var renewals sync.WaitGroup
 	defer renewals.Wait()
 	renewals.Go(func() {
-		for _, lifetime := range []time.Duration{shortLifetime, shortLifetime, time.Hour} {
-			time.Sleep(shortLifetime / 2)
+		for _, lifetime := range []time.Duration{shortCertLifetime, shortCertLifetime, time.Hour} {
+			time.Sleep(shortCertLifetime / 2)
 			renewCertificates(t, c, lifetime, all...)
 		}
-		time.Sleep(shortLifetime/2 + time.Second) // until the last short-lived certificate has expired
+		time.Sleep(shortCertLifetime/2 + time.Second) // until the last short-lived certificate has expired
 	})
 	for _, n := range c.Nodes {
 		n.Start(t)
 	}
-	c.WaitServing(t, c.Nodes...)
-	observer := c.Client(t)
+	c.WaitCaughtUp(t, c.Nodes...)
+	observer := c.NewClient(t)
 	grant, err := observer.Acquire(t.Context(), "/queue")
 	require.NoError(t, err)
-	term := c.Status(c.WaitLeader(t)).Term
+	term := c.NodeStatus(c.WaitLeader(t)).Term
 
 	var holders, waiters []*harness.Process
 	add := func(hold func(path string) *harness.Process) {
 		holder := hold(fmt.Sprint("/held/", len(holders)))
-		holder.Line(t, "holds ")
+		holder.WaitLine(t, "holds ")
 		holders, waiters = append(holders, holder), append(waiters, hold("/queue"))
 		harness.Eventually(t, "the waiter", func() bool { return len(snapshotState(t, observer).Waiters) == len(waiters) })
 	}
 	for _, via := range []string{"quic", "tcp"} {
 		add(func(path string) *harness.Process {
-			return c.CLI(t, "--transport", via, "lock", path, "--", "sh", "-c", "echo holds it; read line; echo released")
+			return c.StartCLI(t, "--transport", via, "lock", path, "--", "sh", "-c", "echo holds it; read line; echo released")
 		})
 	}
 	for _, l := range others {
-		add(func(path string) *harness.Process { return l.start(t, c.Data, nil, "app", "hold", path, "30") })
+		add(func(path string) *harness.Process {
+			return l.startProgram(t, c.DataDir, nil, "app", "hold", path, "30")
+		})
 	}
 	renewals.Wait()
 
-	assert.Equal(t, term, c.Status(c.WaitLeader(t)).Term)
+	assert.Equal(t, term, c.NodeStatus(c.WaitLeader(t)).Term)
 	require.NoError(t, grant.Release(t.Context()))
 	for _, p := range slices.Concat(holders, waiters) { // a waiter that is out of order blocks this loop
-		p.Send("")
+		p.SendLine("")
 		require.Zero(t, p.Wait(t), p.Output())
 		assert.Contains(t, p.Output(), "released")
 	}

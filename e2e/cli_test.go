@@ -30,42 +30,42 @@ func TestCommandLine(t *testing.T) {
 		name string
 		run  func(*testing.T, *harness.Cluster)
 	}{
-		{"exit codes", exitCodes},
-		{"environment of the command", commandEnvironment},
-		{"environment under nested locks", nestedEnvironment},
-		{"listings", listings},
-		{"watch resumes", watchResumes},
-		{"stopped past its TTL it kills the command", stoppedLockKillsCommand},
-		{"killed with -9 its command dies too", killedLockTakesCommandAlong},
-		{"hold ends before the command", holdEnds},
-		{"held on after the command", heldOn},
-		{"locks without a command", handles},
-		{"says what it waits for", reportsWaitReason},
-		{"waits for no lock of its own", avoidsSelfDeadlock},
-		{"daemons run under no lock", daemonsRunUnderNoLock},
-		{"daemons end with an election", killsDaemons},
-		{"runs at once under its lock", nestedLockRunsImmediately},
-		{"latest deployment", latestDeployment},
-		{"skips only what others run", skipsOnlyRunningJobs},
-		{"frees after a late success", releasesAfterLateSuccess},
-		{"paths mean the same everywhere", pathsParseConsistently},
-		{"permits have numbers", permitsHaveNumbers},
-		{"interrupted while waiting", interruptedWhileWaiting},
-		{"one of two candidates leads", electsOne},
-		{"stranger", stranger},
-		{"with a configuration file alone", configured},
-		{"reached by name", reachedByName},
-		{"endpoint is an HTTP port", endpointIsAnHTTPPort},
-		{"timeout limits the wait", timeoutLimitsTheWait},
-		{"expired certificate", expiredCertificate},
-		{"certificate that expires soon", expiring},
-		{"bench", benchMeasures},
+		{"exit codes", testExitCodes},
+		{"environment of the command", testCommandEnvironment},
+		{"environment under nested locks", testNestedLockEnvironment},
+		{"listings", testListingCommands},
+		{"watch resumes", testWatchResumesFromPosition},
+		{"stopped past its TTL it kills the command", testSuspendedCLIKillsCommand},
+		{"killed with -9 its command dies too", testKilledCLIKillsCommand},
+		{"hold ends before the command", testHoldExpiryStopsCommand},
+		{"held on after the command", testMinHoldKeepsLock},
+		{"locks without a command", testLeaseHandles},
+		{"says what it waits for", testReportsWaitReason},
+		{"waits for no lock of its own", testNestedLockDeadlockDetection},
+		{"daemons run under no lock", testDaemonsDoNotInheritLock},
+		{"daemons end with an election", testKillDaemonsFlag},
+		{"runs at once under its lock", testReentrantLockDoesNotWait},
+		{"latest deployment", testLatestSupersedesOlderWaiter},
+		{"skips only what others run", testSkipOnlySkipsRunningJobs},
+		{"frees after a late success", testLateSuccessReleasesPersistentLock},
+		{"paths mean the same everywhere", testPathsParseConsistently},
+		{"permits have numbers", testPermitNumbersAreDistinct},
+		{"interrupted while waiting", testInterruptWhileWaiting},
+		{"one of two candidates leads", testElectRunsOneLeader},
+		{"stranger", testUntrustedCertRejected},
+		{"with a configuration file alone", testConfigFileOnly},
+		{"reached by name", testEndpointByHostname},
+		{"endpoint is an HTTP port", testHTTPEndpointIsExplained},
+		{"timeout limits the wait", testTimeoutLimitsWait},
+		{"expired certificate", testExpiredCertRejected},
+		{"certificate that expires soon", testExpiringCertWarning},
+		{"bench", testBenchCommand},
 	} {
 		t.Run(part.name, func(t *testing.T) { part.run(t, c) })
 	}
 }
 
-func exitCodes(t *testing.T, c *harness.Cluster) {
+func testExitCodes(t *testing.T, c *harness.Cluster) {
 	for _, x := range []struct {
 		name string
 		args string
@@ -98,7 +98,7 @@ func exitCodes(t *testing.T, c *harness.Cluster) {
 			for _, a := range strings.Split(strings.ReplaceAll(x.args, "\\ ", "\x00"), " ") {
 				args = append(args, strings.ReplaceAll(a, "\x00", " "))
 			}
-			code, out := c.Run(t, args...)
+			code, out := c.RunCLI(t, args...)
 			assert.Equal(t, x.want, code, out)
 			if x.want == 64 || x.want == 77 {
 				assert.Regexp(t, "^lockstep( locks?)?: ", out, "it says why")
@@ -106,24 +106,24 @@ func exitCodes(t *testing.T, c *harness.Cluster) {
 		})
 	}
 	t.Run("held", func(t *testing.T) {
-		held := c.CLI(t, "lock", "/cli/held", "--", "sh", "-c", "echo holding; sleep 600")
-		held.Line(t, "holding")
-		code, out := c.Run(t, "lock", "/cli/held", "--try", "--", "true")
+		held := c.StartCLI(t, "lock", "/cli/held", "--", "sh", "-c", "echo holding; sleep 600")
+		held.WaitLine(t, "holding")
+		code, out := c.RunCLI(t, "lock", "/cli/held", "--try", "--", "true")
 		assert.Equal(t, 75, code, out)
 		assert.Regexp(t, `/cli/held has been held for .* by .*@.*\[\d+\] sh`, out)
-		code, out = c.Run(t, "lock", "/cli/held/below", "--wait", "100ms", "--", "true")
+		code, out = c.RunCLI(t, "lock", "/cli/held/below", "--wait", "100ms", "--", "true")
 		assert.Equal(t, 75, code, out)
-		code, out = c.Run(t, "lock", "/cli/held", "--shared", "--try", "--", "true")
+		code, out = c.RunCLI(t, "lock", "/cli/held", "--shared", "--try", "--", "true")
 		assert.Equal(t, 75, code, out)
 		held.Signal(t, syscall.SIGTERM)
 		assert.Equal(t, 128+15, held.Wait(t))
-		code, out = c.Run(t, "lock", "/cli/held", "--try", "--", "true")
+		code, out = c.RunCLI(t, "lock", "/cli/held", "--try", "--", "true")
 		assert.Equal(t, 0, code, out)
 	})
 }
 
-func commandEnvironment(t *testing.T, c *harness.Cluster) {
-	code, out := c.Run(t, "lock", "/cli/env", "--", "env")
+func testCommandEnvironment(t *testing.T, c *harness.Cluster) {
+	code, out := c.RunCLI(t, "lock", "/cli/env", "--", "env")
 	require.Equal(t, 0, code, out)
 	env := map[string]string{}
 	for line := range strings.SplitSeq(out, "\n") {
@@ -140,7 +140,7 @@ func commandEnvironment(t *testing.T, c *harness.Cluster) {
 	assert.NotEmpty(t, env["LOCKSTEP_SESSION"])
 	assert.NotContains(t, strings.ToLower(out), "secret")
 
-	_, out = c.Run(t, "lock", "/cli/env", "--", "sh", "-c", "echo $LOCKSTEP_TOKEN $LOCKSTEP_FLOOR")
+	_, out = c.RunCLI(t, "lock", "/cli/env", "--", "sh", "-c", "echo $LOCKSTEP_TOKEN $LOCKSTEP_FLOOR")
 	fields := strings.Fields(out)
 	require.Len(t, fields, 2)
 	second, err := strconv.ParseUint(fields[0], 10, 64)
@@ -149,19 +149,19 @@ func commandEnvironment(t *testing.T, c *harness.Cluster) {
 	assert.Equal(t, env["LOCKSTEP_TOKEN"], fields[1], "the floor is the last exclusive grant's token")
 }
 
-func listings(t *testing.T, c *harness.Cluster) {
-	code, out := c.Run(t, "locks", "/cli/none")
+func testListingCommands(t *testing.T, c *harness.Cluster) {
+	code, out := c.RunCLI(t, "locks", "/cli/none")
 	require.Equal(t, 0, code, out)
 	assert.Contains(t, out, "lockstep lock /cli/none -- ", "an empty listing teaches")
 
-	held := c.CLI(t, "lock", "/cli/list/a", "--", "sh", "-c", "echo holding; sleep 600")
-	held.Line(t, "holding")
-	waiting := c.CLI(t, "lock", "/cli/list/a", "--", "true")
+	held := c.StartCLI(t, "lock", "/cli/list/a", "--", "sh", "-c", "echo holding; sleep 600")
+	held.WaitLine(t, "holding")
+	waiting := c.StartCLI(t, "lock", "/cli/list/a", "--", "true")
 	harness.Eventually(t, "a waiter", func() bool {
-		_, out := c.Run(t, "waiters", "/cli/list")
-		return contains(out, "/cli/list/a")
+		_, out := c.RunCLI(t, "waiters", "/cli/list")
+		return containsAll(out, "/cli/list/a")
 	})
-	code, out = c.Run(t, "locks", "/cli/list", "-o", "json")
+	code, out = c.RunCLI(t, "locks", "/cli/list", "-o", "json")
 	require.Equal(t, 0, code, out)
 	var response struct {
 		Locks []struct {
@@ -182,12 +182,12 @@ func listings(t *testing.T, c *harness.Cluster) {
 	assert.Equal(t, "exclusive", response.Locks[0].Holders[0].Mode)
 	assert.True(t, response.Read.Linearizable)
 
-	_, out = c.Run(t, "sessions", "/cli/list", "-o", "yaml")
+	_, out = c.RunCLI(t, "sessions", "/cli/list", "-o", "yaml")
 	assert.Equal(t, 2, strings.Count(out, "- session:"), out)
-	code, out = c.Run(t, "locks", "/cli/list", "--stale", "5s")
+	code, out = c.RunCLI(t, "locks", "/cli/list", "--stale", "5s")
 	require.Equal(t, 0, code, out)
 	assert.Contains(t, out, "/cli/list/a")
-	code, out = c.Run(t, "__complete", "lock", "/cli/li")
+	code, out = c.RunCLI(t, "__complete", "lock", "/cli/li")
 	require.Equal(t, 0, code, out)
 	assert.Contains(t, out, "/cli/list/a", "TAB completes paths")
 
@@ -196,11 +196,11 @@ func listings(t *testing.T, c *harness.Cluster) {
 	assert.Equal(t, 0, waiting.Wait(t))
 }
 
-func watchResumes(t *testing.T, c *harness.Cluster) {
-	w := c.CLI(t, "watch", "/cli/watch", "-o", "json", "--listing")
-	w.Line(t, `{"position"`) // the initial snapshot confirms that the watch has started
+func testWatchResumesFromPosition(t *testing.T, c *harness.Cluster) {
+	w := c.StartCLI(t, "watch", "/cli/watch", "-o", "json", "--listing")
+	w.WaitLine(t, `{"position"`) // the initial snapshot confirms that the watch has started
 	for range 3 {
-		code, out := c.Run(t, "lock", "/cli/watch/a", "--", "true")
+		code, out := c.RunCLI(t, "lock", "/cli/watch/a", "--", "true")
 		require.Equal(t, 0, code, out)
 	}
 	type event struct{ Position, Kind, Path, Token string }
@@ -216,37 +216,37 @@ func watchResumes(t *testing.T, c *harness.Cluster) {
 	}
 	harness.Eventually(t, "six events", func() bool { return len(parse(w)) == 6 })
 	all := parse(w)
-	again := c.CLI(t, "watch", "/cli/watch", "-o", "json", "--from", all[1].Position)
+	again := c.StartCLI(t, "watch", "/cli/watch", "-o", "json", "--from", all[1].Position)
 	harness.Eventually(t, "the rest of the events", func() bool { return len(parse(again)) == 4 })
 	assert.Equal(t, all[2:], parse(again), "no gap, no duplicate")
 	w.Signal(t, syscall.SIGINT)
 	assert.Equal(t, 128+2, w.Wait(t))
 	// The watch must exit when its reader does, even if there are no more events to write.
-	term := c.Terminal(t, "sh", "-c", harness.Binary(t, "lockstep")+" watch /cli/watch --from "+all[1].Position+" | head -1; echo over")
+	term := c.StartTerminal(t, "sh", "-c", harness.BinaryPath(t, "lockstep")+" watch /cli/watch --from "+all[1].Position+" | head -1; echo over")
 	term.WaitText(t, "over")
 }
 
-// stoppedLockKillsCommand suspends lockstep until its grant expires. The command and its child ignore
+// testSuspendedCLIKillsCommand suspends lockstep until its grant expires. The command and its child ignore
 // SIGTERM, but must be dead before another client acquires the lock. lockstep then resumes
 // automatically and exits with code 76.
-func stoppedLockKillsCommand(t *testing.T, c *harness.Cluster) {
-	p, pids := holdWithChild(t, c, "/cli/stopped")
+func testSuspendedCLIKillsCommand(t *testing.T, c *harness.Cluster) {
+	p, pids := holdLockWithChildProcess(t, c, "/cli/stopped")
 	p.Signal(t, syscall.SIGSTOP)
-	code, out := c.Run(t, "lock", "/cli/stopped", "--wait", "20s", "--", "sh", "-c", noneRuns, "sh", pids)
+	code, out := c.RunCLI(t, "lock", "/cli/stopped", "--wait", "20s", "--", "sh", "-c", noneRunningScript, "sh", pids)
 	assert.Equal(t, 0, code, "none of %s runs when the next one is granted the lock: %s", pids, out)
 	assert.Equal(t, 76, p.Wait(t), p.Output())
 }
 
-// noneRuns is a script that fails if any of the processes is running. It ignores zombies.
-const noneRuns = `for pid in $(echo $1 | tr , ' '); do
+// noneRunningScript is a script that fails if any of the processes is running. It ignores zombies.
+const noneRunningScript = `for pid in $(echo $1 | tr , ' '); do
   state=$(cut -d ' ' -f 3 /proc/$pid/stat 2>/dev/null)
   case "$state" in ''|Z) ;; *) echo "$pid runs: $state"; exit 1 ;; esac
 done`
 
-func killedLockTakesCommandAlong(t *testing.T, c *harness.Cluster) {
+func testKilledCLIKillsCommand(t *testing.T, c *harness.Cluster) {
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
-	p, pids := holdWithChild(t, c, "/cli/killed")
+	p, pids := holdLockWithChildProcess(t, c, "/cli/killed")
 	left := func() []os.DirEntry {
 		entries, err := os.ReadDir(tmp)
 		require.NoError(t, err)
@@ -254,73 +254,73 @@ func killedLockTakesCommandAlong(t *testing.T, c *harness.Cluster) {
 	}
 	assert.Len(t, left(), 1, "the control socket")
 	p.Signal(t, syscall.SIGKILL)
-	harness.Eventually(t, "the death of the command and its child", func() bool { return !anyRuns(t, pids) })
+	harness.Eventually(t, "the death of the command and its child", func() bool { return !isAnyProcessRunning(t, pids) })
 	harness.Eventually(t, "an empty temporary directory", func() bool { return len(left()) == 0 })
 }
 
-// holdWithChild holds the lock with a command that has a child. Both ignore signals. It returns
+// holdLockWithChildProcess holds the lock with a command that has a child. Both ignore signals. It returns
 // their process IDs.
-func holdWithChild(t *testing.T, c *harness.Cluster, path string) (p *harness.Process, pids string) {
+func holdLockWithChildProcess(t *testing.T, c *harness.Cluster, path string) (p *harness.Process, pids string) {
 	t.Helper()
-	p = c.CLI(t, "lock", path, "--ttl", "3s", "--", "sh", "-c",
+	p = c.StartCLI(t, "lock", path, "--ttl", "3s", "--", "sh", "-c",
 		`trap '' TERM; sh -c "trap '' TERM; while :; do sleep 0.05; done" & echo holding $$,$!; wait; wait`)
-	return p, strings.TrimSpace(p.Line(t, "holding "))
+	return p, strings.TrimSpace(p.WaitLine(t, "holding "))
 }
 
-func anyRuns(t *testing.T, pids string) bool {
+func isAnyProcessRunning(t *testing.T, pids string) bool {
 	t.Helper()
 	for field := range strings.SplitSeq(pids, ",") {
 		pid, err := strconv.Atoi(field)
 		require.NoError(t, err)
-		if running(pid) {
+		if isProcessRunning(pid) {
 			return true
 		}
 	}
 	return false
 }
 
-func holdEnds(t *testing.T, c *harness.Cluster) {
+func testHoldExpiryStopsCommand(t *testing.T, c *harness.Cluster) {
 	stalls, began := harness.StartStallMeter(t), time.Now()
-	code, out := c.Run(t, "lock", "/cli/hold", "--hold", "4s", "--", "sh", "-c",
+	code, out := c.RunCLI(t, "lock", "/cli/hold", "--hold", "4s", "--", "sh", "-c",
 		"trap 'echo told to stop; exit 0' TERM; while :; do sleep 0.02; done")
 	assert.Equal(t, 76, code, out)
 	assert.Contains(t, out, "told to stop")
 	assert.Contains(t, out, "because --hold is about to expire")
-	assert.Less(t, time.Since(began), 10*time.Second+2*stalls.Stalled())
-	code, out = c.Run(t, "lock", "/cli/hold", "--wait", "10s", "--", "true")
+	assert.Less(t, time.Since(began), 10*time.Second+2*stalls.TotalStall())
+	code, out = c.RunCLI(t, "lock", "/cli/hold", "--wait", "10s", "--", "true")
 	assert.Equal(t, 0, code, out)
 
 	// A lock delay gives the command's last writes time to settle.
-	code, out = c.Run(t, "lock", "/cli/settles", "--hold", "1s", "--delay", "10m", "--", "sleep", "600")
+	code, out = c.RunCLI(t, "lock", "/cli/settles", "--hold", "1s", "--delay", "10m", "--", "sleep", "600")
 	assert.Equal(t, 76, code, out)
 	harness.Eventually(t, "the lock delay", func() bool {
-		_, out := c.Run(t, "locks", "/cli/settles")
-		return contains(out, "DELAYED")
+		_, out := c.RunCLI(t, "locks", "/cli/settles")
+		return containsAll(out, "DELAYED")
 	})
-	code, out = c.Run(t, "lock", "/cli/settles", "--try", "--", "true")
+	code, out = c.RunCLI(t, "lock", "/cli/settles", "--try", "--", "true")
 	assert.Equal(t, 75, code, out)
 }
 
-func interruptedWhileWaiting(t *testing.T, c *harness.Cluster) {
-	held := c.CLI(t, "lock", "/cli/int", "--", "sh", "-c", "echo holding; sleep 600")
-	held.Line(t, "holding")
-	waiting := c.CLI(t, "lock", "/cli/int", "--", "true")
+func testInterruptWhileWaiting(t *testing.T, c *harness.Cluster) {
+	held := c.StartCLI(t, "lock", "/cli/int", "--", "sh", "-c", "echo holding; sleep 600")
+	held.WaitLine(t, "holding")
+	waiting := c.StartCLI(t, "lock", "/cli/int", "--", "true")
 	harness.Eventually(t, "a waiter", func() bool {
-		_, out := c.Run(t, "waiters", "/cli/int")
-		return contains(out, "/cli/int ")
+		_, out := c.RunCLI(t, "waiters", "/cli/int")
+		return containsAll(out, "/cli/int ")
 	})
 	waiting.Signal(t, syscall.SIGINT)
 	assert.Equal(t, 128+2, waiting.Wait(t), waiting.Output())
 	harness.Eventually(t, "the waiter to be gone", func() bool {
-		_, out := c.Run(t, "waiters", "/cli/int")
-		return contains(out, "No requests are waiting")
+		_, out := c.RunCLI(t, "waiters", "/cli/int")
+		return containsAll(out, "No requests are waiting")
 	})
 	held.Signal(t, syscall.SIGINT)
 	held.Wait(t)
 }
 
-// stranger checks that a certificate from an untrusted CA is rejected with a clear message.
-func stranger(t *testing.T, c *harness.Cluster) {
+// testUntrustedCertRejected checks that a certificate from an untrusted CA is rejected with a clear message.
+func testUntrustedCertRejected(t *testing.T, c *harness.Cluster) {
 	dir := t.TempDir()
 	valid := certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}
 	require.NoError(t, pki.InitCA(filepath.Join(dir, "pki"), "dev", valid))
@@ -328,34 +328,34 @@ func stranger(t *testing.T, c *harness.Cluster) {
 	require.NoError(t, err)
 	require.NoError(t, pki.IssueClient(a, dir, "mallory", valid))
 	// The client has the real CA's certificate, so it accepts the nodes.
-	ca := filepath.Join(c.Data, "client", "ca.pem")
-	code, out := c.Run(t, "lock", "/cli/stranger", "--timeout", "5s", "--ca", ca,
+	ca := filepath.Join(c.DataDir, "client", "ca.pem")
+	code, out := c.RunCLI(t, "lock", "/cli/stranger", "--timeout", "5s", "--ca", ca,
 		"--cert", filepath.Join(dir, "client.pem"), "--key", filepath.Join(dir, "client-key.pem"), "--", "true")
 	assert.Equal(t, 77, code, out)
-	code, out = c.Run(t, "lock", "/cli/stranger", "--timeout", "5s", "--ca", filepath.Join(dir, "ca.pem"),
+	code, out = c.RunCLI(t, "lock", "/cli/stranger", "--timeout", "5s", "--ca", filepath.Join(dir, "ca.pem"),
 		"--cert", filepath.Join(dir, "client.pem"), "--key", filepath.Join(dir, "client-key.pem"), "--", "true")
 	assert.Equal(t, 77, code, out)
 	assert.Contains(t, out, "the endpoints and certificates belong to the same cluster")
 }
 
-// expiring checks the warning about a certificate that is about to expire.
-func expiring(t *testing.T, c *harness.Cluster) {
-	a, err := pki.ReadCA(filepath.Join(c.Data, "pki"))
+// testExpiringCertWarning checks the warning about a certificate that is about to expire.
+func testExpiringCertWarning(t *testing.T, c *harness.Cluster) {
+	a, err := pki.ReadCA(filepath.Join(c.DataDir, "pki"))
 	require.NoError(t, err)
 	dir := t.TempDir()
 	require.NoError(t, pki.IssueClient(a, dir, "cron", certs.Validity{IssuedAt: time.Now(), Lifetime: 5*time.Hour + time.Minute}))
-	code, out := c.Run(t, "lock", "/cli/expiring", "--ca", filepath.Join(dir, "ca.pem"),
+	code, out := c.RunCLI(t, "lock", "/cli/expiring", "--ca", filepath.Join(dir, "ca.pem"),
 		"--cert", filepath.Join(dir, "client.pem"), "--key", filepath.Join(dir, "client-key.pem"), "--", "true")
 	assert.Zero(t, code, out)
 	assert.Contains(t, out, "client.pem (cron) expires in 5 hours")
 }
 
-// configured runs lockstep like cron does, in a different directory and with a minimal environment.
-func configured(t *testing.T, c *harness.Cluster) {
+// testConfigFileOnly runs lockstep like cron does, in a different directory and with a minimal environment.
+func testConfigFileOnly(t *testing.T, c *harness.Cluster) {
 	home := t.TempDir()
 	run := func(args ...string) (int, string) {
-		lockstep := harness.Binary(t, "lockstep")
-		p := harness.Start(t, harness.Command{Path: "/usr/bin/env", Args: append([]string{"-i", "HOME=" + home, lockstep}, args...), Dir: home})
+		lockstep := harness.BinaryPath(t, "lockstep")
+		p := harness.StartProcess(t, harness.Command{Path: "/usr/bin/env", Args: append([]string{"-i", "HOME=" + home, lockstep}, args...), Dir: home})
 		return p.Wait(t), p.Output()
 	}
 	code, out := run("lock", "/cli/cron", "--cluster", "dev", "--", "/bin/true")
@@ -367,7 +367,7 @@ func configured(t *testing.T, c *harness.Cluster) {
 		require.NoError(t, os.WriteFile(file, fmt.Appendf(nil,
 			"default: %[1]s\nclusters:\n  %[1]s:\n    endpoints: [%[2]s]\n"+
 				"    ca: %[3]s/ca.pem\n    cert: %[3]s/client.pem\n    key: %[3]s/client-key.pem\n",
-			cluster, c.Nodes[0].Address, filepath.Join(c.Data, "client")), 0o600))
+			cluster, c.Nodes[0].Address, filepath.Join(c.DataDir, "client")), 0o600))
 	}
 	write("dev")
 	code, out = run("lock", "/cli/cron", "--", "/bin/sh", "-c", "echo holds $LOCKSTEP_PATH")
@@ -382,8 +382,8 @@ func configured(t *testing.T, c *harness.Cluster) {
 	assert.Equal(t, 77, code, "the nodes do not belong to the cluster that the file names: %s", out)
 }
 
-// running reports whether the process exists and is not a zombie.
-func running(pid int) bool {
+// isProcessRunning reports whether the process exists and is not a zombie.
+func isProcessRunning(pid int) bool {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return false
@@ -392,54 +392,54 @@ func running(pid int) bool {
 	return !strings.HasPrefix(after, "Z")
 }
 
-func heldOn(t *testing.T, c *harness.Cluster) {
-	lockstep := harness.Binary(t, "lockstep")
-	term := c.Terminal(t, "sh", "-c", lockstep+" lock /cli/cron --min-hold 10m -- true; echo code-$?")
+func testMinHoldKeepsLock(t *testing.T, c *harness.Cluster) {
+	lockstep := harness.BinaryPath(t, "lockstep")
+	term := c.StartTerminal(t, "sh", "-c", lockstep+" lock /cli/cron --min-hold 10m -- true; echo code-$?")
 	term.WaitText(t, "lockstep: command exited; holding the lock for another ")
-	code, out := c.Run(t, "lock", "/cli/cron", "--try", "--", "true")
+	code, out := c.RunCLI(t, "lock", "/cli/cron", "--try", "--", "true")
 	assert.Equal(t, 75, code, "the other host comes a little later: %s", out)
 	for _, args := range [][]string{{"--skip"}, {"--skip", "--wait", "1500ms"}} { // long enough for the waiting message
-		code, out = c.Run(t, append(append([]string{"lock", "/cli/cron"}, args...), "--", "echo", "again")...)
+		code, out = c.RunCLI(t, append(append([]string{"lock", "/cli/cron"}, args...), "--", "echo", "again")...)
 		assert.Equal(t, 0, code, "%v", args)
 		assert.Empty(t, out, "%v: cron mails what is printed", args)
 	}
-	code, out = c.Run(t, "release", "/cli/cron", "--force")
+	code, out = c.RunCLI(t, "release", "/cli/cron", "--force")
 	assert.Equal(t, 0, code, out)
 	term.WaitText(t, "code-0")
-	code, out = c.Run(t, "lock", "/cli/cron", "--min-hold", "1s", "--", "true")
+	code, out = c.RunCLI(t, "lock", "/cli/cron", "--min-hold", "1s", "--", "true")
 	assert.Equal(t, 0, code)
 	assert.Empty(t, out, "cron mails what is printed")
-	term = c.Terminal(t, "sh", "-c", "trap : INT; "+lockstep+" lock /cli/cron --min-hold 10m -- true; echo code-$?")
+	term = c.StartTerminal(t, "sh", "-c", "trap : INT; "+lockstep+" lock /cli/cron --min-hold 10m -- true; echo code-$?")
 	term.WaitText(t, "holding the lock for another ")
 	term.Type(t, "\x03")
 	term.WaitText(t, "code-130") // this breaks a bash loop
-	p := c.CLI(t, "lock", "/cli/cron", "--min-hold", "10m", "--", "echo", "ran")
-	p.Line(t, "ran")
+	p := c.StartCLI(t, "lock", "/cli/cron", "--min-hold", "10m", "--", "echo", "ran")
+	p.WaitLine(t, "ran")
 	p.Signal(t, syscall.SIGTERM)
 	assert.Equal(t, 0, p.Wait(t), "the command's own exit code")
-	code, out = c.Run(t, "lock", "/cli/cron", "--min-hold", "1ms", "--wait", "10s", "--", "true")
+	code, out = c.RunCLI(t, "lock", "/cli/cron", "--min-hold", "1ms", "--wait", "10s", "--", "true")
 	assert.Equal(t, 0, code, out)
 }
 
-func timeoutLimitsTheWait(t *testing.T, c *harness.Cluster) {
-	holder := c.CLI(t, "lock", "/cli/timeout", "--", "sh", "-c", "echo holding; sleep 600")
-	holder.Line(t, "holding")
+func testTimeoutLimitsWait(t *testing.T, c *harness.Cluster) {
+	holder := c.StartCLI(t, "lock", "/cli/timeout", "--", "sh", "-c", "echo holding; sleep 600")
+	holder.WaitLine(t, "holding")
 	for _, args := range [][]string{
 		{"lock", "/cli/timeout", "--timeout", "2s", "--", "true"},
 		{"acquire", "/cli/timeout", "--ttl", "1m", "--timeout", "2s"},
 	} {
-		code, out := c.Run(t, args...)
+		code, out := c.RunCLI(t, args...)
 		assert.Equal(t, 75, code, out)
 		assert.Contains(t, out, "--wait")
 	}
 }
 
-func reportsWaitReason(t *testing.T, c *harness.Cluster) {
-	held := c.CLI(t, "lock", "/cli/busy", "--", "sh", "-c", "echo holding; sleep 600")
-	held.Line(t, "holding")
-	waits := c.CLI(t, "lock", "/cli/busy", "--", "true")
-	said := waits.Line(t, "lockstep: waiting for /cli/busy, which ")
-	assert.Regexp(t, `@.+\[\d+\] sh has held for \d`, said)
+func testReportsWaitReason(t *testing.T, c *harness.Cluster) {
+	held := c.StartCLI(t, "lock", "/cli/busy", "--", "sh", "-c", "echo holding; sleep 600")
+	held.WaitLine(t, "holding")
+	waits := c.StartCLI(t, "lock", "/cli/busy", "--", "true")
+	output := waits.WaitLine(t, "lockstep: waiting for /cli/busy, which ")
+	assert.Regexp(t, `@.+\[\d+\] sh has held for \d`, output)
 	held.Signal(t, syscall.SIGTERM)
 	held.Wait(t)
 	assert.Equal(t, 0, waits.Wait(t))

@@ -12,7 +12,7 @@ import (
 	"lockstep/e2e/harness"
 )
 
-const redisPairs = `import redis, sys
+const redisCyclesScript = `import redis, sys
 lock = redis.Redis.from_url("redis://" + sys.argv[1]).lock("pairs", timeout=30)
 for line in sys.stdin:
     for _ in range(int(line)):
@@ -20,13 +20,13 @@ for line in sys.stdin:
             pass
     print("done", flush=True)`
 
-// timePairs returns how long a "pairs" process takes to run the given number of acquire/release cycles.
-func timePairs(b *testing.B, p *harness.Process, pairs int) time.Duration {
+// timeLockCycles returns how long a "pairs" process takes to run the given number of acquire/release cycles.
+func timeLockCycles(b *testing.B, p *harness.Process, cycles int) time.Duration {
 	b.Helper()
 	began, before := time.Now(), len(p.Lines())
-	p.Send(strconv.Itoa(pairs))
+	p.SendLine(strconv.Itoa(cycles))
 	for !slices.Contains(p.Lines()[before:], "done") {
-		if p.Ended() {
+		if p.Exited() {
 			b.Fatal(p.Output())
 		}
 		time.Sleep(2 * time.Millisecond)
@@ -38,37 +38,37 @@ func timePairs(b *testing.B, p *harness.Process, pairs int) time.Duration {
 // leader's plaintext Redis port. It then stops the leader and measures how long each client takes to
 // recover once a new leader is serving.
 func BenchmarkClients(b *testing.B) {
-	const pairs = 300
-	c := harness.StartCluster(b, harness.Options{Redis: true})
+	const cycles = 300
+	c := harness.StartCluster(b, harness.Options{EnableRedis: true})
 	leader := c.WaitLeader(b)
 	processes := map[string]*harness.Process{
-		"redis-py": harness.Start(b, harness.Command{Path: "/usr/bin/python3", Args: []string{"-c", redisPairs, leader.Redis}}),
+		"redis-py": harness.StartProcess(b, harness.Command{Path: "/usr/bin/python3", Args: []string{"-c", redisCyclesScript, leader.RedisAddress}}),
 	}
-	all := []installedClient{installWheel(b), installTarball(b)}
+	all := []installedClient{installPythonClient(b), installTypeScriptClient(b)}
 	for _, l := range all {
-		processes[l.name] = l.start(b, c.Data, nil, "app", "pairs", "/"+l.name)
+		processes[l.language] = l.startProgram(b, c.DataDir, nil, "app", "pairs", "/"+l.language)
 	}
 	times := map[string][]time.Duration{}
 	for b.Loop() {
 		for name, p := range processes {
-			times[name] = append(times[name], timePairs(b, p, pairs)/pairs)
+			times[name] = append(times[name], timeLockCycles(b, p, cycles)/cycles)
 		}
 	}
 	for _, l := range all {
 		leader, elected := c.WaitLeader(b), make(chan time.Time)
-		timePairs(b, processes[l.name], pairs)
+		timeLockCycles(b, processes[l.language], cycles)
 		leader.Process.Signal(b, syscall.SIGSTOP)
 		go func() {
-			for !slices.ContainsFunc(c.Followers(leader), func(n *harness.Node) bool { s := c.Status(n); return s != nil && s.Serving }) {
+			for !slices.ContainsFunc(c.Followers(leader), func(n *harness.Node) bool { s := c.NodeStatus(n); return s != nil && s.Serving }) {
 				time.Sleep(10 * time.Millisecond)
 			}
 			elected <- time.Now()
 		}()
-		timePairs(b, processes[l.name], 1)
+		timeLockCycles(b, processes[l.language], 1)
 		done := time.Now()
-		b.ReportMetric(done.Sub(<-elected).Seconds(), l.name+"-s-after-election")
+		b.ReportMetric(done.Sub(<-elected).Seconds(), l.language+"-s-after-election")
 		leader.Process.Signal(b, syscall.SIGCONT)
-		c.WaitServing(b, leader)
+		c.WaitCaughtUp(b, leader)
 	}
 	for name, all := range times {
 		slices.Sort(all)

@@ -18,8 +18,8 @@ import (
 	"lockstep/internal/clientconfig"
 )
 
-// clientFiles generates configuration files with the CLI and creates modified copies.
-const clientFiles = `
+// clientConfigFilesScript generates configuration files with the CLI and creates modified copies.
+const clientConfigFilesScript = `
 lockstepd certs init --dir pki --cluster orders
 long="$(printf 'long name %.0s' {1..12})end"
 odd="it's \"é😀\": ${long// /  #}"
@@ -49,8 +49,7 @@ edit proxy $'s/^    key:.*/&\\\n    server-name: locks.example.com\\\n    only-e
 edit content 's/ca.pem/"-----BEGIN x"/'
 `
 
-// clientSetting is the input to a configuration lookup.
-type clientSetting struct {
+type configLookupInput struct {
 	Dir     string            `json:"dir"`
 	Env     map[string]string `json:"env"`
 	Options struct {
@@ -64,14 +63,14 @@ type clientSetting struct {
 	} `json:"options"`
 }
 
-type clientFinding struct {
+type configLookupResult struct {
 	Endpoints                     []string
 	Cluster, CA, Cert, Key, Error string
 	ServerName                    string
 	OnlyEndpoints                 bool
 }
 
-func generateClientSetting(rng *rand.Rand, dir string) (s clientSetting) {
+func randomConfigLookupInput(rng *rand.Rand, dir string) (s configLookupInput) {
 	oneIn := func(n int, values ...string) string {
 		if rng.IntN(n) > 0 {
 			return ""
@@ -103,9 +102,9 @@ func generateClientSetting(rng *rand.Rand, dir string) (s clientSetting) {
 	return s
 }
 
-// find returns the configuration resolved by the Go client. On error, it returns a pattern matching
+// lookUpWithGoClient returns the configuration resolved by the Go client. On error, it returns a pattern matching
 // the file and line.
-func (s clientSetting) find(t *testing.T) clientFinding {
+func (s configLookupInput) lookUpWithGoClient(t *testing.T) configLookupResult {
 	t.Helper()
 	t.Chdir(s.Dir)
 	for name, value := range s.Env {
@@ -115,29 +114,29 @@ func (s clientSetting) find(t *testing.T) clientFinding {
 	found, err := clientconfig.Resolve(clientconfig.Options{
 		Endpoints: o.Endpoints, CA: o.CA, Cert: o.Cert, Key: o.Key, DataDir: o.Data, Cluster: o.Cluster, ConfigFile: o.Config,
 	})
-	if inFile, is := errors.AsType[*clientconfig.Error](err); is {
-		return clientFinding{Error: fmt.Sprintf(`^\Q%v: \E`, clientconfig.Origin{File: inFile.File, Line: inFile.Line})}
+	if inFile, ok := errors.AsType[*clientconfig.Error](err); ok {
+		return configLookupResult{Error: fmt.Sprintf(`^\Q%v: \E`, clientconfig.Origin{File: inFile.File, Line: inFile.Line})}
 	} else if err != nil {
-		return clientFinding{Error: "."}
+		return configLookupResult{Error: "."}
 	}
 	full := func(v clientconfig.SourcedValue) string {
 		path, err := filepath.Abs(v.Value)
 		require.NoError(t, err)
 		return path
 	}
-	return clientFinding{
+	return configLookupResult{
 		Endpoints: found.Endpoints, Cluster: found.Cluster.Value, CA: full(found.CA), Cert: full(found.Cert), Key: full(found.Key),
 		ServerName: found.ServerName.Value, OnlyEndpoints: found.OnlyEndpoints.Value == "true",
 	}
 }
 
-func clientConfigMatchesGo(t *testing.T, all []installedClient) {
+func testClientConfigMatchesGo(t *testing.T, all []installedClient) {
 	t.Helper()
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	require.NoError(t, err)
-	clientScript(t, dir, clientFiles)
-	harness.Prepare(t, dir+"/checkout/data", 3)
-	harness.Prepare(t, dir+"/other", 1)
+	runBashScript(t, dir, clientConfigFilesScript)
+	harness.WriteClusterFiles(t, dir+"/checkout/data", 3)
+	harness.WriteClusterFiles(t, dir+"/other", 1)
 	edited, err := filepath.Glob(dir + "/edited-*")
 	require.NoError(t, err)
 	require.NotEmpty(t, edited)
@@ -145,11 +144,11 @@ func clientConfigMatchesGo(t *testing.T, all []installedClient) {
 	shared, err := filepath.Glob(dir + "/shared/*/*.yaml")
 	require.NoError(t, err)
 	edited = append(edited, shared...)
-	settings, rng := make([]clientSetting, 500), rand.New(rand.NewPCG(1, 0))
+	settings, rng := make([]configLookupInput, 500), rand.New(rand.NewPCG(1, 0))
 	for i := range settings {
-		settings[i] = generateClientSetting(rng, dir)
+		settings[i] = randomConfigLookupInput(rng, dir)
 		if i < len(edited) {
-			settings[i] = clientSetting{Dir: dir, Env: map[string]string{clientconfig.EnvConfig: edited[i]}}
+			settings[i] = configLookupInput{Dir: dir, Env: map[string]string{clientconfig.EnvConfig: edited[i]}}
 		}
 	}
 	encoded, err := json.Marshal(settings)
@@ -157,15 +156,15 @@ func clientConfigMatchesGo(t *testing.T, all []installedClient) {
 	require.NoError(t, os.WriteFile(dir+"/cases.json", encoded, 0o600))
 	lines := map[string][]string{}
 	for _, l := range all {
-		p := l.start(t, "", nil, "app", "find", dir+"/cases.json")
+		p := l.startProgram(t, "", nil, "app", "find", dir+"/cases.json")
 		require.Zero(t, p.Wait(t), p.Output())
-		lines[l.name] = p.Lines()
+		lines[l.language] = p.Lines()
 	}
 	usable := 0
 	for i, s := range settings {
-		want := s.find(t)
+		want := s.lookUpWithGoClient(t)
 		for name, printed := range lines {
-			var got clientFinding
+			var got configLookupResult
 			require.NoError(t, json.Unmarshal([]byte(printed[i]), &got))
 			if want.Error != "" {
 				require.Regexp(t, want.Error, got.Error, "%s with %+v", name, s)

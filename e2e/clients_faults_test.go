@@ -20,13 +20,13 @@ import (
 	"lockstep/e2e/harness"
 )
 
-func (l installedClient) countsWhileLeadersDie(t *testing.T) {
+func (l installedClient) testCounterWithLeaderKills(t *testing.T) {
 	t.Helper()
-	countWhileLeadersDie(t, harness.StartCluster(t, harness.Options{}), nil, slices.Repeat([]installedClient{l}, 20), 150, 450, 750)
+	runCounterWithLeaderKills(t, harness.StartCluster(t, harness.Options{}), nil, slices.Repeat([]installedClient{l}, 20), 150, 450, 750)
 }
 
-// countWhileLeadersDie has each client increment a counter 50 times, and kills the leader at the given counts.
-func countWhileLeadersDie(t *testing.T, c *harness.Cluster, env []string, clients []installedClient, kills ...int) {
+// runCounterWithLeaderKills has each client increment a counter 50 times, and kills the leader at the given counts.
+func runCounterWithLeaderKills(t *testing.T, c *harness.Cluster, env []string, clients []installedClient, kills ...int) {
 	t.Helper()
 	dir, total := t.TempDir(), 50*len(clients)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "counter"), []byte("0000"), 0o600))
@@ -39,13 +39,13 @@ func countWhileLeadersDie(t *testing.T, c *harness.Cluster, env []string, client
 	}
 	processes := make([]*harness.Process, len(clients))
 	for i, l := range clients {
-		processes[i] = l.start(t, c.Data, env, "app", "count", dir, strconv.Itoa(i))
+		processes[i] = l.startProgram(t, c.DataDir, env, "app", "count", dir, strconv.Itoa(i))
 	}
 	for _, p := range processes {
-		p.Line(t, "ready")
+		p.WaitLine(t, "ready")
 	}
 	for _, p := range processes {
-		p.Send("")
+		p.SendLine("")
 	}
 	for _, kill := range kills {
 		harness.Eventually(t, fmt.Sprint("a count of ", kill), func() bool { return counter() >= kill })
@@ -56,54 +56,54 @@ func countWhileLeadersDie(t *testing.T, c *harness.Cluster, env []string, client
 		require.NoError(t, os.Remove(pause(kill)))
 		leader.Start(t)
 	}
-	validities := reportedValidities(t, processes)
-	require.NoError(t, validities.Check())
-	require.Len(t, validities.All(), total)
+	intervals := collectGrantIntervals(t, processes)
+	require.NoError(t, intervals.CheckMutualExclusion())
+	require.Len(t, intervals.All(), total)
 	require.Equal(t, total, counter())
 }
 
-// reportedValidities waits for the processes. They all read the same monotonic clock.
-func reportedValidities(t *testing.T, processes []*harness.Process) *harness.Validities {
+// collectGrantIntervals waits for the processes. They all read the same monotonic clock.
+func collectGrantIntervals(t *testing.T, processes []*harness.Process) *harness.GrantIntervals {
 	t.Helper()
-	validities := new(harness.Validities)
+	intervals := new(harness.GrantIntervals)
 	for i, p := range processes {
 		require.Zero(t, p.Wait(t), p.Output())
 		for _, line := range p.Lines() {
-			v := harness.Validity{Path: "/counter", Client: strconv.Itoa(i)}
+			v := harness.GrantInterval{Path: "/counter", Client: strconv.Itoa(i)}
 			var begin, end int64
 			if _, err := fmt.Sscanf(line, "held %d %d %d %d", &v.Token, &v.Floor, &begin, &end); err != nil {
 				require.Regexp(t, "^ready$|until a node responds|still waiting for|--trace-warnings", line, p.Output())
 				continue
 			}
 			v.Begin, v.End = time.Unix(0, begin), time.Unix(0, end)
-			validities.Add(v)
+			intervals.Add(v)
 		}
 	}
-	return validities
+	return intervals
 }
 
-// clientsGetThroughWhileBusy exhausts the request quota. Nodes then reject GetStatus but still allow
+// testClientsRenewOverRequestQuota exhausts the request quota. Nodes then reject GetStatus but still allow
 // renewals and releases.
-func clientsGetThroughWhileBusy(t *testing.T, all []installedClient) {
+func testClientsRenewOverRequestQuota(t *testing.T, all []installedClient) {
 	t.Helper()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
-	clientScript(t, c.Data, "lockstep acl quota 'busy-*' --requests 1 --data .")
-	observer, holders := c.Client(t), map[string]*harness.Process{}
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
+	runBashScript(t, c.DataDir, "lockstep acl quota 'busy-*' --requests 1 --data .")
+	observer, holders := c.NewClient(t), map[string]*harness.Process{}
 	for _, l := range all {
-		password, _, err := admin.New(observer).IssuePassword(t.Context(), "busy-"+l.name, "", admin.PasswordLimits{})
+		password, _, err := admin.New(observer).IssuePassword(t.Context(), "busy-"+l.language, "", admin.PasswordLimits{})
 		require.NoError(t, err)
-		holders[password] = l.start(t, c.Data, []string{"LOCKSTEP_PASSWORD=" + password}, "app", "hold", "/"+l.name, "12")
+		holders[password] = l.startProgram(t, c.DataDir, []string{"LOCKSTEP_PASSWORD=" + password}, "app", "hold", "/"+l.language, "12")
 	}
 	own, err := c.Credentials()
 	require.NoError(t, err)
-	rival := &http.Client{Transport: &http.Transport{TLSClientConfig: own.ClientTLS("http/1.1")}}
-	defer rival.CloseIdleConnections()
+	flooder := &http.Client{Transport: &http.Transport{TLSClientConfig: own.ClientTLS("http/1.1")}}
+	defer flooder.CloseIdleConnections()
 	for password, p := range holders {
-		p.Line(t, "holds ")
+		p.WaitLine(t, "holds ")
 		go func() {
 			url := "https://:" + password + "@" + c.Nodes[0].Address + "/lockstep.v1.ClusterService/GetStatus"
 			for ; t.Context().Err() == nil; time.Sleep(10 * time.Millisecond) {
-				if response, err := rival.Post(url, "application/json", strings.NewReader("{}")); err == nil {
+				if response, err := flooder.Post(url, "application/json", strings.NewReader("{}")); err == nil {
 					_, _ = io.Copy(io.Discard, response.Body)
 					_ = response.Body.Close()
 				}
@@ -112,8 +112,8 @@ func clientsGetThroughWhileBusy(t *testing.T, all []installedClient) {
 	}
 	time.Sleep(6 * time.Second) // several heartbeats
 	for _, p := range holders {
-		p.Send("")
-		p.Line(t, "released")
+		p.SendLine("")
+		p.WaitLine(t, "released")
 	}
 	locks, err := observer.ListLocks(t.Context(), "/").Collect()
 	require.NoError(t, err)

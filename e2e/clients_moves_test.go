@@ -25,21 +25,21 @@ import (
 	"lockstep/internal/testenv"
 )
 
-const roleMover = "mover"
+const roleRangeMover = "mover"
 
-// moveUntil starts a move and pauses it at the given phase. Send a line to the process to resume it.
-func moveUntil(t *testing.T, f harness.Federation, prefix, to string, phase federation.Phase) *harness.Process {
+// startMovePausedAt starts a move and pauses it at the given phase. Send a line to the process to resume it.
+func startMovePausedAt(t *testing.T, f harness.Federation, prefix, to string, phase federation.Phase) *harness.Process {
 	t.Helper()
 	self, err := os.Executable()
 	require.NoError(t, err)
-	p := harness.Start(t, harness.Command{
-		Path: self, Args: []string{prefix, to, string(phase)}, Env: []string{envRole + "=" + roleMover, "LOCKSTEP_DATA=" + f["a"].Data},
+	p := harness.StartProcess(t, harness.Command{
+		Path: self, Args: []string{prefix, to, string(phase)}, Env: []string{envHelperRole + "=" + roleRangeMover, "LOCKSTEP_DATA=" + f["a"].DataDir},
 	})
-	p.Line(t, "reached")
+	p.WaitLine(t, "reached")
 	return p
 }
 
-func runMover() error {
+func runRangeMover() error {
 	c, err := client.Open(context.Background())
 	if err != nil {
 		return err
@@ -65,10 +65,10 @@ CREATE FUNCTION store(text, bigint, bigint, int, text) RETURNS int LANGUAGE sql 
   UPDATE counters SET n = $4 WHERE path = $1 RETURNING n;
 $$`
 
-// increment adds 1 to a row under its lock, and keeps a copy in the lock's value.
-func increment(t *testing.T, c conformance.Client, db *sql.DB, path string) {
+// incrementCounterRow adds 1 to a row under its lock, and keeps a copy in the lock's value.
+func incrementCounterRow(t *testing.T, c conformance.Client, db *sql.DB, path string) {
 	t.Helper()
-	holder := c.Hold("lock %s", path)
+	holder := c.MustAcquire("lock %s", path)
 	var n int
 	require.NoError(t, db.QueryRow("SELECT n FROM counters WHERE path = $1", path).Scan(&n))
 	require.Equal(t, strconv.Itoa(n), cmp.Or(c.Do("get %s", path), "0"))
@@ -80,13 +80,13 @@ func increment(t *testing.T, c conformance.Client, db *sql.DB, path string) {
 
 // Clients increment counters while their range is moved between clusters. They wait for locks
 // indefinitely, so every call must succeed.
-func TestClientsCountWhileARangeMoves(t *testing.T) {
+func TestClientsLoseNoIncrementsDuringRangeMoves(t *testing.T) {
 	testenv.SkipIfShort(t, "moves a range 40 times")
 	const moves = 2 * 20
 	db := startPostgreSQL(t)
-	db.run(t, countersSchema)
+	db.execStatements(t, countersSchema)
 	f := harness.StartFederation(t, harness.Options{}, "a", "b")
-	pool, err := sql.Open("postgres", db.shell[len(db.shell)-1])
+	pool, err := sql.Open("postgres", db.cliCommand[len(db.cliCommand)-1])
 	require.NoError(t, err)
 	defer pool.Close()
 	var counters sync.WaitGroup
@@ -96,11 +96,11 @@ func TestClientsCountWhileARangeMoves(t *testing.T) {
 	defer stop()
 	paths := []string{"/counters/1", "/counters/2"}
 	for _, l := range conformance.Languages {
-		c := l.Start(t, "LOCKSTEP_DATA="+f["a"].Data).Open(t, "")
+		c := l.StartDriver(t, "LOCKSTEP_DATA="+f["a"].DataDir).OpenClient(t, "")
 		for _, path := range paths {
 			counters.Go(func() {
 				for ; counting.Err() == nil; time.Sleep(20 * time.Millisecond) {
-					increment(t, c, pool, path)
+					incrementCounterRow(t, c, pool, path)
 					total.Add(1)
 				}
 			})
@@ -108,22 +108,22 @@ func TestClientsCountWhileARangeMoves(t *testing.T) {
 	}
 	writers := strconv.Itoa(len(conformance.Languages) * len(paths))
 	awaitWrites := func() {
-		last := db.value(t, "SELECT coalesce(max(id), 0) FROM writes")
+		last := db.queryValue(t, "SELECT coalesce(max(id), 0) FROM writes")
 		harness.Eventually(t, "a write of each counter", func() bool {
-			return db.value(t, "SELECT count(DISTINCT (path, client)) FROM writes WHERE id > "+last) == writers
+			return db.queryValue(t, "SELECT count(DISTINCT (path, client)) FROM writes WHERE id > "+last) == writers
 		})
 	}
 	awaitWrites()
 	for i := range moves {
-		old := strings.Fields(db.value(t, "SELECT concat_ws(' ', path, token, floor) FROM writes ORDER BY id DESC LIMIT 1"))
+		old := strings.Fields(db.queryValue(t, "SELECT concat_ws(' ', path, token, floor) FROM writes ORDER BY id DESC LIMIT 1"))
 		moveWithFault(t, f, i)
 		awaitWrites()
-		require.Equal(t, sqlStale, db.check(t, old[0], old[1], old[2]), "a late writer from the old cluster")
+		require.Equal(t, sqlStateStaleToken, db.callFence(t, old[0], old[1], old[2]), "a late writer from the old cluster")
 	}
 	stop()
 	counters.Wait()
-	require.Equal(t, fmt.Sprint(total.Load()), db.value(t, "SELECT sum(n) FROM counters"))
-	require.Equal(t, "0", db.value(t, `SELECT count(*) FROM
+	require.Equal(t, fmt.Sprint(total.Load()), db.queryValue(t, "SELECT sum(n) FROM counters"))
+	require.Equal(t, "0", db.queryValue(t, `SELECT count(*) FROM
 		(SELECT floor < lag(token) OVER (PARTITION BY path ORDER BY id) AS low FROM writes) AS floors WHERE low`))
 	t.Logf("%d increments during %d moves", total.Load(), moves)
 }
@@ -136,18 +136,18 @@ func moveWithFault(t *testing.T, f harness.Federation, i int) {
 	phases := []federation.Phase{
 		federation.PhaseDraining, federation.PhaseCopying, federation.PhaseCopied, federation.PhaseGiven, federation.PhaseMoved,
 	}
-	mover := moveUntil(t, f, "/counters", to, phases[i%len(phases)])
+	mover := startMovePausedAt(t, f, "/counters", to, phases[i%len(phases)])
 	if victim := []*harness.Cluster{nil, f[from], f[to]}[i%3]; victim == nil {
 		mover.Kill(t)
 	} else {
 		leader := victim.WaitLeader(t)
 		leader.Kill(t)
-		mover.Send("")
+		mover.SendLine("")
 		if mover.Wait(t) != 0 {
 			t.Logf("move %d: %s", i, mover.Output()) // the drain may have timed out
 		}
 		leader.Start(t)
-		victim.WaitServing(t, leader)
+		victim.WaitCaughtUp(t, leader)
 	}
-	f["a"].Must(t, "routes", "move", "/counters", "--to", to)
+	f["a"].MustRunCLI(t, "routes", "move", "/counters", "--to", to)
 }

@@ -27,7 +27,7 @@ import (
 	"lockstep/internal/testenv"
 )
 
-const nginxFrame = `daemon off; master_process off; pid nginx.pid; events {}
+const nginxConfigTemplate = `daemon off; master_process off; pid nginx.pid; events {}
 http { access_log off; client_body_temp_path t; proxy_temp_path t; fastcgi_temp_path t; uwsgi_temp_path t; scgi_temp_path t; %s }`
 
 // startProxy runs haproxy or nginx with a configuration from docs/deploy/networking.md, and returns its address.
@@ -35,23 +35,23 @@ func startProxy(t *testing.T, c *harness.Cluster, dir, name, config string) stri
 	t.Helper()
 	address, args := harness.FreeAddress(t), []string{"-db", "-n", "200", "-f", "config"}
 	if name == "nginx" {
-		config, args = fmt.Sprintf(nginxFrame, config), []string{"-e", "stderr", "-p", dir, "-c", "config"}
+		config, args = fmt.Sprintf(nginxConfigTemplate, config), []string{"-e", "stderr", "-p", dir, "-c", "config"}
 	}
-	terms := []string{" :443", " " + address, " 443", " " + address, "/etc/lockstep/ca.pem", c.Data + "/client/ca.pem", "/etc/lockstep", dir}
+	terms := []string{" :443", " " + address, " 443", " " + address, "/etc/lockstep/ca.pem", c.DataDir + "/client/ca.pem", "/etc/lockstep", dir}
 	for _, n := range c.Nodes {
 		terms = append(terms, n.Name+".example.com:7411", n.Address)
 	}
 	require.NoError(t, os.WriteFile(dir+"/config", []byte(strings.NewReplacer(terms...).Replace(config)), 0o600))
-	p := harness.Start(t, harness.Command{Path: testenv.FindBinaryOrSkip(t, "/usr/sbin/"+name), Args: args, Dir: dir})
+	p := harness.StartProcess(t, harness.Command{Path: testenv.FindBinaryOrSkip(t, "/usr/sbin/"+name), Args: args, Dir: dir})
 	t.Cleanup(func() { t.Log(p.Output()) })
 	awaitListener(t, address)
 	return address
 }
 
-// behind returns the environment for a client behind a TLS-terminating proxy. The last variable is the password.
-func behind(t *testing.T, c *harness.Cluster, address, ca string) []string {
+// proxiedClientEnv returns the environment for a client behind a TLS-terminating proxy. The last variable is the password.
+func proxiedClientEnv(t *testing.T, c *harness.Cluster, address, ca string) []string {
 	t.Helper()
-	password, _, err := admin.New(c.Client(t)).IssuePassword(t.Context(), "web", "", admin.PasswordLimits{})
+	password, _, err := admin.New(c.NewClient(t)).IssuePassword(t.Context(), "web", "", admin.PasswordLimits{})
 	require.NoError(t, err)
 	return []string{
 		"LOCKSTEP_ENDPOINTS=" + address, "LOCKSTEP_SERVER_NAME=example.com", "LOCKSTEP_ONLY_ENDPOINTS=true", "LOCKSTEP_CA=" + ca,
@@ -59,37 +59,37 @@ func behind(t *testing.T, c *harness.Cluster, address, ca string) []string {
 	}
 }
 
-func clientsWorkBehindProxies(t *testing.T, all []installedClient) {
+func testClientsBehindProxies(t *testing.T, all []installedClient) {
 	t.Helper()
 	for _, name := range []string{"haproxy", "nginx"} {
 		t.Run(name, func(t *testing.T) {
 			c, dir := harness.StartCluster(t, harness.Options{}), t.TempDir()
-			clientScript(t, dir, `openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=proxy -out ca.pem \
+			runBashScript(t, dir, `openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=proxy -out ca.pem \
 				-addext subjectAltName=DNS:example.com,IP:127.0.0.1 -keyout key.pem; cat ca.pem key.pem > proxy.pem`)
-			env := behind(t, c, startProxy(t, c, dir, name, codeAfter(t, "../docs/deploy/networking.md", "```"+name)), dir+"/ca.pem")
+			env := proxiedClientEnv(t, c, startProxy(t, c, dir, name, docCodeBlockAfter(t, "../docs/deploy/networking.md", "```"+name)), dir+"/ca.pem")
 
-			observer := c.Client(t)
+			observer := c.NewClient(t)
 			_, err := observer.Acquire(t.Context(), "/job")
 			require.NoError(t, err)
-			curl := harness.Start(t, harness.Command{Path: "/bin/sh", Env: env, Args: []string{"-c", `exec curl -sS --cacert "$LOCKSTEP_CA" \
+			curl := harness.StartProcess(t, harness.Command{Path: "/bin/sh", Env: env, Args: []string{"-c", `exec curl -sS --cacert "$LOCKSTEP_CA" \
 				-u ":$LOCKSTEP_PASSWORD" "https://$LOCKSTEP_ENDPOINTS/lockstep.v1.LeaseService/Acquire" -d '{"path": "/job", "waitMs": -1}'`}})
-			harness.Eventually(t, "a waiter", func() bool { return len(waitersBelow(t, observer, "/job")) == 1 })
+			harness.Eventually(t, "a waiter", func() bool { return len(listWaiterIDs(t, observer, "/job")) == 1 })
 			curl.Kill(t)
-			harness.Eventually(t, "its withdrawal", func() bool { return len(waitersBelow(t, observer, "/job")) == 0 })
+			harness.Eventually(t, "its withdrawal", func() bool { return len(listWaiterIDs(t, observer, "/job")) == 0 })
 
-			countWhileLeadersDie(t, c, env, []installedClient{all[0], all[0], all[1], all[1], all[1], all[0]}, 50)
+			runCounterWithLeaderKills(t, c, env, []installedClient{all[0], all[0], all[1], all[1], all[1], all[0]}, 50)
 		})
 	}
 }
 
 // The proxy passes TLS through to the followers for a single server name. The client must not bypass
 // it to reach the leader.
-func TestGoClientStaysBehindAnIngress(t *testing.T) {
+func TestGoClientDoesNotBypassIngress(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "needs HAProxy")
-	c := harness.StartCluster(t, harness.Options{Before: func(c *harness.Cluster) {
+	c := harness.StartCluster(t, harness.Options{BeforeStart: func(c *harness.Cluster) {
 		for _, n := range c.Nodes {
-			clientScript(t, c.Layout().NodeDir(n.Name), "lockstepd certs renew . --host locks.example.com --ca-dir "+c.Layout().CADir())
+			runBashScript(t, c.Layout().NodeDir(n.Name), "lockstepd certs renew . --host locks.example.com --ca-dir "+c.Layout().CADir())
 		}
 	}})
 	leader := c.WaitLeader(t)
@@ -101,28 +101,28 @@ func TestGoClientStaysBehindAnIngress(t *testing.T) {
   tcp-request content reject unless { req.ssl_sni locks.example.com }
   server a `+followers[0].Address+"\n  server b "+followers[1].Address+"\n")
 	options := []client.Option{client.WithEndpoints(address), client.WithServerName("locks.example.com"), client.WithOnlyEndpoints()}
-	own, err := client.Open(t.Context(), append(options, client.WithDataDir(c.Data))...)
+	own, err := client.Open(t.Context(), append(options, client.WithDataDir(c.DataDir))...)
 	require.NoError(t, err)
 	defer own.Close()
 	for round := range 6 {
 		_, err := own.NewSession(t.Context())
 		require.NoError(t, err)
-		clientScript(t, c.Data+"/client", `export LOCKSTEP_CA=$(< ca.pem) LOCKSTEP_CERT=$(< client.pem) LOCKSTEP_KEY=$(< client-key.pem)
+		runBashScript(t, c.DataDir+"/client", `export LOCKSTEP_CA=$(< ca.pem) LOCKSTEP_CERT=$(< client.pem) LOCKSTEP_KEY=$(< client-key.pem)
 			LOCKSTEP_SERVER_NAME=locks.example.com LOCKSTEP_ONLY_ENDPOINTS=true lockstep lock /command --endpoints `+address+" -- true")
 		if round == 2 {
 			leader.Kill(t)
 		}
 	}
-	sessions := history(t, c, "--action", "session-opened").Records
+	sessions := queryAuditHistory(t, c, "--action", "session-opened").Records
 	require.GreaterOrEqual(t, len(sessions), 6)
 	for _, r := range sessions {
 		require.Regexp(t, `^127\.8\.0\.1`, r.Address)
 	}
 }
 
-// tamper starts a proxy for a single-node cluster and returns the client environment. The forwarder
-// sends a copy of the request.
-func tamper(t *testing.T, c *harness.Cluster, serve func(http.ResponseWriter, *http.Request, forwarder)) []string {
+// startInterceptingProxy starts a proxy for a single-node cluster and returns the client environment.
+// The forwardFunc sends a copy of the request.
+func startInterceptingProxy(t *testing.T, c *harness.Cluster, serve func(http.ResponseWriter, *http.Request, forwardFunc)) []string {
 	t.Helper()
 	own, err := c.Credentials()
 	require.NoError(t, err)
@@ -139,18 +139,18 @@ func tamper(t *testing.T, c *harness.Cluster, serve func(http.ResponseWriter, *h
 	}))
 	t.Cleanup(server.Close)
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	return behind(t, c, server.Listener.Addr().String(), string(ca))
+	return proxiedClientEnv(t, c, server.Listener.Addr().String(), string(ca))
 }
 
-type forwarder func(context.Context, http.ResponseWriter)
+type forwardFunc func(context.Context, http.ResponseWriter)
 
-// clientsBearLostAndRepeatedRequests drops and duplicates requests and interrupts event streams. No
+// testClientsWithUnreliableProxy drops and duplicates requests and interrupts event streams. No
 // grants or waiters may leak.
-func clientsBearLostAndRepeatedRequests(t *testing.T, all []installedClient) {
+func testClientsWithUnreliableProxy(t *testing.T, all []installedClient) {
 	t.Helper()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	var requests atomic.Int64
-	env := tamper(t, c, func(w http.ResponseWriter, r *http.Request, forward forwarder) {
+	env := startInterceptingProxy(t, c, func(w http.ResponseWriter, r *http.Request, forward forwardFunc) {
 		switch n := requests.Add(1); {
 		case strings.HasSuffix(r.URL.Path, "/Follow"):
 			ctx, cancel := context.WithTimeout(r.Context(), time.Duration(n%13)*10*time.Millisecond)
@@ -166,27 +166,27 @@ func clientsBearLostAndRepeatedRequests(t *testing.T, all []installedClient) {
 			forward(r.Context(), w)
 		}
 	})
-	observer := c.Client(t)
+	observer := c.NewClient(t)
 	for _, l := range all {
-		p := l.start(t, "", env, "app", "churn", "/"+l.name)
-		p.Line(t, "done")
-		_, err := observer.Acquire(t.Context(), "/"+l.name, client.WithWait(10*time.Second))
+		p := l.startProgram(t, "", env, "app", "churn", "/"+l.language)
+		p.WaitLine(t, "done")
+		_, err := observer.Acquire(t.Context(), "/"+l.language, client.WithWait(10*time.Second))
 		require.NoError(t, err)
-		require.Empty(t, waitersBelow(t, observer, "/"))
-		p.Send("")
+		require.Empty(t, listWaiterIDs(t, observer, "/"))
+		p.SendLine("")
 		require.Zero(t, p.Wait(t), p.Output())
 	}
 }
 
-// clientsDistrustHeartbeatsWithoutEvents force-releases locks while only heartbeats get through.
+// testClientsDetectMissedEvents force-releases locks while only heartbeats get through.
 // Holders with a short TTL must time out locally. The others detect the loss from their session state.
-func clientsDistrustHeartbeatsWithoutEvents(t *testing.T, all []installedClient) {
+func testClientsDetectMissedEvents(t *testing.T, all []installedClient) {
 	t.Helper()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	streams, cut := context.WithCancel(t.Context())
 	defer cut()
 	var healed atomic.Bool
-	env := tamper(t, c, func(w http.ResponseWriter, r *http.Request, forward forwarder) {
+	env := startInterceptingProxy(t, c, func(w http.ResponseWriter, r *http.Request, forward forwardFunc) {
 		if strings.HasSuffix(r.URL.Path, "/Follow") && !healed.Load() {
 			forward(streams, w)
 		} else {
@@ -196,20 +196,20 @@ func clientsDistrustHeartbeatsWithoutEvents(t *testing.T, all []installedClient)
 	holders := map[string]*harness.Process{}
 	for _, l := range all {
 		for _, ttl := range []string{"6", "600"} {
-			path := "/" + l.name + "/" + ttl
-			holders[path] = l.start(t, "", env, "app", "hold", path, ttl)
-			holders[path].Line(t, "holds ")
+			path := "/" + l.language + "/" + ttl
+			holders[path] = l.startProgram(t, "", env, "app", "hold", path, ttl)
+			holders[path].WaitLine(t, "holds ")
 		}
 	}
 	cut()
 	for path := range holders {
-		operating(t, c)(0, "release --force --now "+path)
+		newCLIRunner(t, c)(0, "release --force --now "+path)
 	}
 	for _, l := range all {
-		holders["/"+l.name+"/6"].Line(t, "lost not_extended")
+		holders["/"+l.language+"/6"].WaitLine(t, "lost not_extended")
 	}
 	healed.Store(true)
 	for _, l := range all {
-		holders["/"+l.name+"/600"].Line(t, "lost not_holder")
+		holders["/"+l.language+"/600"].WaitLine(t, "lost not_holder")
 	}
 }

@@ -20,12 +20,12 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// clientsShareRunsAndRateLimits has each language run a job for the same instant in different formats,
+// testClientsShareRunsAndRateLimits has each language run a job for the same instant in different formats,
 // and charge a shared rate limiter. Half of the Python and TypeScript responses are dropped.
-func clientsShareRunsAndRateLimits(t *testing.T, c *harness.Cluster, all []installedClient) {
+func testClientsShareRunsAndRateLimits(t *testing.T, c *harness.Cluster, all []installedClient) {
 	const key = "../zoë/🔒"
 	var requests atomic.Int64
-	env := tamper(t, c, func(w http.ResponseWriter, r *http.Request, forward forwarder) {
+	env := startInterceptingProxy(t, c, func(w http.ResponseWriter, r *http.Request, forward forwardFunc) {
 		isRecipe := strings.Contains(r.URL.Path, ".RunService/") || strings.Contains(r.URL.Path, ".RateLimitService/")
 		if isRecipe && requests.Add(1)%2 == 1 {
 			forward(r.Context(), httptest.NewRecorder())
@@ -33,7 +33,7 @@ func clientsShareRunsAndRateLimits(t *testing.T, c *harness.Cluster, all []insta
 		}
 		forward(r.Context(), w)
 	})
-	own, instant := c.Client(t), time.Now().Truncate(time.Hour).In(time.FixedZone("CET", 3600))
+	own, instant := c.NewClient(t), time.Now().Truncate(time.Hour).In(time.FixedZone("CET", 3600))
 
 	// Each caller returns the number of times its job ran and the number of permits remaining.
 	callers := []func(job string) string{func(job string) string {
@@ -51,9 +51,9 @@ func clientsShareRunsAndRateLimits(t *testing.T, c *harness.Cluster, all []insta
 	}}
 	for _, l := range all {
 		callers = append(callers, func(job string) string {
-			p := l.start(t, "", env, "recipes", job, fmt.Sprint(instant.Unix()), key)
+			p := l.startProgram(t, "", env, "recipes", job, fmt.Sprint(instant.Unix()), key)
 			require.Zero(t, p.Wait(t), p.Output())
-			return p.Line(t, "result ")
+			return p.WaitLine(t, "result ")
 		})
 	}
 	remaining := 9

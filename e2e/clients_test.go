@@ -21,86 +21,86 @@ import (
 
 // installedClient is a client package installed in a directory with its test programs.
 type installedClient struct {
-	name, interpreter, dir, extension string
+	language, interpreter, dir, fileExtension string
 }
 
-// TestClients tests the wheel and the npm package. LOCKSTEP_E2E_PYTHON and LOCKSTEP_E2E_NODE choose other interpreters.
-func TestClients(t *testing.T) {
+// TestPythonAndTypeScriptClients tests the wheel and the npm package. LOCKSTEP_E2E_PYTHON and LOCKSTEP_E2E_NODE choose other interpreters.
+func TestPythonAndTypeScriptClients(t *testing.T) {
 	testenv.SkipIfShort(t, "packs and installs the clients")
 	for _, program := range []string{"python3", "flit", "node", "npm"} {
 		testenv.FindBinaryOrSkip(t, program)
 	}
-	all := []installedClient{installWheel(t), installTarball(t)}
-	t.Run("configuration", func(t *testing.T) { clientConfigMatchesGo(t, all) })
+	all := []installedClient{installPythonClient(t), installTypeScriptClient(t)}
+	t.Run("configuration", func(t *testing.T) { testClientConfigMatchesGo(t, all) })
 	for _, l := range all {
-		t.Run(l.name+" counts", l.countsWhileLeadersDie)
+		t.Run(l.language+" counts", l.testCounterWithLeaderKills)
 	}
-	t.Run("hosts", func(t *testing.T) { clientsRunInAppServers(t, all[0], all[1]) })
-	t.Run("proxies", func(t *testing.T) { clientsWorkBehindProxies(t, all) })
-	t.Run("unreliable proxy", func(t *testing.T) { clientsBearLostAndRepeatedRequests(t, all) })
+	t.Run("hosts", func(t *testing.T) { testClientsInAppServers(t, all[0], all[1]) })
+	t.Run("proxies", func(t *testing.T) { testClientsBehindProxies(t, all) })
+	t.Run("unreliable proxy", func(t *testing.T) { testClientsWithUnreliableProxy(t, all) })
 	t.Run("organisation", func(t *testing.T) {
-		withEachCA(t, func(t *testing.T, o organisation) {
+		forEachExternalCA(t, func(t *testing.T, o externalCACluster) {
 			t.Helper()
-			o.rotatesCA(t, all)
+			o.checkCARotation(t, all)
 		})
 	})
-	t.Run("impostor", func(t *testing.T) { clientsIgnoreCommonName(t, all) })
+	t.Run("impostor", func(t *testing.T) { testClientsIgnoreCommonName(t, all) })
 	// The following subtests spend most of their time sleeping.
 	t.Run("short-lived certificates", func(t *testing.T) {
 		t.Parallel()
-		clientsSurviveRenewals(t, all)
+		testClientsSurviveCertRenewal(t, all)
 	})
 	t.Run("missed events", func(t *testing.T) {
 		t.Parallel()
-		clientsDistrustHeartbeatsWithoutEvents(t, all)
+		testClientsDetectMissedEvents(t, all)
 	})
 	t.Run("busy principal", func(t *testing.T) {
 		t.Parallel()
-		clientsGetThroughWhileBusy(t, all)
+		testClientsRenewOverRequestQuota(t, all)
 	})
 	t.Run("one node", func(t *testing.T) {
 		t.Parallel()
-		c := harness.StartCluster(t, harness.Options{Nodes: 1})
+		c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 		for _, l := range all {
-			t.Run(l.name+" API", func(t *testing.T) {
-				output := clientScript(t, l.dir, fmt.Sprintf("LOCKSTEP_DATA=%q timeout 300 %q api%s", c.Data, l.interpreter, l.extension))
+			t.Run(l.language+" API", func(t *testing.T) {
+				output := runBashScript(t, l.dir, fmt.Sprintf("LOCKSTEP_DATA=%q timeout 300 %q api%s", c.DataDir, l.interpreter, l.fileExtension))
 				require.Regexp(t, `Ran [1-9]|pass [1-9]`, output)
 			})
-			t.Run(l.name+" credentials", func(t *testing.T) { l.authenticatesClient(t, c) })
-			t.Run(l.name+" interrupt", func(t *testing.T) { l.withdrawsAtCtrlC(t, c) })
+			t.Run(l.language+" credentials", func(t *testing.T) { l.testAuthentication(t, c) })
+			t.Run(l.language+" interrupt", func(t *testing.T) { l.testCtrlCCancelsWait(t, c) })
 		}
-		t.Run("recipes", func(t *testing.T) { clientsShareRunsAndRateLimits(t, c, all) })
+		t.Run("recipes", func(t *testing.T) { testClientsShareRunsAndRateLimits(t, c, all) })
 	})
 }
 
-// clientScript runs a shell script in dir, with $root set to the checkout and the binaries under test in PATH.
-func clientScript(t testing.TB, dir, script string) string {
+// runBashScript runs a shell script in dir, with $root set to the checkout and the binaries under test in PATH.
+func runBashScript(t testing.TB, dir, script string) string {
 	t.Helper()
 	root, err := filepath.Abs("..")
 	require.NoError(t, err)
 	cmd := exec.CommandContext(t.Context(), "bash", "-euc", script)
 	cmd.Dir = dir
-	cmd.Env = append(cmd.Environ(), "root="+root, "PATH="+filepath.Dir(harness.Binary(t, "lockstep"))+":"+os.Getenv("PATH"))
+	cmd.Env = append(cmd.Environ(), "root="+root, "PATH="+filepath.Dir(harness.BinaryPath(t, "lockstep"))+":"+os.Getenv("PATH"))
 	output, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", output)
 	return string(output)
 }
 
-func installWheel(t testing.TB) installedClient {
+func installPythonClient(t testing.TB) installedClient {
 	t.Helper()
 	l := installedClient{"python", cmp.Or(os.Getenv("LOCKSTEP_E2E_PYTHON"), "python3"), t.TempDir(), ".py"}
-	clientScript(t, l.dir, `make -C "$root" wheel CLIENTS="$PWD"
+	runBashScript(t, l.dir, `make -C "$root" wheel CLIENTS="$PWD"
 		python3 -m pip install --no-index --target . ./*.whl
 		test -e lockstep/py.typed
 		cp "$root"/client/python/tests/*.py .`)
 	return l
 }
 
-// installTarball installs the npm package. It works offline if node_modules is already present.
-func installTarball(t testing.TB) installedClient {
+// installTypeScriptClient installs the npm package. It works offline if node_modules is already present.
+func installTypeScriptClient(t testing.TB) installedClient {
 	t.Helper()
 	l := installedClient{"typescript", cmp.Or(os.Getenv("LOCKSTEP_E2E_NODE"), "node"), t.TempDir(), ".js"}
-	clientScript(t, l.dir, `make -C "$root" npm CLIENTS="$PWD"
+	runBashScript(t, l.dir, `make -C "$root" npm CLIENTS="$PWD"
 		modules=$root/client/typescript/node_modules
 		echo '{"type": "module"}' > package.json
 		npm install --offline --no-audit --no-fund ./*.tgz
@@ -111,58 +111,58 @@ func installTarball(t testing.TB) installedClient {
 	return l
 }
 
-func (l installedClient) start(t testing.TB, data string, env []string, program string, args ...string) *harness.Process {
+func (l installedClient) startProgram(t testing.TB, data string, env []string, program string, args ...string) *harness.Process {
 	t.Helper()
 	interpreter, err := exec.LookPath(l.interpreter)
 	require.NoError(t, err)
-	return harness.Start(t, harness.Command{
-		Path: interpreter, Args: append([]string{program + l.extension}, args...), Dir: l.dir,
+	return harness.StartProcess(t, harness.Command{
+		Path: interpreter, Args: append([]string{program + l.fileExtension}, args...), Dir: l.dir,
 		Env: append([]string{"LOCKSTEP_DATA=" + data, "PYTHONUNBUFFERED=1", "NODE_EXTRA_CA_CERTS="}, env...),
 	})
 }
 
-func (l installedClient) authenticatesClient(t *testing.T, c *harness.Cluster) {
+func (l installedClient) testAuthentication(t *testing.T, c *harness.Cluster) {
 	t.Helper()
-	observer, foreign, path := c.Client(t), t.TempDir(), "/credentials/"+l.name
-	harness.Prepare(t, foreign, 1)
+	observer, foreign, path := c.NewClient(t), t.TempDir(), "/credentials/"+l.language
+	harness.WriteClusterFiles(t, foreign, 1)
 	password, issued, err := admin.New(observer).IssuePassword(t.Context(), "ci", "", admin.PasswordLimits{})
 	require.NoError(t, err)
-	ca := "LOCKSTEP_CA=" + c.Data + "/client/ca.pem"
+	ca := "LOCKSTEP_CA=" + c.DataDir + "/client/ca.pem"
 	hold := func(data string, env ...string) *harness.Process {
-		return l.start(t, data, append(env, "LOCKSTEP_ENDPOINTS="+c.Nodes[0].Address), "app", "hold", path, "30")
+		return l.startProgram(t, data, append(env, "LOCKSTEP_ENDPOINTS="+c.Nodes[0].Address), "app", "hold", path, "30")
 	}
 
 	p := hold("", ca, "LOCKSTEP_PASSWORD="+password)
-	p.Line(t, "holds ")
+	p.WaitLine(t, "holds ")
 	value, err := observer.Value(t.Context(), path)
 	require.NoError(t, err)
 	require.EqualValues(t, "mine", value.Data)
-	p.Send("")
-	p.Line(t, "released")
+	p.SendLine("")
+	p.WaitLine(t, "released")
 
 	_, err = admin.New(observer).RevokePassword(t.Context(), issued.ID)
 	require.NoError(t, err)
-	hold("", ca, "LOCKSTEP_PASSWORD="+password).Line(t, "failed Denied")
-	require.Contains(t, hold(foreign).Line(t, "failed ConfigError"), "certificate")
-	require.Contains(t, hold(c.Data, "LOCKSTEP_CLUSTER=other").Line(t, "failed ConfigError"), "expected other")
+	hold("", ca, "LOCKSTEP_PASSWORD="+password).WaitLine(t, "failed Denied")
+	require.Contains(t, hold(foreign).WaitLine(t, "failed ConfigError"), "certificate")
+	require.Contains(t, hold(c.DataDir, "LOCKSTEP_CLUSTER=other").WaitLine(t, "failed ConfigError"), "expected other")
 	cert, key := "LOCKSTEP_CERT="+foreign+"/client/client.pem", "LOCKSTEP_KEY="+foreign+"/client/client-key.pem"
-	require.Contains(t, hold("", ca, cert, "LOCKSTEP_KEY=absent.pem").Line(t, "failed ConfigError"), "absent.pem")
-	require.Regexp(t, "^(ConfigError|Denied)", hold("", ca, cert, key).Line(t, "failed "))
+	require.Contains(t, hold("", ca, cert, "LOCKSTEP_KEY=absent.pem").WaitLine(t, "failed ConfigError"), "absent.pem")
+	require.Regexp(t, "^(ConfigError|Denied)", hold("", ca, cert, key).WaitLine(t, "failed "))
 }
 
-func (l installedClient) withdrawsAtCtrlC(t *testing.T, c *harness.Cluster) {
+func (l installedClient) testCtrlCCancelsWait(t *testing.T, c *harness.Cluster) {
 	t.Helper()
-	observer, path := c.Client(t), "/interrupt/"+l.name
+	observer, path := c.NewClient(t), "/interrupt/"+l.language
 	_, err := observer.Acquire(t.Context(), path)
 	require.NoError(t, err)
-	p := l.start(t, c.Data, nil, "app", "hold", path, "30")
-	harness.Eventually(t, "a waiter", func() bool { return len(waitersBelow(t, observer, path)) == 1 })
+	p := l.startProgram(t, c.DataDir, nil, "app", "hold", path, "30")
+	harness.Eventually(t, "a waiter", func() bool { return len(listWaiterIDs(t, observer, path)) == 1 })
 	p.Signal(t, syscall.SIGINT)
 	require.Equal(t, 128+int(syscall.SIGINT), p.Wait(t), p.Output())
-	require.Empty(t, waitersBelow(t, observer, path))
+	require.Empty(t, listWaiterIDs(t, observer, path))
 }
 
-func waitersBelow(t *testing.T, observer *client.Client, prefix string) (waiters []client.WaiterID) {
+func listWaiterIDs(t *testing.T, observer *client.Client, prefix string) (waiters []client.WaiterID) {
 	t.Helper()
 	for w, err := range observer.ListWaiters(t.Context(), prefix).All() {
 		require.NoError(t, err)

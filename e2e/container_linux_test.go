@@ -25,8 +25,8 @@ func TestContainerInitProcess(t *testing.T) {
 	if out, err := exec.Command("unshare", "--user", "--map-root-user", "--pid", "--fork", "true").CombinedOutput(); err != nil {
 		t.Skipf("needs unshare and user namespaces: %s", out)
 	}
-	layout, plan := harness.Prepare(t, t.TempDir(), 1)
-	program := harness.Binary(t, "lockstepd")
+	layout, plan := harness.WriteClusterFiles(t, t.TempDir(), 1)
+	program := harness.BinaryPath(t, "lockstepd")
 	node := exec.CommandContext(t.Context(), program, "serve", "--config", layout.NodeConfigPath("n1"))
 	const user = 7411
 	node.SysProcAttr = &syscall.SysProcAttr{
@@ -44,7 +44,7 @@ func TestContainerInitProcess(t *testing.T) {
 	health := func() error {
 		return exec.CommandContext(t.Context(), program, "health", "--ready", "--admin-listen", plan.Members[0].Admin).Run()
 	}
-	creation := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstep"), Args: []string{"init", "--data", layout.RootDir}})
+	creation := harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstep"), Args: []string{"init", "--data", layout.RootDir}})
 	require.Zero(t, creation.Wait(t), creation.Output())
 	harness.Eventually(t, "the node to serve", func() bool { return health() == nil })
 
@@ -68,30 +68,30 @@ func TestContainerInitProcess(t *testing.T) {
 }
 
 // Change each node's IP address but keep its DNS name, as happens when Kubernetes reschedules a pod.
-func TestNodesThatMove(t *testing.T) {
+func TestNodesChangeIPAndKeepDNSName(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	hosts := filepath.Join(dir, "hosts")
 	names := []string{"a", "b", "c"}
-	at, port := map[string]string{}, map[string]string{}
+	ips, port := map[string]string{}, map[string]string{}
 	var members []string
 	resolve := func() {
 		var lines strings.Builder
-		for name, ip := range at {
+		for name, ip := range ips {
 			fmt.Fprintf(&lines, "%s %s.locks\n", ip, name)
 		}
 		require.NoError(t, os.WriteFile(hosts, []byte(lines.String()), 0o600))
 	}
 	for i, name := range names {
 		_, port[name], _ = strings.Cut(harness.FreeAddress(t), ":")
-		at[name] = fmt.Sprintf("127.0.1.%d", i+1)
+		ips[name] = fmt.Sprintf("127.0.1.%d", i+1)
 		members = append(members, fmt.Sprintf("%s.locks:%s", name, port[name]))
 	}
 	resolve()
-	enter := ownMounts(t, `mount --bind "$1" /etc/hosts`, hosts)
+	enter := newMountNamespace(t, `mount --bind "$1" /etc/hosts`, hosts)
 	run := func(program string, args ...string) *harness.Process {
-		command := append(append([]string{}, enter...), harness.Binary(t, program))
-		return harness.Start(t, harness.Command{Path: command[0], Args: append(command[1:], args...)})
+		command := append(append([]string{}, enter...), harness.BinaryPath(t, program))
+		return harness.StartProcess(t, harness.Command{Path: command[0], Args: append(command[1:], args...)})
 	}
 	must := func(program string, args ...string) {
 		t.Helper()
@@ -108,7 +108,7 @@ func TestNodesThatMove(t *testing.T) {
 			list = append(list, names[i]+"="+member)
 		}
 		return run("lockstepd", "serve", "--node", name, "--data", filepath.Join(own, "data"), "--members", strings.Join(list, ","),
-			"--listen", at[name]+":"+port[name], "--advertise", name+".locks:"+port[name], "--admin-listen", "",
+			"--listen", ips[name]+":"+port[name], "--advertise", name+".locks:"+port[name], "--admin-listen", "",
 			"--tls-ca", filepath.Join(own, "ca.pem"), "--tls-certificate", filepath.Join(own, "node.pem"),
 			"--tls-key", filepath.Join(own, "node-key.pem"), "--operators", "operator")
 	}
@@ -125,7 +125,7 @@ func TestNodesThatMove(t *testing.T) {
 	lock()
 	for i, name := range names {
 		nodes[name].Kill(t)
-		at[name] = fmt.Sprintf("127.0.2.%d", i+1)
+		ips[name] = fmt.Sprintf("127.0.2.%d", i+1)
 		resolve()
 		nodes[name] = serve(name)
 		lock()

@@ -16,8 +16,8 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// cronHost runs in new namespaces. It hides the machine's crontabs, installs its own, and starts cron.
-const cronHost = `
+// cronHostScript runs in new namespaces. It hides the machine's crontabs, installs its own, and starts cron.
+const cronHostScript = `
 hostname "$HOST"
 for dir in /run /var/spool/cron /etc/cron.*/; do mount -t tmpfs -o mode=755 none "$dir"; done
 [ ! -e /etc/crontab ] || mount --bind /dev/null /etc/crontab
@@ -27,16 +27,16 @@ echo ready
 exec "$CRON" -f
 `
 
-// cronJob logs its runs and exit codes in a directory for each minute, so that the test does not
+// cronJobScript logs its runs and exit codes in a directory for each minute, so that the test does not
 // rely on Lockstep's run IDs. The command keeps running until the test lets it finish.
-const cronJob = `
+const cronJobScript = `
 cd "$(date -u +%FT%H:%M:00Z)" || exit
 "$LOCKSTEP" lock /cron/report --once-per '* * * * *' --time-zone UTC -- \
 	sh -c 'echo "$LOCKSTEP_RUN_ID $(hostname)" >> runs; until [ -e finish ]; do sleep 0.1; done' >> output 2>&1
 echo $? >> codes
 `
 
-func TestCronRunsOncePerMinuteWhileLeadersDie(t *testing.T) {
+func TestCronRunsOncePerMinuteAcrossLeaderKills(t *testing.T) {
 	testenv.SkipIfShort(t, "waits for cron for four minutes")
 	cron, unshare := testenv.FindBinaryOrSkip(t, "cron", "/usr/sbin/cron"), testenv.FindBinaryOrSkip(t, "unshare")
 	namespaces := []string{"--mount", "--propagation=private", "--uts", "--pid", "--mount-proc", "--kill-child"}
@@ -44,16 +44,16 @@ func TestCronRunsOncePerMinuteWhileLeadersDie(t *testing.T) {
 		t.Skipf("needs root and namespaces: %s", out)
 	}
 	t.Parallel()
-	c, dir := harness.StartCluster(t, harness.Options{Nodes: 3}), t.TempDir()
+	c, dir := harness.StartCluster(t, harness.Options{NodeCount: 3}), t.TempDir()
 	crontab := fmt.Sprintf("MAILTO=\"\"\nLOCKSTEP=%s\nLOCKSTEP_DATA=%s\n* * * * * cd %s && sh job\n",
-		harness.Binary(t, "lockstep"), c.Data, dir)
+		harness.BinaryPath(t, "lockstep"), c.DataDir, dir)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "crontab"), []byte(crontab), 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "job"), []byte(cronJob), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "job"), []byte(cronJobScript), 0o600))
 	hosts := []string{"web1", "web2", "web3"}
 	for _, host := range hosts {
-		harness.Start(t, harness.Command{
-			Path: unshare, Args: append(namespaces, "sh", "-ec", cronHost), Dir: dir, Env: []string{"HOST=" + host, "CRON=" + cron},
-		}).Line(t, "ready")
+		harness.StartProcess(t, harness.Command{
+			Path: unshare, Args: append(namespaces, "sh", "-ec", cronHostScript), Dir: dir, Env: []string{"HOST=" + host, "CRON=" + cron},
+		}).WaitLine(t, "ready")
 	}
 	withoutLeader := func(during func()) {
 		leader := c.WaitLeader(t)
@@ -61,7 +61,7 @@ func TestCronRunsOncePerMinuteWhileLeadersDie(t *testing.T) {
 		during()
 		c.WaitLeader(t)
 		leader.Start(t)
-		c.WaitServing(t, c.Nodes...)
+		c.WaitCaughtUp(t, c.Nodes...)
 	}
 
 	const minutes, startup = 4, 10 * time.Second
@@ -85,7 +85,7 @@ func TestCronRunsOncePerMinuteWhileLeadersDie(t *testing.T) {
 		assert.Equal(t, "0\n0\n0\n", read("codes"), read("output"))
 		require.Regexp(t, "^"+id+` web\d\n$`, read("runs"))
 		host := strings.Fields(read("runs"))[1]
-		exits(t, c, 0, id+" +succeeded +"+host+" ", "runs", "/cron/report")
+		assertCLIExit(t, c, 0, id+" +succeeded +"+host+" ", "runs", "/cron/report")
 		t.Logf("%s ran on %s", id, host)
 	}
 }

@@ -19,9 +19,9 @@ import (
 
 // A daemon started under a lock, such as a restarted CI runner, inherits the environment but not the
 // lock. Its requests must be treated as neither reentrant nor self-deadlocking.
-func daemonsRunUnderNoLock(t *testing.T, c *harness.Cluster) {
+func testDaemonsDoNotInheritLock(t *testing.T, c *harness.Cluster) {
 	testenv.FindBinaryOrSkip(t, "setsid")
-	lockstep, dir := harness.Binary(t, "lockstep"), t.TempDir()
+	lockstep, dir := harness.BinaryPath(t, "lockstep"), t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
 	read := func(name string) string {
 		text, err := os.ReadFile(file(name))
@@ -38,36 +38,36 @@ until [ -e during ]; do sleep 0.05; done
 "$0" set /cli/daemon ours >/dev/null; echo "then $?"
 touch done
 `), 0o600))
-	deploys := c.CLI(t, "lock", "/cli/daemon", "--", "sh", "-c",
+	deploys := c.StartCLI(t, "lock", "/cli/daemon", "--", "sh", "-c",
 		`cd "$1"; (setsid sh -c ". ./daemon" "$2" >said 2>&1 &) ; until [ -e started ]; `+
 			`do sleep 0.05; done; echo running; until [ -e over ]; do sleep 0.05; done`, "sh", dir, lockstep)
-	deploys.Line(t, "running")
+	deploys.WaitLine(t, "running")
 	require.NoError(t, os.WriteFile(file("during"), nil, 0o600))
-	harness.Eventually(t, "a rejection", func() bool { return contains(read("said"), "during") })
+	harness.Eventually(t, "a rejection", func() bool { return containsAll(read("said"), "during") })
 	assert.Contains(t, read("said"), "during 75\n")
 	require.NoError(t, os.WriteFile(file("over"), nil, 0o600))
 	assert.Zero(t, deploys.Wait(t), deploys.Output())
 	harness.Eventually(t, "the daemon to hold the lock", func() bool {
-		code, out := c.Run(t, "lock", "/cli/daemon", "--try", "--", "true")
-		return code == 75 && contains(out, "has been held")
+		code, out := c.RunCLI(t, "lock", "/cli/daemon", "--try", "--", "true")
+		return code == 75 && containsAll(out, "has been held")
 	})
 	require.NoError(t, os.WriteFile(file("after"), nil, 0o600))
-	harness.Eventually(t, "the end of the daemon", func() bool { return contains(read("said"), "then") })
+	harness.Eventually(t, "the end of the daemon", func() bool { return containsAll(read("said"), "then") })
 	assert.Contains(t, read("said"), "then 0\n")
 }
 
 // A command exits and leaves a daemon behind. The next holder checks whether it is still running.
-func killsDaemons(t *testing.T, c *harness.Cluster) {
+func testKillDaemonsFlag(t *testing.T, c *harness.Cluster) {
 	testenv.FindBinaryOrSkip(t, "setsid")
 	for command, survives := range map[string]bool{
 		"elect": false, "elect --kill-daemons=false": true, "lock": true, "lock --kill-daemons": false,
 	} {
 		args := append(strings.Fields(command), "/cli/server", "--", "sh", "-c", `setsid sh -c 'sleep 600 >&- 2>&- & echo daemon $!'; exit`)
-		server := c.CLI(t, args...)
-		daemon, err := strconv.Atoi(strings.TrimSpace(server.Line(t, "daemon ")))
+		server := c.StartCLI(t, args...)
+		daemon, err := strconv.Atoi(strings.TrimSpace(server.WaitLine(t, "daemon ")))
 		require.NoError(t, err)
 		require.Zero(t, server.Wait(t), server.Output())
-		code, out := c.Run(t, "lock", "/cli/server", "--", "sh", "-c", noneRuns, "sh", strconv.Itoa(daemon))
+		code, out := c.RunCLI(t, "lock", "/cli/server", "--", "sh", "-c", noneRunningScript, "sh", strconv.Itoa(daemon))
 		assert.Equal(t, survives, code != 0, "%s: %s", command, out)
 		if code != 0 {
 			require.NoError(t, syscall.Kill(daemon, syscall.SIGKILL))
@@ -76,8 +76,8 @@ func killsDaemons(t *testing.T, c *harness.Cluster) {
 }
 
 // A script requests a lock that its caller already holds.
-func nestedLockRunsImmediately(t *testing.T, c *harness.Cluster) {
-	lockstep := harness.Binary(t, "lockstep")
+func testReentrantLockDoesNotWait(t *testing.T, c *harness.Cluster) {
+	lockstep := harness.BinaryPath(t, "lockstep")
 	for _, x := range []struct {
 		name         string
 		outer, inner []string
@@ -95,25 +95,25 @@ func nestedLockRunsImmediately(t *testing.T, c *harness.Cluster) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			args := append(append([]string{"lock"}, x.outer...), "--", lockstep, "lock", "/cli/between", "--", lockstep, "lock", "--reentrant")
-			code, out := c.Run(t, append(append(args, x.inner...), "--", "sh", "-c", "exit 7")...)
+			code, out := c.RunCLI(t, append(append(args, x.inner...), "--", "sh", "-c", "exit 7")...)
 			assert.Equal(t, x.want, code, out)
 		})
 	}
 }
 
-// latestDeployment checks that other clients can see the lock holder's note, and that the newest
+// testLatestSupersedesOlderWaiter checks that other clients can see the lock holder's note, and that the newest
 // queued deployment runs next.
-func latestDeployment(t *testing.T, c *harness.Cluster) {
-	held := c.CLI(t, "lock", "/cli/latest", "--note", "release 4.2, ask in #ops", "--", "sh", "-c", "echo holding; sleep 600")
-	held.Line(t, "holding")
-	older := c.CLI(t, "lock", "/cli/latest", "--latest", "--", "echo", "older")
-	older.Line(t, "lockstep: waiting for /cli/latest, which ")
+func testLatestSupersedesOlderWaiter(t *testing.T, c *harness.Cluster) {
+	held := c.StartCLI(t, "lock", "/cli/latest", "--note", "release 4.2, ask in #ops", "--", "sh", "-c", "echo holding; sleep 600")
+	held.WaitLine(t, "holding")
+	older := c.StartCLI(t, "lock", "/cli/latest", "--latest", "--", "echo", "older")
+	older.WaitLine(t, "lockstep: waiting for /cli/latest, which ")
 	assert.Contains(t, older.Output(), "(release 4.2, ask in #ops)")
-	newer := c.CLI(t, "lock", "/cli/latest", "--latest", "--note", "release 4.3", "--", "echo", "newer")
+	newer := c.StartCLI(t, "lock", "/cli/latest", "--latest", "--note", "release 4.3", "--", "echo", "newer")
 	assert.Equal(t, 75, older.Wait(t))
 	assert.Contains(t, older.Output(), "(release 4.3)")
-	other := c.CLI(t, "lock", "/cli/latest", "--", "echo", "other")
-	other.Line(t, "lockstep: waiting for /cli/latest, which ")
+	other := c.StartCLI(t, "lock", "/cli/latest", "--", "echo", "other")
+	other.WaitLine(t, "lockstep: waiting for /cli/latest, which ")
 	held.Signal(t, syscall.SIGTERM)
 	held.Wait(t)
 	assert.Zero(t, newer.Wait(t), "a request without --latest replaces nothing")
@@ -121,20 +121,20 @@ func latestDeployment(t *testing.T, c *harness.Cluster) {
 }
 
 // A job is only skipped silently if another host is running it.
-func skipsOnlyRunningJobs(t *testing.T, c *harness.Cluster) {
-	code, out := c.Run(t, "lock", "/cli/stuck", "--persistent", "--", "false")
+func testSkipOnlySkipsRunningJobs(t *testing.T, c *harness.Cluster) {
+	code, out := c.RunCLI(t, "lock", "/cli/stuck", "--persistent", "--", "false")
 	require.Equal(t, 1, code, out)
 	for _, args := range [][]string{{"--skip"}, {"--skip", "--wait", "100ms"}, {"--try", "--conflict-exit-code", "9"}} {
-		code, out = c.Run(t, append(append([]string{"lock", "/cli/stuck"}, args...), "--", "true")...)
+		code, out = c.RunCLI(t, append(append([]string{"lock", "/cli/stuck"}, args...), "--", "true")...)
 		assert.Equal(t, 75, code, "%v: %s", args, out)
 		assert.Contains(t, out, "lockstep release /cli/stuck --force", args)
 	}
-	code, out = c.Run(t, "release", "/cli/stuck", "--force")
+	code, out = c.RunCLI(t, "release", "/cli/stuck", "--force")
 	require.Zero(t, code, out)
-	held := c.CLI(t, "lock", "/cli/stuck", "--", "sh", "-c", "echo holding; sleep 600")
-	held.Line(t, "holding")
+	held := c.StartCLI(t, "lock", "/cli/stuck", "--", "sh", "-c", "echo holding; sleep 600")
+	held.WaitLine(t, "holding")
 	for _, args := range [][]string{{"--try"}, {"--wait", "100ms"}} {
-		code, out = c.Run(t, append(append([]string{"lock", "/cli/stuck", "--conflict-exit-code", "9"}, args...), "--", "true")...)
+		code, out = c.RunCLI(t, append(append([]string{"lock", "/cli/stuck", "--conflict-exit-code", "9"}, args...), "--", "true")...)
 		assert.Equal(t, 9, code, "%v: %s", args, out)
 	}
 	held.Signal(t, syscall.SIGTERM)
@@ -142,14 +142,14 @@ func skipsOnlyRunningJobs(t *testing.T, c *harness.Cluster) {
 }
 
 // Image tags and Redis keys can have suffixes that look like lock modes.
-func pathsParseConsistently(t *testing.T, c *harness.Cluster) {
+func testPathsParseConsistently(t *testing.T, c *harness.Cluster) {
 	for _, path := range []string{"/cli/app:s", "/cli/app:2of5"} {
-		held := c.CLI(t, "lock", path, "--", "sh", "-c", `echo "holding $LOCKSTEP_PATH"; sleep 600`)
-		assert.Equal(t, path, held.Line(t, "holding "))
+		held := c.StartCLI(t, "lock", path, "--", "sh", "-c", `echo "holding $LOCKSTEP_PATH"; sleep 600`)
+		assert.Equal(t, path, held.WaitLine(t, "holding "))
 		assert.Contains(t, held.Output(), "lockstep: treating "+path+" as a literal path")
-		code, out := c.Run(t, "lock", path, "--try", "--", "true")
+		code, out := c.RunCLI(t, "lock", path, "--try", "--", "true")
 		assert.Equal(t, 75, code, out)
-		code, out = c.Run(t, "lock", "X:"+path+"/below", "--try", "--", "true")
+		code, out = c.RunCLI(t, "lock", "X:"+path+"/below", "--try", "--", "true")
 		assert.Equal(t, 75, code, out)
 		held.Signal(t, syscall.SIGTERM)
 		held.Wait(t)
@@ -157,17 +157,17 @@ func pathsParseConsistently(t *testing.T, c *harness.Cluster) {
 }
 
 // Each job in a pool gets a distinct permit number, for example to select a device.
-func permitsHaveNumbers(t *testing.T, c *harness.Cluster) {
+func testPermitNumbersAreDistinct(t *testing.T, c *harness.Cluster) {
 	job := func(permits string) *harness.Process {
-		return c.CLI(t, "lock", "/cli/phones", "--permits", permits, "--", "sh", "-c", `echo "phone $LOCKSTEP_PERMIT."; sleep 600`)
+		return c.StartCLI(t, "lock", "/cli/phones", "--permits", permits, "--", "sh", "-c", `echo "phone $LOCKSTEP_PERMIT."; sleep 600`)
 	}
 	one, two := job("1/4"), job("2/4")
-	first, others := one.Line(t, "phone "), two.Line(t, "phone ")
+	first, others := one.WaitLine(t, "phone "), two.WaitLine(t, "phone ")
 	assert.Contains(t, []string{"1. 2 3.", "3. 1 2.", "2. 1 3."}, first+" "+others)
 	one.Signal(t, syscall.SIGTERM)
 	one.Wait(t)
 	again := job("1/4")
-	assert.Equal(t, first, again.Line(t, "phone "))
+	assert.Equal(t, first, again.WaitLine(t, "phone "))
 	for _, p := range []*harness.Process{two, again} {
 		p.Signal(t, syscall.SIGTERM)
 		p.Wait(t)
@@ -175,20 +175,20 @@ func permitsHaveNumbers(t *testing.T, c *harness.Cluster) {
 }
 
 // A command succeeds under a persistent lock, but lockstep is suspended until its session expires.
-func releasesAfterLateSuccess(t *testing.T, c *harness.Cluster) {
-	p := c.CLI(t, "lock", "/cli/late", "--ttl", "3s", "--persistent", "--", "sh", "-c", "echo begun; kill -STOP $PPID")
-	p.Line(t, "begun")
+func testLateSuccessReleasesPersistentLock(t *testing.T, c *harness.Cluster) {
+	p := c.StartCLI(t, "lock", "/cli/late", "--ttl", "3s", "--persistent", "--", "sh", "-c", "echo begun; kill -STOP $PPID")
+	p.WaitLine(t, "begun")
 	p.Signal(t, syscall.SIGSTOP)
 	harness.Eventually(t, "the end of the session", func() bool {
-		_, out := c.Run(t, "locks", "/cli/late")
-		return contains(out, "an ended session")
+		_, out := c.RunCLI(t, "locks", "/cli/late")
+		return containsAll(out, "an ended session")
 	})
-	for _, guard := range children(t, p.Pid()) {
+	for _, guard := range childPIDs(t, p.Pid()) {
 		require.NoError(t, syscall.Kill(guard, syscall.SIGCONT))
 	}
 	p.Signal(t, syscall.SIGCONT)
 	assert.Zero(t, p.Wait(t), p.Output())
-	code, out := c.Run(t, "lock", "/cli/late", "--try", "--", "true")
+	code, out := c.RunCLI(t, "lock", "/cli/late", "--try", "--", "true")
 	assert.Zero(t, code, out)
 }
 
@@ -197,18 +197,18 @@ func TestDaemonDiesWithTheProcessGroup(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "waits for sessions to expire")
 	testenv.FindBinaryOrSkip(t, "setsid")
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	for _, sig := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP} {
-		server := c.CLI(t, "elect", "/server", "--ttl", "4s", "--", "sh", "-c",
+		server := c.StartCLI(t, "elect", "/server", "--ttl", "4s", "--", "sh", "-c",
 			`setsid sh -c 'sleep 600 >&- 2>&- & echo daemon $!'; echo first $$; sleep 600`)
-		daemon := strings.TrimSpace(server.Line(t, "daemon "))
-		first, err := strconv.Atoi(strings.TrimSpace(server.Line(t, "first ")))
+		daemon := strings.TrimSpace(server.WaitLine(t, "daemon "))
+		first, err := strconv.Atoi(strings.TrimSpace(server.WaitLine(t, "first ")))
 		require.NoError(t, err)
 		group, err := syscall.Getpgid(first)
 		require.NoError(t, err)
 		require.NotEqual(t, syscall.Getpgrp(), group)
 		require.NoError(t, syscall.Kill(-group, sig))
-		code, out := c.Run(t, "lock", "/server", "--", "sh", "-c", noneRuns, "sh", daemon)
+		code, out := c.RunCLI(t, "lock", "/server", "--", "sh", "-c", noneRunningScript, "sh", daemon)
 		assert.Zero(t, code, "%v: %s", sig, out)
 		_ = syscall.Kill(-group, syscall.SIGKILL)
 	}

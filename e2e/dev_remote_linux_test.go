@@ -24,10 +24,10 @@ func TestDevFromAnotherContainer(t *testing.T) {
 	}
 	root, err := filepath.Abs("..")
 	require.NoError(t, err)
-	shell := harness.Start(t, harness.Command{
+	shell := harness.StartProcess(t, harness.Command{
 		Path: unshare,
 		Args: []string{"--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", root + "/e2e/testdata/dev_remote.sh", root},
-		Env:  []string{"PATH=" + filepath.Dir(harness.Binary(t, "lockstep")) + ":" + os.Getenv("PATH")},
+		Env:  []string{"PATH=" + filepath.Dir(harness.BinaryPath(t, "lockstep")) + ":" + os.Getenv("PATH")},
 	})
 	require.Zero(t, shell.Wait(t), shell.Output())
 }

@@ -26,9 +26,9 @@ func TestDevClusterRunsReadmeCommands(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	stalls, began := harness.StartStallMeter(t), time.Now()
 	args := []string{"dev", "--data", data, "--redis", "127.0.0.1:0"}
-	p := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: args})
-	harness.Eventually(t, "health", func() bool { return contains(p.Output(), "The cluster is healthy") })
-	assert.Less(t, time.Since(began), time.Minute+2*stalls.Stalled())
+	p := harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstepd"), Args: args})
+	harness.Eventually(t, "health", func() bool { return containsAll(p.Output(), "The cluster is healthy") })
+	assert.Less(t, time.Since(began), time.Minute+2*stalls.TotalStall())
 	assert.NotContains(t, p.Output(), "level=INFO")
 	t.Logf("healthy after %v", time.Since(began))
 
@@ -45,11 +45,11 @@ func TestDevClusterRunsReadmeCommands(t *testing.T) {
 
 	for i, script := range readmeScripts(t) {
 		t.Run(string(rune('a'+i)), func(t *testing.T) {
-			for _, program := range optionalProgram.FindAllString(script, -1) {
+			for _, program := range optionalToolPattern.FindAllString(script, -1) {
 				testenv.FindBinaryOrSkip(t, program)
 			}
 			shell := exec.Command("sh", "-eux", "-c", strings.ReplaceAll(script, "http://127.0.0.1:7410", api))
-			shell.Dir = workplace(t)
+			shell.Dir = newRepoMirrorDir(t)
 			shell.Env = append(os.Environ(), "LOCKSTEP_DATA="+data, "PATH="+shell.Dir+"/bin:"+os.Getenv("PATH"))
 			out, err := shell.CombinedOutput()
 			require.NoError(t, err, "%s", out)
@@ -59,17 +59,17 @@ func TestDevClusterRunsReadmeCommands(t *testing.T) {
 
 	t.Run("docs/guides/migrate-from-redis.md", func(t *testing.T) { runRedisGuide(t, data, p.Output()) })
 
-	nodes := children(t, p.Pid())
+	nodes := childPIDs(t, p.Pid())
 	require.Len(t, nodes, 3)
 	// A second cluster must not disturb the first.
-	second := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: []string{"dev", "--data", data}})
+	second := harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstepd"), Args: []string{"dev", "--data", data}})
 	assert.Equal(t, 75, second.Wait(t), second.Output())
 	assert.Contains(t, second.Output(), "is in use by another lockstepd dev")
 
 	p.Signal(t, syscall.SIGINT)
 	assert.Equal(t, 0, p.Wait(t), p.Output())
 	for _, pid := range nodes {
-		assert.False(t, running(pid), "node process %d is left", pid)
+		assert.False(t, isProcessRunning(pid), "node process %d is left", pid)
 	}
 }
 
@@ -86,43 +86,43 @@ func runRedisGuide(t *testing.T, data, banner string) {
 	port := regexp.MustCompile(`redis-cli.* -p (\d+)`).FindStringSubmatch(banner)
 	require.NotNil(t, port, banner)
 	blocks := regexp.MustCompile("(?s)<!-- run -->\n```(sh|python)\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	wanted := []string{`(?s)^OK\n\d+\n.*redis 127\.0\.0\.1.*\n1\n$`, `^token \d+ floor \d+\n$`, `^\d+\n$`}
-	require.Len(t, blocks, len(wanted))
+	want := []string{`(?s)^OK\n\d+\n.*redis 127\.0\.0\.1.*\n1\n$`, `^token \d+ floor \d+\n$`, `^\d+\n$`}
+	require.Len(t, blocks, len(want))
 	for i, block := range blocks {
 		program := map[string]string{"sh": "sh", "python": "/usr/bin/python3"}[block[1]]
 		run := exec.Command(program, "-c", strings.ReplaceAll(block[2], "6379", port[1]))
-		run.Dir = workplace(t)
+		run.Dir = newRepoMirrorDir(t)
 		run.Env = append(os.Environ(), "LOCKSTEP_DATA="+data, "PATH="+run.Dir+"/bin:"+os.Getenv("PATH"))
 		out, err := run.CombinedOutput()
 		require.NoError(t, err, "%s", out)
-		assert.Regexp(t, wanted[i], string(out))
+		assert.Regexp(t, want[i], string(out))
 	}
 }
 
-func TestNodesDieWithTheirSupervisor(t *testing.T) {
-	p := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: []string{"dev", "--data", t.TempDir()}})
-	harness.Eventually(t, "health", func() bool { return contains(p.Output(), "The cluster is healthy") })
-	nodes := children(t, p.Pid())
+func TestDevNodesExitWhenSupervisorIsKilled(t *testing.T) {
+	p := harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstepd"), Args: []string{"dev", "--data", t.TempDir()}})
+	harness.Eventually(t, "health", func() bool { return containsAll(p.Output(), "The cluster is healthy") })
+	nodes := childPIDs(t, p.Pid())
 	require.Len(t, nodes, 3)
 	// Kill only the supervisor, not its process group.
 	p.Signal(t, syscall.SIGKILL)
 	for _, pid := range nodes {
-		harness.Eventually(t, "the nodes to die", func() bool { return !running(pid) })
+		harness.Eventually(t, "the nodes to die", func() bool { return !isProcessRunning(pid) })
 	}
 }
 
-// optionalProgram matches tools used in the docs that may not be installed.
-var optionalProgram = regexp.MustCompile(`\b(curl|jq|openssl|python3)\b`)
+// optionalToolPattern matches tools used in the docs that may not be installed.
+var optionalToolPattern = regexp.MustCompile(`\b(curl|jq|openssl|python3)\b`)
 
-var marked = regexp.MustCompile("(?s)<!-- run -->\n```sh\n(.*?)```")
+var runnableBlockPattern = regexp.MustCompile("(?s)<!-- run -->\n```sh\n(.*?)```")
 
 // readmeScripts returns the code blocks that are marked to be run, and commands that run the README's programs from this checkout.
-// TestRelease runs them with the packages.
+// TestReleaseArtifacts runs them with the packages.
 func readmeScripts(t *testing.T) []string {
 	t.Helper()
 	scripts := []string{
 		"go run ./docs/examples/firstlock",
-		"PYTHONPATH=client/python python3 <<'END'\n" + codeAfter(t, "../README.md", "```python") + "\nEND",
+		"PYTHONPATH=client/python python3 <<'END'\n" + docCodeBlockAfter(t, "../README.md", "```python") + "\nEND",
 		"lockstep lock /orders/eu/42 -- sh -c 'lockstep locks; lockstep sessions'; lockstep locks /orders -o json; lockstep waiters",
 		"lockstep elect scheduler -- lockstep get /elections/scheduler",
 		`old=$(lockstep lock /invoices/7 -- printenv LOCKSTEP_TOKEN); ! lockstep set /invoices/7 paid --token "$old"`,
@@ -133,7 +133,7 @@ func readmeScripts(t *testing.T) []string {
 	} {
 		text, err := os.ReadFile(page)
 		require.NoError(t, err)
-		blocks := marked.FindAllStringSubmatch(string(text), -1)
+		blocks := runnableBlockPattern.FindAllStringSubmatch(string(text), -1)
 		require.NotEmpty(t, blocks, "%s marks nothing to be run", page)
 		for _, m := range blocks {
 			scripts = append(scripts, m[1])
@@ -147,12 +147,12 @@ func TestDocsHomePageShowsTheExample(t *testing.T) {
 	program, err := os.ReadFile("../docs/examples/firstlock/main.go")
 	require.NoError(t, err)
 	unindented := strings.ReplaceAll(string(program), "\n\t", "\n")
-	require.Contains(t, unindented, codeAfter(t, "../docs/README.md", "```go"))
+	require.Contains(t, unindented, docCodeBlockAfter(t, "../docs/README.md", "```go"))
 }
 
-// workplace returns a temporary directory in which `bin/lockstep` and `go run ./examples` work as they
+// newRepoMirrorDir returns a temporary directory in which `bin/lockstep` and `go run ./examples` work as they
 // do in the repository root.
-func workplace(t *testing.T) string {
+func newRepoMirrorDir(t *testing.T) string {
 	t.Helper()
 	root, err := filepath.Abs("..")
 	require.NoError(t, err)
@@ -164,12 +164,12 @@ func workplace(t *testing.T) string {
 			require.NoError(t, os.Symlink(filepath.Join(root, e.Name()), filepath.Join(dir, e.Name())))
 		}
 	}
-	require.NoError(t, os.Symlink(filepath.Dir(harness.Binary(t, "lockstep")), filepath.Join(dir, "bin")))
+	require.NoError(t, os.Symlink(filepath.Dir(harness.BinaryPath(t, "lockstep")), filepath.Join(dir, "bin")))
 	return dir
 }
 
-// children returns the child processes of parent.
-func children(t *testing.T, parent int) []int {
+// childPIDs returns the child processes of parent.
+func childPIDs(t *testing.T, parent int) []int {
 	t.Helper()
 	var pids []int
 	stats, err := filepath.Glob("/proc/[0-9]*/stat")

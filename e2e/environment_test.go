@@ -12,17 +12,17 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// nestedEnvironment checks that a command under nested locks gets the innermost locks' environment
+// testNestedLockEnvironment checks that a command under nested locks gets the innermost locks' environment
 // variables and a control socket for the same grants.
-func nestedEnvironment(t *testing.T, c *harness.Cluster) {
-	lockstep := harness.Binary(t, "lockstep")
-	const see = `env | grep ^LOCKSTEP_ | sort; "$0" validate | grep "^LOCKSTEP_TOKEN=$LOCKSTEP_TOKEN LOCKSTEP_FLOOR=$LOCKSTEP_FLOOR "`
-	sees := func(t *testing.T, words string) string {
+func testNestedLockEnvironment(t *testing.T, c *harness.Cluster) {
+	lockstep := harness.BinaryPath(t, "lockstep")
+	const printEnv = `env | grep ^LOCKSTEP_ | sort; "$0" validate | grep "^LOCKSTEP_TOKEN=$LOCKSTEP_TOKEN LOCKSTEP_FLOOR=$LOCKSTEP_FLOOR "`
+	envUnder := func(t *testing.T, words string) string {
 		t.Helper()
 		args := strings.Fields(strings.ReplaceAll(words, "lockstep", lockstep))
-		code, out := c.Run(t, append(args, "--", "sh", "-c", see, lockstep)...)
+		code, out := c.RunCLI(t, append(args, "--", "sh", "-c", printEnv, lockstep)...)
 		require.Equal(t, 0, code, out)
-		return blurred(out)
+		return maskVariableOutput(out)
 	}
 	for _, x := range []struct{ name, outer, inner string }{
 		{"lock in lock", "lock /cli/outer --", "lock /cli/inner"},
@@ -39,7 +39,7 @@ func nestedEnvironment(t *testing.T, c *harness.Cluster) {
 		},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			assert.Equal(t, sees(t, x.inner), sees(t, x.outer+" lockstep "+x.inner))
+			assert.Equal(t, envUnder(t, x.inner), envUnder(t, x.outer+" lockstep "+x.inner))
 		})
 	}
 }

@@ -23,55 +23,55 @@ import (
 // exactly one, no matter how often it is retried.
 func TestExactlyOnceAcrossDisconnects(t *testing.T) {
 	testenv.SkipIfShort(t, "runs a long load")
-	const clients, leastRounds, leastCuts = 6, 30, 40
-	c := harness.StartCluster(t, harness.Options{Relayed: true})
+	const clients, minRounds, minCuts = 6, 30, 40
+	c := harness.StartCluster(t, harness.Options{UseRelay: true})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 
-	var over atomic.Bool
+	var stopped atomic.Bool
 	var wg sync.WaitGroup
-	var counters [clients]*counter
+	var counters [clients]*reentrantHolder
 	for i := range counters {
-		cl := c.Client(t, client.WithRequestTimeout(0))
+		cl := c.NewClient(t, client.WithRequestTimeout(0))
 		session, err := cl.NewSession(ctx, client.WithTTL(time.Minute), client.WithLabel(fmt.Sprintf("counter %d", i)))
 		require.NoError(t, err)
-		counters[i] = &counter{client: cl, session: session, path: fmt.Sprintf("/e2e/count/%d", i)}
+		counters[i] = &reentrantHolder{client: cl, session: session, path: fmt.Sprintf("/e2e/count/%d", i)}
 	}
 	for _, k := range counters {
 		wg.Go(func() {
-			for k.rounds < leastRounds || !over.Load() {
-				if !assert.NoError(t, k.round(ctx), k.path) {
+			for k.roundCount < minRounds || !stopped.Load() {
+				if !assert.NoError(t, k.runRound(ctx), k.path) {
 					return
 				}
 			}
 		})
 	}
-	cutAtRandom(t, c, leastCuts)
-	over.Store(true)
+	dropRandomConnections(t, c, minCuts)
+	stopped.Store(true)
 	wg.Wait()
 
 	rounds := 0
 	for _, k := range counters {
-		require.EqualValues(t, k.held, k.count(t), "acquisitions of %s after %d rounds", k.path, k.rounds)
-		for k.held > 0 {
+		require.EqualValues(t, k.expectedCount, k.serverHoldCount(t), "acquisitions of %s after %d rounds", k.path, k.roundCount)
+		for k.expectedCount > 0 {
 			require.NoError(t, k.release(ctx))
 		}
-		require.Zero(t, k.count(t), "something of %s is left", k.path)
-		rounds += k.rounds
+		require.Zero(t, k.serverHoldCount(t), "something of %s is left", k.path)
+		rounds += k.roundCount
 	}
-	require.GreaterOrEqual(t, rounds, clients*leastRounds)
+	require.GreaterOrEqual(t, rounds, clients*minRounds)
 	t.Logf("%d rounds of %d clients", rounds, clients)
 }
 
-// cutAtRandom interrupts connections at least the given number of times. Some interruptions last long
+// dropRandomConnections interrupts connections at least the given number of times. Some interruptions last long
 // enough to cause a disconnect.
-func cutAtRandom(t *testing.T, c *harness.Cluster, least int) {
+func dropRandomConnections(t *testing.T, c *harness.Cluster, minCuts int) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(1, 0)) // fixed seed; process timing adds enough variation
 	cuts := 0
 	deadline := time.NewTimer(25 * time.Second)
 	defer deadline.Stop()
-	for running := true; running || cuts < least; {
+	for running := true; running || cuts < minCuts; {
 		pause := time.NewTimer(time.Duration(200+random.IntN(1200)) * time.Millisecond)
 		select {
 		case <-pause.C:
@@ -92,19 +92,19 @@ func cutAtRandom(t *testing.T, c *harness.Cluster, least int) {
 	t.Logf("%d flows were cut", cuts)
 }
 
-// counter acquires and releases a lock as a single owner and tracks the expected count.
-type counter struct {
-	client  *client.Client
-	session *client.Session
-	path    string
-	grants  []*client.Grant
-	held    int
-	rounds  int
+// reentrantHolder acquires and releases a lock as a single owner and tracks the expected count.
+type reentrantHolder struct {
+	client        *client.Client
+	session       *client.Session
+	path          string
+	grants        []*client.Grant
+	expectedCount int
+	roundCount    int
 }
 
-// round acquires three times and releases twice, so that the count reveals every command that took
+// runRound acquires three times and releases twice, so that the count reveals every command that took
 // effect twice or not at all.
-func (k *counter) round(ctx context.Context) error {
+func (k *reentrantHolder) runRound(ctx context.Context) error {
 	for range 3 {
 		var outer *client.Grant
 		if n := len(k.grants); n > 0 {
@@ -112,32 +112,32 @@ func (k *counter) round(ctx context.Context) error {
 		}
 		g, err := k.session.Lock(k.path, client.Within(outer), client.Reentrant()).Acquire(ctx)
 		if err != nil {
-			return fmt.Errorf("acquire in round %d: %w", k.rounds, err)
+			return fmt.Errorf("acquire in round %d: %w", k.roundCount, err)
 		}
 		k.grants = append(k.grants, g)
-		k.held++
+		k.expectedCount++
 	}
 	for range 2 {
 		if err := k.release(ctx); err != nil {
-			return fmt.Errorf("release in round %d: %w", k.rounds, err)
+			return fmt.Errorf("release in round %d: %w", k.roundCount, err)
 		}
 	}
-	k.rounds++
+	k.roundCount++
 	return nil
 }
 
-func (k *counter) release(ctx context.Context) error {
+func (k *reentrantHolder) release(ctx context.Context) error {
 	last := len(k.grants) - 1
 	err := k.grants[last].Release(ctx)
 	if err == nil {
 		k.grants = k.grants[:last]
-		k.held--
+		k.expectedCount--
 	}
 	return err
 }
 
-// count returns the acquisition count recorded by the server.
-func (k *counter) count(t *testing.T) uint32 {
+// serverHoldCount returns the acquisition count recorded by the server.
+func (k *reentrantHolder) serverHoldCount(t *testing.T) uint32 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()

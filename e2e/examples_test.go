@@ -24,91 +24,91 @@ import (
 )
 
 const (
-	clientPage    = "docs/clients/go.md"
-	extraExamples = "e2e/testdata/examples/extra.md"
+	goClientDocPath   = "docs/clients/go.md"
+	extraExamplesPath = "e2e/testdata/examples/extra.md"
 )
 
-// clientExamples has one entry for each runnable Go block in clientPage and extraExamples, in order.
-var clientExamples = []struct {
+// goClientExamples has one entry for each runnable Go block in goClientDocPath and extraExamplesPath, in order.
+var goClientExamples = []struct {
 	name string
-	// prints matches the full output, including anything printed by `use` in testdata/examples.
-	prints string
-	// held is the path of a lock that the test holds while the example starts. The test releases it when
-	// the example prints a line with the prefix in the until field.
-	held, until string
-	// last is the prefix of the final line of a long-running example. The test interrupts the example
+	// wantOutput matches the full output, including anything printed by `use` in testdata/examples.
+	wantOutput string
+	// heldPath is a lock that the test holds while the example starts. The test releases it when the
+	// example prints a line that begins with releaseOnLine.
+	heldPath, releaseOnLine string
+	// lastLinePrefix is the prefix of the final line of a long-running example. The test interrupts the example
 	// after this line.
-	last string
+	lastLinePrefix string
 }{
-	{name: "Do", prints: `\S+ \S+ writing the report with token \d+`},
+	{name: "Do", wantOutput: `\S+ \S+ writing the report with token \d+`},
 	{name: "Acquire"},
 	{name: "production"},
 	{name: "nesting"},
-	{name: "lease", prints: `holding with token \d+`},
-	{name: "without the lock", prints: "rendering the thumbnail"},
+	{name: "lease", wantOutput: `holding with token \d+`},
+	{name: "without the lock", wantOutput: "rendering the thumbnail"},
 	{
-		name: "options", held: "/jobs/report", until: "error: ",
-		prints: `error: lockstep: acquire /jobs/report: timed out waiting for the lock
+		name: "options", heldPath: "/jobs/report", releaseOnLine: "error: ",
+		wantOutput: `error: lockstep: acquire /jobs/report: timed out waiting for the lock
 holding /jobs/report shared
 holding /jobs/report exclusive for 1m0s`,
 	},
 	{name: "Extend"},
-	{name: "Open", prints: `connected to \[.*n1.*n2.*n3.*\]`},
+	{name: "Open", wantOutput: `connected to \[.*n1.*n2.*n3.*\]`},
 	{name: "fence"},
-	{name: "election", prints: `elected`, last: "elected"},
-	{name: "session", prints: "session with TTL 30s\nholding /orders/42 exclusive"},
+	{name: "election", wantOutput: `elected`, lastLinePrefix: "elected"},
+	{name: "session", wantOutput: "session with TTL 30s\nholding /orders/42 exclusive"},
 	{
-		name: "listings and watches", held: "/orders/42", until: "listing", last: "grant ended",
-		prints: `/orders/42 HELD \[.+\]
+		name: "listings and watches", heldPath: "/orders/42", releaseOnLine: "listing", lastLinePrefix: "grant ended",
+		wantOutput: `/orders/42 HELD \[.+\]
 \[.*n1.*n2.*n3.*\]
 listing 
 grant ended /orders/42`,
 	},
-	{name: "caches", prints: "FREE 0"},
+	{name: "caches", wantOutput: "FREE 0"},
 }
 
-// TestClientPageRuns checks that every example in docs/clients/go.md behaves as documented.
-func TestClientPageRuns(t *testing.T) {
+// TestGoClientDocExamplesRun checks that every example in docs/clients/go.md behaves as documented.
+func TestGoClientDocExamplesRun(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "follows a whole page of the documentation")
 	c := harness.StartCluster(t, harness.Options{})
 	addresses := strings.NewReplacer("lock1.example:7411", c.Nodes[0].Address, "lock2.example:7411", c.Nodes[1].Address)
 	var blocks []snippet.Snippet
 	tests := map[string]string{}
-	for _, page := range []string{clientPage, extraExamples} {
+	for _, page := range []string{goClientDocPath, extraExamplesPath} {
 		text, err := os.ReadFile(filepath.Join("..", page))
 		require.NoError(t, err)
-		for _, b := range snippet.Blocks(page, addresses.Replace(string(text))) {
+		for _, b := range snippet.ExtractGoBlocks(page, addresses.Replace(string(text))) {
 			if strings.HasPrefix(b.Code, "package orders") {
-				tests[fmt.Sprintf("line%d_test.go", b.Line)] = b.File("", "")
+				tests[fmt.Sprintf("line%d_test.go", b.Line)] = b.GoSourceFile("", "")
 			} else {
 				blocks = append(blocks, b)
 			}
 		}
 	}
-	assert.Contains(t, goWithFiles(t, tests, "test", "-v", "-vet=off", "-timeout=2m"), "--- PASS: TestLostLock")
-	require.Len(t, blocks, len(clientExamples), "clientExamples must say what each example prints")
+	assert.Contains(t, runGoOnFiles(t, tests, "test", "-v", "-vet=off", "-timeout=2m"), "--- PASS: TestLostLock")
+	require.Len(t, blocks, len(goClientExamples), "goClientExamples must say what each example prints")
 	commands := buildExamples(t, blocks)
-	other := c.Client(t)
-	for i, e := range clientExamples {
+	other := c.NewClient(t)
+	for i, e := range goClientExamples {
 		t.Run(e.name, func(t *testing.T) {
-			prints := regexp.MustCompile("^" + e.prints + "$")
+			prints := regexp.MustCompile("^" + e.wantOutput + "$")
 			command := commands[i]
 			// The examples use relative certificate paths.
-			command.Dir, command.Env = filepath.Join(c.Data, "client"), []string{clientconfig.EnvData + "=" + c.Data}
+			command.Dir, command.Env = filepath.Join(c.DataDir, "client"), []string{clientconfig.EnvData + "=" + c.DataDir}
 			var held *client.Grant
-			if e.held != "" {
+			if e.heldPath != "" {
 				var err error
-				held, err = other.Acquire(t.Context(), e.held)
+				held, err = other.Acquire(t.Context(), e.heldPath)
 				require.NoError(t, err)
 			}
-			p := harness.Start(t, command)
+			p := harness.StartProcess(t, command)
 			if held != nil {
-				p.Line(t, e.until)
+				p.WaitLine(t, e.releaseOnLine)
 				require.NoError(t, held.Release(t.Context()))
 			}
-			if e.last != "" {
-				p.Line(t, e.last)
+			if e.lastLinePrefix != "" {
+				p.WaitLine(t, e.lastLinePrefix)
 				p.Signal(t, syscall.SIGINT)
 			}
 			assert.Zero(t, p.Wait(t), "%s:%d", blocks[i].Page, blocks[i].Line)
@@ -125,33 +125,33 @@ func buildExamples(t *testing.T, blocks []snippet.Snippet) []harness.Command {
 	runner, err := os.ReadFile("testdata/examples/main.go")
 	require.NoError(t, err)
 	files := map[string]string{"main.go": string(runner)}
-	table := "package main\n\nimport (\"context\"; \"lockstep/client\")\n\nvar examples = map[string]func(" + snippet.Parameters + ") error{\n"
+	table := "package main\n\nimport (\"context\"; \"lockstep/client\")\n\nvar examples = map[string]func(" + snippet.WrapperParameters + ") error{\n"
 	var commands []harness.Command
 	for i, b := range blocks {
 		id := strconv.Itoa(i)
-		if b.Program() {
+		if b.IsProgram() {
 			program := filepath.Join(dir, "example"+id)
-			build(t, program, map[string]string{"main.go": b.File("", "")})
+			buildGoProgram(t, program, map[string]string{"main.go": b.GoSourceFile("", "")})
 			commands = append(commands, harness.Command{Path: program})
 			continue
 		}
-		files["example"+id+".go"] = b.File("main", "example"+id)
+		files["example"+id+".go"] = b.GoSourceFile("main", "example"+id)
 		table += fmt.Sprintf("%q: example%s,\n", id, id)
 		commands = append(commands, harness.Command{Path: filepath.Join(dir, "examples"), Args: []string{id}})
 	}
 	files["table.go"] = table + "}\n"
-	build(t, filepath.Join(dir, "examples"), files)
+	buildGoProgram(t, filepath.Join(dir, "examples"), files)
 	return commands
 }
 
-// build compiles the given files against this module.
-func build(t *testing.T, program string, files map[string]string) {
+// buildGoProgram compiles the given files against this module.
+func buildGoProgram(t *testing.T, program string, files map[string]string) {
 	t.Helper()
-	goWithFiles(t, files, "build", "-o", program)
+	runGoOnFiles(t, files, "build", "-o", program)
 }
 
-// goWithFiles writes files to a temporary directory, runs a go command on them and returns its output.
-func goWithFiles(t *testing.T, files map[string]string, args ...string) string {
+// runGoOnFiles writes files to a temporary directory, runs a go command on them and returns its output.
+func runGoOnFiles(t *testing.T, files map[string]string, args ...string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range files {

@@ -20,14 +20,14 @@ const shortTTL = 3 * time.Second
 
 // A killed client's lock is granted to the next client no earlier than one TTL after its last
 // acknowledged heartbeat, and no later than TTL + 1s after it dies.
-func TestClientKilled(t *testing.T) {
+func TestKilledClientLockExpiresAfterTTL(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{})
-	p := holder(t, c, "/e2e/killed", shortTTL, "")
-	p.Line(t, "granted ")
-	next, grace := waitBehind(t, c, "/e2e/killed")
+	p := startHolderProcess(t, c, "/e2e/killed", shortTTL, "")
+	p.WaitLine(t, "granted ")
+	next, grace := startWaiter(t, c, "/e2e/killed")
 	// Wait for some heartbeats, so that the last acknowledged one is not the first request.
-	begin := valid(t, p)
-	harness.Eventually(t, "heartbeats", func() bool { return valid(t, p).After(begin.Add(shortTTL / 2)) })
+	begin := lastValidUntil(t, p)
+	harness.Eventually(t, "heartbeats", func() bool { return lastValidUntil(t, p).After(begin.Add(shortTTL / 2)) })
 
 	stalls := harness.StartStallMeter(t)
 	killed := time.Now()
@@ -35,56 +35,56 @@ func TestClientKilled(t *testing.T) {
 	got := <-next
 	require.NotNil(t, got.grant)
 	// The grant is valid until TTL - grace after the last acknowledged heartbeat.
-	earliest := valid(t, p).Add(grace)
-	assert.False(t, got.at.Before(earliest), "granted %v too early", earliest.Sub(got.at))
-	assert.LessOrEqual(t, got.at.Sub(killed), shortTTL+time.Second+2*stalls.Stalled(), "granted too late")
-	t.Logf("granted %v after the kill, %v after the earliest instant allowed", got.at.Sub(killed), got.at.Sub(earliest))
+	earliest := lastValidUntil(t, p).Add(grace)
+	assert.False(t, got.grantedAt.Before(earliest), "granted %v too early", earliest.Sub(got.grantedAt))
+	assert.LessOrEqual(t, got.grantedAt.Sub(killed), shortTTL+time.Second+2*stalls.TotalStall(), "granted too late")
+	t.Logf("granted %v after the kill, %v after the earliest instant allowed", got.grantedAt.Sub(killed), got.grantedAt.Sub(earliest))
 }
 
-type granted struct {
-	grant *client.Grant
-	at    time.Time
+type timedGrant struct {
+	grant     *client.Grant
+	grantedAt time.Time
 }
 
-// waitBehind queues another client on the path, and reports when it is granted the lock.
-func waitBehind(t *testing.T, c *harness.Cluster, path string) (<-chan granted, time.Duration) {
+// startWaiter queues another client on the path, and reports when it is granted the lock.
+func startWaiter(t *testing.T, c *harness.Cluster, path string) (<-chan timedGrant, time.Duration) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
-	cl := c.Client(t)
+	cl := c.NewClient(t)
 	session, err := cl.NewSession(ctx, client.WithTTL(shortTTL), client.WithLabel("next"))
 	require.NoError(t, err)
-	next := make(chan granted, 1)
+	next := make(chan timedGrant, 1)
 	go func() {
 		g, err := session.Lock(path).Acquire(ctx)
 		at := time.Now()
 		assert.NoError(t, err)
-		next <- granted{g, at}
+		next <- timedGrant{g, at}
 	}()
 	harness.Eventually(t, "a waiter", func() bool { return len(snapshotState(t, cl).Waiters) == 1 })
 	return next, session.Grace()
 }
 
-// TestClientStopped stops a client for longer than its TTL. When the client resumes, it no longer
+// TestSuspendedClientLosesLockAndIsFenced stops a client for longer than its TTL. When the client resumes, it no longer
 // considers its grant valid, and the fence rejects its late write.
-func TestClientStopped(t *testing.T) {
+func TestSuspendedClientLosesLockAndIsFenced(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{})
-	r := startResource(t)
-	p := holder(t, c, "/e2e/stopped", shortTTL, r.url)
-	old := p.Line(t, "granted ")
-	p.Send("write")
-	assert.Contains(t, p.Line(t, "wrote held=true answer="), "200")
-	next, _ := waitBehind(t, c, "/e2e/stopped")
+	r := startFencedResource(t)
+	p := startHolderProcess(t, c, "/e2e/stopped", shortTTL, r.url)
+	old := p.WaitLine(t, "granted ")
+	p.SendLine("write")
+	assert.Contains(t, p.WaitLine(t, "wrote held=true answer="), "200")
+	next, _ := startWaiter(t, c, "/e2e/stopped")
 
 	p.Signal(t, syscall.SIGSTOP)
 	got := <-next
 	require.NotNil(t, got.grant)
-	r.write(t, got.grant, "new")
+	r.writeWithGrant(t, got.grant, "new")
 	p.Signal(t, syscall.SIGCONT)
 
-	assert.Equal(t, "false", p.Line(t, "woke held="), "it valid when it woke up")
-	p.Send("write")
-	response := p.Line(t, "wrote held=false answer=")
+	assert.Equal(t, "false", p.WaitLine(t, "woke held="), "it valid when it woke up")
+	p.SendLine("write")
+	response := p.WaitLine(t, "wrote held=false answer=")
 	assert.Contains(t, response, "409", "the late write with token %s", old)
-	assert.Equal(t, "new", r.content(), "the late write changed the resource")
+	assert.Equal(t, "new", r.currentValue(), "the late write changed the resource")
 }

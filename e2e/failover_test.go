@@ -23,26 +23,26 @@ import (
 // Check mutual exclusion, fencing and liveness while the leader is repeatedly killed with SIGKILL.
 func TestLeaderKilledFiveTimesWhile50ClientsShare10Locks(t *testing.T) {
 	testenv.SkipIfShort(t, "runs a long load")
-	const clients, locks, connections, kills, least = 50, 10, 5, 5, 5
+	const clients, locks, connections, kills, minRounds = 50, 10, 5, 5, 5
 	c := harness.StartCluster(t, harness.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 
 	var shared [connections]*client.Client
 	for i := range shared {
-		shared[i] = c.Client(t, client.WithRequestTimeout(0))
+		shared[i] = c.NewClient(t, client.WithRequestTimeout(0))
 	}
-	var validities harness.Validities
-	var over atomic.Bool
+	var intervals harness.GrantIntervals
+	var stopped atomic.Bool
 	var finished, lost atomic.Int32
 	var wg sync.WaitGroup
 	for i := range clients {
 		wg.Go(func() {
-			w := worker{
-				name: fmt.Sprintf("c%d", i), client: shared[i%connections], path: fmt.Sprintf("/e2e/%d", i%locks), validities: &validities, lost: &lost,
+			w := lockWorker{
+				name: fmt.Sprintf("c%d", i), client: shared[i%connections], path: fmt.Sprintf("/e2e/%d", i%locks), intervals: &intervals, lostLockCount: &lost,
 			}
-			for round := 0; round < least || !over.Load(); round++ {
-				if !assert.NoError(t, w.round(ctx), w.name) {
+			for round := 0; round < minRounds || !stopped.Load(); round++ {
+				if !assert.NoError(t, w.runRound(ctx), w.name) {
 					return
 				}
 			}
@@ -52,37 +52,37 @@ func TestLeaderKilledFiveTimesWhile50ClientsShare10Locks(t *testing.T) {
 	}
 	for range kills {
 		leader := c.WaitLeader(t)
-		before := len(validities.All())
+		before := len(intervals.All())
 		leader.Kill(t)
 		c.WaitLeader(t)
 		// Grants continue without the old leader before it is restarted.
-		harness.Eventually(t, "grants under the new leader", func() bool { return len(validities.All()) > before+locks })
+		harness.Eventually(t, "grants under the new leader", func() bool { return len(intervals.All()) > before+locks })
 		leader.Start(t)
-		c.WaitServing(t, leader)
+		c.WaitCaughtUp(t, leader)
 	}
-	over.Store(true)
+	stopped.Store(true)
 	wg.Wait()
 
 	require.EqualValues(t, clients, finished.Load(), "clients that finished")
-	all := validities.All()
-	require.Greater(t, len(all), clients*least/2, "too few grants to show anything")
-	require.NoError(t, validities.Check())
+	all := intervals.All()
+	require.Greater(t, len(all), clients*minRounds/2, "too few grants to show anything")
+	require.NoError(t, intervals.CheckMutualExclusion())
 	t.Logf("%d grants, %d of them lost, %d leaders killed", len(all), lost.Load(), kills)
 }
 
-// worker is one client, with a session that repeatedly acquires one lock.
-type worker struct {
-	name       string
-	client     *client.Client
-	path       string
-	validities *harness.Validities
-	lost       *atomic.Int32
-	session    *client.Session
+// lockWorker is one client, with a session that repeatedly acquires one lock.
+type lockWorker struct {
+	name          string
+	client        *client.Client
+	path          string
+	intervals     *harness.GrantIntervals
+	lostLockCount *atomic.Int32
+	session       *client.Session
 }
 
-// round acquires the lock, holds it briefly and releases it. If the lock or the session is lost,
+// runRound acquires the lock, holds it briefly and releases it. If the lock or the session is lost,
 // the client starts again; that is not a failure.
-func (w *worker) round(ctx context.Context) error {
+func (w *lockWorker) runRound(ctx context.Context) error {
 	if w.session == nil {
 		session, err := w.client.NewSession(ctx, client.WithLabel(w.name))
 		if err != nil {
@@ -94,15 +94,15 @@ func (w *worker) round(ctx context.Context) error {
 	switch {
 	case errors.Is(err, client.ErrSessionExpired):
 		w.session = nil
-		return w.round(ctx)
+		return w.runRound(ctx)
 	case errors.Is(err, client.ErrLost):
-		w.lost.Add(1)
+		w.lostLockCount.Add(1)
 		return nil
 	case err != nil:
 		return fmt.Errorf("acquire: %w", err)
 	}
-	if !w.validities.Hold(w.name, grant, time.Duration(rand.IntN(20))*time.Millisecond) {
-		w.lost.Add(1)
+	if !w.intervals.HoldAndRecord(w.name, grant, time.Duration(rand.IntN(20))*time.Millisecond) {
+		w.lostLockCount.Add(1)
 	}
 	err = grant.Release(ctx)
 	switch {
@@ -121,7 +121,7 @@ func TestAllNodesKilledAtOnceAndRestarted(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	cl := c.Client(t, client.WithRequestTimeout(0))
+	cl := c.NewClient(t, client.WithRequestTimeout(0))
 	first, err := cl.NewSession(ctx, client.WithTTL(time.Minute), client.WithLabel("first"))
 	require.NoError(t, err)
 	second, err := cl.NewSession(ctx, client.WithTTL(time.Minute), client.WithLabel("second"))
@@ -154,7 +154,7 @@ func TestAllNodesKilledAtOnceAndRestarted(t *testing.T) {
 	last := before.LastToken
 
 	for _, n := range c.Nodes {
-		require.NoError(t, killOnly(n))
+		require.NoError(t, killWithoutWaiting(n))
 	}
 	for _, n := range c.Nodes {
 		n.Process.Wait(t)
@@ -182,50 +182,50 @@ func TestAllNodesKilledAtOnceAndRestarted(t *testing.T) {
 }
 
 // With the default TTL, failover completes before clients need to print a warning.
-func TestLockedCommandSurvivesFailover(t *testing.T) {
+func TestLockCommandSurvivesFailover(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	for range 2 {
 		leader := c.WaitLeader(t)
 		// Kill the leader between heartbeats and restart it immediately, as a supervisor would.
-		held := c.CLI(t, "lock", "/e2e/outlives", "--", "sh", "-c", "sleep 3; echo now; sleep 7; echo finished")
-		held.Line(t, "now")
+		held := c.StartCLI(t, "lock", "/e2e/outlives", "--", "sh", "-c", "sleep 3; echo now; sleep 7; echo finished")
+		held.WaitLine(t, "now")
 		leader.Kill(t)
 		leader.Start(t)
 		code := held.Wait(t)
 		require.Equal(t, 0, code, held.Output())
 		require.Contains(t, held.Output(), "finished")
-		c.WaitServing(t, leader)
+		c.WaitCaughtUp(t, leader)
 	}
 }
 
 // The cluster tolerates one failed node, reports an outage with two, and recovers when one returns.
-func TestNodesDown(t *testing.T) {
+func TestQuorumLossAndRecovery(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "waits for timeouts")
 	c := harness.StartCluster(t, harness.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	cl := c.Client(t, client.WithRequestTimeout(3*time.Second))
+	cl := c.NewClient(t, client.WithRequestTimeout(3*time.Second))
 	session, err := cl.NewSession(ctx, client.WithTTL(time.Minute))
 	require.NoError(t, err)
 	lock := session.Lock("/e2e/down")
-	pair := func() error {
+	cycle := func() error {
 		g, err := lock.Acquire(ctx)
 		if err != nil {
 			return err
 		}
 		return g.Release(ctx)
 	}
-	require.NoError(t, pair())
+	require.NoError(t, cycle())
 
 	followers := c.Followers(c.WaitLeader(t))
 	followers[0].Kill(t)
 	for range 20 {
-		require.NoError(t, pair(), "with one node down")
+		require.NoError(t, cycle(), "with one node down")
 	}
-	code, out := c.Run(t, "status")
+	code, out := c.RunCLI(t, "status")
 	require.Equal(t, 0, code, out)
 	require.Contains(t, out, "no response")
 	require.Contains(t, out, "DEGRADED: 2 of 3 nodes are up")
@@ -239,8 +239,8 @@ func TestNodesDown(t *testing.T) {
 		{"lock", "/e2e/occupied", "--timeout", "10m", "--wait", "20s", "--", "true"},
 		{"acquire", "/e2e/occupied", "--ttl", "10m", "--timeout", "2s", "--wait", "1h"}, // a lease has no heartbeats
 	} {
-		p := c.CLI(t, args...)
-		p.Line(t, "lockstep: waiting for /e2e/occupied, ")
+		p := c.StartCLI(t, args...)
+		p.WaitLine(t, "lockstep: waiting for /e2e/occupied, ")
 		waiting = append(waiting, p)
 	}
 	followers[1].Kill(t)
@@ -250,25 +250,25 @@ func TestNodesDown(t *testing.T) {
 		require.NotContains(t, p.Output(), "release the lock", "it never had the lock")
 	}
 	harness.Eventually(t, "an error that says that the service is not available", func() bool {
-		err := pair()
+		err := cycle()
 		return errors.Is(err, client.ErrUnavailable)
 	})
 	harness.Eventually(t, "status to say that there is no quorum", func() bool {
-		code, out := c.Run(t, "status", "--timeout", "3s")
-		return code == 69 && contains(out, "DOWN: no quorum: 1 of 3 voters are up")
+		code, out := c.RunCLI(t, "status", "--timeout", "3s")
+		return code == 69 && containsAll(out, "DOWN: no quorum: 1 of 3 voters are up")
 	})
-	code, out = c.Run(t, "lock", "/e2e/other", "--timeout", "2s", "--", "true")
+	code, out = c.RunCLI(t, "lock", "/e2e/other", "--timeout", "2s", "--", "true")
 	require.Equal(t, 69, code, out)
 	require.Contains(t, out, "no leader")
 	began := time.Now()
-	code, out = c.Run(t, "lock", "/e2e/other", "--timeout", "2m", "--wait", "1s", "--", "true")
+	code, out = c.RunCLI(t, "lock", "/e2e/other", "--timeout", "2m", "--wait", "1s", "--", "true")
 	require.Equal(t, 69, code, out)
 	require.Less(t, time.Since(began), time.Minute, "--wait holds without a service, too")
 	// Commands that don't need a quorum still work and report how stale their data is.
-	code, out = c.Run(t, "locks", "--timeout", "2s")
+	code, out = c.RunCLI(t, "locks", "--timeout", "2s")
 	assert.Equal(t, 69, code, out)
 	assert.Contains(t, out, "--stale -1s")
-	code, out = c.Run(t, "locks", "--stale", "-1s", "--timeout", "3s")
+	code, out = c.RunCLI(t, "locks", "--stale", "-1s", "--timeout", "3s")
 	require.Equal(t, 0, code, out)
 
 	followers[1].Start(t)
@@ -279,7 +279,7 @@ func TestNodesDown(t *testing.T) {
 		}
 	}()
 	harness.Eventually(t, "recovery", func() bool {
-		last = pair()
+		last = cycle()
 		return last == nil
 	})
 }

@@ -24,10 +24,10 @@ import (
 	"lockstep/e2e/harness"
 )
 
-var nodePercent = flag.Int("node-percent", 5, "share of a core for each capped node of BenchmarkFederation, from 2")
+var nodeCPUPercent = flag.Int("node-percent", 5, "share of a core for each capped node of BenchmarkFederation, from 2")
 
-// capPeriod is short enough that throttling does not trigger Raft timeouts. The kernel's minimum quota is 1ms.
-const capPeriod = 50 * time.Millisecond
+// cpuQuotaPeriod is short enough that throttling does not trigger Raft timeouts. The kernel's minimum quota is 1ms.
+const cpuQuotaPeriod = 50 * time.Millisecond
 
 // BenchmarkFederation measures how throughput scales with the number of clusters. On a single machine, this
 // requires capping each node's CPU and having cores to spare. With -short, it is only a smoke test.
@@ -39,36 +39,36 @@ func BenchmarkFederation(b *testing.B) {
 	for _, kind := range []string{"capped", "uncapped"} {
 		for _, n := range []int{1, 2, 4} {
 			b.Run(fmt.Sprintf("%s/clusters=%d", kind, n), func(b *testing.B) {
-				clusters := spreadOver(b, n, nodes)
+				clusters := startShardedClusters(b, n, nodes)
 				if kind == "capped" {
-					capNodes(b, clusters)
+					limitNodeCPU(b, clusters)
 				}
-				measurePairs(b, clusters, length)
+				measureCycleThroughput(b, clusters, length)
 			})
 		}
 	}
 	for _, n := range []int{2, 4} {
-		b.Run(fmt.Sprint("memory/clusters=", n), func(b *testing.B) { measureMemoryShare(b, spreadOver(b, n, 1), locks) })
+		b.Run(fmt.Sprint("memory/clusters=", n), func(b *testing.B) { measureMemoryBalance(b, startShardedClusters(b, n, 1), locks) })
 	}
-	b.Run("pause/clusters=2", func(b *testing.B) { measurePause(b, spreadOver(b, 2, nodes)[0]) })
+	b.Run("pause/clusters=2", func(b *testing.B) { measureRangeMovePause(b, startShardedClusters(b, 2, nodes)[0]) })
 }
 
-// spreadOver starts n clusters and shards /orders evenly across them.
-func spreadOver(b *testing.B, n, nodes int) (clusters []*harness.Cluster) {
+// startShardedClusters starts n clusters and shards /orders evenly across them.
+func startShardedClusters(b *testing.B, n, nodes int) (clusters []*harness.Cluster) {
 	names := strings.Split("abcd"[:n], "")
-	f := harness.StartFederation(b, harness.Options{Nodes: nodes}, names...)
-	f["a"].Must(b, "routes", "spread", "/orders", "--yes")
-	f["a"].Must(b, "routes", "balance")
+	f := harness.StartFederation(b, harness.Options{NodeCount: nodes}, names...)
+	f["a"].MustRunCLI(b, "routes", "spread", "/orders", "--yes")
+	f["a"].MustRunCLI(b, "routes", "balance")
 	for _, name := range names {
 		clusters = append(clusters, f[name])
 	}
 	return clusters
 }
 
-// capNodes puts each node in a separate cgroup (v1 or v2).
-func capNodes(b *testing.B, clusters []*harness.Cluster) {
-	period := capPeriod.Microseconds()
-	quota := period * int64(*nodePercent) / 100
+// limitNodeCPU puts each node in a separate cgroup (v1 or v2).
+func limitNodeCPU(b *testing.B, clusters []*harness.Cluster) {
+	period := cpuQuotaPeriod.Microseconds()
+	quota := period * int64(*nodeCPUPercent) / 100
 	root, limits := "/sys/fs/cgroup", [][2]string{{"cpu.max", fmt.Sprint(quota, period)}}
 	if _, err := os.Stat(root + "/cpu/cpu.cfs_quota_us"); err == nil {
 		root, limits = root+"/cpu", [][2]string{{"cpu.cfs_period_us", fmt.Sprint(period)}, {"cpu.cfs_quota_us", fmt.Sprint(quota)}}
@@ -90,15 +90,15 @@ func capNodes(b *testing.B, clusters []*harness.Cluster) {
 	}
 }
 
-// measurePairs measures acquire/release throughput. It keeps the average number of callers per cluster
+// measureCycleThroughput measures acquire/release throughput. It keeps the average number of callers per cluster
 // constant, so that batch sizes are comparable.
-func measurePairs(b *testing.B, clusters []*harness.Cluster, length time.Duration) {
+func measureCycleThroughput(b *testing.B, clusters []*harness.Cluster, length time.Duration) {
 	const callersEach = 128
-	c, callers := clusters[0].Client(b), callersEach*len(clusters)
-	var next, pairs atomic.Int64
+	c, callers := clusters[0].NewClient(b), callersEach*len(clusters)
+	var next, cycles atomic.Int64
 	run := func(length time.Duration) {
 		end := time.Now().Add(length)
-		sideBySide(b, callers, callers, func() error {
+		runConcurrently(b, callers, callers, func() error {
 			for time.Now().Before(end) {
 				g, err := c.Acquire(b.Context(), fmt.Sprint("/orders/", next.Add(1)))
 				if err == nil {
@@ -107,28 +107,28 @@ func measurePairs(b *testing.B, clusters []*harness.Cluster, length time.Duratio
 				if err != nil {
 					return err
 				}
-				pairs.Add(1)
+				cycles.Add(1)
 			}
 			return nil
 		})
 	}
 	run(length / 5) // warms up
-	pairs.Store(0)
-	requests := growthOf(b, clusters, "/metrics", "lockstep_client_requests_total", func() {
+	cycles.Store(0)
+	requests := counterIncreaseByCluster(b, clusters, "/metrics", "lockstep_client_requests_total", func() {
 		began := time.Now()
 		run(length)
-		b.ReportMetric(float64(pairs.Load())/time.Since(began).Seconds(), "pairs/s")
+		b.ReportMetric(float64(cycles.Load())/time.Since(began).Seconds(), "pairs/s")
 	})
-	total, deviation := sumAndDeviation(requests)
+	total, deviation := sumAndMaxDeviation(requests)
 	b.ReportMetric(deviation, "commands-off-share-%")
-	b.ReportMetric(total/float64(pairs.Load()), "requests/pair") // 2 without redirects
+	b.ReportMetric(total/float64(cycles.Load()), "requests/pair") // 2 without redirects
 }
 
-func measureMemoryShare(b *testing.B, clusters []*harness.Cluster, locks int) {
-	c := clusters[0].Client(b)
+func measureMemoryBalance(b *testing.B, clusters []*harness.Cluster, locks int) {
+	c := clusters[0].NewClient(b)
 	var next atomic.Int64
-	total, deviation := sumAndDeviation(growthOf(b, clusters, "/debug/pprof/heap?gc=1&debug=1", "# HeapAlloc =", func() {
-		sideBySide(b, locks, 256, func() error {
+	total, deviation := sumAndMaxDeviation(counterIncreaseByCluster(b, clusters, "/debug/pprof/heap?gc=1&debug=1", "# HeapAlloc =", func() {
+		runConcurrently(b, locks, 256, func() error {
 			_, err := c.AcquireLease(b.Context(), client.LeaseRequest{Path: fmt.Sprint("/orders/", next.Add(1)), TTL: time.Hour})
 			return err
 		})
@@ -137,13 +137,13 @@ func measureMemoryShare(b *testing.B, clusters []*harness.Cluster, locks int) {
 	b.ReportMetric(total/float64(locks), "B/lease")
 }
 
-// growthOf returns the per-cluster increase in an admin endpoint's counter while work runs.
-func growthOf(b *testing.B, clusters []*harness.Cluster, page, label string, work func()) []float64 {
+// counterIncreaseByCluster returns the per-cluster increase in an admin endpoint's counter while work runs.
+func counterIncreaseByCluster(b *testing.B, clusters []*harness.Cluster, page, label string, work func()) []float64 {
 	growth, line := make([]float64, len(clusters)), regexp.MustCompile(`(?m)^`+label+` (\S+)$`)
 	add := func(sign float64) {
 		for i, c := range clusters {
 			for _, n := range c.Nodes {
-				value, err := strconv.ParseFloat(string(line.FindSubmatch(adminPage(b, n, page))[1]), 64)
+				value, err := strconv.ParseFloat(string(line.FindSubmatch(fetchAdminPage(b, n, page))[1]), 64)
 				require.NoError(b, err)
 				growth[i] += sign * value
 			}
@@ -155,8 +155,8 @@ func growthOf(b *testing.B, clusters []*harness.Cluster, page, label string, wor
 	return growth
 }
 
-// sumAndDeviation returns the total and the largest deviation from an equal share, in percent.
-func sumAndDeviation(shares []float64) (sum, deviation float64) {
+// sumAndMaxDeviation returns the total and the largest deviation from an equal share, in percent.
+func sumAndMaxDeviation(shares []float64) (sum, deviation float64) {
 	for _, share := range shares {
 		sum += share
 	}
@@ -166,11 +166,11 @@ func sumAndDeviation(shares []float64) (sum, deviation float64) {
 	return sum, deviation
 }
 
-// measurePause moves an idle namespace with 1,000 values back and forth.
-func measurePause(b *testing.B, first *harness.Cluster) {
-	c := first.Client(b)
+// measureRangeMovePause moves an idle namespace with 1,000 values back and forth.
+func measureRangeMovePause(b *testing.B, first *harness.Cluster) {
+	c := first.NewClient(b)
 	var next atomic.Int64
-	sideBySide(b, 1000, 64, func() error {
+	runConcurrently(b, 1000, 64, func() error {
 		_, err := c.SetValue(b.Context(), fmt.Sprint("/idle/", next.Add(1)), make([]byte, 100))
 		return err
 	})
@@ -179,7 +179,7 @@ func measurePause(b *testing.B, first *harness.Cluster) {
 		var moves struct {
 			Steps []federation.Step `json:"steps"`
 		}
-		out := first.Must(b, "routes", "move", "/idle", "--to", to, "-o", "json")
+		out := first.MustRunCLI(b, "routes", "move", "/idle", "--to", to, "-o", "json")
 		require.NoError(b, json.NewDecoder(strings.NewReader(out[strings.IndexByte(out, '{'):])).Decode(&moves))
 		pauses = append(pauses, moves.Steps[0].PauseTime)
 	}

@@ -14,31 +14,31 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// handles acquires locks in one process, and renews and releases them in others.
-func handles(t *testing.T, c *harness.Cluster) {
+// testLeaseHandles acquires locks in one process, and renews and releases them in others.
+func testLeaseHandles(t *testing.T, c *harness.Cluster) {
 	file := filepath.Join(t.TempDir(), "handle")
-	code, out := c.Run(t, "acquire", "/cli/handle", "shared:/cli/handle2", "--ttl", "1m", "--file", file)
+	code, out := c.RunCLI(t, "acquire", "/cli/handle", "shared:/cli/handle2", "--ttl", "1m", "--file", file)
 	require.Equal(t, 0, code, out)
 	free := func() bool {
-		code, _ := c.Run(t, "lock", "/cli/handle", "--try", "--", "true")
+		code, _ := c.RunCLI(t, "lock", "/cli/handle", "--try", "--", "true")
 		return code == 0
 	}
 	assert.False(t, free())
 	for range 2 { // the handle is reusable
-		code, out = c.Run(t, "renew", "@"+file)
+		code, out = c.RunCLI(t, "renew", "@"+file)
 		require.Equal(t, 0, code, out)
 	}
 	assert.False(t, free())
-	code, out = c.Run(t, "release", "@"+file)
+	code, out = c.RunCLI(t, "release", "@"+file)
 	require.Equal(t, 0, code, out)
 	assert.True(t, free())
 	for _, late := range []string{"renew", "release"} {
-		code, out = c.Run(t, late, "@"+file)
+		code, out = c.RunCLI(t, late, "@"+file)
 		assert.Equal(t, 76, code, "%s: %s", late, out)
 		assert.Contains(t, out, "/cli/handle, /cli/handle2 is no longer held")
 	}
 
-	code, out = c.Run(t, "acquire", "/cli/short", "--ttl", "3s", "--env")
+	code, out = c.RunCLI(t, "acquire", "/cli/short", "--ttl", "3s", "--env")
 	require.Equal(t, 0, code, out)
 	variables := map[string]string{}
 	for line := range strings.Lines(out) {
@@ -47,27 +47,27 @@ func handles(t *testing.T, c *harness.Cluster) {
 	}
 	assert.Equal(t, "/cli/short", variables["LOCKSTEP_PATH"])
 	assert.NotEmpty(t, variables["LOCKSTEP_TOKEN"])
-	code, out = c.Run(t, "lock", "/cli/short", "--wait", "20s", "--", "true")
+	code, out = c.RunCLI(t, "lock", "/cli/short", "--wait", "20s", "--", "true")
 	assert.Equal(t, 0, code, "the lease was not renewed: %s", out)
-	code, out = c.Run(t, "renew", variables["LOCKSTEP_HANDLE"])
+	code, out = c.RunCLI(t, "renew", variables["LOCKSTEP_HANDLE"])
 	assert.Equal(t, 76, code, out)
 
-	code, out = c.Run(t, "acquire", "/cli/left", "--file", file)
+	code, out = c.RunCLI(t, "acquire", "/cli/left", "--file", file)
 	require.Equal(t, 0, code, out)
-	asking := c.CLI(t, "release", "/cli/left", "--force", "--timeout", "1m")
+	releasing := c.StartCLI(t, "release", "/cli/left", "--force", "--timeout", "1m")
 	harness.Eventually(t, "the request to release", func() bool {
-		_, out := c.Run(t, "locks", "/cli/left", "-o", "json")
+		_, out := c.RunCLI(t, "locks", "/cli/left", "-o", "json")
 		return strings.Contains(out, `"revocation"`)
 	})
-	asking.Signal(t, syscall.SIGINT)
-	assert.Equal(t, 128+2, asking.Wait(t))
-	code, out = c.Run(t, "release", "/cli/left", "--force", "--timeout", "1s")
+	releasing.Signal(t, syscall.SIGINT)
+	assert.Equal(t, 128+2, releasing.Wait(t))
+	code, out = c.RunCLI(t, "release", "/cli/left", "--force", "--timeout", "1s")
 	assert.Equal(t, 75, code, "no node is reachable: %s", out)
 	assert.Contains(t, out, "lockstep release /cli/left --force --now")
-	code, out = c.Run(t, "release", "/cli/left", "--force", "--now")
+	code, out = c.RunCLI(t, "release", "/cli/left", "--force", "--now")
 	assert.Equal(t, 0, code, out)
 
-	for _, wrong := range [][]string{
+	for _, badArgs := range [][]string{
 		{"renew", "lockstep1.abc"},
 		{"release", "@/does/not/exist"},
 		{"renew"},
@@ -75,17 +75,17 @@ func handles(t *testing.T, c *harness.Cluster) {
 		{"acquire", "/cli/left", "--ttl", "-1ns"}, // the value of client.NoTTL
 		{"acquire", "/cli/left", "--file", "/does/not/exist"},
 	} {
-		code, out = c.Run(t, wrong...)
-		assert.Equal(t, 64, code, "%v: %s", wrong, out)
+		code, out = c.RunCLI(t, badArgs...)
+		assert.Equal(t, 64, code, "%v: %s", badArgs, out)
 	}
 }
 
-func TestHandleLeases(t *testing.T) {
+func TestLeaseHandleRevocationAndQueueing(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	file := filepath.Join(t.TempDir(), "handle")
 	t.Run("a revoked lease stays locked until it is released", func(t *testing.T) {
-		run := operating(t, c)
+		run := newCLIRunner(t, c)
 		run(0, "acquire /revoked --file "+file)
 		run(75, "release /revoked --force --timeout 2s")
 		assert.Contains(t, run(76, "renew @"+file), "is being revoked")
@@ -94,7 +94,7 @@ func TestHandleLeases(t *testing.T) {
 		run(0, "acquire /revoked --try")
 	})
 	t.Run("losing one lock fails renew and release", func(t *testing.T) {
-		run := operating(t, c)
+		run := newCLIRunner(t, c)
 		run(0, "acquire shared:/broken /kept --file "+file)
 		run(0, "release /broken --force --now")
 		run(76, "renew @"+file)
@@ -103,11 +103,11 @@ func TestHandleLeases(t *testing.T) {
 		run(0, "acquire /kept --try")
 	})
 	t.Run("interrupted and superseded requests leave the queue", func(t *testing.T) {
-		run := operating(t, c)
+		run := newCLIRunner(t, c)
 		run(0, "acquire /queue --file "+file)
 		queue := func(flag string) *harness.Process {
-			p := c.CLI(t, "acquire", "/queue", flag)
-			p.Line(t, "lockstep: waiting for /queue, ")
+			p := c.StartCLI(t, "acquire", "/queue", flag)
+			p.WaitLine(t, "lockstep: waiting for /queue, ")
 			return p
 		}
 		interrupted := queue("--wait=10m")

@@ -21,16 +21,16 @@ import (
 
 // The client's original address is used for access checks and audit records, even when a follower
 // relays the request.
-func TestHAProxyNamesItsClients(t *testing.T) {
+func TestHAProxyForwardsClientAddress(t *testing.T) {
 	t.Parallel()
 	const program = "/usr/sbin/haproxy"
 	testenv.SkipIfShort(t, "needs HAProxy")
 	testenv.FindBinaryOrSkip(t, program)
 	c := harness.StartCluster(t, harness.Options{
-		Redis: true, Serve: []string{"--redis-anonymous=", "--proxy-from=127.8.0.1", "--redis-from=127.8.1.0/24"},
+		EnableRedis: true, ServeArgs: []string{"--redis-anonymous=", "--proxy-from=127.8.0.1", "--redis-from=127.8.1.0/24"},
 	})
 	follower, config := c.Followers(c.WaitLeader(t))[0], filepath.Join(t.TempDir(), "haproxy.cfg")
-	password := regexp.MustCompile(`lockstep_\w+`).FindString(operating(t, c)(0, "passwords issue ci"))
+	password := regexp.MustCompile(`lockstep_\w+`).FindString(newCLIRunner(t, c)(0, "passwords issue ci"))
 	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, `defaults
   source 127.8.0.1
 listen http
@@ -39,7 +39,7 @@ listen http
 listen redis
   bind fd@4
   server n %s send-proxy check
-`, follower.Address, follower.Redis), 0o600))
+`, follower.Address, follower.RedisAddress), 0o600))
 	proxy := exec.CommandContext(t.Context(), program, "-db", "-n", "100", "-f", config)
 	listen := func() string {
 		l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
@@ -56,22 +56,22 @@ listen redis
 	for _, file := range proxy.ExtraFiles {
 		file.Close()
 	}
-	ask := func(from, to, request string) string {
+	send := func(from, to, request string) string {
 		conn, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}).Dial("tcp", to)
 		require.NoError(t, err)
 		t.Cleanup(func() { conn.Close() })
 		if to == web {
-			conn = tls.Client(conn, gatewayTLS(""))
+			conn = tls.Client(conn, gatewayTLSConfig(""))
 		}
 		_, _ = io.WriteString(conn, request)
 		return fmt.Sprint(bufio.NewReader(conn).ReadString('\n'))
 	}
-	assert.Contains(t, ask("127.8.2.1", redis, "PING\r\n"), "does not accept connections from your address")
-	require.Contains(t, ask("127.8.1.2", redis, "AUTH "+password+"\r\nSET k v\r\n"), "+OK")
-	require.Contains(t, ask("127.8.1.3", web,
+	assert.Contains(t, send("127.8.2.1", redis, "PING\r\n"), "does not accept connections from your address")
+	require.Contains(t, send("127.8.1.2", redis, "AUTH "+password+"\r\nSET k v\r\n"), "+OK")
+	require.Contains(t, send("127.8.1.3", web,
 		"LOCK /state HTTP/1.1\r\nHost: n\r\nAuthorization: Bearer "+password+"\r\nContent-Length: 10\r\n\r\n"+`{"ID":"1"}`), " 200 ")
-	harness.Eventually(t, "both records", func() bool { return len(history(t, c, "--action", "granted").Records) == 2 })
-	for _, r := range history(t, c, "--action", "granted").Records {
+	harness.Eventually(t, "both records", func() bool { return len(queryAuditHistory(t, c, "--action", "granted").Records) == 2 })
+	for _, r := range queryAuditHistory(t, c, "--action", "granted").Records {
 		assert.Regexp(t, map[bool]string{true: `^127\.8\.1\.3`, false: `^127\.8\.1\.2`}[r.Path == "/state/#state"], r.Address)
 		assert.Regexp(t, `^password:\w+$`, r.Credential)
 	}

@@ -21,38 +21,38 @@ import (
 )
 
 const (
-	envRole = "LOCKSTEP_E2E_ROLE"
-	envPath = "LOCKSTEP_E2E_PATH"
-	envTTL  = "LOCKSTEP_E2E_TTL"
-	// envResource is the URL of a resource to which the holder may be told to write.
-	envResource = "LOCKSTEP_E2E_RESOURCE"
+	envHelperRole = "LOCKSTEP_E2E_ROLE"
+	envLockPath   = "LOCKSTEP_E2E_PATH"
+	envSessionTTL = "LOCKSTEP_E2E_TTL"
+	// envResourceURL is the URL of a resource to which the holder may be told to write.
+	envResourceURL = "LOCKSTEP_E2E_RESOURCE"
 
-	roleHolder = "holder"
-	// gap is the pause after which the holder concludes that it was stopped.
-	gap = 500 * time.Millisecond
+	roleLockHolder = "holder"
+	// suspendDetectionGap is the pause after which the holder concludes that it was stopped.
+	suspendDetectionGap = 500 * time.Millisecond
 )
 
-// holder starts a process that acquires the lock and holds it. It prints
+// startHolderProcess starts a process that acquires the lock and holds it. It prints
 //
 //	granted TOKEN                once
 //	considers valid UNIXNANO     each time the validity was extended
 //	woke held=BOOL               after it was stopped
 //	wrote held=BOOL answer=TEXT  after it received the line "write"
-func holder(t *testing.T, c *harness.Cluster, path string, ttl time.Duration, resource string) *harness.Process {
+func startHolderProcess(t *testing.T, c *harness.Cluster, path string, ttl time.Duration, resource string) *harness.Process {
 	t.Helper()
 	self, err := os.Executable()
 	require.NoError(t, err)
-	return harness.Start(t, harness.Command{
+	return harness.StartProcess(t, harness.Command{
 		Path: self,
 		Env: []string{
-			envRole + "=" + roleHolder, "LOCKSTEP_DATA=" + c.Data, envPath + "=" + path,
-			envTTL + "=" + ttl.String(), envResource + "=" + resource,
+			envHelperRole + "=" + roleLockHolder, "LOCKSTEP_DATA=" + c.DataDir, envLockPath + "=" + path,
+			envSessionTTL + "=" + ttl.String(), envResourceURL + "=" + resource,
 		},
 	})
 }
 
-func runHelper(role string) int {
-	run := map[string]func() error{roleHolder: runHolder, roleAttacker: runAttacker, roleMover: runMover}[role]
+func runHelperProcess(role string) int {
+	run := map[string]func() error{roleLockHolder: runLockHolder, roleAttacker: runAttacker, roleRangeMover: runRangeMover}[role]
 	if run == nil {
 		fmt.Println("no such role:", role)
 		return 1
@@ -64,9 +64,9 @@ func runHelper(role string) int {
 	return 0
 }
 
-func runHolder() error {
+func runLockHolder() error {
 	ctx := context.Background()
-	ttl, err := time.ParseDuration(os.Getenv(envTTL))
+	ttl, err := time.ParseDuration(os.Getenv(envSessionTTL))
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func runHolder() error {
 	if err != nil {
 		return err
 	}
-	grant, err := session.Lock(os.Getenv(envPath)).Acquire(ctx)
+	grant, err := session.Lock(os.Getenv(envLockPath)).Acquire(ctx)
 	if err != nil {
 		return err
 	}
@@ -89,12 +89,12 @@ func runHolder() error {
 			commands <- lines.Text()
 		}
 	}()
-	observe(grant, commands)
+	reportGrantValidity(grant, commands)
 	return nil
 }
 
-// observe reports the grant's validity, and never returns.
-func observe(grant *client.Grant, commands <-chan string) {
+// reportGrantValidity reports the grant's validity, and never returns.
+func reportGrantValidity(grant *client.Grant, commands <-chan string) {
 	tick := time.NewTicker(2 * time.Millisecond)
 	var valid time.Time
 	last := time.Now()
@@ -102,7 +102,7 @@ func observe(grant *client.Grant, commands <-chan string) {
 		// Call Held before reading the clock, because the first result after a pause is the one under test.
 		held := grant.Held()
 		now := time.Now()
-		if now.Sub(last) > gap {
+		if now.Sub(last) > suspendDetectionGap {
 			fmt.Printf("woke held=%v\n", held)
 		}
 		last = now
@@ -114,16 +114,16 @@ func observe(grant *client.Grant, commands <-chan string) {
 		case <-tick.C:
 		case command := <-commands:
 			if command == "write" {
-				fmt.Printf("wrote held=%v answer=%s\n", grant.Held(), put(grant))
+				fmt.Printf("wrote held=%v answer=%s\n", grant.Held(), writeToResource(grant))
 			}
 		}
 	}
 }
 
-// put writes to the resource without checking the grant's validity.
-func put(grant *client.Grant) string {
+// writeToResource writes to the resource without checking the grant's validity.
+func writeToResource(grant *client.Grant) string {
 	body := strings.NewReader(fmt.Sprintf("%v %v late", grant.Token(), grant.Floor()))
-	response, err := http.Post(os.Getenv(envResource), "text/plain", body)
+	response, err := http.Post(os.Getenv(envResourceURL), "text/plain", body)
 	if err != nil {
 		return err.Error()
 	}
@@ -132,8 +132,8 @@ func put(grant *client.Grant) string {
 	return strconv.Itoa(response.StatusCode) + " " + strings.TrimSpace(string(text))
 }
 
-// valid returns the latest time until which the process considered its grant valid.
-func valid(t *testing.T, p *harness.Process) time.Time {
+// lastValidUntil returns the latest time until which the process considered its grant valid.
+func lastValidUntil(t *testing.T, p *harness.Process) time.Time {
 	t.Helper()
 	var last int64
 	for _, line := range p.Lines() {

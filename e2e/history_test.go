@@ -20,9 +20,9 @@ import (
 	"lockstep/internal/testenv"
 )
 
-func history(t *testing.T, c *harness.Cluster, args ...string) admin.History {
+func queryAuditHistory(t *testing.T, c *harness.Cluster, args ...string) admin.History {
 	t.Helper()
-	code, out := c.Run(t, append([]string{"history", "-o", "json"}, args...)...)
+	code, out := c.RunCLI(t, append([]string{"history", "-o", "json"}, args...)...)
 	require.Contains(t, []int{0, 69}, code, "69: nothing was found, and a node is down: %s", out)
 	var h admin.History
 	document := out[max(0, strings.IndexByte(out, '{')):] // skip stderr output
@@ -32,47 +32,47 @@ func history(t *testing.T, c *harness.Cluster, args ...string) admin.History {
 
 // Break a lock while one node is down. The holder, the audit log and the recovered node must all
 // identify the operator.
-func TestHistoryRecordsLockBreaker(t *testing.T) {
+func TestHistoryRecordsWhoForceReleasedLock(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	down := c.Followers(c.WaitLeader(t))[0]
 	down.Kill(t)
-	code, out := c.Run(t, "acquire", "/stuck", "--ttl", "1m")
+	code, out := c.RunCLI(t, "acquire", "/stuck", "--ttl", "1m")
 	require.Zero(t, code, out)
-	code, out = c.Run(t, "release", "/stuck", "--force", "--now", "--reason", "nobody needs it")
+	code, out = c.RunCLI(t, "release", "/stuck", "--force", "--now", "--reason", "nobody needs it")
 	require.Zero(t, code, "a lock can be freed although %s is down: %s", down.Name, out)
 	harness.Eventually(t, "the record to be written", func() bool {
-		h := history(t, c, "/stuck", "--action", "broken")
+		h := queryAuditHistory(t, c, "/stuck", "--action", "broken")
 		return len(h.Records) == 1 && strings.HasSuffix(h.Records[0].ActorClient, "] release") && h.Records[0].Reason == "nobody needs it"
 	})
 	down.Start(t)
-	c.WaitServing(t, c.Nodes...)
-	code, out = c.Run(t, "acl", "allow", "*", "/", "admin")
+	c.WaitCaughtUp(t, c.Nodes...)
+	code, out = c.RunCLI(t, "acl", "allow", "*", "/", "admin")
 	require.Zero(t, code, out)
 	harness.Eventually(t, "the history to say who changed permissions, and on which machine", func() bool {
-		_, out := c.Run(t, "history", "--action", "permissions-set")
+		_, out := c.RunCLI(t, "history", "--action", "permissions-set")
 		return strings.Contains(out, "] acl ")
 	})
 	down = c.Followers(c.WaitLeader(t))[0]
 	down.Kill(t)
 
-	holder := c.CLI(t, "lock", "/deploy", "--", "sh", "-c", "echo working; exec sleep 60")
-	holder.Line(t, "working")
-	code, out = c.Run(t, "release", "/deploy", "--force", "--now", "--reason", "the deployment is stuck")
+	holder := c.StartCLI(t, "lock", "/deploy", "--", "sh", "-c", "echo working; exec sleep 60")
+	holder.WaitLine(t, "working")
+	code, out = c.RunCLI(t, "release", "/deploy", "--force", "--now", "--reason", "the deployment is stuck")
 	require.Zero(t, code, out)
 	assert.Equal(t, 76, holder.Wait(t))
 	assert.Regexp(t, `/deploy.*release\): the deployment is stuck`, holder.Output())
 
-	quiet := c.CLI(t, "lock", "/report", "--min-hold", "1m", "--", "sh", "-c", "echo $$")
-	said := quiet.Line(t, "")
-	pid, err := strconv.Atoi(said)
+	quiet := c.StartCLI(t, "lock", "/report", "--min-hold", "1m", "--", "sh", "-c", "echo $$")
+	output := quiet.WaitLine(t, "")
+	pid, err := strconv.Atoi(output)
 	require.NoError(t, err)
 	harness.Eventually(t, "the end of the command", func() bool { return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) })
-	code, out = c.Run(t, "release", "/report", "--force", "--reason", "run it again")
+	code, out = c.RunCLI(t, "release", "/report", "--force", "--reason", "run it again")
 	require.Zero(t, code, out)
 	assert.Zero(t, quiet.Wait(t))
-	assert.Equal(t, said, quiet.Output(), "nothing is taken from a command that has ended")
+	assert.Equal(t, output, quiet.Output(), "nothing is taken from a command that has ended")
 
 	check := func(h admin.History) admin.HistoryRecord {
 		require.Len(t, h.Records, 1, h)
@@ -86,7 +86,7 @@ func TestHistoryRecordsLockBreaker(t *testing.T) {
 	}
 	var first admin.HistoryRecord
 	harness.Eventually(t, "the record to be written", func() bool {
-		h := history(t, c, "/deploy", "--action", "broken", "--since", "1h")
+		h := queryAuditHistory(t, c, "/deploy", "--action", "broken", "--since", "1h")
 		if len(h.Records) == 0 {
 			return false
 		}
@@ -96,17 +96,17 @@ func TestHistoryRecordsLockBreaker(t *testing.T) {
 		}
 		return true
 	})
-	code, out = c.Run(t, "explain", "/deploy")
+	code, out = c.RunCLI(t, "explain", "/deploy")
 	require.Zero(t, code, out)
 	assert.Contains(t, out, "the deployment is stuck")
 
 	// Replaying the logs must not create duplicate records.
 	down.Start(t)
 	harness.Eventually(t, down.Name+" to record what it has missed", func() bool {
-		text, err := os.ReadFile(filepath.Join(c.Data, down.Name, "data", "audit", "audit.log"))
+		text, err := os.ReadFile(filepath.Join(c.DataDir, down.Name, "data", "audit", "audit.log"))
 		return err == nil && strings.Contains(string(text), `"action":"broken"`)
 	})
-	before := history(t, c, "/deploy", "--exact").Records
+	before := queryAuditHistory(t, c, "/deploy", "--exact").Records
 	require.Len(t, before, 2)
 	for _, n := range c.Nodes {
 		n.Kill(t)
@@ -114,8 +114,8 @@ func TestHistoryRecordsLockBreaker(t *testing.T) {
 	for _, n := range c.Nodes {
 		n.Start(t)
 	}
-	c.WaitServing(t, c.Nodes...)
-	after := history(t, c, "/deploy", "--exact")
+	c.WaitCaughtUp(t, c.Nodes...)
+	after := queryAuditHistory(t, c, "/deploy", "--exact")
 	assert.Equal(t, before, after.Records)
-	assert.Equal(t, first, check(history(t, c, "/deploy", "--action", "broken")), "must be the event time, not the replay time")
+	assert.Equal(t, first, check(queryAuditHistory(t, c, "/deploy", "--action", "broken")), "must be the event time, not the replay time")
 }

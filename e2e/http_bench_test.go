@@ -30,30 +30,30 @@ import (
 func BenchmarkHTTPCost(b *testing.B) {
 	for _, row := range []struct {
 		clients int
-		way     string
+		variant string
 	}{{1, ""}, {16, ""}, {64, ""}, {256, ""}, {64, ",follower"}, {64, ",http2"}} {
-		b.Run(fmt.Sprint("clients=", row.clients, row.way), func(b *testing.B) {
-			ownCluster, httpCluster := harness.StartCluster(b, harness.Options{}), harness.StartCluster(b, harness.Options{})
+		b.Run(fmt.Sprint("clients=", row.clients, row.variant), func(b *testing.B) {
+			nativeCluster, httpCluster := harness.StartCluster(b, harness.Options{}), harness.StartCluster(b, harness.Options{})
 			node := httpCluster.WaitLeader(b)
-			if row.way == ",follower" {
+			if row.variant == ",follower" {
 				node = httpCluster.Followers(node)[0]
 			}
-			var ownPairs, httpPairs []func() error
+			var nativeCycles, httpCycles []func() error
 			for i := range row.clients {
 				path := fmt.Sprint("/bench/", i)
-				ownPairs = append(ownPairs, ownPair(b, ownCluster, path))
-				if row.way == ",http2" {
-					httpPairs = append(httpPairs, pairBy(dialHTTP2(b, httpCluster, node), path))
+				nativeCycles = append(nativeCycles, newNativeCycle(b, nativeCluster, path))
+				if row.variant == ",http2" {
+					httpCycles = append(httpCycles, newHTTPCycle(dialHTTP2(b, httpCluster, node), path))
 				} else {
-					httpPairs = append(httpPairs, pairBy(dialLeases(b, httpCluster, node).post, path))
+					httpCycles = append(httpCycles, newHTTPCycle(dialLeaseService(b, httpCluster, node).post, path))
 				}
-				require.NoError(b, httpPairs[i]())
+				require.NoError(b, httpCycles[i]())
 			}
 			figures := map[string][]float64{}
 			for b.Loop() {
-				own, _ := costOf(b, ownCluster, ownPairs)
-				byJSON, rate := costOf(b, httpCluster, httpPairs)
-				turn := map[string]float64{"own-µs/pair": own, "json-µs/pair": byJSON, "json/own": byJSON / own, "json-pairs/s": rate}
+				native, _ := measureCycleCost(b, nativeCluster, nativeCycles)
+				byJSON, rate := measureCycleCost(b, httpCluster, httpCycles)
+				turn := map[string]float64{"own-µs/pair": native, "json-µs/pair": byJSON, "json/own": byJSON / native, "json-pairs/s": rate}
 				for unit, value := range turn {
 					figures[unit] = append(figures[unit], value)
 				}
@@ -76,7 +76,7 @@ func BenchmarkIdleLeases(b *testing.B) {
 		var next atomic.Int64
 		next.Store(held)
 		for range min(64, leases) {
-			conn := dialLeases(b, c, leader)
+			conn := dialLeaseService(b, c, leader)
 			all.Go(func() (err error) {
 				defer conn.Close()
 				for n := next.Add(1); n <= leases && err == nil; n = next.Add(1) {
@@ -87,7 +87,7 @@ func BenchmarkIdleLeases(b *testing.B) {
 		}
 		require.NoError(b, all.Wait())
 		held = leases
-		require.EqualValues(b, leases, c.Status(leader).Leases)
+		require.EqualValues(b, leases, c.NodeStatus(leader).Leases)
 		time.Sleep(15 * time.Second) // let snapshots and audit log writes finish
 		before, began := nodeCPUTime(c), time.Now()
 		time.Sleep(20 * time.Second)
@@ -96,16 +96,16 @@ func BenchmarkIdleLeases(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// costOf runs all clients for three seconds and returns server CPU microseconds per cycle and cycles per second.
-func costOf(b *testing.B, c *harness.Cluster, pairs []func() error) (cost, rate float64) {
+// measureCycleCost runs all clients for three seconds and returns server CPU microseconds per cycle and cycles per second.
+func measureCycleCost(b *testing.B, c *harness.Cluster, cycles []func() error) (cost, rate float64) {
 	b.Helper()
 	var all errgroup.Group
 	var done atomic.Int64
 	before, began := nodeCPUTime(c), time.Now()
-	for _, pair := range pairs {
+	for _, cycle := range cycles {
 		all.Go(func() (err error) {
 			for ; time.Since(began) < 3*time.Second && err == nil; done.Add(1) {
-				err = pair()
+				err = cycle()
 			}
 			return err
 		})
@@ -124,9 +124,9 @@ func nodeCPUTime(c *harness.Cluster) (sum time.Duration) {
 	return sum
 }
 
-func ownPair(b *testing.B, c *harness.Cluster, path string) func() error {
+func newNativeCycle(b *testing.B, c *harness.Cluster, path string) func() error {
 	b.Helper()
-	s, err := c.Client(b).NewSession(b.Context())
+	s, err := c.NewClient(b).NewSession(b.Context())
 	require.NoError(b, err)
 	lock := s.Lock(path)
 	return func() error {
@@ -138,60 +138,60 @@ func ownPair(b *testing.B, c *harness.Cluster, path string) func() error {
 	}
 }
 
-// leaseConn is a persistent connection to the LeaseService.
-type leaseConn struct {
+// leaseHTTPConn is a persistent connection to the LeaseService.
+type leaseHTTPConn struct {
 	*tls.Conn
-	responses *bufio.Reader
+	responseReader *bufio.Reader
 }
 
-func dialLeases(tb testing.TB, c *harness.Cluster, n *harness.Node) leaseConn {
+func dialLeaseService(tb testing.TB, c *harness.Cluster, n *harness.Node) leaseHTTPConn {
 	tb.Helper()
 	own, err := c.Credentials()
 	require.NoError(tb, err)
 	conn, err := tls.Dial("tcp", n.Address, own.ClientTLS("http/1.1"))
 	require.NoError(tb, err)
 	tb.Cleanup(func() { _ = conn.Close() })
-	return leaseConn{conn, bufio.NewReader(conn)}
+	return leaseHTTPConn{conn, bufio.NewReader(conn)}
 }
 
 // post sends a request with the same headers as curl.
-func (c leaseConn) post(method, body string) ([]byte, error) {
+func (c leaseHTTPConn) post(method, body string) ([]byte, error) {
 	_, _ = fmt.Fprintf(c, "POST /lockstep.v1.LeaseService/%s HTTP/1.1\r\nHost: localhost\r\nUser-Agent: bench\r\nAccept: */*\r\n"+
 		"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", method, len(body), body) // errors surface on the next read
-	return bodyOf(http.ReadResponse(c.responses, nil))
+	return readResponseBody(http.ReadResponse(c.responseReader, nil))
 }
 
-// poster calls a method of the LeaseService.
-type poster func(method, body string) ([]byte, error)
+// leasePostFunc calls a method of the LeaseService.
+type leasePostFunc func(method, body string) ([]byte, error)
 
-func dialHTTP2(b *testing.B, c *harness.Cluster, n *harness.Node) poster {
+func dialHTTP2(b *testing.B, c *harness.Cluster, n *harness.Node) leasePostFunc {
 	b.Helper()
 	own, err := c.Credentials()
 	require.NoError(b, err)
 	via := &http.Client{Transport: &http.Transport{TLSClientConfig: own.ClientTLS("h2"), ForceAttemptHTTP2: true}}
 	return func(method, body string) ([]byte, error) {
-		return bodyOf(via.Post("https://"+n.Address+"/lockstep.v1.LeaseService/"+method, "application/json", strings.NewReader(body)))
+		return readResponseBody(via.Post("https://"+n.Address+"/lockstep.v1.LeaseService/"+method, "application/json", strings.NewReader(body)))
 	}
 }
 
-func bodyOf(response *http.Response, err error) ([]byte, error) {
+func readResponseBody(response *http.Response, err error) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
 	defer response.Body.Close()
-	answer, err := io.ReadAll(response.Body)
+	body, err := io.ReadAll(response.Body)
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s: %s", response.Header.Get("Lockstep-Reason"), answer)
+		return nil, fmt.Errorf("%s: %s", response.Header.Get("Lockstep-Reason"), body)
 	}
-	return answer, err
+	return body, err
 }
 
-func pairBy(post poster, path string) func() error {
+func newHTTPCycle(post leasePostFunc, path string) func() error {
 	return func() error {
 		var lease struct{ Secret string }
-		answer, err := post("Acquire", `{"path":"`+path+`","ttlMs":30000}`)
+		body, err := post("Acquire", `{"path":"`+path+`","ttlMs":30000}`)
 		if err == nil {
-			err = json.Unmarshal(answer, &lease)
+			err = json.Unmarshal(body, &lease)
 		}
 		if err == nil {
 			_, err = post("Release", `{"secret":"`+lease.Secret+`"}`)

@@ -29,48 +29,48 @@ func curlAcquire(address string, args ...string) string {
 	return string(out)
 }
 
-func TestNodeServesHTTPOnlyToItsClients(t *testing.T) {
+func TestNodeServesHTTPOnlyToAuthenticatedClients(t *testing.T) {
 	t.Parallel()
 	testenv.FindBinaryOrSkip(t, "curl")
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	node := c.WaitLeader(t)
-	foreign, _ := harness.Prepare(t, t.TempDir(), 1)
-	as := func(file string, more ...string) string {
+	foreign, _ := harness.WriteClusterFiles(t, t.TempDir(), 1)
+	curlAs := func(file string, more ...string) string {
 		return curlAcquire("https://"+node.Address,
-			append(more, "--cacert", filepath.Join(c.Data, "client", "ca.pem"), "--cert", file+".pem", "--key", file+"-key.pem")...)
+			append(more, "--cacert", filepath.Join(c.DataDir, "client", "ca.pem"), "--cert", file+".pem", "--key", file+"-key.pem")...)
 	}
-	kept := dialLeases(t, c, node)
-	require.NoError(t, pairBy(kept.post, "/kept")())
+	kept := dialLeaseService(t, c, node)
+	require.NoError(t, newHTTPCycle(kept.post, "/kept")())
 	// HTTP/2 has no deadline for the first request.
-	stranger, err := tls.Dial("tcp", node.Address, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}})
+	anonymous, err := tls.Dial("tcp", node.Address, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}})
 	require.NoError(t, err)
-	defer stranger.Close()
-	_, err = io.WriteString(stranger, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00")
+	defer anonymous.Close()
+	_, err = io.WriteString(anonymous, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00")
 	require.NoError(t, err)
 
 	for _, version := range []string{"--http1.0", "--http1.1", "--http2", "--no-alpn"} {
-		assert.Contains(t, as(filepath.Join(c.Data, "client", "client"), version), `"token":`, version)
+		assert.Contains(t, curlAs(filepath.Join(c.DataDir, "client", "client"), version), `"token":`, version)
 	}
-	assert.Regexp(t, "(?s) 401.*trusts only", as(filepath.Join(foreign.ClientDir(), "client")))
-	assert.Regexp(t, "(?s) 401.*not a client principal", as(filepath.Join(c.Data, node.Name, "node")))
+	assert.Regexp(t, "(?s) 401.*trusts only", curlAs(filepath.Join(foreign.ClientDir(), "client")))
+	assert.Regexp(t, "(?s) 401.*not a client principal", curlAs(filepath.Join(c.DataDir, node.Name, "node")))
 	assert.Regexp(t, "(?s) 401.*no credentials", curlAcquire("https://"+node.Address, "--insecure"))
 	assert.Regexp(t, "(?s) 400.*use https://", curlAcquire("http://"+node.Address))
 
-	require.NoError(t, stranger.SetDeadline(time.Now().Add(time.Minute)))
-	_, err = io.ReadAll(stranger)
+	require.NoError(t, anonymous.SetDeadline(time.Now().Add(time.Minute)))
+	_, err = io.ReadAll(anonymous)
 	require.NotErrorIs(t, err, os.ErrDeadlineExceeded)
-	require.NoError(t, pairBy(kept.post, "/kept")())
+	require.NoError(t, newHTTPCycle(kept.post, "/kept")())
 }
 
 // These tests require the real binaries, unlike TestTerraformLockAndUnlock in gateway/httpapi.
-func TestOpenTofuLocksItsState(t *testing.T)  { locksTerraformState(t, "tofu") }
-func TestTerraformLocksItsState(t *testing.T) { locksTerraformState(t, "terraform") }
+func TestOpenTofuLocksItsState(t *testing.T)  { testTerraformStateLocking(t, "tofu") }
+func TestTerraformLocksItsState(t *testing.T) { testTerraformStateLocking(t, "terraform") }
 
-func locksTerraformState(t *testing.T, name string) {
+func testTerraformStateLocking(t *testing.T, name string) {
 	t.Helper()
 	t.Parallel()
 	program := testenv.FindBinaryOrSkip(t, name)
-	c, dir := harness.StartCluster(t, harness.Options{Nodes: 1}), t.TempDir()
+	c, dir := harness.StartCluster(t, harness.Options{NodeCount: 1}), t.TempDir()
 	states := httptest.NewServer(http.NotFoundHandler())
 	defer states.Close()
 	page, err := os.ReadFile("../docs/guides/terraform.md")
@@ -81,12 +81,12 @@ func locksTerraformState(t *testing.T, name string) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.tf"), []byte(backend+`resource "terraform_data" "x" {}`), 0o600))
 	env := []string{"TF_CLI_ARGS=-no-color", "CHECKPOINT_DISABLE=1", "TF_HTTP_USERNAME=state", "TF_HTTP_PASSWORD=of the state's server"}
 	for variable, file := range map[string]string{"CA_CERTIFICATE": "ca.pem", "CERTIFICATE": "client.pem", "PRIVATE_KEY": "client-key.pem"} {
-		pem, err := os.ReadFile(filepath.Join(c.Data, "client", file))
+		pem, err := os.ReadFile(filepath.Join(c.DataDir, "client", file))
 		require.NoError(t, err)
 		env = append(env, fmt.Sprintf("TF_HTTP_CLIENT_%s_PEM=%s", variable, pem))
 	}
 	start := func(args ...string) *harness.Process {
-		return harness.Start(t, harness.Command{Path: program, Args: append([]string{"-chdir=" + dir}, args...), Env: env})
+		return harness.StartProcess(t, harness.Command{Path: program, Args: append([]string{"-chdir=" + dir}, args...), Env: env})
 	}
 	run := func(code int, args ...string) *harness.Process {
 		p := start(args...)
@@ -96,7 +96,7 @@ func locksTerraformState(t *testing.T, name string) {
 	run(0, "init")
 	run(0, "plan")
 	crashes := start("apply")
-	crashes.Line(t, "Do you want to perform")
+	crashes.WaitLine(t, "Do you want to perform")
 	crashes.Kill(t)
 	run(1, "force-unlock", "-force", "00000000-0000-0000-0000-000000000000")
 	rejected := run(1, "plan").Output()
@@ -107,8 +107,8 @@ func locksTerraformState(t *testing.T, name string) {
 		run(0, "force-unlock", "-force", strings.Fields(id)[0])
 	} else { // its "Lock Info" describes its own request
 		require.Contains(t, rejected, "already locked")
-		require.Contains(t, operating(t, c)(0, "locks /terraform/prod"), "Terraform run by")
-		operating(t, c)(0, "release /terraform/prod/#state --force --now")
+		require.Contains(t, newCLIRunner(t, c)(0, "locks /terraform/prod"), "Terraform run by")
+		newCLIRunner(t, c)(0, "release /terraform/prod/#state --force --now")
 	}
 	require.Zero(t, waits.Wait(t), waits.Output())
 }

@@ -24,7 +24,7 @@ func TestWipedClusterWaitsForInitOrRestore(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "restarts nodes many times")
 	auditRoot, backup := t.TempDir(), filepath.Join(t.TempDir(), "x.backup")
-	c := harness.StartCluster(t, harness.Options{Serve: []string{"--form-first-token", "0"}, Before: func(c *harness.Cluster) {
+	c := harness.StartCluster(t, harness.Options{ServeArgs: []string{"--form-first-token", "0"}, BeforeStart: func(c *harness.Cluster) {
 		for _, n := range c.Nodes {
 			text, err := os.ReadFile(c.Layout().NodeConfigPath(n.Name))
 			require.NoError(t, err)
@@ -36,44 +36,44 @@ func TestWipedClusterWaitsForInitOrRestore(t *testing.T) {
 		time.Sleep(time.Second) // first tokens have one-second resolution
 		for _, n := range c.Nodes {
 			n.Kill(t)
-			c.Wipe(t, n)
+			c.WipeNodeData(t, n)
 		}
 		for _, n := range c.Nodes {
 			n.Start(t)
 		}
-		code, out := c.Run(t, "status", "--wait", "4s")
+		code, out := c.RunCLI(t, "status", "--wait", "4s")
 		require.Equal(t, 69, code, out)
 		require.Contains(t, out, "lockstep init")
 	}
-	first := nextToken(t, c, "/old")
-	code, out := c.Run(t, "init")
+	first := acquireNextToken(t, c, "/old")
+	code, out := c.RunCLI(t, "init")
 	assert.Equal(t, 75, code, out)
 
 	wipeAll()
-	assert.Contains(t, c.Must(t, "init"), "Created cluster dev")
-	second := nextToken(t, c, "/new")
+	assert.Contains(t, c.MustRunCLI(t, "init"), "Created cluster dev")
+	second := acquireNextToken(t, c, "/new")
 	assert.Greater(t, second, first)
-	harness.Eventually(t, "the new cluster's audit records", func() bool { return strings.Contains(c.Must(t, "history"), "/new") })
-	assert.NotContains(t, c.Must(t, "history"), "/old")
+	harness.Eventually(t, "the new cluster's audit records", func() bool { return strings.Contains(c.MustRunCLI(t, "history"), "/new") })
+	assert.NotContains(t, c.MustRunCLI(t, "history"), "/old")
 	archived, err := filepath.Glob(filepath.Join(auditRoot, "*", "until-*", "audit.log"))
 	require.NoError(t, err)
 	assert.Len(t, archived, len(c.Nodes))
-	c.Must(t, "set", "/config", "precious")
-	c.Must(t, "backup", "save", backup)
+	c.MustRunCLI(t, "set", "/config", "precious")
+	c.MustRunCLI(t, "backup", "save", backup)
 
 	wipeAll()
 	c.Nodes[1].Kill(t)
-	assert.Contains(t, c.Restore(t, c.Nodes[1].Name, backup), "are not protected")
+	assert.Contains(t, c.RestoreBackup(t, c.Nodes[1].Name, backup), "are not protected")
 	c.Nodes[1].Start(t)
-	c.Must(t, "status", "--wait", "30s")
-	assert.Greater(t, nextToken(t, c, "/new"), second)
-	assert.Equal(t, "precious", c.Must(t, "get", "/config"))
+	c.MustRunCLI(t, "status", "--wait", "30s")
+	assert.Greater(t, acquireNextToken(t, c, "/new"), second)
+	assert.Equal(t, "precious", c.MustRunCLI(t, "get", "/config"))
 }
 
-// nextToken acquires and releases a lock with the CLI, and returns its fencing token.
-func nextToken(t *testing.T, c *harness.Cluster, path string, flags ...string) uint64 {
+// acquireNextToken acquires and releases a lock with the CLI, and returns its fencing token.
+func acquireNextToken(t *testing.T, c *harness.Cluster, path string, flags ...string) uint64 {
 	t.Helper()
-	out := c.Must(t, slices.Concat([]string{"lock", path}, flags, []string{"--", "sh", "-c", "printf $LOCKSTEP_TOKEN"})...)
+	out := c.MustRunCLI(t, slices.Concat([]string{"lock", path}, flags, []string{"--", "sh", "-c", "printf $LOCKSTEP_TOKEN"})...)
 	token, err := strconv.ParseUint(out, 10, 64)
 	require.NoError(t, err)
 	return token
@@ -83,8 +83,8 @@ func TestVolumeSnapshotsAtNewAddressesNeedRecovery(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
-	c.Must(t, "set", "/config", "precious")
-	c.Must(t, "status", "--wait", "30s")
+	c.MustRunCLI(t, "set", "/config", "precious")
+	c.MustRunCLI(t, "status", "--wait", "30s")
 	snapshots := t.TempDir()
 	var addresses, members []string
 	for i, n := range c.Nodes {
@@ -99,7 +99,7 @@ func TestVolumeSnapshotsAtNewAddressesNeedRecovery(t *testing.T) {
 			"--listen", addresses[i], "--admin-listen=", "--members", strings.Join(members, ","))
 	}
 	startCopy := func(i int) *harness.Process {
-		return harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: argsOfCopy(i, "serve")})
+		return harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstepd"), Args: argsOfCopy(i, "serve")})
 	}
 	recoverFirst := argsOfCopy(0, "recover", "--accept-loss", "--old-cluster-stopped")
 	endpoints := "--endpoints=" + strings.Join(addresses, ",")
@@ -108,7 +108,7 @@ func TestVolumeSnapshotsAtNewAddressesNeedRecovery(t *testing.T) {
 		n.Start(t)
 	}
 	c.WaitLeader(t)
-	lastToken := nextToken(t, c, "/db")
+	lastToken := acquireNextToken(t, c, "/db")
 	code, out := harness.RunLockstepd(t, recoverFirst...)
 	require.NotZero(t, code, out)
 	require.Contains(t, out, "still running at its old address")
@@ -117,7 +117,7 @@ func TestVolumeSnapshotsAtNewAddressesNeedRecovery(t *testing.T) {
 	}
 
 	copies := []*harness.Process{startCopy(0), startCopy(1), startCopy(2)}
-	code, out = c.Run(t, "status", "--wait", "10s", endpoints)
+	code, out = c.RunCLI(t, "status", "--wait", "10s", endpoints)
 	require.Equal(t, 69, code, out)
 	require.Contains(t, out, "its disk may be a copy")
 	for _, p := range copies {
@@ -126,31 +126,31 @@ func TestVolumeSnapshotsAtNewAddressesNeedRecovery(t *testing.T) {
 	code, out = harness.RunLockstepd(t, recoverFirst[:len(recoverFirst)-2]...) // without the new member list
 	require.NotZero(t, code, out)
 	require.Contains(t, out, "cannot find the other voters")
-	harness.MustLockstepd(t, recoverFirst...)
+	harness.MustRunLockstepd(t, recoverFirst...)
 	startCopy(0)
 	for i := 1; i < len(c.Nodes); i++ {
 		require.NoError(t, os.RemoveAll(filepath.Join(snapshots, c.Nodes[i].Name)))
 		startCopy(i)
-		c.Must(t, "members", "add", c.Nodes[i].Name, addresses[i], endpoints, "--timeout=30s")
+		c.MustRunCLI(t, "members", "add", c.Nodes[i].Name, addresses[i], endpoints, "--timeout=30s")
 	}
-	assert.Greater(t, nextToken(t, c, "/db", endpoints), lastToken)
-	assert.Equal(t, "precious", c.Must(t, "get", "/config", endpoints))
+	assert.Greater(t, acquireNextToken(t, c, "/db", endpoints), lastToken)
+	assert.Equal(t, "precious", c.MustRunCLI(t, "get", "/config", endpoints))
 
 	for _, n := range c.Nodes {
 		n.Start(t)
 	}
 	harness.Eventually(t, "a report of the old cluster", func() bool {
-		code, _ := c.Run(t, "status", endpoints)
+		code, _ := c.RunCLI(t, "status", endpoints)
 		return code == 70
 	})
 }
 
 func TestRestoreRejectsAddressesOfOtherMachines(t *testing.T) {
 	t.Parallel()
-	c, backup := harness.StartCluster(t, harness.Options{Nodes: 1}), filepath.Join(t.TempDir(), "x.backup")
-	c.Must(t, "backup", "save", backup)
+	c, backup := harness.StartCluster(t, harness.Options{NodeCount: 1}), filepath.Join(t.TempDir(), "x.backup")
+	c.MustRunCLI(t, "backup", "save", backup)
 	c.Nodes[0].Kill(t)
-	c.Wipe(t, c.Nodes[0])
+	c.WipeNodeData(t, c.Nodes[0])
 	config := c.Layout().NodeConfigPath("n1")
 	text, err := os.ReadFile(config)
 	require.NoError(t, err)

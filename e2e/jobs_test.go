@@ -17,29 +17,29 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// TestJobs covers behavior that scripts depend on. Each subtest uses a separate namespace.
-func TestJobs(t *testing.T) {
+// TestShellJobs covers behavior that scripts depend on. Each subtest uses a separate namespace.
+func TestShellJobs(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	for _, part := range []struct {
 		name string
 		run  func(*testing.T, *harness.Cluster)
 	}{
-		{"eval fails with its command", evalFails},
-		{"only a failed command leaves a lock", lockPersistsOnlyOnFailure},
-		{"reentrant describes the named locks", reentrantVariables},
-		{"reentrant ends with the lock that it uses", reentrantEnds},
-		{"reentrant commands are sequential", reentrantIsSequential},
-		{"reentrant rejects a sibling that exec made its child", reentrantAfterExec},
-		{"reentrant stops its background processes", reentrantStopsOrphans},
-		{"reentrant has the outer command's time to stop", reentrantInheritsYield},
-		{"skip is reported in CI", skipSpeaksInCI},
-		{"a permit gets its number", assignsPermitNumber},
-		{"a number outlasts its broken permit", numberOutlivesPermit},
-		{"an idle lock does not conflict", idleIsNoConflict},
-		{"the latest runs last", latestRunsLast},
-		{"nesting is found without variables", nestingWithoutVariables},
-		{"empty lists have a time", emptyListsHaveTimestamp},
+		{"eval fails with its command", testEvalPropagatesFailure},
+		{"only a failed command leaves a lock", testLockPersistsOnlyOnFailure},
+		{"reentrant describes the named locks", testReentrantEnvVariables},
+		{"reentrant ends with the lock that it uses", testReentrantJobStopsWithOuterLock},
+		{"reentrant commands are sequential", testReentrantIsSequential},
+		{"reentrant rejects a sibling that exec made its child", testReentrantRejectsSiblingAfterExec},
+		{"reentrant stops its background processes", testReentrantStopsOrphans},
+		{"reentrant has the outer command's time to stop", testReentrantInheritsYieldTimeout},
+		{"skip is reported in CI", testSkipPrintsProgressInCI},
+		{"a permit gets its number", testPermitNumberAssigned},
+		{"a number outlasts its broken permit", testPermitNumberHeldAfterForceRelease},
+		{"an idle lock does not conflict", testSkipFailsOnOrphanedOrDelayedLock},
+		{"the latest runs last", testLatestDropsOlderRequest},
+		{"nesting is found without variables", testNestingDetectedWithoutEnv},
+		{"empty lists have a time", testEmptyListsHaveTimestamp},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			t.Parallel()
@@ -48,81 +48,81 @@ func TestJobs(t *testing.T) {
 	}
 }
 
-// job starts a script in a new directory.
-func job(t *testing.T, c *harness.Cluster, script string) *harness.Process {
+// startJob starts a script in a new directory.
+func startJob(t *testing.T, c *harness.Cluster, script string) *harness.Process {
 	t.Helper()
-	path := filepath.Dir(harness.Binary(t, "lockstep")) + ":" + os.Getenv("PATH")
-	return harness.Start(t, harness.Command{
-		Path: "/bin/sh", Args: []string{"-c", script}, Dir: t.TempDir(), Env: []string{"LOCKSTEP_DATA=" + c.Data, "PATH=" + path},
+	path := filepath.Dir(harness.BinaryPath(t, "lockstep")) + ":" + os.Getenv("PATH")
+	return harness.StartProcess(t, harness.Command{
+		Path: "/bin/sh", Args: []string{"-c", script}, Dir: t.TempDir(), Env: []string{"LOCKSTEP_DATA=" + c.DataDir, "PATH=" + path},
 	})
 }
 
-// jobEnds runs a script and checks its exit code and that its output contains the given text.
-func jobEnds(t *testing.T, c *harness.Cluster, script string, code int, says string) {
+// assertJobExits runs a script and checks its exit code and that its output contains the given text.
+func assertJobExits(t *testing.T, c *harness.Cluster, script string, code int, wantText string) {
 	t.Helper()
-	p := job(t, c, script)
+	p := startJob(t, c, script)
 	assert.Equal(t, code, p.Wait(t), "%s\n%s", script, p.Output())
-	assert.Contains(t, p.Output(), says, script)
+	assert.Contains(t, p.Output(), wantText, script)
 }
 
-// holds acquires locks and holds them until the test sends a line.
-func holds(t *testing.T, c *harness.Cluster, args string) *harness.Process {
+// startJobHoldingLock acquires locks and holds them until the test sends a line.
+func startJobHoldingLock(t *testing.T, c *harness.Cluster, args string) *harness.Process {
 	t.Helper()
-	p := job(t, c, "exec lockstep lock "+args+" -- sh -c 'echo holding; read go'")
-	p.Line(t, "holding")
+	p := startJob(t, c, "exec lockstep lock "+args+" -- sh -c 'echo holding; read go'")
+	p.WaitLine(t, "holding")
 	return p
 }
 
-func evalFails(t *testing.T, c *harness.Cluster) {
-	holds(t, c, "/eval/a --shared")
-	jobEnds(t, c, `lockstep lock /eval/a --shared -- sh -c 'eval "$(lockstep convert X --try)"'`, 75, "cannot convert the lock to X")
-	jobEnds(t, c, `eval "$(lockstep convert X --typo)"`, 64, "")
-	jobEnds(t, c, `eval "$(lockstep validate)"`, 64, "")
-	jobEnds(t, c, `eval "$(lockstep acquire /eval/a --try --env)"`, 75, "")
-	jobEnds(t, c, `eval "$(lockstep acquire --typo /eval/a --env)"`, 64, "")
-	jobEnds(t, c, `eval "$(lockstep acquire '/eval/b;exit 9' --env)"; echo "<$LOCKSTEP_PATH>"`, 0, "</eval/b;exit 9>")
+func testEvalPropagatesFailure(t *testing.T, c *harness.Cluster) {
+	startJobHoldingLock(t, c, "/eval/a --shared")
+	assertJobExits(t, c, `lockstep lock /eval/a --shared -- sh -c 'eval "$(lockstep convert X --try)"'`, 75, "cannot convert the lock to X")
+	assertJobExits(t, c, `eval "$(lockstep convert X --typo)"`, 64, "")
+	assertJobExits(t, c, `eval "$(lockstep validate)"`, 64, "")
+	assertJobExits(t, c, `eval "$(lockstep acquire /eval/a --try --env)"`, 75, "")
+	assertJobExits(t, c, `eval "$(lockstep acquire --typo /eval/a --env)"`, 64, "")
+	assertJobExits(t, c, `eval "$(lockstep acquire '/eval/b;exit 9' --env)"; echo "<$LOCKSTEP_PATH>"`, 0, "</eval/b;exit 9>")
 }
 
-// queues starts lockstep, and returns when its request is in a queue at or below the prefix.
-func queues(t *testing.T, c *harness.Cluster, prefix, args string) *harness.Process {
+// startQueuedJob starts lockstep, and returns when its request is in a queue at or below the prefix.
+func startQueuedJob(t *testing.T, c *harness.Cluster, prefix, args string) *harness.Process {
 	t.Helper()
-	p := job(t, c, "exec lockstep lock "+args)
+	p := startJob(t, c, "exec lockstep lock "+args)
 	harness.Eventually(t, "a waiting request", func() bool {
-		_, out := c.Run(t, "waiters", prefix)
-		return contains(out, fmt.Sprintf("[%d]", p.Pid()))
+		_, out := c.RunCLI(t, "waiters", prefix)
+		return containsAll(out, fmt.Sprintf("[%d]", p.Pid()))
 	})
 	return p
 }
 
-func lockPersistsOnlyOnFailure(t *testing.T, c *harness.Cluster) {
-	held := holds(t, c, "/left")
-	older := queues(t, c, "/left", "/left --latest --persistent -- false")
+func testLockPersistsOnlyOnFailure(t *testing.T, c *harness.Cluster) {
+	held := startJobHoldingLock(t, c, "/left")
+	older := startQueuedJob(t, c, "/left", "/left --latest --persistent -- false")
 	older.Signal(t, syscall.SIGSTOP) // so that it gets the lock before it sees the newer one
-	newer := queues(t, c, "/left", "/left --latest --persistent --wait 20s -- true")
-	held.Send("")
+	newer := startQueuedJob(t, c, "/left", "/left --latest --persistent --wait 20s -- true")
+	held.SendLine("")
 	held.Wait(t)
 	older.Signal(t, syscall.SIGCONT)
 	assert.Equal(t, 75, older.Wait(t), older.Output())
 	assert.Zero(t, newer.Wait(t), newer.Output())
 }
 
-func reentrantVariables(t *testing.T, c *harness.Cluster) {
-	holds(t, c, "1of3:/named/phones")
-	jobEnds(t, c, `lockstep lock 1of2:/named/licences 1of3:/named/phones -- lockstep lock /named/b -- lockstep `+
+func testReentrantEnvVariables(t *testing.T, c *harness.Cluster) {
+	startJobHoldingLock(t, c, "1of3:/named/phones")
+	assertJobExits(t, c, `lockstep lock 1of2:/named/licences 1of3:/named/phones -- lockstep lock /named/b -- lockstep `+
 		`lock 1of3:/named/phones --reentrant -- sh -c 'echo "$LOCKSTEP_PATH $LOCKSTEP_PERMIT <$LOCKSTEP_PATH_2>"'`,
 		0, "/named/phones 2 <>")
-	jobEnds(t, c, `lockstep lock /named/a -- sh -c 'outer=$LOCKSTEP_TOKEN lockstep lock /named/a /named/b --reentrant `+
+	assertJobExits(t, c, `lockstep lock /named/a -- sh -c 'outer=$LOCKSTEP_TOKEN lockstep lock /named/a /named/b --reentrant `+
 		`-- sh -c "$0"' 'eval "$(lockstep validate)" && [ $outer = $LOCKSTEP_TOKEN ] && echo $LOCKSTEP_PATH $LOCKSTEP_PATH_2'`,
 		0, "/named/a /named/b")
-	jobEnds(t, c, `lockstep lock /named/a -- lockstep lock /named/b -- lockstep lock /named/a --reentrant -- lockstep convert S`, 64,
+	assertJobExits(t, c, `lockstep lock /named/a -- lockstep lock /named/b -- lockstep lock /named/a --reentrant -- lockstep convert S`, 64,
 		"/named/a is not held by the innermost")
 	for _, flags := range []string{"--hold 1m", "--persistent", "--permits 1/3"} {
-		jobEnds(t, c, "lockstep lock /named/a -- lockstep lock /named/a --reentrant "+flags+" -- true", 64, "an outer command holds /named/a")
+		assertJobExits(t, c, "lockstep lock /named/a -- lockstep lock /named/a --reentrant "+flags+" -- true", 64, "an outer command holds /named/a")
 	}
 }
 
-func reentrantIsSequential(t *testing.T, c *harness.Cluster) {
-	jobEnds(t, c, `
+func testReentrantIsSequential(t *testing.T, c *harness.Cluster) {
+	assertJobExits(t, c, `
 mkfifo begun go
 cat >job <<'END'
 inner="lockstep lock /sequential --reentrant --"
@@ -140,8 +140,8 @@ END
 lockstep lock /sequential -- sh job`, 0, "sibling 64, indirect 64, nested 0, borrowed downgrade 64, own downgrade 0")
 }
 
-func reentrantAfterExec(t *testing.T, c *harness.Cluster) {
-	jobEnds(t, c, `
+func testReentrantRejectsSiblingAfterExec(t *testing.T, c *harness.Cluster) {
+	assertJobExits(t, c, `
 mkfifo begun go
 cat >job <<'END'
 inner="lockstep lock /after-exec --reentrant --"
@@ -151,8 +151,8 @@ END
 lockstep lock /after-exec -- sh job`, 0, "sibling 64")
 }
 
-func reentrantStopsOrphans(t *testing.T, c *harness.Cluster) {
-	jobEnds(t, c, `
+func testReentrantStopsOrphans(t *testing.T, c *harness.Cluster) {
+	assertJobExits(t, c, `
 mkfifo go result
 cat >job <<'END'
 exec 3<>go
@@ -165,9 +165,9 @@ END
 lockstep lock /orphans -- sh job`, 0, "stopped")
 }
 
-func reentrantInheritsYield(t *testing.T, c *harness.Cluster) {
+func testReentrantInheritsYieldTimeout(t *testing.T, c *harness.Cluster) {
 	for _, flags := range []string{"--yield 1m --ttl 10s", "--yield 1ms --ttl 5m"} {
-		jobEnds(t, c, `
+		assertJobExits(t, c, `
 mkfifo begun
 echo 'trap "sleep 2; echo cleaned up; exit" TERM; echo >begun; while :; do sleep 0.1; done' >worker
 lockstep lock /yields `+flags+` -- lockstep lock /yields --reentrant --yield 1ms -- sh -c 'sh worker; true' &
@@ -179,10 +179,10 @@ wait`, 0, "cleaned up")
 
 // A daemon acquires a separate lock and runs a job with --reentrant. The job only survives if it does
 // not depend on an outer lock.
-func reentrantEnds(t *testing.T, c *harness.Cluster) {
+func testReentrantJobStopsWithOuterLock(t *testing.T, c *harness.Cluster) {
 	testenv.FindBinaryOrSkip(t, "setsid")
 	for uses, want := range map[string]string{"outer": "ended", "own": "lives"} {
-		jobEnds(t, c, strings.NewReplacer("NS", "/ends-"+uses, "USES", uses).Replace(`
+		assertJobExits(t, c, strings.NewReplacer("NS", "/ends-"+uses, "USES", uses).Replace(`
 mkfifo begun go said
 echo 'exec 3<>go 4>said; echo >begun; read x <&3; echo lives >&4' >job
 exec 5<>go
@@ -194,63 +194,63 @@ grep lives heard || echo ended`), 0, want)
 	}
 }
 
-func skipSpeaksInCI(t *testing.T, c *harness.Cluster) {
-	holds(t, c, "/speaks")
-	job(t, c, "CI=true exec lockstep lock /speaks --skip --wait 30m -- true").Line(t, "lockstep: waiting for /speaks")
+func testSkipPrintsProgressInCI(t *testing.T, c *harness.Cluster) {
+	startJobHoldingLock(t, c, "/speaks")
+	startJob(t, c, "CI=true exec lockstep lock /speaks --skip --wait 30m -- true").WaitLine(t, "lockstep: waiting for /speaks")
 }
 
-func assignsPermitNumber(t *testing.T, c *harness.Cluster) {
+func testPermitNumberAssigned(t *testing.T, c *harness.Cluster) {
 	const phone = `1of1:/lab/phones -- sh -c 'echo "phone $LOCKSTEP_PERMIT"'`
-	held := holds(t, c, "1of1:/lab/phones")
-	next := queues(t, c, "/lab", phone)
-	above := queues(t, c, "/lab", "/lab -- true")
-	held.Send("")
+	held := startJobHoldingLock(t, c, "1of1:/lab/phones")
+	next := startQueuedJob(t, c, "/lab", phone)
+	above := startQueuedJob(t, c, "/lab", "/lab -- true")
+	held.SendLine("")
 	assert.Zero(t, next.Wait(t), next.Output())
 	assert.Zero(t, above.Wait(t), above.Output())
-	jobEnds(t, c,
+	assertJobExits(t, c,
 		"lockstep policy /sorted --deadlocks ordered && lockstep lock 1of2:/sorted/a /sorted/z -- printenv LOCKSTEP_PERMIT", 0, "\n1")
 }
 
-func numberOutlivesPermit(t *testing.T, c *harness.Cluster) {
-	dead := c.CLI(t, "lock", "1of1:/orphan", "--ttl", "10m", "--", "sh", "-c", `echo "phone $LOCKSTEP_PERMIT"; exec sleep 60`)
-	dead.Line(t, "phone 1")
+func testPermitNumberHeldAfterForceRelease(t *testing.T, c *harness.Cluster) {
+	dead := c.StartCLI(t, "lock", "1of1:/orphan", "--ttl", "10m", "--", "sh", "-c", `echo "phone $LOCKSTEP_PERMIT"; exec sleep 60`)
+	dead.WaitLine(t, "phone 1")
 	dead.Kill(t)
-	jobEnds(t, c, "lockstep release /orphan --force --now", 0, "")
-	next := job(t, c, "exec lockstep lock 1of1:/orphan -- true")
-	next.Line(t, "lockstep: waiting for a previous holder to release a permit number")
-	jobEnds(t, c, "lockstep release /orphan/permit/1 --force --now", 0, "")
+	assertJobExits(t, c, "lockstep release /orphan --force --now", 0, "")
+	next := startJob(t, c, "exec lockstep lock 1of1:/orphan -- true")
+	next.WaitLine(t, "lockstep: waiting for a previous holder to release a permit number")
+	assertJobExits(t, c, "lockstep release /orphan/permit/1 --force --now", 0, "")
 	assert.Zero(t, next.Wait(t), next.Output())
 }
 
-func idleIsNoConflict(t *testing.T, c *harness.Cluster) {
-	jobEnds(t, c, "lockstep lock /idle/a/x --persistent -- false", 1, "")
+func testSkipFailsOnOrphanedOrDelayedLock(t *testing.T, c *harness.Cluster) {
+	assertJobExits(t, c, "lockstep lock /idle/a/x --persistent -- false", 1, "")
 	const failed = "lockstep release /idle/a/x --force"
 	for _, path := range []string{"/idle/a", "/idle/a/x/y"} {
-		jobEnds(t, c, "lockstep lock "+path+" --wait 100ms --conflict-exit-code 0 -- true", 75, failed)
+		assertJobExits(t, c, "lockstep lock "+path+" --wait 100ms --conflict-exit-code 0 -- true", 75, failed)
 	}
-	queues(t, c, "/idle", "/idle/a/x /idle/free -- true")
-	queues(t, c, "/idle", "/idle/free /idle/further -- true")
-	jobEnds(t, c, "lockstep lock /idle/further --skip -- true", 75, failed)
+	startQueuedJob(t, c, "/idle", "/idle/a/x /idle/free -- true")
+	startQueuedJob(t, c, "/idle", "/idle/free /idle/further -- true")
+	assertJobExits(t, c, "lockstep lock /idle/further --skip -- true", 75, failed)
 
-	holds(t, c, "/idle/d/x --delay 1m")
-	jobEnds(t, c, "lockstep release /idle/d/x --force --now", 0, "")
+	startJobHoldingLock(t, c, "/idle/d/x --delay 1m")
+	assertJobExits(t, c, "lockstep release /idle/d/x --force --now", 0, "")
 	for _, path := range []string{"/idle/d", "/idle/d/x/y"} {
-		jobEnds(t, c, "lockstep lock "+path+" --skip -- true", 75, "/idle/d/x has no holder")
+		assertJobExits(t, c, "lockstep lock "+path+" --skip -- true", 75, "/idle/d/x has no holder")
 	}
 
-	holds(t, c, "/idle/used")
-	queues(t, c, "/idle", "/idle/used /idle/next -- true")
-	jobEnds(t, c, "lockstep lock /idle/next --skip -- false", 0, "")
+	startJobHoldingLock(t, c, "/idle/used")
+	startQueuedJob(t, c, "/idle", "/idle/used /idle/next -- true")
+	assertJobExits(t, c, "lockstep lock /idle/next --skip -- false", 0, "")
 }
 
-func latestRunsLast(t *testing.T, c *harness.Cluster) {
-	jobEnds(t, c, "lockstep policy /last --queue priority", 0, "")
-	held := holds(t, c, "/last/d")
-	blog := queues(t, c, "/last", "/last/d /last/blog --latest -- true")
-	older := queues(t, c, "/last", "/last/d /last/shop --latest -- true")
+func testLatestDropsOlderRequest(t *testing.T, c *harness.Cluster) {
+	assertJobExits(t, c, "lockstep policy /last --queue priority", 0, "")
+	held := startJobHoldingLock(t, c, "/last/d")
+	blog := startQueuedJob(t, c, "/last", "/last/d /last/blog --latest -- true")
+	older := startQueuedJob(t, c, "/last", "/last/d /last/shop --latest -- true")
 	older.Signal(t, syscall.SIGSTOP) // so that it never sees the newer one wait
-	newer := queues(t, c, "/last", "/last/d /last/shop --latest --priority 5 -- true")
-	held.Send("")
+	newer := startQueuedJob(t, c, "/last", "/last/d /last/shop --latest --priority 5 -- true")
+	held.SendLine("")
 	held.Wait(t)
 	older.Signal(t, syscall.SIGCONT)
 	assert.Equal(t, 75, older.Wait(t), older.Output())
@@ -258,29 +258,29 @@ func latestRunsLast(t *testing.T, c *harness.Cluster) {
 	assert.Zero(t, blog.Wait(t), "it has other locks: %s", blog.Output())
 }
 
-func nestingWithoutVariables(t *testing.T, c *harness.Cluster) {
+func testNestingDetectedWithoutEnv(t *testing.T, c *harness.Cluster) {
 	if runtime.GOOS != "linux" {
 		t.Skip("needs Linux")
 	}
-	jobEnds(t, c,
+	assertJobExits(t, c,
 		`lockstep lock /bare -- env -i "$(command -v lockstep)" --data "$LOCKSTEP_DATA" lock /bare --reentrant --skip -- echo ran`, 0, "ran")
 	// Simulate another user by dropping capabilities and removing the directory's permissions.
-	stranger := ""
+	asOtherUser := ""
 	if os.Geteuid() == 0 {
-		stranger = "setpriv --bounding-set -all --inh-caps -all "
-		if job(t, c, stranger+"true").Wait(t) != 0 {
+		asOtherUser = "setpriv --bounding-set -all --inh-caps -all "
+		if startJob(t, c, asOtherUser+"true").Wait(t) != 0 {
 			t.Skip("needs setpriv: root must give up its capabilities")
 		}
 	}
 	const script = `lockstep lock /bare -- sh -c 'chmod 0 ${LOCKSTEP_CONTROL%%/*}; ` +
 		`%slockstep lock %s --reentrant --skip -- echo ran; code=$?; chmod 700 ${LOCKSTEP_CONTROL%%/*}; exit $code'`
-	jobEnds(t, c, fmt.Sprintf(script, stranger, "/bare"), 77, "--reentrant cannot tell")
-	jobEnds(t, c, fmt.Sprintf(script, stranger, "/bare-free"), 0, "ran")
+	assertJobExits(t, c, fmt.Sprintf(script, asOtherUser, "/bare"), 77, "--reentrant cannot tell")
+	assertJobExits(t, c, fmt.Sprintf(script, asOtherUser, "/bare-free"), 0, "ran")
 }
 
-func emptyListsHaveTimestamp(t *testing.T, c *harness.Cluster) {
-	jobEnds(t, c, "lockstep lock /times -- true", 0, "") // start the log clock
-	_, out := c.Run(t, "waiters", "/times", "-o", "json")
+func testEmptyListsHaveTimestamp(t *testing.T, c *harness.Cluster) {
+	assertJobExits(t, c, "lockstep lock /times -- true", 0, "") // start the log clock
+	_, out := c.RunCLI(t, "waiters", "/times", "-o", "json")
 	assert.Regexp(t, `"now_time": "[^"]+",\s+"now_ns": [1-9]`, out)
-	assert.Contains(t, c.CLI(t, "watch", "/times", "--listing", "-o", "json").Line(t, "{"), `"time":"`)
+	assert.Contains(t, c.StartCLI(t, "watch", "/times", "--listing", "-o", "json").WaitLine(t, "{"), `"time":"`)
 }

@@ -16,16 +16,16 @@ import (
 	"lockstep/internal/testenv"
 )
 
-func TestJoinRejoinsUnlessTakenOrRevoked(t *testing.T) {
+func TestJoinRejoinsUnlessNameIsTakenOrRevoked(t *testing.T) {
 	testenv.SkipIfShort(t, "waits for sessions to expire")
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	join := func(name, ttl string) *harness.Process {
-		p := c.CLI(t, "join", "/web", name, "--ttl", ttl, "--", "sh", "-c", "echo token=${LOCKSTEP_TOKEN-none}; exec sleep 600")
-		assert.Equal(t, "none", p.Line(t, "token="))
+		p := c.StartCLI(t, "join", "/web", name, "--ttl", ttl, "--", "sh", "-c", "echo token=${LOCKSTEP_TOKEN-none}; exec sleep 600")
+		assert.Equal(t, "none", p.WaitLine(t, "token="))
 		return p
 	}
-	observer := c.Client(t)
+	observer := c.NewClient(t)
 	awaitListed := func(name string, want bool) {
 		harness.Eventually(t, "the listing of "+name, func() bool {
 			value, err := observer.Value(t.Context(), "/web/"+name)
@@ -43,7 +43,7 @@ func TestJoinRejoinsUnlessTakenOrRevoked(t *testing.T) {
 	awaitListed("a", true)
 	assert.Equal(t, 76, replaced.Wait(t), replaced.Output())
 	assert.Contains(t, replaced.Output(), "the name is in use by another process")
-	exits(t, c, 0, "", "release", "/web/b", "--force")
+	assertCLIExit(t, c, 0, "", "release", "/web/b", "--force")
 	assert.Equal(t, 76, successor.Wait(t), successor.Output())
 
 	c.Nodes[0].Kill(t)
@@ -55,18 +55,18 @@ func TestJoinRejoinsUnlessTakenOrRevoked(t *testing.T) {
 func TestJoinStartsDuringAnOutage(t *testing.T) {
 	testenv.SkipIfShort(t, "waits for a name that is in use")
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	join := func(name string, flags ...string) *harness.Process {
 		const script = "trap '' HUP; echo working; exec sleep 600"
-		return c.CLI(t, slices.Concat([]string{"join", "/web", name, "--as", "address"}, flags, []string{"--", "sh", "-c", script})...)
+		return c.StartCLI(t, slices.Concat([]string{"join", "/web", name, "--as", "address"}, flags, []string{"--", "sh", "-c", script})...)
 	}
-	join("taken", "--ttl=5m").Line(t, "working")
+	join("taken", "--ttl=5m").WaitLine(t, "working")
 	c.Nodes[0].Kill(t)
 	const timeout = "--timeout=2s"
 	late, stopped, duplicate := join("a", timeout), join("b", timeout), join("taken", timeout, "--ttl=5s")
 	strict := join("c", timeout, "--strict")
 	for _, p := range []*harness.Process{late, stopped, duplicate} {
-		p.Line(t, "working")
+		p.WaitLine(t, "working")
 	}
 	assert.Equal(t, 69, strict.Wait(t), strict.Output())
 	late.Signal(t, syscall.SIGHUP)
@@ -74,30 +74,30 @@ func TestJoinStartsDuringAnOutage(t *testing.T) {
 	stopped.Wait(t)
 
 	c.Nodes[0].Start(t)
-	late.Line(t, "lockstep: /web/a has joined")
-	exits(t, c, 0, "^address$", "get", "/web/a")
+	late.WaitLine(t, "lockstep: /web/a has joined")
+	assertCLIExit(t, c, 0, "^address$", "get", "/web/a")
 	assert.Equal(t, 76, duplicate.Wait(t), duplicate.Output())
-	exits(t, c, 0, "", "release", "/web/a", "--force")
+	assertCLIExit(t, c, 0, "", "release", "/web/a", "--force")
 	assert.Equal(t, 76, late.Wait(t), late.Output())
 }
 
-func TestJoinWithdrawsBeforeItDrains(t *testing.T) {
+func TestJoinDeregistersBeforeCommandDrains(t *testing.T) {
 	t.Parallel()
 	const script = `trap 'echo "reload: $("$0" get /web/a)."' HUP
 		trap 'echo "drain: $("$0" get /web/a 2>/dev/null)."' TERM QUIT
 		echo working; until [ -e "$1" ]; do sleep 0.1; done`
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	for mode, stop := range map[string]syscall.Signal{
 		"--strict=false": syscall.SIGTERM, "--strict": syscall.SIGTERM, "--ttl=1m": syscall.SIGQUIT,
 	} {
 		drained := filepath.Join(t.TempDir(), "drained")
-		p := c.CLI(t, "join", "/web", "a", mode, "--as", "address", "--", "sh", "-c", script, harness.Binary(t, "lockstep"), drained)
-		p.Line(t, "working")
+		p := c.StartCLI(t, "join", "/web", "a", mode, "--as", "address", "--", "sh", "-c", script, harness.BinaryPath(t, "lockstep"), drained)
+		p.WaitLine(t, "working")
 		p.Signal(t, syscall.SIGHUP)
-		assert.Equal(t, "address.", p.Line(t, "reload: "), mode)
+		assert.Equal(t, "address.", p.WaitLine(t, "reload: "), mode)
 		p.Signal(t, stop)
-		assert.Equal(t, ".", p.Line(t, "drain: "), mode)
-		exits(t, c, 75, "the name is in use by another process", "join", "/web", "a", "--wait", "0s", "--", "true")
+		assert.Equal(t, ".", p.WaitLine(t, "drain: "), mode)
+		assertCLIExit(t, c, 75, "the name is in use by another process", "join", "/web", "a", "--wait", "0s", "--", "true")
 		require.NoError(t, os.WriteFile(drained, nil, 0o600))
 		assert.Zero(t, p.Wait(t), p.Output())
 	}

@@ -16,8 +16,8 @@ import (
 
 // TestMain also serves as the entry point for helper processes, which reuse the test binary.
 func TestMain(m *testing.M) {
-	if role := os.Getenv(envRole); role != "" {
-		os.Exit(runHelper(role))
+	if role := os.Getenv(envHelperRole); role != "" {
+		os.Exit(runHelperProcess(role))
 	}
 	// These variables would add details such as the CI job URL to the output.
 	for _, name := range []string{"CI", "CI_JOB_URL", "GITHUB_RUN_ID", "BUILD_URL"} {

@@ -22,10 +22,10 @@ import (
 	"lockstep/transport/certs/pki"
 )
 
-// members returns the members that the command line lists.
-func members(t *testing.T, c *harness.Cluster) map[string]admin.MemberInfo {
+// membersByName returns the members that the command line lists.
+func membersByName(t *testing.T, c *harness.Cluster) map[string]admin.MemberInfo {
 	t.Helper()
-	code, out := c.Run(t, "members", "-o", "json")
+	code, out := c.RunCLI(t, "members", "-o", "json")
 	require.Zero(t, code, out)
 	var list struct{ Members []admin.MemberInfo }
 	require.NoError(t, json.Unmarshal([]byte(out), &list))
@@ -43,93 +43,93 @@ func TestWipedNodeIsReplaced(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{})
 	leader := c.WaitLeader(t)
 	wiped, other := c.Followers(leader)[0], c.Followers(leader)[1]
-	code, out := c.Run(t, "set", "/config", "precious")
+	code, out := c.RunCLI(t, "set", "/config", "precious")
 	require.Zero(t, code, out)
-	disk := members(t, c)[wiped.Name].DiskID
+	disk := membersByName(t, c)[wiped.Name].DiskID
 
 	wiped.Kill(t)
-	c.Wipe(t, wiped)
+	c.WipeNodeData(t, wiped)
 	wiped.Start(t)
 	var status *admin.Status
 	harness.Eventually(t, "the node to say what to do", func() bool {
-		status = c.Status(wiped)
-		return status != nil && contains(status.JoinWaitReason, "lockstep members replace "+wiped.Name)
+		status = c.NodeStatus(wiped)
+		return status != nil && containsAll(status.JoinWaitReason, "lockstep members replace "+wiped.Name)
 	})
 	assert.Empty(t, status.ClusterID)
-	code, out = c.Run(t, "status", "--wait", "1ms")
+	code, out = c.RunCLI(t, "status", "--wait", "1ms")
 	assert.Equal(t, 69, code, out)
 	assert.Contains(t, out, "not all members are healthy and up to date after 1ms: "+wiped.Name)
-	code, out = c.Run(t, "members", "replace", wiped.Name)
+	code, out = c.RunCLI(t, "members", "replace", wiped.Name)
 	require.Zero(t, code, out)
 	assert.Contains(t, out, wiped.Name+" has rejoined with its new disk.")
 	harness.Eventually(t, "the history to say who replaced the disk, and on which machine", func() bool {
-		h := history(t, c, "--action", "members-changed")
+		h := queryAuditHistory(t, c, "--action", "members-changed")
 		return len(h.Records) == 1 && h.Records[0].Host != "" && strings.HasSuffix(h.Records[0].Client, "] members")
 	})
-	c.WaitServing(t, wiped)
-	m := members(t, c)[wiped.Name]
+	c.WaitCaughtUp(t, wiped)
+	m := membersByName(t, c)[wiped.Name]
 	assert.True(t, m.Voter && m.Connected && !m.Joining, m)
 	assert.NotEqual(t, disk, m.DiskID)
 
 	// The new disk counts towards the quorum, and has all data.
 	other.Kill(t)
-	code, out = c.Run(t, "get", "/config")
+	code, out = c.RunCLI(t, "get", "/config")
 	require.Zero(t, code, out)
 	assert.Equal(t, "precious", out)
-	code, out = c.Run(t, "members", "remove", wiped.Name)
+	code, out = c.RunCLI(t, "members", "remove", wiped.Name)
 	assert.Equal(t, 75, code, out)
 	assert.Contains(t, out, "the cluster would lose its quorum")
 }
 
 // Restart a node at a new address while its configuration still has the original member list.
-func TestFoundingNodeMoves(t *testing.T) {
+func TestInitialMemberChangesAddress(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	moved := c.Followers(c.WaitLeader(t))[0]
-	file := filepath.Join(c.Data, moved.Name, "node.yaml")
+	file := filepath.Join(c.DataDir, moved.Name, "node.yaml")
 	config, err := os.ReadFile(file)
 	require.NoError(t, err)
 	to := harness.FreeAddress(t)
 	changed := strings.Replace(string(config), "\nlisten: "+moved.Address+"\n", "\nlisten: "+to+"\n", 1)
 	require.NotEqual(t, string(config), changed)
 	require.NoError(t, os.WriteFile(file, []byte(changed), 0o600))
-	code, out := c.Run(t, "members", "set-address", moved.Name, to)
+	code, out := c.RunCLI(t, "members", "set-address", moved.Name, to)
 	require.Zero(t, code, out)
 	moved.Kill(t)
 	moved.Address = to
 	moved.Start(t)
-	c.WaitServing(t, moved)
+	c.WaitCaughtUp(t, moved)
 }
 
-func TestFourthNodeIsAdded(t *testing.T) {
+func TestMembersAddReplaceTransferAndRemove(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
-	fourth := c.Spare(t)
-	add := c.CLI(t, "members", "add", fourth.Name, fourth.Address)
-	add.Line(t, "Waiting for n4 to start")
-	m := members(t, c)[fourth.Name]
+	fourth := c.NewSpareNode(t)
+	add := c.StartCLI(t, "members", "add", fourth.Name, fourth.Address)
+	add.WaitLine(t, "Waiting for n4 to start")
+	m := membersByName(t, c)[fourth.Name]
 	assert.True(t, m.Joining && !m.Voter && !m.Connected && m.DiskID == "", m)
 	fourth.Start(t)
 	require.Zero(t, add.Wait(t), add.Output())
-	add.Line(t, "n4 is now a voter.")
-	c.WaitServing(t, fourth)
-	assert.Equal(t, c.Status(c.WaitLeader(t)).ClusterID, c.Status(fourth).ClusterID)
+	add.WaitLine(t, "n4 is now a voter.")
+	c.WaitCaughtUp(t, fourth)
+	assert.Equal(t, c.NodeStatus(c.WaitLeader(t)).ClusterID, c.NodeStatus(fourth).ClusterID)
 
 	// n4 is permanently lost, and n5 replaces it.
 	fourth.Kill(t)
-	fifth := c.Spare(t)
+	fifth := c.NewSpareNode(t)
 	fifth.Start(t)
-	code, out := c.Run(t, "members", "replace", fourth.Name, fifth.Name, fifth.Address)
+	code, out := c.RunCLI(t, "members", "replace", fourth.Name, fifth.Name, fifth.Address)
 	require.Zero(t, code, out)
 	assert.Contains(t, out, "n5 is now a voter.")
-	code, out = c.Run(t, "members", "transfer", fifth.Name)
+	code, out = c.RunCLI(t, "members", "transfer", fifth.Name)
 	require.Zero(t, code, out)
 	assert.Equal(t, "n5 is now the leader of cluster dev.", out)
-	code, out = c.Run(t, "members", "remove", fifth.Name)
+	code, out = c.RunCLI(t, "members", "remove", fifth.Name)
 	require.Zero(t, code, out)
-	assert.Len(t, members(t, c), 3)
+	assert.Len(t, membersByName(t, c), 3)
 }
 
 // TestClusterRecoversFromOneDisk follows the steps of an operator who has lost two of three disks.
@@ -138,12 +138,12 @@ func TestClusterRecoversFromOneDisk(t *testing.T) {
 	testenv.SkipIfShort(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	leader := c.WaitLeader(t)
-	code, out := c.Run(t, "set", "/config", "precious")
+	code, out := c.RunCLI(t, "set", "/config", "precious")
 	require.Zero(t, code, out)
-	clusterID := c.Status(leader).ClusterID
+	clusterID := c.NodeStatus(leader).ClusterID
 	lockstepd := func(args ...string) (int, string) {
-		args = append([]string{"recover", "--config", filepath.Join(c.Data, leader.Name, "node.yaml")}, args...)
-		p := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: args})
+		args = append([]string{"recover", "--config", filepath.Join(c.DataDir, leader.Name, "node.yaml")}, args...)
+		p := harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstepd"), Args: args})
 		return p.Wait(t), p.Output()
 	}
 	code, out = lockstepd("--accept-loss")
@@ -156,7 +156,7 @@ func TestClusterRecoversFromOneDisk(t *testing.T) {
 	lost := c.Followers(leader)
 	for _, n := range lost {
 		n.Kill(t)
-		c.Wipe(t, n)
+		c.WipeNodeData(t, n)
 	}
 	code, out = lockstepd()
 	require.Zero(t, code, out)
@@ -167,55 +167,55 @@ func TestClusterRecoversFromOneDisk(t *testing.T) {
 	code, out = lockstepd("--accept-loss", "--old-cluster-stopped")
 	require.Zero(t, code, out)
 	leader.Start(t)
-	c.WaitServing(t, leader)
-	assert.NotEqual(t, clusterID, c.Status(leader).ClusterID)
+	c.WaitCaughtUp(t, leader)
+	assert.NotEqual(t, clusterID, c.NodeStatus(leader).ClusterID)
 	for _, n := range lost {
 		n.Start(t)
-		code, out = c.Run(t, "members", "add", n.Name, n.Address)
+		code, out = c.RunCLI(t, "members", "add", n.Name, n.Address)
 		require.Zero(t, code, out)
 	}
 	leader.Kill(t)
-	code, out = c.Run(t, "get", "/config")
+	code, out = c.RunCLI(t, "get", "/config")
 	require.Zero(t, code, out)
 	assert.Equal(t, "precious", out)
 
 	lost[0].Kill(t)
-	code, out = c.Run(t, "members", "remove", leader.Name, "--timeout", "3s")
+	code, out = c.RunCLI(t, "members", "remove", leader.Name, "--timeout", "3s")
 	assert.Equal(t, 69, code, out)
 	assert.Contains(t, out, "membership changes require a quorum")
 }
 
 // Interrupting the command stops it from waiting but does not cancel the change.
-func TestInterruptedAddPersists(t *testing.T) {
+func TestInterruptedMembersAddStillCompletes(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
-	second := c.Spare(t)
-	add := c.CLI(t, "members", "add", second.Name, second.Address)
-	add.Line(t, "Waiting for n2 to start")
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
+	second := c.NewSpareNode(t)
+	add := c.StartCLI(t, "members", "add", second.Name, second.Address)
+	add.WaitLine(t, "Waiting for n2 to start")
 	add.Signal(t, 2)
 	assert.Equal(t, 130, add.Wait(t))
-	add.Line(t, "lockstep: the change will complete in the background")
+	add.WaitLine(t, "lockstep: the change will complete in the background")
 	harness.Eventually(t, "the history to say who added n2, and on which machine", func() bool {
-		h := history(t, c, "--action", "members-changed")
+		h := queryAuditHistory(t, c, "--action", "members-changed")
 		return len(h.Records) == 1 && h.Records[0].Host != "" && strings.HasSuffix(h.Records[0].Client, "] members")
 	})
-	status := c.CLI(t, "status", "--wait", "1m", "--verbose")
-	status.Line(t, "time=") // it is connected
+	status := c.StartCLI(t, "status", "--wait", "1m", "--verbose")
+	status.WaitLine(t, "time=") // it is connected
 	status.Signal(t, 2)
 	assert.Equal(t, 130, status.Wait(t))
 	assert.NotContains(t, status.Output(), "no node is responding")
 	second.Start(t)
-	harness.Eventually(t, "the vote of n2", func() bool { return members(t, c)[second.Name].Voter })
+	harness.Eventually(t, "the vote of n2", func() bool { return membersByName(t, c)[second.Name].Voter })
 }
 
 func TestStatusInterruptedWhileConnectingReportsNoOutage(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	stalled, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	require.NoError(t, err)
 	defer stalled.Close()
 	require.NoError(t, stalled.SetDeadline(time.Now().Add(time.Minute)))
-	status := c.CLI(t, "status", "--endpoints", stalled.Addr().String(), "--transport", "tcp", "--timeout", "1m")
+	status := c.StartCLI(t, "status", "--endpoints", stalled.Addr().String(), "--transport", "tcp", "--timeout", "1m")
 	conn, err := stalled.Accept()
 	require.NoError(t, err, status.Output())
 	defer conn.Close()
@@ -229,10 +229,10 @@ func TestMembershipChangesAreRecorded(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{})
 	leader := c.WaitLeader(t)
-	follower, spare := c.Followers(leader)[0].Name, c.Spare(t)
+	follower, spare := c.Followers(leader)[0].Name, c.NewSpareNode(t)
 	var want []string
 	change := func(record string, args ...string) {
-		code, out := c.Run(t, append([]string{"members"}, args...)...)
+		code, out := c.RunCLI(t, append([]string{"members"}, args...)...)
 		require.Zero(t, code, out)
 		want = append(want, record)
 	}
@@ -245,7 +245,7 @@ func TestMembershipChangesAreRecorded(t *testing.T) {
 	change("transfer "+leader.Name+" -> "+follower, "transfer", follower)
 	harness.Eventually(t, "a record of each change", func() bool {
 		var got []string
-		for _, r := range history(t, c, "--action", "members-changed").Records {
+		for _, r := range queryAuditHistory(t, c, "--action", "members-changed").Records {
 			got = append(got, r.Reason)
 		}
 		slices.Reverse(got)
@@ -254,23 +254,23 @@ func TestMembershipChangesAreRecorded(t *testing.T) {
 }
 
 // Members cannot connect to a node with a certificate from another CA. The waiting command must report this.
-func TestAddUnknownNodeExplainsWait(t *testing.T) {
+func TestMembersAddReportsUntrustedNodeCertificate(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "waits for timeouts")
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
-	stranger := c.Spare(t)
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
+	untrusted := c.NewSpareNode(t)
 	other, valid := t.TempDir(), certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}
 	require.NoError(t, pki.InitCA(other, "other", valid))
 	ca, err := pki.ReadCA(other)
 	require.NoError(t, err)
-	folder := filepath.Join(c.Data, stranger.Name)
+	dir := filepath.Join(c.DataDir, untrusted.Name)
 	for _, name := range []string{pki.CAFile, pki.NodeFile, pki.NodeKeyFile} {
-		require.NoError(t, os.Remove(filepath.Join(folder, name)))
+		require.NoError(t, os.Remove(filepath.Join(dir, name)))
 	}
-	require.NoError(t, pki.IssueNode(ca, folder, stranger.Name, nil, valid))
-	stranger.Start(t)
-	add := c.CLI(t, "members", "add", stranger.Name, stranger.Address)
-	assert.Contains(t, add.Line(t, "n2 is running, but cannot join"), "unknown certificate authority")
+	require.NoError(t, pki.IssueNode(ca, dir, untrusted.Name, nil, valid))
+	untrusted.Start(t)
+	add := c.StartCLI(t, "members", "add", untrusted.Name, untrusted.Address)
+	assert.Contains(t, add.WaitLine(t, "n2 is running, but cannot join"), "unknown certificate authority")
 	add.Signal(t, 2)
 	assert.Equal(t, 130, add.Wait(t))
 }

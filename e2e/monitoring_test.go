@@ -17,18 +17,18 @@ import (
 	"lockstep/e2e/harness"
 )
 
-func TestMonitoring(t *testing.T) {
+func TestMetricsEndpointAndTopCommand(t *testing.T) {
 	t.Parallel()
 	const token = "0123456789abcdef0123456789abcdef"
 	file := filepath.Join(t.TempDir(), "token")
 	require.NoError(t, os.WriteFile(file, []byte(token), 0o600))
-	c := harness.StartCluster(t, harness.Options{Serve: []string{"--admin-token", file}})
-	code, out := c.Run(t, "lock", "/jobs/a", "--", "true")
+	c := harness.StartCluster(t, harness.Options{ServeArgs: []string{"--admin-token", file}})
+	code, out := c.RunCLI(t, "lock", "/jobs/a", "--", "true")
 	require.Zero(t, code, out)
 
 	t.Run("metrics", func(t *testing.T) {
 		get := func(path, bearer string) (int, string) {
-			request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+c.WaitLeader(t).Admin+path, nil)
+			request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+c.WaitLeader(t).AdminAddress+path, nil)
 			require.NoError(t, err)
 			request.Header.Set("Authorization", "Bearer "+bearer)
 			response, err := http.DefaultClient.Do(request)
@@ -53,8 +53,8 @@ func TestMonitoring(t *testing.T) {
 	t.Run("top restores the terminal", func(t *testing.T) {
 		for how, keys := range map[string]string{"quit": "q", "interrupt": "\x03", "suspend": "\x1a"} {
 			t.Run(how, func(t *testing.T) {
-				term := c.Terminal(t, "bash", "--norc", "--noprofile", "-i")
-				term.WaitText(t, harness.Prompt)
+				term := c.StartTerminal(t, "bash", "--norc", "--noprofile", "-i")
+				term.WaitText(t, harness.ShellPrompt)
 				term.Type(t, "lockstep top\n")
 				term.WaitText(t, "REQUESTS/S")
 				term.Type(t, keys)
@@ -62,7 +62,7 @@ func TestMonitoring(t *testing.T) {
 					_, after, _ := strings.Cut(term.Screen(), "\x1b[?1049l") // leaves the alternate screen
 					return after
 				}
-				harness.Eventually(t, "the prompt", func() bool { return strings.Contains(after(), harness.Prompt) })
+				harness.Eventually(t, "the prompt", func() bool { return strings.Contains(after(), harness.ShellPrompt) })
 				term.Type(t, "stty -a; echo $((40 + 2))\n")
 				term.WaitText(t, "\n42\n")
 				assert.Contains(t, after(), " icanon")
@@ -84,22 +84,22 @@ func TestMonitoring(t *testing.T) {
 		for i := range 120 {
 			args = append(args, fmt.Sprint("/many/", i))
 			if i%60 == 59 {
-				code, out := c.Run(t, args...)
+				code, out := c.RunCLI(t, args...)
 				require.Zero(t, code, out)
 				args = args[:3]
 			}
 		}
-		code, out := c.Run(t, "locks", "--search", "MANY", "--sort", "age")
+		code, out := c.RunCLI(t, "locks", "--search", "MANY", "--sort", "age")
 		require.Zero(t, code, out)
 		assert.Equal(t, 120, strings.Count(out, "\n/many/"))
-		term := c.Terminal(t, "bash", "--norc", "--noprofile", "-i")
-		term.WaitText(t, harness.Prompt)
+		term := c.StartTerminal(t, "bash", "--norc", "--noprofile", "-i")
+		term.WaitText(t, harness.ShellPrompt)
 		term.Type(t, "lockstep locks /many\n")
 		term.WaitText(t, "20 more not shown (120 total)")
 	})
 
 	t.Run("top without a terminal", func(t *testing.T) {
-		code, out := c.Run(t, "top", "--interval", "100ms")
+		code, out := c.RunCLI(t, "top", "--interval", "100ms")
 		require.Zero(t, code, out)
 		assert.Contains(t, out, "REQUESTS/S")
 		assert.NotContains(t, out, "\x1b")

@@ -17,23 +17,23 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// exits runs lockstep and checks its exit code and output.
-func exits(t *testing.T, c *harness.Cluster, code int, output string, args ...string) {
+// assertCLIExit runs lockstep and checks its exit code and output.
+func assertCLIExit(t *testing.T, c *harness.Cluster, code int, output string, args ...string) {
 	t.Helper()
-	got, out := c.Run(t, args...)
+	got, out := c.RunCLI(t, args...)
 	assert.Equal(t, code, got, "%v: %s", args, out)
 	assert.Regexp(t, output, out, args)
 }
 
-// dailyFromNow returns a daily cron schedule that fires at the current minute, and the ID of today's run.
-func dailyFromNow() (expression, runID string) {
+// dailyScheduleFromNow returns a daily cron schedule that fires at the current minute, and the ID of today's run.
+func dailyScheduleFromNow() (expression, runID string) {
 	now := time.Now().UTC().Truncate(time.Minute)
 	return now.Format("4 15 * * *"), now.Format(time.RFC3339)
 }
 
-func TestOnceRejects(t *testing.T) {
+func TestOnceRejectsInvalidFlagsAndRuns(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	for flags, message := range map[string]string{
 		"--once=":                               "--once is empty",
 		"--once-per=":                           "--once-per is empty",
@@ -50,158 +50,158 @@ func TestOnceRejects(t *testing.T) {
 		"--once-per=0 0 30 2 *,--time-zone=UTC": "never occurs",
 		"--once-per=0 2 * * *,--time-zone=Mars": "unknown time zone",
 	} {
-		exits(t, c, 64, message, slices.Concat([]string{"lock", "/job"}, strings.Split(flags, ","), []string{"--", "true"})...)
+		assertCLIExit(t, c, 64, message, slices.Concat([]string{"lock", "/job"}, strings.Split(flags, ","), []string{"--", "true"})...)
 	}
 
-	exits(t, c, 127, "not found", "lock", "/job", "--once", "1", "--", "no-such-program")
+	assertCLIExit(t, c, 127, "not found", "lock", "/job", "--once", "1", "--", "no-such-program")
 	for interpreter, code := range map[string]int{"/no/such/shell": 126, "/bin/sh\r": 126, "/usr/bin/env no-such-shell": 127} {
 		script := filepath.Join(t.TempDir(), "script")
 		harness.WriteExecutable(t, script, "#!"+interpreter+"\n")
-		exits(t, c, code, "interpreter", "lock", "/job", "--once", "1", "--", script)
+		assertCLIExit(t, c, code, "interpreter", "lock", "/job", "--once", "1", "--", script)
 	}
-	exits(t, c, 1, "^$", "lock", "/job", "--once", "1", "--", "false")
-	exits(t, c, 65, "has failed", "lock", "/job", "--once", "1", "--skip", "--", "true")
-	exits(t, c, 0, "^1$", "lock", "/job", "shared:/a", "--once", "1", "--retry", "--", "printenv", "LOCKSTEP_RUN_ID")
+	assertCLIExit(t, c, 1, "^$", "lock", "/job", "--once", "1", "--", "false")
+	assertCLIExit(t, c, 65, "has failed", "lock", "/job", "--once", "1", "--skip", "--", "true")
+	assertCLIExit(t, c, 0, "^1$", "lock", "/job", "shared:/a", "--once", "1", "--retry", "--", "printenv", "LOCKSTEP_RUN_ID")
 
-	_, err := c.Client(t).Acquire(t.Context(), "/job") // simulate a previous run that is still going
+	_, err := c.NewClient(t).Acquire(t.Context(), "/job") // simulate a previous run that is still going
 	require.NoError(t, err)
-	exits(t, c, 0, "", "lock", "/job", "--once", "1", "--retry", "--", "false")
-	exits(t, c, 75, "was not started", "lock", "/job", "--once-per", "0 2 * * *", "--time-zone", "Europe/Berlin", "--wait", "1s", "--", "true")
+	assertCLIExit(t, c, 0, "", "lock", "/job", "--once", "1", "--retry", "--", "false")
+	assertCLIExit(t, c, 75, "was not started", "lock", "/job", "--once-per", "0 2 * * *", "--time-zone", "Europe/Berlin", "--wait", "1s", "--", "true")
 }
 
 func TestOncePerWaitsUntilTheNextScheduledTime(t *testing.T) {
 	testenv.SkipIfShort(t, "waits for the next minute")
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
-	_, err := c.Client(t).Acquire(t.Context(), "/job")
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
+	_, err := c.NewClient(t).Acquire(t.Context(), "/job")
 	require.NoError(t, err)
 	next := time.Now().Truncate(time.Minute).Add(time.Minute)
-	p := c.CLI(t, "lock", "/job", "--once-per", "* * * * *", "--time-zone", "UTC", "--", "true")
-	require.Eventually(t, p.Ended, 3*time.Minute, 100*time.Millisecond)
+	p := c.StartCLI(t, "lock", "/job", "--once-per", "* * * * *", "--time-zone", "UTC", "--", "true")
+	require.Eventually(t, p.Exited, 3*time.Minute, 100*time.Millisecond)
 	assert.Equal(t, 75, p.Wait(t), p.Output())
 	assert.Less(t, time.Until(next), time.Second)
 }
 
-func TestOncePerReportsAnOutageThatOutlastsItsRun(t *testing.T) {
+func TestOncePerFailsIfOutageLastsUntilNextRun(t *testing.T) {
 	testenv.SkipIfShort(t, "waits for the next minute")
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	c.Nodes[0].Kill(t)
-	p := c.CLI(t, "lock", "/job", "--once-per", "* * * * *", "--time-zone", "UTC", "--timeout", "2s", "--", "true")
+	p := c.StartCLI(t, "lock", "/job", "--once-per", "* * * * *", "--time-zone", "UTC", "--timeout", "2s", "--", "true")
 	harness.Eventually(t, "a report", func() bool { return strings.Contains(p.Output(), "again until") })
 	const earlyTolerance = 6 * time.Second
 	time.Sleep(time.Until(time.Now().Add(earlyTolerance).Truncate(time.Minute).Add(time.Minute)))
 	c.Nodes[0].Start(t)
 	assert.Equal(t, 69, p.Wait(t), p.Output())
-	exits(t, c, 0, "No runs", "runs")
+	assertCLIExit(t, c, 0, "No runs", "runs")
 }
 
-func TestRunHistory(t *testing.T) {
+func TestRunsListDeleteAndPrune(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	const id = "2020-01-01T02:00:00Z"
-	exits(t, c, 0, "No runs", "runs")
-	exits(t, c, 0, "^"+id+"$", "lock", "/job", "--once", "2020-01-01 03:00:00+01:00", "--", "printenv", "LOCKSTEP_RUN_ID")
-	exits(t, c, 0, "^$", "lock", "/job", "--once", id, "--", "echo", "again")
-	exits(t, c, 0, "^again$", "lock", "/job", "--once", id, "--rerun", "--", "echo", "again")
-	exits(t, c, 75, "in progress", "lock", "/job/a", "--once", "v1", "--retain", "1h", "--",
-		harness.Binary(t, "lockstep"), "runs", "delete", "/job/a", "v1")
-	exits(t, c, 0, id+` +succeeded .* 2\n/job/a +v1 +failed .* 1$`, "runs", "/job")
-	exits(t, c, 0, `ATTEMPTS\n/job/a `, "runs", "--limit", "1")
-	exits(t, c, 0, `(?s)"state": "failed".*"retention_ns": 3600000000000`, "runs", "/job/a", "-o", "json")
-	exits(t, c, 0, "Deleted", "runs", "delete", "/job", id)
-	exits(t, c, 1, "has no run", "runs", "delete", "/job", id)
-	exits(t, c, 0, "^again$", "lock", "/job", "--once", id, "--", "echo", "again")
+	assertCLIExit(t, c, 0, "No runs", "runs")
+	assertCLIExit(t, c, 0, "^"+id+"$", "lock", "/job", "--once", "2020-01-01 03:00:00+01:00", "--", "printenv", "LOCKSTEP_RUN_ID")
+	assertCLIExit(t, c, 0, "^$", "lock", "/job", "--once", id, "--", "echo", "again")
+	assertCLIExit(t, c, 0, "^again$", "lock", "/job", "--once", id, "--rerun", "--", "echo", "again")
+	assertCLIExit(t, c, 75, "in progress", "lock", "/job/a", "--once", "v1", "--retain", "1h", "--",
+		harness.BinaryPath(t, "lockstep"), "runs", "delete", "/job/a", "v1")
+	assertCLIExit(t, c, 0, id+` +succeeded .* 2\n/job/a +v1 +failed .* 1$`, "runs", "/job")
+	assertCLIExit(t, c, 0, `ATTEMPTS\n/job/a `, "runs", "--limit", "1")
+	assertCLIExit(t, c, 0, `(?s)"state": "failed".*"retention_ns": 3600000000000`, "runs", "/job/a", "-o", "json")
+	assertCLIExit(t, c, 0, "Deleted", "runs", "delete", "/job", id)
+	assertCLIExit(t, c, 1, "has no run", "runs", "delete", "/job", id)
+	assertCLIExit(t, c, 0, "^again$", "lock", "/job", "--once", id, "--", "echo", "again")
 
-	exits(t, c, 0, "^Deleted 1 run of /job. Scheduled times up to "+id, "runs", "prune", "/job")
-	exits(t, c, 65, "older than", "lock", "/job", "--once", id, "--", "true")
-	exits(t, c, 0, "kept 1 named run", "runs", "prune", "/job/a")
-	exits(t, c, 0, "^Deleted 1 run of /job/a.$", "runs", "prune", "/job/a", "--named")
-	exits(t, c, 0, "^Deleted 0 runs of /job.$", "runs", "prune", "/job", "--floor")
-	exits(t, c, 0, "^again$", "lock", "/job", "--once", id, "--", "echo", "again")
+	assertCLIExit(t, c, 0, "^Deleted 1 run of /job. Scheduled times up to "+id, "runs", "prune", "/job")
+	assertCLIExit(t, c, 65, "older than", "lock", "/job", "--once", id, "--", "true")
+	assertCLIExit(t, c, 0, "kept 1 named run", "runs", "prune", "/job/a")
+	assertCLIExit(t, c, 0, "^Deleted 1 run of /job/a.$", "runs", "prune", "/job/a", "--named")
+	assertCLIExit(t, c, 0, "^Deleted 0 runs of /job.$", "runs", "prune", "/job", "--floor")
+	assertCLIExit(t, c, 0, "^again$", "lock", "/job", "--once", id, "--", "echo", "again")
 }
 
-func TestOncePerReportsALateSkip(t *testing.T) {
+func TestOncePerWarnsWhenSkippingOldRun(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	for delay, output := range map[time.Duration]string{0: "^$", time.Hour: "warning: skipping run .* time zone UTC"} {
 		schedule := time.Now().UTC().Add(-delay).Format("4 15 * * *")
 		args := []string{"lock", "/job/" + delay.String(), "--once-per", schedule, "--time-zone", "UTC", "--", "echo", "working"}
-		exits(t, c, 0, "^working$", args...)
-		exits(t, c, 0, output, args...)
+		assertCLIExit(t, c, 0, "^working$", args...)
+		assertCLIExit(t, c, 0, output, args...)
 	}
 }
 
 func TestOnceLeavesARunUnfinishedAfterASignal(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
-	p := c.CLI(t, "lock", "/job", "--once", "1", "--", "sh", "-c", "trap 'exit 0' TERM; echo working; while :; do sleep 0.1; done")
-	p.Line(t, "working")
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
+	p := c.StartCLI(t, "lock", "/job", "--once", "1", "--", "sh", "-c", "trap 'exit 0' TERM; echo working; while :; do sleep 0.1; done")
+	p.WaitLine(t, "working")
 	p.Signal(t, syscall.SIGTERM)
 	assert.Equal(t, 128+int(syscall.SIGTERM), p.Wait(t), p.Output())
-	exits(t, c, 65, "never finished", "lock", "/job", "--once", "1", "--", "true")
+	assertCLIExit(t, c, 65, "never finished", "lock", "/job", "--once", "1", "--", "true")
 }
 
-func TestOnceAndJoinOutliveTheirHosts(t *testing.T) {
+func TestOnceAndJoinRecoverFromDeadHolder(t *testing.T) {
 	testenv.SkipIfShort(t, "waits for sessions to expire")
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	work := []string{"--ttl", "5s", "--", "sh", "-c", "echo working; exec sleep 600"}
 	hosts := map[string][]*harness.Process{}
 	for name, signal := range map[string]syscall.Signal{"killed": syscall.SIGKILL, "frozen": syscall.SIGSTOP, "ended": syscall.SIGTERM} {
 		for _, args := range [][]string{{"lock", "/" + name, "--once", "1"}, {"join", "/workers", name, "--strict"}} {
-			p := c.CLI(t, append(args, work...)...)
-			p.Line(t, "working")
+			p := c.StartCLI(t, append(args, work...)...)
+			p.WaitLine(t, "working")
 			p.Signal(t, signal)
 			hosts[name] = append(hosts[name], p)
 		}
 	}
 	for name := range hosts {
-		exits(t, c, 65, "never finished", "lock", "/"+name, "--once", "1", "--", "true")
-		exits(t, c, 0, "again", "lock", "/"+name, "--once", "1", "--retry", "--", "echo", "again")
-		exits(t, c, 0, "successor", "join", "/workers", name, "--as", "successor", "--", harness.Binary(t, "lockstep"), "get", "/workers/"+name)
+		assertCLIExit(t, c, 65, "never finished", "lock", "/"+name, "--once", "1", "--", "true")
+		assertCLIExit(t, c, 0, "again", "lock", "/"+name, "--once", "1", "--retry", "--", "echo", "again")
+		assertCLIExit(t, c, 0, "successor", "join", "/workers", name, "--as", "successor", "--", harness.BinaryPath(t, "lockstep"), "get", "/workers/"+name)
 	}
 	for _, p := range hosts["frozen"] {
 		assert.Equal(t, 76, p.Wait(t), p.Output())
 	}
-	exits(t, c, 0, "1 +succeeded ", "runs", "/frozen")
+	assertCLIExit(t, c, 0, "1 +succeeded ", "runs", "/frozen")
 }
 
-func TestOnceAndFollowOutliveAnOutage(t *testing.T) {
+func TestOnceAndGetFollowResumeAfterOutage(t *testing.T) {
 	testenv.SkipIfShort(t, "waits until an outage is reported")
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
-	follower := c.CLI(t, "get", "/job", "--follow", "-o", "json")
-	assert.Equal(t, "null}", follower.Line(t, `{"path":"/job","value":`))
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
+	follower := c.StartCLI(t, "get", "/job", "--follow", "-o", "json")
+	assert.Equal(t, "null}", follower.WaitLine(t, `{"path":"/job","value":`))
 	c.Nodes[0].Kill(t)
-	expression, runID := dailyFromNow()
+	expression, runID := dailyScheduleFromNow()
 	args := []string{"lock", "/job", "--once-per", expression, "--time-zone", "UTC", "--timeout", "2s", "--", "echo", "working"}
-	one, other := c.CLI(t, args...), c.CLI(t, args...)
+	one, other := c.StartCLI(t, args...), c.StartCLI(t, args...)
 	harness.Eventually(t, "two reports", func() bool { return strings.Count(one.Output()+other.Output(), "again until") == 2 })
-	follower.Line(t, "lockstep: the cluster has no leader")
+	follower.WaitLine(t, "lockstep: the cluster has no leader")
 	c.Nodes[0].Start(t)
 	assert.Zero(t, one.Wait(t), one.Output())
 	assert.Zero(t, other.Wait(t), other.Output())
 	assert.Equal(t, 1, strings.Count(one.Output()+other.Output(), "working"))
-	exits(t, c, 0, runID+" +succeeded ", "runs", "/job")
-	exits(t, c, 0, "", "set", "/job", "back")
-	follower.Line(t, `{"path":"/job","value":{"text":"back"`)
+	assertCLIExit(t, c, 0, runID+" +succeeded ", "runs", "/job")
+	assertCLIExit(t, c, 0, "", "set", "/job", "back")
+	follower.WaitLine(t, `{"path":"/job","value":{"text":"back"`)
 }
 
-func TestJoinWaitsForTheGateAndRejectsANameInUse(t *testing.T) {
+func TestJoinWaitsForGateLockAndRejectsNameInUse(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
-	exits(t, c, 64, "invalid member name", "join", "/workers", "a/b", "--", "true")
-	gate, err := c.Client(t).Acquire(t.Context(), "/workers/.gate")
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
+	assertCLIExit(t, c, 64, "invalid member name", "join", "/workers", "a/b", "--", "true")
+	gate, err := c.NewClient(t).Acquire(t.Context(), "/workers/.gate")
 	require.NoError(t, err)
-	p := c.CLI(t, "join", "/workers", "a", "--as", "first", "--", "sh", "-c", "echo working; exec sleep 600")
-	p.Line(t, "lockstep: waiting to join")
-	exits(t, c, 1, "no value", "get", "/workers/a")
-	exits(t, c, 75, "explain /workers/.gate", "join", "/workers", "b", "--wait", "1s", "--", "true")
+	p := c.StartCLI(t, "join", "/workers", "a", "--as", "first", "--", "sh", "-c", "echo working; exec sleep 600")
+	p.WaitLine(t, "lockstep: waiting to join")
+	assertCLIExit(t, c, 1, "no value", "get", "/workers/a")
+	assertCLIExit(t, c, 75, "explain /workers/.gate", "join", "/workers", "b", "--wait", "1s", "--", "true")
 	require.NoError(t, gate.Release(t.Context()))
-	p.Line(t, "working")
+	p.WaitLine(t, "working")
 	for _, wait := range []string{"0s", "100ms"} {
-		exits(t, c, 75, "the name is in use by another process", "join", "/workers", "a", "--wait", wait, "--", "true")
+		assertCLIExit(t, c, 75, "the name is in use by another process", "join", "/workers", "a", "--wait", wait, "--", "true")
 	}
-	exits(t, c, 0, "^first$", "get", "/workers/a")
+	assertCLIExit(t, c, 0, "^first$", "get", "/workers/a")
 }

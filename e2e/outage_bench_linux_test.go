@@ -29,8 +29,8 @@ import (
 type outageFault func(b *testing.B, c *harness.Cluster, leader, follower *harness.Node)
 
 var outageFaults = []struct {
-	name   string
-	inject outageFault
+	name        string
+	injectFault outageFault
 }{
 	{"none", dropPackets()},
 	{"leader-killed", killLeader},
@@ -45,11 +45,13 @@ var outageFaults = []struct {
 	{"leader-cannot-send-large-packets", dropPackets("ip saddr LEADER meta length > 600")},
 	{"leader-loses-10-percent", dropPackets("ip saddr LEADER numgen random mod 10 0", "ip daddr LEADER numgen random mod 10 0")},
 	{"leader-udp-blocked", dropPackets("ip saddr LEADER meta l4proto udp", "ip daddr LEADER meta l4proto udp")},
-	{"leader-disk-slow", func(b *testing.B, _ *harness.Cluster, leader, _ *harness.Node) { delaySyncs(b, "300ms", leader) }},
-	{"leader-disk-stalled", func(b *testing.B, _ *harness.Cluster, leader, _ *harness.Node) { delaySyncs(b, "60s", leader) }},
+	{"leader-disk-slow", func(b *testing.B, _ *harness.Cluster, leader, _ *harness.Node) { delayDiskSyncs(b, "300ms", leader) }},
+	{"leader-disk-stalled", func(b *testing.B, _ *harness.Cluster, leader, _ *harness.Node) { delayDiskSyncs(b, "60s", leader) }},
 	{"follower-killed", killFollower},
 	{"follower-loses-large-packets", dropPackets("ip saddr FOLLOWER meta length > 600", "ip daddr FOLLOWER meta length > 600")},
-	{"follower-disk-slow", func(b *testing.B, _ *harness.Cluster, _, follower *harness.Node) { delaySyncs(b, "700ms", follower) }},
+	{"follower-disk-slow", func(b *testing.B, _ *harness.Cluster, _, follower *harness.Node) {
+		delayDiskSyncs(b, "700ms", follower)
+	}},
 	{"link-to-follower-cut", dropPackets("ip saddr LEADER ip daddr FOLLOWER", "ip saddr FOLLOWER ip daddr LEADER")},
 	{"link-to-clients-cut", dropPackets("ip saddr LEADER ip daddr CLIENTS", "ip saddr CLIENTS ip daddr LEADER")},
 	{"link-from-clients-loses-large-packets", dropPackets("ip saddr CLIENTS ip daddr LEADER meta length > 600")},
@@ -57,7 +59,7 @@ var outageFaults = []struct {
 	{"all-mtu-1400", func(b *testing.B, _ *harness.Cluster, _, _ *harness.Node) {
 		configureNetwork(b, "ip link set lo mtu 1400")
 	}},
-	{"all-disks-slow", func(b *testing.B, c *harness.Cluster, _, _ *harness.Node) { delaySyncs(b, "500ms", c.Nodes...) }},
+	{"all-disks-slow", func(b *testing.B, c *harness.Cluster, _, _ *harness.Node) { delayDiskSyncs(b, "500ms", c.Nodes...) }},
 }
 
 // outageScenario describes one run of BenchmarkOutage.
@@ -67,23 +69,24 @@ type outageScenario struct {
 	// areAllDisksSlow is set. The fault never targets that one follower.
 	syncDelay       string
 	areAllDisksSlow bool
-	// warmup is how long the clients run before the fault, and window is how long they run after it.
-	warmup, window time.Duration
-	workload       outageWorkload
-	inject         outageFault
+	// warmupTime is how long the clients run before the fault, and faultWindow is how long they run
+	// after it.
+	warmupTime, faultWindow time.Duration
+	workload                outageWorkload
+	injectFault             outageFault
 }
 
 // outageWorkload is the size of the value that a client writes, and its pause between cycles.
 type outageWorkload struct {
 	valueBytes int
-	pause      time.Duration
+	cycleDelay time.Duration
 }
 
 var (
-	// largeWrites needs full-size packets.
-	largeWrites = outageWorkload{3000, 100 * time.Millisecond}
-	// smallWrites adds up to about 200 writes per second.
-	smallWrites = outageWorkload{16, 230 * time.Millisecond}
+	// largeWriteWorkload needs full-size packets.
+	largeWriteWorkload = outageWorkload{3000, 100 * time.Millisecond}
+	// smallWriteWorkload adds up to about 200 writes per second.
+	smallWriteWorkload = outageWorkload{16, 230 * time.Millisecond}
 )
 
 // slowDiskWindow leaves time for a slow recovery, and then for a session TTL to elapse under the new leader.
@@ -93,15 +96,15 @@ const slowDiskWindow = 35 * time.Second
 var slowDiskScenarios = []outageScenario{
 	{
 		name: "slow-follower-then-leader-killed", syncDelay: "400ms",
-		warmup: 3 * time.Second, window: slowDiskWindow, workload: largeWrites, inject: killLeader,
+		warmupTime: 3 * time.Second, faultWindow: slowDiskWindow, workload: largeWriteWorkload, injectFault: killLeader,
 	},
 	{
 		name: "slow-disks-then-leader-paused", syncDelay: "400ms", areAllDisksSlow: true,
-		warmup: 3 * time.Second, window: slowDiskWindow, workload: largeWrites, inject: pauseLeaderBriefly,
+		warmupTime: 3 * time.Second, faultWindow: slowDiskWindow, workload: largeWriteWorkload, injectFault: pauseLeaderBriefly,
 	},
 	{
 		name: "slow-follower-then-other-killed", syncDelay: "200ms",
-		warmup: 20 * time.Second, window: slowDiskWindow, workload: smallWrites, inject: killFollower,
+		warmupTime: 20 * time.Second, faultWindow: slowDiskWindow, workload: smallWriteWorkload, injectFault: killFollower,
 	},
 }
 
@@ -125,7 +128,7 @@ func BenchmarkOutage(b *testing.B) {
 	for _, fault := range outageFaults {
 		// Each fault lasts longer than the default session TTL.
 		scenarios = append(scenarios, outageScenario{
-			name: fault.name, warmup: 2 * time.Second, window: 11 * time.Second, workload: largeWrites, inject: fault.inject,
+			name: fault.name, warmupTime: 2 * time.Second, faultWindow: 11 * time.Second, workload: largeWriteWorkload, injectFault: fault.injectFault,
 		})
 	}
 	for _, s := range append(scenarios, slowDiskScenarios...) {
@@ -142,13 +145,13 @@ var inNewNetworkNamespace = sync.OnceValue(func() bool {
 func measureOutage(b *testing.B, s outageScenario) {
 	const settled = 3 * time.Second
 	configureNetwork(b, "ip link set lo up mtu 1500")
-	c := harness.StartCluster(b, harness.Options{OwnHosts: true})
+	c := harness.StartCluster(b, harness.Options{SeparateIPs: true})
 	load := startOutageLoad(b, c, s.workload)
 	defer load.stop()
 	slowFollower := s.slowDownDisks(b, c)
-	load.take()
-	<-time.After(s.warmup)
-	rate := float64(len(load.take())) / s.warmup.Seconds()
+	load.drainLatencies()
+	<-time.After(s.warmupTime)
+	rate := float64(len(load.drainLatencies())) / s.warmupTime.Seconds()
 
 	leader := c.WaitLeader(b)
 	require.NotSame(b, slowFollower, leader, "the slow follower became the leader before the fault")
@@ -156,18 +159,18 @@ func measureOutage(b *testing.B, s outageScenario) {
 	if follower == slowFollower {
 		follower, bystander = bystander, follower
 	}
-	before := c.Status(bystander)
+	before := c.NodeStatus(bystander)
 	require.NotNil(b, before)
 
-	load.take()
-	s.inject(b, c, leader, follower)
-	<-time.After(s.window - settled)
-	early := load.take()
+	load.drainLatencies()
+	s.injectFault(b, c, leader, follower)
+	<-time.After(s.faultWindow - settled)
+	early := load.drainLatencies()
 	<-time.After(settled)
 	load.stop()
-	late := load.take()
+	late := load.drainLatencies()
 
-	after := c.Status(bystander)
+	after := c.NodeStatus(bystander)
 	require.NotNil(b, after)
 	require.NotEmpty(b, late)
 	b.ReportMetric(0, "ns/op")
@@ -195,11 +198,11 @@ func (s outageScenario) slowDownDisks(b *testing.B, c *harness.Cluster) *harness
 		return nil
 	}
 	if s.areAllDisksSlow {
-		delaySyncs(b, s.syncDelay, c.Nodes...)
+		delayDiskSyncs(b, s.syncDelay, c.Nodes...)
 		return nil
 	}
 	follower := c.Followers(c.WaitLeader(b))[0]
-	delaySyncs(b, s.syncDelay, follower)
+	delayDiskSyncs(b, s.syncDelay, follower)
 	return follower
 }
 
@@ -211,7 +214,7 @@ func countExpiredSessions(b *testing.B, c *harness.Cluster) (expired float64) {
 	b.Helper()
 	web, responded := http.Client{Timeout: 2 * time.Second}, 0
 	for _, n := range c.Nodes {
-		request, err := http.NewRequestWithContext(b.Context(), http.MethodGet, "http://"+n.Admin+"/metrics", nil)
+		request, err := http.NewRequestWithContext(b.Context(), http.MethodGet, "http://"+n.AdminAddress+"/metrics", nil)
 		require.NoError(b, err)
 		response, err := web.Do(request)
 		if err != nil {
@@ -234,7 +237,7 @@ func countExpiredSessions(b *testing.B, c *harness.Cluster) (expired float64) {
 type outageLoad struct {
 	outageWorkload
 	cancel    context.CancelFunc
-	running   sync.WaitGroup
+	workers   sync.WaitGroup
 	lostLocks atomic.Int64
 
 	mu        sync.Mutex
@@ -249,12 +252,12 @@ func startOutageLoad(b *testing.B, c *harness.Cluster, w outageWorkload) *outage
 	ctx, cancel := context.WithCancel(b.Context())
 	l := &outageLoad{outageWorkload: w, cancel: cancel}
 	for i := range clients {
-		cl := c.Client(b)
+		cl := c.NewClient(b)
 		grant, err := cl.Acquire(b.Context(), fmt.Sprint("/held/", i))
 		require.NoError(b, err)
 		valid := grant.Context()
-		l.running.Go(func() {
-			l.run(ctx, cl, fmt.Sprint("/cycled/", i))
+		l.workers.Go(func() {
+			l.runClient(ctx, cl, fmt.Sprint("/cycled/", i))
 			if valid.Err() != nil {
 				l.lostLocks.Add(1)
 			}
@@ -267,39 +270,39 @@ func startOutageLoad(b *testing.B, c *harness.Cluster, w outageWorkload) *outage
 
 func (l *outageLoad) stop() {
 	l.cancel()
-	l.running.Wait()
+	l.workers.Wait()
 }
 
-func (l *outageLoad) run(ctx context.Context, c *client.Client, path string) {
+func (l *outageLoad) runClient(ctx context.Context, c *client.Client, path string) {
 	value := make([]byte, l.valueBytes)
 	var waitingSince time.Time
-	for ; ctx.Err() == nil; <-time.After(l.pause) {
+	for ; ctx.Err() == nil; <-time.After(l.cycleDelay) {
 		var grant *client.Grant
-		l.measure(ctx, &waitingSince, func() (err error) {
+		l.measureRequest(ctx, &waitingSince, func() (err error) {
 			grant, err = c.Acquire(ctx, path)
 			return err
 		})
 		if grant == nil {
 			continue
 		}
-		l.measure(ctx, &waitingSince, func() error {
+		l.measureRequest(ctx, &waitingSince, func() error {
 			_, err := grant.SetValue(ctx, value)
 			return err
 		})
-		l.measure(ctx, &waitingSince, func() error { return grant.Release(ctx) })
+		l.measureRequest(ctx, &waitingSince, func() error { return grant.Release(ctx) })
 	}
 }
 
-// measure records the latency of a request. A failure does not end an outage, so waitingSince carries
+// measureRequest records the latency of a request. A failure does not end an outage, so waitingSince carries
 // its start time over to the client's next request. Requests interrupted by the end of the benchmark
 // are included, because they may have been stuck.
-func (l *outageLoad) measure(ctx context.Context, waitingSince *time.Time, request func() error) {
+func (l *outageLoad) measureRequest(ctx context.Context, waitingSince *time.Time, request func() error) {
 	if waitingSince.IsZero() {
 		*waitingSince = time.Now()
 	}
-	over := ctx.Err() != nil
+	stopped := ctx.Err() != nil
 	err := request()
-	if over {
+	if stopped {
 		return
 	}
 	l.mu.Lock()
@@ -312,8 +315,8 @@ func (l *outageLoad) measure(ctx context.Context, waitingSince *time.Time, reque
 	}
 }
 
-// take returns the latencies since the last call, sorted.
-func (l *outageLoad) take() []time.Duration {
+// drainLatencies returns the latencies since the last call, sorted.
+func (l *outageLoad) drainLatencies() []time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	taken := l.latencies
@@ -361,19 +364,19 @@ func configureNetwork(b *testing.B, command string) {
 	require.NoError(b, err, "%s: %s", command, output)
 }
 
-// delaySyncs adds latency to the nodes' disk syncs.
-func delaySyncs(b *testing.B, delay string, nodes ...*harness.Node) {
+// delayDiskSyncs adds latency to the nodes' disk syncs.
+func delayDiskSyncs(b *testing.B, delay string, nodes ...*harness.Node) {
 	b.Helper()
 	strace, err := exec.LookPath("strace")
 	require.NoError(b, err)
 	var tracers []*harness.Process
 	for _, n := range nodes {
-		tracers = append(tracers, harness.Start(b, harness.Command{Path: strace, Args: []string{
+		tracers = append(tracers, harness.StartProcess(b, harness.Command{Path: strace, Args: []string{
 			"-f", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:delay_enter=" + delay,
 			"-p", strconv.Itoa(n.Process.Pid()),
 		}}))
 	}
 	for _, tracer := range tracers {
-		tracer.Line(b, strace+": Process")
+		tracer.WaitLine(b, strace+": Process")
 	}
 }

@@ -17,20 +17,20 @@ import (
 	"lockstep/transport/password"
 )
 
-// operating returns a function that runs a lockstep command, checks its exit code, and returns its output.
-func operating(t *testing.T, c *harness.Cluster) func(want int, line string) string {
+// newCLIRunner returns a function that runs a lockstep command, checks its exit code, and returns its output.
+func newCLIRunner(t *testing.T, c *harness.Cluster) func(want int, line string) string {
 	t.Helper()
 	return func(want int, line string) string {
 		t.Helper()
-		code, out := c.Run(t, strings.Fields(line)...)
+		code, out := c.RunCLI(t, strings.Fields(line)...)
 		require.Equal(t, want, code, out)
 		return out
 	}
 }
 
-func TestOperatorManagesPasswords(t *testing.T) {
+func TestPasswordsIssueLimitAndRevoke(t *testing.T) {
 	t.Parallel()
-	run := operating(t, harness.StartCluster(t, harness.Options{}))
+	run := newCLIRunner(t, harness.StartCluster(t, harness.Options{}))
 	assert.Contains(t, run(0, "passwords"), "lockstep passwords issue PRINCIPAL")
 	assert.Contains(t, run(0, "passwords issue early"), "the ACL is empty")
 	rules := filepath.Join(t.TempDir(), "permissions.yaml")
@@ -47,7 +47,7 @@ func TestOperatorManagesPasswords(t *testing.T) {
 	assert.Regexp(t, `2200-01-31T00:00:00Z +anywhere`, run(0, "passwords limit "+id+" --from anywhere"))
 	assert.Contains(t, run(0, "__complete passwords revoke "+id[:2]), id+"\tci builds")
 	run(0, "backup save "+rules+".backup")
-	assert.Contains(t, harness.MustLockstepd(t, "backup", "inspect", rules+".backup"), "3 passwords")
+	assert.Contains(t, harness.MustRunLockstepd(t, "backup", "inspect", rules+".backup"), "3 passwords")
 
 	require.NoError(t, os.WriteFile(rules+".password", []byte(text), 0o600))
 	upgrade := func() string { // as in the Helm chart
@@ -76,12 +76,12 @@ func TestCurlAuthenticatesWithPassword(t *testing.T) {
 	t.Parallel()
 	curl := testenv.FindBinaryOrSkip(t, "curl")
 	c := harness.StartCluster(t, harness.Options{})
-	run, follower := operating(t, c), c.Followers(c.WaitLeader(t))[0]
+	run, follower := newCLIRunner(t, c), c.Followers(c.WaitLeader(t))[0]
 	send := func(method string, args ...string) *harness.Process {
-		return harness.Start(t, harness.Command{Path: curl, Args: append(args, "-isSN", "--noproxy", "*",
-			"--cacert", filepath.Join(c.Data, "pki", pki.CAFile), "https://"+follower.Address+"/lockstep.v1."+method)})
+		return harness.StartProcess(t, harness.Command{Path: curl, Args: append(args, "-isSN", "--noproxy", "*",
+			"--cacert", filepath.Join(c.DataDir, "pki", pki.CAFile), "https://"+follower.Address+"/lockstep.v1."+method)})
 	}
-	responses := func(p *harness.Process, want string) {
+	expectResponse := func(p *harness.Process, want string) {
 		t.Helper()
 		require.Zero(t, p.Wait(t), p.Output())
 		assert.Regexp(t, "(?s)^HTTP/2 "+want, p.Output())
@@ -95,26 +95,26 @@ func TestCurlAuthenticatesWithPassword(t *testing.T) {
 	text := run(0, "passwords issue ci --from 127.0.0.0/8")
 	foreign, _ := password.New()
 
-	responses(acquire("/ci/1", "--user", "ci:"+text), `200.*"token"`)
-	responses(acquire("/other", "--user", "ci:"+text), "403.*forbidden")
-	responses(acquire("/ci/2", "--oauth2-bearer", text), `200.*"token"`)
-	responses(acquire("/ci/3", "--oauth2-bearer", text), "429.*quota")
-	responses(acquire("/ci/3"), "401.*no credentials")
-	responses(acquire("/ci/3", "--user", "operator:"+text), "401.*is wrong")
-	responses(acquire("/ci/3", "--oauth2-bearer", foreign), "401.*is wrong")
-	responses(acquire("/ci/3", "--oauth2-bearer", run(0, "passwords issue ci --expires 1ns")), "401.*expired at")
-	responses(acquire("/ci/3", "--oauth2-bearer", run(0, "passwords issue ci --from 10.0.0.0/8")), "401.*is not allowed from 127")
+	expectResponse(acquire("/ci/1", "--user", "ci:"+text), `200.*"token"`)
+	expectResponse(acquire("/other", "--user", "ci:"+text), "403.*forbidden")
+	expectResponse(acquire("/ci/2", "--oauth2-bearer", text), `200.*"token"`)
+	expectResponse(acquire("/ci/3", "--oauth2-bearer", text), "429.*quota")
+	expectResponse(acquire("/ci/3"), "401.*no credentials")
+	expectResponse(acquire("/ci/3", "--user", "operator:"+text), "401.*is wrong")
+	expectResponse(acquire("/ci/3", "--oauth2-bearer", foreign), "401.*is wrong")
+	expectResponse(acquire("/ci/3", "--oauth2-bearer", run(0, "passwords issue ci --expires 1ns")), "401.*expired at")
+	expectResponse(acquire("/ci/3", "--oauth2-bearer", run(0, "passwords issue ci --from 10.0.0.0/8")), "401.*is not allowed from 127")
 
 	run(0, "acl quota ci --locks 3")
 	const start = `{"watches": [{"prefix": "/ci", "withListing": true}]}`
 	envelope := filepath.Join(t.TempDir(), "watch")
 	require.NoError(t, os.WriteFile(envelope, append([]byte{0, 0, 0, 0, byte(len(start))}, start...), 0o600))
 	watching := send("LockService/Watch", "--user", "ci:"+text, "-H", "Content-Type: application/connect+json", "--data-binary", "@"+envelope)
-	watching.Line(t, "HTTP/2 200")
+	watching.WaitLine(t, "HTTP/2 200")
 	waiting := acquire("/ci/1", "--user", "ci:"+text)
 	harness.Eventually(t, "the lease waits", func() bool { return strings.Contains(run(0, "waiters"), "/ci/1") })
 	run(0, "passwords revoke "+text)
-	responses(watching, `200.*/ci/1.*"error".*is revoked`)
-	responses(waiting, "401.*is revoked")
-	responses(acquire("/ci/3", "--user", "ci:"+text), "401.*is wrong")
+	expectResponse(watching, `200.*/ci/1.*"error".*is revoked`)
+	expectResponse(waiting, "401.*is revoked")
+	expectResponse(acquire("/ci/3", "--user", "ci:"+text), "401.*is wrong")
 }

@@ -17,12 +17,12 @@ import (
 )
 
 // Loading an ACL file that predates a revocation must not undo the revocation.
-func TestOldRulesDoNotReadmitAStolenKey(t *testing.T) {
+func TestLoadingOldACLKeepsRevocations(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{})
 	run := func(want int, args ...string) string {
 		t.Helper()
-		code, out := c.Run(t, append([]string{"acl"}, args...)...)
+		code, out := c.RunCLI(t, append([]string{"acl"}, args...)...)
 		require.Equal(t, want, code, out)
 		return out
 	}
@@ -47,29 +47,29 @@ func TestListingsReportMissingPermission(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{})
 	for _, listing := range []string{"locks", "waiters", "sessions", "deadlocks"} {
-		code, out := c.Run(t, listing)
+		code, out := c.RunCLI(t, listing)
 		assert.Zero(t, code, out)
 	}
 	for _, rule := range [][]string{{"operator", "/", "admin"}, {"reader", "/jobs", "read"}} {
-		code, out := c.Run(t, append([]string{"acl", "allow"}, rule...)...)
+		code, out := c.RunCLI(t, append([]string{"acl", "allow"}, rule...)...)
 		require.Zero(t, code, out)
 	}
-	ca, err := pki.ReadCA(filepath.Join(c.Data, "pki"))
+	ca, err := pki.ReadCA(filepath.Join(c.DataDir, "pki"))
 	require.NoError(t, err)
-	as := func(principal string, args ...string) (int, string) {
-		dir := filepath.Join(c.Data, principal)
+	runAs := func(principal string, args ...string) (int, string) {
+		dir := filepath.Join(c.DataDir, principal)
 		if _, err := os.Stat(dir); err != nil {
 			require.NoError(t, pki.IssueClient(ca, dir, principal, certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}))
 		}
-		return c.Run(t, append([]string{
+		return c.RunCLI(t, append([]string{
 			"--ca", filepath.Join(dir, pki.CAFile), "--cert", filepath.Join(dir, pki.ClientFile), "--key", filepath.Join(dir, pki.ClientKeyFile),
 		}, args...)...)
 	}
 	for _, listing := range []string{"locks", "waiters", "sessions", "deadlocks"} {
-		code, out := as("stranger", listing)
+		code, out := runAs("stranger", listing)
 		assert.Equal(t, 77, code, out)
 		assert.Contains(t, out, `"stranger" needs the read permission on /; ask an operator for access`, listing)
-		code, out = as("reader", listing)
+		code, out = runAs("reader", listing)
 		assert.Zero(t, code, out)
 	}
 }

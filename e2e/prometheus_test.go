@@ -25,9 +25,9 @@ import (
 
 // httpCaller sends requests to a node. After OpenSession, they belong to that session.
 type httpCaller struct {
-	t                *testing.T
-	client           *http.Client
-	address, session string
+	t                      *testing.T
+	client                 *http.Client
+	address, sessionHeader string
 }
 
 func newHTTPCaller(t *testing.T, c *harness.Cluster, n *harness.Node) *httpCaller {
@@ -43,8 +43,8 @@ func (h *httpCaller) send(verb, path, body string) string {
 	if err != nil {
 		return err.Error()
 	}
-	if h.session != "" {
-		request.Header.Set("Lockstep-Session", h.session)
+	if h.sessionHeader != "" {
+		request.Header.Set("Lockstep-Session", h.sessionHeader)
 	}
 	response, err := h.client.Do(request)
 	if err != nil {
@@ -52,13 +52,13 @@ func (h *httpCaller) send(verb, path, body string) string {
 	}
 	defer response.Body.Close()
 	if session := response.Header.Get("Lockstep-Session"); session != "" {
-		h.session = session
+		h.sessionHeader = session
 	}
 	text, _ := io.ReadAll(response.Body)
 	return fmt.Sprint(response.StatusCode, " ", string(text))
 }
 
-func (h *httpCaller) must(method, body string) {
+func (h *httpCaller) mustPost(method, body string) {
 	h.t.Helper()
 	require.Regexp(h.t, "^200", h.send(http.MethodPost, "/lockstep.v1."+method, body))
 }
@@ -68,8 +68,8 @@ func (h *httpCaller) acquireInSession(secret, path string) {
 	h.t.Helper()
 	body, err := json.Marshal(map[string]any{"secret": []byte(secret), "ttlNs": 5 * time.Minute, "graceNs": time.Minute})
 	require.NoError(h.t, err)
-	h.must("SessionService/OpenSession", string(body))
-	h.must("LockService/Acquire", `{"header":{"sequence":1},"owner":1,"mode":"MODE_EXCLUSIVE","waitNs":-1,"path":"`+path+`"}`)
+	h.mustPost("SessionService/OpenSession", string(body))
+	h.mustPost("LockService/Acquire", `{"header":{"sequence":1},"owner":1,"mode":"MODE_EXCLUSIVE","waitNs":-1,"path":"`+path+`"}`)
 }
 
 // startPrometheus scrapes a cluster using the bundled rules, with the stuck lock alert shortened to
@@ -83,12 +83,12 @@ func startPrometheus(t *testing.T, program string, c *harness.Cluster) func(quer
 	dir, address := t.TempDir(), harness.FreeAddress(t)
 	config := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [alerts.yaml]\n"+
 		"scrape_configs: [{job_name: lockstep, static_configs: [{targets: [%q, %q, %q], labels: {namespace: of-the-pod}}]}]\n",
-		c.Nodes[0].Admin, c.Nodes[1].Admin, c.Nodes[2].Admin)
+		c.Nodes[0].AdminAddress, c.Nodes[1].AdminAddress, c.Nodes[2].AdminAddress)
 	rules := strings.Replace(string(alerts), shipped, quick, 1)
 	for name, text := range map[string]string{"config.yaml": config, "alerts.yaml": rules} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
-	harness.Start(t, harness.Command{Path: program, Args: []string{
+	harness.StartProcess(t, harness.Command{Path: program, Args: []string{
 		"--config.file", filepath.Join(dir, "config.yaml"), "--storage.tsdb.path", filepath.Join(dir, "data"), "--web.listen-address", address,
 	}})
 	return func(query string) []string {
@@ -116,15 +116,15 @@ func startPrometheus(t *testing.T, program string, c *harness.Cluster) func(quer
 func TestPrometheusFiresForStuckLocks(t *testing.T) {
 	t.Parallel()
 	program := testenv.FindBinaryOrSkip(t, "prometheus")
-	c := harness.StartCluster(t, harness.Options{Redis: true})
+	c := harness.StartCluster(t, harness.Options{EnableRedis: true})
 	query, node := startPrometheus(t, program, c), c.Followers(c.WaitLeader(t))[0]
-	web, redis := newHTTPCaller(t, c, node), inlineRedis(t, node.Redis, nil)
+	web, redis := newHTTPCaller(t, c, node), dialRedis(t, node.RedisAddress, nil)
 
 	// Start the healthy locks first, so that any false alert would fire first.
-	web.must("LeaseService/Acquire", `{"path":"/unwanted/a","untilReleased":true}`)
+	web.mustPost("LeaseService/Acquire", `{"path":"/unwanted/a","untilReleased":true}`)
 	for range 3 {
-		c.CLI(t, "elect", "scheduler", "--", "sleep", "600")
-		session, err := c.Client(t).NewSession(t.Context())
+		c.StartCLI(t, "elect", "scheduler", "--", "sleep", "600")
+		session, err := c.NewClient(t).NewSession(t.Context())
 		require.NoError(t, err)
 		go func() {
 			for t.Context().Err() == nil {
@@ -136,10 +136,10 @@ func TestPrometheusFiresForStuckLocks(t *testing.T) {
 			}
 		}()
 	}
-	harness.Eventually(t, "a standby", func() bool { return strings.Contains(operating(t, c)(0, "waiters"), "/elections") })
+	harness.Eventually(t, "a standby", func() bool { return strings.Contains(newCLIRunner(t, c)(0, "waiters"), "/elections") })
 
 	for i := range 2 {
-		c.CLI(t, "lock", "/native/a", "--", "sleep", "600")
+		c.StartCLI(t, "lock", "/native/a", "--", "sleep", "600")
 		go web.send(http.MethodPost, "/lockstep.v1.LeaseService/Acquire", `{"path":"/http-lease/a","ttlMs":600000,"waitMs":-1}`)
 		newHTTPCaller(t, c, node).acquireInSession(fmt.Sprint("the secret of session ", i), "/http-session/a")
 	}
@@ -155,7 +155,7 @@ func TestPrometheusFiresForStuckLocks(t *testing.T) {
 	}, 90*time.Second, 500*time.Millisecond)
 	assert.Contains(t, query("max_over_time(lockstep_oldest_wait_seconds[5m]) > 0"), "/busy")
 
-	operating(t, c)(0, "release /http-session/a --force --now")
+	newCLIRunner(t, c)(0, "release /http-session/a --force --now")
 	harness.Eventually(t, "the end of the alert", func() bool { return !slices.Contains(query(firing), "/http-session") })
 	assert.Equal(t, stuck, query("max_over_time("+firing+"[5m])"))
 }

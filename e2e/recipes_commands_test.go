@@ -22,39 +22,39 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// shell runs a script on a terminal in the fixture's directory.
-func (p *exampleEnv) shell(t *testing.T, script string) *harness.Terminal {
+// startInTerminal runs a script on a terminal in the fixture's directory.
+func (p *exampleEnv) startInTerminal(t *testing.T, script string) *harness.Terminal {
 	t.Helper()
-	return p.c.Terminal(t, "/bin/sh", "-c", "cd '"+p.dir+"'; PATH='"+p.dir+"':$PATH; "+script)
+	return p.cluster.StartTerminal(t, "/bin/sh", "-c", "cd '"+p.dir+"'; PATH='"+p.dir+"':$PATH; "+script)
 }
 
 // runDeployScript deploys from two terminals. The second reports the current holder, waits, and then gives up.
 func runDeployScript(t *testing.T, p *exampleEnv, code string) {
-	p.program(t, "deploy", code)
-	p.program(t, "rsync", "#!/bin/sh\necho copying\nread answer\n")
-	p.program(t, "ssh", "#!/bin/sh\necho ssh \"$@\"\n")
-	one := p.shell(t, "./deploy; echo code-$?")
+	p.writeScript(t, "deploy", code)
+	p.writeScript(t, "rsync", "#!/bin/sh\necho copying\nread answer\n")
+	p.writeScript(t, "ssh", "#!/bin/sh\necho ssh \"$@\"\n")
+	one := p.startInTerminal(t, "./deploy; echo code-$?")
 	one.WaitText(t, "copying")
-	two := p.shell(t, "./deploy; echo code-$?")
+	two := p.startInTerminal(t, "./deploy; echo code-$?")
 	message := regexp.MustCompile(`(?m)^lockstep: waiting for /deploy, which \S+@\S+\[\d+\] deploy has held for [\dhms.]+`)
 	assert.Regexp(t, message, readGuide(t, "ci-cd"))
 	harness.Eventually(t, "the name of who deploys", func() bool { return message.MatchString(two.Screen()) })
 	two.Type(t, "\x03")
-	two.WaitEnd(t)
+	two.WaitClosed(t)
 	assert.NotContains(t, two.Screen(), "copying")
 	one.Type(t, "\n")
 	one.WaitText(t, "ssh web1 systemctl restart shop\ncode-0")
 }
 
-func runTerraform(t *testing.T, p *exampleEnv, code string) {
-	p.program(t, "terraform", `#!/bin/sh
+func runTerraformExample(t *testing.T, p *exampleEnv, code string) {
+	p.writeScript(t, "terraform", `#!/bin/sh
 echo "$1"
 [ "$*" = apply ] || exit 0
 printf 'Enter a value: '
 read answer
 echo "the answer is $answer"
 `)
-	term := p.shell(t, code+"echo code-$?")
+	term := p.startInTerminal(t, code+"echo code-$?")
 	if !strings.Contains(code, "plan") {
 		term.WaitText(t, "Enter a value: ")
 		term.Type(t, "yes\n")
@@ -64,59 +64,59 @@ echo "the answer is $answer"
 	term.WaitText(t, "code-0")
 }
 
-// runElsewhere locally runs commands intended for other machines and containers.
-func runElsewhere(t *testing.T, p *exampleEnv, code string) {
-	p.program(t, "ssh", "#!/bin/sh\nshift\nexec sh -c \"$*\"\n")
-	p.program(t, "docker", "#!/bin/sh\nwhile [ \"$1\" != shop/report ]; do shift; done\nshift\nexec lockstep \"$@\"\n")
-	p.program(t, "kubectl", "#!/bin/sh\nshift 3\nexec \"$@\"\n")
-	runCommands(t, p, code)
-	assert.NotEmpty(t, p.log(t)[0])
+// runRemoteCommandExample locally runs commands intended for other machines and containers.
+func runRemoteCommandExample(t *testing.T, p *exampleEnv, code string) {
+	p.writeScript(t, "ssh", "#!/bin/sh\nshift\nexec sh -c \"$*\"\n")
+	p.writeScript(t, "docker", "#!/bin/sh\nwhile [ \"$1\" != shop/report ]; do shift; done\nshift\nexec lockstep \"$@\"\n")
+	p.writeScript(t, "kubectl", "#!/bin/sh\nshift 3\nexec \"$@\"\n")
+	runShellExample(t, p, code)
+	assert.NotEmpty(t, p.readStubLog(t)[0])
 }
 
-// container starts a command as process 1 of a PID namespace, as container runtimes do.
-func (p *exampleEnv) container(t *testing.T, command ...string) *harness.Process {
+// startInPIDNamespace starts a command as process 1 of a PID namespace, as container runtimes do.
+func (p *exampleEnv) startInPIDNamespace(t *testing.T, command ...string) *harness.Process {
 	t.Helper()
 	unshare := []string{"unshare", "--user", "--map-root-user", "--pid", "--fork", "--kill-child", "--mount-proc"}
 	if out, err := exec.Command(unshare[0], slices.Concat(unshare[1:], []string{"true"})...).CombinedOutput(); err != nil {
 		t.Skipf("needs unshare and user namespaces: %v: %s", err, out)
 	}
-	return p.start(t, []string{"PATH=" + p.dir + ":/usr/bin:/bin"}, slices.Concat(unshare, command)...)
+	return p.startCommand(t, []string{"PATH=" + p.dir + ":/usr/bin:/bin"}, slices.Concat(unshare, command)...)
 }
 
-func runImage(t *testing.T, p *exampleEnv, code string) {
+func runDockerfileExample(t *testing.T, p *exampleEnv, code string) {
 	part := func(instruction string) (command []string) {
-		m := regexp.MustCompile(`(?m)^` + instruction + ` (.*)$`).FindStringSubmatch(p.here(code))
+		m := regexp.MustCompile(`(?m)^` + instruction + ` (.*)$`).FindStringSubmatch(p.localizeExample(code))
 		require.NotNil(t, m, instruction)
 		require.NoError(t, json.Unmarshal([]byte(m[1]), &command))
 		return command
 	}
 	entrypoint := part("ENTRYPOINT")
-	p.onlyOneRuns(t, "/jobs/report", "report", func() *harness.Process {
-		return p.container(t, slices.Concat(entrypoint, part("CMD"))...)
+	p.checkJobRunsOnce(t, "/jobs/report", "report", func() *harness.Process {
+		return p.startInPIDNamespace(t, slices.Concat(entrypoint, part("CMD"))...)
 	})
 
 	entrypoint = slices.Delete(entrypoint, slices.Index(entrypoint, "--once-per"), len(entrypoint)-1) // so that each container runs
-	failed := p.container(t, slices.Concat(entrypoint, []string{"sh", "-c", "exit 7"})...)
+	failed := p.startInPIDNamespace(t, slices.Concat(entrypoint, []string{"sh", "-c", "exit 7"})...)
 	assert.Equal(t, 7, failed.Wait(t), failed.Output())
 
 	// The command leaves orphans that only PID 1 can reap. The container is then stopped.
-	stopped := p.container(t, slices.Concat(entrypoint, []string{"sh", "-c", `
+	stopped := p.startInPIDNamespace(t, slices.Concat(entrypoint, []string{"sh", "-c", `
 trap 'echo stopping; exit 3' TERM
 for i in 1 2 3; do sh -c 'sleep 0.1 &'; done
 while pidof sleep >/dev/null; do :; done
 echo "zombies: $(grep -l 'State:.Z' /proc/[0-9]*/status | wc -l)"
 while :; do sleep 0.05; done`})...)
-	assert.Equal(t, "0", stopped.Line(t, "zombies: "))
-	inside := children(t, stopped.Pid()) // env has become unshare, and its child is process 1
+	assert.Equal(t, "0", stopped.WaitLine(t, "zombies: "))
+	inside := childPIDs(t, stopped.Pid()) // env has become unshare, and its child is process 1
 	require.Len(t, inside, 1)
 	require.NoError(t, syscall.Kill(inside[0], syscall.SIGTERM))
-	stopped.Line(t, "stopping")
-	code1, out := p.c.Run(t, "lock", "/jobs/report", "--wait", "20s", "--", "true")
+	stopped.WaitLine(t, "stopping")
+	code1, out := p.cluster.RunCLI(t, "lock", "/jobs/report", "--wait", "20s", "--", "true")
 	assert.Zero(t, code1, out)
 	assert.Equal(t, 3, stopped.Wait(t))
 }
 
-func runCronJob(t *testing.T, p *exampleEnv, code string) {
+func runKubernetesCronJob(t *testing.T, p *exampleEnv, code string) {
 	var job struct {
 		Spec struct {
 			JobTemplate struct {
@@ -130,21 +130,21 @@ func runCronJob(t *testing.T, p *exampleEnv, code string) {
 			} `yaml:"jobTemplate"`
 		}
 	}
-	require.NoError(t, yaml.Unmarshal([]byte(p.here(code)), &job))
+	require.NoError(t, yaml.Unmarshal([]byte(p.localizeExample(code)), &job))
 	containers := job.Spec.JobTemplate.Spec.Template.Spec.Containers
 	require.Len(t, containers, 1)
-	p.onlyOneRuns(t, "/jobs/report", "report", func() *harness.Process {
-		return p.container(t, slices.Concat(containers[0].Command, containers[0].Args)...)
+	p.checkJobRunsOnce(t, "/jobs/report", "report", func() *harness.Process {
+		return p.startInPIDNamespace(t, slices.Concat(containers[0].Command, containers[0].Args)...)
 	})
 }
 
-// runFencedUpdate runs the command twice and delivers the updates to the database out of order.
-func runFencedUpdate(t *testing.T, p *exampleEnv, code string) {
+// runFencedUpdateExample runs the command twice and delivers the updates to the database out of order.
+func runFencedUpdateExample(t *testing.T, p *exampleEnv, code string) {
 	testenv.SkipWithoutSQLite(t)
-	p.program(t, "psql", "#!/bin/sh\necho \"$3\" >>\"${0%/*}/log\"\necho done\n")
-	runCommands(t, p, code)
-	runCommands(t, p, code)
-	updates := p.log(t)
+	p.writeScript(t, "psql", "#!/bin/sh\necho \"$3\" >>\"${0%/*}/log\"\necho done\n")
+	runShellExample(t, p, code)
+	runShellExample(t, p, code)
+	updates := p.readStubLog(t)
 	require.Len(t, updates, 2)
 	db, err := sql.Open("sqlite", filepath.Join(p.dir, "shop.db"))
 	require.NoError(t, err)
@@ -167,7 +167,7 @@ func compareWithFlock(t *testing.T, p *exampleEnv, page string) {
 	require.Len(t, rows, 7)
 	testenv.FindBinaryOrSkip(t, "flock")
 	run := func(command string) (int, string) {
-		s := p.start(t, []string{"PATH=" + p.dir + ":/usr/bin:/bin"}, "/bin/sh", "-c", p.here(command))
+		s := p.startCommand(t, []string{"PATH=" + p.dir + ":/usr/bin:/bin"}, "/bin/sh", "-c", p.localizeExample(command))
 		return s.Wait(t), s.Output()
 	}
 	for _, row := range rows {
@@ -178,9 +178,9 @@ func compareWithFlock(t *testing.T, p *exampleEnv, page string) {
 		assert.Equal(t, out, out2, row[2])
 		assert.Contains(t, out, "report")
 	}
-	taken := p.start(t, []string{"PATH=" + p.dir + ":/usr/bin:/bin"}, "/bin/sh", "-c",
-		p.here("exec flock /run/report.lock lockstep lock /report -- sh -c 'echo taken; exec sleep 600'"))
-	taken.Line(t, "taken")
+	taken := p.startCommand(t, []string{"PATH=" + p.dir + ":/usr/bin:/bin"}, "/bin/sh", "-c",
+		p.localizeExample("exec flock /run/report.lock lockstep lock /report -- sh -c 'echo taken; exec sleep 600'"))
+	taken.WaitLine(t, "taken")
 	for _, row := range rows {
 		if !strings.Contains(row[1], "-n") {
 			continue
@@ -196,13 +196,13 @@ func compareWithFlock(t *testing.T, p *exampleEnv, page string) {
 	}
 }
 
-// runBackup runs the nightly backup.
-func runBackup(t *testing.T, p *exampleEnv, code string) {
-	folder := filepath.Join(p.dir, "backups") + "/"
-	require.NoError(t, os.Mkdir(folder, 0o700))
+// runBackupExample runs the nightly backup.
+func runBackupExample(t *testing.T, p *exampleEnv, code string) {
+	dir := filepath.Join(p.dir, "backups") + "/"
+	require.NoError(t, os.Mkdir(dir, 0o700))
 	require.Contains(t, code, "/var/backups/lockstep/")
-	runCommands(t, p, strings.ReplaceAll(code, "/var/backups/lockstep/", folder))
-	files, err := os.ReadDir(folder)
+	runShellExample(t, p, strings.ReplaceAll(code, "/var/backups/lockstep/", dir))
+	files, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	assert.Len(t, files, 1)
 }

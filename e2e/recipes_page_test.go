@@ -33,10 +33,10 @@ return c.Do(ctx, "/orders/42", func(ctx context.Context, g *client.Grant) error 
 })
 `
 
-// guideBlocks returns a guide's code blocks in the given language.
-func guideBlocks(t *testing.T, guide, language string) (blocks []string) {
+// guideCodeBlocks returns a guide's code blocks in the given language.
+func guideCodeBlocks(t *testing.T, guide, language string) (blocks []string) {
 	t.Helper()
-	for _, m := range codeBlock.FindAllStringSubmatch(readGuide(t, guide), -1) {
+	for _, m := range codeBlockPattern.FindAllStringSubmatch(readGuide(t, guide), -1) {
 		if strings.HasPrefix(m[0], "```"+language+"\n") {
 			blocks = append(blocks, m[1])
 		}
@@ -45,7 +45,7 @@ func guideBlocks(t *testing.T, guide, language string) (blocks []string) {
 	return blocks
 }
 
-func TestRecipesInGo(t *testing.T) {
+func TestGuideGoExamplesRun(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "follows a whole page of the documentation")
 	uses := []struct {
@@ -63,15 +63,15 @@ func TestRecipesInGo(t *testing.T) {
 	for i, use := range uses {
 		code := fencedWriteExample
 		if use.guide != "" {
-			code = guideBlocks(t, use.guide, "go")[0]
+			code = guideCodeBlocks(t, use.guide, "go")[0]
 		}
 		blocks = append(blocks, snippet.Snippet{Page: "docs/guides/" + use.guide, Line: i + 1, Code: code})
 	}
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	for i, command := range buildExamples(t, blocks) {
-		command.Env = []string{clientconfig.EnvData + "=" + c.Data}
-		p := harness.Start(t, command)
-		p.Line(t, uses[i].prints)
+		command.Env = []string{clientconfig.EnvData + "=" + c.DataDir}
+		p := harness.StartProcess(t, command)
+		p.WaitLine(t, uses[i].prints)
 		if uses[i].endless {
 			p.Signal(t, syscall.SIGINT)
 		}
@@ -79,70 +79,70 @@ func TestRecipesInGo(t *testing.T) {
 	}
 }
 
-func TestRecipesInTheShell(t *testing.T) {
+func TestGuideShellExamplesRun(t *testing.T) {
 	testenv.SkipIfShort(t, "follows a whole page of the documentation")
 	t.Parallel()
 	testenv.FindBinaryOrSkip(t, "openssl")
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	p := newExampleEnv(t, c)
 	for _, name := range []string{"worker", "rebalance", "scheduler"} {
-		p.program(t, name, note)
+		p.writeScript(t, name, loggingStubScript)
 	}
 	for _, guide := range []string{"run-once", "run-once", "membership", "leader-election"} {
-		runCommands(t, p, guideBlocks(t, guide, "sh")[0])
+		runShellExample(t, p, guideCodeBlocks(t, guide, "sh")[0])
 	}
-	assert.Equal(t, []string{"report", "manage.py migrate", "worker", "rebalance", "scheduler"}, p.log(t))
+	assert.Equal(t, []string{"report", "manage.py migrate", "worker", "rebalance", "scheduler"}, p.readStubLog(t))
 
-	blocks, env := guideBlocks(t, "configuration", "sh"), []string{"PATH=" + p.dir + ":" + os.Getenv("PATH")}
-	follower := p.start(t, env, "/bin/sh", "-c", blocks[0])
+	blocks, env := guideCodeBlocks(t, "configuration", "sh"), []string{"PATH=" + p.dir + ":" + os.Getenv("PATH")}
+	follower := p.startCommand(t, env, "/bin/sh", "-c", blocks[0])
 	for _, value := range []string{"1", "2"} {
-		exits(t, c, 0, "", "set", "/config/workers", value)
-		follower.Line(t, value)
+		assertCLIExit(t, c, 0, "", "set", "/config/workers", value)
+		follower.WaitLine(t, value)
 	}
 
 	// The first writer finishes. Each of the others is killed before a different line.
 	lines := slices.Collect(strings.Lines(blocks[1]))
 	for n := len(lines); n > 0; n-- {
-		p.program(t, "eu.json", strconv.Itoa(n))
-		p.program(t, "us.json", strconv.Itoa(n))
-		p.start(t, env, "/bin/sh", "-c", strings.Join(lines[:n], "")+"kill -9 $$").Wait(t)
-		_, pointer := c.Run(t, "get", "/config/routes")
+		p.writeScript(t, "eu.json", strconv.Itoa(n))
+		p.writeScript(t, "us.json", strconv.Itoa(n))
+		p.startCommand(t, env, "/bin/sh", "-c", strings.Join(lines[:n], "")+"kill -9 $$").Wait(t)
+		_, pointer := c.RunCLI(t, "get", "/config/routes")
 		for _, part := range []string{"/eu", "/us"} {
-			exits(t, c, 0, fmt.Sprintf("^%d$", len(lines)), "get", pointer+part)
+			assertCLIExit(t, c, 0, fmt.Sprintf("^%d$", len(lines)), "get", pointer+part)
 		}
 	}
 }
 
-func TestCurlAndGoShareARate(t *testing.T) {
+func TestCurlAndGoShareRateLimit(t *testing.T) {
 	t.Parallel()
 	testenv.FindBinaryOrSkip(t, "curl")
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
-	call := strings.Replace(guideBlocks(t, "rate-limiting", "sh")[0], "http://127.0.0.1:7410",
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
+	call := strings.Replace(guideCodeBlocks(t, "rate-limiting", "sh")[0], "http://127.0.0.1:7410",
 		"--cacert ca.pem --cert client.pem --key client-key.pem https://"+c.Nodes[0].Address, 1)
 	curl := func(call string) string {
-		return clientScript(t, filepath.Join(c.Data, "client"), strings.TrimSpace(call)+" || true")
+		return runBashScript(t, filepath.Join(c.DataDir, "client"), strings.TrimSpace(call)+" || true")
 	}
 	call = strings.Replace(call, "60000", "86400000", 1) // no permit refills during the test
-	require.NoError(t, ratelimit.New(c.Client(t), "/rates/mail", 100, 24*time.Hour).Wait(t.Context(), 99))
+	require.NoError(t, ratelimit.New(c.NewClient(t), "/rates/mail", 100, 24*time.Hour).Wait(t.Context(), 99))
 	assert.Regexp(t, `"allowed": *true`, curl(call))
 	assert.Regexp(t, `"allowed": *false`, curl(call))
 }
 
-func TestTickInTheJobsTransactionCountsOnce(t *testing.T) {
+func TestRunIDInJobTransactionMakesRetryIdempotent(t *testing.T) {
 	testenv.SkipIfShort(t, "starts PostgreSQL")
 	t.Parallel()
-	db, c := startPostgreSQL(t), harness.StartCluster(t, harness.Options{Nodes: 1})
+	db, c := startPostgreSQL(t), harness.StartCluster(t, harness.Options{NodeCount: 1})
 	_, err := db.Exec("CREATE TABLE runs (id text PRIMARY KEY); CREATE TABLE accounts AS SELECT 10 AS balance")
 	require.NoError(t, err)
 	file := filepath.Join(t.TempDir(), "fees.sql")
-	require.NoError(t, os.WriteFile(file, []byte(guideBlocks(t, "run-once", "sql")[0]), 0o600))
+	require.NoError(t, os.WriteFile(file, []byte(guideCodeBlocks(t, "run-once", "sql")[0]), 0o600))
 	run := func(then string) []string {
 		return append([]string{
 			"lock", "/fees", "--once", "1", "--retry", "--", "sh", "-c",
 			`"$@" -v run_id="$LOCKSTEP_RUN_ID" -f "$0"` + then, file,
 		},
-			db.shell...)
+			db.cliCommand...)
 	}
-	exits(t, c, 128+int(syscall.SIGKILL), "UPDATE 1", run("; kill -9 $$")...)
-	exits(t, c, 0, "UPDATE 0", run("")...)
+	assertCLIExit(t, c, 128+int(syscall.SIGKILL), "UPDATE 1", run("; kill -9 $$")...)
+	assertCLIExit(t, c, 0, "UPDATE 0", run("")...)
 }

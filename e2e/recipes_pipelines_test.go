@@ -21,30 +21,30 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// pipeline is a CI pipeline run with a separate checkout.
-type pipeline struct {
+// ciPipeline is a CI pipeline run with a separate checkout.
+type ciPipeline struct {
 	name, dir string
 	env       []string
 }
 
-// deployment is the deploy script used by pipelines. It can be made to fail.
-const deployment = `#!/bin/sh
+// deployStubScript is the deploy script used by pipelines. It can be made to fail.
+const deployStubScript = `#!/bin/sh
 echo "$PIPELINE begins $1" >>"$LOG"
 sleep 0.1
 [ "${FAIL-nothing}" != "$1" ] || exit 1
 echo "$PIPELINE has done $1" >>"$LOG"
 `
 
-func (p *exampleEnv) pipeline(t *testing.T, name string, variables ...string) *pipeline {
+func (p *exampleEnv) newPipeline(t *testing.T, name string, variables ...string) *ciPipeline {
 	t.Helper()
 	dir := t.TempDir()
-	harness.WriteExecutable(t, filepath.Join(dir, "deploy"), deployment)
+	harness.WriteExecutable(t, filepath.Join(dir, "deploy"), deployStubScript)
 	env := []string{"PATH=" + p.dir + ":/usr/bin:/bin", "RUNNER_TEMP=" + t.TempDir(), "PIPELINE=" + name, "LOG=" + filepath.Join(p.dir, "log")}
-	return &pipeline{name: name, dir: dir, env: append(append(env, p.client(t)...), variables...)}
+	return &ciPipeline{name: name, dir: dir, env: append(append(env, p.clientEnvVars(t)...), variables...)}
 }
 
-// run executes a script in a new shell, stopping at the first error, and reports whether it succeeded.
-func (l *pipeline) run(t *testing.T, script string) bool {
+// runScript executes a script in a new shell, stopping at the first error, and reports whether it succeeded.
+func (l *ciPipeline) runScript(t *testing.T, script string) bool {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // in case a lock is never released
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-e", "-c", script)
@@ -55,18 +55,18 @@ func (l *pipeline) run(t *testing.T, script string) bool {
 	return err == nil
 }
 
-// takeTurns runs a pipeline twice concurrently and then once with a failure. Deployments must not
+// checkDeploysSerialized runs a pipeline twice concurrently and then once with a failure. Deployments must not
 // overlap, and the lock must be free afterward.
-func (p *exampleEnv) takeTurns(t *testing.T, parts []string, run func(*pipeline) bool) {
+func (p *exampleEnv) checkDeploysSerialized(t *testing.T, parts []string, run func(*ciPipeline) bool) {
 	t.Helper()
 	results := make(chan bool)
-	one, two := p.pipeline(t, "one"), p.pipeline(t, "two")
-	for _, l := range []*pipeline{one, two} {
+	one, two := p.newPipeline(t, "one"), p.newPipeline(t, "two")
+	for _, l := range []*ciPipeline{one, two} {
 		go func() { results <- run(l) }()
 	}
 	assert.True(t, <-results)
 	assert.True(t, <-results)
-	log := p.log(t)
+	log := p.readStubLog(t)
 	require.Len(t, log, 2*2*len(parts))
 	for i := 0; i < len(log); i += len(log) / 2 {
 		name, _, _ := strings.Cut(log[i], " ")
@@ -74,17 +74,17 @@ func (p *exampleEnv) takeTurns(t *testing.T, parts []string, run func(*pipeline)
 		for _, part := range parts {
 			want = append(want, strings.TrimSpace(name+" begins "+part), strings.TrimSpace(name+" has done "+part))
 		}
-		assert.Equal(t, want, trimmed(log[i:i+len(log)/2]))
+		assert.Equal(t, want, trimLines(log[i:i+len(log)/2]))
 	}
 
-	assert.False(t, run(p.pipeline(t, "fails", "FAIL="+parts[0])))
+	assert.False(t, run(p.newPipeline(t, "fails", "FAIL="+parts[0])))
 	// Wait long enough for a session to expire, in case a leader change prevented `lockstep lock` from
 	// releasing. A leaked lease has a longer TTL and would still fail the test.
-	code, out := p.c.Run(t, "lock", "/deploy", "--wait", "30s", "--", "true")
+	code, out := p.cluster.RunCLI(t, "lock", "/deploy", "--wait", "30s", "--", "true")
 	assert.Zero(t, code, "the lock is still held: %s", out)
 }
 
-func trimmed(lines []string) (all []string) {
+func trimLines(lines []string) (all []string) {
 	for _, line := range lines {
 		all = append(all, strings.TrimSpace(line))
 	}
@@ -94,8 +94,8 @@ func trimmed(lines []string) (all []string) {
 // gitHubStep is a GitHub Actions step.
 type gitHubStep struct{ ID, If, Uses, Run string }
 
-// gitHub emulates the GitHub Actions runner.
-func (l *pipeline) gitHub(t *testing.T, steps []gitHubStep) bool {
+// runGitHubJob emulates the GitHub Actions runner.
+func (l *ciPipeline) runGitHubJob(t *testing.T, steps []gitHubStep) bool {
 	succeeded, outcome := true, map[string]bool{}
 	for _, step := range steps {
 		due := succeeded
@@ -107,7 +107,7 @@ func (l *pipeline) gitHub(t *testing.T, steps []gitHubStep) bool {
 		if !due || step.Uses != "" {
 			continue
 		}
-		outcome[step.ID] = l.run(t, step.Run)
+		outcome[step.ID] = l.runScript(t, step.Run)
 		succeeded = succeeded && outcome[step.ID]
 	}
 	return succeeded
@@ -116,7 +116,7 @@ func (l *pipeline) gitHub(t *testing.T, steps []gitHubStep) bool {
 func runGitHubSteps(t *testing.T, p *exampleEnv, code string) {
 	var steps []gitHubStep
 	require.NoError(t, yaml.Unmarshal([]byte(code), &steps))
-	p.takeTurns(t, []string{""}, func(l *pipeline) bool { return l.gitHub(t, steps) })
+	p.checkDeploysSerialized(t, []string{""}, func(l *ciPipeline) bool { return l.runGitHubJob(t, steps) })
 }
 
 func runGitHubWorkflow(t *testing.T, p *exampleEnv, code string) {
@@ -124,7 +124,7 @@ func runGitHubWorkflow(t *testing.T, p *exampleEnv, code string) {
 		Jobs map[string]struct{ Steps []gitHubStep }
 	}
 	require.NoError(t, yaml.Unmarshal([]byte(code), &workflow))
-	p.takeTurns(t, []string{"database", "servers"}, func(l *pipeline) bool { return l.gitHub(t, workflow.Jobs["deploy"].Steps) })
+	p.checkDeploysSerialized(t, []string{"database", "servers"}, func(l *ciPipeline) bool { return l.runGitHubJob(t, workflow.Jobs["deploy"].Steps) })
 }
 
 // gitLabJob is a GitLab CI job.
@@ -135,8 +135,8 @@ type gitLabJob struct {
 	Artifacts   struct{ Reports struct{ Dotenv string } }
 }
 
-// gitLab runs the jobs stage by stage, passing dotenv report variables to later jobs.
-func (l *pipeline) gitLab(t *testing.T, stages []string, jobs map[string]gitLabJob) bool {
+// runGitLabStages runs the jobs stage by stage, passing dotenv report variables to later jobs.
+func (l *ciPipeline) runGitLabStages(t *testing.T, stages []string, jobs map[string]gitLabJob) bool {
 	succeeded := true
 	for _, stage := range stages {
 		for _, name := range slices.Sorted(maps.Keys(jobs)) {
@@ -144,9 +144,9 @@ func (l *pipeline) gitLab(t *testing.T, stages []string, jobs map[string]gitLabJ
 			if job.Stage != stage || !succeeded && job.When != "always" {
 				continue
 			}
-			done := l.run(t, strings.Join(job.Script, "\n"))
+			done := l.runScript(t, strings.Join(job.Script, "\n"))
 			if job.AfterScript != nil {
-				l.run(t, strings.Join(job.AfterScript, "\n"))
+				l.runScript(t, strings.Join(job.AfterScript, "\n"))
 			}
 			if report := job.Artifacts.Reports.Dotenv; done && report != "" {
 				text, err := os.ReadFile(filepath.Join(l.dir, report))
@@ -161,7 +161,7 @@ func (l *pipeline) gitLab(t *testing.T, stages []string, jobs map[string]gitLabJ
 	return succeeded
 }
 
-func runGitLab(t *testing.T, p *exampleEnv, code string) {
+func runGitLabExample(t *testing.T, p *exampleEnv, code string) {
 	var file map[string]yaml.Node
 	require.NoError(t, yaml.Unmarshal([]byte(code), &file))
 	stages, jobs, parts := []string{""}, map[string]gitLabJob{}, []string{"database", "servers"}
@@ -175,5 +175,5 @@ func runGitLab(t *testing.T, p *exampleEnv, code string) {
 		require.NoError(t, node.Decode(&job), name)
 		jobs[name] = job
 	}
-	p.takeTurns(t, parts, func(l *pipeline) bool { return l.gitLab(t, stages, jobs) })
+	p.checkDeploysSerialized(t, parts, func(l *ciPipeline) bool { return l.runGitLabStages(t, stages, jobs) })
 }

@@ -15,8 +15,8 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// crontab parses a crontab with a single job. See crontab(5).
-func crontab(t *testing.T, text string) (variables []string, command, input string) {
+// parseCrontab parses a crontab with a single job. See crontab(5).
+func parseCrontab(t *testing.T, text string) (variables []string, command, input string) {
 	t.Helper()
 	setting, job := regexp.MustCompile(`^\w+=`), regexp.MustCompile(`^(?:\S+\s+){5}(.*)$`)
 	for line := range strings.Lines(text) {
@@ -36,17 +36,17 @@ func crontab(t *testing.T, text string) (variables []string, command, input stri
 	return variables, strings.ReplaceAll(parts, `\%`, "%"), input
 }
 
-func runCrontab(t *testing.T, p *exampleEnv, code string) {
-	variables, command, input := crontab(t, p.here(code))
+func runCrontabExample(t *testing.T, p *exampleEnv, code string) {
+	variables, command, input := parseCrontab(t, p.localizeExample(code))
 	require.Empty(t, input, "an unescaped percent sign cuts the command off")
 	env := append([]string{"HOME=" + t.TempDir(), "LOGNAME=shop", "SHELL=/bin/sh", "PATH=/usr/bin:/bin"}, variables...)
-	p.onlyOneRuns(t, "/cron/report", `report \d{4}-\d\d-\d\d`, func() *harness.Process {
-		return p.start(t, env, "/bin/sh", "-c", command)
+	p.checkJobRunsOnce(t, "/cron/report", `report \d{4}-\d\d-\d\d`, func() *harness.Process {
+		return p.startCommand(t, env, "/bin/sh", "-c", command)
 	})
 }
 
-// unit returns the settings of a systemd unit by section and key.
-func unit(t *testing.T, text string) map[string]map[string]string {
+// parseSystemdUnit returns the settings of a systemd unit by section and key.
+func parseSystemdUnit(t *testing.T, text string) map[string]map[string]string {
 	t.Helper()
 	sections, section := map[string]map[string]string{}, ""
 	for line := range strings.Lines(text) {
@@ -66,18 +66,17 @@ func unit(t *testing.T, text string) map[string]map[string]string {
 	return sections
 }
 
-// seconds parses a systemd duration.
-func seconds(t *testing.T, text string) time.Duration {
+func parseSystemdDuration(t *testing.T, text string) time.Duration {
 	t.Helper()
 	d, err := time.ParseDuration(text)
 	require.NoError(t, err)
 	return d
 }
 
-// service runs a unit's ExecStart command the way systemd would.
-func (p *exampleEnv) service(t *testing.T, code string) *harness.Process {
+// startSystemdService runs a unit's ExecStart command the way systemd would.
+func (p *exampleEnv) startSystemdService(t *testing.T, code string) *harness.Process {
 	t.Helper()
-	line := unit(t, p.here(code))["Service"]["ExecStart"]
+	line := parseSystemdUnit(t, p.localizeExample(code))["Service"]["ExecStart"]
 	require.NotRegexp(t, `[%$'\\;]`, line, "systemd would change this line")
 	// systemd uses a fixed search path that includes /usr/local/bin.
 	env := []string{"PATH=" + p.dir + ":/usr/bin:/bin", "LANG=C.UTF-8", "INVOCATION_ID=1", "JOURNAL_STREAM=1:1"}
@@ -85,34 +84,34 @@ func (p *exampleEnv) service(t *testing.T, code string) *harness.Process {
 	for _, word := range regexp.MustCompile(`"[^"]*"|\S+`).FindAllString(line, -1) {
 		words = append(words, strings.Trim(word, `"`))
 	}
-	return p.start(t, env, words...)
+	return p.startCommand(t, env, words...)
 }
 
-func checkTimer(t *testing.T, _ *exampleEnv, code string) {
-	timer := unit(t, code)["Timer"]
+func checkSystemdTimer(t *testing.T, _ *exampleEnv, code string) {
+	timer := parseSystemdUnit(t, code)["Timer"]
 	assert.Equal(t, "02:00 UTC", timer["OnCalendar"], "the service has this schedule")
 }
 
 func runOneshotService(t *testing.T, p *exampleEnv, code string) {
-	p.onlyOneRuns(t, "/jobs/report", "report", func() *harness.Process { return p.service(t, code) })
+	p.checkJobRunsOnce(t, "/jobs/report", "report", func() *harness.Process { return p.startSystemdService(t, code) })
 }
 
-// runScheduler starts the service on three servers. An operator moves it from the first one to the next,
+// runSchedulerService starts the service on three servers. An operator moves it from the first one to the next,
 // and then stops it there.
-func runScheduler(t *testing.T, p *exampleEnv, code string) {
-	p.program(t, "scheduler", `#!/bin/sh
+func runSchedulerService(t *testing.T, p *exampleEnv, code string) {
+	p.writeScript(t, "scheduler", `#!/bin/sh
 log=${0%/*}/log
 trap 'sleep 0.3; echo stopped >>"$log"; exit 0' TERM
 echo started >>"$log"
 echo started
 while :; do sleep 0.05; done
 `)
-	servers := []*harness.Process{p.service(t, code), p.service(t, code), p.service(t, code)}
+	servers := []*harness.Process{p.startSystemdService(t, code), p.startSystemdService(t, code), p.startSystemdService(t, code)}
 	leader := func() *harness.Process {
 		var one *harness.Process
 		harness.Eventually(t, "a server that runs the scheduler", func() bool {
 			for _, s := range servers {
-				if !s.Ended() && strings.Contains(s.Output(), "started") {
+				if !s.Exited() && strings.Contains(s.Output(), "started") {
 					one = s
 				}
 			}
@@ -121,9 +120,9 @@ while :; do sleep 0.05; done
 		return one
 	}
 	first := leader()
-	code1, out := p.c.Run(t, "get", "/elections/scheduler")
+	code1, out := p.cluster.RunCLI(t, "get", "/elections/scheduler")
 	assert.Zero(t, code1, out)
-	code1, out = p.c.Run(t, "release", "/elections/scheduler", "--force")
+	code1, out = p.cluster.RunCLI(t, "release", "/elections/scheduler", "--force")
 	assert.Zero(t, code1, out)
 	assert.Equal(t, 76, first.Wait(t))
 	second := leader()
@@ -131,10 +130,10 @@ while :; do sleep 0.05; done
 	require.NoError(t, syscall.Kill(-second.Pid(), syscall.SIGTERM))
 	assert.Zero(t, second.Wait(t), second.Output())
 	leader()
-	assert.Equal(t, []string{"started", "stopped", "started", "stopped", "started"}, p.log(t))
+	assert.Equal(t, []string{"started", "stopped", "started", "stopped", "started"}, p.readStubLog(t))
 
-	service := unit(t, code)["Service"]
+	service := parseSystemdUnit(t, code)["Service"]
 	yield := regexp.MustCompile(`--yield (\S+)`).FindStringSubmatch(service["ExecStart"])
 	require.NotNil(t, yield)
-	assert.Less(t, seconds(t, yield[1]), seconds(t, service["TimeoutStopSec"]))
+	assert.Less(t, parseSystemdDuration(t, yield[1]), parseSystemdDuration(t, service["TimeoutStopSec"]))
 }

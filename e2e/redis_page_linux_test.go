@@ -15,9 +15,9 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// TestMovingFromRedis follows the migration guide on the cluster from the Linux guide. Each node has a network namespace, so
+// TestRedisMigrationGuide follows the migration guide on the cluster from the Linux guide. Each node has a network namespace, so
 // no address or port has to change.
-func TestMovingFromRedis(t *testing.T) {
+func TestRedisMigrationGuide(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "follows two pages of the documentation")
 	for _, program := range []string{"/usr/sbin/haproxy", "redis-cli", "ip", "unshare"} {
@@ -27,18 +27,18 @@ func TestMovingFromRedis(t *testing.T) {
 		t.Skip("needs root, network namespaces and python3-redis")
 	}
 	dir := t.TempDir()
-	saveInstallSteps(t, dir)
+	saveInstallDocExamples(t, dir)
 	require.Equal(t, 7, saveMigrationSteps(t, dir), "the script must use each block")
 	root, err := filepath.Abs("..")
 	require.NoError(t, err)
-	shell := harness.Start(t, harness.Command{
+	shell := harness.StartProcess(t, harness.Command{
 		Path: testenv.FindBinaryOrSkip(t, "unshare"), Dir: dir,
 		Args: []string{"--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", root + "/e2e/testdata/redis_move.sh", root},
-		Env:  []string{"PATH=" + filepath.Dir(harness.Binary(t, "lockstep")) + ":/usr/sbin:" + os.Getenv("PATH")},
+		Env:  []string{"PATH=" + filepath.Dir(harness.BinaryPath(t, "lockstep")) + ":/usr/sbin:" + os.Getenv("PATH")},
 	})
 	t.Cleanup(func() { t.Log(shell.Output()) })
 	for _, stage := range []string{"installed", "moved", "balanced", "failed over"} {
-		shell.Line(t, "done: "+stage)
+		shell.WaitLine(t, "done: "+stage)
 	}
 	require.Zero(t, shell.Wait(t))
 }

@@ -19,9 +19,9 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// inlineRedis connects to a Redis port, using TLS if cfg is non-nil. The returned function sends a
+// dialRedis connects to a Redis port, using TLS if cfg is non-nil. The returned function sends a
 // command and returns the first line of the reply, or "" if the connection is closed.
-func inlineRedis(t testing.TB, address string, cfg *tls.Config) func(command string) string {
+func dialRedis(t testing.TB, address string, cfg *tls.Config) func(command string) string {
 	t.Helper()
 	conn, err := net.Dial("tcp", address)
 	require.NoError(t, err)
@@ -38,19 +38,19 @@ func inlineRedis(t testing.TB, address string, cfg *tls.Config) func(command str
 	}
 }
 
-func TestOperatorRunsARedisPort(t *testing.T) {
+func TestRedisPortAuthAndCLIVisibility(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Redis: true, Serve: []string{"--redis-anonymous=", "--redis-plain=false", "--redis-tls12"}})
-	run, follower := operating(t, c), c.Followers(c.WaitLeader(t))[0]
+	c := harness.StartCluster(t, harness.Options{EnableRedis: true, ServeArgs: []string{"--redis-anonymous=", "--redis-plain=false", "--redis-tls12"}})
+	run, follower := newCLIRunner(t, c), c.Followers(c.WaitLeader(t))[0]
 	password := regexp.MustCompile(`lockstep_\w+`).FindString(run(0, "passwords issue ci"))
 	own, err := c.Credentials()
 	require.NoError(t, err)
 	bare := own.ClientTLS("")
 	bare.NextProtos, bare.Certificates, bare.GetClientCertificate = nil, nil, nil
 	bare.MinVersion, bare.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
-	ci, operator := inlineRedis(t, follower.Redis, bare), inlineRedis(t, follower.Redis, own.ClientTLS("any"))
+	ci, operator := dialRedis(t, follower.RedisAddress, bare), dialRedis(t, follower.RedisAddress, own.ClientTLS("any"))
 
-	assert.Regexp(t, "^-ERR .*requires TLS: use rediss://", inlineRedis(t, follower.Redis, nil)("PING"))
+	assert.Regexp(t, "^-ERR .*requires TLS: use rediss://", dialRedis(t, follower.RedisAddress, nil)("PING"))
 	assert.Regexp(t, "^-NOAUTH", ci("SET job hidden NX"))
 	require.Equal(t, "+OK", ci("AUTH "+password))
 	require.Equal(t, "+OK", operator("SET other hidden"))
@@ -64,13 +64,13 @@ func TestOperatorRunsARedisPort(t *testing.T) {
 	shows("locks", `/redis/0/job +HELD +exclusive +lease \d+ \(redis`)
 	shows("sessions", `(?s)redis.* operator +none.*redis.* ci +10m`)
 	shows("explain /redis/0/job", "principal ci")
-	watch := c.CLI(t, "watch", "/redis", "--listing")
-	harness.Eventually(t, "the listing", func() bool { return contains(watch.Output(), "/redis/0/job") })
+	watch := c.StartCLI(t, "watch", "/redis", "--listing")
+	harness.Eventually(t, "the listing", func() bool { return containsAll(watch.Output(), "/redis/0/job") })
 	assert.Equal(t, ":1", ci("PERSIST job"))
 	assert.Equal(t, ":1", ci("DEL job"))
 	run(0, "release /redis/0/other --force --now")
 	assert.Equal(t, ":0", operator("EXISTS other"))
-	harness.Eventually(t, "the end of the key", func() bool { return contains(watch.Output(), "grant ended") })
+	harness.Eventually(t, "the end of the key", func() bool { return containsAll(watch.Output(), "grant ended") })
 	assert.Regexp(t, "extended .* ends when released", watch.Output())
 	assert.NotContains(t, watch.Output(), "hidden")
 	harness.Eventually(t, "the audit log is written", func() bool { return strings.Contains(run(0, "history"), "broken") })
@@ -79,7 +79,7 @@ func TestOperatorRunsARedisPort(t *testing.T) {
 
 	run(0, "passwords revoke "+password)
 	harness.Eventually(t, "the connection ends", func() bool { return ci("PING") == "" })
-	assert.Regexp(t, "^-WRONGPASS", inlineRedis(t, follower.Redis, bare)("AUTH "+password))
+	assert.Regexp(t, "^-WRONGPASS", dialRedis(t, follower.RedisAddress, bare)("AUTH "+password))
 
 	follower.Process.Signal(t, syscall.SIGTERM)
 	assert.Zero(t, follower.Process.Wait(t), "an idle client does not keep the node")

@@ -16,11 +16,11 @@ import (
 	"lockstep/internal/testenv"
 )
 
-func TestRestoreIsRehearsedNextToAFederation(t *testing.T) {
+func TestRestoreRehearsalIsIsolatedFromFederation(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "starts three clusters")
 	backups, dir := t.TempDir(), t.TempDir()
-	f := harness.StartFederation(t, harness.Options{Nodes: 1, Serve: []string{"--backup-directory", backups}}, "a", "b")
+	f := harness.StartFederation(t, harness.Options{NodeCount: 1, ServeArgs: []string{"--backup-directory", backups}}, "a", "b")
 	saved := func(pattern string) string {
 		var files []string
 		harness.Eventually(t, "the backup "+pattern, func() bool {
@@ -30,8 +30,8 @@ func TestRestoreIsRehearsedNextToAFederation(t *testing.T) {
 		return files[0]
 	}
 	saved("b-b1-*")
-	f["a"].Must(t, "set", "/far/x", "saved")
-	f["a"].Must(t, "routes", "move", "/far", "--to", "b")
+	f["a"].MustRunCLI(t, "set", "/far/x", "saved")
+	f["a"].MustRunCLI(t, "routes", "move", "/far", "--to", "b")
 	file := saved("b-b1.arrival-*")
 
 	var rehearsal struct {
@@ -39,22 +39,22 @@ func TestRestoreIsRehearsedNextToAFederation(t *testing.T) {
 		Node   string   `json:"node_config"`
 		Client string   `json:"client_config"`
 	}
-	result := harness.MustLockstepd(t, "backup", "restore", file, "--rehearse", dir, "-o", "json")
+	result := harness.MustRunLockstepd(t, "backup", "restore", file, "--rehearse", dir, "-o", "json")
 	require.NoError(t, json.Unmarshal([]byte(result), &rehearsal))
 	assert.Equal(t, []string{"/far"}, rehearsal.Ranges)
-	harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: []string{"serve", "--config", rehearsal.Node}})
+	harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstepd"), Args: []string{"serve", "--config", rehearsal.Node}})
 	must := func(args ...string) string {
 		env := []string{"LOCKSTEP_CONFIG=" + rehearsal.Client}
-		p := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstep"), Args: args, Env: env})
+		p := harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstep"), Args: args, Env: env})
 		require.Zero(t, p.Wait(t), p.Output())
 		return p.Output()
 	}
 	must("status", "--wait", "1m")
 	assert.Equal(t, "saved", must("get", "/far/x"))
 	for _, path := range []string{"/far/x", "/near/x"} {
-		f["a"].Must(t, "set", path, "production")
+		f["a"].MustRunCLI(t, "set", path, "production")
 		must("set", path, "rehearsal")
-		assert.Equal(t, "production", f["a"].Must(t, "get", path))
+		assert.Equal(t, "production", f["a"].MustRunCLI(t, "get", path))
 	}
 	rehearsed := filepath.Join(dir, "rehearsed.backup")
 	must("backup", "save", rehearsed)
@@ -65,7 +65,7 @@ func TestRestoreIsRehearsedNextToAFederation(t *testing.T) {
 	changed := strings.Replace(string(config), "  first-token: 1\n", "federation: other\n", 1)
 	require.NoError(t, os.WriteFile(other, []byte(changed), 0o600))
 	for want, args := range map[string][]string{
-		"new or empty directory":     {file, "--rehearse", f["b"].Data},
+		"new or empty directory":     {file, "--rehearse", f["b"].DataDir},
 		`is from cluster "a"`:        {saved("a-a1-*"), "--config", other},
 		`is from cluster "rehearsal`: {rehearsed, "--config", other},
 		`is from federation "test"`:  {file, "--config", other},

@@ -15,35 +15,35 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// TestRelease installs the `make dist` artifacts as described in the README and docs/deploy/linux.md.
+// TestReleaseArtifacts installs the `make dist` artifacts as described in the README and docs/deploy/linux.md.
 // Comments reference packaging bugs in other projects that the checks guard against.
-func TestRelease(t *testing.T) {
+func TestReleaseArtifacts(t *testing.T) {
 	dist := os.Getenv("LOCKSTEP_E2E_DIST")
 	if dist == "" {
 		t.Skip("`make dist-check` builds the release and runs this")
 	}
-	for name, test := range map[string]func(t *testing.T, folder string){
+	for name, test := range map[string]func(t *testing.T, dir string){
 		"files": checkReleasedFiles, "README": runReadmeExamples, "services": installReleasedServices,
 	} {
 		t.Run(name, func(t *testing.T) {
-			folder := t.TempDir()
-			require.NoError(t, os.CopyFS(folder, os.DirFS(dist)))
-			test(t, folder)
+			dir := t.TempDir()
+			require.NoError(t, os.CopyFS(dir, os.DirFS(dist)))
+			test(t, dir)
 		})
 	}
 }
 
-func forThisProcessor(page string) string {
+func withLocalArch(page string) string {
 	return strings.ReplaceAll(page, "_amd64", "_"+runtime.GOARCH)
 }
 
-func checkReleasedFiles(t *testing.T, folder string) {
-	sh := func(script string) string { return succeedIn(t, folder, "bash", "-eo", "pipefail", "-c", script) }
-	page := forThisProcessor(operatorPages(t))
+func checkReleasedFiles(t *testing.T, dir string) {
+	sh := func(script string) string { return mustRunIn(t, dir, "bash", "-eo", "pipefail", "-c", script) }
+	page := withLocalArch(readOperatorDocs(t))
 	for _, name := range regexp.MustCompile("`(lockstep[_-]\\S+\\.(?:gz|tgz|deb|whl))`").FindAllStringSubmatch(page, -1) {
-		assert.FileExists(t, filepath.Join(folder, name[1]))
+		assert.FileExists(t, filepath.Join(dir, name[1]))
 	}
-	checked := sh(block(t, page, "## Build the release files", "sh"))
+	checked := sh(codeBlockAfterHeading(t, page, "## Build the release files", "sh"))
 	for name := range strings.FieldsSeq(sh("ls lockstep*")) {
 		assert.Contains(t, checked, name+": OK") // etcd-io/etcd#19270
 	}
@@ -58,7 +58,7 @@ func checkReleasedFiles(t *testing.T, folder string) {
 		parts := strings.Split(name, "_")
 		version, system, processor := parts[1], parts[2], parts[3]
 		for _, program := range []string{"lockstep", "lockstepd"} {
-			file := filepath.Join(folder, name, program)
+			file := filepath.Join(dir, name, program)
 			info, err := buildinfo.ReadFile(file)
 			require.NoError(t, err)
 			assert.Contains(t, info.String(), "GOOS="+system)
@@ -75,22 +75,22 @@ func checkReleasedFiles(t *testing.T, folder string) {
 }
 
 // runReadmeExamples runs the first example for each language with the released binaries and client packages.
-func runReadmeExamples(t *testing.T, folder string) {
+func runReadmeExamples(t *testing.T, dir string) {
 	bin := t.TempDir()
-	install := block(t, forThisProcessor(operatorPages(t)), "## 1. Install the tools", "sh")
+	install := codeBlockAfterHeading(t, withLocalArch(readOperatorDocs(t)), "## 1. Install the tools", "sh")
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 	goProgram, err := os.ReadFile("../docs/examples/firstlock/main.go")
 	require.NoError(t, err)
 	for file, code := range map[string]string{
-		"first.py":  codeAfter(t, "../README.md", "```python"),
-		"first.mjs": codeAfter(t, "../client/typescript/README.md", "```ts"),
+		"first.py":  docCodeBlockAfter(t, "../README.md", "```python"),
+		"first.mjs": docCodeBlockAfter(t, "../client/typescript/README.md", "```ts"),
 		"first.go":  string(goProgram),
 	} {
-		require.NoError(t, os.WriteFile(filepath.Join(folder, file), []byte(code), 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(code), 0o600))
 	}
-	succeedIn(t, folder, "sh", "-ec", strings.NewReplacer("sudo ", "", "/usr/local/bin", bin).Replace(install))
-	dev := harness.Start(t, harness.Command{Path: filepath.Join(bin, "lockstepd"), Args: []string{"dev"}, Dir: folder})
-	harness.Eventually(t, "health", func() bool { return contains(dev.Output(), "The cluster is healthy") })
+	mustRunIn(t, dir, "sh", "-ec", strings.NewReplacer("sudo ", "", "/usr/local/bin", bin).Replace(install))
+	dev := harness.StartProcess(t, harness.Command{Path: filepath.Join(bin, "lockstepd"), Args: []string{"dev"}, Dir: dir})
+	harness.Eventually(t, "health", func() bool { return containsAll(dev.Output(), "The cluster is healthy") })
 	for _, commands := range []string{
 		`lockstep lock /orders/42 -- sh -c 'echo "holding with token $LOCKSTEP_TOKEN"'`,
 		"python3 -m venv venv; venv/bin/pip install ./lockstep_client-*.whl; venv/bin/python first.py",
@@ -98,47 +98,47 @@ func runReadmeExamples(t *testing.T, folder string) {
 		"tar -xzf lockstep_*_source.tar.gz; go mod init first; " +
 			"go mod edit -require lockstep@v0.2.0 -replace lockstep=$(echo ./lockstep_*_source); go mod tidy; go run first.go",
 	} {
-		assert.Regexp(t, `with token \d+`, succeedIn(t, folder, "sh", "-ec", commands))
+		assert.Regexp(t, `with token \d+`, mustRunIn(t, dir, "sh", "-ec", commands))
 	}
 }
 
 // installReleasedServices runs a single-node cluster under systemd, first from the package and then,
 // after purging it, from the archive.
-func installReleasedServices(t *testing.T, folder string) {
-	page := forThisProcessor(operatorPages(t))
-	m := startMachine(t, folder)
+func installReleasedServices(t *testing.T, dir string) {
+	page := withLocalArch(readOperatorDocs(t))
+	m := startSystemdMachine(t, dir)
 	install := func(heading, printConfig string) {
-		m.run(t, printConfig+" | sed '/^  n[23]:/d' > n1/node.yaml")
-		out := m.run(t, block(t, page, heading, "sh"))
+		m.mustRunScript(t, printConfig+" | sed '/^  n[23]:/d' > n1/node.yaml")
+		out := m.mustRunScript(t, codeBlockAfterHeading(t, page, heading, "sh"))
 		assert.Contains(t, out, "The configuration is valid for the user lockstep.")
-		m.run(t, "lockstep init --config operator/client.yaml --endpoints 10.0.0.1:7411")
+		m.mustRunScript(t, "lockstep init --config operator/client.yaml --endpoints 10.0.0.1:7411")
 	}
 	pid := func() string {
-		return strings.TrimSpace(m.run(t, "systemctl show --value --property MainPID lockstepd"))
+		return strings.TrimSpace(m.mustRunScript(t, "systemctl show --value --property MainPID lockstepd"))
 	}
 	const (
 		deb   = " lockstep_*_" + runtime.GOARCH + ".deb"
 		ready = "export LOCKSTEP_CONFIG=$PWD/operator/client.yaml LOCKSTEP_ENDPOINTS=10.0.0.1:7411; lockstep status --wait 1m; "
 	)
-	m.run(t, "dpkg-deb --extract"+deb+" /tmp/admin; PATH=$PATH:/tmp/admin/usr/bin\n"+block(t, page, "## 2. Create the certificates", "sh"))
+	m.mustRunScript(t, "dpkg-deb --extract"+deb+" /tmp/admin; PATH=$PATH:/tmp/admin/usr/bin\n"+codeBlockAfterHeading(t, page, "## 2. Create the certificates", "sh"))
 	// Give the node a dedicated data disk.
-	m.run(t, "mkdir -p /var/lib/lockstep /srv/disk/lost+found; mount --bind /srv/disk /var/lib/lockstep")
-	install("### Debian and Ubuntu", "cat "+exampleConfig)
-	m.run(t, ready+"lockstep set /config precious; systemctl is-enabled lockstepd")
+	m.mustRunScript(t, "mkdir -p /var/lib/lockstep /srv/disk/lost+found; mount --bind /srv/disk /var/lib/lockstep")
+	install("### Debian and Ubuntu", "cat "+exampleConfigPath)
+	m.mustRunScript(t, ready+"lockstep set /config precious; systemctl is-enabled lockstepd")
 
 	before := pid()
-	m.run(t, "dpkg --install"+deb)
+	m.mustRunScript(t, "dpkg --install"+deb)
 	assert.NotContains(t, []string{before, "0"}, pid(), "an upgrade restarts the node") // hashicorp/consul#8644
-	m.run(t, "systemctl stop lockstepd; dpkg --install"+deb)
+	m.mustRunScript(t, "systemctl stop lockstepd; dpkg --install"+deb)
 	assert.Equal(t, "0", pid(), "an upgrade leaves a stopped node alone") // hashicorp/consul#12147
-	m.run(t, "systemctl start lockstepd; dpkg --remove lockstep")
+	m.mustRunScript(t, "systemctl start lockstepd; dpkg --remove lockstep")
 	assert.Equal(t, "0", pid(), "a removal stops the node")
-	assert.Contains(t, m.run(t, "dpkg --install"+deb+"; systemctl start lockstepd; "+ready+"lockstep get /config"), "precious")
-	m.run(t, "dpkg --purge lockstep; test ! -e /var/lib/lockstep/log; test -e /etc/lockstep/node-key.pem")
+	assert.Contains(t, m.mustRunScript(t, "dpkg --install"+deb+"; systemctl start lockstepd; "+ready+"lockstep get /config"), "precious")
+	m.mustRunScript(t, "dpkg --purge lockstep; test ! -e /var/lib/lockstep/log; test -e /etc/lockstep/node-key.pem")
 
-	m.run(t, "umount /var/lib/lockstep; rm -r /etc/lockstep /var/lib/lockstep; userdel lockstep")
-	install("### Other distributions", forThisProcessor("tar -xzOf lockstep_*_linux_amd64.tar.gz --wildcards '*_amd64/node.yaml'"))
-	m.run(t, ready+"lockstep set /config precious")
-	m.run(t, "dpkg --install"+deb+"; dpkg --purge lockstep; systemctl start lockstepd")
-	assert.Contains(t, m.run(t, ready+"lockstep get /config"), "precious", "a purge keeps the data of the archive's service")
+	m.mustRunScript(t, "umount /var/lib/lockstep; rm -r /etc/lockstep /var/lib/lockstep; userdel lockstep")
+	install("### Other distributions", withLocalArch("tar -xzOf lockstep_*_linux_amd64.tar.gz --wildcards '*_amd64/node.yaml'"))
+	m.mustRunScript(t, ready+"lockstep set /config precious")
+	m.mustRunScript(t, "dpkg --install"+deb+"; dpkg --purge lockstep; systemctl start lockstepd")
+	assert.Contains(t, m.mustRunScript(t, ready+"lockstep get /config"), "precious", "a purge keeps the data of the archive's service")
 }

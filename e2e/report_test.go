@@ -35,8 +35,8 @@ func unzip(t *testing.T, file string) map[string]string {
 	return files
 }
 
-// spellings returns a secret and its hash prefix, both raw and in common encodings.
-func spellings(secret string) (all []string) {
+// secretEncodings returns a secret and its hash prefix, both raw and in common encodings.
+func secretEncodings(secret string) (all []string) {
 	hash := sha256.Sum256([]byte(secret))
 	for _, raw := range [][]byte{[]byte(secret), hash[:9]} {
 		all = append(all, string(raw), hex.EncodeToString(raw), base64.StdEncoding.EncodeToString(raw[:len(raw)/3*3]))
@@ -44,7 +44,7 @@ func spellings(secret string) (all []string) {
 	return all
 }
 
-func TestReportHasNoSecrets(t *testing.T) {
+func TestDiagnosticReportHasNoSecrets(t *testing.T) {
 	t.Parallel()
 	var secrets []string
 	secret := func(name string) string {
@@ -54,21 +54,21 @@ func TestReportHasNoSecrets(t *testing.T) {
 	dir, header := t.TempDir(), secret("the-collector")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "token"), []byte(secret("the-admin-port")), 0o600))
 	c := harness.StartCluster(t, harness.Options{
-		Redis: true, Serve: []string{"--log-level", "debug", "--operators", "operator", "--admin-token", filepath.Join(dir, "token")},
-		Before: func(c *harness.Cluster) {
+		EnableRedis: true, ServeArgs: []string{"--log-level", "debug", "--operators", "operator", "--admin-token", filepath.Join(dir, "token")},
+		BeforeStart: func(c *harness.Cluster) {
 			for _, n := range c.Nodes {
-				n.Enter = []string{"/usr/bin/env", "OTEL_EXPORTER_OTLP_HEADERS=api-key=" + header}
+				n.CommandPrefix = []string{"/usr/bin/env", "OTEL_EXPORTER_OTLP_HEADERS=api-key=" + header}
 			}
 		},
 	})
-	run, node := operating(t, c), c.WaitLeader(t)
+	run, node := newCLIRunner(t, c), c.WaitLeader(t)
 	password := regexp.MustCompile(`lockstep_\w+`).FindString(run(0, "passwords issue ci --expires 3d"))
 	key, err := os.ReadFile(filepath.Join(c.Layout().NodeDir(node.Name), "node-key.pem"))
 	require.NoError(t, err)
 	secrets = append(secrets, password, password[len(password)-32:], strings.Split(string(key), "\n")[2])
 
-	web, redis := newHTTPCaller(t, c, node), inlineRedis(t, node.Redis, nil)
-	web.must("LeaseService/Acquire", `{"path":"/deploy","ttlMs":600000,"secret":"`+secret("a-lease")+`","value":"`+secret("a-holder")+
+	web, redis := newHTTPCaller(t, c, node), dialRedis(t, node.RedisAddress, nil)
+	web.mustPost("LeaseService/Acquire", `{"path":"/deploy","ttlMs":600000,"secret":"`+secret("a-lease")+`","value":"`+secret("a-holder")+
 		`","link":"https://ci.example.com/7?key=`+secret("a-link")+`","label":"`+password+" "+header+`"}`)
 	require.Regexp(t, "^200", web.send("LOCK", "/terraform/prod?token="+secret("a-query"), `{"ID":"`+secret("terraform")+`"}`))
 	web.acquireInSession(secret("a-session"), "/deploy")
@@ -90,7 +90,7 @@ func TestReportHasNoSecrets(t *testing.T) {
 		}
 		for name, contents := range files {
 			for _, secret := range secrets {
-				for _, spelling := range spellings(secret) {
+				for _, spelling := range secretEncodings(secret) {
 					assert.False(t, strings.Contains(contents, spelling), "%s has %s as %q", name, secret, spelling)
 				}
 			}
@@ -102,7 +102,7 @@ func TestReportHasNoSecrets(t *testing.T) {
 	assert.NotContains(t, check(healthy), "missing.txt")
 	assert.Contains(t, run(64, "report "+healthy), "exists")
 	guest := filepath.Join(dir, "guest")
-	succeedIn(t, dir, harness.Binary(t, "lockstepd"), "certs", "client", "guest", "--ca-dir", filepath.Join(c.Data, "pki"), "--dir", guest)
+	mustRunIn(t, dir, harness.BinaryPath(t, "lockstepd"), "certs", "client", "guest", "--ca-dir", filepath.Join(c.DataDir, "pki"), "--dir", guest)
 	asGuest := " --ca " + guest + "/ca.pem --cert " + guest + "/client.pem --key " + guest + "/client-key.pem"
 	assert.Contains(t, run(77, "report "+outage+asGuest), "not an operator")
 

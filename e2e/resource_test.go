@@ -18,8 +18,8 @@ import (
 	"lockstep/client/fence"
 )
 
-// resource is a value protected by a lock and a fence.
-type resource struct {
+// fencedResource is a value protected by a lock and a fence.
+type fencedResource struct {
 	url   string
 	guard *fence.Guard
 
@@ -27,9 +27,9 @@ type resource struct {
 	value string
 }
 
-func startResource(t *testing.T) *resource {
+func startFencedResource(t *testing.T) *fencedResource {
 	t.Helper()
-	r := &resource{guard: fence.New(&fence.Memory{})}
+	r := &fencedResource{guard: fence.New(&fence.Memory{})}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		body, _ := io.ReadAll(q.Body)
 		var token, floor client.Token
@@ -38,7 +38,7 @@ func startResource(t *testing.T) *resource {
 			http.Error(w, "token floor value", http.StatusBadRequest)
 			return
 		}
-		if err := r.put(q.Context(), token, floor, fields[2]); err != nil {
+		if err := r.putWithToken(q.Context(), token, floor, fields[2]); err != nil {
 			http.Error(w, err.Error(), http.StatusConflict)
 			return
 		}
@@ -49,7 +49,7 @@ func startResource(t *testing.T) *resource {
 	return r
 }
 
-func (r *resource) put(ctx context.Context, token, floor client.Token, value string) error {
+func (r *fencedResource) putWithToken(ctx context.Context, token, floor client.Token, value string) error {
 	return r.guard.Do(ctx, "the resource", token, floor, func(context.Context) error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -58,14 +58,14 @@ func (r *resource) put(ctx context.Context, token, floor client.Token, value str
 	})
 }
 
-func (r *resource) content() string {
+func (r *fencedResource) currentValue() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.value
 }
 
-// write writes to the resource as a client in this process.
-func (r *resource) write(t *testing.T, g *client.Grant, value string) {
+// writeWithGrant writes to the resource as a client in this process.
+func (r *fencedResource) writeWithGrant(t *testing.T, g *client.Grant, value string) {
 	t.Helper()
-	require.NoError(t, r.put(t.Context(), g.Token(), g.Floor(), value))
+	require.NoError(t, r.putWithToken(t.Context(), g.Token(), g.Floor(), value))
 }

@@ -28,11 +28,11 @@ func BenchmarkRestart(b *testing.B) {
 	for _, kind := range []struct {
 		name string
 		fill func(*testing.B, *harness.Cluster, int)
-	}{{"locks", hold}, {"leases", holdLeases}, {"keys", holdKeys}} {
+	}{{"locks", holdSessionLocks}, {"leases", holdLeases}, {"keys", holdRedisKeys}} {
 		b.Run(kind.name, func(b *testing.B) {
-			c := harness.StartCluster(b, harness.Options{Redis: true})
+			c := harness.StartCluster(b, harness.Options{EnableRedis: true})
 			kind.fill(b, c, n)
-			c.WaitServing(b, c.Nodes...)
+			c.WaitCaughtUp(b, c.Nodes...)
 			filled := maxResidentMB(b, c)
 			for b.Loop() {
 				b.StopTimer()
@@ -44,15 +44,15 @@ func BenchmarkRestart(b *testing.B) {
 					node.Start(b)
 				}
 				harness.Eventually(b, "the first lock", func() bool {
-					code, _ := c.Run(b, "lock", "/first", "--", "true")
+					code, _ := c.RunCLI(b, "lock", "/first", "--", "true")
 					return code == 0
 				})
 			}
-			c.WaitServing(b, c.Nodes...)
+			c.WaitCaughtUp(b, c.Nodes...)
 			b.ReportMetric(b.Elapsed().Seconds()/float64(b.N), "s/restart")
 			b.ReportMetric(filled, "MB-filled")
 			b.ReportMetric(maxResidentMB(b, c), "MB-restarted")
-			b.ReportMetric(timeListing(b, c, n).Seconds(), "s/listing")
+			b.ReportMetric(timeLockListing(b, c, n).Seconds(), "s/listing")
 		})
 	}
 }
@@ -60,16 +60,16 @@ func BenchmarkRestart(b *testing.B) {
 func maxResidentMB(b *testing.B, c *harness.Cluster) (mb float64) {
 	b.Helper()
 	for _, n := range c.Nodes {
-		mb = max(mb, 1024*numberAfter(b, processStatus(b, n), "VmRSS:")/1e6)
+		mb = max(mb, 1024*parseNumberAfter(b, readProcStatus(b, n), "VmRSS:")/1e6)
 	}
 	return mb
 }
 
-// timeListing runs `lockstep locks`, which must print at least n lines.
-func timeListing(b *testing.B, c *harness.Cluster, n int) time.Duration {
+// timeLockListing runs `lockstep locks`, which must print at least n lines.
+func timeLockListing(b *testing.B, c *harness.Cluster, n int) time.Duration {
 	b.Helper()
-	cmd := exec.CommandContext(b.Context(), harness.Binary(b, "lockstep"), "locks")
-	cmd.Env = append(os.Environ(), "LOCKSTEP_DATA="+c.Data)
+	cmd := exec.CommandContext(b.Context(), harness.BinaryPath(b, "lockstep"), "locks")
+	cmd.Env = append(os.Environ(), "LOCKSTEP_DATA="+c.DataDir)
 	cmd.Stderr = os.Stderr
 	began := time.Now()
 	out, err := cmd.Output()
@@ -82,34 +82,34 @@ func timeListing(b *testing.B, c *harness.Cluster, n int) time.Duration {
 // fillConcurrency is the number of requests in flight while a cluster is being filled.
 const fillConcurrency = 200
 
-// scatteredNames returns a generator of unique names. Like real IDs, they are not in sorted order.
-func scatteredNames() func() string {
+// newScatteredNameGenerator returns a generator of unique names. Like real IDs, they are not in sorted order.
+func newScatteredNameGenerator() func() string {
 	var last atomic.Uint32
 	return func() string { return fmt.Sprintf("job:%08x", last.Add(0x9e3779b1)) }
 }
 
 func holdLeases(b *testing.B, c *harness.Cluster, n int) {
 	b.Helper()
-	cl := c.Client(b)
+	cl := c.NewClient(b)
 	defer cl.Close()
-	name := scatteredNames()
-	sideBySide(b, n, fillConcurrency, func() error {
+	name := newScatteredNameGenerator()
+	runConcurrently(b, n, fillConcurrency, func() error {
 		_, err := cl.AcquireLease(b.Context(), client.LeaseRequest{Path: "/held/" + name(), TTL: time.Hour})
 		return err
 	})
 }
 
-func holdKeys(b *testing.B, c *harness.Cluster, n int) {
+func holdRedisKeys(b *testing.B, c *harness.Cluster, n int) {
 	b.Helper()
 	leader := c.WaitLeader(b)
 	pool := make(chan func(string) string, fillConcurrency)
 	for range fillConcurrency {
-		send := inlineRedis(b, leader.Redis, nil)
+		send := dialRedis(b, leader.RedisAddress, nil)
 		require.Equal(b, "+PONG", send("PING"))
 		pool <- send
 	}
-	name := scatteredNames()
-	sideBySide(b, n, fillConcurrency, func() error {
+	name := newScatteredNameGenerator()
+	runConcurrently(b, n, fillConcurrency, func() error {
 		send := <-pool
 		defer func() { pool <- send }()
 		if reply := send("SET " + name() + " v NX PX 3600000"); reply != "+OK" {

@@ -16,8 +16,8 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// TestScalingPage runs all commands of docs/operate/sharding.md in one shell.
-func TestScalingPage(t *testing.T) {
+// TestShardingGuideCommandsRun runs all commands of docs/operate/sharding.md in one shell.
+func TestShardingGuideCommandsRun(t *testing.T) {
 	testenv.SkipIfShort(t, "follows a whole page of the documentation")
 	page, err := os.ReadFile("../docs/operate/sharding.md")
 	require.NoError(t, err)
@@ -25,24 +25,24 @@ func TestScalingPage(t *testing.T) {
 	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
 		script += block[1]
 	}
-	shell := harness.Start(t, harness.Command{
-		Path: testenv.FindBinaryOrSkip(t, "bash"), Args: []string{"-exc", strings.ReplaceAll(script, tourPorts, freePorts(t))}, Dir: t.TempDir(),
-		Env: []string{"PATH=" + filepath.Dir(harness.Binary(t, "lockstep")) + string(os.PathListSeparator) + os.Getenv("PATH")},
+	shell := harness.StartProcess(t, harness.Command{
+		Path: testenv.FindBinaryOrSkip(t, "bash"), Args: []string{"-exc", strings.ReplaceAll(script, tutorialAddressPrefix, freeAddressPrefix(t))}, Dir: t.TempDir(),
+		Env: []string{"PATH=" + filepath.Dir(harness.BinaryPath(t, "lockstep")) + string(os.PathListSeparator) + os.Getenv("PATH")},
 	})
 	code := shell.Wait(t)
-	said := shell.Output()
-	t.Log(said)
+	output := shell.Output()
+	t.Log(output)
 	require.Zero(t, code)
 	var tokens []uint64
-	for _, found := range regexp.MustCompile(`(?m)^token (\d+)$`).FindAllStringSubmatch(said, -1) {
+	for _, found := range regexp.MustCompile(`(?m)^token (\d+)$`).FindAllStringSubmatch(output, -1) {
 		token, err := strconv.ParseUint(found[1], 10, 64)
 		require.NoError(t, err)
 		tokens = append(tokens, token)
 	}
 	require.Len(t, tokens, 3)
 	require.IsIncreasing(t, tokens)
-	require.Equal(t, 2, strings.Count(said, "\npaid\n"))
+	require.Equal(t, 2, strings.Count(output, "\npaid\n"))
 	for _, text := range []string{"copied from a to b: permissions", "has 3 clusters (", "will not serve any paths until you activate"} {
-		require.Contains(t, said, text)
+		require.Contains(t, output, text)
 	}
 }

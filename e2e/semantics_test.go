@@ -21,85 +21,85 @@ import (
 // must match the page, except for numbers.
 func TestSemanticsExamples(t *testing.T) {
 	t.Parallel()
-	var examples []console
+	var examples []consoleBlock
 	for _, page := range []string{"../docs/reference/semantics.md", "testdata/semantics.md"} {
 		text, err := os.ReadFile(page)
 		require.NoError(t, err)
-		found := consoles(string(text))
+		found := parseConsoleBlocks(string(text))
 		require.NotEmpty(t, found, page)
 		examples = append(examples, found...)
 	}
-	c := harness.StartCluster(t, harness.Options{Nodes: 1}) // other tests cover changes of leader
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1}) // other tests cover changes of leader
 	for i, e := range examples {
 		t.Run(fmt.Sprintf("example %d", i+1), func(t *testing.T) {
-			shell := exec.Command("bash", "-c", e.script())
-			shell.Env = append(os.Environ(), "LOCKSTEP_DATA="+c.Data,
-				"PATH="+filepath.Dir(harness.Binary(t, "lockstep"))+string(os.PathListSeparator)+os.Getenv("PATH"))
+			shell := exec.Command("bash", "-c", e.shellScript())
+			shell.Env = append(os.Environ(), "LOCKSTEP_DATA="+c.DataDir,
+				"PATH="+filepath.Dir(harness.BinaryPath(t, "lockstep"))+string(os.PathListSeparator)+os.Getenv("PATH"))
 			out, _ := shell.CombinedOutput() // the output shows failures
-			said := strings.Split(string(out), marker+"\n")
-			require.Len(t, said, len(e.commands)+1, "%s", out)
+			output := strings.Split(string(out), commandSeparator+"\n")
+			require.Len(t, output, len(e.commands)+1, "%s", out)
 			for i, command := range e.commands {
-				assert.Equal(t, blurred(command.says), blurred(said[i+1]), command.line)
+				assert.Equal(t, maskVariableOutput(command.wantOutput), maskVariableOutput(output[i+1]), command.commandLine)
 			}
 		})
 	}
 }
 
-// marker is printed before each command.
-const marker = "-- 8< --"
+// commandSeparator is printed before each command.
+const commandSeparator = "-- 8< --"
 
-type console struct{ commands []consoleCommand }
+type consoleBlock struct{ commands []consoleCommand }
 
-type consoleCommand struct{ line, says string }
+type consoleCommand struct{ commandLine, wantOutput string }
 
-// consoles parses console code blocks, in which "$" starts a command and ">" continues it.
-func consoles(text string) (all []console) {
+// parseConsoleBlocks parses console code blocks, in which "$" starts a command and ">" continues it.
+func parseConsoleBlocks(text string) (all []consoleBlock) {
 	for _, block := range regexp.MustCompile("(?s)```console\n(.*?)```").FindAllStringSubmatch(text, -1) {
-		var c console
+		var c consoleBlock
 		for line := range strings.Lines(block[1]) {
-			if command, is := strings.CutPrefix(line, "$ "); is {
-				c.commands = append(c.commands, consoleCommand{line: strings.TrimSuffix(command, "\n")})
+			if command, ok := strings.CutPrefix(line, "$ "); ok {
+				c.commands = append(c.commands, consoleCommand{commandLine: strings.TrimSuffix(command, "\n")})
 				continue
 			}
 			last := len(c.commands) - 1
 			if last < 0 {
 				continue
 			}
-			if more, is := strings.CutPrefix(line, "> "); is && c.commands[last].says == "" {
-				c.commands[last].line += "\n" + strings.TrimSuffix(more, "\n")
+			if more, ok := strings.CutPrefix(line, "> "); ok && c.commands[last].wantOutput == "" {
+				c.commands[last].commandLine += "\n" + strings.TrimSuffix(more, "\n")
 				continue
 			}
-			c.commands[last].says += line
+			c.commands[last].wantOutput += line
 		}
 		all = append(all, c)
 	}
 	return all
 }
 
-func (c console) script() string {
+func (c consoleBlock) shellScript() string {
 	var b strings.Builder
 	for _, command := range c.commands {
-		fmt.Fprintf(&b, "echo '%s'\n%s\n", marker, command.line)
+		fmt.Fprintf(&b, "echo '%s'\n%s\n", commandSeparator, command.commandLine)
 	}
 	b.WriteString("wait\n")
 	return b.String()
 }
 
 var (
-	spans   = regexp.MustCompile(`([0-9]+(\.[0-9]+)?(ns|µs|ms|s|m|h))+\b`)
-	numbers = regexp.MustCompile(`[0-9]+(\.[0-9]+)?`)
-	spaces  = regexp.MustCompile(` +`)
-	who     = regexp.MustCompile(`\S+@[^ \[]+\[`)
+	durationPattern   = regexp.MustCompile(`([0-9]+(\.[0-9]+)?(ns|µs|ms|s|m|h))+\b`)
+	numberPattern     = regexp.MustCompile(`[0-9]+(\.[0-9]+)?`)
+	spacesPattern     = regexp.MustCompile(` +`)
+	userAtHostPattern = regexp.MustCompile(`\S+@[^ \[]+\[`)
 )
 
-// blurred masks output that varies between runs: numbers, durations, users, hosts and table padding.
-func blurred(text string) string {
-	text = who.ReplaceAllString(text, "you@host[")
-	text = numbers.ReplaceAllString(spans.ReplaceAllString(text, "Ns"), "N")
-	return spaces.ReplaceAllString(text, " ")
+// maskVariableOutput masks output that varies between runs: numbers, durations, users, hosts and table padding.
+func maskVariableOutput(text string) string {
+	text = userAtHostPattern.ReplaceAllString(text, "you@host[")
+	text = numberPattern.ReplaceAllString(durationPattern.ReplaceAllString(text, "Ns"), "N")
+	return spacesPattern.ReplaceAllString(text, " ")
 }
 
-func TestBlurredKeepsWords(t *testing.T) {
-	assert.Equal(t, "token N of N in Ns, Ns", blurred("token 17 of   4.2 in 1m3.5s, 990ms"))
-	assert.NotEqual(t, blurred("granted"), blurred("rejected"))
+func TestMaskVariableOutputKeepsWords(t *testing.T) {
+	assert.Equal(t, "token N of N in Ns, Ns", maskVariableOutput("token 17 of   4.2 in 1m3.5s, 990ms"))
+	assert.NotEqual(t, maskVariableOutput("granted"), maskVariableOutput("rejected"))
 }

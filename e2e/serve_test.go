@@ -16,13 +16,13 @@ import (
 
 // A node that cannot start must print a one-line actionable error. Its exit code indicates whether a
 // retry could help.
-func TestNodeRefusesToStart(t *testing.T) {
+func TestNodeStartupErrors(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
-	layout, plan := harness.Prepare(t, root, 3)
+	layout, plan := harness.WriteClusterFiles(t, root, 3)
 	serve := func(t *testing.T, args ...string) (int, string) {
 		t.Helper()
-		p := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: append([]string{"serve"}, args...)})
+		p := harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstepd"), Args: append([]string{"serve"}, args...)})
 		return p.Wait(t), p.Output()
 	}
 	config := layout.NodeConfigPath("n1")
@@ -130,8 +130,8 @@ func TestNodeRefusesToStart(t *testing.T) {
 		assert.Regexp(t, "tls.ca: .*\nadmin.token: .*\nbackup.directory: .*\ndata: .*free some space", out)
 	})
 	t.Run("data directory in use", func(t *testing.T) {
-		first := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: []string{"serve", "--config", config}})
-		harness.Eventually(t, "the node to run", func() bool { return contains(first.Output(), "node started") })
+		first := harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstepd"), Args: []string{"serve", "--config", config}})
+		harness.Eventually(t, "the node to run", func() bool { return containsAll(first.Output(), "node started") })
 		spare := harness.FreeAddress(t)
 		code, out := serve(t, "--config", config, "--listen", spare, "--advertise", plan.Members[0].Address, "--admin-listen", "")
 		assert.Equal(t, 75, code, out)

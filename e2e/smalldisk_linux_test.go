@@ -14,26 +14,26 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// smallDisk mounts an 8 MiB file system at dir and returns a path from which the test can access it.
+// mountSmallDisk mounts an 8 MiB file system at dir and returns a path from which the test can access it.
 // Without mount privileges, it uses a private namespace and configures the node to run in it.
-func smallDisk(t *testing.T, n *harness.Node, dir string) (reach string) {
+func mountSmallDisk(t *testing.T, n *harness.Node, dir string) (accessPath string) {
 	t.Helper()
 	require.NoError(t, os.MkdirAll(dir, 0o700))
 	if syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=8m") == nil {
 		t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
 		return dir
 	}
-	n.Enter = ownMounts(t, `mount -t tmpfs -o size=8m tmpfs "$1"`, dir)
-	return filepath.Join("/proc", n.Enter[2], "root", dir)
+	n.CommandPrefix = newMountNamespace(t, `mount -t tmpfs -o size=8m tmpfs "$1"`, dir)
+	return filepath.Join("/proc", n.CommandPrefix[2], "root", dir)
 }
 
-// ownMounts runs a mount command in a new namespace, with path as $1, and returns a command prefix for
+// newMountNamespace runs a mount command in a new namespace, with path as $1, and returns a command prefix for
 // entering that namespace. It needs no privileges if user namespaces are enabled.
-func ownMounts(t *testing.T, mount, path string) (enter []string) {
+func newMountNamespace(t *testing.T, mount, path string) (enter []string) {
 	t.Helper()
 	unshare := testenv.FindBinaryOrSkip(t, "unshare")
 	// A separate process keeps the namespace alive while nodes restart.
-	holder := harness.Start(t, harness.Command{Path: unshare, Args: []string{
+	holder := harness.StartProcess(t, harness.Command{Path: unshare, Args: []string{
 		"--user", "--map-root-user", "--mount", "sh", "-c", mount + " && echo mounted && exec sleep 600", "sh", path,
 	}})
 	if !holder.WaitPrinted(t, "mounted") {

@@ -24,40 +24,41 @@ import (
 //
 // If a paused client dies, the server is not notified. This simulates a machine crash.
 type sqlBreakpoint struct {
-	// stops is called with each step and its zero-based index until it returns true.
-	stops func(n int, step string) bool
-	// resumed is closed to resume the client. responded is closed once the server has processed the statement.
-	resumed, responded chan struct{}
+	// shouldStop is called with each step and its zero-based index until it returns true.
+	shouldStop func(n int, step string) bool
+	// resumeCh is closed to resume the client. respondedCh is closed once the server has processed the
+	// statement.
+	resumeCh, respondedCh chan struct{}
 
-	mu    sync.Mutex
-	steps []string
-	hit   bool
+	mu     sync.Mutex
+	steps  []string
+	wasHit bool
 }
 
-var endsTransaction = regexp.MustCompile("COMMIT|ROLLBACK|PREPARE")
+var transactionEndPattern = regexp.MustCompile("COMMIT|ROLLBACK|PREPARE")
 
 // breakAtStep stops at the given step. If number is -1, it only records the steps.
 func breakAtStep(number int) *sqlBreakpoint {
 	return &sqlBreakpoint{
-		stops:   func(n int, _ string) bool { return n == number },
-		resumed: make(chan struct{}), responded: make(chan struct{}),
+		shouldStop: func(n int, _ string) bool { return n == number },
+		resumeCh:   make(chan struct{}), respondedCh: make(chan struct{}),
 	}
 }
 
-// breakAt stops at the first step that matches a regular expression.
-func breakAt(pattern string) *sqlBreakpoint {
+// breakAtPattern stops at the first step that matches a regular expression.
+func breakAtPattern(pattern string) *sqlBreakpoint {
 	b, re := breakAtStep(-1), regexp.MustCompile(pattern)
-	b.stops = func(_ int, step string) bool { return re.MatchString(step) }
+	b.shouldStop = func(_ int, step string) bool { return re.MatchString(step) }
 	return b
 }
 
-// url returns a connection URL that reaches the schema through the proxy. If b is nil, the URL
+// startProxy returns a connection URL that reaches the schema through the proxy. If b is nil, the URL
 // connects directly to the database.
-func (b *sqlBreakpoint) url(t *testing.T, s sqlSchema) string {
+func (b *sqlBreakpoint) startProxy(t *testing.T, s sqlSchema) string {
 	t.Helper()
 	address := "127.0.0.1:" + s.server.port
 	if b == nil {
-		return s.url(address)
+		return s.connectionURL(address)
 	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -68,54 +69,51 @@ func (b *sqlBreakpoint) url(t *testing.T, s sqlSchema) string {
 			if err != nil {
 				return
 			}
-			go b.serve(program, address, t.Context().Done())
+			go b.proxyConn(program, address, t.Context().Done())
 		}
 	}()
-	return s.url(listener.Addr().String()) + "&binary_parameters=yes" // one round trip for each statement
+	return s.connectionURL(listener.Addr().String()) + "&binary_parameters=yes" // one round trip for each statement
 }
 
-// await waits until the breakpoint is hit.
-func (b *sqlBreakpoint) await(t *testing.T, p *harness.Process) {
+func (b *sqlBreakpoint) awaitHit(t *testing.T, p *harness.Process) {
 	t.Helper()
 	harness.Eventually(t, "the breakpoint", func() bool {
-		require.False(t, p.Ended(), "the program ended before the breakpoint: %s", p.Output())
+		require.False(t, p.Exited(), "the program ended before the breakpoint: %s", p.Output())
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		return b.hit
+		return b.wasHit
 	})
 }
 
 // resume delivers the message in transit, even if the program is dead, and waits for the server.
 func (b *sqlBreakpoint) resume() {
-	close(b.resumed)
-	<-b.responded
+	close(b.resumeCh)
+	<-b.respondedCh
 }
 
-// seen returns the steps so far.
-func (b *sqlBreakpoint) seen() []string {
+func (b *sqlBreakpoint) recordedSteps() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Clone(b.steps)
 }
 
-// pass records a step. If the step is the breakpoint, it blocks until resumed and returns true.
-func (b *sqlBreakpoint) pass(step string, over <-chan struct{}) bool {
+// recordStep records a step. If the step is the breakpoint, it blocks until resumed and returns true.
+func (b *sqlBreakpoint) recordStep(step string, testDone <-chan struct{}) bool {
 	b.mu.Lock()
-	stop := !b.hit && b.stops(len(b.steps), step)
-	b.hit = b.hit || stop
+	stop := !b.wasHit && b.shouldStop(len(b.steps), step)
+	b.wasHit = b.wasHit || stop
 	b.steps = append(b.steps, step)
 	b.mu.Unlock()
 	if stop {
 		select {
-		case <-b.resumed:
-		case <-over:
+		case <-b.resumeCh:
+		case <-testDone:
 		}
 	}
 	return stop
 }
 
-// serve proxies one connection.
-func (b *sqlBreakpoint) serve(program net.Conn, address string, over <-chan struct{}) {
+func (b *sqlBreakpoint) proxyConn(program net.Conn, address string, testDone <-chan struct{}) {
 	defer program.Close()
 	server, err := net.Dial("tcp", address)
 	if err != nil {
@@ -123,33 +121,33 @@ func (b *sqlBreakpoint) serve(program net.Conn, address string, over <-chan stru
 	}
 	defer server.Close()
 	// The startup message has no type byte, so prepend one.
-	request, err := readPostgreSQL(io.MultiReader(strings.NewReader("0"), program), "0")
+	request, err := readPostgreSQLMessages(io.MultiReader(strings.NewReader("0"), program), "0")
 	if err != nil {
 		return
 	}
 	request = request[1:]
 	for err == nil {
-		statement := statementOf(request)
-		held := statement != "" && b.pass("before "+statement, over)
+		statement := parseSQLStatement(request)
+		held := statement != "" && b.recordStep("before "+statement, testDone)
 		server.Write(request)
-		response, closed := readPostgreSQL(server, "Z") // ReadyForQuery
-		if endsTransaction.MatchString(statement) {
-			held = b.pass("after "+statement, over) || held
+		response, closed := readPostgreSQLMessages(server, "Z") // ReadyForQuery
+		if transactionEndPattern.MatchString(statement) {
+			held = b.recordStep("after "+statement, testDone) || held
 		}
 		if held {
-			close(b.responded)
+			close(b.respondedCh)
 		}
 		program.Write(response)
 		if closed != nil {
 			return
 		}
-		request, err = readPostgreSQL(program, "QS") // Query or Sync
+		request, err = readPostgreSQLMessages(program, "QS") // Query or Sync
 	}
 }
 
-// readPostgreSQL reads messages up to one of the given types. A message has a type, a length that includes itself, and a body:
+// readPostgreSQLMessages reads messages up to one of the given types. A message has a type, a length that includes itself, and a body:
 // https://www.postgresql.org/docs/15/protocol-message-formats.html.
-func readPostgreSQL(r io.Reader, lastTypes string) ([]byte, error) {
+func readPostgreSQLMessages(r io.Reader, lastTypes string) ([]byte, error) {
 	var all bytes.Buffer
 	for {
 		var header [5]byte
@@ -164,8 +162,8 @@ func readPostgreSQL(r io.Reader, lastTypes string) ([]byte, error) {
 	}
 }
 
-// statementOf returns the SQL of a request that begins with Query or Parse, and otherwise "".
-func statementOf(request []byte) string {
+// parseSQLStatement returns the SQL of a request that begins with Query or Parse, and otherwise "".
+func parseSQLStatement(request []byte) string {
 	fields := strings.Split(string(request[5:]), "\x00")
 	switch request[0] {
 	case 'Q':

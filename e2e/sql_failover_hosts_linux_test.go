@@ -27,42 +27,42 @@ import (
 	"lockstep/internal/clientconfig"
 )
 
-// shellBreakpoint is a bash prelude that pauses the script before the command in the "break" file.
+// shellBreakpointScript is a bash prelude that pauses the script before the command in the "break" file.
 // Removing the "held" file resumes it.
-const shellBreakpoint = `set -T
+const shellBreakpointScript = `set -T
 trap 'if [[ -e break && $BASH_COMMAND == "$(<break)" ]]; then mv break held; while [[ -e held ]]; do sleep 0.2; done; fi' DEBUG
 `
 
-// dbPair is a pair of hosts running docs/examples/failover, each with a writer that continuously tries
+// failoverPair is a pair of hosts running docs/examples/failover, each with a writer that continuously tries
 // to commit.
-type dbPair struct {
-	// primary and standby are the hosts that had those roles when awaitBoth last returned.
+type failoverPair struct {
+	// primary and standby are the hosts that had those roles when awaitHealthy last returned.
 	primary, standby *dbHost
 	client           *client.Client
-	lock             string
+	lockPath         string
 	relay            *relay.Relay
 
-	lastID       atomic.Int64
-	mu           sync.Mutex
-	acknowledged []int64
+	lastCommitID   atomic.Int64
+	mu             sync.Mutex
+	ackedCommitIDs []int64
 }
 
 // dbHost is the failover script and its child processes.
 type dbHost struct {
 	name, dir, address string
-	command            harness.Command
-	script             *harness.Process
-	// links names the host's routes through the relay.
-	links   []string
-	db      *sql.DB
-	commits atomic.Int64
+	scriptCommand      harness.Command
+	scriptProcess      *harness.Process
+	// relayLinks names the host's routes through the relay.
+	relayLinks  []string
+	db          *sql.DB
+	commitCount atomic.Int64
 }
 
-// startDBPair starts two hosts as described in docs/guides/database-failover.md, applying edits to the
-// script. See exampleText.
-func startDBPair(t *testing.T, c *harness.Cluster, edits ...string) *dbPair {
-	bin, dir, as := postgreSQLEnv(t)
-	p := &dbPair{client: c.Client(t), lock: "/" + filepath.Base(dir), relay: relay.New(relay.LinkQuality{}, rand.New(rand.NewPCG(1, 0)))}
+// startFailoverPair starts two hosts as described in docs/guides/database-failover.md, applying edits to the
+// script. See readExampleFile.
+func startFailoverPair(t *testing.T, c *harness.Cluster, edits ...string) *failoverPair {
+	bin, dir, runAs := setUpPostgreSQLEnv(t)
+	p := &failoverPair{client: c.NewClient(t), lockPath: "/" + filepath.Base(dir), relay: relay.New(relay.LinkQuality{}, rand.New(rand.NewPCG(1, 0)))}
 	t.Cleanup(p.relay.Close)
 	p.relay.RegisterProcess("anybody", netip.MustParseAddr("127.0.0.1"))
 	a := &dbHost{name: "a", dir: dir + "/a/", address: harness.FreeAddress(t)}
@@ -70,31 +70,31 @@ func startDBPair(t *testing.T, c *harness.Cluster, edits ...string) *dbPair {
 	p.primary, p.standby = a, b
 
 	// The servers' user may not be able to read the originals.
-	succeedIn(t, dir, "cp", "-r", harness.Binary(t, "lockstep"), c.Data+"/client", ".")
-	succeedIn(t, dir, "chmod", "-R", "a+rX", "lockstep", "client")
-	require.NoError(t, os.WriteFile(dir+"/breakpoint", []byte(shellBreakpoint), 0o644))
-	succeedIn(t, dir, append(as, "mkdir", "a", "b")...)
-	succeedIn(t, a.dir, append(as, bin+"/initdb", "-D", "data", "-U", "postgres", "-A", "trust", "--no-locale", "-N", "--wal-segsize=1")...)
-	settings := exampleText(t, "failover/postgresql.conf") + "listen_addresses = '127.0.0.1'\nunix_socket_directories = ''\n" +
+	mustRunIn(t, dir, "cp", "-r", harness.BinaryPath(t, "lockstep"), c.DataDir+"/client", ".")
+	mustRunIn(t, dir, "chmod", "-R", "a+rX", "lockstep", "client")
+	require.NoError(t, os.WriteFile(dir+"/breakpoint", []byte(shellBreakpointScript), 0o644))
+	mustRunIn(t, dir, append(runAs, "mkdir", "a", "b")...)
+	mustRunIn(t, a.dir, append(runAs, bin+"/initdb", "-D", "data", "-U", "postgres", "-A", "trust", "--no-locale", "-N", "--wal-segsize=1")...)
+	settings := readExampleFile(t, "failover/postgresql.conf") + "listen_addresses = '127.0.0.1'\nunix_socket_directories = ''\n" +
 		"fsync = off\nshared_buffers = 4MB\ndynamic_shared_memory_type = mmap\n"
 	require.NoError(t, os.WriteFile(a.dir+"data/postgresql.conf", []byte(settings), 0o600))
-	succeedIn(t, a.dir, append(as, "sh", "-c", `echo 'CREATE TABLE commits (id bigint)' | "$0" --single -D data postgres`, bin+"/postgres")...)
-	code, output := c.Run(t, "set", p.lock, "a", "--if-version", "0")
+	mustRunIn(t, a.dir, append(runAs, "sh", "-c", `echo 'CREATE TABLE commits (id bigint)' | "$0" --single -D data postgres`, bin+"/postgres")...)
+	code, output := c.RunCLI(t, "set", p.lockPath, "a", "--if-version", "0")
 	require.Zero(t, code, output)
 
 	for h, peer := range map[*dbHost]*dbHost{a: b, b: a} {
 		var endpoints []string
 		for _, n := range c.Nodes {
-			endpoints = append(endpoints, p.link(t, n.Address, h))
+			endpoints = append(endpoints, p.addRelayLink(t, n.Address, h))
 		}
 		port := func(address string) string { return strings.TrimPrefix(address, "127.0.0.1:") }
-		succeedIn(t, h.dir, "sh", "-c", `printf %s "$0" >failover.sh; chmod 755 failover.sh`, exampleText(t, "failover/failover.sh", edits...))
-		command := slices.Concat(as, []string{h.dir + "failover.sh"})
-		h.command = harness.Command{Path: command[0], Args: command[1:], Dir: h.dir, Env: []string{
+		mustRunIn(t, h.dir, "sh", "-c", `printf %s "$0" >failover.sh; chmod 755 failover.sh`, readExampleFile(t, "failover/failover.sh", edits...))
+		command := slices.Concat(runAs, []string{h.dir + "failover.sh"})
+		h.scriptCommand = harness.Command{Path: command[0], Args: command[1:], Dir: h.dir, Env: []string{
 			"PATH=" + dir + ":" + bin + ":/usr/bin:/bin", "HOME=" + dir, "TMPDIR=" + dir, "BASH_ENV=" + dir + "/breakpoint",
 			"PGDATA=" + h.dir + "data", "PGHOST=127.0.0.1", "PGPORT=" + port(h.address), "PGUSER=postgres",
-			"LOCK=" + p.lock, "TTL=10s", "NAME=" + h.name, "PEER=" + peer.name,
-			"PEER_CONNINFO=host=127.0.0.1 port=" + port(p.link(t, peer.address, h, peer)),
+			"LOCK=" + p.lockPath, "TTL=10s", "NAME=" + h.name, "PEER=" + peer.name,
+			"PEER_CONNINFO=host=127.0.0.1 port=" + port(p.addRelayLink(t, peer.address, h, peer)),
 			clientconfig.EnvData + "=" + dir, clientconfig.EnvEndpoints + "=" + strings.Join(endpoints, ","),
 			clientconfig.EnvOnlyEndpoints + "=true",
 		}}
@@ -103,13 +103,13 @@ func startDBPair(t *testing.T, c *harness.Cluster, edits ...string) *dbPair {
 		require.NoError(t, err)
 		t.Cleanup(func() { h.db.Close() })
 		h.start(t)
-		go p.write(t.Context(), h)
+		go p.runWriter(t.Context(), h)
 	}
 	return p
 }
 
-// link returns a relay address that forwards to the target unless one of the hosts is partitioned.
-func (p *dbPair) link(t *testing.T, to string, hosts ...*dbHost) string {
+// addRelayLink returns a relay address that forwards to the target unless one of the hosts is partitioned.
+func (p *failoverPair) addRelayLink(t *testing.T, to string, hosts ...*dbHost) string {
 	var address string
 	// A concurrently forked process may briefly hold the socket that FreeAddress used to probe the port.
 	harness.Eventually(t, "a port for the relay", func() bool {
@@ -117,50 +117,50 @@ func (p *dbPair) link(t *testing.T, to string, hosts ...*dbHost) string {
 		return p.relay.StartProxy(address, address, to) == nil
 	})
 	for _, h := range hosts {
-		h.links = append(h.links, address)
+		h.relayLinks = append(h.relayLinks, address)
 	}
 	return address
 }
 
-// eachLink applies the relay's Cut or Join to the host's links with Lockstep and with its peer. Its writer is not affected.
-func (h *dbHost) eachLink(change func(from, to string)) {
-	for _, link := range h.links {
+// forEachRelayLink applies the relay's Cut or Join to the host's links with Lockstep and with its peer. Its writer is not affected.
+func (h *dbHost) forEachRelayLink(change func(from, to string)) {
+	for _, link := range h.relayLinks {
 		change("anybody", link)
 		change(link, "anybody")
 	}
 }
 
-func (p *dbPair) write(ctx context.Context, h *dbHost) {
+func (p *failoverPair) runWriter(ctx context.Context, h *dbHost) {
 	for ctx.Err() == nil {
 		time.Sleep(50 * time.Millisecond)
-		id := p.lastID.Add(1)
+		id := p.lastCommitID.Add(1)
 		// The statement has no context, because PostgreSQL acknowledges a commit whose wait for the standby is cancelled.
 		if _, err := h.db.Exec(fmt.Sprintf("INSERT INTO commits VALUES (%d)", id)); err != nil {
 			time.Sleep(200 * time.Millisecond)
 			continue
 		}
 		p.mu.Lock()
-		p.acknowledged = append(p.acknowledged, id)
+		p.ackedCommitIDs = append(p.ackedCommitIDs, id)
 		p.mu.Unlock()
-		h.commits.Add(1)
+		h.commitCount.Add(1)
 	}
 }
 
-// lost returns the number of acknowledged commits missing from a host.
-func (p *dbPair) lost(t *testing.T, h *dbHost) (n int) {
+// countLostCommits returns the number of acknowledged commits missing from a host.
+func (p *failoverPair) countLostCommits(t *testing.T, h *dbHost) (n int) {
 	t.Helper()
 	p.mu.Lock()
-	ids := pq.Int64Array(slices.Clone(p.acknowledged))
+	ids := pq.Int64Array(slices.Clone(p.ackedCommitIDs))
 	p.mu.Unlock()
 	require.NotEmpty(t, ids)
-	awaitFailover(t, h.name+" to respond", func() bool {
+	awaitFailoverCondition(t, h.name+" to respond", func() bool {
 		return h.db.QueryRow("SELECT count(*) FROM (SELECT unnest($1::bigint[]) EXCEPT TABLE commits) AS lost", ids).Scan(&n) == nil
 	})
 	return n
 }
 
-// awaitFailover is like harness.Eventually, but allows time for several timeouts and server restarts.
-func awaitFailover(t *testing.T, what string, condition func() bool) {
+// awaitFailoverCondition is like harness.Eventually, but allows time for several timeouts and server restarts.
+func awaitFailoverCondition(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 	for range 900 {
 		if condition() {
@@ -171,13 +171,13 @@ func awaitFailover(t *testing.T, what string, condition func() bool) {
 	require.Fail(t, "waited too long for "+what)
 }
 
-// awaitBoth waits until the lock holder has registered both hosts and is accepting writes. It checks
+// awaitHealthy waits until the lock holder has registered both hosts and is accepting writes. It checks
 // that no acknowledged commits were lost.
-func (p *dbPair) awaitBoth(t *testing.T) {
+func (p *failoverPair) awaitHealthy(t *testing.T) {
 	t.Helper()
 	var names []string
-	awaitFailover(t, "a primary with a standby", func() bool {
-		lock := locksBelow(t, p.client, p.lock)[0]
+	awaitFailoverCondition(t, "a primary with a standby", func() bool {
+		lock := listLocksBelow(t, p.client, p.lockPath)[0]
 		names = strings.Fields(string(lock.Value.Data))
 		// Versions and tokens share a counter, so a higher version means that the value was written after the grant.
 		return len(names) == 2 && len(lock.Holders) == 1 && uint64(lock.Value.Version) > uint64(lock.Holders[0].Token)
@@ -186,19 +186,19 @@ func (p *dbPair) awaitBoth(t *testing.T) {
 		p.primary, p.standby = p.standby, p.primary
 	}
 	p.primary.awaitCommits(t)
-	require.Zero(t, p.lost(t, p.primary), "acknowledged commits are lost")
+	require.Zero(t, p.countLostCommits(t, p.primary), "acknowledged commits are lost")
 }
 
 // awaitCommits waits until the host acknowledges a commit that began after the call.
 func (h *dbHost) awaitCommits(t *testing.T) {
 	t.Helper()
-	before := h.commits.Load()
-	awaitFailover(t, h.name+" to commit", func() bool { return h.commits.Load() > before+1 })
+	before := h.commitCount.Load()
+	awaitFailoverCondition(t, h.name+" to commit", func() bool { return h.commitCount.Load() > before+1 })
 }
 
 func (h *dbHost) start(t *testing.T) {
-	script := harness.Start(t, h.command)
-	h.script = script
+	script := harness.StartProcess(t, h.scriptCommand)
+	h.scriptProcess = script
 	t.Cleanup(func() {
 		h.kill(t)
 		if t.Failed() {
@@ -208,9 +208,9 @@ func (h *dbHost) start(t *testing.T) {
 	})
 }
 
-// processes maps PIDs to command lines for processes that reference the host's directory and for their
+// commandLinesByPID maps PIDs to command lines for processes that reference the host's directory and for their
 // descendants.
-func (h *dbHost) processes() map[int]string {
+func (h *dbHost) commandLinesByPID() map[int]string {
 	lines, children := map[int]string{}, map[int][]int{}
 	var queue []int
 	dirs, _ := filepath.Glob("/proc/[0-9]*")
@@ -236,9 +236,9 @@ func (h *dbHost) processes() map[int]string {
 	return found
 }
 
-// signal sends a signal to the host's processes whose program begins with prefix, and returns their IDs.
-func (h *dbHost) signal(sig syscall.Signal, prefix string) (pids []int) {
-	for pid, line := range h.processes() {
+// signalProcesses sends a signal to the host's processes whose program begins with prefix, and returns their IDs.
+func (h *dbHost) signalProcesses(sig syscall.Signal, prefix string) (pids []int) {
+	for pid, line := range h.commandLinesByPID() {
 		if program, _, _ := strings.Cut(line, "\x00"); strings.HasPrefix(filepath.Base(program), prefix) {
 			syscall.Kill(pid, sig)
 			pids = append(pids, pid)
@@ -252,7 +252,7 @@ func (h *dbHost) signal(sig syscall.Signal, prefix string) (pids []int) {
 func (h *dbHost) freeze() {
 	var before []int
 	for {
-		stopped := h.signal(syscall.SIGSTOP, "")
+		stopped := h.signalProcesses(syscall.SIGSTOP, "")
 		if slices.Equal(stopped, before) {
 			return
 		}
@@ -260,13 +260,13 @@ func (h *dbHost) freeze() {
 	}
 }
 
-func (h *dbHost) wake() { h.signal(syscall.SIGCONT, "") }
+func (h *dbHost) unfreeze() { h.signalProcesses(syscall.SIGCONT, "") }
 
 // kill simulates a reboot by killing all processes and removing their shared memory.
 func (h *dbHost) kill(t *testing.T) {
 	h.freeze()
-	h.signal(syscall.SIGKILL, "")
-	h.script.Wait(t)
+	h.signalProcesses(syscall.SIGKILL, "")
+	h.scriptProcess.Wait(t)
 	text, _ := os.ReadFile(h.dir + "data/postmaster.pid")
 	if lines := strings.Split(string(text), "\n"); len(lines) > 6 {
 		var key, id int
@@ -277,17 +277,17 @@ func (h *dbHost) kill(t *testing.T) {
 	os.Remove(h.dir + "data/postmaster.pid") // its process may linger as a zombie
 }
 
-// breakBefore sets the breakpoint of shellBreakpoint.
-func (h *dbHost) breakBefore(t *testing.T, command string) {
+// setBreakpoint sets the breakpoint of shellBreakpointScript.
+func (h *dbHost) setBreakpoint(t *testing.T, command string) {
 	require.NoError(t, os.WriteFile(h.dir+"break", []byte(command), 0o644))
 }
 
 func (h *dbHost) awaitBreakpoint(t *testing.T) {
 	t.Helper()
-	awaitFailover(t, "the breakpoint of "+h.name, func() bool {
+	awaitFailoverCondition(t, "the breakpoint of "+h.name, func() bool {
 		_, err := os.Stat(h.dir + "held")
 		return err == nil
 	})
 }
 
-func (h *dbHost) resume(t *testing.T) { require.NoError(t, os.Remove(h.dir+"held")) }
+func (h *dbHost) resumeFromBreakpoint(t *testing.T) { require.NoError(t, os.Remove(h.dir+"held")) }

@@ -19,193 +19,193 @@ import (
 
 // These are the steps at which a test can pause the transaction coordinator.
 const (
-	beforeSecondPrepare = "^before .*PREPARE TRANSACTION .* 1'"
-	beforeDecision      = "^after .*PREPARE TRANSACTION .* 1'"
-	afterDecision       = "^before COMMIT PREPARED"
+	stepBeforeSecondPrepare  = "^before .*PREPARE TRANSACTION .* 1'"
+	stepBeforeCommitDecision = "^after .*PREPARE TRANSACTION .* 1'"
+	stepAfterCommitDecision  = "^before COMMIT PREPARED"
 )
 
 func TestTwoPhaseCommitExample(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "starts a database server")
-	w := bankWorld{servers: [2]*sqlServer{startPostgreSQL(t), startPostgreSQL(t)}, program: exampleProgram(t, "twophase")}
+	w := twoPhaseFixture{databases: [2]*sqlServer{startPostgreSQL(t), startPostgreSQL(t)}, programPath: buildExampleProgram(t, "twophase")}
 	w.cluster = harness.StartCluster(t, harness.Options{})
-	w.client = w.cluster.Client(t)
+	w.client = w.cluster.NewClient(t)
 
 	recorder := breakAtStep(-1)
-	w.newBank(t).succeed(t, recorder, "alice", "bob", "10")
+	w.newBank(t).mustRunProgram(t, recorder, "alice", "bob", "10")
 	var waiting sync.WaitGroup
 	waiting.Go(func() {
-		t.Run("recovery commits", func(t *testing.T) { w.recoverySurvives(t, afterDecision, "90 110") })
+		t.Run("recovery commits", func(t *testing.T) { w.testRecoveryUnderFaults(t, stepAfterCommitDecision, "90 110") })
 	})
 	waiting.Go(func() {
-		t.Run("recovery rolls back", func(t *testing.T) { w.recoverySurvives(t, beforeDecision, "100 100") })
+		t.Run("recovery rolls back", func(t *testing.T) { w.testRecoveryUnderFaults(t, stepBeforeCommitDecision, "100 100") })
 	})
-	killAndFreezeAtEachStep(t, recorder.seen(), w.transferSurvives)
+	killAndFreezeAtEachStep(t, recorder.recordedSteps(), w.testTransferUnderFault)
 	waiting.Wait()
-	killLeaderAtEachStep(t, w.cluster, recorder.seen(), w.transferSurvives)
-	for _, s := range w.servers {
-		disruptAtEachStep(t, "database restarted", recorder.seen(), w.transferSurvives, func() {
-			s.crash()
-			s.start()
+	killLeaderAtEachStep(t, w.cluster, recorder.recordedSteps(), w.testTransferUnderFault)
+	for _, s := range w.databases {
+		disruptAtEachStep(t, "database restarted", recorder.recordedSteps(), w.testTransferUnderFault, func() {
+			s.crashServer()
+			s.startServer()
 		})
 	}
-	t.Run("rejected", w.rejectsBadTransfers)
-	t.Run("prepares late", w.rollsBackLatePrepare)
-	t.Run("decides late", w.rejectsLateDecision)
+	t.Run("rejected", w.testRejectsBadTransfers)
+	t.Run("prepares late", w.testRollsBackLatePrepare)
+	t.Run("decides late", w.testRejectsLateDecision)
 	t.Run("needs the lock of the transaction", func(t *testing.T) {
-		assert.Equal(t, "90 110", w.recoverTooEarly(t))
-		assert.Equal(t, "100 110", w.edited(t, "Do(ctx, tx", "Do(ctx, tx"+privateLock).recoverTooEarly(t))
+		assert.Equal(t, "90 110", w.recoverDuringTransfer(t))
+		assert.Equal(t, "100 110", w.withEditedProgram(t, "Do(ctx, tx", "Do(ctx, tx"+perProcessLockSuffix).recoverDuringTransfer(t))
 	})
 	t.Run("needs the fence and the locks of the accounts", func(t *testing.T) {
-		assert.False(t, w.latePrepareBlocks(t))
-		assert.True(t, w.edited(t, "SELECT lockstep_fence(", "SELECT (").latePrepareBlocks(t))
-		assert.True(t, w.edited(t, `"/accounts"`, `"/accounts"`+privateLock).latePrepareBlocks(t))
+		assert.False(t, w.canLatePrepareLockRow(t))
+		assert.True(t, w.withEditedProgram(t, "SELECT lockstep_fence(", "SELECT (").canLatePrepareLockRow(t))
+		assert.True(t, w.withEditedProgram(t, `"/accounts"`, `"/accounts"`+perProcessLockSuffix).canLatePrepareLockRow(t))
 	})
 }
 
-// bankWorld is the shared fixture for the docs/examples/twophase tests.
-type bankWorld struct {
-	program string
-	servers [2]*sqlServer
-	cluster *harness.Cluster
-	client  *client.Client
+// twoPhaseFixture is the shared fixture for the docs/examples/twophase tests.
+type twoPhaseFixture struct {
+	programPath string
+	databases   [2]*sqlServer
+	cluster     *harness.Cluster
+	client      *client.Client
 }
 
-func (w bankWorld) edited(t *testing.T, edits ...string) bankWorld {
-	w.program = exampleProgram(t, "twophase", edits...)
+func (w twoPhaseFixture) withEditedProgram(t *testing.T, edits ...string) twoPhaseFixture {
+	w.programPath = buildExampleProgram(t, "twophase", edits...)
 	return w
 }
 
-func (w bankWorld) transferSurvives(t *testing.T, b *sqlBreakpoint, fault stepFault) {
+func (w twoPhaseFixture) testTransferUnderFault(t *testing.T, b *sqlBreakpoint, fault breakpointFault) {
 	k := w.newBank(t)
-	p := k.start(t, b, "alice", "bob", "10")
-	fault(t, p, b, func() { k.succeed(t, nil, "alice", "bob", "1") })
-	decided := slices.ContainsFunc(b.seen(), regexp.MustCompile(afterDecision).MatchString)
+	p := k.startProgram(t, b, "alice", "bob", "10")
+	fault(t, p, b, func() { k.mustRunProgram(t, nil, "alice", "bob", "1") })
+	decided := slices.ContainsFunc(b.recordedSteps(), regexp.MustCompile(stepAfterCommitDecision).MatchString)
 	if decided || p.Wait(t) == 0 {
-		assert.Equal(t, "89 111", k.settle(t), p.Output())
+		assert.Equal(t, "89 111", k.recoverAndReadBalances(t), p.Output())
 	} else {
-		assert.Contains(t, []string{"99 101", "89 111"}, k.settle(t), p.Output())
+		assert.Contains(t, []string{"99 101", "89 111"}, k.recoverAndReadBalances(t), p.Output())
 	}
 }
 
-// recoverySurvives kills a coordinator at one step, and then kills and freezes its recovery at each step.
-func (w bankWorld) recoverySurvives(t *testing.T, step, want string) {
+// testRecoveryUnderFaults kills a coordinator at one step, and then kills and freezes its recovery at each step.
+func (w twoPhaseFixture) testRecoveryUnderFaults(t *testing.T, step, want string) {
 	crashed := func(t *testing.T) testBank {
-		k, b := w.newBank(t), breakAt(step)
-		p := k.start(t, b, "alice", "bob", "10")
-		b.await(t, p)
+		k, b := w.newBank(t), breakAtPattern(step)
+		p := k.startProgram(t, b, "alice", "bob", "10")
+		b.awaitHit(t, p)
 		p.Kill(t)
-		breakLocksBelow(t, w.client, k.prefix)
+		breakLocksBelow(t, w.client, k.lockPrefix)
 		return k
 	}
 	recorder := breakAtStep(-1)
-	crashed(t).succeed(t, recorder, "recover")
-	killAndFreezeAtEachStep(t, recorder.seen(), func(t *testing.T, b *sqlBreakpoint, fault stepFault) {
+	crashed(t).mustRunProgram(t, recorder, "recover")
+	killAndFreezeAtEachStep(t, recorder.recordedSteps(), func(t *testing.T, b *sqlBreakpoint, fault breakpointFault) {
 		k := crashed(t)
-		fault(t, k.start(t, b, "recover"), b, func() { assert.Equal(t, want, k.settle(t)) })
-		assert.Equal(t, want, k.settle(t))
+		fault(t, k.startProgram(t, b, "recover"), b, func() { assert.Equal(t, want, k.recoverAndReadBalances(t)) })
+		assert.Equal(t, want, k.recoverAndReadBalances(t))
 	})
 }
 
-func (w bankWorld) rejectsBadTransfers(t *testing.T) {
+func (w twoPhaseFixture) testRejectsBadTransfers(t *testing.T) {
 	k := w.newBank(t)
 	for _, args := range [][]string{{"alice", "bob", "101"}, {"alice", "bob", "-101"}, {"alice", "o'hara", "1"}} {
-		p := k.start(t, nil, args...)
+		p := k.startProgram(t, nil, args...)
 		assert.NotZero(t, p.Wait(t))
 		assert.Contains(t, p.Output(), "violates")
-		assert.False(t, k.prepared(t))
+		assert.False(t, k.hasPreparedTx(t))
 	}
-	assert.Equal(t, "100 100", k.settle(t))
+	assert.Equal(t, "100 100", k.recoverAndReadBalances(t))
 }
 
-// rollsBackLatePrepare delays the second participant's PREPARE until recovery has rolled back the
+// testRollsBackLatePrepare delays the second participant's PREPARE until recovery has rolled back the
 // first participant. The fence cannot reject it, because it has not seen a newer token.
-func (w bankWorld) rollsBackLatePrepare(t *testing.T) {
-	k, b := w.newBank(t), breakAt(beforeSecondPrepare)
-	freezeAtStep(t, k.start(t, b, "alice", "bob", "10"), b, func() {
-		breakLocksBelow(t, w.client, k.prefix)
-		k.settle(t)
+func (w twoPhaseFixture) testRollsBackLatePrepare(t *testing.T) {
+	k, b := w.newBank(t), breakAtPattern(stepBeforeSecondPrepare)
+	freezeAtStep(t, k.startProgram(t, b, "alice", "bob", "10"), b, func() {
+		breakLocksBelow(t, w.client, k.lockPrefix)
+		k.recoverAndReadBalances(t)
 	})
-	assert.Equal(t, "100 100", k.settle(t))
+	assert.Equal(t, "100 100", k.recoverAndReadBalances(t))
 }
 
-// rejectsLateDecision resumes a paused coordinator after recovery has rolled back only one of its
+// testRejectsLateDecision resumes a paused coordinator after recovery has rolled back only one of its
 // prepared transactions.
-func (w bankWorld) rejectsLateDecision(t *testing.T) {
-	k, b := w.newBank(t), breakAt(beforeDecision)
-	p := k.start(t, b, "alice", "bob", "10")
+func (w twoPhaseFixture) testRejectsLateDecision(t *testing.T) {
+	k, b := w.newBank(t), breakAtPattern(stepBeforeCommitDecision)
+	p := k.startProgram(t, b, "alice", "bob", "10")
 	freezeAtStep(t, p, b, func() {
-		free := func() { breakLocksBelow(t, w.client, k.prefix) }
+		free := func() { breakLocksBelow(t, w.client, k.lockPrefix) }
 		free()
-		halfway := breakAt("after ROLLBACK")
-		killAtStep(t, k.start(t, halfway, "recover"), halfway, free)
+		halfway := breakAtPattern("after ROLLBACK")
+		killAtStep(t, k.startProgram(t, halfway, "recover"), halfway, free)
 	})
 	assert.NotZero(t, p.Wait(t))
-	assert.Equal(t, "100 100", k.settle(t))
+	assert.Equal(t, "100 100", k.recoverAndReadBalances(t))
 }
 
-// recoverTooEarly runs recovery while a slow coordinator is still alive, and returns the balances.
-func (w bankWorld) recoverTooEarly(t *testing.T) string {
-	k, b := w.newBank(t), breakAt(beforeSecondPrepare)
-	p := k.start(t, b, "alice", "bob", "10")
-	b.await(t, p)
-	k.succeed(t, nil, "recover")
+// recoverDuringTransfer runs recovery while a slow coordinator is still alive, and returns the balances.
+func (w twoPhaseFixture) recoverDuringTransfer(t *testing.T) string {
+	k, b := w.newBank(t), breakAtPattern(stepBeforeSecondPrepare)
+	p := k.startProgram(t, b, "alice", "bob", "10")
+	b.awaitHit(t, p)
+	k.mustRunProgram(t, nil, "recover")
 	b.resume()
 	require.Zero(t, p.Wait(t), p.Output())
-	return k.settle(t)
+	return k.recoverAndReadBalances(t)
 }
 
-// latePrepareBlocks reports whether a dead coordinator can still lock the row of an account that its successor has used.
-func (w bankWorld) latePrepareBlocks(t *testing.T) bool {
-	k, b := w.newBank(t), breakAt(beforeSecondPrepare)
-	killAtStep(t, k.start(t, b, "alice", "bob", "10"), b, func() {
-		breakLocksBelow(t, w.client, k.prefix)
-		k.succeed(t, nil, "alice", "bob", "1")
+// canLatePrepareLockRow reports whether a dead coordinator can still lock the row of an account that its successor has used.
+func (w twoPhaseFixture) canLatePrepareLockRow(t *testing.T) bool {
+	k, b := w.newBank(t), breakAtPattern(stepBeforeSecondPrepare)
+	killAtStep(t, k.startProgram(t, b, "alice", "bob", "10"), b, func() {
+		breakLocksBelow(t, w.client, k.lockPrefix)
+		k.mustRunProgram(t, nil, "alice", "bob", "1")
 	})
-	return k.prepared(t)
+	return k.hasPreparedTx(t)
 }
 
 // testBank has the accounts and locks of one test.
 type testBank struct {
-	world    bankWorld
-	from, to sqlSchema
-	prefix   string
+	fixture                    twoPhaseFixture
+	sourceSchema, targetSchema sqlSchema
+	lockPrefix                 string
 }
 
-func (w bankWorld) newBank(t *testing.T) testBank {
+func (w twoPhaseFixture) newBank(t *testing.T) testBank {
 	t.Helper()
-	from, to := w.servers[0].exampleSchema(t, "twophase"), w.servers[1].exampleSchema(t, "twophase")
-	return testBank{world: w, from: from, to: to, prefix: "/" + from.name}
+	from, to := w.databases[0].createExampleSchema(t, "twophase"), w.databases[1].createExampleSchema(t, "twophase")
+	return testBank{fixture: w, sourceSchema: from, targetSchema: to, lockPrefix: "/" + from.name}
 }
 
-func (k testBank) start(t *testing.T, b *sqlBreakpoint, args ...string) *harness.Process {
+func (k testBank) startProgram(t *testing.T, b *sqlBreakpoint, args ...string) *harness.Process {
 	t.Helper()
-	return harness.Start(t, harness.Command{Path: k.world.program, Args: args, Env: []string{
-		clientconfig.EnvData + "=" + k.world.cluster.Data, "BANK=" + k.prefix, "FROM_URL=" + b.url(t, k.from), "TO_URL=" + b.url(t, k.to),
+	return harness.StartProcess(t, harness.Command{Path: k.fixture.programPath, Args: args, Env: []string{
+		clientconfig.EnvData + "=" + k.fixture.cluster.DataDir, "BANK=" + k.lockPrefix, "FROM_URL=" + b.startProxy(t, k.sourceSchema), "TO_URL=" + b.startProxy(t, k.targetSchema),
 	}})
 }
 
-func (k testBank) succeed(t *testing.T, b *sqlBreakpoint, args ...string) {
+func (k testBank) mustRunProgram(t *testing.T, b *sqlBreakpoint, args ...string) {
 	t.Helper()
-	p := k.start(t, b, args...)
+	p := k.startProgram(t, b, args...)
 	require.Zero(t, p.Wait(t), p.Output())
 }
 
-func (k testBank) prepared(t *testing.T) bool {
+func (k testBank) hasPreparedTx(t *testing.T) bool {
 	t.Helper()
-	query := "SELECT count(*) FROM pg_prepared_xacts WHERE starts_with(gid, '" + k.prefix + "/')"
-	return k.from.value(t, query) != "0" || k.to.value(t, query) != "0"
+	query := "SELECT count(*) FROM pg_prepared_xacts WHERE starts_with(gid, '" + k.lockPrefix + "/')"
+	return k.sourceSchema.queryValue(t, query) != "0" || k.targetSchema.queryValue(t, query) != "0"
 }
 
-// settle runs recovery once all locks are free, checks that it leaves nothing behind, and returns the two balances.
-func (k testBank) settle(t *testing.T) string {
+// recoverAndReadBalances runs recovery once all locks are free, checks that it leaves nothing behind, and returns the two balances.
+func (k testBank) recoverAndReadBalances(t *testing.T) string {
 	t.Helper()
 	harness.Eventually(t, "the locks to be free", func() bool {
-		return !slices.ContainsFunc(locksBelow(t, k.world.client, k.prefix), func(l client.LockInfo) bool { return len(l.Holders) > 0 })
+		return !slices.ContainsFunc(listLocksBelow(t, k.fixture.client, k.lockPrefix), func(l client.LockInfo) bool { return len(l.Holders) > 0 })
 	})
-	k.succeed(t, nil, "recover")
-	assert.False(t, k.prepared(t), "a prepared transaction is left")
-	assert.Empty(t, locksBelow(t, k.world.client, k.prefix), "a decision is left")
+	k.mustRunProgram(t, nil, "recover")
+	assert.False(t, k.hasPreparedTx(t), "a prepared transaction is left")
+	assert.Empty(t, listLocksBelow(t, k.fixture.client, k.lockPrefix), "a decision is left")
 	const query = "SELECT balance FROM @.accounts WHERE name = "
-	return k.from.value(t, query+"'alice'") + " " + k.to.value(t, query+"'bob'")
+	return k.sourceSchema.queryValue(t, query+"'alice'") + " " + k.targetSchema.queryValue(t, query+"'bob'")
 }

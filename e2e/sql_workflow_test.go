@@ -20,110 +20,110 @@ import (
 
 // Each expected outcome lists the remaining stock, the number of parcels and the number of attempts.
 const (
-	flowDone          = "99 1 reserve,charge,ship"
-	flowReservedTwice = "98 1 reserve,reserve,charge,ship"
+	outcomeCompleted     = "99 1 reserve,charge,ship"
+	outcomeReservedTwice = "98 1 reserve,reserve,charge,ship"
 )
 
 func TestWorkflowExample(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "starts a database server")
-	server, program := startPostgreSQL(t), exampleProgram(t, "workflow")
+	server, program := startPostgreSQL(t), buildExampleProgram(t, "workflow")
 	cluster := harness.StartCluster(t, harness.Options{})
-	c := cluster.Client(t)
-	newFlow := func(t *testing.T, program string) *orderFlow {
-		f := &orderFlow{sqlSchema: server.exampleSchema(t, "workflow"), program: program, cluster: cluster, client: c}
-		f.payments = httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	c := cluster.NewClient(t)
+	newFlow := func(t *testing.T, program string) *orderWorkflow {
+		f := &orderWorkflow{sqlSchema: server.createExampleSchema(t, "workflow"), programPath: program, cluster: cluster, client: c}
+		f.paymentServer = httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			assert.Equal(t, f.name+"/charge", r.Header.Get("Idempotency-Key"))
-			f.charges.Add(1)
+			f.chargeCount.Add(1)
 		}))
-		t.Cleanup(f.payments.Close)
+		t.Cleanup(f.paymentServer.Close)
 		return f
 	}
 
 	recorder := breakAtStep(-1)
-	newFlow(t, program).finish(t, recorder)
-	survives := func(t *testing.T, b *sqlBreakpoint, fault stepFault) {
+	newFlow(t, program).runToCompletion(t, recorder)
+	survives := func(t *testing.T, b *sqlBreakpoint, fault breakpointFault) {
 		f := newFlow(t, program)
-		fault(t, f.start(t, b), b, func() { f.finish(t, nil) })
-		assert.Equal(t, flowDone, f.outcome(t))
-		assert.Positive(t, f.charges.Load())
+		fault(t, f.startWorker(t, b), b, func() { f.runToCompletion(t, nil) })
+		assert.Equal(t, outcomeCompleted, f.queryOutcome(t))
+		assert.Positive(t, f.chargeCount.Load())
 	}
-	killAndFreezeAtEachStep(t, recorder.seen(), survives)
-	killLeaderAtEachStep(t, cluster, recorder.seen(), survives)
+	killAndFreezeAtEachStep(t, recorder.recordedSteps(), survives)
+	killLeaderAtEachStep(t, cluster, recorder.recordedSteps(), survives)
 
 	t.Run("a step always fails", func(t *testing.T) {
 		f := newFlow(t, program)
-		f.value(t, "UPDATE @.stock SET items = 0 RETURNING items")
+		f.queryValue(t, "UPDATE @.stock SET items = 0 RETURNING items")
 		for range 2 {
-			p := f.start(t, nil)
+			p := f.startWorker(t, nil)
 			assert.NotZero(t, p.Wait(t))
 			assert.Contains(t, p.Output(), "reserve: failed 3 times")
-			assert.Equal(t, "0 0 failed,failed,failed", f.outcome(t))
+			assert.Equal(t, "0 0 failed,failed,failed", f.queryOutcome(t))
 		}
-		assert.Zero(t, f.charges.Load())
-		f.value(t, "UPDATE @.stock SET items = 100 RETURNING items")
-		f.value(t, "DELETE FROM @.attempts RETURNING step")
-		f.finish(t, nil)
-		assert.Equal(t, flowDone, f.outcome(t))
+		assert.Zero(t, f.chargeCount.Load())
+		f.queryValue(t, "UPDATE @.stock SET items = 100 RETURNING items")
+		f.queryValue(t, "DELETE FROM @.attempts RETURNING step")
+		f.runToCompletion(t, nil)
+		assert.Equal(t, outcomeCompleted, f.queryOutcome(t))
 	})
 	t.Run("needs the lock", func(t *testing.T) {
-		broken := exampleProgram(t, "workflow", `"/flows/"+flow`, `"/flows/"+flow`+privateLock)
-		assert.Equal(t, flowDone, newFlow(t, program).commitLate(t, false /* deposed */))
-		assert.Contains(t, newFlow(t, broken).commitLate(t, false /* deposed */), "reserve,reserve")
+		broken := buildExampleProgram(t, "workflow", `"/flows/"+flow`, `"/flows/"+flow`+perProcessLockSuffix)
+		assert.Equal(t, outcomeCompleted, newFlow(t, program).runWithDelayedCommit(t, false /* deposed */))
+		assert.Contains(t, newFlow(t, broken).runWithDelayedCommit(t, false /* deposed */), "reserve,reserve")
 	})
 	t.Run("needs the fence", func(t *testing.T) {
-		broken := exampleProgram(t, "workflow", `"SELECT lockstep_fence($1, $2, $3)", g.Path(), g.Token(), g.Floor()`, `"SELECT"`)
-		assert.Equal(t, flowDone, newFlow(t, program).commitLate(t, true /* deposed */))
-		assert.Equal(t, flowReservedTwice, newFlow(t, broken).commitLate(t, true /* deposed */))
+		broken := buildExampleProgram(t, "workflow", `"SELECT lockstep_fence($1, $2, $3)", g.Path(), g.Token(), g.Floor()`, `"SELECT"`)
+		assert.Equal(t, outcomeCompleted, newFlow(t, program).runWithDelayedCommit(t, true /* deposed */))
+		assert.Equal(t, outcomeReservedTwice, newFlow(t, broken).runWithDelayedCommit(t, true /* deposed */))
 	})
 }
 
-// orderFlow is one run of docs/examples/workflow. It uses the schema name as its ID.
-type orderFlow struct {
+// orderWorkflow is one run of docs/examples/workflow. It uses the schema name as its ID.
+type orderWorkflow struct {
 	sqlSchema
-	program  string
-	cluster  *harness.Cluster
-	client   *client.Client
-	payments *httptest.Server
-	charges  atomic.Int64
+	programPath   string
+	cluster       *harness.Cluster
+	client        *client.Client
+	paymentServer *httptest.Server
+	chargeCount   atomic.Int64
 }
 
-func (f *orderFlow) start(t *testing.T, b *sqlBreakpoint) *harness.Process {
+func (f *orderWorkflow) startWorker(t *testing.T, b *sqlBreakpoint) *harness.Process {
 	t.Helper()
-	return harness.Start(t, harness.Command{Path: f.program, Args: []string{f.name}, Env: []string{
-		clientconfig.EnvData + "=" + f.cluster.Data, "DATABASE_URL=" + b.url(t, f.sqlSchema), "PAYMENTS_URL=" + f.payments.URL,
+	return harness.StartProcess(t, harness.Command{Path: f.programPath, Args: []string{f.name}, Env: []string{
+		clientconfig.EnvData + "=" + f.cluster.DataDir, "DATABASE_URL=" + b.startProxy(t, f.sqlSchema), "PAYMENTS_URL=" + f.paymentServer.URL,
 	}})
 }
 
-func (f *orderFlow) finish(t *testing.T, b *sqlBreakpoint) {
+func (f *orderWorkflow) runToCompletion(t *testing.T, b *sqlBreakpoint) {
 	t.Helper()
-	p := f.start(t, b)
+	p := f.startWorker(t, b)
 	require.Zero(t, p.Wait(t), p.Output())
 }
 
-func (f *orderFlow) outcome(t *testing.T) string {
+func (f *orderWorkflow) queryOutcome(t *testing.T) string {
 	t.Helper()
-	return f.value(t, `SELECT concat_ws(' ', (SELECT items FROM @.stock), (SELECT count(*) FROM @.parcels),
+	return f.queryValue(t, `SELECT concat_ws(' ', (SELECT items FROM @.stock), (SELECT count(*) FROM @.parcels),
 		(SELECT string_agg(CASE WHEN error IS NULL THEN step ELSE 'failed' END, ',' ORDER BY array_position('{reserve,charge,ship}', step))
 		FROM @.attempts))`)
 }
 
-// commitLate delays a worker's first commit until a second worker is waiting, and returns the outcome.
+// runWithDelayedCommit delays a worker's first commit until a second worker is waiting, and returns the outcome.
 // If deposed is set, the first worker is also suspended and loses its lock.
-func (f *orderFlow) commitLate(t *testing.T, deposed bool) string {
+func (f *orderWorkflow) runWithDelayedCommit(t *testing.T, deposed bool) string {
 	t.Helper()
-	b, path := breakAt("before COMMIT"), "/flows/"+f.name
-	first := f.start(t, b)
-	b.await(t, first)
+	b, path := breakAtPattern("before COMMIT"), "/flows/"+f.name
+	first := f.startWorker(t, b)
+	b.awaitHit(t, first)
 	if deposed {
 		first.Signal(t, syscall.SIGSTOP)
-		assert.Equal(t, "reserve", string(locksBelow(t, f.client, path)[0].Value.Data), "the value shows progress")
+		assert.Equal(t, "reserve", string(listLocksBelow(t, f.client, path)[0].Value.Data), "the value shows progress")
 		breakLocksBelow(t, f.client, path)
 	}
-	second := f.start(t, nil)
+	second := f.startWorker(t, nil)
 	harness.Eventually(t, "the second worker to wait", func() bool {
-		locks := locksBelow(t, f.client, path)
-		return f.blocked(t) || len(locks) > 0 && locks[0].Waiters > 0
+		locks := listLocksBelow(t, f.client, path)
+		return f.hasRowLockWaiter(t) || len(locks) > 0 && locks[0].Waiters > 0
 	})
 	b.resume()
 	require.Zero(t, second.Wait(t), second.Output())
@@ -131,5 +131,5 @@ func (f *orderFlow) commitLate(t *testing.T, deposed bool) string {
 		first.Signal(t, syscall.SIGCONT)
 	}
 	assert.Equal(t, deposed, first.Wait(t) != 0, first.Output())
-	return f.outcome(t)
+	return f.queryOutcome(t)
 }

@@ -20,14 +20,14 @@ func BenchmarkLockCommand(b *testing.B) {
 	c := harness.StartCluster(b, harness.Options{})
 	c.WaitLeader(b)
 	commands := map[string][]string{
-		"lockstep": {harness.Binary(b, "lockstep"), "lock", "/bench/command", "--", "true"},
+		"lockstep": {harness.BinaryPath(b, "lockstep"), "lock", "/bench/command", "--", "true"},
 		"flock":    {"flock", b.TempDir() + "/lock", "true"},
 	}
 	took := map[string][]time.Duration{}
 	for b.Loop() {
 		for name, args := range commands {
 			cmd := exec.CommandContext(b.Context(), args[0], args[1:]...)
-			cmd.Env = append(os.Environ(), "LOCKSTEP_DATA="+c.Data)
+			cmd.Env = append(os.Environ(), "LOCKSTEP_DATA="+c.DataDir)
 			out, err := cmd.CombinedOutput()
 			require.NoError(b, err, string(out))
 			took[name] = append(took[name], cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime())

@@ -11,12 +11,12 @@ import (
 	"lockstep/e2e/harness"
 )
 
-func TestSubtreesOnTheCommandLine(t *testing.T) {
+func TestRecursiveReleaseAndSetOnCommandLine(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	run := func(want int, args ...string) string {
 		t.Helper()
-		code, out := c.Run(t, args...)
+		code, out := c.RunCLI(t, args...)
 		require.Equal(t, want, code, out)
 		return out
 	}
@@ -24,8 +24,8 @@ func TestSubtreesOnTheCommandLine(t *testing.T) {
 		run(0, "set", path, "x")
 	}
 	run(1, "lock", "/a/failed", "/ab", "--persistent", "--", "false")
-	job := c.CLI(t, "lock", "/a/job", "--", "sh", "-c", "echo running; exec sleep 600")
-	job.Line(t, "running")
+	job := c.StartCLI(t, "lock", "/a/job", "--", "sh", "-c", "echo running; exec sleep 600")
+	job.WaitLine(t, "running")
 
 	assert.Contains(t, run(0, "release", "/", "--recursive", "--dry-run"), "grants at and below /: 3; nothing was changed")
 	assert.Contains(t, run(0, "set", "/a", "", "--recursive", "--dry-run", "-o", "json"), `"outcome": "untouched"`)

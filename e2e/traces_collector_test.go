@@ -18,14 +18,14 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// confidential is included in every test secret, value, label and link. It must never appear in a span.
-const confidential = "confidential"
+// secretMarker is included in every test secret, value, label and link. It must never appear in a span.
+const secretMarker = "confidential"
 
 // spanCollector receives spans by OTLP over HTTP.
 type spanCollector struct {
 	url string
-	// first stores the first span for each trace ID and name.
-	first sync.Map
+	// firstSpans stores the first span for each trace ID and name.
+	firstSpans sync.Map
 }
 
 func startSpanCollector(t *testing.T) *spanCollector {
@@ -41,10 +41,10 @@ func startSpanCollector(t *testing.T) *spanCollector {
 		assert.NoError(t, proto.Unmarshal(body, &data))
 		for _, resource := range data.GetResourceSpans() {
 			for _, scope := range resource.GetScopeSpans() {
-				assert.NotContains(t, scope.String(), confidential)
+				assert.NotContains(t, scope.String(), secretMarker)
 				for _, span := range scope.GetSpans() {
 					name := strings.TrimSuffix(span.GetName(), "_lease")
-					c.first.LoadOrStore(hex.EncodeToString(span.GetTraceId())+name, span)
+					c.firstSpans.LoadOrStore(hex.EncodeToString(span.GetTraceId())+name, span)
 				}
 			}
 		}
@@ -54,22 +54,22 @@ func startSpanCollector(t *testing.T) *spanCollector {
 	return c
 }
 
-// span waits for a span with the given trace ID and name. The name of a request also matches the span
+// waitForSpan waits for a span with the given trace ID and name. The name of a request also matches the span
 // for the corresponding lease request.
-func (c *spanCollector) span(t *testing.T, traceID, name string) (span *otlp.Span) {
+func (c *spanCollector) waitForSpan(t *testing.T, traceID, name string) (span *otlp.Span) {
 	t.Helper()
 	harness.Eventually(t, "the span "+name, func() bool {
-		found, _ := c.first.Load(traceID + name)
+		found, _ := c.firstSpans.Load(traceID + name)
 		span, _ = found.(*otlp.Span)
 		return span != nil
 	})
 	return span
 }
 
-// exportFrom configures the nodes to export spans at the given interval, in milliseconds.
-func (c *spanCollector) exportFrom(cluster *harness.Cluster, interval string) {
+// configureNodeExport configures the nodes to export spans at the given interval, in milliseconds.
+func (c *spanCollector) configureNodeExport(cluster *harness.Cluster, interval string) {
 	for _, n := range cluster.Nodes {
-		n.Enter = []string{"/usr/bin/env", "OTEL_EXPORTER_OTLP_ENDPOINT=" + c.url, "OTEL_BSP_SCHEDULE_DELAY=" + interval}
+		n.CommandPrefix = []string{"/usr/bin/env", "OTEL_EXPORTER_OTLP_ENDPOINT=" + c.url, "OTEL_BSP_SCHEDULE_DELAY=" + interval}
 	}
 }
 

@@ -20,16 +20,16 @@ import (
 
 // Form a cluster behind a firewall that silently drops one protocol, then switch the firewall to drop
 // the other. Connections must fall back automatically without losing a held lock.
-func TestClusterWorksWhileAProtocolIsBlocked(t *testing.T) {
+func TestClusterWorksWithUDPOrTCPBlocked(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "waits for timeouts")
 	for first, then := range map[relay.Protocol]relay.Protocol{relay.UDP: relay.TCP, relay.TCP: relay.UDP} {
 		t.Run(fmt.Sprintf("%s, then %s", first, then), func(t *testing.T) {
 			t.Parallel()
-			c := harness.StartCluster(t, harness.Options{Relayed: true, Before: func(c *harness.Cluster) { c.Relay.BlockProtocol(first) }})
+			c := harness.StartCluster(t, harness.Options{UseRelay: true, BeforeStart: func(c *harness.Cluster) { c.Relay.BlockProtocol(first) }})
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			session, err := c.Client(t, client.WithRequestTimeout(0)).NewSession(ctx, client.WithTTL(time.Minute))
+			session, err := c.NewClient(t, client.WithRequestTimeout(0)).NewSession(ctx, client.WithTTL(time.Minute))
 			require.NoError(t, err)
 			held, err := session.Lock("/held").Acquire(ctx)
 			require.NoError(t, err)
@@ -39,14 +39,14 @@ func TestClusterWorksWhileAProtocolIsBlocked(t *testing.T) {
 			_, err = session.Lock("/another").Acquire(ctx)
 			require.NoError(t, err)
 			t.Logf("the change of transport took %v", time.Since(began))
-			c.WaitServing(t, c.Nodes...)
+			c.WaitCaughtUp(t, c.Nodes...)
 			_, err = held.SetValue(ctx, []byte("only the holder can write this"))
 			require.NoError(t, err)
 
-			code, out := c.Run(t, "lock", "/command", "--", "true")
+			code, out := c.RunCLI(t, "lock", "/command", "--", "true")
 			require.Zero(t, code, out)
 			blocked := map[relay.Protocol]string{relay.UDP: "quic", relay.TCP: "tcp"}[then]
-			code, out = c.Run(t, "locks", "--transport", blocked, "--timeout", "500ms")
+			code, out = c.RunCLI(t, "locks", "--transport", blocked, "--timeout", "500ms")
 			require.Equal(t, 69, code, "the firewall lets %s pass: %s", blocked, out)
 			require.Contains(t, out, "only "+blocked+" was tried")
 		})
@@ -57,31 +57,31 @@ func TestClusterWorksWhileAProtocolIsBlocked(t *testing.T) {
 func TestStatusThroughATunnel(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "waits for timeouts")
-	c := harness.StartCluster(t, harness.Options{Relayed: true, Before: func(c *harness.Cluster) { c.Relay.BlockProtocol(relay.TCP) }})
+	c := harness.StartCluster(t, harness.Options{UseRelay: true, BeforeStart: func(c *harness.Cluster) { c.Relay.BlockProtocol(relay.TCP) }})
 	follower := c.Followers(c.WaitLeader(t))[0]
-	out := ends(t, c, 0, "status", "--transport", "tcp", "--endpoints", follower.Listen)
+	out := requireCLIExit(t, c, 0, "status", "--transport", "tcp", "--endpoints", follower.ListenAddress)
 	require.Contains(t, out, follower.Name+" is reachable at the endpoint")
 	require.Contains(t, out, " is reachable through "+follower.Name)
 	require.NotContains(t, out, "no response")
 	require.Contains(t, out, "OK: 3 of 3 nodes are up")
-	require.Contains(t, ends(t, c, 0, "report", t.TempDir(), "--transport", "tcp", "--endpoints", follower.Listen), "Saved")
+	require.Contains(t, requireCLIExit(t, c, 0, "report", t.TempDir(), "--transport", "tcp", "--endpoints", follower.ListenAddress), "Saved")
 }
 
 // Open more sockets than the node's file descriptor limit while its log needs to create files.
 func TestAnonymousPeersCannotExhaustFileDescriptors(t *testing.T) {
 	const files = 256
-	c := harness.StartCluster(t, harness.Options{Nodes: 1, Serve: []string{"--disk-segment-size", "64KiB"}, Before: func(c *harness.Cluster) {
-		c.Nodes[0].Enter = []string{"/bin/sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, files), "sh"}
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1, ServeArgs: []string{"--disk-segment-size", "64KiB"}, BeforeStart: func(c *harness.Cluster) {
+		c.Nodes[0].CommandPrefix = []string{"/bin/sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, files), "sh"}
 	}})
 	node := c.Nodes[0]
 	for range files {
-		for _, address := range []string{node.Address, node.Admin} {
-			silent, err := net.Dial("tcp", address)
+		for _, address := range []string{node.Address, node.AdminAddress} {
+			idle, err := net.Dial("tcp", address)
 			require.NoError(t, err)
-			defer silent.Close()
+			defer idle.Close()
 		}
 	}
-	session, err := c.Client(t).NewSession(t.Context()) // it falls back to QUIC
+	session, err := c.NewClient(t).NewSession(t.Context()) // it falls back to QUIC
 	require.NoError(t, err)
 	grant, err := session.Lock("/log").Acquire(t.Context())
 	require.NoError(t, err)

@@ -25,173 +25,171 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// ttl is long enough to survive several node restarts on a busy machine.
-const ttl = 30 * time.Second
+// upgradeSessionTTL is long enough to survive several node restarts on a busy machine.
+const upgradeSessionTTL = 30 * time.Second
 
-// trailing is the number of log entries that nodes keep before a snapshot. A node that has missed more gets a
+// raftTrailingLogs is the number of log entries that nodes keep before a snapshot. A node that has missed more gets a
 // snapshot from the leader.
-const trailing = 32
+const raftTrailingLogs = 32
 
-// snapshotEntries is the snapshot threshold set by snapshotsOften.
-const snapshotEntries = 64
+// raftSnapshotThreshold is the snapshot threshold set by frequentSnapshotFlags.
+const raftSnapshotThreshold = 64
 
-var snapshotsOften = []string{
-	"--raft-snapshot-threshold", fmt.Sprint(snapshotEntries), "--raft-snapshot-interval", "1s", "--raft-trailing-logs", fmt.Sprint(trailing),
+var frequentSnapshotFlags = []string{
+	"--raft-snapshot-threshold", fmt.Sprint(raftSnapshotThreshold), "--raft-snapshot-interval", "1s", "--raft-trailing-logs", fmt.Sprint(raftTrailingLogs),
 }
 
-// upgrade is a cluster undergoing a rolling restart under load.
-type upgrade struct {
+// rollingUpgrade is a cluster undergoing a rolling restart under load.
+type rollingUpgrade struct {
 	*harness.Cluster
-	// holders are processes that must keep their locks throughout the upgrade. watches are processes
-	// that print every value written.
-	holders, watches []*harness.Process
-	written          []string
+	// holders must keep their locks throughout the upgrade. watchers print every value written.
+	holders, watchers []*harness.Process
+	writtenPaths      []string
 }
 
 // Follow the rolling upgrade procedure in docs/operate/upgrades.md, using this build as both versions.
 // Each node catches up from a snapshot, and clients must keep their locks throughout.
 func TestUpgradeUnderLoad(t *testing.T) {
 	testenv.SkipIfShort(t, "runs a long load")
-	u := &upgrade{Cluster: harness.StartCluster(t, harness.Options{Serve: snapshotsOften})}
-	stop := u.load(t)
-	waiters := u.hold(t)
-	u.watches = append(u.watches, u.CLI(t, "watch", "/upgrade/values", "-o", "json"))
-	code, out := u.Run(t, "lock", "/upgrade/persistent", "--persistent", "--ttl", ttl.String(), "--", "false")
+	u := &rollingUpgrade{Cluster: harness.StartCluster(t, harness.Options{ServeArgs: frequentSnapshotFlags})}
+	stop := u.startLoad(t)
+	waiters := u.startHoldersAndWaiters(t)
+	u.watchers = append(u.watchers, u.StartCLI(t, "watch", "/upgrade/values", "-o", "json"))
+	code, out := u.RunCLI(t, "lock", "/upgrade/persistent", "--persistent", "--ttl", upgradeSessionTTL.String(), "--", "false")
 	require.Equal(t, 1, code, out)
-	u.use(t, "before")
+	u.writeAndReadOnEachNode(t, "before")
 
 	leader := u.WaitLeader(t)
 	for _, n := range append(u.Followers(leader), leader) {
-		u.restart(t, n)
-		u.use(t, "restarted-"+n.Name)
+		u.restartNode(t, n)
+		u.writeAndReadOnEachNode(t, "restarted-"+n.Name)
 	}
 
-	code, out = u.Run(t, "acl", "allow", "operator", "/", "admin")
+	code, out = u.RunCLI(t, "acl", "allow", "operator", "/", "admin")
 	require.Zero(t, code, out)
-	u.use(t, "permissions")
-	code, out = u.Run(t, "release", "/upgrade/persistent", "--force", "--reason", "the job is repaired")
+	u.writeAndReadOnEachNode(t, "permissions")
+	code, out = u.RunCLI(t, "release", "/upgrade/persistent", "--force", "--reason", "the job is repaired")
 	require.Zero(t, code, out)
 	stop()
 	u.checkWatches(t)
 	for i, holder := range u.holders {
-		token := holder.Line(t, "token ")
+		token := holder.WaitLine(t, "token ")
 		holder.Signal(t, syscall.SIGTERM)
-		next := waiters[i].Line(t, "token ")
-		assert.Less(t, number(t, token), number(t, next))
+		next := waiters[i].WaitLine(t, "token ")
+		assert.Less(t, mustParseUint(t, token), mustParseUint(t, next))
 	}
 }
 
-// hold lets two clients each hold a lock until the end of the test, while another client waits for it.
-func (u *upgrade) hold(t *testing.T) (waiters []*harness.Process) {
+// startHoldersAndWaiters lets two clients each hold a lock until the end of the test, while another client waits for it.
+func (u *rollingUpgrade) startHoldersAndWaiters(t *testing.T) (waiters []*harness.Process) {
 	t.Helper()
-	const say = `trap "exit 0" TERM; echo "token $LOCKSTEP_TOKEN"; while :; do sleep 0.1; done`
+	const script = `trap "exit 0" TERM; echo "token $LOCKSTEP_TOKEN"; while :; do sleep 0.1; done`
 	for _, path := range []string{"/upgrade/held/1", "/upgrade/held/2"} {
-		holder := u.CLI(t, "lock", path, "--ttl", ttl.String(), "--", "sh", "-c", say)
-		holder.Line(t, "token ")
-		waiter := u.CLI(t, "lock", path, "--ttl", ttl.String(), "--", "sh", "-c", say)
-		waiter.Line(t, "lockstep: waiting for "+path)
+		holder := u.StartCLI(t, "lock", path, "--ttl", upgradeSessionTTL.String(), "--", "sh", "-c", script)
+		holder.WaitLine(t, "token ")
+		waiter := u.StartCLI(t, "lock", path, "--ttl", upgradeSessionTTL.String(), "--", "sh", "-c", script)
+		waiter.WaitLine(t, "lockstep: waiting for "+path)
 		u.holders, waiters = append(u.holders, holder), append(waiters, waiter)
 	}
 	return waiters
 }
 
-// use writes a value through each node and reads it back there.
-func (u *upgrade) use(t *testing.T, stage string) {
+func (u *rollingUpgrade) writeAndReadOnEachNode(t *testing.T, stage string) {
 	t.Helper()
 	for _, n := range u.Nodes {
 		path := fmt.Sprintf("/upgrade/values/%s-%s", stage, n.Name)
-		code, out := u.Run(t, "set", path, stage, "--endpoints", n.Address)
+		code, out := u.RunCLI(t, "set", path, stage, "--endpoints", n.Address)
 		require.Zero(t, code, out)
-		code, out = u.Run(t, "get", path, "--endpoints", n.Address)
+		code, out = u.RunCLI(t, "get", path, "--endpoints", n.Address)
 		require.Zero(t, code, out)
 		assert.Equal(t, stage, out)
-		u.written = append(u.written, path)
+		u.writtenPaths = append(u.writtenPaths, path)
 	}
 	for _, holder := range u.holders {
-		require.False(t, holder.Ended(), "a client lost its lock: %s", holder.Output())
+		require.False(t, holder.Exited(), "a client lost its lock: %s", holder.Output())
 	}
 	t.Logf("%s: %s leads", stage, u.WaitLeader(t).Name)
 }
 
-// restart stops a node, and starts it again once it needs a snapshot to catch up.
-func (u *upgrade) restart(t *testing.T, n *harness.Node) {
+// restartNode stops a node, and starts it again once it needs a snapshot to catch up.
+func (u *rollingUpgrade) restartNode(t *testing.T, n *harness.Node) {
 	t.Helper()
-	u.stop(t, n)
-	missed := u.newestSnapshot(t, n)
+	u.stopNode(t, n)
+	missed := u.latestSnapshotIndex(t, n)
 	harness.Eventually(t, "a snapshot of the leader", func() bool {
 		leader := u.Leader()
-		return leader != nil && u.newestSnapshot(t, leader) > missed+snapshotEntries+2*trailing
+		return leader != nil && u.latestSnapshotIndex(t, leader) > missed+raftSnapshotThreshold+2*raftTrailingLogs
 	})
 	n.Start(t)
-	u.settle(t)
+	u.waitHealthy(t)
 }
 
-func (u *upgrade) stop(t *testing.T, n *harness.Node) {
+func (u *rollingUpgrade) stopNode(t *testing.T, n *harness.Node) {
 	t.Helper()
 	n.Process.Signal(t, syscall.SIGTERM)
 	require.Zero(t, n.Process.Wait(t), n.Process.Output())
 }
 
-// settle waits for the cluster to recover, as described in docs/operate/upgrades.md.
-func (u *upgrade) settle(t *testing.T) {
+// waitHealthy waits for the cluster to recover, as described in docs/operate/upgrades.md.
+func (u *rollingUpgrade) waitHealthy(t *testing.T) {
 	t.Helper()
-	code, out := u.Run(t, "status", "--wait", "1m")
+	code, out := u.RunCLI(t, "status", "--wait", "1m")
 	require.Zero(t, code, out)
 }
 
-// newestSnapshot returns the index of a node's latest snapshot. Snapshots are named INDEX-TERM.snapshot.
-func (u *upgrade) newestSnapshot(t *testing.T, n *harness.Node) (newest uint64) {
+// latestSnapshotIndex returns the index of a node's latest snapshot. Snapshots are named INDEX-TERM.snapshot.
+func (u *rollingUpgrade) latestSnapshotIndex(t *testing.T, n *harness.Node) (newest uint64) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(u.Data, n.Name, "data", "snapshots", "*.snapshot"))
+	files, err := filepath.Glob(filepath.Join(u.DataDir, n.Name, "data", "snapshots", "*.snapshot"))
 	require.NoError(t, err)
 	for _, file := range files {
 		index, _, _ := strings.Cut(filepath.Base(file), "-")
-		newest = max(newest, number(t, index))
+		newest = max(newest, mustParseUint(t, index))
 	}
 	return newest
 }
 
-func number(t *testing.T, text string) uint64 {
+func mustParseUint(t *testing.T, text string) uint64 {
 	t.Helper()
 	n, err := strconv.ParseUint(text, 10, 64)
 	require.NoError(t, err)
 	return n
 }
 
-// critical is a critical section that logs the client's name and token, and fails if two clients overlap.
-const critical = `mkdir "$ROOM/inside" && echo "$LOCKSTEP_TOKEN $NAME" >>"$ROOM/log" && sleep 0.02 && rmdir "$ROOM/inside"`
+// criticalSectionScript logs the client's name and token, and fails if two clients overlap.
+const criticalSectionScript = `mkdir "$ROOM/inside" && echo "$LOCKSTEP_TOKEN $NAME" >>"$ROOM/log" && sleep 0.02 && rmdir "$ROOM/inside"`
 
-// load starts clients that acquire and release locks. The returned function stops them and checks that
+// startLoad starts clients that acquire and release locks. The returned function stops them and checks that
 // every acquire succeeded, no holders overlapped, no locks were lost, and tokens increased.
-func (u *upgrade) load(t *testing.T) (stop func()) {
+func (u *rollingUpgrade) startLoad(t *testing.T) (stop func()) {
 	t.Helper()
-	room := t.TempDir()
+	dir := t.TempDir()
 	var loops []*harness.Process
 	for _, name := range []string{"a", "b"} {
-		loops = append(loops, harness.Start(t, harness.Command{
+		loops = append(loops, harness.StartProcess(t, harness.Command{
 			Path: "/bin/sh",
 			Args: []string{"-c", `until [ -e "$ROOM/over" ]; do "$PROGRAM" lock /upgrade/room --ttl "$TTL" -- sh -c "$CRITICAL" || exit 1; done`},
 			Env: []string{
-				"LOCKSTEP_DATA=" + u.Data, "ROOM=" + room, "CRITICAL=" + critical,
-				"PROGRAM=" + harness.Binary(t, "lockstep"), "NAME=" + name, "TTL=" + ttl.String(),
+				"LOCKSTEP_DATA=" + u.DataDir, "ROOM=" + dir, "CRITICAL=" + criticalSectionScript,
+				"PROGRAM=" + harness.BinaryPath(t, "lockstep"), "NAME=" + name, "TTL=" + upgradeSessionTTL.String(),
 			},
 		}))
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
-	var over atomic.Bool
+	var stopped atomic.Bool
 	var lost atomic.Int32
-	var validities harness.Validities
+	var intervals harness.GrantIntervals
 	var workers sync.WaitGroup
 	for i := range 4 {
-		cl := u.Client(t, client.WithRequestTimeout(0))
-		session, err := cl.NewSession(ctx, client.WithTTL(ttl))
+		cl := u.NewClient(t, client.WithRequestTimeout(0))
+		session, err := cl.NewSession(ctx, client.WithTTL(upgradeSessionTTL))
 		require.NoError(t, err)
-		w := worker{
-			name: fmt.Sprint(i), client: cl, path: fmt.Sprint("/upgrade/workers/", i%2), validities: &validities, lost: &lost, session: session,
+		w := lockWorker{
+			name: fmt.Sprint(i), client: cl, path: fmt.Sprint("/upgrade/workers/", i%2), intervals: &intervals, lostLockCount: &lost, session: session,
 		}
 		workers.Go(func() {
-			for !over.Load() && ctx.Err() == nil {
-				if err := w.round(ctx); err != nil && ctx.Err() == nil {
+			for !stopped.Load() && ctx.Err() == nil {
+				if err := w.runRound(ctx); err != nil && ctx.Err() == nil {
 					assert.NoError(t, err)
 					return
 				}
@@ -203,33 +201,33 @@ func (u *upgrade) load(t *testing.T) (stop func()) {
 		workers.Wait()
 	})
 	return func() {
-		over.Store(true)
+		stopped.Store(true)
 		workers.Wait()
 		assert.Zero(t, lost.Load(), "locks lost")
-		require.NoError(t, validities.Check())
-		require.NoError(t, os.WriteFile(filepath.Join(room, "over"), nil, 0o600))
+		require.NoError(t, intervals.CheckMutualExclusion())
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "over"), nil, 0o600))
 		for _, loop := range loops {
 			require.Zero(t, loop.Wait(t), loop.Output())
 		}
-		log, err := os.ReadFile(filepath.Join(room, "log"))
+		log, err := os.ReadFile(filepath.Join(dir, "log"))
 		require.NoError(t, err)
 		entries := map[string]int{}
 		var last uint64
 		for line := range strings.Lines(string(log)) {
 			token, name, _ := strings.Cut(strings.TrimSpace(line), " ")
 			entries[name]++
-			require.Greater(t, number(t, token), last, "a token did not rise")
-			last = number(t, token)
+			require.Greater(t, mustParseUint(t, token), last, "a token did not rise")
+			last = mustParseUint(t, token)
 		}
 		assert.Greater(t, min(entries["a"], entries["b"]), 10, entries)
-		t.Logf("%d grants in Go, and with the command lines %v", len(validities.All()), entries)
+		t.Logf("%d grants in Go, and with the command lines %v", len(intervals.All()), entries)
 	}
 }
 
 // checkWatches checks that each watch has printed each value once, in order.
-func (u *upgrade) checkWatches(t *testing.T) {
+func (u *rollingUpgrade) checkWatches(t *testing.T) {
 	t.Helper()
-	for _, watch := range u.watches {
+	for _, watch := range u.watchers {
 		var seen []string
 		harness.Eventually(t, "the last value to be seen", func() bool {
 			seen = nil
@@ -239,8 +237,8 @@ func (u *upgrade) checkWatches(t *testing.T) {
 					seen = append(seen, event.Path)
 				}
 			}
-			return slices.Contains(seen, u.written[len(u.written)-1])
+			return slices.Contains(seen, u.writtenPaths[len(u.writtenPaths)-1])
 		})
-		assert.Equal(t, u.written, seen)
+		assert.Equal(t, u.writtenPaths, seen)
 	}
 }

@@ -16,48 +16,48 @@ import (
 )
 
 var (
-	row       = regexp.MustCompile(`(?m)^\| (\w+) \| (\w+) \| (.+) \|$`)
-	function  = regexp.MustCompile("`([a-z/]+): (\\w+)`")
-	next      = regexp.MustCompile(`(?s)\nNext ==\n(.*?)\n\n`)
-	called    = regexp.MustCompile(`([A-Z]\w*)(?:\([^()]*\))?\s*$`)
-	invariant = regexp.MustCompile(`(?m)^    (\w+)$`)
+	actionRowPattern     = regexp.MustCompile(`(?m)^\| (\w+) \| (\w+) \| (.+) \|$`)
+	goFunctionRefPattern = regexp.MustCompile("`([a-z/]+): (\\w+)`")
+	nextRelationPattern  = regexp.MustCompile(`(?s)\nNext ==\n(.*?)\n\n`)
+	actionCallPattern    = regexp.MustCompile(`([A-Z]\w*)(?:\([^()]*\))?\s*$`)
+	invariantNamePattern = regexp.MustCompile(`(?m)^    (\w+)$`)
 )
 
-func read(t *testing.T, file string) string {
+func readFile(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	require.NoError(t, err)
 	return string(text)
 }
 
-// specified returns the source of each module that has a TLC configuration, keyed by module name.
-func specified(t *testing.T) map[string]string {
+// loadConfiguredModules returns the source of each module that has a TLC configuration, keyed by module name.
+func loadConfiguredModules(t *testing.T) map[string]string {
 	t.Helper()
 	configurations, err := filepath.Glob("*.cfg")
 	require.NoError(t, err)
 	modules := map[string]string{}
 	for _, c := range configurations {
 		module, _, _ := strings.Cut(strings.TrimSuffix(c, ".cfg"), "_")
-		modules[module] = read(t, module+".tla")
+		modules[module] = readFile(t, module+".tla")
 	}
 	require.NotEmpty(t, modules)
 	return modules
 }
 
-// defines reports whether a module defines the named operator, with or without arguments.
-func defines(module, name string) bool {
+// definesOperator reports whether a module defines the named operator, with or without arguments.
+func definesOperator(module, name string) bool {
 	return regexp.MustCompile(`(?m)^` + name + `(\([^)]*\))? ==`).MatchString(module)
 }
 
-// source returns a package's source code, excluding tests.
-func source(t *testing.T, folder string) string {
+// readPackageSource returns a package's source code, excluding tests.
+func readPackageSource(t *testing.T, dir string) string {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join("..", folder, "*.go"))
+	files, err := filepath.Glob(filepath.Join("..", dir, "*.go"))
 	require.NoError(t, err)
 	var all strings.Builder
 	for _, f := range files {
 		if !strings.HasSuffix(f, "_test.go") {
-			all.WriteString(read(t, f))
+			all.WriteString(readFile(t, f))
 		}
 	}
 	return all.String()
@@ -65,51 +65,51 @@ func source(t *testing.T, folder string) string {
 
 // Every row in the README's action table must refer to a TLA+ action and Go functions that exist.
 func TestActionTableIsCurrent(t *testing.T) {
-	rows := row.FindAllStringSubmatch(read(t, "README.md"), -1)
+	rows := actionRowPattern.FindAllStringSubmatch(readFile(t, "README.md"), -1)
 	require.Greater(t, len(rows), 50, "the test looks at the wrong place")
 	for _, r := range rows {
 		module, action := r[1], r[2]
 		if module == "module" {
 			continue
 		}
-		assert.True(t, defines(read(t, module+".tla"), action), "%s does not define %s", module, action)
-		for _, f := range function.FindAllStringSubmatch(r[3], -1) {
+		assert.True(t, definesOperator(readFile(t, module+".tla"), action), "%s does not define %s", module, action)
+		for _, f := range goFunctionRefPattern.FindAllStringSubmatch(r[3], -1) {
 			declared := regexp.MustCompile(`(?m)^func (\([^)]*\) )?` + f[2] + `[\[(]`)
-			assert.True(t, declared.MatchString(source(t, f[1])),
+			assert.True(t, declared.MatchString(readPackageSource(t, f[1])),
 				"%s of %s stands for %s, which is no function: say in tla/README.md what it stands for now", action, module, f[0])
 		}
 	}
 }
 
 // Every source file mentioned in a module's header comment must exist.
-func TestOpeningPagesNameFilesThatExist(t *testing.T) {
-	for module, text := range specified(t) {
+func TestModuleHeadersNameExistingFiles(t *testing.T) {
+	for module, text := range loadConfiguredModules(t) {
 		_, page, found := strings.Cut(text, "Code:")
 		require.True(t, found, module)
 		page, _, _ = strings.Cut(page, "(****")
-		folders := regexp.MustCompile(`\b(engine|client|nodes)(/\w+)*`).FindAllString(page, -1)
-		require.NotEmpty(t, folders, module)
-		for _, folder := range folders {
-			assert.DirExists(t, filepath.Join("..", folder), module)
+		dirs := regexp.MustCompile(`\b(engine|client|nodes)(/\w+)*`).FindAllString(page, -1)
+		require.NotEmpty(t, dirs, module)
+		for _, dir := range dirs {
+			assert.DirExists(t, filepath.Join("..", dir), module)
 		}
 		for _, file := range regexp.MustCompile(`\w+\.go\b`).FindAllString(page, -1) {
-			assert.True(t, slices.ContainsFunc(folders, func(folder string) bool {
-				_, err := os.Stat(filepath.Join("..", folder, file))
+			assert.True(t, slices.ContainsFunc(dirs, func(dir string) bool {
+				_, err := os.Stat(filepath.Join("..", dir, file))
 				return err == nil
-			}), "%s stands for %s, which is in none of %v", module, file, folders)
+			}), "%s stands for %s, which is in none of %v", module, file, dirs)
 		}
 	}
 }
 
 // Every action in a module's Next relation must be listed in the README's action table.
 func TestEveryActionIsInTheTable(t *testing.T) {
-	readme := read(t, "README.md")
-	for module, text := range specified(t) {
+	readme := readFile(t, "README.md")
+	for module, text := range loadConfiguredModules(t) {
 		found := 0
 		var look func(body string)
 		look = func(body string) {
 			for part := range strings.SplitSeq(body, `\/ `) {
-				name := called.FindStringSubmatch(part)
+				name := actionCallPattern.FindStringSubmatch(part)
 				if name == nil {
 					continue
 				}
@@ -123,7 +123,7 @@ func TestEveryActionIsInTheTable(t *testing.T) {
 					"say in the table of tla/README.md what %s of %s stands for", name[1], module)
 			}
 		}
-		body := next.FindStringSubmatch(text)
+		body := nextRelationPattern.FindStringSubmatch(text)
 		if assert.NotNil(t, body, "%s has no Next", module) {
 			look(body[1])
 		}
@@ -133,19 +133,19 @@ func TestEveryActionIsInTheTable(t *testing.T) {
 
 // Every invariant in a TLC configuration must be defined and have a mutant.
 func TestEveryInvariantHasAMutant(t *testing.T) {
-	mutants := read(t, "mutants.json")
-	modules := specified(t)
+	mutants := readFile(t, "mutants.json")
+	modules := loadConfiguredModules(t)
 	configurations, err := filepath.Glob("*.cfg")
 	require.NoError(t, err)
 	for _, c := range configurations {
 		module, _, _ := strings.Cut(strings.TrimSuffix(c, ".cfg"), "_")
-		_, list, found := strings.Cut(read(t, c), "\nINVARIANTS\n")
+		_, list, found := strings.Cut(readFile(t, c), "\nINVARIANTS\n")
 		require.True(t, found, c)
 		_, mutated, found := strings.Cut(mutants, `"`+module+`": [`)
 		require.True(t, found, module)
 		mutated, _, _ = strings.Cut(mutated, "\n  ]")
-		for _, name := range invariant.FindAllStringSubmatch(list, -1) {
-			assert.True(t, defines(modules[module], name[1]), "%s lists %s, which %s does not define", c, name[1], module)
+		for _, name := range invariantNamePattern.FindAllStringSubmatch(list, -1) {
+			assert.True(t, definesOperator(modules[module], name[1]), "%s lists %s, which %s does not define", c, name[1], module)
 			assert.True(t, strings.Contains(mutated, `"violates": "`+name[1]+`"`), "%s: no mutant in tla/mutants.json violates %s", c, name[1])
 		}
 	}
@@ -158,7 +158,7 @@ func TestEveryConfigurationListsAllInvariants(t *testing.T) {
 	require.NoError(t, err)
 	for _, c := range configurations {
 		module, _, _ := strings.Cut(strings.TrimSuffix(c, ".cfg"), "_")
-		_, rules, found := strings.Cut(read(t, module+".tla"), "(* Invariants *)")
+		_, rules, found := strings.Cut(readFile(t, module+".tla"), "(* Invariants *)")
 		require.True(t, found, module)
 		listed := 0
 		for _, d := range regexp.MustCompile(`(?m)^(\w+) ==`).FindAllStringSubmatch(rules, -1) {
@@ -166,15 +166,15 @@ func TestEveryConfigurationListsAllInvariants(t *testing.T) {
 				continue
 			}
 			listed++
-			assert.True(t, strings.Contains(read(t, c), "\n    "+d[1]+"\n"), "%s does not list %s, which %s says must hold", c, d[1], module)
+			assert.True(t, strings.Contains(readFile(t, c), "\n    "+d[1]+"\n"), "%s does not list %s, which %s says must hold", c, d[1], module)
 		}
 		assert.Greater(t, listed, 2, module)
 	}
 }
 
 // projection.mjs must either map each kind of state change to a specification step, or explain why it has none.
-func TestEveryChangeIsMapped(t *testing.T) {
-	projection, locks, sessions := read(t, "projection.mjs"), read(t, "locktrace.mjs"), read(t, "sessiontrace.mjs")
+func TestEveryChangeKindIsMappedToSpec(t *testing.T) {
+	projection, locks, sessions := readFile(t, "projection.mjs"), readFile(t, "locktrace.mjs"), readFile(t, "sessiontrace.mjs")
 	found := 0
 	for kind := history.ChangeKind(1); kind < 255; kind++ {
 		name, err := kind.MarshalText()
@@ -191,10 +191,10 @@ func TestEveryChangeIsMapped(t *testing.T) {
 
 // projection.mjs must handle every history event kind and rejection reason.
 func TestEveryEventAndRejectionIsMapped(t *testing.T) {
-	projection, found := read(t, "projection.mjs"), 0
+	projection, found := readFile(t, "projection.mjs"), 0
 	for n := 1; n < 255; n++ {
-		for _, of := range []encoding.TextMarshaler{history.Kind(n), history.Reason(n)} {
-			name, err := of.MarshalText()
+		for _, value := range []encoding.TextMarshaler{history.Kind(n), history.Reason(n)} {
+			name, err := value.MarshalText()
 			if err != nil {
 				continue
 			}
@@ -211,10 +211,10 @@ func TestEveryEventAndRejectionIsMapped(t *testing.T) {
 func TestGuaranteesCiteExistingInvariants(t *testing.T) {
 	found := 0
 	for _, m := range regexp.MustCompile(`\[(\w+)\]\(\.\./\.\./tla/\w+\.tla\): ([^;|]+)`).
-		FindAllStringSubmatch(read(t, "../docs/internals/guarantees.md"), -1) {
+		FindAllStringSubmatch(readFile(t, "../docs/internals/guarantees.md"), -1) {
 		for _, name := range regexp.MustCompile("`(\\w+)`").FindAllStringSubmatch(m[2], -1) {
-			assert.True(t, defines(read(t, m[1]+".tla"), name[1]), "%s does not define %s", m[1], name[1])
-			assert.True(t, strings.Contains(read(t, m[1]+".cfg"), "    "+name[1]+"\n"), "%s.cfg does not list %s", m[1], name[1])
+			assert.True(t, definesOperator(readFile(t, m[1]+".tla"), name[1]), "%s does not define %s", m[1], name[1])
+			assert.True(t, strings.Contains(readFile(t, m[1]+".cfg"), "    "+name[1]+"\n"), "%s.cfg does not list %s", m[1], name[1])
 			found++
 		}
 	}

@@ -33,8 +33,8 @@ type recordedData struct {
 
 func TestDataOfEveryRelease(t *testing.T) {
 	testenv.ForEachReleaseFixture(t, "data", recordData, func(t *testing.T, d recordedData) {
-		t.Run("data directory", d.start)
-		t.Run("backup", d.restore)
+		t.Run("data directory", d.testStartFromDataDir)
+		t.Run("backup", d.testRestoreFromBackup)
 	})
 }
 
@@ -42,18 +42,18 @@ func TestDataOfEveryRelease(t *testing.T) {
 // listens there, and clients use the node's endpoint instead.
 const recordedAddress = "127.0.0.1:1"
 
-// oneNode configures a single node with small files and 100 years of audit log retention.
-func oneNode(flags ...string) harness.Options {
-	return harness.Options{Nodes: 1, Serve: append(flags, "--disk-segment-size=64KiB", "--audit-keep=876000h")}
+// singleNodeOptions configures a single node with small files and 100 years of audit log retention.
+func singleNodeOptions(flags ...string) harness.Options {
+	return harness.Options{NodeCount: 1, ServeArgs: append(flags, "--disk-segment-size=64KiB", "--audit-keep=876000h")}
 }
 
 func recordData(t *testing.T) recordedData {
-	c := harness.StartCluster(t, oneNode("--advertise", recordedAddress, "--members", "n1="+recordedAddress,
+	c := harness.StartCluster(t, singleNodeOptions("--advertise", recordedAddress, "--members", "n1="+recordedAddress,
 		"--raft-snapshot-threshold=64", "--raft-snapshot-interval=1s"))
-	cl := c.Client(t)
-	c.Must(t, "acl", "allow", "operator", "/", "admin")
-	c.Must(t, "acl", "allow", "ci", "/builds", "admin")
-	c.Must(t, "lock", "/migration", "--once", "v1", "--", "true")
+	cl := c.NewClient(t)
+	c.MustRunCLI(t, "acl", "allow", "operator", "/", "admin")
+	c.MustRunCLI(t, "acl", "allow", "ci", "/builds", "admin")
+	c.MustRunCLI(t, "lock", "/migration", "--once", "v1", "--", "true")
 	_, password, err := admin.New(cl).IssuePassword(t.Context(), "ci", "", admin.PasswordLimits{})
 	require.NoError(t, err)
 	lease, err := cl.AcquireLease(t.Context(), client.LeaseRequest{Path: "/leased", TTL: client.NoTTL, Secret: leaseSecret})
@@ -62,9 +62,9 @@ func recordData(t *testing.T) recordedData {
 	harness.Eventually(t, "a snapshot", func() bool {
 		_, err := cl.SetValue(t.Context(), "/early", []byte("in the snapshot"))
 		require.NoError(t, err)
-		return c.Status(c.Nodes[0]).SnapshotIndex > 0
+		return c.NodeStatus(c.Nodes[0]).SnapshotIndex > 0
 	})
-	c.Must(t, "set", "/late", "in the log")
+	c.MustRunCLI(t, "set", "/late", "in the log")
 	var backup bytes.Buffer
 	require.NoError(t, admin.New(cl).Backup(t.Context(), &backup))
 	require.NoError(t, cl.Close())
@@ -80,9 +80,9 @@ func recordData(t *testing.T) recordedData {
 	return d
 }
 
-func (d recordedData) start(t *testing.T) {
-	options := oneNode("--advertise", recordedAddress)
-	options.Before = func(c *harness.Cluster) {
+func (d recordedData) testStartFromDataDir(t *testing.T) {
+	options := singleNodeOptions("--advertise", recordedAddress)
+	options.BeforeStart = func(c *harness.Cluster) {
 		for name, content := range d.Files {
 			file := filepath.Join(c.Layout().NodeDataDir("n1"), name)
 			require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o700))
@@ -90,37 +90,37 @@ func (d recordedData) start(t *testing.T) {
 		}
 	}
 	c := harness.StartCluster(t, options)
-	assert.Contains(t, c.Must(t, "history", "/leased", "--since", "876000h"), "granted")
-	d.check(t, c)
-	assert.NoError(t, c.Client(t).Lease(leaseSecret).Release(t.Context()))
+	assert.Contains(t, c.MustRunCLI(t, "history", "/leased", "--since", "876000h"), "granted")
+	d.checkClusterState(t, c)
+	assert.NoError(t, c.NewClient(t).Lease(leaseSecret).Release(t.Context()))
 
 	// The files now contain data written by both versions.
 	c.Nodes[0].Kill(t)
 	c.Nodes[0].Start(t)
 	c.WaitLeader(t)
-	c.Must(t, "lock", "/leased", "--try", "--", "true")
+	c.MustRunCLI(t, "lock", "/leased", "--try", "--", "true")
 }
 
-func (d recordedData) restore(t *testing.T) {
+func (d recordedData) testRestoreFromBackup(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "released.backup")
 	require.NoError(t, os.WriteFile(file, d.Backup, 0o600))
-	options := oneNode()
-	options.Before = func(c *harness.Cluster) {
-		c.Restore(t, "n1", file, "--members", "config")
+	options := singleNodeOptions()
+	options.BeforeStart = func(c *harness.Cluster) {
+		c.RestoreBackup(t, "n1", file, "--members", "config")
 	}
-	d.check(t, harness.StartCluster(t, options))
+	d.checkClusterState(t, harness.StartCluster(t, options))
 }
 
-func (d recordedData) check(t *testing.T, c *harness.Cluster) {
+func (d recordedData) checkClusterState(t *testing.T, c *harness.Cluster) {
 	t.Helper()
-	assert.Equal(t, "in the snapshot", c.Must(t, "get", "/early"))
-	assert.Equal(t, "in the log", c.Must(t, "get", "/late"))
-	assert.Regexp(t, `ci +/builds`, c.Must(t, "acl"))
-	assert.Contains(t, c.Must(t, "passwords"), d.Password)
-	c.Must(t, "lock", "/migration", "--once", "v1", "--", "false") // skipped because it already ran
-	code, out := c.Run(t, "lock", "/leased", "--try", "--", "true")
+	assert.Equal(t, "in the snapshot", c.MustRunCLI(t, "get", "/early"))
+	assert.Equal(t, "in the log", c.MustRunCLI(t, "get", "/late"))
+	assert.Regexp(t, `ci +/builds`, c.MustRunCLI(t, "acl"))
+	assert.Contains(t, c.MustRunCLI(t, "passwords"), d.Password)
+	c.MustRunCLI(t, "lock", "/migration", "--once", "v1", "--", "false") // skipped because it already ran
+	code, out := c.RunCLI(t, "lock", "/leased", "--try", "--", "true")
 	assert.Equal(t, 75, code, out)
-	grant, err := c.Client(t).Acquire(t.Context(), "/new")
+	grant, err := c.NewClient(t).Acquire(t.Context(), "/new")
 	require.NoError(t, err)
 	assert.Greater(t, grant.Token(), d.Token)
 }

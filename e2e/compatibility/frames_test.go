@@ -26,11 +26,11 @@ import (
 // Replay each released client's requests. The responses must include every field that the released
 // server sent, and may add more.
 func TestFramesOfEveryRelease(t *testing.T) {
-	testenv.ForEachReleaseFixture(t, "frames", recordConversation, func(t *testing.T, released conversation) {
+	testenv.ForEachReleaseFixture(t, "frames", recordConnection, func(t *testing.T, released recordedConnection) {
 		synctest.Test(t, func(t *testing.T) {
 			for i, responses := range released.replay(t) {
 				stream := released.Streams[i]
-				want, got := decode(t, stream.Purpose, stream.Responses), decode(t, stream.Purpose, responses)
+				want, got := decodeNodeFrames(t, stream.Purpose, stream.Responses), decodeNodeFrames(t, stream.Purpose, responses)
 				require.NotEmpty(t, want)
 				require.Len(t, got, len(want), "stream %d", i)
 				for n := range want {
@@ -42,7 +42,7 @@ func TestFramesOfEveryRelease(t *testing.T) {
 }
 
 // replay sends the recorded requests to a new node and returns its responses, grouped by stream.
-func (c conversation) replay(t *testing.T) [][]byte {
+func (c recordedConnection) replay(t *testing.T) [][]byte {
 	network, cluster := startNode(t)
 	var reading sync.WaitGroup
 	defer reading.Wait()
@@ -66,8 +66,8 @@ func (c conversation) replay(t *testing.T) [][]byte {
 	return responses
 }
 
-// decode returns the fields of each frame that a node sent on a stream.
-func decode(t *testing.T, purpose transport.StreamPurpose, data []byte) (frames [][]string) {
+// decodeNodeFrames returns the fields of each frame that a node sent on a stream.
+func decodeNodeFrames(t *testing.T, purpose transport.StreamPurpose, data []byte) (frames [][]string) {
 	t.Helper()
 	reader := transport.NewFrameReader(bytes.NewReader(data), transport.MaxFrame)
 	for {
@@ -85,19 +85,19 @@ func decode(t *testing.T, purpose transport.StreamPurpose, data []byte) (frames 
 			return frames
 		}
 		require.NoError(t, err)
-		frames = append(frames, fields(t, "", frame.ProtoReflect()))
+		frames = append(frames, flattenMessageFields(t, "", frame.ProtoReflect()))
 	}
 }
 
-// varying lists fields with no compatibility guarantee: messages, positions, and times that depend on
+// unstableFields lists fields with no compatibility guarantee: messages, positions, and times that depend on
 // election timing.
-var varying = []protoreflect.Name{
+var unstableFields = []protoreflect.Name{
 	"message", "detail", "cluster_id", "index", "term", "now_ns", "time_ns",
 	"opened_at_ns", "expires_at_ns", "granted_at_ns", "queued_at_ns",
 }
 
-// fields returns a line such as ".granted.token=1" for each field that is set.
-func fields(t *testing.T, path string, m protoreflect.Message) []string {
+// flattenMessageFields returns a line such as ".granted.token=1" for each field that is set.
+func flattenMessageFields(t *testing.T, path string, m protoreflect.Message) []string {
 	t.Helper()
 	assert.Empty(t, m.GetUnknown(), "%s has lost a field", m.Descriptor().Name())
 	lines := []string{path}
@@ -105,10 +105,10 @@ func fields(t *testing.T, path string, m protoreflect.Message) []string {
 		name := path + "." + string(field.Name())
 		add := func(name string, value protoreflect.Value) {
 			switch {
-			case slices.Contains(varying, field.Name()):
+			case slices.Contains(unstableFields, field.Name()):
 				lines = append(lines, name)
 			case field.Message() != nil:
-				lines = append(lines, fields(t, name, value.Message())...)
+				lines = append(lines, flattenMessageFields(t, name, value.Message())...)
 			default:
 				lines = append(lines, name+"="+value.String())
 			}

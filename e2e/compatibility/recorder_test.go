@@ -19,8 +19,8 @@ import (
 	"lockstep/transport"
 )
 
-// conversation is a recording of one connection between the Go client and a node.
-type conversation struct {
+// recordedConnection is a recording of one connection between the Go client and a node.
+type recordedConnection struct {
 	// ClusterID is the random ID that the client echoes back.
 	ClusterID string
 	Streams   []recordedStream
@@ -50,26 +50,26 @@ func startNode(t *testing.T) (network transport.Network, c *nodestest.Cluster) {
 	return network, c
 }
 
-func recordConversation(t *testing.T) (recorded conversation) {
+func recordConnection(t *testing.T) (recorded recordedConnection) {
 	synctest.Test(t, func(t *testing.T) {
 		network, c := startNode(t)
 		defer c.Stop()
 		id := c.Node("n1").Status().GetClusterId()
-		r := &recorder{Network: network}
+		r := &recordingNetwork{Network: network}
 		deps := client.Deps{Network: r, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2))}
 		cl, err := client.New(t.Context(), client.DefaultConfig(c.Addresses()...), deps)
 		require.NoError(t, err)
 		defer cl.Close()
-		useLocks(t, cl)
+		runRecordedWorkload(t, cl)
 		time.Sleep(time.Second)
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		recorded = conversation{ClusterID: id, Streams: slices.Clone(r.Streams), Writes: r.Writes}
+		recorded = recordedConnection{ClusterID: id, Streams: slices.Clone(r.Streams), Writes: r.Writes}
 	})
 	return recorded
 }
 
-func useLocks(t *testing.T, cl *client.Client) {
+func runRecordedWorkload(t *testing.T, cl *client.Client) {
 	ctx := t.Context()
 	// Advance time between steps to make the frame order deterministic.
 	step := func(err error) {
@@ -127,27 +127,27 @@ func useLocks(t *testing.T, cl *client.Client) {
 	step(second.End(ctx))
 }
 
-// recorder is a network that records the conversation on its only connection.
-type recorder struct {
+// recordingNetwork records the traffic on its only connection.
+type recordingNetwork struct {
 	transport.Network
-	opened time.Time
+	openedAt time.Time
 
 	mu sync.Mutex
-	conversation
+	recordedConnection
 }
 
-func (r *recorder) Dial(ctx context.Context, address string) (transport.Conn, error) {
+func (r *recordingNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
 	conn, err := r.Network.Dial(ctx, address)
 	if err != nil {
 		return nil, err
 	}
-	r.opened = time.Now()
+	r.openedAt = time.Now()
 	return recordingConn{conn, r}, nil
 }
 
 type recordingConn struct {
 	transport.Conn
-	to *recorder
+	recorder *recordingNetwork
 }
 
 func (c recordingConn) OpenStream(ctx context.Context, purpose transport.StreamPurpose) (transport.Stream, error) {
@@ -155,30 +155,30 @@ func (c recordingConn) OpenStream(ctx context.Context, purpose transport.StreamP
 	if err != nil {
 		return nil, err
 	}
-	c.to.mu.Lock()
-	defer c.to.mu.Unlock()
-	c.to.Streams = append(c.to.Streams, recordedStream{Purpose: purpose})
-	return recordingStream{stream, c.to, len(c.to.Streams) - 1}, nil
+	c.recorder.mu.Lock()
+	defer c.recorder.mu.Unlock()
+	c.recorder.Streams = append(c.recorder.Streams, recordedStream{Purpose: purpose})
+	return recordingStream{stream, c.recorder, len(c.recorder.Streams) - 1}, nil
 }
 
 type recordingStream struct {
 	transport.Stream
-	to    *recorder
-	index int
+	recorder    *recordingNetwork
+	streamIndex int
 }
 
 func (s recordingStream) Write(p []byte) (int, error) {
-	s.to.mu.Lock()
-	s.to.Writes = append(s.to.Writes, recordedWrite{At: time.Since(s.to.opened), Stream: s.index, Data: slices.Clone(p)})
-	s.to.mu.Unlock()
+	s.recorder.mu.Lock()
+	s.recorder.Writes = append(s.recorder.Writes, recordedWrite{At: time.Since(s.recorder.openedAt), Stream: s.streamIndex, Data: slices.Clone(p)})
+	s.recorder.mu.Unlock()
 	return s.Stream.Write(p)
 }
 
 func (s recordingStream) Read(p []byte) (int, error) {
 	n, err := s.Stream.Read(p)
-	s.to.mu.Lock()
-	defer s.to.mu.Unlock()
-	stream := &s.to.Streams[s.index]
+	s.recorder.mu.Lock()
+	defer s.recorder.mu.Unlock()
+	stream := &s.recorder.Streams[s.streamIndex]
 	stream.Responses = append(stream.Responses, p[:n]...)
 	return n, err
 }

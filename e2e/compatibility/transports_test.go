@@ -18,10 +18,10 @@ import (
 
 // The recordings do not cover transport framing. This test hard-codes the bytes that version 0.2.0
 // sends to open a stream over TCP.
-func TestTransportsOfTheFirstRelease(t *testing.T) {
+func TestTCPFramingMatchesFirstRelease(t *testing.T) {
 	require.Equal(t, "lockstep/1", quic.ALPNProtocol)
 
-	c := harness.StartCluster(t, oneNode())
+	c := harness.StartCluster(t, singleNodeOptions())
 	credentials, err := c.Credentials()
 	require.NoError(t, err)
 	conn, err := tls.Dial("tcp", c.Nodes[0].Address, credentials.ClientTLS("lockstep-tcp/1"))
@@ -46,7 +46,7 @@ func TestTransportsOfTheFirstRelease(t *testing.T) {
 	require.NoError(t, err)
 	header := read(9)
 	require.Equal(t, []byte{3, 0, 0, 0, 1}, header[:5], "data on stream 1")
-	welcome := decode(t, transport.PurposeOps, read(binary.BigEndian.Uint32(header[5:])))[0]
+	welcome := decodeNodeFrames(t, transport.PurposeOps, read(binary.BigEndian.Uint32(header[5:])))[0]
 	require.Contains(t, welcome, ".node=n1")
 	require.NotContains(t, welcome, ".problem")
 }

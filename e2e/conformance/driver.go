@@ -20,8 +20,8 @@ import (
 const (
 	// hangTimeout is how long to wait for an expected event.
 	hangTimeout = time.Minute
-	// transcriptLines is the maximum number of transcript lines that a failed test prints.
-	transcriptLines = 80
+	// maxTranscriptLines is the maximum number of transcript lines that a failed test prints.
+	maxTranscriptLines = 80
 )
 
 // Driver is a running driver process. It is safe for concurrent use.
@@ -30,23 +30,23 @@ type Driver struct {
 	process  *localcluster.Process
 
 	mu         sync.Mutex
-	calls      map[string]*Call
+	callsByID  map[string]*Call
 	transcript []transcriptLine
 }
 
 type transcriptLine struct {
-	// test names the test that made the call. It is empty for log output.
-	test string
-	text string
+	// testName names the test that made the call. It is empty for log output.
+	testName string
+	text     string
 }
 
-// Start runs a driver for the duration of the test. env contains the cluster connection settings.
-func (l *Language) Start(t *testing.T, env ...string) *Driver {
+// StartDriver runs a driver for the duration of the test. env contains the cluster connection settings.
+func (l *Language) StartDriver(t *testing.T, env ...string) *Driver {
 	t.Helper()
-	d := &Driver{Language: l.Name, calls: map[string]*Call{}}
+	d := &Driver{Language: l.Name, callsByID: map[string]*Call{}}
 	var err error
 	d.process, err = localcluster.StartProcess(localcluster.Command{
-		Path: "/bin/sh", Args: []string{"-c", "exec " + l.run}, Dir: l.buildDir(t), OnLine: d.receive,
+		Path: "/bin/sh", Args: []string{"-c", "exec " + l.runCommand}, Dir: l.buildDriver(t), OnLine: d.handleOutputLine,
 		Env: append([]string{"NODE_EXTRA_CA_CERTS="}, env...),
 	})
 	require.NoError(t, err)
@@ -58,45 +58,45 @@ func (l *Language) Start(t *testing.T, env ...string) *Driver {
 	return d
 }
 
-func (d *Driver) receive(output []byte) {
+func (d *Driver) handleOutputLine(output []byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	line := strings.TrimSpace(string(output))
 	id, event, _ := strings.Cut(line, " ")
-	c := d.calls[id]
+	c := d.callsByID[id]
 	if c == nil {
-		d.recordLocked("", line)
+		d.appendTranscriptLocked("", line)
 		return
 	}
-	d.recordLocked(c.client.t.Name(), "< "+line)
+	d.appendTranscriptLocked(c.client.t.Name(), "< "+line)
 	if loss, found := strings.CutPrefix(event, "lost "); found {
-		c.losses = append(c.losses, loss)
+		c.unreadLosses = append(c.unreadLosses, loss)
 	} else {
-		c.events = append(c.events, event)
+		c.unreadEvents = append(c.unreadEvents, event)
 	}
 	select {
-	case c.changed <- struct{}{}:
+	case c.eventCh <- struct{}{}:
 	default:
 	}
 }
 
-func (d *Driver) recordLocked(test, text string) {
+func (d *Driver) appendTranscriptLocked(test, text string) {
 	d.transcript = append(d.transcript, transcriptLine{test, time.Now().Format("04:05.000 ") + text})
 }
 
-func (d *Driver) linesOf(test string) (lines []string) {
+func (d *Driver) transcriptForTest(test string) (lines []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, line := range d.transcript {
-		if line.test == test {
+		if line.testName == test {
 			lines = append(lines, line.text)
 		}
 	}
 	return lines
 }
 
-// Log returns the log output of the driver's clients so far.
-func (d *Driver) Log() string { return strings.Join(d.linesOf(""), "\n") }
+// LogOutput returns the log output of the driver's clients so far.
+func (d *Driver) LogOutput() string { return strings.Join(d.transcriptForTest(""), "\n") }
 
 // PrintOnFailure prints the last calls and events of t, and the end of the log, if t has failed.
 func (d *Driver) PrintOnFailure(t *testing.T) {
@@ -105,7 +105,7 @@ func (d *Driver) PrintOnFailure(t *testing.T) {
 		return
 	}
 	tail := func(lines []string, n int) string { return strings.Join(lines[max(0, len(lines)-n):], "\n") }
-	t.Logf("%s driver:\n%s\n\n%s", d.Language, tail(d.linesOf(t.Name()), transcriptLines), tail(d.linesOf(""), transcriptLines/4))
+	t.Logf("%s driver:\n%s\n\n%s", d.Language, tail(d.transcriptForTest(t.Name()), maxTranscriptLines), tail(d.transcriptForTest(""), maxTranscriptLines/4))
 }
 
 // Signal sends a signal to the process.
@@ -118,31 +118,31 @@ type Client struct {
 	id string
 }
 
-// Open creates a client with options such as "ttl=4". The default TTL is long enough that sessions
+// OpenClient creates a client with options such as "ttl=4". The default TTL is long enough that sessions
 // never expire during a test.
-func (d *Driver) Open(t *testing.T, options string) Client {
+func (d *Driver) OpenClient(t *testing.T, options string) Client {
 	t.Helper()
-	open := Client{Driver: d, t: t}.Start("open ttl=600 %s", options)
+	open := Client{Driver: d, t: t}.StartCall("open ttl=600 %s", options)
 	open.Expect("ok")
 	return Client{Driver: d, t: t, id: open.id}
 }
 
-// For returns the same client, reporting failures to another test.
-func (c Client) For(t *testing.T) Client {
+// WithTest returns the same client, reporting failures to another test.
+func (c Client) WithTest(t *testing.T) Client {
 	t.Helper()
 	c.t = t
 	return c
 }
 
-// Start sends a request without waiting for it.
-func (c Client) Start(format string, args ...any) *Call {
+// StartCall sends a request without waiting for it.
+func (c Client) StartCall(format string, args ...any) *Call {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	call := &Call{client: c, id: "#" + strconv.Itoa(len(c.calls)+1), changed: make(chan struct{}, 1)}
+	call := &Call{client: c, id: "#" + strconv.Itoa(len(c.callsByID)+1), eventCh: make(chan struct{}, 1)}
 	words := strings.Fields(fmt.Sprintf(format, args...))
 	call.request = fmt.Sprintf("%s %s client=%s", call.id, strings.Join(words, " "), c.id)
-	c.calls[call.id] = call
-	c.recordLocked(c.t.Name(), "> "+call.request)
+	c.callsByID[call.id] = call
+	c.appendTranscriptLocked(c.t.Name(), "> "+call.request)
 	c.process.WriteStdin([]byte(call.request + "\n"))
 	return call
 }
@@ -150,33 +150,33 @@ func (c Client) Start(format string, args ...any) *Call {
 // Do makes a call that must succeed, and returns its result.
 func (c Client) Do(format string, args ...any) string {
 	c.t.Helper()
-	return c.Start(format, args...).Expect("ok")
+	return c.StartCall(format, args...).Expect("ok")
 }
 
-// Hold makes a call that must acquire its lock.
-func (c Client) Hold(format string, args ...any) *Call {
+// MustAcquire makes a call that must acquire its lock.
+func (c Client) MustAcquire(format string, args ...any) *Call {
 	c.t.Helper()
-	return c.Start(format, args...).Held()
+	return c.StartCall(format, args...).WaitHeld()
 }
 
 // Call represents a request to the driver and the events it produces. Only one goroutine at a time may
 // wait for those events.
 type Call struct {
-	// Token and Floor are set by Held.
+	// Token and Floor are set by WaitHeld.
 	Token, Floor uint64
 
 	client      Client
 	id, request string
-	changed     chan struct{}
-	// events holds the unread events, and losses holds the unread lock loss notifications, which can
-	// arrive at any time. Both are guarded by Driver.mu.
-	events, losses []string
+	eventCh     chan struct{}
+	// unreadLosses holds lock loss notifications, which can arrive at any time. Both queues are guarded
+	// by Driver.mu.
+	unreadEvents, unreadLosses []string
 }
 
 // String returns the ID by which other requests refer to the call.
 func (c *Call) String() string { return c.id }
 
-func (c *Call) pop(queue *[]string, deadline <-chan time.Time) string {
+func (c *Call) popEvent(queue *[]string, deadline <-chan time.Time) string {
 	c.client.t.Helper()
 	for {
 		c.client.mu.Lock()
@@ -187,7 +187,7 @@ func (c *Call) pop(queue *[]string, deadline <-chan time.Time) string {
 			return unread[0]
 		}
 		select {
-		case <-c.changed:
+		case <-c.eventCh:
 		case <-c.client.process.Exited():
 			c.client.t.Fatalf("the driver exited during %q", c.request)
 		case <-deadline:
@@ -196,22 +196,22 @@ func (c *Call) pop(queue *[]string, deadline <-chan time.Time) string {
 	}
 }
 
-// Next waits for the next event, ignoring lock loss notifications.
-func (c *Call) Next() string {
+// NextEvent waits for the next event, ignoring lock loss notifications.
+func (c *Call) NextEvent() string {
 	c.client.t.Helper()
-	return c.pop(&c.events, time.After(hangTimeout))
+	return c.popEvent(&c.unreadEvents, time.After(hangTimeout))
 }
 
-// Lost waits for a lock loss notification and returns its message.
-func (c *Call) Lost() string {
+// WaitLost waits for a lock loss notification and returns its message.
+func (c *Call) WaitLost() string {
 	c.client.t.Helper()
-	return c.pop(&c.losses, time.After(hangTimeout))
+	return c.popEvent(&c.unreadLosses, time.After(hangTimeout))
 }
 
 // Expect requires that the next event's first words match a regular expression. It returns the rest.
 func (c *Call) Expect(pattern string) string {
 	c.client.t.Helper()
-	event := c.Next()
+	event := c.NextEvent()
 	match := regexp.MustCompile(`^(` + pattern + `)\b`).FindString(event)
 	if match == "" {
 		c.client.t.Fatalf("%q: got %q, want %q", c.request, event, pattern)
@@ -219,25 +219,25 @@ func (c *Call) Expect(pattern string) string {
 	return strings.TrimSpace(event[len(match):])
 }
 
-// SkipTo discards events up to and including the given one.
-func (c *Call) SkipTo(want string) {
+// SkipToEvent discards events up to and including the given one.
+func (c *Call) SkipToEvent(want string) {
 	c.client.t.Helper()
 	deadline := time.After(hangTimeout)
-	for event := ""; event != want; event = c.pop(&c.events, deadline) {
+	for event := ""; event != want; event = c.popEvent(&c.unreadEvents, deadline) {
 		require.False(c.client.t, strings.HasPrefix(event, "error "), "%q: got %q, want %q", c.request, event, want)
 	}
 }
 
-// Pending requires that the call has no unread event.
-func (c *Call) Pending() {
+// RequirePending requires that the call has no unread event.
+func (c *Call) RequirePending() {
 	c.client.t.Helper()
 	c.client.mu.Lock()
 	defer c.client.mu.Unlock()
-	require.Empty(c.client.t, c.events, "%q should still be waiting", c.request)
+	require.Empty(c.client.t, c.unreadEvents, "%q should still be waiting", c.request)
 }
 
-// Held waits until the call has acquired its lock, and sets Token and Floor.
-func (c *Call) Held() *Call {
+// WaitHeld waits until the call has acquired its lock, and sets Token and Floor.
+func (c *Call) WaitHeld() *Call {
 	c.client.t.Helper()
 	_, err := fmt.Sscan(c.Expect("held"), &c.Token, &c.Floor)
 	require.NoError(c.client.t, err)
@@ -245,7 +245,7 @@ func (c *Call) Held() *Call {
 }
 
 // Send starts an operation on this call, such as "cancel".
-func (c *Call) Send(request string) *Call { return c.client.Start("%s call=%s", request, c) }
+func (c *Call) Send(request string) *Call { return c.client.StartCall("%s call=%s", request, c) }
 
 // Release exits the critical section and asserts that the call succeeds.
 func (c *Call) Release() {
@@ -254,8 +254,8 @@ func (c *Call) Release() {
 	c.Expect("ok")
 }
 
-// ReleaseLost exits the critical section and asserts that the call reports a lost lock.
-func (c *Call) ReleaseLost() {
+// ReleaseExpectingLoss exits the critical section and asserts that the call reports a lost lock.
+func (c *Call) ReleaseExpectingLoss() {
 	c.client.t.Helper()
 	c.Send("release")
 	c.Expect("error LockLost")

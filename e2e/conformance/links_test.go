@@ -15,13 +15,13 @@ import (
 )
 
 // linkFault gives the smallest size, in bytes, that is dropped in each direction. 0 drops nothing.
-type linkFault struct{ toNode, toClient int64 }
+type linkFault struct{ toNodeDropSize, toClientDropSize int64 }
 
 // faultyLink is a TCP proxy for one node. After a drop, a connection delivers nothing more in that
 // direction, because the retransmissions would be dropped too.
 type faultyLink struct {
-	address          string
-	toNode, toClient atomic.Int64
+	address                          string
+	toNodeDropSize, toClientDropSize atomic.Int64
 }
 
 func newFaultyLink(t *testing.T, target string) *faultyLink {
@@ -41,16 +41,16 @@ func newFaultyLink(t *testing.T, target string) *faultyLink {
 				_ = client.Close()
 				continue
 			}
-			go forwardUntilDrop(node, client, &l.toNode)
-			go forwardUntilDrop(client, node, &l.toClient)
+			go forwardUntilDrop(node, client, &l.toNodeDropSize)
+			go forwardUntilDrop(client, node, &l.toClientDropSize)
 		}
 	}()
 	return l
 }
 
-func (l *faultyLink) inject(f linkFault) {
-	l.toNode.Store(f.toNode)
-	l.toClient.Store(f.toClient)
+func (l *faultyLink) injectFault(f linkFault) {
+	l.toNodeDropSize.Store(f.toNodeDropSize)
+	l.toClientDropSize.Store(f.toClientDropSize)
 }
 
 func forwardUntilDrop(to, from net.Conn, minDropped *atomic.Int64) {
@@ -69,33 +69,33 @@ func forwardUntilDrop(to, from net.Conn, minDropped *atomic.Int64) {
 	}
 }
 
-// The leader stays in office, so the client has to use a follower. The calls' timeout is shorter than
+// The leader does not change, so the client has to use a follower. The calls' timeout is shorter than
 // the time limit for one attempt, so the client cannot wait for an attempt to fail.
 func TestClientBypassesFailedLinkToLeader(t *testing.T) {
 	testenv.SkipIfShort(t, "starts a cluster for each fault")
 	t.Parallel()
 	const fullPacket = 1400
 	for name, fault := range map[string]linkFault{
-		"requests":        {toNode: 1},
-		"responses":       {toClient: 1},
-		"large-requests":  {toNode: fullPacket},
-		"large-responses": {toClient: fullPacket},
+		"requests":        {toNodeDropSize: 1},
+		"responses":       {toClientDropSize: 1},
+		"large-requests":  {toNodeDropSize: fullPacket},
+		"large-responses": {toClientDropSize: fullPacket},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runOn(t, 3, func(s *scenario) {
+			runScenarioOnNodes(t, 3, func(s *scenario) {
 				leader := s.cluster.WaitLeader(s.T)
 				link, followers := newFaultyLink(s.T, leader.Address), s.cluster.Followers(leader)
 				endpoints := strings.Join([]string{link.address, followers[0].Address, followers[1].Address}, ",")
-				c := s.open("timeout=2.8", "LOCKSTEP_ENDPOINTS="+endpoints, "LOCKSTEP_ONLY_ENDPOINTS=true", "LOCKSTEP_TRANSPORT=tcp")
-				holder, waiter := c.Hold("lock /a"), c.Start("lock /a")
+				c := s.openClient("timeout=2.8", "LOCKSTEP_ENDPOINTS="+endpoints, "LOCKSTEP_ONLY_ENDPOINTS=true", "LOCKSTEP_TRANSPORT=tcp")
+				holder, waiter := c.MustAcquire("lock /a"), c.StartCall("lock /a")
 				s.awaitWaiters("/a", 1)
 
-				link.inject(fault)
+				link.injectFault(fault)
 				value := strings.Repeat("x", 3000)
 				c.Do("set /value value=%s", value)
 				require.Equal(s, value, c.Do("get /value"))
 				holder.Release()
-				waiter.Held().Release()
+				waiter.WaitHeld().Release()
 			})
 		})
 	}

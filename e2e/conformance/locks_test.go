@@ -16,65 +16,65 @@ import (
 )
 
 func TestExclusiveLock(t *testing.T) {
-	run(t, func(s *scenario) {
-		c := s.open("")
-		first := c.Hold("lock /a")
-		c.Start("lock /a wait=0").Expect("error NotAcquired held")
-		c.Start("lock /a/b wait=0.05").Expect("error NotAcquired timed_out")
-		second := c.Start("acquire /a")
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
+		first := c.MustAcquire("lock /a")
+		c.StartCall("lock /a wait=0").Expect("error NotAcquired held")
+		c.StartCall("lock /a/b wait=0.05").Expect("error NotAcquired timed_out")
+		second := c.StartCall("acquire /a")
 		s.awaitWaiters("/a", 1)
 		first.Release()
 		first.Send("check").Expect("error LockLost")
-		second.Held().Release()
+		second.WaitHeld().Release()
 		require.LessOrEqual(s, first.Token, second.Floor)
 		require.Less(s, second.Floor, second.Token)
-		s.awaitUnused("/")
+		s.awaitReleased("/")
 	})
 }
 
 func TestSharedLocksAndSemaphores(t *testing.T) {
-	run(t, func(s *scenario) {
-		c := s.open("")
-		c.Hold("lock /a shared")
-		c.Hold("lock /a shared wait=0")
-		c.Start("lock /a wait=0").Expect("error NotAcquired")
-		c.Hold("lock /pool permits=2 total_permits=3")
-		c.Hold("lock /pool permits=1 total_permits=3 wait=0")
-		c.Start("lock /pool permits=1 total_permits=3 wait=0").Expect("error NotAcquired")
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
+		c.MustAcquire("lock /a shared")
+		c.MustAcquire("lock /a shared wait=0")
+		c.StartCall("lock /a wait=0").Expect("error NotAcquired")
+		c.MustAcquire("lock /pool permits=2 total_permits=3")
+		c.MustAcquire("lock /pool permits=1 total_permits=3 wait=0")
+		c.StartCall("lock /pool permits=1 total_permits=3 wait=0").Expect("error NotAcquired")
 	})
 }
 
 func TestMultiLockIsAtomic(t *testing.T) {
-	run(t, func(s *scenario) {
-		c := s.open("")
-		b := c.Hold("lock /x/b")
-		c.Start("lock /x/a /x/b wait=0.05").Expect("error NotAcquired")
-		require.Empty(s, s.holders("/x/a"))
-		both := c.Start("lock /x/b /x/a")
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
+		b := c.MustAcquire("lock /x/b")
+		c.StartCall("lock /x/a /x/b wait=0.05").Expect("error NotAcquired")
+		require.Empty(s, s.listHolders("/x/a"))
+		both := c.StartCall("lock /x/b /x/a")
 		b.Release()
-		both.Held()
-		require.Len(s, s.holders("/x/a"), 1)
-		require.Len(s, s.holders("/x/b"), 1)
+		both.WaitHeld()
+		require.Len(s, s.listHolders("/x/a"), 1)
+		require.Len(s, s.listHolders("/x/b"), 1)
 		both.Release()
-		s.awaitUnused("/")
+		s.awaitReleased("/")
 	})
 }
 
 func TestInvalidRequestsAreRejected(t *testing.T) {
-	run(t, func(s *scenario) {
-		c := s.open("")
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
 		for _, request := range []string{"/a//b", "/a wait=-1", "/a hold=0", "/a permits=4 total_permits=3",
 			"/a shared permits=1 total_permits=3"} {
-			c.Start("lock %s", request).Expect("error Rejected")
+			c.StartCall("lock %s", request).Expect("error Rejected")
 		}
 	})
 }
 
 func TestCanceledRequestLeaksNoLock(t *testing.T) {
-	run(t, func(s *scenario) {
-		net := s.newNetwork()
-		c, holder := s.open("", net.env...), s.open("").Hold("lock /a")
-		queued, granted := c.Start("lock /a"), c.Start("acquire /a")
+	runScenario(t, func(s *scenario) {
+		net := s.newFaultyNetwork()
+		c, holder := s.openClient("", net.clientEnv...), s.openClient("").MustAcquire("lock /a")
+		queued, granted := c.StartCall("lock /a"), c.StartCall("acquire /a")
 		s.awaitWaiters("/a", 2)
 		queued.Send("cancel")
 		queued.Expect("error Canceled")
@@ -85,18 +85,18 @@ func TestCanceledRequestLeaksNoLock(t *testing.T) {
 		granted.Send("cancel")
 		granted.Expect("error Canceled")
 		net.heal()
-		s.awaitUnused("/")
+		s.awaitReleased("/")
 	})
 }
 
-func TestDroppedGrantStaysHeld(t *testing.T) {
-	run(t, func(s *scenario) {
-		c := s.open("")
+func TestGarbageCollectedGrantStaysHeld(t *testing.T) {
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
 		c.Do("drop /a")
 		site := regexp.MustCompile(`/a\b.*driver[/\w]*\.\w+:\d+|driver[/\w]*\.\w+:\d+.*/a\b`)
 		harness.Eventually(s.T, "a warning with the acquisition site", func() bool {
 			c.Do("gc")
-			return site.MatchString(c.Log())
+			return site.MatchString(c.LogOutput())
 		})
 		c.Do("forget")
 		c.Do("gc")
@@ -106,42 +106,42 @@ func TestDroppedGrantStaysHeld(t *testing.T) {
 
 func TestHeartbeatsRunInBackground(t *testing.T) {
 	testenv.SkipIfShort(t, "outlasts a TTL")
-	run(t, func(s *scenario) {
-		c := s.open("ttl=8")
-		held, forgotten := c.Hold("lock /a"), c.Open(s.T, "ttl=8")
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("ttl=8")
+		held, forgotten := c.MustAcquire("lock /a"), c.OpenClient(s.T, "ttl=8")
 		forgotten.Do("drop /b")
 		forgotten.Do("forget")
 		c.Do("gc")
 		c.Do("gc")
 		c.Do("stall time=10")
 		held.Release()
-		require.Len(s, s.holders("/b"), 1)
+		require.Len(s, s.listHolders("/b"), 1)
 	})
 }
 
 func TestLongWaitLogsTheHolder(t *testing.T) {
 	testenv.SkipIfShort(t, "waits for the warning")
-	run(t, func(s *scenario) {
-		s.open("label=importer").Hold("lock /a")
-		c := s.open("")
-		c.Start("lock /a")
-		harness.Eventually(s.T, "the warning", func() bool { return strings.Contains(c.Log(), "importer") })
+	runScenario(t, func(s *scenario) {
+		s.openClient("label=importer").MustAcquire("lock /a")
+		c := s.openClient("")
+		c.StartCall("lock /a")
+		harness.Eventually(s.T, "the warning", func() bool { return strings.Contains(c.LogOutput(), "importer") })
 	})
 }
 
 func TestHotLockDoesNotBlockOtherWaits(t *testing.T) {
 	testenv.SkipIfShort(t, "starts 5,000 calls")
 	const queued, surplus, batch = 4096, 904, 4095 / 5
-	run(t, func(s *scenario) {
-		c, other := s.open(""), s.open("")
-		hot, cold := other.Hold("lock /hot"), other.Hold("lock /cold")
+	runScenario(t, func(s *scenario) {
+		c, other := s.openClient(""), s.openClient("")
+		hot, cold := other.MustAcquire("lock /hot"), other.MustAcquire("lock /cold")
 		start := func(path string, n int) (calls []*Call) {
 			for range n {
-				calls = append(calls, c.Start("lock %s", path))
+				calls = append(calls, c.StartCall("lock %s", path))
 			}
 			return calls
 		}
-		first := c.Start("lock /hot")
+		first := c.StartCall("lock /hot")
 		s.awaitWaiters("/hot", 1)
 		for n := 1; n < queued; n += batch { // the batches keep each wait short on a slow machine
 			start("/hot", batch)
@@ -151,26 +151,26 @@ func TestHotLockDoesNotBlockOtherWaits(t *testing.T) {
 			require.Contains(s, call.Expect("error Exhausted"), "waits per session for one lock")
 		}
 
-		next := c.Start("lock /cold")
+		next := c.StartCall("lock /cold")
 		s.awaitWaiters("/cold", 1)
 		start("/cold", 99)
 		s.awaitWaiters("/cold", 100)
 		cold.Release()
-		next.Held()
+		next.WaitHeld()
 		hot.Release()
-		first.Held()
+		first.WaitHeld()
 	})
 }
 
 func TestRequestsQueueInCallOrder(t *testing.T) {
-	run(t, func(s *scenario) {
-		net := s.newNetwork()
+	runScenario(t, func(s *scenario) {
+		net := s.newFaultyNetwork()
 		net.partition()
-		c, holder := s.openCold("", net.env...), s.open("").Hold("lock /a")
+		c, holder := s.openColdClient("", net.clientEnv...), s.openClient("").MustAcquire("lock /a")
 		var calls []*Call
 		enqueue := func() {
 			for range 15 {
-				calls = append(calls, c.Start("lock /a"))
+				calls = append(calls, c.StartCall("lock /a"))
 				c.Do("sync")
 			}
 		}
@@ -180,7 +180,7 @@ func TestRequestsQueueInCallOrder(t *testing.T) {
 		s.awaitWaiters("/a", len(calls))
 		net.partition()
 		enqueue() // these need a retry
-		net.reset()
+		net.resetConnections()
 		net.heal()
 		enqueue()
 		s.awaitWaiters("/a", len(calls))
@@ -190,47 +190,47 @@ func TestRequestsQueueInCallOrder(t *testing.T) {
 		holder.Release()
 		var tokens []uint64
 		for _, call := range calls {
-			tokens = append(tokens, call.Held().Token)
+			tokens = append(tokens, call.WaitHeld().Token)
 		}
 		require.IsIncreasing(s, tokens)
 	})
 }
 
 func TestSharedRequestsOnlyWaitForExclusiveOnes(t *testing.T) {
-	run(t, func(s *scenario) {
+	runScenario(t, func(s *scenario) {
 		const readers = 3 // fewer than the connections of an HTTP client
-		net := s.newNetwork()
-		c := s.open("", net.env...)
-		c.Hold("lock /session")
+		net := s.newFaultyNetwork()
+		c := s.openClient("", net.clientEnv...)
+		c.MustAcquire("lock /session")
 		var groups [][]*Call
 		enqueue := func(request string, n int) {
 			var group []*Call
 			for range n {
-				group = append(group, c.Start("%s", request))
+				group = append(group, c.StartCall("%s", request))
 				c.Do("sync")
 			}
 			groups = append(groups, group)
 		}
 		var warmUp []*Call
 		for i := range 4 * readers { // opens the connections, which needs responses
-			warmUp = append(warmUp, c.Start("lock /warm/%d", i))
+			warmUp = append(warmUp, c.StartCall("lock /warm/%d", i))
 		}
 		for _, call := range warmUp {
-			call.Held().Release()
+			call.WaitHeld().Release()
 		}
 		net.delayResponses()
 		for range 3 {
 			enqueue("lock /a shared", readers)
 			enqueue("lock /a", 1)
 		}
-		harness.Eventually(s.T, "concurrent shared requests", func() bool { return len(s.holders("/a")) > 1 })
-		require.Empty(s, s.waiters("/a"), "the exclusive request must wait for the responses")
-		net.reset()
+		harness.Eventually(s.T, "concurrent shared requests", func() bool { return len(s.listHolders("/a")) > 1 })
+		require.Empty(s, s.listWaiters("/a"), "the exclusive request must wait for the responses")
+		net.resetConnections()
 		net.heal()
 		s.awaitWaiters("/a", 2*readers+3)
 		for _, group := range groups { // hangs if a request has overtaken an earlier group
 			for _, call := range group {
-				call.Held()
+				call.WaitHeld()
 			}
 			for _, call := range group {
 				call.Release()
@@ -240,10 +240,10 @@ func TestSharedRequestsOnlyWaitForExclusiveOnes(t *testing.T) {
 }
 
 func TestOneSessionAndFewConnections(t *testing.T) {
-	run(t, func(s *scenario) {
+	runScenario(t, func(s *scenario) {
 		const maxConnections, locks, watches, leases = 16, 100, 120, 30
-		c := s.open("")
-		c.Hold("lock /locks/first hold=900")
+		c := s.openClient("")
+		c.MustAcquire("lock /locks/first hold=900")
 		files := func() int {
 			n, err := strconv.Atoi(c.Do("files"))
 			require.NoError(s, err)
@@ -251,24 +251,24 @@ func TestOneSessionAndFewConnections(t *testing.T) {
 		}
 		before := files()
 		for i := range locks {
-			c.Hold("lock /locks/%d", i)
-			c.Start("lock /locks/%d", i)
+			c.MustAcquire("lock /locks/%d", i)
+			c.StartCall("lock /locks/%d", i)
 		}
 		for range leases {
-			c.Start("lease /locks/first ttl=60 wait=600")
+			c.StartCall("lease /locks/first ttl=60 wait=600")
 		}
 		var calls []*Call
 		for i := range watches {
-			calls = append(calls, c.Start("watch /watched/%d", i))
+			calls = append(calls, c.StartCall("watch /watched/%d", i))
 		}
 		for i, watch := range calls {
-			watch.SkipTo("current")
-			s.set(fmt.Sprint("/watched/", i), i)
+			watch.SkipToEvent("current")
+			s.setValue(fmt.Sprint("/watched/", i), i)
 			watch.Expect(fmt.Sprintf("value /watched/%d %[1]d", i))
 		}
 		s.awaitWaiters("/locks", locks+leases)
 		require.LessOrEqual(s, files()-before, maxConnections, "too many connections")
-		holders := s.holders("/locks")
+		holders := s.listHolders("/locks")
 		for _, h := range holders {
 			require.Equal(s, holders[0].Session, h.Session)
 		}

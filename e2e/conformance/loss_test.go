@@ -12,117 +12,117 @@ import (
 	"lockstep/internal/testenv"
 )
 
-func TestCloseWaitsForTheWork(t *testing.T) {
-	run(t, func(s *scenario) {
-		c := s.open("")
-		block, bare, waiter := c.Hold("lock /a"), c.Hold("acquire /b"), c.Start("lock /a")
+func TestCloseWaitsForCriticalSections(t *testing.T) {
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
+		block, bare, waiter := c.MustAcquire("lock /a"), c.MustAcquire("acquire /b"), c.StartCall("lock /a")
 		s.awaitWaiters("/a", 1)
-		closing := c.Start("close")
+		closing := c.StartCall("close")
 		waiter.Expect("error Closed")
-		block.Lost()
-		bare.Lost()
+		block.WaitLost()
+		bare.WaitLost()
 		s.requireStaysHeld("/a")
-		block.ReleaseLost()
+		block.ReleaseExpectingLoss()
 		s.requireStaysHeld("/b")
-		closing.Pending()
-		bare.ReleaseLost()
+		closing.RequirePending()
+		bare.ReleaseExpectingLoss()
 		closing.Expect("ok")
-		s.awaitUnused("/")
-		c.Start("lock /a").Expect("error Closed")
+		s.awaitReleased("/")
+		c.StartCall("lock /a").Expect("error Closed")
 	})
 }
 
-func TestCloseLeavesOpenBlocksHeld(t *testing.T) {
+func TestCloseKeepsLocksOfRunningCriticalSections(t *testing.T) {
 	testenv.SkipIfShort(t, "outlasts a TTL")
-	run(t, func(s *scenario) {
-		c := s.open("ttl=10")
-		blocks := []*Call{c.Hold("lock /open/a"), c.Hold("lock /open/b /open/c"), c.Hold("once /open/job run=1")}
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("ttl=10")
+		blocks := []*Call{c.MustAcquire("lock /open/a"), c.MustAcquire("lock /open/b /open/c"), c.MustAcquire("once /open/job run=1")}
 		if s.language.Name != "go" { // in Go, the application extends an adopted lease
-			blocks = append(blocks, c.Hold("adopt secret=%s", c.Do("lease /open/lease ttl=600")))
+			blocks = append(blocks, c.MustAcquire("adopt secret=%s", c.Do("lease /open/lease ttl=600")))
 		}
-		bare, finished, before := c.Hold("acquire /other/bare"), c.Hold("lock /other/finished"), s.holders("/open")
-		closing := c.Start("close")
-		finished.Lost()
-		finished.ReleaseLost()
+		bare, finished, before := c.MustAcquire("acquire /other/bare"), c.MustAcquire("lock /other/finished"), s.listHolders("/open")
+		closing := c.StartCall("close")
+		finished.WaitLost()
+		finished.ReleaseExpectingLoss()
 		closing.Expect("ok")
-		s.awaitUnused("/other")
-		bare.ReleaseLost()
+		s.awaitReleased("/other")
+		bare.ReleaseExpectingLoss()
 		time.Sleep(12 * time.Second)
-		require.Len(s, s.holders("/open"), len(before), "a block was released prematurely")
+		require.Len(s, s.listHolders("/open"), len(before), "a block was released prematurely")
 		for _, block := range blocks {
-			block.Lost()
-			block.ReleaseLost()
+			block.WaitLost()
+			block.ReleaseExpectingLoss()
 		}
-		s.awaitUnused("/")
+		s.awaitReleased("/")
 	})
 }
 
 // The stop margin is minutes long, so a close that waited for its caller would hang.
-func TestCloseInsideABlockDoesNotWait(t *testing.T) {
-	run(t, func(s *scenario) {
-		block := s.open("").Hold("lock /a closing")
+func TestCloseInsideCriticalSectionDoesNotWait(t *testing.T) {
+	runScenario(t, func(s *scenario) {
+		block := s.openClient("").MustAcquire("lock /a closing")
 		block.Send("check").Expect("error LockLost")
 		s.requireStaysHeld("/a")
-		block.ReleaseLost()
-		s.awaitUnused("/")
+		block.ReleaseExpectingLoss()
+		s.awaitReleased("/")
 	})
 }
 
 // The outage outlasts the TTL, but the server does not count the time during which it has no leader.
-func TestOutageLeavesOpenBlocksHeld(t *testing.T) {
+func TestOutageKeepsLocksOfRunningCriticalSections(t *testing.T) {
 	testenv.SkipIfShort(t, "outlasts two TTLs")
-	run(t, func(s *scenario) {
-		c, node := s.open("ttl=10"), s.cluster.Nodes[0]
-		blocks := []*Call{c.Hold("lock /open/a")}
+	runScenario(t, func(s *scenario) {
+		c, node := s.openClient("ttl=10"), s.cluster.Nodes[0]
+		blocks := []*Call{c.MustAcquire("lock /open/a")}
 		if s.language.Name != "go" {
-			blocks = append(blocks, c.Hold("adopt secret=%s", c.Do("lease /open/lease ttl=600")))
+			blocks = append(blocks, c.MustAcquire("adopt secret=%s", c.Do("lease /open/lease ttl=600")))
 		}
-		bare := c.Hold("acquire /bare")
+		bare := c.MustAcquire("acquire /bare")
 		node.Kill(s.T)
 		time.Sleep(12 * time.Second)
 		node.Start(s.T)
 		s.cluster.WaitLeader(s.T)
 		time.Sleep(14 * time.Second)
-		require.Len(s, s.holders("/open"), len(blocks), "a block was released prematurely")
-		s.awaitUnused("/bare")
-		c.Hold("lock /later").Release()
+		require.Len(s, s.listHolders("/open"), len(blocks), "a block was released prematurely")
+		s.awaitReleased("/bare")
+		c.MustAcquire("lock /later").Release()
 		for _, call := range append(blocks, bare) {
-			call.Lost()
-			call.ReleaseLost()
+			call.WaitLost()
+			call.ReleaseExpectingLoss()
 		}
-		s.awaitUnused("/")
+		s.awaitReleased("/")
 	})
 }
 
-func TestRevocationWaitsForTheWork(t *testing.T) {
-	run(t, func(s *scenario) {
-		holder := s.open("").Hold("lock /a")
-		s.revoke("/a", holder)
-		require.Contains(s, holder.Lost(), "maintenance")
+func TestRevocationWaitsForCriticalSection(t *testing.T) {
+	runScenario(t, func(s *scenario) {
+		holder := s.openClient("").MustAcquire("lock /a")
+		s.revokeGrant("/a", holder)
+		require.Contains(s, holder.WaitLost(), "maintenance")
 		holder.Send("check").Expect("error LockLost")
 		s.requireStaysHeld("/a")
-		holder.ReleaseLost()
-		s.awaitUnused("/")
+		holder.ReleaseExpectingLoss()
+		s.awaitReleased("/")
 	})
 }
 
-func TestRevocationOfStuckWorkEndsAfterTheMargin(t *testing.T) {
+func TestRevokedLockIsReleasedAfterStopMargin(t *testing.T) {
 	testenv.SkipIfShort(t, "outlasts several margins")
-	run(t, func(s *scenario) {
-		net := s.newNetwork()
-		c := s.open("ttl=15", net.env...)
-		healthy, lost, closed := c.Hold("lock /healthy"), c.Hold("lock /lost"), c.Hold("lock /closed")
+	runScenario(t, func(s *scenario) {
+		net := s.newFaultyNetwork()
+		c := s.openClient("ttl=15", net.clientEnv...)
+		healthy, lost, closed := c.MustAcquire("lock /healthy"), c.MustAcquire("lock /lost"), c.MustAcquire("lock /closed")
 		revoke := func(path string, holder *Call) {
 			s.requireStaysHeld(path)
 			began := time.Now()
-			s.revoke(path, holder)
-			s.awaitUnused(path)
+			s.revokeGrant(path, holder)
+			s.awaitReleased(path)
 			require.Greater(s, time.Since(began), 5800*time.Millisecond, "%s was released prematurely", path)
-			holder.ReleaseLost()
+			holder.ReleaseExpectingLoss()
 		}
 		revoke("/healthy", healthy)
 		net.partition()
-		lost.Lost()
+		lost.WaitLost()
 		net.heal()
 		revoke("/lost", lost)
 		c.Do("close")
@@ -130,117 +130,117 @@ func TestRevocationOfStuckWorkEndsAfterTheMargin(t *testing.T) {
 	})
 }
 
-func TestRevocationSparesTheOtherLocksOfABlock(t *testing.T) {
+func TestRevokingOneOfSeveralLocksKeepsTheOthers(t *testing.T) {
 	testenv.SkipIfShort(t, "outlasts a margin")
-	run(t, func(s *scenario) {
-		holder := s.open("ttl=10").Hold("lock /a /b")
-		s.revoke("/a", holder)
-		s.awaitUnused("/a")
+	runScenario(t, func(s *scenario) {
+		holder := s.openClient("ttl=10").MustAcquire("lock /a /b")
+		s.revokeGrant("/a", holder)
+		s.awaitReleased("/a")
 		s.requireStaysHeld("/b")
-		holder.ReleaseLost()
-		s.awaitUnused("/")
+		holder.ReleaseExpectingLoss()
+		s.awaitReleased("/")
 	})
 }
 
 func TestBlockedEventLoopDoesNotDelayRevocation(t *testing.T) {
 	testenv.SkipIfShort(t, "outlasts a margin")
-	run(t, func(s *scenario) {
-		c := s.open("ttl=10")
-		holder := c.Hold("lock /a")
-		c.Start("stall time=600")
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("ttl=10")
+		holder := c.MustAcquire("lock /a")
+		c.StartCall("stall time=600")
 		s.requireStaysHeld("/a")
-		s.revoke("/a", holder)
+		s.revokeGrant("/a", holder)
 		s.requireStaysHeld("/a")
-		s.awaitUnused("/a")
+		s.awaitReleased("/a")
 	})
 }
 
 func TestLossIsReportedAfterCancellation(t *testing.T) {
-	run(t, func(s *scenario) {
-		holder := s.open("").Hold("lock /a")
+	runScenario(t, func(s *scenario) {
+		holder := s.openClient("").MustAcquire("lock /a")
 		holder.Send("cancel").Expect("ok")
-		s.cli("release /a --force --now")
-		holder.ReleaseLost()
+		s.mustRunCLI("release /a --force --now")
+		holder.ReleaseExpectingLoss()
 	})
 }
 
-func TestHoldLimitIsSignaledAMarginEarly(t *testing.T) {
+func TestHoldExpiryIsSignaledOneStopMarginEarly(t *testing.T) {
 	testenv.SkipIfShort(t, "outlasts a hold limit")
-	run(t, func(s *scenario) {
-		c := s.open("")
-		extended := c.Hold("lock /extended hold=8")
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
+		extended := c.MustAcquire("lock /extended hold=8")
 		extended.Send("extend hold=600").Expect("ok")
-		holder := c.Hold("lock /a hold=24")
-		holder.Lost()
+		holder := c.MustAcquire("lock /a hold=24")
+		holder.WaitLost()
 		s.requireStaysHeld("/a")
-		holder.Send("extend hold=600").Next()
+		holder.Send("extend hold=600").NextEvent()
 		holder.Send("check").Expect("error LockLost")
-		s.awaitUnused("/a")
-		holder.ReleaseLost()
+		s.awaitReleased("/a")
+		holder.ReleaseExpectingLoss()
 		extended.Release()
 	})
 }
 
 // A lost lock must stay lost, even if the session recovers and the application never calls release.
-func TestLossIsFinal(t *testing.T) {
+func TestLostLockStaysLostAfterSessionRecovers(t *testing.T) {
 	testenv.SkipIfShort(t, "needs an outage")
-	run(t, func(s *scenario) {
-		net := s.newNetwork()
-		c := s.open("ttl=15", net.env...)
-		holder := c.Hold("acquire /a")
+	runScenario(t, func(s *scenario) {
+		net := s.newFaultyNetwork()
+		c := s.openClient("ttl=15", net.clientEnv...)
+		holder := c.MustAcquire("acquire /a")
 		net.partition()
-		holder.Lost()
+		holder.WaitLost()
 		net.heal()
 		s.requireStaysHeld("/a")
-		c.Hold("lock /b")
+		c.MustAcquire("lock /b")
 		holder.Send("check").Expect("error LockLost")
-		s.awaitUnused("/a")
-		holder.ReleaseLost()
+		s.awaitReleased("/a")
+		holder.ReleaseExpectingLoss()
 	})
 }
 
 func TestPartitionedHolderStopsBeforeItsSuccessorStarts(t *testing.T) {
 	testenv.SkipIfShort(t, "outlasts a TTL")
-	run(t, func(s *scenario) {
-		net := s.newNetwork()
-		holder := s.open("ttl=10 timeout=5", net.env...).Hold("lock /a")
-		successor := s.open("").Start("lock /a")
+	runScenario(t, func(s *scenario) {
+		net := s.newFaultyNetwork()
+		holder := s.openClient("ttl=10 timeout=5", net.clientEnv...).MustAcquire("lock /a")
+		successor := s.openClient("").StartCall("lock /a")
 		holder.Send("cancel").Expect("ok") // must not hide the loss
 		net.partition()
-		holder.Lost()
-		successor.Pending()
-		successor.Held()
-		holder.ReleaseLost()
+		holder.WaitLost()
+		successor.RequirePending()
+		successor.WaitHeld()
+		holder.ReleaseExpectingLoss()
 	})
 }
 
-func TestPausedProcessCostsOneTTL(t *testing.T) {
+func TestPausedWaitersBlockOthersForOnlyOneTTL(t *testing.T) {
 	testenv.SkipIfShort(t, "outlasts a TTL")
-	run(t, func(s *scenario) {
-		rival, c := s.open(""), s.open("ttl=8")
-		first, holder := rival.Hold("lock /hot"), c.Hold("acquire /a")
+	runScenario(t, func(s *scenario) {
+		rival, c := s.openClient(""), s.openClient("ttl=8")
+		first, holder := rival.MustAcquire("lock /hot"), c.MustAcquire("acquire /a")
 		var waiters []*Call
 		for range 10 {
-			waiters = append(waiters, c.Start("lock /hot"))
+			waiters = append(waiters, c.StartCall("lock /hot"))
 		}
 		s.awaitWaiters("/hot", len(waiters))
 		c.Signal(syscall.SIGSTOP)
 		first.Release()
-		paused := s.holders("/hot")[0].Token
-		second := rival.Hold("lock /hot")
+		paused := s.listHolders("/hot")[0].Token
+		second := rival.MustAcquire("lock /hot")
 		require.EqualValues(s, paused+1, second.Token, "only one paused waiter gets the lock")
 		check := holder.Send("check")
 		c.Signal(syscall.SIGCONT)
 		check.Expect("error LockLost")
 		s.awaitWaiters("/hot", len(waiters))
-		holder.ReleaseLost()
+		holder.ReleaseExpectingLoss()
 		for _, w := range waiters {
-			w.Pending()
+			w.RequirePending()
 			w.Send("release")
 		}
 		second.Release()
 		for _, w := range waiters {
-			w.Held().Expect("ok")
+			w.WaitHeld().Expect("ok")
 		}
 	})
 }

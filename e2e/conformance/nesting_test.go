@@ -9,151 +9,151 @@ import (
 )
 
 func TestNestingIsExplicit(t *testing.T) {
-	run(t, func(s *scenario) {
-		c := s.open("")
-		outer := c.Hold("lock /users/7")
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
+		outer := c.MustAcquire("lock /users/7")
 		for _, request := range []string{"lock /users/7/mail", "acquire /users/7/mail", "lock /users/7 reentrant"} {
-			c.Start("%s wait=0", request).Expect("error NotAcquired held")
-			c.Start("%s wait=0 context=%s", request, outer).Expect("error NotAcquired held")
+			c.StartCall("%s wait=0", request).Expect("error NotAcquired held")
+			c.StartCall("%s wait=0 context=%s", request, outer).Expect("error NotAcquired held")
 		}
-		mail := c.Hold("lock /users/7/mail within=%s", outer)
-		c.Hold("lock /users within=%s", mail)
+		mail := c.MustAcquire("lock /users/7/mail within=%s", outer)
+		c.MustAcquire("lock /users within=%s", mail)
 	})
 }
 
-func TestSecondChildIsRejected(t *testing.T) {
-	run(t, func(s *scenario) {
-		c := s.open("")
-		outer, rival := c.Hold("lock /outer"), c.Hold("lock /a")
+func TestSecondConcurrentNestedLockIsRejected(t *testing.T) {
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
+		outer, rival := c.MustAcquire("lock /outer"), c.MustAcquire("lock /a")
 		requireRejected := func() {
 			for _, request := range []string{"/outer reentrant", "/a reentrant", "/a", "/b"} {
-				message := c.Start("lock %s within=%s", request, outer).Expect("error Rejected second_child")
+				message := c.StartCall("lock %s within=%s", request, outer).Expect("error Rejected second_child")
 				require.Contains(s, message, "independent", "the error must show the alternatives")
 			}
 		}
-		child := c.Start("lock /a within=%s", outer)
+		child := c.StartCall("lock /a within=%s", outer)
 		s.awaitWaiters("/a", 1)
 		requireRejected()
 		rival.Release()
-		child.Held()
+		child.WaitHeld()
 		requireRejected()
 		child.Release()
-		c.Hold("lock /a /b within=%s", outer)
+		c.MustAcquire("lock /a /b within=%s", outer)
 		requireRejected()
 	})
 }
 
-func TestNextChildFollowsAPendingWithdrawal(t *testing.T) {
-	run(t, func(s *scenario) {
-		net := s.newNetwork()
-		c, rival := s.open("", net.env...), s.open("").Hold("lock /a")
-		outer := c.Hold("lock /outer")
-		canceled := c.Start("lock /a within=%s", outer)
+func TestNestedLockWaitsForCanceledSiblingCleanup(t *testing.T) {
+	runScenario(t, func(s *scenario) {
+		net := s.newFaultyNetwork()
+		c, rival := s.openClient("", net.clientEnv...), s.openClient("").MustAcquire("lock /a")
+		outer := c.MustAcquire("lock /outer")
+		canceled := c.StartCall("lock /a within=%s", outer)
 		s.awaitWaiters("/a", 1)
 		net.partition()
 		rival.Release()
-		withdrawn := s.holders("/a")[0].Token
+		withdrawn := s.listHolders("/a")[0].Token
 		canceled.Send("cancel")
 		canceled.Expect("error Canceled")
-		next := c.Start("lock /a within=%s", outer)
+		next := c.StartCall("lock /a within=%s", outer)
 		c.Do("sync")
 		net.heal()
-		require.Greater(s, next.Held().Token, uint64(withdrawn))
+		require.Greater(s, next.WaitHeld().Token, uint64(withdrawn))
 		s.requireStaysHeld("/a")
 		next.Release()
-		s.awaitUnused("/a")
+		s.awaitReleased("/a")
 	})
 }
 
 func TestReentrancyIsExplicit(t *testing.T) {
-	run(t, func(s *scenario) {
-		c := s.open("")
-		outer := c.Hold("lock /a")
-		c.Start("lock /a within=%s", outer).Expect("error Deadlock")
-		middle := c.Hold("lock /b shared within=%s", outer)
-		c.Start("lock /b reentrant within=%s", middle).Expect("error Deadlock")
-		c.Hold("lock /b shared within=%s", middle).Release()
-		inner := c.Hold("lock /a reentrant within=%s", middle)
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
+		outer := c.MustAcquire("lock /a")
+		c.StartCall("lock /a within=%s", outer).Expect("error Deadlock")
+		middle := c.MustAcquire("lock /b shared within=%s", outer)
+		c.StartCall("lock /b reentrant within=%s", middle).Expect("error Deadlock")
+		c.MustAcquire("lock /b shared within=%s", middle).Release()
+		inner := c.MustAcquire("lock /a reentrant within=%s", middle)
 		require.Equal(s, outer.Token, inner.Token)
 		inner.Release()
 		middle.Release()
-		c.Start("lock /a wait=0").Expect("error NotAcquired")
+		c.StartCall("lock /a wait=0").Expect("error NotAcquired")
 		outer.Release()
-		s.awaitUnused("/")
+		s.awaitReleased("/")
 
-		permit := c.Hold("lock /pool permits=1 total_permits=3")
-		c.Start("lock /pool permits=1 total_permits=3 within=%s", permit).Expect("error Deadlock")
+		permit := c.MustAcquire("lock /pool permits=1 total_permits=3")
+		c.StartCall("lock /pool permits=1 total_permits=3 within=%s", permit).Expect("error Deadlock")
 	})
 }
 
 func TestReleaseOutOfOrder(t *testing.T) {
-	run(t, func(s *scenario) {
-		c := s.open("")
-		first := c.Hold("acquire /a")
-		second := c.Hold("acquire /b within=%s", first)
-		third := c.Hold("acquire /b reentrant within=%s", second)
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
+		first := c.MustAcquire("acquire /a")
+		second := c.MustAcquire("acquire /b within=%s", first)
+		third := c.MustAcquire("acquire /b reentrant within=%s", second)
 		second.Release()
-		c.Start("lock /c within=%s", first).Expect("error Rejected second_child")
+		c.StartCall("lock /c within=%s", first).Expect("error Rejected second_child")
 		first.Release()
-		s.awaitUnused("/a")
-		c.Start("lock /b wait=0").Expect("error NotAcquired")
-		c.Hold("lock /a within=%s", third).Release()
+		s.awaitReleased("/a")
+		c.StartCall("lock /b wait=0").Expect("error NotAcquired")
+		c.MustAcquire("lock /a within=%s", third).Release()
 		third.Release()
-		s.awaitUnused("/")
+		s.awaitReleased("/")
 	})
 }
 
 func TestOuterGrantMustBeValid(t *testing.T) {
-	run(t, func(s *scenario) {
-		c := s.open("")
-		outer := c.Hold("lock /a")
-		c.Open(s.T, "").Start("lock /b within=%s", outer).Expect("error Rejected invalid")
-		inner := c.Hold("lock /b within=%s", outer)
-		s.revoke("/a", outer)
-		outer.Lost()
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
+		outer := c.MustAcquire("lock /a")
+		c.OpenClient(s.T, "").StartCall("lock /b within=%s", outer).Expect("error Rejected invalid")
+		inner := c.MustAcquire("lock /b within=%s", outer)
+		s.revokeGrant("/a", outer)
+		outer.WaitLost()
 		inner.Release() // each grant is lost on its own
-		c.Start("lock /c within=%s", inner).Expect("error Rejected invalid")
-		c.Start("lock /c within=%s", outer).Expect("error LockLost")
-		c.Start("lock /a reentrant within=%s", outer).Expect("error LockLost")
+		c.StartCall("lock /c within=%s", inner).Expect("error Rejected invalid")
+		c.StartCall("lock /c within=%s", outer).Expect("error LockLost")
+		c.StartCall("lock /a reentrant within=%s", outer).Expect("error LockLost")
 	})
 }
 
-func TestLossFailsAWaitingChild(t *testing.T) {
-	run(t, func(s *scenario) {
-		c := s.open("")
-		outer := c.Hold("lock /a")
-		c.Hold("lock /b")
-		child := c.Start("lock /b within=%s", outer)
+func TestOuterLockLossFailsWaitingNestedRequest(t *testing.T) {
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
+		outer := c.MustAcquire("lock /a")
+		c.MustAcquire("lock /b")
+		child := c.StartCall("lock /b within=%s", outer)
 		s.awaitWaiters("/b", 1)
-		s.revoke("/a", outer)
+		s.revokeGrant("/a", outer)
 		child.Expect("error LockLost")
 		s.awaitWaiters("/b", 0)
 		s.requireStaysHeld("/a")
 	})
 }
 
-func TestLostChildKeepsItsSlot(t *testing.T) {
-	run(t, func(s *scenario) {
-		c := s.open("")
-		outer := c.Hold("lock /a")
-		child := c.Hold("lock /b within=%s", outer)
-		s.revoke("/b", child)
-		child.Lost()
-		c.Start("lock /b/c within=%s", outer).Expect("error Rejected second_child")
-		child.ReleaseLost()
-		c.Hold("lock /b within=%s", outer)
+func TestLostNestedLockBlocksSiblingsUntilReleased(t *testing.T) {
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
+		outer := c.MustAcquire("lock /a")
+		child := c.MustAcquire("lock /b within=%s", outer)
+		s.revokeGrant("/b", child)
+		child.WaitLost()
+		c.StartCall("lock /b/c within=%s", outer).Expect("error Rejected second_child")
+		child.ReleaseExpectingLoss()
+		c.MustAcquire("lock /b within=%s", outer)
 	})
 }
 
 func TestServerDetectsDeadlocks(t *testing.T) {
-	run(t, func(s *scenario) {
-		c := s.open("")
-		older, younger := c.Hold("lock /x/a"), c.Hold("lock /x/b")
-		survivor := c.Start("lock /x/b within=%s", c.Hold("lock /x/c within=%s", older))
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
+		older, younger := c.MustAcquire("lock /x/a"), c.MustAcquire("lock /x/b")
+		survivor := c.StartCall("lock /x/b within=%s", c.MustAcquire("lock /x/c within=%s", older))
 		s.awaitWaiters("/x/b", 1)
-		c.Start("lock /x/a within=%s", younger).Expect("error Deadlock")
+		c.StartCall("lock /x/a within=%s", younger).Expect("error Deadlock")
 		younger.Release()
-		survivor.Held()
-		require.Contains(s, s.cli("deadlocks"), "/x/a")
+		survivor.WaitHeld()
+		require.Contains(s, s.mustRunCLI("deadlocks"), "/x/a")
 	})
 }

@@ -23,18 +23,18 @@ func TestFailoverIsTransparent(t *testing.T) {
 	t.Parallel()
 	for name, signal := range map[string]syscall.Signal{"killed": syscall.SIGKILL, "frozen": syscall.SIGSTOP} {
 		t.Run(name, func(t *testing.T) {
-			runOn(t, 3, func(s *scenario) {
+			runScenarioOnNodes(t, 3, func(s *scenario) {
 				leader := s.cluster.WaitLeader(s.T)
-				c := s.open("ttl=10", "LOCKSTEP_ENDPOINTS="+leader.Address)
-				first, second, leaders := c.Hold("elect /a name=a"), c.Start("elect /a name=b"), c.Start("observe /a")
+				c := s.openClient("ttl=10", "LOCKSTEP_ENDPOINTS="+leader.Address)
+				first, second, leaders := c.MustAcquire("elect /a name=a"), c.StartCall("elect /a name=b"), c.StartCall("observe /a")
 				leaders.Expect("leader a")
 				s.awaitWaiters("/a", 1)
-				queue := s.waiters("/a")
+				queue := s.listWaiters("/a")
 				leader.Process.Signal(s.T, signal)
 				time.Sleep(14 * time.Second)
-				require.Equal(s, queue, s.waiters("/a"))
+				require.Equal(s, queue, s.listWaiters("/a"))
 				first.Release()
-				second.Held().Release()
+				second.WaitHeld().Release()
 				for _, name := range []string{"none", "b", "none"} {
 					leaders.Expect("leader " + name)
 				}
@@ -45,65 +45,65 @@ func TestFailoverIsTransparent(t *testing.T) {
 
 func TestQuorumLoss(t *testing.T) {
 	testenv.SkipIfShort(t, "needs an outage")
-	runOn(t, 3, func(s *scenario) {
-		c := s.open("timeout=30")
-		kept, released, watch := c.Hold("lock /kept"), c.Hold("lock /released"), c.Start("watch /idle confirm")
-		watch.SkipTo("confirmed")
+	runScenarioOnNodes(t, 3, func(s *scenario) {
+		c := s.openClient("timeout=30")
+		kept, released, watch := c.MustAcquire("lock /kept"), c.MustAcquire("lock /released"), c.StartCall("watch /idle confirm")
+		watch.SkipToEvent("confirmed")
 		followers := s.cluster.Followers(s.cluster.WaitLeader(s.T))
 		for _, n := range followers {
 			n.Kill(s.T)
 		}
-		watch.SkipTo("unconfirmed")
+		watch.SkipToEvent("unconfirmed")
 		harness.Eventually(s.T, "an open circuit breaker", func() bool {
-			return strings.HasPrefix(c.Start("lock /tried wait=0").Expect("error Unavailable"), "circuit_open")
+			return strings.HasPrefix(c.StartCall("lock /tried wait=0").Expect("error Unavailable"), "circuit_open")
 		})
-		c.Open(s.T, "timeout=1.2").Start("lock /a").Expect("error Unavailable")
+		c.OpenClient(s.T, "timeout=1.2").StartCall("lock /a").Expect("error Unavailable")
 
 		released.Send("release")
-		unlimited, long := c.Start("lock /released"), c.Start("lock /long wait=3600")
+		unlimited, long := c.StartCall("lock /released"), c.StartCall("lock /long wait=3600")
 		c.Do("sync")
 		followers[0].Start(s.T)
-		unlimited.Held()
-		long.Held()
+		unlimited.WaitHeld()
+		long.WaitHeld()
 		kept.Release()
-		watch.SkipTo("confirmed")
-		s.awaitUnused("/tried")
-		c.Hold("lock /tried wait=5")
+		watch.SkipToEvent("confirmed")
+		s.awaitReleased("/tried")
+		c.MustAcquire("lock /tried wait=5")
 	})
 }
 
 func TestRestoreEndsAllSessions(t *testing.T) {
 	testenv.SkipIfShort(t, "restores a backup")
-	run(t, func(s *scenario) {
+	runScenario(t, func(s *scenario) {
 		node, file := s.cluster.Nodes[0], s.TempDir()+"/backup"
-		saved := s.open("").Hold("lock /saved")
-		s.cli("backup save " + file)
-		leader, c := s.open("").Hold("elect /later name=a"), s.open("")
-		successor, leaders := c.Start("elect /later name=b"), c.Start("observe /later")
+		saved := s.openClient("").MustAcquire("lock /saved")
+		s.mustRunCLI("backup save " + file)
+		leader, c := s.openClient("").MustAcquire("elect /later name=a"), s.openClient("")
+		successor, leaders := c.StartCall("elect /later name=b"), c.StartCall("observe /later")
 		leaders.Expect("leader a")
 		s.awaitWaiters("/later", 1)
 
 		node.Kill(s.T)
-		s.cluster.Wipe(s.T, node)
-		s.cluster.Restore(s.T, node.Name, file)
+		s.cluster.WipeNodeData(s.T, node)
+		s.cluster.RestoreBackup(s.T, node.Name, file)
 		node.Start(s.T)
-		saved.Lost()
-		leader.Lost()
-		require.Greater(s, successor.Held().Token, leader.Token)
-		leaders.SkipTo("leader b")
+		saved.WaitLost()
+		leader.WaitLost()
+		require.Greater(s, successor.WaitHeld().Token, leader.Token)
+		leaders.SkipToEvent("leader b")
 	})
 }
 
-func TestCertificatesAsText(t *testing.T) {
-	run(t, func(s *scenario) {
+func TestCertificatesAsPEMInEnvVars(t *testing.T) {
+	runScenario(t, func(s *scenario) {
 		var env []string
 		for name, file := range map[string]string{"CA": "ca.pem", "CERT": "client.pem", "KEY": "client-key.pem"} {
-			text, err := os.ReadFile(s.cluster.Data + "/client/" + file)
+			text, err := os.ReadFile(s.cluster.DataDir + "/client/" + file)
 			require.NoError(s, err)
 			env = append(env, fmt.Sprintf("LOCKSTEP_%s=%s", name, text))
 		}
-		c := s.open("", env...)
-		c.Hold("lock /a")
-		require.NotContains(s, c.Log(), "PRIVATE KEY")
+		c := s.openClient("", env...)
+		c.MustAcquire("lock /a")
+		require.NotContains(s, c.LogOutput(), "PRIVATE KEY")
 	})
 }

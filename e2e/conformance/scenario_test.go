@@ -38,70 +38,69 @@ type scenario struct {
 	*testing.T
 	language *Language
 	cluster  *harness.Cluster
-	// observer reads the server's state, independently of the client under test.
-	observer *client.Client
+	// observerClient reads the server's state, independently of the client under test.
+	observerClient *client.Client
 }
 
-func eachLanguage(t *testing.T, body func(*scenario)) {
+func forEachLanguage(t *testing.T, body func(*scenario)) {
 	t.Helper()
 	t.Parallel()
 	for _, l := range Languages {
 		t.Run(l.Name, func(t *testing.T) {
 			t.Parallel()
-			l.buildDir(t)
+			l.buildDriver(t)
 			body(&scenario{T: t, language: l})
 		})
 	}
 }
 
-// run runs a scenario in each language, on a new single-node cluster.
-func run(t *testing.T, body func(*scenario)) {
+// runScenario runs a scenario in each language, on a new single-node cluster.
+func runScenario(t *testing.T, body func(*scenario)) {
 	t.Helper()
-	runOn(t, 1, body)
+	runScenarioOnNodes(t, 1, body)
 }
 
-func runOn(t *testing.T, nodes int, body func(*scenario)) {
+func runScenarioOnNodes(t *testing.T, nodes int, body func(*scenario)) {
 	t.Helper()
-	eachLanguage(t, func(s *scenario) {
-		s.use(harness.StartCluster(s.T, harness.Options{Nodes: nodes}))
+	forEachLanguage(t, func(s *scenario) {
+		s.useCluster(harness.StartCluster(s.T, harness.Options{NodeCount: nodes}))
 		body(s)
 	})
 }
 
-func (s *scenario) use(c *harness.Cluster) { s.cluster, s.observer = c, c.Client(s.T) }
+func (s *scenario) useCluster(c *harness.Cluster) { s.cluster, s.observerClient = c, c.NewClient(s.T) }
 
-// open starts a driver and connects a client up front, so that startup time does not count against wait limits.
-func (s *scenario) open(options string, env ...string) Client {
+// openClient starts a driver and connects a client up front, so that startup time does not count against wait limits.
+func (s *scenario) openClient(options string, env ...string) Client {
 	s.Helper()
-	c := s.openCold(options, env...)
+	c := s.openColdClient(options, env...)
 	c.Do("get /connected")
 	return c
 }
 
-func (s *scenario) openCold(options string, env ...string) Client {
+func (s *scenario) openColdClient(options string, env ...string) Client {
 	s.Helper()
-	return s.language.Start(s.T, append([]string{"LOCKSTEP_DATA=" + s.cluster.Data}, env...)...).Open(s.T, options)
+	return s.language.StartDriver(s.T, append([]string{"LOCKSTEP_DATA=" + s.cluster.DataDir}, env...)...).OpenClient(s.T, options)
 }
 
-// cli runs a lockstep command that must succeed.
-func (s *scenario) cli(command string) string {
+func (s *scenario) mustRunCLI(command string) string {
 	s.Helper()
-	return s.cluster.Must(s.T, strings.Fields(command)...)
+	return s.cluster.MustRunCLI(s.T, strings.Fields(command)...)
 }
 
-// holders returns the grants at and below a path.
-func (s *scenario) holders(prefix string) (grants []client.GrantInfo) {
+// listHolders returns the grants at and below a path.
+func (s *scenario) listHolders(prefix string) (grants []client.GrantInfo) {
 	s.Helper()
-	for l, err := range s.observer.ListLocks(s.Context(), prefix).All() {
+	for l, err := range s.observerClient.ListLocks(s.Context(), prefix).All() {
 		require.NoError(s, err)
 		grants = append(grants, l.Holders...)
 	}
 	return grants
 }
 
-func (s *scenario) waiters(prefix string) (ids []client.WaiterID) {
+func (s *scenario) listWaiters(prefix string) (ids []client.WaiterID) {
 	s.Helper()
-	for w, err := range s.observer.ListWaiters(s.Context(), prefix).All() {
+	for w, err := range s.observerClient.ListWaiters(s.Context(), prefix).All() {
 		require.NoError(s, err)
 		ids = append(ids, w.Waiter)
 	}
@@ -110,13 +109,13 @@ func (s *scenario) waiters(prefix string) (ids []client.WaiterID) {
 
 func (s *scenario) awaitWaiters(prefix string, n int) {
 	s.Helper()
-	harness.Eventually(s.T, fmt.Sprintf("a queue of %d at %s", n, prefix), func() bool { return len(s.waiters(prefix)) == n })
+	harness.Eventually(s.T, fmt.Sprintf("a queue of %d at %s", n, prefix), func() bool { return len(s.listWaiters(prefix)) == n })
 }
 
-// awaitUnused fails if a grant or a waiter has leaked at or below a path.
-func (s *scenario) awaitUnused(prefix string) {
+// awaitReleased fails if a grant or a waiter has leaked at or below a path.
+func (s *scenario) awaitReleased(prefix string) {
 	s.Helper()
-	harness.Eventually(s.T, "leak: the release of "+prefix, func() bool { return len(s.waiters(prefix))+len(s.holders(prefix)) == 0 })
+	harness.Eventually(s.T, "leak: the release of "+prefix, func() bool { return len(s.listWaiters(prefix))+len(s.listHolders(prefix)) == 0 })
 }
 
 // requireStaysHeld checks that path is still locked after waiting long enough for a premature release
@@ -124,28 +123,28 @@ func (s *scenario) awaitUnused(prefix string) {
 func (s *scenario) requireStaysHeld(path string) {
 	s.Helper()
 	time.Sleep(time.Second)
-	require.NotEmpty(s, s.holders(path), "%s was released prematurely", path)
+	require.NotEmpty(s, s.listHolders(path), "%s was released prematurely", path)
 }
 
-func (s *scenario) revoke(path string, holder *Call) {
+func (s *scenario) revokeGrant(path string, holder *Call) {
 	s.Helper()
-	_, err := admin.New(s.observer).Revoke(s.Context(), path, client.Token(holder.Token), admin.RevokeReason("maintenance"))
+	_, err := admin.New(s.observerClient).Revoke(s.Context(), path, client.Token(holder.Token), admin.RevokeReason("maintenance"))
 	require.NoError(s, err)
 }
 
-func (s *scenario) set(path string, value any) {
+func (s *scenario) setValue(path string, value any) {
 	s.Helper()
-	_, err := s.observer.SetValue(s.Context(), path, fmt.Append(nil, value))
+	_, err := s.observerClient.SetValue(s.Context(), path, fmt.Append(nil, value))
 	require.NoError(s, err)
 }
 
-// network connects drivers to the first node. Its faults do not affect the observer.
-type network struct {
-	relay *relay.Relay
-	env   []string
+// faultyNetwork connects drivers to the first node. Its faults do not affect the observer.
+type faultyNetwork struct {
+	relay     *relay.Relay
+	clientEnv []string
 }
 
-func (s *scenario) newNetwork() network {
+func (s *scenario) newFaultyNetwork() faultyNetwork {
 	s.Helper()
 	r, address := relay.New(relay.LinkQuality{}, rand.New(rand.NewPCG(1, 0))), harness.FreeAddress(s.T)
 	s.Cleanup(r.Close)
@@ -157,19 +156,19 @@ func (s *scenario) newNetwork() network {
 		return !errors.Is(err, syscall.EADDRINUSE)
 	})
 	require.NoError(s, err)
-	return network{r, []string{"LOCKSTEP_ENDPOINTS=" + address, "LOCKSTEP_ONLY_ENDPOINTS=true", "LOCKSTEP_TRANSPORT=tcp"}}
+	return faultyNetwork{r, []string{"LOCKSTEP_ENDPOINTS=" + address, "LOCKSTEP_ONLY_ENDPOINTS=true", "LOCKSTEP_TRANSPORT=tcp"}}
 }
 
-func (n network) delayRequests()  { n.relay.CutLink("client", "node") }
-func (n network) delayResponses() { n.relay.CutLink("node", "client") }
-func (n network) reset()          { n.relay.ResetConnections("client", "node") }
+func (n faultyNetwork) delayRequests()    { n.relay.CutLink("client", "node") }
+func (n faultyNetwork) delayResponses()   { n.relay.CutLink("node", "client") }
+func (n faultyNetwork) resetConnections() { n.relay.ResetConnections("client", "node") }
 
-func (n network) partition() {
+func (n faultyNetwork) partition() {
 	n.delayRequests()
 	n.delayResponses()
 }
 
-func (n network) heal() {
+func (n faultyNetwork) heal() {
 	n.relay.RestoreLink("client", "node")
 	n.relay.RestoreLink("node", "client")
 }

@@ -12,14 +12,14 @@ import (
 )
 
 func TestCanceledWatchDropsBufferedEvents(t *testing.T) {
-	run(t, func(s *scenario) {
-		c := s.open("")
-		slow, fast := c.Start("watch /a step"), c.Start("watch /a")
-		slow.SkipTo("current")
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
+		slow, fast := c.StartCall("watch /a step"), c.StartCall("watch /a")
+		slow.SkipToEvent("current")
 		for i := range 10 {
-			s.set("/a", i)
+			s.setValue("/a", i)
 		}
-		fast.SkipTo("value /a 9")
+		fast.SkipToEvent("value /a 9")
 		slow.Expect("value /a 0")
 		slow.Send("release")
 		slow.Expect("value /a 1")
@@ -30,19 +30,19 @@ func TestCanceledWatchDropsBufferedEvents(t *testing.T) {
 }
 
 func TestWatchMissesNothingDuringWatchChurn(t *testing.T) {
-	run(t, func(s *scenario) {
+	runScenario(t, func(s *scenario) {
 		const writes = 20
-		net := s.newNetwork()
-		c := s.open("", net.env...)
-		watch := c.Start("watch /a")
-		watch.SkipTo("current")
+		net := s.newFaultyNetwork()
+		c := s.openClient("", net.clientEnv...)
+		watch := c.StartCall("watch /a")
+		watch.SkipToEvent("current")
 		for i := range writes {
-			other := c.Start("watch /other/%d", i)
-			s.set("/a", i)
+			other := c.StartCall("watch /other/%d", i)
+			s.setValue("/a", i)
 			if i%8 == 0 {
-				net.reset()
+				net.resetConnections()
 			}
-			other.SkipTo("current")
+			other.SkipToEvent("current")
 			other.Send("cancel")
 		}
 		for i := range writes {
@@ -55,23 +55,23 @@ func TestWatchMissesNothingDuringWatchChurn(t *testing.T) {
 // includes a slow watch that overflows its buffer.
 func TestEqualWatchesShareASubscription(t *testing.T) {
 	testenv.SkipIfShort(t, "writes thousands of values")
-	run(t, func(s *scenario) {
+	runScenario(t, func(s *scenario) {
 		const watches, writes = 30, 4600
-		s.cli("acl quota * --watches 12")
-		c := s.open("")
+		s.mustRunCLI("acl quota * --watches 12")
+		c := s.openClient("")
 		var slow *Call
 		for range watches {
-			slow = c.Start("watch /a step")
-			slow.SkipTo("current")
+			slow = c.StartCall("watch /a step")
+			slow.SkipToEvent("current")
 		}
 		for i := range writes {
-			s.set("/a", i)
+			s.setValue("/a", i)
 		}
 		for range writes {
 			slow.Send("release")
 		}
 		for i := range writes {
-			require.Equal(s, fmt.Sprint("value /a ", i), slow.Next())
+			require.Equal(s, fmt.Sprint("value /a ", i), slow.NextEvent())
 		}
 	})
 }

@@ -12,19 +12,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// EnvBin is the environment variable that points to prebuilt binaries. `make e2e` sets it. If it is
+// EnvBinDir is the environment variable that points to prebuilt binaries. `make e2e` sets it. If it is
 // unset, each test process builds the binaries once.
-const EnvBin = "LOCKSTEP_E2E_BIN"
+const EnvBinDir = "LOCKSTEP_E2E_BIN"
 
-var build = sync.OnceValues(func() (string, error) {
-	if dir := os.Getenv(EnvBin); dir != "" {
+var buildBinariesOnce = sync.OnceValues(func() (string, error) {
+	if dir := os.Getenv(EnvBinDir); dir != "" {
 		return dir, nil
 	}
 	dir, err := os.MkdirTemp("", "lockstep-e2e-*")
 	if err != nil {
 		return "", err
 	}
-	built = dir
+	builtBinDir = dir
 	out, err := exec.Command("go", "build", "-o", dir+"/", "lockstep/cmd/lockstepd", "lockstep/cmd/lockstep").CombinedOutput()
 	if err != nil {
 		os.Stderr.Write(out)
@@ -32,16 +32,16 @@ var build = sync.OnceValues(func() (string, error) {
 	return dir, err
 })
 
-// built is the build output directory, or empty if this process has not built anything.
-var built string
+// builtBinDir is the build output directory, or empty if this process has not built anything.
+var builtBinDir string
 
 // RemoveBinaries removes the built binaries. Call it after all tests.
-func RemoveBinaries() { _ = os.RemoveAll(built) } // a leftover directory does no harm
+func RemoveBinaries() { _ = os.RemoveAll(builtBinDir) } // a leftover directory does no harm
 
-// Binary returns the path to the "lockstepd" or "lockstep" binary.
-func Binary(t testing.TB, name string) string {
+// BinaryPath returns the path to the "lockstepd" or "lockstep" binary.
+func BinaryPath(t testing.TB, name string) string {
 	t.Helper()
-	dir, err := build()
+	dir, err := buildBinariesOnce()
 	require.NoError(t, err, "building the binaries")
 	return filepath.Join(dir, name)
 }

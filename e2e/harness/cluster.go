@@ -41,33 +41,33 @@ const (
 
 // Options configure a cluster.
 type Options struct {
-	// Nodes is the number of nodes; 0 means three.
-	Nodes int
-	// Relayed sends all traffic to each node through a relay.
-	Relayed bool
-	// OwnHosts gives each node its own IP address, so that the relay or a firewall can partition it. It needs Linux.
-	OwnHosts bool
-	// Redis enables the Redis listener, with and without TLS. Unauthenticated clients act as
+	// NodeCount is the number of nodes; 0 means three.
+	NodeCount int
+	// UseRelay sends all traffic to each node through a relay.
+	UseRelay bool
+	// SeparateIPs gives each node its own IP address, so that the relay or a firewall can partition it. It needs Linux.
+	SeparateIPs bool
+	// EnableRedis enables the Redis listener, with and without TLS. Unauthenticated clients act as
 	// localcluster.ClientPrincipal.
-	Redis bool
-	// Serve lists extra command-line arguments for each node.
-	Serve []string
-	// Name is the cluster name (see localcluster.DirLayout). If Beside is set, both clusters share a CA.
-	Name   string
-	Beside *Cluster
-	// Before, if not nil, is called before the nodes start.
-	Before func(*Cluster)
+	EnableRedis bool
+	// ServeArgs lists extra command-line arguments for each node.
+	ServeArgs []string
+	// ClusterName is described at localcluster.Layout. If ShareCAWith is set, both clusters share a CA.
+	ClusterName string
+	ShareCAWith *Cluster
+	// BeforeStart, if not nil, is called before the nodes start.
+	BeforeStart func(*Cluster)
 }
 
 // Cluster is a cluster of real nodes with their files in a temporary directory.
 type Cluster struct {
-	Data  string
-	Nodes []*Node
-	// Relay is nil unless Options.Relayed is set.
+	DataDir string
+	Nodes   []*Node
+	// Relay is nil unless Options.UseRelay is set.
 	Relay   *relay.Relay
 	options Options
-	// status is a sessionless client for status requests.
-	status *client.Client
+	// statusClient is a sessionless client for status requests.
+	statusClient *client.Client
 }
 
 // Node is one node of a cluster.
@@ -75,17 +75,17 @@ type Node struct {
 	Name string
 	// Address is the advertised address. In a relayed cluster it points to the relay.
 	Address string
-	// Listen is the node's actual listen address in a relayed cluster.
-	Listen string
-	// Admin is the address of the node's admin HTTP server.
-	Admin string
-	// Redis is the Redis listener address, if Options.Redis is set.
-	Redis string
+	// ListenAddress is the node's actual listen address in a relayed cluster.
+	ListenAddress string
+	// AdminAddress is the address of the node's admin HTTP server.
+	AdminAddress string
+	// RedisAddress is the Redis listener address, if Options.EnableRedis is set.
+	RedisAddress string
 	// Process is the running node process, or the last one.
 	Process *Process
-	// Enter is a command that runs the node in another environment, such as a namespace. If it is
+	// CommandPrefix is a command that runs the node in another environment, such as a namespace. If it is
 	// empty, the node runs in the test's environment.
-	Enter []string
+	CommandPrefix []string
 
 	args []string
 }
@@ -93,84 +93,83 @@ type Node struct {
 // StartCluster starts a cluster and waits until it is healthy.
 func StartCluster(t testing.TB, o Options) *Cluster {
 	t.Helper()
-	c := &Cluster{Data: t.TempDir(), options: o}
-	plan, err := c.prepare(t)
+	c := &Cluster{DataDir: t.TempDir(), options: o}
+	plan, err := c.writeFiles(t)
 	require.NoError(t, err)
-	if o.Redis {
+	if o.EnableRedis {
 		require.NoError(t, c.Layout().AssignRedisAddresses(plan, netip.MustParseAddrPort("127.0.0.1:0")))
 	}
-	if o.Relayed {
+	if o.UseRelay {
 		c.Relay = relay.New(relay.LinkQuality{}, rand.New(rand.NewPCG(1, 0)))
 		t.Cleanup(c.Relay.Close)
 		c.Relay.RegisterProcess("anybody", netip.MustParseAddr("127.0.0.1"))
 	}
 	for i, m := range plan.Members {
-		n := &Node{Name: m.Node, Address: m.Address, Admin: m.Admin, Redis: m.Redis, args: c.Layout().ServeArgs(m.Node)}
-		if o.Relayed {
-			n.Listen = FreeAddress(t)
-			if o.OwnHosts {
-				n.Listen = OwnHost(t, c.Relay, n.Name, i).String()
+		n := &Node{Name: m.Node, Address: m.Address, AdminAddress: m.Admin, RedisAddress: m.Redis, args: c.Layout().ServeArgs(m.Node)}
+		if o.UseRelay {
+			n.ListenAddress = FreeAddress(t)
+			if o.SeparateIPs {
+				n.ListenAddress = SeparateIPAddress(t, c.Relay, n.Name, i).String()
 			}
 			// A child forked by another test may have inherited the socket used to probe this port. Wait for
 			// its exec to close the socket.
 			Eventually(t, "the port "+m.Address, func() bool {
-				err = c.Relay.StartProxy(n.Name, m.Address, n.Listen)
+				err = c.Relay.StartProxy(n.Name, m.Address, n.ListenAddress)
 				return !errors.Is(err, syscall.EADDRINUSE)
 			})
 			require.NoError(t, err)
-			n.args = append(n.args, "--listen", n.Listen, "--advertise", m.Address)
+			n.args = append(n.args, "--listen", n.ListenAddress, "--advertise", m.Address)
 		}
-		if o.Redis {
-			n.args = append(n.args, localcluster.RedisFlags(n.Redis, localcluster.ClientPrincipal)...)
+		if o.EnableRedis {
+			n.args = append(n.args, localcluster.RedisFlags(n.RedisAddress, localcluster.ClientPrincipal)...)
 		}
-		n.args = append(n.args, o.Serve...)
+		n.args = append(n.args, o.ServeArgs...)
 		c.Nodes = append(c.Nodes, n)
 	}
-	t.Cleanup(func() { c.dump(t) })
-	if o.Before != nil {
-		o.Before(c)
+	t.Cleanup(func() { c.logOutputOnFailure(t) })
+	if o.BeforeStart != nil {
+		o.BeforeStart(c)
 	}
 	for _, n := range c.Nodes {
 		n.Start(t)
 	}
-	c.status = c.Client(t)
+	c.statusClient = c.NewClient(t)
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	if err := admin.New(c.status).InitCluster(ctx); !errors.Is(err, client.ReasonClusterExists) { // Before may have installed data
+	if err := admin.New(c.statusClient).InitCluster(ctx); !errors.Is(err, client.ReasonClusterExists) { // BeforeStart may install data
 		require.NoError(t, err)
 	}
 	c.WaitLeader(t)
-	c.WaitServing(t, c.Nodes...)
+	c.WaitCaughtUp(t, c.Nodes...)
 	return c
 }
 
-// prepare writes the cluster's files.
-func (c *Cluster) prepare(t testing.TB) (*localcluster.Topology, error) {
+func (c *Cluster) writeFiles(t testing.TB) (*localcluster.Topology, error) {
 	t.Helper()
-	if !c.options.OwnHosts || c.options.Relayed {
-		return c.Layout().Prepare(c.options.Nodes, Ports())
+	if !c.options.SeparateIPs || c.options.UseRelay {
+		return c.Layout().Prepare(c.options.NodeCount, NextPortRange())
 	}
-	_, plan := Prepare(t, t.TempDir(), c.options.Nodes)
+	_, plan := WriteClusterFiles(t, t.TempDir(), c.options.NodeCount)
 	for i, m := range plan.Members {
 		plan.Members[i].Address = fmt.Sprintf("127.0.0.%d:%d", 2+i, netip.MustParseAddrPort(m.Address).Port())
 	}
 	return plan, c.Layout().WriteFiles(plan)
 }
 
-// Prepare writes the cluster files to dir without starting any nodes.
-func Prepare(t testing.TB, dir string, nodes int) (localcluster.DirLayout, *localcluster.Topology) {
+// WriteClusterFiles writes the cluster files to dir without starting any nodes.
+func WriteClusterFiles(t testing.TB, dir string, nodes int) (localcluster.DirLayout, *localcluster.Topology) {
 	t.Helper()
 	layout := localcluster.DirLayout{RootDir: dir}
-	plan, err := layout.Prepare(nodes, Ports())
+	plan, err := layout.Prepare(nodes, NextPortRange())
 	require.NoError(t, err)
 	return layout, plan
 }
 
 // Layout returns the cluster's file layout.
 func (c *Cluster) Layout() localcluster.DirLayout {
-	layout := localcluster.DirLayout{RootDir: c.Data, ClusterName: c.options.Name, StartTokensAtOne: true}
-	if c.options.Beside != nil {
-		layout.SharedCADir = c.options.Beside.Layout().CADir()
+	layout := localcluster.DirLayout{RootDir: c.DataDir, ClusterName: c.options.ClusterName, StartTokensAtOne: true}
+	if c.options.ShareCAWith != nil {
+		layout.SharedCADir = c.options.ShareCAWith.Layout().CADir()
 	}
 	return layout
 }
@@ -180,39 +179,39 @@ func (c *Cluster) Credentials() (*certs.Credentials, error) {
 	return c.Layout().LoadClientCredentials()
 }
 
-// Spare creates a node with no initial member list, without starting it.
-func (c *Cluster) Spare(t testing.TB) *Node {
+// NewSpareNode creates a node with no initial member list, without starting it.
+func (c *Cluster) NewSpareNode(t testing.TB) *Node {
 	t.Helper()
-	n := &Node{Name: fmt.Sprintf("%s%d", cmp.Or(c.options.Name, "n"), len(c.Nodes)+1), Address: FreeAddress(t)}
-	n.args = c.Layout().ServeArgs(n.Name, c.options.Serve...)
-	p := Start(t, Command{Path: Binary(t, "lockstepd"), Args: []string{
+	n := &Node{Name: fmt.Sprintf("%s%d", cmp.Or(c.options.ClusterName, "n"), len(c.Nodes)+1), Address: FreeAddress(t)}
+	n.args = c.Layout().ServeArgs(n.Name, c.options.ServeArgs...)
+	p := StartProcess(t, Command{Path: BinaryPath(t, "lockstepd"), Args: []string{
 		"certs", "node", n.Name, "--ca-dir", c.Layout().CADir(), "--dir", c.Layout().NodeDir(n.Name), "--host", "127.0.0.1",
 	}})
 	require.Zero(t, p.Wait(t), p.Output())
 	require.NoError(t, os.WriteFile(c.Layout().NodeConfigPath(n.Name), fmt.Appendf(nil,
 		"node: %s\ncluster: %s\nlisten: %s\ndata: data\noperators: [\"*\"]\ntls:\n  ca: ca.pem\n"+
 			"  certificate: node.pem\n  key: node-key.pem\nadmin:\n  listen: \"\"\n",
-		n.Name, c.status.Home().Name(), n.Address), 0o600))
+		n.Name, c.statusClient.Home().Name(), n.Address), 0o600))
 	c.Nodes = append(c.Nodes, n)
 	return n
 }
 
-// Wipe removes the data directory of a stopped node.
-func (c *Cluster) Wipe(t testing.TB, n *Node) {
+// WipeNodeData removes the data directory of a stopped node.
+func (c *Cluster) WipeNodeData(t testing.TB, n *Node) {
 	t.Helper()
-	require.True(t, n.Process.Ended())
+	require.True(t, n.Process.Exited())
 	require.NoError(t, os.RemoveAll(c.Layout().NodeDataDir(n.Name)))
 }
 
-// portRanges counts calls to Ports.
-var portRanges atomic.Int64
+// portRangeCount counts calls to NextPortRange.
+var portRangeCount atomic.Int64
 
-// Ports returns a fresh range to search for free ports. Ranges are not shared, because a port may look
+// NextPortRange returns a fresh range to search for free ports. Ranges are not shared, because a port may look
 // free while its server is down. They lie below the ephemeral range to avoid collisions with clients,
 // and each process starts at a different offset.
-func Ports() localcluster.BasePorts {
+func NextPortRange() localcluster.BasePorts {
 	const first, size, ranges, spread = 10_000, 20, 1_000, 383
-	begin := first + size*((spread*os.Getpid()+int(portRanges.Add(1)))%ranges)
+	begin := first + size*((spread*os.Getpid()+int(portRangeCount.Add(1)))%ranges)
 	return localcluster.BasePorts{ListenPort: begin, AdminPort: begin + size/2}
 }
 
@@ -220,7 +219,7 @@ func Ports() localcluster.BasePorts {
 func FreeAddress(t testing.TB) string {
 	t.Helper()
 	for range 100 {
-		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(Ports().ListenPort))
+		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(NextPortRange().ListenPort))
 		if localcluster.IsAddressFree(address) {
 			return address
 		}
@@ -229,17 +228,16 @@ func FreeAddress(t testing.TB) string {
 	return ""
 }
 
-// OwnHost returns a free address on a separate loopback IP for the server with the given index. The relay identifies the
+// SeparateIPAddress returns a free address on a separate loopback IP for the server with the given index. The relay identifies the
 // server by its IP address.
-func OwnHost(t testing.TB, r *relay.Relay, name string, number int) netip.AddrPort {
+func SeparateIPAddress(t testing.TB, r *relay.Relay, name string, number int) netip.AddrPort {
 	t.Helper()
 	ip := netip.AddrFrom4([4]byte{127, 0, 0, byte(2 + number)})
 	r.RegisterProcess(name, ip)
 	return netip.AddrPortFrom(ip, netip.MustParseAddrPort(FreeAddress(t)).Port())
 }
 
-// dump logs the nodes' last output if the test failed.
-func (c *Cluster) dump(t testing.TB) {
+func (c *Cluster) logOutputOnFailure(t testing.TB) {
 	t.Helper()
 	if !t.Failed() {
 		return
@@ -257,8 +255,8 @@ func (c *Cluster) dump(t testing.TB) {
 // Start starts the node without waiting for it to become ready.
 func (n *Node) Start(t testing.TB) {
 	t.Helper()
-	command := slices.Concat(n.Enter, []string{Binary(t, "lockstepd")}, n.args)
-	n.Process = Start(t, Command{Path: command[0], Args: command[1:]})
+	command := slices.Concat(n.CommandPrefix, []string{BinaryPath(t, "lockstepd")}, n.args)
+	n.Process = StartProcess(t, Command{Path: command[0], Args: command[1:]})
 }
 
 // Kill kills the node with SIGKILL.
@@ -267,23 +265,23 @@ func (n *Node) Kill(t testing.TB) {
 	n.Process.Kill(t)
 }
 
-// Client returns a client that is closed when the test finishes. The options override the default
+// NewClient returns a client that is closed when the test finishes. The options override the default
 // connection settings.
-func (c *Cluster) Client(t testing.TB, options ...client.Option) *client.Client {
+func (c *Cluster) NewClient(t testing.TB, options ...client.Option) *client.Client {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
-	opened, err := client.Open(ctx, append([]client.Option{client.WithDataDir(c.Data)}, options...)...)
+	opened, err := client.Open(ctx, append([]client.Option{client.WithDataDir(c.DataDir)}, options...)...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = opened.Close() })
 	return opened
 }
 
-// Status returns the node's status, or nil if it is unreachable.
-func (c *Cluster) Status(n *Node) *admin.Status {
+// NodeStatus returns the node's status, or nil if it is unreachable.
+func (c *Cluster) NodeStatus(n *Node) *admin.Status {
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
-	s, err := admin.New(c.status).Status(ctx, n.Address)
+	s, err := admin.New(c.statusClient).Status(ctx, n.Address)
 	if err != nil {
 		return nil
 	}
@@ -295,10 +293,10 @@ func (c *Cluster) Leader() *Node {
 	var leader *Node
 	var term uint64
 	for _, n := range c.Nodes {
-		if n.Process.Ended() {
+		if n.Process.Exited() {
 			continue
 		}
-		if s := c.Status(n); s != nil && s.Serving && s.Quorum && s.Term >= term {
+		if s := c.NodeStatus(n); s != nil && s.Serving && s.Quorum && s.Term >= term {
 			leader, term = n, s.Term
 		}
 	}
@@ -316,8 +314,8 @@ func (c *Cluster) WaitLeader(t testing.TB) *Node {
 	return leader
 }
 
-// WaitServing waits until the nodes are reachable and have caught up with the leader.
-func (c *Cluster) WaitServing(t testing.TB, nodes ...*Node) {
+// WaitCaughtUp waits until the nodes are reachable and have caught up with the leader.
+func (c *Cluster) WaitCaughtUp(t testing.TB, nodes ...*Node) {
 	t.Helper()
 	for _, n := range nodes {
 		Eventually(t, n.Name+" to catch up", func() bool {
@@ -325,31 +323,31 @@ func (c *Cluster) WaitServing(t testing.TB, nodes ...*Node) {
 			if leader == nil {
 				return false
 			}
-			at, of := c.Status(n), c.Status(leader)
-			if at == nil || of == nil {
+			nodeStatus, leaderStatus := c.NodeStatus(n), c.NodeStatus(leader)
+			if nodeStatus == nil || leaderStatus == nil {
 				return false
 			}
-			reached, leads := logpos.Position(at.Position).Index(), logpos.Position(of.Position).Index()
-			return reached+8 >= leads && at.Term == of.Term
+			nodeIndex, leaderIndex := logpos.Position(nodeStatus.Position).Index(), logpos.Position(leaderStatus.Position).Index()
+			return nodeIndex+8 >= leaderIndex && nodeStatus.Term == leaderStatus.Term
 		})
 	}
 }
 
 // Followers returns the running nodes except the leader.
 func (c *Cluster) Followers(leader *Node) []*Node {
-	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return n == leader || n.Process.Ended() })
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return n == leader || n.Process.Exited() })
 }
 
-// CLI starts a lockstep command on the cluster and returns its process.
-func (c *Cluster) CLI(t testing.TB, args ...string) *Process {
+// StartCLI starts a lockstep command on the cluster and returns its process.
+func (c *Cluster) StartCLI(t testing.TB, args ...string) *Process {
 	t.Helper()
-	return Start(t, Command{Path: Binary(t, "lockstep"), Args: args, Env: []string{"LOCKSTEP_DATA=" + c.Data}})
+	return StartProcess(t, Command{Path: BinaryPath(t, "lockstep"), Args: args, Env: []string{"LOCKSTEP_DATA=" + c.DataDir}})
 }
 
-// Run runs a lockstep command against the cluster and waits for it to exit.
-func (c *Cluster) Run(t testing.TB, args ...string) (code int, output string) {
+// RunCLI runs a lockstep command against the cluster and waits for it to exit.
+func (c *Cluster) RunCLI(t testing.TB, args ...string) (code int, output string) {
 	t.Helper()
-	p := c.CLI(t, args...)
+	p := c.StartCLI(t, args...)
 	code = p.Wait(t)
 	return code, p.Output()
 }

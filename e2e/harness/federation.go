@@ -21,44 +21,44 @@ type Federation map[string]*Cluster
 // initially owns all paths.
 func StartFederation(t testing.TB, o Options, names ...string) Federation {
 	t.Helper()
-	o.Serve = slices.Concat(o.Serve, localcluster.FederationFlags(FederationName))
-	o.Name = names[0]
+	o.ServeArgs = slices.Concat(o.ServeArgs, localcluster.FederationFlags(FederationName))
+	o.ClusterName = names[0]
 	first := StartCluster(t, o)
-	first.Must(t, "routes", "activate", o.Name, "--first")
-	f := Federation{o.Name: first}
+	first.MustRunCLI(t, "routes", "activate", o.ClusterName, "--first")
+	f := Federation{o.ClusterName: first}
 	for _, name := range names[1:] {
-		o.Name, o.Beside = name, first
+		o.ClusterName, o.ShareCAWith = name, first
 		f[name] = StartCluster(t, o)
-		first.Must(t, "routes", "add", f[name].Nodes[0].Address)
+		first.MustRunCLI(t, "routes", "add", f[name].Nodes[0].Address)
 	}
 	return f
 }
 
-// Must runs a lockstep command that has to succeed, and returns its output.
-func (c *Cluster) Must(t testing.TB, args ...string) string {
+// MustRunCLI runs a lockstep command that has to succeed, and returns its output.
+func (c *Cluster) MustRunCLI(t testing.TB, args ...string) string {
 	t.Helper()
-	code, output := c.Run(t, args...)
+	code, output := c.RunCLI(t, args...)
 	require.Zero(t, code, "lockstep %q: %s", args, output)
 	return output
 }
 
-// Restore restores a backup into a stopped node's data directory, and returns the command's output.
-func (c *Cluster) Restore(t testing.TB, node, file string, flags ...string) string {
+// RestoreBackup restores a backup into a stopped node's data directory, and returns the command's output.
+func (c *Cluster) RestoreBackup(t testing.TB, node, file string, flags ...string) string {
 	t.Helper()
 	args := []string{"backup", "restore", file, "--config", c.Layout().NodeConfigPath(node), "--old-cluster-stopped"}
-	return MustLockstepd(t, append(args, flags...)...)
+	return MustRunLockstepd(t, append(args, flags...)...)
 }
 
 // RunLockstepd runs a lockstepd command and waits for it to exit.
 func RunLockstepd(t testing.TB, args ...string) (code int, output string) {
 	t.Helper()
-	p := Start(t, Command{Path: Binary(t, "lockstepd"), Args: args})
+	p := StartProcess(t, Command{Path: BinaryPath(t, "lockstepd"), Args: args})
 	code = p.Wait(t)
 	return code, p.Output()
 }
 
-// MustLockstepd runs a lockstepd command that has to succeed, and returns its output.
-func MustLockstepd(t testing.TB, args ...string) string {
+// MustRunLockstepd runs a lockstepd command that has to succeed, and returns its output.
+func MustRunLockstepd(t testing.TB, args ...string) string {
 	t.Helper()
 	code, output := RunLockstepd(t, args...)
 	require.Zero(t, code, "lockstepd %q: %s", args, output)

@@ -11,26 +11,26 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestValiditiesCheckFindsViolations(t *testing.T) {
+func TestCheckMutualExclusionFindsViolations(t *testing.T) {
 	at := func(ms int) time.Time { return time.Unix(0, int64(ms)*int64(time.Millisecond)) }
-	good := []Validity{
+	good := []GrantInterval{
 		{Path: "/a", Token: 1, Begin: at(0), End: at(10)},
 		{Path: "/b", Token: 2, Begin: at(5), End: at(20)},
 		{Path: "/a", Token: 3, Floor: 1, Begin: at(10), End: at(15)},
 	}
-	require.NoError(t, (&Validities{all: good}).Check())
+	require.NoError(t, (&GrantIntervals{intervals: good}).CheckMutualExclusion())
 	for _, c := range []struct {
 		name string
-		add  Validity
+		add  GrantInterval
 		want string
 	}{
-		{"two holders", Validity{Path: "/a", Token: 4, Floor: 3, Begin: at(14), End: at(16)}, "two holders for 1ms"},
-		{"token twice", Validity{Path: "/c", Token: 3, Begin: at(50), End: at(60)}, "given twice"},
-		{"token falls", Validity{Path: "/b", Token: 1 << 63, Begin: at(-9), End: at(-5)}, "did not rise"},
-		{"floor too low", Validity{Path: "/a", Token: 5, Floor: 2, Begin: at(30), End: at(31)}, "the floor is below"},
+		{"two holders", GrantInterval{Path: "/a", Token: 4, Floor: 3, Begin: at(14), End: at(16)}, "two holders for 1ms"},
+		{"token twice", GrantInterval{Path: "/c", Token: 3, Begin: at(50), End: at(60)}, "given twice"},
+		{"token falls", GrantInterval{Path: "/b", Token: 1 << 63, Begin: at(-9), End: at(-5)}, "did not rise"},
+		{"floor too low", GrantInterval{Path: "/a", Token: 5, Floor: 2, Begin: at(30), End: at(31)}, "the floor is below"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			err := (&Validities{all: append(append([]Validity(nil), good...), c.add)}).Check()
+			err := (&GrantIntervals{intervals: append(append([]GrantInterval(nil), good...), c.add)}).CheckMutualExclusion()
 			require.Error(t, err)
 			assert.Contains(t, err.Error(), c.want)
 		})
@@ -41,7 +41,7 @@ func TestCommandEnvOverridesTestEnv(t *testing.T) {
 	t.Setenv("LOCKSTEP_DATA", "/elsewhere")
 	path, err := exec.LookPath("printenv")
 	require.NoError(t, err)
-	p := Start(t, Command{Path: path, Args: []string{"LOCKSTEP_DATA"}, Env: []string{"LOCKSTEP_DATA=/here"}})
+	p := StartProcess(t, Command{Path: path, Args: []string{"LOCKSTEP_DATA"}, Env: []string{"LOCKSTEP_DATA=/here"}})
 	assert.Equal(t, 0, p.Wait(t))
 	assert.Equal(t, "/here", p.Output())
 }

@@ -16,29 +16,28 @@ import (
 	"lockstep/internal/localcluster"
 )
 
-// lineInterval is the polling interval for process output.
-const lineInterval = 2 * time.Millisecond
+const outputPollInterval = 2 * time.Millisecond
 
 // Process is a child process with captured output. It is killed when the test finishes.
 type Process struct {
 	process *localcluster.Process
 	name    string
 
-	mu    sync.Mutex
-	lines []string
+	mu          sync.Mutex
+	outputLines []string
 }
 
 // Command describes the program to start.
 type Command = localcluster.Command
 
-// Start starts a process and reads its standard output and standard error.
-func Start(t testing.TB, c Command) *Process {
+// StartProcess starts a process and reads its standard output and standard error.
+func StartProcess(t testing.TB, c Command) *Process {
 	t.Helper()
 	p := &Process{name: c.Path}
 	c.OnLine = func(line []byte) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.lines = append(p.lines, strings.TrimRight(string(line), "\n"))
+		p.outputLines = append(p.outputLines, strings.TrimRight(string(line), "\n"))
 	}
 	var err error
 	p.process, err = localcluster.StartProcess(c)
@@ -60,21 +59,21 @@ func (p *Process) Kill(t testing.TB) {
 	p.Wait(t)
 }
 
-// Send writes a line to the process's standard input.
-func (p *Process) Send(line string) { p.process.WriteStdin([]byte(line + "\n")) }
+// SendLine writes a line to the process's standard input.
+func (p *Process) SendLine(line string) { p.process.WriteStdin([]byte(line + "\n")) }
 
 // Wait waits for the process to exit and returns its exit code.
 func (p *Process) Wait(t testing.TB) int {
 	t.Helper()
-	p.until(t, time.Minute, "ended", p.Ended)
+	p.pollUntil(t, time.Minute, "ended", p.Exited)
 	return p.process.ExitCode()
 }
 
-// Line waits for a line that begins with the prefix and returns the rest of it.
-func (p *Process) Line(t testing.TB, prefix string) string {
+// WaitLine waits for a line that begins with the prefix and returns the rest of it.
+func (p *Process) WaitLine(t testing.TB, prefix string) string {
 	t.Helper()
 	var rest string
-	p.until(t, 30*time.Second, fmt.Sprintf("printed a line that begins with %q", prefix), func() bool {
+	p.pollUntil(t, 30*time.Second, fmt.Sprintf("printed a line that begins with %q", prefix), func() bool {
 		for _, l := range p.Lines() {
 			if after, ok := strings.CutPrefix(l, prefix); ok {
 				rest = after
@@ -89,10 +88,10 @@ func (p *Process) Line(t testing.TB, prefix string) string {
 // WaitPrinted waits for the process to print line. It returns false if the process exits first.
 func (p *Process) WaitPrinted(t testing.TB, line string) (printed bool) {
 	t.Helper()
-	p.until(t, 30*time.Second, fmt.Sprintf("printed %q, or ended", line), func() bool {
-		ended := p.Ended()
+	p.pollUntil(t, 30*time.Second, fmt.Sprintf("printed %q, or ended", line), func() bool {
+		exited := p.Exited()
 		printed = slices.Contains(p.Lines(), line)
-		return printed || ended
+		return printed || exited
 	})
 	return printed
 }
@@ -101,7 +100,7 @@ func (p *Process) WaitPrinted(t testing.TB, line string) (printed bool) {
 func (p *Process) Lines() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return append([]string(nil), p.lines...)
+	return append([]string(nil), p.outputLines...)
 }
 
 // Output returns all output so far.
@@ -110,8 +109,8 @@ func (p *Process) Output() string { return strings.Join(p.Lines(), "\n") }
 // Pid returns the process ID.
 func (p *Process) Pid() int { return p.process.Pid() }
 
-// Ended reports whether the process has exited.
-func (p *Process) Ended() bool {
+// Exited reports whether the process has exited.
+func (p *Process) Exited() bool {
 	select {
 	case <-p.process.Exited():
 		return true
@@ -120,19 +119,18 @@ func (p *Process) Ended() bool {
 	}
 }
 
-// until polls done until it returns true.
-func (p *Process) until(t testing.TB, within time.Duration, what string, done func() bool) {
+func (p *Process) pollUntil(t testing.TB, timeout time.Duration, what string, done func() bool) {
 	t.Helper()
 	// Limit attempts rather than elapsed time to tolerate a busy machine.
-	for range int(within / lineInterval) {
-		ended := p.Ended()
+	for range int(timeout / outputPollInterval) {
+		exited := p.Exited()
 		if done() {
 			return
 		}
-		if ended {
+		if exited {
 			require.Failf(t, "process ended", "%s ended and never %s; it printed:\n%s", p.name, what, p.Output())
 		}
-		time.Sleep(lineInterval)
+		time.Sleep(outputPollInterval)
 	}
-	require.Failf(t, "too slow", "%s has not %s within %v; it printed:\n%s", p.name, what, within, p.Output())
+	require.Failf(t, "too slow", "%s has not %s within %v; it printed:\n%s", p.name, what, timeout, p.Output())
 }

@@ -11,11 +11,11 @@ import (
 // StallMeter measures how long this process has been starved of CPU, so that tests can extend their
 // time limits accordingly.
 type StallMeter struct {
-	stalled atomic.Int64
+	stalledNanos atomic.Int64
 }
 
-// stallInterval is the intended length of each sleep.
-const stallInterval = 10 * time.Millisecond
+// stallProbeInterval is the intended length of each sleep.
+const stallProbeInterval = 10 * time.Millisecond
 
 // StartStallMeter starts a measurement that lasts until the test ends.
 func StartStallMeter(t testing.TB) *StallMeter {
@@ -24,16 +24,16 @@ func StartStallMeter(t testing.TB) *StallMeter {
 	go func() {
 		for t.Context().Err() == nil {
 			began := time.Now()
-			time.Sleep(stallInterval)
-			p.stalled.Add(int64(max(time.Since(began)-2*stallInterval, 0)))
+			time.Sleep(stallProbeInterval)
+			p.stalledNanos.Add(int64(max(time.Since(began)-2*stallProbeInterval, 0)))
 		}
 	}()
 	return p
 }
 
-// Stalled returns the total stall time so far. Other processes may have stalled just as long, but at
+// TotalStall returns the total stall time so far. Other processes may have stalled just as long, but at
 // different times.
-func (p *StallMeter) Stalled() time.Duration { return time.Duration(p.stalled.Load()) }
+func (p *StallMeter) TotalStall() time.Duration { return time.Duration(p.stalledNanos.Load()) }
 
 // Eventually polls until condition returns true. It limits attempts rather than elapsed time to
 // tolerate a busy machine.

@@ -23,24 +23,24 @@ type Terminal struct {
 
 	mu     sync.Mutex
 	screen strings.Builder
-	ended  atomic.Bool
+	closed atomic.Bool
 }
 
-// Prompt is what interactive shells print when they are ready.
-const Prompt = "ready> "
+// ShellPrompt is what interactive shells print when they are ready.
+const ShellPrompt = "ready> "
 
-// Terminal starts a program on a terminal.
-func (c *Cluster) Terminal(t testing.TB, program string, args ...string) *Terminal {
+// StartTerminal starts a program on a terminal.
+func (c *Cluster) StartTerminal(t testing.TB, program string, args ...string) *Terminal {
 	t.Helper()
 	cmd := exec.Command(program, args...)
-	cmd.Env = append(os.Environ(), "LOCKSTEP_DATA="+c.Data,
-		"PATH="+filepath.Dir(Binary(t, "lockstep"))+":"+os.Getenv("PATH"), "TERM=xterm", "PS1="+Prompt)
+	cmd.Env = append(os.Environ(), "LOCKSTEP_DATA="+c.DataDir,
+		"PATH="+filepath.Dir(BinaryPath(t, "lockstep"))+":"+os.Getenv("PATH"), "TERM=xterm", "PS1="+ShellPrompt)
 	file, err := pty.StartWithSize(cmd, &pty.Winsize{Rows: 24, Cols: 200})
 	require.NoError(t, err)
 	term := &Terminal{file: file, cmd: cmd}
 	go func() {
 		_, _ = io.Copy(term, file) // returns once either side closes the terminal
-		term.ended.Store(true)
+		term.closed.Store(true)
 	}()
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -78,10 +78,10 @@ func (t *Terminal) WaitText(tb testing.TB, text string) {
 	Eventually(tb, text+" on the terminal", func() bool { return strings.Contains(t.Screen(), text) })
 }
 
-// WaitEnd waits until no process has the terminal open.
-func (t *Terminal) WaitEnd(tb testing.TB) {
+// WaitClosed waits until no process has the terminal open.
+func (t *Terminal) WaitClosed(tb testing.TB) {
 	tb.Helper()
-	Eventually(tb, "the end of the terminal's programs", t.ended.Load)
+	Eventually(tb, "the end of the terminal's programs", t.closed.Load)
 }
 
 // Close closes the terminal, as when its window is closed.

@@ -15,15 +15,15 @@ import (
 	"lockstep/internal/testenv"
 )
 
-func TestValues(t *testing.T) {
+func TestHelmValuesRenderOrFail(t *testing.T) {
 	helm := testenv.FindBinaryOrSkip(t, "helm")
 	const ingress = "ingress.enabled=true,ingress.host=locks.example.com"
 	const antiAffinity = "affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution"
 	const rule = "permissions.rules[0].principal=a,permissions.rules[0].path=/,permissions.rules[0].permissions="
 	for _, c := range []struct {
-		set      string
-		accepted bool
-		says     string
+		set        string
+		accepted   bool
+		wantOutput string
 	}{
 		{"tls.source=cert-manager", true, "selfSigned: {}"},
 		{"tls.source=cert-manager,tls.issuerRef.name=ours", false, "set config.tls.clients"},
@@ -64,22 +64,22 @@ func TestValues(t *testing.T) {
 		{"networkPolicy.clients[0].podSelector.matchLabel.app=shop", false, "matchLabel"},
 		{rule + "write", false, "write"},
 		{rule + strings.ReplaceAll((^admin.Permissions(0)).String(), ",", `\,`), true, "permissions: read,"},
-		{everyQuota(), true, "kind: StatefulSet"},
+		{allQuotaFieldsArg(), true, "kind: StatefulSet"},
 		{"ingress.enabled=true", false, "ingress.host is required"},
 		{ingress, true, "tls:\n    - hosts: [\"locks.example.com\"]"},
 		{ingress + ",ingress.annotations.proxy-ssl-secret=default/lockstep-operator", false, "only ca.crt"},
 		{ingress + ",clients={shop},service.annotations.client-cert=lockstep-client-shop", false, "only ca.crt"},
 	} {
 		t.Run(c.set, func(t *testing.T) {
-			out, err := exec.CommandContext(t.Context(), helm, "template", "lockstep", chart, "--set", c.set).CombinedOutput()
+			out, err := exec.CommandContext(t.Context(), helm, "template", "lockstep", chartPath, "--set", c.set).CombinedOutput()
 			assert.Equal(t, c.accepted, err == nil, err)
-			assert.Contains(t, string(out), c.says)
+			assert.Contains(t, string(out), c.wantOutput)
 		})
 	}
 }
 
-// everyQuota returns a --set argument that uses every numeric field of admin.Quota.
-func everyQuota() string {
+// allQuotaFieldsArg returns a --set argument that uses every numeric field of admin.Quota.
+func allQuotaFieldsArg() string {
 	set := []string{"permissions.quotas[0].principal=shop"}
 	for field := range reflect.TypeFor[admin.Quota]().Fields() {
 		if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); field.Type.Kind() != reflect.String {

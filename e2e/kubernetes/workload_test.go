@@ -13,36 +13,36 @@ import (
 	"lockstep/client"
 )
 
-// workload runs three clients with default settings. One holds a lock throughout, and two increment a counter under another lock.
-type workload struct {
-	r      *release
-	holder *client.Client
-	grant  *client.Grant
+// lockWorkload runs three clients with default settings. One holds a lock throughout, and two increment a counter under another lock.
+type lockWorkload struct {
+	release      *helmRelease
+	holderClient *client.Client
+	heldGrant    *client.Grant
 	// stop stops the incrementing clients and waits for them to finish.
 	stop func()
 
-	mu      sync.Mutex
-	count   int          // acknowledged increments
-	token   client.Token // token used for the latest increment
-	last    time.Time
-	longest time.Duration // longest gap between increments
+	mu              sync.Mutex
+	ackedIncrements int
+	lastToken       client.Token // lastToken used for the latest increment
+	lastIncrementAt time.Time
+	longestGap      time.Duration // longestGap gap between increments
 }
 
-func startWorkload(r *release) *workload {
+func startWorkload(r *helmRelease) *lockWorkload {
 	r.t.Helper()
-	r.write("client.yaml", r.run("kubectl get configmap "+r.name+`-client --output 'jsonpath={.data.client\.yaml}'`))
-	for name, data := range r.secret(r.name + "-operator") {
-		r.write(name, string(data))
+	r.writeFile("client.yaml", r.mustRun("kubectl get configmap "+r.name+`-client --output 'jsonpath={.data.client\.yaml}'`))
+	for name, data := range r.readSecret(r.name + "-operator") {
+		r.writeFile(name, string(data))
 	}
 	open := func() *client.Client {
-		c, err := client.Open(r.t.Context(), client.WithConfigFile(r.dir+"/client.yaml"))
+		c, err := client.Open(r.t.Context(), client.WithConfigFile(r.workDir+"/client.yaml"))
 		require.NoError(r.t, err)
 		r.t.Cleanup(func() { _ = c.Close() })
 		return c
 	}
-	w := &workload{r: r, holder: open(), last: time.Now()}
+	w := &lockWorkload{release: r, holderClient: open(), lastIncrementAt: time.Now()}
 	var err error
-	w.grant, err = w.holder.Acquire(r.t.Context(), "/held")
+	w.heldGrant, err = w.holderClient.Acquire(r.t.Context(), "/held")
 	require.NoError(r.t, err)
 
 	running, cancel := context.WithCancel(r.t.Context())
@@ -53,7 +53,7 @@ func startWorkload(r *release) *workload {
 	}
 	for _, c := range []*client.Client{open(), open()} {
 		counters.Go(func() {
-			for running.Err() == nil && assert.NoError(r.t, w.increment(c), "at %v", time.Now()) {
+			for running.Err() == nil && assert.NoError(r.t, w.incrementCounter(c), "at %v", time.Now()) {
 				time.Sleep(500 * time.Millisecond)
 			}
 		})
@@ -62,8 +62,8 @@ func startWorkload(r *release) *workload {
 	return w
 }
 
-// increment adds one to the counter. It fails if an acknowledged update was lost or the token did not increase.
-func (w *workload) increment(c *client.Client) error {
+// incrementCounter adds one to the counter. It fails if an acknowledged update was lost or the token did not increase.
+func (w *lockWorkload) incrementCounter(c *client.Client) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	return c.Do(ctx, "/counter", func(ctx context.Context, g *client.Grant) error {
@@ -76,34 +76,34 @@ func (w *workload) increment(c *client.Client) error {
 			return err
 		}
 		count, _ := strconv.Atoi(string(value.Data)) // it is empty at first
-		if count != w.count || g.Token() <= w.token {
-			return fmt.Errorf("the count is %d with token %v, after %d with token %v", count, g.Token(), w.count, w.token)
+		if count != w.ackedIncrements || g.Token() <= w.lastToken {
+			return fmt.Errorf("the count is %d with token %v, after %d with token %v", count, g.Token(), w.ackedIncrements, w.lastToken)
 		}
 		if _, err := g.SetValue(ctx, []byte(strconv.Itoa(count+1))); err != nil {
 			return err
 		}
-		w.count++
-		w.token = g.Token()
-		w.longest = max(w.longest, time.Since(w.last))
-		w.last = time.Now()
+		w.ackedIncrements++
+		w.lastToken = g.Token()
+		w.longestGap = max(w.longestGap, time.Since(w.lastIncrementAt))
+		w.lastIncrementAt = time.Now()
 		return nil
 	})
 }
 
-// requireNothingLost stops the workload and checks that the long-held lock was valid the entire time.
-func (w *workload) requireNothingLost() {
-	t := w.r.t
+// requireLockNeverLost stops the workload and checks that the long-held lock was valid the entire time.
+func (w *lockWorkload) requireLockNeverLost() {
+	t := w.release.t
 	t.Helper()
 	w.stop()
-	require.NoError(t, w.increment(w.holder))
-	require.NoError(t, context.Cause(w.grant.Context()))
-	require.NoError(t, w.grant.Validate(t.Context()))
-	t.Logf("%d increments, at most %v apart", w.count, w.longest.Round(time.Millisecond))
+	require.NoError(t, w.incrementCounter(w.holderClient))
+	require.NoError(t, context.Cause(w.heldGrant.Context()))
+	require.NoError(t, w.heldGrant.Validate(t.Context()))
+	t.Logf("%d increments, at most %v apart", w.ackedIncrements, w.longestGap.Round(time.Millisecond))
 }
 
-// requireContinues checks that an existing client sees the same count and gets a higher token after an outage.
-func (w *workload) requireContinues() {
-	t := w.r.t
+// requireResumesAfterOutage checks that an existing client sees the same count and gets a higher token after an outage.
+func (w *lockWorkload) requireResumesAfterOutage() {
+	t := w.release.t
 	t.Helper()
-	require.EventuallyWithT(t, func(t *assert.CollectT) { assert.NoError(t, w.increment(w.holder)) }, time.Minute, time.Second)
+	require.EventuallyWithT(t, func(t *assert.CollectT) { assert.NoError(t, w.incrementCounter(w.holderClient)) }, time.Minute, time.Second)
 }

@@ -1,4 +1,4 @@
-# Follows the documented migration steps for TestMovingFromRedis. $1 is the repository root.
+# Follows the documented migration steps for TestRedisMigrationGuide. $1 is the repository root.
 set -ex
 mount -t tmpfs none /run
 echo '10.0.0.9 locks.example.com' >hosts

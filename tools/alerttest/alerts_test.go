@@ -19,31 +19,31 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-const packaging = "../../packaging/"
+const packagingDir = "../../packaging/"
 
-var grammar = parser.NewParser(parser.Options{})
+var promqlParser = parser.NewParser(parser.Options{})
 
-// rule is an alert from alerts.yaml.
-type rule struct {
+// alertRule is an alert from alerts.yaml.
+type alertRule struct {
 	Alert string        `yaml:"alert"`
 	Expr  string        `yaml:"expr"`
 	For   time.Duration `yaml:"for"`
 }
 
-func rules(t *testing.T) []rule {
+func loadAlertRules(t *testing.T) []alertRule {
 	t.Helper()
 	var file struct {
 		Groups []struct {
-			Rules []rule `yaml:"rules"`
+			Rules []alertRule `yaml:"rules"`
 		} `yaml:"groups"`
 	}
-	read(t, packaging+"prometheus/alerts.yaml", &file)
+	readYAML(t, packagingDir+"prometheus/alerts.yaml", &file)
 	require.Len(t, file.Groups, 1)
 	require.NotEmpty(t, file.Groups[0].Rules)
 	return file.Groups[0].Rules
 }
 
-func read(t *testing.T, path string, into any) {
+func readYAML(t *testing.T, path string, into any) {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	require.NoError(t, err)
@@ -67,15 +67,15 @@ func TestAlertsFire(t *testing.T) {
 			} `yaml:"promql_expr_test"`
 		} `yaml:"tests"`
 	}
-	read(t, packaging+"prometheus/alerts_test.yaml", &file)
-	all, fired := rules(t), map[string]bool{}
+	readYAML(t, packagingDir+"prometheus/alerts_test.yaml", &file)
+	all, fired := loadAlertRules(t), map[string]bool{}
 	for _, c := range file.Tests {
 		t.Run(c.Name, func(t *testing.T) {
-			var given series
+			var given testSeriesStore
 			for _, s := range c.Series {
-				given.add(t, s.Series+" "+s.Values)
+				given.addSeries(t, s.Series+" "+s.Values)
 			}
-			engine := promql.NewEngine(promql.EngineOpts{MaxSamples: 1e6, Timeout: time.Minute, Parser: grammar})
+			engine := promql.NewEngine(promql.EngineOpts{MaxSamples: 1e6, Timeout: time.Minute, Parser: promqlParser})
 			for _, check := range c.Checks {
 				want := []string{}
 				for _, s := range check.Samples {
@@ -83,7 +83,7 @@ func TestAlertsFire(t *testing.T) {
 				}
 				got := []string{}
 				for _, r := range all {
-					if fires(t, engine, given, r, check.At) {
+					if doesAlertFire(t, engine, given, r, check.At) {
 						got = append(got, r.Alert)
 						fired[r.Alert] = true
 					}
@@ -97,8 +97,8 @@ func TestAlertsFire(t *testing.T) {
 	}
 }
 
-// fires reports whether the rule has matched the same labels for its required duration.
-func fires(t *testing.T, engine *promql.Engine, given series, r rule, at time.Duration) bool {
+// doesAlertFire reports whether the rule has matched the same labels for its required duration.
+func doesAlertFire(t *testing.T, engine *promql.Engine, given testSeriesStore, r alertRule, at time.Duration) bool {
 	t.Helper()
 	var lasting map[uint64]bool
 	for when := at - r.For; when <= at; when += time.Minute {
@@ -118,8 +118,8 @@ func fires(t *testing.T, engine *promql.Engine, given series, r rule, at time.Du
 	return len(lasting) > 0
 }
 
-// metrics returns the labels of each metric, read from the generated table in docs/reference/metrics.md.
-func metrics(t *testing.T) map[string][]string {
+// documentedMetricLabels returns the labels of each metric, read from the generated table in docs/reference/metrics.md.
+func documentedMetricLabels(t *testing.T) map[string][]string {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/reference/metrics.md")
 	require.NoError(t, err)
@@ -138,16 +138,17 @@ func metrics(t *testing.T) map[string][]string {
 
 // usual holds the labels added by Prometheus and the non-Lockstep metrics.
 var (
-	usual   = []string{labels.MetricName, "job", "instance"}
-	foreign = regexp.MustCompile(`^(up|process_\w+|go_\w+)$`)
+	// standardLabels are added by Prometheus. externalMetricPattern matches non-Lockstep metrics.
+	standardLabels        = []string{labels.MetricName, "job", "instance"}
+	externalMetricPattern = regexp.MustCompile(`^(up|process_\w+|go_\w+)$`)
 )
 
 func TestExpressionsUseExistingMetricsAndLabels(t *testing.T) {
 	expressions := map[string]string{}
-	for _, r := range rules(t) {
+	for _, r := range loadAlertRules(t) {
 		expressions[r.Alert] = r.Expr
 	}
-	data, err := os.ReadFile(packaging + "grafana/dashboard.json")
+	data, err := os.ReadFile(packagingDir + "grafana/dashboard.json")
 	require.NoError(t, err)
 	var dashboard struct {
 		Panels []struct {
@@ -162,29 +163,29 @@ func TestExpressionsUseExistingMetricsAndLabels(t *testing.T) {
 		}
 	}
 	require.Greater(t, len(expressions), 50, "the test looks at the wrong place")
-	known := metrics(t)
+	known := documentedMetricLabels(t)
 	for _, name := range slices.Sorted(maps.Keys(expressions)) {
 		t.Run(name, func(t *testing.T) {
-			expr, err := grammar.ParseExpr(expressions[name])
+			expr, err := promqlParser.ParseExpr(expressions[name])
 			require.NoError(t, err)
 			var has, grouped []string
 			parser.Inspect(expr, func(node parser.Node, _ []parser.Node) error {
 				switch n := node.(type) {
 				case *parser.VectorSelector:
-					if foreign.MatchString(n.Name) {
+					if externalMetricPattern.MatchString(n.Name) {
 						break
 					}
 					assert.Contains(t, known, n.Name)
 					has = append(has, known[n.Name]...)
 					for _, m := range n.LabelMatchers {
-						assert.Contains(t, append(known[n.Name], usual...), m.Name)
+						assert.Contains(t, append(known[n.Name], standardLabels...), m.Name)
 					}
 				case *parser.AggregateExpr:
 					grouped = append(grouped, n.Grouping...)
 				}
 				return nil
 			})
-			assert.Subset(t, append(has, usual...), grouped)
+			assert.Subset(t, append(has, standardLabels...), grouped)
 		})
 	}
 }

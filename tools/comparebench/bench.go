@@ -8,94 +8,94 @@ import (
 	"time"
 )
 
-// bench runs experiments and collects their results.
-type bench struct {
+// benchRunner runs experiments and collects their results.
+type benchRunner struct {
 	options
-	began   time.Time
-	results results
-	// services holds the current experiment's services by name.
-	services map[string]service
+	startTime time.Time
+	results   runResults
+	// servicesByName holds the current experiment's services by name.
+	servicesByName map[string]service
 }
 
-// conduct runs an experiment against fresh servers to isolate it from earlier experiments. Results are
+// runExperiment runs an experiment against fresh servers to isolate it from earlier experiments. Results are
 // discarded if it fails.
-func (b *bench) conduct(ctx context.Context, e experiment) error {
+func (b *benchRunner) runExperiment(ctx context.Context, e experiment) error {
 	dir, err := os.MkdirTemp("", "lockstep-peers-") // all services use the same disk
 	if err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	b.progress("%s: starting %v", e.name, e.services)
-	b.services = map[string]service{}
+	b.logProgress("%s: starting %v", e.name, e.services)
+	b.servicesByName = map[string]service{}
 	for _, name := range e.services {
-		s, err := starters[name](serviceSetup{dir, b.lockstepd, e.roundTrip})
+		s, err := serviceStarters[name](serviceSetup{dir, b.lockstepdPath, e.roundTripDelay})
 		if err != nil {
 			return err
 		}
 		defer s.stop()
-		b.services[name] = s
+		b.servicesByName[name] = s
 	}
-	for name, s := range b.services {
-		if err := until(ctx, s.ready); err != nil {
+	for name, s := range b.servicesByName {
+		if err := retryUntilReady(ctx, s.checkReady); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	before := b.results
-	err = e.conduct(b, ctx)
+	err = e.run(b, ctx)
 	if err != nil {
 		b.results = before
-		b.progress("%s: %v", e.name, err)
+		b.logProgress("%s: %v", e.name, err)
 	}
 	return err
 }
 
-// inTurns measures every cell once per run, rotating the order between runs. Interleaving spreads
+// measureInterleaved measures every cell once per run, rotating the order between runs. Interleaving spreads
 // machine noise across all cells, which keeps their ratios stable.
-func (b *bench) inTurns(ctx context.Context, cells []cell, measure func(ctx context.Context, c cell, run int) (sample, error)) error {
-	for run := range b.runs {
+func (b *benchRunner) measureInterleaved(ctx context.Context, cells []resultCell, measure func(ctx context.Context, c resultCell, run int) (metricSample, error)) error {
+	for run := range b.runCount {
 		for i := range cells {
 			c := cells[(run+i)%len(cells)]
-			if err := until(ctx, b.services[c.Service].ready); err != nil {
+			if err := retryUntilReady(ctx, b.servicesByName[c.Service].checkReady); err != nil {
 				return fmt.Errorf("%s: %w", c.Service, err)
 			}
 			runtime.GC() // collect garbage from the previous clients
 			s, err := measure(ctx, c, run)
 			if err != nil {
-				return fmt.Errorf("%v, %d clients: %w", c.column, c.Clients, err)
+				return fmt.Errorf("%v, %d clients: %w", c.serviceConfig, c.Clients, err)
 			}
-			b.record(c, run, s)
+			b.recordResult(c, run, s)
 		}
 	}
 	return ctx.Err()
 }
 
-func (b *bench) record(c cell, run int, s sample) {
-	b.results = append(b.results, result{c, run + 1, s})
-	b.progress("%s, run %d of %d, %d clients, %v: %v", c.Row, run+1, b.runs, c.Clients, c.column, s)
+func (b *benchRunner) recordResult(c resultCell, run int, s metricSample) {
+	b.results = append(b.results, runResult{c, run + 1, s})
+	b.logProgress("%s, run %d of %d, %d clients, %v: %v", c.Row, run+1, b.runCount, c.Clients, c.serviceConfig, s)
 }
 
-func (b *bench) progress(format string, args ...any) {
-	fmt.Fprintf(os.Stderr, "%4.0f s  %s\n", time.Since(b.began).Seconds(), fmt.Sprintf(format, args...))
+func (b *benchRunner) logProgress(format string, args ...any) {
+	fmt.Fprintf(os.Stderr, "%4.0f s  %s\n", time.Since(b.startTime).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// shape returns the default client setup for a cell, with one lock per client.
-func (b *bench) shape(c cell) shape {
-	s := shape{clients: c.Clients, connections: c.Clients, locks: c.Clients}
+// defaultTopology returns the default client setup for a cell, with one lock per client.
+func (b *benchRunner) defaultTopology(c resultCell) clientTopology {
+	s := clientTopology{clientCount: c.Clients, connCount: c.Clients, lockCount: c.Clients}
 	if c.SharedConnections {
-		s.connections = min(c.Clients, b.connections)
+		s.connCount = min(c.Clients, b.sharedConnCount)
 	}
 	return s
 }
 
-// load connects a new set of clients, runs the workload and returns the measurements.
-func (b *bench) load(ctx context.Context, c cell, of shape, warmup time.Duration) (sample, error) {
-	clients, err := gather(ctx, b.services[c.Service], of)
+// measureLoad connects a new set of clients, runs the workload and returns the measurements.
+func (b *benchRunner) measureLoad(ctx context.Context, c resultCell, topology clientTopology, warmup time.Duration) (metricSample, error) {
+	clients, err := connectClients(ctx, b.servicesByName[c.Service], topology)
 	if err != nil {
 		return nil, err
 	}
-	s, err := clients.load(ctx, warmup, b.duration)
-	if n := clients.leave(ctx); err == nil {
-		s[lost] = float64(n)
+	s, err := clients.runLoad(ctx, warmup, b.duration)
+	if n := clients.disconnect(ctx); err == nil {
+		s[metricLostSessions] = float64(n)
 	}
 	return s, err
 }

@@ -11,30 +11,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// computed returns the CPU time of a cluster's processes and their descendants so far.
-func (p *processes) computed() (sum time.Duration) {
+// serverCPUTime returns the CPU time of a cluster's processes and their descendants so far.
+func (p *childProcesses) serverCPUTime() (sum time.Duration) {
 	for _, cmd := range *p {
-		sum += familyTime(cmd.Process.Pid)
+		sum += processTreeCPUTime(cmd.Process.Pid)
 	}
 	return sum
 }
 
-func familyTime(pid int) time.Duration {
-	sum := cpuTime(pid)
+func processTreeCPUTime(pid int) time.Duration {
+	sum := processCPUTime(pid)
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid))
 	for _, file := range threads {
 		children, _ := os.ReadFile(file) // the thread may have ended
 		for child := range strings.FieldsSeq(string(children)) {
 			pid, _ := strconv.Atoi(child)
-			sum += familyTime(pid)
+			sum += processTreeCPUTime(pid)
 		}
 	}
 	return sum
 }
 
-// cpuTime reads a process's CPU clock; see clock_getcpuclockid(3). The 10 ms resolution of /proc is
+// processCPUTime reads a process's CPU clock; see clock_getcpuclockid(3). The 10 ms resolution of /proc is
 // too coarse for idle nodes.
-func cpuTime(pid int) time.Duration {
+func processCPUTime(pid int) time.Duration {
 	const scheduled = 2 // Linux's CPUCLOCK_SCHED
 	var t unix.Timespec
 	_ = unix.ClockGettime(int32(^pid<<3|scheduled), &t) // report 0 if the process has exited

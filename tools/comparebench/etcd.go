@@ -14,17 +14,17 @@ import (
 	"lockstep/chaos/process/relay"
 )
 
-// nodeCommand is the argument that makes this program run as an etcd node.
-const nodeCommand = "etcd"
+// etcdNodeCommand is the argument that makes this program run as an etcd node.
+const etcdNodeCommand = "etcd"
 
 // etcdCluster is a cluster of three nodes with etcd's default settings, which its documentation
 // recommends for members close to each other. It does not use TLS.
 type etcdCluster struct {
-	processes
-	urls []string
-	// leader is the client URL of the leader. Clients connect to it directly, so that no request is
+	childProcesses
+	clientURLs []string
+	// leaderURL is the client URL of the leader. Clients connect to it directly, so that no request is
 	// forwarded.
-	leader string
+	leaderURL string
 	// relay delays the traffic between nodes. It is nil if they connect directly.
 	relay *relay.Relay
 }
@@ -40,20 +40,20 @@ func startEtcd(s serviceSetup) (service, error) {
 	}
 	c, peers := &etcdCluster{}, free[clusterSize:]
 	advertised := peers
-	if s.roundTrip > 0 {
-		c.relay, advertised, err = startRelay(s.roundTrip, peers)
+	if s.roundTripDelay > 0 {
+		c.relay, advertised, err = startRelay(s.roundTripDelay, peers)
 		if err != nil {
 			return nil, err
 		}
 	}
 	var members []string
 	for i := range clusterSize {
-		c.urls = append(c.urls, "http://"+free[i])
+		c.clientURLs = append(c.clientURLs, "http://"+free[i])
 		members = append(members, nodeName(i)+"=http://"+advertised[i])
 	}
-	for i, url := range c.urls {
+	for i, url := range c.clientURLs {
 		name := nodeName(i)
-		err := c.start(s.dir, "etcd-"+name, self, nodeCommand, "--name", name, "--data-dir", filepath.Join(s.dir, "etcd-"+name),
+		err := c.start(s.dir, "etcd-"+name, self, etcdNodeCommand, "--name", name, "--data-dir", filepath.Join(s.dir, "etcd-"+name),
 			"--listen-client-urls", url, "--advertise-client-urls", url,
 			"--listen-peer-urls", "http://"+peers[i], "--initial-advertise-peer-urls", "http://"+advertised[i],
 			"--initial-cluster", strings.Join(members, ","), "--log-level", "error")
@@ -72,9 +72,9 @@ func (c *etcdCluster) stop() {
 	}
 }
 
-// ready looks up the current leader and returns an error if there is none.
-func (c *etcdCluster) ready(ctx context.Context) error {
-	for _, url := range c.urls {
+// checkReady looks up the current leader and returns an error if there is none.
+func (c *etcdCluster) checkReady(ctx context.Context) error {
+	for _, url := range c.clientURLs {
 		client, err := dialEtcd(url)
 		if err != nil {
 			return err
@@ -85,7 +85,7 @@ func (c *etcdCluster) ready(ctx context.Context) error {
 			return err
 		}
 		if status.Leader == status.Header.MemberId {
-			c.leader = url
+			c.leaderURL = url
 			return nil
 		}
 	}
@@ -96,8 +96,8 @@ func dialEtcd(url string) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{Endpoints: []string{url}, Logger: zap.NewNop()})
 }
 
-func (c *etcdCluster) dial(context.Context) (connection, error) {
-	client, err := dialEtcd(c.leader)
+func (c *etcdCluster) dial(context.Context) (serviceConn, error) {
+	client, err := dialEtcd(c.leaderURL)
 	if err != nil {
 		return nil, err
 	}
@@ -106,8 +106,8 @@ func (c *etcdCluster) dial(context.Context) (connection, error) {
 
 type etcdConnection struct{ *clientv3.Client }
 
-func (c etcdConnection) open(ctx context.Context, path string) (locker, error) {
-	session, err := concurrency.NewSession(c.Client, concurrency.WithTTL(int(ttl.Seconds())), concurrency.WithContext(ctx))
+func (c etcdConnection) newLocker(ctx context.Context, path string) (locker, error) {
+	session, err := concurrency.NewSession(c.Client, concurrency.WithTTL(int(lockTTL.Seconds())), concurrency.WithContext(ctx))
 	if err != nil {
 		return nil, err
 	}
@@ -121,4 +121,4 @@ type etcdLocker struct {
 
 func (l etcdLocker) acquire(ctx context.Context) error { return l.mutex.Lock(ctx) }
 func (l etcdLocker) release(ctx context.Context) error { return l.mutex.Unlock(ctx) }
-func (l etcdLocker) end(context.Context) error         { return l.session.Close() }
+func (l etcdLocker) endSession(context.Context) error  { return l.session.Close() }

@@ -9,137 +9,139 @@ import (
 
 // The names of the experiments, for --rows.
 const (
-	rowPairs       = "pairs"
-	rowHandOffs    = "hand-offs"
-	rowIdle        = "idle"
-	rowIdleClients = "idle-clients"
-	rowConnect     = "connect"
-	rowOverload    = "overload"
-	rowPort        = "redis-port"
+	experimentCycles      = "pairs"
+	experimentHandOffs    = "hand-offs"
+	experimentIdle        = "idle"
+	experimentIdleClients = "idle-clients"
+	experimentConnect     = "connect"
+	experimentOverload    = "overload"
+	experimentRedisPort   = "redis-port"
 )
 
 const (
-	// waiters is how many clients contend for one lock.
-	waiters = 16
-	// settling is how long to wait before measuring an idle server.
-	settling = 7 * time.Second
-	// idleSpan is the duration of each measurement of an idle cluster.
-	idleSpan = 2 * time.Second
+	// contenderCount is how many clients contend for one lock.
+	contenderCount = 16
+	// idleSettleDelay is how long to wait before measuring an idle server.
+	idleSettleDelay = 7 * time.Second
+	// idleSampleDuration is the duration of each measurement of an idle cluster.
+	idleSampleDuration = 2 * time.Second
 )
 
 type experiment struct {
 	name     string
 	services []string
-	conduct  func(*bench, context.Context) error
-	// roundTrip is the delay to add between nodes, if any.
-	roundTrip time.Duration
+	run      func(*benchRunner, context.Context) error
+	// roundTripDelay is the delay to add between nodes, if any.
+	roundTripDelay time.Duration
 }
 
 // Most experiments omit Redis because it has no queues or sessions.
 var experiments = []experiment{
-	{name: rowPairs, services: []string{lockstepName, etcdName, redisName}, conduct: (*bench).pairs},
-	{name: rowHandOffs, services: []string{lockstepName, etcdName}, conduct: (*bench).handOffs},
-	{name: rowIdle, services: []string{lockstepName, etcdName}, conduct: (*bench).idleCluster},
-	{name: rowIdleClients, services: []string{lockstepName, etcdName}, conduct: (*bench).idleClients},
-	{name: rowConnect, services: []string{lockstepName, etcdName}, conduct: (*bench).connect},
-	{name: rowOverload, services: []string{lockstepName}, conduct: (*bench).overloaded},
-	{name: rowPort, services: []string{leaderName, redisName}, conduct: (*bench).ports},
+	{name: experimentCycles, services: []string{lockstepName, etcdName, redisName}, run: (*benchRunner).measureCycles},
+	{name: experimentHandOffs, services: []string{lockstepName, etcdName}, run: (*benchRunner).measureHandOffs},
+	{name: experimentIdle, services: []string{lockstepName, etcdName}, run: (*benchRunner).measureIdleCluster},
+	{name: experimentIdleClients, services: []string{lockstepName, etcdName}, run: (*benchRunner).measureIdleClients},
+	{name: experimentConnect, services: []string{lockstepName, etcdName}, run: (*benchRunner).measureConnect},
+	{name: experimentOverload, services: []string{lockstepName}, run: (*benchRunner).measureOverload},
+	{name: experimentRedisPort, services: []string{leaderPortName, redisName}, run: (*benchRunner).measureRedisPorts},
 	roundTripExperiment(2 * time.Millisecond),
 	roundTripExperiment(30 * time.Millisecond),
 	roundTripExperiment(80 * time.Millisecond),
 }
 
-func cells(row string, clients int, columns ...column) (all []cell) {
+func newCells(row string, clients int, columns ...serviceConfig) (all []resultCell) {
 	for _, c := range columns {
-		all = append(all, cell{row, clients, c})
+		all = append(all, resultCell{row, clients, c})
 	}
 	return all
 }
 
-func (b *bench) pairs(ctx context.Context) error {
-	measure := func(ctx context.Context, c cell, _ int) (sample, error) { return b.load(ctx, c, b.shape(c), b.warmup) }
-	for _, n := range b.clients {
+func (b *benchRunner) measureCycles(ctx context.Context) error {
+	measure := func(ctx context.Context, c resultCell, _ int) (metricSample, error) {
+		return b.measureLoad(ctx, c, b.defaultTopology(c), b.warmup)
+	}
+	for _, n := range b.clientCounts {
 		// Run Redis between the two configurations that it is compared with.
-		if err := b.inTurns(ctx, cells(rowPairs, n, lockstepShared, redisEach, lockstepEach, etcdShared), measure); err != nil {
+		if err := b.measureInterleaved(ctx, newCells(experimentCycles, n, lockstepSharedConns, redisConnPerClient, lockstepConnPerClient, etcdSharedConns), measure); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (b *bench) handOffs(ctx context.Context) error {
-	return b.inTurns(ctx, cells(rowHandOffs, waiters, lockstepShared, etcdShared), func(ctx context.Context, c cell, _ int) (sample, error) {
-		of := b.shape(c)
-		of.locks = 1
-		return b.load(ctx, c, of, b.warmup)
+func (b *benchRunner) measureHandOffs(ctx context.Context) error {
+	return b.measureInterleaved(ctx, newCells(experimentHandOffs, contenderCount, lockstepSharedConns, etcdSharedConns), func(ctx context.Context, c resultCell, _ int) (metricSample, error) {
+		topology := b.defaultTopology(c)
+		topology.lockCount = 1
+		return b.measureLoad(ctx, c, topology, b.warmup)
 	})
 }
 
-func (b *bench) idleCluster(ctx context.Context) error {
-	return b.idle(ctx, cells(rowIdle, 0, lockstepEach, etcdEach), idleSpan)
+func (b *benchRunner) measureIdleCluster(ctx context.Context) error {
+	return b.measureIdleCPU(ctx, newCells(experimentIdle, 0, lockstepConnPerClient, etcdConnPerClient), idleSampleDuration)
 }
 
-// idleClients measures the CPU cost of idle clients. It samples for a full TTL, because clients that
+// measureIdleClients measures the CPU cost of idle clients. It samples for a full TTL, because clients that
 // connect together send their heartbeats in bursts.
-func (b *bench) idleClients(ctx context.Context) error {
-	return b.idle(ctx, cells(rowIdleClients, b.many, lockstepEach, etcdEach), ttl)
+func (b *benchRunner) measureIdleClients(ctx context.Context) error {
+	return b.measureIdleCPU(ctx, newCells(experimentIdleClients, b.idleClientCount, lockstepConnPerClient, etcdConnPerClient), lockTTL)
 }
 
-// idle measures all services concurrently, since they use too little CPU to affect each other.
-func (b *bench) idle(ctx context.Context, cells []cell, span time.Duration) (failure error) {
+// measureIdleCPU measures all services concurrently, since they use too little CPU to affect each other.
+func (b *benchRunner) measureIdleCPU(ctx context.Context, cells []resultCell, span time.Duration) (failure error) {
 	for _, c := range cells {
-		clients, err := gather(ctx, b.services[c.Service], b.shape(c))
+		clients, err := connectClients(ctx, b.servicesByName[c.Service], b.defaultTopology(c))
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.Service, err)
 		}
 		defer func() {
-			if n := clients.leave(ctx); n > 0 && failure == nil {
+			if n := clients.disconnect(ctx); n > 0 && failure == nil {
 				failure = fmt.Errorf("%s lost %d idle sessions", c.Service, n)
 			}
 		}()
 	}
-	sleep(ctx, settling)
-	for run := range b.runs {
+	sleep(ctx, idleSettleDelay)
+	for run := range b.runCount {
 		before, began := make([]time.Duration, len(cells)), time.Now()
 		for i, c := range cells {
-			before[i] = b.services[c.Service].computed()
+			before[i] = b.servicesByName[c.Service].serverCPUTime()
 		}
 		sleep(ctx, span)
 		for i, c := range cells {
-			b.record(c, run, sample{core: 100 * float64(b.services[c.Service].computed()-before[i]) / float64(time.Since(began))})
+			b.recordResult(c, run, metricSample{metricCorePercent: 100 * float64(b.servicesByName[c.Service].serverCPUTime()-before[i]) / float64(time.Since(began))})
 		}
 	}
 	return ctx.Err()
 }
 
-// connect measures how long it takes for all clients to open a session, concurrentDials at a time.
-func (b *bench) connect(ctx context.Context) error {
-	return b.inTurns(ctx, cells(rowConnect, b.many, lockstepEach, etcdEach), func(ctx context.Context, c cell, _ int) (sample, error) {
-		of, s := b.shape(c), b.services[c.Service]
-		before, began := s.computed(), time.Now()
-		clients, err := gather(ctx, s, of)
+// measureConnect measures how long it takes for all clients to open a session, maxConcurrentDials at a time.
+func (b *benchRunner) measureConnect(ctx context.Context) error {
+	return b.measureInterleaved(ctx, newCells(experimentConnect, b.idleClientCount, lockstepConnPerClient, etcdConnPerClient), func(ctx context.Context, c resultCell, _ int) (metricSample, error) {
+		topology, s := b.defaultTopology(c), b.servicesByName[c.Service]
+		before, began := s.serverCPUTime(), time.Now()
+		clients, err := connectClients(ctx, s, topology)
 		if err != nil {
 			return nil, err
 		}
-		took, computed := time.Since(began), s.computed()-before
-		return sample{seconds: took.Seconds(), serverSeconds: computed.Seconds(), lost: float64(clients.leave(ctx))}, nil
+		took, cpu := time.Since(began), s.serverCPUTime()-before
+		return metricSample{metricSeconds: took.Seconds(), metricServerSeconds: cpu.Seconds(), metricLostSessions: float64(clients.disconnect(ctx))}, nil
 	})
 }
 
-func (b *bench) overloaded(ctx context.Context) error {
-	measure := func(ctx context.Context, c cell, run int) (sample, error) {
+func (b *benchRunner) measureOverload(ctx context.Context) error {
+	measure := func(ctx context.Context, c resultCell, run int) (metricSample, error) {
 		warmup := b.warmup
-		if run == 0 && c.Clients == slices.Max(b.overload) {
-			warmup += ttl // allow enough time for sessions to expire
+		if run == 0 && c.Clients == slices.Max(b.overloadCounts) {
+			warmup += lockTTL // allow enough time for sessions to expire
 		}
-		return b.load(ctx, c, b.shape(c), warmup)
+		return b.measureLoad(ctx, c, b.defaultTopology(c), warmup)
 	}
-	for _, column := range []column{lockstepShared, lockstepEach} {
-		var all []cell
-		for _, n := range b.overload {
-			all = append(all, cell{rowOverload, n, column})
+	for _, column := range []serviceConfig{lockstepSharedConns, lockstepConnPerClient} {
+		var all []resultCell
+		for _, n := range b.overloadCounts {
+			all = append(all, resultCell{experimentOverload, n, column})
 		}
-		if err := b.inTurns(ctx, all, measure); err != nil {
+		if err := b.measureInterleaved(ctx, all, measure); err != nil {
 			return err
 		}
 	}

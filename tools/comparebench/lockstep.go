@@ -19,41 +19,41 @@ const maxHandshakes = 16
 // lockstepCluster is a three-node `lockstepd dev` cluster with mutual TLS and fsync enabled. Clients
 // use the default options.
 type lockstepCluster struct {
-	processes
-	data       string
-	handshakes chan struct{}
+	childProcesses
+	dataDir        string
+	handshakeSlots chan struct{}
 	// listenAddresses maps the advertised addresses of nodes behind a relay to their real ones.
 	listenAddresses map[string]string
 }
 
 func newLockstepCluster(dir string) *lockstepCluster {
 	return &lockstepCluster{
-		data: filepath.Join(dir, "lockstep"), handshakes: make(chan struct{}, maxHandshakes), listenAddresses: map[string]string{},
+		dataDir: filepath.Join(dir, "lockstep"), handshakeSlots: make(chan struct{}, maxHandshakes), listenAddresses: map[string]string{},
 	}
 }
 
 func startLockstep(s serviceSetup) (service, error) {
-	if s.roundTrip > 0 {
-		return startDistantLockstep(s)
+	if s.roundTripDelay > 0 {
+		return startRelayedLockstep(s)
 	}
 	c := newLockstepCluster(s.dir)
-	return c, c.start(s.dir, "lockstep", s.lockstepd, "dev", "--data", c.data)
+	return c, c.start(s.dir, "lockstep", s.lockstepdPath, "dev", "--data", c.dataDir)
 }
 
-func (c *lockstepCluster) ready(ctx context.Context) error {
+func (c *lockstepCluster) checkReady(ctx context.Context) error {
 	conn, err := c.dial(ctx)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	l, err := conn.open(ctx, "/ready")
+	l, err := conn.newLocker(ctx, "/ready")
 	if err != nil {
 		return err
 	}
-	return l.end(ctx)
+	return l.endSession(ctx)
 }
 
-func (c *lockstepCluster) dial(ctx context.Context) (connection, error) {
+func (c *lockstepCluster) dial(ctx context.Context) (serviceConn, error) {
 	opened, err := c.newClient(ctx)
 	if err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func (c *lockstepCluster) dial(ctx context.Context) (connection, error) {
 }
 
 func (c *lockstepCluster) newClient(ctx context.Context) (*client.Client, error) {
-	layout := localcluster.DirLayout{RootDir: c.data}
+	layout := localcluster.DirLayout{RootDir: c.dataDir}
 	plan, err := layout.ReadTopology()
 	if err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func (c *lockstepCluster) newClient(ctx context.Context) (*client.Client, error)
 	}
 	release := func() { _ = network.Close() }
 	opened, err := client.New(ctx, client.DefaultConfig(plan.Addresses()...), client.Deps{
-		Network: limitedNetwork{directNetwork{network, c.listenAddresses}, c.handshakes},
+		Network: dialLimitedNetwork{directNetwork{network, c.listenAddresses}, c.handshakeSlots},
 		Clocks:  system.Clocks(), Rand: system.Rand(), Closed: release,
 	})
 	if err != nil {
@@ -96,13 +96,13 @@ func (n directNetwork) Dial(ctx context.Context, address string) (transport.Conn
 	return n.Network.Dial(ctx, cmp.Or(n.listenAddresses[address], address))
 }
 
-// limitedNetwork uses a semaphore to limit the number of concurrent dials.
-type limitedNetwork struct {
+// dialLimitedNetwork uses a semaphore to limit the number of concurrent dials.
+type dialLimitedNetwork struct {
 	transport.Network
 	slots chan struct{}
 }
 
-func (n limitedNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
+func (n dialLimitedNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
 	select {
 	case n.slots <- struct{}{}:
 		defer func() { <-n.slots }()
@@ -114,8 +114,8 @@ func (n limitedNetwork) Dial(ctx context.Context, address string) (transport.Con
 
 type lockstepConnection struct{ *client.Client }
 
-func (c lockstepConnection) open(ctx context.Context, path string) (locker, error) {
-	session, err := c.NewSession(ctx, client.WithTTL(ttl))
+func (c lockstepConnection) newLocker(ctx context.Context, path string) (locker, error) {
+	session, err := c.NewSession(ctx, client.WithTTL(lockTTL))
 	if err != nil {
 		return nil, err
 	}
@@ -135,6 +135,6 @@ func (l *lockstepLocker) acquire(ctx context.Context) (err error) {
 
 func (l *lockstepLocker) release(ctx context.Context) error { return l.grant.Release(ctx) }
 
-func (l *lockstepLocker) end(ctx context.Context) error {
+func (l *lockstepLocker) endSession(ctx context.Context) error {
 	return errors.Join(context.Cause(l.session.Context()), l.session.End(ctx))
 }

@@ -16,11 +16,10 @@ import (
 // startTimeout is the maximum time to wait for a cluster's first response.
 const startTimeout = time.Minute
 
-// processes holds a cluster's child processes.
-type processes []*exec.Cmd
+type childProcesses []*exec.Cmd
 
 // start runs a command with its output redirected to a file. The command is terminated when this process exits.
-func (p *processes) start(dir, name string, args ...string) error {
+func (p *childProcesses) start(dir, name string, args ...string) error {
 	log, err := os.Create(filepath.Join(dir, name+".log"))
 	if err != nil {
 		return err
@@ -36,7 +35,7 @@ func (p *processes) start(dir, name string, args ...string) error {
 	return nil
 }
 
-func (p *processes) stop() {
+func (p *childProcesses) stop() {
 	for _, cmd := range *p {
 		_ = cmd.Process.Signal(syscall.SIGTERM) // the process may have ended already
 	}
@@ -47,7 +46,7 @@ func (p *processes) stop() {
 
 // kill stops the processes at once. In a graceful shutdown, a leader would spend seconds trying to
 // transfer leadership to another stopping node.
-func (p *processes) kill() {
+func (p *childProcesses) kill() {
 	for _, cmd := range *p {
 		_ = cmd.Process.Kill() // the process may have ended already
 	}
@@ -57,8 +56,8 @@ func (p *processes) kill() {
 // nodeName returns the name of a cluster's i-th node, counting from zero.
 func nodeName(i int) string { return fmt.Sprintf("n%d", i+1) }
 
-// until calls try repeatedly until it succeeds or startTimeout elapses.
-func until(ctx context.Context, try func(context.Context) error) error {
+// retryUntilReady calls try repeatedly until it succeeds or startTimeout elapses.
+func retryUntilReady(ctx context.Context, try func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {

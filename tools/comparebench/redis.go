@@ -11,39 +11,39 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-const redisProgram = "redis-server"
+const redisServerBinary = "redis-server"
 
 // redisServer is a single Redis server that fsyncs every write, with TLS, snapshots and AOF rewrites disabled.
 // Clients use bsm/redislock, because Redsync needs about 17% more total CPU per acquire/release cycle.
 type redisServer struct {
-	processes
+	childProcesses
 	address string
-	habit   habit
+	pattern lockPattern
 }
 
-// adopt sets the locking pattern for new clients.
-func (s *redisServer) adopt(h habit) { s.habit = h }
+// setLockPattern sets the locking pattern for new clients.
+func (s *redisServer) setLockPattern(h lockPattern) { s.pattern = h }
 
-func findRedis() error {
-	if _, err := exec.LookPath(redisProgram); err != nil {
-		return errors.New(redisProgram +
+func checkRedisInstalled() error {
+	if _, err := exec.LookPath(redisServerBinary); err != nil {
+		return errors.New(redisServerBinary +
 			" is not in PATH: install it (on Debian: apt install redis-server), or leave pairs and redis-port out of --rows")
 	}
 	return nil
 }
 
-func startRedis(with serviceSetup) (service, error) {
+func startRedis(setup serviceSetup) (service, error) {
 	free, err := freeAddresses(1)
 	if err != nil {
 		return nil, err
 	}
 	s := &redisServer{address: free[0]}
 	host, port, _ := net.SplitHostPort(s.address)
-	return s, s.start(with.dir, "redis", redisProgram, "--bind", host, "--port", port, "--dir", with.dir,
+	return s, s.start(setup.dir, "redis", redisServerBinary, "--bind", host, "--port", port, "--dir", setup.dir,
 		"--appendonly", "yes", "--appendfsync", "always", "--save", "", "--auto-aof-rewrite-percentage", "0")
 }
 
-func (s *redisServer) ready(ctx context.Context) error {
+func (s *redisServer) checkReady(ctx context.Context) error {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", s.address)
 	if err != nil {
 		return err
@@ -51,33 +51,33 @@ func (s *redisServer) ready(ctx context.Context) error {
 	return conn.Close()
 }
 
-func (s *redisServer) dial(ctx context.Context) (connection, error) {
+func (s *redisServer) dial(ctx context.Context) (serviceConn, error) {
 	c := redis.NewClient(&redis.Options{Addr: s.address, PoolSize: 1})
 	if err := c.Ping(ctx).Err(); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	return redisConnection{c, s.habit}, nil
+	return redisConnection{c, s.pattern}, nil
 }
 
 type redisConnection struct {
 	*redis.Client
-	habit
+	lockPattern
 }
 
-func (c redisConnection) open(_ context.Context, path string) (locker, error) {
-	return &redisLocker{client: redislock.New(c.Client), key: path, habit: c.habit}, nil
+func (c redisConnection) newLocker(_ context.Context, path string) (locker, error) {
+	return &redisLocker{client: redislock.New(c.Client), key: path, lockPattern: c.lockPattern}, nil
 }
 
 type redisLocker struct {
-	habit
-	client *redislock.Client
-	key    string
-	held   *redislock.Lock
+	lockPattern
+	client   *redislock.Client
+	key      string
+	heldLock *redislock.Lock
 }
 
 func (l *redisLocker) acquire(ctx context.Context) (err error) {
-	for ; ; time.Sleep(l.pause) {
-		l.held, err = l.client.Obtain(ctx, l.key, ttl, nil)
+	for ; ; time.Sleep(l.retryDelay) {
+		l.heldLock, err = l.client.Obtain(ctx, l.key, lockTTL, nil)
 		if !errors.Is(err, redislock.ErrNotObtained) {
 			return err
 		}
@@ -85,10 +85,10 @@ func (l *redisLocker) acquire(ctx context.Context) (err error) {
 }
 
 func (l *redisLocker) release(ctx context.Context) error {
-	time.Sleep(l.work)
-	defer time.Sleep(l.away)
-	return l.held.Release(ctx)
+	time.Sleep(l.holdTime)
+	defer time.Sleep(l.idleDelay)
+	return l.heldLock.Release(ctx)
 }
 
-// end does nothing, because Redis has no sessions.
-func (*redisLocker) end(context.Context) error { return nil }
+// endSession does nothing, because Redis has no sessions.
+func (*redisLocker) endSession(context.Context) error { return nil }

@@ -8,69 +8,69 @@ import (
 	"strings"
 )
 
-// quantity is a metric name, as used in the JSON output.
-type quantity string
+// metric is a name in the JSON output.
+type metric string
 
 const (
-	pairs         quantity = "cycles_per_second"
-	p50           quantity = "acquire_p50_ms"
-	p99           quantity = "acquire_p99_ms"
-	writeP50      quantity = "write_p50_ms"
-	writeP95      quantity = "write_p95_ms"
-	again         quantity = "percent_to_the_same_client_again"
-	serverCPU     quantity = "server_us_per_pair"
-	clientCPU     quantity = "client_us_per_pair"
-	core          quantity = "percent_of_a_core"
-	seconds       quantity = "seconds"
-	serverSeconds quantity = "server_cpu_seconds"
-	failed        quantity = "failed_requests"
-	lost          quantity = "lost_sessions"
+	metricCycleRate        metric = "cycles_per_second"
+	metricAcquireP50       metric = "acquire_p50_ms"
+	metricAcquireP99       metric = "acquire_p99_ms"
+	metricWriteP50         metric = "write_p50_ms"
+	metricWriteP95         metric = "write_p95_ms"
+	metricReacquirePercent metric = "percent_to_the_same_client_again"
+	metricServerCPU        metric = "server_us_per_pair"
+	metricClientCPU        metric = "client_us_per_pair"
+	metricCorePercent      metric = "percent_of_a_core"
+	metricSeconds          metric = "seconds"
+	metricServerSeconds    metric = "server_cpu_seconds"
+	metricFailedRequests   metric = "failed_requests"
+	metricLostSessions     metric = "lost_sessions"
 )
 
-// sample is the outcome of one measurement.
-type sample map[quantity]float64
+// metricSample is the outcome of one measurement.
+type metricSample map[metric]float64
 
-func (s sample) String() string {
+func (s metricSample) String() string {
 	var parts []string
 	for _, q := range slices.Sorted(maps.Keys(s)) {
 		if s[q] != 0 {
-			parts = append(parts, string(q)+"="+number(s[q]))
+			parts = append(parts, string(q)+"="+formatNumber(s[q]))
 		}
 	}
 	return strings.Join(parts, " ")
 }
 
-// cell identifies a benchmark configuration.
-type cell struct {
+// resultCell identifies a benchmark configuration.
+type resultCell struct {
 	Row     string `json:"row"`
 	Clients int    `json:"clients"`
-	column
+	serviceConfig
 }
 
-type result struct {
-	cell
-	Run    int    `json:"run"`
-	Sample sample `json:"sample"`
+type runResult struct {
+	resultCell
+	Run    int          `json:"run"`
+	Sample metricSample `json:"sample"`
 }
 
-// results holds the measurements in chronological order.
-type results []result
+// runResults holds the measurements in chronological order.
+type runResults []runResult
 
-func (all results) has(row string) bool {
-	return slices.ContainsFunc(all, func(r result) bool { return r.Row == row })
+func (all runResults) hasExperiment(row string) bool {
+	return slices.ContainsFunc(all, func(r runResult) bool { return r.Row == row })
 }
 
-func (all results) of(c cell, q quantity) (s series) {
+func (all runResults) seriesFor(c resultCell, q metric) (s metricSeries) {
 	for _, r := range all {
-		if r.cell == c {
+		if r.resultCell == c {
 			s = append(s, r.Sample[q])
 		}
 	}
 	return s
 }
 
-// total adds up a quantity over all measurements of a service.
-func (all results) total(service string, q quantity) (sum float64) {
+// sumForService adds up a quantity over all measurements of a service.
+func (all runResults) sumForService(service string, q metric) (sum float64) {
 	for _, r := range all {
 		if r.Service == service {
 			sum += r.Sample[q]
@@ -79,7 +79,7 @@ func (all results) total(service string, q quantity) (sum float64) {
 	return sum
 }
 
-func (all results) write(file string) error {
+func (all runResults) writeJSON(file string) error {
 	data, err := json.MarshalIndent(all, "", "  ")
 	if err != nil {
 		return err
@@ -87,17 +87,17 @@ func (all results) write(file string) error {
 	return os.WriteFile(file, append(data, '\n'), 0o644)
 }
 
-// series holds the values of one metric, with one element per run.
-type series []float64
+// metricSeries holds the values of one metric, with one element per run.
+type metricSeries []float64
 
-func (s series) median() float64 {
+func (s metricSeries) median() float64 {
 	sorted := slices.Sorted(slices.Values(s))
 	return (sorted[(len(s)-1)/2] + sorted[len(s)/2]) / 2
 }
 
-// over divides two series element by element.
-func (s series) over(other series) series {
-	ratios := make(series, len(s))
+// divideBy divides two series element by element.
+func (s metricSeries) divideBy(other metricSeries) metricSeries {
+	ratios := make(metricSeries, len(s))
 	for run := range s {
 		ratios[run] = s[run] / other[run]
 	}

@@ -22,30 +22,30 @@ const (
 func roundTripExperiment(roundTrip time.Duration) experiment {
 	name := fmt.Sprint("rtt-", roundTrip)
 	return experiment{
-		name: name, services: []string{lockstepName, etcdName}, roundTrip: roundTrip,
-		conduct: func(b *bench, ctx context.Context) error {
-			return b.inTurns(ctx, cells(name, roundTripClients, lockstepShared, etcdShared), b.measureCyclesAndWrites)
+		name: name, services: []string{lockstepName, etcdName}, roundTripDelay: roundTrip,
+		run: func(b *benchRunner, ctx context.Context) error {
+			return b.measureInterleaved(ctx, newCells(name, roundTripClients, lockstepSharedConns, etcdSharedConns), b.measureCyclesAndWrites)
 		},
 	}
 }
 
 // measureCyclesAndWrites measures throughput in a closed loop, and then latency in an open loop.
-func (b *bench) measureCyclesAndWrites(ctx context.Context, c cell, run int) (sample, error) {
-	clients, err := gather(ctx, b.services[c.Service], b.shape(c))
+func (b *benchRunner) measureCyclesAndWrites(ctx context.Context, c resultCell, run int) (metricSample, error) {
+	clients, err := connectClients(ctx, b.servicesByName[c.Service], b.defaultTopology(c))
 	if err != nil {
 		return nil, err
 	}
-	s, err := clients.load(ctx, b.warmup, b.roundTripDuration)
-	var writes sample
+	s, err := clients.runLoad(ctx, b.warmup, b.roundTripDuration)
+	var writes metricSample
 	if err == nil {
 		writes, err = clients.measureWrites(ctx, randomArrivals(uint64(run), b.roundTripDuration)) // the same times for every service
 	}
-	lostSessions := clients.leave(ctx)
+	lostSessions := clients.disconnect(ctx)
 	if err != nil {
 		return nil, err
 	}
 	maps.Copy(s, writes)
-	s[lost] = float64(lostSessions)
+	s[metricLostSessions] = float64(lostSessions)
 	return s, nil
 }
 
@@ -76,7 +76,7 @@ func randomArrivals(seed uint64, duration time.Duration) []time.Duration {
 
 // measureWrites starts a write at each arrival time, without waiting for earlier ones to finish. If
 // all clients are busy, the wait for one counts as latency. It stops at the first error.
-func (c *clientSet) measureWrites(ctx context.Context, arrivals []time.Duration) (sample, error) {
+func (c *clientSet) measureWrites(ctx context.Context, arrivals []time.Duration) (metricSample, error) {
 	n := len(arrivals)
 	ctx, cancel := context.WithTimeout(ctx, arrivals[n-1]+drainTimeout)
 	defer cancel()
@@ -101,23 +101,23 @@ func (c *clientSet) measureWrites(ctx context.Context, arrivals []time.Duration)
 		return nil, err
 	}
 	slices.Sort(latencies)
-	return sample{writeP50: latencies[n/2].Seconds() * 1e3, writeP95: latencies[n*95/100].Seconds() * 1e3}, nil
+	return metricSample{metricWriteP50: latencies[n/2].Seconds() * 1e3, metricWriteP95: latencies[n*95/100].Seconds() * 1e3}, nil
 }
 
 // addRoundTripTable adds a table with one row for each round-trip experiment that was run.
-func (r *report) addRoundTripTable() {
-	measured := slices.DeleteFunc(slices.Clone(experiments), func(e experiment) bool { return e.roundTrip == 0 || !r.has(e.name) })
+func (r *markdownReport) addRoundTripTable() {
+	measured := slices.DeleteFunc(slices.Clone(experiments), func(e experiment) bool { return e.roundTripDelay == 0 || !r.hasExperiment(e.name) })
 	if len(measured) == 0 {
 		return
 	}
-	r.head("Round trip between nodes", "Lockstep write p50; p95, ms", "etcd write p50; p95, ms",
+	r.writeTableHeader("Round trip between nodes", "Lockstep write p50; p95, ms", "etcd write p50; p95, ms",
 		"Lockstep cycles per second", "etcd cycles per second")
 	for _, e := range measured {
 		var latencies, cycles []string
-		for _, c := range cells(e.name, roundTripClients, lockstepShared, etcdShared) {
-			latencies = append(latencies, number(r.of(c, writeP50).median())+"; "+number(r.of(c, writeP95).median()))
-			cycles = append(cycles, number(r.of(c, pairs).median()))
+		for _, c := range newCells(e.name, roundTripClients, lockstepSharedConns, etcdSharedConns) {
+			latencies = append(latencies, formatNumber(r.seriesFor(c, metricWriteP50).median())+"; "+formatNumber(r.seriesFor(c, metricWriteP95).median()))
+			cycles = append(cycles, formatNumber(r.seriesFor(c, metricCycleRate).median()))
 		}
-		r.line(slices.Concat([]string{fmt.Sprintf("%d ms", e.roundTrip.Milliseconds())}, latencies, cycles)...)
+		r.writeTableRow(slices.Concat([]string{fmt.Sprintf("%d ms", e.roundTripDelay.Milliseconds())}, latencies, cycles)...)
 	}
 }

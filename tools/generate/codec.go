@@ -8,93 +8,93 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// frequent lists the hot-path messages that get generated codecs; see api/lockstep/v1/fast_path.go. The
+// hotPathMessages lists the hot-path messages that get generated codecs; see api/lockstep/v1/fast_path.go. The
 // codecs fall back to the protobuf library for other messages, optional numbers, and repeated fields
 // other than keys and limits.
-var frequent = []protoreflect.Name{
+var hotPathMessages = []protoreflect.Name{
 	"ClientFrame", "RequestHeader", "Acquire", "Release", "NodeFrame", "Granted", "Queued", "Released", "Grant", "Position",
 	"AcquireLease", "ReleaseLease", "ChangeKeys", "KeyChange", "Keys", "KeyState", "TakePermits", "RateLimit", "RateDecision",
 }
 
-func isFrequent(f protoreflect.FieldDescriptor) bool {
+func hasGeneratedCodec(f protoreflect.FieldDescriptor) bool {
 	return (!f.IsList() || f.Name() == "keys" || f.Name() == "limits") && !f.HasOptionalKeyword() &&
-		(f.Message() == nil || slices.Contains(frequent, f.Message().Name()))
+		(f.Message() == nil || slices.Contains(hotPathMessages, f.Message().Name()))
 }
 
-// codec generates the codecs for package lockstepv1.
-func (g *generator) codec() *source {
-	s := new(source)
-	for _, name := range frequent {
-		m := find[protoreflect.MessageDescriptor](string(name))
+// generateCodecs generates the codecs for package lockstepv1.
+func (g *generator) generateCodecs() *sourceBuffer {
+	s := new(sourceBuffer)
+	for _, name := range hotPathMessages {
+		m := mustFindDescriptor[protoreflect.MessageDescriptor](string(name))
 		var fields []protoreflect.FieldDescriptor
 		for i := range m.Fields().Len() {
 			fields = append(fields, m.Fields().Get(i))
 		}
 		slices.SortFunc(fields, func(a, b protoreflect.FieldDescriptor) int { return int(a.Number() - b.Number()) })
-		s.encoder(m, fields)
-		s.line("func (x *%s) decode(d *decoder) {\nfor len(d.unread) > 0 {\nswitch d.readVarint() {", name)
+		s.writeEncodeMethod(m, fields)
+		s.writeLine("func (x *%s) decode(d *decoder) {\nfor len(d.unread) > 0 {\nswitch d.readVarint() {", name)
 		for _, f := range fields {
-			if isFrequent(f) {
-				s.line("case %d:\n%s", tagOf(f), g.decoding(f))
+			if hasGeneratedCodec(f) {
+				s.writeLine("case %d:\n%s", wireTag(f), g.decodeStatements(f))
 			}
 		}
-		s.line("default:\nd.abort()\n}\n}\n}\n")
+		s.writeLine("default:\nd.abort()\n}\n}\n}\n")
 	}
-	s.line("// BodyName returns the name of the field that is the body, or \"\" if there is none.")
-	s.line("func (x *ClientFrame) BodyName() protoreflect.Name {\nswitch x.GetBody().(type) {")
-	for _, f := range bodiesOf("ClientFrame") {
-		s.line("case *ClientFrame_%s:\nreturn %q", apiName(f), f.Name())
+	s.writeLine("// BodyName returns the name of the field that is the body, or \"\" if there is none.")
+	s.writeLine("func (x *ClientFrame) BodyName() protoreflect.Name {\nswitch x.GetBody().(type) {")
+	for _, f := range frameBodyFields("ClientFrame") {
+		s.writeLine("case *ClientFrame_%s:\nreturn %q", apiFieldName(f), f.Name())
 	}
-	s.line("}\nreturn \"\"\n}")
+	s.writeLine("}\nreturn \"\"\n}")
 	return s
 }
 
-func tagOf(f protoreflect.FieldDescriptor) uint64 {
+func wireTag(f protoreflect.FieldDescriptor) uint64 {
 	if f.Message() != nil || f.Kind() == protoreflect.StringKind || f.Kind() == protoreflect.BytesKind {
 		return protowire.EncodeTag(f.Number(), protowire.BytesType)
 	}
 	return protowire.EncodeTag(f.Number(), protowire.VarintType)
 }
 
-// encoder generates a message's encode method. Like the protobuf library, it writes the fields in
+// writeEncodeMethod generates a message's encode method. Like the protobuf library, it writes the fields in
 // field number order, followed by the body oneof.
-func (s *source) encoder(m protoreflect.MessageDescriptor, fields []protoreflect.FieldDescriptor) {
+func (s *sourceBuffer) writeEncodeMethod(m protoreflect.MessageDescriptor, fields []protoreflect.FieldDescriptor) {
 	const nested = "begin := e.beginMessage(%d)\n%s.encode(e)\ne.endMessage(begin)"
-	s.line("func (x *%s) encode(e *encoder) {\nif x == nil || len(x.unknownFields) > 0 {\ne.needsFallback = true\nreturn\n}", m.Name())
+	s.writeLine("func (x *%s) encode(e *encoder) {\nif x == nil || len(x.unknownFields) > 0 {\ne.needsFallback = true\nreturn\n}", m.Name())
 	for _, f := range fields {
-		switch value := "x." + apiName(f); {
+		switch value := "x." + apiFieldName(f); {
 		case f.ContainingOneof() != nil && !f.HasOptionalKeyword():
-		case !isFrequent(f):
-			s.line("e.needsFallback = e.needsFallback || %s != nil", value)
+		case !hasGeneratedCodec(f):
+			s.writeLine("e.needsFallback = e.needsFallback || %s != nil", value)
 		case f.IsList():
-			s.line("for _, element := range %s {\n"+nested+"\n}", value, tagOf(f), "element")
+			s.writeLine("for _, element := range %s {\n"+nested+"\n}", value, wireTag(f), "element")
 		case f.Message() != nil:
-			s.line("if %s != nil {\n"+nested+"\n}", value, tagOf(f), value)
+			s.writeLine("if %s != nil {\n"+nested+"\n}", value, wireTag(f), value)
 		case f.Kind() == protoreflect.StringKind:
-			s.line("e.writeString(%d, %s)", tagOf(f), value)
+			s.writeLine("e.writeString(%d, %s)", wireTag(f), value)
 		case f.Kind() == protoreflect.BytesKind:
-			s.line("e.writeBytes(%d, %s)", tagOf(f), value)
+			s.writeLine("e.writeBytes(%d, %s)", wireTag(f), value)
 		case f.Kind() == protoreflect.BoolKind:
-			s.line("e.writeVarint(%d, protowire.EncodeBool(%s))", tagOf(f), value)
+			s.writeLine("e.writeVarint(%d, protowire.EncodeBool(%s))", wireTag(f), value)
 		default:
-			s.line("e.writeVarint(%d, uint64(%s))", tagOf(f), value)
+			s.writeLine("e.writeVarint(%d, uint64(%s))", wireTag(f), value)
 		}
 	}
 	if m.Oneofs().ByName("body") != nil {
-		s.line("switch body := x.Body.(type) {")
+		s.writeLine("switch body := x.Body.(type) {")
 		for _, f := range fields {
-			if f.ContainingOneof() != nil && isFrequent(f) {
-				s.line("case *%s_%s:\n"+nested, m.Name(), apiName(f), tagOf(f), "body."+apiName(f))
+			if f.ContainingOneof() != nil && hasGeneratedCodec(f) {
+				s.writeLine("case *%s_%s:\n"+nested, m.Name(), apiFieldName(f), wireTag(f), "body."+apiFieldName(f))
 			}
 		}
-		s.line("default:\ne.needsFallback = true\n}")
+		s.writeLine("default:\ne.needsFallback = true\n}")
 	}
-	s.line("}\n")
+	s.writeLine("}\n")
 }
 
-// decoding returns the Go statements that decode field f.
-func (g *generator) decoding(f protoreflect.FieldDescriptor) string {
-	switch name, kind, oneof := apiName(f), f.Kind(), f.ContainingOneof(); {
+// decodeStatements returns the Go statements that decode field f.
+func (g *generator) decodeStatements(f protoreflect.FieldDescriptor) string {
+	switch name, kind, oneof := apiFieldName(f), f.Kind(), f.ContainingOneof(); {
 	case oneof != nil && (oneof.Name() != "body" || f.Message() == nil):
 	case oneof != nil:
 		return fmt.Sprintf("rest, body := d.enterField(x.Body != nil), &%[1]s_%[2]s{new(%[3]s)}\n"+
@@ -116,6 +116,6 @@ func (g *generator) decoding(f protoreflect.FieldDescriptor) string {
 	case kind == protoreflect.Uint64Kind, kind == protoreflect.Uint32Kind, kind == protoreflect.Int64Kind:
 		return fmt.Sprintf("x.%s = %v(d.readVarint())", name, kind)
 	}
-	g.fail("%s is part of a frequent message, and codec.go has no encoding for its type", fullName(f))
+	g.recordError("%s is part of a frequent message, and codec.go has no encoding for its type", qualifiedProtoName(f))
 	return ""
 }

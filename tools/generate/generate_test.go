@@ -13,34 +13,34 @@ import (
 	"lockstep/internal/testenv"
 )
 
-const root = "../.."
+const repoRoot = "../.."
 
 func TestGeneratedFilesAreFresh(t *testing.T) {
-	files, err := generate(root)
+	files, err := generate(repoRoot)
 	require.NoError(t, err)
 	require.Len(t, files, 8)
 	for path, want := range files {
-		got, err := os.ReadFile(filepath.Join(root, path))
+		got, err := os.ReadFile(filepath.Join(repoRoot, path))
 		require.NoError(t, err)
 		require.Equal(t, string(want), string(got), "%s is stale: run make generate", path)
 	}
 }
 
 func TestOmittedFieldsExist(t *testing.T) {
-	for _, name := range omitted {
-		require.NotPanics(t, func() { find[protoreflect.FieldDescriptor](name) }, name)
+	for _, name := range omittedFields {
+		require.NotPanics(t, func() { mustFindDescriptor[protoreflect.FieldDescriptor](name) }, name)
 	}
 }
 
 func TestFieldWithTwoTypesIsRejected(t *testing.T) {
-	u := commands
-	u.own = []field{{key: "path", typ: "bool"}}
-	g := newGenerator(root)
-	g.union(u)
+	u := commandUnion
+	u.extraFields = []fieldSpec{{jsonKey: "path", goType: "bool"}}
+	g := newGenerator(repoRoot)
+	g.writeHistoryUnion(u)
 	require.ErrorContains(t, g.err, "Command.path would be both string and bool")
 }
 
-func TestMistakesAreRejected(t *testing.T) {
+func TestInvalidDirectivesAndFieldsAreRejected(t *testing.T) {
 	testenv.SkipIfShort(t, "compiles programs")
 	dirs := []string{
 		"api/lockstep/v1", "client", "client/admin", "client/inspect", "engine", "engine/mode", "engine/logtime", "engine/queue", "engine/authz",
@@ -59,10 +59,10 @@ func TestMistakesAreRejected(t *testing.T) {
 			changed := t.TempDir()
 			for _, dir := range dirs {
 				require.NoError(t, os.MkdirAll(filepath.Join(changed, dir), 0o755))
-				files, err := fs.Glob(os.DirFS(root), dir+"/*.*o") // Go and proto
+				files, err := fs.Glob(os.DirFS(repoRoot), dir+"/*.*o") // Go and proto
 				require.NoError(t, err)
 				for _, file := range files {
-					text, err := os.ReadFile(filepath.Join(root, file))
+					text, err := os.ReadFile(filepath.Join(repoRoot, file))
 					require.NoError(t, err)
 					if file == c.file {
 						text = []byte(strings.Replace(string(text), c.old, c.new, 1))

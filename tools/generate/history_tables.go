@@ -6,108 +6,108 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// commands defines history.Command, which represents both client requests and server-generated commands.
-var commands = union{
-	name: "Command", frame: "ClientFrame", doc: "a client request or a server-generated command",
-	ownKinds: []string{"become_leader", "tick", "unresponsive", "alive", "expire_session", "raise_cluster_version", "require_routes"},
-	has: func(f protoreflect.FieldDescriptor) bool {
+// commandUnion defines history.Command, which represents both client requests and server-generated commands.
+var commandUnion = unionSpec{
+	name: "Command", frameMessage: "ClientFrame", doc: "a client request or a server-generated command",
+	extraKinds: []string{"become_leader", "tick", "unresponsive", "alive", "expire_session", "raise_cluster_version", "require_routes"},
+	includesBody: func(f protoreflect.FieldDescriptor) bool {
 		return hasField(f, "header") || hasField(f, "secret") && f.Name() != "bind_session" && f.Name() != "await_lease"
 	},
-	last: []protoreflect.Name{
+	appendedBodies: []protoreflect.Name{
 		"take_permits", "reset_limiter", "start_run", "finish_run", "delete_run",
 		// The remaining kinds are reads. history.FirstReadKind must refer to the first one.
 		"bind_session", "get_session", "validate", "list_locks", "list_sessions", "list_waiters", "get_status", "get_lock",
 		"get_run", "list_runs",
 	},
-	own: []field{
-		{key: "check_version", typ: "bool", doc: "means that a write requires the current value to have IfVersion"},
-		{key: "hierarchy", typ: "Switch", doc: "specifies how a set-rules command changes hierarchical locking"},
-		{key: "node", typ: "string", doc: "is the node that is becoming the leader"},
-		{key: "cluster", typ: "string", doc: "names the cluster receiving its first routing table. It is only set in log entries"},
-		{key: "term", typ: "uint64", doc: "is the Raft term in which the server generated the command"},
-		{key: "heartbeat_age_ns", typ: "time.Duration", doc: "is how long the leader has gone without a heartbeat from the session"},
-		{key: "secret_hash", typ: "string", doc: "is the hex-encoded hash of the secret. For sessions, it is only set in log entries"},
-		{key: "request_hash", typ: "string", doc: "replaces RequestID in the log"},
-		{key: "principal", typ: "string", doc: "is the principal that sent the request. It is only set in log entries"},
+	extraFields: []fieldSpec{
+		{jsonKey: "check_version", goType: "bool", doc: "means that a write requires the current value to have IfVersion"},
+		{jsonKey: "hierarchy", goType: "Switch", doc: "specifies how a set-rules command changes hierarchical locking"},
+		{jsonKey: "node", goType: "string", doc: "is the node that is becoming the leader"},
+		{jsonKey: "cluster", goType: "string", doc: "names the cluster receiving its first routing table. It is only set in log entries"},
+		{jsonKey: "term", goType: "uint64", doc: "is the Raft term in which the server generated the command"},
+		{jsonKey: "heartbeat_age_ns", goType: "time.Duration", doc: "is how long the leader has gone without a heartbeat from the session"},
+		{jsonKey: "secret_hash", goType: "string", doc: "is the hex-encoded hash of the secret. For sessions, it is only set in log entries"},
+		{jsonKey: "request_hash", goType: "string", doc: "replaces RequestID in the log"},
+		{jsonKey: "principal", goType: "string", doc: "is the principal that sent the request. It is only set in log entries"},
 	},
 }
 
-// results defines history.Result, which represents any response. Read results are stored in a history.View.
-var results = union{
-	name: "Result", frame: "NodeFrame", doc: "the response to a command",
+// resultUnion defines history.Result, which represents any response. Read results are stored in a history.View.
+var resultUnion = unionSpec{
+	name: "Result", frameMessage: "NodeFrame", doc: "the response to a command",
 	// "view" is the response to a read. "lost" means that the connection failed before a response arrived.
-	ownKinds: []string{"became_leader", "view", "lost"},
-	has: func(f protoreflect.FieldDescriptor) bool {
+	extraKinds: []string{"became_leader", "view", "lost"},
+	includesBody: func(f protoreflect.FieldDescriptor) bool {
 		return hasField(f, "position") && !slices.Contains([]protoreflect.Name{"session_state", "validated", "status"}, f.Name())
 	},
-	last: []protoreflect.Name{"problem"},
-	own: []field{
-		{key: "time_ns", typ: "time.Duration", doc: "is the log time at which the node became the leader"},
-		{key: "links", typ: "List[Link]", doc: "describes the wait cycle if Reason is ReasonDeadlock. It is only set in log entries"},
+	appendedBodies: []protoreflect.Name{"problem"},
+	extraFields: []fieldSpec{
+		{jsonKey: "time_ns", goType: "time.Duration", doc: "is the log time at which the node became the leader"},
+		{jsonKey: "links", goType: "List[Link]", doc: "describes the wait cycle if Reason is ReasonDeadlock. It is only set in log entries"},
 	},
 }
 
-// mappings lists the other messages recorded in histories.
-var mappings = []mapping{
-	{message: "Grant"},
-	{message: "Waiter"},
-	{message: "WaitOutcome"},
-	{message: "LockRequest"},
-	{message: "KeyChange"},
-	{message: "KeyState"},
-	{message: "LockDelay"},
-	{message: "Lock", slices: true, own: []field{{key: "permits", typ: "uint32", doc: "is an active semaphore's total permit count"}}},
-	{message: "Value"},
-	{message: "SessionInfo"},
-	{message: "OpenSession.EnclosingOwner"},
-	{message: "ACL"},
-	{message: "AccessRule"},
-	{message: "Quota"},
-	{message: "RevokedCertificate"},
-	{message: "Range"},
-	{message: "Route"},
-	{message: "FederatedCluster"},
-	{message: "RouteTable"},
-	{message: "CopiedValue"},
-	{message: "RateLimit"},
-	{message: "Bucket"},
-	{message: "Run"},
-	{message: "Event", unobserved: true},
-	{message: "Deadlock", unobserved: true},
-	{message: "Deadlock.Link", unobserved: true},
+// historyMessages lists the other messages recorded in histories.
+var historyMessages = []messageSpec{
+	{protoName: "Grant"},
+	{protoName: "Waiter"},
+	{protoName: "WaitOutcome"},
+	{protoName: "LockRequest"},
+	{protoName: "KeyChange"},
+	{protoName: "KeyState"},
+	{protoName: "LockDelay"},
+	{protoName: "Lock", useSlices: true, extraFields: []fieldSpec{{jsonKey: "permits", goType: "uint32", doc: "is an active semaphore's total permit count"}}},
+	{protoName: "Value"},
+	{protoName: "SessionInfo"},
+	{protoName: "OpenSession.EnclosingOwner"},
+	{protoName: "ACL"},
+	{protoName: "AccessRule"},
+	{protoName: "Quota"},
+	{protoName: "RevokedCertificate"},
+	{protoName: "Range"},
+	{protoName: "Route"},
+	{protoName: "FederatedCluster"},
+	{protoName: "RouteTable"},
+	{protoName: "CopiedValue"},
+	{protoName: "RateLimit"},
+	{protoName: "Bucket"},
+	{protoName: "Run"},
+	{protoName: "Event", skipTrafficLog: true},
+	{protoName: "Deadlock", skipTrafficLog: true},
+	{protoName: "Deadlock.Link", skipTrafficLog: true},
 }
 
-// enums lists the protobuf enums recorded in histories.
-var enums = []enum{
-	{of: "Mode"},
-	{of: "Policy", numbers: true},
-	{of: "DeadlockScheme", numbers: true},
-	{of: "Reason", prefix: "Reason"},
-	{of: "KeyAction", prefix: "Key"},
-	{of: "RecordKind", prefix: "Record"},
-	{of: "RunState", prefix: "Run"},
-	{of: "Code", prefix: "Code"},
-	{of: "EndReason", prefix: "End"},
-	{of: "EventKind", prefix: "Change"},
-	{of: "Cancelled.Outcome", prefix: "Cancel"},
+// historyEnums lists the protobuf enums recorded in histories.
+var historyEnums = []enumSpec{
+	{protoName: "Mode"},
+	{protoName: "Policy", storeAsNumbers: true},
+	{protoName: "DeadlockScheme", storeAsNumbers: true},
+	{protoName: "Reason", prefix: "Reason"},
+	{protoName: "KeyAction", prefix: "Key"},
+	{protoName: "RecordKind", prefix: "Record"},
+	{protoName: "RunState", prefix: "Run"},
+	{protoName: "Code", prefix: "Code"},
+	{protoName: "EndReason", prefix: "End"},
+	{protoName: "EventKind", prefix: "Change"},
+	{protoName: "Cancelled.Outcome", prefix: "Cancel"},
 	// "ended" is the client-side state of a session that the client closed.
-	{of: "SessionStateKind", prefix: "Session", own: []string{"ended"}},
+	{protoName: "SessionStateKind", prefix: "Session", extraValues: []string{"ended"}},
 }
 
-// events lists the history event kinds. Each has a corresponding struct in package history.
-var events = []string{
+// historyEventKinds lists the history event kinds. Each has a corresponding struct in package history.
+var historyEventKinds = []string{
 	"header", "call", "return", "request", "response", "validity_check", "resource_write", "session", "heartbeat_ack", "watch",
 	"entry", "applied", "role", "fault", "process", "phase", "clock_jump", "disk_swap", "participation", "epoch", "impairment",
 	"members", "leader_transfer", "data_loss",
 }
 
-// ownEnums lists the handwritten enums in package history that also get generated methods.
-var ownEnums = []string{
+// handwrittenEnums lists the handwritten enums in package history that also get generated methods.
+var handwrittenEnums = []string{
 	"Operation", "Outcome", "HeartbeatKind", "WatchStep", "PhaseName", "FaultEdge", "ProcessTransition", "DiskContents", "ParticipationKind",
 }
 
-// omitted lists the fields that are not recorded in histories.
-var omitted = []string{
+// omittedFields lists the fields that are not recorded in histories.
+var omittedFields = []string{
 	// These fields contain secrets.
 	"OpenSession.secret", "BindSession.secret", "AcquireLease.secret", "ExtendLease.secret", "ReleaseLease.secret",
 	"ChangeKeys.secret", "StartRunResponse.nonce",
@@ -135,11 +135,11 @@ var omitted = []string{
 	"ACL.passwords", "SetACL.password", "GetACL.with_hashes",
 }
 
-// inlined lists the messages that are flattened into their parent.
-var inlined = []protoreflect.Name{"RequestHeader", "Consistency"}
+// inlinedMessages lists the messages that are flattened into their parent.
+var inlinedMessages = []protoreflect.Name{"RequestHeader", "Consistency"}
 
-// renamed maps protobuf names to history names. Unqualified keys apply to all messages.
-var renamed = map[string]string{
+// historyNameOverrides maps protobuf names to history names. Unqualified keys apply to all messages.
+var historyNameOverrides = map[string]string{
 	"Event": "Change", "EventKind": "ChangeKind", "SessionStateKind": "SessionState", "DeadlockScheme": "Scheme",
 	"Cancelled.Outcome": "CancelOutcome", "OUTCOME_GRANTED": "was_granted", "OUTCOME_ENDED": "was_ended", "OUTCOME_LOST": "was_lost",
 
@@ -155,8 +155,8 @@ var renamed = map[string]string{
 // initialisms lists the name parts that are capitalized in Go.
 var initialisms = map[string]string{"ttl": "TTL", "acl": "ACL", "fifo": "FIFO", "id": "ID"}
 
-// quoted lists the integer fields that are encoded as JSON strings because they may need all 64 bits.
-var quoted = []string{
+// jsonStringFields lists the integer fields that are encoded as JSON strings because they may need all 64 bits.
+var jsonStringFields = []string{
 	"token", "floor", "previous_token", "first_token", "converting_token", "last_token", "grant_token", "expected_token", "above_token",
 	"version", "if_version", "seed", "nonce", "adopter", "digest",
 }

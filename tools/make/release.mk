@@ -74,7 +74,7 @@ docker: $(COMPOSE)/bin/docker-compose ## build the image and follow docs/deploy/
 
 dist-check: ## check that the release builds reproducibly, and install it (as root)
 	@$(SCRIPTS)/dist-twice.sh TOOLS='$(abspath $(TOOLS))' VERSION=$(RELEASE)
-	@LOCKSTEP_E2E_DIST='$(abspath $(BIN))/dist-check' $(GO_TEST) -count=1 -timeout 20m -run '^TestRelease$$' ./e2e | $(REPORT)
+	@LOCKSTEP_E2E_DIST='$(abspath $(BIN))/dist-check' $(GO_TEST) -count=1 -timeout 20m -run '^TestReleaseArtifacts$$' ./e2e | $(REPORT)
 
 go-check:
 	@wanted=$(firstword $(filter $(basename $(GO_VERSION)).%,$(GO_PATCHED)) $(GO_PATCHED)); \

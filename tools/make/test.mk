@@ -32,7 +32,7 @@ unit-short: ## the product's quick unit tests, and one simulated run
 unit-tools: ## the quick unit tests of the simulator, checkers and tools, and those that need SQLite
 	@$(GO_TEST) -short -timeout 10m $(TOOL_PACKAGES) ./client/fence | $(REPORT)
 
-SMOKE_TESTS := ^Test(DevClusterRunsReadmeCommands|ClientKilled|AllNodesKilledAtOnceAndRestarted)$$
+SMOKE_TESTS := ^Test(DevClusterRunsReadmeCommands|KilledClientLockExpiresAfterTTL|AllNodesKilledAtOnceAndRestarted)$$
 smoke: service ## a few tests on real processes
 	@$(E2E) -short -run '$(SMOKE_TESTS)' ./e2e | $(REPORT)
 
@@ -113,7 +113,7 @@ redis-clients: service $(FAILOVER)/node_modules/.package-lock.json ## test Redis
 	@cd $(FAILOVER) && $(GO_TEST) -count=1 -parallel 3 -short | (cd '$(CURDIR)' && $(REPORT))
 
 redis-failover: service $(FAILOVER)/node_modules/.package-lock.json ## compare failover with Redis Sentinel (COUNT=3)
-	@cd $(FAILOVER) && $(GO) test -vet=off -count=1 -parallel 2 -timeout 2h -run UnderLocks -runs $(COUNT)
+	@cd $(FAILOVER) && $(GO) test -vet=off -count=1 -parallel 2 -timeout 2h -run MutualExclusionUnderFaults -runs $(COUNT)
 
 KUBERNETES := $(TOOLS)/kubernetes/1.34.3
 $(KUBERNETES)/bin/kube-apiserver:

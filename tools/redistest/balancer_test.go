@@ -12,84 +12,84 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const checkEvery = 100 * time.Millisecond
+const healthCheckInterval = 100 * time.Millisecond
 
-// balancer forwards connections to writable servers round-robin. On failover, it closes all
+// loadBalancer forwards connections to writable servers round-robin. On failover, it closes all
 // connections to the old master first, which is the best case for Redis.
-type balancer struct {
+type loadBalancer struct {
 	address string
 
-	mu      sync.Mutex
-	targets []target
-	turn    int
+	mu              sync.Mutex
+	backends        []balancerBackend
+	roundRobinIndex int
 }
 
-type target struct {
+type balancerBackend struct {
 	address string
-	// Calling drop cancels used, which closes the connections.
-	used context.Context
-	drop context.CancelFunc
+	// Calling closeConns cancels ctx, which closes the connections.
+	ctx        context.Context
+	closeConns context.CancelFunc
 }
 
-func startBalancer(t *testing.T, writable func() []string) *balancer {
+func startBalancer(t *testing.T, writable func() []string) *loadBalancer {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	t.Cleanup(func() { listener.Close() })
-	ctx, b := t.Context(), &balancer{address: listener.Addr().String()}
-	b.use(ctx, writable())
+	ctx, b := t.Context(), &loadBalancer{address: listener.Addr().String()}
+	b.setBackends(ctx, writable())
 	go func() {
-		for pause(ctx, checkEvery) {
-			b.use(ctx, writable())
+		for sleepUnlessCanceled(ctx, healthCheckInterval) {
+			b.setBackends(ctx, writable())
 		}
 	}()
 	go func() {
 		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			go b.forward(client)
+			go b.forwardConn(client)
 		}
 	}()
 	return b
 }
 
-func (b *balancer) use(ctx context.Context, addresses []string) {
+func (b *loadBalancer) setBackends(ctx context.Context, addresses []string) {
 	if len(addresses) == 0 { // no server is writable during an election
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var next []target
-	for _, old := range b.targets {
+	var next []balancerBackend
+	for _, old := range b.backends {
 		if i := slices.Index(addresses, old.address); i >= 0 {
 			next, addresses = append(next, old), slices.Delete(addresses, i, i+1)
 		} else {
-			old.drop()
+			old.closeConns()
 		}
 	}
 	for _, address := range addresses {
 		used, drop := context.WithCancel(ctx)
-		next = append(next, target{address, used, drop})
+		next = append(next, balancerBackend{address, used, drop})
 	}
-	b.targets = next
+	b.backends = next
 }
 
-func (b *balancer) leadsTo(address string) bool {
+func (b *loadBalancer) hasBackend(address string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.ContainsFunc(b.targets, func(to target) bool { return to.address == address })
+	return slices.ContainsFunc(b.backends, func(to balancerBackend) bool { return to.address == address })
 }
 
-// choices returns the targets in round-robin order.
-func (b *balancer) choices() []target {
+// rotateBackends returns the backends in round-robin order.
+func (b *loadBalancer) rotateBackends() []balancerBackend {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.turn = (b.turn + 1) % max(len(b.targets), 1)
-	return slices.Concat(b.targets[b.turn:], b.targets[:b.turn])
+	b.roundRobinIndex = (b.roundRobinIndex + 1) % max(len(b.backends), 1)
+	return slices.Concat(b.backends[b.roundRobinIndex:], b.backends[:b.roundRobinIndex])
 }
 
-func (b *balancer) forward(client net.Conn) {
+func (b *loadBalancer) forwardConn(client net.Conn) {
 	defer client.Close()
-	for _, to := range b.choices() {
-		if server, err := new(net.Dialer).DialContext(to.used, "tcp", to.address); err == nil {
-			open, end := context.WithCancel(to.used)
+	for _, to := range b.rotateBackends() {
+		if server, err := new(net.Dialer).DialContext(to.ctx, "tcp", to.address); err == nil {
+			open, end := context.WithCancel(to.ctx)
 			go func() { io.Copy(server, client); end() }()
 			go func() { io.Copy(client, server); end() }()
 			<-open.Done()
@@ -99,8 +99,8 @@ func (b *balancer) forward(client net.Conn) {
 	}
 }
 
-// pause sleeps for d. It returns false if ctx is canceled first.
-func pause(ctx context.Context, d time.Duration) bool {
+// sleepUnlessCanceled sleeps for d. It returns false if ctx is canceled first.
+func sleepUnlessCanceled(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
 		return true

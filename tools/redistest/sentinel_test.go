@@ -21,43 +21,43 @@ import (
 )
 
 // Fail each node in turn, to cover both the leader and every client's node.
-func TestCountingThroughSentinels(t *testing.T) {
-	for name, begin := range map[string]func(*testing.T, *cluster, *server) func(){"killed": kill, "partition": cutOff, "frozen": freeze} {
+func TestMutualExclusionWithSentinelDiscovery(t *testing.T) {
+	for name, inject := range map[string]func(*testing.T, *serviceCluster, *clusterServer) func(){"killed": killServer, "partition": partitionServer, "frozen": freezeServer} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c, access := startAsSentinels(t)
+			c, access := startLockstepAsSentinels(t)
 			w := startWorkers(t, access.libraries())
 			w.awaitProgress(t, "before the faults")
 			for _, victim := range c.servers {
-				heal, began := begin(t, c, victim), time.Now()
+				heal, began := inject(t, c, victim), time.Now()
 				w.awaitProgress(t, "while "+victim.name+" is "+name)
 				t.Logf("all counters have advanced %.1f s after %s was %s", time.Since(began).Seconds(), victim.name, name)
 				heal()
 				c.awaitReadiness(t)
 				w.awaitProgress(t, "after the return of "+victim.name)
 			}
-			for _, r := range w.finish() {
-				t.Logf("%s: %d increments, %d lost, %d errors", r.library, r.increments, r.lost, r.errors)
-				assert.Zero(t, r.lost, r.library)
+			for _, r := range w.stopAndCollectResults() {
+				t.Logf("%s: %d increments, %d lost, %d errors", r.library, r.incrementCount, r.lostIncrements, r.errorCount)
+				assert.Zero(t, r.lostIncrements, r.library)
 			}
 		})
 	}
 }
 
-// sentinelAccess holds the connection settings for the principal "shop".
-type sentinelAccess struct {
+// sentinelConnConfig holds the connection settings for the principal "shop".
+type sentinelConnConfig struct {
 	addresses        []string
 	caFile, password string
 }
 
-// startAsSentinels starts nodes that require TLS and a password.
-func startAsSentinels(t *testing.T) (*cluster, sentinelAccess) {
-	var access sentinelAccess
+// startLockstepAsSentinels starts nodes that require TLS and a password.
+func startLockstepAsSentinels(t *testing.T) (*serviceCluster, sentinelConnConfig) {
+	var access sentinelConnConfig
 	nodes := harness.StartCluster(t, harness.Options{
-		Redis: true, Relayed: true, OwnHosts: true, Serve: []string{"--redis-anonymous=", "--redis-plain=false"},
-		Before: func(c *harness.Cluster) {
+		EnableRedis: true, UseRelay: true, SeparateIPs: true, ServeArgs: []string{"--redis-anonymous=", "--redis-plain=false"},
+		BeforeStart: func(c *harness.Cluster) {
 			for _, n := range c.Nodes {
-				access.addresses = append(access.addresses, n.Redis)
+				access.addresses = append(access.addresses, n.RedisAddress)
 			}
 			for _, n := range c.Nodes {
 				file := c.Layout().NodeConfigPath(n.Name)
@@ -68,24 +68,26 @@ func startAsSentinels(t *testing.T) (*cluster, sentinelAccess) {
 			}
 		},
 	})
-	code, output := nodes.Run(t, "passwords", "issue", "shop")
+	code, output := nodes.RunCLI(t, "passwords", "issue", "shop")
 	require.Zero(t, code, output)
 	access.password = regexp.MustCompile(`lockstep_\w+`).FindString(output)
 	access.caFile = filepath.Join(nodes.Layout().NodeDir("n1"), "ca.pem")
-	return clusterOf(t, nodes), access
+	return wrapLockstepCluster(t, nodes), access
 }
 
-func (a sentinelAccess) libraries() []library {
+func (a sentinelConnConfig) libraries() []lockLibrary {
 	args := append([]string{a.caFile, a.password}, a.addresses...)
-	return []library{
-		{"redis-py", program("/usr/bin/python3", append([]string{"locks.py"}, args...)...)},
-		{"ioredis", program("node", append([]string{"sentinel.mjs", "ioredis"}, args...)...)},
-		{"node-redis", program("node", append([]string{"sentinel.mjs", "node-redis"}, args...)...)},
-		{"go-redis", func(t *testing.T) newLock { return startRedislock(t, func() *redis.Client { return a.goRedis(t) }) }},
+	return []lockLibrary{
+		{"redis-py", subprocessLibrary("/usr/bin/python3", append([]string{"locks.py"}, args...)...)},
+		{"ioredis", subprocessLibrary("node", append([]string{"sentinel.mjs", "ioredis"}, args...)...)},
+		{"node-redis", subprocessLibrary("node", append([]string{"sentinel.mjs", "node-redis"}, args...)...)},
+		{"go-redis", func(t *testing.T) lockFactory {
+			return startRedislock(t, func() *redis.Client { return a.newGoRedisClient(t) })
+		}},
 	}
 }
 
-func (a sentinelAccess) goRedis(t *testing.T) *redis.Client {
+func (a sentinelConnConfig) newGoRedisClient(t *testing.T) *redis.Client {
 	ca, err := os.ReadFile(a.caFile)
 	require.NoError(t, err)
 	roots := x509.NewCertPool()

@@ -18,17 +18,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A rule lists the project packages that a directory may import, with the reason for the restriction.
-type rule struct {
-	dir string
-	may []string
-	why string
+// An importRule lists the project packages that a directory may import, with the reason for the
+// restriction.
+type importRule struct {
+	dir            string
+	allowedImports []string
+	reason         string
 }
 
-// rules states which package may import which, from the lowest layer up. A directory without a rule
+// importRules states which package may import which, from the lowest layer up. A directory without a rule
 // follows its parent's, except that each package in nodes needs its own. "nodes/..." allows that
 // directory and everything below it.
-var rules = []rule{
+var importRules = []importRule{
 	{"internal", []string{}, "every layer uses these packages, so they import none"},
 	{"internal/clientapi", []string{"api/..."}, "package client and its callers share its types, so it imports neither"},
 	{"internal/clientconfig", []string{"internal/configfile", "internal/prose", "transport"}, "it resolves a cluster, and does not connect"},
@@ -180,8 +181,8 @@ var rules = []rule{
 	{"tools/generate", []string{"api/..."}, "it reads the packages for which it writes as text, so it runs while they do not compile"},
 }
 
-// forbidden lists exceptions to the rules above, and banned external imports.
-var forbidden = []struct{ dir, except, imported, why string }{
+// forbiddenImports lists exceptions to the rules above, and banned external imports.
+var forbiddenImports = []struct{ dir, exemptPaths, importPath, reason string }{
 	{"nodes", "nodes/disk nodes/audit/auditlog", "lockstep/nodes/disk", "stores are injected: the simulator brings its own"},
 	{"nodes", "nodes/disk", "lockstep/nodes/disk/stores", "stores are injected: the simulator brings its own"},
 	{"nodes", "", "lockstep/nodes/audit/auditlog", "the audit log is injected: the simulator has no files"},
@@ -231,29 +232,29 @@ func TestImportRules(t *testing.T) {
 	seen := map[string]int{}
 	forEachImport(t, func(file, imported string) {
 		dir := path.Dir(file)
-		home := ruleOf(dir)
-		require.NotNil(t, home, "%s: no rule for %q; add one here, and the package to ARCHITECTURE.md", file, dir)
-		require.False(t, home.dir == "nodes" && dir != "nodes",
+		rule := importRuleFor(dir)
+		require.NotNil(t, rule, "%s: no rule for %q; add one here, and the package to ARCHITECTURE.md", file, dir)
+		require.False(t, rule.dir == "nodes" && dir != "nodes",
 			"%s: no rule for %q; say here what this part of a node may import", file, dir)
-		seen[home.dir]++
-		for _, f := range forbidden {
-			exempt := slices.ContainsFunc(strings.Fields(f.except), func(except string) bool { return inside(file, except) })
-			if inside(dir, f.dir) && !exempt && imported == f.imported {
-				t.Errorf("%s imports %s: %s", file, imported, f.why)
+		seen[rule.dir]++
+		for _, f := range forbiddenImports {
+			exempt := slices.ContainsFunc(strings.Fields(f.exemptPaths), func(except string) bool { return isWithinDir(file, except) })
+			if isWithinDir(dir, f.dir) && !exempt && imported == f.importPath {
+				t.Errorf("%s imports %s: %s", file, imported, f.reason)
 			}
 		}
 		target, ours := strings.CutPrefix(imported, "lockstep/")
-		if !ours || home.may == nil {
+		if !ours || rule.allowedImports == nil {
 			return
 		}
-		for _, may := range home.may {
-			if parent, all := strings.CutSuffix(may, "/..."); target == may || all && inside(target, parent) {
+		for _, allowed := range rule.allowedImports {
+			if parent, all := strings.CutSuffix(allowed, "/..."); target == allowed || all && isWithinDir(target, parent) {
 				return
 			}
 		}
-		t.Errorf("%s imports %s: %s", file, imported, home.why)
+		t.Errorf("%s imports %s: %s", file, imported, rule.reason)
 	})
-	for _, r := range rules {
+	for _, r := range importRules {
 		if r.dir != "nodes/group/expiry" {
 			require.Positive(t, seen[r.dir], "no import seen in %s: the test looks at the wrong place", r.dir)
 		}
@@ -261,12 +262,12 @@ func TestImportRules(t *testing.T) {
 }
 
 // Low-level packages may use only the parts of internal that import no other project package.
-func TestLowLayersUseOnlyLeavesOfInternal(t *testing.T) {
+func TestLowLayersImportOnlyLeafInternalPackages(t *testing.T) {
 	chdirToRoot(t)
 	forEachImport(t, func(file, imported string) {
 		target := strings.TrimPrefix(imported, "lockstep/")
-		if inside(target, "internal") && (inside(file, "api") || inside(file, "engine") || inside(file, "transport")) {
-			assert.Empty(t, ruleOf(target).may, "%s imports %s, which may import a higher layer", file, target)
+		if isWithinDir(target, "internal") && (isWithinDir(file, "api") || isWithinDir(file, "engine") || isWithinDir(file, "transport")) {
+			assert.Empty(t, importRuleFor(target).allowedImports, "%s imports %s, which may import a higher layer", file, target)
 		}
 	})
 }
@@ -286,7 +287,7 @@ func TestArchitectureListsEveryPackage(t *testing.T) {
 		assert.DirExists(t, path.Join(parents...))
 	}
 	forEachImport(t, func(file, _ string) {
-		if dir := path.Dir(file); !listed[dir] && !inside(dir, "docs/examples") {
+		if dir := path.Dir(file); !listed[dir] && !isWithinDir(dir, "docs/examples") {
 			t.Errorf("add %s to ARCHITECTURE.md", dir)
 			listed[dir] = true
 		}
@@ -348,17 +349,17 @@ func isModule(dir string) bool {
 	return err == nil
 }
 
-// ruleOf returns the most specific rule for dir.
-func ruleOf(dir string) (found *rule) {
-	for i, r := range rules {
-		if inside(dir, r.dir) && (found == nil || len(r.dir) > len(found.dir)) {
-			found = &rules[i]
+// importRuleFor returns the most specific rule for dir.
+func importRuleFor(dir string) (found *importRule) {
+	for i, r := range importRules {
+		if isWithinDir(dir, r.dir) && (found == nil || len(r.dir) > len(found.dir)) {
+			found = &importRules[i]
 		}
 	}
 	return found
 }
 
-// inside reports whether dir is parent or one of its descendants. "." matches the whole project.
-func inside(dir, parent string) bool {
+// isWithinDir reports whether dir is parent or one of its descendants. "." matches the whole project.
+func isWithinDir(dir, parent string) bool {
 	return dir == parent || parent == "." || strings.HasPrefix(dir, parent+"/")
 }

@@ -104,7 +104,7 @@ func TestEveryLimitHasACapacityEntry(t *testing.T) {
 			case *ast.SelectorExpr:
 				measured[types.ExprString(n)] = true
 			}
-			if limit := engineLimit(node); limit != "" && function != "checkLimit" {
+			if limit := engineLimitName(node); limit != "" && function != "checkLimit" {
 				checks[limit] = true
 			} else if enforcesNodeLimit(node) {
 				checks[path.Base(path.Dir(name))+"."+function] = true
@@ -122,9 +122,9 @@ func TestEveryLimitHasACapacityEntry(t *testing.T) {
 // entryReceiver matches how the parts of the engine reach the rejection methods.
 var entryReceiver = regexp.MustCompile(`^\w+\.entry\.`)
 
-// engineLimit returns the name of the limit if node is a call to one of the engine's rejection
+// engineLimitName returns the name of the limit if node is a call to one of the engine's rejection
 // methods, and "" otherwise.
-func engineLimit(node ast.Node) string {
+func engineLimitName(node ast.Node) string {
 	if call, ok := node.(*ast.CallExpr); ok {
 		switch entryReceiver.ReplaceAllString(types.ExprString(call.Fun), "e.") {
 		case "e.rejectExhausted":
@@ -136,13 +136,13 @@ func engineLimit(node ast.Node) string {
 	return ""
 }
 
-var nodeLimitCheck = regexp.MustCompile(`\.CanAllocate(WithReserve)?$|Code_CODE_RESOURCE_EXHAUSTED$|WatchEnded_REASON_QUOTA$`)
+var nodeLimitCheckPattern = regexp.MustCompile(`\.CanAllocate(WithReserve)?$|Code_CODE_RESOURCE_EXHAUSTED$|WatchEnded_REASON_QUOTA$`)
 
 // enforcesNodeLimit reports whether code checks a fair share, or builds a capacity error.
 func enforcesNodeLimit(node ast.Node) bool {
 	matches := func(e ast.Expr) bool {
 		_, isName := e.(*ast.SelectorExpr)
-		return isName && nodeLimitCheck.MatchString(types.ExprString(e))
+		return isName && nodeLimitCheckPattern.MatchString(types.ExprString(e))
 	}
 	switch n := node.(type) {
 	case *ast.CallExpr:

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestClientCasesMatchTheSuite(t *testing.T) {
+func TestClientCasesDocMatchesConformanceSuite(t *testing.T) {
 	chdirToRoot(t)
 	page, err := os.ReadFile("docs/internals/client-cases.md")
 	require.NoError(t, err)

@@ -25,36 +25,36 @@ import (
 )
 
 var (
-	anyCode = regexp.MustCompile("(?ms)^```.*?^```")
-	inline  = regexp.MustCompile("`([^`\n]+)`")
-	// apiCall matches the start of a Go client expression.
-	apiCall = regexp.MustCompile(`^(lockstep|client|admin|fence|session|lock|grant)\.[A-Z]`)
-	member  = regexp.MustCompile(`^([A-Z]\w+)\.([A-Z]\w+)$`)
-	failure = regexp.MustCompile(`^(?:Err|Reason)[A-Z]\w+$`)
+	codeBlockPattern  = regexp.MustCompile("(?ms)^```.*?^```")
+	inlineCodePattern = regexp.MustCompile("`([^`\n]+)`")
+	// apiCallPattern matches the start of a Go client expression.
+	apiCallPattern    = regexp.MustCompile(`^(lockstep|client|admin|fence|session|lock|grant)\.[A-Z]`)
+	typeMemberPattern = regexp.MustCompile(`^([A-Z]\w+)\.([A-Z]\w+)$`)
+	errorNamePattern  = regexp.MustCompile(`^(?:Err|Reason)[A-Z]\w+$`)
 )
 
 // This covers complete programs, snippets, and the calls, errors and methods mentioned in prose.
 func TestDocumentedCodeCompiles(t *testing.T) {
 	chdirToRoot(t)
 	var sources []string
-	named := clientTypes(t)
-	forEachPage(t, func(page, text string) {
-		sources = append(sources, blocks(page, text)...)
+	named := exportedClientTypes(t)
+	forEachDocPage(t, func(page, text string) {
+		sources = append(sources, codeBlockSources(page, text)...)
 		if !strings.Contains(page, "/") || strings.HasPrefix(page, "docs/") { // other pages describe internal packages
-			sources = append(sources, mentions(page, text, named)...)
+			sources = append(sources, inlineCodeSources(page, text, named)...)
 		}
 	})
 	require.Greater(t, len(sources), 40, "the test looks at the wrong place")
-	for _, err := range compile(t, sources) {
+	for _, err := range typeCheckSources(t, sources) {
 		t.Error(err)
 	}
 }
 
 // Each mistake must be reported with its location.
-func TestWrongDocumentedCodeIsFound(t *testing.T) {
+func TestDocCodeCheckReportsCompileErrors(t *testing.T) {
 	testenv.SkipIfShort(t, "compiles code")
 	chdirToRoot(t)
-	named := clientTypes(t)
+	named := exportedClientTypes(t)
 	for name, c := range map[string]struct{ text, problem string }{
 		"program": {
 			"\n```go\npackage main\n\nimport \"lockstep/client\"\n\nfunc main() { client.Close() }\n```\n", "page.md:7: undefined: client.Close",
@@ -68,58 +68,58 @@ func TestWrongDocumentedCodeIsFound(t *testing.T) {
 		"unknown method": {"See `Grant.Forget`.", "page.md:1: v.Forget undefined"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			found := compile(t, append(blocks("page.md", c.text), mentions("page.md", c.text, named)...))
+			found := typeCheckSources(t, append(codeBlockSources("page.md", c.text), inlineCodeSources("page.md", c.text, named)...))
 			require.NotEmpty(t, found)
 			assert.ErrorContains(t, found[0], c.problem)
 		})
 	}
 }
 
-// blocks returns a Go file for each Go code block in a page.
-func blocks(page, text string) []string {
+// codeBlockSources returns a Go file for each Go code block in a page.
+func codeBlockSources(page, text string) []string {
 	var sources []string
-	for _, block := range snippet.Blocks(page, text) {
-		sources = append(sources, source(block))
+	for _, block := range snippet.ExtractGoBlocks(page, text) {
+		sources = append(sources, snippetSource(block))
 	}
 	return sources
 }
 
-// mentions returns a Go file for each call, error and method mentioned in text. Methods are only
+// inlineCodeSources returns a Go file for each call, error and method mentioned in text. Methods are only
 // checked for the types in named.
-func mentions(page, text string, named map[string]bool) []string {
+func inlineCodeSources(page, text string, named map[string]bool) []string {
 	// Blank out code blocks, preserving line numbers.
-	text = anyCode.ReplaceAllStringFunc(text, func(block string) string { return strings.Repeat("\n", strings.Count(block, "\n")) })
+	text = codeBlockPattern.ReplaceAllStringFunc(text, func(block string) string { return strings.Repeat("\n", strings.Count(block, "\n")) })
 	var sources []string
-	for _, m := range inline.FindAllStringSubmatchIndex(text, -1) {
+	for _, m := range inlineCodePattern.FindAllStringSubmatchIndex(text, -1) {
 		code, line := text[m[2]:m[3]], 1+strings.Count(text[:m[2]], "\n")
-		if parts := member.FindStringSubmatch(code); parts != nil && named[parts[1]] {
-			sources = append(sources, piece(page, line, fmt.Sprintf("func(v *client.%s) { use(v.%s) }(nil)", parts[1], parts[2])))
+		if parts := typeMemberPattern.FindStringSubmatch(code); parts != nil && named[parts[1]] {
+			sources = append(sources, wrapStatements(page, line, fmt.Sprintf("func(v *client.%s) { use(v.%s) }(nil)", parts[1], parts[2])))
 		} else if method, ok := strings.CutPrefix(code, "admin.Client."); ok {
-			sources = append(sources, piece(page, line, "use(admin.New(c)."+method+")"))
-		} else if failure.MatchString(code) {
-			sources = append(sources, piece(page, line, "use(client."+code+")"))
-		} else if apiCall.MatchString(code) {
-			sources = append(sources, piece(page, line, "use("+code+")"))
+			sources = append(sources, wrapStatements(page, line, "use(admin.New(c)."+method+")"))
+		} else if errorNamePattern.MatchString(code) {
+			sources = append(sources, wrapStatements(page, line, "use(client."+code+")"))
+		} else if apiCallPattern.MatchString(code) {
+			sources = append(sources, wrapStatements(page, line, "use("+code+")"))
 		}
 	}
 	return sources
 }
 
-// piece wraps statements in a file that declares the common variables.
-func piece(page string, line int, code string) string {
-	return source(snippet.Snippet{Page: page, Line: line, Code: code})
+// wrapStatements wraps statements in a file that declares the common variables.
+func wrapStatements(page string, line int, code string) string {
+	return snippetSource(snippet.Snippet{Page: page, Line: line, Code: code})
 }
 
-// source returns a snippet as a standalone Go package.
-func source(s snippet.Snippet) string {
-	if s.Program() {
-		return s.File("", "")
+// snippetSource returns a snippet as a standalone Go package.
+func snippetSource(s snippet.Snippet) string {
+	if s.IsProgram() {
+		return s.GoSourceFile("", "")
 	}
-	return s.File("piece", "_") + "\nfunc use(...any) {}\n"
+	return s.GoSourceFile("piece", "_") + "\nfunc use(...any) {}\n"
 }
 
-// compile type-checks each file as a separate package and returns the errors.
-func compile(t *testing.T, sources []string) []error {
+// typeCheckSources type-checks each file as a separate package and returns the errors.
+func typeCheckSources(t *testing.T, sources []string) []error {
 	t.Helper()
 	var problems []error
 	files, fset := []*ast.File{}, token.NewFileSet()
@@ -138,7 +138,7 @@ func compile(t *testing.T, sources []string) []error {
 		}
 	}
 	config := types.Config{
-		Importer: importer.ForCompiler(fset, "gc", compiled(t, slices.Sorted(maps.Keys(imported)))),
+		Importer: importer.ForCompiler(fset, "gc", exportDataLookup(t, slices.Sorted(maps.Keys(imported)))),
 		Error:    func(err error) { problems = append(problems, err) },
 	}
 	for _, file := range files {
@@ -147,8 +147,8 @@ func compile(t *testing.T, sources []string) []error {
 	return problems
 }
 
-// compiled returns a lookup function for the export data of the given packages and their dependencies.
-func compiled(t *testing.T, packages []string) importer.Lookup {
+// exportDataLookup returns a lookup function for the export data of the given packages and their dependencies.
+func exportDataLookup(t *testing.T, packages []string) importer.Lookup {
 	t.Helper()
 	if len(packages) == 0 {
 		return nil
@@ -164,11 +164,11 @@ func compiled(t *testing.T, packages []string) importer.Lookup {
 	return func(path string) (io.ReadCloser, error) { return os.Open(files[path]) }
 }
 
-// clientTypes returns the types exported by package client.
-func clientTypes(t *testing.T) map[string]bool {
+// exportedClientTypes returns the types exported by package client.
+func exportedClientTypes(t *testing.T) map[string]bool {
 	t.Helper()
 	const path = "lockstep/client"
-	client, err := importer.ForCompiler(token.NewFileSet(), "gc", compiled(t, []string{path})).Import(path)
+	client, err := importer.ForCompiler(token.NewFileSet(), "gc", exportDataLookup(t, []string{path})).Import(path)
 	require.NoError(t, err)
 	names := map[string]bool{}
 	for _, name := range client.Scope().Names() {

@@ -15,27 +15,27 @@ import (
 )
 
 var (
-	testLink = regexp.MustCompile(`\[(Test\w+)\]\(([^)]+)\)`)
-	link     = regexp.MustCompile(`\]\(([^)#]+)(#[^)]*)?\)`)
-	section  = regexp.MustCompile(`\]\(([^)#]*\.md)?#([^)]+)\)`)
-	heading  = regexp.MustCompile(`(?m)^#+ (.+)$`)
-	named    = regexp.MustCompile("(?i)\\bpackage\\s+`([a-z0-9/]+)`")
-	unlinked = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
+	testLinkPattern       = regexp.MustCompile(`\[(Test\w+)\]\(([^)]+)\)`)
+	fileLinkPattern       = regexp.MustCompile(`\]\(([^)#]+)(#[^)]*)?\)`)
+	sectionLinkPattern    = regexp.MustCompile(`\]\(([^)#]*\.md)?#([^)]+)\)`)
+	headingPattern        = regexp.MustCompile(`(?m)^#+ (.+)$`)
+	packageMentionPattern = regexp.MustCompile("(?i)\\bpackage\\s+`([a-z0-9/]+)`")
+	nonAnchorCharPattern  = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 )
 
 // Every file and test mentioned in the docs must exist.
 func TestDocReferencesExist(t *testing.T) {
 	chdirToRoot(t)
 	links, tests := 0, 0
-	forEachPage(t, func(page, text string) {
-		for _, m := range link.FindAllStringSubmatch(text, -1) {
+	forEachDocPage(t, func(page, text string) {
+		for _, m := range fileLinkPattern.FindAllStringSubmatch(text, -1) {
 			if target := m[1]; !strings.Contains(target, "://") {
 				_, err := os.Stat(filepath.Join(filepath.Dir(page), target))
 				assert.NoError(t, err, "%s points at %s", page, target)
 				links++
 			}
 		}
-		for _, m := range testLink.FindAllStringSubmatch(text, -1) {
+		for _, m := range testLinkPattern.FindAllStringSubmatch(text, -1) {
 			source, err := os.ReadFile(filepath.Join(filepath.Dir(page), m[2]))
 			if assert.NoError(t, err, "%s names %s", page, m[1]) {
 				assert.Contains(t, string(source), "func "+m[1]+"(", "%s names %s in %s", page, m[1], m[2])
@@ -51,14 +51,14 @@ func TestDocReferencesExist(t *testing.T) {
 func TestDocSectionsExist(t *testing.T) {
 	chdirToRoot(t)
 	sections := make(map[string]bool)
-	forEachPage(t, func(page, text string) {
-		for _, m := range heading.FindAllStringSubmatch(anyCode.ReplaceAllString(text, ""), -1) {
-			sections[page+"#"+strings.ReplaceAll(unlinked.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")] = true
+	forEachDocPage(t, func(page, text string) {
+		for _, m := range headingPattern.FindAllStringSubmatch(codeBlockPattern.ReplaceAllString(text, ""), -1) {
+			sections[page+"#"+strings.ReplaceAll(nonAnchorCharPattern.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")] = true
 		}
 	})
 	links := 0
-	forEachPage(t, func(page, text string) {
-		for _, m := range section.FindAllStringSubmatch(text, -1) {
+	forEachDocPage(t, func(page, text string) {
+		for _, m := range sectionLinkPattern.FindAllStringSubmatch(text, -1) {
 			target := page
 			if m[1] != "" {
 				target = filepath.ToSlash(filepath.Join(filepath.Dir(page), m[1]))
@@ -77,15 +77,15 @@ func TestDocPackagesExist(t *testing.T) {
 	forEachImport(t, func(file, _ string) { packages = append(packages, path.Join("/lockstep", path.Dir(file))) })
 	packages = slices.Compact(packages)
 	names := 0
-	forEachPage(t, func(page, text string) {
+	forEachDocPage(t, func(page, text string) {
 		// In pages stored next to code, an unqualified name refers to a nearby package.
 		near := path.Join("/lockstep", strings.Split(path.Dir(page), "/")[0])
 		if near == "/lockstep/docs" {
 			near = "/lockstep"
 		}
-		for _, m := range named.FindAllStringSubmatch(text, -1) {
+		for _, m := range packageMentionPattern.FindAllStringSubmatch(text, -1) {
 			exists := slices.ContainsFunc(packages, func(p string) bool {
-				return strings.HasSuffix(p, "/"+m[1]) && (strings.Contains(m[1], "/") || inside(p, near))
+				return strings.HasSuffix(p, "/"+m[1]) && (strings.Contains(m[1], "/") || isWithinDir(p, near))
 			})
 			assert.True(t, exists, "%s names the package %s, which is not in %s", page, m[1], near[1:])
 			names++
@@ -94,8 +94,7 @@ func TestDocPackagesExist(t *testing.T) {
 	require.Greater(t, names, 5, "the test looks at the wrong place")
 }
 
-// forEachPage calls visit for each page of the documentation.
-func forEachPage(t *testing.T, visit func(page, text string)) {
+func forEachDocPage(t *testing.T, visit func(page, text string)) {
 	t.Helper()
 	require.NoError(t, filepath.WalkDir(".", func(page string, entry fs.DirEntry, err error) error {
 		if err != nil {

@@ -56,7 +56,7 @@ func statefulVariables(t *testing.T, file string, source any) (names []string) {
 		for _, spec := range group.Specs {
 			v := spec.(*ast.ValueSpec)
 			for i, id := range v.Names {
-				if i >= len(v.Values) || !blankOrError.MatchString(id.Name) && !stateless(path.Dir(file), v.Values[i]) {
+				if i >= len(v.Values) || !blankOrErrorNamePattern.MatchString(id.Name) && !isStatelessInitializer(path.Dir(file), v.Values[i]) {
 					names = append(names, id.Name)
 				}
 			}
@@ -65,24 +65,24 @@ func statefulVariables(t *testing.T, file string, source any) (names []string) {
 	return names
 }
 
-var blankOrError = regexp.MustCompile(`^(_$|[eE]rr[A-Z])`)
+var blankOrErrorNamePattern = regexp.MustCompile(`^(_$|[eE]rr[A-Z])`)
 
-// stateless reports whether a variable's initializer is a lookup table or one of three process-wide exceptions.
-func stateless(folder string, value ast.Expr) bool {
+// isStatelessInitializer reports whether a variable's initializer is a lookup table or one of three process-wide exceptions.
+func isStatelessInitializer(dir string, value ast.Expr) bool {
 	switch value := value.(type) {
 	case *ast.CompositeLit:
 		switch value.Type.(type) {
 		case *ast.ArrayType, *ast.MapType:
 			return len(value.Elts) > 0
 		}
-		if folder == "client" {
+		if dir == "client" {
 			return types.ExprString(value.Type) == "dialLimiter" // handshakes compete for the process's CPU time
 		}
-		return folder == "transport/tcp" && types.ExprString(value.Type) == "sync.Pool" // byte buffers
+		return dir == "transport/tcp" && types.ExprString(value.Type) == "sync.Pool" // byte buffers
 	case *ast.CallExpr:
 		callee := types.ExprString(value.Fun)
 		constant := callee == "[]byte" || callee == "regexp.MustCompile"
-		return constant || folder == "transport/quic" && callee == "sync.OnceFunc" // disables a quic-go warning
+		return constant || dir == "transport/quic" && callee == "sync.OnceFunc" // disables a quic-go warning
 	}
 	return false
 }

@@ -18,10 +18,10 @@ func TestMakefileChecksCanFail(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not with -short: runs other tests")
 	}
-	tidy, untidy := module(t, ""), module(t, "require github.com/stretchr/testify v1.12.1\n")
+	tidy, untidy := newTempModule(t, ""), newTempModule(t, "require github.com/stretchr/testify v1.12.1\n")
 	for name, c := range map[string]struct {
-		args []string
-		says string
+		args       []string
+		wantOutput string
 	}{
 		"nothing is wrong":                  {[]string{"tidy-check", "MODULES=" + tidy}, ""},
 		"a module is required and not used": {[]string{"tidy-check", "MODULES=" + untidy}, "is not tidy: run make tidy"},
@@ -33,21 +33,21 @@ func TestMakefileChecksCanFail(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			out, err := exec.CommandContext(t.Context(), "make", c.args...).CombinedOutput()
-			assert.Equal(t, c.says == "", err == nil, "%s", out)
-			assert.Contains(t, string(out), c.says)
+			assert.Equal(t, c.wantOutput == "", err == nil, "%s", out)
+			assert.Contains(t, string(out), c.wantOutput)
 		})
 	}
 }
 
 // CI must fail with an explanation for every kind of test failure.
-func TestReportsOfTests(t *testing.T) {
+func TestMakeReportsEveryKindOfTestFailure(t *testing.T) {
 	chdirToRoot(t)
 	if testing.Short() {
 		t.Skip("not with -short: runs other tests")
 	}
 	for name, c := range map[string]struct {
-		folder, setting string
-		says            []string
+		dir, setting string
+		wantOutput   []string
 	}{
 		"a skip without a reason": {
 			"tiny", "TINY=", []string{"TestHasParts/one: tiny_test.go:21: not here", "unexpected skips"},
@@ -60,10 +60,10 @@ func TestReportsOfTests(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), "make", "unit-short", "CI=true", "RUN=", "BIN="+t.TempDir(), c.setting,
-				"PRODUCT_PACKAGES=./tools/skips/testdata/"+c.folder)
+				"PRODUCT_PACKAGES=./tools/skips/testdata/"+c.dir)
 			out, err := cmd.CombinedOutput()
 			require.Error(t, err, "%s", out)
-			for _, text := range c.says {
+			for _, text := range c.wantOutput {
 				assert.Contains(t, string(out), text)
 			}
 		})
@@ -105,8 +105,8 @@ func TestHuntRunsWithoutNativeBinary(t *testing.T) {
 	assert.Contains(t, string(out), "the native build failed; searching in WebAssembly, which is slower\nhunt --time 3m\n")
 }
 
-// module creates a module with no imports.
-func module(t *testing.T, requires string) string {
+// newTempModule creates a module with no imports.
+func newTempModule(t *testing.T, requires string) string {
 	t.Helper()
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module m\n\ngo 1.26.0\n\n"+requires), 0o600))

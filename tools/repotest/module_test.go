@@ -31,16 +31,16 @@ func TestClientWorksInAnotherModule(t *testing.T) {
 		t.Fatalf("docs/clients/go.md has no %s with %q", language, with)
 		return ""
 	}
-	folder := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(folder, "main.go"), []byte(block("go", "package main")), 0o600))
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(block("go", "package main")), 0o600))
 	commands := strings.ReplaceAll(block("sh", "go mod init"), "/path/to/lockstep", root) + "go build -o /dev/null .\n"
 	cmd := exec.CommandContext(t.Context(), "sh", "-e", "-c", commands)
-	cmd.Dir = folder
+	cmd.Dir = dir
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 
 	// Avoid adding to this list. Every application that uses the client inherits these dependencies.
-	mod, err := os.ReadFile(filepath.Join(folder, "go.mod"))
+	mod, err := os.ReadFile(filepath.Join(dir, "go.mod"))
 	require.NoError(t, err)
 	var indirect []string
 	for _, m := range regexp.MustCompile(`(\S+) \S+ // indirect`).FindAllStringSubmatch(string(mod), -1) {

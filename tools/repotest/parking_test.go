@@ -10,12 +10,12 @@ import (
 )
 
 // Parking and worker pools are harder to follow than blocking goroutines, so restrict where they are used.
-func TestParkingHasNoNewUsers(t *testing.T) {
+func TestParkingAndWorkerPoolUseIsRestricted(t *testing.T) {
 	chdirToRoot(t)
 	users := []string{"nodes/peers", "nodes/group/raftwire/logstore.go", "transport/tcp/park.go", "transport/transporttest", "sim"}
 	use := regexp.MustCompile(`\btransport\.(WorkerPool|Parker)\b|\.Park\(|\.WriterPool\.Go\(`)
 	forEachImport(t, func(file, imported string) {
-		allowed := slices.ContainsFunc(users, func(user string) bool { return inside(file, user) })
+		allowed := slices.ContainsFunc(users, func(user string) bool { return isWithinDir(file, user) })
 		if allowed || imported != "lockstep/transport" && imported != "lockstep/nodes/peers" {
 			return
 		}

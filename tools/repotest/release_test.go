@@ -12,7 +12,7 @@ import (
 )
 
 // All version numbers must match RELEASE in the Makefile.
-func TestVersionsAgree(t *testing.T) {
+func TestVersionNumbersMatchRelease(t *testing.T) {
 	chdirToRoot(t)
 	find := func(file, pattern string) [][]string {
 		text, err := os.ReadFile(file)
@@ -35,13 +35,13 @@ func TestVersionsAgree(t *testing.T) {
 		}
 	}
 	artifact := regexp.MustCompile(`lockstep(?:[_-]client)?(?:[_:-]|@v)(v?\d+\.\d+\.\d+)`)
-	forEachPage(t, func(page, text string) {
+	forEachDocPage(t, func(page, text string) {
 		for _, m := range artifact.FindAllStringSubmatch(text, -1) {
 			assert.Equal(t, release, m[1], "%s names %s", page, m[0])
 		}
 	})
-	for _, folder := range []string{"api", "e2e/compatibility", "engine", "nodes/group/raftwire"} {
-		assert.DirExists(t, filepath.Join(folder, "testdata/releases", release), "run make fixtures")
+	for _, dir := range []string{"api", "e2e/compatibility", "engine", "nodes/group/raftwire"} {
+		assert.DirExists(t, filepath.Join(dir, "testdata/releases", release), "run make fixtures")
 	}
 }
 

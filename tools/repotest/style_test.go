@@ -15,16 +15,16 @@ import (
 
 // An if or switch initializer may declare variables but not assign to them, because assignments there
 // are easy to miss.
-func TestNoAssignmentsInHeaders(t *testing.T) {
+func TestNoAssignmentsInIfOrSwitchInit(t *testing.T) {
 	chdirToRoot(t)
 	forEachGoFile(t, func(fset *token.FileSet, file *ast.File) {
-		for _, pos := range assignmentsInHeaders(file) {
+		for _, pos := range findInitAssignments(file) {
 			t.Errorf("%s: move this assignment to a line of its own", fset.Position(pos))
 		}
 	})
 }
 
-func TestAssignmentsInHeadersAreFound(t *testing.T) {
+func TestInitAssignmentsAreFound(t *testing.T) {
 	for code, want := range map[string]int{
 		"if x := 1; x > 0 {}":            0,
 		"if x = 1; x > 0 {}":             1,
@@ -34,11 +34,11 @@ func TestAssignmentsInHeadersAreFound(t *testing.T) {
 	} {
 		function, err := parser.ParseExpr("func() {" + code + "}")
 		require.NoError(t, err)
-		assert.Len(t, assignmentsInHeaders(function), want, code)
+		assert.Len(t, findInitAssignments(function), want, code)
 	}
 }
 
-func assignmentsInHeaders(root ast.Node) []token.Pos {
+func findInitAssignments(root ast.Node) []token.Pos {
 	var found []token.Pos
 	for node := range ast.Preorder(root) {
 		var header ast.Stmt

@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// replaced maps retired project jargon to standard terms. It also applies to camel-case identifiers.
-var replaced = []struct{ word, use string }{
+// bannedWords maps retired project jargon to standard terms. It also applies to camel-case identifiers.
+var bannedWords = []struct{ word, replacement string }{
 	{"belief", "validity"},
 	{"believes", "considers valid"},
 	{"closure", "lock delay"},
@@ -37,16 +37,16 @@ var replaced = []struct{ word, use string }{
 	{"vain", "rejected"},
 }
 
-// notNames lists words that are allowed in prose but not in identifiers, because the project used to
+// bannedIdentifierWords lists words that are allowed in prose but not in identifiers, because the project used to
 // give them a special meaning.
-var notNames = map[string]string{
+var bannedIdentifierWords = map[string]string{
 	"company": "linger", "corner": "directed plan", "crowd": "burst", "office": "leadership",
 	"question": "call", "questions": "calls", "seat": "slot", "standing": "state", "story": "scenario",
 	"strike": "fault", "wants": "requested", "wish": "request",
 }
 
-// keeps lists the exempt files and the reason for each.
-var keeps = map[string]string{
+// bannedWordExemptFiles lists the exempt files and the reason for each.
+var bannedWordExemptFiles = map[string]string{
 	"tools/repotest/vocabulary_test.go": "it lists the words",
 }
 
@@ -54,7 +54,7 @@ func TestNoBannedWords(t *testing.T) {
 	chdirToRoot(t)
 	var patterns []*regexp.Regexp
 	var beginnings [][]byte // lowercase prefixes, used to skip files quickly
-	for _, r := range replaced {
+	for _, r := range bannedWords {
 		patterns = append(patterns,
 			regexp.MustCompile(`(?i:(\b|_)`+r.word+`s?(\b|_))|[a-z]`+strings.ToUpper(r.word[:1])+r.word[1:]+`|\b`+r.word+`s?[A-Z]`))
 		beginning, _, _ := strings.Cut(r.word, " ")
@@ -91,15 +91,15 @@ func TestNoBannedWords(t *testing.T) {
 			}
 			if found := pattern.Find(text); found != nil {
 				used[file] = true
-				if keeps[file] == "" {
-					t.Errorf("%s says %q: say %q instead", file, found, replaced[i].use)
+				if bannedWordExemptFiles[file] == "" {
+					t.Errorf("%s says %q: say %q instead", file, found, bannedWords[i].replacement)
 				}
 			}
 		}
 		return nil
 	}))
 	require.Greater(t, files, 500, "the test looks at the wrong place")
-	for file := range keeps {
+	for file := range bannedWordExemptFiles {
 		assert.True(t, used[file], "%s needs no exception any more", file)
 	}
 }
@@ -109,8 +109,8 @@ func TestNoBannedIdentifiers(t *testing.T) {
 	names := 0
 	check := func(fset *token.FileSet, id *ast.Ident) {
 		names++
-		for _, word := range inName.FindAllString(id.Name, -1) {
-			if use := notNames[strings.ToLower(word)]; use != "" {
+		for _, word := range camelCaseWordPattern.FindAllString(id.Name, -1) {
+			if use := bannedIdentifierWords[strings.ToLower(word)]; use != "" {
 				t.Errorf("%s: %s: say %q instead of %q", fset.Position(id.Pos()), id.Name, use, word)
 			}
 		}
@@ -137,5 +137,5 @@ func TestNoBannedIdentifiers(t *testing.T) {
 	require.Greater(t, names, 10_000, "the test looks at the wrong place")
 }
 
-// inName matches one word in a camel-case identifier.
-var inName = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]+`)
+// camelCaseWordPattern matches one word in a camel-case identifier.
+var camelCaseWordPattern = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]+`)

@@ -18,14 +18,14 @@ import (
 )
 
 //go:embed skips.txt
-var explained string
+var allowedSkipsText string
 
 func main() {
 	strict := flag.Bool("strict", false, "fail if a test was skipped because of a missing dependency")
 	flag.Parse()
-	allowed, err := parseSkips(explained)
+	allowed, err := parseSkips(allowedSkipsText)
 	if err == nil {
-		err = check(os.Stdin, os.Stdout, allowed, *strict)
+		err = checkTestRun(os.Stdin, os.Stdout, allowed, *strict)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "!!!", err)
@@ -33,43 +33,43 @@ func main() {
 	}
 }
 
-// test identifies a test; Test is empty for the package itself.
-type test struct{ Package, Test string }
+// testID identifies a test; Test is empty for the package itself.
+type testID struct{ Package, Test string }
 
-func (t test) String() string { return t.Package + " " + t.Test }
+func (t testID) String() string { return t.Package + " " + t.Test }
 
-// event is a line of `go test -json`; see `go doc test2json`.
-type event struct {
-	test
+// testEvent is a line of `go test -json`; see `go doc test2json`.
+type testEvent struct {
+	testID
 	Action, Output string
 }
 
-// check reads test events and prints the skipped tests. It returns an error if the run should fail.
-func check(in io.Reader, out io.Writer, allowed skips, strict bool) error {
-	var passed []test
+// checkTestRun reads test events and prints the skipped tests. It returns an error if the run should fail.
+func checkTestRun(in io.Reader, out io.Writer, allowed allowedSkips, strict bool) error {
+	var passed []testID
 	failed := false
-	said, skipped := map[test]string{}, map[test]string{}
+	output, skipped := map[testID]string{}, map[testID]string{}
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, math.MaxInt) // a line may be long
 	for lines.Scan() {
-		var e event
+		var e testEvent
 		_ = json.Unmarshal(lines.Bytes(), &e) // the go command also prints lines that are not events
 		switch {
 		case e.Action == "fail":
 			failed = true
 		case e.Test == "":
-		case e.Action == "output" && !framing.MatchString(e.Output):
-			said[e.test] += e.Output
+		case e.Action == "output" && !testFramingPattern.MatchString(e.Output):
+			output[e.testID] += e.Output
 		case e.Action == "pass":
-			passed = append(passed, e.test)
-			delete(said, e.test)
+			passed = append(passed, e.testID)
+			delete(output, e.testID)
 		case e.Action == "skip":
-			skipped[e.test] = strings.TrimSpace(said[e.test])
+			skipped[e.testID] = strings.TrimSpace(output[e.testID])
 		}
 	}
-	summarize(out, skipped)
-	wrong := allowed.compare(skipped, passed, strict)
-	for _, problem := range wrong {
+	printSkipSummary(out, skipped)
+	problems := allowed.findMismatches(skipped, passed, strict)
+	for _, problem := range problems {
 		fmt.Fprintln(out, problem)
 	}
 	switch {
@@ -77,11 +77,11 @@ func check(in io.Reader, out io.Writer, allowed skips, strict bool) error {
 		return errors.New("tests failed")
 	case len(passed) == 0:
 		return errors.New("no test ran")
-	case len(wrong) > 0:
+	case len(problems) > 0:
 		return errors.New("unexpected skips: install what the tests need (`.ci/install nightly`), or correct tools/skips/skips.txt")
 	}
 	return lines.Err()
 }
 
-// framing matches the lines that go test adds to the output of a test.
-var framing = regexp.MustCompile(`^=== |--- SKIP: `)
+// testFramingPattern matches the lines that go test adds to the output of a test.
+var testFramingPattern = regexp.MustCompile(`^=== |--- SKIP: `)

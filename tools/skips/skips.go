@@ -9,13 +9,13 @@ import (
 	"strings"
 )
 
-// skips maps the tests that may be skipped to their reasons. A reason starting with "if " marks a
+// allowedSkips maps the tests that may be skipped to their reasons. A reason starting with "if " marks a
 // conditional skip.
-type skips map[test]string
+type allowedSkips map[testID]string
 
 // parseSkips parses skips.txt: each line has a package, a test and a reason.
-func parseSkips(text string) (skips, error) {
-	s := skips{}
+func parseSkips(text string) (allowedSkips, error) {
+	s := allowedSkips{}
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
@@ -25,25 +25,25 @@ func parseSkips(text string) (skips, error) {
 		if len(words) < 3 {
 			return nil, fmt.Errorf("skips.txt: %q needs a package, a test and a reason", line)
 		}
-		s[test{words[0], words[1]}] = strings.Join(words[2:], " ")
+		s[testID{words[0], words[1]}] = strings.Join(words[2:], " ")
 	}
 	return s, nil
 }
 
-// short is the skip reason prefix for tests disabled by -short.
-const short = "not with -short: "
+// shortSkipPrefix is the skip reason prefix for tests disabled by -short.
+const shortSkipPrefix = "not with -short: "
 
-// needs matches a skip caused by a missing dependency and captures the dependency name.
-var needs = regexp.MustCompile(`\.go:\d+: needs ([^:\n]+)`)
+// missingDepPattern matches a skip caused by a missing dependency and captures the dependency name.
+var missingDepPattern = regexp.MustCompile(`\.go:\d+: needs ([^:\n]+)`)
 
-// summarize prints one line per missing dependency.
-func summarize(out io.Writer, skipped map[test]string) {
+// printSkipSummary prints one line per missing dependency.
+func printSkipSummary(out io.Writer, skipped map[testID]string) {
 	byRemedy := map[string][]string{}
-	for t, why := range skipped {
+	for t, reason := range skipped {
 		remedy := "more time: make unit e2e"
-		if match := needs.FindStringSubmatch(why); match != nil {
+		if match := missingDepPattern.FindStringSubmatch(reason); match != nil {
 			remedy = match[1]
-		} else if !strings.Contains(why, short) {
+		} else if !strings.Contains(reason, shortSkipPrefix) {
 			continue
 		}
 		name, _, _ := strings.Cut(t.Test, "/")
@@ -59,21 +59,21 @@ func summarize(out io.Writer, skipped map[test]string) {
 	}
 }
 
-// compare reports unexpected skips and stale entries in s. Skips for missing dependencies are allowed
+// findMismatches reports unexpected skips and stale entries in s. Skips for missing dependencies are allowed
 // unless strict is set.
-func (s skips) compare(skipped map[test]string, passed []test, strict bool) []string {
-	var wrong []string
-	for t, why := range skipped {
-		excused := strings.Contains(why, short) || !strict && needs.MatchString(why)
-		if s[t] == "" && !excused {
-			wrong = append(wrong, fmt.Sprintf("skipped: %v: %s", t, why))
+func (s allowedSkips) findMismatches(skipped map[testID]string, passed []testID, strict bool) []string {
+	var problems []string
+	for t, reason := range skipped {
+		allowed := strings.Contains(reason, shortSkipPrefix) || !strict && missingDepPattern.MatchString(reason)
+		if s[t] == "" && !allowed {
+			problems = append(problems, fmt.Sprintf("skipped: %v: %s", t, reason))
 		}
 	}
 	for _, t := range passed {
 		if s[t] != "" && !strings.HasPrefix(s[t], "if ") {
-			wrong = append(wrong, fmt.Sprintf("no longer skipped: %v: remove it from skips.txt", t))
+			problems = append(problems, fmt.Sprintf("no longer skipped: %v: remove it from skips.txt", t))
 		}
 	}
-	slices.Sort(wrong)
-	return wrong
+	slices.Sort(problems)
+	return problems
 }

@@ -14,14 +14,14 @@ import (
 	"lockstep/internal/testenv"
 )
 
-const tiny = "lockstep/tools/skips/testdata/tiny"
+const tinyPackagePath = "lockstep/tools/skips/testdata/tiny"
 
 // Each case checks the output of the go command for a package in testdata.
-func TestVerdict(t *testing.T) {
+func TestCheckTestRunResults(t *testing.T) {
 	testenv.SkipIfShort(t, "runs other tests")
-	const both = tiny + " TestNeedsATool no tool\n" + tiny + " TestHasParts/one no part\n"
+	const both = tinyPackagePath + " TestNeedsATool no tool\n" + tinyPackagePath + " TestHasParts/one no part\n"
 	for name, c := range map[string]struct {
-		folder    string // subdirectory of testdata
+		dir       string // subdirectory of testdata
 		arguments []string
 		tiny      string // controls TestFailsWhenAsked
 		skips     string
@@ -29,32 +29,32 @@ func TestVerdict(t *testing.T) {
 		fails     string // expected error, or empty for success
 		prints    []string
 	}{
-		"explained skips": {folder: "tiny", skips: both},
+		"explained skips": {dir: "tiny", skips: both},
 		"a missing program in a strict run": {
-			folder: "tiny", skips: tiny + " TestHasParts/one no part\n", fails: "unexpected skips",
-			prints: []string{"skipped: " + tiny + " TestNeedsATool: tiny_test.go:11: needs hammer"},
+			dir: "tiny", skips: tinyPackagePath + " TestHasParts/one no part\n", fails: "unexpected skips",
+			prints: []string{"skipped: " + tinyPackagePath + " TestNeedsATool: tiny_test.go:11: needs hammer"},
 		},
-		"tests skipped by -short": {folder: "tiny", skips: both, arguments: []string{"-short"}, prints: []string{"1  more time"}},
+		"tests skipped by -short": {dir: "tiny", skips: both, arguments: []string{"-short"}, prints: []string{"1  more time"}},
 		"a missing program": {
-			folder: "tiny", skips: tiny + " TestHasParts/one no part\n", lenient: true, prints: []string{"1  hammer  ", "  TestNeedsATool\n"},
+			dir: "tiny", skips: tinyPackagePath + " TestHasParts/one no part\n", lenient: true, prints: []string{"1  hammer  ", "  TestNeedsATool\n"},
 		},
-		"a skip that names no remedy": {folder: "tiny", lenient: true, fails: "unexpected skips", prints: []string{"not here"}},
+		"a skip that names no remedy": {dir: "tiny", lenient: true, fails: "unexpected skips", prints: []string{"not here"}},
 		"a reason without a skip": {
-			folder: "tiny", skips: both + tiny + " TestPasses no need\n", fails: "unexpected skips",
-			prints: []string{"no longer skipped: " + tiny + " TestPasses"},
+			dir: "tiny", skips: both + tinyPackagePath + " TestPasses no need\n", fails: "unexpected skips",
+			prints: []string{"no longer skipped: " + tinyPackagePath + " TestPasses"},
 		},
-		"a condition without a skip": {folder: "tiny", skips: both + tiny + " TestPasses if there is no tool\n"},
-		"a failure":                  {folder: "tiny", tiny: "fail", skips: both, fails: "tests failed"},
-		"a panic":                    {folder: "tiny", tiny: "panic", skips: both, fails: "tests failed"},
-		"an exit":                    {folder: "tiny", tiny: "exit", skips: both, fails: "tests failed"},
-		"a compile error":            {folder: "broken", fails: "tests failed"},
-		"a filter with no matches":   {folder: "tiny", arguments: []string{"-run", "Nobody"}, fails: "no test ran"},
+		"a condition without a skip": {dir: "tiny", skips: both + tinyPackagePath + " TestPasses if there is no tool\n"},
+		"a failure":                  {dir: "tiny", tiny: "fail", skips: both, fails: "tests failed"},
+		"a panic":                    {dir: "tiny", tiny: "panic", skips: both, fails: "tests failed"},
+		"an exit":                    {dir: "tiny", tiny: "exit", skips: both, fails: "tests failed"},
+		"a compile error":            {dir: "broken", fails: "tests failed"},
+		"a filter with no matches":   {dir: "tiny", arguments: []string{"-run", "Nobody"}, fails: "no test ran"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			allowed, err := parseSkips(c.skips)
 			require.NoError(t, err)
 			var out bytes.Buffer
-			err = check(bytes.NewReader(goTest(t, c.tiny, append(c.arguments, "./testdata/"+c.folder)...)), &out, allowed, !c.lenient)
+			err = checkTestRun(bytes.NewReader(runGoTestJSON(t, c.tiny, append(c.arguments, "./testdata/"+c.dir)...)), &out, allowed, !c.lenient)
 			if c.fails == "" {
 				require.NoError(t, err)
 			} else {
@@ -68,8 +68,8 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
-// goTest returns the output of the go command, whether the tests pass or fail.
-func goTest(t *testing.T, tiny string, arguments ...string) []byte {
+// runGoTestJSON returns the output of the go command, whether the tests pass or fail.
+func runGoTestJSON(t *testing.T, tiny string, arguments ...string) []byte {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{"test", "-json"}, arguments...)...)
 	cmd.Env = append(os.Environ(), "TINY="+tiny)
@@ -81,8 +81,8 @@ func goTest(t *testing.T, tiny string, arguments ...string) []byte {
 	return out
 }
 
-func TestEachExplainedTestExists(t *testing.T) {
-	allowed, err := parseSkips(explained)
+func TestEachAllowedSkipNamesExistingTest(t *testing.T) {
+	allowed, err := parseSkips(allowedSkipsText)
 	require.NoError(t, err)
 	require.NotEmpty(t, allowed)
 	for skipped := range allowed {

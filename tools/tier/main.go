@@ -28,38 +28,38 @@ import (
 // stopTimeout is how long a target may take to exit after SIGTERM.
 const stopTimeout = 10 * time.Second
 
-type status string
+type targetStatus string
 
 const (
-	passed      status = "ok"
-	newFinding  status = "NEW FINDING"
-	skipped     status = "skipped"
-	failed      status = "FAILED"
-	timedOut    status = "TIMED OUT"
-	interrupted status = "interrupted"
+	statusPassed      targetStatus = "ok"
+	statusNewFinding  targetStatus = "NEW FINDING"
+	statusSkipped     targetStatus = "skipped"
+	statusFailed      targetStatus = "FAILED"
+	statusTimedOut    targetStatus = "TIMED OUT"
+	statusInterrupted targetStatus = "interrupted"
 )
 
-// part is one make target and its result.
-type part struct {
-	target      string
-	limit, took time.Duration
-	status      status
+// targetRun is one make target and its result.
+type targetRun struct {
+	target           string
+	timeout, elapsed time.Duration
+	status           targetStatus
 }
 
-type tier struct {
+type tierRunner struct {
 	name, makePath, findingsFile string
-	skip                         []string
+	skipTargets                  []string
 	out                          io.Writer
 }
 
 func main() {
-	t := tier{out: os.Stdout}
+	t := tierRunner{out: os.Stdout}
 	flag.StringVar(&t.name, "name", "tier", "tier name for the summary")
 	flag.StringVar(&t.makePath, "make", "make", "the make binary")
 	flag.StringVar(&t.findingsFile, "findings", "findings.txt", "file for new findings; it is overwritten")
 	skip := flag.String("skip", "", "comma-separated targets to skip")
 	flag.Parse()
-	t.skip = strings.Fields(strings.ReplaceAll(*skip, ",", " "))
+	t.skipTargets = strings.Fields(strings.ReplaceAll(*skip, ",", " "))
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
 	err := t.run(ctx, flag.Args())
 	stop()
@@ -70,18 +70,18 @@ func main() {
 }
 
 // run runs the make targets in args. Each argument has the form TARGET:LIMIT.
-func (t tier) run(ctx context.Context, args []string) error {
-	var parts []*part
+func (t tierRunner) run(ctx context.Context, args []string) error {
+	var parts []*targetRun
 	for _, arg := range args {
 		target, text, _ := strings.Cut(arg, ":")
 		limit, err := time.ParseDuration(text)
 		if err != nil {
 			return fmt.Errorf("%q: expected TARGET:LIMIT, such as lint:10m", arg)
 		}
-		parts = append(parts, &part{target: target, limit: limit})
+		parts = append(parts, &targetRun{target: target, timeout: limit})
 	}
-	for _, target := range t.skip {
-		if !slices.ContainsFunc(parts, func(p *part) bool { return p.target == target }) {
+	for _, target := range t.skipTargets {
+		if !slices.ContainsFunc(parts, func(p *targetRun) bool { return p.target == target }) {
 			return fmt.Errorf("cannot skip %q: this tier has no such part", target)
 		}
 	}
@@ -91,29 +91,29 @@ func (t tier) run(ctx context.Context, args []string) error {
 	var findings []byte
 	for _, p := range parts {
 		start := time.Now()
-		p.status = t.runPart(ctx, p)
-		p.took = time.Since(start).Round(time.Second)
+		p.status = t.runTarget(ctx, p)
+		p.elapsed = time.Since(start).Round(time.Second)
 		all, err := os.ReadFile(t.findingsFile)
 		if err != nil {
 			return err
 		}
-		if p.status == passed && len(all) > len(findings) {
-			p.status = newFinding
+		if p.status == statusPassed && len(all) > len(findings) {
+			p.status = statusNewFinding
 		}
 		findings = all
 	}
-	return t.summarize(parts, findings)
+	return t.printSummary(parts, findings)
 }
 
-func (t tier) runPart(ctx context.Context, p *part) status {
-	if slices.Contains(t.skip, p.target) {
-		return skipped
+func (t tierRunner) runTarget(ctx context.Context, p *targetRun) targetStatus {
+	if slices.Contains(t.skipTargets, p.target) {
+		return statusSkipped
 	}
 	if ctx.Err() != nil {
-		return interrupted
+		return statusInterrupted
 	}
 	fmt.Fprintf(t.out, "\n==> make %s\n", p.target)
-	limited, cancel := context.WithTimeout(ctx, p.limit)
+	limited, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
 	cmd := exec.CommandContext(limited, t.makePath, p.target)
 	cmd.Env = append(os.Environ(), "TIER_FINDINGS="+t.findingsFile)
@@ -124,7 +124,7 @@ func (t tier) runPart(ctx context.Context, p *part) status {
 	cmd.WaitDelay = stopTimeout
 	if err := cmd.Start(); err != nil {
 		fmt.Fprintln(t.out, err)
-		return failed
+		return statusFailed
 	}
 	err := cmd.Wait()
 	if limited.Err() != nil {
@@ -132,13 +132,13 @@ func (t tier) runPart(ctx context.Context, p *part) status {
 	}
 	switch {
 	case err == nil:
-		return passed
+		return statusPassed
 	case ctx.Err() != nil:
-		return interrupted
+		return statusInterrupted
 	case limited.Err() != nil:
-		return timedOut
+		return statusTimedOut
 	}
-	return failed
+	return statusFailed
 }
 
 // killAfterGrace waits up to stopTimeout for a process group to exit, and then kills any remaining processes.
@@ -151,17 +151,17 @@ func killAfterGrace(group int) {
 	_ = syscall.Kill(-group, syscall.SIGKILL) // it may have just exited
 }
 
-// summarize prints the results. If any targets did not complete successfully, it returns an error with
+// printSummary prints the results. If any targets did not complete successfully, it returns an error with
 // the command to rerun them.
-func (t tier) summarize(parts []*part, findings []byte) error {
+func (t tierRunner) printSummary(parts []*targetRun, findings []byte) error {
 	const row = "%-16s %8v %8v  %s\n"
 	fmt.Fprintf(t.out, "\n"+row, "PART", "TIME", "LIMIT", "RESULT")
 	var total time.Duration
 	var rerun []string
 	for _, p := range parts {
-		fmt.Fprintf(t.out, row, p.target, p.took, p.limit, p.status)
-		total += p.took
-		if p.status == failed || p.status == timedOut || p.status == interrupted {
+		fmt.Fprintf(t.out, row, p.target, p.elapsed, p.timeout, p.status)
+		total += p.elapsed
+		if p.status == statusFailed || p.status == statusTimedOut || p.status == statusInterrupted {
 			rerun = append(rerun, p.target)
 		}
 	}
@@ -171,19 +171,19 @@ func (t tier) summarize(parts []*part, findings []byte) error {
 	}
 	switch {
 	case len(rerun) > 0:
-		return fmt.Errorf("rerun the affected parts with: make %s", strings.Join(append(rerun, tierVariables()...), " "))
+		return fmt.Errorf("rerun the affected parts with: make %s", strings.Join(append(rerun, rerunMakeVariables()...), " "))
 	case len(findings) > 0:
 		fmt.Fprintf(t.out, "make %s found no regressions, but the new findings must be investigated\n", t.name)
-	case len(t.skip) > 0:
-		fmt.Fprintf(t.out, "make %s passed (skipped: %s)\n", t.name, strings.Join(t.skip, ", "))
+	case len(t.skipTargets) > 0:
+		fmt.Fprintf(t.out, "make %s passed (skipped: %s)\n", t.name, strings.Join(t.skipTargets, ", "))
 	default:
 		fmt.Fprintf(t.out, "make %s passed\n", t.name)
 	}
 	return nil
 }
 
-// tierVariables returns the make variables needed to rerun a target with the same settings.
-func tierVariables() []string {
+// rerunMakeVariables returns the make variables needed to rerun a target with the same settings.
+func rerunMakeVariables() []string {
 	var variables []string
 	for _, name := range []string{"CI", "STRICT", "SHARD"} {
 		if value := os.Getenv(name); value != "" {

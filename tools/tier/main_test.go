@@ -17,7 +17,7 @@ import (
 	"lockstep/internal/testenv"
 )
 
-const makefile = `
+const testMakefile = `
 good: ; @true
 bad: ; @false
 hung: ; @sleep 600
@@ -27,7 +27,7 @@ bad-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'printf "Seed %d failed\n" 1 2 3 4 5; e
 empty-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'exit 14'
 `
 
-func newTier(t *testing.T, out io.Writer) tier {
+func newTierRunner(t *testing.T, out io.Writer) tierRunner {
 	t.Helper()
 	scripts, err := filepath.Abs("../scripts")
 	require.NoError(t, err)
@@ -35,12 +35,12 @@ func newTier(t *testing.T, out io.Writer) tier {
 	t.Setenv("MAKEFLAGS", "")
 	t.Setenv("TIER_FINDINGS", "")
 	t.Chdir(t.TempDir())
-	require.NoError(t, os.WriteFile("Makefile", []byte(makefile), 0o600))
+	require.NoError(t, os.WriteFile("Makefile", []byte(testMakefile), 0o600))
 	require.NoError(t, os.WriteFile("findings.txt", []byte("from an earlier run"), 0o600))
-	return tier{name: "all", makePath: testenv.FindBinaryOrSkip(t, "make"), findingsFile: "findings.txt", out: out}
+	return tierRunner{name: "all", makePath: testenv.FindBinaryOrSkip(t, "make"), findingsFile: "findings.txt", out: out}
 }
 
-func TestTier(t *testing.T) {
+func TestTierReportsTargetStatus(t *testing.T) {
 	for _, c := range []struct{ parts, output, err string }{
 		{"good:1m", `good .* ok\ntotal .*\n\nmake all passed`, ""},
 		{"bad:1m good:1m", `bad .* FAILED\ngood .* ok`, "make bad"},
@@ -52,7 +52,7 @@ func TestTier(t *testing.T) {
 	} {
 		t.Run(c.parts, func(t *testing.T) {
 			var out strings.Builder
-			err := newTier(t, &out).run(t.Context(), strings.Fields(c.parts))
+			err := newTierRunner(t, &out).run(t.Context(), strings.Fields(c.parts))
 			assert.Regexp(t, c.output, out.String())
 			if c.err == "" {
 				assert.NoError(t, err)
@@ -63,10 +63,10 @@ func TestTier(t *testing.T) {
 	}
 }
 
-func TestSkip(t *testing.T) {
+func TestTierSkipsTargets(t *testing.T) {
 	var out strings.Builder
-	all := newTier(t, &out)
-	all.skip = []string{"bad"}
+	all := newTierRunner(t, &out)
+	all.skipTargets = []string{"bad"}
 	require.NoError(t, all.run(t.Context(), []string{"good:1m", "bad:1m"}))
 	assert.Contains(t, out.String(), "passed (skipped: bad)")
 	require.ErrorContains(t, all.run(t.Context(), []string{"good:1m"}), `cannot skip "bad"`)
@@ -75,11 +75,11 @@ func TestSkip(t *testing.T) {
 func TestInterruptedTierFails(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	require.ErrorContains(t, newTier(t, io.Discard).run(ctx, []string{"good:1m"}), "make good")
+	require.ErrorContains(t, newTierRunner(t, io.Discard).run(ctx, []string{"good:1m"}), "make good")
 }
 
 func TestFindingFailsOutsideATier(t *testing.T) {
-	out, err := exec.CommandContext(t.Context(), newTier(t, io.Discard).makePath, "search").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), newTierRunner(t, io.Discard).makePath, "search").CombinedOutput()
 	require.Error(t, err)
 	assert.Contains(t, string(out), "NEW FINDING: Seed 7 failed")
 }

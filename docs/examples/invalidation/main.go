@@ -46,7 +46,7 @@ func run(ctx context.Context, lock, command, argument string) error {
 		return serve(c, db, lock, argument)
 	}
 	// The lock is granted once every server has dropped its copy, or its session has expired.
-	return c.Do(ctx, lock, func(ctx context.Context, g *client.Grant) error { return update(ctx, db, g, argument) })
+	return c.Do(ctx, lock, func(ctx context.Context, g *client.Grant) error { return updatePrice(ctx, db, g, argument) })
 }
 
 func serve(c *client.Client, db *sql.DB, lock, address string) error {
@@ -77,7 +77,7 @@ func serve(c *client.Client, db *sql.DB, lock, address string) error {
 	}))
 }
 
-func update(ctx context.Context, db *sql.DB, g *client.Grant, cents string) error {
+func updatePrice(ctx context.Context, db *sql.DB, g *client.Grant, cents string) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err

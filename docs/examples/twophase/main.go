@@ -103,7 +103,7 @@ func (b bank) transfer(ctx context.Context, from, to string, amount int) error {
 		if _, err := g.At(tx).SetValue(ctx, []byte("commit")); err != nil {
 			return err
 		}
-		return b.finish(ctx, tx, g.At(tx))
+		return b.commitOrRollBack(ctx, tx, g.At(tx))
 	})
 }
 
@@ -115,20 +115,20 @@ func (b bank) prepare(ctx context.Context, tx string, database int, g *client.Gr
 	script += fmt.Sprintf("SELECT lockstep_fence(%s, %d, %d);", quote(g.Path()), g.Token(), g.Floor())
 	script += fmt.Sprintf("UPDATE accounts SET balance = balance + %d WHERE name = %s;", amount, quote(account))
 	script += fmt.Sprintf("INSERT INTO transfers VALUES (%s, %s, %d);", quote(tx), quote(account), amount)
-	script += "PREPARE TRANSACTION " + partName(tx, database)
+	script += "PREPARE TRANSACTION " + preparedTxName(tx, database)
 	_, err := b.databases[database].ExecContext(ctx, script)
 	return err
 }
 
-// partName returns the quoted name of a prepared transaction. The name includes the database index
+// preparedTxName returns the quoted name of a prepared transaction. The name includes the database index
 // because both databases may be on the same server.
-func partName(tx string, database int) string {
+func preparedTxName(tx string, database int) string {
 	return pq.QuoteLiteral(fmt.Sprintf("%s %d", tx, database))
 }
 
-// finish commits tx if a commit decision was recorded, and otherwise rolls it back. Holding the
+// commitOrRollBack commits tx if a commit decision was recorded, and otherwise rolls it back. Holding the
 // transaction lock g prevents any other coordinator from recording a decision.
-func (b bank) finish(ctx context.Context, tx string, g *client.Grant) error {
+func (b bank) commitOrRollBack(ctx context.Context, tx string, g *client.Grant) error {
 	decision, err := b.client.Value(ctx, tx)
 	if err != nil {
 		return err
@@ -139,7 +139,7 @@ func (b bank) finish(ctx context.Context, tx string, g *client.Grant) error {
 	}
 	for i, db := range b.databases {
 		const undefinedObject = "42704" // already finished or never prepared in this database
-		if _, err := db.ExecContext(ctx, verb+partName(tx, i)); err != nil && pq.As(err, undefinedObject) == nil {
+		if _, err := db.ExecContext(ctx, verb+preparedTxName(tx, i)); err != nil && pq.As(err, undefinedObject) == nil {
 			return err
 		}
 	}
@@ -149,21 +149,21 @@ func (b bank) finish(ctx context.Context, tx string, g *client.Grant) error {
 
 // recover finishes transactions whose locks are no longer held.
 func (b bank) recover(ctx context.Context) error {
-	unfinished, err := b.unfinished(ctx)
+	unfinished, err := b.listUnfinished(ctx)
 	if err != nil {
 		return err
 	}
 	for _, tx := range unfinished {
-		finish := func(ctx context.Context, g *client.Grant) error { return b.finish(ctx, tx, g) }
-		if err := b.client.Do(ctx, tx, finish, client.WithWait(0)); err != nil && !errors.Is(err, client.ErrHeld) {
+		commitOrRollBack := func(ctx context.Context, g *client.Grant) error { return b.commitOrRollBack(ctx, tx, g) }
+		if err := b.client.Do(ctx, tx, commitOrRollBack, client.WithWait(0)); err != nil && !errors.Is(err, client.ErrHeld) {
 			return err
 		}
 	}
 	return nil
 }
 
-// unfinished returns the transactions that are still prepared in a database or have a recorded decision.
-func (b bank) unfinished(ctx context.Context) ([]string, error) {
+// listUnfinished returns the transactions that are still prepared in a database or have a recorded decision.
+func (b bank) listUnfinished(ctx context.Context) ([]string, error) {
 	const query = "SELECT array_agg(split_part(gid, ' ', 1)) FROM pg_prepared_xacts WHERE starts_with(gid, $1)"
 	var all []string
 	for _, db := range b.databases {

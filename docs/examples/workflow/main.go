@@ -24,11 +24,11 @@ import (
 const maxFailures = 3
 
 type step struct {
-	name string
-	work func(ctx context.Context, tx *sql.Tx, flow string) error
+	name   string
+	action func(ctx context.Context, tx *sql.Tx, flow string) error
 }
 
-var steps = []step{{"reserve", reserve}, {"charge", charge}, {"ship", ship}}
+var steps = []step{{"reserve", reserveStock}, {"charge", chargePayment}, {"ship", shipParcel}}
 
 func main() {
 	if len(os.Args) != 2 {
@@ -105,7 +105,7 @@ func (s step) attempt(ctx context.Context, db *sql.DB, g *client.Grant, flow str
 		return false, err
 	}
 	var failure sql.NullString
-	if err := s.work(ctx, tx, flow); err != nil {
+	if err := s.action(ctx, tx, flow); err != nil {
 		failure = sql.NullString{String: err.Error(), Valid: true}
 		if _, err := tx.ExecContext(ctx, "ROLLBACK TO attempt"); err != nil {
 			return false, err
@@ -117,13 +117,13 @@ func (s step) attempt(ctx context.Context, db *sql.DB, g *client.Grant, flow str
 	return !failure.Valid, tx.Commit()
 }
 
-func reserve(ctx context.Context, tx *sql.Tx, _ string) error {
+func reserveStock(ctx context.Context, tx *sql.Tx, _ string) error {
 	_, err := tx.ExecContext(ctx, "UPDATE stock SET items = items - 1")
 	return err
 }
 
-// charge calls the payment service. The call cannot be rolled back, so it carries an idempotency key.
-func charge(ctx context.Context, _ *sql.Tx, flow string) error {
+// chargePayment calls the payment service. The call cannot be rolled back, so it carries an idempotency key.
+func chargePayment(ctx context.Context, _ *sql.Tx, flow string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, os.Getenv("PAYMENTS_URL"), nil)
@@ -142,7 +142,7 @@ func charge(ctx context.Context, _ *sql.Tx, flow string) error {
 	return nil
 }
 
-func ship(ctx context.Context, tx *sql.Tx, flow string) error {
+func shipParcel(ctx context.Context, tx *sql.Tx, flow string) error {
 	_, err := tx.ExecContext(ctx, "INSERT INTO parcels VALUES ($1)", flow)
 	return err
 }

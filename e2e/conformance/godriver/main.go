@@ -16,58 +16,58 @@ import (
 	"lockstep/client/once"
 )
 
-// maxReleases is the number of `release` requests that can be buffered for a call. A watch with the
+// maxBufferedReleases is the number of `release` requests that can be buffered for a call. A watch with the
 // `step` option consumes one per value.
-const maxReleases = 1 << 20
+const maxBufferedReleases = 1 << 20
 
-// call holds the state of one request from the test.
-type call struct {
-	id, op string
-	paths  []string
-	args   map[string]string
+// driverCall holds the state of one request from the test.
+type driverCall struct {
+	id, op    string
+	lockPaths []string
+	args      map[string]string
 	// These are the calls referenced by the client, call and within arguments.
-	opener, target, outer *call
+	openCall, targetCall, outerCall *driverCall
 
-	cancel   context.CancelFunc
-	releases chan struct{}
+	cancel    context.CancelFunc
+	releaseCh chan struct{}
 
 	// An operation sets these fields before it emits an event, so calls made in response to that event
 	// can safely read them.
-	client  *client.Client
-	held    heldLocks
-	grant   *client.Grant
-	within  client.LockOption
-	workCtx context.Context
+	client             *client.Client
+	heldLocks          heldLocks
+	grant              *client.Grant
+	withinOption       client.LockOption
+	criticalSectionCtx context.Context
 }
 
 func main() {
 	slog.SetLogLoggerLevel(slog.LevelDebug)
-	calls := map[string]*call{}
+	calls := map[string]*driverCall{}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		c := parse(lines.Text())
+		c := parseCall(lines.Text())
 		calls[c.id] = c
-		c.opener, c.target, c.outer = calls[c.args["client"]], calls[c.args["call"]], calls[c.args["within"]]
+		c.openCall, c.targetCall, c.outerCall = calls[c.args["client"]], calls[c.args["call"]], calls[c.args["within"]]
 		ctx := context.Background()
-		if around := calls[c.args["context"]]; around != nil {
-			ctx = context.WithoutCancel(around.workCtx)
+		if ctxCall := calls[c.args["context"]]; ctxCall != nil {
+			ctx = context.WithoutCancel(ctxCall.criticalSectionCtx)
 		}
 		ctx, c.cancel = context.WithCancel(ctx)
 		go func() {
 			if result, err := c.run(ctx); err != nil {
-				c.emit("error", classify(err)+":", err)
+				c.emitEvent("error", protocolErrorName(err)+":", err)
 			} else {
-				c.emit("ok", result)
+				c.emitEvent("ok", result)
 			}
 		}()
 	}
 }
 
-func parse(line string) *call {
+func parseCall(line string) *driverCall {
 	words := strings.Fields(line)
-	c := &call{id: words[0], op: words[1], args: map[string]string{}, releases: make(chan struct{}, maxReleases)}
+	c := &driverCall{id: words[0], op: words[1], args: map[string]string{}, releaseCh: make(chan struct{}, maxBufferedReleases)}
 	for _, word := range words[2:] {
 		if strings.HasPrefix(word, "/") {
-			c.paths = append(c.paths, word)
+			c.lockPaths = append(c.lockPaths, word)
 			continue
 		}
 		name, value, _ := strings.Cut(word, "=")
@@ -76,27 +76,27 @@ func parse(line string) *call {
 	return c
 }
 
-func (c *call) emit(words ...any) {
+func (c *driverCall) emitEvent(words ...any) {
 	fmt.Println(c.id, strings.Join(strings.Fields(fmt.Sprintln(words...)), " "))
 }
 
-func (c *call) has(name string) bool {
+func (c *driverCall) hasArg(name string) bool {
 	_, found := c.args[name]
 	return found
 }
 
-func (c *call) number(name string) int {
+func (c *driverCall) intArg(name string) int {
 	n, _ := strconv.Atoi(c.args[name]) // 0 if absent
 	return n
 }
 
-func (c *call) duration(name string) time.Duration {
+func (c *driverCall) durationArg(name string) time.Duration {
 	d, _ := time.ParseDuration(c.args[name] + "s") // 0 if absent
 	return d
 }
 
-// errorNames translates errors to the protocol's kinds and reasons. The first match wins.
-var errorNames = []struct {
+// protocolErrorNames translates errors to the protocol's kinds and reasons. The first match wins.
+var protocolErrorNames = []struct {
 	err  error
 	name string
 }{
@@ -127,11 +127,11 @@ var errorNames = []struct {
 	{client.ErrOutcomeUnknown, "Unavailable "},
 }
 
-func classify(err error) string {
+func protocolErrorName(err error) string {
 	if errors.Is(err, client.ErrTimeout) && errors.Is(err, client.ReasonMoving) {
 		return "NotAcquired moving"
 	}
-	for _, e := range errorNames {
+	for _, e := range protocolErrorNames {
 		if errors.Is(err, e.err) {
 			return e.name
 		}

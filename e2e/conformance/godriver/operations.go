@@ -14,50 +14,50 @@ import (
 	"lockstep/client/election"
 )
 
-func (c *call) run(ctx context.Context) (result any, err error) {
-	if c.target != nil {
-		return c.runOnCall(ctx, c.target)
+func (c *driverCall) run(ctx context.Context) (result any, err error) {
+	if c.targetCall != nil {
+		return c.runOnTargetCall(ctx, c.targetCall)
 	}
 	switch c.op {
 	case "open":
 		c.client, err = client.Open(ctx, c.clientOptions()...)
 	case "forget":
-		c.opener.client = nil
+		c.openCall.client = nil
 	case "gc":
 		runtime.GC()
 	case "sync":
-		awaitIdle()
+		waitForGoroutinesIdle()
 	case "stall":
-		time.Sleep(c.duration("time"))
+		time.Sleep(c.durationArg("time"))
 	case "files":
 		files, err := os.ReadDir("/dev/fd")
 		return len(files), err
 	default:
-		return c.runOnClient(ctx, c.opener.client)
+		return c.runOnClient(ctx, c.openCall.client)
 	}
 	return "", err
 }
 
-// awaitIdle waits until all other goroutines are blocked, so that earlier calls start before later ones.
-func awaitIdle() {
+// waitForGoroutinesIdle waits until all other goroutines are blocked, so that earlier calls start before later ones.
+func waitForGoroutinesIdle() {
 	stacks := make([]byte, 1<<20)
 	for bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("[runnable")) {
 		time.Sleep(time.Millisecond)
 	}
 }
 
-func (c *call) runOnCall(ctx context.Context, target *call) (any, error) {
+func (c *driverCall) runOnTargetCall(ctx context.Context, target *driverCall) (any, error) {
 	switch c.op {
 	case "release":
-		target.releases <- struct{}{}
+		target.releaseCh <- struct{}{}
 	case "cancel":
 		target.cancel()
 	case "check":
-		if !target.held.Held() {
+		if !target.heldLocks.Held() {
 			return "", client.ErrLost
 		}
 	case "extend":
-		return "", target.grant.Extend(ctx, c.duration("hold"))
+		return "", target.grant.Extend(ctx, c.durationArg("hold"))
 	case "write":
 		return target.grant.SetValue(ctx, []byte(c.args["value"]))
 	default:
@@ -66,160 +66,160 @@ func (c *call) runOnCall(ctx context.Context, target *call) (any, error) {
 	return "", nil
 }
 
-func (c *call) runOnClient(ctx context.Context, cl *client.Client) (any, error) {
+func (c *driverCall) runOnClient(ctx context.Context, cl *client.Client) (any, error) {
 	switch c.op {
 	case "close":
 		return "", cl.Close()
 	case "lock", "acquire":
-		return "", c.lock(ctx, cl)
+		return "", c.runLock(ctx, cl)
 	case "drop":
-		_, err := cl.Acquire(ctx, c.paths[0], c.lockOptions()...)
+		_, err := cl.Acquire(ctx, c.lockPaths[0], c.lockOptions()...)
 		return "", err
 	case "elect":
-		term, err := election.New(cl, c.paths[0]).Campaign(ctx, []byte(c.args["name"]))
+		term, err := election.New(cl, c.lockPaths[0]).Campaign(ctx, []byte(c.args["name"]))
 		if err != nil {
 			return "", err
 		}
-		return "", errors.Join(c.work(term.Context(), term.Grant()), term.Resign(ctx))
+		return "", errors.Join(c.runWithGrant(term.Context(), term.Grant()), term.Resign(ctx))
 	case "lease":
-		lease, err := cl.AcquireLease(ctx, client.LeaseRequest{Path: c.paths[0], TTL: c.duration("ttl")}, c.lockOptions()...)
+		lease, err := cl.AcquireLease(ctx, client.LeaseRequest{Path: c.lockPaths[0], TTL: c.durationArg("ttl")}, c.lockOptions()...)
 		if err != nil {
 			return "", err
 		}
 		return lease.Secret(), nil
 	case "adopt":
-		return "", c.adopt(ctx, cl)
+		return "", c.runAdoptLease(ctx, cl)
 	case "get":
-		value, err := cl.Value(ctx, c.paths[0])
+		value, err := cl.Value(ctx, c.lockPaths[0])
 		return string(value.Data), err
 	case "set":
-		options := given(c, map[string]client.ValueOption{"if_version": client.IfVersion(client.Version(c.number("if_version")))})
-		version, err := cl.SetValue(ctx, c.paths[0], []byte(c.args["value"]), options...)
+		options := selectOptions(c, map[string]client.ValueOption{"if_version": client.IfVersion(client.Version(c.intArg("if_version")))})
+		version, err := cl.SetValue(ctx, c.lockPaths[0], []byte(c.args["value"]), options...)
 		return uint64(version), err
 	case "watch":
-		return "", c.watch(ctx, cl)
+		return "", c.runWatch(ctx, cl)
 	case "observe":
-		for leader, err := range election.Observe(ctx, cl, c.paths[0]) {
+		for leader, err := range election.Observe(ctx, cl, c.lockPaths[0]) {
 			if err != nil {
 				return "", err
 			}
-			c.emit("leader", cmp.Or(string(leader.Proclamation), "none"))
+			c.emitEvent("leader", cmp.Or(string(leader.Proclamation), "none"))
 		}
 		return "", ctx.Err()
 	}
 	return c.runRecipe(ctx, cl)
 }
 
-// given returns the options that are set in the request.
-func given[Option any](c *call, byName map[string]Option) (options []Option) {
+// selectOptions returns the options that are set in the request.
+func selectOptions[Option any](c *driverCall, byName map[string]Option) (options []Option) {
 	for name, option := range byName {
-		if c.has(name) {
+		if c.hasArg(name) {
 			options = append(options, option)
 		}
 	}
 	return options
 }
 
-func (c *call) clientOptions() []client.Option {
-	return append(given(c, map[string]client.Option{
-		"ttl":     client.WithSessionTTL(c.duration("ttl")),
-		"timeout": client.WithRequestTimeout(c.duration("timeout")),
+func (c *driverCall) clientOptions() []client.Option {
+	return append(selectOptions(c, map[string]client.Option{
+		"ttl":     client.WithSessionTTL(c.durationArg("ttl")),
+		"timeout": client.WithRequestTimeout(c.durationArg("timeout")),
 		"label":   client.WithAgent(c.args["label"]),
 	}), client.WithBackgroundConnect(), client.WithLogger(slog.Default()))
 }
 
-func (c *call) lockOptions() []client.LockOption {
-	options := given(c, map[string]client.LockOption{
-		"wait":      client.WithWait(c.duration("wait")),
-		"hold":      client.WithHold(c.duration("hold")),
+func (c *driverCall) lockOptions() []client.LockOption {
+	options := selectOptions(c, map[string]client.LockOption{
+		"wait":      client.WithWait(c.durationArg("wait")),
+		"hold":      client.WithHold(c.durationArg("hold")),
 		"shared":    client.WithMode(client.ModeShared),
-		"permits":   client.WithPermits(uint32(c.number("permits")), uint32(c.number("total_permits"))),
+		"permits":   client.WithPermits(uint32(c.intArg("permits")), uint32(c.intArg("total_permits"))),
 		"reentrant": client.Reentrant(),
 	})
-	if c.outer != nil {
-		options = append(options, c.outer.within)
+	if c.outerCall != nil {
+		options = append(options, c.outerCall.withinOption)
 	}
 	return options
 }
 
-func (c *call) lock(ctx context.Context, cl *client.Client) error {
-	if len(c.paths) > 1 {
-		return c.lockSeveral(ctx, cl)
+func (c *driverCall) runLock(ctx context.Context, cl *client.Client) error {
+	if len(c.lockPaths) > 1 {
+		return c.runMultiLock(ctx, cl)
 	}
 	if c.op == "lock" {
-		return cl.Do(ctx, c.paths[0], c.work, c.lockOptions()...)
+		return cl.Do(ctx, c.lockPaths[0], c.runWithGrant, c.lockOptions()...)
 	}
-	g, err := cl.Acquire(ctx, c.paths[0], c.lockOptions()...)
+	g, err := cl.Acquire(ctx, c.lockPaths[0], c.lockOptions()...)
 	if err != nil {
 		return err
 	}
-	return errors.Join(c.work(g.Context(), g), g.Release(context.WithoutCancel(ctx)))
+	return errors.Join(c.runWithGrant(g.Context(), g), g.Release(context.WithoutCancel(ctx)))
 }
 
-func (c *call) lockSeveral(ctx context.Context, cl *client.Client) error {
-	session, err := c.session(ctx, cl)
+func (c *driverCall) runMultiLock(ctx context.Context, cl *client.Client) error {
+	session, err := c.multiLockSession(ctx, cl)
 	if err != nil {
 		return err
 	}
 	var requests []client.LockRequest
-	for _, path := range c.paths {
+	for _, path := range c.lockPaths {
 		requests = append(requests, client.LockRequest{Path: path})
 	}
 	err = session.Locks(requests, c.lockOptions()...).Do(ctx, func(ctx context.Context, g *client.Grants) error {
-		c.grant, c.within = g.At(c.paths[0]), client.Within(g)
-		c.hold(ctx, g, c.grant.Token(), c.grant.Floor())
+		c.grant, c.withinOption = g.At(c.lockPaths[0]), client.Within(g)
+		c.holdUntilRelease(ctx, g, c.grant.Token(), c.grant.Floor())
 		return nil
 	})
-	if c.outer != nil && errors.Is(err, client.ErrSessionExpired) {
+	if c.outerCall != nil && errors.Is(err, client.ErrSessionExpired) {
 		return errors.Join(client.ErrLost, err) // the outer grant has ended with its session
 	}
 	return err
 }
 
-// session returns a session for a multi-lock request, because the Go client requires an explicit
+// multiLockSession returns a session for a multi-lock request, because the Go client requires an explicit
 // session for those.
-func (c *call) session(ctx context.Context, cl *client.Client) (*client.Session, error) {
-	if c.outer != nil {
-		return c.outer.grant.Session(), nil
+func (c *driverCall) multiLockSession(ctx context.Context, cl *client.Client) (*client.Session, error) {
+	if c.outerCall != nil {
+		return c.outerCall.grant.Session(), nil
 	}
-	cluster, err := cl.For(ctx, c.paths[0])
+	cluster, err := cl.For(ctx, c.lockPaths[0])
 	if err != nil {
 		return nil, err
 	}
 	return cluster.NewSession(ctx)
 }
 
-func (c *call) work(ctx context.Context, g *client.Grant) error {
-	c.grant, c.within = g, client.Within(g)
-	c.hold(ctx, g, g.Token(), g.Floor())
+func (c *driverCall) runWithGrant(ctx context.Context, g *client.Grant) error {
+	c.grant, c.withinOption = g, client.Within(g)
+	c.holdUntilRelease(ctx, g, g.Token(), g.Floor())
 	return nil
 }
 
-// adoption is an adopted lease. The Go client does not extend it automatically.
-type adoption struct {
+// The Go client does not extend an adoptedLease automatically.
+type adoptedLease struct {
 	*client.Lease
 	ctx context.Context
 }
 
-func (a adoption) Context() context.Context { return a.ctx }
+func (a adoptedLease) Context() context.Context { return a.ctx }
 
-func (c *call) adopt(ctx context.Context, cl *client.Client) error {
-	ttl := c.opener.duration("ttl")
+func (c *driverCall) runAdoptLease(ctx context.Context, cl *client.Client) error {
+	ttl := c.openCall.durationArg("ttl")
 	lease, err := cl.AdoptLease(ctx, c.args["secret"], ttl)
 	if err != nil {
 		return err
 	}
-	extending, stop := context.WithCancelCause(ctx)
+	extendCtx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	go func() {
-		for extending.Err() == nil {
+		for extendCtx.Err() == nil {
 			time.Sleep(ttl / 4)
-			if err := lease.Extend(extending, ttl); err != nil {
+			if err := lease.Extend(extendCtx, ttl); err != nil {
 				stop(err)
 			}
 		}
 	}()
-	c.hold(extending, adoption{lease, extending}, lease.Token(), lease.Floor())
+	c.holdUntilRelease(extendCtx, adoptedLease{lease, extendCtx}, lease.Token(), lease.Floor())
 	return lease.Release(ctx)
 }
 
@@ -229,28 +229,28 @@ type heldLocks interface {
 	Context() context.Context
 }
 
-// hold runs the critical section until a `release` request arrives. It reports a lost lock but keeps running.
-func (c *call) hold(ctx context.Context, h heldLocks, token, floor client.Token) {
-	c.held, c.workCtx = h, ctx
-	if c.has("closing") {
-		_ = c.opener.client.Close() // always returns nil
+// holdUntilRelease runs the critical section until a `release` request arrives. It reports a lost lock but keeps running.
+func (c *driverCall) holdUntilRelease(ctx context.Context, h heldLocks, token, floor client.Token) {
+	c.heldLocks, c.criticalSectionCtx = h, ctx
+	if c.hasArg("closing") {
+		_ = c.openCall.client.Close() // always returns nil
 	}
-	c.emit("held", uint64(token), uint64(floor))
+	c.emitEvent("held", uint64(token), uint64(floor))
 	// A `cancel` request also cancels ctx, but does not mean that the lock was lost.
 	for _, signal := range []context.Context{ctx, h.Context()} {
 		select {
 		case <-signal.Done():
-		case <-c.releases:
+		case <-c.releaseCh:
 			return
 		}
 	}
-	c.emit("lost", context.Cause(h.Context()))
-	<-c.releases
+	c.emitEvent("lost", context.Cause(h.Context()))
+	<-c.releaseCh
 }
 
-func (c *call) watch(ctx context.Context, cl *client.Client) error {
-	options := given(c, map[string]client.WatchOption{"confirm": client.WatchConfirm(time.Second)})
-	for event, err := range cl.Watch(ctx, c.paths[0], append(options, client.WatchListing())...) {
+func (c *driverCall) runWatch(ctx context.Context, cl *client.Client) error {
+	options := selectOptions(c, map[string]client.WatchOption{"confirm": client.WatchConfirm(time.Second)})
+	for event, err := range cl.Watch(ctx, c.lockPaths[0], append(options, client.WatchListing())...) {
 		compacted, relisted := errors.AsType[*client.CompactedError](err)
 		switch {
 		case relisted:
@@ -262,27 +262,27 @@ func (c *call) watch(ctx context.Context, cl *client.Client) error {
 		case event.Kind == client.EventValueSet:
 			c.emitValue(event.Path, event.Value)
 		case event.Kind == client.EventConfirmed:
-			c.emit("confirmed")
+			c.emitEvent("confirmed")
 		case event.Kind == client.EventUnconfirmed:
-			c.emit("unconfirmed")
+			c.emitEvent("unconfirmed")
 		}
 	}
 	return ctx.Err()
 }
 
-func (c *call) emitListing(locks []client.LockInfo) {
-	c.emit("reset")
+func (c *driverCall) emitListing(locks []client.LockInfo) {
+	c.emitEvent("reset")
 	for _, l := range locks {
 		if l.Value != nil {
 			c.emitValue(l.Path, l.Value)
 		}
 	}
-	c.emit("current")
+	c.emitEvent("current")
 }
 
-func (c *call) emitValue(path string, value *client.Value) {
-	c.emit("value", path, string(value.Data))
-	if c.has("step") {
-		<-c.releases
+func (c *driverCall) emitValue(path string, value *client.Value) {
+	c.emitEvent("value", path, string(value.Data))
+	if c.hasArg("step") {
+		<-c.releaseCh
 	}
 }

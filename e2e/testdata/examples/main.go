@@ -1,4 +1,4 @@
-// Command examples runs one example from docs/clients/go.md. TestClientPageRuns builds it together
+// Command examples runs one example from docs/clients/go.md. TestGoClientDocExamplesRun builds it together
 // with a generated file that maps each example's index to its function.
 package main
 
@@ -13,19 +13,19 @@ import (
 	"lockstep/client"
 )
 
-// opened is the client that the examples use.
-var opened *client.Client
+// sharedClient is the client that the examples use.
+var sharedClient *client.Client
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	var err error
-	opened, err = client.Open(ctx)
+	sharedClient, err = client.Open(ctx)
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer opened.Close()
-	err = examples[os.Args[1]](ctx, opened, nil, nil, nil, nil)
+	defer sharedClient.Close()
+	err = examples[os.Args[1]](ctx, sharedClient, nil, nil, nil, nil)
 	if err != nil && !(ctx.Err() != nil && errors.Is(err, context.Canceled)) {
 		log.Fatal("failed: ", err)
 	}
@@ -48,7 +48,7 @@ func use(results ...any) {
 			use(r.Acquire(context.Background()))
 		case *client.Grant:
 			if r != nil {
-				useGrant(r)
+				printAndRelease(r)
 			}
 		default:
 			fmt.Printf("%+v\n", r)
@@ -56,9 +56,9 @@ func use(results ...any) {
 	}
 }
 
-// useGrant prints the server's view of a grant and releases it.
-func useGrant(g *client.Grant) {
-	for l, err := range opened.ListLocks(context.Background(), g.Path()).All() {
+// printAndRelease prints the server's view of a grant and releases it.
+func printAndRelease(g *client.Grant) {
+	for l, err := range sharedClient.ListLocks(context.Background(), g.Path()).All() {
 		if err != nil {
 			log.Fatal(err)
 		}

@@ -15,8 +15,8 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// state is everything that must survive a restart.
-type state struct {
+// clusterState is everything that must survive a restart.
+type clusterState struct {
 	Locks     []client.LockInfo
 	Waiters   []client.WaiterInfo
 	Sessions  []client.SessionInfo
@@ -24,11 +24,11 @@ type state struct {
 }
 
 // snapshotState takes a linearizable snapshot of the state, excluding time-dependent fields.
-func snapshotState(t *testing.T, c *client.Client) state {
+func snapshotState(t *testing.T, c *client.Client) clusterState {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	var s state
+	var s clusterState
 	for l, err := range c.ListLocks(ctx, "/").All() {
 		require.NoError(t, err)
 		l.Now = 0
@@ -47,10 +47,10 @@ func snapshotState(t *testing.T, c *client.Client) state {
 	return s
 }
 
-// killOnly sends SIGKILL to a node without waiting for it to exit.
-func killOnly(n *harness.Node) error { return syscall.Kill(n.Process.Pid(), syscall.SIGKILL) }
+// killWithoutWaiting sends SIGKILL to a node without waiting for it to exit.
+func killWithoutWaiting(n *harness.Node) error { return syscall.Kill(n.Process.Pid(), syscall.SIGKILL) }
 
-func contains(s string, parts ...string) bool {
+func containsAll(s string, parts ...string) bool {
 	for _, p := range parts {
 		if !strings.Contains(s, p) {
 			return false

@@ -16,7 +16,7 @@ import (
 // clusterSize is the number of nodes in the Lockstep and etcd clusters.
 const clusterSize = 3
 
-// startRelay starts a proxy for the traffic between nodes, which adds half of roundTrip in each
+// startRelay starts a proxy for the traffic between nodes, which adds half of roundTripDelay in each
 // direction. For every address in targets, it returns the address at which the proxy accepts UDP and
 // TCP. The caller must close the relay, unless there is an error.
 func startRelay(roundTrip time.Duration, targets []string) (*relay.Relay, []string, error) {
@@ -35,26 +35,26 @@ func startRelay(roundTrip time.Duration, targets []string) (*relay.Relay, []stri
 	return r, proxies, nil
 }
 
-// distantLockstep is a Lockstep cluster whose nodes advertise the addresses of a relay. The nodes have
+// relayedLockstep is a Lockstep cluster whose nodes advertise the addresses of a relay. The nodes have
 // the same settings as under `lockstepd dev`, and clients bypass the relay.
-type distantLockstep struct {
+type relayedLockstep struct {
 	*lockstepCluster
 	relay *relay.Relay
 }
 
-func startDistantLockstep(s serviceSetup) (service, error) {
+func startRelayedLockstep(s serviceSetup) (service, error) {
 	free, err := freeAddresses(2 * clusterSize)
 	if err != nil {
 		return nil, err
 	}
 	listen, admins := free[:clusterSize], free[clusterSize:]
-	r, advertised, err := startRelay(s.roundTrip, listen)
+	r, advertised, err := startRelay(s.roundTripDelay, listen)
 	if err != nil {
 		return nil, err
 	}
 	// The relay does not delay the TCP handshake, which would give TCP a head start over QUIC.
 	r.BlockProtocol(relay.TCP)
-	c := &distantLockstep{newLockstepCluster(s.dir), r}
+	c := &relayedLockstep{newLockstepCluster(s.dir), r}
 	plan := &localcluster.Topology{Cluster: localcluster.DefaultClusterName}
 	for i := range clusterSize {
 		plan.Members = append(plan.Members, localcluster.Member{Node: nodeName(i), Address: advertised[i], Admin: admins[i]})
@@ -67,22 +67,22 @@ func startDistantLockstep(s serviceSetup) (service, error) {
 	return c, nil
 }
 
-func (c *distantLockstep) startNodes(s serviceSetup, plan *localcluster.Topology) error {
-	layout := localcluster.DirLayout{RootDir: c.data}
+func (c *relayedLockstep) startNodes(s serviceSetup, plan *localcluster.Topology) error {
+	layout := localcluster.DirLayout{RootDir: c.dataDir}
 	if err := layout.WriteFiles(plan); err != nil {
 		return err
 	}
 	for _, m := range plan.Members {
 		args := layout.ServeArgs(m.Node, "--listen", c.listenAddresses[m.Address], "--advertise", m.Address)
-		if err := c.start(s.dir, "lockstep-"+m.Node, append([]string{s.lockstepd}, args...)...); err != nil {
+		if err := c.start(s.dir, "lockstep-"+m.Node, append([]string{s.lockstepdPath}, args...)...); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// ready also creates the cluster, which `lockstepd serve` leaves to the operator.
-func (c *distantLockstep) ready(ctx context.Context) error {
+// checkReady also creates the cluster, which `lockstepd serve` leaves to the operator.
+func (c *relayedLockstep) checkReady(ctx context.Context) error {
 	operator, err := c.newClient(ctx)
 	if err != nil {
 		return err
@@ -91,10 +91,10 @@ func (c *distantLockstep) ready(ctx context.Context) error {
 	if err := admin.New(operator).InitCluster(ctx); err != nil && !errors.Is(err, client.ReasonClusterExists) {
 		return err
 	}
-	return c.lockstepCluster.ready(ctx)
+	return c.lockstepCluster.checkReady(ctx)
 }
 
-func (c *distantLockstep) stop() {
+func (c *relayedLockstep) stop() {
 	c.kill()
 	c.relay.Close()
 }

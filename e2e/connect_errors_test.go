@@ -18,32 +18,32 @@ import (
 	"lockstep/transport/certs/pki"
 )
 
-// reachedByName checks that a node can be reached by hostname. On most machines, localhost also
+// testEndpointByHostname checks that a node can be reached by hostname. On most machines, localhost also
 // resolves to an IPv6 address that has no listener.
-func reachedByName(t *testing.T, c *harness.Cluster) {
+func testEndpointByHostname(t *testing.T, c *harness.Cluster) {
 	_, port, err := net.SplitHostPort(c.Nodes[0].Address)
 	require.NoError(t, err)
 	const unknown = "no-such-host.invalid:7411"
-	code, out := c.Run(t, "locks", "/reach", "--endpoints", unknown+","+net.JoinHostPort("localhost", port))
+	code, out := c.RunCLI(t, "locks", "/reach", "--endpoints", unknown+","+net.JoinHostPort("localhost", port))
 	assert.Equal(t, 0, code, out)
-	code, out = c.Run(t, "locks", "/reach", "--endpoints", unknown, "--timeout", "1s")
+	code, out = c.RunCLI(t, "locks", "/reach", "--endpoints", unknown, "--timeout", "1s")
 	assert.Equal(t, 69, code, out)
 	assert.Contains(t, out, "no-such-host.invalid")
 }
 
-// expiredCertificate checks that both the client and the node report which certificate was rejected and why.
-func expiredCertificate(t *testing.T, c *harness.Cluster) {
+// testExpiredCertRejected checks that both the client and the node report which certificate was rejected and why.
+func testExpiredCertRejected(t *testing.T, c *harness.Cluster) {
 	dir := t.TempDir()
-	ca, err := pki.ReadCA(filepath.Join(c.Data, "pki"))
+	ca, err := pki.ReadCA(filepath.Join(c.DataDir, "pki"))
 	require.NoError(t, err)
 	expired := certs.Validity{IssuedAt: time.Now().Add(-48 * time.Hour), Lifetime: time.Hour}
 	require.NoError(t, pki.IssueClient(ca, dir, "forgotten", expired))
 	file := func(name string) string { return filepath.Join(dir, name) }
-	code, out := c.Run(t, "locks", "--ca", file("ca.pem"), "--cert", file("client.pem"), "--key", file("client-key.pem"))
+	code, out := c.RunCLI(t, "locks", "--ca", file("ca.pem"), "--cert", file("client.pem"), "--key", file("client-key.pem"))
 	assert.Equal(t, 77, code, out)
 	ended := expired.IssuedAt.Add(expired.Lifetime).UTC().Format(time.RFC3339)
-	for _, said := range []string{certs.ErrExpired.Error(), file("client.pem"), `"forgotten"`, ended, "lockstep: renew the expired"} {
-		assert.Contains(t, out, said)
+	for _, output := range []string{certs.ErrExpired.Error(), file("client.pem"), `"forgotten"`, ended, "lockstep: renew the expired"} {
+		assert.Contains(t, out, output)
 	}
 	harness.Eventually(t, "a node logs why it rejected", func() bool {
 		return slices.ContainsFunc(c.Nodes, func(n *harness.Node) bool {
@@ -54,9 +54,9 @@ func expiredCertificate(t *testing.T, c *harness.Cluster) {
 	})
 }
 
-// endpointIsAnHTTPPort checks that the CLI explains the mistake instead of reporting an unresponsive node.
-func endpointIsAnHTTPPort(t *testing.T, c *harness.Cluster) {
-	code, out := c.Run(t, "locks", "--endpoints", c.Nodes[0].Admin, "--timeout", "2s")
+// testHTTPEndpointIsExplained checks that the CLI explains the mistake instead of reporting an unresponsive node.
+func testHTTPEndpointIsExplained(t *testing.T, c *harness.Cluster) {
+	code, out := c.RunCLI(t, "locks", "--endpoints", c.Nodes[0].AdminAddress, "--timeout", "2s")
 	assert.Equal(t, 69, code, out)
-	assert.Contains(t, out, "lockstep: "+c.Nodes[0].Admin+": the server does not use TLS")
+	assert.Contains(t, out, "lockstep: "+c.Nodes[0].AdminAddress+": the server does not use TLS")
 }

@@ -14,7 +14,7 @@ import (
 	"lockstep/linearizability/history"
 )
 
-func TestEachFaultTestsAPromise(t *testing.T) {
+func TestEachFaultKindCitesDocumentedGuarantee(t *testing.T) {
 	chdirToRoot(t)
 	document, err := os.ReadFile("docs/internals/guarantees.md")
 	require.NoError(t, err)

@@ -12,9 +12,9 @@ import (
 	"lockstep/client"
 )
 
-// Validity is an interval during which a client considered an exclusive grant valid. All intervals are
+// GrantInterval is an interval during which a client considered an exclusive grant valid. All intervals are
 // measured on the same clock.
-type Validity struct {
+type GrantInterval struct {
 	Path       string
 	Client     string
 	Token      client.Token
@@ -22,22 +22,22 @@ type Validity struct {
 	Begin, End time.Time
 }
 
-// Validities records intervals. It is safe for concurrent use.
-type Validities struct {
-	mu  sync.Mutex
-	all []Validity
+// GrantIntervals records intervals. It is safe for concurrent use.
+type GrantIntervals struct {
+	mu        sync.Mutex
+	intervals []GrantInterval
 }
 
-// Hold monitors a grant for up to d and records how long it remained valid. Call it immediately after
+// HoldAndRecord monitors a grant for up to d and records how long it remained valid. Call it immediately after
 // acquiring the lock, and release the lock as soon as it returns.
-func (b *Validities) Hold(holder string, g *client.Grant, d time.Duration) (held bool) {
-	record := Validity{Path: g.Path(), Client: holder, Token: g.Token(), Floor: g.Floor(), Begin: time.Now()}
+func (b *GrantIntervals) HoldAndRecord(holder string, g *client.Grant, d time.Duration) (held bool) {
+	record := GrantInterval{Path: g.Path(), Client: holder, Token: g.Token(), Floor: g.Floor(), Begin: time.Now()}
 	until := g.HeldUntil()
 	release, poll := time.After(d), time.Tick(5*time.Millisecond)
-	for wanted := true; wanted; {
+	for holding := true; holding; {
 		select {
 		case <-release:
-			wanted = false
+			holding = false
 		case <-poll:
 		}
 		if u := g.HeldUntil(); !u.IsZero() {
@@ -57,31 +57,31 @@ func (b *Validities) Hold(holder string, g *client.Grant, d time.Duration) (held
 }
 
 // Add records an interval.
-func (b *Validities) Add(v Validity) {
+func (b *GrantIntervals) Add(v GrantInterval) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.all = append(b.all, v)
+	b.intervals = append(b.intervals, v)
 }
 
 // All returns the intervals recorded so far.
-func (b *Validities) All() []Validity {
+func (b *GrantIntervals) All() []GrantInterval {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.Clone(b.all)
+	return slices.Clone(b.intervals)
 }
 
-// Check returns the first violation: two clients that considered one lock valid at the same time, a
+// CheckMutualExclusion returns the first violation: two clients that considered one lock valid at the same time, a
 // token that was granted twice, or a later holder with a smaller token.
-func (b *Validities) Check() error {
+func (b *GrantIntervals) CheckMutualExclusion() error {
 	all := b.All()
-	seen := map[client.Token]Validity{}
+	seen := map[client.Token]GrantInterval{}
 	for _, x := range all {
 		if y, twice := seen[x.Token]; twice {
 			return fmt.Errorf("token %v was given twice: %v and %v", x.Token, y, x)
 		}
 		seen[x.Token] = x
 	}
-	slices.SortFunc(all, func(x, y Validity) int {
+	slices.SortFunc(all, func(x, y GrantInterval) int {
 		return cmp.Or(cmp.Compare(x.Path, y.Path), x.Begin.Compare(y.Begin))
 	})
 	for i := 1; i < len(all); i++ {
@@ -100,7 +100,7 @@ func (b *Validities) Check() error {
 }
 
 // String describes the interval for a test's failure message.
-func (x Validity) String() string {
+func (x GrantInterval) String() string {
 	return fmt.Sprintf("%s by %s with token %v floor %v from %s to %s", x.Path, x.Client, x.Token, x.Floor,
 		x.Begin.Format("15:04:05.000000"), x.End.Format("15:04:05.000000"))
 }

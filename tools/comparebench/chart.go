@@ -1,0 +1,137 @@
+package main
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+)
+
+// Chart layout, in pixels.
+const (
+	panelWidth, chartHeight = 330, 400
+	plotLeft, plotWidth     = 60, 245
+	plotTop, plotHeight     = 80, 250
+	legendWidth             = 240
+)
+
+// lineStyles uses dash patterns so that lines are distinguishable without color.
+var lineStyles = map[serviceConfig]struct{ color, dashes string }{
+	lockstepSharedConns: {"#0b4f9e", "none"}, lockstepConnPerClient: {"#45a5e6", "none"}, redisConnPerClient: {"#d55e00", "7 4"}, etcdSharedConns: {"#666666", "2 3"},
+}
+
+// chartAxis maps values to the range 0 to 1.
+type chartAxis struct {
+	ticks []float64
+	scale func(float64) float64
+}
+
+func (a chartAxis) normalize(v float64) float64 {
+	low, high := a.scale(a.ticks[0]), a.scale(a.ticks[len(a.ticks)-1])
+	if low == high {
+		return 0.5
+	}
+	return (a.scale(v) - low) / (high - low)
+}
+
+// roundTickValue returns the i-th number in the sequence 0.001, 0.002, 0.005, 0.01 and so on.
+func roundTickValue(i int) float64 { return []float64{1, 2, 5}[i%3] * math.Pow10(i/3) / 1000 }
+
+func newLinearAxis(values metricSeries) chartAxis {
+	const maxSteps = 8
+	i, high := 0, slices.Max(values)
+	for roundTickValue(i)*maxSteps < high {
+		i++
+	}
+	a := chartAxis{scale: func(v float64) float64 { return v }}
+	for tick := 0.0; tick < high+roundTickValue(i); tick += roundTickValue(i) {
+		a.ticks = append(a.ticks, tick)
+	}
+	return a
+}
+
+func newLogAxis(values metricSeries) chartAxis {
+	a := chartAxis{scale: math.Log}
+	for i := 0; i == 0 || roundTickValue(i-1) < slices.Max(values); i++ {
+		if roundTickValue(i+1) > slices.Min(values) {
+			a.ticks = append(a.ticks, roundTickValue(i))
+		}
+	}
+	return a
+}
+
+type svgChart struct {
+	strings.Builder
+	runResults
+	clientAxis chartAxis
+}
+
+// renderChart draws throughput and latency against the number of clients.
+func renderChart(all runResults, counts []int) string {
+	d := &svgChart{runResults: all, clientAxis: chartAxis{scale: math.Log}}
+	for _, n := range counts {
+		d.clientAxis.ticks = append(d.clientAxis.ticks, float64(n))
+	}
+	d.addElement(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="sans-serif" font-size="12" fill="#222">`,
+		3*panelWidth, chartHeight)
+	d.addElement(`<title>Throughput and latency of Lockstep, Redis and etcd against the number of clients</title>`)
+	d.addElement(`<rect width="100%%" height="100%%" fill="white"/>`)
+	for i, c := range comparedConfigs {
+		left := 24 + i*legendWidth
+		d.drawPolyline(c, fmt.Sprintf("%d,24 %d,24", left, left+28))
+		d.addElement(`<text x="%d" y="28">%v</text>`, left+34, c)
+	}
+	latency := newLogAxis(append(d.metricValues(metricAcquireP50), d.metricValues(metricAcquireP99)...))
+	d.drawPanel(0, "acquire/release cycles per second", metricCycleRate, newLinearAxis(d.metricValues(metricCycleRate)))
+	d.drawPanel(1, "acquire p50, ms", metricAcquireP50, latency)
+	d.drawPanel(2, "acquire p99, ms", metricAcquireP99, latency)
+	d.addElement(`<text x="24" y="%d" fill="#666">Lockstep and etcd have three nodes, Redis has one. All sync before responding. `+
+		`Points are medians; bars show the range across runs.</text>`, chartHeight-10)
+	d.addElement(`</svg>`)
+	return d.String()
+}
+
+func (d *svgChart) metricValues(q metric) (all metricSeries) {
+	for _, r := range d.runResults {
+		if r.Row == experimentCycles {
+			all = append(all, r.Sample[q])
+		}
+	}
+	return all
+}
+
+func (d *svgChart) drawPanel(position int, title string, q metric, yAxis chartAxis) {
+	x := func(n float64) float64 { return plotWidth * d.clientAxis.normalize(n) }
+	y := func(v float64) float64 { return plotHeight * (1 - yAxis.normalize(v)) }
+	d.addElement(`<g transform="translate(%d %d)">`, position*panelWidth+plotLeft, plotTop)
+	d.addElement(`<text y="-16" font-size="13" font-weight="bold">%s</text>`, title)
+	for _, tick := range yAxis.ticks {
+		label := formatThousands(int(tick))
+		if tick < 1 {
+			label = fmt.Sprint(tick)
+		}
+		d.addElement(`<path d="M0 %.1fh%d" stroke="#e4e4e4"/><text x="-8" y="%.1f" text-anchor="end">%s</text>`, y(tick), plotWidth, y(tick)+4, label)
+	}
+	for _, n := range d.clientAxis.ticks {
+		d.addElement(`<text x="%.1f" y="%d" text-anchor="middle">%s</text>`, x(n), plotHeight+18, formatThousands(int(n)))
+	}
+	d.addElement(`<text x="%d" y="%d" text-anchor="middle">clients</text>`, plotWidth/2, plotHeight+36)
+	for _, c := range slices.Backward(comparedConfigs) {
+		var points []string
+		for _, n := range d.clientAxis.ticks {
+			s, color := d.seriesFor(resultCell{experimentCycles, int(n), c}, q), lineStyles[c].color
+			points = append(points, fmt.Sprintf("%.1f,%.1f", x(n), y(s.median())))
+			d.addElement(`<path d="M%.1f %.1fV%.1f" stroke="%s"/>`, x(n), y(slices.Min(s)), y(slices.Max(s)), color)
+			d.addElement(`<circle cx="%.1f" cy="%.1f" r="3" fill="%s"/>`, x(n), y(s.median()), color)
+		}
+		d.drawPolyline(c, strings.Join(points, " "))
+	}
+	d.addElement(`</g>`)
+}
+
+func (d *svgChart) drawPolyline(c serviceConfig, points string) {
+	d.addElement(`<polyline points="%s" fill="none" stroke="%s" stroke-width="2" stroke-dasharray="%s"/>`,
+		points, lineStyles[c].color, lineStyles[c].dashes)
+}
+
+func (d *svgChart) addElement(format string, args ...any) { fmt.Fprintf(d, format+"\n", args...) }
