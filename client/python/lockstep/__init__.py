@@ -6,21 +6,21 @@
 `async with` is also supported. `lock` uses the default client, which reads the same configuration as the `lockstep` CLI.
 """
 
+from ._acquire_record import Fence
 from ._client import Client, client
 from ._config import Config
 from ._errors import (
     Closed, ConfigError, Deadlock, Denied, Error, Exhausted, LockLost, NotAcquired, Rejected, RunRejected, Unavailable, ValueChanged,
 )
 from ._grant import Grant, Lost
-from ._holding import Fence
 from ._lease import Lease
 from ._lock import Lock, current_grant
 from ._once import current_run_id
 from ._rate import Charge, RateLimiter, RateResult
 from ._reads import Leader, LockState, Party, Value
 from ._runs import Run, Schedule
-from ._subscription import Event
 from ._watch import Watch
+from ._watch_stream import Event
 
 __all__ = [
     "Charge", "Client", "Closed", "Config", "ConfigError", "Deadlock", "Denied", "Error", "Event", "Exhausted", "Fence", "Grant", "Leader",

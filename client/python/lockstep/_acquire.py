@@ -6,230 +6,229 @@ import math
 from contextlib import suppress
 
 from . import _reads
-from ._claim import Claim
-from ._clock import HOLD_FACTOR, Span, now
-from ._core import Core
+from ._acquire_record import AcquireRecord
+from ._clock import HOLD_DRIFT_FACTOR, Countdown, now
+from ._core import ClientCore
 from ._errors import Deadlock, Error, NotAcquired, Rejected, Unavailable, copy_error
-from ._holding import Holding
 from ._http import Json
-from ._link import Link, Wanted
-from ._loop import Signal
-from ._router import MOVES
+from ._link import ClusterLink, WantedCheck
+from ._lock_call import LockCall
+from ._lock_spec import LockSpec
+from ._loop import Condition
+from ._router import MOVE_REASONS
 from ._session import Session
-from ._terms import Terms
 
-_FIRST_REPORT = 10.0
-_POLL = 0.05
-
-
-class _Owner:
-    """The server never makes an owner wait for itself, so its claims must be strictly nested."""
-
-    def __init__(self, number: int, lease: Claim | None) -> None:
-        self.number, self.lease = number, lease
-        self.claims: list[SessionClaim] = []  # outermost first
-        self.releasing: list[Link] = []  # one entry for each release or withdrawal in flight
-
-    def is_settled(self, link: Link) -> bool:
-        return link not in self.releasing and not any(claim.stopped and claim.target.link is link for claim in self.claims)
+_LONG_WAIT_THRESHOLD = 10.0
+_POLL_INTERVAL = 0.05
 
 
-class SessionClaim(Claim):
-    def __init__(self, core: Core, terms: Terms, outer: Claim | None) -> None:
-        super().__init__(core, terms, outer)
-        self.margin = min(core.ttl, terms.hold or math.inf) / 6 if terms.margin is None else terms.margin
-        self._owner: _Owner = outer._owner if isinstance(outer, SessionClaim) else _Owner(self.number + 1, outer)
+class _LockOwner:
+    """The server never makes an owner wait for itself, so its calls must be strictly nested."""
+
+    def __init__(self, owner_id: int, lease: LockCall | None) -> None:
+        self.owner_id, self.enclosing_lease = owner_id, lease
+        self.call_stack: list[SessionLockCall] = []  # outermost first
+        self.releasing_links: list[ClusterLink] = []  # one entry for each release or withdrawal in flight
+
+    def has_finished_releases(self, link: ClusterLink) -> bool:
+        return link not in self.releasing_links and not any(call.stopped and call.target.link is link for call in self.call_stack)
+
+
+class SessionLockCall(LockCall):
+    def __init__(self, core: ClientCore, spec: LockSpec, outer: LockCall | None) -> None:
+        super().__init__(core, spec, outer)
+        self.margin = min(core.ttl, spec.hold or math.inf) / 6 if spec.margin is None else spec.margin
+        self._owner: _LockOwner = outer._owner if isinstance(outer, SessionLockCall) else _LockOwner(self.number + 1, outer)
         self._session: Session | None = None
-        self._report_at = math.inf if terms.campaign else self.began + _FIRST_REPORT
+        self._next_wait_log_at = math.inf if spec.waits_out_outages else self.started_at + _LONG_WAIT_THRESHOLD
 
-    def stack(self) -> list[Claim]:
-        lease = self._owner.lease
-        return [*(lease.stack() if lease else ()), *self._owner.claims]
+    def call_chain(self) -> list[LockCall]:
+        lease = self._owner.enclosing_lease
+        return [*(lease.call_chain() if lease else ()), *self._owner.call_stack]
 
-    def heard_at(self) -> float:
+    def last_progress_at(self) -> float:
         session = self._session
-        return session.heard_at if session and self.holding.queued else super().heard_at()
+        return session.last_frame_at if session and self.record.queued else super().last_progress_at()
 
     async def acquire(self) -> None:
-        self._push()
-        enclosing = self._enclosing()
-        if loss := next(filter(None, map(Claim.loss, enclosing)), None):
+        self._push_onto_owner_stack()
+        enclosing = self._enclosing_calls()
+        if loss := next(filter(None, map(LockCall.loss_error, enclosing)), None):
             raise loss
-        if self._reenter():
+        if self._try_reenter():
             return
         self.check_breaker()
-        for claim in enclosing:
-            claim.nested_waiters.add(self)
+        for call in enclosing:
+            call.nested_waiters.add(self)
         try:
             # Requeue the request if its session or grant expires before the caller can use it.
-            while not self.stopped and not await self._attempt():
+            while not self.stopped and not await self._try_acquire():
                 self.target.link.progress_at = now()
                 self._discard_attempt()
         except NotAcquired as error:
-            self.core.unqueued.leave(self)
+            self.core.send_order.dequeue(self)
             if isinstance(error, Deadlock) or not self.core.may_explain():
                 raise
-            raise NotAcquired(f"{error}{await self._name_holders(0.25)}", error.reason) from None
+            raise NotAcquired(f"{error}{await self._describe_blocker(0.25)}", error.reason) from None
         finally:
-            for claim in enclosing:
-                claim.nested_waiters.remove(self)
+            for call in enclosing:
+                call.nested_waiters.remove(self)
 
     async def release(self) -> bool:
-        self.outer = None  # otherwise hand-over-hand locking would retain every earlier claim
-        if self in self._owner.claims:
-            self._owner.claims.remove(self)
-        return await self._free(self._session, self.holding)
+        self.outer = None  # otherwise hand-over-hand locking would retain every earlier call
+        if self in self._owner.call_stack:
+            self._owner.call_stack.remove(self)
+        return await self._release_record(self._session, self.record)
 
-    async def extend(self, seconds: float, wanted: Wanted) -> None:
+    async def extend(self, seconds: float, is_wanted: WantedCheck) -> None:
         assert self._session
-        holding, hold = self.holding, Span(seconds * HOLD_FACTOR)
-        for path in holding.fences:
-            await self._session.send("LockService/Extend", {**holding.identify(path), "holdNs": round(seconds * 1e9)}, wanted)
-        if hold.left() > holding.hold_left():
-            holding.hold = hold
+        record, hold = self.record, Countdown(seconds * HOLD_DRIFT_FACTOR)
+        for path in record.fences:
+            await self._session.send_sequenced("LockService/Extend", {**record.grant_ref(path), "holdNs": round(seconds * 1e9)}, is_wanted)
+        if hold.time_left() > record.hold_time_left():
+            record.hold = hold
 
-    def _enclosing(self) -> list[Claim]:
-        return [claim for claim in self.stack() if claim is not self and not claim.stopped]
+    def _enclosing_calls(self) -> list[LockCall]:
+        return [call for call in self.call_chain() if call is not self and not call.stopped]
 
-    def _push(self) -> None:
-        """Pushes this claim onto its owner's stack."""
-        outer, claims = self.outer, self._owner.claims
-        if isinstance(outer, SessionClaim):
-            if outer not in claims:
-                raise outer.loss() or Rejected(f"the outer grant {outer.terms.paths[0]} was released", "invalid")
-            if child := next((claim for claim in claims[claims.index(outer) + 1 :] if not claim.stopped), None):
+    def _push_onto_owner_stack(self) -> None:
+        outer, calls = self.outer, self._owner.call_stack
+        if isinstance(outer, SessionLockCall):
+            if outer not in calls:
+                raise outer.loss_error() or Rejected(f"the outer grant {outer.spec.paths[0]} was released", "invalid")
+            if child := next((call for call in calls[calls.index(outer) + 1 :] if not call.stopped), None):
                 raise Rejected(
-                    f"the outer grant {outer.terms.paths[0]} already has a nested call, for {child.terms.paths[0]}: acquire both in one "
+                    f"the outer grant {outer.spec.paths[0]} already has a nested call, for {child.spec.paths[0]}: acquire both in one "
                     "request with lock(a, b), nest this call in the inner grant with within=, or make it independent with detached=True",
                     "second_child",
                 )
-        claims.append(self)
+        calls.append(self)
 
-    def _reenter(self) -> bool:
+    def _try_reenter(self) -> bool:
         """Shares an enclosing grant of the same lock, or rejects a request that would wait for its caller."""
-        terms = self.terms
-        for claim in self._enclosing():
-            held = claim.holding.terms
-            if not isinstance(claim, SessionClaim) or claim._owner is not self._owner:
-                if held.overlaps(terms):
-                    raise _self_wait(held, "an adopted lease does not share its owner with other calls")
-            elif set(held.paths) & set(terms.paths):
-                if not held.covers(terms):
-                    raise _self_wait(held, "that grant does not cover this request, so release it first")
-                if not terms.reentrant and not held.shared:
-                    raise _self_wait(held, "pass reentrant=True to share that grant, or detached=True to wait for it")
-                if (terms.margin or 0) > claim.margin:
-                    raise Rejected(f"the outer grant has a margin of only {claim.margin:g} s: set the margin there", "invalid")
-                self._session, self.holding, self.margin = claim._session, claim.holding, claim.margin
-                self.target.link = claim.target.link
-                self.holding.users += 1
+        spec = self.spec
+        for call in self._enclosing_calls():
+            held = call.record.spec
+            if not isinstance(call, SessionLockCall) or call._owner is not self._owner:
+                if held.overlaps(spec):
+                    raise _self_deadlock_error(held, "an adopted lease does not share its owner with other calls")
+            elif set(held.paths) & set(spec.paths):
+                if not held.covers(spec):
+                    raise _self_deadlock_error(held, "that grant does not cover this request, so release it first")
+                if not spec.reentrant and not held.shared:
+                    raise _self_deadlock_error(held, "pass reentrant=True to share that grant, or detached=True to wait for it")
+                if (spec.margin or 0) > call.margin:
+                    raise Rejected(f"the outer grant has a margin of only {call.margin:g} s: set the margin there", "invalid")
+                self._session, self.record, self.margin = call._session, call.record, call.margin
+                self.target.link = call.target.link
+                self.record.ref_count += 1
                 return True
         return False
 
-    async def _choose_cluster(self) -> Link:
+    async def _choose_cluster(self) -> ClusterLink:
         """Rejects an unlimited wait while holding a lock in another cluster, because a deadlock would go undetected."""
 
-        def foreign() -> Claim | None:
-            link = self.target.choose()
-            return next((claim for claim in self._enclosing() if claim.target.link is not link), None)
+        def find_cross_cluster_outer() -> LockCall | None:
+            link = self.target.resolve_link()
+            return next((call for call in self._enclosing_calls() if call.target.link is not link), None)
 
-        outer = foreign()
-        if outer and self.terms.wait == math.inf:
-            await self.core.router.fetch(outer.target.link)  # the routes may be outdated
-            if outer := foreign():
-                where = f"this call runs under {outer.terms.paths[0]} of cluster {outer.target.link.cluster}"
-                why = f"a deadlock with cluster {self.target.link.cluster} cannot be detected"
-                raise Rejected(f"{where}, and {why}: set a timeout with `wait`", "cross_shard")
+        outer = find_cross_cluster_outer()
+        if outer and self.spec.wait == math.inf:
+            await self.core.router.fetch_table(outer.target.link)  # the routes may be outdated
+            if outer := find_cross_cluster_outer():
+                where = f"this call runs under {outer.spec.paths[0]} of cluster {outer.target.link.cluster}"
+                detail = f"a deadlock with cluster {self.target.link.cluster} cannot be detected"
+                raise Rejected(f"{where}, and {detail}: set a timeout with `wait`", "cross_shard")
         return self.target.link
 
-    async def _attempt(self) -> bool:
+    async def _try_acquire(self) -> bool:
         """Sends the request once, and returns whether the application may start its work."""
         await self.wait_for_turn()
         link = await self._choose_cluster()
-        while not self.stopped and not self._owner.is_settled(link):
-            await self._wait(_POLL)
+        while not self.stopped and not self._owner.has_finished_releases(link):
+            await self._wait_for_change(_POLL_INTERVAL)
         if self.stopped:
             return False
         session = self._session = self.core.session(link)
-        holding = self.holding = session.acquire(self.terms, self._owner.number, self.began + self.terms.wait, self.margin)
-        while not self.stopped and not holding.settled and not holding.error:
-            if holding.queued:
-                self.core.unqueued.leave(self)
+        record = self.record = session.acquire(self.spec, self._owner.owner_id, self.started_at + self.spec.wait, self.margin)
+        while not self.stopped and not record.settled and not record.error:
+            if record.queued:
+                self.core.send_order.dequeue(self)
             elif self.target.is_outdated():
                 return False
-            await self._wait(math.inf)
-        if holding.error and holding.error.reason in MOVES:
-            await self.target.redirect(holding.error)
+            await self._wait_for_change(math.inf)
+        if record.error and record.error.reason in MOVE_REASONS:
+            await self.target.follow_move(record.error)
             return False
-        if holding.error:
-            raise copy_error(holding.error)
-        if self.stopped or not holding.is_complete():
+        if record.error:
+            raise copy_error(record.error)
+        if self.stopped or not record.has_all_grants():
             return False
-        self.core.unqueued.leave(self)
-        return await self._confirm(session)
+        self.core.send_order.dequeue(self)
+        return await self._await_valid_grant(session)
 
     def _discard_attempt(self) -> None:
         """Withdraws the last request in the background, because its cluster may never respond."""
         if not self.stopped:
-            self.core.loop.spawn(self._free(self._session, self.holding))
-            self._session, self.holding = None, Holding(self.terms)
+            self.core.loop.spawn(self._release_record(self._session, self.record))
+            self._session, self.record = None, AcquireRecord(self.spec)
 
-    async def _free(self, session: Session | None, holding: Holding) -> bool:
-        holding.users -= 1
-        if holding.users or not session:
+    async def _release_record(self, session: Session | None, record: AcquireRecord) -> bool:
+        record.ref_count -= 1
+        if record.ref_count or not session:
             return True
-        self._owner.releasing.append(session.link)
-        intact = await session.free(holding)
-        self._owner.releasing.remove(session.link)
+        self._owner.releasing_links.append(session.link)
+        intact = await session.release(record)
+        self._owner.releasing_links.remove(session.link)
         return intact
 
-    async def _confirm(self, session: Session) -> bool:
+    async def _await_valid_grant(self, session: Session) -> bool:
         """Makes sure that a new grant is valid for longer than its margin."""
-        holding = self.holding
+        record = self.record
         try:
-            if self.terms.hold and not holding.hold:  # the grant event may have been delayed arbitrarily
-                hold = Span()
-                request: Json = {**holding.identify(self.terms.paths[0]), "forHoldTime": True}
-                response = await session.call("LockService/Validate", request, self.wanted)
-                hold.length = int(response["validated"].get("holdRemainingNs", 0)) / 1e9 * HOLD_FACTOR
-                holding.hold = hold
-            if self.terms.value:
-                await self.set_value(self.terms.value, self.wanted, until_released=True)
+            if self.spec.hold and not record.hold:  # the grant event may have been delayed arbitrarily
+                hold = Countdown()
+                request: Json = {**record.grant_ref(self.spec.paths[0]), "forHoldTime": True}
+                response = await session.call("LockService/Validate", request, self.is_wanted)
+                hold.duration = int(response["validated"].get("holdRemainingNs", 0)) / 1e9 * HOLD_DRIFT_FACTOR
+                record.hold = hold
+            if self.spec.value:
+                await self.set_value(self.spec.value, self.is_wanted, until_released=True)
         except Error as error:
             if not isinstance(error, Unavailable) and error.reason not in ("not_holder", "revoked"):
                 raise
             return False
-        while not self.stopped and not holding.must_stop and holding.validity() <= self.margin + session.ttl / 6:
-            await holding.changed.wait(_POLL)
-        return not holding.must_stop and holding.hold_left() > self.margin
+        while not self.stopped and not record.stop_cause and record.validity() <= self.margin + session.ttl / 6:
+            await record.changed.wait(_POLL_INTERVAL)
+        return not record.stop_cause and record.hold_time_left() > self.margin
 
-    async def _wait(self, seconds: float) -> None:
-        if now() >= self._report_at:
-            self._report_at = now() + 2 * (now() - self.began)
+    async def _wait_for_change(self, seconds: float) -> None:
+        if now() >= self._next_wait_log_at:
+            self._next_wait_log_at = now() + 2 * (now() - self.started_at)
             if self.core.may_explain():
-                self.core.loop.spawn(self._report_wait())
-        await self.holding.changed.wait(min(seconds, self._report_at - now()))
+                self.core.loop.spawn(self._log_long_wait())
+        await self.record.changed.wait(min(seconds, self._next_wait_log_at - now()))
 
-    async def _report_wait(self) -> None:
-        moving = self.target.rejection and not self.holding.queued
-        holders = f"; {self.target.unavailable()}" if moving else await self._name_holders(2)
+    async def _log_long_wait(self) -> None:
+        moving = self.target.rejection and not self.record.queued
+        holders = f"; {self.target.unavailable_error()}" if moving else await self._describe_blocker(2)
         if holders.endswith(self.core.label):
             holders += "; if this call runs under that grant, pass it as within="
-        self.core.warn(self.host, f"still waiting for {', '.join(self.terms.paths)} after {now() - self.began:.0f} s{holders}")
+        self.core.warn(self.runtime, f"still waiting for {', '.join(self.spec.paths)} after {now() - self.started_at:.0f} s{holders}")
 
-    async def _name_holders(self, seconds: float) -> str:
+    async def _describe_blocker(self, seconds: float) -> str:
         """Returns a clause that names a blocking holder, or "" if the server does not respond in time."""
-        found, done, end = [""], Signal(), now() + seconds
+        found, done, end = [""], Condition(), now() + seconds
 
-        async def ask() -> None:
+        async def fetch_description() -> None:
             with suppress(Error):
-                found[0] = await _reads.name_holders(self.target.link, self.terms.paths, lambda: now() < end)
+                found[0] = await _reads.describe_blocker(self.target.link, self.spec.paths, lambda: now() < end)
             done.notify()
 
-        self.core.loop.spawn(ask())
+        self.core.loop.spawn(fetch_description())
         await done.wait(seconds)
         return found[0]
 
 
-def _self_wait(held: Terms, advice: str) -> Deadlock:
+def _self_deadlock_error(held: LockSpec, advice: str) -> Deadlock:
     return Deadlock(f"this call is nested in {held.paths[0]} and would wait for itself: {advice}", "deadlock")

@@ -18,61 +18,61 @@ from types import FrameType
 from typing import Any
 
 from . import _native
-from ._claim import Claim, open_surrounding, surrounding
 from ._clock import now
-from ._core import CLOSE_TIMEOUT, RELEASE_TIMEOUT, Core, cores
+from ._core import CLOSE_TIMEOUT, RELEASE_TIMEOUT, ClientCore, live_cores
 from ._errors import LockLost
 from ._grant import Grant
-from ._host import THREADS, blocking_call, current_host, running_loop
+from ._lock_call import LockCall, context_calls, open_context_calls
+from ._lock_spec import LockSpec
 from ._request import WaitingRequest
-from ._terms import Terms
+from ._runtime import THREAD_RUNTIME, blocking_call, current_runtime, running_loop
 
 _ENTER_METHODS = ("__enter__", "__aenter__", "enter_context", "enter_async_context")
 _WITH_OPCODES = ("SETUP_WITH", "BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL")
 _CALL_AND_AWAIT_OPCODES = ("CALL", "GET_AWAITABLE", "PUSH_NULL", "LOAD_CONST", "SEND", "YIELD_FROM", "CACHE", "EXTENDED_ARG")
-_GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
+_GENERATOR_FLAGS = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 
 
-class Caller:
+class CallerContext:
     """A thread, greenlet or task."""
 
-    def __init__(self, identity: tuple[int, object], parent: Caller | None) -> None:
+    def __init__(self, identity: tuple[int, object], parent: CallerContext | None) -> None:
         self.identity = identity
-        self.blocks: list[Block] = []
-        self.thread_blocks: list[Block] = parent.thread_blocks if parent and identity[1] else self.blocks
+        self.blocks: list[WithBlock] = []
+        self.thread_blocks: list[WithBlock] = parent.thread_blocks if parent and identity[1] else self.blocks
         """The blocks that were entered outside the event loop, such as one around asyncio.run."""
-        self.claims: dict[int, Claim] = {}  # by call number
+        self.calls_by_number: dict[int, LockCall] = {}
 
 
-_caller: ContextVar[Caller | None] = ContextVar("lockstep.caller", default=None)
+_caller_context: ContextVar[CallerContext | None] = ContextVar("lockstep.caller", default=None)
 
 
-def current_caller() -> Caller:
-    """New tasks and threads may inherit a context, but never its Caller."""
-    loop, caller = running_loop(), _caller.get()
+def current_caller() -> CallerContext:
+    """New tasks and threads may inherit a context, but never its CallerContext."""
+    loop, caller = running_loop(), _caller_context.get()
     identity = _native.thread_id(), loop and weakref.ref(sys.modules["asyncio"].current_task() or loop)
     if not caller or caller.identity != identity:
-        caller = Caller(identity, caller)
-        _caller.set(caller)
+        caller = CallerContext(identity, caller)
+        _caller_context.set(caller)
     return caller
 
 
-class Block:
+class WithBlock:
     grant: Grant
 
     def __init__(self, entered_from: FrameType) -> None:
         self.caller = current_caller()
-        self.opener, self.frame = opener(entered_from), entered_from
-        while self.frame.f_back and _enters_for_its_caller(self.frame, self.frame.f_back):
+        self.entry_key, self.frame = block_entry_key(entered_from), entered_from
+        while self.frame.f_back and _is_wrapper_frame(self.frame, self.frame.f_back):
             self.frame = self.frame.f_back
-        self.transferable = not _is_at_with_statement(self.frame)
+        self.is_transferable = not _is_at_with_statement(self.frame)
         self._task: Any = None
         self._canceled = False
 
     def open(self, grant: Grant) -> None:
         self.grant = grant
         self.caller.blocks.append(self)
-        surrounding.set((*open_surrounding(), grant._claim))
+        context_calls.set((*open_context_calls(), grant._call))
 
     def close(self, error: BaseException | None) -> bool:
         """Ends the block, and returns whether its release has started. It is idempotent.
@@ -81,18 +81,18 @@ class Block:
         """
         with suppress(ValueError):
             self.caller.blocks.remove(self)
-        claim = self.grant._claim
-        if error is not None and not claim.loss() and _is_unwound_by_loss(claim, error):
-            claim.interrupt("its block was interrupted because another lock was lost", "canceled")
-        releasing = error is None or not claim.loss()
+        call = self.grant._call
+        if error is not None and not call.loss_error() and _is_unwound_by_loss(call, error):
+            call.interrupt("its block was interrupted because another lock was lost", "canceled")
+        releasing = error is None or not call.loss_error()
         if releasing:
-            claim.stop()
-        claim.in_block = False
-        claim.core.post(claim.wake)
-        surrounding.set(open_surrounding())
+            call.stop()
+        call.in_block = False
+        call.core.post(call.wake)
+        context_calls.set(open_context_calls())
         return releasing
 
-    def cancel_at_loss(self) -> None:
+    def cancel_task_on_loss(self) -> None:
         self._task = sys.modules["asyncio"].current_task()
         loop, ref = running_loop(), weakref.ref(self)
 
@@ -105,18 +105,18 @@ class Block:
             with suppress(RuntimeError):  # the loop is closed
                 loop.call_soon_threadsafe(cancel)
 
-        self.grant._claim.lost.listen(on_loss)
+        self.grant._call.lost.add_listener(on_loss)
 
-    def uncancel(self) -> bool:
-        """Undoes cancel_at_loss, and reports whether the loss was the task's only cancellation."""
+    def uncancel_task(self) -> bool:
+        """Undoes cancel_task_on_loss, and reports whether the loss was the task's only cancellation."""
         task, self._task = self._task, None
         return self._canceled and getattr(task, "uncancel", lambda: 0)() == 0  # new in Python 3.11
 
 
-def _is_unwound_by_loss(claim: Claim, error: BaseException) -> bool:
+def _is_unwound_by_loss(call: LockCall, error: BaseException) -> bool:
     """Finds a LockLost or a cancellation, even a wrapped or grouped one, that an outer or inner lock may have caused."""
-    inner, outers = claim.lost_inner, (outer for outer in claim.surrounding if not outer.stopped and not outer.core.inherited())
-    is_chain_lost = (inner and inner.is_in_use()) or any(map(Claim.loss, outers))
+    inner, outers = call.lost_inner_call, (outer for outer in call.context_calls if not outer.stopped and not outer.core.is_inherited())
+    is_chain_lost = (inner and inner.is_in_use()) or any(map(LockCall.loss_error, outers))
     pending = [error]
     seen: set[int] = set()  # a re-raised member of a group has that group as its context
     while pending:
@@ -130,37 +130,37 @@ def _is_unwound_by_loss(claim: Claim, error: BaseException) -> bool:
     return False
 
 
-def avoid_frozen_loop(terms: Terms, nested_in: Iterable[Claim] = ()) -> Terms:
+def avoid_blocking_event_loop(spec: LockSpec, nested_in: Iterable[LockCall] = ()) -> LockSpec:
     """Keeps a blocking call from waiting while it stalls an event loop that other locks need for their release.
 
     The locks of other tasks count even if their paths are unrelated, because this call may wait for them through another process.
     """
     loop = running_loop()
-    if not (loop and terms.wait and blocking_call.get()):
-        return terms
-    for other in {call for core in cores.copy() if not core.inherited() for call in core.calls.copy()}.difference(nested_in):
-        if not isinstance(other, Claim) or isinstance(other, WaitingRequest) or not other.is_in_use():
+    if not (loop and spec.wait and blocking_call.get()):
+        return spec
+    for other in {call for core in live_cores.copy() if not core.is_inherited() for call in core.calls.copy()}.difference(nested_in):
+        if not isinstance(other, LockCall) or isinstance(other, WaitingRequest) or not other.is_in_use():
             continue
-        in_other_task = other.event_loop is loop and other.number not in current_caller().claims
-        if in_other_task or other.terms.overlaps(terms):  # another thread may be waiting for the loop, too
-            advice = f"waiting would block the event loop while {other.terms.paths[0]} is in use: use `async with` or an _async method"
-            return terms._replace(wait=0, deadlock_advice=advice)
-    return terms
+        in_other_task = other.event_loop is loop and other.number not in current_caller().calls_by_number
+        if in_other_task or other.spec.overlaps(spec):  # another thread may be waiting for the loop, too
+            advice = f"waiting would block the event loop while {other.spec.paths[0]} is in use: use `async with` or an _async method"
+            return spec._replace(wait=0, deadlock_advice=advice)
+    return spec
 
 
-async def wait_for_close(core: Core) -> None:
+async def wait_for_close(core: ClientCore) -> None:
     """Waits up to one margin for each holder, except for blocks that cannot exit before this call returns."""
-    began, own = now(), set(open_surrounding())
-    blocked_thread = _native.thread_id() if blocking_call.get() and current_host() is THREADS else None
-    for claim in core.holders():
-        if isinstance(claim, Claim) and claim not in own and not (claim.in_block and claim.thread == blocked_thread):
-            if not await claim.ended.wait_async(began + claim.margin - now()) and not claim.in_block:
-                await claim.ended.wait_async(began + claim.margin + RELEASE_TIMEOUT - now())
-    if not core.holders():
+    started_at, own_calls = now(), set(open_context_calls())
+    blocked_thread = _native.thread_id() if blocking_call.get() and current_runtime() is THREAD_RUNTIME else None
+    for call in core.holding_calls():
+        if isinstance(call, LockCall) and call not in own_calls and not (call.in_block and call.thread_id == blocked_thread):
+            if not await call.ended.wait_async(started_at + call.margin - now()) and not call.in_block:
+                await call.ended.wait_async(started_at + call.margin + RELEASE_TIMEOUT - now())
+    if not core.holding_calls():
         await core.closed.wait_async(CLOSE_TIMEOUT)
 
 
-def opener(frame: FrameType) -> object:
+def block_entry_key(frame: FrameType) -> object:
     """Returns the wrapper or frame used to match a block's exit to its entry."""
     if frame.f_code.co_name not in (*_ENTER_METHODS, "__exit__", "__aexit__"):
         return frame
@@ -174,16 +174,16 @@ def _is_at_with_statement(frame: FrameType) -> bool:
     return next((name for name in operations if name not in _CALL_AND_AWAIT_OPCODES), "") in _WITH_OPCODES
 
 
-def _enters_for_its_caller(frame: FrameType, caller: FrameType) -> bool:
+def _is_wrapper_frame(frame: FrameType, caller: FrameType) -> bool:
     """Recognizes ExitStack, and context managers that wrap a lock."""
-    if frame.f_code.co_flags & _GENERATOR:
+    if frame.f_code.co_flags & _GENERATOR_FLAGS:
         return caller.f_code.co_name in _ENTER_METHODS and caller.f_globals.get("__name__") == "contextlib"
     return frame.f_code.co_name in _ENTER_METHODS
 
 
-def on_stack(blocks: Iterable[Block]) -> Iterator[Block]:
+def blocks_on_stack(blocks: Iterable[WithBlock]) -> Iterator[WithBlock]:
     """Yields the blocks whose frames are on the call stack, innermost first."""
-    by_frame: dict[FrameType, list[Block]] = {}
+    by_frame: dict[FrameType, list[WithBlock]] = {}
     for block in blocks:
         by_frame.setdefault(block.frame, []).append(block)
     frame: FrameType | None = sys._getframe(1)

@@ -8,28 +8,40 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeVar, Union
 
 from . import _native, _rate, _reads, _runs
-from ._blocks import avoid_frozen_loop, wait_for_close
-from ._config import Config, Finder
-from ._core import Call, Core
+from ._blocks import avoid_blocking_event_loop, wait_for_close
+from ._config import Config, ConfigResolver
+from ._core import BackgroundCall, ClientCore
 from ._errors import Closed, LockLost, Unavailable
 from ._grant import Grant
-from ._host import blocking
-from ._lease import Lease, LeaseRequest
-from ._link import Link, Wanted
+from ._lease import Lease, LeaseAcquireCall
+from ._link import ClusterLink, WantedCheck
 from ._lock import Lock
-from ._once import Attempt
+from ._lock_spec import (
+    DAY,
+    LockSpec,
+    Seconds,
+    check_callback,
+    check_flags,
+    check_link,
+    check_mode,
+    check_paths,
+    check_seconds,
+    check_value,
+    check_wait,
+)
+from ._once import OnceCall
 from ._rate import Charge, RateLimiter, RateResult
 from ._reads import Leader, LockState, Value
-from ._request import Request
-from ._router import Target
+from ._request import RoutedRequest
+from ._router import RouteTarget
 from ._runs import Run, RunID
-from ._subscription import Event
-from ._terms import DAY, Seconds, Terms, check_callback, check_flags, check_link, check_mode, check_paths, check_value, check_wait, seconds
+from ._runtime import make_blocking
 from ._trace import AcquireSpan
 from ._watch import Watch
+from ._watch_stream import Event
 
 T = TypeVar("T")
-File = Union[str, bytes, "os.PathLike[str]"]
+FileArg = Union[str, bytes, "os.PathLike[str]"]
 OnLost = Callable[[LockLost], object]
 
 _MIN_TTL = 3
@@ -58,14 +70,14 @@ class Client:
         *,
         endpoints: Sequence[str] = (),
         cluster: str = "",
-        ca: File = "",
-        cert: File = "",
-        key: File = "",
+        ca: FileArg = "",
+        cert: FileArg = "",
+        key: FileArg = "",
         password: str = "",
         server_name: str = "",
         only_endpoints: bool = False,
-        data: File = "",
-        config: File = "",
+        data: FileArg = "",
+        config: FileArg = "",
         label: str = "",
         ttl: Seconds = 30,
         hold: Seconds | None = None,
@@ -73,24 +85,24 @@ class Client:
         circuit_breaker: bool = True,
     ) -> None:
         # Maps each core to its successor. setdefault lets one thread win, without a mutex that a fork could leave locked.
-        self._successors: dict[Core | None, Core] = {}
-        self._core: Core | None = None
-        self._closed_in = 0
+        self._successors: dict[ClientCore | None, ClientCore] = {}
+        self._core: ClientCore | None = None
+        self._closed_in_pid = 0
         check_flags(only_endpoints=only_endpoints, circuit_breaker=circuit_breaker)
         self._circuit_breaker = circuit_breaker
         if not all(isinstance(text, str) for text in (cluster, password, server_name, label, *endpoints)):
             raise TypeError("cluster, password, server_name, label and each endpoint must be a str")
         ca, cert, key = map(os.fsdecode, (ca, cert, key))
-        self._asked = Config(endpoints, cluster, ca, cert, key, password, server_name, only_endpoints)
-        self._data, self._file, self._label = os.fsdecode(data), os.fsdecode(config), label
-        self._ttl, self._timeout = seconds("ttl", ttl, _MIN_TTL, DAY), seconds("timeout", timeout, 0.001, float("inf"))
-        self._hold = None if hold is None else seconds("hold", hold, _MIN_HOLD, 30 * DAY)
+        self._explicit_config = Config(endpoints, cluster, ca, cert, key, password, server_name, only_endpoints)
+        self._data_dir, self._config_file, self._label = os.fsdecode(data), os.fsdecode(config), label
+        self._ttl, self._timeout = check_seconds("ttl", ttl, _MIN_TTL, DAY), check_seconds("timeout", timeout, 0.001, float("inf"))
+        self._hold = None if hold is None else check_seconds("hold", hold, _MIN_HOLD, 30 * DAY)
         self._config: Config | None = None
 
     @property
     def config(self) -> Config:
         """The resolved configuration. Raises ConfigError if it is invalid."""
-        self._config = self._config or Finder(self._asked, self._data, self._file).find()
+        self._config = self._config or ConfigResolver(self._explicit_config, self._data_dir, self._config_file).resolve()
         return self._config
 
     def lock(
@@ -135,18 +147,18 @@ class Client:
             raise TypeError("within must be a grant")
         if value and (shared or total_permits):
             raise ValueError("only an exclusive lock can have a value")
-        hold = self._hold if hold is None else seconds("hold", hold, _MIN_HOLD, 30 * DAY)
-        margin = None if margin is None else seconds("margin", margin, 0, min(self._ttl, hold or DAY) / 2)
+        hold = self._hold if hold is None else check_seconds("hold", hold, _MIN_HOLD, 30 * DAY)
+        margin = None if margin is None else check_seconds("margin", margin, 0, min(self._ttl, hold or DAY) / 2)
         paths, mode = check_paths(path, *more), check_mode(shared, permits, total_permits)
-        terms = Terms(paths, mode, check_wait(wait), hold, margin, check_value(value), reentrant, detached, on_lost=on_lost, link=link)
-        return Lock(self._running, terms, within)
+        spec = LockSpec(paths, mode, check_wait(wait), hold, margin, check_value(value), reentrant, detached, on_lost=on_lost, link=link)
+        return Lock(self._ensure_core, spec, within)
 
     def elect(self, path: str, name: str, *, margin: Seconds | None = None, on_lost: OnLost | None = None) -> Lock:
         """Returns a leader election lock that publishes `name` to `leader` and `observe`. Candidates keep waiting during outages."""
         if not name:
             raise ValueError("a candidate name is required, such as the process's address")
         lock = self.lock(path, value=name, margin=margin, on_lost=on_lost)
-        lock._terms = lock._terms._replace(campaign=True, hold=None)
+        lock._spec = lock._spec._replace(waits_out_outages=True, hold=None)
         return lock
 
     def once(
@@ -164,7 +176,7 @@ class Client:
             wait, hold: As for `lock`. With a Schedule, `wait` also applies to outages. It defaults to the next scheduled
                 time, or one hour if the cluster is unavailable from the start. A run delayed past that time raises NotAcquired.
         """
-        return Attempt(self.lock(path, hold=hold), run_id, wait, retry=retry, rerun=rerun, retention=retention).run(job)
+        return OnceCall(self.lock(path, hold=hold), run_id, wait, retry=retry, rerun=rerun, retention=retention).run(job)
 
     async def once_async(
         self, path: str, run_id: RunID, job: Callable[[Grant], Awaitable[object]], *,
@@ -172,50 +184,50 @@ class Client:
         wait: Seconds | None = None, hold: Seconds | None = None,
     ) -> bool:
         """The asyncio version of `once`. The job is canceled if the lock is lost."""
-        return await Attempt(self.lock(path, hold=hold), run_id, wait, retry=retry, rerun=rerun, retention=retention).run_async(job)
+        return await OnceCall(self.lock(path, hold=hold), run_id, wait, retry=retry, rerun=rerun, retention=retention).run_async(job)
 
     async def get_run_async(self, path: str, run_id: RunID) -> Run | None:
         """Returns the record for a run ID, if it exists."""
-        status = await Request(self._running(), "RunService/GetRun", _runs.query(path, run_id)).wait()
-        return _runs.run_of(status["run"]) if "run" in status else None
+        status = await RoutedRequest(self._ensure_core(), "RunService/GetRun", _runs.build_run_query(path, run_id)).wait()
+        return _runs.parse_run(status["run"]) if "run" in status else None
 
-    get_run = blocking(get_run_async)
+    get_run = make_blocking(get_run_async)
 
     async def list_runs_async(self, prefix: str) -> list[Run]:
         """Returns the runs at and below a path. A job's named runs come first, then its scheduled runs, oldest first."""
-        core, (prefix,) = self._running(), check_paths(prefix)
-        call = Call[list[Run]](core, Target(core.router, prefix))
-        return await call.start(lambda wanted: _runs.list_runs(core.router, prefix, wanted)).wait()
+        core, (prefix,) = self._ensure_core(), check_paths(prefix)
+        call = BackgroundCall[list[Run]](core, RouteTarget(core.router, prefix))
+        return await call.start(lambda is_wanted: _runs.list_runs(core.router, prefix, is_wanted)).wait()
 
-    list_runs = blocking(list_runs_async)
+    list_runs = make_blocking(list_runs_async)
 
     async def delete_run_async(self, path: str, run_id: RunID) -> bool:
         """Deletes a run record so that the ID can run again, and returns whether it existed. Requires the force permission."""
         run = await self.get_run_async(path, run_id)
         if run:  # the token keeps a delayed retry from deleting a later attempt
-            await Request(self._running(), "RunService/DeleteRun", {"path": path, "id": run.id, "token": run.token}).wait()
+            await RoutedRequest(self._ensure_core(), "RunService/DeleteRun", {"path": path, "id": run.id, "token": run.token}).wait()
         return run is not None
 
-    delete_run = blocking(delete_run_async)
+    delete_run = make_blocking(delete_run_async)
 
     def rate_limiter(self, path: str, rate: int, period: Seconds, *, burst: int | None = None) -> RateLimiter:
         """Returns a distributed token bucket that refills at `rate` permits per `period`.
 
         Its capacity is `burst`, which defaults to `rate`. To change a limit, use new settings with the same path.
         """
-        return RateLimiter(self._running, _rate.check_limit(path, rate, period, burst))
+        return RateLimiter(self._ensure_core, _rate.check_limit(path, rate, period, burst))
 
     async def take_all_async(self, *charges: Charge, wait: Seconds | None = 0) -> RateResult:
         """Like `RateLimiter.take`, for up to 8 limiters in one cluster. It applies all charges or none."""
-        return await _rate.take_all(self._running, charges, wait)
+        return await _rate.take_all(self._ensure_core, charges, wait)
 
-    take_all = blocking(take_all_async)
+    take_all = make_blocking(take_all_async)
 
     async def leader_async(self, path: str) -> Leader | None:
         """Returns the current leader of an election."""
-        return _reads.leader_of(await self.get_value_async(path))
+        return _reads.leader_from_value(await self.get_value_async(path))
 
-    leader = blocking(leader_async)
+    leader = make_blocking(leader_async)
 
     def observe(self, path: str) -> Watch[Leader | None]:
         """Yields the current leader, or None, and then yields again on every change."""
@@ -223,10 +235,10 @@ class Client:
 
         def select(event: Event) -> list[Leader | None]:
             if event.kind in ("reset", "listed", "value_set", "value_cleared"):
-                leader[0] = _reads.leader_of(event.value)
+                leader[0] = _reads.leader_from_value(event.value)
             return leader if event.kind in ("current", "value_set", "value_cleared") else []
 
-        return Watch(self, self._running(), check_paths(path)[0], False, select)
+        return Watch(self, self._ensure_core(), check_paths(path)[0], False, select)
 
     def watch(self, path: str, *, recursive: bool = False, confirm: bool = False) -> Watch[Event]:
         """Yields the current state of a lock or subtree, followed by every change. All watches share one connection.
@@ -238,19 +250,19 @@ class Client:
         def select(event: Event) -> list[Event]:
             return [event] if confirm or event.kind not in ("confirmed", "unconfirmed") else []
 
-        return Watch(self, self._running(), check_paths(path)[0], recursive, select)
+        return Watch(self, self._ensure_core(), check_paths(path)[0], recursive, select)
 
     async def explain_async(self, path: str) -> LockState:
         """Returns a lock's holders and waiters."""
-        return await self._read(path, _reads.explain)
+        return await self._routed_read(path, _reads.explain)
 
-    explain = blocking(explain_async)
+    explain = make_blocking(explain_async)
 
     async def get_value_async(self, path: str) -> Value:
         """Returns the value of a lock."""
-        return await self._read(path, _reads.get_value)
+        return await self._routed_read(path, _reads.get_value)
 
-    get_value = blocking(get_value_async)
+    get_value = make_blocking(get_value_async)
 
     async def set_value_async(self, path: str, value: str | bytes, *, if_version: int | None = None) -> int:
         """Sets the value of a free lock (up to 4,096 bytes) and returns the new version. An empty value clears it.
@@ -260,24 +272,24 @@ class Client:
         """
         if if_version is not None and type(if_version) is not int:
             raise TypeError("if_version must be an int")
-        core, (path,), data = self._running(), check_paths(path), check_value(value)
-        target, condition = Target(core.router, path), {"ifVersion": if_version}
+        core, (path,), data = self._ensure_core(), check_paths(path), check_value(value)
+        target, condition = RouteTarget(core.router, path), {"ifVersion": if_version}
 
-        def write(wanted: Wanted) -> Awaitable[int]:
-            return target.call(lambda link, here: _reads.set_value(core.session(link), path, data, condition, wanted, here), wanted)
+        def write(is_wanted: WantedCheck) -> Awaitable[int]:
+            return target.call(lambda link, here: _reads.set_value(core.session(link), path, data, condition, is_wanted, here), is_wanted)
 
-        return await Call[int](core, target).start(write).wait()
+        return await BackgroundCall[int](core, target).start(write).wait()
 
-    set_value = blocking(set_value_async)
+    set_value = make_blocking(set_value_async)
 
     async def acquire_lease_async(self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0, link: str = "") -> Lease:
         """Acquires exclusive locks on behalf of another process, which must call `adopt` with the secret within `ttl`."""
-        with AcquireSpan(Terms(check_paths(path, *more), {}, check_wait(wait), link=check_link(link))) as terms:
-            request = LeaseRequest(self._running(), avoid_frozen_loop(terms), seconds("ttl", ttl, 1, 30 * DAY))
+        with AcquireSpan(LockSpec(check_paths(path, *more), {}, check_wait(wait), link=check_link(link))) as spec:
+            request = LeaseAcquireCall(self._ensure_core(), avoid_blocking_event_loop(spec), check_seconds("ttl", ttl, 1, 30 * DAY))
             await request.wait()
-            return request.keep()
+            return request.detach_lease()
 
-    acquire_lease = blocking(acquire_lease_async)
+    acquire_lease = make_blocking(acquire_lease_async)
 
     def adopt(self, secret: str, *, margin: Seconds | None = None, on_lost: OnLost | None = None) -> Lock:
         """Returns a Lock that takes over a lease, sets its TTL to this client's, and renews it until released.
@@ -288,8 +300,8 @@ class Client:
         if not isinstance(secret, str):
             raise TypeError("the lease secret must be a str")
         check_callback(on_lost)
-        margin = None if margin is None else seconds("margin", margin, 0, self._ttl / 2)
-        return Lock(self._running, Terms(("the lease",), {}, margin=margin, on_lost=on_lost, secret=secret))
+        margin = None if margin is None else check_seconds("margin", margin, 0, self._ttl / 2)
+        return Lock(self._ensure_core, LockSpec(("the lease",), {}, margin=margin, on_lost=on_lost, lease_secret=secret))
 
     async def close_async(self) -> None:
         """Reports all locks as lost, and waits up to one margin for their holders, but not for the caller's own blocks.
@@ -297,12 +309,12 @@ class Client:
         Grants from `acquire` are released after their margin. Open blocks keep their locks, and the client finishes
         closing in the background when the last one exits. Other calls raise Closed.
         """
-        self._closed_in, core = os.getpid(), self._core
-        if core and not core.inherited():
+        self._closed_in_pid, core = os.getpid(), self._core
+        if core and not core.is_inherited():
             core.close()
             await wait_for_close(core)
 
-    close = blocking(close_async)
+    close = make_blocking(close_async)
 
     def __enter__(self) -> Client:
         return self
@@ -318,22 +330,23 @@ class Client:
         if core := getattr(self, "_core", None):
             core.close()
 
-    async def _read(self, path: str, request: Callable[[Link, str, Wanted], Awaitable[T]]) -> T:
-        core, (path,) = self._running(), check_paths(path)
-        target = Target(core.router, path)
-        return await Call[T](core, target).start(lambda wanted: target.call(lambda link, here: request(link, path, here), wanted)).wait()
+    async def _routed_read(self, path: str, request: Callable[[ClusterLink, str, WantedCheck], Awaitable[T]]) -> T:
+        core, (path,) = self._ensure_core(), check_paths(path)
+        target = RouteTarget(core.router, path)
+        call = BackgroundCall[T](core, target)
+        return await call.start(lambda is_wanted: target.call(lambda link, here: request(link, path, here), is_wanted)).wait()
 
-    def _running(self) -> Core:
+    def _ensure_core(self) -> ClientCore:
         """Returns this process's core, starting one if necessary."""
-        if self._closed_in == os.getpid():
+        if self._closed_in_pid == os.getpid():
             raise Closed("the client is closed", "closed")
         old = self._core
-        if old and not old.closing and not old.inherited():
+        if old and not old.closing and not old.is_inherited():
             return old
-        if old and old.inherited():
-            old.disown(just_forked=False)
+        if old and old.is_inherited():
+            old.abandon_after_fork(just_forked=False)
         try:
-            new = Core(self.config, self._label or _label(), self._ttl, self._timeout, circuit_breaker=self._circuit_breaker)
+            new = ClientCore(self.config, self._label or _default_label(), self._ttl, self._timeout, circuit_breaker=self._circuit_breaker)
         except (OSError, RuntimeError) as error:  # there are no descriptors or threads left
             raise Unavailable(f"cannot start the background thread: {error}") from None
         self._core = self._successors.setdefault(old, new)
@@ -342,7 +355,7 @@ class Client:
         return self._core
 
 
-def _label() -> str:
+def _default_label() -> str:
     program = os.path.basename(sys.argv[0]) if getattr(sys, "argv", None) else ""
     return f"python {program[:32]}, pid {os.getpid()} on {_native.sockets.gethostname()}".encode(errors="replace").decode()
 

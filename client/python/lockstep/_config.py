@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
+from ._config_files import ClusterConfig, ConfigFiles, is_pem, is_server_name, read_config_file, split_address
 from ._errors import ConfigError
-from ._files import Cluster, Files, is_pem, is_server_name, read, split_address
 
 
 @dataclass(frozen=True)
@@ -24,11 +24,11 @@ class Config:
     password: str = field(repr=False)
     server_name: str
     only_endpoints: bool
-    others: Sequence[Cluster] = field(default=(), repr=False)
+    others: Sequence[ClusterConfig] = field(default=(), repr=False)
     """Other configured clusters with the same CA, which may belong to the same federation."""
 
 
-def _file_or_text(value: str) -> str:
+def _normalize_pem_or_path(value: str) -> str:
     if is_pem(value):
         return value.replace("\\n", "\n")  # many platforms escape newlines in environment variables
     if re.search("[A-Za-z0-9+/]{64}", value) and "." not in value and not os.path.exists(value):  # perhaps a key in base64
@@ -38,33 +38,33 @@ def _file_or_text(value: str) -> str:
 
 def _pem_blocks(ca: str) -> set[str]:
     with suppress(OSError):
-        return set(re.findall("-----([^-]+)-----END", "".join((ca if is_pem(ca) else read(ca)).split())))
+        return set(re.findall("-----([^-]+)-----END", "".join((ca if is_pem(ca) else read_config_file(ca)).split())))
     return set()
 
 
-def _env(name: str) -> str:
+def _lockstep_env(name: str) -> str:
     return os.environ.get("LOCKSTEP_" + name, "")
 
 
-class Finder:
+class ConfigResolver:
     """Fills in unset options from the first source that provides a value."""
 
-    def __init__(self, asked: Config, data: str, file: str) -> None:
-        self._asked, self._data, self._file = asked, data, file
-        self._name = asked.cluster
-        self._password = (asked.password or ("" if asked.cert else _env("PASSWORD"))).strip()
-        self._server_name = asked.server_name or _env("SERVER_NAME")
-        self._only = "true" if asked.only_endpoints else _env("ONLY_ENDPOINTS")
+    def __init__(self, explicit: Config, data: str, file: str) -> None:
+        self._explicit, self._data_dir, self._config_file = explicit, data, file
+        self._cluster_name = explicit.cluster
+        self._password = (explicit.password or ("" if explicit.cert else _lockstep_env("PASSWORD"))).strip()
+        self._server_name = explicit.server_name or _lockstep_env("SERVER_NAME")
+        self._only_endpoints = "true" if explicit.only_endpoints else _lockstep_env("ONLY_ENDPOINTS")
         self._endpoints: list[str] = []
-        self._endpoints_at = ""
+        self._endpoints_source = ""
         self._certificates: list[str] = []
 
-    def find(self) -> Config:
+    def resolve(self) -> Config:
         if not re.fullmatch("[!-~]*", self._password):
             raise ConfigError("the password contains spaces or invalid characters: use it exactly as `lockstep passwords` printed it")
-        sources = [self._options, self._named, self._variables, self._files, self._development]
-        if self._file:
-            sources.insert(2, self._files)
+        sources = [self._load_options, self._load_named_cluster, self._load_env, self._load_files, self._load_dev_cluster]
+        if self._config_file:
+            sources.insert(2, self._load_files)
         try:
             for source in sources:
                 if not (self._endpoints and self._certificates):
@@ -72,71 +72,74 @@ class Finder:
         except OSError as error:
             raise ConfigError(f"cannot read the configuration: {error}") from None
         for address in self._endpoints:
-            split_address(address, self._endpoints_at)
+            split_address(address, self._endpoints_source)
         if not is_server_name(self._server_name):
             raise ConfigError("invalid server name: expected a DNS name, such as locks.example.com")
-        if self._only not in ("", "true", "false"):
+        if self._only_endpoints not in ("", "true", "false"):
             raise ConfigError("LOCKSTEP_ONLY_ENDPOINTS must be true or false")
-        ca, cert, key = map(_file_or_text, self._certificates)
+        ca, cert, key = map(_normalize_pem_or_path, self._certificates)
         if self._password:
             cert = key = ""
-        only = self._only == "true"
-        return Config(tuple(self._endpoints), self._name, ca, cert, key, self._password, self._server_name, only, self._others(ca))
+        only = self._only_endpoints == "true"
+        others = self._clusters_sharing_ca(ca)
+        return Config(tuple(self._endpoints), self._cluster_name, ca, cert, key, self._password, self._server_name, only, others)
 
-    def _others(self, ca: str) -> tuple[Cluster, ...]:
+    def _clusters_sharing_ca(self, ca: str) -> tuple[ClusterConfig, ...]:
         with suppress(OSError, ConfigError):
-            clusters = Files(self._file or _env("CONFIG")).clusters.values()
-            return tuple(other for other in clusters if other.name != self._name and _pem_blocks(ca) & _pem_blocks(other.certificates[0]))
+            clusters = ConfigFiles(self._config_file or _lockstep_env("CONFIG")).clusters.values()
+            return tuple(
+                other for other in clusters if other.name != self._cluster_name and _pem_blocks(ca) & _pem_blocks(other.certificates[0])
+            )
         return ()
 
-    def _options(self) -> None:
-        self._addresses(self._asked.endpoints, "endpoints")
-        self._three(self._asked.ca, self._asked.cert, self._asked.key)
-        self._directory(self._data)
+    def _load_options(self) -> None:
+        self._apply_endpoints(self._explicit.endpoints, "endpoints")
+        self._apply_certificates(self._explicit.ca, self._explicit.cert, self._explicit.key)
+        self._apply_data_dir(self._data_dir)
 
-    def _named(self) -> None:
-        if self._name and (cluster := Files(self._file or _env("CONFIG")).clusters.get(self._name)):
-            self._use(cluster)
+    def _load_named_cluster(self) -> None:
+        if self._cluster_name and (cluster := ConfigFiles(self._config_file or _lockstep_env("CONFIG")).clusters.get(self._cluster_name)):
+            self._apply_cluster(cluster)
 
-    def _variables(self) -> None:
-        self._name = self._name or _env("CLUSTER")
-        self._addresses(_env("ENDPOINTS"), "LOCKSTEP_ENDPOINTS")
-        self._three(_env("CA"), _env("CERT"), _env("KEY"))
-        self._directory(_env("DATA"))
+    def _load_env(self) -> None:
+        self._cluster_name = self._cluster_name or _lockstep_env("CLUSTER")
+        self._apply_endpoints(_lockstep_env("ENDPOINTS"), "LOCKSTEP_ENDPOINTS")
+        self._apply_certificates(_lockstep_env("CA"), _lockstep_env("CERT"), _lockstep_env("KEY"))
+        self._apply_data_dir(_lockstep_env("DATA"))
 
-    def _files(self) -> None:
-        self._name = self._name or _env("CLUSTER")
-        files = Files(self._file or _env("CONFIG"))
-        if files.names:
-            self._use(files.choose(self._name))
+    def _load_files(self) -> None:
+        self._cluster_name = self._cluster_name or _lockstep_env("CLUSTER")
+        files = ConfigFiles(self._config_file or _lockstep_env("CONFIG"))
+        if files.paths:
+            self._apply_cluster(files.select_cluster(self._cluster_name))
 
-    def _development(self) -> None:
+    def _load_dev_cluster(self) -> None:
         if self._endpoints and not os.path.exists("data/client/ca.pem"):
             raise ConfigError("no certificates: set LOCKSTEP_CA with LOCKSTEP_CERT and LOCKSTEP_KEY, or with LOCKSTEP_PASSWORD")
-        self._directory("data")
+        self._apply_data_dir("data")
 
-    def _use(self, cluster: Cluster) -> None:
-        self._name = self._name or cluster.name
+    def _apply_cluster(self, cluster: ClusterConfig) -> None:
+        self._cluster_name = self._cluster_name or cluster.name
         self._server_name = self._server_name or cluster.server_name
-        self._only = self._only or cluster.only_endpoints
+        self._only_endpoints = self._only_endpoints or cluster.only_endpoints
         self._endpoints = self._endpoints or cluster.endpoints
         self._certificates = self._certificates or cluster.certificates
 
-    def _addresses(self, addresses: Sequence[str], at: str) -> None:
+    def _apply_endpoints(self, addresses: Sequence[str], source: str) -> None:
         if not self._endpoints:
             listed = re.split("[,\n]", addresses) if isinstance(addresses, str) else addresses
             self._endpoints = [address.strip() for address in listed if address.strip()]
-            self._endpoints_at = at
+            self._endpoints_source = source
 
-    def _three(self, *given: str) -> None:
+    def _apply_certificates(self, *given: str) -> None:
         if self._certificates or not any(given):
             return
         for file, name in zip(given, ("CA", "CERT", "KEY")):
-            self._certificates.append(file or _env(name))
+            self._certificates.append(file or _lockstep_env(name))
             if not self._certificates[-1] and (name == "CA" or not self._password):
                 raise ConfigError(f"specify all three files (ca, cert, key), or ca and a password: LOCKSTEP_{name} is not set")
 
-    def _directory(self, data: str) -> None:
+    def _apply_data_dir(self, data: str) -> None:
         if not data:
             return
         file, *certificates = (os.path.join(data, "client", name) for name in ("endpoints", "ca.pem", "client.pem", "client-key.pem"))
@@ -144,7 +147,7 @@ class Finder:
         if self._endpoints:
             return
         try:
-            self._addresses(read(file), file)
+            self._apply_endpoints(read_config_file(file), file)
         except FileNotFoundError:
             raise ConfigError(
                 f"no cluster configured ({file} not found): add one with `lockstep config add`, "

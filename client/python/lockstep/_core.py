@@ -18,29 +18,29 @@ from . import _native
 from ._clock import now
 from ._config import Config
 from ._errors import Closed, Error, copy_error
-from ._host import THREADS, Host, Latch, current_host
-from ._link import Link, Wanted
-from ._loop import Loop, Semaphore, Signal, Task, sleep
-from ._router import Router, Target
+from ._link import ClusterLink, WantedCheck
+from ._loop import Condition, EventLoop, Semaphore, Task, sleep
+from ._router import Router, RouteTarget
+from ._runtime import THREAD_RUNTIME, AppRuntime, Latch, current_runtime
 from ._session import Session
-from ._subscription import WatchStream
-from ._tls import Certificates
+from ._tls import CertificateLoader
+from ._watch_stream import WatchStream
 
 T = TypeVar("T")
 
 RELEASE_TIMEOUT = 2.0
 CLOSE_TIMEOUT = RELEASE_TIMEOUT + 0.5
 _MAX_HOST_BYTES = 64
-_MAX_SLICE = 3.0
-_PAUSE = 1.0
+_MAX_WAIT_SLICE = 3.0
+_PROCESS_PAUSE_THRESHOLD = 1.0
 
 _call_numbers = itertools.count()
 
-cores: set[Core] = set()
+live_cores: set[ClientCore] = set()
 """Includes cores inherited from the parent process, so that the garbage collector never runs their cleanup."""
 
 
-class Call(Generic[T]):
+class BackgroundCall(Generic[T]):
     """Work for the background thread. The caller keeps its own deadline, in case that thread is stuck."""
 
     granted = False
@@ -48,21 +48,21 @@ class Call(Generic[T]):
     """True until the block that made the call exits. The client does not release its locks before then."""
     result: T
 
-    def __init__(self, core: Core, target: Target) -> None:
+    def __init__(self, core: ClientCore, target: RouteTarget) -> None:
         self.core, self.target = core, target
-        self.number, self.began, self.thread = next(_call_numbers), now(), _native.thread_id()
+        self.number, self.started_at, self.thread_id = next(_call_numbers), now(), _native.thread_id()
         self.done = Latch()
         self.error: Error | None = None
         self.stopped = False
         """Set when the application is no longer waiting for the result or using the locks."""
 
-    def __lt__(self, other: Call[Any]) -> bool:
+    def __lt__(self, other: BackgroundCall[Any]) -> bool:
         return self.number < other.number
 
-    def start(self, work: Callable[[Wanted], Awaitable[T]]) -> Call[T]:
+    def start(self, work: Callable[[WantedCheck], Awaitable[T]]) -> BackgroundCall[T]:
         async def run() -> None:
             try:
-                self.result = await work(self.wanted)
+                self.result = await work(self.is_wanted)
             except Error as error:
                 self.fail(error)
             self.core.calls.discard(self)
@@ -71,7 +71,7 @@ class Call(Generic[T]):
         self.core.submit(self, run)
         return self
 
-    def wanted(self) -> bool:
+    def is_wanted(self) -> bool:
         return not self.stopped
 
     def stop(self) -> None:
@@ -86,27 +86,27 @@ class Call(Generic[T]):
             self.error = error
             self.done.set()
 
-    def interrupt(self, why: str, reason: str) -> None:
+    def interrupt(self, detail: str, reason: str) -> None:
         """Ends the call because its core is shutting down."""
-        self.fail(Closed(why, reason))
+        self.fail(Closed(detail, reason))
 
     def deadline(self) -> float:
-        return self.began + self.core.timeout
+        return self.started_at + self.core.timeout
 
-    def overdue(self) -> Error:
-        return self.target.unavailable()
+    def timeout_error(self) -> Error:
+        return self.target.unavailable_error()
 
     async def wait(self) -> T:
         """Waits in the application's thread or task. Any exception stops the call."""
-        planned, catch_up_until = min(self.deadline(), now() + _MAX_SLICE), 0.0
+        wake_at, catch_up_until = min(self.deadline(), now() + _MAX_WAIT_SLICE), 0.0
         try:
-            while not await self.done.wait_async(planned - now()):
-                at = now()
-                if at - planned > _PAUSE and at - catch_up_until > _MAX_SLICE:
-                    catch_up_until = at + _MAX_SLICE  # the process was paused, including the background thread
-                planned = min(max(self.deadline(), catch_up_until), at + _MAX_SLICE)
-                if planned <= at and not self.done.is_set:
-                    raise self.overdue()
+            while not await self.done.wait_async(wake_at - now()):
+                woke_at = now()
+                if woke_at - wake_at > _PROCESS_PAUSE_THRESHOLD and woke_at - catch_up_until > _MAX_WAIT_SLICE:
+                    catch_up_until = woke_at + _MAX_WAIT_SLICE  # the process was paused, including the background thread
+                wake_at = min(max(self.deadline(), catch_up_until), woke_at + _MAX_WAIT_SLICE)
+                if wake_at <= woke_at and not self.done.is_set:
+                    raise self.timeout_error()
             if self.error:
                 raise copy_error(self.error)
             return self.result
@@ -114,47 +114,47 @@ class Call(Generic[T]):
             self.stop()
             raise
         finally:
-            self.core.rest_before_fork()
+            self.core.close_before_uwsgi_fork()
 
 
-class Queues:
+class SendOrder:
     """A local queue for each path, in call order. A call waits for all earlier ones, except that shared calls pass each other."""
 
     def __init__(self) -> None:
-        self._all: dict[str, list[Call[Any]]] = {}
-        self._unshared: dict[str, list[Call[Any]]] = {}
-        self._entries: dict[Call[Any], tuple[tuple[str, ...], bool]] = {}
+        self._queues_by_path: dict[str, list[BackgroundCall[Any]]] = {}
+        self._non_shared_by_path: dict[str, list[BackgroundCall[Any]]] = {}
+        self._entries: dict[BackgroundCall[Any], tuple[tuple[str, ...], bool]] = {}
 
-    def enter(self, call: Call[Any], paths: tuple[str, ...], *, shared: bool = False) -> None:
+    def enqueue(self, call: BackgroundCall[Any], paths: tuple[str, ...], *, shared: bool = False) -> None:
         if call not in self._entries:
             self._entries[call] = paths, shared
             for path in paths:
-                for queues in (self._all,) if shared else (self._all, self._unshared):
+                for queues in (self._queues_by_path,) if shared else (self._queues_by_path, self._non_shared_by_path):
                     insort(queues.setdefault(path, []), call)
 
-    def leave(self, call: Call[Any]) -> None:
+    def dequeue(self, call: BackgroundCall[Any]) -> None:
         paths, shared = self._entries.pop(call, ((), False))
         for path in paths:
-            queue = self._all[path]
-            index = _remove(self._all, path, call)
-            if not shared and _remove(self._unshared, path, call) == 0:
+            queue = self._queues_by_path[path]
+            index = _remove_from_queue(self._queues_by_path, path, call)
+            if not shared and _remove_from_queue(self._non_shared_by_path, path, call) == 0:
                 while index < len(queue) and self._entries[queue[index]][1]:  # the shared calls that it delayed
                     queue[index].wake()
                     index += 1
             if queue:
                 queue[0].wake()
 
-    def blocker(self, call: Call[Any]) -> Call[Any] | None:
+    def find_blocker(self, call: BackgroundCall[Any]) -> BackgroundCall[Any] | None:
         """Returns an earlier call that this one is waiting for, if any. Safe in any thread."""
         paths, shared = self._entries.get(call, ((), False))
         for path in paths:
-            front = (self._unshared if shared else self._all).get(path, [])[:1]
+            front = (self._non_shared_by_path if shared else self._queues_by_path).get(path, [])[:1]
             if front and front[0] < call:
                 return front[0]
         return None
 
 
-def _remove(queues: dict[str, list[Call[Any]]], path: str, call: Call[Any]) -> int:
+def _remove_from_queue(queues: dict[str, list[BackgroundCall[Any]]], path: str, call: BackgroundCall[Any]) -> int:
     """Removes a call from a queue, and returns its former index."""
     index = bisect_left(queues[path], call)
     del queues[path][index]
@@ -163,72 +163,72 @@ def _remove(queues: dict[str, list[Call[Any]]], path: str, call: Call[Any]) -> i
     return index
 
 
-class _Budget:
+class _TokenBucket:
     """Allows a burst of ten, and then one per second."""
 
     def __init__(self) -> None:
         self._full_at = 0.0
 
-    def take(self) -> bool:
+    def try_take(self) -> bool:
         if self._full_at > now() + 9:
             return False
         self._full_at = max(self._full_at, now()) + 1
         return True
 
 
-class Core:
+class ClientCore:
     """Per-process client state. It shuts down on `close`, at interpreter exit, and in a forked child."""
 
     def __init__(self, config: Config, label: str, ttl: float, timeout: float, *, circuit_breaker: bool) -> None:
         self.label, self.ttl, self.timeout, self.circuit_breaker = label, ttl, timeout, circuit_breaker
         self.hostname = _native.sockets.gethostname().encode(errors="replace")[:_MAX_HOST_BYTES].decode(errors="ignore")
-        certificates = Certificates(config)
-        self.loop = Loop()
-        self.router = Router(self.loop, config, certificates, current_host().log, self._wake_calls)
-        self.calls: set[Call[Any]] = set()
-        self.unqueued = Queues()
+        certificates = CertificateLoader(config)
+        self.loop = EventLoop()
+        self.router = Router(self.loop, config, certificates, current_runtime().log, self._wake_calls)
+        self.calls: set[BackgroundCall[Any]] = set()
+        self.send_order = SendOrder()
         """Requests that the server has not yet queued or decided."""
-        self.pollers: WeakValueDictionary[tuple[str, ...], Semaphore] = WeakValueDictionary()
+        self.poll_limiters: WeakValueDictionary[tuple[str, ...], Semaphore] = WeakValueDictionary()
         """Limits how many waits poll the same rate limiters."""
         self.closing = False
-        self.closed, self.holder_stopped = Latch(), Signal()
-        self.may_explain, self.may_warn = _Budget().take, _Budget().take
+        self.closed, self.holder_stopped = Latch(), Condition()
+        self.may_explain, self.may_warn = _TokenBucket().try_take, _TokenBucket().try_take
         self._pid = os.getpid()
-        self._sessions: dict[Link, Session] = {}
-        self._watch_streams: dict[Link, WatchStream] = {}
-        self.loop.start(self._on_end)
-        cores.add(self)
+        self._sessions: dict[ClusterLink, Session] = {}
+        self._watch_streams: dict[ClusterLink, WatchStream] = {}
+        self.loop.start(self._on_loop_exit)
+        live_cores.add(self)
         if "multiprocessing.util" in sys.modules and sys.modules["multiprocessing"].parent_process():  # its children skip atexit
             sys.modules["multiprocessing.util"].Finalize(None, _at_child_exit, exitpriority=-1000)
 
-    def inherited(self) -> bool:
+    def is_inherited(self) -> bool:
         return self._pid != os.getpid()
 
     def post(self, function: Callable[[], object]) -> None:
         """Runs a function in the background thread. That thread does not exist in a forked child."""
-        if not self.inherited():
-            self.loop.call(function)
+        if not self.is_inherited():
+            self.loop.call_soon(function)
 
-    def submit(self, call: Call[Any], task: Callable[[], Task]) -> None:
+    def submit(self, call: BackgroundCall[Any], task: Callable[[], Task]) -> None:
         self.calls.add(call)  # before checking `closing`, so that either this call or `close` sees the other
         if self.closing:
             self.calls.discard(call)
             raise Closed("the client is closed", "closed")
         self.post(lambda: self.loop.spawn(task()))
 
-    def warn(self, host: Host, message: str) -> None:
+    def warn(self, runtime: AppRuntime, message: str) -> None:
         if self.may_warn():
-            host.log(logging.WARNING, message)
+            runtime.log(logging.WARNING, message)
 
-    def watch_stream(self, link: Link) -> WatchStream:
+    def watch_stream(self, link: ClusterLink) -> WatchStream:
         return self._watch_streams.setdefault(link, WatchStream(link))
 
-    def session(self, link: Link) -> Session:
+    def session(self, link: ClusterLink) -> Session:
         """Returns the session for a cluster, opening one if necessary. Background thread only."""
         session = self._sessions.get(link)
         if session and session.is_stale():
             self.loop.spawn(session.end())
-        if not session or session.over:
+        if not session or session.is_ended:
             session = self._sessions[link] = Session(link, self.ttl, self.label, self.hostname)
         return session
 
@@ -236,22 +236,22 @@ class Core:
         for call in self.calls.copy():
             call.wake()
 
-    def holders(self) -> list[Call[Any]]:
+    def holding_calls(self) -> list[BackgroundCall[Any]]:
         return [call for call in self.calls.copy() if call.granted and not call.stopped]
 
     def close(self) -> None:
         """Starts shutting down. The sessions stay alive until the last holder has stopped."""
         if not self.closing:
             self.closing = True
-            self.post(lambda: self.loop.spawn(self._close()))
+            self.post(lambda: self.loop.spawn(self._shut_down()))
 
-    def _interrupt(self, why: str, reason: str) -> None:
+    def _interrupt_calls(self, detail: str, reason: str) -> None:
         for call in self.calls.copy():
-            call.interrupt(why, reason)
+            call.interrupt(detail, reason)
 
-    async def _close(self) -> None:
-        self._interrupt("the client is closed", "closed")
-        while self.holders():
+    async def _shut_down(self) -> None:
+        self._interrupt_calls("the client is closed", "closed")
+        while self.holding_calls():
             await self.holder_stopped.wait()
         end, pending = now() + RELEASE_TIMEOUT, set(self._sessions.values())
 
@@ -265,24 +265,24 @@ class Core:
             await sleep(0.002)
         self.loop.stopped = True
 
-    def _on_end(self, bug: BaseException | None) -> None:
+    def _on_loop_exit(self, bug: BaseException | None) -> None:
         self.closing = True
         if bug:
             trace = "".join(traceback.format_exception(type(bug), bug, bug.__traceback__))
-            self.router.home.log(logging.ERROR, f"the background thread crashed; please report this bug\n{trace}")
-        self._interrupt("the client's background thread has stopped", "closed")
-        cores.discard(self)
+            self.router.home_link.log(logging.ERROR, f"the background thread crashed; please report this bug\n{trace}")
+        self._interrupt_calls("the client's background thread has stopped", "closed")
+        live_cores.discard(self)
         self.closed.set()
 
-    def rest_before_fork(self) -> None:
+    def close_before_uwsgi_fork(self) -> None:
         """uWSGI forks without running Python's fork hooks, and the worker hangs if another thread was waiting for the GIL."""
         uwsgi = sys.modules.get("uwsgi")
         if uwsgi and uwsgi.worker_id() == 0 and not uwsgi.mule_id() and all(call.stopped for call in self.calls.copy()):
             self.close()
-            self.closed.wait(CLOSE_TIMEOUT, THREADS)
-            Latch().wait(0.01, THREADS)  # let the thread finish
+            self.closed.wait(CLOSE_TIMEOUT, THREAD_RUNTIME)
+            Latch().wait(0.01, THREAD_RUNTIME)  # let the thread finish
 
-    def disown(self, *, just_forked: bool) -> None:
+    def abandon_after_fork(self, *, just_forked: bool) -> None:
         """A forked child holds none of its parent's locks, and must not use its connections."""
         self.loop.stopped = True
         while self.loop.sockets:
@@ -291,36 +291,36 @@ class Core:
                 sock.close()
             else:
                 sock.detach()  # the application may have closed the descriptor and reused its number
-        self._interrupt("it belongs to the parent process", "forked")
+        self._interrupt_calls("it belongs to the parent process", "forked")
 
-    def exit(self) -> None:
+    def release_at_exit(self) -> None:
         """Releases all locks. If an open block, a thread or a child process may be using them, they are left to expire."""
-        alone = all(thread is threading.current_thread() or thread.name == "lockstep" for thread in threading.enumerate())
+        is_only_thread = all(thread is threading.current_thread() or thread.name == "lockstep" for thread in threading.enumerate())
         if "multiprocessing" in sys.modules and sys.modules["multiprocessing"].active_children():  # its exit hook may run later
-            alone = False
+            is_only_thread = False
         for call in self.calls.copy():
-            if not call.granted or (alone and not call.in_block):
+            if not call.granted or (is_only_thread and not call.in_block):
                 call.stop()
-        if not self.holders():
+        if not self.holding_calls():
             self.close()
-            self.closed.wait(CLOSE_TIMEOUT, THREADS)
+            self.closed.wait(CLOSE_TIMEOUT, THREAD_RUNTIME)
             return
         end = now() + RELEASE_TIMEOUT
         while now() < end and any(call.stopped for call in self.calls.copy()):
-            Latch().wait(0.01, THREADS)
+            Latch().wait(0.01, THREAD_RUNTIME)
 
 
 def _after_fork() -> None:
-    for core in cores.copy():
-        core.disown(just_forked=True)
+    for core in live_cores.copy():
+        core.abandon_after_fork(just_forked=True)
 
 
 @atexit.register
 def _at_exit() -> None:
     try:
-        for core in cores.copy():
-            if not core.inherited():
-                core.exit()
+        for core in live_cores.copy():
+            if not core.is_inherited():
+                core.release_at_exit()
     except KeyboardInterrupt:
         pass
 

@@ -53,20 +53,20 @@ class Exhausted(Rejected):
     """The request exceeds a quota or a limit."""
 
 
-_BY_REASON: dict[str, type[Error]] = {
+_ERRORS_BY_REASON: dict[str, type[Error]] = {
     "": Unavailable, "not_bound": Unavailable, "too_slow": Unavailable, "deadlock": Deadlock, "wait_die": Deadlock,
     "version_mismatch": ValueChanged, "moved": Rejected, "moving": Rejected, "adopted": NotAcquired,
     "already_run": Rejected, "run_active": Rejected, "run_unknown": Rejected, "run_too_old": RunRejected,
 }
-_BY_CODE: dict[str, type[Error]] = {
+_ERRORS_BY_CODE: dict[str, type[Error]] = {
     "unauthenticated": Denied, "permission_denied": Denied, "aborted": NotAcquired, "resource_exhausted": Exhausted,
     "invalid_argument": Rejected, "failed_precondition": Rejected, "not_found": Rejected,
 }
 
 
-def error_for(code: str, message: str, reason: str) -> Error:
+def error_from_code(code: str, message: str, reason: str) -> Error:
     """Maps a Connect error code to a client error."""
-    return _BY_REASON.get(reason, _BY_CODE.get(code, Unavailable))(message, reason)
+    return _ERRORS_BY_REASON.get(reason, _ERRORS_BY_CODE.get(code, Unavailable))(message, reason)
 
 
 def copy_error(error: Error) -> Error:

@@ -5,7 +5,7 @@ import sys
 from typing import Any
 
 
-def _original(module: str, name: str) -> Any:
+def _unpatched(module: str, name: str) -> Any:
     gevent, eventlet = sys.modules.get("gevent.monkey"), sys.modules.get("eventlet.patcher")
     try:
         if eventlet and eventlet.already_patched:
@@ -15,11 +15,11 @@ def _original(module: str, name: str) -> Any:
         return None
 
 
-start_thread = _original("_thread", "start_new_thread")
-allocate_lock = _original("_thread", "allocate_lock")
-thread_id = _original("_thread", "get_ident")
-poll = _original("select", "poll")
-select = _original("select", "select")
+start_thread = _unpatched("_thread", "start_new_thread")
+allocate_lock = _unpatched("_thread", "allocate_lock")
+thread_id = _unpatched("_thread", "get_ident")
+poll = _unpatched("select", "poll")
+select = _unpatched("select", "select")
 # Neither library patches the module below `socket`.
 sockets: Any = importlib.import_module("_socket")
 

@@ -11,20 +11,20 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 
-from ._claim import Claim
 from ._clock import now
 from ._errors import Error, LockLost, NotAcquired, RunRejected
 from ._grant import Grant
-from ._host import blocking, logger
 from ._http import Json
 from ._lock import Lock
-from ._request import Request, WaitingRequest
-from ._runs import RunID, Schedule, query, run_of, time_of
-from ._terms import DAY, DECADE, Seconds, check_flags, check_wait, seconds
+from ._lock_call import LockCall
+from ._lock_spec import DAY, DECADE, Seconds, check_flags, check_seconds, check_wait
+from ._request import RoutedRequest, WaitingRequest
+from ._runs import RunID, Schedule, build_run_query, parse_run, parse_timestamp
+from ._runtime import logger, make_blocking
 
-_SUCCEEDED, _FAILED = "RUN_STATE_SUCCEEDED", "RUN_STATE_FAILED"
+_STATE_SUCCEEDED, _STATE_FAILED = "RUN_STATE_SUCCEEDED", "RUN_STATE_FAILED"
 
-_RESOLVE_WAIT = 3600.0  # how long to wait for a cluster that has not reported the next scheduled time yet
+_RESOLVE_TIMEOUT = 3600.0  # how long to wait for a cluster that has not reported the next scheduled time yet
 _LATE_START_LIMIT = 10.0  # how soon a run must start if the call was made after the next scheduled time
 
 _run_id: ContextVar[str] = ContextVar("lockstep.run_id")
@@ -35,80 +35,78 @@ def current_run_id() -> str:
     return _run_id.get()
 
 
-class _HolderRequest(Request):
+class _HolderRequest(RoutedRequest):
     """Retries for as long as the grant is valid."""
 
     def __init__(self, grant: Grant, method: str, body: Json) -> None:
-        self._claim = grant._claim
-        super().__init__(self._claim.core, method, body)
+        self._call = grant._call
+        super().__init__(self._call.core, method, body)
 
     def deadline(self) -> float:
-        return super().deadline() if self._claim.problem() else math.inf
+        return super().deadline() if self._call.invalid_error() else math.inf
 
-    def wanted(self) -> bool:
-        return not self.stopped and not self._claim.problem()
+    def is_wanted(self) -> bool:
+        return not self.stopped and not self._call.invalid_error()
 
 
-class _Finish(_HolderRequest):
+class _FinishRunRequest(_HolderRequest):
     """Continues after a loss or a cancellation, because the job has already ended."""
 
-    def wanted(self) -> bool:
+    def is_wanted(self) -> bool:
         return now() < self.deadline()
 
 
-class Attempt:
-    """One call of `once` or `once_async`."""
-
+class OnceCall:
     def __init__(self, lock: Lock, run_id: RunID, wait: Seconds | None, *, retry: bool, rerun: bool, retention: Seconds | None) -> None:
         check_flags(retry=retry, rerun=rerun)
-        retention_ms = 0 if retention is None else round(seconds("retention", retention, 0.001, DECADE) * 1000)
+        retention_ms = 0 if retention is None else round(check_seconds("retention", retention, 0.001, DECADE) * 1000)
         self._options = {"retry": retry, "rerun": rerun, "retentionMs": retention_ms}
         self._lock = lock
-        self._query = query(lock._terms.paths[0], run_id)
+        self._query = build_run_query(lock._spec.paths[0], run_id)
         self._is_scheduled = isinstance(run_id, Schedule)
-        self._waits_until_next = self._is_scheduled and wait is None
-        self._wait = _RESOLVE_WAIT if self._waits_until_next else check_wait(wait)
-        self._start_by, self._skip_warning = math.inf, ""
-        self._enclosing: list[Claim] = []
-        self._finish: _Finish | None = None
+        self._waits_until_next_run = self._is_scheduled and wait is None
+        self._wait_limit = _RESOLVE_TIMEOUT if self._waits_until_next_run else check_wait(wait)
+        self._start_deadline, self._skip_warning = math.inf, ""
+        self._enclosing_calls: list[LockCall] = []
+        self._finish_request: _FinishRunRequest | None = None
         self._succeeded = False
 
     def run(self, job: Callable[[Grant], object]) -> bool:
         _check_job(job)
         if inspect.iscoroutinefunction(job) or inspect.iscoroutinefunction(type(job).__call__):
             raise TypeError("the job is an `async def`: use once_async")
-        if not blocking(self._is_due)():
+        if not make_blocking(self._resolve_and_check_due)():
             return False
         while True:
-            with self._retrying_lost_start():
+            with self._retry_if_lost_before_start():
                 return self._run_locked(job)
 
     def _run_locked(self, job: Callable[[Grant], object]) -> bool:
-        with self._ignoring_late_loss(), self._lock as grant:
-            if not blocking(self._start)(grant):
+        with self._ignore_loss_after_success(), self._lock as grant:
+            if not make_blocking(self._start_run)(grant):
                 return False
             try:
-                with self._running(grant):
+                with self._track_job_outcome(grant):
                     _check_result(job(grant))
             finally:
-                blocking(self._wait_until_recorded)()
+                make_blocking(self._wait_until_recorded)()
         return True
 
     async def run_async(self, job: Callable[[Grant], Awaitable[object]]) -> bool:
         _check_job(job)
-        if not await self._is_due():
+        if not await self._resolve_and_check_due():
             return False
         while True:
-            with self._retrying_lost_start():
+            with self._retry_if_lost_before_start():
                 return await self._run_locked_async(job)
 
     async def _run_locked_async(self, job: Callable[[Grant], Awaitable[object]]) -> bool:
-        with self._ignoring_late_loss():
+        with self._ignore_loss_after_success():
             async with self._lock as grant:
-                if not await self._start(grant):
+                if not await self._start_run(grant):
                     return False
                 try:
-                    with self._running(grant):
+                    with self._track_job_outcome(grant):
                         result = job(grant)
                         _check_result(await result if inspect.isawaitable(result) else result)
                 finally:
@@ -116,34 +114,34 @@ class Attempt:
         await self._wait_until_recorded()  # a late loss cancels the first wait
         return True
 
-    async def _is_due(self) -> bool:
+    async def _resolve_and_check_due(self) -> bool:
         """Resolves the run ID up front, so that it cannot change while waiting for the lock."""
         core = self._lock._get_core()
-        if outer := self._lock._outer(core):
-            self._enclosing = outer.stack()
-        began = time.time()
-        request = WaitingRequest(core, "RunService/GetRun", self._query, self._wait)
-        request.terms = request.terms._replace(campaign=self._is_scheduled)  # a campaign keeps waiting during outages
-        status = await request.send(self._enclosing)
+        if outer := self._lock._find_outer_call(core):
+            self._enclosing_calls = outer.call_chain()
+        started_at = time.time()
+        request = WaitingRequest(core, "RunService/GetRun", self._query, self._wait_limit)
+        request.spec = request.spec._replace(waits_out_outages=self._is_scheduled)
+        status = await request.send(self._enclosing_calls)
         self._query = {"path": self._query["path"], "id": status["id"]}
         self._skip_warning = status.get("skipWarning", "")
-        if status.get("run", {}).get("state") == _SUCCEEDED and not self._options["rerun"]:
-            self._report_skip()
+        if status.get("run", {}).get("state") == _STATE_SUCCEEDED and not self._options["rerun"]:
+            self._log_skip_warning()
             return False
-        self._deadline = began + self._wait
-        if self._waits_until_next:
-            self._deadline = min(time_of(status["nextTime"]).timestamp(), began + 30 * DAY)
-            self._start_by = self._deadline if self._deadline > began else began + _LATE_START_LIMIT
+        self._deadline = started_at + self._wait_limit
+        if self._waits_until_next_run:
+            self._deadline = min(parse_timestamp(status["nextTime"]).timestamp(), started_at + 30 * DAY)
+            self._start_deadline = self._deadline if self._deadline > started_at else started_at + _LATE_START_LIMIT
         self._prepare_request()
         return True
 
     def _prepare_request(self) -> None:
-        wait = max(self._deadline - time.time(), 0) if self._is_scheduled else self._wait
-        self._lock._terms = self._lock._terms._replace(wait=wait, campaign=self._is_scheduled)
+        wait = max(self._deadline - time.time(), 0) if self._is_scheduled else self._wait_limit
+        self._lock._spec = self._lock._spec._replace(wait=wait, waits_out_outages=self._is_scheduled)
         self._nonce, self._is_starting = os.urandom(16).hex(), False
 
     @contextmanager
-    def _retrying_lost_start(self) -> Iterator[None]:
+    def _retry_if_lost_before_start(self) -> Iterator[None]:
         """Lets a scheduled run wait again if it lost its lock before the job was called."""
         try:
             yield
@@ -152,15 +150,15 @@ class Attempt:
                 raise
             self._prepare_request()
 
-    def _report_skip(self) -> None:
+    def _log_skip_warning(self) -> None:
         if self._skip_warning:
             logger.warning("%s: %s", self._query["path"], self._skip_warning)
 
-    async def _start(self, grant: Grant) -> bool:
+    async def _start_run(self, grant: Grant) -> bool:
         """Returns False if the run succeeded while this call was waiting for the lock."""
-        if time.time() > self._start_by:
+        if time.time() > self._start_deadline:
             raise NotAcquired(f"not running {self._query['id']!r} of {grant.path}: the next scheduled time has passed", "timed_out")
-        core, self._is_starting = grant._claim.core, True
+        core, self._is_starting = grant._call.core, True
         body = {**self._query, **self._options, "token": grant.token, "nonce": self._nonce, "host": core.hostname}
         try:
             await _HolderRequest(grant, "RunService/StartRun", body).wait()
@@ -171,18 +169,18 @@ class Attempt:
                 raise LockLost(str(error), error.reason) from None
             if error.reason != "already_run":
                 raise
-            status = await Request(core, "RunService/GetRun", self._query).wait()
+            status = await RoutedRequest(core, "RunService/GetRun", self._query).wait()
             if "run" not in status:
                 raise
-        run = run_of(status["run"])
+        run = parse_run(status["run"])
         if run.state == "succeeded":
-            self._report_skip()
+            self._log_skip_warning()
             return False
         reason, problem = ("failed", "has failed") if run.state == "failed" else ("unfinished", "was started and never finished")
         raise RunRejected(f"not running {run.id!r} of {run.path}: the run {problem} on {run.host}; pass retry=True to rerun", reason)
 
     @contextmanager
-    def _running(self, grant: Grant) -> Iterator[None]:
+    def _track_job_outcome(self, grant: Grant) -> Iterator[None]:
         """Wraps the job and records its outcome. A cancellation or signal leaves the run unfinished."""
         grant.check()  # if the start was slow, the next holder may already be running
         self._is_starting = False
@@ -190,37 +188,37 @@ class Attempt:
         try:
             yield
         except (Exception, SystemExit) as error:
-            if isinstance(error, SystemExit) and _from_signal_handler(error):
+            if isinstance(error, SystemExit) and _is_from_signal_handler(error):
                 raise
             if isinstance(error, SystemExit) and error.code in (0, None):
-                self._report(grant, _SUCCEEDED)
+                self._send_outcome(grant, _STATE_SUCCEEDED)
             else:
                 with suppress(Error):  # the job's error matters more
-                    self._report(grant, _FAILED)
+                    self._send_outcome(grant, _STATE_FAILED)
             raise
         finally:
             _run_id.reset(before)
-        self._report(grant, _SUCCEEDED)
+        self._send_outcome(grant, _STATE_SUCCEEDED)
 
-    def _report(self, grant: Grant, outcome: str) -> None:
+    def _send_outcome(self, grant: Grant, outcome: str) -> None:
         # The job may have returned early if its lock or an enclosing lock was lost.
         grant.check()
-        for claim in self._enclosing:
-            if loss := claim.loss():
+        for call in self._enclosing_calls:
+            if loss := call.loss_error():
                 raise loss
-        self._finish = _Finish(grant, "RunService/FinishRun", {**self._query, "nonce": self._nonce, "outcome": outcome})
-        self._succeeded = outcome == _SUCCEEDED
+        self._finish_request = _FinishRunRequest(grant, "RunService/FinishRun", {**self._query, "nonce": self._nonce, "outcome": outcome})
+        self._succeeded = outcome == _STATE_SUCCEEDED
 
     async def _wait_until_recorded(self) -> None:
         try:
-            if self._finish:
-                await self._finish.wait()
+            if self._finish_request:
+                await self._finish_request.wait()
         except Error as error:
             if self._succeeded:
                 raise type(error)(f"the job succeeded, but recording its outcome failed: {error}", error.reason) from None
 
     @contextmanager
-    def _ignoring_late_loss(self) -> Iterator[None]:
+    def _ignore_loss_after_success(self) -> Iterator[None]:
         """It is harmless to lose the lock after the job returns."""
         try:
             yield
@@ -229,7 +227,7 @@ class Attempt:
                 raise
 
 
-def _from_signal_handler(error: BaseException) -> bool:
+def _is_from_signal_handler(error: BaseException) -> bool:
     """SIGTERM handlers often call sys.exit(0). A handler is recognized by its argument, the frame that it interrupted."""
     frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
     for caller, frame in zip(frames, frames[1:]):

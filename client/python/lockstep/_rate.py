@@ -12,16 +12,16 @@ from dataclasses import dataclass
 from operator import itemgetter
 
 from ._clock import now
-from ._core import RELEASE_TIMEOUT, Core
+from ._core import RELEASE_TIMEOUT, ClientCore
 from ._errors import Error, NotAcquired
-from ._host import blocking
 from ._http import Json
+from ._lock_spec import DECADE, Seconds, check_paths, check_seconds, check_wait
 from ._loop import Semaphore
-from ._request import Request, WaitingRequest
-from ._terms import DECADE, Seconds, check_paths, check_wait, seconds
+from ._request import RoutedRequest, WaitingRequest
+from ._runtime import make_blocking
 
 _MAX_PERMITS = 10**15
-_MAX_PLAIN_KEY = 1024  # longer keys are sent as hashes, so that end users cannot make a request large or invalid
+_MAX_UNHASHED_KEY_BYTES = 1024  # longer keys are sent as hashes, so that end users cannot make a request large or invalid
 _HASH_PREFIX = "lockstep-sha256:"
 _MAX_POLLERS = 1000  # more would not fit in the server's queue, and would use up the request quota
 
@@ -43,7 +43,7 @@ class RateResult:
 class RateLimiter:
     """A handle for one token bucket. Threads, tasks and forked processes may share it."""
 
-    def __init__(self, get_core: Callable[[], Core], limit: Json) -> None:
+    def __init__(self, get_core: Callable[[], ClientCore], limit: Json) -> None:
         self._get_core, self._limit = get_core, limit
 
     def for_key(self, key: str) -> RateLimiter:
@@ -55,25 +55,25 @@ class RateLimiter:
         if not isinstance(key, str):
             raise TypeError(f"key must be a str, not {type(key).__name__}")
         key = re.sub("[\ud800-\udfff]", lambda lone: f"\ufffd{ord(lone[0]):x}", key)  # UTF-8 has no surrogates
-        if len(key.encode()) > _MAX_PLAIN_KEY or key.startswith(_HASH_PREFIX):
+        if len(key.encode()) > _MAX_UNHASHED_KEY_BYTES or key.startswith(_HASH_PREFIX):
             key = _HASH_PREFIX + hashlib.sha256(key.encode()).hexdigest()
         return RateLimiter(self._get_core, {**self._limit, "key": key})
 
     def cost(self, permits: int) -> Charge:
         """Returns a charge for `Client.take_all`."""
-        return Charge(self, _count("the cost", permits, self._limit["burst"]))
+        return Charge(self, _check_count("the cost", permits, self._limit["burst"]))
 
     async def take_async(self, permits: int = 1, *, wait: Seconds | None = 0) -> RateResult:
         """Consumes permits, or denies the request immediately if they would not be available within `wait`."""
         return await take_all(self._get_core, [self.cost(permits)], wait)
 
-    take = blocking(take_async)
+    take = make_blocking(take_async)
 
     async def allow_async(self, permits: int = 1) -> bool:
         """Consumes permits if they are available immediately."""
         return (await self.take_async(permits)).allowed
 
-    allow = blocking(allow_async)
+    allow = make_blocking(allow_async)
 
     async def wait_async(self, permits: int = 1, *, wait: Seconds | None = None) -> None:
         """Waits for permits in FIFO order. Raises NotAcquired as soon as it is clear that `wait` would be exceeded."""
@@ -81,22 +81,22 @@ class RateLimiter:
         if not result:
             raise NotAcquired(f"{self._limit['path']}: rate limit exceeded, retry after {result.retry_after} s", "rate_limited")
 
-    wait = blocking(wait_async)
+    wait = make_blocking(wait_async)
 
     async def peek_async(self) -> RateResult:
         """Returns whether one permit is available and how many remain, without consuming any or creating a bucket."""
         body = {**self._limit, "peek": True}
-        return _result_of(await Request(self._get_core(), "RateLimitService/Take", body).wait())
+        return _parse_rate_result(await RoutedRequest(self._get_core(), "RateLimitService/Take", body).wait())
 
-    peek = blocking(peek_async)
+    peek = make_blocking(peek_async)
 
     async def reset_async(self) -> None:
         """Refills the bucket. Other keys and periods are not affected."""
         body = {name: self._limit[name] for name in ("path", "key", "periodMs")}
         body["requestId"] = os.urandom(16).hex()
-        await Request(self._get_core(), "RateLimitService/Reset", body, stays=True).wait()
+        await RoutedRequest(self._get_core(), "RateLimitService/Reset", body, pin_once_sent=True).wait()
 
-    reset = blocking(reset_async)
+    reset = make_blocking(reset_async)
 
 
 @dataclass(frozen=True)
@@ -108,85 +108,85 @@ class Charge:
 
 
 def check_limit(path: str, rate: int, period: Seconds, burst: int | None) -> Json:
-    period_ns = round(seconds("period", period, 0.001, DECADE) * 1e9)
+    period_ns = round(check_seconds("period", period, 0.001, DECADE) * 1e9)
     return {
         "path": check_paths(path)[0],
         "key": "",
-        "rate": _count("rate", rate, _MAX_PERMITS),
+        "rate": _check_count("rate", rate, _MAX_PERMITS),
         "periodMs": math.ceil(period_ns / 1_000_000),  # rounding down would raise the rate
-        "burst": rate if burst is None else _count("burst", burst, _MAX_PERMITS),
+        "burst": rate if burst is None else _check_count("burst", burst, _MAX_PERMITS),
     }
 
 
-def _count(name: str, value: int, most: int) -> int:
+def _check_count(name: str, value: int, maximum: int) -> int:
     if type(value) is not int:
         raise TypeError(f"{name} must be an integer")
-    if not 1 <= value <= most:
-        raise ValueError(f"{name} is {value}: must be between 1 and {most}")
+    if not 1 <= value <= maximum:
+        raise ValueError(f"{name} is {value}: must be between 1 and {maximum}")
     return value
 
 
-async def take_all(get_core: Callable[[], Core], charges: Sequence[Charge], wait: Seconds | None) -> RateResult:
+async def take_all(get_core: Callable[[], ClientCore], charges: Sequence[Charge], wait: Seconds | None) -> RateResult:
     if not charges or not all(isinstance(charge, Charge) and charge.limiter._get_core == get_core for charge in charges):
         raise TypeError("take_all needs charges from this client's limiters, such as limiter.cost(1)")
     limits = [{**charge.limiter._limit, "cost": charge.permits} for charge in charges]
-    return _result_of(await _Take(get_core(), limits, check_wait(wait)).send())
+    return _parse_rate_result(await _TakePermitsCall(get_core(), limits, check_wait(wait)).send())
 
 
-def _result_of(response: Json) -> RateResult:
+def _parse_rate_result(response: Json) -> RateResult:
     return RateResult(response["allowed"], int(response["remaining"]), response["retryAfterMs"] / 1000)
 
 
-class _Take(WaitingRequest):
+class _TakePermitsCall(WaitingRequest):
     """Polls until the server allows or denies the request."""
 
-    stays = True  # only the cluster that charged a request can deduplicate a retry
+    pin_once_sent = True  # only the cluster that charged a request can deduplicate a retry
 
-    def __init__(self, core: Core, limits: list[Json], wait: float) -> None:
+    def __init__(self, core: ClientCore, limits: list[Json], wait: float) -> None:
         first, *others = sorted(limits, key=itemgetter("path"))  # the server routes by the smallest path
         body = {**first, "additionalLimits": others, "requestId": os.urandom(16).hex(), "poll": True}
         super().__init__(core, "RateLimitService/Take", body, wait)
-        self._limiters = tuple({f"rate {limit['path']} {limit['periodMs']} {limit['key']}" for limit in limits})
-        self._poll_at = -math.inf
+        self._limiter_keys = tuple({f"rate {limit['path']} {limit['periodMs']} {limit['key']}" for limit in limits})
+        self._next_poll_at = -math.inf
 
-    def heard_at(self) -> float:
-        return max(super().heard_at(), self._poll_at)  # the pause between polls is not an outage
+    def last_progress_at(self) -> float:
+        return max(super().last_progress_at(), self._next_poll_at)  # the pause between polls is not an outage
 
     async def acquire(self) -> None:
-        if self.terms.wait < math.inf:
+        if self.spec.wait < math.inf:
             await self._wait_for_decision()
             return
-        self._poll_at = math.inf
-        async with self.core.pollers.setdefault(self._limiters, Semaphore(_MAX_POLLERS)):
-            self._poll_at = now()
-            if self.wanted():
+        self._next_poll_at = math.inf
+        async with self.core.poll_limiters.setdefault(self._limiter_keys, Semaphore(_MAX_POLLERS)):
+            self._next_poll_at = now()
+            if self.is_wanted():
                 await self._wait_for_decision()
 
     async def _wait_for_decision(self) -> None:
-        self.core.unqueued.enter(self, self._limiters)
-        while self.wanted() and self._wait_left() and self.core.unqueued.blocker(self):
-            await self.holding.changed.wait(self._wait_left())
-        if not self._wait_left():  # no need to queue, so let later calls proceed
-            self.core.unqueued.leave(self)
+        self.core.send_order.enqueue(self, self._limiter_keys)
+        while self.is_wanted() and self._wait_time_left() and self.core.send_order.find_blocker(self):
+            await self.record.changed.wait(self._wait_time_left())
+        if not self._wait_time_left():  # no need to queue, so let later calls proceed
+            self.core.send_order.dequeue(self)
         try:
             while await self._poll():
-                while self.wanted() and now() < self._poll_at:
-                    await self.holding.changed.wait(self._poll_at - now())
+                while self.is_wanted() and now() < self._next_poll_at:
+                    await self.record.changed.wait(self._next_poll_at - now())
         except Error:
-            if self.stopped and self.terms.wait:
+            if self.stopped and self.spec.wait:
                 await self._withdraw()
             raise
 
     async def _poll(self) -> bool:
         """Returns whether the request is still queued."""
-        left = self._wait_left()
+        left = self._wait_time_left()
         self.body["waitMs"] = -1 if left == math.inf else math.ceil(min(left, 2e6) * 1000)
         try:
             await super().acquire()
         finally:
-            self.core.unqueued.leave(self)
+            self.core.send_order.dequeue(self)
         self.target.link.progress_at, self.target.rejection = now(), None
-        self._poll_at = now() + min(self.response["retryAfterMs"] / 1000, self._wait_left())
+        self._next_poll_at = now() + min(self.response["retryAfterMs"] / 1000, self._wait_time_left())
         return bool(self.response.get("queued"))
 
     async def _withdraw(self) -> None:
@@ -194,5 +194,5 @@ class _Take(WaitingRequest):
         with suppress(Error):  # the queue entry expires anyway
             await self.target.link.call(self.method, {**self.body, "withdraw": True}, lambda: now() < end)
 
-    def _wait_left(self) -> float:
-        return max(self.began + self.terms.wait - now(), 0)
+    def _wait_time_left(self) -> float:
+        return max(self.started_at + self.spec.wait - now(), 0)

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from ._http import Json
-from ._link import Link, Wanted
+from ._link import ClusterLink, WantedCheck
 from ._session import Session
 
 
@@ -49,55 +49,57 @@ class LockState(NamedTuple):
     value: Value
 
 
-def value_of(message: Json) -> Value:
+def parse_value(message: Json) -> Value:
     value = message.get("value", {})
     return Value(base64.b64decode(value.get("data", "")), int(value.get("version", 0)), int(value.get("grantToken", 0)))
 
 
-def leader_of(value: Value) -> Leader | None:
+def leader_from_value(value: Value) -> Leader | None:
     return Leader(value.data.decode(errors="replace"), value.token) if value.token else None
 
 
-def _party(explanation: Json, sessions: dict[str, Json], of: Json) -> Party:
-    session = sessions.get(of.get("session", ""), {})
-    seconds = max(int(explanation["lock"].get("nowNs", 0)) - int(of.get("grantedAtNs", of.get("queuedAtNs", 0))), 0) / 1e9
+def _parse_party(explanation: Json, sessions: dict[str, Json], message: Json) -> Party:
+    session = sessions.get(message.get("session", ""), {})
+    seconds = max(int(explanation["lock"].get("nowNs", 0)) - int(message.get("grantedAtNs", message.get("queuedAtNs", 0))), 0) / 1e9
     label, principal = session.get("label", ""), session.get("principal", "")
-    return Party(label, principal, of["mode"][5:].lower(), seconds, int(of.get("token", 0)), of.get("link", ""))
+    return Party(label, principal, message["mode"][5:].lower(), seconds, int(message.get("token", 0)), message.get("link", ""))
 
 
-async def _explain(link: Link, path: str, limit: int, wanted: Wanted) -> tuple[Json, Callable[[Json], Party]]:
-    found = (await link.call("LockService/Explain", {"path": path, "limit": limit}, wanted))["explanation"]
-    sessions = {session["session"]: session for session in found.get("sessions", ())}
-    return found, lambda of: _party(found, sessions, of)
+async def _fetch_explanation(link: ClusterLink, path: str, limit: int, is_wanted: WantedCheck) -> tuple[Json, Callable[[Json], Party]]:
+    explanation = (await link.call("LockService/Explain", {"path": path, "limit": limit}, is_wanted))["explanation"]
+    sessions = {session["session"]: session for session in explanation.get("sessions", ())}
+    return explanation, lambda message: _parse_party(explanation, sessions, message)
 
 
-async def explain(link: Link, path: str, wanted: Wanted) -> LockState:
-    found, party = await _explain(link, path, 100, wanted)
-    waiters = [party(one["waiter"]) for one in found.get("waiters", ())]
-    return LockState([party(grant) for grant in found["lock"].get("holders", ())], waiters, value_of(found["lock"]))
+async def explain(link: ClusterLink, path: str, is_wanted: WantedCheck) -> LockState:
+    explanation, parse_party = await _fetch_explanation(link, path, 100, is_wanted)
+    waiters = [parse_party(item["waiter"]) for item in explanation.get("waiters", ())]
+    return LockState([parse_party(grant) for grant in explanation["lock"].get("holders", ())], waiters, parse_value(explanation["lock"]))
 
 
-async def name_holders(link: Link, paths: tuple[str, ...], wanted: Wanted) -> str:
+async def describe_blocker(link: ClusterLink, paths: tuple[str, ...], is_wanted: WantedCheck) -> str:
     """Returns an error message suffix describing the first blocking holder, if any."""
     for path in (*paths[:4], paths[0].rpartition("/")[0]):
-        found, party = await _explain(link, path, 1, wanted)
-        obstacles = [one for waiter in found.get("waiters", ()) for one in waiter.get("blockers", ())]
-        for grant in (*found["lock"].get("holders", ()), *(one["holder"] for one in obstacles if "holder" in one)):
-            holder = party(grant)
+        explanation, parse_party = await _fetch_explanation(link, path, 1, is_wanted)
+        blockers = [item for waiter in explanation.get("waiters", ()) for item in waiter.get("blockers", ())]
+        for grant in (*explanation["lock"].get("holders", ()), *(item["holder"] for item in blockers if "holder" in item)):
+            holder = parse_party(grant)
             return f"; {grant.get('path', path)} has been held for {holder.seconds:.0f} s by {holder.label or 'a closed session'}"
     return ""
 
 
-async def get_value(link: Link, path: str, wanted: Wanted) -> Value:
-    return value_of((await link.call("LockService/GetLock", {"path": path}, wanted))["lockInfo"].get("lock", {}))
+async def get_value(link: ClusterLink, path: str, is_wanted: WantedCheck) -> Value:
+    return parse_value((await link.call("LockService/GetLock", {"path": path}, is_wanted))["lockInfo"].get("lock", {}))
 
 
-async def set_value(session: Session, path: str, data: bytes, conditions: Json, wanted: Wanted, wanted_here: Wanted | None = None) -> int:
-    """wanted_here only applies until the write is sent. Rerouting it after that could apply it twice."""
+async def set_value(
+    session: Session, path: str, data: bytes, conditions: Json, is_wanted: WantedCheck, is_wanted_here: WantedCheck | None = None
+) -> int:
+    """is_wanted_here only applies until the write is sent. Rerouting it after that could apply it twice."""
     body = {"path": path, "data": base64.b64encode(data).decode(), **conditions}
-    session.writing += 1
+    session.pending_writes += 1
     try:
-        await session.until_open(wanted_here or wanted)
-        return int((await session.send("LockService/SetValue", body, wanted))["valueSet"].get("version", 0))
+        await session.wait_until_open(is_wanted_here or is_wanted)
+        return int((await session.send_sequenced("LockService/SetValue", body, is_wanted))["valueSet"].get("version", 0))
     finally:
-        session.writing -= 1
+        session.pending_writes -= 1

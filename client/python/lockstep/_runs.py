@@ -7,10 +7,10 @@ from typing import NamedTuple, Union
 
 from ._errors import Error
 from ._http import Json
-from ._link import Link, Wanted
-from ._router import MOVES, Router, pause
-from ._routes import Table, is_covered
-from ._terms import check_paths
+from ._link import ClusterLink, WantedCheck
+from ._lock_spec import check_paths
+from ._router import MOVE_REASONS, Router, back_off
+from ._routes import RoutingTable, is_covered_exactly_once
 
 
 class Schedule(NamedTuple):
@@ -44,12 +44,12 @@ class Run(NamedTuple):
     """In seconds, or 0 while the run is in progress."""
 
 
-def time_of(text: str) -> datetime:
+def parse_timestamp(text: str) -> datetime:
     """Parses a UTC timestamp from the server, in whole seconds."""
     return datetime.fromisoformat(text[:19] + "+00:00")  # Python 3.9 cannot parse all of RFC 3339
 
 
-def run_of(message: Json) -> Run:
+def parse_run(message: Json) -> Run:
     return Run(
         path=message["path"],
         id=message["id"],
@@ -58,47 +58,48 @@ def run_of(message: Json) -> Run:
         token=int(message["token"]),
         principal=message.get("principal", ""),
         host=message.get("host", ""),
-        start=time_of(message["startTime"]),
+        start=parse_timestamp(message["startTime"]),
         duration=int(message.get("durationMs", 0)) / 1000,
     )
 
 
-def query(path: str, run_id: RunID) -> Json:
-    """Returns the body of a GetRun request."""
+def build_run_query(path: str, run_id: RunID) -> Json:
     check_paths(path)
     if isinstance(run_id, Schedule):
         if not isinstance(run_id.cron, str) or not isinstance(run_id.time_zone, str):
             raise TypeError('cron and time_zone must be strings, as in Schedule("0 2 * * *", "Europe/Berlin")')
         start = datetime.now(timezone.utc) if run_id.start is None else run_id.start
-        return {"path": path, "schedule": run_id.cron, "timeZone": run_id.time_zone, "startTime": _timestamp(start)}
+        return {"path": path, "schedule": run_id.cron, "timeZone": run_id.time_zone, "startTime": _format_timestamp(start)}
     if not isinstance(run_id, (str, datetime)):
         raise TypeError(f"run ID must be a str, a datetime or a Schedule, not {type(run_id).__name__}")
-    return {"path": path, "id": run_id if isinstance(run_id, str) else _timestamp(run_id)}
+    return {"path": path, "id": run_id if isinstance(run_id, str) else _format_timestamp(run_id)}
 
 
-def _timestamp(time: datetime) -> str:
+def _format_timestamp(time: datetime) -> str:
     if not isinstance(time, datetime) or time.utcoffset() is None:
         raise ValueError(f"{time!r} must be a datetime with a time zone, so that all hosts agree on the instant")
     return time.astimezone(timezone.utc).isoformat()
 
 
-async def list_runs(router: Router, prefix: str, wanted: Wanted) -> list[Run]:
+async def list_runs(router: Router, prefix: str, is_wanted: WantedCheck) -> list[Run]:
     """Lists runs under the prefix in every cluster. Restarts if the routing tables are inconsistent."""
     scope, tries = (prefix, True), 0
     while True:
-        parts = [await _list_at(router, link, prefix, wanted) for link in router.links_for(scope)]
-        if is_covered(scope, [table for _, table in filter(None, parts)]):
+        parts = [await _list_cluster_runs(router, link, prefix, is_wanted) for link in router.links_for(scope)]
+        if is_covered_exactly_once(scope, [table for _, table in filter(None, parts)]):
             return sorted((run for runs, _ in filter(None, parts) for run in runs), key=lambda run: run.path)
         tries += 1
-        await pause(tries)
+        await back_off(tries)
 
 
-async def _list_at(router: Router, link: Link, prefix: str, wanted: Wanted) -> tuple[list[Run], Table | None] | None:
+async def _list_cluster_runs(
+    router: Router, link: ClusterLink, prefix: str, is_wanted: WantedCheck
+) -> tuple[list[Run], RoutingTable | None] | None:
     """Returns None if the cluster's routes change during the listing."""
 
     async def read(after: Json) -> Json:
         request = {"prefix": prefix, **after}
-        return await link.call("RunService/ListRuns", request, lambda: wanted() and link in router.links_for((prefix, True)))
+        return await link.call("RunService/ListRuns", request, lambda: is_wanted() and link in router.links_for((prefix, True)))
 
     try:
         pages = [await read({})]
@@ -106,14 +107,14 @@ async def _list_at(router: Router, link: Link, prefix: str, wanted: Wanted) -> t
             last = pages[-1]["runs"][-1]
             pages.append(await read({"afterPath": last["path"], "afterId": last["id"]}))
     except Error as error:
-        if error.reason in MOVES:
-            await router.fetch(link, replace=True)
+        if error.reason in MOVE_REASONS:
+            await router.fetch_table(link, replace=True)
         elif link in router.links_for((prefix, True)):
             raise
         return None
     routes = pages[0]["readInfo"].get("routes")
     if any(page["readInfo"].get("routes") != routes for page in pages):
         return None
-    if table := routes and Table(routes):
-        router.offer(table)
-    return [run_of(run) for page in pages for run in page.get("runs", ())], table
+    if table := routes and RoutingTable(routes):
+        router.adopt_if_newer(table)
+    return [parse_run(run) for page in pages for run in page.get("runs", ())], table

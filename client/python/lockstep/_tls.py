@@ -11,15 +11,15 @@ from typing import Any
 
 from ._clock import now
 from ._config import Config
+from ._config_files import is_pem
 from ._errors import ConfigError
-from ._files import is_pem
 
 # Allows trusting an intermediate CA without its root. The ssl module only exports this flag in Python 3.10 and later.
-_PARTIAL_CHAIN = 0x80000
+_PARTIAL_CHAIN_FLAG = 0x80000
 _RELOAD_INTERVAL = 1.0
 
 
-class Certificates:
+class CertificateLoader:
     def __init__(self, config: Config) -> None:
         import ssl  # imported lazily so that gevent can patch it first
 
@@ -29,33 +29,33 @@ class Certificates:
         self._checked_at = now()
         self._files = [value for value in (config.ca, config.cert, config.key) if value and not is_pem(value)]
         try:
-            self._loaded, self._context = self._versions(), self._load()
+            self._loaded_versions, self._context = self._file_versions(), self._load_context()
         except (OSError, ValueError, TypeError) as error:
             raise ConfigError(f"failed to load certificates {', '.join(self._files) or 'from PEM text'}: {error}") from None
 
-    def current(self) -> Any:
+    def current_context(self) -> Any:
         """Returns the SSLContext for a new connection."""
         self._checked_at = now()
         with suppress(OSError):  # the files may be mid-rotation
-            versions = self._versions()
-            if versions != self._loaded:
-                self._loaded, self._context = versions, self._load()
+            versions = self._file_versions()
+            if versions != self._loaded_versions:
+                self._loaded_versions, self._context = versions, self._load_context()
         return self._context
 
     def still_trusts(self, context: Any) -> bool:
         """Reports whether every CA of an earlier SSLContext is still trusted."""
-        current = self.current() if now() - self._checked_at >= _RELOAD_INTERVAL else self._context
+        current = self.current_context() if now() - self._checked_at >= _RELOAD_INTERVAL else self._context
         return context is current or set(context.get_ca_certs(binary_form=True)) <= set(current.get_ca_certs(binary_form=True))
 
-    def _versions(self) -> list[tuple[int, int]]:
+    def _file_versions(self) -> list[tuple[int, int]]:
         return [(info.st_ino, info.st_mtime_ns) for info in map(os.stat, self._files)]
 
-    def _load(self) -> Any:
+    def _load_context(self) -> Any:
         config, context = self._config, self.ssl.SSLContext(self.ssl.PROTOCOL_TLS_CLIENT)
-        context.verify_flags |= _PARTIAL_CHAIN
+        context.verify_flags |= _PARTIAL_CHAIN_FLAG
         context.hostname_checks_common_name = False  # many CAs don't validate the common name
         context.set_alpn_protocols(["http/1.1"])
-        with _as_file(config.ca) as ca, _as_file(config.cert) as cert, _as_file(config.key) as key:
+        with _pem_as_file(config.ca) as ca, _pem_as_file(config.cert) as cert, _pem_as_file(config.key) as key:
             context.load_verify_locations(ca)
             if cert:
                 context.load_cert_chain(cert, key, password="")
@@ -63,7 +63,7 @@ class Certificates:
 
 
 @contextmanager
-def _as_file(value: str) -> Iterator[str]:
+def _pem_as_file(value: str) -> Iterator[str]:
     """Exposes PEM text as a file, as the ssl module requires. On Linux, it is never written to disk."""
     if not is_pem(value):
         yield value
@@ -72,6 +72,6 @@ def _as_file(value: str) -> Iterator[str]:
             file.write(value.encode())
             yield f"/proc/self/fd/{file.fileno()}"
     else:
-        with tempfile.TemporaryDirectory() as folder, open(os.path.join(folder, "pem"), "wb", buffering=0) as file:
+        with tempfile.TemporaryDirectory() as directory, open(os.path.join(directory, "pem"), "wb", buffering=0) as file:
             file.write(value.encode())
-            yield os.path.join(folder, "pem")
+            yield os.path.join(directory, "pem")

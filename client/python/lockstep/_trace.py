@@ -5,29 +5,29 @@ from __future__ import annotations
 import sys
 from typing import Any
 
-from ._terms import Terms
+from ._lock_spec import LockSpec
 
 
 class AcquireSpan:
-    """Traces a lock request if the caller has an active span. Entering it returns the terms with the trace header added."""
+    """Traces a lock request if the caller has an active span. Entering it returns the spec with the trace header added."""
 
-    def __init__(self, terms: Terms) -> None:
-        self._terms = terms
+    def __init__(self, spec: LockSpec) -> None:
+        self._spec = spec
         self._api: Any = sys.modules.get("opentelemetry.trace")
         self._span: Any = None
 
-    def __enter__(self) -> Terms:
+    def __enter__(self) -> LockSpec:
         api = self._api
         # Another thread may still be importing the API.
         if not hasattr(api, "get_tracer_provider") or not api.get_current_span().get_span_context().is_valid:
-            return self._terms
-        parent, attributes = api.get_current_span(), {"lockstep.path": self._terms.paths[0]}
+            return self._spec
+        parent, attributes = api.get_current_span(), {"lockstep.path": self._spec.paths[0]}
         span = api.get_tracer("lockstep-client").start_span("lockstep.acquire", kind=api.SpanKind.CLIENT, attributes=attributes)
         if span is not parent and span.get_span_context().is_valid:  # without a global provider, the API makes no span
             self._span = span
         context = (self._span or parent).get_span_context()
         header = f"traceparent: 00-{context.trace_id:032x}-{context.span_id:016x}-{context.trace_flags:02x}\r\n"
-        return self._terms._replace(trace_header=header)
+        return self._spec._replace(trace_header=header)
 
     def __exit__(self, kind: type[BaseException] | None, error: object, traceback: object) -> None:
         if self._span is None:

@@ -7,30 +7,30 @@ from dataclasses import dataclass
 
 from ._errors import ConfigError
 
-_QUOTED = r"""'(?:[^']|'')*'|"(?:[^"\\]|\\["\\/tn \n]|\\x[0-9a-fA-F]{2}|\\u[0-9a-fA-F]{4}|\\U000[0-9a-fA-F]{5})*\""""
-_START = r"""(?![\s,\[\]{}#&*!|>'"%@`]|[-?:]\s)"""
-_WORDS = r"(?:[^\s:]|:(?=\S)|[ \t]+(?=[^\s#:]))+"
-_FLOW_WORDS = r"(?:[^\s:,\[\]{}]|:(?=[^\s,\[\]{}])|\s+(?=[^\s#:,\[\]{}]))+"
-_KEY = rf"({_QUOTED}|{_START}{_WORDS})[ \t]*:(?=\s)"
-_BLANK = re.compile(r"(?:\s|#.*)*")
+_QUOTED_SCALAR = r"""'(?:[^']|'')*'|"(?:[^"\\]|\\["\\/tn \n]|\\x[0-9a-fA-F]{2}|\\u[0-9a-fA-F]{4}|\\U000[0-9a-fA-F]{5})*\""""
+_PLAIN_START = r"""(?![\s,\[\]{}#&*!|>'"%@`]|[-?:]\s)"""
+_PLAIN_SCALAR = r"(?:[^\s:]|:(?=\S)|[ \t]+(?=[^\s#:]))+"
+_FLOW_PLAIN_SCALAR = r"(?:[^\s:,\[\]{}]|:(?=[^\s,\[\]{}])|\s+(?=[^\s#:,\[\]{}]))+"
+_MAPPING_KEY = rf"({_QUOTED_SCALAR}|{_PLAIN_START}{_PLAIN_SCALAR})[ \t]*:(?=\s)"
+_SPACE_AND_COMMENTS = re.compile(r"(?:\s|#.*)*")
 
 
 @dataclass
-class Node:
+class YamlNode:
     """A value and its source location (FILE:LINE)."""
 
-    at: str
-    value: str | list[Node] | dict[str, Node] | None = None
+    location: str
+    value: str | list[YamlNode] | dict[str, YamlNode] | None = None
 
-    def wrong(self, detail: str) -> ConfigError:
-        return ConfigError(f"{self.at}: {detail}")
+    def new_error(self, detail: str) -> ConfigError:
+        return ConfigError(f"{self.location}: {detail}")
 
 
-def parse(name: str, text: str) -> Node:
-    parser, root = _Parser(name, text + "\n"), Node(name)
-    parser.take(r"---(?=\s)")
-    parser.block(root, -1)
-    parser.take(r"\.\.\.(?=\s)")
+def parse_yaml(name: str, text: str) -> YamlNode:
+    parser, root = _Parser(name, text + "\n"), YamlNode(name)
+    parser.accept(r"---(?=\s)")
+    parser.parse_block(root, -1)
+    parser.accept(r"\.\.\.(?=\s)")
     parser.expect(r"\Z")
     return root
 
@@ -40,72 +40,72 @@ class _Parser:
 
     def __init__(self, name: str, text: str) -> None:
         self._name, self._text, self._offset = name, text, 0
-        self.take("")
+        self.accept("")
 
     def _peek(self, pattern: str) -> re.Match[str] | None:
         return re.compile(pattern).match(self._text, self._offset)
 
-    def take(self, pattern: str) -> re.Match[str] | None:
+    def accept(self, pattern: str) -> re.Match[str] | None:
         match = self._peek(pattern)
-        if match and (blank := _BLANK.match(self._text, match.end())):
+        if match and (blank := _SPACE_AND_COMMENTS.match(self._text, match.end())):
             self._offset = blank.end()
         return match
 
     def expect(self, pattern: str) -> re.Match[str]:
-        if match := self.take(pattern):
+        if match := self.accept(pattern):
             return match
-        raise self._node().wrong("invalid YAML: check the indentation, and use no anchors, tags or block scalars")
+        raise self._new_node().new_error("invalid YAML: check the indentation, and use no anchors, tags or block scalars")
 
-    def _node(self) -> Node:
+    def _new_node(self) -> YamlNode:
         line = self._text.rstrip().count("\n", 0, self._offset) + 1
-        return Node(f"{self._name}:{line}")
+        return YamlNode(f"{self._name}:{line}")
 
-    def _depth(self) -> float | None:
+    def _indentation(self) -> float | None:
         """Returns the indentation of the next token, or None if it does not start its line."""
         before = self._text[self._text.rfind("\n", 0, self._offset) + 1 : self._offset]
         if self._peek(r"\Z|\.\.\.\s"):
             return -1
         return None if before.strip(" ") else len(before) + (0.5 if self._peek(r"-\s") else 0)  # a list may align with its key
 
-    def block(self, node: Node, parent: float) -> Node:
-        depth = self._depth()
+    def parse_block(self, node: YamlNode, parent: float) -> YamlNode:
+        depth = self._indentation()
         if depth is not None and depth <= parent:
             return node
         if depth is not None and self._peek(r"-\s"):
             node.value = []
-            while self._depth() == depth:
-                item = self._node()
+            while self._indentation() == depth:
+                item = self._new_node()
                 self.expect("-")
-                node.value.append(self.block(item, depth))
-        elif depth is not None and self._peek(_KEY):
+                node.value.append(self.parse_block(item, depth))
+        elif depth is not None and self._peek(_MAPPING_KEY):
             node.value = {}
-            while self._depth() == depth:
-                self.block(self._entry(node.value, _KEY), depth)
+            while self._indentation() == depth:
+                self.parse_block(self._parse_key(node.value, _MAPPING_KEY), depth)
         else:
-            self._flow(node, rf"{_WORDS}(?:[ \t]*\n {{{int(parent) + 1},}}(?![\s#]){_WORDS})*")
+            self._parse_flow(node, rf"{_PLAIN_SCALAR}(?:[ \t]*\n {{{int(parent) + 1},}}(?![\s#]){_PLAIN_SCALAR})*")
         return node
 
-    def _entry(self, mapping: dict[str, Node], pattern: str) -> Node:
-        node, key = self._node(), _unquote(self.expect(pattern)[1])
+    def _parse_key(self, mapping: dict[str, YamlNode], pattern: str) -> YamlNode:
+        node, key = self._new_node(), _unquote(self.expect(pattern)[1])
         if mapping.setdefault(key, node) is not node:
-            raise node.wrong(f"{key} is set twice: remove one")
+            raise node.new_error(f"{key} is set twice: remove one")
         return node
 
-    def _flow(self, node: Node, words: str = _FLOW_WORDS) -> Node:
-        if self.take(r"\["):
+    def _parse_flow(self, node: YamlNode, scalar_pattern: str = _FLOW_PLAIN_SCALAR) -> YamlNode:
+        if self.accept(r"\["):
             node.value = []
-            while not self.take(r"\]"):
-                node.value.append(self._flow(self._node()))
+            while not self.accept(r"\]"):
+                node.value.append(self._parse_flow(self._new_node()))
                 self.expect(r",|(?=\])")
-        elif self.take("{"):
+        elif self.accept("{"):
             node.value = {}
-            while not self.take("}"):
-                self._flow(self._entry(node.value, rf"({_QUOTED}|{_START}{_FLOW_WORDS})\s*:"))
+            while not self.accept("}"):
+                self._parse_flow(self._parse_key(node.value, rf"({_QUOTED_SCALAR}|{_PLAIN_START}{_FLOW_PLAIN_SCALAR})\s*:"))
                 self.expect(",|(?=})")
         else:
-            text = self.expect(f"{_QUOTED}|{_START}{words}")[0]
+            text = self.expect(f"{_QUOTED_SCALAR}|{_PLAIN_START}{scalar_pattern}")[0]
             if text in ("~", "null", "Null", "NULL"):
-                raise node.wrong("missing value: set one or remove the line")
+                raise node.new_error("missing value: set one or remove the line")
             node.value = _unquote(text)
         return node
 

@@ -10,10 +10,10 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from . import Client, ConfigError, Rejected, Unavailable, client
-from ._claim import Claim
-from ._core import cores
+from ._core import live_cores
+from ._lock_call import LockCall
 
-_START_WITHIN = 60.0
+_START_TIMEOUT = 60.0
 
 
 class Cluster:
@@ -26,7 +26,7 @@ class Cluster:
         with ExitStack() as stack:
             directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="lockstep-")))
             self.data = str(directory / "data")
-            stack.callback(_use, _use({"LOCKSTEP_DATA": self.data}))
+            stack.callback(_swap_environment, _swap_environment({"LOCKSTEP_DATA": self.data}))
             try:
                 with open(directory / "log", "wb") as log:
                     node = subprocess.Popen(["lockstepd", "dev", "--nodes=1", "--http-port=0"], stdout=log, stderr=log)
@@ -35,8 +35,8 @@ class Cluster:
             stack.callback(node.wait)
             stack.callback(node.terminate)
             stack.callback(client.close)
-            end = time.monotonic() + _START_WITHIN
-            while self._command("locks", "--timeout=1s").returncode:
+            end = time.monotonic() + _START_TIMEOUT
+            while self._run_cli("locks", "--timeout=1s").returncode:
                 if b"in use by another process" in (directory / "log").read_bytes():  # a concurrent test chose the same free port
                     stack.close()
                     return self.__enter__()
@@ -51,21 +51,21 @@ class Cluster:
 
     def force_release(self, path: str) -> None:
         """Force-releases a lock and waits until holders in this process have detected the loss."""
-        calls = [call for core in cores.copy() for call in core.calls.copy()]
-        claims = [call for call in calls if isinstance(call, Claim) and call.granted and path in call.terms.paths]
+        calls = [call for core in live_cores.copy() for call in core.calls.copy()]
+        holding_calls = [call for call in calls if isinstance(call, LockCall) and call.granted and path in call.spec.paths]
         holders = Client(data=self.data).explain(path).holders
         if not holders:
             raise Rejected(f"{path} is not held", "no_grant")
         for holder in holders:
-            self._command("release", path, "--force", "--now", f"--token={holder.token}", "--reason=a test").check_returncode()
-        for claim in claims:
-            claim.lost.wait(0 if claim.stopped else 10)
+            self._run_cli("release", path, "--force", "--now", f"--token={holder.token}", "--reason=a test").check_returncode()
+        for call in holding_calls:
+            call.lost.wait(0 if call.stopped else 10)
 
-    def _command(self, *args: str) -> subprocess.CompletedProcess[bytes]:
+    def _run_cli(self, *args: str) -> subprocess.CompletedProcess[bytes]:
         return subprocess.run(["lockstep", *args, "--data", self.data], capture_output=True, check=False)
 
 
-def _use(variables: dict[str, str]) -> dict[str, str]:
+def _swap_environment(variables: dict[str, str]) -> dict[str, str]:
     """Replaces the Lockstep environment variables, resets the default client, and returns the previous values."""
     old = {name: os.environ.pop(name) for name in list(os.environ) if name.startswith("LOCKSTEP_")}
     os.environ.update(variables)

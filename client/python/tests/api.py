@@ -30,14 +30,14 @@ from unittest import mock
 import lockstep
 from lockstep import Deadlock, LockLost, NotAcquired, client, lock
 from lockstep._http import Connection
-from lockstep._link import Link
+from lockstep._link import ClusterLink
 
 
-def command(*args: str) -> str:
+def run_cli(*args: str) -> str:
     return subprocess.check_output(["lockstep", *args], text=True, stderr=subprocess.STDOUT)
 
 
-def free(path: str) -> bool:
+def is_free(path: str) -> bool:
     try:
         with lock(path, wait=0, detached=True):
             return True
@@ -45,7 +45,7 @@ def free(path: str) -> bool:
         return False
 
 
-def enter(request: lockstep.Lock) -> None:
+def enter_and_exit(request: lockstep.Lock) -> None:
     with request:
         pass
 
@@ -57,18 +57,18 @@ def eventually(condition: Callable[[], object]) -> None:
         time.sleep(0.02)
 
 
-def suspended(seconds: float) -> Any:
-    return mock.patch("lockstep._clock._REAL", (time.monotonic, lambda: time.time() + seconds))
+def simulate_suspend(seconds: float) -> Any:
+    return mock.patch("lockstep._clock._REAL_CLOCKS", (time.monotonic, lambda: time.time() + seconds))
 
 
-class Locks(unittest.IsolatedAsyncioTestCase):
+class ClientTest(unittest.IsolatedAsyncioTestCase):
     def setUp(self) -> None:
         self.path = "/python/" + self._testMethodName
 
     async def asyncSetUp(self) -> None:
         asyncio.get_running_loop().set_debug(False)
 
-    def program(self, code: str, status: int = 0) -> None:
+    def run_script(self, code: str, status: int = 0) -> None:
         ran = subprocess.run(
             [sys.executable, "-Wignore::DeprecationWarning", "-c", f"import lockstep, os, sys, threading\npath = {self.path!r}\n{code}"],
             capture_output=True, timeout=60,
@@ -78,7 +78,7 @@ class Locks(unittest.IsolatedAsyncioTestCase):
     def run_states(self) -> list[str]:
         return [run.state for run in client.list_runs(self.path)]
 
-    def test_once_finds_mistakes_before_the_start(self) -> None:
+    def test_once_validates_arguments_before_starting(self) -> None:
         class AsyncJob:
             async def __call__(self, _: lockstep.Grant) -> None: ...
 
@@ -94,11 +94,11 @@ class Locks(unittest.IsolatedAsyncioTestCase):
     def test_once_outcomes(self) -> None:
         self.assertTrue(client.once(self.path, "a", lambda _: False))
         self.assertRaises(SystemExit, client.once, self.path, "b", lambda _: sys.exit())
-        self.program("lockstep.client.once(path, 'c', lambda _: sys.exit(0))")
-        self.program("lockstep.client.once(path, 'd', lambda _: sys.exit(3))", 3)
+        self.run_script("lockstep.client.once(path, 'c', lambda _: sys.exit(0))")
+        self.run_script("lockstep.client.once(path, 'd', lambda _: sys.exit(3))", 3)
         self.assertRaises(TypeError, client.once, self.path, "e", lambda _: (step for step in "ab"))
         self.assertRaises(KeyboardInterrupt, client.once, self.path, "f", mock.Mock(side_effect=KeyboardInterrupt))
-        self.program("lockstep.Client(ttl=3).once(path, 'g', lambda _: os.kill(os.getpid(), 9))", -signal.SIGKILL)
+        self.run_script("lockstep.Client(ttl=3).once(path, 'g', lambda _: os.kill(os.getpid(), 9))", -signal.SIGKILL)
         self.assertRaisesRegex(lockstep.RunRejected, "never finished", client.once, self.path, "g", id)
         self.assertEqual(self.run_states(), 3 * ["succeeded"] + 2 * ["failed"] + 2 * ["unfinished"])
         run = client.get_run(self.path, "a")
@@ -106,7 +106,7 @@ class Locks(unittest.IsolatedAsyncioTestCase):
 
     def test_once_with_a_signal_handler_that_exits(self) -> None:
         for parameters in "number, frame", "*_":
-            self.program(f"""
+            self.run_script(f"""
 import signal
 signal.signal(signal.SIGTERM, lambda {parameters}: sys.exit(0))
 lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.SIGTERM))
@@ -115,7 +115,7 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
 
     def test_once_under_a_lost_lock(self) -> None:
         def stop_early(_: lockstep.Grant) -> None:
-            command("release", outer.path, "--force", "--now")
+            run_cli("release", outer.path, "--force", "--now")
             outer.lost.wait()
 
         with self.assertRaises(LockLost), lock(self.path + "-outer") as outer:
@@ -124,33 +124,33 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
 
     async def test_once_with_a_loss_after_the_job(self) -> None:
         grants: asyncio.Queue[lockstep.Grant] = asyncio.Queue()
-        attempt = Link.attempt
+        call_once = ClusterLink.call_once
 
-        async def never_finish(link: Link, method: str, *args: Any) -> Any:
+        async def never_finish(link: ClusterLink, method: str, *args: Any) -> Any:
             if method.endswith("/FinishRun"):
                 raise lockstep.Unavailable("")
-            return await attempt(link, method, *args)
+            return await call_once(link, method, *args)
 
-        with mock.patch.object(Link, "attempt", never_finish):
+        with mock.patch.object(ClusterLink, "call_once", never_finish):
             ran = asyncio.create_task(client.once_async(self.path, "a", grants.put))
             grant = await grants.get()
-            command("release", self.path, "--force", "--now")
+            run_cli("release", self.path, "--force", "--now")
             await grant.lost.wait_async()
         self.assertTrue(await ran)
         self.assertEqual(self.run_states(), ["succeeded"])
 
-    def test_run_pages(self) -> None:
-        attempt = Link.attempt
+    def test_list_runs_reads_all_pages(self) -> None:
+        call_once = ClusterLink.call_once
         for run_id in "abc":
             client.once(self.path, run_id, id)
 
-        def short_pages(link: Link, method: str, body: Any, *args: Any) -> Any:
-            return attempt(link, method, {**body, "limit": 2} if method.endswith("/ListRuns") else body, *args)
+        def short_pages(link: ClusterLink, method: str, body: Any, *args: Any) -> Any:
+            return call_once(link, method, {**body, "limit": 2} if method.endswith("/ListRuns") else body, *args)
 
-        with mock.patch.object(Link, "attempt", short_pages):
+        with mock.patch.object(ClusterLink, "call_once", short_pages):
             self.assertEqual([run.id for run in client.list_runs(self.path)], ["a", "b", "c"])
 
-    def test_rate_keys(self) -> None:
+    def test_rate_limiter_accepts_any_string_key(self) -> None:
         limiter = client.rate_limiter(self.path, 1, 3600)
         for key in "", "\0", "\ud800", "\ud801", "x" * 50_000:
             self.assertTrue(limiter.for_key(key).take())
@@ -160,11 +160,11 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
         self.assertRaises(TypeError, lockstep.Client().take_all, limiter.cost(1))
 
     async def test_rate_with_many_waiters(self) -> None:
-        limiter, began = client.rate_limiter(self.path, 100, 0.5), time.monotonic()
+        limiter, started_at = client.rate_limiter(self.path, 100, 0.5), time.monotonic()
         await asyncio.gather(asyncio.to_thread(limiter.wait, 100), *(limiter.wait_async() for _ in range(200)))
-        self.assertGreater(time.monotonic() - began, 0.95)
+        self.assertGreater(time.monotonic() - started_at, 0.95)
 
-    def test_exclusive(self) -> None:
+    def test_exclusive_lock_rejects_other_owners(self) -> None:
         with lock(self.path) as first:
             for wait, reason in (0, "held"), (0.05, "timed_out"):
                 with self.assertRaises(NotAcquired) as rejected:
@@ -175,13 +175,13 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
         with self.assertRaises(KeyError), lock(self.path, wait=0) as second:
             self.assertTrue(first.token <= second.floor < second.token)
             raise KeyError
-        self.assertTrue(free(self.path))
+        self.assertTrue(is_free(self.path))
 
-    def test_several(self) -> None:
+    def test_acquires_multiple_paths(self) -> None:
         paths = [f"{self.path}/{'x' * 60}{i}" for i in range(64, 0, -1)]
         with lock(*paths) as grant:
             self.assertEqual((grant.path, set(grant.fences)), (paths[0], set(paths)))
-            self.assertFalse(free(paths[-1]))
+            self.assertFalse(is_free(paths[-1]))
 
     def test_bad_requests(self) -> None:
         self.assertRaises(ValueError, lockstep.Client, ttl=0)
@@ -189,7 +189,7 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
         self.assertRaises(lockstep.Rejected, lock("no/path").acquire)
         self.assertRaises(lockstep.Unavailable, lockstep.Client(endpoints=["127.0.0.1:1"], timeout=0.1).lock(self.path).acquire)
 
-    def test_other_yaml(self) -> None:
+    def test_unsupported_yaml_is_rejected(self) -> None:
         for line in "clusters: {a", "clusters: &a", "clusters: |", "clusters: [a,", "\tclusters:", "  more: b", "---":
             with tempfile.NamedTemporaryFile("w") as file, self.assertRaisesRegex(lockstep.ConfigError, ":2: "):
                 print("default: a", line, sep="\n", file=file, flush=True)
@@ -203,7 +203,7 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
         self.assertRaises(TypeError, bool, lock(self.path))
         self.assertRaises(ValueError, lock, self.path, wait=float("nan"))
 
-    def test_threads(self) -> None:
+    def test_threads_sharing_a_lock_exclude_each_other(self) -> None:
         inside, shared = threading.Lock(), lock(self.path)
 
         def step() -> None:
@@ -240,7 +240,7 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
         self.assertEqual((first.remaining() > 0, second.remaining() > 0), (False, True))
         list(blocks[1])
 
-    async def test_many(self) -> None:
+    async def test_many_waiters_share_few_connections(self) -> None:
         before, release = len(os.listdir("/dev/fd")), asyncio.Event()
         tokens: list[int] = []
 
@@ -249,9 +249,9 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
                 tokens.append(grant.token)
                 await release.wait()
 
-        with lockstep.Client() as own, mock.patch("lockstep._acquire._FIRST_REPORT", 600):
+        with lockstep.Client() as own, mock.patch("lockstep._acquire._LONG_WAIT_THRESHOLD", 600):
             tasks = asyncio.gather(*map(work, range(5000)))
-            while not tasks.done() and command("waiters", self.path).count(self.path) < 4000:
+            while not tasks.done() and run_cli("waiters", self.path).count(self.path) < 4000:
                 await asyncio.sleep(0.5)
             self.assertEqual(len(tokens), 1000)
             self.assertLessEqual(len(os.listdir("/dev/fd")) - before, 16)
@@ -267,7 +267,7 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
         @lock(self.path)
         async def coroutine() -> bool:
             await asyncio.sleep(0)
-            return free(self.path)
+            return is_free(self.path)
 
         self.assertEqual((plain(), plain(2), await coroutine()), (self.path + "/1", self.path + "/2", False))
         self.assertRaises(TypeError, lock(self.path), lambda: (yield))
@@ -289,7 +289,7 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
 
         with lock(self.path):
             self.assertTrue(self.is_nested())
-            self.assertRaisesRegex(Deadlock, "would wait for itself", enter, lock(self.path))
+            self.assertRaisesRegex(Deadlock, "would wait for itself", enter_and_exit, lock(self.path))
             self.assertFalse(asyncio.run(in_a_task()))
             self.assertFalse(asyncio.run(asyncio.to_thread(self.is_nested)))
         bare = lock(self.path).acquire()
@@ -301,17 +301,17 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
             pool.submit(lambda: stack.enter_context(lock(self.path))).result()
             self.assertFalse(pool.submit(self.is_nested).result())
 
-    def test_block_that_may_belong_to_a_worker(self) -> None:
+    def test_transferable_block_is_not_nested_implicitly(self) -> None:
         outer, below = lock(self.path), lock(self.path + "/below", wait=0)
         with ExitStack() as stack:
             grant = stack.enter_context(outer)
             for_worker = stack.pop_all()
         with for_worker:
-            self.assertRaisesRegex(Deadlock, "within=", enter, below)
+            self.assertRaisesRegex(Deadlock, "within=", enter_and_exit, below)
             lock(self.path + "/below", within=grant, wait=0).acquire().release()
             with lock(self.path + "-other") as other:
                 self.assertRaises(Deadlock, lock(self.path + "/below", within=other).acquire)
-                self.assertRaisesRegex(Deadlock, "within=", enter, below)
+                self.assertRaisesRegex(Deadlock, "within=", enter_and_exit, below)
         outer.__enter__()
         self.assertFalse(self.is_nested())
         outer.__exit__(None, None, None)
@@ -328,7 +328,7 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
         await stacks[1].aclose()
 
     def test_long_chain_of_overlapping_requests(self) -> None:
-        self.program("""
+        self.run_script("""
 import asyncio, logging
 logging.disable()
 async def transfer(i):
@@ -336,21 +336,21 @@ async def transfer(i):
         pass
 async def main():
     resume = threading.Event()
-    lockstep.client._running().loop.call(resume.wait)
+    lockstep.client._ensure_core().loop.call_soon(resume.wait)
     sys.setrecursionlimit(100)
     await asyncio.gather(*map(transfer, range(150)), asyncio.to_thread(resume.set))
 asyncio.run(main())
 """)
 
     def test_signal_handler_raises_at_the_edge_of_a_block(self) -> None:
-        for name in "_open", "_find", "release_async", "stop", "post":
+        for name in "_open_block", "_find_block", "release_async", "stop", "post":
             def interrupt(frame: Any, *_: object) -> None:
                 if frame.f_code.co_name == name:
                     raise TimeoutError  # this also ends the tracing
 
             with self.subTest(name), lockstep.Client(ttl=600) as own:
                 with self.assertRaises(TimeoutError):
-                    sys.settrace(interrupt if name == "_open" else None)
+                    sys.settrace(interrupt if name == "_open_block" else None)
                     with own.lock(self.path, margin=0):
                         sys.settrace(interrupt)
                 lock(self.path, wait=10).acquire().release()
@@ -379,11 +379,11 @@ asyncio.run(main())
     def test_pickling(self) -> None:
         # cloudpickle sends a function by value, with everything in its closure.
         for source in client, lockstep.Client(label="own"):
-            decorated: Any = source.lock(self.path)(free)
+            decorated: Any = source.lock(self.path)(is_free)
             self.assertFalse(decorated(self.path))
             closure = dict(zip(decorated.__code__.co_freevars, (cell.cell_contents for cell in decorated.__closure__)))
             with pickle.loads(pickle.dumps(closure))["self"]:
-                self.assertFalse(free(self.path))
+                self.assertFalse(is_free(self.path))
         self.assertIs(pickle.loads(pickle.dumps(client)), client)
 
     def test_no_import_cycles(self) -> None:
@@ -394,20 +394,22 @@ asyncio.run(main())
                     imports.add(file.stem, *(node.module or (one.name if one.name[0] == "_" else "__init__") for one in node.names))
         imports.prepare()
 
-    async def test_calls_in_other_tasks(self) -> None:
+    async def test_acquire_and_release_in_wrapper_tasks(self) -> None:
         shared = lock(self.path)
         await asyncio.wait_for(shared.acquire_async(), 30)
         await asyncio.shield(shared.release_async())
         await shared.acquire_async()
         asyncio.create_task(shared.release_async()).cancel()
-        eventually(lambda: free(self.path))
+        eventually(lambda: is_free(self.path))
 
-    def test_exit_of_a_child(self) -> None:
-        self.program("import multiprocessing as m; kept = lockstep.lock(path); m.get_context('fork').Process(target=kept.acquire).start()")
-        self.assertTrue(free(self.path))
+    def test_child_process_exit_releases_locks(self) -> None:
+        self.run_script(
+            "import multiprocessing as m; kept = lockstep.lock(path); m.get_context('fork').Process(target=kept.acquire).start()"
+        )
+        self.assertTrue(is_free(self.path))
 
-    def test_threads_that_outlive_the_target_of_a_child(self) -> None:
-        self.program("""
+    def test_child_process_exit_waits_for_threads(self) -> None:
+        self.run_script("""
 import multiprocessing
 def target():
     grant = lockstep.lock(path).acquire()
@@ -423,12 +425,12 @@ child.join()
     def test_reentrant(self) -> None:
         shared = lock(self.path, reentrant=True)
         with shared as outer:
-            self.assertRaisesRegex(lockstep.Rejected, "margin", enter, lock(self.path, reentrant=True, margin=10))
+            self.assertRaisesRegex(lockstep.Rejected, "margin", enter_and_exit, lock(self.path, reentrant=True, margin=10))
             with shared as inner:
                 self.assertEqual(inner.token, outer.token)
-            self.assertFalse(free(self.path))
+            self.assertFalse(is_free(self.path))
             outer.check()
-        self.assertTrue(free(self.path))
+        self.assertTrue(is_free(self.path))
 
     def test_bare_grants_never_nest_implicitly(self) -> None:
         async def in_a_task() -> None:
@@ -445,14 +447,14 @@ child.join()
             self.assertRaisesRegex(Deadlock, "within=", lock(self.path + "/a").try_acquire)
             self.assertIsNone(lock(self.path).try_acquire())
             with lock(self.path + "-detached", detached=True):
-                self.assertRaisesRegex(Deadlock, "within=", enter, lock(self.path, wait=5))
+                self.assertRaisesRegex(Deadlock, "within=", enter_and_exit, lock(self.path, wait=5))
             lock(self.path + "/a", within=outer).acquire().release()
 
     def test_bare_reader_does_not_queue_behind_a_writer_of_its_caller(self) -> None:
         reader = lock(self.path, shared=True, wait=5)
         with ThreadPoolExecutor() as pool, reader:
             reader.acquire().release()
-            pool.submit(enter, lock(self.path))
+            pool.submit(enter_and_exit, lock(self.path))
             eventually(lambda: client.explain(self.path).waiters)
             self.assertRaisesRegex(Deadlock, "within=", reader.acquire)
 
@@ -470,10 +472,10 @@ child.join()
         first = shared.acquire()
         for request in shared, lock(self.path, reentrant=True, wait=5):
             self.assertRaisesRegex(Deadlock, "within=", request.acquire)
-            self.assertRaisesRegex(Deadlock, "within=", enter, request)
+            self.assertRaisesRegex(Deadlock, "within=", enter_and_exit, request)
         lock(self.path, reentrant=True, within=first).acquire().release()
         shared.release()
-        enter(shared)
+        enter_and_exit(shared)
 
     async def test_plain_with_in_tasks(self) -> None:
         async def handler(path: str) -> None:
@@ -483,13 +485,13 @@ child.join()
         first, second, third = await asyncio.gather(*map(handler, [self.path, self.path, self.path + "-2"]), return_exceptions=True)
         self.assertEqual((first, third), (None, None))
         self.assertIn("async with", str(second))
-        command("acquire", self.path + "-remote", "--ttl=600s")  # its holder might be waiting for the first task
+        run_cli("acquire", self.path + "-remote", "--ttl=600s")  # its holder might be waiting for the first task
         _, second = await asyncio.gather(handler(self.path), handler(self.path + "-remote"), return_exceptions=True)
         self.assertIn("async with", str(second))
 
     async def test_blocking_call_and_other_threads(self) -> None:
         grant = await asyncio.to_thread(lockstep.Client().lock(self.path).acquire)
-        self.assertRaisesRegex(Deadlock, "async with", enter, lock(self.path, wait=5))
+        self.assertRaisesRegex(Deadlock, "async with", enter_and_exit, lock(self.path, wait=5))
         self.assertRaisesRegex(Deadlock, "async with", client.acquire_lease, self.path, ttl=5, wait=5)
         grant.release()
         entered, loop = threading.Event(), asyncio.get_running_loop()
@@ -501,10 +503,10 @@ child.join()
 
         worker = loop.run_in_executor(None, work)
         entered.wait()
-        self.assertRaisesRegex(Deadlock, "async with", enter, lock(self.path, wait=5))
+        self.assertRaisesRegex(Deadlock, "async with", enter_and_exit, lock(self.path, wait=5))
         await worker
 
-    async def test_blocking_the_holder(self) -> None:
+    async def test_blocking_wait_for_another_task_raises_deadlock(self) -> None:
         grant = await asyncio.create_task(lock(self.path).acquire_async())
         for path in self.path, self.path + "/below":
             self.assertRaisesRegex(Deadlock, "async with", lock(path, wait=5).acquire)
@@ -514,17 +516,17 @@ child.join()
     def test_reentry_after_a_loss(self) -> None:
         with self.assertRaises(LockLost), lock(self.path, hold=3):
             lock(self.path, detached=True).acquire().release()
-            self.assertRaises(LockLost, enter, lock(self.path, reentrant=True))
+            self.assertRaises(LockLost, enter_and_exit, lock(self.path, reentrant=True))
 
-    def test_names_the_holder(self) -> None:
+    def test_errors_and_logs_name_the_holder(self) -> None:
         with lockstep.Client(label="importer") as own, own.lock(self.path), self.assertLogs("lockstep") as logs:
-            with mock.patch("lockstep._acquire._FIRST_REPORT", 0.1), ThreadPoolExecutor() as pool:
+            with mock.patch("lockstep._acquire._LONG_WAIT_THRESHOLD", 0.1), ThreadPoolExecutor() as pool:
                 pool.submit(own.lock(self.path + "/below", wait=3).acquire)
                 eventually(lambda: logs.output)
             self.assertRegex(logs.output[0], "still waiting .* held for .* by importer")
             self.assertRaisesRegex(NotAcquired, "by importer", own.lock(self.path, wait=0, detached=True).acquire)
 
-    def test_hold(self) -> None:
+    def test_hold_limit_extends_and_expires(self) -> None:
         first = lock(self.path, hold=1.5, detached=True).acquire()
         first.extend(3)
         self.assertGreater(first.remaining(), 1.5)
@@ -532,21 +534,21 @@ child.join()
             self.assertEqual((first.lost.is_set(), first.remaining()), (True, 0))
             self.assertTrue(second.lost.wait(30))
 
-    async def test_dropped(self) -> None:
+    async def test_dropped_grant_stays_held_and_warns(self) -> None:
         with self.assertLogs("lockstep") as logs:
             lockstep.Client().lock(self.path + "-dropped", margin=0).acquire()
             gc.collect()
             eventually(lambda: logs.output)
         self.assertRegex(logs.output[0], r"acquired at .*api.py:\d+, was dropped")
-        self.assertFalse(free(self.path + "-dropped"))
-        slip: Any = lock(self.path).acquire()
-        self.assertRaises(TypeError, pickle.dumps, slip)
+        self.assertFalse(is_free(self.path + "-dropped"))
+        grant: Any = lock(self.path).acquire()
+        self.assertRaises(TypeError, pickle.dumps, grant)
         with self.assertRaisesRegex(TypeError, "acquire_async"):
-            await slip
-        eventually(lambda: free(self.path))
+            await grant
+        eventually(lambda: is_free(self.path))
 
     def test_sigterm(self) -> None:
-        self.program("""
+        self.run_script("""
 import signal
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
 grant = lockstep.lock(path + "/bare").acquire()
@@ -554,7 +556,7 @@ with lockstep.lock(path + "/block"):
     signal.raise_signal(signal.SIGTERM)
     threading.Event().wait()
 """, 143)
-        self.assertTrue(free(self.path))
+        self.assertTrue(is_free(self.path))
 
     def test_close_never_waits_for_its_caller(self) -> None:
         for name, code in {
@@ -564,7 +566,7 @@ with lockstep.lock(path + "/block"):
             "thread": "asyncio.run(asyncio.to_thread(own.close))",
             "on_lost": "threading.Thread(target=own.close, daemon=True).start(); closed.wait()",
         }.items():
-            self.program(f"""
+            self.run_script(f"""
 import asyncio, contextlib, contextvars, signal
 own, closed, path = lockstep.Client(ttl=6000), threading.Event(), path + "/{name}"
 with contextlib.suppress(lockstep.LockLost), own.lock(path, on_lost=lambda _: (own.close(), closed.set())) as grant:
@@ -575,41 +577,41 @@ lockstep.lock(path, wait=0).acquire().release()
 """)
 
     async def test_blocking_close_does_not_wait_for_other_tasks(self) -> None:
-        own, began = lockstep.Client(ttl=600), time.monotonic()
+        own, started_at = lockstep.Client(ttl=600), time.monotonic()
         stack = AsyncExitStack()
         grant = await asyncio.create_task(stack.enter_async_context(own.lock(self.path)))
         own.close()
-        self.assertLess(time.monotonic() - began, 90)
-        self.assertTrue(grant.lost and not free(self.path))
+        self.assertLess(time.monotonic() - started_at, 90)
+        self.assertTrue(grant.lost and not is_free(self.path))
         with self.assertRaises(LockLost):
             await stack.aclose()
 
-    def test_bare_timer_spares_a_reentrant_block(self) -> None:
+    def test_bare_grant_margin_does_not_release_reentrant_block(self) -> None:
         own = lockstep.Client()
         bare = own.lock(self.path, margin=0.1).acquire()
         with self.assertRaises(LockLost), own.lock(self.path, reentrant=True, within=bare):
             own.close()
             time.sleep(0.5)
-            self.assertFalse(free(self.path))
-        self.assertTrue(free(self.path))
+            self.assertFalse(is_free(self.path))
+        self.assertTrue(is_free(self.path))
 
-    def test_revocation_spares_other_paths_of_a_block(self) -> None:
+    def test_revocation_keeps_other_paths_held(self) -> None:
         with self.assertRaises(LockLost), lock(self.path + "/a", self.path + "/b", margin=0.1):
-            command("release", self.path + "/a", "--force")
-            eventually(lambda: free(self.path + "/a"))
+            run_cli("release", self.path + "/a", "--force")
+            eventually(lambda: is_free(self.path + "/a"))
             time.sleep(0.2)
-            self.assertFalse(free(self.path + "/b"))
-        self.assertTrue(free(self.path))
+            self.assertFalse(is_free(self.path + "/b"))
+        self.assertTrue(is_free(self.path))
 
     def test_revoked_lease_is_released_after_a_close(self) -> None:
         own = lockstep.Client(ttl=12)
         with self.assertRaises(LockLost), own.adopt(client.acquire_lease(self.path, ttl=600).secret, margin=0.1):
             own.close()
             time.sleep(0.5)
-            self.assertFalse(free(self.path))
+            self.assertFalse(is_free(self.path))
             with client.watch(self.path) as events:
                 next(event for event in events if event.kind == "current")
-                command("release", self.path, "--force")
+                run_cli("release", self.path, "--force")
                 self.assertNotIn("expired", next(event.reason for event in events if event.kind == "grant_ended"))
 
     def test_adoption_uses_the_client_ttl(self) -> None:
@@ -651,55 +653,55 @@ lockstep.lock(path, wait=0).acquire().release()
         with client.adopt(lease.secret) as grant:
             self.assertEqual((grant.path, grant.token), (self.path, lease.token))
             self.assertRaises(Deadlock, lock(self.path + "/a", wait=1).acquire)
-            self.assertRaises(Deadlock, enter, lock(self.path + "/a", wait=1))
+            self.assertRaises(Deadlock, enter_and_exit, lock(self.path + "/a", wait=1))
             first_end = grant.remaining() + time.monotonic()
             eventually(lambda: time.monotonic() + grant.remaining() > first_end + 1 or grant.lost)
-        self.assertTrue(free(self.path))
+        self.assertTrue(is_free(self.path))
         self.assertRaises(LockLost, client.adopt(lease.secret).acquire)
 
     def test_adoption_after_an_outage(self) -> None:
-        secret, attempt, failures = client.acquire_lease(self.path, ttl=60).secret, Link.attempt, [lockstep.Unavailable("")]
+        secret, call_once, failures = client.acquire_lease(self.path, ttl=60).secret, ClusterLink.call_once, [lockstep.Unavailable("")]
 
-        async def fail_once(link: Link, method: str, *args: Any) -> Any:
+        async def fail_once(link: ClusterLink, method: str, *args: Any) -> Any:
             if method.endswith("/Adopt") and failures:
-                stack.enter_context(suspended(120))
+                stack.enter_context(simulate_suspend(120))
                 raise failures.pop()
-            return await attempt(link, method, *args)
+            return await call_once(link, method, *args)
 
-        with ExitStack() as stack, mock.patch.object(Link, "attempt", fail_once), client.adopt(secret) as grant:
+        with ExitStack() as stack, mock.patch.object(ClusterLink, "call_once", fail_once), client.adopt(secret) as grant:
             grant.check()
 
     async def test_canceled_adoption_releases(self) -> None:
-        secret, attempt = client.acquire_lease(self.path, ttl=600).secret, Link.attempt
+        secret, call_once = client.acquire_lease(self.path, ttl=600).secret, ClusterLink.call_once
         adoption = asyncio.create_task(client.adopt(secret).acquire_async())
 
-        async def cancel_in_flight(link: Link, method: str, *args: Any) -> Any:
+        async def cancel_in_flight(link: ClusterLink, method: str, *args: Any) -> Any:
             if method.endswith("/Adopt"):
                 adoption.get_loop().call_soon_threadsafe(adoption.cancel)
                 eventually(adoption.done)
-            return await attempt(link, method, *args)
+            return await call_once(link, method, *args)
 
-        with mock.patch.object(Link, "attempt", cancel_in_flight):
+        with mock.patch.object(ClusterLink, "call_once", cancel_in_flight):
             await asyncio.wait([adoption])
         lock(self.path, wait=30).acquire().release()
 
     async def test_reads_do_not_starve_other_requests(self) -> None:
         resume = threading.Event()
         async with lock(self.path, hold=600) as grant:
-            client._running().loop.call(resume.wait)
+            client._ensure_core().loop.call_soon(resume.wait)
             reads = [asyncio.create_task(client.get_value_async(self.path)) for _ in range(50)]
-            with mock.patch.object(Link, "attempt", autospec=True, side_effect=Link.attempt) as attempt:
+            with mock.patch.object(ClusterLink, "call_once", autospec=True, side_effect=ClusterLink.call_once) as call_once:
                 lease = client.acquire_lease_async(self.path + "-lease", ttl=60)
                 await asyncio.gather(*reads, grant.extend_async(600), lease, asyncio.to_thread(resume.set))
         for method in "LockService/Extend", "LeaseService/Acquire":
-            self.assertLess([call.args[1] for call in attempt.call_args_list].index(method), 25)
+            self.assertLess([call.args[1] for call in call_once.call_args_list].index(method), 25)
 
     def test_stale_read_tries_other_nodes(self) -> None:
         post, tried = Connection.post, []
 
         async def fail_at_first_node(connection: Connection, method: str, request: Any, headers: str) -> Any:
             if "consistency" in request:
-                tried.append(next(node for node in home._nodes.values() if connection in node.busy))
+                tried.append(next(node for node in home._nodes.values() if connection in node.busy_connections))
                 if tried[-1] is tried[0]:
                     raise lockstep.Unavailable("")
             response = await post(connection, method, request, headers)
@@ -708,24 +710,24 @@ lockstep.lock(path, wait=0).acquire().release()
 
         host, _, port = client.config.endpoints[0].rpartition(":")
         with lockstep.Client(endpoints=[f"{host}:{port}", f"[{host}]:{port}"], only_endpoints=True) as own:
-            home, stale = own._running().router.home, {"path": self.path, "consistency": {"maxStalenessNs": -1}}
+            home, stale = own._ensure_core().router.home_link, {"path": self.path, "consistency": {"maxStalenessNs": -1}}
             with mock.patch.object(Connection, "post", fail_at_first_node):
-                asyncio.run(own._read(self.path, lambda link, _, wanted: link.call("LockService/GetLock", stale, wanted)))
+                asyncio.run(own._routed_read(self.path, lambda link, _, is_wanted: link.call("LockService/GetLock", stale, is_wanted)))
 
     def test_certificates_as_text(self) -> None:
         ca, cert, key = (Path(file).read_text() for file in (client.config.ca, client.config.cert, client.config.key))
         with lockstep.Client(ca=ca.encode(), cert=cert, key=key.replace("\n", "\\n")) as own, own.lock(self.path):
             self.assertNotIn(key.split()[3], repr(own.config))
-        for wrong in key[:-40], key.replace("\n", " "), key.partition("\n")[2], base64.b64encode(key.encode()).decode():
+        for invalid in key[:-40], key.replace("\n", " "), key.partition("\n")[2], base64.b64encode(key.encode()).decode():
             try:
-                lockstep.Client(ca=ca, cert=wrong, key=wrong).lock(self.path).acquire()
+                lockstep.Client(ca=ca, cert=invalid, key=invalid).lock(self.path).acquire()
                 self.fail()
             except lockstep.ConfigError:
-                self.assertNotIn(wrong[35:55], traceback.format_exc())
+                self.assertNotIn(invalid[35:55], traceback.format_exc())
 
-    def test_fixture(self) -> None:
+    def test_cluster_fixture_is_isolated(self) -> None:
         with lock(self.path):
-            self.program("""
+            self.run_script("""
 import lockstep.testing, logging
 logging.disable()
 with lockstep.testing.Cluster() as cluster:
@@ -741,78 +743,78 @@ assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data
             fake.write_text('#!/bin/sh\nrm "$0"; echo "in use by another process"; exec sleep 60')
             fake.chmod(0o755)
             with mock.patch.dict(os.environ, PATH=f"{directory}:{os.environ['PATH']}"):
-                self.program("import lockstep.testing\nwith lockstep.testing.Cluster(), lockstep.lock(path): pass")
+                self.run_script("import lockstep.testing\nwith lockstep.testing.Cluster(), lockstep.lock(path): pass")
 
-    def test_stuck_background(self) -> None:
+    def test_calls_time_out_if_background_thread_hangs(self) -> None:
         with lockstep.Client(ttl=3) as own:
             grant, resume = own.lock(self.path).acquire(), threading.Event()
-            own._running().loop.call(resume.wait)
+            own._ensure_core().loop.call_soon(resume.wait)
             self.assertRaises(lockstep.Unavailable, own.lock(self.path + "-2", wait=0.1).acquire)
             self.assertRaises(LockLost, grant.release)
             resume.set()
 
-    def test_failed_background(self) -> None:
+    def test_client_recovers_from_background_thread_crash(self) -> None:
         with lockstep.Client() as own, self.assertLogs("lockstep", "ERROR") as logs:
             grant = own.lock(self.path).acquire()
-            own._running().loop.call(lambda: 1 / 0)
+            own._ensure_core().loop.call_soon(lambda: 1 / 0)
             self.assertTrue(grant.lost.wait(10))
             eventually(lambda: logs.output)
             own.lock(self.path + "-2").acquire().release()
 
     def test_suspended_machine(self) -> None:
         with self.assertRaises(LockLost), lockstep.Client().lock(self.path) as grant:
-            with suspended(60):
+            with simulate_suspend(60):
                 self.assertRaises(LockLost, grant.check)
-                eventually(grant._claim.holding.left)  # the session recovers
+                eventually(grant._call.record.time_left)  # the session recovers
                 self.assertEqual(grant.remaining(), 0)
             self.assertRaises(LockLost, grant.check)
             self.assertTrue(grant.lost.wait(30))
-        self.assertTrue(free(self.path))
+        self.assertTrue(is_free(self.path))
 
     def test_long_wait_is_followed_by_an_extension(self) -> None:
         first = lockstep.Client(ttl=600).lock(self.path).acquire()
         with ThreadPoolExecutor() as pool:
             waiting = pool.submit(lock(self.path).acquire)
             eventually(lambda: client.explain(self.path).waiters)
-            with suspended(60):
+            with simulate_suspend(60):
                 first.release()
                 waiting.result().release()
 
     def test_release_notices_a_loss(self) -> None:
         with self.assertRaises(LockLost), lock(self.path):
-            command("release", self.path, "--force", "--now")
+            run_cli("release", self.path, "--force", "--now")
 
     async def test_loss_cancels_the_block_and_keeps_the_margin(self) -> None:
         with self.assertRaises(LockLost) as lost:
             async with lockstep.Client(ttl=600).lock(self.path, self.path + "-2") as grant:
-                command("release", self.path, "--force", "--now")
+                run_cli("release", self.path, "--force", "--now")
                 await asyncio.Event().wait()
         self.assertEqual(lost.exception.reason, "broken")
         await asyncio.sleep(0)  # the task continues
-        self.assertFalse(free(self.path + "-2"))
+        self.assertFalse(is_free(self.path + "-2"))
         self.assertRaises(LockLost, grant.release)
-        eventually(lambda: free(self.path + "-2"))
+        eventually(lambda: is_free(self.path + "-2"))
 
     async def test_other_blocks_that_a_loss_cancels_keep_their_margins(self) -> None:
         own = lockstep.Client(ttl=600)
         with self.assertRaises(LockLost):
             async with own.lock(self.path + "-outer") as outer, own.lock(self.path), own.lock(self.path + "-inner") as inner:
-                command("release", self.path, "--force", "--now")
+                run_cli("release", self.path, "--force", "--now")
                 await asyncio.Event().wait()
-        self.assertEqual((free(outer.path), free(inner.path)), (False, False))
+        self.assertEqual((is_free(outer.path), is_free(inner.path)), (False, False))
         for grant in outer, inner:
             self.assertRaises(LockLost, grant.release)
 
     async def test_child_task_that_a_loss_cancels_keeps_its_margin(self) -> None:
         async def child() -> None:
             async with lockstep.Client(ttl=600).lock(self.path + "-child"):
-                command("release", self.path, "--force", "--now")
+                run_cli("release", self.path, "--force", "--now")
                 await asyncio.Event().wait()
 
         with self.assertRaises(LockLost):
             async with lock(self.path):
                 await asyncio.gather(child())
-        self.assertFalse(free(self.path + "-child"))
+        self.assertFalse(is_free(self.path + "-child"))
 
     def test_block_that_a_loss_unwinds_keeps_its_margin(self) -> None:
         own = lockstep.Client(ttl=600)
@@ -820,11 +822,11 @@ assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data
             with self.assertRaises(OSError), own.lock(self.path + "-outer"):
                 try:
                     with own.lock(self.path):
-                        command("release", self.path, "--force", "--now")
+                        run_cli("release", self.path, "--force", "--now")
                 except LockLost as loss:
                     raise OSError from loss
             raise KeyError
-        self.assertEqual((free(self.path + "-outer"), free(self.path + "-unrelated")), (False, True))
+        self.assertEqual((is_free(self.path + "-outer"), is_free(self.path + "-unrelated")), (False, True))
 
     async def test_loss_does_not_delay_unrelated_blocks(self) -> None:
         own, entered = lockstep.Client(ttl=600), asyncio.Event()
@@ -837,40 +839,40 @@ assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data
         task = asyncio.create_task(work())
         await entered.wait()
         unrelated = await own.lock(self.path + "-lost").acquire_async()
-        command("release", unrelated.path, "--force", "--now")
+        run_cli("release", unrelated.path, "--force", "--now")
         await unrelated.lost.wait_async()
         task.cancel()
         await asyncio.wait([task])
         with self.assertRaises(LockLost), own.lock(self.path + "-2"):
             unrelated.check()
-        self.assertTrue(free(self.path) and free(self.path + "-2"))
+        self.assertTrue(is_free(self.path) and is_free(self.path + "-2"))
 
     def test_reentrant_block_that_a_loss_unwinds_keeps_its_margin(self) -> None:
         shared = lockstep.Client(ttl=600).lock(self.path, reentrant=True)
         with shared:
             with self.assertRaises(LockLost), shared, lock(self.path + "-lost") as lost:
-                command("release", lost.path, "--force", "--now")
-            self.assertRaises(Deadlock, enter, shared)
-            enter(lock(self.path + "-next"))
-        self.assertFalse(free(self.path))
+                run_cli("release", lost.path, "--force", "--now")
+            self.assertRaises(Deadlock, enter_and_exit, shared)
+            enter_and_exit(lock(self.path + "-next"))
+        self.assertFalse(is_free(self.path))
 
     def test_unwrapped_exception_group_releases(self) -> None:
         if sys.version_info >= (3, 11):
             with self.assertRaises(KeyError), lock(self.path):
                 with self.assertRaises(LockLost), lock(self.path + "-lost") as lost:
-                    command("release", lost.path, "--force", "--now")
+                    run_cli("release", lost.path, "--force", "--now")
                 try:
                     raise ExceptionGroup("", [KeyError()])
                 except ExceptionGroup as group:
                     raise group.exceptions[0] from None  # its context is the group that contains it
-            self.assertTrue(free(self.path))
+            self.assertTrue(is_free(self.path))
 
     def test_reentry_below_a_lost_grant(self) -> None:
         own = lockstep.Client(ttl=600)
         with self.assertRaises(LockLost), own.lock(self.path) as outer, own.lock(self.path + "-inner") as inner:
-            command("release", self.path, "--force", "--now")
+            run_cli("release", self.path, "--force", "--now")
             outer.lost.wait()
-            self.assertRaises(LockLost, enter, own.lock(inner.path, reentrant=True))
+            self.assertRaises(LockLost, enter_and_exit, own.lock(inner.path, reentrant=True))
 
     def test_loss_ends_a_deeply_nested_wait(self) -> None:
         busy = self.path + "-busy"
@@ -878,49 +880,49 @@ assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data
             with self.assertRaises(LockLost), lock(self.path, detached=True), lock(self.path + "-inner") as inner:
                 waiting = pool.submit(lock(busy, within=inner, wait=20).acquire)
                 eventually(lambda: client.explain(busy).waiters)
-                command("release", self.path, "--force", "--now")
+                run_cli("release", self.path, "--force", "--now")
                 self.assertIsInstance(waiting.exception(), LockLost)
 
     def test_release_after_an_unreleased_loss(self) -> None:
         shared = lock(self.path, detached=True)
         shared.acquire()
-        command("release", self.path, "--force", "--now")
+        run_cli("release", self.path, "--force", "--now")
         shared.acquire()
         shared.release()
-        self.assertTrue(free(self.path))
+        self.assertTrue(is_free(self.path))
 
-    def test_late_manual_exit_spares_the_successor(self) -> None:
+    def test_late_manual_exit_does_not_release_next_holder(self) -> None:
         shared = lock(self.path)
         with ThreadPoolExecutor(1) as pool:
             first = pool.submit(shared.__enter__).result()
-            command("release", self.path, "--force", "--now")
+            run_cli("release", self.path, "--force", "--now")
             first.lost.wait()
             pool.submit(shared.__enter__).result()
             pool.submit(shared.__exit__, None, None, None).exception()
-            self.assertFalse(free(self.path))
+            self.assertFalse(is_free(self.path))
             pool.submit(shared.__exit__, None, None, None).result()
 
-    def test_pool_that_enters_a_block_as_a_job(self) -> None:
+    def test_manually_entered_block_does_not_nest_later_jobs(self) -> None:
         outer = lock(self.path)
         jobs: list[Callable[[], object]] = [outer.__enter__, self.is_nested]
         self.assertFalse((lambda: [job() for job in jobs])()[1])
         outer.__exit__(None, None, None)
 
-    async def test_tries_do_not_wait_for_each_other(self) -> None:
-        attempt, sent = Link.attempt, set()
+    async def test_try_acquires_are_sent_concurrently(self) -> None:
+        call_once, sent = ClusterLink.call_once, set()
 
-        async def need_both(link: Link, method: str, request: Any, *args: Any) -> Any:
+        async def need_both(link: ClusterLink, method: str, request: Any, *args: Any) -> Any:
             if method == "LockService/Acquire":
                 sent.add(request["owner"])
                 if len(sent) < 2:
                     raise lockstep.Unavailable("")
-            return await attempt(link, method, request, *args)
+            return await call_once(link, method, request, *args)
 
-        with lock(self.path), mock.patch.object(Link, "attempt", need_both):
+        with lock(self.path), mock.patch.object(ClusterLink, "call_once", need_both):
             self.assertFalse(any(await asyncio.gather(*(lock(self.path).try_acquire_async() for _ in range(2)))))
 
-    def test_exit_spares_a_working_child(self) -> None:
-        self.program("""
+    def test_exit_keeps_locks_while_child_process_runs(self) -> None:
+        self.run_script("""
 import atexit, multiprocessing.util
 atexit.register(lockstep._core._at_exit)  # as if lockstep had been imported last
 grant = lockstep.Client(ttl=600).lock(path).acquire()
@@ -939,36 +941,36 @@ multiprocessing.get_context("fork").Process(target=work).start()
                 await asyncio.Event().wait()
 
         tasks = [asyncio.create_task(work()) for _ in range(2)]
-        while self.path not in command("waiters", "/python"):
+        while self.path not in run_cli("waiters", "/python"):
             await asyncio.sleep(0.05)
         for task in tasks:
             task.cancel()
         await asyncio.wait(tasks)
         self.assertTrue(all(task.cancelled() for task in tasks))
-        self.assertTrue(free(self.path))
+        self.assertTrue(is_free(self.path))
 
     def test_exit_releases(self) -> None:
-        self.program("grant = lockstep.lock(path).acquire()")
-        self.assertTrue(free(self.path))
+        self.run_script("grant = lockstep.lock(path).acquire()")
+        self.assertTrue(is_free(self.path))
 
-    def test_exit_spares_a_working_thread(self) -> None:
-        self.program("""
+    def test_exit_keeps_locks_while_thread_runs(self) -> None:
+        self.run_script("""
 holds = threading.Event()
 threading.Thread(target=lambda: (lockstep.lock(path).acquire(), holds.set(), threading.Event().wait()), daemon=True).start()
 holds.wait()
 """)
-        self.assertFalse(free(self.path))
+        self.assertFalse(is_free(self.path))
 
-    def test_exit_spares_a_block_that_a_later_hook_may_use(self) -> None:
-        self.program("""
+    def test_exit_keeps_locks_of_open_block(self) -> None:
+        self.run_script("""
 import contextlib
 stack = contextlib.ExitStack()
 stack.enter_context(lockstep.lock(path))
 """)
-        self.assertFalse(free(self.path))
+        self.assertFalse(is_free(self.path))
 
-    def test_exit_spares_a_block_in_a_callback(self) -> None:
-        self.program("""
+    def test_exit_keeps_locks_of_block_in_callback(self) -> None:
+        self.run_script("""
 import logging
 logging.disable()
 holds = threading.Event()
@@ -979,10 +981,10 @@ def on_lost(_):
 grant = lockstep.lock(path + "-lost", hold=2, margin=1, on_lost=on_lost).acquire()
 holds.wait()
 """)
-        self.assertFalse(free(self.path))
+        self.assertFalse(is_free(self.path))
 
-    def test_collector_leaves_a_block_in_the_background_thread(self) -> None:
-        self.program("""
+    def test_gc_can_exit_block_in_background_thread(self) -> None:
+        self.run_script("""
 import faulthandler, gc
 faulthandler.dump_traceback_later(20, exit=True)
 gc.disable()
@@ -992,39 +994,39 @@ def rows():
 cycle = [rows()]
 cycle += next(cycle[0]), cycle
 del cycle
-lockstep.client._running().loop.call(gc.collect)
+lockstep.client._ensure_core().loop.call_soon(gc.collect)
 lockstep.lock(path, wait=1).acquire().release()
 """)
 
-    def test_last_good_addresses_outlive_the_dns(self) -> None:
-        self.program("""
+    def test_cached_addresses_are_used_when_dns_fails(self) -> None:
+        self.run_script("""
 import _socket, time
 real, port = _socket.getaddrinfo, lockstep.client.config.endpoints[0].rpartition(":")[2]
 def fail():
     raise _socket.gaierror()
 own = lockstep.Client(endpoints=["n1.test:" + port], only_endpoints=True, timeout=5)
-for answer in [lambda: lockstep.client.config.endpoints[0].rpartition(":")[0], fail, lambda: time.sleep(30)]:
-    _socket.getaddrinfo = lambda host, *args: real(host if args[-1] else answer(), *args)
+for resolve in [lambda: lockstep.client.config.endpoints[0].rpartition(":")[0], fail, lambda: time.sleep(30)]:
+    _socket.getaddrinfo = lambda host, *args: real(host if args[-1] else resolve(), *args)
     own.lock(path).acquire().release()
-    own._running().loop.call(own._running().router.home._node.close_idle)
+    own._ensure_core().loop.call_soon(own._ensure_core().router.home_link._node.close_idle)
 """)
 
     def test_fork(self) -> None:
         # Without Python's hooks, the background thread must not be waiting for the GIL at the fork.
         for fork in "os.fork", "ctypes.PyDLL(None).fork":
-            self.program(f"""
+            self.run_script(f"""
 import ctypes, time
-told = threading.Event()
-with lockstep.lock(path, on_lost=lambda _: told.set()) as grant:
+notified = threading.Event()
+with lockstep.lock(path, on_lost=lambda _: notified.set()) as grant:
     parked = threading.Event()
-    lockstep.client._running().loop.call(parked.wait)
+    lockstep.client._ensure_core().loop.call_soon(parked.wait)
     time.sleep(0.2)
     if {fork}() == 0:
-        assert grant.lost.is_set() and not told.wait(0.2) and not grant.remaining()
+        assert grant.lost.is_set() and not notified.wait(0.2) and not grant.remaining()
         with lockstep.lock(path + "-child", wait=10):
             sys.exit()
     parked.set()
-    assert os.wait()[1] == 0 and not told.is_set()
+    assert os.wait()[1] == 0 and not notified.is_set()
     assert not lockstep.lock(path, detached=True).try_acquire(), "the child has released the lock of its parent"
 """)
 

@@ -18,10 +18,10 @@ from typing import Any
 import lockstep
 
 clients: dict[str, lockstep.Client] = {}
-calls: dict[str, Call] = {}
+calls: dict[str, DriverCall] = {}
 
 
-class Call:
+class DriverCall:
     """One request. Each `op_` method implements an operation, and returns its result."""
 
     task: asyncio.Task[None]
@@ -40,7 +40,7 @@ class Call:
         return clients[self.args["client"]]
 
     @property
-    def target(self) -> Call:
+    def target_call(self) -> DriverCall:
         return calls[self.args["call"]]
 
     def emit(self, event: str) -> None:
@@ -50,7 +50,7 @@ class Call:
         kind = "Rejected" if isinstance(error, ValueError) else type(error).__name__
         self.emit(f"error {kind} {getattr(error, 'reason', '')}: {error}")
 
-    def options(self, **types: Callable[[str], object]) -> dict[str, Any]:
+    def parse_options(self, **types: Callable[[str], object]) -> dict[str, Any]:
         return {name: parse(self.args[name]) for name, parse in types.items() if name in self.args}
 
     def start(self) -> None:
@@ -74,7 +74,7 @@ class Call:
 
     def run_blocking(self) -> None:
         try:
-            with self.request() as grant:
+            with self.build_lock() as grant:
                 if "closing" in self.args:
                     self.client.close()
                 self.report_held(grant)
@@ -84,8 +84,8 @@ class Call:
         except Exception as error:
             self.emit_error(error)
 
-    def request(self) -> lockstep.Lock:
-        options = self.options(wait=float, hold=float, permits=int, total_permits=int, within=lambda id: calls[id].grant)
+    def build_lock(self) -> lockstep.Lock:
+        options = self.parse_options(wait=float, hold=float, permits=int, total_permits=int, within=lambda id: calls[id].grant)
         if self.op == "drop":
             options["margin"] = 0.1
         elif "hold" not in options:
@@ -101,7 +101,7 @@ class Call:
     def report_lost(self, loss: lockstep.LockLost) -> None:
         self.emit(f"lost {loss}")
 
-    async def work(self, grant: lockstep.Grant) -> None:
+    async def hold_until_released(self, grant: lockstep.Grant) -> None:
         if "closing" in self.args:
             with suppress(asyncio.CancelledError):
                 await self.client.close_async()
@@ -112,12 +112,12 @@ class Call:
                     return
                 job()
 
-    async def block(self, lock: lockstep.Lock) -> None:
+    async def run_block(self, lock: lockstep.Lock) -> None:
         async with lock as grant:
-            await self.work(grant)
+            await self.hold_until_released(grant)
 
     async def op_open(self) -> None:
-        clients[self.id] = lockstep.Client(**self.options(ttl=float, timeout=float, label=str))
+        clients[self.id] = lockstep.Client(**self.parse_options(ttl=float, timeout=float, label=str))
 
     async def op_close(self) -> None:
         await self.client.close_async()
@@ -126,48 +126,48 @@ class Call:
         del clients[self.args["client"]]
 
     async def op_lock(self) -> None:
-        await self.block(self.request())
+        await self.run_block(self.build_lock())
 
     async def op_acquire(self) -> None:
-        grant = await self.request().acquire_async()
-        await self.work(grant)
+        grant = await self.build_lock().acquire_async()
+        await self.hold_until_released(grant)
         await grant.release_async()
 
     async def op_elect(self) -> None:
-        await self.block(self.client.elect(self.paths[0], self.args["name"], on_lost=self.report_lost))
+        await self.run_block(self.client.elect(self.paths[0], self.args["name"], on_lost=self.report_lost))
 
     async def op_adopt(self) -> None:
-        await self.block(self.client.adopt(self.args["secret"], on_lost=self.report_lost))
+        await self.run_block(self.client.adopt(self.args["secret"], on_lost=self.report_lost))
 
     async def op_drop(self) -> None:
         with ThreadPoolExecutor() as pool:  # the acquiring thread exits, too
-            await asyncio.wrap_future(pool.submit(lambda: self.request().acquire().token))
+            await asyncio.wrap_future(pool.submit(lambda: self.build_lock().acquire().token))
 
     async def op_release(self) -> None:
-        self.target.jobs.put_nowait(None)
-        self.target.thread_jobs.put(None)
+        self.target_call.jobs.put_nowait(None)
+        self.target_call.thread_jobs.put(None)
 
     async def op_cancel(self) -> None:
-        if not hasattr(self.target, "grant"):
-            self.target.task.cancel()
+        if not hasattr(self.target_call, "grant"):
+            self.target_call.task.cancel()
 
     async def op_check(self) -> None:
-        self.target.grant.check()
+        self.target_call.grant.check()
 
     async def op_extend(self) -> None:
-        await self.target.grant.extend_async(float(self.args["hold"]))
+        await self.target_call.grant.extend_async(float(self.args["hold"]))
 
     async def op_write(self) -> int:
-        return await self.target.grant.set_value_async(self.args["value"])
+        return await self.target_call.grant.set_value_async(self.args["value"])
 
     async def op_set(self) -> int:
-        return await self.client.set_value_async(self.paths[0], self.args["value"], **self.options(if_version=int))
+        return await self.client.set_value_async(self.paths[0], self.args["value"], **self.parse_options(if_version=int))
 
     async def op_get(self) -> str:
         return (await self.client.get_value_async(self.paths[0])).data.decode()
 
     async def op_lease(self) -> str:
-        return (await self.client.acquire_lease_async(self.paths[0], **self.options(ttl=float, wait=float))).secret
+        return (await self.client.acquire_lease_async(self.paths[0], **self.parse_options(ttl=float, wait=float))).secret
 
     async def op_once(self) -> int:
         async def watch_for_loss(grant: lockstep.Grant) -> None:  # `once` has no on_lost option
@@ -176,7 +176,7 @@ class Call:
 
         async def job(grant: lockstep.Grant) -> None:
             watcher = asyncio.create_task(watch_for_loss(grant))
-            await self.work(grant)
+            await self.hold_until_released(grant)
             watcher.cancel()
             if "fail" in self.args:
                 raise ValueError(f"run {lockstep.current_run_id()} fails")
@@ -184,8 +184,8 @@ class Call:
         run_id: str | lockstep.Schedule = self.args.get("run", "")
         if "cron" in self.args:
             cron = self.args["cron"].replace("_", " ")
-            run_id = lockstep.Schedule(cron, **self.options(time_zone=str, start=datetime.fromisoformat))
-        options: dict[str, Any] = {"retry": "retry" in self.args, "rerun": "rerun" in self.args, **self.options(retention=float)}
+            run_id = lockstep.Schedule(cron, **self.parse_options(time_zone=str, start=datetime.fromisoformat))
+        options: dict[str, Any] = {"retry": "retry" in self.args, "rerun": "rerun" in self.args, **self.parse_options(retention=float)}
         return int(await self.client.once_async(self.paths[0], run_id, job, **options))
 
     async def op_runs(self) -> str:
@@ -195,18 +195,18 @@ class Call:
         return int(await self.client.delete_run_async(self.paths[0], self.args["run"]))
 
     def limiter(self, path: str) -> lockstep.RateLimiter:
-        return self.client.rate_limiter(path, **self.options(rate=int, period=float, burst=int)).for_key(self.args.get("key", ""))
+        return self.client.rate_limiter(path, **self.parse_options(rate=int, period=float, burst=int)).for_key(self.args.get("key", ""))
 
     async def op_allow(self) -> int:
         return int(await self.limiter(self.paths[0]).allow_async())
 
     async def op_take(self) -> str:
         charges = [self.limiter(path).cost(int(self.args["cost"])) for path in self.paths]
-        result = await self.client.take_all_async(*charges, **self.options(wait=float))
+        result = await self.client.take_all_async(*charges, **self.parse_options(wait=float))
         return f"{result.allowed:d} {result.remaining} {result.retry_after}"
 
     async def op_wait(self) -> None:
-        await self.limiter(self.paths[0]).wait_async(**self.options(wait=float))
+        await self.limiter(self.paths[0]).wait_async(**self.parse_options(wait=float))
 
     async def op_peek(self) -> str:
         result = await self.limiter(self.paths[0]).peek_async()
@@ -245,7 +245,7 @@ class Call:
 
 async def main() -> None:
     while line := await asyncio.to_thread(sys.stdin.buffer.readline):
-        call = Call(line.decode())
+        call = DriverCall(line.decode())
         calls[call.id] = call
         if "context" in call.args:
             calls[call.args["context"]].jobs.put_nowait(call.start)

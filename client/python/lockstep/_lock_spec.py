@@ -15,10 +15,10 @@ Seconds = Union[float, timedelta]
 
 DAY = 86_400
 DECADE = 3650 * DAY
-_MAX_VALUE = 4096
+_MAX_VALUE_BYTES = 4096
 
 
-class Terms(NamedTuple):
+class LockSpec(NamedTuple):
     paths: tuple[str, ...]
     mode: Json
     wait: float = math.inf
@@ -27,11 +27,11 @@ class Terms(NamedTuple):
     value: bytes = b""
     reentrant: bool = False
     detached: bool = False
-    campaign: bool = False
+    waits_out_outages: bool = False
     on_lost: Callable[[LockLost], object] | None = None
     link: str = ""
     trace_header: str = ""
-    secret: str | None = None
+    lease_secret: str | None = None
     """The lease to adopt."""
     deadlock_advice: str = ""
     """If set, waiting could deadlock, so the call fails with this advice unless the locks are available."""
@@ -40,27 +40,27 @@ class Terms(NamedTuple):
     def shared(self) -> bool:
         return self.mode.get("mode") == "MODE_SHARED"
 
-    def covers(self, other: Terms) -> bool:
-        """Reports whether a grant with these terms allows everything that the other request asks for."""
+    def covers(self, other: LockSpec) -> bool:
+        """Reports whether a grant with this spec allows everything that the other request asks for."""
         same_kind = all(self.mode.get(key) == other.mode.get(key) for key in ("mode", "totalPermits"))
         enough = self.mode.get("mode") == "MODE_EXCLUSIVE" or (same_kind and self.mode.get("permits", 0) >= other.mode.get("permits", 0))
         return enough and set(other.paths) <= set(self.paths)
 
-    def overlaps(self, other: Terms) -> bool:
+    def overlaps(self, other: LockSpec) -> bool:
         return any(a == b or a.startswith(b + "/") or b.startswith(a + "/") for a in self.paths for b in other.paths)
 
 
-def seconds(name: str, value: Seconds, least: float, most: float) -> float:
+def check_seconds(name: str, value: Seconds, minimum: float, maximum: float) -> float:
     number = value.total_seconds() if isinstance(value, timedelta) else value
     if isinstance(number, bool) or not isinstance(number, (int, float)):
         raise TypeError(f"{name} must be a number of seconds or a timedelta, not {type(value).__name__}")
-    if not least <= number <= most:
-        raise ValueError(f"{name} is {number:g}: must be between {least:g} and {most:.10g} seconds")
+    if not minimum <= number <= maximum:
+        raise ValueError(f"{name} is {number:g}: must be between {minimum:g} and {maximum:.10g} seconds")
     return number
 
 
 def check_wait(wait: Seconds | None) -> float:
-    return math.inf if wait is None or wait == math.inf else seconds("wait", wait, 0, 30 * DAY)
+    return math.inf if wait is None or wait == math.inf else check_seconds("wait", wait, 0, 30 * DAY)
 
 
 def check_paths(*paths: str) -> tuple[str, ...]:
@@ -92,8 +92,8 @@ def check_value(value: str | bytes) -> bytes:
     data = value.encode() if isinstance(value, str) else value
     if not isinstance(data, bytes):
         raise TypeError(f"value must be a str or bytes, not {type(value).__name__}")
-    if len(data) > _MAX_VALUE:
-        raise ValueError(f"value is {len(data)} bytes: must be at most {_MAX_VALUE}")
+    if len(data) > _MAX_VALUE_BYTES:
+        raise ValueError(f"value is {len(data)} bytes: must be at most {_MAX_VALUE_BYTES}")
     return data
 
 

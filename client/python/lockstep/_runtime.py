@@ -21,17 +21,17 @@ if TYPE_CHECKING:
     P = ParamSpec("P")
 
 T = TypeVar("T")
-Function = Callable[[], object]
+Callback = Callable[[], object]
 
 logger = logging.getLogger("lockstep")
 # The list is emptied after the call, because a finalizer or signal handler may copy the context into a task.
 blocking_call: ContextVar[list[object] | None] = ContextVar("lockstep.blocking", default=None)
 
 
-class Host:
+class AppRuntime:
     """Plain threads."""
 
-    def event(self) -> tuple[Callable[[float], object], Function]:
+    def new_event(self) -> tuple[Callable[[float], object], Callback]:
         """Returns a function that waits with a timeout, and a thread-safe function that wakes it."""
         mutex = _native.allocate_lock()
         mutex.acquire()
@@ -42,7 +42,7 @@ class Host:
 
         return partial(mutex.acquire, True), wake
 
-    def spawn(self, function: Function) -> None:
+    def spawn(self, function: Callback) -> None:
         """Runs application code where it cannot delay heartbeats. Safe to call from any thread."""
         try:
             threading.Thread(target=function, name="lockstep", daemon=True).start()
@@ -54,70 +54,70 @@ class Host:
             self.spawn(partial(logger.log, level, "%s", message))
 
 
-class _Gevent(Host):
+class _GeventRuntime(AppRuntime):
     def __init__(self) -> None:
         self._gevent = __import__("gevent.event")
-        self._call = self._gevent.get_hub().loop.run_callback_threadsafe
+        self._schedule = self._gevent.get_hub().loop.run_callback_threadsafe
 
-    def event(self) -> tuple[Callable[[float], object], Function]:
+    def new_event(self) -> tuple[Callable[[float], object], Callback]:
         event = self._gevent.event.Event()
-        return event.wait, partial(self._call, event.set)
+        return event.wait, partial(self._schedule, event.set)
 
-    def spawn(self, function: Function) -> None:
-        self._call(self._gevent.spawn, function)
+    def spawn(self, function: Callback) -> None:
+        self._schedule(self._gevent.spawn, function)
 
 
-class _Eventlet(Host):
+class _EventletRuntime(AppRuntime):
     """eventlet cannot be called from another thread, so a green thread receives the calls."""
 
     def __init__(self) -> None:
         self._eventlet: Any = sys.modules["eventlet"]
         self.pid = os.getpid()
-        self._calls: deque[Function] = deque()
-        self._in, self._out = _native.socket_pair()
-        self._eventlet.spawn_n(self._receive)
+        self._pending_callbacks: deque[Callback] = deque()
+        self._wake_reader, self._wake_writer = _native.socket_pair()
+        self._eventlet.spawn_n(self._dispatch_callbacks)
 
-    def _receive(self) -> None:
-        self._eventlet.hubs.notify_opened(self._in.fileno())
-        self._eventlet.hubs.trampoline(self._in, read=True)
+    def _dispatch_callbacks(self) -> None:
+        self._eventlet.hubs.notify_opened(self._wake_reader.fileno())
+        self._eventlet.hubs.trampoline(self._wake_reader, read=True)
         while self.pid == os.getpid():
             with suppress(BlockingIOError):
-                self._in.recv(4096)
-            while self._calls:
-                self._eventlet.spawn_n(self._calls.popleft())
-            self._eventlet.hubs.trampoline(self._in, read=True)
+                self._wake_reader.recv(4096)
+            while self._pending_callbacks:
+                self._eventlet.spawn_n(self._pending_callbacks.popleft())
+            self._eventlet.hubs.trampoline(self._wake_reader, read=True)
 
-    def event(self) -> tuple[Callable[[float], object], Function]:
+    def new_event(self) -> tuple[Callable[[float], object], Callback]:
         event = self._eventlet.Event()
         return event.wait, partial(self.spawn, lambda: event.ready() or event.send())
 
-    def spawn(self, function: Function) -> None:
+    def spawn(self, function: Callback) -> None:
         if self.pid != os.getpid():
             self._eventlet.spawn_n(function)
             return
-        self._calls.append(function)
+        self._pending_callbacks.append(function)
         with suppress(BlockingIOError):
-            self._out.send(b"!")
+            self._wake_writer.send(b"!")
 
 
-THREADS = Host()
+THREAD_RUNTIME = AppRuntime()
 
 
-def current_host() -> Host:
+def current_runtime() -> AppRuntime:
     modules = sys.modules
     if "greenlet" not in modules:
-        return THREADS
+        return THREAD_RUNTIME
     current = modules["greenlet"].getcurrent()
     gevent, monkey, eventlet = modules.get("gevent"), modules.get("gevent.monkey"), modules.get("eventlet")
     if gevent and (isinstance(current, gevent.Greenlet) or monkey and monkey.is_module_patched("socket")):
-        return THREADS if current is gevent.get_hub() else _Gevent()  # a hub, which runs signal handlers, cannot yield
+        return THREAD_RUNTIME if current is gevent.get_hub() else _GeventRuntime()  # a hub, which runs signal handlers, cannot yield
     if eventlet and (isinstance(current, eventlet.greenthread.GreenThread) or eventlet.patcher.already_patched):
         hub = eventlet.hubs.get_hub()
-        host: _Eventlet | None = getattr(hub, "lockstep_host", None)
-        if not host or host.pid != os.getpid():
-            host = hub.lockstep_host = _Eventlet()
-        return THREADS if current is hub.greenlet else host
-    return THREADS
+        runtime: _EventletRuntime | None = getattr(hub, "lockstep_host", None)
+        if not runtime or runtime.pid != os.getpid():
+            runtime = hub.lockstep_host = _EventletRuntime()
+        return THREAD_RUNTIME if current is hub.greenlet else runtime
+    return THREAD_RUNTIME
 
 
 def running_loop() -> Any:
@@ -128,7 +128,7 @@ def running_loop() -> Any:
         return None
 
 
-def blocking(method: Callable[P, Coroutine[Any, Any, T]]) -> Callable[P, T]:
+def make_blocking(method: Callable[P, Coroutine[Any, Any, T]]) -> Callable[P, T]:
     """Derives a blocking method from its `_async` version, which may only await latches."""
 
     @wraps(method)
@@ -154,25 +154,25 @@ class Latch:
 
     def __init__(self) -> None:
         self.is_set = False
-        self._listeners: dict[Function, None] = {}
+        self._listeners: dict[Callback, None] = {}
 
     def set(self) -> None:
         self.is_set = True
         for listener in self._listeners.copy():
             listener()
 
-    def listen(self, listener: Function) -> None:
+    def add_listener(self, listener: Callback) -> None:
         """The listener must not block, and may be called twice."""
         self._listeners[listener] = None
         if self.is_set:
             listener()
 
-    def wait(self, seconds: float, host: Host | None = None) -> bool:
+    def wait(self, seconds: float, runtime: AppRuntime | None = None) -> bool:
         if self.is_set:
             return True
-        wait, wake = (host or current_host()).event()
+        wait, wake = (runtime or current_runtime()).new_event()
         try:
-            self.listen(wake)
+            self.add_listener(wake)
             wait(max(seconds, 0))
         finally:
             self._listeners.pop(wake, None)
@@ -191,7 +191,7 @@ class Latch:
 
         timer = loop.call_later(seconds, event.set)
         try:
-            self.listen(wake)
+            self.add_listener(wake)
             await event.wait()
         finally:
             timer.cancel()

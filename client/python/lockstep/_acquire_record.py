@@ -6,11 +6,11 @@ import math
 from collections.abc import Callable
 from typing import NamedTuple
 
-from ._clock import Span
+from ._clock import Countdown
 from ._errors import Error
 from ._http import Json
-from ._loop import Signal
-from ._terms import Terms
+from ._lock_spec import LockSpec
+from ._loop import Condition
 
 
 class Fence(NamedTuple):
@@ -20,39 +20,39 @@ class Fence(NamedTuple):
     floor: int
 
 
-class Holding:
-    """Shared by reentrant claims. Other threads may read it and set `must_stop`."""
+class AcquireRecord:
+    """Shared by reentrant calls. Other threads may read it and set `stop_cause`."""
 
-    def __init__(self, terms: Terms, owner: int = 0, margin: float = 0, validity: Callable[[], float] = lambda: math.inf) -> None:
-        self.terms, self.owner, self.margin, self.validity = terms, owner, margin, validity
-        self.users = 1
-        self.changed = Signal()
+    def __init__(self, spec: LockSpec, owner: int = 0, margin: float = 0, validity: Callable[[], float] = lambda: math.inf) -> None:
+        self.spec, self.owner, self.margin, self.validity = spec, owner, margin, validity
+        self.ref_count = 1
+        self.changed = Condition()
         self.sequence = 0
-        self.sent = Span()
+        self.since_sent = Countdown()
         self.queued = False
         self.settled = False
         """No more grants will arrive. If some are missing and there is no error, the request should be retried."""
         self.error: Error | None = None
         self.fences: dict[str, Fence] = {}
-        self.hold: Span | None = None
-        self.must_stop: tuple[str, str] | None = None
+        self.hold: Countdown | None = None
+        self.stop_cause: tuple[str, str] | None = None
         """The message and reason code, if the server has terminated the grant or is revoking it."""
         self.ended = False
 
-    def is_complete(self) -> bool:
-        return len(self.fences) == len(self.terms.paths)
+    def has_all_grants(self) -> bool:
+        return len(self.fences) == len(self.spec.paths)
 
-    def identify(self, path: str) -> Json:
+    def grant_ref(self, path: str) -> Json:
         return {"owner": self.owner, "path": path, "token": self.fences[path].token}
 
-    def hold_left(self) -> float:
-        return self.hold.left() if self.hold else math.inf
+    def hold_time_left(self) -> float:
+        return self.hold.time_left() if self.hold else math.inf
 
-    def left(self) -> float:
-        left = min(self.validity(), self.hold_left())
+    def time_left(self) -> float:
+        left = min(self.validity(), self.hold_time_left())
         return 0.0 if self.ended else left  # check `ended` last, since losses are applied before heartbeats
 
-    def add(self, grant: Json) -> Fence:
+    def add_grant(self, grant: Json) -> Fence:
         fence = self.fences[grant["path"]] = Fence(int(grant["token"]), int(grant.get("floor", 0)))
         return fence
 
@@ -61,17 +61,17 @@ class Holding:
             self.settled, self.error = True, error
             self.changed.notify()
 
-    def reject(self, error: Error) -> None:
+    def fail_caller(self, error: Error) -> None:
         """Fails the waiting caller even though the request's outcome is still unknown."""
         if not self.settled:
             self.error = error
             self.changed.notify()
 
-    def revoke(self, why: str) -> None:
-        self.must_stop = self.must_stop or (why, "revoked")
+    def mark_revoked(self, detail: str) -> None:
+        self.stop_cause = self.stop_cause or (detail, "revoked")
         self.changed.notify()
 
-    def end(self, why: str, reason: str) -> None:
-        self.must_stop = self.must_stop or (why, reason)
+    def mark_ended(self, detail: str, reason: str) -> None:
+        self.stop_cause = self.stop_cause or (detail, reason)
         self.ended = True
         self.changed.notify()

@@ -1,0 +1,235 @@
+"""Tracks a lock call from request to release. All loss notifications are derived from this state."""
+
+from __future__ import annotations
+
+import math
+from contextvars import ContextVar
+
+from ._acquire_record import AcquireRecord
+from ._clock import Countdown, now
+from ._core import BackgroundCall, ClientCore
+from ._errors import Deadlock, Error, LockLost, NotAcquired, Unavailable
+from ._link import WantedCheck
+from ._lock_spec import LockSpec
+from ._reads import set_value
+from ._router import RouteTarget
+from ._runtime import Latch, current_runtime, logger, running_loop
+
+_RESPONSE_ALLOWANCE = 1.0  # extra time for the server to report a timeout
+_MIN_TIMEOUT = 3.0  # long enough for a non-blocking request to survive an election
+_MAX_BLOCKER_CHAIN = 64  # limits traversal of overlapping requests, which is quadratic
+_MAX_SLEEP = 30.0
+_RECHECK_INTERVAL = 0.25
+
+context_calls: ContextVar[tuple[LockCall, ...]] = ContextVar("lockstep.context_calls", default=())
+"""The blocks that the current code was started from, even in another task. It may delay a release, but never decides nesting."""
+
+
+def open_context_calls() -> tuple[LockCall, ...]:
+    return tuple(call for call in context_calls.get() if call.in_block)
+
+
+class LockCall(BackgroundCall[None]):
+    """Subclasses acquire and release the locks. Coroutines run in the background thread."""
+
+    client: object = None
+    """Keeps the Client alive, which would otherwise close when the application drops it."""
+    margin = 0.0
+    lost_inner_call: LockCall | None = None
+    """The most recently lost call that has this one among its context calls."""
+
+    def __init__(self, core: ClientCore, spec: LockSpec, outer: LockCall | None = None) -> None:
+        super().__init__(core, RouteTarget(core.router, min(spec.paths)))  # the server routes by the smallest path
+        self.spec, self.outer, self.result = spec, outer, None
+        self.runtime, self.event_loop = current_runtime(), running_loop()
+        self.context_calls = (*open_context_calls(), *(outer.call_chain() if outer else ()))
+        self.record = AcquireRecord(spec)
+        self.lost, self.ended = Latch(), Latch()
+        self.nested_waiters: set[LockCall] = set()
+        self._first_loss: dict[None, tuple[str, str, Countdown]] = {}  # setdefault picks the first one without a mutex
+
+    async def acquire(self) -> None:
+        """Waits until the locks are granted or the call is stopped."""
+        raise NotImplementedError
+
+    async def release(self) -> bool:
+        """Releases the locks or withdraws the request. Returns False if a grant had already expired or been revoked."""
+        raise NotImplementedError
+
+    async def extend(self, seconds: float, is_wanted: WantedCheck) -> None:
+        """Extends the hold limit, if there is one."""
+
+    def call_chain(self) -> list[LockCall]:
+        """Returns the enclosing calls for a call nested in this one."""
+        return [*(self.outer.call_chain() if self.outer else ()), self]
+
+    async def set_value(self, data: bytes, is_wanted: WantedCheck, *, until_released: bool) -> int:
+        path = self.spec.paths[0]
+        fence = {"token": self.record.fences[path].token, "ephemeral": until_released and bool(data)}
+        return await set_value(self.core.session(self.target.link), path, data, fence, is_wanted)
+
+    async def run(self) -> None:
+        try:
+            await self.acquire()
+        except Error as error:
+            if isinstance(error, NotAcquired) and self.spec.deadlock_advice:
+                error = Deadlock(self.spec.deadlock_advice, "deadlock")
+            self.fail(type(error)(f"{self.spec.paths[0]}: {error}", error.reason))
+        self.core.send_order.dequeue(self)
+        if not self.stopped:
+            self.granted = True
+            self.target.rejection = None
+            self.done.set()
+            await self._hold_until_stopped()
+        intact = await self.release()
+        # A grant that ended before it could expire was force-released during the work.
+        if not intact and self.granted and min(self.record.validity(), self.record.hold_time_left()) > 0:
+            self._record_loss((*(self.record.stop_cause or ("it was force-released", "broken")), Countdown()))
+            self.lost.set()
+        self.context_calls, self.lost_inner_call = (), None
+        self.core.calls.discard(self)
+        self.ended.set()
+
+    async def _hold_until_stopped(self) -> None:
+        """Waits until the work stops. Unless a block is still open, a loss limits the wait to the margin."""
+        changed = self.record.changed
+        while not self.invalid_error():
+            await changed.wait(min(self.record.time_left() - self.margin, _MAX_SLEEP))
+        end = now() + self.margin
+        while not self.stopped and (self.in_block or now() < end):
+            await changed.wait(_MAX_SLEEP if self.in_block else end - now())
+        self.stopped = True
+        self.core.holder_stopped.notify()
+
+    def is_in_use(self) -> bool:
+        """Reports whether the locks will stay held until the application acts."""
+        return not self.stopped and (self.in_block or not self.lost.is_set)
+
+    def check_breaker(self) -> None:
+        """Fails fast during an outage, unless the caller's wait is at least the request timeout."""
+        link = self.target.link
+        if self.spec.wait < self.core.timeout and self.core.circuit_breaker and link.breaker.is_open:
+            raise Unavailable(f"cluster unavailable (circuit breaker is open): {link.describe_outage()}", "circuit_open")
+
+    async def wait_for_turn(self) -> None:
+        """Waits until the server has queued or decided the earlier requests that this one must not overtake."""
+        self.core.send_order.enqueue(self, self.spec.paths, shared=self.spec.shared)
+        while not self.stopped and self.core.send_order.find_blocker(self):
+            if self.outer and self._blocking_target().rejection:
+                return  # the blocker is waiting for a move, which may be waiting for the outer grant
+            await self.record.changed.wait(_RECHECK_INTERVAL if self.outer else math.inf)
+        if now() >= self.started_at + self.spec.wait:  # no need to queue, so let later calls proceed
+            self.core.send_order.dequeue(self)
+
+    def _blocking_target(self) -> RouteTarget:
+        """Returns the target of the running request that this one is waiting for, or else its own."""
+        call: BackgroundCall[None] = self
+        for _ in range(_MAX_BLOCKER_CHAIN):
+            if not (blocker := self.core.send_order.find_blocker(call)):
+                break
+            call = blocker
+        return call.target
+
+    def last_progress_at(self) -> float:
+        """Returns the last time the server made progress on this request or an earlier one."""
+        return self._blocking_target().link.progress_at
+
+    def deadline(self) -> float:
+        progress_at, timeout = self.last_progress_at(), self.core.timeout
+        deadline = self.started_at + max(self.spec.wait + _RESPONSE_ALLOWANCE, _MIN_TIMEOUT)
+        if not self.record.queued and not self._blocking_target().rejection:  # it may be behind thousands of local requests
+            deadline = max(deadline, min(progress_at + 1, deadline + timeout))
+        return deadline if self.spec.waits_out_outages else min(deadline, max(self.started_at, progress_at) + timeout)
+
+    def timeout_error(self) -> Error:
+        if self.record.queued and now() - self.last_progress_at() < 1:  # the server's wait timer excludes elections
+            return NotAcquired(f"{self.spec.paths[0]}: timed out waiting for the lock", "timed_out")
+        error = self._blocking_target().unavailable_error()
+        if error.reason == "moving" and self.spec.wait:  # a move counts as waiting
+            return NotAcquired(f"{self.spec.paths[0]}: {error}", error.reason)
+        return error
+
+    def wake(self) -> None:
+        self.record.changed.notify()
+
+    def stop(self) -> None:
+        """Starts releasing the locks or withdrawing the request."""
+        if self.granted:
+            self.invalid_error()  # records a loss that happened during the work
+        self.stopped = True
+        self.core.post(self.wake)
+        if self.core.is_inherited() or self.core.loop.stopped:
+            self.ended.set()
+
+    def interrupt(self, detail: str, reason: str) -> None:
+        if self.granted:
+            self._mark_lost(detail, reason)
+        else:
+            super().interrupt(detail, reason)
+
+    def loss_error(self) -> LockLost | None:
+        """Checks for expiry and returns the error if the locks were lost. A loss is permanent."""
+        record = self.record
+        left = record.time_left()
+        if self.core.is_inherited():
+            self._mark_lost("it belongs to the parent process", "forked")
+        elif record.stop_cause:
+            self._mark_lost(*record.stop_cause)
+        elif record.hold_time_left() <= self.margin:
+            self._mark_lost("its hold limit was reached", "hold_expired")
+        elif left <= self.margin:
+            self._mark_lost("it could not be extended in time", "not_extended")
+        elif self.core.closing and self.granted:
+            self._mark_lost("the client is closed", "closed")
+        return self._new_lost_error(*self._first_loss[None][:2]) if self._first_loss else None
+
+    def invalid_error(self) -> LockLost | None:
+        """Like `loss_error`, but also reports a release."""
+        return self.loss_error() or (self._new_lost_error("it was released", "released") if self.stopped else None)
+
+    def remaining(self) -> float:
+        lost = self.loss_error()
+        if self.stopped or self.core.is_inherited():
+            return 0.0
+        return min(self.record.time_left(), self._first_loss[None][2].time_left() if lost else math.inf)
+
+    def _record_loss(self, loss: tuple[str, str, Countdown]) -> bool:
+        """Returns whether this is the first loss."""
+        for call in () if self._first_loss else self.context_calls:
+            call.lost_inner_call = self
+        return self._first_loss.setdefault(None, loss) is loss
+
+    def _mark_lost(self, detail: str, reason: str) -> None:
+        if self.stopped or not self._record_loss((detail, reason, Countdown(min(self.margin, self.record.time_left())))):
+            return
+        if self.core.is_inherited():
+            return  # the parent still holds its locks, so don't run its callbacks
+        if reason != "canceled":  # cancellation only affects one block
+            self.record.stop_cause = self.record.stop_cause or (detail, reason)  # for reentrant calls
+        self.lost.set()
+        if self.core.loop.stopped:
+            self._report_loss()
+        else:
+            self.core.post(self._report_loss)  # this may be running in a finalizer
+            self.core.post(self.wake)
+
+    def _report_loss(self) -> None:
+        loss, on_lost = self._new_lost_error(*self._first_loss[None][:2]), self.spec.on_lost
+
+        def call_on_lost() -> None:
+            try:
+                if on_lost and not self.core.is_inherited():  # a pending greenlet survives a fork
+                    context_calls.set((*self.context_calls, self))
+                    on_lost(loss)
+            except Exception:
+                logger.exception("on_lost callback for %s failed", self.spec.paths[0])
+
+        for waiter in self.nested_waiters.copy():  # the work cannot stop while it waits for them
+            waiter.fail(loss)
+        if loss.reason != "closed":
+            self.core.warn(self.runtime, str(loss))
+        if on_lost:
+            self.runtime.spawn(call_on_lost)
+
+    def _new_lost_error(self, detail: str, reason: str) -> LockLost:
+        return LockLost(f"lock {self.spec.paths[0]} is no longer safe to use: {detail}", reason)
