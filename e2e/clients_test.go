@@ -105,7 +105,7 @@ func installTypeScriptClient(t testing.TB) installedClient {
 		echo '{"type": "module"}' > package.json
 		npm install --offline --no-audit --no-fund ./*.tgz
 		cp "$root"/client/typescript/test/*.ts .
-		"$modules"/.bin/esbuild "$root"/client/typescript/src/worker/{names,link,http}.ts \
+		"$modules"/.bin/esbuild "$root"/client/typescript/src/worker/{dns,link,http}.ts \
 			--bundle --splitting --platform=node --format=esm --outdir=.
 		"$modules"/.bin/tsc --strict --skipLibCheck --target es2022 --lib es2022 --module nodenext --typeRoots "$modules"/@types ./*.ts`)
 	return l

@@ -2,16 +2,16 @@ import { hostname } from "node:os";
 import { basename } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { debuglog } from "node:util";
-import { Channel, channels, onAbort } from "./channel.js";
-import { find, findOthers } from "./config.js";
+import { onAbort, openChannels, WorkerChannel } from "./channel.js";
+import { findClustersSharingCA, resolveConfig } from "./config.js";
 import { ClosedError, NotAcquiredError } from "./errors.js";
-import { deliver, frameOf, openBlocks, warnOfSelfWait } from "./grant.js";
-import { Hold } from "./hold.js";
-import { Attempt, queryOf, runOf, RunWait } from "./once.js";
+import { frameOf, openBlocks, runOrReturnGrant, warnOfSelfWait } from "./grant.js";
+import { HeldLocks } from "./held-locks.js";
+import { buildRunQuery, parseRun, RunAttempt, RunWaitPolicy } from "./once.js";
 import * as check from "./options.js";
-import { Frame } from "./owner.js";
-import type { Granted, Terms } from "./protocol.js";
-import { RateLimits } from "./rate.js";
+import { CallFrame } from "./owner.js";
+import type { AcquireResult, LockSpec } from "./protocol.js";
+import { RateLimiterFactory } from "./rate.js";
 import { traceAcquire } from "./trace.js";
 import type { ClientOptions, Config, Grant, Leader, Lease, LockEvent, LockOptions, LockState, Logger, Value, Work } from "./types.js";
 import type { Charge, Job, OnceOptions, Rate, RateLimiter, RateOptions, RateResult, Run, RunId } from "./types.js";
@@ -24,9 +24,9 @@ type ElectOptions = Pick<LockOptions, "within" | "marginMs" | "signal">;
 type WatchOptions = { recursive?: boolean; confirm?: boolean; signal?: AbortSignal };
 type AdoptOptions = Pick<LockOptions, "marginMs">;
 
-const { waitMs, ...TRY } = check.LOCK;
-const { within, holdMs, marginMs, link, signal } = check.LOCK;
-const RUN = { retry: check.flag, rerun: check.flag, retentionMs: check.ms(1, check.DECADE_MS) };
+const { waitMs, ...TRY_LOCK_CHECKS } = check.LOCK_OPTIONS;
+const { within, holdMs, marginMs, link, signal } = check.LOCK_OPTIONS;
+const RUN_CHECKS = { retry: check.flag, rerun: check.flag, retentionMs: check.msBetween(1, check.DECADE_MS) };
 
 const debug = debuglog("lockstep");
 const DEFAULT_LOGGER: Logger = {
@@ -35,23 +35,23 @@ const DEFAULT_LOGGER: Logger = {
   warn: (message) => process.emitWarning(message, "LockstepWarning"),
 };
 
-const abandoned = new FinalizationRegistry<Channel>((channel) => channel.closeWhenIdle());
+const droppedClients = new FinalizationRegistry<WorkerChannel>((channel) => channel.closeWhenIdle());
 
 /** A Lockstep client. Its locks share one session and a small connection pool. An idle client does not keep the process alive. */
 export class Client implements AsyncDisposable {
   readonly #options: ClientOptions;
-  readonly #rateLimits = new RateLimits(() => this.#running());
+  readonly #rateLimits = new RateLimiterFactory(() => this.#ensureChannel());
   #config?: Config;
-  #channel?: Channel;
+  #channel?: WorkerChannel;
   #closed = false;
 
   constructor(options: ClientOptions = {}) {
-    this.#options = { ...check.checkOptions(options, check.CLIENT) };
+    this.#options = { ...check.checkOptions(options, check.CLIENT_OPTIONS) };
   }
 
   /** The resolved configuration. Throws ConfigError if it is invalid. */
   get config(): Config {
-    this.#config ??= find(this.#options);
+    this.#config ??= resolveConfig(this.#options);
     return this.#config;
   }
 
@@ -64,9 +64,9 @@ export class Client implements AsyncDisposable {
   /** Acquires the locks atomically. Without `await using`, they are also released `marginMs` after a loss or `close`. */
   lock(paths: Paths, options?: LockOptions): Promise<Grant>;
   async lock(paths: Paths, ...args: unknown[]): Promise<unknown> {
-    const [options, work] = check.optionsAndWork<LockOptions, Work<unknown>>(args, check.LOCK);
-    const terms = check.termsOf(paths, options, this.#options);
-    return await deliver(this.#acquire(terms, options), work, terms);
+    const [options, work] = check.splitOptionsAndWork<LockOptions, Work<unknown>>(args, check.LOCK_OPTIONS);
+    const spec = check.buildLockSpec(paths, options, this.#options);
+    return await runOrReturnGrant(this.#acquire(spec, options), work, spec);
   }
 
   /** Like `lock`, but returns null immediately, without running the callback, if the locks are unavailable. */
@@ -74,13 +74,13 @@ export class Client implements AsyncDisposable {
   tryLock<T>(paths: Paths, options: TryOptions, work: Work<T>): Promise<T | null>;
   tryLock(paths: Paths, options?: TryOptions): Promise<Grant | null>;
   async tryLock(paths: Paths, ...args: unknown[]): Promise<unknown> {
-    const [options, work] = check.optionsAndWork<LockOptions, Work<unknown>>(args, TRY);
-    const terms = check.termsOf(paths, { ...options, waitMs: 0 }, this.#options);
-    const acquired = this.#acquire(terms, options).catch((error) => {
+    const [options, work] = check.splitOptionsAndWork<LockOptions, Work<unknown>>(args, TRY_LOCK_CHECKS);
+    const spec = check.buildLockSpec(paths, { ...options, waitMs: 0 }, this.#options);
+    const acquired = this.#acquire(spec, options).catch((error) => {
       if (error instanceof NotAcquiredError) return null;
       throw error;
     });
-    return await deliver(acquired, work, terms);
+    return await runOrReturnGrant(acquired, work, spec);
   }
 
   /** Campaigns for leadership and publishes `name` to `leader` and `observe`. Candidates keep waiting during outages. */
@@ -88,10 +88,10 @@ export class Client implements AsyncDisposable {
   elect<T>(path: string, name: string, options: ElectOptions, work: Work<T>): Promise<T>;
   elect(path: string, name: string, options?: ElectOptions): Promise<Grant>;
   async elect(path: string, name: string, ...args: unknown[]): Promise<unknown> {
-    const [options, work] = check.optionsAndWork<LockOptions, Work<unknown>>(args, { within, marginMs, signal });
+    const [options, work] = check.splitOptionsAndWork<LockOptions, Work<unknown>>(args, { within, marginMs, signal });
     if (!name || typeof name !== "string") throw new TypeError("a candidate name is required, such as the process's address");
-    const terms = check.termsOf(path, { ...options, value: name }, { ttlMs: this.#options.ttlMs });
-    return await deliver(this.#acquire({ ...terms, campaign: true }, options), work, terms);
+    const spec = check.buildLockSpec(path, { ...options, value: name }, { ttlMs: this.#options.ttlMs });
+    return await runOrReturnGrant(this.#acquire({ ...spec, waitsOutOutages: true }, options), work, spec);
   }
 
   /**
@@ -104,25 +104,25 @@ export class Client implements AsyncDisposable {
   once(path: string, runId: RunId, job: Job): Promise<boolean>;
   once(path: string, runId: RunId, options: OnceOptions, job: Job): Promise<boolean>;
   async once(path: string, runId: RunId, ...args: unknown[]): Promise<boolean> {
-    const [options, job] = check.optionsAndWork<OnceOptions, Job>(args, { ...RUN, waitMs, within, holdMs, marginMs, signal });
+    const [options, job] = check.splitOptionsAndWork<OnceOptions, Job>(args, { ...RUN_CHECKS, waitMs, within, holdMs, marginMs, signal });
     if (!job) throw new TypeError("once requires a job callback");
-    const query = queryOf(path, runId);
-    const terms = check.termsOf(path, options, this.#options);
+    const query = buildRunQuery(path, runId);
+    const spec = check.buildLockSpec(path, options, this.#options);
     if (this.#closed) await nextTurn();
-    const channel = this.#running();
-    const wait = new RunWait(terms, query, options);
+    const channel = this.#ensureChannel();
+    const wait = new RunWaitPolicy(spec, query, options);
     const signals = [options.signal, options.within?.signal];
-    const { id, run, nextTime, skipWarning } = await channel.request("resolveRun", [wait.lookupTerms(), query], { signals });
+    const { id, run, nextTime, skipWarning } = await channel.request("resolveRun", [wait.lookupSpec(), query], { signals });
     let ran = false;
-    for (let isDue = !run || runOf(run).state !== "succeeded" || options.rerun; isDue; ) {
-      let attempt: Attempt | undefined;
+    for (let isDue = !run || parseRun(run).state !== "succeeded" || options.rerun; isDue; ) {
+      let attempt: RunAttempt | undefined;
       const work = async (grant: Grant) => {
         wait.checkNotStale(id);
-        attempt = new Attempt(channel, grant, id);
+        attempt = new RunAttempt(channel, grant, id);
         ran = await attempt.run(job, options);
       };
       isDue = false;
-      await deliver(this.#acquire(wait.lockTerms(nextTime), options), work, terms).catch((error) => {
+      await runOrReturnGrant(this.#acquire(wait.lockSpec(nextTime), options), work, spec).catch((error) => {
         isDue = !!attempt?.isStarting && wait.mayRetry(error, nextTime);
         if (!ran && !isDue) throw error; // it is harmless to lose the lock after the job returns
       });
@@ -133,27 +133,27 @@ export class Client implements AsyncDisposable {
 
   /** Returns the record for a run ID, if it exists. */
   async getRun(path: string, runId: RunId): Promise<Run | null> {
-    const { run } = await this.#running().call("send", "RunService/GetRun", queryOf(path, runId));
-    return run ? runOf(run) : null;
+    const { run } = await this.#ensureChannel().call("sendRouted", "RunService/GetRun", buildRunQuery(path, runId));
+    return run ? parseRun(run) : null;
   }
 
   /** Returns the runs at and below a path. A job's named runs come first, then its scheduled runs, oldest first. */
   async listRuns(prefix: string): Promise<Run[]> {
     check.text(prefix, "a path");
-    return (await this.#running().call("listRuns", prefix)).map(runOf);
+    return (await this.#ensureChannel().call("listRuns", prefix)).map(parseRun);
   }
 
   /** Deletes a run record so that the ID can run again, and returns whether it existed. Requires the force permission. */
   async deleteRun(path: string, runId: RunId): Promise<boolean> {
     const run = await this.getRun(path, runId);
     // The token keeps a delayed retry from deleting a later attempt.
-    if (run) await this.#running().call("send", "RunService/DeleteRun", { path, id: run.id, token: String(run.token) });
+    if (run) await this.#ensureChannel().call("sendRouted", "RunService/DeleteRun", { path, id: run.id, token: String(run.token) });
     return !!run;
   }
 
   /** Returns a distributed token bucket. To change a limit, use new settings with the same path. */
   rateLimiter(path: string, rate: Rate): RateLimiter {
-    return this.#rateLimits.limiter(path, rate);
+    return this.#rateLimits.create(path, rate);
   }
 
   /** Like `RateLimiter.take`, for up to 8 limiters in one cluster. It applies all charges or none. */
@@ -163,14 +163,14 @@ export class Client implements AsyncDisposable {
 
   /** Returns the current leader of an election. */
   async leader(path: string): Promise<Leader | null> {
-    return leaderOf(await this.getValue(path));
+    return leaderFromValue(await this.getValue(path));
   }
 
   /** Yields the current leader, or null, and then yields again on every change. */
   observe(path: string, options: { signal?: AbortSignal } = {}): AsyncGenerator<Leader | null, void> {
     let leader: Leader | null = null;
     return this.#watch(path, check.checkOptions(options, { signal }), ({ kind, value }) => {
-      if (["reset", "listed", "value_set", "value_cleared"].includes(kind)) leader = leaderOf(value);
+      if (["reset", "listed", "value_set", "value_cleared"].includes(kind)) leader = leaderFromValue(value);
       return ["current", "value_set", "value_cleared"].includes(kind) ? [leader] : [];
     });
   }
@@ -189,13 +189,13 @@ export class Client implements AsyncDisposable {
     check.text(path, "a path");
     let stop = async () => {};
     async function* read(client: Client): AsyncGenerator<T, void> {
-      const channel = client.#running();
+      const channel = client.#ensureChannel();
       const started = channel.call("watch", path, options.recursive ?? false);
       stop = () => started.then((id) => channel.call("release", id)).then(ignore, ignore);
       const stopListening = options.signal && onAbort(options.signal, stop); // the generator may never be resumed
       try {
         for (;;) {
-          const events = await client.#running().request("next", [await started], { signals: [options.signal] });
+          const events = await client.#ensureChannel().request("nextEvents", [await started], { signals: [options.signal] });
           if (!events.length) return;
           for (const event of events.flatMap(select)) {
             options.signal?.throwIfAborted();
@@ -219,13 +219,13 @@ export class Client implements AsyncDisposable {
   /** Returns a lock's holders and waiters. */
   async explain(path: string): Promise<LockState> {
     check.text(path, "a path");
-    return await this.#running().call("explain", path);
+    return await this.#ensureChannel().call("explain", path);
   }
 
   /** Returns the value of a lock. */
   async getValue(path: string): Promise<Value> {
     check.text(path, "a path");
-    return await this.#running().call("getValue", path);
+    return await this.#ensureChannel().call("getValue", path);
   }
 
   /**
@@ -237,7 +237,7 @@ export class Client implements AsyncDisposable {
   async setValue(path: string, value: string | Uint8Array, options: { ifVersion?: bigint } = {}): Promise<bigint> {
     check.text(path, "a path");
     check.checkOptions(options, { ifVersion: check.version });
-    return await this.#running().call("setValue", path, check.base64(value), options.ifVersion?.toString());
+    return await this.#ensureChannel().call("setValue", path, check.encodeValue(value), options.ifVersion?.toString());
   }
 
   /**
@@ -245,16 +245,16 @@ export class Client implements AsyncDisposable {
    * Does not wait by default.
    */
   async acquireLease(paths: Paths, options: { ttlMs: number; waitMs?: number; link?: string; signal?: AbortSignal }): Promise<Lease> {
-    const leaseTTL = check.ms(1000, 30 * check.DAY_MS);
+    const leaseTTL = check.msBetween(1000, 30 * check.DAY_MS);
     leaseTTL(check.checkOptions(options, { ttlMs: leaseTTL, waitMs, link, signal }).ttlMs, "ttlMs");
-    const terms = check.termsOf(paths, { ...options, waitMs: options.waitMs ?? 0 }, {});
-    return await traceAcquire(terms, (traced) => this.#lease(traced, options.ttlMs, options.signal));
+    const spec = check.buildLockSpec(paths, { ...options, waitMs: options.waitMs ?? 0 }, {});
+    return await traceAcquire(spec, (traced) => this.#requestLease(traced, options.ttlMs, options.signal));
   }
 
-  async #lease(terms: Terms, ttlMs: number, signal?: AbortSignal): Promise<Lease> {
-    const channel = this.#running();
-    const onResult = (_: Lease, id: number) => void channel.call("keepLease", id).catch(ignore);
-    const lease = await channel.request("acquireLease", [terms, ttlMs], { signals: [signal], onResult });
+  async #requestLease(spec: LockSpec, ttlMs: number, signal?: AbortSignal): Promise<Lease> {
+    const channel = this.#ensureChannel();
+    const onResult = (_: Lease, id: number) => void channel.call("detachLease", id).catch(ignore);
+    const lease = await channel.request("acquireLease", [spec, ttlMs], { signals: [signal], onResult });
     return Object.defineProperty(lease, "secret", { enumerable: false });
   }
 
@@ -267,12 +267,12 @@ export class Client implements AsyncDisposable {
   adopt(secret: string, options?: AdoptOptions): Promise<Grant>;
   async adopt(secret: string, ...args: unknown[]): Promise<unknown> {
     const ttl = this.#options.ttlMs ?? check.DEFAULT_TTL_MS;
-    const [options, work] = check.optionsAndWork<LockOptions, Work<unknown>>(args, { marginMs: check.ms(0, ttl / 2) });
+    const [options, work] = check.splitOptionsAndWork<LockOptions, Work<unknown>>(args, { marginMs: check.msBetween(0, ttl / 2) });
     check.text(secret, "the lease secret");
-    const channel = this.#running();
-    const frame = new Frame();
+    const channel = this.#ensureChannel();
+    const frame = new CallFrame();
     const adopted = channel.request("adopt", [secret, options.marginMs ?? ttl / 6], { onResult: attachTo(frame, channel) });
-    return await deliver(adopted.then(() => frame), work);
+    return await runOrReturnGrant(adopted.then(() => frame), work);
   }
 
   /**
@@ -281,7 +281,7 @@ export class Client implements AsyncDisposable {
    */
   async close(): Promise<void> {
     this.#closed = true;
-    await this.#channel?.close(openBlocks().flatMap((frame) => frame.holds()));
+    await this.#channel?.close(openBlocks().flatMap((frame) => frame.ownerLocks()));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -289,9 +289,9 @@ export class Client implements AsyncDisposable {
   }
 
   /** @internal Reports whether any client in this thread still relies on a grant. */
-  static holds(path: string, token: bigint): boolean {
-    const all = [...channels].flatMap((channel) => [...channel.holders.values()]);
-    return all.some((hold) => hold.granted.fences.get(path)?.token === token && !hold.loss());
+  static reliesOnGrant(path: string, token: bigint): boolean {
+    const all = [...openChannels].flatMap((channel) => [...channel.holders.values()]);
+    return all.some((held) => held.granted.fences.get(path)?.token === token && !held.lossError());
   }
 
   /** @internal Makes the client reload its configuration. */
@@ -301,17 +301,17 @@ export class Client implements AsyncDisposable {
     this.#closed = false;
   }
 
-  async #acquire(terms: Terms, { within, signal }: LockOptions): Promise<Frame> {
+  async #acquire(spec: LockSpec, { within, signal }: LockOptions): Promise<CallFrame> {
     if (this.#closed) await nextTurn(); // a loop that retries must not starve the event loop
-    const channel = this.#running();
+    const channel = this.#ensureChannel();
     signal?.throwIfAborted();
-    const frame = within ? frameOf(within, channel).nest(terms) : new Frame();
-    if (frame.granted) return frame;
-    warnOfSelfWait(channel, frame, terms);
-    const outers = frame.holds().map((hold) => hold.id);
+    const frame = within ? frameOf(within, channel).newNestedFrame(spec) : new CallFrame();
+    if (frame.isGranted) return frame;
+    warnOfSelfWait(channel, frame, spec);
+    const outers = frame.ownerLocks().map((held) => held.id);
     const hooks = { signals: [signal, frame.signal()], onResult: attachTo(frame, channel), onWithdraw: () => frame.leaveStack() };
     try {
-      await traceAcquire(terms, (traced) => channel.request("acquire", [traced, frame.owner, outers], hooks));
+      await traceAcquire(spec, (traced) => channel.request("acquire", [traced, frame.owner, outers], hooks));
     } catch (error) {
       frame.leaveStack();
       throw error;
@@ -319,23 +319,24 @@ export class Client implements AsyncDisposable {
     return frame;
   }
 
-  #running(): Channel {
+  #ensureChannel(): WorkerChannel {
     if (this.#closed) throw new ClosedError("the client is closed", "closed");
-    if (this.#channel?.open) return this.#channel;
+    if (this.#channel?.isOpen) return this.#channel;
     const { ttlMs = check.DEFAULT_TTL_MS, timeoutMs = 30_000, circuitBreaker = true, logger = DEFAULT_LOGGER } = this.#options;
     const label = this.#options.label || `node ${basename(process.argv[1] ?? "").slice(0, 32)}, pid ${process.pid} on ${hostname()}`;
     const { ca, cert, key, password } = this.config; // these may be non-enumerable
     const config = { ...this.config, ca, cert, key, password };
     const host = hostname().replace(/[^ -~]/g, "?").slice(0, MAX_HOST_BYTES);
-    const otherClusters = findOthers(this.#options, ca);
-    this.#channel = new Channel({ config, otherClusters, label, host, ttlMs, timeoutMs, circuitBreaker }, logger);
-    abandoned.register(this, this.#channel);
+    const otherClusters = findClustersSharingCA(this.#options, ca);
+    this.#channel = new WorkerChannel({ config, otherClusters, label, host, ttlMs, timeoutMs, circuitBreaker }, logger);
+    droppedClients.register(this, this.#channel);
     return this.#channel;
   }
 }
 
 const ignore = () => {};
 
-const attachTo = (frame: Frame, channel: Channel) => (granted: Granted, id: number) => frame.attach(new Hold(channel, id, granted));
+const attachTo = (frame: CallFrame, channel: WorkerChannel) => (granted: AcquireResult, id: number) =>
+  frame.attach(new HeldLocks(channel, id, granted));
 
-const leaderOf = ({ text, token }: Value): Leader | null => (token ? { name: text, token } : null);
+const leaderFromValue = ({ text, token }: Value): Leader | null => (token ? { name: text, token } : null);

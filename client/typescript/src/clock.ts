@@ -7,24 +7,28 @@ import { runInThisContext } from "node:vm";
 const UPTIME_STEP_MS = 1000;
 
 /** The fraction of a hold time that is safe to use with up to 1% drift on each clock. */
-export const HOLD_FACTOR = 0.98;
+export const HOLD_DRIFT_FACTOR = 0.98;
 
 // Capture the real clocks before a test runner mocks them.
-const [hrtime, wall] = runInThisContext("[process.hrtime.bigint, Date.now]") as [() => bigint, () => number];
+const [hrtime, wallNow] = runInThisContext("[process.hrtime.bigint, Date.now]") as [() => bigint, () => number];
 
 export const now = () => Number(hrtime()) / 1e6;
 
 /** A duration in milliseconds, with its start time on three clocks. */
-export interface Span {
+export interface Countdown {
   readonly start: readonly [number, number, number];
-  readonly length: number;
+  readonly durationMs: number;
 }
 
-export const span = (length = 0): Span => ({ start: [now(), wall(), uptime()], length });
+export const startCountdown = (durationMs = 0): Countdown => ({ start: [now(), wallNow(), uptime()], durationMs });
 
 /** Returns the remaining time. Uses whichever clock has advanced most, because the monotonic clock stops during suspend. */
-export function left(of: Span | undefined): number {
-  if (!of) return Infinity;
-  const elapsed = Math.max(now() - of.start[0], wall() - of.start[1], (uptime() - of.start[2]) * 1000 - UPTIME_STEP_MS);
-  return Math.max(of.length - elapsed, 0);
+export function timeLeft(countdown: Countdown | undefined): number {
+  if (!countdown) return Infinity;
+  const elapsed = Math.max(
+    now() - countdown.start[0],
+    wallNow() - countdown.start[1],
+    (uptime() - countdown.start[2]) * 1000 - UPTIME_STEP_MS,
+  );
+  return Math.max(countdown.durationMs - elapsed, 0);
 }

@@ -3,27 +3,27 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { splitAddress } from "./address.js";
+import { type ClusterConfig, ConfigFiles, DNS_NAME, readConfigFile } from "./config-files.js";
 import { ConfigError } from "./errors.js";
-import { type Cluster, DNS_NAME, Files, read } from "./files.js";
-import { isPEM, type Settings } from "./protocol.js";
+import { isPEM, type WorkerSettings } from "./protocol.js";
 import type { ClientOptions, Config } from "./types.js";
 
-const env = (name: string) => process.env[`LOCKSTEP_${name}`] ?? "";
+const lockstepEnv = (name: string) => process.env[`LOCKSTEP_${name}`] ?? "";
 
 /** Fills in unset options from the first source that provides a value. */
-export function find(asked: ClientOptions): Config {
+export function resolveConfig(explicit: ClientOptions): Config {
   try {
-    return new Finder(asked).find();
+    return new ConfigResolver(explicit).resolve();
   } catch (error) {
     throw error instanceof ConfigError ? error : new ConfigError(`cannot read the configuration: ${(error as Error).message}`);
   }
 }
 
 /** Returns the clusters in the configuration files that share a CA with the client. They are optional, so errors are ignored. */
-export function findOthers(asked: ClientOptions, ca: string): Settings["otherClusters"] {
-  const others: Settings["otherClusters"] = new Map();
+export function findClustersSharingCA(explicit: ClientOptions, ca: string): WorkerSettings["otherClusters"] {
+  const others: WorkerSettings["otherClusters"] = new Map();
   const own = pemBlocks(ca);
-  const clusters = attempt(() => new Files(asked.config || env("CONFIG")).clusters) ?? [];
+  const clusters = ignoreErrors(() => new ConfigFiles(explicit.config || lockstepEnv("CONFIG")).clusters) ?? [];
   for (const [name, { endpoints, serverName, onlyEndpoints, certificates }] of clusters) {
     const sharesCA = pemBlocks(certificates[0]!).some((block) => own.includes(block));
     if (sharesCA) others.set(name, { endpoints, serverName, onlyEndpoints: onlyEndpoints === "true" });
@@ -32,11 +32,11 @@ export function findOthers(asked: ClientOptions, ca: string): Settings["otherClu
 }
 
 function pemBlocks(ca: string): string[] {
-  const text = isPEM(ca) ? ca : attempt(() => read(ca));
+  const text = isPEM(ca) ? ca : ignoreErrors(() => readConfigFile(ca));
   return text?.replace(/\s/g, "").match(/-----BEGIN[^-]*-----[^-]+/g) ?? [];
 }
 
-function attempt<T>(action: () => T): T | undefined {
+function ignoreErrors<T>(action: () => T): T | undefined {
   try {
     return action();
   } catch {
@@ -44,7 +44,7 @@ function attempt<T>(action: () => T): T | undefined {
   }
 }
 
-function fileOrText(value: string): string {
+function normalizePEMOrPath(value: string): string {
   if (isPEM(value)) return value.replaceAll("\\n", "\n"); // many platforms escape newlines in environment variables
   if (/[A-Za-z0-9+/]{64}/.test(value) && !value.includes(".") && !existsSync(value)) {
     throw new ConfigError("invalid certificate or key: expected a path or PEM text starting with -----BEGIN"); // perhaps a key in base64
@@ -52,105 +52,115 @@ function fileOrText(value: string): string {
   return resolve(value);
 }
 
-class Finder {
-  name: string;
+class ConfigResolver {
+  clusterName: string;
   password: string;
   serverName: string;
-  only: string;
+  onlyEndpoints: string;
   endpoints: string[] = [];
-  endpointsAt = "";
+  endpointsSource = "";
   certificates?: string[];
 
-  constructor(readonly asked: ClientOptions) {
-    this.name = asked.cluster ?? "";
-    this.serverName = asked.serverName || env("SERVER_NAME");
-    this.only = asked.onlyEndpoints ? "true" : env("ONLY_ENDPOINTS");
-    this.password = (asked.password || (asked.cert ? "" : env("PASSWORD"))).trim();
+  constructor(readonly explicit: ClientOptions) {
+    this.clusterName = explicit.cluster ?? "";
+    this.serverName = explicit.serverName || lockstepEnv("SERVER_NAME");
+    this.onlyEndpoints = explicit.onlyEndpoints ? "true" : lockstepEnv("ONLY_ENDPOINTS");
+    this.password = (explicit.password || (explicit.cert ? "" : lockstepEnv("PASSWORD"))).trim();
   }
 
-  find(): Config {
+  resolve(): Config {
     if (/[^!-~]/.test(this.password)) {
       throw new ConfigError("the password contains spaces or invalid characters: use it exactly as `lockstep passwords` printed it");
     }
-    const sources = [this.options, this.named, ...(this.asked.config ? [this.files] : []), this.variables, this.files, this.development];
+    const sources = [
+      this.loadOptions,
+      this.loadNamedCluster,
+      ...(this.explicit.config ? [this.loadFiles] : []),
+      this.loadEnv,
+      this.loadFiles,
+      this.loadDevCluster,
+    ];
     for (const source of sources) {
       if (!(this.endpoints.length && this.certificates)) source.call(this);
     }
-    for (const address of this.endpoints) splitAddress(address, this.endpointsAt);
-    const { endpoints, password, serverName, only } = this;
+    for (const address of this.endpoints) splitAddress(address, this.endpointsSource);
+    const { endpoints, password, serverName, onlyEndpoints } = this;
     if (!DNS_NAME.test(serverName)) {
       throw new ConfigError("invalid server name: expected a DNS name, such as locks.example.com");
     }
-    if (!["", "true", "false"].includes(only)) throw new ConfigError("only-endpoints and LOCKSTEP_ONLY_ENDPOINTS must be true or false");
-    const [ca = "", cert = "", key = ""] = (this.certificates ?? []).slice(0, password ? 1 : 3).map(fileOrText);
-    const config = { endpoints, cluster: this.name, ca, cert, key, password, serverName, onlyEndpoints: only === "true" };
+    if (!["", "true", "false"].includes(onlyEndpoints))
+      throw new ConfigError("only-endpoints and LOCKSTEP_ONLY_ENDPOINTS must be true or false");
+    const [ca = "", cert = "", key = ""] = (this.certificates ?? []).slice(0, password ? 1 : 3).map(normalizePEMOrPath);
+    const config = { endpoints, cluster: this.clusterName, ca, cert, key, password, serverName, onlyEndpoints: onlyEndpoints === "true" };
     for (const [name, value] of Object.entries(config)) {
       if (name === "password" || isPEM(String(value))) Object.defineProperty(config, name, { enumerable: false }); // keeps it out of logs
     }
     return config;
   }
 
-  options(): void {
-    this.addresses(this.asked.endpoints ?? [], "endpoints");
-    this.three(...[this.asked.ca, this.asked.cert, this.asked.key].map((given) => given && Buffer.from(given).toString()));
-    this.directory(this.asked.data);
+  loadOptions(): void {
+    this.applyEndpoints(this.explicit.endpoints ?? [], "endpoints");
+    this.applyCertificates(
+      ...[this.explicit.ca, this.explicit.cert, this.explicit.key].map((given) => given && Buffer.from(given).toString()),
+    );
+    this.applyDataDir(this.explicit.data);
   }
 
-  named(): void {
-    const cluster = this.name && new Files(this.asked.config || env("CONFIG")).clusters.get(this.name);
-    if (cluster) this.use(cluster);
+  loadNamedCluster(): void {
+    const cluster = this.clusterName && new ConfigFiles(this.explicit.config || lockstepEnv("CONFIG")).clusters.get(this.clusterName);
+    if (cluster) this.applyCluster(cluster);
   }
 
-  variables(): void {
-    this.name ||= env("CLUSTER");
-    this.addresses(env("ENDPOINTS").split(","), "LOCKSTEP_ENDPOINTS");
-    this.three(env("CA"), env("CERT"), env("KEY"));
-    this.directory(env("DATA"));
+  loadEnv(): void {
+    this.clusterName ||= lockstepEnv("CLUSTER");
+    this.applyEndpoints(lockstepEnv("ENDPOINTS").split(","), "LOCKSTEP_ENDPOINTS");
+    this.applyCertificates(lockstepEnv("CA"), lockstepEnv("CERT"), lockstepEnv("KEY"));
+    this.applyDataDir(lockstepEnv("DATA"));
   }
 
-  files(): void {
-    this.name ||= env("CLUSTER");
-    const files = new Files(this.asked.config || env("CONFIG"));
-    if (files.names.length) this.use(files.choose(this.name));
+  loadFiles(): void {
+    this.clusterName ||= lockstepEnv("CLUSTER");
+    const files = new ConfigFiles(this.explicit.config || lockstepEnv("CONFIG"));
+    if (files.paths.length) this.applyCluster(files.selectCluster(this.clusterName));
   }
 
-  development(): void {
+  loadDevCluster(): void {
     if (this.endpoints.length && !existsSync("data/client/ca.pem")) {
       throw new ConfigError("no certificates: set LOCKSTEP_CA with LOCKSTEP_CERT and LOCKSTEP_KEY, or with LOCKSTEP_PASSWORD");
     }
-    this.directory("data");
+    this.applyDataDir("data");
   }
 
-  use(cluster: Cluster): void {
-    this.name ||= cluster.name;
+  applyCluster(cluster: ClusterConfig): void {
+    this.clusterName ||= cluster.name;
     this.serverName ||= cluster.serverName;
-    this.only ||= cluster.onlyEndpoints;
-    this.addresses(cluster.endpoints, cluster.name);
+    this.onlyEndpoints ||= cluster.onlyEndpoints;
+    this.applyEndpoints(cluster.endpoints, cluster.name);
     this.certificates ??= cluster.certificates;
   }
 
-  addresses(addresses: readonly string[], at: string): void {
+  applyEndpoints(addresses: readonly string[], source: string): void {
     if (this.endpoints.length) return;
     this.endpoints = addresses.map((address) => address.trim()).filter(Boolean);
-    this.endpointsAt = at;
+    this.endpointsSource = source;
   }
 
-  three(...given: (string | undefined)[]): void {
+  applyCertificates(...given: (string | undefined)[]): void {
     if (!given.some(Boolean)) return;
     this.certificates ??= (this.password ? ["CA"] : ["CA", "CERT", "KEY"]).map((name, i) => {
-      const file = given[i] || env(name);
+      const file = given[i] || lockstepEnv(name);
       if (!file) throw new ConfigError(`specify all three files (ca, cert, key), or ca and a password: LOCKSTEP_${name} is not set`);
       return file;
     });
   }
 
-  directory(data?: string): void {
+  applyDataDir(data?: string): void {
     if (!data) return;
     this.certificates ??= ["ca.pem", "client.pem", "client-key.pem"].map((name) => join(data, "client", name));
     if (this.endpoints.length) return;
     const file = join(data, "client", "endpoints");
     try {
-      this.addresses(read(file).split(/[,\n]/), file);
+      this.applyEndpoints(readConfigFile(file).split(/[,\n]/), file);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
       throw new ConfigError(

@@ -49,11 +49,11 @@ export class ExhaustedError extends RejectedError {}
  */
 export function lossIn(error: unknown): LockLostError | undefined {
   const errors = new Set([error]); // causes can form a cycle
-  for (const one of errors) {
-    if (one instanceof LockLostError) return one;
-    if (typeof one !== "object" || !one) continue; // under Jest, Node.js errors fail instanceof Error
-    if ("error" in one && "suppressed" in one) errors.add(one.error).add(one.suppressed);
-    else errors.add((one as Error).cause);
-    if ("errors" in one && Array.isArray(one.errors)) for (const member of one.errors) errors.add(member); // from Promise.any
+  for (const item of errors) {
+    if (item instanceof LockLostError) return item;
+    if (typeof item !== "object" || !item) continue; // under Jest, Node.js errors fail instanceof Error
+    if ("error" in item && "suppressed" in item) errors.add(item.error).add(item.suppressed);
+    else errors.add((item as Error).cause);
+    if ("errors" in item && Array.isArray(item.errors)) for (const member of item.errors) errors.add(member); // from Promise.any
   }
 }

@@ -1,13 +1,13 @@
 // Messages between the application thread and the I/O worker thread.
 
-import type { Span } from "./clock.js";
+import type { Countdown } from "./clock.js";
 import type { Config, Fence, Logger } from "./types.js";
 
-export const RELEASE_PATIENCE_MS = 2000;
+export const RELEASE_TIMEOUT_MS = 2000;
 
 export const isPEM = (value: string) => value.includes("-----BEGIN");
 
-export interface Settings {
+export interface WorkerSettings {
   config: Config;
   /** How to reach the configured clusters that may be in the same federation. */
   otherClusters: Map<string, Pick<Config, "endpoints" | "serverName" | "onlyEndpoints">>;
@@ -18,11 +18,11 @@ export interface Settings {
   circuitBreaker: boolean;
 }
 
-export type Mode = { mode: "MODE_EXCLUSIVE" | "MODE_SHARED" | "MODE_PERMIT"; permits?: number; totalPermits?: number };
+export type LockMode = { mode: "MODE_EXCLUSIVE" | "MODE_SHARED" | "MODE_PERMIT"; permits?: number; totalPermits?: number };
 
-export interface Terms {
+export interface LockSpec {
   paths: string[];
-  mode: Mode;
+  mode: LockMode;
   waitMs: number;
   holdMs?: number;
   marginMs: number;
@@ -31,39 +31,38 @@ export interface Terms {
   /** In base64. */
   value?: string;
   reentrant?: boolean;
-  /** Wait through any outage. */
-  campaign?: boolean;
+  waitsOutOutages?: boolean;
   link?: string;
   traceparent?: string;
 }
 
 /** A rate limiter with its settings, and the permits to charge. */
-export type Limit = { path: string; key: string; rate: number; periodMs: number; burst: number; cost: number };
+export type LimiterCharge = { path: string; key: string; rate: number; periodMs: number; burst: number; cost: number };
 
 /** The mutable state of a grant. */
 export interface GrantState {
-  hold?: Span;
+  hold?: Countdown;
   /** The validity of an adopted lease. */
-  lease?: Span;
+  lease?: Countdown;
   /** The message and reason code, if the server has terminated the grant or is revoking it. */
-  mustStop?: [why: string, reason: string];
+  stopCause?: [why: string, reason: string];
   /** The stop margin of a revocation. The worker thread acknowledges the revocation when it ends. */
-  revocation?: Span;
+  revocation?: Countdown;
   ended?: boolean;
 }
 
-export interface Granted {
+export interface AcquireResult {
   state: GrantState;
   fences: Map<string, Fence>;
-  mode: Mode;
+  mode: LockMode;
   marginMs: number;
   /** The ID used in session validity updates, or 0 for a lease. */
   session: number;
 }
 
-export type Message =
+export type WorkerMessage =
   | { kind: "result"; id: number; result: unknown }
   | { kind: "error"; id: number; name: string; message: string; reason: string }
   | { kind: "grant"; id: number; state: GrantState }
-  | { kind: "session"; id: number; validity?: Span; suspect?: boolean }
+  | { kind: "session"; id: number; validity?: Countdown; suspect?: boolean }
   | { kind: "log"; level: keyof Logger; message: string };

@@ -10,7 +10,7 @@ import { promisify } from "node:util";
 import { Client, client, ConfigError, RejectedError, UnavailableError } from "lockstep-client";
 import { now } from "./clock.js";
 
-const START_WITHIN_MS = 60_000;
+const START_TIMEOUT_MS = 60_000;
 
 /** A test cluster. While it is running, `lock`, new clients without options, and child processes all connect to it. */
 export interface Cluster extends AsyncDisposable {
@@ -22,7 +22,7 @@ export interface Cluster extends AsyncDisposable {
 }
 
 /** Replaces the Lockstep environment variables, resets the default client, and returns the previous values. */
-async function use(variables: NodeJS.ProcessEnv): Promise<NodeJS.ProcessEnv> {
+async function swapEnvironment(variables: NodeJS.ProcessEnv): Promise<NodeJS.ProcessEnv> {
   const old = Object.fromEntries(Object.entries(process.env).filter(([name]) => name.startsWith("LOCKSTEP_")));
   for (const name in old) delete process.env[name];
   Object.assign(process.env, variables);
@@ -31,9 +31,9 @@ async function use(variables: NodeJS.ProcessEnv): Promise<NodeJS.ProcessEnv> {
 }
 
 export async function startCluster(): Promise<Cluster> {
-  const folder = mkdtempSync(join(tmpdir(), "lockstep-"));
-  const data = join(folder, "data");
-  const before = await use({ LOCKSTEP_DATA: data });
+  const directory = mkdtempSync(join(tmpdir(), "lockstep-"));
+  const data = join(directory, "data");
+  const before = await swapEnvironment({ LOCKSTEP_DATA: data });
   const env = { ...process.env };
   const node = spawn("lockstepd", ["dev", "--nodes=1", "--http-port=0"], { env });
   let log = "";
@@ -41,14 +41,14 @@ export async function startCluster(): Promise<Cluster> {
   const ended = once(node, "close").catch(() => {});
   const kill = () => node.kill();
   process.on("exit", kill);
-  const command = (...args: string[]) => promisify(execFile)("lockstep", args, { env });
+  const runCLI = (...args: string[]) => promisify(execFile)("lockstep", args, { env });
 
   async function stop() {
-    await use(before);
+    await swapEnvironment(before);
     process.off("exit", kill);
     kill();
     await ended;
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 
   async function forceRelease(path: string) {
@@ -56,13 +56,13 @@ export async function startCluster(): Promise<Cluster> {
     const { holders } = await observer.explain(path).finally(() => observer.close());
     if (!holders.length) throw new RejectedError(`${path} is not held`, "no_grant");
     for (const { token } of holders) {
-      await command("release", path, "--force", "--now", `--token=${token}`, "--reason=a test");
-      for (const end = now() + 10_000; Client.holds(path, token) && now() < end; ) await sleep(5);
+      await runCLI("release", path, "--force", "--now", `--token=${token}`, "--reason=a test");
+      for (const end = now() + 10_000; Client.reliesOnGrant(path, token) && now() < end; ) await sleep(5);
     }
   }
 
-  for (const end = now() + START_WITHIN_MS; ; await sleep(50)) {
-    const failure = await command("locks", "--timeout=1s").then(
+  for (const end = now() + START_TIMEOUT_MS; ; await sleep(50)) {
+    const failure = await runCLI("locks", "--timeout=1s").then(
       () => undefined,
       (error) => error,
     );

@@ -2,31 +2,31 @@
 // import would fail at run time or in bundlers when the package is not installed.
 
 import type { ContextAPI, Span, SpanKind, SpanStatusCode, TracerProvider } from "@opentelemetry/api";
-import type { Terms } from "./protocol.js";
+import type { LockSpec } from "./protocol.js";
 
-const API = Symbol.for("opentelemetry.js.api.1");
-const ACTIVE_SPAN = Symbol.for("OpenTelemetry Context Key SPAN");
-const CLIENT: SpanKind.CLIENT = 2;
-const ERROR: SpanStatusCode.ERROR = 2;
+const OTEL_API_KEY = Symbol.for("opentelemetry.js.api.1");
+const ACTIVE_SPAN_KEY = Symbol.for("OpenTelemetry Context Key SPAN");
+const SPAN_KIND_CLIENT: SpanKind.CLIENT = 2;
+const SPAN_STATUS_ERROR: SpanStatusCode.ERROR = 2;
 
-type Globals = { [API]?: { context?: Pick<ContextAPI, "active">; trace?: TracerProvider } };
+type OtelGlobals = { [OTEL_API_KEY]?: { context?: Pick<ContextAPI, "active">; trace?: TracerProvider } };
 
-/** Traces a lock request if the caller has an active span. `acquire` receives the terms with the trace header added. */
-export function traceAcquire<T>(terms: Terms, acquire: (terms: Terms) => Promise<T>): Promise<T> {
-  const api = (globalThis as Globals)[API];
+/** Traces a lock request if the caller has an active span. `acquire` receives the spec with the trace header added. */
+export function traceAcquire<T>(spec: LockSpec, acquire: (spec: LockSpec) => Promise<T>): Promise<T> {
+  const api = (globalThis as OtelGlobals)[OTEL_API_KEY];
   const context = api?.context?.active();
-  const parent = context?.getValue(ACTIVE_SPAN) as Span | undefined;
-  if (!parent) return acquire(terms);
-  const options = { kind: CLIENT, attributes: { "lockstep.path": terms.paths[0] } };
+  const parent = context?.getValue(ACTIVE_SPAN_KEY) as Span | undefined;
+  if (!parent) return acquire(spec);
+  const options = { kind: SPAN_KIND_CLIENT, attributes: { "lockstep.path": spec.paths[0] } };
   const span = api?.trace?.getTracer("lockstep-client").startSpan("lockstep.acquire", options, context);
-  return endAfter(span, acquire({ ...terms, traceparent: traceparentOf(span ?? parent) }));
+  return endSpanAfter(span, acquire({ ...spec, traceparent: traceparentOf(span ?? parent) }));
 }
 
-async function endAfter<T>(span: Span | undefined, outcome: Promise<T>): Promise<T> {
+async function endSpanAfter<T>(span: Span | undefined, outcome: Promise<T>): Promise<T> {
   try {
     return await outcome;
   } catch (error) {
-    span?.setStatus({ code: ERROR, message: (error as Error | null)?.name }); // the message may contain other clients' labels
+    span?.setStatus({ code: SPAN_STATUS_ERROR, message: (error as Error | null)?.name }); // the message may contain other clients' labels
     throw error;
   } finally {
     span?.end();

@@ -14,13 +14,13 @@ import { Worker } from "node:worker_threads";
 import { Client, client, type Grant, lock, lossIn, tryLock } from "lockstep-client";
 import { ConfigError, LockLostError, NotAcquiredError, RejectedError, UnavailableError } from "lockstep-client";
 
-const command = (...args: string[]) => execFileSync("lockstep", args, { encoding: "utf8", stdio: "pipe" });
+const runCLI = (...args: string[]) => execFileSync("lockstep", args, { encoding: "utf8", stdio: "pipe" });
 
-function program(code: string, ending: number | string = 0): string {
+function runScript(code: string, exitStatus: number | string = 0): string {
   const source = `import assert from "node:assert"; import { Client, client, lock, tryLock } from "lockstep-client"; ${code}`;
   const args = ["--expose-gc", "--input-type=module", "-e", source];
   const ran = spawnSync(process.execPath, args, { encoding: "utf8", timeout: 60_000, killSignal: "SIGKILL" });
-  assert.equal(ran.status ?? ran.signal, ending, ran.stderr);
+  assert.equal(ran.status ?? ran.signal, exitStatus, ran.stderr);
   return ran.stderr;
 }
 
@@ -28,9 +28,9 @@ async function eventually(condition: () => unknown, everyMs = 20) {
   for (const end = Date.now() + 60_000; !(await condition()); await sleep(everyMs)) assert(Date.now() < end);
 }
 
-const loggerOf = (warnings: string[]) => ({ debug() {}, info() {}, warn: (message: string) => warnings.push(message) });
+const recordingLogger = (warnings: string[]) => ({ debug() {}, info() {}, warn: (message: string) => warnings.push(message) });
 
-async function free(path: string) {
+async function isFree(path: string) {
   try {
     await using _ = await lock(path, { waitMs: 0 });
     return true;
@@ -40,7 +40,7 @@ async function free(path: string) {
   }
 }
 
-test("exclusive", async () => {
+test("an exclusive lock rejects other owners", async () => {
   const first = await lock("/node/one");
   await assert.rejects(lock(first.path, { waitMs: 0 }), { name: "NotAcquiredError", reason: "held" });
   await assert.rejects(lock(first.path, { waitMs: 50 }), { name: "NotAcquiredError", reason: "timed_out" });
@@ -52,15 +52,15 @@ test("exclusive", async () => {
   assert(first.token <= second.floor && second.floor < second.token);
 });
 
-test("several", async () => {
+test("a call acquires multiple paths", async () => {
   await using grant = await lock(["/node/b", "/node/a"]);
   assert.deepEqual([grant.path, ...grant.fences.keys()], ["/node/b", "/node/b", "/node/a"]);
-  assert(!(await free("/node/a")));
+  assert(!(await isFree("/node/a")));
 });
 
-test("many", async () => {
+test("many waiters share few connections", async () => {
   const before = readdirSync("/dev/fd").length;
-  await using own = new Client({ logger: loggerOf([]) });
+  await using own = new Client({ logger: recordingLogger([]) });
   const grants = await Promise.all(Array.from({ length: 1000 }, (_, i) => own.lock(`/node/many/${i}`)));
   const tokens = Promise.all(Array.from({ length: 4000 }, (_, i) => own.lock(grants[i % 1000].path, ({ token }) => token)));
   // Each step gets its own deadline, because the total time depends on the machine's load.
@@ -72,9 +72,9 @@ test("many", async () => {
   assert.equal(new Set(await tokens).size, 4000);
 });
 
-test("callback", async () => {
+test("a callback runs with the lock held", async () => {
   const path = "/node/callback";
-  assert.equal(await lock(path, () => sleep(10).then(() => free(path))), false);
+  assert.equal(await lock(path, () => sleep(10).then(() => isFree(path))), false);
   await assert.rejects(lock(path, { waitMs: 0 }, () => assert.fail("mine")), /mine/);
   await using _ = await lock(path, { waitMs: 0 });
   assert.equal(await tryLock(path, () => assert.fail()), null);
@@ -82,15 +82,15 @@ test("callback", async () => {
 });
 
 test("strict options", async () => {
-  const wrong = [[{ ttlMs: 1 }], [{ ifAvailable: true }], [100], [null], [{ waitMs: "5" }], [() => {}, {}], [{}, 1], [function* () {}]];
-  for (const args of wrong) await assert.rejects(Reflect.apply(lock, undefined, ["/node/strict", ...args]), TypeError);
+  const invalid = [[{ ttlMs: 1 }], [{ ifAvailable: true }], [100], [null], [{ waitMs: "5" }], [() => {}, {}], [{}, 1], [function* () {}]];
+  for (const args of invalid) await assert.rejects(Reflect.apply(lock, undefined, ["/node/strict", ...args]), TypeError);
   await assert.rejects(lock("/node/strict", { waitMs: NaN }), RangeError);
   assert.throws(() => new Client({ endpoint: "a:1" } as object), TypeError);
 });
 
 test("async context only warns", async () => {
   const warnings: string[] = [];
-  await using own = new Client({ logger: loggerOf(warnings) });
+  await using own = new Client({ logger: recordingLogger(warnings) });
   await own.lock("/node/context", async (within) => {
     await own.lock("/node/context/mail", { within }, () => {});
     assert.equal(warnings.length, 0);
@@ -119,49 +119,49 @@ test("a block that throws after a loss keeps its lock for the margin", async () 
     await using _ = grant;
     grant.check();
   });
-  assert(!(await free(grant.path)));
+  assert(!(await isFree(grant.path)));
   await assert.rejects(grant.release(), LockLostError);
   await closing;
 });
 
 test("a loss keeps the locks of all blocks that it unwinds", async () => {
-  await using own = new Client({ ttlMs: 600_000, logger: loggerOf([]) });
+  await using own = new Client({ ttlMs: 600_000, logger: recordingLogger([]) });
   const grants: Grant[] = [];
   const work = own.lock("/node/unwinds/independent", async (independent) => {
     await using outer = await own.lock("/node/unwinds/outer");
     await using lost = await own.lock("/node/unwinds/lost", { within: outer });
     await using inner = await own.lock("/node/unwinds/inner", { within: lost });
     grants.push(independent, outer, inner, lost);
-    command("release", lost.path, "--force", "--now");
+    runCLI("release", lost.path, "--force", "--now");
     await sleep(1e6, undefined, { signal: lost.signal });
   });
   await assert.rejects(work, (error) => !!lossIn(error));
-  const released = await Promise.all(grants.map(({ path }) => free(path)));
+  const released = await Promise.all(grants.map(({ path }) => isFree(path)));
   await Promise.allSettled(grants.map((grant) => grant.release()));
   assert.deepEqual(released, [false, false, false, true]);
 });
 
 test("an independent loss only keeps the lock of a callback that throws it", async () => {
-  await using own = new Client({ ttlMs: 600_000, logger: loggerOf([]) });
+  await using own = new Client({ ttlMs: 600_000, logger: recordingLogger([]) });
   const grants: Grant[] = [];
   const work = own.lock("/node/any/callback", async (callback) => {
     await using disposed = await own.lock("/node/any/disposed");
     grants.push(callback, disposed);
-    await Promise.any([own.lock("/node/any/lost", ({ path }) => command("release", path, "--force", "--now"))]);
+    await Promise.any([own.lock("/node/any/lost", ({ path }) => runCLI("release", path, "--force", "--now"))]);
   });
   await assert.rejects(work, AggregateError);
-  const released = await Promise.all(grants.map(({ path }) => free(path)));
+  const released = await Promise.all(grants.map(({ path }) => isFree(path)));
   await Promise.allSettled(grants.map((grant) => grant.release()));
   assert.deepEqual(released, [false, true]);
 });
 
 test("an unrelated loss does not delay a release", async () => {
-  await using own = new Client({ ttlMs: 600_000, logger: loggerOf([]) });
+  await using own = new Client({ ttlMs: 600_000, logger: recordingLogger([]) });
   {
     await using _ = await own.lock("/node/unrelated/kept");
-    await assert.rejects(own.lock("/node/unrelated/lost", ({ path }) => command("release", path, "--force", "--now")), LockLostError);
+    await assert.rejects(own.lock("/node/unrelated/lost", ({ path }) => runCLI("release", path, "--force", "--now")), LockLostError);
   }
-  assert(await free("/node/unrelated/kept"));
+  assert(await isFree("/node/unrelated/kept"));
 });
 
 test("await using keeps its lock after a close, unlike a bare grant", async () => {
@@ -171,9 +171,9 @@ test("await using keeps its lock after a close, unlike a bare grant", async () =
     await using grant = await own.lock("/node/using/block", { marginMs: 50 });
     await own.close();
     await sleep(500);
-    assert.deepEqual([await free(bare.path), await free(grant.path)], [true, false]);
+    assert.deepEqual([await isFree(bare.path), await isFree(grant.path)], [true, false]);
   }, LockLostError);
-  assert(await free("/node/using/block"));
+  assert(await isFree("/node/using/block"));
 });
 
 test("close waits for an await using block, unless that block calls it", { timeout: 60_000 }, async () => {
@@ -203,60 +203,60 @@ test("a bare grant's margin does not release a reentrant callback", async () => 
   const work = own.lock(within.path, { within, reentrant: true }, async () => {
     await own.close();
     await sleep(500);
-    assert(!(await free(within.path)));
+    assert(!(await isFree(within.path)));
   });
   await assert.rejects(work, LockLostError);
-  assert(await free(within.path));
+  assert(await isFree(within.path));
 });
 
 test("a revocation only releases the revoked lock, even if the event loop is blocked", async () => {
-  await using own = new Client({ logger: loggerOf([]) });
+  await using own = new Client({ logger: recordingLogger([]) });
   const work = own.lock(["/node/revoked/a", "/node/revoked/b"], { marginMs: 500 }, async (grant) => {
-    command("release", grant.path, "--force");
-    command("lock", grant.path, "--wait=10s", "--", "true");
+    runCLI("release", grant.path, "--force");
+    runCLI("lock", grant.path, "--wait=10s", "--", "true");
     assert.equal(grant.remainingMs(), 0);
     assert.throws(grant.check, { reason: "revoked" });
     await sleep(1000);
-    assert(!(await free("/node/revoked/b")));
+    assert(!(await isFree("/node/revoked/b")));
   });
   await assert.rejects(work, { reason: "revoked" });
 });
 
 test("a revoked lease is released while the event loop is blocked", async () => {
-  await using own = new Client({ ttlMs: 12_000, logger: loggerOf([]) });
+  await using own = new Client({ ttlMs: 12_000, logger: recordingLogger([]) });
   const { secret } = await own.acquireLease("/node/revoked/lease", { ttlMs: 600_000 });
   const work = own.adopt(secret, { marginMs: 100 }, (grant) => {
-    command("release", grant.path, "--force");
-    command("lock", grant.path, "--wait=8s", "--", "true"); // less than the TTL
+    runCLI("release", grant.path, "--force");
+    runCLI("lock", grant.path, "--wait=8s", "--", "true"); // less than the TTL
     assert.equal(grant.remainingMs(), 0);
   });
   await assert.rejects(work, { reason: "revoked" });
 });
 
 test("a lease is released although its first lock was broken", async () => {
-  await using own = new Client({ ttlMs: 600_000, logger: loggerOf([]) });
+  await using own = new Client({ ttlMs: 600_000, logger: recordingLogger([]) });
   const { secret } = await own.acquireLease(["/node/partial/a", "/node/partial/b"], { ttlMs: 600_000 });
-  await own.adopt(secret, (grant) => command("release", grant.path, "--force", "--now")).catch(() => {});
-  assert(await free("/node/partial/b"));
+  await own.adopt(secret, (grant) => runCLI("release", grant.path, "--force", "--now")).catch(() => {});
+  assert(await isFree("/node/partial/b"));
 });
 
 test("a block keeps its lock after the loss of a child that has ended", async () => {
-  await using own = new Client({ ttlMs: 600_000, logger: loggerOf([]) });
+  await using own = new Client({ ttlMs: 600_000, logger: recordingLogger([]) });
   const outer = await own.lock("/node/ended/outer");
   await assert.rejects(async () => {
     await using within = outer;
-    await own.lock("/node/ended/child", { within }, ({ path }) => command("release", path, "--force", "--now"));
+    await own.lock("/node/ended/child", { within }, ({ path }) => runCLI("release", path, "--force", "--now"));
   }, LockLostError);
-  const released = await free(outer.path);
+  const released = await isFree(outer.path);
   await outer.release().catch(() => {});
   assert(!released);
 });
 
 test("a reentrant block that a loss unwinds keeps its slot for the margin", async () => {
-  await using own = new Client({ logger: loggerOf([]) });
+  await using own = new Client({ logger: recordingLogger([]) });
   await own.lock("/node/reentered", { marginMs: 100 }, async (outer) => {
     const again = { within: outer, reentrant: true };
-    const work = (within: Grant) => own.lock("/node/broken", { within }, ({ path }) => command("release", path, "--force", "--now"));
+    const work = (within: Grant) => own.lock("/node/broken", { within }, ({ path }) => runCLI("release", path, "--force", "--now"));
     await assert.rejects(own.lock(outer.path, again, work), LockLostError);
     await assert.rejects(own.lock(outer.path, again, () => {}), { reason: "second_child" });
     await eventually(() => own.lock(outer.path, again, () => true).catch(() => false));
@@ -268,7 +268,7 @@ test("a reentrant call never gets a shorter margin than it asks for", async () =
   await assert.rejects(tryLock(within.path, { within, reentrant: true, marginMs: 10_000 }, () => {}), { reason: "invalid" });
 });
 
-test("tries for one path do not wait for each other", async () => {
+test("tryLock calls for one path are sent concurrently", async () => {
   await using own = new Client();
   await using held = await own.lock("/node/tries");
   let pending = 100;
@@ -289,15 +289,15 @@ test("shared requests behind an exclusive one do not wait for each other", async
   assert(waiters.length > 45);
 });
 
-test("names the holder", async () => {
+test("errors and warnings name the holder", async () => {
   const warnings: string[] = [];
-  await using own = new Client({ label: "importer", logger: loggerOf(warnings) });
+  await using own = new Client({ label: "importer", logger: recordingLogger(warnings) });
   await using grant = await own.lock("/node/named");
   await assert.rejects(own.lock(`${grant.path}/below`, { waitMs: 11_000 }), /by importer, which is this process/);
   assert.match(warnings.join(), /still waiting .* held for .* by importer/);
 });
 
-test("hold", async () => {
+test("a hold limit can be extended, and expires", async () => {
   const first = await lock("/node/hold", { holdMs: 1500 });
   await first.extend(3000);
   assert(first.remainingMs() > 1500);
@@ -309,7 +309,7 @@ test("hold", async () => {
 });
 
 test("a hold limit that passes between two clock reads is reported as expired", () => {
-  program(`import os from "node:os";
+  runScript(`import os from "node:os";
     import { syncBuiltinESMExports } from "node:module";
     const { uptime } = os;
     let readsBeforeJump = Infinity;
@@ -326,7 +326,7 @@ test("a hold limit that passes between two clock reads is reported as expired", 
 });
 
 test("released grants and their signals are collected", () => {
-  program(`const shutdown = new AbortController();
+  runScript(`const shutdown = new AbortController();
     async function request() {
       const signal = AbortSignal.any([shutdown.signal]);
       const grant = await lock("/node/collected", { signal });
@@ -353,21 +353,21 @@ test("locks and leases overtake a backlog of reads", async () => {
 });
 
 test("a process can exit after a close, and leaves a hung callback's lock to expire", async () => {
-  program(`process.once("SIGTERM", () => client.close());
+  runScript(`process.once("SIGTERM", () => client.close());
     await lock("/node/sigterm/bare", { marginMs: 100 });
     void lock("/node/sigterm/hung", { marginMs: 100 }, () => new Promise(() => process.kill(process.pid)));`);
-  assert.deepEqual([await free("/node/sigterm/bare"), await free("/node/sigterm/hung")], [true, false]);
+  assert.deepEqual([await isFree("/node/sigterm/bare"), await isFree("/node/sigterm/hung")], [true, false]);
 });
 
-test("exit", async () => {
-  program(`globalThis.grant = await lock("/node/finished");`);
-  program(`await lock("/node/interrupted", () => process.exit());`);
-  assert.deepEqual([await free("/node/finished"), await free("/node/interrupted")], [true, false]);
+test("a clean exit releases locks, but process.exit leaves them to expire", async () => {
+  runScript(`globalThis.grant = await lock("/node/finished");`);
+  runScript(`await lock("/node/interrupted", () => process.exit());`);
+  assert.deepEqual([await isFree("/node/finished"), await isFree("/node/interrupted")], [true, false]);
 });
 
 // Bun emits "beforeExit" again whenever a listener has scheduled an immediate, even an unreferenced one.
 test("the exit hook schedules no immediate", () => {
-  program(`import { createHook } from "node:async_hooks";
+  runScript(`import { createHook } from "node:async_hooks";
     await lock("/node/immediate", () => {});
     const hook = createHook({ init: (_, type) => assert.notEqual(type, "Immediate") }).enable();
     process.emit("beforeExit", 0);
@@ -376,10 +376,10 @@ test("the exit hook schedules no immediate", () => {
 
 test("scripts exit under Bun", { skip: !!spawnSync("bun", ["--version"]).error && "needs bun" }, async () => {
   execFileSync("bun", ["-e", `import { lock } from "lockstep-client"; await lock("/node/bun");`], { timeout: 60_000 });
-  assert(await free("/node/bun"));
+  assert(await isFree("/node/bun"));
 });
 
-test("modules and threads", async () => {
+test("CommonJS shares the default client, and worker threads can lock", async () => {
   assert.equal(createRequire(import.meta.url)("lockstep-client").client, client);
   const code = `require("lockstep-client").lock("/node/thread", (grant) => grant.setValue("was here"))`;
   assert.deepEqual(await once(new Worker(code, { eval: true }), "exit"), [0]);
@@ -442,12 +442,12 @@ test("lease", async () => {
   await own.close();
   assert(!inspect(lease).includes(lease.secret));
   await assert.rejects(client.acquireLease(lease.path, { ttlMs: 4000 }), NotAcquiredError);
-  program(`const own = new Client({ ttlMs: 3000 }); await own.adopt("${lease.secret}", async (grant) => {
+  runScript(`const own = new Client({ ttlMs: 3000 }); await own.adopt("${lease.secret}", async (grant) => {
     await assert.rejects(own.lock(grant.path + "/a", { within: grant }), /would wait for itself/);
     assert.equal(grant.token, ${lease.token}n);
     return new Promise((resolve) => setTimeout(resolve, 4500));
   });`);
-  assert(await free(lease.path));
+  assert(await isFree(lease.path));
   await assert.rejects(client.adopt(lease.secret), LockLostError);
 });
 
@@ -455,15 +455,15 @@ test("certificates as text", async () => {
   const [ca, cert, key] = [client.config.ca, client.config.cert, client.config.key].map((file) => readFileSync(file, "utf8"));
   await using own = new Client({ ca: Buffer.from(ca), cert, key: key.replaceAll("\n", "\\n") });
   await own.lock("/node/text", () => assert(!inspect(own.config).includes(key.slice(35, 55))));
-  for (const wrong of [key.slice(0, -40), key.replaceAll("\n", " "), key.replace(/.*\n/, ""), btoa(key)]) {
-    const silent = (error: unknown) => error instanceof ConfigError && !inspect(error).includes(wrong.slice(35, 55));
-    await assert.rejects(new Client({ ca, cert: wrong, key: wrong }).lock("/node/text"), silent);
+  for (const invalid of [key.slice(0, -40), key.replaceAll("\n", " "), key.replace(/.*\n/, ""), btoa(key)]) {
+    const hidesSecret = (error: unknown) => error instanceof ConfigError && !inspect(error).includes(invalid.slice(35, 55));
+    await assert.rejects(new Client({ ca, cert: invalid, key: invalid }).lock("/node/text"), hidesSecret);
   }
 });
 
-test("fixture", async () => {
+test("the cluster fixture is isolated", async () => {
   await using _ = await lock("/node/fixture");
-  program(`import { startCluster } from "lockstep-client/testing";
+  runScript(`import { startCluster } from "lockstep-client/testing";
     const cluster = await startCluster();
     const { signal, path } = await lock("/node/fixture", { waitMs: 0 });
     await cluster.forceRelease(path);
@@ -476,7 +476,7 @@ test("the fixture starts again after a port conflict", (t) => {
   const bin = mkdtempSync(`${os.tmpdir()}/lockstep-`);
   t.after(() => rmSync(bin, { recursive: true }));
   writeFileSync(`${bin}/lockstepd`, '#!/bin/sh\nrm "$0"; echo "in use by another process"; exec sleep 60', { mode: 0o755 });
-  program(`import { startCluster } from "lockstep-client/testing";
+  runScript(`import { startCluster } from "lockstep-client/testing";
     process.env.PATH = "${bin}:" + process.env.PATH;
     await (await startCluster()).stop();`);
 });
@@ -498,19 +498,19 @@ test("suspended machine", async (t) => {
   assert.equal(grant.remainingMs(), 0);
   assert.throws(grant.check, LockLostError);
   await assert.rejects(grant.release(), LockLostError);
-  assert(await free(grant.path));
+  assert(await isFree(grant.path));
 });
 
 test("the release notices a loss", async () => {
   const grant = await lock("/node/taken");
-  command("release", grant.path, "--force", "--now");
+  runCLI("release", grant.path, "--force", "--now");
   await assert.rejects(grant.release(), LockLostError);
 });
 
 test("a loss aborts the work", async () => {
   async function work() {
     await using grant = await lock("/node/lost");
-    command("release", grant.path, "--force", "--now");
+    runCLI("release", grant.path, "--force", "--now");
     await sleep(1e6, undefined, { signal: grant.signal });
   }
   await assert.rejects(work, (error) => lossIn(error)?.reason === "broken");
@@ -519,35 +519,37 @@ test("a loss aborts the work", async () => {
 test("a signal withdraws the request", async () => {
   const [grant, stop] = [await lock("/node/queue"), new AbortController()];
   const waiting = lock(grant.path, { signal: stop.signal });
-  while (!command("waiters", "/node").includes(grant.path)) await sleep(50);
+  while (!runCLI("waiters", "/node").includes(grant.path)) await sleep(50);
   stop.abort();
   await assert.rejects(waiting, (error) => error === stop.signal.reason);
   await grant.release();
-  assert(await free(grant.path));
+  assert(await isFree(grant.path));
   assert.equal(process.listenerCount("SIGINT"), 0);
 });
 
-test("the last good addresses outlive the DNS", async (t) => {
-  const { Name } = await import(new URL("names.js", import.meta.url).href);
-  const [name, good] = [new Name("n1.test:7411"), [{ address: "10.0.0.1", family: 4 }]];
-  let answer = (): Promise<unknown> => Promise.resolve(good);
-  t.mock.method(dns.promises, "lookup", () => answer());
-  name.prefetch();
+test("cached addresses are used when DNS fails", async (t) => {
+  const { CachingResolver } = await import(new URL("dns.js", import.meta.url).href);
+  const [resolver, good] = [new CachingResolver("n1.test:7411"), [{ address: "10.0.0.1", family: 4 }]];
+  let lookUp = (): Promise<unknown> => Promise.resolve(good);
+  t.mock.method(dns.promises, "lookup", () => lookUp());
+  resolver.prefetch();
   await sleep(1);
-  for (answer of [() => Promise.reject(new Error("no DNS")), () => new Promise(() => {})]) {
-    const found = await new Promise((resolve) => name.lookup("n1.test", { all: true }, (_: unknown, all: unknown) => resolve(all)));
+  for (lookUp of [() => Promise.reject(new Error("no DNS")), () => new Promise(() => {})]) {
+    const found = await new Promise((resolve) => resolver.lookup("n1.test", { all: true }, (_: unknown, all: unknown) => resolve(all)));
     assert.deepEqual(found, good);
   }
 });
 
 test("a stale read fails over", async (t) => {
-  const [{ Link }, { Connections }] = await Promise.all(["link.js", "http.js"].map((file) => import(new URL(file, import.meta.url).href)));
-  t.mock.method(Connections.prototype, "post", async function (this: { address: string }, { method }: { method: string }) {
+  const [{ ClusterLink }, { ConnectionPool }] = await Promise.all(
+    ["link.js", "http.js"].map((file) => import(new URL(file, import.meta.url).href)),
+  );
+  t.mock.method(ConnectionPool.prototype, "post", async function (this: { address: string }, { method }: { method: string }) {
     if (method.endsWith("GetStatus")) return { status: { quorum: true, serving: this.address === "127.0.0.1:1", term: 1 } };
     if (this.address === "127.0.0.1:1") throw new Error("no state to read");
     return "routes";
   });
-  const link = new Link({ endpoints: ["127.0.0.1:1", "127.0.0.1:2"] }, () => {}, {});
+  const link = new ClusterLink({ endpoints: ["127.0.0.1:1", "127.0.0.1:2"] }, () => {}, {});
   t.after(() => link.close());
   assert.equal(await link.readStale("ClusterService/GetRoutes"), "routes");
 });
@@ -562,7 +564,7 @@ test("once", async () => {
   assert.equal(await client.once(path, "a", () => false), true);
   await assert.rejects(client.once(path, "b", () => Promise.reject()));
   await assert.rejects(client.once(path, "c", () => generator()), TypeError);
-  program(`await new Client({ ttlMs: 3000 }).once("${path}", "d", () => process.kill(process.pid, "SIGKILL"))`, "SIGKILL");
+  runScript(`await new Client({ ttlMs: 3000 }).once("${path}", "d", () => process.kill(process.pid, "SIGKILL"))`, "SIGKILL");
   await assert.rejects(client.once(path, "d", () => {}), { name: "RunRejectedError", reason: "unfinished" });
   const runs = await client.listRuns(path);
   assert.deepEqual(runs.map(({ state }) => state), ["succeeded", "failed", "failed", "unfinished"]);
@@ -572,7 +574,7 @@ test("once", async () => {
 test("once under a lost lock", async () => {
   const [path, outer] = ["/typescript/interrupted", await lock("/typescript/enclosing")];
   const stopEarly = async () => {
-    command("release", outer.path, "--force", "--now");
+    runCLI("release", outer.path, "--force", "--now");
     await eventually(() => outer.signal.aborted);
   };
   await assert.rejects(client.once(path, "a", { within: outer }, stopEarly), LockLostError);
@@ -580,13 +582,13 @@ test("once under a lost lock", async () => {
   assert.match((await client.getRun(path, "a"))!.state, /running|unfinished/);
 });
 
-test("run pages", async () => {
+test("listRuns reads all pages", async () => {
   const paths = Array.from({ length: 1001 }, (_, i) => `/typescript/pages/${1000 + i}`);
   for (let i = 0; i < paths.length; i += 50) await Promise.all(paths.slice(i, i + 50).map((path) => client.once(path, "a", () => {})));
   assert.deepEqual((await client.listRuns("/typescript/pages")).map(({ path }) => path), paths);
 });
 
-test("rate keys", async () => {
+test("a rate limiter accepts any string key", async () => {
   const limiter = client.rateLimiter("/typescript/keys", { rate: 1, periodMs: 3_600_000 });
   for (const { allow } of ["", "\0", "\ud800", "\ud801", "x".repeat(50_000)].map(limiter.forKey)) {
     assert.deepEqual([await allow(), await allow()], [true, false]);
@@ -597,7 +599,7 @@ test("rate keys", async () => {
 });
 
 test("rate with many waiters", async () => {
-  const [limiter, began] = [client.rateLimiter("/typescript/waiters", { rate: 100, periodMs: 500 }), performance.now()];
+  const [limiter, startedAt] = [client.rateLimiter("/typescript/waiters", { rate: 100, periodMs: 500 }), performance.now()];
   await Promise.all([limiter.wait(100), ...Array.from({ length: 200 }, () => limiter.wait())]);
-  assert(performance.now() - began > 950);
+  assert(performance.now() - startedAt > 950);
 });

@@ -6,7 +6,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client, ConfigError, lock, LockstepError, lossIn } from "lockstep-client";
 
-async function line() {
+async function waitForLine() {
   await once(process.stdin, "data");
   process.stdin.destroy();
 }
@@ -16,7 +16,7 @@ const roles: Record<string, (...args: string[]) => Promise<void>> = {
   async count(directory) {
     const client = new Client({ ttlMs: 6000 });
     console.log("ready");
-    await line();
+    await waitForLine();
     for (let added = 0; added < 50; ) {
       try {
         await using grant = await client.lock("/counter", { marginMs: 2000 });
@@ -44,7 +44,7 @@ const roles: Record<string, (...args: string[]) => Promise<void>> = {
       await using grant = await client.lock(path, { marginMs: Number(ttl) * 250, value: "mine" });
       grant.signal.onabort = () => console.log(`lost ${grant.signal.reason.reason}`);
       console.log(`holds ${grant.token}`);
-      await line();
+      await waitForLine();
     }
     console.log("released");
   },
@@ -66,7 +66,7 @@ const roles: Record<string, (...args: string[]) => Promise<void>> = {
     }
     await Promise.all(Array.from({ length: 8 }, work));
     console.log("done");
-    await line();
+    await waitForLine();
   },
 
   /** Reads a count from each input line and runs that many acquire/release cycles. */

@@ -9,11 +9,11 @@ import { Client, type Grant, type LockOptions } from "lockstep-client";
 const BUILTIN_ERRORS: Record<string, string> = { AbortError: "Canceled", RangeError: "Rejected", TypeError: "Rejected" };
 
 const clients = new Map<string, Client>();
-const calls = new Map<string, Call>();
+const calls = new Map<string, DriverCall>();
 const print = (line: string) => console.log(line.replace(/\s+/g, " ").trim());
 const log = (message: string) => print(`log ${message}`);
 
-class Call {
+class DriverCall {
   readonly id: string;
   readonly op: string;
   readonly paths: string[];
@@ -22,7 +22,7 @@ class Call {
   grant!: Grant;
   /** The async context of the work. */
   context!: AsyncResource;
-  #releases = 0;
+  #pendingReleases = 0;
   #wake = () => {};
 
   constructor(line: string) {
@@ -36,17 +36,17 @@ class Call {
     return clients.get(this.args.client)!;
   }
 
-  get target(): Call {
+  get targetCall(): DriverCall {
     return calls.get(this.args.call)!;
   }
 
   get options(): LockOptions {
     return {
-      waitMs: this.ms("wait"),
-      holdMs: this.ms("hold"),
-      marginMs: "hold" in this.args ? undefined : (calls.get(this.args.client)!.ms("ttl")! * 2) / 5,
-      permits: this.number("permits"),
-      totalPermits: this.number("total_permits"),
+      waitMs: this.msArg("wait"),
+      holdMs: this.msArg("hold"),
+      marginMs: "hold" in this.args ? undefined : (calls.get(this.args.client)!.msArg("ttl")! * 2) / 5,
+      permits: this.numberArg("permits"),
+      totalPermits: this.numberArg("total_permits"),
       shared: "shared" in this.args,
       reentrant: "reentrant" in this.args,
       within: calls.get(this.args.within)?.grant,
@@ -54,12 +54,12 @@ class Call {
     };
   }
 
-  number = (name: string) => (name in this.args ? Number(this.args[name]) : undefined);
-  ms = (name: string) => (name in this.args ? Math.round(Number(this.args[name]) * 1000) : undefined);
+  numberArg = (name: string) => (name in this.args ? Number(this.args[name]) : undefined);
+  msArg = (name: string) => (name in this.args ? Math.round(Number(this.args[name]) * 1000) : undefined);
   emit = (event: string) => print(`${this.id} ${event}`);
 
   limiter = (path = this.paths[0]) => {
-    const rate = { rate: this.number("rate")!, periodMs: this.ms("period")!, burst: this.number("burst") };
+    const rate = { rate: this.numberArg("rate")!, periodMs: this.msArg("period")!, burst: this.numberArg("burst") };
     return this.client.rateLimiter(path, rate).forKey(this.args.key ?? "");
   };
 
@@ -72,7 +72,7 @@ class Call {
     }
   };
 
-  work = async (grant: Grant) => {
+  holdUntilReleased = async (grant: Grant) => {
     this.grant = grant;
     this.context = new AsyncResource("work");
     if ("closing" in this.args) await this.client.close();
@@ -80,57 +80,57 @@ class Call {
     const reportLost = () => this.emit(`lost ${grant.signal.reason.message}`);
     if (grant.signal.aborted) reportLost();
     else grant.signal.onabort = reportLost;
-    await this.released();
+    await this.waitForRelease();
     grant.signal.onabort = null;
   };
 
   release(): void {
-    this.#releases++;
+    this.#pendingReleases++;
     this.#wake();
   }
 
-  async released(): Promise<void> {
-    if (!this.#releases) await new Promise<void>((resolve) => (this.#wake = resolve));
-    this.#releases--;
+  async waitForRelease(): Promise<void> {
+    if (!this.#pendingReleases) await new Promise<void>((resolve) => (this.#wake = resolve));
+    this.#pendingReleases--;
   }
 }
 
-const operations: Record<string, (call: Call) => unknown> = {
-  open({ id, args, ms }) {
+const operations: Record<string, (call: DriverCall) => unknown> = {
+  open({ id, args, msArg }) {
     const logger = { debug: log, info: log, warn: log };
-    clients.set(id, new Client({ ttlMs: ms("ttl"), timeoutMs: ms("timeout"), label: args.label, logger }));
+    clients.set(id, new Client({ ttlMs: msArg("ttl"), timeoutMs: msArg("timeout"), label: args.label, logger }));
   },
   close: ({ client }) => client.close(),
   forget: ({ args }) => void clients.delete(args.client),
 
-  lock: ({ client, paths, options, work }) => client.lock(paths, options, work),
-  async acquire({ client, paths, options, work }) {
+  lock: ({ client, paths, options, holdUntilReleased }) => client.lock(paths, options, holdUntilReleased),
+  async acquire({ client, paths, options, holdUntilReleased }) {
     const grant = await client.lock(paths, options);
-    await work(grant);
+    await holdUntilReleased(grant);
     await grant.release();
   },
-  elect: ({ client, paths, args, work }) => client.elect(paths[0], args.name, work),
-  adopt: ({ client, args, work }) => client.adopt(args.secret, work),
+  elect: ({ client, paths, args, holdUntilReleased }) => client.elect(paths[0], args.name, holdUntilReleased),
+  adopt: ({ client, args, holdUntilReleased }) => client.adopt(args.secret, holdUntilReleased),
   drop: async ({ client, paths }) => void (await client.lock(paths, { marginMs: 100 })),
 
-  release: ({ target }) => target.release(),
-  cancel: ({ target }) => target.canceler.abort(),
-  check: ({ target }) => target.grant.check(),
-  extend: ({ target, ms }) => target.grant.extend(ms("hold")!),
-  write: ({ target, args }) => target.grant.setValue(args.value),
+  release: ({ targetCall }) => targetCall.release(),
+  cancel: ({ targetCall }) => targetCall.canceler.abort(),
+  check: ({ targetCall }) => targetCall.grant.check(),
+  extend: ({ targetCall, msArg }) => targetCall.grant.extend(msArg("hold")!),
+  write: ({ targetCall, args }) => targetCall.grant.setValue(args.value),
 
   set: ({ client, paths, args }) => client.setValue(paths[0], args.value, args.if_version ? { ifVersion: BigInt(args.if_version) } : {}),
   get: async ({ client, paths }) => (await client.getValue(paths[0])).text,
-  async lease({ client, paths, ms, canceler: { signal } }) {
-    return (await client.acquireLease(paths, { ttlMs: ms("ttl")!, waitMs: ms("wait"), signal })).secret;
+  async lease({ client, paths, msArg, canceler: { signal } }) {
+    return (await client.acquireLease(paths, { ttlMs: msArg("ttl")!, waitMs: msArg("wait"), signal })).secret;
   },
 
-  async once({ client, paths, args, ms, work }) {
+  async once({ client, paths, args, msArg, holdUntilReleased }) {
     const start = args.start ? new Date(args.start) : undefined;
     const runId = args.run ?? { cron: args.cron.replaceAll("_", " "), timeZone: args.time_zone, start };
-    const options = { retry: "retry" in args, rerun: "rerun" in args, retentionMs: ms("retention") };
+    const options = { retry: "retry" in args, rerun: "rerun" in args, retentionMs: msArg("retention") };
     const ran = await client.once(paths[0], runId, options, async (grant, id) => {
-      await work(grant);
+      await holdUntilReleased(grant);
       if ("fail" in args) throw new RangeError(`run ${id} fails`);
     });
     return Number(ran);
@@ -139,12 +139,12 @@ const operations: Record<string, (call: Call) => unknown> = {
   delete: ({ client, paths, args }) => client.deleteRun(paths[0], args.run).then(Number),
 
   allow: ({ limiter }) => limiter().allow().then(Number),
-  async take({ client, paths, limiter, number, ms }) {
-    const charges = paths.map((path) => limiter(path).cost(number("cost")!));
-    const { allowed, remaining, retryAfterMs } = await client.takeAll(charges, { waitMs: ms("wait") });
+  async take({ client, paths, limiter, numberArg, msArg }) {
+    const charges = paths.map((path) => limiter(path).cost(numberArg("cost")!));
+    const { allowed, remaining, retryAfterMs } = await client.takeAll(charges, { waitMs: msArg("wait") });
     return `${Number(allowed)} ${remaining} ${retryAfterMs / 1000}`;
   },
-  wait: ({ limiter, ms, canceler: { signal } }) => limiter().wait(1, { waitMs: ms("wait"), signal }),
+  wait: ({ limiter, msArg, canceler: { signal } }) => limiter().wait(1, { waitMs: msArg("wait"), signal }),
   async peek({ limiter }) {
     const { allowed, remaining, retryAfterMs } = await limiter().peek();
     return `${Number(allowed)} ${remaining} ${retryAfterMs / 1000}`;
@@ -158,7 +158,7 @@ const operations: Record<string, (call: Call) => unknown> = {
         call.emit(kind);
       } else if (["listed", "value_set"].includes(kind) && value.text) {
         call.emit(`value ${path} ${value.text}`);
-        if ("step" in call.args) await call.released();
+        if ("step" in call.args) await call.waitForRelease();
       }
     }
   },
@@ -168,12 +168,12 @@ const operations: Record<string, (call: Call) => unknown> = {
 
   gc: () => gc!(),
   sync: () => nextTurn(),
-  stall: ({ ms }) => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms("time")),
+  stall: ({ msArg }) => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, msArg("time")),
   files: () => readdirSync("/dev/fd").length,
 };
 
 for await (const line of createInterface(process.stdin)) {
-  const call = new Call(line);
+  const call = new DriverCall(line);
   calls.set(call.id, call);
   if (call.args.context) void calls.get(call.args.context)!.context.runInAsyncScope(call.run);
   else void call.run();

@@ -1,98 +1,100 @@
 // Acquires locks in the client's session, across session expiry and moves.
 
-import { HOLD_FACTOR, left, now, span } from "../clock.js";
+import { HOLD_DRIFT_FACTOR, now, startCountdown, timeLeft } from "../clock.js";
 import { DeadlockError, NotAcquiredError, RejectedError, UnavailableError } from "../errors.js";
-import type { Terms } from "../protocol.js";
-import { Claim, type Context } from "./claim.js";
-import { Holding } from "./holding.js";
+import type { LockSpec } from "../protocol.js";
+import { AcquireRecord } from "./acquire-record.js";
 import { type Json, nanoseconds, TRACEPARENT } from "./http.js";
 import { reasonOf } from "./link.js";
-import { nameHolders } from "./reads.js";
-import { isMove } from "./router.js";
-import { byBytes } from "./routes.js";
+import { type CallContext, LockCall } from "./lock-call.js";
+import { describeBlocker } from "./reads.js";
+import { isMoveError } from "./router.js";
+import { compareBytes } from "./routes.js";
 import type { Session } from "./session.js";
-import { within } from "./signal.js";
+import { resultOrTimeout } from "./sync.js";
 
-const FIRST_REPORT_MS = 10_000;
-const POLL_MS = 50;
+const LONG_WAIT_THRESHOLD_MS = 10_000;
+const POLL_INTERVAL_MS = 50;
 
-export class SessionClaim extends Claim {
-  #reportAt: number;
+export class SessionLockCall extends LockCall {
+  #nextWaitLogAt: number;
 
   constructor(
-    context: Context,
-    terms: Terms,
+    context: CallContext,
+    spec: LockSpec,
     readonly owner: number,
-    /** Returns the claims in which this one is nested. */
-    readonly outers: () => Claim[],
+    readonly enclosingCalls: () => LockCall[],
   ) {
-    super(context, terms);
-    this.#reportAt = terms.campaign ? Infinity : this.began + FIRST_REPORT_MS;
+    super(context, spec);
+    this.#nextWaitLogAt = spec.waitsOutOutages ? Infinity : this.startedAt + LONG_WAIT_THRESHOLD_MS;
   }
 
-  protected async obtain(): Promise<void> {
+  protected async acquire(): Promise<void> {
     try {
-      while (!(await this.#attempt()) && this.wanted()) {
-        const { error } = this.holding;
-        void this.free(); // in the background, because that cluster may never respond
+      while (!(await this.#tryAcquire()) && this.isWanted()) {
+        const { error } = this.record;
+        void this.release(); // in the background, because that cluster may never respond
         this.session = undefined;
-        this.holding = new Holding(this.terms, this.changed);
+        this.record = new AcquireRecord(this.spec, this.changed);
         this.updateSendQueues();
-        this.attemptBegan = now();
-        if (isMove(error)) await this.target.redirect(error);
+        this.attemptStartedAt = now();
+        if (isMoveError(error)) await this.target.followMove(error);
       }
     } catch (error) {
       if (!(error instanceof NotAcquiredError) || error instanceof DeadlockError || !this.context.mayExplain()) throw error;
       this.leaveSendQueues();
-      throw new NotAcquiredError(error.message + (await this.#nameHolders(250)), error.reason);
+      throw new NotAcquiredError(error.message + (await this.#describeBlocker(250)), error.reason);
     }
   }
 
-  protected async free(): Promise<boolean> {
-    return this.session?.free(this.holding) ?? true;
+  protected async release(): Promise<boolean> {
+    return this.session?.release(this.record) ?? true;
   }
 
-  /** Makes one server request. It returns false if the claim needs another one. */
-  async #attempt(): Promise<boolean> {
+  /** Makes one server request. It returns false if the call needs another one. */
+  async #tryAcquire(): Promise<boolean> {
     // Earlier calls may be blocked by a move, which may be waiting for the outer grant.
-    const nested = this.outers().length > 0;
-    await this.#waitUntil(() => this.head() === this || (nested && !!this.head().target.rejection), nested ? POLL_MS : Infinity);
+    const nested = this.enclosingCalls().length > 0;
+    await this.#waitUntil(
+      () => this.firstInSendOrder() === this || (nested && !!this.firstInSendOrder().target.rejection),
+      nested ? POLL_INTERVAL_MS : Infinity,
+    );
     await this.#chooseCluster();
     if (this.waitLeftMs() <= 0) this.leaveSendQueues(); // no need to queue
-    if (!this.wanted()) return false;
+    if (!this.isWanted()) return false;
     const session = this.context.session(this.target.link);
-    const holding = new Holding(this.terms, this.changed, this.owner);
+    const record = new AcquireRecord(this.spec, this.changed, this.owner);
     this.session = session;
-    this.holding = holding;
-    holding.onUpdate = () => this.updateSendQueues(); // if the session expires, before any claim starts over
-    void session.acquire(holding, () => this.#request());
-    const decided = () => holding.settled || !!holding.error;
-    await this.#waitUntil(() => decided() || holding.queued || this.target.isOutdated());
-    if (holding.queued) {
+    this.record = record;
+    record.onUpdate = () => this.updateSendQueues(); // if the session expires, before any call starts over
+    void session.acquire(record, () => this.#requestBody());
+    const decided = () => record.settled || !!record.error;
+    await this.#waitUntil(() => decided() || record.queued || this.target.isOutdated());
+    if (record.queued) {
       this.updateSendQueues();
       await this.#waitUntil(decided);
     }
-    if (holding.error && !isMove(holding.error)) throw holding.error;
-    return this.wanted() && holding.fences.size === holding.paths.length && this.#confirm(session);
+    if (record.error && !isMoveError(record.error)) throw record.error;
+    return this.isWanted() && record.fences.size === record.paths.length && this.#awaitValidGrant(session);
   }
 
   /** Requires a wait limit for nested calls across clusters, where deadlocks cannot be detected. */
   async #chooseCluster(): Promise<void> {
-    const findForeign = () => this.outers().find((outer) => outer.wanted() && outer.target.link !== this.target.link);
-    this.target.choose();
-    const suspect = this.terms.waitMs === Infinity && findForeign();
+    const findCrossClusterOuter = () => this.enclosingCalls().find((outer) => outer.isWanted() && outer.target.link !== this.target.link);
+    this.target.resolveLink();
+    const suspect = this.spec.waitMs === Infinity && findCrossClusterOuter();
     if (!suspect) return;
-    await this.context.router.fetch(suspect.target.link); // the table may be outdated
-    const { cluster } = this.target.choose();
-    const outer = findForeign();
+    await this.context.router.fetchTable(suspect.target.link); // the table may be outdated
+    const { cluster } = this.target.resolveLink();
+    const outer = findCrossClusterOuter();
     if (!outer) return;
-    const where = `this call is nested in ${outer.terms.paths[0]} of cluster ${outer.target.link.cluster}`;
+    const where = `this call is nested in ${outer.spec.paths[0]} of cluster ${outer.target.link.cluster}`;
     throw new RejectedError(`${where}, and a deadlock with cluster ${cluster} cannot be detected: set waitMs`, "cross_shard");
   }
 
-  #request(): Json {
-    const { paths, mode, waitMs, holdMs, link, traceparent } = this.terms;
-    const [first, ...additionalLocks] = [...paths].sort(byBytes).map((path) => ({ path, ...mode }));
+  #requestBody(): Json {
+    const { paths, mode, waitMs, holdMs, link, traceparent } = this.spec;
+    const [first, ...additionalLocks] = [...paths].sort(compareBytes).map((path) => ({ path, ...mode }));
     const waitNs = waitMs === Infinity ? -1 : waitMs && nanoseconds(Math.max(this.waitLeftMs(), 1));
     return {
       ...first,
@@ -106,46 +108,46 @@ export class SessionClaim extends Claim {
   }
 
   /** Makes sure that the application has time to start working under the grants. */
-  async #confirm(session: Session): Promise<boolean> {
-    const { holding, terms, wanted } = this;
-    const { owner, path, token } = holding.identify(terms.paths[0]!);
+  async #awaitValidGrant(session: Session): Promise<boolean> {
+    const { record, spec, isWanted } = this;
+    const { owner, path, token } = record.grantRef(spec.paths[0]!);
     try {
       // The grant event may have been delayed for any length of time.
-      if (terms.holdMs && !holding.state.hold) {
-        const sent = span();
-        const { validated } = await session.call("LockService/Validate", { owner, path, token, forHoldTime: true }, wanted);
-        holding.update({ hold: { ...sent, length: ((validated.holdRemainingNs ?? 0) / 1e6) * HOLD_FACTOR } });
+      if (spec.holdMs && !record.state.hold) {
+        const sent = startCountdown();
+        const { validated } = await session.call("LockService/Validate", { owner, path, token, forHoldTime: true }, isWanted);
+        record.update({ hold: { ...sent, durationMs: ((validated.holdRemainingNs ?? 0) / 1e6) * HOLD_DRIFT_FACTOR } });
       }
-      if (terms.value) await session.setValue({ path, token, data: terms.value, ephemeral: true }, wanted);
+      if (spec.value) await session.setValue({ path, token, data: spec.value, ephemeral: true }, isWanted);
     } catch (error) {
       if (error instanceof UnavailableError || ["not_holder", "revoked"].includes(reasonOf(error))) return false;
       throw error;
     }
-    const enough = terms.marginMs + session.ttlMs / 6;
-    while (wanted() && !holding.state.mustStop && left(session.validity) <= enough) await this.changed.wait(POLL_MS);
-    return !holding.state.mustStop && left(holding.state.hold) > terms.marginMs;
+    const enough = spec.marginMs + session.ttlMs / 6;
+    while (isWanted() && !record.state.stopCause && timeLeft(session.validity) <= enough) await this.changed.wait(POLL_INTERVAL_MS);
+    return !record.state.stopCause && timeLeft(record.state.hold) > spec.marginMs;
   }
 
   async #waitUntil(condition: () => boolean, pollMs = Infinity): Promise<void> {
-    while (this.wanted() && !condition()) {
-      if (now() >= this.#reportAt) void this.#reportLongWait();
-      await this.changed.wait(Math.min(this.#reportAt - now(), pollMs));
+    while (this.isWanted() && !condition()) {
+      if (now() >= this.#nextWaitLogAt) void this.#logLongWait();
+      await this.changed.wait(Math.min(this.#nextWaitLogAt - now(), pollMs));
     }
   }
 
-  async #reportLongWait(): Promise<void> {
-    const waitedMs = now() - this.began;
-    this.#reportAt = now() + 2 * waitedMs;
+  async #logLongWait(): Promise<void> {
+    const waitedMs = now() - this.startedAt;
+    this.#nextWaitLogAt = now() + 2 * waitedMs;
     if (!this.context.mayExplain()) return;
-    const moving = this.target.rejection && !this.holding.queued;
-    const cause = moving ? `; ${this.target.unavailable().message}` : await this.#nameHolders(2000);
-    this.target.link.log("warn", `still waiting for ${this.terms.paths.join(", ")} after ${Math.round(waitedMs / 1000)} s${cause}`);
+    const moving = this.target.rejection && !this.record.queued;
+    const cause = moving ? `; ${this.target.unavailableError().message}` : await this.#describeBlocker(2000);
+    this.target.link.log("warn", `still waiting for ${this.spec.paths.join(", ")} after ${Math.round(waitedMs / 1000)} s${cause}`);
   }
 
   /** Returns a clause that names the blocking holder, or "" if the server does not respond in time. */
-  #nameHolders(ms: number): Promise<string> {
+  #describeBlocker(ms: number): Promise<string> {
     const end = now() + ms;
-    const clause = nameHolders(this.target.link, this.terms.paths, this.session?.id, () => now() < end).catch(() => "");
-    return within(ms, clause, "");
+    const clause = describeBlocker(this.target.link, this.spec.paths, this.session?.id, () => now() < end).catch(() => "");
+    return resultOrTimeout(ms, clause, "");
   }
 }

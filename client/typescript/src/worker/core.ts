@@ -1,187 +1,198 @@
 // One client's state in the worker thread, and the handlers for its requests.
 
-import { budget } from "../budget.js";
 import { RejectedError } from "../errors.js";
-import { type Granted, type Limit, type Message, RELEASE_PATIENCE_MS, type Settings, type Terms } from "../protocol.js";
-import { SessionClaim } from "./acquire.js";
-import type { Claim, Context } from "./claim.js";
+import {
+  type AcquireResult,
+  type LimiterCharge,
+  type LockSpec,
+  RELEASE_TIMEOUT_MS,
+  type WorkerMessage,
+  type WorkerSettings,
+} from "../protocol.js";
+import { newTokenBucket } from "../token-bucket.js";
+import { SessionLockCall } from "./acquire.js";
 import type { Json } from "./http.js";
-import { Adoption, LeaseRequest } from "./lease.js";
-import type { Link, Wanted } from "./link.js";
-import { Merge } from "./merge.js";
+import { LeaseAcquireCall, LeaseAdoptCall } from "./lease.js";
+import type { ClusterLink, WantedCheck } from "./link.js";
+import type { CallContext, LockCall } from "./lock-call.js";
+import { MergedWatch } from "./merged-watch.js";
 import { explain, getValue } from "./reads.js";
-import { Take, WaitingRequest } from "./request.js";
-import { Router, Target } from "./router.js";
+import { TakePermitsCall, WaitingRequest } from "./request.js";
+import { Router, RouteTarget } from "./router.js";
 import { listRuns } from "./runs.js";
 import { Session } from "./session.js";
-import { within } from "./signal.js";
+import { resultOrTimeout } from "./sync.js";
 
-const WITHDRAW_PATIENCE_MS = 500;
+const WITHDRAW_TIMEOUT_MS = 500;
 
-/** The methods that the application's thread calls. The first argument is the request ID, which also names a new claim or watch. */
-export type Method = Exclude<keyof Core, keyof Context | "announce">;
-export type Args<M extends Method> = Parameters<Core[M]> extends [number, ...infer Rest] ? Rest : never;
-export type Result<M extends Method> = Awaited<ReturnType<Core[M]>>;
+/** The methods that the application's thread calls. The first argument is the request ID, which also names a new call or watch. */
+export type CoreMethod = Exclude<keyof ClientCore, keyof CallContext | "postMessage">;
+export type MethodArgs<M extends CoreMethod> = Parameters<ClientCore[M]> extends [number, ...infer Rest] ? Rest : never;
+export type MethodResult<M extends CoreMethod> = Awaited<ReturnType<ClientCore[M]>>;
 
-export class Core implements Context {
+export class ClientCore implements CallContext {
   readonly router: Router;
-  readonly sendQueues: Context["sendQueues"] = new Map();
-  readonly pollers: Context["pollers"] = new Map();
-  readonly mayExplain = budget();
-  readonly #claims = new Map<number, Claim>();
-  readonly #watches = new Map<number, Merge>();
-  readonly #sessions = new Map<Link, Session>();
+  readonly sendQueues: CallContext["sendQueues"] = new Map();
+  readonly pollLimiters: CallContext["pollLimiters"] = new Map();
+  readonly mayExplain = newTokenBucket();
+  readonly #callsByID = new Map<number, LockCall>();
+  readonly #watches = new Map<number, MergedWatch>();
+  readonly #sessions = new Map<ClusterLink, Session>();
 
   constructor(
-    readonly settings: Settings,
-    readonly announce: (message: Message) => void,
+    readonly settings: WorkerSettings,
+    readonly postMessage: (message: WorkerMessage) => void,
   ) {
-    const log: Link["log"] = (level, message) => announce({ kind: "log", level, message });
-    this.router = new Router(settings, log, () => this.#claims.forEach((claim) => claim.changed.notify()));
+    const log: ClusterLink["log"] = (level, message) => postMessage({ kind: "log", level, message });
+    this.router = new Router(settings, log, () => this.#callsByID.forEach((call) => call.changed.notify()));
   }
 
-  session(link: Link): Session {
+  session(link: ClusterLink): Session {
     const current = this.#sessions.get(link);
     if (current?.isUsable()) return current;
     void current?.end();
-    const session = new Session(link, this.settings, this.announce);
+    const session = new Session(link, this.settings, this.postMessage);
     this.#sessions.set(link, session);
     return session;
   }
 
-  acquire(id: number, terms: Terms, owner: number, outers: number[]) {
-    return this.#begin(id, new SessionClaim(this, terms, owner, () => outers.flatMap((outer) => this.#claims.get(outer) ?? [])));
+  acquire(id: number, spec: LockSpec, owner: number, outers: number[]) {
+    return this.#beginCall(id, new SessionLockCall(this, spec, owner, () => outers.flatMap((outer) => this.#callsByID.get(outer) ?? [])));
   }
 
   adopt(id: number, secret: string, marginMs: number) {
-    return this.#begin(id, new Adoption(this, secret, marginMs));
+    return this.#beginCall(id, new LeaseAdoptCall(this, secret, marginMs));
   }
 
-  async acquireLease(id: number, terms: Terms, ttlMs: number) {
-    const claim = new LeaseRequest(this, terms, ttlMs);
-    const path = terms.paths[0]!;
-    await this.#begin(id, claim);
-    return { path, ...claim.holding.fences.get(path)!, secret: claim.secret };
+  async acquireLease(id: number, spec: LockSpec, ttlMs: number) {
+    const call = new LeaseAcquireCall(this, spec, ttlMs);
+    const path = spec.paths[0]!;
+    await this.#beginCall(id, call);
+    return { path, ...call.record.fences.get(path)!, secret: call.secret };
   }
 
   /** The application has the secret, so the client must no longer release the lease. */
-  async keepLease(_: number, claim: number) {
-    this.#claims.delete(claim);
+  async detachLease(_: number, callID: number) {
+    this.#callsByID.delete(callID);
   }
 
-  async release(_: number, of: number) {
-    this.#watches.get(of)?.close();
-    this.#watches.delete(of);
-    const claim = this.#claims.get(of);
-    if (!claim) return "done";
-    const ended = claim.end().finally(() => this.#claims.delete(of));
+  async release(_: number, targetID: number) {
+    this.#watches.get(targetID)?.close();
+    this.#watches.delete(targetID);
+    const call = this.#callsByID.get(targetID);
+    if (!call) return "done";
+    const ended = call.end().finally(() => this.#callsByID.delete(targetID));
     const outcome = ended.then((intact) => (intact ? "done" : "broken"));
-    return within<"done" | "broken" | "late">(claim.granted ? RELEASE_PATIENCE_MS : WITHDRAW_PATIENCE_MS, outcome, "late");
+    return resultOrTimeout<"done" | "broken" | "late">(call.granted ? RELEASE_TIMEOUT_MS : WITHDRAW_TIMEOUT_MS, outcome, "late");
   }
 
-  extend(_: number, of: number, holdMs: number) {
-    return this.#whileHeld(of, async ({ session, holding }, wanted) => session?.extend(holding, holdMs, wanted));
+  extend(_: number, callID: number, holdMs: number) {
+    return this.#whileHeld(callID, async ({ session, record }, isWanted) => session?.extend(record, holdMs, isWanted));
   }
 
-  setGrantValue(_: number, of: number, path: string, data: string, untilReleased: boolean) {
-    return this.#whileHeld(of, ({ session, holding, target }, wanted) => {
-      const body = { path, token: holding.identify(path).token, data, ephemeral: untilReleased && !!data };
-      return (session ?? this.session(target.link)).setValue(body, wanted);
+  setGrantValue(_: number, callID: number, path: string, data: string, untilReleased: boolean) {
+    return this.#whileHeld(callID, ({ session, record, target }, isWanted) => {
+      const body = { path, token: record.grantRef(path).token, data, ephemeral: untilReleased && !!data };
+      return (session ?? this.session(target.link)).setValue(body, isWanted);
     });
   }
 
   setValue(_: number, path: string, data: string, ifVersion?: string) {
-    return this.#routed(path, (link, wantedHere, wanted) => this.session(link).setValue({ path, data, ifVersion }, wanted, wantedHere));
+    return this.#routeRequest(path, (link, isWantedHere, isWanted) =>
+      this.session(link).setValue({ path, data, ifVersion }, isWanted, isWantedHere),
+    );
   }
 
   getValue(_: number, path: string) {
-    return this.#routed(path, (link, wanted) => getValue(link, path, wanted));
+    return this.#routeRequest(path, (link, isWanted) => getValue(link, path, isWanted));
   }
 
   explain(_: number, path: string) {
-    return this.#routed(path, (link, wanted) => explain(link, path, wanted));
+    return this.#routeRequest(path, (link, isWanted) => explain(link, path, isWanted));
   }
 
   /** Sends an idempotent request to the cluster that owns its path. */
-  send(_: number, method: string, body: Json, options?: { stays: boolean }) {
-    const target = new Target(this.router, body.path);
-    return this.#inTime(target, (wanted) => target.call((link, wantedHere) => link.call(method, body, wantedHere), wanted, options));
+  sendRouted(_: number, method: string, body: Json, options?: { pinOnceSent: boolean }) {
+    const target = new RouteTarget(this.router, body.path);
+    return this.#withTimeout(target, (isWanted) =>
+      target.call((link, isWantedHere) => link.call(method, body, isWantedHere), isWanted, options),
+    );
   }
 
-  take(id: number, terms: Terms, limits: Limit[]) {
-    return this.#responseTo(id, new Take(this, terms, limits));
+  takePermits(id: number, spec: LockSpec, limits: LimiterCharge[]) {
+    return this.#awaitResponse(id, new TakePermitsCall(this, spec, limits));
   }
 
-  resolveRun(id: number, terms: Terms, query: Json) {
-    return this.#responseTo(id, new WaitingRequest(this, terms, "RunService/GetRun", query));
+  resolveRun(id: number, spec: LockSpec, query: Json) {
+    return this.#awaitResponse(id, new WaitingRequest(this, spec, "RunService/GetRun", query));
   }
 
   /** Starts a run with no deadline. The caller withdraws the request if the lock is lost. */
-  startRun(id: number, terms: Terms, run: Json) {
+  startRun(id: number, spec: LockSpec, run: Json) {
     const body = { ...run, host: this.settings.host };
-    return this.#responseTo(id, new WaitingRequest(this, { ...terms, campaign: true }, "RunService/StartRun", body));
+    return this.#awaitResponse(id, new WaitingRequest(this, { ...spec, waitsOutOutages: true }, "RunService/StartRun", body));
   }
 
   listRuns(_: number, prefix: string) {
-    return this.#inTime(new Target(this.router, prefix), (wanted) => listRuns(this.router, prefix, wanted));
+    return this.#withTimeout(new RouteTarget(this.router, prefix), (isWanted) => listRuns(this.router, prefix, isWanted));
   }
 
   async watch(id: number, path: string, recursive: boolean) {
-    this.#watches.set(id, new Merge(this.router, [path, recursive]));
+    this.#watches.set(id, new MergedWatch(this.router, [path, recursive]));
     return id;
   }
 
-  async next(_: number, of: number) {
-    return this.#watches.get(of)?.next() ?? [];
+  async nextEvents(_: number, watchID: number) {
+    return this.#watches.get(watchID)?.next() ?? [];
   }
 
-  /** Closes everything except the claims in `keep` and their sessions, then sets `flag`. It may be called again. */
+  /** Closes everything except the calls in `keep` and their sessions, then sets `flag`. It may be called again. */
   async close(_: number, keep: number[], flag?: Int32Array) {
-    const inUse = new Set(keep.flatMap((id) => [this.#claims.get(id), this.#claims.get(id)?.session]));
+    const inUse = new Set(keep.flatMap((id) => [this.#callsByID.get(id), this.#callsByID.get(id)?.session]));
     for (const watch of this.#watches.values()) watch.close();
-    const ending = [...this.#claims.values(), ...this.#sessions.values()].filter((one) => !inUse.has(one));
-    await within(RELEASE_PATIENCE_MS, Promise.all(ending.map((one) => one.end())), []);
+    const ending = [...this.#callsByID.values(), ...this.#sessions.values()].filter((item) => !inUse.has(item));
+    await resultOrTimeout(RELEASE_TIMEOUT_MS, Promise.all(ending.map((item) => item.end())), []);
     if (!keep.length) this.router.close();
     if (!flag) return;
     Atomics.store(flag, 0, 1);
     Atomics.notify(flag, 0);
   }
 
-  async #begin(id: number, claim: Claim): Promise<Granted> {
-    this.#claims.set(id, claim);
-    await claim.begin().catch((error) => {
+  async #beginCall(id: number, call: LockCall): Promise<AcquireResult> {
+    this.#callsByID.set(id, call);
+    await call.begin().catch((error) => {
       void this.release(id, id);
       throw error;
     });
-    const { holding, terms, session } = claim;
-    const { state, fences } = holding; // not a copy, so the result includes every update until it is sent
-    holding.onUpdate = () => this.announce({ kind: "grant", id, state });
-    return { state, fences, mode: terms.mode, marginMs: terms.marginMs, session: session?.number ?? 0 };
+    const { record, spec, session } = call;
+    const { state, fences } = record; // not a copy, so the result includes every update until it is sent
+    record.onUpdate = () => this.postMessage({ kind: "grant", id, state });
+    return { state, fences, mode: spec.mode, marginMs: spec.marginMs, session: session?.localID ?? 0 };
   }
 
-  async #responseTo(id: number, request: WaitingRequest): Promise<Json> {
-    await this.#begin(id, request);
-    this.#claims.delete(id);
+  async #awaitResponse(id: number, request: WaitingRequest): Promise<Json> {
+    await this.#beginCall(id, request);
+    this.#callsByID.delete(id);
     return request.response;
   }
 
-  #routed<T>(path: string, request: (link: Link, wantedHere: Wanted, wanted: Wanted) => Promise<T>): Promise<T> {
-    const target = new Target(this.router, path);
-    return this.#inTime(target, (wanted) => target.call((link, wantedHere) => request(link, wantedHere, wanted), wanted));
+  #routeRequest<T>(path: string, request: (link: ClusterLink, isWantedHere: WantedCheck, isWanted: WantedCheck) => Promise<T>): Promise<T> {
+    const target = new RouteTarget(this.router, path);
+    return this.#withTimeout(target, (isWanted) => target.call((link, isWantedHere) => request(link, isWantedHere, isWanted), isWanted));
   }
 
-  async #inTime<T>(target: Target, request: (wanted: Wanted) => Promise<T>): Promise<T> {
-    let wanted = true;
-    const responded = request(() => wanted).then((result) => ({ result }));
-    const response = await within(this.settings.timeoutMs, responded, undefined);
-    wanted = false;
-    if (!response) throw target.unavailable();
+  async #withTimeout<T>(target: RouteTarget, request: (isWanted: WantedCheck) => Promise<T>): Promise<T> {
+    let isWanted = true;
+    const responded = request(() => isWanted).then((result) => ({ result }));
+    const response = await resultOrTimeout(this.settings.timeoutMs, responded, undefined);
+    isWanted = false;
+    if (!response) throw target.unavailableError();
     return response.result;
   }
 
-  async #whileHeld<T>(of: number, request: (claim: Claim, wanted: Wanted) => Promise<T>): Promise<T> {
-    const claim = this.#claims.get(of);
-    if (!claim?.wanted()) throw new RejectedError("the lock is no longer held", "not_holder");
-    return this.#inTime(claim.target, (wanted) => request(claim, () => wanted() && claim.wanted() && claim.validMs() > 0));
+  async #whileHeld<T>(callID: number, request: (call: LockCall, isWanted: WantedCheck) => Promise<T>): Promise<T> {
+    const call = this.#callsByID.get(callID);
+    if (!call?.isWanted()) throw new RejectedError("the lock is no longer held", "not_holder");
+    return this.#withTimeout(call.target, (isWanted) => request(call, () => isWanted() && call.isWanted() && call.validMs() > 0));
   }
 }

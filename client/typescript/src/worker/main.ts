@@ -2,13 +2,13 @@
 
 import { type MessagePort, parentPort } from "node:worker_threads";
 import { LockstepError } from "../errors.js";
-import type { Message, Settings } from "../protocol.js";
-import { Core, type Method } from "./core.js";
+import type { WorkerMessage, WorkerSettings } from "../protocol.js";
+import { ClientCore, type CoreMethod } from "./core.js";
 
-parentPort!.on("message", ({ settings, port }: { settings: Settings; port: MessagePort }) => {
-  const send = (message: Message) => port.postMessage(message);
-  const core = new Core(settings, send);
-  port.on("message", async ({ id, method, args }: { id: number; method: Method; args: unknown[] }) => {
+parentPort!.on("message", ({ settings, port }: { settings: WorkerSettings; port: MessagePort }) => {
+  const send = (message: WorkerMessage) => port.postMessage(message);
+  const core = new ClientCore(settings, send);
+  port.on("message", async ({ id, method, args }: { id: number; method: CoreMethod; args: unknown[] }) => {
     try {
       const result = await Reflect.apply(core[method], core, [id, ...args]);
       send({ kind: "result", id, result });

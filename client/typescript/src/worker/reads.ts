@@ -2,35 +2,47 @@
 
 import type { LockState, Party, Value } from "../types.js";
 import type { Json } from "./http.js";
-import type { Link, Wanted } from "./link.js";
+import type { ClusterLink, WantedCheck } from "./link.js";
 
-export function valueOf({ value }: Json = {}): Value {
+export function parseValue({ value }: Json = {}): Value {
   const data = Buffer.from(value?.data ?? "", "base64");
   // Copy the data to avoid exposing the rest of Node's buffer pool.
   return { data: new Uint8Array(data), text: data.toString(), version: BigInt(value?.version ?? 0), token: BigInt(value?.grantToken ?? 0) };
 }
 
-async function explanation(link: Link, path: string, limit: number, wanted: Wanted) {
-  const { lock, waiters = [], sessions = [] } = (await link.call("LockService/Explain", { path, limit }, wanted)).explanation;
-  const byNumber = new Map<string, Json>(sessions.map((one: Json) => [one.session, one]));
-  const party = (of: Json): Party => {
-    const { label = "", principal = "" } = byNumber.get(of.session) ?? {};
-    const ms = Math.max((lock.nowNs ?? 0) - (of.grantedAtNs ?? of.queuedAtNs ?? 0), 0) / 1e6;
-    return { label, principal, mode: of.mode.slice("MODE_".length).toLowerCase(), ms, token: BigInt(of.token ?? 0), link: of.link ?? "" };
+async function fetchExplanation(link: ClusterLink, path: string, limit: number, isWanted: WantedCheck) {
+  const { lock, waiters = [], sessions = [] } = (await link.call("LockService/Explain", { path, limit }, isWanted)).explanation;
+  const sessionsByID = new Map<string, Json>(sessions.map((item: Json) => [item.session, item]));
+  const party = (message: Json): Party => {
+    const { label = "", principal = "" } = sessionsByID.get(message.session) ?? {};
+    const ms = Math.max((lock.nowNs ?? 0) - (message.grantedAtNs ?? message.queuedAtNs ?? 0), 0) / 1e6;
+    return {
+      label,
+      principal,
+      mode: message.mode.slice("MODE_".length).toLowerCase(),
+      ms,
+      token: BigInt(message.token ?? 0),
+      link: message.link ?? "",
+    };
   };
   return { lock, waiters: waiters as Json[], party };
 }
 
-export async function explain(link: Link, path: string, wanted: Wanted): Promise<LockState> {
-  const { lock, waiters, party } = await explanation(link, path, 100, wanted);
-  return { holders: (lock.holders ?? []).map(party), waiters: waiters.map((one) => party(one.waiter)), value: valueOf(lock) };
+export async function explain(link: ClusterLink, path: string, isWanted: WantedCheck): Promise<LockState> {
+  const { lock, waiters, party } = await fetchExplanation(link, path, 100, isWanted);
+  return { holders: (lock.holders ?? []).map(party), waiters: waiters.map((item) => party(item.waiter)), value: parseValue(lock) };
 }
 
 /** Returns an error message suffix describing the first blocking holder, if any. */
-export async function nameHolders(link: Link, paths: string[], ownSession: string | undefined, wanted: Wanted): Promise<string> {
+export async function describeBlocker(
+  link: ClusterLink,
+  paths: string[],
+  ownSession: string | undefined,
+  isWanted: WantedCheck,
+): Promise<string> {
   for (const path of [...paths.slice(0, 4), paths[0]!.replace(/\/[^/]*$/, "")]) {
-    const { lock, waiters, party } = await explanation(link, path, 1, wanted);
-    const grant = lock.holders?.[0] ?? waiters[0]?.blockers?.find((one: Json) => one.holder)?.holder;
+    const { lock, waiters, party } = await fetchExplanation(link, path, 1, isWanted);
+    const grant = lock.holders?.[0] ?? waiters[0]?.blockers?.find((item: Json) => item.holder)?.holder;
     if (!grant) continue;
     const { ms, label } = party(grant);
     const own = ownSession && grant.session === ownSession ? ", which is this process" : "";
@@ -39,6 +51,6 @@ export async function nameHolders(link: Link, paths: string[], ownSession: strin
   return "";
 }
 
-export async function getValue(link: Link, path: string, wanted: Wanted): Promise<Value> {
-  return valueOf((await link.call("LockService/GetLock", { path }, wanted)).lockInfo.lock);
+export async function getValue(link: ClusterLink, path: string, isWanted: WantedCheck): Promise<Value> {
+  return parseValue((await link.call("LockService/GetLock", { path }, isWanted)).lockInfo.lock);
 }

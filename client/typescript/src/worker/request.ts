@@ -2,93 +2,95 @@
 
 import { randomUUID } from "node:crypto";
 import { now } from "../clock.js";
-import { type Limit, RELEASE_PATIENCE_MS, type Terms } from "../protocol.js";
-import { Claim, type Context } from "./claim.js";
+import { type LimiterCharge, type LockSpec, RELEASE_TIMEOUT_MS } from "../protocol.js";
 import type { Json } from "./http.js";
-import type { Link, Wanted } from "./link.js";
-import { isMove } from "./router.js";
-import { Semaphore } from "./signal.js";
+import type { ClusterLink, WantedCheck } from "./link.js";
+import { type CallContext, LockCall } from "./lock-call.js";
+import { isMoveError } from "./router.js";
+import { Semaphore } from "./sync.js";
 
 const MAX_POLLERS = 1000; // more would not fit in the server's queue, and would use up the request quota
 
 /** Sends an idempotent request. It handles outages and moves the same way as a lock request. */
-export class WaitingRequest extends Claim {
+export class WaitingRequest extends LockCall {
   response: Json;
-  protected stays = false;
+  protected pinOnceSent = false;
 
   constructor(
-    context: Context,
-    terms: Terms,
+    context: CallContext,
+    spec: LockSpec,
     readonly method: string,
     readonly body: Json,
     queueKeys: string[] = [],
   ) {
-    super(context, terms, queueKeys);
+    super(context, spec, queueKeys);
   }
 
-  protected async obtain(): Promise<void> {
-    this.response = await this.target.call((link, wanted) => this.#sendTo(link, wanted), this.wanted, { stays: this.stays });
+  protected async acquire(): Promise<void> {
+    this.response = await this.target.call((link, isWanted) => this.#sendTo(link, isWanted), this.isWanted, {
+      pinOnceSent: this.pinOnceSent,
+    });
   }
 
-  protected async free(): Promise<boolean> {
+  protected async release(): Promise<boolean> {
     return true;
   }
 
-  async #sendTo(link: Link, wanted: Wanted): Promise<Json> {
+  async #sendTo(link: ClusterLink, isWanted: WantedCheck): Promise<Json> {
     try {
-      return await link.call(this.method, this.body, wanted);
+      return await link.call(this.method, this.body, isWanted);
     } catch (error) {
-      if (isMove(error)) this.attemptBegan = link.decidedAt = now(); // a move is not an outage
+      if (isMoveError(error)) this.attemptStartedAt = link.progressAt = now(); // a move is not an outage
       throw error;
     }
   }
 }
 
 /** Polls until the server allows or denies a rate limit request. */
-export class Take extends WaitingRequest {
+export class TakePermitsCall extends WaitingRequest {
   /** Only the cluster that charged a request can deduplicate a retry. */
-  protected override stays = true;
+  protected override pinOnceSent = true;
   #mayBeQueued = false;
-  readonly #limiters: string;
+  readonly #pollLimiterKey: string;
 
-  constructor(context: Context, terms: Terms, limits: Limit[]) {
+  constructor(context: CallContext, spec: LockSpec, limits: LimiterCharge[]) {
     const [first, ...additionalLimits] = limits;
     const limiters = limits.map(({ path, periodMs, key }) => `rate ${path} ${periodMs} ${key}`);
-    super(context, terms, "RateLimitService/Take", { ...first, additionalLimits, requestId: randomUUID(), poll: true }, limiters);
-    this.#limiters = JSON.stringify(limiters);
+    super(context, spec, "RateLimitService/Take", { ...first, additionalLimits, requestId: randomUUID(), poll: true }, limiters);
+    this.#pollLimiterKey = JSON.stringify(limiters);
   }
 
   override async begin(): Promise<void> {
-    if (this.terms.waitMs < Infinity) return super.begin();
-    const { pollers } = this.context;
-    const group = pollers.get(this.#limiters) ?? { polling: new Semaphore(MAX_POLLERS), calls: 0 };
-    pollers.set(this.#limiters, group);
-    group.calls++;
+    if (this.spec.waitMs < Infinity) return super.begin();
+    const { pollLimiters } = this.context;
+    const group = pollLimiters.get(this.#pollLimiterKey) ?? { slots: new Semaphore(MAX_POLLERS), refCount: 0 };
+    pollLimiters.set(this.#pollLimiterKey, group);
+    group.refCount++;
     try {
-      await group.polling.run(() => {
-        this.attemptBegan = now();
+      await group.slots.run(() => {
+        this.attemptStartedAt = now();
         return super.begin();
       });
     } finally {
-      if (!--group.calls) pollers.delete(this.#limiters);
+      if (!--group.refCount) pollLimiters.delete(this.#pollLimiterKey);
     }
   }
 
-  protected override async obtain(): Promise<void> {
-    while (this.wanted() && this.waitLeftMs() > 0 && this.head() !== this) await this.changed.wait(this.waitLeftMs());
+  protected override async acquire(): Promise<void> {
+    while (this.isWanted() && this.waitLeftMs() > 0 && this.firstInSendOrder() !== this) await this.changed.wait(this.waitLeftMs());
     this.#mayBeQueued = this.waitLeftMs() > 0;
     if (!this.#mayBeQueued) this.leaveSendQueues();
     while (await this.#poll()) {
       const pollAt = now() + Math.min(this.response.retryAfterMs, this.waitLeftMs());
-      this.attemptBegan = pollAt; // the pause between polls is not an outage
-      while (this.wanted() && now() < pollAt) await this.changed.wait(pollAt - now());
+      this.attemptStartedAt = pollAt; // the pause between polls is not an outage
+      while (this.isWanted() && now() < pollAt) await this.changed.wait(pollAt - now());
     }
     this.#mayBeQueued = false;
   }
 
   /** The withdrawal is best effort, because a place in the queue expires anyway. */
-  protected override async free(): Promise<boolean> {
-    const end = now() + RELEASE_PATIENCE_MS;
+  protected override async release(): Promise<boolean> {
+    const end = now() + RELEASE_TIMEOUT_MS;
     if (this.#mayBeQueued) await this.target.link.call(this.method, { ...this.body, withdraw: true }, () => now() < end).catch(() => {});
     return true;
   }
@@ -97,9 +99,9 @@ export class Take extends WaitingRequest {
   async #poll(): Promise<boolean> {
     const left = Math.max(this.waitLeftMs(), 0);
     this.body.waitMs = left === Infinity ? -1 : Math.ceil(Math.min(left, 2e9));
-    await super.obtain();
+    await super.acquire();
     this.leaveSendQueues();
-    this.target.link.decidedAt = now();
+    this.target.link.progressAt = now();
     this.target.rejection = undefined;
     return !!this.response.queued;
   }

@@ -3,125 +3,129 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { now } from "../clock.js";
 import { type LockstepError, UnavailableError } from "../errors.js";
-import type { Settings } from "../protocol.js";
-import { Link, type Listener, reasonOf, type Wanted } from "./link.js";
-import { placeOf, placesIn, type Scope, Table } from "./routes.js";
+import type { WorkerSettings } from "../protocol.js";
+import { ClusterLink, type LinkListener, reasonOf, type WantedCheck } from "./link.js";
+import { type PathScope, routeKey, routeKeysIn, RoutingTable } from "./routes.js";
 
-const TABLE_LASTS_MS = 60_000;
-const ASK_AROUND_EVERY_MS = 1000;
-const ASK_AROUND_IN_OUTAGE_EVERY_MS = 10_000;
-const CLUSTERS_ASKED = 3;
-const PAUSE_STEP_MS = 30;
-const MAX_PAUSE_MS = 500;
-const REMOVED = 2;
+const TABLE_TTL_MS = 60_000;
+const PEER_REFRESH_INTERVAL_MS = 1000;
+const OUTAGE_REFRESH_INTERVAL_MS = 10_000;
+const MAX_REFRESH_CLUSTERS = 3;
+const BACKOFF_STEP_MS = 30;
+const MAX_BACKOFF_MS = 500;
+const CLUSTER_STATE_REMOVED = 2;
 
 /** These rejections mean that the request had no effect and should be retried. */
-export const isMove = (error: unknown): error is LockstepError => ["moved", "moving"].includes(reasonOf(error));
+export const isMoveError = (error: unknown): error is LockstepError => ["moved", "moving"].includes(reasonOf(error));
 
-export const pause = (tries: number) => sleep(Math.min(PAUSE_STEP_MS * tries, MAX_PAUSE_MS) * (0.5 + Math.random() / 2));
+export const backOff = (tries: number) => sleep(Math.min(BACKOFF_STEP_MS * tries, MAX_BACKOFF_MS) * (0.5 + Math.random() / 2));
 
 /** Holds the routing table and a lazily connected link per cluster. */
-export class Router implements Listener {
-  readonly home: Link;
-  table?: Table;
-  readonly #links = new Map<string, Link>();
-  readonly #fetching = new Map<Link, Promise<Table | undefined>>();
+export class Router implements LinkListener {
+  readonly homeLink: ClusterLink;
+  table?: RoutingTable;
+  readonly #links = new Map<string, ClusterLink>();
+  readonly #pendingFetches = new Map<ClusterLink, Promise<RoutingTable | undefined>>();
   #fetchedAt = -Infinity;
-  #askedAroundAt = -Infinity;
+  #peersQueriedAt = -Infinity;
 
   constructor(
-    readonly settings: Settings,
-    log: Link["log"],
+    readonly settings: WorkerSettings,
+    log: ClusterLink["log"],
     readonly onChange: () => void,
   ) {
-    this.home = new Link(settings.config, log, this);
+    this.homeLink = new ClusterLink(settings.config, log, this);
   }
 
-  linkFor(path: string): Link {
-    return this.table ? this.#linkTo(this.table.at(placeOf(path)).cluster) : this.home;
+  linkFor(path: string): ClusterLink {
+    return this.table ? this.#getOrCreateLink(this.table.lookup(routeKey(path)).cluster) : this.homeLink;
   }
 
-  linksFor(scope: Scope): Set<Link> {
+  linksFor(scope: PathScope): Set<ClusterLink> {
     const { table } = this;
-    return new Set(table ? placesIn(scope, [table]).map((place) => this.#linkTo(table.at(place).cluster)) : [this.home]);
+    return new Set(table ? routeKeysIn(scope, [table]).map((key) => this.#getOrCreateLink(table.lookup(key).cluster)) : [this.homeLink]);
   }
 
-  links(): Link[] {
-    const present = [...(this.table?.clusters.keys() ?? [])].map((cluster) => this.#linkTo(cluster)).filter((link) => !link.removed);
-    return present.length ? present : [this.home];
+  activeLinks(): ClusterLink[] {
+    const present = [...(this.table?.clusters.keys() ?? [])]
+      .map((cluster) => this.#getOrCreateLink(cluster))
+      .filter((link) => !link.removed);
+    return present.length ? present : [this.homeLink];
   }
 
   close(): void {
-    for (const link of [this.home, ...this.#links.values()]) link.close();
+    for (const link of [this.homeLink, ...this.#links.values()]) link.close();
   }
 
   /** Fetches a cluster's routing table and returns whether it succeeded. Concurrent calls share a request. */
-  async fetch(link: Link, { replace = false } = {}): Promise<boolean> {
-    if (!this.#fetching.has(link)) this.#fetching.set(link, this.#read(link));
-    const table = await this.#fetching.get(link);
+  async fetchTable(link: ClusterLink, { replace = false } = {}): Promise<boolean> {
+    if (!this.#pendingFetches.has(link)) this.#pendingFetches.set(link, this.#readTable(link));
+    const table = await this.#pendingFetches.get(link);
     if (!table) return false;
     this.#fetchedAt = now();
-    this.offer(table, { replace });
+    this.adoptIfNewer(table, { replace });
     return true;
   }
 
   /** Adopts a routing table if it has newer information. Tables cannot be merged because they are filtered by ACLs. */
-  offer(table: Table, { replace = false } = {}): void {
+  adoptIfNewer(table: RoutingTable, { replace = false } = {}): void {
     const old = this.table;
-    if (table === old || (old?.confirmed && !(table.confirmed && (replace || table.hasNewsFor(old))))) return;
+    if (table === old || (old?.isActive && !(table.isActive && (replace || table.hasUpdatesSince(old))))) return;
     // An unrelated cluster with the same CA must never get a lock request.
-    if (old?.confirmed ? table.federation !== old.federation : !table.clusters.has(this.home.cluster || table.cluster)) return;
-    this.home.cluster ||= table.cluster;
+    if (old?.isActive ? table.federation !== old.federation : !table.clusters.has(this.homeLink.cluster || table.cluster)) return;
+    this.homeLink.cluster ||= table.cluster;
     for (const [cluster, { addresses = [], stateChanges = 0 }] of table.clusters) {
-      const link = this.#linkTo(cluster);
-      link.join(cluster, addresses);
-      link.removed = stateChanges % 3 === REMOVED;
+      const link = this.#getOrCreateLink(cluster);
+      link.applyRouteEntry(cluster, addresses);
+      link.removed = stateChanges % 3 === CLUSTER_STATE_REMOVED;
     }
     this.table = table;
-    if (old ? !table.hasNewsFor(old) : table.cluster === this.home.cluster) return;
-    for (const link of [this.home, ...this.#links.values()]) link.interruptIfSilent();
+    if (old ? !table.hasUpdatesSince(old) : table.cluster === this.homeLink.cluster) return;
+    for (const link of [this.homeLink, ...this.#links.values()]) link.interruptIfStalled();
     this.onChange();
   }
 
   /** Queries other clusters to check whether an unavailable cluster still owns its ranges. */
-  askAround(failing: Link): void {
-    if (!this.table && (failing !== this.home || !failing.cluster)) return;
-    if (now() - this.#askedAroundAt < (failing.breaker.isOpen ? ASK_AROUND_IN_OUTAGE_EVERY_MS : ASK_AROUND_EVERY_MS)) return;
-    this.#askedAroundAt = now();
-    const known = this.table ? this.links() : [...this.settings.otherClusters.keys()].map((cluster) => this.#linkTo(cluster));
+  refreshFromOthers(failing: ClusterLink): void {
+    if (!this.table && (failing !== this.homeLink || !failing.cluster)) return;
+    if (now() - this.#peersQueriedAt < (failing.breaker.isOpen ? OUTAGE_REFRESH_INTERVAL_MS : PEER_REFRESH_INTERVAL_MS)) return;
+    this.#peersQueriedAt = now();
+    const known = this.table
+      ? this.activeLinks()
+      : [...this.settings.otherClusters.keys()].map((cluster) => this.#getOrCreateLink(cluster));
     const others = known.filter((link) => link !== failing);
-    const ranked = others.map((link) => ({ link, rank: Number(link.breaker.isSuspicious) + Math.random() }));
-    for (const { link } of ranked.sort((a, b) => a.rank - b.rank).slice(0, CLUSTERS_ASKED)) void this.fetch(link);
+    const ranked = others.map((link) => ({ link, rank: Number(link.breaker.isStalled) + Math.random() }));
+    for (const { link } of ranked.sort((a, b) => a.rank - b.rank).slice(0, MAX_REFRESH_CLUSTERS)) void this.fetchTable(link);
   }
 
   /** Refreshes the routing table so that other clusters are known if this one fails. */
-  refresh(link: Link): void {
-    if (now() - this.#fetchedAt > TABLE_LASTS_MS) void this.fetch(link);
+  refreshIfStale(link: ClusterLink): void {
+    if (now() - this.#fetchedAt > TABLE_TTL_MS) void this.fetchTable(link);
   }
 
-  #linkTo(cluster: string): Link {
-    if (cluster === this.home.cluster) return this.home;
+  #getOrCreateLink(cluster: string): ClusterLink {
+    if (cluster === this.homeLink.cluster) return this.homeLink;
     if (!this.#links.has(cluster)) {
       const route = this.settings.otherClusters.get(cluster) ?? { endpoints: [], onlyEndpoints: false };
-      this.#links.set(cluster, new Link({ ...this.settings.config, ...route, cluster }, this.home.log, this));
+      this.#links.set(cluster, new ClusterLink({ ...this.settings.config, ...route, cluster }, this.homeLink.log, this));
     }
     return this.#links.get(cluster)!;
   }
 
-  async #read(link: Link): Promise<Table | undefined> {
+  async #readTable(link: ClusterLink): Promise<RoutingTable | undefined> {
     const response = await link.readStale("ClusterService/GetRoutes").catch(() => {});
-    this.#fetching.delete(link);
-    return response?.routes.table && new Table(response.routes.table);
+    this.#pendingFetches.delete(link);
+    return response?.routes.table && new RoutingTable(response.routes.table);
   }
 }
 
 /** The destination cluster for a call. */
-export class Target {
-  link: Link;
+export class RouteTarget {
+  link: ClusterLink;
   /** The rejection that paused the call, if any. */
   rejection?: LockstepError;
-  #redirected = false;
-  #pauses = 0;
+  #wasRedirected = false;
+  #backoffCount = 0;
 
   constructor(
     readonly router: Router,
@@ -130,7 +134,7 @@ export class Target {
     this.link = router.linkFor(path);
   }
 
-  choose(): Link {
+  resolveLink(): ClusterLink {
     this.link = this.router.linkFor(this.path);
     return this.link;
   }
@@ -139,46 +143,50 @@ export class Target {
     return this.router.linkFor(this.path) !== this.link;
   }
 
-  unavailable(): UnavailableError {
-    if (!this.rejection || this.link.breaker.isSuspicious) return this.link.unavailable();
+  unavailableError(): UnavailableError {
+    if (!this.rejection || this.link.breaker.isStalled) return this.link.unavailableError();
     if (this.rejection.reason === "moving") return new UnavailableError(this.rejection.message, "moving");
     return new UnavailableError("no cluster is currently serving the path: if this persists, run `lockstep status`", "moving");
   }
 
   /** Waits until the call should be retried. Two clusters may briefly redirect to each other as a move completes. */
-  async redirect(rejection: LockstepError): Promise<void> {
-    const again = this.#redirected;
-    this.#redirected = rejection.reason === "moved";
+  async followMove(rejection: LockstepError): Promise<void> {
+    const wasRedirected = this.#wasRedirected;
+    this.#wasRedirected = rejection.reason === "moved";
     if (rejection.reason === "moved") {
       this.link.log("debug", `${this.path} has moved: ${rejection.message}`);
-      if (!this.isOutdated()) await this.router.fetch(this.link, { replace: true });
-      if (this.isOutdated() && !again) return;
+      if (!this.isOutdated()) await this.router.fetchTable(this.link, { replace: true });
+      if (this.isOutdated() && !wasRedirected) return;
     }
     this.rejection = rejection;
-    this.#pauses++;
-    if (this.#pauses > 2) this.router.askAround(this.link); // the cluster may have lost its table
-    await pause(this.#pauses);
+    this.#backoffCount++;
+    if (this.#backoffCount > 2) this.router.refreshFromOthers(this.link); // the cluster may have lost its table
+    await backOff(this.#backoffCount);
   }
 
   /**
    * Sends a request, following moves. If the request aborts because of its second argument, it must have had no effect.
    *
-   * With `stays`, a request that may have reached a cluster is only rerouted if that cluster rejects it.
+   * With `pinOnceSent`, a request that may have reached a cluster is only rerouted if that cluster rejects it.
    */
-  async call<T>(request: (link: Link, wantedHere: Wanted) => Promise<T>, wanted: Wanted, { stays = false } = {}): Promise<T> {
-    while (wanted()) {
-      let left = false;
-      const wantedHere = () => {
-        left = this.isOutdated() && !(stays && this.link.hasConnected);
-        return wanted() && !left;
+  async call<T>(
+    request: (link: ClusterLink, isWantedHere: WantedCheck) => Promise<T>,
+    isWanted: WantedCheck,
+    { pinOnceSent = false } = {},
+  ): Promise<T> {
+    while (isWanted()) {
+      let isRerouted = false;
+      const isWantedHere = () => {
+        isRerouted = this.isOutdated() && !(pinOnceSent && this.link.hasConnected);
+        return isWanted() && !isRerouted;
       };
       try {
-        return await request(this.choose(), wantedHere);
+        return await request(this.resolveLink(), isWantedHere);
       } catch (error) {
-        if (isMove(error)) await this.redirect(error);
-        else if (!left) throw error;
+        if (isMoveError(error)) await this.followMove(error);
+        else if (!isRerouted) throw error;
       }
     }
-    throw this.unavailable();
+    throw this.unavailableError();
   }
 }

@@ -3,21 +3,21 @@
 import type { Json } from "./http.js";
 
 /** A path and whether its descendants are included. */
-export type Scope = [path: string, recursive: boolean];
+export type PathScope = [path: string, recursive: boolean];
 /** The prefix is a namespace or "/". */
-type Place = [prefix: string, slot: number];
+type RouteKey = [prefix: string, slot: number];
 
 interface Route {
-  first: number;
+  firstSlot: number;
   cluster: string;
-  number: number;
-  pending?: boolean;
+  version: number;
+  isIncoming?: boolean;
 }
 
-export function placeOf(path: string): Place {
-  const [, namespace = "", key = ""] = path.split("/", 3);
+export function routeKey(path: string): RouteKey {
+  const [, namespace = "", segment = ""] = path.split("/", 3);
   let crc = 0;
-  for (const byte of Buffer.from(/^[^{]*\{([^}]+)\}/.exec(key)?.[1] ?? key)) {
+  for (const byte of Buffer.from(/^[^{]*\{([^}]+)\}/.exec(segment)?.[1] ?? segment)) {
     crc ^= byte << 8;
     for (let bit = 0; bit < 8; bit++) crc = ((crc << 1) ^ ((crc >> 15) * 0x1021)) & 0xffff;
   }
@@ -25,13 +25,13 @@ export function placeOf(path: string): Place {
 }
 
 /** Matches the server's sort order. Requests are routed by their smallest path. */
-export const byBytes = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b));
+export const compareBytes = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b));
 
 /** An immutable routing table. It is authoritative for its cluster's ranges and only a hint for the rest. */
-export class Table {
+export class RoutingTable {
   readonly cluster: string;
   readonly federation: string;
-  readonly confirmed: boolean;
+  readonly isActive: boolean;
   readonly clusters: Map<string, Json>;
   /** Keyed by prefix, in descending slot order. */
   readonly routes = new Map<string, Route[]>();
@@ -39,41 +39,41 @@ export class Table {
   constructor(message: Json) {
     this.cluster = message.cluster;
     this.federation = message.federation;
-    this.confirmed = !!message.active;
+    this.isActive = !!message.active;
     this.clusters = new Map(message.clusters.map((cluster: Json) => [cluster.name, cluster]));
     for (const { range, cluster, version = 0, sourceCluster } of message.routes ?? []) {
       const earlier = this.routes.get(range.prefix) ?? [];
       this.routes.set(range.prefix, [
-        { first: range.firstSlot ?? 0, cluster, number: Number(version), pending: !!sourceCluster },
+        { firstSlot: range.firstSlot ?? 0, cluster, version: Number(version), isIncoming: !!sourceCluster },
         ...earlier,
       ]);
     }
   }
 
-  at([prefix, slot]: Place): Route {
+  lookup([prefix, slot]: RouteKey): Route {
     const routes = this.routes.get(prefix) ?? this.routes.get("/");
-    return routes?.find(({ first }) => first <= slot) ?? { first: 0, cluster: this.cluster, number: 0 };
+    return routes?.find(({ firstSlot }) => firstSlot <= slot) ?? { firstSlot: 0, cluster: this.cluster, version: 0 };
   }
 
-  serves(place: Place): boolean {
-    const { cluster, pending } = this.at(place);
-    return this.confirmed && cluster === this.cluster && !pending;
+  isAuthoritativeFor(key: RouteKey): boolean {
+    const { cluster, isIncoming } = this.lookup(key);
+    return this.isActive && cluster === this.cluster && !isIncoming;
   }
 
-  hasNewsFor(old: Table): boolean {
+  hasUpdatesSince(old: RoutingTable): boolean {
     for (const [name, cluster] of this.clusters) {
       const hasRisen = (count: string) => Number(cluster[count] ?? 0) > Number(old.clusters.get(name)?.[count] ?? 0);
       if (["epoch", "stateChanges", "addressRevision"].some(hasRisen)) return true;
     }
-    return placesIn(["/", true], [this, old]).some((place) => this.at(place).number > old.at(place).number);
+    return routeKeysIn(["/", true], [this, old]).some((key) => this.lookup(key).version > old.lookup(key).version);
   }
 }
 
-/** Returns one representative place for each separately routed part of a scope. */
-export function placesIn([path, recursive]: Scope, tables: (Table | undefined)[]): Place[] {
-  const found = [placeOf(path)];
+/** Returns one representative key for each separately routed part of a scope. */
+export function routeKeysIn([path, recursive]: PathScope, tables: (RoutingTable | undefined)[]): RouteKey[] {
+  const found = [routeKey(path)];
   for (const [prefix, routes] of recursive ? tables.flatMap((table) => [...(table?.routes ?? [])]) : []) {
-    if (path === "/" || path === prefix) for (const { first } of routes) found.push([prefix, first]);
+    if (path === "/" || path === prefix) for (const { firstSlot } of routes) found.push([prefix, firstSlot]);
   }
   return found;
 }

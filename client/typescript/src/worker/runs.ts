@@ -2,39 +2,48 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { Json } from "./http.js";
-import type { Link, Wanted } from "./link.js";
-import { isMove, pause, type Router } from "./router.js";
-import { byBytes, placesIn, Table } from "./routes.js";
+import type { ClusterLink, WantedCheck } from "./link.js";
+import { backOff, isMoveError, type Router } from "./router.js";
+import { compareBytes, routeKeysIn, RoutingTable } from "./routes.js";
 
 /** Lists runs under the prefix in every cluster. Restarts if the routing tables are inconsistent. */
-export async function listRuns(router: Router, prefix: string, wanted: Wanted): Promise<Json[]> {
+export async function listRuns(router: Router, prefix: string, isWanted: WantedCheck): Promise<Json[]> {
   for (let tries = 1; ; tries++) {
-    const listed = await Promise.all([...router.linksFor([prefix, true])].map((link) => listAt(router, link, prefix, wanted)));
+    const listed = await Promise.all([...router.linksFor([prefix, true])].map((link) => listClusterRuns(router, link, prefix, isWanted)));
     const parts = listed.filter((part) => !!part);
     const tables = parts.map(({ table }) => table);
-    const covered = placesIn([prefix, true], tables).every((place) => tables.filter((table) => table?.serves(place) ?? true).length === 1);
-    if (covered) return parts.flatMap(({ runs }) => runs).sort((a, b) => byBytes(a.path, b.path));
-    await pause(tries);
+    const covered = routeKeysIn([prefix, true], tables).every(
+      (key) => tables.filter((table) => table?.isAuthoritativeFor(key) ?? true).length === 1,
+    );
+    if (covered) return parts.flatMap(({ runs }) => runs).sort((a, b) => compareBytes(a.path, b.path));
+    await backOff(tries);
   }
 }
 
 /** Returns nothing if the cluster's routes change during the listing. */
-async function listAt(router: Router, link: Link, prefix: string, wanted: Wanted): Promise<{ runs: Json[]; table?: Table } | undefined> {
+async function listClusterRuns(
+  router: Router,
+  link: ClusterLink,
+  prefix: string,
+  isWanted: WantedCheck,
+): Promise<{ runs: Json[]; table?: RoutingTable } | undefined> {
   const isOwner = () => router.linksFor([prefix, true]).has(link);
   const pages: Json[] = [];
   try {
     do {
       const last = pages.at(-1)?.runs.at(-1);
-      pages.push(await link.call("RunService/ListRuns", { prefix, afterPath: last?.path, afterId: last?.id }, () => wanted() && isOwner()));
+      pages.push(
+        await link.call("RunService/ListRuns", { prefix, afterPath: last?.path, afterId: last?.id }, () => isWanted() && isOwner()),
+      );
     } while (pages.at(-1).more);
   } catch (error) {
-    if (isMove(error)) await router.fetch(link, { replace: true });
+    if (isMoveError(error)) await router.fetchTable(link, { replace: true });
     else if (isOwner()) throw error;
     return undefined;
   }
   const { routes } = pages[0].readInfo;
   if (!pages.every(({ readInfo }) => isDeepStrictEqual(readInfo.routes, routes))) return undefined;
-  const table = routes && new Table(routes);
-  if (table) router.offer(table);
+  const table = routes && new RoutingTable(routes);
+  if (table) router.adoptIfNewer(table);
   return { runs: pages.flatMap((page) => page.runs ?? []), table };
 }

@@ -1,61 +1,61 @@
-import { type Span, span } from "../clock.js";
-import type { GrantState, Terms } from "../protocol.js";
+import { type Countdown, startCountdown } from "../clock.js";
+import type { GrantState, LockSpec } from "../protocol.js";
 import type { Fence } from "../types.js";
 import type { Json } from "./http.js";
-import type { Signal } from "./signal.js";
+import type { Condition } from "./sync.js";
 
 /** Client-side state for a lock request and its grants. */
-export class Holding {
+export class AcquireRecord {
   readonly paths: string[];
   readonly fences = new Map<string, Fence>();
   readonly state: GrantState = {};
   /** Called synchronously, so that the application sees a loss before it sees a later heartbeat. */
   onUpdate?: () => void;
   sequence = 0;
-  sent?: Span;
+  sinceSent?: Countdown;
   queued = false;
   /** No more grants will arrive. If some are missing and there is no error, the request should be retried. */
   settled = false;
   error?: unknown;
 
   constructor(
-    readonly terms: Terms,
-    readonly changed: Signal,
+    readonly spec: LockSpec,
+    readonly changed: Condition,
     readonly owner = 0,
   ) {
-    this.paths = terms.paths;
+    this.paths = spec.paths;
   }
 
-  add(grant: Json): void {
+  addGrant(grant: Json): void {
     this.fences.set(grant.path, { token: BigInt(grant.token), floor: BigInt(grant.floor ?? 0) });
   }
 
   /** Returns the fields that identify a grant in a request. */
-  identify(path: string): { owner: number; path: string; token: string } {
+  grantRef(path: string): { owner: number; path: string; token: string } {
     return { owner: this.owner, path, token: String(this.fences.get(path)!.token) };
   }
 
   settle(error?: unknown): void {
-    this.reject(error);
+    this.failCaller(error);
     this.settled = true;
   }
 
   /** Fails a waiting caller, although the outcome of its request is still unknown. */
-  reject(error: unknown): void {
+  failCaller(error: unknown): void {
     if (this.settled) return;
     this.error = error;
     this.changed.notify();
   }
 
   /** Tells the work to stop, and calls `acknowledge` after the margin, even if the application's event loop is blocked. */
-  revoke(why: string, acknowledge: () => unknown): void {
-    const { mustStop = [why, "revoked"], revocation = span(this.terms.marginMs) } = this.state;
-    this.update({ mustStop, revocation });
-    setTimeout(acknowledge, this.terms.marginMs + 1);
+  markRevoked(detail: string, acknowledge: () => unknown): void {
+    const { stopCause = [detail, "revoked"], revocation = startCountdown(this.spec.marginMs) } = this.state;
+    this.update({ stopCause, revocation });
+    setTimeout(acknowledge, this.spec.marginMs + 1);
   }
 
-  end(why: string, reason: string): void {
-    this.update({ mustStop: this.state.mustStop ?? [why, reason], ended: true });
+  markEnded(detail: string, reason: string): void {
+    this.update({ stopCause: this.state.stopCause ?? [detail, reason], ended: true });
   }
 
   update(state: GrantState): void {

@@ -1,51 +1,50 @@
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
-/** A condition variable. */
-export class Signal {
-  readonly #waits = new Set<() => void>();
+export class Condition {
+  readonly #waiters = new Set<() => void>();
 
   /** Returns at the next notification, or after `ms`. */
   wait(ms = Infinity): Promise<void> {
     return new Promise((resolve) => {
       const end = () => {
         clearTimeout(timer);
-        this.#waits.delete(end);
+        this.#waiters.delete(end);
         resolve();
       };
       const timer = ms < Infinity ? setTimeout(end, Math.min(Math.max(ms, 1), MAX_TIMER_MS)) : undefined;
-      this.#waits.add(end);
+      this.#waiters.add(end);
     });
   }
 
   notify(): void {
-    for (const end of this.#waits) end();
+    for (const end of this.#waiters) end();
   }
 }
 
 /** Admits tasks in arrival order. */
 export class Semaphore {
   readonly #queue: (() => void)[] = [];
-  #free: number;
+  #available: number;
 
   constructor(size: number) {
-    this.#free = size;
+    this.#available = size;
   }
 
   async run<T>(task: () => Promise<T>): Promise<T> {
-    if (this.#free) this.#free--;
+    if (this.#available) this.#available--;
     else await new Promise<void>((resolve) => this.#queue.push(resolve));
     try {
       return await task();
     } finally {
       const next = this.#queue.shift();
       if (next) next();
-      else this.#free++;
+      else this.#available++;
     }
   }
 }
 
-/** Returns the result of a promise, or `otherwise` after `ms`. */
-export async function within<T>(ms: number, promise: Promise<T>, otherwise: T): Promise<T> {
-  const timer = new Signal();
-  return Promise.race([promise, timer.wait(ms).then(() => otherwise)]).finally(() => timer.notify());
+/** Returns the result of a promise, or `fallback` after `ms`. */
+export async function resultOrTimeout<T>(ms: number, promise: Promise<T>, fallback: T): Promise<T> {
+  const timer = new Condition();
+  return Promise.race([promise, timer.wait(ms).then(() => fallback)]).finally(() => timer.notify());
 }

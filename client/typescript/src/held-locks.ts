@@ -1,0 +1,115 @@
+// Tracks the validity of granted locks in the application's thread. Every API that reports a loss
+// reads this state, so they always agree.
+
+import timers from "node:timers";
+import type { GrantHolder, WorkerChannel } from "./channel.js";
+import { type Countdown, startCountdown, timeLeft } from "./clock.js";
+import { LockLostError } from "./errors.js";
+import type { AcquireResult, GrantState } from "./protocol.js";
+
+const { setTimeout, clearTimeout } = timers; // before a test replaces them
+const MAX_SLEEP_MS = 30_000;
+
+/** One lock call that relies on the locks. */
+export interface HeldLocksUser {
+  readonly isOpenBlock: boolean;
+  onLoss(loss: LockLostError): void;
+  onMarginEnd(): void;
+}
+
+/** The locks of one server request. Reentrant calls share them, and the last one releases them. */
+export class HeldLocks implements GrantHolder {
+  readonly paths: string[];
+  readonly users = new Set<HeldLocksUser>();
+  readonly stopped: Promise<void>;
+  #resolveStopped!: () => void;
+  /** Once set, it is never cleared. */
+  #loss?: { error: LockLostError; margin: Countdown };
+  /** Never grows after a loss, even if the session recovers. */
+  #remainingMs = Infinity;
+  #timer?: NodeJS.Timeout;
+
+  constructor(
+    readonly channel: WorkerChannel,
+    readonly id: number,
+    readonly granted: AcquireResult,
+  ) {
+    this.paths = [...granted.fences.keys()];
+    this.stopped = new Promise((resolve) => (this.#resolveStopped = resolve));
+    channel.holders.set(id, this);
+    this.#scheduleCheck(this.#validMs() - granted.marginMs);
+  }
+
+  hasOpenBlock = () => [...this.users].some((user) => user.isOpenBlock);
+
+  /** Returns the whole stop margin until there is a loss. */
+  marginLeftMs = () => Math.min(this.granted.marginMs, timeLeft(this.#loss?.margin));
+
+  update(state: GrantState): void {
+    Object.assign(this.granted.state, state);
+    this.#scheduleCheck(0);
+  }
+
+  /** Reads the clocks, and returns the loss if the work must stop. */
+  lossError(): LockLostError | undefined {
+    this.channel.drainMessages();
+    const { state, marginMs } = this.granted;
+    const validMs = this.#validMs(); // read first, because the hold limit may pass between two clock reads
+    if (state.stopCause) this.markLost(...state.stopCause);
+    else if (timeLeft(state.hold) <= marginMs) this.markLost("its hold limit was reached", "hold_expired");
+    else if (validMs <= marginMs) this.markLost("it could not be extended in time", "not_extended");
+    return this.#loss?.error;
+  }
+
+  remainingMs(): number {
+    if (!this.lossError()) return this.#validMs();
+    this.#remainingMs = Math.min(this.#remainingMs, this.#validMs(), timeLeft(this.#loss?.margin));
+    return this.#remainingMs;
+  }
+
+  markLost(detail: string, reason: string): void {
+    if (this.#loss) return;
+    const error = this.newLostError(detail, reason);
+    this.#loss = { error, margin: startCountdown(this.granted.marginMs) };
+    this.#scheduleCheck(this.granted.marginMs);
+    for (const user of this.users) user.onLoss(error);
+    if (reason !== "closed") this.channel.warn(error.message);
+  }
+
+  /** Removes a user. Returns an error if the server's response shows that the lock had been lost. */
+  async removeUser(user: HeldLocksUser): Promise<LockLostError | undefined> {
+    this.users.delete(user);
+    if (this.users.size) return;
+    clearTimeout(this.#timer);
+    this.#resolveStopped();
+    const outcome = await this.channel.release(this.id);
+    if (outcome === "late" && !this.#loss) this.channel.warn(`${this.paths[0]} remains held until a node responds or its TTL expires`);
+    if (outcome !== "broken" || this.#loss) return;
+    const loss = this.newLostError("it was force-released", "broken");
+    user.onLoss(loss);
+    return loss;
+  }
+
+  newLostError(detail: string, reason: string): LockLostError {
+    return new LockLostError(`lock ${this.paths[0]} is no longer safe to use: ${detail}`, reason);
+  }
+
+  #validMs(): number {
+    const { ended, lease, hold, revocation } = this.granted.state;
+    const validity = lease ?? this.channel.sessionValidities.get(this.granted.session);
+    return ended || !validity ? 0 : Math.min(timeLeft(validity), timeLeft(hold), timeLeft(revocation));
+  }
+
+  #scheduleCheck(ms: number): void {
+    clearTimeout(this.#timer);
+    if (!this.channel.holders.has(this.id)) return;
+    this.#timer = setTimeout(() => this.#checkValidity(), Math.min(Math.max(ms, 0), MAX_SLEEP_MS)).unref();
+  }
+
+  #checkValidity(): void {
+    if (!this.lossError()) return this.#scheduleCheck(this.#validMs() - this.granted.marginMs);
+    if (this.marginLeftMs()) return this.#scheduleCheck(this.marginLeftMs());
+    for (const user of this.users) user.onMarginEnd();
+    this.#resolveStopped();
+  }
+}

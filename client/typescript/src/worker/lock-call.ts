@@ -1,0 +1,193 @@
+// Call ordering, deadlines and cleanup shared by locks, leases, adoptions and rate limits.
+
+import { now, timeLeft } from "../clock.js";
+import { LockstepError, NotAcquiredError, UnavailableError } from "../errors.js";
+import type { LockSpec, WorkerSettings } from "../protocol.js";
+import { AcquireRecord } from "./acquire-record.js";
+import type { ClusterLink } from "./link.js";
+import { type Router, RouteTarget } from "./router.js";
+import { compareBytes } from "./routes.js";
+import { type Session, WAIT_TIMED_OUT_ERROR } from "./session.js";
+import { Condition, type Semaphore } from "./sync.js";
+
+const RESPONSE_ALLOWANCE_MS = 1000; // how long a healthy cluster may need to respond
+const MIN_DEADLINE_MS = 3000; // long enough for a non-blocking request to survive an election
+const MAX_SLEEP_MS = 3000;
+const PROCESS_PAUSE_THRESHOLD_MS = 1000;
+
+let lastCallNumber = 0;
+
+/** The calls for one path that the server has not queued yet, in call order. `exclusive` omits the shared ones. */
+type SendQueue = Record<"all" | "exclusive", LockCall[]>;
+
+/** State shared by all of a client's calls. */
+export interface CallContext {
+  readonly settings: WorkerSettings;
+  readonly router: Router;
+  readonly sendQueues: Map<string, SendQueue>;
+  /** Limits how many waits poll the same rate limiters. */
+  readonly pollLimiters: Map<string, { slots: Semaphore; refCount: number }>;
+  session(link: ClusterLink): Session;
+  mayExplain(): boolean;
+}
+
+/** Tracks an application call from request to release. It may span several server requests. */
+export abstract class LockCall {
+  readonly startedAt = now();
+  readonly changed = new Condition();
+  readonly target: RouteTarget;
+  /** The current server request. */
+  record: AcquireRecord;
+  session?: Session;
+  granted = false;
+  protected attemptStartedAt = this.startedAt;
+  readonly #callNumber = ++lastCallNumber;
+  #isInSendQueues = false;
+  #endResult?: Promise<boolean>;
+  #timer?: NodeJS.Timeout;
+
+  constructor(
+    readonly context: CallContext,
+    readonly spec: LockSpec,
+    private queueKeys = spec.paths,
+  ) {
+    this.record = new AcquireRecord(spec, this.changed);
+    this.target = new RouteTarget(context.router, [...spec.paths].sort(compareBytes)[0]!);
+  }
+
+  /** Waits until the locks are granted or the request is withdrawn. */
+  protected abstract acquire(): Promise<void>;
+
+  /** Releases or withdraws the current request. It returns false if the server had already ended a grant. */
+  protected abstract release(): Promise<boolean>;
+
+  readonly isWanted = () => !this.#endResult;
+
+  /** Acquires the locks, throwing on failure or timeout. The caller must call `end` either way. */
+  async begin(): Promise<void> {
+    this.updateSendQueues();
+    try {
+      this.#checkBreaker();
+      await Promise.race([this.acquire(), this.#failAtDeadline()]);
+      if (!this.isWanted()) throw new LockstepError("the request was withdrawn");
+      this.granted = true;
+      this.target.rejection = undefined;
+    } catch (error) {
+      if (!(error instanceof LockstepError)) throw error;
+      throw new (error.constructor as typeof LockstepError)(`${this.spec.paths[0]}: ${error.message}`, error.reason);
+    } finally {
+      clearTimeout(this.#timer);
+      this.leaveSendQueues();
+    }
+  }
+
+  /** Releases the locks, or withdraws the request. It returns false if a lock was removed before it expired. */
+  end(): Promise<boolean> {
+    this.#endResult ??= this.release().then((intact) => intact || !this.validMs());
+    this.changed.notify();
+    return this.#endResult;
+  }
+
+  validMs(): number {
+    const { lease, hold } = this.record.state;
+    return Math.min(timeLeft(this.session?.validity ?? lease), timeLeft(hold));
+  }
+
+  /** The remaining wait time, which may be negative. */
+  protected waitLeftMs(): number {
+    return this.startedAt + this.spec.waitMs - now();
+  }
+
+  /** Returns the earliest call that must reach the server first, or this one if it is its turn. */
+  protected firstInSendOrder(): LockCall {
+    const firsts = this.queueKeys.map((key) => this.context.sendQueues.get(key)?.[this.#isShared() ? "exclusive" : "all"][0]);
+    return firsts.find((first) => first && first.#callNumber < this.#callNumber) ?? this;
+  }
+
+  /** Holds back later calls for the same paths, unless the server has queued the current request. */
+  protected updateSendQueues(isUnqueued = !this.record.queued || !!this.record.state.ended): void {
+    if (isUnqueued === this.#isInSendQueues) return;
+    this.#isInSendQueues = isUnqueued;
+    const { sendQueues } = this.context;
+    for (const key of this.queueKeys) {
+      const queue = sendQueues.get(key) ?? { all: [], exclusive: [] };
+      if (isUnqueued) this.#insertInto(queue);
+      else this.#removeFrom(queue);
+      if (queue.all.length) sendQueues.set(key, queue);
+      else sendQueues.delete(key);
+    }
+  }
+
+  protected leaveSendQueues(): void {
+    this.updateSendQueues(false /* isUnqueued */);
+    this.queueKeys = [];
+  }
+
+  #isShared(): boolean {
+    return this.spec.mode.mode === "MODE_SHARED";
+  }
+
+  #insertInto({ all, exclusive }: SendQueue): void {
+    for (const calls of this.#isShared() ? [all] : [all, exclusive]) {
+      let i = calls.length;
+      while (i && calls[i - 1]!.#callNumber > this.#callNumber) i--; // a request that starts over keeps its position
+      calls.splice(i, 0, this);
+    }
+  }
+
+  #removeFrom({ all, exclusive }: SendQueue): void {
+    const [index, wasFirstExclusive] = [all.indexOf(this), exclusive[0] === this];
+    for (const calls of this.#isShared() ? [all] : [all, exclusive]) calls.splice(calls.indexOf(this), 1);
+    all[0]?.changed.notify();
+    for (let i = index; wasFirstExclusive && all[i] !== exclusive[0]; i++) all[i]!.changed.notify();
+  }
+
+  #checkBreaker(): void {
+    const { circuitBreaker, timeoutMs } = this.context.settings;
+    const { link } = this.target;
+    if (!circuitBreaker || !link.breaker.isOpen || this.spec.waitMs >= timeoutMs) return;
+    throw new UnavailableError(`cluster unavailable (circuit breaker is open): ${link.unavailableError().message}`, "circuit_open");
+  }
+
+  /** The cluster that this call is waiting on. */
+  #blockingTarget(): RouteTarget {
+    return this.record.queued ? this.target : this.firstInSendOrder().target;
+  }
+
+  /** Returns the last time the cluster made progress on this client's requests. */
+  #lastProgressAt(): number {
+    return Math.max(
+      this.attemptStartedAt,
+      this.record.queued && this.session ? this.session.lastFrameAt : this.#blockingTarget().link.progressAt,
+    );
+  }
+
+  /** The server enforces the wait limit. This deadline is a fallback in case it does not respond. */
+  #deadline(): number {
+    const { timeoutMs } = this.context.settings;
+    const { link, rejection } = this.#blockingTarget();
+    let limit = this.startedAt + Math.max(this.spec.waitMs + RESPONSE_ALLOWANCE_MS, MIN_DEADLINE_MS);
+    // The request may be behind thousands of others in this process.
+    if (!this.record.queued && !rejection) limit = Math.max(limit, Math.min(link.progressAt + RESPONSE_ALLOWANCE_MS, limit + timeoutMs));
+    return this.spec.waitsOutOutages ? limit : Math.min(limit, this.#lastProgressAt() + timeoutMs);
+  }
+
+  #timeoutError(): Error {
+    // Elections and moves count as waiting, although the server does not count them.
+    if (this.record.queued && now() - this.#lastProgressAt() < RESPONSE_ALLOWANCE_MS) return WAIT_TIMED_OUT_ERROR;
+    const error = this.#blockingTarget().unavailableError();
+    return error.reason === "moving" && this.spec.waitMs ? new NotAcquiredError(error.message, error.reason) : error;
+  }
+
+  async #failAtDeadline(): Promise<never> {
+    let catchUpUntil = -Infinity;
+    for (;;) {
+      const ms = Math.min(Math.max(this.#deadline(), catchUpUntil) - now(), MAX_SLEEP_MS);
+      if (ms <= 0) throw this.#timeoutError();
+      const wakeAt = now() + ms;
+      await new Promise((resolve) => (this.#timer = setTimeout(resolve, ms + 1)));
+      // After a process pause, the session first gets time to catch up.
+      if (now() - wakeAt > PROCESS_PAUSE_THRESHOLD_MS && now() - catchUpUntil > MAX_SLEEP_MS) catchUpUntil = now() + MAX_SLEEP_MS;
+    }
+  }
+}
