@@ -80,7 +80,7 @@ def check_flags(**flags: bool) -> None:
 def check_mode(shared: bool, permits: int, total_permits: int) -> Json:
     check_flags(shared=shared)
     if type(permits) is not int or type(total_permits) is not int:
-        raise TypeError("permits and of must be integers")
+        raise TypeError("permits and total_permits must be integers")
     if (shared and total_permits) or not 1 <= permits <= (total_permits or 1):
         raise ValueError("a semaphore requires `total_permits`, with `permits` between 1 and `total_permits`, and cannot be shared")
     if total_permits:
