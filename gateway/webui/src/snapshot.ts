@@ -52,9 +52,9 @@ export class Snapshot {
   }
 }
 
-export function nameOf(s: { session?: string; label?: string; lease?: boolean }): string {
+export function nameOf(s: { session?: string; label?: string; isLease?: boolean }): string {
   if (!s.session) {
     return "a closed session";
   }
-  return s.label || `${s.lease ? "lease" : "session"} ${s.session}`;
+  return s.label || `${s.isLease ? "lease" : "session"} ${s.session}`;
 }
