@@ -3,8 +3,8 @@ import { isPassword, randomSecret, secret } from "./credentials";
 import { Store } from "./store";
 import type * as v1 from "./v1";
 
-/** Reads lists the request and response types for methods that support stale reads. */
-interface Reads {
+/** StaleReadMethods lists the request and response types for methods that support stale reads. */
+interface StaleReadMethods {
   "LockService/GetWaitGraph": [v1.GetWaitGraphJson, v1.GetWaitGraphResponseJson];
   "LockService/ListLocks": [v1.ListLocksJson, v1.ListLocksResponseJson];
   "LockService/ListDeadlocks": [v1.ListDeadlocksJson, v1.ListDeadlocksResponseJson];
@@ -13,7 +13,7 @@ interface Reads {
   "ClusterService/GetACL": [v1.GetACLJson, v1.GetACLResponseJson];
 }
 
-interface Methods extends Reads {
+interface ApiMethods extends StaleReadMethods {
   "LockService/ListHistory": [v1.ListHistoryJson, v1.ListHistoryResponseJson];
   "ClusterService/GetCluster": [v1.GetClusterJson, v1.GetClusterResponseJson];
   "ClusterService/GetRoutes": [v1.GetRoutesJson, v1.GetRoutesResponseJson];
@@ -21,11 +21,10 @@ interface Methods extends Reads {
   "ClusterService/ListMembers": [v1.ListMembersJson, v1.ListMembersResponseJson];
 }
 
-/** The request timeout, in milliseconds. */
-const timeout = 8000;
+const requestTimeoutMs = 8000;
 
-/** Failure is an API error (see docs/reference/errors.md). The reason is empty if no node responded. */
-export class Failure extends Error {
+/** ApiError is an API error (see docs/reference/errors.md). The reason is empty if no node responded. */
+export class ApiError extends Error {
   constructor(
     readonly code: string,
     readonly reason: string,
@@ -34,34 +33,32 @@ export class Failure extends Error {
     super(message);
   }
 
-  /** transient reports whether the request is worth retrying. */
-  get transient(): boolean {
+  get isTransient(): boolean {
     return this.code === "unavailable" || this.code === "resource_exhausted" || this.reason === "moved";
   }
 }
 
-export function asFailure(error: unknown): Failure {
-  if (error instanceof Failure) {
+export function toApiError(error: unknown): ApiError {
+  if (error instanceof ApiError) {
     return error;
   }
   const ownCommand = secret.value && !isPassword(secret.value) && error instanceof TypeError;
-  return new Failure("unavailable", "", ownCommand ? '"lockstep ui" has stopped or is unreachable' : `${location.host} is not responding`);
+  return new ApiError("unavailable", "", ownCommand ? '"lockstep ui" has stopped or is unreachable' : `${location.host} is not responding`);
 }
 
 export const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** inTurn runs a slow request in one tab at a time, because all tabs share six HTTP/1.1 connections per host. */
-export const inTurn = (name: string, task: () => Promise<unknown>) =>
+/** withTabLock runs a slow request in one tab at a time, because all tabs share six HTTP/1.1 connections per host. */
+export const withTabLock = (name: string, task: () => Promise<unknown>) =>
   navigator.locks?.request(`${name} ${location.pathname}`, task) ?? task();
 
-/** othersWait reports whether another tab is waiting for its turn. */
-export async function othersWait(name: string): Promise<boolean> {
+export async function hasTabLockWaiters(name: string): Promise<boolean> {
   return (await navigator.locks?.query())?.pending?.some((request) => request.name === `${name} ${location.pathname}`) ?? false;
 }
 
 // Each stream message starts with a flags byte and a four-byte length (https://connectrpc.com/docs/protocol#streaming-request).
 const envelopeBytes = 5;
-const endOfStream = 2;
+const endOfStreamFlag = 2;
 
 function concat(first: Uint8Array, second: Uint8Array): Uint8Array<ArrayBuffer> {
   const both = new Uint8Array(first.length + second.length);
@@ -70,31 +67,31 @@ function concat(first: Uint8Array, second: Uint8Array): Uint8Array<ArrayBuffer> 
   return both;
 }
 
-/** reachable is the comma-separated list of clusters that uiproxy forwards to. It is empty if a node serves the UI. */
-export const reachable = new Store("");
+/** proxiedClusters is the comma-separated list of clusters that uiproxy forwards to. It is empty if a node serves the UI. */
+export const proxiedClusters = new Store("");
 
 /** Api sends requests to one cluster. */
 export class Api {
-  /** stale is true while no leader is reachable. Reads then return the node's local state. */
-  readonly stale = new Store(false);
+  /** isStale is true while no leader is reachable. Reads then return the node's local state. */
+  readonly isStale = new Store(false);
 
   /** The name is empty for the home cluster. */
   constructor(private readonly name: string) {}
 
   /** cluster is the name to use in URLs and labels. It is empty unless the UI is connected to a federation. */
   get cluster(): string {
-    return this.name || decodeURIComponent(reachable.value.split(",")[0]);
+    return this.name || decodeURIComponent(proxiedClusters.value.split(",")[0]);
   }
 
-  async status(): Promise<v1.ClusterJson | undefined> {
+  async getCluster(): Promise<v1.ClusterJson | undefined> {
     const { cluster } = await this.call("ClusterService/GetCluster", {});
     if (this.name && cluster?.name !== this.name) {
-      throw new Failure("unavailable", "", `the configured address now belongs to cluster ${cluster?.name}`);
+      throw new ApiError("unavailable", "", `the configured address now belongs to cluster ${cluster?.name}`);
     }
     return cluster;
   }
 
-  private async post(method: string, body: BodyInit, headers: Record<string, string>, signal = AbortSignal.timeout(timeout)) {
+  private async post(method: string, body: BodyInit, headers: Record<string, string>, signal = AbortSignal.timeout(requestTimeoutMs)) {
     const response = await fetch(`./lockstep.v1.${method}`, {
       method: "POST",
       headers: {
@@ -106,59 +103,59 @@ export class Api {
       body,
       signal,
     });
-    reachable.set(response.headers.get("Lockstep-Clusters") ?? reachable.value);
+    proxiedClusters.set(response.headers.get("Lockstep-Clusters") ?? proxiedClusters.value);
     if (response.ok) {
       return response;
     }
     const reason = response.headers.get("Lockstep-Reason");
     if (!reason) {
-      throw new Failure("unavailable", "", `the proxy returned HTTP ${response.status}`);
+      throw new ApiError("unavailable", "", `the proxy returned HTTP ${response.status}`);
     }
     const { code, message } = await response.json();
-    throw new Failure(code, reason, message);
+    throw new ApiError(code, reason, message);
   }
 
-  async call<M extends keyof Methods>(method: M, request: Methods[M][0]): Promise<Methods[M][1]> {
+  async call<M extends keyof ApiMethods>(method: M, request: ApiMethods[M][0]): Promise<ApiMethods[M][1]> {
     return (await this.post(method, JSON.stringify(request), {})).json();
   }
 
-  /** check throws if the server does not accept the secret. */
-  async check(candidate: string): Promise<void> {
+  /** checkSecret throws if the server does not accept the secret. */
+  async checkSecret(candidate: string): Promise<void> {
     await this.post("ClusterService/GetCluster", "{}", { Authorization: `Bearer ${candidate}` });
   }
 
   /** read performs a linearizable read, and falls back to a stale read if the cluster has no quorum. */
-  async read<M extends keyof Reads>(method: M, request: Methods[M][0]): Promise<Methods[M][1]> {
-    if (!this.stale.value) {
+  async read<M extends keyof StaleReadMethods>(method: M, request: ApiMethods[M][0]): Promise<ApiMethods[M][1]> {
+    if (!this.isStale.value) {
       try {
         return await this.call(method, request);
       } catch (error) {
-        const failure = asFailure(error);
+        const failure = toApiError(error);
         if (failure.code !== "unavailable" || failure.reason === "busy" || failure.reason === "moving") {
           throw failure;
         }
-        this.stale.set(true);
+        this.isStale.set(true);
       }
     }
     return this.call(method, { ...request, consistency: { maxStalenessNs: "-1" } });
   }
 
-  /** probe checks whether a leader is back. If not, the node closes the connection so that a proxy tries another node. */
-  async probe(): Promise<void> {
-    if (this.stale.value) {
-      await inTurn("probe", () => this.call("ClusterService/ListMembers", {}));
-      this.stale.set(false);
+  /** probeLeader checks whether a leader is back. If not, the node closes the connection so that a proxy tries another node. */
+  async probeLeader(): Promise<void> {
+    if (this.isStale.value) {
+      await withTabLock("probe", () => this.call("ClusterService/ListMembers", {}));
+      this.isStale.set(false);
     }
   }
 
-  /** persist retries an idempotent request for long enough to ride out a leader election. */
-  private async persist(method: string, request: object, headers: Record<string, string>): Promise<Response> {
-    const deadline = performance.now() + timeout;
+  /** postWithRetry retries an idempotent request for long enough to ride out a leader election. */
+  private async postWithRetry(method: string, request: object, headers: Record<string, string>): Promise<Response> {
+    const deadline = performance.now() + requestTimeoutMs;
     for (;;) {
       try {
         return await this.post(method, JSON.stringify(request), headers);
       } catch (error) {
-        if (asFailure(error).code !== "unavailable" || performance.now() > deadline) {
+        if (toApiError(error).code !== "unavailable" || performance.now() > deadline) {
           throw error;
         }
         await sleep(500);
@@ -169,14 +166,14 @@ export class Api {
   /** revoke revokes the grant with the given token, and reports whether the lock was released immediately. */
   async revoke(request: v1.RevokeJson): Promise<boolean> {
     const opening: v1.OpenSessionJson = { secret: randomSecret(), ttlNs: String(30e9), graceNs: String(5e9), label: "web UI" };
-    const opened = await this.persist("SessionService/OpenSession", opening, {});
+    const opened = await this.postWithRetry("SessionService/OpenSession", opening, {});
     const session = { "Lockstep-Session": opened.headers.get("Lockstep-Session") ?? "" };
     try {
-      const response = await this.persist("LockService/Revoke", { ...request, header: { sequence: 1 } }, session);
+      const response = await this.postWithRetry("LockService/Revoke", { ...request, header: { sequence: 1 } }, session);
       const { revoked }: v1.RevokeResponseJson = await response.json();
       return !revoked?.revocationNumber;
     } finally {
-      this.persist("SessionService/EndSession", { header: { sequence: 2 } }, session).catch(() => {}); // best effort; the session has a TTL
+      this.postWithRetry("SessionService/EndSession", { header: { sequence: 2 } }, session).catch(() => {}); // best effort; the session has a TTL
     }
   }
 
@@ -188,11 +185,11 @@ export class Api {
     const reader = response.body!.getReader();
     let buffer = new Uint8Array();
 
-    async function take(length: number): Promise<Uint8Array> {
+    async function readBytes(length: number): Promise<Uint8Array> {
       while (buffer.length < length) {
         const { value } = await reader.read();
         if (!value) {
-          throw new Failure("unavailable", "", "the connection was closed");
+          throw new ApiError("unavailable", "", "the connection was closed");
         }
         buffer = concat(buffer, value);
       }
@@ -202,22 +199,22 @@ export class Api {
     }
 
     for (;;) {
-      const envelope = await take(envelopeBytes);
-      const message = JSON.parse(new TextDecoder().decode(await take(new DataView(envelope.buffer).getUint32(1))));
-      if (envelope[0] & endOfStream) {
-        throw new Failure(message.error?.code ?? "unavailable", "", message.error?.message ?? "the watch was closed");
+      const envelope = await readBytes(envelopeBytes);
+      const message = JSON.parse(new TextDecoder().decode(await readBytes(new DataView(envelope.buffer).getUint32(1))));
+      if (envelope[0] & endOfStreamFlag) {
+        throw new ApiError(message.error?.code ?? "unavailable", "", message.error?.message ?? "the watch was closed");
       }
       yield message;
     }
   }
 }
 
-export const home = new Api("");
-const others = new Map<string, Api>();
+export const homeApi = new Api("");
+const apisByCluster = new Map<string, Api>();
 
 export function apiOf(name: string): Api {
-  if (!others.has(name)) {
-    others.set(name, new Api(name));
+  if (!apisByCluster.has(name)) {
+    apisByCluster.set(name, new Api(name));
   }
-  return others.get(name)!;
+  return apisByCluster.get(name)!;
 }

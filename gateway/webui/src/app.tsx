@@ -1,60 +1,60 @@
 import type { FunctionComponent } from "preact";
 import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
-import { asFailure, home } from "./api";
+import { homeApi, toApiError } from "./api";
+import { EmptyState, Icon, Notice } from "./components";
 import { isPassword, randomSecret, secret, setSecret } from "./credentials";
-import { ClusterScope, Federation, Health, useMembers } from "./federation";
-import { second, sentence } from "./format";
+import { ClusterScopeNotice, FederationProvider, HealthBadge, useMembers } from "./federation";
+import { second, toSentence } from "./format";
 import { Login } from "./login";
-import { Empty, Icon, Notice } from "./parts";
 import { usePoll } from "./poll";
-import { address, replace, route, type ViewProps } from "./route";
-import { Blocked } from "./views/blocked";
-import { Cluster } from "./views/cluster";
-import { Deadlocks } from "./views/deadlocks";
-import { Events } from "./views/events";
-import { Graph } from "./views/graph";
-import { Lock } from "./views/lock";
-import { Locks } from "./views/locks";
-import { Routes, Unowned } from "./views/routes";
-import { Sessions } from "./views/sessions";
+import { replaceQuery, route, type ViewProps, viewUrl } from "./route";
+import { BlockedView } from "./views/blocked";
+import { ClusterView } from "./views/cluster";
+import { DeadlocksView } from "./views/deadlocks";
+import { EventsView } from "./views/events";
+import { GraphView } from "./views/graph";
+import { LockView } from "./views/lock";
+import { LocksView } from "./views/locks";
+import { RoutesView, UnownedRangeNotice } from "./views/routes";
+import { SessionsView } from "./views/sessions";
 
 const views: { name: string; tab?: string; View: FunctionComponent<ViewProps> }[] = [
-  { name: "", tab: "Blocked", View: Blocked },
-  { name: "locks", tab: "Locks", View: Locks },
-  { name: "lock", View: Lock },
-  { name: "graph", tab: "Graph", View: Graph },
-  { name: "deadlocks", tab: "Deadlocks", View: Deadlocks },
-  { name: "sessions", tab: "Sessions", View: Sessions },
-  { name: "events", tab: "Events", View: Events },
-  { name: "cluster", tab: "Cluster", View: Cluster },
-  { name: "routes", tab: "Routes", View: Routes },
+  { name: "", tab: "Blocked", View: BlockedView },
+  { name: "locks", tab: "Locks", View: LocksView },
+  { name: "lock", View: LockView },
+  { name: "graph", tab: "Graph", View: GraphView },
+  { name: "deadlocks", tab: "Deadlocks", View: DeadlocksView },
+  { name: "sessions", tab: "Sessions", View: SessionsView },
+  { name: "events", tab: "Events", View: EventsView },
+  { name: "cluster", tab: "Cluster", View: ClusterView },
+  { name: "routes", tab: "Routes", View: RoutesView },
 ];
 
-/** redeem exchanges a `lockstep ui` ticket for a key (see uiproxy.Tickets). An invalid ticket does not log the user out. */
-async function redeem(ticket: string): Promise<void> {
+/** redeemTicket exchanges a `lockstep ui` ticket for a key (see uiproxy.Tickets). An invalid ticket does not log the user out. */
+async function redeemTicket(ticket: string): Promise<void> {
   const key = `${encodeURIComponent(ticket)}.${randomSecret()}`;
-  const failure = await home.check(key).catch(asFailure);
+  const failure = await homeApi.checkSecret(key).catch(toApiError);
   if (failure?.code !== "unauthenticated") {
     setSecret(key);
   }
-  replace({ ticket: "" });
+  replaceQuery({ ticket: "" });
 }
 
 export function App() {
   const { ticket } = route.use().query;
   const key = secret.use(); // remounting on a new login discards the previous user's data
-  useLayoutEffect(() => void (ticket && redeem(ticket)), [ticket]);
-  return ticket ? <main class="loading">Connecting…</main> : <Frame key={key} />;
+  useLayoutEffect(() => void (ticket && redeemTicket(ticket)), [ticket]);
+  return ticket ? <main class="loading">Connecting…</main> : <LoginGate key={key} />;
 }
 
-function Frame() {
-  const cluster = usePoll(() => home.status(), 3 * second);
+function LoginGate() {
+  const cluster = usePoll(() => homeApi.getCluster(), 3 * second);
   return cluster.failure?.code === "unauthenticated" ? (
     <Login failure={cluster.failure} />
   ) : (
-    <Federation status={cluster}>
+    <FederationProvider status={cluster}>
       <Page />
-    </Federation>
+    </FederationProvider>
   );
 }
 
@@ -63,7 +63,7 @@ function Page() {
   const federated = members.length > 1 || members[0].routes?.table;
   const { view, query } = route.use();
   const main = useRef<HTMLElement>(null);
-  usePoll(async () => (federated && members[0].status.failure) || home.probe(), second);
+  usePoll(async () => (federated && members[0].status.failure) || homeApi.probeLeader(), second);
   useLayoutEffect(() => {
     main.current?.focus({ preventScroll: true });
     scrollTo(0, 0);
@@ -73,28 +73,28 @@ function Page() {
     <>
       <header>
         <div class="bar">
-          <a class="brand" href={address("")}>
+          <a class="brand" href={viewUrl("")}>
             <Icon name="lock" /> Lockstep
           </a>
-          <a class="health" href={address("cluster")}>
+          <a class="health" href={viewUrl("cluster")}>
             {members.map(
               ({ name, api, status }) =>
                 api && (
                   <span key={name}>
-                    {name} <Health status={status} />
+                    {name} <HealthBadge status={status} />
                   </span>
                 ),
             )}
           </a>
-          <Search />
-          <Account />
+          <SearchBox />
+          <AccountMenu />
         </div>
         <nav>
           {views.map(
             (v) =>
               v.tab &&
               (v.name !== "routes" || federated) && (
-                <a href={address(v.name)} aria-current={v.name === view && "page"}>
+                <a href={viewUrl(v.name)} aria-current={v.name === view && "page"}>
                   {v.tab}
                 </a>
               ),
@@ -102,16 +102,16 @@ function Page() {
         </nav>
       </header>
       <main ref={main} tabIndex={-1}>
-        <ClusterScope />
-        <Unowned />
-        {view !== "cluster" && <Critical />}
-        {View ? <View key={query.path} query={query} /> : <Empty title="Page not found">Select one of the tabs above.</Empty>}
+        <ClusterScopeNotice />
+        <UnownedRangeNotice />
+        {view !== "cluster" && <CriticalNotices />}
+        {View ? <View key={query.path} query={query} /> : <EmptyState title="Page not found">Select one of the tabs above.</EmptyState>}
       </main>
     </>
   );
 }
 
-function Critical() {
+function CriticalNotices() {
   const members = useMembers();
   return (
     <>
@@ -121,7 +121,7 @@ function Critical() {
           critical && (
             <Notice key={name} tone="bad">
               {members.length > 1 && <strong>Cluster {name}: </strong>}
-              {sentence(critical.message)} <a href={address("cluster")}>View cluster status</a>
+              {toSentence(critical.message)} <a href={viewUrl("cluster")}>View cluster status</a>
             </Notice>
           )
         );
@@ -130,7 +130,7 @@ function Critical() {
   );
 }
 
-function Search() {
+function SearchBox() {
   const input = useRef<HTMLInputElement>(null);
   useEffect(() => {
     function focus(event: KeyboardEvent): void {
@@ -146,7 +146,7 @@ function Search() {
     event.preventDefault();
     const search = input.current!.value.trim();
     const pastedView = /^https?:\/\/[^#]*(#\/.*)/.exec(search)?.[1];
-    location.hash = pastedView ?? address("locks", { search });
+    location.hash = pastedView ?? viewUrl("locks", { search });
     input.current!.value = "";
   }
   return (
@@ -175,8 +175,8 @@ function toggleTheme(): void {
   localStorage.setItem(themeKey, style.colorScheme);
 }
 
-function Account() {
-  const acl = usePoll(() => home.read("ClusterService/GetACL", {}), 60 * second).data?.acl;
+function AccountMenu() {
+  const acl = usePoll(() => homeApi.read("ClusterService/GetACL", {}), 60 * second).data?.acl;
   return (
     <div class="account">
       {acl && (

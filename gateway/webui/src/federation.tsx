@@ -1,41 +1,41 @@
 // Tracks the clusters in a federation, along with their health and routing tables.
 import { type ComponentChildren, createContext } from "preact";
 import { useContext, useEffect, useState } from "preact/hooks";
-import { type Api, apiOf, home, reachable } from "./api";
-import { compareText, counted, second, sentence } from "./format";
-import { Badge, Notice } from "./parts";
+import { type Api, apiOf, homeApi, proxiedClusters } from "./api";
+import { Badge, Notice } from "./components";
+import { compareText, pluralize, second, toSentence } from "./format";
 import { type Polled, usePoll } from "./poll";
-import { changed, route } from "./route";
+import { route, urlWithQuery } from "./route";
 import type * as v1 from "./v1";
 
-export type Status = Polled<v1.ClusterJson | undefined>;
+export type PolledStatus = Polled<v1.ClusterJson | undefined>;
 
-interface Report {
-  status: Status;
+interface ClusterReport {
+  status: PolledStatus;
   routes?: v1.RoutesJson;
 }
 
-export interface Member extends Report {
+export interface FederationMember extends ClusterReport {
   name: string;
   /** Undefined if the UI is served by a node in another cluster. */
   api?: Api;
   entry?: v1.FederatedClusterJson;
 }
 
-const Members = createContext<Member[]>([]);
+const MembersContext = createContext<FederationMember[]>([]);
 
 /** useMembers returns all known clusters, starting with the home cluster. */
-export const useMembers = () => useContext(Members);
+export const useMembers = () => useContext(MembersContext);
 
-/** Target is a cluster that the current view covers. */
-export interface Target extends Member {
+/** QueryTarget is a cluster that the current view covers. */
+export interface QueryTarget extends FederationMember {
   api: Api;
   /** Views skip unresponsive federation members, whose pending requests would exhaust the browser's six connections. */
   skipped: boolean;
 }
 
 /** useTargets returns the clusters to query, sorted by name. The URL's cluster parameter selects a single one. */
-export function useTargets(): Target[] {
+export function useTargets(): QueryTarget[] {
   const members = useMembers();
   const federated = members.length > 1;
   const only = route.use().query.cluster;
@@ -45,55 +45,56 @@ export function useTargets(): Target[] {
     .sort((a, b) => compareText(a.name, b.name));
 }
 
-export const stateOf = (entry?: v1.FederatedClusterJson) => (["active", "leaving", "removed"] as const)[(entry?.stateChanges ?? 0) % 3];
+export const membershipState = (entry?: v1.FederatedClusterJson) =>
+  (["active", "leaving", "removed"] as const)[(entry?.stateChanges ?? 0) % 3];
 
-function useRoutes(api: Api, { data, failure }: Status) {
+function useRoutes(api: Api, { data, failure }: PolledStatus) {
   const enabled = !failure && Boolean(data?.nodes?.some((node) => node.status?.federation));
   const load = async () =>
     enabled ? (await api.call("ClusterService/GetRoutes", { consistency: { maxStalenessNs: "-1" } })).routes : undefined;
   return usePoll(load, 3 * second, String(enabled)).data;
 }
 
-/** Federation polls each cluster's status and routes, and provides them through useMembers. */
-export function Federation({ status, children }: { status: Status; children: ComponentChildren }) {
-  const routes = useRoutes(home, status);
-  const [own, ...others] = reachable.use().split(",").map(decodeURIComponent);
-  const [reports, setReports] = useState(new Map<string, Report>());
-  const members: Member[] = [
-    { name: status.data?.name ?? own, api: home, status, routes },
+/** FederationProvider polls each cluster's status and routes, and provides them through useMembers. */
+export function FederationProvider({ status, children }: { status: PolledStatus; children: ComponentChildren }) {
+  const routes = useRoutes(homeApi, status);
+  const [own, ...others] = proxiedClusters.use().split(",").map(decodeURIComponent);
+  const [reports, setReports] = useState(new Map<string, ClusterReport>());
+  const members: FederationMember[] = [
+    { name: status.data?.name ?? own, api: homeApi, status, routes },
     ...others.map((name) => ({ name, api: apiOf(name), status: {}, ...reports.get(name) })),
   ];
   for (const entry of members.flatMap((member) => member.routes?.table?.clusters ?? [])) {
     const member = members.find(({ name }) => name === entry.name);
     if (member) {
       member.entry ??= entry;
-    } else if (!own && stateOf(entry) !== "removed") {
+    } else if (!own && membershipState(entry) !== "removed") {
       members.push({ name: entry.name!, status: {}, entry });
     }
   }
   return (
-    <Members.Provider value={members}>
+    <MembersContext.Provider value={members}>
       {others.map((name) => (
-        <Monitor key={name} api={apiOf(name)} onReport={(report) => setReports((before) => new Map(before).set(name, report))} />
+        <ClusterMonitor key={name} api={apiOf(name)} onReport={(report) => setReports((before) => new Map(before).set(name, report))} />
       ))}
       {children}
-    </Members.Provider>
+    </MembersContext.Provider>
   );
 }
 
-function Monitor({ api, onReport }: { api: Api; onReport: (report: Report) => void }) {
-  const status = usePoll(() => api.status(), 3 * second);
+function ClusterMonitor({ api, onReport }: { api: Api; onReport: (report: ClusterReport) => void }) {
+  const status = usePoll(() => api.getCluster(), 3 * second);
   const routes = useRoutes(api, status);
-  usePoll(async () => status.failure || api.probe(), second);
+  usePoll(async () => status.failure || api.probeLeader(), second);
   useEffect(() => onReport({ status, routes }), [status, routes]);
   return null;
 }
 
-export function Health({ status: { data, failure } }: { status: Status }) {
+export function HealthBadge({ status: { data, failure } }: { status: PolledStatus }) {
   if (failure) return <Badge tone="bad">unreachable</Badge>;
   if (!data) return <Badge>connecting</Badge>;
   const warnings = data.health === "OK" && data.problems?.length;
-  return <Badge tone={healthTone(data.health)}>{warnings ? `OK, ${counted(warnings, "warning")}` : data.health}</Badge>;
+  return <Badge tone={healthTone(data.health)}>{warnings ? `OK, ${pluralize(warnings, "warning")}` : data.health}</Badge>;
 }
 
 export function healthTone(health?: string) {
@@ -104,14 +105,14 @@ export function healthTone(health?: string) {
 /** ClusterName prefixes a message with the cluster name in a federation. */
 export const ClusterName = ({ api }: { api: Api }) => (api.cluster ? <strong>Cluster {api.cluster}: </strong> : null);
 
-export const Unreachable = ({ member: { name, status } }: { member: Member }) => (
+export const UnreachableNotice = ({ member: { name, status } }: { member: FederationMember }) => (
   <Notice tone="bad">
-    <strong>Cluster {name} is unreachable, so these results may be incomplete.</strong> {sentence(status.failure?.message)}
+    <strong>Cluster {name} is unreachable, so these results may be incomplete.</strong> {toSentence(status.failure?.message)}
   </Notice>
 );
 
-/** ClusterScope displays a notice when the view covers only part of a federation. */
-export function ClusterScope() {
+/** ClusterScopeNotice displays a notice when the view covers only part of a federation. */
+export function ClusterScopeNotice() {
   const [own, ...others] = useMembers();
   const only = route.use().query.cluster;
   const missing = others.filter((member) => !member.api);
@@ -131,7 +132,7 @@ export function ClusterScope() {
       )}
       {only && others.length > 0 && (
         <p>
-          Filtered to cluster <bdi>{only}</bdi>. <a href={changed({ cluster: "", session: "" })}>Show all clusters</a>
+          Filtered to cluster <bdi>{only}</bdi>. <a href={urlWithQuery({ cluster: "", session: "" })}>Show all clusters</a>
         </p>
       )}
     </>

@@ -1,28 +1,28 @@
-import { type Api, asFailure, Failure, inTurn, othersWait, sleep } from "./api";
+import { type Api, ApiError, hasTabLockWaiters, sleep, toApiError, withTabLock } from "./api";
 import { second } from "./format";
 import { whenVisible } from "./poll";
 import type * as v1 from "./v1";
 
 export const maxEvents = 200;
-/** The interval between watch confirmations. The stream times out after five intervals without a frame. */
-const pulse = second;
+/** The stream times out after five intervals without a frame. */
+const confirmIntervalMs = second;
 
 /**
- * Feed watches the events under a prefix, and resumes from its last position after an interruption.
+ * EventFeed watches the events under a prefix, and resumes from its last position after an interruption.
  *
  * Hidden tabs close their streams, and visible tabs take turns using one connection.
  */
-export class Feed {
+export class EventFeed {
   /** The latest events, newest first. */
   events: v1.EventJson[] = [];
   /** True if the node has confirmed that the feed is up to date. */
-  live = false;
+  isLive = false;
   /** The error that interrupted the feed, if any. */
-  failure?: Failure;
+  failure?: ApiError;
   /** When events were last skipped, in Unix milliseconds. */
-  gap?: number;
+  lastGapAt?: number;
 
-  private after?: v1.PositionJson;
+  private resumeAfter?: v1.PositionJson;
   private epoch?: string;
   private closed = false;
 
@@ -33,14 +33,14 @@ export class Feed {
 
   /** run streams events until the feed is closed or a permanent error occurs. */
   async run(): Promise<void> {
-    while (!this.closed && (this.failure?.transient ?? true)) {
+    while (!this.closed && (this.failure?.isTransient ?? true)) {
       await whenVisible();
       try {
-        await inTurn("watch", () => this.stream());
+        await withTabLock("watch", () => this.stream());
       } catch (error) {
-        this.live = false;
-        this.failure = asFailure(error);
-        await sleep(pulse);
+        this.isLive = false;
+        this.failure = toApiError(error);
+        await sleep(confirmIntervalMs);
       }
     }
   }
@@ -52,9 +52,9 @@ export class Feed {
   /** checkEpoch discards the position after a restore, because the restored cluster reuses log indexes. */
   private async checkEpoch(): Promise<void> {
     const { status } = await this.api.call("ClusterService/GetStatus", {});
-    if (this.after && status?.epoch !== this.epoch) {
-      this.after = undefined;
-      this.gap = Date.now();
+    if (this.resumeAfter && status?.epoch !== this.epoch) {
+      this.resumeAfter = undefined;
+      this.lastGapAt = Date.now();
     }
     this.epoch = status?.epoch;
   }
@@ -62,19 +62,19 @@ export class Feed {
   private async stream(): Promise<void> {
     await this.checkEpoch();
     const stop = new AbortController();
-    const watchdog = () => setTimeout(() => stop.abort(), 5 * pulse);
-    const turnEnds = performance.now() + pulse / 2;
+    const watchdog = () => setTimeout(() => stop.abort(), 5 * confirmIntervalMs);
+    const turnEnds = performance.now() + confirmIntervalMs / 2;
     let timer = watchdog();
     try {
       for await (const frame of this.api.watch(
-        { watches: [{ prefix: this.prefix, afterPosition: this.after }], confirmIntervalMs: pulse },
+        { watches: [{ prefix: this.prefix, afterPosition: this.resumeAfter }], confirmIntervalMs: confirmIntervalMs },
         stop.signal,
       )) {
         clearTimeout(timer);
         timer = watchdog();
-        this.apply(frame);
-        const yields = frame.confirmed && performance.now() > turnEnds && (await othersWait("watch"));
-        if (frame.ended || this.closed || document.hidden || yields) {
+        this.applyFrame(frame);
+        const shouldYield = frame.confirmed && performance.now() > turnEnds && (await hasTabLockWaiters("watch"));
+        if (frame.ended || this.closed || document.hidden || shouldYield) {
           return;
         }
       }
@@ -84,28 +84,28 @@ export class Feed {
     }
   }
 
-  private apply({ started, events, confirmed, unconfirmed, ended }: v1.WatchFrameJson): void {
-    this.after = events?.throughPosition ?? this.after ?? started?.position;
+  private applyFrame({ started, events, confirmed, unconfirmed, ended }: v1.WatchFrameJson): void {
+    this.resumeAfter = events?.throughPosition ?? this.resumeAfter ?? started?.position;
     if (events?.events) {
       this.events = [...events.events.filter((event) => event.kind !== "EVENT_KIND_SESSION_DELETED").reverse(), ...this.events].slice(
         0,
         maxEvents,
       );
     } else if (confirmed) {
-      this.live = true;
+      this.isLive = true;
       this.failure = undefined;
     } else if (unconfirmed) {
-      throw new Failure("unavailable", "", unconfirmed.detail ?? "the node has no quorum");
+      throw new ApiError("unavailable", "", unconfirmed.detail ?? "the node has no quorum");
     } else if (ended?.reason === "REASON_HISTORY_GONE" || ended?.reason === "REASON_TOO_SLOW") {
-      this.after = undefined;
-      this.gap = Date.now();
+      this.resumeAfter = undefined;
+      this.lastGapAt = Date.now();
     } else if (ended?.reason === "REASON_MOVED") {
-      this.after = undefined;
-      this.gap = Date.now();
-      throw new Failure("unavailable", ended.cluster ? "moved" : "moving", ended.detail ?? "the paths have moved");
+      this.resumeAfter = undefined;
+      this.lastGapAt = Date.now();
+      throw new ApiError("unavailable", ended.cluster ? "moved" : "moving", ended.detail ?? "the paths have moved");
     } else if (ended) {
       const final = ended.reason === "REASON_INVALID" || ended.reason === "REASON_FORBIDDEN";
-      throw new Failure(final ? "failed_precondition" : "unavailable", "", ended.detail ?? "the watch was closed");
+      throw new ApiError(final ? "failed_precondition" : "unavailable", "", ended.detail ?? "the watch was closed");
     }
   }
 }

@@ -2,11 +2,11 @@
 import type * as v1 from "./v1";
 
 /** Control and formatting characters, except the joiners that some languages and emoji need. */
-const dangerous = /(?![\u200c\u200d])[\p{C}\p{Zl}\p{Zp}]/gu;
+const controlCharacters = /(?![\u200c\u200d])[\p{C}\p{Zl}\p{Zp}]/gu;
 
-/** escape replaces characters that could hide or reorder text with visible escape sequences. */
-export function escape(text: string): string {
-  return text.replace(dangerous, (character) => {
+/** escapeControlChars replaces characters that could hide or reorder text with visible escape sequences. */
+export function escapeControlChars(text: string): string {
+  return text.replace(controlCharacters, (character) => {
     const code = character.codePointAt(0)!;
     const hex = (digits: number) => code.toString(16).padStart(digits, "0");
     if (code < 0x80) {
@@ -21,8 +21,8 @@ function shellArg(text: string, placeholder: string): string {
   return /^[\w/.:][\w/.:+@=-]*(\/#state)?$/.test(text) ? text : placeholder;
 }
 
-/** command builds a CLI command line. The path may come from an untrusted URL, so it must never be parsed as a flag. */
-export function command(name: string, path = "", flags: Record<string, string | boolean | undefined> = {}): string {
+/** formatCommand builds a CLI command line. The path may come from an untrusted URL, so it must never be parsed as a flag. */
+export function formatCommand(name: string, path = "", flags: Record<string, string | boolean | undefined> = {}): string {
   const words = ["lockstep", name];
   if (path.startsWith("/")) {
     words.push(shellArg(path, "PATH"));
@@ -35,19 +35,20 @@ export function command(name: string, path = "", flags: Record<string, string | 
   return words.join(" ");
 }
 
-export const count = (n: number | string = 0) => Number(n).toLocaleString("en-US");
+export const formatCount = (n: number | string = 0) => Number(n).toLocaleString("en-US");
 
-export const counted = (n: number | string = 0, one: string, many = `${one}s`) => `${count(n)} ${Number(n) === 1 ? one : many}`;
+export const pluralize = (n: number | string = 0, singular: string, plural = `${singular}s`) =>
+  `${formatCount(n)} ${Number(n) === 1 ? singular : plural}`;
 
-/** ms converts the API's nanoseconds to milliseconds, which the UI uses throughout. */
-export const ms = (ns = "0") => Number(ns) / 1e6;
+/** nsToMs converts the API's nanoseconds to milliseconds, which the UI uses throughout. */
+export const nsToMs = (ns = "0") => Number(ns) / 1e6;
 
 export const second = 1000;
 export const minute = 60 * second;
 export const hour = 60 * minute;
 export const day = 24 * hour;
 
-export function duration(time: number): string {
+export function formatDuration(time: number): string {
   function inUnits(large: number, largeName: string, small: number, smallName: string): string {
     const rest = Math.floor((time % large) / small);
     return `${Math.floor(time / large)}${largeName}${rest ? rest + smallName : ""}`;
@@ -60,28 +61,29 @@ export function duration(time: number): string {
   return inUnits(day, "d", hour, "h");
 }
 
-const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
-const calendar = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "long" });
+const timeFormat = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const dateTimeFormat = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "long" });
 
-export const timeOfDay = (unix: number) => clock.format(unix);
-export const dateAndTime = (unix: number) => calendar.format(unix);
+export const timeOfDay = (unix: number) => timeFormat.format(unix);
+export const dateAndTime = (unix: number) => dateTimeFormat.format(unix);
 
-export function size(bytes: number): string {
+export function formatBytes(bytes: number): string {
   const power = Math.min(4, Math.floor(Math.log10(Math.max(bytes, 1)) / 3));
   return `${Number((bytes / 1000 ** power).toPrecision(3))} ${["B", "kB", "MB", "GB", "TB"][power]}`;
 }
 
-/** words turns END_REASON_SESSION_EXPIRED into "session expired". */
-export const words = (value = "") =>
+/** formatEnum turns END_REASON_SESSION_EXPIRED into "session expired". */
+export const formatEnum = (value = "") =>
   value
     .replace(/^(MODE|END_REASON|EVENT_KIND)_/, "")
     .replaceAll("_", " ")
     .toLowerCase();
 
-export const modeOf = (of: { mode?: v1.ModeJson; permits?: number }) => (of.permits ? counted(of.permits, "permit") : words(of.mode));
+export const formatMode = (request: { mode?: v1.ModeJson; permits?: number }) =>
+  request.permits ? pluralize(request.permits, "permit") : formatEnum(request.mode);
 
-/** sentence capitalizes a message and adds a period. Leading identifiers such as "n1" are not capitalized. */
-export const sentence = (text = "") => text.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()).replace(/([^.])$/, "$1.");
+/** toSentence capitalizes a message and adds a period. Leading identifiers such as "n1" are not capitalized. */
+export const toSentence = (text = "") => text.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()).replace(/([^.])$/, "$1.");
 
 export const fromBase64 = (data = "") => new TextDecoder().decode(Uint8Array.from(atob(data), (byte) => byte.charCodeAt(0)));
 

@@ -1,21 +1,21 @@
 import { useState } from "preact/hooks";
-import { asFailure, type Failure, home } from "./api";
+import { type ApiError, homeApi, toApiError } from "./api";
+import { CopyableCommand, Icon, Notice, renderBackticks } from "./components";
 import { secret, setSecret } from "./credentials";
-import { sentence } from "./format";
-import { Command, Icon, Notice, withCode } from "./parts";
+import { toSentence } from "./format";
 
-export const Login = ({ failure }: { failure: Failure }) => (
+export const Login = ({ failure }: { failure: ApiError }) => (
   <main class="login card">
     <h1>
       <Icon name="lock" /> Lockstep
     </h1>
-    {failure.reason === "no_key" ? <p>{sentence(failure.message)}</p> : <PasswordForm ended={secret.value && failure.message} />}
+    {failure.reason === "no_key" ? <p>{toSentence(failure.message)}</p> : <PasswordForm initialError={secret.value && failure.message} />}
   </main>
 );
 
-function PasswordForm({ ended }: { ended: string }) {
+function PasswordForm({ initialError }: { initialError: string }) {
   const [password, setPassword] = useState("");
-  const [problem, setProblem] = useState(ended);
+  const [problem, setProblem] = useState(initialError);
   const [busy, setBusy] = useState(false);
 
   async function submit(event: Event): Promise<void> {
@@ -24,13 +24,13 @@ function PasswordForm({ ended }: { ended: string }) {
     setBusy(true);
     try {
       const typed = encodeURIComponent(password.trim()); // some characters are not valid in a header
-      await home.check(typed);
+      await homeApi.checkSecret(typed);
       if (typed === secret.value) {
         location.reload(); // the stored password was rejected earlier, so restart polling
       }
       setSecret(typed);
     } catch (error) {
-      setProblem(asFailure(error).message);
+      setProblem(toApiError(error).message);
     }
     setBusy(false);
   }
@@ -41,14 +41,14 @@ function PasswordForm({ ended }: { ended: string }) {
         Password
         <input type="password" autocomplete="current-password" autofocus required onInput={(e) => setPassword(e.currentTarget.value)} />
       </label>
-      {problem && <Notice tone="bad">{withCode(sentence(problem))}</Notice>}
+      {problem && <Notice tone="bad">{renderBackticks(toSentence(problem))}</Notice>}
       <button class="primary" disabled={busy}>
         Log in
       </button>
       <p class="muted">To get a password, ask an operator to run:</p>
-      <Command line="lockstep passwords issue NAME" />
+      <CopyableCommand line="lockstep passwords issue NAME" />
       <p class="muted">If you have the CLI configured, you can log in without a password:</p>
-      <Command line="lockstep ui" />
+      <CopyableCommand line="lockstep ui" />
     </form>
   );
 }

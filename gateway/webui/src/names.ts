@@ -9,7 +9,7 @@ export interface LockName {
 
 export function lockName(path: string): LockName {
   const [, db, escaped] = /^\/redis\/(0|[1-9]\d*)\/([^/]+)$/.exec(path) ?? [];
-  const key = escaped && redisKey(escaped);
+  const key = escaped && decodeRedisKey(escaped);
   if (key) {
     return { name: key, kind: `Redis db ${db}` };
   }
@@ -23,8 +23,8 @@ export function lockTitle(path: string): string {
   return kind ? `${name} (${kind})` : name;
 }
 
-/** redisKey accepts only the gateway's exact encoding, so that no other lock can impersonate a key. */
-function redisKey(escaped: string): string | undefined {
+/** decodeRedisKey accepts only the gateway's exact encoding, so that no other lock can impersonate a key. */
+function decodeRedisKey(escaped: string): string | undefined {
   try {
     const key = decodeURIComponent(escaped);
     return key.trim() && key.replace(/[\0- %/\x7f-\xa0]/g, encodeURIComponent) === escaped ? key : undefined;

@@ -1,9 +1,9 @@
 // Pagination for merged lists. A page starts at a different offset in each cluster, so the skip
 // parameter records the offsets of every page visited: "30.20_55.45" is page 3 of two clusters.
 import type { Api } from "./api";
-import { count } from "./format";
-import { type ClusterPoll, merge, resultsOf, type Row, rowsOf, sum, useClusterPolls } from "./results";
-import { changed, route } from "./route";
+import { formatCount } from "./format";
+import { type ClusterPoll, mergeSorted, resultsOf, type Row, rowsOf, sum, useClusterPolls } from "./results";
+import { route, urlWithQuery } from "./route";
 import type { ReadResponse } from "./snapshot";
 
 export const pageSize = 50;
@@ -31,28 +31,28 @@ const useVisitedPages = () => route.use().query.skip?.split("_") ?? [];
 export function usePage<T>(
   load: (api: Api, skip: number) => Promise<Listing<T>>,
   compare: (a: Row<T>, b: Row<T>) => number,
-  pause: number,
+  intervalMs: number,
   key: string,
 ): Page<T> {
   const offsets = useVisitedPages().at(-1)?.split(".") ?? [];
   const offset = (i: number) => Math.min(maxSkip, Math.max(0, parseInt(offsets[i]) || 0));
-  const polls = useClusterPolls(async (api, i) => ({ ...(await load(api, offset(i))), skip: offset(i) }), pause, `${key} ${offsets}`);
+  const polls = useClusterPolls(async (api, i) => ({ ...(await load(api, offset(i))), skip: offset(i) }), intervalMs, `${key} ${offsets}`);
   const results = resultsOf(polls);
-  const merged = merge(
-    results.map(({ data, at }) => rowsOf(at, data.items)),
+  const merged = mergeSorted(
+    results.map(({ data, snapshot }) => rowsOf(snapshot, data.items)),
     compare,
   );
   // Responses have a size limit. Stop at the end of a truncated one, since its next item could sort first.
   const ends = results
     .filter(({ data }) => data.items && data.skip + data.items.length < Number(data.total))
-    .map(({ at }) => merged.findLastIndex((row) => row.at === at) + 1);
+    .map(({ snapshot }) => merged.findLastIndex((row) => row.snapshot === snapshot) + 1);
   const rows = merged.slice(0, Math.min(pageSize, ...ends));
   return {
     polls,
     rows,
     start: sum(results.map(({ data }) => data.skip)),
     total: sum(results.map(({ data }) => data.total)),
-    next: polls.map(({ data, target }, i) => (data?.skip ?? offset(i)) + rows.filter(({ at }) => at.api === target.api).length),
+    next: polls.map(({ data, target }, i) => (data?.skip ?? offset(i)) + rows.filter(({ snapshot }) => snapshot.api === target.api).length),
   };
 }
 
@@ -63,13 +63,13 @@ export function Pager({ page: { rows, start, total, next } }: { page: Page<unkno
     <p class="pager">
       {rows.length > 0 && (
         <span>
-          {count(start + 1)}–{count(end)} of {count(total)}
+          {formatCount(start + 1)}–{formatCount(end)} of {formatCount(total)}
         </span>
       )}
-      {visited.length > 0 && <a href={changed({ skip: visited.slice(0, -1).join("_") })}>Previous</a>}
+      {visited.length > 0 && <a href={urlWithQuery({ skip: visited.slice(0, -1).join("_") })}>Previous</a>}
       {end < total &&
         (Math.max(...next) <= maxSkip ? (
-          <a href={changed({ skip: [...new Set([...visited, next.join(".")])].join("_") })}>Next</a>
+          <a href={urlWithQuery({ skip: [...new Set([...visited, next.join(".")])].join("_") })}>Next</a>
         ) : (
           <span>Narrow the search to see more results.</span>
         ))}

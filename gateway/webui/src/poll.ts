@@ -1,13 +1,13 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import { asFailure, type Failure, sleep } from "./api";
+import { type ApiError, sleep, toApiError } from "./api";
 
 export interface Polled<T> {
   /** The last result. It is kept after a transient failure. */
   data?: T;
   /** When the result arrived, in Unix milliseconds. */
-  at?: number;
+  receivedAt?: number;
   /** Set if the last attempt failed. */
-  failure?: Failure;
+  failure?: ApiError;
 }
 
 export async function whenVisible(): Promise<void> {
@@ -17,30 +17,33 @@ export async function whenVisible(): Promise<void> {
 }
 
 /**
- * poll calls load repeatedly while the tab is visible, and returns a function that stops it. The
- * pause is in milliseconds. Polling stops on a permanent error, because every denied request adds
- * an entry to the audit log.
+ * poll calls load repeatedly while the tab is visible, and returns a function that stops it. It
+ * also stops on a permanent error, because every denied request adds an entry to the audit log.
  */
-export function poll<T>(load: () => Promise<T>, pause: number, setState: (update: (before: Polled<T>) => Polled<T>) => void): () => void {
+export function poll<T>(
+  load: () => Promise<T>,
+  intervalMs: number,
+  setState: (update: (before: Polled<T>) => Polled<T>) => void,
+): () => void {
   let active = true;
   async function run(): Promise<void> {
     while (active) {
-      const began = performance.now();
+      const startedAt = performance.now();
       try {
         const data = await load();
         if (active) {
-          setState(() => ({ data, at: Date.now() }));
+          setState(() => ({ data, receivedAt: Date.now() }));
         }
       } catch (error) {
-        const failure = asFailure(error);
+        const failure = toApiError(error);
         if (active) {
-          setState((before) => (failure.transient && failure.reason !== "moved" ? { ...before, failure } : { failure }));
+          setState((before) => (failure.isTransient && failure.reason !== "moved" ? { ...before, failure } : { failure }));
         }
-        if (!failure.transient) {
+        if (!failure.isTransient) {
           return;
         }
       }
-      await sleep(Math.max(pause, performance.now() - began)); // back off in case the server is throttling this principal
+      await sleep(Math.max(intervalMs, performance.now() - startedAt)); // back off in case the server is throttling this principal
       await whenVisible();
     }
   }
@@ -49,10 +52,10 @@ export function poll<T>(load: () => Promise<T>, pause: number, setState: (update
 }
 
 /** usePoll polls while the component is mounted, and restarts when the key changes. */
-export function usePoll<T>(load: () => Promise<T>, pause: number, key = ""): Polled<T> {
+export function usePoll<T>(load: () => Promise<T>, intervalMs: number, key = ""): Polled<T> {
   const [state, setState] = useState<Polled<T>>({});
   const latest = useRef(load);
   latest.current = load;
-  useEffect(() => poll(() => latest.current(), pause, setState), [key]);
+  useEffect(() => poll(() => latest.current(), intervalMs, setState), [key]);
   return state;
 }

@@ -2,36 +2,39 @@
 // a federation with one member.
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { type Api, reachable } from "./api";
-import { ClusterName, type Target, Unreachable, useTargets } from "./federation";
-import { duration, ms, second, sentence, timeOfDay } from "./format";
-import { Notice, withCode } from "./parts";
+import { type Api, proxiedClusters } from "./api";
+import { Notice, renderBackticks } from "./components";
+import { ClusterName, type QueryTarget, UnreachableNotice, useTargets } from "./federation";
+import { formatDuration, nsToMs, second, timeOfDay, toSentence } from "./format";
 import { poll, type Polled } from "./poll";
 import { type ReadResponse, Snapshot } from "./snapshot";
 
 /** ClusterPoll is the state of a query on one cluster. */
 export interface ClusterPoll<T> extends Polled<T | undefined> {
-  target: Target;
+  target: QueryTarget;
 }
 
-/** Result is one cluster's response. */
-export interface Result<T> {
+export interface ClusterResult<T> {
   data: T;
-  at: Snapshot;
+  snapshot: Snapshot;
   stale: boolean;
 }
 
 /** Row is a list item, with the snapshot needed to resolve its log times and session IDs. */
 export interface Row<T> {
   item: T;
-  at: Snapshot;
+  snapshot: Snapshot;
 }
 
 /**
  * useClusterPolls polls each cluster independently, so that a slow one does not delay the rest.
  * The key must change whenever load would send a different request.
  */
-export function useClusterPolls<T>(load: (api: Api, index: number) => Promise<T | undefined>, pause: number, key = ""): ClusterPoll<T>[] {
+export function useClusterPolls<T>(
+  load: (api: Api, index: number) => Promise<T | undefined>,
+  intervalMs: number,
+  key = "",
+): ClusterPoll<T>[] {
   const targets = useTargets();
   const [states, setStates] = useState(new Map<Api, Polled<T | undefined>>());
   useEffect(() => {
@@ -40,7 +43,7 @@ export function useClusterPolls<T>(load: (api: Api, index: number) => Promise<T 
         ? undefined
         : poll(
             () => load(api, i),
-            pause,
+            intervalMs,
             (update) => setStates((all) => new Map(all).set(api, update(all.get(api) ?? {}))),
           ),
     );
@@ -49,15 +52,15 @@ export function useClusterPolls<T>(load: (api: Api, index: number) => Promise<T 
   return targets.map((target) => ({ target, ...(!target.skipped && states.get(target.api)) }));
 }
 
-export const resultsOf = <T extends ReadResponse>(polls: ClusterPoll<T>[]): Result<T>[] =>
+export const resultsOf = <T extends ReadResponse>(polls: ClusterPoll<T>[]): ClusterResult<T>[] =>
   polls.flatMap(({ data, failure, target }) =>
-    data ? [{ data, at: new Snapshot(data, target.api), stale: Boolean(failure) || !data.readInfo?.linearizable }] : [],
+    data ? [{ data, snapshot: new Snapshot(data, target.api), stale: Boolean(failure) || !data.readInfo?.linearizable }] : [],
   );
 
-export const rowsOf = <T,>(at: Snapshot, items: T[] = []): Row<T>[] => items.map((item) => ({ item, at }));
+export const rowsOf = <T,>(snapshot: Snapshot, items: T[] = []): Row<T>[] => items.map((item) => ({ item, snapshot }));
 
-/** merge interleaves sorted lists. Unlike a sort, it always preserves the order within each list. */
-export function merge<T>(lists: T[][], compare: (a: T, b: T) => number): T[] {
+/** mergeSorted interleaves sorted lists. Unlike a sort, it always preserves the order within each list. */
+export function mergeSorted<T>(lists: T[][], compare: (a: T, b: T) => number): T[] {
   const merged: T[] = [];
   let queues = lists.filter((list) => list.length).map((list) => [...list]);
   while (queues.length) {
@@ -72,22 +75,22 @@ export const sum = (values: (number | string | undefined)[]) => values.reduce((t
 
 /** clusterColumn adds a Cluster column to a table in a federation. */
 export const clusterColumn = <T,>(name: (row: T) => string): Record<string, (row: T) => string> =>
-  reachable.value ? { Cluster: name } : {};
+  proxiedClusters.value ? { Cluster: name } : {};
 
-interface Props<T> {
-  from: ClusterPoll<T>[];
+interface ResultsProps<T> {
+  polls: ClusterPoll<T>[];
   /** complete is false if any cluster's response is missing. The view must not claim to be empty in that case. */
-  children: (results: Result<T>[], complete: boolean) => ComponentChildren;
+  children: (results: ClusterResult<T>[], complete: boolean) => ComponentChildren;
 }
 
 /** Results renders the responses received so far, below a notice for each one that is stale or missing. */
-export function Results<T extends ReadResponse>({ from, children }: Props<T>) {
+export function Results<T extends ReadResponse>({ polls, children }: ResultsProps<T>) {
   // Clusters that do not own the path respond with "moved", which only matters if all of them do.
-  const owners = from.filter(({ failure }) => failure?.reason !== "moved");
-  const results = resultsOf(from);
+  const owners = polls.filter(({ failure }) => failure?.reason !== "moved");
+  const results = resultsOf(polls);
   return (
     <>
-      {(owners.length ? owners : from).map((state) => (
+      {(owners.length ? owners : polls).map((state) => (
         <PollStatus key={state.target.name} {...state} />
       ))}
       {results.length > 0 && children(results, results.length === owners.length)}
@@ -95,16 +98,16 @@ export function Results<T extends ReadResponse>({ from, children }: Props<T>) {
   );
 }
 
-function PollStatus({ target, data, failure, at }: ClusterPoll<ReadResponse>) {
+function PollStatus({ target, data, failure, receivedAt }: ClusterPoll<ReadResponse>) {
   if (target.skipped) {
-    return <Unreachable member={target} />;
+    return <UnreachableNotice member={target} />;
   }
   const name = <ClusterName api={target.api} />;
   if (!data) {
     return failure ? (
       <Notice tone={failure.reason === "moved" ? "warn" : "bad"}>
         {name}
-        {withCode(sentence(failure.message))}
+        {renderBackticks(toSentence(failure.message))}
       </Notice>
     ) : (
       <p class="loading">{name}Loading…</p>
@@ -114,16 +117,16 @@ function PollStatus({ target, data, failure, at }: ClusterPoll<ReadResponse>) {
     return (
       <Notice tone="warn">
         {name}
-        <strong>Stale data.</strong> {sentence(failure.message)} Last updated at {timeOfDay(at!)}. Retrying…
+        <strong>Stale data.</strong> {toSentence(failure.message)} Last updated at {timeOfDay(receivedAt!)}. Retrying…
       </Notice>
     );
   }
-  const age = ms(data.readInfo?.stalenessNs);
+  const age = nsToMs(data.readInfo?.stalenessNs);
   return data.readInfo?.linearizable ? null : (
     <Notice tone="warn">
       {name}
       <strong>Stale data.</strong> No leader is reachable. Showing the last known state from {data.readInfo?.node}
-      {age > second && `, which is up to ${duration(age)} old`}.
+      {age > second && `, which is up to ${formatDuration(age)} old`}.
     </Notice>
   );
 }

@@ -12,26 +12,26 @@ export interface Route {
   query: Query;
 }
 
-function parse(): Route {
+function parseRoute(): Route {
   const [view, ...rest] = location.hash.replace(/^#\/?/, "").split("?");
   return { view, query: Object.fromEntries(new URLSearchParams(rest.join("?"))) };
 }
 
-export const route = new Store(parse());
-addEventListener("hashchange", () => route.set(parse()));
+export const route = new Store(parseRoute());
+addEventListener("hashchange", () => route.set(parseRoute()));
 
-/** address returns the URL for a view, omitting empty parameters. */
-export function address(view: string, query: Query = {}): string {
+/** viewUrl returns the URL for a view, omitting empty parameters. */
+export function viewUrl(view: string, query: Query = {}): string {
   const given = Object.entries(query).filter((entry): entry is [string, string] => Boolean(entry[1]));
   const text = new URLSearchParams(given).toString().replaceAll("%2F", "/");
   return `#/${view}${text && "?"}${text}`;
 }
 
-/** changed returns the current URL with updated parameters. It resets pagination unless skip is given. */
-export const changed = (query: Query) => address(route.value.view, { ...route.value.query, skip: "", ...query });
+/** urlWithQuery returns the current URL with updated parameters. It resets pagination unless skip is given. */
+export const urlWithQuery = (query: Query) => viewUrl(route.value.view, { ...route.value.query, skip: "", ...query });
 
-/** replace updates URL parameters without adding a browser history entry. */
-export function replace(query: Query): void {
-  history.replaceState(null, "", changed(query));
-  route.set(parse());
+/** replaceQuery updates URL parameters without adding a browser history entry. */
+export function replaceQuery(query: Query): void {
+  history.replaceState(null, "", urlWithQuery(query));
+  route.set(parseRoute());
 }

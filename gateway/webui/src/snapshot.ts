@@ -1,5 +1,5 @@
 import type { Api } from "./api";
-import { ms } from "./format";
+import { nsToMs } from "./format";
 import type * as v1 from "./v1";
 
 export interface ReadResponse {
@@ -24,35 +24,35 @@ export class Snapshot {
     return this.api.cluster;
   }
 
-  /** at converts a log time to Unix milliseconds. It returns 0 if the response has no clock information. */
-  at(logTime?: string): number {
-    const mark = this.info.clockMarks?.findLast((m) => ms(m.logTimeNs) < ms(logTime)) ?? this.info.clockMarks?.[0];
-    return mark ? ms(mark.wallTimeNs) + ms(logTime) - ms(mark.logTimeNs) : 0;
+  /** toWallTime converts a log time to Unix milliseconds. It returns 0 if the response has no clock information. */
+  toWallTime(logTime?: string): number {
+    const mark = this.info.clockMarks?.findLast((m) => nsToMs(m.logTimeNs) < nsToMs(logTime)) ?? this.info.clockMarks?.[0];
+    return mark ? nsToMs(mark.wallTimeNs) + nsToMs(logTime) - nsToMs(mark.logTimeNs) : 0;
   }
 
   get now(): number {
-    return this.at(this.info.nowNs);
+    return this.toWallTime(this.info.nowNs);
   }
 
   /** age returns the real time elapsed since a log time. This includes outages, when log time is paused. */
   age(logTime?: string): number {
-    return Math.max(-this.until(logTime), this.now - this.at(logTime));
+    return Math.max(-this.timeUntil(logTime), this.now - this.toWallTime(logTime));
   }
 
-  until(logTime?: string): number {
-    return ms(logTime) - ms(this.info.nowNs);
+  timeUntil(logTime?: string): number {
+    return nsToMs(logTime) - nsToMs(this.info.nowNs);
   }
 
   session(id?: string): v1.SessionInfoJson | undefined {
     return this.sessions.get(id);
   }
 
-  name(id?: string): string {
-    return nameOf(this.session(id) ?? { session: id });
+  clientName(id?: string): string {
+    return formatClientName(this.session(id) ?? { session: id });
   }
 }
 
-export function nameOf(s: { session?: string; label?: string; isLease?: boolean }): string {
+export function formatClientName(s: { session?: string; label?: string; isLease?: boolean }): string {
   if (!s.session) {
     return "a closed session";
   }

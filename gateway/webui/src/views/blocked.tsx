@@ -1,34 +1,34 @@
 // The default view, which lists blocked requests grouped by root cause.
 import type { Api } from "../api";
-import { command, count, counted, second } from "../format";
-import { Empty, Heading, PrefixFilter, prefixOf } from "../parts";
+import { EmptyState, Heading, normalizePrefix, PrefixFilter } from "../components";
+import { formatCommand, formatCount, pluralize, second } from "../format";
 import { Results, sum, useClusterPolls } from "../results";
-import { address, type ViewProps } from "../route";
-import { nothingBlocked, omittedRoots, type Root, rootKey, rootsOf, useWaitGraphs } from "../wait-graph";
-import { Tree } from "./tree";
+import { type ViewProps, viewUrl } from "../route";
+import { countOmittedRoots, noBlockedTitle, type RootBlocker, rootKey, rootsOf, useWaitGraphs } from "../wait-graph";
+import { WaitTree } from "./tree";
 
-export function Blocked({ query }: ViewProps) {
-  const prefix = prefixOf(query.prefix);
+export function BlockedView({ query }: ViewProps) {
+  const prefix = normalizePrefix(query.prefix);
   const polls = useWaitGraphs(prefix, 30);
   const counts = useCounts();
-  const tree = (root: Root) => <Tree key={rootKey(root)} at={root.at} lock={root.item} />;
+  const tree = (root: RootBlocker) => <WaitTree key={rootKey(root)} snapshot={root.snapshot} lock={root.item} />;
   return (
     <>
-      <Heading title="Blocked requests" line={command("waiters", query.prefix && prefix, { tree: true })} />
+      <Heading title="Blocked requests" line={formatCommand("waiters", query.prefix && prefix, { tree: true })} />
       <div class="filters">
         <PrefixFilter />
         {counts && <Totals {...counts} />}
       </div>
-      <Results from={polls}>
+      <Results polls={polls}>
         {(graphs, complete) => {
           const roots = rootsOf(graphs);
           const blocked = roots.filter(({ item }) => !item.longWaitExpected);
           const expected = roots.filter(({ item }) => item.longWaitExpected);
-          const omitted = omittedRoots(graphs);
+          const omitted = countOmittedRoots(graphs);
           return (
             <>
               {complete && !blocked.length && (
-                <Empty title={nothingBlocked(prefix)}>
+                <EmptyState title={noBlockedTitle(prefix)}>
                   {counts?.locks === 0 && !counts.hidden ? (
                     <>
                       No locks are in use. Run <code>lockstep demo</code> to generate sample traffic.
@@ -36,7 +36,7 @@ export function Blocked({ query }: ViewProps) {
                   ) : (
                     "Locks appear here when they block other clients."
                   )}
-                </Empty>
+                </EmptyState>
               )}
               {blocked.map(tree)}
               {expected.length > 0 && (
@@ -50,7 +50,7 @@ export function Blocked({ query }: ViewProps) {
               {expected.map(tree)}
               {omitted > 0 && (
                 <p>
-                  <a href={address("locks")}>{counted(omitted, "more contended lock")}</a>
+                  <a href={viewUrl("locks")}>{pluralize(omitted, "more contended lock")}</a>
                 </p>
               )}
             </>
@@ -94,14 +94,14 @@ const Totals = ({ locks, waiters, sessions, hidden }: Counts) =>
     <p class="totals">Showing only the locks you have permission to read.</p>
   ) : (
     <p class="totals">
-      <a href={address("locks")}>
-        <b>{count(locks)}</b> {locks === 1 ? "lock" : "locks"}
+      <a href={viewUrl("locks")}>
+        <b>{formatCount(locks)}</b> {locks === 1 ? "lock" : "locks"}
       </a>
-      <a href={address("graph")}>
-        <b>{count(waiters)}</b> waiting
+      <a href={viewUrl("graph")}>
+        <b>{formatCount(waiters)}</b> waiting
       </a>
-      <a href={address("sessions")}>
-        <b>{count(sessions)}</b> {sessions === 1 ? "session or lease" : "sessions and leases"}
+      <a href={viewUrl("sessions")}>
+        <b>{formatCount(sessions)}</b> {sessions === 1 ? "session or lease" : "sessions and leases"}
       </a>
     </p>
   );

@@ -1,35 +1,51 @@
-import { healthTone, type Status, useMembers, useTargets } from "../federation";
-import { command, count, counted, dateAndTime, day, duration, ms, second, sentence, size, timeOfDay } from "../format";
-import { Badge, Command, Heading, Notice, withCode } from "../parts";
+import { Badge, CopyableCommand, Heading, Notice, renderBackticks } from "../components";
+import { healthTone, type PolledStatus, useMembers, useTargets } from "../federation";
+import {
+  dateAndTime,
+  day,
+  formatBytes,
+  formatCommand,
+  formatCount,
+  formatDuration,
+  nsToMs,
+  pluralize,
+  second,
+  timeOfDay,
+  toSentence,
+} from "../format";
 import type * as v1 from "../v1";
 
-export function Cluster() {
+export function ClusterView() {
   const members = useMembers();
   const targets = useTargets();
   return (
     <>
-      <Heading title={members.length > 1 ? "Clusters" : `Cluster ${members[0].name}`} line={command("status")} listing={false} />
+      <Heading
+        title={members.length > 1 ? "Clusters" : `Cluster ${members[0].name}`}
+        line={formatCommand("status")}
+        supportsStale={false}
+      />
       {targets.map(({ name, status }) => (
         <section key={name} class="cluster">
           {members.length > 1 && <h2>Cluster {name}</h2>}
-          <Nodes {...status} />
+          <ClusterStatus {...status} />
         </section>
       ))}
       <div class="advice">
         <p class="muted">To collect diagnostics for a bug report, run this command as an operator. Secrets are excluded.</p>
-        <Command line={command("report")} />
+        <CopyableCommand line={formatCommand("report")} />
       </div>
     </>
   );
 }
 
-function Nodes({ data, failure, at }: Status) {
+function ClusterStatus({ data, failure, receivedAt }: PolledStatus) {
   return (
     <>
       {failure && (
         <Notice tone="bad">
           {data && <strong>Stale data. </strong>}
-          {sentence(failure.message)} {at && `Last updated at ${timeOfDay(at)}.`}
+          {toSentence(failure.message)} {receivedAt && `Last updated at ${timeOfDay(receivedAt)}.`}
         </Notice>
       )}
       {!data && !failure && <p class="loading">Loading…</p>}
@@ -42,9 +58,9 @@ function Nodes({ data, failure, at }: Status) {
         <Notice tone={p.severity === "warning" ? "warn" : "bad"}>
           <strong>
             {p.severity === "critical" && `${data.health}: `}
-            {withCode(sentence(p.message))}
+            {renderBackticks(toSentence(p.message))}
           </strong>
-          {p.advice && <p>{withCode(sentence(p.advice))}</p>}
+          {p.advice && <p>{renderBackticks(toSentence(p.advice))}</p>}
         </Notice>
       ))}
       {data && (
@@ -54,7 +70,7 @@ function Nodes({ data, failure, at }: Status) {
       )}
       <div class="nodes">
         {data?.nodes?.map((node) => (
-          <Node
+          <NodeCard
             key={node.member?.node}
             node={node}
             leader={data.leader}
@@ -72,16 +88,16 @@ interface NodeProps {
   failure?: v1.HealthProblemJson;
 }
 
-const Node = ({ node, leader, failure }: NodeProps) => (
+const NodeCard = ({ node, leader, failure }: NodeProps) => (
   <article class="card">
     <p class="title">
-      {node.member?.node} <Role node={node} leader={leader} failure={failure} />
+      {node.member?.node} <RoleBadge node={node} leader={leader} failure={failure} />
     </p>
     <p class="muted">{node.member?.address}</p>
-    {node.problem && <p>{withCode(sentence(node.problem))}</p>}
+    {node.problem && <p>{renderBackticks(toSentence(node.problem))}</p>}
     {node.status && (
       <dl>
-        {Object.entries(factsOf(node.status)).map(
+        {Object.entries(nodeDetails(node.status)).map(
           ([name, value]) =>
             value && (
               <div>
@@ -95,7 +111,7 @@ const Node = ({ node, leader, failure }: NodeProps) => (
   </article>
 );
 
-function Role({ node: { member, status }, leader, failure }: NodeProps) {
+function RoleBadge({ node: { member, status }, leader, failure }: NodeProps) {
   if (!status) return <Badge tone="bad">unreachable</Badge>;
   if (failure) return <Badge tone="bad">{failure.code?.replaceAll("_", " ")}</Badge>;
   if (member?.node === leader) return <Badge tone="good">leader</Badge>;
@@ -103,16 +119,16 @@ function Role({ node: { member, status }, leader, failure }: NodeProps) {
   return <Badge>{member?.voter ? "follower" : "replica"}</Badge>;
 }
 
-function factsOf(s: v1.StatusJson) {
+function nodeDetails(s: v1.StatusJson) {
   const expires = Number(s.certificates?.validUntilS ?? 0) * second;
   const days = Math.floor((expires - Date.now()) / day);
   return {
-    Lag: s.lagTimeNs ? `no contact for ${duration(ms(s.lagTimeNs))}` : counted(s.lagEntries, "entry", "entries"),
-    Disk: s.diskFreeBytes && `${size(Number(s.diskFreeBytes))} free`,
-    Certificate: expires > 0 && <span title={dateAndTime(expires)}>{days < 0 ? "expired" : `${counted(days, "day")} left`}</span>,
-    "Last backup": s.backups && (s.backups.lastUnixNs ? dateAndTime(ms(s.backups.lastUnixNs)) : "none yet"),
-    Connections: !s.countsHidden && count(s.clients),
-    Uptime: duration(ms(s.uptimeNs)),
+    Lag: s.lagTimeNs ? `no contact for ${formatDuration(nsToMs(s.lagTimeNs))}` : pluralize(s.lagEntries, "entry", "entries"),
+    Disk: s.diskFreeBytes && `${formatBytes(Number(s.diskFreeBytes))} free`,
+    Certificate: expires > 0 && <span title={dateAndTime(expires)}>{days < 0 ? "expired" : `${pluralize(days, "day")} left`}</span>,
+    "Last backup": s.backups && (s.backups.lastUnixNs ? dateAndTime(nsToMs(s.backups.lastUnixNs)) : "none yet"),
+    Connections: !s.countsHidden && formatCount(s.clients),
+    Uptime: formatDuration(nsToMs(s.uptimeNs)),
     Version: s.version,
   };
 }

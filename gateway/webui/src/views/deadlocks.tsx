@@ -1,48 +1,48 @@
-import { command, counted, second } from "../format";
-import { Age, Badge, ClusterBadge, Empty, Heading, Path } from "../parts";
-import { merge, Results, rowsOf, useClusterPolls } from "../results";
-import { nameOf, type Snapshot } from "../snapshot";
+import { Age, Badge, ClusterBadge, EmptyState, Heading, LockLink } from "../components";
+import { formatCommand, pluralize, second } from "../format";
+import { mergeSorted, Results, rowsOf, useClusterPolls } from "../results";
+import { formatClientName, type Snapshot } from "../snapshot";
 import type * as v1 from "../v1";
 import { loadWaitGraph, rootKey, rootsOf } from "../wait-graph";
 import { arrowsOf, lockBox } from "./arrows";
-import { type Arrow, type Box, Drawing } from "./drawing";
+import { type Arrow, type Box, GraphDrawing } from "./drawing";
 
-export function Deadlocks() {
+export function DeadlocksView() {
   const polls = useClusterPolls(async (api) => {
     const { deadlockList } = await api.read("LockService/ListDeadlocks", {});
     return { ...(await loadWaitGraph(api, "/", 8)), resolved: deadlockList?.deadlocks?.toReversed() };
   }, 2 * second);
   return (
     <>
-      <Heading title="Deadlocks" line={command("deadlocks")} />
-      <Results from={polls}>
+      <Heading title="Deadlocks" line={formatCommand("deadlocks")} />
+      <Results polls={polls}>
         {(results, complete) => {
           const active = rootsOf(results).filter(({ item }) => item.inDeadlock);
-          const resolved = merge(
-            results.map(({ data, at }) => rowsOf(at, data.resolved)),
-            (a, b) => a.at.age(a.item.timeNs) - b.at.age(b.item.timeNs),
+          const resolved = mergeSorted(
+            results.map(({ data, snapshot }) => rowsOf(snapshot, data.resolved)),
+            (a, b) => a.snapshot.age(a.item.timeNs) - b.snapshot.age(b.item.timeNs),
           );
           return (
             <>
               {active.map((root) => (
                 <article key={rootKey(root)} class="card tree" data-deadlock>
                   <p>
-                    <ClusterBadge at={root.at} /> <Badge tone="bad">active</Badge> These clients are blocked until a request times out or is
-                    canceled, or you release a lock such as <Path path={root.item.path} />.
+                    <ClusterBadge snapshot={root.snapshot} /> <Badge tone="bad">active</Badge> These clients are blocked until a request
+                    times out or is canceled, or you release a lock such as <LockLink path={root.item.path} />.
                   </p>
-                  <Drawing arrows={arrowsOf(root.at, root.item)} direction="LR" />
+                  <GraphDrawing arrows={arrowsOf(root.snapshot, root.item)} direction="LR" />
                 </article>
               ))}
               {complete && !active.length && !resolved.length && (
-                <Empty title="No recent deadlocks">A deadlock occurs when clients wait for each other's locks.</Empty>
+                <EmptyState title="No recent deadlocks">A deadlock occurs when clients wait for each other's locks.</EmptyState>
               )}
               {resolved.length > 0 && (
                 <h2>
                   Resolved automatically <small>To avoid deadlocks, acquire locks in a consistent order or in a single request.</small>
                 </h2>
               )}
-              {resolved.map(({ item, at }) => (
-                <Resolved key={JSON.stringify([at.cluster, item.position])} at={at} deadlock={item} />
+              {resolved.map(({ item, snapshot }) => (
+                <ResolvedDeadlock key={JSON.stringify([snapshot.cluster, item.position])} snapshot={snapshot} deadlock={item} />
               ))}
             </>
           );
@@ -52,14 +52,20 @@ export function Deadlocks() {
   );
 }
 
-function Resolved({ at, deadlock: { links = [], cycleLength: length = 0, timeNs } }: { at: Snapshot; deadlock: v1.DeadlockJson }) {
+function ResolvedDeadlock({
+  snapshot,
+  deadlock: { links = [], cycleLength: length = 0, timeNs },
+}: {
+  snapshot: Snapshot;
+  deadlock: v1.DeadlockJson;
+}) {
   const clients = links.map((link, i): Box => ({
     id: `client ${i}`,
     kind: "client",
-    name: nameOf(link),
-    mark: i ? undefined : "rejected",
+    name: formatClientName(link),
+    caption: i ? undefined : "rejected",
   }));
-  const rest: Box = { id: "more", kind: "more", name: counted(length - links.length, "other") };
+  const rest: Box = { id: "more", kind: "more", name: pluralize(length - links.length, "other") };
   const last = length > links.length ? rest : clients[0];
   const arrows = links.flatMap((link, i): Arrow[] => [
     { from: clients[i], to: lockBox(link.path), label: "requested" },
@@ -68,10 +74,10 @@ function Resolved({ at, deadlock: { links = [], cycleLength: length = 0, timeNs 
   return (
     <article class="card">
       <p>
-        <ClusterBadge at={at} /> The request from <bdi class="client">{clients[0].name}</bdi> for <Path path={links[0].path} /> was rejected{" "}
-        <Age at={at} since={timeNs} /> ago to break the cycle.
+        <ClusterBadge snapshot={snapshot} /> The request from <bdi class="client">{clients[0].name}</bdi> for{" "}
+        <LockLink path={links[0].path} /> was rejected <Age snapshot={snapshot} since={timeNs} /> ago to break the cycle.
       </p>
-      <Drawing arrows={arrows} direction="LR" />
+      <GraphDrawing arrows={arrows} direction="LR" />
     </article>
   );
 }

@@ -1,21 +1,21 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
 import type { Api } from "../api";
-import { ClusterName, Unreachable, useTargets } from "../federation";
-import { Feed, maxEvents } from "../feed";
-import { command, modeOf, ms, sentence, timeOfDay, words } from "../format";
-import { Badge, Empty, Heading, Notice, Path, PrefixFilter, prefixOf, Table } from "../parts";
+import { Badge, EmptyState, Heading, LockLink, normalizePrefix, Notice, PrefixFilter, Table } from "../components";
+import { ClusterName, UnreachableNotice, useTargets } from "../federation";
+import { EventFeed, maxEvents } from "../feed";
+import { formatCommand, formatEnum, formatMode, nsToMs, timeOfDay, toSentence } from "../format";
 import { usePoll } from "../poll";
-import { clusterColumn, merge } from "../results";
+import { clusterColumn, mergeSorted } from "../results";
 import type { ViewProps } from "../route";
-import { nameOf } from "../snapshot";
+import { formatClientName } from "../snapshot";
 import type * as v1 from "../v1";
 
 type ClusterEvent = v1.EventJson & { source: string };
 
-export function Events({ query }: ViewProps) {
-  const prefix = prefixOf(query.prefix);
+export function EventsView({ query }: ViewProps) {
+  const prefix = normalizePrefix(query.prefix);
   const targets = useTargets();
-  const running = useMemo(() => new Set<Feed>(), []);
+  const running = useMemo(() => new Set<EventFeed>(), []);
   const [paused, setPaused] = useState<ClusterEvent[]>();
   useEffect(() => setPaused(undefined), [prefix]);
   usePoll(async () => {}, 400); // render at a fixed rate, no matter how fast events arrive
@@ -25,31 +25,31 @@ export function Events({ query }: ViewProps) {
   const events = paused ?? latestEvents(feeds);
   return (
     <>
-      <Heading title="Live events" line={command("watch", prefix)} listing={false} />
+      <Heading title="Live events" line={formatCommand("watch", prefix)} supportsStale={false} />
       <div class="filters">
         <PrefixFilter />
         <button onClick={() => setPaused(paused ? undefined : events)}>{paused ? "Resume" : "Pause"}</button>
-        <p class="totals">{paused ? <Badge>paused</Badge> : <State feeds={relevant} />}</p>
+        <p class="totals">{paused ? <Badge>paused</Badge> : <FeedStateBadge feeds={relevant} />}</p>
       </div>
       {targets.map((target) =>
         target.skipped ? (
-          <Unreachable key={target.name} member={target} />
+          <UnreachableNotice key={target.name} member={target} />
         ) : (
-          <Subscription key={target.api} api={target.api} prefix={prefix} running={running} />
+          <FeedSubscription key={target.api} api={target.api} prefix={prefix} running={running} />
         ),
       )}
-      {relevant.map(({ api, failure, gap }) => (
+      {relevant.map(({ api, failure, lastGapAt }) => (
         <>
           {failure && (
             <Notice tone="warn">
               <ClusterName api={api} />
-              {sentence(failure.message)} {failure.transient && "Retrying…"}
+              {toSentence(failure.message)} {failure.isTransient && "Retrying…"}
             </Notice>
           )}
-          {gap && (
+          {lastGapAt && (
             <p class="muted">
               <ClusterName api={api} />
-              Some events before {timeOfDay(gap)} were skipped.
+              Some events before {timeOfDay(lastGapAt)} were skipped.
             </p>
           )}
         </>
@@ -57,16 +57,18 @@ export function Events({ query }: ViewProps) {
       {events.length ? (
         <EventTable events={events} />
       ) : (
-        <Empty title={`No events yet${prefix === "/" ? "" : ` under ${prefix}`}`}>Events appear here as they happen, newest first.</Empty>
+        <EmptyState title={`No events yet${prefix === "/" ? "" : ` under ${prefix}`}`}>
+          Events appear here as they happen, newest first.
+        </EmptyState>
       )}
     </>
   );
 }
 
-/** Subscription keeps a feed in the running set for as long as it is mounted. */
-function Subscription({ api, prefix, running }: { api: Api; prefix: string; running: Set<Feed> }) {
+/** FeedSubscription keeps a feed in the running set for as long as it is mounted. */
+function FeedSubscription({ api, prefix, running }: { api: Api; prefix: string; running: Set<EventFeed> }) {
   useEffect(() => {
-    const feed = new Feed(api, prefix);
+    const feed = new EventFeed(api, prefix);
     running.add(feed);
     void feed.run();
     return () => {
@@ -77,29 +79,29 @@ function Subscription({ api, prefix, running }: { api: Api; prefix: string; runn
   return null;
 }
 
-function latestEvents(feeds: Feed[]): ClusterEvent[] {
+function latestEvents(feeds: EventFeed[]): ClusterEvent[] {
   const lists = feeds.map((feed) => feed.events.map((event) => ({ ...event, source: feed.api.cluster })));
-  return merge(lists, (a, b) => ms(b.wallTimeNs) - ms(a.wallTimeNs)).slice(0, maxEvents);
+  return mergeSorted(lists, (a, b) => nsToMs(b.wallTimeNs) - nsToMs(a.wallTimeNs)).slice(0, maxEvents);
 }
 
-function State({ feeds }: { feeds: Feed[] }) {
+function FeedStateBadge({ feeds }: { feeds: EventFeed[] }) {
   if (feeds.some((feed) => feed.failure)) return <Badge tone="bad">interrupted</Badge>;
-  return feeds.length && feeds.every((feed) => feed.live) ? <Badge tone="good">live</Badge> : <Badge>connecting</Badge>;
+  return feeds.length && feeds.every((feed) => feed.isLive) ? <Badge tone="good">live</Badge> : <Badge>connecting</Badge>;
 }
 
-const ordinaryEnds: (v1.EndReasonJson | undefined)[] = [
+const normalEndReasons: (v1.EndReasonJson | undefined)[] = [
   undefined,
   "END_REASON_RELEASED",
   "END_REASON_SESSION_ENDED",
   "END_REASON_CANCELLED",
 ];
 
-function Kind({ event: { kind, reason } }: { event: v1.EventJson }) {
+function EventKindLabel({ event: { kind, reason } }: { event: v1.EventJson }) {
   const text =
     kind === "EVENT_KIND_GRANT_ENDED" && reason === "END_REASON_RELEASED"
       ? "released"
-      : [kind, reason].filter(Boolean).map(words).join(": ");
-  return ordinaryEnds.includes(reason) ? <>{text}</> : <Badge tone="warn">{text}</Badge>;
+      : [kind, reason].filter(Boolean).map(formatEnum).join(": ");
+  return normalEndReasons.includes(reason) ? <>{text}</> : <Badge tone="warn">{text}</Badge>;
 }
 
 const EventTable = ({ events }: { events: ClusterEvent[] }) => (
@@ -108,12 +110,12 @@ const EventTable = ({ events }: { events: ClusterEvent[] }) => (
       rows={events}
       keyOf={(event) => `${event.source} ${event.position?.index}.${event.position?.ordinal}`}
       columns={{
-        Time: (event) => event.wallTimeNs && timeOfDay(ms(event.wallTimeNs)),
-        Event: (event) => <Kind event={event} />,
-        Lock: (event) => event.path && <Path path={event.path} />,
+        Time: (event) => event.wallTimeNs && timeOfDay(nsToMs(event.wallTimeNs)),
+        Event: (event) => <EventKindLabel event={event} />,
+        Lock: (event) => event.path && <LockLink path={event.path} />,
         ...clusterColumn((event: ClusterEvent) => event.source),
-        Client: (event) => event.session && nameOf(event),
-        Mode: (event) => event.mode && modeOf(event),
+        Client: (event) => event.session && formatClientName(event),
+        Mode: (event) => event.mode && formatMode(event),
         Token: (event) => event.token,
       }}
     />

@@ -1,20 +1,20 @@
 // The lock detail view. Its descriptions come from the server and match `lockstep explain`.
 import { useState } from "preact/hooks";
 import type { Api } from "../api";
-import { command, counted, fromBase64, modeOf, second, sentence } from "../format";
+import { Age, ClientLink, ClusterBadge, CopyableCommand, GrantBadges, Heading, JobLink, LockLink, Notice } from "../components";
+import { formatCommand, formatMode, fromBase64, pluralize, second, toSentence } from "../format";
 import { lockTitle } from "../names";
-import { Age, Client, ClusterBadge, Command, GrantBadges, Heading, JobLink, Notice, Path } from "../parts";
 import { usePoll } from "../poll";
-import { type Result, Results, useClusterPolls } from "../results";
-import { address, type ViewProps } from "../route";
+import { type ClusterResult, Results, useClusterPolls } from "../results";
+import { type ViewProps, viewUrl } from "../route";
 import { Snapshot } from "../snapshot";
 import type * as v1 from "../v1";
 import { loadWaitGraph } from "../wait-graph";
-import { actionLabel, Confirmation, type Revocation } from "./revoke";
+import { actionLabel, type Revocation, RevokeDialog } from "./revoke";
 import { Timeline } from "./timeline";
-import { Tree } from "./tree";
+import { WaitTree } from "./tree";
 
-export function Lock({ query: { path = "" } }: ViewProps) {
+export function LockView({ query: { path = "" } }: ViewProps) {
   const [revocation, setRevocation] = useState<Revocation>();
   const [outcome, setOutcome] = useState("");
   const load = async (api: Api) => (await api.read("LockService/Explain", { path, describe: true, limit: 20 })).explanation;
@@ -25,83 +25,91 @@ export function Lock({ query: { path = "" } }: ViewProps) {
   }
   return (
     <>
-      <Heading title={lockTitle(path)} line={command("explain", path)} />
+      <Heading title={lockTitle(path)} line={formatCommand("explain", path)} />
       {outcome && <Notice tone="good">{outcome}</Notice>}
-      <Results from={polls}>
-        {(results) => results.map((result) => <Details key={result.at.cluster} {...result} path={path} onRevoke={setRevocation} />)}
+      <Results polls={polls}>
+        {(results) =>
+          results.map((result) => <LockDetails key={result.snapshot.cluster} {...result} path={path} onRevoke={setRevocation} />)
+        }
       </Results>
-      {revocation && <Confirmation {...revocation} onClose={close} />}
+      {revocation && <RevokeDialog {...revocation} onClose={close} />}
     </>
   );
 }
 
-interface DetailsProps extends Result<v1.ExplanationJson> {
+interface DetailsProps extends ClusterResult<v1.ExplanationJson> {
   path: string;
   onRevoke: (revocation: Revocation) => void;
 }
 
-function Details({ data, at, stale, path, onRevoke }: DetailsProps) {
+function LockDetails({ data, snapshot, stale, path, onRevoke }: DetailsProps) {
   const { summary, holders, advice } = data.description ?? {};
   const waitsFor = holders?.find((holder) => holder.waitsFor)?.waitsFor;
   return (
     <>
       <p class="summary">
-        {summary} <ClusterBadge at={at} />
+        {summary} <ClusterBadge snapshot={snapshot} />
       </p>
       {holders && <h2>Held by</h2>}
       {holders?.map((holder) => (
-        <Holder key={holder.grant?.token} at={at} of={data} holder={holder} onRevoke={stale ? undefined : onRevoke} />
+        <HolderCard
+          key={holder.grant?.token}
+          snapshot={snapshot}
+          explanation={data}
+          holder={holder}
+          onRevoke={stale ? undefined : onRevoke}
+        />
       ))}
-      <MoreHolders of={data} />
-      {data.waiters && <Queue of={data} />}
-      {(data.waiters || waitsFor) && <Chain key={waitsFor} api={at.api} path={waitsFor ?? path} always={Boolean(waitsFor)} />}
-      <Timeline at={at} path={path} lock={data.lock ?? {}} />
-      {at.cluster && (
+      <MoreHolders explanation={data} />
+      {data.waiters && <WaitQueue explanation={data} />}
+      {(data.waiters || waitsFor) && <WaitChain key={waitsFor} api={snapshot.api} path={waitsFor ?? path} always={Boolean(waitsFor)} />}
+      <Timeline snapshot={snapshot} path={path} lock={data.lock ?? {}} />
+      {snapshot.cluster && (
         <p class="muted">
-          The timeline covers only cluster {at.cluster}. If the lock has moved, run <code>lockstep history</code> to see all previous
+          The timeline covers only cluster {snapshot.cluster}. If the lock has moved, run <code>lockstep history</code> to see all previous
           holders.
         </p>
       )}
-      {data.lock?.value && <Value value={data.lock.value} />}
-      {advice && <Advice advice={advice} />}
+      {data.lock?.value && <LockValue value={data.lock.value} />}
+      {advice && <RelatedCommands advice={advice} />}
       <p class="pager">
-        <a href={address("graph", { prefix: waitsFor ?? path })}>Wait graph</a>
-        <a href={address("events", { prefix: path })}>Live events</a>
+        <a href={viewUrl("graph", { prefix: waitsFor ?? path })}>Wait graph</a>
+        <a href={viewUrl("events", { prefix: path })}>Live events</a>
       </p>
     </>
   );
 }
 
 interface HolderProps {
-  at: Snapshot;
-  of: v1.ExplanationJson;
+  snapshot: Snapshot;
+  explanation: v1.ExplanationJson;
   holder: v1.Description_HolderJson;
   /** Undefined while the data is stale, which disables the buttons. */
   onRevoke?: (revocation: Revocation) => void;
 }
 
-function Holder({ at, of, holder, onRevoke }: HolderProps) {
+function HolderCard({ snapshot, explanation, holder, onRevoke }: HolderProps) {
   const { grant = {}, waitsFor } = holder;
-  const session = at.session(grant.session);
-  const choose = (now: boolean) => () => onRevoke?.({ at, holder, now });
+  const session = snapshot.session(grant.session);
+  const choose = (immediate: boolean) => () => onRevoke?.({ snapshot, holder, immediate });
   const facts = {
-    Lock: grant.path !== of.lock?.path && <Path path={grant.path} />,
-    "Held for": <Age at={at} since={grant.grantedAtNs} />,
-    Mode: modeOf(grant),
+    Lock: grant.path !== explanation.lock?.path && <LockLink path={grant.path} />,
+    "Held for": <Age snapshot={snapshot} since={grant.grantedAtNs} />,
+    Mode: formatMode(grant),
     Token: grant.token,
     [session?.isLease ? "Lease" : "Session"]: grant.session,
     Principal: session?.principal,
     Address: session?.address,
     Link: grant.link && <JobLink link={grant.link} />,
     Trace: grant.traceId && <code>{grant.traceId}</code>,
-    "Waiting for": waitsFor && <Path path={waitsFor} />,
+    "Waiting for": waitsFor && <LockLink path={waitsFor} />,
   };
   return (
     <article class="card holder">
       <div class="root">
         <p class="title">
-          <Client at={at} session={grant.session} />
-          <GrantBadges at={at} grant={grant} />
+          <ClientLink snapshot={snapshot} session={grant.session} />
+          <GrantBadges snapshot={snapshot} grant={grant} />
         </p>
         {holder.mayRevoke && (
           <div class="actions">
@@ -136,13 +144,13 @@ function Holder({ at, of, holder, onRevoke }: HolderProps) {
   );
 }
 
-function MoreHolders({ of: { description, lock = {} } }: { of: v1.ExplanationJson }) {
+function MoreHolders({ explanation: { description, lock = {} } }: { explanation: v1.ExplanationJson }) {
   const more = (lock.holders?.length ?? 0) + (lock.omittedHolders ?? 0) - (description?.holders?.length ?? 0);
   return (
     more > 0 && (
       <div class="heading">
-        <p>And {counted(more, "more holder")}.</p>
-        <Command line={command("locks", lock.path)} />
+        <p>And {pluralize(more, "more holder")}.</p>
+        <CopyableCommand line={formatCommand("locks", lock.path)} />
       </div>
     )
   );
@@ -150,13 +158,13 @@ function MoreHolders({ of: { description, lock = {} } }: { of: v1.ExplanationJso
 
 const maxReasons = 3;
 
-function Queue({ of: { description = {}, lock = {} } }: { of: v1.ExplanationJson }) {
+function WaitQueue({ explanation: { description = {}, lock = {} } }: { explanation: v1.ExplanationJson }) {
   const { requests = [] } = description;
   const more = (lock.waiters ?? 0) - requests.length;
   return (
     <>
       <h2>
-        Queue <small>{sentence(description.queueOrder)}</small>
+        Queue <small>{toSentence(description.queueOrder)}</small>
       </h2>
       <ol class="card queue">
         {requests.map((request) => (
@@ -173,16 +181,16 @@ function Queue({ of: { description = {}, lock = {} } }: { of: v1.ExplanationJson
       </ol>
       {more > 0 && (
         <div class="heading">
-          <p>{counted(more, "more request is", "more requests are")} waiting.</p>
-          <Command line={command("waiters", lock.path)} />
+          <p>{pluralize(more, "more request is", "more requests are")} waiting.</p>
+          <CopyableCommand line={formatCommand("waiters", lock.path)} />
         </div>
       )}
     </>
   );
 }
 
-/** Chain shows the wait tree that contains a lock. A tree that only repeats the queue is omitted unless always is set. */
-function Chain({ api, path, always }: { api: Api; path: string; always: boolean }) {
+/** WaitChain shows the wait tree that contains a lock. A tree that only repeats the queue is omitted unless always is set. */
+function WaitChain({ api, path, always }: { api: Api; path: string; always: boolean }) {
   const graph = usePoll(() => loadWaitGraph(api, path, 1), 2 * second, path).data ?? {};
   const root = graph.roots?.[0];
   if (!root?.requests?.some((request) => always || request.heldLocks)) {
@@ -193,13 +201,13 @@ function Chain({ api, path, always }: { api: Api; path: string; always: boolean 
       <h2>
         Wait chain <small>{root.inDeadlock ? "These requests are deadlocked." : "The root blocker is at the top."}</small>
       </h2>
-      <Tree at={new Snapshot(graph, api)} lock={root} />
+      <WaitTree snapshot={new Snapshot(graph, api)} lock={root} />
     </>
   );
 }
 
-/** Value is collapsed by default, because a Redis key's value is the secret used to release the lock. */
-const Value = ({ value }: { value: v1.ValueJson }) => (
+/** LockValue is collapsed by default, because a Redis key's value is the secret used to release the lock. */
+const LockValue = ({ value }: { value: v1.ValueJson }) => (
   <details class="card">
     <summary>Value, version {value.version}</summary>
     <div class="value">
@@ -212,13 +220,13 @@ const Value = ({ value }: { value: v1.ValueJson }) => (
   </details>
 );
 
-const Advice = ({ advice }: { advice: v1.AdviceJson[] }) => (
+const RelatedCommands = ({ advice }: { advice: v1.AdviceJson[] }) => (
   <details class="card">
     <summary>Related CLI commands</summary>
     {advice.map((a) => (
       <div class="advice">
-        <p>{sentence(a.effect)}</p>
-        <Command line={a.command ?? ""} />
+        <p>{toSentence(a.effect)}</p>
+        <CopyableCommand line={a.command ?? ""} />
       </div>
     ))}
   </details>

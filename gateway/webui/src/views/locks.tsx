@@ -1,55 +1,56 @@
 import type { Api } from "../api";
-import { command, compareText, count, modeOf, second } from "../format";
+import { Age, Badge, ClientLink, EmptyState, FilterInput, Heading, LockLink, QuerySelect, Table, validOptionKey } from "../components";
+import { compareText, formatCommand, formatCount, formatMode, second } from "../format";
 import { Pager, pageSize, usePage } from "../paging";
-import { Age, Badge, Choice, chosen, Client, Empty, Filter, Heading, Path, Table } from "../parts";
 import { clusterColumn, Results, type Row } from "../results";
-import { address, changed, type ViewProps } from "../route";
+import { urlWithQuery, type ViewProps, viewUrl } from "../route";
 import type * as v1 from "../v1";
 
 type LockRow = Row<v1.LockJson>;
 
 // Clusters are polled at different moments, so comparing ages instead of start times would make rows jump.
-const heldSince = ({ item, at }: LockRow) => (item.holders ? at.at(item.holders[0].grantedAtNs) : Number.MAX_VALUE);
-const rejected = ({ item }: LockRow) => Number(item.attempts?.rejected ?? 0);
+const heldSince = ({ item, snapshot }: LockRow) => (item.holders ? snapshot.toWallTime(item.holders[0].grantedAtNs) : Number.MAX_VALUE);
+const rejectedCount = ({ item }: LockRow) => Number(item.attempts?.rejected ?? 0);
 const byPath = (a: LockRow, b: LockRow) => compareText(a.item.path, b.item.path);
 const byAge = (a: LockRow, b: LockRow) => heldSince(a) - heldSince(b) || byPath(a, b);
-const byWaiters = (a: LockRow, b: LockRow) => (b.item.waiters ?? 0) - (a.item.waiters ?? 0) || rejected(b) - rejected(a) || byAge(a, b);
+const byWaiters = (a: LockRow, b: LockRow) =>
+  (b.item.waiters ?? 0) - (a.item.waiters ?? 0) || rejectedCount(b) - rejectedCount(a) || byAge(a, b);
 
-const orders = {
+const sortOrders = {
   waiters: { label: "Most waiters", order: "ORDER_WAITERS", compare: byWaiters },
   age: { label: "Held longest", order: "ORDER_AGE", compare: byAge },
   path: { label: "Path", order: "ORDER_UNSPECIFIED", compare: byPath },
 } as const;
 
-export function Locks({ query }: ViewProps) {
+export function LocksView({ query }: ViewProps) {
   const { search: path, client, host, session } = query;
-  const sort = chosen(orders, query.sort);
-  const search = { path, client, host, session, order: orders[sort].order };
+  const sort = validOptionKey(sortOrders, query.sort);
+  const search = { path, client, host, session, order: sortOrders[sort].order };
   async function load(api: Api, skip: number) {
     const { lockList } = await api.read("LockService/ListLocks", { prefix: "/", limit: pageSize, search: { ...search, skip } });
     return { ...lockList, items: lockList?.locks };
   }
-  const page = usePage(load, orders[sort].compare, 3 * second, JSON.stringify(search));
+  const page = usePage(load, sortOrders[sort].compare, 3 * second, JSON.stringify(search));
   return (
     <>
-      <Heading title="Locks" line={command("locks", "", { search: path, client, host, session, sort })} />
+      <Heading title="Locks" line={formatCommand("locks", "", { search: path, client, host, session, sort })} />
       <div class="filters">
-        <Filter name="search" label="Name" hint="path or Redis key" />
-        <Filter name="client" label="Client" hint="label or principal" />
-        <Filter name="host" label="Host" hint="name or address" />
-        <Choice name="sort" label="Sort by" value={sort} of={orders} />
+        <FilterInput name="search" label="Name" hint="path or Redis key" />
+        <FilterInput name="client" label="Client" hint="label or principal" />
+        <FilterInput name="host" label="Host" hint="name or address" />
+        <QuerySelect name="sort" label="Sort by" value={sort} options={sortOrders} />
       </div>
       {session && (
         <p>
-          Showing locks held or requested by session {session}. <a href={changed({ session: "" })}>Show all</a>
+          Showing locks held or requested by session {session}. <a href={urlWithQuery({ session: "" })}>Show all</a>
         </p>
       )}
-      <Results from={page.polls}>
+      <Results polls={page.polls}>
         {(_, complete) => (
           <>
             {page.rows.length > 0 && <LockTable rows={page.rows} />}
             {complete && !page.rows.length && (
-              <Empty
+              <EmptyState
                 title={
                   path || client || host || session || page.total
                     ? `No locks match ${path ? `“${path}”` : "these filters"}`
@@ -57,7 +58,7 @@ export function Locks({ query }: ViewProps) {
                 }
               >
                 Locks are listed only while they have a holder, a waiter, a lock delay or a value. {path && <OtherSearches text={path} />}
-              </Empty>
+              </EmptyState>
             )}
             <Pager page={page} />
           </>
@@ -71,9 +72,9 @@ export function Locks({ query }: ViewProps) {
 function OtherSearches({ text }: { text: string }) {
   return (
     <span class="pager">
-      {text.startsWith("/") && <a href={address("lock", { path: text })}>View lock history</a>}
-      <a href={address("locks", { client: text })}>Search clients</a>
-      <a href={address("locks", { host: text })}>Search hosts</a>
+      {text.startsWith("/") && <a href={viewUrl("lock", { path: text })}>View lock history</a>}
+      <a href={viewUrl("locks", { client: text })}>Search clients</a>
+      <a href={viewUrl("locks", { host: text })}>Search hosts</a>
     </span>
   );
 }
@@ -81,29 +82,29 @@ function OtherSearches({ text }: { text: string }) {
 const LockTable = ({ rows }: { rows: LockRow[] }) => (
   <Table
     rows={rows}
-    keyOf={({ item, at }) => `${at.cluster} ${item.path}`}
+    keyOf={({ item, snapshot }) => `${snapshot.cluster} ${item.path}`}
     columns={{
-      Lock: ({ item }) => <Path path={item.path} />,
-      ...clusterColumn(({ at }: LockRow) => at.cluster),
-      "Held by": ({ item: { holders, omittedHolders: moreHolders = 0, lockDelays }, at }) =>
+      Lock: ({ item }) => <LockLink path={item.path} />,
+      ...clusterColumn(({ snapshot }: LockRow) => snapshot.cluster),
+      "Held by": ({ item: { holders, omittedHolders: moreHolders = 0, lockDelays }, snapshot }) =>
         holders ? (
           <>
-            <Client at={at} session={holders[0].session} />
-            {holders.length > 1 && ` and ${count(holders.length + moreHolders - 1)} more`}
+            <ClientLink snapshot={snapshot} session={holders[0].session} />
+            {holders.length > 1 && ` and ${formatCount(holders.length + moreHolders - 1)} more`}
           </>
         ) : (
           <Badge>{lockDelays ? "lock delay" : "not held"}</Badge>
         ),
-      Mode: ({ item: { holders } }) => holders && modeOf(holders[0]),
-      "Held for": ({ item: { holders }, at }) => holders && <Age at={at} since={holders[0].grantedAtNs} />,
-      Waiting: ({ item: lock, at }) =>
+      Mode: ({ item: { holders } }) => holders && formatMode(holders[0]),
+      "Held for": ({ item: { holders }, snapshot }) => holders && <Age snapshot={snapshot} since={holders[0].grantedAtNs} />,
+      Waiting: ({ item: lock, snapshot }) =>
         lock.waiters && (
           <>
-            <b>{count(lock.waiters)}</b>, longest <Age at={at} since={lock.waitingSinceNs} />
+            <b>{formatCount(lock.waiters)}</b>, longest <Age snapshot={snapshot} since={lock.waitingSinceNs} />
           </>
         ),
       "Failed attempts": ({ item: { attempts } }) =>
-        attempts && `${count(attempts.rejected)} of ${count(Number(attempts.rejected ?? 0) + Number(attempts.granted ?? 0))}`,
+        attempts && `${formatCount(attempts.rejected)} of ${formatCount(Number(attempts.rejected ?? 0) + Number(attempts.granted ?? 0))}`,
     }}
   />
 );

@@ -1,50 +1,50 @@
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { asFailure, type Failure } from "../api";
+import { type ApiError, toApiError } from "../api";
+import { CopyableCommand, Notice } from "../components";
 import { useMembers } from "../federation";
-import { command, sentence } from "../format";
+import { formatCommand, toSentence } from "../format";
 import { lockTitle } from "../names";
-import { Command, Notice } from "../parts";
 import type { Snapshot } from "../snapshot";
 import type * as v1 from "../v1";
 
 /** Revocation captures the grant that the user selected, so that background refreshes cannot change the target. */
 export interface Revocation {
   holder: v1.Description_HolderJson;
-  at: Snapshot;
-  now: boolean;
+  snapshot: Snapshot;
+  immediate: boolean;
 }
 
-interface Props extends Revocation {
+interface RevokeDialogProps extends Revocation {
   /** Called with a success message, or with an empty string if the action was canceled or failed. */
   onClose: (outcome: string) => void;
 }
 
-export const actionLabel = (now: boolean) => (now ? "Force release now" : "Stop holder and release");
+export const actionLabel = (immediate: boolean) => (immediate ? "Force release now" : "Stop holder and release");
 
-export function Confirmation({ at, holder, now, onClose }: Props) {
+export function RevokeDialog({ snapshot, holder, immediate, onClose }: RevokeDialogProps) {
   const cluster = useMembers()[0].name; // the CLI routes from the home cluster to the lock's owner
   const { path = "", token, session } = holder.grant ?? {};
-  const name = at.name(session);
+  const name = snapshot.clientName(session);
   const lock = lockTitle(path);
-  const signalsHolder = !now && session && !at.session(session)?.isLease;
+  const signalsHolder = !immediate && session && !snapshot.session(session)?.isLease;
   const dialog = useRef<HTMLDialogElement>(null);
   const [reason, setReason] = useState("");
   const [busy, setBusy] = useState(false);
-  const [failure, setFailure] = useState<Failure>();
+  const [failure, setFailure] = useState<ApiError>();
   useLayoutEffect(() => dialog.current?.showModal(), []);
 
   async function submit(event: Event): Promise<void> {
     event.preventDefault();
     setBusy(true);
     try {
-      const ended = await at.api.revoke({ path, token, immediate: now, reason });
+      const ended = await snapshot.api.revoke({ path, token, immediate, reason });
       onClose(
         ended
           ? `Released ${lock}, which was held by ${name}.`
           : `Revocation requested. ${lock} will be released when ${name} stops or its session or lease expires.`,
       );
     } catch (error) {
-      setFailure(asFailure(error));
+      setFailure(toApiError(error));
       setBusy(false);
     }
   }
@@ -53,7 +53,7 @@ export function Confirmation({ at, holder, now, onClose }: Props) {
     <dialog ref={dialog} class="card" aria-labelledby="question" onClose={() => onClose("")} onCancel={(e) => busy && e.preventDefault()}>
       <form onSubmit={submit}>
         <h2 id="question">
-          {now ? (
+          {immediate ? (
             <>
               Force release <bdi>{lock}</bdi>, held by <bdi>{name}</bdi>?
             </>
@@ -64,7 +64,7 @@ export function Confirmation({ at, holder, now, onClose }: Props) {
           )}
         </h2>
         <Notice tone="bad">
-          <p>{now ? holder.ifForced : holder.ifRevoked}</p>
+          <p>{immediate ? holder.ifForced : holder.ifRevoked}</p>
           {signalsHolder && (
             <p>
               <strong>This can kill a running job.</strong> A command started by <code>lockstep lock</code> receives SIGTERM, followed by
@@ -73,21 +73,21 @@ export function Confirmation({ at, holder, now, onClose }: Props) {
           )}
         </Notice>
         <p class="muted">
-          This revokes token {token} in cluster <b>{at.cluster || cluster}</b>. If another client has since acquired the lock, it is not
-          affected.
+          This revokes token {token} in cluster <b>{snapshot.cluster || cluster}</b>. If another client has since acquired the lock, it is
+          not affected.
         </p>
         <label>
           Reason (sent to the holder and recorded in the audit log)
           <input maxLength={256} placeholder="optional" onInput={(e) => setReason(e.currentTarget.value)} />
         </label>
-        <Command line={command("release", path, { force: true, now, token, cluster, reason })} />
-        {failure && <Notice tone="bad">{explain(failure)}</Notice>}
+        <CopyableCommand line={formatCommand("release", path, { force: true, now: immediate, token, cluster, reason })} />
+        {failure && <Notice tone="bad">{describeFailure(failure)}</Notice>}
         <div class="actions">
           <button type="button" autofocus disabled={busy} onClick={() => dialog.current?.close()}>
             {failure ? "Close" : "Cancel"}
           </button>
           <button class="danger" disabled={busy || failure?.reason === "no_grant"}>
-            {actionLabel(now)}
+            {actionLabel(immediate)}
           </button>
         </div>
       </form>
@@ -95,9 +95,11 @@ export function Confirmation({ at, holder, now, onClose }: Props) {
   );
 }
 
-function explain(failure: Failure): string {
+function describeFailure(failure: ApiError): string {
   if (failure.reason === "no_grant") {
     return "This client no longer holds the lock, so nothing was changed. Close this dialog to see the current holder.";
   }
-  return sentence(failure.message) + (failure.code === "unavailable" ? " The request may have taken effect. It is safe to try again." : "");
+  return (
+    toSentence(failure.message) + (failure.code === "unavailable" ? " The request may have taken effect. It is safe to try again." : "")
+  );
 }

@@ -1,19 +1,18 @@
 // Each cluster is authoritative for its ranges. If it is unreachable, another cluster's routing table is used instead.
-import { Health, type Member, stateOf, useMembers } from "../federation";
-import { command } from "../format";
-import { Badge, Empty, Heading, Notice, Table } from "../parts";
+import { Badge, EmptyState, Heading, Notice, Table } from "../components";
+import { type FederationMember, HealthBadge, membershipState, useMembers } from "../federation";
+import { formatCommand } from "../format";
 import type * as v1 from "../v1";
 
-const routesOf = (member?: Member) => member?.routes?.table?.routes ?? [];
+const routesOf = (member?: FederationMember) => member?.routes?.table?.routes ?? [];
 
-function nameOf({ prefix, firstSlot: first = 0, slotCount: slots }: v1.RangeJson = {}): string {
+function formatRange({ prefix, firstSlot: first = 0, slotCount: slots }: v1.RangeJson = {}): string {
   if (prefix === "/") return "/ (all namespaces without a route)";
   if (!slots) return prefix ?? "";
   return slots === 1 ? `${prefix} (slot ${first})` : `${prefix} (slots ${first}-${first + slots - 1})`;
 }
 
-/** joined returns the routes' ranges, with adjacent slots merged. */
-function joined(routes: v1.RouteJson[]): v1.RangeJson[] {
+function mergeAdjacentRanges(routes: v1.RouteJson[]): v1.RangeJson[] {
   const ranges: v1.RangeJson[] = [];
   for (const { range = {} } of routes) {
     const last = ranges.at(-1);
@@ -26,14 +25,14 @@ function joined(routes: v1.RouteJson[]): v1.RangeJson[] {
   return ranges;
 }
 
-export function Routes() {
+export function RoutesView() {
   const members = useMembers();
   const known = members.find((member) => member.routes?.table?.active);
   return (
     <>
-      <Heading title="Routes" line={command("routes")} listing={false} />
+      <Heading title="Routes" line={formatCommand("routes")} supportsStale={false} />
       {members.length === 1 && !known ? (
-        <Empty title="No routes">Routes assign lock paths to the clusters in a federation.</Empty>
+        <EmptyState title="No routes">Routes assign lock paths to the clusters in a federation.</EmptyState>
       ) : (
         <Table
           rows={members}
@@ -42,11 +41,11 @@ export function Routes() {
             Cluster: (member) => <b>{member.name}</b>,
             State: ({ api, status, entry }) => (
               <>
-                {api ? <Health status={status} /> : <Badge>not checked</Badge>}{" "}
-                {stateOf(entry) !== "active" && <Badge>{stateOf(entry)}</Badge>}
+                {api ? <HealthBadge status={status} /> : <Badge>not checked</Badge>}{" "}
+                {membershipState(entry) !== "active" && <Badge>{membershipState(entry)}</Badge>}
               </>
             ),
-            Paths: (member) => <Ranges of={member} source={member.routes ? member : known} />,
+            Paths: (member) => <OwnedRanges member={member} source={member.routes ? member : known} />,
             Nodes: ({ entry }) => entry?.addresses?.map((address) => <p>{address}</p>),
           }}
         />
@@ -55,40 +54,40 @@ export function Routes() {
   );
 }
 
-function Ranges({ of, source }: { of: Member; source?: Member }) {
+function OwnedRanges({ member, source }: { member: FederationMember; source?: FederationMember }) {
   if (!source?.routes?.table?.active) {
     return <em>{source ? "none (not activated)" : "unknown"}</em>;
   }
-  const own = routesOf(source).filter((route) => route.cluster === of.name);
-  const draining = of.routes?.activeDrain;
+  const own = routesOf(source).filter((route) => route.cluster === member.name);
+  const draining = member.routes?.activeDrain;
   return (
     <>
-      {joined(own).map((range) => (
-        <p class="path">{nameOf(range)}</p>
+      {mergeAdjacentRanges(own).map((range) => (
+        <p class="path">{formatRange(range)}</p>
       ))}
       {!own.length && <em>none</em>}
-      {source !== of && <p class="muted">reported by cluster {source.name}</p>}
+      {source !== member && <p class="muted">reported by cluster {source.name}</p>}
       {draining && (
         <Badge tone="warn">
-          {nameOf(draining.range)} is moving to {draining.targetCluster}
+          {formatRange(draining.range)} is moving to {draining.targetCluster}
         </Badge>
       )}
     </>
   );
 }
 
-/** Unowned warns about a range whose new owner has not received the route yet. Its locks appear in no list. */
-export function Unowned() {
+/** UnownedRangeNotice warns about a range whose new owner has not received the route yet. Its locks appear in no list. */
+export function UnownedRangeNotice() {
   const members = useMembers();
-  const lost = members.flatMap(routesOf).find(({ range = {}, cluster, version: number = 0 }) => {
+  const unowned = members.flatMap(routesOf).find(({ range = {}, cluster, version: version = 0 }) => {
     const own = routesOf(members.find((member) => member.name === cluster));
     const same =
       own.findLast((route) => route.range?.prefix === range.prefix && (route.range?.firstSlot ?? 0) <= (range.firstSlot ?? 0)) ?? own[0];
-    return same && (same.sourceCluster || Number(same.version ?? 0) < Number(number));
+    return same && (same.sourceCluster || Number(same.version ?? 0) < Number(version));
   });
-  return lost ? (
+  return unowned ? (
     <Notice tone="warn">
-      {nameOf(lost.range)} is unavailable while it moves to cluster {lost.cluster}. If this message persists, run{" "}
+      {formatRange(unowned.range)} is unavailable while it moves to cluster {unowned.cluster}. If this message persists, run{" "}
       <code>lockstep routes sync</code>.
     </Notice>
   ) : null;

@@ -1,54 +1,66 @@
 import type { Api } from "../api";
-import { command, count, duration, ms, second } from "../format";
+import {
+  Age,
+  Badge,
+  ClientLink,
+  EmptyState,
+  FilterInput,
+  Heading,
+  QuerySelect,
+  Table,
+  timeSinceHeartbeat,
+  validOptionKey,
+} from "../components";
+import { formatCommand, formatCount, formatDuration, nsToMs, second } from "../format";
 import { Pager, pageSize, usePage } from "../paging";
-import { Age, Badge, Choice, chosen, Client, Empty, Filter, Heading, silence, Table } from "../parts";
 import { clusterColumn, Results, type Row } from "../results";
 import type { ViewProps } from "../route";
 import type * as v1 from "../v1";
 
 type SessionRow = Row<v1.SessionInfoJson>;
 
-function remaining({ item: s }: SessionRow): number {
-  if (!s.isLease) return ms(s.ttlNs) - silence(s);
-  return s.remainingNs ? ms(s.remainingNs) : Number.MAX_VALUE;
+function timeUntilExpiry({ item: s }: SessionRow): number {
+  if (!s.isLease) return nsToMs(s.ttlNs) - timeSinceHeartbeat(s);
+  return s.remainingNs ? nsToMs(s.remainingNs) : Number.MAX_VALUE;
 }
 
-const byAge = (a: SessionRow, b: SessionRow) => a.at.at(a.item.openedAtNs) - b.at.at(b.item.openedAtNs);
-const byExpiry = (a: SessionRow, b: SessionRow) => Number(!a.item.nearExpiry) - Number(!b.item.nearExpiry) || remaining(a) - remaining(b);
+const byAge = (a: SessionRow, b: SessionRow) => a.snapshot.toWallTime(a.item.openedAtNs) - b.snapshot.toWallTime(b.item.openedAtNs);
+const byExpiry = (a: SessionRow, b: SessionRow) =>
+  Number(!a.item.nearExpiry) - Number(!b.item.nearExpiry) || timeUntilExpiry(a) - timeUntilExpiry(b);
 const byGrants = ({ item: a }: SessionRow, { item: b }: SessionRow) =>
   (b.grants ?? 0) - (a.grants ?? 0) || (b.waiters ?? 0) - (a.waiters ?? 0);
 
-const orders = {
+const sortOrders = {
   remaining: { label: "Expiring soonest", order: "ORDER_REMAINING", compare: byExpiry },
   grants: { label: "Most locks", order: "ORDER_GRANTS", compare: byGrants },
   number: { label: "Oldest", order: "ORDER_UNSPECIFIED", compare: byAge },
 } as const;
 
-export function Sessions({ query }: ViewProps) {
+export function SessionsView({ query }: ViewProps) {
   const { client, host } = query;
-  const sort = chosen(orders, query.sort);
-  const search = { client, host, order: orders[sort].order };
+  const sort = validOptionKey(sortOrders, query.sort);
+  const search = { client, host, order: sortOrders[sort].order };
   async function load(api: Api, skip: number) {
     const { sessionList } = await api.read("SessionService/ListSessions", { limit: pageSize, search: { ...search, skip } });
     return { ...sessionList, items: sessionList?.sessions };
   }
-  const page = usePage(load, orders[sort].compare, 2 * second, JSON.stringify(search));
+  const page = usePage(load, sortOrders[sort].compare, 2 * second, JSON.stringify(search));
   return (
     <>
-      <Heading title="Sessions and leases" line={command("sessions", "", { client, host, sort })} />
+      <Heading title="Sessions and leases" line={formatCommand("sessions", "", { client, host, sort })} />
       <div class="filters">
-        <Filter name="client" label="Client" hint="label or principal" />
-        <Filter name="host" label="Host" hint="name or address" />
-        <Choice name="sort" label="Sort by" value={sort} of={orders} />
+        <FilterInput name="client" label="Client" hint="label or principal" />
+        <FilterInput name="host" label="Host" hint="name or address" />
+        <QuerySelect name="sort" label="Sort by" value={sort} options={sortOrders} />
       </div>
-      <Results from={page.polls}>
+      <Results polls={page.polls}>
         {(_, complete) => (
           <>
             {page.rows.length > 0 && <SessionTable rows={sort === "remaining" ? page.rows.toSorted(stableOrder) : page.rows} />}
             {complete && !page.rows.length && (
-              <Empty title={client || host || page.total ? "No matching sessions" : "No sessions"}>
+              <EmptyState title={client || host || page.total ? "No matching sessions" : "No sessions"}>
                 Clients appear here when they open a session or acquire a lease.
-              </Empty>
+              </EmptyState>
             )}
             <Pager page={page} />
           </>
@@ -67,24 +79,24 @@ function stableOrder(a: SessionRow, b: SessionRow): number {
 const SessionTable = ({ rows }: { rows: SessionRow[] }) => (
   <Table
     rows={rows}
-    keyOf={({ item, at }) => `${at.cluster} ${item.session}`}
+    keyOf={({ item, snapshot }) => `${snapshot.cluster} ${item.session}`}
     columns={{
-      Client: ({ item, at }) => <Client at={at} session={item.session} />,
-      ...clusterColumn(({ at }: SessionRow) => at.cluster),
-      State: ({ item }) => (item.nearExpiry ? <Badge tone="warn">{stateOf(item)}</Badge> : stateOf(item)),
-      Locks: ({ item }) => item.grants && count(item.grants),
-      Waiting: ({ item }) => item.waiters && count(item.waiters),
-      Age: ({ item, at }) => <Age at={at} since={item.openedAtNs} />,
+      Client: ({ item, snapshot }) => <ClientLink snapshot={snapshot} session={item.session} />,
+      ...clusterColumn(({ snapshot }: SessionRow) => snapshot.cluster),
+      State: ({ item }) => (item.nearExpiry ? <Badge tone="warn">{describeState(item)}</Badge> : describeState(item)),
+      Locks: ({ item }) => item.grants && formatCount(item.grants),
+      Waiting: ({ item }) => item.waiters && formatCount(item.waiters),
+      Age: ({ item, snapshot }) => <Age snapshot={snapshot} since={item.openedAtNs} />,
       Principal: ({ item }) => item.principal,
       Address: ({ item }) => item.address,
     }}
   />
 );
 
-function stateOf(s: v1.SessionInfoJson): string {
-  const ends = `expires in ${duration(ms(s.ttlNs) - silence(s))}`;
+function describeState(s: v1.SessionInfoJson): string {
+  const ends = `expires in ${formatDuration(nsToMs(s.ttlNs) - timeSinceHeartbeat(s))}`;
   if (s.state === "SESSION_STATE_KIND_EXPIRED") return "expired";
-  if (s.isLease && s.remainingNs) return `lease, expires in ${duration(ms(s.remainingNs))}`;
+  if (s.isLease && s.remainingNs) return `lease, expires in ${formatDuration(nsToMs(s.remainingNs))}`;
   if (s.isLease) return s.ttlNs || s.waiters ? "lease" : "lease, no expiry";
   return s.nearExpiry ? `unresponsive, ${ends}` : "alive";
 }

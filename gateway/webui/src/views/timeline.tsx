@@ -1,7 +1,7 @@
 // Shows a lock's previous holders, based on the audit log.
 import { useRef } from "preact/hooks";
-import { command, counted, dateAndTime, day, duration, fromBase64, second, sentence, timeOfDay } from "../format";
-import { Badge, Command, JobLink, Table } from "../parts";
+import { Badge, CopyableCommand, JobLink, Table } from "../components";
+import { dateAndTime, day, formatCommand, formatDuration, fromBase64, pluralize, second, timeOfDay, toSentence } from "../format";
 import { usePoll } from "../poll";
 import type { Snapshot } from "../snapshot";
 import type * as v1 from "../v1";
@@ -23,18 +23,17 @@ interface AuditRecord {
   link?: string;
 }
 
-/** Hold is the period during which a client held the lock. */
-interface Hold {
+interface HoldPeriod {
   token?: string;
   client: string;
-  from: number;
-  to: number;
+  startedAt: number;
+  endedAt: number;
   link?: string;
-  end?: AuditRecord;
+  endRecord?: AuditRecord;
 }
 
-/** endings lists the audit actions that invalidate a token. */
-const endings: Record<string, { label: string; lost?: boolean } | undefined> = {
+/** endActions lists the audit actions that invalidate a token. */
+const endActions: Record<string, { label: string; lost?: boolean } | undefined> = {
   released: { label: "released" },
   converted: { label: "mode changed" },
   "key-dropped": { label: "deleted" },
@@ -44,17 +43,17 @@ const endings: Record<string, { label: string; lost?: boolean } | undefined> = {
 };
 
 /** useHistory queries the audit log when the holders change. It queries twice because the log is written asynchronously. */
-function useHistory(at: Snapshot, path: string, lock: v1.LockJson) {
+function useHistory(snapshot: Snapshot, path: string, lock: v1.LockJson) {
   const last = useRef({ state: "", searches: 0, history: {} as v1.HistoryJson });
   const state = `${lock.lastToken} ${lock.holders?.map((grant) => grant.token)}`;
   const polled = usePoll(async () => {
     const searches = state === last.current.state ? last.current.searches : 0;
     if (searches < 2) {
-      const { history = {} } = await at.api.call("LockService/ListHistory", {
+      const { history = {} } = await snapshot.api.call("LockService/ListHistory", {
         prefix: path,
         exact: true,
-        actions: ["granted", ...Object.keys(endings)],
-        sinceNs: String(BigInt(Math.floor(Math.max(0, at.now - 7 * day))) * 1_000_000n),
+        actions: ["granted", ...Object.keys(endActions)],
+        sinceNs: String(BigInt(Math.floor(Math.max(0, snapshot.now - 7 * day))) * 1_000_000n),
         limit: 80,
         timeoutNs: String(0.5e9),
       });
@@ -66,27 +65,39 @@ function useHistory(at: Snapshot, path: string, lock: v1.LockJson) {
 }
 
 /** pastHolds returns the completed holds, newest first. */
-function pastHolds(history: v1.HistoryJson = {}): Hold[] {
+function pastHolds(history: v1.HistoryJson = {}): HoldPeriod[] {
   const records = (history.records ?? []).map((record): AuditRecord => JSON.parse(fromBase64(record)));
   const beginnings = new Map(records.filter((r) => r.action === "granted" || r.action === "converted").map((r) => [r.token, r]));
   return records
-    .filter((r) => endings[r.action])
+    .filter((r) => endActions[r.action])
     .map((end) => {
       const token = end.previous_token ?? end.token;
       const beginning = beginnings.get(token);
       const to = Date.parse(end.time);
       const from = beginning ? Date.parse(beginning.time) : to - (end.held_ms ?? 0);
-      return { token, client: end.client ?? beginning?.client ?? end.principal ?? "unknown", from, to, link: beginning?.link, end };
+      return {
+        token,
+        client: end.client ?? beginning?.client ?? end.principal ?? "unknown",
+        startedAt: from,
+        endedAt: to,
+        link: beginning?.link,
+        endRecord: end,
+      };
     });
 }
 
-export function Timeline({ at, path, lock }: { at: Snapshot; path: string; lock: v1.LockJson }) {
-  const { data, failure, upToDate } = useHistory(at, path, lock);
+export function Timeline({ snapshot, path, lock }: { snapshot: Snapshot; path: string; lock: v1.LockJson }) {
+  const { data, failure, upToDate } = useHistory(snapshot, path, lock);
   const past = pastHolds(data);
-  const current = (at.now ? (lock.holders ?? []) : [])
+  const current = (snapshot.now ? (lock.holders ?? []) : [])
     .filter((grant) => !past.some((hold) => hold.token === grant.token))
-    .map((grant) => ({ token: grant.token, client: at.name(grant.session), from: at.at(grant.grantedAtNs), to: at.now }));
-  const lengths = past.map((hold) => hold.to - hold.from).sort((a, b) => a - b);
+    .map((grant) => ({
+      token: grant.token,
+      client: snapshot.clientName(grant.session),
+      startedAt: snapshot.toWallTime(grant.grantedAtNs),
+      endedAt: snapshot.now,
+    }));
+  const lengths = past.map((hold) => hold.endedAt - hold.startedAt).sort((a, b) => a - b);
   return (
     <>
       <div class="heading">
@@ -94,17 +105,17 @@ export function Timeline({ at, path, lock }: { at: Snapshot; path: string; lock:
           Timeline{" "}
           {past.length >= 3 && (
             <small>
-              Usually held for {duration(lengths[lengths.length >> 1])} (median of the last {past.length}).
+              Usually held for {formatDuration(lengths[lengths.length >> 1])} (median of the last {past.length}).
             </small>
           )}
         </h2>
-        <Command line={command("history", path)} />
+        <CopyableCommand line={formatCommand("history", path)} />
       </div>
-      {current.length + past.length > 0 && <Lanes holds={[...current, ...past]} now={at.now} />}
-      {past.length > 0 && <PastTable holds={past.slice(0, maxRows)} />}
+      {current.length + past.length > 0 && <TimelineLanes holds={[...current, ...past]} now={snapshot.now} />}
+      {past.length > 0 && <PastHoldsTable holds={past.slice(0, maxRows)} />}
       <p class="muted">
         {!data && !failure && "Searching the audit log… "}
-        {failure && `The audit log is not available. ${sentence(failure.message)} `}
+        {failure && `The audit log is not available. ${toSentence(failure.message)} `}
         {data &&
           upToDate &&
           !past.length &&
@@ -117,17 +128,17 @@ export function Timeline({ at, path, lock }: { at: Snapshot; path: string; lock:
   );
 }
 
-function kindOf({ end }: Hold): string {
-  if (!end) return "current";
-  return endings[end.action]?.lost ? "lost" : "released";
+function holdClassName({ endRecord }: HoldPeriod): string {
+  if (!endRecord) return "current";
+  return endActions[endRecord.action]?.lost ? "lost" : "released";
 }
 
-function Lanes({ holds, now }: { holds: Hold[]; now: number }) {
+function TimelineLanes({ holds, now }: { holds: HoldPeriod[]; now: number }) {
   const clients = [...new Set(holds.map((hold) => hold.client))];
   const lanes = clients.slice(0, maxLanes).sort();
   const shown = holds.filter((hold) => lanes.includes(hold.client));
-  const end = Math.max(now, ...shown.map((hold) => hold.to));
-  const start = Math.min(end - second, ...shown.map((hold) => hold.from));
+  const end = Math.max(now, ...shown.map((hold) => hold.endedAt));
+  const start = Math.min(end - second, ...shown.map((hold) => hold.startedAt));
   const percent = (time: number) => `${(100 * time) / (end - start)}%`;
   return (
     <figure class="card timeline">
@@ -139,17 +150,17 @@ function Lanes({ holds, now }: { holds: Hold[]; now: number }) {
               .filter((hold) => hold.client === client)
               .map((hold) => (
                 <i
-                  class={kindOf(hold)}
-                  style={{ right: percent(end - hold.to), width: percent(hold.to - hold.from) }}
-                  title={`token ${hold.token}: ${duration(hold.to - hold.from)} from ${dateAndTime(hold.from)}`}
+                  class={holdClassName(hold)}
+                  style={{ right: percent(end - hold.endedAt), width: percent(hold.endedAt - hold.startedAt) }}
+                  title={`token ${hold.token}: ${formatDuration(hold.endedAt - hold.startedAt)} from ${dateAndTime(hold.startedAt)}`}
                 />
               ))}
           </div>
         </>
       ))}
-      <span class="muted">{clients.length > maxLanes && `and ${counted(clients.length - maxLanes, "other")}`}</span>
+      <span class="muted">{clients.length > maxLanes && `and ${pluralize(clients.length - maxLanes, "other")}`}</span>
       <div class="axis">
-        <span>{duration(end - start)} earlier</span>
+        <span>{formatDuration(end - start)} earlier</span>
         <span>{timeOfDay(end)}</span>
       </div>
       <figcaption>
@@ -159,7 +170,7 @@ function Lanes({ holds, now }: { holds: Hold[]; now: number }) {
   );
 }
 
-const PastTable = ({ holds }: { holds: Hold[] }) => (
+const PastHoldsTable = ({ holds }: { holds: HoldPeriod[] }) => (
   <Table
     rows={holds}
     keyOf={(hold) => hold.token}
@@ -169,13 +180,14 @@ const PastTable = ({ holds }: { holds: Hold[] }) => (
           <bdi>{hold.client}</bdi> <JobLink link={hold.link} />
         </>
       ),
-      Acquired: (hold) => dateAndTime(hold.from),
-      "Held for": (hold) => duration(hold.to - hold.from),
-      Outcome: ({ end }) => {
-        const { label, lost } = endings[end!.action]!;
+      Acquired: (hold) => dateAndTime(hold.startedAt),
+      "Held for": (hold) => formatDuration(hold.endedAt - hold.startedAt),
+      Outcome: ({ endRecord }) => {
+        const { label, lost } = endActions[endRecord!.action]!;
         return lost ? (
           <>
-            <Badge tone="warn">{label}</Badge> {[end!.actor && `by ${end!.actor}`, end!.reason].filter(Boolean).join(": ")}
+            <Badge tone="warn">{label}</Badge>{" "}
+            {[endRecord!.actor && `by ${endRecord!.actor}`, endRecord!.reason].filter(Boolean).join(": ")}
           </>
         ) : (
           label

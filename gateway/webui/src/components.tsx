@@ -1,14 +1,14 @@
 // Components shared by the views.
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { home } from "./api";
-import { dateAndTime, duration, escape, ms, second } from "./format";
+import { homeApi } from "./api";
+import { dateAndTime, escapeControlChars, formatDuration, nsToMs, second } from "./format";
 import { lockName } from "./names";
-import { address, replace, route } from "./route";
+import { replaceQuery, route, viewUrl } from "./route";
 import type { Snapshot } from "./snapshot";
 import type * as v1 from "./v1";
 
-interface Parent {
+interface ChildrenProps {
   children?: ComponentChildren;
 }
 
@@ -31,34 +31,33 @@ export const Icon = ({ name }: { name: keyof typeof icons }) => (
 /** Each tone has an icon, so that meaning does not depend on color alone. */
 export type Tone = "good" | "warn" | "bad";
 
-export const Badge = ({ tone, children }: Parent & { tone?: Tone }) => (
+export const Badge = ({ tone, children }: ChildrenProps & { tone?: Tone }) => (
   <span class={`badge ${tone ?? ""}`}>
     {tone && <Icon name={tone} />}
     {children}
   </span>
 );
 
-export const Notice = ({ tone, children }: Parent & { tone: Tone }) => (
+export const Notice = ({ tone, children }: ChildrenProps & { tone: Tone }) => (
   <div class={`notice ${tone}`} role={tone === "bad" ? "alert" : "status"}>
     <Icon name={tone} />
     <div>{children}</div>
   </div>
 );
 
-export const Empty = ({ title, children }: Parent & { title: string }) => (
+export const EmptyState = ({ title, children }: ChildrenProps & { title: string }) => (
   <div class="card empty">
     <strong>{title}</strong>
     {children && <p>{children}</p>}
   </div>
 );
 
-/** withCode renders text in backticks as code. */
-export const withCode = (text: string) => text.split("`").map((part, i) => (i % 2 ? <code>{part}</code> : part));
+export const renderBackticks = (text: string) => text.split("`").map((part, i) => (i % 2 ? <code>{part}</code> : part));
 
-export function Command({ line }: { line: string }) {
+export function CopyableCommand({ line }: { line: string }) {
   const [copied, setCopied] = useState(false);
   async function copy(): Promise<void> {
-    await navigator.clipboard.writeText(escape(line));
+    await navigator.clipboard.writeText(escapeControlChars(line));
     setCopied(true);
     setTimeout(() => setCopied(false), 2 * second);
   }
@@ -75,30 +74,30 @@ export function Command({ line }: { line: string }) {
 }
 
 /** Heading shows a view's title and the equivalent CLI command. List commands get --stale while there is no quorum. */
-export function Heading({ title, line, listing = true }: { title: string; line: string; listing?: boolean }) {
-  const flag = home.stale.use() && listing ? " --stale -1s" : "";
-  useEffect(() => void (document.title = `${escape(title)} · Lockstep`), [title]);
+export function Heading({ title, line, supportsStale = true }: { title: string; line: string; supportsStale?: boolean }) {
+  const flag = homeApi.isStale.use() && supportsStale ? " --stale -1s" : "";
+  useEffect(() => void (document.title = `${escapeControlChars(title)} · Lockstep`), [title]);
   return (
     <div class="heading">
       <h1>{title}</h1>
-      <Command line={line + flag} />
+      <CopyableCommand line={line + flag} />
     </div>
   );
 }
 
-export const ClusterBadge = ({ at }: { at: Snapshot }) => (at.cluster ? <Badge>cluster {at.cluster}</Badge> : null);
+export const ClusterBadge = ({ snapshot }: { snapshot: Snapshot }) => (snapshot.cluster ? <Badge>cluster {snapshot.cluster}</Badge> : null);
 
-export const hiddenLock = "hidden lock (no read permission)";
+export const hiddenLockLabel = "hidden lock (no read permission)";
 
-/** Path links to a lock, using the name that its clients use. */
-export function Path({ path }: { path?: string }) {
+/** LockLink links to a lock, using the name that its clients use. */
+export function LockLink({ path }: { path?: string }) {
   if (!path) {
-    return <em>{hiddenLock}</em>;
+    return <em>{hiddenLockLabel}</em>;
   }
   const { name, kind } = lockName(path);
   return (
     <>
-      <a class="path" dir="ltr" href={address("lock", { path })} title={kind && escape(path)}>
+      <a class="path" dir="ltr" href={viewUrl("lock", { path })} title={kind && escapeControlChars(path)}>
         {name}
       </a>
       {kind && (
@@ -111,11 +110,11 @@ export function Path({ path }: { path?: string }) {
   );
 }
 
-/** Client shows a session's label and links to its locks. */
-export function Client({ at, session }: { at: Snapshot; session?: string }) {
-  const name = at.name(session);
+/** ClientLink shows a session's label and links to its locks. */
+export function ClientLink({ snapshot, session }: { snapshot: Snapshot; session?: string }) {
+  const name = snapshot.clientName(session);
   return session ? (
-    <a class="client" dir="auto" href={address("locks", { session, cluster: at.cluster })}>
+    <a class="client" dir="auto" href={viewUrl("locks", { session, cluster: snapshot.cluster })}>
       {name}
     </a>
   ) : (
@@ -124,9 +123,9 @@ export function Client({ at, session }: { at: Snapshot; session?: string }) {
 }
 
 /** Age shows the time elapsed since a log time, with the timestamp in a tooltip. */
-export const Age = ({ at, since }: { at: Snapshot; since?: string }) => (
-  <span class="age" title={at.now ? `since ${dateAndTime(at.at(since))}` : undefined}>
-    {duration(at.age(since))}
+export const Age = ({ snapshot, since }: { snapshot: Snapshot; since?: string }) => (
+  <span class="age" title={snapshot.now ? `since ${dateAndTime(snapshot.toWallTime(since))}` : undefined}>
+    {formatDuration(snapshot.age(since))}
   </span>
 );
 
@@ -144,24 +143,23 @@ export function JobLink({ link = "" }: { link?: string }) {
   );
 }
 
-/** silence returns the time since the session's last heartbeat. */
-export const silence = (s: v1.SessionInfoJson) => Math.max(ms(s.heartbeatAgeNs), ms(s.unresponsiveNs));
+export const timeSinceHeartbeat = (s: v1.SessionInfoJson) => Math.max(nsToMs(s.heartbeatAgeNs), nsToMs(s.unresponsiveNs));
 
 /** GrantBadges shows a grant's revocation, liveness and expiry status. */
-export function GrantBadges({ at, grant }: { at: Snapshot; grant: v1.GrantJson }) {
-  const s = at.session(grant.session);
+export function GrantBadges({ snapshot, grant }: { snapshot: Snapshot; grant: v1.GrantJson }) {
+  const s = snapshot.session(grant.session);
   return (
     <>
       {grant.revocationNumber && <Badge tone="warn">being revoked</Badge>}
-      {s?.nearExpiry && !s.isLease && <Badge tone="warn">unresponsive for {duration(silence(s))}</Badge>}
+      {s?.nearExpiry && !s.isLease && <Badge tone="warn">unresponsive for {formatDuration(timeSinceHeartbeat(s))}</Badge>}
       {(s?.isLease || !grant.session) && !grant.expiresAtNs && <Badge>never expires</Badge>}
-      {grant.expiresAtNs && <Badge>expires in {duration(at.until(grant.expiresAtNs))}</Badge>}
+      {grant.expiresAtNs && <Badge>expires in {formatDuration(snapshot.timeUntil(grant.expiresAtNs))}</Badge>}
     </>
   );
 }
 
-/** Filter is a text input that updates a URL parameter as the user types. */
-export function Filter({ name, label, hint }: { name: string; label: string; hint?: string }) {
+/** FilterInput is a text input that updates a URL parameter as the user types. */
+export function FilterInput({ name, label, hint }: { name: string; label: string; hint?: string }) {
   const value = route.use().query[name] ?? "";
   const [text, setText] = useState(value);
   const timer = useRef(0);
@@ -170,7 +168,7 @@ export function Filter({ name, label, hint }: { name: string; label: string; hin
   function edit(typed: string): void {
     setText(typed);
     clearTimeout(timer.current);
-    timer.current = setTimeout(() => replace({ [name]: typed.trim() }), 250);
+    timer.current = setTimeout(() => replaceQuery({ [name]: typed.trim() }), 250);
   }
   return (
     <label>
@@ -187,35 +185,35 @@ export function Filter({ name, label, hint }: { name: string; label: string; hin
   );
 }
 
-export const PrefixFilter = () => <Filter name="prefix" label="Path prefix" hint="/" />;
+export const PrefixFilter = () => <FilterInput name="prefix" label="Path prefix" hint="/" />;
 
-/** prefixOf normalizes partial input to a lock path. */
-export const prefixOf = (typed = "") => `/${typed.replace(/^\/+|\/+$/g, "")}`;
+export const normalizePrefix = (typed = "") => `/${typed.replace(/^\/+|\/+$/g, "")}`;
 
-/** Choice is a dropdown bound to a URL parameter. */
-export const Choice = ({
+/** QuerySelect is a dropdown bound to a URL parameter. */
+export const QuerySelect = ({
   name,
   label,
   value,
-  of,
+  options,
 }: {
   name: string;
   label: string;
   value: string;
-  of: Record<string, { label: string }>;
+  options: Record<string, { label: string }>;
 }) => (
   <label>
     {label}
-    <select value={value} onChange={(e) => replace({ [name]: e.currentTarget.value })}>
-      {Object.entries(of).map(([key, option]) => (
+    <select value={value} onChange={(e) => replaceQuery({ [name]: e.currentTarget.value })}>
+      {Object.entries(options).map(([key, option]) => (
         <option value={key}>{option.label}</option>
       ))}
     </select>
   </label>
 );
 
-/** chosen returns key if it is a valid option, or else the first option. */
-export const chosen = <T extends object>(options: T, key = "") => (Object.hasOwn(options, key) ? key : Object.keys(options)[0]) as keyof T;
+/** validOptionKey returns key if it is a valid option, or else the first option. */
+export const validOptionKey = <T extends object>(options: T, key = "") =>
+  (Object.hasOwn(options, key) ? key : Object.keys(options)[0]) as keyof T;
 
 /** Table renders a table that collapses into cards on narrow screens. */
 export function Table<T>({
