@@ -1,20 +1,20 @@
 // Reads a history recorded by lockstep-sim: a header, and then one line of JSON for each event.
 
 import { readFileSync } from 'node:fs';
-import { Unplayable, lines as known, of } from './projection.mjs';
+import { ReplayError, eventHandling, mustLookUp } from './projection.mjs';
 
-function parsed(file, text, i) {
+function parseLine(file, text, i) {
   try {
     return JSON.parse(text);
   } catch {
-    throw new Unplayable(`${file}: line ${i + 1} is no JSON: is the file whole?`);
+    throw new ReplayError(`${file}: line ${i + 1} is no JSON: is the file whole?`);
   }
 }
 
-export function history(file) {
-  const lines = readFileSync(file, 'utf8').split('\n').filter(Boolean).map((text, i) => parsed(file, text, i));
-  if (lines[0]?.kind !== 'header') throw new Unplayable(`${file}: does not begin with a header, so it is not a history of lockstep-sim`);
-  for (const line of lines) of(known, line.kind, 'the event');
+export function readHistory(file) {
+  const lines = readFileSync(file, 'utf8').split('\n').filter(Boolean).map((text, i) => parseLine(file, text, i));
+  if (lines[0]?.kind !== 'header') throw new ReplayError(`${file}: does not begin with a header, so it is not a history of lockstep-sim`);
+  for (const line of lines) mustLookUp(eventHandling, line.kind, 'the event');
   return lines;
 }
 

@@ -1,9 +1,10 @@
 // Extracts one trace per namespace from the commands and changes in a recorded run, without using
 // engine code.
 
-import { Gaps } from './gaps.mjs';
-import { Leases, claimWithin } from './leasetrace.mjs';
-import { beyond, elsewhere, ends, blockers, of, rejections, unknownIn, waitEnds } from './projection.mjs';
+import { SkippedNamespaces } from './gaps.mjs';
+import { LeaseTracker, claimWithin } from './leasetrace.mjs';
+import { unmodeledFeatures, nonLockChanges, grantEndActions, contentionReasons, mustLookUp, ignoredRejections, unmodeledReason,
+  waitEndActions } from './projection.mjs';
 
 export const name = 'LockTrace';
 export const base = 'LockEngine';
@@ -19,110 +20,112 @@ const modes = {
   'shared-intent-exclusive': 'SIX', exclusive: 'X',
   permit: 'permit', // not modeled: the namespace is skipped
 };
-const modeOf = (mode) => of(modes, mode, 'the mode');
+const modeOf = (mode) => mustLookUp(modes, mode, 'the mode');
 
 // LockEngine represents a lock as the set of its own path and the paths of all its ancestors. A lock
 // covers its descendants as long as its namespace has the default rules. Therefore each namespace is
 // one behavior.
-const above = (path) => [...path.matchAll(/\//g)].map((m) => path.slice(0, m.index)).filter(Boolean);
-const lockOf = (path) => new Set([...above(path), path]);
-const namespaceOf = (path) => above(path)[0] ?? path;
+const ancestorsOf = (path) => [...path.matchAll(/\//g)].map((m) => path.slice(0, m.index)).filter(Boolean);
+const lockOf = (path) => new Set([...ancestorsOf(path), path]);
+const namespaceOf = (path) => ancestorsOf(path)[0] ?? path;
 
 const pathsOf = (c) => [c.path, ...(c.additional_locks ?? []).map((w) => w.path)];
-const who = (c) => ({ session: c.session ?? 0, owner: c.owner ?? 0, lock: lockOf(c.path), mode: modeOf(c.mode) });
-const terms = (c) => ({ hold: c.hold_ns ?? 0, delay: c.lock_delay_ns ?? 0, stays: c.persistent ?? false });
+const requesterOf = (c) => ({ session: c.session ?? 0, owner: c.owner ?? 0, lock: lockOf(c.path), mode: modeOf(c.mode) });
+const lockOptionsOf = (c) => ({ hold: c.hold_ns ?? 0, delay: c.lock_delay_ns ?? 0, stays: c.persistent ?? false });
 
-// seen returns the grant that a change describes.
-const seen = (c) => ({ ...who(c), token: Number(c.token), floor: Number(c.floor ?? 0), until: c.expires_at_ns ?? 0, count: c.hold_count });
+// grantOf returns the grant that a change describes.
+const grantOf = (c) => ({ ...requesterOf(c), token: Number(c.token), floor: Number(c.floor ?? 0), until: c.expires_at_ns ?? 0,
+  count: c.hold_count });
 
 const indexOf = (position) => Number(`${position}`.split('.')[0]);
-const place = (position) => Number(`${position}`.split('.')[1]);
+const ordinalOf = (position) => Number(`${position}`.split('.')[1]);
 
-// request identifies a request. Retries have the same name.
-const request = (c) => `${c.session} ${c.sequence}`;
+// requestKey identifies a request. Retries have the same name.
+const requestKey = (c) => `${c.session} ${c.sequence}`;
 
 const rejectionOf = (about) => (about.kind === 'acquire' ? { about, action: 'AcquireRejected' }
   : { about, action: 'ConvertRejected', more: { token: Number(about.token) } });
 
-// asked indexes an entry's acquire, convert and extend commands. answered maps request names and
-// response positions to commands. answers lists steps that produce no change: contention rejections
+// indexCommands indexes an entry's acquire, convert and extend commands. commandsByKey maps request names and
+// response positions to commands. responseSteps lists steps that produce no change: contention rejections
 // and lease responses. Waits are looked up by request, because a new wait can end itself or other
 // waits before its response is recorded.
-function asked(entry, leases, now) {
-  const answered = new Map();
-  const answers = [];
+function indexCommands(entry, leases, now) {
+  const commandsByKey = new Map();
+  const responseSteps = [];
   (entry.commands ?? []).forEach((command, i) => {
     const result = entry.results[i];
     if (command.kind === 'acquire-lease' || command.kind === 'extend-lease') {
-      const step = leases.answer(command, result, now);
-      if (step) answers.push({ ...step, at: place(result.position) });
+      const step = leases.responseStep(command, result, now);
+      if (step) responseSteps.push({ ...step, at: ordinalOf(result.position) });
     }
     if (command.kind === 'acquire-lease' && result.kind === 'rejected' && indexOf(result.position) === entry.index) {
       // Rejections omit the lease ID, so look for a wait that no earlier command accounts for.
-      const wait = entry.changes?.find((c) => c.kind === 'queued' && !answered.has(request(c)) && !leases.requestOf(c.session));
-      if (wait && place(wait.position) < place(result.position)) answered.set(request(wait), command);
+      const wait = entry.changes?.find((c) => c.kind === 'queued' && !commandsByKey.has(requestKey(c)) && !leases.requestOf(c.session));
+      if (wait && ordinalOf(wait.position) < ordinalOf(result.position)) commandsByKey.set(requestKey(wait), command);
     }
-    if (['extend', 'extend-lease'].includes(command.kind) && !answered.has(`${result.position}`)) answered.set(`${result.position}`, command);
+    if (['extend', 'extend-lease'].includes(command.kind) && !commandsByKey.has(`${result.position}`)) commandsByKey.set(`${result.position}`, command);
     if (command.kind !== 'acquire' && command.kind !== 'convert') return;
-    answered.set(request(command), command);
+    commandsByKey.set(requestKey(command), command);
     // A no-op command's response has the position of the preceding change.
-    if (command.additional_locks && result.kind === 'granted') for (const g of [result.grant, ...result.additional_grants]) answered.set(`${g.granted_position}`, command);
-    else if (result.kind !== 'rejected') answered.set(`${result.position}`, answered.get(`${result.position}`) ?? command);
+    if (command.additional_locks && result.kind === 'granted') for (const g of [result.grant, ...result.additional_grants]) commandsByKey.set(`${g.granted_position}`, command);
+    else if (result.kind !== 'rejected') commandsByKey.set(`${result.position}`, commandsByKey.get(`${result.position}`) ?? command);
     else if (indexOf(result.position) < entry.index) return; // a retry returns the cached response
-    else if (blockers.has(result.reason)) answers.push({ ...rejectionOf(command), at: place(result.position) });
-    else of(rejections, result.reason, 'the rejection');
+    else if (contentionReasons.has(result.reason)) responseSteps.push({ ...rejectionOf(command), at: ordinalOf(result.position) });
+    else mustLookUp(ignoredRejections, result.reason, 'the rejection');
   });
-  return { answered, answers };
+  return { commandsByKey, responseSteps };
 }
 
-// keyChange returns the change-keys item with this action that caused c, or undefined.
-function keyChange(entry, c, action) {
+// findKeyChange returns the change-keys item with this action that caused c, or undefined.
+function findKeyChange(entry, c, action) {
   return (entry.commands ?? []).flatMap((command, i) => {
     const { changed, position, keys } = entry.results[i];
-    if (!changed || place(position) < place(c.position)) return [];
+    if (!changed || ordinalOf(position) < ordinalOf(c.position)) return [];
     return command.keys.filter((k, j) => k.action === action && keys[j].token === c.token);
   })[0];
 }
 
-// lastFirst reverses consecutive waits in a namespace that end due to lost permissions. LockEngine
+// reverseForbiddenWaits reverses consecutive waits in a namespace that end due to lost permissions. LockEngine
 // does not model permissions, so removing the first waiter would otherwise grant the second.
-function lastFirst(changes) {
-  const barredIn = (c) => c?.kind === 'wait-ended' && c.reason === 'forbidden' && namespaceOf(c.path);
+function reverseForbiddenWaits(changes) {
+  const forbiddenNamespace = (c) => c?.kind === 'wait-ended' && c.reason === 'forbidden' && namespaceOf(c.path);
   const groups = [];
-  changes.forEach((c, i) => (barredIn(c) && barredIn(c) === barredIn(changes[i - 1]) ? groups.at(-1).unshift(c) : groups.push([c])));
+  changes.forEach((c, i) => (forbiddenNamespace(c) &&
+    forbiddenNamespace(c) === forbiddenNamespace(changes[i - 1]) ? groups.at(-1).unshift(c) : groups.push([c])));
   return groups.flat();
 }
 
-// steps converts an entry to LockEngine steps. Each step has a namespace, or null if it affects all
-// namespaces. An item with "why" instead marks its namespace as skipped and adds it to out.
-function steps(entry, out, leases, now) {
+// entrySteps converts an entry to LockEngine steps. Each step has a namespace, or null if it affects all
+// namespaces. An item with "why" instead marks its namespace as skipped and adds it to skipped.
+function entrySteps(entry, skipped, leases, now) {
   const list = [];
-  const leaveOut = (path, why, forever = true) => {
+  const skipNamespace = (path, why, forever = true) => {
     const all = path === '/';
-    out.begin(all ? path : namespaceOf(path), forever);
+    skipped.skip(all ? path : namespaceOf(path), forever);
     list.push({ namespace: all ? null : namespaceOf(path), all, why });
   };
   for (const c of entry.commands ?? []) {
-    const why = ['acquire', 'convert', 'acquire-lease'].includes(c.kind) ? unknownIn(c) : null;
-    if (why) for (const path of pathsOf(c)) leaveOut(path, why, false /* forever */);
+    const why = ['acquire', 'convert', 'acquire-lease'].includes(c.kind) ? unmodeledReason(c) : null;
+    if (why) for (const path of pathsOf(c)) skipNamespace(path, why, false /* forever */);
   }
-  const { answered, answers } = asked(entry, leases, now);
-  const changes = lastFirst(entry.changes ?? []);
-  const add = (c, action, more) => list.push({ namespace: namespaceOf(c.path), action, ...who(c), ...more });
-  const answerUpTo = (limit) => {
-    while (answers.length > 0 && answers[0].at < limit) {
-      const { about, action, more } = answers.shift();
+  const { commandsByKey, responseSteps } = indexCommands(entry, leases, now);
+  const changes = reverseForbiddenWaits(entry.changes ?? []);
+  const add = (c, action, more) => list.push({ namespace: namespaceOf(c.path), action, ...requesterOf(c), ...more });
+  const addResponsesBefore = (limit) => {
+    while (responseSteps.length > 0 && responseSteps[0].at < limit) {
+      const { about, action, more } = responseSteps.shift();
       add(about, action, more);
     }
   };
-  const askedFor = (c) => (c.kind === 'extended' || (c.kind === 'granted' && c.waiter) ? null : leases.requestOf(c.session))
-    ?? answered.get(c.kind === 'queued' ? request(c) : `${c.position}`) ?? (() => { throw new Error(`nobody asked for what changed at ${c.position}`); })();
-  for (const c of changes) if (c.path) out.follow(c, pathsOf(c.kind === 'queued' ? askedFor(c) : c).map(namespaceOf));
+  const commandFor = (c) => (c.kind === 'extended' || (c.kind === 'granted' && c.waiter) ? null : leases.requestOf(c.session))
+    ?? commandsByKey.get(c.kind === 'queued' ? requestKey(c) : `${c.position}`) ?? (() => { throw new Error(`nobody asked for what changed at ${c.position}`); })();
+  for (const c of changes) if (c.path) skipped.trackChange(c, pathsOf(c.kind === 'queued' ? commandFor(c) : c).map(namespaceOf));
   for (let n = 0; n < changes.length;) {
     const c = changes[n++];
-    answerUpTo(place(c.position));
-    if (c.kind === 'rules-set' || (c.kind === 'value-set' && !c.value.grant_token)) leaveOut(c.path, beyond[c.kind]);
-    if (c.path && out.has(namespaceOf(c.path))) { // its tokens and versions still advance the common counter
+    addResponsesBefore(ordinalOf(c.position));
+    if (c.kind === 'rules-set' || (c.kind === 'value-set' && !c.value.grant_token)) skipNamespace(c.path, unmodeledFeatures[c.kind]);
+    if (c.path && skipped.has(namespaceOf(c.path))) { // its tokens and versions still advance the common counter
       list.push({ granted: new Set([{ token: Number(c.value?.version ?? c.token ?? 0) }]) }, { namespace: namespaceOf(c.path) });
       continue;
     }
@@ -132,35 +135,35 @@ function steps(entry, out, leases, now) {
       for (; n < changes.length; n++) {
         const next = changes[n];
         if (next.kind === 'delay-started') shown.closed.add(next.expires_at_ns);
-        else if (next.waiter && (next.kind === 'granted' || next.kind === 'converted')) shown.granted.add(seen(next));
+        else if (next.waiter && (next.kind === 'granted' || next.kind === 'converted')) shown.granted.add(grantOf(next));
         else if (next.kind !== 'value-cleared') break; // a value that ends with its grant
       }
       return shown;
     };
-    const cause = c.kind === 'grant-ended' || c.kind === 'wait-ended' ? leases.cause(c, entry) : null;
+    const cause = c.kind === 'grant-ended' || c.kind === 'wait-ended' ? leases.causeStep(c, entry) : null;
     if (cause) add(c, cause.action, cause.more);
     switch (c.kind) {
       case 'granted':
-        add(c, 'AcquireGranted', { terms: terms(keyChange(entry, c, 'put') ?? askedFor(c)), granted: new Set([seen(c)]) });
+        add(c, 'AcquireGranted', { terms: lockOptionsOf(findKeyChange(entry, c, 'put') ?? commandFor(c)), granted: new Set([grantOf(c)]) });
         break;
       case 'queued': {
-        const wait = askedFor(c).wait_ns ?? 0;
+        const wait = commandFor(c).wait_ns ?? 0;
         if (c.token) add(c, 'ConvertQueued', { token: Number(c.token), wait, deadline: c.expires_at_ns ?? 0 });
-        else add(c, 'AcquireQueued', { terms: terms(askedFor(c)), wait, deadline: c.expires_at_ns ?? 0 });
+        else add(c, 'AcquireQueued', { terms: lockOptionsOf(commandFor(c)), wait, deadline: c.expires_at_ns ?? 0 });
         break;
       }
       case 'converted': {
         const { granted } = more();
-        add(c, 'ConvertGranted', { token: Number(c.previous_token), granted: granted.add(seen(c)) });
+        add(c, 'ConvertGranted', { token: Number(c.previous_token), granted: granted.add(grantOf(c)) });
         break;
       }
       case 'reentered':
         add(c, 'Reenter', { token: Number(c.token), count: c.hold_count });
         break;
       case 'extended': {
-        const key = keyChange(entry, c, 'set-expiry');
+        const key = findKeyChange(entry, c, 'set-expiry');
         if (key) add(c, 'KeyHeld', { token: Number(c.token), expected: key.expected_expiry_ns ?? 0, hold: key.hold_ns ?? 0, until: c.expires_at_ns ?? 0 });
-        else add(c, 'Extend', { token: Number(c.token), hold: leases.holdOf(askedFor(c), c.session), until: c.expires_at_ns });
+        else add(c, 'Extend', { token: Number(c.token), hold: leases.holdOf(commandFor(c), c.session), until: c.expires_at_ns });
         break;
       }
       case 'reentry-released':
@@ -173,10 +176,10 @@ function steps(entry, out, leases, now) {
         add(c, 'LeaveBehind', { token: Number(c.token) });
         break;
       case 'grant-ended':
-        add(c, of(ends, c.reason, 'the end'), { token: Number(c.token), force: c.reason === 'broken', ...more() });
+        add(c, mustLookUp(grantEndActions, c.reason, 'the end'), { token: Number(c.token), force: c.reason === 'broken', ...more() });
         break;
       case 'wait-ended':
-        if (c.reason !== 'grant-gone') add(c, of(waitEnds, c.reason, 'the end'), more());
+        if (c.reason !== 'grant-gone') add(c, mustLookUp(waitEndActions, c.reason, 'the end'), more());
         break;
       case 'delay-ended':
         list.push({ namespace: namespaceOf(c.path), action: 'Reopen', token: Number(c.token), ...more() });
@@ -192,12 +195,12 @@ function steps(entry, out, leases, now) {
         list.push({ granted: new Set([{ token: Number(c.value.version) }]) });
         break;
       default:
-        of(elsewhere, c.kind, 'the change');
+        mustLookUp(nonLockChanges, c.kind, 'the change');
     }
   }
-  answerUpTo(Infinity);
-  for (const step of list) step.namespace &&= out.traceOf(step.namespace);
-  out.resume(entry.index);
+  addResponsesBefore(Infinity);
+  for (const step of list) step.namespace &&= skipped.traceOf(step.namespace);
+  skipped.resume(entry.index);
   return list;
 }
 
@@ -206,16 +209,16 @@ const tokenOf = (step) => Math.max(0, ...[...step.granted ?? []].map((g) => g.to
 // tracesOf returns one trace per namespace, including log time and token counter advances caused by
 // other namespaces. left reports the number of skipped events and the reason.
 export function tracesOf(lines) {
-  const small = /^set moves-per-entry=/m.test(lines[0].plan ?? '');
-  const out = new Gaps();
-  if (small) out.begin('/', true /* forever */);
-  const leases = new Leases();
+  const hasSmallWorkBudget = /^set moves-per-entry=/m.test(lines[0].plan ?? '');
+  const skipped = new SkippedNamespaces();
+  if (hasSmallWorkBudget) skipped.skip('/', true /* forever */);
+  const leases = new LeaseTracker();
   let clock = 0; // log time is monotonic even if entry timestamps are not
   const flow = lines.filter((l) => l.kind === 'entry').flatMap((entry) => {
     clock = Math.max(clock, entry.time_ns);
-    return steps(entry, out, leases, clock).map((step) => ({ step, now: clock }));
+    return entrySteps(entry, skipped, leases, clock).map((step) => ({ step, now: clock }));
   });
-  if (small) flow.unshift({ step: { namespace: null, all: true, why: beyond['moves-per-entry'] }, now: 0 });
+  if (hasSmallWorkBudget) flow.unshift({ step: { namespace: null, all: true, why: unmodeledFeatures['moves-per-entry'] }, now: 0 });
   const namespaces = new Map(); // affected sessions, by namespace
   for (const { step } of flow) {
     if (!step.namespace) continue;
@@ -223,12 +226,12 @@ export function tracesOf(lines) {
     namespaces.set(step.namespace, sessions);
     if (step.session) sessions.add(step.session);
   }
-  return [...namespaces].map(([namespace, sessions]) => trace(flow, namespace, sessions));
+  return [...namespaces].map(([namespace, sessions]) => buildTrace(flow, namespace, sessions));
 }
 
-const concerns = (step, namespace, sessions) => step.namespace === namespace || step.all || (step.namespace === null && sessions.has(step.session));
+const affectsTrace = (step, namespace, sessions) => step.namespace === namespace || step.all || (step.namespace === null && sessions.has(step.session));
 
-function trace(flow, namespace, sessions) {
+function buildTrace(flow, namespace, sessions) {
   const locks = new Map();
   const events = [];
   const left = { events: 0, why: null };
@@ -236,7 +239,7 @@ function trace(flow, namespace, sessions) {
   let token = 0;   // the largest token in the trace
   let counter = 0; // the largest token in the log
   for (const { step, now } of flow) {
-    if (!concerns(step, namespace, sessions)) {
+    if (!affectsTrace(step, namespace, sessions)) {
       counter = Math.max(counter, tokenOf(step));
       continue;
     }
@@ -254,12 +257,12 @@ function trace(flow, namespace, sessions) {
     token = Math.max(token, tokenOf(step));
     counter = Math.max(counter, token);
   }
-  return { name: `locks of ${namespace}`, events, left, constants: constants(sessions, new Set(locks.values())) };
+  return { name: `locks of ${namespace}`, events, left, constants: traceConstants(sessions, new Set(locks.values())) };
 }
 
 // Replays do not need the model size limits.
 const unbounded = 1e15;
-const constants = (sessions, locks) => ({
+const traceConstants = (sessions, locks) => ({
   Locks: locks, Sessions: sessions, Owners: new Set(), Asked: new Set(), Waits: new Set(), Holds: new Set(), Delays: new Set(),
   Stays: new Set(), Priorities: new Set(), MaxTime: unbounded, MaxToken: unbounded, MaxCount: unbounded, MaxWaiters: unbounded, Mutant: 'none',
   ClaimWithin: claimWithin,

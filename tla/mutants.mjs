@@ -6,13 +6,13 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { here } from './specs.mjs';
+import { specDir } from './specs.mjs';
 import { record } from './record.mjs';
 
 // `lockstep-sim mutants list` describes each mutant.
 const mutants = ['readers-pass-writer', 'floor-without-readers', 'old-deadlines-after-election', 'leases-early-after-election'];
 
-const attempts = 16;
+const maxSchedules = 16;
 
 const options = { sim: null, out: null, mutants: mutants.join() };
 for (let i = 2; i < process.argv.length; i += 2) {
@@ -24,14 +24,14 @@ for (let i = 2; i < process.argv.length; i += 2) {
   options[name] = process.argv[i + 1];
 }
 
-// rejected runs the plan with an optional mutant and returns the rejected step, or null.
-async function rejected(mutant, schedule) {
+// findRejectedStep runs the plan with an optional mutant and returns the rejected step, or null.
+async function findRejectedStep(mutant, schedule) {
   const more = ['--schedule', String(schedule), ...(mutant ? ['--with-mutant', mutant] : [])];
-  const file = await record({ sim: options.sim, out: options.out, plan: join(here, 'mutants.plan'), more, name: mutant ?? 'none' });
-  const played = spawnSync(process.execPath, [join(here, 'trace.mjs'), file], { encoding: 'utf8' });
-  if (played.status === 0) return null;
-  if (played.status !== 10) throw new Error(`${file}: exit code ${played.status}: ${played.stdout}${played.stderr}`);
-  const [where, event] = played.stdout.split('\n');
+  const file = await record({ sim: options.sim, out: options.out, plan: join(specDir, 'mutants.plan'), more, name: mutant ?? 'none' });
+  const replay = spawnSync(process.execPath, [join(specDir, 'trace.mjs'), file], { encoding: 'utf8' });
+  if (replay.status === 0) return null;
+  if (replay.status !== 10) throw new Error(`${file}: exit code ${replay.status}: ${replay.stdout}${replay.stderr}`);
+  const [where, event] = replay.stdout.split('\n');
   return `${where.replace(/^!!! \S+: /, '')} ${event}`;
 }
 
@@ -39,29 +39,29 @@ rmSync(options.out, { recursive: true, force: true });
 mkdirSync(options.out, { recursive: true });
 
 // A rejection only counts if the same schedule passes without the mutant.
-const accepted = new Set();
+const acceptedSchedules = new Set();
 async function requireAccepted(schedule) {
-  const wrong = accepted.has(schedule) ? null : await rejected(null, schedule);
-  if (wrong) {
-    console.log(`!!! schedule ${schedule} is rejected without a mutant: ${wrong}`);
+  const rejection = acceptedSchedules.has(schedule) ? null : await findRejectedStep(null, schedule);
+  if (rejection) {
+    console.log(`!!! schedule ${schedule} is rejected without a mutant: ${rejection}`);
     process.exit(1);
   }
-  accepted.add(schedule);
+  acceptedSchedules.add(schedule);
 }
 
-const list = options.mutants.split(',');
-const lost = [];
-for (const mutant of list) {
+const mutantNames = options.mutants.split(',');
+const undetected = [];
+for (const mutant of mutantNames) {
   let found = null;
-  for (let schedule = 1; schedule <= attempts && !found; schedule++) {
+  for (let schedule = 1; schedule <= maxSchedules && !found; schedule++) {
     await requireAccepted(schedule);
-    found = await rejected(mutant, schedule);
+    found = await findRejectedStep(mutant, schedule);
   }
   console.log(`${mutant}: ${found?.slice(0, 160) ?? 'NOT FOUND'}`);
-  if (!found) lost.push(mutant);
+  if (!found) undetected.push(mutant);
 }
-if (lost.length) {
-  console.log(`NOT FOUND: ${lost.join(', ')}`);
+if (undetected.length) {
+  console.log(`NOT FOUND: ${undetected.join(', ')}`);
   process.exit(1);
 }
-console.log(`${list.length} mutants, all found`);
+console.log(`${mutantNames.length} mutants, all found`);

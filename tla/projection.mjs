@@ -3,14 +3,16 @@
 // tables are complete.
 
 // How each event type is used.
-const clients = 'the oracles linearizability, reference-model and exclusion judge the requests, answers and validity of clients';
-const nodes = 'the later log shows the effect of what happens to nodes';
-export const lines = {
+const checkedByClientOracles = 'the oracles linearizability, reference-model and exclusion judge the requests, answers and validity of clients';
+const visibleInLog = 'the later log shows the effect of what happens to nodes';
+export const eventHandling = {
   header: 'clock rates are read from it', entry: 'nearly all steps come from the log',
   'heartbeat-ack': 'an acknowledged heartbeat is a step of SessionView', fault: 'its kind is counted',
-  call: clients, return: clients, request: clients, response: clients, session: clients, watch: clients,
-  'validity-check': clients, 'resource-write': clients,
-  applied: nodes, role: nodes, process: nodes, phase: nodes, impairment: nodes, members: nodes, 'leader-transfer': nodes,
+  call: checkedByClientOracles, return: checkedByClientOracles, request: checkedByClientOracles, response: checkedByClientOracles,
+  session: checkedByClientOracles, watch: checkedByClientOracles,
+  'validity-check': checkedByClientOracles, 'resource-write': checkedByClientOracles,
+  applied: visibleInLog, role: visibleInLog, process: visibleInLog, phase: visibleInLog, impairment: visibleInLog, members: visibleInLog,
+  'leader-transfer': visibleInLog,
   'disk-swap': 'the single-history oracle checks who may take part with which disk',
   participation: 'the single-history oracle checks who may take part with which disk',
   'data-loss': 'only federations have it, and their runs are not traced',
@@ -19,7 +21,7 @@ export const lines = {
 };
 
 // Changes that are not steps of LockEngine, with the reason.
-export const elsewhere = {
+export const nonLockChanges = {
   'leadership-began': 'SessionView has it',
   'session-opened': 'SessionView has it',
   'session-jeopardy': 'SessionView has it',
@@ -29,16 +31,18 @@ export const elsewhere = {
   'routes-set': 'the path-ownership oracle checks which cluster serves a path',
 };
 
-const locks = 'LockEngine has it';
-const told = 'the command that caused it is the step';
+const coveredByLockEngine = 'LockEngine has it';
+const coveredByCommand = 'the command that caused it is the step';
 
 // Changes that concern a session but are not steps of SessionView, with the reason.
-export const besideSessions = {
+export const nonSessionChanges = {
   'session-opened': 'its trace begins there',
-  'session-jeopardy': told, 'session-alive': told, 'session-expired': told,
+  'session-jeopardy': coveredByCommand, 'session-alive': coveredByCommand, 'session-expired': coveredByCommand,
   'session-deleted': 'the session has ended before',
-  queued: locks, granted: locks, reentered: locks, 'reentry-released': locks, 'grant-ended': locks, 'wait-ended': locks,
-  'delay-started': locks, 'delay-ended': locks, converted: locks, extended: locks, orphaned: locks, 'rules-set': locks,
+  queued: coveredByLockEngine, granted: coveredByLockEngine, reentered: coveredByLockEngine, 'reentry-released': coveredByLockEngine,
+  'grant-ended': coveredByLockEngine, 'wait-ended': coveredByLockEngine,
+  'delay-started': coveredByLockEngine, 'delay-ended': coveredByLockEngine, converted: coveredByLockEngine, extended: coveredByLockEngine,
+  orphaned: coveredByLockEngine, 'rules-set': coveredByLockEngine,
   revoking: 'Revocation has it',
   'value-set': 'a value goes with a lock', 'value-cleared': 'a value goes with a lock',
   'acl-set': 'the permissions oracle checks who may do what',
@@ -46,35 +50,37 @@ export const besideSessions = {
 };
 
 // A rejection because of other holders or waiters is a step of LockEngine.
-export const blockers = new Set(['held', 'upgrade-conflict']);
+export const contentionReasons = new Set(['held', 'upgrade-conflict']);
 
 // Other rejections have no effect and are covered by other specifications.
-const retries = 'ExactlyOnce has it';
-const sessions = 'the session has ended, or belongs to another process';
-const deadlocks = 'MultiLock has it';
-const senseless = 'the request is invalid';
-const rules = 'it contradicts the policy of its namespace, which LockEngine does not know';
-const permissions = 'the permissions oracle checks who may do what';
-const leases = 'Lease has it';
-const routes = 'Move has it';
-const runs = 'the reference-model and run-once oracles check run records';
-export const rejections = {
-  'session-unknown': sessions, 'session-expired': sessions, 'wrong-credential': sessions,
-  'sequence-acknowledged': retries, 'sequence-too-high': retries, 'sequence-reused': retries, cancelled: retries,
-  deadlock: deadlocks, 'wait-die': deadlocks, 'lock-order': deadlocks,
-  'not-holder': senseless, 'conversion-required': senseless, 'already-waiting': senseless, invalid: senseless,
-  'version-mismatch': senseless, 'not-exclusive': senseless, 'no-grant': senseless, 'stale-term': 'SessionView has it',
+const coveredByExactlyOnce = 'ExactlyOnce has it';
+const sessionUnusable = 'the session has ended, or belongs to another process';
+const coveredByMultiLock = 'MultiLock has it';
+const invalidRequest = 'the request is invalid';
+const violatesPolicy = 'it contradicts the policy of its namespace, which LockEngine does not know';
+const checkedByPermissionsOracle = 'the permissions oracle checks who may do what';
+const coveredByLease = 'Lease has it';
+const coveredByMove = 'Move has it';
+const checkedByRunOracles = 'the reference-model and run-once oracles check run records';
+export const ignoredRejections = {
+  'session-unknown': sessionUnusable, 'session-expired': sessionUnusable, 'wrong-credential': sessionUnusable,
+  'sequence-acknowledged': coveredByExactlyOnce, 'sequence-too-high': coveredByExactlyOnce, 'sequence-reused': coveredByExactlyOnce,
+  cancelled: coveredByExactlyOnce,
+  deadlock: coveredByMultiLock, 'wait-die': coveredByMultiLock, 'lock-order': coveredByMultiLock,
+  'not-holder': invalidRequest, 'conversion-required': invalidRequest, 'already-waiting': invalidRequest, invalid: invalidRequest,
+  'version-mismatch': invalidRequest, 'not-exclusive': invalidRequest, 'no-grant': invalidRequest, 'stale-term': 'SessionView has it',
   revoked: 'Revocation has it', 'resource-exhausted': 'limits are not modelled',
-  'permits-mismatch': rules, 'namespace-in-use': rules, 'namespace-only-rule': rules,
-  forbidden: permissions, lockout: permissions, quota: permissions,
-  'lease-unknown': leases, 'lease-ended': leases, 'timed-out': leases, 'secret-reused': leases,
+  'permits-mismatch': violatesPolicy, 'namespace-in-use': violatesPolicy, 'namespace-only-rule': violatesPolicy,
+  forbidden: checkedByPermissionsOracle, lockout: checkedByPermissionsOracle, quota: checkedByPermissionsOracle,
+  'lease-unknown': coveredByLease, 'lease-ended': coveredByLease, 'timed-out': coveredByLease, 'secret-reused': coveredByLease,
   adopted: 'adoption is not modeled',
-  moved: routes, moving: routes, 'cross-shard': routes, 'spread-root': routes, 'route-conflict': routes,
-  'already-run': runs, 'run-too-old': runs, 'run-active': runs, 'run-unknown': runs,
+  moved: coveredByMove, moving: coveredByMove, 'cross-shard': coveredByMove, 'spread-root': coveredByMove, 'route-conflict': coveredByMove,
+  'already-run': checkedByRunOracles, 'run-too-old': checkedByRunOracles, 'run-active': checkedByRunOracles,
+  'run-unknown': checkedByRunOracles,
 };
 
 // Request fields that LockEngine can ignore.
-const aside = new Set([
+const ignoredFields = new Set([
   'kind', 'session', 'sequence', 'acked_through', 'events_seen_through', 'owner_age', 'priority',
   'secret_hash', 'principal', 'label', 'check_version', 'if_version',
   'data', // handled by the value-set change that follows
@@ -82,8 +88,8 @@ const aside = new Set([
 
 // Request fields that LockEngine models. Any other field causes the namespace to be skipped until
 // it is empty, or permanently after a rule change or a value that outlives its grant.
-const known = new Set(['owner', 'path', 'mode', 'wait_ns', 'hold_ns', 'lock_delay_ns', 'persistent', 'token']);
-export const beyond = {
+const modeledFields = new Set(['owner', 'path', 'mode', 'wait_ns', 'hold_ns', 'lock_delay_ns', 'persistent', 'token']);
+export const unmodeledFeatures = {
   permits: 'counting locks are not modelled',
   additional_locks: 'several locks at once are MultiLock\'s',
   'rules-set': 'a behaviour of LockEngine has one policy, and no scheme against deadlocks',
@@ -92,7 +98,7 @@ export const beyond = {
 };
 
 // Maps the reason that a grant ended to an action.
-export const ends = {
+export const grantEndActions = {
   released: 'Release', abandoned: 'Release', 'hold-expired': 'HoldEnds',
   'session-expired': 'FreeGrant', 'session-ended': 'FreeGrant',
   revoked: 'Revoke', broken: 'Revoke', wounded: 'Revoke',
@@ -100,25 +106,24 @@ export const ends = {
 
 // Maps the reason that a wait ended to an action. "grant-gone" is omitted because a pending
 // conversion ends in the same step as its grant.
-export const waitEnds = {
+export const waitEndActions = {
   'wait-timed-out': 'WaitTimesOut', cancelled: 'Cancel', abandoned: 'Cancel',
   'session-expired': 'FreeWaiter', 'session-ended': 'FreeWaiter',
   revoked: 'LoseWait', deadlock: 'LoseWait', wounded: 'LoseWait', forbidden: 'LoseWait', moved: 'LoseWait',
 };
 
-// unknownIn returns the reason why a request is not modeled, or null.
-export function unknownIn(command) {
-  const name = Object.keys(command).find((k) => !aside.has(k) && !known.has(k));
-  return name ? beyond[name] ?? `what ${name} means is not modelled` : null;
+// unmodeledReason returns the reason why a request is not modeled, or null.
+export function unmodeledReason(command) {
+  const name = Object.keys(command).find((k) => !ignoredFields.has(k) && !modeledFields.has(k));
+  return name ? unmodeledFeatures[name] ?? `what ${name} means is not modelled` : null;
 }
 
-// Unplayable is thrown if a history cannot be replayed.
-export class Unplayable extends Error {}
+export class ReplayError extends Error {}
 
-// of returns the value of a key in one of the tables, and throws if the key is missing.
-export function of(table, key, what) {
+// mustLookUp returns the value of a key in one of the tables, and throws if the key is missing.
+export function mustLookUp(table, key, what) {
   if (!Object.hasOwn(table, key)) {
-    throw new Unplayable(`${what} ${key} is not known to the specification: add it to tla/projection.mjs, with its action or the reason why it has none`);
+    throw new ReplayError(`${what} ${key} is not known to the specification: add it to tla/projection.mjs, with its action or the reason why it has none`);
   }
   return table[key];
 }

@@ -11,20 +11,20 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { firstEpoch, history } from './history.mjs';
+import { firstEpoch, readHistory } from './history.mjs';
 import * as locks from './locktrace.mjs';
 import * as sessions from './sessiontrace.mjs';
 
 const workers = 2;
 const maxRounds = 32; // a planned fault may never be triggered
-const together = 4; // fault types requested per run
+const faultKindsPerRun = 4; // fault types requested per run
 
-// seeds derives n 40-bit seeds from a word.
-function seeds(word, n) {
+// deriveSeeds derives n 40-bit seeds from a word.
+function deriveSeeds(word, n) {
   return Array.from({ length: n }, (_, i) => createHash('sha256').update(`${word} ${i}`).digest().readUIntBE(0, 5));
 }
 
-const vacuous = 14; // exit code for a run with little activity; its trace is still usable
+const vacuousExitCode = 14; // a run with little activity; its trace is still usable
 
 // record runs a seed or plan and resolves to the history file. If the run fails, the error includes
 // the simulator's output. The verdict is ignored for mutant runs.
@@ -41,7 +41,7 @@ export function record({ sim, out, seed, plan, more = [], name = `seed-${seed}` 
       const mutated = more.includes('--with-mutant');
       const status = signal ? `killed by ${signal}` : `exit code ${code}`;
       const fail = (why) => reject(new Error(`${sim} ${args.join(' ')}: ${why}\n${Buffer.concat(output)}`));
-      if (!mutated && code !== 0 && code !== vacuous) fail(status);
+      if (!mutated && code !== 0 && code !== vacuousExitCode) fail(status);
       else if (!existsSync(file) || statSync(file).size === 0) fail(`no history was written (${status})`);
       else resolve(file);
     });
@@ -50,42 +50,42 @@ export function record({ sim, out, seed, plan, more = [], name = `seed-${seed}` 
 
 // allKinds returns all fault types and whether they require UDP.
 export function allKinds(sim) {
-  const told = spawnSync(sim, ['kinds', '-o', 'json'], { encoding: 'utf8' });
-  if (told.status !== 0) throw new Error(`${sim} kinds: ${told.stderr ?? told.error}`);
-  const ofOneCluster = JSON.parse(told.stdout).filter(({ requirements }) => !requirements.includes('federate'));
+  const result = spawnSync(sim, ['kinds', '-o', 'json'], { encoding: 'utf8' });
+  if (result.status !== 0) throw new Error(`${sim} kinds: ${result.stderr ?? result.error}`);
+  const ofOneCluster = JSON.parse(result.stdout).filter(({ requirements }) => !requirements.includes('federate'));
   return ofOneCluster.map(({ name, requirements }) => ({ name, datagrams: /\b(mangle|block)\b/.test(requirements) }));
 }
 
-// look returns a run's injected fault types and trace event count.
-function look(file) {
-  const lines = history(file);
+// summarizeRun returns a run's injected fault types and trace event count.
+function summarizeRun(file) {
+  const lines = readHistory(file);
   const kinds = new Set(lines.filter((l) => l.kind === 'fault' && l.edge === 'begin').map((l) => l.name));
   const traces = [locks, sessions].flatMap((k) => k.tracesOf(firstEpoch(lines)));
   return { file, kinds, events: traces.reduce((n, t) => n + t.events.length, 0) };
 }
 
-// drawn returns flags for runs that target the missing fault types, or use random faults if none
+// generateRunFlags returns flags for runs that target the missing fault types, or use random faults if none
 // are missing.
-function drawn(missing) {
+function generateRunFlags(missing) {
   const flags = [];
   for (const datagrams of [true, false]) {
-    const of = missing.filter((k) => k.datagrams === datagrams).map((k) => k.name);
-    while (of.length > 0) flags.push(['--kinds', of.splice(0, together).join(), '--transport', datagrams ? 'auto' : 'plain']);
+    const names = missing.filter((k) => k.datagrams === datagrams).map((k) => k.name);
+    while (names.length > 0) flags.push(['--kinds', names.splice(0, faultKindsPerRun).join(), '--transport', datagrams ? 'auto' : 'plain']);
   }
   return flags.length > 0 ? flags : [['--scene', 'mixed'], ['--scene', 'mixed']];
 }
 
-const sum = (runs) => runs.reduce((n, r) => n + r.events, 0);
+const totalEvents = (runs) => runs.reduce((n, r) => n + r.events, 0);
 
-// chosen selects enough runs to cover every fault type and reach the event count.
-function chosen(runs, events) {
+// selectRuns selects enough runs to cover every fault type and reach the event count.
+function selectRuns(runs, events) {
   const list = [];
   const seen = new Set();
   const rest = new Set(runs);
   const fresh = (run) => [...run.kinds].filter((k) => !seen.has(k)).length;
   while (rest.size > 0) {
     const best = [...rest].reduce((a, b) => (fresh(b) > fresh(a) ? b : a));
-    if (fresh(best) === 0 && sum(list) >= events) break;
+    if (fresh(best) === 0 && totalEvents(list) >= events) break;
     best.kinds.forEach((k) => seen.add(k));
     list.push(best);
     rest.delete(best);
@@ -95,20 +95,20 @@ function chosen(runs, events) {
 
 async function main({ sim, out, events, word }) {
   mkdirSync(out, { recursive: true });
-  const runs = readdirSync(out).filter((f) => f.endsWith('.jsonl')).map((f) => look(join(out, f)));
-  if (runs.length > 0) console.error(`${runs.length} runs are recorded already, with ${sum(runs)} events`);
+  const runs = readdirSync(out).filter((f) => f.endsWith('.jsonl')).map((f) => summarizeRun(join(out, f)));
+  if (runs.length > 0) console.error(`${runs.length} runs are recorded already, with ${totalEvents(runs)} events`);
   const kinds = allKinds(sim);
   const missing = () => kinds.filter(({ name }) => !runs.some((r) => r.kinds.has(name)));
-  for (let round = 0; sum(runs) < events || (missing().length > 0 && round < maxRounds); round++) {
-    const plans = drawn(missing());
-    const list = seeds(`${word} ${round}`, plans.length);
+  for (let round = 0; totalEvents(runs) < events || (missing().length > 0 && round < maxRounds); round++) {
+    const plans = generateRunFlags(missing());
+    const list = deriveSeeds(`${word} ${round}`, plans.length);
     let next = 0;
     await Promise.all(Array.from({ length: workers }, async () => {
       while (next < plans.length) {
         const i = next++;
         const file = await record({ sim, out, seed: list[i], more: plans[i] });
-        runs.push(look(file));
-        console.error(`${runs.length} runs recorded, with ${sum(runs)} events`);
+        runs.push(summarizeRun(file));
+        console.error(`${runs.length} runs recorded, with ${totalEvents(runs)} events`);
       }
     }));
   }
@@ -116,7 +116,7 @@ async function main({ sim, out, events, word }) {
     console.error(`no run had the faults ${missing().map((k) => k.name).join(', ')}`);
     process.exit(1);
   }
-  console.log(chosen(runs, events).join('\n'));
+  console.log(selectRuns(runs, events).join('\n'));
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {

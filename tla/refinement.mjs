@@ -2,33 +2,33 @@
 // states. This is what makes traces validated against SessionView relevant to SessionExpiry.
 
 import { compile } from './checker/compile.mjs';
-import { together } from './checker/explore.mjs';
-import { apply, has, items, valueOf } from './checker/values.mjs';
+import { loadModule } from './checker/explore.mjs';
+import { apply, has, items, fromJS } from './checker/values.mjs';
 import { readModule } from './specs.mjs';
 
 // Commands that originate from the leader.
-const decisions = new Set(['silent', 'alive', 'expire']);
+const leaderCommands = new Set(['silent', 'alive', 'expire']);
 
-// visible converts a step to SessionTrace events. unit is the length of a tick on a perfect clock.
-function visible(action, was, is, unit) {
-  const acknowledged = items(is('acks')).filter((a) => !has(was('acks'), a))
+// toTraceEvents converts a step to SessionTrace events. unit is the length of a tick on a perfect clock.
+function toTraceEvents(action, before, after, unit) {
+  const acknowledged = items(after('acks')).filter((a) => !has(before('acks'), a))
     .map((a) => ({ action: 'Acknowledge', sent: apply(a, 'sent') * unit }));
-  if (action === 'TimePasses') return [{ action, time: is('now') * unit }];
+  if (action === 'TimePasses') return [{ action, time: after('now') * unit }];
   if (!action.startsWith('Commit')) return acknowledged;
 
-  const node = items(was('queue').domain).find((n) => apply(was('queue'), n) !== apply(is('queue'), n));
-  const entry = apply(apply(was('queue'), node), 1);
+  const node = items(before('queue').domain).find((n) => apply(before('queue'), n) !== apply(after('queue'), n));
+  const entry = apply(apply(before('queue'), node), 1);
   const term = apply(entry, 'term');
   switch (action) {
-    case 'CommitRejected': return decisions.has(apply(entry, 'kind')) ? [{ action, term, at: apply(was('term'), node) }] : [];
+    case 'CommitRejected': return leaderCommands.has(apply(entry, 'kind')) ? [{ action, term, at: apply(before('term'), node) }] : [];
     case 'CommitSilent': return [{ action, term, observed: apply(entry, 'observed') }];
     default: return [{ action, term }, ...acknowledged];
   }
 }
 
-// viewer applies events to SessionView one at a time.
-function viewer(constants, unit) {
-  const module = together('SessionTrace', readModule);
+// newViewStepper applies events to SessionView one at a time.
+function newViewStepper(constants, unit) {
+  const module = loadModule('SessionTrace', readModule);
   const code = compile(module, { invariants: [], init: module.init, next: module.next, actions: [] });
   const of = (name) => constants.get(name) * unit;
   const given = {
@@ -38,18 +38,18 @@ function viewer(constants, unit) {
       silence: 0, over: 0,
     },
   };
-  const playing = (trace) => code(new Map(Object.entries({ ...given, Trace: trace }).map(([k, v]) => [k, valueOf(v)])));
+  const compileFor = (trace) => code(new Map(Object.entries({ ...given, Trace: trace }).map(([k, v]) => [k, fromJS(v)])));
   const known = new Map();
   const [at, over] = ['at', 'state'].map((name) => module.variables.indexOf(name));
   return {
     variables: module.variables,
-    begin: playing([]).begin,
+    begin: compileFor([]).begin,
     // After a session has ended, only these events matter.
     hears: (state, event) => state[over] === 'alive' || ['TimePasses', 'Acknowledge', 'CommitRejected'].includes(event.action),
     // after returns the state after an event, or null if the event is not a step.
     after(state, event) {
       const key = JSON.stringify(event);
-      if (!known.has(key)) known.set(key, playing([event]));
+      if (!known.has(key)) known.set(key, compileFor([event]));
       let next = null;
       known.get(key).step(state, (s) => { next = s.with(at, 0); });
       return next;
@@ -57,11 +57,11 @@ function viewer(constants, unit) {
   };
 }
 
-// refining combines the compiled SessionExpiry with SessionView. A step that SessionView rejects
+// composeWithView combines the compiled SessionExpiry with SessionView. A step that SessionView rejects
 // leads to an error state that records the event.
-export function refining({ variables }, { code, constants }) {
+export function composeWithView({ variables }, { code, constants }) {
   const unit = constants.get('Unit');
-  const view = viewer(constants, unit);
+  const view = newViewStepper(constants, unit);
   const names = new Map(variables.map((name, i) => [name, i]));
   const reader = (state) => (name) => state[names.get(name)];
   const follow = (state, events) => {
@@ -76,13 +76,14 @@ export function refining({ variables }, { code, constants }) {
   return {
     variables: [...variables, ...view.variables.map((name) => `SessionView!${name}`), 'no step of SessionView'],
     code: {
-      begin: (out) => code.begin((state, by) => view.begin((seen) => out([...state, ...follow(seen, [])], by))),
+      begin: (out) => code.begin((state, action) => view.begin((seen) => out([...state, ...follow(seen, [])], action))),
       step(state, out) {
-        const was = state.slice(0, variables.length);
+        const before = state.slice(0, variables.length);
         const seen = state.slice(variables.length, -1);
-        code.step(was, (is, by) => out([...is, ...follow(seen, visible(by, reader(was), reader(is), unit))], by));
+        code.step(before, (after, action) =>
+          out([...after, ...follow(seen, toTraceEvents(action, reader(before), reader(after), unit))], action));
       },
-      broken: (state) => (state.at(-1) === 'none' ? null : 'SessionView'),
+      violatedInvariant: (state) => (state.at(-1) === 'none' ? null : 'SessionView'),
     },
   };
 }

@@ -1,6 +1,6 @@
 // Extracts one trace per session, containing its log entries and acknowledged heartbeats.
 
-import { besideSessions, of } from './projection.mjs';
+import { nonSessionChanges, mustLookUp } from './projection.mjs';
 
 export const name = 'SessionTrace';
 export const base = 'SessionView';
@@ -18,14 +18,14 @@ function stepOf(command, result, session, at) {
       : { action: 'CommitSilent', term: command.term, observed: command.heartbeat_age_ns ?? 0 };
     case 'alive': return { action: rejected ? 'CommitRejected' : 'CommitAlive', term: command.term, at };
     case 'expire-session': return { action: rejected ? 'CommitRejected' : 'CommitExpire', term: command.term, at };
-    default: return null; // see changed
+    default: return null; // see stepOfChange
   }
 }
 
-// changed returns the step for a session change, or null.
-function changed(change) {
+// stepOfChange returns the step for a session change, or null.
+function stepOfChange(change) {
   if (change.kind === 'session-ended') return { action: 'CommitEnd' };
-  return of(besideSessions, change.kind, 'the change') && null;
+  return mustLookUp(nonSessionChanges, change.kind, 'the change') && null;
 }
 
 // eventsOf returns a session's events since it was opened.
@@ -33,49 +33,49 @@ function eventsOf(lines, session, opened) {
   const events = [];
   let now = opened.at;
   let time = opened.clock;
-  const pass = (line) => {
+  const advanceTime = (line) => {
     if (line.at > now) events.push({ action: 'TimePasses', time: now = line.at });
   };
-  let past = false;
-  let over = false; // leader changes do not affect an ended session
+  let hasOpened = false;
+  let hasEnded = false; // leader changes do not affect an ended session
   for (const line of lines) {
     if (line.kind === 'heartbeat-ack' && line.session === session) {
-      if (!past) continue; // this is the request that opened the session
-      pass(line);
+      if (!hasOpened) continue; // this is the request that opened the session
+      advanceTime(line);
       events.push({ action: 'Acknowledge', sent: line.sent_at_ns });
     }
     if (line.kind !== 'entry') continue;
     if (line.index < opened.index) continue;
     const first = line.index === opened.index;
-    past = true;
+    hasOpened = true;
     const steps = [];
     (line.commands ?? []).forEach((command, i) => {
       const result = line.results[i];
       if (command.kind === 'become-leader' && result.kind === 'became-leader' && !first) {
-        if (!over) steps.push({ action: 'CommitTakeLeadership', term: command.term });
+        if (!hasEnded) steps.push({ action: 'CommitTakeLeadership', term: command.term });
         return;
       }
       const step = stepOf(command, result, session, line.term);
       if (step) steps.push(step);
       for (const change of line.changes ?? []) {
         if (change.session !== session) continue;
-        if (ownerOf(change, line) !== i) continue;
-        const shown = changed(change);
+        if (causingCommandIndex(change, line) !== i) continue;
+        const shown = stepOfChange(change);
         if (shown) steps.push(shown);
       }
     });
     if (steps.length === 0) continue;
-    pass(line);
-    if (line.clock > time && !over) events.push({ action: 'Commit', time: time = line.clock });
+    advanceTime(line);
+    if (line.clock > time && !hasEnded) events.push({ action: 'Commit', time: time = line.clock });
     events.push(...steps);
-    over ||= steps.some((s) => s.action === 'CommitExpire' || s.action === 'CommitEnd');
+    hasEnded ||= steps.some((s) => s.action === 'CommitExpire' || s.action === 'CommitEnd');
   }
   return events;
 }
 
-// ownerOf returns the index of the command that caused a change. This is the first command whose
+// causingCommandIndex returns the index of the command that caused a change. This is the first command whose
 // response is at or after the change's position.
-function ownerOf(change, line) {
+function causingCommandIndex(change, line) {
   const at = (p) => Number(`${p}`.split('.')[1]);
   return line.results.findIndex((r) => at(r.position ?? '0.0') >= at(change.position));
 }

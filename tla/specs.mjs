@@ -4,13 +4,13 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { dirname, join } from 'node:path';
 
-export const here = dirname(fileURLToPath(import.meta.url));
-export const read = (file) => readFileSync(join(here, file), 'utf8');
+export const specDir = dirname(fileURLToPath(import.meta.url));
+export const read = (file) => readFileSync(join(specDir, file), 'utf8');
 export const readModule = (name) => read(`${name}.tla`);
 
 // configurations returns the names of the files Module.cfg and Module_what.cfg, without ".cfg". Those
 // that end with _large are for TLC.
-export const configurations = (large = false) => readdirSync(here).filter((f) => /^[A-Z]\w*\.cfg$/.test(f))
+export const configurations = (large = false) => readdirSync(specDir).filter((f) => /^[A-Z]\w*\.cfg$/.test(f))
   .map((f) => f.replace('.cfg', '')).filter((name) => name.endsWith('_large') === large).sort();
 
 export const moduleOf = (configuration) => configuration.replace(/_.*/, '');

@@ -12,17 +12,17 @@
 //   64  wrong usage
 //   65  a file is not a history, or contains something that tla/projection.mjs does not know
 
-import { firstEpoch, history } from './history.mjs';
+import { firstEpoch, readHistory } from './history.mjs';
 import * as locks from './locktrace.mjs';
 import * as sessions from './sessiontrace.mjs';
-import { Unplayable } from './projection.mjs';
+import { ReplayError } from './projection.mjs';
 import { actionsOf, readModule } from './specs.mjs';
-import { player } from './validate.mjs';
-import { table } from './table.mjs';
+import { newReplayer } from './validate.mjs';
+import { formatTable } from './table.mjs';
 
-const length = 500;
+const eventsPerTrace = 500;
 
-function options(args) {
+function parseOptions(args) {
   const chosen = { least: 0, files: [] };
   for (let i = 0; i < args.length; i++) {
     if (args[i] === '--least') chosen.least = Number(args[++i]);
@@ -36,57 +36,58 @@ function options(args) {
   return chosen;
 }
 
-const chosen = options(process.argv.slice(2));
-const kinds = [locks, sessions].map((k) => ({ ...k, play: player(k.name, k.invariants), taken: {}, traces: 0, events: 0 }));
+const options = parseOptions(process.argv.slice(2));
+const traceKinds = [locks, sessions].map((k) => ({ ...k, play: newReplayer(k.name, k.invariants), taken: {}, traces: 0, events: 0 }));
 const faults = new Map();
-const left = new Map(); // the number of events skipped, by reason
-let wrong = 0;
+const skippedByReason = new Map(); // the number of events skipped, by reason
+let failureCount = 0;
 
-function played(kind, file, trace) {
+function replayTrace(kind, file, trace) {
   const result = kind.play(trace.events, trace.constants);
-  if (trace.left?.why) left.set(trace.left.why, (left.get(trace.left.why) ?? 0) + trace.left.events);
+  if (trace.left?.why) skippedByReason.set(trace.left.why, (skippedByReason.get(trace.left.why) ?? 0) + trace.left.events);
   kind.traces++;
   kind.events += result.played;
   for (const { action } of trace.events.slice(0, result.played)) kind.taken[action] = (kind.taken[action] ?? 0) + 1;
   if (!result.why) return;
-  wrong++;
+  failureCount++;
   console.log(`!!! ${file}: ${trace.name}: event ${result.played + 1} ${result.why}:`);
   console.log(JSON.stringify(trace.events[result.played], (_, v) => (v instanceof Set ? [...v] : v)));
   console.log(`behind the states\n${result.before}`);
 }
 
-function playAll(file) {
-  const lines = firstEpoch(history(file));
+function replayFile(file) {
+  const lines = firstEpoch(readHistory(file));
   for (const l of lines) if (l.kind === 'fault' && l.edge === 'begin') faults.set(l.name, (faults.get(l.name) ?? 0) + 1);
-  for (const kind of kinds) for (const trace of kind.tracesOf(lines)) played(kind, file, trace);
+  for (const kind of traceKinds) for (const trace of kind.tracesOf(lines)) replayTrace(kind, file, trace);
 }
 
-const began = performance.now();
-for (const [i, file] of chosen.files.entries()) {
+const startedAt = performance.now();
+for (const [i, file] of options.files.entries()) {
   try {
-    playAll(file);
+    replayFile(file);
   } catch (e) {
-    if (!(e instanceof Unplayable) && e.code !== 'ENOENT') throw e;
+    if (!(e instanceof ReplayError) && e.code !== 'ENOENT') throw e;
     console.error(e.message.includes(file) ? e.message : `${file}: ${e.message}`);
     process.exit(65);
   }
-  if ((i + 1) % 10 === 0) console.log(`${i + 1} of ${chosen.files.length} runs: ${kinds.reduce((n, k) => n + k.events, 0)} events, ${wrong} wrong`);
+  if ((i + 1) % 10 === 0) console.log(`${i + 1} of ${options.files.length} runs: ${traceKinds.reduce((n, k) => n + k.events, 0)} events, ${failureCount} wrong`);
 }
 
 console.log();
-for (const { base, own = [], taken } of kinds) {
+for (const { base, own = [], taken } of traceKinds) {
   const all = [...actionsOf(readModule(base)), ...own];
-  console.log(table(['module', 'action', 'taken'], all.map((action) => ({ module: base, action, taken: taken[action] ?? 0 }))));
+  console.log(formatTable(['module', 'action', 'taken'], all.map((action) => ({ module: base, action, taken: taken[action] ?? 0 }))));
   const never = all.filter((a) => !taken[a]);
   console.log(never.length ? `${base}: no trace took ${never.join(', ')}\n` : `${base}: every action was taken\n`);
 }
-const events = kinds.reduce((n, k) => n + k.events, 0);
-for (const [why, n] of left) console.log(`left out: ${n} events, ${(100 * n / (events + n)).toFixed(1)} %, since ${why}`);
-const worth = Math.floor(events / length);
-const between = kinds.reduce((n, { taken }) => n + ['TimePasses', 'GrantElsewhere', 'Commit'].reduce((m, a) => m + (taken[a] ?? 0), 0), 0);
-console.log(`${between} of ${events} events only move time or the counter of tokens on`);
-const little = worth < chosen.least || kinds.some((k) => k.events === 0);
-console.log(`${chosen.files.length} runs under ${faults.size} kinds of faults, ${kinds.map((k) => `${k.traces} traces of ${k.base}`).join(' and ')}: ` +
-  `${events} events, worth ${worth} traces of ${length}; ${((performance.now() - began) / 1000).toFixed(0)} s; ` +
-  `${wrong ? `${wrong} WRONG` : little ? 'TOO LITTLE' : 'all are behaviours of the specifications'}`);
-process.exit(wrong ? 10 : little ? 14 : 0);
+const events = traceKinds.reduce((n, k) => n + k.events, 0);
+for (const [why, n] of skippedByReason) console.log(`left out: ${n} events, ${(100 * n / (events + n)).toFixed(1)} %, since ${why}`);
+const traceEquivalents = Math.floor(events / eventsPerTrace);
+const bookkeepingEvents = traceKinds.reduce((n, { taken }) => n + ['TimePasses', 'GrantElsewhere', 'Commit'].reduce((m, a) =>
+  m + (taken[a] ?? 0), 0), 0);
+console.log(`${bookkeepingEvents} of ${events} events only move time or the counter of tokens on`);
+const hasTooFewEvents = traceEquivalents < options.least || traceKinds.some((k) => k.events === 0);
+console.log(`${options.files.length} runs under ${faults.size} kinds of faults, ${traceKinds.map((k) => `${k.traces} traces of ${k.base}`).join(' and ')}: ` +
+  `${events} events, worth ${traceEquivalents} traces of ${eventsPerTrace}; ${((performance.now() - startedAt) / 1000).toFixed(0)} s; ` +
+  `${failureCount ? `${failureCount} WRONG` : hasTooFewEvents ? 'TOO LITTLE' : 'all are behaviours of the specifications'}`);
+process.exit(failureCount ? 10 : hasTooFewEvents ? 14 : 0);

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'node:test';
 import { allKinds, record } from './record.mjs';
-import { here } from './specs.mjs';
+import { specDir } from './specs.mjs';
 
 const header = { kind: 'header', max_drift_percent: 1 };
 const entry = (more) => ({ kind: 'entry', at: 1, index: 1, term: 1, time_ns: 1, commands: [], results: [], changes: [], ...more });
@@ -25,7 +25,7 @@ const keyWith = (hold, until) => [header, entry({
   ],
 })];
 
-const rejected = {
+const cases = {
   'a shortened key TTL': [keyWith(2, 3), 14, /TOO LITTLE/],
   'a key with the wrong expiry': [keyWith(2, 2), 10, /KeyHeld/],
   'an empty file': [[], 65, /not a history/],
@@ -145,7 +145,7 @@ const held = (at) => step(at, acquire('c'), { kind: 'rejected', reason: 'held' }
 // A reader holds the lock, and a second reader is queued behind a writer. Both waiters then lose
 // their permissions.
 const waiters = [{ session: 4, waiter: 2, mode: 'exclusive' }, { session: 5, waiter: 3, mode: 'shared' }];
-const barred = [
+const permissionLossSteps = [
   abandon(10), release(11, 'a'),
   step(12, { ...acquire('c'), mode: 'shared' }, { ...leased(20), session: 3, grant: { token: 2 } },
     { kind: 'granted', session: 3, mode: 'shared', token: 2, floor: 1, hold_count: 1, expires_at_ns: 32 * second }),
@@ -153,7 +153,7 @@ const barred = [
   step(13, { kind: 'set-acl' }, { kind: 'done' }, ...waiters.map((w) => ({ kind: 'wait-ended', reason: 'forbidden', ...w }))),
 ];
 
-Object.assign(rejected, {
+Object.assign(cases, {
   'valid leases': [withLeases(held(1), abandon(10), extend(19, 'a'), release(21, 'a'), held(30)), 14, /TOO LITTLE/],
   'a lease rejected on a free lock': [withLeases(abandon(10), release(11, 'a'), held(12)), 10, /"AcquireRejected"/],
   'a lease that is abandoned early': [withLeases(abandon(9)), 10, /"LeaseAbandoned"/],
@@ -166,20 +166,20 @@ Object.assign(rejected, {
   'a violation in an omitted namespace that has since emptied': [withLeases(
     step(1, { ...acquire('d'), additional_locks: [{ path: '/b', mode: 'shared' }] }, { kind: 'rejected', reason: 'held' }),
     held(2), abandon(10), release(11, 'a'), held(40)), 10, /after entry 6.*\n.*"AcquireRejected"/],
-  'two waiters that lose their permissions at once': [withLeases(...barred), 14, /TOO LITTLE/],
-  'a violation after two waiters lose their permissions': [withLeases(...barred,
+  'two waiters that lose their permissions at once': [withLeases(...permissionLossSteps), 14, /TOO LITTLE/],
+  'a violation after two waiters lose their permissions': [withLeases(...permissionLossSteps,
     step(14, { ...acquire('f'), mode: 'shared' }, { kind: 'rejected', reason: 'held' })), 10, /"AcquireRejected"/],
   'a retry that reports too much time': [withLeases(step(1, acquire('a'), leased(20))), 10, /"LeaseClaimed"/],
 });
 
-for (const [what, [lines, code, says]] of Object.entries(rejected)) {
+for (const [what, [lines, code, wantOutput]] of Object.entries(cases)) {
   test(what, () => {
-    const folder = mkdtempSync(join(tmpdir(), 'trace-'));
-    const file = join(folder, 'history.jsonl');
+    const directory = mkdtempSync(join(tmpdir(), 'trace-'));
+    const file = join(directory, 'history.jsonl');
     writeFileSync(file, lines.map((l) => JSON.stringify(l)).join('\n'));
-    const { status, stdout, stderr } = spawnSync(process.execPath, [join(here, 'trace.mjs'), file], { encoding: 'utf8' });
-    rmSync(folder, { recursive: true });
-    assert.match(stdout + stderr, says);
+    const { status, stdout, stderr } = spawnSync(process.execPath, [join(specDir, 'trace.mjs'), file], { encoding: 'utf8' });
+    rmSync(directory, { recursive: true });
+    assert.match(stdout + stderr, wantOutput);
     assert.equal(status, code);
   });
 }

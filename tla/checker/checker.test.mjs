@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { evaluate } from './compile.mjs';
-import { Explorer, configured, together } from './explore.mjs';
+import { Explorer, compileConfigured, loadModule } from './explore.mjs';
 import { parseExpression } from './parse.mjs';
-import { setOf, show } from './values.mjs';
+import { setOf, formatValue } from './values.mjs';
 
-const worth = {
+const expectedValues = {
   '1 + 2 * 3 - 4': '3',
   '(0 - 7) % 3': '2',
   '{3, 1, 2, 1} = 1..3': 'TRUE',
@@ -33,28 +33,28 @@ const worth = {
   '/\\ TRUE \\/ FALSE\n/\\ FALSE': 'FALSE',
 };
 test('expressions', () => {
-  for (const [text, value] of Object.entries(worth)) {
+  for (const [text, value] of Object.entries(expectedValues)) {
     const v = evaluate(parseExpression(text.replace(/^/gm, ' ')));
-    assert.equal(show(v), value.startsWith('{') ? show(evaluate(parseExpression(` ${value}`))) : value, text);
+    assert.equal(formatValue(v), value.startsWith('{') ? formatValue(evaluate(parseExpression(` ${value}`))) : value, text);
   }
   assert.equal(setOf([1, 2, 1]), setOf([2, 1]));
 });
 
-const module = (body, more = 'EXTENDS Naturals') => `---- MODULE T ----\n${more}\nVARIABLE x\n${body}\n====`;
+const moduleText = (body, more = 'EXTENDS Naturals') => `---- MODULE T ----\n${more}\nVARIABLE x\n${body}\n====`;
 const spec = 'Init == x = 0\nNext == x < 3 /\\ x\' = x + 1\nSpec == Init /\\ [][Next]_x\n';
 const explore = (text, cfg = 'INVARIANT\n  Small') => {
-  const parsed = together('T', () => text);
-  return new Explorer(parsed.variables, configured(parsed, cfg, []).code).explore();
+  const parsed = loadModule('T', () => text);
+  return new Explorer(parsed.variables, compileConfigured(parsed, cfg, []).code).explore();
 };
 
 test('finds the shortest path to the first violation', () => {
-  assert.equal(explore(module(`${spec}Small == x < 4`)).states, 4);
-  const { violated, trace } = explore(module(`${spec}Small == x < 2`));
+  assert.equal(explore(moduleText(`${spec}Small == x < 4`)).states, 4);
+  const { violated, trace } = explore(moduleText(`${spec}Small == x < 2`));
   assert.equal(violated, 'Small');
   assert.equal(trace.match(/^State /gm).length, 3);
 });
 
-const rejected = {
+const invalidModules = {
   'used before it is defined': `A == B\nB == 1\n${spec}`,
   'two meanings': `A == \\E x \\in {1} : x = 1\n${spec}`,
   'mixed without parentheses': `A == TRUE /\\ TRUE \\/ FALSE\n${spec}`,
@@ -64,7 +64,7 @@ const rejected = {
   'a variable of which nothing is said': 'Init == x = 0\nNext == x = 0\nSpec == Init /\\ [][Next]_x\n',
 };
 test('rejects input that TLC would reject', () => {
-  for (const [why, body] of Object.entries(rejected)) {
-    assert.throws(() => explore(module(`${body}Small == x < 4`)), Error, why);
+  for (const [why, body] of Object.entries(invalidModules)) {
+    assert.throws(() => explore(moduleText(`${body}Small == x < 4`)), Error, why);
   }
 });

@@ -4,22 +4,22 @@
 //   constant = name "=" value | name "<-" name
 //   value    = number | string | "TRUE" | "FALSE" | "{" [value {"," value}] "}"
 
-import { tokens } from './tokens.mjs';
+import { tokenize } from './tokens.mjs';
 import { setOf } from './values.mjs';
 
-// keyword matches all of TLC's keywords, so that an unsupported one is not taken for a name.
-const keyword = /^((CONSTANT|INVARIANT|(ACTION_)?CONSTRAINT)S?|PROPERTY|PROPERTIES|SPECIFICATION|INIT|NEXT|VIEW|SYMMETRY|ALIAS|POSTCONDITION|CHECK_DEADLOCK)$/;
+// keywordPattern matches all of TLC's keywords, so that an unsupported one is not taken for a name.
+const keywordPattern = /^((CONSTANT|INVARIANT|(ACTION_)?CONSTRAINT)S?|PROPERTY|PROPERTIES|SPECIFICATION|INIT|NEXT|VIEW|SYMMETRY|ALIAS|POSTCONDITION|CHECK_DEADLOCK)$/;
 const maxInteger = 2 ** 31 - 1;
 
 // parseConfiguration returns the constants, each with a value or the name of a definition, and the
 // invariants. It also returns the names after SPECIFICATION, INIT and NEXT, if given.
 export function parseConfiguration(text) {
-  const rest = tokens(text);
+  const rest = tokenize(text);
   const fail = (expected) => {
     throw new Error(`configuration: expected ${expected}, found ${rest[0] ? `${rest[0].text} in line ${rest[0].line}` : 'the end'}`);
   };
   const accept = (...words) => words.includes(rest[0]?.text) && rest.shift().text;
-  const inSection = () => rest.length > 0 && !keyword.test(rest[0].text);
+  const inSection = () => rest.length > 0 && !keywordPattern.test(rest[0].text);
   const name = () => (inSection() && rest[0].kind === 'word' ? rest.shift().text : fail('a name'));
 
   function value() {

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { configured, together } from './explore.mjs';
-import { show } from './values.mjs';
+import { compileConfigured, loadModule } from './explore.mjs';
+import { formatValue } from './values.mjs';
 
-const module = together('T', () => `---- MODULE T ----
+const module = loadModule('T', () => `---- MODULE T ----
 CONSTANT C
 VARIABLE x
 Pair == <<1, 2>>
@@ -14,7 +14,7 @@ Init == x = C
 Next == x' = x
 Spec == Init /\\ [][Next]_x
 ====`);
-const constant = (cfg) => show(configured(module, cfg, []).constants.get('C'));
+const constant = (cfg) => formatValue(compileConfigured(module, cfg, []).constants.get('C'));
 
 test('a constant is a number, a string, a Boolean, a set of those, or a definition', () => {
   for (const value of ['12', '"a"', 'TRUE', '{}', '{{1, 2}}']) assert.equal(constant(`CONSTANT C = ${value}`), value);

@@ -3,30 +3,30 @@
 import { compile, evaluate } from './compile.mjs';
 import { parseConfiguration } from './configuration.mjs';
 import { parseModule } from './parse.mjs';
-import { reject } from './strict.mjs';
-import { Table, show } from './values.mjs';
+import { checkWellFormed } from './strict.mjs';
+import { HashTable, formatValue } from './values.mjs';
 
-// together combines a module with the modules of this project that it extends.
-export function together(name, read) {
+// loadModule combines a module with the modules of this project that it extends.
+export function loadModule(name, read) {
   const module = parseModule(read(name));
   const known = new Map();
-  const below = module.extends.filter((m) => !standard.has(m)).map((other) => together(other, read));
-  for (const b of below) {
+  const extended = module.extends.filter((m) => !standardModules.has(m)).map((other) => loadModule(other, read));
+  for (const b of extended) {
     for (const [k, params] of b.known) known.set(k, params);
     module.extends = [...module.extends, ...b.extends];
   }
-  module.known = reject(module, known);
-  for (const b of below) {
+  module.known = checkWellFormed(module, known);
+  for (const b of extended) {
     module.constants.unshift(...b.constants);
     module.variables.unshift(...b.variables);
     module.definitions = new Map([...b.definitions, ...module.definitions]);
   }
   return module;
 }
-const standard = new Set(['Naturals', 'Integers', 'Sequences', 'FiniteSets']);
+const standardModules = new Set(['Naturals', 'Integers', 'Sequences', 'FiniteSets']);
 
-// configured compiles a module for a configuration. It also returns the values of the constants.
-export function configured(module, text, actions) {
+// compileConfigured compiles a module for a configuration. It also returns the values of the constants.
+export function compileConfigured(module, text, actions) {
   const cfg = parseConfiguration(text);
   const body = (name) => {
     const definition = module.definitions.get(name);
@@ -47,10 +47,10 @@ export class Explorer {
   constructor(variables, code) {
     this.variables = variables;
     this.code = code;
-    this.seen = new Table();
+    this.visited = new HashTable();
     this.states = [];
-    this.from = []; // the index of the state from which each one was found first; by has the action
-    this.by = [];
+    this.parentIndexes = []; // the state from which each one was found first
+    this.parentActions = [];
     this.depths = [];
     this.taken = {};
     this.transitions = 0;
@@ -59,48 +59,48 @@ export class Explorer {
   // explore ends when it has found all states, or one that violates an invariant. It regularly calls
   // progress with the number of states so far.
   explore(progress = () => {}) {
-    let at = -1;
+    let index = -1;
     const out = (state, action) => {
       this.transitions++;
-      if (at >= 0) this.taken[action] = (this.taken[action] ?? 0) + 1;
+      if (index >= 0) this.taken[action] = (this.taken[action] ?? 0) + 1;
       const missing = state.indexOf(undefined);
       if (missing >= 0) throw new Error(`${action} says nothing of ${this.variables[missing]}'`);
-      const place = this.seen.place(state, 0);
-      if (place >= 0) return;
-      this.seen.put(place, state, 0, null);
+      const slot = this.visited.findSlot(state, 0);
+      if (slot >= 0) return;
+      this.visited.put(slot, state, 0, null);
       this.states.push(state);
-      this.from.push(at);
-      this.by.push(action);
-      this.depths.push(at < 0 ? 1 : this.depths[at] + 1);
+      this.parentIndexes.push(index);
+      this.parentActions.push(action);
+      this.depths.push(index < 0 ? 1 : this.depths[index] + 1);
     };
     this.code.begin(out);
     let checked = 0;
-    for (at = 0; ; at++) {
+    for (index = 0; ; index++) {
       for (; checked < this.states.length; checked++) {
-        const violated = this.code.broken(this.states[checked]);
-        if (violated) return this.result(violated, checked);
+        const violated = this.code.violatedInvariant(this.states[checked]);
+        if (violated) return this.buildResult(violated, checked);
       }
-      if (at === this.states.length) return this.result(null);
-      this.code.step(this.states[at], out);
-      if (at % 1000 === 0) progress(this.states.length);
+      if (index === this.states.length) return this.buildResult(null);
+      this.code.step(this.states[index], out);
+      if (index % 1000 === 0) progress(this.states.length);
     }
   }
 
-  result(violated, at) {
+  buildResult(violated, index) {
     return {
       states: this.states.length, transitions: this.transitions, taken: this.taken,
-      depth: this.depths.at(-1) ?? 0, violated, trace: violated ? this.behaviour(at) : null,
+      depth: this.depths.at(-1) ?? 0, violated, trace: violated ? this.formatPathTo(index) : null,
     };
   }
 
-  // behaviour describes the path to a state.
-  behaviour(at) {
+  // formatPathTo describes the path to a state.
+  formatPathTo(index) {
     const list = [];
-    for (; at >= 0; at = this.from[at]) list.unshift(at);
-    return list.map((i, n) => `State ${n + 1}: ${this.by[i]}\n${this.written(this.states[i])}`).join('\n');
+    for (; index >= 0; index = this.parentIndexes[index]) list.unshift(index);
+    return list.map((i, n) => `State ${n + 1}: ${this.parentActions[i]}\n${this.formatState(this.states[i])}`).join('\n');
   }
 
-  written(state) {
-    return state.map((v, i) => `  ${this.variables[i]} = ${show(v)}\n`).join('');
+  formatState(state) {
+    return state.map((v, i) => `  ${this.variables[i]} = ${formatValue(v)}\n`).join('');
   }
 }

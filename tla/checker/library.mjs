@@ -2,9 +2,9 @@
 
 import * as values from './values.mjs';
 
-// remembering caches the results of a function of constants.
-function remembering(params, of) {
-  if (params > 2) return of;
+// memoize caches the results of a function of constants.
+function memoize(params, compute) {
+  if (params > 2) return compute;
   let known = new Map();
   return (a, b) => {
     let row = known.get(a);
@@ -13,14 +13,14 @@ function remembering(params, of) {
       known.set(a, row = new Map());
     }
     let v = row.get(b);
-    if (v === undefined) row.set(b, v = of(a, b));
+    if (v === undefined) row.set(b, v = compute(a, b));
     return v;
   };
 }
 
 export const library = {
   ...values,
-  remembering,
+  memoize,
   fail: (what) => { throw new Error(what); },
   modulo: (a, b) => ((a % b) + b) % b,
   known: (v, name) => v ?? library.fail(`nothing is said of ${name}' yet`),

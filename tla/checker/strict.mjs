@@ -2,56 +2,56 @@
 // that are used before their definition, defined twice, used with the wrong number of arguments, or
 // defined in a module that is not extended.
 
-const standard = {
+const standardOperators = {
   Naturals: [], Integers: [], FiniteSets: ['Cardinality'], Sequences: ['Len', 'Append', 'Head', 'Tail'],
 };
-const arguments_ = { Cardinality: 1, Len: 1, Head: 1, Tail: 1, Append: 2 };
+const arities = { Cardinality: 1, Len: 1, Head: 1, Tail: 1, Append: 2 };
 
-// reject throws if a parsed module is not well formed. outer has the definitions, constants and
+// checkWellFormed throws if a parsed module is not well formed. outer has the definitions, constants and
 // variables of the modules that it extends.
-export function reject(module, outer) {
+export function checkWellFormed(module, outer) {
   const known = new Map(outer);
   const fail = (where, what) => { throw new Error(`${where}: ${what}`); };
   const define = (where, scope, name, params) => {
     if (scope.has(name)) fail(where, `${name} has a meaning already`);
     scope.set(name, params);
   };
-  for (const name of module.extends) for (const operator of standard[name] ?? []) known.set(operator, arguments_[operator]);
+  for (const name of module.extends) for (const operator of standardOperators[name] ?? []) known.set(operator, arities[operator]);
   for (const name of [...module.constants, ...module.variables]) define('the declarations', known, name, 0);
   for (const [name, params] of module.recursive) define('RECURSIVE', known, name, params);
   const numbers = module.extends.some((m) => m === 'Naturals' || m === 'Integers');
 
-  const look = (where, a, scope) => {
+  const checkExpr = (where, a, scope) => {
     if (a === null || typeof a !== 'object') return;
-    if (Array.isArray(a)) return a.forEach((x) => look(where, x, scope));
-    if (a.is === 'name') {
+    if (Array.isArray(a)) return a.forEach((x) => checkExpr(where, x, scope));
+    if (a.type === 'name') {
       if (!scope.has(a.name)) fail(where, `${a.name} is not defined yet`);
       if (scope.get(a.name) !== a.args.length) fail(where, `${a.name} has ${scope.get(a.name)} arguments`);
     }
-    if (a.is === 'binary' && ['+', '-', '*', '..', '<', '>', '<=', '>=', '%', '\\div'].includes(a.op) && !numbers) fail(where, `nothing is extended that has ${a.op}`);
-    if (a.is === 'prefix' && a.op === '-' && !module.extends.includes('Integers')) fail(where, 'negative numbers are in Integers');
+    if (a.type === 'binary' && ['+', '-', '*', '..', '<', '>', '<=', '>=', '%', '\\div'].includes(a.op) && !numbers) fail(where, `nothing is extended that has ${a.op}`);
+    if (a.type === 'prefix' && a.op === '-' && !module.extends.includes('Integers')) fail(where, 'negative numbers are in Integers');
     if (a.bounds) {
       const inner = new Map(scope);
       for (const { name, set } of a.bounds) {
-        look(where, set, scope);
+        checkExpr(where, set, scope);
         define(where, inner, name, 0);
       }
-      return look(where, a.a, inner);
+      return checkExpr(where, a.a, inner);
     }
-    if (a.is === 'let') {
+    if (a.type === 'let') {
       const inner = new Map(scope);
       for (const d of a.definitions) {
-        look(where, d.a, inner);
+        checkExpr(where, d.a, inner);
         define(where, inner, d.name, 0);
       }
-      return look(where, a.a, inner);
+      return checkExpr(where, a.a, inner);
     }
-    Object.values(a).forEach((x) => look(where, x, scope));
+    Object.values(a).forEach((x) => checkExpr(where, x, scope));
   };
   for (const d of module.definitions.values()) {
     const inner = new Map(known);
     for (const p of d.params) define(d.name, inner, p, 0);
-    look(d.name, d.a, inner);
+    checkExpr(d.name, d.a, inner);
     if (!module.recursive.has(d.name)) define(d.name, known, d.name, d.params.length);
   }
   return known;

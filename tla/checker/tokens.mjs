@@ -1,31 +1,31 @@
 // Splits the text of a module into tokens with their lines and columns, which matter in lists of /\
 // and \/. Comments and horizontal lines count as spaces.
 
-const symbol = /\/\\|\\\/|==|=>|<=>|<=|>=|=<|<-|<<|>>|\|->|->|\.\.|\\[a-zA-Z]+|[-+*%\\=#<>~'.,:;!@()[\]{}_]/y;
-const word = /[A-Za-z_]\w*/y;
-const number = /\d+/y;
-const string = /"[^"]*"/y;
+const symbolPattern = /\/\\|\\\/|==|=>|<=>|<=|>=|=<|<-|<<|>>|\|->|->|\.\.|\\[a-zA-Z]+|[-+*%\\=#<>~'.,:;!@()[\]{}_]/y;
+const wordPattern = /[A-Za-z_]\w*/y;
+const numberPattern = /\d+/y;
+const stringPattern = /"[^"]*"/y;
 
-const blank = (text) => text.replace(/[^\n]/g, ' ');
+const blankOut = (text) => text.replace(/[^\n]/g, ' ');
 
-// uncommented replaces comments by spaces, so that all other characters keep their columns.
-function uncommented(text) {
+// stripComments replaces comments by spaces, so that all other characters keep their columns.
+function stripComments(text) {
   let out = '';
   let depth = 0;
   for (let i = 0; i < text.length; i++) {
     const two = text.substr(i, 2);
     if (two === '(*') { depth++; out += '  '; i++; } else if (two === '*)' && depth > 0) { depth--; out += '  '; i++; } else if (two === '\\*' && depth === 0) {
       const end = text.indexOf('\n', i);
-      out += blank(text.slice(i, end < 0 ? undefined : end));
+      out += blankOut(text.slice(i, end < 0 ? undefined : end));
       i = end < 0 ? text.length : end - 1;
     } else out += depth > 0 && text[i] !== '\n' ? ' ' : text[i];
   }
-  return out.replace(/^-{4,}.*$|^={4,}.*$/gm, blank);
+  return out.replace(/^-{4,}.*$|^={4,}.*$/gm, blankOut);
 }
 
-export function tokens(text) {
+export function tokenize(text) {
   const list = [];
-  uncommented(text).split('\n').forEach((line, n) => {
+  stripComments(text).split('\n').forEach((line, n) => {
     let at = 0;
     const take = (pattern, kind) => {
       pattern.lastIndex = at;
@@ -37,7 +37,8 @@ export function tokens(text) {
     };
     while (at < line.length) {
       if (line[at] === ' ') at++;
-      else if (!take(word, 'word') && !take(number, 'number') && !take(string, 'string') && !take(symbol, 'symbol')) {
+      else if (!take(wordPattern, 'word') && !take(numberPattern, 'number') && !take(stringPattern, 'string') &&
+        !take(symbolPattern, 'symbol')) {
         throw new Error(`line ${n + 1}: what is ${line.slice(at, at + 10)}?`);
       }
     }

@@ -2,16 +2,16 @@
 // object, and so are equal functions, so === compares all values. As in TLA+, records and sequences
 // are functions.
 
-// code returns a unique number for each value, which determines the order of sets. Integers have even
+// sortCode returns a unique number for each value, which determines the order of sets. Integers have even
 // numbers, all other values odd ones.
-let codes = 0;
-const named = new Map();
-const newCode = () => 2 * codes++ + 1;
-function code(v) {
+let codeCount = 0;
+const codesByPrimitive = new Map();
+const newCode = () => 2 * codeCount++ + 1;
+function sortCode(v) {
   if (typeof v === 'number') return 2 * v;
   if (typeof v === 'object') return v.code;
-  let c = named.get(v);
-  if (c === undefined) named.set(v, c = newCode());
+  let c = codesByPrimitive.get(v);
+  if (c === undefined) codesByPrimitive.set(v, c = newCode());
   return c;
 }
 
@@ -20,16 +20,16 @@ class SetValue {
     this.code = newCode();
     this.items = items;
     this.index = items.length > 12 ? new Map(items.map((v, i) => [v, i])) : null;
-    this.counts = false; // true for 1..n
+    this.isOneToN = false;
   }
-  at(v) {
+  indexOf(v) {
     if (this.index) return this.index.get(v) ?? -1;
     const { items } = this;
     for (let i = 0; i < items.length; i++) if (items[i] === v) return i;
     return -1;
   }
   has(v) {
-    return this.at(v) >= 0;
+    return this.indexOf(v) >= 0;
   }
 }
 
@@ -41,30 +41,30 @@ class FunctionValue {
   }
 }
 
-// Table is an open hash table. The key of an entry is an array of values (its parts) and a number.
-export class Table {
+// HashTable is an open hash table. The key of an entry is an array of values (its parts) and a number.
+export class HashTable {
   constructor() {
     this.slots = new Array(1 << 12);
     this.hashes = new Int32Array(1 << 12);
     this.size = 0;
   }
 
-  // place returns the slot of an entry. If the entry is missing, it returns -1 - the slot for it.
-  place(parts, number) {
+  // findSlot returns the slot of an entry. If the entry is missing, it returns -1 - the slot for it.
+  findSlot(parts, number) {
     let hash = number | 0;
-    for (let i = 0; i < parts.length; i++) hash = Math.imul(hash ^ code(parts[i]), 0x5bd1e995) ^ (hash >>> 15);
+    for (let i = 0; i < parts.length; i++) hash = Math.imul(hash ^ sortCode(parts[i]), 0x5bd1e995) ^ (hash >>> 15);
     this.hash = hash;
     const mask = this.slots.length - 1;
     for (let at = (hash ^ (hash >>> 13)) & mask; ; at = (at + 1) & mask) {
       const found = this.slots[at];
       if (found === undefined) return -1 - at;
-      if (this.hashes[at] === hash && found.number === number && same(found.parts, parts)) return at;
+      if (this.hashes[at] === hash && found.number === number && arraysEqual(found.parts, parts)) return at;
     }
   }
 
-  put(place, parts, number, value) {
-    this.slots[-1 - place] = { parts, number, value };
-    this.hashes[-1 - place] = this.hash;
+  put(slot, parts, number, value) {
+    this.slots[-1 - slot] = { parts, number, value };
+    this.hashes[-1 - slot] = this.hash;
     if (++this.size * 2 > this.slots.length) this.grow();
     return value;
   }
@@ -83,40 +83,40 @@ export class Table {
   }
 }
 
-function same(a, b) {
+function arraysEqual(a, b) {
   if (a.length !== b.length) return false;
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
   return true;
 }
 
-const sets = new Table();
-const functions = new Table();
+const internedSets = new HashTable();
+const internedFunctions = new HashTable();
 
-// ordered returns the set of items that are in the order of their codes and have no duplicates.
-function ordered(items) {
-  const at = sets.place(items, 0);
-  return at >= 0 ? sets.slots[at].value : sets.put(at, items, 0, new SetValue(items));
+// internSorted returns the set of items that are in the order of their codes and have no duplicates.
+function internSorted(items) {
+  const at = internedSets.findSlot(items, 0);
+  return at >= 0 ? internedSets.slots[at].value : internedSets.put(at, items, 0, new SetValue(items));
 }
 
 export function setOf(items) {
-  if (items.length < 2) return ordered(items);
-  items = [...items].sort((a, b) => code(a) - code(b));
-  return ordered(items.filter((v, i) => i === 0 || v !== items[i - 1]));
+  if (items.length < 2) return internSorted(items);
+  items = [...items].sort((a, b) => sortCode(a) - sortCode(b));
+  return internSorted(items.filter((v, i) => i === 0 || v !== items[i - 1]));
 }
 
 // functionOf returns the function with these values, in the order of the domain.
 export function functionOf(domain, values) {
-  const at = functions.place(values, domain.code);
-  return at >= 0 ? functions.slots[at].value : functions.put(at, values, domain.code, new FunctionValue(domain, values));
+  const at = internedFunctions.findSlot(values, domain.code);
+  return at >= 0 ? internedFunctions.slots[at].value : internedFunctions.put(at, values, domain.code, new FunctionValue(domain, values));
 }
 
-const ranges = new Map();
+const rangeCache = new Map();
 export function range(a, b) {
   const key = `${a} ${b}`;
-  let set = ranges.get(key);
+  let set = rangeCache.get(key);
   if (!set) {
-    ranges.set(key, set = ordered(Array.from({ length: Math.max(0, b - a + 1) }, (_, i) => a + i)));
-    if (a === 1) set.counts = true;
+    rangeCache.set(key, set = internSorted(Array.from({ length: Math.max(0, b - a + 1) }, (_, i) => a + i)));
+    if (a === 1) set.isOneToN = true;
   }
   return set;
 }
@@ -131,40 +131,40 @@ export function record(fields) {
 const fail = (what) => { throw new Error(what); };
 
 export function apply(f, x) {
-  if (!(f instanceof FunctionValue)) fail(`${show(f)} is no function`);
-  const i = f.domain.counts ? x - 1 : f.domain.at(x);
+  if (!(f instanceof FunctionValue)) fail(`${formatValue(f)} is no function`);
+  const i = f.domain.isOneToN ? x - 1 : f.domain.indexOf(x);
   const v = f.values[i];
-  return v === undefined ? fail(`${show(x)} is not in the domain of ${show(f)}`) : v;
+  return v === undefined ? fail(`${formatValue(x)} is not in the domain of ${formatValue(f)}`) : v;
 }
 
 // except changes the value of f at a path. It returns f if the path is outside a domain.
 export function except(f, path, change, from = 0) {
   if (from === path.length) return change(f);
-  const i = f.domain.at(path[from]);
+  const i = f.domain.indexOf(path[from]);
   if (i < 0) return f;
   const values = f.values.slice();
   values[i] = except(values[i], path, change, from + 1);
   return functionOf(f.domain, values);
 }
 
-export const length = (s) => (s instanceof FunctionValue && (s.domain.counts || s.domain === range(1, s.values.length)) ? s.values.length : fail(`${show(s)} is no sequence`));
-export const items = (s) => (s instanceof SetValue ? s.items : fail(`${show(s)} is no set`));
-export const has = (s, v) => (s instanceof SetValue ? s.has(v) : fail(`${show(s)} is no set`));
+export const length = (s) => (s instanceof FunctionValue && (s.domain.isOneToN || s.domain === range(1, s.values.length)) ? s.values.length : fail(`${formatValue(s)} is no sequence`));
+export const items = (s) => (s instanceof SetValue ? s.items : fail(`${formatValue(s)} is no set`));
+export const has = (s, v) => (s instanceof SetValue ? s.has(v) : fail(`${formatValue(s)} is no set`));
 
-export function cup(a, b) {
+export function union(a, b) {
   const more = items(b).filter((v) => !has(a, v));
   if (more.length === 0) return a;
   return a.items.length === 0 ? b : setOf(a.items.concat(more));
 }
 
-export const filter = (s, keep) => ordered(items(s).filter(keep));
-export const only = (a, b, there) => filter(a, (v) => has(b, v) === there);
-export const mapped = (domain, of) => functionOf(domain, items(domain).map((x) => of(x)));
+export const filter = (s, keep) => internSorted(items(s).filter(keep));
+export const filterByMembership = (a, b, isMember) => filter(a, (v) => has(b, v) === isMember);
+export const mapToFunction = (domain, compute) => functionOf(domain, items(domain).map((x) => compute(x)));
 
 export function subsets(s) {
   let all = [[]];
   for (const v of items(s)) all = all.concat(all.map((part) => [...part, v]));
-  return setOf(all.map(ordered));
+  return setOf(all.map(internSorted));
 }
 
 // functionsOf returns the set of all functions from one set to another.
@@ -174,23 +174,23 @@ export function functionsOf(from, to) {
   return setOf(all.map((values) => functionOf(from, values)));
 }
 
-// valueOf converts a JavaScript value: arrays to sequences, sets to sets, objects to records.
-export function valueOf(v) {
-  if (v instanceof Set) return setOf([...v].map(valueOf));
-  if (Array.isArray(v)) return sequence(v.map(valueOf));
+// fromJS converts a JavaScript value: arrays to sequences, sets to sets, objects to records.
+export function fromJS(v) {
+  if (v instanceof Set) return setOf([...v].map(fromJS));
+  if (Array.isArray(v)) return sequence(v.map(fromJS));
   if (typeof v === 'number' && !Number.isSafeInteger(v)) throw new Error(`${v} is no whole number that can be trusted`);
   if (v === null || typeof v !== 'object' || v instanceof SetValue || v instanceof FunctionValue) return v;
-  return record(Object.fromEntries(Object.entries(v).map(([k, of]) => [k, valueOf(of)])));
+  return record(Object.fromEntries(Object.entries(v).map(([k, of]) => [k, fromJS(of)])));
 }
 
-// show formats a value in the syntax of TLA+.
-export function show(v) {
-  if (v instanceof SetValue) return `{${v.items.map(show).join(', ')}}`;
+// formatValue formats a value in the syntax of TLA+.
+export function formatValue(v) {
+  if (v instanceof SetValue) return `{${v.items.map(formatValue).join(', ')}}`;
   if (v instanceof FunctionValue) {
     const { domain, values } = v;
-    if (domain === range(1, values.length)) return values.length ? `<<${values.map(show).join(', ')}>>` : '<< >>';
-    if (typeof domain.items[0] === 'string') return `[${domain.items.map((n, i) => `${n} |-> ${show(values[i])}`).join(', ')}]`;
-    return `(${domain.items.map((x, i) => `${show(x)} :> ${show(values[i])}`).join(' @@ ')})`;
+    if (domain === range(1, values.length)) return values.length ? `<<${values.map(formatValue).join(', ')}>>` : '<< >>';
+    if (typeof domain.items[0] === 'string') return `[${domain.items.map((n, i) => `${n} |-> ${formatValue(values[i])}`).join(', ')}]`;
+    return `(${domain.items.map((x, i) => `${formatValue(x)} :> ${formatValue(values[i])}`).join(' @@ ')})`;
   }
   if (typeof v === 'string') return `"${v}"`;
   return typeof v === 'boolean' ? String(v).toUpperCase() : String(v);
