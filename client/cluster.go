@@ -199,9 +199,9 @@ func (c *Cluster) Endpoints() []string { return slices.Clone(c.currentEndpoints(
 
 func (c *Cluster) newOwner() OwnerID { return OwnerID(c.lastOwnerID.Add(1)) }
 
-func (c *Cluster) readClocks() validity.Reading {
+func (c *Cluster) readClocks() validity.ClockReading {
 	k := c.deps.Clocks
-	return validity.Reading{Mono: k.Mono.Now(), Boot: k.Boot(), Wall: k.Wall()}
+	return validity.ClockReading{Mono: k.Mono.Now(), Boot: k.Boot(), Wall: k.Wall()}
 }
 
 func (c *Cluster) clock() clockwork.Clock { return c.deps.Clocks.Mono }

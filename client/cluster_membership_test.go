@@ -83,7 +83,7 @@ func (o *membershipOperator) runChangeCycle() {
 	lost := o.pickVoter(false)
 	c.Crash(o.hostByNode[lost])
 	node, address = o.startNode()
-	o.requireChange(o.admin.ReplaceMemberBy(ctx, lost, node, address))
+	o.requireChange(o.admin.ReplaceMemberWithNode(ctx, lost, node, address))
 	leader := o.pickVoter(true)
 	o.requireChange(o.admin.RemoveMember(ctx, leader))
 	c.Crash(o.hostByNode[leader])

@@ -45,7 +45,7 @@ type callState struct {
 	responseConn *conn
 	// firstSentAt is only set if tracksSendTime is. observerSentAt is the same instant on the
 	// observer's clock.
-	firstSentAt    validity.Reading
+	firstSentAt    validity.ClockReading
 	observerSentAt time.Duration
 	wasSent        bool
 	// callID and sendCount identify the call and the attempt for the observer.

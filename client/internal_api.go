@@ -255,7 +255,7 @@ func (b internalAPI) Status(ctx context.Context, endpoint string) (*lockstepv1.S
 }
 
 // ReadClocks reads the clocks used to measure validity.
-func (b internalAPI) ReadClocks() validity.Reading { return b.cluster.readClocks() }
+func (b internalAPI) ReadClocks() validity.ClockReading { return b.cluster.readClocks() }
 
 func (b internalAPI) RequestTimeout() time.Duration { return b.cluster.cfg.RequestTimeout }
 
@@ -347,7 +347,7 @@ func (b internalAPI) Backup(ctx context.Context, w io.Writer) error {
 	}
 }
 
-// DiagnosticReport implements admin.Client.Report.
+// DiagnosticReport implements admin.Client.DiagnosticReport.
 func (b internalAPI) DiagnosticReport(ctx context.Context, endpoint string, w io.Writer) error {
 	dst := &countingWriter{dst: w}
 	switch err := b.cluster.streamBackup(ctx, endpoint, &lockstepv1.BackupRequest{BugReport: true}, dst); {

@@ -74,7 +74,7 @@ func TestInvalidAdminRequestsAreNotSent(t *testing.T) {
 			return true
 		})
 		defer s.Intercept(nil)
-		for _, zero := range []admin.Rule{admin.RulePolicy(0), admin.RuleDeadlocks(0), admin.RuleStep(0), admin.RuleSeed(0)} {
+		for _, zero := range []admin.Rule{admin.RulePolicy(0), admin.RuleDeadlocks(0), admin.RuleAgingStep(0), admin.RuleSeed(0)} {
 			err := a.SetRules(ctx, "/a", admin.RuleHierarchy(true), zero, admin.RuleHierarchy(true))
 			require.ErrorIs(t, err, client.ErrInvalid)
 			require.ErrorContains(t, err, "must not be 0")

@@ -25,7 +25,7 @@ import (
 type Lease struct {
 	// client is used to locate the lease's cluster. It is nil if the cluster was known up front.
 	client     *Client
-	readClocks func() validity.Reading
+	readClocks func() validity.ClockReading
 	secret     string
 	// adopterID is a random ID for handles created by AdoptLease, and 0 otherwise.
 	adopterID uint64
@@ -245,7 +245,7 @@ func (l *Lease) sendAndUpdate(ctx context.Context, q *unaryCall) (isQueued bool,
 	}
 	forEach(l.grants, l.origin().tagGrant)
 	remaining := cmp.Or(time.Duration(response.GetHoldRemainingNs()), unlimitedValidity)
-	l.validity = validity.Later(l.validity, validity.Since(q.firstSentAt, validity.HoldLength(remaining)), l.readClocks())
+	l.validity = validity.LaterSpan(l.validity, validity.NewSpan(q.firstSentAt, validity.HoldLength(remaining)), l.readClocks())
 	return false, nil
 }
 

@@ -90,7 +90,7 @@ func (x *extendRequest) onOutcomeLocked(d requestOutcome) {
 // keeps the previous expiry if that is later.
 func (x *extendRequest) applyNewHoldLocked(remaining time.Duration) error {
 	h, now := x.record, x.session.cluster.readClocks()
-	h.holdValidity = validity.Later(h.holdValidity, h.usableHoldSpan(x.firstSentAt, remaining), now)
+	h.holdValidity = validity.LaterSpan(h.holdValidity, h.usableHoldSpan(x.firstSentAt, remaining), now)
 	x.session.refreshValidityLocked(now)
 	if h.holdValidity.Remaining(now) <= 0 {
 		return h.checkValidLocked(now)

@@ -48,7 +48,7 @@ type grantRecord struct {
 }
 
 // validForLocked returns how much longer the grant is valid.
-func (h *grantRecord) validForLocked(now validity.Reading) time.Duration {
+func (h *grantRecord) validForLocked(now validity.ClockReading) time.Duration {
 	s := h.session
 	if s.endCause != nil || s.isEnding || h.endCause != nil || !h.isHoldKnown {
 		return 0
@@ -62,7 +62,7 @@ func (h *grantRecord) validForLocked(now validity.Reading) time.Duration {
 
 // setHoldLimit records that the hold limit is reached at from plus remaining. from must not be later than
 // the time at which the server measured remaining.
-func (h *grantRecord) setHoldLimit(from validity.Reading, remaining time.Duration) {
+func (h *grantRecord) setHoldLimit(from validity.ClockReading, remaining time.Duration) {
 	h.holdValidity, h.isHoldKnown = h.usableHoldSpan(from, remaining), true
 }
 
@@ -101,7 +101,7 @@ func (q *holdQuery) onTimeout(*rpcCall) bool { return false }
 
 // contextLocked returns the grant's context. It creates a new one if the grant has become valid
 // again.
-func (h *grantRecord) contextLocked(now validity.Reading) context.Context {
+func (h *grantRecord) contextLocked(now validity.ClockReading) context.Context {
 	valid := h.validForLocked(now) > 0
 	if h.ctx == nil || valid && h.ctx.Err() != nil {
 		h.ctx, h.cancel = context.WithCancelCause(context.Background())

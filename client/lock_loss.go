@@ -20,17 +20,17 @@ const holdMarginDivisor = 6
 
 // usableHoldSpan returns the period during which the client may use a grant whose hold limit is reached at
 // from plus remaining. It allows for clock drift and the stop margin.
-func (h *grantRecord) usableHoldSpan(from validity.Reading, remaining time.Duration) validity.Span {
+func (h *grantRecord) usableHoldSpan(from validity.ClockReading, remaining time.Duration) validity.Span {
 	length := validity.HoldLength(remaining)
 	if !h.session.noHoldMargin {
 		length -= min(h.session.Grace(), remaining/holdMarginDivisor)
 	}
-	return validity.Since(from, length)
+	return validity.NewSpan(from, length)
 }
 
 // checkValidLocked returns nil if the grant is valid, and a loss or jeopardy error otherwise. Every validity check
 // that the application can observe goes through here, which ensures that a reported loss is permanent.
-func (h *grantRecord) checkValidLocked(now validity.Reading) error {
+func (h *grantRecord) checkValidLocked(now validity.ClockReading) error {
 	if h.endCause != nil || h.validForLocked(now) > 0 {
 		return h.endCause
 	}

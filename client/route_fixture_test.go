@@ -113,8 +113,8 @@ func (f *federationFixture) abandonMove() {
 	mover := f.NewOperator(f.t, "a")
 	go func() {
 		defer close(dead)
-		f.t.Error(mover.Move(f.t.Context(), routes.Range{Prefix: "/orders"}, "c", federation.MoveOptions{Progress: func(s federation.Step) {
-			if s.Phase == federation.PhaseGiven {
+		f.t.Error(mover.Move(f.t.Context(), routes.Range{Prefix: "/orders"}, "c", federation.MoveOptions{OnProgress: func(s federation.Step) {
+			if s.Phase == federation.PhaseTransferred {
 				runtime.Goexit()
 			}
 		}}))

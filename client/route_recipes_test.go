@@ -111,7 +111,7 @@ func TestRouting_GuardFollowsMoves(t *testing.T) {
 		c, ctx := f.openClient("c"), t.Context()
 		_, path := f.spreadOrders()
 		loads := 0
-		guard := cache.Guard(c, path, cache.Lease(time.Minute), func(context.Context, *client.GrantInfo) (int, error) {
+		guard := cache.Guard(c, path, cache.LeaseTTL(time.Minute), func(context.Context, *client.GrantInfo) (int, error) {
 			loads++
 			return loads, nil
 		})
@@ -209,7 +209,7 @@ func TestRouting_CacheIsCorrectIfNodeMissesMove(t *testing.T) {
 		require.Equal(t, "old", value("/orders/1/x"), "the watch has missed the move")
 		require.NoError(t, errorOnly(k.List(ctx, "/orders/1")))
 		require.Equal(t, "new", value("/orders/1/x"), "reads are monotonic")
-		f.sleep(cache.DefaultBound)
+		f.sleep(cache.DefaultMaxStaleness)
 		require.Equal(t, "new", value("/orders/2"))
 		require.NoError(t, k.Sync(ctx))
 	})
@@ -268,7 +268,7 @@ func TestRouting_JoinOfAFrozenGroupFollowsARevokingMove(t *testing.T) {
 		})
 		f.sleep(10 * time.Second)
 
-		opts := federation.MoveOptions{Revoke: true, Pause: time.Second}
+		opts := federation.MoveOptions{Revoke: true, MaxPause: time.Second}
 		require.NoError(t, f.NewOperator(t, "a").Move(ctx, routes.Range{Prefix: "/orders"}, "c", opts))
 		require.NoError(t, <-joined)
 		assert.Equal(t, "c", me.Grant().Session().Cluster().Name())

@@ -122,9 +122,9 @@ func (f *federationFixture) splitOrdersToNewCluster() {
 	require.NoError(t, err)
 	merged := tableOf(a)
 	merged.Cluster = "b"
-	require.NoError(t, b.ActivateCluster(ctx, merged, admin.Assertions{}))
+	require.NoError(t, b.ActivateCluster(ctx, merged, admin.ActivationAssertions{}))
 	require.NoError(t, b.CopyValues(ctx, drain.Range, drain.DrainNumber, values.Page))
-	state, err := b.Range(ctx, drain.Range)
+	state, err := b.RangeState(ctx, drain.Range)
 	require.NoError(t, err)
 	require.NoError(t, a.TransferRange(ctx, drain, state.Digest))
 	require.NoError(t, b.SetRoutes(ctx, tableOf(a)))

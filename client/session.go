@@ -105,7 +105,7 @@ func (s *Session) ValidUntil() time.Time {
 	return validUntil(now, s.validity.sessionSpan.Remaining(now))
 }
 
-func validUntil(now validity.Reading, left time.Duration) time.Time {
+func validUntil(now validity.ClockReading, left time.Duration) time.Time {
 	if left <= 0 {
 		return time.Time{}
 	}
@@ -170,7 +170,7 @@ func (all *sessionListeners) notify(e SessionEvent) {
 }
 
 // refreshValidityLocked updates the session state, cancels the contexts of invalid grants, and wakes any waiters.
-func (s *Session) refreshValidityLocked(now validity.Reading) {
+func (s *Session) refreshValidityLocked(now validity.ClockReading) {
 	if s.endCause != nil {
 		return
 	}
@@ -217,7 +217,7 @@ func (s *Session) signalChangeLocked() {
 func (s *Session) Rejection() error { return s.link.authError() }
 
 // armValidityTimerLocked sets a timer for the next time the session or a grant becomes invalid.
-func (s *Session) armValidityTimerLocked(now validity.Reading) {
+func (s *Session) armValidityTimerLocked(now validity.ClockReading) {
 	next := s.validity.sessionSpan.Remaining(now)
 	consider := func(left time.Duration) {
 		if left > 0 && (next <= 0 || left < next) {

@@ -184,7 +184,7 @@ func (q *stateFetch) retry() {
 
 // replaceGrantsLocked replaces the session's grants with the fetched state. sentAt is when the fetch was
 // first sent.
-func (f *eventApplier) replaceGrantsLocked(state *lockstepv1.SessionState, sentAt validity.Reading) {
+func (f *eventApplier) replaceGrantsLocked(state *lockstepv1.SessionState, sentAt validity.ClockReading) {
 	s := f.session
 	present := make(map[*grantRecord]bool, len(state.GetGrants()))
 	for _, hg := range state.GetGrants() {

@@ -27,7 +27,7 @@ type heartbeatStream struct {
 
 type heartbeatBatch struct {
 	// sentAt is the clock reading taken before sending. Validity is measured from it.
-	sentAt         validity.Reading
+	sentAt         validity.ClockReading
 	observerSentAt time.Duration
 	sessions       []*Session
 }

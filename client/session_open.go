@@ -120,7 +120,7 @@ func (o *openSessionRequest) initSession(f *lockstepv1.NodeFrame) error {
 	s.observeAck(clientapi.KeepAliveOpenSession, o.observerSentAt, false /* behind */)
 	// The server starts the TTL at commit time, which is after our first send, so the response is
 	// equivalent to an acknowledged heartbeat.
-	s.validity.sessionSpan = validity.Since(o.firstSentAt, validity.SessionLength(s.validity.ttl, s.validity.grace))
+	s.validity.sessionSpan = validity.NewSpan(o.firstSentAt, validity.SessionLength(s.validity.ttl, s.validity.grace))
 	s.validity.grantSpan = s.validity.sessionSpan
 	s.nextHeartbeatAt = o.firstSentAt.Mono.Add(s.heartbeatInterval)
 	s.window = newSequenceWindow()

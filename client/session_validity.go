@@ -26,9 +26,9 @@ type sessionValidity struct {
 }
 
 // extend records an acknowledged heartbeat. from is the clock reading taken before it was sent.
-func (l *sessionValidity) extend(from validity.Reading, changed Position, now validity.Reading) {
-	span := validity.Since(from, validity.SessionLength(l.ttl, l.grace))
-	l.sessionSpan = validity.Later(l.sessionSpan, span, now)
+func (l *sessionValidity) extend(from validity.ClockReading, changed Position, now validity.ClockReading) {
+	span := validity.NewSpan(from, validity.SessionLength(l.ttl, l.grace))
+	l.sessionSpan = validity.LaterSpan(l.sessionSpan, span, now)
 	l.hasPendingSpan = true
 	l.pendingSpan = span
 	l.grantsChangedAt = changed
@@ -44,7 +44,7 @@ func (l *sessionValidity) canExtendGrants(applied Position) bool {
 }
 
 // onHeartbeatAck extends the session's validity after a successful heartbeat.
-func (s *Session) onHeartbeatAck(from validity.Reading, observerSentAt time.Duration, r *lockstepv1.HeartbeatResult) {
+func (s *Session) onHeartbeatAck(from validity.ClockReading, observerSentAt time.Duration, r *lockstepv1.HeartbeatResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.endCause != nil || s.isEnding {
@@ -74,7 +74,7 @@ func (s *Session) tryExtendGrantsLocked() bool {
 		return false
 	}
 	now := s.cluster.readClocks()
-	l.hasPendingSpan, l.grantSpan = false, validity.Later(l.grantSpan, l.pendingSpan, now)
+	l.hasPendingSpan, l.grantSpan = false, validity.LaterSpan(l.grantSpan, l.pendingSpan, now)
 	s.refreshValidityLocked(now)
 	return true
 }

@@ -154,25 +154,25 @@ func TestNoUpdateIsLostOrRepeatedAtEachStep(t *testing.T) {
 	const setting = "/config/letters"
 	for name, heldFor := range map[string]time.Duration{"free": 0, "held": 100 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
-			clienttest.EachStep(t, func(t *testing.T, r *clienttest.Trial) {
+			clienttest.InjectAtEachStep(t, func(t *testing.T, r *clienttest.FaultTrial) {
 				if heldFor > 0 {
-					_, err := r.Other.Acquire(t.Context(), setting, client.WithMode(client.ModeShared), client.WithHold(heldFor))
+					_, err := r.HealthyClient.Acquire(t.Context(), setting, client.WithMode(client.ModeShared), client.WithHold(heldFor))
 					require.NoError(t, err)
 				}
 				var outcome error
 				r.Run(func(ctx context.Context) {
 					_, outcome = r.Holder.UpdateValue(ctx, setting, func(old []byte) ([]byte, error) {
-						r.Work()
+						r.SimulateWork()
 						return append(old, 'a'), nil
 					})
 				}, func(ctx context.Context) {
-					_, err := r.Other.UpdateValue(ctx, setting, func(old []byte) ([]byte, error) { return append(old, 'b'), nil })
+					_, err := r.HealthyClient.UpdateValue(ctx, setting, func(old []byte) ([]byte, error) { return append(old, 'b'), nil })
 					require.NoError(t, err)
 				})
-				value, err := r.Other.Value(t.Context(), setting)
+				value, err := r.HealthyClient.Value(t.Context(), setting)
 				require.NoError(t, err)
 				switch {
-				case outcome == nil || r.Survives():
+				case outcome == nil || r.HolderSurvives():
 					assert.NoError(t, outcome)
 					assert.Contains(t, []string{"ab", "ba"}, string(value.Data))
 				case errors.Is(outcome, client.ErrOutcomeUnknown) || errors.Is(outcome, client.ErrSessionExpired):

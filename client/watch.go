@@ -280,7 +280,7 @@ func (w *watch) pushListingLocked(listing Event) {
 type watchConfirmation struct {
 	// Sequence is the sequence number of the confirmation request.
 	Sequence uint64
-	SentAt   validity.Reading
+	SentAt   validity.ClockReading
 	// ACLVersion changes whenever the set of visible locks may have changed.
 	ACLVersion uint64
 }

@@ -31,7 +31,7 @@ func TestRestoreResetsCachesAndGetFollow(t *testing.T) {
 	follower.WaitLine(t, "lost")
 	var caches []*cache.Cache
 	for _, reader := range []*client.Client{c.NewClient(t), c.NewClient(t, client.WithNearestReads())} {
-		k := cache.New(reader, "/config", cache.Bound(time.Hour))
+		k := cache.New(reader, "/config", cache.MaxStaleness(time.Hour))
 		defer k.Close()
 		caches = append(caches, k)
 	}

@@ -52,7 +52,7 @@ func runRangeMover() error {
 			_, _ = fmt.Scanln()
 		}
 	}
-	return federation.New(c).Move(context.Background(), routes.Range{Prefix: prefix}, to, federation.MoveOptions{Progress: stop})
+	return federation.New(c).Move(context.Background(), routes.Range{Prefix: prefix}, to, federation.MoveOptions{OnProgress: stop})
 }
 
 const countersSchema = `
@@ -134,7 +134,7 @@ func moveWithFault(t *testing.T, f harness.Federation, i int) {
 	t.Helper()
 	from, to := []string{"a", "b"}[i%2], []string{"b", "a"}[i%2]
 	phases := []federation.Phase{
-		federation.PhaseDraining, federation.PhaseCopying, federation.PhaseCopied, federation.PhaseGiven, federation.PhaseMoved,
+		federation.PhaseDraining, federation.PhaseCopying, federation.PhaseCopied, federation.PhaseTransferred, federation.PhaseMoved,
 	}
 	mover := startMovePausedAt(t, f, "/counters", to, phases[i%len(phases)])
 	if victim := []*harness.Cluster{nil, f[from], f[to]}[i%3]; victim == nil {

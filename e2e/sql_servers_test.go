@@ -70,7 +70,7 @@ func startPostgreSQL(t *testing.T) *sqlServer {
 		"--max_connections=300", "--max_prepared_transactions=100")
 	address := "postgres://postgres@127.0.0.1:" + port + "/postgres?sslmode=disable"
 	s := &sqlServer{
-		port: port, goFence: fence.SQL{Dollar: true},
+		port: port, goFence: fence.SQL{DollarPlaceholders: true},
 		cliCommand:  []string{bin + "/psql", "-X", "-v", "ON_ERROR_STOP=1", "-v", "VERBOSITY=verbose", address},
 		fenceScript: "postgresql.sql", fenceVerb: "SELECT", fencePlaceholders: "$1, $2, $3",
 		rowLockWaitersQuery: "SELECT count(*) FROM pg_locks WHERE NOT granted",

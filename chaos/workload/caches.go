@@ -39,7 +39,7 @@ func findOrOpenCache[K comparable, C io.Closer](c *workerCaches, byKey *map[K]C,
 }
 
 func (w *worker) readViaCache(ctx context.Context, step *plan.ReadValue) (client.Value, error) {
-	c := findOrOpenCache(&w.caches, &w.caches.byStaleness, step.CacheStaleness, func() *cache.Cache { return cache.New(w.client, "/", cache.Bound(step.CacheStaleness)) })
+	c := findOrOpenCache(&w.caches, &w.caches.byStaleness, step.CacheStaleness, func() *cache.Cache { return cache.New(w.client, "/", cache.MaxStaleness(step.CacheStaleness)) })
 	if step.SyncCache {
 		if err := c.Sync(ctx); err != nil {
 			return client.Value{}, err
@@ -60,7 +60,7 @@ func (w *worker) readViaGuard(ctx context.Context, step *plan.ReadValue) (client
 		return w.client.Value(ctx, step.Path)
 	}
 	open := func() *cache.Guarded[client.Value] {
-		return cache.Guard(w.client, step.Path, cache.Lease(step.GuardTTL), load)
+		return cache.Guard(w.client, step.Path, cache.LeaseTTL(step.GuardTTL), load)
 	}
 	return findOrOpenCache(&w.caches, &w.caches.guardsByPath, step.Path, open).Get(ctx)
 }

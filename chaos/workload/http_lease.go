@@ -135,7 +135,7 @@ func (l *httpLease) Release(ctx context.Context) error {
 // each attempt first, because the command can appear in the log from then on.
 func sendLeaseRequest[Out, In any](
 	ctx context.Context, l *httpLease, method, key string, request *In, command history.Command,
-) (result *Out, sentAt validity.Reading, err error) {
+) (result *Out, sentAt validity.ClockReading, err error) {
 	header := http.Header{}
 	if key != "" {
 		header.Set("Idempotency-Key", key)
@@ -174,12 +174,12 @@ func optionalTTLMs(ttl time.Duration) *uint32 {
 	return new(uint32(ttl.Milliseconds()))
 }
 
-func (l *httpLease) applyResponse(response leaseResponse, sentAt validity.Reading, validForMs *uint32) {
+func (l *httpLease) applyResponse(response leaseResponse, sentAt validity.ClockReading, validForMs *uint32) {
 	l.reportedWait, l.reportedValidity = 0, time.Duration(response.GetValidForMs())*time.Millisecond
 	if validForMs == nil { // the lease never expires
 		validForMs = new(uint32(math.MaxUint32))
 	}
-	l.grants, l.validSpan = nil, validity.Since(sentAt, time.Duration(*validForMs)*time.Millisecond)
+	l.grants, l.validSpan = nil, validity.NewSpan(sentAt, time.Duration(*validForMs)*time.Millisecond)
 	first := &lockstepv1.LeasedLock{Token: response.GetToken(), Floor: new(response.GetFloor())}
 	for _, g := range append([]*lockstepv1.LeasedLock{first}, response.GetAdditionalGrants()...) {
 		l.grants = append(l.grants, client.GrantInfo{

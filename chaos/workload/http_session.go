@@ -209,7 +209,7 @@ func (s *httpSession) Extend(ctx context.Context, _ time.Duration) error {
 		}
 		s.confirmedPosition = positionFromProto(state.GetPosition())
 	}
-	s.validSpan = validity.Since(sentAt, s.ttl-s.grace)
+	s.validSpan = validity.NewSpan(sentAt, s.ttl-s.grace)
 	return nil
 }
 

@@ -76,8 +76,8 @@ func (w *worker) writeUnderLease(ctx context.Context, lease leaseState) {
 	}
 }
 
-func (p *clientProcess) readClocks() validity.Reading {
-	return validity.Reading{Mono: p.monoClock.Now(), Boot: p.deps.Clocks.Boot(), Wall: p.deps.Clocks.Wall()}
+func (p *clientProcess) readClocks() validity.ClockReading {
+	return validity.ClockReading{Mono: p.monoClock.Now(), Boot: p.deps.Clocks.Boot(), Wall: p.deps.Clocks.Wall()}
 }
 
 // spanExpiry returns the span's expiry time, or the zero time if it has expired.

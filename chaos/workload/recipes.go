@@ -71,7 +71,7 @@ func (w *worker) runCampaign(ctx context.Context, step *plan.Campaign) bool {
 func (w *worker) runBarrier(ctx context.Context, step *plan.Barrier) bool {
 	timeoutCtx, cancel := w.withRandomTimeout(ctx, recipeTimeout)
 	defer cancel()
-	var inside *barrier.Inside
+	var inside *barrier.Participant
 	enter := history.Call{Operation: history.OpEnterBarrier, Path: step.Path, TotalPermits: uint32(step.Participants)}
 	entered := w.recordRecipeCall(enter, func() (_ client.Token, err error) {
 		inside, err = barrier.NewDouble(step.Path, step.Participants).Enter(timeoutCtx, w.client, nil /* session */)

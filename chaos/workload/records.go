@@ -86,7 +86,7 @@ func (w *worker) runJobOnce(ctx context.Context, step *plan.RunOnce) bool {
 	default:
 		start := scheduled.Add(time.Duration(w.randIntN(55)-5) * time.Second)
 		options = append(options, once.WithLock(client.WithWait(time.Hour))) // by default, a backfill does not wait
-		_, err = once.DoScheduled(ctx, w.client, step.Path, once.Schedule{Cron: "* * * * *", TimeZone: "UTC", Start: start}, job, options...)
+		_, err = once.DoScheduled(ctx, w.client, step.Path, once.Schedule{Cron: "* * * * *", TimeZone: "UTC", StartTime: start}, job, options...)
 	}
 	return w.recordOutcome(op, call.Operation, err)
 }

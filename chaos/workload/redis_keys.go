@@ -112,7 +112,7 @@ func (k *redisKeyLock) Extend(ctx context.Context, ttl time.Duration) error {
 	if now := k.readClocks(); confirmed {
 		k.validSpan = newSpan
 	} else {
-		k.validSpan = validity.Since(now, min(newSpan.Remaining(now), k.validSpan.Remaining(now)))
+		k.validSpan = validity.NewSpan(now, min(newSpan.Remaining(now), k.validSpan.Remaining(now)))
 	}
 	return nil
 }
@@ -126,5 +126,5 @@ func (k *redisKeyLock) Release(ctx context.Context) error {
 
 // validSpanFromNow returns the validity period for a TTL requested now.
 func (k *redisKeyLock) validSpanFromNow(ttl time.Duration) validity.Span {
-	return validity.Since(k.readClocks(), validity.HoldLength(ttl))
+	return validity.NewSpan(k.readClocks(), validity.HoldLength(ttl))
 }

@@ -74,7 +74,7 @@ func toAdminRules(ns plan.NamespaceRules) (rules []admin.Rule) {
 		rules = append(rules, admin.RuleDeadlocks(client.Deadlocks(policy.Deadlocks)))
 	}
 	if policy.AgingInterval != 0 {
-		rules = append(rules, admin.RuleStep(policy.AgingInterval))
+		rules = append(rules, admin.RuleAgingStep(policy.AgingInterval))
 	}
 	if policy.QueueSeed != 0 {
 		rules = append(rules, admin.RuleSeed(uint64(policy.QueueSeed)))

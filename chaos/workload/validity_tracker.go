@@ -196,7 +196,7 @@ type grantStateReporter interface{ State() client.GrantState }
 // sampleValidity returns the grant's remaining validity. It reads now.Boot before querying the client and
 // now.Mono afterward. No fault can pause the process after the last clock read, so the result is
 // accurate if the caller records it immediately.
-func (b *validityTracker) sampleValidity(g grantStateReporter) (now validity.Reading, state client.GrantState, remaining time.Duration) {
+func (b *validityTracker) sampleValidity(g grantStateReporter) (now validity.ClockReading, state client.GrantState, remaining time.Duration) {
 	clocks := b.process.deps.Clocks
 	for range maxSampleAttempts {
 		now.Boot = clocks.Boot()

@@ -128,7 +128,7 @@ func (a *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Access
 	f, err := a.backend.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{Consistency: p.Consistency}}}
 	})
-	m, err := expect(op, f.GetAcl(), err)
+	m, err := expectResponse(op, f.GetAcl(), err)
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +151,7 @@ func (a *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Access
 //   - [client.ErrUnavailable]: no leader responded in time.
 //   - [client.ErrOutcomeUnknown], [client.ErrSessionExpired]: the change may have taken effect.
 func (a *Client) SetACL(ctx context.Context, list ACL, version uint64, allowLockout bool) error {
-	if err := a.checkStrings("set permissions", &list); err != nil {
+	if err := a.checkACLStrings("set permissions", &list); err != nil {
 		return err
 	}
 	return a.setACL(ctx, "set permissions", &lockstepv1.SetACL{Acl: wireACL(&list), Version: version, AllowLockout: allowLockout})
@@ -162,12 +162,12 @@ func (a *Client) setACL(ctx context.Context, op string, m *lockstepv1.SetACL) er
 		m.Header = h
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: m}}
 	})
-	_, err = expect(op, f.GetDone(), err)
+	_, err = expectResponse(op, f.GetDone(), err)
 	return err
 }
 
-// checkStrings returns an error if any string in the ACL is too long or is not valid UTF-8.
-func (a *Client) checkStrings(op string, l *ACL) (err error) {
+// checkACLStrings returns an error if any string in the ACL is too long or is not valid UTF-8.
+func (a *Client) checkACLStrings(op string, l *ACL) (err error) {
 	for _, r := range l.Rules {
 		err = cmp.Or(err, a.backend.CheckString(op, "the principal and the path", r.Principal+r.Path))
 	}

@@ -21,9 +21,9 @@ func TestClientPermissions(t *testing.T) {
 		ops, _ := c.Connect(t)
 		team, _ := c.ConnectAs(t, "team")
 
-		now, err := admin.New(ops).Access(t.Context())
+		current, err := admin.New(ops).Access(t.Context())
 		require.NoError(t, err)
-		assert.True(t, now.Operator)
+		assert.True(t, current.Operator)
 		list := admin.ACL{
 			Rules: []admin.AccessRule{
 				{Principal: "team", Path: "/team", Permissions: admin.PermissionAcquire | admin.PermissionValue},
@@ -31,8 +31,8 @@ func TestClientPermissions(t *testing.T) {
 			},
 			Quotas: []admin.Quota{{Principal: "*", Locks: 2}},
 		}
-		require.NoError(t, admin.New(ops).SetACL(t.Context(), list, now.Version, false))
-		require.ErrorIs(t, admin.New(ops).SetACL(t.Context(), list, now.Version, false), client.ReasonValueChanged)
+		require.NoError(t, admin.New(ops).SetACL(t.Context(), list, current.Version, false))
+		require.ErrorIs(t, admin.New(ops).SetACL(t.Context(), list, current.Version, false), client.ReasonValueChanged)
 		own, err := admin.New(team).Access(t.Context())
 		require.NoError(t, err)
 		assert.Equal(t, "team", own.Principal)
@@ -49,15 +49,15 @@ func TestClientPermissions(t *testing.T) {
 
 		held, err := ops.Acquire(t.Context(), "/team/1")
 		require.NoError(t, err)
-		waits := make(chan error, 1)
+		waitErrCh := make(chan error, 1)
 		go func() {
 			_, err := team.Acquire(t.Context(), "/team/1")
-			waits <- err
+			waitErrCh <- err
 		}()
 		synctest.Wait()
 		list.Rules = list.Rules[1:]
 		require.NoError(t, admin.New(ops).SetACL(t.Context(), list, own.Version, false))
-		err = <-waits
+		err = <-waitErrCh
 		require.ErrorIs(t, err, client.ReasonForbidden)
 		assert.ErrorContains(t, err, "acquire permission on /team/1 was removed while the request was waiting")
 		require.NoError(t, held.Release(t.Context()))
@@ -65,19 +65,19 @@ func TestClientPermissions(t *testing.T) {
 }
 
 // The admin permission on a namespace only allows changing that namespace's rules.
-func TestTeamManagesNamespaceACL(t *testing.T) {
+func TestNamespaceAdminSetsOnlyItsOwnRules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		defer c.Stop()
 		c.AwaitLeader()
 		ops, _ := c.Connect(t)
 		team, _ := c.ConnectAs(t, "team")
-		now, err := admin.New(ops).Access(t.Context())
+		current, err := admin.New(ops).Access(t.Context())
 		require.NoError(t, err)
 		require.NoError(t, admin.New(ops).SetACL(t.Context(), admin.ACL{Rules: []admin.AccessRule{
 			{Principal: "team", Path: "/team", Permissions: admin.PermissionAdmin},
 			{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin},
-		}}, now.Version, false))
+		}}, current.Version, false))
 		session, err := team.NewSession(t.Context())
 		require.NoError(t, err)
 		require.NoError(t, admin.InSession(session).SetRules(t.Context(), "/team", admin.RulePolicy(client.PolicyPriority)))

@@ -14,7 +14,7 @@ import (
 // Client performs administrative operations. It is safe for concurrent use, cheap to create, and does
 // not need to be closed.
 //
-// In a federation, Revoke, Break, Free, History and ListOrphans are routed to the cluster that owns
+// In a federation, Revoke, Break, FreeOrphan, History and ListOrphans are routed to the cluster that owns
 // the path. All other requests, including requests for "/" or a spread namespace, go to the home
 // cluster. Use [client.Client.Clusters] to reach the other clusters.
 type Client struct{ backend clientAPI }
@@ -71,8 +71,8 @@ type clientAPI interface {
 	Now() time.Time
 }
 
-// expect returns the response body, or an error if the request failed or the response has the wrong type.
-func expect[T any](op string, body *T, err error) (*T, error) {
+// expectResponse returns the response body, or an error if the request failed or the response has the wrong type.
+func expectResponse[T any](op string, body *T, err error) (*T, error) {
 	if err == nil && body == nil {
 		err = &client.Error{
 			Op: op, Err: client.ErrInvalid, Reason: client.ReasonIncompatibleVersion, Detail: fmt.Sprintf("the response is not a %T", body),

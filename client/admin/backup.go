@@ -18,8 +18,8 @@ import (
 //   - Any error that w returns.
 func (a *Client) Backup(ctx context.Context, w io.Writer) error { return a.backend.Backup(ctx, w) }
 
-// Report writes a diagnostic report for the node at endpoint to w. The report is a ZIP file with the
-// node's state and recent events. It includes paths and client names, but no secrets or values. Report
+// DiagnosticReport writes a diagnostic report for the node at endpoint to w. The report is a ZIP file with the
+// node's state and recent events. It includes paths and client names, but no secrets or values. It
 // does not require a quorum. If it returns an error, discard any partial output.
 //
 // Errors:
@@ -27,6 +27,6 @@ func (a *Client) Backup(ctx context.Context, w io.Writer) error { return a.backe
 //     seen a leader since starting.
 //   - [client.ErrNotPermitted]: the caller is not an operator.
 //   - Any error that w returns.
-func (a *Client) Report(ctx context.Context, endpoint string, w io.Writer) error {
+func (a *Client) DiagnosticReport(ctx context.Context, endpoint string, w io.Writer) error {
 	return a.backend.DiagnosticReport(ctx, endpoint, w)
 }

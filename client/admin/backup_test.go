@@ -22,7 +22,7 @@ import (
 
 // A backup includes every write acknowledged before the call, regardless of which node serves it. A
 // partitioned node must not serve a stale backup.
-func TestBackupIsCurrent(t *testing.T) {
+func TestBackupIncludesAcknowledgedWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		leader := c.AwaitLeader()
@@ -55,15 +55,15 @@ func TestBackupIsCurrent(t *testing.T) {
 	})
 }
 
-// full simulates a disk that runs out of space.
-type full struct{ free int }
+// limitedWriter simulates a disk that runs out of space.
+type limitedWriter struct{ freeBytes int }
 
-var errFull = errors.New("no space left")
+var errDiskFull = errors.New("no space left")
 
-func (f *full) Write(p []byte) (int, error) {
-	f.free -= len(p)
-	if f.free < 0 {
-		return 0, errFull
+func (f *limitedWriter) Write(p []byte) (int, error) {
+	f.freeBytes -= len(p)
+	if f.freeBytes < 0 {
+		return 0, errDiskFull
 	}
 	return len(p), nil
 }
@@ -72,19 +72,19 @@ func TestBackupWithoutQuorumOrSpaceFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		cl, _ := c.Connect(t)
-		require.ErrorIs(t, admin.New(cl).Backup(t.Context(), &full{free: 100}), errFull)
+		require.ErrorIs(t, admin.New(cl).Backup(t.Context(), &limitedWriter{freeBytes: 100}), errDiskFull)
 		require.NoError(t, admin.New(cl).Backup(t.Context(), io.Discard), "the node is ready for the next one")
 		for _, name := range c.Followers() {
 			c.Crash(name)
 		}
 		<-c.Clocks().Mono.After(time.Millisecond) // let the last quorum check become stale
-		begun := c.Clocks().Mono.Now()
+		start := c.Clocks().Mono.Now()
 		var file bytes.Buffer
 		err := admin.New(cl).Backup(t.Context(), &file)
 		require.ErrorIs(t, err, client.ErrUnavailable)
 		assert.Contains(t, err.Error(), "up to date")
 		assert.Zero(t, file.Len())
-		assert.Less(t, c.Clocks().Mono.Since(begun), time.Minute)
+		assert.Less(t, c.Clocks().Mono.Since(start), time.Minute)
 	})
 }
 
@@ -95,14 +95,14 @@ func TestRejectedBackupIsNotRetried(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{AuditLog: log, Configure: func(cfg *nodes.Config) { cfg.Operators = []string{"ops"} }})
 		cl, host := c.ConnectAs(t, "guest")
 		c.Crash(c.Followers()[0])
-		begun := c.Clocks().Mono.Now()
+		start := c.Clocks().Mono.Now()
 		err := admin.New(cl).Backup(t.Context(), io.Discard)
 		require.ErrorIs(t, err, client.ErrNotPermitted)
 		var rejected *client.Error
 		require.ErrorAs(t, err, &rejected)
 		assert.Equal(t, client.ReasonForbidden, rejected.Reason)
 		assert.Equal(t, "backup", rejected.Op)
-		assert.Less(t, c.Clocks().Mono.Since(begun), client.DefaultConfig().RequestTimeout)
+		assert.Less(t, c.Clocks().Mono.Since(start), client.DefaultConfig().RequestTimeout)
 		records := log.TakeRecords(audit.ActionRejected)
 		require.Len(t, records, 1, "one attempt")
 		assert.Equal(t, host, records[0].Host)

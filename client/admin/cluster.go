@@ -39,7 +39,7 @@ func (a *Client) Cluster(ctx context.Context) (Cluster, error) {
 	const op = "get cluster"
 	request := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetCluster{GetCluster: &lockstepv1.GetCluster{}}}
 	f, err := a.backend.Send(ctx, op, false /* changes */, request)
-	m, err := expect(op, f.GetCluster(), err)
+	m, err := expectResponse(op, f.GetCluster(), err)
 	if err != nil {
 		return Cluster{}, err
 	}

@@ -13,24 +13,24 @@ import (
 //
 //lockstep:copy member(*lockstepv1.Member) client.Member
 //lockstep:copy deadlock(*lockstepv1.Deadlock) Deadlock
-//lockstep:copy leftoverInfo(*lockstepv1.OrphanedResource) OrphanedResource
-//lockstep:copy historyGap(*lockstepv1.HistoryGap) HistoryGap FromStart=- Cluster=- Until=timeOfDay(UntilNs) Since=timeOfDay(SinceNs)
+//lockstep:copy orphanedResource(*lockstepv1.OrphanedResource) OrphanedResource
+//lockstep:copy historyGap(*lockstepv1.HistoryGap) HistoryGap FromStart=- Cluster=- Until=timeFromUnixNanos(UntilNs) Since=timeFromUnixNanos(SinceNs)
 //lockstep:copy memberInfo(*lockstepv1.MemberInfo) MemberInfo
-//lockstep:copy status(*lockstepv1.Status) Status LogWallTime=timeOfDay(LogWallTimeNs) DiskFreeBytes=- Problems=- LagTime=LagTimeNs
-//lockstep:copy certificates(*lockstepv1.Certificates) *Certificates Issued=wallTime(IssuedS) ValidUntil=wallTime(ValidUntilS)
-//lockstep:copy ca(*lockstepv1.CA) CA ValidUntil=wallTime(ValidUntilS)
+//lockstep:copy status(*lockstepv1.Status) Status LogWallTime=timeFromUnixNanos(LogWallTimeNs) DiskFreeBytes=- Problems=- LagTime=LagTimeNs
+//lockstep:copy certificates(*lockstepv1.Certificates) *Certificates Issued=timeFromUnixSeconds(IssuedS) ValidUntil=timeFromUnixSeconds(ValidUntilS)
+//lockstep:copy ca(*lockstepv1.CA) CA ValidUntil=timeFromUnixSeconds(ValidUntilS)
 //lockstep:copy backups(*lockstepv1.ScheduledBackups) *ScheduledBackups LastTime=-
 //lockstep:copy access(*lockstepv1.ACL) *Access ACL=- ReadInfo=-
 //lockstep:copy aclOf(*lockstepv1.ACL) ACL
 //lockstep:copy usageOf(*lockstepv1.Usage) Usage
-//lockstep:copy revokedOf(*lockstepv1.RevokedCertificate) RevokedCertificate IssuedBefore=wallTime(IssuedBefore)
+//lockstep:copy revokedOf(*lockstepv1.RevokedCertificate) RevokedCertificate IssuedBefore=timeFromUnixSeconds(IssuedBefore)
 //lockstep:copy wireACL(*ACL) *lockstepv1.ACL Version=- Principal=- Operator=- ReadInfo=- Usage=- Passwords=- Nodes=-
-//lockstep:copy passwordOf(*lockstepv1.Password) Password Issued=wallTime(Issued) PasswordLimits=-
-//lockstep:copy nodeCredentials(*lockstepv1.NodeCredentials) NodeCredentials Now=timeOfDay(NowNs)
-//lockstep:copy credential(*lockstepv1.Credential) Credential Issued=wallTime(Issued)
-//lockstep:copy wireRevoked(*RevokedCertificate) *lockstepv1.RevokedCertificate IssuedBefore=unixTime(IssuedBefore)
+//lockstep:copy passwordOf(*lockstepv1.Password) Password Issued=timeFromUnixSeconds(Issued) PasswordLimits=-
+//lockstep:copy nodeCredentials(*lockstepv1.NodeCredentials) NodeCredentials Now=timeFromUnixNanos(NowNs)
+//lockstep:copy credential(*lockstepv1.Credential) Credential Issued=timeFromUnixSeconds(Issued)
+//lockstep:copy wireRevoked(*RevokedCertificate) *lockstepv1.RevokedCertificate IssuedBefore=toUnixSeconds(IssuedBefore)
 
-func position(p *lockstepv1.Position) client.Position {
+func positionFromProto(p *lockstepv1.Position) client.Position {
 	return client.Position(logpos.NewPosition(p.GetIndex(), p.GetOrdinal()))
 }
 
@@ -39,30 +39,29 @@ func finishHistoryGap(g *HistoryGap, m *lockstepv1.HistoryGap) {
 }
 
 func finishBackups(b *ScheduledBackups, m *lockstepv1.ScheduledBackups) {
-	if last := timeOfDay(m.GetLastUnixNs()); !last.IsZero() {
+	if last := timeFromUnixNanos(m.GetLastUnixNs()); !last.IsZero() {
 		b.LastTime = &last
 	}
 }
 
 func finishAccess(a *Access, m *lockstepv1.ACL) { a.ACL = aclOf(m) }
 
-// timeOfDay converts Unix nanoseconds to a time.Time. In the protocol, 0 means the zero time.
-func timeOfDay(ns int64) time.Time {
+// timeFromUnixNanos converts Unix nanoseconds to a time.Time. In the protocol, 0 means the zero time.
+func timeFromUnixNanos(ns int64) time.Time {
 	if ns == 0 {
 		return time.Time{}
 	}
 	return time.Unix(0, ns).UTC()
 }
 
-func wallTime(seconds int64) time.Time {
+func timeFromUnixSeconds(seconds int64) time.Time {
 	if seconds == 0 {
 		return time.Time{}
 	}
 	return time.Unix(seconds, 0).UTC()
 }
 
-// unixTime is the inverse of wallTime.
-func unixTime(t time.Time) int64 {
+func toUnixSeconds(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
 	}

@@ -10,12 +10,12 @@ import (
 	"lockstep/client"
 )
 
-// revocationBatch is the maximum number of revocations that RevokeCredentials sends in one request.
-const revocationBatch = 256
+// maxRevocationsPerRequest is the maximum number of revocations that RevokeCredentials sends in one request.
+const maxRevocationsPerRequest = 256
 
-// RevokedCertificate permanently revokes credentials. Exactly one of Serial, Before and Password is set.
+// RevokedCertificate permanently revokes credentials. Exactly one of Serial, IssuedBefore and Password is set.
 type RevokedCertificate struct {
-	// Principal is a name or pattern (see AccessRule) if Before is set. It matches node certificates
+	// Principal is a name or pattern (see AccessRule) if IssuedBefore is set. It matches node certificates
 	// only if it starts with "node/". If Serial or Password is set, Principal is informational.
 	Principal string `json:"principal,omitempty"`
 	// Serial revokes the certificate with this serial number, in lowercase hex without leading zeros.
@@ -26,8 +26,8 @@ type RevokedCertificate struct {
 	Password string `json:"password,omitempty"`
 }
 
-// Missing returns the revocations that are not already in the ACL, without duplicates.
-func (l *ACL) Missing(revocations []RevokedCertificate) (missing []RevokedCertificate) {
+// MissingRevocations returns the revocations that are not already in the ACL, without duplicates.
+func (l *ACL) MissingRevocations(revocations []RevokedCertificate) (missing []RevokedCertificate) {
 	key := func(r RevokedCertificate) [3]string { return [...]string{r.Principal, r.Serial, r.Password} }
 	have := map[[3]string]int64{}
 	for _, r := range l.Revoked {
@@ -46,23 +46,23 @@ func (l *ACL) Missing(revocations []RevokedCertificate) (missing []RevokedCertif
 // RevokeCredentials permanently revokes credentials on one cluster. Use [Client.FindCredentials] to
 // see which credentials match and to verify that every node is enforcing the revocation.
 //
-// A new revocation with Before set also cancels all of the principal's queued requests, which fail with
+// A new revocation with IssuedBefore set also cancels all of the principal's queued requests, which fail with
 // [client.ErrNotPermitted]. Held locks are unaffected.
 //
 // It returns the same errors as [Client.SetACL]. Even with allowLockout, the cluster rejects
 // revocations that are dated in the future, or that would lock out the caller or a quorum of nodes.
 func (a *Client) RevokeCredentials(ctx context.Context, revocations []RevokedCertificate, allowLockout bool) error {
 	for {
-		now, err := a.Access(ctx)
+		current, err := a.Access(ctx)
 		if err != nil {
 			return err
 		}
-		missing := now.Missing(revocations)
+		missing := current.MissingRevocations(revocations)
 		if len(missing) == 0 {
 			return nil
 		}
-		now.Revoked = missing[:min(len(missing), revocationBatch)]
-		if err := a.SetACL(ctx, now.ACL, now.Version, allowLockout); err != nil && !errors.Is(err, client.ReasonValueChanged) {
+		current.Revoked = missing[:min(len(missing), maxRevocationsPerRequest)]
+		if err := a.SetACL(ctx, current.ACL, current.Version, allowLockout); err != nil && !errors.Is(err, client.ReasonValueChanged) {
 			return err
 		}
 	}
@@ -99,7 +99,7 @@ type Credential struct {
 // returns [client.ErrNotPermitted] unless the caller is an operator.
 func (a *Client) FindCredentials(ctx context.Context, r RevokedCertificate) (nodes []NodeCredentials, err error) {
 	const op = "find credentials"
-	if err := a.checkStrings(op, &ACL{Revoked: []RevokedCertificate{r}}); err != nil {
+	if err := a.checkACLStrings(op, &ACL{Revoked: []RevokedCertificate{r}}); err != nil {
 		return nil, err
 	}
 	list, err := a.getACL(ctx, op, &lockstepv1.GetACL{FindCredentials: wireRevoked(&r)})
@@ -112,7 +112,7 @@ func (a *Client) FindCredentials(ctx context.Context, r RevokedCertificate) (nod
 // getACL sends a GetACL request that requires operator access.
 func (a *Client) getACL(ctx context.Context, op string, m *lockstepv1.GetACL) (*lockstepv1.ACL, error) {
 	f, err := a.backend.Send(ctx, op, false /* changes */, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: m}})
-	list, err := expect(op, f.GetAcl(), err)
+	list, err := expectResponse(op, f.GetAcl(), err)
 	if err == nil && !list.GetOperator() {
 		return nil, &client.Error{Op: op, Err: client.ErrNotPermitted, Reason: client.ReasonForbidden, Detail: "operator access required"}
 	}

@@ -38,7 +38,7 @@ func (a *Client) ListDeadlocks(ctx context.Context, opts ...client.ReadOption) (
 		m := &lockstepv1.ListDeadlocks{Consistency: p.Consistency}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListDeadlocks{ListDeadlocks: m}}
 	})
-	list, err := expect(op, f.GetDeadlockList(), err)
+	list, err := expectResponse(op, f.GetDeadlockList(), err)
 	var all []Deadlock
 	for _, d := range list.GetDeadlocks() {
 		all = append(all, deadlock(d))

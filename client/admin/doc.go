@@ -8,7 +8,7 @@
 //   - Nodes: [Client.Status], [Client.ListMembers], [Client.AddMember], [Client.RemoveMember], [Client.TransferLeadership].
 //   - Permissions, quotas and passwords: [Client.Access], [Client.SetACL], [Client.IssuePassword].
 //   - Namespaces: [Client.SetRules].
-//   - Other clients' locks: [Client.Revoke], [Client.Break], [Client.ListOrphans], [Client.Free].
+//   - Other clients' locks: [Client.Revoke], [Client.Break], [Client.ListOrphans], [Client.FreeOrphan].
 //   - Records: [Client.Backup], [Client.History], [Client.ListDeadlocks].
 //
 // Methods return the errors defined in package client, including [client.ErrNotPermitted] if the

@@ -30,7 +30,7 @@ type HistoryQuery struct {
 	Timeout time.Duration
 }
 
-const defaultHistory = 1000
+const defaultHistoryLimit = 1000
 
 // History holds audit records from all nodes, newest first.
 type History struct {
@@ -95,8 +95,8 @@ type HistoryGap struct {
 	// Until is when records resume, or zero if the gap is ongoing.
 	Until time.Time `json:"until,omitzero"`
 	// Action is set if records were dropped because a principal exceeded its audit log quota. It holds the
-	// action of the dropped records, or "use" for routine lock activity. If Of is empty, Principal, Lost
-	// and Since are unset.
+	// action of the dropped records, or "use" for routine lock activity. If it is empty, Principal,
+	// LostRecords and Since are unset.
 	Action string `json:"action,omitempty"`
 	// Principal is the principal whose records were dropped. It is empty if there were several or the
 	// caller is not allowed to see it.
@@ -126,7 +126,7 @@ type HistoryNode struct {
 func (a *Client) History(ctx context.Context, q HistoryQuery) (*History, error) {
 	const op = "history"
 	if q.Limit <= 0 {
-		q.Limit = defaultHistory
+		q.Limit = defaultHistoryLimit
 	}
 	m := &lockstepv1.ListHistory{Prefix: q.Prefix, Exact: q.Exact, Principal: q.Principal, Actions: q.Actions, TimeoutNs: int64(q.Timeout)}
 	if !q.Since.IsZero() {
@@ -145,12 +145,12 @@ func (a *Client) History(ctx context.Context, q HistoryQuery) (*History, error) 
 	for {
 		m.Limit = uint32(q.Limit - len(all.Records))
 		f, err := a.backend.Read(ctx, op, q.Prefix, nil, func(clientapi.ReadParams) *lockstepv1.ClientFrame { return frame })
-		page, err := expect(op, f.GetHistory(), err)
+		page, err := expectResponse(op, f.GetHistory(), err)
 		if err != nil {
 			all.More = true
 			return all, err
 		}
-		if err := all.add(page); err != nil {
+		if err := all.appendPage(page); err != nil {
 			return nil, &client.Error{
 				Op: op, Path: q.Prefix, Err: client.ErrInvalid, Reason: client.ReasonIncompatibleVersion,
 				Detail: "failed to decode an audit record", Cause: err,
@@ -164,18 +164,18 @@ func (a *Client) History(ctx context.Context, q HistoryQuery) (*History, error) 
 	}
 }
 
-// add appends the next (older) page of results.
-func (h *History) add(page *lockstepv1.History) error {
-	for _, line := range page.GetRecords() {
+// appendPage appends the next (older) page of results.
+func (h *History) appendPage(page *lockstepv1.History) error {
+	for _, encoded := range page.GetRecords() {
 		var r HistoryRecord
-		if err := json.Unmarshal(line, &r); err != nil {
+		if err := json.Unmarshal(encoded, &r); err != nil {
 			return err
 		}
 		h.Records = append(h.Records, r)
 	}
 	var missing []HistoryGap
 	for _, gap := range page.GetGaps() {
-		if g := historyGap(gap); !h.extend(g) {
+		if g := historyGap(gap); !h.mergeGap(g) {
 			missing = append(missing, g)
 		}
 	}
@@ -192,8 +192,8 @@ func (h *History) add(page *lockstepv1.History) error {
 	return nil
 }
 
-// extend merges g into a known gap with the same action and principal, and reports whether one exists.
-func (h *History) extend(g HistoryGap) bool {
+// mergeGap merges g into a known gap with the same action and principal, and reports whether one exists.
+func (h *History) mergeGap(g HistoryGap) bool {
 	i := slices.IndexFunc(h.Gaps, func(later HistoryGap) bool {
 		return g.Action != "" && later.Action == g.Action && later.Principal == g.Principal
 	})

@@ -25,13 +25,13 @@ type MemberInfo struct {
 	Replaces string `json:"replaces,omitempty"`
 }
 
-// Replica reports whether the member is a permanent non-voter. It serves watches and stale reads.
-func (m MemberInfo) Replica() bool { return !m.Voter && !m.Joining }
+// IsReplica reports whether the member is a permanent non-voter. It serves watches and stale reads.
+func (m MemberInfo) IsReplica() bool { return !m.Voter && !m.Joining }
 
 // ListMembers returns the cluster members. It returns [client.ErrUnavailable] if the leader cannot be reached.
 func (a *Client) ListMembers(ctx context.Context) ([]MemberInfo, error) {
-	list, err := a.memberList(ctx, "list members")
-	return memberInfos(list), err
+	list, err := a.fetchMemberList(ctx, "list members")
+	return memberInfosFromProto(list), err
 }
 
 // AddMember adds a node, which its peers can reach at address. Start the new node without a member
@@ -63,10 +63,10 @@ func (a *Client) ReplaceMember(ctx context.Context, node string) ([]MemberInfo, 
 	return a.changeMember(ctx, "replace member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_REPLACE, Node: node})
 }
 
-// ReplaceMemberBy replaces the member old, which may be down, with a different node. The new node
+// ReplaceMemberWithNode replaces the member old, which may be down, with a different node. The new node
 // joins as a non-voter. Once it has caught up, it is promoted and the old member is removed. address
 // may be empty if the new node is already a replica.
-func (a *Client) ReplaceMemberBy(ctx context.Context, old, node, address string) ([]MemberInfo, error) {
+func (a *Client) ReplaceMemberWithNode(ctx context.Context, old, node, address string) ([]MemberInfo, error) {
 	return a.changeMember(ctx, "replace member "+old, &lockstepv1.ChangeMember{
 		Change: lockstepv1.ChangeMember_CHANGE_REPLACE, ReplacedNode: old, Node: node, Address: address,
 	})
@@ -112,31 +112,31 @@ func (a *Client) changeMember(ctx context.Context, op string, change *lockstepv1
 	change.ClientLabel = a.backend.Agent()
 	change.Host = a.backend.Host()
 	for conflicts := 1; ; conflicts++ {
-		list, err := a.memberList(ctx, op)
+		list, err := a.fetchMemberList(ctx, op)
 		if err != nil {
 			return nil, err
 		}
 		request := proto.CloneOf(change)
 		request.SetPreconditions(list)
-		list, err = a.askMembers(ctx, op, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: request}})
+		list, err = a.sendMemberRequest(ctx, op, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: request}})
 		// A new version makes this a new request, which is only safe if no attempt can have taken effect.
 		canResend := errors.Is(err, client.ReasonMembershipChanged) && !errors.Is(err, client.ErrOutcomeUnknown)
 		if !canResend || conflicts == lockstepv1.MaxChangeMemberAttempts {
-			return memberInfos(list), err
+			return memberInfosFromProto(list), err
 		}
 	}
 }
 
-func (a *Client) memberList(ctx context.Context, op string) (*lockstepv1.MemberList, error) {
-	return a.askMembers(ctx, op, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}})
+func (a *Client) fetchMemberList(ctx context.Context, op string) (*lockstepv1.MemberList, error) {
+	return a.sendMemberRequest(ctx, op, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}})
 }
 
-func (a *Client) askMembers(ctx context.Context, op string, frame *lockstepv1.ClientFrame) (*lockstepv1.MemberList, error) {
+func (a *Client) sendMemberRequest(ctx context.Context, op string, frame *lockstepv1.ClientFrame) (*lockstepv1.MemberList, error) {
 	f, err := a.backend.Send(ctx, op, frame.GetChangeMember() != nil, frame)
-	return expect(op, f.GetMemberList(), err)
+	return expectResponse(op, f.GetMemberList(), err)
 }
 
-func memberInfos(list *lockstepv1.MemberList) (all []MemberInfo) {
+func memberInfosFromProto(list *lockstepv1.MemberList) (all []MemberInfo) {
 	for _, m := range list.GetMembers() {
 		all = append(all, memberInfo(m))
 	}

@@ -47,7 +47,7 @@ func (a *Client) IssuePassword(ctx context.Context, principal, note string, limi
 		return "", Password{}, err
 	}
 	text, _ := password.New()
-	m := a.newPassword(text, principal, note, limits)
+	m := a.newPasswordProto(text, principal, note, limits)
 	if err := a.changePassword(ctx, op, func(*Access) (*lockstepv1.Password, error) { return m, nil }); err != nil {
 		return "", Password{}, err
 	}
@@ -68,21 +68,21 @@ func (a *Client) ImportPassword(ctx context.Context, text, principal, note strin
 			Detail: "invalid password format: generate one with: echo lockstep_$(openssl rand -hex 6)_$(openssl rand -hex 16)",
 		}
 	}
-	m := a.newPassword(text, principal, note, limits)
+	m := a.newPasswordProto(text, principal, note, limits)
 	if err := a.changePassword(ctx, op, func(*Access) (*lockstepv1.Password, error) { return m, nil }); err != nil {
 		return Password{}, err
 	}
-	now, err := a.Access(ctx)
+	current, err := a.Access(ctx)
 	if err != nil {
 		return Password{}, err
 	}
-	return now.password(op, m.GetId())
+	return current.findPassword(op, m.GetId())
 }
 
-// newPassword builds the message that adds a password. text must be well formed.
-func (a *Client) newPassword(text, principal, note string, limits PasswordLimits) *lockstepv1.Password {
+// newPasswordProto builds the message that adds a password. text must be well formed.
+func (a *Client) newPasswordProto(text, principal, note string, limits PasswordLimits) *lockstepv1.Password {
 	id, _ := password.ParseID(text)
-	hash, m := password.Hash(text), limits.change(id)
+	hash, m := password.Hash(text), limits.toProto(id)
 	m.Principal, m.Note = principal, note
 	m.Hash = hash[:]
 	m.Issued = a.backend.Now().Unix()
@@ -94,13 +94,13 @@ func (a *Client) newPassword(text, principal, note string, limits PasswordLimits
 // [client.ErrInvalid] for an unknown ID, and otherwise the same errors as IssuePassword.
 func (a *Client) LimitPassword(ctx context.Context, id string, edit func(*PasswordLimits)) (p Password, err error) {
 	const op = "limit password"
-	err = a.changePassword(ctx, op, func(now *Access) (*lockstepv1.Password, error) {
-		p, err = now.password(op, id)
+	err = a.changePassword(ctx, op, func(current *Access) (*lockstepv1.Password, error) {
+		p, err = current.findPassword(op, id)
 		if err != nil {
 			return nil, err
 		}
 		edit(&p.PasswordLimits)
-		m := p.change(id)
+		m := p.toProto(id)
 		p.PasswordLimits = passwordOf(m).PasswordLimits
 		return m, nil
 	})
@@ -111,8 +111,8 @@ func (a *Client) LimitPassword(ctx context.Context, id string, edit func(*Passwo
 // their sessions and leases remain until they expire. It returns the same errors as LimitPassword.
 func (a *Client) RevokePassword(ctx context.Context, id string) (p Password, err error) {
 	const op = "revoke password"
-	err = a.changePassword(ctx, op, func(now *Access) (*lockstepv1.Password, error) {
-		p, err = now.password(op, id)
+	err = a.changePassword(ctx, op, func(current *Access) (*lockstepv1.Password, error) {
+		p, err = current.findPassword(op, id)
 		return &lockstepv1.Password{Id: id, Revoke: true}, err
 	})
 	return p, err
@@ -127,7 +127,7 @@ func (a *Client) CopyPassword(ctx context.Context, from *Client, id string) erro
 		if err != nil {
 			return nil, err
 		}
-		if _, err := access(list).password(op, id); err != nil {
+		if _, err := access(list).findPassword(op, id); err != nil {
 			return nil, err
 		}
 		i := slices.IndexFunc(list.GetPasswords(), func(p *lockstepv1.Password) bool { return p.GetId() == id })
@@ -136,27 +136,27 @@ func (a *Client) CopyPassword(ctx context.Context, from *Client, id string) erro
 }
 
 // changePassword applies a password change to the current ACL, retrying if the ACL changes concurrently.
-func (a *Client) changePassword(ctx context.Context, op string, changeOf func(*Access) (*lockstepv1.Password, error)) error {
+func (a *Client) changePassword(ctx context.Context, op string, buildChange func(*Access) (*lockstepv1.Password, error)) error {
 	for {
-		now, err := a.Access(ctx)
+		current, err := a.Access(ctx)
 		if err != nil {
 			return err
 		}
-		m, err := changeOf(now)
+		m, err := buildChange(current)
 		if err != nil {
 			return err
 		}
-		now.Revoked = nil // the server keeps existing revocations
+		current.Revoked = nil // the server keeps existing revocations
 		// The rest of the ACL is unchanged, so the lockout check is unnecessary.
-		err = a.setACL(ctx, op, &lockstepv1.SetACL{Acl: wireACL(&now.ACL), Version: now.Version, AllowLockout: true, Password: m})
+		err = a.setACL(ctx, op, &lockstepv1.SetACL{Acl: wireACL(&current.ACL), Version: current.Version, AllowLockout: true, Password: m})
 		if !errors.Is(err, client.ReasonValueChanged) {
 			return err
 		}
 	}
 }
 
-// password looks up a password by ID. Errors do not echo a malformed ID, in case it is a secret.
-func (a *Access) password(op, id string) (Password, error) {
+// findPassword looks up a password by ID. Errors do not echo a malformed ID, in case it is a secret.
+func (a *Access) findPassword(op, id string) (Password, error) {
 	switch i := slices.IndexFunc(a.Passwords, func(p Password) bool { return p.ID == id }); {
 	case i >= 0:
 		return a.Passwords[i], nil
@@ -175,8 +175,8 @@ func (a *Access) password(op, id string) (Password, error) {
 	}
 }
 
-// change builds the message that applies these limits to a password.
-func (l PasswordLimits) change(id string) *lockstepv1.Password {
+// toProto builds the message that applies these limits to a password.
+func (l PasswordLimits) toProto(id string) *lockstepv1.Password {
 	m := &lockstepv1.Password{Id: id}
 	if !l.Expires.IsZero() {
 		m.Expires = max(l.Expires.Unix(), 1) // 0 would mean never
@@ -188,7 +188,7 @@ func (l PasswordLimits) change(id string) *lockstepv1.Password {
 }
 
 func finishPasswordOf(p *Password, m *lockstepv1.Password) {
-	p.Expires = wallTime(m.GetExpires())
+	p.Expires = timeFromUnixSeconds(m.GetExpires())
 	for _, text := range m.GetNetworks() {
 		network, _ := netip.ParsePrefix(text) // already validated by the server
 		p.Networks = append(p.Networks, network)

@@ -95,9 +95,9 @@ func TestPasswordImportIsIdempotent(t *testing.T) {
 		_, err = admin.New(ci).ImportPassword(ctx, text, "ci", "", admin.PasswordLimits{})
 		require.ErrorIs(t, err, client.ErrNotPermitted)
 
-		now, err := admin.New(ops).Access(ctx)
+		current, err := admin.New(ops).Access(ctx)
 		require.NoError(t, err)
-		assert.Equal(t, []admin.Password{first}, now.Passwords)
+		assert.Equal(t, []admin.Password{first}, current.Passwords)
 		_, err = node.Authenticate(ctx, "ci", text, "10.9.9.9:1")
 		require.NoError(t, err)
 	})

@@ -67,6 +67,6 @@ func (a *Client) revoke(ctx context.Context, op string, m *lockstepv1.Revoke, op
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Revoke{Revoke: m}}
 	}
 	f, err := a.backend.WriteAtOwner(ctx, op, m.GetPath(), false /* withdraw */, build)
-	response, err := expect(op, f.GetRevoked(), err)
+	response, err := expectResponse(op, f.GetRevoked(), err)
 	return Revocation{Ended: err == nil && response.GetRevocationNumber() == 0, RevocationNumber: response.GetRevocationNumber()}, err
 }

@@ -20,7 +20,7 @@ import (
 //lockstep:copy drainOf(*lockstepv1.ActiveDrain) Drain Writable=-
 //lockstep:copy rangeState(*lockstepv1.RangeState) RangeState Locks=-
 
-// Drain describes a range that is not accepting new requests because it is about to move. Number is 0
+// Drain describes a range that is not accepting new requests because it is about to move. DrainNumber is 0
 // if no range is draining.
 type Drain struct {
 	Range         routes.Range `json:"range"`
@@ -34,8 +34,8 @@ type Drain struct {
 // CopiedValue is an opaque value, rate limiter or run record being copied between clusters. A
 // CopiedValue with only Key set deletes the record.
 type CopiedValue struct {
-	Key     RecordKey
-	content *lockstepv1.CopiedValue
+	Key    RecordKey
+	record *lockstepv1.CopiedValue
 }
 
 // RecordKey identifies a CopiedValue. For a lock value, only Path is set.
@@ -45,13 +45,13 @@ type RecordKey struct {
 	ID   string
 }
 
-func copiedValue(m *lockstepv1.CopiedValue) CopiedValue {
-	return CopiedValue{Key: RecordKey{Kind: int32(m.GetKind()), Path: m.GetPath(), ID: m.GetId()}, content: m}
+func copiedValueFromProto(m *lockstepv1.CopiedValue) CopiedValue {
+	return CopiedValue{Key: RecordKey{Kind: int32(m.GetKind()), Path: m.GetPath(), ID: m.GetId()}, record: m}
 }
 
-func wireCopiedValue(v *CopiedValue) *lockstepv1.CopiedValue {
-	if v.content != nil {
-		return v.content
+func copiedValueToProto(v *CopiedValue) *lockstepv1.CopiedValue {
+	if v.record != nil {
+		return v.record
 	}
 	return &lockstepv1.CopiedValue{Kind: lockstepv1.RecordKind(v.Key.Kind), Path: v.Key.Path, Id: v.Key.ID}
 }
@@ -85,8 +85,8 @@ type RangeState struct {
 	More bool          `json:"-"`
 }
 
-// Records returns the number of records that moving the range would copy.
-func (s RangeState) Records() uint64 { return s.Values + s.Limiters + s.Runs }
+// RecordCount returns the number of records that moving the range would copy.
+func (s RangeState) RecordCount() uint64 { return s.Values + s.Limiters + s.Runs }
 
 // Routes returns the cluster's routing table, or nil if it is not in a federation. For operators, it
 // also returns the drain in progress.
@@ -95,7 +95,7 @@ func (a *Client) Routes(ctx context.Context, opts ...client.ReadOption) (*routes
 	f, err := a.backend.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRoutes{GetRoutes: &lockstepv1.GetRoutes{Consistency: p.Consistency}}}
 	})
-	m, err := expect(op, f.GetRoutes(), err)
+	m, err := expectResponse(op, f.GetRoutes(), err)
 	if m.GetTable() == nil {
 		return nil, Drain{}, err
 	}
@@ -106,12 +106,12 @@ func (a *Client) Routes(ctx context.Context, opts ...client.ReadOption) (*routes
 	return table, drainOf(m.GetActiveDrain()), nil
 }
 
-// Range scans a range and returns a summary. It does not populate Page.
-func (a *Client) Range(ctx context.Context, r routes.Range) (RangeState, error) {
+// RangeState scans a range and returns a summary. It does not populate Page.
+func (a *Client) RangeState(ctx context.Context, r routes.Range) (RangeState, error) {
 	return a.getRange(ctx, &lockstepv1.GetRange{Range: wireRange(&r)})
 }
 
-// RangeValues returns a page of records starting after the given key. Only Served, Drain, Page and
+// RangeValues returns a page of records starting after the given key. Only Served, DrainNumber, Page and
 // More are populated.
 func (a *Client) RangeValues(ctx context.Context, r routes.Range, after RecordKey) (RangeState, error) {
 	return a.getRange(ctx, &lockstepv1.GetRange{
@@ -122,7 +122,7 @@ func (a *Client) RangeValues(ctx context.Context, r routes.Range, after RecordKe
 func (a *Client) getRange(ctx context.Context, request *lockstepv1.GetRange) (RangeState, error) {
 	const op = "get range"
 	f, err := a.backend.Send(ctx, op, false /* changes */, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRange{GetRange: request}})
-	m, err := expect(op, f.GetRangeState(), err)
+	m, err := expectResponse(op, f.GetRangeState(), err)
 	state := rangeState(m)
 	for _, l := range m.GetLocks() {
 		state.Locks = append(state.Locks, a.backend.LockInfo(l))
@@ -161,9 +161,9 @@ func (a *Client) SetClusters(ctx context.Context, u ClusterUpdate) error {
 	})
 }
 
-// Assertions are statements by the operator that the cluster cannot verify. An incorrect assertion can
+// ActivationAssertions are statements by the operator that the cluster cannot verify. An incorrect assertion can
 // cause two clients to hold the same lock.
-type Assertions struct {
+type ActivationAssertions struct {
 	// OldClusterStopped asserts that the old cluster's nodes and lock holders have permanently stopped.
 	OldClusterStopped bool
 	// NewFederation asserts that no cluster in the federation has ever been active.
@@ -172,7 +172,7 @@ type Assertions struct {
 
 // ActivateCluster activates the cluster named in table. The table must be merged from every cluster's
 // table, or two clusters could end up serving the same path.
-func (a *Client) ActivateCluster(ctx context.Context, table *routes.Table, asserted Assertions) error {
+func (a *Client) ActivateCluster(ctx context.Context, table *routes.Table, asserted ActivationAssertions) error {
 	return a.changeRoutes(ctx, "activate", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.ActivateCluster{
 			Header: h, Table: wireTable(table), OldClusterStopped: asserted.OldClusterStopped, NewFederation: asserted.NewFederation,
@@ -198,29 +198,29 @@ func (a *Client) SpreadNamespace(ctx context.Context, namespace string) error {
 	})
 }
 
-// Drain starts a drain if d.Number is 0, and otherwise renews it. The drain expires after length,
+// Drain starts a drain if d.DrainNumber is 0, and otherwise renews it. The drain expires after ttl,
 // which is at most one minute. Drain returns the drain's number.
-func (a *Client) Drain(ctx context.Context, d Drain, length time.Duration) (uint64, error) {
+func (a *Client) Drain(ctx context.Context, d Drain, ttl time.Duration) (uint64, error) {
 	const op = "drain"
 	f, err := a.backend.Write(ctx, op, "", true /* withdraw */, func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.Drain{
 			Header: h, Range: wireRange(&d.Range), TargetCluster: d.TargetCluster, DrainNumber: d.DrainNumber,
-			TimeoutNs: int64(length), Writable: d.Writable,
+			TimeoutNs: int64(ttl), Writable: d.Writable,
 		}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Drain{Drain: m}}
 	})
-	m, err := expect(op, f.GetDrained(), err)
+	m, err := expectResponse(op, f.GetDrained(), err)
 	return m.GetDrainNumber(), err
 }
 
 // CopyValues writes up to 256 records, sorted by key, to a range that the cluster does not serve. The
-// number argument acts as a fencing token: the request is rejected if the cluster has already seen a
+// fencingNumber acts as a fencing token: the request is rejected if the cluster has already seen a
 // higher one for any of the paths.
-func (a *Client) CopyValues(ctx context.Context, r routes.Range, number uint64, values []CopiedValue) error {
+func (a *Client) CopyValues(ctx context.Context, r routes.Range, fencingNumber uint64, values []CopiedValue) error {
 	return a.changeRoutes(ctx, "copy values", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
-		m := &lockstepv1.CopyValues{Header: h, Range: wireRange(&r), FencingNumber: number}
+		m := &lockstepv1.CopyValues{Header: h, Range: wireRange(&r), FencingNumber: fencingNumber}
 		for i := range values {
-			m.Values = append(m.Values, wireCopiedValue(&values[i]))
+			m.Values = append(m.Values, copiedValueToProto(&values[i]))
 		}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_CopyValues{CopyValues: m}}
 	})
@@ -249,6 +249,6 @@ func (a *Client) AcceptRange(ctx context.Context, r routes.Route, state RangeSta
 
 func (a *Client) changeRoutes(ctx context.Context, op string, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame) error {
 	f, err := a.backend.Write(ctx, op, "", true /* withdraw */, build)
-	_, err = expect(op, f.GetDone(), err)
+	_, err = expectResponse(op, f.GetDone(), err)
 	return err
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // SetRules changes the rules for a namespace, such as "/orders". Use "/" to change the defaults for
-// namespaces that have no rules. If hierarchy is disabled in the namespace, RulePolicy, RuleStep and
+// namespaces that have no rules. If hierarchy is disabled in the namespace, RulePolicy, RuleAgingStep and
 // RuleSeed can also be set on individual locks. Omitted rules are left unchanged.
 //
 // Errors:
@@ -22,7 +22,7 @@ import (
 func (a *Client) SetRules(ctx context.Context, path string, rules ...Rule) error {
 	const op = "set rules"
 	msg := &lockstepv1.SetRules{Path: path}
-	o := ruleOptions{msg: msg}
+	o := ruleOptions{request: msg}
 	for _, set := range rules {
 		set(&o)
 	}
@@ -33,7 +33,7 @@ func (a *Client) SetRules(ctx context.Context, path string, rules ...Rule) error
 		msg.Header = h
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRules{SetRules: msg}}
 	})
-	_, err = expect(op, f.GetDone(), err)
+	_, err = expectResponse(op, f.GetDone(), err)
 	return err
 }
 
@@ -41,47 +41,47 @@ func (a *Client) SetRules(ctx context.Context, path string, rules ...Rule) error
 type Rule func(*ruleOptions)
 
 type ruleOptions struct {
-	msg *lockstepv1.SetRules
+	request *lockstepv1.SetRules
 	// err describes an invalid rule, if any.
 	err error
 }
 
-// ruleOf returns a Rule that calls set. It rejects zero values, because the protocol treats them as "no change".
-func ruleOf[T comparable](name string, value T, set func(*lockstepv1.SetRules)) Rule {
+// newNonzeroRule returns a Rule that calls set. It rejects zero values, because the protocol treats them as "no change".
+func newNonzeroRule[T comparable](name string, value T, set func(*lockstepv1.SetRules)) Rule {
 	return func(o *ruleOptions) {
 		var zero T
 		if value == zero {
 			o.err = errors.New("the " + name + " must not be 0: omit the rule to keep the current setting")
 		}
-		set(o.msg)
+		set(o.request)
 	}
 }
 
 // RuleHierarchy sets whether a lock also covers its descendants. Changing it fails with
 // ReasonNamespaceInUse while the namespace has locks in use.
-func RuleHierarchy(on bool) Rule { return func(o *ruleOptions) { o.msg.Hierarchy = &on } }
+func RuleHierarchy(on bool) Rule { return func(o *ruleOptions) { o.request.Hierarchy = &on } }
 
 // RulePolicy sets the queueing policy. It also applies to requests that are already waiting.
 func RulePolicy(p client.Policy) Rule {
-	return ruleOf("policy", p, func(m *lockstepv1.SetRules) { m.Policy = lockstepv1.Policy(p) })
+	return newNonzeroRule("policy", p, func(m *lockstepv1.SetRules) { m.Policy = lockstepv1.Policy(p) })
 }
 
-// RuleStep sets the step duration, from 1ms to 1h. Under PolicyHybrid, a request gains one priority
+// RuleAgingStep sets the step duration, from 1ms to 1h. Under PolicyHybrid, a request gains one priority
 // level per step. Under PolicyDeadline, a request within one step of its deadline cannot be overtaken.
-func RuleStep(d time.Duration) Rule {
-	return ruleOf("step", d, func(m *lockstepv1.SetRules) { m.AgingStepNs = int64(d) })
+func RuleAgingStep(d time.Duration) Rule {
+	return newNonzeroRule("step", d, func(m *lockstepv1.SetRules) { m.AgingStepNs = int64(d) })
 }
 
 // RuleSeed sets the seed for PolicyRandom. It must be nonzero.
 func RuleSeed(n uint64) Rule {
-	return ruleOf("seed", n, func(m *lockstepv1.SetRules) { m.Seed = n })
+	return newNonzeroRule("seed", n, func(m *lockstepv1.SetRules) { m.Seed = n })
 }
 
 // RuleDeadlocks sets the scheme for handling deadlocks.
 func RuleDeadlocks(d client.Deadlocks) Rule {
-	return ruleOf("deadlock scheme", d, func(m *lockstepv1.SetRules) { m.DeadlockScheme = lockstepv1.DeadlockScheme(d) })
+	return newNonzeroRule("deadlock scheme", d, func(m *lockstepv1.SetRules) { m.DeadlockScheme = lockstepv1.DeadlockScheme(d) })
 }
 
-// RuleNone removes all rules from a path and its descendants, so that inherited rules apply. It cannot
+// RuleRemoveAll removes all rules from a path and its descendants, so that inherited rules apply. It cannot
 // be combined with other rules.
-func RuleNone() Rule { return func(o *ruleOptions) { o.msg.Remove = true } }
+func RuleRemoveAll() Rule { return func(o *ruleOptions) { o.request.Remove = true } }

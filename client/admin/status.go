@@ -148,7 +148,7 @@ type CA struct {
 type ScheduledBackups struct {
 	Directory string        `json:"directory"`
 	Interval  time.Duration `json:"interval_ns"`
-	// LastTime, LastFile and LastBytes describe the most recent backup. Last is nil if there has been none.
+	// LastTime, LastFile and LastBytes describe the most recent backup. LastTime is nil if there has been none.
 	LastTime  *time.Time `json:"last_time,omitempty"`
 	LastFile  string     `json:"last_file,omitempty"`
 	LastBytes uint64     `json:"last_bytes,omitempty"`

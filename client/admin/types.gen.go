@@ -30,7 +30,7 @@ func fromDeadlock_Link(in *lockstepv1.Deadlock_Link) (out DeadlockLink) {
 
 // deadlock converts *lockstepv1.Deadlock to Deadlock.
 func deadlock(in *lockstepv1.Deadlock) (out Deadlock) {
-	out.Position = position(in.GetPosition())
+	out.Position = positionFromProto(in.GetPosition())
 	out.Time = client.LogTime(in.GetTimeNs())
 	if list := in.GetLinks(); len(list) > 0 {
 		out.Links = make([]DeadlockLink, len(list))
@@ -42,8 +42,8 @@ func deadlock(in *lockstepv1.Deadlock) (out Deadlock) {
 	return out
 }
 
-// leftoverInfo converts *lockstepv1.OrphanedResource to OrphanedResource.
-func leftoverInfo(in *lockstepv1.OrphanedResource) (out OrphanedResource) {
+// orphanedResource converts *lockstepv1.OrphanedResource to OrphanedResource.
+func orphanedResource(in *lockstepv1.OrphanedResource) (out OrphanedResource) {
 	out.Path = in.GetPath()
 	out.Kind = OrphanKind(in.GetKind())
 	out.Token = client.Token(in.GetToken())
@@ -55,11 +55,11 @@ func leftoverInfo(in *lockstepv1.OrphanedResource) (out OrphanedResource) {
 
 // historyGap converts *lockstepv1.HistoryGap to HistoryGap.
 func historyGap(in *lockstepv1.HistoryGap) (out HistoryGap) {
-	out.Until = timeOfDay(in.GetUntilNs())
+	out.Until = timeFromUnixNanos(in.GetUntilNs())
 	out.Action = in.GetAction()
 	out.Principal = in.GetPrincipal()
 	out.LostRecords = in.GetLostRecords()
-	out.Since = timeOfDay(in.GetSinceNs())
+	out.Since = timeFromUnixNanos(in.GetSinceNs())
 	finishHistoryGap(&out, in)
 	return out
 }
@@ -120,10 +120,10 @@ func status(in *lockstepv1.Status) (out Status) {
 			out.Members[i] = member(list[i])
 		}
 	}
-	out.Position = position(in.GetPosition())
+	out.Position = positionFromProto(in.GetPosition())
 	out.CommitIndex = in.GetCommitIndex()
 	out.LogTime = client.LogTime(in.GetLogTimeNs())
-	out.LogWallTime = timeOfDay(in.GetLogWallTimeNs())
+	out.LogWallTime = timeFromUnixNanos(in.GetLogWallTimeNs())
 	out.Serving = in.GetServing()
 	out.Quorum = in.GetQuorum()
 	out.Sessions = in.GetSessions()
@@ -176,8 +176,8 @@ func certificates(in *lockstepv1.Certificates) (out *Certificates) {
 	}
 	out = new(Certificates)
 	out.Serial = in.GetSerial()
-	out.Issued = wallTime(in.GetIssuedS())
-	out.ValidUntil = wallTime(in.GetValidUntilS())
+	out.Issued = timeFromUnixSeconds(in.GetIssuedS())
+	out.ValidUntil = timeFromUnixSeconds(in.GetValidUntilS())
 	out.Issuer = in.GetIssuer()
 	if list := in.GetCas(); len(list) > 0 {
 		out.CAs = make([]CA, len(list))
@@ -192,7 +192,7 @@ func certificates(in *lockstepv1.Certificates) (out *Certificates) {
 func ca(in *lockstepv1.CA) (out CA) {
 	out.ID = in.GetId()
 	out.Name = in.GetName()
-	out.ValidUntil = wallTime(in.GetValidUntilS())
+	out.ValidUntil = timeFromUnixSeconds(in.GetValidUntilS())
 	out.Clients = in.GetClients()
 	return out
 }
@@ -307,7 +307,7 @@ func usageOf(in *lockstepv1.Usage) (out Usage) {
 func revokedOf(in *lockstepv1.RevokedCertificate) (out RevokedCertificate) {
 	out.Principal = in.GetPrincipal()
 	out.Serial = in.GetSerial()
-	out.IssuedBefore = wallTime(in.GetIssuedBefore())
+	out.IssuedBefore = timeFromUnixSeconds(in.GetIssuedBefore())
 	out.Password = in.GetPassword()
 	return out
 }
@@ -375,7 +375,7 @@ func passwordOf(in *lockstepv1.Password) (out Password) {
 	out.ID = in.GetId()
 	out.Principal = in.GetPrincipal()
 	out.Note = in.GetNote()
-	out.Issued = wallTime(in.GetIssued())
+	out.Issued = timeFromUnixSeconds(in.GetIssued())
 	finishPasswordOf(&out, in)
 	return out
 }
@@ -385,7 +385,7 @@ func nodeCredentials(in *lockstepv1.NodeCredentials) (out NodeCredentials) {
 	out.Node = in.GetNode()
 	out.Responded = in.GetResponded()
 	out.ACLVersion = in.GetAclVersion()
-	out.Now = timeOfDay(in.GetNowNs())
+	out.Now = timeFromUnixNanos(in.GetNowNs())
 	if list := in.GetCredentials(); len(list) > 0 {
 		out.Credentials = make([]Credential, len(list))
 		for i := range list {
@@ -401,7 +401,7 @@ func credential(in *lockstepv1.Credential) (out Credential) {
 	out.Principal = in.GetPrincipal()
 	out.Serial = in.GetSerial()
 	out.Password = in.GetPassword()
-	out.Issued = wallTime(in.GetIssued())
+	out.Issued = timeFromUnixSeconds(in.GetIssued())
 	out.Connections = in.GetConnections()
 	out.IsNodeCertificate = in.GetIsNodeCertificate()
 	return out
@@ -415,7 +415,7 @@ func wireRevoked(in *RevokedCertificate) (out *lockstepv1.RevokedCertificate) {
 	out = new(lockstepv1.RevokedCertificate)
 	out.Principal = in.Principal
 	out.Serial = in.Serial
-	out.IssuedBefore = unixTime(in.IssuedBefore)
+	out.IssuedBefore = toUnixSeconds(in.IssuedBefore)
 	out.Password = in.Password
 	return out
 }
@@ -568,7 +568,7 @@ func rangeState(in *lockstepv1.RangeState) (out RangeState) {
 	if list := in.GetPage(); len(list) > 0 {
 		out.Page = make([]CopiedValue, len(list))
 		for i := range list {
-			out.Page[i] = copiedValue(list[i])
+			out.Page[i] = copiedValueFromProto(list[i])
 		}
 	}
 	out.More = in.GetMore()

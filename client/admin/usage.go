@@ -14,7 +14,7 @@ type Usage struct {
 	Principal string `json:"principal"`
 	Sessions  uint32 `json:"sessions"`
 	Leases    uint32 `json:"leases,omitempty"`
-	// Locks is the number of held, requested and leftover locks charged to the principal's quota.
+	// Locks is the number of held, requested and orphaned locks charged to the principal's quota.
 	Locks   uint32 `json:"locks"`
 	Waiters uint32 `json:"waiters"`
 	// OrphanedLocks is the number of persistent locks and lock delays that have outlived their sessions.
@@ -43,11 +43,11 @@ type OrphanedResource struct {
 	// limiter has no key.
 	KeyHash  string `json:"key_hash,omitempty"`
 	PeriodMs uint64 `json:"period_ms,omitempty"`
-	// Principal is the principal that the leftover is charged to.
+	// Principal is the principal that the resource is charged to.
 	Principal string `json:"principal"`
 }
 
-// OrphanKind identifies the type of a [OrphanedResource].
+// OrphanKind identifies the type of an [OrphanedResource].
 type OrphanKind uint8
 
 const (
@@ -63,23 +63,23 @@ const (
 	OrphanedLimiter OrphanKind = 5
 )
 
-var leftNames = []string{
+var orphanKindNames = []string{
 	OrphanedLock: "lock", OrphanedLockDelay: "lock delay", OrphanedValue: "value", OrphanedRules: "rules", OrphanedLimiter: "rate limiter",
 }
 
 // String returns the name of the kind.
 func (k OrphanKind) String() string {
-	if k == 0 || int(k) >= len(leftNames) {
+	if k == 0 || int(k) >= len(orphanKindNames) {
 		return fmt.Sprintf("unknown(%d)", uint8(k))
 	}
-	return leftNames[k]
+	return orphanKindNames[k]
 }
 
 // MarshalText implements encoding.TextMarshaler.
 func (k OrphanKind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 
-// ListOrphans lists the leftovers at or below prefix. If principal is not empty, only that
-// principal's leftovers are included. The ReadInfo describes the last page. It returns the same errors
+// ListOrphans lists the orphans at or below prefix. If principal is not empty, only that
+// principal's orphans are included. The ReadInfo describes the last page. It returns the same errors
 // as [client.Client.ListLocks].
 func (a *Client) ListOrphans(
 	ctx context.Context, prefix, principal string, opts ...client.ReadOption,
@@ -100,13 +100,13 @@ func (a *Client) ListOrphans(
 			m := &lockstepv1.ListOrphans{Prefix: prefix, Principal: principal, Consistency: p.Consistency, Limit: p.PageSize, AfterOrphan: last}
 			return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListOrphans{ListOrphans: m}}
 		})
-		page, err := expect(op, f.GetOrphanList(), err)
+		page, err := expectResponse(op, f.GetOrphanList(), err)
 		if err != nil {
 			return nil, client.ReadInfo{}, err
 		}
-		for _, l := range page.GetOrphans() {
-			all = append(all, leftoverInfo(l))
-			last = l
+		for _, orphan := range page.GetOrphans() {
+			all = append(all, orphanedResource(orphan))
+			last = orphan
 		}
 		if !page.GetMore() || len(page.GetOrphans()) == 0 {
 			return all, a.backend.ReadInfo(page.GetReadInfo()), nil
@@ -114,31 +114,31 @@ func (a *Client) ListOrphans(
 	}
 }
 
-// Free removes a leftover by releasing the persistent lock, clearing the value, removing the rules or
+// FreeOrphan removes an orphan by releasing the persistent lock, clearing the value, removing the rules or
 // resetting the rate limiter. It has no effect on lock delays, which expire automatically. It returns the
 // same errors as Revoke, SetValue and SetRules.
-func (a *Client) Free(ctx context.Context, l OrphanedResource) error {
-	switch l.Kind {
+func (a *Client) FreeOrphan(ctx context.Context, orphan OrphanedResource) error {
+	switch orphan.Kind {
 	case OrphanedLock:
-		_, err := a.Revoke(ctx, l.Path, l.Token)
+		_, err := a.Revoke(ctx, orphan.Path, orphan.Token)
 		return err
 	case OrphanedValue:
-		return a.backend.ClearValue(ctx, l.Path)
+		return a.backend.ClearValue(ctx, orphan.Path)
 	case OrphanedRules:
-		return a.SetRules(ctx, l.Path, RuleNone())
+		return a.SetRules(ctx, orphan.Path, RuleRemoveAll())
 	case OrphanedLimiter:
-		return a.resetLimiter(ctx, l)
+		return a.resetLimiter(ctx, orphan)
 	case OrphanedLockDelay:
 	}
 	return nil
 }
 
-func (a *Client) resetLimiter(ctx context.Context, l OrphanedResource) error {
+func (a *Client) resetLimiter(ctx context.Context, orphan OrphanedResource) error {
 	const op = "reset rate limit"
-	if err := a.backend.CheckString(op, "the path and the key hash", l.Path+l.KeyHash); err != nil {
+	if err := a.backend.CheckString(op, "the path and the key hash", orphan.Path+orphan.KeyHash); err != nil {
 		return err
 	}
-	m := &lockstepv1.ResetLimiter{Path: l.Path, KeyHash: l.KeyHash, PeriodMs: l.PeriodMs, RequestId: a.backend.NewNonce()}
-	_, err := a.backend.SendToOwner(ctx, op, l.Path, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: m}})
+	m := &lockstepv1.ResetLimiter{Path: orphan.Path, KeyHash: orphan.KeyHash, PeriodMs: orphan.PeriodMs, RequestId: a.backend.NewNonce()}
+	_, err := a.backend.SendToOwner(ctx, op, orphan.Path, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: m}})
 	return err
 }

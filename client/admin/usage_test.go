@@ -16,7 +16,7 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-func TestListAndFreeLeftoverResources(t *testing.T) {
+func TestListAndFreeOrphanedResources(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		defer c.Stop()
@@ -39,8 +39,8 @@ func TestListAndFreeLeftoverResources(t *testing.T) {
 		require.NoError(t, admin.InSession(s).SetRules(t.Context(), "/team", admin.RulePolicy(client.PolicyPriority)))
 		require.NoError(t, s.End(t.Context()))
 
-		used := func(who *client.Client) map[string]admin.Usage {
-			found, err := admin.New(who).Access(t.Context())
+		usageSeenBy := func(caller *client.Client) map[string]admin.Usage {
+			found, err := admin.New(caller).Access(t.Context())
 			require.NoError(t, err)
 			all := map[string]admin.Usage{}
 			for _, u := range found.Usage {
@@ -52,25 +52,25 @@ func TestListAndFreeLeftoverResources(t *testing.T) {
 			return all
 		}
 		want := admin.Usage{
-			Principal: "team", Locks: 3, OrphanedLocks: 3, Values: 1, ValueBytes: 5, Rules: 1, MemoryBytes: used(ops)["team"].MemoryBytes,
+			Principal: "team", Locks: 3, OrphanedLocks: 3, Values: 1, ValueBytes: 5, Rules: 1, MemoryBytes: usageSeenBy(ops)["team"].MemoryBytes,
 		}
-		assert.Equal(t, want, used(ops)["team"])
-		assert.Equal(t, map[string]admin.Usage{"team": want}, used(team))
+		assert.Equal(t, want, usageSeenBy(ops)["team"])
+		assert.Equal(t, map[string]admin.Usage{"team": want}, usageSeenBy(team))
 
-		left, _, err := admin.New(ops).ListOrphans(t.Context(), "/", "team", client.ReadPageSize(2))
+		orphans, _, err := admin.New(ops).ListOrphans(t.Context(), "/", "team", client.ReadPageSize(2))
 		require.NoError(t, err)
-		require.Len(t, left, 5)
-		nobodys, _, err := admin.New(ops).ListOrphans(t.Context(), "/", "nobody")
+		require.Len(t, orphans, 5)
+		unmatched, _, err := admin.New(ops).ListOrphans(t.Context(), "/", "nobody")
 		require.NoError(t, err)
-		assert.Empty(t, nobodys)
-		for _, l := range left {
-			require.NoError(t, admin.New(ops).Free(t.Context(), l), "%+v", l)
+		assert.Empty(t, unmatched)
+		for _, l := range orphans {
+			require.NoError(t, admin.New(ops).FreeOrphan(t.Context(), l), "%+v", l)
 		}
-		assert.NotContains(t, used(ops), "team")
+		assert.NotContains(t, usageSeenBy(ops), "team")
 	})
 }
 
-func TestListAndFreeLeftoverLimiters(t *testing.T) {
+func TestListAndFreeOrphanedLimiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		defer c.Stop()
@@ -95,12 +95,12 @@ func TestListAndFreeLeftoverLimiters(t *testing.T) {
 		require.Len(t, list(team, ""), 1, "key hashes require the admin permission")
 		require.Len(t, list(ops, "team"), 4)
 		for _, l := range list(ops, "team") {
-			require.NoError(t, admin.New(ops).Free(ctx, l))
+			require.NoError(t, admin.New(ops).FreeOrphan(ctx, l))
 		}
 		require.Empty(t, list(ops, "team"))
 		require.Len(t, list(ops, "operator"), 1)
 
 		malformed := admin.OrphanedResource{Path: "/team/api", Kind: admin.OrphanedLimiter, KeyHash: "c", PeriodMs: 1000}
-		require.ErrorIs(t, admin.New(ops).Free(ctx, malformed), client.ErrInvalid)
+		require.ErrorIs(t, admin.New(ops).FreeOrphan(ctx, malformed), client.ErrInvalid)
 	})
 }

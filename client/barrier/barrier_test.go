@@ -33,22 +33,22 @@ func TestGateBlocksUntilOpen(t *testing.T) {
 		defer stop()
 		require.ErrorIs(t, gate.Wait(short, cl), client.ErrTimeout)
 
-		through := make(chan error, 5)
-		for range cap(through) {
-			go func() { through <- gate.Wait(t.Context(), cl) }()
+		waitErrs := make(chan error, 5)
+		for range cap(waitErrs) {
+			go func() { waitErrs <- gate.Wait(t.Context(), cl) }()
 		}
 		<-c.Clocks().Mono.After(time.Minute)
-		assert.Empty(t, through)
+		assert.Empty(t, waitErrs)
 		opener := c.Session(t)
 		require.NoError(t, gate.Open(t.Context(), opener))
 		require.NoError(t, gate.Close(t.Context(), opener), "and closed again at once")
-		for range cap(through) {
-			require.NoError(t, <-through)
+		for range cap(waitErrs) {
+			require.NoError(t, <-waitErrs)
 		}
 	})
 }
 
-func TestGateRejectsACallerThatCanOnlyReadBelowIt(t *testing.T) {
+func TestGateWaitRequiresReadPermissionOnItsPath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{Nodes: 1})
 		operator, _ := c.Connect(t)
@@ -68,7 +68,7 @@ func TestGateRejectsACallerThatCanOnlyReadBelowIt(t *testing.T) {
 
 // Rounds run back to back, so a fast participant can enter the next round before the others have seen
 // the current one finish.
-func TestDoubleBarrierKeepsRoundsApart(t *testing.T) {
+func TestDoubleBarrierRoundsDoNotOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{Latency: 2 * time.Millisecond})
 		const n, rounds = 4, 5
@@ -112,10 +112,10 @@ func TestBarrierSkipsDeadParticipants(t *testing.T) {
 		cl, _ := c.Connect(t)
 		s, err := cl.NewSession(t.Context())
 		require.NoError(t, err)
-		dies, host := c.Connect(t)
-		expiring, err := dies.NewSession(t.Context())
+		victim, host := c.Connect(t)
+		expiring, err := victim.NewSession(t.Context())
 		require.NoError(t, err)
-		go func() { _, _ = double.Enter(t.Context(), dies, expiring) }()
+		go func() { _, _ = double.Enter(t.Context(), victim, expiring) }()
 		in, err := double.Enter(t.Context(), cl, s)
 		require.NoError(t, err)
 		for _, n := range c.Names() {
@@ -161,12 +161,12 @@ func TestRetriedLeaveIgnoresLaterParticipants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{Nodes: 1})
 		cl, _ := c.Connect(t)
-		enter := func() *barrier.Inside {
+		enter := func() *barrier.Participant {
 			in, err := barrier.NewDouble("/steps", 1).Enter(t.Context(), cl, c.Session(t))
 			require.NoError(t, err)
 			return in
 		}
-		leave := func(in *barrier.Inside) error {
+		leave := func(in *barrier.Participant) error {
 			ctx, stop := context.WithTimeout(t.Context(), time.Second)
 			defer stop()
 			return in.Leave(ctx)
@@ -183,11 +183,11 @@ func TestRetriedLeaveIgnoresLaterParticipants(t *testing.T) {
 // Two participants start and finish together.
 func Example() {
 	ctx := context.Background()
-	cluster := clienttest.Start(clienttest.Outside{}, nodestest.Config{})
+	cluster := clienttest.Start(clienttest.ExampleTB{}, nodestest.Config{})
 	double := barrier.NewDouble("/example/steps", 2)
 	var both sync.WaitGroup
 	for range 2 {
-		c, _ := cluster.Connect(clienttest.Outside{}) // real applications use client.Open
+		c, _ := cluster.Connect(clienttest.ExampleTB{}) // real applications use client.Open
 		session, _ := c.NewSession(ctx)
 		both.Go(func() {
 			defer session.End(ctx)

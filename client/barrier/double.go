@@ -22,23 +22,23 @@ const confirmInterval = 10 * time.Second
 // all of them have finished. Each participant holds a shared lock. If a participant dies before the
 // barrier opens, another must take its place. If it dies afterward, Leave does not wait for it.
 type Double struct {
-	path string
-	n    int
+	path             string
+	participantCount int
 }
 
 // NewDouble returns a double barrier at path for n participants. n must be at least 1.
 func NewDouble(path string, n int) Double { return Double{path, n} }
 
-// Inside represents a participant that has entered a [Double] barrier.
-type Inside struct {
-	grant *client.Grant
-	c     *client.Client
-	// present holds the participants that had entered when the barrier opened.
-	present participants
+// Participant represents a participant that has entered a [Double] barrier.
+type Participant struct {
+	grant  *client.Grant
+	client *client.Client
+	// roundParticipants holds the participants that had entered when the barrier opened.
+	roundParticipants participantSet
 }
 
-// participants is a set of participants, identified by their fencing tokens.
-type participants map[client.Token]bool
+// participantSet is a set of participants, identified by their fencing tokens.
+type participantSet map[client.Token]bool
 
 // Enter blocks until n participants, including the caller, have arrived. If ctx is done first, the
 // caller is removed from the barrier. If s is nil, Enter uses the client's default session and follows
@@ -51,10 +51,10 @@ type participants map[client.Token]bool
 //   - [client.ErrLost]: the caller lost its lock while waiting, for example during an outage.
 //   - [client.ErrInvalid]: n is less than 1.
 //   - Any error from [client.Lock.Acquire] or [client.Client.Watch].
-func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) (*Inside, error) {
-	if d.n < 1 {
+func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) (*Participant, error) {
+	if d.participantCount < 1 {
 		return nil, &client.Error{
-			Op: "enter", Path: d.path, Err: client.ErrInvalid, Detail: fmt.Sprintf("invalid participant count %d: must be at least 1", d.n),
+			Op: "enter", Path: d.path, Err: client.ErrInvalid, Detail: fmt.Sprintf("invalid participant count %d: must be at least 1", d.participantCount),
 		}
 	}
 	for tries := 0; ; tries++ {
@@ -62,54 +62,54 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 		if err != nil {
 			return nil, err
 		}
-		in := &Inside{c: c, present: participants{}}
-		err = d.enter(ctx, in, owner, s)
+		participant := &Participant{client: c, roundParticipants: participantSet{}}
+		err = d.enterOnCluster(ctx, participant, owner, s)
 		if err == nil {
-			return in, nil
+			return participant, nil
 		}
-		canFollow := in.grant == nil && (s == nil || s.Cluster().Name() == owner.Name()) && tries < maxRedirects
+		canFollow := participant.grant == nil && (s == nil || s.Cluster().Name() == owner.Name()) && tries < maxRedirects
 		if !errors.Is(err, client.ReasonMoved) || !canFollow || !c.Backoff(ctx, tries) {
 			return nil, err
 		}
 	}
 }
 
-// enter makes one attempt on a single cluster. The barrier cannot move while any participant holds its lock.
-func (d Double) enter(ctx context.Context, in *Inside, c *client.Cluster, s *client.Session) error {
+// enterOnCluster makes one attempt on a single cluster. The barrier cannot move while any participant holds its lock.
+func (d Double) enterOnCluster(ctx context.Context, participant *Participant, c *client.Cluster, s *client.Session) error {
 	acquire := clientapi.Of(c).Acquire
 	if s != nil {
 		acquire = s.Acquire
 	}
 	// Start watching before acquiring the lock, so that we cannot miss the last arrival.
-	listen, stop := context.WithCancel(ctx)
+	watchCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	for e, err := range c.Watch(listen, d.path, client.WatchExact(), client.WatchListing()) {
+	for e, err := range c.Watch(watchCtx, d.path, client.WatchExact(), client.WatchListing()) {
 		if err != nil {
-			return errors.Join(err, in.withdraw(ctx))
+			return errors.Join(err, participant.releaseGrant(ctx))
 		}
-		in.present.apply(e)
-		if in.grant == nil {
-			in.grant, err = acquire(ctx, d.path, client.WithMode(client.ModeShared))
+		participant.roundParticipants.applyEvent(e)
+		if participant.grant == nil {
+			participant.grant, err = acquire(ctx, d.path, client.WithMode(client.ModeShared))
 			if err != nil {
 				return err
 			}
-			clientapi.Of(c).EndOnJeopardy(in.grant)
-			context.AfterFunc(in.grant.Context(), stop)
+			clientapi.Of(c).EndOnJeopardy(participant.grant)
+			context.AfterFunc(participant.grant.Context(), stop)
 		}
-		if in.present[in.grant.Token()] && len(in.present) >= d.n && in.grant.Held() {
+		if participant.roundParticipants[participant.grant.Token()] && len(participant.roundParticipants) >= d.participantCount && participant.grant.Held() {
 			return nil
 		}
 	}
-	if ctx.Err() == nil && in.grant != nil {
-		lost := context.Cause(in.grant.Context())
-		_ = in.grant.Release(listen) // listen is canceled, so the release continues in the background
+	if ctx.Err() == nil && participant.grant != nil {
+		lost := context.Cause(participant.grant.Context())
+		_ = participant.grant.Release(watchCtx) // watchCtx is canceled, so the release continues in the background
 		return lost
 	}
-	return errors.Join(ended(ctx), in.withdraw(ctx))
+	return errors.Join(newTimeoutError(ctx), participant.releaseGrant(ctx))
 }
 
-// withdraw releases the participant's lock after a failed Enter.
-func (in *Inside) withdraw(ctx context.Context) error {
+// releaseGrant releases the participant's lock after a failed Enter.
+func (in *Participant) releaseGrant(ctx context.Context) error {
 	if in.grant == nil {
 		return nil
 	}
@@ -118,7 +118,7 @@ func (in *Inside) withdraw(ctx context.Context) error {
 
 // Grant returns the participant's grant. Once its context is canceled, the other participants may stop
 // waiting for this one.
-func (in *Inside) Grant() *client.Grant { return in.grant }
+func (in *Participant) Grant() *client.Grant { return in.grant }
 
 // Leave leaves the barrier and blocks until every participant from the same round has left or died.
 // The caller has left even if Leave fails, unless the error is [client.ErrOutcomeUnknown].
@@ -126,38 +126,37 @@ func (in *Inside) Grant() *client.Grant { return in.grant }
 // Errors:
 //   - [client.ErrTimeout]: ctx was done.
 //   - Any error from [client.Grant.Release] and [client.Client.Watch].
-func (in *Inside) Leave(ctx context.Context) error {
+func (in *Participant) Leave(ctx context.Context) error {
 	if err := in.grant.Release(ctx); err != nil && !errors.Is(err, client.ErrLost) {
 		return err
 	}
-	// Leave does not wait for participants of the next round. It keeps in.present intact for retries.
-	mine, current := maps.Clone(in.present), participants{}
+	// Leave does not wait for participants of the next round. It keeps the set intact for retries.
+	remaining, current := maps.Clone(in.roundParticipants), participantSet{}
 	// Start from a snapshot, because a restore may have invalidated the positions that Enter saw. A
 	// lagging node's snapshot can omit participants, so it only counts once the watch is confirmed.
 	confirmed := false
-	for e, err := range in.c.Watch(ctx, in.grant.Path(), client.WatchExact(), client.WatchListing(), client.WatchConfirm(confirmInterval)) {
-		var gone *client.CompactedError
+	for e, err := range in.client.Watch(ctx, in.grant.Path(), client.WatchExact(), client.WatchListing(), client.WatchConfirm(confirmInterval)) {
+		var compacted *client.CompactedError
 		switch {
-		case errors.As(err, &gone):
-			e = client.Event{Kind: client.EventListing, Locks: gone.Locks}
+		case errors.As(err, &compacted):
+			e = client.Event{Kind: client.EventListing, Locks: compacted.Locks}
 		case err != nil:
 			return err
 		}
-		current.apply(e)
+		current.applyEvent(e)
 		confirmed = confirmed || e.Kind == client.EventConfirmed
 		if !confirmed {
 			continue
 		}
-		maps.DeleteFunc(mine, func(t client.Token, _ bool) bool { return !current[t] })
-		if len(mine) == 0 {
+		maps.DeleteFunc(remaining, func(t client.Token, _ bool) bool { return !current[t] })
+		if len(remaining) == 0 {
 			return nil
 		}
 	}
-	return ended(ctx)
+	return newTimeoutError(ctx)
 }
 
-// apply updates the set of participants.
-func (p participants) apply(e client.Event) {
+func (p participantSet) applyEvent(e client.Event) {
 	switch e.Kind { //nolint:exhaustive // other events do not affect the participants
 	case client.EventListing:
 		clear(p)

@@ -7,8 +7,8 @@ import (
 	"lockstep/client"
 )
 
-// closed is the lock's value while the gate is closed.
-const closed = "closed"
+// gateClosedValue is the lock's value while the gate is closed.
+const gateClosedValue = "closed"
 
 // Gate blocks callers while it is closed. Its state is stored as a lock value, so it remains closed
 // until it is explicitly opened, even if the process that closed it dies.
@@ -20,7 +20,7 @@ func NewGate(path string) Gate { return Gate{path} }
 // Close closes the gate. Closing a closed gate has no effect. It returns the same errors as
 // client.Session.SetValue.
 func (g Gate) Close(ctx context.Context, holder client.Holder) error {
-	_, err := holder.SetValue(ctx, g.path, []byte(closed), client.IfVersion(0))
+	_, err := holder.SetValue(ctx, g.path, []byte(gateClosedValue), client.IfVersion(0))
 	if errors.Is(err, client.ReasonValueChanged) {
 		return nil
 	}
@@ -56,10 +56,10 @@ func (g Gate) awaitOpen(ctx context.Context, c *client.Client, after client.Posi
 			return err
 		}
 	}
-	return ended(ctx)
+	return newTimeoutError(ctx)
 }
 
-// ended returns the error for a watch that stopped because ctx was done.
-func ended(ctx context.Context) error {
+// newTimeoutError returns the error for a watch that stopped because ctx was done.
+func newTimeoutError(ctx context.Context) error {
 	return &client.Error{Op: "wait", Err: client.ErrTimeout, Cause: context.Cause(ctx)}
 }

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// DefaultBound is the default staleness limit. See Bound.
-	DefaultBound = 2 * time.Second
+	// DefaultMaxStaleness is the default staleness limit. See MaxStaleness.
+	DefaultMaxStaleness = 2 * time.Second
 	// DefaultMaxBytes is the default memory limit. See MaxBytes.
 	DefaultMaxBytes = 16 << 20
 
@@ -27,9 +27,9 @@ const ErrTooLarge client.Reason = "the response is larger than the cache"
 // Option configures New.
 type Option func(*Cache)
 
-// Bound sets the maximum staleness of cached results. It must be positive, and should be longer than a
+// MaxStaleness sets the maximum staleness of cached results. It must be positive, and should be longer than a
 // few round trips for the cache to be effective.
-func Bound(d time.Duration) Option { return func(k *Cache) { k.bound = d } }
+func MaxStaleness(d time.Duration) Option { return func(k *Cache) { k.maxStaleness = d } }
 
 // MaxBytes limits the cache's estimated memory use. It must be positive. The least recently used
 // entries are evicted first.
@@ -38,7 +38,7 @@ func MaxBytes(n int) Option { return func(k *Cache) { k.entries.maxBytes = n } }
 // Cache caches the state of the locks at or below a prefix, including locks that are not in use. It is
 // safe for concurrent use.
 //
-// Results are never staler than the [Bound], and successive reads of a path never go back in time.
+// Results are never staler than the [MaxStaleness], and successive reads of a path never go back in time.
 // Reads of different paths do not form a consistent snapshot. If the cache cannot meet these
 // guarantees, it reads from the cluster or returns an error.
 //
@@ -52,39 +52,38 @@ func MaxBytes(n int) Option { return func(k *Cache) { k.entries.maxBytes = n } }
 //   - [client.ErrUnavailable]: no node responded in time, or the cache is closed.
 //   - [client.ErrNotPermitted]: the client is not allowed to read the path.
 type Cache struct {
-	client *client.Client
-	prefix string
-	bound  time.Duration
-	// life is canceled by Close, or by New if an option is invalid.
-	life    context.Context
-	end     context.CancelCauseFunc
-	running sync.WaitGroup
+	client       *client.Client
+	prefix       string
+	maxStaleness time.Duration
+	// ctx is canceled by Close, or by New if an option is invalid.
+	ctx        context.Context
+	cancel     context.CancelCauseFunc
+	goroutines sync.WaitGroup
 
-	mu      sync.Mutex
-	entries entries
-	proof   proof
-	loads   map[key]*load
-	// hits counts cache hits, and begun counts loads started.
-	hits, begun uint64
+	mu                  sync.Mutex
+	entries             entryLRU
+	freshness           watchFreshness
+	pendingLoads        map[entryKey]*pendingLoad
+	hitCount, loadCount uint64
 }
 
 // New returns a cache for the locks at or below prefix. It does not contact the cluster until the
 // first read. The caller must call Close when finished.
 func New(c *client.Client, prefix string, opts ...Option) *Cache {
-	k := &Cache{client: c, prefix: prefix, bound: DefaultBound, loads: map[key]*load{}}
+	k := &Cache{client: c, prefix: prefix, maxStaleness: DefaultMaxStaleness, pendingLoads: map[entryKey]*pendingLoad{}}
 	k.entries.maxBytes = DefaultMaxBytes
-	k.proof.changed = make(chan struct{})
-	k.life, k.end = context.WithCancelCause(context.Background())
+	k.freshness.changedCh = make(chan struct{})
+	k.ctx, k.cancel = context.WithCancelCause(context.Background())
 	for _, o := range opts {
 		o(k)
 	}
 	switch {
 	case lockpath.ValidatePrefix(prefix) != nil:
-		k.end(invalid(prefix, "the prefix must be a path such as /services, or /"))
-	case k.bound <= 0:
-		k.end(invalid(prefix, "the bound must be positive, got %v: use cache.Guard for data that is always current", k.bound))
+		k.cancel(newInvalidError(prefix, "the prefix must be a path such as /services, or /"))
+	case k.maxStaleness <= 0:
+		k.cancel(newInvalidError(prefix, "the bound must be positive, got %v: use cache.Guard for data that is always current", k.maxStaleness))
 	case k.entries.maxBytes <= 0:
-		k.end(invalid(prefix, "MaxBytes must be positive, got %d", k.entries.maxBytes))
+		k.cancel(newInvalidError(prefix, "MaxBytes must be positive, got %d", k.entries.maxBytes))
 	}
 	return k
 }
@@ -92,7 +91,7 @@ func New(c *client.Client, prefix string, opts ...Option) *Cache {
 // Lock returns the state of a lock, which is [client.LockFree] if it is not in use. As with List, the
 // Now and LastToken fields reflect the time at which the entry was loaded.
 func (k *Cache) Lock(ctx context.Context, path string) (client.LockInfo, error) {
-	locks, err := k.get(ctx, key{path: path})
+	locks, err := k.get(ctx, entryKey{path: path})
 	if err != nil {
 		return client.LockInfo{}, err
 	}
@@ -107,7 +106,7 @@ func (k *Cache) Value(ctx context.Context, path string) (client.Value, error) {
 
 // List returns the locks at or below prefix, sorted by path. A change to any of them invalidates the whole list.
 func (k *Cache) List(ctx context.Context, prefix string) ([]client.LockInfo, error) {
-	shared, err := k.get(ctx, key{path: prefix, subtree: true})
+	shared, err := k.get(ctx, entryKey{path: prefix, isSubtree: true})
 	var locks []client.LockInfo
 	for _, l := range shared {
 		locks = append(locks, l.Clone())
@@ -127,45 +126,45 @@ type Stats struct {
 func (k *Cache) Stats() Stats {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return Stats{Hits: k.hits, Loads: k.begun, Bytes: k.entries.bytes}
+	return Stats{Hits: k.hitCount, Loads: k.loadCount, Bytes: k.entries.sizeBytes}
 }
 
 // Close stops the watch and discards all entries. It does not close the client, and always returns nil.
 func (k *Cache) Close() error {
 	k.mu.Lock()
-	k.end(closed(k.prefix))
+	k.cancel(newClosedError(k.prefix))
 	k.mu.Unlock()
-	k.running.Wait()
+	k.goroutines.Wait()
 	return nil
 }
 
 // get returns the locks for a key. The caller must not modify them.
-func (k *Cache) get(ctx context.Context, wanted key) ([]client.LockInfo, error) {
+func (k *Cache) get(ctx context.Context, wanted entryKey) ([]client.LockInfo, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.life.Err() == nil && (lockpath.ValidatePrefix(wanted.path) != nil || !lockpath.Contains(k.prefix, wanted.path)) {
-		return nil, invalid(wanted.path, "the path is outside the cache's prefix %s", k.prefix)
+	if k.ctx.Err() == nil && (lockpath.ValidatePrefix(wanted.path) != nil || !lockpath.Contains(k.prefix, wanted.path)) {
+		return nil, newInvalidError(wanted.path, "the path is outside the cache's prefix %s", k.prefix)
 	}
-	before := k.begun
+	loadsBefore := k.loadCount
 	for {
-		proved := k.awaitProofLocked(ctx)
-		if k.life.Err() != nil {
-			return nil, context.Cause(k.life)
+		isFresh := k.awaitFreshLocked(ctx)
+		if k.ctx.Err() != nil {
+			return nil, context.Cause(k.ctx)
 		}
-		if locks, found := k.entries.get(wanted); found && proved {
-			k.hits++
+		if locks, found := k.entries.get(wanted); found && isFresh {
+			k.hitCount++
 			return locks, nil
 		}
 		if err := clientapi.Of(k.client).CheckBreaker(ctx, opRead, wanted.path); err != nil {
 			return nil, err
 		}
-		l := k.loadLocked(wanted)
+		l := k.getOrStartLoadLocked(wanted)
 		if !k.waitLocked(ctx, l.done, nil) {
-			return nil, unanswered(ctx, opRead, wanted.path)
+			return nil, newNoResponseError(ctx, opRead, wanted.path)
 		}
 		// If the load started before this call, its result could be too stale to return directly. In that
 		// case, loop and check the cache again.
-		if l.number > before || l.err != nil {
+		if l.sequence > loadsBefore || l.err != nil {
 			return l.locks, l.err
 		}
 	}
@@ -185,14 +184,14 @@ func (k *Cache) waitLocked(ctx context.Context, done <-chan struct{}, timeout <-
 	return false
 }
 
-func invalid(path, format string, args ...any) *client.Error {
+func newInvalidError(path, format string, args ...any) *client.Error {
 	return &client.Error{Op: opRead, Path: path, Err: client.ErrInvalid, Detail: fmt.Sprintf(format, args...)}
 }
 
-func closed(path string) error {
+func newClosedError(path string) error {
 	return &client.Error{Op: opRead, Path: path, Err: client.ErrUnavailable, Reason: client.ReasonClosed}
 }
 
-func unanswered(ctx context.Context, op, path string) error {
+func newNoResponseError(ctx context.Context, op, path string) error {
 	return &client.Error{Op: op, Path: path, Err: client.ErrUnavailable, Detail: "timed out waiting for a response", Cause: context.Cause(ctx)}
 }

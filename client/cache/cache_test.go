@@ -30,42 +30,42 @@ type fixture struct {
 	t              *testing.T
 	writer, reader *client.Client
 	session        *client.Session
-	// host is the reader's host, and near is the node serving its watches.
-	host, near string
+	// watchNode is the node that serves the reader's watches.
+	readerHost, watchNode string
 }
 
 func withFixture(t *testing.T, f func(t *testing.T, b *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		tune := func(cfg *nodes.Config) { cfg.Watches.MaxHistoryEvents = 128 }
-		b := &fixture{Cluster: clienttest.Start(t, nodestest.Config{Latency: 5 * time.Millisecond, Configure: tune}), t: t}
-		b.near, b.session = b.Followers()[0], b.Session(t)
+		configure := func(cfg *nodes.Config) { cfg.Watches.MaxHistoryEvents = 128 }
+		b := &fixture{Cluster: clienttest.Start(t, nodestest.Config{Latency: 5 * time.Millisecond, Configure: configure}), t: t}
+		b.watchNode, b.session = b.Followers()[0], b.Session(t)
 		b.writer, _ = b.Connect(t)
 		network, host := b.NewClientHost("reader")
-		b.Net().SetLatency(host, b.near, 0)
+		b.Net().SetLatency(host, b.watchNode, 0)
 		cfg := client.DefaultConfig(b.Address(b.AwaitLeader()))
 		cfg.NearestReads = true
 		reader, err := client.New(t.Context(), cfg, client.Deps{Network: network, Clocks: b.Clocks(), Rand: rand.New(rand.NewPCG(1, 1))})
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = reader.Close() })
-		b.reader, b.host = reader, host
+		b.reader, b.readerHost = reader, host
 		clock.Sleep(time.Second)
 		f(t, b)
 	})
 }
 
-func (b *fixture) cache(prefix string, opts ...cache.Option) *cache.Cache {
+func (b *fixture) newCache(prefix string, opts ...cache.Option) *cache.Cache {
 	k := cache.New(b.reader, prefix, opts...)
 	b.t.Cleanup(func() { _ = k.Close() })
 	return k
 }
 
-func (b *fixture) set(path, data string) {
+func (b *fixture) setValue(path, data string) {
 	b.t.Helper()
 	require.NoError(b.t, errOf(b.session.SetValue(b.t.Context(), path, []byte(data))))
 }
 
-func (b *fixture) value(k *cache.Cache, path string) string {
+func (b *fixture) readValue(k *cache.Cache, path string) string {
 	b.t.Helper()
 	v, err := k.Value(b.t.Context(), path)
 	assert.NoError(b.t, err)
@@ -73,14 +73,13 @@ func (b *fixture) value(k *cache.Cache, path string) string {
 	return string(v.Data)
 }
 
-func (b *fixture) cutOff() {
+func (b *fixture) partitionReader() {
 	for _, node := range b.Names() {
-		b.Net().Partition(b.host, node)
+		b.Net().Partition(b.readerHost, node)
 	}
 }
 
-// allow restricts the reader to the given paths.
-func (b *fixture) allow(paths ...string) {
+func (b *fixture) restrictReaderTo(paths ...string) {
 	access, err := admin.New(b.writer).Access(b.t.Context())
 	require.NoError(b.t, err)
 	list := admin.ACL{Rules: []admin.AccessRule{{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin}}}
@@ -90,7 +89,7 @@ func (b *fixture) allow(paths ...string) {
 	require.NoError(b.t, admin.New(b.writer).SetACL(b.t.Context(), list, access.Version, false))
 }
 
-func requests(c *clienttest.Cluster) (sum uint64) {
+func totalRequestCount(c *clienttest.Cluster) (sum uint64) {
 	for _, node := range c.Names() {
 		sum += c.Node(node).Stats().RequestCount
 	}
@@ -99,26 +98,26 @@ func requests(c *clienttest.Cluster) (sum uint64) {
 
 func errOf[T any](_ T, err error) error { return err }
 
-func TestReadsCauseOnlyRenewals(t *testing.T) {
+func TestCacheHitsSendOnlyConfirmRequests(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.set("/s/a", "one")
-		k, before := b.cache("/s"), requests(b.Cluster)
+		b.setValue("/s/a", "one")
+		k, before := b.newCache("/s"), totalRequestCount(b.Cluster)
 		var readers sync.WaitGroup
 		for range 10 {
 			readers.Go(func() {
 				for range 500 {
-					assert.Equal(t, "one", b.value(k, "/s/a"))
-					assert.Empty(t, b.value(k, "/s/absent"))
+					assert.Equal(t, "one", b.readValue(k, "/s/a"))
+					assert.Empty(t, b.readValue(k, "/s/absent"))
 					clock.Sleep(10 * time.Millisecond)
 				}
 			})
 		}
 		readers.Wait()
 		require.EqualValues(t, 2, k.Stats().Loads)
-		require.EqualValues(t, 2+6, requests(b.Cluster)-before, "a proof at the start, and about each second")
+		require.EqualValues(t, 2+6, totalRequestCount(b.Cluster)-before, "a proof at the start, and about each second")
 		clock.Sleep(3 * time.Second)
-		require.EqualValues(t, 2+6, requests(b.Cluster)-before, "an idle cache renews nothing")
-		require.Equal(t, "one", b.value(k, "/s/a"))
+		require.EqualValues(t, 2+6, totalRequestCount(b.Cluster)-before, "an idle cache renews nothing")
+		require.Equal(t, "one", b.readValue(k, "/s/a"))
 		require.EqualValues(t, 2, k.Stats().Loads, "the entries outlast their proof")
 	})
 }
@@ -127,9 +126,9 @@ func TestReadsCauseOnlyRenewals(t *testing.T) {
 func TestProp_CacheAgreesWithTheCluster(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		const maxBytes = 6000
-		k, r := b.cache("/", cache.Bound(time.Hour), cache.MaxBytes(maxBytes)), rand.New(rand.NewPCG(2, 3))
+		k, r := b.newCache("/", cache.MaxStaleness(time.Hour), cache.MaxBytes(maxBytes)), rand.New(rand.NewPCG(2, 3))
 		paths := []string{"/a", "/a/b", "/a/b/c", "/a-b", "/a0", "/ab", "/a/b-c", "/"}
-		timeless := func(locks []client.LockInfo, err error) []client.LockInfo {
+		normalize := func(locks []client.LockInfo, err error) []client.LockInfo {
 			require.NoError(t, err)
 			for i := range locks {
 				locks[i].Now, locks[i].LastToken = 0, 0
@@ -153,16 +152,16 @@ func TestProp_CacheAgreesWithTheCluster(t *testing.T) {
 			}
 			require.NoError(t, k.Sync(t.Context()))
 			path := paths[r.IntN(len(paths))]
-			want := timeless(b.writer.ListLocks(t.Context(), path).Collect())
+			want := normalize(b.writer.ListLocks(t.Context(), path).Collect())
 			if r.IntN(2) == 0 || path == "/" { // the root is not a lock
-				require.Equal(t, want, timeless(k.List(t.Context(), path)))
+				require.Equal(t, want, normalize(k.List(t.Context(), path)))
 				continue
 			}
 			if len(want) == 0 || want[0].Path != path {
 				want = []client.LockInfo{{Path: path, State: client.LockFree}}
 			}
 			lock, err := k.Lock(t.Context(), path)
-			require.Equal(t, want[:1], timeless([]client.LockInfo{lock}, err))
+			require.Equal(t, want[:1], normalize([]client.LockInfo{lock}, err))
 			require.LessOrEqual(t, k.Stats().Bytes, maxBytes)
 		}
 		require.Greater(t, k.Stats().Hits, uint64(200))
@@ -171,80 +170,80 @@ func TestProp_CacheAgreesWithTheCluster(t *testing.T) {
 
 func TestPartitionedCacheFailsAndRecovers(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.set("/s/a", "one")
-		k := b.cache("/s")
-		b.value(k, "/s/a")
-		b.cutOff()
-		b.set("/s/a", "two")
-		require.Equal(t, "one", b.value(k, "/s/a"))
-		clock.Sleep(cache.DefaultBound)
+		b.setValue("/s/a", "one")
+		k := b.newCache("/s")
+		b.readValue(k, "/s/a")
+		b.partitionReader()
+		b.setValue("/s/a", "two")
+		require.Equal(t, "one", b.readValue(k, "/s/a"))
+		clock.Sleep(cache.DefaultMaxStaleness)
 		require.ErrorIs(t, errOf(k.Value(t.Context(), "/s/a")), client.ErrUnavailable)
 		require.ErrorIs(t, k.Sync(t.Context()), client.ErrUnavailable)
 		limited, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		require.ErrorIs(t, errOf(k.Value(limited, "/s/a")), client.ReasonCircuitOpen)
 		for range 200 { // force the event to be compacted
-			b.set("/s/other", "x")
+			b.setValue("/s/other", "x")
 		}
 		b.Net().HealAll()
 		require.NoError(t, k.Sync(t.Context()))
-		require.Equal(t, "two", b.value(k, "/s/a"))
+		require.Equal(t, "two", b.readValue(k, "/s/a"))
 	})
 }
 
 func TestReadsAreMonotonic(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		k := b.cache("/s")
-		require.Empty(t, b.value(k, "/s/a"))
-		b.Net().SetLatency(b.near, b.host, 200*time.Millisecond)
-		b.set("/s/a", "one")
+		k := b.newCache("/s")
+		require.Empty(t, b.readValue(k, "/s/a"))
+		b.Net().SetLatency(b.watchNode, b.readerHost, 200*time.Millisecond)
+		b.setValue("/s/a", "one")
 		locks, err := k.List(t.Context(), "/s")
 		require.NoError(t, err)
 		require.Len(t, locks, 1)
-		require.Equal(t, "one", b.value(k, "/s/a"))
+		require.Equal(t, "one", b.readValue(k, "/s/a"))
 	})
 }
 
 func TestLateResponseIsDiscarded(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		k := b.cache("/s")
+		k := b.newCache("/s")
 		require.NoError(t, k.Sync(t.Context()))
-		b.Net().SetLatency(b.AwaitLeader(), b.host, 250*time.Millisecond)
+		b.Net().SetLatency(b.AwaitLeader(), b.readerHost, 250*time.Millisecond)
 		late := make(chan string, 1)
-		go func() { late <- b.value(k, "/s/a") }()
+		go func() { late <- b.readValue(k, "/s/a") }()
 		clock.Sleep(30 * time.Millisecond)
-		b.set("/s/a", "one")
+		b.setValue("/s/a", "one")
 		require.NoError(t, k.Sync(t.Context()))
 		require.Empty(t, late, "the first response must still be in flight")
-		require.Equal(t, "one", b.value(k, "/s/a"))
+		require.Equal(t, "one", b.readValue(k, "/s/a"))
 		require.Empty(t, <-late)
 	})
 }
 
-func TestCacheFollowsThePermissions(t *testing.T) {
+func TestCacheAppliesACLChanges(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.set("/s/a", "one")
-		k := b.cache("/s")
-		b.value(k, "/s/a")
-		b.allow("/s/b")
+		b.setValue("/s/a", "one")
+		k := b.newCache("/s")
+		b.readValue(k, "/s/a")
+		b.restrictReaderTo("/s/b")
 		require.NoError(t, k.Sync(t.Context()))
 		require.ErrorIs(t, errOf(k.Value(t.Context(), "/s/a")), client.ErrNotPermitted)
-		b.allow("/other")
+		b.restrictReaderTo("/other")
 		require.ErrorIs(t, k.Sync(t.Context()), client.ErrNotPermitted)
-		b.allow("/s")
-		require.Equal(t, "one", b.value(k, "/s/a"))
-		b.set("/s/a", "two")
+		b.restrictReaderTo("/s")
+		require.Equal(t, "one", b.readValue(k, "/s/a"))
+		b.setValue("/s/a", "two")
 		require.NoError(t, k.Sync(t.Context()))
-		require.Equal(t, "two", b.value(k, "/s/a"))
+		require.Equal(t, "two", b.readValue(k, "/s/a"))
 	})
 }
 
-func TestListDoesNotProveThatAForbiddenLockIsAbsent(t *testing.T) {
+func TestCachedListDoesNotMaskPermissionErrors(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.set("/s", "hidden")
-		b.set("/s/a", "hidden")
-		b.allow("/s/b")
-		k := b.cache("/s")
+		b.setValue("/s", "hidden")
+		b.setValue("/s/a", "hidden")
+		b.restrictReaderTo("/s/b")
+		k := b.newCache("/s")
 		require.NoError(t, errOf(k.List(t.Context(), "/s")))
 		require.ErrorIs(t, errOf(k.Value(t.Context(), "/s")), client.ErrNotPermitted)
 		require.ErrorIs(t, errOf(k.Value(t.Context(), "/s/a")), client.ErrNotPermitted)
@@ -252,24 +251,24 @@ func TestListDoesNotProveThatAForbiddenLockIsAbsent(t *testing.T) {
 	})
 }
 
-func TestProofsCountAsRequests(t *testing.T) {
+func TestConfirmationsCountTowardRequestQuota(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		require.NoError(t, admin.New(b.writer).SetACL(t.Context(), admin.ACL{Quotas: []admin.Quota{{Principal: "reader", Requests: 2}}}, 0, true))
-		k, began := b.cache("/s"), clock.Now()
+		k, start := b.newCache("/s"), clock.Now()
 		for range 20 {
 			require.NoError(t, k.Sync(t.Context()))
 		}
-		require.Greater(t, clock.Since(began), 8*time.Second)
+		require.Greater(t, clock.Since(start), 8*time.Second)
 	})
 }
 
 func TestCacheSizeLimit(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		k := b.cache("/s", cache.MaxBytes(10_000))
+		k := b.newCache("/s", cache.MaxBytes(10_000))
 		for i := range 10 {
-			b.set(fmt.Sprint("/s/", i), strings.Repeat("x", 2000))
-			b.value(k, fmt.Sprint("/s/", i))
-			b.value(k, "/s/0")
+			b.setValue(fmt.Sprint("/s/", i), strings.Repeat("x", 2000))
+			b.readValue(k, fmt.Sprint("/s/", i))
+			b.readValue(k, "/s/0")
 			require.LessOrEqual(t, k.Stats().Bytes, 10_000)
 		}
 		require.EqualValues(t, 10, k.Stats().Loads, "the entry in use stays")
@@ -279,22 +278,22 @@ func TestCacheSizeLimit(t *testing.T) {
 	})
 }
 
-func TestBadInput(t *testing.T) {
+func TestInvalidInputIsRejected(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		for _, k := range []*cache.Cache{b.cache(""), b.cache("/s/"), b.cache("/s", cache.Bound(0)), b.cache("/s", cache.MaxBytes(-1))} {
+		for _, k := range []*cache.Cache{b.newCache(""), b.newCache("/s/"), b.newCache("/s", cache.MaxStaleness(0)), b.newCache("/s", cache.MaxBytes(-1))} {
 			require.ErrorIs(t, errOf(k.Value(t.Context(), "/s/a")), client.ErrInvalid)
 			require.ErrorIs(t, k.Sync(t.Context()), client.ErrInvalid)
 		}
-		k := b.cache("/s")
+		k := b.newCache("/s")
 		for _, path := range []string{"", "s", "/", "/st", "/s/", "/s//a", "/s/\xff"} {
 			require.ErrorIs(t, errOf(k.Value(t.Context(), path)), client.ErrInvalid, path)
 		}
 		require.NoError(t, k.Close())
 		require.ErrorIs(t, errOf(k.Value(t.Context(), "/s/a")), client.ReasonClosed)
 
-		require.ErrorIs(t, errOf(b.guard("/s", 0).Get(t.Context())), client.ErrInvalid)
-		require.ErrorIs(t, errOf(b.guard("s", time.Second).Get(t.Context())), client.ErrInvalid)
-		b.allow("/s")
-		require.ErrorIs(t, errOf(b.guard("/s", time.Second).Get(t.Context())), client.ErrNotPermitted)
+		require.ErrorIs(t, errOf(b.newGuardedCounter("/s", 0).Get(t.Context())), client.ErrInvalid)
+		require.ErrorIs(t, errOf(b.newGuardedCounter("s", time.Second).Get(t.Context())), client.ErrInvalid)
+		b.restrictReaderTo("/s")
+		require.ErrorIs(t, errOf(b.newGuardedCounter("/s", time.Second).Get(t.Context())), client.ErrNotPermitted)
 	})
 }

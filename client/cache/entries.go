@@ -9,41 +9,41 @@ import (
 	"lockstep/client"
 )
 
-// recordBytes is the estimated size of an entry, lock, holder or lock delay, excluding its path and data.
-const recordBytes = 192
+// recordOverheadBytes is the estimated size of an entry, lock, holder or lock delay, excluding its path and data.
+const recordOverheadBytes = 192
 
-// key identifies a single lock or a subtree.
-type key struct {
-	path    string
-	subtree bool
+// entryKey identifies a single lock or a subtree.
+type entryKey struct {
+	path      string
+	isSubtree bool
 }
 
 // covers reports whether k is equal to other or is a subtree that contains it.
-func (k key) covers(other key) bool {
-	return k == other || k.subtree && lockpath.Contains(k.path, other.path)
+func (k entryKey) covers(other entryKey) bool {
+	return k == other || k.isSubtree && lockpath.Contains(k.path, other.path)
 }
 
-// entry is the result of one linearizable read. It does not change once it is stored.
-type entry struct {
-	key key
+// cacheEntry is the result of one linearizable read. It does not change once it is stored.
+type cacheEntry struct {
+	key entryKey
 	// locks is ordered by path.
 	locks []client.LockInfo
-	// at is the log position of the read. For a paginated read, it is the position of the first page.
-	at    positions
-	bytes int
+	// readPositions is the log position of the read. For a paginated read, it is the position of the first page.
+	readPositions clusterPositions
+	sizeBytes     int
 }
 
-func (e *entry) add(l client.LockInfo) {
+func (e *cacheEntry) addLock(l client.LockInfo) {
 	e.locks = append(e.locks, l)
-	e.bytes += (1+len(l.Holders)+len(l.LockDelays))*recordBytes + len(l.Path)
+	e.sizeBytes += (1+len(l.Holders)+len(l.LockDelays))*recordOverheadBytes + len(l.Path)
 	if l.Value != nil {
-		e.bytes += recordBytes + len(l.Value.Data)
+		e.sizeBytes += recordOverheadBytes + len(l.Value.Data)
 	}
 }
 
-// narrow returns the entry's locks that match the given key. The key must be within the entry's key.
-func (e *entry) narrow(to key) []client.LockInfo {
-	if to == e.key {
+// locksMatching returns the entry's locks that match the given key. The key must be within the entry's key.
+func (e *cacheEntry) locksMatching(wanted entryKey) []client.LockInfo {
+	if wanted == e.key {
 		return e.locks
 	}
 	between := func(from, before string) []client.LockInfo {
@@ -52,68 +52,68 @@ func (e *entry) narrow(to key) []client.LockInfo {
 		j, _ := slices.BinarySearchFunc(e.locks, before, compare)
 		return e.locks[i:j]
 	}
-	itself := between(to.path, to.path+"\x00")
-	if !to.subtree {
-		return itself
+	exact := between(wanted.path, wanted.path+"\x00")
+	if !wanted.isSubtree {
+		return exact
 	}
-	return slices.Concat(itself, between(lockpath.DescendantRange(to.path)))
+	return slices.Concat(exact, between(lockpath.DescendantRange(wanted.path)))
 }
 
-// entries is a size-limited LRU cache.
-type entries struct {
-	byKey map[key]*list.Element
-	// byUse lists the *entry values from most to least recently used.
-	byUse           list.List
-	bytes, maxBytes int
+// entryLRU is a size-limited LRU cache.
+type entryLRU struct {
+	byKey map[entryKey]*list.Element
+	// lruList lists the *cacheEntry values from most to least recently used.
+	lruList             list.List
+	sizeBytes, maxBytes int
 }
 
 // get looks up a key. If the key has no entry, get looks for a cached subtree that contains it.
-func (s *entries) get(wanted key) (locks []client.LockInfo, found bool) {
+func (s *entryLRU) get(wanted entryKey) (locks []client.LockInfo, found bool) {
 	element := s.byKey[wanted]
 	for path := range lockpath.Prefixes(wanted.path) {
 		if element != nil {
 			break
 		}
-		element = s.byKey[key{path: path, subtree: true}]
+		element = s.byKey[entryKey{path: path, isSubtree: true}]
 	}
 	if element == nil {
 		return nil, false
 	}
-	e := element.Value.(*entry)
-	locks = e.narrow(wanted)
+	e := element.Value.(*cacheEntry)
+	locks = e.locksMatching(wanted)
 	if len(locks) == 0 && e.key != wanted {
 		return nil, false // the lock may exist but be hidden from lists by the ACL
 	}
-	s.byUse.MoveToFront(element)
+	s.lruList.MoveToFront(element)
 	return locks, true
 }
 
 // put stores an entry of at most maxBytes.
-func (s *entries) put(e *entry) {
+func (s *entryLRU) put(e *cacheEntry) {
 	if s.byKey == nil {
-		s.byKey = map[key]*list.Element{}
+		s.byKey = map[entryKey]*list.Element{}
 	}
 	if old := s.byKey[e.key]; old != nil {
 		s.remove(old)
 	}
-	for s.bytes+e.bytes > s.maxBytes {
-		s.remove(s.byUse.Back())
+	for s.sizeBytes+e.sizeBytes > s.maxBytes {
+		s.remove(s.lruList.Back())
 	}
-	s.byKey[e.key] = s.byUse.PushFront(e)
-	s.bytes += e.bytes
+	s.byKey[e.key] = s.lruList.PushFront(e)
+	s.sizeBytes += e.sizeBytes
 }
 
-// dropBefore removes k's entry if it is older than at.
-func (s *entries) dropBefore(k key, at positions) {
-	if element := s.byKey[k]; element != nil && !element.Value.(*entry).at.reach(at) {
+// removeIfOlder removes k's entry if it is older than at.
+func (s *entryLRU) removeIfOlder(k entryKey, at clusterPositions) {
+	if element := s.byKey[k]; element != nil && !element.Value.(*cacheEntry).readPositions.isAtLeast(at) {
 		s.remove(element)
 	}
 }
 
-func (s *entries) remove(element *list.Element) {
-	e := s.byUse.Remove(element).(*entry)
+func (s *entryLRU) remove(element *list.Element) {
+	e := s.lruList.Remove(element).(*cacheEntry)
 	delete(s.byKey, e.key)
-	s.bytes -= e.bytes
+	s.sizeBytes -= e.sizeBytes
 }
 
-func (s *entries) clear() { *s = entries{maxBytes: s.maxBytes} }
+func (s *entryLRU) clear() { *s = entryLRU{maxBytes: s.maxBytes} }

@@ -11,41 +11,41 @@ import (
 	"lockstep/internal/clientapi"
 )
 
-// rejectedPause is how long a guard bypasses the cache after failing to acquire its lease. Retries are
+// leaseRetryDelay is how long a guard bypasses the cache after failing to acquire its lease. Retries are
 // limited because each one writes to the log.
-const rejectedPause = 250 * time.Millisecond
+const leaseRetryDelay = 250 * time.Millisecond
 
-// Lease is the TTL of a guard's shared lease, up to 30 days. If a reader dies, writers may be blocked
+// LeaseTTL is the TTL of a guard's shared lease, up to 30 days. If a reader dies, writers may be blocked
 // for this long.
-type Lease time.Duration
+type LeaseTTL time.Duration
 
 // Guarded keeps data in memory while it holds a shared lease on a lock. It is safe for concurrent use.
 type Guarded[T any] struct {
-	client *client.Client
-	path   string
-	ttl    time.Duration
-	load   func(context.Context, *client.GrantInfo) (T, error)
-	// life is canceled by Close, or by Guard if an argument is invalid.
-	life    context.Context
-	end     context.CancelCauseFunc
-	running sync.WaitGroup
+	client   *client.Client
+	path     string
+	leaseTTL time.Duration
+	loadFunc func(context.Context, *client.GrantInfo) (T, error)
+	// ctx is canceled by Close, or by Guard if an argument is invalid.
+	ctx        context.Context
+	cancel     context.CancelCauseFunc
+	goroutines sync.WaitGroup
 
-	uncached sharedLoads[T]
+	uncachedLoads loadCoalescer[T]
 
 	mu sync.Mutex
-	// term is nil unless the guard holds or is acquiring a lease.
-	term *term[T]
+	// leaseState is nil unless the guard holds or is acquiring a lease.
+	leaseState *leaseState[T]
 }
 
-// term holds one lease attempt and the data loaded under that lease.
-type term[T any] struct {
-	began time.Time
-	// decided is closed when lease or err is set.
-	decided chan struct{}
-	lease   *client.Lease
-	err     error
-	loads   sharedLoads[T]
-	data    atomic.Pointer[T]
+// leaseState holds one lease attempt and the data loaded under that lease.
+type leaseState[T any] struct {
+	requestedAt time.Time
+	// acquireDone is closed when lease or acquireErr is set.
+	acquireDone chan struct{}
+	lease       *client.Lease
+	acquireErr  error
+	loads       loadCoalescer[T]
+	data        atomic.Pointer[T]
 }
 
 // Guard returns a cache for the result of load. It does not contact the cluster until the first Get.
@@ -67,15 +67,15 @@ type term[T any] struct {
 // load runs on the goroutine of one Get caller and must be safe for concurrent use. Other callers wait
 // for it, so it should have a timeout and must not wait for them.
 func Guard[T any](
-	c *client.Client, path string, lease Lease, load func(ctx context.Context, grant *client.GrantInfo) (T, error),
+	c *client.Client, path string, ttl LeaseTTL, load func(ctx context.Context, grant *client.GrantInfo) (T, error),
 ) *Guarded[T] {
-	g := &Guarded[T]{client: c, path: path, ttl: time.Duration(lease), load: load}
-	g.life, g.end = context.WithCancelCause(context.Background())
+	g := &Guarded[T]{client: c, path: path, leaseTTL: time.Duration(ttl), loadFunc: load}
+	g.ctx, g.cancel = context.WithCancelCause(context.Background())
 	switch {
-	case g.ttl <= 0:
-		g.end(invalid(path, "the lease must be positive, got %v", g.ttl))
+	case g.leaseTTL <= 0:
+		g.cancel(newInvalidError(path, "the lease must be positive, got %v", g.leaseTTL))
 	case load == nil:
-		g.end(invalid(path, "the load function is nil"))
+		g.cancel(newInvalidError(path, "the load function is nil"))
 	}
 	return g
 }
@@ -89,7 +89,7 @@ func Guard[T any](
 //   - [client.ErrInvalid], [client.ErrNotPermitted]: the lease request was rejected.
 //   - [client.ErrUnavailable]: ctx is done or the guard is closed.
 func (g *Guarded[T]) Get(ctx context.Context) (data T, err error) {
-	t, err := g.heldTerm(ctx)
+	t, err := g.awaitHeldLease(ctx)
 	switch {
 	case err != nil:
 		return data, err
@@ -98,21 +98,21 @@ func (g *Guarded[T]) Get(ctx context.Context) (data T, err error) {
 	}
 	// The lease was held at some point during this call. The data is current because it was either
 	// loaded earlier under that lease or is loaded during this call.
-	if kept := t.data.Load(); kept != nil {
-		return *kept, nil
+	if cached := t.data.Load(); cached != nil {
+		return *cached, nil
 	}
-	return t.loads.do(ctx, g.path, func() (T, error) { return g.fill(ctx, t) })
+	return t.loads.loadShared(ctx, g.path, func() (T, error) { return g.loadAndCache(ctx, t) })
 }
 
-// fill loads the term's data if it has not been loaded yet.
-func (g *Guarded[T]) fill(ctx context.Context, t *term[T]) (data T, err error) {
-	if kept := t.data.Load(); kept != nil {
-		return *kept, nil
+// loadAndCache loads the data for a lease if it has not been loaded yet.
+func (g *Guarded[T]) loadAndCache(ctx context.Context, t *leaseState[T]) (data T, err error) {
+	if cached := t.data.Load(); cached != nil {
+		return *cached, nil
 	}
 	if !t.lease.Held() {
 		return g.loadUncached(ctx)
 	}
-	data, err = g.load(ctx, &t.lease.Grants()[0])
+	data, err = g.loadFunc(ctx, &t.lease.Grants()[0])
 	switch {
 	case err == nil:
 		t.data.Store(&data)
@@ -123,38 +123,38 @@ func (g *Guarded[T]) fill(ctx context.Context, t *term[T]) (data T, err error) {
 }
 
 func (g *Guarded[T]) loadUncached(ctx context.Context) (T, error) {
-	return g.uncached.do(ctx, g.path, func() (T, error) { return g.load(ctx, nil) })
+	return g.uncachedLoads.loadShared(ctx, g.path, func() (T, error) { return g.loadFunc(ctx, nil) })
 }
 
 // Close discards the data and releases the lease, waiting up to about a second. It always returns nil.
 func (g *Guarded[T]) Close() error {
 	g.mu.Lock()
-	g.end(closed(g.path))
+	g.cancel(newClosedError(g.path))
 	g.mu.Unlock()
-	g.running.Wait()
+	g.goroutines.Wait()
 	return nil
 }
 
-// heldTerm returns a term with a valid lease, or nil if the lease is unavailable.
-func (g *Guarded[T]) heldTerm(ctx context.Context) (*term[T], error) {
-	t, err := g.currentTerm()
+// awaitHeldLease returns the state of a valid lease, or nil if the lease is unavailable.
+func (g *Guarded[T]) awaitHeldLease(ctx context.Context) (*leaseState[T], error) {
+	t, err := g.getOrRequestLease()
 	if err != nil {
 		return nil, err
 	}
 	select {
-	case <-t.decided:
+	case <-t.acquireDone:
 	default:
 		clock := clientapi.Of(g.client).Clock()
 		select {
-		case <-t.decided:
-		case <-clock.After(patience - clock.Since(t.began)):
+		case <-t.acquireDone:
+		case <-clock.After(bypassTimeout - clock.Since(t.requestedAt)):
 			return nil, nil
 		case <-ctx.Done():
-			return nil, unanswered(ctx, opRead, g.path)
+			return nil, newNoResponseError(ctx, opRead, g.path)
 		}
 	}
-	if errors.Is(t.err, client.ErrInvalid) || errors.Is(t.err, client.ErrNotPermitted) {
-		return nil, t.err
+	if errors.Is(t.acquireErr, client.ErrInvalid) || errors.Is(t.acquireErr, client.ErrNotPermitted) {
+		return nil, t.acquireErr
 	}
 	// Check the clocks on every call, because timers fire late after a process pause.
 	if t.lease != nil && t.lease.Held() {
@@ -163,32 +163,32 @@ func (g *Guarded[T]) heldTerm(ctx context.Context) (*term[T], error) {
 	return nil, nil
 }
 
-func (g *Guarded[T]) currentTerm() (*term[T], error) {
+func (g *Guarded[T]) getOrRequestLease() (*leaseState[T], error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.life.Err() != nil {
-		return nil, context.Cause(g.life)
+	if g.ctx.Err() != nil {
+		return nil, context.Cause(g.ctx)
 	}
-	if g.term == nil {
-		t := &term[T]{began: clientapi.Of(g.client).Clock().Now(), decided: make(chan struct{})}
-		g.term = t
-		g.running.Go(func() { g.run(t) })
+	if g.leaseState == nil {
+		t := &leaseState[T]{requestedAt: clientapi.Of(g.client).Clock().Now(), acquireDone: make(chan struct{})}
+		g.leaseState = t
+		g.goroutines.Go(func() { g.acquireAndHoldLease(t) })
 	}
-	return g.term, nil
+	return g.leaseState, nil
 }
 
-// run acquires the term's lease and holds it until it expires or a writer needs the lock.
-func (g *Guarded[T]) run(t *term[T]) {
-	request := client.LeaseRequest{Path: g.path, TTL: g.ttl}
-	t.lease, t.err = g.client.AcquireLease(g.life, request, client.WithMode(client.ModeShared), client.WithWait(0))
-	close(t.decided)
+// acquireAndHoldLease holds the lease until it expires or a writer needs the lock.
+func (g *Guarded[T]) acquireAndHoldLease(t *leaseState[T]) {
+	request := client.LeaseRequest{Path: g.path, TTL: g.leaseTTL}
+	t.lease, t.acquireErr = g.client.AcquireLease(g.ctx, request, client.WithMode(client.ModeShared), client.WithWait(0))
+	close(t.acquireDone)
 	switch {
-	case t.err != nil:
-		sleep(g.life, g.client, rejectedPause)
-	case awaitWriter(g.life, g.client, t.lease):
-		release(g.client, t.lease)
+	case t.acquireErr != nil:
+		sleep(g.ctx, g.client, leaseRetryDelay)
+	case awaitWriter(g.ctx, g.client, t.lease):
+		releaseLease(g.client, t.lease)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.term = nil
+	g.leaseState = nil
 }

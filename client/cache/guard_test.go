@@ -16,45 +16,45 @@ import (
 	"lockstep/client/cache"
 )
 
-// row is a piece of external data and the guard that caches it.
-type row struct {
+// guardedCounter is a piece of external data and the guard that caches it.
+type guardedCounter struct {
 	*cache.Guarded[int64]
-	stored, loads atomic.Int64
-	broken        atomic.Bool
+	storedValue, loadCount atomic.Int64
+	failLoads              atomic.Bool
 }
 
-var errBroken = errors.New("the database is down")
+var errDatabaseDown = errors.New("the database is down")
 
-func (b *fixture) guard(path string, lease time.Duration) *row {
-	r := new(row)
-	r.Guarded = cache.Guard(b.reader, path, cache.Lease(lease), func(context.Context, *client.GrantInfo) (int64, error) {
+func (b *fixture) newGuardedCounter(path string, lease time.Duration) *guardedCounter {
+	r := new(guardedCounter)
+	r.Guarded = cache.Guard(b.reader, path, cache.LeaseTTL(lease), func(context.Context, *client.GrantInfo) (int64, error) {
 		defer clock.Sleep(time.Millisecond)
-		if r.broken.Load() {
-			return 0, errBroken
+		if r.failLoads.Load() {
+			return 0, errDatabaseDown
 		}
-		r.loads.Add(1)
-		return r.stored.Load(), nil
+		r.loadCount.Add(1)
+		return r.storedValue.Load(), nil
 	})
 	b.t.Cleanup(func() { _ = r.Close() })
 	return r
 }
 
-func (b *fixture) isCurrent(r *row) {
+func (b *fixture) assertReadIsCurrent(r *guardedCounter) {
 	b.t.Helper()
 	got, err := r.Get(b.t.Context())
 	assert.NoError(b.t, err)
-	assert.Equal(b.t, r.stored.Load(), got)
+	assert.Equal(b.t, r.storedValue.Load(), got)
 }
 
-// update changes the row under locks, and returns how long it had to wait for them.
-func (b *fixture) update(r *row, locks ...client.LockRequest) (waited time.Duration) {
+// incrementUnderLocks returns how long it had to wait for the locks.
+func (b *fixture) incrementUnderLocks(r *guardedCounter, locks ...client.LockRequest) (waited time.Duration) {
 	b.t.Helper()
-	began := clock.Now()
+	start := clock.Now()
 	require.NoError(b.t, b.session.Locks(locks).Do(b.t.Context(), func(context.Context, *client.Grants) error {
-		waited = clock.Since(began)
-		b.isCurrent(r)
-		r.stored.Add(1)
-		b.isCurrent(r)
+		waited = clock.Since(start)
+		b.assertReadIsCurrent(r)
+		r.storedValue.Add(1)
+		b.assertReadIsCurrent(r)
 		return nil
 	}))
 	return waited
@@ -62,42 +62,42 @@ func (b *fixture) update(r *row, locks ...client.LockRequest) (waited time.Durat
 
 func TestGuardYieldsToWriters(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		r := b.guard("/db/row", time.Minute)
+		r := b.newGuardedCounter("/db/row", time.Minute)
 		for _, locks := range [][]client.LockRequest{
 			{{Path: "/db/row"}}, {{Path: "/db"}}, {{Path: "/db/row/field"}}, {{Path: "/a"}, {Path: "/db/row"}},
 		} {
 			clock.Sleep(time.Second)
-			loads := r.loads.Load()
+			loads := r.loadCount.Load()
 			var readers sync.WaitGroup
 			for range 20 {
-				readers.Go(func() { b.isCurrent(r) })
+				readers.Go(func() { b.assertReadIsCurrent(r) })
 			}
 			readers.Wait()
-			require.Equal(t, loads+1, r.loads.Load())
-			require.Less(t, b.update(r, locks...), time.Second, "%v", locks)
+			require.Equal(t, loads+1, r.loadCount.Load())
+			require.Less(t, b.incrementUnderLocks(r, locks...), time.Second, "%v", locks)
 		}
 		clock.Sleep(time.Second)
-		b.isCurrent(r)
+		b.assertReadIsCurrent(r)
 		require.ErrorIs(t, errOf(b.session.SetValue(t.Context(), "/db/row", []byte("x"))), client.ErrHeld)
 		require.NoError(t, errOf(b.writer.UpdateValue(t.Context(), "/db/row", func([]byte) ([]byte, error) { return []byte("y"), nil })))
 		clock.Sleep(time.Second)
-		b.isCurrent(r)
+		b.assertReadIsCurrent(r)
 		require.NoError(t, r.Close())
-		b.set("/db/row", "x")
+		b.setValue("/db/row", "x")
 	})
 }
 
-func TestPartitionedGuardDelaysOneLease(t *testing.T) {
+func TestPartitionedGuardBlocksWriterForOneLeaseTTL(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		r := b.guard("/row", 5*time.Second)
-		b.isCurrent(r)
-		b.cutOff()
-		require.InDelta(t, 5, b.update(r, client.LockRequest{Path: "/row"}).Seconds(), 0.2)
-		began := clock.Now()
+		r := b.newGuardedCounter("/row", 5*time.Second)
+		b.assertReadIsCurrent(r)
+		b.partitionReader()
+		require.InDelta(t, 5, b.incrementUnderLocks(r, client.LockRequest{Path: "/row"}).Seconds(), 0.2)
+		start := clock.Now()
 		for range 100 {
-			b.isCurrent(r)
+			b.assertReadIsCurrent(r)
 		}
-		require.Less(t, clock.Since(began), time.Second, "readers do not wait for the service")
+		require.Less(t, clock.Since(start), time.Second, "readers do not wait for the service")
 	})
 }
 
@@ -105,7 +105,7 @@ func TestGuardSharesTheNextLoadDuringAWrite(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		require.NoError(t, errOf(b.writer.Acquire(t.Context(), "/row")))
 		var loads atomic.Int64
-		g := cache.Guard(b.reader, "/row", cache.Lease(time.Minute), func(ctx context.Context, _ *client.GrantInfo) (int64, error) {
+		g := cache.Guard(b.reader, "/row", cache.LeaseTTL(time.Minute), func(ctx context.Context, _ *client.GrantInfo) (int64, error) {
 			number := loads.Add(1)
 			clock.Sleep(10 * time.Second)
 			return number, ctx.Err()
@@ -125,8 +125,8 @@ func TestGuardSharesTheNextLoadDuringAWrite(t *testing.T) {
 		read(1, 1)
 		read(100, 3)
 		// This caller runs the second load, and is canceled during it. The others must not get its error.
-		impatient, cancel := context.WithCancel(t.Context())
-		readers.Go(func() { assert.ErrorIs(t, errOf(g.Get(impatient)), context.Canceled) })
+		canceledCtx, cancel := context.WithCancel(t.Context())
+		readers.Go(func() { assert.ErrorIs(t, errOf(g.Get(canceledCtx)), context.Canceled) })
 		clock.Sleep(10 * time.Second)
 		cancel()
 		readers.Wait()
@@ -141,7 +141,7 @@ func TestGuardRecoversFromAStalledLoad(t *testing.T) {
 			withFixture(t, func(t *testing.T, b *fixture) {
 				require.NoError(t, errOf(b.writer.Acquire(t.Context(), locked)))
 				var loads, failures atomic.Int64
-				g := cache.Guard(b.reader, "/row", cache.Lease(time.Minute), func(ctx context.Context, _ *client.GrantInfo) (int, error) {
+				g := cache.Guard(b.reader, "/row", cache.LeaseTTL(time.Minute), func(ctx context.Context, _ *client.GrantInfo) (int, error) {
 					if loads.Add(1) == 1 {
 						<-ctx.Done()
 					}
@@ -170,40 +170,40 @@ func TestGuardRecoversFromAStalledLoad(t *testing.T) {
 	}
 }
 
-func TestGuardSharesAFailedLoad(t *testing.T) {
+func TestGuardSharesFailedLoadResult(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		var loads atomic.Int64
-		g := cache.Guard(b.reader, "/row", cache.Lease(time.Hour), func(context.Context, *client.GrantInfo) (int, error) {
+		g := cache.Guard(b.reader, "/row", cache.LeaseTTL(time.Hour), func(context.Context, *client.GrantInfo) (int, error) {
 			if loads.Add(1) == 1 {
-				panic(errBroken)
+				panic(errDatabaseDown)
 			}
 			clock.Sleep(time.Second)
-			return 0, errBroken
+			return 0, errDatabaseDown
 		})
 		defer g.Close()
 		require.Panics(t, func() { _, _ = g.Get(t.Context()) })
 		var readers sync.WaitGroup
 		for range 100 {
-			readers.Go(func() { assert.ErrorIs(t, errOf(g.Get(t.Context())), errBroken) })
+			readers.Go(func() { assert.ErrorIs(t, errOf(g.Get(t.Context())), errDatabaseDown) })
 		}
 		readers.Wait()
 		require.EqualValues(t, 3, loads.Load(), "the panic, the first reader, and all other readers")
 	})
 }
 
-func TestGuardErrorCaching(t *testing.T) {
+func TestGuardDoesNotCacheErrors(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		r := b.guard("/row", time.Minute)
-		r.stored.Store(7)
-		r.broken.Store(true)
-		require.ErrorIs(t, errOf(r.Get(t.Context())), errBroken)
-		r.broken.Store(false)
-		b.isCurrent(r)
+		r := b.newGuardedCounter("/row", time.Minute)
+		r.storedValue.Store(7)
+		r.failLoads.Store(true)
+		require.ErrorIs(t, errOf(r.Get(t.Context())), errDatabaseDown)
+		r.failLoads.Store(false)
+		b.assertReadIsCurrent(r)
 	})
 }
 
 // The random policy is excluded because it lets any new reader overtake a writer.
-func TestBusyGuardsStarveNoWriter(t *testing.T) {
+func TestBusyGuardsDoNotStarveWriters(t *testing.T) {
 	for name, rule := range map[string]admin.Rule{
 		"fifo": admin.RulePolicy(client.PolicyFIFO), "priority": admin.RulePolicy(client.PolicyPriority),
 		"hybrid": admin.RulePolicy(client.PolicyHybrid), "deadline": admin.RulePolicy(client.PolicyDeadline),
@@ -217,10 +217,10 @@ func TestBusyGuardsStarveNoWriter(t *testing.T) {
 				defer readers.Wait()
 				defer stop()
 				for range 5 {
-					r := b.guard("/db/row", 5*time.Second)
+					r := b.newGuardedCounter("/db/row", 5*time.Second)
 					readers.Go(func() {
 						for ; ctx.Err() == nil; clock.Sleep(20 * time.Millisecond) {
-							b.isCurrent(r)
+							b.assertReadIsCurrent(r)
 						}
 					})
 				}
@@ -229,9 +229,9 @@ func TestBusyGuardsStarveNoWriter(t *testing.T) {
 					// While this reader keeps the writer waiting, the guards try again.
 					slow := client.LeaseRequest{Path: "/db/row", TTL: time.Second}
 					require.NoError(t, errOf(b.writer.AcquireLease(ctx, slow, client.WithMode(client.ModeShared))))
-					began := clock.Now()
+					start := clock.Now()
 					require.NoError(t, b.writer.Do(ctx, path, func(context.Context, *client.Grant) error { return nil }))
-					require.Less(t, clock.Since(began), 2*time.Second, path)
+					require.Less(t, clock.Since(start), 2*time.Second, path)
 				}
 			})
 		})

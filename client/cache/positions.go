@@ -6,36 +6,36 @@ import (
 	"lockstep/client"
 )
 
-// positions holds one log position per cluster.
-type positions []client.Position
+// clusterPositions holds one log position per cluster.
+type clusterPositions []client.Position
 
-func positionsOf(read client.ReadInfo) positions {
-	all := positions{read.Position}
+func positionsFromReadInfo(read client.ReadInfo) clusterPositions {
+	all := clusterPositions{read.Position}
 	for _, part := range read.Clusters {
-		all = all.raise(part.Position)
+		all = all.mergeMax(part.Position)
 	}
 	return all
 }
 
-func (ps positions) index(cluster string) int {
+func (ps clusterPositions) indexOfCluster(cluster string) int {
 	return slices.IndexFunc(ps, func(p client.Position) bool { return p.Cluster() == cluster })
 }
 
-// reach reports whether ps is at least as recent as others. It returns false if others includes an
+// isAtLeast reports whether ps is at least as recent as others. It returns false if others includes an
 // unknown cluster, since the path may have moved there.
-func (ps positions) reach(others positions) bool {
+func (ps clusterPositions) isAtLeast(others clusterPositions) bool {
 	for _, other := range others {
-		if i := ps.index(other.Cluster()); i < 0 || ps[i].Compare(other) < 0 {
+		if i := ps.indexOfCluster(other.Cluster()); i < 0 || ps[i].Compare(other) < 0 {
 			return false
 		}
 	}
 	return true
 }
 
-// raise returns the per-cluster maximum of ps and others. It may modify ps.
-func (ps positions) raise(others ...client.Position) positions {
+// mergeMax returns the per-cluster maximum of ps and others. It may modify ps.
+func (ps clusterPositions) mergeMax(others ...client.Position) clusterPositions {
 	for _, other := range others {
-		switch i := ps.index(other.Cluster()); {
+		switch i := ps.indexOfCluster(other.Cluster()); {
 		case i < 0:
 			ps = append(ps, other)
 		case ps[i].Compare(other) < 0:

@@ -31,7 +31,7 @@ func awaitWriter(ctx context.Context, c *client.Client, lease *client.Lease) boo
 		}
 		watches.Go(func() {
 			for e, err := range clientapi.Of(c).LeaseCluster(lease).Watch(ctx, path, options...) {
-				if errors.Is(err, client.ReasonCompacted) || err == nil && disturbs(e, own) {
+				if errors.Is(err, client.ReasonCompacted) || err == nil && mustYieldLease(e, own) {
 					yield()
 				}
 			}
@@ -40,9 +40,9 @@ func awaitWriter(ctx context.Context, c *client.Client, lease *client.Lease) boo
 	return !sleep(ctx, c, clientapi.Of(c).Clock().Until(lease.HeldUntil()))
 }
 
-// disturbs reports whether an event shows that our shared grant is blocking a writer or no longer
+// mustYieldLease reports whether an event shows that our shared grant is blocking a writer or no longer
 // protects the data.
-func disturbs(e client.Event, own client.GrantInfo) bool {
+func mustYieldLease(e client.Event, own client.GrantInfo) bool {
 	switch e.Kind { //nolint:exhaustive // other events do not affect the grant
 	case client.EventQueued:
 		return !client.ModeShared.Covers(e.Mode)
@@ -55,10 +55,10 @@ func disturbs(e client.Event, own client.GrantInfo) bool {
 	}
 }
 
-// release releases a lease. The handle becomes invalid before the request is sent, so readers stop
+// releaseLease releases a lease. The handle becomes invalid before the request is sent, so readers stop
 // using the data before a writer can acquire the lock.
-func release(c *client.Client, lease *client.Lease) {
-	ctx, cancel := clockwork.WithTimeout(context.Background(), clientapi.Of(c).Clock(), patience)
+func releaseLease(c *client.Client, lease *client.Lease) {
+	ctx, cancel := clockwork.WithTimeout(context.Background(), clientapi.Of(c).Clock(), bypassTimeout)
 	defer cancel()
 	_ = lease.Release(ctx) // on failure, the lease expires
 }

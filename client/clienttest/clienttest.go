@@ -16,14 +16,14 @@ import (
 // Cluster is a Raft cluster on an in-memory network. It uses virtual time when run under synctest.
 type Cluster struct {
 	*nodestest.Cluster
-	// clients is a counter used to seed each client's random source. It is shared across a Federation.
-	clients *atomic.Uint64
+	// clientCount is a counter used to seed each client's random source. It is shared across a Federation.
+	clientCount *atomic.Uint64
 }
 
 // Start starts a cluster that stops at the end of the test.
 func Start(tb testing.TB, cfg nodestest.Config) *Cluster {
 	tb.Helper()
-	return &Cluster{Cluster: nodestest.Start(tb, cfg), clients: new(atomic.Uint64)}
+	return &Cluster{Cluster: nodestest.Start(tb, cfg), clientCount: new(atomic.Uint64)}
 }
 
 // Connect starts a client on a new host and also returns the host's name. The client is closed at
@@ -38,7 +38,7 @@ func (c *Cluster) ConnectAs(tb testing.TB, principal string) (*client.Client, st
 	tb.Helper()
 	network, host := c.NewClientHost(principal)
 	cl, err := client.New(context.Background(), client.DefaultConfig(c.Addresses()...), client.Deps{
-		Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(7, c.clients.Add(1))),
+		Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(7, c.clientCount.Add(1))),
 	})
 	if err != nil {
 		tb.Fatalf("connecting: %v", err)
@@ -61,20 +61,20 @@ func (c *Cluster) Session(tb testing.TB, opts ...client.SessionOption) *client.S
 	return s
 }
 
-// Outside is a testing.TB for use in examples. It panics on failure and does not run cleanups.
-type Outside struct{ testing.TB }
+// ExampleTB is a testing.TB for use in examples. It panics on failure and does not run cleanups.
+type ExampleTB struct{ testing.TB }
 
 // Helper does nothing.
-func (Outside) Helper() {}
+func (ExampleTB) Helper() {}
 
 // Cleanup ignores the function.
-func (Outside) Cleanup(func()) {}
+func (ExampleTB) Cleanup(func()) {}
 
 // Errorf panics.
-func (Outside) Errorf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
+func (ExampleTB) Errorf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
 
 // Fatalf panics.
-func (Outside) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
+func (ExampleTB) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
 
 // FailNow panics.
-func (Outside) FailNow() { panic("failed") }
+func (ExampleTB) FailNow() { panic("failed") }

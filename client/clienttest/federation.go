@@ -16,9 +16,9 @@ import (
 type Federation struct {
 	Clusters map[string]*Cluster
 	// Operator finds the federation through the first cluster.
-	Operator *federation.Operator
-	cfg      nodestest.Config
-	clients  atomic.Uint64
+	Operator    *federation.Operator
+	cfg         nodestest.Config
+	clientCount atomic.Uint64
 }
 
 // StartFederation starts one cluster per name and stops them when the test ends. The first cluster
@@ -31,7 +31,7 @@ func StartFederation(tb testing.TB, cfg nodestest.Config, names ...string) *Fede
 		f.StartCluster(tb, name)
 	}
 	f.Operator = f.NewOperator(tb, names[0])
-	require.NoError(tb, f.Operator.Activate(tb.Context(), names[0], federation.ActivateOptions{First: true}))
+	require.NoError(tb, f.Operator.Activate(tb.Context(), names[0], federation.ActivateOptions{NewFederation: true}))
 	for _, name := range names[1:] {
 		_, err := f.Operator.Add(tb.Context(), f.Clusters[name].Addresses(), federation.SyncOptions{})
 		require.NoError(tb, err)
@@ -53,7 +53,7 @@ func (f *Federation) StartCluster(tb testing.TB, name string) *Cluster {
 		}
 	}
 	f.Clusters[name] = Start(tb, cfg)
-	f.Clusters[name].clients = &f.clients
+	f.Clusters[name].clientCount = &f.clientCount
 	return f.Clusters[name]
 }
 

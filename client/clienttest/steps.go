@@ -11,63 +11,63 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// stepTime is both the holder's network latency and the duration of one Work call.
-const stepTime = 10 * time.Millisecond
+// stepDuration is both the holder's network latency and the duration of one SimulateWork call.
+const stepDuration = 10 * time.Millisecond
 
-// Fault is a failure that [EachStep] injects.
+// Fault is a failure that [InjectAtEachStep] injects.
 type Fault string
 
-// The faults injected by EachStep. The holder is expected to keep its locks through KillLeader and LoseMessage.
+// The faults injected by InjectAtEachStep. The holder is expected to keep its locks through FaultKillLeader and FaultLoseMessage.
 const (
-	KillHolder   Fault = "holder killed"
-	FreezeHolder Fault = "holder frozen"
-	KillLeader   Fault = "leader killed"
-	LoseMessage  Fault = "message lost"
+	FaultKillHolder   Fault = "holder killed"
+	FaultFreezeHolder Fault = "holder frozen"
+	FaultKillLeader   Fault = "leader killed"
+	FaultLoseMessage  Fault = "message lost"
 )
 
-// Trial is a single test run on a new cluster, with one fault injected at one step.
-type Trial struct {
+// FaultTrial is a single test run on a new cluster, with one fault injected at one step.
+type FaultTrial struct {
 	*Cluster
 	Fault Fault
-	// Holder is the client affected by the fault. Other is a healthy client.
-	Holder, Other *client.Client
+	// Holder is the client affected by the fault.
+	Holder, HealthyClient *client.Client
 
-	host string
-	step int
-	// stopped is closed when the holder is killed or frozen. resumed is closed when the other clients
-	// have finished.
-	stopped, resumed chan struct{}
-	// more is set if the holder was still running when the fault was injected.
-	more bool
+	holderHost string
+	faultStep  int
+	// holderStoppedCh is closed when the holder is killed or frozen. othersDoneCh is closed when the
+	// other clients have finished.
+	holderStoppedCh, othersDoneCh chan struct{}
+	// hasMoreSteps is set if the holder was still running when the fault was injected.
+	hasMoreSteps bool
 }
 
-// EachStep runs test in virtual time for every combination of fault and holder step. A step is a
-// request, a response, or a call to Trial.Work. The test must call Trial.Run once.
-func EachStep(t *testing.T, test func(*testing.T, *Trial)) {
-	for _, fault := range []Fault{KillHolder, FreezeHolder, KillLeader, LoseMessage} {
+// InjectAtEachStep runs test in virtual time for every combination of fault and holder step. A step is a
+// request, a response, or a call to FaultTrial.SimulateWork. The test must call FaultTrial.Run once.
+func InjectAtEachStep(t *testing.T, test func(*testing.T, *FaultTrial)) {
+	for _, fault := range []Fault{FaultKillHolder, FaultFreezeHolder, FaultKillLeader, FaultLoseMessage} {
 		for step, more := 0, true; more && !t.Failed(); step++ {
-			trial := &Trial{Fault: fault, step: step}
+			trial := &FaultTrial{Fault: fault, faultStep: step}
 			t.Run(fmt.Sprintf("%s at step %d", fault, step), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					trial.start(t)
 					test(t, trial)
 				})
 			})
-			more = trial.more
+			more = trial.hasMoreSteps
 		}
 	}
 }
 
-func (r *Trial) start(t *testing.T) {
+func (r *FaultTrial) start(t *testing.T) {
 	r.Cluster = Start(t, nodestest.Config{})
 	r.AwaitLeader()
-	r.Holder, r.host = r.Connect(t)
-	r.Other, _ = r.Connect(t)
-	r.stopped, r.resumed = make(chan struct{}), make(chan struct{})
+	r.Holder, r.holderHost = r.Connect(t)
+	r.HealthyClient, _ = r.Connect(t)
+	r.holderStoppedCh, r.othersDoneCh = make(chan struct{}), make(chan struct{})
 	r.Sleep(time.Second) // let both clients find the leader
 	for _, node := range r.Names() {
-		r.Net().SetLatency(r.host, node, stepTime)
-		r.Net().SetLatency(node, r.host, stepTime)
+		r.Net().SetLatency(r.holderHost, node, stepDuration)
+		r.Net().SetLatency(node, r.holderHost, stepDuration)
 	}
 }
 
@@ -76,61 +76,63 @@ func (c *Cluster) Sleep(d time.Duration) { <-c.Clocks().Mono.After(d) }
 
 // Run starts holder, injects the fault, and calls others. It then resumes the holder if it was frozen
 // and waits for it to return. Both functions get a context with a two-minute timeout.
-func (r *Trial) Run(holder, others func(context.Context)) {
+func (r *FaultTrial) Run(holder, others func(context.Context)) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
-	ended := make(chan struct{})
+	holderDone := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(holderDone)
 		holder(ctx)
 	}()
-	r.Sleep(time.Duration(r.step)*stepTime + stepTime/2)
-	r.more = !isClosed(ended)
-	r.inject()
+	r.Sleep(time.Duration(r.faultStep)*stepDuration + stepDuration/2)
+	r.hasMoreSteps = !isClosed(holderDone)
+	r.injectFault()
 	defer func() {
-		if r.Fault == KillHolder {
+		if r.Fault == FaultKillHolder {
 			_ = r.Holder.Close() // never fails
 		}
-		r.Net().Resume(r.host)
-		close(r.resumed)
-		<-ended
+		r.Net().Resume(r.holderHost)
+		close(r.othersDoneCh)
+		<-holderDone
 	}()
 	others(ctx)
 }
 
-func (r *Trial) inject() {
+func (r *FaultTrial) injectFault() {
 	switch r.Fault {
-	case KillHolder:
-		close(r.stopped)
-		r.Net().Kill(r.host)
+	case FaultKillHolder:
+		close(r.holderStoppedCh)
+		r.Net().Kill(r.holderHost)
 		for _, node := range r.Names() {
-			r.Net().Partition(r.host, node)
+			r.Net().Partition(r.holderHost, node)
 		}
-	case FreezeHolder:
-		close(r.stopped)
-		r.Net().Pause(r.host)
-	case KillLeader:
+	case FaultFreezeHolder:
+		close(r.holderStoppedCh)
+		r.Net().Pause(r.holderHost)
+	case FaultKillLeader:
 		r.Crash(r.AwaitLeader())
-	case LoseMessage:
+	case FaultLoseMessage:
 		for _, node := range r.Names() {
-			r.Net().ResetConnections(r.host, node)
+			r.Net().ResetConnections(r.holderHost, node)
 		}
 	}
 }
 
-// Work simulates one step of application work. It blocks while the holder is frozen, and returns false
+// SimulateWork simulates one step of application work. It blocks while the holder is frozen, and returns false
 // if the holder was killed.
-func (r *Trial) Work() (alive bool) {
-	r.Sleep(stepTime)
-	if !isClosed(r.stopped) {
+func (r *FaultTrial) SimulateWork() (alive bool) {
+	r.Sleep(stepDuration)
+	if !isClosed(r.holderStoppedCh) {
 		return true
 	}
-	<-r.resumed
-	return r.Fault != KillHolder
+	<-r.othersDoneCh
+	return r.Fault != FaultKillHolder
 }
 
-// Survives reports whether the holder is expected to succeed despite the fault.
-func (r *Trial) Survives() bool { return r.Fault == KillLeader || r.Fault == LoseMessage }
+// HolderSurvives reports whether the holder is expected to succeed despite the fault.
+func (r *FaultTrial) HolderSurvives() bool {
+	return r.Fault == FaultKillLeader || r.Fault == FaultLoseMessage
+}
 
 func isClosed(c <-chan struct{}) bool {
 	select {

@@ -78,7 +78,7 @@ type Leader struct {
 	Token client.Token
 }
 
-func leaderOf(v *client.Value) Leader {
+func leaderFromValue(v *client.Value) Leader {
 	if v == nil || v.GrantToken == 0 {
 		return Leader{}
 	}
@@ -89,7 +89,7 @@ func leaderOf(v *client.Value) Leader {
 // a proclamation. It does not require a session.
 func Current(ctx context.Context, c *client.Client, path string, options ...client.ReadOption) (Leader, error) {
 	v, err := c.Value(ctx, path, options...)
-	return leaderOf(&v), err
+	return leaderFromValue(&v), err
 }
 
 // Observe returns an iterator that yields the current leader and then every change until ctx is done.
@@ -98,15 +98,15 @@ func Current(ctx context.Context, c *client.Client, path string, options ...clie
 func Observe(ctx context.Context, c *client.Client, path string) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
 		for e, err := range c.Watch(ctx, path, client.WatchExact(), client.WatchListing()) {
-			var gone *client.CompactedError
+			var compacted *client.CompactedError
 			switch {
-			case errors.As(err, &gone):
-				e = client.Event{Kind: client.EventListing, Locks: gone.Locks}
+			case errors.As(err, &compacted):
+				e = client.Event{Kind: client.EventListing, Locks: compacted.Locks}
 			case err != nil:
 				yield(Leader{}, err)
 				return
 			}
-			leader, changed := follow(e)
+			leader, changed := leaderAfterEvent(e)
 			if changed && !yield(leader, nil) {
 				return
 			}
@@ -114,16 +114,16 @@ func Observe(ctx context.Context, c *client.Client, path string) iter.Seq2[Leade
 	}
 }
 
-// follow returns the leader after an event. changed is false for unrelated events.
-func follow(e client.Event) (leader Leader, changed bool) {
+// leaderAfterEvent returns the leader after an event. changed is false for unrelated events.
+func leaderAfterEvent(e client.Event) (leader Leader, changed bool) {
 	switch e.Kind { //nolint:exhaustive // other events do not affect the leader
 	case client.EventListing:
 		for _, l := range e.Locks {
-			leader = leaderOf(l.Value)
+			leader = leaderFromValue(l.Value)
 		}
 		return leader, true
 	case client.EventValueSet:
-		return leaderOf(e.Value), true
+		return leaderFromValue(e.Value), true
 	case client.EventValueCleared:
 		return Leader{}, true
 	}

@@ -16,20 +16,20 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-const role = "/elections/scheduler"
+const electionPath = "/elections/scheduler"
 
-// observed collects the first n leaders seen by an observer. It returns once the current leader has
+// observeLeaders collects the first n leaders seen by an observer. It returns once the current leader has
 // been reported.
-func observed(ctx context.Context, t *testing.T, c *client.Client, n int) <-chan []string {
+func observeLeaders(ctx context.Context, t *testing.T, c *client.Client, n int) <-chan []string {
 	t.Helper()
-	done, began := make(chan []string, 1), make(chan struct{})
-	defer func() { <-began }()
+	done, started := make(chan []string, 1), make(chan struct{})
+	defer func() { <-started }()
 	go func() {
 		var seen []string
-		for l, err := range election.Observe(ctx, c, role) {
+		for l, err := range election.Observe(ctx, c, electionPath) {
 			assert.NoError(t, err)
 			if seen == nil {
-				close(began)
+				close(started)
 			}
 			seen = append(seen, string(l.Proclamation))
 			if len(seen) == n {
@@ -45,11 +45,11 @@ func TestLeaderSuccession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		watcher, _ := c.Connect(t)
-		seen := observed(t.Context(), t, watcher, 6)
-		first, err := election.New(c.Session(t), role).Campaign(t.Context(), []byte("one"))
+		seen := observeLeaders(t.Context(), t, watcher, 6)
+		first, err := election.New(c.Session(t), electionPath).Campaign(t.Context(), []byte("one"))
 		require.NoError(t, err)
 		next := make(chan *election.Term, 1)
-		other := election.New(c.Session(t), role)
+		other := election.New(c.Session(t), electionPath)
 		go func() {
 			term, err := other.Campaign(t.Context(), []byte("two"))
 			assert.NoError(t, err)
@@ -57,7 +57,7 @@ func TestLeaderSuccession(t *testing.T) {
 		}()
 		<-c.Clocks().Mono.After(time.Second)
 		assert.Empty(t, next, "there is a leader")
-		leader, err := election.Current(t.Context(), watcher, role)
+		leader, err := election.Current(t.Context(), watcher, electionPath)
 		require.NoError(t, err)
 		assert.Equal(t, election.Leader{Proclamation: []byte("one"), Token: first.Grant().Token()}, leader)
 
@@ -79,17 +79,17 @@ func TestPartitionedLeaderIsReplaced(t *testing.T) {
 		lost, host := c.Connect(t)
 		session, err := lost.NewSession(t.Context())
 		require.NoError(t, err)
-		first, err := election.New(session, role).Campaign(t.Context(), []byte("one"))
+		first, err := election.New(session, electionPath).Campaign(t.Context(), []byte("one"))
 		require.NoError(t, err)
 		for _, n := range c.Names() {
 			c.Net().Partition(host, n)
 		}
-		second, err := election.New(c.Session(t), role).Campaign(t.Context(), []byte("two"))
+		second, err := election.New(c.Session(t), electionPath).Campaign(t.Context(), []byte("two"))
 		require.NoError(t, err)
 		assert.Error(t, first.Context().Err())
 		assert.Greater(t, second.Grant().Token(), first.Grant().Token())
 		watcher, _ := c.Connect(t)
-		leader, err := election.Current(t.Context(), watcher, role)
+		leader, err := election.Current(t.Context(), watcher, electionPath)
 		require.NoError(t, err)
 		assert.Equal(t, "two", string(leader.Proclamation))
 		c.Net().HealAll()
@@ -100,11 +100,11 @@ func TestFailedCampaignLeavesNoLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		s := c.Session(t)
-		_, err := election.New(s, role).Campaign(t.Context(), nil)
+		_, err := election.New(s, electionPath).Campaign(t.Context(), nil)
 		require.ErrorIs(t, err, client.ErrInvalid)
-		_, err = election.New(s, role).Campaign(t.Context(), make([]byte, client.MaxValue+1))
+		_, err = election.New(s, electionPath).Campaign(t.Context(), make([]byte, client.MaxValue+1))
 		require.ErrorIs(t, err, client.ErrInvalid)
-		_, err = s.Lock(role).TryAcquire(t.Context())
+		_, err = s.Lock(electionPath).TryAcquire(t.Context())
 		require.NoError(t, err)
 	})
 }
@@ -112,8 +112,8 @@ func TestFailedCampaignLeavesNoLeader(t *testing.T) {
 // Campaign in an election and look up the current leader.
 func Example() {
 	ctx := context.Background()
-	cluster := clienttest.Start(clienttest.Outside{}, nodestest.Config{})
-	c, _ := cluster.Connect(clienttest.Outside{}) // real applications use client.Open
+	cluster := clienttest.Start(clienttest.ExampleTB{}, nodestest.Config{})
+	c, _ := cluster.Connect(clienttest.ExampleTB{}) // real applications use client.Open
 	session, err := c.NewSession(ctx)
 	if err != nil {
 		fmt.Println(err)

@@ -37,7 +37,7 @@ func Run(
 		var result error
 		err := c.Do(ctx, path, func(_ context.Context, grant *client.Grant) error {
 			tries = 0
-			led, result = term(ctx, grant, name, lead)
+			led, result = runTerm(ctx, grant, name, lead)
 			return result
 		}, append([]client.LockOption{client.WithOwner(owner)}, options...)...)
 		if led {
@@ -55,19 +55,19 @@ func Run(
 	return context.Cause(ctx)
 }
 
-// term runs lead for one term. It reports led as false if leadership was lost. It does not use the context
+// runTerm runs lead for one term. It reports led as false if leadership was lost. It does not use the context
 // of Do, which would make every lock that the leader acquires subject to the rules for nested calls.
-func term(ctx context.Context, grant *client.Grant, name []byte, lead func(context.Context, *client.Grant) error) (led bool, err error) {
+func runTerm(ctx context.Context, grant *client.Grant, name []byte, lead func(context.Context, *client.Grant) error) (led bool, err error) {
 	t := &Term{grant}
 	if err := t.Proclaim(ctx, name); err != nil {
 		return false, err
 	}
-	leading, cancel := context.WithCancelCause(ctx)
+	leadCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	held := grant.Context()
-	defer context.AfterFunc(held, func() { cancel(context.Cause(held)) })()
-	err = lead(leading, grant)
-	if leading.Err() != nil || !grant.Held() {
+	grantCtx := grant.Context()
+	defer context.AfterFunc(grantCtx, func() { cancel(context.Cause(grantCtx)) })()
+	err = lead(leadCtx, grant)
+	if leadCtx.Err() != nil || !grant.Held() {
 		return false, nil
 	}
 	return true, err

@@ -23,13 +23,13 @@ import (
 func TestRunSurvivesSessionLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
-		one, host := c.Connect(t)
+		first, host := c.Connect(t)
 		other, _ := c.Connect(t)
 		began, stop := make(chan int, 10), errors.New("enough")
 		terms := 0
 		result := make(chan error, 1)
 		go func() {
-			result <- election.Run(t.Context(), one, role, func(ctx context.Context, _ *client.Grant) error {
+			result <- election.Run(t.Context(), first, electionPath, func(ctx context.Context, _ *client.Grant) error {
 				terms++
 				began <- terms
 				if terms == 2 {
@@ -45,7 +45,7 @@ func TestRunSurvivesSessionLoss(t *testing.T) {
 		}
 		resign := make(chan struct{})
 		go func() {
-			assert.NoError(t, election.Run(t.Context(), other, role, func(ctx context.Context, _ *client.Grant) error {
+			assert.NoError(t, election.Run(t.Context(), other, electionPath, func(ctx context.Context, _ *client.Grant) error {
 				began <- 10
 				<-resign
 				return ctx.Err()
@@ -61,12 +61,12 @@ func TestRunSurvivesSessionLoss(t *testing.T) {
 	})
 }
 
-func TestRunEnds(t *testing.T) {
+func TestRunReturnsOnCancelOrPermanentError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		cl, _ := c.Connect(t)
 		ctx, cancel := context.WithCancel(t.Context())
-		err := election.Run(ctx, cl, role, func(ctx context.Context, _ *client.Grant) error {
+		err := election.Run(ctx, cl, electionPath, func(ctx context.Context, _ *client.Grant) error {
 			cancel()
 			<-ctx.Done()
 			return nil
@@ -78,23 +78,23 @@ func TestRunEnds(t *testing.T) {
 
 // Under wait-die and wound-wait, a candidate can be rejected in favor of an older one. Run must keep
 // its original age and retry until it is elected.
-func TestRunCampaignsWithoutQueuing(t *testing.T) {
+func TestRunRetriesAfterDeadlockRejection(t *testing.T) {
 	for _, scheme := range []client.Deadlocks{client.DeadlocksWaitDie, client.DeadlocksWoundWait} {
 		t.Run(scheme.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := clienttest.Start(t, nodestest.Config{})
-				one, _ := c.Connect(t)
+				first, _ := c.Connect(t)
 				other, _ := c.Connect(t)
-				require.NoError(t, admin.New(one).SetRules(t.Context(), "/elections", admin.RuleDeadlocks(scheme)))
+				require.NoError(t, admin.New(first).SetRules(t.Context(), "/elections", admin.RuleDeadlocks(scheme)))
 				began, resign, results := make(chan string, 10), make(chan struct{}), make(chan error, 2)
 				run := func(name string, c *client.Client) {
-					results <- election.Run(t.Context(), c, role, func(ctx context.Context, _ *client.Grant) error {
+					results <- election.Run(t.Context(), c, electionPath, func(ctx context.Context, _ *client.Grant) error {
 						began <- name
 						<-resign
 						return ctx.Err()
 					})
 				}
-				go run("one", one)
+				go run("one", first)
 				require.Equal(t, "one", <-began)
 				go run("other", other)
 				<-c.Clocks().Mono.After(10 * time.Second)
@@ -110,23 +110,23 @@ func TestRunCampaignsWithoutQueuing(t *testing.T) {
 	}
 }
 
-func TestRunKeepsItsAgeWhileItIsRejected(t *testing.T) {
+func TestRunKeepsOwnerAgeAcrossRejections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		candidate, _ := c.Connect(t)
 		s := c.Session(t)
 		require.NoError(t, admin.InSession(s).SetRules(t.Context(), "/elections", admin.RuleDeadlocks(client.DeadlocksWaitDie)))
-		older, err := s.Lock(role, client.WithMode(client.ModeShared)).Acquire(t.Context())
+		older, err := s.Lock(electionPath, client.WithMode(client.ModeShared)).Acquire(t.Context())
 		require.NoError(t, err)
 		ctx, stop := context.WithCancel(t.Context())
 		result := make(chan error, 1)
-		go func() { result <- election.Run(ctx, candidate, role, nil) }()
+		go func() { result <- election.Run(ctx, candidate, electionPath, nil) }()
 		<-c.Clocks().Mono.After(10 * time.Second)
-		_, err = s.Lock(role, client.WithMode(client.ModeShared)).Acquire(t.Context())
+		_, err = s.Lock(electionPath, client.WithMode(client.ModeShared)).Acquire(t.Context())
 		require.NoError(t, err, "the candidate is rejected, and does not wait")
 		require.NoError(t, older.Release(t.Context()))
 		<-c.Clocks().Mono.After(10 * time.Second)
-		waiting, err := inspect.New(candidate).Explain(t.Context(), role, 10)
+		waiting, err := inspect.New(candidate).Explain(t.Context(), electionPath, 10)
 		require.NoError(t, err)
 		assert.Len(t, waiting.Waiters, 1, "the candidate may wait for the younger holder")
 		stop()

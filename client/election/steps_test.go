@@ -14,11 +14,11 @@ import (
 )
 
 func TestOneLeaderAtEachStep(t *testing.T) {
-	clienttest.EachStep(t, func(t *testing.T, r *clienttest.Trial) {
+	clienttest.InjectAtEachStep(t, func(t *testing.T, r *clienttest.FaultTrial) {
 		var latest atomic.Pointer[context.Context]
 		var terms atomic.Int32
 		campaign := func(ctx context.Context, c *client.Client, work func() bool) error {
-			return election.Run(ctx, c, role, func(ctx context.Context, _ *client.Grant) error {
+			return election.Run(ctx, c, electionPath, func(ctx context.Context, _ *client.Grant) error {
 				if before := latest.Swap(&ctx); before != nil {
 					assert.Error(t, (*before).Err(), "two processes lead")
 				}
@@ -27,10 +27,10 @@ func TestOneLeaderAtEachStep(t *testing.T) {
 				return nil
 			})
 		}
-		r.Run(func(ctx context.Context) { _ = campaign(ctx, r.Holder, r.Work) }, func(ctx context.Context) {
-			require.NoError(t, campaign(ctx, r.Other, func() bool { return true }))
+		r.Run(func(ctx context.Context) { _ = campaign(ctx, r.Holder, r.SimulateWork) }, func(ctx context.Context) {
+			require.NoError(t, campaign(ctx, r.HealthyClient, func() bool { return true }))
 		})
-		if r.Survives() {
+		if r.HolderSurvives() {
 			assert.EqualValues(t, 2, terms.Load())
 		}
 	})

@@ -21,10 +21,10 @@ import (
 // openSQLite opens a database file that several connections may write to.
 func openSQLite(tb testing.TB, fences fence.SQL) *sql.DB {
 	tb.Helper()
-	return reopen(tb, filepath.Join(tb.TempDir(), "fence.db"), fences)
+	return openSQLiteFile(tb, filepath.Join(tb.TempDir(), "fence.db"), fences)
 }
 
-func reopen(tb testing.TB, file string, fences fence.SQL) *sql.DB {
+func openSQLiteFile(tb testing.TB, file string, fences fence.SQL) *sql.DB {
 	tb.Helper()
 	testenv.SkipWithoutSQLite(tb)
 	db, err := sql.Open("sqlite",
@@ -35,8 +35,8 @@ func reopen(tb testing.TB, file string, fences fence.SQL) *sql.DB {
 	return db
 }
 
-// stores returns all implementations of Store.
-func stores() map[string]func(testing.TB) fence.Store {
+// storeFactories returns all implementations of Store.
+func storeFactories() map[string]func(testing.TB) fence.Store {
 	return map[string]func(testing.TB) fence.Store{
 		"memory": func(testing.TB) fence.Store { return new(fence.Memory) },
 		"sql": func(tb testing.TB) fence.Store {
@@ -45,14 +45,14 @@ func stores() map[string]func(testing.TB) fence.Store {
 		},
 		"sql with $1": func(tb testing.TB) fence.Store {
 			tb.Helper()
-			fences := fence.SQL{Table: "other_name", Dollar: true}
+			fences := fence.SQL{Table: "other_name", DollarPlaceholders: true}
 			return fences.Store(openSQLite(tb, fences))
 		},
 	}
 }
 
 func TestGuard(t *testing.T) {
-	for name, store := range stores() {
+	for name, store := range storeFactories() {
 		t.Run(name, func(t *testing.T) {
 			g, ctx := fence.New(store(t)), t.Context()
 			require.NoError(t, g.Check(ctx, "r", 1, 0))
@@ -63,7 +63,7 @@ func TestGuard(t *testing.T) {
 			require.ErrorIs(t, err, fence.ErrStale, "one long gone")
 			var stale *fence.StaleError
 			require.ErrorAs(t, err, &stale)
-			assert.Equal(t, fence.StaleError{Resource: "r", Token: 3, Highest: 4}, *stale)
+			assert.Equal(t, fence.StaleError{Resource: "r", Token: 3, HighestFloor: 4}, *stale)
 			require.NoError(t, g.Check(ctx, "r", 6, 4), "two shared holders have one floor")
 			require.NoError(t, g.Check(ctx, "r", 5, 4), "and may both write")
 			require.NoError(t, g.Check(ctx, "elsewhere", 3, 2), "resources do not mix")
@@ -72,7 +72,7 @@ func TestGuard(t *testing.T) {
 			require.ErrorIs(t, g.Check(ctx, "r", 6, 4), fence.ErrStale, "shut out before the new holder has written")
 			require.ErrorIs(t, g.Install(ctx, "r", 7, 6), fence.ErrStale)
 			require.ErrorIs(t, g.Check(ctx, "r", 8, 7), fence.ErrStale, "the floor is the token of a holder shut out")
-			assert.EqualValues(t, 5, g.Rejected())
+			assert.EqualValues(t, 5, g.RejectedCount())
 		})
 	}
 }
@@ -112,17 +112,17 @@ func TestGuardFailsWithoutStore(t *testing.T) {
 func TestFloorsSurviveRestart(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "fence.db")
 	fences := fence.SQL{}
-	db := reopen(t, file, fences)
+	db := openSQLiteFile(t, file, fences)
 	require.NoError(t, fence.New(fences.Store(db)).Check(t.Context(), "r", 9, 8))
 	require.NoError(t, db.Close())
-	again := fence.New(fences.Store(reopen(t, file, fences)))
+	again := fence.New(fences.Store(openSQLiteFile(t, file, fences)))
 	require.ErrorIs(t, again.Check(t.Context(), "r", 7, 5), fence.ErrStale)
 }
 
 // TestProp_GuardAgreesWithModel compares each store with a map of the highest floors. No accepted
 // write may have a token at or below a floor seen before it.
 func TestProp_GuardAgreesWithModel(t *testing.T) {
-	for name, store := range stores() {
+	for name, store := range storeFactories() {
 		t.Run(name, func(t *testing.T) {
 			g := fence.New(store(t))
 			run := 0
@@ -220,12 +220,12 @@ func TestPanicRollsBackTheTransaction(t *testing.T) {
 func TestConcurrentGuards(t *testing.T) {
 	fences, ctx := fence.SQL{}, t.Context()
 	file := filepath.Join(t.TempDir(), "fence.db")
-	setup := reopen(t, file, fences)
+	setup := openSQLiteFile(t, file, fences)
 	_, err := setup.ExecContext(ctx, `CREATE TABLE log (n INTEGER PRIMARY KEY AUTOINCREMENT, token BIGINT, floor BIGINT)`)
 	require.NoError(t, err)
 	var wg sync.WaitGroup
 	for writer := range 4 {
-		db := reopen(t, file, fences)
+		db := openSQLiteFile(t, file, fences)
 		wg.Go(func() {
 			for round := range 25 {
 				token := client.Token(4*round + writer + 1)

@@ -24,13 +24,13 @@ var (
 // StaleError describes a rejected write. It wraps ErrStale.
 type StaleError struct {
 	Resource string
-	// Token is the rejected token, and Highest is the stored floor.
-	Token, Highest client.Token
+	// Token is the rejected token, and HighestFloor is the stored floor.
+	Token, HighestFloor client.Token
 }
 
 // Error implements error.
 func (e *StaleError) Error() string {
-	return fmt.Sprintf("%v: token %d is not above the floor %d seen at %q; the writer must stop", ErrStale, e.Token, e.Highest, e.Resource)
+	return fmt.Sprintf("%v: token %d is not above the floor %d seen at %q; the writer must stop", ErrStale, e.Token, e.HighestFloor, e.Resource)
 }
 
 // Unwrap makes errors.Is(err, ErrStale) true.
@@ -47,22 +47,24 @@ type Store interface {
 // share a Store.
 type Guard struct {
 	store Store
-	// busy serializes Do per resource, within this guard.
-	busy     locks
-	rejected atomic.Uint64
+	// resourceLocks serializes Do per resource, within this guard.
+	resourceLocks keyedMutex
+	rejectedCount atomic.Uint64
 }
 
-// Rejected returns the number of stale writes that the guard has rejected. Export it as a metric,
+// RejectedCount returns the number of stale writes that the guard has rejected. Export it as a metric,
 // since the cluster never sees these writes.
-func (g *Guard) Rejected() uint64 { return g.rejected.Load() }
+func (g *Guard) RejectedCount() uint64 { return g.rejectedCount.Load() }
 
 // New returns a guard that keeps the floors in store.
-func New(store Store) *Guard { return &Guard{store: store, busy: locks{held: make(map[string]*entry)}} }
+func New(store Store) *Guard {
+	return &Guard{store: store, resourceLocks: keyedMutex{mutexesByName: make(map[string]*refCountedMutex)}}
+}
 
 // Check records floor and returns a [*StaleError] if token is at or below the highest floor seen for
 // the resource. The caller must not write if Check returns any error.
 func (g *Guard) Check(ctx context.Context, resource string, token, floor client.Token) error {
-	if err := validate(resource, token, floor); err != nil {
+	if err := validateArgs(resource, token, floor); err != nil {
 		return err
 	}
 	highest, err := g.store.Raise(ctx, resource, floor)
@@ -70,7 +72,7 @@ func (g *Guard) Check(ctx context.Context, resource string, token, floor client.
 		return fmt.Errorf("fence: check token %d at %q: %w", token, resource, err)
 	}
 	if err := checkToken(resource, token, highest); err != nil {
-		g.rejected.Add(1)
+		g.rejectedCount.Add(1)
 		return err
 	}
 	return nil
@@ -86,7 +88,7 @@ func (g *Guard) Install(ctx context.Context, resource string, token, floor clien
 // through this guard can happen between the check and the write. If several processes write to the
 // resource, perform the check inside the resource's transactions instead.
 func (g *Guard) Do(ctx context.Context, resource string, token, floor client.Token, write func(context.Context) error) error {
-	unlock, err := g.busy.lock(ctx, resource)
+	unlock, err := g.resourceLocks.lock(ctx, resource)
 	if err != nil {
 		return err
 	}
@@ -97,7 +99,7 @@ func (g *Guard) Do(ctx context.Context, resource string, token, floor client.Tok
 	return write(ctx)
 }
 
-func validate(resource string, token, floor client.Token) error {
+func validateArgs(resource string, token, floor client.Token) error {
 	switch {
 	case resource == "":
 		return fmt.Errorf("%w: the resource name is empty", ErrInvalid)
@@ -112,46 +114,46 @@ func validate(resource string, token, floor client.Token) error {
 func checkToken(resource string, token, highest client.Token) error {
 	if token <= highest {
 		testprobe.Reached(testprobe.FenceRejectedStaleToken)
-		return &StaleError{Resource: resource, Token: token, Highest: highest}
+		return &StaleError{Resource: resource, Token: token, HighestFloor: highest}
 	}
 	return nil
 }
 
-// locks is a set of named, reference-counted mutexes.
-type locks struct {
-	mu   sync.Mutex
-	held map[string]*entry
+// keyedMutex is a set of named, reference-counted mutexes.
+type keyedMutex struct {
+	mu            sync.Mutex
+	mutexesByName map[string]*refCountedMutex
 }
 
-type entry struct {
-	refs int
-	// free contains one element while the mutex is unlocked.
-	free chan struct{}
+type refCountedMutex struct {
+	refCount int
+	// unlockedCh contains one element while the mutex is unlocked.
+	unlockedCh chan struct{}
 }
 
-func (l *locks) lock(ctx context.Context, name string) (unlock func(), err error) {
+func (l *keyedMutex) lock(ctx context.Context, name string) (unlock func(), err error) {
 	l.mu.Lock()
-	e := l.held[name]
+	e := l.mutexesByName[name]
 	if e == nil {
-		e = &entry{free: make(chan struct{}, 1)}
-		e.free <- struct{}{}
-		l.held[name] = e
+		e = &refCountedMutex{unlockedCh: make(chan struct{}, 1)}
+		e.unlockedCh <- struct{}{}
+		l.mutexesByName[name] = e
 	}
-	e.refs++
+	e.refCount++
 	l.mu.Unlock()
-	leave := func() {
+	unref := func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		e.refs--
-		if e.refs == 0 {
-			delete(l.held, name)
+		e.refCount--
+		if e.refCount == 0 {
+			delete(l.mutexesByName, name)
 		}
 	}
 	select {
-	case <-e.free:
-		return func() { e.free <- struct{}{}; leave() }, nil
+	case <-e.unlockedCh:
+		return func() { e.unlockedCh <- struct{}{}; unref() }, nil
 	case <-ctx.Done():
-		leave()
+		unref()
 		return nil, context.Cause(ctx)
 	}
 }

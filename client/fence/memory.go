@@ -10,8 +10,8 @@ import (
 // Memory is an in-memory Store. Its floors are lost on restart, so it is only suitable for tests and
 // for resources that do not outlive the process. The zero value is ready to use.
 type Memory struct {
-	mu     sync.Mutex
-	floors map[string]client.Token
+	mu               sync.Mutex
+	floorsByResource map[string]client.Token
 }
 
 var _ Store = (*Memory)(nil)
@@ -23,10 +23,10 @@ func (m *Memory) Raise(ctx context.Context, resource string, floor client.Token)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.floors == nil {
-		m.floors = make(map[string]client.Token)
+	if m.floorsByResource == nil {
+		m.floorsByResource = make(map[string]client.Token)
 	}
-	highest := max(m.floors[resource], floor)
-	m.floors[resource] = highest
+	highest := max(m.floorsByResource[resource], floor)
+	m.floorsByResource[resource] = highest
 	return highest, nil
 }

@@ -36,20 +36,20 @@ type SQL struct {
 	// Table is the table name. The default is "lockstep_fence". It is not escaped, so it must not come
 	// from untrusted input.
 	Table string
-	// Dollar selects $1-style placeholders (PostgreSQL) instead of ? (SQLite, MySQL).
-	Dollar bool
+	// DollarPlaceholders selects $1-style placeholders (PostgreSQL) instead of ? (SQLite, MySQL).
+	DollarPlaceholders bool
 }
 
 // Schema returns the statement that creates the table.
 func (s SQL) Schema() string {
-	return "CREATE TABLE IF NOT EXISTS " + s.table() +
+	return "CREATE TABLE IF NOT EXISTS " + s.tableName() +
 		" (resource VARCHAR(512) NOT NULL PRIMARY KEY, floor BIGINT NOT NULL, checks BIGINT NOT NULL)"
 }
 
 // Create creates the table if it does not exist.
 func (s SQL) Create(ctx context.Context, db *sql.DB) error {
 	if _, err := db.ExecContext(ctx, s.Schema()); err != nil {
-		return fmt.Errorf("fence: create table %s: %w", s.table(), err)
+		return fmt.Errorf("fence: create table %s: %w", s.tableName(), err)
 	}
 	return nil
 }
@@ -57,10 +57,10 @@ func (s SQL) Create(ctx context.Context, db *sql.DB) error {
 // Check is like [Guard.Check], but runs in the caller's transaction, so the check and the caller's writes commit
 // atomically. The caller must roll back after any error, and can retry after [ErrConflict].
 func (s SQL) Check(ctx context.Context, tx *sql.Tx, resource string, token, floor client.Token) error {
-	if err := validate(resource, token, floor); err != nil {
+	if err := validateArgs(resource, token, floor); err != nil {
 		return err
 	}
-	highest, err := s.raise(ctx, tx, resource, floor)
+	highest, err := s.raiseFloor(ctx, tx, resource, floor)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (s SQL) Check(ctx context.Context, tx *sql.Tx, resource string, token, floo
 // Do runs Check and then write in a new transaction. If there is a conflict or the database is busy,
 // Do rolls back and retries, so write may be called more than once.
 func (s SQL) Do(ctx context.Context, db *sql.DB, resource string, token, floor client.Token, write func(*sql.Tx) error) error {
-	return s.retry(ctx, db, func(tx *sql.Tx) error {
+	return s.runTxWithRetry(ctx, db, func(tx *sql.Tx) error {
 		if err := s.Check(ctx, tx, resource, token, floor); err != nil {
 			return err
 		}
@@ -83,39 +83,39 @@ func (s SQL) Do(ctx context.Context, db *sql.DB, resource string, token, floor c
 func (s SQL) Store(db *sql.DB) Store { return sqlStore{s, db} }
 
 type sqlStore struct {
-	sql SQL
-	db  *sql.DB
+	fences SQL
+	db     *sql.DB
 }
 
 // Raise implements Store.
 func (s sqlStore) Raise(ctx context.Context, resource string, floor client.Token) (highest client.Token, err error) {
-	err = s.sql.retry(ctx, s.db, func(tx *sql.Tx) error {
-		highest, err = s.sql.raise(ctx, tx, resource, floor)
+	err = s.fences.runTxWithRetry(ctx, s.db, func(tx *sql.Tx) error {
+		highest, err = s.fences.raiseFloor(ctx, tx, resource, floor)
 		return err
 	})
 	return highest, err
 }
 
-func (s SQL) table() string { return cmp.Or(s.Table, "lockstep_fence") }
+func (s SQL) tableName() string { return cmp.Or(s.Table, "lockstep_fence") }
 
-// statement fills in the table name and the database's placeholders.
-func (s SQL) statement(format string) string {
-	format = strings.ReplaceAll(format, "{table}", s.table())
-	for n := 1; s.Dollar && strings.Contains(format, "?"); n++ {
+// formatStatement fills in the table name and the database's placeholders.
+func (s SQL) formatStatement(format string) string {
+	format = strings.ReplaceAll(format, "{table}", s.tableName())
+	for n := 1; s.DollarPlaceholders && strings.Contains(format, "?"); n++ {
 		format = strings.Replace(format, "?", "$"+strconv.Itoa(n), 1)
 	}
 	return format
 }
 
-// raise increases the stored floor to at least floor and returns the result. It updates before reading
+// raiseFloor increases the stored floor to at least floor and returns the result. It updates before reading
 // so that it holds the row lock throughout. It always increments checks, because some databases do not
 // report unchanged rows as affected.
-func (s SQL) raise(ctx context.Context, tx *sql.Tx, resource string, floor client.Token) (client.Token, error) {
+func (s SQL) raiseFloor(ctx context.Context, tx *sql.Tx, resource string, floor client.Token) (client.Token, error) {
 	updated, err := tx.ExecContext(ctx,
-		s.statement("UPDATE {table} SET floor = CASE WHEN floor < ? THEN ? ELSE floor END, checks = checks + 1 WHERE resource = ?"),
+		s.formatStatement("UPDATE {table} SET floor = CASE WHEN floor < ? THEN ? ELSE floor END, checks = checks + 1 WHERE resource = ?"),
 		int64(floor), int64(floor), resource)
 	if err != nil {
-		return 0, conflict("raise the floor", resource, err)
+		return 0, newConflictError("raise the floor", resource, err)
 	}
 	rows, err := updated.RowsAffected()
 	if err != nil {
@@ -123,37 +123,37 @@ func (s SQL) raise(ctx context.Context, tx *sql.Tx, resource string, floor clien
 	}
 	if rows == 0 {
 		_, err := tx.ExecContext(ctx,
-			s.statement("INSERT INTO {table} (resource, floor, checks) VALUES (?, ?, 1)"), resource, int64(floor))
+			s.formatStatement("INSERT INTO {table} (resource, floor, checks) VALUES (?, ?, 1)"), resource, int64(floor))
 		if err != nil {
-			return 0, conflict("create the row", resource, err)
+			return 0, newConflictError("create the row", resource, err)
 		}
 		return floor, nil
 	}
 	var highest int64
-	if err := tx.QueryRowContext(ctx, s.statement("SELECT floor FROM {table} WHERE resource = ?"), resource).Scan(&highest); err != nil {
-		return 0, conflict("read the floor", resource, err)
+	if err := tx.QueryRowContext(ctx, s.formatStatement("SELECT floor FROM {table} WHERE resource = ?"), resource).Scan(&highest); err != nil {
+		return 0, newConflictError("read the floor", resource, err)
 	}
 	return client.Token(highest), nil
 }
 
-// conflict wraps a database error as ErrConflict. Drivers report key violations and serialization
+// newConflictError wraps a database error as ErrConflict. Drivers report key violations and serialization
 // failures inconsistently, so every error is treated as a possible conflict and retried a few times.
-func conflict(what, resource string, err error) error {
-	return fmt.Errorf("%w: %s of %q: %w", ErrConflict, what, resource, err)
+func newConflictError(op, resource string, err error) error {
+	return fmt.Errorf("%w: %s of %q: %w", ErrConflict, op, resource, err)
 }
 
-// retry runs do in a transaction, retrying on conflict.
-func (s SQL) retry(ctx context.Context, db *sql.DB, do func(*sql.Tx) error) error {
+// runTxWithRetry runs do in a transaction, retrying on conflict.
+func (s SQL) runTxWithRetry(ctx context.Context, db *sql.DB, do func(*sql.Tx) error) error {
 	for attempt := 1; ; attempt++ {
-		err := transact(ctx, db, do)
+		err := runTx(ctx, db, do)
 		if err == nil || !errors.Is(err, ErrConflict) || attempt == maxAttempts || ctx.Err() != nil {
 			return err
 		}
 	}
 }
 
-// transact runs do in one transaction.
-func transact(ctx context.Context, db *sql.DB, do func(*sql.Tx) error) error {
+// runTx runs do in one transaction.
+func runTx(ctx context.Context, db *sql.DB, do func(*sql.Tx) error) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return fmt.Errorf("fence: begin: %w", err)

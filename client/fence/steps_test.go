@@ -14,7 +14,7 @@ import (
 // Two processes increment a counter. The lock serializes them, and the fence rejects a late write from
 // a paused process.
 func TestCriticalSectionAtEachStep(t *testing.T) {
-	clienttest.EachStep(t, func(t *testing.T, r *clienttest.Trial) {
+	clienttest.InjectAtEachStep(t, func(t *testing.T, r *clienttest.FaultTrial) {
 		guard, counter, writes := fence.New(new(fence.Memory)), 0, 0
 		increment := func(ctx context.Context, c *client.Client, work func() bool) error {
 			return c.Do(ctx, "/counter", func(_ context.Context, g *client.Grant) error { // ignore the context, like a paused process
@@ -32,12 +32,12 @@ func TestCriticalSectionAtEachStep(t *testing.T) {
 				})
 			})
 		}
-		r.Run(func(ctx context.Context) { _ = increment(ctx, r.Holder, r.Work) }, func(ctx context.Context) {
-			_ = increment(ctx, r.Other, func() bool { return true })
+		r.Run(func(ctx context.Context) { _ = increment(ctx, r.Holder, r.SimulateWork) }, func(ctx context.Context) {
+			_ = increment(ctx, r.HealthyClient, func() bool { return true })
 		})
 		assert.Positive(t, writes)
 		assert.Equal(t, writes, counter, "an update is lost")
-		if r.Survives() {
+		if r.HolderSurvives() {
 			assert.Equal(t, 2, writes)
 		}
 	})

@@ -15,7 +15,7 @@ import (
 //lockstep:copy explained(*lockstepv1.ExplainedWaiter) ExplainedWaiter WaiterInfo=Waiter
 //lockstep:copy blockingLock(*lockstepv1.BlockingLock) BlockingLock Cluster=-
 
-func position(p *lockstepv1.Position) client.Position {
+func positionFromProto(p *lockstepv1.Position) client.Position {
 	return client.Position(logpos.NewPosition(p.GetIndex(), p.GetOrdinal()))
 }
 

@@ -5,7 +5,7 @@ import "lockstep/client"
 // Description is a human-readable explanation. The wording may change between versions. It includes
 // text supplied by other clients, so escape it before displaying it in a terminal or web page.
 type Description struct {
-	// Summary describes the lock's state, and Order describes its queueing policy.
+	// Summary describes the lock's state, and QueueOrder describes its queueing policy.
 	Summary, QueueOrder string
 	// Holders describes the first few holders, including holders of ancestor and descendant locks that
 	// would block an exclusive request.

@@ -16,24 +16,24 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// blockedDeployment sets up a wait chain in which ci-8 waits for ci-7, and ci-7 waits for a migration
+// setUpWaitChain sets up a wait chain in which ci-8 waits for ci-7, and ci-7 waits for a migration
 // in a nested session.
-func blockedDeployment(t *testing.T, c *clienttest.Cluster) {
+func setUpWaitChain(t *testing.T, c *clienttest.Cluster) {
 	t.Helper()
 	_, err := c.Session(t, client.WithLabel("migration")).Lock("/db").Acquire(t.Context())
 	require.NoError(t, err)
 	g, err := c.Session(t, client.WithLabel("ci-7")).Lock("/deploy/prod", client.WithLockDelay(time.Second)).Acquire(t.Context())
 	require.NoError(t, err)
 	c.Sleep(time.Minute)
-	acquiring(t, c.Session(t, client.WithOuters(client.EnclosingOwner{Session: g.Session().ID(), Owner: g.Owner()})).Lock("/db"))
-	acquiring(t, c.Session(t, client.WithLabel("ci-8")).Lock("/deploy/prod"))
+	acquireAsync(t, c.Session(t, client.WithOuters(client.EnclosingOwner{Session: g.Session().ID(), Owner: g.Owner()})).Lock("/db"))
+	acquireAsync(t, c.Session(t, client.WithLabel("ci-8")).Lock("/deploy/prod"))
 	c.Sleep(10500 * time.Millisecond)
 }
 
-func TestDescriptionFollowsNestedSessionsAlsoWithoutAQuorum(t *testing.T) {
+func TestDescriptionFollowsNestedSessionsWithoutQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
-		blockedDeployment(t, c)
+		setUpWaitChain(t, c)
 		reader, _ := c.Connect(t)
 		x, err := inspect.New(reader).Describe(t.Context(), "/deploy/prod", 5)
 		require.NoError(t, err)
@@ -61,22 +61,22 @@ func TestDescriptionFollowsNestedSessionsAlsoWithoutAQuorum(t *testing.T) {
 
 func TestLeaseDescriptionMatchesServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, _ := clienttest.Start(t, nodestest.Config{}).Connect(t)
-		lease, err := one.AcquireLease(t.Context(), client.LeaseRequest{Path: "/a", AdditionalLocks: []client.LockRequest{{Path: "/b"}}})
+		cl, _ := clienttest.Start(t, nodestest.Config{}).Connect(t)
+		lease, err := cl.AcquireLease(t.Context(), client.LeaseRequest{Path: "/a", AdditionalLocks: []client.LockRequest{{Path: "/b"}}})
 		require.NoError(t, err)
-		other := func() inspect.DescribedHolder {
-			x, err := inspect.New(one).Describe(t.Context(), "/b", 1)
+		describeHolder := func() inspect.DescribedHolder {
+			x, err := inspect.New(cl).Describe(t.Context(), "/b", 1)
 			require.NoError(t, err)
 			return x.Description.Holders[0]
 		}
-		assert.Contains(t, other().Outlook, "unless it is extended")
-		assert.True(t, other().MayRevoke)
-		_, err = admin.New(one).Revoke(t.Context(), "/a", lease.Token())
+		assert.Contains(t, describeHolder().Outlook, "unless it is extended")
+		assert.True(t, describeHolder().MayRevoke)
+		_, err = admin.New(cl).Revoke(t.Context(), "/a", lease.Token())
 		require.NoError(t, err)
-		assert.Contains(t, other().Outlook, "can no longer be extended")
-		require.NoError(t, admin.New(one).Break(t.Context(), "/a", lease.Token()))
-		assert.Contains(t, other().Outlook, "can no longer be extended")
-		assert.Empty(t, other().IfRevoked)
+		assert.Contains(t, describeHolder().Outlook, "can no longer be extended")
+		require.NoError(t, admin.New(cl).Break(t.Context(), "/a", lease.Token()))
+		assert.Contains(t, describeHolder().Outlook, "can no longer be extended")
+		assert.Empty(t, describeHolder().IfRevoked)
 		require.Error(t, lease.Extend(t.Context(), 0))
 	})
 }
@@ -84,7 +84,7 @@ func TestLeaseDescriptionMatchesServer(t *testing.T) {
 func TestDescriptionIsFilteredByACL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
-		blockedDeployment(t, c)
+		setUpWaitChain(t, c)
 		operator, _ := c.Connect(t)
 		require.NoError(t, admin.New(operator).SetACL(t.Context(), admin.ACL{Rules: []admin.AccessRule{
 			{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin | admin.PermissionAcquire | admin.PermissionRead},
@@ -104,27 +104,27 @@ func TestDescriptionIsFilteredByACL(t *testing.T) {
 	})
 }
 
-func TestWatchesAndDeadlocksHaveLabels(t *testing.T) {
+func TestEventsAndDeadlocksIncludeSessionLabels(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
-		one, _ := c.Connect(t)
-		before, err := admin.New(one).Status(t.Context(), "")
+		cl, _ := c.Connect(t)
+		before, err := admin.New(cl).Status(t.Context(), "")
 		require.NoError(t, err)
 		ann, bob := c.Session(t, client.WithLabel("ann")), c.Session(t, client.WithLabel("bob"))
 		x, err := ann.Acquire(t.Context(), "/x")
 		require.NoError(t, err)
 		y, err := bob.Acquire(t.Context(), "/y")
 		require.NoError(t, err)
-		acquiring(t, ann.Lock("/y", client.Within(x)))
+		acquireAsync(t, ann.Lock("/y", client.Within(x)))
 		c.Sleep(time.Second)
 		require.ErrorIs(t, errOf(bob.Lock("/x", client.Within(y)).Acquire(t.Context())), client.ReasonDeadlock)
 		require.NoError(t, bob.End(t.Context()))
 
-		deadlocks, _, err := admin.New(one).ListDeadlocks(t.Context())
+		deadlocks, _, err := admin.New(cl).ListDeadlocks(t.Context())
 		require.NoError(t, err)
 		assert.Equal(t, []string{"bob", "ann"}, []string{deadlocks[0].Links[0].Label, deadlocks[0].Links[1].Label})
 		var labels []string
-		for e, err := range one.Watch(t.Context(), "/y", client.WatchAfter(before.Position)) {
+		for e, err := range cl.Watch(t.Context(), "/y", client.WatchAfter(before.Position)) {
 			require.NoError(t, err)
 			if e.Kind == client.EventQueued || e.Kind == client.EventGranted {
 				labels = append(labels, e.Label)

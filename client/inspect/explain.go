@@ -8,8 +8,8 @@ import (
 	"lockstep/internal/clientapi"
 )
 
-// MaxExplained is the maximum number of waiters that Explain returns.
-const MaxExplained = 100
+// MaxExplainedWaiters is the maximum number of waiters that Explain returns.
+const MaxExplainedWaiters = 100
 
 // Explanation describes why requests for a lock are waiting.
 type Explanation struct {
@@ -39,7 +39,7 @@ type ExplainedWaiter struct {
 	LockIsMoving bool `json:"lock_is_moving,omitempty"`
 }
 
-// Blocker describes one reason that a request is waiting. Exactly one of Holder, LockDelay and Ahead is set.
+// Blocker describes one reason that a request is waiting. Exactly one of Holder, LockDelay and WaiterAhead is set.
 type Blocker struct {
 	Path string `json:"path"`
 	// Mode is the mode that the request needs on Path. It is 0 if Path is a descendant of a requested lock.
@@ -55,7 +55,7 @@ type Blocker struct {
 }
 
 // Explain reports why requests for the lock at path are waiting. It returns the first limit waiters, where limit
-// is between 1 and [MaxExplained]. It returns the same errors as [client.Client.ListLocks].
+// is between 1 and [MaxExplainedWaiters]. It returns the same errors as [client.Client.ListLocks].
 func (c *Client) Explain(ctx context.Context, path string, limit int, opts ...client.ReadOption) (*Explanation, error) {
 	return c.explain(ctx, &lockstepv1.Explain{Path: path}, limit, opts)
 }
@@ -67,14 +67,14 @@ func (c *Client) Describe(ctx context.Context, path string, limit int, opts ...c
 
 func (c *Client) explain(ctx context.Context, m *lockstepv1.Explain, limit int, opts []client.ReadOption) (*Explanation, error) {
 	const op = "explain"
-	if limit < 1 || limit > MaxExplained {
-		return nil, invalid(op, "invalid limit %d: must be between 1 and %d", limit, MaxExplained)
+	if limit < 1 || limit > MaxExplainedWaiters {
+		return nil, newInvalidError(op, "invalid limit %d: must be between 1 and %d", limit, MaxExplainedWaiters)
 	}
 	f, from, err := clientapi.Of(c.target).ReadAtOwner(ctx, op, m.GetPath(), opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		m.Consistency, m.Limit = p.Consistency, uint32(limit)
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: m}}
 	})
-	response, err := expect(op, f.GetExplanation(), err)
+	response, err := expectResponse(op, f.GetExplanation(), err)
 	if err != nil {
 		return nil, err
 	}

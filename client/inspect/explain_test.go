@@ -18,16 +18,16 @@ import (
 func TestExplainReportsBlockers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
-		one, _ := c.Connect(t)
+		cl, _ := c.Connect(t)
 		s := c.Session(t)
 		held, err := s.Lock("/x").Acquire(t.Context())
 		require.NoError(t, err)
-		first := acquiring(t, s.Lock("/x"))
+		first := acquireAsync(t, s.Lock("/x"))
 		c.Sleep(time.Second)
-		second := acquiring(t, s.Lock("/x", client.WithMode(client.ModeShared)))
+		second := acquireAsync(t, s.Lock("/x", client.WithMode(client.ModeShared)))
 		c.Sleep(time.Second)
-		for _, how := range [][]client.ReadOption{nil, {client.ReadStale(-1)}} {
-			x, err := inspect.New(one).Explain(t.Context(), "/x", 5, how...)
+		for _, opts := range [][]client.ReadOption{nil, {client.ReadStale(-1)}} {
+			x, err := inspect.New(cl).Explain(t.Context(), "/x", 5, opts...)
 			require.NoError(t, err)
 			require.Len(t, x.Waiters, 2)
 			assert.Equal(t, held.Token(), x.Waiters[0].Blockers[0].Holder.Token)
@@ -38,12 +38,12 @@ func TestExplainReportsBlockers(t *testing.T) {
 		}
 		require.NoError(t, held.Release(t.Context()))
 		require.NoError(t, <-first)
-		x, err := inspect.New(one).Explain(t.Context(), "/nobody", 1)
+		x, err := inspect.New(cl).Explain(t.Context(), "/nobody", 1)
 		require.NoError(t, err)
 		assert.Empty(t, x.Waiters)
 		assert.Equal(t, client.LockFree, x.Lock.State)
 		for _, unsendable := range []string{"/caf\xe9", "/" + strings.Repeat("a", 1<<20)} {
-			require.ErrorIs(t, errOf(inspect.New(one).Explain(t.Context(), unsendable, 1)), client.ErrInvalid)
+			require.ErrorIs(t, errOf(inspect.New(cl).Explain(t.Context(), unsendable, 1)), client.ErrInvalid)
 		}
 		require.NoError(t, s.End(t.Context()))
 		require.Error(t, <-second)
@@ -52,8 +52,7 @@ func TestExplainReportsBlockers(t *testing.T) {
 
 func errOf[T any](_ T, err error) error { return err }
 
-// acquiring acquires a lock in the background.
-func acquiring(t *testing.T, l *client.Lock) <-chan error {
+func acquireAsync(t *testing.T, l *client.Lock) <-chan error {
 	t.Helper()
 	got := make(chan error, 1)
 	go func() {

@@ -17,37 +17,37 @@ const maxSessionsPerRequest = 500
 func (c *Client) FindSessions(ctx context.Context, ids []client.SessionID, opts ...client.ReadOption) ([]client.SessionInfo, error) {
 	const op = "find sessions"
 	api := clientapi.Of(c.target)
-	var rest []uint64
+	var remaining []uint64
 	for _, id := range ids {
 		if id != 0 {
-			rest = append(rest, uint64(id))
+			remaining = append(remaining, uint64(id))
 		}
 	}
-	slices.Sort(rest)
+	slices.Sort(remaining)
 	var found []client.SessionInfo
-	for rest = slices.Compact(rest); len(rest) > 0; {
-		asked := rest[:min(len(rest), maxSessionsPerRequest)]
+	for remaining = slices.Compact(remaining); len(remaining) > 0; {
+		batch := remaining[:min(len(remaining), maxSessionsPerRequest)]
 		f, err := api.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 			m := &lockstepv1.ListSessions{
-				Consistency: p.Consistency, Limit: p.PageSize, AfterSession: asked[0] - 1, SessionIds: asked, WithoutLeases: p.WithoutLeases,
+				Consistency: p.Consistency, Limit: p.PageSize, AfterSession: batch[0] - 1, SessionIds: batch, WithoutLeases: p.WithoutLeases,
 			}
 			return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: m}}
 		})
-		l, err := expect(op, f.GetSessionList(), err)
+		l, err := expectResponse(op, f.GetSessionList(), err)
 		if err != nil {
 			return nil, err
 		}
-		responded := len(asked)
+		responded := len(batch)
 		for _, s := range l.GetSessions() {
-			at, is := slices.BinarySearch(asked, s.GetSession())
-			if is { // ignore sessions that were not requested
-				found, at = append(found, api.SessionInfo(s)), at+1
+			i, ok := slices.BinarySearch(batch, s.GetSession())
+			if ok { // ignore sessions that were not requested
+				found, i = append(found, api.SessionInfo(s)), i+1
 			}
 			if l.GetMore() {
-				responded = at
+				responded = i
 			}
 		}
-		rest = rest[responded:]
+		remaining = remaining[responded:]
 	}
 	return found, nil
 }

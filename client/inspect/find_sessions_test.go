@@ -28,14 +28,14 @@ func TestFindSessionsReturnsMatches(t *testing.T) {
 				want = append(want, l.Grants()[0].Session)
 			}
 		}
-		asked := []client.SessionID{0, session}
+		ids := []client.SessionID{0, session}
 		for unknown := range client.SessionID(1500) {
-			asked = append(asked, 100+unknown)
+			ids = append(ids, 100+unknown)
 		}
-		asked = append(asked, want...)
+		ids = append(ids, want...)
 		cluster.Clocks().Mono.Sleep(20 * time.Second)
 		for _, size := range []int{1, 4, 100} {
-			found, err := inspect.New(c).FindSessions(t.Context(), asked, client.ReadPageSize(size))
+			found, err := inspect.New(c).FindSessions(t.Context(), ids, client.ReadPageSize(size))
 			require.NoError(t, err)
 			var got []client.SessionID
 			for _, s := range found {

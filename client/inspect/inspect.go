@@ -19,29 +19,29 @@ type Client struct{ target client.Target }
 // that cluster.
 func New(c client.Target) *Client { return &Client{c} }
 
-// part is one cluster's response to a read of a prefix.
-type part[R clientapi.ReadResponse] struct {
-	from     *client.Cluster
+// clusterResponse is one cluster's response to a read of a prefix.
+type clusterResponse[R clientapi.ReadResponse] struct {
+	cluster  *client.Cluster
 	response R
 }
 
-// gather reads from every cluster that owns paths under prefix, and returns responses that include each path
-// exactly once. It calls fetch for each cluster. The alone argument is true if only one cluster is involved.
-func gather[R clientapi.ReadResponse](
+// readAcrossClusters reads from every cluster that owns paths under prefix, and returns responses that include each path
+// exactly once. It calls fetch for each cluster. isOnly is true if only one cluster is involved.
+func readAcrossClusters[R clientapi.ReadResponse](
 	ctx context.Context, t client.Target, op, prefix string, opts []client.ReadOption,
-	fetch func(ctx context.Context, from *client.Cluster, alone bool) (R, error),
-) (parts []part[R], read client.ReadInfo, err error) {
-	fetchAny := func(ctx context.Context, from *client.Cluster, alone bool) (clientapi.ReadResponse, error) {
-		return fetch(ctx, from, alone)
+	fetch func(ctx context.Context, from *client.Cluster, isOnly bool) (R, error),
+) (responses []clusterResponse[R], read client.ReadInfo, err error) {
+	fetchAny := func(ctx context.Context, from *client.Cluster, isOnly bool) (clientapi.ReadResponse, error) {
+		return fetch(ctx, from, isOnly)
 	}
 	read, err = clientapi.Of(t).ReadAcrossClusters(ctx, op, prefix, opts, fetchAny, func(from *client.Cluster, r clientapi.ReadResponse) {
-		parts = append(parts, part[R]{from, r.(R)})
+		responses = append(responses, clusterResponse[R]{from, r.(R)})
 	})
-	return parts, read, err
+	return responses, read, err
 }
 
-// expect returns a response body, or an error if the request failed or the response has another type.
-func expect[T any](op string, body *T, err error) (*T, error) {
+// expectResponse returns a response body, or an error if the request failed or the response has another type.
+func expectResponse[T any](op string, body *T, err error) (*T, error) {
 	if err == nil && body == nil {
 		err = &client.Error{
 			Op: op, Err: client.ErrInvalid, Reason: client.ReasonIncompatibleVersion, Detail: fmt.Sprintf("the response is not a %T", body),
@@ -50,6 +50,6 @@ func expect[T any](op string, body *T, err error) (*T, error) {
 	return body, err
 }
 
-func invalid(op, format string, args ...any) error {
+func newInvalidError(op, format string, args ...any) error {
 	return &client.Error{Op: op, Err: client.ErrInvalid, Detail: fmt.Sprintf(format, args...)}
 }

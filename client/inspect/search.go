@@ -39,7 +39,7 @@ type LockSearch struct {
 	// Limit is the maximum number of results. The default is 1,000. Responses are capped at 10,000 locks
 	// and about 1 MB.
 	Limit int
-	// Skip is the number of matches to skip, up to 10,000. After resumes after the given path and
+	// Skip is the number of matches to skip, up to 10,000. AfterPath resumes after the given path and
 	// requires [LocksByPath].
 	Skip      int
 	AfterPath string
@@ -48,7 +48,7 @@ type LockSearch struct {
 // FoundLocks is the result of [Client.SearchLocks].
 type FoundLocks struct {
 	Locks []client.LockInfo `json:"locks"`
-	// Total is the total number of matches. Read.More is true if more follow this page.
+	// Total is the total number of matches. ReadInfo.More is true if more follow this page.
 	Total uint64 `json:"total"`
 	// Sessions describes the listed holders and each lock's oldest waiter.
 	Sessions []client.SessionInfo `json:"sessions"`
@@ -62,19 +62,19 @@ func (c *Client) SearchLocks(ctx context.Context, s LockSearch, opts ...client.R
 	if err := c.checkSearch(opSearch, s.Skip, s.Limit, s.Path, s.Client, s.Host, s.AfterPath); err != nil {
 		return nil, err
 	}
-	fetch := func(ctx context.Context, from *client.Cluster, alone bool) (matches, error) {
-		search := searchAmong
-		if alone {
+	fetch := func(ctx context.Context, from *client.Cluster, isOnly bool) (lockSearchResponse, error) {
+		search := searchClusterForMerge
+		if isOnly {
 			search = searchCluster
 		}
 		l, err := search(ctx, from, s, opts)
-		return matches{l, alone}, err
+		return lockSearchResponse{l, isOnly}, err
 	}
-	parts, read, err := gather(ctx, c.target, opSearch, s.Prefix, opts, fetch)
+	responses, read, err := readAcrossClusters(ctx, c.target, opSearch, s.Prefix, opts, fetch)
 	if err != nil {
 		return nil, err
 	}
-	return mergeMatches(s, parts, read), nil
+	return mergeLockSearches(s, responses, read), nil
 }
 
 const opSearch = "search locks"
@@ -90,15 +90,15 @@ func searchCluster(ctx context.Context, c *client.Cluster, s LockSearch, opts []
 		m.Consistency = p.Consistency
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
 	})
-	return expect(opSearch, f.GetLockList(), err)
+	return expectResponse(opSearch, f.GetLockList(), err)
 }
 
 // SessionOrder is the sort order for a session search. Ties are broken by ID.
 type SessionOrder uint8
 
 const (
-	// SessionsByNumber sorts by ID, like [client.Cluster.ListSessions].
-	SessionsByNumber SessionOrder = iota
+	// SessionsByID sorts by ID, like [client.Cluster.ListSessions].
+	SessionsByID SessionOrder = iota
 	// SessionsByRemaining lists sessions that are about to expire first, then sorts by remaining time.
 	SessionsByRemaining
 	// SessionsByGrants sorts sessions by number of grants and then by number of waiters, highest first.
@@ -114,14 +114,14 @@ type SessionSearch struct {
 	NearExpiry  bool
 	Order       SessionOrder
 	Limit, Skip int
-	// AfterSession resumes the listing after the given session ID. It can only be used with [SessionsByNumber].
+	// AfterSession resumes the listing after the given session ID. It can only be used with [SessionsByID].
 	AfterSession client.SessionID
 }
 
 // FoundSessions is the result of [Client.SearchSessions].
 type FoundSessions struct {
 	Sessions []client.SessionInfo `json:"sessions"`
-	// Total is the total number of matches. Read.More is true if more follow this page.
+	// Total is the total number of matches. ReadInfo.More is true if more follow this page.
 	Total    uint64          `json:"total"`
 	ReadInfo client.ReadInfo `json:"read_info"`
 }
@@ -142,7 +142,7 @@ func (c *Client) SearchSessions(ctx context.Context, s SessionSearch, opts ...cl
 		m.Consistency, m.WithoutLeases = p.Consistency, p.WithoutLeases
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: m}}
 	})
-	l, err := expect(op, f.GetSessionList(), err)
+	l, err := expectResponse(op, f.GetSessionList(), err)
 	if err != nil {
 		return nil, err
 	}
@@ -156,7 +156,7 @@ func (c *Client) SearchSessions(ctx context.Context, s SessionSearch, opts ...cl
 // checkSearch returns an error if a search cannot be sent.
 func (c *Client) checkSearch(op string, skip, limit int, texts ...string) (err error) {
 	if min(skip, limit) < 0 || max(skip, limit) > math.MaxInt32 {
-		return invalid(op, "limit and skip must not be negative or too large")
+		return newInvalidError(op, "limit and skip must not be negative or too large")
 	}
 	for _, text := range texts {
 		err = cmp.Or(err, clientapi.Of(c.target).CheckString(op, "the search text", text))

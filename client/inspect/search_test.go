@@ -32,7 +32,7 @@ func TestSearchFindsStuckLocksWithoutQuorum(t *testing.T) {
 		go func() { _, _ = waiter.Lock("/zz/Deploy").Acquire(ctx) }()
 		c.Sleep(time.Minute)
 
-		look := func(opts ...client.ReadOption) {
+		checkResults := func(opts ...client.ReadOption) {
 			locks, err := inspect.New(reader).SearchLocks(ctx, inspect.LockSearch{Order: inspect.LocksByWaiters, Limit: 2}, opts...)
 			require.NoError(t, err)
 			stuck := locks.Locks[0]
@@ -53,7 +53,7 @@ func TestSearchFindsStuckLocksWithoutQuorum(t *testing.T) {
 			assert.Equal(t, waiter.ID(), graph.Roots[0].Requests[0].Waiter.Session)
 			assert.Len(t, graph.Sessions, 2)
 		}
-		look()
+		checkResults()
 		for _, s := range []inspect.LockSearch{
 			{Skip: 10_001}, {Limit: -1}, {Order: 99}, {Order: inspect.LocksByAge, AfterPath: "/a"}, {Path: strings.Repeat("x", 513)}, {Host: "\xff"},
 		} {
@@ -63,7 +63,7 @@ func TestSearchFindsStuckLocksWithoutQuorum(t *testing.T) {
 		c.Crash(c.Names()[0])
 		c.Crash(c.Names()[1])
 		c.Sleep(time.Minute)
-		look(client.ReadStale(client.AnyAge))
+		checkResults(client.ReadStale(client.AnyAge))
 	})
 }
 

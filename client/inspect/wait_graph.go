@@ -12,7 +12,7 @@ import (
 // each contended lock whose holder is not itself waiting. Every waiting request appears in exactly one tree.
 type WaitGraph struct {
 	// Roots holds the root of each tree. Deadlocks come first, followed by trees marked Stuck, unmarked
-	// trees, and trees marked Expected. Each group is sorted by total wait time.
+	// trees, and trees marked LongWaitExpected. Each group is sorted by total wait time.
 	Roots []BlockingLock `json:"roots"`
 	// TotalRoots and TotalWaiters include entries that were omitted from Roots.
 	TotalRoots   uint32 `json:"total_roots"`
@@ -40,7 +40,7 @@ type BlockingLock struct {
 	WaitingSince client.LogTime `json:"waiting_since_ns,omitempty"`
 	// Attempts counts requests from polling callers, which are not included in Waiters.
 	Attempts client.Attempts `json:"attempts,omitzero"`
-	// InDeadlock is set if the lock is part of a wait cycle. Repeated is set on the entry that closes the
+	// InDeadlock is set if the lock is part of a wait cycle. AlreadyListed is set on the entry that closes the
 	// cycle by referring back to the root lock.
 	InDeadlock    bool `json:"in_deadlock,omitempty"`
 	AlreadyListed bool `json:"already_listed,omitempty"`
@@ -50,7 +50,7 @@ type BlockingLock struct {
 	// and is not covered by the server's alerts.ignore option. Stuck trees are listed right after deadlocks.
 	Stuck bool `json:"stuck,omitempty"`
 	// LongWaitExpected is set if this lock and all locks below it in the tree match the server's alerts.ignore
-	// option. A typical example is an election with standby candidates. Expected trees are listed last.
+	// option. A typical example is an election with standby candidates. Such trees are listed last.
 	LongWaitExpected bool `json:"long_wait_expected,omitempty"`
 }
 
@@ -77,11 +77,11 @@ func (c *Client) WaitGraph(ctx context.Context, prefix string, limit int, opts .
 	}
 	fetch := func(ctx context.Context, from *client.Cluster, _ bool) (*lockstepv1.WaitGraph, error) {
 		f, err := clientapi.Of(from).ReadWithoutReroute(ctx, op, prefix, opts, build)
-		return expect(op, f.GetWaitGraph(), err)
+		return expectResponse(op, f.GetWaitGraph(), err)
 	}
-	parts, read, err := gather(ctx, c.target, op, prefix, opts, fetch)
+	responses, read, err := readAcrossClusters(ctx, c.target, op, prefix, opts, fetch)
 	if err != nil {
 		return nil, err
 	}
-	return mergeWaitGraphs(parts, read, limit), nil
+	return mergeWaitGraphs(responses, read, limit), nil
 }

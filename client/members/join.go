@@ -15,22 +15,22 @@ import (
 )
 
 const (
-	gateName = ".gate"
-	// nameWait is how long to wait for a member name to become free. It allows for a session with the
+	gateLockName = ".gate"
+	// defaultNameWaitTimeout is how long to wait for a member name to become free. It allows for a session with the
 	// default TTL to expire, plus a leader change.
-	nameWait = 20 * time.Second
-	// firstGateWait is how long a member initially waits for the group's gate lock before checking why
+	defaultNameWaitTimeout = 20 * time.Second
+	// initialGateWaitTimeout is how long a member initially waits for the group's gate lock before checking why
 	// it is blocked.
-	firstGateWait = 2 * time.Second
+	initialGateWaitTimeout = 2 * time.Second
 )
 
 // ErrNameInUse means that another process is using the member's name. It is returned by Join and can
 // also be the cancellation cause of [Membership.Context].
 var ErrNameInUse = errors.New("the name is in use by another process")
 
-// errGroupWanted means that the gate request is queued behind a request for the whole group or one of
+// errGroupLockPending means that the gate request is queued behind a request for the whole group or one of
 // its ancestors. That request is blocked by the member's lock, so the member must release it.
-var errGroupWanted = errors.New("another request is waiting to lock the whole group")
+var errGroupLockPending = errors.New("another request is waiting to lock the whole group")
 
 // Option configures Join.
 type Option func(*Membership)
@@ -38,12 +38,12 @@ type Option func(*Membership)
 // Strict guarantees that only one process uses a name at a time. The membership ends as soon as its
 // grant becomes invalid, before another process can acquire the name. A strict member does not survive
 // outages or rejoin.
-func Strict() Option { return func(m *Membership) { m.strict = true } }
+func Strict() Option { return func(m *Membership) { m.isStrict = true } }
 
 // WithWait limits the total time that Join waits for the name to become available and the group to be unfrozen.
 func WithWait(d time.Duration) Option {
 	return func(m *Membership) {
-		m.joinBy = clientapi.Of(m.client).Clock().Now().Add(d)
+		m.joinDeadline = clientapi.Of(m.client).Clock().Now().Add(d)
 		m.lockOptions = append(m.lockOptions, client.WithWait(d))
 	}
 }
@@ -64,34 +64,34 @@ func WatchData() Option { return func(m *Membership) { m.watchesData = true } }
 
 // Membership represents this process's membership in a group. It is safe for concurrent use.
 type Membership struct {
-	client      *client.Client
-	path        string
-	strict      bool
-	watchesData bool
-	joinBy      time.Time
-	lockOptions []client.LockOption
-	onStatus    func(error)
+	client       *client.Client
+	path         string
+	isStrict     bool
+	watchesData  bool
+	joinDeadline time.Time
+	lockOptions  []client.LockOption
+	onStatus     func(error)
 
-	// data is the member's latest data, which a rejoin publishes.
-	data atomic.Pointer[[]byte]
-	// grant is the latest grant. It becomes published, the result of Grant, once its data is written, so
-	// that a rejoin cannot overwrite a newer write by the application.
-	grant, published atomic.Pointer[client.Grant]
-	// writing is held while a rejoin may replace the grant or publish the data.
-	writing               chan struct{}
-	withdrawal, departure task
+	// latestData is the member's latest data, which a rejoin publishes.
+	latestData atomic.Pointer[[]byte]
+	// latestGrant becomes publishedGrant, the result of Grant, once its data is written, so that a
+	// rejoin cannot overwrite a newer write by the application.
+	latestGrant, publishedGrant atomic.Pointer[client.Grant]
+	// rejoinSem is held while a rejoin may replace the grant or publish the data.
+	rejoinSem               chan struct{}
+	withdrawTask, leaveTask onceTask
 
-	// valid is the result of Context.
-	valid context.Context
-	// life is canceled when the member releases or permanently loses its name.
-	life context.Context
-	end  context.CancelCauseFunc
-	// advertising is canceled when the member must stop rejoining.
-	advertising     context.Context
-	stopAdvertising context.CancelFunc
-	// gated is canceled when Leave no longer has to wait for a frozen group.
-	gated    context.Context
-	skipGate context.CancelFunc
+	// validCtx is the result of Context.
+	validCtx context.Context
+	// lifetimeCtx is canceled when the member releases or permanently loses its name.
+	lifetimeCtx   context.Context
+	endMembership context.CancelCauseFunc
+	// rejoinCtx is canceled when the member must stop rejoining.
+	rejoinCtx     context.Context
+	stopRejoining context.CancelFunc
+	// gateWaitCtx is canceled when Leave no longer has to wait for a frozen group.
+	gateWaitCtx    context.Context
+	cancelGateWait context.CancelFunc
 }
 
 func newMembership(c *client.Client, path string, data []byte, opts []Option) (*Membership, error) {
@@ -99,13 +99,13 @@ func newMembership(c *client.Client, path string, data []byte, opts []Option) (*
 		return nil, &client.Error{Op: "join", Path: path, Err: client.ErrInvalid, Detail: "the member's data must not be empty"}
 	}
 	m := &Membership{
-		client: c, path: path, lockOptions: []client.LockOption{client.WithWait(nameWait)},
-		onStatus: func(error) {}, writing: make(chan struct{}, 1),
+		client: c, path: path, lockOptions: []client.LockOption{client.WithWait(defaultNameWaitTimeout)},
+		onStatus: func(error) {}, rejoinSem: make(chan struct{}, 1),
 	}
-	m.noteData(data)
-	m.life, m.end = context.WithCancelCause(context.Background())
-	m.advertising, m.stopAdvertising = context.WithCancel(m.life)
-	m.gated, m.skipGate = context.WithCancel(m.life)
+	m.recordData(data)
+	m.lifetimeCtx, m.endMembership = context.WithCancelCause(context.Background())
+	m.rejoinCtx, m.stopRejoining = context.WithCancel(m.lifetimeCtx)
+	m.gateWaitCtx, m.cancelGateWait = context.WithCancel(m.lifetimeCtx)
 	for _, set := range opts {
 		set(m)
 	}
@@ -115,7 +115,7 @@ func newMembership(c *client.Client, path string, data []byte, opts []Option) (*
 // Path returns a member's lock path. It returns [client.ErrInvalid] if the name is empty, contains a
 // slash, or starts with a dot.
 func Path(group, name string) (string, error) {
-	if !isName(name) {
+	if !isValidMemberName(name) {
 		return "", &client.Error{
 			Err: client.ErrInvalid, Detail: fmt.Sprintf("invalid member name %q: must be a single path segment without a leading dot", name),
 		}
@@ -123,7 +123,9 @@ func Path(group, name string) (string, error) {
 	return group + "/" + name, nil
 }
 
-func isName(name string) bool { return name != "" && name[0] != '.' && !strings.Contains(name, "/") }
+func isValidMemberName(name string) bool {
+	return name != "" && name[0] != '.' && !strings.Contains(name, "/")
+}
 
 // Join adds this process to a group and publishes data, such as its address, which must be 1 to
 // [client.MaxValue] bytes long. The membership survives outages, and the member rejoins if its session
@@ -151,12 +153,12 @@ func Join(ctx context.Context, c *client.Client, group, name string, data []byte
 		if err != nil {
 			return nil, err
 		}
-		err = m.start(ctx)
+		err = m.publishAndStart(ctx)
 		if err == nil {
 			return m, nil
 		}
-		_ = m.grant.Load().Release(ctx) // continues in the background if ctx is done
-		if !revokedByMove(m.grant.Load()) {
+		_ = m.latestGrant.Load().Release(ctx) // continues in the background if ctx is done
+		if !isRevokedByMove(m.latestGrant.Load()) {
 			return nil, err
 		}
 	}
@@ -165,39 +167,39 @@ func Join(ctx context.Context, c *client.Client, group, name string, data []byte
 // acquireForJoin acquires the member's name. Retries after a move count against the same wait limit.
 func (m *Membership) acquireForJoin(ctx context.Context) error {
 	var opts []client.LockOption
-	if m.grant.Load() != nil && !m.joinBy.IsZero() {
-		opts = append(opts, client.WithWait(max(clientapi.Of(m.client).Clock().Until(m.joinBy), 0)))
+	if m.latestGrant.Load() != nil && !m.joinDeadline.IsZero() {
+		opts = append(opts, client.WithWait(max(clientapi.Of(m.client).Clock().Until(m.joinDeadline), 0)))
 	}
-	err := m.acquire(ctx, opts...)
+	err := m.acquireName(ctx, opts...)
 	if errors.Is(err, client.ErrTimeout) && !errors.Is(err, client.ReasonMoving) && ctx.Err() == nil {
-		err = m.acquire(ctx, client.WithWait(0)) // a timeout does not identify the holder
+		err = m.acquireName(ctx, client.WithWait(0)) // a timeout does not identify the holder
 	}
 	return err
 }
 
-// Enter is like [Join] with [Strict], for callers that already hold an exclusive lock on the member's
-// [Path]. If Enter fails, the caller must release the grant.
-func Enter(ctx context.Context, c *client.Client, grant *client.Grant, data []byte, opts ...Option) (*Membership, error) {
+// JoinWithGrant is like [Join] with [Strict], for callers that already hold an exclusive lock on the member's
+// [Path]. If it fails, the caller must release the grant.
+func JoinWithGrant(ctx context.Context, c *client.Client, grant *client.Grant, data []byte, opts ...Option) (*Membership, error) {
 	m, err := newMembership(c, grant.Path(), data, append(slices.Clip(opts), Strict()))
 	if err != nil {
 		return nil, err
 	}
-	m.grant.Store(grant)
-	if err := m.start(ctx); err != nil {
+	m.latestGrant.Store(grant)
+	if err := m.publishAndStart(ctx); err != nil {
 		return nil, err
 	}
 	return m, nil
 }
 
-func (m *Membership) start(ctx context.Context) error {
-	if err := m.publish(ctx, m.joinBy); err != nil {
+func (m *Membership) publishAndStart(ctx context.Context) error {
+	if err := m.publishData(ctx, m.joinDeadline); err != nil {
 		return err
 	}
-	if m.strict {
-		m.valid = m.grant.Load().Context()
+	if m.isStrict {
+		m.validCtx = m.latestGrant.Load().Context()
 	} else {
-		m.valid = m.life
-		go m.maintain()
+		m.validCtx = m.lifetimeCtx
+		go m.rejoinLoop()
 		if m.watchesData {
 			go m.watchData()
 		}
@@ -209,55 +211,55 @@ func (m *Membership) start(ctx context.Context) error {
 // [client.Client.Close], when the name is revoked ([client.ErrLost]), or when another process takes
 // over the name ([ErrNameInUse]). For a [Strict] member, it is the grant's context. When it is
 // canceled, stop working and call Leave.
-func (m *Membership) Context() context.Context { return m.valid }
+func (m *Membership) Context() context.Context { return m.validCtx }
 
 // Grant returns the member's current grant, which changes each time it rejoins. Use Leave to release it.
 // To change the member's data, call [client.Grant.SetValue] with [client.UntilReleased], and retry with
 // the current grant if it fails. A rejoin publishes the latest data.
-func (m *Membership) Grant() *client.Grant { return m.published.Load() }
+func (m *Membership) Grant() *client.Grant { return m.publishedGrant.Load() }
 
-// acquire acquires the lock that reserves the member's name.
-func (m *Membership) acquire(ctx context.Context, opts ...client.LockOption) error {
+// acquireName acquires the lock that reserves the member's name.
+func (m *Membership) acquireName(ctx context.Context, opts ...client.LockOption) error {
 	grant, err := m.client.Acquire(ctx, m.path, slices.Concat(m.lockOptions, opts)...)
 	if err != nil {
 		return err
 	}
-	if !m.strict {
+	if !m.isStrict {
 		clientapi.Of(m.client).SurviveJeopardy(grant)
-		clientapi.Of(m.client).OnWrite(grant, m.noteData)
+		clientapi.Of(m.client).OnWrite(grant, m.recordData)
 	}
-	m.grant.Store(grant)
+	m.latestGrant.Store(grant)
 	return nil
 }
 
-// publish waits until the group is unfrozen, then publishes the member's data. A zero deadline means no limit.
-func (m *Membership) publish(ctx context.Context, deadline time.Time) error {
-	clock, grant := clientapi.Of(m.client).Clock(), m.grant.Load()
+// publishData waits until the group is unfrozen, then publishes the member's data. A zero deadline means no limit.
+func (m *Membership) publishData(ctx context.Context, deadline time.Time) error {
+	clock, grant := clientapi.Of(m.client).Clock(), m.latestGrant.Load()
 	// Stop waiting if a range move revokes the member's lock, because the move blocks the gate until
 	// that lock is released.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(grant.Context(), func() {
-		if revokedByMove(grant) {
+		if isRevokedByMove(grant) {
 			cancel()
 		}
 	})()
 	write := func() error {
-		if data := *m.data.Load(); len(data) > 0 { // the application may have cleared it
+		if data := *m.latestData.Load(); len(data) > 0 { // the application may have cleared it
 			if _, err := grant.SetValue(ctx, data, client.UntilReleased()); err != nil {
 				return err
 			}
 		}
-		m.published.Store(grant)
+		m.publishedGrant.Store(grant)
 		return nil
 	}
 	for tries := 0; ; tries++ {
-		err := m.passGate(ctx, write, deadline)
-		if err != nil && revokedByMove(grant) {
-			return m.groupMoved()
+		err := m.retryUnderGate(ctx, write, deadline)
+		if err != nil && isRevokedByMove(grant) {
+			return m.newGroupMovedError()
 		}
 		if errors.Is(err, client.ReasonMoved) {
-			return m.gateMoved()
+			return m.newGateMovedError()
 		}
 		expired := !deadline.IsZero() && clock.Until(deadline) <= 0
 		if !errors.Is(err, client.ReasonMoving) || expired || !m.client.Backoff(ctx, tries) {
@@ -266,31 +268,31 @@ func (m *Membership) publish(ctx context.Context, deadline time.Time) error {
 	}
 }
 
-func (m *Membership) gate() string { return lockpath.Parent(m.path) + "/" + gateName }
+func (m *Membership) gatePath() string { return lockpath.Parent(m.path) + "/" + gateLockName }
 
-// passGate retries underGate until the group is no longer frozen. It returns errGroupWanted if it
+// retryUnderGate retries runUnderGate until the group is no longer frozen. It returns errGroupLockPending if it
 // detects a deadlock. The server cannot detect this deadlock, because the gate and the member's lock
 // have different owners. They cannot share an owner, because a member could then preempt a Freeze
 // under wound-wait or violate the lock order.
-func (m *Membership) passGate(ctx context.Context, change func() error, deadline time.Time) error {
+func (m *Membership) retryUnderGate(ctx context.Context, change func() error, deadline time.Time) error {
 	clock := clientapi.Of(m.client).Clock()
-	for tries, began := 0, clock.Now(); ; tries++ {
-		wait := min(firstGateWait+clock.Since(began), time.Hour) // wait longer each time to avoid starvation
+	for tries, start := 0, clock.Now(); ; tries++ {
+		wait := min(initialGateWaitTimeout+clock.Since(start), time.Hour) // wait longer each time to avoid starvation
 		if !deadline.IsZero() {
 			wait = min(wait, max(clock.Until(deadline), time.Millisecond))
 		}
-		waitErr := m.underGate(ctx, change, client.WithWait(wait))
+		waitErr := m.runUnderGate(ctx, change, client.WithWait(wait))
 		if ctx.Err() != nil || !errors.Is(waitErr, client.ErrTimeout) && !errors.Is(waitErr, client.ReasonDeadlock) {
 			return waitErr
 		}
-		if !m.gateInUse(ctx) {
-			err := m.underGate(ctx, change, client.WithWait(0))
+		if !m.isGateInUse(ctx) {
+			err := m.runUnderGate(ctx, change, client.WithWait(0))
 			held, ok := errors.AsType[*client.Error](err)
 			if !ok || !errors.Is(err, client.ErrHeld) {
 				return err
 			}
-			if (held.Holder == nil || held.Holder.Path != m.gate()) && !m.gateInUse(ctx) {
-				return &client.Error{Op: "join", Path: m.path, Err: client.ErrHeld, Cause: errGroupWanted}
+			if (held.Holder == nil || held.Holder.Path != m.gatePath()) && !m.isGateInUse(ctx) {
+				return &client.Error{Op: "join", Path: m.path, Err: client.ErrHeld, Cause: errGroupLockPending}
 			}
 		}
 		if !deadline.IsZero() && clock.Until(deadline) <= 0 || !m.client.Backoff(ctx, tries) {
@@ -299,25 +301,25 @@ func (m *Membership) passGate(ctx context.Context, change func() error, deadline
 	}
 }
 
-// gateInUse reports whether the gate lock is held or has a lock delay, in which case a Freeze may be
+// isGateInUse reports whether the gate lock is held or has a lock delay, in which case a Freeze may be
 // running or waiting. It also returns true while the cluster is unavailable.
-func (m *Membership) gateInUse(ctx context.Context) bool {
-	gate, _, err := m.client.GetLock(ctx, m.gate())
+func (m *Membership) isGateInUse(ctx context.Context) bool {
+	gate, _, err := m.client.GetLock(ctx, m.gatePath())
 	return client.Retryable(err) || len(gate.Holders) > 0 || len(gate.LockDelays) > 0
 }
 
-// underGate calls change while holding the gate, and fails immediately during a move. The gate and the
+// runUnderGate calls change while holding the gate, and fails immediately during a move. The gate and the
 // member's lock share a session, so a process that has lost the gate can no longer make the change.
-func (m *Membership) underGate(ctx context.Context, change func() error, opts ...client.LockOption) error {
-	gate := m.grant.Load().Session().Lock(m.gate(), client.WithMode(client.ModeShared), clientapi.Of(m.client).FailIfMoving())
+func (m *Membership) runUnderGate(ctx context.Context, change func() error, opts ...client.LockOption) error {
+	gate := m.latestGrant.Load().Session().Lock(m.gatePath(), client.WithMode(client.ModeShared), clientapi.Of(m.client).FailIfMoving())
 	return gate.Do(ctx, func(context.Context, *client.Grant) error { return change() }, opts...)
 }
 
-// gateMoved returns the error to report when the gate belongs to another cluster. A held lock never
+// newGateMovedError returns the error to report when the gate belongs to another cluster. A held lock never
 // moves, so either the member has lost its lock or the group spans clusters.
-func (m *Membership) gateMoved() error {
-	if !m.grant.Load().Held() {
-		return m.groupMoved()
+func (m *Membership) newGateMovedError() error {
+	if !m.latestGrant.Load().Held() {
+		return m.newGroupMovedError()
 	}
 	return &client.Error{
 		Op: "join", Path: m.path, Err: client.ErrInvalid, Reason: client.ReasonCrossShard,
@@ -325,6 +327,6 @@ func (m *Membership) gateMoved() error {
 	}
 }
 
-func (m *Membership) groupMoved() error {
+func (m *Membership) newGroupMovedError() error {
 	return &client.Error{Op: "hold", Path: m.path, Err: client.ErrLost, Reason: client.ReasonMoved}
 }

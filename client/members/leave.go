@@ -16,24 +16,24 @@ import (
 // If ctx is done first, Withdraw returns [client.ErrOutcomeUnknown] and continues in the background.
 // Pass a deadline, because it retries throughout an outage.
 func (m *Membership) Withdraw(ctx context.Context) error {
-	m.stopAdvertising()
-	m.skipGate()
-	return m.withdrawal.await(ctx, "withdraw", m.path, m.withdraw)
+	m.stopRejoining()
+	m.cancelGateWait()
+	return m.withdrawTask.startAndWait(ctx, "withdraw", m.path, m.withdraw)
 }
 
 func (m *Membership) withdraw() error {
-	grant := m.finalGrant()
+	grant := m.awaitFinalGrant()
 	for tries := 0; ; tries++ {
 		// Use Session.SetValue, because Grant.SetValue fails if the client considers the grant lost, even
 		// if it still exists on the server.
-		_, err := grant.Session().SetValue(m.life, m.path, nil, client.ForToken(grant.Token()))
-		if isGone(err) || m.life.Err() != nil {
+		_, err := grant.Session().SetValue(m.lifetimeCtx, m.path, nil, client.ForToken(grant.Token()))
+		if isGrantEndedError(err) || m.lifetimeCtx.Err() != nil {
 			return nil //nolint:nilerr // an ended membership releases its grant
 		}
 		if !client.Retryable(err) {
 			return err
 		}
-		m.client.Backoff(m.life, tries)
+		m.client.Backoff(m.lifetimeCtx, tries)
 	}
 }
 
@@ -44,79 +44,79 @@ func (m *Membership) withdraw() error {
 // If the call times out or is canceled, Leave returns [client.ErrOutcomeUnknown] and continues in the
 // background.
 func (m *Membership) Leave(ctx context.Context) error {
-	m.stopAdvertising()
-	return m.departure.await(ctx, "leave", m.path, m.leave)
+	m.stopRejoining()
+	return m.leaveTask.startAndWait(ctx, "leave", m.path, m.leave)
 }
 
 func (m *Membership) leave() error {
-	grant := m.finalGrant()
+	grant := m.awaitFinalGrant()
 	var releaseOnce sync.Once
 	var releaseErr error
 	release := func() error {
 		releaseOnce.Do(func() {
-			m.end(&client.Error{Op: "leave", Path: m.path, Err: client.ErrLost, Reason: client.ReasonReleased})
+			m.endMembership(&client.Error{Op: "leave", Path: m.path, Err: client.ErrLost, Reason: client.ReasonReleased})
 			releaseErr = grant.Release(context.Background())
 		})
 		return releaseErr
 	}
-	defer context.AfterFunc(grant.Context(), m.skipGate)()
-	for tries := 0; m.gated.Err() == nil && grant.Held(); tries++ {
-		err := m.passGate(m.gated, release, time.Time{} /* no deadline */)
+	defer context.AfterFunc(grant.Context(), m.cancelGateWait)()
+	for tries := 0; m.gateWaitCtx.Err() == nil && grant.Held(); tries++ {
+		err := m.retryUnderGate(m.gateWaitCtx, release, time.Time{} /* no deadline */)
 		blocked := client.Retryable(err)
 		if errors.Is(err, client.ReasonMoving) {
-			err = m.tryGateNested(grant, release)
+			err = m.runUnderGateNested(grant, release)
 			blocked = client.Retryable(err) || errors.Is(err, client.ErrHeld)
 		}
 		if errors.Is(err, client.ReasonLimit) {
 			// The limit may not clear until this member leaves, so check the gate without acquiring it.
-			blocked = m.gateInUse(m.gated)
+			blocked = m.isGateInUse(m.gateWaitCtx)
 		}
-		if !blocked || !m.client.Backoff(m.gated, tries) {
+		if !blocked || !m.client.Backoff(m.gateWaitCtx, tries) {
 			break
 		}
 	}
-	if err := release(); !isGone(err) {
+	if err := release(); !isGrantEndedError(err) {
 		return err
 	}
 	return nil
 }
 
-// tryGateNested calls change while holding the gate. It is used during a range move, when the server
+// runUnderGateNested calls change while holding the gate. It is used during a range move, when the server
 // only grants nested requests. It opens a nested session, because reusing the owner of the member's
 // lock could violate the lock order.
-func (m *Membership) tryGateNested(name *client.Grant, change func() error) error {
-	outer := name.Session()
-	s, err := outer.Cluster().NewSession(m.gated, client.WithOuters(client.EnclosingOwner{Session: outer.ID(), Owner: name.Owner()}))
+func (m *Membership) runUnderGateNested(nameGrant *client.Grant, change func() error) error {
+	outer := nameGrant.Session()
+	s, err := outer.Cluster().NewSession(m.gateWaitCtx, client.WithOuters(client.EnclosingOwner{Session: outer.ID(), Owner: nameGrant.Owner()}))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = s.End(context.Background()) }() // otherwise it expires
-	gate := s.Lock(m.gate(), client.WithMode(client.ModeShared), client.WithWait(0), clientapi.Of(m.client).FailIfMoving())
-	return gate.Do(m.gated, func(context.Context, *client.Grant) error { return change() })
+	gate := s.Lock(m.gatePath(), client.WithMode(client.ModeShared), client.WithWait(0), clientapi.Of(m.client).FailIfMoving())
+	return gate.Do(m.gateWaitCtx, func(context.Context, *client.Grant) error { return change() })
 }
 
-// finalGrant waits for any canceled rejoin to finish and returns the last grant. The caller must call
-// stopAdvertising first.
-func (m *Membership) finalGrant() *client.Grant {
-	m.writing <- struct{}{}
-	defer func() { <-m.writing }()
-	return m.grant.Load()
+// awaitFinalGrant waits for any canceled rejoin to finish and returns the last grant. The caller must call
+// stopRejoining first.
+func (m *Membership) awaitFinalGrant() *client.Grant {
+	m.rejoinSem <- struct{}{}
+	defer func() { <-m.rejoinSem }()
+	return m.latestGrant.Load()
 }
 
-// isGone reports whether a request failed because the member's grant had already ended.
-func isGone(err error) bool {
+// isGrantEndedError reports whether a request failed because the member's grant had already ended.
+func isGrantEndedError(err error) bool {
 	return errors.Is(err, client.ErrLost) || errors.Is(err, client.ErrSessionExpired) || errors.Is(err, client.ReasonMoved)
 }
 
-// task is an operation that runs once and continues even if its callers stop waiting.
-type task struct {
-	start sync.Once
-	done  chan struct{}
-	err   error
+// onceTask is an operation that runs once and continues even if its callers stop waiting.
+type onceTask struct {
+	startOnce sync.Once
+	done      chan struct{}
+	err       error
 }
 
-func (t *task) await(ctx context.Context, op, path string, work func() error) error {
-	t.start.Do(func() {
+func (t *onceTask) startAndWait(ctx context.Context, op, path string, work func() error) error {
+	t.startOnce.Do(func() {
 		t.done = make(chan struct{})
 		go func() {
 			defer close(t.done)

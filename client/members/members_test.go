@@ -22,9 +22,9 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-const group = "/workers"
+const groupPath = "/workers"
 
-func describe(all []members.Member) string {
+func formatMembers(all []members.Member) string {
 	var words []string
 	for _, m := range all {
 		words = append(words, m.Name+"="+string(m.Data))
@@ -34,28 +34,28 @@ func describe(all []members.Member) string {
 
 // A process joins, works and leaves. After the fault, its successor joins under the same name.
 func TestNameIsUniqueAtEachStep(t *testing.T) {
-	clienttest.EachStep(t, func(t *testing.T, r *clienttest.Trial) {
+	clienttest.InjectAtEachStep(t, func(t *testing.T, r *clienttest.FaultTrial) {
 		var old atomic.Pointer[members.Membership]
 		r.Run(func(ctx context.Context) {
-			me, err := members.Join(ctx, r.Holder, group, "a", []byte("old"), members.Strict())
+			member, err := members.Join(ctx, r.Holder, groupPath, "a", []byte("old"), members.Strict())
 			if err == nil {
-				old.Store(me)
-				r.Work()
-				err = me.Leave(ctx)
+				old.Store(member)
+				r.SimulateWork()
+				err = member.Leave(ctx)
 			}
-			if r.Survives() && !errors.Is(err, members.ErrNameInUse) {
+			if r.HolderSurvives() && !errors.Is(err, members.ErrNameInUse) {
 				assert.NoError(t, err)
 			}
 		}, func(ctx context.Context) {
-			_, err := members.Join(ctx, r.Other, group, "a", []byte("new"))
+			_, err := members.Join(ctx, r.HealthyClient, groupPath, "a", []byte("new"))
 			require.NoError(t, err)
-			if me := old.Load(); me != nil {
-				assert.Error(t, me.Context().Err(), "the old process does not know that it is out")
+			if member := old.Load(); member != nil {
+				assert.Error(t, member.Context().Err(), "the old process does not know that it is out")
 			}
 		})
-		all, err := members.List(t.Context(), r.Other, group)
+		all, err := members.List(t.Context(), r.HealthyClient, groupPath)
 		require.NoError(t, err)
-		assert.Equal(t, "a=new", describe(all))
+		assert.Equal(t, "a=new", formatMembers(all))
 	})
 }
 
@@ -65,22 +65,22 @@ func TestFreezeBlocksJoinAndLeaveButNotExpiry(t *testing.T) {
 			cluster, ctx := clienttest.Start(t, nodestest.Config{}), t.Context()
 			c, _ := cluster.Connect(t)
 			dying, _ := cluster.Connect(t)
-			require.NoError(t, admin.New(c).SetRules(ctx, group, admin.RuleDeadlocks(scheme)))
+			require.NoError(t, admin.New(c).SetRules(ctx, groupPath, admin.RuleDeadlocks(scheme)))
 			join := func(c *client.Client, name string) *members.Membership {
-				me, err := members.Join(ctx, c, group, name, []byte("x"))
+				member, err := members.Join(ctx, c, groupPath, name, []byte("x"))
 				assert.NoError(t, err)
-				return me
+				return member
 			}
 			expect := func(want string) {
 				cluster.Sleep(30 * time.Second)
-				all, err := members.List(ctx, c, group)
+				all, err := members.List(ctx, c, groupPath)
 				assert.NoError(t, err)
-				assert.Equal(t, want, describe(all), scheme)
+				assert.Equal(t, want, formatMembers(all), scheme)
 			}
 			a := join(c, "a")
 			join(dying, "b")
-			require.NoError(t, members.Freeze(ctx, c, group, func(_ context.Context, _ *client.Grant, all []members.Member) error {
-				assert.Equal(t, "a=x b=x", describe(all))
+			require.NoError(t, members.Freeze(ctx, c, groupPath, func(_ context.Context, _ *client.Grant, all []members.Member) error {
+				assert.Equal(t, "a=x b=x", formatMembers(all))
 				go join(c, "c")
 				go func() { assert.NoError(t, a.Leave(ctx)) }()
 				assert.NoError(t, dying.Close())
@@ -92,27 +92,27 @@ func TestFreezeBlocksJoinAndLeaveButNotExpiry(t *testing.T) {
 	}
 }
 
-func TestViewsSurviveLostHistory(t *testing.T) {
+func TestWatchRecoversFromCompactedEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := clienttest.Start(t, nodestest.Config{Configure: func(c *nodes.Config) { c.Watches.MaxHistoryEvents = 16 }})
 		c, _ := cluster.Connect(t)
 		watcher, host := cluster.Connect(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
-		next, stop := iter.Pull2(members.Watch(ctx, watcher, group))
+		next, stop := iter.Pull2(members.Watch(ctx, watcher, groupPath))
 		defer stop()
 		var last client.Position
 		expect := func(want string) {
 			view, err, _ := next()
 			require.NoError(t, err)
-			require.Equal(t, want, describe(view.Members))
+			require.Equal(t, want, formatMembers(view.Members))
 			require.Positive(t, view.Position.Compare(last))
 			last = view.Position
 		}
-		_, err := cluster.Session(t).SetValue(ctx, group+"/note", []byte("no member"))
+		_, err := cluster.Session(t).SetValue(ctx, groupPath+"/note", []byte("no member"))
 		require.NoError(t, err)
 		expect("")
-		me, err := members.Join(ctx, c, group, "a", []byte("x"))
+		member, err := members.Join(ctx, c, groupPath, "a", []byte("x"))
 		require.NoError(t, err)
 		expect("a=x")
 		for _, node := range cluster.Names() {
@@ -120,13 +120,13 @@ func TestViewsSurviveLostHistory(t *testing.T) {
 			cluster.Net().ResetConnections(host, node)
 		}
 		for i := range 10 {
-			require.NoError(t, me.Leave(ctx))
-			me, err = members.Join(ctx, c, group, "b", []byte(strconv.Itoa(i)))
+			require.NoError(t, member.Leave(ctx))
+			member, err = members.Join(ctx, c, groupPath, "b", []byte(strconv.Itoa(i)))
 			require.NoError(t, err)
 		}
 		cluster.Net().HealAll()
 		expect("b=9")
-		require.NoError(t, me.Leave(ctx))
+		require.NoError(t, member.Leave(ctx))
 		expect("")
 	})
 }
@@ -135,20 +135,20 @@ func TestStoppedStrictMemberIsUnlisted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := clienttest.Start(t, nodestest.Config{})
 		c, host := cluster.Connect(t)
-		me, err := members.Join(t.Context(), c, group, "a", []byte("x"), members.Strict())
+		member, err := members.Join(t.Context(), c, groupPath, "a", []byte("x"), members.Strict())
 		require.NoError(t, err)
 		cluster.Net().Pause(host)
-		<-me.Context().Done()
+		<-member.Context().Done()
 		cluster.Net().Resume(host)
 		cluster.Sleep(20 * time.Second)
-		require.Equal(t, client.StateAlive, me.Grant().Session().State())
-		all, err := members.List(t.Context(), c, group)
+		require.Equal(t, client.StateAlive, member.Grant().Session().State())
+		all, err := members.List(t.Context(), c, groupPath)
 		require.NoError(t, err)
 		assert.Empty(t, all)
 	})
 }
 
-func TestRejections(t *testing.T) {
+func TestJoinRejectsInvalidInputAndDuplicateName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := clienttest.Start(t, nodestest.Config{}).Connect(t)
 		for _, call := range []struct {
@@ -163,7 +163,7 @@ func TestRejections(t *testing.T) {
 			{"a", "x", nil},
 			{"a", "y", members.ErrNameInUse},
 		} {
-			_, err := members.Join(t.Context(), c, group, call.name, []byte(call.data))
+			_, err := members.Join(t.Context(), c, groupPath, call.name, []byte(call.data))
 			assert.ErrorIs(t, err, call.want, call.name)
 		}
 	})

@@ -12,26 +12,26 @@ import (
 )
 
 const (
-	// jeopardyPoll is how often a member checks whether its grant has recovered.
-	jeopardyPoll = 250 * time.Millisecond
-	// reclaimWait is how long a member waits for its name before rechecking the holder.
-	reclaimWait = 5 * time.Second
+	// jeopardyPollInterval is how often a member checks whether its grant has recovered.
+	jeopardyPollInterval = 250 * time.Millisecond
+	// reclaimWaitTimeout is how long a member waits for its name before rechecking the holder.
+	reclaimWaitTimeout = 5 * time.Second
 )
 
-// maintain rejoins the group whenever the member's grant is lost, until the membership ends.
-func (m *Membership) maintain() {
+// rejoinLoop rejoins the group whenever the member's grant is lost, until the membership ends.
+func (m *Membership) rejoinLoop() {
 	for {
-		grant := m.grant.Load()
-		loss := m.awaitLoss(grant)
-		if m.life.Err() != nil {
+		grant := m.latestGrant.Load()
+		loss := m.awaitGrantLoss(grant)
+		if m.lifetimeCtx.Err() != nil {
 			return
 		}
-		final := errors.Is(loss, client.ReasonClosed) || m.wasRevoked(grant, loss)
-		if final {
-			m.end(loss)
+		isFinal := errors.Is(loss, client.ReasonClosed) || m.wasRevoked(grant, loss)
+		if isFinal {
+			m.endMembership(loss)
 		}
 		releaseInBackground(grant)
-		if final || m.advertising.Err() != nil {
+		if isFinal || m.rejoinCtx.Err() != nil {
 			return
 		}
 		m.onStatus(loss)
@@ -41,33 +41,33 @@ func (m *Membership) maintain() {
 	}
 }
 
-// awaitLoss blocks until the grant is permanently lost and returns the cause. It waits out jeopardy,
+// awaitGrantLoss blocks until the grant is permanently lost and returns the cause. It waits out jeopardy,
 // because sessions survive a cluster outage of any length and the member remains in the group.
-func (m *Membership) awaitLoss(grant *client.Grant) error {
+func (m *Membership) awaitGrantLoss(grant *client.Grant) error {
 	api := clientapi.Of(m.client)
 	for {
-		valid := grant.Context()
-		<-valid.Done() // also canceled by Leave and Client.Close
-		if loss := api.LossError(grant); loss != nil || m.life.Err() != nil {
+		grantCtx := grant.Context()
+		<-grantCtx.Done() // also canceled by Leave and Client.Close
+		if loss := api.LossError(grant); loss != nil || m.lifetimeCtx.Err() != nil {
 			return loss
 		}
-		m.onStatus(context.Cause(valid))
+		m.onStatus(context.Cause(grantCtx))
 		for !grant.Held() {
 			// If our cluster is unreachable, the session may have expired and the group moved without us
 			// being notified.
-			if owner, err := m.client.For(m.life, m.path); err == nil && owner != grant.Session().Cluster() {
-				return m.groupMoved()
+			if owner, err := m.client.For(m.lifetimeCtx, m.path); err == nil && owner != grant.Session().Cluster() {
+				return m.newGroupMovedError()
 			}
 			select {
-			case <-api.Clock().After(jeopardyPoll):
-			case <-m.life.Done():
+			case <-api.Clock().After(jeopardyPollInterval):
+			case <-m.lifetimeCtx.Done():
 				return nil
 			}
 			if loss := api.LossError(grant); loss != nil {
 				return loss
 			}
 		}
-		if m.advertising.Err() == nil {
+		if m.rejoinCtx.Err() == nil {
 			m.onStatus(nil)
 		}
 	}
@@ -76,14 +76,14 @@ func (m *Membership) awaitLoss(grant *client.Grant) error {
 // wasRevoked distinguishes a deliberate removal from a session expiration or a range move.
 func (m *Membership) wasRevoked(grant *client.Grant, loss error) bool {
 	if grant.Revoker() != nil {
-		return !revokedByMove(grant)
+		return !isRevokedByMove(grant)
 	}
 	if errors.Is(loss, client.ReasonMoved) || errors.Is(loss, client.ReasonReleased) {
 		return false
 	}
 	// We may have missed the reason while disconnected. Send a request in the grant's session to find
 	// out whether the path moved or the session expired.
-	err := m.underGate(m.life, func() error { return nil }, client.WithWait(0))
+	err := m.runUnderGate(m.lifetimeCtx, func() error { return nil }, client.WithWait(0))
 	if errors.Is(err, client.ReasonMoving) || errors.Is(err, client.ReasonMoved) {
 		return false
 	}
@@ -91,24 +91,24 @@ func (m *Membership) wasRevoked(grant *client.Grant, loss error) bool {
 	return sessionAlive || errors.Is(loss, client.ReasonRevoked)
 }
 
-func revokedByMove(grant *client.Grant) bool {
-	by := grant.Revoker()
-	return by != nil && by.ForMove
+func isRevokedByMove(grant *client.Grant) bool {
+	revoker := grant.Revoker()
+	return revoker != nil && revoker.ForMove
 }
 
 // rejoin acquires the name again and publishes the data. It reports whether there is a new grant.
 // It also retries errors that need an operator, so that an ACL mistake cannot stop a whole fleet.
 func (m *Membership) rejoin() bool {
-	m.writing <- struct{}{}
-	defer func() { <-m.writing }()
-	ctx := m.advertising
+	m.rejoinSem <- struct{}{}
+	defer func() { <-m.rejoinSem }()
+	ctx := m.rejoinCtx
 	for tries := 0; ctx.Err() == nil; tries++ {
-		switch err := m.reclaim(ctx); {
+		switch err := m.reclaimName(ctx); {
 		case err == nil:
-			m.republish(ctx)
+			m.republishData(ctx)
 			return true
 		case errors.Is(err, ErrNameInUse), errors.Is(err, client.ReasonClosed):
-			m.end(err)
+			m.endMembership(err)
 		case ctx.Err() == nil:
 			m.onStatus(err)
 			m.client.Backoff(ctx, tries)
@@ -117,30 +117,30 @@ func (m *Membership) rejoin() bool {
 	return false
 }
 
-// reclaim makes one attempt to acquire the name. It only assumes that another process has taken over
+// reclaimName makes one attempt to acquire the name. It only assumes that another process has taken over
 // if data was published under a newer token. Otherwise the holder could be this member's previous
 // grant, or an even older one restored from a backup.
-func (m *Membership) reclaim(ctx context.Context) error {
+func (m *Membership) reclaimName(ctx context.Context) error {
 	value, err := m.client.Value(ctx, m.path)
 	if err != nil {
 		return err
 	}
-	if value.GrantToken > m.grant.Load().Token() {
+	if value.GrantToken > m.latestGrant.Load().Token() {
 		return fmt.Errorf("rejoining as %s: %w", m.path, ErrNameInUse)
 	}
-	return m.acquire(ctx, client.WithWait(reclaimWait))
+	return m.acquireName(ctx, client.WithWait(reclaimWaitTimeout))
 }
 
-// republish retries until the data is published, the grant is lost, or ctx is done.
-func (m *Membership) republish(ctx context.Context) {
-	for tries := 0; clientapi.Of(m.client).LossError(m.grant.Load()) == nil; tries++ {
-		err := m.publish(ctx, time.Time{} /* no deadline */)
+// republishData retries until the data is published, the grant is lost, or ctx is done.
+func (m *Membership) republishData(ctx context.Context) {
+	for tries := 0; clientapi.Of(m.client).LossError(m.latestGrant.Load()) == nil; tries++ {
+		err := m.publishData(ctx, time.Time{} /* no deadline */)
 		if ctx.Err() != nil {
 			return
 		}
 		m.onStatus(err)
-		if errors.Is(err, errGroupWanted) {
-			releaseInBackground(m.grant.Load())
+		if errors.Is(err, errGroupLockPending) {
+			releaseInBackground(m.latestGrant.Load())
 		}
 		if err == nil || !m.client.Backoff(ctx, tries) {
 			return
@@ -148,18 +148,18 @@ func (m *Membership) republish(ctx context.Context) {
 	}
 }
 
-func (m *Membership) noteData(data []byte) { m.data.Store(new(slices.Clone(data))) }
+func (m *Membership) recordData(data []byte) { m.latestData.Store(new(slices.Clone(data))) }
 
 // watchData records each value that is written with the member's token.
 func (m *Membership) watchData() {
 	// Errors have no event. That skips the listing after a restore, which may show older data.
-	for e := range m.client.Watch(m.advertising, m.path, client.WatchExact(), client.WatchListing()) {
+	for e := range m.client.Watch(m.rejoinCtx, m.path, client.WatchExact(), client.WatchListing()) {
 		value := e.Value
 		if len(e.Locks) > 0 {
 			value = e.Locks[0].Value
 		}
-		if value != nil && value.GrantToken == m.grant.Load().Token() {
-			m.noteData(value.Data)
+		if value != nil && value.GrantToken == m.latestGrant.Load().Token() {
+			m.recordData(value.Data)
 		}
 	}
 }

@@ -19,10 +19,10 @@ import (
 // fixture holds a second client and a group with one member, whose name is "a" and whose data is "old".
 type fixture struct {
 	*clienttest.Cluster
-	t          *testing.T
-	own, other *client.Client
-	host       string
-	me         *members.Membership
+	t                         *testing.T
+	memberClient, otherClient *client.Client
+	memberHost                string
+	membership                *members.Membership
 }
 
 func withMember(t *testing.T, name string, test func(*testing.T, *fixture), opts ...members.Option) {
@@ -30,211 +30,210 @@ func withMember(t *testing.T, name string, test func(*testing.T, *fixture), opts
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := &fixture{Cluster: clienttest.Start(t, nodestest.Config{}), t: t}
-			f.own, f.host = f.Connect(t)
-			f.other, _ = f.Connect(t)
+			f.memberClient, f.memberHost = f.Connect(t)
+			f.otherClient, _ = f.Connect(t)
 			var err error
-			f.me, err = members.Join(t.Context(), f.own, group, "a", []byte("old"), opts...)
+			f.membership, err = members.Join(t.Context(), f.memberClient, groupPath, "a", []byte("old"), opts...)
 			require.NoError(t, err)
 			test(t, f)
 		})
 	})
 }
 
-// disconnect partitions the member and waits for d.
-func (f *fixture) disconnect(d time.Duration) {
+func (f *fixture) partitionMemberFor(d time.Duration) {
 	for _, node := range f.Names() {
-		f.Net().Partition(f.host, node)
-		f.Net().ResetConnections(f.host, node)
+		f.Net().Partition(f.memberHost, node)
+		f.Net().ResetConnections(f.memberHost, node)
 	}
 	f.Sleep(d)
 }
 
-// expect heals the network, then checks the group's member list and the cancellation cause of the
+// healAndExpect heals the network, then checks the group's member list and the cancellation cause of the
 // member's context.
-func (f *fixture) expect(listed string, cause error) {
+func (f *fixture) healAndExpect(listed string, cause error) {
 	f.t.Helper()
 	f.Net().HealAll()
 	f.Sleep(30 * time.Second)
-	all, err := members.List(f.t.Context(), f.other, group)
+	all, err := members.List(f.t.Context(), f.otherClient, groupPath)
 	require.NoError(f.t, err)
-	require.Equal(f.t, listed, describe(all))
-	require.ErrorIs(f.t, context.Cause(f.me.Context()), cause)
+	require.Equal(f.t, listed, formatMembers(all))
+	require.ErrorIs(f.t, context.Cause(f.membership.Context()), cause)
 }
 
 func (f *fixture) joinSuccessor() error {
-	_, err := members.Join(f.t.Context(), f.other, group, "a", []byte("new"))
+	_, err := members.Join(f.t.Context(), f.otherClient, groupPath, "a", []byte("new"))
 	return err
 }
 
-func TestMemberSurvives(t *testing.T) {
+func TestMembershipSurvivesOutagesAndSessionLoss(t *testing.T) {
 	withMember(t, "cluster outage", func(t *testing.T, f *fixture) {
-		token := f.me.Grant().Token()
+		token := f.membership.Grant().Token()
 		for _, node := range f.Names() {
 			f.Isolate(node)
 		}
 		f.Sleep(time.Minute)
-		f.expect("a=old", nil)
-		require.Equal(t, token, f.me.Grant().Token(), "the member was briefly unlisted")
+		f.healAndExpect("a=old", nil)
+		require.Equal(t, token, f.membership.Grant().Token(), "the member was briefly unlisted")
 	})
 	withMember(t, "session expirations", func(_ *testing.T, f *fixture) {
 		for range 2 {
-			f.disconnect(time.Minute)
-			f.expect("a=old", nil)
+			f.partitionMemberFor(time.Minute)
+			f.healAndExpect("a=old", nil)
 		}
 	})
 	withMember(t, "restore of an older grant", func(t *testing.T, f *fixture) {
 		backup := f.CloneLeaderDisk()
-		f.disconnect(time.Minute)
-		f.expect("a=old", nil)
+		f.partitionMemberFor(time.Minute)
+		f.healAndExpect("a=old", nil)
 		f.RestoreFromDisk(backup)
 		f.Sleep(10 * time.Minute)
-		f.expect("a=old", nil)
-		require.True(t, f.me.Grant().Held())
+		f.healAndExpect("a=old", nil)
+		require.True(t, f.membership.Grant().Held())
 	})
-	for _, path := range []string{group, group + "/.gate"} {
+	for _, path := range []string{groupPath, groupPath + "/.gate"} {
 		withMember(t, "lock on "+path, func(t *testing.T, f *fixture) {
-			f.disconnect(time.Minute)
-			grant, err := f.other.Acquire(t.Context(), path)
+			f.partitionMemberFor(time.Minute)
+			grant, err := f.otherClient.Acquire(t.Context(), path)
 			require.NoError(t, err)
-			f.expect("", nil)
+			f.healAndExpect("", nil)
 			require.NoError(t, grant.Release(t.Context()))
-			f.expect("a=old", nil)
+			f.healAndExpect("a=old", nil)
 		})
 	}
 	withMember(t, "revocation by a canceled move", func(t *testing.T, f *fixture) {
-		_, err := admin.New(f.other).Revoke(t.Context(), group+"/a", f.me.Grant().Token(), admin.RevokeForMove())
+		_, err := admin.New(f.otherClient).Revoke(t.Context(), groupPath+"/a", f.membership.Grant().Token(), admin.RevokeForMove())
 		require.NoError(t, err)
-		f.expect("a=old", nil)
+		f.healAndExpect("a=old", nil)
 	})
 }
 
 func TestRevocationReasonCannotImitateAMove(t *testing.T) {
 	withMember(t, "same reason as a move", func(t *testing.T, f *fixture) {
 		reason := admin.RevokeReason("the lock is moving to cluster b")
-		_, err := admin.New(f.other).Revoke(t.Context(), group+"/a", f.me.Grant().Token(), reason)
+		_, err := admin.New(f.otherClient).Revoke(t.Context(), groupPath+"/a", f.membership.Grant().Token(), reason)
 		require.NoError(t, err)
-		f.expect("", client.ReasonRevoked)
+		f.healAndExpect("", client.ReasonRevoked)
 	})
 }
 
 func TestRejoinPublishesTheLatestData(t *testing.T) {
 	withMember(t, "own writes", func(t *testing.T, f *fixture) {
 		for _, data := range []string{"new", "newer"} {
-			_, err := f.me.Grant().SetValue(t.Context(), []byte(data), client.UntilReleased())
+			_, err := f.membership.Grant().SetValue(t.Context(), []byte(data), client.UntilReleased())
 			require.NoError(t, err)
-			f.disconnect(time.Minute)
-			f.expect("a="+data, nil)
+			f.partitionMemberFor(time.Minute)
+			f.healAndExpect("a="+data, nil)
 		}
-		_, err := f.me.Grant().SetValue(t.Context(), nil)
+		_, err := f.membership.Grant().SetValue(t.Context(), nil)
 		require.NoError(t, err)
-		f.disconnect(time.Minute)
-		f.expect("", nil)
-		require.True(t, f.me.Grant().Held())
+		f.partitionMemberFor(time.Minute)
+		f.healAndExpect("", nil)
+		require.True(t, f.membership.Grant().Held())
 	})
 	withMember(t, "write by another process before a restore", func(t *testing.T, f *fixture) {
 		backup := f.CloneLeaderDisk()
-		_, err := f.other.SetValue(t.Context(), group+"/a", []byte("new"), client.ForToken(f.me.Grant().Token()), client.UntilReleased())
+		_, err := f.otherClient.SetValue(t.Context(), groupPath+"/a", []byte("new"), client.ForToken(f.membership.Grant().Token()), client.UntilReleased())
 		require.NoError(t, err)
 		f.Sleep(time.Second)
 		f.RestoreFromDisk(backup)
 		f.Sleep(10 * time.Minute)
-		f.expect("a=new", nil)
+		f.healAndExpect("a=new", nil)
 	}, members.WatchData())
 }
 
-func TestMemberStops(t *testing.T) {
+func TestMembershipEndsOnPermanentLoss(t *testing.T) {
 	withMember(t, "name taken", func(t *testing.T, f *fixture) {
-		f.disconnect(time.Minute)
+		f.partitionMemberFor(time.Minute)
 		require.NoError(t, f.joinSuccessor())
-		f.expect("a=new", members.ErrNameInUse)
-		require.NoError(t, f.me.Withdraw(t.Context()))
-		require.NoError(t, f.me.Leave(t.Context()))
-		f.expect("a=new", members.ErrNameInUse)
+		f.healAndExpect("a=new", members.ErrNameInUse)
+		require.NoError(t, f.membership.Withdraw(t.Context()))
+		require.NoError(t, f.membership.Leave(t.Context()))
+		f.healAndExpect("a=new", members.ErrNameInUse)
 	})
 	for state, prepare := range map[string]func(*fixture){
-		"connected": func(*fixture) {}, "disconnected": func(f *fixture) { f.disconnect(time.Second) },
+		"connected": func(*fixture) {}, "disconnected": func(f *fixture) { f.partitionMemberFor(time.Second) },
 	} {
 		withMember(t, "revoked while "+state, func(t *testing.T, f *fixture) {
 			prepare(f)
-			_, err := admin.New(f.other).Revoke(t.Context(), group+"/a", f.me.Grant().Token())
+			_, err := admin.New(f.otherClient).Revoke(t.Context(), groupPath+"/a", f.membership.Grant().Token())
 			require.NoError(t, err)
-			f.expect("", client.ReasonRevoked)
+			f.healAndExpect("", client.ReasonRevoked)
 		})
 		withMember(t, "broken while "+state, func(t *testing.T, f *fixture) {
 			prepare(f)
-			require.NoError(t, admin.New(f.other).Break(t.Context(), group+"/a", f.me.Grant().Token()))
-			f.expect("", client.ErrLost)
+			require.NoError(t, admin.New(f.otherClient).Break(t.Context(), groupPath+"/a", f.membership.Grant().Token()))
+			f.healAndExpect("", client.ErrLost)
 		})
 	}
 	withMember(t, "client closed in an outage", func(t *testing.T, f *fixture) {
-		f.disconnect(time.Minute)
-		require.NoError(t, f.own.Close())
-		f.expect("", client.ReasonClosed)
+		f.partitionMemberFor(time.Minute)
+		require.NoError(t, f.memberClient.Close())
+		f.healAndExpect("", client.ReasonClosed)
 	})
 	withMember(t, "left in an outage", func(t *testing.T, f *fixture) {
-		f.disconnect(time.Minute)
-		require.ErrorIs(t, f.me.Leave(t.Context()), client.ErrOutcomeUnknown)
+		f.partitionMemberFor(time.Minute)
+		require.ErrorIs(t, f.membership.Leave(t.Context()), client.ErrOutcomeUnknown)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		for range 2 {
-			require.ErrorIs(t, f.me.Grant().Release(ctx), client.ErrOutcomeUnknown)
+			require.ErrorIs(t, f.membership.Grant().Release(ctx), client.ErrOutcomeUnknown)
 		}
 		require.NoError(t, ctx.Err(), "a repeated release ignored the request timeout")
-		f.expect("", client.ReasonReleased)
+		f.healAndExpect("", client.ReasonReleased)
 	})
 }
 
-func TestGate(t *testing.T) {
+func TestJoinAndLeaveWaitForGateLock(t *testing.T) {
 	withMember(t, "freeze behind a stalled member", func(t *testing.T, f *fixture) {
-		stalled, err := f.other.Acquire(t.Context(), group+"/.gate", client.WithMode(client.ModeShared))
+		stalled, err := f.otherClient.Acquire(t.Context(), groupPath+"/.gate", client.WithMode(client.ModeShared))
 		require.NoError(t, err)
 		results := make(chan error, 3)
 		go func() {
-			results <- members.Freeze(t.Context(), f.other, group, func(context.Context, *client.Grant, []members.Member) error { return nil })
+			results <- members.Freeze(t.Context(), f.otherClient, groupPath, func(context.Context, *client.Grant, []members.Member) error { return nil })
 		}()
 		f.Sleep(time.Second)
-		go func() { results <- f.me.Leave(t.Context()) }()
+		go func() { results <- f.membership.Leave(t.Context()) }()
 		go func() {
-			_, err := members.Join(t.Context(), f.own, group, "b", []byte("x"))
+			_, err := members.Join(t.Context(), f.memberClient, groupPath, "b", []byte("x"))
 			results <- err
 		}()
 		f.Sleep(time.Minute)
 		require.Zero(t, len(results), "a join or leave did not wait")
 		require.NoError(t, stalled.Release(t.Context()))
 		require.NoError(t, errors.Join(<-results, <-results, <-results))
-		f.expect("b=x", client.ReasonReleased)
+		f.healAndExpect("b=x", client.ReasonReleased)
 	})
 	withMember(t, "leave at a full quota", func(t *testing.T, f *fixture) {
-		freeze, err := f.other.Acquire(t.Context(), group+"/.gate")
+		freeze, err := f.otherClient.Acquire(t.Context(), groupPath+"/.gate")
 		require.NoError(t, err)
 		operator, _ := f.ConnectAs(t, "operator")
 		acl := admin.ACL{Quotas: []admin.Quota{{Principal: "*", Locks: 1}}}
 		require.NoError(t, admin.New(operator).SetACL(t.Context(), acl, 0 /* version */, false /* allowLockout */))
-		go func() { _ = f.me.Leave(t.Context()) }()
-		f.expect("a=old", nil)
+		go func() { _ = f.membership.Leave(t.Context()) }()
+		f.healAndExpect("a=old", nil)
 		require.NoError(t, freeze.Release(t.Context()))
-		f.expect("", client.ReasonReleased)
+		f.healAndExpect("", client.ReasonReleased)
 	})
 }
 
 func TestWithdraw(t *testing.T) {
 	withMember(t, "keeps the name and ignores a freeze", func(t *testing.T, f *fixture) {
-		freeze, err := f.other.Acquire(t.Context(), group+"/.gate")
+		freeze, err := f.otherClient.Acquire(t.Context(), groupPath+"/.gate")
 		require.NoError(t, err)
-		require.NoError(t, f.me.Withdraw(t.Context()))
-		f.expect("", nil)
+		require.NoError(t, f.membership.Withdraw(t.Context()))
+		f.healAndExpect("", nil)
 		require.ErrorIs(t, f.joinSuccessor(), members.ErrNameInUse)
-		require.NoError(t, f.me.Leave(t.Context()))
+		require.NoError(t, f.membership.Leave(t.Context()))
 		require.NoError(t, freeze.Release(t.Context()))
 		require.NoError(t, f.joinSuccessor())
 	})
 	for _, outage := range []time.Duration{time.Second, time.Minute} {
 		withMember(t, "outlasts an outage of "+outage.String(), func(t *testing.T, f *fixture) {
-			f.disconnect(outage)
+			f.partitionMemberFor(outage)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			require.ErrorIs(t, f.me.Withdraw(ctx), client.ErrOutcomeUnknown)
-			f.expect("", nil)
+			require.ErrorIs(t, f.membership.Withdraw(ctx), client.ErrOutcomeUnknown)
+			f.healAndExpect("", nil)
 		})
 	}
 }
@@ -242,29 +241,29 @@ func TestWithdraw(t *testing.T) {
 func TestRequestForTheWholeGroupCausesNoDeadlock(t *testing.T) {
 	lockGroup := func(f *fixture) {
 		go func() {
-			_ = f.other.Do(f.t.Context(), group, func(context.Context, *client.Grant) error { return nil })
+			_ = f.otherClient.Do(f.t.Context(), groupPath, func(context.Context, *client.Grant) error { return nil })
 		}()
 		f.Sleep(time.Second)
 	}
 	withMember(t, "leave", func(t *testing.T, f *fixture) {
-		freeze, err := f.other.Acquire(t.Context(), group+"/.gate")
+		freeze, err := f.otherClient.Acquire(t.Context(), groupPath+"/.gate")
 		require.NoError(t, err)
 		lockGroup(f)
-		go func() { _ = f.me.Leave(t.Context()) }()
-		f.expect("a=old", nil)
+		go func() { _ = f.membership.Leave(t.Context()) }()
+		f.healAndExpect("a=old", nil)
 		require.NoError(t, freeze.Release(t.Context()))
 		f.Sleep(time.Minute)
-		f.expect("", client.ReasonReleased)
+		f.healAndExpect("", client.ReasonReleased)
 	})
 	withMember(t, "rejoin", func(t *testing.T, f *fixture) {
-		f.disconnect(time.Minute)
-		freeze, err := f.other.Acquire(t.Context(), group+"/.gate")
+		f.partitionMemberFor(time.Minute)
+		freeze, err := f.otherClient.Acquire(t.Context(), groupPath+"/.gate")
 		require.NoError(t, err)
-		f.expect("", nil)
+		f.healAndExpect("", nil)
 		lockGroup(f)
 		f.Sleep(time.Minute) // the member queues again, now behind that request
 		require.NoError(t, freeze.Release(t.Context()))
 		f.Sleep(3 * time.Minute)
-		f.expect("a=old", nil)
+		f.healAndExpect("a=old", nil)
 	})
 }

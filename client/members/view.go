@@ -27,36 +27,36 @@ type View struct {
 	Members []Member
 }
 
-// roster indexes a group's members by name.
-type roster struct {
+// memberIndex indexes a group's members by name.
+type memberIndex struct {
 	group  string
 	byName map[string]Member
 }
 
-func rosterOf(group string, locks []client.LockInfo) roster {
-	r := roster{group: group, byName: map[string]Member{}}
+func newMemberIndex(group string, locks []client.LockInfo) memberIndex {
+	r := memberIndex{group: group, byName: map[string]Member{}}
 	for _, l := range locks {
-		r.set(l.Path, l.Value)
+		r.applyValue(l.Path, l.Value)
 	}
 	return r
 }
 
-// set records a lock's value, which may be nil, and reports whether the group changed.
-func (r roster) set(path string, value *client.Value) bool {
-	name, inside := strings.CutPrefix(path, r.group+"/")
-	if !inside || !isName(name) {
+// applyValue records a lock's value, which may be nil, and reports whether the group changed.
+func (r memberIndex) applyValue(path string, value *client.Value) bool {
+	name, inGroup := strings.CutPrefix(path, r.group+"/")
+	if !inGroup || !isValidMemberName(name) {
 		return false
 	}
 	if value == nil || value.GrantToken == 0 {
-		_, was := r.byName[name]
+		_, existed := r.byName[name]
 		delete(r.byName, name)
-		return was
+		return existed
 	}
 	r.byName[name] = Member{Name: name, Data: value.Data, Token: value.GrantToken}
 	return true
 }
 
-func (r roster) members() []Member {
+func (r memberIndex) sortedMembers() []Member {
 	return slices.SortedFunc(maps.Values(r.byName), func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
 }
 
@@ -67,7 +67,7 @@ func List(ctx context.Context, c *client.Client, group string, opts ...client.Re
 	if err != nil {
 		return nil, err
 	}
-	return rosterOf(group, locks).members(), nil
+	return newMemberIndex(group, locks).sortedMembers(), nil
 }
 
 // Watch returns an iterator that yields the current view of a group and a new view after every change. The first
@@ -75,12 +75,12 @@ func List(ctx context.Context, c *client.Client, group string, opts ...client.Re
 // like [client.Client.Watch]. Positions increase unless the cluster is restored or the group moves to another one.
 func Watch(ctx context.Context, c *client.Client, group string) iter.Seq2[View, error] {
 	return func(yield func(View, error) bool) {
-		r := rosterOf(group, nil)
+		r := newMemberIndex(group, nil)
 		incomplete := false // don't report members in an unavailable cluster as having left
 		for e, err := range c.Watch(ctx, group, client.WatchListing()) {
-			if gap, is := errors.AsType[*client.CompactedError](err); is {
-				e, err = client.Event{Kind: client.EventListing, Position: gap.Position, Locks: gap.Locks}, nil
-				incomplete = len(gap.Unavailable) > 0
+			if compacted, ok := errors.AsType[*client.CompactedError](err); ok {
+				e, err = client.Event{Kind: client.EventListing, Position: compacted.Position, Locks: compacted.Locks}, nil
+				incomplete = len(compacted.Unavailable) > 0
 			}
 			changed := false
 			switch {
@@ -88,13 +88,13 @@ func Watch(ctx context.Context, c *client.Client, group string) iter.Seq2[View, 
 				yield(View{}, err)
 				return
 			case e.Kind == client.EventListing:
-				r, changed = rosterOf(group, e.Locks), true
+				r, changed = newMemberIndex(group, e.Locks), true
 			case e.Kind == client.EventValueSet:
-				changed = r.set(e.Path, e.Value)
+				changed = r.applyValue(e.Path, e.Value)
 			case e.Kind == client.EventValueCleared:
-				changed = r.set(e.Path, nil)
+				changed = r.applyValue(e.Path, nil)
 			}
-			if changed && !incomplete && !yield(View{Position: e.Position, Members: r.members()}, nil) {
+			if changed && !incomplete && !yield(View{Position: e.Position, Members: r.sortedMembers()}, nil) {
 				return
 			}
 		}
@@ -107,7 +107,7 @@ func Watch(ctx context.Context, c *client.Client, group string) iter.Seq2[View, 
 func Freeze(
 	ctx context.Context, c *client.Client, group string, fn func(context.Context, *client.Grant, []Member) error, opts ...client.LockOption,
 ) error {
-	return c.Do(ctx, group+"/"+gateName, func(ctx context.Context, g *client.Grant) error {
+	return c.Do(ctx, group+"/"+gateLockName, func(ctx context.Context, g *client.Grant) error {
 		all, err := List(ctx, c, group)
 		if err != nil {
 			return err

@@ -12,13 +12,13 @@ import (
 	"lockstep/internal/clientapi"
 )
 
-const opStart = "start a run of"
+const opStartRun = "start a run of"
 
 // Attempt is a run that this process has started.
 type Attempt struct {
-	client    *client.Client
-	grant     *client.Grant
-	id, nonce string
+	client       *client.Client
+	grant        *client.Grant
+	runID, nonce string
 }
 
 // Begin records the start of a run, for a caller that manages its own exclusive grant. The caller
@@ -31,28 +31,28 @@ type Attempt struct {
 //   - client.ErrLost, client.ErrUnavailable: the lock was lost or ctx is done. If the start was recorded, the
 //     run stays unfinished.
 func Begin(ctx context.Context, c *client.Client, g *client.Grant, id string, opts ...Option) (*Attempt, error) {
-	api, o := clientapi.Of(c), optionsOf(opts)
+	api, o := clientapi.Of(c), newRunOptions(opts)
 	if err := api.CheckString("", "the run ID", id); err != nil {
 		return nil, err
 	}
 	if o.retention != 0 && o.retention < time.Millisecond {
-		return nil, &client.Error{Op: opStart, Path: g.Path(), Err: client.ErrInvalid, Detail: "the retention must be at least 1ms"}
+		return nil, &client.Error{Op: opStartRun, Path: g.Path(), Err: client.ErrInvalid, Detail: "the retention must be at least 1ms"}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	held := g.Context()
-	if held.Err() != nil {
-		return nil, context.Cause(held)
+	grantCtx := g.Context()
+	if grantCtx.Err() != nil {
+		return nil, context.Cause(grantCtx)
 	}
-	defer context.AfterFunc(held, func() { cancel(context.Cause(held)) })()
+	defer context.AfterFunc(grantCtx, func() { cancel(context.Cause(grantCtx)) })()
 
-	a := &Attempt{client: c, grant: g, id: id, nonce: api.NewNonce()}
-	err := a.send(ctx, opStart, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_StartRun{StartRun: &lockstepv1.StartRun{
+	a := &Attempt{client: c, grant: g, runID: id, nonce: api.NewNonce()}
+	err := a.sendWithRetry(ctx, opStartRun, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_StartRun{StartRun: &lockstepv1.StartRun{
 		Path: g.Path(), Id: id, Token: uint64(g.Token()), Nonce: a.nonce, Host: api.Host(),
 		Retry: o.retry, Rerun: o.rerun, RetentionMs: uint64(o.retention.Milliseconds()),
 	}}})
 	if earlier := api.RunFromError(err); earlier != nil {
-		return nil, runOf(earlier).err()
+		return nil, runFromProto(earlier).rejectionError()
 	}
 	// If the response was slow, the next holder may already be running.
 	if err := cmp.Or(err, context.Cause(g.Context())); err != nil {
@@ -65,18 +65,18 @@ func Begin(ctx context.Context, c *client.Client, g *client.Grant, id string, op
 // works after the grant has ended, unless the run was deleted or started again
 // (client.ReasonRunUnknown). After an error, the run may stay unfinished; Finish is safe to retry.
 func (a *Attempt) Finish(ctx context.Context, succeeded bool) error {
-	m := &lockstepv1.FinishRun{Path: a.grant.Path(), Id: a.id, Nonce: a.nonce, Outcome: lockstepv1.RunState_RUN_STATE_FAILED}
+	m := &lockstepv1.FinishRun{Path: a.grant.Path(), Id: a.runID, Nonce: a.nonce, Outcome: lockstepv1.RunState_RUN_STATE_FAILED}
 	if succeeded {
 		m.Outcome = lockstepv1.RunState_RUN_STATE_SUCCEEDED
 	}
-	if err := a.send(ctx, "finish a run of", &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_FinishRun{FinishRun: m}}); err != nil {
-		return fmt.Errorf("recording run %q as %s: %w", a.id, states[m.GetOutcome()], err)
+	if err := a.sendWithRetry(ctx, "finish a run of", &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_FinishRun{FinishRun: m}}); err != nil {
+		return fmt.Errorf("recording run %q as %s: %w", a.runID, statesByProto[m.GetOutcome()], err)
 	}
 	return nil
 }
 
-// send retries a request during outages for as long as the grant is valid.
-func (a *Attempt) send(ctx context.Context, op string, frame *lockstepv1.ClientFrame) error {
+// sendWithRetry retries a request during outages for as long as the grant is valid.
+func (a *Attempt) sendWithRetry(ctx context.Context, op string, frame *lockstepv1.ClientFrame) error {
 	for tries := 0; ; tries++ {
 		_, err := clientapi.Of(a.client).SendToOwner(ctx, op, a.grant.Path(), frame)
 		if !client.Retryable(err) || errors.Is(err, client.ReasonLimit) || !a.grant.Held() || !a.client.Backoff(ctx, tries) {

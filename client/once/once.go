@@ -14,32 +14,32 @@ import (
 type Job = func(context.Context, *client.Grant) error
 
 // Option configures Do, DoScheduled or Begin.
-type Option func(*options)
+type Option func(*runOptions)
 
-type options struct {
+type runOptions struct {
 	retry, rerun bool
 	retention    time.Duration
-	lock         []client.LockOption
+	lockOptions  []client.LockOption
 }
 
 // WithRetry runs the job again if the last attempt failed or never finished. The job must be safe
 // to repeat.
-func WithRetry() Option { return func(o *options) { o.retry = true } }
+func WithRetry() Option { return func(o *runOptions) { o.retry = true } }
 
 // WithRerun runs the job again even if it has succeeded. Every call with this option runs the job.
-func WithRerun() Option { return func(o *options) { o.rerun = true } }
+func WithRerun() Option { return func(o *runOptions) { o.rerun = true } }
 
 // WithRetention deletes the record this long after the run ends. A named ID can then run again, and
 // a scheduled time is rejected with [ErrTooOld]. The default, 0, sets no time limit.
-func WithRetention(d time.Duration) Option { return func(o *options) { o.retention = d } }
+func WithRetention(d time.Duration) Option { return func(o *runOptions) { o.retention = d } }
 
 // WithLock passes options to the job's lock, such as client.WithWait. The lock must stay exclusive.
 func WithLock(opts ...client.LockOption) Option {
-	return func(o *options) { o.lock = append(o.lock, opts...) }
+	return func(o *runOptions) { o.lockOptions = append(o.lockOptions, opts...) }
 }
 
-func optionsOf(opts []Option) options {
-	var o options
+func newRunOptions(opts []Option) runOptions {
+	var o runOptions
 	for _, set := range opts {
 		set(&o)
 	}
@@ -63,15 +63,15 @@ func Do(ctx context.Context, c *client.Client, path, id string, job Job, opts ..
 	if err != nil {
 		return false, err
 	}
-	return do(ctx, c, path, status, job, opts, func() error { return nil })
+	return runUnderLock(ctx, c, path, status, job, opts, func() error { return nil })
 }
 
-// do runs the job unless status shows a success. Once it holds the lock, it calls onGrant, which can prevent the run.
-func do(ctx context.Context, c *client.Client, path string, status Status, job Job, opts []Option, onGrant func() error) (bool, error) {
+// runUnderLock runs the job unless status shows a success. Once it holds the lock, it calls onGrant, which can prevent the run.
+func runUnderLock(ctx context.Context, c *client.Client, path string, status Status, job Job, opts []Option, onGrant func() error) (bool, error) {
 	if job == nil {
-		return false, &client.Error{Op: opStart, Path: path, Err: client.ErrInvalid, Detail: "the job is nil"}
+		return false, &client.Error{Op: opStartRun, Path: path, Err: client.ErrInvalid, Detail: "the job is nil"}
 	}
-	o := optionsOf(opts)
+	o := newRunOptions(opts)
 	if status.Succeeded() && !o.rerun {
 		return false, nil
 	}
@@ -83,19 +83,19 @@ func do(ctx context.Context, c *client.Client, path string, status Status, job J
 		attempt, err := Begin(ctx, c, g, status.ID, opts...)
 		if attempt != nil {
 			ran = true
-			err = attempt.run(ctx, job)
+			err = attempt.runJob(ctx, job)
 		}
 		succeeded = err == nil
 		return err
-	}, o.lock...)
+	}, o.lockOptions...)
 	if succeeded {
 		return ran, nil // it is harmless to lose the lock after the job returns
 	}
 	return ran, err
 }
 
-// run calls job and records its outcome, even if it panics.
-func (a *Attempt) run(ctx context.Context, job Job) (err error) {
+// runJob calls job and records its outcome, even if it panics.
+func (a *Attempt) runJob(ctx context.Context, job Job) (err error) {
 	returned := false
 	defer func() {
 		cause := context.Cause(ctx)
@@ -107,11 +107,11 @@ func (a *Attempt) run(ctx context.Context, job Job) (err error) {
 			err = cmp.Or(err, lost)
 			return // interrupted, so the run stays unfinished
 		}
-		if unrecorded := a.Finish(context.WithoutCancel(ctx), returned && err == nil); unrecorded != nil {
-			err = errors.Join(err, unrecorded)
+		if finishErr := a.Finish(context.WithoutCancel(ctx), returned && err == nil); finishErr != nil {
+			err = errors.Join(err, finishErr)
 		}
 	}()
-	err = job(context.WithValue(ctx, runIDKey{}, a.id), a.grant)
+	err = job(context.WithValue(ctx, runIDKey{}, a.runID), a.grant)
 	returned = true
 	return err
 }

@@ -22,7 +22,7 @@ const (
 	Unfinished State = "unfinished"
 )
 
-var states = map[lockstepv1.RunState]State{
+var statesByProto = map[lockstepv1.RunState]State{
 	lockstepv1.RunState_RUN_STATE_RUNNING:    Running,
 	lockstepv1.RunState_RUN_STATE_SUCCEEDED:  Succeeded,
 	lockstepv1.RunState_RUN_STATE_FAILED:     Failed,
@@ -47,31 +47,31 @@ type Run struct {
 	Retention time.Duration `json:"retention_ns,omitempty"`
 }
 
-func runOf(m *lockstepv1.Run) Run {
+func runFromProto(m *lockstepv1.Run) Run {
 	return Run{
-		Path: m.GetPath(), ID: m.GetId(), State: states[m.GetState()], Attempts: int(m.GetAttempts()),
-		Token: client.Token(m.GetToken()), Principal: m.GetPrincipal(), Host: m.GetHost(), StartTime: timeOf(m.GetStartTime()),
+		Path: m.GetPath(), ID: m.GetId(), State: statesByProto[m.GetState()], Attempts: int(m.GetAttempts()),
+		Token: client.Token(m.GetToken()), Principal: m.GetPrincipal(), Host: m.GetHost(), StartTime: parseTime(m.GetStartTime()),
 		Duration:  time.Duration(m.GetDurationMs()) * time.Millisecond,
 		Retention: time.Duration(m.GetRetentionMs()) * time.Millisecond,
 	}
 }
 
-func timeOf(text string) time.Time {
+func parseTime(text string) time.Time {
 	t, _ := time.Parse(time.RFC3339, text) // an unset field gives the zero time
 	return t
 }
 
-// err returns the error explaining why this record prevents another run, or nil if the run succeeded.
-func (r Run) err() error {
+// rejectionError returns the error explaining why this record prevents another run, or nil if the run succeeded.
+func (r Run) rejectionError() error {
 	if r.State == Succeeded {
 		return nil
 	}
-	problem := ErrUnfinished
+	sentinel := ErrUnfinished
 	if r.State == Failed {
-		problem = ErrFailed
+		sentinel = ErrFailed
 	}
 	return fmt.Errorf("not running %q of %s: %w (attempt %d, started at %s on %s)",
-		r.ID, r.Path, problem, r.Attempts, r.StartTime.Format(time.RFC3339), cmp.Or(r.Host, "an unknown host"))
+		r.ID, r.Path, sentinel, r.Attempts, r.StartTime.Format(time.RFC3339), cmp.Or(r.Host, "an unknown host"))
 }
 
 // Schedule describes when a scheduler starts a job.
@@ -80,17 +80,17 @@ type Schedule struct {
 	Cron string
 	// TimeZone is the scheduler's IANA time zone, such as "Europe/Berlin" or "UTC". It is required.
 	TimeZone string
-	// Start is when the scheduler started the job. The default is now. Set it if you retry a call,
+	// StartTime is when the scheduler started the job. The default is now. Set it if you retry a call,
 	// so that the retry gets the same run ID.
-	Start time.Time
+	StartTime time.Time
 }
 
 // Status describes the state of a run ID.
 type Status struct {
 	// ID is the normalized run ID. Timestamps have the form 2027-01-31T02:00:00Z.
 	ID string
-	// Next is the next scheduled time. It is only set by Resolve.
-	Next time.Time
+	// NextTime is the next scheduled time. It is only set by Resolve.
+	NextTime time.Time
 	// SkipWarning is set by Resolve if the start is more than 5 minutes after the scheduled time. Log it
 	// if you skip the job as a duplicate.
 	SkipWarning string
@@ -107,20 +107,20 @@ func (s Status) Succeeded() bool { return s.Run != nil && s.Run.State == Succeed
 // Get looks up a run ID without acquiring the lock. It returns client.ErrInvalid for an invalid ID,
 // and the errors from client.Client.GetLock.
 func Get(ctx context.Context, c *client.Client, path, id string) (Status, error) {
-	return get(ctx, c, &lockstepv1.GetRun{Path: path, Id: id})
+	return sendGetRun(ctx, c, &lockstepv1.GetRun{Path: path, Id: id})
 }
 
 // Resolve is like [Get] for the most recent scheduled time. It returns client.ErrInvalid for an
 // invalid schedule or time zone, or a start time that is far from the server's clock.
 func Resolve(ctx context.Context, c *client.Client, path string, s Schedule) (Status, error) {
-	if s.Start.IsZero() {
-		s.Start = clientapi.Of(c).Now()
+	if s.StartTime.IsZero() {
+		s.StartTime = clientapi.Of(c).Now()
 	}
-	start := s.Start.UTC().Format(time.RFC3339Nano)
-	return get(ctx, c, &lockstepv1.GetRun{Path: path, Schedule: s.Cron, TimeZone: s.TimeZone, StartTime: start})
+	start := s.StartTime.UTC().Format(time.RFC3339Nano)
+	return sendGetRun(ctx, c, &lockstepv1.GetRun{Path: path, Schedule: s.Cron, TimeZone: s.TimeZone, StartTime: start})
 }
 
-func get(ctx context.Context, c *client.Client, m *lockstepv1.GetRun) (Status, error) {
+func sendGetRun(ctx context.Context, c *client.Client, m *lockstepv1.GetRun) (Status, error) {
 	const op = "look up a run of"
 	api := clientapi.Of(c)
 	if err := cmp.Or(
@@ -137,9 +137,9 @@ func get(ctx context.Context, c *client.Client, m *lockstepv1.GetRun) (Status, e
 		return Status{}, err
 	}
 	info := response.GetRunInfo()
-	status := Status{ID: info.GetId(), Next: timeOf(info.GetNextTime()), SkipWarning: info.GetSkipWarning(), Floor: info.GetFloor()}
+	status := Status{ID: info.GetId(), NextTime: parseTime(info.GetNextTime()), SkipWarning: info.GetSkipWarning(), Floor: info.GetFloor()}
 	if info.GetRun() != nil {
-		status.Run = new(runOf(info.GetRun()))
+		status.Run = new(runFromProto(info.GetRun()))
 	}
 	return status, nil
 }
@@ -153,7 +153,7 @@ func List(ctx context.Context, from client.Target, prefix string, opts ...client
 		if err != nil {
 			return nil, client.ReadInfo{}, err
 		}
-		runs = append(runs, runOf(m))
+		runs = append(runs, runFromProto(m))
 	}
 	return runs, list.Read(), nil
 }
@@ -166,11 +166,11 @@ func Delete(ctx context.Context, c *client.Client, path, id string) (deleted boo
 	if err != nil || status.Run == nil {
 		return false, err
 	}
-	err = sendDelete(ctx, c, &lockstepv1.DeleteRun{Path: path, Id: status.ID, Token: uint64(status.Run.Token)})
+	err = sendDeleteRun(ctx, c, &lockstepv1.DeleteRun{Path: path, Id: status.ID, Token: uint64(status.Run.Token)})
 	return err == nil, err
 }
 
-func sendDelete(ctx context.Context, c *client.Client, m *lockstepv1.DeleteRun) error {
+func sendDeleteRun(ctx context.Context, c *client.Client, m *lockstepv1.DeleteRun) error {
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_DeleteRun{DeleteRun: m}}
 	_, err := clientapi.Of(c).SendToOwner(ctx, "delete a run of", m.GetPath(), frame)
 	return err

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// resolveWait is how long to wait for a cluster that has not reported the next scheduled time yet.
-	resolveWait = time.Hour
-	// lateStartLimit is how soon a run must start if the call was made after the next scheduled time.
-	lateStartLimit = 10 * time.Second
-	// longestWait is the longest lock wait that the server accepts.
-	longestWait = 30 * 24 * time.Hour
-	// waitSlack is the extra time for the server to report a timeout.
-	waitSlack = 3 * time.Second
+	// defaultResolveTimeout is how long to wait for a cluster that has not reported the next scheduled time yet.
+	defaultResolveTimeout = time.Hour
+	// maxLateStartDelay is how soon a run must start if the call was made after the next scheduled time.
+	maxLateStartDelay = 10 * time.Second
+	// maxLockWait is the longest lock wait that the server accepts.
+	maxLockWait = 30 * 24 * time.Hour
+	// timeoutSlack is the extra time for the server to report a timeout.
+	timeoutSlack = 3 * time.Second
 )
 
 // DoScheduled is like [Do], but uses the most recent scheduled time as the run ID. It does not schedule
@@ -34,15 +34,15 @@ const (
 // or time zone may be wrong.
 func DoScheduled(ctx context.Context, c *client.Client, path string, s Schedule, job Job, opts ...Option) (ran bool, err error) {
 	api := clientapi.Of(c)
-	began := api.Now()
-	if s.Start.IsZero() {
-		s.Start = began
+	start := api.Now()
+	if s.StartTime.IsZero() {
+		s.StartTime = start
 	}
-	wait, hasWait := api.WaitLimit(optionsOf(opts).lock)
+	wait, hasWait := api.WaitLimit(newRunOptions(opts).lockOptions)
 	if !hasWait {
-		wait = resolveWait
+		wait = defaultResolveTimeout
 	}
-	deadline := began.Add(wait)
+	deadline := start.Add(wait)
 	var status Status
 	err = retryUntil(ctx, c, deadline, func(ctx context.Context, _ func() bool) (err error) {
 		status, err = Resolve(ctx, c, path, s)
@@ -52,21 +52,21 @@ func DoScheduled(ctx context.Context, c *client.Client, path string, s Schedule,
 		return false, err
 	}
 	if !hasWait {
-		deadline = began.Add(min(status.Next.Sub(began), longestWait))
+		deadline = start.Add(min(status.NextTime.Sub(start), maxLockWait))
 	}
-	startBy := deadline
-	if !deadline.After(began) {
-		startBy = began.Add(lateStartLimit)
+	startDeadline := deadline
+	if !deadline.After(start) {
+		startDeadline = start.Add(maxLateStartDelay)
 	}
 	var wasGranted bool
 	attempt := func(ctx context.Context, endWait func() bool) (err error) {
 		limited := append(slices.Clip(opts), WithLock(client.WithWait(max(deadline.Sub(api.Now()), 0))))
-		ran, err = do(ctx, c, path, status, job, limited, func() error {
+		ran, err = runUnderLock(ctx, c, path, status, job, limited, func() error {
 			wasGranted = true
 			// The server's wait limit excludes outages, so a grant can arrive much later.
-			if isInTime := endWait(); !isInTime || !hasWait && api.Now().After(startBy) {
+			if isInTime := endWait(); !isInTime || !hasWait && api.Now().After(startDeadline) {
 				detail := "not starting run " + status.ID + ": it was delayed past the next scheduled time or the wait limit"
-				return &client.Error{Op: opStart, Path: path, Err: client.ErrTimeout, Detail: detail}
+				return &client.Error{Op: opStartRun, Path: path, Err: client.ErrTimeout, Detail: detail}
 			}
 			return nil
 		})
@@ -95,7 +95,7 @@ func retryUntil(ctx context.Context, c *client.Client, deadline time.Time, attem
 	defer cancel(nil)
 	stopTimer := func() bool { return true }
 	if left := deadline.Sub(api.Now()); left > 0 {
-		stopTimer = api.Clock().AfterFunc(min(left, longestWait)+waitSlack, func() { cancel(context.DeadlineExceeded) }).Stop
+		stopTimer = api.Clock().AfterFunc(min(left, maxLockWait)+timeoutSlack, func() { cancel(context.DeadlineExceeded) }).Stop
 		defer stopTimer()
 	}
 	isWaiting := true
@@ -119,6 +119,6 @@ func retryUntil(ctx context.Context, c *client.Client, deadline time.Time, attem
 
 func isOutage(err error) bool {
 	// ErrLost refers to an enclosing lock here.
-	isLasting := errors.Is(err, client.ErrLost) || errors.Is(err, client.ReasonLimit) || errors.Is(err, client.ReasonIncompatibleVersion)
-	return client.Retryable(err) && !isLasting
+	isPermanent := errors.Is(err, client.ErrLost) || errors.Is(err, client.ReasonLimit) || errors.Is(err, client.ReasonIncompatibleVersion)
+	return client.Retryable(err) && !isPermanent
 }

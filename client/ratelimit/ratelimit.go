@@ -20,14 +20,14 @@ const (
 	// Forever can be passed as a wait to block until the context is done.
 	Forever time.Duration = 1<<63 - 1
 
-	op = "rate limit"
+	opRateLimit = "rate limit"
 
-	// Keys longer than maxPlainKey are hashed, so that untrusted input cannot make a request too large.
-	maxPlainKey = 1024
-	hashPrefix  = "lockstep-sha256:"
+	// Keys longer than maxUnhashedKeyLen are hashed, so that untrusted input cannot make a request too large.
+	maxUnhashedKeyLen = 1024
+	hashedKeyPrefix   = "lockstep-sha256:"
 
-	// maxResponseTime is the maximum time reserved for the last poll before the context's deadline.
-	maxResponseTime = 250 * time.Millisecond
+	// maxResponseMargin is the maximum time reserved for the last poll before the context's deadline.
+	maxResponseMargin = 250 * time.Millisecond
 )
 
 // Limiter is a handle for one token bucket. It is immutable and safe for concurrent use.
@@ -65,8 +65,8 @@ func New(c *client.Client, path string, rate int, period time.Duration, opts ...
 // Each bucket counts toward a quota until it has refilled. A flood of invented keys can therefore make
 // calls for other keys fail with [client.ReasonLimit], but does not affect limiters without a key.
 func (l *Limiter) ForKey(key string) *Limiter {
-	if len(key) > maxPlainKey || strings.HasPrefix(key, hashPrefix) {
-		key = fmt.Sprintf("%s%x", hashPrefix, sha256.Sum256([]byte(key)))
+	if len(key) > maxUnhashedKeyLen || strings.HasPrefix(key, hashedKeyPrefix) {
+		key = fmt.Sprintf("%s%x", hashedKeyPrefix, sha256.Sum256([]byte(key)))
 	}
 	keyed := *l
 	keyed.key = key
@@ -98,7 +98,7 @@ func (l *Limiter) Wait(ctx context.Context, n int) error {
 	if err != nil || result.Allowed {
 		return err
 	}
-	return &client.Error{Op: op, Path: l.path, Err: client.ErrTimeout, Reason: client.ReasonRateLimited, RetryAfter: result.RetryAfter}
+	return &client.Error{Op: opRateLimit, Path: l.path, Err: client.ErrTimeout, Reason: client.ReasonRateLimited, RetryAfter: result.RetryAfter}
 }
 
 // Take is like [TakeAll], but consumes n permits from a single limiter.
@@ -127,7 +127,7 @@ func (l *Limiter) Cost(n int) Charge { return Charge{limiter: l, cost: n} }
 //     have been consumed.
 //   - client.ErrNotPermitted: the client does not have the acquire permission.
 func TakeAll(ctx context.Context, wait time.Duration, charges ...Charge) (Result, error) {
-	limits, err := limitsOf(charges)
+	limits, err := chargesToProto(charges)
 	if err != nil {
 		return Result{}, err
 	}
@@ -135,18 +135,18 @@ func TakeAll(ctx context.Context, wait time.Duration, charges ...Charge) (Result
 		// Reserve time for the response. Under overload, waiters are served close to their deadlines, and
 		// would otherwise be charged just after timing out.
 		left := clockwork.NewRealClock().Until(deadline) // contexts use the system clock
-		wait = min(wait, left-min(left/10, maxResponseTime))
+		wait = min(wait, left-min(left/10, maxResponseMargin))
 	}
 	wait = max(wait, 0)
 	if wait == Forever {
 		wait = -1
 	}
 	decision, err := clientapi.Of(charges[0].limiter.client).TakePermits(ctx, limits, wait)
-	return resultOf(decision), err
+	return resultFromProto(decision), err
 }
 
-// resultOf converts a decision, which is nil after an error.
-func resultOf(d *lockstepv1.RateDecision) Result {
+// resultFromProto converts a decision, which is nil after an error.
+func resultFromProto(d *lockstepv1.RateDecision) Result {
 	return Result{Allowed: d.GetAllowed(), Remaining: int(d.GetRemaining()), RetryAfter: time.Duration(d.GetRetryAfterNs())}
 }
 
@@ -154,7 +154,7 @@ func resultOf(d *lockstepv1.RateDecision) Result {
 // RetryAfter describe a request for one permit, which another caller may take first. Peek never waits
 // for permits, and otherwise returns the same errors as [TakeAll].
 func (l *Limiter) Peek(ctx context.Context) (Result, error) {
-	limits, err := limitsOf([]Charge{l.Cost(1)})
+	limits, err := chargesToProto([]Charge{l.Cost(1)})
 	if err != nil {
 		return Result{}, err
 	}
@@ -162,7 +162,7 @@ func (l *Limiter) Peek(ctx context.Context) (Result, error) {
 	m := &lockstepv1.TakePermits{Limits: limits, RequestId: api.NewNonce(), Peek: true}
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TakePermits{TakePermits: m}}
 	response, err := api.SendToOwner(ctx, "read rate limit", l.path, frame)
-	return resultOf(response.GetRateDecision()), err
+	return resultFromProto(response.GetRateDecision()), err
 }
 
 // Reset refills the bucket. It does not affect other keys or periods.
@@ -178,11 +178,11 @@ func (l *Limiter) Reset(ctx context.Context) error {
 	return err
 }
 
-// limitsOf converts charges to protobuf messages, rejecting any that cannot be encoded. The server
+// chargesToProto converts charges to protobuf messages, rejecting any that cannot be encoded. The server
 // validates the rest.
-func limitsOf(charges []Charge) ([]*lockstepv1.RateLimit, error) {
+func chargesToProto(charges []Charge) ([]*lockstepv1.RateLimit, error) {
 	if len(charges) == 0 || len(charges) > MaxCharges {
-		return nil, invalid("expected 1 to %d charges, got %d", MaxCharges, len(charges))
+		return nil, newInvalidError("expected 1 to %d charges, got %d", MaxCharges, len(charges))
 	}
 	limits := make([]*lockstepv1.RateLimit, len(charges))
 	for i, charge := range charges {
@@ -191,10 +191,10 @@ func limitsOf(charges []Charge) ([]*lockstepv1.RateLimit, error) {
 			return nil, err
 		}
 		if l.client != charges[0].limiter.client {
-			return nil, invalid("limiters that are charged together must use the same client")
+			return nil, newInvalidError("limiters that are charged together must use the same client")
 		}
 		if min(l.rate, l.burst, charge.cost) < 1 {
-			return nil, invalid("the rate (%d), burst (%d) and cost (%d) of %s must be positive", l.rate, l.burst, charge.cost, l.path)
+			return nil, newInvalidError("the rate (%d), burst (%d) and cost (%d) of %s must be positive", l.rate, l.burst, charge.cost, l.path)
 		}
 		limits[i] = &lockstepv1.RateLimit{
 			Path: l.path, Key: []byte(l.key), Rate: uint64(l.rate), PeriodNs: int64(l.period), Burst: uint64(l.burst), Cost: uint64(charge.cost),
@@ -204,9 +204,9 @@ func limitsOf(charges []Charge) ([]*lockstepv1.RateLimit, error) {
 }
 
 func (l *Limiter) checkPath() error {
-	return clientapi.Of(l.client).CheckString(op, "the path", l.path)
+	return clientapi.Of(l.client).CheckString(opRateLimit, "the path", l.path)
 }
 
-func invalid(format string, args ...any) error {
-	return &client.Error{Op: op, Err: client.ErrInvalid, Detail: fmt.Sprintf(format, args...)}
+func newInvalidError(format string, args ...any) error {
+	return &client.Error{Op: opRateLimit, Err: client.ErrInvalid, Detail: fmt.Sprintf(format, args...)}
 }

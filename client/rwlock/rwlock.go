@@ -28,14 +28,16 @@ func New(holder client.Holder, path string, options ...client.LockOption) *RW {
 type Func func(ctx context.Context, g *client.Grant) error
 
 // Read calls fn while holding the lock in shared mode. It returns any error from acquiring the lock or from fn.
-func (rw *RW) Read(ctx context.Context, fn Func) error { return rw.do(ctx, client.ModeShared, fn) }
+func (rw *RW) Read(ctx context.Context, fn Func) error {
+	return rw.runInMode(ctx, client.ModeShared, fn)
+}
 
 // Write calls fn while holding the lock exclusively. It returns any error from acquiring the lock or from fn.
 func (rw *RW) Write(ctx context.Context, fn Func) error {
-	return rw.do(ctx, client.ModeExclusive, fn)
+	return rw.runInMode(ctx, client.ModeExclusive, fn)
 }
 
-func (rw *RW) do(ctx context.Context, m client.Mode, fn Func) error {
+func (rw *RW) runInMode(ctx context.Context, m client.Mode, fn Func) error {
 	return rw.holder.Do(ctx, rw.path, fn, append(slices.Clip(rw.options), client.WithMode(m))...)
 }
 

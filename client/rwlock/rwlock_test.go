@@ -22,12 +22,12 @@ func TestSharedReadExclusiveWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		var mu sync.Mutex
-		readers, writers, together := 0, 0, 0
+		readers, writers, maxReaders := 0, 0, 0
 		enter := func(r, w int) {
 			mu.Lock()
 			defer mu.Unlock()
 			readers, writers = readers+r, writers+w
-			together = max(together, readers)
+			maxReaders = max(maxReaders, readers)
 			assert.True(t, writers == 0 || writers == 1 && readers == 0, "%d readers, %d writers", readers, writers)
 		}
 		var all sync.WaitGroup
@@ -49,7 +49,7 @@ func TestSharedReadExclusiveWrite(t *testing.T) {
 			}
 		}
 		all.Wait()
-		assert.Greater(t, together, 1)
+		assert.Greater(t, maxReaders, 1)
 	})
 }
 
@@ -58,7 +58,7 @@ func TestSharedReadExclusiveWrite(t *testing.T) {
 func TestUpdateIsAtomic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
-		const aim = 5
+		const target = 5
 		count := 0
 		var all sync.WaitGroup
 		for range 8 {
@@ -68,7 +68,7 @@ func TestUpdateIsAtomic(t *testing.T) {
 				assert.NoError(t, rw.Update(t.Context(), func(context.Context, *client.Grant) (bool, error) {
 					seen = count
 					<-c.Clocks().Mono.After(10 * time.Millisecond)
-					return seen < aim, nil
+					return seen < target, nil
 				}, func(_ context.Context, g *client.Grant) error {
 					assert.Equal(t, client.ModeExclusive, g.Mode())
 					assert.Equal(t, seen, count, "another writer intervened")
@@ -78,7 +78,7 @@ func TestUpdateIsAtomic(t *testing.T) {
 			})
 		}
 		all.Wait()
-		assert.Equal(t, aim, count)
+		assert.Equal(t, target, count)
 	})
 }
 
@@ -111,7 +111,7 @@ func TestCallbackErrorsAreReturned(t *testing.T) {
 // Read a value, and upgrade to a write lock only if it needs to change.
 func Example() {
 	ctx := context.Background()
-	session := clienttest.Start(clienttest.Outside{}, nodestest.Config{}).Session(clienttest.Outside{}) // normally client.Open
+	session := clienttest.Start(clienttest.ExampleTB{}, nodestest.Config{}).Session(clienttest.ExampleTB{}) // normally client.Open
 	defer session.End(ctx)
 	price := 17
 

@@ -22,13 +22,13 @@ func TestPermitLimitIsEnforced(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		const permits = 5
 		var mu sync.Mutex
-		taken, most := uint32(0), uint32(0)
-		take := func(n uint32) {
+		held, maxHeld := uint32(0), uint32(0)
+		addHeld := func(n uint32) {
 			mu.Lock()
 			defer mu.Unlock()
-			taken += n // a release passes the two's complement
-			most = max(most, taken)
-			assert.LessOrEqual(t, taken, uint32(permits))
+			held += n // a release passes the two's complement
+			maxHeld = max(maxHeld, held)
+			assert.LessOrEqual(t, held, uint32(permits))
 		}
 		var all sync.WaitGroup
 		for range 3 {
@@ -36,24 +36,24 @@ func TestPermitLimitIsEnforced(t *testing.T) {
 			for n := range uint32(permits) {
 				all.Go(func() {
 					assert.NoError(t, s.Do(t.Context(), n+1, func(context.Context, *client.Grant) error {
-						take(n + 1)
+						addHeld(n + 1)
 						<-c.Clocks().Mono.After(100 * time.Millisecond)
-						take(-(n + 1))
+						addHeld(-(n + 1))
 						return nil
 					}))
 				})
 			}
 		}
 		all.Wait()
-		assert.EqualValues(t, permits, most)
+		assert.EqualValues(t, permits, maxHeld)
 	})
 }
 
-func TestExpiryFreesPermits(t *testing.T) {
+func TestSessionExpiryReleasesPermits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
-		mortal, host := c.Connect(t)
-		session, err := mortal.NewSession(t.Context())
+		victim, host := c.Connect(t)
+		session, err := victim.NewSession(t.Context())
 		require.NoError(t, err)
 		g, err := semaphore.New(session, "/pool", 3).Acquire(t.Context(), 2)
 		require.NoError(t, err)
@@ -89,7 +89,7 @@ func TestInvalidPermits(t *testing.T) {
 // Allow at most two concurrent downloads across all machines.
 func Example() {
 	ctx := context.Background()
-	session := clienttest.Start(clienttest.Outside{}, nodestest.Config{}).Session(clienttest.Outside{}) // normally client.Open
+	session := clienttest.Start(clienttest.ExampleTB{}, nodestest.Config{}).Session(clienttest.ExampleTB{}) // normally client.Open
 	defer session.End(ctx)
 	downloads := semaphore.New(session, "/downloads", 2)
 

@@ -10,41 +10,41 @@ import (
 	"lockstep/client/validity"
 )
 
-// skewed is a clock that drifts from true time by ppm parts per million.
-type skewed struct{ offset, ppm int64 }
+// driftingClock runs at ratePPM parts per million of the true rate.
+type driftingClock struct{ offset, ratePPM int64 }
 
-func generateSkewed(t *rapid.T, label string) skewed {
-	return skewed{
-		offset: rapid.Int64Range(0, int64(time.Hour)).Draw(t, label+" offset"),
-		ppm:    rapid.Int64Range(1_000_000-validity.RatePercent*10_000, 1_000_000+validity.RatePercent*10_000).Draw(t, label+" rate"),
+func generateDriftingClock(t *rapid.T, label string) driftingClock {
+	return driftingClock{
+		offset:  rapid.Int64Range(0, int64(time.Hour)).Draw(t, label+" offset"),
+		ratePPM: rapid.Int64Range(1_000_000-validity.MaxDriftPercent*10_000, 1_000_000+validity.MaxDriftPercent*10_000).Draw(t, label+" rate"),
 	}
 }
 
-// at returns the clock's reading at an instant of true time, rounded down.
-func (c skewed) at(truth int64) int64 {
-	product := new(big.Int).Mul(big.NewInt(truth), big.NewInt(c.ppm))
+// nanosAt returns the clock's reading at an instant of true time, rounded down.
+func (c driftingClock) nanosAt(trueTime int64) int64 {
+	product := new(big.Int).Mul(big.NewInt(trueTime), big.NewInt(c.ratePPM))
 	return c.offset + product.Div(product, big.NewInt(1_000_000)).Int64()
 }
 
-// reaches returns the first instant of true time at which the clock has advanced by d since from.
-func (c skewed) reaches(from int64, d time.Duration) int64 {
-	target := new(big.Int).Mul(big.NewInt(c.at(from)-c.offset+int64(d)), big.NewInt(1_000_000))
-	quotient, rest := target.DivMod(target, big.NewInt(c.ppm), new(big.Int))
+// trueTimeAfter returns the first instant of true time at which the clock has advanced by d since from.
+func (c driftingClock) trueTimeAfter(from int64, d time.Duration) int64 {
+	target := new(big.Int).Mul(big.NewInt(c.nanosAt(from)-c.offset+int64(d)), big.NewInt(1_000_000))
+	quotient, rest := target.DivMod(target, big.NewInt(c.ratePPM), new(big.Int))
 	if rest.Sign() > 0 {
 		quotient.Add(quotient, big.NewInt(1))
 	}
 	return quotient.Int64()
 }
 
-func (c skewed) reading(truth int64) validity.Reading {
-	now := c.at(truth)
-	return validity.Reading{Mono: time.Unix(0, now), Boot: time.Duration(now), Wall: time.Unix(0, now)}
+func (c driftingClock) readingAt(trueTime int64) validity.ClockReading {
+	now := c.nanosAt(trueTime)
+	return validity.ClockReading{Mono: time.Unix(0, now), Boot: time.Duration(now), Wall: time.Unix(0, now)}
 }
 
-// beat describes a heartbeat's send time, network delays and delivery, all in true time.
-type beat struct {
-	sent, there, back  int64
-	lost, responseLost bool
+// heartbeat describes a heartbeat's send time, network delays and delivery, all in true time.
+type heartbeat struct {
+	sentAt, requestDelay, responseDelay int64
+	requestLost, responseLost           bool
 }
 
 // Simulate heartbeats with arbitrary delays, losses and permitted clock drift. The client must become
@@ -53,35 +53,35 @@ func TestProp_NeverValidWhenServiceMayExpire(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		ttl := time.Duration(rapid.Int64Range(int64(3*time.Second), int64(24*time.Hour)).Draw(t, "ttl"))
 		grace := time.Duration(rapid.Int64Range(int64(validity.MinGrace(ttl)), int64(ttl)-1).Draw(t, "grace"))
-		client, server := generateSkewed(t, "client"), generateSkewed(t, "server")
+		client, server := generateDriftingClock(t, "client"), generateDriftingClock(t, "server")
 		length := validity.SessionLength(ttl, grace)
 
-		span := validity.Since(client.reading(0), length)
-		expiry := server.reaches(0, ttl)
-		truth := int64(0)
+		span := validity.NewSpan(client.readingAt(0), length)
+		expiry := server.trueTimeAfter(0, ttl)
+		trueTime := int64(0)
 		for range rapid.IntRange(0, 20).Draw(t, "beats") {
-			truth += rapid.Int64Range(0, int64(ttl)).Draw(t, "pause")
-			b := beat{
-				sent:         truth,
-				there:        rapid.Int64Range(0, int64(ttl)).Draw(t, "there"),
-				back:         rapid.Int64Range(0, int64(2*ttl)).Draw(t, "back"),
-				lost:         rapid.Bool().Draw(t, "lost"),
-				responseLost: rapid.Bool().Draw(t, "answer lost"),
+			trueTime += rapid.Int64Range(0, int64(ttl)).Draw(t, "pause")
+			b := heartbeat{
+				sentAt:        trueTime,
+				requestDelay:  rapid.Int64Range(0, int64(ttl)).Draw(t, "there"),
+				responseDelay: rapid.Int64Range(0, int64(2*ttl)).Draw(t, "back"),
+				requestLost:   rapid.Bool().Draw(t, "lost"),
+				responseLost:  rapid.Bool().Draw(t, "answer lost"),
 			}
-			arrives := b.sent + b.there
-			if b.lost || arrives >= expiry {
+			arrives := b.sentAt + b.requestDelay
+			if b.requestLost || arrives >= expiry {
 				continue // never acknowledged
 			}
-			expiry = max(expiry, server.reaches(arrives, ttl))
+			expiry = max(expiry, server.trueTimeAfter(arrives, ttl))
 			if !b.responseLost {
 				// Responses can be reordered, so the client keeps the later expiry.
-				now := client.reading(arrives + b.back)
-				span = validity.Later(span, validity.Since(client.reading(b.sent), length), now)
+				now := client.readingAt(arrives + b.responseDelay)
+				span = validity.LaterSpan(span, validity.NewSpan(client.readingAt(b.sentAt), length), now)
 			}
 		}
 		for _, late := range []int64{0, 1, int64(time.Millisecond), int64(ttl)} {
 			// Readings are rounded to the nanosecond; this test ignores that error.
-			now := client.reading(expiry + 2 + late)
+			now := client.readingAt(expiry + 2 + late)
 			if left := span.Remaining(now); left > 0 {
 				t.Fatalf("ttl %v grace %v: considers valid for another %v when the service expired it %v ago", ttl, grace, left, time.Duration(late))
 			}
@@ -93,13 +93,13 @@ func TestProp_NeverValidWhenServiceMayExpire(t *testing.T) {
 func TestProp_NeverValidPastTheHold(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		hold := time.Duration(rapid.Int64Range(1, int64(24*time.Hour)).Draw(t, "hold"))
-		client, server := generateSkewed(t, "client"), generateSkewed(t, "server")
+		client, server := generateDriftingClock(t, "client"), generateDriftingClock(t, "server")
 		sent := rapid.Int64Range(0, int64(time.Hour)).Draw(t, "sent")
 		granted := sent + rapid.Int64Range(0, int64(time.Hour)).Draw(t, "delay")
 
-		span := validity.Since(client.reading(sent), validity.HoldLength(hold))
-		end := server.reaches(granted, hold)
-		if left := span.Remaining(client.reading(end + 2)); left > 0 {
+		span := validity.NewSpan(client.readingAt(sent), validity.HoldLength(hold))
+		end := server.trueTimeAfter(granted, hold)
+		if left := span.Remaining(client.readingAt(end + 2)); left > 0 {
 			t.Fatalf("hold %v: considers valid for another %v after its end", hold, left)
 		}
 	})
@@ -111,8 +111,8 @@ func TestProp_OtherClocksOnlyShorten(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		length := time.Duration(rapid.Int64Range(0, int64(time.Hour)).Draw(t, "length"))
 		jump := rapid.Int64Range(-int64(time.Hour), int64(time.Hour))
-		now := zero
-		all, alone := validity.Since(zero, length), validity.Since(zero, length)
+		now := baseReading
+		all, monoSpan := validity.NewSpan(baseReading, length), validity.NewSpan(baseReading, length)
 		last := length
 		for range rapid.IntRange(1, 10).Draw(t, "queries") {
 			passed := time.Duration(rapid.Int64Range(0, int64(10*time.Minute)).Draw(t, "passed"))
@@ -121,9 +121,9 @@ func TestProp_OtherClocksOnlyShorten(t *testing.T) {
 			now.Boot += passed + suspended
 			now.Wall = now.Wall.Add(time.Duration(jump.Draw(t, "jump")))
 			left := all.Remaining(now)
-			monoOnly := validity.Reading{Mono: now.Mono, Boot: zero.Boot, Wall: zero.Wall}
-			if most := alone.Remaining(monoOnly); left > most {
-				t.Fatalf("considers valid for %v, Mono alone for %v", left, most)
+			monoOnly := validity.ClockReading{Mono: now.Mono, Boot: baseReading.Boot, Wall: baseReading.Wall}
+			if monoLeft := monoSpan.Remaining(monoOnly); left > monoLeft {
+				t.Fatalf("considers valid for %v, Mono alone for %v", left, monoLeft)
 			}
 			if last == 0 && left > 0 {
 				t.Fatalf("validity came back for %v", left)
@@ -136,11 +136,11 @@ func TestProp_OtherClocksOnlyShorten(t *testing.T) {
 // TestProp_MinGraceIsTight checks that MinGrace is no longer than necessary. Shortening it by about a
 // nanosecond is unsafe under worst-case clock drift.
 func TestProp_MinGraceIsTight(t *testing.T) {
-	slow, fast := skewed{ppm: 1_000_000 - validity.RatePercent*10_000}, skewed{ppm: 1_000_000 + validity.RatePercent*10_000}
+	slow, fast := driftingClock{ratePPM: 1_000_000 - validity.MaxDriftPercent*10_000}, driftingClock{ratePPM: 1_000_000 + validity.MaxDriftPercent*10_000}
 	rapid.Check(t, func(t *rapid.T) {
 		ttl := time.Duration(rapid.Int64Range(int64(3*time.Second), int64(24*time.Hour)).Draw(t, "ttl"))
-		span := validity.Since(slow.reading(0), validity.SessionLength(ttl, validity.MinGrace(ttl)-10))
-		if span.Remaining(slow.reading(fast.reaches(0, ttl))) == 0 {
+		span := validity.NewSpan(slow.readingAt(0), validity.SessionLength(ttl, validity.MinGrace(ttl)-10))
+		if span.Remaining(slow.readingAt(fast.trueTimeAfter(0, ttl))) == 0 {
 			t.Fatal("a grace 10 ns below the minimum is safe: the minimum is larger than needed")
 		}
 	})

@@ -10,67 +10,67 @@ import (
 	"lockstep/client/validity"
 )
 
-var zero = validity.Reading{Mono: time.Unix(1_000_000, 0), Boot: time.Hour, Wall: time.Unix(2_000_000_000, 0)}
+var baseReading = validity.ClockReading{Mono: time.Unix(1_000_000, 0), Boot: time.Hour, Wall: time.Unix(2_000_000_000, 0)}
 
-// after returns the zero reading with each clock advanced by the given time.
-func after(mono, boot, wall time.Duration) validity.Reading {
-	return validity.Reading{Mono: zero.Mono.Add(mono), Boot: zero.Boot + boot, Wall: zero.Wall.Add(wall)}
+// readingAfter returns baseReading with each clock advanced by the given time.
+func readingAfter(mono, boot, wall time.Duration) validity.ClockReading {
+	return validity.ClockReading{Mono: baseReading.Mono.Add(mono), Boot: baseReading.Boot + boot, Wall: baseReading.Wall.Add(wall)}
 }
 
 func TestRemaining(t *testing.T) {
 	const s = time.Second
 	for name, c := range map[string]struct {
-		now  validity.Reading
+		now  validity.ClockReading
 		want time.Duration
 	}{
-		"at the start":                     {after(0, 0, 0), 6 * s},
-		"all clocks agree":                 {after(2*s, 2*s, 2*s), 4 * s},
-		"a nanosecond before the end":      {after(6*s-1, 6*s-1, 6*s-1), 1},
-		"at the end":                       {after(6*s, 6*s, 6*s), 0},
-		"long after":                       {after(time.Hour, time.Hour, time.Hour), 0},
-		"suspended meanwhile":              {after(1*s, 5*s, 5*s), 1 * s},
-		"suspended past the end":           {after(1*s, 7*s, 7*s), 0},
-		"wall jumped forward":              {after(1*s, 1*s, 3*s), 3 * s},
-		"wall jumped forward past the end": {after(1*s, 1*s, time.Hour), 0},
-		"wall jumped back":                 {after(2*s, 2*s, -time.Hour), 4 * s},
-		"suspended, wall set back":         {after(1*s, 5*s, -time.Hour), 1 * s},
+		"at the start":                     {readingAfter(0, 0, 0), 6 * s},
+		"all clocks agree":                 {readingAfter(2*s, 2*s, 2*s), 4 * s},
+		"a nanosecond before the end":      {readingAfter(6*s-1, 6*s-1, 6*s-1), 1},
+		"at the end":                       {readingAfter(6*s, 6*s, 6*s), 0},
+		"long after":                       {readingAfter(time.Hour, time.Hour, time.Hour), 0},
+		"suspended meanwhile":              {readingAfter(1*s, 5*s, 5*s), 1 * s},
+		"suspended past the end":           {readingAfter(1*s, 7*s, 7*s), 0},
+		"wall jumped forward":              {readingAfter(1*s, 1*s, 3*s), 3 * s},
+		"wall jumped forward past the end": {readingAfter(1*s, 1*s, time.Hour), 0},
+		"wall jumped back":                 {readingAfter(2*s, 2*s, -time.Hour), 4 * s},
+		"suspended, wall set back":         {readingAfter(1*s, 5*s, -time.Hour), 1 * s},
 	} {
 		t.Run(name, func(t *testing.T) {
-			span := validity.Since(zero, 6*s)
+			span := validity.NewSpan(baseReading, 6*s)
 			assert.Equal(t, c.want, span.Remaining(c.now))
 		})
 	}
 }
 
-func TestEndedValidityIsFinal(t *testing.T) {
-	span := validity.Since(zero, 6*time.Second)
-	assert.Zero(t, span.Remaining(after(time.Second, time.Second, time.Hour)), "the wall clock jumped forward")
-	assert.Zero(t, span.Remaining(after(2*time.Second, 2*time.Second, 2*time.Second)), "and back")
+func TestExpiredSpanStaysExpired(t *testing.T) {
+	span := validity.NewSpan(baseReading, 6*time.Second)
+	assert.Zero(t, span.Remaining(readingAfter(time.Second, time.Second, time.Hour)), "the wall clock jumped forward")
+	assert.Zero(t, span.Remaining(readingAfter(2*time.Second, 2*time.Second, 2*time.Second)), "and back")
 }
 
-func TestZeroValidity(t *testing.T) {
+func TestZeroSpanIsNeverValid(t *testing.T) {
 	var none validity.Span
-	assert.Zero(t, none.Remaining(zero))
-	empty := validity.Since(zero, 0)
-	assert.Zero(t, empty.Remaining(zero))
-	negative := validity.Since(zero, -time.Second)
-	assert.Zero(t, negative.Remaining(zero))
+	assert.Zero(t, none.Remaining(baseReading))
+	empty := validity.NewSpan(baseReading, 0)
+	assert.Zero(t, empty.Remaining(baseReading))
+	negative := validity.NewSpan(baseReading, -time.Second)
+	assert.Zero(t, negative.Remaining(baseReading))
 }
 
-func TestRealWallClockCarriesNoMonotonicReading(t *testing.T) {
-	start := validity.Reading{Mono: zero.Mono, Boot: zero.Boot, Wall: clockwork.NewRealClock().Now()}
+func TestElapsedDetectsWallClockJump(t *testing.T) {
+	start := validity.ClockReading{Mono: baseReading.Mono, Boot: baseReading.Boot, Wall: clockwork.NewRealClock().Now()}
 	// Simulate a forward wall clock jump, which a monotonic reading would hide.
 	jumped := start
 	jumped.Wall = time.Unix(0, start.Wall.Add(time.Hour).UnixNano())
 	assert.InDelta(t, time.Hour, start.Elapsed(jumped), float64(time.Second))
 }
 
-func TestLater(t *testing.T) {
-	short, long := validity.Since(zero, time.Second), validity.Since(zero, time.Minute)
-	now := after(0, 0, 0)
+func TestLaterSpan(t *testing.T) {
+	short, long := validity.NewSpan(baseReading, time.Second), validity.NewSpan(baseReading, time.Minute)
+	now := readingAfter(0, 0, 0)
 	for name, got := range map[string]validity.Span{
-		"longer first":  validity.Later(long, short, now),
-		"longer second": validity.Later(short, long, now),
+		"longer first":  validity.LaterSpan(long, short, now),
+		"longer second": validity.LaterSpan(short, long, now),
 	} {
 		t.Run(name, func(t *testing.T) { assert.Equal(t, time.Minute, got.Remaining(now)) })
 	}

@@ -48,7 +48,7 @@ func (s *scenario) startMovePausedAt(prefix, to string, phase federation.Phase) 
 		context.AfterFunc(resumed, func() { _ = blocker.Release(s.Context()) })
 	}
 	var reached atomic.Bool
-	options := federation.MoveOptions{Pause: time.Minute, Progress: func(step federation.Step) {
+	options := federation.MoveOptions{MaxPause: time.Minute, OnProgress: func(step federation.Step) {
 		if step.Phase != phase {
 			return
 		}
@@ -173,7 +173,7 @@ func TestNestingAcrossClustersNeedsWaitLimit(t *testing.T) {
 func TestRangeMoveCountsTowardWaitLimit(t *testing.T) {
 	runFederatedScenario(t, func(s *scenario, _ harness.Federation) {
 		c, impatient := s.openClient("timeout=60"), s.openClient("timeout=5") // in Go, a try waits for the request timeout
-		for i, phase := range []federation.Phase{federation.PhaseDraining, federation.PhaseGiven} {
+		for i, phase := range []federation.Phase{federation.PhaseDraining, federation.PhaseTransferred} {
 			to := []string{"b", "a"}[i]
 			c.doAndRelease("lock /moving/a wait=0")
 			finish := s.startMovePausedAt("/moving", to, phase)

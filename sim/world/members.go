@@ -37,7 +37,7 @@ func (w *World) AddVoter(ctx context.Context, name string) error {
 func (w *World) ReplaceMember(ctx context.Context, old, name string) error {
 	w.deps.Monitors.RecordRemovalRequest(old)
 	return w.startAndAddMember(ctx, name, monitors.RoleVoter, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
-		return a.ReplaceMemberBy(ctx, old, name, address)
+		return a.ReplaceMemberWithNode(ctx, old, name, address)
 	})
 }
 

@@ -67,7 +67,7 @@ func (w *World) formFederation(ctx context.Context) error {
 }
 
 func (w *World) addClustersToFederation(ctx context.Context, o *federation.Operator) error {
-	if err := o.Activate(ctx, w.clusterName, federation.ActivateOptions{First: true}); err != nil {
+	if err := o.Activate(ctx, w.clusterName, federation.ActivateOptions{NewFederation: true}); err != nil {
 		return err
 	}
 	for _, other := range w.clusters[1:] {
@@ -192,7 +192,7 @@ func (m *rangeMover) moveRange(ctx context.Context, o *federation.Operator, to s
 			return err
 		}
 	}
-	return o.Move(ctx, r, to, federation.MoveOptions{Pause: m.Pause, Revoke: m.Revoke, Progress: m.onProgress})
+	return o.Move(ctx, r, to, federation.MoveOptions{MaxPause: m.Pause, Revoke: m.Revoke, OnProgress: m.onProgress})
 }
 
 func (m *rangeMover) onProgress(s federation.Step) {
@@ -217,7 +217,7 @@ func (m *rangeMover) Record(event history.Event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	sendsRoutes := request.Command.Kind == history.CommandSetRoutes || request.Command.Kind == history.CommandActivateCluster
-	isPublishing := sendsRoutes && (m.phase == federation.PhaseGiven || m.Path == "")
+	isPublishing := sendsRoutes && (m.phase == federation.PhaseTransferred || m.Path == "")
 	isCleaning := request.Command.Kind == history.CommandCopyValues && m.phase == federation.PhaseMoved
 	if isPublishing && m.InterruptStep == fault.MoveStepSyncingRoutes || isCleaning && m.InterruptStep == fault.MoveStepCleaning {
 		m.injectFault()

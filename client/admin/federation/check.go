@@ -11,74 +11,74 @@ import (
 	"lockstep/internal/prose"
 )
 
-// check returns an error if the move would fail or would change clients' permissions. It does not
+// checkPreconditions returns an error if the move would fail or would change clients' permissions. It does not
 // modify either cluster.
-func (m *move) check(ctx context.Context) error {
-	entry, _ := m.operator.known.Find(m.TargetCluster)
+func (m *moveRunner) checkPreconditions(ctx context.Context) error {
+	entry, _ := m.operator.knownClusters.Find(m.TargetCluster)
 	switch {
 	case entry.State() != routes.StateActive:
-		return reject("cluster %s is %v and cannot accept ranges: choose another cluster", m.TargetCluster, entry.State())
+		return newRouteConflictError("cluster %s is %v and cannot accept ranges: choose another cluster", m.TargetCluster, entry.State())
 	case m.Range.SlotCount != 0 && !m.source.table.Routes.IsSpread(m.Range.Prefix):
-		return reject("%s has no slots: first run `lockstep routes spread %s`", m.Range.Prefix, prose.SafeShellArg(m.Range.Prefix, "NAMESPACE"))
+		return newRouteConflictError("%s has no slots: first run `lockstep routes spread %s`", m.Range.Prefix, prose.SafeShellArg(m.Range.Prefix, "NAMESPACE"))
 	}
-	source, err := m.inspect(ctx, m.source)
+	source, err := m.readSideState(ctx, m.source)
 	if err != nil {
 		return err
 	}
-	target, err := m.inspect(ctx, m.target)
+	target, err := m.readSideState(ctx, m.target)
 	if err != nil {
 		return err
 	}
-	const differ = "clusters %s and %s have different %s: " + compareAndCopy
+	const differ = "clusters %s and %s have different %s: " + settingsMismatchAdvice
 	switch {
 	case !reflect.DeepEqual(source.access.ACL, target.access.ACL):
-		return reject(differ, m.SourceCluster, m.TargetCluster, "permissions or quotas")
+		return newRouteConflictError(differ, m.SourceCluster, m.TargetCluster, "permissions or quotas")
 	case !reflect.DeepEqual(source.access.Passwords, target.access.Passwords):
-		return reject(differ, m.SourceCluster, m.TargetCluster, "passwords")
+		return newRouteConflictError(differ, m.SourceCluster, m.TargetCluster, "passwords")
 	case !slices.EqualFunc(source.rules, target.rules, sameRules):
-		return reject(differ, m.SourceCluster, m.TargetCluster, "rules for "+m.Range.Prefix)
+		return newRouteConflictError(differ, m.SourceCluster, m.TargetCluster, "rules for "+m.Range.Prefix)
 	case source.Values > target.Values+target.FreeLocks || source.ValueBytes > target.ValueBytes+target.FreeValueBytes:
-		return reject("%v has %d values (%d bytes), but cluster %s has capacity for %d (%d bytes): choose another cluster or a smaller range",
+		return newRouteConflictError("%v has %d values (%d bytes), but cluster %s has capacity for %d (%d bytes): choose another cluster or a smaller range",
 			m.Range, source.Values, source.ValueBytes, m.TargetCluster, target.Values+target.FreeLocks, target.ValueBytes+target.FreeValueBytes)
 	case source.Limiters > target.Limiters+target.FreeLimiters || source.Runs > target.Runs+target.FreeRuns:
-		return reject("%v has %d rate limiters and %d run records, but cluster %s can only hold %d and %d: try another cluster or fewer slots",
+		return newRouteConflictError("%v has %d rate limiters and %d run records, but cluster %s can only hold %d and %d: try another cluster or fewer slots",
 			m.Range, source.Limiters, source.Runs, m.TargetCluster, target.Limiters+target.FreeLimiters, target.Runs+target.FreeRuns)
 	}
 	m.State = source.RangeState
-	m.opts.report(m.Step, PhaseChecked)
+	m.opts.reportProgress(m.Step, PhaseChecked)
 	return nil
 }
 
-// side holds the range state and settings of a move's source or target.
-type side struct {
+// moveSideState holds the range state and settings of a move's source or target.
+type moveSideState struct {
 	admin.RangeState
-	settings
+	clusterSettings
 }
 
-func (m *move) inspect(ctx context.Context, c *cluster) (s side, err error) {
-	if err := c.checkNodes(ctx); err != nil {
-		return side{}, err
+func (m *moveRunner) readSideState(ctx context.Context, c *clusterConn) (s moveSideState, err error) {
+	if err := c.checkNodeFederation(ctx); err != nil {
+		return moveSideState{}, err
 	}
-	s.RangeState, err = c.admin.Range(ctx, m.Range)
+	s.RangeState, err = c.admin.RangeState(ctx, m.Range)
 	if err != nil {
-		return side{}, c.wrap(err)
+		return moveSideState{}, c.wrapError(err)
 	}
-	s.settings, err = readSettings(ctx, c.client)
+	s.clusterSettings, err = readSettings(ctx, c.client)
 	s.rules = slices.DeleteFunc(s.rules, func(r client.Rules) bool {
 		return r.Path != routes.Root && r.Path != m.Range.Prefix && !m.source.table.Routes.RangeContains(m.Range, r.Path)
 	})
-	return s, c.wrap(err)
+	return s, c.wrapError(err)
 }
 
-// checkNodes verifies that every reachable node has the federation setting. Without it, a cluster that
+// checkNodeFederation verifies that every reachable node has the federation setting. Without it, a cluster that
 // lost its data would serve all paths.
-func (c *cluster) checkNodes(ctx context.Context) error {
+func (c *clusterConn) checkNodeFederation(ctx context.Context) error {
 	state, err := c.admin.Cluster(ctx)
 	for _, n := range state.Nodes {
 		if n.Status != nil && n.Status.Federation != c.table.Federation {
-			return reject("node %s in cluster %s is missing the setting federation: %s, which prevents a split brain after data loss: "+
+			return newRouteConflictError("node %s in cluster %s is missing the setting federation: %s, which prevents a split brain after data loss: "+
 				"set it on all nodes and restart them one at a time", n.Node, c.name, c.table.Federation)
 		}
 	}
-	return c.wrap(err)
+	return c.wrapError(err)
 }

@@ -10,24 +10,24 @@ import (
 	"lockstep/client/admin"
 )
 
-// clean deletes a cluster's data in a range that another cluster owns, such as values left by a move
+// deleteForeignData deletes a cluster's data in a range that another cluster owns, such as values left by a move
 // or locks restored from a backup.
-func (o *Operator) clean(ctx context.Context, c *cluster, r routes.Route) error {
+func (o *Operator) deleteForeignData(ctx context.Context, c *clusterConn, r routes.Route) error {
 	state, err := c.breakForeignLocks(ctx, r.Range)
-	if err != nil || state.Served || state.Records() == 0 {
+	if err != nil || state.Served || state.RecordCount() == 0 {
 		return err
 	}
-	if err := o.exchange(ctx, c.name, r.Cluster); err != nil {
+	if err := o.syncRoutes(ctx, c.name, r.Cluster); err != nil {
 		return err
 	}
-	owner := o.clusters[r.Cluster]
+	owner := o.connsByName[r.Cluster]
 	// The routes must match, or the range could cover different paths on each cluster.
-	if !owner.table.ServesRange(r.Range) || owner.drain.TargetCluster == c.name || !slices.Equal(owner.table.Routes, c.table.Routes) {
+	if !owner.table.ServesRange(r.Range) || owner.activeDrain.TargetCluster == c.name || !slices.Equal(owner.table.Routes, c.table.Routes) {
 		return nil // another move is in progress
 	}
 	// Use the owner's token counter to fence the deletes. Any later move uses a higher value, so a
 	// delayed delete cannot remove the data copied by that move.
-	err = c.deleteValues(ctx, r.Range, owner.table.LastToken, func(admin.RecordKey) bool { return true }, func() error { return nil })
+	err = c.deleteRecords(ctx, r.Range, owner.table.LastToken, func(admin.RecordKey) bool { return true }, func() error { return nil })
 	if errors.Is(err, client.ReasonRouteConflict) {
 		return nil // a newer move will replace the values
 	}
@@ -36,18 +36,18 @@ func (o *Operator) clean(ctx context.Context, c *cluster, r routes.Route) error 
 
 // breakForeignLocks breaks all grants in a range that the cluster does not serve, and returns the resulting
 // state. These grants were restored from a backup and had already ended before the range moved.
-func (c *cluster) breakForeignLocks(ctx context.Context, r routes.Range) (admin.RangeState, error) {
+func (c *clusterConn) breakForeignLocks(ctx context.Context, r routes.Range) (admin.RangeState, error) {
 	for {
-		state, err := c.admin.Range(ctx, r)
+		state, err := c.admin.RangeState(ctx, r)
 		if err != nil || state.Served {
-			return state, c.wrap(err)
+			return state, c.wrapError(err)
 		}
 		broken := 0
 		for _, l := range state.Locks {
 			for _, g := range l.Holders {
 				err := c.admin.Break(ctx, l.Path, g.Token, admin.RevokeReason("the lock was restored from a backup, and its path has since moved"))
 				if err != nil && !errors.Is(err, client.ErrLost) && !errors.Is(err, client.ReasonMoved) {
-					return state, c.wrap(err)
+					return state, c.wrapError(err)
 				}
 				broken++
 			}
@@ -58,13 +58,13 @@ func (c *cluster) breakForeignLocks(ctx context.Context, r routes.Range) (admin.
 	}
 }
 
-// eachPage calls visit for each page of records in a range. It calls visit at least once.
-func (c *cluster) eachPage(ctx context.Context, r routes.Range, visit func(admin.RangeState) error) error {
+// forEachRecordPage calls visit for each page of records in a range. It calls visit at least once.
+func (c *clusterConn) forEachRecordPage(ctx context.Context, r routes.Range, visit func(admin.RangeState) error) error {
 	var after admin.RecordKey
 	for {
 		state, err := c.admin.RangeValues(ctx, r, after)
 		if err != nil {
-			return c.wrap(err)
+			return c.wrapError(err)
 		}
 		if err := visit(state); err != nil || !state.More || len(state.Page) == 0 {
 			return err
@@ -73,46 +73,46 @@ func (c *cluster) eachPage(ctx context.Context, r routes.Range, visit func(admin
 	}
 }
 
-// copyRange replaces the cluster's records in a range with the records from source. It calls
-// beforePage before copying each page, and calls the between function between pages.
-func (c *cluster) copyRange(
-	ctx context.Context, source *cluster, r routes.Range, number uint64, beforePage func(admin.RangeState) error, between func() error,
+// copyRange replaces the cluster's records in a range with the records from source. It calls beforePage
+// before copying each page, and afterPage between pages.
+func (c *clusterConn) copyRange(
+	ctx context.Context, source *clusterConn, r routes.Range, number uint64, beforePage func(admin.RangeState) error, afterPage func() error,
 ) error {
 	copied := map[admin.RecordKey]bool{}
 	// Send empty pages too. The target keeps accepting delayed writes from earlier moves until it has
 	// received a write from this move.
-	err := source.eachPage(ctx, r, func(state admin.RangeState) error {
+	err := source.forEachRecordPage(ctx, r, func(state admin.RangeState) error {
 		if err := beforePage(state); err != nil {
 			return err
 		}
 		if err := c.admin.CopyValues(ctx, r, number, state.Page); err != nil {
-			return c.wrap(err)
+			return c.wrapError(err)
 		}
 		for _, v := range state.Page {
 			copied[v.Key] = true
 		}
-		return between()
+		return afterPage()
 	})
 	if err != nil {
 		return err
 	}
-	return c.deleteValues(ctx, r, number, func(key admin.RecordKey) bool { return !copied[key] }, between)
+	return c.deleteRecords(ctx, r, number, func(key admin.RecordKey) bool { return !copied[key] }, afterPage)
 }
 
-// deleteValues deletes the records in a range that match unwanted. The between callback runs once per page.
-func (c *cluster) deleteValues(
-	ctx context.Context, r routes.Range, number uint64, unwanted func(admin.RecordKey) bool, between func() error,
+// deleteRecords deletes the records in a range that match shouldDelete. It calls onPage once per page.
+func (c *clusterConn) deleteRecords(
+	ctx context.Context, r routes.Range, number uint64, shouldDelete func(admin.RecordKey) bool, onPage func() error,
 ) error {
-	return c.eachPage(ctx, r, func(state admin.RangeState) error {
+	return c.forEachRecordPage(ctx, r, func(state admin.RangeState) error {
 		var deletions []admin.CopiedValue
 		for _, v := range state.Page {
-			if unwanted(v.Key) {
+			if shouldDelete(v.Key) {
 				deletions = append(deletions, admin.CopiedValue{Key: v.Key})
 			}
 		}
-		if err := between(); err != nil || len(deletions) == 0 {
+		if err := onPage(); err != nil || len(deletions) == 0 {
 			return err
 		}
-		return c.wrap(c.admin.CopyValues(ctx, r, number, deletions))
+		return c.wrapError(c.admin.CopyValues(ctx, r, number, deletions))
 	})
 }

@@ -14,38 +14,37 @@ import (
 // Init creates a federation with the standalone home cluster as its first member. The cluster keeps all paths,
 // and clients are unaffected. If it is already an active member of that federation, Init is equivalent to Sync.
 func (o *Operator) Init(ctx context.Context, federation string) error {
-	c, err := o.connect(o.home.Name())
+	c, err := o.getOrDialCluster(o.homeCluster.Name())
 	if err != nil {
 		return err
 	}
 	table, _, err := c.admin.Routes(ctx)
 	switch {
 	case err != nil:
-		return c.wrap(err)
+		return c.wrapError(err)
 	case table == nil:
-		if err := o.checkUnused(ctx, federation); err != nil {
+		if err := o.checkFederationNameUnused(ctx, federation); err != nil {
 			return err
 		}
 		if err := c.admin.InitRoutes(ctx, federation); err != nil {
-			return c.wrap(err)
+			return c.wrapError(err)
 		}
 	case table.Federation != federation:
-		return reject("cluster %s already belongs to federation %s", c.name, table.Federation)
+		return newRouteConflictError("cluster %s already belongs to federation %s", c.name, table.Federation)
 	case !table.Active:
-		return reject("cluster %s is inactive, and init only works on a standalone cluster: see `lockstep routes activate --help`", c.name)
+		return newRouteConflictError("cluster %s is inactive, and init only works on a standalone cluster: see `lockstep routes activate --help`", c.name)
 	}
 	return o.Sync(ctx, SyncOptions{})
 }
 
-// checkUnused returns an error if a configured cluster has already used the federation name.
-func (o *Operator) checkUnused(ctx context.Context, federation string) error {
-	v := o.newSurvey()
-	v.extend(ctx)
-	for _, n := range v.nodes {
-		if n.federation == federation && n.table != nil && len(n.table.Routes) > 0 {
-			return reject("federation %s already exists on cluster %s: choose another name. "+
+func (o *Operator) checkFederationNameUnused(ctx context.Context, federation string) error {
+	prober := o.newAddressProber()
+	prober.probeClusters(ctx)
+	for _, n := range prober.results {
+		if n.federationName == federation && n.table != nil && len(n.table.Routes) > 0 {
+			return newRouteConflictError("federation %s already exists on cluster %s: choose another name. "+
 				"If %s is a member that lost its routes, restart its nodes with the setting federation: %[1]s",
-				federation, n.name, o.home.Name())
+				federation, n.clusterName, o.homeCluster.Name())
 		}
 	}
 	return nil
@@ -55,14 +54,14 @@ func (o *Operator) checkUnused(ctx context.Context, federation string) error {
 // in use, and all other clusters must be active. The new cluster owns no paths until ranges are moved to it. If
 // it is already an active member, Add only completes any interrupted call and updates its addresses.
 func (o *Operator) Add(ctx context.Context, addresses []string, opts SyncOptions) (string, error) {
-	o.reset()
-	defer o.reset()
-	if err := o.begin(ctx); err != nil {
+	o.resetConns()
+	defer o.resetConns()
+	if err := o.loadFederation(ctx); err != nil {
 		return "", err
 	}
 	c, err := o.dialAddresses(ctx, addresses...)
 	if standalone, found := errors.AsType[*standaloneError](err); found {
-		return "", reject("cluster %s is standalone and cannot be added, because its data cannot be merged into the federation. "+
+		return "", newRouteConflictError("cluster %s is standalone and cannot be added, because its data cannot be merged into the federation. "+
 			"Do not set the federation option on a cluster that is in use: it would stop serving. "+
 			"Add a new, empty cluster that has the option from its first start", standalone.cluster)
 	}
@@ -71,75 +70,75 @@ func (o *Operator) Add(ctx context.Context, addresses []string, opts SyncOptions
 	}
 	if c.table.IsClusterRemoved() {
 		c.disconnect()
-		return "", errRemoved(c.name)
+		return "", newRemovedError(c.name)
 	}
-	o.keep(c)
-	if _, listsHome := c.table.Clusters.Find(o.home.Name()); listsHome && c.isActive() {
-		o.learn(c) // detects a home cluster that was wiped and reinitialized
+	o.storeConn(c)
+	if _, listsHome := c.table.Clusters.Find(o.homeCluster.Name()); listsHome && c.isActive() {
+		o.mergeClusterList(c) // detects a home cluster that was wiped and reinitialized
 	}
-	s, v := o.collectStatus(ctx), o.newSurvey()
-	v.extend(ctx, o.known...)
-	if err := cmp.Or(s.failures(), v.checkUnique(c), o.checkConflicts(ctx, s, v)); err != nil {
+	s, prober := o.collectStatus(ctx), o.newAddressProber()
+	prober.probeClusters(ctx, o.knownClusters...)
+	if err := cmp.Or(s.queryErrors(), prober.checkNameUnique(c), o.checkConflicts(ctx, s, prober)); err != nil {
 		return "", err
 	}
-	_, listed := s.member(c.name)
+	_, listed := s.findMember(c.name)
 	// A new cluster's own table does not prove that it has joined, because a revoked operator can write it.
-	if listed && c.isActive() && c.name != o.home.Name() && !c.isListedBy(o.members()) {
-		return "", reject("cluster %s is active, but no other cluster lists it: if the others were restored, activate them first; "+
+	if listed && c.isActive() && c.name != o.homeCluster.Name() && !c.isListedByOthers(o.memberConns()) {
+		return "", newRouteConflictError("cluster %s is active, but no other cluster lists it: if the others were restored, activate them first; "+
 			"otherwise add an empty cluster", c.name)
 	}
 	if !listed || !c.isActive() {
-		if err := o.join(ctx, s, c, opts); err != nil {
+		if err := o.addCluster(ctx, s, c, opts); err != nil {
 			return "", err
 		}
 	}
-	return c.name, o.propagate(ctx, o.collectStatus(ctx), opts)
+	return c.name, o.syncActiveClusters(ctx, o.collectStatus(ctx), opts)
 }
 
-func (o *Operator) join(ctx context.Context, s *Status, c *cluster, opts SyncOptions) error {
+func (o *Operator) addCluster(ctx context.Context, s *Status, c *clusterConn, opts SyncOptions) error {
 	if len(s.Routes) == 0 {
-		return reject("cluster %s is inactive: run `lockstep routes add` on an active cluster, or see `lockstep routes activate --help`",
-			o.home.Name())
+		return newRouteConflictError("cluster %s is inactive: run `lockstep routes add` on an active cluster, or see `lockstep routes activate --help`",
+			o.homeCluster.Name())
 	}
 	for _, m := range s.Clusters {
 		if err := c.checkMayJoin(s, m); err != nil {
 			return err
 		}
 	}
-	state, err := c.admin.Range(ctx, routes.Range{Prefix: routes.Root})
+	state, err := c.admin.RangeState(ctx, routes.Range{Prefix: routes.Root})
 	if err != nil {
-		return c.wrap(err)
+		return c.wrapError(err)
 	}
-	if len(c.table.Routes) > 0 || state.BusyLocks > 0 || state.Records() > 0 {
-		return reject("cluster %s has routes, locks, values, rate limiters or run records that would be lost: add an empty cluster", c.name)
+	if len(c.table.Routes) > 0 || state.BusyLocks > 0 || state.RecordCount() > 0 {
+		return newRouteConflictError("cluster %s has routes, locks, values, rate limiters or run records that would be lost: add an empty cluster", c.name)
 	}
-	o.known = o.known.Merge(routes.Cluster{Name: c.name})
-	if entry, _ := o.known.Find(c.name); entry.State() == routes.StateRemoved {
-		o.known = o.known.Merge(routes.Cluster{Name: c.name, StateChanges: entry.StateChanges + 1})
+	o.knownClusters = o.knownClusters.Merge(routes.Cluster{Name: c.name})
+	if entry, _ := o.knownClusters.Find(c.name); entry.State() == routes.StateRemoved {
+		o.knownClusters = o.knownClusters.Merge(routes.Cluster{Name: c.name, StateChanges: entry.StateChanges + 1})
 	}
-	return o.admit(ctx, c, ActivateOptions{Copied: opts.Copied})
+	return o.activateCluster(ctx, c, ActivateOptions{OnSettingsCopied: opts.OnSettingsCopied})
 }
 
 // checkMayJoin returns an error if c conflicts with the existing member m. After an interrupted Add, m
 // may be c itself.
-func (c *cluster) checkMayJoin(s *Status, m Member) error {
+func (c *clusterConn) checkMayJoin(s *Status, m Member) error {
 	if m.Name == c.name {
 		if m.Epoch != c.table.OwnCluster().Epoch || len(c.table.Routes) > 0 || len(s.Routes.OwnedBy(c.name)) > 0 {
-			return reject("the federation already has a cluster named %s: to replace it, run `lockstep routes activate %s --address ADDRESS`",
+			return newRouteConflictError("the federation already has a cluster named %s: to replace it, run `lockstep routes activate %s --address ADDRESS`",
 				c.name, prose.SafeShellArg(c.name, "CLUSTER"))
 		}
 		return nil
 	}
 	if !m.isActive() {
-		return errInactive(m.Name)
+		return newInactiveError(m.Name)
 	}
-	if node, shared := sharedNode(m, c); shared {
-		return reject("clusters %s and %s both have a node %s, whose certificate would be valid in both: rename one", m.Name, c.name, node)
+	if node, shared := findSharedNodeName(m, c); shared {
+		return newRouteConflictError("clusters %s and %s both have a node %s, whose certificate would be valid in both: rename one", m.Name, c.name, node)
 	}
 	return nil
 }
 
-func sharedNode(m Member, c *cluster) (node string, shared bool) {
+func findSharedNodeName(m Member, c *clusterConn) (node string, shared bool) {
 	for _, theirs := range m.Client.Members() {
 		for _, own := range c.client.Members() {
 			if own.Node == theirs.Node {
@@ -151,82 +150,82 @@ func sharedNode(m Member, c *cluster) (node string, shared bool) {
 }
 
 // Remove moves all ranges off a cluster and removes it from the federation. Slots are divided among
-// the remaining clusters. Whole namespaces move to heir, or to the first cluster by name if heir is
+// the remaining clusters. Whole namespaces move to successor, or to the first cluster by name if it is
 // empty. All clusters must be reachable.
 //
 // The cluster stops accepting ranges as soon as removal starts, even if Remove later fails. Removal is
 // permanent, and a removed cluster only redirects clients.
-func (o *Operator) Remove(ctx context.Context, name, heir string, opts MoveOptions) error {
+func (o *Operator) Remove(ctx context.Context, name, successor string, opts MoveOptions) error {
 	s, err := o.Status(ctx)
 	if err != nil {
 		return err
 	}
-	if _, err := o.connect(name); err != nil {
+	if _, err := o.getOrDialCluster(name); err != nil {
 		return err
 	}
-	heirs := slices.DeleteFunc(s.active(), func(other string) bool { return other == name })
+	successors := slices.DeleteFunc(s.activeClusterNames(), func(other string) bool { return other == name })
 	switch {
-	case len(heirs) == 0:
-		return reject("%s is the last cluster in the federation and cannot be removed", name)
-	case heir == "":
-		heir = heirs[0]
-	case !slices.Contains(heirs, heir):
-		return reject("%s cannot take over the ranges of %s: choose one of %q", heir, name, heirs)
+	case len(successors) == 0:
+		return newRouteConflictError("%s is the last cluster in the federation and cannot be removed", name)
+	case successor == "":
+		successor = successors[0]
+	case !slices.Contains(successors, successor):
+		return newRouteConflictError("%s cannot take over the ranges of %s: choose one of %q", successor, name, successors)
 	}
 	if opts.DryRun {
-		return o.moveAll(ctx, evacuation(s.Routes, name, heir, heirs), opts)
+		return o.runMoves(ctx, planEvacuation(s.Routes, name, successor, successors), opts)
 	}
-	if err := s.failures(); err != nil {
+	if err := s.queryErrors(); err != nil {
 		return err
 	}
-	if err := o.enter(ctx, name, routes.StateLeaving); err != nil {
+	if err := o.advanceClusterState(ctx, name, routes.StateLeaving); err != nil {
 		return err
 	}
 	// The cluster can no longer receive ranges, so its table lists everything we need to move.
-	if entry, _ := o.known.Find(name); entry.State() == routes.StateLeaving {
-		if err := o.moveAll(ctx, evacuation(o.clusters[name].table.Routes, name, heir, heirs), opts); err != nil {
+	if entry, _ := o.knownClusters.Find(name); entry.State() == routes.StateLeaving {
+		if err := o.runMoves(ctx, planEvacuation(o.connsByName[name].table.Routes, name, successor, successors), opts); err != nil {
 			return err
 		}
 	}
-	return o.enter(ctx, name, routes.StateRemoved)
+	return o.advanceClusterState(ctx, name, routes.StateRemoved)
 }
 
-// enter advances a cluster to state if it is in the preceding state. It syncs all tables before and
+// advanceClusterState advances a cluster to state if it is in the preceding state. It syncs all tables before and
 // after the change.
-func (o *Operator) enter(ctx context.Context, name string, state routes.ClusterState) error {
-	names := o.known.Names()
+func (o *Operator) advanceClusterState(ctx context.Context, name string, state routes.ClusterState) error {
+	names := o.knownClusters.Names()
 	if err := o.finishHandoffs(ctx, "", names...); err != nil {
 		return err
 	}
-	entry, _ := o.known.Find(name)
+	entry, _ := o.knownClusters.Find(name)
 	if entry.State() != state-1 {
 		return nil
 	}
-	var all []*cluster
+	var all []*clusterConn
 	for _, other := range names {
-		all = append(all, o.clusters[other])
-		if state == routes.StateRemoved && len(o.clusters[other].table.Routes.OwnedBy(name)) > 0 {
-			return reject("cluster %s still routes ranges to %s: try again", other, name)
+		all = append(all, o.connsByName[other])
+		if state == routes.StateRemoved && len(o.connsByName[other].table.Routes.OwnedBy(name)) > 0 {
+			return newRouteConflictError("cluster %s still routes ranges to %s: try again", other, name)
 		}
 	}
 	// This cluster may have revocations that the others have not received.
-	if err := mergeRevocations(ctx, all, nil /* copied */); err != nil {
+	if err := mergeRevocations(ctx, all, nil /* onCopied */); err != nil {
 		return err
 	}
 	entry.StateChanges++
 	// The cluster records its removal first. Otherwise an interruption could leave it able to serve,
 	// but excluded from revocations.
-	c := o.clusters[name]
-	update := admin.ClusterUpdate{Federation: o.federation, Clusters: routes.Clusters{entry}, ExpectedClusters: c.table.Clusters}
+	c := o.connsByName[name]
+	update := admin.ClusterUpdate{Federation: o.federationName, Clusters: routes.Clusters{entry}, ExpectedClusters: c.table.Clusters}
 	if err := c.admin.SetClusters(ctx, update); err != nil {
-		return c.wrap(err)
+		return c.wrapError(err)
 	}
-	o.known = o.known.Merge(entry)
-	return o.exchange(ctx, o.known.Names()...)
+	o.knownClusters = o.knownClusters.Merge(entry)
+	return o.syncRoutes(ctx, o.knownClusters.Names()...)
 }
 
-// active returns the names of the clusters that can accept ranges.
-func (s *Status) active() (names []string) {
+// activeClusterNames returns the names of the clusters that can accept ranges.
+func (s *Status) activeClusterNames() (names []string) {
 	for _, m := range s.Clusters {
 		if m.State() == routes.StateActive {
 			names = append(names, m.Name)
@@ -235,13 +234,13 @@ func (s *Status) active() (names []string) {
 	return names
 }
 
-// evacuation returns the moves needed to empty a cluster.
-func evacuation(all routes.Routes, name, heir string, heirs []string) (moves []routes.Route) {
+// planEvacuation returns the moves needed to empty a cluster.
+func planEvacuation(all routes.Routes, name, successor string, successors []string) (moves []routes.Route) {
 	for _, prefix := range routes.Routes(all.OwnedBy(name)).Prefixes() {
 		if all.IsSpread(prefix) {
-			moves = append(moves, balance(all.ForPrefix(prefix), heirs)...)
+			moves = append(moves, planBalance(all.ForPrefix(prefix), successors)...)
 		} else {
-			moves = append(moves, routes.Route{Range: routes.Range{Prefix: prefix}, Cluster: heir})
+			moves = append(moves, routes.Route{Range: routes.Range{Prefix: prefix}, Cluster: successor})
 		}
 	}
 	return moves

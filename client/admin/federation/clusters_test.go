@@ -15,27 +15,27 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-func (b *fixture) routes() routes.Routes {
+func (b *fixture) mergedRoutes() routes.Routes {
 	s, err := b.Operator.Status(b.t.Context())
 	require.NoError(b.t, err)
 	return s.Routes
 }
 
-func (b *fixture) shares() map[string]uint32 {
-	shares := map[string]uint32{}
-	for _, r := range b.routes().ForPrefix("/orders") {
-		shares[r.Cluster] += r.SlotCount
+func (b *fixture) slotCountsByCluster() map[string]uint32 {
+	counts := map[string]uint32{}
+	for _, r := range b.mergedRoutes().ForPrefix("/orders") {
+		counts[r.Cluster] += r.SlotCount
 	}
-	return shares
+	return counts
 }
 
 func TestSlotsRebalanceOnAddAndRemove(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		for i := range 12 {
-			b.set("a", fmt.Sprint("/orders/", i), fmt.Sprint(i))
+			b.setValue("a", fmt.Sprint("/orders/", i), fmt.Sprint(i))
 		}
 		var moved uint32
-		opts := federation.MoveOptions{DryRun: true, Progress: func(s federation.Step) {
+		opts := federation.MoveOptions{DryRun: true, OnProgress: func(s federation.Step) {
 			require.LessOrEqual(t, s.Range.SlotCount, uint32(16))
 			if s.Phase == federation.PhaseChecked {
 				moved += s.Range.SlotCount
@@ -44,15 +44,15 @@ func TestSlotsRebalanceOnAddAndRemove(t *testing.T) {
 		require.NoError(t, b.Operator.Spread(t.Context(), "/orders"))
 		require.NoError(t, b.Operator.Balance(t.Context(), "", opts))
 		require.EqualValues(t, 170, moved)
-		require.Equal(t, map[string]uint32{"a": 256}, b.shares())
+		require.Equal(t, map[string]uint32{"a": 256}, b.slotCountsByCluster())
 
 		opts.DryRun = false
 		require.NoError(t, b.Operator.Balance(t.Context(), "", opts))
-		require.Equal(t, map[string]uint32{"a": 86, "b": 85, "c": 85}, b.shares())
+		require.Equal(t, map[string]uint32{"a": 86, "b": 85, "c": 85}, b.slotCountsByCluster())
 		require.NoError(t, b.Operator.Remove(t.Context(), "a", "c", opts))
-		require.Equal(t, map[string]uint32{"b": 128, "c": 128}, b.shares())
-		require.Equal(t, []string{"c"}, b.owners("/users"))
-		require.ErrorContains(t, b.Operator.Move(t.Context(), orders, "a", opts), "cluster a was permanently removed")
+		require.Equal(t, map[string]uint32{"b": 128, "c": 128}, b.slotCountsByCluster())
+		require.Equal(t, []string{"c"}, b.servingClusters("/users"))
+		require.ErrorContains(t, b.Operator.Move(t.Context(), ordersRange, "a", opts), "cluster a was permanently removed")
 
 		moved = 0
 		b.Clusters["a"].RestoreFromDisk(nil)
@@ -63,7 +63,7 @@ func TestSlotsRebalanceOnAddAndRemove(t *testing.T) {
 		require.EqualValues(t, 85, moved)
 		for i := range 12 {
 			path := fmt.Sprint("/orders/", i)
-			require.Equal(t, fmt.Sprint(i), b.get(b.routes().Find(path).Cluster, path))
+			require.Equal(t, fmt.Sprint(i), b.mustReadValue(b.mergedRoutes().Find(path).Cluster, path))
 		}
 	})
 }
@@ -74,7 +74,7 @@ func TestChangedMembersAreReportedUntilSync(t *testing.T) {
 		require.False(t, leader.Problems().HasCode(health.StaleAddresses))
 		require.NoError(t, leader.AddReplica(t.Context(), "added", "added:1"))
 		require.True(t, leader.Problems().HasCode(health.StaleAddresses))
-		require.NoError(t, b.sync("a"))
+		require.NoError(t, b.syncFederation("a"))
 		require.False(t, leader.Problems().HasCode(health.StaleAddresses))
 	})
 }
@@ -91,79 +91,79 @@ func TestAddDoesNotAdviseDeactivatingAStandaloneCluster(t *testing.T) {
 }
 
 func TestNoMoveToRemovedCluster(t *testing.T) {
-	for _, phase := range phases {
+	for _, phase := range movePhases {
 		withFixture(t, func(t *testing.T, b *fixture) {
-			b.set("a", "/orders/1", "kept")
-			err := b.moveWith("b", phase, func() { require.NoError(t, b.Operator.Remove(t.Context(), "b", "", federation.MoveOptions{})) })
+			b.setValue("a", "/orders/1", "kept")
+			err := b.moveWithHook("b", phase, func() { require.NoError(t, b.Operator.Remove(t.Context(), "b", "", federation.MoveOptions{})) })
 			require.ErrorIs(t, err, client.ReasonRouteConflict, phase)
-			require.Equal(t, "kept", b.get("a", "/orders/1"), phase)
+			require.Equal(t, "kept", b.mustReadValue("a", "/orders/1"), phase)
 		})
 	}
 }
 
-func TestRestoredClusterWaitsForAllClusters(t *testing.T) {
+func TestActivationRequiresAllClustersReachable(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.set("a", "/orders/1", "old")
-		ghost := b.hold("a", "/orders/1", client.WithPersistence())
+		b.setValue("a", "/orders/1", "old")
+		staleGrant := b.mustAcquire("a", "/orders/1", client.WithPersistence())
 		backup := b.Clusters["a"].CloneLeaderDisk()
-		require.NoError(t, ghost.Release(t.Context()))
+		require.NoError(t, staleGrant.Release(t.Context()))
 		b.Move(t, "/orders", "b")
-		b.set("b", "/orders/1", "new")
-		lost := b.hold("a", "/users/1")
+		b.setValue("b", "/orders/1", "new")
+		lost := b.mustAcquire("a", "/users/1")
 
 		b.Clusters["a"].RestoreFromDisk(backup)
 		b.Clusters["c"].Crash("c1")
 		require.ErrorContains(t, b.activate("a", "a"), "if it is permanently lost, restore it or start an empty cluster named c")
 		b.Clusters["c"].StartNode("c1")
-		require.Empty(t, b.owners("/users/1"))
-		require.Equal(t, []string{"b"}, b.owners("/orders/1"))
+		require.Empty(t, b.servingClusters("/users/1"))
+		require.Equal(t, []string{"b"}, b.servingClusters("/orders/1"))
 
 		require.NoError(t, b.activate("a", "a"))
-		require.Equal(t, []string{"b"}, b.owners("/orders/1"))
-		require.GreaterOrEqual(t, b.hold("a", "/users/1").Floor(), lost.Token())
-		require.Zero(t, b.state("a", orders).BusyLocks)
+		require.Equal(t, []string{"b"}, b.servingClusters("/orders/1"))
+		require.GreaterOrEqual(t, b.mustAcquire("a", "/users/1").Floor(), lost.Token())
+		require.Zero(t, b.rangeState("a", ordersRange).BusyLocks)
 		b.Move(t, "/orders", "a")
-		require.Equal(t, "new", b.get("a", "/orders/1"))
+		require.Equal(t, "new", b.mustReadValue("a", "/orders/1"))
 	})
 }
 
 func TestWipedClusterRecoversRanges(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.Move(t, "/orders", "b")
-		lost := b.hold("b", "/orders/1")
+		lost := b.mustAcquire("b", "/orders/1")
 		b.Clusters["b"].RestoreFromDisk(nil)
-		require.Empty(t, b.owners("/orders/1"))
-		require.Equal(t, []string{"a"}, b.owners("/users/1"))
+		require.Empty(t, b.servingClusters("/orders/1"))
+		require.Equal(t, []string{"a"}, b.servingClusters("/users/1"))
 		require.ErrorContains(t, b.activate("b", "b"), "no active cluster was found")
 		require.NoError(t, b.activate("c", "b"))
-		require.GreaterOrEqual(t, b.hold("b", "/orders/1").Floor(), lost.Token())
+		require.GreaterOrEqual(t, b.mustAcquire("b", "/orders/1").Floor(), lost.Token())
 	})
 }
 
-func TestBackupsMayOmitClusters(t *testing.T) {
+func TestActivationAfterFullRestoreRequiresClusterList(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		for _, c := range b.Clusters {
 			c.RestoreFromDisk(c.CloneLeaderDisk())
 		}
 		require.ErrorContains(t, b.activate("a", "a"), "list all clusters")
 		require.ErrorContains(t, b.activate("a", "a", "a", "b", "c", "d"), "list all clusters")
-		require.Empty(t, b.owners("/orders"))
+		require.Empty(t, b.servingClusters("/orders"))
 		require.NoError(t, b.activate("a", "a", "c", "b", "a"))
-		require.Equal(t, []string{"a"}, b.owners("/orders"))
+		require.Equal(t, []string{"a"}, b.servingClusters("/orders"))
 	})
 }
 
 func TestFirstClusterOfAnotherFederationIsNotAdded(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		d := b.StartCluster(t, "d")
-		require.NoError(t, b.NewOperator(t, "d").Activate(t.Context(), "d", federation.ActivateOptions{First: true}))
+		require.NoError(t, b.NewOperator(t, "d").Activate(t.Context(), "d", federation.ActivateOptions{NewFederation: true}))
 		_, err := b.Operator.Add(t.Context(), d.Addresses(), federation.SyncOptions{})
 		require.ErrorContains(t, err, "cluster d has routes, locks")
 	})
 }
 
 func TestReadTimeoutNamesUnconfirmedCluster(t *testing.T) {
-	withCluster(t, nodestest.Config{Nodes: 1, Latency: 20 * time.Millisecond}, func(t *testing.T, b *fixture) {
+	withFixtureConfig(t, nodestest.Config{Nodes: 1, Latency: 20 * time.Millisecond}, func(t *testing.T, b *fixture) {
 		c, _ := b.StartCluster(t, "d").Connect(t)
 		b.Clusters["d"].AwaitLeader()
 		ctx, cancel := context.WithTimeout(t.Context(), 1060*time.Millisecond) // during the second attempt

@@ -16,11 +16,11 @@ import (
 // each problem found. It probes all current and former addresses, as well as the clusters in the
 // client configuration. s must be a recent Status, or empty if the home cluster is standalone.
 func (o *Operator) Conflicts(ctx context.Context, s *Status) []string {
-	if s.Federation == "" && len(clientapi.Of(o.home).ConfiguredClusters()) == 1 {
+	if s.Federation == "" && len(clientapi.Of(o.homeCluster).ConfiguredClusters()) == 1 {
 		return nil
 	}
-	v := o.quickSurvey(ctx)
-	return o.conflicts(ctx, s, v)
+	prober := o.probeKnownAddresses(ctx)
+	return o.findConflicts(ctx, s, prober)
 }
 
 // CheckConflicts returns an error if [Operator.Conflicts] finds any problems. Call it before Move,
@@ -30,52 +30,52 @@ func (o *Operator) CheckConflicts(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return o.checkConflicts(ctx, s, o.quickSurvey(ctx))
+	return o.checkConflicts(ctx, s, o.probeKnownAddresses(ctx))
 }
 
-func (o *Operator) conflicts(ctx context.Context, s *Status, v *survey) []string {
+func (o *Operator) findConflicts(ctx context.Context, s *Status, prober *addressProber) []string {
 	var all []string
 	if s.Federation == "" {
-		for _, n := range v.nodes {
-			if n.isActive() && n.name != o.home.Name() && slices.Contains(n.table.Clusters.Names(), o.home.Name()) {
-				return []string{describeStandalone(o.home.Name(), n.federation)}
+		for _, n := range prober.results {
+			if n.isActive() && n.clusterName != o.homeCluster.Name() && slices.Contains(n.table.Clusters.Names(), o.homeCluster.Name()) {
+				return []string{describeStandaloneConflict(o.homeCluster.Name(), n.federationName)}
 			}
 		}
 		return nil
 	}
-	var outsiders []*routes.Table
-	for _, n := range v.otherIncarnations(s) {
-		entry, known := o.known.Find(n.name)
-		m, listed := s.member(n.name)
+	var unlistedTables []*routes.Table
+	for _, n := range prober.findUnlistedClusters(s) {
+		entry, known := o.knownClusters.Find(n.clusterName)
+		m, listed := s.findMember(n.clusterName)
 		switch {
-		case n.standalone && listed:
-			all = append(all, describeStandalone(n.name+" at "+n.address, s.Federation))
-		case !n.isActive() || n.federation != s.Federation:
+		case n.isStandalone && listed:
+			all = append(all, describeStandaloneConflict(n.clusterName+" at "+n.address, s.Federation))
+		case !n.isActive() || n.federationName != s.Federation:
 		case !known:
-			outsiders = append(outsiders, n.table)
+			unlistedTables = append(unlistedTables, n.table)
 		case listed && m.isActive():
-			all = append(all, fmt.Sprintf("two clusters named %s are active, one of them at %s", n.name, n.address))
+			all = append(all, fmt.Sprintf("two clusters named %s are active, one of them at %s", n.clusterName, n.address))
 		case n.table.OwnCluster().Epoch < entry.Epoch:
-			all = append(all, fmt.Sprintf("cluster %s was replaced, but the old one is still active at %s", n.name, n.address))
+			all = append(all, fmt.Sprintf("cluster %s was replaced, but the old one is still active at %s", n.clusterName, n.address))
 		}
 	}
-	if suspected := s.doubleClaims(outsiders); len(suspected) > 0 {
+	if suspected := s.findRouteOverlaps(unlistedTables); len(suspected) > 0 {
 		// Check again, because a range that moved between two table reads only appears to have two owners.
-		for _, claim := range o.collectStatus(ctx).doubleClaims(outsiders) {
-			if slices.Contains(suspected, claim) {
-				all = append(all, fmt.Sprintf("clusters %s and %s both serve %v", claim.first.Cluster, claim.second.Cluster, claim.second.Range))
+		for _, overlap := range o.collectStatus(ctx).findRouteOverlaps(unlistedTables) {
+			if slices.Contains(suspected, overlap) {
+				all = append(all, fmt.Sprintf("clusters %s and %s both serve %v", overlap.first.Cluster, overlap.second.Cluster, overlap.second.Range))
 			}
 		}
 	}
 	if len(all) == 0 {
-		return s.selfActivated()
+		return s.describeSelfActivations()
 	}
 	return all
 }
 
-// selfActivated reports clusters that were activated without involving the others. This is unsafe even
+// describeSelfActivations reports clusters that were activated without involving the others. This is unsafe even
 // if no routes overlap, because they are missing their predecessors' locks and revocations.
-func (s *Status) selfActivated() (all []string) {
+func (s *Status) describeSelfActivations() (all []string) {
 	active := slices.DeleteFunc(slices.Clone(s.Clusters), func(m Member) bool { return !m.isActive() })
 	for _, m := range active {
 		for _, other := range active {
@@ -90,14 +90,14 @@ func (s *Status) selfActivated() (all []string) {
 	return all
 }
 
-func describeStandalone(cluster, federation string) string {
+func describeStandaloneConflict(cluster, federation string) string {
 	return fmt.Sprintf("cluster %s serves all paths because it lost its routes and is missing the setting federation: %s", cluster, federation)
 }
 
 // checkConflicts returns the conflicts as an error.
-func (o *Operator) checkConflicts(ctx context.Context, s *Status, v *survey) (err error) {
-	for _, conflict := range o.conflicts(ctx, s, v) {
-		err = errors.Join(err, reject(`SPLIT BRAIN: %s: see docs/troubleshoot/disaster-recovery.md`, conflict))
+func (o *Operator) checkConflicts(ctx context.Context, s *Status, prober *addressProber) (err error) {
+	for _, conflict := range o.findConflicts(ctx, s, prober) {
+		err = errors.Join(err, newRouteConflictError(`SPLIT BRAIN: %s: see docs/troubleshoot/disaster-recovery.md`, conflict))
 	}
 	return cmp.Or(err, s.checkActivationsAnnounced())
 }
@@ -114,24 +114,24 @@ func (s *Status) checkActivationsAnnounced() error {
 			}
 		}
 		if m.isActive() && announced != 0 && m.Table.OwnCluster().Epoch > announced {
-			return reject("cluster %s was activated without the other clusters, possibly with a revoked operator key: "+
+			return newRouteConflictError("cluster %s was activated without the other clusters, possibly with a revoked operator key: "+
 				"stop it, recreate it empty or from an earlier backup, and activate it again", m.Name)
 		}
 	}
 	return nil
 }
 
-// otherIncarnations finds serving clusters whose cluster IDs do not appear in s, and returns one probe
+// findUnlistedClusters finds serving clusters whose cluster IDs do not appear in s, and returns one probe
 // result for each.
-func (v *survey) otherIncarnations(s *Status) (others []probeResult) {
+func (v *addressProber) findUnlistedClusters(s *Status) (others []probeResult) {
 	seen := map[string]bool{}
 	for _, m := range s.Clusters {
 		if m.Err == nil {
 			seen[clientapi.Of(m.Client).ClusterID()] = true
 		}
 	}
-	for _, n := range v.nodes {
-		if !seen[n.clusterID] && (n.standalone || n.isActive()) {
+	for _, n := range v.results {
+		if !seen[n.clusterID] && (n.isStandalone || n.isActive()) {
 			seen[n.clusterID] = true
 			others = append(others, n)
 		}
@@ -139,11 +139,11 @@ func (v *survey) otherIncarnations(s *Status) (others []probeResult) {
 	return others
 }
 
-// doubleClaim is a pair of overlapping routes served by different clusters.
-type doubleClaim struct{ first, second routes.Route }
+// routeOverlap is a pair of overlapping routes served by different clusters.
+type routeOverlap struct{ first, second routes.Route }
 
-func (s *Status) doubleClaims(outsiders []*routes.Table) (all []doubleClaim) {
-	tables := slices.Clone(outsiders)
+func (s *Status) findRouteOverlaps(unlistedTables []*routes.Table) (all []routeOverlap) {
+	tables := slices.Clone(unlistedTables)
 	for _, m := range s.Clusters {
 		if m.isActive() {
 			tables = append(tables, m.Table)
@@ -151,21 +151,21 @@ func (s *Status) doubleClaims(outsiders []*routes.Table) (all []doubleClaim) {
 	}
 	for i, a := range tables {
 		for _, b := range tables[i+1:] {
-			all = append(all, overlaps(a, b)...)
+			all = append(all, findTableOverlaps(a, b)...)
 		}
 	}
 	return all
 }
 
-func overlaps(a, b *routes.Table) (all []doubleClaim) {
+func findTableOverlaps(a, b *routes.Table) (all []routeOverlap) {
 	for _, prefix := range slices.Concat(a.Routes, b.Routes).Prefixes() {
-		if mayHide(a, prefix) || mayHide(b, prefix) {
+		if mayHideRoutes(a, prefix) || mayHideRoutes(b, prefix) {
 			continue
 		}
 		for _, first := range a.Routes.ClipToRange(routes.Range{Prefix: prefix}) {
 			for _, second := range b.Routes.ClipToRange(first.Range) {
 				if a.OwnsRoute(first) && b.OwnsRoute(second) {
-					all = append(all, doubleClaim{first, second})
+					all = append(all, routeOverlap{first, second})
 				}
 			}
 		}
@@ -173,41 +173,41 @@ func overlaps(a, b *routes.Table) (all []doubleClaim) {
 	return all
 }
 
-// mayHide reports whether the ACL may have hidden a namespace's routes. A zero counter indicates that
+// mayHideRoutes reports whether the ACL may have hidden a namespace's routes. A zero counter indicates that
 // the table was filtered for a non-operator.
-func mayHide(t *routes.Table, namespace string) bool {
+func mayHideRoutes(t *routes.Table, namespace string) bool {
 	return t.LastToken == 0 && t.Routes.Find(namespace).Prefix != namespace
 }
 
 // deactivatePredecessors deactivates replaced clusters that have come back online. It returns an error
 // for each one, because its lock holders may still be running.
-func (o *Operator) deactivatePredecessors(ctx context.Context, s *Status, v *survey) (failed error) {
-	for _, n := range v.otherIncarnations(s) {
+func (o *Operator) deactivatePredecessors(ctx context.Context, s *Status, prober *addressProber) (joinedErr error) {
+	for _, n := range prober.findUnlistedClusters(s) {
 		// A cluster that was mistakenly activated with --first has a newer epoch but is not a replacement.
 		replaced := slices.ContainsFunc(s.Clusters, func(m Member) bool {
 			if !m.isActive() || !n.isActive() {
 				return false
 			}
-			entry, _ := m.Table.Clusters.Find(n.name)
+			entry, _ := m.Table.Clusters.Find(n.clusterName)
 			return entry.Epoch > n.table.OwnCluster().Epoch && slices.Contains(entry.AllAddresses(), n.address)
 		})
 		if replaced {
-			failed = errors.Join(failed, o.deactivate(ctx, n))
+			joinedErr = errors.Join(joinedErr, o.deactivatePredecessor(ctx, n))
 		}
 	}
-	return failed
+	return joinedErr
 }
 
-func (o *Operator) deactivate(ctx context.Context, n probeResult) error {
+func (o *Operator) deactivatePredecessor(ctx context.Context, n probeResult) error {
 	c, err := o.dialAddresses(ctx, n.address)
 	if err != nil {
 		return err
 	}
 	defer c.disconnect()
-	successor, _ := o.known.Find(n.name)
-	if err := c.admin.SetClusters(ctx, admin.ClusterUpdate{Federation: o.federation, Clusters: routes.Clusters{successor}}); err != nil {
-		return c.wrap(err)
+	successor, _ := o.knownClusters.Find(n.clusterName)
+	if err := c.admin.SetClusters(ctx, admin.ClusterUpdate{Federation: o.federationName, Clusters: routes.Clusters{successor}}); err != nil {
+		return c.wrapError(err)
 	}
-	return reject("the replaced cluster %s at %s was still granting locks, and is now inactive: stop its nodes and its lock holders",
-		n.name, n.address)
+	return newRouteConflictError("the replaced cluster %s at %s was still granting locks, and is now inactive: stop its nodes and its lock holders",
+		n.clusterName, n.address)
 }

@@ -27,36 +27,36 @@ type standaloneError struct{ cluster, federation string }
 func (e *standaloneError) Error() string { return e.Unwrap().Error() }
 
 func (e *standaloneError) Unwrap() error {
-	return reject("cluster %s has no routes and is serving every path: check the address. If it is a member that lost its routes, "+
+	return newRouteConflictError("cluster %s has no routes and is serving every path: check the address. If it is a member that lost its routes, "+
 		"restart its nodes with the setting federation: %s, which takes it out of service until it is activated", e.cluster, e.federation)
 }
 
-// BusyError is returned when a range could not be moved because its locks were still in use. The
+// RangeBusyError is returned when a range could not be moved because its locks were still in use. The
 // source cluster resumes serving the range.
-type BusyError struct{ Step }
+type RangeBusyError struct{ Step }
 
-func (e *BusyError) Error() string {
+func (e *RangeBusyError) Error() string {
 	first := e.State.Locks[0]
 	subject, remedy := first.Path+" is", "try again later, allow a longer pause, or let the move revoke the locks"
 	if e.State.BusyLocks > 1 {
 		subject = fmt.Sprintf("%s and %d more are", first.Path, e.State.BusyLocks-1)
 	}
-	if path, found := needsManualRelease(e.State.Locks); found {
+	if path, found := findNonExpiringLock(e.State.Locks); found {
 		remedy = "the lock " + path + " never expires, so release it first"
 	}
 	return fmt.Sprintf("%v was not moved from cluster %s because %s in use: %s", e.Range, e.SourceCluster, subject, remedy)
 }
 
 // Unwrap returns [client.ErrHeld].
-func (*BusyError) Unwrap() error { return client.ErrHeld }
+func (*RangeBusyError) Unwrap() error { return client.ErrHeld }
 
-// lasts reports whether a grant remains held indefinitely if its holder dies.
-func lasts(g client.GrantInfo) bool { return (g.Persistent || g.IsLease) && g.ExpiresAt == 0 }
+// neverExpires reports whether a grant remains held indefinitely if its holder dies.
+func neverExpires(g client.GrantInfo) bool { return (g.Persistent || g.IsLease) && g.ExpiresAt == 0 }
 
-func needsManualRelease(locks []client.LockInfo) (path string, found bool) {
+func findNonExpiringLock(locks []client.LockInfo) (path string, found bool) {
 	for _, l := range locks {
 		for _, g := range l.Holders {
-			if lasts(g) {
+			if neverExpires(g) {
 				return l.Path, true
 			}
 		}
@@ -64,6 +64,6 @@ func needsManualRelease(locks []client.LockInfo) (path string, found bool) {
 	return "", false
 }
 
-func reject(format string, args ...any) error {
+func newRouteConflictError(format string, args ...any) error {
 	return &client.Error{Err: client.ErrInvalid, Reason: client.ReasonRouteConflict, Detail: fmt.Sprintf(format, args...)}
 }

@@ -18,7 +18,7 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-var orders = routes.Range{Prefix: "/orders"}
+var ordersRange = routes.Range{Prefix: "/orders"}
 
 // fixture is a federation of the single-node clusters a, b and c. Its clients ignore routing so that
 // tests can observe each cluster directly.
@@ -28,14 +28,14 @@ type fixture struct {
 }
 
 func withFixture(t *testing.T, test func(t *testing.T, b *fixture)) {
-	withCluster(t, nodestest.Config{Nodes: 1}, test)
+	withFixtureConfig(t, nodestest.Config{Nodes: 1}, test)
 }
 
-func withCluster(t *testing.T, cfg nodestest.Config, test func(t *testing.T, b *fixture)) {
+func withFixtureConfig(t *testing.T, cfg nodestest.Config, test func(t *testing.T, b *fixture)) {
 	synctest.Test(t, func(t *testing.T) { test(t, &fixture{clienttest.StartFederation(t, cfg, "a", "b", "c"), t}) })
 }
 
-func (b *fixture) at(cluster string) *client.Cluster {
+func (b *fixture) dialCluster(cluster string) *client.Cluster {
 	routing, _ := b.Clusters[cluster].Connect(b.t)
 	c, disconnect, err := clientapi.Of(routing).Dial(b.Clusters[cluster].Name(), nil)
 	require.NoError(b.t, err)
@@ -43,46 +43,46 @@ func (b *fixture) at(cluster string) *client.Cluster {
 	return c
 }
 
-func (b *fixture) session(cluster string) *client.Session {
-	s, err := b.at(cluster).NewSession(b.t.Context())
+func (b *fixture) newSession(cluster string) *client.Session {
+	s, err := b.dialCluster(cluster).NewSession(b.t.Context())
 	require.NoError(b.t, err)
 	return s
 }
 
-func (b *fixture) hold(cluster, path string, opts ...client.LockOption) *client.Grant {
+func (b *fixture) mustAcquire(cluster, path string, opts ...client.LockOption) *client.Grant {
 	b.t.Helper()
-	g, err := b.session(cluster).Lock(path, append(opts, client.WithWait(0))...).Acquire(b.t.Context())
+	g, err := b.newSession(cluster).Lock(path, append(opts, client.WithWait(0))...).Acquire(b.t.Context())
 	require.NoError(b.t, err)
 	return g
 }
 
-func (b *fixture) set(cluster, path, data string) client.Version {
+func (b *fixture) setValue(cluster, path, data string) client.Version {
 	b.t.Helper()
-	version, err := b.session(cluster).SetValue(b.t.Context(), path, []byte(data))
+	version, err := b.newSession(cluster).SetValue(b.t.Context(), path, []byte(data))
 	require.NoError(b.t, err)
 	return version
 }
 
-// value reads a value from one cluster, without following the routes.
-func (b *fixture) value(cluster, path string) (client.Value, error) {
-	locks, err := b.at(cluster).ListLocks(b.t.Context(), path).Collect()
+// readValue reads a value from one cluster, without following the routes.
+func (b *fixture) readValue(cluster, path string) (client.Value, error) {
+	locks, err := b.dialCluster(cluster).ListLocks(b.t.Context(), path).Collect()
 	if len(locks) == 0 || locks[0].Path != path || locks[0].Value == nil {
 		return client.Value{}, err
 	}
 	return *locks[0].Value, nil
 }
 
-func (b *fixture) get(cluster, path string) string {
+func (b *fixture) mustReadValue(cluster, path string) string {
 	b.t.Helper()
-	v, err := b.value(cluster, path)
+	v, err := b.readValue(cluster, path)
 	require.NoError(b.t, err)
 	return string(v.Data)
 }
 
-// owners returns the clusters that serve a path.
-func (b *fixture) owners(path string) (names []string) {
+// servingClusters returns the clusters that serve a path.
+func (b *fixture) servingClusters(path string) (names []string) {
 	for _, name := range []string{"a", "b", "c"} {
-		_, err := b.value(name, path)
+		_, err := b.readValue(name, path)
 		if !errors.Is(err, client.ReasonMoved) && !errors.Is(err, client.ReasonMoving) {
 			require.NoError(b.t, err)
 			names = append(names, name)
@@ -91,36 +91,36 @@ func (b *fixture) owners(path string) (names []string) {
 	return names
 }
 
-func (b *fixture) state(cluster string, r routes.Range) admin.RangeState {
-	state, err := admin.New(b.at(cluster)).Range(b.t.Context(), r)
+func (b *fixture) rangeState(cluster string, r routes.Range) admin.RangeState {
+	state, err := admin.New(b.dialCluster(cluster)).RangeState(b.t.Context(), r)
 	require.NoError(b.t, err)
 	return state
 }
 
 func (b *fixture) sleep(d time.Duration) { <-b.Clusters["a"].Clocks().Mono.After(d) }
 
-// moveWith moves /orders using a new Operator. It calls meanwhile the first time the move reaches the
+// moveWithHook moves /orders using a new Operator. It calls hook the first time the move reaches the
 // given phase.
-func (b *fixture) moveWith(to string, phase federation.Phase, meanwhile func()) error {
-	return b.NewOperator(b.t, "a").Move(b.t.Context(), orders, to, federation.MoveOptions{Progress: func(s federation.Step) {
+func (b *fixture) moveWithHook(to string, phase federation.Phase, hook func()) error {
+	return b.NewOperator(b.t, "a").Move(b.t.Context(), ordersRange, to, federation.MoveOptions{OnProgress: func(s federation.Step) {
 		if s.Phase == phase {
 			phase = ""
-			meanwhile()
+			hook()
 		}
 	}})
 }
 
-// moveAndDie starts moving /orders and abandons the move at the given phase.
-func (b *fixture) moveAndDie(to string, phase federation.Phase) {
+// abandonMoveAt starts moving /orders and abandons the move at the given phase.
+func (b *fixture) abandonMoveAt(to string, phase federation.Phase) {
 	dead := make(chan struct{})
 	go func() {
 		defer close(dead)
-		b.t.Errorf("the mover has survived: %v", b.moveWith(to, phase, runtime.Goexit))
+		b.t.Errorf("the mover has survived: %v", b.moveWithHook(to, phase, runtime.Goexit))
 	}()
 	<-dead
 }
 
-func (b *fixture) sync(home string) error {
+func (b *fixture) syncFederation(home string) error {
 	return b.NewOperator(b.t, home).Sync(b.t.Context(), federation.SyncOptions{})
 }
 

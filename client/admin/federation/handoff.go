@@ -27,7 +27,7 @@ func (e *LostCopyError) Error() string {
 // Unwrap returns [client.ErrInvalid].
 func (*LostCopyError) Unwrap() error { return client.ErrInvalid }
 
-func isLostCopy(err error) bool {
+func isLostCopyError(err error) bool {
 	_, lost := errors.AsType[*LostCopyError](err)
 	return lost
 }
@@ -35,18 +35,18 @@ func isLostCopy(err error) bool {
 // finishHandoffs syncs routes between the named active clusters and has each one accept the ranges
 // being handed off to it. If prefix is set, handoffs for other prefixes are skipped.
 func (o *Operator) finishHandoffs(ctx context.Context, prefix string, names ...string) error {
-	if err := o.exchange(ctx, names...); err != nil {
+	if err := o.syncRoutes(ctx, names...); err != nil {
 		return err
 	}
 	var results []error
 	for _, name := range names {
-		table := o.clusters[name].table
+		table := o.connsByName[name].table
 		for _, r := range table.Routes {
 			if !table.IsMoveTarget(r) || prefix != "" && r.Prefix != table.Routes.Find(prefix).Prefix {
 				continue
 			}
 			err := o.finishHandoff(ctx, r, false /* allowLoss */)
-			if source := o.clusters[r.SourceCluster]; prefix == "" && source != nil && source.table != nil && !source.isActive() {
+			if source := o.connsByName[r.SourceCluster]; prefix == "" && source != nil && source.table != nil && !source.isActive() {
 				err = nil // activating the source will complete the handoff
 			}
 			results = append(results, err)
@@ -55,22 +55,22 @@ func (o *Operator) finishHandoffs(ctx context.Context, prefix string, names ...s
 	if len(results) == 0 {
 		return nil
 	}
-	return errors.Join(append(results, o.exchange(ctx, names...))...)
+	return errors.Join(append(results, o.syncRoutes(ctx, names...))...)
 }
 
 // finishHandoff has the target accept a pending route, unless a concurrent move does so first.
 func (o *Operator) finishHandoff(ctx context.Context, r routes.Route, allowLoss bool) (err error) {
-	for range maxRounds {
-		err = o.accept(ctx, r, allowLoss)
-		lost := isLostCopy(err)
+	for range maxRetryRounds {
+		err = o.acceptRange(ctx, r, allowLoss)
+		lost := isLostCopyError(err)
 		if !lost && !errors.Is(err, client.ReasonRouteConflict) {
 			return err
 		}
 		// A concurrent move may also be copying, or may have finished and deleted the source's copy.
-		if _, err := o.read(ctx, r.Cluster); err != nil {
+		if _, err := o.fetchTables(ctx, r.Cluster); err != nil {
 			return err
 		}
-		switch table := o.clusters[r.Cluster].table; {
+		switch table := o.connsByName[r.Cluster].table; {
 		case table.Active && !slices.Contains(table.Routes, r):
 			return nil
 		case lost || !table.Active:
@@ -80,52 +80,52 @@ func (o *Operator) finishHandoff(ctx context.Context, r routes.Route, allowLoss 
 	return err
 }
 
-// accept repairs the target's copy if necessary, and sends AcceptRange.
-func (o *Operator) accept(ctx context.Context, r routes.Route, allowLoss bool) error {
-	target := o.clusters[r.Cluster]
+// acceptRange repairs the target's copy if necessary, and sends AcceptRange.
+func (o *Operator) acceptRange(ctx context.Context, r routes.Route, allowLoss bool) error {
+	target := o.connsByName[r.Cluster]
 	state, err := target.breakForeignLocks(ctx, r.Range)
 	if err != nil {
 		return err
 	}
 	// The digest excludes rate limiters, so a restored target may be missing them even if it matches.
 	if intact := state.Digest == r.Digest; !intact || target.table.OwnCluster().Epoch > r.Version {
-		if err := o.recopy(ctx, r, intact, allowLoss); err != nil {
+		if err := o.recopyRange(ctx, r, intact, allowLoss); err != nil {
 			return err
 		}
-		state, err = target.admin.Range(ctx, r.Range)
+		state, err = target.admin.RangeState(ctx, r.Range)
 		if err != nil {
-			return target.wrap(err)
+			return target.wrapError(err)
 		}
 	}
-	return target.wrap(target.admin.AcceptRange(ctx, r, state, allowLoss))
+	return target.wrapError(target.admin.AcceptRange(ctx, r, state, allowLoss))
 }
 
-// recopy copies a pending range again, if the source has a better copy than the target.
-func (o *Operator) recopy(ctx context.Context, r routes.Route, targetIntact, allowLoss bool) error {
-	kept, err := o.sourceCopy(ctx, r)
+// recopyRange copies a pending range again, if the source has a better copy than the target.
+func (o *Operator) recopyRange(ctx context.Context, r routes.Route, targetIntact, allowLoss bool) error {
+	sourceState, err := o.readSourceState(ctx, r)
 	if err != nil {
 		return err
 	}
-	switch sourceIntact := kept.Digest == r.Digest; {
-	case targetIntact && (!sourceIntact || kept.Limiters == 0):
+	switch sourceIntact := sourceState.Digest == r.Digest; {
+	case targetIntact && (!sourceIntact || sourceState.Limiters == 0):
 		return nil
 	case !sourceIntact && !allowLoss:
 		return &LostCopyError{r}
-	case !sourceIntact && kept.Records() == 0:
+	case !sourceIntact && sourceState.RecordCount() == 0:
 		return nil // a partial copy is better than none
 	}
 	anyPage := func(admin.RangeState) error { return nil } // AcceptRange checks the result
-	return o.clusters[r.Cluster].copyRange(ctx, o.clusters[r.SourceCluster], r.Range, r.Version, anyPage, func() error { return nil })
+	return o.connsByName[r.Cluster].copyRange(ctx, o.connsByName[r.SourceCluster], r.Range, r.Version, anyPage, func() error { return nil })
 }
 
-// sourceCopy summarizes the data remaining on a pending route's source.
-func (o *Operator) sourceCopy(ctx context.Context, r routes.Route) (admin.RangeState, error) {
-	if entry, _ := o.known.Find(r.SourceCluster); entry.State() == routes.StateRemoved {
+// readSourceState summarizes the data remaining on a pending route's source.
+func (o *Operator) readSourceState(ctx context.Context, r routes.Route) (admin.RangeState, error) {
+	if entry, _ := o.knownClusters.Find(r.SourceCluster); entry.State() == routes.StateRemoved {
 		return admin.RangeState{Digest: ^r.Digest}, nil // a restore brought back an old handoff
 	}
 	// Sync the routes first so that the range covers the same paths on both clusters.
-	if err := o.exchange(ctx, r.Cluster, r.SourceCluster); err != nil {
+	if err := o.syncRoutes(ctx, r.Cluster, r.SourceCluster); err != nil {
 		return admin.RangeState{}, err
 	}
-	return o.clusters[r.SourceCluster].breakForeignLocks(ctx, r.Range)
+	return o.connsByName[r.SourceCluster].breakForeignLocks(ctx, r.Range)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 func TestMoveKeepsItsDataIfTheTargetLosesItsCopy(t *testing.T) {
-	for _, phase := range []federation.Phase{federation.PhaseCopied, federation.PhaseGiven} {
+	for _, phase := range []federation.Phase{federation.PhaseCopied, federation.PhaseTransferred} {
 		for _, loss := range []string{"restored", "wiped"} {
 			t.Run(string(phase)+"/"+loss, func(t *testing.T) {
 				withFixture(t, func(t *testing.T, b *fixture) {
@@ -28,26 +28,26 @@ func TestMoveKeepsItsDataIfTheTargetLosesItsCopy(t *testing.T) {
 					}
 					// The backup contains a value and a grant from when the cluster previously owned the range.
 					b.Move(t, "/orders", "b")
-					b.set("b", "/orders/2", "deleted")
-					old := b.hold("b", "/orders/1", client.WithPersistence())
+					b.setValue("b", "/orders/2", "deleted")
+					old := b.mustAcquire("b", "/orders/1", client.WithPersistence())
 					backup := b.Clusters["b"].CloneLeaderDisk()
 					if loss == "wiped" {
 						backup = nil
 					}
 					require.NoError(t, old.Release(t.Context()))
 					b.Move(t, "/orders", "a")
-					b.set("a", "/orders/1", "kept")
-					b.set("a", "/orders/2", "")
+					b.setValue("a", "/orders/1", "kept")
+					b.setValue("a", "/orders/2", "")
 					runJob()
 
-					require.Error(t, b.moveWith("b", phase, func() { b.Clusters["b"].RestoreFromDisk(backup) }))
+					require.Error(t, b.moveWithHook("b", phase, func() { b.Clusters["b"].RestoreFromDisk(backup) }))
 					b.Activate(t, "a", "b")
-					require.Equal(t, "kept", b.get("b", "/orders/1"))
-					require.Empty(t, b.get("b", "/orders/2"))
-					b.hold("b", "/orders/1")
+					require.Equal(t, "kept", b.mustReadValue("b", "/orders/1"))
+					require.Empty(t, b.mustReadValue("b", "/orders/2"))
+					b.mustAcquire("b", "/orders/1")
 					runJob()
 					require.Equal(t, 1, runs)
-					require.Zero(t, b.state("a", orders).Records())
+					require.Zero(t, b.rangeState("a", ordersRange).RecordCount())
 				})
 			})
 		}
@@ -60,50 +60,50 @@ func TestRestoredTargetGetsRateLimitersAlthoughTheDigestMatches(t *testing.T) {
 		_, err := ratelimit.New(c, "/orders/api", 1, time.Hour).Allow(t.Context(), 1)
 		require.NoError(t, err)
 		backup := b.Clusters["b"].CloneLeaderDisk()
-		b.moveAndDie("b", federation.PhaseGiven)
+		b.abandonMoveAt("b", federation.PhaseTransferred)
 		b.Clusters["b"].RestoreFromDisk(backup)
 		b.Activate(t, "a", "b")
-		require.EqualValues(t, 1, b.state("b", orders).Limiters)
+		require.EqualValues(t, 1, b.rangeState("b", ordersRange).Limiters)
 	})
 }
 
-// leavePending starts moving /orders from a to b, and stops once every cluster has the pending route.
-func (b *fixture) leavePending() {
-	b.moveAndDie("b", federation.PhaseGiven)
-	table, _, err := admin.New(b.at("a")).Routes(b.t.Context())
+// leaveHandoffPending starts moving /orders from a to b, and stops once every cluster has the pending route.
+func (b *fixture) leaveHandoffPending() {
+	b.abandonMoveAt("b", federation.PhaseTransferred)
+	table, _, err := admin.New(b.dialCluster("a")).Routes(b.t.Context())
 	require.NoError(b.t, err)
 	for _, name := range []string{"b", "c"} {
-		require.NoError(b.t, admin.New(b.at(name)).SetRoutes(b.t.Context(), table))
+		require.NoError(b.t, admin.New(b.dialCluster(name)).SetRoutes(b.t.Context(), table))
 	}
 }
 
 func TestRawRequestsCannotSkipTheDigestCheck(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		ctx, source, target := t.Context(), admin.New(b.at("a")), admin.New(b.at("b"))
-		b.set("a", "/orders/1", "kept")
-		b.leavePending()
-		require.Empty(t, b.owners("/orders/1"))
-		route, intact := b.routes().Find("/orders"), b.state("b", orders)
+		ctx, source, target := t.Context(), admin.New(b.dialCluster("a")), admin.New(b.dialCluster("b"))
+		b.setValue("a", "/orders/1", "kept")
+		b.leaveHandoffPending()
+		require.Empty(t, b.servingClusters("/orders/1"))
+		route, intact := b.mergedRoutes().Find("/orders"), b.rangeState("b", ordersRange)
 
 		deletion := []admin.CopiedValue{{Key: admin.RecordKey{Path: "/orders/1"}}}
-		require.ErrorIs(t, source.CopyValues(ctx, orders, route.Version, deletion), client.ReasonRouteConflict)
-		require.ErrorIs(t, target.CopyValues(ctx, orders, route.Version+1, deletion), client.ReasonRouteConflict)
-		require.NoError(t, target.CopyValues(ctx, orders, route.Version, deletion))
+		require.ErrorIs(t, source.CopyValues(ctx, ordersRange, route.Version, deletion), client.ReasonRouteConflict)
+		require.ErrorIs(t, target.CopyValues(ctx, ordersRange, route.Version+1, deletion), client.ReasonRouteConflict)
+		require.NoError(t, target.CopyValues(ctx, ordersRange, route.Version, deletion))
 
-		damaged := b.state("b", orders)
+		damaged := b.rangeState("b", ordersRange)
 		require.ErrorContains(t, target.AcceptRange(ctx, route, damaged, false /* allowLoss */), "differs from what cluster a sent")
 		damaged.Digest = intact.Digest
 		require.ErrorContains(t, target.AcceptRange(ctx, route, damaged, false /* allowLoss */), "has changed")
 
 		b.Move(t, "/orders", "c")
-		require.Equal(t, "kept", b.get("c", "/orders/1"))
+		require.Equal(t, "kept", b.mustReadValue("c", "/orders/1"))
 	})
 }
 
 func TestListingDoesNotOmitAPendingRange(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.set("a", "/orders/1", "kept")
-		b.leavePending()
+		b.setValue("a", "/orders/1", "kept")
+		b.leaveHandoffPending()
 		c, _ := b.Clusters["a"].Connect(t)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -115,18 +115,18 @@ func TestListingDoesNotOmitAPendingRange(t *testing.T) {
 func TestRemovalFinishesAPendingHandoff(t *testing.T) {
 	for removed, owner := range map[string]string{"a": "b", "b": "c"} {
 		withFixture(t, func(t *testing.T, b *fixture) {
-			b.set("a", "/orders/1", "kept")
-			b.leavePending()
+			b.setValue("a", "/orders/1", "kept")
+			b.leaveHandoffPending()
 			require.NoError(t, b.Operator.Remove(t.Context(), removed, "c", federation.MoveOptions{}))
-			require.Equal(t, "kept", b.get(owner, "/orders/1"))
+			require.Equal(t, "kept", b.mustReadValue(owner, "/orders/1"))
 		})
 	}
 }
 
-// missingAfterActivating activates a cluster and returns the ranges reported as missing data.
-func (b *fixture) missingAfterActivating(name string) (missing []string) {
+// activateAndListMissing activates a cluster and returns the ranges reported as missing data.
+func (b *fixture) activateAndListMissing(name string) (missing []string) {
 	b.t.Helper()
-	opts := federation.ActivateOptions{OldClusterStopped: true, DataMissing: func(r routes.Route) { missing = append(missing, r.String()) }}
+	opts := federation.ActivateOptions{OldClusterStopped: true, OnDataMissing: func(r routes.Route) { missing = append(missing, r.String()) }}
 	require.NoError(b.t, b.NewOperator(b.t, "c").Activate(b.t.Context(), name, opts))
 	return missing
 }
@@ -141,8 +141,8 @@ func TestActivationListsRangesMissingFromBackup(t *testing.T) {
 		moveSlots(0)
 		b.Move(t, "/kept", "b")
 		b.Move(t, "/returned", "b")
-		b.set("a", "/orders/1", "hidden in the backup")
-		b.leavePending()
+		b.setValue("a", "/orders/1", "hidden in the backup")
+		b.leaveHandoffPending()
 		backup := b.Clusters["b"].CloneLeaderDisk()
 
 		b.Move(t, "/orders", "b")
@@ -152,10 +152,10 @@ func TestActivationListsRangesMissingFromBackup(t *testing.T) {
 		b.Move(t, "/", "b")
 		for range 2 { // the first activation renumbers all routes
 			b.Clusters["b"].RestoreFromDisk(backup)
-			require.Equal(t, []string{"/", "/orders", "/returned", "/s (slots 8-15)"}, b.missingAfterActivating("b"))
+			require.Equal(t, []string{"/", "/orders", "/returned", "/s (slots 8-15)"}, b.activateAndListMissing("b"))
 		}
 		b.Clusters["b"].RestoreFromDisk(nil)
-		require.Len(t, b.missingAfterActivating("b"), 6)
+		require.Len(t, b.activateAndListMissing("b"), 6)
 	})
 }
 
@@ -172,10 +172,10 @@ func TestHandoffAfterBothSidesWereRestored(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, func(t *testing.T, b *fixture) {
-				b.set("a", "/orders/1", "old")
+				b.setValue("a", "/orders/1", "old")
 				source, target := b.Clusters["a"].CloneLeaderDisk(), b.Clusters["b"].CloneLeaderDisk()
-				b.set("a", "/orders/1", "new")
-				b.leavePending()
+				b.setValue("a", "/orders/1", "new")
+				b.leaveHandoffPending()
 				if c.sourceIntact {
 					source = b.Clusters["a"].CloneLeaderDisk()
 				}
@@ -184,9 +184,9 @@ func TestHandoffAfterBothSidesWereRestored(t *testing.T) {
 				}
 				b.Clusters["a"].RestoreFromDisk(source)
 				b.Clusters["b"].RestoreFromDisk(target)
-				require.Empty(t, b.missingAfterActivating(c.order[0]))
-				require.Equal(t, c.missing, b.missingAfterActivating(c.order[1]))
-				require.Equal(t, c.value, b.get("b", "/orders/1"))
+				require.Empty(t, b.activateAndListMissing(c.order[0]))
+				require.Equal(t, c.missing, b.activateAndListMissing(c.order[1]))
+				require.Equal(t, c.value, b.mustReadValue("b", "/orders/1"))
 			})
 		})
 	}

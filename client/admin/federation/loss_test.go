@@ -17,28 +17,28 @@ import (
 
 func TestTokensAheadOfTheClockPreventAnEmptyReplacement(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.startElsewhere("d", "d", func(node *nodes.Config) { node.FirstToken = 8e15 })
-		require.NoError(t, b.add("d"))
+		b.startClusterAtSite("d", "d", func(node *nodes.Config) { node.FirstToken = 8e15 })
+		require.NoError(t, b.addCluster("d"))
 		b.Move(t, "/orders", "b")
 		backup := b.Clusters["b"].CloneLeaderDisk()
-		lost := b.hold("b", "/orders/1")
+		lost := b.mustAcquire("b", "/orders/1")
 
 		b.Clusters["b"].RestoreFromDisk(nil)
 		require.ErrorContains(t, b.activate("a", "b"), "--above-token")
-		require.Empty(t, b.owners("/orders/1"))
+		require.Empty(t, b.servingClusters("/orders/1"))
 		b.Clusters["b"].RestoreFromDisk(backup)
 		b.Activate(t, "a", "b")
-		require.Greater(t, b.hold("b", "/orders/1").Token(), lost.Token())
+		require.Greater(t, b.mustAcquire("b", "/orders/1").Token(), lost.Token())
 	})
 }
 
-func TestOnlyBackupPredatesTheFederation(t *testing.T) {
+func TestActivationFromPreFederationBackup(t *testing.T) {
 	for _, order := range [][]string{{"a", "b"}, {"b", "a"}} {
 		synctest.Test(t, func(t *testing.T) {
 			b, option := &fixture{clienttest.StartFederation(t, nodestest.Config{Nodes: 1}, "a"), t}, ""
-			restored := b.startElsewhere("b", "b", func(node *nodes.Config) { node.Federation = option })
-			b.set("b", "/orders/1", "kept")
-			b.configure("b", "/orders")
+			restored := b.startClusterAtSite("b", "b", func(node *nodes.Config) { node.Federation = option })
+			b.setValue("b", "/orders/1", "kept")
+			b.applyAllSettings("b", "/orders")
 			option = nodestest.DefaultClusterName
 			restored.RestoreFromDisk(restored.CloneLeaderDisk())
 			b.Clusters["a"].RestoreFromDisk(nil)
@@ -46,11 +46,11 @@ func TestOnlyBackupPredatesTheFederation(t *testing.T) {
 			opts := federation.ActivateOptions{OldClusterStopped: true, Clusters: order, Addresses: restored.Addresses()}
 			for _, name := range order {
 				require.NoError(t, b.NewOperator(t, "a").Activate(t.Context(), name, opts))
-				access, err := admin.New(b.at(name)).Access(t.Context())
+				access, err := admin.New(b.dialCluster(name)).Access(t.Context())
 				require.NoError(t, err)
 				require.NotEmpty(t, access.Rules)
 			}
-			require.Equal(t, "kept", b.get("b", "/orders/1"))
+			require.Equal(t, "kept", b.mustReadValue("b", "/orders/1"))
 		})
 	}
 }
@@ -58,10 +58,10 @@ func TestOnlyBackupPredatesTheFederation(t *testing.T) {
 func TestReinitializedFederationIsReported(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.Clusters["a"].RestoreFromDisk(nil)
-		require.NoError(t, b.NewOperator(t, "a").Activate(t.Context(), "a", federation.ActivateOptions{First: true}))
+		require.NoError(t, b.NewOperator(t, "a").Activate(t.Context(), "a", federation.ActivateOptions{NewFederation: true}))
 		const conflict = "cluster a has lost data, and was initialized or activated without cluster b"
-		require.ErrorContains(t, b.sync("b"), conflict)
-		require.ErrorContains(t, b.add("b"), conflict)
+		require.ErrorContains(t, b.syncFederation("b"), conflict)
+		require.ErrorContains(t, b.addCluster("b"), conflict)
 	})
 }
 
@@ -69,9 +69,9 @@ func TestLeavingClusterIsRestoredAndRemoved(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		remove := func() error { return b.NewOperator(t, "a").Remove(t.Context(), "b", "", federation.MoveOptions{}) }
 		b.Move(t, "/orders", "b")
-		b.set("b", "/orders/1", "kept")
+		b.setValue("b", "/orders/1", "kept")
 		before := b.Clusters["b"].CloneLeaderDisk()
-		g := b.hold("b", "/orders/2")
+		g := b.mustAcquire("b", "/orders/2")
 		require.ErrorIs(t, remove(), client.ErrHeld)
 		require.NoError(t, g.Release(t.Context()))
 		leaving := b.Clusters["b"].CloneLeaderDisk()
@@ -81,7 +81,7 @@ func TestLeavingClusterIsRestoredAndRemoved(t *testing.T) {
 		b.Clusters["b"].RestoreFromDisk(leaving)
 		b.Activate(t, "b", "b")
 		require.NoError(t, remove())
-		require.Equal(t, "kept", b.get("a", "/orders/1"))
+		require.Equal(t, "kept", b.mustReadValue("a", "/orders/1"))
 		b.Clusters["b"].RestoreFromDisk(leaving)
 		require.ErrorContains(t, b.activate("b", "b"), "was permanently removed")
 	})
@@ -89,12 +89,12 @@ func TestLeavingClusterIsRestoredAndRemoved(t *testing.T) {
 
 func TestSettingsNotCopiedAfterConcurrentRestore(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.configure("a", "/outdated")
+		b.applyAllSettings("a", "/outdated")
 		backup := b.Clusters["a"].CloneLeaderDisk()
 		restore := sync.OnceFunc(func() { b.Clusters["a"].RestoreFromDisk(backup) })
-		opts := federation.SyncOptions{From: "a", Copied: func(federation.Difference) { restore() }}
+		opts := federation.SyncOptions{SourceCluster: "a", OnSettingsCopied: func(federation.SettingsDifference) { restore() }}
 		require.Error(t, b.Operator.Sync(t.Context(), opts))
-		access, err := admin.New(b.at("c")).Access(t.Context())
+		access, err := admin.New(b.dialCluster("c")).Access(t.Context())
 		require.NoError(t, err)
 		require.Empty(t, access.Rules)
 	})

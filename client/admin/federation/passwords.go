@@ -22,14 +22,14 @@ func findPassword(in []admin.Password, id string) (p admin.Password, found bool)
 
 // copyPasswords copies passwords from source to c. If both have the same password, the stricter limits
 // apply. However, an active cluster's limits always replace limits restored from a backup.
-func (c *cluster) copyPasswords(ctx context.Context, source *cluster) error {
+func (c *clusterConn) copyPasswords(ctx context.Context, source *clusterConn) error {
 	have, err := readAccess(ctx, c.client)
 	if err != nil {
 		return err
 	}
 	wanted, err := readAccess(ctx, source.client)
 	if err != nil {
-		return source.wrap(err)
+		return source.wrapError(err)
 	}
 	for _, p := range wanted.Passwords {
 		switch own, found := findPassword(have.Passwords, p.ID); {
@@ -53,17 +53,17 @@ func (c *cluster) copyPasswords(ctx context.Context, source *cluster) error {
 // checkPasswordsKnown returns an error if c has a password that no trusted cluster has. An operator
 // must resolve this, because the password may be legitimate or may have been issued by an attacker
 // while c was missing a revocation.
-func (c *cluster) checkPasswordsKnown(ctx context.Context, trusted []*cluster) error {
+func (c *clusterConn) checkPasswordsKnown(ctx context.Context, trusted []*clusterConn) error {
 	have, err := readAccess(ctx, c.client)
 	if err != nil {
-		return c.wrap(err)
+		return c.wrapError(err)
 	}
 	var known []admin.Password
 	var names, unknown []string
 	for _, other := range trusted {
 		list, err := readAccess(ctx, other.client)
 		if err != nil {
-			return other.wrap(err)
+			return other.wrapError(err)
 		}
 		known, names = append(known, list.Passwords...), append(names, other.name)
 	}
@@ -79,6 +79,6 @@ func (c *cluster) checkPasswordsKnown(ctx context.Context, trusted []*cluster) e
 	if c.isActive() {
 		keep = "lockstep routes sync --from " + prose.SafeShellArg(c.name, "CLUSTER")
 	}
-	return reject("cluster %s has passwords that are missing in %s (%s): keep them with `%s`, or run `lockstep passwords revoke ID`",
+	return newRouteConflictError("cluster %s has passwords that are missing in %s (%s): keep them with `%s`, or run `lockstep passwords revoke ID`",
 		c.name, strings.Join(names, ", "), strings.Join(unknown, ", "), keep)
 }

@@ -12,14 +12,14 @@ import (
 	"lockstep/client/admin"
 )
 
-// compareAndCopy is the advice shown when settings differ between clusters. It does not say which
+// settingsMismatchAdvice is the advice shown when settings differ between clusters. It does not say which
 // cluster to copy from, because only the operator can tell which one is correct.
-const compareAndCopy = "compare `lockstep acl`, `passwords` and `policy` with --cluster, " +
+const settingsMismatchAdvice = "compare `lockstep acl`, `passwords` and `policy` with --cluster, " +
 	"then copy from the correct cluster with `lockstep routes sync --from CLUSTER`"
 
-// settings holds the permissions, quotas, revocations, passwords and rules. Each cluster stores them
+// clusterSettings holds the permissions, quotas, revocations, passwords and rules. Each cluster stores them
 // separately, and they must match.
-type settings struct {
+type clusterSettings struct {
 	access *admin.Access
 	rules  []client.Rules
 }
@@ -40,10 +40,10 @@ func readAccess(ctx context.Context, c *client.Cluster) (*admin.Access, error) {
 	return access, nil
 }
 
-func readSettings(ctx context.Context, c *client.Cluster) (s settings, err error) {
+func readSettings(ctx context.Context, c *client.Cluster) (s clusterSettings, err error) {
 	s.access, err = readAccess(ctx, c)
 	if err != nil {
-		return settings{}, err
+		return clusterSettings{}, err
 	}
 	s.rules, err = c.ListRules(ctx, "").Collect()
 	s.rules = slices.DeleteFunc(s.rules, func(r client.Rules) bool { return r.Path == "" })
@@ -57,95 +57,95 @@ func sameRules(a, b client.Rules) bool {
 	return a == b
 }
 
-// differences returns the names of the settings that differ.
-func (s settings) differences(other settings) (parts []string) {
-	note := func(part string, same bool) {
+// diff returns the names of the settings that differ.
+func (s clusterSettings) diff(other clusterSettings) (differing []string) {
+	compare := func(setting string, same bool) {
 		if !same {
-			parts = append(parts, part)
+			differing = append(differing, setting)
 		}
 	}
-	note("permissions", slices.Equal(s.access.Rules, other.access.Rules))
-	note("quotas", slices.Equal(s.access.Quotas, other.access.Quotas))
-	note("revocations", reflect.DeepEqual(s.access.Revoked, other.access.Revoked))
-	note("passwords", slices.EqualFunc(s.access.Passwords, other.access.Passwords, samePassword))
-	note("rules", slices.EqualFunc(s.rules, other.rules, sameRules))
-	return parts
+	compare("permissions", slices.Equal(s.access.Rules, other.access.Rules))
+	compare("quotas", slices.Equal(s.access.Quotas, other.access.Quotas))
+	compare("revocations", reflect.DeepEqual(s.access.Revoked, other.access.Revoked))
+	compare("passwords", slices.EqualFunc(s.access.Passwords, other.access.Passwords, samePassword))
+	compare("rules", slices.EqualFunc(s.rules, other.rules, sameRules))
+	return differing
 }
 
-// Difference describes a settings mismatch between two clusters.
-type Difference struct {
+// SettingsDifference describes a settings mismatch between two clusters.
+type SettingsDifference struct {
 	Cluster      string `json:"cluster"`
 	OtherCluster string `json:"other_cluster"`
 	// Settings lists the settings that differ: "permissions", "quotas", "revocations", "passwords" or "rules".
 	Settings []string `json:"settings"`
 }
 
-// Differences compares the settings of each reachable, active cluster with the first one. The error
+// SettingsDifferences compares the settings of each reachable, active cluster with the first one. The error
 // identifies any clusters whose settings could not be read.
-func (s *Status) Differences(ctx context.Context) (all []Difference, failed error) {
+func (s *Status) SettingsDifferences(ctx context.Context) (all []SettingsDifference, joinedErr error) {
 	var first string
-	var wanted settings
+	var wanted clusterSettings
 	for _, m := range s.Clusters {
 		if m.Err != nil || !m.Table.Active {
 			continue
 		}
 		have, err := readSettings(ctx, m.Client)
 		if err != nil {
-			failed = errors.Join(failed, &ClusterError{m.Name, err})
+			joinedErr = errors.Join(joinedErr, &ClusterError{m.Name, err})
 			continue
 		}
 		if first == "" {
 			first, wanted = m.Name, have
 		}
-		if parts := have.differences(wanted); len(parts) > 0 {
-			all = append(all, Difference{Cluster: m.Name, OtherCluster: first, Settings: parts})
+		if differing := have.diff(wanted); len(differing) > 0 {
+			all = append(all, SettingsDifference{Cluster: m.Name, OtherCluster: first, Settings: differing})
 		}
 	}
-	return all, failed
+	return all, joinedErr
 }
 
-// copyToAll copies the settings from opts.From to every other reachable cluster.
-func (o *Operator) copyToAll(ctx context.Context, s *Status, opts SyncOptions) error {
-	sources, err := o.read(ctx, opts.From)
+// copySettingsToAll copies the settings from opts.SourceCluster to every other reachable cluster.
+func (o *Operator) copySettingsToAll(ctx context.Context, s *Status, opts SyncOptions) error {
+	sources, err := o.fetchTables(ctx, opts.SourceCluster)
 	if err != nil {
 		return err
 	}
 	if table := sources[0].table; len(table.Routes) == 0 || !table.Active && len(s.Routes) > 0 {
-		return reject("cluster %s is new, wiped or restored, so its permissions may be out of date: copy from another cluster instead", opts.From)
+		return newRouteConflictError("cluster %s is new, wiped or restored, so its permissions may be out of date: copy from another cluster instead", opts.SourceCluster)
 	}
-	var failed error
+	var joinedErr error
 	for _, m := range s.Clusters {
-		if m.Err == nil && m.Name != opts.From {
-			c := o.clusters[m.Name]
+		if m.Err == nil && m.Name != opts.SourceCluster {
+			c := o.connsByName[m.Name]
 			err := c.copySettings(ctx, sources[0], opts)
 			if err == nil {
 				err = c.checkPasswordsKnown(ctx, sources)
 			}
-			failed = errors.Join(failed, err)
+			joinedErr = errors.Join(joinedErr, err)
 		}
 	}
-	return failed
+	return joinedErr
 }
 
 // refreshSettings copies settings from an active cluster to an inactive one. This is needed because a
 // backup may grant access that has since been removed, and a wiped cluster has no ACL. If no cluster
 // is active, restored clusters keep their settings and wiped clusters copy from a restored one.
-func (o *Operator) refreshSettings(ctx context.Context, c *cluster, all []*cluster, opts SyncOptions) error {
-	if err := mergeRevocations(ctx, all, opts.Copied); err != nil {
+func (o *Operator) refreshSettings(ctx context.Context, c *clusterConn, all []*clusterConn, opts SyncOptions) error {
+	if err := mergeRevocations(ctx, all, opts.OnSettingsCopied); err != nil {
 		return err
 	}
 	source := c
 	for _, other := range all {
 		switch {
-		case other.isActive() && (!source.isActive() || other.name == o.home.Name()):
+		case other.isActive() && (!source.isActive() || other.name == o.homeCluster.Name()):
 			source = other
-		case other.recency() > source.recency():
+		case other.dataRecencyRank() > source.dataRecencyRank():
 			source = other
 		}
 	}
 	// Trust passwords from the source and from its peers: all active clusters if the source is active,
 	// and otherwise all restored clusters.
-	trusted := slices.DeleteFunc(slices.Clone(all), func(other *cluster) bool {
+	trusted := slices.DeleteFunc(slices.Clone(all), func(other *clusterConn) bool {
 		return other != source && (other.isActive() != source.isActive() || len(other.table.Routes) == 0)
 	})
 	if err := c.checkPasswordsKnown(ctx, trusted); err != nil {
@@ -159,7 +159,7 @@ func (o *Operator) refreshSettings(ctx context.Context, c *cluster, all []*clust
 	if !source.isActive() { // the backups may differ in age
 		for _, other := range trusted {
 			if err := source.copyPasswords(ctx, other); err != nil {
-				return source.wrap(err)
+				return source.wrapError(err)
 			}
 		}
 	}
@@ -169,8 +169,8 @@ func (o *Operator) refreshSettings(ctx context.Context, c *cluster, all []*clust
 	return c.copySettings(ctx, source, opts)
 }
 
-// recency ranks a cluster by how up to date its data is likely to be.
-func (c *cluster) recency() int {
+// dataRecencyRank ranks a cluster by how up to date its data is likely to be.
+func (c *clusterConn) dataRecencyRank() int {
 	switch {
 	case len(c.table.Routes) > 0:
 		return 2
@@ -180,35 +180,35 @@ func (c *cluster) recency() int {
 	return 0 // wiped
 }
 
-func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOptions) error {
-	if err := mergeRevocations(ctx, []*cluster{source, c}, opts.Copied); err != nil {
+func (c *clusterConn) copySettings(ctx context.Context, source *clusterConn, opts SyncOptions) error {
+	if err := mergeRevocations(ctx, []*clusterConn{source, c}, opts.OnSettingsCopied); err != nil {
 		return err
 	}
 	// Read the target first, so that a concurrent change to both clusters makes SetACL fail instead of
 	// being overwritten.
 	have, err := readSettings(ctx, c.client)
 	if err != nil {
-		return c.wrap(err)
+		return c.wrapError(err)
 	}
 	wanted, err := readSettings(ctx, source.client)
-	if err := cmp.Or(source.wrap(err), source.checkUnchanged()); err != nil {
+	if err := cmp.Or(source.wrapError(err), source.checkIDUnchanged()); err != nil {
 		return err
 	}
 	have.access.Passwords = slices.DeleteFunc(have.access.Passwords, func(p admin.Password) bool {
 		_, shared := findPassword(wanted.access.Passwords, p.ID)
 		return !shared // see checkPasswordsKnown
 	})
-	parts := have.differences(wanted)
-	if len(parts) == 0 {
+	differing := have.diff(wanted)
+	if len(differing) == 0 {
 		return nil
 	}
 	if len(wanted.access.Rules) == 0 && len(have.access.Rules) > 0 {
-		return reject("cluster %s has no ACL rules, so copying them would disable access control in %s: "+
+		return newRouteConflictError("cluster %s has no ACL rules, so copying them would disable access control in %s: "+
 			"first load the same ACL into both with `lockstep acl load`", source.name, c.name)
 	}
 	if !reflect.DeepEqual(have.access.ACL, wanted.access.ACL) {
 		list := wanted.access.ACL
-		list.Revoked = have.access.Missing(list.Revoked)
+		list.Revoked = have.access.MissingRevocations(list.Revoked)
 		err = c.admin.SetACL(ctx, list, have.access.Version, true /* allowLockout */)
 	}
 	if err == nil {
@@ -218,21 +218,21 @@ func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOp
 		err = c.copyRules(ctx, have.rules, wanted.rules)
 	}
 	if err != nil {
-		return c.wrap(err)
+		return c.wrapError(err)
 	}
-	if opts.Copied != nil {
-		opts.Copied(Difference{Cluster: c.name, OtherCluster: source.name, Settings: parts})
+	if opts.OnSettingsCopied != nil {
+		opts.OnSettingsCopied(SettingsDifference{Cluster: c.name, OtherCluster: source.name, Settings: differing})
 	}
-	return mergeRevocations(ctx, []*cluster{source, c}, opts.Copied) // pick up limits that were tightened concurrently
+	return mergeRevocations(ctx, []*clusterConn{source, c}, opts.OnSettingsCopied) // pick up limits that were tightened concurrently
 }
 
 // copyRules applies the wanted rules. They must be sorted by path, because lock rules depend on namespace rules.
-func (c *cluster) copyRules(ctx context.Context, have, wanted []client.Rules) error {
+func (c *clusterConn) copyRules(ctx context.Context, have, wanted []client.Rules) error {
 	for _, r := range wanted {
 		if slices.ContainsFunc(have, func(other client.Rules) bool { return sameRules(other, r) }) {
 			continue
 		}
-		rules := []admin.Rule{admin.RulePolicy(r.Policy), admin.RuleStep(r.AgingStep)}
+		rules := []admin.Rule{admin.RulePolicy(r.Policy), admin.RuleAgingStep(r.AgingStep)}
 		if r.Seed != 0 {
 			rules = append(rules, admin.RuleSeed(r.Seed))
 		}
@@ -247,7 +247,7 @@ func (c *cluster) copyRules(ctx context.Context, have, wanted []client.Rules) er
 		if slices.ContainsFunc(wanted, func(other client.Rules) bool { return other.Path == r.Path }) {
 			continue
 		}
-		if err := c.admin.SetRules(ctx, r.Path, admin.RuleNone()); err != nil {
+		if err := c.admin.SetRules(ctx, r.Path, admin.RuleRemoveAll()); err != nil {
 			return err
 		}
 	}

@@ -14,20 +14,20 @@ import (
 // all locks in a request must map to the same slot.
 func (o *Operator) Spread(ctx context.Context, namespace string) error {
 	if err := (routes.Range{Prefix: namespace, SlotCount: routes.SlotsPerNamespace}).Validate(); err != nil {
-		return reject("%v", err)
+		return newRouteConflictError("%v", err)
 	}
 	s, err := o.Status(ctx)
 	if err != nil {
 		return err
 	}
-	owner, err := o.connect(cmp.Or(s.Routes.Find(namespace).Cluster, o.home.Name()))
+	owner, err := o.getOrDialCluster(cmp.Or(s.Routes.Find(namespace).Cluster, o.homeCluster.Name()))
 	if err != nil {
 		return err
 	}
 	if err := owner.admin.SpreadNamespace(ctx, namespace); err != nil {
-		return owner.wrap(err)
+		return owner.wrapError(err)
 	}
-	return o.settle(ctx, s, namespace)
+	return o.syncAndCleanRanges(ctx, s, namespace)
 }
 
 // Balance distributes the slots of a spread namespace evenly across the active clusters, moving as few
@@ -38,35 +38,35 @@ func (o *Operator) Balance(ctx context.Context, namespace string, opts MoveOptio
 	if err != nil {
 		return err
 	}
-	if err := s.failures(); err != nil {
+	if err := s.queryErrors(); err != nil {
 		return err
 	}
 	spread := slices.DeleteFunc(s.Routes.Prefixes(), func(prefix string) bool {
 		return !s.Routes.IsSpread(prefix) || namespace != "" && prefix != namespace
 	})
-	if len(spread) == 0 || len(s.active()) == 0 {
-		return reject("there are no slots to balance: first run `lockstep routes spread %s`", prose.SafeShellArg(namespace, "NAMESPACE"))
+	if len(spread) == 0 || len(s.activeClusterNames()) == 0 {
+		return newRouteConflictError("there are no slots to balance: first run `lockstep routes spread %s`", prose.SafeShellArg(namespace, "NAMESPACE"))
 	}
 	var moves []routes.Route
 	for _, prefix := range spread {
-		moves = append(moves, balance(s.Routes.ForPrefix(prefix), s.active())...)
+		moves = append(moves, planBalance(s.Routes.ForPrefix(prefix), s.activeClusterNames())...)
 	}
-	return o.moveAll(ctx, moves, opts)
+	return o.runMoves(ctx, moves, opts)
 }
 
-// balance returns the moves needed to distribute a namespace's slots evenly across the given clusters.
-func balance(slots routes.Routes, among []string) (moves []routes.Route) {
+// planBalance returns the moves needed to distribute a namespace's slots evenly across the given clusters.
+func planBalance(slots routes.Routes, clusters []string) (moves []routes.Route) {
 	surplus := map[string]int{}
 	for _, r := range slots {
 		surplus[r.Cluster] += int(r.SlotCount)
 	}
 	// Assign the remainder to the clusters that already have the most slots.
-	among = slices.SortedStableFunc(slices.Values(among), func(a, b string) int { return surplus[b] - surplus[a] })
-	for i, name := range among {
-		surplus[name] -= (routes.SlotsPerNamespace + len(among) - 1 - i) / len(among)
+	clusters = slices.SortedStableFunc(slices.Values(clusters), func(a, b string) int { return surplus[b] - surplus[a] })
+	for i, name := range clusters {
+		surplus[name] -= (routes.SlotsPerNamespace + len(clusters) - 1 - i) / len(clusters)
 	}
 	for _, r := range slices.Backward(slots) {
-		for _, name := range among {
+		for _, name := range clusters {
 			n := min(int(r.SlotCount), surplus[r.Cluster], -surplus[name])
 			if n <= 0 {
 				continue

@@ -12,39 +12,39 @@ import (
 	"lockstep/client/admin"
 )
 
-// maxRounds limits the number of retries after concurrent changes.
-const maxRounds = 8
+// maxRetryRounds limits the number of retries after concurrent changes.
+const maxRetryRounds = 8
 
-// agree sends the merged cluster list to the named active clusters and returns them with refreshed tables.
-func (o *Operator) agree(ctx context.Context, names []string) ([]*cluster, error) {
-	for range maxRounds {
-		all, err := o.read(ctx, names...)
+// syncClusterList sends the merged cluster list to the named active clusters and returns them with refreshed tables.
+func (o *Operator) syncClusterList(ctx context.Context, names []string) ([]*clusterConn, error) {
+	for range maxRetryRounds {
+		all, err := o.fetchTables(ctx, names...)
 		if err != nil {
 			return nil, err
 		}
 		for _, c := range all {
 			if c.table.IsClusterRemoved() {
-				return nil, errRemoved(c.name)
+				return nil, newRemovedError(c.name)
 			}
 			if !c.isActive() {
-				return nil, errInactive(c.name)
+				return nil, newInactiveError(c.name)
 			}
 		}
-		behind := slices.DeleteFunc(slices.Clone(all), func(c *cluster) bool { return c.table.Clusters.Equal(o.known) })
+		behind := slices.DeleteFunc(slices.Clone(all), func(c *clusterConn) bool { return c.table.Clusters.Equal(o.knownClusters) })
 		if len(behind) == 0 {
 			return all, nil
 		}
 		for _, c := range behind {
-			if err := c.admin.SetClusters(ctx, admin.ClusterUpdate{Federation: o.federation, Clusters: o.known}); err != nil {
-				return nil, c.wrap(err)
+			if err := c.admin.SetClusters(ctx, admin.ClusterUpdate{Federation: o.federationName, Clusters: o.knownClusters}); err != nil {
+				return nil, c.wrapError(err)
 			}
 		}
 	}
-	return nil, reject("the cluster list keeps changing concurrently: try again")
+	return nil, newRouteConflictError("the cluster list keeps changing concurrently: try again")
 }
 
-// merge combines the clusters' cached tables, which must have the same cluster list.
-func merge(all []*cluster) *routes.Table {
+// mergeTables combines the clusters' cached tables, which must have the same cluster list.
+func mergeTables(all []*clusterConn) *routes.Table {
 	merged := *all[0].table
 	for _, c := range all[1:] {
 		merged.Routes = merged.Routes.Merge(c.table.Routes)
@@ -53,23 +53,23 @@ func merge(all []*cluster) *routes.Table {
 	return &merged
 }
 
-// exchange syncs routes between the named active clusters.
-func (o *Operator) exchange(ctx context.Context, names ...string) error {
+// syncRoutes syncs routes between the named active clusters.
+func (o *Operator) syncRoutes(ctx context.Context, names ...string) error {
 	// A cluster updates a route's version (Route.Version) when it receives the range, so another round
 	// may be needed to propagate the update.
-	for range maxRounds {
-		all, err := o.agree(ctx, names)
+	for range maxRetryRounds {
+		all, err := o.syncClusterList(ctx, names)
 		if err != nil {
 			return err
 		}
-		merged := merge(all)
-		behind := slices.DeleteFunc(all, func(c *cluster) bool { return slices.Equal(c.table.Routes, merged.Routes) })
+		merged := mergeTables(all)
+		behind := slices.DeleteFunc(all, func(c *clusterConn) bool { return slices.Equal(c.table.Routes, merged.Routes) })
 		if len(behind) == 0 {
 			break
 		}
 		for _, c := range behind {
 			if err := c.admin.SetRoutes(ctx, merged); err != nil {
-				return c.wrap(err)
+				return c.wrapError(err)
 			}
 		}
 	}
@@ -78,12 +78,12 @@ func (o *Operator) exchange(ctx context.Context, names ...string) error {
 
 // SyncOptions configures [Operator.Sync].
 type SyncOptions struct {
-	// From, if set, is the cluster whose permissions, quotas, rules and passwords are copied to all
+	// SourceCluster, if set, is the cluster whose permissions, quotas, rules and passwords are copied to all
 	// others. Passwords that exist only on other clusters are kept and reported as an error. Revocations
-	// and the strictest password limits are propagated even if From is empty, except from a cluster that has no routes.
-	From string
-	// Copied, if not nil, is called for each difference that was resolved.
-	Copied func(Difference)
+	// and the strictest password limits are propagated even if it is empty, except from a cluster that has no routes.
+	SourceCluster string
+	// OnSettingsCopied, if not nil, is called for each difference that was resolved.
+	OnSettingsCopied func(SettingsDifference)
 }
 
 // Sync brings the routing tables and node addresses on all active clusters up to date. It completes
@@ -96,39 +96,39 @@ func (o *Operator) Sync(ctx context.Context, opts SyncOptions) error {
 	if err != nil {
 		return err
 	}
-	v := o.quickSurvey(ctx)
-	if err := o.deactivatePredecessors(ctx, s, v); err != nil {
+	prober := o.probeKnownAddresses(ctx)
+	if err := o.deactivatePredecessors(ctx, s, prober); err != nil {
 		return err
 	}
-	if err := o.checkConflicts(ctx, s, v); err != nil {
+	if err := o.checkConflicts(ctx, s, prober); err != nil {
 		return err
 	}
-	failed := o.propagate(ctx, s, opts)
+	joinedErr := o.syncActiveClusters(ctx, s, opts)
 	for _, m := range s.Clusters {
 		if m.Err == nil && !m.isActive() {
-			failed = errors.Join(failed, errInactive(m.Name))
+			joinedErr = errors.Join(joinedErr, newInactiveError(m.Name))
 		}
 	}
-	return failed
+	return joinedErr
 }
 
-// propagate brings the active clusters up to date with each other.
-func (o *Operator) propagate(ctx context.Context, s *Status, opts SyncOptions) error {
-	failed := s.failures()
-	if opts.From != "" {
-		failed = errors.Join(failed, o.copyToAll(ctx, s, opts))
+// syncActiveClusters brings the active clusters up to date with each other.
+func (o *Operator) syncActiveClusters(ctx context.Context, s *Status, opts SyncOptions) error {
+	joinedErr := s.queryErrors()
+	if opts.SourceCluster != "" {
+		joinedErr = errors.Join(joinedErr, o.copySettingsToAll(ctx, s, opts))
 	}
-	failed = errors.Join(failed, o.shareRevocations(ctx, s, opts.Copied))
+	joinedErr = errors.Join(joinedErr, o.syncRevocations(ctx, s, opts.OnSettingsCopied))
 	for _, m := range s.Clusters {
 		if m.isActive() {
-			failed = errors.Join(failed, o.noteIdentity(ctx, o.clusters[m.Name]))
+			joinedErr = errors.Join(joinedErr, o.recordEpochAndAddresses(ctx, o.connsByName[m.Name]))
 		}
 	}
-	return errors.Join(failed, o.settle(ctx, s, ""))
+	return errors.Join(joinedErr, o.syncAndCleanRanges(ctx, s, ""))
 }
 
-// failures joins the errors from all clusters that could not be queried.
-func (s *Status) failures() error {
+// queryErrors joins the errors from all clusters that could not be queried.
+func (s *Status) queryErrors() error {
 	var errs []error
 	for _, m := range s.Clusters {
 		if errors.Is(m.Err, client.ErrUnavailable) {
@@ -142,14 +142,14 @@ func (s *Status) failures() error {
 	return errors.Join(errs...)
 }
 
-// noteIdentity records a cluster's epoch and node addresses in o.known, to be published later.
-func (o *Operator) noteIdentity(ctx context.Context, c *cluster) error {
-	old, _ := o.known.Find(c.name)
-	if err := c.checkCurrent(old); err != nil {
+// recordEpochAndAddresses updates a cluster's entry in o.knownClusters, to be published later.
+func (o *Operator) recordEpochAndAddresses(ctx context.Context, c *clusterConn) error {
+	old, _ := o.knownClusters.Find(c.name)
+	if err := c.checkNotReplaced(old); err != nil {
 		return err
 	}
 	members, err := c.admin.ListMembers(ctx) // the cluster status is cached, and could predate a change
-	if err := cmp.Or(c.wrap(err), c.checkUnchanged()); err != nil {
+	if err := cmp.Or(c.wrapError(err), c.checkIDUnchanged()); err != nil {
 		return err
 	}
 	next := routes.Cluster{
@@ -167,14 +167,14 @@ func (o *Operator) noteIdentity(ctx context.Context, c *cluster) error {
 		next.FormerAddresses = former[:min(len(former), routes.MaxAddresses)]
 	}
 	if next.Epoch != old.Epoch || !slices.Equal(next.Addresses, old.Addresses) {
-		o.known = o.known.Merge(next)
+		o.knownClusters = o.knownClusters.Merge(next)
 	}
 	return nil
 }
 
-// settle syncs routes across the reachable, active clusters, completes their handoffs, and deletes
+// syncAndCleanRanges syncs routes across the reachable, active clusters, completes their handoffs, and deletes
 // stale data. If prefix is set, only matching ranges are handled.
-func (o *Operator) settle(ctx context.Context, s *Status, prefix string) error {
+func (o *Operator) syncAndCleanRanges(ctx context.Context, s *Status, prefix string) error {
 	var names []string
 	for _, m := range s.Clusters {
 		if m.Err == nil && m.Table.Active {
@@ -188,12 +188,12 @@ func (o *Operator) settle(ctx context.Context, s *Status, prefix string) error {
 		return err
 	}
 	for _, name := range names {
-		c := o.clusters[name]
+		c := o.connsByName[name]
 		for _, r := range c.table.Routes {
 			if r.Cluster == name || !slices.Contains(names, r.Cluster) || prefix != "" && r.Prefix != prefix {
 				continue
 			}
-			if err := o.clean(ctx, c, r); err != nil {
+			if err := o.deleteForeignData(ctx, c, r); err != nil {
 				return err
 			}
 		}

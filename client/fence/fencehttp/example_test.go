@@ -18,7 +18,7 @@ func Example() {
 
 	write := func(token, floor client.Token) {
 		r := httptest.NewRequest(http.MethodPut, "/orders/42", http.NoBody)
-		fencehttp.Set(r.Header, token, floor) // g.Token(), g.Floor()
+		fencehttp.SetHeader(r.Header, token, floor) // g.Token(), g.Floor()
 		w := httptest.NewRecorder()
 		server.ServeHTTP(w, r)
 		fmt.Println(w.Code)

@@ -20,12 +20,12 @@ import (
 	"lockstep/client/fence"
 )
 
-// Header is the name of the header that contains the token and floor.
-const Header = "Fence"
+// HeaderName is the name of the header that contains the token and floor.
+const HeaderName = "Fence"
 
-// Set sets the Fence header to the given token and floor.
-func Set(h http.Header, token, floor client.Token) {
-	h.Set(Header, fmt.Sprintf("%d %d", token, floor))
+// SetHeader sets the Fence header to the given token and floor.
+func SetHeader(h http.Header, token, floor client.Token) {
+	h.Set(HeaderName, fmt.Sprintf("%d %d", token, floor))
 }
 
 // Handler returns a handler that checks the Fence header before calling next. Like [fence.Guard.Do],
@@ -46,12 +46,12 @@ func Handler(g *fence.Guard, resource func(*http.Request) string, next http.Hand
 			next.ServeHTTP(w, r)
 			return
 		}
-		sent := r.Header.Values(Header)
-		if len(sent) == 0 {
-			http.Error(w, "missing "+Header+" header: send the fencing token and floor of your lock", http.StatusPreconditionRequired)
+		values := r.Header.Values(HeaderName)
+		if len(values) == 0 {
+			http.Error(w, "missing "+HeaderName+" header: send the fencing token and floor of your lock", http.StatusPreconditionRequired)
 			return
 		}
-		token, floor, err := parse(sent)
+		token, floor, err := parseHeader(values)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
@@ -63,12 +63,12 @@ func Handler(g *fence.Guard, resource func(*http.Request) string, next http.Hand
 			return nil
 		})
 		if !served {
-			http.Error(w, err.Error(), status(err))
+			http.Error(w, err.Error(), statusForError(err))
 		}
 	})
 }
 
-func status(err error) int {
+func statusForError(err error) int {
 	switch {
 	case errors.Is(err, fence.ErrStale):
 		return http.StatusPreconditionFailed
@@ -78,17 +78,17 @@ func status(err error) int {
 	return http.StatusServiceUnavailable
 }
 
-// parse parses the header that Set wrote.
-func parse(sent []string) (token, floor client.Token, err error) {
-	words := strings.Fields(sent[0])
-	if len(sent) != 1 || len(words) != 2 {
-		return 0, 0, fmt.Errorf("invalid %s header %q: expected a token and a floor, such as 34 33", Header, strings.Join(sent, ", "))
+// parseHeader parses the header that SetHeader wrote.
+func parseHeader(values []string) (token, floor client.Token, err error) {
+	fields := strings.Fields(values[0])
+	if len(values) != 1 || len(fields) != 2 {
+		return 0, 0, fmt.Errorf("invalid %s header %q: expected a token and a floor, such as 34 33", HeaderName, strings.Join(values, ", "))
 	}
 	var numbers [2]uint64
-	for i, word := range words {
-		numbers[i], err = strconv.ParseUint(word, 10, 64)
+	for i, field := range fields {
+		numbers[i], err = strconv.ParseUint(field, 10, 64)
 		if err != nil {
-			return 0, 0, fmt.Errorf("%s: %q is not a valid token or floor", Header, word)
+			return 0, 0, fmt.Errorf("%s: %q is not a valid token or floor", HeaderName, field)
 		}
 	}
 	return client.Token(numbers[0]), client.Token(numbers[1]), nil

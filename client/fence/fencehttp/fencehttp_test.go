@@ -15,10 +15,9 @@ import (
 	"lockstep/client/fence/fencehttp"
 )
 
-// broken is a store that always fails.
-type broken struct{}
+type failingStore struct{}
 
-func (broken) Raise(context.Context, string, client.Token) (client.Token, error) {
+func (failingStore) Raise(context.Context, string, client.Token) (client.Token, error) {
 	return 0, errors.New("the disk is gone")
 }
 
@@ -28,19 +27,19 @@ func TestHandler(t *testing.T) {
 		header       []string
 		store        fence.Store
 		status       int
-		says         string
+		wantBody     string
 	}{
 		"the holder":          {method: "PUT", header: []string{"34 33"}, status: 200},
 		"who has written":     {method: "PUT", header: []string{"35 33"}, status: 200},
 		"a reader":            {method: "GET", status: 200},
-		"the holder before":   {method: "PUT", header: []string{"33 30"}, status: 412, says: "the writer must stop"},
-		"nobody":              {method: "POST", status: 428, says: "missing Fence header"},
-		"a token alone":       {method: "DELETE", header: []string{"34"}, status: 400, says: "such as 34 33"},
-		"two of them":         {method: "PUT", header: []string{"34 33", "36 35"}, status: 400, says: "expected a token"},
-		"no number":           {method: "PUT", header: []string{"34 -1"}, status: 400, says: `"-1" is not a valid token`},
-		"a floor of its own":  {method: "PUT", header: []string{"34 34"}, status: 400, says: "not below"},
-		"no resource":         {method: "PUT", path: "/", header: []string{"34 33"}, status: 400, says: "name is empty"},
-		"a store that fails":  {method: "PUT", header: []string{"34 33"}, store: broken{}, status: 503, says: "the disk is gone"},
+		"the holder before":   {method: "PUT", header: []string{"33 30"}, status: 412, wantBody: "the writer must stop"},
+		"nobody":              {method: "POST", status: 428, wantBody: "missing Fence header"},
+		"a token alone":       {method: "DELETE", header: []string{"34"}, status: 400, wantBody: "such as 34 33"},
+		"two of them":         {method: "PUT", header: []string{"34 33", "36 35"}, status: 400, wantBody: "expected a token"},
+		"no number":           {method: "PUT", header: []string{"34 -1"}, status: 400, wantBody: `"-1" is not a valid token`},
+		"a floor of its own":  {method: "PUT", header: []string{"34 34"}, status: 400, wantBody: "not below"},
+		"no resource":         {method: "PUT", path: "/", header: []string{"34 33"}, status: 400, wantBody: "name is empty"},
+		"a store that fails":  {method: "PUT", header: []string{"34 33"}, store: failingStore{}, status: 503, wantBody: "the disk is gone"},
 		"what is not guarded": {method: "PUT", path: "/other", header: []string{"1 0"}, status: 200},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -58,12 +57,12 @@ func TestHandler(t *testing.T) {
 				path = "/orders"
 			}
 			r := httptest.NewRequestWithContext(t.Context(), c.method, path, http.NoBody)
-			r.Header[fencehttp.Header] = c.header
+			r.Header[fencehttp.HeaderName] = c.header
 			w := httptest.NewRecorder()
 			h.ServeHTTP(w, r)
 			assert.Equal(t, c.status, w.Code)
 			assert.Equal(t, c.status == 200, written)
-			assert.Contains(t, w.Body.String(), c.says)
+			assert.Contains(t, w.Body.String(), c.wantBody)
 		})
 	}
 }

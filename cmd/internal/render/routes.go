@@ -22,9 +22,9 @@ type RoutesStatus struct {
 	Routes     []Route            `json:"routes"`
 	Clusters   []FederationMember `json:"clusters"`
 	// Differences and Drains are only visible to operators.
-	Differences []federation.Difference `json:"differences,omitempty"`
-	Drains      []admin.Drain           `json:"drains,omitempty"`
-	Problems    health.Problems         `json:"problems"`
+	Differences []federation.SettingsDifference `json:"differences,omitempty"`
+	Drains      []admin.Drain                   `json:"drains,omitempty"`
+	Problems    health.Problems                 `json:"problems"`
 	// Conflicts describes the clusters that claim the same ranges.
 	Conflicts []string `json:"conflicts,omitempty"`
 }
@@ -55,7 +55,7 @@ func NewRoutesStatus(s *federation.Status, prefix string, explain func(error) st
 		v.addCluster(m, explain)
 		v.checkAddresses(m, s.Clusters)
 	}
-	unserved := s.Unserved()
+	unserved := s.UnservedRoutes()
 	var ownerless []string
 	for _, r := range s.Routes.ForPrefix(prefix) {
 		state := cmp.Or(textIf(unresponsive[r.Cluster], stateNoResponse), textIf(slices.Contains(unserved, r), "no owner"), "served")
@@ -125,7 +125,7 @@ func (v *RoutesStatus) addRoute(r Route) {
 }
 
 // AddDifferences records the differences between clusters and reports each as a problem.
-func (v *RoutesStatus) AddDifferences(all []federation.Difference) {
+func (v *RoutesStatus) AddDifferences(all []federation.SettingsDifference) {
 	v.Differences = all
 	for _, d := range all {
 		v.Problems.Add(health.FederationMismatch, "",

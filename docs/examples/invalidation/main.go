@@ -50,7 +50,7 @@ func run(ctx context.Context, lock, command, argument string) error {
 }
 
 func serve(c *client.Client, db *sql.DB, lock, address string) error {
-	price := cache.Guard(c, lock, cache.Lease(10*time.Second), func(ctx context.Context, g *client.GrantInfo) (cents int, err error) {
+	price := cache.Guard(c, lock, cache.LeaseTTL(10*time.Second), func(ctx context.Context, g *client.GrantInfo) (cents int, err error) {
 		// This is the write barrier. Without it, a writer that has lost its lock could still commit after the read below.
 		if g != nil {
 			if _, err := db.ExecContext(ctx, "SELECT lockstep_fence($1, $2, $3)", g.Path, g.Token, g.Floor); err != nil {

@@ -62,7 +62,7 @@ func (c *driverCall) runOnceJob(ctx context.Context, cl *client.Client) (bool, e
 		return once.Do(ctx, cl, c.lockPaths[0], c.args["run"], job, options...)
 	}
 	start, _ := time.Parse(time.RFC3339, c.args["start"]) // zero if absent
-	schedule := once.Schedule{Cron: strings.ReplaceAll(c.args["cron"], "_", " "), TimeZone: c.args["time_zone"], Start: start}
+	schedule := once.Schedule{Cron: strings.ReplaceAll(c.args["cron"], "_", " "), TimeZone: c.args["time_zone"], StartTime: start}
 	return once.DoScheduled(ctx, cl, c.lockPaths[0], schedule, job, options...)
 }
 

@@ -22,7 +22,7 @@ func revocationAdvice(lists []*admin.Access, revocations []admin.RevokedCertific
 	locks, waiters := map[string]uint32{}, map[string]uint32{}
 	var added []admin.RevokedCertificate
 	for _, list := range lists {
-		added = append(added, list.Missing(revocations)...)
+		added = append(added, list.MissingRevocations(revocations)...)
 		for _, usage := range list.Usage {
 			locks[usage.Principal] += usage.Locks
 			waiters[usage.Principal] += usage.Waiters

@@ -90,11 +90,11 @@ func (f *aclFlags) resolveRevocations(ctx context.Context, e *clusterFanout) (*r
 	fresh := f.revocations
 	if f.fileName != "" { // an exported ACL includes old entries whose credentials the nodes no longer track
 		for _, list := range r.resolver.ClusterACLs {
-			fresh = list.Missing(fresh)
+			fresh = list.MissingRevocations(fresh)
 		}
-		stored := (&admin.ACL{Revoked: fresh}).Missing(f.revocations)
+		stored := (&admin.ACL{Revoked: fresh}).MissingRevocations(f.revocations)
 		for _, list := range r.resolver.ClusterACLs {
-			r.entries = append(r.entries, list.Missing(stored)...)
+			r.entries = append(r.entries, list.MissingRevocations(stored)...)
 		}
 	}
 	for _, entered := range fresh {
@@ -167,7 +167,7 @@ func (a *aclChange) computePlan(ctx context.Context, c *client.Cluster) error {
 	} else if err != nil {
 		return err
 	}
-	next.Revoked = current.Missing(a.revocations)
+	next.Revoked = current.MissingRevocations(a.revocations)
 	a.current, a.planned = current, next
 	a.result = render.ACLChange{
 		Added: setDifference(next.Rules, current.Rules), Removed: setDifference(current.Rules, next.Rules),

@@ -118,7 +118,7 @@ func removeOrphanedItems(ctx context.Context, operator *admin.Client, all []rend
 		for i := range all {
 			if x := &all[i]; x.Kind == kind {
 				group.Go(func() error {
-					err := operator.Free(ctx, x.OrphanedResource)
+					err := operator.FreeOrphan(ctx, x.OrphanedResource)
 					x.Freed = err == nil
 					if err != nil {
 						x.Problem = cli.FormatError(err)

@@ -163,7 +163,7 @@ func (r *voterReconciler) addMissingVoters(ctx context.Context, members []admin.
 	for _, w := range r.desiredVoters {
 		m, found := findMember(members, w.Node)
 		switch {
-		case !found || m.Replica():
+		case !found || m.IsReplica():
 			r.out.Notef("adding %s as a voter", w.Node)
 			_, err = r.admin.AddMember(ctx, w.Node, w.Address)
 		case r.hasLostDisk(ctx, m):
@@ -209,7 +209,7 @@ func (r *voterReconciler) removeUnlistedVoters(ctx context.Context, members []ad
 			if !m.Connected {
 				r.out.Notef("%s is unreachable from the leader; run `lockstep status` for details", m.Node)
 			}
-		case !m.Replica():
+		case !m.IsReplica():
 			if err := r.removeMember(ctx, m.Node); err != nil {
 				return err
 			}

@@ -164,7 +164,7 @@ new node is already a replica.`,
 			}
 		}
 		change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
-			members, err := admin.New(c).ReplaceMemberBy(ctx, old, node, address)
+			members, err := admin.New(c).ReplaceMemberWithNode(ctx, old, node, address)
 			next := fmt.Sprintf("%s will replace %s once it has caught up.", node, old)
 			if m, _ := findMember(members, node); !m.Connected {
 				next += " " + nodeStartInstructions(c, node, m.Address)

@@ -28,7 +28,7 @@ type memberGoal struct {
 
 var (
 	memberGoalVoter   = memberGoal{isMet: func(m admin.MemberInfo) bool { return m.Voter && !m.Joining && m.Replaces == "" }, successFormat: "%s is now a voter."}
-	memberGoalReplica = memberGoal{isMet: admin.MemberInfo.Replica, successFormat: "%s has caught up and is serving watches and stale reads.", requireCatchUp: true}
+	memberGoalReplica = memberGoal{isMet: admin.MemberInfo.IsReplica, successFormat: "%s has caught up and is serving watches and stale reads.", requireCatchUp: true}
 	// memberGoalRejoined applies to a voter or replica that is rejoining with a new disk.
 	memberGoalRejoined = memberGoal{
 		isMet: func(m admin.MemberInfo) bool { return !m.Joining && m.DiskID != "" }, successFormat: "%s has rejoined with its new disk.", requireCatchUp: true,

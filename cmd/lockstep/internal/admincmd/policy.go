@@ -142,7 +142,7 @@ func (f *policyFlags) toPolicyRules() (rules []admin.Rule, err error) {
 		rules = append(rules, admin.RuleDeadlocks(scheme))
 	}
 	if f.stepInterval != 0 {
-		rules = append(rules, admin.RuleStep(f.stepInterval))
+		rules = append(rules, admin.RuleAgingStep(f.stepInterval))
 	}
 	if f.seed != 0 {
 		rules = append(rules, admin.RuleSeed(f.seed))
@@ -151,7 +151,7 @@ func (f *policyFlags) toPolicyRules() (rules []admin.Rule, err error) {
 		if len(rules) > 0 {
 			return nil, cli.Usagef("lockstep policy: --reset cannot be combined with other policy flags")
 		}
-		rules = append(rules, admin.RuleNone())
+		rules = append(rules, admin.RuleRemoveAll())
 	}
 	return rules, nil
 }

@@ -176,7 +176,7 @@ func fetchReportsViaEndpoints(ctx context.Context, c *client.Client, endpoints [
 
 func fetchNodeReport(ctx context.Context, c *client.Client, address string) ([]*zip.File, error) {
 	var report reportBuffer
-	if err := admin.New(c).Report(ctx, address, &report); err != nil {
+	if err := admin.New(c).DiagnosticReport(ctx, address, &report); err != nil {
 		return nil, err
 	}
 	archive, err := zip.NewReader(bytes.NewReader(report), int64(len(report)))

@@ -118,7 +118,7 @@ func describeStandaloneCluster(ctx context.Context, o *federation.Operator) rend
 
 func describeRoutes(ctx context.Context, o *federation.Operator, prefix string) (render.RoutesStatus, error) {
 	s, err := o.Status(ctx)
-	if err == nil && len(s.Unserved()) > 0 && cli.Sleep(ctx, cli.PollInterval) { // ranges are briefly unowned during a move
+	if err == nil && len(s.UnservedRoutes()) > 0 && cli.Sleep(ctx, cli.PollInterval) { // ranges are briefly unowned during a move
 		s, err = o.Status(ctx)
 	}
 	if err != nil {
@@ -126,7 +126,7 @@ func describeRoutes(ctx context.Context, o *federation.Operator, prefix string) 
 	}
 	v := render.NewRoutesStatus(s, prefix, cli.FormatError)
 	v.AddConflicts(o.Conflicts(ctx, s))
-	differences, err := s.Differences(ctx)
+	differences, err := s.SettingsDifferences(ctx)
 	v.AddDifferences(differences)
 	if err != nil && !errors.Is(err, client.ReasonForbidden) {
 		v.Problems.Add(health.FederationMismatch, "", "failed to compare permissions across all clusters: "+cli.FormatError(err),

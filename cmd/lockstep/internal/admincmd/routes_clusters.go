@@ -49,7 +49,7 @@ func toUsageError(cmd *cobra.Command, err error) error {
 	return nil
 }
 
-func (r *routesCmdState) printCopiedSettings(d federation.Difference) {
+func (r *routesCmdState) printCopiedSettings(d federation.SettingsDifference) {
 	r.out.Notef("copied from %s to %s: %s", d.OtherCluster, d.Cluster, strings.Join(d.Settings, ", "))
 }
 
@@ -68,7 +68,7 @@ routes activate" instead.`,
 		}),
 	}
 	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
-		if _, err := r.operator.Add(ctx, args, federation.SyncOptions{Copied: r.printCopiedSettings}); err != nil {
+		if _, err := r.operator.Add(ctx, args, federation.SyncOptions{OnSettingsCopied: r.printCopiedSettings}); err != nil {
 			return err
 		}
 		return r.showRoutes(ctx, "/")
@@ -88,9 +88,9 @@ Run this after an interrupted move or a membership change.`,
 		Args: cli.ExactArgs(),
 	}
 	var opts federation.SyncOptions
-	cmd.Flags().StringVar(&opts.From, "from", "", "also copy permissions, quotas, passwords and policies from this `cluster` to all others")
+	cmd.Flags().StringVar(&opts.SourceCluster, "from", "", "also copy permissions, quotas, passwords and policies from this `cluster` to all others")
 	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, _ []string) error {
-		opts.Copied = r.printCopiedSettings
+		opts.OnSettingsCopied = r.printCopiedSettings
 		if err := r.operator.Sync(ctx, opts); err != nil {
 			return err
 		}

@@ -112,11 +112,11 @@ reachable. Once started, the removal cannot be reversed without wiping the clust
 func addMoveFlags(cmd *cobra.Command) *federation.MoveOptions {
 	opts, flags := new(federation.MoveOptions), cmd.Flags()
 	flags.BoolVar(&opts.DryRun, "dry-run", false, "show the current holders and the effect on clients without moving anything")
-	flags.DurationVar(&opts.Pause, "pause", federation.DefaultPause, "maximum time to block new requests while waiting for holders")
+	flags.DurationVar(&opts.MaxPause, "pause", federation.DefaultMaxPause, "maximum time to block new requests while waiting for holders")
 	flags.BoolVar(&opts.Revoke, "revoke", false, "revoke held locks, which stops the commands running under them")
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
-		if opts.Pause <= 0 {
-			return cli.Usagef("%s: invalid --pause %v: must be positive", cmd.CommandPath(), opts.Pause)
+		if opts.MaxPause <= 0 {
+			return cli.Usagef("%s: invalid --pause %v: must be positive", cmd.CommandPath(), opts.MaxPause)
 		}
 		return nil
 	}
@@ -129,9 +129,9 @@ func (r *routesCmdState) runMove(ctx context.Context, opts *federation.MoveOptio
 		return err
 	}
 	p := &moveProgress{routesCmdState: r, result: render.MoveReport{DryRun: opts.DryRun}}
-	opts.Progress = p.recordStep
+	opts.OnProgress = p.recordStep
 	err := run()
-	if busy, ok := errors.AsType[*federation.BusyError](err); ok {
+	if busy, ok := errors.AsType[*federation.RangeBusyError](err); ok {
 		p.result.BlockedStep = &render.MoveStep{Step: busy.Step}
 		r.lookUpBlockingSessions(ctx, p.result.BlockedStep)
 		err = &cli.Error{Text: cli.FormatError(err), Code: cli.ExitNotAcquired, Hint: "retry with a longer --pause or with --revoke, or " +
@@ -196,14 +196,14 @@ func (p *moveProgress) recordStep(s federation.Step) {
 				s.Range.String(), prose.Pluralize(s.State.BusyLocks, "lock"), s.State.Locks[0].Path)
 		}
 	case federation.PhaseCopying:
-		p.printThrottled("%s: copied %d of %d records", s.Range.String(), s.CopiedRecords, s.State.Records())
-	case federation.PhaseCopied, federation.PhaseGiven: // do not print: a blocked write would delay the handover
+		p.printThrottled("%s: copied %d of %d records", s.Range.String(), s.CopiedRecords, s.State.RecordCount())
+	case federation.PhaseCopied, federation.PhaseTransferred: // do not print: a blocked write would delay the handover
 	case federation.PhaseMoved:
 		p.result.Steps = append(p.result.Steps, render.MoveStep{Step: s})
 		if p.format == render.FormatTable {
 			_ = render.WriteCompletedMove(p.out.Stdout, s) // an output error should not stop the move
 		}
-	case federation.PhaseUnsettled:
+	case federation.PhaseSyncFailed:
 		p.out.Notef("some clusters did not receive the new routes; run `lockstep routes sync` later: %s", render.EscapedLines(cli.FormatError(s.Err)))
 	}
 }

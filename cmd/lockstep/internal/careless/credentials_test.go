@@ -137,7 +137,7 @@ func (w *testWorld) attackWithRevokedCert() {
 			rejoin := routes.Clusters{{Name: s.Name(), StateChanges: table.OwnCluster().StateChanges + 1}}
 			for request, err := range map[string]error{
 				"SetRoutes":       a.SetRoutes(ctx, &table),
-				"ActivateCluster": a.ActivateCluster(ctx, &table, admin.Assertions{OldClusterStopped: true}),
+				"ActivateCluster": a.ActivateCluster(ctx, &table, admin.ActivationAssertions{OldClusterStopped: true}),
 				"SetClusters":     a.SetClusters(ctx, admin.ClusterUpdate{Federation: federationName, Clusters: rejoin}),
 				"Backup":          a.Backup(ctx, io.Discard),
 			} {

@@ -92,25 +92,25 @@ The job keeps one record, its floor, which prevents the deleted times from runni
 		Args:              cli.ExactArgs("PATH"),
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
-	cmd.Flags().BoolVar(&options.Named, "named", false, "also delete named runs, so that their IDs can run again")
-	cmd.Flags().BoolVar(&options.Floor, "floor", false, "also delete the floor, so that all past scheduled times can run again")
+	cmd.Flags().BoolVar(&options.DeleteNamed, "named", false, "also delete named runs, so that their IDs can run again")
+	cmd.Flags().BoolVar(&options.DeleteFloor, "floor", false, "also delete the floor, so that all past scheduled times can run again")
 	cmd.RunE = conn.WrapRunE(func(_ context.Context, c *client.Client, args []string) error {
 		path := args[0]
 		pruned, err := once.Prune(cmd.Context(), c, path, options) // --timeout applies to each request
 		if err != nil {
 			return err
 		}
-		if pruned == (once.Pruned{}) && !options.Floor {
+		if pruned == (once.PruneResult{}) && !options.DeleteFloor {
 			out.Notef("%s has no run history; to list the jobs below it, run: lockstep runs %s", path, prose.SafeShellArg(path, "PATH"))
 		}
-		if pruned.Running > 0 {
+		if pruned.KeptRunning > 0 {
 			out.Notef("kept a run that is in progress")
 		}
-		if pruned.Named > 0 {
-			out.Notef("kept %s; to delete named runs, add --named", prose.Pluralize(pruned.Named, "named run"))
+		if pruned.KeptNamed > 0 {
+			out.Notef("kept %s; to delete named runs, add --named", prose.Pluralize(pruned.KeptNamed, "named run"))
 		}
 		floor := prose.TextIf(pruned.Floor != "", " Scheduled times up to "+pruned.Floor+" cannot run again.")
-		return render.Fprintf(out.Stdout, "Deleted %s of %s.%s\n", prose.Pluralize(pruned.Deleted, "run"), path, floor)
+		return render.Fprintf(out.Stdout, "Deleted %s of %s.%s\n", prose.Pluralize(pruned.DeletedRuns, "run"), path, floor)
 	})
 	return cmd
 }

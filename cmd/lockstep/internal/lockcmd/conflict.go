@@ -69,7 +69,7 @@ func isBlockedByLiveSession(ctx context.Context, c *client.Cluster, paths []stri
 		return false, ""
 	}
 	for i := 0; i < len(candidates); i++ { // the loop appends to candidates
-		x, err := inspect.New(c).Explain(ctx, candidates[i], inspect.MaxExplained)
+		x, err := inspect.New(c).Explain(ctx, candidates[i], inspect.MaxExplainedWaiters)
 		if errors.Is(err, client.ReasonForbidden) { // ignore locks that this principal may not read
 			continue
 		}

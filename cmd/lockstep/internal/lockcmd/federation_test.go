@@ -35,8 +35,8 @@ func TestWaiterRetriesAcrossSlowRangeMove(t *testing.T) {
 				ctx, clusters := t.Context(), clienttest.StartFederation(t, nodestest.Config{Nodes: 1}, "a", "b")
 				c, _ := clusters.Clusters["a"].Connect(t)
 				given, moved := make(chan struct{}), make(chan error, 1)
-				opts := federation.MoveOptions{Progress: func(s federation.Step) {
-					if s.Phase == federation.PhaseGiven {
+				opts := federation.MoveOptions{OnProgress: func(s federation.Step) {
+					if s.Phase == federation.PhaseTransferred {
 						close(given)
 						cli.Sleep(ctx, tc.handoff)
 					}

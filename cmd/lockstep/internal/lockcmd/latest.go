@@ -66,7 +66,7 @@ func (w *waitMonitor) checkCompetingRequests(ctx context.Context) (older bool, e
 	sessions := map[client.SessionID]client.SessionInfo{}
 	waits, holds := map[client.SessionID]int{}, map[client.SessionID]int{} // lock counts by session
 	for _, path := range w.paths {
-		x, err := inspect.New(w.cluster).Explain(ctx, path, inspect.MaxExplained)
+		x, err := inspect.New(w.cluster).Explain(ctx, path, inspect.MaxExplainedWaiters)
 		if err != nil {
 			return false, nil // assume that there is no other request
 		}

@@ -139,7 +139,7 @@ func isOutage(err error) bool {
 func (r *onceRun) resolveRun(ctx context.Context, out cli.Output, c *client.Client, path string) (due bool, err error) {
 	var status once.Status
 	if r.runID == "" {
-		status, err = once.Resolve(ctx, c, path, once.Schedule{Cron: r.schedule, TimeZone: r.timeZone, Start: r.startedAt})
+		status, err = once.Resolve(ctx, c, path, once.Schedule{Cron: r.schedule, TimeZone: r.timeZone, StartTime: r.startedAt})
 	} else {
 		status, err = once.Get(ctx, c, path, r.runID)
 	}
@@ -147,8 +147,8 @@ func (r *onceRun) resolveRun(ctx context.Context, out cli.Output, c *client.Clie
 		return false, err
 	}
 	r.runID, r.skipWarning = status.ID, cmp.Or(r.skipWarning, status.SkipWarning)
-	if r.waitUntilNextRun && !status.Next.IsZero() {
-		r.waitDeadline = r.startedAt.Add(min(status.Next.Sub(r.startedAt), maxServerWait))
+	if r.waitUntilNextRun && !status.NextTime.IsZero() {
+		r.waitDeadline = r.startedAt.Add(min(status.NextTime.Sub(r.startedAt), maxServerWait))
 	}
 	if status.Succeeded() && !r.rerunSucceeded {
 		r.printSkipNotice(out)

@@ -222,7 +222,7 @@ func showProgress(out cli.Output, pause time.Duration, message string) (stop fun
 func (w *waitMonitor) describeBlocker(ctx context.Context) (suffix, outerPath string) {
 	ctx, cancel := context.WithTimeout(ctx, w.requestTimeout)
 	defer cancel()
-	x, err := inspect.New(w.cluster).Explain(ctx, w.paths[0], inspect.MaxExplained)
+	x, err := inspect.New(w.cluster).Explain(ctx, w.paths[0], inspect.MaxExplainedWaiters)
 	if err != nil {
 		return " (the cluster is not responding)", ""
 	}
@@ -256,7 +256,7 @@ func (w *waitMonitor) findSelfDeadlock(ctx context.Context, x *inspect.Explanati
 		isAhead := func(w inspect.ExplainedWaiter) bool { return w.Waiter == ahead.Waiter }
 		if !slices.ContainsFunc(x.Waiters, isAhead) { // the waiter is queued on a parent or child lock
 			var err error
-			x, err = inspect.New(w.cluster).Explain(ctx, ahead.Path, inspect.MaxExplained)
+			x, err = inspect.New(w.cluster).Explain(ctx, ahead.Path, inspect.MaxExplainedWaiters)
 			if err != nil {
 				return ""
 			}

@@ -178,7 +178,7 @@ func StreamSessions(
 		}
 	}
 	switch {
-	case p.IsFiltered || s.Order != inspect.SessionsByNumber:
+	case p.IsFiltered || s.Order != inspect.SessionsByID:
 		return searchSessions(ctx, c, prefix, s, options, p)
 	case prefix == "/":
 		return p.emitAll(c.ListSessions(ctx, options...))
@@ -236,7 +236,7 @@ func searchSessions(
 		if err != nil {
 			return err
 		}
-		if found.ReadInfo.More && s.Order != inspect.SessionsByNumber {
+		if found.ReadInfo.More && s.Order != inspect.SessionsByID {
 			return newTooManyToSortError(len(found.Sessions), found.Total, "use a lower --limit without PREFIX, add --client or --host, or omit --sort")
 		}
 		for _, session := range found.Sessions {

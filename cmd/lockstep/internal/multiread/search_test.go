@@ -64,7 +64,7 @@ func TestListsAreCompleteAndSortedOrFail(t *testing.T) {
 			require.Equal(t, "/own/99", l.Locks[0].Path)
 			require.Equal(t, s.Limit != 0, l.ReadInfo.More)
 		}
-		for _, order := range []inspect.SessionOrder{inspect.SessionsByNumber, inspect.SessionsByRemaining, inspect.SessionsByGrants} {
+		for _, order := range []inspect.SessionOrder{inspect.SessionsByID, inspect.SessionsByRemaining, inspect.SessionsByGrants} {
 			some, err := sessions("/", inspect.SessionSearch{Order: order, Limit: 50})
 			require.NoError(t, err)
 			all, err := sessions("/own", inspect.SessionSearch{Order: order})

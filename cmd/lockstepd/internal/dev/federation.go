@@ -110,7 +110,7 @@ func setUpFederation(ctx context.Context, clusters []clusterSpec) error {
 	o := federation.New(clients[home])
 	defer o.Close()
 	if !hasRoutes(tables[home]) {
-		if err := o.Activate(ctx, clusters[home].plan.Cluster, federation.ActivateOptions{First: true}); err != nil {
+		if err := o.Activate(ctx, clusters[home].plan.Cluster, federation.ActivateOptions{NewFederation: true}); err != nil {
 			return err
 		}
 	}

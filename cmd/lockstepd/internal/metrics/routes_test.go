@@ -26,10 +26,10 @@ func TestMetricsShowARangeWithoutAnOwner(t *testing.T) {
 			}
 			return fires
 		}
-		opts := federation.MoveOptions{Progress: func(s federation.Step) {
-			require.Equal(t, s.Phase == federation.PhaseGiven, alerting(s.TargetCluster), "%+v", s)
+		opts := federation.MoveOptions{OnProgress: func(s federation.Step) {
+			require.Equal(t, s.Phase == federation.PhaseTransferred, alerting(s.TargetCluster), "%+v", s)
 			require.False(t, alerting(s.SourceCluster), "an outdated table of a third cluster does no harm")
-			if s.Phase == federation.PhaseGiven {
+			if s.Phase == federation.PhaseTransferred {
 				source, _ := f.Clusters[s.SourceCluster].Connect(t)
 				target, _ := f.Clusters[s.TargetCluster].Connect(t)
 				table, _, err := admin.New(source).Routes(t.Context())
