@@ -28,7 +28,7 @@ type Client struct {
 // New is like [Open], but uses the network, clocks and random source in deps. It does not open sockets
 // or files itself, which makes it suitable for tests and simulation.
 //
-// New blocks until a node responds, unless Config.InBackground is set. It fails without retrying if
+// New blocks until a node responds, unless Config.BackgroundConnect is set. It fails without retrying if
 // every node rejects the client. It returns the same errors as Open.
 func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 	if err := errors.Join(cfg.Validate(), deps.validate()); err != nil {
@@ -39,7 +39,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 	c.apiHandle = clientapi.NewHandle(internalAPI{target: c, cluster: home})
 	c.router.attachCluster(home)
 	home.start()
-	if cfg.InBackground {
+	if cfg.BackgroundConnect {
 		return c, nil
 	}
 	if err := c.awaitFirstConnection(ctx); err != nil {
@@ -87,7 +87,7 @@ func (c *Client) awaitFirstConnection(ctx context.Context) error {
 // work that it can signal to stop: Do functions, election terms, and grants whose Context method was
 // called. If it is called from a Do function, it does not wait for any work.
 //
-// The remaining locks are released in the background (see Deps.Closed), or expire with their session if
+// The remaining locks are released in the background (see Deps.OnClosed), or expire with their session if
 // the process exits first. Explicit sessions without a running Do function expire after their TTL.
 func (c *Client) Close() error {
 	isAwaited, wasClosed := (*Grant).hasCancelableWork, c.isClosed.Swap(true)
@@ -97,7 +97,7 @@ func (c *Client) Close() error {
 			return nil // the earlier call may be waiting for the caller
 		}
 		isAwaited = func(*Grant) bool { return false }
-	case c.home.deps.Closed == nil:
+	case c.home.deps.OnClosed == nil:
 		isAwaited = (*Grant).blocksSessionEnd
 	}
 	c.closeOnce.Do(func() { c.router.close(isAwaited) })
@@ -115,13 +115,13 @@ func (c *Client) NewOwner() OwnerID { return c.home.newOwner() }
 // Federated reports whether the cluster is known to be part of a federation.
 func (c *Client) Federated() bool { return c.home.isFederated.Load() }
 
-// For returns the cluster that currently owns path. Use it to open an explicit session, which is tied
+// ClusterFor returns the cluster that currently owns path. Use it to open an explicit session, which is tied
 // to one cluster. If the path later moves, the session's requests fail with [ReasonMoved] and the
-// caller should call For again. In a federation, each call makes a request to the server.
+// caller should call it again. In a federation, each call makes a request to the server.
 //
-// For returns [ErrUnavailable] if the owner does not respond in time or the path currently has no
+// It returns [ErrUnavailable] if the owner does not respond in time or the path currently has no
 // owner ([ReasonMoving]).
-func (c *Client) For(ctx context.Context, path string) (*Cluster, error) {
+func (c *Client) ClusterFor(ctx context.Context, path string) (*Cluster, error) {
 	if !c.router.isActive() {
 		return c.home, nil
 	}
@@ -208,10 +208,12 @@ func (r *router) raceClusters(ctx context.Context, clusters []*Cluster, try func
 	return slices.Index(errs, nil), errs
 }
 
-// In returns the cluster with the given name, as reported in a listing or event. An empty name selects
-// the home cluster. In does not contact the server. It returns [ErrInvalid] with [ReasonWrongCluster]
-// if the name is unknown.
-func (c *Client) In(cluster string) (*Cluster, error) { return c.router.getOrDialCluster(cluster) }
+// ClusterByName returns the cluster with the given name, as reported in a listing or event. An empty
+// name selects the home cluster. It does not contact the server. It returns [ErrInvalid] with
+// [ReasonWrongCluster] if the name is unknown.
+func (c *Client) ClusterByName(cluster string) (*Cluster, error) {
+	return c.router.getOrDialCluster(cluster)
+}
 
 // Cluster returns the cluster that the session belongs to.
 func (s *Session) Cluster() *Cluster { return s.cluster }

@@ -24,12 +24,12 @@ type Cluster struct {
 	apiHandle[internalAPI]
 
 	// isStandalone is set if the cluster is not managed by a Client's router. Its requests fail with
-	// ReasonMoving instead of waiting for a move to finish, and reportHealth and isSameClient are nil.
+	// ReasonMoving instead of waiting for a move to finish, and reportHealth and belongsToSameClient are nil.
 	isStandalone bool
 	// reportHealth periodically reports whether the cluster is unresponsive.
 	reportHealth func(unresponsive bool)
-	// isSameClient reports whether another cluster belongs to the same Client.
-	isSameClient func(*Cluster) bool
+	// belongsToSameClient reports whether another cluster belongs to the same Client.
+	belongsToSameClient func(*Cluster) bool
 
 	health clusterHealth
 	// tableReloadSem serializes the router's reads of this cluster's table.
@@ -39,9 +39,9 @@ type Cluster struct {
 	// that lost its table and would serve every path.
 	expectedFederation string
 
-	// isReportingWait is set while logLongWait is running.
-	isReportingWait atomic.Bool
-	pollLimiter     pollLimiter
+	// isLoggingLongWait is set while logLongWait is running.
+	isLoggingLongWait atomic.Bool
+	pollLimiter       pollLimiter
 
 	cfg  Config
 	deps Deps
@@ -60,7 +60,7 @@ type Cluster struct {
 	cancelLinks context.CancelCauseFunc
 	// goroutines counts the client's goroutines that Close waits for.
 	goroutines sync.WaitGroup
-	// releaseDepsOnce ensures that Deps.Closed is called once.
+	// releaseDepsOnce ensures that Deps.OnClosed is called once.
 	releaseDepsOnce sync.Once
 	// defaultSession is used by Acquire and Do.
 	defaultSession defaultSession
@@ -70,7 +70,7 @@ type Cluster struct {
 	lastCallID atomic.Uint64
 
 	mu sync.Mutex
-	// endpoints comes from the Config or the most recent call to Deps.Endpoints.
+	// endpoints comes from the Config or the most recent call to Deps.LoadEndpoints.
 	endpoints []string
 	// tableAddresses holds the cluster's addresses from the routing table.
 	tableAddresses []string
@@ -164,8 +164,8 @@ func (c *Cluster) finishClose(draining []*Session) {
 }
 
 func (c *Cluster) releaseDeps() {
-	if c.deps.Closed != nil {
-		c.releaseDepsOnce.Do(c.deps.Closed)
+	if c.deps.OnClosed != nil {
+		c.releaseDepsOnce.Do(c.deps.OnClosed)
 	}
 }
 
@@ -313,10 +313,10 @@ func (c *Cluster) currentEndpoints() []string {
 
 // reloadEndpoints refreshes the endpoints after all known addresses have failed.
 func (c *Cluster) reloadEndpoints() {
-	if c.deps.Endpoints == nil {
+	if c.deps.LoadEndpoints == nil {
 		return
 	}
-	now, before := c.deps.Endpoints(), c.currentEndpoints()
+	now, before := c.deps.LoadEndpoints(), c.currentEndpoints()
 	if len(now) == 0 || slices.Equal(now, before) {
 		return
 	}
@@ -363,10 +363,10 @@ type ConfiguredCluster struct {
 }
 
 func (c *Cluster) configuredClusters() []ConfiguredCluster {
-	if c.deps.Clusters == nil {
+	if c.deps.LoadClusters == nil {
 		return nil
 	}
-	return c.deps.Clusters()
+	return c.deps.LoadClusters()
 }
 
 // findConfigured returns the named cluster's configuration, or the zero value if there is none.
@@ -401,7 +401,7 @@ func (c *Cluster) newSiblingCluster(name string, addresses []string) (*Cluster, 
 		configured = c.findConfigured(name)
 		cfg.Endpoints = configured.Endpoints
 		cfg.OnlyEndpoints, cfg.PreferEndpoints = configured.OnlyEndpoints, false
-		deps.Endpoints = func() []string { return c.findConfigured(name).Endpoints }
+		deps.LoadEndpoints = func() []string { return c.findConfigured(name).Endpoints }
 	}
 	if len(cfg.Endpoints) == 0 {
 		cfg.Endpoints = addresses
@@ -411,10 +411,10 @@ func (c *Cluster) newSiblingCluster(name string, addresses []string) (*Cluster, 
 	}
 	deps.Rand = rand.New(c.rng)
 	deps.Logger = c.log.With("cluster", name)
-	deps.Closed = nil
+	deps.OnClosed = nil
 	if configured.openNetwork != nil {
 		var err error
-		deps.Network, deps.Closed, err = configured.openNetwork()
+		deps.Network, deps.OnClosed, err = configured.openNetwork()
 		if err != nil {
 			return nil, err
 		}

@@ -43,7 +43,7 @@ func TestClientRefreshesEndpoints(t *testing.T) {
 		asked := 0
 		cl, err := client.New(t.Context(), client.DefaultConfig("gone:1"), client.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(7, 1)),
-			Endpoints: func() []string {
+			LoadEndpoints: func() []string {
 				asked++
 				if asked == 1 {
 					return nil // the file is being written
@@ -62,7 +62,7 @@ func TestClientRefreshesEndpoints(t *testing.T) {
 // Log time stops while there is no leader, but reported durations must include the outage.
 func TestHeldDurationIncludesLeaderlessTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clienttest.Start(t, nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.RecordWallTime = true }})
+		c := clienttest.Start(t, nodestest.Config{ConfigureNode: func(cfg *nodes.Config) { cfg.RecordWallTime = true }})
 		cl, _ := c.Connect(t)
 		_, err := mustOpenSession(t, cl, client.WithTTL(10*time.Minute)).Lock("/a").Acquire(t.Context())
 		require.NoError(t, err)
@@ -71,8 +71,8 @@ func TestHeldDurationIncludesLeaderlessTime(t *testing.T) {
 			locks, err := list.Collect()
 			require.NoError(t, err)
 			require.Len(t, locks, 1)
-			read := list.Read()
-			return read.Passed(locks[0].Holders[0].GrantedAt, locks[0].Now).Round(time.Second)
+			read := list.ReadInfo()
+			return read.WallTimeBetween(locks[0].Holders[0].GrantedAt, locks[0].Now).Round(time.Second)
 		}
 		testClock.Sleep(5 * time.Second)
 		assert.Equal(t, 5*time.Second, held())

@@ -422,7 +422,7 @@ func TestReplicaServesWatchesAndStaleReads(t *testing.T) {
 			locks, err := list.Collect()
 			require.NoError(t, err, name)
 			assert.Len(t, locks, 1, name)
-			assert.Equal(t, prefers, list.Read().Node == "n4", name)
+			assert.Equal(t, prefers, list.ReadInfo().Node == "n4", name)
 			require.NoError(t, grant.Release(t.Context()))
 			cancel()
 			for range events { //nolint:revive // until the watch has ended

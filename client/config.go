@@ -36,9 +36,9 @@ type Config struct {
 	// Host identifies this machine in searches and the audit log. It is optional and limited to 64
 	// bytes. Open sets it to the hostname.
 	Host string
-	// InBackground makes New return immediately and connect in the background. Requests block until the
+	// BackgroundConnect makes New return immediately and connect in the background. Requests block until the
 	// connection is ready, so connection and certificate errors are reported by the first request.
-	InBackground bool
+	BackgroundConnect bool
 	// Connections is the number of connections to spread sessions across, from 1 to MaxConnections.
 	Connections int
 	// TTL applies to the default session and to explicit sessions that do not use WithTTL. It must be
@@ -60,8 +60,8 @@ type Config struct {
 	// BreakerTimeout is how long the cluster must be unavailable before the circuit breaker opens (see
 	// ReasonCircuitOpen). It should be longer than an election. Zero disables the breaker.
 	BreakerTimeout time.Duration
-	// LongWait, if positive, is how long a lock request waits before the client logs the current holders.
-	LongWait time.Duration
+	// LongWaitThreshold, if positive, is how long a lock request waits before the client logs the current holders.
+	LongWaitThreshold time.Duration
 	// BackoffMin and BackoffMax control the delay between retries. The nth delay is chosen uniformly
 	// between 0 and min(BackoffMin * 2^n, BackoffMax). If overloaded nodes are rejecting connections,
 	// dialing adds a second delay whose limit doubles from BackoffMax/4 up to 8*BackoffMax.
@@ -148,16 +148,17 @@ type Deps struct {
 	Rand *rand.Rand
 	// Logger receives diagnostic messages. If nil, logging is disabled.
 	Logger *slog.Logger
-	// Closed, if not nil, is called once when a closed client has finished using the other dependencies.
-	// This can be after Close returns, because running work keeps its locks. If Closed is nil, Close waits
-	// up to the stop margin for every grant, so that background work only remains if a Do function is stuck.
-	Closed func()
-	// Endpoints, if not nil, returns the current node addresses, or nil if they are unknown. The client
+	// OnClosed, if not nil, is called once when a closed client has finished using the other
+	// dependencies. This can be after Close returns, because running work keeps its locks. If it is
+	// nil, Close waits up to the stop margin for every grant, so that background work only remains if a
+	// Do function is stuck.
+	OnClosed func()
+	// LoadEndpoints, if not nil, returns the current node addresses, or nil if they are unknown. The client
 	// calls it when all known addresses are unreachable, in case the cluster was restored elsewhere.
-	Endpoints func() []string
-	// Clusters, if not nil, returns other clusters that may be in the same federation. The client calls it before
+	LoadEndpoints func() []string
+	// LoadClusters, if not nil, returns other clusters that may be in the same federation. The client calls it before
 	// dialing another cluster. It also fetches routes from these clusters if Config.Cluster is unreachable.
-	Clusters func() []ConfiguredCluster
+	LoadClusters func() []ConfiguredCluster
 	// Observer, if not nil, is notified of all traffic between the client and the nodes. It is only used
 	// by this module's tests.
 	Observer clientapi.Observer

@@ -15,19 +15,19 @@ import (
 )
 
 const (
-	// opsBufferBytes is the size of the request write buffer in bytes.
-	opsBufferBytes = 4 << 20
+	// requestBufferBytes is the size of the request write buffer in bytes.
+	requestBufferBytes = 4 << 20
 	// smallBufferBytes is the write buffer size for heartbeats and watch requests.
 	smallBufferBytes = 256 << 10
 )
 
 // conn is an established connection to a node. It is closed when any of its streams fails.
 type conn struct {
-	link      *clusterLink
-	transport transport.Conn
-	address   string
-	welcome   *lockstepv1.Welcome
-	opsStream *frameStream
+	link          *clusterLink
+	transport     transport.Conn
+	address       string
+	welcome       *lockstepv1.Welcome
+	requestStream *frameStream
 
 	// ctx is canceled when the connection is closed.
 	ctx    context.Context
@@ -35,10 +35,10 @@ type conn struct {
 
 	// Guarded by clusterLink.mu.
 	pendingCalls map[uint64]*rpcCall
-	lastID       uint64
+	lastWireID   uint64
 	lastFrameAt  time.Time
-	// awaitingSince is when a sweep first found requests pending on an unresponsive node.
-	awaitingSince time.Time
+	// unresponsiveSince is when a sweep first found requests pending on an unresponsive node.
+	unresponsiveSince time.Time
 	// hasResponded is set once the node has sent any response after its Welcome.
 	hasResponded bool
 	// isLeader is set once the node has acknowledged heartbeats as leader. It closes the heartbeat stream
@@ -180,11 +180,11 @@ func (c *conn) handshake(ctx context.Context, ignoreEpoch bool) error {
 	// This also closes the connection to a peer that accepts it and then sends nothing.
 	stop := context.AfterFunc(ctx, func() { c.transport.Close("handshake timed out") })
 	defer stop()
-	ops, err := openFrameStream(ctx, c.transport, transport.PurposeOps, hello, opsBufferBytes)
+	ops, err := openFrameStream(ctx, c.transport, transport.PurposeOps, hello, requestBufferBytes)
 	if err != nil {
 		return err
 	}
-	c.opsStream = ops
+	c.requestStream = ops
 	sentAt := c.link.cluster.clock().Now()
 	w, err := ops.readWelcome()
 	if err != nil {
@@ -208,11 +208,11 @@ func (c *conn) handshake(ctx context.Context, ignoreEpoch bool) error {
 func (c *conn) sendAndReceive(ctx context.Context, request *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	stop := context.AfterFunc(ctx, func() { c.close(context.Cause(ctx)) })
 	defer stop()
-	if err := c.opsStream.writer.TryEnqueueMessage(request); err != nil {
+	if err := c.requestStream.writer.TryEnqueueMessage(request); err != nil {
 		return nil, err
 	}
 	response := new(lockstepv1.NodeFrame)
-	return response, transport.ReadMessage(c.opsStream.reader, response)
+	return response, transport.ReadMessage(c.requestStream.reader, response)
 }
 
 // nodeID returns the ID of the node at the other end.
@@ -222,7 +222,7 @@ func (c *conn) nodeID() string { return c.welcome.GetNode() }
 func (c *conn) markAliveLocked() {
 	c.lastFrameAt = c.link.cluster.clock().Now()
 	c.detector.recordFrame()
-	c.awaitingSince = time.Time{}
+	c.unresponsiveSince = time.Time{}
 	c.hasResponded = true
 }
 
@@ -230,8 +230,8 @@ func (c *conn) markAliveLocked() {
 func (c *conn) close(cause error) {
 	c.closeOnce.Do(func() {
 		c.cancel(cause)
-		if c.opsStream != nil {
-			c.opsStream.close(cause)
+		if c.requestStream != nil {
+			c.requestStream.close(cause)
 		}
 		c.transport.Close(cause.Error())
 	})
@@ -242,7 +242,7 @@ func (c *conn) readLoop() {
 	defer close(c.readLoopDoneCh)
 	for c.ctx.Err() == nil {
 		f := new(lockstepv1.NodeFrame)
-		if err := transport.ReadMessage(c.opsStream.reader, f); err != nil {
+		if err := transport.ReadMessage(c.requestStream.reader, f); err != nil {
 			c.close(fmt.Errorf("connection to %s: %w", c.address, err))
 			return
 		}

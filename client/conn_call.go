@@ -302,5 +302,5 @@ func (l *clusterLink) deliverToSession(n *conn, f *lockstepv1.NodeFrame) (applie
 		l.rebindSession(s, n)
 		return true
 	}
-	return bound && s.applier.applyFrame(f, n)
+	return bound && s.eventApplier.applyFrame(f, n)
 }

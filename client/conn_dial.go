@@ -96,10 +96,10 @@ func (l *clusterLink) recordDialFailure(err error) {
 type nodeSearch struct {
 	// leaderAddr is the leader's address, if known.
 	leaderAddr string
-	// wantNearer selects a node with significantly lower latency or load than the current node.
-	wantNearer bool
-	// wantOtherLeader selects any node that reports a leader other than the current node.
-	wantOtherLeader bool
+	// seeksNearerNode selects a node with significantly lower latency or load than the current node.
+	seeksNearerNode bool
+	// seeksOtherLeader selects any node that reports a leader other than the current node.
+	seeksOtherLeader bool
 	// isUnresponsive is set if the current node is unresponsive. Any other node is acceptable, but the
 	// search is abandoned if the current node responds first. A ping response counts only if
 	// pingTimedOut is set.
@@ -138,7 +138,7 @@ func (l *clusterLink) handleProblem(n *conn, p *lockstepv1.Problem) {
 	code := p.GetCode()
 	if code == lockstepv1.Code_CODE_NO_LEADER || code == lockstepv1.Code_CODE_NO_QUORUM || code == lockstepv1.Code_CODE_STOPPING {
 		// This node may be partitioned from a leader that other nodes can reach.
-		l.startNodeSearch(n, nodeSearch{wantOtherLeader: true})
+		l.startNodeSearch(n, nodeSearch{seeksOtherLeader: true})
 	}
 }
 
@@ -182,7 +182,7 @@ func (l *clusterLink) findBetterConn(n *conn, g nodeSearch) *conn {
 		ctx, cancel := l.cluster.withTimeout(n.ctx, 2*l.cluster.cfg.DialTimeout)
 		defer cancel()
 		better, err = l.openConn(ctx, g.leaderAddr)
-	case g.wantNearer:
+	case g.seeksNearerNode:
 		better, err = l.connectNearest(l.ctx, "" /* avoid */, n.nodeID())
 	default:
 		better, err = l.connectToAnyNode(l.ctx, n.address)
@@ -194,7 +194,7 @@ func (l *clusterLink) findBetterConn(n *conn, g nodeSearch) *conn {
 	switch {
 	case better.nodeID() == n.nodeID(),
 		g.leaderAddr != "" && leader != better.nodeID(),
-		g.wantOtherLeader && (leader == "" || leader == n.nodeID()):
+		g.seeksOtherLeader && (leader == "" || leader == n.nodeID()):
 		better.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 		return nil
 	}
@@ -235,7 +235,7 @@ func (l *clusterLink) runNodeSearch(n *conn, g nodeSearch) {
 		better = nil
 	}
 	l.isSearching, l.leaderDialFailed = false, better == nil && g.leaderAddr != "" && l.conn == n
-	if l.conn != n || g.wantNearer || g.hasRecoveredLocked(n) {
+	if l.conn != n || g.seeksNearerNode || g.hasRecoveredLocked(n) {
 		l.searchCount = 0 // a false alarm must not delay the response to a real failure
 	}
 	l.nextSearchAt = l.cluster.clock().Now().Add(minSearchBackoff/2 + jitteredBackoff(l.searchCount, minSearchBackoff, maxSearchBackoff, l.cluster.rng.int64N))

@@ -81,7 +81,7 @@ func TestOnlyFollowerClientsPollForLeader(t *testing.T) {
 
 func TestSlowHandshakeLeavesTimeForTheWelcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t, nodestest.Config{Nodes: 1, Latency: 100 * time.Millisecond})
+		c := startCluster(t, nodestest.Config{NodeCount: 1, Latency: 100 * time.Millisecond})
 		network, _ := c.NewClientHost("operator")
 		began := testClock.Now()
 		probe, err := network.Dial(t.Context(), c.Address("n1"))
@@ -97,7 +97,7 @@ func TestSlowHandshakeLeavesTimeForTheWelcome(t *testing.T) {
 
 func TestLocksWaitersAndWatchesShareOneConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := startCluster(t, nodestest.Config{Nodes: 1}), t.Context()
+		c, ctx := startCluster(t, nodestest.Config{NodeCount: 1}), t.Context()
 		cl, host := c.connect(t)
 		const paths = 200
 		for i := range paths {
@@ -133,9 +133,9 @@ func (n *failingDialNetwork) Dial(context.Context, string) (transport.Conn, erro
 
 func TestDialRateFallsOnlyWhileNodesAreBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, network := startCluster(t, nodestest.Config{Nodes: 1}), new(failingDialNetwork)
+		c, network := startCluster(t, nodestest.Config{NodeCount: 1}), new(failingDialNetwork)
 		cfg := client.DefaultConfig(c.Addresses()...)
-		cfg.InBackground = true
+		cfg.BackgroundConnect = true
 		cl, err := client.New(t.Context(), cfg, client.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1))})
 		require.NoError(t, err)
 		defer cl.Close()
@@ -166,10 +166,10 @@ func (n recoveringNetwork) Dial(ctx context.Context, address string) (transport.
 
 func TestDialQueueOfDeadNodeDoesNotBlockRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t, nodestest.Config{Nodes: 1})
+		c := startCluster(t, nodestest.Config{NodeCount: 1})
 		network, _ := c.NewClientHost("operator")
 		cfg := client.DefaultConfig(c.Address("n1"), "dead:1")
-		cfg.InBackground = true
+		cfg.BackgroundConnect = true
 		restarting := recoveringNetwork{network, testClock.Now().Add(time.Second)}
 		deps := client.WithDialQueue(client.Deps{Network: slowDialNetwork{restarting, "dead", time.Hour}, Clocks: c.Clocks()})
 		var calls sync.WaitGroup

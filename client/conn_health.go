@@ -14,11 +14,11 @@ import (
 const (
 	// pingDelay is how long the client waits for a pending response before pinging the node.
 	pingDelay = 100 * time.Millisecond
-	// queuedPingInterval is the ping interval while a session is queued for a lock, which can take arbitrarily long.
-	queuedPingInterval = 500 * time.Millisecond
-	// holdingPingInterval is the ping interval while a session holds locks. It leaves time to fail over
+	// pingIntervalWhileQueued is the ping interval while a session is queued for a lock, which can take arbitrarily long.
+	pingIntervalWhileQueued = 500 * time.Millisecond
+	// pingIntervalWhileHolding is the ping interval while a session holds locks. It leaves time to fail over
 	// before they expire.
-	holdingPingInterval = time.Second
+	pingIntervalWhileHolding = time.Second
 	// pingTimeout is how long to wait for a ping response, in addition to the node's usual latency.
 	pingTimeout = 300 * time.Millisecond
 	// maxResponseLag caps failureDetector.responseLag.
@@ -53,8 +53,8 @@ type failureDetector struct {
 	pingAge time.Duration
 	// pingID is the ID of the ping on the heartbeat stream. It is set in detectorPingSent only.
 	pingID uint64
-	// responseWait is how long a response has been outstanding. It is used to update responseLag when the next frame arrives.
-	responseWait time.Duration
+	// responseWaitTime is how long a response has been outstanding. It is used to update responseLag when the next frame arrives.
+	responseWaitTime time.Duration
 
 	// roundTrip is how long the node took to send its Welcome. If the node is wrongly declared dead,
 	// roundTrip is raised to at least pingTimeout, because the network may have become slower.
@@ -70,7 +70,7 @@ func (d *failureDetector) tick(last sweepMode, isAwaiting bool, maxIdle time.Dur
 	elapsed := last.interval()
 	if d.isPinging() {
 		d.pingAge += elapsed
-		d.responseWait += elapsed
+		d.responseWaitTime += elapsed
 		return false
 	}
 	if !isAwaiting {
@@ -86,7 +86,7 @@ func (d *failureDetector) tick(last sweepMode, isAwaiting bool, maxIdle time.Dur
 	}
 	d.idleTime += elapsed
 	if isAwaiting && last == sweepBusy {
-		d.responseWait += elapsed
+		d.responseWaitTime += elapsed
 	}
 	responseLate := isAwaiting && d.idleTime >= pingDelay+2*d.responseLag
 	idleTooLong := maxIdle > 0 && d.idleTime >= maxIdle
@@ -109,7 +109,7 @@ func (d *failureDetector) isDead() bool {
 
 // recordFrame resets the detector. responseLag decays to zero after twelve prompt responses.
 func (d *failureDetector) recordFrame() {
-	d.responseLag = min(max(d.responseWait, d.responseLag-maxResponseLag/12), maxResponseLag)
+	d.responseLag = min(max(d.responseWaitTime, d.responseLag-maxResponseLag/12), maxResponseLag)
 	d.reset()
 }
 
@@ -129,7 +129,7 @@ func (l *clusterLink) tickFailureDetector(n *conn, last sweepMode, maxIdle time.
 	_, awaitsHeartbeat := n.heartbeats.oldestUnacked()
 	isAwaiting := awaitsHeartbeat || n.awaitsResponseLocked()
 	if !isAwaiting && (len(n.pendingCalls) > 0 || n.isConfirmPending.Load()) { // only lease polls or watch confirmations are pending
-		maxIdle = queuedPingInterval
+		maxIdle = pingIntervalWhileQueued
 	}
 	if n.detector.tick(last, isAwaiting, maxIdle) {
 		n.wakeHeartbeatsLocked()
@@ -318,12 +318,12 @@ func (l *clusterLink) isUnresponsive(n *conn) bool {
 	}
 	if n.awaitsResponseLocked() {
 		// Start timing now, because the request may have just been sent.
-		if n.awaitingSince.IsZero() {
-			n.awaitingSince = l.cluster.clock().Now()
+		if n.unresponsiveSince.IsZero() {
+			n.unresponsiveSince = l.cluster.clock().Now()
 		}
-		return n.awaitingSince.Before(since)
+		return n.unresponsiveSince.Before(since)
 	}
-	n.awaitingSince = time.Time{}
+	n.unresponsiveSince = time.Time{}
 	oldest, isAwaiting := n.heartbeats.oldestUnacked()
 	return isAwaiting && oldest.Before(since)
 }
@@ -350,7 +350,7 @@ func (q *leaderQuery) onResponse(_ *rpcCall, f *lockstepv1.NodeFrame, err error)
 		// The node may have been removed from the cluster. It still relays requests, but has no
 		// events for watches.
 		testprobe.Reached(testprobe.ClientNodeReportedNoLeader)
-		q.link.startNodeSearch(q.conn, nodeSearch{wantOtherLeader: true})
+		q.link.startNodeSearch(q.conn, nodeSearch{seeksOtherLeader: true})
 		return
 	}
 	q.link.cluster.recordLeader(leader)

@@ -57,8 +57,8 @@ type clusterLink struct {
 	searchCount       int
 	nextSearchAt      time.Time
 	nextLeaderCheckAt time.Time
-	// nextMeasureAt is when to next reevaluate the nearest node.
-	nextMeasureAt time.Time
+	// nextRTTMeasureAt is when to next reevaluate the nearest node.
+	nextRTTMeasureAt time.Time
 
 	breaker circuitBreaker
 }
@@ -152,7 +152,7 @@ func (l *clusterLink) attachConn(c *conn) {
 	l.lastConnErr = nil
 	c.lastFrameAt = now
 	l.recordDialRoundLocked(nil)
-	l.nextLeaderCheckAt, l.nextMeasureAt = now.Add(leaderCheckInterval), now.Add(rttMeasureInterval)
+	l.nextLeaderCheckAt, l.nextRTTMeasureAt = now.Add(leaderCheckInterval), now.Add(rttMeasureInterval)
 	c.heartbeats, c.readLoopDoneCh = newHeartbeatStream(), make(chan struct{})
 	if !l.hasConnected {
 		l.hasConnected = true
@@ -263,14 +263,14 @@ func (l *clusterLink) trySendLocked(c *rpcCall) bool {
 	if c.tracksSendTime && !c.wasSent {
 		c.observerSentAt, c.firstSentAt = l.cluster.observerNow(), l.cluster.readClocks()
 	}
-	n.lastID++
-	c.frame.Id = n.lastID
+	n.lastWireID++
+	c.frame.Id = n.lastWireID
 	l.observeRequestLocked(c, n)
 	send := (*transport.FrameWriter).TryEnqueueMessage
 	if len(l.sessions) == 1 && len(n.pendingCalls) == 0 {
 		send = (*transport.FrameWriter).TrySendMessage
 	}
-	if err := send(n.opsStream.writer, &c.frame); err != nil {
+	if err := send(n.requestStream.writer, &c.frame); err != nil {
 		// The queue is full or the connection is failing. Retry on the next flush.
 		c.lastErr = err
 		c.retryAt = l.cluster.clock().Now().Add(l.cluster.cfg.BackoffMin)

@@ -436,10 +436,10 @@ func TestListPagination(t *testing.T) {
 			require.NoError(t, err)
 			require.Len(t, l.Holders, 1)
 			paths += l.Path[1:]
-			assert.Equal(t, l.Path[1] < 'v', list.Read().More, "the last page begins at v")
+			assert.Equal(t, l.Path[1] < 'v', list.ReadInfo().More, "the last page begins at v")
 		}
 		assert.Equal(t, "abcdefghijklmnopqrstuvwxy", paths)
-		assert.True(t, list.Read().Linearizable)
+		assert.True(t, list.ReadInfo().Linearizable)
 		n := 0
 		for range c.ListLocks(t.Context(), "/", ReadStale(time.Second)).All() {
 			n++

@@ -22,26 +22,26 @@ const (
 	rttToleranceDivisor = 5
 )
 
-// measuredNode is a new connection and its round-trip time.
-type measuredNode struct {
+// nodeRTTResult is a new connection and its round-trip time.
+type nodeRTTResult struct {
 	dialResult
 	roundTrip time.Duration
 }
 
 // hasLeader reports whether the node has a leader. Without one, it receives no new events.
-func (s measuredNode) hasLeader() bool {
+func (s nodeRTTResult) hasLeader() bool {
 	return s.err == nil && s.conn.welcome.GetLeader().GetNode() != ""
 }
 
 func (l *clusterLink) searchNearestIfDue(n *conn, now time.Time) {
 	l.mu.Lock()
-	due := now.After(l.nextMeasureAt)
+	due := now.After(l.nextRTTMeasureAt)
 	if due {
-		l.nextMeasureAt = now.Add(rttMeasureInterval/2 + time.Duration(l.cluster.rng.int64N(int64(rttMeasureInterval))))
+		l.nextRTTMeasureAt = now.Add(rttMeasureInterval/2 + time.Duration(l.cluster.rng.int64N(int64(rttMeasureInterval))))
 	}
 	l.mu.Unlock()
 	if due {
-		l.startNodeSearch(n, nodeSearch{wantNearer: true})
+		l.startNodeSearch(n, nodeSearch{seeksNearerNode: true})
 	}
 }
 
@@ -63,16 +63,16 @@ func (l *clusterLink) connectNearest(ctx context.Context, avoid, current string)
 
 // pickNearestConn returns the least loaded of the nearest nodes. It favors the current node so that jitter
 // and the client's own load do not cause flapping.
-func pickNearestConn(found []measuredNode, current string) *conn {
-	if slices.ContainsFunc(found, measuredNode.hasLeader) {
-		found = slices.DeleteFunc(found, func(s measuredNode) bool { return !s.hasLeader() })
+func pickNearestConn(found []nodeRTTResult, current string) *conn {
+	if slices.ContainsFunc(found, nodeRTTResult.hasLeader) {
+		found = slices.DeleteFunc(found, func(s nodeRTTResult) bool { return !s.hasLeader() })
 	}
-	slices.SortStableFunc(found, func(a, b measuredNode) int {
+	slices.SortStableFunc(found, func(a, b nodeRTTResult) int {
 		return cmp.Compare(a.conn.welcome.GetLoadLevel(), b.conn.welcome.GetLoadLevel())
 	})
-	shortest := slices.MinFunc(found, func(a, b measuredNode) int { return cmp.Compare(a.roundTrip, b.roundTrip) }).roundTrip
+	shortest := slices.MinFunc(found, func(a, b nodeRTTResult) int { return cmp.Compare(a.roundTrip, b.roundTrip) }).roundTrip
 	tolerance := rttTolerance + shortest/rttToleranceDivisor
-	best := found[slices.IndexFunc(found, func(s measuredNode) bool { return s.roundTrip < shortest+tolerance })].conn
+	best := found[slices.IndexFunc(found, func(s nodeRTTResult) bool { return s.roundTrip < shortest+tolerance })].conn
 	for _, s := range found {
 		if s.conn.nodeID() == current && s.roundTrip < shortest+2*tolerance && s.conn.welcome.GetLoadLevel() <= best.welcome.GetLoadLevel()+1 {
 			return s.conn
@@ -83,10 +83,10 @@ func pickNearestConn(found []measuredNode, current string) *conn {
 
 // measureNodes measures all candidates concurrently, including any members discovered along the way.
 // Once a node with a leader has responded, much slower nodes are abandoned.
-func (l *clusterLink) measureNodes(ctx context.Context, avoid string) (found []measuredNode, errs []error) {
+func (l *clusterLink) measureNodes(ctx context.Context, avoid string) (found []nodeRTTResult, errs []error) {
 	ctx, cancel := l.cluster.withTimeout(ctx, 2*l.cluster.cfg.DialTimeout)
 	defer cancel()
-	results, dialled := make(chan measuredNode), map[string]bool{}
+	results, dialled := make(chan nodeRTTResult), map[string]bool{}
 	var enough <-chan time.Time
 	for {
 		for _, address := range l.cluster.dialCandidates(avoid) {
@@ -115,10 +115,10 @@ func (l *clusterLink) measureNodes(ctx context.Context, avoid string) (found []m
 }
 
 // measureNode connects to a node and pings it.
-func (l *clusterLink) measureNode(ctx context.Context, address string) measuredNode {
+func (l *clusterLink) measureNode(ctx context.Context, address string) nodeRTTResult {
 	n, err := l.openConn(ctx, address)
 	if err != nil {
-		return measuredNode{dialResult: dialResult{err: err}}
+		return nodeRTTResult{dialResult: dialResult{err: err}}
 	}
 	stop := context.AfterFunc(ctx, func() { n.close(context.Cause(ctx)) })
 	shortest := n.detector.roundTrip
@@ -132,17 +132,17 @@ func (l *clusterLink) measureNode(ctx context.Context, address string) measuredN
 	}
 	if err != nil {
 		n.close(err)
-		return measuredNode{dialResult: dialResult{err: fmt.Errorf("%s: %w", address, err)}}
+		return nodeRTTResult{dialResult: dialResult{err: fmt.Errorf("%s: %w", address, err)}}
 	}
-	return measuredNode{dialResult{conn: n}, shortest}
+	return nodeRTTResult{dialResult{conn: n}, shortest}
 }
 
 // pingUnattached pings over a connection that is not yet attached to a link.
 func (c *conn) pingUnattached() error {
-	c.lastID++
+	c.lastWireID++
 	ping := &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: &lockstepv1.SendHeartbeats{}}
-	if err := c.opsStream.writer.TryEnqueueMessage(&lockstepv1.ClientFrame{Id: c.lastID, Body: ping}); err != nil {
+	if err := c.requestStream.writer.TryEnqueueMessage(&lockstepv1.ClientFrame{Id: c.lastWireID, Body: ping}); err != nil {
 		return err
 	}
-	return transport.ReadMessage(c.opsStream.reader, new(lockstepv1.NodeFrame))
+	return transport.ReadMessage(c.requestStream.reader, new(lockstepv1.NodeFrame))
 }

@@ -15,7 +15,7 @@ func readServingNode(t *testing.T, cl *client.Client, opts ...client.ReadOption)
 	t.Helper()
 	listing := cl.ListLocks(t.Context(), "/", opts...)
 	require.NoError(t, errorOnly(listing.Collect()))
-	return listing.Read().Node
+	return listing.ReadInfo().Node
 }
 
 func TestReadsGoToTheNearestNode(t *testing.T) {

@@ -77,7 +77,7 @@ func TestHolderDetectsRevokedCertificate(t *testing.T) {
 		require.NoError(t, err)
 		grant, err := session.Lock("/deploy").Acquire(t.Context())
 		require.NoError(t, err)
-		require.NoError(t, session.Rejection())
+		require.NoError(t, session.AuthError())
 
 		revoked := admin.RevokedCertificate{Principal: "thief", IssuedBefore: c.Clocks().Wall().Add(time.Second)}
 		require.NoError(t, admin.New(operator).SetACL(t.Context(), admin.ACL{Revoked: []admin.RevokedCertificate{revoked}}, 0, false))
@@ -87,6 +87,6 @@ func TestHolderDetectsRevokedCertificate(t *testing.T) {
 		require.ErrorIs(t, lost, client.ReasonJeopardy)
 		require.ErrorIs(t, lost, client.ErrNotPermitted)
 		assert.ErrorContains(t, lost, "are revoked; ask an operator for a new one")
-		assert.ErrorContains(t, session.Rejection(), "are revoked")
+		assert.ErrorContains(t, session.AuthError(), "are revoked")
 	})
 }

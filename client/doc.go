@@ -37,7 +37,7 @@
 //   - The election, semaphore, rwlock and barrier subpackages implement common coordination patterns.
 //   - Package [lockstep/client/admin] manages cluster membership, permissions, backups and the audit log.
 //   - In a federation, where paths are sharded across clusters, the client routes each request
-//     automatically. Only explicit sessions need [Client.For].
+//     automatically. Only explicit sessions need [Client.ClusterFor].
 //
 // # Validity
 //

@@ -160,7 +160,7 @@ const (
 	// ReasonMembershipChanged means that a membership change conflicted with another one. If the error
 	// also matches [ErrOutcomeUnknown], an earlier attempt may have taken effect.
 	ReasonMembershipChanged Reason = "conflicting membership change"
-	// ReasonMoved means that the path belongs to another cluster, given by Error.OwningCluster. See Client.For.
+	// ReasonMoved means that the path belongs to another cluster, given by Error.OwningCluster. See Client.ClusterFor.
 	ReasonMoved Reason = "the path has moved"
 	// ReasonCrossShard means that the request spans clusters or slots, or would wait indefinitely while
 	// holding a lock in another cluster.
@@ -327,13 +327,13 @@ type CompactedError struct {
 	Restored bool
 	// Moved is true if events were missed because watched paths moved between clusters.
 	Moved bool
-	// Locks lists all locks under the watched prefix, excluding locks in Unavailable clusters.
+	// Locks lists all locks under the watched prefix, excluding locks in UnavailableClusters.
 	Locks []LockInfo
-	// Unavailable lists the clusters that are down, if the prefix spans several clusters. The state of their locks
+	// UnavailableClusters lists the clusters that are down, if the prefix spans several clusters. The state of their locks
 	// is unknown. The watch continues without them, and yields a new snapshot when one recovers.
-	Unavailable []string
+	UnavailableClusters []string
 	// Position, Time and WallTime are the snapshot's log position, log time and wall-clock time. Time and
-	// Clock are zero if the snapshot is empty.
+	// WallTime are zero if the snapshot is empty.
 	Position Position
 	Time     LogTime
 	WallTime time.Time
@@ -350,8 +350,8 @@ func (e *CompactedError) withListing(listing Event) *CompactedError {
 
 // Error implements error.
 func (e *CompactedError) Error() string {
-	if len(e.Unavailable) > 0 {
-		return errorPrefix + "watch missed events and is continuing without these unavailable clusters: " + strings.Join(e.Unavailable, ", ")
+	if len(e.UnavailableClusters) > 0 {
+		return errorPrefix + "watch missed events and is continuing without these unavailable clusters: " + strings.Join(e.UnavailableClusters, ", ")
 	}
 	if e.Moved {
 		return fmt.Sprintf("%swatched paths have moved to another cluster; resuming from a fresh listing of %d locks", errorPrefix, len(e.Locks))

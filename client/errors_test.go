@@ -22,7 +22,7 @@ func TestValidationErrorsHaveDetails(t *testing.T) {
 		"dependencies":    Deps{}.validate(),
 		"mode":            fails(ParseMode("?")),
 		"policy":          fails(ParsePolicy("?")),
-		"deadlock scheme": fails(ParseDeadlocks("?")),
+		"deadlock scheme": fails(ParseDeadlockScheme("?")),
 		"position":        fails(ParsePosition("1.x")),
 		"token":           new(Token).UnmarshalText([]byte("?")),
 		"version":         new(Version).UnmarshalText([]byte("?")),

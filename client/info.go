@@ -181,11 +181,11 @@ type ReadInfo struct {
 	// describe one of those entries.
 	Clusters []ReadInfo `json:"clusters,omitempty"`
 
-	clockMarks []clockMark
+	wallTimeAnchors []wallTimeAnchor
 }
 
-// Of returns the entry in Parts for the named cluster, or r if there is none.
-func (r *ReadInfo) Of(cluster string) *ReadInfo {
+// ForCluster returns the entry in Clusters for the named cluster, or r if there is none.
+func (r *ReadInfo) ForCluster(cluster string) *ReadInfo {
 	for i := range r.Clusters {
 		if r.Clusters[i].Cluster == cluster {
 			return &r.Clusters[i]
@@ -194,22 +194,22 @@ func (r *ReadInfo) Of(cluster string) *ReadInfo {
 	return r
 }
 
-// clockMark maps a log time to the leader's wall-clock time. The offset between the two is constant
-// until the next clockMark.
-type clockMark struct {
+// wallTimeAnchor maps a log time to the leader's wall-clock time. The offset between the two is constant
+// until the next wallTimeAnchor.
+type wallTimeAnchor struct {
 	logTime  LogTime
 	wallTime time.Time
 }
 
-// At converts a log time from this response to the leader's wall-clock time. It returns the zero time
-// if the mapping is unknown. Log time stops while there is no leader. If t falls on such a pause, At
-// returns the start of the pause.
-func (r *ReadInfo) At(t LogTime) time.Time {
-	if len(r.clockMarks) == 0 {
+// WallTimeAt converts a log time from this response to the leader's wall-clock time. It returns the
+// zero time if the mapping is unknown. Log time stops while there is no leader. If t falls on such a
+// pause, it returns the start of the pause.
+func (r *ReadInfo) WallTimeAt(t LogTime) time.Time {
+	if len(r.wallTimeAnchors) == 0 {
 		return time.Time{}
 	}
-	mark := r.clockMarks[0]
-	for _, m := range r.clockMarks {
+	mark := r.wallTimeAnchors[0]
+	for _, m := range r.wallTimeAnchors {
 		if m.logTime < t {
 			mark = m
 		}
@@ -217,10 +217,10 @@ func (r *ReadInfo) At(t LogTime) time.Time {
 	return mark.wallTime.Add(t.Sub(mark.logTime))
 }
 
-// Passed returns the wall-clock time between two log times from this response. Unlike [LogTime.Sub],
+// WallTimeBetween returns the wall-clock time between two log times from this response. Unlike [LogTime.Sub],
 // it includes periods when the cluster had no leader.
-func (r *ReadInfo) Passed(from, to LogTime) time.Duration {
-	return max(to.Sub(from), r.At(to).Sub(r.At(from)))
+func (r *ReadInfo) WallTimeBetween(from, to LogTime) time.Duration {
+	return max(to.Sub(from), r.WallTimeAt(to).Sub(r.WallTimeAt(from)))
 }
 
 // EndReason describes why a grant or wait ended. The values match lockstep.v1.EndReason.
@@ -273,7 +273,7 @@ type EventKind uint8
 const (
 	// EventListing is the first event when WatchListing is used. It sets Event.Locks.
 	EventListing EventKind = 255
-	// EventConfirmed reports that the watch is up to date. See WatchConfirm.
+	// EventConfirmed reports that the watch is up to date. See WatchConfirmInterval.
 	EventConfirmed EventKind = 254
 	// EventUnconfirmed reports that the watch may be lagging. No events are lost. It has no position.
 	EventUnconfirmed EventKind = 253

@@ -34,7 +34,7 @@ type internalAPI struct {
 type sessionAPI struct{ internalAPI }
 
 func (b sessionAPI) Credential() clientapi.SessionCredential {
-	return clientapi.SessionCredential{Session: uint64(b.session.id), Secret: b.session.secret, Cluster: b.OriginName()}
+	return clientapi.SessionCredential{Session: uint64(b.session.id), Secret: b.session.secret, Cluster: b.FederatedClusterName()}
 }
 
 // DisableHoldMargin disables the safety margin on a new session's hold limits. Use it only if the caller
@@ -42,7 +42,7 @@ func (b sessionAPI) Credential() clientapi.SessionCredential {
 func (b sessionAPI) DisableHoldMargin() {
 	b.session.mu.Lock()
 	defer b.session.mu.Unlock()
-	b.session.noHoldMargin = true
+	b.session.isHoldMarginDisabled = true
 }
 
 // Abandon invalidates the session and stops its heartbeats without notifying the server.
@@ -66,8 +66,8 @@ func (b internalAPI) SessionInfo(m *lockstepv1.SessionInfo) SessionInfo {
 	return b.cluster.origin().toSessionInfo(m)
 }
 
-// OriginName returns the cluster's name, or "" if the cluster is not in a federation.
-func (b internalAPI) OriginName() string { return b.cluster.origin().Cluster }
+// FederatedClusterName returns the cluster's name, or "" if the cluster is not in a federation.
+func (b internalAPI) FederatedClusterName() string { return b.cluster.origin().Cluster }
 
 func (b internalAPI) SetGrantOrigin(g *GrantInfo) { b.cluster.origin().tagGrant(g) }
 
@@ -87,8 +87,8 @@ func (b internalAPI) Acquire(ctx context.Context, path string, opts ...LockOptio
 	return acquireAtOwner(ctx, b.target, path, opts)
 }
 
-// SameWaitLimit returns an option with the same wait limit as g's lock.
-func (internalAPI) SameWaitLimit(g *Grant) LockOption {
+// WithWaitLimitOf returns an option with the same wait limit as g's lock.
+func (internalAPI) WithWaitLimitOf(g *Grant) LockOption {
 	return func(o *lockOptions) { o.waitLimit = g.lock.options.waitLimit }
 }
 
@@ -137,7 +137,7 @@ func (b internalAPI) OwningCluster(ctx context.Context, prefix string) (*Cluster
 	if !ok || len(prefix) <= len(routes.Root) || c.router.routes().IsSpread(prefix) {
 		return b.cluster, nil
 	}
-	return c.For(ctx, prefix)
+	return c.ClusterFor(ctx, prefix)
 }
 
 func (o readOptions) readParams() clientapi.ReadParams {
@@ -149,7 +149,7 @@ func (b internalAPI) Read(
 	ctx context.Context, op, path string, opts []ReadOption, build clientapi.ReadRequestBuilder,
 ) (*lockstepv1.NodeFrame, error) {
 	options := newReadOptions(opts)
-	return routeRead(ctx, b.cluster, op, path, options, build(options.readParams()), identityFrame)
+	return routeRead(ctx, b.cluster, op, path, options, build(options.readParams()), unchangedFrame)
 }
 
 // ReadWithoutReroute is like Read, but does not retry if the path is moving between clusters. ReadAcrossClusters handles
@@ -158,7 +158,7 @@ func (b internalAPI) ReadWithoutReroute(
 	ctx context.Context, op, path string, opts []ReadOption, build clientapi.ReadRequestBuilder,
 ) (*lockstepv1.NodeFrame, error) {
 	options := newReadOptions(opts)
-	return readFromCluster(ctx, b.cluster, op, path, options, build(options.readParams()), identityFrame)
+	return readFromCluster(ctx, b.cluster, op, path, options, build(options.readParams()), unchangedFrame)
 }
 
 // ReadAtOwner sends a read to the owner of its path, and also returns that cluster.
@@ -166,7 +166,7 @@ func (b internalAPI) ReadAtOwner(
 	ctx context.Context, op, path string, opts []ReadOption, build clientapi.ReadRequestBuilder,
 ) (*lockstepv1.NodeFrame, *Cluster, error) {
 	options := newReadOptions(opts)
-	return readAtOwner(ctx, b.target, op, path, options, build(options.readParams()), identityFrame)
+	return readAtOwner(ctx, b.target, op, path, options, build(options.readParams()), unchangedFrame)
 }
 
 // ReadAcrossClusters calls fetch concurrently for every cluster that owns paths under prefix. It retries until the
@@ -190,7 +190,7 @@ func (b internalAPI) Send(ctx context.Context, op string, changes bool, frame *l
 	q := newUnaryCall(op, "")
 	q.isWrite = changes
 	q.frame.Body = frame.GetBody()
-	response, err := invoke(ctx, b.cluster.links[0], q, identityFrame)
+	response, err := invoke(ctx, b.cluster.links[0], q, unchangedFrame)
 	// A rejected retry does not show what happened to an attempt whose response was lost.
 	if e, failed := errors.AsType[*Error](err); failed && changes && q.link != nil && q.isOutcomeUnknown() && !errors.Is(e, ErrOutcomeUnknown) {
 		inDoubt := *e
@@ -214,7 +214,7 @@ func (b internalAPI) WriteAtOwner(
 		r := s.newRequest(op, path, nil)
 		r.withdrawOnCancel = withdraw
 		r.frame.Body = build(&r.header).GetBody()
-		response, err = invokeWrite(ctx, r, identityFrame)
+		response, err = invokeWrite(ctx, r, unchangedFrame)
 		return err
 	}
 	if b.session != nil {
@@ -225,7 +225,7 @@ func (b internalAPI) WriteAtOwner(
 	return response, err
 }
 
-func identityFrame(f *lockstepv1.NodeFrame) *lockstepv1.NodeFrame { return f }
+func unchangedFrame(f *lockstepv1.NodeFrame) *lockstepv1.NodeFrame { return f }
 
 // Status implements admin.Client.Status.
 func (b internalAPI) Status(ctx context.Context, endpoint string) (*lockstepv1.Status, error) {

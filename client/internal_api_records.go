@@ -20,11 +20,11 @@ func (b internalAPI) NewNonce() string { return b.cluster.newLeaseSecret() }
 func (b internalAPI) SendToOwner(
 	ctx context.Context, op, path string, frame *lockstepv1.ClientFrame,
 ) (response *lockstepv1.NodeFrame, err error) {
-	request := routedRequest{op: op, path: path, noRerouteIfUnknown: true}
+	request := routedRequest{op: op, path: path, pinWhileOutcomeUnknown: true}
 	err = routeRequest(ctx, b.target, request, func(ctx context.Context, c *Cluster, _ time.Duration) (err error) {
 		q := newUnaryCall(op, path)
 		q.frame.Body, q.isWrite = frame.GetBody(), true
-		response, err = invoke(ctx, c.links[0], q, identityFrame)
+		response, err = invoke(ctx, c.links[0], q, unchangedFrame)
 		return err
 	})
 	return response, err
@@ -70,7 +70,7 @@ func (b internalAPI) TakePermits(
 		}
 	}
 	// Don't reroute, because only the cluster that charged a request can deduplicate a retry.
-	request := routedRequest{op: opRateLimit, path: r.path, waitLimit: wait, noRerouteIfUnknown: true}
+	request := routedRequest{op: opRateLimit, path: r.path, waitLimit: wait, pinWhileOutcomeUnknown: true}
 	err = routeRequest(ctx, b.target, request, func(ctx context.Context, c *Cluster, wait time.Duration) (err error) {
 		if err := c.links[0].breaker.check(ctx, opRateLimit, r.path, wait); err != nil {
 			return err
@@ -145,6 +145,6 @@ func (b internalAPI) Warn(message string, args ...any) {
 	cmp.Or(b.cluster.deps.leakLogger, b.cluster.log).Warn(message, args...)
 }
 
-// OnWrite calls fn with the data of each Grant.SetValue call that may have taken effect. It must be
+// OnValueWrite calls fn with the data of each Grant.SetValue call that may have taken effect. It must be
 // called before g is shared with other goroutines.
-func (internalAPI) OnWrite(g *Grant, fn func(data []byte)) { g.onWrite = fn }
+func (internalAPI) OnValueWrite(g *Grant, fn func(data []byte)) { g.onValueWrite = fn }

@@ -91,7 +91,7 @@ func acquireLease(ctx context.Context, t Target, r LeaseRequest, opts []LockOpti
 // routeLease acquires a lease from the cluster that owns its locks. A caller-supplied secret is never
 // sent to a second cluster while its outcome on the first is unknown.
 func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptions) (*Lease, error) {
-	q := routedRequest{op: "acquire", path: r.Path, waitLimit: options.waitLimit, noRerouteIfUnknown: r.Secret != "", failIfMoving: r.FailIfMoving}
+	q := routedRequest{op: "acquire", path: r.Path, waitLimit: options.waitLimit, pinWhileOutcomeUnknown: r.Secret != "", failIfMoving: r.FailIfMoving}
 	paths := []string{r.Path}
 	for _, other := range r.AdditionalLocks {
 		paths = append(paths, other.Path)
@@ -109,7 +109,7 @@ func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptio
 		if err := cluster.links[0].breaker.check(ctx, q.op, r.Path, wait); err != nil {
 			return err
 		}
-		if r.Secret == "" || !q.noRerouteIfUnknown && l.ended { // a withdrawn secret cannot be reused
+		if r.Secret == "" || !q.pinWhileOutcomeUnknown && l.ended { // a withdrawn secret cannot be reused
 			r.Secret = t.homeCluster().newLeaseSecret()
 		}
 		l = cluster.Lease(r.Secret)
@@ -145,10 +145,10 @@ func (r *LeaseRequest) check(o *lockOptions) error {
 	}
 	switch {
 	case err != nil:
-	case o.holdLimit != 0 || o.owner != 0 || o.persistent || o.yield.callback != nil || o.outerGrants != nil:
+	case o.holdLimit != 0 || o.owner != 0 || o.persistent || o.yieldConfig.callback != nil || o.outerGrants != nil:
 		err = errors.New("Within, WithHold, WithOwner, WithPersistence and WithYield need a session and cannot be used with a lease")
-	case len(r.Value) > MaxValue:
-		err = fmt.Errorf("the value is too long: %d bytes (maximum %d)", len(r.Value), MaxValue)
+	case len(r.Value) > MaxValueBytes:
+		err = fmt.Errorf("the value is too long: %d bytes (maximum %d)", len(r.Value), MaxValueBytes)
 	default:
 		return CheckRequests(append([]LockRequest{{Path: r.Path}}, r.AdditionalLocks...))
 	}

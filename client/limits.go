@@ -8,10 +8,10 @@ const (
 	// maxInFlightWrites is the maximum number of in-flight writes per session. It matches the number of
 	// responses the server retains. Additional requests are queued in the client.
 	maxInFlightWrites = 64
-	// MaxLocksAtOnce is the maximum number of locks in one request.
-	MaxLocksAtOnce = 64
-	// MaxOuters is the maximum number of outer owners per session. See WithOuters.
-	MaxOuters = 16
+	// MaxLocksPerRequest is the maximum number of locks in one request.
+	MaxLocksPerRequest = 64
+	// MaxEnclosingOwners is the maximum number of owners for [WithEnclosingOwners].
+	MaxEnclosingOwners = 16
 	// heartbeatsPerTTL sets the heartbeat interval of a session to TTL/heartbeatsPerTTL. The
 	// interval is shorter if a long grace period requires it.
 	heartbeatsPerTTL = 5

@@ -91,7 +91,7 @@ func (s *Session) acquire(ctx context.Context, options lockOptions, locks ...*Lo
 
 // acquireAttempt makes a single attempt, without retrying if a path is moving.
 func (s *Session) acquireAttempt(ctx context.Context, call *lockCall, options lockOptions, locks ...*Lock) ([]*Grant, error) {
-	if outer := call.outerGrantIn(s.cluster); outer != nil && outer.session != s {
+	if outer := call.outerGrantInCluster(s.cluster); outer != nil && outer.session != s {
 		return nil, &Error{Op: "acquire", Path: locks[0].path, Err: ErrInvalid, Detail: "the outer grant belongs to another session"}
 	}
 	for _, l := range locks {
@@ -129,8 +129,8 @@ func (l *Lock) checkRequest(ctx context.Context, call *lockCall, o *lockOptions)
 		err = fmt.Errorf("invalid path %q: must start with a slash", l.path)
 	case o.lockDelay < 0:
 		err = fmt.Errorf("the lock delay must not be negative, got %v", o.lockDelay)
-	case o.yield.callback != nil && o.yield.timeout <= 0:
-		err = fmt.Errorf("the WithYield timeout must be positive, got %v", o.yield.timeout)
+	case o.yieldConfig.callback != nil && o.yieldConfig.timeout <= 0:
+		err = fmt.Errorf("the WithYield timeout must be positive, got %v", o.yieldConfig.timeout)
 	}
 	if err != nil {
 		return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Detail: err.Error()}
@@ -157,14 +157,14 @@ type acquisition struct {
 	lock         *Lock
 	record       *grantRecord
 	lockCall     *lockCall
-	onWrite      func(data []byte) // see internalAPI.OnWrite
+	onValueWrite func(data []byte) // see internalAPI.OnValueWrite
 	releasedByDo bool
 
 	// Guarded by Session.mu.
 
 	releaseRequest *releaseRequest
-	// cancelsOnLoss holds the cancel functions of pending requests that must fail if this grant is lost.
-	cancelsOnLoss []*context.CancelCauseFunc
+	// lossCancelFuncs holds the cancel functions of pending requests that must fail if this grant is lost.
+	lossCancelFuncs []*context.CancelCauseFunc
 	// isDetached is set once the grant is released or its stop margin has elapsed. If the grant had been
 	// lost by then, lossErr holds the error.
 	isDetached bool
@@ -217,7 +217,7 @@ func (g *Grant) State() GrantState {
 		if g.record.checkValidLocked(now) == nil {
 			st.HeldUntil = validUntil(now, g.record.validForLocked(now))
 		}
-		if _, watched := s.grants.monitored[g.record]; watched && !st.HeldUntil.IsZero() && st.HeldUntil.Before(s.validityTimerAt) {
+		if _, watched := s.grants.expiryMonitored[g.record]; watched && !st.HeldUntil.IsZero() && st.HeldUntil.Before(s.validityTimerAt) {
 			s.armValidityTimerLocked(now) // the timer is late after a system suspend, so reset it to fire at HeldUntil
 		}
 	}

@@ -29,8 +29,8 @@ type acquireRequest struct {
 
 	// locks holds one entry per requested lock, sorted by path. The server grants them atomically, with
 	// consecutive tokens.
-	locks      []requestedLock
-	inlineLock [1]requestedLock
+	locks            []requestedLock
+	singleLockBuffer [1]requestedLock
 	// pendingReleases is the number of grants that releaseGrantsLocked is still releasing. When it reaches zero,
 	// the call returns the error in failure, or a cancellation error if failure is nil.
 	pendingReleases int
@@ -49,7 +49,7 @@ type requestedLock struct {
 func newAcquireRequest(o *lockOptions, call *lockCall, l *Lock, additional ...*Lock) *acquireRequest {
 	a := &acquireRequest{lockCall: call, releasedByDo: o.releasedByDo}
 	a.init(l.session, "acquire", l.path, a)
-	a.inlineLock[0].lock, a.locks = l, a.inlineLock[:]
+	a.singleLockBuffer[0].lock, a.locks = l, a.singleLockBuffer[:]
 	a.withdrawOnCancel = true
 	a.tracksSendTime = o.holdLimit > 0
 	a.msg.Header = &a.header
@@ -105,8 +105,8 @@ func (a *acquireRequest) run(ctx context.Context, o *lockOptions) error {
 }
 
 func (a *acquireRequest) awaitValidGrants(ctx context.Context) error {
-	if c := a.session.cluster; c.cfg.LongWait > 0 {
-		defer c.clock().AfterFunc(c.cfg.LongWait, func() { a.logLongWait(ctx) }).Stop()
+	if c := a.session.cluster; c.cfg.LongWaitThreshold > 0 {
+		defer c.clock().AfterFunc(c.cfg.LongWaitThreshold, func() { a.logLongWait(ctx) }).Stop()
 	}
 	if err := a.await(ctx); err != nil {
 		return err
@@ -178,7 +178,7 @@ func (a *acquireRequest) attachGrantLocked(p *requestedLock, token Token, remain
 		// held, so make it valid again. Existing contexts remain canceled.
 		h.endCause = nil
 	}
-	if a.tracksSendTime && h.hasHoldLimit && remaining > 0 && (!h.isHoldKnown || len(h.handles) == 0) {
+	if a.tracksSendTime && h.hasHoldLimit && remaining > 0 && (!h.isHoldTimeKnown || len(h.handles) == 0) {
 		// The server measured the remaining time after we first sent the request, so it is safe to count
 		// from the send time. A request without a hold limit does not record its send time, so it skips
 		// this step even if it reenters a grant that has a limit.
@@ -267,15 +267,15 @@ func newGrantEndedError(path string) error {
 	return &Error{Op: "acquire", Path: path, Err: ErrLost, Detail: "the grant ended before it reached the caller"}
 }
 
-// logLongWait logs the holders that are blocking a request after Config.LongWait. It does nothing if
+// logLongWait logs the holders that are blocking a request after Config.LongWaitThreshold. It does nothing if
 // another report is in progress.
 func (a *acquireRequest) logLongWait(ctx context.Context) {
 	c := a.session.cluster
-	if !c.isReportingWait.CompareAndSwap(false, true) {
+	if !c.isLoggingLongWait.CompareAndSwap(false, true) {
 		return
 	}
-	defer c.isReportingWait.Store(false)
-	m := &lockstepv1.Explain{Path: a.inlineLock[0].lock.path, Limit: 1}
+	defer c.isLoggingLongWait.Store(false)
+	m := &lockstepv1.Explain{Path: a.singleLockBuffer[0].lock.path, Limit: 1}
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: m}}
 	x, err := routeRead(ctx, c, "explain", m.GetPath(), readOptions{}, frame, (*lockstepv1.NodeFrame).GetExplanation)
 	if err != nil || len(x.GetWaiters()) == 0 {
@@ -289,7 +289,7 @@ func (a *acquireRequest) logLongWait(ctx context.Context) {
 			}
 		}
 	}
-	c.log.Warn("still waiting for a lock", "path", a.path, "after", c.cfg.LongWait, "holders", holders)
+	c.log.Warn("still waiting for a lock", "path", a.path, "after", c.cfg.LongWaitThreshold, "holders", holders)
 }
 
 // traceAcquire runs acquire in a child span if ctx is being traced. It uses the parent's tracer

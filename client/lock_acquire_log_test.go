@@ -23,7 +23,7 @@ func TestLongWaitLogsTheHolder(t *testing.T) {
 		var log strings.Builder
 		network, _ := c.NewClientHost("operator")
 		cfg := client.DefaultConfig(c.Addresses()...)
-		cfg.LongWait = 10 * time.Second
+		cfg.LongWaitThreshold = 10 * time.Second
 		cl, err := client.New(t.Context(), cfg, client.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2)), Logger: slog.New(slog.NewTextHandler(&log, nil)),
 		})

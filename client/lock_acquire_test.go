@@ -203,7 +203,7 @@ func TestUnknownOutcomeLeaksNoLock(t *testing.T) {
 		assert.Zero(t, s.holderCount("/a"), "released in the background")
 		assert.Equal(t, StateAlive, session.State())
 		s.requireAtMostOnce(t)
-		assert.Equal(t, session.window.lastSequence, session.window.ackedThrough, "every sequence has come to an end")
+		assert.Equal(t, session.requestWindow.lastSequence, session.requestWindow.ackedThrough, "every sequence has come to an end")
 	})
 }
 
@@ -342,7 +342,7 @@ func TestCancelRacingWithGrantLeaksNoLock(t *testing.T) {
 			}
 			sleep(2 * time.Second)
 			assert.Zero(t, s.holderCount("/a"), "context ended after %v", after)
-			assert.Equal(t, session.window.lastSequence, session.window.ackedThrough)
+			assert.Equal(t, session.requestWindow.lastSequence, session.requestWindow.ackedThrough)
 		}
 		s.requireAtMostOnce(t)
 	})

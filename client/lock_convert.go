@@ -130,7 +130,7 @@ func (c *convertRequest) onOutcomeLocked(d requestOutcome) {
 	case d.err == nil: // the server may already have had this mode after a canceled downgrade
 		h.info.Mode = c.toMode
 	case errors.Is(d.err, ReasonNotHeld):
-		h.removeAsLostLocked(h.newGoneError())
+		h.removeAsLostLocked(h.newMissedEndError())
 	case h.info.Mode != c.toMode, errors.Is(d.err, ReasonRunActive):
 		h.info.Mode = c.fromMode
 	}

@@ -129,7 +129,7 @@ func (l *Lock) checkCrossClusterWait(ctx context.Context, call *lockCall, o *loc
 	}
 	for _, g := range slices.Concat(call.enclosingGrants, outerGrantsFromContext(withoutDetachedGrants(ctx))) {
 		other := g.session.cluster
-		if other == c || !c.isSameClient(other) || g.isReleasedOrLost() {
+		if other == c || !c.belongsToSameClient(other) || g.isReleasedOrLost() {
 			continue
 		}
 		if err := c.checkOwnsPath(ctx, l.path); err != nil { // the path may have moved to the grant's cluster
@@ -145,15 +145,15 @@ func (l *Lock) checkCrossClusterWait(ctx context.Context, call *lockCall, o *loc
 // checkSelfDeadlock returns ErrInvalid if the request would wait for a grant held by an enclosing Do. The
 // wait could never succeed, because releasing that grant cancels ctx.
 func (l *Lock) checkSelfDeadlock(ctx context.Context, call *lockCall, o *lockOptions) error {
-	outers := outerGrantsFromContext(ctx)
+	owners := outerGrantsFromContext(ctx)
 	// Skip requests that do not wait, and contexts that were detached from Do for work that outlives the
 	// grant. We can only detect a detached context if it cannot be canceled.
-	if len(outers) == 0 || o.waitLimit == 0 || ctx.Done() == nil {
+	if len(owners) == 0 || o.waitLimit == 0 || ctx.Done() == nil {
 		return nil
 	}
 	permits := uint64(l.options.permits)
-	for i, g := range outers {
-		reentered := slices.ContainsFunc(outers[:i], func(before *Grant) bool { return before.record == g.record })
+	for i, g := range owners {
+		reentered := slices.ContainsFunc(owners[:i], func(before *Grant) bool { return before.record == g.record })
 		if reentered || g.session.cluster != l.session.cluster || g.lockCall.chain == call.chain {
 			continue
 		}

@@ -107,7 +107,7 @@ func TestSelfDeadlockIsDetectedForAllCallKinds(t *testing.T) {
 		both := s.Locks([]client.LockRequest{{Path: "/a"}, {Path: "/b"}})
 		require.NoError(t, both.Do(ctx, func(ctx context.Context, g *client.Grants) error {
 			requireSelfDeadlock(t, cl.Do(ctx, "/b", noopWork), "/b", "under several")
-			require.NoError(t, g.At("/b").Downgrade(ctx))
+			require.NoError(t, g.ForPath("/b").Downgrade(ctx))
 			return cl.Do(ctx, "/b", noopWork, client.WithMode(client.ModeShared))
 		}))
 

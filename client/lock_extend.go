@@ -73,7 +73,7 @@ func (x *extendRequest) onOutcomeLocked(d requestOutcome) {
 	h.pendingExtends--
 	switch {
 	case errors.Is(d.err, ReasonNotHeld):
-		h.removeAsLostLocked(h.newGoneError())
+		h.removeAsLostLocked(h.newMissedEndError())
 	case d.err != nil:
 	case granted == nil:
 		d.err = newUnexpectedError(x.op, x.path, d.response)

@@ -22,10 +22,10 @@ type grantRecord struct {
 	info    GrantInfo
 	// handles are this process's unreleased acquisitions.
 	handles []*Grant
-	// If hasHoldLimit is set, holdValidity is the period until the limit, and isHoldKnown is false
+	// If hasHoldLimit is set, holdValidity is the period until the limit, and isHoldTimeKnown is false
 	// until the server has reported the remaining time.
-	hasHoldLimit, isHoldKnown bool
-	holdValidity              validity.Span
+	hasHoldLimit, isHoldTimeKnown bool
+	holdValidity                  validity.Span
 	// endCause is set once the grant is permanently invalid.
 	endCause error
 	// endsOnJeopardy is set if the grant is permanently lost as soon as it becomes invalid. Otherwise it
@@ -50,7 +50,7 @@ type grantRecord struct {
 // validForLocked returns how much longer the grant is valid.
 func (h *grantRecord) validForLocked(now validity.ClockReading) time.Duration {
 	s := h.session
-	if s.endCause != nil || s.isEnding || h.endCause != nil || !h.isHoldKnown {
+	if s.endCause != nil || s.isEnding || h.endCause != nil || !h.isHoldTimeKnown {
 		return 0
 	}
 	left := s.validity.grantSpan.Remaining(now)
@@ -63,19 +63,19 @@ func (h *grantRecord) validForLocked(now validity.ClockReading) time.Duration {
 // setHoldLimit records that the hold limit is reached at from plus remaining. from must not be later than
 // the time at which the server measured remaining.
 func (h *grantRecord) setHoldLimit(from validity.ClockReading, remaining time.Duration) {
-	h.holdValidity, h.isHoldKnown = h.usableHoldSpan(from, remaining), true
+	h.holdValidity, h.isHoldTimeKnown = h.usableHoldSpan(from, remaining), true
 }
 
-// holdQuery fetches the time left until the hold limit for a lock that was granted after a wait. The
+// holdTimeQuery fetches the time left until the hold limit for a lock that was granted after a wait. The
 // grant event is not enough, because its delivery delay is unknown.
-type holdQuery struct {
+type holdTimeQuery struct {
 	rpcCall
 	record *grantRecord
 }
 
-func (h *grantRecord) queryHoldLocked() {
+func (h *grantRecord) queryHoldTimeLocked() {
 	testprobe.Reached(testprobe.ClientQueriedRemainingHoldTime)
-	s, q := h.session, &holdQuery{record: h}
+	s, q := h.session, &holdTimeQuery{record: h}
 	q.handler = q
 	q.session = s
 	q.tracksSendTime = true
@@ -86,18 +86,18 @@ func (h *grantRecord) queryHoldLocked() {
 }
 
 // onResponse implements responseHandler. A grant that has already ended is reported by a separate event.
-func (q *holdQuery) onResponse(_ *rpcCall, f *lockstepv1.NodeFrame, _ error) {
+func (q *holdTimeQuery) onResponse(_ *rpcCall, f *lockstepv1.NodeFrame, _ error) {
 	s, h := q.session, q.record
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if v := f.GetValidated(); v.GetHeld() && !h.isHoldKnown {
+	if v := f.GetValidated(); v.GetHeld() && !h.isHoldTimeKnown {
 		h.setHoldLimit(q.firstSentAt, time.Duration(v.GetHoldRemainingNs()))
 		s.signalChangeLocked()
 	}
 }
 
 // onTimeout implements responseHandler. The query never times out, because the grant cannot become valid without it.
-func (q *holdQuery) onTimeout(*rpcCall) bool { return false }
+func (q *holdTimeQuery) onTimeout(*rpcCall) bool { return false }
 
 // contextLocked returns the grant's context. It creates a new one if the grant has become valid
 // again.
@@ -105,7 +105,7 @@ func (h *grantRecord) contextLocked(now validity.ClockReading) context.Context {
 	valid := h.validForLocked(now) > 0
 	if h.ctx == nil || valid && h.ctx.Err() != nil {
 		h.ctx, h.cancel = context.WithCancelCause(context.Background())
-		h.session.grants.monitored[h] = struct{}{}
+		h.session.grants.expiryMonitored[h] = struct{}{}
 	}
 	if valid {
 		h.session.armValidityTimerLocked(now)
@@ -116,7 +116,7 @@ func (h *grantRecord) contextLocked(now validity.ClockReading) context.Context {
 }
 
 func (h *grantRecord) cancelContextLocked(cause error) {
-	delete(h.session.grants.monitored, h)
+	delete(h.session.grants.expiryMonitored, h)
 	if h.cancel != nil {
 		h.cancel(cause)
 	}
@@ -138,8 +138,8 @@ func (h *grantRecord) onEndedLocked(reason EndReason, by *Revoker) {
 	h.removeAsLostLocked(cause)
 }
 
-// newGoneError returns the error for a grant that ended without the client seeing the event.
-func (h *grantRecord) newGoneError() *Error {
+// newMissedEndError returns the error for a grant that ended without the client seeing the event.
+func (h *grantRecord) newMissedEndError() *Error {
 	return h.newLostError("the grant no longer exists on the server")
 }
 
@@ -158,8 +158,8 @@ func (h *grantRecord) newLostError(detail string) *Error {
 // grantSet holds a session's grants as of the last applied event. Guarded by Session.mu.
 type grantSet struct {
 	byLock map[grantKey]*grantRecord
-	// monitored holds the grants whose expiry must be monitored because a context or nested request depends on them.
-	monitored map[*grantRecord]struct{}
+	// expiryMonitored holds the grants whose expiry must be monitored because a context or nested request depends on them.
+	expiryMonitored map[*grantRecord]struct{}
 	// usesByOwner counts each owner's running Acquire calls and attached handles.
 	usesByOwner ownerCounts
 	// inFlightByOwner counts each owner's pending acquires and releases.
@@ -173,7 +173,7 @@ type grantKey struct {
 }
 
 func newGrantSet() grantSet {
-	return grantSet{byLock: make(map[grantKey]*grantRecord), monitored: make(map[*grantRecord]struct{}), usesByOwner: ownerCounts{}, inFlightByOwner: ownerCounts{}}
+	return grantSet{byLock: make(map[grantKey]*grantRecord), expiryMonitored: make(map[*grantRecord]struct{}), usesByOwner: ownerCounts{}, inFlightByOwner: ownerCounts{}}
 }
 
 // get returns an owner's grant on a lock, or nil.
@@ -208,9 +208,9 @@ func (g *grantSet) addOrUpdate(s *Session, info GrantInfo) *grantRecord {
 		return h
 	}
 	if h != nil {
-		h.removeAsLostLocked(h.newGoneError())
+		h.removeAsLostLocked(h.newMissedEndError())
 	}
-	h = &grantRecord{session: s, path: info.Path, owner: info.Owner, info: info, hasHoldLimit: info.ExpiresAt != 0, isHoldKnown: info.ExpiresAt == 0}
+	h = &grantRecord{session: s, path: info.Path, owner: info.Owner, info: info, hasHoldLimit: info.ExpiresAt != 0, isHoldTimeKnown: info.ExpiresAt == 0}
 	h.endsOnJeopardy = s.isDefault
 	g.byLock[grantKey{h.owner, h.path}] = h
 	return h

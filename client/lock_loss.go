@@ -22,7 +22,7 @@ const holdMarginDivisor = 6
 // from plus remaining. It allows for clock drift and the stop margin.
 func (h *grantRecord) usableHoldSpan(from validity.ClockReading, remaining time.Duration) validity.Span {
 	length := validity.HoldLength(remaining)
-	if !h.session.noHoldMargin {
+	if !h.session.isHoldMarginDisabled {
 		length -= min(h.session.Grace(), remaining/holdMarginDivisor)
 	}
 	return validity.NewSpan(from, length)
@@ -50,7 +50,7 @@ func (h *grantRecord) checkValidLocked(now validity.ClockReading) error {
 		cause.Detail = "the hold has expired"
 		recoverable = recoverable && h.pendingExtends > 0
 	default:
-		cause.Cause = s.Rejection()
+		cause.Cause = s.AuthError()
 	}
 	if recoverable {
 		cause.Err, cause.Reason = ErrUnavailable, ReasonJeopardy
@@ -84,7 +84,7 @@ func (h *grantRecord) markLostLocked(cause error) {
 	h.endCause = cmp.Or(h.endCause, cause)
 	h.cancelContextLocked(cause)
 	for _, g := range h.handles {
-		for _, cancel := range g.cancelsOnLoss {
+		for _, cancel := range g.lossCancelFuncs {
 			(*cancel)(h.endCause)
 		}
 	}
@@ -153,19 +153,19 @@ func (g *Grant) cancelOnLoss(cancel context.CancelCauseFunc) (stop func()) {
 	s, h := g.session, g.record
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	g.cancelsOnLoss = append(g.cancelsOnLoss, &cancel)
+	g.lossCancelFuncs = append(g.lossCancelFuncs, &cancel)
 	switch loss := g.lossErrorLocked(); {
 	case g.isDetached:
 	case loss != nil:
 		cancel(loss)
 	default:
-		s.grants.monitored[h] = struct{}{}
+		s.grants.expiryMonitored[h] = struct{}{}
 		s.armValidityTimerLocked(s.cluster.readClocks())
 	}
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		g.cancelsOnLoss = slices.DeleteFunc(g.cancelsOnLoss, func(c *context.CancelCauseFunc) bool { return c == &cancel })
+		g.lossCancelFuncs = slices.DeleteFunc(g.lossCancelFuncs, func(c *context.CancelCauseFunc) bool { return c == &cancel })
 	}
 }
 
@@ -186,7 +186,7 @@ func (h *grantRecord) endStopMarginLocked() {
 // the copy is garbage collected while the lock is still held.
 func (g *Grant) withLeakWarning() *Grant {
 	log := g.session.cluster.deps.leakLogger
-	if log == nil || g.releasedByDo || g.lock.options.yield.callback != nil { // a yield function still receives the grant
+	if log == nil || g.releasedByDo || g.lock.options.yieldConfig.callback != nil { // a yield function still receives the grant
 		return g
 	}
 	const maxFrames = 12

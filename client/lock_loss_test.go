@@ -360,7 +360,7 @@ func TestCloseWaitsOnlyForCancelableWork(t *testing.T) {
 				ctx, closed := t.Context(), make(chan struct{})
 				network, _ := c.NewClientHost("operator")
 				cl, err := client.New(ctx, client.DefaultConfig(c.Addresses()...), client.Deps{
-					Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1)), Closed: func() { close(closed) },
+					Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1)), OnClosed: func() { close(closed) },
 				})
 				require.NoError(t, err)
 				explicit := mustOpenSession(t, cl)

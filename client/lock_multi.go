@@ -35,7 +35,7 @@ type Locks struct {
 	requestErr error
 }
 
-// Locks returns a handle for up to [MaxLocksAtOnce] locks, given in any order. The options apply to
+// Locks returns a handle for up to [MaxLocksPerRequest] locks, given in any order. The options apply to
 // every lock, but a mode in a LockRequest takes precedence. Locks does not contact the server. Invalid
 // arguments are reported by Acquire.
 func (s *Session) Locks(requested []LockRequest, opts ...LockOption) *Locks {
@@ -68,8 +68,8 @@ func CheckRequests(requested []LockRequest) error {
 	switch n := len(requested); {
 	case n == 0:
 		return reject("no locks requested: specify at least one")
-	case n > MaxLocksAtOnce:
-		return reject("too many locks in one request: %d (maximum %d): lock a common parent, or split the request", n, MaxLocksAtOnce)
+	case n > MaxLocksPerRequest:
+		return reject("too many locks in one request: %d (maximum %d): lock a common parent, or split the request", n, MaxLocksPerRequest)
 	}
 	seen := make(map[string]bool, len(requested))
 	for _, w := range requested {
@@ -158,8 +158,8 @@ type Grants struct {
 // All returns the grants, ordered by path.
 func (g *Grants) All() []*Grant { return slices.Clone(g.grants) }
 
-// At returns the grant for path, or nil if path was not part of the request.
-func (g *Grants) At(path string) *Grant {
+// ForPath returns the grant for path, or nil if path was not part of the request.
+func (g *Grants) ForPath(path string) *Grant {
 	for _, grant := range g.grants {
 		if grant.Path() == path {
 			return grant
@@ -171,7 +171,7 @@ func (g *Grants) At(path string) *Grant {
 // Token returns the fencing token for path, or 0 if path was not part of the request. Send the token
 // with every write to the resource that the lock protects.
 func (g *Grants) Token(path string) Token {
-	if grant := g.At(path); grant != nil {
+	if grant := g.ForPath(path); grant != nil {
 		return grant.Token()
 	}
 	return 0

@@ -79,7 +79,7 @@ func TestMultiLockIsAllOrNothing(t *testing.T) {
 		require.Len(t, g.All(), 3)
 		assert.Equal(t, g.Token("/a")+2, g.Token("/c"))
 		assert.Zero(t, g.Token("/d"))
-		assert.Greater(t, g.At("/b").Floor(), blocker.Floor())
+		assert.Greater(t, g.ForPath("/b").Floor(), blocker.Floor())
 		assert.True(t, g.Held())
 		assert.LessOrEqual(t, testClock.Until(g.HeldUntil()), time.Minute)
 		require.NoError(t, g.Validate(t.Context()))
@@ -100,7 +100,7 @@ func TestInvalidMultiLock(t *testing.T) {
 		c := startCluster(t, nodestest.Config{})
 		cl, _ := c.connect(t)
 		s := mustOpenSession(t, cl)
-		many := make([]client.LockRequest, client.MaxLocksAtOnce+1)
+		many := make([]client.LockRequest, client.MaxLocksPerRequest+1)
 		for i := range many {
 			many[i].Path = fmt.Sprintf("/%d", i)
 		}
@@ -230,7 +230,7 @@ func TestMultiLockPartlyRevoked(t *testing.T) {
 			<-ctx.Done()
 			assert.Equal(t, "/b", <-asked)
 			assert.False(t, g.Held())
-			assert.True(t, g.At("/a").Held(), "the other one is held on")
+			assert.True(t, g.ForPath("/a").Held(), "the other one is held on")
 			assert.ErrorIs(t, g.Validate(t.Context()), client.ErrLost)
 			return context.Cause(ctx)
 		})

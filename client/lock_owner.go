@@ -94,7 +94,7 @@ func beginLockCall(c *Cluster, order *sendOrder, o *lockOptions, isShared bool, 
 
 // nestWithin pushes the call onto the outer grants' call chain. The outer grants all come from the same request.
 func (call *lockCall) nestWithin(c *Cluster, outer []*Grant) *Error {
-	if other := outer[0].session.cluster; other != c && (c.isStandalone || !c.isSameClient(other)) {
+	if other := outer[0].session.cluster; other != c && (c.isStandalone || !c.belongsToSameClient(other)) {
 		return &Error{Err: ErrInvalid, Detail: "the outer grant belongs to another client"}
 	}
 	for _, g := range outer {
@@ -163,8 +163,8 @@ func (call *lockCall) outerGrants() (grants []*Grant) {
 	return grants
 }
 
-// outerGrantIn returns an enclosing grant in a cluster, or nil.
-func (call *lockCall) outerGrantIn(c *Cluster) *Grant {
+// outerGrantInCluster returns an enclosing grant in a cluster, or nil.
+func (call *lockCall) outerGrantInCluster(c *Cluster) *Grant {
 	for _, g := range call.enclosingGrants {
 		if g.session.cluster == c && g.isInUse() {
 			return g

@@ -22,8 +22,8 @@ type yieldConfig struct {
 //
 // In both cases, the next holder acquires the lock once the grant is released or its stop margin elapses.
 func WithYield(within time.Duration, do func(ctx context.Context, g *Grant)) LockOption {
-	return lockOnlyOption("WithYield", func(o *lockOptions) {
-		o.yield = (yieldConfig{within, do})
+	return newLockLevelOption("WithYield", func(o *lockOptions) {
+		o.yieldConfig = (yieldConfig{within, do})
 		if do == nil {
 			o.err = errors.New("the WithYield function is nil")
 		}
@@ -42,7 +42,7 @@ func (h *grantRecord) onRevokingLocked(number uint64) {
 	}
 	var yielding []*Grant
 	for _, g := range h.handles {
-		if h.endCause == nil && !s.isEnding && g.lock.options.yield.callback != nil {
+		if h.endCause == nil && !s.isEnding && g.lock.options.yieldConfig.callback != nil {
 			yielding = append(yielding, g)
 		}
 	}
@@ -59,7 +59,7 @@ func (h *grantRecord) runYieldCallbacks(yielding []*Grant) {
 	s := h.session
 	var all sync.WaitGroup
 	for _, g := range yielding {
-		y := g.lock.options.yield
+		y := g.lock.options.yieldConfig
 		all.Go(func() {
 			ctx, cancel := s.cluster.withTimeout(s.ctx, y.timeout)
 			defer cancel()

@@ -130,7 +130,7 @@ func TestWoundedOwnerIsNotStarved(t *testing.T) {
 }
 
 // sessionWithDeadlockScheme opens a session on a new cluster with the given default deadlock scheme.
-func sessionWithDeadlockScheme(t *testing.T, scheme client.Deadlocks) *client.Session {
+func sessionWithDeadlockScheme(t *testing.T, scheme client.DeadlockScheme) *client.Session {
 	t.Helper()
 	c := startCluster(t, nodestest.Config{})
 	one, _ := c.connect(t)

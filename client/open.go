@@ -76,9 +76,9 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 	}
 	c, err := New(ctx, o.buildConfig(found), Deps{
 		Network: network, Clocks: system.Clocks(), Rand: system.Rand(), Logger: o.logger,
-		leakLogger: cmp.Or(o.logger, slog.Default()), Closed: release, dialLimiter: &processDialLimiter,
-		Endpoints: func() []string { return o.reloadEndpoints(found) },
-		Clusters:  func() []ConfiguredCluster { return o.otherClusters(found) },
+		leakLogger: cmp.Or(o.logger, slog.Default()), OnClosed: release, dialLimiter: &processDialLimiter,
+		LoadEndpoints: func() []string { return o.reloadEndpoints(found) },
+		LoadClusters:  func() []ConfiguredCluster { return o.otherClusters(found) },
 	})
 	if err != nil {
 		release()
@@ -88,8 +88,8 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 }
 
 // openNetwork creates a network from the resolved certificates, server name and transport.
-func (o *openOptions) openNetwork(found *clientconfig.Resolved) (_ transport.Network, release func(), _ error) {
-	credentials, err := newCredentials(o.pem, found, system.Clocks(), o.logger)
+func (o *openOptions) openNetwork(found *clientconfig.ResolvedConfig) (_ transport.Network, release func(), _ error) {
+	credentials, err := newCredentials(o.pemCredentials, found, system.Clocks(), o.logger)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -105,19 +105,19 @@ func (o *openOptions) openNetwork(found *clientconfig.Resolved) (_ transport.Net
 	}, nil
 }
 
-func (o *openOptions) buildConfig(found *clientconfig.Resolved) Config {
+func (o *openOptions) buildConfig(found *clientconfig.ResolvedConfig) Config {
 	cfg := DefaultConfig(found.Endpoints...)
 	cfg.Cluster, cfg.Agent, cfg.Connections = found.Cluster.Value, cmp.Or(o.agent, defaultAgent()), o.connections
 	cfg.Host = hostname()
 	cfg.TTL = o.ttl
-	cfg.PreferEndpoints, cfg.InBackground = o.preferEndpoints, o.inBackground
+	cfg.PreferEndpoints, cfg.BackgroundConnect = o.preferEndpoints, o.backgroundConnect
 	cfg.OnlyEndpoints = found.OnlyEndpoints.Value == "true"
 	cfg.NearestReads = o.nearestReads
 	if o.breakerTimeout != nil {
 		cfg.BreakerTimeout = *o.breakerTimeout
 	}
 	if o.logger != nil {
-		cfg.LongWait = 10 * time.Second
+		cfg.LongWaitThreshold = 10 * time.Second
 	}
 	if o.requestTimeoutSet {
 		cfg.RequestTimeout = o.requestTimeout
@@ -144,8 +144,8 @@ func hostname() string {
 
 // findSettings returns endpoints and certificates from the options, the environment, the configuration files
 // or the data directory.
-func (o *openOptions) findSettings() (*clientconfig.Resolved, error) {
-	if o.pem != nil && (o.ca != "" || o.cert != "" || o.key != "") {
+func (o *openOptions) findSettings() (*clientconfig.ResolvedConfig, error) {
+	if o.pemCredentials != nil && (o.ca != "" || o.cert != "" || o.key != "") {
 		return nil, newConfigError(nil, "WithTLS and WithTLSFiles are mutually exclusive")
 	}
 	found, err := clientconfig.Resolve(o.configRequest())
@@ -157,14 +157,14 @@ func (o *openOptions) findSettings() (*clientconfig.Resolved, error) {
 
 func (o *openOptions) configRequest() clientconfig.Options {
 	return clientconfig.Options{
-		Endpoints: o.endpoints, CA: o.ca, Cert: o.cert, Key: o.key, HasCertificates: o.pem != nil,
+		Endpoints: o.endpoints, CA: o.ca, Cert: o.cert, Key: o.key, HasCertificates: o.pemCredentials != nil,
 		DataDir: o.dataDir, Cluster: o.cluster, ConfigFile: o.configFile, Transport: o.transport,
 		ServerName: o.serverName, OnlyEndpoints: o.onlyEndpoints,
 	}
 }
 
 // reloadEndpoints rereads the configuration and returns the cluster's current endpoints, or nil.
-func (o *openOptions) reloadEndpoints(before *clientconfig.Resolved) []string {
+func (o *openOptions) reloadEndpoints(before *clientconfig.ResolvedConfig) []string {
 	now, err := clientconfig.Resolve(o.configRequest())
 	if err != nil || now.Cluster.Value != before.Cluster.Value {
 		return nil
@@ -179,7 +179,7 @@ func newConfigError(cause error, format string, args ...any) error {
 
 // withConfigSource annotates a connection error with the source of the endpoints and certificates, unless they
 // were passed as options.
-func withConfigSource(err error, found *clientconfig.Resolved) error {
+func withConfigSource(err error, found *clientconfig.ResolvedConfig) error {
 	var failed *Error
 	from := found.DescribeSources()
 	if !errors.As(err, &failed) || from == "" || errors.Is(err, ErrInvalid) && failed.Reason == "" {
@@ -199,12 +199,12 @@ func withConfigSource(err error, found *clientconfig.Resolved) error {
 
 // otherClusters returns the configured clusters that share our CA and so may be in the same
 // federation. It returns nil if the configuration cannot be read.
-func (o *openOptions) otherClusters(found *clientconfig.Resolved) (others []ConfiguredCluster) {
+func (o *openOptions) otherClusters(found *clientconfig.ResolvedConfig) (others []ConfiguredCluster) {
 	all, err := clientconfig.LoadClusters(o.configRequest())
 	if err != nil {
 		return nil
 	}
-	own := o.pem
+	own := o.pemCredentials
 	if own == nil {
 		read, _ := found.ReadCredentials()
 		own = &read
@@ -251,12 +251,12 @@ type clientCredentials struct {
 
 // newCredentials loads the given certificates, or the configured files if given is nil. It returns
 // ErrInvalid on failure.
-func newCredentials(given *clientconfig.PEMCredentials, found *clientconfig.Resolved, clocks clocks.Clocks, logger *slog.Logger) (*clientCredentials, error) {
+func newCredentials(given *clientconfig.PEMCredentials, found *clientconfig.ResolvedConfig, clocks clocks.Clocks, logger *slog.Logger) (*clientCredentials, error) {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
 	names, from := certs.KeyPair{}, "the given bytes"
-	var files clientconfig.Resolved
+	var files clientconfig.ResolvedConfig
 	if given == nil {
 		files = *found
 		for _, name := range []*string{&files.CA.Value, &files.Cert.Value, &files.Key.Value} {

@@ -22,7 +22,7 @@ type openOptions struct {
 	nearestReads      bool
 	breakerTimeout    *time.Duration
 	serverName        string
-	pem               *clientconfig.PEMCredentials
+	pemCredentials    *clientconfig.PEMCredentials
 	ca, cert, key     string
 	dataDir           string
 	configFile        string
@@ -32,7 +32,7 @@ type openOptions struct {
 	connections       int
 	requestTimeout    time.Duration
 	requestTimeoutSet bool
-	inBackground      bool
+	backgroundConnect bool
 	logger            *slog.Logger
 }
 
@@ -69,7 +69,7 @@ func WithServerName(name string) Option { return func(o *openOptions) { o.server
 
 // WithTLS sets the PEM-encoded CA certificate, client certificate and client key.
 func WithTLS(ca, cert, key []byte) Option {
-	return func(o *openOptions) { o.pem = &clientconfig.PEMCredentials{CA: ca, Cert: cert, Key: key} }
+	return func(o *openOptions) { o.pemCredentials = &clientconfig.PEMCredentials{CA: ca, Cert: cert, Key: key} }
 }
 
 // WithTLSFiles loads the CA certificate, client certificate and client key from PEM files.
@@ -91,7 +91,7 @@ func WithCluster(name string) Option { return func(o *openOptions) { o.cluster =
 
 // WithBackgroundConnect makes Open return immediately and connect in the background, so that an
 // application can start while the cluster is down. Requests wait for the connection.
-func WithBackgroundConnect() Option { return func(o *openOptions) { o.inBackground = true } }
+func WithBackgroundConnect() Option { return func(o *openOptions) { o.backgroundConnect = true } }
 
 // WithAgent sets the name that identifies this client in server logs. It also appears in holder and
 // session listings unless overridden by [WithLabel]. The default consists of the user, host, process

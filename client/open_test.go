@@ -94,7 +94,7 @@ func isolateClientConfig(t *testing.T) {
 	t.Helper()
 	for _, name := range []string{
 		clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey,
-		clientconfig.EnvData, clientconfig.EnvCluster,
+		clientconfig.EnvDataDir, clientconfig.EnvCluster,
 	} {
 		t.Setenv(name, "")
 	}
@@ -117,11 +117,11 @@ func TestOpenFindsItsCluster(t *testing.T) {
 			return client.Open(t.Context(), client.WithDataDir(dir))
 		},
 		"data directory by environment": func(t *testing.T) (*client.Client, error) {
-			t.Setenv(clientconfig.EnvData, dir)
+			t.Setenv(clientconfig.EnvDataDir, dir)
 			return client.Open(t.Context())
 		},
 		"nil for no options": func(t *testing.T) (*client.Client, error) {
-			t.Setenv(clientconfig.EnvData, dir)
+			t.Setenv(clientconfig.EnvDataDir, dir)
 			return client.Open(t.Context(), nil)
 		},
 		"data directory by default": func(t *testing.T) (*client.Client, error) {

@@ -15,12 +15,12 @@ type SessionOption func(*sessionOptions)
 type sessionOptions struct {
 	ttl, grace time.Duration
 	// graceSet is set by WithGrace. Otherwise the grace period is derived from the TTL.
-	graceSet    bool
-	label       string
-	host        string
-	clientKind  string
-	outerOwners []EnclosingOwner
-	isDefault   bool
+	graceSet        bool
+	label           string
+	host            string
+	clientKind      string
+	enclosingOwners []EnclosingOwner
+	isDefault       bool
 }
 
 // WithTTL sets how long the cluster keeps the session's locks after its last heartbeat. The TTL must
@@ -56,11 +56,11 @@ type EnclosingOwner struct {
 	Owner   OwnerID
 }
 
-// WithOuters declares that this process is running under locks held by the given owners, listed from
+// WithEnclosingOwners declares that this process is running under locks held by the given owners, listed from
 // outermost to innermost. The deadlock detector treats them as blocked whenever this session is
-// waiting, provided they belong to the same principal. Only the last [MaxOuters] are used.
-func WithOuters(outers ...EnclosingOwner) SessionOption {
-	return func(o *sessionOptions) { o.outerOwners = outers[max(0, len(outers)-MaxOuters):] }
+// waiting, provided they belong to the same principal. Only the last [MaxEnclosingOwners] are used.
+func WithEnclosingOwners(owners ...EnclosingOwner) SessionOption {
+	return func(o *sessionOptions) { o.enclosingOwners = owners[max(0, len(owners)-MaxEnclosingOwners):] }
 }
 
 // LockOption configures a lock or an individual request. [Lock.Acquire] accepts only the per-request options
@@ -75,7 +75,7 @@ type lockOptions struct {
 	owner                 OwnerID
 	permits, totalPermits uint32
 	persistent            bool
-	yield                 yieldConfig
+	yieldConfig           yieldConfig
 	waitLimit             time.Duration // noWaitLimit or non-negative
 	priority              uint32
 	linkURL               string
@@ -121,8 +121,8 @@ func (o lockOptions) withWaitLimit(wait time.Duration) lockOptions {
 	return o
 }
 
-// lockOnlyOption returns an option that cannot be set per request.
-func lockOnlyOption(name string, set func(*lockOptions)) LockOption {
+// newLockLevelOption returns an option that cannot be set per request.
+func newLockLevelOption(name string, set func(*lockOptions)) LockOption {
 	return func(o *lockOptions) {
 		if o.isPerRequest {
 			o.err = errors.New(name + " cannot be set per request: pass it to Session.Lock or Client.Acquire")
@@ -134,7 +134,7 @@ func lockOnlyOption(name string, set func(*lockOptions)) LockOption {
 
 // WithMode sets the lock mode. The default is [ModeExclusive]. Use [ModeShared] to allow other shared holders.
 func WithMode(m Mode) LockOption {
-	return lockOnlyOption("WithMode", func(o *lockOptions) {
+	return newLockLevelOption("WithMode", func(o *lockOptions) {
 		o.mode, o.modeSet = m, true
 		o.rejectModeWithPermits()
 	})
@@ -144,7 +144,7 @@ func WithMode(m Mode) LockOption {
 // total. While the semaphore is in use, requests with a different total or with a mode fail with
 // [ReasonPermitsMismatch]. Permits are granted in queue order, so small requests cannot starve a large one.
 func WithPermits(n, total uint32) LockOption {
-	return lockOnlyOption("WithPermits", func(o *lockOptions) {
+	return newLockLevelOption("WithPermits", func(o *lockOptions) {
 		o.mode = ModePermit
 		o.permits = n
 		o.totalPermits = total
@@ -165,7 +165,7 @@ const modeWithPermitsDetail = "both a mode and permits were given: a semaphore h
 // work to stop, the client treats the grant as lost earlier, by d/6 or the grace period, whichever is
 // shorter. Use [Grant.Extend] to extend the hold. Reentering the grant does not extend it.
 func WithHold(d time.Duration) LockOption {
-	return lockOnlyOption("WithHold", func(o *lockOptions) {
+	return newLockLevelOption("WithHold", func(o *lockOptions) {
 		o.holdLimit = d
 		if d <= 0 {
 			o.err = fmt.Errorf("the hold must be positive, got %v: omit WithHold to hold the lock indefinitely", d)
@@ -177,14 +177,14 @@ func WithHold(d time.Duration) LockOption {
 // time to finish. The delay applies when the session or hold expires and when an operator breaks the
 // lock. It also extends the stop margin of a grant from Acquire that is lost or closed.
 func WithLockDelay(d time.Duration) LockOption {
-	return lockOnlyOption("WithLockDelay", func(o *lockOptions) { o.lockDelay = d })
+	return newLockLevelOption("WithLockDelay", func(o *lockOptions) { o.lockDelay = d })
 }
 
 // WithPersistence keeps the lock held after its session ends. The lock then has no owner, and remains held until
 // its hold expires or it is revoked by an operator or the same principal (with admin.Client.Revoke or `lockstep
 // release PATH --force`). Use it for work that needs manual inspection if it is interrupted.
 func WithPersistence() LockOption {
-	return lockOnlyOption("WithPersistence", func(o *lockOptions) { o.persistent = true })
+	return newLockLevelOption("WithPersistence", func(o *lockOptions) { o.persistent = true })
 }
 
 // WithOwner sets the request's owner. Deadlocks are resolved in favor of older owners, so reusing an
@@ -192,7 +192,7 @@ func WithPersistence() LockOption {
 // number from 1 to 1<<32-1. The request fails with ErrInvalid if the owner is already waiting for or
 // holding a lock in the session. To nest calls, use [Within], which takes precedence.
 func WithOwner(id OwnerID) LockOption {
-	return lockOnlyOption("WithOwner", func(o *lockOptions) {
+	return newLockLevelOption("WithOwner", func(o *lockOptions) {
 		o.owner = id
 		if id == 0 {
 			o.err = errors.New("invalid owner 0: must be positive")
@@ -292,15 +292,15 @@ type watchOptions struct {
 	err error
 }
 
-// WatchConfirm enables periodic progress notifications, which distinguish an idle watch from a stalled
+// WatchConfirmInterval enables periodic progress notifications, which distinguish an idle watch from a stalled
 // one. At the start and once per interval, the client checks that the watch has received the events
 // for all acknowledged writes. The watch yields [EventConfirmed] after those events, or
 // [EventUnconfirmed] for each interval without a successful check. Each check costs one request.
-func WatchConfirm(interval time.Duration) WatchOption {
+func WatchConfirmInterval(interval time.Duration) WatchOption {
 	return func(o *watchOptions) {
 		o.confirmInterval = interval
 		if interval <= 0 {
-			o.err = fmt.Errorf("the WatchConfirm interval must be positive, got %v", interval)
+			o.err = fmt.Errorf("WatchConfirmInterval must be positive, got %v", interval)
 		}
 	}
 }

@@ -32,9 +32,9 @@ func maxPosition(a, b Position) Position {
 //lockstep:copy rulesInfo(*lockstepv1.Rules) Rules
 //lockstep:copy sessionInfo(*lockstepv1.SessionInfo) SessionInfo Cluster=-
 //lockstep:copy revoker(*lockstepv1.Revoker) *Revoker
-//lockstep:copy event(*lockstepv1.Event) Event WallTime=timeOfDay(WallTimeNs) Locks=- Cluster=-
+//lockstep:copy event(*lockstepv1.Event) Event WallTime=timeFromUnixNanos(WallTimeNs) Locks=- Cluster=-
 //lockstep:copy readInfo(*lockstepv1.ReadInfo) ReadInfo More=- Cluster=- Clusters=-
-//lockstep:copy mark(*lockstepv1.ClockMark) clockMark logTime=LogTimeNs wallTime=timeOfDay(WallTimeNs)
+//lockstep:copy mark(*lockstepv1.ClockMark) wallTimeAnchor logTime=LogTimeNs wallTime=timeFromUnixNanos(WallTimeNs)
 //lockstep:copy member(*lockstepv1.Member) Member
 
 func finishLockInfo(l *LockInfo, _ *lockstepv1.Lock) {
@@ -43,8 +43,8 @@ func finishLockInfo(l *LockInfo, _ *lockstepv1.Lock) {
 	}
 }
 
-// timeOfDay converts Unix time in nanoseconds. In the protocol, 0 means the zero time.
-func timeOfDay(ns int64) time.Time {
+// timeFromUnixNanos converts Unix time in nanoseconds. In the protocol, 0 means the zero time.
+func timeFromUnixNanos(ns int64) time.Time {
 	if ns == 0 {
 		return time.Time{}
 	}

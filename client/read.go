@@ -72,7 +72,7 @@ func (g *Grant) Validate(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !response.GetHeld() {
-		g.record.markLostLocked(g.record.newGoneError())
+		g.record.markLostLocked(g.record.newMissedEndError())
 		return &Error{Op: "validate", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld}
 	}
 	return g.record.endCause // a loss is final, even while the server still has the grant
@@ -189,7 +189,7 @@ func (l *clusterLink) readFromOtherNodes(ctx context.Context, stale *conn, frame
 		if f := <-responses; f != nil && first == nil {
 			first = f
 			cancel()
-			l.startNodeSearch(stale, nodeSearch{wantOtherLeader: true}) // so that later reads need no extra connections
+			l.startNodeSearch(stale, nodeSearch{seeksOtherLeader: true}) // so that later reads need no extra connections
 		}
 	}
 	return first
@@ -270,8 +270,8 @@ func (l *List[T]) Collect() ([]T, error) {
 	return all, nil
 }
 
-// Read returns the source and freshness of the page containing the most recent item.
-func (l *List[T]) Read() ReadInfo { return l.readInfo }
+// ReadInfo returns the source and freshness of the page containing the most recent item.
+func (l *List[T]) ReadInfo() ReadInfo { return l.readInfo }
 
 type listPage[T any] struct {
 	items    []T

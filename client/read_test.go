@@ -15,7 +15,7 @@ import (
 
 func TestPageTimeoutBoundsEachPageAndNotTheListing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster := clienttest.Start(t, nodestest.Config{Nodes: 1})
+		cluster := clienttest.Start(t, nodestest.Config{NodeCount: 1})
 		c, _ := cluster.Connect(t)
 		for _, path := range []string{"/a", "/b"} {
 			_, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: path})

@@ -29,8 +29,8 @@ type routedRequest struct {
 	op, path string
 	// waitLimit is the WithWait limit. If it is 0, the request is retried for up to RequestTimeout.
 	waitLimit time.Duration
-	// noRerouteIfUnknown is set if the request must not be sent to another cluster while its outcome is unknown.
-	noRerouteIfUnknown bool
+	// pinWhileOutcomeUnknown is set if the request must not be sent to another cluster while its outcome is unknown.
+	pinWhileOutcomeUnknown bool
 	// lastErr is the error from the previous attempt, or nil.
 	lastErr *Error
 	// failIfMoving disables retries after ReasonMoving.
@@ -115,12 +115,12 @@ func (c *Client) runAttempt(ctx context.Context, cluster *Cluster, q routedReque
 	defer r.trackRequest(&pendingRequest{cluster: cluster, isStillRouted: func() bool { return r.hasRouteTo(cluster, path) }, interrupt: cancel})()
 	var err error
 	switch {
-	case !q.noRerouteIfUnknown:
+	case !q.pinWhileOutcomeUnknown:
 		err = try(interruptible)
 	case !cluster.isConnected():
 		err = cluster.awaitConnection(interruptible, q)
 	}
-	if q.noRerouteIfUnknown && err == nil {
+	if q.pinWhileOutcomeUnknown && err == nil {
 		return try(ctx)
 	}
 	if err != nil && interruptible.Err() != nil && ctx.Err() == nil {
@@ -137,7 +137,7 @@ func (c *Cluster) awaitConnection(ctx context.Context, q routedRequest) error {
 	}
 	probe := newUnaryCall(q.op, q.path)
 	probe.frame.Body = &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}
-	_, err := invoke(ctx, c.links[0], probe, identityFrame)
+	_, err := invoke(ctx, c.links[0], probe, unchangedFrame)
 	return err
 }
 
@@ -252,6 +252,6 @@ func (s *Session) routeRequest(ctx context.Context, q routedRequest, try func(wa
 	}
 	advised := *e
 	advised.Detail = fmt.Sprintf("cluster %s owns it, but this session belongs to %s: "+
-		"open a session on the cluster that Client.For returns, or use Client.Do, which follows moves", e.OwningCluster, s.cluster.Name())
+		"open a session on the cluster that Client.ClusterFor returns, or use Client.Do, which follows moves", e.OwningCluster, s.cluster.Name())
 	return &advised
 }

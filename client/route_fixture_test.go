@@ -37,7 +37,7 @@ func withFederation(t *testing.T, test func(t *testing.T, f *federationFixture))
 func withFederationOfSize(t *testing.T, nodes int, test func(t *testing.T, f *federationFixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &federationFixture{t: t}
-		f.Federation = clienttest.StartFederation(t, nodestest.Config{Nodes: nodes, Latency: time.Millisecond}, "a", "b", "c")
+		f.Federation = clienttest.StartFederation(t, nodestest.Config{NodeCount: nodes, Latency: time.Millisecond}, "a", "b", "c")
 		f.Move(t, "/orders", "b")
 		test(t, f)
 	})
@@ -133,8 +133,8 @@ func (f *federationFixture) startWatch(c clientOrCluster, prefix string, opts ..
 	go func() {
 		for e, err := range c.Watch(f.t.Context(), prefix, opts...) {
 			switch gapErr, ok := errors.AsType[*client.CompactedError](err); {
-			case ok && len(gapErr.Unavailable) > 0:
-				lines <- fmt.Sprint("gap ", formatLockLocations(gapErr.Locks), " without ", gapErr.Unavailable)
+			case ok && len(gapErr.UnavailableClusters) > 0:
+				lines <- fmt.Sprint("gap ", formatLockLocations(gapErr.Locks), " without ", gapErr.UnavailableClusters)
 			case ok:
 				lines <- fmt.Sprint("gap ", formatLockLocations(gapErr.Locks))
 			case err != nil:

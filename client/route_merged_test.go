@@ -34,7 +34,7 @@ func TestRouting_ListingHasEachLockOnceWhileRangesMove(t *testing.T) {
 				listing := c.ListLocks(t.Context(), "/", client.ReadPageSize(1))
 				for l, err := range listing.All() {
 					require.NoError(t, err)
-					require.Equal(t, l.Cluster, listing.Read().Position.Cluster())
+					require.Equal(t, l.Cluster, listing.ReadInfo().Position.Cluster())
 					listed = append(listed, l.Path)
 					if l.Path == after {
 						f.Move(t, move[0], move[2])
@@ -65,7 +65,7 @@ func TestRouting_SearchesAndWaitGraphsAreMerged(t *testing.T) {
 			require.Equal(t, []string{"/z/1@a", "/orders/1@b"}, formatLockLocations(found.Locks))
 			require.EqualValues(t, 4, found.Total)
 			require.True(t, found.ReadInfo.More)
-			require.Equal(t, "b1", found.ReadInfo.Of("b").Node)
+			require.Equal(t, "b1", found.ReadInfo.ForCluster("b").Node)
 		}
 		found, err := inspect.New(c).SearchLocks(t.Context(), inspect.LockSearch{AfterPath: "/orders/1"})
 		require.NoError(t, err)
@@ -86,7 +86,7 @@ func TestRouting_SearchesAndWaitGraphsAreMerged(t *testing.T) {
 func TestRouting_MoveEndsOnlyAffectedWatches(t *testing.T) {
 	withFederation(t, func(t *testing.T, f *federationFixture) {
 		c, outdated := f.openClient("a"), f.openClient("a")
-		b, err := f.openClient("a").In("b")
+		b, err := f.openClient("a").ClusterByName("b")
 		require.NoError(t, err)
 		all, users := f.startWatch(c, "/", client.WatchListing()), f.startWatch(c, "/users")
 		one, bound := f.startWatch(f.openClient("c"), "/orders/1", client.WatchExact()), f.startWatch(b, "/orders")
@@ -147,12 +147,12 @@ func TestRouting_PositionsIncludeClusterName(t *testing.T) {
 func TestRouting_WatchReportsUnresponsiveCluster(t *testing.T) {
 	withFederation(t, func(t *testing.T, f *federationFixture) {
 		c := f.openClient("a")
-		watch := f.startWatch(c, "/", client.WatchConfirm(400*time.Millisecond))
+		watch := f.startWatch(c, "/", client.WatchConfirmInterval(400*time.Millisecond))
 		require.Equal(t, []string{"confirmed@"}, slices.Compact(watch()))
 		f.pauseCluster("a")
 		f.setValue(c, "/orders/1", "v")
 		require.Equal(t, []string{"/orders/1@b", "unconfirmed@a"}, slices.Compact(watch()))
-		listing := f.startWatch(c, "/", client.WatchConfirm(400*time.Millisecond), client.WatchListing())
+		listing := f.startWatch(c, "/", client.WatchConfirmInterval(400*time.Millisecond), client.WatchListing())
 		require.Equal(t, []string{"unconfirmed@a"}, slices.Compact(listing()))
 	})
 }
@@ -191,7 +191,7 @@ func TestRouting_WatchFollowsPermissionChanges(t *testing.T) {
 func TestRouting_RootWatchSurvivesClusterChanges(t *testing.T) {
 	withFederation(t, func(t *testing.T, f *federationFixture) {
 		c := f.openClient("a")
-		watch := f.startWatch(c, "/", client.WatchConfirm(time.Second))
+		watch := f.startWatch(c, "/", client.WatchConfirmInterval(time.Second))
 		for _, step := range []struct{ removed, then string }{{"c", "confirmed@"}, {"a", "confirmed@b"}} {
 			name := step.removed
 			require.NoError(t, f.NewOperator(t, "b").Remove(t.Context(), name, "b", federation.MoveOptions{}))
@@ -212,7 +212,7 @@ func TestRouting_WatchFollowsAMoveWhileAClusterIsDown(t *testing.T) {
 					f.Move(t, "/z", "c")
 				}
 				c := f.openClient("a")
-				watch, confirming := f.startWatch(c, "/"), f.startWatch(c, "/", client.WatchConfirm(400*time.Millisecond))
+				watch, confirming := f.startWatch(c, "/"), f.startWatch(c, "/", client.WatchConfirmInterval(400*time.Millisecond))
 				f.Clusters["c"].Crash("c1")
 				f.Move(t, "/users", "b")
 				f.sleep(5 * time.Second)
@@ -240,7 +240,7 @@ func TestWatchWithABacklogHonorsItsContextAndConfirms(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 				defer cancel()
 				reports := 0
-				for e, err := range c.Watch(ctx, prefix, client.WatchConfirm(time.Second)) {
+				for e, err := range c.Watch(ctx, prefix, client.WatchConfirmInterval(time.Second)) {
 					require.NoError(t, err)
 					require.NoError(t, ctx.Err())
 					if e.Kind == client.EventConfirmed {

@@ -27,8 +27,8 @@ const (
 type clusterHealth struct {
 	// unresponsiveSince is when the cluster became unresponsive, or zero if it is healthy.
 	unresponsiveSince time.Time
-	// hasDemand is set if a request has needed the cluster since the last refresh began.
-	hasDemand bool
+	// neededSinceRefresh is set if a request has needed the cluster since the last refresh began.
+	neededSinceRefresh bool
 	// isRefreshing is set while a refresh is running, and nextRefreshAt is the earliest time for the next one.
 	// refreshCount counts the refreshes during this outage.
 	isRefreshing  bool
@@ -51,7 +51,7 @@ type pendingRequest struct {
 func (r *router) trackRequest(p *pendingRequest) (done func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p.cluster.health.hasDemand = true
+	p.cluster.health.neededSinceRefresh = true
 	element := r.pendingRequests.PushBack(p)
 	return func() {
 		r.mu.Lock()
@@ -69,11 +69,11 @@ func (r *router) updateHealth(cluster *Cluster, unresponsive bool) {
 	needed := unresponsive && cluster.hasSessionsOrCalls()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	cluster.health.hasDemand = cluster.health.hasDemand || needed
+	cluster.health.neededSinceRefresh = cluster.health.neededSinceRefresh || needed
 	switch h := &cluster.health; {
 	case !unresponsive:
 		h.unresponsiveSince, h.refreshCount = time.Time{}, 0
-		h.hasDemand = false
+		h.neededSinceRefresh = false
 		if r.needsTable() { // fetch it now, in case the home cluster fails later
 			r.beginRefreshLocked(cluster, func() { r.reloadTable(cluster.ctx, cluster, r.needsTable) })
 		}
@@ -99,7 +99,7 @@ func (r *router) handleOutageLocked(cluster *Cluster) {
 		switch p := e.Value.(*pendingRequest); {
 		case p.cluster != cluster:
 		case p.isStillRouted():
-			cluster.health.hasDemand = true
+			cluster.health.neededSinceRefresh = true
 		default:
 			p.interrupt()
 		}
@@ -108,7 +108,7 @@ func (r *router) handleOutageLocked(cluster *Cluster) {
 	case r.isRemoved(cluster) && r.otherClusters[name] == cluster && !r.closed:
 		delete(r.otherClusters, name)
 		r.spawnLocked(cluster.close)
-	case cluster.health.hasDemand || r.table.Load() == nil:
+	case cluster.health.neededSinceRefresh || r.table.Load() == nil:
 		r.beginRefreshLocked(cluster, func() { r.refreshRoutes(cluster) })
 	}
 }
@@ -125,7 +125,7 @@ func (r *router) beginRefreshLocked(cluster *Cluster, refresh func()) {
 	if h.isRefreshing || cluster.clock().Now().Before(h.nextRefreshAt) {
 		return
 	}
-	h.isRefreshing, h.hasDemand = true, false
+	h.isRefreshing, h.neededSinceRefresh = true, false
 	r.spawnLocked(func() {
 		refresh()
 		r.mu.Lock()
@@ -204,7 +204,7 @@ func (r *router) probeCluster(ctx context.Context, name string) (*routes.Table, 
 func (r *router) recordEpoch(cluster *Cluster, table *routes.Table) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	cluster.health.epoch = max(cluster.health.epoch, table.OwnCluster().Epoch)
+	cluster.health.epoch = max(cluster.health.epoch, table.LocalCluster().Epoch)
 }
 
 // reconnectIfRecreated reconnects to a cluster that was recreated with empty disks. To rule out an unrelated
@@ -220,7 +220,7 @@ func (r *router) reconnectIfRecreated(cluster *Cluster) {
 	ctx, cancel := cluster.withTimeout(r.home.ctx, cluster.cfg.DialTimeout)
 	defer cancel()
 	table, probe := r.probeCluster(ctx, entry.Name)
-	if table == nil || table.Federation != r.table.Load().Federation || table.OwnCluster().Epoch != entry.Epoch {
+	if table == nil || table.Federation != r.table.Load().Federation || table.LocalCluster().Epoch != entry.Epoch {
 		return
 	}
 	if id := probe.newHello().GetClusterId(); id != "" {

@@ -37,7 +37,7 @@ type router struct {
 func (r *router) attachCluster(c *Cluster) {
 	c.isStandalone = false
 	c.reportHealth = func(unresponsive bool) { r.updateHealth(c, unresponsive) }
-	c.isSameClient = r.hasCluster
+	c.belongsToSameClient = r.hasCluster
 }
 
 // hasCluster reports whether c is one of the router's open clusters.
@@ -70,7 +70,7 @@ func (r *router) isActive() bool {
 	case <-r.home.links[0].connectedCh:
 		return r.home.isFederated.Load()
 	default:
-		return r.home.deps.Clusters != nil && r.home.cfg.Cluster != ""
+		return r.home.deps.LoadClusters != nil && r.home.cfg.Cluster != ""
 	}
 }
 

@@ -43,7 +43,7 @@ func routedCallsByName(ctx context.Context, path string) map[string]func(*client
 			return errorOnly(inspect.New(c).SearchLocks(ctx, inspect.LockSearch{Prefix: path}))
 		},
 		"graph": func(c *client.Client) error { return errorOnly(inspect.New(c).WaitGraph(ctx, path, 0)) },
-		"for":   func(c *client.Client) error { return errorOnly(c.For(ctx, path)) },
+		"for":   func(c *client.Client) error { return errorOnly(c.ClusterFor(ctx, path)) },
 		"update": func(c *client.Client) error {
 			return errorOnly(c.UpdateValue(ctx, path, func(old []byte) ([]byte, error) { return append(old, 'v'), nil }))
 		},
@@ -77,7 +77,7 @@ func TestRouting_EachCallIsRedirectedOnceAtMost(t *testing.T) {
 
 func TestRouting_NoOverheadWithoutSharding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := clienttest.Start(t, nodestest.Config{Name: "a", Nodes: 1})
+		a := clienttest.Start(t, nodestest.Config{Name: "a", NodeCount: 1})
 		f := &federationFixture{t: t, Federation: &clienttest.Federation{Clusters: map[string]*clienttest.Cluster{"a": a}}}
 		var count routeCounter
 		c, lister, receiver := f.openClient("a", count.attach), f.openClient("a"), f.openClient("a")
@@ -103,7 +103,7 @@ func TestRouting_NoOverheadWithoutSharding(t *testing.T) {
 func (f *federationFixture) splitOrdersToNewCluster() {
 	t, ctx := f.t, f.t.Context()
 	f.Clusters["b"] = clienttest.Start(t, nodestest.Config{
-		Name: "b", Nodes: 1, Seed: 1, ShareNetworkWith: f.Clusters["a"].Cluster, Configure: func(c *nodes.Config) { c.Federation = nodestest.DefaultClusterName },
+		Name: "b", NodeCount: 1, Seed: 1, ShareNetworkWith: f.Clusters["a"].Cluster, ConfigureNode: func(c *nodes.Config) { c.Federation = nodestest.DefaultClusterName },
 	})
 	a, b := admin.New(f.openClient("a")), admin.New(f.openClient("b"))
 	tableOf := func(cluster *admin.Client) *routes.Table {
@@ -111,7 +111,7 @@ func (f *federationFixture) splitOrdersToNewCluster() {
 		require.NoError(t, err)
 		return table
 	}
-	both := tableOf(a).Clusters.Merge(tableOf(b).OwnCluster(), routes.Cluster{Name: "b", Addresses: f.Clusters["b"].Addresses(), AddressRevision: 1})
+	both := tableOf(a).Clusters.Merge(tableOf(b).LocalCluster(), routes.Cluster{Name: "b", Addresses: f.Clusters["b"].Addresses(), AddressRevision: 1})
 	update := admin.ClusterUpdate{Federation: nodestest.DefaultClusterName, Clusters: both}
 	require.NoError(t, errors.Join(a.SetClusters(ctx, update), b.SetClusters(ctx, update)))
 	drain := admin.Drain{Range: routes.Range{Prefix: "/orders"}, TargetCluster: "b"}
@@ -228,8 +228,8 @@ func TestRouting_ConfiguredClustersProvideRoutesAndAddresses(t *testing.T) {
 		f.pauseCluster("a")
 		for _, background := range []bool{false, true} {
 			c := f.openClient("a", func(cfg *client.Config, deps *client.Deps) {
-				cfg.Cluster, cfg.InBackground = "a", background
-				deps.Clusters = func() []client.ConfiguredCluster {
+				cfg.Cluster, cfg.BackgroundConnect = "a", background
+				deps.LoadClusters = func() []client.ConfiguredCluster {
 					return []client.ConfiguredCluster{
 						{Name: "b", Endpoints: f.Clusters["b"].Addresses()}, {Name: "c", Endpoints: []string{"proxy:1"}, OnlyEndpoints: true},
 					}
@@ -302,7 +302,7 @@ func TestRouting_ClusterIsFoundAtItsNewAddresses(t *testing.T) {
 func TestRouting_ExplicitSessionStaysWithItsCluster(t *testing.T) {
 	withFederation(t, func(t *testing.T, f *federationFixture) {
 		c, ctx := f.openClient("a"), t.Context()
-		owner, err := c.For(ctx, "/orders/1")
+		owner, err := c.ClusterFor(ctx, "/orders/1")
 		require.NoError(t, err)
 		s := mustOpenSession(t, owner)
 		require.Equal(t, "b", s.Cluster().Name())
@@ -310,8 +310,8 @@ func TestRouting_ExplicitSessionStaysWithItsCluster(t *testing.T) {
 		f.Move(t, "/orders", "c")
 		err = s.Do(ctx, "/orders/1", noopWork)
 		require.ErrorIs(t, err, client.ReasonMoved)
-		require.ErrorContains(t, err, "cluster c owns it, but this session belongs to b: open a session on the cluster that Client.For returns")
-		owner, err = c.For(ctx, "/orders/1")
+		require.ErrorContains(t, err, "cluster c owns it, but this session belongs to b: open a session on the cluster that Client.ClusterFor returns")
+		owner, err = c.ClusterFor(ctx, "/orders/1")
 		require.NoError(t, err)
 		g := mustAcquire(t, mustOpenSession(t, owner), "/orders/1")
 		require.NoError(t, admin.New(c).Break(ctx, g.Path(), g.Token()))

@@ -153,7 +153,7 @@ func (w *routedWatch) prepareItem(item watchItem) watchItem {
 		return watchItem{event: Event{Kind: EventUnconfirmed, Cluster: w.unavailableClusters[0]}}
 	}
 	if item.event.Kind == EventListing && w.gapErr != nil {
-		w.gapErr.Unavailable = slices.Clone(w.unavailableClusters)
+		w.gapErr.UnavailableClusters = slices.Clone(w.unavailableClusters)
 		item = watchItem{err: w.gapErr.withListing(item.event)}
 	}
 	w.options.withListing, w.options.startAfter = false, nil
@@ -284,7 +284,7 @@ type mergedWatch struct {
 	readyItems []watchItem
 	// gapErr is set if any cluster's watch has missed events.
 	gapErr *CompactedError
-	// confirmTimer is nil unless WatchConfirm is used.
+	// confirmTimer is nil unless WatchConfirmInterval is used.
 	confirmTimer    clockwork.Timer
 	confirmInterval time.Duration
 

@@ -43,39 +43,39 @@ func ParsePolicy(s string) (Policy, error) {
 	return Policy(n), err
 }
 
-// Deadlocks is the scheme for handling deadlocks.
-type Deadlocks uint8
+// DeadlockScheme is the scheme for handling deadlocks.
+type DeadlockScheme uint8
 
 const (
 	// DeadlocksTimeout disables deadlock handling. A deadlock lasts until a request times out or is canceled.
-	DeadlocksTimeout Deadlocks = 1
+	DeadlocksTimeout DeadlockScheme = 1
 	// DeadlocksDetect breaks a deadlock by rejecting the youngest owner in the cycle with ReasonDeadlock.
-	DeadlocksDetect Deadlocks = 2
+	DeadlocksDetect DeadlockScheme = 2
 	// DeadlocksWaitDie rejects any request that would wait for an older owner.
-	DeadlocksWaitDie Deadlocks = 3
+	DeadlocksWaitDie DeadlockScheme = 3
 	// DeadlocksWoundWait lets older owners preempt younger ones. Younger holders are asked to release
 	// the lock (see WithYield), and younger waiters ahead in the queue are rejected.
-	DeadlocksWoundWait Deadlocks = 4
+	DeadlocksWoundWait DeadlockScheme = 4
 	// DeadlocksOrdered requires each owner to acquire locks in path order. Upgrades can still cause
 	// deadlocks, so waiting requests are also checked as in DeadlocksDetect.
-	DeadlocksOrdered Deadlocks = 5
+	DeadlocksOrdered DeadlockScheme = 5
 )
 
-var deadlocksNames = []string{
+var deadlockSchemeNames = []string{
 	DeadlocksTimeout: "timeout", DeadlocksDetect: "detect", DeadlocksWaitDie: "wait-die", DeadlocksWoundWait: "wound-wait",
 	DeadlocksOrdered: "ordered",
 }
 
 // String returns the scheme's name.
-func (d Deadlocks) String() string { return enumName(deadlocksNames, "unknown", uint8(d)) }
+func (d DeadlockScheme) String() string { return enumName(deadlockSchemeNames, "unknown", uint8(d)) }
 
 // MarshalText implements encoding.TextMarshaler.
-func (d Deadlocks) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
+func (d DeadlockScheme) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
 
-// ParseDeadlocks parses a scheme's name. It returns ErrInvalid for an unknown name.
-func ParseDeadlocks(s string) (Deadlocks, error) {
-	n, err := parseEnumName(deadlocksNames, "deadlock scheme", s)
-	return Deadlocks(n), err
+// ParseDeadlockScheme parses a scheme's name. It returns ErrInvalid for an unknown name.
+func ParseDeadlockScheme(s string) (DeadlockScheme, error) {
+	n, err := parseEnumName(deadlockSchemeNames, "deadlock scheme", s)
+	return DeadlockScheme(n), err
 }
 
 // enumName returns names[n], or a placeholder of the form "other(n)" if n has no name.
@@ -99,11 +99,11 @@ type Rules struct {
 	// Path is where the rules were set. It is empty for the server's defaults.
 	Path string `json:"path,omitempty"`
 	// Hierarchy is set if locking a path also locks its descendants.
-	Hierarchy      bool          `json:"hierarchy"`
-	Policy         Policy        `json:"policy"`
-	DeadlockScheme Deadlocks     `json:"deadlock_scheme"`
-	AgingStep      time.Duration `json:"aging_step_ns"`
-	Seed           uint64        `json:"seed,omitempty"`
+	Hierarchy      bool           `json:"hierarchy"`
+	Policy         Policy         `json:"policy"`
+	DeadlockScheme DeadlockScheme `json:"deadlock_scheme"`
+	AgingStep      time.Duration  `json:"aging_step_ns"`
+	Seed           uint64         `json:"seed,omitempty"`
 }
 
 // ListRules lists the rules in effect at path, or all configured rules if path is empty. It returns

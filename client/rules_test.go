@@ -111,7 +111,7 @@ func TestDeadlockAcrossNestedSessionsIsDetected(t *testing.T) {
 		}
 		results := make(chan error, len(outer))
 		for path, wanted := range map[string]string{"/x": "/y", "/y": "/x"} {
-			inner, err := cl.NewSession(t.Context(), client.WithOuters(client.EnclosingOwner{Session: outer[path].ID(), Owner: 1}))
+			inner, err := cl.NewSession(t.Context(), client.WithEnclosingOwners(client.EnclosingOwner{Session: outer[path].ID(), Owner: 1}))
 			require.NoError(t, err)
 			go func() {
 				_, err := inner.Lock(wanted).Acquire(ctx)

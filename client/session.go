@@ -47,14 +47,14 @@ type Session struct {
 	// stopDeadline is the time at which a closing session stops waiting for the application to release its grants.
 	stopDeadline time.Time
 
-	// noHoldMargin keeps grants valid until their hold limit, with no stop margin. It is set by
+	// isHoldMarginDisabled keeps grants valid until their hold limit, with no stop margin. It is set by
 	// sessionAPI.DisableHoldMargin.
-	noHoldMargin bool
+	isHoldMarginDisabled bool
 
-	validity sessionValidity
-	applier  eventApplier
-	window   sequenceWindow
-	grants   grantSet
+	validity      sessionValidity
+	eventApplier  eventApplier
+	requestWindow sequenceWindow
+	grants        grantSet
 
 	validityTimer   clockwork.Timer
 	validityTimerAt time.Time
@@ -179,7 +179,7 @@ func (s *Session) refreshValidityLocked(now validity.ClockReading) {
 	} else {
 		s.setStateLocked(StateJeopardy, now.Mono)
 	}
-	for h := range s.grants.monitored {
+	for h := range s.grants.expiryMonitored {
 		if err := h.checkValidLocked(now); err != nil {
 			h.cancelContextLocked(err)
 		}
@@ -212,9 +212,9 @@ func (s *Session) signalChangeLocked() {
 	}
 }
 
-// Rejection returns an error if the nodes are rejecting this client, for example because its
+// AuthError returns an error if the nodes are rejecting this client, for example because its
 // certificate was revoked. It returns nil if the client is accepted or no node has responded.
-func (s *Session) Rejection() error { return s.link.authError() }
+func (s *Session) AuthError() error { return s.link.authError() }
 
 // armValidityTimerLocked sets a timer for the next time the session or a grant becomes invalid.
 func (s *Session) armValidityTimerLocked(now validity.ClockReading) {
@@ -225,7 +225,7 @@ func (s *Session) armValidityTimerLocked(now validity.ClockReading) {
 		}
 	}
 	consider(s.validity.grantSpan.Remaining(now))
-	for h := range s.grants.monitored {
+	for h := range s.grants.expiryMonitored {
 		consider(h.validForLocked(now))
 	}
 	if next <= 0 {
@@ -256,20 +256,20 @@ func (s *Session) checkDeadlines(now time.Time, rejected error) (maxIdle time.Du
 	}
 	s.refreshValidityLocked(s.cluster.readClocks())
 	switch {
-	case s.window.hasLockRequest():
-		maxIdle = queuedPingInterval
+	case s.requestWindow.hasLockRequest():
+		maxIdle = pingIntervalWhileQueued
 	case len(s.grants.byLock) > 0:
-		maxIdle = holdingPingInterval
+		maxIdle = pingIntervalWhileHolding
 	}
 	if rejected != nil {
 		// A rejected client will never be notified of a grant, so stop waiting.
-		for _, r := range s.window.allRequests() {
+		for _, r := range s.requestWindow.allRequests() {
 			if r.isQueued && !r.callerNotified {
 				r.withdrawAndFailLocked()
 			}
 		}
 	}
-	late := s.window.markTimedOutBacklog(now, rejected)
+	late := s.requestWindow.markTimedOutBacklog(now, rejected)
 	s.mu.Unlock()
 	for _, r := range late {
 		r.handler.onTimeout(&r.rpcCall)
@@ -317,8 +317,8 @@ func (s *Session) markEndedLocked(cause *Error) {
 			q.onResponse(c, nil, cause)
 		}
 	}
-	requests := s.window.allRequests()
-	s.window.backlog = nil
+	requests := s.requestWindow.allRequests()
+	s.requestWindow.backlog = nil
 	for _, r := range requests {
 		r.failLocked(cause)
 	}

@@ -55,7 +55,7 @@ func (r *sessionRequest) withdrawLocked(cause error) (problem error) {
 		r.completeLocked(requestOutcome{err: newAbandonedError(r.op, r.path, false /* uncertain */, problem, cause)})
 		return problem
 	}
-	if s.window.hasCapacity() { // otherwise we need this request's response to free a sequence number
+	if s.requestWindow.hasCapacity() { // otherwise we need this request's response to free a sequence number
 		s.link.discardCall(&r.rpcCall)
 	}
 	c := s.newRequest(r.op, r.path, r.onCancelResponseLocked)
@@ -68,7 +68,7 @@ func (r *sessionRequest) withdrawLocked(cause error) (problem error) {
 func (r *sessionRequest) dropIfUnexecutedLocked() bool {
 	s, sequence := r.session, r.sequence
 	if sequence == 0 {
-		s.window.removeFromBacklog(r)
+		s.requestWindow.removeFromBacklog(r)
 		return true
 	}
 	if !s.link.discardIfUnexecuted(&r.rpcCall) {
@@ -76,7 +76,7 @@ func (r *sessionRequest) dropIfUnexecutedLocked() bool {
 	}
 	testprobe.Reached(testprobe.ClientWithdrewUnsent)
 	r.sequence = 0
-	s.window.recycleSequence(sequence)
+	s.requestWindow.recycleSequence(sequence)
 	return true
 }
 

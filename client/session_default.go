@@ -71,7 +71,7 @@ func acquireAtOwner(ctx context.Context, t Target, path string, opts []LockOptio
 	if err != nil {
 		return nil, err
 	}
-	q := routedRequest{op: "acquire", path: path, waitLimit: options.waitLimit, noRerouteIfUnknown: options.persistent}
+	q := routedRequest{op: "acquire", path: path, waitLimit: options.waitLimit, pinWhileOutcomeUnknown: options.persistent}
 	grants, err := call.run(ctx, func(ctx context.Context) (grants []*Grant, err error) {
 		err = routeRequest(ctx, t, q, func(ctx context.Context, cluster *Cluster, wait time.Duration) (err error) {
 			grants, err = cluster.acquireInCluster(ctx, call, path, wait, opts)
@@ -92,7 +92,7 @@ func (c *Cluster) acquireInCluster(ctx context.Context, call *lockCall, path str
 		if err != nil {
 			return nil, err
 		}
-		if outer := call.outerGrantIn(c); outer != nil {
+		if outer := call.outerGrantInCluster(c); outer != nil {
 			lock := outer.session.Lock(path, opts...)
 			grants, err := outer.session.acquireAttempt(ctx, call, lock.options.withWaitLimit(rest), lock)
 			if errors.Is(err, ErrSessionExpired) {
@@ -100,7 +100,7 @@ func (c *Cluster) acquireInCluster(ctx context.Context, call *lockCall, path str
 			}
 			return grants, err
 		}
-		s, err := c.defaultSession.getOrOpenUnless(ctx, c, func() error { return c.checkBreakers(ctx, path, wait) })
+		s, err := c.defaultSession.getOrOpenFailFast(ctx, c, func() error { return c.checkBreakers(ctx, path, wait) })
 		if err != nil {
 			return nil, err
 		}
@@ -114,7 +114,7 @@ func (c *Cluster) acquireInCluster(ctx context.Context, call *lockCall, path str
 
 // writeAtOwner calls write with the default session of the cluster that owns a path.
 func writeAtOwner(ctx context.Context, t Target, op, path string, write func(*Session) error) error {
-	return routeRequest(ctx, t, routedRequest{op: op, path: path, noRerouteIfUnknown: true}, func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
+	return routeRequest(ctx, t, routedRequest{op: op, path: path, pinWhileOutcomeUnknown: true}, func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
 		s, err := cluster.defaultSession.getOrOpen(ctx, cluster)
 		if err != nil {
 			return err
@@ -124,12 +124,12 @@ func writeAtOwner(ctx context.Context, t Target, op, path string, write func(*Se
 }
 
 func (o *defaultSession) getOrOpen(ctx context.Context, c *Cluster) (*Session, error) {
-	return o.getOrOpenUnless(ctx, c, func() error { return nil })
+	return o.getOrOpenFailFast(ctx, c, func() error { return nil })
 }
 
-// getOrOpenUnless is like getOrOpen, but fails if reject returns an error. This lets callers fail fast instead of
+// getOrOpenFailFast is like getOrOpen, but fails if reject returns an error. This lets callers fail fast instead of
 // queueing behind attempts that may each take RequestTimeout.
-func (o *defaultSession) getOrOpenUnless(ctx context.Context, c *Cluster, reject func() error) (*Session, error) {
+func (o *defaultSession) getOrOpenFailFast(ctx context.Context, c *Cluster, reject func() error) (*Session, error) {
 	if err := reject(); err != nil {
 		return nil, err
 	}

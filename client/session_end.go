@@ -38,7 +38,7 @@ func (s *Session) End(ctx context.Context) error {
 		f.notifyCallerLocked(errWorkRunning)
 	}
 	if s.hasBlockingGrantLocked() {
-		go f.sendAfterWork()
+		go f.sendWhenWorkStops()
 	} else {
 		f.sendLocked()
 	}
@@ -56,8 +56,8 @@ func (s *Session) newEndRequest() *endRequest {
 	return f
 }
 
-// sendAfterWork sends the request once no work is running under the session's grants.
-func (f *endRequest) sendAfterWork() {
+// sendWhenWorkStops sends the request once no work is running under the session's grants.
+func (f *endRequest) sendWhenWorkStops() {
 	s := f.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +105,7 @@ func (s *Session) beginClose() (isDraining bool) {
 	s.beginEndLocked()
 	go func() {
 		f := s.newEndRequest()
-		f.sendAfterWork()
+		f.sendWhenWorkStops()
 		ctx, cancel := s.cluster.withTimeout(s.ctx, closeTimeout)
 		defer cancel()
 		<-ctx.Done() // without a response, the session expires after its TTL
@@ -174,8 +174,8 @@ func (s *Session) awaitReleasesLocked(matches func(*Grant) bool) bool {
 
 // failLockRequestsLocked fails all pending acquires and conversions, and discards any that have not been sent.
 func (s *Session) failLockRequestsLocked() {
-	requests, staysOpen := s.window.allRequests(), s.hasBlockingGrantLocked()
-	s.window.backlog = slices.DeleteFunc(s.window.backlog, (*sessionRequest).isLockRequest)
+	requests, staysOpen := s.requestWindow.allRequests(), s.hasBlockingGrantLocked()
+	s.requestWindow.backlog = slices.DeleteFunc(s.requestWindow.backlog, (*sessionRequest).isLockRequest)
 	for _, r := range requests {
 		switch ended := s.checkOpenLocked(r.op, r.path); {
 		case !r.isLockRequest():

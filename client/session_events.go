@@ -19,15 +19,15 @@ type eventApplier struct {
 	stateFetch *stateFetch
 }
 
-// onBound is called when the session is bound to a new stream whose events start after the given
+// onSessionBound is called when the session is bound to a new stream whose events start after the given
 // position. It refetches the session state if relevant events may have been missed.
-func (f *eventApplier) onBound(pos Position) {
+func (f *eventApplier) onSessionBound(pos Position) {
 	s := f.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.endCause != nil:
-	case len(s.grants.byLock)+len(s.window.openRequests) > 0 || f.stateFetch != nil:
+	case len(s.grants.byLock)+len(s.requestWindow.openRequests) > 0 || f.stateFetch != nil:
 		f.startFetchLocked()
 	default: // no grants or requests could have changed during the gap
 		f.appliedThrough = maxPosition(f.appliedThrough, pos)
@@ -77,7 +77,7 @@ func (f *eventApplier) applyResponseLocked(frame *lockstepv1.NodeFrame, from *co
 			}
 		}
 	}
-	if r := s.window.openRequests[frame.GetSequence()]; r != nil && !r.isQueued {
+	if r := s.requestWindow.openRequests[frame.GetSequence()]; r != nil && !r.isQueued {
 		s.link.discardCall(&r.rpcCall)
 		s.link.observeResponse(&r.rpcCall, from, frame)
 		r.handleResponseLocked(frame)
@@ -86,12 +86,12 @@ func (f *eventApplier) applyResponseLocked(frame *lockstepv1.NodeFrame, from *co
 
 func (f *eventApplier) applyEventLocked(e *lockstepv1.Event) {
 	s := f.session
-	h, r := s.grants.get(OwnerID(e.GetOwner()), e.GetPath()), s.window.openRequests[e.GetSequence()]
+	h, r := s.grants.get(OwnerID(e.GetOwner()), e.GetPath()), s.requestWindow.openRequests[e.GetSequence()]
 	switch e.GetKind() { //nolint:exhaustive // other changes are reported by responses or ignored
 	case lockstepv1.EventKind_EVENT_KIND_GRANTED:
 		h = s.grants.addOrUpdate(s, grantInfoFromEvent(e))
-		if !h.isHoldKnown {
-			h.queryHoldLocked()
+		if !h.isHoldTimeKnown {
+			h.queryHoldTimeLocked()
 		}
 		r.onGrantEventLocked(e)
 	case lockstepv1.EventKind_EVENT_KIND_CONVERTED:
@@ -155,7 +155,7 @@ func (q *stateFetch) onResponse(_ *rpcCall, response *lockstepv1.NodeFrame, err 
 	defer s.mu.Unlock()
 	state := response.GetSessionState()
 	switch {
-	case s.endCause != nil || s.applier.stateFetch != q:
+	case s.endCause != nil || s.eventApplier.stateFetch != q:
 	case isSessionEnded(response.GetRejection()):
 		s.markEndedLocked(newRejectionError("session", "", response.GetRejection()))
 	case state == nil:
@@ -164,9 +164,9 @@ func (q *stateFetch) onResponse(_ *rpcCall, response *lockstepv1.NodeFrame, err 
 	case state.GetSession().GetState() == lockstepv1.SessionStateKind_SESSION_STATE_KIND_EXPIRED:
 		s.markEndedLocked(s.endedErrorLocked())
 	default:
-		s.applier.stateFetch, s.applier.appliedThrough = nil, maxPosition(s.applier.appliedThrough, positionFromProto(state.GetPosition()))
-		s.applier.replaceGrantsLocked(state, q.firstSentAt)
-		s.applier.completeRequestsLocked(state, q.responseConn)
+		s.eventApplier.stateFetch, s.eventApplier.appliedThrough = nil, maxPosition(s.eventApplier.appliedThrough, positionFromProto(state.GetPosition()))
+		s.eventApplier.replaceGrantsLocked(state, q.firstSentAt)
+		s.eventApplier.completeRequestsLocked(state, q.responseConn)
 		s.tryExtendGrantsLocked()
 		s.refreshValidityLocked(s.cluster.readClocks())
 	}
@@ -177,8 +177,8 @@ func (q *stateFetch) retry() {
 	s := q.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.endCause == nil && s.applier.stateFetch == q {
-		s.applier.startFetchLocked()
+	if s.endCause == nil && s.eventApplier.stateFetch == q {
+		s.eventApplier.startFetchLocked()
 	}
 }
 
@@ -194,7 +194,7 @@ func (f *eventApplier) replaceGrantsLocked(state *lockstepv1.SessionState, sentA
 		}
 		h := s.grants.addOrUpdate(s, info)
 		present[h] = true
-		if !h.isHoldKnown {
+		if !h.isHoldTimeKnown {
 			h.setHoldLimit(sentAt, time.Duration(hg.GetHoldRemainingNs()))
 		}
 		if info.RevocationNumber != 0 && h.revocationID == 0 {
@@ -204,7 +204,7 @@ func (f *eventApplier) replaceGrantsLocked(state *lockstepv1.SessionState, sentA
 	}
 	for _, h := range s.grants.byLock {
 		if !present[h] {
-			h.removeAsLostLocked(h.newGoneError())
+			h.removeAsLostLocked(h.newMissedEndError())
 		}
 	}
 }
@@ -216,7 +216,7 @@ func (f *eventApplier) completeRequestsLocked(state *lockstepv1.SessionState, fr
 		f.applyResponseLocked(response, from)
 	}
 	for _, o := range state.GetWaitOutcomes() {
-		switch r := s.window.openRequests[o.GetSequence()]; {
+		switch r := s.requestWindow.openRequests[o.GetSequence()]; {
 		case r == nil:
 		case o.GetToken() == 0:
 			r.onWaitEndedLocked(EndReason(o.GetReason()))

@@ -111,7 +111,7 @@ func TestFullWindowOfUnknownOutcomesDrains(t *testing.T) {
 		for i := range maxInFlightWrites {
 			assert.Zero(t, s.holderCount(fmt.Sprint("/", i)))
 		}
-		assert.Equal(t, session.window.lastSequence, session.window.ackedThrough)
+		assert.Equal(t, session.requestWindow.lastSequence, session.requestWindow.ackedThrough)
 		s.requireAtMostOnce(t)
 	})
 }

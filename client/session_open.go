@@ -30,7 +30,7 @@ type openSessionRequest struct {
 }
 
 // NewSession opens a session and keeps it alive until it is ended or the client is closed. In a
-// federation, open the session on the cluster returned by [Client.For] instead.
+// federation, open the session on the cluster returned by [Client.ClusterFor] instead.
 //
 // If the server opens the session after ctx is done, the client ends it in the background. If that
 // happens after the request timeout, the session expires after its TTL.
@@ -68,7 +68,7 @@ func (c *Cluster) NewSession(ctx context.Context, opts ...SessionOption) (*Sessi
 		Secret: secret, TtlNs: int64(options.ttl), GraceNs: int64(options.grace), Label: cmp.Or(options.label, c.cfg.Agent),
 		Host: cmp.Or(options.host, c.cfg.Host), ClientKind: options.clientKind,
 	}
-	for _, outer := range options.outerOwners {
+	for _, outer := range options.enclosingOwners {
 		opens.EnclosingOwners = append(opens.EnclosingOwners, &lockstepv1.OpenSession_EnclosingOwner{
 			Session: uint64(outer.Session), Owner: uint64(outer.Owner),
 		})
@@ -95,7 +95,7 @@ func (o sessionOptions) check() error {
 
 func (c *Cluster) newOpenSessionRequest(secret []byte) *openSessionRequest {
 	s := &Session{cluster: c, link: c.leastLoadedLink(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
-	s.applier.session = s
+	s.eventApplier.session = s
 	s.apiHandle = clientapi.NewHandle(sessionAPI{internalAPI{target: c, cluster: c, session: s}})
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	o := &openSessionRequest{unaryCall: newUnaryCall("open session", ""), newSession: s}
@@ -116,14 +116,14 @@ func (o *openSessionRequest) initSession(f *lockstepv1.NodeFrame) error {
 	s.epoch = s.cluster.confirmEpoch()
 	s.validity.ttl, s.validity.grace = time.Duration(opened.GetTtlNs()), time.Duration(opened.GetGraceNs())
 	s.heartbeatInterval = heartbeatInterval(s.validity.ttl, s.validity.grace)
-	s.applier.appliedThrough = positionFromProto(opened.GetPosition())
+	s.eventApplier.appliedThrough = positionFromProto(opened.GetPosition())
 	s.observeAck(clientapi.KeepAliveOpenSession, o.observerSentAt, false /* behind */)
 	// The server starts the TTL at commit time, which is after our first send, so the response is
 	// equivalent to an acknowledged heartbeat.
 	s.validity.sessionSpan = validity.NewSpan(o.firstSentAt, validity.SessionLength(s.validity.ttl, s.validity.grace))
 	s.validity.grantSpan = s.validity.sessionSpan
 	s.nextHeartbeatAt = o.firstSentAt.Mono.Add(s.heartbeatInterval)
-	s.window = newSequenceWindow()
+	s.requestWindow = newSequenceWindow()
 	return nil
 }
 
@@ -261,7 +261,7 @@ func (b *bindRequest) onResponse(_ *rpcCall, f *lockstepv1.NodeFrame, err error)
 	}
 	switch {
 	case bound != nil:
-		s.applier.onBound(positionFromProto(bound.GetPosition()))
+		s.eventApplier.onSessionBound(positionFromProto(bound.GetPosition()))
 		l.mu.Lock()
 		l.flushUnsentLocked(l.cluster.clock().Now())
 		s.nextHeartbeatAt = time.Time{}

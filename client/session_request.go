@@ -18,8 +18,8 @@ import (
 // retries. It remains open until it completes or the session ends, even if the caller stops waiting.
 type sessionRequest struct {
 	rpcCall
-	header      lockstepv1.RequestHeader
-	seenThrough lockstepv1.Position
+	header            lockstepv1.RequestHeader
+	eventsSeenThrough lockstepv1.Position
 	// op and path are used in error messages.
 	op, path       string
 	outcomeHandler outcomeHandler
@@ -130,21 +130,21 @@ func (r *sessionRequest) submitLocked() {
 		r.failLocked(s.endCause)
 		return
 	}
-	sequence, ok := s.window.allocate()
+	sequence, ok := s.requestWindow.allocate()
 	if !ok {
 		if timeout := s.cluster.cfg.RequestTimeout; timeout > 0 {
 			r.deadline = s.cluster.clock().Now().Add(timeout)
 		}
 		testprobe.Reached(testprobe.ClientRequestWindowFull)
-		s.window.backlog = append(s.window.backlog, r)
+		s.requestWindow.backlog = append(s.requestWindow.backlog, r)
 		return
 	}
-	r.sequence, s.window.openRequests[sequence] = sequence, r
-	seen := logpos.Position(s.applier.appliedThrough)
-	r.seenThrough.Index, r.seenThrough.Ordinal = seen.Index(), seen.Ordinal()
+	r.sequence, s.requestWindow.openRequests[sequence] = sequence, r
+	seen := logpos.Position(s.eventApplier.appliedThrough)
+	r.eventsSeenThrough.Index, r.eventsSeenThrough.Ordinal = seen.Index(), seen.Ordinal()
 	r.header.Session = uint64(s.id)
-	r.header.Sequence, r.header.AckedThrough = sequence, s.window.ackedThrough
-	r.header.EventsSeenThrough = &r.seenThrough
+	r.header.Sequence, r.header.AckedThrough = sequence, s.requestWindow.ackedThrough
+	r.header.EventsSeenThrough = &r.eventsSeenThrough
 	s.link.submit(&r.rpcCall)
 }
 
@@ -173,7 +173,7 @@ func (r *sessionRequest) handleResponseLocked(f *lockstepv1.NodeFrame) {
 		if a, ok := r.outcomeHandler.(*acquireRequest); ok {
 			a.advanceSendOrderLocked(true /* queued */, nil)
 		}
-		r.session.window.acknowledge(r.sequence)
+		r.session.requestWindow.acknowledge(r.sequence)
 	case f.GetRejection() != nil:
 		r.handleRejectionLocked(f.GetRejection())
 	default:
@@ -254,7 +254,7 @@ func (r *sessionRequest) completeLocked(d requestOutcome) {
 		return
 	}
 	r.completed = true
-	r.session.window.finishRequest(r.sequence)
+	r.session.requestWindow.finishRequest(r.sequence)
 	if d.err == nil && d.token == 0 && r.isLockRequest() {
 		d.err = newUnexpectedError(r.op, r.path, d.response)
 	}

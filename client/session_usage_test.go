@@ -57,7 +57,7 @@ func TestClientOpensDuringOutage(t *testing.T) {
 		}
 		network, _ := c.NewClientHost("operator")
 		cfg := client.DefaultConfig(c.Addresses()...)
-		cfg.InBackground = true
+		cfg.BackgroundConnect = true
 		cl, err := client.New(t.Context(), cfg, client.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2))})
 		require.NoError(t, err)
 		defer cl.Close()

@@ -51,7 +51,7 @@ func (s *Session) onHeartbeatAck(from validity.ClockReading, observerSentAt time
 		return
 	}
 	changed := positionFromProto(r.GetLastGrantChange())
-	behind := changed.Compare(s.applier.appliedThrough) > 0
+	behind := changed.Compare(s.eventApplier.appliedThrough) > 0
 	if behind {
 		testprobe.Reached(testprobe.ClientHeartbeatAckOvertookEvents)
 	}
@@ -70,7 +70,7 @@ func (s *Session) onHeartbeatAck(from validity.ClockReading, observerSentAt time
 // reports whether it did.
 func (s *Session) tryExtendGrantsLocked() bool {
 	l := &s.validity
-	if !l.canExtendGrants(s.applier.appliedThrough) {
+	if !l.canExtendGrants(s.eventApplier.appliedThrough) {
 		return false
 	}
 	now := s.cluster.readClocks()

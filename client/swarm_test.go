@@ -86,10 +86,10 @@ func (w *swarmTest) run(t *testing.T) {
 	for session := range w.sessions {
 		session.mu.Lock()
 		if session.endCause == nil {
-			assert.EqualValues(t, session.window.lastSequence-uint64(len(session.window.freeSequences)),
-				session.window.ackedThrough+uint64(countOutOfOrderResponses(session.window)), "session %d", session.id)
-			assert.Empty(t, session.window.openRequests)
-			assert.Empty(t, session.window.backlog)
+			assert.EqualValues(t, session.requestWindow.lastSequence-uint64(len(session.requestWindow.freeSequences)),
+				session.requestWindow.ackedThrough+uint64(countOutOfOrderResponses(session.requestWindow)), "session %d", session.id)
+			assert.Empty(t, session.requestWindow.openRequests)
+			assert.Empty(t, session.requestWindow.backlog)
 			assert.Empty(t, session.grants.byLock, "session %d", session.id)
 		}
 		session.mu.Unlock()

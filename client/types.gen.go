@@ -232,7 +232,7 @@ func rulesInfo(in *lockstepv1.Rules) (out Rules) {
 	out.Path = in.GetPath()
 	out.Hierarchy = in.GetHierarchy()
 	out.Policy = Policy(in.GetPolicy())
-	out.DeadlockScheme = Deadlocks(in.GetDeadlockScheme())
+	out.DeadlockScheme = DeadlockScheme(in.GetDeadlockScheme())
 	out.AgingStep = time.Duration(in.GetAgingStepNs())
 	out.Seed = in.GetSeed()
 	return out
@@ -281,7 +281,7 @@ func event(in *lockstepv1.Event) (out Event) {
 	out.Position = positionFromProto(in.GetPosition())
 	out.Kind = EventKind(in.GetKind())
 	out.Time = LogTime(in.GetTimeNs())
-	out.WallTime = timeOfDay(in.GetWallTimeNs())
+	out.WallTime = timeFromUnixNanos(in.GetWallTimeNs())
 	out.Path = in.GetPath()
 	out.Session = SessionID(in.GetSession())
 	out.Principal = in.GetPrincipal()
@@ -315,18 +315,18 @@ func readInfo(in *lockstepv1.ReadInfo) (out ReadInfo) {
 	out.Staleness = time.Duration(in.GetStalenessNs())
 	out.Now = LogTime(in.GetNowNs())
 	if list := in.GetClockMarks(); len(list) > 0 {
-		out.clockMarks = make([]clockMark, len(list))
+		out.wallTimeAnchors = make([]wallTimeAnchor, len(list))
 		for i := range list {
-			out.clockMarks[i] = mark(list[i])
+			out.wallTimeAnchors[i] = mark(list[i])
 		}
 	}
 	return out
 }
 
-// mark converts *lockstepv1.ClockMark to clockMark.
-func mark(in *lockstepv1.ClockMark) (out clockMark) {
+// mark converts *lockstepv1.ClockMark to wallTimeAnchor.
+func mark(in *lockstepv1.ClockMark) (out wallTimeAnchor) {
 	out.logTime = LogTime(in.GetLogTimeNs())
-	out.wallTime = timeOfDay(in.GetWallTimeNs())
+	out.wallTime = timeFromUnixNanos(in.GetWallTimeNs())
 	return out
 }
 

@@ -80,8 +80,8 @@ func (p Position) String() string {
 // ParsePosition parses the result of String.
 func ParsePosition(s string) (Position, error) {
 	rest, cluster, _ := strings.Cut(s, "@")
-	rest, epoch, epochErr := cutNumber(rest, "-", 0)
-	rest, n, nErr := cutNumber(rest, ".", math.MaxUint32)
+	rest, epoch, epochErr := cutNumericSuffix(rest, "-", 0)
+	rest, n, nErr := cutNumericSuffix(rest, ".", math.MaxUint32)
 	index, err := strconv.ParseUint(rest, 10, 64)
 	if cmp.Or(epochErr, nErr, err) != nil || n > math.MaxUint32 {
 		return Position{}, newInvalidError("", "invalid position %q: expected a position from a watch or listing, such as 1042.1", s)
@@ -89,8 +89,8 @@ func ParsePosition(s string) (Position, error) {
 	return Position(logpos.NewPosition(index, uint32(n)).WithLogID(logpos.LogID{Cluster: cluster, Epoch: epoch})), nil
 }
 
-// cutNumber splits s at sep and parses the number after it. If s has no sep, the number is fallback.
-func cutNumber(s, sep string, fallback uint64) (before string, n uint64, err error) {
+// cutNumericSuffix splits s at sep and parses the number after it. If s has no sep, the number is fallback.
+func cutNumericSuffix(s, sep string, fallback uint64) (before string, n uint64, err error) {
 	before, digits, found := strings.Cut(s, sep)
 	if !found {
 		return s, fallback, nil

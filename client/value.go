@@ -13,8 +13,8 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// MaxValue is the maximum size of a lock's value in bytes.
-const MaxValue = 4096
+// MaxValueBytes is the maximum size of a lock's value in bytes.
+const MaxValueBytes = 4096
 
 // Version identifies a revision of a value. Versions increase with every write and are never reused, even after
 // the value is cleared. Version 0 means that there is no value. Versions are encoded as decimal strings in JSON.
@@ -143,8 +143,8 @@ func (g *Grant) SetValue(ctx context.Context, data []byte, opts ...ValueOption) 
 		return 0, &Error{Op: opWrite, Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: cause}
 	}
 	version, err := s.SetValue(ctx, g.Path(), data, append(slices.Clip(opts), ForToken(token))...)
-	if g.onWrite != nil && (err == nil || errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, ErrSessionExpired)) {
-		g.onWrite(data)
+	if g.onValueWrite != nil && (err == nil || errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, ErrSessionExpired)) {
+		g.onValueWrite(data)
 	}
 	if errors.Is(err, ReasonMoved) { // a held lock never moves
 		return 0, &Error{Op: opWrite, Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld}
@@ -153,7 +153,7 @@ func (g *Grant) SetValue(ctx context.Context, data []byte, opts ...ValueOption) 
 }
 
 // SetValue sets the value of an unheld lock and returns the new version. The data is limited to
-// [MaxValue] bytes. Empty data clears the value.
+// [MaxValueBytes] bytes. Empty data clears the value.
 //
 // Errors:
 //   - [ErrHeld]: the lock is held by a grant other than the one in [ForToken], or is blocked by a lock delay.
@@ -194,10 +194,10 @@ func (s *Session) setValue(ctx context.Context, path string, data []byte, opts [
 	if o.err != nil {
 		return 0, &Error{Op: opWrite, Path: path, Err: ErrInvalid, Detail: o.err.Error()}
 	}
-	if len(msg.GetData()) > MaxValue {
+	if len(msg.GetData()) > MaxValueBytes {
 		return 0, &Error{
 			Op: opWrite, Path: path, Err: ErrInvalid,
-			Detail: fmt.Sprintf("the value is too long: %d bytes (maximum %d)", len(msg.GetData()), MaxValue),
+			Detail: fmt.Sprintf("the value is too long: %d bytes (maximum %d)", len(msg.GetData()), MaxValueBytes),
 		}
 	}
 	r := s.newRequest(opWrite, path, nil)

@@ -28,7 +28,7 @@ import (
 //
 // In a federation, a watch can span several clusters, and events are ordered per lock. A multi-cluster
 // watch cannot use [WatchAfter], and its initial snapshot is delayed until every cluster has
-// responded. Use [WatchConfirm] to identify an unresponsive cluster. When paths move, Watch yields a
+// responded. Use [WatchConfirmInterval] to identify an unresponsive cluster. When paths move, Watch yields a
 // *CompactedError whose snapshot excludes any unavailable clusters.
 func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) iter.Seq2[Event, error] {
 	options := newWatchOptions(prefix, opts)
@@ -98,11 +98,11 @@ type watch struct {
 	hub       *watchHub
 	topic     *watchTopic
 	changedCh chan struct{}
-	// confirmTimer is nil unless WatchConfirm is used.
+	// confirmTimer is nil unless WatchConfirmInterval is used.
 	confirmTimer    clockwork.Timer
 	confirmInterval time.Duration
-	// matchesRoutes reports whether a cluster's table matches the router's view of the watched paths. untrack
-	// unregisters the watch from the router. Both are nil for Cluster.Watch.
+	// matchesRoutes reports whether a cluster's table matches the router's view of the watched paths.
+	// unregister removes the watch from the router. Both are nil for Cluster.Watch.
 	matchesRoutes func(*routes.Table) bool
 	unregister    func()
 
@@ -122,9 +122,9 @@ type watch struct {
 	needsListing bool
 	gapErr       *CompactedError
 	buffer       []watchItem
-	// awaitedConfirm is the sequence number of the confirmation that the watch is waiting for, or 0 if there is
+	// awaitedConfirmSeq is the sequence number of the confirmation that the watch is waiting for, or 0 if there is
 	// none. Any later confirmation also satisfies it.
-	awaitedConfirm uint64
+	awaitedConfirmSeq uint64
 	// hasSubscribed is set once the watch has subscribed to a cluster that was serving the expected paths.
 	hasSubscribed bool
 	// isBufferFull is set when the buffer fills up, and cleared when the consumer catches up.
@@ -296,11 +296,11 @@ type confirmState struct {
 // requestConfirmLocked asks the server to confirm that the watch is up to date, and returns the request's
 // sequence number. The request is retried until it succeeds.
 func (w *watch) requestConfirmLocked() uint64 {
-	w.awaitedConfirm = w.hub.confirmState.lastRequest.Sequence + 1
+	w.awaitedConfirmSeq = w.hub.confirmState.lastRequest.Sequence + 1
 	if w.subscription != nil {
 		w.hub.sendConfirmLocked()
 	}
-	return w.awaitedConfirm
+	return w.awaitedConfirmSeq
 }
 
 // onConfirmTimer requests a confirmation, or emits EventUnconfirmed if the previous one is still pending.
@@ -308,7 +308,7 @@ func (w *watch) onConfirmTimer() {
 	w.confirmTimer.Reset(w.confirmInterval)
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
-	if w.awaitedConfirm != 0 {
+	if w.awaitedConfirmSeq != 0 {
 		w.pushItemLocked(watchItem{event: Event{Kind: EventUnconfirmed}})
 		return
 	}
@@ -331,7 +331,7 @@ func (h *watchHub) endConfirmLocked() {
 	h.confirmState.isPending = false
 	h.conn.isConfirmPending.Store(false)
 	for w := range h.allWatchesLocked() {
-		if w.awaitedConfirm != 0 && w.subscription != nil {
+		if w.awaitedConfirmSeq != 0 && w.subscription != nil {
 			h.sendConfirmLocked()
 			return
 		}
@@ -344,11 +344,11 @@ func (h *watchHub) onConfirmedLocked(m *lockstepv1.WatchConfirmed) {
 	confirmation := h.confirmState.lastRequest
 	confirmation.ACLVersion = m.GetAclVersion()
 	for w := range h.allWatchesLocked() {
-		if w.awaitedConfirm == 0 || w.subscription == nil || w.subscription.state != subscriptionRunning {
+		if w.awaitedConfirmSeq == 0 || w.subscription == nil || w.subscription.state != subscriptionRunning {
 			continue
 		}
-		if w.awaitedConfirm <= confirmation.Sequence {
-			w.awaitedConfirm = 0
+		if w.awaitedConfirmSeq <= confirmation.Sequence {
+			w.awaitedConfirmSeq = 0
 		} else if w.confirmTimer != nil {
 			continue // only the cache can use an older confirmation, because it checks the send time
 		}

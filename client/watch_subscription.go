@@ -53,7 +53,7 @@ func (s *subscription) addWatch(w *watch) {
 	s.watches[w] = struct{}{}
 	w.subscription = s
 	w.hasSubscribed = w.hasSubscribed || s.state == subscriptionRunning
-	if w.awaitedConfirm != 0 {
+	if w.awaitedConfirmSeq != 0 {
 		w.hub.sendConfirmLocked()
 	}
 }
@@ -236,7 +236,7 @@ func (h *watchHub) onListingLocked(s *subscription, page *lockstepv1.LockList) {
 	listing := Event{Kind: EventListing, Position: read.Position, Locks: s.listedLocks}
 	if len(s.listedLocks) > 0 {
 		listing.Time = s.listedLocks[0].Now
-		listing.WallTime = read.At(listing.Time)
+		listing.WallTime = read.WallTimeAt(listing.Time)
 	}
 	s.listedLocks = nil
 	for w := range s.watches {

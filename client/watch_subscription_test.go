@@ -39,7 +39,7 @@ func collectEvents(t *testing.T, cl *client.Client, prefix string, opts ...clien
 // Start every kind of watch at random times. Each must receive exactly the events after its start.
 func TestIdenticalWatchesShareASubscription(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, r := startCluster(t, nodestest.Config{Nodes: 1, Latency: time.Millisecond}), rand.New(rand.NewPCG(1, 2))
+		c, r := startCluster(t, nodestest.Config{NodeCount: 1, Latency: time.Millisecond}), rand.New(rand.NewPCG(1, 2))
 		writer, _ := c.connect(t)
 		require.NoError(t, admin.New(writer).SetACL(t.Context(), admin.ACL{Quotas: []admin.Quota{{Principal: "operator", Watches: 2}}}, 0, true))
 		cl, host := c.connect(t)
@@ -80,7 +80,7 @@ func TestIdenticalWatchesShareASubscription(t *testing.T) {
 
 func TestSlowWatchDoesNotDelayIdenticalWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t, nodestest.Config{Nodes: 1})
+		c := startCluster(t, nodestest.Config{NodeCount: 1})
 		cl, _ := c.connect(t)
 		s, slow, fast := mustOpenSession(t, cl), collectEvents(t, cl, "/a"), collectEvents(t, cl, "/a")
 		<-testClock.After(time.Second)
@@ -103,7 +103,7 @@ func TestWatchConfirmsFreshness(t *testing.T) {
 		node := c.Followers()[0]
 		writer, _ := c.connect(t)
 		cl, _ := c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.OnlyEndpoints = []string{c.Address(node)}, true })
-		events := collectEvents(t, cl, "/a", client.WatchConfirm(time.Second))
+		events := collectEvents(t, cl, "/a", client.WatchConfirmInterval(time.Second))
 		for range 3 {
 			require.Equal(t, client.EventConfirmed, (<-events).Kind)
 		}

@@ -261,7 +261,7 @@ func (h *attackClient) openStream(conn transport.Conn, purpose transport.StreamP
 func (h *attackClient) floodRandomRequests() error {
 	for i, address := range h.nodeAddrs {
 		go func() {
-			r := &nodestest.RequestGenerator{Rand: rand.New(rand.NewPCG(1, uint64(i))), Secret: make([]byte, 32)}
+			r := &nodestest.RequestGenerator{Rand: rand.New(rand.NewPCG(1, uint64(i))), SessionSecret: make([]byte, 32)}
 			for {
 				conn, err := h.network.Dial(context.Background(), address)
 				if err != nil {

@@ -85,7 +85,7 @@ func randomConfigLookupInput(rng *rand.Rand, dir string) (s configLookupInput) {
 	s.Env = map[string]string{
 		"HOME": oneIn(2, "@/home"), "XDG_CONFIG_HOME": oneIn(4, "@/xdg", "../xdg"),
 		clientconfig.EnvEndpoints: oneIn(4, "e:1", " e:1, ,f:2", "no-port"),
-		clientconfig.EnvData:      oneIn(4, "@/other", "../checkout/data", "absent"),
+		clientconfig.EnvDataDir:   oneIn(4, "@/other", "../checkout/data", "absent"),
 		clientconfig.EnvCluster:   oneIn(4, "orders", "123", "billing"), clientconfig.EnvConfig: oneIn(4, files...),
 		clientconfig.EnvCA: "", clientconfig.EnvCert: "", clientconfig.EnvKey: "",
 		clientconfig.EnvServerName: oneIn(8, "a.example", "b", "no name"), clientconfig.EnvOnlyEndpoints: oneIn(8, "true", "false", "yes"),
@@ -115,7 +115,7 @@ func (s configLookupInput) lookUpWithGoClient(t *testing.T) configLookupResult {
 		Endpoints: o.Endpoints, CA: o.CA, Cert: o.Cert, Key: o.Key, DataDir: o.Data, Cluster: o.Cluster, ConfigFile: o.Config,
 	})
 	if inFile, ok := errors.AsType[*clientconfig.Error](err); ok {
-		return configLookupResult{Error: fmt.Sprintf(`^\Q%v: \E`, clientconfig.Origin{File: inFile.File, Line: inFile.Line})}
+		return configLookupResult{Error: fmt.Sprintf(`^\Q%v: \E`, clientconfig.FileLocation{File: inFile.File, Line: inFile.Line})}
 	} else if err != nil {
 		return configLookupResult{Error: "."}
 	}

@@ -42,7 +42,7 @@ func TestContainerInitProcess(t *testing.T) {
 	node.Stdout, node.Stderr = &log, &log
 	require.NoError(t, node.Start())
 	health := func() error {
-		return exec.CommandContext(t.Context(), program, "health", "--ready", "--admin-listen", plan.Members[0].Admin).Run()
+		return exec.CommandContext(t.Context(), program, "health", "--ready", "--admin-listen", plan.Members[0].AdminAddress).Run()
 	}
 	creation := harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstep"), Args: []string{"init", "--data", layout.RootDir}})
 	require.Zero(t, creation.Wait(t), creation.Output())

@@ -95,7 +95,7 @@ func TestGoClientDocExamplesRun(t *testing.T) {
 			prints := regexp.MustCompile("^" + e.wantOutput + "$")
 			command := commands[i]
 			// The examples use relative certificate paths.
-			command.Dir, command.Env = filepath.Join(c.DataDir, "client"), []string{clientconfig.EnvData + "=" + c.DataDir}
+			command.Dir, command.Env = filepath.Join(c.DataDir, "client"), []string{clientconfig.EnvDataDir + "=" + c.DataDir}
 			var held *client.Grant
 			if e.heldPath != "" {
 				var err error

@@ -89,12 +89,12 @@ func holdSessionLocks(b *testing.B, c *harness.Cluster, n int) {
 		for range 50 {
 			acquiring.Go(func() error {
 				for {
-					from := int(next.Add(client.MaxLocksAtOnce)) - client.MaxLocksAtOnce
+					from := int(next.Add(client.MaxLocksPerRequest)) - client.MaxLocksPerRequest
 					if from >= end {
 						return nil
 					}
 					var batch []client.LockRequest
-					for k := from; k < min(from+client.MaxLocksAtOnce, end); k++ {
+					for k := from; k < min(from+client.MaxLocksPerRequest, end); k++ {
 						batch = append(batch, client.LockRequest{Path: fmt.Sprintf("/held/%d/%d", k/1000, k%1000)})
 					}
 					if _, err := session.Locks(batch).Acquire(ctx); err != nil {

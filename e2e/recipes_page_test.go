@@ -69,7 +69,7 @@ func TestGuideGoExamplesRun(t *testing.T) {
 	}
 	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	for i, command := range buildExamples(t, blocks) {
-		command.Env = []string{clientconfig.EnvData + "=" + c.DataDir}
+		command.Env = []string{clientconfig.EnvDataDir + "=" + c.DataDir}
 		p := harness.StartProcess(t, command)
 		p.WaitLine(t, uses[i].prints)
 		if uses[i].endless {

@@ -37,12 +37,12 @@ func TestNodeStartupErrors(t *testing.T) {
 		assert.Contains(t, out, "in use")
 	})
 	t.Run("admin port in use", func(t *testing.T) {
-		listener, err := net.Listen("tcp", plan.Members[0].Admin)
+		listener, err := net.Listen("tcp", plan.Members[0].AdminAddress)
 		require.NoError(t, err)
 		defer listener.Close()
 		code, out := serve(t, "--config", config)
 		assert.Equal(t, 75, code, out)
-		assert.Contains(t, out, plan.Members[0].Admin)
+		assert.Contains(t, out, plan.Members[0].AdminAddress)
 	})
 	t.Run("typo in the file", func(t *testing.T) {
 		data, err := os.ReadFile(config)

@@ -95,7 +95,7 @@ func startFailoverPair(t *testing.T, c *harness.Cluster, edits ...string) *failo
 			"PGDATA=" + h.dir + "data", "PGHOST=127.0.0.1", "PGPORT=" + port(h.address), "PGUSER=postgres",
 			"LOCK=" + p.lockPath, "TTL=10s", "NAME=" + h.name, "PEER=" + peer.name,
 			"PEER_CONNINFO=host=127.0.0.1 port=" + port(p.addRelayLink(t, peer.address, h, peer)),
-			clientconfig.EnvData + "=" + dir, clientconfig.EnvEndpoints + "=" + strings.Join(endpoints, ","),
+			clientconfig.EnvDataDir + "=" + dir, clientconfig.EnvEndpoints + "=" + strings.Join(endpoints, ","),
 			clientconfig.EnvOnlyEndpoints + "=true",
 		}}
 		var err error

@@ -86,7 +86,7 @@ type cachedPriceFixture struct {
 func (r *cachedPriceFixture) startProgram(t *testing.T, b *sqlBreakpoint, args ...string) *harness.Process {
 	t.Helper()
 	return harness.StartProcess(t, harness.Command{Path: r.programPath, Args: args, Env: []string{
-		clientconfig.EnvData + "=" + r.cluster.DataDir, clientconfig.EnvTransport + "=" + r.clientTransport,
+		clientconfig.EnvDataDir + "=" + r.cluster.DataDir, clientconfig.EnvTransport + "=" + r.clientTransport,
 		"DATABASE_URL=" + b.startProxy(t, r.sqlSchema), "LOCK=/" + r.name,
 	}})
 }

@@ -181,7 +181,7 @@ func (w twoPhaseFixture) newBank(t *testing.T) testBank {
 func (k testBank) startProgram(t *testing.T, b *sqlBreakpoint, args ...string) *harness.Process {
 	t.Helper()
 	return harness.StartProcess(t, harness.Command{Path: k.fixture.programPath, Args: args, Env: []string{
-		clientconfig.EnvData + "=" + k.fixture.cluster.DataDir, "BANK=" + k.lockPrefix, "FROM_URL=" + b.startProxy(t, k.sourceSchema), "TO_URL=" + b.startProxy(t, k.targetSchema),
+		clientconfig.EnvDataDir + "=" + k.fixture.cluster.DataDir, "BANK=" + k.lockPrefix, "FROM_URL=" + b.startProxy(t, k.sourceSchema), "TO_URL=" + b.startProxy(t, k.targetSchema),
 	}})
 }
 

@@ -91,7 +91,7 @@ type orderWorkflow struct {
 func (f *orderWorkflow) startWorker(t *testing.T, b *sqlBreakpoint) *harness.Process {
 	t.Helper()
 	return harness.StartProcess(t, harness.Command{Path: f.programPath, Args: []string{f.name}, Env: []string{
-		clientconfig.EnvData + "=" + f.cluster.DataDir, "DATABASE_URL=" + b.startProxy(t, f.sqlSchema), "PAYMENTS_URL=" + f.paymentServer.URL,
+		clientconfig.EnvDataDir + "=" + f.cluster.DataDir, "DATABASE_URL=" + b.startProxy(t, f.sqlSchema), "PAYMENTS_URL=" + f.paymentServer.URL,
 	}})
 }
 

@@ -37,8 +37,8 @@ type versionedACL struct {
 	version uint64
 	// permissionScan tracks the waiters whose permissions still need to be rechecked.
 	permissionScan waiterScan
-	// revocationCutoffs identifies the waiters of revoked principals until the review has removed them. It is
-	// sorted by pattern.
+	// revocationCutoffs identifies the waiters of revoked principals until permissionScan has removed
+	// them. It is sorted by pattern.
 	revocationCutoffs []waiterCutoff
 }
 
@@ -65,8 +65,8 @@ func (st *state) cutoffsWithRevocations(added []authz.Revocation) (all []waiterC
 	return slices.CompactFunc(all, func(a, b waiterCutoff) bool { return a.principalPattern == b.principalPattern })
 }
 
-// revokedThrough returns the ID up to which a principal's waiters are revoked, or 0.
-func (a *versionedACL) revokedThrough(principal string) (last WaiterID) {
+// lastRevokedWaiter returns the ID up to which a principal's waiters are revoked, or 0.
+func (a *versionedACL) lastRevokedWaiter(principal string) (last WaiterID) {
 	for _, c := range a.revocationCutoffs {
 		if (authz.Revocation{Principal: c.principalPattern}).MatchesPrincipal(principal) {
 			last = max(last, c.lastWaiter)
@@ -129,7 +129,7 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 		return e.rejectLockout(fmt.Sprintf("you (%q) would lose the admin permission on /: keep the permission, or confirm the change to proceed",
 			s.client.Principal))
 	}
-	next := &versionedACL{ACL: list, version: version + 1, revocationCutoffs: e.cutoffsWithRevocations(old.NewRevocations(c.ACL.Revoked))}
+	next := &versionedACL{ACL: list, version: version + 1, revocationCutoffs: e.cutoffsWithRevocations(old.UnlistedRevocations(c.ACL.Revoked))}
 	if len(c.ACL.Rules) > 0 || len(next.revocationCutoffs) > 0 {
 		next.permissionScan.scheduleFrom(1)
 	}
@@ -218,8 +218,8 @@ func (st *state) isStillAuthorized(s *session, w *waiter) bool {
 	if permissions == nil {
 		return true
 	}
-	for i := range w.requested {
-		if !permissions.Allows(authz.Acquire, w.requested[i].Path) {
+	for i := range w.requestedLocks {
+		if !permissions.Allows(authz.Acquire, w.requestedLocks[i].Path) {
 			return false
 		}
 	}
@@ -248,7 +248,7 @@ func (e *Engine) recheckPermissions() {
 		e.chargeWork(1)
 		if s, _ := cow.Get(&e.sessions, w.session); s.state != SessionExpired && !e.isStillAuthorized(s, w) {
 			e.chargeWork(workPerRemoval * workCost(w))
-			e.endWaitAndGrant(w, EndForbidden)
+			e.endWaitAndGrantNext(w, EndForbidden)
 		}
 	}
 	e.acl = &next

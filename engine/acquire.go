@@ -24,21 +24,21 @@ func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 	w := &e.buffers.newRequest
 	*w = waiter{
 		session: s.id, owner: c.Owner, sequence: c.Sequence, holdLimit: c.Hold, lockDelay: c.LockDelay,
-		persistent: c.Persistent, priority: c.Priority, requested: c.appendRequested(w.requested[:0]), slots: w.slots, source: c.Source,
+		persistent: c.Persistent, priority: c.Priority, requestedLocks: c.appendRequestedLocks(w.requestedLocks[:0]), queueSlots: w.queueSlots, source: c.Source,
 	}
-	for i := range w.requested {
-		l, g, isHeld := e.findOwnerGrant(s, c.Owner, w.requested[i].Path)
+	for i := range w.requestedLocks {
+		l, g, isHeld := e.findOwnerGrant(s, c.Owner, w.requestedLocks[i].Path)
 		if !isHeld {
 			continue
 		}
-		switch isExpired := logtime.HasPassed(g.terms().expiresAt, e.logTime); {
+		switch isExpired := logtime.HasPassed(g.extras().expiresAt, e.logTime); {
 		case isExpired:
 			// Wait for the expired grant to be removed regardless of mode, because an owner cannot have two grants
 			// on the same lock.
 			testprobe.Reached(testprobe.EngineBlockedByOwnExpiredGrant)
-			w.ownOverlaps = 1
-		case len(w.requested) == 1:
-			return e.reenterGrant(s, l, g, &w.requested[0])
+			w.overlappingOwnGrants = 1
+		case len(w.requestedLocks) == 1:
+			return e.reenterGrant(s, l, g, &w.requestedLocks[0])
 		default:
 			return e.reject(ReasonConversionRequired)
 		}
@@ -47,20 +47,20 @@ func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 		return rejection
 	}
 	w.ownerAge = e.assignOwnerAge(s, c.Owner)
-	w.slots = e.appendSlots(w.slots[:0], w.requested)
-	if len(w.slots) > MaxQueueSlots {
-		rejection := e.rejectExhausted(limitSlots)
+	w.queueSlots = e.appendSlots(w.queueSlots[:0], w.requestedLocks)
+	if len(w.queueSlots) > MaxQueueSlots {
+		rejection := e.rejectExhausted(limitQueueSlots)
 		rejection.RetryAfter = 0 // retrying will not help
 		return rejection
 	}
-	w.queueKey = e.initDeadlineAndKey(w, c.Wait)
+	w.queueKey = e.initDeadlineAndQueueKey(w, c.Wait)
 
 	slot, blocked := e.firstBlockedSlot(s, w)
 	if blocked {
 		// An owner does not conflict with itself. Count its own grants only now, because most requests
 		// are not blocked.
-		w.ownOverlaps = e.countOwnOverlaps(s, w)
-		if w.ownOverlaps > 0 {
+		w.overlappingOwnGrants = e.countOverlappingOwnGrants(s, w)
+		if w.overlappingOwnGrants > 0 {
 			slot, blocked = e.firstBlockedSlot(s, w)
 		}
 	}
@@ -76,8 +76,8 @@ func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 	return e.grantImmediately(s, w)
 }
 
-// appendRequested appends every requested lock to dst, in path order.
-func (c *Acquire) appendRequested(dst []LockRequest) []LockRequest {
+// appendRequestedLocks appends every requested lock to dst, in path order.
+func (c *Acquire) appendRequestedLocks(dst []LockRequest) []LockRequest {
 	return append(append(dst, LockRequest{c.Path, c.Mode, c.Permits, c.TotalPermits}), c.AdditionalLocks...)
 }
 
@@ -89,11 +89,11 @@ func (e *Engine) grantImmediately(s *session, w *waiter) Result {
 // newGrantsResponse builds the response for newly issued grants whose tokens start at first.
 func (e *Engine) newGrantsResponse(w *waiter, first Token) Result {
 	response := &Granted{HoldRemaining: w.holdLimit, Position: e.position()}
-	if len(w.requested) > 1 {
+	if len(w.requestedLocks) > 1 {
 		testprobe.Reached(testprobe.EngineGrantedMultiLockRequest)
 	}
-	for i := range w.requested {
-		l, _ := e.findLock(w.requested[i].Path)
+	for i := range w.requestedLocks {
+		l, _ := e.findLock(w.requestedLocks[i].Path)
 		g, _ := l.holders.get(first + Token(i))
 		if l.queue != nil && cow.Len(&l.queue.lockDelays) > 0 {
 			testprobe.Reached(testprobe.EngineGrantedDuringLockDelay)
@@ -119,10 +119,10 @@ func (e *Engine) findOwnerGrant(s *session, owner OwnerID, path string) (l *lock
 
 // reenterGrant handles a reentrant acquisition of an existing grant.
 func (e *Engine) reenterGrant(s *session, l *lock, g *grant, req *LockRequest) Result {
-	if g.terms().revocationNumber != 0 {
+	if g.extras().revocationNumber != 0 {
 		return e.reject(ReasonRevoked)
 	}
-	if g.mode != req.Mode || g.terms().permits != req.Permits || l.totalPermits != req.TotalPermits {
+	if g.mode != req.Mode || g.extras().permits != req.Permits || l.totalPermits != req.TotalPermits {
 		return e.reject(ReasonConversionRequired)
 	}
 	if g.holdCount >= MaxHoldCount {
@@ -140,13 +140,13 @@ func (e *Engine) reenterGrant(s *session, l *lock, g *grant, req *LockRequest) R
 // checkPermitsAndOrder rejects a request that uses the wrong semaphore size or violates the namespace's lock
 // ordering. These checks apply even if the lock is available.
 func (e *Engine) checkPermitsAndOrder(s *session, w *waiter) Result {
-	for i := range w.requested {
-		req := &w.requested[i]
+	for i := range w.requestedLocks {
+		req := &w.requestedLocks[i]
 		if l, found := e.findLock(req.Path); found && l.requestCount() > 0 && l.totalPermits != req.TotalPermits {
 			testprobe.Reached(testprobe.EngineRejectedWrongSemaphoreSize)
 			return e.reject(ReasonPermitsMismatch)
 		}
-		if e.effectiveRules(req.Path).DeadlockScheme == SchemeOrdered && s.holdsLaterPath(w.owner, req.Path) {
+		if e.effectiveRules(req.Path).DeadlockScheme == SchemeOrdered && s.holdsLockOrderedAfter(w.owner, req.Path) {
 			testprobe.Reached(testprobe.EngineRejectedLockOrderViolation)
 			return e.reject(ReasonLockOrder)
 		}
@@ -154,13 +154,13 @@ func (e *Engine) checkPermitsAndOrder(s *session, w *waiter) Result {
 	return nil
 }
 
-// initDeadlineAndKey sets a new request's deadline and computes its queue key. A request for locks with different
+// initDeadlineAndQueueKey sets a new request's deadline and computes its queue key. A request for locks with different
 // rules falls back to FIFO order in every queue.
-func (e *Engine) initDeadlineAndKey(w *waiter, timeout WaitTimeout) queue.Key {
+func (e *Engine) initDeadlineAndQueueKey(w *waiter, timeout WaitTimeout) queue.Key {
 	if timeout > 0 {
 		w.deadline = logtime.Add(e.logTime, time.Duration(timeout))
 	}
-	return e.queueKey(w, w.arrivalInfo(e.appliedIndex, e.logTime, e.lastWaiter+1))
+	return e.queueKey(w, w.queueAttributes(e.appliedIndex, e.logTime, e.lastWaiter+1))
 }
 
 // queueKey computes a queue key from the current rules and drain state.
@@ -173,17 +173,16 @@ func (e *Engine) queueKey(w *waiter, a queue.RequestAttributes) queue.Key {
 
 // queuePolicyFor returns the rules and the policy that determine a request's queue position.
 func (st *state) queuePolicyFor(w *waiter) (*pathRules, QueuePolicy) {
-	r := st.effectiveRules(w.requested[0].Path)
-	for i := range w.requested[1:] {
-		if st.effectiveRules(w.requested[i+1].Path) != r {
+	r := st.effectiveRules(w.requestedLocks[0].Path)
+	for i := range w.requestedLocks[1:] {
+		if st.effectiveRules(w.requestedLocks[i+1].Path) != r {
 			return r, PolicyFIFO
 		}
 	}
 	return r, r.Policy
 }
 
-// arrivalInfo returns the request attributes that queue policies use.
-func (w *waiter) arrivalInfo(index uint64, since LogTime, id WaiterID) queue.RequestAttributes {
+func (w *waiter) queueAttributes(index uint64, since LogTime, id WaiterID) queue.RequestAttributes {
 	return queue.RequestAttributes{LogIndex: index, WaiterID: uint64(id), QueuedAt: int64(since), Deadline: int64(w.deadline), Priority: w.priority}
 }
 
@@ -217,7 +216,7 @@ func (e *Engine) startWait(s *session, w *waiter, slot int, timeout WaitTimeout)
 		return rejection
 	}
 	queued := *w // w is a reused buffer
-	queued.requested, queued.slots = slices.Clone(w.requested), slices.Clone(w.slots)
+	queued.requestedLocks, queued.queueSlots = slices.Clone(w.requestedLocks), slices.Clone(w.queueSlots)
 	e.enqueueWaiter(s, &queued, slot, timeout)
 	// Preemption or deadlock detection may end the wait at once. The client then gets the outcome as
 	// its response.

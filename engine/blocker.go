@@ -82,7 +82,7 @@ func (lr *lockReader) isEligible(s *session, w *waiter) bool {
 	if w.convertingToken != 0 {
 		l, _ := lr.findLock(w.firstPath())
 		g, _ := l.holders.get(w.convertingToken)
-		return !logtime.HasPassed(g.terms().expiresAt, lr.logTime)
+		return !logtime.HasPassed(g.extras().expiresAt, lr.logTime)
 	}
 	return true
 }
@@ -90,9 +90,9 @@ func (lr *lockReader) isEligible(s *session, w *waiter) bool {
 // firstBlockedSlot returns the index in w.slots of a lock that blocks w, or 0 and false if w can be
 // granted. It checks the requested lock before its ancestors because most conflicts occur there.
 func (lr *lockReader) firstBlockedSlot(s *session, w *waiter) (slot int, blocked bool) {
-	for i := len(w.slots) - 1; i >= 0; i-- {
-		if l, found := lr.findLock(w.slots[i].path); found && !lr.canGrantSlot(l, s, w, w.slots[i].mode) {
-			if i < len(w.slots)-1 && l.queue != nil && cow.Len(&l.queue.lockDelays) > 0 {
+	for i := len(w.queueSlots) - 1; i >= 0; i-- {
+		if l, found := lr.findLock(w.queueSlots[i].path); found && !lr.canGrantSlot(l, s, w, w.queueSlots[i].mode) {
+			if i < len(w.queueSlots)-1 && l.queue != nil && cow.Len(&l.queue.lockDelays) > 0 {
 				testprobe.Reached(testprobe.EngineBlockedByAncestorLockDelay)
 			}
 			return i, true
@@ -109,14 +109,14 @@ func (lr *lockReader) isBlocked(s *session, w *waiter) bool {
 // canGrantSlot reports whether w, in mode m, is compatible with the grants, lock delays and earlier waiters on l.
 func (lr *lockReader) canGrantSlot(l *lock, s *session, w *waiter, m Mode) bool {
 	granted, ahead := l.heldModes.Modes(), l.modesAhead(w.queueKey)
-	if !queue.CanGrant(m, granted, ahead) && (w.ownOverlaps == 0 || !lr.canGrantDespiteOwnLocks(l, s, w, m, ahead)) {
+	if !queue.CanGrant(m, granted, ahead) && (w.overlappingOwnGrants == 0 || !lr.canGrantDespiteOwnLocks(l, s, w, m, ahead)) {
 		return false
 	}
 	req := w.requestFor(l.path)
 	switch {
 	case req == nil:
 		return true
-	case w.convertingToken == 0 && w.ownOverlaps > 0 && s.ownerHoldsLock(w.owner, l.path):
+	case w.convertingToken == 0 && w.overlappingOwnGrants > 0 && s.ownerHoldsLock(w.owner, l.path):
 		return false // the owner's expired grant must be removed first
 	default:
 		return req.Permits == 0 || l.usedPermits+req.Permits <= req.TotalPermits
@@ -197,12 +197,12 @@ func (st *state) splitModesByOwner(l *lock, s *session, owner OwnerID) (others, 
 	return counts.Modes(), own
 }
 
-// countOwnOverlaps counts the owner's grants at or below each lock that w queues on, and returns the sum.
-func (st *state) countOwnOverlaps(s *session, w *waiter) (n int) {
+// countOverlappingOwnGrants counts the owner's grants at or below each lock that w queues on, and returns the sum.
+func (st *state) countOverlappingOwnGrants(s *session, w *waiter) (n int) {
 	if !s.ownerHoldsAnyLock(w.owner) {
 		return 0
 	}
-	for _, p := range w.slots {
+	for _, p := range w.queueSlots {
 		if s.ownerHoldsLock(w.owner, p.path) {
 			n++
 		}
@@ -229,12 +229,12 @@ type blocker struct {
 // Each visited item costs one search step. Iteration stops when the entry's budget is spent.
 func (lr *lockReader) forEachBlocker(w *waiter, yield func(blocker) bool) {
 	s, _ := cow.Get(&lr.sessions, w.session)
-	for _, p := range w.slots {
+	for _, p := range w.queueSlots {
 		l, found := lr.findLock(p.path)
 		if !found {
 			continue
 		}
-		if w.ownOverlaps > 0 {
+		if w.overlappingOwnGrants > 0 {
 			if _, own := lr.splitModesByOwner(l, s, w.owner); coversMode(own, p.mode) {
 				continue
 			}
@@ -243,8 +243,8 @@ func (lr *lockReader) forEachBlocker(w *waiter, yield func(blocker) bool) {
 			return
 		}
 	}
-	for i := range w.requested {
-		if !lr.yieldBlockersBelow(w, &w.requested[i], yield) {
+	for i := range w.requestedLocks {
+		if !lr.yieldBlockersBelow(w, &w.requestedLocks[i], yield) {
 			return
 		}
 	}
@@ -270,7 +270,7 @@ func (lr *lockReader) yieldBlockingHolders(l *lock, w *waiter, m Mode, yield fun
 // blockingModesAhead returns the modes of the earlier waiters that block w, which is queued in mode m.
 func (lr *lockReader) blockingModesAhead(l *lock, s *session, w *waiter, m Mode) mode.Set {
 	ahead := queue.BlockingModes(m) & l.modesAhead(w.queueKey)
-	if w.ownOverlaps > 0 {
+	if w.overlappingOwnGrants > 0 {
 		return lr.unskippableModes(l.path, s, w.owner, ahead)
 	}
 	return ahead

@@ -14,36 +14,36 @@ import (
 // queued, so granting them later cannot fail.
 func (e *Engine) checkCapacity(s *session, w *waiter, waits bool) Result {
 	missing := 0
-	for i := range w.slots {
-		if _, found := e.findLock(w.slots[i].path); !found {
+	for i := range w.queueSlots {
+		if _, found := e.findLock(w.queueSlots[i].path); !found {
 			missing++
 		}
 	}
 	if missing > 0 {
-		own := s.usage.lockShare + totalLockShare(w.requested)
+		own := s.usage.weightedLockCount + totalLockWeight(w.requestedLocks)
 		if rejection := e.checkLimit(e.sessionPermissions(s), limitLocks, uint64(e.limits.Locks), cow.Len(&e.locks)+missing, own); rejection != nil {
 			return rejection
 		}
 	}
 	namespace := ""
-	for i := range w.requested {
-		if next := lockpath.Namespace(w.requested[i].Path); e.acl != nil && missing > 0 && next != namespace {
+	for i := range w.requestedLocks {
+		if next := lockpath.Namespace(w.requestedLocks[i].Path); e.acl != nil && missing > 0 && next != namespace {
 			namespace = next
 			if rejection := e.checkNamespaceQuota(namespace, func() int { return e.countMissingLocks(w, namespace) }); rejection != nil {
 				return rejection
 			}
 		}
-		if l, found := e.findLock(w.requested[i].Path); found && l.requestCount() >= int(e.limits.RequestsPerLock) {
+		if l, found := e.findLock(w.requestedLocks[i].Path); found && l.requestCount() >= int(e.limits.RequestsPerLock) {
 			return e.rejectExhausted(limitRequestsPerLock)
 		}
 	}
 	freeWaits := int(e.limits.WaitsPerSession) - int(s.waiterCount) - len(s.waitOutcomes)
 	switch {
-	case int(s.grantCount+s.requestedLockCount)+len(w.requested) > int(e.limits.LocksPerSession):
+	case int(s.grantCount+s.requestedLockCount)+len(w.requestedLocks) > int(e.limits.LocksPerSession):
 		return e.rejectExhausted(limitLocksPerSession)
 	case waits && freeWaits <= 0:
 		return e.rejectExhausted(limitWaitsPerSession)
-	case waits && s.maxWaitersOnAny(w.requested) >= freeWaits: // a hot lock leaves capacity for other locks
+	case waits && s.maxWaitersPerLock(w.requestedLocks) >= freeWaits: // a hot lock leaves capacity for other locks
 		return e.rejectExhausted(limitWaitsOnLock)
 	case waits && s.lease != nil && s.usage.unclaimedLeases >= e.limits.MaxWaitingLeases():
 		return e.rejectExhausted(limitWaitingLeases)
@@ -62,10 +62,10 @@ func (lr *lockReader) countMissingLocks(w *waiter, namespace string) (n int) {
 		}
 	}
 	if i, stands := w.findSlot(namespace); stands {
-		missing(w.slots[i])
+		missing(w.queueSlots[i])
 	}
-	for i, _ := w.findSlot(namespace + "/"); i < len(w.slots) && lockpath.IsAncestor(namespace, w.slots[i].path); i++ {
-		missing(w.slots[i])
+	for i, _ := w.findSlot(namespace + "/"); i < len(w.queueSlots) && lockpath.IsAncestor(namespace, w.queueSlots[i].path); i++ {
+		missing(w.queueSlots[i])
 	}
 	return n
 }
@@ -78,7 +78,7 @@ func (e *Engine) checkQuota(s *session, w *waiter, waits bool) Result {
 	}
 	e.refreshPermissions(s.usage)
 	switch u, q := s.usage, &s.usage.quota; {
-	case q.Locks > 0 && int(u.Grants+u.RequestedLocks+u.OrphanedLocks)+len(w.requested) > int(q.Locks) && e.needsUnchargedLocks(s, w):
+	case q.Locks > 0 && int(u.Grants+u.RequestedLocks+u.OrphanedLocks)+len(w.requestedLocks) > int(q.Locks) && e.needsMoreLockQuota(s, w):
 		return e.rejectOverQuota(q.Locks, "locks held or waited for by this principal")
 	case q.Waiters > 0 && waits && u.Waiters >= q.Waiters:
 		return e.rejectOverQuota(q.Waiters, "waiting requests of this principal")
@@ -87,15 +87,15 @@ func (e *Engine) checkQuota(s *session, w *waiter, waits bool) Result {
 	}
 }
 
-// needsUnchargedLocks reports whether a request needs a lock that is not already charged to its principal.
+// needsMoreLockQuota reports whether a request needs a lock that is not already charged to its principal.
 // Conversions are exempt. So are locks under the principal's own lock delay, which lets a restarted
 // client wait for the locks that it held before.
-func (e *Engine) needsUnchargedLocks(s *session, w *waiter) bool {
+func (e *Engine) needsMoreLockQuota(s *session, w *waiter) bool {
 	if w.convertingToken != 0 {
 		return false
 	}
-	for i := range w.requested {
-		l, found := e.findLock(w.requested[i].Path)
+	for i := range w.requestedLocks {
+		l, found := e.findLock(w.requestedLocks[i].Path)
 		if !found || l.queue == nil {
 			return true
 		}
@@ -162,14 +162,14 @@ func (v *CapacityView) MeasureTotals(r capacity.UsageReport) {
 	v.measurePrincipals(r)
 	sessions := cow.Len(&v.sessions) - v.leaseCount
 	v.measureSharedLimit(r, capacity.Sessions, sessions, uint64(v.limits.Sessions), func(u *principalUsage) int { return int(u.Sessions) })
-	v.measureSharedLimit(r, capacity.Locks, cow.Len(&v.locks), uint64(v.limits.Locks), func(u *principalUsage) int { return u.lockShare })
+	v.measureSharedLimit(r, capacity.Locks, cow.Len(&v.locks), uint64(v.limits.Locks), func(u *principalUsage) int { return u.weightedLockCount })
 	v.measureSharedLimit(r, capacity.MemoryBytes, v.memoryBytes, v.limits.MemoryBytes(), func(u *principalUsage) int { return u.MemoryBytes })
 	v.measureSharedLimit(r, capacity.ValueBytes, int(v.valueBytes), uint64(v.limits.ValueBytes), func(u *principalUsage) int { return u.ValueBytes })
-	v.measureSharedLimit(r, capacity.Policies, cow.Len(&v.rulesByPath), MaxRules, func(u *principalUsage) int { return int(u.Rules) })
+	v.measureSharedLimit(r, capacity.PathPolicies, cow.Len(&v.rulesByPath), MaxRules, func(u *principalUsage) int { return int(u.Rules) })
 	limiters, runs := v.countLimitersAndRuns()
 	v.measureSharedLimit(r, capacity.RunRecords, runs, v.limits.MaxRunRecords(), func(u *principalUsage) int { return int(u.Runs) })
 	measureKeyed := func(l *capacity.Limit, used int, limit uint64, own func(*principalUsage) int) {
-		v.measureSharedLimit(r, l, used, keyedPortion(limit), own) // requests with a key are the first to be rejected
+		v.measureSharedLimit(r, l, used, limitForKeyedRequests(limit), own) // requests with a key are the first to be rejected
 	}
 	measureKeyed(capacity.RateLimiters, limiters, v.limits.MaxLimiters(), func(u *principalUsage) int { return int(u.Limiters) })
 	measureKeyed(capacity.RateReceipts, v.rateReceipts.Len(), v.limits.MaxRateReceipts(), func(u *principalUsage) int { return u.rateReceiptCount })
@@ -182,9 +182,9 @@ func (v *CapacityView) MeasureTotals(r capacity.UsageReport) {
 	}
 }
 
-// MeasureLargest reports the largest lock, session and namespace. It scans the view concurrently with the engine
+// MeasureTopConsumers reports the largest lock, session and namespace. It scans the view concurrently with the engine
 // so that Apply does not have to track these maximums.
-func (v *CapacityView) MeasureLargest(r capacity.UsageReport) {
+func (v *CapacityView) MeasureTopConsumers(r capacity.UsageReport) {
 	v.measureLocks(r)
 	v.measureSessions(r)
 	v.measureNamespaces(r)
@@ -198,13 +198,13 @@ func (v *CapacityView) measurePrincipals(r capacity.UsageReport) {
 		u := &v.usages[i]
 		v.refreshPermissions(u)
 		observe := func(l *capacity.Limit, used, limit uint32) {
-			r.Observe(l, capacity.TopPrincipal(u.Principal, int64(used)), int64(limit))
+			r.Observe(l, capacity.PrincipalConsumer(u.Principal, int64(used)), int64(limit))
 		}
 		observe(capacity.WaitingLeases, u.unclaimedLeases, v.limits.MaxWaitingLeases())
 		observe(capacity.SessionQuota, u.Sessions, u.quota.Sessions)
 		observe(capacity.LockQuota, u.Grants+u.RequestedLocks+u.OrphanedLocks, u.quota.Locks)
 		observe(capacity.WaiterQuota, u.Waiters, u.quota.Waiters)
-		observe(capacity.LimiterQuota, u.Limiters, keyedPortion(u.quota.Limiters))
+		observe(capacity.LimiterQuota, u.Limiters, limitForKeyedRequests(u.quota.Limiters))
 		observe(capacity.RunQuota, u.Runs, u.quota.Runs)
 	}
 }
@@ -215,16 +215,16 @@ func (v *CapacityView) measureSharedLimit(r capacity.UsageReport, l *capacity.Li
 	var largestShare int64 // operators are exempt from fair-share limits
 	for i := range v.usages {
 		u := &v.usages[i]
-		top = top.Max(capacity.TopPrincipal(u.Principal, int64(own(u))))
+		top = top.Max(capacity.PrincipalConsumer(u.Principal, int64(own(u))))
 		if !u.permissions.IsOperator() {
 			largestShare = max(largestShare, int64(own(u)))
 		}
 	}
 	if v.acl == nil || len(v.acl.Rules) == 0 {
-		r.Observe(l, capacity.TopPrincipal(top.Name, int64(used)), int64(limit))
+		r.Observe(l, capacity.PrincipalConsumer(top.Name, int64(used)), int64(limit))
 		return
 	}
-	r.ObserveShared(l, capacity.TopPrincipal(top.Name, largestShare), int64(used), int64(limit-limit/operatorReserveDivisor), fairShareFactor)
+	r.ObserveFairShare(l, capacity.PrincipalConsumer(top.Name, largestShare), int64(used), int64(limit-limit/operatorReserveDivisor), fairShareFactor)
 }
 
 func (v *CapacityView) measureLocks(r capacity.UsageReport) {
@@ -239,7 +239,7 @@ func (v *CapacityView) measureLocks(r capacity.UsageReport) {
 			}
 		}
 	}
-	r.Observe(capacity.LockRequests, requests, int64(v.limits.RequestsPerLock))
+	r.Observe(capacity.RequestsPerLock, requests, int64(v.limits.RequestsPerLock))
 	r.Observe(capacity.ReentrantAcquires, reentries, MaxHoldCount)
 }
 
@@ -249,7 +249,7 @@ func (v *CapacityView) measureSessions(r capacity.UsageReport) {
 	}
 	var locks capacity.TopConsumer
 	maxWaits := int64(v.limits.WaitsPerSession)
-	r.ObserveShared(capacity.SessionWaiters, capacity.TopConsumer{}, 0, maxWaits, 1)
+	r.ObserveFairShare(capacity.SessionWaiters, capacity.TopConsumer{}, 0, maxWaits, 1)
 	for _, s := range cow.All(&v.sessions) {
 		if s.lease != nil { // skip leases, which cannot acquire more locks
 			continue
@@ -262,7 +262,7 @@ func (v *CapacityView) measureSessions(r capacity.UsageReport) {
 			for _, n := range cow.All(&s.index.waiterCountByPath) {
 				hottest = max(hottest, n)
 			}
-			r.ObserveShared(capacity.SessionWaiters, top(s, int64(hottest)), waits, maxWaits, 1)
+			r.ObserveFairShare(capacity.SessionWaiters, top(s, int64(hottest)), waits, maxWaits, 1)
 		}
 	}
 	r.Observe(capacity.SessionLocks, locks, int64(v.limits.LocksPerSession))
@@ -305,6 +305,6 @@ func (v *CapacityView) measureNamespace(r capacity.UsageReport, namespace string
 	}
 	quota, spans := v.acl.NamespaceQuota(namespace), authz.SubtreeSpans(namespace)
 	observe(capacity.NamespaceLockQuota, v.countNamespaceLocks(namespace), quota.Locks)
-	observe(capacity.NamespaceLimiterQuota, v.countRecords(limiterRecordLimit.kinds, spans...), keyedPortion(quota.Limiters))
+	observe(capacity.NamespaceLimiterQuota, v.countRecords(limiterRecordLimit.kinds, spans...), limitForKeyedRequests(quota.Limiters))
 	observe(capacity.NamespaceRunQuota, v.countRecords(runRecordLimit.kinds, spans...), quota.Runs)
 }

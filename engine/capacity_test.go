@@ -170,7 +170,7 @@ func TestLimitQueuesPerRequest(t *testing.T) {
 	}
 	tr.requireAccepted(ask(8))
 	rejected := ask(9).(*Rejected)
-	assert.Equal(t, limitSlots, rejected.Limit)
+	assert.Equal(t, limitQueueSlots, rejected.Limit)
 	assert.Contains(t, rejected.Detail, "request fewer")
 	assert.Zero(t, rejected.RetryAfter)
 }
@@ -179,7 +179,7 @@ func (tr *engineFixture) capacityUsage(l *capacity.Limit) capacity.Usage {
 	report := capacity.UsageReport{}
 	view := tr.CapacityView()
 	view.MeasureTotals(report)
-	view.MeasureLargest(report)
+	view.MeasureTopConsumers(report)
 	return report[l]
 }
 
@@ -227,7 +227,7 @@ func TestCapacityWarnsBeforeRejections(t *testing.T) {
 		capacity.RateLimiters:          {fill: limiters, limits: small},
 		capacity.RateReceipts:          {fill: permits, limits: small},
 		capacity.RunRecords:            {fill: runs, limits: small},
-		capacity.LockRequests:          {fill: waiters, limits: func(l *Limits) { l.RequestsPerLock = 20 }, subject: "lock /a/held"},
+		capacity.RequestsPerLock:       {fill: waiters, limits: func(l *Limits) { l.RequestsPerLock = 20 }, subject: "lock /a/held"},
 		capacity.SessionLocks:          {fill: locks, limits: func(l *Limits) { l.LocksPerSession = 20 }, subject: "session 3"},
 		capacity.SessionWaiters:        {fill: waiters, limits: func(l *Limits) { l.WaitsPerSession = 20 }, subject: "session 3"},
 		capacity.SessionQuota:          {fill: sessions, quota: authz.Quota{Principal: "*", Sessions: 20}},

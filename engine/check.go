@@ -26,7 +26,7 @@ func (c *BecomeLeader) validate() error {
 	if EpochOf(c.Token) >= MaxEpoch {
 		return errors.New("the first token is too high")
 	}
-	return cmp.Or(checkText("node", c.Node, MaxNodeNameBytes), checkPresent("node", len(c.Node) > 0), checkPresent("term", c.Term > 0))
+	return cmp.Or(checkText("node", c.Node, MaxNodeNameBytes), checkRequiredField("node", len(c.Node) > 0), checkRequiredField("term", c.Term > 0))
 }
 
 func (c *Unresponsive) validate() error {
@@ -34,32 +34,32 @@ func (c *Unresponsive) validate() error {
 }
 
 func (c *Release) validate() error {
-	return cmp.Or(c.checkHeader(), checkPresent("owner", c.Owner > 0), checkPresent("token", c.Token > 0), checkPath(c.Path))
+	return cmp.Or(c.checkHeader(), checkRequiredField("owner", c.Owner > 0), checkRequiredField("token", c.Token > 0), checkPath(c.Path))
 }
 
 func (c *Revoke) validate() error {
-	return cmp.Or(c.checkHeader(), checkPresent("token", c.Token > 0), checkPath(c.Path), checkText("reason", c.Reason, MaxReasonBytes))
+	return cmp.Or(c.checkHeader(), checkRequiredField("token", c.Token > 0), checkPath(c.Path), checkText("reason", c.Reason, MaxReasonBytes))
 }
 
 func (c *AckRevocation) validate() error {
-	return cmp.Or(c.checkHeader(), checkPresent("revocation number", c.RevocationNumber > 0))
+	return cmp.Or(c.checkHeader(), checkRequiredField("revocation number", c.RevocationNumber > 0))
 }
 
 func (c *RaiseClusterVersion) validate() error {
-	return cmp.Or(checkPresent("term", c.Term > 0), checkPresent("version", c.Version > 0))
+	return cmp.Or(checkRequiredField("term", c.Term > 0), checkRequiredField("version", c.Version > 0))
 }
 
-func (c *Tick) validate() error          { return checkPresent("term", c.Term > 0) }
+func (c *Tick) validate() error          { return checkRequiredField("term", c.Term > 0) }
 func (c *EndSession) validate() error    { return c.checkHeader() }
 func (c *Alive) validate() error         { return checkLeaderCommand(c.Term, c.Session) }
 func (c *ExpireSession) validate() error { return checkLeaderCommand(c.Term, c.Session) }
 
 // checkLeaderCommand validates a leader-generated command that targets a session.
 func checkLeaderCommand(term uint64, s SessionID) error {
-	return cmp.Or(checkPresent("term", term > 0), checkPresent("session", s > 0))
+	return cmp.Or(checkRequiredField("term", term > 0), checkRequiredField("session", s > 0))
 }
 
-func checkPresent(name string, ok bool) error {
+func checkRequiredField(name string, ok bool) error {
 	if ok {
 		return nil
 	}
@@ -105,7 +105,7 @@ func (c *OpenSession) validate() error {
 	}
 	return cmp.Or(
 		checkTTL(c.TTL, c.Grace),
-		checkPresent("secret", c.SecretHash != [32]byte{}),
+		checkRequiredField("secret", c.SecretHash != [32]byte{}),
 		checkText("principal", c.Principal, MaxPrincipalBytes),
 		c.client().validate(),
 	)
@@ -132,7 +132,7 @@ func (c *Acquire) validate() error {
 	case c.Priority > MaxPriority:
 		return fmt.Errorf("invalid priority %d: must be between 0 and %d", c.Priority, MaxPriority)
 	}
-	if err := cmp.Or(checkWait(c.Wait), c.checkLocks(), c.Source.validate()); err != nil {
+	if err := cmp.Or(checkWaitTimeout(c.Wait), c.checkLocks(), c.Source.validate()); err != nil {
 		return err
 	}
 	if c.Hold != 0 {
@@ -203,7 +203,7 @@ func (c *SetRules) validate() error {
 	return cmp.Or(c.checkHeader(), checkPath(c.Path))
 }
 
-func checkWait(w WaitTimeout) error {
+func checkWaitTimeout(w WaitTimeout) error {
 	if w == NoWait || w == WaitForever {
 		return nil
 	}
@@ -219,7 +219,7 @@ func (c *Convert) validate() error {
 	case c.Token == 0:
 		return errors.New("no token was specified")
 	}
-	return cmp.Or(checkWait(c.Wait), c.checkHeader(), checkPath(c.Path))
+	return cmp.Or(checkWaitTimeout(c.Wait), c.checkHeader(), checkPath(c.Path))
 }
 
 func (c *Cancel) validate() error {

@@ -177,8 +177,8 @@ func (x codec) version(v *Version) codec { return x.uint((*uint64)(v)) }
 
 func (x codec) position(v *Position) codec { return x.uint(&v.Index).uint32(&v.Ordinal) }
 
-// listLength encodes the length of a list. The caller encodes the elements.
-func listLength[T any](x codec, list *[]T, size int) codec {
+// codeListLength encodes the length of a list. The caller encodes the elements.
+func codeListLength[T any](x codec, list *[]T, size int) codec {
 	n := len(*list)
 	x = x.elementCount(&n, size)
 	if x.oneByteLimit == 0 && n > 0 {

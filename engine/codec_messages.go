@@ -81,13 +81,13 @@ func (x codec) openSession(c *OpenSession) codec {
 
 func (x codec) acquire(c *Acquire) codec {
 	x = x.owner(&c.Owner).string(&c.Path).byte((*byte)(&c.Mode)).int((*int64)(&c.Wait)).duration(&c.Hold).duration(&c.LockDelay)
-	special := c.hasRareFields()
+	special := c.hasOptionalFields()
 	x = x.flagAndSource(&special, &c.Source)
 	if !special {
 		return x // the common case
 	}
 	x = x.bool(&c.Persistent).uint32(&c.Permits).uint32(&c.TotalPermits).uint32(&c.Priority).lockRequests(&c.AdditionalLocks)
-	return x.require(c.hasRareFields())
+	return x.require(c.hasOptionalFields())
 }
 
 func (x codec) acquireLease(c *AcquireLease) codec {
@@ -97,12 +97,12 @@ func (x codec) acquireLease(c *AcquireLease) codec {
 	return x.duration(&c.Hold).duration(&c.LockDelay).string(&c.Data).flagAndSource(&c.CheckVersion, &c.Source).version(&c.IfVersion)
 }
 
-func (c *Acquire) hasRareFields() bool {
+func (c *Acquire) hasOptionalFields() bool {
 	return c.Permits != 0 || c.TotalPermits != 0 || len(c.AdditionalLocks) != 0 || c.Priority != 0 || c.Persistent
 }
 
 func (x codec) lockRequests(requested *[]LockRequest) codec {
-	x = listLength(x, requested, minLockRequestBytes)
+	x = codeListLength(x, requested, minLockRequestBytes)
 	for i := range *requested {
 		w := &(*requested)[i]
 		x = x.string(&w.Path).byte((*byte)(&w.Mode)).uint32(&w.Permits).uint32(&w.TotalPermits)
@@ -176,7 +176,7 @@ const minGrantBytes = 13
 
 // grants encodes the grants of one request.
 func (x codec) grants(first *Grant, additional *[]Grant) codec {
-	x = listLength(x.grant(first), additional, minGrantBytes)
+	x = codeListLength(x.grant(first), additional, minGrantBytes)
 	for i := range *additional {
 		x = x.grant(&(*additional)[i])
 	}

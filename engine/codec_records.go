@@ -12,13 +12,13 @@ const (
 	minACLRuleBytes        = 3
 	minQuotaBytes          = 10
 	minPasswordBytes       = 39
-	minRevokedBytes        = 4
-	minCutoffBytes         = 2
+	minRevocationBytes     = 4
+	minWaiterCutoffBytes   = 2
 	minDeadlockBytes       = 5
-	minLinkBytes           = 5
+	minDeadlockLinkBytes   = 5
 	minResponseBytes       = 5
-	minOutcomeBytes        = 7
-	minAgeBytes            = 2
+	minWaitOutcomeBytes    = 7
+	minVictimAgeBytes      = 2
 	minEnclosingOwnerBytes = 2
 	minHolderBytes         = 13
 	minLockDelayBytes      = 6
@@ -47,8 +47,8 @@ func (x codec) snapshotHeader(st *state, n *recordCounts) codec {
 		x = x.uint32(limit)
 	}
 	x = x.string(&st.leadership.Node).uint(&st.leadership.Term).logTime(&st.leadership.StartedAt)
-	x = x.session(&st.lastSession).waiter(&st.lastWaiter).token(&st.lastToken).uint(&st.lastRevocation).uint(&st.lastOwnerAge)
-	x = listLength(x.allRules(st), &st.recentDeadlocks, minDeadlockBytes)
+	x = x.session(&st.lastSession).waiter(&st.lastWaiter).token(&st.lastToken).uint(&st.lastRevocationNumber).uint(&st.lastOwnerAge)
+	x = codeListLength(x.allRules(st), &st.recentDeadlocks, minDeadlockBytes)
 	for i := range st.recentDeadlocks {
 		s := &st.recentDeadlocks[i]
 		x = x.position(&s.Position).logTime(&s.Time).uint32(&s.CycleLength).deadlockLinks(&s.Links)
@@ -94,21 +94,20 @@ func (x codec) rules(r *pathRules) codec {
 	return x.require(r.path == rootPath || lockpath.Validate(r.path) == nil).require(r.Policy.Valid() && r.DeadlockScheme.Valid())
 }
 
-// accessList encodes an access control list.
-func (x codec) accessList(l *authz.ACL) codec {
+func (x codec) acl(l *authz.ACL) codec {
 	x = x.passwords(&l.Passwords)
-	x = listLength(x, &l.Rules, minACLRuleBytes)
+	x = codeListLength(x, &l.Rules, minACLRuleBytes)
 	for i := range l.Rules {
 		r := &l.Rules[i]
 		x = x.string(&r.Principal).string(&r.Path).byte((*byte)(&r.Permissions))
 	}
-	x = listLength(x, &l.Quotas, minQuotaBytes)
+	x = codeListLength(x, &l.Quotas, minQuotaBytes)
 	for i := range l.Quotas {
 		q := &l.Quotas[i]
 		x = x.string(&q.Principal).string(&q.Namespace).uint32(&q.Sessions).uint32(&q.Locks).uint32(&q.Waiters).uint32(&q.Watches)
 		x = x.uint32(&q.Requests).uint32(&q.PriorityBelow).uint32(&q.Limiters).uint32(&q.Runs)
 	}
-	x = listLength(x, &l.Revoked, minRevokedBytes)
+	x = codeListLength(x, &l.Revoked, minRevocationBytes)
 	for i := range l.Revoked {
 		r := &l.Revoked[i]
 		x = x.string(&r.Principal).string(&r.Serial).int(&r.IssuedBefore).string(&r.Password)
@@ -117,11 +116,11 @@ func (x codec) accessList(l *authz.ACL) codec {
 }
 
 func (x codec) passwords(list *[]authz.Password) codec {
-	x = listLength(x, list, minPasswordBytes)
+	x = codeListLength(x, list, minPasswordBytes)
 	for i := range *list {
 		p := &(*list)[i]
 		x = x.string(&p.ID).hash(&p.Hash).string(&p.Principal).string(&p.Note).int(&p.Issued).int(&p.Expires).bool(&p.Revoke)
-		x = listLength(x, &p.Networks, 1)
+		x = codeListLength(x, &p.Networks, 1)
 		for k := range p.Networks {
 			x = x.string(&p.Networks[k])
 		}
@@ -129,10 +128,9 @@ func (x codec) passwords(list *[]authz.Password) codec {
 	return x
 }
 
-// acl encodes the access control list as part of the state.
-func (x codec) acl(a *versionedACL) codec {
-	x = x.accessList(&a.ACL).uint(&a.version).waiter(&a.permissionScan.nextID).waiter(&a.permissionScan.restartID)
-	x = listLength(x, &a.revocationCutoffs, minCutoffBytes)
+func (x codec) versionedACL(a *versionedACL) codec {
+	x = x.acl(&a.ACL).uint(&a.version).waiter(&a.permissionScan.nextID).waiter(&a.permissionScan.restartID)
+	x = codeListLength(x, &a.revocationCutoffs, minWaiterCutoffBytes)
 	for i := range a.revocationCutoffs {
 		x = x.string(&a.revocationCutoffs[i].principalPattern).waiter(&a.revocationCutoffs[i].lastWaiter)
 	}
@@ -143,7 +141,7 @@ func (x codec) acl(a *versionedACL) codec {
 }
 
 func (x codec) deadlockLinks(links *[]DeadlockLink) codec {
-	x = listLength(x, links, minLinkBytes)
+	x = codeListLength(x, links, minDeadlockLinkBytes)
 	for i := range *links {
 		l := &(*links)[i]
 		x = x.session(&l.Session).owner(&l.Owner).string(&l.Path).mode(&l.Mode).token(&l.Token)
@@ -164,12 +162,12 @@ func (x codec) sessionRecord(s *session) codec {
 	x = x.hash(&s.secretHash).client(s.client)
 	x = x.boundedDuration(&s.ttl, MaxTTL).boundedDuration(&s.gracePeriod, MaxTTL).boundedDuration(&s.unresponsiveFor, MaxTTL)
 	x = x.position(&s.openedPosition).logTime(&s.openedAt).position(&s.lastGrantChange)
-	x = listLength(x.uint(&s.lastSequence).uint(&s.ackedThrough), &s.cachedResponses, minResponseBytes)
+	x = codeListLength(x.uint(&s.lastSequence).uint(&s.ackedThrough), &s.cachedResponses, minResponseBytes)
 	for i := range s.cachedResponses {
 		r := &s.cachedResponses[i]
 		x = x.uint(&r.sequence).uint(&r.fingerprint).cachedResponse(&r.result)
 	}
-	return x.waitOutcomes(s).agesAndEnclosingOwners(s)
+	return x.waitOutcomes(s).deadlockFields(s)
 }
 
 func (x codec) leaseRecord(s *session) codec {
@@ -192,11 +190,11 @@ func (x codec) leaseRecord(s *session) codec {
 			s.unshareClientState()
 		}
 	}
-	return x.waitOutcomes(s).agesAndEnclosingOwners(s)
+	return x.waitOutcomes(s).deadlockFields(s)
 }
 
 func (x codec) waitOutcomes(s *session) codec {
-	x = listLength(x, &s.waitOutcomes, minOutcomeBytes)
+	x = codeListLength(x, &s.waitOutcomes, minWaitOutcomeBytes)
 	for i := range s.waitOutcomes {
 		o := &s.waitOutcomes[i]
 		x = x.waiter(&o.Waiter).uint(&o.Sequence).token(&o.Token).byte((*byte)(&o.Reason)).position(&o.Position).uint(&o.OwnerAge)
@@ -204,23 +202,23 @@ func (x codec) waitOutcomes(s *session) codec {
 	return x
 }
 
-// agesAndEnclosingOwners encodes a session's saved owner ages and its outer owners.
-func (x codec) agesAndEnclosingOwners(s *session) codec {
-	x = listLength(x, &s.victimAges, minAgeBytes)
+// deadlockFields encodes a session's victim ages and enclosing owners.
+func (x codec) deadlockFields(s *session) codec {
+	x = codeListLength(x, &s.victimAges, minVictimAgeBytes)
 	for i := range s.victimAges {
 		x = x.owner(&s.victimAges[i].owner).uint(&s.victimAges[i].age)
 	}
 	enclosing := s.enclosingOwners()
 	x = x.enclosingOwners(&enclosing)
 	if !x.isEncoding() && len(enclosing) > 0 {
-		s.enclosing = new([]EnclosingOwner)
-		*s.enclosing = enclosing
+		s.enclosingOwnerList = new([]EnclosingOwner)
+		*s.enclosingOwnerList = enclosing
 	}
 	return x
 }
 
 func (x codec) enclosingOwners(enclosing *[]EnclosingOwner) codec {
-	x = listLength(x, enclosing, minEnclosingOwnerBytes)
+	x = codeListLength(x, enclosing, minEnclosingOwnerBytes)
 	for i := range *enclosing {
 		x = x.session(&(*enclosing)[i].Session).owner(&(*enclosing)[i].Owner)
 	}
@@ -267,16 +265,16 @@ func (x codec) holders(l *lock) codec {
 		before = g.token
 		l.holders.add(0, g)
 		l.heldModes.Add(g.mode)
-		l.usedPermits += g.terms().permits
-		if g.terms().revocationNumber == 0 {
-			l.unrevokedPermits += g.terms().permits
+		l.usedPermits += g.extras().permits
+		if g.extras().revocationNumber == 0 {
+			l.unrevokedPermits += g.extras().permits
 		}
 	}
 	return x
 }
 
 func (x codec) grantRecord(g *grant) codec {
-	t := g.terms()
+	t := g.extras()
 	x = x.session(&g.session).owner(&g.owner).token(&g.token).token(&g.floor)
 	x = x.uint(&g.positionIndex).uint32(&g.positionOrdinal).logTime(&g.grantedAt).waiter(&t.waiterID)
 	x = x.logTime(&t.expiresAt).boundedDuration(&t.lockDelay, MaxLockDelay).uint(&g.ownerAge)
@@ -289,7 +287,7 @@ func (x codec) grantRecord(g *grant) codec {
 		x = x.byte((*byte)(&g.revocationReason))
 	}
 	if !x.isEncoding() {
-		g.setTerms(t)
+		g.setExtras(t)
 		x = x.require(t.source.validate() == nil)
 	}
 	return x
@@ -365,16 +363,16 @@ func (x codec) lockDelay(c *lockDelay) codec {
 func (x codec) waiterRecord(w *waiter) codec {
 	x = x.waiter(&w.id).int(&w.queueKey.Rank).session(&w.session).owner(&w.owner).uint(&w.sequence)
 	x = x.position(&w.queuedPosition).logTime(&w.queuedAt).logTime(&w.deadline).boundedDuration(&w.holdLimit, MaxHold).boundedDuration(&w.lockDelay, MaxLockDelay)
-	x = x.uint32(&w.priority).uint(&w.ownerAge).token(&w.convertingToken).lockRequests(&w.requested).flagAndSource(&w.persistent, &w.source)
+	x = x.uint32(&w.priority).uint(&w.ownerAge).token(&w.convertingToken).lockRequests(&w.requestedLocks).flagAndSource(&w.persistent, &w.source)
 	x = x.bool(&w.parkedByDrain).bool(&w.queueKey.HoldsDrainingLock)
 	if x.isEncoding() {
 		return x
 	}
 	w.queueKey.WaiterID, w.queueKey.IsConversion = uint64(w.id), w.convertingToken != 0
-	for i := range w.requested {
-		x = x.require(w.requested[i].validate() == nil && (i == 0 || w.requested[i].Path > w.requested[i-1].Path))
+	for i := range w.requestedLocks {
+		x = x.require(w.requestedLocks[i].validate() == nil && (i == 0 || w.requestedLocks[i].Path > w.requestedLocks[i-1].Path))
 	}
-	return x.require(len(w.requested) > 0 && len(w.requested) <= MaxLocksPerRequest && w.source.validate() == nil)
+	return x.require(len(w.requestedLocks) > 0 && len(w.requestedLocks) <= MaxLocksPerRequest && w.source.validate() == nil)
 }
 
 func appendHeader(dst []byte, st *state) []byte {
@@ -382,7 +380,7 @@ func appendHeader(dst []byte, st *state) []byte {
 	return newEncoder(dst).snapshotHeader(st, &counts).data
 }
 
-func appendACL(dst []byte, a *versionedACL) []byte { return newEncoder(dst).acl(a).data }
+func appendACL(dst []byte, a *versionedACL) []byte { return newEncoder(dst).versionedACL(a).data }
 
 func appendSession(dst []byte, s *session) []byte { return newEncoder(dst).sessionRecord(s).data }
 

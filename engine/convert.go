@@ -20,7 +20,7 @@ import (
 // so later readers will fence it out. If the downgraded holder kept that token, the protected resource
 // would start rejecting its requests.
 func (e *Engine) convertGrant(s *session, c *Convert) Result {
-	l, g, rejection := e.findChangeableGrant(s, c.Path, c.Owner, c.Token)
+	l, g, rejection := e.findGrantForUpdate(s, c.Path, c.Owner, c.Token)
 	if rejection != nil {
 		return rejection
 	}
@@ -42,17 +42,17 @@ func (e *Engine) convertGrant(s *session, c *Convert) Result {
 	return e.upgradeGrant(s, l, g, c)
 }
 
-// findChangeableGrant looks up a grant that can be converted or extended. A grant that is past its deadline is
+// findGrantForUpdate looks up a grant that can be converted or extended. A grant that is past its deadline is
 // treated as expired even if the engine has not processed the deadline yet.
-func (e *Engine) findChangeableGrant(s *session, path string, owner OwnerID, token Token) (l *lock, g *grant, rejection Result) {
+func (e *Engine) findGrantForUpdate(s *session, path string, owner OwnerID, token Token) (l *lock, g *grant, rejection Result) {
 	l, found := e.findLock(path)
 	if found {
 		g, found = l.findGrantByAnyToken(s, owner, token)
 	}
 	switch {
-	case !found || logtime.HasPassed(g.terms().expiresAt, e.logTime):
+	case !found || logtime.HasPassed(g.extras().expiresAt, e.logTime):
 		return nil, nil, e.reject(ReasonNotHolder)
-	case g.terms().revocationNumber != 0:
+	case g.extras().revocationNumber != 0:
 		return nil, nil, e.reject(ReasonRevoked)
 	}
 	return l, g, nil
@@ -63,11 +63,11 @@ func (e *Engine) upgradeGrant(s *session, l *lock, g *grant, c *Convert) Result 
 	w := &e.buffers.newRequest
 	*w = waiter{
 		session: s.id, owner: c.Owner, sequence: c.Sequence, convertingToken: g.token, convertingFromMode: g.mode, ownerAge: g.ownerAge,
-		requested: append(w.requested[:0], LockRequest{Path: c.Path, Mode: c.Mode}), slots: w.slots[:0],
+		requestedLocks: append(w.requestedLocks[:0], LockRequest{Path: c.Path, Mode: c.Mode}), queueSlots: w.queueSlots[:0],
 	}
-	w.slots = e.appendSlots(w.slots, w.requested)
-	w.ownOverlaps = e.countOwnOverlaps(s, w)
-	w.queueKey = queue.ConversionKey(w.arrivalInfo(e.appliedIndex, e.logTime, e.lastWaiter+1))
+	w.queueSlots = e.appendSlots(w.queueSlots, w.requestedLocks)
+	w.overlappingOwnGrants = e.countOverlappingOwnGrants(s, w)
+	w.queueKey = queue.ConversionKey(w.queueAttributes(e.appliedIndex, e.logTime, e.lastWaiter+1))
 	slot, blocked := e.firstBlockedSlot(s, w)
 	if !blocked {
 		return e.convertNow(s, l, g.token, c.Mode)
@@ -90,8 +90,8 @@ func (e *Engine) upgradeGrant(s *session, l *lock, g *grant, c *Convert) Result 
 // grantResponse builds a Granted response from a grant's current state.
 func (e *Engine) grantResponse(l *lock, g *grant) Result {
 	response := &Granted{Grant: l.exportGrant(g), Position: e.position()}
-	if g.terms().expiresAt != 0 {
-		response.HoldRemaining = g.terms().expiresAt.Sub(e.logTime)
+	if g.extras().expiresAt != 0 {
+		response.HoldRemaining = g.extras().expiresAt.Sub(e.logTime)
 	}
 	return response
 }
@@ -109,7 +109,7 @@ func (lr *lockReader) findUpgradeConflict(l *lock, g *grant, w *waiter) (first *
 				break
 			}
 			other, _ := l.holders.get(v.convertingToken)
-			if !lr.isWoundable(w.seniority(), blocker{lock: l, grant: other}) || !lr.spendSearchSteps(stepsPerWound) ||
+			if !lr.isWoundable(w.seniority(), blocker{lock: l, grant: other}) || !lr.spendSearchSteps(searchStepsPerPreemption) ||
 				!lr.canPreempt(w.session, other.session, l.path) {
 				first, id = other, v.id
 				break
@@ -160,7 +160,7 @@ func (l *lock) queuedConversions(from, to Mode) iter.Seq[*waiter] {
 		if l.queue == nil {
 			return
 		}
-		for k, w := range cow.AllFrom(&l.queue.searchIndex.conversions, conversionKey{fromMode: from, toMode: to}) {
+		for k, w := range cow.AllFrom(&l.queue.deadlockIndex.conversions, conversionKey{fromMode: from, toMode: to}) {
 			if k.fromMode != from || k.toMode != to || !yield(w) {
 				return
 			}
@@ -200,10 +200,10 @@ func (e *Engine) changeGrantMode(s *session, l *lock, t Token, m Mode, w *waiter
 	locks, floor := e.loadLockPath(slots)
 	ev := Event{
 		Kind: EventConverted, Path: l.path, Session: s.id, Owner: g.owner, Mode: m, Token: token,
-		PreviousToken: g.token, Floor: floor, HoldCount: g.holdCount, ExpiresAt: g.terms().expiresAt, Client: s.client, Source: g.terms().source,
+		PreviousToken: g.token, Floor: floor, HoldCount: g.holdCount, ExpiresAt: g.extras().expiresAt, Client: s.client, Source: g.extras().source,
 	}
 	addIntents(locks, slots, token)
-	next := g.terms()
+	next := g.extras()
 	if next.originalToken == 0 {
 		next.originalToken = g.token
 	}
@@ -218,7 +218,7 @@ func (e *Engine) changeGrantMode(s *session, l *lock, t Token, m Mode, w *waiter
 		ev.Sequence = w.sequence
 		ev.StartedAt = w.queuedAt
 	}
-	g.setTerms(next)
+	g.setExtras(next)
 	g.setPosition(e.emitEvent(ev))
 	s.lastGrantChange = g.position()
 	if w != nil {
@@ -250,13 +250,13 @@ func (c *Extend) pathAndPermission() (string, authz.Permissions) { return c.Path
 
 func (c *Extend) validate() error {
 	return cmp.Or(
-		c.checkHeader(), checkPresent("owner", c.Owner > 0), checkPresent("token", c.Token > 0), checkPath(c.Path),
+		c.checkHeader(), checkRequiredField("owner", c.Owner > 0), checkRequiredField("token", c.Token > 0), checkPath(c.Path),
 		checkDuration("hold", c.Hold, MinHold, MaxHold),
 	)
 }
 
 func (e *Engine) extendGrant(s *session, c *Extend) Result {
-	l, g, rejection := e.findChangeableGrant(s, c.Path, c.Owner, c.Token)
+	l, g, rejection := e.findGrantForUpdate(s, c.Path, c.Owner, c.Token)
 	if rejection != nil {
 		return rejection
 	}
@@ -266,7 +266,7 @@ func (e *Engine) extendGrant(s *session, c *Extend) Result {
 // extendExpiry extends a time-limited grant to at least hold from now. Callers must use the returned
 // records instead of l and g.
 func (e *Engine) extendExpiry(s *session, l *lock, g *grant, hold time.Duration) (*lock, *grant) {
-	if until := logtime.Add(e.logTime, hold); g.terms().expiresAt != 0 && until > g.terms().expiresAt {
+	if until := logtime.Add(e.logTime, hold); g.extras().expiresAt != 0 && until > g.extras().expiresAt {
 		return e.setGrantExpiry(s, l, g, until)
 	}
 	return l, g
@@ -276,14 +276,14 @@ func (e *Engine) extendExpiry(s *session, l *lock, g *grant, hold time.Duration)
 // returned records instead of l and g.
 func (e *Engine) setGrantExpiry(s *session, l *lock, g *grant, until LogTime) (*lock, *grant) {
 	l = e.mutableLock(l)
-	if g.terms().expiresAt != 0 {
-		cow.Delete(&e.deadlines, 0, deadlineKey{g.terms().expiresAt, g.position()})
+	if g.extras().expiresAt != 0 {
+		cow.Delete(&e.deadlines, 0, deadlineKey{g.extras().expiresAt, g.position()})
 	}
 	g = l.holders.updateGrant(e.viewGeneration, g.token, func(g *grant) {
-		g.updateTerms(func(t *grantTerms) { t.expiresAt = until })
+		g.updateExtras(func(t *grantExtras) { t.expiresAt = until })
 	})
 	if until != 0 {
-		cow.Insert(&e.deadlines, 0, deadlineKey{g.terms().expiresAt, g.position()}, deadlineItem{kind: deadlineHold, path: l.path, token: g.token})
+		cow.Insert(&e.deadlines, 0, deadlineKey{g.extras().expiresAt, g.position()}, deadlineItem{kind: deadlineHold, path: l.path, token: g.token})
 	}
 	s.lastGrantChange = e.emitEvent(Event{
 		Kind: EventExtended, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, ExpiresAt: until, Client: s.client,

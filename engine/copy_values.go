@@ -162,7 +162,7 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 }
 
 // neededCopyFences returns the fences that are still needed to reject stale copies. An entry is
-// redundant once every route in its range has an equal or higher Number.
+// redundant once every route in its range has an equal or higher Version.
 func neededCopyFences(fences []copyFence, all routes.Routes) []copyFence {
 	return slices.DeleteFunc(slices.Clone(fences), func(m copyFence) bool {
 		return !slices.ContainsFunc(all.ClipToRange(m.Range), func(r routes.Route) bool { return Token(r.Version) < m.fencingNumber })
@@ -311,7 +311,7 @@ func (r *keyedRecord) exportAt(now LogTime) CopiedValue {
 	v := CopiedValue{Kind: r.key.Kind, Path: r.key.Path, ID: r.key.ID, Principal: r.principal, Floor: r.runFloor}
 	switch r.key.Kind {
 	case RecordLimiter:
-		v.Bucket = new(r.bucket.Refilled(now.Sub(r.updatedAt)))
+		v.Bucket = new(r.bucket.AfterRefill(now.Sub(r.updatedAt)))
 	case RecordRun:
 		v.Run = new(r.run.Run)
 		v.NonceHash = r.run.nonceHash

@@ -32,9 +32,9 @@ const (
 	deadlineHold deadlineKind = 2
 	// deadlineLockDelay is the end of a lock delay, identified by path and token.
 	deadlineLockDelay deadlineKind = 3
-	// deadlineClaim is the deadline by which a queued lease request must be retried. The lease ID is encoded
+	// deadlineLeaseClaim is the deadline by which a queued lease request must be retried. The lease ID is encoded
 	// in the key.
-	deadlineClaim deadlineKind = 4
+	deadlineLeaseClaim deadlineKind = 4
 )
 
 type deadlineItem struct {
@@ -55,15 +55,15 @@ func (e *Engine) processDeadlines() {
 		switch item.kind {
 		case deadlineWait:
 			e.chargeWork(workPerRemoval * workCost(item.waiter))
-			e.endWaitAndGrant(item.waiter, EndWaitTimedOut)
+			e.endWaitAndGrantNext(item.waiter, EndWaitTimedOut)
 		case deadlineHold:
 			e.chargeWork(lockpath.Depth(item.path))
 			e.endGrant(item.path, item.token, EndHoldExpired)
 		case deadlineLockDelay:
 			e.chargeWork(lockpath.Depth(item.path))
 			e.endLockDelay(item.path, key.createdPosition)
-		case deadlineClaim:
-			e.endUnclaimedLease(SessionID(key.createdPosition.Index - claimSortOffset))
+		case deadlineLeaseClaim:
+			e.endUnclaimedLease(SessionID(key.createdPosition.Index - claimDeadlineSortOffset))
 		}
 	}
 	testprobe.Reached(testprobe.EngineDeadlineBudgetExhausted)

@@ -42,33 +42,33 @@ type deadlockDetector struct {
 	// waitersHoldingLocks holds the waiters whose owners or outer owners may be holding locks.
 	waitersHoldingLocks cow.Tree[WaiterID, *waiter]
 	// pendingCheckOrder holds the pending deadlock checks in processing order.
-	pendingCheckOrder cow.Tree[checkOrderKey, struct{}]
+	pendingCheckOrder cow.Tree[pendingCheckOrderKey, struct{}]
 	// traversalCount is incremented for each traversal of the wait-for graph. Waiters are stamped with it, which
 	// avoids a separate visited set.
 	traversalCount uint64
 	graph          deadlockGraph
 }
 
-// searchKind selects the step budget for a deadlock search and the behavior when that budget is exhausted.
-type searchKind uint8
+// deadlockSearchKind selects the step budget for a deadlock search and the behavior when that budget is exhausted.
+type deadlockSearchKind uint8
 
 const (
 	// searchInline runs when a request may have just created a cycle. It has a small budget and defers
 	// to searchFull if that is not enough.
-	searchInline searchKind = 1
+	searchInline deadlockSearchKind = 1
 	// searchFull uses the entire budget. If the search is still incomplete, it rejects the request,
 	// which breaks any cycle that the request might be part of.
-	searchFull searchKind = 2
-	// searchAfterRules rechecks existing waiters after a rule change, with half the budget of
+	searchFull deadlockSearchKind = 2
+	// searchAfterRuleChange rechecks existing waiters after a rule change, with half the budget of
 	// searchInline. If the search is inconclusive, the request keeps waiting.
-	searchAfterRules searchKind = 3
+	searchAfterRuleChange deadlockSearchKind = 3
 )
 
 // inlineSearchesPerEntry is the number of inline searches that fit into an entry's budget.
 const inlineSearchesPerEntry = 8
 
-// searchResult is the outcome of a deadlock search from one request.
-type searchResult struct {
+// deadlockSearchResult is the outcome of a deadlock search from one request.
+type deadlockSearchResult struct {
 	// isConclusive is false if the search ran out of steps without reaching a decision. The request
 	// must then be rechecked in a later entry.
 	isConclusive bool
@@ -82,7 +82,7 @@ type searchResult struct {
 }
 
 // breakDeadlock checks whether w is deadlocked, and rejects the victim if there is one.
-func (e *Engine) breakDeadlock(w *waiter, kind searchKind) searchResult {
+func (e *Engine) breakDeadlock(w *waiter, kind deadlockSearchKind) deadlockSearchResult {
 	result := e.deadlockDetector.findDeadlock(w, kind, e.entryBudgets.searchSteps)
 	if result.victim == nil {
 		return result
@@ -98,15 +98,15 @@ func (e *Engine) breakDeadlock(w *waiter, kind searchKind) searchResult {
 
 // findDeadlock checks whether w is deadlocked. If so, it returns the youngest request whose removal
 // breaks every cycle through w, and one of those cycles. budget is the number of steps for a full search.
-func (dd *deadlockDetector) findDeadlock(w *waiter, kind searchKind, budget int) searchResult {
+func (dd *deadlockDetector) findDeadlock(w *waiter, kind deadlockSearchKind, budget int) deadlockSearchResult {
 	w, _ = cow.Get(&dd.waitersByID, w.id) // reload w, since grantUnblocked may have replaced it with a parked copy
 	switch kind {
 	case searchInline:
 		if dd.limits.DeferDeadlockSearch {
-			return searchResult{}
+			return deadlockSearchResult{}
 		}
 		budget /= inlineSearchesPerEntry
-	case searchAfterRules:
+	case searchAfterRuleChange:
 		budget /= 2 * inlineSearchesPerEntry
 	case searchFull:
 	}
@@ -115,17 +115,17 @@ func (dd *deadlockDetector) findDeadlock(w *waiter, kind searchKind, budget int)
 	hadFullBudget := dd.searchStepsLeft == budget && kind != searchInline
 	if !dd.mayBlockOthers(w) {
 		dd.searchStepsLeft += reservedSteps
-		return searchResult{isConclusive: true}
+		return deadlockSearchResult{isConclusive: true}
 	}
 	g := dd.buildGraph(w)
 	isComplete := dd.searchStepsLeft > 0
 	dd.searchStepsLeft += reservedSteps
 	if !isComplete && !hadFullBudget {
-		return searchResult{}
+		return deadlockSearchResult{}
 	}
-	result := searchResult{isConclusive: true, mayHaveDeadlock: true}
+	result := deadlockSearchResult{isConclusive: true, mayHaveDeadlock: true}
 	if isComplete {
-		result.mayHaveDeadlock = g.Resolve()
+		result.mayHaveDeadlock = g.MarkGrantable()
 	}
 	victim := int32(0)
 	switch cycle := g.ShortestCycle(isComplete); {
@@ -136,7 +136,7 @@ func (dd *deadlockDetector) findDeadlock(w *waiter, kind searchKind, budget int)
 		links, length := g.cycleLinks(cycle, victim)
 		result.deadlock = Deadlock{Time: dd.logTime, Links: links, Labels: dd.sessionLabels(links), CycleLength: length}
 		testprobe.Reached(testprobe.EngineDeadlockVictimRejected)
-	case isComplete || kind == searchAfterRules:
+	case isComplete || kind == searchAfterRuleChange:
 		return result
 	}
 	result.victim = g.waiterByNode[victim]
@@ -146,7 +146,7 @@ func (dd *deadlockDetector) findDeadlock(w *waiter, kind searchKind, budget int)
 // mayBlockOthers reports whether any request might be blocked by w, its owner or its outer owners. Most new
 // waiters block no other request, so this check usually avoids a full search.
 func (dd *deadlockDetector) mayBlockOthers(w *waiter) bool {
-	for _, p := range w.slots {
+	for _, p := range w.queueSlots {
 		l, _ := dd.findLock(p.path)
 		if queue.CountAhead(&l.queue.waiters, w.queueKey) != queue.Len(&l.queue.waiters)-1 {
 			return true
@@ -291,10 +291,10 @@ type EnclosingOwner struct {
 }
 
 func (s *session) enclosingOwners() []EnclosingOwner {
-	if s.enclosing == nil {
+	if s.enclosingOwnerList == nil {
 		return nil
 	}
-	return *s.enclosing
+	return *s.enclosingOwnerList
 }
 
 // validEnclosingOwners returns the valid outer owners for a new session. Other principals' owners are ignored,
@@ -365,7 +365,7 @@ func (g *deadlockGraph) ownerWaitNode(o EnclosingOwner) (n int32, waits bool) {
 	}
 	n, _ = g.groupNode(key)
 	for _, w := range g.waiterBuffer {
-		g.addEdge(waitfor.Edge{From: n, To: g.requestNode(w), Blocks: true})
+		g.addEdge(waitfor.Edge{From: n, To: g.requestNode(w), IsBlocking: true})
 	}
 	return n, true
 }

@@ -29,13 +29,13 @@ func (d pendingDeadlockCheck) compare(k pendingDeadlockCheck) int {
 	return cmp.Or(strings.Compare(d.principal, k.principal), cmp.Compare(d.Session, k.Session), cmp.Compare(d.Owner, k.Owner))
 }
 
-// checkOrderKey orders a principal's pending checks by their next waiter, so that new checks cannot starve old ones.
-type checkOrderKey struct {
+// pendingCheckOrderKey orders a principal's pending checks by their next waiter, so that new checks cannot starve old ones.
+type pendingCheckOrderKey struct {
 	pendingDeadlockCheck
 	nextWaiter WaiterID
 }
 
-func (k checkOrderKey) compare(l checkOrderKey) int {
+func (k pendingCheckOrderKey) compare(l pendingCheckOrderKey) int {
 	return cmp.Or(strings.Compare(k.principal, l.principal), cmp.Compare(k.nextWaiter, l.nextWaiter), k.pendingDeadlockCheck.compare(l.pendingDeadlockCheck))
 }
 
@@ -63,12 +63,12 @@ func (dd *deadlockDetector) deferChecksFrom(d pendingDeadlockCheck, id WaiterID)
 func (dd *deadlockDetector) setPendingCheck(d pendingDeadlockCheck, r waiterScan) {
 	if old, known := cow.Get(&dd.deadlockChecks, d); known {
 		cow.Delete(&dd.deadlockChecks, dd.viewGeneration, d)
-		cow.Delete(&dd.pendingCheckOrder, 0, checkOrderKey{d, old.nextID})
+		cow.Delete(&dd.pendingCheckOrder, 0, pendingCheckOrderKey{d, old.nextID})
 		dd.digest.fingerprintSum -= dd.pendingCheckFingerprint(d, old)
 	}
 	if r.nextID != 0 {
 		cow.Insert(&dd.deadlockChecks, dd.viewGeneration, d, r)
-		cow.Insert(&dd.pendingCheckOrder, 0, checkOrderKey{d, r.nextID}, struct{}{})
+		cow.Insert(&dd.pendingCheckOrder, 0, pendingCheckOrderKey{d, r.nextID}, struct{}{})
 		dd.digest.fingerprintSum += dd.pendingCheckFingerprint(d, r)
 	}
 }
@@ -140,7 +140,7 @@ func (dd *deadlockDetector) principalsRoundRobin() (principals []string) {
 
 // firstPendingCheck returns the first pending check at or after the given principal.
 func (dd *deadlockDetector) firstPendingCheck(principal string) (d pendingDeadlockCheck, found bool) {
-	for k := range cow.AllFrom(&dd.pendingCheckOrder, checkOrderKey{pendingDeadlockCheck: pendingDeadlockCheck{principal: principal}}) {
+	for k := range cow.AllFrom(&dd.pendingCheckOrder, pendingCheckOrderKey{pendingDeadlockCheck: pendingDeadlockCheck{principal: principal}}) {
 		return k.pendingDeadlockCheck, true
 	}
 	return d, false
@@ -184,7 +184,7 @@ func (e *Engine) continueDeadlockScan() {
 			return
 		}
 		e.deadlockScan.nextID = id
-		if !e.checkForDeadlock(w, searchAfterRules, &since) {
+		if !e.checkForDeadlock(w, searchAfterRuleChange, &since) {
 			return
 		}
 		e.deadlockScan.nextID = id + 1
@@ -196,7 +196,7 @@ func (e *Engine) continueDeadlockScan() {
 
 // checkForDeadlock checks one waiter for a deadlock. It skips the waiter if a graph traversal numbered higher than
 // *since has already visited it, because that traversal found no deadlock and the state has not changed.
-func (e *Engine) checkForDeadlock(w *waiter, kind searchKind, since *uint64) (isConclusive bool) {
+func (e *Engine) checkForDeadlock(w *waiter, kind deadlockSearchKind, since *uint64) (isConclusive bool) {
 	if s, _ := cow.Get(&e.sessions, w.session); w.lastTraversal > *since || !e.effectiveRules(w.firstPath()).DeadlockScheme.detectsDeadlocks() || !e.isEligible(s, w) {
 		return true
 	}

@@ -72,7 +72,7 @@ func TestLongSearchesAreDeferred(t *testing.T) {
 	skipIfShort(t)
 	d := newMultiPrincipalDriver(t)
 	require.IsType(t, &Queued{}, d.mustApply(d.buildCycle("a", chainOwnersPerSession)))
-	assert.LessOrEqual(t, d.e.stepsByPrincipal["a"], SearchStepsPerEntry/inlineSearchesPerEntry)
+	assert.LessOrEqual(t, d.e.searchStepsByPrincipal["a"], SearchStepsPerEntry/inlineSearchesPerEntry)
 	d.mustApply(&Tick{Term: 1})
 	assert.Empty(t, d.e.recentDeadlocks, "no log time has passed")
 	d.runDeferredSearches(t)

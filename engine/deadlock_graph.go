@@ -29,10 +29,10 @@ type deadlockGraph struct {
 
 // groupNodeKey identifies a group node, which represents one of the following:
 //   - If owner is set, all requests that the owner is waiting on.
-//   - If lastWaiter is set, that waiter and all earlier complex waiters (see queueSearchIndex) in the same mode.
+//   - If lastWaiter is set, that waiter and all earlier complex waiters (see deadlockQueueIndex) in the same mode.
 //   - Otherwise, the lock's holders in the given mode.
 type groupNodeKey struct {
-	queueIndex *queueSearchIndex
+	queueIndex *deadlockQueueIndex
 	mode       Mode
 	lastWaiter WaiterID
 	owner      EnclosingOwner
@@ -85,7 +85,7 @@ func (g *deadlockGraph) addEdge(e waitfor.Edge) {
 func (g *deadlockGraph) addRequestEdges(i int32) {
 	w := g.waiterByNode[i]
 	s, _ := cow.Get(&g.sessions, w.session)
-	for _, p := range w.slots {
+	for _, p := range w.queueSlots {
 		if !g.spendSearchStep() {
 			return
 		}
@@ -94,7 +94,7 @@ func (g *deadlockGraph) addRequestEdges(i int32) {
 		if !queue.BlockingModes(p.mode).HasAny(others | l.modesAhead(w.queueKey)) {
 			continue
 		}
-		if w.ownOverlaps > 0 {
+		if w.overlappingOwnGrants > 0 {
 			others, own = g.splitModesByOwner(l, s, w.owner)
 			if coversMode(own, p.mode) {
 				continue
@@ -107,11 +107,11 @@ func (g *deadlockGraph) addRequestEdges(i int32) {
 			case own.Has(m): // an owner does not wait for itself
 				g.forEachWaitingHolder(l, m, func(to int32, holder *grant) {
 					if !w.ownsGrant(holder) {
-						g.addEdge(waitfor.Edge{From: i, To: to, Token: uint64(holder.token), Blocks: true})
+						g.addEdge(waitfor.Edge{From: i, To: to, Token: uint64(holder.token), IsBlocking: true})
 					}
 				})
 			default:
-				g.addEdge(waitfor.Edge{From: i, To: g.holdersNode(l, m), Blocks: true})
+				g.addEdge(waitfor.Edge{From: i, To: g.holdersNode(l, m), IsBlocking: true})
 			}
 		}
 		g.addQueueEdges(i, s, l, p.mode)
@@ -120,7 +120,7 @@ func (g *deadlockGraph) addRequestEdges(i int32) {
 
 // holdersNode returns the group node for waiting owners that hold l in mode m.
 func (g *deadlockGraph) holdersNode(l *lock, m Mode) int32 {
-	n, isNew := g.groupNode(groupNodeKey{queueIndex: l.queue.searchIndex, mode: m})
+	n, isNew := g.groupNode(groupNodeKey{queueIndex: l.queue.deadlockIndex, mode: m})
 	if !isNew {
 		return n
 	}
@@ -128,7 +128,7 @@ func (g *deadlockGraph) holdersNode(l *lock, m Mode) int32 {
 		g.AddSemaphore(n, l.totalPermits)
 	}
 	g.forEachWaitingHolder(l, m, func(to int32, holder *grant) {
-		g.addEdge(waitfor.Edge{From: n, To: to, Token: uint64(holder.token), Permits: holder.terms().permits, Blocks: m != mode.Permit})
+		g.addEdge(waitfor.Edge{From: n, To: to, Token: uint64(holder.token), Permits: holder.extras().permits, IsBlocking: m != mode.Permit})
 	})
 	return n
 }
@@ -139,7 +139,7 @@ func (g *deadlockGraph) addSemaphoreEdges(i int32, s *session, l *lock) {
 	w, n := g.waiterByNode[i], g.holdersNode(l, mode.Permit)
 	permits := int64(w.requestFor(l.path).Permits)
 	if holder, held := l.grantOfOwner(s, w.owner); held && canCauseDeadlock(holder) {
-		permits -= int64(holder.terms().permits)
+		permits -= int64(holder.extras().permits)
 		g.forEachWaitingHolder(l, mode.Permit, func(to int32, holder *grant) {
 			if !w.ownsGrant(holder) {
 				g.addEdge(waitfor.Edge{From: i, To: to, Token: uint64(holder.token)})
@@ -248,7 +248,7 @@ func (g *deadlockGraph) findOwnerBlockingGrant(l *lock, m Mode, includesIntents 
 
 // canCauseDeadlock reports whether a grant can contribute to a deadlock, which is true unless it is being revoked.
 func canCauseDeadlock(holder *grant) bool {
-	return holder.terms().revocationNumber == 0
+	return holder.extras().revocationNumber == 0
 }
 
 // addQueueEdges adds edges from a request to the conflicting waiters ahead of it on l.
@@ -256,39 +256,39 @@ func (g *deadlockGraph) addQueueEdges(i int32, s *session, l *lock, m Mode) {
 	w, first := g.waiterByNode[i], g.waiterByNode[0]
 	modes := g.blockingModesAhead(l, s, w, m)
 	for otherMode := range modes.All() {
-		if v, found := l.queue.searchIndex.complexWaiterBefore(otherMode, w.queueKey); found {
-			g.addEdge(waitfor.Edge{From: i, To: g.complexWaitersNode(l, otherMode, v), Blocks: true})
+		if v, found := l.queue.deadlockIndex.complexWaiterBefore(otherMode, w.queueKey); found {
+			g.addEdge(waitfor.Edge{From: i, To: g.complexWaitersNode(l, otherMode, v), IsBlocking: true})
 		}
 		g.addSimpleWaiterEdges(i, l, m, otherMode)
 	}
-	if first.isSimpleAt(l.path) && modes.Has(first.firstMode()) && first.queueKey.Compare(w.queueKey) < 0 {
-		g.addEdge(waitfor.Edge{From: i, Blocks: true})
+	if first.isSimpleWaiter(l.path) && modes.Has(first.firstMode()) && first.queueKey.Compare(w.queueKey) < 0 {
+		g.addEdge(waitfor.Edge{From: i, IsBlocking: true})
 	}
 }
 
 // complexWaitersNode returns the group node that represents v and all waiters ahead of it in mode m,
-// excluding simple waiters (see queueSearchIndex).
+// excluding simple waiters (see deadlockQueueIndex).
 func (g *deadlockGraph) complexWaitersNode(l *lock, m Mode, v *waiter) (last int32) {
 	behind := int32(0)
-	for found := true; found; v, found = l.queue.searchIndex.complexWaiterBefore(m, v.queueKey) {
-		n, isNew := g.groupNode(groupNodeKey{queueIndex: l.queue.searchIndex, mode: m, lastWaiter: v.id})
+	for found := true; found; v, found = l.queue.deadlockIndex.complexWaiterBefore(m, v.queueKey) {
+		n, isNew := g.groupNode(groupNodeKey{queueIndex: l.queue.deadlockIndex, mode: m, lastWaiter: v.id})
 		if behind == 0 {
 			last = n
 		} else {
-			g.addEdge(waitfor.Edge{From: behind, To: n, Blocks: true})
+			g.addEdge(waitfor.Edge{From: behind, To: n, IsBlocking: true})
 		}
 		if !isNew || !g.spendSearchStep() {
 			break
 		}
 		if s, _ := cow.Get(&g.sessions, v.session); g.isEligible(s, v) {
-			g.addEdge(waitfor.Edge{From: n, To: g.requestNode(v), Blocks: true})
+			g.addEdge(waitfor.Edge{From: n, To: g.requestNode(v), IsBlocking: true})
 		}
 		behind = n
 	}
 	return last
 }
 
-// addSimpleWaiterEdges adds edges from a request in mode m to earlier simple waiters (see queueSearchIndex) in the given mode.
+// addSimpleWaiterEdges adds edges from a request in mode m to earlier simple waiters (see deadlockQueueIndex) in the given mode.
 //
 // A simple waiter can only be blocked on this lock or its ancestors. If all of its blockers also block
 // the later request, it can be omitted. Any cycle through it then has a shortcut that includes all the
@@ -299,16 +299,16 @@ func (g *deadlockGraph) complexWaitersNode(l *lock, m Mode, v *waiter) (last int
 // semaphores, the largest requests are included as well.
 func (g *deadlockGraph) addSimpleWaiterEdges(i int32, l *lock, m, otherMode Mode) {
 	w := g.waiterByNode[i]
-	covered := w.ownOverlaps == 0 && queue.BlockingModes(otherMode)&^queue.BlockingModes(m) == 0
+	covered := w.overlappingOwnGrants == 0 && queue.BlockingModes(otherMode)&^queue.BlockingModes(m) == 0
 	remaining := 2
 	add := func(v *waiter) {
 		if s, _ := cow.Get(&g.sessions, v.session); g.isEligible(s, v) {
-			g.addEdge(waitfor.Edge{From: i, To: g.requestNode(v), Blocks: true})
+			g.addEdge(waitfor.Edge{From: i, To: g.requestNode(v), IsBlocking: true})
 			remaining--
 		}
 	}
 	if otherMode == mode.Permit {
-		for k, v := range l.queue.searchIndex.permitRequestsUpTo(w.queueKey) {
+		for k, v := range l.queue.deadlockIndex.permitRequestsUpTo(w.queueKey) {
 			if remaining == 0 || covered && k.permits <= w.requestFor(l.path).Permits || !g.spendSearchStep() {
 				break
 			}
@@ -335,11 +335,11 @@ func (g *deadlockGraph) addSimpleWaiterEdges(i int32, l *lock, m, otherMode Mode
 func (g *deadlockGraph) simpleWaiterBefore(l *lock, m Mode, key queue.Key) (simple *waiter) {
 	var skipped []groupNodeKey
 	for k, v, found := queue.LastAheadInMode(&l.queue.waiters, m, key); found && g.spendSearchStep(); k, v, found = queue.LastAheadInMode(&l.queue.waiters, m, k) {
-		if v.isSimpleAt(l.path) {
+		if v.isSimpleWaiter(l.path) {
 			simple = v
 			break
 		}
-		at := groupNodeKey{queueIndex: l.queue.searchIndex, mode: m, lastWaiter: v.id}
+		at := groupNodeKey{queueIndex: l.queue.deadlockIndex, mode: m, lastWaiter: v.id}
 		if cached, known := g.lastSimpleWaiter[at]; known {
 			simple = cached
 			break

@@ -10,10 +10,10 @@ import (
 	"lockstep/engine/queue"
 )
 
-// queueSearchIndex indexes a lock's queue for deadlock detection. A waiter is "simple" if it requests only this
+// deadlockQueueIndex indexes a lock's queue for deadlock detection. A waiter is "simple" if it requests only this
 // lock and its owner holds no overlapping locks, and "complex" otherwise. Most waiters are simple, and
 // the search can skip nearly all of those (see deadlockGraph.addSimpleWaiterEdges).
-type queueSearchIndex struct {
+type deadlockQueueIndex struct {
 	// complexWaiters holds the waiters that may also depend on other locks.
 	complexWaiters cow.Tree[modeQueueKey, *waiter]
 	// permitRequests holds the simple semaphore requests, largest first.
@@ -33,7 +33,7 @@ func (k modeQueueKey) compare(l modeQueueKey) int {
 }
 
 // complexWaiterBefore returns the last complex waiter that has mode m and is queued ahead of k.
-func (r *queueSearchIndex) complexWaiterBefore(m Mode, k queue.Key) (*waiter, bool) {
+func (r *deadlockQueueIndex) complexWaiterBefore(m Mode, k queue.Key) (*waiter, bool) {
 	last, w, found := cow.LastBefore(&r.complexWaiters, modeQueueKey{m, k})
 	return w, found && last.mode == m
 }
@@ -49,7 +49,7 @@ func (k permitRequestKey) compare(l permitRequestKey) int {
 
 // permitRequestsUpTo yields the simple semaphore requests, largest first. For each request size, it stops
 // after the first request that is not queued ahead of key.
-func (r *queueSearchIndex) permitRequestsUpTo(key queue.Key) iter.Seq2[permitRequestKey, *waiter] {
+func (r *deadlockQueueIndex) permitRequestsUpTo(key queue.Key) iter.Seq2[permitRequestKey, *waiter] {
 	return func(yield func(permitRequestKey, *waiter) bool) {
 		for next := cow.All(&r.permitRequests); next != nil; {
 			requests := next
@@ -77,41 +77,41 @@ func (k conversionKey) compare(l conversionKey) int {
 	return cmp.Or(cmp.Compare(k.fromMode, l.fromMode), cmp.Compare(k.toMode, l.toMode), cmp.Compare(k.id, l.id))
 }
 
-func newQueueSearchIndex() *queueSearchIndex {
-	return &queueSearchIndex{
+func newDeadlockQueueIndex() *deadlockQueueIndex {
+	return &deadlockQueueIndex{
 		complexWaiters: cow.New[modeQueueKey, *waiter](modeQueueKey.compare),
 		permitRequests: cow.New[permitRequestKey, *waiter](permitRequestKey.compare),
 		conversions:    cow.New[conversionKey, *waiter](conversionKey.compare),
 	}
 }
 
-// isSimpleAt reports whether w requests only path and its owner holds no overlapping locks.
-func (w *waiter) isSimpleAt(path string) bool {
-	return len(w.requested) == 1 && w.firstPath() == path && w.ownOverlaps == 0
+// isSimpleWaiter reports whether w requests only path and its owner holds no overlapping locks.
+func (w *waiter) isSimpleWaiter(path string) bool {
+	return len(w.requestedLocks) == 1 && w.firstPath() == path && w.overlappingOwnGrants == 0
 }
 
 // addWaiter adds a request that is queued at a lock in mode m.
-func (r *queueSearchIndex) addWaiter(w *waiter, path string, m Mode) {
+func (r *deadlockQueueIndex) addWaiter(w *waiter, path string, m Mode) {
 	if w.convertingToken != 0 && w.firstPath() == path {
 		cow.Insert(&r.conversions, 0, conversionKey{w.convertingFromMode, w.firstMode(), w.id}, w)
 	}
 	switch {
-	case !w.isSimpleAt(path):
+	case !w.isSimpleWaiter(path):
 		cow.Insert(&r.complexWaiters, 0, modeQueueKey{m, w.queueKey}, w)
 	case m == mode.Permit:
-		cow.Insert(&r.permitRequests, 0, permitRequestKey{w.requested[0].Permits, w.queueKey}, w)
+		cow.Insert(&r.permitRequests, 0, permitRequestKey{w.requestedLocks[0].Permits, w.queueKey}, w)
 	}
 }
 
-func (r *queueSearchIndex) removeWaiter(w *waiter, path string, m Mode) {
+func (r *deadlockQueueIndex) removeWaiter(w *waiter, path string, m Mode) {
 	if w.convertingToken != 0 && w.firstPath() == path {
 		cow.Delete(&r.conversions, 0, conversionKey{w.convertingFromMode, w.firstMode(), w.id})
 	}
 	switch {
-	case !w.isSimpleAt(path):
+	case !w.isSimpleWaiter(path):
 		cow.Delete(&r.complexWaiters, 0, modeQueueKey{m, w.queueKey})
 	case m == mode.Permit:
-		cow.Delete(&r.permitRequests, 0, permitRequestKey{w.requested[0].Permits, w.queueKey})
+		cow.Delete(&r.permitRequests, 0, permitRequestKey{w.requestedLocks[0].Permits, w.queueKey})
 	}
 }
 
@@ -136,17 +136,17 @@ func (e *Engine) reindexAfterGrantLoss(s *session, path string, g *grant) *waite
 	}
 	slot, _ := w.findSlot(w.blockedSlot.path)
 	e.unmarkBlocked(w)
-	if w.ownOverlaps > lostOverlaps || lostOverlaps == 0 {
-		w.ownOverlaps -= lostOverlaps
+	if w.overlappingOwnGrants > lostOverlaps || lostOverlaps == 0 {
+		w.overlappingOwnGrants -= lostOverlaps
 	} else {
-		for _, p := range w.slots {
+		for _, p := range w.queueSlots {
 			l, _ := e.findLock(p.path)
-			l.queue.searchIndex.removeWaiter(w, p.path, p.mode)
+			l.queue.deadlockIndex.removeWaiter(w, p.path, p.mode)
 		}
-		w.ownOverlaps = 0
-		for _, p := range w.slots {
+		w.overlappingOwnGrants = 0
+		for _, p := range w.queueSlots {
 			l, _ := e.findLock(p.path)
-			l.queue.searchIndex.addWaiter(w, p.path, p.mode)
+			l.queue.deadlockIndex.addWaiter(w, p.path, p.mode)
 		}
 	}
 	e.markBlocked(w, slot)

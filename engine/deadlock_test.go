@@ -331,7 +331,7 @@ func requireYoungerWounded(t *testing.T, e *Engine, id WaiterID) {
 	t.Helper()
 	w, _ := cow.Get(&e.waitersByID, id)
 	e.forEachBlocker(w, func(o blocker) bool {
-		asked := o.isPermitHolder || o.grant != nil && o.grant.terms().revocationNumber != 0
+		asked := o.isPermitHolder || o.grant != nil && o.grant.extras().revocationNumber != 0
 		elder := o.seniority().compare(w.seniority()) < 0 || !e.canPreempt(w.session, o.seniority().session, o.lock.path)
 		require.True(t, asked || elder, "waiter %d of age %d waits for age %d", id, w.ownerAge, o.seniority().age)
 		return true

@@ -83,7 +83,7 @@ func (c *Drain) validate() error {
 }
 
 func (c *TransferRange) validate() error {
-	return cmp.Or(c.checkHeader(), checkPresent("drain number", c.DrainNumber > 0))
+	return cmp.Or(c.checkHeader(), checkRequiredField("drain number", c.DrainNumber > 0))
 }
 
 // ActiveDrain returns the drain in progress, if any.
@@ -235,7 +235,7 @@ func (st *state) holdsLockInDrain(id SessionID, owner OwnerID) bool {
 }
 
 func (st *state) needsDrainingRange(w *waiter) bool {
-	return slices.ContainsFunc(w.requested, func(r LockRequest) bool { return st.isPathDraining(r.Path) })
+	return slices.ContainsFunc(w.requestedLocks, func(r LockRequest) bool { return st.isPathDraining(r.Path) })
 }
 
 // isAffectedByDrain reports whether w needs a lock in the draining range, or conflicts with another
@@ -245,7 +245,7 @@ func (lr *lockReader) isAffectedByDrain(w *waiter) bool {
 		return true
 	}
 	examined := 0
-	for _, p := range w.slots {
+	for _, p := range w.queueSlots {
 		l, found := lr.findLock(p.path)
 		if !found || l.queue == nil {
 			continue
@@ -255,7 +255,7 @@ func (lr *lockReader) isAffectedByDrain(w *waiter) bool {
 				if lr.needsDrainingRange(other) {
 					return true
 				}
-				examined += len(other.requested)
+				examined += len(other.requestedLocks)
 				if examined >= maxDrainScan {
 					return false
 				}
@@ -273,7 +273,7 @@ func (st *state) mustParkForDrain(w *waiter) bool {
 // needsUnservedLock reports whether a waiter needs a lock that the cluster no longer serves. Conversions are
 // exempt because their grants remain in this cluster.
 func (st *state) needsUnservedLock(w *waiter) bool {
-	return w.convertingToken == 0 && slices.ContainsFunc(w.requested, func(r LockRequest) bool { return !st.Routes().ServesPath(r.Path) })
+	return w.convertingToken == 0 && slices.ContainsFunc(w.requestedLocks, func(r LockRequest) bool { return !st.Routes().ServesPath(r.Path) })
 }
 
 // parkWaiter prevents w from being granted during a drain by replacing it with a copy that grantUnblocked ignores.

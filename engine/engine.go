@@ -20,7 +20,7 @@ type Engine struct {
 	// Each of these parts owns its indexes, and cannot change locks or sessions.
 	recordStore      recordStore
 	rateLimiter      rateLimiter
-	runRecords       runRecords
+	runStore         runStore
 	receiptStore     receiptStore
 	deadlockDetector deadlockDetector
 	digest           stateDigest
@@ -54,7 +54,7 @@ type scratchBuffers struct {
 	leaseAsAcquire   Acquire
 	normalizedLease  AcquireLease
 	lockAndAncestors []*lock
-	reblocked        []reblockedWaiter
+	reblockedWaiters []reblockedWaiter
 	reevaluatedPaths []string
 	encodedBytes     []byte
 }
@@ -73,13 +73,13 @@ func New(cfg Config) *Engine {
 func newEngine(st state) *Engine {
 	e := &Engine{
 		lockReader:   lockReader{state: st},
-		entryState:   entryState{stepsByPrincipal: make(map[string]int)},
+		entryState:   entryState{searchStepsByPrincipal: make(map[string]int)},
 		usageTracker: usageTracker{byPrincipal: make(map[string]*principalUsage)},
 		recordStore:  recordStore{expiryIndex: cow.New[expiryKey, struct{}](expiryKey.compare), activeRuns: make(map[Token]RecordKey)},
 		receiptStore: receiptStore{sequenceByHash: make(map[[32]byte]uint64)},
 		deadlockDetector: deadlockDetector{
 			waitersHoldingLocks: cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
-			pendingCheckOrder:   cow.New[checkOrderKey, struct{}](checkOrderKey.compare),
+			pendingCheckOrder:   cow.New[pendingCheckOrderKey, struct{}](pendingCheckOrderKey.compare),
 		},
 		sessionsBySecret: make(map[[32]byte]SessionID),
 		leasesBySecret:   make(map[[32]byte]SessionID),
@@ -88,18 +88,18 @@ func newEngine(st state) *Engine {
 		readyWaiters:     cow.New[queue.Key, *waiter](queue.Key.Compare),
 		entryBudgets:     entryBudgets{searchSteps: SearchStepsPerEntry, workUnits: int(cmp.Or(st.limits.WorkPerEntry, WorkPerEntry))},
 	}
-	e.connectParts()
+	e.wireComponents()
 	return e
 }
 
-// connectParts gives each part of the engine access to the parts that it depends on.
-func (e *Engine) connectParts() {
-	e.entryState.replicated = &e.state
+// wireComponents gives each part of the engine access to the parts that it depends on.
+func (e *Engine) wireComponents() {
+	e.entryState.replicatedState = &e.state
 	deps := storeDeps{state: &e.state, entry: &e.entryState, usage: &e.usageTracker, digest: &e.digest}
 	e.recordStore.storeDeps = deps
 	e.receiptStore.storeDeps = deps
 	e.rateLimiter.recordStore = &e.recordStore
-	e.runRecords = runRecords{recordStore: &e.recordStore, reader: &e.lockReader}
+	e.runStore = runStore{recordStore: &e.recordStore, reader: &e.lockReader}
 	e.deadlockDetector.lockReader, e.deadlockDetector.digest = &e.lockReader, &e.digest
 }
 
@@ -132,7 +132,7 @@ func (e *Engine) Apply(entry Entry) ApplyResult {
 
 	e.runDeferredWork(before)
 	var results []Result
-	e.runPhase(func() { results = e.executeCommands(entry.Commands) })
+	e.runApplyPhase(func() { results = e.executeCommands(entry.Commands) })
 
 	e.digest.rehashIfTooDirty()
 	return ApplyResult{Results: results, Events: e.events, RunChanges: e.runChanges}
@@ -142,12 +142,12 @@ func (e *Engine) Apply(entry Entry) ApplyResult {
 // entry's log time.
 func (e *Engine) runDeferredWork(previousTime LogTime) {
 	e.expireDrain()
-	e.runPhase(e.grantUnblocked)
-	e.runPhase(e.processDeadlines)
-	e.runPhase(e.continueSessionCleanup)
-	e.runPhase(func() { e.continueRequeue(previousTime) })
+	e.runApplyPhase(e.grantUnblocked)
+	e.runApplyPhase(e.processDeadlines)
+	e.runApplyPhase(e.continueSessionCleanup)
+	e.runApplyPhase(func() { e.continueRequeue(previousTime) })
 	if e.acl != nil && e.acl.permissionScan.nextID != 0 {
-		e.runPhase(e.recheckPermissions)
+		e.runApplyPhase(e.recheckPermissions)
 	}
 	e.runDeferredSearches(previousTime) // has a separate search budget
 	e.endEmptyLeases()
@@ -156,9 +156,9 @@ func (e *Engine) runDeferredWork(previousTime LogTime) {
 	e.expireRecords()
 }
 
-// runPhase runs one phase of Apply. Each phase is guaranteed at least an eighth of the entry's work
+// runApplyPhase runs one phase of Apply. Each phase is guaranteed at least an eighth of the entry's work
 // budget, so that earlier phases cannot starve later ones.
-func (e *Engine) runPhase(run func()) {
+func (e *Engine) runApplyPhase(run func()) {
 	e.workBudget = max(e.workBudget, e.entryBudgets.workUnits/8)
 	run()
 }
@@ -221,16 +221,16 @@ type ApplyResult struct {
 // entryState holds the output and the remaining work budgets of the entry being applied. It also builds
 // rejections, because they include the current position.
 type entryState struct {
-	replicated *state
-	events     []Event
-	runChanges []RunChange
+	replicatedState *state
+	events          []Event
+	runChanges      []RunChange
 	// commandIndex is the 1-based index of the current command, or 0 before the first.
 	commandIndex uint32
-	// cleanupBudget and workBudget are what is left of Limits.FreedPerEntry and WorkPerEntry.
+	// cleanupBudget and workBudget are what is left of Limits.CleanupsPerEntry and WorkPerEntry.
 	cleanupBudget uint32
 	workBudget    int
-	// stepsByPrincipal is the number of search steps that each principal has used in this entry.
-	stepsByPrincipal map[string]int
+	// searchStepsByPrincipal is the number of search steps that each principal has used in this entry.
+	searchStepsByPrincipal map[string]int
 }
 
 // maxReusedEvents is the largest event buffer that is reused between entries. Only entries that end a
@@ -242,14 +242,14 @@ func (es *entryState) reset(commands, workBudget int) {
 	if cap(es.events) < commands+1 || cap(es.events) > maxReusedEvents {
 		es.events = make([]Event, 0, commands+1)
 	}
-	clear(es.stepsByPrincipal)
-	*es = entryState{replicated: es.replicated, events: es.events[:0], cleanupBudget: es.replicated.limits.CleanupsPerEntry, workBudget: workBudget, stepsByPrincipal: es.stepsByPrincipal}
+	clear(es.searchStepsByPrincipal)
+	*es = entryState{replicatedState: es.replicatedState, events: es.events[:0], cleanupBudget: es.replicatedState.limits.CleanupsPerEntry, workBudget: workBudget, searchStepsByPrincipal: es.searchStepsByPrincipal}
 }
 
 // emitEvent records an event and returns its position.
 func (es *entryState) emitEvent(ev Event) Position {
-	ev.Position = Position{Index: es.replicated.appliedIndex, Ordinal: uint32(len(es.events) + 1)}
-	ev.Time, ev.Command = es.replicated.logTime, es.commandIndex
+	ev.Position = Position{Index: es.replicatedState.appliedIndex, Ordinal: uint32(len(es.events) + 1)}
+	ev.Time, ev.Command = es.replicatedState.logTime, es.commandIndex
 	es.events = append(es.events, ev)
 	return ev.Position
 }
@@ -257,7 +257,7 @@ func (es *entryState) emitEvent(ev Event) Position {
 // position returns the position of the most recent event. A client receives all of its events up to a
 // response's position before it receives that response.
 func (es *entryState) position() Position {
-	return Position{Index: es.replicated.appliedIndex, Ordinal: uint32(len(es.events))}
+	return Position{Index: es.replicatedState.appliedIndex, Ordinal: uint32(len(es.events))}
 }
 
 // Config configures an engine.

@@ -91,7 +91,7 @@ func requireNoDeadlock(t require.TestingT, e *Engine) {
 		newest := true
 		e.searchStepsLeft = SearchStepsPerEntry
 		g := e.deadlockDetector.buildGraph(w)
-		g.Resolve()
+		g.MarkGrantable()
 		cycle := g.ShortestCycle(true /* isComplete */)
 		for _, edge := range cycle {
 			other := g.waiterByNode[edge.From]

@@ -48,7 +48,7 @@ func (e *Engine) StartEpoch(epoch uint64, keepLeases time.Duration) (*View, erro
 	var emptySessions []SessionID
 	for id, s := range cow.All(&e.sessions) {
 		if s.lease != nil {
-			e.carryOverLease(s, keepLeases)
+			e.moveLeaseToNewEpoch(s, keepLeases)
 		} else {
 			s.enterNewEpoch(epoch)
 			e.extendHolds(s, s.ttl) // a grant may have been extended after the backup, but cannot outlast its session
@@ -128,10 +128,10 @@ func (s *session) enterNewEpoch(epoch uint64) {
 	binary.BigEndian.PutUint64(s.secretHash[:], fingerprint.Of(epoch, s.secretHash[:]))
 }
 
-// carryOverLease moves a lease into a new epoch. The lease may have been claimed and extended after
+// moveLeaseToNewEpoch moves a lease into a new epoch. The lease may have been claimed and extended after
 // the backup, so it is kept for its longest known TTL or atLeast, whichever is greater. It may also
 // have ended, so it can be released but not extended.
-func (e *Engine) carryOverLease(s *session, atLeast time.Duration) {
+func (e *Engine) moveLeaseToNewEpoch(s *session, atLeast time.Duration) {
 	if s.grantCount == 0 {
 		e.leaseCount--
 	}
@@ -142,8 +142,8 @@ func (e *Engine) carryOverLease(s *session, atLeast time.Duration) {
 // extendHolds extends all of s's time-limited grants to at least d from now.
 func (e *Engine) extendHolds(s *session, d time.Duration) {
 	for _, g := range e.grantsOf(s) {
-		if g.terms().expiresAt != 0 {
-			g.updateTerms(func(t *grantTerms) { t.expiresAt = max(t.expiresAt, logtime.Add(e.logTime, d)) })
+		if g.extras().expiresAt != 0 {
+			g.updateExtras(func(t *grantExtras) { t.expiresAt = max(t.expiresAt, logtime.Add(e.logTime, d)) })
 		}
 	}
 }

@@ -80,13 +80,13 @@ func (lr *lockReader) explainWaiter(queued *waiter, path string, ahead int) Expl
 	}
 	s, _ := cow.Get(&lr.sessions, queued.session)
 	w := lr.copyWaiterForRead(queued)
-	for _, p := range w.slots {
+	for _, p := range w.queueSlots {
 		l, _ := cow.Get(&lr.locks, p.path)
 		expired := l.expiredOwnGrant(s, w)
 		if expired != nil && !report(lr.describeHolder(blocker{lock: l, grant: expired}, p.mode)) {
 			return x
 		}
-		if w.ownOverlaps > 0 {
+		if w.overlappingOwnGrants > 0 {
 			if _, own := lr.splitModesByOwner(l, s, w.owner); coversMode(own, p.mode) {
 				continue
 			}
@@ -108,8 +108,8 @@ func (lr *lockReader) explainWaiter(queued *waiter, path string, ahead int) Expl
 			}
 		}
 	}
-	for i := range w.requested {
-		if !lr.yieldBlockersBelow(w, &w.requested[i], func(o blocker) bool { return report(lr.describeHolder(o, 0)) }) {
+	for i := range w.requestedLocks {
+		if !lr.yieldBlockersBelow(w, &w.requestedLocks[i], func(o blocker) bool { return report(lr.describeHolder(o, 0)) }) {
 			return x
 		}
 	}
@@ -134,9 +134,9 @@ func (st *state) copyWaiterForRead(queued *waiter) *waiter {
 	s, _ := cow.Get(&st.sessions, queued.session)
 	w := &waiter{
 		queueKey: queued.queueKey, session: queued.session, owner: queued.owner,
-		convertingToken: queued.convertingToken, requested: queued.requested, slots: queued.slots,
+		convertingToken: queued.convertingToken, requestedLocks: queued.requestedLocks, queueSlots: queued.queueSlots,
 	}
-	w.ownOverlaps = st.countOwnOverlaps(s, w)
+	w.overlappingOwnGrants = st.countOverlappingOwnGrants(s, w)
 	return w
 }
 
@@ -192,13 +192,13 @@ func (st *state) yieldBlockingDelays(w *waiter, report func(Blocker) bool) {
 		}
 		return true
 	}
-	for _, p := range w.slots {
+	for _, p := range w.queueSlots {
 		if l, found := cow.Get(&st.locks, p.path); found && !visitDelays(l, p.mode, p.mode, false) {
 			return
 		}
 	}
-	for i := range w.requested {
-		want := &w.requested[i]
+	for i := range w.requestedLocks {
+		want := &w.requestedLocks[i]
 		if !st.effectiveRules(want.Path).Hierarchy {
 			continue
 		}
@@ -212,25 +212,25 @@ func (st *state) yieldBlockingDelays(w *waiter, report func(Blocker) bool) {
 	}
 }
 
-// MaxNeighbors is the maximum number of descendant locks that Neighbors scans, including locks that
-// only store a value.
-const MaxNeighbors = 2000
+// MaxRelatedLocks is the maximum number of descendant locks that RelatedLocks scans, including locks
+// that only store a value.
+const MaxRelatedLocks = 2000
 
-// Neighbors summarizes the ancestors and descendants that would block an exclusive request for a lock.
-type Neighbors struct {
+// RelatedLocks summarizes the ancestors and descendants that would block an exclusive request for a lock.
+type RelatedLocks struct {
 	// HeldPaths, DelayedPaths and AwaitedPaths list the paths with holders, lock delays and waiters.
 	HeldPaths, DelayedPaths, AwaitedPaths []string
 	// Holders lists the first few grants on the locks in HeldPaths.
 	Holders []Grant
 	// DelayedUntil is the log time by which all of the lock delays will have expired.
 	DelayedUntil LogTime
-	// Truncated is set if there are more than MaxNeighbors descendant locks.
+	// Truncated is set if there are more than MaxRelatedLocks descendant locks.
 	Truncated bool
 }
 
-// Neighbors returns a lock's readable neighbors, listing at most limit holders. The result is empty if
-// hierarchy is off.
-func (s *FilteredView) Neighbors(path string, limit int) (n Neighbors) {
+// RelatedLocks returns a lock's readable ancestors and descendants, listing at most limit holders. The
+// result is empty if hierarchy is off.
+func (s *FilteredView) RelatedLocks(path string, limit int) (n RelatedLocks) {
 	if !s.view.effectiveRules(path).Hierarchy {
 		return n
 	}
@@ -241,7 +241,7 @@ func (s *FilteredView) Neighbors(path string, limit int) (n Neighbors) {
 	}
 	examined := 0
 	for _, l := range s.servedLocks(path, path+"/") {
-		if examined == MaxNeighbors {
+		if examined == MaxRelatedLocks {
 			n.Truncated = true
 			break
 		}
@@ -251,7 +251,7 @@ func (s *FilteredView) Neighbors(path string, limit int) (n Neighbors) {
 	return n
 }
 
-func (n *Neighbors) addLock(l *lock, limit int, blocks func(Mode) bool) {
+func (n *RelatedLocks) addLock(l *lock, limit int, blocks func(Mode) bool) {
 	held, delayed, info := false, false, l.infoWithoutHolders()
 	for g := range l.holders.all() {
 		if !blocks(g.mode) {
@@ -307,7 +307,7 @@ func (s *FilteredView) GrantDetails(path string, token Token) (d GrantDetails) {
 		return d
 	}
 	creator, left := cow.Get(&s.view.orphanCreators, OrphanedResource{path, OrphanedGrant, token})
-	d.LockDelay = g.terms().lockDelay
+	d.LockDelay = g.extras().lockDelay
 	d.MayRevoke = s.permissions.Allows(authz.Force, path) || left && creator == s.principal
 	holder, exists := cow.Get(&s.view.sessions, g.session)
 	if !exists {
@@ -321,7 +321,7 @@ func (s *FilteredView) GrantDetails(path string, token Token) (d GrantDetails) {
 		d.IsKey = holder.isKey()
 		d.CannotExtend = holder.leaseLossReason != 0
 		for _, other := range lr.grantsOf(holder) {
-			d.CannotExtend = d.CannotExtend || other.terms().revocationNumber != 0
+			d.CannotExtend = d.CannotExtend || other.extras().revocationNumber != 0
 		}
 	}
 	return d

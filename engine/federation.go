@@ -51,8 +51,8 @@ func (s *FilteredView) Routes() *routes.Table {
 	return &table
 }
 
-// ServesAll reports whether the cluster serves all paths at and below a prefix.
-func (s *FilteredView) ServesAll(prefix string) bool { return s.view.Routes().ServesPrefix(prefix) }
+// ServesPrefix reports whether the cluster serves all paths at and below a prefix.
+func (s *FilteredView) ServesPrefix(prefix string) bool { return s.view.Routes().ServesPrefix(prefix) }
 
 // ActiveDrain is like View.Draining, but returns the zero value to non-operators.
 func (s *FilteredView) ActiveDrain() ActiveDrain {
@@ -96,8 +96,8 @@ func (st *state) checkPathServed(path string) *Rejected {
 	return newRouteRejection(ReasonMoving, Cause{Inactive: true}, DefaultRetryAfter)
 }
 
-// pathUse describes how a command accesses a path.
-type pathUse struct {
+// pathAccess describes how a command accesses a path.
+type pathAccess struct {
 	path string
 	// mayAcquire is set if the command could acquire a lock in a range that is otherwise idle.
 	mayAcquire bool
@@ -105,25 +105,25 @@ type pathUse struct {
 	mayWrite bool
 }
 
-// pathUsesOf returns the paths that this cluster must own to execute c. Commands on existing grants need
+// pathAccessesOf returns the paths that this cluster must own to execute c. Commands on existing grants need
 // none, because held locks never move. s is nil for sessionless commands.
-func (lr *lockReader) pathUsesOf(s *session, c Command) (uses []pathUse) {
+func (lr *lockReader) pathAccessesOf(s *session, c Command) (uses []pathAccess) {
 	switch c := c.(type) {
 	case *Acquire:
 		nested := s != nil && (s.ownerHoldsLock(c.Owner, c.Path) && len(c.AdditionalLocks) == 0 || lr.holdsLockInDrain(s.id, c.Owner))
-		for _, want := range c.appendRequested(nil) {
-			uses = append(uses, pathUse{path: want.Path, mayAcquire: !nested})
+		for _, want := range c.appendRequestedLocks(nil) {
+			uses = append(uses, pathAccess{path: want.Path, mayAcquire: !nested})
 		}
 	case *SetValue:
-		uses = append(uses, pathUse{path: c.Path, mayWrite: c.Token == 0})
+		uses = append(uses, pathAccess{path: c.Path, mayWrite: c.Token == 0})
 	case *ChangeKeys:
 		for _, k := range c.Keys {
-			uses = append(uses, pathUse{path: k.Path, mayAcquire: k.Action == KeyPut && k.ExpectedToken == 0})
+			uses = append(uses, pathAccess{path: k.Path, mayAcquire: k.Action == KeyPut && k.ExpectedToken == 0})
 		}
 	case *Revoke:
 		// A restored cluster may have grants in other clusters' ranges. Allow those to be revoked.
 		if l, found := lr.findLock(c.Path); !found || l.holders.len() == 0 {
-			uses = append(uses, pathUse{path: c.Path})
+			uses = append(uses, pathAccess{path: c.Path})
 		}
 	}
 	return uses
@@ -138,11 +138,11 @@ func (e *Engine) checkRoutes(s *session, c Command) Result {
 	if rejection := e.rejectIfRemoved(c); rejection != nil {
 		return rejection
 	}
-	uses := e.pathUsesOf(s, c)
+	uses := e.pathAccessesOf(s, c)
 	if len(uses) == 0 {
 		return nil
 	}
-	rejection := e.checkPathUses(uses)
+	rejection := e.checkPathAccesses(uses)
 	if rejection == nil {
 		return nil
 	}
@@ -150,7 +150,7 @@ func (e *Engine) checkRoutes(s *session, c Command) Result {
 	return rejection
 }
 
-func (st *state) checkPathUses(uses []pathUse) *Rejected {
+func (st *state) checkPathAccesses(uses []pathAccess) *Rejected {
 	table, drain, first := st.federation.table, st.federation.drain, uses[0].path
 	if rejection := st.checkPathServed(first); rejection != nil {
 		return rejection // only the cluster that owns the first path can check the others
@@ -159,7 +159,7 @@ func (st *state) checkPathUses(uses []pathUse) *Rejected {
 		if table.Routes.IsSpread(u.path) {
 			return newRouteRejection(ReasonSpreadRoot, Cause{}, 0)
 		}
-		if u.path != first && (!table.ServesPath(u.path) || !alwaysShareCluster(table.Routes, first, u.path)) {
+		if u.path != first && (!table.ServesPath(u.path) || !areAlwaysColocated(table.Routes, first, u.path)) {
 			return newRouteRejection(ReasonCrossShard, Cause{}, 0)
 		}
 	}
@@ -171,8 +171,8 @@ func (st *state) checkPathUses(uses []pathUse) *Rejected {
 	return nil
 }
 
-// alwaysShareCluster reports whether two paths always stay in the same cluster when slots are moved.
-func alwaysShareCluster(all routes.Routes, a, b string) bool {
+// areAlwaysColocated reports whether two paths always stay in the same cluster when slots are moved.
+func areAlwaysColocated(all routes.Routes, a, b string) bool {
 	if !all.IsSpread(lockpath.Namespace(a)) && !all.IsSpread(lockpath.Namespace(b)) {
 		return true
 	}
@@ -187,7 +187,7 @@ func (e *Engine) checkLeaseRoutes(principal string, request *Acquire) Result {
 		return nil
 	}
 	permissions := e.PermissionsOf(principal)
-	if slices.ContainsFunc(request.appendRequested(nil), func(want LockRequest) bool { return !permissions.Allows(authz.Acquire, want.Path) }) {
+	if slices.ContainsFunc(request.appendRequestedLocks(nil), func(want LockRequest) bool { return !permissions.Allows(authz.Acquire, want.Path) }) {
 		return nil // let the permission check reject it without revealing routes
 	}
 	return rejection
@@ -251,7 +251,7 @@ func (x codec) pathRange(r *routes.Range) codec {
 }
 
 func (x codec) clusters(all *routes.Clusters) codec {
-	x = listLength(x, (*[]routes.Cluster)(all), minClusterBytes)
+	x = codeListLength(x, (*[]routes.Cluster)(all), minClusterBytes)
 	for i := range *all {
 		c := &(*all)[i]
 		x = x.string(&c.Name).uint(&c.Epoch).uint32(&c.StateChanges).uint32(&c.AddressRevision).
@@ -261,7 +261,7 @@ func (x codec) clusters(all *routes.Clusters) codec {
 }
 
 func (x codec) addresses(all *[]string) codec {
-	x = listLength(x, all, 1)
+	x = codeListLength(x, all, 1)
 	for i := range *all {
 		x = x.string(&(*all)[i])
 	}
@@ -270,7 +270,7 @@ func (x codec) addresses(all *[]string) codec {
 
 func (x codec) table(t *routes.Table) codec {
 	x = x.string(&t.Federation).string(&t.Cluster).bool(&t.Active).uint(&t.LastToken).clusters(&t.Clusters)
-	x = listLength(x, (*[]routes.Route)(&t.Routes), minRouteBytes)
+	x = codeListLength(x, (*[]routes.Route)(&t.Routes), minRouteBytes)
 	for i := range t.Routes {
 		r := &t.Routes[i]
 		x = x.pathRange(&r.Range).string(&r.Cluster).uint(&r.Version).string(&r.SourceCluster).uint(&r.Digest).uint(&r.AcceptedVersion)
@@ -286,7 +286,7 @@ func (x codec) copiedValue(v *CopiedValue) codec {
 }
 
 func (x codec) copiedValues(values *[]CopiedValue) codec {
-	x = listLength(x, values, minCopiedValueBytes)
+	x = codeListLength(x, values, minCopiedValueBytes)
 	for i := range *values {
 		x = x.copiedValue(&(*values)[i])
 	}
@@ -304,7 +304,7 @@ func (x codec) federation(st *state) codec {
 	}
 	x = x.table(f.table).pathRange(&f.drain.Range).string(&f.drain.TargetCluster).token(&f.drain.DrainNumber).logTime(&f.drain.ExpiresAt)
 	x = x.bool(&f.drain.Writable)
-	x = listLength(x.uint(&f.pendingCopyCount), &f.copyFences, minCopyFenceBytes)
+	x = codeListLength(x.uint(&f.pendingCopyCount), &f.copyFences, minCopyFenceBytes)
 	for i := range f.copyFences {
 		x = x.pathRange(&f.copyFences[i].Range).token(&f.copyFences[i].fencingNumber)
 	}

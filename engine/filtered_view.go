@@ -115,7 +115,7 @@ func (s *FilteredView) Waiters(prefix, afterPath string, afterWaiter WaiterID) i
 
 // firstReadablePath returns the first readable path in a request. At least one must be readable.
 func (s *FilteredView) firstReadablePath(w *waiter) string {
-	return w.requested[slices.IndexFunc(w.requested, func(r LockRequest) bool { return s.CanRead(r.Path) })].Path
+	return w.requestedLocks[slices.IndexFunc(w.requestedLocks, func(r LockRequest) bool { return s.CanRead(r.Path) })].Path
 }
 
 // redactWaiter removes unreadable locks from w.And. w.Path must be readable.
@@ -184,7 +184,7 @@ func (s *FilteredView) LeaseExpiry(id SessionID) LogTime {
 	token, path := record.firstGrant() // all grants in a lease expire together
 	l, _ := cow.Get(&s.view.locks, path)
 	g, _ := l.holders.get(token)
-	return g.terms().expiresAt
+	return g.extras().expiresAt
 }
 
 // maxLocksForDirectScan is the largest number of locks for which visibleCountsOf scans a session directly.
@@ -206,7 +206,7 @@ func (s *FilteredView) visibleCountsOf(record *session, seen *map[SessionID]visi
 		}
 	}
 	for _, w := range cow.All(&record.index.waitersByID) {
-		if slices.ContainsFunc(w.requested, func(r LockRequest) bool { return s.CanRead(r.Path) }) {
+		if slices.ContainsFunc(w.requestedLocks, func(r LockRequest) bool { return s.CanRead(r.Path) }) {
 			u.waiters++
 		}
 	}
@@ -284,11 +284,11 @@ func (s *FilteredView) Explain(path string, limit int) []ExplainedWaiter {
 
 // Deadlocks returns the deadlocks that involve only readable locks.
 func (s *FilteredView) Deadlocks() []Deadlock {
-	return slices.DeleteFunc(slices.Clone(s.view.Deadlocks()), func(d Deadlock) bool { return !s.CanReadLinks(d.Links) })
+	return slices.DeleteFunc(slices.Clone(s.view.Deadlocks()), func(d Deadlock) bool { return !s.CanReadDeadlockLinks(d.Links) })
 }
 
-// CanReadLinks reports whether the principal can read every lock in a deadlock cycle.
-func (s *FilteredView) CanReadLinks(links []DeadlockLink) bool {
+// CanReadDeadlockLinks reports whether the principal can read every lock in a deadlock cycle.
+func (s *FilteredView) CanReadDeadlockLinks(links []DeadlockLink) bool {
 	return !slices.ContainsFunc(links, func(l DeadlockLink) bool { return !s.CanRead(l.Path) })
 }
 
@@ -368,7 +368,7 @@ func (s *FilteredView) GrantExpiries() (all iter.Seq2[SessionID, LogTime], n int
 	return func(yield func(SessionID, LogTime) bool) {
 		for _, l := range cow.All(&s.view.locks) {
 			for g := range l.holders.all() {
-				if !yield(g.session, g.terms().expiresAt) {
+				if !yield(g.session, g.extras().expiresAt) {
 					return
 				}
 			}

@@ -12,9 +12,9 @@ import (
 // issueGrants grants a request that is not blocked, and returns the first token. A multi-lock request gets
 // consecutive tokens in path order. s must be writable.
 func (e *Engine) issueGrants(s *session, w *waiter) Token {
-	if len(w.requested) == 1 {
-		locks, floor := e.loadLockPath(w.slots)
-		e.issueGrant(s, w, &w.requested[0], w.slots, locks, floor)
+	if len(w.requestedLocks) == 1 {
+		locks, floor := e.loadLockPath(w.queueSlots)
+		e.issueGrant(s, w, &w.requestedLocks[0], w.queueSlots, locks, floor)
 	} else {
 		e.issueMultiLockGrants(s, w)
 	}
@@ -22,7 +22,7 @@ func (e *Engine) issueGrants(s *session, w *waiter) Token {
 		e.lastReorderPosition = e.position()
 	}
 	s.clearVictimAge(w.owner)
-	first := e.lastToken + 1 - Token(len(w.requested))
+	first := e.lastToken + 1 - Token(len(w.requestedLocks))
 	if w.id != 0 {
 		e.recordWaitOutcome(s, WaitOutcome{Waiter: w.id, Sequence: w.sequence, Token: first, Position: s.lastGrantChange})
 	}
@@ -32,15 +32,15 @@ func (e *Engine) issueGrants(s *session, w *waiter) Token {
 // issueMultiLockGrants grants a multi-lock request. It computes all floors first so that the locks in the
 // request do not fence each other out.
 func (e *Engine) issueMultiLockGrants(s *session, w *waiter) {
-	floors := make([]Token, len(w.requested))
-	slots := make([]queueSlot, 0, len(w.slots))
-	for i := range w.requested {
-		_, floors[i] = e.loadLockPath(e.appendSlots(slots, w.requested[i:i+1]))
+	floors := make([]Token, len(w.requestedLocks))
+	slots := make([]queueSlot, 0, len(w.queueSlots))
+	for i := range w.requestedLocks {
+		_, floors[i] = e.loadLockPath(e.appendSlots(slots, w.requestedLocks[i:i+1]))
 	}
-	for i := range w.requested {
-		lockSlots := e.appendSlots(slots, w.requested[i:i+1])
+	for i := range w.requestedLocks {
+		lockSlots := e.appendSlots(slots, w.requestedLocks[i:i+1])
 		locks, _ := e.loadLockPath(lockSlots)
-		e.issueGrant(s, w, &w.requested[i], lockSlots, locks, floors[i])
+		e.issueGrant(s, w, &w.requestedLocks[i], lockSlots, locks, floors[i])
 	}
 }
 
@@ -68,17 +68,17 @@ func (e *Engine) issueGrant(s *session, w *waiter, req *LockRequest, slots []que
 		session: s.id, owner: w.owner, mode: req.Mode, holdCount: 1,
 		token: e.lastToken, floor: floor, grantedAt: e.logTime, ownerAge: w.ownerAge, persistent: w.persistent,
 	}
-	t := grantTerms{lockDelay: w.lockDelay, waiterID: w.id, permits: req.Permits}
+	t := grantExtras{lockDelay: w.lockDelay, waiterID: w.id, permits: req.Permits}
 	if w.holdLimit > 0 {
 		t.expiresAt = logtime.Add(e.logTime, w.holdLimit)
 	}
 	if w.source != nil && l.holders.len() < MaxSourcesPerLock {
 		t.source = w.source
 	}
-	g.setTerms(t)
+	g.setExtras(t)
 	ev := Event{
-		Kind: EventGranted, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Permits: g.terms().permits,
-		Token: g.token, Floor: g.floor, HoldCount: 1, ExpiresAt: g.terms().expiresAt, Client: s.client, Source: w.source,
+		Kind: EventGranted, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Permits: g.extras().permits,
+		Token: g.token, Floor: g.floor, HoldCount: 1, ExpiresAt: g.extras().expiresAt, Client: s.client, Source: w.source,
 	}
 	if w.id != 0 {
 		ev.Waiter = w.id
@@ -136,10 +136,10 @@ func (e *Engine) indexGrant(s *session, l *lock, g *grant) {
 	} else {
 		u = e.orphanCreator(OrphanedResource{l.path, OrphanedGrant, g.token})
 	}
-	e.chargeUsage(u, lockShare(l.path), g.memoryBytes())
+	e.chargeUsage(u, lockWeight(l.path), g.memoryBytes())
 	e.grantCount++
-	if g.terms().expiresAt != 0 {
-		cow.Insert(&e.deadlines, 0, deadlineKey{g.terms().expiresAt, g.position()}, deadlineItem{kind: deadlineHold, path: l.path, token: g.token})
+	if g.extras().expiresAt != 0 {
+		cow.Insert(&e.deadlines, 0, deadlineKey{g.extras().expiresAt, g.position()}, deadlineItem{kind: deadlineHold, path: l.path, token: g.token})
 	}
 }
 
@@ -153,11 +153,11 @@ func (e *Engine) unindexGrant(s *session, l *lock, g *grant) (u *principalUsage)
 	} else {
 		u = e.removeOrphan(OrphanedResource{l.path, OrphanedGrant, g.token})
 	}
-	e.chargeUsage(u, -lockShare(l.path), -g.memoryBytes())
+	e.chargeUsage(u, -lockWeight(l.path), -g.memoryBytes())
 	e.grantCount--
-	e.runRecords.interruptRun(g.token)
-	if g.terms().expiresAt != 0 {
-		cow.Delete(&e.deadlines, 0, deadlineKey{g.terms().expiresAt, g.position()})
+	e.runStore.interruptRun(g.token)
+	if g.extras().expiresAt != 0 {
+		cow.Delete(&e.deadlines, 0, deadlineKey{g.extras().expiresAt, g.position()})
 	}
 	return u
 }
@@ -177,13 +177,13 @@ func (e *Engine) endGrantWithRevoker(path string, token Token, reason EndReason,
 	e.cancelConversion(s, &g, EndGrantGone)
 	l.holders.remove(e.viewGeneration, token)
 	e.uncountLockIfUnused(l)
-	if g.terms().revocationNumber == 0 {
-		l.unrevokedPermits -= g.terms().permits
+	if g.extras().revocationNumber == 0 {
+		l.unrevokedPermits -= g.extras().permits
 	}
 	chargedUser := e.unindexGrant(s, l, &g)
 	ev := Event{
-		Kind: EventGrantEnded, Path: path, Session: g.session, Owner: g.owner, Mode: g.mode, Permits: g.terms().permits, Token: token,
-		Reason: reason, StartedAt: g.grantedAt, Revoker: revoker, Source: g.terms().source,
+		Kind: EventGrantEnded, Path: path, Session: g.session, Owner: g.owner, Mode: g.mode, Permits: g.extras().permits, Token: token,
+		Reason: reason, StartedAt: g.grantedAt, Revoker: revoker, Source: g.extras().source,
 	}
 	if s != nil {
 		ev.Client = s.client
@@ -197,10 +197,10 @@ func (e *Engine) endGrantWithRevoker(path string, token Token, reason EndReason,
 		}
 	}
 	e.clearEphemeralValue(l, &g, reason, ev.Client)
-	if g.terms().lockDelay > 0 && (reason == EndSessionExpired || reason == EndHoldExpired || reason == EndBroken) {
+	if g.extras().lockDelay > 0 && (reason == EndSessionExpired || reason == EndHoldExpired || reason == EndBroken) {
 		e.startLockDelay(l, &g, chargedUser) // the lock delay keeps blocking the same requests
 	} else {
-		l.subtractHolding(g.mode, g.terms().permits)
+		l.decrementHeldCounts(g.mode, g.extras().permits)
 		e.removeIntents(path, g.mode)
 	}
 	affectedWaiter := e.reindexAfterGrantLoss(s, path, &g)
@@ -229,8 +229,8 @@ func (e *Engine) cancelConversion(s *session, g *grant, reason EndReason) {
 	}
 }
 
-// subtractHolding subtracts a grant or lock delay from the lock's mode and permit counts.
-func (l *lock) subtractHolding(m Mode, permits uint32) {
+// decrementHeldCounts subtracts a grant or lock delay from the lock's mode and permit counts.
+func (l *lock) decrementHeldCounts(m Mode, permits uint32) {
 	l.heldModes.Remove(m)
 	l.usedPermits -= permits
 	l.resetPermitsIfUnused()
@@ -246,7 +246,7 @@ func (l *lock) resetPermitsIfUnused() {
 
 // startLockDelay charges the delay to the same principal as the grant.
 func (e *Engine) startLockDelay(l *lock, g *grant, chargedUser *principalUsage) {
-	t := g.terms()
+	t := g.extras()
 	c := lockDelay{LockDelay: LockDelay{Mode: g.mode, Permits: t.permits, Token: g.token, ExpiresAt: logtime.Add(e.logTime, t.lockDelay)}}
 	c.startPosition = e.emitEvent(Event{Kind: EventDelayStarted, Path: l.path, Mode: c.Mode, Permits: c.Permits, Token: c.Token, ExpiresAt: c.ExpiresAt})
 	if l.queue == nil {
@@ -260,7 +260,7 @@ func (e *Engine) startLockDelay(l *lock, g *grant, chargedUser *principalUsage) 
 }
 
 func (e *Engine) indexLockDelay(l *lock, c *lockDelay) {
-	e.chargeUsage(e.orphanCreator(OrphanedResource{l.path, OrphanedDelay, c.Token}), lockShare(l.path), lockEntryBytes)
+	e.chargeUsage(e.orphanCreator(OrphanedResource{l.path, OrphanedDelay, c.Token}), lockWeight(l.path), lockEntryBytes)
 	cow.Insert(&e.deadlines, 0, deadlineKey{c.ExpiresAt, c.startPosition}, deadlineItem{kind: deadlineLockDelay, path: l.path, token: c.Token})
 }
 
@@ -275,9 +275,9 @@ func (e *Engine) endLockDelay(path string, since Position) {
 		testprobe.Reached(testprobe.EngineLockDelayEndedWithWaiters)
 	}
 	cow.Delete(&e.deadlines, 0, deadlineKey{c.ExpiresAt, c.startPosition})
-	e.chargeUsage(e.removeOrphan(OrphanedResource{path, OrphanedDelay, c.Token}), -lockShare(path), -lockEntryBytes)
+	e.chargeUsage(e.removeOrphan(OrphanedResource{path, OrphanedDelay, c.Token}), -lockWeight(path), -lockEntryBytes)
 	e.emitEvent(Event{Kind: EventDelayEnded, Path: path, Mode: c.Mode, Permits: c.Permits, Token: c.Token})
-	l.subtractHolding(c.Mode, c.Permits)
+	l.decrementHeldCounts(c.Mode, c.Permits)
 	e.removeIntents(path, c.Mode)
 	e.markPathDirty(l)
 	e.grantUnblocked()

@@ -12,8 +12,8 @@ import (
 func (e *Engine) markDirty(l *lock) {
 	if l.queue == nil {
 		e.pruneLock(l) // no waiters to wake
-	} else if !l.queue.blocked.isDirty {
-		l.queue.blocked.isDirty = true
+	} else if !l.queue.blockedIndex.isDirty {
+		l.queue.blockedIndex.isDirty = true
 		e.dirtyPaths = append(e.dirtyPaths, l.path)
 	}
 }
@@ -37,7 +37,7 @@ func (e *Engine) grantUnblocked() {
 			e.dirtyPaths = e.dirtyPaths[:last]
 			reevaluated = append(reevaluated, path)
 			if l, found := e.findLock(path); found && l.queue != nil {
-				l.queue.blocked.isDirty = false
+				l.queue.blockedIndex.isDirty = false
 				e.addReadyWaiter(e.nextGrantableWaiter(l))
 			}
 		}
@@ -82,12 +82,12 @@ func (es *entryState) chargeRequestWork(w *waiter) { es.chargeWork(workPerReques
 // workCost returns the cost of updating all of a request's queue entries. Entries beyond the first
 // baseSlotCount cost more, because their paths are longer and their queues are shared by fewer requests.
 func workCost(w *waiter) int {
-	return len(w.slots) + workPerDeepSlot*max(0, len(w.slots)-baseSlotCount)
+	return len(w.queueSlots) + workPerExtraQueueSlot*max(0, len(w.queueSlots)-baseSlotCount)
 }
 
-// workPerDeepSlot is the extra cost, charged against WorkPerEntry, of each queue entry beyond the
+// workPerExtraQueueSlot is the extra cost, charged against WorkPerEntry, of each queue entry beyond the
 // first baseSlotCount.
-const workPerDeepSlot = 3
+const workPerExtraQueueSlot = 3
 
 // workPerRequest is the fixed cost charged against WorkPerEntry for each request.
 const workPerRequest = 4
@@ -110,9 +110,9 @@ func (e *Engine) addReadyWaiter(w *waiter) {
 // nextGrantableWaiter returns the first waiter that was blocked on l and can now be granted, or nil. Waiters that
 // are now blocked by another lock are moved to that lock's index.
 func (e *Engine) nextGrantableWaiter(l *lock) (best *waiter) {
-	reblocked := e.buffers.reblocked[:0]
-	for i := range l.queue.blocked.groups {
-		group, isAtFront := &l.queue.blocked.groups[i], true
+	reblocked := e.buffers.reblockedWaiters[:0]
+	for i := range l.queue.blockedIndex.groups {
+		group, isAtFront := &l.queue.blockedIndex.groups[i], true
 		if group.parkedByDrain {
 			continue
 		}
@@ -143,7 +143,7 @@ func (e *Engine) nextGrantableWaiter(l *lock) (best *waiter) {
 		e.unmarkBlocked(m.waiter)
 		e.markBlocked(m.waiter, m.slot)
 	}
-	e.buffers.reblocked = reblocked
+	e.buffers.reblockedWaiters = reblocked
 	return best
 }
 
@@ -164,7 +164,7 @@ func (e *Engine) grantWaiter(w *waiter) {
 	}
 	// Granting can unblock other waiters, because a conversion releases its old mode and semaphore
 	// requests are served in order.
-	for _, p := range w.slots {
+	for _, p := range w.queueSlots {
 		if l, _ := e.findLock(p.path); l.queue != nil {
 			e.markDirty(l)
 		}
@@ -231,7 +231,7 @@ func (lr *lockReader) blockClassOf(w *waiter, l *lock, m Mode) blockClass {
 	if w.parkedByDrain {
 		return blockClass{parkedByDrain: true}
 	}
-	if w.ownOverlaps == 0 {
+	if w.overlappingOwnGrants == 0 {
 		return blockClass{mode: m}
 	}
 	s, _ := cow.Get(&lr.sessions, w.session)
@@ -244,10 +244,10 @@ func (lr *lockReader) blockClassOf(w *waiter, l *lock, m Mode) blockClass {
 
 // markBlocked records that w is blocked at w.slots[slot].
 func (e *Engine) markBlocked(w *waiter, slot int) {
-	w.blockedSlot = w.slots[slot]
+	w.blockedSlot = w.queueSlots[slot]
 	l, _ := e.findLock(w.blockedSlot.path)
 	w.blockClass = e.blockClassOf(w, l, w.blockedSlot.mode)
-	group := l.queue.blocked.groupFor(w.blockClass)
+	group := l.queue.blockedIndex.groupFor(w.blockClass)
 	if w.queueKey.Compare(group.resumeKey) <= 0 {
 		group.resumeKey = minQueueKey
 	}
@@ -257,6 +257,6 @@ func (e *Engine) markBlocked(w *waiter, slot int) {
 // unmarkBlocked removes w from the index of the lock that was blocking it.
 func (e *Engine) unmarkBlocked(w *waiter) {
 	l, _ := e.findLock(w.blockedSlot.path)
-	cow.Delete(&l.queue.blocked.groupFor(w.blockClass).waiters, 0, w.queueKey)
+	cow.Delete(&l.queue.blockedIndex.groupFor(w.blockClass).waiters, 0, w.queueKey)
 	w.blockedSlot = queueSlot{}
 }

@@ -123,8 +123,8 @@ func (h *holderSet) remove(generation uint64, t Token) {
 	cow.Delete(&h.tree.Tree, generation, t)
 }
 
-// grantTerms holds the rarely used fields of a grant.
-type grantTerms struct {
+// grantExtras holds the rarely used fields of a grant.
+type grantExtras struct {
 	waiterID  WaiterID
 	expiresAt LogTime
 	lockDelay time.Duration
@@ -136,25 +136,25 @@ type grantTerms struct {
 	source           *Source
 }
 
-func (g *grant) terms() grantTerms {
-	if g.optionalTerms == nil {
-		return grantTerms{}
+func (g *grant) extras() grantExtras {
+	if g.optionalExtras == nil {
+		return grantExtras{}
 	}
-	return *g.optionalTerms
+	return *g.optionalExtras
 }
 
-// setTerms replaces the terms with a new copy, because the old value may be shared with views.
-func (g *grant) setTerms(t grantTerms) {
-	g.optionalTerms = nil
-	if t != (grantTerms{}) {
-		g.optionalTerms = new(grantTerms)
-		*g.optionalTerms = t
+// setExtras replaces the terms with a new copy, because the old value may be shared with views.
+func (g *grant) setExtras(t grantExtras) {
+	g.optionalExtras = nil
+	if t != (grantExtras{}) {
+		g.optionalExtras = new(grantExtras)
+		*g.optionalExtras = t
 	}
 }
 
-// updateTerms applies change to a copy of the terms and stores the result.
-func (g *grant) updateTerms(change func(*grantTerms)) {
-	t := g.terms()
+// updateExtras applies change to a copy of the terms and stores the result.
+func (g *grant) updateExtras(change func(*grantExtras)) {
+	t := g.extras()
 	change(&t)
-	g.setTerms(t)
+	g.setExtras(t)
 }

@@ -97,7 +97,7 @@ func TestUpgradeBlockedByYoungerUpgrades(t *testing.T) {
 			d.mustApply(convert(g, Shared))
 		}
 		response := (&randomLockWorkload{t: t, e: d.e}).apply(convert(old, Exclusive)).Results[0]
-		if 2*stepsPerWound*n < SearchStepsPerEntry { // checking the permission to wound costs as much as wounding
+		if 2*searchStepsPerPreemption*n < SearchStepsPerEntry { // checking the permission to wound costs as much as wounding
 			require.IsType(t, &Queued{}, response)
 			require.EqualValues(t, 1, d.e.Counts().Waiters)
 		} else {
@@ -115,7 +115,7 @@ func TestRecordSizesFitAllocatorClasses(t *testing.T) {
 	assert.LessOrEqual(t, int(unsafe.Sizeof(lock{})), 208)
 	assert.LessOrEqual(t, int(unsafe.Sizeof(session{})), 192)
 	assert.LessOrEqual(t, int(unsafe.Sizeof(leaseState{})), 48)
-	assert.LessOrEqual(t, int(unsafe.Sizeof(receipt{})), 96)
+	assert.LessOrEqual(t, int(unsafe.Sizeof(requestReceipt{})), 96)
 }
 
 func TestProp_LastTokensMatchArray(t *testing.T) {

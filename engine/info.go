@@ -234,13 +234,13 @@ func (s *Source) memoryBytes() int {
 	return sourceBytes + s.SizeBytes()
 }
 
-func (g *grant) memoryBytes() int { return lockEntryBytes + g.terms().source.memoryBytes() }
+func (g *grant) memoryBytes() int { return lockEntryBytes + g.extras().source.memoryBytes() }
 
 // exportGrantWithSource is for listings. Command responses omit the Source to keep cached responses
 // small.
 func (l *lock) exportGrantWithSource(g *grant) Grant {
 	holder := l.exportGrant(g)
-	holder.Source = g.terms().source
+	holder.Source = g.extras().source
 	return holder
 }
 
@@ -253,7 +253,7 @@ func (st *state) BlockersWithSources(id WaiterID) (holders []Grant) {
 	}
 	lr := lockReader{state: *st, searchStepsLeft: sourceSearchSteps}
 	lr.forEachBlocker(lr.copyWaiterForRead(w), func(o blocker) bool {
-		if o.grant != nil && o.grant.terms().source != nil {
+		if o.grant != nil && o.grant.extras().source != nil {
 			holders = append(holders, o.lock.exportGrantWithSource(o.grant))
 		}
 		return len(holders) < MaxBlockersListed

@@ -32,7 +32,7 @@ var invariants = []invariant{
 	{name: "FloorsCoverTheIncompatible", checkLock: checkFloors},
 	{name: "OwnersHoldOnce", checkLock: checkOneGrantPerOwner},
 	{name: "ConversionsOfHolders", checkLock: checkQueuedConversions},
-	{name: "NoOvertaking", checkLock: checkNoOvertaking},
+	{name: "NoOvertaking", checkLock: checkFIFOGrantOrder},
 	{name: "NoWaiterForgotten", checkWaiter: checkNoGrantableWaiter},
 	{name: "WaitersFollowRoutes", checkWaiter: checkWaiterRoutes},
 	{name: "WaitersInTheirQueues", checkWaiter: checkWaiterQueued},
@@ -43,7 +43,7 @@ var invariants = []invariant{
 	{name: "LocksOfTheLiving", checkLock: checkHolderSessions, ensuredByRestore: true},
 	{name: "LocksOfTheLiving", checkWaiter: checkWaiterSession},
 	{name: "RevocationsNameGrants", checkLock: checkRevocationsIndexed},
-	{name: "OwnerlessGrantsArePersistent", checkLock: checkOwnerlessPersistent},
+	{name: "OwnerlessGrantsArePersistent", checkLock: checkOrphansArePersistent},
 	{name: "RevocationsHaveGrants", checkSession: checkRevocationsHaveGrants},
 	{name: "SessionIndexMatchesLocks", checkSession: checkSessionIndex, ensuredByRestore: true},
 	{name: "SequencesStayInWindow", checkSession: checkResponsesInWindow},
@@ -137,7 +137,7 @@ func checkLeadershipTimestamps(e *Engine) error {
 func checkModeCounts(e *Engine) error {
 	announced, wanted := e.countIntents(), map[string]int{}
 	for _, w := range cow.All(&e.waitersByID) {
-		for _, p := range w.slots {
+		for _, p := range w.queueSlots {
 			if w.requestFor(p.path) != nil {
 				wanted[p.path]++
 			}
@@ -154,9 +154,9 @@ func checkModeCounts(e *Engine) error {
 		actual := counts{granted: announced[path], wanted: wanted[path]}
 		for g := range l.holders.all() {
 			actual.granted.Add(g.mode)
-			actual.taken += g.terms().permits
-			if g.terms().revocationNumber == 0 {
-				actual.kept += g.terms().permits
+			actual.taken += g.extras().permits
+			if g.extras().revocationNumber == 0 {
+				actual.kept += g.extras().permits
 			}
 		}
 		if l.queue != nil {
@@ -197,10 +197,10 @@ func (st *state) countIntents() map[string]mode.Counts {
 // checkLockDeadlinesIndexed checks that every expiring grant and every lock delay is in the deadline index.
 func checkLockDeadlinesIndexed(e *Engine, l *lock) error {
 	for g := range l.holders.all() {
-		if g.terms().expiresAt == 0 {
+		if g.extras().expiresAt == 0 {
 			continue
 		}
-		item, found := cow.Get(&e.deadlines, deadlineKey{g.terms().expiresAt, g.position()})
+		item, found := cow.Get(&e.deadlines, deadlineKey{g.extras().expiresAt, g.position()})
 		if !found || item.kind != deadlineHold || item.token != g.token || item.path != l.path {
 			return violationf("the hold of token %d is not indexed", g.token)
 		}
@@ -219,7 +219,7 @@ func checkLockDeadlinesIndexed(e *Engine, l *lock) error {
 func (l *lock) deadlineCount() int {
 	n := 0
 	for g := range l.holders.all() {
-		if g.terms().expiresAt != 0 {
+		if g.extras().expiresAt != 0 {
 			n++
 		}
 	}

@@ -77,7 +77,7 @@ func (p grantOrDelay) mayHaveSameOwner(q grantOrDelay) bool {
 // grantsAndDelays yields the grants and then the lock delays.
 func (l *lock) grantsAndDelays(yield func(grantOrDelay) bool) {
 	for g := range l.holders.all() {
-		if !yield(grantOrDelay{g.mode, g.token, g.position(), g.session, g.owner, g.terms().originalToken != 0, g.ownerAge}) {
+		if !yield(grantOrDelay{g.mode, g.token, g.position(), g.session, g.owner, g.extras().originalToken != 0, g.ownerAge}) {
 			return
 		}
 	}
@@ -115,8 +115,8 @@ func checkTokensIncrease(e *Engine, l *lock) error {
 // conflicting grant has a token between the two.
 func checkFloors(_ *Engine, l *lock) error {
 	for g := range l.holders.all() {
-		if g.floor >= g.token || g.floor < l.baseToken || g.terms().originalToken >= g.token {
-			return violationf("token %d has floor %d, base %d, first token %d", g.token, g.floor, l.baseToken, g.terms().originalToken)
+		if g.floor >= g.token || g.floor < l.baseToken || g.extras().originalToken >= g.token {
+			return violationf("token %d has floor %d, base %d, first token %d", g.token, g.floor, l.baseToken, g.extras().originalToken)
 		}
 		if last := l.lastTokens.get(g.mode); last < g.token {
 			return violationf("token %d after the last of its mode, %d", g.token, last)
@@ -148,18 +148,18 @@ func checkOneGrantPerOwner(_ *Engine, l *lock) error {
 	return nil
 }
 
-// checkNoOvertaking checks that, under FIFO, no request was granted ahead of an earlier conflicting waiter.
+// checkFIFOGrantOrder checks that, under FIFO, no request was granted ahead of an earlier conflicting waiter.
 //
 // Conversions are exempt, as are owners that already had the same intent or held an ancestor that blocks the
 // waiter. That ancestor may have been released since, so only locks without ancestors are checked. Waiters
 // queued before state.lastReorderPosition are skipped because they may have been legitimately reordered.
-func checkNoOvertaking(e *Engine, l *lock) error {
+func checkFIFOGrantOrder(e *Engine, l *lock) error {
 	r := e.effectiveRules(l.path)
 	if l.queue == nil || r.Policy != PolicyFIFO || r.Hierarchy && lockpath.Depth(l.path) > 1 {
 		return nil
 	}
 	for g := range l.holders.all() {
-		if g.terms().originalToken != 0 || r.Hierarchy && (g.mode == IntentShared || g.mode == IntentExclusive) {
+		if g.extras().originalToken != 0 || r.Hierarchy && (g.mode == IntentShared || g.mode == IntentExclusive) {
 			continue
 		}
 		for _, w := range queue.All(&l.queue.waiters) {
@@ -167,8 +167,8 @@ func checkNoOvertaking(e *Engine, l *lock) error {
 				continue
 			}
 			before := w.queuedPosition.Compare(g.position()) < 0
-			if g.terms().waiterID != 0 {
-				before = w.id < g.terms().waiterID
+			if g.extras().waiterID != 0 {
+				before = w.id < g.extras().waiterID
 			}
 			if before && !mode.Compatible(g.mode, w.queuedModeAt(l.path)) {
 				return violationf("token %d in %v overtook waiter %d in %v", g.token, g.mode, w.id, w.queuedModeAt(l.path))
@@ -180,7 +180,7 @@ func checkNoOvertaking(e *Engine, l *lock) error {
 
 // queuedModeAt returns the mode in which a request is queued at a path.
 func (w *waiter) queuedModeAt(path string) Mode {
-	return w.slots[slices.IndexFunc(w.slots, func(p queueSlot) bool { return p.path == path })].mode
+	return w.queueSlots[slices.IndexFunc(w.queueSlots, func(p queueSlot) bool { return p.path == path })].mode
 }
 
 // checkQueuedConversions checks that every waiting conversion belongs to the holder of the grant, and no two
@@ -189,7 +189,7 @@ func checkQueuedConversions(_ *Engine, l *lock) error {
 	if l.queue == nil {
 		return nil
 	}
-	for _, w := range cow.All(&l.queue.searchIndex.conversions) {
+	for _, w := range cow.All(&l.queue.deadlockIndex.conversions) {
 		g, found := l.holders.get(w.convertingToken)
 		if !found || g.session != w.session || g.owner != w.owner || g.mode != w.convertingFromMode || mode.Covers(g.mode, w.firstMode()) {
 			return violationf("conversion %d from %v to %v of token %d: grant is missing or mismatched", w.id, w.convertingFromMode, w.firstMode(), w.convertingToken)
@@ -226,7 +226,7 @@ func checkHolderSessions(e *Engine, l *lock) error {
 // checkHolder validates a grant against its session, and returns the session if it has one.
 func (st *state) checkHolder(g *grant) (*session, error) {
 	s, found := cow.Get(&st.sessions, g.session)
-	switch t := g.terms(); {
+	switch t := g.extras(); {
 	case found != (g.session != 0):
 		return nil, violationf("token %d: session %d", g.token, g.session)
 	case t.expiresAt != 0 && t.expiresAt < g.grantedAt || t.waiterID > st.lastWaiter:
@@ -269,19 +269,19 @@ func checkLockLimits(e *Engine, l *lock) error {
 // pending conversion.
 func checkRevocationsIndexed(e *Engine, l *lock) error {
 	for g := range l.holders.all() {
-		if g.terms().revocationNumber == 0 {
+		if g.extras().revocationNumber == 0 {
 			if g.revocationReason != 0 {
 				return violationf("token %d has no revocation but has revocation reason %d", g.token, g.revocationReason)
 			}
 			continue
 		}
 		s, found := cow.Get(&e.sessions, g.session)
-		if !found || g.terms().revocationNumber > e.lastRevocation || g.revocationReason == 0 {
+		if !found || g.extras().revocationNumber > e.lastRevocationNumber || g.revocationReason == 0 {
 			return violationf("token %d of session %d: revocation %d of %d for reason %d",
-				g.token, g.session, g.terms().revocationNumber, e.lastRevocation, g.revocationReason)
+				g.token, g.session, g.extras().revocationNumber, e.lastRevocationNumber, g.revocationReason)
 		}
-		if token, known := cow.Get(&s.index.tokensByRevocation, g.terms().revocationNumber); !known || token != g.token {
-			return violationf("session %d indexes revocation %d of token %d under token %d", s.id, g.terms().revocationNumber, g.token, token)
+		if token, known := cow.Get(&s.index.tokensByRevocation, g.extras().revocationNumber); !known || token != g.token {
+			return violationf("session %d indexes revocation %d of token %d under token %d", s.id, g.extras().revocationNumber, g.token, token)
 		}
 		if w, isWaiting := cow.Get(&s.index.waitersByOwner, g.owner); isWaiting && w.convertingToken == g.token {
 			return violationf("token %d is being revoked but has a queued conversion", g.token)
@@ -299,15 +299,15 @@ func checkRevocationsHaveGrants(e *Engine, s *session) error {
 			return violationf("revocation %d of token %d, which the session does not hold", number, token)
 		}
 		l, _ := cow.Get(&e.locks, path)
-		if g, found := l.holders.get(token); !found || g.terms().revocationNumber != number {
+		if g, found := l.holders.get(token); !found || g.extras().revocationNumber != number {
 			return violationf("revocation %d of token %d does not match the grant", number, token)
 		}
 	}
 	return nil
 }
 
-// checkOwnerlessPersistent checks that every grant without an owner is persistent.
-func checkOwnerlessPersistent(_ *Engine, l *lock) error {
+// checkOrphansArePersistent checks that every grant without an owner is persistent.
+func checkOrphansArePersistent(_ *Engine, l *lock) error {
 	for g := range l.holders.all() {
 		if isOwnerless := g.session == 0; isOwnerless != (g.owner == 0) || isOwnerless && !g.persistent {
 			return violationf("token %d of session %d, owner %d: persistent %v", g.token, g.session, g.owner, g.persistent)

@@ -42,7 +42,7 @@ func (rs *recordStore) checkStoredRecord(r *keyedRecord) error {
 		}
 	}
 	v := r.exportAt(rs.logTime)
-	return cmp.Or(checkPath(v.Path), checkPrincipal(v.Principal), checkPresent("content", v.hasRecord()), v.checkRecord())
+	return cmp.Or(checkPath(v.Path), checkPrincipal(v.Principal), checkRequiredField("content", v.hasRecord()), v.checkRecord())
 }
 
 // checkRunsHoldLocks checks that each active run has its own exclusive grant, so that a job's runs never overlap.
@@ -90,7 +90,7 @@ func checkUsageTotals(e *Engine) error {
 	}
 	for _, w := range cow.All(&e.waitersByID) {
 		s, _ := cow.Get(&e.sessions, w.session)
-		c.addUsage(c.usageOf(s.client.Principal), totalLockShare(w.requested), w.memoryBytes())
+		c.addUsage(c.usageOf(s.client.Principal), totalLockWeight(w.requestedLocks), w.memoryBytes())
 	}
 	for _, l := range cow.All(&e.locks) {
 		c.countLock(l)
@@ -114,9 +114,9 @@ func checkUsageTotals(e *Engine) error {
 	}
 	for principal, u := range e.byPrincipal {
 		recounted := c.usageOf(principal)
-		if u.Usage != recounted.Usage || u.lockShare != recounted.lockShare || u.receiptCount != recounted.receiptCount || u.unclaimedLeases != recounted.unclaimedLeases ||
+		if u.Usage != recounted.Usage || u.weightedLockCount != recounted.weightedLockCount || u.receiptCount != recounted.receiptCount || u.unclaimedLeases != recounted.unclaimedLeases ||
 			u.rateWaiterCount != recounted.rateWaiterCount || u.rateReceiptCount != recounted.rateReceiptCount {
-			return violationf("%q is charged for %+v, share %d; want %+v, share %d", principal, u.Usage, u.lockShare, recounted.Usage, recounted.lockShare)
+			return violationf("%q is charged for %+v, share %d; want %+v, share %d", principal, u.Usage, u.weightedLockCount, recounted.Usage, recounted.weightedLockCount)
 		}
 	}
 	return nil
@@ -140,7 +140,7 @@ func (c *usageRecount) usageOf(principal string) *principalUsage {
 func (c *usageRecount) addUsage(u *principalUsage, share, memory int) {
 	c.memoryBytes += memory
 	if u != nil {
-		u.lockShare += share
+		u.weightedLockCount += share
 		u.MemoryBytes += memory
 	}
 }
@@ -170,7 +170,7 @@ func (c *usageRecount) countSession(s *session) {
 		}
 	}
 	for _, path := range s.grantsFrom(0) {
-		c.addUsage(u, lockShare(path), lockEntryBytes)
+		c.addUsage(u, lockWeight(path), lockEntryBytes)
 	}
 	u.Grants += s.grantCount
 	u.Waiters += s.waiterCount
@@ -185,7 +185,7 @@ func (c *usageRecount) countSession(s *session) {
 func (c *usageRecount) countLock(l *lock) {
 	for g := range l.holders.all() {
 		if g.session == 0 {
-			c.addUsage(c.countOrphan(OrphanedResource{l.path, OrphanedGrant, g.token}), lockShare(l.path), g.memoryBytes())
+			c.addUsage(c.countOrphan(OrphanedResource{l.path, OrphanedGrant, g.token}), lockWeight(l.path), g.memoryBytes())
 		} else if extra := g.memoryBytes() - lockEntryBytes; extra > 0 { // usageRecount.countSession has counted the rest
 			s, _ := cow.Get(&c.sessions, g.session)
 			c.addUsage(c.usageOf(s.client.Principal), 0, extra)
@@ -193,13 +193,13 @@ func (c *usageRecount) countLock(l *lock) {
 	}
 	if l.queue != nil {
 		for _, d := range cow.All(&l.queue.lockDelays) {
-			c.addUsage(c.countOrphan(OrphanedResource{l.path, OrphanedDelay, d.Token}), lockShare(l.path), lockEntryBytes)
+			c.addUsage(c.countOrphan(OrphanedResource{l.path, OrphanedDelay, d.Token}), lockWeight(l.path), lockEntryBytes)
 		}
 	}
 	if l.value != nil {
 		if u := c.countOrphan(OrphanedResource{Path: l.path, Kind: OrphanedValue}); u != nil {
 			u.ValueBytes += int(l.valueBytes())
-			c.addUsage(u, lockShare(l.path), 0)
+			c.addUsage(u, lockWeight(l.path), 0)
 		}
 	}
 }

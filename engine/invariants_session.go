@@ -40,8 +40,8 @@ func checkSessionIndex(e *Engine, s *session) error {
 		if bySequence, found := cow.Get(&s.index.waitersBySequence, w.sequence); !found || bySequence != w {
 			return violationf("waiter %d is not indexed under sequence %d", w.id, w.sequence)
 		}
-		wanted += len(w.requested)
-		for _, want := range w.requested {
+		wanted += len(w.requestedLocks)
+		for _, want := range w.requestedLocks {
 			waitsByPath[want.Path]++
 		}
 	}
@@ -159,22 +159,22 @@ func checkNoGrantableWaiter(e *Engine, w *waiter) error {
 // checkWaiterQueued checks that a waiter is queued on every lock that it needs, and is indexed
 // under one of the locks that block it.
 func checkWaiterQueued(e *Engine, w *waiter) error {
-	if !slices.Equal(w.slots, e.appendSlots(nil, w.requested)) {
-		return violationf("waiter has wrong places %v", w.slots)
+	if !slices.Equal(w.queueSlots, e.appendSlots(nil, w.requestedLocks)) {
+		return violationf("waiter has wrong places %v", w.queueSlots)
 	}
 	if w.queueKey.IsConversion != (w.convertingToken != 0) || w.queueKey.WaiterID != uint64(w.id) {
 		return violationf("queue key %v does not match waiter (converting token %d)", w.queueKey, w.convertingToken)
 	}
 	s, _ := cow.Get(&e.sessions, w.session)
-	if _, carries := cow.Get(&e.deadlockDetector.waitersHoldingLocks, w.id); w.ownOverlaps != e.countOwnOverlaps(s, w) || carries != s.mayHoldLocks(w.owner) {
-		return violationf("stale owner state: inside=%d, carrier=%v", w.ownOverlaps, carries)
+	if _, carries := cow.Get(&e.deadlockDetector.waitersHoldingLocks, w.id); w.overlappingOwnGrants != e.countOverlappingOwnGrants(s, w) || carries != s.mayHoldLocks(w.owner) {
+		return violationf("stale owner state: inside=%d, carrier=%v", w.overlappingOwnGrants, carries)
 	}
 	for _, o := range s.enclosingOwners() {
 		if inner, found := cow.Get(&e.nestedWaiters, nestedWaiterKey{o, w.id}); !found || inner != w {
 			return violationf("owner %d of session %d is missing from the nested waiter index", o.Owner, o.Session)
 		}
 	}
-	for _, p := range w.slots {
+	for _, p := range w.queueSlots {
 		l, found := cow.Get(&e.locks, p.path)
 		if !found || l.queue == nil {
 			return violationf("lock %q has no queue", p.path)
@@ -182,18 +182,18 @@ func checkWaiterQueued(e *Engine, w *waiter) error {
 		if queued, found := queue.Get(&l.queue.waiters, w.queueKey); !found || queued != w {
 			return violationf("waiter is not queued at %q", p.path)
 		}
-		if _, special := cow.Get(&l.queue.searchIndex.complexWaiters, modeQueueKey{p.mode, w.queueKey}); special == w.isSimpleAt(p.path) {
+		if _, special := cow.Get(&l.queue.deadlockIndex.complexWaiters, modeQueueKey{p.mode, w.queueKey}); special == w.isSimpleWaiter(p.path) {
 			return violationf("wrong ranks entry at %q: special=%v", p.path, special)
 		}
 	}
-	if !slices.Contains(w.slots, w.blockedSlot) {
+	if !slices.Contains(w.queueSlots, w.blockedSlot) {
 		return violationf("waiter is blocked at unknown place %v", w.blockedSlot)
 	}
 	l, _ := cow.Get(&e.locks, w.blockedSlot.path)
 	if w.blockClass != e.blockClassOf(w, l, w.blockedSlot.mode) {
 		return violationf("waiter blocked at %v has wrong class %v", w.blockedSlot, w.blockClass)
 	}
-	if at, found := cow.Get(&l.queue.blocked.groupFor(w.blockClass).waiters, w.queueKey); !found || at != w {
+	if at, found := cow.Get(&l.queue.blockedIndex.groupFor(w.blockClass).waiters, w.queueKey); !found || at != w {
 		return violationf("waiter is missing from the stuck index at %v", w.blockedSlot)
 	}
 	if !w.parkedByDrain && e.isEligible(s, w) && e.canGrantSlot(l, s, w, w.blockedSlot.mode) && cow.Len(&e.readyWaiters) == 0 {
@@ -236,7 +236,7 @@ func checkWaitDeadlineIndexed(e *Engine, w *waiter) error {
 func checkPendingDeadlockChecks(e *Engine) error {
 	for d, r := range cow.All(&e.deadlockChecks) {
 		w := e.nextOwnerWaiter(d.EnclosingOwner, 1)
-		if _, ordered := cow.Get(&e.deadlockDetector.pendingCheckOrder, checkOrderKey{d, r.nextID}); w == nil || !ordered || !r.isValid(&e.state) {
+		if _, ordered := cow.Get(&e.deadlockDetector.pendingCheckOrder, pendingCheckOrderKey{d, r.nextID}); w == nil || !ordered || !r.isValid(&e.state) {
 			return violationf("owner %d of session %d has a pending check from %+v", d.Owner, d.Session, r)
 		}
 		if s, exists := cow.Get(&e.sessions, w.session); !exists || s.client.Principal != d.principal {
@@ -262,7 +262,7 @@ func checkLeaseWellFormed(e *Engine, s *session) error {
 		return violationf("invalid adopted lease; key: %t, hold %v, to be claimed by %d", s.isKey(), s.ttl, s.lease.claimDeadline)
 	}
 	if s.lease.claimDeadline != 0 {
-		if item, _ := cow.Get(&e.deadlines, s.claimDeadlineKey()); item.kind != deadlineClaim {
+		if item, _ := cow.Get(&e.deadlines, s.claimDeadlineKey()); item.kind != deadlineLeaseClaim {
 			return violationf("the claim by %d is not indexed", s.lease.claimDeadline)
 		}
 	}
@@ -282,7 +282,7 @@ func checkLeaseWellFormed(e *Engine, s *session) error {
 	}
 	var end LogTime
 	for l, g := range e.grantsOf(s) {
-		until := g.terms().expiresAt
+		until := g.extras().expiresAt
 		if end != 0 && until != end {
 			return violationf("lease holds %q until %d but another lock until %d", l.path, until, end)
 		}

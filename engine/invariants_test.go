@@ -33,11 +33,11 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 	}
 	add := func(e *Engine, path string, id SessionID, m Mode) {
 		requested := []LockRequest{{Path: path, Mode: m}}
-		e.issueGrants(mutableSession(e, id), &waiter{session: id, owner: 77, ownerAge: 1, requested: requested, slots: e.appendSlots(nil, requested)})
+		e.issueGrants(mutableSession(e, id), &waiter{session: id, owner: 77, ownerAge: 1, requestedLocks: requested, queueSlots: e.appendSlots(nil, requested)})
 	}
 	// queueUp queues a request even if nothing blocks it.
 	queueUp := func(e *Engine, w waiter) *waiter {
-		w.ownerAge, w.slots = 1, e.appendSlots(nil, w.requested)
+		w.ownerAge, w.queueSlots = 1, e.appendSlots(nil, w.requestedLocks)
 		if w.queueKey.WaiterID == 0 {
 			w.queueKey = queue.FIFO.Key(queue.RequestAttributes{LogIndex: e.appliedIndex, WaiterID: uint64(e.lastWaiter) + 1}, 0, 0)
 		}
@@ -53,14 +53,14 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 	addConversion := func(e *Engine, g *grant, to Mode) *waiter {
 		return queueUp(e, waiter{
 			session: g.session, owner: g.owner, sequence: 60 + uint64(e.lastWaiter), convertingToken: g.token,
-			convertingFromMode: g.mode, ownOverlaps: 1, requested: []LockRequest{{Path: "/b", Mode: to}},
+			convertingFromMode: g.mode, overlappingOwnGrants: 1, requestedLocks: []LockRequest{{Path: "/b", Mode: to}},
 			queueKey: queue.ConversionKey(queue.RequestAttributes{LogIndex: e.appliedIndex, WaiterID: uint64(e.lastWaiter) + 1}),
 		})
 	}
 	reopenAll := func(e *Engine, path string) {
 		l := get(e, path)
 		for since, c := range cow.All(&l.queue.lockDelays) {
-			l.subtractHolding(c.Mode, c.Permits)
+			l.decrementHeldCounts(c.Mode, c.Permits)
 			defer cow.Delete(&l.queue.lockDelays, e.viewGeneration, since)
 		}
 	}
@@ -73,7 +73,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 	// keyed switches to the newEngineWithRecords state and returns one of its records.
 	keyed := func(e *Engine, key RecordKey) *keyedRecord {
 		*e = *newEngineWithRecords()
-		e.connectParts()
+		e.wireComponents()
 		r, _ := cow.Get(&e.keyedRecords, key)
 		return e.recordStore.mutableRecord(r)
 	}
@@ -81,7 +81,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 	// leased switches to the newEngineWithLeases state and returns one of its leases.
 	leased := func(e *Engine, n int) *session {
 		*e = *newEngineWithLeases()
-		e.connectParts()
+		e.wireComponents()
 		return mutableSession(e, e.leasesBySecret[testHash(n)])
 	}
 	tried := map[string]bool{}
@@ -123,7 +123,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			e.lastWaiter++
 			requested := []LockRequest{{Path: "/c", Mode: Shared}}
 			e.issueGrants(mutableSession(e, 3),
-				&waiter{id: e.lastWaiter, session: 3, owner: 5, ownerAge: 1, requested: requested, slots: e.appendSlots(nil, requested)})
+				&waiter{id: e.lastWaiter, session: 3, owner: 5, ownerAge: 1, requestedLocks: requested, queueSlots: e.appendSlots(nil, requested)})
 			mutableSession(e, 3).waitOutcomes = nil
 		}},
 		{"NoWaiterForgotten", "waiter not woken", func(e *Engine) {
@@ -133,7 +133,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			addConversion(e, held(e, "/b"), Shared)
 			held(e, "/b").mode = IntentShared
 		}},
-		{"WaitersInTheirQueues", "at another place", func(e *Engine) { firstWaiter(get(e, "/c")).slots[0].mode = IntentShared }},
+		{"WaitersInTheirQueues", "at another place", func(e *Engine) { firstWaiter(get(e, "/c")).queueSlots[0].mode = IntentShared }},
 		{"WaitersFollowRoutes", "parked without a drain", func(e *Engine) { e.parkWaiter(firstWaiter(get(e, "/c"))) }},
 		{"WaitersInTheirQueues", "in front without a conversion", func(e *Engine) { firstWaiter(get(e, "/c")).queueKey.IsConversion = true }},
 		{"WaitersInTheirQueues", "not in the queue", func(e *Engine) {
@@ -154,11 +154,11 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		}},
 		{"RevocationsNameGrants", "a revocation that the session does not know", func(e *Engine) {
 			g := held(e, "/b")
-			g.optionalTerms, g.revocationReason, e.lastRevocation = &grantTerms{revocationNumber: 1}, EndRevoked, 1
+			g.optionalExtras, g.revocationReason, e.lastRevocationNumber = &grantExtras{revocationNumber: 1}, EndRevoked, 1
 		}},
 		{"RevocationsNameGrants", "a revocation to come", func(e *Engine) {
 			e.startRevocation(get(e, "/b"), held(e, "/b"), EndRevoked, nil)
-			e.lastRevocation = 0
+			e.lastRevocationNumber = 0
 		}},
 		{"RevocationsNameGrants", "a reason without a revocation", func(e *Engine) { held(e, "/b").revocationReason = EndRevoked }},
 		{"RevocationsNameGrants", "a conversion of what is being revoked", func(e *Engine) {
@@ -186,7 +186,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"LeasesWellFormed", "a key that waits", func(e *Engine) { leased(e, 1).secretHash = [32]byte{} }},
 		{"LeasesWellFormed", "a key of two locks", func(e *Engine) { leased(e, 0).secretHash = [32]byte{} }},
 		{"LocksOfTheLiving", "an end without a hold", func(e *Engine) { leased(e, 0).ttl = 0 }},
-		{"ReceiptsWellFormed", "no reason", func(e *Engine) { e.receiptStore.tryAddReceipt(testHash(9), "p", receipt{}) }},
+		{"ReceiptsWellFormed", "no reason", func(e *Engine) { e.receiptStore.tryAddReceipt(testHash(9), "p", requestReceipt{}) }},
 		{"ReceiptsWellFormed", "one that is not found", func(e *Engine) { leased(e, 0); e.receiptStore.sequenceByHash[testHash(2)]-- }},
 		{"ReceiptsWellFormed", "one that is only indexed", func(e *Engine) { e.receiptStore.sequenceByHash[testHash(9)] = 1 }},
 		{"IndexesMatchTheState", "the secret of a lease", func(e *Engine) { leased(e, 0).secretHash[9]++ }},
@@ -206,7 +206,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"LocksOfTheLiving", "grant with an unknown session", func(e *Engine) { held(e, "/b").session = 99 }},
 		{"LocksOfTheLiving", "a hold that ended before it began", func(e *Engine) {
 			g := held(e, "/b")
-			g.optionalTerms, g.grantedAt = &grantTerms{expiresAt: 1}, 2
+			g.optionalExtras, g.grantedAt = &grantExtras{expiresAt: 1}, 2
 		}},
 		{"LocksOfTheLiving", "a waiter without an owner", func(e *Engine) { firstWaiter(get(e, "/c")).owner = 0 }},
 		{"LocksOfTheLiving", "a waiter to come", func(e *Engine) { e.lastWaiter = 0 }},
@@ -223,7 +223,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			cow.Delete(&mutableSession(e, 3).index.tokensByOwner, e.viewGeneration, ownerGrantKey{1, mode.Intent(held(e, "/b").mode), "/b"})
 		}},
 		{"SessionIndexMatchesLocks", "a waiter nowhere", func(e *Engine) {
-			cow.Insert(&mutableSession(e, 3).index.waitersByID, e.viewGeneration, 99, &waiter{requested: []LockRequest{{Path: "/b"}}})
+			cow.Insert(&mutableSession(e, 3).index.waitersByID, e.viewGeneration, 99, &waiter{requestedLocks: []LockRequest{{Path: "/b"}}})
 			mutableSession(e, 3).waiterCount++
 		}},
 		{"SessionIndexMatchesLocks", "an owner that is not known to wait", func(e *Engine) {
@@ -266,7 +266,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"ModesCounted", "mode without a holder", func(e *Engine) { get(e, "/b").heldModes.Add(Shared) }},
 		{"ModesCounted", "count without a request", func(e *Engine) { get(e, "/c").queue.directWaiterCount++ }},
 		{"ModesCounted", "permits of a lock that is not in use", func(e *Engine) { get(e, "/b").holders, get(e, "/b").totalPermits = holderSet{}, 3 }},
-		{"DeadlinesIndexed", "a hold without deadline", func(e *Engine) { held(e, "/b").optionalTerms = &grantTerms{expiresAt: MaxLogTime} }},
+		{"DeadlinesIndexed", "a hold without deadline", func(e *Engine) { held(e, "/b").optionalExtras = &grantExtras{expiresAt: MaxLogTime} }},
 		{"DeadlinesIndexed", "a waiter without deadline", func(e *Engine) {
 			firstWaiter(get(e, "/a")).deadline = MaxLogTime
 		}},

@@ -150,7 +150,7 @@ func (k *KeyChange) validate() error {
 const minKeyChangeBytes = 8
 
 func (x codec) keyChanges(keys *[]KeyChange) codec {
-	x = listLength(x, keys, minKeyChangeBytes)
+	x = codeListLength(x, keys, minKeyChangeBytes)
 	for i := range *keys {
 		k := &(*keys)[i]
 		x = x.string(&k.Path).token(&k.ExpectedToken).int((*int64)(&k.ExpectedExpiry)).bool(&k.ExpectedBlocked)
@@ -242,28 +242,28 @@ func (e *Engine) checkKeyAction(u *principalUsage, s *session, k *KeyChange) Res
 	case k.Action == KeyPut && e.isKeyBlocked(k.Path, false /* grants */): // do not jump the queue
 		return e.reject(ReasonHeld)
 	}
-	return e.checkLeaseIntact(s)
+	return e.checkLeaseStillHeld(s)
 }
 
 // checkKeyCapacity checks new keys against limits and quotas, treating them as one multi-lock request.
 func (e *Engine) checkKeyCapacity(u *principalUsage, c *ChangeKeys) Result {
 	w, memory := &e.buffers.newRequest, receiptBytes
-	*w = waiter{requested: w.requested[:0], slots: w.slots}
+	*w = waiter{requestedLocks: w.requestedLocks[:0], queueSlots: w.queueSlots}
 	for i := range c.Keys {
 		if k := &c.Keys[i]; k.Action == KeyPut {
 			memory += leaseBytes + lockEntryBytes + len(k.Data)
 			if k.ExpectedToken == 0 || e.keySession(k.Path).usage != u {
-				w.requested = append(w.requested, LockRequest{Path: k.Path, Mode: Exclusive})
+				w.requestedLocks = append(w.requestedLocks, LockRequest{Path: k.Path, Mode: Exclusive})
 			}
 		}
 	}
 	if rejection := e.checkLimit(u.permissions, limitMemory, e.limits.MemoryBytes(), e.memoryBytes+memory, u.MemoryBytes+memory); rejection != nil {
 		return rejection
 	}
-	if len(w.requested) == 0 {
+	if len(w.requestedLocks) == 0 {
 		return nil
 	}
-	w.slots = e.appendSlots(w.slots[:0], w.requested)
+	w.queueSlots = e.appendSlots(w.queueSlots[:0], w.requestedLocks)
 	return e.checkCapacity(&session{clientState: &emptyClientState, usage: u}, w, false /* waits */)
 }
 
@@ -283,7 +283,7 @@ func (lr *lockReader) findKey(path string) (KeyState, *session) {
 	if l, found := lr.findLock(path); found && l.holders.len() == 1 {
 		for g := range l.holders.all() {
 			if s, exists := cow.Get(&lr.sessions, g.session); exists && s.isKey() {
-				return KeyState{Token: g.token, ExpiresAt: g.terms().expiresAt, Data: s.lease.keyValue}, s
+				return KeyState{Token: g.token, ExpiresAt: g.extras().expiresAt, Data: s.lease.keyValue}, s
 			}
 		}
 	}
@@ -311,7 +311,7 @@ func (lr *lockReader) isKeyBlocked(path string, grants bool) bool {
 }
 
 // A ChangeKeys receipt records whether the changes were applied.
-var keysChangedReceipt, keysUnchangedReceipt = receipt{reason: ReasonSecretReused}, receipt{reason: ReasonCancelled}
+var keysChangedReceipt, keysUnchangedReceipt = requestReceipt{reason: ReasonSecretReused}, requestReceipt{reason: ReasonCancelled}
 
 func (e *Engine) changeKeys(c *ChangeKeys) Result {
 	u := e.ensureUsage(c.Principal)
@@ -369,9 +369,9 @@ func (e *Engine) putKey(u *principalUsage, c *ChangeKeys, k *KeyChange) {
 	s, w := e.createLease(u, c.client(), [32]byte{}, k.Hold, leaseState{requestFingerprint: c.fingerprint(), path: k.Path, keyValue: k.Data}), &e.buffers.newRequest
 	*w = waiter{
 		session: s.id, owner: leaseOwner, holdLimit: k.Hold, ownerAge: e.assignOwnerAge(s, leaseOwner),
-		requested: append(w.requested[:0], LockRequest{Path: k.Path, Mode: Exclusive}), slots: w.slots,
+		requestedLocks: append(w.requestedLocks[:0], LockRequest{Path: k.Path, Mode: Exclusive}), queueSlots: w.queueSlots,
 	}
-	w.slots = e.appendSlots(w.slots[:0], w.requested)
+	w.queueSlots = e.appendSlots(w.queueSlots[:0], w.requestedLocks)
 	e.issueGrants(s, w)
 }
 

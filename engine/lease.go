@@ -123,13 +123,13 @@ func (lr *lockReader) grantsOf(s *session) func(yield func(*lock, *grant) bool) 
 // isLeaseExpired reports whether a lease has expired but has not been removed yet.
 func (lr *lockReader) isLeaseExpired(s *session) bool {
 	for _, g := range lr.grantsOf(s) {
-		return logtime.HasPassed(g.terms().expiresAt, lr.logTime) // all grants in a lease expire together
+		return logtime.HasPassed(g.extras().expiresAt, lr.logTime) // all grants in a lease expire together
 	}
 	return false
 }
 
-// checkLeaseIntact returns a rejection if the lease has expired, has lost a lock or is being revoked.
-func (e *Engine) checkLeaseIntact(s *session) Result {
+// checkLeaseStillHeld returns a rejection if the lease has expired, has lost a lock or is being revoked.
+func (e *Engine) checkLeaseStillHeld(s *session) Result {
 	switch {
 	case s.leaseLossReason != 0:
 		return e.rejectFromReceipt(endedLeaseReceipt(s.leaseLossReason))
@@ -137,7 +137,7 @@ func (e *Engine) checkLeaseIntact(s *session) Result {
 		return e.rejectFromReceipt(endedLeaseReceipt(EndHoldExpired))
 	}
 	for _, g := range e.grantsOf(s) {
-		if g.terms().revocationNumber != 0 {
+		if g.extras().revocationNumber != 0 {
 			return e.reject(ReasonRevoked)
 		}
 	}
@@ -157,11 +157,11 @@ func (e *Engine) indexLease(s *session) {
 	e.setClaimDeadline(s, claimBy)
 }
 
-// claimSortOffset is larger than any log index, so claim deadlines sort after other deadlines with the same time.
-const claimSortOffset = 1 << 63
+// claimDeadlineSortOffset is larger than any log index, so claim deadlines sort after other deadlines with the same time.
+const claimDeadlineSortOffset = 1 << 63
 
 func (s *session) claimDeadlineKey() deadlineKey {
-	return deadlineKey{s.lease.claimDeadline, Position{Index: claimSortOffset + uint64(s.id)}}
+	return deadlineKey{s.lease.claimDeadline, Position{Index: claimDeadlineSortOffset + uint64(s.id)}}
 }
 
 // setClaimDeadline sets the deadline by which the caller must retry its lease request, or clears it if by is
@@ -173,7 +173,7 @@ func (e *Engine) setClaimDeadline(s *session, by LogTime) {
 	}
 	s.lease.claimDeadline = by
 	if by != 0 {
-		cow.Insert(&e.deadlines, 0, s.claimDeadlineKey(), deadlineItem{kind: deadlineClaim})
+		cow.Insert(&e.deadlines, 0, s.claimDeadlineKey(), deadlineItem{kind: deadlineLeaseClaim})
 		s.usage.unclaimedLeases++
 	}
 }
@@ -198,7 +198,7 @@ func (e *Engine) endUnclaimedLease(id SessionID) {
 func (e *Engine) clearLease(s *session, waitReason, grantReason EndReason) {
 	if s.waiterCount > 0 {
 		_, w, _ := cow.Min(&s.index.waitersByID)
-		e.endWaitAndGrant(w, waitReason)
+		e.endWaitAndGrantNext(w, waitReason)
 	}
 	for s.grantCount > 0 {
 		token, path := s.firstGrant()
@@ -227,7 +227,7 @@ func (e *Engine) endEmptyLeases() {
 
 // endLease deletes a lease that has no grants or waiters, and stores a receipt for use by retries. s must be
 // writable. No receipt is stored for keys, or if the lock has moved and a retry needs to be redirected.
-func (e *Engine) endLease(s *session, r receipt) {
+func (e *Engine) endLease(s *session, r requestReceipt) {
 	e.setClaimDeadline(s, 0)
 	cow.Delete(&e.sessions, e.viewGeneration, s.id)
 	e.digest.dropSession(s)
@@ -243,8 +243,8 @@ func (e *Engine) endLease(s *session, r receipt) {
 	e.recordPool.recycleLease(s)
 }
 
-// stepsPerLeaseLock is the number of search steps charged for each additional lock in a lease.
-const stepsPerLeaseLock = 8
+// searchStepsPerLeaseLock is the number of search steps charged for each additional lock in a lease.
+const searchStepsPerLeaseLock = 8
 
 // chargeLeaseWork deducts the cost of a command on a multi-lock lease from the principal's per-entry
 // work budget. Weight cannot account for this cost because the command does not list the locks. It
@@ -253,7 +253,7 @@ func (e *Engine) chargeLeaseWork(principal string, s *session) Result {
 	if s.grantCount+s.requestedLockCount == 1 {
 		return nil
 	}
-	if e.stepsByPrincipal[principal] >= e.entryBudgets.searchSteps {
+	if e.searchStepsByPrincipal[principal] >= e.entryBudgets.searchSteps {
 		return e.rejectExhausted(limitLeaseWork)
 	}
 	weight := 0
@@ -261,15 +261,15 @@ func (e *Engine) chargeLeaseWork(principal string, s *session) Result {
 		weight += slotWeight(lockpath.Depth(path))
 	}
 	for _, w := range cow.All(&s.index.waitersByID) {
-		weight += max(len(w.requested), slotWeight(len(w.slots)))
+		weight += max(len(w.requestedLocks), slotWeight(len(w.queueSlots)))
 	}
-	e.stepsByPrincipal[principal] = min(e.stepsByPrincipal[principal]+(weight-1)*stepsPerLeaseLock, e.entryBudgets.searchSteps)
+	e.searchStepsByPrincipal[principal] = min(e.searchStepsByPrincipal[principal]+(weight-1)*searchStepsPerLeaseLock, e.entryBudgets.searchSteps)
 	return nil
 }
 
-// receipt is a cached rejection for a recently used lease secret. It prevents a delayed duplicate
+// requestReceipt is a cached rejection for a recently used lease secret. It prevents a delayed duplicate
 // request from creating an orphaned lease.
-type receipt struct {
+type requestReceipt struct {
 	// principal is charged for the receipt's memory.
 	principal string
 	// These fields store the rejection's Reason and a subset of its Cause. Storing the full Cause would
@@ -285,25 +285,25 @@ type receipt struct {
 }
 
 // endedLeaseReceipt returns the receipt for a lease that ended for the given reason.
-func endedLeaseReceipt(reason EndReason) receipt {
+func endedLeaseReceipt(reason EndReason) requestReceipt {
 	if reason == EndWaitTimedOut {
-		return receipt{reason: ReasonTimedOut}
+		return requestReceipt{reason: ReasonTimedOut}
 	}
-	return receipt{reason: ReasonLeaseEnded, endReason: reason}
+	return requestReceipt{reason: ReasonLeaseEnded, endReason: reason}
 }
 
-func rejectionReceipt(r *Rejected) receipt {
-	return receipt{reason: r.Reason, endReason: r.EndReason, permission: r.Permission, quota: r.Quota, limitName: r.Limit, path: r.Path}
+func rejectionReceipt(r *Rejected) requestReceipt {
+	return requestReceipt{reason: r.Reason, endReason: r.EndReason, permission: r.Permission, quota: r.Quota, limitName: r.Limit, path: r.Path}
 }
 
-func (es *entryState) rejectFromReceipt(r receipt) Result {
+func (es *entryState) rejectFromReceipt(r requestReceipt) Result {
 	cause := Cause{EndReason: r.endReason, Permission: r.permission, Quota: r.quota, Limit: r.limitName, Path: r.path}
 	return &Rejected{Reason: r.reason, Detail: leaseRejectionDetail(r.reason, cause), Cause: cause, Position: es.position()}
 }
 
 // replayRejection replays a cached rejection. The original cause may no longer apply, so the message
 // explains that the response is cached.
-func (es *entryState) replayRejection(r receipt) Result {
+func (es *entryState) replayRejection(r requestReceipt) Result {
 	rejection := es.rejectFromReceipt(r).(*Rejected)
 	if r.reason != ReasonLeaseEnded && r.reason != ReasonTimedOut {
 		rejection.Detail += " (this is the cached response for this secret; use a new secret to try again)"
@@ -318,17 +318,17 @@ type receiptStore struct {
 	sequenceByHash map[[32]byte]uint64
 }
 
-func (rs *receiptStore) findReceipt(hash [32]byte) (receipt, bool) {
+func (rs *receiptStore) findReceipt(hash [32]byte) (requestReceipt, bool) {
 	number, found := rs.sequenceByHash[hash]
 	if !found {
-		return receipt{}, false
+		return requestReceipt{}, false
 	}
 	return *rs.receipts.At(number), true
 }
 
-// usageWithFreeMemory returns the usage for principal, or a rejection if the additional bytes would exceed
+// usageIfMemoryAllows returns the usage for principal, or a rejection if the additional bytes would exceed
 // its memory limit. On success, the caller must charge the memory to the usage.
-func (rs *receiptStore) usageWithFreeMemory(principal string, more int) (*principalUsage, Result) {
+func (rs *receiptStore) usageIfMemoryAllows(principal string, more int) (*principalUsage, Result) {
 	u := rs.usage.ensureUsage(principal)
 	rs.refreshPermissions(u)
 	rejection := rs.entry.checkLimit(u.permissions, limitMemory, rs.limits.MemoryBytes(), rs.usage.memoryBytes+more, u.MemoryBytes+more)
@@ -340,8 +340,8 @@ func (rs *receiptStore) usageWithFreeMemory(principal string, more int) (*princi
 
 // tryAddReceipt stores a receipt for which no memory has been reserved. It returns a rejection if the
 // memory limit has been reached.
-func (rs *receiptStore) tryAddReceipt(hash [32]byte, principal string, r receipt) Result {
-	u, rejection := rs.usageWithFreeMemory(principal, r.memoryBytes())
+func (rs *receiptStore) tryAddReceipt(hash [32]byte, principal string, r requestReceipt) Result {
+	u, rejection := rs.usageIfMemoryAllows(principal, r.memoryBytes())
 	if rejection == nil {
 		rs.storeReceipt(rs.logTime, hash, u, r)
 	}
@@ -350,11 +350,11 @@ func (rs *receiptStore) tryAddReceipt(hash [32]byte, principal string, r receipt
 
 // memoryBytes returns the number of bytes charged for the receipt. The size varies because the path and
 // limit fields may be long.
-func (r receipt) memoryBytes() int {
+func (r requestReceipt) memoryBytes() int {
 	return receiptBytes * (1 + (len(r.limitName)+len(r.path))/(receiptBytes/2))
 }
 
-func (rs *receiptStore) storeReceipt(at LogTime, hash [32]byte, u *principalUsage, r receipt) {
+func (rs *receiptStore) storeReceipt(at LogTime, hash [32]byte, u *principalUsage, r requestReceipt) {
 	if _, used := rs.sequenceByHash[hash]; used {
 		rs.usage.dropUsageIfEmpty(u)
 		return // duplicate hashes can occur only in a hand-crafted log
@@ -391,21 +391,21 @@ func (rs *receiptStore) expireReceipts() {
 	}
 }
 
-func (rs *receiptStore) receiptFingerprint(r *receipt) uint64 {
+func (rs *receiptStore) receiptFingerprint(r *requestReceipt) uint64 {
 	rs.digest.scratch = appendReceipt(rs.digest.scratch[:0], r)
 	return fingerprint.Of(seedReceipt, rs.digest.scratch)
 }
 
-func (x codec) receipt(r *receipt) codec {
+func (x codec) receipt(r *requestReceipt) codec {
 	x = x.logTime(&r.createdAt).hash(&r.secretHash).string(&r.principal).byte((*byte)(&r.reason))
 	return x.byte((*byte)(&r.endReason)).byte((*byte)(&r.permission)).uint32(&r.quota).string(&r.limitName).string(&r.path)
 }
 
-func appendReceipt(dst []byte, r *receipt) []byte { return newEncoder(dst).receipt(r).data }
+func appendReceipt(dst []byte, r *requestReceipt) []byte { return newEncoder(dst).receipt(r).data }
 
 func (rs snapshotRestorer) restoreReceipts(s *snapshotReader, count uint64) (valid bool) {
 	for range count {
-		var r receipt
+		var r requestReceipt
 		if !newDecoder(s.readRecord(seedReceipt)).receipt(&r).isFullyDecoded() {
 			return false
 		}

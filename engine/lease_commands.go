@@ -69,7 +69,7 @@ func (c *Acquire) sortLocks() {
 	if len(c.AdditionalLocks) >= MaxLocksPerRequest {
 		return // validation will reject the request anyway
 	}
-	all := c.appendRequested(nil)
+	all := c.appendRequestedLocks(nil)
 	slices.SortStableFunc(all, func(a, b LockRequest) int { return strings.Compare(a.Path, b.Path) })
 	c.Path = all[0].Path
 	c.Mode = all[0].Mode
@@ -92,7 +92,7 @@ func (c *AcquireLease) validate() error {
 }
 
 func checkSecretAndPrincipal(secretHash [32]byte, principal string) error {
-	return cmp.Or(checkPresent("secret", secretHash != [32]byte{}), checkPrincipal(principal))
+	return cmp.Or(checkRequiredField("secret", secretHash != [32]byte{}), checkPrincipal(principal))
 }
 
 // leaseFingerprint hashes a request, ignoring the client description, wait and source because they may
@@ -120,7 +120,7 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 	if rejection := e.checkLeaseRoutes(c.Principal, request); rejection != nil {
 		return rejection
 	}
-	u, rejection := e.receiptStore.usageWithFreeMemory(c.Principal, leaseBytes)
+	u, rejection := e.receiptStore.usageIfMemoryAllows(c.Principal, leaseBytes)
 	if rejection != nil {
 		return rejection
 	}
@@ -163,7 +163,7 @@ func (e *Engine) handleRetriedLease(s *session, c *AcquireLease) Result {
 	if s.lease.requestFingerprint != e.leaseFingerprint(c) {
 		return e.reject(ReasonSecretReused)
 	}
-	rejection := cmp.Or(e.checkAdopter(s, 0 /* adopter */), e.checkLeaseIntact(s))
+	rejection := cmp.Or(e.checkAdopter(s, 0 /* adopter */), e.checkLeaseStillHeld(s))
 	if s.lease.claimDeadline == 0 {
 		if rejection != nil {
 			return rejection
@@ -274,11 +274,11 @@ func (e *Engine) extendLease(c *ExtendLease) Result {
 	if rejection := e.chargeLeaseWork(c.Principal, s); rejection != nil {
 		return rejection
 	}
-	if rejection := cmp.Or(e.checkLeasePermissions(c.Principal, s), e.checkAdopter(s, c.Adopter), e.checkLeaseIntact(s)); rejection != nil {
+	if rejection := cmp.Or(e.checkLeasePermissions(c.Principal, s), e.checkAdopter(s, c.Adopter), e.checkLeaseStillHeld(s)); rejection != nil {
 		return rejection
 	}
 	if s.lease.claimDeadline != 0 || !s.hasMatchingGrant(c.Path, c.Token) {
-		return e.rejectFromReceipt(receipt{reason: ReasonNotHolder})
+		return e.rejectFromReceipt(requestReceipt{reason: ReasonNotHolder})
 	}
 	if c.Adopter != s.adopterID {
 		if s.ttl == 0 {
@@ -295,7 +295,7 @@ func (e *Engine) extendLease(c *ExtendLease) Result {
 		}
 		// Extending a lease must succeed even at the memory limit. Without the receipt, a retry harmlessly
 		// extends it again.
-		_ = e.receiptStore.tryAddReceipt(hash, c.Principal, receipt{reason: ReasonSecretReused})
+		_ = e.receiptStore.tryAddReceipt(hash, c.Principal, requestReceipt{reason: ReasonSecretReused})
 	}
 	s = e.mutableSession(s)
 	s.longestLeaseTTL = max(s.longestLeaseTTL, c.Hold)
@@ -314,7 +314,7 @@ func (e *Engine) adoptLease(s *session, adopter uint64, ttl time.Duration) {
 	s.ttl = ttl
 	until := logtime.Add(e.logTime, ttl)
 	for l, g := range e.grantsOf(s) {
-		if g.terms().expiresAt != until {
+		if g.extras().expiresAt != until {
 			e.setGrantExpiry(s, l, g, until)
 		}
 	}
@@ -338,9 +338,9 @@ func (e *Engine) releaseLease(c *ReleaseLease) Result {
 	}
 	switch {
 	case e.isLeaseExpired(s): // let it expire so that the lock delay applies
-		return e.checkLeaseIntact(s)
+		return e.checkLeaseStillHeld(s)
 	case !s.hasMatchingGrant(c.Path, c.Token):
-		return e.rejectFromReceipt(receipt{reason: ReasonNotHolder})
+		return e.rejectFromReceipt(requestReceipt{reason: ReasonNotHolder})
 	}
 	s = e.mutableSession(s)
 	e.clearLease(s, EndCancelled, EndReleased)
@@ -363,7 +363,7 @@ func (e *Engine) releaseUnknownLease(hash [32]byte, principal string) Result {
 		return &Done{Position: e.position()}
 	}
 	if !used { // the AcquireLease may still be in flight
-		if rejection := e.receiptStore.tryAddReceipt(hash, principal, receipt{reason: ReasonCancelled}); rejection != nil {
+		if rejection := e.receiptStore.tryAddReceipt(hash, principal, requestReceipt{reason: ReasonCancelled}); rejection != nil {
 			return rejection
 		}
 	}
@@ -371,7 +371,7 @@ func (e *Engine) releaseUnknownLease(hash [32]byte, principal string) Result {
 }
 
 // rejectMissingLease returns the rejection for a missing lease. r is the secret's receipt, or zero if there is none.
-func (e *Engine) rejectMissingLease(r receipt) Result {
+func (e *Engine) rejectMissingLease(r requestReceipt) Result {
 	if r.reason == ReasonLeaseEnded {
 		return e.rejectFromReceipt(r)
 	}
@@ -398,8 +398,8 @@ func (e *Engine) checkLeasePermissions(principal string, s *session) Result {
 		may = may && permissions.Allows(authz.Acquire, path)
 	}
 	for _, w := range cow.All(&s.index.waitersByID) {
-		for i := range w.requested {
-			may = may && permissions.Allows(authz.Acquire, w.requested[i].Path)
+		for i := range w.requestedLocks {
+			may = may && permissions.Allows(authz.Acquire, w.requestedLocks[i].Path)
 		}
 	}
 	if may {

@@ -223,7 +223,7 @@ func TestInlineGrantMatchesTreeIndex(t *testing.T) {
 		for owner := range leaseOwner + 2 {
 			for _, path := range []string{"/a", "/m", "/m-", "/m/a", "/m/b", "/m/b/c", "/m/c", "/z"} {
 				add(s.findOwnerToken(owner, path))
-				add(s.holdsLaterPath(owner, path), s.ownerHoldsAnyLock(owner))
+				add(s.holdsLockOrderedAfter(owner, path), s.ownerHoldsAnyLock(owner))
 				for _, intent := range []Mode{IntentShared, IntentExclusive} {
 					add(s.countGrantsBelow(owner, intent, path), maps.Collect(s.ownerGrantsFrom(ownerGrantKey{owner, intent, path})))
 				}

@@ -103,8 +103,8 @@ const (
 	// dropped if its next poll is overdue by PollGracePeriod.
 	MaxPollInterval = 5 * time.Second
 	PollGracePeriod = 3 * time.Second
-	// MaxHashTextBytes is the maximum length of a hashed limiter key or run nonce.
-	MaxHashTextBytes = 32
+	// MaxHashStringBytes is the maximum length of a hashed limiter key or run nonce.
+	MaxHashStringBytes = 32
 	// MaxRunIDBytes is the maximum length of a run ID. MaxRetention is the longest retention period.
 	MaxRunIDBytes = 256
 	MaxRetention  = MaxPeriod

@@ -66,15 +66,15 @@ type waitQueue struct {
 	// lockDelays is ordered by start position.
 	lockDelays          cow.Tree[Position, lockDelay]
 	delayFingerprintSum uint64
-	// blocked and searchIndex are used only by the engine. All copies of the record share them.
-	blocked     *blockedIndex
-	searchIndex *queueSearchIndex
+	// blockedIndex and deadlockIndex are used only by the engine. All copies of the record share them.
+	blockedIndex  *blockedIndex
+	deadlockIndex *deadlockQueueIndex
 }
 
 func newWaitQueue() *waitQueue {
 	return &waitQueue{
 		waiters: queue.New[*waiter](), lockDelays: cow.New[Position, lockDelay](Position.Compare),
-		blocked: new(blockedIndex), searchIndex: newQueueSearchIndex(),
+		blockedIndex: new(blockedIndex), deadlockIndex: newDeadlockQueueIndex(),
 	}
 }
 
@@ -96,8 +96,8 @@ type grant struct {
 	// positionOrdinal and positionIndex store a Position as separate fields to avoid padding.
 	positionOrdinal uint32
 	positionIndex   uint64
-	// optionalTerms holds the grant's rarely used fields. It is nil if they are all zero.
-	optionalTerms *grantTerms
+	// optionalExtras holds the grant's rarely used fields. It is nil if they are all zero.
+	optionalExtras *grantExtras
 }
 
 // position returns the position at which the grant got its token.
@@ -247,7 +247,7 @@ func (l *lock) findGrantByAnyToken(s *session, owner OwnerID, t Token) (*grant, 
 	g, found := l.holders.get(t)
 	if !found {
 		g, found = l.grantOfOwner(s, owner)
-		if !found || g.terms().originalToken == 0 || t < g.terms().originalToken || t > g.token {
+		if !found || g.extras().originalToken == 0 || t < g.extras().originalToken || t > g.token {
 			return nil, false
 		}
 		testprobe.Reached(testprobe.EngineMatchedPreConversionToken)
@@ -265,7 +265,7 @@ func (l *lock) grantOfOwner(s *session, owner OwnerID) (*grant, bool) {
 
 func (l *lock) exportGrant(g *grant) Grant {
 	floor := g.floor
-	t := g.terms()
+	t := g.extras()
 	return Grant{
 		Path: l.path, Session: g.session, Owner: g.owner, Mode: g.mode, Token: g.token, Floor: floor,
 		HoldCount: g.holdCount, Permits: t.permits, GrantedPosition: g.position(), GrantedAt: g.grantedAt,

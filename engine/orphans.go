@@ -142,7 +142,7 @@ func (s *FilteredView) Limiters(prefix string, last LimiterID) iter.Seq2[Limiter
 // end instead, because it is not persistent or is being revoked.
 func (e *Engine) orphanPersistentGrant(s *session, path string, token Token, reason EndReason) bool {
 	l, _ := e.findLock(path)
-	if g, _ := l.holders.get(token); !g.persistent || g.terms().revocationNumber != 0 {
+	if g, _ := l.holders.get(token); !g.persistent || g.extras().revocationNumber != 0 {
 		return false
 	}
 	testprobe.Reached(testprobe.EngineGrantOutlivedSession)
@@ -151,13 +151,13 @@ func (e *Engine) orphanPersistentGrant(s *session, path string, token Token, rea
 	s.removeGrant(l, g)
 	s.grantCount--
 	s.usage.Grants--
-	e.chargeUsage(s.usage, -lockShare(path), -g.memoryBytes())
+	e.chargeUsage(s.usage, -lockWeight(path), -g.memoryBytes())
 	e.addOrphan(OrphanedResource{path, OrphanedGrant, token}, s.usage)
-	e.chargeUsage(s.usage, lockShare(path), g.memoryBytes())
+	e.chargeUsage(s.usage, lockWeight(path), g.memoryBytes())
 	s.lastGrantChange = e.emitEvent(Event{
 		Kind: EventOrphaned, Path: path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: token, Reason: reason, Client: s.client,
 	})
 	l.holders.updateGrant(e.viewGeneration, token, func(g *grant) { g.session, g.owner = 0, 0 })
-	e.runRecords.interruptRun(token)
+	e.runStore.interruptRun(token)
 	return true
 }

@@ -104,16 +104,18 @@ func (l *RateLimit) limiterID() LimiterID {
 	return LimiterID{Path: l.Path, Key: l.Key, PeriodMs: periodMillis(l.Period)}
 }
 
-// keyedPortion returns how much of a limit or quota can be in use before requests with a key are rejected.
+// limitForKeyedRequests returns how much of a limit or quota can be in use before requests with a key are rejected.
 // End users can invent keys, so the rest is reserved for limiters without one. A smaller reserve than a
 // quarter would not be enough, because a flooded principal could already exceed its fair share of it.
 // A quota of 0 remains 0, which means that it is not set.
-func keyedPortion[N uint32 | uint64](limit N) N { return max(N(uint64(limit)*3/4), min(limit, 1)) }
+func limitForKeyedRequests[N uint32 | uint64](limit N) N {
+	return max(N(uint64(limit)*3/4), min(limit, 1))
+}
 
 // availableLimit returns the part of a limit that is available to a request.
 func availableLimit(hasKey bool, limit uint64) uint64 {
 	if hasKey {
-		return keyedPortion(limit)
+		return limitForKeyedRequests(limit)
 	}
 	return limit
 }
@@ -172,7 +174,7 @@ func checkRate(rate uint64, period time.Duration) error {
 	}
 }
 
-func checkHash(hash string) error { return checkText("hash", hash, MaxHashTextBytes) }
+func checkHash(hash string) error { return checkText("hash", hash, MaxHashStringBytes) }
 
 func (c *ResetLimiter) validate() error {
 	if c.PeriodMs == 0 || c.PeriodMs > periodMillis(MaxPeriod) {
@@ -187,8 +189,8 @@ type rateLimiter struct {
 	rateReceiptIndex rateReceiptIndex
 }
 
-// limitDemand is the working state for one limit in a request.
-type limitDemand struct {
+// rateLimitCharge is the working state for one limit in a request.
+type rateLimitCharge struct {
 	*RateLimit
 	// record is the limiter's up-to-date, writable record, or nil if none exists.
 	record *keyedRecord
@@ -197,9 +199,9 @@ type limitDemand struct {
 }
 
 // availablePermits returns the number of permits left after reserving setAside.
-func (d *limitDemand) availablePermits(setAside uint64) uint64 {
+func (d *rateLimitCharge) availablePermits(setAside uint64) uint64 {
 	if d.record != nil {
-		setAside += d.record.bucket.InUse()
+		setAside += d.record.bucket.PermitsInUse()
 	}
 	return d.Burst - min(d.Burst, setAside)
 }
@@ -210,16 +212,16 @@ func (rl *rateLimiter) takePermits(c *TakePermits) Result {
 		return &RateDecision{Allowed: true, Remaining: r.remainingPermits, Position: rl.entry.position()}
 	}
 	u := rl.callerUsage(c.Principal)
-	uses := make([]pathUse, 0, MaxLimitsPerRequest)
+	uses := make([]pathAccess, 0, MaxLimitsPerRequest)
 	for i := range c.Limits {
-		uses = append(uses, pathUse{path: c.Limits[i].Path, mayWrite: !c.Withdraw && !c.Peek})
+		uses = append(uses, pathAccess{path: c.Limits[i].Path, mayWrite: !c.Withdraw && !c.Peek})
 	}
 	if rejection := rl.checkCallerAccess(u, authz.Acquire, uses...); rejection != nil {
 		return rejection
 	}
-	demands := make([]limitDemand, 0, MaxLimitsPerRequest)
+	demands := make([]rateLimitCharge, 0, MaxLimitsPerRequest)
 	for i := range c.Limits {
-		demands = append(demands, limitDemand{RateLimit: &c.Limits[i], record: rl.findLimiter(c.Limits[i].limiterID())})
+		demands = append(demands, rateLimitCharge{RateLimit: &c.Limits[i], record: rl.findLimiter(c.Limits[i].limiterID())})
 	}
 	if c.Peek {
 		return rl.peekDecision(demands)
@@ -237,7 +239,7 @@ func (rl *rateLimiter) takePermits(c *TakePermits) Result {
 	if allowed {
 		return rl.consumePermits(u, id, demands)
 	}
-	blocker, waitTime := longestWait(demands)
+	blocker, waitTime := findLongestRateWait(demands)
 	if c.Wait != WaitForever && waitTime > time.Duration(c.Wait) {
 		return rl.finishDecision(demands, RateDecision{RetryAfter: waitTime})
 	}
@@ -246,7 +248,7 @@ func (rl *rateLimiter) takePermits(c *TakePermits) Result {
 }
 
 // peekDecision returns the decision that a new request would get. Unlike a denial, it never raises a limiter's rate.
-func (rl *rateLimiter) peekDecision(demands []limitDemand) Result {
+func (rl *rateLimiter) peekDecision(demands []rateLimitCharge) Result {
 	var waitTime time.Duration
 	for _, d := range demands {
 		if d.record != nil {
@@ -258,7 +260,7 @@ func (rl *rateLimiter) peekDecision(demands []limitDemand) Result {
 
 // consumePermits consumes the permits for an allowed request. It fails if the cluster has no capacity to record
 // the result.
-func (rl *rateLimiter) consumePermits(u *principalUsage, id requestID, demands []limitDemand) Result {
+func (rl *rateLimiter) consumePermits(u *principalUsage, id requestID, demands []rateLimitCharge) Result {
 	if rejection := rl.checkRateCapacity(u, demands); rejection != nil {
 		return rejection
 	}
@@ -278,8 +280,8 @@ func (rl *rateLimiter) consumePermits(u *principalUsage, id requestID, demands [
 
 // checkRateCapacity rejects a request if caching its response or creating its limiters would exceed a
 // limit or quota.
-func (rl *rateLimiter) checkRateCapacity(u *principalUsage, demands []limitDemand) Result {
-	rejection := rl.checkRateReceiptCapacity(u, slices.ContainsFunc(demands, func(d limitDemand) bool { return d.Key != "" }))
+func (rl *rateLimiter) checkRateCapacity(u *principalUsage, demands []rateLimitCharge) Result {
+	rejection := rl.checkRateReceiptCapacity(u, slices.ContainsFunc(demands, func(d rateLimitCharge) bool { return d.Key != "" }))
 	budget := &limiterRecordLimit
 	var missing []string
 	for _, d := range demands {
@@ -300,8 +302,8 @@ func (rl *rateLimiter) checkRateCapacity(u *principalUsage, demands []limitDeman
 // keyedLimiterRecordLimit applies instead of limiterRecordLimit to a request that creates a limiter with a key.
 var keyedLimiterRecordLimit = recordLimit{
 	limitName: limitKeyedLimiters, kinds: []RecordKind{RecordLimiter},
-	limit: func(l Limits) uint64 { return keyedPortion(l.MaxLimiters()) },
-	quota: func(q authz.Quota) uint32 { return keyedPortion(q.Limiters) },
+	limit: func(l Limits) uint64 { return limitForKeyedRequests(l.MaxLimiters()) },
+	quota: func(q authz.Quota) uint32 { return limitForKeyedRequests(q.Limiters) },
 }
 
 func (rl *rateLimiter) checkRateReceiptCapacity(u *principalUsage, hasKey bool) Result {
@@ -309,10 +311,10 @@ func (rl *rateLimiter) checkRateReceiptCapacity(u *principalUsage, hasKey bool) 
 	return rl.entry.checkLimit(u.permissions, limitRateReceipts, limit, rl.rateReceipts.Len()+1, u.rateReceiptCount+1)
 }
 
-// longestWait returns the limit that blocks a request the longest, and the wait time. It also applies
+// findLongestRateWait returns the limit that blocks a request the longest, and the wait time. It also applies
 // rate increases so that they benefit callers that are already blocked. Decreases are not applied
 // here, because refilling a large burst at a slower rate could block a key for years.
-func longestWait(demands []limitDemand) (blocker *limitDemand, longest time.Duration) {
+func findLongestRateWait(demands []rateLimitCharge) (blocker *rateLimitCharge, longest time.Duration) {
 	for i := range demands {
 		d := &demands[i]
 		if d.record == nil {
@@ -329,7 +331,7 @@ func longestWait(demands []limitDemand) (blocker *limitDemand, longest time.Dura
 }
 
 // finishDecision reschedules expiry for a request's limiters and fills in the rest of the response.
-func (rl *rateLimiter) finishDecision(demands []limitDemand, decision RateDecision) *RateDecision {
+func (rl *rateLimiter) finishDecision(demands []rateLimitCharge, decision RateDecision) *RateDecision {
 	decision.Remaining = math.MaxUint64
 	decision.Position = rl.entry.position()
 	for _, d := range demands {
@@ -347,7 +349,7 @@ func (rl *rateLimiter) resetLimiter(c *ResetLimiter) Result {
 		return &Done{Position: rl.entry.position()}
 	}
 	u := rl.callerUsage(c.Principal)
-	if rejection := rl.checkCallerAccess(u, authz.Acquire, pathUse{path: c.Path, mayWrite: true}); rejection != nil {
+	if rejection := rl.checkCallerAccess(u, authz.Acquire, pathAccess{path: c.Path, mayWrite: true}); rejection != nil {
 		return rejection
 	}
 	if rejection := rl.checkRateReceiptCapacity(u, c.Key != ""); rejection != nil {
@@ -374,7 +376,7 @@ func (rl *rateLimiter) findLimiter(id LimiterID) *keyedRecord {
 // refreshLimiter makes a limiter writable, refills it and drops waiters that have stopped polling.
 func (rl *rateLimiter) refreshLimiter(r *keyedRecord) *keyedRecord {
 	r = rl.mutableRecord(r)
-	r.bucket = r.bucket.Refilled(rl.logTime.Sub(r.updatedAt))
+	r.bucket = r.bucket.AfterRefill(rl.logTime.Sub(r.updatedAt))
 	r.updatedAt = rl.logTime
 	rl.dropRateWaiters(r, func(w *rateWaiter) bool { return rl.logTime.Sub(w.nextPollAt) >= PollGracePeriod })
 	return r
@@ -401,7 +403,7 @@ func (rl *rateLimiter) scheduleLimiterExpiry(r *keyedRecord) {
 // expireLimiter deletes a limiter if it is full and has no waiters, and reschedules it otherwise.
 func (rl *rateLimiter) expireLimiter(r *keyedRecord) {
 	r = rl.refreshLimiter(r)
-	if r.bucket.InUse() == 0 && len(r.waiters) == 0 {
+	if r.bucket.PermitsInUse() == 0 && len(r.waiters) == 0 {
 		rl.deleteRecord(r)
 		return
 	}

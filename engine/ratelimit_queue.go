@@ -60,7 +60,7 @@ func (rs *recordStore) dropRateWaiters(r *keyedRecord, matches func(*rateWaiter)
 }
 
 // leaveRateQueue dequeues a request and returns its arrival number, or 0 if it was not queued.
-func (rl *rateLimiter) leaveRateQueue(demands []limitDemand, id requestID) (arrival uint64) {
+func (rl *rateLimiter) leaveRateQueue(demands []rateLimitCharge, id requestID) (arrival uint64) {
 	for _, d := range demands {
 		if d.record == nil {
 			continue
@@ -84,7 +84,7 @@ func (rl *rateLimiter) costAhead(r *keyedRecord, arrival uint64) (cost uint64) {
 	// The bucket is full but the first waiter is not due to poll yet, because the waiters ahead of it
 	// left early. Let new requests use the spare permits. Otherwise, no request would ever succeed if
 	// all callers time out before their next poll.
-	if arrival == 0 && r.bucket.InUse() == 0 && r.waiters[0].nextPollAt > rl.logTime {
+	if arrival == 0 && r.bucket.PermitsInUse() == 0 && r.waiters[0].nextPollAt > rl.logTime {
 		return 0
 	}
 	for i := 0; i < len(r.waiters) && (arrival == 0 || r.waiters[i].arrivalSeq < arrival); i++ {
@@ -95,7 +95,7 @@ func (rl *rateLimiter) costAhead(r *keyedRecord, arrival uint64) (cost uint64) {
 
 // joinRateQueue queues a request on the limiter that blocks it, if there is capacity, and returns the
 // time until the next poll. waitTime is the estimated wait. Only w.request and w.arrival need to be set.
-func (rl *rateLimiter) joinRateQueue(u *principalUsage, d *limitDemand, w rateWaiter, waitTime time.Duration, wait WaitTimeout) time.Duration {
+func (rl *rateLimiter) joinRateQueue(u *principalUsage, d *rateLimitCharge, w rateWaiter, waitTime time.Duration, wait WaitTimeout) time.Duration {
 	latest := MaxPollInterval
 	if wait != WaitForever {
 		latest = min(latest, time.Duration(wait))

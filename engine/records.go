@@ -68,7 +68,7 @@ func (k expiryKey) compare(l expiryKey) int {
 }
 
 // recordStore adds, changes and deletes keyed records, and keeps their indexes and charges up to date.
-// rateLimiter and runRecords implement the commands on top of it.
+// rateLimiter and runStore implement the commands on top of it.
 type recordStore struct {
 	storeDeps
 	// expiryIndex orders keyed records by expiry time. activeRuns indexes runs by grant token.
@@ -165,7 +165,7 @@ func (rs *recordStore) callerUsage(principal string) *principalUsage {
 
 // checkCallerAccess checks that the caller of a sessionless command has the required permission, and that
 // this cluster serves the paths.
-func (rs *recordStore) checkCallerAccess(u *principalUsage, needs authz.Permissions, uses ...pathUse) Result {
+func (rs *recordStore) checkCallerAccess(u *principalUsage, needs authz.Permissions, uses ...pathAccess) Result {
 	for _, used := range uses {
 		if !u.permissions.Allows(needs, used.path) {
 			return rs.entry.rejectForbidden(needs, used.path)
@@ -174,7 +174,7 @@ func (rs *recordStore) checkCallerAccess(u *principalUsage, needs authz.Permissi
 	if rs.federation == nil {
 		return nil
 	}
-	rejection := rs.checkPathUses(uses)
+	rejection := rs.checkPathAccesses(uses)
 	if rejection == nil {
 		return nil
 	}
@@ -251,7 +251,7 @@ func (e *Engine) expireRecords() {
 		if r.key.Kind == RecordLimiter {
 			e.rateLimiter.expireLimiter(r)
 		} else {
-			e.runRecords.expireRun(r)
+			e.runStore.expireRun(r)
 		}
 	}
 }
@@ -263,7 +263,7 @@ const (
 )
 
 func (x codec) rateLimits(limits *[]RateLimit) codec {
-	x = listLength(x, limits, minRateLimitBytes)
+	x = codeListLength(x, limits, minRateLimitBytes)
 	for i := range *limits {
 		l := &(*limits)[i]
 		x = x.string(&l.Path).string(&l.Key).uint(&l.Rate).duration(&l.Period).uint(&l.Burst).uint(&l.Cost)
@@ -303,7 +303,7 @@ func (x codec) keyedRecord(r *keyedRecord) codec {
 	x = x.byte((*byte)(&r.key.Kind)).string(&r.key.Path).string(&r.key.ID).string(&r.principal).logTime(&r.expiresAt)
 	switch r.key.Kind {
 	case RecordLimiter:
-		x = listLength(x.bucket(&r.bucket).logTime(&r.updatedAt), &r.waiters, minRateWaiterBytes)
+		x = codeListLength(x.bucket(&r.bucket).logTime(&r.updatedAt), &r.waiters, minRateWaiterBytes)
 		for i := range r.waiters {
 			w := &r.waiters[i]
 			x = x.requestID(&w.requestID).string(&w.principal).uint(&w.cost).uint(&w.arrivalSeq).logTime(&w.nextPollAt)

@@ -15,7 +15,7 @@ const (
 	limitSessions        = "sessions"
 	limitLocks           = "locks"
 	limitMemory          = "memory for locks and waiting requests"
-	limitSlots           = "locks per request (including ancestors)"
+	limitQueueSlots      = "locks per request (including ancestors)"
 	limitRequestsPerLock = "requests per lock"
 	limitLocksPerSession = "locks held per session"
 	limitWaitsPerSession = "waits per session"
@@ -109,7 +109,7 @@ func rejectionDetail(reason Reason, c Cause) string {
 	case ReasonAlreadyWaiting:
 		return "the owner is already waiting for a lock: use a separate owner, or acquire both locks in one request"
 	case ReasonResourceExhausted:
-		if c.Limit == limitSlots {
+		if c.Limit == limitQueueSlots {
 			return "too many locks in one request, counting their ancestors: request fewer locks at a time"
 		}
 		return "the limit on " + c.Limit + " has been reached: " + limitAdvice(c.Limit, "try again later")

@@ -51,11 +51,11 @@ func appendRequestIdentity(dst []byte, c Command) []byte {
 // dispatchWithSearchBudget executes a request against its principal's search budget, so that one principal
 // cannot starve deadlock handling for the others.
 func (e *Engine) dispatchWithSearchBudget(s *session, c Command) Result {
-	sharedSteps, principalSteps := e.searchStepsLeft, e.entryBudgets.searchSteps-e.stepsByPrincipal[s.client.Principal]
+	sharedSteps, principalSteps := e.searchStepsLeft, e.entryBudgets.searchSteps-e.searchStepsByPrincipal[s.client.Principal]
 	e.searchStepsLeft = principalSteps
 	result := e.dispatchRequest(s, c)
 	if e.searchStepsLeft != principalSteps {
-		e.stepsByPrincipal[s.client.Principal] = e.entryBudgets.searchSteps - e.searchStepsLeft
+		e.searchStepsByPrincipal[s.client.Principal] = e.entryBudgets.searchSteps - e.searchStepsLeft
 	}
 	e.searchStepsLeft = sharedSteps
 	return result

@@ -57,7 +57,7 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	}
 	if counts.hasACL {
 		st.acl = new(versionedACL)
-		if !newDecoder(s.readRecord(seedACL)).acl(st.acl).isFullyDecoded() || s.err != nil || !st.acl.permissionScan.isValid(&st) {
+		if !newDecoder(s.readRecord(seedACL)).versionedACL(st.acl).isFullyDecoded() || s.err != nil || !st.acl.permissionScan.isValid(&st) {
 			return nil, fmt.Errorf("%w: access control list", ErrCorrupt)
 		}
 	}
@@ -261,7 +261,7 @@ func (rs snapshotRestorer) restoreGrants() error {
 			return fmt.Errorf("%w: lock %q: %w", ErrCorrupt, h.lock.path, err)
 		case i > 0 && all[i-1].token == g.token, s != nil && s.ownerHoldsLock(g.owner, h.lock.path):
 			return fmt.Errorf("%w: duplicate token %d", ErrCorrupt, g.token)
-		case rs.isDeadlineIndexed(g.terms().expiresAt, g.position()):
+		case rs.isDeadlineIndexed(g.extras().expiresAt, g.position()):
 			return fmt.Errorf("%w: duplicate deadline for token %d", ErrCorrupt, g.token)
 		}
 		rs.indexGrant(s, h.lock, g)
@@ -288,10 +288,10 @@ func (rs snapshotRestorer) restoreWaiter(data []byte, sum uint64) error {
 		}
 		w.convertingFromMode = g.mode
 	}
-	w.slots, w.fingerprintInDigest = rs.appendSlots(nil, w.requested), sum
+	w.queueSlots, w.fingerprintInDigest = rs.appendSlots(nil, w.requestedLocks), sum
 	rs.digest.fingerprintSum += sum
-	w.ownOverlaps = rs.countOwnOverlaps(s, w)
-	for _, p := range w.slots {
+	w.overlappingOwnGrants = rs.countOverlappingOwnGrants(s, w)
+	for _, p := range w.queueSlots {
 		l, found := cow.Get(&rs.locks, p.path)
 		if want := w.requestFor(p.path); !found || want != nil && want.TotalPermits != l.totalPermits {
 			return fmt.Errorf("%w: waiter %d is queued at %q, which has no matching record", ErrCorrupt, w.id, p.path)

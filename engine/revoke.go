@@ -43,18 +43,18 @@ func (e *Engine) revokeGrant(s *session, c *Revoke) Result {
 //
 // The caller must call grantUnblocked, because canceling a pending conversion may unblock other requests.
 func (e *Engine) startRevocation(l *lock, g *grant, reason EndReason, by *Revoker) uint64 {
-	if number := g.terms().revocationNumber; number != 0 {
+	if number := g.extras().revocationNumber; number != 0 {
 		testprobe.Reached(testprobe.EngineRevocationAlreadyPending)
 		return number
 	}
 	l = e.mutableLock(l)
-	e.lastRevocation++
-	number := e.lastRevocation
+	e.lastRevocationNumber++
+	number := e.lastRevocationNumber
 	g = l.holders.updateGrant(e.viewGeneration, g.token, func(g *grant) {
-		g.updateTerms(func(t *grantTerms) { t.revocationNumber = number })
+		g.updateExtras(func(t *grantExtras) { t.revocationNumber = number })
 		g.revocationReason = reason
 	})
-	l.unrevokedPermits -= g.terms().permits
+	l.unrevokedPermits -= g.extras().permits
 	s := e.mutableHolderSession(g)
 	cow.Insert(&s.mutableIndex().tokensByRevocation, e.viewGeneration, number, g.token)
 	if reason.isDeadlockVictim() {
@@ -109,7 +109,7 @@ func (e *Engine) woundYoungerBlockers(w *waiter) (waits bool) {
 	}
 	e.forEachBlocker(w, func(o blocker) bool {
 		if e.isWoundable(w.seniority(), o) {
-			e.spendSearchSteps(stepsPerWound)
+			e.spendSearchSteps(searchStepsPerPreemption)
 			if e.canPreempt(w.session, o.seniority().session, o.lock.path) {
 				add(o)
 			}
@@ -147,13 +147,13 @@ func (e *Engine) woundYoungerBlockers(w *waiter) (waits bool) {
 	return waits
 }
 
-// stepsPerWound is the number of search steps charged for preempting one owner.
-const stepsPerWound = 8
+// searchStepsPerPreemption is the number of search steps charged for preempting one owner.
+const searchStepsPerPreemption = 8
 
 // isWoundable reports whether wound-wait allows an owner with the given seniority to preempt a blocker.
 // Persistent grants are never preempted.
 func (st *state) isWoundable(requester ownerSeniority, o blocker) bool {
-	return requester.compare(o.seniority()) < 0 && (o.grant == nil || !o.grant.persistent && o.grant.terms().revocationNumber == 0) &&
+	return requester.compare(o.seniority()) < 0 && (o.grant == nil || !o.grant.persistent && o.grant.extras().revocationNumber == 0) &&
 		st.effectiveRules(o.lock.path).DeadlockScheme == SchemeWoundWait
 }
 
@@ -164,7 +164,7 @@ func (lr *lockReader) canPreempt(older, younger SessionID, path string) bool {
 	if older == younger {
 		return true
 	}
-	lr.spendSearchSteps(stepsPerWound)
+	lr.spendSearchSteps(searchStepsPerPreemption)
 	s, exists := cow.Get(&lr.sessions, older)
 	if !exists {
 		return false // an ownerless grant cannot be part of a deadlock

@@ -322,7 +322,7 @@ func (e *Engine) reevaluateWaiter(w *waiter) {
 	s, _ := cow.Get(&e.sessions, w.session)
 	slot, _ := e.firstBlockedSlot(s, w)
 	e.markBlocked(w, slot)
-	for _, p := range w.slots {
+	for _, p := range w.queueSlots {
 		l, _ := e.findLock(p.path)
 		e.markDirty(l)
 	}
@@ -333,5 +333,5 @@ func (e *Engine) recomputeQueueKey(w *waiter) queue.Key {
 	if w.convertingToken != 0 {
 		return w.queueKey
 	}
-	return e.queueKey(w, w.arrivalInfo(w.queuedPosition.Index, w.queuedAt, w.id))
+	return e.queueKey(w, w.queueAttributes(w.queuedPosition.Index, w.queuedAt, w.id))
 }

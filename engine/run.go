@@ -111,7 +111,7 @@ type RunChange struct {
 }
 
 func checkRunIdentity(principal, path, id string) error {
-	return cmp.Or(checkPrincipal(principal), checkPath(path), checkPresent("run ID", id != ""), checkText("run ID", id, MaxRunIDBytes))
+	return cmp.Or(checkPrincipal(principal), checkPath(path), checkRequiredField("run ID", id != ""), checkText("run ID", id, MaxRunIDBytes))
 }
 
 func (r *Run) validate() error {
@@ -119,8 +119,8 @@ func (r *Run) validate() error {
 		return fmt.Errorf("invalid retention %d ms: must be at most 10 years, or 0 for no limit", r.RetentionMs)
 	}
 	return cmp.Or(
-		checkRunIdentity(r.Principal, r.Path, r.ID), checkPresent("token", r.Token > 0),
-		checkPresent("state", r.State >= RunRunning && r.State <= RunUnfinished),
+		checkRunIdentity(r.Principal, r.Path, r.ID), checkRequiredField("token", r.Token > 0),
+		checkRequiredField("state", r.State >= RunRunning && r.State <= RunUnfinished),
 		checkText("host", r.Host, MaxHostBytes), checkText("start time", r.StartTime, len(time.RFC3339Nano)),
 	)
 }
@@ -152,22 +152,22 @@ func (c *DeleteRun) validate() error {
 	case !isSingleRun && !isScheduledRunID(c.ID):
 		return errors.New("to prune runs or clear a floor, the ID must be a timestamp")
 	}
-	return cmp.Or(checkRunIdentity(c.Principal, c.Path, c.ID), checkPresent("token", c.Token > 0 || !isSingleRun))
+	return cmp.Or(checkRunIdentity(c.Principal, c.Path, c.ID), checkRequiredField("token", c.Token > 0 || !isSingleRun))
 }
 
 func (r *keyedRecord) isRunning() bool { return r != nil && r.run != nil && r.run.State == RunRunning }
 
-// runRecords executes run commands and maintains each job's history.
-type runRecords struct {
+// runStore executes run commands and maintains each job's history.
+type runStore struct {
 	*recordStore
 	// reader is used to check that the caller holds the job's lock.
 	reader *lockReader
 }
 
-func (rr *runRecords) startRun(c *StartRun) Result {
+func (rr *runStore) startRun(c *StartRun) Result {
 	u := rr.callerUsage(c.Principal)
 	// This write is safe during a drain, because the range cannot be copied while the caller holds the lock.
-	if rejection := rr.checkCallerAccess(u, authz.Acquire, pathUse{path: c.Path}); rejection != nil {
+	if rejection := rr.checkCallerAccess(u, authz.Acquire, pathAccess{path: c.Path}); rejection != nil {
 		return rejection
 	}
 	if rejection := rr.checkRunGrant(c.Principal, c.Path, c.Token); rejection != nil {
@@ -204,7 +204,7 @@ func (c *StartRun) allowsAttemptAfter(last *runAttempt) bool {
 }
 
 // checkRunGrant returns a rejection unless token identifies a valid exclusive grant held by principal.
-func (rr *runRecords) checkRunGrant(principal, path string, token Token) Result {
+func (rr *runStore) checkRunGrant(principal, path string, token Token) Result {
 	g, reason := rr.reader.checkWriteToken(path, token)
 	if reason != 0 {
 		return rr.entry.reject(reason)
@@ -212,25 +212,25 @@ func (rr *runRecords) checkRunGrant(principal, path string, token Token) Result 
 	switch s, found := cow.Get(&rr.sessions, g.session); {
 	case !found || s.client.Principal != principal || s.leaseLossReason != 0:
 		return rr.entry.reject(ReasonNotHolder)
-	case g.terms().revocationNumber != 0:
+	case g.extras().revocationNumber != 0:
 		return rr.entry.reject(ReasonRevoked)
 	default:
 		return nil
 	}
 }
 
-func (rr *runRecords) rejectAlreadyRun(r *keyedRecord) Result {
+func (rr *runStore) rejectAlreadyRun(r *keyedRecord) Result {
 	rejection := rr.entry.reject(ReasonAlreadyRun)
 	rejection.Run = new(r.run.Run)
 	return rejection
 }
 
-func (rr *runRecords) finishRun(c *FinishRun) Result {
+func (rr *runStore) finishRun(c *FinishRun) Result {
 	r, found := cow.Get(&rr.keyedRecords, runKey(c.Path, c.ID))
 	// If the run has lost its lock, a move may already have copied its record, so the write must be
 	// rejected while the range is read-only.
 	isUnfinished := found && r.run.State == RunUnfinished
-	if rejection := rr.checkCallerAccess(rr.callerUsage(c.Principal), authz.Acquire, pathUse{path: c.Path, mayWrite: isUnfinished}); rejection != nil {
+	if rejection := rr.checkCallerAccess(rr.callerUsage(c.Principal), authz.Acquire, pathAccess{path: c.Path, mayWrite: isUnfinished}); rejection != nil {
 		return rejection
 	}
 	switch {
@@ -245,7 +245,7 @@ func (rr *runRecords) finishRun(c *FinishRun) Result {
 }
 
 // endRun sets the outcome of an active or unfinished run and returns its writable record.
-func (rr *runRecords) endRun(r *keyedRecord, state RunState) *keyedRecord {
+func (rr *runStore) endRun(r *keyedRecord, state RunState) *keyedRecord {
 	r = rr.mutableRecord(r)
 	if r.isRunning() {
 		delete(rr.activeRuns, r.run.Token)
@@ -261,15 +261,15 @@ func (rr *runRecords) endRun(r *keyedRecord, state RunState) *keyedRecord {
 
 // interruptRun marks a grant's active run, if any, as unfinished. It is called when the grant or its
 // session ends.
-func (rr *runRecords) interruptRun(token Token) {
+func (rr *runStore) interruptRun(token Token) {
 	if key, found := rr.activeRuns[token]; found {
 		r, _ := cow.Get(&rr.keyedRecords, key)
 		rr.endRun(r, RunUnfinished)
 	}
 }
 
-func (rr *runRecords) deleteRun(c *DeleteRun) Result {
-	if rejection := rr.checkCallerAccess(rr.callerUsage(c.Principal), authz.Force, pathUse{path: c.Path, mayWrite: true}); rejection != nil {
+func (rr *runStore) deleteRun(c *DeleteRun) Result {
+	if rejection := rr.checkCallerAccess(rr.callerUsage(c.Principal), authz.Force, pathAccess{path: c.Path, mayWrite: true}); rejection != nil {
 		return rejection
 	}
 	key := runKey(c.Path, c.ID)

@@ -22,7 +22,7 @@ const MaxPrunedRuns = 100
 
 const (
 	// These prefixes of RecordKey.ID keep a job's scheduled runs together.
-	namedRunPrefix, scheduledRunPrefix, scheduledRunsEnd = "n", "t", "u"
+	namedRunPrefix, scheduledRunPrefix, scheduledRunKeyEnd = "n", "t", "u"
 	// maxEvictionsPerStart is the maximum number of old run records evicted when a run starts. It is greater
 	// than 1 so that a job's history can shrink.
 	maxEvictionsPerStart = 4
@@ -44,8 +44,8 @@ func runKey(path, id string) RecordKey {
 	return RecordKey{RecordRun, path, namedRunPrefix + id}
 }
 
-// isLaterSchedule reports whether the scheduled time a is later than b. An empty string precedes all times.
-func isLaterSchedule(a, b string) bool {
+// isLaterScheduledTime reports whether the scheduled time a is later than b. An empty string precedes all times.
+func isLaterScheduledTime(a, b string) bool {
 	return strings.TrimSuffix(a, "Z") > strings.TrimSuffix(b, "Z")
 }
 
@@ -61,7 +61,7 @@ func (st *state) scheduledRuns(path string) iter.Seq[*keyedRecord] {
 }
 
 func (st *state) countScheduledRuns(path string) int {
-	end := cow.CountBefore(&st.keyedRecords, RecordKey{RecordRun, path, scheduledRunsEnd})
+	end := cow.CountBefore(&st.keyedRecords, RecordKey{RecordRun, path, scheduledRunKeyEnd})
 	return end - cow.CountBefore(&st.keyedRecords, RecordKey{RecordRun, path, scheduledRunPrefix})
 }
 
@@ -78,7 +78,7 @@ func (st *state) findFloorRecord(path string) *keyedRecord {
 
 // admitNewRun frees capacity for a new run record and sets its floor and principal. If it cannot, it
 // returns a rejection and leaves the state unchanged.
-func (rr *runRecords) admitNewRun(u *principalUsage, next *keyedRecord) Result {
+func (rr *runStore) admitNewRun(u *principalUsage, next *keyedRecord) Result {
 	path, id := next.key.Path, next.run.ID
 	checkCapacity := func() Result {
 		_, runs := rr.countLimitersAndRuns()
@@ -92,7 +92,7 @@ func (rr *runRecords) admitNewRun(u *principalUsage, next *keyedRecord) Result {
 	window := rr.scheduledHistorySize(u, path, runs)
 	isWindowFull := func() bool { return rr.countScheduledRuns(path) >= window }
 	isBeforeNext := func(r *keyedRecord) bool { return r != nil && (r.key.Kind == RecordFloor || r.key.ID < next.key.ID) }
-	if !isLaterSchedule(id, oldest.runFloor) || !isBeforeNext(oldest) && isWindowFull() {
+	if !isLaterScheduledTime(id, oldest.runFloor) || !isBeforeNext(oldest) && isWindowFull() {
 		return rr.entry.reject(ReasonRunTooOld)
 	}
 	if !isBeforeNext(oldest) { // a backfill, which must not evict later runs
@@ -108,7 +108,7 @@ func (rr *runRecords) admitNewRun(u *principalUsage, next *keyedRecord) Result {
 		if !isBeforeNext(oldest) || oldest.key.Kind == RecordRun && !isWindowFull() && checkCapacity() == nil {
 			break
 		}
-		next.runFloor = laterSchedule(next.runFloor, oldest.floorAfterEviction())
+		next.runFloor = laterScheduledTime(next.runFloor, oldest.floorAfterEviction())
 		next.principal = oldest.principal
 		rr.deleteRecord(oldest)
 		oldest = rr.findFloorRecord(path)
@@ -124,8 +124,8 @@ func (rr *runRecords) admitNewRun(u *principalUsage, next *keyedRecord) Result {
 	return nil
 }
 
-func laterSchedule(a, b string) string {
-	if isLaterSchedule(a, b) {
+func laterScheduledTime(a, b string) string {
+	if isLaterScheduledTime(a, b) {
 		return a
 	}
 	return b
@@ -134,13 +134,13 @@ func laterSchedule(a, b string) string {
 // floorAfterEviction returns the lowest floor that keeps r and all earlier evicted runs from starting again.
 func (r *keyedRecord) floorAfterEviction() string {
 	if strings.HasPrefix(r.key.ID, scheduledRunPrefix) {
-		return laterSchedule(r.runFloor, r.run.ID)
+		return laterScheduledTime(r.runFloor, r.run.ID)
 	}
 	return r.runFloor
 }
 
-func (rr *runRecords) raiseFloor(oldest *keyedRecord, floor string) {
-	if isLaterSchedule(floor, oldest.runFloor) {
+func (rr *runStore) raiseFloor(oldest *keyedRecord, floor string) {
+	if isLaterScheduledTime(floor, oldest.runFloor) {
 		rr.mutableRecord(oldest).runFloor = floor
 	}
 }
@@ -148,7 +148,7 @@ func (rr *runRecords) raiseFloor(oldest *keyedRecord, floor string) {
 // scheduledHistorySize returns the number of scheduled runs to keep for a job. With the default limits, it drops
 // to 100 once usage exceeds 75% of a limit or quota. Shrinking early prevents a frequent job from
 // crowding out named runs and other jobs.
-func (rr *runRecords) scheduledHistorySize(u *principalUsage, path string, runs int) int {
+func (rr *runStore) scheduledHistorySize(u *principalUsage, path string, runs int) int {
 	padded := func(used int) int { return (used + 1) * 4 / 3 }
 	own := padded(int(*u.recordCounter(RecordRun)))
 	nearLimit := exceededLimitName(u.permissions, runRecordLimit.limitName, rr.limits.MaxRunRecords(), padded(runs), own) != ""
@@ -165,7 +165,7 @@ func (rr *runRecords) scheduledHistorySize(u *principalUsage, path string, runs 
 }
 
 // removeRun deletes a run record and raises the job's floor to at least the given time, which may be empty.
-func (rr *runRecords) removeRun(r *keyedRecord, floor string) {
+func (rr *runStore) removeRun(r *keyedRecord, floor string) {
 	rr.deleteRecord(r)
 	if oldest := rr.findFloorRecord(r.key.Path); oldest != nil {
 		rr.raiseFloor(oldest, floor)
@@ -175,7 +175,7 @@ func (rr *runRecords) removeRun(r *keyedRecord, floor string) {
 }
 
 // pruneRuns evicts a job's oldest scheduled runs up to the given one, except for a run in progress.
-func (rr *runRecords) pruneRuns(upTo RecordKey) {
+func (rr *runStore) pruneRuns(upTo RecordKey) {
 	var pruned []*keyedRecord
 	for r := range rr.scheduledRuns(upTo.Path) {
 		if r.key.ID > upTo.ID || len(pruned) == MaxPrunedRuns {
@@ -196,9 +196,9 @@ func (rr *runRecords) pruneRuns(upTo RecordKey) {
 }
 
 // clearFloor deletes a job's history cutoff, unless the cutoff is later than the given time.
-func (rr *runRecords) clearFloor(path, upTo string) {
+func (rr *runStore) clearFloor(path, upTo string) {
 	r := rr.findFloorRecord(path)
-	if r == nil || r.runFloor == "" || isLaterSchedule(r.runFloor, upTo) {
+	if r == nil || r.runFloor == "" || isLaterScheduledTime(r.runFloor, upTo) {
 		return
 	}
 	rr.entry.reportRunChange(RunChange{Run: Run{Path: path, ID: r.runFloor}, Deleted: true})
@@ -211,8 +211,8 @@ func (rr *runRecords) clearFloor(path, upTo string) {
 
 // expireRun deletes a run whose retention period has passed. Expiry is postponed while the range is
 // frozen or not served, because a move compares the records in both clusters.
-func (rr *runRecords) expireRun(r *keyedRecord) {
-	if rr.federation != nil && rr.checkPathUses([]pathUse{{path: r.key.Path, mayWrite: true}}) != nil {
+func (rr *runStore) expireRun(r *keyedRecord) {
+	if rr.federation != nil && rr.checkPathAccesses([]pathAccess{{path: r.key.Path, mayWrite: true}}) != nil {
 		rr.setExpiry(rr.mutableRecord(r), roundedExpiry(rr.logTime, runExpiryDeferral))
 		return
 	}

@@ -74,8 +74,8 @@ type session struct {
 type clientState struct {
 	gracePeriod     time.Duration
 	unresponsiveFor time.Duration
-	// enclosing lists the owners that the session is nested in. It is nil for most sessions.
-	enclosing *[]EnclosingOwner
+	// enclosingOwnerList lists the owners that the session is nested in. It is nil for most sessions.
+	enclosingOwnerList *[]EnclosingOwner
 
 	lastSequence uint64
 	ackedThrough uint64

@@ -34,8 +34,8 @@ func (s *session) addGrant(l *lock, g *grant) {
 	} else {
 		s.mutableIndex().insertGrant(s.generation, key, g.token)
 	}
-	if g.terms().revocationNumber != 0 {
-		cow.Insert(&s.mutableIndex().tokensByRevocation, s.generation, g.terms().revocationNumber, g.token)
+	if g.extras().revocationNumber != 0 {
+		cow.Insert(&s.mutableIndex().tokensByRevocation, s.generation, g.extras().revocationNumber, g.token)
 	}
 }
 
@@ -52,8 +52,8 @@ func (s *session) removeGrant(l *lock, g *grant) {
 	}
 	cow.Delete(&s.index.pathsByToken, s.generation, g.token)
 	cow.Delete(&s.index.tokensByOwner, s.generation, ownerGrantKey{g.owner, mode.Intent(g.mode), l.path})
-	if g.terms().revocationNumber != 0 {
-		cow.Delete(&s.index.tokensByRevocation, s.generation, g.terms().revocationNumber)
+	if g.extras().revocationNumber != 0 {
+		cow.Delete(&s.index.tokensByRevocation, s.generation, g.extras().revocationNumber)
 	}
 }
 
@@ -168,8 +168,8 @@ func (s *session) isOwnerWaiting(owner OwnerID) bool {
 
 // adjustWaiterCounts adds delta to the waiter count of each lock that w requests. s must be writable.
 func (s *session) adjustWaiterCounts(w *waiter, delta int) {
-	for i := range w.requested {
-		path := w.requested[i].Path
+	for i := range w.requestedLocks {
+		path := w.requestedLocks[i].Path
 		switch n, found := cow.Get(&s.index.waiterCountByPath, path); {
 		case !found:
 			cow.Insert(&s.index.waiterCountByPath, s.generation, path, delta)
@@ -181,8 +181,8 @@ func (s *session) adjustWaiterCounts(w *waiter, delta int) {
 	}
 }
 
-// maxWaitersOnAny returns the largest number of waiters that the session has on any of the given locks.
-func (s *session) maxWaitersOnAny(requested []LockRequest) (most int) {
+// maxWaitersPerLock returns the largest number of waiters that the session has on any of the given locks.
+func (s *session) maxWaitersPerLock(requested []LockRequest) (most int) {
 	if s.waiterCount == 0 {
 		return 0
 	}
@@ -193,8 +193,8 @@ func (s *session) maxWaitersOnAny(requested []LockRequest) (most int) {
 	return most
 }
 
-// holdsLaterPath reports whether owner holds a lock in the same namespace that sorts after path.
-func (s *session) holdsLaterPath(owner OwnerID, path string) bool {
+// holdsLockOrderedAfter reports whether owner holds a lock in the same namespace that sorts after path.
+func (s *session) holdsLockOrderedAfter(owner OwnerID, path string) bool {
 	if s.inlineGrantToken != 0 {
 		return owner == leaseOwner && s.lease.path > path && lockpath.Namespace(s.lease.path) == lockpath.Namespace(path)
 	}

@@ -39,7 +39,7 @@ func (e *Engine) openSession(c *OpenSession) Result {
 		usage:        e.ensureUsage(c.Principal),
 	}
 	if enclosing := e.validEnclosingOwners(c); len(enclosing) > 0 {
-		s.enclosing = new(enclosing)
+		s.enclosingOwnerList = new(enclosing)
 	}
 	s.usage.Sessions++
 	s.openedPosition = e.emitEvent(Event{Kind: EventSessionOpened, Session: s.id, Name: c.Principal, Client: s.client})
@@ -208,7 +208,7 @@ func (e *Engine) cleanUpSession(s *session) {
 		e.cleanupBudget--
 		_, w, _ := cow.Min(&s.index.waitersByID)
 		e.chargeWork(workPerRemoval * workCost(w))
-		e.endWaitAndGrant(w, reason)
+		e.endWaitAndGrantNext(w, reason)
 	}
 	for s.grantCount > 0 && e.cleanupBudget > 0 && e.workBudget > 0 {
 		e.cleanupBudget--

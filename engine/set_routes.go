@@ -88,7 +88,7 @@ func (c *SetClusters) validate() error {
 }
 
 func (c *SetRoutes) validate() error {
-	return cmp.Or(c.checkHeader(), c.Table.Validate(), checkPresent("route", len(c.Table.Routes) > 0))
+	return cmp.Or(c.checkHeader(), c.Table.Validate(), checkRequiredField("route", len(c.Table.Routes) > 0))
 }
 
 func (c *SpreadNamespace) validate() error {
@@ -128,10 +128,10 @@ func (e *Engine) setClusters(s *session, c *SetClusters) Result {
 	old, next := e.Routes(), *e.Routes()
 	next.Clusters = old.Clusters.Merge(c.Clusters...)
 	next.LastToken = uint64(c.AboveToken)
-	switch self := next.OwnCluster(); {
+	switch self := next.LocalCluster(); {
 	case len(c.ExpectedClusters) > 0 && !old.Clusters.Equal(c.ExpectedClusters):
 		return e.rejectRouteConflict(clustersChangedDetail)
-	case self.Epoch != old.OwnCluster().Epoch:
+	case self.Epoch != old.LocalCluster().Epoch:
 		// This cluster has been replaced. Keep its old epoch so that its table never matches the others again.
 		next.Clusters, next.Active = old.Clusters, false
 	case self.State() == routes.StateRemoved && slices.ContainsFunc(old.Routes, old.StoresRouteData):
@@ -205,7 +205,7 @@ func (e *Engine) spreadNamespace(s *session, c *SpreadNamespace) Result {
 	if next.Routes.IsSpread(c.Path) {
 		return &Done{Position: e.position()}
 	}
-	if rejection := e.checkPathUses([]pathUse{{path: c.Path, mayAcquire: true}}); rejection != nil {
+	if rejection := e.checkPathAccesses([]pathAccess{{path: c.Path, mayAcquire: true}}); rejection != nil {
 		rejection.Position = e.position()
 		return rejection
 	}
@@ -299,7 +299,7 @@ type ActivateCluster struct {
 func (*ActivateCluster) pathAndPermission() (string, authz.Permissions) { return rootPath, authz.Admin }
 
 func (c *ActivateCluster) validate() error {
-	return cmp.Or(c.checkHeader(), c.Table.Validate(), checkPresent("route", c.NewFederation || len(c.Table.Routes) > 0))
+	return cmp.Or(c.checkHeader(), c.Table.Validate(), checkRequiredField("route", c.NewFederation || len(c.Table.Routes) > 0))
 }
 
 // MaxTokenAt returns the highest token that a cluster with a correct clock could have issued by time t.

@@ -388,7 +388,7 @@ func TestLargestRecordsFit(t *testing.T) {
 	x := newEncoder(nil).grantRecord(&grant{
 		session: most, owner: most, token: most, floor: most, positionIndex: top.Index, positionOrdinal: top.Ordinal, grantedAt: MaxLogTime,
 		mode: Exclusive, holdCount: MaxHoldCount, ownerAge: most,
-		optionalTerms: &grantTerms{waiterID: most, expiresAt: MaxLogTime, lockDelay: MaxLockDelay, permits: MaxPermits, originalToken: most},
+		optionalExtras: &grantExtras{waiterID: most, expiresAt: MaxLogTime, lockDelay: MaxLockDelay, permits: MaxPermits, originalToken: most},
 	})
 	assert.Less(t, (1<<17)*len(x.data)+MaxSourcesPerLock*2*lockpath.MaxLinkBytes+1024, maxRecordBytes)
 

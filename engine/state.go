@@ -40,7 +40,7 @@ type state struct {
 	deadlockChecks cow.Tree[pendingDeadlockCheck, waiterScan]
 	// deadlockScan and requeueScan track the passes that follow a rule or route change.
 	deadlockScan, requeueScan waiterScan
-	lastRevocation            uint64
+	lastRevocationNumber      uint64
 
 	// These totals are derived from the locks and are not stored in snapshots.
 	usedLockCount uint64
@@ -59,10 +59,10 @@ type state struct {
 	// lastReorderPosition is the last position at which waiters may have been reordered by a rule change or a drain.
 	lastReorderPosition Position
 	rulesByPath         cow.Tree[string, *pathRules]
-	// orphanCreators maps each leftover to the principal that it is charged to.
+	// orphanCreators maps each orphan to the principal that it is charged to.
 	orphanCreators cow.Tree[OrphanedResource, string]
 	// receipts caches the outcomes of recent lease and key requests for retries, oldest first.
-	receipts cow.Queue[receipt]
+	receipts cow.Queue[requestReceipt]
 	// keyedRecords holds the rate limiters and run history.
 	keyedRecords    cow.Tree[RecordKey, *keyedRecord]
 	rateWaiterCount int

@@ -304,7 +304,7 @@ func (x codec) body(v Command) codec {
 	case *SetRules:
 		return x.string(&v.Path).byte((*uint8)(&v.Hierarchy)).byte((*uint8)(&v.Policy)).byte((*uint8)(&v.DeadlockScheme)).duration(&v.AgingStep).uint(&v.Seed)
 	case *SetACL:
-		return x.accessList(&v.ACL).uint(&v.Version).bool(&v.AllowLockout)
+		return x.acl(&v.ACL).uint(&v.Version).bool(&v.AllowLockout)
 	case *RaiseClusterVersion:
 		return x.uint(&v.Term).uint32((*uint32)(&v.Version))
 	case *Extend:
@@ -385,11 +385,11 @@ func (e *Engine) dispatchSessionless(v Command) Result {
 	case *ResetLimiter:
 		return e.rateLimiter.resetLimiter(v)
 	case *StartRun:
-		return e.runRecords.startRun(v)
+		return e.runStore.startRun(v)
 	case *FinishRun:
-		return e.runRecords.finishRun(v)
+		return e.runStore.finishRun(v)
 	case *DeleteRun:
-		return e.runRecords.deleteRun(v)
+		return e.runStore.deleteRun(v)
 	default:
 		panicOnBug("%T is an unknown type", v)
 		return nil

@@ -28,8 +28,8 @@ type Usage struct {
 // used by views.
 type principalUsage struct {
 	Usage
-	// lockShare is the principal's usage for the fair-share lock limit. See lockShare.
-	lockShare int
+	// weightedLockCount is the principal's usage for the fair-share lock limit. See lockWeight.
+	weightedLockCount int
 	// unclaimedLeases is the number of leases whose callers have not received their grants yet.
 	unclaimedLeases, receiptCount     uint32
 	rateWaiterCount, rateReceiptCount int
@@ -86,7 +86,7 @@ func (st *state) refreshPermissions(u *principalUsage) {
 	if st.acl != nil && u.aclVersion != st.acl.version {
 		u.permissions = st.acl.PermissionsOf(u.Principal)
 		u.quota = st.acl.PrincipalQuota(u.Principal)
-		u.waiterCutoff = st.acl.revokedThrough(u.Principal)
+		u.waiterCutoff = st.acl.lastRevokedWaiter(u.Principal)
 		u.aclVersion = st.acl.version
 	}
 }
@@ -143,13 +143,13 @@ func exceededLimitName(permissions *authz.PrincipalAccess, name string, limit ui
 // approximates the cost of ancestor records, which are often shared between locks.
 const segmentsPerLock = 4
 
-func lockShare(path string) int {
+func lockWeight(path string) int {
 	return (lockpath.Depth(path) + segmentsPerLock - 1) / segmentsPerLock
 }
 
-func totalLockShare(requested []LockRequest) (share int) {
+func totalLockWeight(requested []LockRequest) (share int) {
 	for i := range requested {
-		share += lockShare(requested[i].Path)
+		share += lockWeight(requested[i].Path)
 	}
 	return share
 }
@@ -178,9 +178,9 @@ func (l Limits) MemoryBytes() uint64 { return 8<<10 + 512*uint64(l.Locks) }
 
 // memoryBytes returns the number of bytes charged for a queued request.
 func (w *waiter) memoryBytes() int {
-	n := waiterBytes + lockEntryBytes*len(w.slots)
-	for i := range w.requested {
-		n += len(w.requested[i].Path) + w.source.memoryBytes()
+	n := waiterBytes + lockEntryBytes*len(w.queueSlots)
+	for i := range w.requestedLocks {
+		n += len(w.requestedLocks[i].Path) + w.source.memoryBytes()
 	}
 	return n
 }
@@ -190,9 +190,9 @@ func (w *waiter) memoryNeeded(waits bool) int {
 	if waits {
 		return w.memoryBytes()
 	}
-	n := (lockEntryBytes + w.source.memoryBytes()) * len(w.requested)
-	for i := range w.requested[1:] {
-		n += lockEntryBytes + len(w.requested[i+1].Path)
+	n := (lockEntryBytes + w.source.memoryBytes()) * len(w.requestedLocks)
+	for i := range w.requestedLocks[1:] {
+		n += lockEntryBytes + len(w.requestedLocks[i+1].Path)
 	}
 	return n
 }
@@ -225,7 +225,7 @@ func grantsBytes(grants []Grant) (n int) {
 func (ut *usageTracker) chargeUsage(u *principalUsage, share, memory int) {
 	ut.memoryBytes += memory
 	if u != nil {
-		u.lockShare += share
+		u.weightedLockCount += share
 		u.MemoryBytes += memory
 	}
 }
@@ -253,9 +253,9 @@ const (
 	// pathBytesPerWeight is the number of path bytes per unit of weight. It is low because every node writes a
 	// path to its audit log twice and indexes it.
 	pathBytesPerWeight = 128
-	// stepsPerWeight is the number of search steps per unit of weight. It deliberately overcharges for
+	// searchStepsPerWeight is the number of search steps per unit of weight. It deliberately overcharges for
 	// searches, because they block all other requests on every node.
-	stepsPerWeight = 16
+	searchStepsPerWeight = 16
 	// Cancellations may update many queues, and rule changes cause later entries to revisit every waiter.
 	cancelWeight = 4
 	rulesWeight  = 64
@@ -299,7 +299,7 @@ func (c *Acquire) weight() int {
 	previous := c.Path
 	for i := range c.AdditionalLocks {
 		path := c.AdditionalLocks[i].Path
-		slots += lockpath.Depth(path) - sharedSegments(previous, path)
+		slots += lockpath.Depth(path) - commonSegmentCount(previous, path)
 		bytes += len(path)
 		long += len(path) / pathBytesPerWeight
 		previous = path
@@ -312,22 +312,22 @@ func (c *Acquire) weight() int {
 // ignoring short searches. Weight cannot include this cost because it is not known in advance.
 func (e *Engine) ReportSearchCosts(charge func(principal string, weight int)) {
 	var long []string
-	for principal, searchSteps := range e.stepsByPrincipal {
-		if searchSteps >= stepsPerWeight {
+	for principal, searchSteps := range e.searchStepsByPrincipal {
+		if searchSteps >= searchStepsPerWeight {
 			long = append(long, principal)
 		}
 	}
 	slices.Sort(long)
 	for _, principal := range long {
-		charge(principal, e.stepsByPrincipal[principal]/stepsPerWeight)
+		charge(principal, e.searchStepsByPrincipal[principal]/searchStepsPerWeight)
 	}
 }
 
 // slotWeight returns the weight of a request for a number of locks, including their ancestors.
 func slotWeight(slots int) int { return 1 + max(0, slots-baseSlotCount)/slotsPerWeight }
 
-// sharedSegments returns the number of leading segments that two paths have in common.
-func sharedSegments(a, b string) int {
+// commonSegmentCount returns the number of leading segments that two paths have in common.
+func commonSegmentCount(a, b string) int {
 	i := 0
 	for i < len(a) && i < len(b) && a[i] == b[i] {
 		i++

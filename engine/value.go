@@ -82,7 +82,7 @@ func (e *Engine) putValue(l *lock, v *Value, writer *principalUsage) {
 		e.valueBytes -= l.valueBytes()
 		u := e.removeOrphan(OrphanedResource{Path: l.path, Kind: OrphanedValue})
 		u.ValueBytes -= int(l.valueBytes())
-		e.chargeUsage(u, -lockShare(l.path), 0)
+		e.chargeUsage(u, -lockWeight(l.path), 0)
 		l.value = nil
 		e.uncountLockIfUnused(l)
 	}
@@ -103,7 +103,7 @@ func (e *Engine) addValueUsage(l *lock) {
 	e.valueBytes += l.valueBytes()
 	if u := e.orphanCreator(OrphanedResource{Path: l.path, Kind: OrphanedValue}); u != nil { // nil in a damaged snapshot
 		u.ValueBytes += int(l.valueBytes())
-		e.chargeUsage(u, lockShare(l.path), 0)
+		e.chargeUsage(u, lockWeight(l.path), 0)
 	}
 }
 
@@ -114,7 +114,7 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 	if rejection := e.checkValueWrite(c.Path, c.Token); rejection != nil {
 		return rejection
 	}
-	if e.writesOthersEphemeral(s, l, c) && !e.sessionPermissions(s).Allows(authz.Force, c.Path) {
+	if e.isForeignEphemeralWrite(s, l, c) && !e.sessionPermissions(s).Allows(authz.Force, c.Path) {
 		return e.rejectForbidden(authz.Force, c.Path)
 	}
 	if c.CheckVersion && c.IfVersion != l.valueVersion() {
@@ -136,10 +136,10 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 	return &ValueSet{Version: version, Position: e.position()}
 }
 
-// writesOthersEphemeral reports whether a write would set or replace an ephemeral value on another
+// isForeignEphemeralWrite reports whether a write would set or replace an ephemeral value on another
 // principal's grant. Leader election and Terraform locks assume that the holder wrote that value.
 // Knowing the token does not prove ownership, because any reader can see it.
-func (st *state) writesOthersEphemeral(s *session, l *lock, c *SetValue) bool {
+func (st *state) isForeignEphemeralWrite(s *session, l *lock, c *SetValue) bool {
 	if c.Token == 0 || !c.Ephemeral && (l.value == nil || l.value.GrantToken == 0) {
 		return false
 	}
@@ -165,7 +165,7 @@ func (e *Engine) writeValue(s *session, c *SetValue) Version {
 func (e *Engine) checkValueCapacity(s *session, l *lock, c *SetValue) Result {
 	permissions := e.sessionPermissions(s)
 	more := len(c.Data) - int(l.valueBytes())
-	bytes, locks := s.usage.ValueBytes+len(c.Data), s.usage.lockShare+lockShare(c.Path)
+	bytes, locks := s.usage.ValueBytes+len(c.Data), s.usage.weightedLockCount+lockWeight(c.Path)
 	if e.orphanCreator(OrphanedResource{Path: c.Path, Kind: OrphanedValue}) == s.usage {
 		bytes -= int(l.valueBytes())
 	}
@@ -183,9 +183,9 @@ func (e *Engine) checkValueWrite(path string, t Token) Result {
 	if t == 0 {
 		// Treat an unfenced write as an instantaneous exclusive grant. It conflicts with holders but does
 		// not wait behind queued requests.
-		w := waiter{requested: []LockRequest{{Path: path, Mode: Exclusive}}}
-		w.slots = e.appendSlots(nil, w.requested)
-		for _, p := range w.slots {
+		w := waiter{requestedLocks: []LockRequest{{Path: path, Mode: Exclusive}}}
+		w.queueSlots = e.appendSlots(nil, w.requestedLocks)
+		for _, p := range w.queueSlots {
 			if l, found := e.findLock(p.path); found && !mode.CompatibleWithAll(p.mode, l.heldModes.Modes()) {
 				return e.rejectHeld(&w)
 			}
@@ -218,7 +218,7 @@ func (lr *lockReader) checkWriteToken(path string, t Token) (*grant, Reason) {
 // isGrantLive reports whether a grant has a live session and has not passed its deadline.
 func (st *state) isGrantLive(g *grant) bool {
 	s, exists := cow.Get(&st.sessions, g.session) // not found for an ownerless persistent grant
-	return exists && s.state != SessionExpired && !logtime.HasPassed(g.terms().expiresAt, st.logTime)
+	return exists && s.state != SessionExpired && !logtime.HasPassed(g.extras().expiresAt, st.logTime)
 }
 
 // clearValue deletes a lock's value and emits ev, in which the caller sets the session, token and
@@ -242,7 +242,7 @@ func (e *Engine) clearEphemeralValue(l *lock, g *grant, reason EndReason, holder
 
 // hadToken reports whether t is the grant's current token or one that it had before a conversion.
 func (g *grant) hadToken(t Token) bool {
-	return t == g.token || g.terms().originalToken != 0 && g.terms().originalToken <= t && t < g.token
+	return t == g.token || g.extras().originalToken != 0 && g.extras().originalToken <= t && t < g.token
 }
 
 func (c *SetValue) validate() error {

@@ -16,7 +16,7 @@ func (es *entryState) emitWaitEvents(s *session, w *waiter, ev Event) (first Pos
 	ev.Sequence = w.sequence
 	ev.Token = w.convertingToken
 	ev.Source = w.source
-	for i, req := range w.requested {
+	for i, req := range w.requestedLocks {
 		ev.Path = req.Path
 		ev.Mode = req.Mode
 		ev.Permits = req.Permits
@@ -32,7 +32,7 @@ func (es *entryState) emitWaitEvents(s *session, w *waiter, ev Event) (first Pos
 // dequeueWaiter removes a waiter from all queues and indexes, and returns its writable session.
 func (e *Engine) dequeueWaiter(w *waiter) *session {
 	e.unmarkBlocked(w)
-	for _, p := range w.slots {
+	for _, p := range w.queueSlots {
 		l, _ := e.findLock(p.path)
 		l = e.mutableLock(l)
 		queue.Remove(&l.queue.waiters, e.viewGeneration, w.queueKey)
@@ -41,7 +41,7 @@ func (e *Engine) dequeueWaiter(w *waiter) *session {
 			l.resetPermitsIfUnused()
 			e.uncountLockIfUnused(l)
 		}
-		l.queue.searchIndex.removeWaiter(w, p.path, p.mode)
+		l.queue.deadlockIndex.removeWaiter(w, p.path, p.mode)
 	}
 	e.digest.fingerprintSum -= w.fingerprintInDigest
 	cow.Delete(&e.waitersByID, e.viewGeneration, w.id)
@@ -62,10 +62,10 @@ func (e *Engine) dequeueWaiter(w *waiter) *session {
 		cow.Delete(&e.nestedWaiters, e.viewGeneration, nestedWaiterKey{o, w.id})
 	}
 	s.waiterCount--
-	s.requestedLockCount -= uint32(len(w.requested))
+	s.requestedLockCount -= uint32(len(w.requestedLocks))
 	s.usage.Waiters--
-	s.usage.RequestedLocks -= uint32(len(w.requested))
-	e.chargeUsage(s.usage, -totalLockShare(w.requested), -w.memoryBytes())
+	s.usage.RequestedLocks -= uint32(len(w.requestedLocks))
+	e.chargeUsage(s.usage, -totalLockWeight(w.requestedLocks), -w.memoryBytes())
 	e.waiterCount--
 	if w.deadline != 0 {
 		cow.Delete(&e.deadlines, 0, deadlineKey{w.deadline, w.queuedPosition})
@@ -73,7 +73,7 @@ func (e *Engine) dequeueWaiter(w *waiter) *session {
 	return s
 }
 
-func (e *Engine) endWaitAndGrant(w *waiter, reason EndReason) {
+func (e *Engine) endWaitAndGrantNext(w *waiter, reason EndReason) {
 	e.removeWaiter(w, reason)
 	e.grantUnblocked()
 }
@@ -90,7 +90,7 @@ func (e *Engine) removeWaiter(w *waiter, reason EndReason) {
 			s.saveVictimAge(w.owner, w.ownerAge)
 		}
 	}
-	for _, p := range w.slots {
+	for _, p := range w.queueSlots {
 		l, _ := e.findLock(p.path)
 		e.markDirty(l)
 	}
@@ -101,7 +101,7 @@ func (e *Engine) insertWaiter(s *session, w *waiter) {
 	e.buffers.encodedBytes = appendWaiter(e.buffers.encodedBytes[:0], w)
 	w.fingerprintInDigest = fingerprint.Of(seedWaiter, e.buffers.encodedBytes)
 	e.digest.fingerprintSum += w.fingerprintInDigest
-	for _, p := range w.slots {
+	for _, p := range w.queueSlots {
 		l := e.ensureMutableLock(p.path)
 		l.addWaiter(e.viewGeneration, w, p.mode)
 		if w.requestFor(p.path) != nil {
@@ -122,7 +122,7 @@ func (l *lock) addWaiter(generation uint64, w *waiter, m Mode) {
 		l.queue.directWaiterCount++
 		l.totalPermits = req.TotalPermits
 	}
-	l.queue.searchIndex.addWaiter(w, l.path, m)
+	l.queue.deadlockIndex.addWaiter(w, l.path, m)
 }
 
 // indexWaiter adds a queued request to the session and engine indexes.
@@ -138,10 +138,10 @@ func (e *Engine) indexWaiter(s *session, w *waiter) {
 		cow.Insert(&e.nestedWaiters, e.viewGeneration, nestedWaiterKey{o, w.id}, w)
 	}
 	s.waiterCount++
-	s.requestedLockCount += uint32(len(w.requested))
+	s.requestedLockCount += uint32(len(w.requestedLocks))
 	s.usage.Waiters++
-	s.usage.RequestedLocks += uint32(len(w.requested))
-	e.chargeUsage(s.usage, totalLockShare(w.requested), w.memoryBytes())
+	s.usage.RequestedLocks += uint32(len(w.requestedLocks))
+	e.chargeUsage(s.usage, totalLockWeight(w.requestedLocks), w.memoryBytes())
 	e.waiterCount++
 	if w.deadline != 0 {
 		cow.Insert(&e.deadlines, 0, deadlineKey{w.deadline, w.queuedPosition}, deadlineItem{kind: deadlineWait, waiter: w})
@@ -151,7 +151,7 @@ func (e *Engine) indexWaiter(s *session, w *waiter) {
 // cancelRequest cancels a request, which may be waiting, already complete or not yet received.
 func (e *Engine) cancelRequest(s *session, c *Cancel) Result {
 	if w, waits := cow.Get(&s.index.waitersBySequence, c.TargetSequence); waits {
-		e.endWaitAndGrant(w, EndCancelled)
+		e.endWaitAndGrantNext(w, EndCancelled)
 		return &Cancelled{Outcome: Withdrawn, Position: e.position()}
 	}
 	for _, o := range s.waitOutcomes {
@@ -163,7 +163,7 @@ func (e *Engine) cancelRequest(s *session, c *Cancel) Result {
 		return e.reject(ReasonSequenceAcknowledged)
 	}
 	if i, found := s.findCachedResponse(c.TargetSequence); found {
-		return e.cancelCompleted(s, s.cachedResponses[i].result)
+		return e.cancelCompletedRequest(s, s.cachedResponses[i].result)
 	}
 	if c.TargetSequence > s.ackedThrough+ResponseWindow {
 		return e.reject(ReasonSequenceTooHigh)
@@ -173,8 +173,7 @@ func (e *Engine) cancelRequest(s *session, c *Cancel) Result {
 	return &Cancelled{Outcome: NeverExecuted, Position: e.position()}
 }
 
-// cancelCompleted handles the cancellation of a request that has already completed.
-func (e *Engine) cancelCompleted(s *session, response Result) Result {
+func (e *Engine) cancelCompletedRequest(s *session, response Result) Result {
 	switch response := response.(type) {
 	case *Granted:
 		return e.lateCancelResponse(s, response.Grant.Token, response.Grant.Token+Token(len(response.AdditionalGrants)), response.Grant.Waiter)

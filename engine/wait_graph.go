@@ -24,15 +24,15 @@ const (
 	maxTreeRecords = 2000
 )
 
-// Poller represents the clients that are polling for a lock instead of queuing. Since is when their
+// PolledLock is a lock that clients are polling for instead of queuing. RejectedSince is when their
 // attempts started failing.
-type Poller struct {
+type PolledLock struct {
 	LockRequest
 	RejectedSince LogTime
 }
 
-// WaitQuery specifies which trees to include in a WaitGraph.
-type WaitQuery struct {
+// WaitGraphQuery specifies which trees to include in a WaitGraph.
+type WaitGraphQuery struct {
 	// Prefix selects the trees that involve a lock at or below this path.
 	Prefix string
 	// MaxTrees is the maximum number of trees.
@@ -40,7 +40,7 @@ type WaitQuery struct {
 	// Now is the log time used to compute wait durations.
 	Now          LogTime
 	IgnoredPaths IgnoredPaths
-	Pollers      []Poller
+	Pollers      []PolledLock
 	// Throttle is called after each small unit of work. It may block to throttle the query.
 	Throttle func()
 }
@@ -78,7 +78,7 @@ type BlockedRequest struct {
 
 // WaitGraph returns one tree per root blocker or deadlock. The cost is proportional to the number of
 // waiters, their owners' grants, and the holders of contended locks.
-func (s *FilteredView) WaitGraph(q WaitQuery) WaitGraph {
+func (s *FilteredView) WaitGraph(q WaitGraphQuery) WaitGraph {
 	builder := newWaitGraphBuilder(s, q.Pollers, q.Throttle)
 	f := waitForest{waitGraphBuilder: builder, query: &q, nodeByKey: map[lockNodeKey]*lockNode{}, nodeByHeldVertex: map[*waitVertex]*lockNode{}}
 	f.addOwnerEdges()
@@ -116,7 +116,7 @@ func (t *treeExporter) exportLock(b *lockNode, depth int) BlockingLock {
 		return out
 	}
 	out.Waiters, out.WaitingSince = b.waiterCount, b.oldestQueuedAt
-	out.Stuck, out.LongWaitExpected = b.urgency == urgencyStuck, b.urgency == urgencyExpected
+	out.Stuck, out.LongWaitExpected = b.urgency == urgencyStuck, b.urgency == urgencyExpectedWait
 	var waiters []*requestNode
 	polledSince := endOfTime
 	for _, r := range b.requests {
@@ -165,8 +165,8 @@ func (t *treeExporter) exportHolders(out *BlockingLock, b *lockNode) {
 		switch {
 		case b.parentRequest != nil:
 			grants = append(grants, v.primaryBlocker.grant)
-		case v.selector.expired != nil:
-			grants = append(grants, v.selector.expired)
+		case v.selector.expiredGrant != nil:
+			grants = append(grants, v.selector.expiredGrant)
 		default:
 			grants = append(grants, slices.DeleteFunc(slices.Clone(in.oldestGrants), v.selector.excludes)...)
 		}
@@ -183,22 +183,22 @@ func (t *treeExporter) exportHolders(out *BlockingLock, b *lockNode) {
 	out.OmittedHolders = uint32(max(total, len(grants)) - len(out.Holders))
 }
 
-// PathStart records when a wait or grant on a path started.
-type PathStart struct {
+// PathStartTime records when a wait or grant on a path started.
+type PathStartTime struct {
 	Path      string
 	StartedAt LogTime
 }
 
 // WaitsAndBlockers returns all waits, including pollers, and the oldest grants that block them. It checks only
 // the first 1,000 descendants of each requested lock.
-func (v *View) WaitsAndBlockers(pollers []Poller) (waits, grants []PathStart) {
+func (v *View) WaitsAndBlockers(pollers []PolledLock) (waits, grants []PathStartTime) {
 	b := newWaitGraphBuilder(v.Unfiltered(), pollers, func() {})
 	for _, r := range b.requests {
-		waits = append(waits, PathStart{r.waiter.firstPath(), r.startedAt})
+		waits = append(waits, PathStartTime{r.waiter.firstPath(), r.startedAt})
 	}
 	for _, held := range b.vertices {
 		if held.kind == vertexHeld && b.oldestGrant(held) != nil {
-			grants = append(grants, PathStart{held.selector.lock.path, held.startedAt})
+			grants = append(grants, PathStartTime{held.selector.lock.path, held.startedAt})
 		}
 	}
 	return waits, grants
@@ -226,14 +226,14 @@ func (p IgnoredPaths) Contains(path string) bool {
 type treeUrgency uint8
 
 const (
-	urgencyExpected treeUrgency = iota
+	urgencyExpectedWait treeUrgency = iota
 	urgencyNormal
 	urgencyStuck
 )
 
 func (f *waitForest) pathUrgency(path string) treeUrgency {
 	if f.query.IgnoredPaths.Contains(path) {
-		return urgencyExpected
+		return urgencyExpectedWait
 	}
 	return urgencyNormal
 }

@@ -29,9 +29,9 @@ type waitGraphBuilder struct {
 	vertexByWaiter map[*waiter]*waitVertex
 	queueVertices  map[queueVertexKey]*waitVertex
 	vertexByGrants map[grantSelector]*waitVertex
-	// heldVerticesByPath and belowVerticesByPath index the vertexHeld and vertexHeldBelow vertices by path.
-	heldVerticesByPath, belowVerticesByPath map[string][]*waitVertex
-	occupancies                             map[*lock]*lockOccupancy
+	// heldVerticesByPath and heldBelowVerticesByPath index the vertexHeld and vertexHeldBelow vertices by path.
+	heldVerticesByPath, heldBelowVerticesByPath map[string][]*waitVertex
+	occupancyByLock                             map[*lock]*lockOccupancy
 	// hiddenLocksVertex represents all locks that the principal cannot read.
 	hiddenLocksVertex *waitVertex
 }
@@ -88,7 +88,7 @@ type waitEdge struct {
 
 func (a waitEdge) weight() int64 {
 	if a.grant != nil && a.grant.mode == mode.Permit {
-		return int64(a.grant.terms().permits)
+		return int64(a.grant.extras().permits)
 	}
 	return 1
 }
@@ -106,23 +106,23 @@ type queueVertexKey struct {
 
 // newWaitGraphBuilder creates a graph with arcs from requests to their blockers. Call addOwnerEdges to
 // link grants to their owners.
-func newWaitGraphBuilder(view *FilteredView, pollers []Poller, step func()) *waitGraphBuilder {
+func newWaitGraphBuilder(view *FilteredView, pollers []PolledLock, step func()) *waitGraphBuilder {
 	b := &waitGraphBuilder{
 		view: view, reader: &lockReader{state: view.view.state}, onStep: step, unsharedStepsLeft: maxUnsharedSteps,
 		vertexByWaiter: map[*waiter]*waitVertex{}, queueVertices: map[queueVertexKey]*waitVertex{}, vertexByGrants: map[grantSelector]*waitVertex{},
-		heldVerticesByPath: map[string][]*waitVertex{}, belowVerticesByPath: map[string][]*waitVertex{}, occupancies: map[*lock]*lockOccupancy{},
+		heldVerticesByPath: map[string][]*waitVertex{}, heldBelowVerticesByPath: map[string][]*waitVertex{}, occupancyByLock: map[*lock]*lockOccupancy{},
 	}
 	b.hiddenLocksVertex = b.addVertex(&waitVertex{kind: vertexHeld, selector: new(grantSelector), startedAt: endOfTime})
 	for _, w := range cow.All(&b.reader.waitersByID) {
 		step()
-		if slices.ContainsFunc(w.requested, func(r LockRequest) bool { return view.CanRead(r.Path) }) {
+		if slices.ContainsFunc(w.requestedLocks, func(r LockRequest) bool { return view.CanRead(r.Path) }) {
 			b.vertexByWaiter[w] = b.addRequest(w)
 		}
 	}
 	for _, p := range pollers {
 		if view.CanRead(p.Path) {
 			requested := []LockRequest{p.LockRequest}
-			b.addRequest(&waiter{queueKey: queue.MaxKey, requested: requested, slots: b.reader.appendSlots(nil, requested), queuedAt: p.RejectedSince})
+			b.addRequest(&waiter{queueKey: queue.MaxKey, requestedLocks: requested, queueSlots: b.reader.appendSlots(nil, requested), queuedAt: p.RejectedSince})
 		}
 	}
 	for _, v := range b.requests {
@@ -147,10 +147,10 @@ func (b *waitGraphBuilder) addRequest(w *waiter) *waitVertex {
 func (b *waitGraphBuilder) addRequestEdges(v *waitVertex) {
 	w := v.waiter
 	holder, exists := cow.Get(&b.reader.sessions, w.session)
-	if !exists || b.reader.countOwnOverlaps(holder, w) == 0 {
+	if !exists || b.reader.countOverlappingOwnGrants(holder, w) == 0 {
 		holder = nil
 	}
-	for _, p := range w.slots {
+	for _, p := range w.queueSlots {
 		b.onStep()
 		if l, found := b.reader.findLock(p.path); found {
 			b.addSlotEdges(v, holder, l, p.mode)
@@ -164,13 +164,13 @@ func (b *waitGraphBuilder) addRequestEdges(v *waitVertex) {
 // fallbackBlocker returns the vertex for a waiter that no other owner blocks. Either its owner's
 // expired grant has not been removed yet, or it is no longer blocked but is still queued.
 func (b *waitGraphBuilder) fallbackBlocker(w *waiter, holder *session) *waitVertex {
-	for _, want := range w.requested {
+	for _, want := range w.requestedLocks {
 		l, _ := b.reader.findLock(want.Path)
 		if g := l.expiredOwnGrant(holder, w); g != nil {
 			if !b.view.CanRead(l.path) {
 				return b.hiddenLocksVertex
 			}
-			return b.heldVertex(grantSelector{lock: l, expired: g})
+			return b.heldVertex(grantSelector{lock: l, expiredGrant: g})
 		}
 	}
 	l, _ := b.reader.findLock(b.view.firstReadablePath(w))
@@ -262,11 +262,11 @@ func (b *waitGraphBuilder) choosePrimaryBlockers() {
 			v.choosePrimaryBlocker()
 		}
 	}
-	b.shortenQueues()
+	b.compressQueuePaths()
 }
 
-// shortenQueues points each vertexQueued directly at a request, which avoids walking the same queue repeatedly.
-func (b *waitGraphBuilder) shortenQueues() {
+// compressQueuePaths points each vertexQueued directly at a request, which avoids walking the same queue repeatedly.
+func (b *waitGraphBuilder) compressQueuePaths() {
 	for _, v := range b.vertices {
 		request := v
 		for request.kind == vertexQueued {

@@ -14,9 +14,9 @@ type grantSelector struct {
 	lock *lock
 	// excludedOwner optionally excludes one owner's grants, because an owner does not block itself.
 	excludedOwner EnclosingOwner
-	// expired, if set, is the only grant selected, and mode is 0. The grant is about to be removed,
+	// expiredGrant, if set, is the only grant selected, and mode is 0. The grant is about to be removed,
 	// so it is never linked to its owner and cannot be part of a deadlock.
-	expired *grant
+	expiredGrant *grant
 	// toleratedPermits is the number of permits that can remain held without blocking the request.
 	toleratedPermits uint32
 	mode             Mode
@@ -40,11 +40,11 @@ type lockOccupancy [mode.MaxMode + 1]struct {
 
 // occupancyOf returns a cached summary of l's grants and lock delays. The summary is empty if l is nil.
 func (b *waitGraphBuilder) occupancyOf(l *lock) *lockOccupancy {
-	if known := b.occupancies[l]; known != nil {
+	if known := b.occupancyByLock[l]; known != nil {
 		return known
 	}
 	c := new(lockOccupancy)
-	b.occupancies[l] = c
+	b.occupancyByLock[l] = c
 	if l == nil {
 		return c
 	}
@@ -85,7 +85,7 @@ func (b *waitGraphBuilder) addGrantEdges(v *waitVertex, k grantSelector) {
 		v.addEdge(waitEdge{target: b.heldVertex(k)})
 	}
 	if in := &b.occupancyOf(k.lock)[k.mode]; int(k.lock.heldModes.Count(k.mode)) > in.grantCount+in.delayCount {
-		if below := b.belowVertex(k); len(below.outEdges) > 0 {
+		if below := b.heldBelowVertex(k); len(below.outEdges) > 0 {
 			v.addEdge(waitEdge{target: below})
 		}
 	}
@@ -115,16 +115,16 @@ func (b *waitGraphBuilder) oldestGrant(v *waitVertex) *grant {
 	return nil
 }
 
-// belowVertex returns the vertexHeldBelow for k. A lock can have millions of descendants, so this scans only the first few
+// heldBelowVertex returns the vertexHeldBelow for k. A lock can have millions of descendants, so this scans only the first few
 // and links to the oldest grant among them. addOwnerEdges adds any others that could be part of a deadlock.
-func (b *waitGraphBuilder) belowVertex(k grantSelector) *waitVertex {
+func (b *waitGraphBuilder) heldBelowVertex(k grantSelector) *waitVertex {
 	k.selectsDescendants = true
 	if known := b.vertexByGrants[k]; known != nil {
 		return known
 	}
 	v := b.addVertex(&waitVertex{kind: vertexHeldBelow, selector: new(k), startedAt: endOfTime})
 	b.vertexByGrants[k] = v
-	b.belowVerticesByPath[k.lock.path] = append(b.belowVerticesByPath[k.lock.path], v)
+	b.heldBelowVerticesByPath[k.lock.path] = append(b.heldBelowVerticesByPath[k.lock.path], v)
 	oldest, examined := grantSelector{excludedOwner: k.excludedOwner}, 0
 	for path, l := range cow.AllFrom(&b.reader.locks, k.lock.path+"/") {
 		if !lockpath.Contains(k.lock.path, path) || oldest.lock != nil && examined >= maxLocksExamined || !b.spendScanStep(&k) {
@@ -187,7 +187,7 @@ func (b *waitGraphBuilder) truncateToBudget(all []*waitVertex) []*waitVertex {
 // because they will end regardless.
 func (b *waitGraphBuilder) addOwnerEdges() {
 	owners, vertices := b.waitingOwners()
-	if len(b.belowVerticesByPath) > 0 {
+	if len(b.heldBelowVerticesByPath) > 0 {
 		for k, token := range b.grantsOfOwners(owners) {
 			b.addAncestorEdges(k, token)
 		}
@@ -204,7 +204,7 @@ func (b *waitGraphBuilder) addOwnerEdges() {
 // addAncestorEdges adds an edge to a grant from the vertexHeldBelow of each of its ancestor locks.
 func (b *waitGraphBuilder) addAncestorEdges(k ownerGrantKey, token Token) {
 	for path := range lockpath.Ancestors(k.path) {
-		for _, v := range b.truncateToBudget(b.belowVerticesByPath[path]) {
+		for _, v := range b.truncateToBudget(b.heldBelowVerticesByPath[path]) {
 			l, _ := b.reader.findLock(k.path)
 			if g, _ := l.holders.get(token); k.intent == v.selector.mode && !v.selector.excludes(g) {
 				v.addEdge(waitEdge{target: b.heldVertex(grantSelector{lock: l, mode: g.mode, excludedOwner: v.selector.excludedOwner})})

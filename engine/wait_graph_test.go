@@ -17,8 +17,8 @@ import (
 	"lockstep/engine/mode"
 )
 
-func waitGraphOf(v *FilteredView, prefix string, pollers ...Poller) WaitGraph {
-	return v.WaitGraph(WaitQuery{Prefix: prefix, MaxTrees: 500, Now: v.Time() + 1, Pollers: pollers, Throttle: func() {}})
+func waitGraphOf(v *FilteredView, prefix string, pollers ...PolledLock) WaitGraph {
+	return v.WaitGraph(WaitGraphQuery{Prefix: prefix, MaxTrees: 500, Now: v.Time() + 1, Pollers: pollers, Throttle: func() {}})
 }
 
 func unfilteredView(e *Engine) *FilteredView { return &FilteredView{view: e.View()} }
@@ -163,14 +163,14 @@ func TestBlockedPollersRankAsWaiters(t *testing.T) {
 	d.acquireAfterOneSecond(1, "/a", Exclusive)
 	d.acquireAfterOneSecond(2, "/b", Exclusive)
 	d.acquireAfterOneSecond(3, "/b", Exclusive)
-	pollers := []Poller{{LockRequest{Path: "/a/key", Mode: Exclusive}, d.now - 5}, {LockRequest{Path: "/unused", Mode: Exclusive}, 1}}
+	pollers := []PolledLock{{LockRequest{Path: "/a/key", Mode: Exclusive}, d.now - 5}, {LockRequest{Path: "/unused", Mode: Exclusive}, 1}}
 	g := waitGraphOf(unfilteredView(d.e), "/", pollers...)
 	require.Equal(t, "/a=1[polls /a/key] /b=2[3]", formatTrees(g.Roots))
 	require.EqualValues(t, 1, g.TotalWaiters)
 	require.Equal(t, "/a=1[polls /a/key]", formatTrees(waitGraphOf(unfilteredView(d.e), "/a/key", pollers...).Roots))
 	waits, grants := d.e.View().WaitsAndBlockers(pollers)
-	require.ElementsMatch(t, []PathStart{{"/a/key", d.now - 5}, {"/b", d.now}}, waits)
-	require.Contains(t, grants, PathStart{"/a", d.now - LogTime(2*time.Second)})
+	require.ElementsMatch(t, []PathStartTime{{"/a/key", d.now - 5}, {"/b", d.now}}, waits)
+	require.Contains(t, grants, PathStartTime{"/a", d.now - LogTime(2*time.Second)})
 }
 
 func TestWaitGraphTruncatesAndCountsOmitted(t *testing.T) {
@@ -180,7 +180,7 @@ func TestWaitGraphTruncatesAndCountsOmitted(t *testing.T) {
 		d.acquire(1, OwnerID(i+1), fmt.Sprint("/wide/", i%300), WaitForever)
 	}
 	steps := 0
-	query := WaitQuery{MaxTrees: 250, Throttle: func() { steps++ }}
+	query := WaitGraphQuery{MaxTrees: 250, Throttle: func() { steps++ }}
 	g := unfilteredView(d.e).WaitGraph(query)
 	require.Equal(t, []uint32{301, 4700, 1000}, []uint32{g.TotalRoots, g.TotalWaiters, g.Roots[0].Waiters})
 	require.Len(t, g.Roots, 250)
@@ -283,7 +283,7 @@ func requireTreesMatchExplain(t require.TestingT, view *FilteredView, g WaitGrap
 // it. In that case, the graph shows the hidden lock while Explain shows the blocker.
 func blockedAtHiddenParent(view *FilteredView, x *ExplainedWaiter) bool {
 	w, _ := cow.Get(&view.view.waitersByID, x.Waiter.ID)
-	return slices.ContainsFunc(w.requested, func(want LockRequest) bool {
+	return slices.ContainsFunc(w.requestedLocks, func(want LockRequest) bool {
 		below := func(o Blocker) bool { return o.Mode == 0 && lockpath.Contains(want.Path, o.Path) }
 		return !view.CanRead(want.Path) && slices.ContainsFunc(x.Blockers, below)
 	})
@@ -309,7 +309,7 @@ func BenchmarkWaitGraph(b *testing.B) {
 func TestWaitGraphRanksStuckFirstAndIgnoredLast(t *testing.T) {
 	d := newTestDriver(t, 9, SetRules{DeadlockScheme: SchemeTimeout, Hierarchy: SwitchOn})
 	roots := func(now LogTime, limit int) (paths []string) {
-		q := WaitQuery{Prefix: "/", MaxTrees: limit, Now: now, IgnoredPaths: IgnoredPaths{"/elections"}, Throttle: func() {}}
+		q := WaitGraphQuery{Prefix: "/", MaxTrees: limit, Now: now, IgnoredPaths: IgnoredPaths{"/elections"}, Throttle: func() {}}
 		for _, l := range unfilteredView(d.e).WaitGraph(q).Roots {
 			if l.Stuck {
 				l.Path += " stuck"
@@ -346,7 +346,7 @@ func TestDeadlockOnIgnoredPathIsStillReported(t *testing.T) {
 	d.acquireAfterOneSecond(2, "/elections/b", Exclusive)
 	d.acquireAfterOneSecond(1, "/elections/b", Exclusive)
 	d.acquireAfterOneSecond(2, "/elections/a", Exclusive)
-	q := WaitQuery{Prefix: "/", MaxTrees: 9, Now: d.now, IgnoredPaths: IgnoredPaths{"/elections"}, Throttle: func() {}}
+	q := WaitGraphQuery{Prefix: "/", MaxTrees: 9, Now: d.now, IgnoredPaths: IgnoredPaths{"/elections"}, Throttle: func() {}}
 	roots := unfilteredView(d.e).WaitGraph(q).Roots
 	require.Len(t, roots, 1)
 	require.True(t, roots[0].InDeadlock)

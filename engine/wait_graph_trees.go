@@ -84,7 +84,7 @@ func (t *requestNode) compare(u *requestNode) int {
 // waitForest arranges the requests of a resolved wait graph in trees.
 type waitForest struct {
 	*waitGraphBuilder
-	query            *WaitQuery
+	query            *WaitGraphQuery
 	lockNodes        []*lockNode
 	nodeByKey        map[lockNodeKey]*lockNode
 	nodeByHeldVertex map[*waitVertex]*lockNode
@@ -208,7 +208,7 @@ func (f *waitForest) computeStats(root *lockNode) {
 
 func (f *waitForest) waiterStats(w *waiter) subtreeStats {
 	b := subtreeStats{oldestQueuedAt: w.queuedAt, totalWaitSeconds: max(f.query.Now.Sub(w.queuedAt).Seconds(), 0), urgency: f.pathUrgency(f.view.firstReadablePath(w))}
-	b.matchesPrefix = slices.ContainsFunc(w.requested, func(r LockRequest) bool {
+	b.matchesPrefix = slices.ContainsFunc(w.requestedLocks, func(r LockRequest) bool {
 		return lockpath.Contains(f.query.Prefix, r.Path) && f.view.CanRead(r.Path)
 	})
 	if w.id != 0 {

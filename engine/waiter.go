@@ -26,8 +26,8 @@ type waiter struct {
 	session  SessionID
 	owner    OwnerID
 	sequence uint64
-	// requested holds the requested locks in path order.
-	requested      []LockRequest
+	// requestedLocks holds the requested locks in path order.
+	requestedLocks []LockRequest
 	queuedPosition Position
 	queuedAt       LogTime
 	// Invariant: deadline is 0, or is at least queuedAt (checkWaiterSession) and in Engine.deadlines
@@ -57,11 +57,11 @@ type waiter struct {
 	// cover the requested one (checkQueuedConversions).
 	convertingFromMode Mode
 
-	// slots lists every lock that the request queues on, including ancestors if hierarchy is on.
+	// queueSlots lists every lock that the request queues on, including ancestors if hierarchy is on.
 	//
 	// Invariant: it follows from the requested locks and the current rules, and the waiter is in the
 	// queue of each of these locks (checkWaiterQueued).
-	slots               []queueSlot
+	queueSlots          []queueSlot
 	fingerprintInDigest uint64
 	// blockedSlot is one of the locks that is blocking the request.
 	//
@@ -71,29 +71,29 @@ type waiter struct {
 	blockedSlot queueSlot
 	// blockClass determines which group the request belongs to in the blocking lock's index.
 	blockClass blockClass
-	// ownOverlaps counts the owner's grants at or below the locks that the request queues on. These grants do
+	// overlappingOwnGrants counts the owner's grants at or below the locks that the request queues on. These grants do
 	// not block the request.
 	//
-	// Invariant: it equals a recount by countOwnOverlaps (checkWaiterQueued).
-	ownOverlaps int
+	// Invariant: it equals a recount by countOverlappingOwnGrants (checkWaiterQueued).
+	overlappingOwnGrants int
 	// lastTraversal identifies the last graph traversal that reached this waiter, and graphNode is its
 	// index in that graph.
 	lastTraversal uint64
 	graphNode     int32
 }
 
-func (w *waiter) firstPath() string { return w.requested[0].Path }
+func (w *waiter) firstPath() string { return w.requestedLocks[0].Path }
 
-func (w *waiter) firstMode() Mode { return w.requested[0].Mode }
+func (w *waiter) firstMode() Mode { return w.requestedLocks[0].Mode }
 
 // ownsGrant reports whether a grant belongs to the owner of the request.
 func (w *waiter) ownsGrant(g *grant) bool { return g.session == w.session && g.owner == w.owner }
 
 // requestFor returns the LockRequest for path, or nil if w did not request that exact lock.
 func (w *waiter) requestFor(path string) *LockRequest {
-	for i := range w.requested {
-		if w.requested[i].Path == path {
-			return &w.requested[i]
+	for i := range w.requestedLocks {
+		if w.requestedLocks[i].Path == path {
+			return &w.requestedLocks[i]
 		}
 	}
 	return nil
@@ -101,22 +101,22 @@ func (w *waiter) requestFor(path string) *LockRequest {
 
 // findSlot returns the index of path in w.slots and reports whether it was found.
 func (w *waiter) findSlot(path string) (int, bool) {
-	return slices.BinarySearchFunc(w.slots, path, func(p queueSlot, path string) int { return strings.Compare(p.path, path) })
+	return slices.BinarySearchFunc(w.queueSlots, path, func(p queueSlot, path string) int { return strings.Compare(p.path, path) })
 }
 
 // info returns the exported form of w as seen from the queue at path. ahead is the number of earlier
 // requests there. If path is an ancestor, the result describes the first requested lock below it.
 func (w *waiter) info(path string, ahead int) Waiter {
-	i := slices.IndexFunc(w.requested, func(r LockRequest) bool { return lockpath.Contains(path, r.Path) })
-	want := &w.requested[i]
+	i := slices.IndexFunc(w.requestedLocks, func(r LockRequest) bool { return lockpath.Contains(path, r.Path) })
+	want := &w.requestedLocks[i]
 	info := Waiter{
 		ID: w.id, Path: want.Path, Session: w.session, Owner: w.owner, Mode: want.Mode, Sequence: w.sequence,
 		Permits: want.Permits, TotalPermits: want.TotalPermits,
 		QueuedPosition: w.queuedPosition, QueuedAt: w.queuedAt, Deadline: w.deadline, Priority: w.priority,
 		WaitersAhead: uint32(ahead), ConvertingToken: w.convertingToken,
 	}
-	if len(w.requested) > 1 {
-		info.AdditionalLocks = slices.Concat(w.requested[:i], w.requested[i+1:])
+	if len(w.requestedLocks) > 1 {
+		info.AdditionalLocks = slices.Concat(w.requestedLocks[:i], w.requestedLocks[i+1:])
 	}
 	return info
 }

@@ -56,7 +56,7 @@ func (n *Node) confirmAdvertisedAddress(ctx context.Context, raft *raftwire.Raft
 	identityMgr := n.identity.Load()
 	stored := make(map[string]string)
 	for _, m := range raft.Members() {
-		if m.Voter || m.Node == n.cfg.Node {
+		if m.IsVoter || m.Node == n.cfg.Node {
 			stored[m.Node] = m.Address
 		}
 	}

@@ -39,7 +39,7 @@ func moveNodesToNewHosts(c *nodestest.Cluster, names ...string) {
 
 func TestHalfOfVotersCanChangeAddressAutomatically(t *testing.T) {
 	for _, size := range []int{2, 3, 5} {
-		withCluster(t, nodestest.Config{Nodes: size}, func(t *testing.T, c *nodestest.Cluster) {
+		withCluster(t, nodestest.Config{NodeCount: size}, func(t *testing.T, c *nodestest.Cluster) {
 			waitFor(c, 10*time.Second)
 			moveNodesToNewHosts(c, c.Names()[:size/2]...)
 			waitFor(c, 30*time.Second)
@@ -51,7 +51,7 @@ func TestHalfOfVotersCanChangeAddressAutomatically(t *testing.T) {
 func TestMajorityAtNewAddressesDoesNotServe(t *testing.T) {
 	for _, test := range []struct{ size, moved int }{{3, 3}, {3, 2}, {5, 3}} {
 		t.Run(fmt.Sprint(test.moved, " of ", test.size), func(t *testing.T) {
-			withCluster(t, nodestest.Config{Nodes: test.size}, func(t *testing.T, c *nodestest.Cluster) {
+			withCluster(t, nodestest.Config{NodeCount: test.size}, func(t *testing.T, c *nodestest.Cluster) {
 				waitFor(c, 10*time.Second)
 				moved := c.Names()[:test.moved]
 				for _, name := range moved {
@@ -86,7 +86,7 @@ func TestMajorityAdvertisingNewHostnamesDoesNotServe(t *testing.T) {
 			cfg.Address, cfg.InitialMembers = "new-"+cfg.Address, nil
 		}
 	}
-	withCluster(t, nodestest.Config{Configure: rename}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{ConfigureNode: rename}, func(t *testing.T, c *nodestest.Cluster) {
 		waitFor(c, 10*time.Second)
 		renamed["n1"], renamed["n2"] = true, true
 		c.Crash("n1")
@@ -99,17 +99,17 @@ func TestMajorityAdvertisingNewHostnamesDoesNotServe(t *testing.T) {
 }
 
 func TestSingleVoterAddressChangeRequiresSetAddress(t *testing.T) {
-	withCluster(t, nodestest.Config{Nodes: 1}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{NodeCount: 1}, func(t *testing.T, c *nodestest.Cluster) {
 		c.AwaitLeader()
 		c.Crash("n1")
 		startDiskCopies(c, "n1")
-		require.ErrorAs(t, c.AwaitExit("new-n1"), new(*nodes.AddressError))
+		require.ErrorAs(t, c.AwaitExit("new-n1"), new(*nodes.AddressMismatchError))
 		c.StartNode("n1")
 		require.NoError(t, c.Node(c.AwaitLeader()).SetAddress(t.Context(), "n1", c.Address("new-n1"), false /* force */))
-		assert.True(t, c.Node("n1").Problems().HasCode(health.AddressUnreachable))
+		assert.True(t, c.Node("n1").HealthProblems().HasCode(health.AddressUnreachable))
 		moveNodesToNewHosts(c, "n1")
 		c.StartNode("n1")
-		require.ErrorAs(t, c.AwaitExit("n1"), new(*nodes.AddressError), "the disk that was left behind")
+		require.ErrorAs(t, c.AwaitExit("n1"), new(*nodes.AddressMismatchError), "the disk that was left behind")
 	})
 }
 
@@ -192,7 +192,7 @@ func TestNodeReachableAtStoredAddressRestartsWithMajority(t *testing.T) {
 			cfg.Address = "10.0.0.4:1"
 		}
 	}
-	withCluster(t, nodestest.Config{Nodes: 2, Configure: advertiseIP}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{NodeCount: 2, ConfigureNode: advertiseIP}, func(t *testing.T, c *nodestest.Cluster) {
 		c.PrepareNode(nodestest.NodeSpec{Host: "n4"})
 		c.StartNode("n4")
 		require.NoError(t, c.Node(c.AwaitLeader()).AddVoter(t.Context(), "n4", c.Address("n4")))
@@ -238,7 +238,7 @@ func TestStaleAdvertisedAddressDoesNotUndoSetAddress(t *testing.T) {
 
 func TestCopiedClusterRejectedWhileOriginalRuns(t *testing.T) {
 	for _, size := range []int{2, 3} {
-		withCluster(t, nodestest.Config{Nodes: size}, func(t *testing.T, c *nodestest.Cluster) {
+		withCluster(t, nodestest.Config{NodeCount: size}, func(t *testing.T, c *nodestest.Cluster) {
 			waitFor(c, 10*time.Second)
 			names := c.Names()
 			startDiskCopies(c, names...)

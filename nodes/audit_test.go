@@ -92,8 +92,8 @@ func TestMembershipChangesRecordedOnce(t *testing.T) {
 
 func TestRejectionsRecordClientHost(t *testing.T) {
 	log := new(nodestest.MemoryAuditLog)
-	withCluster(t, nodestest.Config{AuditLog: log, Configure: func(cfg *nodes.Config) {
-		cfg.Operators = []string{"ops"}
+	withCluster(t, nodestest.Config{AuditLog: log, ConfigureNode: func(cfg *nodes.Config) {
+		cfg.OperatorPrincipals = []string{"ops"}
 	}}, func(t *testing.T, c *nodestest.Cluster) {
 		leader, follower := c.AwaitLeader(), c.Followers()[0]
 		network, host := c.NewClientHost("guest")
@@ -135,7 +135,7 @@ func (o *sessionOpenRecorder) OnApply(_ *engine.Engine, a *replica.AppliedEntry)
 func TestRelayNodeIsReplicated(t *testing.T) {
 	log := new(sessionOpenRecorder)
 	configure := func(cfg *nodes.Config) { cfg.RecordWallTime = true }
-	withCluster(t, nodestest.Config{AuditLog: log, Configure: configure}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{AuditLog: log, ConfigureNode: configure}, func(t *testing.T, c *nodestest.Cluster) {
 		follower := c.Followers()[0]
 		newRawClient(t, c, "near", c.AwaitLeader())
 		newRawClient(t, c, "far", follower)
@@ -152,7 +152,7 @@ func TestRelayNodeIsReplicated(t *testing.T) {
 type evictedAuditLog struct{ nodestest.MemoryAuditLog }
 
 func (*evictedAuditLog) Search(context.Context, audit.Query) (audit.SearchResult, error) {
-	return audit.SearchResult{Gaps: []audit.GapSpan{{ThroughPosition: audit.Position{Epoch: 1, Index: 9}, Category: audit.ActionRoutine, Principal: "secret", LostRecords: 7}}}, nil
+	return audit.SearchResult{Gaps: []audit.GapSpan{{ThroughPosition: audit.Position{Epoch: 1, Index: 9}, AccountAction: audit.ActionRoutine, Principal: "secret", LostRecords: 7}}}, nil
 }
 
 func TestHistoryGapsHidePrincipals(t *testing.T) {

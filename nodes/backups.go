@@ -17,10 +17,10 @@ func (n *Node) Backup(w io.Writer) (backup.Header, error) {
 	return n.server.Backup(w)
 }
 
-// HighestOwnedRouteNumber returns the highest Route.Version among the ranges that this cluster owns, or 0 if the
+// HighestOwnedRouteVersion returns the highest Route.Version among the ranges that this cluster owns, or 0 if the
 // node is not ready. The result is comparable to a fencing token. If a backup's last token is lower,
 // the backup was taken before one of those ranges moved to this cluster.
-func (n *Node) HighestOwnedRouteNumber() (number uint64) {
+func (n *Node) HighestOwnedRouteVersion() (number uint64) {
 	table := n.server.Routes()
 	if table == nil || n.CheckReadiness() != nil {
 		return 0

@@ -64,8 +64,8 @@ func (n *Node) newWatchDeps(ctx context.Context, principal string) (watch.Deps, 
 		return watch.Deps{}, err
 	}
 	return watch.Deps{
-		Source: n.replica, Clock: n.deps.Clocks.Mono, Node: n.cfg.Node, Principal: principal, ACL: n.server.ACL,
-		HasRecovered:    func() bool { return n.server.HasReplayedLog(ctx) },
+		StateSource: n.replica, Clock: n.deps.Clocks.Mono, Node: n.cfg.Node, Principal: principal, ACL: n.server.ACL,
+		HasReplayedLog:  func() bool { return n.server.HasReplayedLog(ctx) },
 		ACLVersion:      n.server.ACLVersion,
 		ConfirmUpToDate: func(maxAge time.Duration) *lockstepv1.Problem { return n.server.ConfirmUpToDate(principal, maxAge) },
 		IsOperator:      func() bool { return n.mayUseOperatorReserve(principal) },

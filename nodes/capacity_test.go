@@ -54,7 +54,7 @@ func TestNodeQuotasWarnBeforeTheyReject(t *testing.T) {
 		report := c.Node(c.AwaitLeader()).Capacity()
 		assert.InDelta(t, 90, report[capacity.RequestQuota].Percent(), 10)
 		assert.Equal(t, capacity.Usage{Used: 1, Limit: 2, TopConsumer: "principal busy"}, report[capacity.WatchQuota])
-		assert.Equal(t, capacity.Usage{Used: 1, Limit: 1024, TopConsumer: "principal busy"}, report[capacity.StreamWatches])
+		assert.Equal(t, capacity.Usage{Used: 1, Limit: 1024, TopConsumer: "principal busy"}, report[capacity.WatchesPerStream])
 		assert.Equal(t, capacity.Usage{Used: 2, Limit: 16384, TopConsumer: "principal busy"}, report[capacity.Connections])
 	})
 }

@@ -34,7 +34,7 @@ func (n *Node) CheckMemberRevocations(ctx context.Context, list *authz.ACL, conf
 	var affected string
 	var voters, remaining int
 	for _, m := range n.Members() {
-		if m.Voter {
+		if m.IsVoter {
 			voters++
 		}
 		certificate := n.fetchMemberCertificate(ctx, m.Node)
@@ -43,7 +43,7 @@ func (n *Node) CheckMemberRevocations(ctx context.Context, list *authz.ACL, conf
 		}
 		if _, revoked := list.FindRevocation(certificate); revoked {
 			affected = m.Node
-		} else if m.Voter {
+		} else if m.IsVoter {
 			remaining++
 		}
 	}

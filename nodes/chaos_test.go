@@ -96,8 +96,8 @@ func (w *exclusionChecker) grantsSeen() int {
 func runChaos(t *testing.T, seed uint64) {
 	random := rand.New(rand.NewPCG(seed, 1))
 	c := nodestest.Start(t, nodestest.Config{
-		Nodes: 3 + 2*random.IntN(2), Seed: seed, Latency: time.Duration(random.IntN(5)) * time.Millisecond,
-		Configure: func(cfg *nodes.Config) {
+		NodeCount: 3 + 2*random.IntN(2), Seed: seed, Latency: time.Duration(random.IntN(5)) * time.Millisecond,
+		ConfigureNode: func(cfg *nodes.Config) {
 			cfg.SnapshotThreshold, cfg.TrailingLogs, cfg.SnapshotInterval = 50, 20, 2*time.Second
 		},
 	})

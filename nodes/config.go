@@ -56,16 +56,16 @@ type Config struct {
 	Proposer    propose.Config
 	QuorumCheck quorum.Config
 
-	// Watches limits the number of watches and the event history kept for resuming them.
-	Watches watch.Config
+	// WatchConfig limits the number of watches and the event history kept for resuming them.
+	WatchConfig watch.Config
 
-	// Operators lists the principals that can change members, policies and permissions and revoke locks
+	// OperatorPrincipals lists the principals that can change members, policies and permissions and revoke locks
 	// until an ACL is configured. A trailing "*" matches any suffix, and an empty list denies everyone.
 	// DefaultConfig uses "*", but lockstepd has no default.
-	Operators []string
+	OperatorPrincipals []string
 
-	// ShareLimits limits each principal's use of connections and other node resources.
-	ShareLimits fairshare.Limits
+	// FairShareLimits limits each principal's use of connections and other node resources.
+	FairShareLimits fairshare.Limits
 	// StopTimeout is the time limit for a graceful shutdown, including the leadership transfer.
 	StopTimeout time.Duration
 }
@@ -74,11 +74,11 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		Config: raftwire.DefaultConfig(), EngineLimits: engine.DefaultLimits(),
-		Proposer: propose.DefaultConfig(), QuorumCheck: quorum.DefaultConfig(), Watches: watch.DefaultConfig(),
-		Operators:   []string{"*"},
-		FirstToken:  1,
-		ShareLimits: fairshare.DefaultLimits(),
-		StopTimeout: 10 * time.Second,
+		Proposer: propose.DefaultConfig(), QuorumCheck: quorum.DefaultConfig(), WatchConfig: watch.DefaultConfig(),
+		OperatorPrincipals: []string{"*"},
+		FirstToken:         1,
+		FairShareLimits:    fairshare.DefaultLimits(),
+		StopTimeout:        10 * time.Second,
 	}
 }
 
@@ -110,7 +110,7 @@ func (c Config) Validate() error {
 	addErrorIf(c.QuorumCheck.Timeout < c.QuorumCheck.RetryInterval,
 		"QuorumCheck.Timeout %v is below QuorumCheck.RetryInterval %v", c.QuorumCheck.Timeout, c.QuorumCheck.RetryInterval)
 	return errors.Join(append(problems,
-		c.peersConfig().Validate(), c.Config.Validate(), c.Proposer.Validate(), c.Watches.Validate(), c.engineConfig().Validate())...)
+		c.peersConfig().Validate(), c.Config.Validate(), c.Proposer.Validate(), c.WatchConfig.Validate(), c.engineConfig().Validate())...)
 }
 
 func (c Config) peersConfig() peers.Config {
@@ -119,7 +119,7 @@ func (c Config) peersConfig() peers.Config {
 	cfg.Cluster = c.Cluster
 	cfg.Epoch = c.Epoch
 	cfg.UserAgent = c.Version
-	cfg.ShareLimits = c.ShareLimits
+	cfg.FairShareLimits = c.FairShareLimits
 	return cfg
 }
 

@@ -120,7 +120,7 @@ func assertSampleData(t *testing.T, c *nodestest.Cluster) {
 	assert.Len(t, id, 32)
 	c.Await("the disks of all members are known", func() bool {
 		for _, m := range c.Node(c.AwaitLeader()).Members() {
-			if m.DiskID == "" || !m.Voter {
+			if m.DiskID == "" || !m.IsVoter {
 				return false
 			}
 		}

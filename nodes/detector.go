@@ -26,7 +26,7 @@ func (a peerRequestHandler) LeaderView() *lockstepv1.LeaderProbeReply {
 func (n *Node) newFailureDetector(raft *raftwire.Raft) *detector.Detector {
 	return detector.New(n.cfg.Node, n.cfg.detectorConfig(), raft, detector.Deps{
 		VoterIDs: raftVoterClient{n}.VoterIDs, Clock: n.deps.Clocks.Mono, Logger: n.deps.Logger,
-		RequestView: n.requestLeaderView,
+		RequestLeaderView: n.requestLeaderView,
 	})
 }
 

@@ -6,8 +6,8 @@ import (
 	"lockstep/nodes/identity"
 )
 
-// AddressError is returned by Run if the only voter advertises an address that its log does not have.
-type AddressError = identity.AddressMismatchError
+// AddressMismatchError is returned by Run if the only voter advertises an address that its log does not have.
+type AddressMismatchError = identity.AddressMismatchError
 
 var (
 	// ErrSimulatedCrash simulates a crash when used as the cancellation cause of Run's context. The node stops

@@ -153,7 +153,7 @@ func (f grayFault) run(t *testing.T, via transport.Name, nodes int, pause time.D
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		cfg, disks := newSlowLogConfig()
-		cfg.Transport, cfg.Nodes, cfg.Latency = via, nodes, time.Millisecond
+		cfg.Transport, cfg.NodeCount, cfg.Latency = via, nodes, time.Millisecond
 		c := &grayFailureCluster{Cluster: nodestest.Start(t, cfg), diskLatencies: disks}
 		defer sleepFor(time.Minute) // let the transports time out
 		defer c.Stop()

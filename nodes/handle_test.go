@@ -325,7 +325,7 @@ func TestConcurrentHandleDoesNotLeak(t *testing.T) {
 }
 
 func TestGatewayCallersObeyConnectionLimitAndRevocation(t *testing.T) {
-	few := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceConnections] = 2 }}
+	few := nodestest.Config{ConfigureNode: func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceConnections] = 2 }}
 	runOnLeaderAndFollower(t, few, func(t *testing.T, c *nodestest.Cluster, node string) {
 		rejected := func(peer transport.Peer) lockstepv1.Code {
 			_, err := c.Node(node).Admit(peer)

@@ -20,9 +20,9 @@ import (
 // DiskStallThreshold is how long a disk operation can take before the disk is considered stalled.
 const DiskStallThreshold = 5 * time.Second
 
-// Problems returns everything that is wrong with this node. Probes, the status and metrics are all
+// HealthProblems returns everything that is wrong with this node. Probes, the status and metrics are all
 // derived from this list. Probes are unauthenticated, so only warnings may contain file paths.
-func (n *Node) Problems() health.Problems {
+func (n *Node) HealthProblems() health.Problems {
 	problems := n.localProblems()
 	if problems.HasCode(health.NodeNotRunning) {
 		return problems
@@ -56,7 +56,7 @@ func (n *Node) membershipWarnings() (problems health.Problems) {
 	var addresses []string
 	for _, m := range n.Members() {
 		addresses = append(addresses, m.Address)
-		if m.Voter || m.Joining { // a disk replacement does not call for another node
+		if m.IsVoter || m.IsJoining { // a disk replacement does not call for another node
 			voters++
 		}
 	}
@@ -71,14 +71,14 @@ func (n *Node) membershipWarnings() (problems health.Problems) {
 	}
 	table := n.server.Routes()
 	hasOtherClusters := table != nil && table.Active && !table.IsClusterRemoved() && len(table.Clusters.Names()) > 1
-	if hasOtherClusters && !slices.Equal(table.OwnCluster().Addresses, routes.PublishedAddresses(addresses)) {
+	if hasOtherClusters && !slices.Equal(table.LocalCluster().Addresses, routes.PublishedAddresses(addresses)) {
 		problems.Add(health.StaleAddresses, "", "the federation has outdated node addresses for cluster "+n.cfg.Cluster,
 			"run `lockstep routes sync` so that clients of the other clusters can reach it")
 	}
 	return problems
 }
 
-// localProblems returns the problems that are independent of elections. Unlike Problems, it never
+// localProblems returns the problems that are independent of elections. Unlike HealthProblems, it never
 // blocks on the disk.
 func (n *Node) localProblems() (problems health.Problems) {
 	node := n.cfg.Node
@@ -127,7 +127,7 @@ func (n *Node) CheckReadiness() error {
 	if n.isRunning() {
 		n.server.RefreshLag()
 	}
-	return healthProbeError(n.Problems().NodeFailures(n.cfg.Node))
+	return healthProbeError(n.HealthProblems().NodeFailures(n.cfg.Node))
 }
 
 func healthProbeError(failures health.Problems) error {

@@ -13,15 +13,15 @@ import (
 
 func TestFewVotersWarning(t *testing.T) {
 	for _, isDevelopment := range []bool{false, true} {
-		cfg := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.IsDevelopment = isDevelopment }}
+		cfg := nodestest.Config{ConfigureNode: func(cfg *nodes.Config) { cfg.IsDevelopment = isDevelopment }}
 		withCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
 			leader := c.Node(c.AwaitLeader())
 			awaitVoter(c, c.AwaitLeader())
-			assert.False(t, leader.Problems().HasCode(health.TooFewVoters))
+			assert.False(t, leader.HealthProblems().HasCode(health.TooFewVoters))
 			for _, follower := range c.Followers() {
 				require.NoError(t, leader.Demote(t.Context(), follower))
-				assert.Equal(t, !isDevelopment, leader.Problems().HasCode(health.TooFewVoters))
-				assert.Equal(t, health.StateOK, leader.Problems().ClusterState())
+				assert.Equal(t, !isDevelopment, leader.HealthProblems().HasCode(health.TooFewVoters))
+				assert.Equal(t, health.StateOK, leader.HealthProblems().ClusterState())
 			}
 		})
 	}

@@ -69,7 +69,7 @@ func sendConcurrently(g *rawClient, times int, f *lockstepv1.ClientFrame) (rejec
 
 var exhaustionCases = map[string]exhaustionCase{
 	"connections": {
-		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceConnections] = 20 }, 20, "limit for connections on this node",
+		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceConnections] = 20 }, 20, "limit for connections on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			conn, err := g.network.Dial(g.t.Context(), g.cluster.Address(g.cluster.AwaitLeader()))
 			if err == nil {
@@ -85,23 +85,23 @@ var exhaustionCases = map[string]exhaustionCase{
 		},
 	},
 	"streams": {
-		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceStreams] = 20 }, 20, "limit for streams on this node",
+		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceStreams] = 20 }, 20, "limit for streams on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem { return tryOpenStream(g, g.conn) },
 	},
 	"relays of a follower": {
-		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceRelays] = 20 }, 20, "limit for streams relayed to the leader on this node",
+		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceRelayStreams] = 20 }, 20, "limit for streams relayed to the leader on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			return g.tryOnNewStream(g.cluster.Followers()[0], listLocksFrame(nil, "/", "", 0))
 		},
 	},
 	"sessions bound on connections": {
-		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceBindings] = 20 }, 20, "limit for sessions bound on connections on this node",
+		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceSessionBindings] = 20 }, 20, "limit for sessions bound on connections on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			return nodestest.NewCaller(g.t, g.cluster.Connect(g.network, g.cluster.AwaitLeader())).MustCall(g.bindFrame()).GetProblem()
 		},
 	},
 	"requests that never end": {
-		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceRequestBytes] = 1 << 20 }, 4, "limit for bytes of unfinished requests on this node",
+		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceRequestBytes] = 1 << 20 }, 4, "limit for bytes of unfinished requests on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			stream, frames := nodestest.OpenStream(g.t, g.conn, transport.PurposeOps)
 			require.NoError(g.t, transport.ReadMessage(frames, new(lockstepv1.Welcome)))
@@ -116,13 +116,13 @@ var exhaustionCases = map[string]exhaustionCase{
 		},
 	},
 	"reads": {
-		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceReads] = 20 }, 1, "limit for reads in progress on this node",
+		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceReads] = 20 }, 1, "limit for reads in progress on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			return sendConcurrently(g, 21, listLocksFrame(nil, "/", "", 0))
 		},
 	},
 	"searches of the audit logs": {
-		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceSearches] = 2 }, 1, "limit for audit log searches in progress on this node",
+		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceSearches] = 2 }, 1, "limit for audit log searches in progress on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			return sendConcurrently(g, 3,
 				&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/mine"}}})
@@ -156,7 +156,7 @@ var exhaustionCases = map[string]exhaustionCase{
 func TestHostileClientCannotExhaustSharedResources(t *testing.T) {
 	for name, tc := range exhaustionCases {
 		t.Run(name, func(t *testing.T) {
-			withCluster(t, nodestest.Config{Latency: time.Millisecond, Configure: tc.configure}, func(t *testing.T, c *nodestest.Cluster) {
+			withCluster(t, nodestest.Config{Latency: time.Millisecond, ConfigureNode: tc.configure}, func(t *testing.T, c *nodestest.Cluster) {
 				ops := newRawClient(t, c, "ops", c.AwaitLeader())
 				done := ops.opsStream.MustCall(aclFrame(ops, 0, allowRule("ops", "/", authz.Admin), allowRule("*", "/mine", authz.Acquire)))
 				require.NotNil(t, done.GetDone(), "%v", done)
@@ -261,7 +261,7 @@ func measureP99Latency(g *rawClient) time.Duration {
 // in e2e covers the latter.
 func TestHostileClientDoesNotDelayOthers(t *testing.T) {
 	configure := func(cfg *nodes.Config) { cfg.Proposer.MaxBatchCommands = 16 }
-	withCluster(t, nodestest.Config{Latency: time.Millisecond, Configure: configure}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{Latency: time.Millisecond, ConfigureNode: configure}, func(t *testing.T, c *nodestest.Cluster) {
 		ops := newRawClient(t, c, "ops", c.AwaitLeader())
 		acl := aclFrame(ops, 0, allowRule("ops", "/", authz.Admin), allowRule("*", "/mine", authz.Acquire))
 		acl.GetSetAcl().Acl.Quotas = []*lockstepv1.Quota{{Principal: "hostile", Requests: 1 << 30}}

@@ -43,7 +43,7 @@ func TestBootstrapWithMemberOfRunningCluster(t *testing.T) {
 				}
 				for _, name := range foreign {
 					c.StartNode(name)
-					c.StartInit(name)
+					c.InitClusterAsync(name)
 				}
 				waitFor(c, 5*time.Second)
 				requireLockStillHeld(t, g, "/held", token)
@@ -116,7 +116,7 @@ func TestCrashesDuringBootstrapFormAtMostOneCluster(t *testing.T) {
 					for _, name := range crashed {
 						c.StartNode(name)
 					}
-					c.StartInit("n2") // the operator retries, and reaches another node
+					c.InitClusterAsync("n2") // the operator retries, and reaches another node
 					waitFor(c, 10*time.Second)
 					ids := make(map[string]bool)
 					for _, name := range c.Names() {
@@ -181,7 +181,7 @@ func TestReplacedDiskBecomesAVoter(t *testing.T) {
 		c.Await("the new disk has a vote", func() bool {
 			for _, m := range leader.Members() {
 				if m.Node == victim {
-					return m.Voter && m.DiskID != "" && !m.Joining
+					return m.IsVoter && m.DiskID != "" && !m.IsJoining
 				}
 			}
 			return false
@@ -328,7 +328,7 @@ func TestCopyCannotReplaceUnmountedDisk(t *testing.T) {
 				if foreign {
 					c.PrepareNode(nodestest.NodeSpec{Host: "alone", Node: original, UsesOriginalAddress: true, InitialMembers: []string{"alone"}})
 					c.StartNode("alone")
-					c.StartInit("alone")
+					c.InitClusterAsync("alone")
 					waitFor(c, 5*time.Second)
 					require.NoError(t, c.Node("alone").CheckReadiness())
 					c.Crash("alone")

@@ -15,7 +15,7 @@ import (
 
 func TestEmptyNodesWaitForInit(t *testing.T) {
 	for _, size := range []int{1, 3} {
-		withCluster(t, nodestest.Config{Nodes: size, SkipInit: true}, func(t *testing.T, c *nodestest.Cluster) {
+		withCluster(t, nodestest.Config{NodeCount: size, SkipInit: true}, func(t *testing.T, c *nodestest.Cluster) {
 			for range 2 { // the first request must not apply to the wiped disks
 				waitFor(c, time.Minute)
 				for _, name := range c.Names() {
@@ -39,7 +39,7 @@ func TestEmptyNodesWaitForInit(t *testing.T) {
 
 func TestWipedFirstNodesRejectImmediateInit(t *testing.T) {
 	for _, size := range []int{1, 3} {
-		cfg := nodestest.Config{Nodes: size, Configure: func(cfg *nodes.Config) { cfg.MinUptimeForInit = peers.MaxRedialInterval }}
+		cfg := nodestest.Config{NodeCount: size, ConfigureNode: func(cfg *nodes.Config) { cfg.MinUptimeForInit = peers.MaxRedialInterval }}
 		withCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
 			first := c.Names()
 			c.PrepareNode(nodestest.NodeSpec{Host: "n4"})
@@ -55,7 +55,7 @@ func TestWipedFirstNodesRejectImmediateInit(t *testing.T) {
 			for _, name := range first {
 				c.StartNode(name)
 			}
-			c.StartInit("n1")
+			c.InitClusterAsync("n1")
 			waitFor(c, time.Second)
 			c.Net().HealAll()
 			waitFor(c, 10*time.Second)

@@ -87,7 +87,7 @@ func TestFirstHealthCheckReportsLaggingFollower(t *testing.T) {
 		"metrics": func(t *testing.T, c *lagCluster) {
 			t.Helper()
 			c.Node(c.slowFollower).Lag()
-			assert.True(t, c.Node(c.slowFollower).Problems().HasCode(health.NodeLagging))
+			assert.True(t, c.Node(c.slowFollower).HealthProblems().HasCode(health.NodeLagging))
 		},
 		"may-stop": func(t *testing.T, c *lagCluster) {
 			t.Helper()
@@ -115,7 +115,7 @@ func TestFollowerIsLaggingUntilItCatchesUp(t *testing.T) {
 			sleepFor(100 * time.Millisecond)
 		}
 		sleepFor(5 * time.Second)
-		assert.False(t, slow.Problems().HasCode(health.NodeLagging), "it recovers without a probe")
+		assert.False(t, slow.HealthProblems().HasCode(health.NodeLagging), "it recovers without a probe")
 		assert.Empty(t, c.errorProblems())
 	})
 }

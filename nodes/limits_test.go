@@ -98,7 +98,7 @@ func TestHeartbeatFloodIsIsolated(t *testing.T) {
 		leader := c.AwaitLeader()
 		g, eager := newRawClient(t, c, "g", leader), newRawClient(t, c, "eager", leader)
 		var flood []byte
-		for id := range uint64(quorum.DefaultConfig().MaxQueued + 1) {
+		for id := range uint64(quorum.DefaultConfig().MaxQueuedRequests + 1) {
 			var err error
 			flood, err = transport.AppendMessage(flood, nodestest.HeartbeatFrame(id+1, eager.session))
 			require.NoError(t, err)
@@ -159,7 +159,7 @@ func TestHealthTracksNodeLifecycle(t *testing.T) {
 			}
 		}
 		c.Await("a node that knows no leader", func() bool {
-			return c.Node(isolated).Problems().HasCode(health.NoLeader) && c.Node(isolated).CheckReadiness() != nil && c.Node(isolated).CheckLiveness() == nil
+			return c.Node(isolated).HealthProblems().HasCode(health.NoLeader) && c.Node(isolated).CheckReadiness() != nil && c.Node(isolated).CheckLiveness() == nil
 		})
 	})
 }
@@ -178,8 +178,8 @@ func TestConfigValidation(t *testing.T) {
 		"no own member":      {func(c *nodes.Config) { c.InitialMembers = map[string]string{"n2": "n2:7000"} }, "Members"},
 		"another address":    {func(c *nodes.Config) { c.InitialMembers = map[string]string{"n1": "n1:7001"} }, "n1:7001"},
 		"lease too long":     {func(c *nodes.Config) { c.LeaderLease = time.Minute }, "LeaderLease"},
-		"no queue":           {func(c *nodes.Config) { c.Proposer.MaxQueued = 0 }, "MaxQueued (0)"},
-		"no watches":         {func(c *nodes.Config) { c.Watches.MaxHistoryEvents = 0 }, "Events"},
+		"no queue":           {func(c *nodes.Config) { c.Proposer.MaxQueuedPerPrincipal = 0 }, "MaxQueuedPerPrincipal (0)"},
+		"no watches":         {func(c *nodes.Config) { c.WatchConfig.MaxHistoryEvents = 0 }, "Events"},
 		"no time to stop":    {func(c *nodes.Config) { c.StopTimeout = 0 }, "StopTimeout"},
 		"impatient rounds":   {func(c *nodes.Config) { c.QuorumCheck.Timeout = time.Millisecond }, "QuorumCheck.Timeout"},
 		"no sessions at all": {func(c *nodes.Config) { c.EngineLimits.Sessions = 0 }, "sessions"},

@@ -14,7 +14,7 @@ import (
 func (n *Node) isQuiescent(raft *raftwire.Raft) bool {
 	leader, _ := raft.Leader()
 	isChanging := func(m raftwire.Server) bool {
-		return m.Joining || m.DiskID == "" || m.ReplacesNode != "" || m.Node == leader && !m.Voter
+		return m.IsJoining || m.DiskID == "" || m.ReplacesNode != "" || m.Node == leader && !m.IsVoter
 	}
 	return leader != "" && raft.CommitIndex() == raft.LastIndex() && !slices.ContainsFunc(raft.Members(), isChanging) &&
 		n.identity.Load().HasJoined() && n.clusterVersion() >= engine.MaxClusterVersion
@@ -29,7 +29,7 @@ type loopPacer struct {
 	// triggers an immediate check.
 	activeInterval time.Duration
 	wakeCh         <-chan struct{}
-	// raftChangedCh is the channel that Raft.NextStateChange returned one interval before the last check. If it is
+	// raftChangedCh is the channel that Raft.NextStateChangeCh returned one interval before the last check. If it is
 	// still open, Raft's state has not changed since then.
 	raftChangedCh <-chan struct{}
 	// sinceIdentitySave is the time since the identity state was last saved. An idle node sleeps for the remainder
@@ -39,10 +39,10 @@ type loopPacer struct {
 
 // waitForNextCheck blocks until the next check is due. It returns false if ctx is done.
 func (p *loopPacer) waitForNextCheck(ctx context.Context) bool {
-	if p.raftChangedCh == p.raft.NextStateChange() && p.node.isQuiescent(p.raft) {
+	if p.raftChangedCh == p.raft.NextStateChangeCh() && p.node.isQuiescent(p.raft) {
 		p.sleep(ctx, identitySaveInterval-p.sinceIdentitySave, p.raftChangedCh)
 	} else {
-		p.raftChangedCh = p.raft.NextStateChange()
+		p.raftChangedCh = p.raft.NextStateChangeCh()
 		p.sleep(ctx, p.activeInterval, nil /* changed */)
 	}
 	return ctx.Err() == nil

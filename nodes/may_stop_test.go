@@ -16,7 +16,7 @@ import (
 )
 
 func TestSafeToStopRequiresRemainingQuorum(t *testing.T) {
-	withCluster(t, nodestest.Config{Nodes: 3}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{NodeCount: 3}, func(t *testing.T, c *nodestest.Cluster) {
 		leader, follower, lost := c.AwaitLeader(), c.Followers()[0], c.Followers()[1]
 		allMay := func() bool {
 			return c.Node(leader).CheckSafeToStop() == nil && c.Node(follower).CheckSafeToStop() == nil
@@ -51,7 +51,7 @@ func TestSafeToStopRequiresConnectedQuorum(t *testing.T) {
 		"star":                   {5, [][2]int{{1, 2}, {1, 3}, {2, 3}}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withCluster(t, nodestest.Config{Nodes: tt.nodes}, func(t *testing.T, c *nodestest.Cluster) {
+			withCluster(t, nodestest.Config{NodeCount: tt.nodes}, func(t *testing.T, c *nodestest.Cluster) {
 				leader, followers := c.Node(c.AwaitLeader()), c.Followers()
 				c.Await("a healthy cluster", func() bool { return leader.CheckSafeToStop() == nil })
 				for _, cut := range tt.cuts {
@@ -75,7 +75,7 @@ func TestSafeToStopRequiresConnectedQuorum(t *testing.T) {
 }
 
 func TestSingleVoterIsNeverSafeToStop(t *testing.T) {
-	withCluster(t, nodestest.Config{Nodes: 1}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{NodeCount: 1}, func(t *testing.T, c *nodestest.Cluster) {
 		require.ErrorIs(t, c.Node(c.AwaitLeader()).CheckSafeToStop(), nodes.ErrTooFewVoters)
 	})
 }

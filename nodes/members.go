@@ -36,16 +36,16 @@ func (n *Node) addMember(ctx context.Context, node, address string, withVote boo
 			return err
 		case found && m.Address != address:
 			return newAddressMismatchError(m)
-		case found && withVote == (m.Voter || m.Joining):
+		case found && withVote == (m.IsVoter || m.IsJoining):
 			return nil // already in the requested state
-		case m.Voter || m.Joining:
+		case m.IsVoter || m.IsJoining:
 			return fmt.Errorf("%w: %s is a voter, or is about to become one; to make it a replica, run `lockstep members demote %s`",
 				ErrAlreadyMember, node, node)
 		}
 		if err := checkNotBeingReplaced(r, node); err != nil {
 			return err
 		}
-		return r.PutMember(ctx, raftwire.Server{Node: node, Address: address, DiskID: m.DiskID, Joining: withVote})
+		return r.PutMember(ctx, raftwire.Server{Node: node, Address: address, DiskID: m.DiskID, IsJoining: withVote})
 	})
 }
 
@@ -53,13 +53,13 @@ func (n *Node) addMember(ctx context.Context, node, address string, withVote boo
 func (n *Node) promoteMember(ctx context.Context, node string) (changed bool, err error) {
 	return n.runMembershipChange(ctx, func(r *raftwire.Raft) error {
 		m, err := requireMember(r, node)
-		if err != nil || m.Voter || m.Joining {
+		if err != nil || m.IsVoter || m.IsJoining {
 			return err
 		}
 		if err := checkNotBeingReplaced(r, node); err != nil {
 			return err
 		}
-		m.Joining = true
+		m.IsJoining = true
 		return r.PutMember(ctx, m)
 	})
 }
@@ -71,12 +71,12 @@ func (n *Node) demoteMember(ctx context.Context, node string) (changed bool, err
 		switch {
 		case err != nil:
 			return err
-		case !m.Voter && !m.Joining:
+		case !m.IsVoter && !m.IsJoining:
 			return nil
-		case !m.Voter:
-			m.Joining, m.ReplacesNode = false, ""
+		case !m.IsVoter:
+			m.IsJoining, m.ReplacesNode = false, ""
 			return r.PutMember(ctx, m)
-		case m.Joining || m.ReplacesNode != "":
+		case m.IsJoining || m.ReplacesNode != "":
 			return newStillJoiningError(m)
 		}
 		if err := n.checkVoterRemovable(r, m); err != nil {
@@ -98,13 +98,13 @@ func (n *Node) replaceMemberDisk(ctx context.Context, node, lostDisk string) (ch
 			return nil // already in progress or done
 		}
 		switch isResponsive := n.isResponsive(node); {
-		case !m.Voter && (m.DiskID == "" || m.Joining && isResponsive):
+		case !m.IsVoter && (m.DiskID == "" || m.IsJoining && isResponsive):
 			return nil // the new disk has not been seen yet, or is catching up
 		case isResponsive:
 			return fmt.Errorf("%w: %s does not need to be replaced; if another machine is also configured as %s, give it a different name",
 				ErrDiskStillInUse, node, node)
 		}
-		return r.PutMember(ctx, raftwire.Server{Node: node, Address: m.Address, Joining: m.Voter || m.Joining, ReplacesNode: m.ReplacesNode})
+		return r.PutMember(ctx, raftwire.Server{Node: node, Address: m.Address, IsJoining: m.IsVoter || m.IsJoining, ReplacesNode: m.ReplacesNode})
 	})
 }
 
@@ -125,24 +125,24 @@ func (n *Node) replaceVoter(ctx context.Context, old, node, address string) (cha
 		}
 		oldMember, oldExists := findMember(r, old)
 		switch {
-		case m.ReplacesNode == old, m.Voter && !oldExists:
+		case m.ReplacesNode == old, m.IsVoter && !oldExists:
 			return nil // already in progress or done
 		case node == old:
 			return fmt.Errorf("%w: %s cannot replace itself; to rejoin with a new disk, run `lockstep members replace %s`",
 				ErrAlreadyMember, node, node)
 		case found && m.Address != address:
 			return newAddressMismatchError(m)
-		case m.Voter:
+		case m.IsVoter:
 			return fmt.Errorf("%w: %s is already a voter; to remove %s, run `lockstep members remove %s`", ErrAlreadyMember, node, old, old)
 		case !oldExists:
 			return newMemberNotFoundError(r, old)
-		case !oldMember.Voter:
+		case !oldMember.IsVoter:
 			return fmt.Errorf("%w: %s; remove it and add %s instead", ErrNotVoter, old, node)
 		}
 		if err := checkNoChangePending(r, node); err != nil {
 			return err
 		}
-		return r.PutMember(ctx, raftwire.Server{Node: node, Address: address, DiskID: m.DiskID, Joining: true, ReplacesNode: old})
+		return r.PutMember(ctx, raftwire.Server{Node: node, Address: address, DiskID: m.DiskID, IsJoining: true, ReplacesNode: old})
 	})
 }
 
@@ -182,7 +182,7 @@ func (n *Node) removeMember(ctx context.Context, node string) (changed bool, err
 		if !found {
 			return nil
 		}
-		if m.Voter {
+		if m.IsVoter {
 			if err := n.checkVoterRemovable(r, m); err != nil {
 				return err
 			}
@@ -207,7 +207,7 @@ func (n *Node) transferLeadershipInTerm(ctx context.Context, from, to string, te
 			switch {
 			case err != nil:
 				return err
-			case !m.Voter:
+			case !m.IsVoter:
 				return fmt.Errorf("%w: %s cannot become the leader; run `lockstep members promote %s` first", ErrNotVoter, to, to)
 			case !n.healthyNodes(to)[to]:
 				return fmt.Errorf("%w: %s; see `lockstep status`, or choose another node", ErrUnresponsive, to)
@@ -345,7 +345,7 @@ func (n *Node) ListMembers() *lockstepv1.MemberList {
 	}
 	for _, m := range n.Members() {
 		list.Members = append(list.Members, &lockstepv1.MemberInfo{
-			Member: &lockstepv1.Member{Node: m.Node, Address: m.Address, Voter: m.Voter}, Joining: m.Joining, DiskId: m.DiskID, Replaces: m.ReplacesNode,
+			Member: &lockstepv1.Member{Node: m.Node, Address: m.Address, Voter: m.IsVoter}, Joining: m.IsJoining, DiskId: m.DiskID, Replaces: m.ReplacesNode,
 			Leader: m.Node == n.cfg.Node, Connected: responsive[m.Node],
 		})
 	}

@@ -50,7 +50,7 @@ func newAddressMismatchError(m raftwire.Server) error {
 // checkNoChangePending returns an error if any member other than node is joining or replacing a voter.
 func checkNoChangePending(r *raftwire.Raft, node string) error {
 	for _, m := range r.Members() {
-		if m.Node != node && (m.Joining || m.ReplacesNode != "") {
+		if m.Node != node && (m.IsJoining || m.ReplacesNode != "") {
 			return newStillJoiningError(m)
 		}
 	}
@@ -91,7 +91,7 @@ func (n *Node) checkVoterRemovable(r *raftwire.Raft, m raftwire.Server) error {
 // checkAddressChange returns an error if m is not yet reachable at its new address and the other voters cannot form a
 // quorum at their stored addresses. It dials them again, because existing connections survive address changes.
 func (n *Node) checkAddressChange(ctx context.Context, r *raftwire.Raft, m raftwire.Server, address string) error {
-	if !m.Voter {
+	if !m.IsVoter {
 		return nil
 	}
 	addresses := map[string]string{m.Node: address}

@@ -54,7 +54,7 @@ func (n *Node) runMembershipLoop(ctx context.Context, raft *raftwire.Raft) {
 func (n *Node) reconcileMembers(raft *raftwire.Raft, committed uint64) {
 	n.membershipLock <- struct{}{}
 	defer func() { <-n.membershipLock }()
-	if m, _ := findMember(raft, n.cfg.Node); !m.Voter && raft.IsMembershipCommitted() {
+	if m, _ := findMember(raft, n.cfg.Node); !m.IsVoter && raft.IsMembershipCommitted() {
 		// The previous leader committed this node's demotion or removal while it was already campaigning
 		// (rule U14). Raft only steps down for changes committed after the election.
 		transferCtx, cancel := n.newTimeoutContext(configChangeTimeout)
@@ -91,29 +91,29 @@ func (n *Node) nextReconcileStep(raft *raftwire.Raft, m raftwire.Server, committ
 	old, oldExists := findMember(raft, m.ReplacesNode)
 	remove := func(ctx context.Context) error { return n.removeOrStepDown(ctx, raft, old.Node, raft.RemoveMember) }
 	switch {
-	case m.Voter && m.Joining && m.Node == n.cfg.Node:
-		m.DiskID, m.Joining = disk, false // it was elected, so it must have its data
+	case m.IsVoter && m.IsJoining && m.Node == n.cfg.Node:
+		m.DiskID, m.IsJoining = disk, false // it was elected, so it must have its data
 		return "keep as voter", put
-	case m.Voter && m.Joining:
+	case m.IsVoter && m.IsJoining:
 		return "demote until the new disk catches up", func(ctx context.Context) error { return raft.DemoteVoter(ctx, m.Node) }
 	case m.DiskID == "" && disk != "" && n.isResponsive(m.Node) && identityMgr.DiskID(m.Node) == disk: // a response proves that this is not the lost disk
 		m.DiskID = disk
 		return "register disk", put
-	case m.Voter && m.ReplacesNode != "" && !oldExists:
+	case m.IsVoter && m.ReplacesNode != "" && !oldExists:
 		m.ReplacesNode = ""
 		return "finish replacement", put
-	case m.Voter && m.ReplacesNode != "":
+	case m.IsVoter && m.ReplacesNode != "":
 		if n.hasQuorumWithout(raft, old.Node) && isCaughtUp && n.isResponsive(m.Node) {
 			return "replace voter " + old.Node, remove
 		}
-	case m.Joining && m.DiskID != "" && isCaughtUp && identityMgr.MayPromoteMembers(committed) && n.healthyNodes(m.Node)[m.Node]:
-		if oldExists && old.Voter && !n.isResponsive(old.Node) {
+	case m.IsJoining && m.DiskID != "" && isCaughtUp && identityMgr.MayPromoteMembers(committed) && n.healthyNodes(m.Node)[m.Node]:
+		if oldExists && old.IsVoter && !n.isResponsive(old.Node) {
 			if !n.hasQuorumWithout(raft, old.Node) {
 				return "", nil // the removal could not commit, even if the old voter recovered
 			}
 			return "replace unreachable voter " + old.Node, remove
 		}
-		m.Joining, m.Voter = false, true
+		m.IsJoining, m.IsVoter = false, true
 		return "promote to voter", put
 	}
 	return "", nil

@@ -100,7 +100,7 @@ func TestConditionalChangeFailsAfterUncommittedChange(t *testing.T) {
 }
 
 func TestMembershipVersionSurvivesSnapshotInstallation(t *testing.T) {
-	cfg := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.TrailingLogs = 1 }}
+	cfg := nodestest.Config{ConfigureNode: func(cfg *nodes.Config) { cfg.TrailingLogs = 1 }}
 	withCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
 		leader, behind := c.Node(c.AwaitLeader()), c.Followers()[0]
 		c.Crash(behind)

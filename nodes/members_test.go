@@ -35,7 +35,7 @@ func memberOnLeader(c *nodestest.Cluster, name string) (member raftwire.Server) 
 func awaitVoter(c *nodestest.Cluster, name string) {
 	c.Await(name+" has a vote", func() bool {
 		m := memberOnLeader(c, name)
-		return m.Voter && !m.Joining && c.Node(name).CheckReadiness() == nil
+		return m.IsVoter && !m.IsJoining && c.Node(name).CheckReadiness() == nil
 	})
 }
 
@@ -134,10 +134,10 @@ func TestDiskIsReplacedBeforeItsNodeStarts(t *testing.T) {
 		c.Crash(lost)
 		c.SwapDisk(lost, nil)
 		require.NoError(t, c.Node(leader).ReplaceDisk(t.Context(), lost))
-		c.Await("the old disk has lost its vote", func() bool { return !memberOnLeader(c, lost).Voter })
+		c.Await("the old disk has lost its vote", func() bool { return !memberOnLeader(c, lost).IsVoter })
 		<-c.Clocks().Mono.After(5 * time.Second)
 		m := memberOnLeader(c, lost)
-		assert.True(t, m.Joining && !m.Voter && m.DiskID == "", m)
+		assert.True(t, m.IsJoining && !m.IsVoter && m.DiskID == "", m)
 		c.StartNode(lost)
 		awaitVoter(c, lost)
 	})
@@ -145,13 +145,13 @@ func TestDiskIsReplacedBeforeItsNodeStarts(t *testing.T) {
 
 // If the leader changes after it has accepted a replacement, the next leader completes it.
 func TestDiskReplacementSurvivesLeaderChange(t *testing.T) {
-	withCluster(t, nodestest.Config{Nodes: 5}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{NodeCount: 5}, func(t *testing.T, c *nodestest.Cluster) {
 		leader, lost := c.AwaitLeader(), c.Followers()[0]
 		c.Crash(lost)
 		c.SwapDisk(lost, nil)
 		c.StartNode(lost)
 		require.NoError(t, c.Node(leader).ReplaceDisk(t.Context(), lost))
-		require.True(t, memberOnLeader(c, lost).Voter, "the leader is to be lost before the vote is withdrawn")
+		require.True(t, memberOnLeader(c, lost).IsVoter, "the leader is to be lost before the vote is withdrawn")
 		c.Crash(leader)
 		awaitVoter(c, lost)
 	})
@@ -200,7 +200,7 @@ func TestReplicaIsPromotedAndDemoted(t *testing.T) {
 		}
 		c.Await("n4 has joined", func() bool { return c.Node("n4").CheckReadiness() == nil })
 		<-c.Clocks().Mono.After(5 * time.Second)
-		assert.False(t, memberOnLeader(c, "n4").Voter, "a replica gets no vote by itself")
+		assert.False(t, memberOnLeader(c, "n4").IsVoter, "a replica gets no vote by itself")
 		require.ErrorIs(t, leader.TransferChecked(t.Context(), c.AwaitLeader(), "n4"), nodes.ErrNotVoter)
 
 		require.NoError(t, leader.Promote(t.Context(), "n4"))
@@ -211,7 +211,7 @@ func TestReplicaIsPromotedAndDemoted(t *testing.T) {
 		}
 		<-c.Clocks().Mono.After(5 * time.Second)
 		m := memberOnLeader(c, "n4")
-		assert.True(t, !m.Voter && !m.Joining && m.DiskID != "", m)
+		assert.True(t, !m.IsVoter && !m.IsJoining && m.DiskID != "", m)
 
 		// A replica that has lost its disk stays a replica.
 		c.Crash("n4")
@@ -220,7 +220,7 @@ func TestReplicaIsPromotedAndDemoted(t *testing.T) {
 		c.StartNode("n4")
 		c.Await("it is back", func() bool { return c.Node("n4").CheckReadiness() == nil })
 		<-c.Clocks().Mono.After(5 * time.Second)
-		assert.False(t, memberOnLeader(c, "n4").Voter)
+		assert.False(t, memberOnLeader(c, "n4").IsVoter)
 	})
 }
 
@@ -243,7 +243,7 @@ func TestReplaceMember(t *testing.T) {
 					require.Nil(t, caller.MustCall(replace).GetProblem())
 				}
 				<-c.Clocks().Mono.After(5 * time.Second)
-				assert.True(t, memberOnLeader(c, old).Voter, "the vote stays until the new node has caught up")
+				assert.True(t, memberOnLeader(c, old).IsVoter, "the vote stays until the new node has caught up")
 				require.ErrorIs(t, c.Node(c.AwaitLeader()).ReplaceVoter(t.Context(), c.AwaitLeader(), "n5", "n5:1"), nodes.ErrChangeInProgress)
 
 				c.PrepareNode(nodestest.NodeSpec{Host: "n4"})
@@ -255,10 +255,10 @@ func TestReplaceMember(t *testing.T) {
 						return false
 					}
 					for _, m := range c.Node(leader).Members() {
-						if m.Voter {
+						if m.IsVoter {
 							voters++
 						}
-						if m.Voter && c.Node(m.Node) != nil {
+						if m.IsVoter && c.Node(m.Node) != nil {
 							working++
 						}
 					}
@@ -266,7 +266,7 @@ func TestReplaceMember(t *testing.T) {
 					require.True(t, tolerated >= 1 || lost && tolerated >= 0, "%d of %d voters", working, voters)
 					require.True(t, voters <= 3 || !lost, "the new node could be lost next")
 					m := memberOnLeader(c, "n4")
-					return m.Voter && m.ReplacesNode == "" && !m.Joining
+					return m.IsVoter && m.ReplacesNode == "" && !m.IsJoining
 				})
 				assert.Len(t, c.Node(c.AwaitLeader()).Members(), 3)
 				require.NoError(t, c.Node(c.AwaitLeader()).ReplaceVoter(t.Context(), old, "n4", "n4:1"), "it may be repeated afterwards")
@@ -290,7 +290,7 @@ func TestVoterNeededForQuorumIsNotRemoved(t *testing.T) {
 		waitFor(c, 5*time.Second)
 		c.StartNode(old)
 		c.Await("the new node has taken over", func() bool {
-			return c.CurrentLeader() != "" && memberOnLeader(c, "n4").Voter && memberOnLeader(c, old).Node == ""
+			return c.CurrentLeader() != "" && memberOnLeader(c, "n4").IsVoter && memberOnLeader(c, old).Node == ""
 		})
 	})
 }
@@ -321,7 +321,7 @@ func TestRemovalWaitsForSuccessorCatchUp(t *testing.T) {
 		c.PrepareNode(nodestest.NodeSpec{Host: "n4"})
 		c.StartNode("n4")
 		require.NoError(t, leader.ReplaceVoter(t.Context(), old, "n4", "n4:1"))
-		c.Await("n4 has a vote", func() bool { return memberOnLeader(c, "n4").Voter })
+		c.Await("n4 has a vote", func() bool { return memberOnLeader(c, "n4").IsVoter })
 		c.Crash("n4")
 		for i := range 300 {
 			g.acquire(fmt.Sprintf("/%d", i))
@@ -337,7 +337,7 @@ func TestRemovalWaitsForSuccessorCatchUp(t *testing.T) {
 // The leader of a four-node cluster fails while demoting a node, and only that node has the change.
 // The other two cannot elect a leader without it, so it serves as leader until the change commits.
 func TestDemotedNodeLeadsUntilItsDemotionCommits(t *testing.T) {
-	withCluster(t, nodestest.Config{Nodes: 4, Latency: 10 * time.Millisecond}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{NodeCount: 4, Latency: 10 * time.Millisecond}, func(t *testing.T, c *nodestest.Cluster) {
 		leader, others := c.AwaitLeader(), c.Followers()
 		waitFor(c, 5*time.Second)
 		node, demoted := c.Node(leader), make(chan error, 1)
@@ -349,7 +349,7 @@ func TestDemotedNodeLeadsUntilItsDemotionCommits(t *testing.T) {
 		<-c.Clocks().Mono.After(30 * time.Millisecond)
 		voters := func(node string) (votes int) {
 			for _, m := range c.Node(node).Members() {
-				if m.Voter {
+				if m.IsVoter {
 					votes++
 				}
 			}
@@ -372,7 +372,7 @@ func TestDemotedNodeLeadsUntilItsDemotionCommits(t *testing.T) {
 // down in that case, because the change is already committed.
 func TestDemotedLeaderStepsDown(t *testing.T) {
 	// Without latency, the node could win and hand over between two polls.
-	withCluster(t, nodestest.Config{Nodes: 4, Latency: 5 * time.Millisecond}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{NodeCount: 4, Latency: 5 * time.Millisecond}, func(t *testing.T, c *nodestest.Cluster) {
 		leader, replica := c.AwaitLeader(), c.Followers()[0]
 		require.NoError(t, c.Node(leader).Demote(t.Context(), replica))
 		waitFor(c, 2*time.Second)
@@ -438,7 +438,7 @@ func TestMemberKeepsDiskAfterAddressChange(t *testing.T) {
 		c.StartNode("elsewhere")
 		c.Await("it is back", func() bool { return c.Node("elsewhere").CheckReadiness() == nil })
 		m := memberOnLeader(c, moving)
-		assert.True(t, m.Voter && m.DiskID == disk && m.Address == "elsewhere:1", m)
+		assert.True(t, m.IsVoter && m.DiskID == disk && m.Address == "elsewhere:1", m)
 		for _, other := range c.Followers() { // the moved node counts toward the quorum
 			if other != "elsewhere" && other != moving {
 				c.Crash(other)
@@ -471,14 +471,14 @@ func TestMembersChangeOneAtATime(t *testing.T) {
 		require.NoError(t, leader.Demote(t.Context(), follower))
 		require.ErrorIs(t, leader.Demote(t.Context(), "n9"), nodes.ErrMemberNotFound)
 	})
-	withCluster(t, nodestest.Config{Nodes: 1}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{NodeCount: 1}, func(t *testing.T, c *nodestest.Cluster) {
 		require.ErrorContains(t, c.Node(c.AwaitLeader()).Remove(t.Context(), "n1"), "n1 is the last voter")
 	})
 }
 
 // A single-node cluster is migrated to another machine.
 func TestSingleNodeClusterIsMigrated(t *testing.T) {
-	withCluster(t, nodestest.Config{Nodes: 1}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{NodeCount: 1}, func(t *testing.T, c *nodestest.Cluster) {
 		c.AwaitLeader()
 		c.PrepareNode(nodestest.NodeSpec{Host: "n2"})
 		c.StartNode("n2")

@@ -40,17 +40,17 @@ func TestLagCountsEntriesThatHaveNotArrived(t *testing.T) {
 		c.AwaitLeader()
 		c.Clocks().Mono.Sleep(time.Minute) // let the new cluster write its internal entries
 		holder, slow := newRawClient(t, c, "holder", c.AwaitLeader()), c.Followers()[0]
-		require.Zero(t, c.Node(slow).Lag().Entries)
+		require.Zero(t, c.Node(slow).Lag().EntriesBehind)
 		stuck := make(chan struct{})
 		logs[slow].unblockCh.Store(&stuck)
 		for i := range 100 {
 			holder.acquire(fmt.Sprint("/jobs/", i))
 		}
-		assert.EqualValues(t, 100, c.Node(slow).Lag().Entries)
+		assert.EqualValues(t, 100, c.Node(slow).Lag().EntriesBehind)
 		assert.EqualValues(t, 100, c.Node(slow).Status().GetLagEntries())
-		assert.Zero(t, c.Node(c.AwaitLeader()).Lag().Entries)
+		assert.Zero(t, c.Node(c.AwaitLeader()).Lag().EntriesBehind)
 		close(stuck)
-		c.Await("the follower catches up", func() bool { return c.Node(slow).Lag().Entries == 0 })
+		c.Await("the follower catches up", func() bool { return c.Node(slow).Lag().EntriesBehind == 0 })
 	})
 }
 

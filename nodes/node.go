@@ -43,7 +43,7 @@ type Deps struct {
 	// TracerProvider, if not nil, receives spans while this node is the leader. It must not block.
 	TracerProvider trace.TracerProvider
 	// ApplySink, if not nil, receives every applied entry before its effects become visible to clients.
-	ApplySink replica.Sink
+	ApplySink replica.ApplySink
 	// Certificates, if not nil, returns the certificates that the network uses. The node only reports them.
 	Certificates func() *lockstepv1.Certificates
 	// FreeDiskBytes, if not nil, returns the free space on the node's disk, in bytes. The node only reports it.
@@ -78,9 +78,9 @@ type Node struct {
 	peers         *peers.Manager
 	peerRPC       *peerrpc.Endpoint
 	server        *serve.Server
-	// splitBrain collects evidence of a split brain from the peer manager, the identity manager and
+	// splitBrainMonitor collects evidence of a split brain from the peer manager, the identity manager and
 	// replica comparisons.
-	splitBrain *splitbrain.Monitor
+	splitBrainMonitor *splitbrain.Monitor
 	// raft, identity and failureDetector are set when Run has opened them.
 	raft            atomic.Pointer[raftwire.Raft]
 	identity        atomic.Pointer[identity.Manager]
@@ -143,11 +143,11 @@ func (n *Node) buildComponents() error {
 	if deps.ApplySink != nil {
 		n.replica.Subscribe(deps.ApplySink)
 	}
-	n.splitBrain = splitbrain.New(cfg.Node, deps.Logger)
+	n.splitBrainMonitor = splitbrain.New(cfg.Node, deps.Logger)
 	n.peers, err = peers.New(cfg.peersConfig(), peers.Deps{
 		Network: deps.Network, Clocks: deps.Clocks, Rand: deps.Rand, Logger: deps.Logger,
 		NewWelcome: func() *lockstepv1.Welcome { return n.server.NewWelcome() }, Epoch: n.replica.Epoch,
-		RevocationReason: n.CheckRevoked, OnNonMemberRejected: n.auditNonMemberRejection, IsOperator: n.mayUseOperatorReserve, OnDuplicateProcess: n.splitBrain.RecordDuplicateProcess,
+		RevocationReason: n.CheckRevoked, OnNonMemberRejected: n.auditNonMemberRejection, IsOperator: n.mayUseOperatorReserve, OnDuplicateProcess: n.splitBrainMonitor.RecordDuplicateProcess,
 	})
 	if err != nil {
 		return err
@@ -172,13 +172,13 @@ func (n *Node) buildComponents() error {
 		Replica:  n.replica, LeaderTracker: n.leaderTracker, Peers: n.peers, Membership: n, AccessControl: n,
 		Clocks: deps.Clocks, Logger: deps.Logger, IncludeStatusCounts: deps.Observer != nil, StopCh: n.lifetimeCtx.Done(),
 		InitialConnID: deps.Rand.Uint64() >> 1, Certificates: deps.Certificates, AuditLog: deps.AuditLog, OnPanic: deps.OnPanic,
-		FreeDiskBytes: deps.FreeDiskBytes, HeartbeatTimeout: cfg.HeartbeatTimeout, SplitBrain: n.splitBrain,
-		Meter: n.RequestMeter(), WriteBugReport: deps.WriteBugReport, Tracer: tracer, HealthProblems: n.Problems, AlertIgnoredPaths: cfg.AlertIgnoredPaths,
+		FreeDiskBytes: deps.FreeDiskBytes, HeartbeatTimeout: cfg.HeartbeatTimeout, SplitBrainMonitor: n.splitBrainMonitor,
+		RequestMeter: n.RequestMeter(), WriteBugReport: deps.WriteBugReport, Tracer: tracer, HealthProblems: n.HealthProblems, AlertIgnoredPaths: cfg.AlertIgnoredPaths,
 	})
 	if deps.AuditLog != nil {
 		n.replica.Subscribe(deps.AuditLog)
 	}
-	n.watchHub, err = watch.New(cfg.Watches)
+	n.watchHub, err = watch.New(cfg.WatchConfig)
 	if err != nil {
 		return err
 	}
@@ -195,11 +195,11 @@ func (n *Node) Status() *lockstepv1.Status {
 	if n.raft.Load() == nil {
 		return &lockstepv1.Status{
 			Node: n.cfg.Node, Version: n.cfg.Version, Cluster: n.cfg.Cluster, Epoch: n.cfg.Epoch, Role: raftwire.StateStopped.String(),
-			Problems: n.Problems().ToProto(),
+			Problems: n.HealthProblems().ToProto(),
 		}
 	}
 	status := n.server.Status()
-	serve.RedactCapacitySubjects(status) // the admin HTTP server is not limited to operators
+	serve.RedactCapacityNames(status) // the admin HTTP server is not limited to operators
 	return status
 }
 

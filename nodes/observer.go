@@ -27,14 +27,14 @@ type leaderObserverSink struct {
 	observer      MetricsObserver
 }
 
-var _ replica.Sink = leaderObserverSink{}
+var _ replica.ApplySink = leaderObserverSink{}
 
-// OnApply implements replica.Sink.
+// OnApply implements replica.ApplySink.
 func (o leaderObserverSink) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	if current := o.leaderTracker.Current(); current != nil {
 		o.observer.ObserveLeaderApply(e, a, current.Now())
 	}
 }
 
-// OnRestore implements replica.Sink.
+// OnRestore implements replica.ApplySink.
 func (leaderObserverSink) OnRestore(*engine.Engine) {}

@@ -10,19 +10,19 @@ import (
 )
 
 // IsOperator reports whether a principal can make cluster-wide changes. If ACL rules exist, this
-// requires the admin permission on "/". Otherwise the principal must match Config.Operators.
+// requires the admin permission on "/". Otherwise the principal must match Config.OperatorPrincipals.
 func (n *Node) IsOperator(principal string) bool {
 	if list := n.server.ACL(); list != nil && len(list.Rules) > 0 {
 		return list.PermissionsOf(principal).IsOperator()
 	}
-	return slices.ContainsFunc(n.cfg.Operators, func(pattern string) bool { return authz.MatchesPattern(pattern, principal) })
+	return slices.ContainsFunc(n.cfg.OperatorPrincipals, func(pattern string) bool { return authz.MatchesPattern(pattern, principal) })
 }
 
 // mayUseOperatorReserve reports whether a principal can use the capacity reserved for operators. It is always
 // false if every principal is an operator.
 func (n *Node) mayUseOperatorReserve(principal string) bool {
 	list := n.server.ACL()
-	return (list != nil && len(list.Rules) > 0 || !slices.Contains(n.cfg.Operators, "*")) && n.IsOperator(principal)
+	return (list != nil && len(list.Rules) > 0 || !slices.Contains(n.cfg.OperatorPrincipals, "*")) && n.IsOperator(principal)
 }
 
 const capabilitiesTimeout = time.Second
@@ -47,7 +47,7 @@ func (n *Node) fetchCapabilities(ctx context.Context, node string) *lockstepv1.C
 // Capabilities implements peerrpc.RequestHandler.
 func (a peerRequestHandler) Capabilities() *lockstepv1.CapabilitiesReply {
 	return &lockstepv1.CapabilitiesReply{
-		MaxClusterVersion: a.node.maxClusterVersion.Load(), Certificates: a.node.certificates(), Digests: a.node.splitBrain.Digests(),
+		MaxClusterVersion: a.node.maxClusterVersion.Load(), Certificates: a.node.certificates(), Digests: a.node.splitBrainMonitor.Digests(),
 		HasLocalFailure: a.node.hasLocalFailure(),
 	}
 }

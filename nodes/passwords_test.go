@@ -119,7 +119,7 @@ func TestRestartedNodeDistrustsSnapshotPasswords(t *testing.T) {
 	often := func(cfg *nodes.Config) {
 		cfg.SnapshotThreshold, cfg.SnapshotInterval = 1, 100*time.Millisecond
 	}
-	withCluster(t, nodestest.Config{Configure: often}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{ConfigureNode: often}, func(t *testing.T, c *nodestest.Cluster) {
 		ops, leader, followers := newRawClient(t, c, "ops", c.AwaitLeader()), c.AwaitLeader(), c.Followers()
 		kept, _ := issueTestPassword(t, ops)
 		revoked, id := issueTestPassword(t, ops)
@@ -162,7 +162,7 @@ func TestOnlyFailedLoginsTriggerReadIndex(t *testing.T) {
 }
 
 func BenchmarkAuthenticate(b *testing.B) {
-	c := nodestest.Start(b, nodestest.Config{Nodes: 1})
+	c := nodestest.Start(b, nodestest.Config{NodeCount: 1})
 	node := c.Node(c.AwaitLeader())
 	network, _ := c.NewClientHost("ops")
 	ops := nodestest.NewCaller(b, c.Connect(network, c.AwaitLeader()))

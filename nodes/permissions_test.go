@@ -148,7 +148,7 @@ func TestHistoryUnavailableUntilACLIsLoaded(t *testing.T) {
 }
 
 func TestRestartedNodeReportsTheClusterWithoutCounts(t *testing.T) {
-	withCluster(t, nodestest.Config{Nodes: 5}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{NodeCount: 5}, func(t *testing.T, c *nodestest.Cluster) {
 		setUpACL(t, c)
 		for _, name := range c.Names()[:4] {
 			c.Crash(name)
@@ -246,8 +246,8 @@ func TestWatchesFilteredByACL(t *testing.T) {
 
 // Until an ACL is set, operators come from the configuration.
 func TestConfiguredOperators(t *testing.T) {
-	configure := func(cfg *nodes.Config) { cfg.Operators = []string{"ops-*"} }
-	withCluster(t, nodestest.Config{Configure: configure}, func(t *testing.T, c *nodestest.Cluster) {
+	configure := func(cfg *nodes.Config) { cfg.OperatorPrincipals = []string{"ops-*"} }
+	withCluster(t, nodestest.Config{ConfigureNode: configure}, func(t *testing.T, c *nodestest.Cluster) {
 		ann, bob := newRawClient(t, c, "ops-ann", c.AwaitLeader()), newRawClient(t, c, "bob", c.AwaitLeader())
 		grant := ann.acquire("/x")
 		revoke := func(g *rawClient) *lockstepv1.NodeFrame {

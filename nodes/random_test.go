@@ -142,7 +142,7 @@ func (s *fuzzClient) sendViaGateway(f *lockstepv1.ClientFrame) {
 		}
 	}
 	if s.IntN(2) == 0 { // move the session's events between the stream and this caller
-		_, _ = serve.Handle(ctx, s.gatewayCaller, bindSessionFrame(s.session, s.Secret))
+		_, _ = serve.Handle(ctx, s.gatewayCaller, bindSessionFrame(s.session, s.SessionSecret))
 	}
 	reply, err := serve.Handle(ctx, s.gatewayCaller, f)
 	if err != nil || reply.GetRejection() != nil {
@@ -183,8 +183,8 @@ func (s *fuzzClient) connect() {
 }
 
 func (s *fuzzClient) openSession() {
-	s.Secret = fmt.Appendf(nil, "%s, with the random number %d", s.principal, s.Uint64())
-	if opened, err := s.caller.Call(openSessionFrame(s.Secret)); err == nil && opened.GetSessionOpened() != nil {
+	s.SessionSecret = fmt.Appendf(nil, "%s, with the random number %d", s.principal, s.Uint64())
+	if opened, err := s.caller.Call(openSessionFrame(s.SessionSecret)); err == nil && opened.GetSessionOpened() != nil {
 		s.session = opened.GetSessionOpened().GetSession()
 		s.SetSession(s.session)
 	}

@@ -191,7 +191,7 @@ func (w *rawWatcher) nextFrame() *lockstepv1.WatchFrame {
 }
 
 func TestWatchResumesAfterNodeRestart(t *testing.T) {
-	withCluster(t, nodestest.Config{Configure: func(cfg *nodes.Config) {
+	withCluster(t, nodestest.Config{ConfigureNode: func(cfg *nodes.Config) {
 		cfg.CommitTimeout = 5 * time.Millisecond
 	}}, func(t *testing.T, c *nodestest.Cluster) {
 		g := newRawClient(t, c, "g", c.AwaitLeader())

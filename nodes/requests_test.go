@@ -196,7 +196,7 @@ func TestQueueAdvancesAndDeadlinesFire(t *testing.T) {
 }
 
 func TestAllNodesRestartWithTheSameState(t *testing.T) {
-	withCluster(t, nodestest.Config{Configure: func(cfg *nodes.Config) {
+	withCluster(t, nodestest.Config{ConfigureNode: func(cfg *nodes.Config) {
 		cfg.SnapshotThreshold, cfg.TrailingLogs, cfg.SnapshotInterval = 8, 4, time.Second
 	}}, func(t *testing.T, c *nodestest.Cluster) {
 		a, b := newRawClient(t, c, "a", c.AwaitLeader()), newRawClient(t, c, "b", c.AwaitLeader())
@@ -332,8 +332,8 @@ func TestMalformedRequestsReturnErrors(t *testing.T) {
 }
 
 func TestOverloadAndRecovery(t *testing.T) {
-	withCluster(t, nodestest.Config{Latency: 5 * time.Millisecond, Configure: func(cfg *nodes.Config) {
-		cfg.Proposer.MaxQueued, cfg.Proposer.MaxBatchCommands = 4, 2
+	withCluster(t, nodestest.Config{Latency: 5 * time.Millisecond, ConfigureNode: func(cfg *nodes.Config) {
+		cfg.Proposer.MaxQueuedPerPrincipal, cfg.Proposer.MaxBatchCommands = 4, 2
 	}}, func(t *testing.T, c *nodestest.Cluster) {
 		g := newRawClient(t, c, "g", c.AwaitLeader())
 		var responses []<-chan *lockstepv1.NodeFrame
@@ -362,8 +362,8 @@ func TestOverloadAndRecovery(t *testing.T) {
 }
 
 func TestSessionsExpireUnderAFloodOfRequests(t *testing.T) {
-	withCluster(t, nodestest.Config{Latency: time.Millisecond, Configure: func(cfg *nodes.Config) {
-		cfg.Proposer.MaxQueued = 1
+	withCluster(t, nodestest.Config{Latency: time.Millisecond, ConfigureNode: func(cfg *nodes.Config) {
+		cfg.Proposer.MaxQueuedPerPrincipal = 1
 	}}, func(t *testing.T, c *nodestest.Cluster) {
 		dying := newRawClient(t, c, "dying", c.AwaitLeader())
 		dying.acquire("/d")

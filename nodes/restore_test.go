@@ -103,7 +103,7 @@ func TestNewEpochReplicatesFromOneNode(t *testing.T) {
 func votersKnownTo(c *nodestest.Cluster, node string) []string {
 	var all []string
 	for _, m := range c.Node(node).Members() {
-		if m.Voter && !m.Joining {
+		if m.IsVoter && !m.IsJoining {
 			all = append(all, m.Node)
 		}
 	}

@@ -77,9 +77,9 @@ func (n *Node) Run(ctx context.Context) error {
 	return errors.Join(n.stop(ctx, raft), group.Wait())
 }
 
-// restoredRaft wraps Raft on a restored node. Raft elects the node immediately because it is the only
+// restoreGatedRaft wraps Raft on a restored node. Raft elects the node immediately because it is the only
 // voter, but it must not act as leader until enough members have replicated its data.
-type restoredRaft struct {
+type restoreGatedRaft struct {
 	*raftwire.Raft
 	identity         *identity.Manager
 	mayServeAsLeader atomic.Bool
@@ -88,21 +88,21 @@ type restoredRaft struct {
 // IsLeader implements leadership.Raft. It caches the result of Keeper.MayServeAsLeader, which can block on disk
 // I/O. It calls Complete even if another node was elected, because this node does not become ready
 // until that call succeeds.
-func (r *restoredRaft) IsLeader() bool {
+func (r *restoreGatedRaft) IsLeader() bool {
 	if !r.mayServeAsLeader.Load() && r.hasLeader() && r.identity.MayServeAsLeader() {
 		r.mayServeAsLeader.Store(true)
 	}
 	return r.mayServeAsLeader.Load() && r.Raft.IsLeader()
 }
 
-func (r *restoredRaft) hasLeader() bool {
+func (r *restoreGatedRaft) hasLeader() bool {
 	leader, _ := r.Leader()
 	return leader != "" || r.Raft.IsLeader()
 }
 
 func (n *Node) wrapRaftIfRestored(raft *raftwire.Raft) leadership.Raft {
 	if identityMgr := n.identity.Load(); !identityMgr.MayServeAsLeader() {
-		return &restoredRaft{Raft: raft, identity: identityMgr}
+		return &restoreGatedRaft{Raft: raft, identity: identityMgr}
 	}
 	return raft
 }
@@ -114,7 +114,7 @@ func (n *Node) openDiskIdentity(raft *raftwire.Raft) error {
 		Members: n.cfg.InitialMembers,
 	}, identity.Deps{
 		Raft: raft, Epoch: n.replica.Epoch, Rand: n.rand, Clock: n.deps.Clocks.Mono,
-		Logger: n.deps.Logger, OnIdentityChange: n.peers.RedialNow, Halt: n.deps.Halt, SplitBrain: n.splitBrain,
+		Logger: n.deps.Logger, OnIdentityChange: n.peers.RedialNow, Halt: n.deps.Halt, SplitBrainMonitor: n.splitBrainMonitor,
 		OnCreateCluster: n.notifyCreatingCluster,
 	})
 	if err != nil {
@@ -160,7 +160,7 @@ func (n *Node) newTimeoutContext(d time.Duration) (context.Context, context.Canc
 // syncPeerConnections keeps this node connected to the members of the latest configuration. Before the
 // first configuration exists, it uses Config.InitialMembers.
 func (n *Node) syncPeerConnections(ctx context.Context, raft *raftwire.Raft) {
-	pacer := loopPacer{node: n, raft: raft, activeInterval: memberCheckInterval, wakeCh: raft.MembershipCommits()}
+	pacer := loopPacer{node: n, raft: raft, activeInterval: memberCheckInterval, wakeCh: raft.MembershipCommitCh()}
 	var known map[string]string
 	var lastReason string
 	for {

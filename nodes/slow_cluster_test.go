@@ -44,7 +44,7 @@ type slowCluster struct {
 func withSlowCluster(t *testing.T, roundTrip time.Duration, syncs []time.Duration, f func(*testing.T, *slowCluster)) {
 	t.Helper()
 	latencies := map[string]*atomic.Int64{}
-	cfg := nodestest.Config{Nodes: len(syncs), NewStores: func(name string) raftwire.Stores {
+	cfg := nodestest.Config{NodeCount: len(syncs), NewStores: func(name string) raftwire.Stores {
 		latencies[name] = new(atomic.Int64)
 		disk := slowLog{memstore.New(), latencies[name]}
 		return raftwire.Stores{Log: disk, Stable: slowStableStore{disk}, Snapshots: disk.Store}
@@ -237,7 +237,7 @@ func TestDistantMemberIsPromotedUnderLoad(t *testing.T) {
 		sleepFor(3 * time.Second)
 		require.NoError(t, c.Node(c.nodesLeaderFirst[0]).AddVoter(t.Context(), "n4", c.Address("n4")))
 		sleepFor(10 * time.Second)
-		assert.True(t, slices.ContainsFunc(c.Node(c.nodesLeaderFirst[0]).Members(), func(s raftwire.Server) bool { return s.Node == "n4" && s.Voter }))
+		assert.True(t, slices.ContainsFunc(c.Node(c.nodesLeaderFirst[0]).Members(), func(s raftwire.Server) bool { return s.Node == "n4" && s.IsVoter }))
 	})
 }
 

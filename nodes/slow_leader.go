@@ -12,8 +12,8 @@ import (
 
 // These constants keep leadership from flapping when all disks are slow.
 const (
-	// minDiskSpeedupToResign is how many times faster the other voters' disks must be for the leader to step down.
-	minDiskSpeedupToResign = 3
+	// resignDiskSpeedRatio is how many times faster the other voters' disks must be for the leader to step down.
+	resignDiskSpeedRatio = 3
 	// slowWriteReportWindow is how long a node keeps reporting a slow write to its peers.
 	slowWriteReportWindow = 10 * time.Second
 )
@@ -26,9 +26,9 @@ func (n *Node) resignWhenSlow(ctx context.Context, raft *raftwire.Raft) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-raft.OverdueWrites():
+		case <-raft.OverdueWriteCh():
 		case <-recheck:
-		case <-raft.SlowCommits():
+		case <-raft.SlowCommitCh():
 			if raft.IsLeader() {
 				// The followers of a slow leader are usually behind. Exclude only those that may need a snapshot.
 				minIndex := max(raft.CommitIndex(), n.cfg.TrailingLogs) - n.cfg.TrailingLogs
@@ -50,7 +50,7 @@ func (n *Node) resignWhenSlow(ctx context.Context, raft *raftwire.Raft) {
 }
 
 // resignIfPeersAreFaster polls the other voters' write latency, and steps down if a majority of all voters
-// have stored minIndex and write at least minDiskSpeedupToResign times faster than took. It then calls explain.
+// have stored minIndex and write at least resignDiskSpeedRatio times faster than took. It then calls explain.
 func (n *Node) resignIfPeersAreFaster(raft *raftwire.Raft, took time.Duration, minIndex uint64, explain func(*slog.Logger)) {
 	term, voters := raft.Term(), raft.Voters()
 	var fasterVoters atomic.Int64
@@ -59,7 +59,7 @@ func (n *Node) resignIfPeersAreFaster(raft *raftwire.Raft, took time.Duration, m
 			continue
 		}
 		n.requestLeaderView(v.Node, func(view *lockstepv1.LeaderProbeReply) {
-			if view.GetTerm() != term || view.GetLastIndex() < minIndex || minDiskSpeedupToResign*time.Duration(view.GetSlowWriteNs()) > took {
+			if view.GetTerm() != term || view.GetLastIndex() < minIndex || resignDiskSpeedRatio*time.Duration(view.GetSlowWriteNs()) > took {
 				return
 			}
 			count := int(fasterVoters.Add(1))

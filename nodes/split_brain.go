@@ -10,7 +10,7 @@ import (
 )
 
 // SplitBrainFindings returns the diverged replicas, copied disks and rival clusters that this node has detected.
-func (n *Node) SplitBrainFindings() []splitbrain.Finding { return n.splitBrain.Findings() }
+func (n *Node) SplitBrainFindings() []splitbrain.Finding { return n.splitBrainMonitor.Findings() }
 
 // runDigestComparisons periodically compares state digests with the other members until ctx is canceled. It
 // runs on every member, so that operators can tell which replica is the outlier.
@@ -25,7 +25,7 @@ func (n *Node) runDigestComparisons(ctx context.Context, raft *raftwire.Raft) {
 		for _, m := range members {
 			disks[m.Node] = m.DiskID
 		}
-		n.splitBrain.AdvanceRound(n.localDigests(), disks)
+		n.splitBrainMonitor.AdvanceRound(n.localDigests(), disks)
 		connected := n.peers.Stats().ConnectedByNode
 		for _, m := range members {
 			if connected[m.Node] {
@@ -45,7 +45,7 @@ func (n *Node) probeOldCluster(ctx context.Context) {
 	}
 	for node, handshake := range n.peers.ProbeNodes(ctx, addresses) {
 		if handshake.GetClusterId() != identityMgr.ClusterID() && !handshake.GetQuorumUncertain() {
-			n.splitBrain.RecordRivalCluster(node, handshake)
+			n.splitBrainMonitor.RecordRivalCluster(node, handshake)
 		}
 	}
 }
@@ -62,7 +62,7 @@ func (n *Node) compareDigestsWith(node string) {
 	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}}}
 	n.peerRPC.SendRequest(node, request, func(reply *lockstepv1.PeerReply) {
 		if reply != nil {
-			n.splitBrain.RecordPeerDigests(node, reply.GetCapabilities().GetDigests())
+			n.splitBrainMonitor.RecordPeerDigests(node, reply.GetCapabilities().GetDigests())
 		}
 	})
 }

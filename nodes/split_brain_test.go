@@ -106,7 +106,7 @@ func TestSplitBrainHasNoFalseAlarms(t *testing.T) {
 		cfg.TrailingLogs = 8
 		cfg.SnapshotInterval = time.Second
 	}
-	runIdleAndBusy(t, nodestest.Config{Latency: 20 * time.Millisecond, Configure: snapshots}, func(t *testing.T, c *nodestest.Cluster, work func()) {
+	runIdleAndBusy(t, nodestest.Config{Latency: 20 * time.Millisecond, ConfigureNode: snapshots}, func(t *testing.T, c *nodestest.Cluster, work func()) {
 		quiet := func(after string) {
 			runForThreeDigestRounds(c, func() {
 				work()

@@ -30,8 +30,8 @@ type Stats struct {
 	RequestCount                  uint64
 	// PanicCount counts requests that failed with a panic.
 	PanicCount uint64
-	// FailedValidations counts Validate requests for grants that were no longer held.
-	FailedValidations uint64
+	// FailedGrantValidations counts Validate requests for grants that were no longer held.
+	FailedGrantValidations uint64
 	// AuditRecordsLost counts the records that this node could not write to its audit log.
 	AuditRecordsLost uint64
 	Raft             raftwire.Stats
@@ -52,7 +52,7 @@ type PasswordExpiry struct {
 // Stats returns the node's counters. Raft's counters are missing before Run has opened Raft.
 func (n *Node) Stats() Stats {
 	stats := Stats{
-		RequestCount: n.server.RequestCount(), PanicCount: n.server.PanicCount(), FailedValidations: n.server.FailedValidations(),
+		RequestCount: n.server.RequestCount(), PanicCount: n.server.PanicCount(), FailedGrantValidations: n.server.FailedGrantValidations(),
 		AuditRecordsLost: n.server.AuditRecordsLost(), Peers: n.peers.Stats(), Watches: n.watchHub.Stats(), SplitBrainFindings: n.SplitBrainFindings(),
 	}
 	stats.Routes = n.server.Routes()

@@ -28,7 +28,7 @@ func (l closableLog) FirstIndex() (uint64, error) {
 // A status request during shutdown must not be mistaken for a disk failure.
 func TestStatusAfterLogCloseDoesNotHalt(t *testing.T) {
 	closed := new(atomic.Bool)
-	cfg := nodestest.Config{Nodes: 1, NewStores: func(string) raftwire.Stores {
+	cfg := nodestest.Config{NodeCount: 1, NewStores: func(string) raftwire.Stores {
 		store := memstore.New()
 		return raftwire.Stores{Log: closableLog{store, closed}, Stable: store, Snapshots: store}
 	}}

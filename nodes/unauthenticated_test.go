@@ -150,7 +150,7 @@ func TestNonMemberKeyUseIsAudited(t *testing.T) {
 
 // A removed node keeps running with its disk and key.
 func TestRemovedNodeLosesPeerAccess(t *testing.T) {
-	withCluster(t, nodestest.Config{Nodes: 4}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{NodeCount: 4}, func(t *testing.T, c *nodestest.Cluster) {
 		removed := c.Followers()[0]
 		leader := c.AwaitLeader()
 		g := newRawClient(t, c, "holder", leader)
@@ -168,7 +168,7 @@ func TestRemovedNodeLosesPeerAccess(t *testing.T) {
 		wantMessage := removed + " is not a member of cluster"
 		sleep(c, 2250*time.Millisecond) // Raft forgets its leader within three heartbeat timeouts
 		require.ErrorContains(t, c.Node(removed).CheckReadiness(), wantMessage)
-		require.False(t, c.Node(removed).Problems().HasCode(health.NoLeader), "the others may have one")
+		require.False(t, c.Node(removed).HealthProblems().HasCode(health.NoLeader), "the others may have one")
 		<-relayed.Done() // the client must be disconnected, or its watches would hang
 		_, watch := nodestest.OpenStream(t, c.Connect(g.network, removed), transport.PurposeWatch)
 		err := transport.ReadMessage(watch, new(lockstepv1.Welcome))
@@ -200,7 +200,7 @@ func replaceNodes(t *testing.T, c *nodestest.Cluster, replacements map[string]st
 		c.StartNode(fresh)
 		c.Await(fresh+" takes the place of "+old, func() bool {
 			_ = c.Node(c.AwaitLeader()).ReplaceVoter(t.Context(), old, fresh, c.Address(fresh))
-			return memberOnLeader(c, old).Node == "" && memberOnLeader(c, fresh).Voter && memberOnLeader(c, fresh).ReplacesNode == ""
+			return memberOnLeader(c, old).Node == "" && memberOnLeader(c, fresh).IsVoter && memberOnLeader(c, fresh).ReplacesNode == ""
 		})
 		c.Crash(old)
 	}

@@ -32,7 +32,7 @@ func (*sensitiveAuditLog) Search(ctx context.Context, q audit.Query) (audit.Sear
 		{Action: audit.ActionRejected, Path: "/mine/1", Host: "private-address:1", Address: "private-address:1"},
 		{Action: audit.ActionPermissionsSet, Path: "/", Reason: "+ private-rule may read at /"},
 		{Action: audit.ActionConnectionRejected, Reason: "the password private-serial has expired"},
-		{Action: audit.ActionGap, GapAction: audit.ActionRoutine, Principal: "hidden-principal", LostRecords: 7, GapAfter: &audit.Position{Epoch: 1, Index: 2}},
+		{Action: audit.ActionGap, GapAction: audit.ActionRoutine, Principal: "hidden-principal", LostRecords: 7, GapAfterPosition: &audit.Position{Epoch: 1, Index: 2}},
 	} {
 		r.Time, r.Position = time.Unix(1000, 0), audit.Position{Epoch: 1, Index: uint64(i + 1)}
 		text = audit.AppendLine(text, &r)

@@ -38,10 +38,10 @@ func (r UsageReport) Observe(l *Limit, top TopConsumer, limit int64) {
 	r[l] = u
 }
 
-// ObserveShared records usage for a shared resource where each user is capped at factor times the
+// ObserveFairShare records usage for a shared resource where each user is capped at factor times the
 // remaining free capacity. The largest user hits that cap before the resource is full, so the recorded
 // limit is the total usage at which that user would start being rejected.
-func (r UsageReport) ObserveShared(l *Limit, top TopConsumer, used, total, factor int64) {
+func (r UsageReport) ObserveFairShare(l *Limit, top TopConsumer, used, total, factor int64) {
 	headroom := (factor*(total-used) - top.Used) / (factor + 1)
 	top.Used = max(top.Used, used) // a principal is charged for every grant of a shared lock
 	r.Observe(l, top, max(1, min(total, used+headroom)+top.Used-used))
@@ -54,8 +54,8 @@ type TopConsumer struct {
 	Used       int64
 }
 
-// TopPrincipal returns the TopConsumer for one principal.
-func TopPrincipal(name string, used int64) TopConsumer {
+// PrincipalConsumer returns the TopConsumer for one principal.
+func PrincipalConsumer(name string, used int64) TopConsumer {
 	return TopConsumer{Kind: "principal", Name: name, Used: used}
 }
 

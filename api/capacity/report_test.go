@@ -12,7 +12,7 @@ func TestSharedUsageIsFullIffTopConsumerIsRejected(t *testing.T) {
 		for used := range int64(total + 5) { // operators may exceed the total
 			for own := range 4 * used {
 				r := UsageReport{}
-				r.ObserveShared(Locks, TopPrincipal("a", own), used, total, factor)
+				r.ObserveFairShare(Locks, PrincipalConsumer("a", own), used, total, factor)
 				rejected := own+1 > factor*(total-used-1)
 				require.Equal(t, rejected, r[Locks].Percent() >= 100, "factor %d, %d of %d: %+v", factor, own, used, r[Locks])
 			}
@@ -22,10 +22,10 @@ func TestSharedUsageIsFullIffTopConsumerIsRejected(t *testing.T) {
 
 func TestReportKeepsConsumerClosestToLimit(t *testing.T) {
 	r := UsageReport{}
-	r.Observe(LockQuota, TopPrincipal("unlimited", 5000), 0)
+	r.Observe(LockQuota, PrincipalConsumer("unlimited", 5000), 0)
 	require.Empty(t, r)
-	r.Observe(LockQuota, TopPrincipal("idle", 0), 10)
-	r.Observe(LockQuota, TopPrincipal("small", 9), 10)
-	r.Observe(LockQuota, TopPrincipal("large", 500), 1000)
+	r.Observe(LockQuota, PrincipalConsumer("idle", 0), 10)
+	r.Observe(LockQuota, PrincipalConsumer("small", 9), 10)
+	r.Observe(LockQuota, PrincipalConsumer("large", 500), 1000)
 	require.Equal(t, Usage{Used: 9, Limit: 10, TopConsumer: "principal small"}, r[LockQuota])
 }

@@ -149,7 +149,7 @@ func distinctValues(rs Routes, field func(Route) string) []string {
 	return slices.Compact(all)
 }
 
-func (rs Routes) maxRouteNumber() (number uint64) {
+func (rs Routes) maxRouteVersion() (number uint64) {
 	for _, r := range rs {
 		number = max(number, r.Version)
 	}
@@ -185,7 +185,7 @@ func (rs Routes) MergeFunc(others Routes, choose func(old, newest Route) Route) 
 		mine, theirs := rs.forNamespace(prefix), others.forNamespace(prefix)
 		// Spreading a namespace does not increase Route.Version, because that would fence out the current
 		// holders. If the numbers are equal, the spread route is therefore the newer one.
-		order := cmp.Compare(mine.maxRouteNumber(), theirs.maxRouteNumber())
+		order := cmp.Compare(mine.maxRouteVersion(), theirs.maxRouteVersion())
 		spread := order >= 0 && rs.IsSpread(prefix) || order <= 0 && others.IsSpread(prefix)
 		next = next.appendPrefixRoutes(prefix, spread, func(slot uint32) Route {
 			old, other := mine.routeForSlot(slot), theirs.routeForSlot(slot)

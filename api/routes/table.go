@@ -43,10 +43,10 @@ type Table struct {
 const ClusterInactiveMessage = "the cluster is inactive because it is new, wiped, restored or replaced: see `lockstep routes activate --help`"
 
 // IsClusterRemoved reports whether the table's cluster was removed from its federation. t may be nil.
-func (t *Table) IsClusterRemoved() bool { return t != nil && t.OwnCluster().State() == StateRemoved }
+func (t *Table) IsClusterRemoved() bool { return t != nil && t.LocalCluster().State() == StateRemoved }
 
-// OwnCluster returns the entry for the table's own cluster.
-func (t *Table) OwnCluster() Cluster {
+// LocalCluster returns the entry for the table's own cluster.
+func (t *Table) LocalCluster() Cluster {
 	self, _ := t.Clusters.Find(t.Cluster)
 	return self
 }
@@ -109,7 +109,7 @@ func (t *Table) sizeBytes() (n int) {
 }
 
 // MaxToken returns the maximum of the token counter and every route's Number.
-func (t *Table) MaxToken() uint64 { return max(t.LastToken, t.Routes.maxRouteNumber()) }
+func (t *Table) MaxToken() uint64 { return max(t.LastToken, t.Routes.maxRouteVersion()) }
 
 // TableChange describes an update to one cluster's routing table.
 type TableChange struct {
@@ -154,6 +154,6 @@ func (t *Table) ReportUsage(r capacity.UsageReport) {
 	}
 	r.Observe(capacity.RoutedNamespaces, routed, MaxRoutedNamespaces)
 	r.Observe(capacity.SpreadNamespaces, spread, MaxSpreadNamespaces)
-	r.Observe(capacity.RouteBytes, capacity.TopConsumer{Used: int64(t.sizeBytes())}, maxTableBytes)
-	r.Observe(capacity.Clusters, capacity.TopConsumer{Used: int64(len(t.Clusters))}, MaxClusters)
+	r.Observe(capacity.RouteTableBytes, capacity.TopConsumer{Used: int64(t.sizeBytes())}, maxTableBytes)
+	r.Observe(capacity.FederationClusters, capacity.TopConsumer{Used: int64(len(t.Clusters))}, MaxClusters)
 }

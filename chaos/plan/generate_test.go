@@ -73,11 +73,11 @@ func TestRandomSettingsAreValid(t *testing.T) {
 			LocksPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
 			DeadlinesPerEntry: uint32(s.DeadlinesPerEntry), CleanupsPerEntry: uint32(s.ReleasesPerEntry), ValueBytes: uint32(s.MaxValueBytes),
 		}
-		cfg.Proposer.MaxQueued, cfg.Proposer.MaxBatchCommands = s.ProposalQueue, s.BatchCommands
+		cfg.Proposer.MaxQueuedPerPrincipal, cfg.Proposer.MaxBatchCommands = s.ProposalQueue, s.BatchCommands
 		cfg.Proposer.MaxBatchBytes, cfg.Proposer.Linger = s.BatchBytes, s.BatchLinger
 		cfg.QuorumCheck.Linger, cfg.QuorumCheck.RetryInterval, cfg.QuorumCheck.Timeout = s.QuorumCheckLinger, s.QuorumCheckRetry, s.QuorumCheckTimeout
-		cfg.Watches.MaxHistoryEvents, cfg.Watches.MaxHistoryBytes, cfg.Watches.MaxStreamWatches = s.MaxWatchEvents, s.MaxWatchBytes, s.WatchesPerStream
-		cfg.ShareLimits[fairshare.ResourceConnections] = int64(s.MaxConnections)
+		cfg.WatchConfig.MaxHistoryEvents, cfg.WatchConfig.MaxHistoryBytes, cfg.WatchConfig.MaxStreamWatches = s.MaxWatchEvents, s.MaxWatchBytes, s.WatchesPerStream
+		cfg.FairShareLimits[fairshare.ResourceConnections] = int64(s.MaxConnections)
 		require.NoError(t, cfg.Validate(), "seed %d", seed)
 
 		cl := client.DefaultConfig("n1:1")
@@ -100,9 +100,9 @@ func TestDefaultsMatchProduction(t *testing.T) {
 	s, n, c := DefaultSettings(), nodes.DefaultConfig(), client.DefaultConfig("x")
 	assert.Equal(t, []any{
 		n.HeartbeatTimeout, n.ElectionTimeout, n.LeaderLease, n.CommitTimeout, n.SnapshotThreshold, n.SnapshotInterval, n.TrailingLogs,
-		n.WriteDeadline, n.Proposer.MaxQueued, n.Proposer.MaxBatchCommands, n.Proposer.MaxBatchBytes, n.Proposer.Linger,
+		n.WriteDeadline, n.Proposer.MaxQueuedPerPrincipal, n.Proposer.MaxBatchCommands, n.Proposer.MaxBatchBytes, n.Proposer.Linger,
 		n.QuorumCheck.Linger, n.QuorumCheck.RetryInterval, n.QuorumCheck.Timeout,
-		n.Watches.MaxHistoryEvents, n.Watches.MaxHistoryBytes, n.Watches.MaxStreamWatches, int(n.ShareLimits[fairshare.ResourceConnections]), n.StopTimeout,
+		n.WatchConfig.MaxHistoryEvents, n.WatchConfig.MaxHistoryBytes, n.WatchConfig.MaxStreamWatches, int(n.FairShareLimits[fairshare.ResourceConnections]), n.StopTimeout,
 	}, []any{
 		s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaderLeaseTimeout(), s.CommitTimeout,
 		uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs),

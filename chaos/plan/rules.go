@@ -52,7 +52,7 @@ const (
 // QueuePolicy is a queueing policy. Its values match client.Policy.
 type QueuePolicy uint8
 
-// DeadlockPolicy is a deadlock handling policy. Its values match client.Deadlocks.
+// DeadlockPolicy is a deadlock handling policy. Its values match client.DeadlockScheme.
 type DeadlockPolicy uint8
 
 var (

@@ -111,7 +111,7 @@ func (w *Cluster) createMachines() error {
 		if err != nil {
 			return err
 		}
-		files.Members = append(files.Members, localcluster.Member{Node: name, Address: created.addrs.proxyAddr, Admin: created.addrs.adminAddr})
+		files.Members = append(files.Members, localcluster.Member{Node: name, Address: created.addrs.proxyAddr, AdminAddress: created.addrs.adminAddr})
 		if i >= len(members) {
 			w.intruders = append(w.intruders, created)
 			continue

@@ -112,7 +112,7 @@ func (m *machine) startProcess(cmd localcluster.Command, onExit func(code int, s
 	}
 	m.childProcess = child
 	cluster.supervisors.Go(func() {
-		<-child.Exited()
+		<-child.ExitedCh()
 		cluster.mu.Lock()
 		defer cluster.mu.Unlock()
 		if stopping := m.stopRequested; m.childProcess == child {

@@ -83,7 +83,7 @@ func (w *Cluster) newOperatorClient(ctx context.Context) (*client.Client, error)
 	cfg.Cluster, cfg.Agent = clusterName, operatorName
 	c, err := client.New(ctx, cfg, client.Deps{
 		Network: network, Clocks: system.Clocks(), Rand: random.New(w.plan.Seed, random.StreamClients, streamOperator), Logger: logger,
-		Closed: func() { network.Close() },
+		OnClosed: func() { network.Close() },
 	})
 	if err != nil {
 		return nil, errors.Join(err, network.Close())

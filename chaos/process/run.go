@@ -201,7 +201,7 @@ func (w *Cluster) stopAll() {
 	timeout := w.clock.After(shutdownTimeout)
 	for _, c := range stopping {
 		select {
-		case <-c.Exited():
+		case <-c.ExitedCh():
 		case <-timeout:
 			return
 		}

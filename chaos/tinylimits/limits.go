@@ -36,7 +36,7 @@ func (v *Overrides) ValueOr(name string, def int) int {
 
 // All lists the limits that can be overridden. It must not be modified.
 var All = [...]Limit{
-	{Package: "client", Name: "opsBufferBytes", Min: 16, Max: 512},
+	{Package: "client", Name: "requestBufferBytes", Min: 16, Max: 512},
 	{Package: "client", Name: "smallBufferBytes", Min: 256, Max: 1024},
 	{Package: "client", Name: "maxInFlightWrites", Min: 1, Max: 8, GoType: "uint64"},
 	{Package: "client", Name: "maxHeartbeatsPerBatch", Min: 1, Max: 3},
@@ -50,9 +50,9 @@ var All = [...]Limit{
 	{Package: "gateway/redis", Name: "maxBatchCommands", Min: 1, Max: 3, OnlyInFiles: "conn.go"},
 	{Package: "nodes/inspect/attempts", Name: "maxPathsPerPrincipal", Min: 1, Max: 3, GoType: "int64"},
 	{Package: "nodes/audit", Name: "eventsPerChunk", Min: 1, Max: 4},
-	{Package: "nodes/group/expiry", Name: "maxUnresponsivePerSecond", Min: 1, Max: 8},
+	{Package: "nodes/group/expiry", Name: "maxUnresponsiveCommandRate", Min: 1, Max: 8},
 	{Package: "nodes/group/propose", Name: "maxEntriesInFlight", Min: 2, Max: 4},
-	{Package: "nodes/group/raftwire", Name: "libraryAppendEntries", Min: 1, Max: 4},
+	{Package: "nodes/group/raftwire", Name: "libraryMaxAppendEntries", Min: 1, Max: 4},
 	{Package: "nodes/group/raftwire", Name: "snapshotChunkBytes", Min: 32, Max: 1024},
 	{Package: "nodes/group/raftwire", Name: "maxIdleStreams", Min: 1, Max: 1},
 	{Package: "nodes/group/raftwire", Name: "pipelineDepth", Min: 1, Max: 4},
@@ -68,7 +68,7 @@ var All = [...]Limit{
 	{Package: "nodes/group/watch", Name: "maxConcurrentListings", Min: 1, Max: 2},
 	{Package: "nodes/group/watch", Name: "principalPruneThreshold", Min: 1, Max: 2},
 	{Package: "nodes/group/watch", Name: "MaxFrameEvents", Min: 1, Max: 4, IsConfigField: true},
-	{Package: "nodes/group/watch", Name: "MaxListingFrameLocks", Min: 1, Max: 4, IsConfigField: true},
+	{Package: "nodes/group/watch", Name: "MaxLocksPerListingFrame", Min: 1, Max: 4, IsConfigField: true},
 	{Package: "nodes/peerrpc", Name: "sendQueueBytes", Min: 1660, Max: 2660}, // must fit a view request plus its padding
 	{Package: "nodes/serve", Name: "minBindingsToPrune", Min: 1, Max: 4},
 	{Package: "nodes/serve", Name: "bucketPruneThreshold", Min: 1, Max: 2},
@@ -99,7 +99,7 @@ var All = [...]Limit{
 	{Package: "transport/tcp", Name: "maxRetainedBuffer", Min: 1, Max: 32},
 	{Package: "transport/tcp", Name: "Backlog", Min: 1, Max: 2, IsConfigField: true},
 	{Package: "engine/cow", Name: "minItems", Min: 1, Max: 3, DerivedConst: "maxItems = 2*minItems + 1"},
-	{Package: "engine/cow", Name: "chunkItems", Min: 1, Max: 4, GoType: "uint64"},
+	{Package: "engine/cow", Name: "itemsPerChunk", Min: 1, Max: 4, GoType: "uint64"},
 	{Package: "engine", Name: "snapshotChunkBytes", Min: 64, Max: 512},
 	{Package: "engine", Name: "maxDirtyRecords", Min: 1, Max: 4},
 	{Package: "engine", Name: "maxReusedEvents", Min: 1, Max: 4},

@@ -69,7 +69,7 @@ func withPlan(t *testing.T, p plan.Plan, do func(env *testEnv)) {
 			t: t, plan: p, now: now, recorder: rec, resources: testResources{workload.NewGuardedResources(), rec},
 			healedCh: make(chan struct{}), clockOverrides: map[string]clocks.Clocks{}, processesByName: map[string]*runningClient{},
 			cluster: nodestest.Start(t, nodestest.Config{
-				Nodes: p.Settings.Voters, Seed: p.Seed, Latency: p.Settings.Latency, ApplySink: rec,
+				NodeCount: p.Settings.Voters, Seed: p.Seed, Latency: p.Settings.Latency, ApplySink: rec,
 			}),
 		}
 		defer env.cluster.Stop()

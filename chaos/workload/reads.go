@@ -59,13 +59,13 @@ func recordPages[T any](w *worker, call history.Call, size int, rows *client.Lis
 		}
 		call.AfterPath = add(&page, row)
 		n++
-		if n == size && rows.Read().More {
-			w.recordPageReturn(op, rows.Read(), page)
+		if n == size && rows.ReadInfo().More {
+			w.recordPageReturn(op, rows.ReadInfo(), page)
 			page, n = history.View{}, 0
 			op = w.recordCall(call)
 		}
 	}
-	w.recordPageReturn(op, rows.Read(), page)
+	w.recordPageReturn(op, rows.ReadInfo(), page)
 	return true
 }
 

@@ -31,7 +31,7 @@ type orderedRecorder struct {
 
 var (
 	_ workload.BackdatingRecorder = (*orderedRecorder)(nil)
-	_ replica.Sink                = (*orderedRecorder)(nil)
+	_ replica.ApplySink           = (*orderedRecorder)(nil)
 )
 
 // Timestamp implements workload.BackdatingRecorder. No two timestamps are equal.
@@ -60,7 +60,7 @@ func (r *orderedRecorder) RecordAt(at time.Duration, e history.Event) {
 	r.lines = append(r.lines, history.Line{At: at, Event: e})
 }
 
-// OnApply implements replica.Sink. It records each entry on first application, before its effects are visible.
+// OnApply implements replica.ApplySink. It records each entry on first application, before its effects are visible.
 func (r *orderedRecorder) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -71,7 +71,7 @@ func (r *orderedRecorder) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	r.lines = append(r.lines, history.Line{At: r.nextTimestampLocked(), Event: historyconv.ConvertEntry(a)})
 }
 
-// OnRestore implements replica.Sink. The snapshot's entries were already recorded from another node.
+// OnRestore implements replica.ApplySink. The snapshot's entries were already recorded from another node.
 func (*orderedRecorder) OnRestore(*engine.Engine) {}
 
 // sortedHistory returns the recorded events in timestamp order.

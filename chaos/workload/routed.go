@@ -23,7 +23,7 @@ func clusterSessionIDOf(s *client.Session) clusterSessionID {
 // misrouted requests.
 func (s *sessionSlot) sessionForPath(ctx context.Context, worker, path string) *client.Session {
 	if s.process.cfg.Plan.Settings.Federated() && s.process.randIntN(4) > 0 {
-		owner, err := s.process.client.For(ctx, path)
+		owner, err := s.process.client.ClusterFor(ctx, path)
 		if err != nil || !s.lock(ctx) {
 			return nil
 		}

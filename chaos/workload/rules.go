@@ -71,7 +71,7 @@ func toAdminRules(ns plan.NamespaceRules) (rules []admin.Rule) {
 		rules = append(rules, admin.RulePolicy(client.Policy(policy.Queue)))
 	}
 	if policy.Deadlocks != 0 {
-		rules = append(rules, admin.RuleDeadlocks(client.Deadlocks(policy.Deadlocks)))
+		rules = append(rules, admin.RuleDeadlocks(client.DeadlockScheme(policy.Deadlocks)))
 	}
 	if policy.AgingInterval != 0 {
 		rules = append(rules, admin.RuleAgingStep(policy.AgingInterval))

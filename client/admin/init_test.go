@@ -55,7 +55,7 @@ func TestInitClusterNeedsEveryMember(t *testing.T) {
 }
 
 func TestInitClusterNeedsAnOperator(t *testing.T) {
-	cfg := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.Operators = []string{"operator"} }}
+	cfg := nodestest.Config{ConfigureNode: func(cfg *nodes.Config) { cfg.OperatorPrincipals = []string{"operator"} }}
 	runOnEmptyNodes(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
 		require.ErrorIs(t, initCluster(t, c), client.ErrNotPermitted)
 	})
@@ -63,7 +63,7 @@ func TestInitClusterNeedsAnOperator(t *testing.T) {
 
 // The first node of a cluster that has grown lists only itself, so it cannot find the others.
 func TestInitClusterChecksUnlistedEndpoints(t *testing.T) {
-	runOnEmptyNodes(t, nodestest.Config{Nodes: 1}, func(t *testing.T, c *nodestest.Cluster) {
+	runOnEmptyNodes(t, nodestest.Config{NodeCount: 1}, func(t *testing.T, c *nodestest.Cluster) {
 		c.PrepareNode(nodestest.NodeSpec{Host: "n2"})
 		c.StartNode("n2")
 		require.NoError(t, initCluster(t, c))

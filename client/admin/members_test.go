@@ -18,7 +18,7 @@ import (
 
 func TestLostRemovalResponseDoesNotRemoveNewMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clienttest.Start(t, nodestest.Config{Nodes: 1})
+		c := clienttest.Start(t, nodestest.Config{NodeCount: 1})
 		name := c.AwaitLeader()
 		leader := c.Node(name)
 		require.NoError(t, leader.AddReplica(t.Context(), "n4", "n4:1"))

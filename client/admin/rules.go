@@ -78,7 +78,7 @@ func RuleSeed(n uint64) Rule {
 }
 
 // RuleDeadlocks sets the scheme for handling deadlocks.
-func RuleDeadlocks(d client.Deadlocks) Rule {
+func RuleDeadlocks(d client.DeadlockScheme) Rule {
 	return newNonzeroRule("deadlock scheme", d, func(m *lockstepv1.SetRules) { m.DeadlockScheme = lockstepv1.DeadlockScheme(d) })
 }
 

@@ -50,7 +50,7 @@ func TestGateBlocksUntilOpen(t *testing.T) {
 
 func TestGateWaitRequiresReadPermissionOnItsPath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clienttest.Start(t, nodestest.Config{Nodes: 1})
+		c := clienttest.Start(t, nodestest.Config{NodeCount: 1})
 		operator, _ := c.Connect(t)
 		gate := barrier.NewGate("/deploy")
 		require.NoError(t, gate.Close(t.Context(), operator))
@@ -159,7 +159,7 @@ func TestLeaveReturnsAfterRestore(t *testing.T) {
 
 func TestRetriedLeaveIgnoresLaterParticipants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clienttest.Start(t, nodestest.Config{Nodes: 1})
+		c := clienttest.Start(t, nodestest.Config{NodeCount: 1})
 		cl, _ := c.Connect(t)
 		enter := func() *barrier.Participant {
 			in, err := barrier.NewDouble("/steps", 1).Enter(t.Context(), cl, c.Session(t))

@@ -58,7 +58,7 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 		}
 	}
 	for tries := 0; ; tries++ {
-		owner, err := c.For(ctx, d.path)
+		owner, err := c.ClusterFor(ctx, d.path)
 		if err != nil {
 			return nil, err
 		}
@@ -135,7 +135,7 @@ func (in *Participant) Leave(ctx context.Context) error {
 	// Start from a snapshot, because a restore may have invalidated the positions that Enter saw. A
 	// lagging node's snapshot can omit participants, so it only counts once the watch is confirmed.
 	confirmed := false
-	for e, err := range in.client.Watch(ctx, in.grant.Path(), client.WatchExact(), client.WatchListing(), client.WatchConfirm(confirmInterval)) {
+	for e, err := range in.client.Watch(ctx, in.grant.Path(), client.WatchExact(), client.WatchListing(), client.WatchConfirmInterval(confirmInterval)) {
 		var compacted *client.CompactedError
 		switch {
 		case errors.As(err, &compacted):

@@ -37,8 +37,8 @@ type fixture struct {
 func withFixture(t *testing.T, f func(t *testing.T, b *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		configure := func(cfg *nodes.Config) { cfg.Watches.MaxHistoryEvents = 128 }
-		b := &fixture{Cluster: clienttest.Start(t, nodestest.Config{Latency: 5 * time.Millisecond, Configure: configure}), t: t}
+		configure := func(cfg *nodes.Config) { cfg.WatchConfig.MaxHistoryEvents = 128 }
+		b := &fixture{Cluster: clienttest.Start(t, nodestest.Config{Latency: 5 * time.Millisecond, ConfigureNode: configure}), t: t}
 		b.watchNode, b.session = b.Followers()[0], b.Session(t)
 		b.writer, _ = b.Connect(t)
 		network, host := b.NewClientHost("reader")

@@ -70,14 +70,14 @@ func (k *Cache) fetchList(l *pendingLoad, maxBytes int) error {
 			return err
 		}
 		if len(l.locks) == 0 {
-			l.readPositions = positionsFromReadInfo(listing.Read())
+			l.readPositions = positionsFromReadInfo(listing.ReadInfo())
 		}
 		l.addLock(lock)
 		if l.sizeBytes > maxBytes {
 			break
 		}
 	}
-	l.lastPagePositions = positionsFromReadInfo(listing.Read())
+	l.lastPagePositions = positionsFromReadInfo(listing.ReadInfo())
 	if len(l.locks) == 0 {
 		l.readPositions = l.lastPagePositions
 	}

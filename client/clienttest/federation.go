@@ -45,11 +45,11 @@ func (f *Federation) StartCluster(tb testing.TB, name string) *Cluster {
 	cfg := f.cfg
 	cfg.Name = name
 	cfg.Seed += uint64(len(f.Clusters))
-	cfg.Configure = func(node *nodes.Config) {
+	cfg.ConfigureNode = func(node *nodes.Config) {
 		node.Federation = nodestest.DefaultClusterName
 		node.FirstToken = 0 // derive it from the clock
-		if f.cfg.Configure != nil {
-			f.cfg.Configure(node)
+		if f.cfg.ConfigureNode != nil {
+			f.cfg.ConfigureNode(node)
 		}
 	}
 	f.Clusters[name] = Start(tb, cfg)

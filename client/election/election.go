@@ -27,7 +27,7 @@ func New(holder client.Holder, path string, options ...client.LockOption) *Elect
 type Term struct{ grant *client.Grant }
 
 // Campaign blocks until the caller is elected, then publishes the proclamation, which must be 1 to
-// [client.MaxValue] bytes long. Each call is a separate candidate, and candidates are elected in queue
+// [client.MaxValueBytes] bytes long. Each call is a separate candidate, and candidates are elected in queue
 // order. If Campaign fails, the caller is not the leader. It returns the same errors as
 // [client.Lock.Acquire] and [client.Grant.SetValue].
 func (e *Election) Campaign(ctx context.Context, proclamation []byte) (*Term, error) {

@@ -102,7 +102,7 @@ func TestFailedCampaignLeavesNoLeader(t *testing.T) {
 		s := c.Session(t)
 		_, err := election.New(s, electionPath).Campaign(t.Context(), nil)
 		require.ErrorIs(t, err, client.ErrInvalid)
-		_, err = election.New(s, electionPath).Campaign(t.Context(), make([]byte, client.MaxValue+1))
+		_, err = election.New(s, electionPath).Campaign(t.Context(), make([]byte, client.MaxValueBytes+1))
 		require.ErrorIs(t, err, client.ErrInvalid)
 		_, err = s.Lock(electionPath).TryAcquire(t.Context())
 		require.NoError(t, err)

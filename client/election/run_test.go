@@ -79,7 +79,7 @@ func TestRunReturnsOnCancelOrPermanentError(t *testing.T) {
 // Under wait-die and wound-wait, a candidate can be rejected in favor of an older one. Run must keep
 // its original age and retry until it is elected.
 func TestRunRetriesAfterDeadlockRejection(t *testing.T) {
-	for _, scheme := range []client.Deadlocks{client.DeadlocksWaitDie, client.DeadlocksWoundWait} {
+	for _, scheme := range []client.DeadlockScheme{client.DeadlocksWaitDie, client.DeadlocksWoundWait} {
 		t.Run(scheme.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := clienttest.Start(t, nodestest.Config{})

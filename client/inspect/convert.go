@@ -29,7 +29,7 @@ func convertAll[M, T any](messages []M, convert func(M) T) (all []T) {
 // setCluster recursively tags a tree with the cluster it came from.
 func (l *BlockingLock) setCluster(from *client.Cluster) {
 	api := clientapi.Of(from)
-	l.Cluster = api.OriginName()
+	l.Cluster = api.FederatedClusterName()
 	for i := range l.Holders {
 		api.SetGrantOrigin(&l.Holders[i])
 	}

@@ -25,7 +25,7 @@ func setUpWaitChain(t *testing.T, c *clienttest.Cluster) {
 	g, err := c.Session(t, client.WithLabel("ci-7")).Lock("/deploy/prod", client.WithLockDelay(time.Second)).Acquire(t.Context())
 	require.NoError(t, err)
 	c.Sleep(time.Minute)
-	acquireAsync(t, c.Session(t, client.WithOuters(client.EnclosingOwner{Session: g.Session().ID(), Owner: g.Owner()})).Lock("/db"))
+	acquireAsync(t, c.Session(t, client.WithEnclosingOwners(client.EnclosingOwner{Session: g.Session().ID(), Owner: g.Owner()})).Lock("/db"))
 	acquireAsync(t, c.Session(t, client.WithLabel("ci-8")).Lock("/deploy/prod"))
 	c.Sleep(10500 * time.Millisecond)
 }

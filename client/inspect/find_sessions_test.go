@@ -17,7 +17,7 @@ import (
 
 func TestFindSessionsReturnsMatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster := clienttest.Start(t, nodestest.Config{Nodes: 1})
+		cluster := clienttest.Start(t, nodestest.Config{NodeCount: 1})
 		c, _ := cluster.Connect(t)
 		session := cluster.Session(t).ID()
 		want := []client.SessionID{session}

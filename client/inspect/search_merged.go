@@ -139,7 +139,7 @@ func mergeWaitGraphs(responses []clusterResponse[*lockstepv1.WaitGraph], read cl
 		graph.Sessions = append(graph.Sessions, convertAll(p.response.GetSessions(), clientapi.Of(p.cluster).SessionInfo)...)
 	}
 	weight := func(l BlockingLock) float64 {
-		return float64(l.Waiters) * graph.ReadInfo.Of(l.Cluster).Now.Sub(l.WaitingSince).Seconds()
+		return float64(l.Waiters) * graph.ReadInfo.ForCluster(l.Cluster).Now.Sub(l.WaitingSince).Seconds()
 	}
 	for range min(cmp.Or(limit, defaultWaitGraphRoots), maxWaitGraphRoots) {
 		i := clientapi.IndexOfSmallestHead(unread, func(a, b BlockingLock) int {

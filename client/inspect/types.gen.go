@@ -70,7 +70,7 @@ func fromRules(in *lockstepv1.Rules) (out client.Rules) {
 	out.Path = in.GetPath()
 	out.Hierarchy = in.GetHierarchy()
 	out.Policy = client.Policy(in.GetPolicy())
-	out.DeadlockScheme = client.Deadlocks(in.GetDeadlockScheme())
+	out.DeadlockScheme = client.DeadlockScheme(in.GetDeadlockScheme())
 	out.AgingStep = time.Duration(in.GetAgingStepNs())
 	out.Seed = in.GetSeed()
 	return out

@@ -128,7 +128,7 @@ func isValidMemberName(name string) bool {
 }
 
 // Join adds this process to a group and publishes data, such as its address, which must be 1 to
-// [client.MaxValue] bytes long. The membership survives outages, and the member rejoins if its session
+// [client.MaxValueBytes] bytes long. The membership survives outages, and the member rejoins if its session
 // expires. As a result, two processes can use the same name while the older one is disconnected. Use
 // [Strict] to prevent this.
 //
@@ -226,7 +226,7 @@ func (m *Membership) acquireName(ctx context.Context, opts ...client.LockOption)
 	}
 	if !m.isStrict {
 		clientapi.Of(m.client).SurviveJeopardy(grant)
-		clientapi.Of(m.client).OnWrite(grant, m.recordData)
+		clientapi.Of(m.client).OnValueWrite(grant, m.recordData)
 	}
 	m.latestGrant.Store(grant)
 	return nil

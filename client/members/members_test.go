@@ -60,7 +60,7 @@ func TestNameIsUniqueAtEachStep(t *testing.T) {
 }
 
 func TestFreezeBlocksJoinAndLeaveButNotExpiry(t *testing.T) {
-	for _, scheme := range []client.Deadlocks{client.DeadlocksDetect, client.DeadlocksWaitDie, client.DeadlocksWoundWait} {
+	for _, scheme := range []client.DeadlockScheme{client.DeadlocksDetect, client.DeadlocksWaitDie, client.DeadlocksWoundWait} {
 		synctest.Test(t, func(t *testing.T) {
 			cluster, ctx := clienttest.Start(t, nodestest.Config{}), t.Context()
 			c, _ := cluster.Connect(t)
@@ -94,7 +94,7 @@ func TestFreezeBlocksJoinAndLeaveButNotExpiry(t *testing.T) {
 
 func TestWatchRecoversFromCompactedEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster := clienttest.Start(t, nodestest.Config{Configure: func(c *nodes.Config) { c.Watches.MaxHistoryEvents = 16 }})
+		cluster := clienttest.Start(t, nodestest.Config{ConfigureNode: func(c *nodes.Config) { c.WatchConfig.MaxHistoryEvents = 16 }})
 		c, _ := cluster.Connect(t)
 		watcher, host := cluster.Connect(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -159,7 +159,7 @@ func TestJoinRejectsInvalidInputAndDuplicateName(t *testing.T) {
 			{"a/b", "x", client.ErrInvalid},
 			{".gate", "x", client.ErrInvalid},
 			{"a", "", client.ErrInvalid},
-			{"a", strings.Repeat("x", client.MaxValue+1), client.ErrInvalid},
+			{"a", strings.Repeat("x", client.MaxValueBytes+1), client.ErrInvalid},
 			{"a", "x", nil},
 			{"a", "y", members.ErrNameInUse},
 		} {

@@ -55,7 +55,7 @@ func (m *Membership) awaitGrantLoss(grant *client.Grant) error {
 		for !grant.Held() {
 			// If our cluster is unreachable, the session may have expired and the group moved without us
 			// being notified.
-			if owner, err := m.client.For(m.lifetimeCtx, m.path); err == nil && owner != grant.Session().Cluster() {
+			if owner, err := m.client.ClusterFor(m.lifetimeCtx, m.path); err == nil && owner != grant.Session().Cluster() {
 				return m.newGroupMovedError()
 			}
 			select {

@@ -80,7 +80,7 @@ func Watch(ctx context.Context, c *client.Client, group string) iter.Seq2[View, 
 		for e, err := range c.Watch(ctx, group, client.WatchListing()) {
 			if compacted, ok := errors.AsType[*client.CompactedError](err); ok {
 				e, err = client.Event{Kind: client.EventListing, Position: compacted.Position, Locks: compacted.Locks}, nil
-				incomplete = len(compacted.Unavailable) > 0
+				incomplete = len(compacted.UnavailableClusters) > 0
 			}
 			changed := false
 			switch {

@@ -155,7 +155,7 @@ func List(ctx context.Context, from client.Target, prefix string, opts ...client
 		}
 		runs = append(runs, runFromProto(m))
 	}
-	return runs, list.Read(), nil
+	return runs, list.ReadInfo(), nil
 }
 
 // Delete deletes a run record so that the ID can be used again, and reports whether the record

@@ -50,7 +50,7 @@ func (rw *RW) Update(ctx context.Context, read func(ctx context.Context, g *clie
 			return err
 		}
 		// Use ctx for the upgrade, because held is tied to the validity of the shared grant.
-		if err := g.Upgrade(ctx, clientapi.Of(g.Session().Cluster()).SameWaitLimit(g)); err != nil {
+		if err := g.Upgrade(ctx, clientapi.Of(g.Session().Cluster()).WithWaitLimitOf(g)); err != nil {
 			return err
 		}
 		return write(held, g)

@@ -26,7 +26,7 @@ func setUpClientEnv(t *testing.T, lifetime time.Duration) (flags string) {
 	t.Helper()
 	for _, name := range []string{
 		clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey,
-		clientconfig.EnvData, clientconfig.EnvCluster,
+		clientconfig.EnvDataDir, clientconfig.EnvCluster,
 	} {
 		t.Setenv(name, "")
 	}

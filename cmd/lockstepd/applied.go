@@ -8,4 +8,4 @@ import (
 )
 
 // newAppliedEntrySink returns nil, because only test builds record applied entries.
-func newAppliedEntrySink(*nodeconfig.Settings) (replica.Sink, error) { return nil, nil } //nolint:nilnil // no sink in this build
+func newAppliedEntrySink(*nodeconfig.Settings) (replica.ApplySink, error) { return nil, nil } //nolint:nilnil // no sink in this build

@@ -21,7 +21,7 @@ const appliedFileEnvVar = "LOCKSTEP_APPLIED"
 
 // newAppliedEntrySink returns a sink that records applied entries for chaos/process, or nil if no file is
 // configured. It is excluded from production builds.
-func newAppliedEntrySink(s *nodeconfig.Settings) (replica.Sink, error) {
+func newAppliedEntrySink(s *nodeconfig.Settings) (replica.ApplySink, error) {
 	path := os.Getenv(appliedFileEnvVar)
 	if path == "" {
 		return nil, nil //nolint:nilnil // recording is disabled
@@ -45,9 +45,9 @@ type appliedEntryRecorder struct {
 	historyWriter *history.Writer
 }
 
-var _ replica.Sink = (*appliedEntryRecorder)(nil)
+var _ replica.ApplySink = (*appliedEntryRecorder)(nil)
 
-// OnApply implements replica.Sink.
+// OnApply implements replica.ApplySink.
 func (w *appliedEntryRecorder) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	at := system.SharedMonotonicTime()
 	w.appendEvent(a.Entry.Index, at, historyconv.ConvertEntry(a))
@@ -60,7 +60,7 @@ func (w *appliedEntryRecorder) OnApply(e *engine.Engine, a *replica.AppliedEntry
 	w.recordDigestAndFlush(at, e)
 }
 
-// OnRestore implements replica.Sink.
+// OnRestore implements replica.ApplySink.
 func (w *appliedEntryRecorder) OnRestore(e *engine.Engine) {
 	w.recordDigestAndFlush(system.SharedMonotonicTime(), e)
 }

@@ -98,11 +98,11 @@ func readStoppedNodeData(directory string) (cluster string, write func(io.Writer
 	}
 	view := stored.Engine.View()
 	h := backup.Header{
-		Cluster: stored.Identity.Cluster, Node: stored.Identity.Node, Version: "offline", Offline: true,
+		Cluster: stored.Identity.Cluster, Node: stored.Identity.Node, Version: "offline", IsOfflineBackup: true,
 		Index: stored.Index, Term: stored.Term, SavedAt: stored.SavedAt.UTC().Truncate(time.Second),
 	}
 	for _, s := range stored.LogEnd.Servers {
-		h.Members = append(h.Members, backup.Member{Node: s.Node, Address: s.Address, Voter: s.Voter})
+		h.Members = append(h.Members, backup.Member{Node: s.Node, Address: s.Address, IsVoter: s.IsVoter})
 	}
 	h.FillFromView(view)
 	return h.Cluster, func(w io.Writer) error { return backup.Write(w, h, view) }, nil

@@ -83,7 +83,7 @@ func (f *restoreFlags) chooseMembers(s *nodeconfig.Config, h backup.Header) (map
 		configured = map[string]string{s.NodeID: s.AdvertiseAddress()}
 	}
 	for _, m := range h.Members {
-		if m.Voter {
+		if m.IsVoter {
 			saved[m.Node] = m.Address
 		}
 	}
@@ -322,7 +322,7 @@ Before clients reconnect:
   - Check "lockstep runs". Runs started after the backup were lost, so run-once jobs may run again.
   - If a resource has seen a higher fencing token, empty the directory and restore again with --above-token.
 
-` + begun.LockRetention.Explain(keepLeases) + render.FormatRestoredLeasesNote(h.Leases)
+` + begun.LockRetention.Explain(keepLeases) + render.FormatRestoredLeasesNote(h.LeaseCount)
 }
 
 // replaceMemberHint points to the right procedure for a single lost node.

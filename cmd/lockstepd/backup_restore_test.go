@@ -43,7 +43,7 @@ func TestRestoreUsesIntendedMembers(t *testing.T) {
 			s.NodeID, s.Advertise, s.Members = "n1", "a:1", c.configured
 			h := backup.Header{Members: []backup.Member{{Node: "n9", Address: "a:9"}}} // a replica
 			for node, address := range c.saved {
-				h.Members = append(h.Members, backup.Member{Node: node, Address: address, Voter: true})
+				h.Members = append(h.Members, backup.Member{Node: node, Address: address, IsVoter: true})
 			}
 			members, err := c.flags.chooseMembers(s, h)
 			assert.Equal(t, c.want, members)

@@ -29,7 +29,7 @@ func TestReferenceDocs(t *testing.T) {
 
 func commandReference(t *testing.T) string {
 	t.Helper()
-	t.Setenv(clientconfig.EnvData, "") // it would change the default for dev --data
+	t.Setenv(clientconfig.EnvDataDir, "") // it would change the default for dev --data
 	root := rootCommand(io.Discard, io.Discard)
 	// Node options are documented in configuration.md.
 	serveCmd, _, err := root.Find([]string{"serve"})

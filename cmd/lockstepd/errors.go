@@ -43,7 +43,7 @@ func exitCodeForError(err error) exitcode.Code {
 		return exitcode.DiskFailure
 	case errors.Is(err, disk.ErrLocked), errors.Is(err, syscall.EADDRINUSE), errors.Is(err, localcluster.ErrInUse):
 		return exitcode.ResourceBusy
-	case errors.Is(err, localcluster.ErrDataDirUnusable), errors.As(err, new(*nodes.AddressError)):
+	case errors.Is(err, localcluster.ErrDataDirUnusable), errors.As(err, new(*nodes.AddressMismatchError)):
 		return exitcode.InvalidConfig
 	default:
 		return exitcode.Failure

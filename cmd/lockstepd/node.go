@@ -140,9 +140,9 @@ func runNode(ctx context.Context, nodeCfg *nodeconfig.Config, stderr io.Writer) 
 	reporter = setUpMonitoring(nodeCfg, deps, recentLog)
 	tuneGC(func() bool { return backgroundCtx.Err() == nil && errors.Is(node.CheckLiveness(), nodes.ErrNotRunning) })
 	if heap := softHeapLimit(); heap < maxHeapBytes {
-		logger.Info("scaled client limits to fit the memory limit", "heap_bytes", heap, "connections", cfg.ShareLimits[fairshare.ResourceConnections])
+		logger.Info("scaled client limits to fit the memory limit", "heap_bytes", heap, "connections", cfg.FairShareLimits[fairshare.ResourceConnections])
 	}
-	api := httpapi.New(httpapi.Config{Origins: s.HTTP.Origins}, node, clocks.Mono, logger)
+	api := httpapi.New(httpapi.Config{AllowedOrigins: s.HTTP.Origins}, node, clocks.Mono, logger)
 	defer api.Close()
 	authenticator.SetGateway(func(v *authn.GatewayConn) { api.Serve(v) })
 	if ports.adminListener != nil {
@@ -193,7 +193,7 @@ func newBackupScheduler(s *nodeconfig.Settings, node *nodes.Node, nodeMetrics *m
 	return &backupfiles.Scheduler{
 		Directory: s.Backup.Directory, SeriesName: s.ClusterName + "-" + s.NodeID,
 		Interval: s.Backup.Interval, MaxBackups: int(s.Backup.MaxBackups), MinFreeBytes: uint64(s.Disk.MinFree), FreeBytes: disk.FreeBytes,
-		WriteBackup: node.Backup, LastRangeArrivalToken: node.HighestOwnedRouteNumber, Logger: logger,
+		WriteBackup: node.Backup, LastRangeArrivalToken: node.HighestOwnedRouteVersion, Logger: logger,
 		CurrentEpoch: func() uint64 {
 			if node.CheckReadiness() != nil {
 				return 0
@@ -219,11 +219,11 @@ func nodeConfigFromSettings(s *nodeconfig.Settings) nodes.Config {
 	if !cfg.IsDevelopment {
 		cfg.MinUptimeForInit = peers.MaxRedialInterval
 	}
-	cfg.ShareLimits = clientLimitsForHeap(softHeapLimit())
+	cfg.FairShareLimits = clientLimitsForHeap(softHeapLimit())
 	cfg.ListenAddress = s.Listen
 	cfg.Address = s.AdvertiseAddress()
 	cfg.InitialMembers = s.Members
-	cfg.Operators = s.Operators
+	cfg.OperatorPrincipals = s.Operators
 	cfg.StopTimeout = s.Shutdown.Timeout
 	cfg.FirstToken = engine.Token(s.Bootstrap.FirstToken)
 	cfg.RecordWallTime = true

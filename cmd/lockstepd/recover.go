@@ -93,7 +93,7 @@ func recoverCluster(ctx context.Context, s *nodeconfig.Settings, file string, o 
 			"recover: %s belongs to node %s of cluster %s, but the configuration is for node %s of cluster %s: check both",
 			s.DataDir, stored.Identity.Node, stored.Identity.Cluster, s.NodeID, s.ClusterName)
 	}
-	others := slices.DeleteFunc(slices.Clone(stored.LogEnd.Servers), func(m raftwire.Server) bool { return !m.Voter || m.Node == s.NodeID })
+	others := slices.DeleteFunc(slices.Clone(stored.LogEnd.Servers), func(m raftwire.Server) bool { return !m.IsVoter || m.Node == s.NodeID })
 	address := recoveredNodeAddress(s, stored.LogEnd.Servers)
 	voters, err := locateVoters(s, stored.LogEnd.Servers)
 	if err != nil {
@@ -182,7 +182,7 @@ func locateVoters(s *nodeconfig.Settings, members []raftwire.Server) (voterAddre
 		switch {
 		case m.Node == s.NodeID && m.Address != address:
 			movedFrom = m.Address
-		case m.Node != s.NodeID && m.Voter:
+		case m.Node != s.NodeID && m.IsVoter:
 			stored[m.Node] = m.Address
 			if s.Members[m.Node] != "" {
 				configured[m.Node] = s.Members[m.Node]
@@ -281,7 +281,7 @@ func formatMemberStatuses(members []raftwire.Server, liveNodes map[string]liveno
 		text := m.Node + " at " + m.Address
 		other, isRunning := liveNodes[m.Node]
 		switch {
-		case !m.Voter:
+		case !m.IsVoter:
 			text += " (non-voter)"
 		case other.RejectionReason != "":
 			text += " (running, but rejected the query: " + other.RejectionReason + ")"

@@ -44,7 +44,7 @@ type recordedWrite struct {
 // startNode starts a node in virtual time, so that replays match the recorded timing.
 func startNode(t *testing.T) (network transport.Network, c *nodestest.Cluster) {
 	t.Helper()
-	c = nodestest.Start(t, nodestest.Config{Nodes: 1, Latency: time.Millisecond})
+	c = nodestest.Start(t, nodestest.Config{NodeCount: 1, Latency: time.Millisecond})
 	time.Sleep(time.Minute)
 	network, _ = c.NewClientHost("operator")
 	return network, c

@@ -52,7 +52,7 @@ func (l *Language) StartDriver(t *testing.T, env ...string) *Driver {
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		d.Signal(syscall.SIGKILL)
-		<-d.process.Exited()
+		<-d.process.ExitedCh()
 		d.PrintOnFailure(t)
 	})
 	return d
@@ -188,7 +188,7 @@ func (c *Call) popEvent(queue *[]string, deadline <-chan time.Time) string {
 		}
 		select {
 		case <-c.eventCh:
-		case <-c.client.process.Exited():
+		case <-c.client.process.ExitedCh():
 			c.client.t.Fatalf("the driver exited during %q", c.request)
 		case <-deadline:
 			c.client.t.Fatalf("hang: still waiting for %q after %v", c.request, hangTimeout)

@@ -112,7 +112,7 @@ func (p *Process) Pid() int { return p.process.Pid() }
 // Exited reports whether the process has exited.
 func (p *Process) Exited() bool {
 	select {
-	case <-p.process.Exited():
+	case <-p.process.ExitedCh():
 		return true
 	default:
 		return false

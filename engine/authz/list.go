@@ -75,7 +75,7 @@ func MatchesPattern(pattern, principal string) bool {
 
 // Validate checks the ACL. It calls checkName to validate each principal name.
 func (l *ACL) Validate(checkName func(string) error) error {
-	return cmp.Or(l.checkRules(checkName), l.checkQuotas(checkName), l.checkRevoked(checkName),
+	return cmp.Or(l.checkRules(checkName), l.checkQuotas(checkName), l.checkRevocations(checkName),
 		l.checkPasswords(checkName))
 }
 

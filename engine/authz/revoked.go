@@ -77,9 +77,9 @@ func (r Revocation) MatchesPrincipal(principal string) bool {
 	return MatchesPattern(r.Principal, principal) || strings.Contains(principal, ".") && MatchesPattern(strings.ToLower(r.Principal), principal)
 }
 
-// LooselyCovers is like Covers, but ignores case and issue times. It is used to find near matches for
+// IsNearMatch is like Covers, but ignores case and issue times. It is used to find near matches for
 // operator input.
-func (r Revocation) LooselyCovers(c Credential) bool {
+func (r Revocation) IsNearMatch(c Credential) bool {
 	r.Principal, c.Principal = strings.ToLower(r.Principal), strings.ToLower(c.Principal)
 	r.IssuedBefore = c.IssuedAt + 1
 	return r.Covers(c)
@@ -125,8 +125,8 @@ func findRevocation(in []Revocation, c Credential) (by Revocation, revoked bool)
 	return Revocation{}, false
 }
 
-// NewRevocations returns the revocations that are not yet in the list. l may be nil.
-func (l *ACL) NewRevocations(revocations []Revocation) []Revocation {
+// UnlistedRevocations returns the revocations that are not yet in the list. l may be nil.
+func (l *ACL) UnlistedRevocations(revocations []Revocation) []Revocation {
 	if l == nil {
 		return revocations
 	}
@@ -139,7 +139,7 @@ func (l *ACL) NewRevocations(revocations []Revocation) []Revocation {
 // AddRevocations adds revocations and replaces the affected passwords with tombstones, which prevents them
 // from being reissued with a later date. It does not modify the list's existing slices.
 func (l *ACL) AddRevocations(revocations ...Revocation) {
-	added := l.NewRevocations(revocations)
+	added := l.UnlistedRevocations(revocations)
 	if len(added) == 0 {
 		return
 	}
@@ -184,7 +184,7 @@ func TrimSubjectPrefix(name string) string {
 	return subjectFieldPrefix.ReplaceAllString(strings.TrimSpace(name), "")
 }
 
-func (l *ACL) checkRevoked(checkName func(string) error) error {
+func (l *ACL) checkRevocations(checkName func(string) error) error {
 	for i, r := range l.Revoked {
 		if err := cmp.Or(checkName(r.Principal), r.validate(checkName)); err != nil {
 			return err

@@ -56,7 +56,7 @@ func withCapacity[T any](items []T, n int) []T {
 	if need <= cap(items) {
 		return items
 	}
-	size := max(need, min(2*len(items), len(items)+growthStep, maxItems))
+	size := max(need, min(2*len(items), len(items)+capacityIncrement, maxItems))
 	return append(slices.Grow([]T(nil), size), items...)
 }
 

@@ -13,7 +13,7 @@ func TestProp_QueueCopiesAreImmutable(t *testing.T) {
 		var views []Queue[int]
 		var wanted [][]int
 		plain, last := []int{}, 0
-		for _, change := range rapid.SliceOf(rapid.IntRange(-2*chunkItems, 2*chunkItems)).Draw(t, "changes") {
+		for _, change := range rapid.SliceOf(rapid.IntRange(-2*itemsPerChunk, 2*itemsPerChunk)).Draw(t, "changes") {
 			for range change {
 				last++
 				plain = append(plain, last)

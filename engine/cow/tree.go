@@ -8,8 +8,8 @@ const (
 	maxItems = 47
 	// minItems is the size at or below which a deletion rebalances a node.
 	minItems = maxItems / 2
-	// growthStep is the number of items by which a node's capacity grows.
-	growthStep = 8
+	// capacityIncrement is the number of items by which a node's capacity grows.
+	capacityIncrement = 8
 )
 
 // Tree is an ordered map. Copying a Tree creates a read-only view in O(1). After a copy is made, all

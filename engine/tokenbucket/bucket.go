@@ -16,19 +16,19 @@ type Bucket struct {
 	Used, Fraction uint64
 }
 
-// InUse returns the permits in use, rounded up.
-func (b Bucket) InUse() uint64 { return b.Used + min(b.Fraction, 1) }
+// PermitsInUse returns the permits in use, rounded up.
+func (b Bucket) PermitsInUse() uint64 { return b.Used + min(b.Fraction, 1) }
 
-// inUseTimesPeriod returns the permits in use, multiplied by Period.
-func (b Bucket) inUseTimesPeriod() (hi, lo uint64) {
+// scaledPermitsInUse returns the permits in use, multiplied by Period.
+func (b Bucket) scaledPermitsInUse() (hi, lo uint64) {
 	hi, lo = bits.Mul64(b.Used, uint64(b.Period))
 	lo, carry := bits.Add64(lo, b.Fraction, 0)
 	return hi + carry, lo
 }
 
-// Refilled returns the state of the bucket after refilling for duration d.
-func (b Bucket) Refilled(d time.Duration) Bucket {
-	hi, lo := b.inUseTimesPeriod()
+// AfterRefill returns the state of the bucket after refilling for duration d.
+func (b Bucket) AfterRefill(d time.Duration) Bucket {
+	hi, lo := b.scaledPermitsInUse()
 	refilledHi, refilledLo := bits.Mul64(b.Rate, uint64(d))
 	lo, borrow := bits.Sub64(lo, refilledLo, 0)
 	hi, borrow = bits.Sub64(hi, refilledHi, borrow)
@@ -41,13 +41,13 @@ func (b Bucket) Refilled(d time.Duration) Bucket {
 
 // RefillTime returns the time until the bucket is full, rounded up.
 func (b Bucket) RefillTime() time.Duration {
-	hi, lo := b.inUseTimesPeriod()
+	hi, lo := b.scaledPermitsInUse()
 	return time.Duration(divideUp(hi, lo, b.Rate))
 }
 
 // WaitTime returns how long a bucket of size burst needs to supply the given number of permits.
 func (b Bucket) WaitTime(permits, burst uint64) time.Duration {
-	if b.InUse()+permits <= burst {
+	if b.PermitsInUse()+permits <= burst {
 		return 0
 	}
 	b.Used = b.Used + permits - burst

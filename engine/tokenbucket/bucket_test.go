@@ -29,13 +29,13 @@ func TestProp_BucketMatchesRationalArithmetic(t *testing.T) {
 		if want.Sign() < 0 {
 			want.SetInt64(0)
 		}
-		require.Zero(t, want.Cmp(exact(b.Refilled(time.Duration(elapsed)))))
+		require.Zero(t, want.Cmp(exact(b.AfterRefill(time.Duration(elapsed)))))
 
 		burst := rates.Draw(t, "burst")
 		cost := rapid.Uint64Range(1, burst).Draw(t, "cost")
 		if wait := b.WaitTime(cost, burst); wait > 0 && wait <= engine.MaxPeriod {
-			require.LessOrEqual(t, b.Refilled(wait).InUse()+cost, burst, "the wait suffices")
-			require.Greater(t, b.Refilled(wait-1).InUse()+cost, burst, "no shorter wait does")
+			require.LessOrEqual(t, b.AfterRefill(wait).PermitsInUse()+cost, burst, "the wait suffices")
+			require.Greater(t, b.AfterRefill(wait-1).PermitsInUse()+cost, burst, "no shorter wait does")
 		}
 
 		changed := b.WithRate(rates.Draw(t, "new rate"), periods.Draw(t, "new period"))

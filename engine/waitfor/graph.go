@@ -17,9 +17,9 @@ type Graph struct {
 // Edge points from a waiting node to the node that blocks it.
 type Edge struct {
 	From, To int32
-	// Blocks is set if From cannot proceed until To does. It is false for semaphores, because other
+	// IsBlocking is set if From cannot proceed until To does. It is false for semaphores, because other
 	// holders may release enough permits.
-	Blocks bool
+	IsBlocking bool
 	// Permits is the number of semaphore permits that To holds.
 	Permits uint32
 	// Token identifies the blocking grant, if any. The search does not interpret it.
@@ -29,11 +29,11 @@ type Edge struct {
 // linkedEdge links the source's outgoing edges and the target's incoming edges.
 type linkedEdge struct {
 	Edge
-	nextOut, nextIn int32
+	nextOutEdge, nextInEdge int32
 }
 
 type node struct {
-	firstOut, firstIn int32
+	firstOutEdge, firstInEdge int32
 	// blockerCount counts the unresolved blocking edges and the semaphores with too few permits.
 	blockerCount int32
 	isRequest    bool
@@ -75,9 +75,9 @@ func (g *Graph) AddNode(isRequest bool) int32 {
 func (g *Graph) AddEdge(e Edge) {
 	from, to := &g.nodes[e.From], &g.nodes[e.To]
 	k := int32(len(g.edges))
-	g.edges = append(g.edges, linkedEdge{Edge: e, nextOut: from.firstOut, nextIn: to.firstIn})
-	from.firstOut, to.firstIn = k, k
-	if e.Blocks {
+	g.edges = append(g.edges, linkedEdge{Edge: e, nextOutEdge: from.firstOutEdge, nextInEdge: to.firstInEdge})
+	from.firstOutEdge, to.firstInEdge = k, k
+	if e.IsBlocking {
 		from.blockerCount++
 	}
 }
@@ -95,10 +95,10 @@ func (g *Graph) AddPermitRequest(request, group int32, permits int64) {
 	g.nodes[request].blockerCount++
 }
 
-// Resolve marks every request that can eventually be granted, assuming that unblocked owners release
+// MarkGrantable marks every request that can eventually be granted, assuming that unblocked owners release
 // their locks. It reports whether any request is left. Finding a cycle is not sufficient, because a
 // semaphore request may get enough permits from holders outside the cycle.
-func (g *Graph) Resolve() (hasDeadlock bool) {
+func (g *Graph) MarkGrantable() (hasDeadlock bool) {
 	var unblocked []int32
 	removeBlocker := func(i int32) {
 		g.nodes[i].blockerCount--
@@ -129,9 +129,9 @@ func (g *Graph) Resolve() (hasDeadlock bool) {
 		i := unblocked[len(unblocked)-1]
 		unblocked = unblocked[:len(unblocked)-1]
 		g.nodes[i].isGrantable = true
-		for k := g.nodes[i].firstIn; k != 0; k = g.edges[k].nextIn {
+		for k := g.nodes[i].firstInEdge; k != 0; k = g.edges[k].nextInEdge {
 			e := &g.edges[k]
-			if e.Blocks {
+			if e.IsBlocking {
 				removeBlocker(e.From)
 			}
 			if e.Permits > 0 {
@@ -155,9 +155,9 @@ func (g *Graph) ShortestCycle(isComplete bool) []Edge {
 		for len(level) > 0 {
 			i := level[len(level)-1]
 			level = level[:len(level)-1]
-			for k := g.nodes[i].firstOut; k != 0; k = g.edges[k].nextOut {
+			for k := g.nodes[i].firstOutEdge; k != 0; k = g.edges[k].nextOutEdge {
 				switch to := g.edges[k].To; {
-				case !isComplete && !g.edges[k].Blocks:
+				case !isComplete && !g.edges[k].IsBlocking:
 				case to == 0:
 					return g.pathEndingWith(g.edges[k].Edge)
 				case g.nodes[to].isGrantable || g.nodes[to].parentEdge != 0:
@@ -200,7 +200,7 @@ func (g *Graph) ChooseVictim(cycle []Edge, isYounger func(a, b int32) bool) (vic
 		for stack = append(stack, e.From); len(stack) > 0; {
 			i := stack[len(stack)-1]
 			stack = stack[:len(stack)-1]
-			for k := g.nodes[i].firstOut; k != 0; k = g.edges[k].nextOut {
+			for k := g.nodes[i].firstOutEdge; k != 0; k = g.edges[k].nextOutEdge {
 				switch to := &g.nodes[g.edges[k].To]; {
 				case g.edges[k].To == 0:
 					furthest = int32(len(cycle) + 1)

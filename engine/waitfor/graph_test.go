@@ -19,9 +19,9 @@ func newGraph(requests int) *Graph {
 func TestVictimBreaksEveryCycle(t *testing.T) {
 	g := newGraph(4)
 	for _, e := range [][2]int32{{0, 1}, {1, 2}, {1, 3}, {2, 0}, {3, 0}} {
-		g.AddEdge(Edge{From: e[0], To: e[1], Blocks: true})
+		g.AddEdge(Edge{From: e[0], To: e[1], IsBlocking: true})
 	}
-	assert.True(t, g.Resolve())
+	assert.True(t, g.MarkGrantable())
 	cycle := g.ShortestCycle(true /* isComplete */)
 	assert.Len(t, cycle, 3)
 	assert.EqualValues(t, 1, g.ChooseVictim(cycle, func(a, b int32) bool { return a > b }))
@@ -35,8 +35,8 @@ func TestSemaphoreCycleIsADeadlockOnlyWithoutSparePermits(t *testing.T) {
 		g.AddPermitRequest(0, holders, 1)
 		g.AddEdge(Edge{From: 0, To: holders})
 		g.AddEdge(Edge{From: holders, To: 1, Permits: 1})
-		g.AddEdge(Edge{From: 1, To: 0, Blocks: true})
-		assert.Equal(t, want, g.Resolve(), "%d permits", totalPermits)
+		g.AddEdge(Edge{From: 1, To: 0, IsBlocking: true})
+		assert.Equal(t, want, g.MarkGrantable(), "%d permits", totalPermits)
 		assert.Equal(t, want, g.ShortestCycle(true /* isComplete */) != nil, "%d permits", totalPermits)
 	}
 }

@@ -9,12 +9,12 @@ import (
 	"lockstep/transport/certs"
 )
 
-// anonymousBytesPerCost is the number of bytes that an unauthenticated client may send per unit of authn.ResponseCost.
-const anonymousBytesPerCost = 2 << 10
+// anonymousBytesPerCostUnit is the number of bytes that an unauthenticated client may send per unit of authn.ResponseCost.
+const anonymousBytesPerCostUnit = 2 << 10
 
-// respondAnonymous responds to an unauthenticated request. It keeps the connection open when possible,
+// respondToAnonymous responds to an unauthenticated request. It keeps the connection open when possible,
 // because a reconnecting proxy would use up handshake capacity that its other users need.
-func respondAnonymous(w http.ResponseWriter, r *http.Request, cost authn.ResponseCost, write func(withinBudget bool)) {
+func respondToAnonymous(w http.ResponseWriter, r *http.Request, cost authn.ResponseCost, write func(withinBudget bool)) {
 	cc := connFromRequest(r)
 	respondUncharged(w, r, func() {
 		reusable := cc.isReusableAfterAnonymous(r)
@@ -22,13 +22,13 @@ func respondAnonymous(w http.ResponseWriter, r *http.Request, cost authn.Respons
 			cost = max(cost, authn.CostReconnect)
 		}
 		if r.ProtoMajor == 1 { // charge for large headers now, or the proxy's previous user would be charged
-			cost = max(cost, authn.ResponseCost(cc.unbilledInputCost.Load()/anonymousBytesPerCost)+1)
+			cost = max(cost, authn.ResponseCost(cc.unchargedInputCost.Load()/anonymousBytesPerCostUnit)+1)
 		}
 		withinBudget := cc.Throttle(r.Context(), cost)
 		if withinBudget && reusable {
-			cc.unbilledInputCost.Add(-min(max(cc.unbilledInputCost.Load(), 0), int64(cost)*anonymousBytesPerCost))
+			cc.unchargedInputCost.Add(-min(max(cc.unchargedInputCost.Load(), 0), int64(cost)*anonymousBytesPerCostUnit))
 		} else {
-			cc.closeOrPenalize(w, r)
+			cc.closeOrChargeRejection(w, r)
 		}
 		write(withinBudget)
 	})
@@ -37,22 +37,22 @@ func respondAnonymous(w http.ResponseWriter, r *http.Request, cost authn.Respons
 // isReusableAfterAnonymous reports whether the connection can serve another user after an anonymous request. It returns
 // false if the connection is close to a limit for unauthenticated clients or its certificate was rejected.
 func (cc *clientConn) isReusableAfterAnonymous(r *http.Request) bool {
-	if r.ProtoMajor == 1 && (r.Close || r.ContentLength < 0 || r.ContentLength > anonymousBytesPerCost) {
+	if r.ProtoMajor == 1 && (r.Close || r.ContentLength < 0 || r.ContentLength > anonymousBytesPerCostUnit) {
 		return false // net/http would have to read the body
 	}
 	if cc.hasActiveCaller() {
 		return true
 	}
 	_, err := cc.CertificatePeer()
-	return errors.Is(err, certs.ErrNoCertificate) && cc.unbilledInputCost.Load() < maxUnbilledInput/4 && cc.clock.Since(cc.openedAt) < authn.AuthTimeout/2
+	return errors.Is(err, certs.ErrNoCertificate) && cc.unchargedInputCost.Load() < maxUnchargedInputCost/4 && cc.clock.Since(cc.openedAt) < authn.AuthTimeout/2
 }
 
 func rejectAnonymous(w http.ResponseWriter, r *http.Request, err error) {
-	respondAnonymous(w, r, authn.CostRejection, func(bool) { writeError(w, r, err) })
+	respondToAnonymous(w, r, authn.CostRejection, func(bool) { writeError(w, r, err) })
 }
 
 func serveUI(w http.ResponseWriter, r *http.Request) {
-	respondAnonymous(w, r, authn.CostWebUI, func(withinBudget bool) {
+	respondToAnonymous(w, r, authn.CostWebUI, func(withinBudget bool) {
 		if !withinBudget {
 			w.Header().Set("Retry-After", "1")
 			http.Error(w, "Too many requests for the web UI. Reload it, or run `lockstep ui`.", http.StatusTooManyRequests)

@@ -29,8 +29,8 @@ type apiCall struct {
 	// body is the whole request body. It is nil for a method with a client stream.
 	body   []byte
 	writer meteredWriter
-	// billedCaller is the caller used for memory and quota accounting. It is not replaced if it is closed mid-request.
-	billedCaller *sessionCaller
+	// accountingCaller is the caller used for memory and quota accounting. It is not replaced if it is closed mid-request.
+	accountingCaller *sessionCaller
 	// reservedBytes is the memory currently charged for the request. finish releases it.
 	reservedBytes int
 	// sessions lists the sessions used by the request. They are bound before every attempt, because a
@@ -82,7 +82,7 @@ func (c *apiCall) send(ctx context.Context, f *lockstepv1.ClientFrame) (*lockste
 
 // sendOnce sends a frame once, replacing the caller first if it has been closed.
 func (c *apiCall) sendOnce(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
-	from := c.billedCaller
+	from := c.accountingCaller
 	if from.IsClosed() {
 		var err error
 		from, err = c.conn.callerForPeer(c.peer)
@@ -91,15 +91,15 @@ func (c *apiCall) sendOnce(ctx context.Context, f *lockstepv1.ClientFrame) (*loc
 		}
 	}
 	c.quotaCharged = c.quotaCharged || ctx.Err() == nil
-	response, err := c.bindAndHandle(ctx, from, f)
+	response, err := c.bindSessionsAndHandle(ctx, from, f)
 	if problemCode(err) == lockstepv1.Code_CODE_NOT_BOUND { // the session may be gone; rebind to find out why
 		from.clearBoundSessions()
-		return c.bindAndHandle(ctx, from, f)
+		return c.bindSessionsAndHandle(ctx, from, f)
 	}
 	return response, err
 }
 
-func (c *apiCall) bindAndHandle(ctx context.Context, from *sessionCaller, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+func (c *apiCall) bindSessionsAndHandle(ctx context.Context, from *sessionCaller, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	for _, s := range c.sessions {
 		if err := from.bindSession(ctx, s); err != nil && !s.skipRejectedHeartbeat(f, err) {
 			return nil, err
@@ -125,7 +125,7 @@ func (c *apiCall) chargeQuota() error {
 		return nil
 	}
 	c.quotaCharged = true
-	return c.billedCaller.ChargeRequest()
+	return c.accountingCaller.ChargeRequest()
 }
 
 // runThrottled waits until the principal is within its CPU share, runs task, and charges cost to the

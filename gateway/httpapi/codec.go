@@ -62,10 +62,10 @@ const (
 	// minBytesPerValue limits the decoded size of a body. A method accepts at most maxBodyBytes/minBytesPerValue
 	// fields and list elements.
 	minBytesPerValue = 12
-	// maxUnchargedValues is the number of fields and list elements that a request can contain at no extra cost.
+	// maxUnchargedRequestValues is the number of fields and list elements that a request can contain at no extra cost.
 	// Larger requests are charged cpuCostPerValue of CPU time per value.
-	maxUnchargedValues = 128
-	cpuCostPerValue    = 2 * time.Microsecond
+	maxUnchargedRequestValues = 128
+	cpuCostPerValue           = 2 * time.Microsecond
 	// cpuCostPerSchemaWrite is the fixed CPU cost per write of an OpenAPI or reflection response.
 	cpuCostPerSchemaWrite = 200 * time.Microsecond
 )
@@ -76,7 +76,7 @@ func (c *apiCall) decodeRequest(in *rawRequest, m proto.Message, maxBytes int64)
 	if maxValues := int(maxBytes / minBytesPerValue); values > maxValues {
 		return connectErrorf(connect.CodeResourceExhausted, "too_large", "request body has too many fields and list elements (maximum %d)", maxValues)
 	}
-	if values <= maxUnchargedValues {
+	if values <= maxUnchargedRequestValues {
 		return in.decode(m)
 	}
 	var malformed error

@@ -19,8 +19,8 @@ const (
 	// minCompressBytes is the minimum response size for gzip compression. Smaller responses fit in a few
 	// packets anyway.
 	minCompressBytes = 4 << 10
-	// jsonSizeFactor estimates how many times larger JSON is than protobuf.
-	jsonSizeFactor = 5
+	// jsonToProtoSizeRatio estimates how many times larger JSON is than protobuf.
+	jsonToProtoSizeRatio = 5
 )
 
 // withGzipResponses enables gzip for large responses. Compressed requests are still rejected.
@@ -45,7 +45,7 @@ func (rejectingDecompressor) Close() error             { return nil }
 // undercharge, so the cost of encoding a compressed response is charged here.
 func (c *apiCall) wrapResponse(m proto.Message) *responseMessage {
 	if _, backup := m.(*lockstepv1.BackupFrame); !backup && mayCompressResponse(c.header) {
-		c.billedCaller.ChargeEncoding(jsonSizeFactor * proto.Size(m))
+		c.accountingCaller.ChargeEncoding(jsonToProtoSizeRatio * proto.Size(m))
 	}
 	return &responseMessage{m}
 }

@@ -26,19 +26,19 @@ type clientConn struct {
 	node       Node
 	remoteAddr string
 	clock      clockwork.Clock
-	// reconnectAt is the time after which responses ask the client to reconnect, so that certificate expiry
+	// forceReconnectAt is the time after which responses ask the client to reconnect, so that certificate expiry
 	// does not interrupt a request. It is zero if there is no client certificate.
-	reconnectAt time.Time
-	openedAt    time.Time
+	forceReconnectAt time.Time
+	openedAt         time.Time
 	// hasPriorRejection is set once a request on this connection has been rejected; see closeAfterResponse.
 	hasPriorRejection atomic.Bool
 	// unchargedRequests counts the requests in progress that are not charged to any principal.
 	unchargedRequests atomic.Int32
 
-	// unbilledInputCost is the cost of the input that has been read but not yet charged to a principal or refunded.
+	// unchargedInputCost is the cost of the input that has been read but not yet charged to a principal or refunded.
 	// frameCounter must only be accessed by Read.
-	unbilledInputCost atomic.Int64
-	frameCounter      frameCounter
+	unchargedInputCost atomic.Int64
+	frameCounter       frameCounter
 	// loggedInCh is closed when the first caller is admitted. closedCh is closed by Close.
 	loggedInCh, closedCh chan struct{}
 
@@ -64,7 +64,7 @@ func respondUncharged(w http.ResponseWriter, r *http.Request, write func()) {
 	cc := connFromRequest(r)
 	defer cc.unchargedRequests.Add(-1)
 	if cc.unchargedRequests.Add(1) > maxUnchargedRequests {
-		cc.unbilledInputCost.Add(inputCreditPerRequest)
+		cc.unchargedInputCost.Add(inputCreditPerRequest)
 		panic(http.ErrAbortHandler)
 	}
 	control := http.NewResponseController(w)
@@ -75,12 +75,12 @@ func respondUncharged(w http.ResponseWriter, r *http.Request, write func()) {
 	write()
 }
 
-// closeOrPenalize closes the connection after the response, so that the handshake rate limit also
+// closeOrChargeRejection closes the connection after the response, so that the handshake rate limit also
 // throttles rejected requests. An HTTP/2 connection with authenticated users is kept open and charged
 // instead, because proxies fail requests that race with a GOAWAY.
-func (cc *clientConn) closeOrPenalize(w http.ResponseWriter, r *http.Request) {
+func (cc *clientConn) closeOrChargeRejection(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor > 1 && cc.hasActiveCaller() {
-		cc.unbilledInputCost.Add(inputCreditPerRequest)
+		cc.unchargedInputCost.Add(inputCreditPerRequest)
 	} else {
 		cc.closeAfterResponse(w, r.ProtoMajor > 1)
 	}
@@ -118,11 +118,11 @@ func (cc *clientConn) newCall(w http.ResponseWriter, r *http.Request) (*apiCall,
 	if err != nil {
 		return nil, err
 	}
-	if !cc.reconnectAt.IsZero() && cc.clock.Now().After(cc.reconnectAt) {
+	if !cc.forceReconnectAt.IsZero() && cc.clock.Now().After(cc.forceReconnectAt) {
 		w.Header().Set("Connection", "close") // a graceful GOAWAY in HTTP/2
 	}
-	c := &apiCall{Context: r.Context(), conn: cc, peer: peer, header: r.Header, billedCaller: first}
-	c.writer = meteredWriter{ResponseWriter: w, clock: cc.clock, billedCaller: first.Caller, isHTTP2: r.ProtoMajor > 1}
+	c := &apiCall{Context: r.Context(), conn: cc, peer: peer, header: r.Header, accountingCaller: first}
+	c.writer = meteredWriter{ResponseWriter: w, clock: cc.clock, accountingCaller: first.Caller, isHTTP2: r.ProtoMajor > 1}
 	return c, nil
 }
 

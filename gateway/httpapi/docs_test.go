@@ -88,7 +88,7 @@ func TestReferenceDocs(t *testing.T) {
 		sent := httptest.NewRecorder()
 		maps.Copy(sent.Header(), response.Header())
 		(&meteredWriter{ResponseWriter: sent}).WriteHeader(response.Code)
-		reason, code := response.Header().Get(headerReason), connect.CodeOf(toConnectError(err))
+		reason, code := response.Header().Get(reasonHeader), connect.CodeOf(toConnectError(err))
 		byReason[reason] = []string{docgen.CodeSpans(reason), strconv.Itoa(sent.Code), docgen.CodeSpans(code.String()), reasonDocs[reason]}
 	}
 	for number := range lockstepv1.Reason_name {

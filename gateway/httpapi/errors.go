@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// headerReason is the response header that names the reason for an error.
-	headerReason = "Lockstep-Reason"
-	// headerAddresses lists the nodes of the cluster to which a path has moved.
-	headerAddresses = "Lockstep-Addresses"
+	// reasonHeader is the response header that names the reason for an error.
+	reasonHeader = "Lockstep-Reason"
+	// addressesHeader lists the nodes of the cluster to which a path has moved.
+	addressesHeader = "Lockstep-Addresses"
 )
 
 // rejectionReason returns the rejection reason, or 0 if err is not a rejection.
@@ -51,7 +51,7 @@ func unauthenticatedError(message string) error {
 
 func connectErrorf(code connect.Code, reason, format string, args ...any) *connect.Error {
 	err := connect.NewError(code, errors.New(strings.ToValidUTF8(fmt.Sprintf(format, args...), "?")))
-	err.Meta().Set(headerReason, reason)
+	err.Meta().Set(reasonHeader, reason)
 	return err
 }
 
@@ -119,7 +119,7 @@ func newErrorWithDetail(reason string, cause errorDetail) error {
 		err.Meta().Set("Retry-After", strconv.Itoa(int((wait+time.Second-1)/time.Second)))
 	}
 	if rejection, ok := cause.(*lockstepv1.Rejection); ok && len(rejection.GetAddresses()) > 0 {
-		err.Meta().Set(headerAddresses, strings.Join(rejection.GetAddresses(), ","))
+		err.Meta().Set(addressesHeader, strings.Join(rejection.GetAddresses(), ","))
 	}
 	return err
 }

@@ -59,7 +59,7 @@ func withFixture(t *testing.T, f func(t *testing.T, b *fixture)) {
 }
 
 func (b *fixture) startServer(node string) {
-	b.servers[node] = New(Config{Origins: []string{allowedOrigin}}, b.Node(node), clock, slog.New(slog.NewTextHandler(b, nil)))
+	b.servers[node] = New(Config{AllowedOrigins: []string{allowedOrigin}}, b.Node(node), clock, slog.New(slog.NewTextHandler(b, nil)))
 }
 
 // Write captures the Server's error logs.
@@ -165,7 +165,7 @@ func (u testClient) send(verb, path string, body io.Reader) testResponse {
 	}
 	defer response.Body.Close()
 	text, _ := io.ReadAll(response.Body)
-	return testResponse{strings.TrimSpace(fmt.Sprint(response.StatusCode, " ", response.Header.Get(headerReason))), string(text), response.Header}
+	return testResponse{strings.TrimSpace(fmt.Sprint(response.StatusCode, " ", response.Header.Get(reasonHeader))), string(text), response.Header}
 }
 
 // post calls a method such as "Lease/Acquire".
@@ -195,7 +195,7 @@ func (u testClient) openSession() (_ testClient, id string, header func(sequence
 	u.t.Helper()
 	r := u.mustPost("200", "Session/OpenSession", `{"secret":%q,"ttlNs":10e9,"graceNs":1e9}`, rand.Text()[:24])
 	id = r.jsonField("sessionOpened", "session")
-	return u.withHeader(headerSession, r.header.Get(headerSession)), id, func(sequence int) string {
+	return u.withHeader(sessionHeader, r.header.Get(sessionHeader)), id, func(sequence int) string {
 		return fmt.Sprintf(`"header":{"session":%s,"sequence":%d}`, id, sequence)
 	}
 }

@@ -13,8 +13,8 @@ import (
 // minKeepaliveInterval is the shortest allowed keepalive interval. It limits the cost of idle streams.
 const minKeepaliveInterval = 250 * time.Millisecond
 
-// followSession sends a snapshot of the session, then streams its responses and events until the session is removed.
-func (c *apiCall) followSession(ctx context.Context, dedicated *serve.Caller, keepalive time.Duration, send streamSender) error {
+// streamSessionEvents sends a snapshot of the session, then streams its responses and events until the session is removed.
+func (c *apiCall) streamSessionEvents(ctx context.Context, dedicated *serve.Caller, keepalive time.Duration, send streamSender) error {
 	s := c.sessions[0]
 	if keepalive != 0 && keepalive < minKeepaliveInterval {
 		return invalidf("invalid keepaliveMs %d: must be 0 or at least %d", keepalive.Milliseconds(), minKeepaliveInterval.Milliseconds())

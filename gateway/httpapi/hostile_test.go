@@ -40,7 +40,7 @@ func openHTTP2(t *testing.T, b *fixture, principal string) (net.Conn, *http2.Fra
 }
 
 func TestNonRequestFramesAreLimited(t *testing.T) {
-	for principal, limit := range map[string]float64{"": maxUnbilledInput, "a": 14 << 20} {
+	for principal, limit := range map[string]float64{"": maxUnchargedInputCost, "a": 14 << 20} {
 		withFixture(t, func(t *testing.T, b *fixture) {
 			conn, out, request := openHTTP2(t, b, principal)
 			defer conn.Close()
@@ -186,7 +186,7 @@ func TestNodeWithoutALeaderClosesTheConnection(t *testing.T) {
 		fmt.Fprint(conn, "POST /lockstep.v1.LeaseService/Acquire HTTP/1.1\r\nHost: n\r\nContent-Length: 13\r\n\r\n"+`{"path":"/x"}`)
 		response, err := http.ReadResponse(bufio.NewReader(conn), nil)
 		require.NoError(t, err)
-		require.Equal(t, "no_leader", response.Header.Get(headerReason))
+		require.Equal(t, "no_leader", response.Header.Get(reasonHeader))
 		require.True(t, response.Close)
 	})
 }

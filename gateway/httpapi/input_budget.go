@@ -17,16 +17,16 @@ const (
 	// dataFrameCostDivisor is the divisor applied to DATA frame lengths, since DATA is cheap to process. It
 	// keeps rejected request bodies from stalling a shared proxy connection.
 	dataFrameCostDivisor = 16
-	// maxUnbilledInput is the input cost that a connection can accumulate before its principal is charged.
+	// maxUnchargedInputCost is the input cost that a connection can accumulate before its principal is charged.
 	// Unauthenticated connections that exceed it are closed.
-	maxUnbilledInput = 2 * maxHeaderBytes
+	maxUnchargedInputCost = 2 * maxHeaderBytes
 	// inputCreditPerRequest is refunded to the input budget for each request, because requests are already
 	// charged to the quota. The cost of the body is refunded as well.
 	inputCreditPerRequest = 4 << 10
-	// maxInputCredit caps the credit that a connection can accumulate. It is enough for a burst of a few
+	// maxInputCostCredit caps the credit that a connection can accumulate. It is enough for a burst of a few
 	// hundred requests.
-	maxInputCredit = 256 << 10
-	// loginWaitTimeout is how long a connection that has exceeded maxUnbilledInput waits for a pending
+	maxInputCostCredit = 256 << 10
+	// loginWaitTimeout is how long a connection that has exceeded maxUnchargedInputCost waits for a pending
 	// password check.
 	loginWaitTimeout = 3 * time.Second
 )
@@ -35,14 +35,14 @@ var errExcessAnonymousInput = errors.New("client sent too much data to the HTTP 
 
 // Read implements net.Conn. It pauses while the connection's principal is over its budget.
 func (cc *clientConn) Read(p []byte) (int, error) {
-	if cc.unbilledInputCost.Load() > maxUnbilledInput {
+	if cc.unchargedInputCost.Load() > maxUnchargedInputCost {
 		if err := cc.chargeInputCost(); err != nil {
 			return 0, err
 		}
 	}
 	n, err := cc.Conn.Read(p)
 	frames, data := cc.frameCounter.countFrames(p[:n])
-	cc.unbilledInputCost.Add(int64(inputCostPerRead + inputCostPerFrame*frames + (n - data) + data/dataFrameCostDivisor))
+	cc.unchargedInputCost.Add(int64(inputCostPerRead + inputCostPerFrame*frames + (n - data) + data/dataFrameCostDivisor))
 	return n, err
 }
 
@@ -60,7 +60,7 @@ func (cc *clientConn) chargeInputCost() error {
 	payer := cc.lastCaller
 	cc.mu.Unlock()
 	select {
-	case <-cc.clock.After(payer.ChargeOverhead(int(cc.unbilledInputCost.Swap(0)))):
+	case <-cc.clock.After(payer.ChargeOverhead(int(cc.unchargedInputCost.Swap(0)))):
 		return nil
 	case <-cc.closedCh:
 		return net.ErrClosed
@@ -72,8 +72,8 @@ func (cc *clientConn) refundInputCost(body int, isHTTP2 bool) {
 	if isHTTP2 {
 		body /= dataFrameCostDivisor
 	}
-	if cc.unbilledInputCost.Load() > -maxInputCredit {
-		cc.unbilledInputCost.Add(-int64(inputCreditPerRequest + body))
+	if cc.unchargedInputCost.Load() > -maxInputCostCredit {
+		cc.unchargedInputCost.Add(-int64(inputCreditPerRequest + body))
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 
 const (
 	defaultLeaseTTL      = 30 * time.Second
-	headerIdempotencyKey = "Idempotency-Key"
+	idempotencyKeyHeader = "Idempotency-Key"
 	// minIdempotencyKeyBytes is the minimum length of an idempotency key or adopter ID. Shorter values could collide.
 	minIdempotencyKeyBytes = 16
 	// quotaBackoff is how long a waiting lease pauses when its principal is over its request quota.
@@ -129,12 +129,12 @@ func parseTTL(ttlMs *uint32) (time.Duration, error) {
 
 // idempotencyKey derives 16 bytes from the Idempotency-Key header and the principal. It returns nil if the header is missing.
 func (c *apiCall) idempotencyKey() ([]byte, error) {
-	keys := c.header[headerIdempotencyKey]
+	keys := c.header[idempotencyKeyHeader]
 	if len(keys) == 0 {
 		return nil, nil
 	}
 	if len(keys[0]) < minIdempotencyKeyBytes {
-		return nil, invalidf("%s header is too short (%d bytes): use at least %d random bytes", headerIdempotencyKey, len(keys[0]), minIdempotencyKeyBytes)
+		return nil, invalidf("%s header is too short (%d bytes): use at least %d random bytes", idempotencyKeyHeader, len(keys[0]), minIdempotencyKeyBytes)
 	}
 	sum := sha256.Sum256([]byte(c.peer.Principal + "\x00" + keys[0]))
 	return sum[:minIdempotencyKeyBytes], nil
@@ -207,8 +207,8 @@ func additionalLocks(lease *lockstepv1.Leased) (locks []*lockstepv1.LeasedLock) 
 	return locks
 }
 
-// parseAdopter hashes the adopter string to a nonzero ID. It returns 0 for an empty string.
-func parseAdopter(adopter string) (uint64, error) {
+// hashAdopterID hashes the adopter string to a nonzero ID. It returns 0 for an empty string.
+func hashAdopterID(adopter string) (uint64, error) {
 	if adopter == "" {
 		return 0, nil
 	}
@@ -238,7 +238,7 @@ func (c *apiCall) adoptLease(ctx context.Context, m *lockstepv1.LeaseServiceAdop
 func (c *apiCall) extendLease(ctx context.Context, m *lockstepv1.LeaseServiceExtendRequest) (*lockstepv1.LeaseServiceExtendResponse, error) {
 	key, keyErr := c.idempotencyKey()
 	hold, ttlErr := parseTTL(m.TtlMs)
-	adopter, adopterErr := parseAdopter(m.GetAdopter())
+	adopter, adopterErr := hashAdopterID(m.GetAdopter())
 	if err := cmp.Or(keyErr, ttlErr, adopterErr); err != nil {
 		return nil, err
 	}
@@ -261,7 +261,7 @@ func (c *apiCall) extendLease(ctx context.Context, m *lockstepv1.LeaseServiceExt
 
 // releaseLease implements LeaseService.Release.
 func (c *apiCall) releaseLease(ctx context.Context, m *lockstepv1.LeaseServiceReleaseRequest) (*lockstepv1.LeaseServiceReleaseResponse, error) {
-	adopter, err := parseAdopter(m.GetAdopter())
+	adopter, err := hashAdopterID(m.GetAdopter())
 	if err != nil {
 		return nil, err
 	}

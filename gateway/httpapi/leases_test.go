@@ -138,7 +138,7 @@ func TestExpiredAndForeignSecretsAreRejected(t *testing.T) {
 func TestIdempotencyKey(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		key := rand.Text()
-		first, second := b.newClient("a", "n1").withHeader(headerIdempotencyKey, key), b.newClient("a", "n2").withHeader(headerIdempotencyKey, key)
+		first, second := b.newClient("a", "n1").withHeader(idempotencyKeyHeader, key), b.newClient("a", "n2").withHeader(idempotencyKeyHeader, key)
 		secret := first.mustPost("200", "Lease/Acquire", `{"path":"/x"}`).jsonField("secret")
 		first.mustPost("200", "Lease/Extend", secretBody, secret)
 		clock.Sleep(10 * time.Second)
@@ -146,7 +146,7 @@ func TestIdempotencyKey(t *testing.T) {
 		require.Equal(t, secret, again.jsonField("secret"))
 		require.InDelta(t, 19_600, atoi(again.jsonField("validForMs")), 50)
 		require.InDelta(t, 19_600, atoi(second.mustPost("200", "Lease/Extend", secretBody, secret).jsonField("validForMs")), 50)
-		b.newClient("b", "n1").withHeader(headerIdempotencyKey, key).mustPost("409 held", "Lease/Acquire", `{"path":"/x"}`)
+		b.newClient("b", "n1").withHeader(idempotencyKeyHeader, key).mustPost("409 held", "Lease/Acquire", `{"path":"/x"}`)
 		b.newClient("b", "n1").mustPost("404 lease_unknown", "Lease/Release", secretBody, secret) // anyone can derive the secret from the key
 		first.mustPost("200", "Lease/Release", secretBody, secret)
 		second.mustPost("404 lease_ended", "Lease/Acquire", `{"path":"/x"}`)

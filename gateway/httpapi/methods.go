@@ -66,7 +66,7 @@ func withReadLimit(maxBytes int) connect.HandlerOption {
 func newMethodRoute(m protoreflect.MethodDescriptor) route {
 	rt := route{maxBodyBytes: maxBodyBytes, isServerStream: m.IsStreamingServer(), isFollowMethod: m.Name() == "Follow"}
 	requests, responses := messageType(m.Input()), messageType(m.Output())
-	rt.frameBodyName = newClientFrame(requests.New().Interface()).BodyName()
+	rt.clientFrameField = newClientFrame(requests.New().Interface()).BodyName()
 	switch m.Name() {
 	case "SetACL", "SetClusters", "SetRoutes", "ActivateCluster", "CopyValues":
 		rt.maxBodyBytes = maxAdminBodyBytes
@@ -119,7 +119,7 @@ func (c *apiCall) serveUnary(ctx context.Context, request proto.Message, respons
 	case *lockstepv1.LeaseServiceReleaseRequest:
 		return c.releaseLease(ctx, m)
 	case *lockstepv1.RateLimitServiceTakeRequest:
-		return c.takePermits(ctx, m)
+		return c.takeRateLimitPermits(ctx, m)
 	case *lockstepv1.ResetLimiter:
 		return c.resetLimiter(ctx, m)
 	case *lockstepv1.StartRun:

@@ -21,9 +21,9 @@ func (s *Server) recordRequestMetrics(w http.ResponseWriter, r *http.Request, c 
 		protocol = serve.ProtocolTerraform
 	}
 	if c == nil || c.isLongRunning {
-		took = serve.NoLatency
+		took = serve.LatencyNotMeasured
 	}
-	outcome := outcomeForReason(cmp.Or(w.Header().Get(headerReason), w.Header().Get(http.TrailerPrefix+headerReason)))
+	outcome := outcomeForReason(cmp.Or(w.Header().Get(reasonHeader), w.Header().Get(http.TrailerPrefix+reasonHeader)))
 	if outcome == serve.OutcomeFailed && r.Context().Err() != nil {
 		outcome = serve.OutcomeCancelled
 	}

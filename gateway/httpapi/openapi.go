@@ -67,13 +67,13 @@ func shortProtoName(d protoreflect.Descriptor) string {
 func schemaRef(name string) jsonObject { return jsonObject{"$ref": "#/components/schemas/" + name} }
 
 func (d openAPIBuilder) describeMethod(m protoreflect.MethodDescriptor) jsonObject {
-	media, header := "application/json", headerSession
+	media, header := "application/json", sessionHeader
 	text := jsonObject{"type": "string"}
 	if m.IsStreamingServer() {
 		media = "application/connect+json"
 	}
 	if m.ParentFile() != lockstepv1.File_lockstep_v1_client_proto { // the other services are sessionless
-		header = headerIdempotencyKey
+		header = idempotencyKeyHeader
 	}
 	return jsonObject{
 		"operationId": strings.ReplaceAll(shortProtoName(m), ".", "_"), "summary": m.Name(), "tags": []string{shortProtoName(m.Parent())},
@@ -83,7 +83,7 @@ func (d openAPIBuilder) describeMethod(m protoreflect.MethodDescriptor) jsonObje
 		"responses": jsonObject{
 			"200": jsonObject{"description": "Successful response.", "content": jsonObject{media: jsonObject{"schema": d.addMessageSchema(m.Output())}}},
 			"default": jsonObject{
-				"description": "Error response.", "headers": jsonObject{headerReason: jsonObject{"schema": text}},
+				"description": "Error response.", "headers": jsonObject{reasonHeader: jsonObject{"schema": text}},
 				"content": jsonObject{"application/json": jsonObject{"schema": schemaRef("Error")}},
 			},
 		},

@@ -17,7 +17,7 @@ func (s *Server) handleCORS(w http.ResponseWriter, r *http.Request) bool {
 	if len(origins) == 0 || isSameOrigin(r) {
 		return true
 	}
-	if len(origins) > 1 || !slices.Contains(s.cfg.Origins, origins[0]) {
+	if len(origins) > 1 || !slices.Contains(s.cfg.AllowedOrigins, origins[0]) {
 		rejectAnonymous(w, r, connectErrorf(connect.CodePermissionDenied, "not_permitted",
 			"origin %.100q is not allowed: add it to http.origins in the node configuration", origins[0]))
 		return false
@@ -34,7 +34,7 @@ func (s *Server) handleCORS(w http.ResponseWriter, r *http.Request) bool {
 	h.Set("Access-Control-Allow-Methods", "GET, POST")
 	h.Set("Access-Control-Allow-Headers", r.Header.Get("Access-Control-Request-Headers"))
 	h.Set("Access-Control-Max-Age", "3600")
-	respondAnonymous(w, r, authn.CostRejection, func(bool) { w.WriteHeader(http.StatusNoContent) })
+	respondToAnonymous(w, r, authn.CostRejection, func(bool) { w.WriteHeader(http.StatusNoContent) })
 	return false
 }
 

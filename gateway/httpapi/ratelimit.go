@@ -11,8 +11,8 @@ import (
 	"lockstep/engine"
 )
 
-// takePermits implements RateLimitService.Take.
-func (c *apiCall) takePermits(ctx context.Context, m *lockstepv1.RateLimitServiceTakeRequest) (*lockstepv1.RateLimitServiceTakeResponse, error) {
+// takeRateLimitPermits implements RateLimitService.Take.
+func (c *apiCall) takeRateLimitPermits(ctx context.Context, m *lockstepv1.RateLimitServiceTakeRequest) (*lockstepv1.RateLimitServiceTakeResponse, error) {
 	request, err := c.buildPermitsRequest(m)
 	if err != nil {
 		return nil, err
@@ -43,7 +43,7 @@ func (c *apiCall) buildPermitsRequest(m *lockstepv1.RateLimitServiceTakeRequest)
 	switch {
 	case err != nil:
 		return nil, err
-	case (m.GetPoll() || m.GetWithdraw()) && m.GetRequestId() == "" && c.header.Get(headerIdempotencyKey) == "":
+	case (m.GetPoll() || m.GetWithdraw()) && m.GetRequestId() == "" && c.header.Get(idempotencyKeyHeader) == "":
 		return nil, invalidf("poll and withdraw require a request ID: add `requestId`")
 	case m.GetWaitMs() < -1:
 		return nil, invalidf("invalid waitMs %d: use -1 to wait indefinitely", m.GetWaitMs())

@@ -13,7 +13,7 @@ func TestRateLimitRequestIsChargedOnce(t *testing.T) {
 		const daily = `{"path":"/x","key":%q,"rate":3,"periodMs":86400000,"cost":%d}`
 		key := "../" + strings.Repeat("k", 10_000)
 		as := func(principal, node string) testClient {
-			return b.newClient(principal, node).withHeader(headerIdempotencyKey, "0123456789abcdef")
+			return b.newClient(principal, node).withHeader(idempotencyKeyHeader, "0123456789abcdef")
 		}
 		for _, node := range b.Names() {
 			require.JSONEq(t, `{"allowed":true,"remaining":2,"retryAfterMs":0}`, as("a", node).mustPost("200", "RateLimit/Take", daily, key, 1).body)

@@ -27,9 +27,9 @@ import (
 )
 
 const (
-	// headerTimeout is the time allowed for receiving a request's headers. It includes the wait for the
+	// readHeaderTimeout is the time allowed for receiving a request's headers. It includes the wait for the
 	// first request. During a flood, Conn closes unauthenticated connections earlier.
-	headerTimeout = authn.SlowClientTimeout
+	readHeaderTimeout = authn.SlowClientTimeout
 	// readTimeout is the time allowed for receiving a request. writeTimeout is the time allowed for
 	// sending a response or stream message.
 	readTimeout  = 10 * time.Second
@@ -74,8 +74,8 @@ type Conn interface {
 
 // Config configures a Server.
 type Config struct {
-	// Origins lists the origins allowed to make cross-origin requests, such as "https://tools.example.com".
-	Origins []string
+	// AllowedOrigins lists the origins allowed to make cross-origin requests, such as "https://tools.example.com".
+	AllowedOrigins []string
 }
 
 // Server serves HTTP/1.1 and HTTP/2. It is safe for concurrent use.
@@ -95,8 +95,8 @@ type route struct {
 	maxBodyBytes int64
 	// isServerStream is set for streaming responses. isClientStream is set if the request is also streamed.
 	isServerStream, isClientStream bool
-	// frameBodyName is the name of the method's request in ClientFrame, if it has one.
-	frameBodyName protoreflect.Name
+	// clientFrameField is the name of the method's request in ClientFrame, if it has one.
+	clientFrameField protoreflect.Name
 	// servesSchema is set for OpenAPI and reflection routes, which bypass the quota accounting in serve.Handle.
 	servesSchema bool
 	// isFollowMethod is set for the Follow method, which is charged to the quota when it sends its GetSession request.
@@ -109,7 +109,7 @@ func New(cfg Config, node Node, clock clockwork.Clock, logger *slog.Logger) *Ser
 	s.listener = chanListener{conns: make(chan net.Conn), closedCh: make(chan struct{})}
 	s.httpServer = &http.Server{
 		Handler:           recoverPanics(http.HandlerFunc(s.serveHTTP), logger),
-		ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
+		ReadHeaderTimeout: readHeaderTimeout, ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
 		Protocols: new(http.Protocols), DisableGeneralOptionsHandler: true,
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: 16 << 10,
@@ -131,14 +131,14 @@ func New(cfg Config, node Node, clock clockwork.Clock, logger *slog.Logger) *Ser
 func (s *Server) Serve(conn Conn) {
 	// net/http sets no deadline until it detects the protocol, so an idle peer could hold the connection
 	// open forever.
-	_ = conn.SetReadDeadline(s.clock.Now().Add(headerTimeout)) // fails only if the connection is closed
+	_ = conn.SetReadDeadline(s.clock.Now().Add(readHeaderTimeout)) // fails only if the connection is closed
 	cc := &clientConn{
 		Conn: conn, node: s.node, clock: s.clock, remoteAddr: conn.RemoteAddr().String(), openedAt: s.clock.Now(),
 		loggedInCh: make(chan struct{}), closedCh: make(chan struct{}),
 	}
 	if peer, err := conn.CertificatePeer(); err == nil && !peer.ExpiresAt.IsZero() {
 		now := s.clock.Now()
-		cc.reconnectAt = now.Add(peer.RenewalDelay(now))
+		cc.forceReconnectAt = now.Add(peer.RenewalDelay(now))
 	}
 	select {
 	case s.listener.conns <- cc:
@@ -209,7 +209,7 @@ func (c *apiCall) admitAndReadBody(w http.ResponseWriter, r *http.Request, rt ro
 		err = c.chargeQuota()
 	}
 	if err == nil {
-		err = c.billedCaller.PreAuthorize(c, rt.frameBodyName, r.ContentLength)
+		err = c.accountingCaller.PreAuthorize(c, rt.clientFrameField, r.ContentLength)
 	}
 	if err == nil {
 		err = c.setReservedBytes(int(size) + requestOverheadBytes)
@@ -221,7 +221,7 @@ func (c *apiCall) admitAndReadBody(w http.ResponseWriter, r *http.Request, rt ro
 	if err != nil {
 		return err
 	}
-	if err := c.billedCaller.ThrottleLargeRequest(c, len(c.body)); err != nil {
+	if err := c.accountingCaller.ThrottleLargeRequest(c, len(c.body)); err != nil {
 		return err
 	}
 	return c.setReservedBytes(len(c.body) + requestOverheadBytes)
@@ -229,7 +229,7 @@ func (c *apiCall) admitAndReadBody(w http.ResponseWriter, r *http.Request, rt ro
 
 // setReservedBytes sets the number of bytes that the principal is charged for this request.
 func (c *apiCall) setReservedBytes(bytes int) error {
-	err := c.billedCaller.ReserveMemory(bytes - c.reservedBytes)
+	err := c.accountingCaller.ReserveMemory(bytes - c.reservedBytes)
 	if err == nil {
 		c.reservedBytes = bytes
 	}
@@ -246,7 +246,7 @@ func (c *apiCall) finish() {
 	if c.Err() == nil {       // canceled requests get no refund, because resetting a stream is cheap for the client
 		c.conn.refundInputCost(len(c.body), c.writer.isHTTP2)
 	} else {
-		c.conn.unbilledInputCost.Add(inputCreditPerRequest)
+		c.conn.unchargedInputCost.Add(inputCreditPerRequest)
 	}
 }
 
@@ -307,7 +307,7 @@ func (s *Server) findRoute(r *http.Request) (route, error) {
 
 func rejectAndClose(w http.ResponseWriter, r *http.Request, err error) {
 	respondUncharged(w, r, func() {
-		connFromRequest(r).closeOrPenalize(w, r)
+		connFromRequest(r).closeOrChargeRejection(w, r)
 		writeError(w, r, err)
 	})
 }

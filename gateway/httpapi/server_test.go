@@ -36,10 +36,10 @@ func TestBadInputGetsATypedError(t *testing.T) {
 			{u.post("Lease/Acquire", `{"path":"/x","waitMs":-2}`), "400 invalid", "invalid waitMs -2"},
 			{u.post("Lease/Acquire", `{"path":"/x","ttlMs":1,"untilReleased":true}`), "400 invalid", "mutually exclusive"},
 			{u.post("Lease/Acquire", `{"path":"/x","secret":"short"}`), "400 invalid", "length 5"},
-			{u.withHeader(headerIdempotencyKey, "short").post("Lease/Acquire", `{"path":"/x"}`), "400 invalid", "5 bytes"},
+			{u.withHeader(idempotencyKeyHeader, "short").post("Lease/Acquire", `{"path":"/x"}`), "400 invalid", "5 bytes"},
 			{u.withHeader("Content-Type", "application/proto").post("Lease/Acquire", "\x0a\x02/x\x4a\x02\x78\x01"), "400 invalid", "unknown field"},
 			{u.post("Lock/Acquire", `{"path":"/x"}`), "400 invalid", "LeaseService"},
-			{u.post("Session/SendHeartbeats", `{}`), "400 invalid", headerSession},
+			{u.post("Session/SendHeartbeats", `{}`), "400 invalid", sessionHeader},
 			{u.post("Lease/Acquire", `{"path":"/x","mode":"shared"}`), "400 invalid", "MODE_SHARED"},
 			{u.post("Lease/Acquire", `{"path":"/x","permits":2}`), "400 invalid", "add `totalPermits`"},
 			{u.post("Lease/Release", `{"path":"/x"}`), "400 invalid", "no secret"},
@@ -74,7 +74,7 @@ func TestSlowCallersTimeOut(t *testing.T) {
 			response, _ := io.ReadAll(conn)
 			assert.Contains(t, string(response), want)
 			if want == "" {
-				assert.Equal(t, headerTimeout, clock.Since(began))
+				assert.Equal(t, readHeaderTimeout, clock.Since(began))
 			} else {
 				assert.Less(t, clock.Since(began), 2*readTimeout+time.Second)
 			}

@@ -16,7 +16,7 @@ import (
 // The gateway binds the session to that connection by presenting the secret to the leader.
 
 const (
-	headerSession       = "Lockstep-Session"
+	sessionHeader       = "Lockstep-Session"
 	sessionHeaderFormat = "%d.%x"
 	// maxBoundSessions is the maximum number of bound sessions cached per caller.
 	maxBoundSessions = 64
@@ -47,7 +47,7 @@ func referencedSessionIDs(request proto.Message) (ids []uint64) {
 	return ids
 }
 
-var errNoSession = invalidf("no session specified: send the " + headerSession +
+var errNoSession = invalidf("no session specified: send the " + sessionHeader +
 	" header returned by OpenSession, or use LeaseService, which does not require a session")
 
 // fillMissingSessionIDs fills in missing session IDs from the request headers.
@@ -77,11 +77,11 @@ func (c *apiCall) parseSessionHeaders(request proto.Message) error {
 	}
 	var all []sessionCredential
 	presented := map[uint64]sessionCredential{}
-	for _, line := range c.header[headerSession] {
+	for _, line := range c.header[sessionHeader] {
 		for text := range strings.SplitSeq(line, ",") {
 			var s sessionCredential
 			if _, err := fmt.Sscanf(text, sessionHeaderFormat+"\n", &s.id, &s.secret); err != nil {
-				return invalidf("malformed %s header: use the exact value returned by OpenSession", headerSession)
+				return invalidf("malformed %s header: use the exact value returned by OpenSession", sessionHeader)
 			}
 			presented[s.id], all = s, append(all, s)
 		}
@@ -97,7 +97,7 @@ func (c *apiCall) parseSessionHeaders(request proto.Message) error {
 			return errNoSession
 		case !found:
 			return newProblem(lockstepv1.Code_CODE_NOT_BOUND, fmt.Sprintf(
-				"missing %s header for session %d, or the session is listed twice: send the header returned by OpenSession", headerSession, id))
+				"missing %s header for session %d, or the session is listed twice: send the header returned by OpenSession", sessionHeader, id))
 		}
 		delete(presented, id)
 		c.sessions = append(c.sessions, s)
@@ -108,7 +108,7 @@ func (c *apiCall) parseSessionHeaders(request proto.Message) error {
 // setSessionHeader sets the response header for a session that was opened.
 func (c *apiCall) setSessionHeader(request proto.Message, response *lockstepv1.NodeFrame) {
 	if m, opens := request.(*lockstepv1.OpenSession); opens {
-		c.writer.Header().Set(headerSession, sessionCredential{response.GetSessionOpened().GetSession(), string(m.GetSecret())}.String())
+		c.writer.Header().Set(sessionHeader, sessionCredential{response.GetSessionOpened().GetSession(), string(m.GetSecret())}.String())
 	}
 }
 

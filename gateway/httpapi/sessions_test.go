@@ -17,7 +17,7 @@ const exclusiveAcquireBody = `{%s,"owner":1,"path":"/x","mode":"MODE_EXCLUSIVE",
 
 func openStream[Response, Request any](u testClient, method string, m *Request, via connect.ClientOption) *connect.ServerStreamForClient[Response] {
 	request := connect.NewRequest(m)
-	request.Header()[headerSession] = u.header[headerSession]
+	request.Header()[sessionHeader] = u.header[sessionHeader]
 	stream, err := connect.NewClient[Request, Response](u, "http://node/lockstep.v1."+method, via).CallServerStream(u.t.Context(), request)
 	require.NoError(u.t, err)
 	return stream
@@ -37,7 +37,7 @@ func TestSessionWorksOnAnyNodeDuringFollow(t *testing.T) {
 			withFixture(t, func(t *testing.T, b *fixture) {
 				u, _, header := b.newClient("a", "n1").openSession()
 				at := func(node string) testClient {
-					return b.newClient("a", node).withHeader(headerSession, u.header.Get(headerSession))
+					return b.newClient("a", node).withHeader(sessionHeader, u.header.Get(sessionHeader))
 				}
 				streaming := at("n2")
 				if name == "gRPC" {
@@ -145,13 +145,13 @@ func TestSessionRequestsRequireSecret(t *testing.T) {
 		proxy.mustPost("403 not_bound", "Lock/Acquire", exclusiveAcquireBody, header(1))
 		second.mustPost("403 not_bound", "Session/GetSession", `{"session":%s}`, id)
 		u.mustPost("200", "Lock/Acquire", exclusiveAcquireBody, header(1))
-		proxy.withHeader(headerSession, wrong).mustPost("403 wrong_credential", "Lock/Acquire", exclusiveAcquireBody, header(1))
-		proxy.withHeader(headerSession, "7").mustPost("400 invalid", "Lock/Acquire", exclusiveAcquireBody, header(1))
-		heartbeats := second.withHeader(headerSession, wrong).mustPost("200", "Session/SendHeartbeats",
+		proxy.withHeader(sessionHeader, wrong).mustPost("403 wrong_credential", "Lock/Acquire", exclusiveAcquireBody, header(1))
+		proxy.withHeader(sessionHeader, "7").mustPost("400 invalid", "Lock/Acquire", exclusiveAcquireBody, header(1))
+		heartbeats := second.withHeader(sessionHeader, wrong).mustPost("200", "Session/SendHeartbeats",
 			`{"heartbeats":[{"session":%s},{"session":%s}]}`, id, secondID)
 		require.Regexp(t, `"`+id+`".*STATE_NOT_BOUND.*"`+secondID+`".*STATE_ALIVE`, heartbeats.body)
 		lease := u.mustPost("200", "Lease/Acquire", `{"path":"/y"}`)
-		proxy.withHeader(headerSession, sessionCredential{uint64(atoi(lease.jsonField("lease"))), lease.jsonField("secret")}.String()).
+		proxy.withHeader(sessionHeader, sessionCredential{uint64(atoi(lease.jsonField("lease"))), lease.jsonField("secret")}.String()).
 			mustPost("404 session_unknown", "Session/GetSession", `{"session":%s}`, lease.jsonField("lease"))
 
 		b.crashNode(b.AwaitLeader())
@@ -169,7 +169,7 @@ func TestGRPCSupportsErrorsReflectionAndBackups(t *testing.T) {
 		_, err = acquire.CallUnary(t.Context(), connect.NewRequest(&lockstepv1.LeaseServiceAcquireRequest{Path: "/x"}))
 		var rejected *connect.Error
 		require.ErrorAs(t, err, &rejected)
-		require.Equal(t, "held", rejected.Meta().Get(headerReason))
+		require.Equal(t, "held", rejected.Meta().Get(reasonHeader))
 		detail, err := rejected.Details()[0].Value()
 		require.NoError(t, err)
 		require.Equal(t, lease.Msg.GetToken(), detail.(*lockstepv1.Rejection).GetHolder().GetToken())

@@ -47,7 +47,7 @@ func (c *apiCall) serveStream(ctx context.Context, request proto.Message, send s
 		if err := c.parseSessionHeaders(m); err != nil {
 			return err
 		}
-		return c.followSession(ctx, dedicated, time.Duration(m.GetKeepaliveMs())*time.Millisecond, send)
+		return c.streamSessionEvents(ctx, dedicated, time.Duration(m.GetKeepaliveMs())*time.Millisecond, send)
 	case *lockstepv1.BackupRequest:
 		abort := func() { c.writer.setDeadline(c.conn.clock.Now()) }
 		if m.GetBugReport() {

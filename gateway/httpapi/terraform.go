@@ -60,7 +60,7 @@ func serveTerraform(w http.ResponseWriter, r *http.Request) {
 	}
 	if locked, ok := errors.AsType[*stateLockedError](err); ok {
 		w.Header().Set("Content-Type", "application/json")
-		w.Header().Set(headerReason, "held")
+		w.Header().Set(reasonHeader, "held")
 		w.WriteHeader(http.StatusLocked)
 		_ = json.NewEncoder(w).Encode(locked.terraformLockInfo) // fails only if the client is gone
 	} else if err != nil {

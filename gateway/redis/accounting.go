@@ -15,14 +15,14 @@ const (
 	cpuCostPerCommand    = 300 * time.Nanosecond
 	cpuCostPerArg        = 50 * time.Nanosecond
 	cpuCostPerByte       = 5 * time.Nanosecond
-	cpuCostPerStep       = 40 * time.Nanosecond
+	cpuCostPerScriptStep = 40 * time.Nanosecond
 	cpuCostPerSourceByte = 400 * time.Nanosecond // worst-case compile time
 	cpuCostPerListedLock = 2 * time.Microsecond
 	cpuCostPerLogin      = 100 * time.Microsecond
 
 	// Each request to the leader earns cpuCreditPerKey of CPU time per key, which is enough to execute
-	// maxStepsPerKey interpreter steps three times.
-	cpuCreditPerKey, maxStepsPerKey = 200 * time.Microsecond, 1000
+	// maxScriptStepsPerKey interpreter steps three times.
+	cpuCreditPerKey, maxScriptStepsPerKey = 200 * time.Microsecond, 1000
 	// A connection can accumulate up to maxCPUCredit of CPU credit. Once its uncharged CPU time reaches
 	// maxCPUDebt, the principal is charged before the next transaction.
 	maxCPUCredit, maxCPUDebt = 2 * time.Millisecond, 250 * time.Microsecond
@@ -72,11 +72,11 @@ func (c *conn) settleCharges() {
 // chargeCPUDebt charges CPU time to the principal, blocking while the principal is over its share.
 func (c *conn) chargeCPUDebt() {
 	c.writer.flush() // do not delay the replies: a lock's TTL is already running
-	c.login.billedCaller.RunThrottled(c.server.commandsCtx, func() time.Duration { return c.takeCPUDebt(maxCPUDebt) })
+	c.login.accountingCaller.RunThrottled(c.server.commandsCtx, func() time.Duration { return c.takeCPUDebt(maxCPUDebt) })
 }
 
-// reserveForCommand increases the current command's memory reservation to bytes. settleCharges releases it.
-func (c *conn) reserveForCommand(bytes int) (err error) {
+// reserveCommandMemory increases the current command's memory reservation to bytes. settleCharges releases it.
+func (c *conn) reserveCommandMemory(bytes int) (err error) {
 	if bytes > max(c.reservedCommandBytes, bufferSize) {
 		err = c.login.reserveMemory(bytes - c.reservedCommandBytes)
 		if err == nil {
@@ -86,12 +86,12 @@ func (c *conn) reserveForCommand(bytes int) (err error) {
 	return err
 }
 
-// runShortTask runs a task that takes up to a few hundred microseconds. Tasks from connections without
+// runLightTask runs a task that takes up to a few hundred microseconds. Tasks from connections without
 // credit are serialized, because running thousands concurrently would delay Raft heartbeats.
-func (c *conn) runShortTask(light func()) {
+func (c *conn) runLightTask(light func()) {
 	if c.cpuDebt > 0 {
-		c.server.shortTaskSemaphore.Acquire(c.principal())
-		defer c.server.shortTaskSemaphore.Release()
+		c.server.lightTaskSemaphore.Acquire(c.principal())
+		defer c.server.lightTaskSemaphore.Release()
 	}
 	light()
 }
@@ -107,7 +107,7 @@ func (c *conn) runHeavyTask(heavy func()) error {
 	ctx, cancel := context.WithCancel(c.server.socketsCtx)
 	defer cancel()
 	defer clock.AfterFunc(left, cancel).Stop()
-	if left <= 0 || !c.login.billedCaller.RunThrottled(ctx, func() time.Duration { runOnNewGoroutine(heavy); return c.takeCPUDebt(maxCPUCredit) }) {
+	if left <= 0 || !c.login.accountingCaller.RunThrottled(ctx, func() time.Duration { runOnNewGoroutine(heavy); return c.takeCPUDebt(maxCPUCredit) }) {
 		return errScriptCPUExceeded
 	}
 	return nil

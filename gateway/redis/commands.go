@@ -61,9 +61,9 @@ func init() { // scripts call commands, so a plain initializer would be an initi
 		"decr":   {arity: 2, keyArgs: singleKeyArg, txnHandler: incrHandler(-1), isWrite: true},
 		"decrby": {arity: 3, keyArgs: singleKeyArg, txnHandler: incrHandler(-1), isWrite: true},
 
-		"scan":   {arity: -2, connHandler: withReply((*conn).cmdScan)},
-		"keys":   {arity: 2, connHandler: withReply((*conn).cmdKeys)},
-		"dbsize": {arity: 1, connHandler: withReply((*conn).cmdDBSize)},
+		"scan":   {arity: -2, connHandler: asConnHandler((*conn).cmdScan)},
+		"keys":   {arity: 2, connHandler: asConnHandler((*conn).cmdKeys)},
+		"dbsize": {arity: 1, connHandler: asConnHandler((*conn).cmdDBSize)},
 
 		"ttl":       {arity: 2, keyArgs: singleKeyArg, txnHandler: ttlHandler(time.Second)},
 		"pttl":      {arity: 2, keyArgs: singleKeyArg, txnHandler: ttlHandler(time.Millisecond)},
@@ -76,27 +76,27 @@ func init() { // scripts call commands, so a plain initializer would be an initi
 
 		"eval":    {arity: -3, txnHandler: evalHandler((*conn).compileScript)},
 		"evalsha": {arity: -3, txnHandler: evalHandler((*conn).findScript)},
-		"script":  {arity: -2, connHandler: withReply((*conn).cmdScript)},
+		"script":  {arity: -2, connHandler: asConnHandler((*conn).cmdScript)},
 
-		"multi":   {arity: 1, connHandler: withReply((*conn).cmdMulti), bypassesMulti: true},
+		"multi":   {arity: 1, connHandler: asConnHandler((*conn).cmdMulti), bypassesMulti: true},
 		"exec":    {arity: 1, connHandler: (*conn).cmdExec, bypassesMulti: true},
-		"discard": {arity: 1, connHandler: withReply((*conn).cmdDiscard), bypassesMulti: true},
-		"watch":   {arity: -2, keyArgs: allKeyArgs, connHandler: withReply((*conn).cmdWatch), bypassesMulti: true},
-		"unwatch": {arity: 1, connHandler: withReply((*conn).cmdUnwatch)},
+		"discard": {arity: 1, connHandler: asConnHandler((*conn).cmdDiscard), bypassesMulti: true},
+		"watch":   {arity: -2, keyArgs: allKeyArgs, connHandler: asConnHandler((*conn).cmdWatch), bypassesMulti: true},
+		"unwatch": {arity: 1, connHandler: asConnHandler((*conn).cmdUnwatch)},
 
 		"sentinel":     {arity: -2, connHandler: (*conn).cmdSentinel},
-		"role":         {arity: 1, connHandler: withReply((*conn).cmdRole)},
+		"role":         {arity: 1, connHandler: asConnHandler((*conn).cmdRole)},
 		"subscribe":    {arity: -2, connHandler: subscribeHandler(subscriptionByName), allowedWhenSubscribed: true},
 		"psubscribe":   {arity: -2, connHandler: subscribeHandler(subscriptionByPattern), allowedWhenSubscribed: true},
 		"unsubscribe":  {arity: -1, connHandler: unsubscribeHandler(subscriptionByName), allowedWhenSubscribed: true},
 		"punsubscribe": {arity: -1, connHandler: unsubscribeHandler(subscriptionByPattern), allowedWhenSubscribed: true},
 
 		"hello":   {arity: -1, connHandler: (*conn).cmdHello, allowedBeforeAuth: true},
-		"auth":    {arity: -2, connHandler: withReply((*conn).cmdAuth), allowedBeforeAuth: true},
-		"quit":    {arity: -1, connHandler: withReply((*conn).cmdQuit), allowedBeforeAuth: true, bypassesMulti: true, allowedWhenSubscribed: true},
-		"select":  {arity: 2, connHandler: withReply((*conn).cmdSelect)},
-		"client":  {arity: -2, connHandler: withReply((*conn).cmdClient)},
-		"command": {arity: -1, connHandler: withReply((*conn).cmdCommand)},
+		"auth":    {arity: -2, connHandler: asConnHandler((*conn).cmdAuth), allowedBeforeAuth: true},
+		"quit":    {arity: -1, connHandler: asConnHandler((*conn).cmdQuit), allowedBeforeAuth: true, bypassesMulti: true, allowedWhenSubscribed: true},
+		"select":  {arity: 2, connHandler: asConnHandler((*conn).cmdSelect)},
+		"client":  {arity: -2, connHandler: asConnHandler((*conn).cmdClient)},
+		"command": {arity: -1, connHandler: asConnHandler((*conn).cmdCommand)},
 		"info":    {arity: -1, txnHandler: cmdInfo},
 		"ping":    {arity: -1, txnHandler: cmdPing},
 		"echo":    {arity: 2, txnHandler: cmdPing},
@@ -141,8 +141,8 @@ func newInvalidCall(parseErr error) commandCall {
 	return commandCall{parseErr: parseErr, commandSpec: &commandSpec{connHandler: func(c *conn, _ []string) { c.writer.writeReply(errorReply(parseErr)) }}}
 }
 
-// withReply adapts a function that returns its reply to commandSpec.connHandler.
-func withReply(execute func(*conn, []string) (reply, error)) func(*conn, []string) {
+// asConnHandler adapts a function that returns its reply to commandSpec.connHandler.
+func asConnHandler(execute func(*conn, []string) (reply, error)) func(*conn, []string) {
 	return func(c *conn, args []string) { c.sendReplies([]reply{replyOrError(execute(c, args))}) }
 }
 

@@ -13,9 +13,9 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// maxBatchRounds is the number of round trips after which a pipelined batch is split, so that one
+// maxBatchRoundTrips is the number of round trips after which a pipelined batch is split, so that one
 // contended key does not delay every command in the batch.
-const maxBatchRounds = 3
+const maxBatchRoundTrips = 3
 
 const (
 	// maxBatchKeys limits the number of keys in a batched transaction. A single command can exceed it
@@ -35,7 +35,7 @@ func (c *conn) executePipeline(calls []commandCall) {
 	if len(calls) >= minThrottledPipeline {
 		transact = c.executeTxnThrottled
 	}
-	var move moveRetrier
+	var move keyMoveRetrier
 	for limit := len(calls); len(calls) > 0 && c.isActive(); {
 		n, err := transact(calls[:min(limit, len(calls))])
 		switch {
@@ -82,7 +82,7 @@ func (c *conn) executeTxn(calls []commandCall) (n int, err error) {
 	deadline := c.server.clocks.Mono.Now().Add(commandTimeout)
 	for round := 0; t.hasChanges() || t.hasUnconfirmedKeys(); round++ {
 		n = len(t.replies)
-		if n > 1 && round >= maxBatchRounds {
+		if n > 1 && round >= maxBatchRoundTrips {
 			return n, errKeyContention // executePipeline splits the batch
 		}
 		if round > 0 && c.server.clocks.Mono.Until(deadline) < serve.MinRetryInterval {
@@ -120,11 +120,11 @@ func (c *conn) submitTxn(isOnlyCommand bool, deadline time.Time) (*lockstepv1.No
 		changes = false
 	}
 	if len(t.keys) > maxBatchKeys {
-		if err := c.reserveForCommand(t.scriptBytes + len(t.keys)*maxKeyAndValueBytes); err != nil {
+		if err := c.reserveCommandMemory(t.scriptBytes + len(t.keys)*maxKeyAndValueBytes); err != nil {
 			return nil, err
 		}
 	}
-	if changes && t.isAcquire() {
+	if changes && t.isSingleKeyAcquire() {
 		return c.submitAcquire(isOnlyCommand, deadline)
 	}
 	return c.sendRequest(t.buildRequest(changes), changes, deadline)
@@ -146,16 +146,16 @@ func (t *txn) prefetchScriptKeys() bool {
 // reads the keys. It also sorts t.keys to match the response order.
 func (t *txn) buildRequest(changes bool) *lockstepv1.ClientFrame {
 	c := t.conn
-	binary.BigEndian.PutUint64(c.requestSecret[:], binary.BigEndian.Uint64(c.requestSecret[:])+1)
+	binary.BigEndian.PutUint64(c.idempotencySecret[:], binary.BigEndian.Uint64(c.idempotencySecret[:])+1)
 	t.sortKeys()
-	m := &lockstepv1.ChangeKeys{Secret: slices.Clone(c.requestSecret[:]), Label: c.holderLabel, Host: c.clientHost}
+	m := &lockstepv1.ChangeKeys{Secret: slices.Clone(c.idempotencySecret[:]), Label: c.holderLabel, Host: c.clientHost}
 	for i := range t.keys {
 		k := &t.keys[i]
-		change := &lockstepv1.KeyChange{Path: k.path, ExpectedToken: k.base.token, ExpectedExpiryNs: k.base.expiresAt, ExpectedBlocked: k.base.heldByOtherProtocol}
-		change.IsAcquireAttempt = k.isAcquireAttempt() && (!k.isConfirmed || k.action == actionPut) // don't count a failed attempt twice
+		change := &lockstepv1.KeyChange{Path: k.path, ExpectedToken: k.initialState.token, ExpectedExpiryNs: k.initialState.expiresAt, ExpectedBlocked: k.initialState.heldByOtherProtocol}
+		change.IsAcquireAttempt = k.isAcquireAttempt() && (!k.isStateConfirmed || k.netChange == actionPut) // don't count a failed attempt twice
 		m.Keys = append(m.Keys, change)
 		if changes {
-			change.Action, change.Forced = k.action, k.isForcedRelease
+			change.Action, change.Forced = k.netChange, k.isForcedRelease
 			change.Data = []byte(k.newValue)
 			change.HoldNs = int64(k.newTTL)
 		}
@@ -172,10 +172,10 @@ func (t *txn) sortKeys() {
 func (t *txn) recordKeyStates(response *lockstepv1.Keys) {
 	t.confirmedKeys = t.confirmedKeys[:0]
 	for i, m := range response.GetKeys() {
-		k := txnKey{path: t.keys[i].path, base: keyStateFromProto(m), isConfirmed: true}
-		t.conn.server.keyCache.put(t.conn.principal(), k.path, k.base, t.keys[i].base.token)
+		k := txnKey{path: t.keys[i].path, initialState: keyStateFromProto(m), isStateConfirmed: true}
+		t.conn.server.keyCache.put(t.conn.principal(), k.path, k.initialState, t.keys[i].initialState.token)
 		if response.GetChanged() {
-			k.base = t.keys[i].base
+			k.initialState = t.keys[i].initialState
 		} else {
 			t.snapshotTime = response.GetTimeNs()
 		}
@@ -193,7 +193,7 @@ func (t *txn) fillInTokens(calls []commandCall, response *lockstepv1.Keys) error
 	t.phase = phaseReplayWithTokens
 	t.tokensByPath = map[string]uint64{}
 	for i, m := range response.GetKeys() {
-		done[i].isConfirmed = true
+		done[i].isStateConfirmed = true
 		if m.GetCreated() {
 			t.tokensByPath[done[i].path] = m.GetToken()
 		}

@@ -95,7 +95,7 @@ func TestProp_RepliesAreIndependentOfPipeliningAndCache(t *testing.T) {
 		"EXISTS K " + strings.Join(numberedCopies(62, "k#"), " "),
 	})}
 	withFixture(t, func(t *testing.T, b *fixture) {
-		slow := newFixture(t, nodestest.Config{Nodes: 1})
+		slow := newFixture(t, nodestest.Config{NodeCount: 1})
 		defer slow.Stop()
 		defer slow.close()
 		for _, each := range []*fixture{b, slow} {

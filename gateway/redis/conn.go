@@ -43,10 +43,10 @@ type conn struct {
 	reader  backgroundReader
 	// closing is set once the connection accepts no more commands. It is never cleared.
 	closing bool
-	// sawOutage is set once the connection starts rejecting commands because of an outage. interrupted
+	// sawOutage is set once the connection starts rejecting commands because of an outage. readInterrupted
 	// is set once interruptRead has been called.
-	sawOutage   bool
-	interrupted atomic.Bool
+	sawOutage       bool
+	readInterrupted atomic.Bool
 
 	// login is nil until the client has authenticated. Until then, commands are counted in
 	// unauthCommandCount and rejected with authErr.
@@ -65,17 +65,17 @@ type conn struct {
 	selectedDB          int
 	multiState          multiState
 	txn                 txn
-	pollingState        pollingState
+	lockPolling         lockPollingState
 
-	// requestSecret identifies the latest request so that the engine can deduplicate retries. It is initialized
+	// idempotencySecret identifies the latest request so that the engine can deduplicate retries. It is initialized
 	// randomly and incremented per request.
-	requestSecret [16]byte
+	idempotencySecret [16]byte
 	// pipelineErr is set when a request fails, usually because there is no leader. The remaining
 	// commands in the pipeline have waited just as long, so they fail with the same error without being
 	// sent. readInput clears it at the end of the pipeline.
 	pipelineErr error
-	// bufferWasFull is set if the last read filled the buffer, so the pipeline may continue.
-	bufferWasFull bool
+	// lastReadFilledBuffer is set if the last read filled the buffer, so the pipeline may continue.
+	lastReadFilledBuffer bool
 	// pipelineErrAt is the time of the first read after pipelineErr was set, or zero.
 	pipelineErrAt time.Time
 	pendingCharges
@@ -85,7 +85,7 @@ func newConn(s *Server, socket Conn, id int64) *conn {
 	c := &conn{server: s, socket: socket, id: id, readBuf: make([]byte, 0, bufferSize), writer: replyWriter{dst: socket}, reader: backgroundReader{src: socket}}
 	c.txn.conn = c
 	c.setClientName("")
-	_, _ = rand.Read(c.requestSecret[:]) // it never fails
+	_, _ = rand.Read(c.idempotencySecret[:]) // it never fails
 	return c
 }
 
@@ -102,12 +102,12 @@ func (c *conn) serve() {
 
 // isActive reports whether the connection may execute another command.
 func (c *conn) isActive() bool {
-	return !c.closing && c.writer.err == nil && c.server.commandsCtx.Err() == nil && (c.login == nil || !c.login.billedCaller.IsClosed())
+	return !c.closing && c.writer.err == nil && c.server.commandsCtx.Err() == nil && (c.login == nil || !c.login.accountingCaller.IsClosed())
 }
 
 // interruptRead unblocks a pending read. It is safe to call from any goroutine.
 func (c *conn) interruptRead() {
-	c.interrupted.Store(true)
+	c.readInterrupted.Store(true)
 	_ = c.socket.SetReadDeadline(time.Unix(1, 0))
 }
 
@@ -118,7 +118,7 @@ func (c *conn) closeWithError(err error) {
 }
 
 func (c *conn) close() {
-	c.recordMetrics(nil, serve.NoLatency) // record errors that are not tied to a command
+	c.recordMetrics(nil, serve.LatencyNotMeasured) // record errors that are not tied to a command
 	c.writer.flush()
 	if c.closing && (len(c.readBuf) > 0 || c.login == nil) {
 		c.drainInput()
@@ -136,8 +136,8 @@ func (c *conn) drainInput() {
 		return
 	}
 	_, err := io.CopyN(io.Discard, &c.reader, unchargedDrainBytes)
-	for err == nil && c.login != nil && c.login.billedCaller.ChargeOverhead(0) == 0 {
-		c.login.billedCaller.ChargeOverhead(unchargedDrainBytes)
+	for err == nil && c.login != nil && c.login.accountingCaller.ChargeOverhead(0) == 0 {
+		c.login.accountingCaller.ChargeOverhead(unchargedDrainBytes)
 		_, err = io.CopyN(io.Discard, &c.reader, unchargedDrainBytes)
 	}
 	if err == nil {
@@ -151,12 +151,12 @@ func (c *conn) readInput() bool {
 		c.pipelineErrAt = c.server.clocks.Mono.Now()
 	}
 	n, _ := c.reader.Read(c.readBuf[len(c.readBuf):cap(c.readBuf)]) // the next read returns the error again
-	newPipeline := !c.bufferWasFull && len(c.readBuf) == 0
+	newPipeline := !c.lastReadFilledBuffer && len(c.readBuf) == 0
 	if c.pipelineErr != nil && (newPipeline || c.server.clocks.Mono.Since(c.pipelineErrAt) > maxPipelineGap) {
 		c.pipelineErr, c.pipelineErrAt = nil, time.Time{}
 	}
 	c.readBuf = c.readBuf[:len(c.readBuf)+n]
-	c.bufferWasFull = len(c.readBuf) == cap(c.readBuf)
+	c.lastReadFilledBuffer = len(c.readBuf) == cap(c.readBuf)
 	c.cpuDebt += cpuCostPerRead + cpuCostPerByte*time.Duration(len(c.readBuf)) // a partial command is parsed again
 	return n > 0
 }
@@ -183,7 +183,7 @@ func (c *conn) keepPartialCommand(rest []byte) {
 
 // allowBufferGrowth reports whether the principal may send a command of this size. If not, it closes the connection.
 func (c *conn) allowBufferGrowth(size int) bool {
-	err := c.login.billedCaller.PreAuthorize(c.server.commandsCtx, "", int64(size))
+	err := c.login.accountingCaller.PreAuthorize(c.server.commandsCtx, "", int64(size))
 	if rejection, rejected := errors.AsType[*serve.RejectionError](err); rejected {
 		c.closeWithError(rejectionToError(rejection.Rejection))
 	} else if err != nil {

@@ -27,12 +27,12 @@ func incrHandler(sign int64) func(*txn, []string) (reply, error) {
 
 func (t *txn) incrementKey(name string, amount int64) (_ reply, err error) {
 	k := t.keyByName(name)
-	if k.base.heldByOtherProtocol {
+	if k.initialState.heldByOtherProtocol {
 		return nullReply, errHeldByOtherProtocol(k.path)
 	}
 	var old int64
 	if k.exists() {
-		old, err = parseInt(k.get().Text)
+		old, err = parseInt(k.readValue().Text)
 		if err != nil {
 			return nullReply, err
 		}

@@ -13,13 +13,13 @@ import (
 
 // Error messages are sent to clients verbatim. Clients match on the prefix, so it must be the same as in Redis.
 
-const onlyLockingHint = "Lockstep only supports locking, see docs/reference/redis-commands.md"
+const hintOnlyLockingSupported = "Lockstep only supports locking, see docs/reference/redis-commands.md"
 
 var (
 	errInvalidLength      = errors.New("ERR Protocol error: invalid length")
 	errInlineTooLong      = errors.New("ERR Protocol error: too big inline request: send it as a RESP array")
 	errNotAllowedInScript = errors.New("ERR This Redis command is not allowed from script")
-	errScriptCPUExceeded  = classifiedErrorf(errClassLimited,
+	errScriptCPUExceeded  = classifiedErrorf(errClassLimitExceeded,
 		"TRYAGAIN the command was not executed: your principal has exceeded its script CPU share on this node")
 	errWriteAfterTokenRead = errors.New("ERR call LOCKSTEP.TOKEN last: a script must not write or fail after reading the token of a new key")
 
@@ -27,13 +27,13 @@ var (
 	errNotInteger     = errors.New("ERR value is not an integer or out of range")
 	errNoAuth         = classifiedErrorf(errClassUnauthenticated, "NOAUTH Authentication required. Log in with a password from `lockstep passwords issue`")
 	errNoPerm         = classifiedErrorf(errClassForbidden, "NOPERM")
-	errNoScript       = classifiedErrorf(errClassExpected, "NOSCRIPT No matching script. Please use EVAL")
+	errNoScript       = classifiedErrorf(errClassBenign, "NOSCRIPT No matching script. Please use EVAL")
 	errValueTooLong   = errUnsupported("ERR value exceeds %d bytes", engine.MaxValueBytes)
 	errTooManyKeys    = errUnsupported("ERR a command, script or transaction may use at most %d keys", engine.MaxKeysPerRequest)
 	errTooManyKeysSet = errUnsupported("ERR a command, script or transaction may set at most %d keys", engine.MaxLocksPerRequest)
 	errOverflow       = errors.New("ERR increment or decrement would overflow")
 	errTooManySteps   = errUnsupported("ERR this transaction takes too many steps")
-	errKeyContention  = classifiedErrorf(errClassLimited, "TRYAGAIN the command was not executed because of contention on its keys")
+	errKeyContention  = classifiedErrorf(errClassLimitExceeded, "TRYAGAIN the command was not executed because of contention on its keys")
 	errTokenUnknown   = errors.New("ERR the keys were changed, but the token is unknown: either a new key has already been removed, " +
 		"or the script's changes depend on the token. Acquire the lock again")
 	// errUnknownOutcome and errNoLeader are the prefixes for requests that ran out of time. More clients retry after LOADING than after
@@ -45,7 +45,7 @@ var (
 	errKeysMoved  = classifiedErrorf(errClassUnavailable, "LOADING the command was not executed because the keys have moved to another cluster")
 	// errNoCapacityForReply is sent when commands were executed but their replies exceed the principal's
 	// memory limit.
-	errNoCapacityForReply = classifiedErrorf(errClassLimited,
+	errNoCapacityForReply = classifiedErrorf(errClassLimitExceeded,
 		"TRYAGAIN the command may have taken effect, but your principal has no memory left for the reply")
 	// errNodeStopping is sent before closing a connection so that the client fails over to another node.
 	errNodeStopping  = classifiedErrorf(errClassUnavailable, "LOADING this node is not serving requests: try another node")
@@ -70,13 +70,13 @@ func errorClassOf(err error) lua.ErrorClass {
 		return e.ErrorClass
 	}
 	if _, ok := errors.AsType[*limitError](err); ok {
-		return errClassLimited
+		return errClassLimitExceeded
 	}
 	return errClassInvalid
 }
 
 func errUnsupported(format string, args ...any) error {
-	return classifiedErrorf(errClassUnsupported, "%s: %s", fmt.Sprintf(format, args...), onlyLockingHint)
+	return classifiedErrorf(errClassUnsupported, "%s: %s", fmt.Sprintf(format, args...), hintOnlyLockingSupported)
 }
 
 func errWrongArgCount(name string) error {
@@ -84,7 +84,7 @@ func errWrongArgCount(name string) error {
 }
 
 func errUnknownName(class lua.ErrorClass, kind, name string) error {
-	return classifiedErrorf(class, "ERR unknown %s '%.64s': %s", kind, strings.ToValidUTF8(name, "?"), onlyLockingHint)
+	return classifiedErrorf(class, "ERR unknown %s '%.64s': %s", kind, strings.ToValidUTF8(name, "?"), hintOnlyLockingSupported)
 }
 
 // Suggested alternatives for lock libraries that depend on unsupported Redis features.
@@ -141,7 +141,7 @@ func rejectionToError(r *lockstepv1.Rejection) error {
 		return fmt.Errorf("%w: use the Redis port of cluster %s, which runs on %s",
 			errKeysMoved, r.GetCluster(), strings.Join(r.GetAddresses(), ", "))
 	case reason == lockstepv1.Reason_REASON_QUOTA, reason == lockstepv1.Reason_REASON_RESOURCE_EXHAUSTED:
-		return classifiedErrorf(errClassLimited, "ERR %s", r.GetDetail())
+		return classifiedErrorf(errClassLimitExceeded, "ERR %s", r.GetDetail())
 	case reason == lockstepv1.Reason_REASON_REVOKED:
 		return classifiedErrorf(errClassConflict, "ERR %s", r.GetDetail())
 	default:

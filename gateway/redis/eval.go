@@ -26,9 +26,9 @@ func evalHandler(find func(*conn, string) (*lua.Script, error)) func(*txn, []str
 		r := nullReply
 		if err == nil {
 			t.declaredScriptKeys = args[3 : 3+keys]
-			r, err = t.runLightThenHeavy(s, t.declaredScriptKeys, args[3+keys:])
+			r, err = t.runScriptWithEscalation(s, t.declaredScriptKeys, args[3+keys:])
 		} else {
-			t.batchPolicy = max(t.batchPolicy, batchLast) // otherwise a later command could load the script and change this result on a retry
+			t.batchPolicy = max(t.batchPolicy, batchMustBeLast) // otherwise a later command could load the script and change this result on a retry
 		}
 		if errors.Is(err, errScriptCPUExceeded) {
 			t.failWithLimitError(err)
@@ -37,11 +37,11 @@ func evalHandler(find func(*conn, string) (*lua.Script, error)) func(*txn, []str
 	}
 }
 
-// runLightThenHeavy runs a script with lua.LightLimits, which are enough for lock scripts. A script that
+// runScriptWithEscalation runs a script with lua.LightLimits, which are enough for lock scripts. A script that
 // exceeds them is restarted as a heavy task.
-func (t *txn) runLightThenHeavy(s *lua.Script, keys, args []string) (r reply, err error) {
+func (t *txn) runScriptWithEscalation(s *lua.Script, keys, args []string) (r reply, err error) {
 	if t.conn.cpuDebt < maxCPUDebt {
-		t.conn.runShortTask(func() { r, err = t.runScript(s, lua.LightLimits, keys, args) })
+		t.conn.runLightTask(func() { r, err = t.runScript(s, lua.LightLimits, keys, args) })
 		if !errors.Is(err, lua.ErrLightLimitExceeded) {
 			return r, err
 		}
@@ -79,7 +79,7 @@ func (t *txn) runScript(s *lua.Script, class lua.LimitProfile, keys, args []stri
 		}
 	}
 	t.scriptBytes += used.Bytes // a short reply or value can keep a long string alive
-	if full := t.conn.reserveForCommand(t.scriptBytes); full != nil {
+	if full := t.conn.reserveCommandMemory(t.scriptBytes); full != nil {
 		t.failWithLimitError(full)
 	}
 	return r, err

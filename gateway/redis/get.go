@@ -6,7 +6,7 @@ import (
 	"lockstep/engine"
 )
 
-func cmdGet(t *txn, args []string) (reply, error) { return t.keyByName(args[1]).get(), nil }
+func cmdGet(t *txn, args []string) (reply, error) { return t.keyByName(args[1]).readValue(), nil }
 
 func cmdMGet(t *txn, args []string) (reply, error) {
 	if len(args)-1 > engine.MaxKeysPerRequest { // even if they are all the same key
@@ -14,7 +14,7 @@ func cmdMGet(t *txn, args []string) (reply, error) {
 	}
 	values := make([]reply, len(args)-1)
 	for i, name := range args[1:] {
-		values[i] = t.keyByName(name).get()
+		values[i] = t.keyByName(name).readValue()
 	}
 	return arrayReply(values...), nil
 }
@@ -26,7 +26,7 @@ func cmdGetRange(t *txn, args []string) (reply, error) {
 	if err := cmp.Or(errFirst, errLast); err != nil || last < first && first < 0 {
 		return bulkReply(""), err
 	}
-	value := t.keyByName(args[1]).get().Text
+	value := t.keyByName(args[1]).readValue().Text
 	size := int64(len(value))
 	if first < 0 {
 		first = max(size+first, 0)
@@ -68,10 +68,10 @@ func cmdLockstepToken(t *txn, args []string) (reply, error) {
 	}
 	k := t.keyByName(args[1])
 	switch {
-	case !k.exists() || k.base.heldByOtherProtocol || len(args) == 3 && !k.hasValue(args[2]):
+	case !k.exists() || k.initialState.heldByOtherProtocol || len(args) == 3 && !k.hasValue(args[2]):
 		return nullReply, nil
-	case k.action != actionPut:
-		return intReply(int64(k.base.token)), nil
+	case k.netChange != actionPut:
+		return intReply(int64(k.initialState.token)), nil
 	}
 	k.wasTokenRead = true
 	if t.scriptState == scriptRunning {

@@ -7,8 +7,8 @@ import (
 	"lockstep/engine"
 )
 
-// otherProtocolValue is returned for a key whose lock has a non-Redis holder or waiter.
-const otherProtocolValue = "lockstep: held through another protocol"
+// nonRedisHolderValue is returned for a key whose lock has a non-Redis holder or waiter.
+const nonRedisHolderValue = "lockstep: held through another protocol"
 
 // keyState is a key's state in the engine; see lockstepv1.KeyState. The zero value is a free key.
 type keyState struct {
@@ -28,17 +28,17 @@ func keyStateFromProto(m *lockstepv1.KeyState) keyState {
 // txnKey tracks a key's assumed state and pending change within a transaction.
 type txnKey struct {
 	path string
-	// base is the state before the transaction. Commands never modify it. It is a guess unless isConfirmed is set.
-	base        keyState
-	isConfirmed bool
-	// action is the net change to the key, or 0 if it is unchanged. If it is actionPut, newValue is the
-	// new value. newTTL is 0 if the key does not expire.
+	// initialState is the state before the transaction. Commands never modify it. It is a guess unless isStateConfirmed is set.
+	initialState     keyState
+	isStateConfirmed bool
+	// netChange is 0 if the key is unchanged. If it is actionPut, newValue is the new value. newTTL is
+	// 0 if the key does not expire.
 	//
-	// Invariant: action is 0 if base.heldByOtherProtocol is set, and is 0 or actionPut if base.token is
-	// 0.
-	action   lockstepv1.KeyAction
-	newValue string
-	newTTL   time.Duration
+	// Invariant: netChange is 0 if initialState.heldByOtherProtocol is set, and is 0 or actionPut if
+	// initialState.token is 0.
+	netChange lockstepv1.KeyAction
+	newValue  string
+	newTTL    time.Duration
 	// isForcedRelease is set if the key is deleted or replaced without comparing its value, which is treated as a
 	// forced release.
 	isForcedRelease bool
@@ -62,28 +62,28 @@ const (
 // isAcquireAttempt reports whether the client is trying to acquire the key. A client that modifies an
 // existing key is assumed to hold it already.
 func (k *txnKey) isAcquireAttempt() bool {
-	return k.isCreateIfAbsent && (k.base.token == 0 || k.action == 0)
+	return k.isCreateIfAbsent && (k.initialState.token == 0 || k.netChange == 0)
 }
 
 func (k *txnKey) exists() bool {
-	return k.action == actionPut || k.action != actionDelete && (k.base.token != 0 || k.base.heldByOtherProtocol)
+	return k.netChange == actionPut || k.netChange != actionDelete && (k.initialState.token != 0 || k.initialState.heldByOtherProtocol)
 }
 
 // value returns the value, or "" if the key does not exist.
 func (k *txnKey) value() string {
 	switch {
-	case k.action == actionPut || k.action == actionDelete:
+	case k.netChange == actionPut || k.netChange == actionDelete:
 		return k.newValue
-	case k.base.heldByOtherProtocol:
-		return otherProtocolValue
+	case k.initialState.heldByOtherProtocol:
+		return nonRedisHolderValue
 	default:
-		return k.base.value
+		return k.initialState.value
 	}
 }
 
-// get returns the key's value. It also marks the value as compared, so that a subsequent delete is not
+// readValue returns the key's value. It also marks the value as compared, so that a subsequent delete is not
 // treated as a forced release.
-func (k *txnKey) get() reply {
+func (k *txnKey) readValue() reply {
 	k.wasValueRead = true
 	if !k.exists() {
 		return nullReply
@@ -91,7 +91,7 @@ func (k *txnKey) get() reply {
 	return bulkReply(k.value())
 }
 
-func (k *txnKey) hasValue(value string) bool { return k.get().Text == value && k.exists() }
+func (k *txnKey) hasValue(value string) bool { return k.readValue().Text == value && k.exists() }
 
 // set sets the value and the TTL; 0 means no expiry. Setting the same value keeps the token, because Redlock extends keys this way.
 func (k *txnKey) set(value string, d time.Duration) error {
@@ -104,35 +104,35 @@ func (k *txnKey) set(value string, d time.Duration) error {
 	if err := k.delete(); err != nil {
 		return err
 	}
-	k.action, k.newValue, k.newTTL = actionPut, value, d
+	k.netChange, k.newValue, k.newTTL = actionPut, value, d
 	k.createCount++
 	return nil
 }
 
 // setTTL sets the TTL of an existing key; 0 means no expiry.
 func (k *txnKey) setTTL(d time.Duration) error {
-	if k.base.heldByOtherProtocol {
+	if k.initialState.heldByOtherProtocol {
 		return errHeldByOtherProtocol(k.path)
 	}
 	k.newTTL = d
-	if k.action != actionPut {
-		k.action = actionSetTTL
+	if k.netChange != actionPut {
+		k.netChange = actionSetTTL
 	}
 	return nil
 }
 
 func (k *txnKey) delete() error {
 	switch {
-	case k.base.heldByOtherProtocol:
+	case k.initialState.heldByOtherProtocol:
 		return errHeldByOtherProtocol(k.path)
 	case k.wasTokenRead:
 		return errWriteAfterTokenRead
-	case k.base.token == 0:
-		k.action = 0
-	case k.action == actionPut || k.action == actionDelete:
-		k.action = actionDelete
+	case k.initialState.token == 0:
+		k.netChange = 0
+	case k.netChange == actionPut || k.netChange == actionDelete:
+		k.netChange = actionDelete
 	default:
-		k.action, k.isForcedRelease = actionDelete, !k.wasValueRead
+		k.netChange, k.isForcedRelease = actionDelete, !k.wasValueRead
 	}
 	k.newValue, k.newTTL = "", 0
 	return nil

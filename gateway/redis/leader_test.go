@@ -64,7 +64,7 @@ func (l *stallingLog) StoreLogs(entries []*raft.Log) error {
 func TestConnectionWorksAfterACommandHasTimedOut(t *testing.T) {
 	disk := &stallingLog{Store: memstore.New()}
 	stores := func(string) raftwire.Stores { return raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk} }
-	withCluster(t, nodestest.Config{Nodes: 1, NewStores: stores}, func(t *testing.T, b *fixture) {
+	withCluster(t, nodestest.Config{NodeCount: 1, NewStores: stores}, func(t *testing.T, b *fixture) {
 		c := b.dial("a", b.AwaitLeader())
 		disk.stallNextWrite.Store(true)
 		require.Regexp(t, "^-TRYAGAIN .*may have taken effect", c.do("SET k v"))
@@ -74,7 +74,7 @@ func TestConnectionWorksAfterACommandHasTimedOut(t *testing.T) {
 }
 
 func TestIdleClusterEvictsOldReceipts(t *testing.T) {
-	small := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.EngineLimits.Locks = 4 }}
+	small := nodestest.Config{ConfigureNode: func(cfg *nodes.Config) { cfg.EngineLimits.Locks = 4 }}
 	withCluster(t, small, func(t *testing.T, b *fixture) {
 		c := b.dial("a", b.AwaitLeader())
 		for range 100 {
@@ -87,7 +87,7 @@ func TestIdleClusterEvictsOldReceipts(t *testing.T) {
 }
 
 func TestPollersEvictOldReceipts(t *testing.T) {
-	small := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.EngineLimits.Locks = 4 }}
+	small := nodestest.Config{ConfigureNode: func(cfg *nodes.Config) { cfg.EngineLimits.Locks = 4 }}
 	withCluster(t, small, func(t *testing.T, b *fixture) {
 		const pause = 100 * time.Millisecond // stagger the receipts so that a single expiry never frees capacity for both keys
 		c := b.dial("a", b.AwaitLeader())
@@ -109,7 +109,7 @@ func TestPollersEvictOldReceipts(t *testing.T) {
 }
 
 func TestReplyOverMemoryLimitIsUnknownOutcome(t *testing.T) {
-	small := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceRequestBytes] = 16 << 20 }}
+	small := nodestest.Config{ConfigureNode: func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceRequestBytes] = 16 << 20 }}
 	withCluster(t, small, func(t *testing.T, b *fixture) {
 		c := b.dial("a", b.AwaitLeader())
 		c.doEach("MULTI", "SET k 4096*a")

@@ -19,19 +19,19 @@ const maxUnauthCommands, maxAuthFailures = 64, 10
 
 // loginState is the state of an authenticated connection. Another successful AUTH replaces it.
 type loginState struct {
-	// billedCaller tracks the connection, memory and CPU usage charged to the principal. It sends no
+	// accountingCaller tracks the connection, memory and CPU usage charged to the principal. It sends no
 	// requests, so it survives leader changes and is only closed by shutdown or credential revocation.
-	billedCaller *serve.Caller
-	// reservedBytes is the number of bytes charged to billedCaller. logOut releases them.
+	accountingCaller *serve.Caller
+	// reservedBytes is the number of bytes charged to accountingCaller. logOut releases them.
 	reservedBytes int
-	// stopInterrupt cancels the callback that interrupts the connection when billedCaller is closed.
-	stopInterrupt func()
-	sender        requestSender
+	// cancelCloseCallback cancels the callback that interrupts the connection when accountingCaller is closed.
+	cancelCloseCallback func()
+	sender              requestSender
 }
 
 func (l *loginState) reserveMemory(bytes int) error {
-	if err := l.billedCaller.ReserveMemory(bytes); err != nil {
-		return classifiedErrorf(errClassLimited, "TRYAGAIN %s", formatNodeError(err))
+	if err := l.accountingCaller.ReserveMemory(bytes); err != nil {
+		return classifiedErrorf(errClassLimitExceeded, "TRYAGAIN %s", formatNodeError(err))
 	}
 	l.reservedBytes += bytes
 	return nil
@@ -127,7 +127,7 @@ func (c *conn) handleLoginError(prefix string, err error) error {
 	}
 	c.closing = true // the next commands would get NOAUTH, which no client retries
 	if p.GetCode() == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED {
-		return classifiedErrorf(errClassLimited, "ERR max number of clients reached: %s", p.GetDetail())
+		return classifiedErrorf(errClassLimitExceeded, "ERR max number of clients reached: %s", p.GetDetail())
 	}
 	if p.GetCode() == lockstepv1.Code_CODE_NO_LEADER {
 		return fmt.Errorf("%w: %s", errNoLeader, p.GetDetail())
@@ -142,7 +142,7 @@ func (c *conn) logIn(peer transport.Peer) error {
 	if err != nil {
 		return err
 	}
-	next := &loginState{billedCaller: account}
+	next := &loginState{accountingCaller: account}
 	if c.login != nil {
 		next.reservedBytes = c.login.reservedBytes
 	}
@@ -152,8 +152,8 @@ func (c *conn) logIn(peer transport.Peer) error {
 	}
 	ctx, cancel := account.Context(context.Background())
 	stop := context.AfterFunc(ctx, c.interruptRead)
-	next.stopInterrupt = func() { stop(); cancel() }
-	next.sender.shared = c.server.callerPool.acquire(peer)
+	next.cancelCloseCallback = func() { stop(); cancel() }
+	next.sender.sharedCaller = c.server.callerPool.acquire(peer)
 	c.logOut()
 	c.login = next
 	c.socket.MarkAuthenticated()
@@ -162,15 +162,15 @@ func (c *conn) logIn(peer transport.Peer) error {
 
 func (c *conn) logOut() {
 	if l := c.login; l != nil {
-		l.stopInterrupt()
+		l.cancelCloseCallback()
 		l.sender.close()
-		c.server.callerPool.release(l.sender.shared)
-		_ = l.billedCaller.ReserveMemory(-l.reservedBytes) // releasing never fails
-		l.billedCaller.Close()
+		c.server.callerPool.release(l.sender.sharedCaller)
+		_ = l.accountingCaller.ReserveMemory(-l.reservedBytes) // releasing never fails
+		l.accountingCaller.Close()
 	}
 }
 
-func (c *conn) principal() string { return c.login.billedCaller.Principal() }
+func (c *conn) principal() string { return c.login.accountingCaller.Principal() }
 
 func hostWithoutPort(address string) string {
 	if host, _, err := net.SplitHostPort(address); err == nil {

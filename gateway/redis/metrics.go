@@ -19,13 +19,13 @@ const errorLogInterval = 10 * time.Second
 // These classes determine how an error reply is counted and logged.
 const (
 	errClassInvalid lua.ErrorClass = iota // the default, which includes a script's own errors
-	errClassExpected
+	errClassBenign
 	errClassUnknownCommand
 	errClassUnknownSubcommand
 	errClassUnauthenticated
 	errClassForbidden
 	errClassUnavailable
-	errClassLimited
+	errClassLimitExceeded
 	errClassConflict
 	errClassUnsupported
 )
@@ -39,13 +39,13 @@ type errorLabels struct {
 
 var labelsByClass = [...]errorLabels{
 	errClassInvalid:           {"invalid", serve.OutcomeInvalid},
-	errClassExpected:          {"", serve.OutcomeRejected},
+	errClassBenign:            {"", serve.OutcomeRejected},
 	errClassUnknownCommand:    {"unknown_command", serve.OutcomeInvalid},
 	errClassUnknownSubcommand: {"unknown_subcommand", serve.OutcomeInvalid},
 	errClassUnauthenticated:   {"unauthenticated", serve.OutcomeDenied},
 	errClassForbidden:         {"forbidden", serve.OutcomeDenied},
 	errClassUnavailable:       {"unavailable", serve.OutcomeFailed},
-	errClassLimited:           {"limited", serve.OutcomeLimited},
+	errClassLimitExceeded:     {"limited", serve.OutcomeLimited},
 	errClassConflict:          {"conflict", serve.OutcomeRejected},
 	errClassUnsupported:       {"unsupported", serve.OutcomeInvalid},
 }

@@ -5,29 +5,29 @@ import (
 	"time"
 )
 
-// moveRetryInterval is the retry interval while keys are being moved to another cluster.
-const moveRetryInterval = 100 * time.Millisecond
+// keyMoveRetryInterval is the retry interval while keys are being moved to another cluster.
+const keyMoveRetryInterval = 100 * time.Millisecond
 
-// moveRetrier retries a command while its keys are being moved to another cluster. The gateway does this
+// keyMoveRetrier retries a command while its keys are being moved to another cluster. The gateway does this
 // itself because client libraries only retry LOADING errors a few times, without backoff.
-type moveRetrier struct {
+type keyMoveRetrier struct {
 	// deadline is zero until the first pause.
 	deadline time.Time
 }
 
 // sleepBeforeRetry sleeps and reports whether to retry the command. It gives up if more input arrives, since that
 // could be the release that the drain is waiting for.
-func (w *moveRetrier) sleepBeforeRetry(c *conn) bool {
+func (w *keyMoveRetrier) sleepBeforeRetry(c *conn) bool {
 	clock := c.server.clocks.Mono
 	if w.deadline.IsZero() {
 		w.deadline = clock.Now().Add(commandTimeout)
 	}
-	if clock.Until(w.deadline) < 2*moveRetryInterval {
+	if clock.Until(w.deadline) < 2*keyMoveRetryInterval {
 		return false
 	}
 	c.writer.flush()
 	c.reader.startRead()
-	clock.Sleep(moveRetryInterval)
+	clock.Sleep(keyMoveRetryInterval)
 	return c.reader.status() == readPending && c.isActive()
 }
 

@@ -41,7 +41,7 @@ func TestHoldersCanExtendAndReleaseDuringDrain(t *testing.T) {
 		require.Less(t, measureDuration(func() {
 			require.Equal(t, []string{"-LOADING", ":1"}, c.pipeline("SET free w NX", "EVAL "+releaseScript+" 1 k v"))
 			c.send(encodeCommands("SET free w NX"))
-			clock.Sleep(2 * moveRetryInterval)
+			clock.Sleep(2 * keyMoveRetryInterval)
 			c.send(encodeCommands("DEL l"))
 			require.Equal(t, []string{"-LOADING", ":1"}, c.receiveAll(2))
 		}), commandTimeout/2, "a release must not wait behind an attempt")
@@ -54,7 +54,7 @@ func TestAcquireWaitsForDrainToEnd(t *testing.T) {
 		c, gone := a.dial("a", a.AwaitLeader()), a.dial("a", a.AwaitLeader())
 		require.Regexp(t, "^-LOADING .* is moving", c.do("SET k v NX"))
 		gone.send(encodeCommands("SET l v NX"))
-		clock.Sleep(moveRetryInterval / 2)
+		clock.Sleep(keyMoveRetryInterval / 2)
 		gone.Close()
 		require.Equal(t, "+OK", c.do("SET k v NX"))
 		clock.Sleep(time.Second)

@@ -7,8 +7,8 @@ import (
 	"lockstep/gateway/redis/lua"
 )
 
-// maxExecSteps is the number of steps after which EXEC gives up.
-const maxExecSteps = 100_000
+// maxExecScriptSteps is the number of steps after which EXEC gives up.
+const maxExecScriptSteps = 100_000
 
 // multiState is a connection's state for MULTI, WATCH and EXEC. Libraries for Redis before 8.4 use WATCH to compare and delete.
 type multiState struct {
@@ -44,7 +44,7 @@ func (c *conn) queueInMulti(next commandCall) reply {
 	case len(m.queuedCalls) == maxBatchCommands || m.reservedBytes+size > maxCommandBytes:
 		err = errUnsupported("ERR a transaction may have at most %d commands and %d bytes", maxBatchCommands, maxCommandBytes)
 	default:
-		err = c.reserveForMulti(size)
+		err = c.reserveMultiMemory(size)
 		if err == nil {
 			m.queuedCalls = append(m.queuedCalls, next)
 		}
@@ -53,7 +53,7 @@ func (c *conn) queueInMulti(next commandCall) reply {
 	return replyOrError(statusReply("QUEUED"), err)
 }
 
-func (c *conn) reserveForMulti(bytes int) error {
+func (c *conn) reserveMultiMemory(bytes int) error {
 	err := c.login.reserveMemory(bytes)
 	if err == nil {
 		c.multiState.reservedBytes += bytes
@@ -68,7 +68,7 @@ func (c *conn) cmdExec([]string) {
 	}
 	defer c.endMulti()
 	if c.multiState.aborted {
-		c.writer.writeReply(errorReply(classifiedErrorf(errClassExpected, "EXECABORT Transaction discarded because of previous errors")))
+		c.writer.writeReply(errorReply(classifiedErrorf(errClassBenign, "EXECABORT Transaction discarded because of previous errors")))
 	} else if r := c.runInOwnTxn(c.multiState.runQueued); r.Kind == lua.KindNull {
 		c.writer.writeNull("*-1\r\n")
 	} else {
@@ -89,13 +89,13 @@ func (m *multiState) runQueued(t *txn, _ []string) (reply, error) {
 	for _, watched := range m.watchedKeys {
 		k := t.keyByPath(watched.path)
 		k.wasValueRead = true
-		if k.base != watched.base {
+		if k.initialState != watched.initialState {
 			return nullReply, nil
 		}
 	}
 	replies := make([]reply, len(m.queuedCalls))
 	for i, c := range m.queuedCalls {
-		if t.scriptSteps > maxExecSteps {
+		if t.scriptSteps > maxExecScriptSteps {
 			return nullReply, errTooManySteps
 		}
 		replies[i] = t.runNestedCommand(c)
@@ -132,7 +132,7 @@ func (c *conn) cmdWatch(args []string) (reply, error) {
 		return okReply, nil
 	})
 	if r.Kind != lua.KindError {
-		r = replyOrError(r, c.reserveForMulti(len(more)*maxKeyAndValueBytes))
+		r = replyOrError(r, c.reserveMultiMemory(len(more)*maxKeyAndValueBytes))
 	}
 	if r.Kind == lua.KindError {
 		m.aborted = true // an EXEC that is already pipelined must not delete another client's lock

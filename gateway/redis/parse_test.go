@@ -78,7 +78,7 @@ func FuzzConnection(f *testing.F) {
 		f.Add(i > 3, uint8(i), []byte(encodeCommands(commands...)))
 		f.Add(i > 3, uint8(255), []byte(strings.ReplaceAll(strings.Join(commands, "\n"), "`", `"`)+"\n")) // survives more mutations
 	}
-	b, runs := newFixture(f, nodestest.Config{Nodes: 1}), 0
+	b, runs := newFixture(f, nodestest.Config{NodeCount: 1}), 0
 	s, node := b.servers["n1"], b.Node("n1")
 	f.Fuzz(func(t *testing.T, known bool, piece uint8, in []byte) {
 		unused, _ := net.Pipe()

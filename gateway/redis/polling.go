@@ -11,8 +11,8 @@ import (
 // these attempts (see DESIGN.md). Queuing must not delay other commands on the connection, and a
 // client that disconnects while queued must not keep the lock.
 
-// pollingState tracks whether a client is polling for a lock.
-type pollingState struct {
+// lockPollingState tracks whether a client is polling for a lock.
+type lockPollingState struct {
 	// lastFailedPath is the last key that the client failed to acquire. If the client tries the same key again, it
 	// is considered to be polling.
 	lastFailedPath string
@@ -22,22 +22,22 @@ type pollingState struct {
 	isConnShared bool
 }
 
-// isAcquire reports whether the transaction creates a single new key and does nothing else.
-func (t *txn) isAcquire() bool {
-	return len(t.keys) == 1 && t.keys[0].action == actionPut && t.keys[0].base.token == 0
+// isSingleKeyAcquire reports whether the transaction creates a single new key and does nothing else.
+func (t *txn) isSingleKeyAcquire() bool {
+	return len(t.keys) == 1 && t.keys[0].netChange == actionPut && t.keys[0].initialState.token == 0
 }
 
-// submitAcquire sends a transaction that satisfies isAcquire. isOnlyCommand is true if no other
+// submitAcquire sends a transaction that satisfies isSingleKeyAcquire. isOnlyCommand is true if no other
 // commands are pending.
 func (c *conn) submitAcquire(isOnlyCommand bool, deadline time.Time) (*lockstepv1.NodeFrame, error) {
 	f := c.txn.buildRequest(true /* changes */)
 	path := c.txn.keys[0].path
-	if isOnlyCommand && c.pollingState.lastFailedPath == path && !c.pollingState.isConnShared {
+	if isOnlyCommand && c.lockPolling.lastFailedPath == path && !c.lockPolling.isConnShared {
 		return c.submitQueueableAcquire(f, deadline)
 	}
 	response, err := c.sendRequest(f, true /* changes */, deadline)
 	if err == nil && !response.GetKeys().GetChanged() {
-		c.pollingState.lastFailedPath = path
+		c.lockPolling.lastFailedPath = path
 	}
 	return response, err
 }
@@ -51,9 +51,9 @@ func (c *conn) submitQueueableAcquire(f *lockstepv1.ClientFrame, deadline time.T
 	switch c.reader.status() {
 	case readPending: // the client is waiting for the reply
 	case readHasData:
-		c.pollingState.isConnShared = true
+		c.lockPolling.isConnShared = true
 	case readFailed:
-		disconnected := !c.interrupted.Load() // a client interrupted by the server can still receive the reply
+		disconnected := !c.readInterrupted.Load() // a client interrupted by the server can still receive the reply
 		keys := response.GetKeys()
 		acquired := keys.GetChanged() && keys.GetKeys()[0].GetCreated()
 		if disconnected && acquired {
@@ -66,7 +66,7 @@ func (c *conn) submitQueueableAcquire(f *lockstepv1.ClientFrame, deadline time.T
 // undoAcquire deletes the key that a disconnected client has just acquired. The deletion is conditional on the token, so it cannot
 // affect a later holder. undoAcquire always returns an error, because a client that has only half-closed must not read "OK".
 func (c *conn) undoAcquire(acquired keyState, deadline time.Time) error {
-	c.txn.keys[0] = txnKey{path: c.txn.keys[0].path, base: acquired, action: actionDelete}
+	c.txn.keys[0] = txnKey{path: c.txn.keys[0].path, initialState: acquired, netChange: actionDelete}
 	_, _ = c.sendRequest(c.txn.buildRequest(true /* changes */), true /* changes */, deadline) // if this fails, the key lasts until its TTL
 	return fmt.Errorf("%w: the connection is closing", errUnknownOutcome)
 }

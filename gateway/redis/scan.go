@@ -141,7 +141,7 @@ func (c *conn) matchingKeys(pattern globPattern) (names []string, err error) {
 		if found && matches && reserveErr == nil {
 			names = append(names, name)
 			bytes += matchOverheadBytes + len(path)
-			reserveErr = c.reserveForCommand(bytes)
+			reserveErr = c.reserveCommandMemory(bytes)
 		}
 	})
 	return names, cmp.Or(err, reserveErr)

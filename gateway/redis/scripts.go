@@ -38,7 +38,7 @@ func (c *conn) compileAndCache(text []byte) (s *lua.Script, err error) {
 		s, err = lua.Compile(string(text))
 	}
 	if len(text) <= maxLightScriptBytes && c.cpuDebt < maxCPUDebt {
-		c.runShortTask(func() { runOnNewGoroutine(compile) })
+		c.runLightTask(func() { runOnNewGoroutine(compile) })
 	} else if busy := c.runHeavyTask(compile); busy != nil {
 		return nil, busy
 	}

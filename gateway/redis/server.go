@@ -66,8 +66,8 @@ type Server struct {
 	logger   *slog.Logger
 	scripts  *fairshare.Cache[*lua.Script]
 	keyCache keyStateCache
-	// shortTaskSemaphore serializes short tasks from connections that have no CPU credit left. See runShortTask.
-	shortTaskSemaphore *fairshare.FairSemaphore
+	// lightTaskSemaphore serializes short tasks from connections that have no CPU credit left. See runLightTask.
+	lightTaskSemaphore *fairshare.FairSemaphore
 	callerPool         callerPool
 	errorLogLimiter    errorLogLimiter
 	// commandsCtx is canceled to stop connections from accepting commands. socketsCtx is canceled to
@@ -89,7 +89,7 @@ func New(cfg Config, node Node, clocks clocks.Clocks, logger *slog.Logger) *Serv
 	cfg.DatabaseCount = cmp.Or(cfg.DatabaseCount, DefaultDatabaseCount)
 	s := &Server{cfg: cfg, node: node, clocks: clocks, logger: logger, scripts: serve.NewScriptCache[*lua.Script]()}
 	s.keyCache.hashSeed, s.callerPool.byPeer = maphash.MakeSeed(), map[transport.Peer]*sharedCaller{}
-	s.shortTaskSemaphore = fairshare.NewFairSemaphore(1)
+	s.lightTaskSemaphore = fairshare.NewFairSemaphore(1)
 	s.socketsCtx, s.closeSockets = context.WithCancel(context.Background())
 	s.commandsCtx, s.stopCommands = context.WithCancel(s.socketsCtx)
 	s.conns, s.callerPool.windowsByPrincipal = map[*conn]struct{}{}, map[string]*pipelineWindow{}

@@ -104,7 +104,7 @@ func (l *sharedCaller) activeCaller(node Node) (*serve.Caller, error) {
 //
 // Invariant: ctx, cancel and timeoutTimer are valid only while caller is not nil. The timer is stopped between requests.
 type requestSender struct {
-	shared       *sharedCaller
+	sharedCaller *sharedCaller
 	caller       *serve.Caller
 	ctx          context.Context //nolint:containedctx // see above
 	cancel       context.CancelFunc
@@ -125,7 +125,7 @@ func (r *requestSender) send(s *Server, f *lockstepv1.ClientFrame, deadline time
 		r.timeoutTimer.Reset(left)
 	} else {
 		r.close()
-		caller, err := r.shared.activeCaller(s.node)
+		caller, err := r.sharedCaller.activeCaller(s.node)
 		if err != nil {
 			return nil, err
 		}

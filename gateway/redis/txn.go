@@ -40,10 +40,10 @@ const (
 type batchPolicy uint8
 
 const (
-	// batchAnywhere means that the command can appear anywhere in a transaction.
-	batchAnywhere batchPolicy = iota
-	// batchLast means that the command must be the last in its transaction.
-	batchLast
+	// batchAnyPosition means that the command can appear anywhere in a transaction.
+	batchAnyPosition batchPolicy = iota
+	// batchMustBeLast means that the command must be the last in its transaction.
+	batchMustBeLast
 	// batchSeparately means that the command needs a separate transaction, because it uses many keys or may
 	// have failed due to earlier commands.
 	batchSeparately
@@ -148,7 +148,7 @@ func (t *txn) enforceKeyLimits() {
 	t.batchPolicy = batchSeparately
 	created := 0
 	for i := range t.keys {
-		if t.keys[i].action == actionPut {
+		if t.keys[i].netChange == actionPut {
 			created++
 		}
 	}
@@ -162,7 +162,7 @@ func (t *txn) isFull() bool {
 	if t.phase == phaseReplayWithTokens { // the replay must include every committed command
 		return false
 	}
-	return t.batchPolicy != batchAnywhere || t.scriptSteps > maxStepsPerKey*max(1, len(t.keys)) // stay within the request's CPU credit
+	return t.batchPolicy != batchAnyPosition || t.scriptSteps > maxScriptStepsPerKey*max(1, len(t.keys)) // stay within the request's CPU credit
 }
 
 // failWithLimitError makes the current command fail because it has reached a limit.
@@ -175,7 +175,7 @@ func (t *txn) failWithLimitError(limit error) {
 // change is committed, so the earlier command would report a lock that was never granted.
 func (t *txn) undoesEarlierCreate() bool {
 	for i := range t.keysBeforeCommand {
-		if t.keysBeforeCommand[i].action == actionPut && (t.keys[i].action != actionPut || t.keys[i].createCount != t.keysBeforeCommand[i].createCount) {
+		if t.keysBeforeCommand[i].netChange == actionPut && (t.keys[i].netChange != actionPut || t.keys[i].createCount != t.keysBeforeCommand[i].createCount) {
 			return true
 		}
 	}
@@ -187,7 +187,7 @@ func (t *txn) undoesEarlierCreate() bool {
 func (t *txn) rollBackKeys(before []txnKey) {
 	for i := copy(t.keys, before); i < len(t.keys); i++ {
 		k := &t.keys[i]
-		*k = txnKey{path: k.path, base: k.base, isConfirmed: k.isConfirmed}
+		*k = txnKey{path: k.path, initialState: k.initialState, isStateConfirmed: k.isStateConfirmed}
 	}
 }
 
@@ -219,7 +219,7 @@ func (t *txn) popSavepoint(mark int, err error) {
 
 func (t *txn) chargeSteps(steps int) {
 	t.scriptSteps += steps
-	t.conn.cpuDebt += cpuCostPerStep * time.Duration(steps)
+	t.conn.cpuDebt += cpuCostPerScriptStep * time.Duration(steps)
 }
 
 // keyByName returns the named key in the current database. The pointer is valid until the next call.
@@ -243,7 +243,7 @@ func (t *txn) keyByPath(path string) *txnKey {
 	if known := findKeyByPath(t.confirmedKeys, path); known != nil {
 		next = *known
 	} else if t.phase != phaseAssumeAbsent {
-		next.base = t.conn.server.keyCache.get(t.conn.principal(), path)
+		next.initialState = t.conn.server.keyCache.get(t.conn.principal(), path)
 	}
 	t.keys = append(t.keys, next)
 	return &t.keys[len(t.keys)-1]
@@ -260,27 +260,27 @@ func findKeyByPath(keys []txnKey, path string) *txnKey {
 
 // hasChanges reports whether the transaction modifies any key.
 func (t *txn) hasChanges() bool {
-	return slices.ContainsFunc(t.keys, func(k txnKey) bool { return k.action != 0 })
+	return slices.ContainsFunc(t.keys, func(k txnKey) bool { return k.netChange != 0 })
 }
 
 // hasUnconfirmedKeys reports whether the transaction depends on a key state that the leader has not confirmed.
 func (t *txn) hasUnconfirmedKeys() bool {
-	return slices.ContainsFunc(t.keys, func(k txnKey) bool { return !k.isConfirmed })
+	return slices.ContainsFunc(t.keys, func(k txnKey) bool { return !k.isStateConfirmed })
 }
 
 // reliesOnCachedKey reports whether the transaction assumes that a key exists based only on the cache.
 func (t *txn) reliesOnCachedKey() bool {
-	return slices.ContainsFunc(t.keys, func(k txnKey) bool { return !k.isConfirmed && k.base.token != 0 })
+	return slices.ContainsFunc(t.keys, func(k txnKey) bool { return !k.isStateConfirmed && k.initialState.token != 0 })
 }
 
 // remainingTTL returns an existing key's TTL, or 0 if it does not expire. The TTL is always positive,
 // because the key exists until its expiry has been logged.
 func (t *txn) remainingTTL(k *txnKey) time.Duration {
-	if k.action != 0 || k.base.expiresAt == 0 {
+	if k.netChange != 0 || k.initialState.expiresAt == 0 {
 		return k.newTTL
 	}
 	t.hasReadTTL = true
-	return min(max(time.Duration(k.base.expiresAt-t.snapshotTime), engine.MinHold), engine.MaxKeyTTL)
+	return min(max(time.Duration(k.initialState.expiresAt-t.snapshotTime), engine.MinHold), engine.MaxKeyTTL)
 }
 
 func (t *txn) wallTime() time.Time {

@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// headerCluster is the request header that selects a cluster in the federation. headerClusters is the response
+	// targetClusterHeader is the request header that selects a cluster in the federation. knownClustersHeader is the response
 	// header that lists the known clusters, starting with the home cluster. Names are percent-encoded.
-	headerCluster  = "Lockstep-Cluster"
-	headerClusters = "Lockstep-Clusters"
+	targetClusterHeader = "Lockstep-Cluster"
+	knownClustersHeader = "Lockstep-Clusters"
 
 	getRoutesPath = "/lockstep.v1.ClusterService/GetRoutes"
 	// maxRouteTableBytes is the maximum size of a JSON-encoded routing table.
@@ -33,7 +33,7 @@ const (
 // responses, never from client input.
 type federationProxy struct {
 	ClusterConfig
-	homeProxy http.Handler
+	homeClusterProxy http.Handler
 
 	mu sync.Mutex
 	// homeClusterName is the home cluster's name. It is empty until a routing table has been received.
@@ -47,13 +47,13 @@ type federationProxy struct {
 // selected by the Lockstep-Cluster header.
 func NewProxy(target ClusterConfig) http.Handler {
 	f := &federationProxy{ClusterConfig: target, otherProxiesByName: map[string]http.Handler{}}
-	f.homeProxy = f.newClusterProxy(target)
+	f.homeClusterProxy = f.newClusterProxy(target)
 	return f
 }
 
 // ServeHTTP implements http.Handler.
 func (f *federationProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	name, err := url.PathUnescape(r.Header.Get(headerCluster))
+	name, err := url.PathUnescape(r.Header.Get(targetClusterHeader))
 	target := f.proxyForCluster(name)
 	if err != nil || target == nil {
 		writeError(w, r, connect.CodeUnavailable, "not_joined", fmt.Errorf("unknown cluster %.100q: not found in any GetRoutes response", name))
@@ -66,7 +66,7 @@ func (f *federationProxy) proxyForCluster(name string) http.Handler {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if name == "" || name == f.homeClusterName {
-		return f.homeProxy
+		return f.homeClusterProxy
 	}
 	return f.otherProxiesByName[name]
 }
@@ -78,7 +78,7 @@ func (f *federationProxy) clusterAddresses(name string) []string {
 	return c.Addresses
 }
 
-// setClustersHeader sets headerClusters. It is also set on errors so that the UI can reach other clusters while
+// setClustersHeader sets knownClustersHeader. It is also set on errors so that the UI can reach other clusters while
 // the home cluster is down.
 func (f *federationProxy) setClustersHeader(h http.Header) {
 	f.mu.Lock()
@@ -90,11 +90,11 @@ func (f *federationProxy) setClustersHeader(h http.Header) {
 	for _, name := range slices.Sorted(maps.Keys(f.otherProxiesByName)) {
 		names = append(names, url.PathEscape(name))
 	}
-	h.Set(headerClusters, strings.Join(names, ","))
+	h.Set(knownClustersHeader, strings.Join(names, ","))
 }
 
-// inspectResponse updates the cluster list from GetRoutes responses.
-func (f *federationProxy) inspectResponse(r *http.Response) error {
+// learnClustersFromResponse updates the cluster list from GetRoutes responses.
+func (f *federationProxy) learnClustersFromResponse(r *http.Response) error {
 	defer f.setClustersHeader(r.Header)
 	if r.Request.URL.Path != getRoutesPath || r.Header.Get("Content-Type") != "application/json" {
 		return nil

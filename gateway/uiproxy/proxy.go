@@ -47,11 +47,11 @@ func (f *federationProxy) newClusterProxy(target ClusterConfig) http.Handler {
 			if origins := r.In.Header["Origin"]; origins != nil { // always forward Origin, even if Connection marks it as hop-by-hop
 				r.Out.Header["Origin"] = origins
 			}
-			if r.In.URL.Path == getRoutesPath { // disable compression so that inspectResponse can parse the response
+			if r.In.URL.Path == getRoutesPath { // disable compression so that learnClustersFromResponse can parse the response
 				r.Out.Header.Del("Accept-Encoding")
 			}
 		},
-		ModifyResponse: f.inspectResponse,
+		ModifyResponse: f.learnClustersFromResponse,
 		Transport: &http.Transport{
 			ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: 2 * time.Second, PingTimeout: 3 * time.Second},
 			IdleConnTimeout: 5 * time.Second, DialTLSContext: d.dial,

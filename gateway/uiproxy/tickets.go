@@ -20,8 +20,8 @@ import (
 // Tickets are single-use because they are passed in a URL, which other users may see in the process list. The UI
 // forms a key by appending a dot and a random secret to the ticket. The first key presented redeems the ticket.
 type TicketAuth struct {
-	next    http.Handler
-	onIssue func(ticket string)
+	next           http.Handler
+	onTicketIssued func(ticket string)
 
 	mu            sync.Mutex
 	currentTicket string
@@ -29,17 +29,17 @@ type TicketAuth struct {
 	acceptedKeyHashes map[[sha256.Size]byte]bool
 }
 
-// NewTicketAuth wraps next. It calls onIssue with the initial ticket, and with a new ticket each time
-// one is redeemed. onIssue is never called concurrently.
+// NewTicketAuth wraps next. It calls onTicketIssued with the initial ticket, and with a new ticket each time
+// one is redeemed. onTicketIssued is never called concurrently.
 func NewTicketAuth(next http.Handler, onIssue func(ticket string)) *TicketAuth {
-	t := &TicketAuth{next: next, onIssue: onIssue, acceptedKeyHashes: map[[sha256.Size]byte]bool{}}
+	t := &TicketAuth{next: next, onTicketIssued: onIssue, acceptedKeyHashes: map[[sha256.Size]byte]bool{}}
 	t.issueTicket()
 	return t
 }
 
 func (t *TicketAuth) issueTicket() {
 	t.currentTicket = rand.Text()
-	t.onIssue(t.currentTicket)
+	t.onTicketIssued(t.currentTicket)
 }
 
 // ServeHTTP implements http.Handler.

@@ -26,12 +26,12 @@ type pemFile struct {
 	data        *[]byte
 }
 
-func (f *Resolved) pemFiles(p *PEMCredentials) []pemFile {
+func (f *ResolvedConfig) pemFiles(p *PEMCredentials) []pemFile {
 	return []pemFile{{"CA", &f.CA, &p.CA}, {"certificate", &f.Cert, &p.Cert}, {"key", &f.Key, &p.Key}}
 }
 
 // extractInlinePEM replaces inline PEM data in the file name fields with InlinePEMPlaceholder. It rejects other encodings.
-func (f *Resolved) extractInlinePEM() error {
+func (f *ResolvedConfig) extractInlinePEM() error {
 	for _, file := range f.pemFiles(&f.inlinePEM) {
 		given := file.path.Value
 		if strings.Contains(given, "-----BEGIN") {
@@ -45,7 +45,7 @@ func (f *Resolved) extractInlinePEM() error {
 }
 
 // ReadCredentials reads the certificates.
-func (f *Resolved) ReadCredentials() (p PEMCredentials, err error) {
+func (f *ResolvedConfig) ReadCredentials() (p PEMCredentials, err error) {
 	p = f.inlinePEM
 	for _, file := range f.pemFiles(&p) {
 		if *file.data != nil {

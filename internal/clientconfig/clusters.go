@@ -35,9 +35,9 @@ type ClusterSet struct {
 	SourceFiles []string
 	// Clusters lists the clusters, sorted by name. Parse leaves them in file order instead.
 	Clusters []*Cluster
-	// DefaultName is the name of the default cluster, or empty, and DefaultOrigin is where it was set.
-	DefaultName   string
-	DefaultOrigin Origin
+	// DefaultName is the name of the default cluster, or empty, and DefaultLocation is where it was set.
+	DefaultName     string
+	DefaultLocation FileLocation
 	// SystemFileErr is the permission error if the system file was skipped as unreadable.
 	SystemFileErr error
 }
@@ -83,7 +83,7 @@ func (c *ClusterSet) mergeFile(name string) error {
 	}
 	c.SourceFiles = append(c.SourceFiles, name)
 	if file.DefaultName != "" {
-		c.DefaultName, c.DefaultOrigin = file.DefaultName, file.DefaultOrigin
+		c.DefaultName, c.DefaultLocation = file.DefaultName, file.DefaultLocation
 	}
 	for _, own := range file.Clusters {
 		c.Clusters = slices.DeleteFunc(c.Clusters, func(other *Cluster) bool { return other.Name == own.Name })
@@ -113,7 +113,7 @@ func (c *ClusterSet) Names() []string {
 // SelectCluster returns the named cluster. If name is empty, it returns the default or only cluster. At least
 // one file must have been read. Errors are of type *Error.
 func (c *ClusterSet) SelectCluster(name string) (*Cluster, error) {
-	origin := Origin{File: strings.Join(c.SourceFiles, " and ")}
+	origin := FileLocation{File: strings.Join(c.SourceFiles, " and ")}
 	if name == "" {
 		if len(c.Clusters) == 1 && c.DefaultName == "" {
 			return c.Clusters[0], nil
@@ -126,7 +126,7 @@ func (c *ClusterSet) SelectCluster(name string) (*Cluster, error) {
 					strings.Join(c.Names(), ", ")),
 			}
 		}
-		name, origin = c.DefaultName, c.DefaultOrigin
+		name, origin = c.DefaultName, c.DefaultLocation
 	}
 	if found := c.Lookup(name); found != nil {
 		return found, nil

@@ -25,12 +25,12 @@ type FileEditor struct {
 	mode               os.FileMode
 	// document holds the leading and trailing comments, and root holds the options.
 	document, root *yaml.Node
-	parsed         *ClusterSet
+	parsedClusters *ClusterSet
 }
 
 // OpenForEdit opens a file for editing. If the file exists, it must be valid.
 func OpenForEdit(name string) (*FileEditor, error) {
-	e := &FileEditor{path: name, resolvedPath: name, mode: 0o644, root: newMappingNode(), parsed: &ClusterSet{}}
+	e := &FileEditor{path: name, resolvedPath: name, mode: 0o644, root: newMappingNode(), parsedClusters: &ClusterSet{}}
 	e.document = &yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{e.root}}
 	data, err := configfile.Read(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -53,7 +53,7 @@ func OpenForEdit(name string) (*FileEditor, error) {
 		e.document.HeadComment = comments
 		return e, nil
 	}
-	e.parsed, err = Parse(name, data)
+	e.parsedClusters, err = Parse(name, data)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func parseCommentOnlyFile(s string) (comments string, only bool) {
 // PutCluster adds a cluster. If the cluster exists, it updates it when replace is true and returns ErrClusterExists
 // otherwise. Paths inside the file's directory are stored as relative paths.
 func (e *FileEditor) PutCluster(c *Cluster, replace bool) error {
-	if old := e.parsed.Lookup(c.Name); old != nil && !replace {
+	if old := e.parsedClusters.Lookup(c.Name); old != nil && !replace {
 		return fmt.Errorf("cluster %s %w: %s", c.Name, ErrClusterExists, old.DefinedAt)
 	}
 	endpoints := &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq", Style: yaml.FlowStyle}

@@ -22,19 +22,19 @@ type Error struct {
 
 // Error implements error.
 func (e *Error) Error() string {
-	parts := slices.DeleteFunc([]string{Origin{e.File, e.Line}.String(), e.OptionPath}, func(part string) bool { return part == "" })
+	parts := slices.DeleteFunc([]string{FileLocation{e.File, e.Line}.String(), e.OptionPath}, func(part string) bool { return part == "" })
 	return strings.Join(append(parts, e.Detail), ": ")
 }
 
-// Origin is a location in a file.
-type Origin struct {
+// FileLocation is a location in a file.
+type FileLocation struct {
 	File string
 	// Line is the line number, or 0 if the origin refers to the whole file.
 	Line int
 }
 
 // String returns FILE:LINE.
-func (o Origin) String() string {
+func (o FileLocation) String() string {
 	if o.Line == 0 {
 		return o.File
 	}

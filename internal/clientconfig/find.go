@@ -17,10 +17,10 @@ import (
 
 // Files in a data directory's client/ subdirectory.
 const (
-	fileEndpoints = "endpoints"
-	fileCA        = "ca.pem"
-	fileCert      = "client.pem"
-	fileKey       = "client-key.pem"
+	endpointsFileName = "endpoints"
+	caFileName        = "ca.pem"
+	certFileName      = "client.pem"
+	keyFileName       = "client-key.pem"
 )
 
 // ErrNoCluster is returned if no cluster is configured.
@@ -28,7 +28,7 @@ var ErrNoCluster = errors.New("no cluster is configured")
 
 // Resolve resolves the connection settings, reading configuration files only when needed. Errors in those
 // files are of type *Error.
-func Resolve(r Options) (*Resolved, error) { return resolve(r, SystemFile) }
+func Resolve(r Options) (*ResolvedConfig, error) { return resolve(r, SystemFile) }
 
 // LoadClusters reads the same configuration files as Resolve and returns their clusters.
 func LoadClusters(r Options) (*ClusterSet, error) { return loadClusters(r, SystemFile) }
@@ -42,13 +42,13 @@ func loadClusters(r Options, system string) (*ClusterSet, error) {
 
 type resolver struct {
 	options  Options
-	resolved Resolved
+	resolved ResolvedConfig
 	// systemFile is the path of the configuration file for all users.
 	systemFile string
 }
 
 // ResolveExplicit is like Resolve, but ignores configuration files and the default data directory.
-func ResolveExplicit(r Options) (*Resolved, error) {
+func ResolveExplicit(r Options) (*ResolvedConfig, error) {
 	f := newResolver(r, "")
 	if err := f.applySources(f.applyOptions, f.applyEnv); err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func ResolveExplicit(r Options) (*Resolved, error) {
 	return f.validateResult()
 }
 
-func resolve(r Options, system string) (*Resolved, error) {
+func resolve(r Options, system string) (*ResolvedConfig, error) {
 	f := newResolver(r, system)
 	sources := []func() error{f.applyOptions, f.applyNamedCluster, f.applyEnv, f.applyConfigFiles, f.applyDevDataDir}
 	if r.ConfigFile != "" { // an explicit file takes precedence over variables
@@ -78,14 +78,14 @@ func newResolver(r Options, system string) *resolver {
 	f := &resolver{options: r, systemFile: system}
 	f.options.Endpoints = trimAndDropEmpty(r.Endpoints)
 	if r.Cluster != "" {
-		f.resolved.Cluster = SourcedValue{r.Cluster, SourceOption}
+		f.resolved.Cluster = SourcedValue{r.Cluster, ExplicitOptionSource}
 	}
-	f.resolved.Transport.setIfEmpty(r.Transport, SourceOption)
+	f.resolved.Transport.setIfEmpty(r.Transport, ExplicitOptionSource)
 	f.resolved.Transport.setIfEmpty(os.Getenv(EnvTransport), EnvTransport)
-	f.resolved.ServerName.setIfEmpty(r.ServerName, SourceOption)
+	f.resolved.ServerName.setIfEmpty(r.ServerName, ExplicitOptionSource)
 	f.resolved.ServerName.setIfEmpty(os.Getenv(EnvServerName), EnvServerName)
 	if r.OnlyEndpoints {
-		f.resolved.OnlyEndpoints.setIfEmpty("true", SourceOption)
+		f.resolved.OnlyEndpoints.setIfEmpty("true", ExplicitOptionSource)
 	}
 	f.resolved.OnlyEndpoints.setIfEmpty(os.Getenv(EnvOnlyEndpoints), EnvOnlyEndpoints)
 	return f
@@ -102,7 +102,7 @@ func (f *resolver) applySources(sources ...func() error) error {
 }
 
 // validateResult validates and returns the resolved settings.
-func (f *resolver) validateResult() (*Resolved, error) {
+func (f *resolver) validateResult() (*ResolvedConfig, error) {
 	for _, address := range f.resolved.Endpoints {
 		if err := CheckAddress(address); err != nil {
 			return nil, withOrigin(f.resolved.EndpointsSource, err)
@@ -125,7 +125,7 @@ func (f *resolver) validateResult() (*Resolved, error) {
 
 // withOrigin prefixes err with the source of the invalid value, unless it was passed as an option.
 func withOrigin(from string, err error) error {
-	if from == SourceOption {
+	if from == ExplicitOptionSource {
 		return err
 	}
 	return fmt.Errorf("%s: %w", from, err)
@@ -137,7 +137,7 @@ func (f *resolver) hasCertificates() bool {
 
 // applyOptions applies the caller's explicit options.
 func (f *resolver) applyOptions() error {
-	f.fillEndpoints(f.options.Endpoints, SourceOption)
+	f.fillEndpoints(f.options.Endpoints, ExplicitOptionSource)
 	if f.options.CA+f.options.Cert+f.options.Key != "" {
 		if err := f.applyCertificateFiles(f.options.CA, f.options.Cert, f.options.Key); err != nil {
 			return err
@@ -173,7 +173,7 @@ func (f *resolver) applyEnv() error {
 			return err
 		}
 	}
-	if dir := os.Getenv(EnvData); dir != "" {
+	if dir := os.Getenv(EnvDataDir); dir != "" {
 		return f.applyDataDir(dir)
 	}
 	return nil
@@ -202,7 +202,7 @@ func (f *resolver) applyConfigFiles() error {
 
 // applyDevDataDir falls back to the `lockstepd dev` data directory in the working directory.
 func (f *resolver) applyDevDataDir() error {
-	ca := filepath.Join(DefaultDataDir, "client", fileCA)
+	ca := filepath.Join(DefaultDataDir, "client", caFileName)
 	if _, err := os.Stat(ca); len(f.resolved.Endpoints) > 0 && errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("no certificates: specify them with flags, with %s, %s and %s, or in %s (`lockstep config add`); there is no %s",
 			EnvCA, EnvCert, EnvKey, suggestedConfigFiles(), ca)
@@ -210,7 +210,7 @@ func (f *resolver) applyDevDataDir() error {
 	err := f.applyDataDir(DefaultDataDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: list its nodes in %s (`lockstep config add`), or start one with `lockstepd dev` and pass its data directory (%s)",
-			ErrNoCluster, suggestedConfigFiles(), EnvData)
+			ErrNoCluster, suggestedConfigFiles(), EnvDataDir)
 	}
 	return err
 }
@@ -224,8 +224,8 @@ func suggestedConfigFiles() string {
 	return SystemFile
 }
 
-// recordCommonOrigin records place as the source of both endpoints and certificates, if neither has been found yet.
-func (f *resolver) recordCommonOrigin(place string) {
+// recordCommonSource records place as the source of both endpoints and certificates, if neither has been found yet.
+func (f *resolver) recordCommonSource(place string) {
 	if len(f.resolved.Endpoints) == 0 && f.resolved.CA.Value == "" && !f.options.HasCertificates {
 		f.resolved.commonSource = place
 	}
@@ -254,7 +254,7 @@ func (f *resolver) fillCertificates(ca, cert, key SourcedValue) {
 
 // applyCertificateFiles uses the given files, falling back to environment variables for empty arguments.
 func (f *resolver) applyCertificateFiles(ca, cert, key string) error {
-	values := []SourcedValue{{ca, SourceOption}, {cert, SourceOption}, {key, SourceOption}}
+	values := []SourcedValue{{ca, ExplicitOptionSource}, {cert, ExplicitOptionSource}, {key, ExplicitOptionSource}}
 	for i, variable := range []string{EnvCA, EnvCert, EnvKey} {
 		if values[i].Value == "" {
 			values[i] = SourcedValue{os.Getenv(variable), variable}
@@ -273,12 +273,12 @@ func (f *resolver) applyCertificateFiles(ca, cert, key string) error {
 
 // applyCluster applies a configured cluster. The client then verifies the cluster name on connection.
 func (f *resolver) applyCluster(c *Cluster) {
-	f.recordCommonOrigin(c.DefinedAt.String())
-	f.resolved.Transport.setIfEmpty(c.Transport, c.OptionOrigin("transport").String())
-	f.resolved.ServerName.setIfEmpty(c.ServerName, c.OptionOrigin("server-name").String())
-	f.resolved.OnlyEndpoints.setIfEmpty(c.OnlyEndpoints, c.OptionOrigin("only-endpoints").String())
-	f.fillEndpoints(c.Endpoints, c.OptionOrigin("endpoints").String())
-	f.fillCertificates(SourcedValue{c.CA, c.OptionOrigin("ca").String()}, SourcedValue{c.Cert, c.OptionOrigin("cert").String()}, SourcedValue{c.Key, c.OptionOrigin("key").String()})
+	f.recordCommonSource(c.DefinedAt.String())
+	f.resolved.Transport.setIfEmpty(c.Transport, c.OptionLocation("transport").String())
+	f.resolved.ServerName.setIfEmpty(c.ServerName, c.OptionLocation("server-name").String())
+	f.resolved.OnlyEndpoints.setIfEmpty(c.OnlyEndpoints, c.OptionLocation("only-endpoints").String())
+	f.fillEndpoints(c.Endpoints, c.OptionLocation("endpoints").String())
+	f.fillCertificates(SourcedValue{c.CA, c.OptionLocation("ca").String()}, SourcedValue{c.Cert, c.OptionLocation("cert").String()}, SourcedValue{c.Key, c.OptionLocation("key").String()})
 	if f.resolved.Cluster.Value == "" {
 		f.resolved.Cluster = SourcedValue{c.Name, c.DefinedAt.String()}
 	}
@@ -287,9 +287,9 @@ func (f *resolver) applyCluster(c *Cluster) {
 // applyDataDir reads the endpoints and certificate paths from a `lockstepd dev` data directory.
 func (f *resolver) applyDataDir(dir string) error {
 	dir = filepath.Join(dir, "client")
-	f.recordCommonOrigin(dir)
+	f.recordCommonSource(dir)
 	if len(f.resolved.Endpoints) == 0 {
-		file := filepath.Join(dir, fileEndpoints)
+		file := filepath.Join(dir, endpointsFileName)
 		data, err := configfile.Read(file)
 		if errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("%w there: start one with `lockstepd dev --data %s`: %w", ErrNoCluster, prose.SafeShellArg(filepath.Dir(dir), "DIR"), err)
@@ -304,7 +304,7 @@ func (f *resolver) applyDataDir(dir string) error {
 		f.fillEndpoints(endpoints, dir)
 		f.resolved.DataDir = filepath.Dir(dir)
 	}
-	f.fillCertificates(SourcedValue{filepath.Join(dir, fileCA), dir}, SourcedValue{filepath.Join(dir, fileCert), dir}, SourcedValue{filepath.Join(dir, fileKey), dir})
+	f.fillCertificates(SourcedValue{filepath.Join(dir, caFileName), dir}, SourcedValue{filepath.Join(dir, certFileName), dir}, SourcedValue{filepath.Join(dir, keyFileName), dir})
 	return nil
 }
 

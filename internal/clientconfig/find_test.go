@@ -23,7 +23,7 @@ const (
 // the system configuration file.
 func setUpEmptyEnv(t *testing.T) (system string) {
 	t.Helper()
-	for _, name := range []string{EnvEndpoints, EnvCA, EnvCert, EnvKey, EnvData, EnvCluster, EnvConfig, EnvTransport, "XDG_CONFIG_HOME"} {
+	for _, name := range []string{EnvEndpoints, EnvCA, EnvCert, EnvKey, EnvDataDir, EnvCluster, EnvConfig, EnvTransport, "XDG_CONFIG_HOME"} {
 		t.Setenv(name, "")
 	}
 	t.Setenv("HOME", t.TempDir())
@@ -80,7 +80,7 @@ func TestConfigSourcePrecedence(t *testing.T) {
 		},
 		{
 			name: "cluster by flag before all variables", sources: []string{"system", "here"},
-			variables: map[string]string{EnvEndpoints: "variable:1", EnvData: "here"},
+			variables: map[string]string{EnvEndpoints: "variable:1", EnvDataDir: "here"},
 			request:   Options{Cluster: "billing"}, endpoints: "billing:1", certificate: "/billing/cert", cluster: "billing",
 		},
 		{
@@ -102,29 +102,29 @@ func TestConfigSourcePrecedence(t *testing.T) {
 			request: Options{CA: "a", Cert: "b", Key: "c"}, endpoints: "orders:1", certificate: "b", cluster: "orders",
 		},
 		{
-			name: "data directory by variable before the file", sources: []string{"system", "here"}, variables: map[string]string{EnvData: "here"},
+			name: "data directory by variable before the file", sources: []string{"system", "here"}, variables: map[string]string{EnvDataDir: "here"},
 			endpoints: "here:1", certificate: "here/client/client.pem",
 		},
 		{
 			name: "data directory by variable, with the name of a cluster", sources: []string{"system", "here"},
-			variables: map[string]string{EnvData: "here", EnvCluster: "dev"},
+			variables: map[string]string{EnvDataDir: "here", EnvCluster: "dev"},
 			endpoints: "here:1", certificate: "here/client/client.pem", cluster: "dev",
 		},
 		{
 			name: "data directory by flag before all variables", sources: []string{"system", "here", "there"},
 			variables: map[string]string{
-				EnvEndpoints: "variable:1", EnvCA: "ca", EnvCert: "cert", EnvKey: "key", EnvData: "there", EnvCluster: "billing",
+				EnvEndpoints: "variable:1", EnvCA: "ca", EnvCert: "cert", EnvKey: "key", EnvDataDir: "there", EnvCluster: "billing",
 			},
 			request: Options{DataDir: "here"}, endpoints: "here:1", certificate: "here/client/client.pem",
 		},
 		{
-			name: "cluster by flag that no file has", sources: []string{"system", "here"}, variables: map[string]string{EnvData: "here"},
+			name: "cluster by flag that no file has", sources: []string{"system", "here"}, variables: map[string]string{EnvDataDir: "here"},
 			request: Options{Cluster: "dev"}, endpoints: "here:1", certificate: "here/client/client.pem", cluster: "dev",
 		},
 		{
 			name: "file by flag before all variables", sources: []string{"here", "named"},
 			variables: map[string]string{
-				EnvEndpoints: "variable:1", EnvCA: "ca", EnvCert: "cert", EnvKey: "key", EnvData: "here", EnvCluster: "billing",
+				EnvEndpoints: "variable:1", EnvCA: "ca", EnvCert: "cert", EnvKey: "key", EnvDataDir: "here", EnvCluster: "billing",
 			},
 			request: Options{ConfigFile: "named.yaml"}, endpoints: "billing:1", certificate: "/billing/cert", cluster: "billing",
 		},
@@ -184,12 +184,12 @@ func TestMissingConfigErrors(t *testing.T) {
 			want: `there is no cluster "order"; the clusters are: billing, orders`,
 		},
 		{
-			name: "no data there", file: systemConfigYAML, variables: map[string]string{EnvData: "nowhere"},
+			name: "no data there", file: systemConfigYAML, variables: map[string]string{EnvDataDir: "nowhere"},
 			want: "start one with `lockstepd dev --data nowhere`",
 		},
 		{
 			name: "no such file, by flag", request: Options{ConfigFile: "nowhere"},
-			variables: map[string]string{EnvData: "here"}, want: "cannot read the configuration file: open nowhere",
+			variables: map[string]string{EnvDataDir: "here"}, want: "cannot read the configuration file: open nowhere",
 		},
 		{
 			name: "no port", request: Options{Endpoints: []string{"a:1", "b"}, HasCertificates: true},

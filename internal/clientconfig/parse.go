@@ -43,13 +43,13 @@ type Cluster struct {
 	ServerName, OnlyEndpoints string
 	// DefinedAt is the location of the cluster definition, and OptionLines maps each option to its line
 	// number.
-	DefinedAt   Origin
+	DefinedAt   FileLocation
 	OptionLines map[string]int
 }
 
-// OptionOrigin returns where an option of the cluster was set, such as "ca".
-func (c *Cluster) OptionOrigin(option string) Origin {
-	return Origin{c.DefinedAt.File, c.OptionLines[option]}
+// OptionLocation returns where an option of the cluster was set, such as "ca".
+func (c *Cluster) OptionLocation(option string) FileLocation {
+	return FileLocation{c.DefinedAt.File, c.OptionLines[option]}
 }
 
 // Parse parses a configuration file and returns its clusters in order. A file may define no clusters
@@ -134,11 +134,11 @@ func (r *fileParser) parseTopLevelOption(key string, name, value *yaml.Node) {
 		r.forEachOption(optionClusters+".", value, nil, r.parseCluster)
 		return
 	}
-	r.parsed.DefaultName, r.parsed.DefaultOrigin = r.parseString(key, value), Origin{r.fileName, name.Line}
+	r.parsed.DefaultName, r.parsed.DefaultLocation = r.parseString(key, value), FileLocation{r.fileName, name.Line}
 }
 
 func (r *fileParser) parseCluster(key string, name, value *yaml.Node) {
-	c := &Cluster{Name: name.Value, DefinedAt: Origin{r.fileName, name.Line}, OptionLines: map[string]int{}}
+	c := &Cluster{Name: name.Value, DefinedAt: FileLocation{r.fileName, name.Line}, OptionLines: map[string]int{}}
 	required := []string{optionEndpoints, optionCA, optionCert, optionKey}
 	before := len(r.errs)
 	r.forEachOption(key+".", value, append(required, optionTransport, optionServerName, optionOnlyEndpoints), func(key string, name, value *yaml.Node) {

@@ -31,7 +31,7 @@ func TestParse(t *testing.T) {
 	f, err := Parse("/etc/lockstep/client.yaml", []byte(fullConfigYAML))
 	require.NoError(t, err)
 	assert.Equal(t, "orders", f.DefaultName)
-	assert.Equal(t, "/etc/lockstep/client.yaml:2", f.DefaultOrigin.String())
+	assert.Equal(t, "/etc/lockstep/client.yaml:2", f.DefaultLocation.String())
 	require.Len(t, f.Clusters, 2)
 	c := f.Clusters[0]
 	assert.Equal(t, "orders", c.Name)
@@ -39,7 +39,7 @@ func TestParse(t *testing.T) {
 	assert.Equal(t, "/etc/lockstep/ca.pem", c.CA, "relative to the file's directory")
 	assert.Equal(t, "/secret/client-key.pem", c.Key)
 	assert.Equal(t, "/etc/lockstep/client.yaml:6", c.DefinedAt.String())
-	assert.Equal(t, "/etc/lockstep/client.yaml:10", c.OptionOrigin("key").String())
+	assert.Equal(t, "/etc/lockstep/client.yaml:10", c.OptionLocation("key").String())
 	assert.Equal(t, "/etc/lockstep/billing/client.pem", f.Clusters[1].Cert)
 }
 

@@ -8,7 +8,7 @@ const (
 	EnvCA            = "LOCKSTEP_CA"
 	EnvCert          = "LOCKSTEP_CERT"
 	EnvKey           = "LOCKSTEP_KEY"
-	EnvData          = "LOCKSTEP_DATA"
+	EnvDataDir       = "LOCKSTEP_DATA"
 	EnvCluster       = "LOCKSTEP_CLUSTER"
 	EnvConfig        = "LOCKSTEP_CONFIG"
 	EnvTransport     = "LOCKSTEP_TRANSPORT"
@@ -39,17 +39,17 @@ type Options struct {
 	OnlyEndpoints bool
 }
 
-// SourceOption is the source of a value passed explicitly by the caller.
-const SourceOption = "option"
+// ExplicitOptionSource is the source of a value passed explicitly by the caller.
+const ExplicitOptionSource = "option"
 
-// SourcedValue is a setting and its source: SourceOption, an environment variable name, or a file location.
+// SourcedValue is a setting and its source: ExplicitOptionSource, an environment variable name, or a file location.
 type SourcedValue struct {
 	Value  string `json:"value"`
 	Source string `json:"source"`
 }
 
-// Resolved holds the resolved connection settings.
-type Resolved struct {
+// ResolvedConfig holds the resolved connection settings.
+type ResolvedConfig struct {
 	// Cluster is the expected cluster name. If empty, any cluster is accepted.
 	Cluster SourcedValue
 	// Endpoints has at least one address.
@@ -69,16 +69,16 @@ type Resolved struct {
 }
 
 // DescribeSources describes where the endpoints and certificates came from, omitting explicit options.
-func (f *Resolved) DescribeSources() string {
+func (f *ResolvedConfig) DescribeSources() string {
 	ofCluster := ""
 	if f.Cluster.Value != "" {
 		ofCluster = " of cluster " + f.Cluster.Value
 	}
 	var parts []string
-	if f.EndpointsSource != SourceOption {
+	if f.EndpointsSource != ExplicitOptionSource {
 		parts = append(parts, "endpoints"+ofCluster+" from "+f.EndpointsSource)
 	}
-	if f.Cert.Value != "" && f.Cert.Source != SourceOption {
+	if f.Cert.Value != "" && f.Cert.Source != ExplicitOptionSource {
 		parts = append(parts, "certificate"+ofCluster+" from "+f.Cert.Source)
 	}
 	if f.commonSource != "" {

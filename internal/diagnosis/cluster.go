@@ -9,9 +9,9 @@ import (
 	"lockstep/internal/prose"
 )
 
-// checkPortsAdvice is the advice for nodes that respond to clients but cannot reach each other. This can
+// blockedPortsAdvice is the advice for nodes that respond to clients but cannot reach each other. This can
 // happen because clients prefer TCP while nodes prefer UDP.
-const checkPortsAdvice = "check UDP and TCP between the nodes, and their `transport` setting"
+const blockedPortsAdvice = "check UDP and TCP between the nodes, and their `transport` setting"
 
 // ClusterProblems returns a cluster's problems, most severe first. The caller must determine c.Leader beforehand.
 func ClusterProblems(c *lockstepv1.Cluster) (all health.Problems) {
@@ -92,7 +92,7 @@ func nodeProblems(c *lockstepv1.Cluster, n *lockstepv1.Cluster_Node) health.Prob
 	case all.HasCode(health.NoLeader):
 		all = all.WithoutCodes(health.NoLeader)
 		all.Add(health.NoLeader, name, name+" is running, but is not receiving heartbeats from the leader "+c.GetLeader(),
-			"if this persists, "+checkPortsAdvice)
+			"if this persists, "+blockedPortsAdvice)
 	case applied < leader.GetLagThresholdIndex() && !s.GetQuorum() && len(all.NodeFailures(name)) == 0:
 		// The node may not have heard from the leader in time to notice. With a quorum, the lag would
 		// only be a sampling artifact.
@@ -164,7 +164,7 @@ func outageProblems(c *lockstepv1.Cluster, known health.Problems) (all health.Pr
 	case hasNotJoined(known):
 		message, advice = "no leader yet", "see what each node is waiting for"
 	default:
-		message, advice = "no leader, although "+up, "an election takes a few seconds; if this persists, "+checkPortsAdvice
+		message, advice = "no leader, although "+up, "an election takes a few seconds; if this persists, "+blockedPortsAdvice
 	}
 	all.Add(health.NoQuorum, "", message, advice)
 	return all

@@ -20,7 +20,7 @@ func BrokenLinkWarnings(voters []*lockstepv1.Cluster_Node) (all health.Problems)
 		for _, b := range voters[i+1:] {
 			if isLinkBroken(a, b) {
 				all.Add(health.PeerUnreachable, "", nodeName(a)+" and "+nodeName(b)+" cannot reach each other, so an election could fail",
-					"if this persists, "+checkPortsAdvice)
+					"if this persists, "+blockedPortsAdvice)
 			}
 		}
 	}

@@ -54,7 +54,7 @@ func TestNodePortMustBeFreeForTCP(t *testing.T) {
 	port := listener.Addr().(*net.TCPAddr).Port
 	topology, err := DirLayout{}.newTopology(1, BasePorts{ListenPort: port, AdminPort: port})
 	require.NoError(t, err)
-	assert.NotContains(t, []string{loopbackAddress(port), topology.Members[0].Admin}, topology.Members[0].Address)
+	assert.NotContains(t, []string{loopbackAddress(port), topology.Members[0].AdminAddress}, topology.Members[0].Address)
 	topology.Members[0].Address = loopbackAddress(port)
 	require.ErrorIs(t, topology.checkPortsFree(), ErrInUse)
 }
@@ -80,14 +80,14 @@ func TestPrepareClearsRedisAddresses(t *testing.T) {
 	l := DirLayout{RootDir: t.TempDir()}
 	topology, err := l.Prepare(2, BasePorts{ListenPort: 10_000 + rand.IntN(20_000), AdminPort: 10_000 + rand.IntN(20_000)})
 	require.NoError(t, err)
-	require.ErrorIs(t, l.AssignRedisAddresses(topology, netip.MustParseAddrPort(topology.Members[1].Admin)), ErrInUse)
+	require.ErrorIs(t, l.AssignRedisAddresses(topology, netip.MustParseAddrPort(topology.Members[1].AdminAddress)), ErrInUse)
 	require.NoError(t, l.AssignRedisAddresses(topology, netip.MustParseAddrPort("127.0.0.1:0")))
 	topology, err = l.ReadTopology()
 	require.NoError(t, err)
-	require.Less(t, topology.Members[0].Redis, topology.Members[1].Redis)
+	require.Less(t, topology.Members[0].RedisAddress, topology.Members[1].RedisAddress)
 	topology, err = l.Prepare(0, BasePorts{})
 	require.NoError(t, err)
-	require.Empty(t, topology.Members[0].Redis)
+	require.Empty(t, topology.Members[0].RedisAddress)
 }
 
 func loopbackAddress(port int) string { return net.JoinHostPort(localhost, strconv.Itoa(port)) }

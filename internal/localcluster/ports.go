@@ -34,10 +34,10 @@ func (l DirLayout) newTopology(n int, from BasePorts) (*Topology, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Topology{Cluster: cmp.Or(l.ClusterName, DefaultClusterName), Host: l.AdvertiseHost}
+	p := &Topology{Cluster: cmp.Or(l.ClusterName, DefaultClusterName), AdvertiseHost: l.AdvertiseHost}
 	for i := range n {
 		address := WithHost(listen[i], cmp.Or(l.AdvertiseHost, localhost))
-		p.Members = append(p.Members, Member{Node: cmp.Or(l.ClusterName, "n") + strconv.Itoa(i+1), Address: address, Admin: admin[i]})
+		p.Members = append(p.Members, Member{Node: cmp.Or(l.ClusterName, "n") + strconv.Itoa(i+1), Address: address, AdminAddress: admin[i]})
 	}
 	return p, nil
 }
@@ -78,10 +78,10 @@ func (p *Topology) checkPortsFree() error {
 			return fmt.Errorf("address %s for node %s is %w: "+
 				"stop the other process (find it with ss -tulpn), or use a different --data directory", m.Address, m.Node, ErrInUse)
 		}
-		listener, err := net.Listen("tcp", m.Admin)
+		listener, err := net.Listen("tcp", m.AdminAddress)
 		if err != nil {
 			return fmt.Errorf("admin address %s for node %s is %w: stop the other process (find it with ss -tlpn), "+
-				"or change the address in both %s/node.yaml and dev.json", m.Admin, m.Node, ErrInUse, m.Node)
+				"or change the address in both %s/node.yaml and dev.json", m.AdminAddress, m.Node, ErrInUse, m.Node)
 		}
 		listener.Close()
 	}

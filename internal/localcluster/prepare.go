@@ -25,11 +25,11 @@ func (l DirLayout) Prepare(nodes int, from BasePorts) (*Topology, error) {
 	case nodes != 0 && nodes != len(topology.Members):
 		err = fmt.Errorf("%w: %s contains a %d-node cluster: omit --nodes %d, or use a different --data directory",
 			ErrDataDirUnusable, l.RootDir, len(topology.Members), nodes)
-	case topology.Host == "" && l.AdvertiseHost != "":
+	case topology.AdvertiseHost == "" && l.AdvertiseHost != "":
 		err = fmt.Errorf("%w: %s was created without --insecure-host: omit the flag, or use a different --data directory", ErrDataDirUnusable, l.RootDir)
-	case topology.Host != l.AdvertiseHost:
+	case topology.AdvertiseHost != l.AdvertiseHost:
 		err = fmt.Errorf("%w: %s was created with --insecure-host %s: pass the same flag, or use a different --data directory",
-			ErrDataDirUnusable, l.RootDir, topology.Host)
+			ErrDataDirUnusable, l.RootDir, topology.AdvertiseHost)
 	default:
 		err = topology.checkPortsFree()
 	}
@@ -37,7 +37,7 @@ func (l DirLayout) Prepare(nodes int, from BasePorts) (*Topology, error) {
 		return nil, err
 	}
 	for i := range topology.Members {
-		topology.Members[i].Redis = ""
+		topology.Members[i].RedisAddress = ""
 	}
 	return topology, l.WriteFiles(topology)
 }

@@ -24,7 +24,7 @@ func runScript(t *testing.T, script string, input ...string) (lines []string, co
 	for _, text := range input {
 		p.WriteStdin([]byte(text))
 	}
-	<-p.Exited()
+	<-p.ExitedCh()
 	return lines, p.ExitCode()
 }
 

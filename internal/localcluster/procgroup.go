@@ -150,9 +150,9 @@ func (p *Process) Kill() {
 	<-p.exitedCh
 }
 
-// Exited returns a channel that is closed after the process has exited and all of its output has been
+// ExitedCh returns a channel that is closed after the process has exited and all of its output has been
 // passed to OnLine.
-func (p *Process) Exited() <-chan struct{} { return p.exitedCh }
+func (p *Process) ExitedCh() <-chan struct{} { return p.exitedCh }
 
 // ExitCode returns the exit code, or 128+n if the process was killed by signal n. It must only be called
 // after the process has exited.

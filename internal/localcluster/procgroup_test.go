@@ -53,12 +53,12 @@ func TestStoppedProcessIsNotReportedAsExited(t *testing.T) {
 	p, lines := startScript(t, "echo; kill -STOP $$; exit 4")
 	<-lines
 	select {
-	case <-p.Exited():
+	case <-p.ExitedCh():
 		require.Fail(t, "it has ended")
 	case <-clockwork.NewRealClock().After(100 * time.Millisecond):
 	}
 	require.Eventually(t, func() bool { p.Signal(syscall.SIGCONT); return !isProcessRunning(p.Pid()) }, 10*time.Second, time.Millisecond)
-	<-p.Exited()
+	<-p.ExitedCh()
 	assert.Equal(t, 4, p.ExitCode())
 }
 

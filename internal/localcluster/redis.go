@@ -19,7 +19,7 @@ func (l DirLayout) AssignRedisAddresses(p *Topology, first netip.AddrPort) error
 	host := first.Addr().String()
 	var picked []string
 	for _, m := range p.Members {
-		picked = append(picked, WithHost(m.Address, host), WithHost(m.Admin, host))
+		picked = append(picked, WithHost(m.Address, host), WithHost(m.AdminAddress, host))
 	}
 	port := int(first.Port())
 	if port == 0 {
@@ -33,7 +33,7 @@ func (l DirLayout) AssignRedisAddresses(p *Topology, first netip.AddrPort) error
 		return fmt.Errorf("address %s is %w: stop the other process (find it with ss -tlpn), or use --redis %s", first, ErrInUse, free[0])
 	}
 	for i := range p.Members {
-		p.Members[i].Redis = free[i]
+		p.Members[i].RedisAddress = free[i]
 	}
 	return l.WriteFiles(p)
 }

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// rareActions are worth keeping for a long time.
-var rareActions = []Action{
-	ActionRevoking, ActionRevoked, ActionBroken, ActionPolicySet, ActionPermissionsSet, ActionRoutesSet, ActionMembersChanged, ActionBackupSent, ActionRejected,
+// longRetentionActions are worth keeping for a long time.
+var longRetentionActions = []Action{
+	ActionRevoking, ActionRevoked, ActionLockBroken, ActionPolicySet, ActionPermissionsSet, ActionRoutesSet, ActionMembersChanged, ActionBackupSent, ActionRejected,
 	ActionConnectionRejected, ActionRunRepeated, ActionRunDeleted,
 }
 
@@ -24,22 +24,22 @@ type QuotaAccount struct {
 	Principal string
 }
 
-// Account returns the account that r is charged to.
-func (r *Record) Account() QuotaAccount { return newAccount(r.Action, r.Principal, r.Actor) }
+// QuotaAccount returns the account that r is charged to.
+func (r *Record) QuotaAccount() QuotaAccount { return newQuotaAccount(r.Action, r.Principal, r.Actor) }
 
-// ParseAccount returns the account for an encoded record, leaving the principal JSON-escaped. For a gap record it returns
+// ParseQuotaAccount returns the account for an encoded record, leaving the principal JSON-escaped. For a gap record it returns
 // the account whose records are missing, or the zero account if the gap affects all accounts.
-func ParseAccount(line []byte) (a QuotaAccount, gap bool) {
+func ParseQuotaAccount(line []byte) (a QuotaAccount, gap bool) {
 	action, principal := Action(jsonField(line, `"action":"`)), string(jsonField(line, `"principal":"`))
 	if action == ActionGap {
 		return QuotaAccount{Action: Action(jsonField(line, `"gap_action":"`)), Principal: principal}, true
 	}
-	return newAccount(action, principal, string(jsonField(line, `"actor":"`))), false
+	return newQuotaAccount(action, principal, string(jsonField(line, `"actor":"`))), false
 }
 
-func newAccount(action Action, principal, by string) QuotaAccount {
+func newQuotaAccount(action Action, principal, by string) QuotaAccount {
 	a := QuotaAccount{Action: ActionRoutine, Principal: cmp.Or(by, principal)}
-	if by != "" && action != ActionKeyDropped || slices.Contains(rareActions, action) {
+	if by != "" && action != ActionKeyDropped || slices.Contains(longRetentionActions, action) {
 		a.Action = action
 	}
 	return a

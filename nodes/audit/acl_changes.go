@@ -14,7 +14,7 @@ func formatACLChanges(before, after *authz.ACL) string {
 	all := formatPasswordChanges(before, after)
 	all = appendDiffLines(all, before.Rules, after.Rules, authz.Rule.String)
 	all = appendDiffLines(all, before.Quotas, after.Quotas, func(q authz.Quota) string { return "quota of " + q.Principal + q.Namespace })
-	for _, r := range before.NewRevocations(after.Revoked) {
+	for _, r := range before.UnlistedRevocations(after.Revoked) {
 		if r.Password != "" {
 			all = append(all, fmt.Sprintf("password %s of %s revoked", r.Password, cmp.Or(r.Principal, "an unknown principal")))
 		} else {

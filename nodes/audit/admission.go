@@ -26,8 +26,8 @@ const (
 
 var rejectionRateLimit = ratelimit.Limit{PerSecond: 1 / rejectionInterval.Seconds(), Burst: rejectionRecordBurst}
 
-// minGapInterval is the minimum interval between gap records for an account.
-const minGapInterval = time.Second
+// minGapRecordInterval is the minimum interval between gap records for an account.
+const minGapRecordInterval = time.Second
 
 // admissionControl decides which records to buffer and counts the ones it drops.
 type admissionControl struct {
@@ -71,19 +71,19 @@ func (r *admissionControl) countDropped(a QuotaAccount, after Position, now time
 	r.droppedCount++
 	if r.pendingGaps[a] == nil {
 		r.pendingGaps[a] = &Record{
-			Action: ActionGap, GapAction: a.Action, Principal: a.Principal, GapAfter: &after, GapSince: toRecordTime(now),
+			Action: ActionGap, GapAction: a.Action, Principal: a.Principal, GapAfterPosition: &after, GapStartTime: toRecordTime(now),
 			Reason: "records arrived faster than this node could write them",
 		}
 	}
 	r.pendingGaps[a].LostRecords++
 }
 
-// takePendingGaps removes and returns the pending gap records. Unless all is set, it skips gaps newer than minGapInterval.
+// takePendingGaps removes and returns the pending gap records. Unless all is set, it skips gaps newer than minGapRecordInterval.
 func (r *admissionControl) takePendingGaps(now time.Time, all bool) (gaps []*Record) {
 	clear(r.eventsByAccount)
 	maps.DeleteFunc(r.rejectionBuckets, func(_ QuotaAccount, b *ratelimit.TokenBucket) bool { return b.IsFull(rejectionRateLimit, now) })
 	for a, gap := range r.pendingGaps {
-		if all || now.Sub(gap.GapSince).Abs() >= minGapInterval {
+		if all || now.Sub(gap.GapStartTime).Abs() >= minGapRecordInterval {
 			gaps = append(gaps, gap)
 			delete(r.pendingGaps, a)
 		}

@@ -26,8 +26,8 @@ type Collector struct {
 	wakeCh    chan struct{}
 
 	mu sync.Mutex
-	// writtenAtStart and appliedAtStart are the last record written and the last entry applied before the restart.
-	writtenAtStart, appliedAtStart Position
+	// writtenBeforeRestart and appliedBeforeRestart are the last record written and the last entry applied before the restart.
+	writtenBeforeRestart, appliedBeforeRestart Position
 	// epoch is the epoch of the replica's state.
 	epoch uint64
 	// pendingChunks are all full except the last. spareChunks holds empty chunks for reuse.
@@ -42,18 +42,18 @@ type Collector struct {
 	lastLocalPosition Position
 	// currentACL is compared with the next ACL to describe what changed.
 	currentACL   authz.ACL
-	clockHistory replica.WallClockMap
+	wallClockMap replica.WallClockMap
 	admission    admissionControl
 }
 
-var _ replica.Sink = (*Collector)(nil)
+var _ replica.ApplySink = (*Collector)(nil)
 
 // bufferedEvent holds the audited fields of an event, or a complete record if eventKind is 0.
 type bufferedEvent struct {
 	eventKind      engine.EventKind
 	mode           engine.Mode
 	endReason      engine.EndReason
-	ordinal        uint32
+	ordinalInEntry uint32
 	logIndex       uint64
 	timeNanos      int64 // Unix time in nanoseconds
 	path           string
@@ -72,7 +72,7 @@ type bufferedEvent struct {
 // last entry that the node is known to have applied. Both are zero for a new log. epoch is the node's
 // data epoch.
 func NewCollector(node string, epoch uint64, lastWritten, lastApplied Position, wallClock func() time.Time) *Collector {
-	c := &Collector{nodeID: node, wallClock: wallClock, wakeCh: make(chan struct{}, 1), writtenAtStart: lastWritten, appliedAtStart: lastApplied, lastLocalPosition: lastWritten}
+	c := &Collector{nodeID: node, wallClock: wallClock, wakeCh: make(chan struct{}, 1), writtenBeforeRestart: lastWritten, appliedBeforeRestart: lastApplied, lastLocalPosition: lastWritten}
 	c.admission = admissionControl{eventsByAccount: map[QuotaAccount]int64{}, rejectionBuckets: map[QuotaAccount]*ratelimit.TokenBucket{}, pendingGaps: map[QuotaAccount]*Record{}}
 	c.switchEpoch(epoch)
 	return c
@@ -82,7 +82,7 @@ func NewCollector(node string, epoch uint64, lastWritten, lastApplied Position, 
 func (c *Collector) ResetPosition(epoch uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.writtenAtStart, c.appliedAtStart, c.lastLocalPosition = Position{}, Position{}, Position{}
+	c.writtenBeforeRestart, c.appliedBeforeRestart, c.lastLocalPosition = Position{}, Position{}, Position{}
 	c.switchEpoch(epoch)
 }
 
@@ -91,10 +91,10 @@ func (c *Collector) switchEpoch(epoch uint64) {
 	c.epoch = epoch
 	c.lastLoggedEvent = engine.Position{}
 	c.appliedIndex = 0
-	if c.appliedAtStart.Epoch == epoch {
-		c.appliedIndex = c.appliedAtStart.Index
+	if c.appliedBeforeRestart.Epoch == epoch {
+		c.appliedIndex = c.appliedBeforeRestart.Index
 	}
-	if last := c.writtenAtStart; last.Epoch == epoch {
+	if last := c.writtenBeforeRestart; last.Epoch == epoch {
 		c.lastLoggedEvent = engine.Position{Index: last.Index, Ordinal: last.Ordinal}
 		if last.Node != "" {
 			c.lastLoggedEvent.Ordinal = ^uint32(0) // a node-local record follows all events in its log entry
@@ -141,7 +141,7 @@ func actionForEvent(k engine.EventKind, client *engine.Client) Action {
 	}
 }
 
-// OnApply implements replica.Sink.
+// OnApply implements replica.ApplySink.
 func (c *Collector) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -149,7 +149,7 @@ func (c *Collector) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	if a.Entry.Index < c.lastLoggedEvent.Index {
 		return
 	}
-	c.clockHistory.Record(e.Time(), a.ProposedAt)
+	c.wallClockMap.Record(e.Time(), a.ProposedAt)
 	timeNanos := a.ProposedAt.UnixNano()
 	if a.ProposedAt.IsZero() {
 		timeNanos = c.wallClock().UnixNano()
@@ -172,7 +172,7 @@ func (c *Collector) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 		buffered.mode = ev.Mode
 		buffered.endReason = ev.Reason
 		buffered.logIndex = ev.Position.Index
-		buffered.ordinal = ev.Position.Ordinal
+		buffered.ordinalInEntry = ev.Position.Ordinal
 		buffered.timeNanos = timeNanos
 		buffered.path = ev.Path
 		buffered.session = ev.Session
@@ -188,7 +188,7 @@ func (c *Collector) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 				buffered.requestOrigin = nil // the grant was triggered by another client's command
 			}
 		case engine.EventGrantEnded:
-			buffered.heldDuration = c.clockHistory.WallTimeBetween(ev.StartedAt, ev.Time)
+			buffered.heldDuration = c.wallClockMap.WallTimeBetween(ev.StartedAt, ev.Time)
 		case engine.EventRulesSet:
 			rules, _ := e.RulesOf(ev.Path)
 			buffered.prebuiltRecord = &Record{Reason: formatRules(rules)}
@@ -209,7 +209,7 @@ func (c *Collector) collectRunChanges(a *replica.AppliedEntry, at time.Time) {
 	for i, change := range a.Outcome.RunChanges {
 		position := engine.Position{Index: a.Entry.Index, Ordinal: uint32(len(a.Outcome.Events) + i + 1)}
 		r := recordForRunChange(&change, a.Entry.Commands)
-		if r == nil || position.Compare(c.lastLoggedEvent) <= 0 || !c.admitRecord(r.Account(), a.Entry.Index) {
+		if r == nil || position.Compare(c.lastLoggedEvent) <= 0 || !c.admitRecord(r.QuotaAccount(), a.Entry.Index) {
 			continue
 		}
 		r.Time = toRecordTime(at)
@@ -250,7 +250,7 @@ func (c *Collector) allocEvent() *bufferedEvent {
 	return &chunk[len(chunk)-1]
 }
 
-// OnRestore implements replica.Sink. It records a gap, because snapshots do not include events. A node
+// OnRestore implements replica.ApplySink. It records a gap, because snapshots do not include events. A node
 // joining a restored cluster also picks up the new epoch here.
 func (c *Collector) OnRestore(e *engine.Engine) {
 	c.mu.Lock()
@@ -272,15 +272,15 @@ func (c *Collector) OnRestore(e *engine.Engine) {
 		after = Position{Epoch: last.Epoch, Index: last.Index}
 	}
 	if c.admitRecord(QuotaAccount{}, c.appliedIndex) {
-		c.appendLocalRecord(&Record{Action: ActionGap, GapAfter: &after, Reason: "this node caught up from a snapshot, which does not include events"})
+		c.appendLocalRecord(&Record{Action: ActionGap, GapAfterPosition: &after, Reason: "this node caught up from a snapshot, which does not include events"})
 	}
 }
 
 // lastPriorEpochPosition returns the last known position from a previous epoch, or zero.
 func (c *Collector) lastPriorEpochPosition() Position {
-	last := c.appliedAtStart
-	if c.writtenAtStart.Compare(last) > 0 {
-		last = c.writtenAtStart
+	last := c.appliedBeforeRestart
+	if c.writtenBeforeRestart.Compare(last) > 0 {
+		last = c.writtenBeforeRestart
 	}
 	if last.Epoch >= c.epoch {
 		return Position{}
@@ -293,7 +293,7 @@ func (c *Collector) lastPriorEpochPosition() Position {
 func (c *Collector) AddRecord(r Record) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	account := r.Account()
+	account := r.QuotaAccount()
 	if r.Action == ActionRejected || r.Action == ActionConnectionRejected {
 		now := c.wallClock()
 		if !c.admission.allowRejectionRecord(account, now) {
@@ -345,7 +345,7 @@ func accountForEvent(ev *engine.Event, cause *engine.Revoker) QuotaAccount {
 	if cause != nil && !isKeyDrop(ev.Client, cause) {
 		by = cause.Principal
 	}
-	return newAccount(actionForEvent(ev.Kind, ev.Client), principal, by)
+	return newQuotaAccount(actionForEvent(ev.Kind, ev.Client), principal, by)
 }
 
 func positionBeforeEntry(epoch, index uint64) Position {
@@ -383,8 +383,8 @@ type EventBatch struct {
 	chunks     [][]bufferedEvent
 	eventCount int
 	epoch      uint64
-	// AppliedThrough is the position of the last log entry that the collector has processed.
-	AppliedThrough Position
+	// LastAppliedPosition is the position of the last log entry that the collector has processed.
+	LastAppliedPosition Position
 }
 
 // Len returns the number of records in the batch.
@@ -407,7 +407,7 @@ func (c *Collector) TakeBatch(done EventBatch, last bool) EventBatch {
 		}
 		c.spareChunks = append(c.spareChunks, chunk[:0])
 	}
-	taken := EventBatch{chunks: c.pendingChunks, eventCount: c.pendingCount, epoch: c.epoch, AppliedThrough: Position{Epoch: c.epoch, Index: c.appliedIndex}}
+	taken := EventBatch{chunks: c.pendingChunks, eventCount: c.pendingCount, epoch: c.epoch, LastAppliedPosition: Position{Epoch: c.epoch, Index: c.appliedIndex}}
 	c.pendingChunks, c.pendingCount = nil, 0
 	return taken
 }

@@ -21,7 +21,7 @@ type Encoder struct {
 // AppendLine is like the package-level AppendLine. It produces the same bytes as encode but avoids
 // reflection, because every node writes two lines per acquire/release cycle.
 func (s *Encoder) AppendLine(dst []byte, r *Record) []byte {
-	if r.LostRecords != 0 || r.GapAction != "" || r.GapAfter != nil || !r.GapSince.IsZero() {
+	if r.LostRecords != 0 || r.GapAction != "" || r.GapAfterPosition != nil || !r.GapStartTime.IsZero() {
 		return appendJSONLine(dst, r)
 	}
 	if s.encodedTime == nil || r.Time != s.cachedTime { // avoid Equal, because the time zone affects the encoding
@@ -38,11 +38,11 @@ func (s *Encoder) AppendLine(dst []byte, r *Record) []byte {
 	if r.Session != 0 {
 		l = l.appendUint(`,"session":`, r.Session)
 	}
-	if r.Lease {
+	if r.IsLease {
 		l = append(l, `,"lease":true`...)
 	}
 	l = l.optionalString(`,"mode":`, r.Mode).optionalToken(`,"token":"`, r.Token).optionalToken(`,"previous_token":"`, r.PreviousToken)
-	l = l.optionalString(`,"link":`, r.Link)
+	l = l.optionalString(`,"link":`, r.JobLink)
 	if r.HeldMS != 0 {
 		l = strconv.AppendInt(append(l, `,"held_ms":`...), r.HeldMS, 10)
 	}

@@ -50,11 +50,11 @@ func TestProp_LineCodecMatchesReference(t *testing.T) {
 				s.Scan(line)
 				s.IndexKeys(func(key []byte) { keys[string(key)] = true })
 				first.IndexKeys(func(key []byte) { require.True(t, keys[string(key)], "%q", key) })
-				for key, got := range map[string][]byte{"action": s.action, "path": s.path, "principal": s.principal, "actor": s.operator} {
+				for key, got := range map[string][]byte{"action": s.action, "path": s.path, "principal": s.principal, "actor": s.actor} {
 					require.Equal(t, jsonField(line, `"`+key+`":"`), got, key)
 				}
-				account, gap := ParseAccount(line)
-				require.Equal(t, account, s.Account)
+				account, gap := ParseQuotaAccount(line)
+				require.Equal(t, account, s.QuotaAccount)
 				require.Equal(t, gap, s.IsGap)
 			}
 			require.Equal(t, r.Time, s.Time)

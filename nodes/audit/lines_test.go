@@ -145,12 +145,12 @@ func TestOwnKeyOverwriteChargedToRoutineAccount(t *testing.T) {
 	s.exerciseKeys()
 	var accounts []audit.QuotaAccount
 	for line := range strings.Lines(s.takeAuditLines()) {
-		account, _ := audit.ParseAccount([]byte(line))
+		account, _ := audit.ParseQuotaAccount([]byte(line))
 		accounts = append(accounts, account)
 	}
 	web := audit.QuotaAccount{Action: audit.ActionRoutine, Principal: "web"}
 	assert.Equal(t, []audit.QuotaAccount{
-		web, web, web, {Action: audit.ActionBroken, Principal: "alice"}, {Action: audit.ActionRoutine, Principal: "alice"},
+		web, web, web, {Action: audit.ActionLockBroken, Principal: "alice"}, {Action: audit.ActionRoutine, Principal: "alice"},
 	}, accounts)
 }
 
@@ -316,7 +316,7 @@ func TestRestoreWithRetainedAuditLogHasNoGap(t *testing.T) {
 	require.Len(t, lines, 1, "the backup is newer than the log")
 	gap, err := audit.ParseLine([]byte(lines[0]))
 	require.NoError(t, err)
-	assert.Equal(t, &audit.Position{Epoch: 1, Index: old.lastIndex - 1}, gap.GapAfter)
+	assert.Equal(t, &audit.Position{Epoch: 1, Index: old.lastIndex - 1}, gap.GapAfterPosition)
 }
 
 // A principal that overflows the buffer only loses its own events.
@@ -417,8 +417,8 @@ func TestLineAccountsMatchRecords(t *testing.T) {
 	for line := range bytes.Lines(text) {
 		r, err := audit.ParseLine(line)
 		require.NoError(t, err)
-		account, gap := audit.ParseAccount(line)
+		account, gap := audit.ParseQuotaAccount(line)
 		assert.False(t, gap)
-		assert.Equal(t, r.Account(), account, string(line))
+		assert.Equal(t, r.QuotaAccount(), account, string(line))
 	}
 }

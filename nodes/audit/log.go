@@ -9,7 +9,7 @@ import (
 // Log is the audit log of one node. Its methods may be called from any goroutine. All except Search
 // return quickly.
 type Log interface {
-	replica.Sink
+	replica.ApplySink
 	// AddRecord adds a node-local record, filling in its time and position.
 	AddRecord(r Record)
 	// Search queries this node's log. If it runs out of time, it returns partial results and sets SearchResult.NextPosition.

@@ -49,12 +49,12 @@ func MergeResults(responses []SearchResult, limit int) SearchResult {
 // mergeSpans merges overlapping spans and spans for the same account, and sorts the result by start position.
 func mergeSpans(spans []GapSpan) []GapSpan {
 	slices.SortFunc(spans, func(a, b GapSpan) int {
-		return cmp.Or(cmp.Compare(a.Category, b.Category), cmp.Compare(a.Principal, b.Principal), a.AfterPosition.Compare(b.AfterPosition))
+		return cmp.Or(cmp.Compare(a.AccountAction, b.AccountAction), cmp.Compare(a.Principal, b.Principal), a.AfterPosition.Compare(b.AfterPosition))
 	})
 	merged := spans[:0]
 	for _, s := range spans {
 		last := len(merged) - 1
-		if last < 0 || s.Category != merged[last].Category || s.Principal != merged[last].Principal || s.Category == "" && s.AfterPosition.Compare(merged[last].ThroughPosition) >= 0 {
+		if last < 0 || s.AccountAction != merged[last].AccountAction || s.Principal != merged[last].Principal || s.AccountAction == "" && s.AfterPosition.Compare(merged[last].ThroughPosition) >= 0 {
 			merged = append(merged, s)
 			continue
 		}
@@ -80,13 +80,13 @@ func intersectSpans(a, b []GapSpan) []GapSpan {
 }
 
 func (s GapSpan) intersect(t GapSpan) (GapSpan, bool) {
-	if s.Category == "" {
+	if s.AccountAction == "" {
 		s, t = t, s // if only one span covers all accounts, make it t
 	}
-	if t.Category != "" && (s.Category != t.Category || s.Principal != t.Principal) {
+	if t.AccountAction != "" && (s.AccountAction != t.AccountAction || s.Principal != t.Principal) {
 		return GapSpan{}, false
 	}
-	if t.Category != "" {
+	if t.AccountAction != "" {
 		s.LostRecords = min(s.LostRecords, t.LostRecords)
 	}
 	if t.AfterPosition.Compare(s.AfterPosition) > 0 {

@@ -68,7 +68,7 @@ func (q *Query) IsAffectedByGap(category Action, principal string) bool {
 	}
 	if len(q.Actions) > 0 &&
 		!slices.ContainsFunc(q.Actions, func(a Action) bool {
-			return a == category || category == ActionRoutine && !slices.Contains(rareActions, a)
+			return a == category || category == ActionRoutine && !slices.Contains(longRetentionActions, a)
 		}) {
 		return false
 	}
@@ -156,13 +156,13 @@ type GapSpan struct {
 	AfterPosition, ThroughPosition Position
 	// EndTime is the time of the first record after the span, or zero if there is no later record.
 	EndTime time.Time
-	// Category is set if the gap affects only one account. In that case, LostRecords and StartTime are
+	// AccountAction is set if the gap affects only one account. In that case, LostRecords and StartTime are
 	// the number of missing records and the time of the first. For merged results, LostRecords is an
 	// upper bound.
-	Category    Action
-	Principal   string
-	LostRecords uint64
-	StartTime   time.Time
+	AccountAction Action
+	Principal     string
+	LostRecords   uint64
+	StartTime     time.Time
 }
 
 // SearchResult is the response to a Query.

@@ -23,20 +23,20 @@ const (
 	// ActionConverted records a lock conversion. It sets Path, Mode (the new mode), Token and Previous.
 	ActionConverted Action = "converted"
 	// ActionReleased records that the holder released a lock or closed its session. It sets Path, Mode, Token
-	// and HeldMS. If another principal released a lease, it also sets By.
+	// and HeldMS. If another principal released a lease, it also sets Actor.
 	ActionReleased Action = "released"
 	// ActionExpired records that a lock was lost because its session or hold time expired, or its lease was abandoned.
-	// It sets Path, Mode, Token, HeldMS and Reason. If a revocation was pending, it also sets By.
+	// It sets Path, Mode, Token, HeldMS and Reason. If a revocation was pending, it also sets Actor.
 	ActionExpired Action = "expired"
-	// ActionRevoking records that the holder was asked to release a lock. It sets Path, Mode, Token, By and Reason.
+	// ActionRevoking records that the holder was asked to release a lock. It sets Path, Mode, Token, Actor and Reason.
 	ActionRevoking Action = "revoking"
 	// ActionRevoked records that a revocation completed, because the holder either released the lock or no
-	// longer existed. It sets Path, Mode, Token, HeldMS, By and Reason.
+	// longer existed. It sets Path, Mode, Token, HeldMS, Actor and Reason.
 	ActionRevoked Action = "revoked"
-	// ActionBroken records that an operator forcibly released a lock. It sets Path, Mode, Token, HeldMS, By and Reason.
-	ActionBroken Action = "broken"
+	// ActionLockBroken records that an operator forcibly released a lock. It sets Path, Mode, Token, HeldMS, Actor and Reason.
+	ActionLockBroken Action = "broken"
 	// ActionKeyDropped records that a client with the same principal as the holder deleted or overwrote a key
-	// without checking its value. It sets the same fields as ActionBroken, but is a separate action because
+	// without checking its value. It sets the same fields as ActionLockBroken, but is a separate action because
 	// some libraries release every lock this way.
 	ActionKeyDropped Action = "key-dropped"
 	// ActionLeftLocked records that a persistent grant outlived its session. It sets Path, Mode, Token and Reason.
@@ -84,7 +84,7 @@ const (
 // AllActions lists all actions except ActionGap.
 func AllActions() []Action {
 	return []Action{
-		ActionGranted, ActionConverted, ActionReleased, ActionExpired, ActionRevoking, ActionRevoked, ActionBroken, ActionKeyDropped, ActionLeftLocked, ActionValueSet, ActionValueCleared, ActionPolicySet,
+		ActionGranted, ActionConverted, ActionReleased, ActionExpired, ActionRevoking, ActionRevoked, ActionLockBroken, ActionKeyDropped, ActionLeftLocked, ActionValueSet, ActionValueCleared, ActionPolicySet,
 		ActionPermissionsSet,
 		ActionSessionOpened, ActionSessionEnded, ActionSessionExpired, ActionLeaseQueued, ActionMembersChanged, ActionBackupSent, ActionRejected, ActionConnectionRejected,
 		ActionRoutesSet, ActionRunRepeated, ActionRunDeleted,
@@ -104,14 +104,14 @@ type Record struct {
 	Host      string `json:"host,omitempty"`
 	Client    string `json:"client,omitempty"`
 	Session   uint64 `json:"session,omitempty"`
-	// Lease is set if Session identifies a lease.
-	Lease bool   `json:"lease,omitempty"`
-	Mode  string `json:"mode,omitempty"`
-	Token uint64 `json:"token,string,omitempty"`
+	// IsLease is set if Session identifies a lease.
+	IsLease bool   `json:"lease,omitempty"`
+	Mode    string `json:"mode,omitempty"`
+	Token   uint64 `json:"token,string,omitempty"`
 	// PreviousToken is the token before a conversion.
 	PreviousToken uint64 `json:"previous_token,string,omitempty"`
-	// Link is the job URL supplied by the holder. It is only set for grants and conversions.
-	Link string `json:"link,omitempty"`
+	// JobLink is the job URL supplied by the holder. It is only set for grants and conversions.
+	JobLink string `json:"link,omitempty"`
 	// HeldMS is the time in milliseconds since the lock was granted or last converted.
 	HeldMS int64 `json:"held_ms,omitempty"`
 	// Actor and ActorClient are the principal and client label of the operator who caused the event.
@@ -131,9 +131,9 @@ type Record struct {
 	LostRecords uint64 `json:"lost_records,omitempty"`
 	// GapAction is set if a gap record affects only one account. Low-volume principals share an account with an empty Principal.
 	GapAction Action `json:"gap_action,omitempty"`
-	// GapAfter is the position before a gap record.
-	GapAfter *Position `json:"gap_after,omitempty"`
-	GapSince time.Time `json:"gap_since,omitzero"`
+	// GapAfterPosition is the position before a gap record.
+	GapAfterPosition *Position `json:"gap_after,omitempty"`
+	GapStartTime     time.Time `json:"gap_since,omitzero"`
 	Position
 }
 

@@ -8,17 +8,17 @@ import (
 // LineScanner extracts the indexed fields from a line. It avoids allocating when a field is unchanged from
 // the previous line.
 type LineScanner struct {
-	// Account is the line's account, as returned by ParseAccount.
-	Account QuotaAccount
-	IsGap   bool
+	// QuotaAccount is the line's account, as returned by ParseQuotaAccount.
+	QuotaAccount QuotaAccount
+	IsGap        bool
 	// Time is zero if the timestamp is missing, as can happen after a torn write.
 	Time time.Time
 
-	rawTime, action, path, principal, operator []byte
-	// sameAsPrevious is set if the previous line had the same action, principal and operator.
-	// previousParent is the parent of the previous line's path.
-	sameAsPrevious bool
-	previousParent []byte
+	rawTime, action, path, principal, actor []byte
+	// sameKeysAsPreviousLine is set if the previous line had the same action, principal and actor.
+	// previousParentPath is the parent of the previous line's path.
+	sameKeysAsPreviousLine bool
+	previousParentPath     []byte
 }
 
 // Scan reads a line, which must not change while the scanner is in use.
@@ -42,30 +42,30 @@ func (s *LineScanner) Scan(line []byte) {
 	path := next(`"path":"`)
 	principal := next(`"principal":"`)
 	by := jsonField(rest, `"actor":"`)
-	s.sameAsPrevious = len(action) > 0 && bytes.Equal(action, s.action) && bytes.Equal(principal, s.principal) && bytes.Equal(by, s.operator)
-	s.previousParent = parentPath(s.path)
+	s.sameKeysAsPreviousLine = len(action) > 0 && bytes.Equal(action, s.action) && bytes.Equal(principal, s.principal) && bytes.Equal(by, s.actor)
+	s.previousParentPath = parentPath(s.path)
 	s.action = action
 	s.principal = principal
-	s.operator = by
+	s.actor = by
 	s.path = path
 	s.IsGap = Action(action) == ActionGap
 	switch {
 	case s.IsGap:
-		s.Account = QuotaAccount{Action: Action(jsonField(line, `"gap_action":"`)), Principal: string(principal)}
-	case !s.sameAsPrevious && s.Account != newAccount(Action(action), string(principal), string(by)): // these strings stay on the stack
-		s.Account = newAccount(Action(action), string(principal), string(by))
+		s.QuotaAccount = QuotaAccount{Action: Action(jsonField(line, `"gap_action":"`)), Principal: string(principal)}
+	case !s.sameKeysAsPreviousLine && s.QuotaAccount != newQuotaAccount(Action(action), string(principal), string(by)): // these strings stay on the stack
+		s.QuotaAccount = newQuotaAccount(Action(action), string(principal), string(by))
 	}
 }
 
 // IndexKeys yields the line's JSON-escaped index keys: the action, the path and its ancestors, the
-// principal and the operator. It may omit keys shared with the previous line.
+// principal and the actor. It may omit keys shared with the previous line.
 func (s *LineScanner) IndexKeys(yield func([]byte)) {
-	for _, text := range [...][]byte{s.action, s.principal, s.operator} {
-		if len(text) > 0 && !s.sameAsPrevious {
+	for _, text := range [...][]byte{s.action, s.principal, s.actor} {
+		if len(text) > 0 && !s.sameKeysAsPreviousLine {
 			yield(text)
 		}
 	}
-	for path := s.path; len(path) > 0 && !bytes.Equal(path, s.previousParent); path = parentPath(path) {
+	for path := s.path; len(path) > 0 && !bytes.Equal(path, s.previousParentPath); path = parentPath(path) {
 		yield(path)
 	}
 }

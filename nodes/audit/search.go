@@ -84,9 +84,9 @@ func (s *searchState) scanChunk(text []byte) (full bool) {
 // addIfMatch adds a record to the response if the query selects it. It returns true if the response is full.
 func (s *searchState) addIfMatch(r *Record, line []byte) (full bool) {
 	alreadyReturned := s.query.BeforePosition != Position{} && r.Compare(s.query.BeforePosition) >= 0
-	if r.Action == ActionGap && r.GapAfter != nil && !alreadyReturned && s.query.IsAffectedByGap(r.GapAction, "" /* principal */) {
+	if r.Action == ActionGap && r.GapAfterPosition != nil && !alreadyReturned && s.query.IsAffectedByGap(r.GapAction, "" /* principal */) {
 		s.addGap(GapSpan{
-			AfterPosition: *r.GapAfter, ThroughPosition: r.Position, EndTime: r.Time, Category: r.GapAction, Principal: r.Principal, LostRecords: r.LostRecords, StartTime: r.GapSince,
+			AfterPosition: *r.GapAfterPosition, ThroughPosition: r.Position, EndTime: r.Time, AccountAction: r.GapAction, Principal: r.Principal, LostRecords: r.LostRecords, StartTime: r.GapStartTime,
 		})
 	}
 	if !s.query.Matches(r) {
@@ -104,7 +104,7 @@ func (s *searchState) addIfMatch(r *Record, line []byte) (full bool) {
 // addGap records a gap, merging it with any other gap for the same account.
 func (s *searchState) addGap(m GapSpan) {
 	same := slices.IndexFunc(s.result.Gaps, func(o GapSpan) bool {
-		return m.Category != "" && m.Category == o.Category && m.Principal == o.Principal
+		return m.AccountAction != "" && m.AccountAction == o.AccountAction && m.Principal == o.Principal
 	})
 	if same < 0 {
 		s.result.Gaps = append(s.result.Gaps, m)

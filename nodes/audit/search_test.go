@@ -61,7 +61,7 @@ func TestSearchAppliesQueryFilters(t *testing.T) {
 		"a deeper lock":    {audit.Query{PathPrefix: "/a/bc"}, []uint64{8, 6, 4, 2}},
 		"half a segment":   {audit.Query{PathPrefix: "/a/b"}, nil},
 		"operator":         {audit.Query{PathPrefix: "/", Principal: "alice"}, []uint64{8, 6, 4, 2}},
-		"action":           {audit.Query{PathPrefix: "/", Actions: []audit.Action{audit.ActionBroken}}, nil},
+		"action":           {audit.Query{PathPrefix: "/", Actions: []audit.Action{audit.ActionLockBroken}}, nil},
 		"since":            {audit.Query{PathPrefix: "/", Since: baseWallTime.Add(6 * time.Minute)}, []uint64{8, 7, 6}},
 		"before":           {audit.Query{PathPrefix: "/", BeforePosition: audit.Position{Epoch: 1, Index: 5}}, []uint64{4, 3, 2, 1}},
 		"no more than":     {audit.Query{PathPrefix: "/", Limit: 3}, []uint64{8, 7, 6}},
@@ -115,7 +115,7 @@ func TestMergeFillsGaps(t *testing.T) {
 	}
 	gap := func(after, through uint64) string {
 		return string(audit.AppendLine(nil, &audit.Record{
-			Time: baseWallTime, Action: audit.ActionGap, GapAfter: &audit.Position{Epoch: 1, Index: after},
+			Time: baseWallTime, Action: audit.ActionGap, GapAfterPosition: &audit.Position{Epoch: 1, Index: after},
 			Position: audit.Position{Epoch: 1, Index: through, Ordinal: 1, Node: "n1"},
 		}))
 	}
@@ -153,8 +153,8 @@ func TestMissingRecordsCountedPerPrincipal(t *testing.T) {
 	gap := func(category audit.Action, principal string, after, through, lost uint64) string {
 		return string(audit.AppendLine(nil, &audit.Record{
 			Time: baseWallTime, Action: audit.ActionGap, GapAction: category, Principal: principal, LostRecords: lost,
-			GapSince: baseWallTime.Add(time.Duration(after) * time.Minute),
-			GapAfter: &audit.Position{Epoch: 1, Index: after}, Position: audit.Position{Epoch: 1, Index: through, Ordinal: 1},
+			GapStartTime:     baseWallTime.Add(time.Duration(after) * time.Minute),
+			GapAfterPosition: &audit.Position{Epoch: 1, Index: after}, Position: audit.Position{Epoch: 1, Index: through, Ordinal: 1},
 		}))
 	}
 	files := []string{
@@ -170,15 +170,15 @@ func TestMissingRecordsCountedPerPrincipal(t *testing.T) {
 	missing := func(found audit.SearchResult) (all []string) {
 		defer func() { slices.Sort(all) }()
 		for _, m := range found.Gaps {
-			if m.Category != "" {
-				all = append(all, fmt.Sprintf("%d %s of %s, %d to %d", m.LostRecords, m.Category, m.Principal, m.AfterPosition.Index, m.ThroughPosition.Index))
+			if m.AccountAction != "" {
+				all = append(all, fmt.Sprintf("%d %s of %s, %d to %d", m.LostRecords, m.AccountAction, m.Principal, m.AfterPosition.Index, m.ThroughPosition.Index))
 			}
 		}
 		return all
 	}
 	own := search(audit.Query{}, files...)
 	assert.Equal(t, []string{"30 use of mallory, 2 to 9", "5 rejected of eve, 2 to 6"}, missing(own))
-	assert.Empty(t, missing(search(audit.Query{Actions: []audit.Action{audit.ActionBroken}}, files...)))
+	assert.Empty(t, missing(search(audit.Query{Actions: []audit.Action{audit.ActionLockBroken}}, files...)))
 	assert.Equal(t, missing(own)[:1], missing(search(audit.Query{Actions: []audit.Action{audit.ActionGranted}, Principal: "mallory"}, files...)))
 	assert.Equal(t, missing(own)[:1], missing(search(audit.Query{Actions: []audit.Action{audit.ActionGranted}, Principal: "ci"}, files...)))
 

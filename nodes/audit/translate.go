@@ -42,11 +42,11 @@ func (t *EventTranslator) ForEachRecord(b EventBatch, yield func(*Record)) {
 func (t *EventTranslator) buildRecord(ev *bufferedEvent) Record {
 	r := Record{
 		Time: toRecordTime(time.Unix(0, ev.timeNanos)), Path: ev.path, Session: uint64(ev.session), Token: uint64(ev.token), PreviousToken: uint64(ev.previousToken),
-		Position: Position{Index: ev.logIndex, Ordinal: ev.ordinal},
+		Position: Position{Index: ev.logIndex, Ordinal: ev.ordinalInEntry},
 	}
 	r.setOrigin(ev.requestOrigin)
 	if ev.acquireSource != nil {
-		r.Link = ev.acquireSource.Link
+		r.JobLink = ev.acquireSource.Link
 	}
 	if ev.mode != 0 {
 		r.Mode = ev.mode.String()
@@ -55,7 +55,7 @@ func (t *EventTranslator) buildRecord(ev *bufferedEvent) Record {
 		r.Principal = ev.client.Principal
 		r.Client = ev.client.Label
 		r.Host = ev.client.Host
-		r.Lease = ev.client.IsLease
+		r.IsLease = ev.client.IsLease
 	}
 	if ev.endReason != 0 && ev.endReason != engine.EndReleased {
 		r.Reason = ev.endReason.String()
@@ -66,7 +66,7 @@ func (t *EventTranslator) buildRecord(ev *bufferedEvent) Record {
 	r.Action = actionForEvent(ev.eventKind, ev.client)
 	switch ev.eventKind { //nolint:exhaustive // the others have nothing else to record
 	case engine.EventGrantEnded:
-		t.fillGrantEnded(&r, ev)
+		t.fillGrantEndRecord(&r, ev)
 	case engine.EventRevoking:
 		t.trackRevocation(ev)
 		r.setRevoker(ev.revoker)
@@ -74,13 +74,13 @@ func (t *EventTranslator) buildRecord(ev *bufferedEvent) Record {
 	return r
 }
 
-func (t *EventTranslator) fillGrantEnded(r *Record, ev *bufferedEvent) {
+func (t *EventTranslator) fillGrantEndRecord(r *Record, ev *bufferedEvent) {
 	r.HeldMS = ev.heldDuration.Milliseconds()
 	switch ev.endReason { //nolint:exhaustive // the other reasons end waits
 	case engine.EndRevoked, engine.EndWounded:
 		r.Action = ActionRevoked
 	case engine.EndBroken:
-		r.Action = ActionBroken
+		r.Action = ActionLockBroken
 		if isKeyDrop(ev.client, ev.revoker) {
 			r.Action = ActionKeyDropped
 		}

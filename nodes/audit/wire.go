@@ -44,7 +44,7 @@ func ResultToProto(f *SearchResult) *lockstepv1.History {
 	for _, s := range f.Gaps {
 		m.Gaps = append(m.Gaps, &lockstepv1.HistoryGap{
 			AfterPosition: positionToProto(s.AfterPosition), ThroughPosition: positionToProto(s.ThroughPosition), SinceNs: toUnixNanos(s.StartTime), UntilNs: toUnixNanos(s.EndTime),
-			Action: string(s.Category), Principal: s.Principal, LostRecords: s.LostRecords,
+			Action: string(s.AccountAction), Principal: s.Principal, LostRecords: s.LostRecords,
 		})
 	}
 	return m
@@ -62,7 +62,7 @@ func ResultFromProto(m *lockstepv1.History) SearchResult {
 		f.Gaps = append(f.Gaps, GapSpan{
 			AfterPosition: positionFromProto(gap.GetAfterPosition()), ThroughPosition: positionFromProto(gap.GetThroughPosition()),
 			StartTime: fromUnixNanos(gap.GetSinceNs()), EndTime: fromUnixNanos(gap.GetUntilNs()),
-			Category: Action(gap.GetAction()), Principal: gap.GetPrincipal(), LostRecords: gap.GetLostRecords(),
+			AccountAction: Action(gap.GetAction()), Principal: gap.GetPrincipal(), LostRecords: gap.GetLostRecords(),
 		})
 	}
 	return f

@@ -58,23 +58,23 @@ type Header struct {
 	// Node is the node that was backed up, and Version identifies the binary that wrote the backup.
 	Node    string `json:"node"`
 	Version string `json:"version"`
-	// Offline is set if the state comes from the data directory of a stopped node. Otherwise, it
+	// IsOfflineBackup is set if the state comes from the data directory of a stopped node. Otherwise, it
 	// contains everything that the cluster had acknowledged when the backup began.
-	Offline bool     `json:"offline,omitempty"`
-	Members []Member `json:"members"`
+	IsOfflineBackup bool     `json:"offline,omitempty"`
+	Members         []Member `json:"members"`
 	// These fields count the objects of each kind in the backup.
-	Sessions uint64 `json:"sessions"`
-	Leases   uint64 `json:"leases,omitempty"`
-	Locks    uint64 `json:"locks"`
-	Grants   uint64 `json:"grants"`
-	Values   uint64 `json:"values"`
+	SessionCount uint64 `json:"sessions"`
+	LeaseCount   uint64 `json:"leases,omitempty"`
+	LockCount    uint64 `json:"locks"`
+	GrantCount   uint64 `json:"grants"`
+	ValueCount   uint64 `json:"values"`
 }
 
 // Member is a member of the cluster.
 type Member struct {
 	Node    string `json:"node"`
 	Address string `json:"address"`
-	Voter   bool   `json:"voter"`
+	IsVoter bool   `json:"voter"`
 }
 
 // FillFromView fills in the epoch, log time, last token and object counts from v.
@@ -83,11 +83,11 @@ func (h *Header) FillFromView(v *engine.View) {
 	h.Epoch = v.Epoch()
 	h.LogTime = int64(v.Time())
 	h.LastToken = uint64(v.LastToken())
-	h.Sessions = c.Sessions
-	h.Leases = c.Leases
-	h.Locks = c.Locks
-	h.Grants = c.Grants
-	h.Values = c.Values
+	h.SessionCount = c.Sessions
+	h.LeaseCount = c.Leases
+	h.LockCount = c.Locks
+	h.GrantCount = c.Grants
+	h.ValueCount = c.Values
 }
 
 // Write writes a backup.

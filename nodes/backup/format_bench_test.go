@@ -59,7 +59,7 @@ func BenchmarkRequestsDuringABackup(b *testing.B) {
 					defer close(done)
 					if !c.save {
 						clock.Sleep(3 * time.Second)
-					} else if err := Write(io.Discard, Header{}, ThrottleImage(view, clock)); err != nil {
+					} else if err := Write(io.Discard, Header{}, ThrottleStateImage(view, clock)); err != nil {
 						b.Error(err)
 					}
 				}()

@@ -40,7 +40,7 @@ func TestBackupRoundTrip(t *testing.T) {
 			h, e, err := Read(r)
 			require.NoError(t, err)
 			assert.Equal(t, want, h)
-			assert.EqualValues(t, 1, h.Grants)
+			assert.EqualValues(t, 1, h.GrantCount)
 			_, held := e.FindGrant("/a", 1, 1)
 			assert.True(t, held)
 		})

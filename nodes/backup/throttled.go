@@ -13,8 +13,8 @@ import (
 // encodeTimeSlice is how long encoding runs between pauses.
 const encodeTimeSlice = time.Millisecond
 
-// ThrottleImage wraps image so that writing it uses at most a third of a CPU.
-func ThrottleImage(image snapshotfile.StateImage, clock clockwork.Clock) snapshotfile.StateImage {
+// ThrottleStateImage wraps image so that writing it uses at most a third of a CPU.
+func ThrottleStateImage(image snapshotfile.StateImage, clock clockwork.Clock) snapshotfile.StateImage {
 	return throttledImage{image, clock}
 }
 

@@ -24,9 +24,9 @@ type Directory struct {
 	lockFile *os.File
 	// metaStore stores the log's segment list, the term and the vote. The directory closes it, because
 	// raft-wal leaves it open and locked.
-	metaStore metadb.BoltMetaDB
-	stores    *stores.Stores
-	tracker   *fileTracker
+	metaStore   metadb.BoltMetaDB
+	stores      *stores.Stores
+	fileTracker *fileTracker
 }
 
 // Open opens or creates the directory, locks it against other processes, and checks that it belongs
@@ -73,12 +73,12 @@ func (d *Directory) lockAndOpenStores(cfg Config, logger *slog.Logger, vfs types
 	if err := checkLogFiles(&d.metaStore, logPath); err != nil {
 		return err
 	}
-	d.tracker = &fileTracker{Files: osFiles{vfs}, metaStore: &d.metaStore, segmentsByName: map[string]*trackedFile{}}
+	d.fileTracker = &fileTracker{Files: osFiles{vfs}, metaStore: &d.metaStore, segmentsByName: map[string]*trackedFile{}}
 	d.stores, err = stores.Open(stores.Config{
 		LogDir:      logPath,
 		SnapshotDir: filepath.Join(cfg.Directory, snapshotDir),
-		Files:       d.tracker,
-		MetaStore:   trackedMetaStore{&d.metaStore, d.tracker},
+		Files:       d.fileTracker,
+		MetaStore:   trackedMetaStore{&d.metaStore, d.fileTracker},
 		SegmentSize: cfg.SegmentSize,
 		Clock:       clockwork.NewRealClock(),
 		Logger:      logger,
@@ -86,7 +86,7 @@ func (d *Directory) lockAndOpenStores(cfg Config, logger *slog.Logger, vfs types
 	if err != nil {
 		return err
 	}
-	return d.tracker.trackFixedEntries(cfg.Directory)
+	return d.fileTracker.trackPermanentFiles(cfg.Directory)
 }
 
 func checkFreeSpace(cfg Config) error {
@@ -120,7 +120,7 @@ func (d *Directory) RaftStores() raftwire.Stores { return d.stores.RaftStores() 
 func (d *Directory) FreeBytes() (uint64, error) { return FreeBytes(d.path) }
 
 // VerifyFiles returns ErrDataLost if any file in use by the stores would be missing after a restart.
-func (d *Directory) VerifyFiles() error { return d.tracker.verifyAll() }
+func (d *Directory) VerifyFiles() error { return d.fileTracker.verifyAll() }
 
 // ProbeWrites checks that the directory accepts new files and durable writes. It blocks while the disk
 // is stalled.

@@ -63,9 +63,9 @@ func (s *zeroFillSegment) Sync() error {
 	return nil
 }
 
-// isIntactFastPath is the fast path for verifyPath. It uses statx to avoid reading timestamps, because on
+// isFileUnchangedFast is the fast path for verifyPath. It uses statx to avoid reading timestamps, because on
 // Linux 6.13 and later, reading them forces the next append to update the inode.
-func isIntactFastPath(path string, info os.FileInfo) bool {
+func isFileUnchangedFast(path string, info os.FileInfo) bool {
 	const fields = unix.STATX_INO | unix.STATX_SIZE
 	var now unix.Statx_t
 	was, ok := info.Sys().(*syscall.Stat_t)

@@ -11,5 +11,5 @@ import (
 
 func newLogVFS() types.VFS { return fs.New() }
 
-// isIntactFastPath is the fast path for verifyPath. It is only implemented on Linux.
-func isIntactFastPath(string, os.FileInfo) bool { return false }
+// isFileUnchangedFast is the fast path for verifyPath. It is only implemented on Linux.
+func isFileUnchangedFast(string, os.FileInfo) bool { return false }

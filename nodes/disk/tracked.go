@@ -26,8 +26,8 @@ type fileTracker struct {
 	metaStore types.MetaStore
 
 	mu sync.Mutex
-	// fixedEntries lists the fixed files and subdirectories of the data directory.
-	fixedEntries   []*trackedFile
+	// permanentFiles lists the fixed files and subdirectories of the data directory.
+	permanentFiles []*trackedFile
 	segmentsByName map[string]*trackedFile
 	// newestSnapshot may be nil. Older snapshots are not needed for a restart.
 	newestSnapshot *trackedFile
@@ -56,7 +56,7 @@ func newTrackedFile(path string) (*trackedFile, error) {
 }
 
 func (f *trackedFile) verifyPath() error {
-	if isIntactFastPath(f.path, f.info) {
+	if isFileUnchangedFast(f.path, f.info) {
 		return nil
 	}
 	switch now, err := os.Stat(f.path); {
@@ -83,7 +83,7 @@ func (f *trackedFile) verifyLastWrite() error {
 	return nil
 }
 
-func (t *fileTracker) trackFixedEntries(directory string) error {
+func (t *fileTracker) trackPermanentFiles(directory string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, name := range []string{identityFile, lockFile, snapshotDir, filepath.Join(logDir, metadb.FileName)} {
@@ -91,7 +91,7 @@ func (t *fileTracker) trackFixedEntries(directory string) error {
 		if err != nil {
 			return err
 		}
-		t.fixedEntries = append(t.fixedEntries, f)
+		t.permanentFiles = append(t.permanentFiles, f)
 	}
 	return nil
 }
@@ -116,7 +116,7 @@ func (t *fileTracker) track(dir, name string) (*trackedFile, error) {
 func (t *fileTracker) verifyNonSegmentFiles() (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, f := range t.fixedEntries {
+	for _, f := range t.permanentFiles {
 		err = cmp.Or(err, f.verifyPath())
 	}
 	if t.newestSnapshot != nil {

@@ -18,7 +18,7 @@ func CanAllocate(own, n, used, limit int64) bool { return own+n <= 2*limit-(used
 
 // ReportUsage adds a resource's usage to the capacity report. It is for resources whose limit is enforced with CanAllocate.
 func ReportUsage(r capacity.UsageReport, l *capacity.Limit, top capacity.TopConsumer, used, limit int64) {
-	r.ObserveShared(l, top, used, 2*limit, 1)
+	r.ObserveFairShare(l, top, used, 2*limit, 1)
 }
 
 // CanAllocateWithReserve lets operators also use the reserved capacity. It only calls isOperator if CanAllocate fails.
@@ -39,16 +39,16 @@ const (
 	ResourceConnections Resource = iota
 	// ResourceStreams counts the streams on client connections.
 	ResourceStreams
-	// ResourceRelays counts the streams opened to the leader on behalf of clients.
-	ResourceRelays
+	// ResourceRelayStreams counts the streams opened to the leader on behalf of clients.
+	ResourceRelayStreams
 	// ResourceRequestBytes counts the bytes buffered for requests that are incomplete or waiting for the leader.
 	ResourceRequestBytes
 	// ResourceResponseBytes counts the bytes of responses and events that clients have not read yet.
 	ResourceResponseBytes
 	// ResourceReads counts reads in progress.
 	ResourceReads
-	// ResourceBindings counts session bindings across all connections and streams.
-	ResourceBindings
+	// ResourceSessionBindings counts session bindings across all connections and streams.
+	ResourceSessionBindings
 	// ResourceSearches counts audit log searches in progress.
 	ResourceSearches
 
@@ -60,14 +60,14 @@ var resourceInfo = [numResources]struct {
 	capacityLimit            *capacity.Limit
 	displayName, errorAdvice string
 }{
-	ResourceConnections:   {capacity.Connections, "connections", "close unused connections, share one between goroutines, or use another node"},
-	ResourceStreams:       {capacity.Streams, "streams", "close unused streams or use another node"},
-	ResourceRelays:        {capacity.RelayedStreams, "streams relayed to the leader", "close unused streams or connect to the leader"},
-	ResourceRequestBytes:  {capacity.RequestBytes, "bytes of unfinished requests", "send fewer large requests at once"},
-	ResourceResponseBytes: {capacity.ResponseBytes, "bytes of unread responses", "read pending responses first"},
-	ResourceReads:         {capacity.ConcurrentReads, "reads in progress", "wait for some to finish"},
-	ResourceBindings:      {capacity.SessionBindings, "sessions bound on connections", "close connections that you do not need"},
-	ResourceSearches:      {capacity.AuditSearches, "audit log searches in progress", "wait for one to finish"},
+	ResourceConnections:     {capacity.Connections, "connections", "close unused connections, share one between goroutines, or use another node"},
+	ResourceStreams:         {capacity.Streams, "streams", "close unused streams or use another node"},
+	ResourceRelayStreams:    {capacity.RelayedStreams, "streams relayed to the leader", "close unused streams or connect to the leader"},
+	ResourceRequestBytes:    {capacity.RequestBytes, "bytes of unfinished requests", "send fewer large requests at once"},
+	ResourceResponseBytes:   {capacity.ResponseBytes, "bytes of unread responses", "read pending responses first"},
+	ResourceReads:           {capacity.ConcurrentReads, "reads in progress", "wait for some to finish"},
+	ResourceSessionBindings: {capacity.SessionBindings, "sessions bound on connections", "close connections that you do not need"},
+	ResourceSearches:        {capacity.AuditSearches, "audit log searches in progress", "wait for one to finish"},
 }
 
 // String returns the name of the resource.
@@ -91,14 +91,14 @@ type Limits [numResources]int64
 // DefaultLimits returns limits sized for a few GB of memory and thousands of clients per principal.
 func DefaultLimits() Limits {
 	return Limits{
-		ResourceConnections:   16 << 10,
-		ResourceStreams:       48 << 10,
-		ResourceRelays:        6 << 10,
-		ResourceRequestBytes:  128 << 20,
-		ResourceResponseBytes: 128 << 20,
-		ResourceReads:         16 << 10,
-		ResourceBindings:      512 << 10,
-		ResourceSearches:      2,
+		ResourceConnections:     16 << 10,
+		ResourceStreams:         48 << 10,
+		ResourceRelayStreams:    6 << 10,
+		ResourceRequestBytes:    128 << 20,
+		ResourceResponseBytes:   128 << 20,
+		ResourceReads:           16 << 10,
+		ResourceSessionBindings: 512 << 10,
+		ResourceSearches:        2,
 	}
 }
 
@@ -230,7 +230,7 @@ func (t *UsageTable) MeasureCapacity(r capacity.UsageReport) {
 	for k := range numResources {
 		var top capacity.TopConsumer
 		for principal, a := range t.accounts {
-			top = top.Max(capacity.TopPrincipal(principal, a.usage[k].Load()))
+			top = top.Max(capacity.PrincipalConsumer(principal, a.usage[k].Load()))
 		}
 		ReportUsage(r, resourceInfo[k].capacityLimit, top, t.totalUsage[k].Load(), t.limits[k])
 	}

@@ -77,8 +77,8 @@ func (a *Account) ChargeRequestBytes(n int, now time.Time) (wait time.Duration) 
 	return a.requestBytes.Take(requestBytesLimit, float64(n), now)
 }
 
-// ChargeOverhead charges n bytes of input that are not part of a request, and returns how long to wait.
-func (a *Account) ChargeOverhead(n int, now time.Time) (wait time.Duration) {
+// ChargeOverheadBytes charges n bytes of input that are not part of a request, and returns how long to wait.
+func (a *Account) ChargeOverheadBytes(n int, now time.Time) (wait time.Duration) {
 	return a.overheadBytes.Take(overheadBytesLimit, float64(n), now)
 }
 

@@ -47,7 +47,7 @@ func (k *Manager) beginAddressChange() error {
 	}
 	k.formerAddress = cmp.Or(k.diskIdentity.OldAddress, k.formerAddress)
 	if k.diskIdentity.OldAddress != "" || stored != "" && stored != k.cfg.Address {
-		k.addressCheck = addressAwaitingProbes
+		k.addressCheckState = addressAwaitingProbes
 	}
 	return nil
 }
@@ -60,7 +60,7 @@ func (k *Manager) FormerAddress() string { return k.formerAddress }
 func (k *Manager) MayDialPeers() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.addressCheck != addressAwaitingProbes
+	return k.addressCheckState != addressAwaitingProbes
 }
 
 // RecordAddressProbes advances the address check with the responses from the stored addresses of the voters and
@@ -71,11 +71,11 @@ func (k *Manager) RecordAddressProbes(probed map[string]*lockstepv1.PeerHandshak
 	// For example, the node was added under a DNS name and advertises its IP address.
 	isAtStoredAddress := k.diskIdentity.OldAddress == "" && probed[k.cfg.Node].GetProcessId() == k.processID
 	switch {
-	case k.addressCheck != addressAwaitingProbes:
+	case k.addressCheckState != addressAwaitingProbes:
 	case isAtStoredAddress, k.hasNewerLogWithAddress(probed):
-		k.addressCheck = addressConfirmed
+		k.addressCheckState = addressConfirmed
 	case k.includesHalfOfVoters(probed):
-		k.addressCheck = addressAwaitingAcceptance
+		k.addressCheckState = addressAwaitingAcceptance
 	}
 }
 
@@ -86,10 +86,10 @@ func (k *Manager) confirmAddress(accepted map[string]*lockstepv1.PeerHandshake) 
 	maps.DeleteFunc(mutual, func(_ string, hs *lockstepv1.PeerHandshake) bool {
 		return hs.GetReceiverDiskState().GetProcessId() != k.processID
 	})
-	if k.hasNewerLogWithAddress(accepted) || k.addressCheck == addressAwaitingAcceptance && k.includesHalfOfVoters(mutual) {
-		k.addressCheck = addressConfirmed
+	if k.hasNewerLogWithAddress(accepted) || k.addressCheckState == addressAwaitingAcceptance && k.includesHalfOfVoters(mutual) {
+		k.addressCheckState = addressConfirmed
 	}
-	return k.addressCheck == addressConfirmed
+	return k.addressCheckState == addressConfirmed
 }
 
 // hasNewerLogWithAddress reports whether the advertised address was stored while this node was down.
@@ -197,5 +197,5 @@ func (k *Manager) DisableCopiedDisk() error {
 		"to move a node, stop it before you copy its data; to test with real data, use `lockstepd backup restore FILE --rehearse DIR`",
 		k.cfg.Node, k.formerAddress)
 	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
-	return k.diskIdentity.outdatedError()
+	return k.diskIdentity.diskDisabledError()
 }

@@ -52,7 +52,7 @@ func (k *Manager) checkPeer(node string, hs *lockstepv1.PeerHandshake) (faultyNo
 	default:
 		k.haltIfSuperseded(node, hs)
 		if k.hasLeaderAndStableConfig() && !hs.GetQuorumUncertain() { // a node that missed a restore has no leader, so it cannot grant locks
-			k.deps.SplitBrain.RecordRivalCluster(node, hs)
+			k.deps.SplitBrainMonitor.RecordRivalCluster(node, hs)
 		}
 		return k.cfg.Node, k.foreignClusterProblem(node, hs)
 	}
@@ -68,14 +68,14 @@ func (k *Manager) checkPeerWithData(node string, hs *lockstepv1.PeerHandshake) (
 	case findMember(members, node) == nil:
 		testprobe.Reached(testprobe.IdentityRejectedRemovedMember)
 		return node, removedMemberProblem(node, k.cfg.Cluster)
-	case newer < 0 && !allowsDisk(members, node, hs.GetDiskId()):
+	case newer < 0 && !isDiskAllowedByMembers(members, node, hs.GetDiskId()):
 		return node, replacedDiskProblem(node, k.cfg.Cluster)
 	case newer >= 0 && !hs.GetQuorumUncertain() && findMember(hs.GetMembers(), k.cfg.Node) == nil:
 		reason := removedMemberProblem(k.cfg.Node, k.cfg.Cluster)
-		k.reportedRemovalReason = errorOf(reason)
+		k.reportedRemovalReason = errorFromProblem(reason)
 		return k.cfg.Node, reason
 	case findMember(hs.GetMembers(), k.cfg.Node) == nil: // the peer's configuration is older or uncommitted
-	case newer > 0 && !allowsDisk(hs.GetMembers(), k.cfg.Node, k.diskIdentity.DiskID):
+	case newer > 0 && !isDiskAllowedByMembers(hs.GetMembers(), k.cfg.Node, k.diskIdentity.DiskID):
 		if k.deps.Raft.LastIndex() == 0 {
 			return k.cfg.Node, transientProblem("%s has joined cluster %q with a new disk, but %s has not seen it yet", k.cfg.Node, k.cfg.Cluster, node)
 		}
@@ -90,7 +90,7 @@ func (k *Manager) checkEmptyPeer(node string, hs *lockstepv1.PeerHandshake) *loc
 	if len(members) == 0 {
 		return transientProblem("%s has only just joined and has not received the member list yet", k.cfg.Node)
 	}
-	if rejected := k.checkEmptyDisk(node, hs.GetDiskId(), members); rejected != nil || k.learnedConfig == nil && k.deps.Raft.IsMembershipCommitted() {
+	if rejected := k.checkEmptyDisk(node, hs.GetDiskId(), members); rejected != nil || k.peerReportedConfig == nil && k.deps.Raft.IsMembershipCommitted() {
 		return rejected
 	}
 	return transientProblem("%s is waiting for the latest membership change to commit", k.cfg.Node)
@@ -127,7 +127,7 @@ func (k *Manager) tryJoinCluster(node string, hs *lockstepv1.PeerHandshake) *loc
 	if rejected := k.checkCanJoinVia(node, hs); rejected != nil {
 		return rejected
 	}
-	if k.learnedConfig == nil || k.learnedConfig.clusterID != hs.GetClusterId() || findMember(k.learnedConfig.members, node) == nil {
+	if k.peerReportedConfig == nil || k.peerReportedConfig.clusterID != hs.GetClusterId() || findMember(k.peerReportedConfig.members, node) == nil {
 		return transientProblem("%s will join cluster %q once a majority of voters confirms the invitation from %s", k.cfg.Node, k.cfg.Cluster, node)
 	}
 	testprobe.Reached(testprobe.IdentityNewDiskJoinedCluster)

@@ -31,7 +31,7 @@ func (k *Manager) InitCluster(probed map[string]*lockstepv1.PeerHandshake) *lock
 		return clusterExistsProblem(k.cfg.Cluster, k.cfg.Node)
 	}
 	if len(k.cfg.Members) == 0 {
-		return noMemberProblem("%s has no member list: set the members option on every node of the new cluster", k.cfg.Node)
+		return notJoinedProblem("%s has no member list: set the members option on every node of the new cluster", k.cfg.Node)
 	}
 	maps.Copy(k.lastHandshakes, probed)
 	if node := k.findPeerWithData(); node != "" {
@@ -57,7 +57,7 @@ func (k *Manager) continueBootstrap() *lockstepv1.Problem {
 			k.cfg.Node, k.cfg.Cluster, k.cfg.Node)
 	}
 	if k.diskIdentity.DisabledReason != "" {
-		return k.diskIdentity.outdatedProblem()
+		return k.diskIdentity.diskDisabledProblem()
 	}
 	if node := k.findPeerWithData(); node != "" {
 		if k.isInitStarted() {
@@ -83,7 +83,7 @@ func (k *Manager) abandonBootstrap(node string) *lockstepv1.Problem {
 		"its data directory has no data, so stop the node and delete that directory; then see `lockstep status`",
 		k.cfg.Node, k.cfg.Cluster, node)
 	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
-	return k.diskIdentity.outdatedProblem()
+	return k.diskIdentity.diskDisabledProblem()
 }
 
 // isInitStarted reports whether this node or another configured member has persisted a charter, and is
@@ -108,7 +108,7 @@ func (k *Manager) buildInitialMembers(handshakes map[string]*lockstepv1.PeerHand
 		case hs == nil:
 			missing = append(missing, m.Node+" at "+m.Address)
 		case !sameNodesAndAddresses(hs.GetMembers(), charter):
-			return nil, noMemberProblem("%s and %s do not agree on the members of the new cluster %q: %s has %s, %s has %s; use the same list on all nodes",
+			return nil, notJoinedProblem("%s and %s do not agree on the members of the new cluster %q: %s has %s, %s has %s; use the same list on all nodes",
 				k.cfg.Node, m.Node, k.cfg.Cluster, k.cfg.Node, formatMembers(k.membersLocked()), m.Node, formatMembers(hs.GetMembers()))
 		default:
 			charter[i].DiskID = hs.GetDiskId()
@@ -148,7 +148,7 @@ func (k *Manager) persistInitialMembers(charter []initialMember) *lockstepv1.Pro
 			undecided = append(undecided, m.Node)
 		case id:
 		default:
-			return noMemberProblem("the new cluster %q cannot be formed: "+
+			return notJoinedProblem("the new cluster %q cannot be formed: "+
 				"a member's disk was wiped or replaced after %s started bootstrapping; "+
 				"if no member has a cluster ID in `lockstep status`, restart %s with empty data directories and run `lockstep init`",
 				k.cfg.Cluster, m.Node, formatMemberNames(k.membersLocked()))

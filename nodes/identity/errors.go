@@ -38,15 +38,15 @@ type detailedError struct {
 func (e detailedError) Error() string { return e.message }
 func (e detailedError) Unwrap() error { return e.sentinel }
 
-func errorOf(p *lockstepv1.Problem) error {
+func errorFromProblem(p *lockstepv1.Problem) error {
 	if p.GetDiskRejected() {
 		return detailedError{ErrDiskRejected, p.GetDetail()}
 	}
 	return errors.New(p.GetDetail())
 }
 
-// outdatedError returns the ErrDiskDisabled for a disk that has been disabled.
-func (r diskIdentity) outdatedError() error {
+// diskDisabledError returns the ErrDiskDisabled for a disk that has been disabled.
+func (r diskIdentity) diskDisabledError() error {
 	if r.RolledBack {
 		return detailedError{ErrRolledBack, r.DisabledReason}
 	}

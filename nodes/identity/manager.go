@@ -19,9 +19,9 @@ import (
 	"lockstep/nodes/splitbrain"
 )
 
-// allVotersTimeout is how long a restarted node waits for all voters to respond before it proceeds with only
+// awaitAllVotersTimeout is how long a restarted node waits for all voters to respond before it proceeds with only
 // a majority. If it proceeds, it can miss a disk rollback that only an unreachable voter knows about.
-const allVotersTimeout = 2 * time.Second
+const awaitAllVotersTimeout = 2 * time.Second
 
 // logRepeatInterval is the interval between repeats of the same log message.
 const logRepeatInterval = time.Minute
@@ -50,10 +50,10 @@ type Raft interface {
 	CommittedMembers() []raftwire.Server
 	// Leader returns the node that this node considers the leader, or "".
 	Leader() (node, address string)
-	AbstainFromVoting(past raftwire.AbstainBounds, within time.Duration)
+	AbstainFromVoting(past raftwire.VoteRestrictions, within time.Duration)
 	Bootstrap(servers []raftwire.Server) error
-	LoadLocal(key string) ([]byte, error)
-	SaveLocal(key string, data []byte)
+	LoadLocalValue(key string) ([]byte, error)
+	SaveLocalValue(key string, data []byte)
 }
 
 // Deps are the dependencies of a Manager. All fields are required.
@@ -71,8 +71,8 @@ type Deps struct {
 	OnCreateCluster func()
 	// Halt stops the process immediately. It must not return.
 	Halt func(reason error)
-	// SplitBrain is notified of stale disk copies and rival clusters.
-	SplitBrain *splitbrain.Monitor
+	// SplitBrainMonitor is notified of stale disk copies and rival clusters.
+	SplitBrainMonitor *splitbrain.Monitor
 }
 
 // Manager stores this node's disk identity and checks handshakes from peers. It is safe for concurrent use.
@@ -97,20 +97,20 @@ type Manager struct {
 	lastHandshakes   map[string]*lockstepv1.PeerHandshake
 	acceptedPeers    map[string]bool
 	peerRestartTimes map[string]time.Time
-	// learnedConfig is a newer configuration learned from peers. It is nil unless this node's log is missing a
+	// peerReportedConfig is a newer configuration learned from peers. It is nil unless this node's log is missing a
 	// membership change.
-	learnedConfig *learnedConfig
+	peerReportedConfig *peerReportedConfig
 	// reportedRemovalReason holds the reason given by peers if they no longer consider this node a member.
 	reportedRemovalReason error
-	// addressCheck keeps a node from joining while its disk may be a copy. See address.go.
-	addressCheck      addressCheckState
+	// addressCheckState keeps a node from joining while its disk may be a copy. See address.go.
+	addressCheckState addressCheckState
 	hasJoined         bool
 	joinWaitReason    error
 	recentLogLines    map[string]bool
 	logLinesClearedAt time.Time
-	// haltAt is the time at which to halt because the disk is a stale copy. It is normally zero.
-	haltAt    time.Time
-	startedAt time.Time
+	// staleDiskHaltAt is the time at which to halt because the disk is a stale copy. It is normally zero.
+	staleDiskHaltAt time.Time
+	startedAt       time.Time
 }
 
 // Open reads the disk's identity, or creates one. Raft must be running, but must not be connected
@@ -137,7 +137,7 @@ func Open(cfg Config, deps Deps) (*Manager, error) {
 		return nil, err
 	}
 	if k.diskIdentity.DisabledReason != "" {
-		return nil, fmt.Errorf("%w: %w", ErrDiskDisabled, k.diskIdentity.outdatedError())
+		return nil, fmt.Errorf("%w: %w", ErrDiskDisabled, k.diskIdentity.diskDisabledError())
 	}
 	if !k.diskIdentity.NoPeerContact {
 		k.diskIdentity.StartCount++
@@ -232,7 +232,7 @@ func (k *Manager) RecordRejectionByPeer(reason *lockstepv1.Problem) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.hasJoined {
-		k.reportedRemovalReason = errorOf(reason)
+		k.reportedRemovalReason = errorFromProblem(reason)
 		return
 	}
 	k.setJoinWaitReason(reason)
@@ -254,7 +254,7 @@ func compareLogs(a, b *lockstepv1.PeerHandshake) int {
 // a problem that lists the missing members. k.mu must be held.
 func (k *Manager) tryRejoin() *lockstepv1.Problem {
 	if k.diskIdentity.DisabledReason != "" {
-		return k.diskIdentity.outdatedProblem()
+		return k.diskIdentity.diskDisabledProblem()
 	}
 	accepted := k.acceptedHandshakes()
 	if !k.confirmAddress(accepted) {
@@ -265,7 +265,7 @@ func (k *Manager) tryRejoin() *lockstepv1.Problem {
 	// that a peer cannot shorten the wait by reporting fewer voters.
 	others, enoughInNewest := k.unresponsiveVoters(k.newestLogHandshake(accepted).GetMembers(), accepted)
 	unresponsive = append(unresponsive, others...)
-	if !enough || !enoughInNewest || len(unresponsive) > 0 && k.deps.Clock.Since(k.startedAt) < allVotersTimeout {
+	if !enough || !enoughInNewest || len(unresponsive) > 0 && k.deps.Clock.Since(k.startedAt) < awaitAllVotersTimeout {
 		slices.Sort(unresponsive)
 		return transientProblem("%s has restarted and is waiting for other members to respond: %s",
 			k.cfg.Node, strings.Join(slices.Compact(unresponsive), ", "))
@@ -273,7 +273,7 @@ func (k *Manager) tryRejoin() *lockstepv1.Problem {
 	for _, node := range slices.Sorted(maps.Keys(accepted)) {
 		k.haltIfRolledBack(node, accepted[node].GetReceiverDiskState())
 		if k.diskIdentity.DisabledReason != "" {
-			return k.diskIdentity.outdatedProblem()
+			return k.diskIdentity.diskDisabledProblem()
 		}
 	}
 	k.abstainFromSeenTerms(accepted)
@@ -299,12 +299,12 @@ func (k *Manager) acceptedHandshakes() map[string]*lockstepv1.PeerHandshake {
 func (k *Manager) Tick() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.maybeMarkRebuilt()
+	k.recordIfMultipleVoters()
 	k.finishAddressChange()
 	switch { // the reason for waiting is already recorded, so the results are ignored
 	case k.hasJoined:
-	case !k.haltAt.IsZero() && !k.deps.Clock.Now().Before(k.haltAt):
-		k.deps.Halt(k.diskIdentity.outdatedError())
+	case !k.staleDiskHaltAt.IsZero() && !k.deps.Clock.Now().Before(k.staleDiskHaltAt):
+		k.deps.Halt(k.diskIdentity.diskDisabledError())
 	case k.belongsToCluster():
 		k.tryRejoin()
 	default:
@@ -352,13 +352,13 @@ func (k *Manager) unresponsiveVoters(
 // abstainFromSeenTerms prevents this node from voting in any term that its peers have seen, in case its disk has
 // lost an earlier vote.
 func (k *Manager) abstainFromSeenTerms(accepted map[string]*lockstepv1.PeerHandshake) {
-	var past raftwire.AbstainBounds
+	var past raftwire.VoteRestrictions
 	for _, hs := range accepted {
 		if hs.GetTerm() <= k.deps.Raft.Term()+raftwire.MaxTermsAhead {
 			past = past.WithPeerState(hs.GetTerm(), hs.GetLastTerm(), hs.GetLastIndex())
 		}
 	}
-	k.deps.Raft.AbstainFromVoting(past, allVotersTimeout)
+	k.deps.Raft.AbstainFromVoting(past, awaitAllVotersTimeout)
 }
 
 // setJoinWaitReason records why the node has not joined, and logs the reason if it is new.
@@ -366,7 +366,7 @@ func (k *Manager) setJoinWaitReason(reason *lockstepv1.Problem) {
 	if reason == nil {
 		return
 	}
-	k.joinWaitReason = errorOf(reason)
+	k.joinWaitReason = errorFromProblem(reason)
 	if !k.shouldLog(reason.GetDetail()) {
 		return
 	}
@@ -415,7 +415,7 @@ func (k *Manager) membersLocked() []*lockstepv1.HandshakeMember {
 func toHandshakeMembers(servers []raftwire.Server) []*lockstepv1.HandshakeMember {
 	all := make([]*lockstepv1.HandshakeMember, 0, len(servers))
 	for _, s := range servers {
-		all = append(all, &lockstepv1.HandshakeMember{Node: s.Node, Address: s.Address, DiskId: s.DiskID, Voter: s.Voter})
+		all = append(all, &lockstepv1.HandshakeMember{Node: s.Node, Address: s.Address, DiskId: s.DiskID, Voter: s.IsVoter})
 	}
 	return all
 }
@@ -423,11 +423,11 @@ func toHandshakeMembers(servers []raftwire.Server) []*lockstepv1.HandshakeMember
 // bootstrapRaft writes the initial Raft configuration, using the members in diskIdentity.InitialMembers.
 func (k *Manager) bootstrapRaft() *lockstepv1.Problem {
 	if k.diskIdentity.DisabledReason != "" {
-		return k.diskIdentity.outdatedProblem()
+		return k.diskIdentity.diskDisabledProblem()
 	}
 	k.deps.OnCreateCluster()
-	if err := k.deps.Raft.Bootstrap(k.diskIdentity.initialServers()); err != nil && !errors.Is(err, raftwire.ErrHasState) {
-		return noMemberProblem("%s failed to write the initial Raft configuration: %v", k.cfg.Node, err)
+	if err := k.deps.Raft.Bootstrap(k.diskIdentity.initialServers()); err != nil && !errors.Is(err, raftwire.ErrAlreadyBootstrapped) {
+		return notJoinedProblem("%s failed to write the initial Raft configuration: %v", k.cfg.Node, err)
 	}
 	k.deps.Logger.Info("bootstrapped new cluster", "cluster", k.cfg.Cluster, "cluster_id", k.diskIdentity.ClusterID,
 		"members", len(k.diskIdentity.InitialMembers))

@@ -23,7 +23,7 @@ type fakeDisk struct {
 	lastTerm, lastIndex      uint64
 	configUncommitted        bool
 	leaderless               bool
-	abstainedHistory         raftwire.AbstainBounds
+	abstainedHistory         raftwire.VoteRestrictions
 	members, previousMembers []raftwire.Server
 	stableStore              map[string][]byte
 }
@@ -48,9 +48,9 @@ func (d *fakeDisk) Leader() (node, address string) {
 	}
 	return "n1", "n1:1"
 }
-func (d *fakeDisk) LoadLocal(key string) ([]byte, error) { return d.stableStore[key], nil }
-func (d *fakeDisk) SaveLocal(key string, data []byte)    { d.stableStore[key] = data }
-func (d *fakeDisk) AbstainFromVoting(past raftwire.AbstainBounds, _ time.Duration) {
+func (d *fakeDisk) LoadLocalValue(key string) ([]byte, error) { return d.stableStore[key], nil }
+func (d *fakeDisk) SaveLocalValue(key string, data []byte)    { d.stableStore[key] = data }
+func (d *fakeDisk) AbstainFromVoting(past raftwire.VoteRestrictions, _ time.Duration) {
 	d.abstainedHistory = past
 }
 func (d *fakeDisk) Bootstrap(servers []raftwire.Server) error {
@@ -98,7 +98,7 @@ func startNode(node string, d *fakeDisk) (*testNode, error) {
 	}, Deps{
 		Raft: d, Epoch: func() uint64 { return 1 }, Rand: testRand, Clock: p.clock, Logger: slog.New(slog.DiscardHandler),
 		OnIdentityChange: func() {}, OnCreateCluster: func() {}, Halt: func(reason error) { p.haltReason = reason.Error() },
-		SplitBrain: splitbrain.New("", slog.New(slog.DiscardHandler)),
+		SplitBrainMonitor: splitbrain.New("", slog.New(slog.DiscardHandler)),
 	})
 	p.Manager = keeper
 	return p, err
@@ -226,7 +226,7 @@ func TestWipedNodesKeepRejoinAdviceAfterHandshake(t *testing.T) {
 	assert.ErrorContains(t, n3.NotReadyReason(), "members replace n3")
 	assert.ErrorIs(t, n3.NotReadyReason(), ErrDiskRejected)
 
-	n1.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", Voter: true}, raftwire.Server{Node: "n2", Address: "n2:1", Joining: true})
+	n1.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", IsVoter: true}, raftwire.Server{Node: "n2", Address: "n2:1", IsJoining: true})
 	hs := n1.NewHandshake("n2")
 	n2.lastHandshakes["n1"] = hs
 	exchangeHandshakes(n2, n3)
@@ -252,7 +252,7 @@ func TestStaleCopyDetectedAcrossRestarts(t *testing.T) {
 	require.Empty(t, process.haltReason)
 	rejected, _ := exchangeHandshakes(n1, process)
 	assert.Contains(t, rejected.GetDetail(), "members replace n3")
-	process.clock.Advance(allVotersTimeout)
+	process.clock.Advance(awaitAllVotersTimeout)
 	process.Tick()
 	_, rejected = exchangeHandshakes(n2, process)
 	require.NotNil(t, rejected, "it uses no connection until it halts")
@@ -289,10 +289,10 @@ func TestWaitForVotersTimesOut(t *testing.T) {
 	n3.disk.Status.Term = 8
 	exchangeHandshakes(returned, n3)
 	assert.NoError(t, returned.NotReadyReason())
-	assert.Equal(t, raftwire.AbstainBounds{}.WithPeerState(8, 5, 2), returned.disk.abstainedHistory)
+	assert.Equal(t, raftwire.VoteRestrictions{}.WithPeerState(8, 5, 2), returned.disk.abstainedHistory)
 
 	returned = mustStartNode(t, "n1", n1.disk)
-	returned.clock.Advance(allVotersTimeout)
+	returned.clock.Advance(awaitAllVotersTimeout)
 	returned.Tick()
 	assert.Error(t, returned.NotReadyReason(), "one of three is no majority")
 	exchangeHandshakes(returned, n2)
@@ -303,7 +303,7 @@ func TestWaitForVotersTimesOut(t *testing.T) {
 // rolled back.
 func TestEmptyDiskWaitsForMembershipCommit(t *testing.T) {
 	n1, _, _ := startCluster(t)
-	n1.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", Voter: true}, raftwire.Server{Node: "n2", Address: "n2:1", Joining: true})
+	n1.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", IsVoter: true}, raftwire.Server{Node: "n2", Address: "n2:1", IsJoining: true})
 	n1.disk.configUncommitted = true
 	n2 := mustStartNode(t, "n2", nil)
 	rejected, _ := exchangeHandshakes(n1, n2)
@@ -318,7 +318,7 @@ func TestEmptyDiskWaitsForMembershipCommit(t *testing.T) {
 // the peer would not send its ID again.
 func TestRejectedSecondConnectionKeepsDiskID(t *testing.T) {
 	n1, _, _ := startCluster(t)
-	n1.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", Voter: true}, raftwire.Server{Node: "n2", Address: "n2:1", Joining: true})
+	n1.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", IsVoter: true}, raftwire.Server{Node: "n2", Address: "n2:1", IsJoining: true})
 	n2 := mustStartNode(t, "n2", nil)
 	rejected, _ := exchangeHandshakes(n1, n2)
 	require.Nil(t, rejected)
@@ -337,7 +337,7 @@ func TestRejectedSecondConnectionKeepsDiskID(t *testing.T) {
 func TestRejectedPeersDoNotCountTowardRejoinQuorum(t *testing.T) {
 	n1, _, _ := startCluster(t)
 	returned := mustStartNode(t, "n1", n1.disk)
-	returned.clock.Advance(allVotersTimeout)
+	returned.clock.Advance(awaitAllVotersTimeout)
 	for _, other := range []string{"n2", "n3"} {
 		foreign := &lockstepv1.PeerHandshake{DiskId: other, ClusterId: "another cluster", StartCount: 1, ProcessId: 1}
 		require.NotNil(t, returned.AdmitPeer(other, foreign))
@@ -351,12 +351,12 @@ func TestRejectedPeersDoNotCountTowardRejoinQuorum(t *testing.T) {
 func TestPeerConfirmedDespiteDifferingMemberLists(t *testing.T) {
 	n1, _, n3 := startCluster(t)
 	n4 := mustStartNode(t, "n4", n1.disk.clone())
-	with := append(slices.Clone(n1.disk.members), raftwire.Server{Node: "n4", Address: "n4:1", DiskID: n4.diskIdentity.DiskID, Voter: true})
+	with := append(slices.Clone(n1.disk.members), raftwire.Server{Node: "n4", Address: "n4:1", DiskID: n4.diskIdentity.DiskID, IsVoter: true})
 	n4.disk.appendConfig(2, with...)
 	n1.disk.appendConfig(2, slices.Concat(with[:1], with[2:])...)
 	back := mustStartNode(t, "n3", n3.disk)
 	assert.Contains(t, back.receiveHandshake("n4", n4.NewHandshake("n3")).GetDetail(), "does not recognize n4", "no peer confirms it")
-	back.clock.Advance(allVotersTimeout)
+	back.clock.Advance(awaitAllVotersTimeout)
 	rejected := back.receiveHandshake("n4", n4.NewHandshake("n3"), n1)
 	assert.NotContains(t, rejected.GetDetail(), "does not recognize")
 	assert.False(t, back.IsNonMember("n4"))
@@ -367,7 +367,7 @@ func TestPeerConfirmedDespiteDifferingMemberLists(t *testing.T) {
 func TestFormerSoleVoterConfirmsItsReplacement(t *testing.T) {
 	n1, n2, _ := startCluster(t)
 	member := func(p *testNode, voter bool) raftwire.Server {
-		return raftwire.Server{Node: p.nodeID, Address: p.nodeID + ":1", DiskID: p.diskIdentity.DiskID, Voter: voter}
+		return raftwire.Server{Node: p.nodeID, Address: p.nodeID + ":1", DiskID: p.diskIdentity.DiskID, IsVoter: voter}
 	}
 	n1.disk.appendConfig(2, member(n1, true), member(n2, false))
 	n2.disk.appendConfig(2, member(n1, true), member(n2, false))
@@ -382,10 +382,10 @@ func TestFormerSoleVoterConfirmsItsReplacement(t *testing.T) {
 
 func TestSoleVoterRejectsUnknownNode(t *testing.T) {
 	n1, _, _ := startCluster(t)
-	only := raftwire.Server{Node: "n1", Address: "n1:1", DiskID: n1.diskIdentity.DiskID, Voter: true}
+	only := raftwire.Server{Node: "n1", Address: "n1:1", DiskID: n1.diskIdentity.DiskID, IsVoter: true}
 	n1.disk.appendConfig(2, only)
 	n9 := mustStartNode(t, "n9", n1.disk.clone())
-	n9.disk.appendConfig(3, only, raftwire.Server{Node: "n9", Address: "n9:1", DiskID: n9.diskIdentity.DiskID, Voter: true})
+	n9.disk.appendConfig(3, only, raftwire.Server{Node: "n9", Address: "n9:1", DiskID: n9.diskIdentity.DiskID, IsVoter: true})
 	back := mustStartNode(t, "n1", n1.disk)
 	assert.NotNil(t, back.receiveHandshake("n9", n9.NewHandshake("n1")))
 	assert.True(t, back.IsNonMember("n9"))
@@ -396,7 +396,7 @@ func TestDelayedHandshakeIsNotSplitBrain(t *testing.T) {
 	late := n3.NewHandshake("n1")
 	exchangeHandshakes(n1, mustStartNode(t, "n3", n3.disk))
 	require.NotNil(t, n1.AdmitPeer("n3", late))
-	require.Empty(t, n1.deps.SplitBrain.Findings())
+	require.Empty(t, n1.deps.SplitBrainMonitor.Findings())
 }
 
 // startBootstrappingNode returns a bootstrapping node that has stored the initial member list, while the other two

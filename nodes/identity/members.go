@@ -13,13 +13,13 @@ import (
 // a member, because that peer could then overwrite its log. Instead, it confirms the claim with the
 // other voters in the peer's configuration. See nodes/DESIGN.md for the safety argument.
 
-// learnedConfig is a cluster configuration that was learned from peers and is not in this node's log yet.
-type learnedConfig struct {
+// peerReportedConfig is a cluster configuration that was learned from peers and is not in this node's log yet.
+type peerReportedConfig struct {
 	clusterID string
 	members   []*lockstepv1.HandshakeMember
-	// oldestConfirmingLog is the oldest log position among the voters that confirmed the configuration. Once our log
+	// oldestWitnessHandshake is the oldest log position among the voters that confirmed the configuration. Once our log
 	// reaches it, our log contains the configuration too.
-	oldestConfirmingLog *lockstepv1.PeerHandshake
+	oldestWitnessHandshake *lockstepv1.PeerHandshake
 	// hasSingleWitness is set if only one voter confirmed the configuration. That is only sufficient if this node's disk is empty.
 	hasSingleWitness bool
 }
@@ -28,10 +28,10 @@ type learnedConfig struct {
 // previous members, whose votes may still be needed. k.mu must be held.
 func (k *Manager) knownMembers() []*lockstepv1.HandshakeMember {
 	own := k.localLogInfo()
-	if k.learnedConfig != nil && compareLogs(own, k.learnedConfig.oldestConfirmingLog) < 0 {
-		return k.learnedConfig.members
+	if k.peerReportedConfig != nil && compareLogs(own, k.peerReportedConfig.oldestWitnessHandshake) < 0 {
+		return k.peerReportedConfig.members
 	}
-	k.learnedConfig = nil
+	k.peerReportedConfig = nil
 	members := own.GetMembers()
 	for _, m := range toHandshakeMembers(k.deps.Raft.CommittedMembers()) {
 		if findMember(members, m.GetNode()) == nil {
@@ -61,14 +61,14 @@ func (k *Manager) removalReasonLocked() error {
 		return nil
 	}
 	if members := k.knownMembers(); len(members) > 0 && findMember(members, k.cfg.Node) == nil {
-		return errorOf(removedMemberProblem(k.cfg.Node, k.cfg.Cluster))
+		return errorFromProblem(removedMemberProblem(k.cfg.Node, k.cfg.Cluster))
 	}
 	return k.reportedRemovalReason
 }
 
-// MayRelay reports whether the leader can accept requests relayed by node. A relaying node is trusted to
+// MayRelayRequests reports whether the leader can accept requests relayed by node. A relaying node is trusted to
 // report the client's principal, so it must be in the committed configuration.
-func (k *Manager) MayRelay(node string) bool {
+func (k *Manager) MayRelayRequests(node string) bool {
 	isNode := func(m raftwire.Server) bool { return m.Node == node }
 	return slices.ContainsFunc(k.deps.Raft.Members(), isNode) && slices.ContainsFunc(k.deps.Raft.CommittedMembers(), isNode)
 }
@@ -82,24 +82,24 @@ func (k *Manager) MembershipWitnesses(node string, hs *lockstepv1.PeerHandshake)
 	joins := k.diskIdentity.ClusterID == "" && hs.GetClusterId() != "" && !hs.GetBootstrapping()
 	switch {
 	case !joins && (!k.belongsToCluster() || hs.GetClusterId() != k.diskIdentity.ClusterID),
-		compareLogs(hs, k.localLogInfo()) <= 0, findMember(members, node) == nil, !allowsDisk(members, k.cfg.Node, k.diskIdentity.DiskID),
-		sameMembers(members, known) && (k.learnedConfig == nil || k.learnedConfig.clusterID == hs.GetClusterId()),
+		compareLogs(hs, k.localLogInfo()) <= 0, findMember(members, node) == nil, !isDiskAllowedByMembers(members, k.cfg.Node, k.diskIdentity.DiskID),
+		sameMembers(members, known) && (k.peerReportedConfig == nil || k.peerReportedConfig.clusterID == hs.GetClusterId()),
 		// A node that has joined will receive the change through Raft.
-		k.hasJoined && findMember(known, node) != nil && (k.learnedConfig == nil || !k.learnedConfig.hasSingleWitness):
+		k.hasJoined && findMember(known, node) != nil && (k.peerReportedConfig == nil || !k.peerReportedConfig.hasSingleWitness):
 		return nil
 	}
 	addresses := make(map[string]string)
 	for _, m := range slices.Concat(k.localLogInfo().GetMembers(), members) {
-		if m.GetVoter() && m.GetNode() != node && m.GetNode() != k.cfg.Node && len(addresses) < maxWitnesses {
+		if m.GetVoter() && m.GetNode() != node && m.GetNode() != k.cfg.Node && len(addresses) < maxMembershipWitnesses {
 			addresses[m.GetNode()] = m.GetAddress()
 		}
 	}
 	return addresses
 }
 
-// maxWitnesses limits the number of connections that an unknown peer can trigger. It is larger than
+// maxMembershipWitnesses limits the number of connections that an unknown peer can trigger. It is larger than
 // any real cluster.
-const maxWitnesses = 32
+const maxMembershipWitnesses = 32
 
 // ConfirmMembership adopts a peer's member list if enough of the nodes returned by MembershipWitnesses agree that the peer
 // is a member. Together with the peer and this node, they must form a majority of the voters in the
@@ -108,7 +108,7 @@ const maxWitnesses = 32
 func (k *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, witnesses map[string]*lockstepv1.PeerHandshake) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	own, next := k.localLogInfo(), learnedConfig{clusterID: hs.GetClusterId(), members: hs.GetMembers(), oldestConfirmingLog: hs}
+	own, next := k.localLogInfo(), peerReportedConfig{clusterID: hs.GetClusterId(), members: hs.GetMembers(), oldestWitnessHandshake: hs}
 	countConfirmations := func(members []*lockstepv1.HandshakeMember) (others, voters int, enough bool) {
 		itself := 0
 		for i, m := range members {
@@ -123,10 +123,10 @@ func (k *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, w
 				continue
 			case m.GetNode() == k.cfg.Node:
 				itself = 1
-			case response.GetClusterId() == next.clusterID && allowsDisk(response.GetMembers(), node, hs.GetDiskId()) && compareLogs(response, own) > 0:
+			case response.GetClusterId() == next.clusterID && isDiskAllowedByMembers(response.GetMembers(), node, hs.GetDiskId()) && compareLogs(response, own) > 0:
 				others++
-				if compareLogs(response, next.oldestConfirmingLog) < 0 {
-					next.oldestConfirmingLog = response
+				if compareLogs(response, next.oldestWitnessHandshake) < 0 {
+					next.oldestWitnessHandshake = response
 				}
 			}
 			voters++
@@ -141,9 +141,9 @@ func (k *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, w
 			return
 		}
 	}
-	old, joins := k.learnedConfig, k.diskIdentity.ClusterID == ""
-	if old == nil || old.hasSingleWitness && !next.hasSingleWitness || old.hasSingleWitness == next.hasSingleWitness && (joins || compareLogs(next.oldestConfirmingLog, old.oldestConfirmingLog) > 0) {
-		k.learnedConfig = &next
+	old, joins := k.peerReportedConfig, k.diskIdentity.ClusterID == ""
+	if old == nil || old.hasSingleWitness && !next.hasSingleWitness || old.hasSingleWitness == next.hasSingleWitness && (joins || compareLogs(next.oldestWitnessHandshake, old.oldestWitnessHandshake) > 0) {
+		k.peerReportedConfig = &next
 		if !next.hasSingleWitness {
 			testprobe.Reached(testprobe.IdentityLearnedMembershipChange)
 			k.deps.Logger.Info("membership changed while this node was offline", "members", formatMemberNames(next.members))
@@ -166,9 +166,9 @@ func sameMembers(a, b []*lockstepv1.HandshakeMember) bool {
 	})
 }
 
-// allowsDisk reports whether members allows node to use the given disk. members must be newer than the
+// isDiskAllowedByMembers reports whether members allows node to use the given disk. members must be newer than the
 // configuration on that disk.
-func allowsDisk(members []*lockstepv1.HandshakeMember, node, disk string) bool {
+func isDiskAllowedByMembers(members []*lockstepv1.HandshakeMember, node, disk string) bool {
 	m := findMember(members, node)
 	return m != nil && (m.GetDiskId() == "" || m.GetDiskId() == disk)
 }

@@ -40,9 +40,9 @@ func (k *Manager) haltIfRolledBack(node string, m *lockstepv1.PeerDiskState) {
 	k.diskIdentity.RolledBack = true
 	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
 	if k.hasJoined {
-		k.deps.Halt(k.diskIdentity.outdatedError())
+		k.deps.Halt(k.diskIdentity.diskDisabledError())
 	}
-	k.haltAt = k.deps.Clock.Now().Add(staleDiskHaltDelay)
+	k.staleDiskHaltAt = k.deps.Clock.Now().Add(staleDiskHaltDelay)
 }
 
 // recordPeer records the state of a peer's disk, and rejects the peer if the disk has been rolled back.
@@ -53,7 +53,7 @@ func (k *Manager) recordPeer(node string, hs *lockstepv1.PeerHandshake) *lockste
 		m = peerDiskState{DiskID: hs.GetDiskId()}
 	}
 	if k.provesDiskRollback(node, m, hs) {
-		k.deps.SplitBrain.RecordStaleDisk(node, hs.GetDiskId())
+		k.deps.SplitBrainMonitor.RecordStaleDisk(node, hs.GetDiskId())
 	}
 	started := hs.GetStartCount() > m.StartCount
 	// Only compare terms if the peer has restarted. Otherwise, a lower term may just mean that the

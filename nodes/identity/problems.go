@@ -15,23 +15,23 @@ func transientProblem(format string, args ...any) *lockstepv1.Problem {
 	return &lockstepv1.Problem{Code: codeTransient, Detail: fmt.Sprintf(format, args...)}
 }
 
-func noMemberProblem(format string, args ...any) *lockstepv1.Problem {
+func notJoinedProblem(format string, args ...any) *lockstepv1.Problem {
 	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NOT_JOINED, Detail: fmt.Sprintf(format, args...)}
 }
 
 // diskProblem is a problem that requires the node's latest disk or a member replacement.
 func diskProblem(format string, args ...any) *lockstepv1.Problem {
-	p := noMemberProblem(format, args...)
+	p := notJoinedProblem(format, args...)
 	p.DiskRejected = true
 	return p
 }
 
-// outdatedProblem reports why this disk has been disabled.
-func (r diskIdentity) outdatedProblem() *lockstepv1.Problem {
+// diskDisabledProblem reports why this disk has been disabled.
+func (r diskIdentity) diskDisabledProblem() *lockstepv1.Problem {
 	if r.RolledBack {
 		return diskProblem("%s", r.DisabledReason)
 	}
-	return noMemberProblem("%s", r.DisabledReason)
+	return notJoinedProblem("%s", r.DisabledReason)
 }
 
 // awaitingInitProblem reports that the node has no data and has not heard from any cluster.
@@ -42,7 +42,7 @@ func awaitingInitProblem(node, cluster string) *lockstepv1.Problem {
 
 // clusterExistsProblem rejects a request to create a cluster.
 func clusterExistsProblem(cluster, node string) *lockstepv1.Problem {
-	return noMemberProblem("cluster %q already exists on %s; see `lockstep status`", cluster, node)
+	return notJoinedProblem("cluster %q already exists on %s; see `lockstep status`", cluster, node)
 }
 
 // wipedDiskProblem reports that the cluster has a different disk ID on record for the node.
@@ -70,7 +70,7 @@ func replacedDiskProblem(node, cluster string) *lockstepv1.Problem {
 
 // removedMemberProblem reports that the node has data from the cluster but is not a member.
 func removedMemberProblem(node, cluster string) *lockstepv1.Problem {
-	return noMemberProblem("%s is not a member of cluster %q: if it was removed, stop it, or run `lockstep members add %s ADDRESS` to add it again",
+	return notJoinedProblem("%s is not a member of cluster %q: if it was removed, stop it, or run `lockstep members add %s ADDRESS` to add it again",
 		node, cluster, node)
 }
 
@@ -83,7 +83,7 @@ func (k *Manager) unconfirmedPeerProblem(node string) *lockstepv1.Problem {
 // nonMemberProblem reports that the cluster is running and does not list the node as a member.
 func nonMemberProblem(node, cluster string, members []*lockstepv1.HandshakeMember) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityRejectedNonMember)
-	return noMemberProblem("%s is not a member of cluster %q, which is already running with %s: run `lockstep members add %s ADDRESS` to add it; "+
+	return notJoinedProblem("%s is not a member of cluster %q, which is already running with %s: run `lockstep members add %s ADDRESS` to add it; "+
 		"to form a separate cluster, use a different cluster name and different nodes", node, cluster, formatMemberNames(members), node)
 }
 
@@ -98,7 +98,7 @@ func formatMemberNames(members []*lockstepv1.HandshakeMember) string {
 // foreignClusterProblem reports that the two disks belong to different clusters.
 func (k *Manager) foreignClusterProblem(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityRejectedForeignCluster)
-	return noMemberProblem("%s and %s belong to two clusters that are both called %q (%s and %s): "+
+	return notJoinedProblem("%s and %s belong to two clusters that are both called %q (%s and %s): "+
 		"check the member lists, the addresses and the data directories; "+
 		"after a restore, all nodes except the restored one must start with empty data directories",
 		k.cfg.Node, node, k.cfg.Cluster, k.diskIdentity.ClusterID, hs.GetClusterId())

@@ -39,7 +39,7 @@ type diskIdentity struct {
 	Recovery *SingleNodeRecovery `json:"recovery,omitempty"`
 	// DisabledReason, if set, is the reason this disk was permanently disabled.
 	DisabledReason string `json:"disabled_reason,omitempty"`
-	// RolledBack is set along with Outdated if the disk is missing acknowledged data.
+	// RolledBack is set along with DisabledReason if the disk is missing acknowledged data.
 	RolledBack bool `json:"rolled_back,omitempty"`
 	// Address is the address that the node advertised at its last start.
 	Address string `json:"address,omitempty"`
@@ -83,12 +83,12 @@ func deriveClusterID(name string, epoch uint64, charter []initialMember) string 
 
 // loadJSON reads a stored value into v, and reports whether the key exists.
 func loadJSON(raft Raft, key string, v any) (bool, error) {
-	data, err := raft.LoadLocal(key)
+	data, err := raft.LoadLocalValue(key)
 	if err != nil || data == nil {
 		return false, err
 	}
 	if err := json.Unmarshal(data, v); err != nil {
-		return false, fmt.Errorf("identity: %s is %w: %w", key, raftwire.ErrDamaged, err)
+		return false, fmt.Errorf("identity: %s is %w: %w", key, raftwire.ErrCorrupt, err)
 	}
 	return true, nil
 }
@@ -98,13 +98,13 @@ func saveJSON(raft Raft, key string, v any) {
 	if err != nil {
 		panic(err) // encoding strings and numbers cannot fail
 	}
-	raft.SaveLocal(key, data)
+	raft.SaveLocalValue(key, data)
 }
 
 func (r diskIdentity) initialServers() []raftwire.Server {
 	var servers []raftwire.Server
 	for _, m := range r.InitialMembers {
-		servers = append(servers, raftwire.Server{Node: m.Node, Address: m.Address, DiskID: m.DiskID, Voter: true})
+		servers = append(servers, raftwire.Server{Node: m.Node, Address: m.Address, DiskID: m.DiskID, IsVoter: true})
 	}
 	return servers
 }

@@ -27,8 +27,8 @@ type SingleNodeRecovery struct {
 	FormerMembers map[string]string `json:"former_members"`
 	// FormerAddresses maps the old cluster's voters to their addresses, if it was recovered elsewhere.
 	FormerAddresses map[string]string `json:"former_addresses,omitempty"`
-	// HasServed is set once the cluster has started serving clients.
-	HasServed bool `json:"served,omitempty"`
+	// HasServedClients is set once the cluster has started serving clients.
+	HasServedClients bool `json:"served,omitempty"`
 	// HadMultipleVoters is set once the cluster has had multiple voters. From then on, it does not halt when it
 	// finds another recovered cluster.
 	HadMultipleVoters bool `json:"rebuilt,omitempty"`
@@ -37,7 +37,7 @@ type SingleNodeRecovery struct {
 // NewRecoveredIdentity returns a new disk identity for a single-node recovery.
 func NewRecoveredIdentity(cluster string, recovery SingleNodeRecovery, r *rand.Rand) (RestoredIdentity, error) {
 	disk := randomID(r)
-	recovery.HasServed = len(recovery.FormerMembers) == 0 // there is no competing recovery to wait for
+	recovery.HasServedClients = len(recovery.FormerMembers) == 0 // there is no competing recovery to wait for
 	return diskIdentity{DiskID: disk, ClusterID: deriveClusterID(cluster, recovery.Epoch, []initialMember{{DiskID: disk}}), Recovery: &recovery}.toRestoredIdentity()
 }
 
@@ -73,14 +73,14 @@ func (k *Manager) recoveryStage() lockstepv1.RecoveryStage {
 		return lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED
 	case k.diskIdentity.Recovery.HadMultipleVoters:
 		return lockstepv1.RecoveryStage_RECOVERY_STAGE_REBUILT
-	case k.diskIdentity.Recovery.HasServed:
+	case k.diskIdentity.Recovery.HasServedClients:
 		return lockstepv1.RecoveryStage_RECOVERY_STAGE_SERVING
 	}
 	return lockstepv1.RecoveryStage_RECOVERY_STAGE_STARTING
 }
 
-// maybeMarkRebuilt sets SingleNodeRecovery.HadMultipleVoters once the recovered cluster has multiple voters again. k.mu must be held.
-func (k *Manager) maybeMarkRebuilt() {
+// recordIfMultipleVoters sets SingleNodeRecovery.HadMultipleVoters once the recovered cluster has multiple voters again. k.mu must be held.
+func (k *Manager) recordIfMultipleVoters() {
 	if a := k.diskIdentity.Recovery; a != nil && !a.HadMultipleVoters && countVoters(toHandshakeMembers(k.deps.Raft.Members())) > 1 && k.deps.Raft.IsMembershipCommitted() {
 		a.HadMultipleVoters = true
 		saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
@@ -105,12 +105,12 @@ func countVoters(members []*lockstepv1.HandshakeMember) (n int) {
 }
 
 // tryServeAfterRecovery reports whether this recovered node can start serving, and persists the decision.
-// The node must first wait for allVotersTimeout in case another node was also recovered. k.mu must be held.
+// The node must first wait for awaitAllVotersTimeout in case another node was also recovered. k.mu must be held.
 func (k *Manager) tryServeAfterRecovery() bool {
-	if k.diskIdentity.DisabledReason != "" || k.deps.Clock.Since(k.startedAt) < allVotersTimeout {
+	if k.diskIdentity.DisabledReason != "" || k.deps.Clock.Since(k.startedAt) < awaitAllVotersTimeout {
 		return false
 	}
-	k.diskIdentity.Recovery.HasServed = true
+	k.diskIdentity.Recovery.HasServedClients = true
 	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
 	k.deps.Logger.Info("recovered cluster is now serving", "cluster", k.cfg.Cluster, "cluster_id", k.diskIdentity.ClusterID)
 	return true
@@ -143,11 +143,11 @@ func (k *Manager) haltIfSuperseded(node string, hs *lockstepv1.PeerHandshake) {
 	k.diskIdentity.DisabledReason = fmt.Sprintf("cluster %[1]q is already running in epoch %[2]d on %[3]s, but %[4]s was also recovered: "+
 		"remove the data directory of %[4]s, run `lockstep members add %[4]s ADDRESS`, and start it again",
 		k.cfg.Cluster, epoch, node, k.cfg.Node)
-	if own := k.diskIdentity.Recovery; own.HasServed && epoch < own.Epoch {
+	if own := k.diskIdentity.Recovery; own.HasServedClients && epoch < own.Epoch {
 		k.diskIdentity.DisabledReason += fmt.Sprintf("; %s has served in a later epoch (%d), "+
 			"so its clients reject the surviving cluster, and fenced resources reject that cluster's tokens: "+
 			"back up and restore the surviving cluster to move it to a higher epoch", k.cfg.Node, own.Epoch)
 	}
 	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
-	k.deps.Halt(k.diskIdentity.outdatedError())
+	k.deps.Halt(k.diskIdentity.diskDisabledError())
 }

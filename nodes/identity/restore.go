@@ -19,7 +19,7 @@ type RestoredIdentity struct {
 	// ClusterID and DiskID are the new IDs.
 	ClusterID, DiskID string
 	// StableStoreValues holds the entries to write to the stable store. They must be written in the format used by
-	// raftwire.Raft.SaveLocal.
+	// raftwire.Raft.SaveLocalValue.
 	StableStoreValues map[string][]byte
 }
 
@@ -59,7 +59,7 @@ func (k *Manager) NotReadyReason() error {
 func (k *Manager) MayServeAsLeader() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.diskIdentity.Recovery != nil && !k.diskIdentity.Recovery.HasServed {
+	if k.diskIdentity.Recovery != nil && !k.diskIdentity.Recovery.HasServedClients {
 		return k.tryServeAfterRecovery()
 	}
 	if k.diskIdentity.RestoreQuorum == 0 {
@@ -93,7 +93,7 @@ func (k *Manager) MayPromoteMembers(committed uint64) bool {
 func (k *Manager) restoreWaitReason() error {
 	var missing []string
 	for _, m := range k.deps.Raft.Members() {
-		if !m.Voter {
+		if !m.IsVoter {
 			missing = append(missing, m.Node)
 		}
 	}

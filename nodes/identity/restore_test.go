@@ -26,11 +26,11 @@ func TestNodeWaitsForPeerWithData(t *testing.T) {
 // cluster still has an empty disk, and may connect to that member first.
 func TestEmptyDiskDoesNotJoinOldCluster(t *testing.T) {
 	old, restored, _ := startCluster(t)
-	old.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", Voter: true}, raftwire.Server{Node: "n3", Address: "n3:1", Joining: true})
+	old.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", IsVoter: true}, raftwire.Server{Node: "n3", Address: "n3:1", IsJoining: true})
 	old.disk.leaderless = true
 	restored.diskIdentity.ClusterID = "restored"
-	restored.disk.appendConfig(1, raftwire.Server{Node: "n2", Address: "n2:1", Voter: true},
-		raftwire.Server{Node: "n3", Address: "n3:1", Joining: true})
+	restored.disk.appendConfig(1, raftwire.Server{Node: "n2", Address: "n2:1", IsVoter: true},
+		raftwire.Server{Node: "n3", Address: "n3:1", IsJoining: true})
 
 	n3 := mustStartNode(t, "n3", nil)
 	exchangeHandshakes(old, n3)
@@ -46,16 +46,16 @@ func TestRestoredClusterNeedsMajorityToServe(t *testing.T) {
 	for key, value := range id.StableStoreValues {
 		d.stableStore[key] = value
 	}
-	d.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", DiskID: id.DiskID, Voter: true},
-		raftwire.Server{Node: "n2", Joining: true}, raftwire.Server{Node: "n3", Joining: true})
+	d.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", DiskID: id.DiskID, IsVoter: true},
+		raftwire.Server{Node: "n2", IsJoining: true}, raftwire.Server{Node: "n3", IsJoining: true})
 	n1 := mustStartNode(t, "n1", d)
 	assert.False(t, n1.MayServeAsLeader())
 	assert.False(t, n1.MayPromoteMembers(1))
 	assert.ErrorContains(t, n1.NotReadyReason(), "start n2 and n3 with empty data directories")
-	d.members[1].Voter = true
+	d.members[1].IsVoter = true
 	assert.True(t, n1.MayServeAsLeader())
 	assert.NoError(t, n1.NotReadyReason())
-	d.members[1].Voter = false
+	d.members[1].IsVoter = false
 	assert.True(t, n1.MayServeAsLeader(), "once is enough")
 	assert.True(t, mustStartNode(t, "n1", d).MayServeAsLeader(), "after a restart, too")
 }
@@ -68,9 +68,9 @@ func startRecoveredNode(t *testing.T) *testNode {
 	for key, value := range id.StableStoreValues {
 		d.stableStore[key] = value
 	}
-	d.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", DiskID: id.DiskID, Voter: true})
+	d.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", DiskID: id.DiskID, IsVoter: true})
 	n1 := mustStartNode(t, "n1", d)
-	n1.clock.Advance(allVotersTimeout)
+	n1.clock.Advance(awaitAllVotersTimeout)
 	require.True(t, n1.MayServeAsLeader())
 	return n1
 }
@@ -99,7 +99,7 @@ func TestOnlyFormerMembersHaltRecoveredNode(t *testing.T) {
 // even if it shrinks back to one voter.
 func TestRebuiltClusterIgnoresCompetingRecovery(t *testing.T) {
 	n1 := startRecoveredNode(t)
-	n1.disk.members = append(n1.disk.members, raftwire.Server{Node: "n3", DiskID: "d3", Voter: true})
+	n1.disk.members = append(n1.disk.members, raftwire.Server{Node: "n3", DiskID: "d3", IsVoter: true})
 	n1.Tick()
 	n1.disk.members = n1.disk.members[:1]
 	assert.NotNil(t, n1.AdmitPeer("n2", laterEpochHandshake("n2")))

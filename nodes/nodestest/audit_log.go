@@ -18,10 +18,10 @@ type MemoryAuditLog struct {
 
 var _ audit.Log = (*MemoryAuditLog)(nil)
 
-// OnApply implements replica.Sink.
+// OnApply implements replica.ApplySink.
 func (*MemoryAuditLog) OnApply(*engine.Engine, *replica.AppliedEntry) {}
 
-// OnRestore implements replica.Sink.
+// OnRestore implements replica.ApplySink.
 func (*MemoryAuditLog) OnRestore(*engine.Engine) {}
 
 // Search always returns an empty result.

@@ -45,16 +45,16 @@ const (
 
 // Config configures a cluster. The zero Config describes a cluster of three nodes.
 type Config struct {
-	// Nodes is the number of nodes, which are called n1, n2, and so on. Zero means three.
-	Nodes int
+	// NodeCount is the number of nodes, which are called n1, n2, and so on. Zero means three.
+	NodeCount int
 	// Name overrides the default cluster name. It also replaces "n" as the node name prefix.
 	Name string
 	// NodePrefix overrides the node name prefix, so that two clusters can have the same Name.
 	NodePrefix string
 	// ShareNetworkWith, if not nil, is another cluster to share the network and clocks with.
 	ShareNetworkWith *Cluster
-	// Configure, if not nil, changes the configuration of each node before each start.
-	Configure func(*nodes.Config)
+	// ConfigureNode, if not nil, changes the configuration of each node before each start.
+	ConfigureNode func(*nodes.Config)
 	// Latency is the one-way latency of the network.
 	Latency time.Duration
 	// Transport, if set, makes all hosts use TLS and listen on QUIC and TCP, as in production. The
@@ -76,7 +76,7 @@ type Config struct {
 	Clocks clocks.Clocks
 	// ApplySink, if not nil, receives every entry that any of the nodes applies. The nodes call it
 	// concurrently.
-	ApplySink replica.Sink
+	ApplySink replica.ApplySink
 	// NewObserver, if not nil, returns the observer of a node.
 	NewObserver func(name string) nodes.MetricsObserver
 	// AuditLog, if not nil, is the audit log of all nodes. The nodes call it concurrently.
@@ -122,7 +122,7 @@ type testNode struct {
 // Elsewhere the cluster stops when the test ends.
 func Start(tb testing.TB, cfg Config) *Cluster {
 	tb.Helper()
-	cfg.Nodes = cmp.Or(cfg.Nodes, 3)
+	cfg.NodeCount = cmp.Or(cfg.NodeCount, 3)
 	network := simnet.DefaultConfig()
 	network.Latency = cfg.Latency
 	c := &Cluster{
@@ -139,7 +139,7 @@ func Start(tb testing.TB, cfg Config) *Cluster {
 	if cfg.Transport != "" {
 		c.setUpTLSNetwork()
 	}
-	for i := range cfg.Nodes {
+	for i := range cfg.NodeCount {
 		name := fmt.Sprintf("%s%d", cmp.Or(cfg.NodePrefix, cfg.Name, "n"), i+1)
 		c.nodes[name] = &testNode{hostName: name, nodeID: name, host: c.addHost(name, simnet.NodeIdentity(name)), store: memstore.New()}
 	}
@@ -149,14 +149,14 @@ func Start(tb testing.TB, cfg Config) *Cluster {
 		c.StartNode(name)
 	}
 	if !cfg.SkipInit {
-		c.StartInit(c.Names()[0])
+		c.InitClusterAsync(c.Names()[0])
 	}
 	return c
 }
 
-// StartInit asks a node to create the cluster, like `lockstep init`. It retries in the background until
+// InitClusterAsync asks a node to create the cluster, like `lockstep init`. It retries in the background until
 // the node accepts or rejects the request, or its process stops.
-func (c *Cluster) StartInit(name string) {
+func (c *Cluster) InitClusterAsync(name string) {
 	node, running := c.nodes[name].node, c.nodes[name].runCtx
 	go func() {
 		for running.Err() == nil {
@@ -296,8 +296,8 @@ func (c *Cluster) nodeConfig(name string) nodes.Config {
 		cfg.Address = c.Address(m.nodeID)
 		cfg.InitialMembers[m.nodeID] = cfg.Address
 	}
-	if c.cfg.Configure != nil {
-		c.cfg.Configure(&cfg)
+	if c.cfg.ConfigureNode != nil {
+		c.cfg.ConfigureNode(&cfg)
 	}
 	return cfg
 }

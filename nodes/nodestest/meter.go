@@ -41,7 +41,7 @@ func (m *CountingMeter) increment(key string) {
 // RecordRequest implements serve.RequestMeter.
 func (m *CountingMeter) RecordRequest(protocol serve.Protocol, outcome serve.Outcome, took time.Duration) {
 	key := fmt.Sprint(protocol, outcome)
-	if took == serve.NoLatency {
+	if took == serve.LatencyNotMeasured {
 		key += " untimed"
 	}
 	m.increment(key)

@@ -30,8 +30,8 @@ func SampleACLRules() []*lockstepv1.AccessRule {
 // some get invalid ones. It fills in fields by reflection, so it covers new request types automatically.
 type RequestGenerator struct {
 	*rand.Rand
-	// Secret is the secret of the client's session.
-	Secret                []byte
+	// SessionSecret is the secret of the client's session.
+	SessionSecret         []byte
 	session, lastSequence uint64
 	// seenIDs holds numbers from recent responses, such as tokens and waiter IDs.
 	seenIDs []uint64
@@ -154,9 +154,9 @@ func (r *RequestGenerator) randomScalar(field protoreflect.FieldDescriptor) prot
 		case invalid:
 			return protoreflect.ValueOfBytes(make([]byte, pickRandom(r, 0, 1, 4097)))
 		case name == "secret" && strings.HasSuffix(string(field.Parent().Name()), "Lease"):
-			return protoreflect.ValueOfBytes(append(slices.Clone(r.Secret), byte(r.IntN(4))))
+			return protoreflect.ValueOfBytes(append(slices.Clone(r.SessionSecret), byte(r.IntN(4))))
 		case name == "secret":
-			return protoreflect.ValueOfBytes(r.Secret)
+			return protoreflect.ValueOfBytes(r.SessionSecret)
 		}
 		return protoreflect.ValueOfBytes(make([]byte, pickRandom(r, 0, 8, 4096)))
 	case protoreflect.BoolKind:

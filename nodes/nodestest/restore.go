@@ -39,7 +39,7 @@ func (c *Cluster) RestoreFromDisk(backup *memstore.Store) {
 		c.StartNode(name)
 	}
 	if backup == nil {
-		c.StartInit(c.Names()[0])
+		c.InitClusterAsync(c.Names()[0])
 	}
 	c.AwaitLeader()
 }

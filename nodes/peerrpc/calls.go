@@ -127,7 +127,7 @@ func (l *peerStream) writeLocked(q *lockstepv1.PeerRequest) error {
 	return l.writer.TryEnqueueMessage(q)
 }
 
-func (l *peerStream) endStallProbe() {
+func (l *peerStream) cancelStallTimer() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.stopStallTimer != nil {
@@ -163,7 +163,7 @@ func (l *peerStream) run() {
 	pending := l.pendingReplies
 	l.pendingReplies = nil
 	l.mu.Unlock()
-	l.endStallProbe()
+	l.cancelStallTimer()
 	if err != nil && !errors.Is(err, io.EOF) && l.endpoint.ctx.Err() == nil {
 		l.endpoint.logger.Debug("peer RPC stream failed", "to", l.node, "reason", err)
 	}
@@ -199,7 +199,7 @@ func (l *peerStream) openAndReadReplies() error {
 			return err
 		}
 		if peers.IsPaddingFrame(frame) {
-			l.endStallProbe()
+			l.cancelStallTimer()
 			continue
 		}
 		reply := &lockstepv1.PeerReply{}

@@ -13,7 +13,7 @@ import (
 func (m *Manager) rejectOverStreamLimit(in *InboundStream, reason error) {
 	rejected := newProblem(lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, "%v", reason)
 	rejected.RetryAfterNs = int64(time.Second)
-	m.rejections.recordRejection(in.Peer, nil, rejected)
+	m.rejectionTracker.recordRejection(in.Peer, nil, rejected)
 	if m.setDeadlines(in.Stream, m.deps.Clocks.Mono.Now().Add(helloTimeout)) != nil {
 		in.Stream.Reset()
 		return
@@ -41,7 +41,7 @@ func (m *Manager) serveStream(ctx context.Context, in *InboundStream) {
 	case err != nil:
 		stream.Reset()
 	case rejected != nil:
-		m.rejections.recordRejection(in.Peer, in.Hello, rejected)
+		m.rejectionTracker.recordRejection(in.Peer, in.Hello, rejected)
 		if hs := in.Hello.GetHandshake(); hs != nil && in.Hello.GetCluster() == m.cfg.Cluster && in.Peer.Node != "" {
 			m.identity.RecordMisdirectedHandshake(in.Peer.Node, hs)
 		}
@@ -66,15 +66,15 @@ func (m *Manager) serveStream(ctx context.Context, in *InboundStream) {
 // runHandler runs the stream's handler. Memory for client requests, including relayed ones, is charged to
 // the principal's account until streamAcceptor.releaseStream is called.
 func (m *Manager) runHandler(ctx context.Context, in *InboundStream, h StreamHandler) {
-	if kind := in.Hello.GetKind(); in.Account == nil && kind != lockstepv1.Hello_KIND_PEER {
+	if kind := in.Hello.GetKind(); in.UsageAccount == nil && kind != lockstepv1.Hello_KIND_PEER {
 		principal := in.Peer.Principal
 		if kind == lockstepv1.Hello_KIND_RELAY {
 			principal = in.Hello.GetRelayedPrincipal()
 		}
-		in.Account = m.fairShares.RefAccount(principal)
+		in.UsageAccount = m.usageTable.RefAccount(principal)
 	}
-	if in.Account != nil {
-		in.FrameReader.SetMeter(&frameMeter{inbound: in, manager: m, isDirectClient: in.Hello.GetKind() == lockstepv1.Hello_KIND_CLIENT})
+	if in.UsageAccount != nil {
+		in.FrameReader.SetMeter(&partialFrameLimiter{inbound: in, manager: m, isDirectClient: in.Hello.GetKind() == lockstepv1.Hello_KIND_CLIENT})
 	}
 	h(ctx, in)
 	if in.ServeNextFrame != nil {
@@ -82,20 +82,20 @@ func (m *Manager) runHandler(ctx context.Context, in *InboundStream, h StreamHan
 	}
 }
 
-// frameMeter limits the memory and time that a stream spends on partially received requests.
-type frameMeter struct {
+// partialFrameLimiter limits the memory and time that a stream spends on partially received requests.
+type partialFrameLimiter struct {
 	inbound        *InboundStream
 	manager        *Manager
 	isDirectClient bool
 }
 
 // ReserveMemory implements transport.ReadMeter.
-func (f *frameMeter) ReserveMemory(change int) error {
+func (f *partialFrameLimiter) ReserveMemory(change int) error {
 	if change <= 0 {
-		f.inbound.Account.AdjustUsage(fairshare.ResourceRequestBytes, int64(change))
+		f.inbound.UsageAccount.AdjustUsage(fairshare.ResourceRequestBytes, int64(change))
 		return nil
 	}
-	return f.inbound.Account.Allocate(fairshare.ResourceRequestBytes, int64(change))
+	return f.inbound.UsageAccount.Allocate(fairshare.ResourceRequestBytes, int64(change))
 }
 
 // maxHeartbeatFrameBytes is the maximum size of a heartbeat batch. Heartbeats are limited separately, so that
@@ -104,17 +104,17 @@ const maxHeartbeatFrameBytes = 20 << 10
 
 // OnLargeFrame implements transport.ReadMeter. Large frames are rate-limited even if they fit in the buffer,
 // because decoding time is proportional to size.
-func (f *frameMeter) OnLargeFrame(length int) {
+func (f *partialFrameLimiter) OnLargeFrame(length int) {
 	switch {
 	case !f.isDirectClient: // already rate-limited by the relaying node
 	case f.inbound.Stream.Purpose() == transport.PurposeHeartbeat && length <= maxHeartbeatFrameBytes:
 	default:
-		f.manager.sleep(f.inbound.Conn.Context(), f.inbound.Account.ChargeRequestBytes(length, f.manager.deps.Clocks.Mono.Now()))
+		f.manager.sleep(f.inbound.Conn.Context(), f.inbound.UsageAccount.ChargeRequestBytes(length, f.manager.deps.Clocks.Mono.Now()))
 	}
 }
 
 // SetAwaitingPayload implements transport.ReadMeter. If setting the deadline fails, the next Read returns the error.
-func (f *frameMeter) SetAwaitingPayload(awaiting bool) {
+func (f *partialFrameLimiter) SetAwaitingPayload(awaiting bool) {
 	var deadline time.Time
 	if awaiting {
 		deadline = f.manager.deps.Clocks.Mono.Now().Add(partialFrameTimeout)
@@ -149,7 +149,7 @@ func (m *Manager) acceptHello(in *InboundStream) (StreamHandler, *lockstepv1.Pro
 	case kind == lockstepv1.Hello_KIND_CLIENT:
 	case !m.hasCompletedHandshake(in.Conn) || m.identity.IsNonMember(in.Peer.Node):
 		return nil, newProblem(lockstepv1.Code_CODE_NOT_JOINED, "node %s has not completed the peer handshake", in.Peer.Node), nil
-	case kind == lockstepv1.Hello_KIND_RELAY && !m.identity.MayRelay(in.Peer.Node):
+	case kind == lockstepv1.Hello_KIND_RELAY && !m.identity.MayRelayRequests(in.Peer.Node):
 		return nil, newProblem(lockstepv1.Code_CODE_NO_LEADER, "%s cannot confirm yet that %s is a member", m.cfg.Node, in.Peer.Node), nil
 	}
 	if err := m.sendWelcome(in, nil /* rejected */, nil /* introduction */); err != nil {

@@ -10,14 +10,14 @@ import (
 	"lockstep/transport"
 )
 
-// shortStreamRateLimit rate-limits client streams that last less than a second. Normal clients reuse their
+// shortLivedStreamRateLimit rate-limits client streams that last less than a second. Normal clients reuse their
 // streams, and opening one is more expensive for the server than for the client.
-var shortStreamRateLimit = ratelimit.Limit{PerSecond: 20, Burst: 200}
+var shortLivedStreamRateLimit = ratelimit.Limit{PerSecond: 20, Burst: 200}
 
-// Once a connection has used unchargedShortStreams tokens from its shortStreamRateLimit bucket, each new stream
+// Once a connection has used unchargedShortLivedStreams tokens from its shortLivedStreamRateLimit bucket, each new stream
 // also counts as streamOverheadBytes bytes against the principal's rate limit, like a canceled HTTP
 // request. This prevents clients from evading the per-connection limit by reconnecting.
-const unchargedShortStreams, streamOverheadBytes = 20, 4 << 10
+const unchargedShortLivedStreams, streamOverheadBytes = 20, 4 << 10
 
 // streamAcceptor serves a connection's streams concurrently. It stops accepting at MaxStreams, at which
 // point the transport's stream limit applies backpressure to the peer.
@@ -25,10 +25,10 @@ type streamAcceptor struct {
 	*Manager
 	conn transport.Conn
 	// account is the client's account, or nil for a node.
-	account           *fairshare.Account
-	streamSlots       chan struct{}
-	shortStreamBucket ratelimit.TokenBucket
-	onConnClosed      func()
+	account                *fairshare.Account
+	streamSlots            chan struct{}
+	shortLivedStreamBucket ratelimit.TokenBucket
+	onConnClosed           func()
 }
 
 // acceptStreams serves conn in the background. It calls onClosed after the connection closes.
@@ -66,7 +66,7 @@ func (a *streamAcceptor) acceptNextStream() bool {
 	if len(a.streamSlots) > maxNonMemberStreams {
 		a.closeIfNonMember(a.conn)
 	}
-	in := &InboundStream{Conn: a.conn, Stream: stream, Peer: a.conn.Peer(), Account: a.account, WriterPool: &a.writerPool}
+	in := &InboundStream{Conn: a.conn, Stream: stream, Peer: a.conn.Peer(), UsageAccount: a.account, WriterPool: &a.writerPool}
 	if a.account != nil {
 		a.sleep(ctx, a.chargeNewStream(clock.Now()))
 		if ctx.Err() != nil {
@@ -90,28 +90,28 @@ func (a *streamAcceptor) acceptNextStream() bool {
 
 // chargeNewStream returns how long a client's new stream has to wait.
 func (a *streamAcceptor) chargeNewStream(now time.Time) time.Duration {
-	left := a.shortStreamBucket.Tokens(shortStreamRateLimit, now)
-	if left >= shortStreamRateLimit.Burst-unchargedShortStreams {
+	left := a.shortLivedStreamBucket.Tokens(shortLivedStreamRateLimit, now)
+	if left >= shortLivedStreamRateLimit.Burst-unchargedShortLivedStreams {
 		return 0
 	}
-	return max(shortStreamRateLimit.RefillTime(-left), a.account.ChargeOverhead(streamOverheadBytes, now))
+	return max(shortLivedStreamRateLimit.RefillTime(-left), a.account.ChargeOverheadBytes(streamOverheadBytes, now))
 }
 
 // releaseStream frees a stream's resources.
 func (a *streamAcceptor) releaseStream(in *InboundStream, startedAt time.Time) {
-	if in.Account != nil && in.FrameReader != nil {
+	if in.UsageAccount != nil && in.FrameReader != nil {
 		in.FrameReader.ReleaseBuffer()
 	}
 	if now := a.deps.Clocks.Mono.Now(); now.Sub(startedAt) < time.Second {
-		a.shortStreamBucket.Take(shortStreamRateLimit, 1, now)
+		a.shortLivedStreamBucket.Take(shortLivedStreamRateLimit, 1, now)
 	}
-	if in.Account != nil {
+	if in.UsageAccount != nil {
 		a.drainAndClose(in.Stream)
 	}
 	if a.account != nil {
 		a.account.AdjustUsage(fairshare.ResourceStreams, -1)
-	} else if in.Account != nil {
-		in.Account.Unref() // balances the RefAccount call in Manager.runHandler
+	} else if in.UsageAccount != nil {
+		in.UsageAccount.Unref() // balances the RefAccount call in Manager.runHandler
 	}
 	a.counters.streams.Add(-1)
 	<-a.streamSlots

@@ -56,9 +56,9 @@ func TestFormerMemberStreamsAreLimited(t *testing.T) {
 
 func TestShortStreamLimitSurvivesReconnect(t *testing.T) {
 	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
-		account := w.startNode("a").fairShares.RefAccount("u")
+		account := w.startNode("a").usageTable.RefAccount("u")
 		defer account.Unref()
-		debt := account.ChargeOverhead(16<<20, monoClock.Now()) // simulate overhead from earlier connections
+		debt := account.ChargeOverheadBytes(16<<20, monoClock.Now()) // simulate overhead from earlier connections
 		hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion})
 		require.NoError(t, err)
 		startedAt, conn := monoClock.Now(), w.dialRaw("x", simnet.ClientIdentity("u"), "a")

@@ -23,7 +23,7 @@ func (m *Manager) AdmitClient(c ClientConn) (account *fairshare.Account, release
 	if peer.Principal == "" || peer.Node != "" {
 		return nil, nil, newProblem(lockstepv1.Code_CODE_NOT_PERMITTED, "%q is not a client principal", peer.Principal)
 	}
-	account = m.fairShares.RefAccount(peer.Principal)
+	account = m.usageTable.RefAccount(peer.Principal)
 	if err := account.Allocate(fairshare.ResourceConnections, 1); err != nil {
 		account.Unref()
 		rejected = newProblem(lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, "%v", err)

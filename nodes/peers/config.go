@@ -28,13 +28,13 @@ type Config struct {
 	HigherIDDialDelay time.Duration
 	// MaxStreams is the maximum number of concurrent streams per connection.
 	MaxStreams int
-	// ShareLimits limits each principal's connections and other resources.
-	ShareLimits fairshare.Limits
+	// FairShareLimits limits each principal's connections and other resources.
+	FairShareLimits fairshare.Limits
 }
 
 // DefaultConfig returns a Config with all fields set except Node, Cluster and Epoch.
 func DefaultConfig() Config {
-	return Config{HigherIDDialDelay: 500 * time.Millisecond, MaxStreams: 4096, ShareLimits: fairshare.DefaultLimits()}
+	return Config{HigherIDDialDelay: 500 * time.Millisecond, MaxStreams: 4096, FairShareLimits: fairshare.DefaultLimits()}
 }
 
 // Validate returns an error describing every invalid field.
@@ -51,7 +51,7 @@ func (c Config) Validate() error {
 	reject(c.HigherIDDialDelay < 0, "HigherIDDialDelay %v is negative", c.HigherIDDialDelay)
 	reject(c.MaxStreams < 1, "MaxStreams %d must be at least 1", c.MaxStreams)
 	for _, k := range fairshare.AllResources() {
-		reject(c.ShareLimits[k] < 1, "invalid ShareLimits entry %d for %s: must be at least 1", c.ShareLimits[k], k)
+		reject(c.FairShareLimits[k] < 1, "invalid FairShareLimits entry %d for %s: must be at least 1", c.FairShareLimits[k], k)
 	}
 	return errors.Join(problems...)
 }
@@ -92,8 +92,8 @@ type IdentityManager interface {
 	NewHandshake(node string) *lockstepv1.PeerHandshake
 	// IsNonMember reports whether a node is known not to be a member of the cluster.
 	IsNonMember(node string) bool
-	// MayRelay reports whether a node may forward client requests to this node.
-	MayRelay(node string) bool
+	// MayRelayRequests reports whether a node may forward client requests to this node.
+	MayRelayRequests(node string) bool
 	// MembershipWitnesses returns the IDs and addresses of any nodes that must be consulted to validate an
 	// handshake. Their responses are passed to ConfirmMembership.
 	MembershipWitnesses(node string, hs *lockstepv1.PeerHandshake) map[string]string

@@ -104,11 +104,11 @@ func (l *peerLink) dial(ctx context.Context, expiring transport.Conn) error {
 		conn.Close("the certificate has not been renewed yet")
 		return nil
 	}
-	return l.handshakeAndAdopt(ctx, conn, address)
+	return l.handshakeAndAdoptConn(ctx, conn, address)
 }
 
-// handshakeAndAdopt exchanges handshakes on an outgoing connection and adopts it. It closes conn on failure.
-func (l *peerLink) handshakeAndAdopt(ctx context.Context, conn transport.Conn, address string) error {
+// handshakeAndAdoptConn exchanges handshakes on an outgoing connection and adopts it. It closes conn on failure.
+func (l *peerLink) handshakeAndAdoptConn(ctx context.Context, conn transport.Conn, address string) error {
 	if err := l.performHandshake(ctx, conn); err != nil {
 		conn.Close("rejected")
 		l.manager.counters.dialFailures.Add(1)

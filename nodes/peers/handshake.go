@@ -14,7 +14,7 @@ import (
 	"lockstep/transport/clocks"
 )
 
-const handshakePurpose = transport.PurposeHeartbeat
+const handshakeStreamPurpose = transport.PurposeHeartbeat
 
 // performHandshake exchanges handshakes on an outgoing connection. Both nodes must accept before the
 // connection is used for anything else.
@@ -54,7 +54,7 @@ func (m *Manager) exchangeHandshakes(
 	ctx, cancel := m.withTimeout(ctx, helloTimeout)
 	defer cancel()
 	hello := m.newHello(node, lockstepv1.Hello_KIND_PEER, &lockstepv1.Hello{Handshake: handshake})
-	welcome, err := SendHello(ctx, conn, handshakePurpose, hello)
+	welcome, err := SendHello(ctx, conn, handshakeStreamPurpose, hello)
 	if err != nil {
 		return nil, fmt.Errorf("peers: handshake with %s failed: %w", node, err)
 	}
@@ -148,7 +148,7 @@ func (l *peerLink) checkDuplicateProcess(ctx context.Context, from transport.Pee
 	l.mu.Lock()
 	known, address := l.acceptedProcessID, l.address
 	if known == hs.GetProcessId() {
-		l.candidateProcessID = 0
+		l.unverifiedProcessID = 0
 	}
 	l.mu.Unlock()
 	for _, m := range hs.GetMembers() {
@@ -167,7 +167,7 @@ func (l *peerLink) checkDuplicateProcess(ctx context.Context, from transport.Pee
 		found = nil // the original may still come back, for example once its disk is mounted
 	}
 	switch {
-	case ctx.Err() != nil, found == nil && (connected || !l.candidateWaitElapsed(hs.GetProcessId())):
+	case ctx.Err() != nil, found == nil && (connected || !l.unverifiedWaitElapsed(hs.GetProcessId())):
 		return newProblem(lockstepv1.Code_CODE_NO_LEADER,
 			"no process with this disk is responding at %s, the address of %s; %s is waiting a few seconds to rule out a duplicate",
 			address, l.peerID, l.manager.cfg.Node)
@@ -187,19 +187,19 @@ func (l *peerLink) checkDuplicateProcess(ctx context.Context, from transport.Pee
 func (l *peerLink) recordAcceptedProcess(hs *lockstepv1.PeerHandshake) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.acceptedProcessID, l.candidateProcessID = hs.GetProcessId(), 0
+	l.acceptedProcessID, l.unverifiedProcessID = hs.GetProcessId(), 0
 }
 
-// candidateWaitElapsed reports whether the given process has been the only one claiming to be this peer for at least
+// unverifiedWaitElapsed reports whether the given process has been the only one claiming to be this peer for at least
 // twice dialTimeout.
-func (l *peerLink) candidateWaitElapsed(process uint64) bool {
+func (l *peerLink) unverifiedWaitElapsed(process uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.manager.deps.Clocks.Mono.Now()
-	if l.candidateProcessID != process {
-		l.candidateProcessID, l.candidateSince = process, now
+	if l.unverifiedProcessID != process {
+		l.unverifiedProcessID, l.unverifiedSince = process, now
 	}
-	return now.Sub(l.candidateSince) >= 2*dialTimeout
+	return now.Sub(l.unverifiedSince) >= 2*dialTimeout
 }
 
 // probeIdentity probes address and returns the node's handshake, or nil if there is no response.

@@ -34,10 +34,10 @@ type peerLink struct {
 	closed           bool
 	cancelDialLoop   context.CancelFunc
 	dialNowRequested bool
-	// candidateProcessID is a new process that could not be verified at the peer's address and must
-	// wait before it is accepted. candidateSince is when that wait began.
-	acceptedProcessID, candidateProcessID uint64
-	candidateSince                        time.Time
+	// unverifiedProcessID is a new process that could not be verified at the peer's address and must
+	// wait before it is accepted. unverifiedSince is when that wait began.
+	acceptedProcessID, unverifiedProcessID uint64
+	unverifiedSince                        time.Time
 }
 
 func newLink(m *Manager, node string) *peerLink {

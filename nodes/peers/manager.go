@@ -19,12 +19,12 @@ import (
 // Manager accepts connections and streams, and keeps one connection to each
 // other node. It is safe for concurrent use.
 type Manager struct {
-	cfg        Config
-	deps       Deps
-	identity   IdentityManager
-	rejections rejectionTracker
-	counters   statsCounters
-	fairShares *fairshare.UsageTable
+	cfg              Config
+	deps             Deps
+	identity         IdentityManager
+	rejectionTracker rejectionTracker
+	counters         statsCounters
+	usageTable       *fairshare.UsageTable
 	// lifetimeCtx is canceled by Close.
 	lifetimeCtx    context.Context
 	cancelLifetime context.CancelFunc
@@ -67,7 +67,7 @@ func New(cfg Config, deps Deps) (*Manager, error) {
 	}
 	m := &Manager{
 		cfg:                 cfg,
-		fairShares:          fairshare.New(cfg.ShareLimits, deps.IsOperator),
+		usageTable:          fairshare.New(cfg.FairShareLimits, deps.IsOperator),
 		deps:                deps,
 		peerEpochsByCluster: make(map[string]uint64),
 		peersBeingVerified:  make(map[string]bool),
@@ -76,7 +76,7 @@ func New(cfg Config, deps Deps) (*Manager, error) {
 		conns:               make(map[ClientConn]struct{}),
 		rand:                deps.Rand,
 		writerPool:          transport.WorkerPool{YieldBeforeWork: true},
-		rejections: rejectionTracker{
+		rejectionTracker: rejectionTracker{
 			clock: deps.Clocks.Mono, logger: deps.Logger, countsByCode: make(map[lockstepv1.Code]uint64),
 		},
 	}
@@ -123,7 +123,7 @@ func (m *Manager) Serve(ctx context.Context, l transport.Listener) error {
 func (m *Manager) acceptConn(conn transport.Conn) {
 	var account *fairshare.Account
 	if peer := conn.Peer(); peer.Node == "" { // nodes are exempt from connection limits
-		account = m.fairShares.RefAccount(peer.Principal)
+		account = m.usageTable.RefAccount(peer.Principal)
 		if err := account.Allocate(fairshare.ResourceConnections, 1); err != nil {
 			account.Unref()
 			conn.Close(err.Error())

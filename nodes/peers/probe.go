@@ -56,5 +56,5 @@ func (l *peerLink) switchToTCP(stalled context.Context) {
 		return
 	}
 	l.manager.counters.dials.Add(1)
-	_ = l.handshakeAndAdopt(l.manager.lifetimeCtx, conn, address) // on failure, the dial loop redials after the idle timeout
+	_ = l.handshakeAndAdoptConn(l.manager.lifetimeCtx, conn, address) // on failure, the dial loop redials after the idle timeout
 }

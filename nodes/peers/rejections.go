@@ -58,7 +58,7 @@ const (
 
 // reportNonMember reports a peer that presented a revoked or unknown node certificate.
 func (m *Manager) reportNonMember(peer transport.Peer, rejected *lockstepv1.Problem) {
-	if m.deps.OnNonMemberRejected != nil && m.rejections.shouldReport(peer.Principal+" at "+peerHost(peer)) {
+	if m.deps.OnNonMemberRejected != nil && m.rejectionTracker.shouldReport(peer.Principal+" at "+peerHost(peer)) {
 		m.deps.OnNonMemberRejected(peer, rejected.GetDetail())
 	}
 }

@@ -215,7 +215,7 @@ func TestShortStreamsAreThrottled(t *testing.T) {
 			hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion})
 			require.NoError(t, err)
 			startedAt := monoClock.Now()
-			for range int(shortStreamRateLimit.Burst) + 100 {
+			for range int(shortLivedStreamRateLimit.Burst) + 100 {
 				s, err := conn.OpenStream(t.Context(), transport.PurposeOps)
 				require.NoError(t, err)
 				_, err = s.Write(hello)
@@ -229,7 +229,7 @@ func TestShortStreamsAreThrottled(t *testing.T) {
 			if took := monoClock.Since(startedAt); keeps {
 				require.Less(t, took, 2*time.Second)
 			} else {
-				require.Greater(t, took, 90*shortStreamRateLimit.RefillTime(1))
+				require.Greater(t, took, 90*shortLivedStreamRateLimit.RefillTime(1))
 			}
 		})
 	}
@@ -237,7 +237,7 @@ func TestShortStreamsAreThrottled(t *testing.T) {
 
 func TestConnectionsAreLimited(t *testing.T) {
 	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
-		w.startNode("a", func(c *Config) { c.ShareLimits[fairshare.ResourceConnections] = 1 })
+		w.startNode("a", func(c *Config) { c.FairShareLimits[fairshare.ResourceConnections] = 1 })
 		w.dialRaw("x", simnet.ClientIdentity("u"), "a")
 		w.advanceTime(time.Second)
 		second := w.dialRaw("y", simnet.ClientIdentity("u"), "a")
@@ -266,7 +266,7 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 		"no epoch":    func(c *Config) { c.Epoch = 0 },
 		"dial grace":  func(c *Config) { c.HigherIDDialDelay = -1 },
 		"streams":     func(c *Config) { c.MaxStreams = 0 },
-		"connections": func(c *Config) { c.ShareLimits[fairshare.ResourceConnections] = 0 },
+		"connections": func(c *Config) { c.FairShareLimits[fairshare.ResourceConnections] = 0 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := DefaultConfig()

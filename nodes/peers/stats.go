@@ -41,7 +41,7 @@ func (m *Manager) Stats() Stats {
 		ConnectedByNode: make(map[string]bool),
 	}
 	for _, k := range fairshare.AllResources() {
-		stats.ResourceUsage[k] = m.fairShares.Usage(k)
+		stats.ResourceUsage[k] = m.usageTable.Usage(k)
 	}
 	m.mu.Lock()
 	links := maps.Clone(m.linksByNode)
@@ -49,9 +49,9 @@ func (m *Manager) Stats() Stats {
 	for node, l := range links {
 		stats.ConnectedByNode[node] = l.currentConn() != nil
 	}
-	stats.RejectedStreams = m.rejections.copyCounts()
+	stats.RejectedStreams = m.rejectionTracker.copyCounts()
 	return stats
 }
 
 // MeasureCapacity reports the usage of the resources that clients share on this node.
-func (m *Manager) MeasureCapacity(r capacity.UsageReport) { m.fairShares.MeasureCapacity(r) }
+func (m *Manager) MeasureCapacity(r capacity.UsageReport) { m.usageTable.MeasureCapacity(r) }

@@ -24,9 +24,9 @@ type InboundStream struct {
 	Hello *lockstepv1.Hello
 	// Peer identifies the other end, according to its certificate.
 	Peer transport.Peer
-	// Account tracks the client's resource usage, including for relayed requests. It is nil for internal
+	// UsageAccount tracks the client's resource usage, including for relayed requests. It is nil for internal
 	// streams between nodes.
-	Account *fairshare.Account
+	UsageAccount *fairshare.Account
 	// WriterPool is the pool to use for the stream's FrameWriter.
 	WriterPool *transport.WorkerPool
 	// ServeNextFrame lets a handler return while its stream is still open. If it is set, the Manager calls it

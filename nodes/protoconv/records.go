@@ -37,7 +37,7 @@ func hashLimiterKey[T string | []byte](key T) string {
 // HashText hashes a limiter key or run nonce for storage in the log.
 func HashText[T string | []byte](text T) string {
 	sum := sha256.Sum256([]byte(text))
-	return hex.EncodeToString(sum[:engine.MaxHashTextBytes/2])
+	return hex.EncodeToString(sum[:engine.MaxHashStringBytes/2])
 }
 
 // RequestHash identifies a rate limit request for deduplication. The hash includes the principal and

@@ -17,7 +17,7 @@ import (
 
 // RoutesIfPartiallyServed returns the routing table if other clusters serve part of prefix, and nil otherwise.
 func RoutesIfPartiallyServed(view *engine.FilteredView, prefix string) *lockstepv1.RouteTable {
-	if prefix != routes.Root && view.ServesAll(prefix) {
+	if prefix != routes.Root && view.ServesPrefix(prefix) {
 		return nil
 	}
 	return RouteTable(view.Routes())

@@ -111,7 +111,7 @@ func OrphanedResource(l engine.OrphanedResource, principal string) *lockstepv1.O
 	}
 }
 
-// OrphanedLimiter converts a rate limiter for a listing of leftovers.
+// OrphanedLimiter converts a rate limiter for a listing of orphaned resources.
 func OrphanedLimiter(id engine.LimiterID, principal string) *lockstepv1.OrphanedResource {
 	return &lockstepv1.OrphanedResource{
 		Path: id.Path, Kind: lockstepv1.OrphanedResource_KIND_LIMITER, KeyHash: id.Key, PeriodMs: id.PeriodMs, Principal: principal,

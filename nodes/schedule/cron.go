@@ -15,10 +15,10 @@ var (
 	cronParser = gocron.MustNewParser(gocron.Minute | gocron.Hour | gocron.Dom | gocron.Month | gocron.Dow |
 		gocron.Descriptor | gocron.LenientSteps | gocron.StrictDays)
 
-	// portableItemRegexp matches N, *, N-M, */step and N-M/step. Weekday and month names must first be
+	// portableCronItemRegexp matches N, *, N-M, */step and N-M/step. Weekday and month names must first be
 	// converted with nameToNumberReplacer.
-	portableItemRegexp   = regexp.MustCompile(`^(?:\d+|(?:\*|(\d+)-(\d+))(?:/(\d+))?)$`)
-	nameToNumberReplacer = strings.NewReplacer(strings.Fields(`SUN 0 MON 1 TUE 2 WED 3 THU 4 FRI 5 SAT 6
+	portableCronItemRegexp = regexp.MustCompile(`^(?:\d+|(?:\*|(\d+)-(\d+))(?:/(\d+))?)$`)
+	nameToNumberReplacer   = strings.NewReplacer(strings.Fields(`SUN 0 MON 1 TUE 2 WED 3 THU 4 FRI 5 SAT 6
 		JAN 1 FEB 2 MAR 3 APR 4 MAY 5 JUN 6 JUL 7 AUG 8 SEP 9 OCT 10 NOV 11 DEC 12`)...)
 	maxStepByField = [...]int{60, 24, 31, 12, 7}
 )
@@ -81,7 +81,7 @@ func checkPortableSyntax(expression string) error {
 	}
 	for i, field := range fields {
 		for item := range strings.SplitSeq(field, ",") {
-			switch match := portableItemRegexp.FindStringSubmatch(nameToNumberReplacer.Replace(strings.ToUpper(item))); {
+			switch match := portableCronItemRegexp.FindStringSubmatch(nameToNumberReplacer.Replace(strings.ToUpper(item))); {
 			case match == nil:
 				return fmt.Errorf("%q is not supported: use forms such as *, 5, MON, 1-5, */15 or 5-59/15", item)
 			case parseDigits(match[1]) > parseDigits(match[2]):

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// maxFutureIDOffset limits how far in the future a timestamp ID can be, so that a bad clock cannot claim future runs.
-	maxFutureIDOffset = day
+	// maxRunIDAheadOfClock limits how far in the future a timestamp ID can be, so that a bad clock cannot claim future runs.
+	maxRunIDAheadOfClock = day
 	// maxTimestampLength is an upper bound on the length of a timestamp. Longer IDs are not matched against the
 	// regular expression.
 	maxTimestampLength = 128
@@ -45,7 +45,7 @@ func NormalizeRunID(id string, now time.Time) (Run, error) {
 		problem = "is not a valid time: correct it"
 	case at.Unix() <= 0:
 		problem = "is not after the start of 1970: check for an unset time"
-	case at.Sub(now) > maxFutureIDOffset:
+	case at.Sub(now) > maxRunIDAheadOfClock:
 		problem = fmt.Sprintf("is more than a day ahead of the server's clock (%s): check both clocks", now.UTC().Format(time.RFC3339))
 	default:
 		return newScheduledRun(at), nil

@@ -109,7 +109,7 @@ func (c cronSchedule) forEachTimeOnDate(date time.Time, zone *time.Location, vis
 		return
 	}
 	midnight := date.Unix()
-	change := transitionNear(midnight, zone)
+	change := zoneTransitionNear(midnight, zone)
 	for minute := range 24 * 60 {
 		if !c.hours.has(minute/60) || !c.minutes.has(minute%60) {
 			continue

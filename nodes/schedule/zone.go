@@ -52,9 +52,9 @@ func loadZone(name string) (*time.Location, error) {
 // An offsetTransition is a change in a zone's UTC offset. The offsets are in seconds.
 type offsetTransition struct{ unixTime, offsetBefore, offsetAfter int64 }
 
-// transitionNear returns the transition within a day of a date. If there is none, both offsets are
+// zoneTransitionNear returns the transition within a day of a date. If there is none, both offsets are
 // equal. No zone has two transitions that close together.
-func transitionNear(midnight int64, zone *time.Location) offsetTransition {
+func zoneTransitionNear(midnight int64, zone *time.Location) offsetTransition {
 	const window = int(3 * day / time.Second)
 	start := midnight - int64(day/time.Second)
 	offset := func(second int) int64 {

@@ -158,11 +158,11 @@ func (q *request) checkAccess() *engine.Rejected {
 		}
 		return forbiddenRejection("%q has no permissions; ask an operator for access", q.Principal())
 	case accessPrivileged:
-		if q.maySendPrivileged() {
+		if q.mayAttemptPrivilegedOp() {
 			return nil
 		}
 	case accessPrivilegedNoSession:
-		if q.maySendPrivileged() && q.conn.permissions(q.server).HasAnyPermission() {
+		if q.mayAttemptPrivilegedOp() && q.conn.permissions(q.server).HasAnyPermission() {
 			return nil
 		}
 	case accessOperatorOnly:
@@ -176,9 +176,9 @@ func (q *request) checkAccess() *engine.Rejected {
 	return forbiddenRejection("%q is not an operator of this cluster; use an operator's certificate", q.Principal())
 }
 
-// maySendPrivileged reports whether a request that affects other clients, such as a revocation, can be passed to
+// mayAttemptPrivilegedOp reports whether a request that affects other clients, such as a revocation, can be passed to
 // the engine for authorization. If there are no ACL rules for the engine to check, only operators are allowed.
-func (q *request) maySendPrivileged() bool {
+func (q *request) mayAttemptPrivilegedOp() bool {
 	list := q.server.ACL()
 	return list != nil && len(list.Rules) > 0 || q.isOperator()
 }

@@ -14,16 +14,16 @@ func (q *request) tryLockStats(path string) *lockstepv1.Attempts {
 	if q.leadership == nil {
 		return nil
 	}
-	c := q.server.tryLocks.PathCounts(path, q.view.logTime)
-	if c.Rejected == 0 && c.RejectedSince == 0 {
+	c := q.server.tryLockTracker.PathCounts(path, q.view.logTime)
+	if c.Rejected == 0 && c.RejectionStreakStart == 0 {
 		return nil
 	}
-	return &lockstepv1.Attempts{Granted: c.Granted, Rejected: c.Rejected, RejectedSinceNs: uint64(c.RejectedSince)}
+	return &lockstepv1.Attempts{Granted: c.Granted, Rejected: c.Rejected, RejectedSinceNs: uint64(c.RejectionStreakStart)}
 }
 
 // countTryLocks counts the grants and failed try-lock requests in a log entry.
 func (s *Server) countTryLocks(e *engine.Engine, a *replica.AppliedEntry) {
-	s.tryLocks.RecordEvents(a.Outcome.Events)
+	s.tryLockTracker.RecordEvents(a.Outcome.Events)
 	for i, result := range a.Outcome.Results {
 		r, rejected := result.(*engine.Rejected)
 		if !rejected || r.Reason != engine.ReasonHeld || s.leaderTracker.Current() == nil {
@@ -85,8 +85,8 @@ func (c *keyChangeRequest) countFailedTryLocks(response *engine.Keys) {
 }
 
 func (s *Server) recordFailedTryLock(principal string, want engine.LockRequest, now engine.LogTime) {
-	s.tryLocks.RecordRejection(principal, want, now)
-	if s.meter != nil {
-		s.meter.RecordFailedTryLock(want.Path)
+	s.tryLockTracker.RecordRejection(principal, want, now)
+	if s.requestMeter != nil {
+		s.requestMeter.RecordFailedTryLock(want.Path)
 	}
 }

@@ -85,7 +85,7 @@ func (s *Server) requireOperator(client *transport.Peer, reason string) error {
 func (s *Server) writeBackup(w io.Writer, client *transport.Peer) (backup.Header, error) {
 	began := s.readClocks()
 	syncErr := s.syncWithLeader()
-	if syncedAt, _ := s.freshness.lastSync(); syncedAt.monoTime.Before(began.monoTime) {
+	if syncedAt, _ := s.freshnessTracker.lastSync(); syncedAt.monoTime.Before(began.monoTime) {
 		stale := s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, fmt.Sprintf("%s cannot confirm that its data is up to date: %v", s.identity.Node, syncErr))
 		return backup.Header{}, &ProblemError{stale}
 	}
@@ -114,10 +114,10 @@ func (s *Server) writeBackup(w io.Writer, client *transport.Peer) (backup.Header
 		SavedAt: s.clocks.Wall().UTC().Truncate(time.Second), Node: s.identity.Node, Version: s.identity.Version,
 	}
 	for _, m := range s.cluster.Members() {
-		h.Members = append(h.Members, backup.Member{Node: m.GetNode(), Address: m.GetAddress(), Voter: m.GetVoter()})
+		h.Members = append(h.Members, backup.Member{Node: m.GetNode(), Address: m.GetAddress(), IsVoter: m.GetVoter()})
 	}
 	h.FillFromView(view)
-	return h, backup.Write(w, h, backup.ThrottleImage(view, s.clocks.Mono))
+	return h, backup.Write(w, h, backup.ThrottleStateImage(view, s.clocks.Mono))
 }
 
 // serveBackup sends a backup or a bug report to a client.
@@ -151,7 +151,7 @@ func (s *Server) sendBackupOrReport(request *lockstepv1.BackupRequest, writer *b
 	}
 	h, err := s.writeBackup(writer, client)
 	if err == nil && writer.err == nil {
-		s.logger.Info("sent a backup", "principal", client.Principal, "index", h.Index, "locks", h.Locks, "bytes", writer.bytesWritten)
+		s.logger.Info("sent a backup", "principal", client.Principal, "index", h.Index, "locks", h.LockCount, "bytes", writer.bytesWritten)
 	}
 	return err
 }

@@ -24,8 +24,8 @@ func hashSecret(secret []byte) [32]byte { return sha256.Sum256(secret) }
 // bindSession attaches a session to the connection. Success is reported immediately. Before rejecting,
 // the node confirms that it is still the leader and has applied all committed entries.
 func bindSession(q *request) {
-	if err := q.conn.usageAccount.CheckCapacity(fairshare.ResourceBindings); err != nil {
-		q.fail(exhaustedProblem(err))
+	if err := q.conn.usageAccount.CheckCapacity(fairshare.ResourceSessionBindings); err != nil {
+		q.fail(resourceExhaustedProblem(err))
 		return
 	}
 	if q.tryBindSession() == nil {
@@ -98,7 +98,7 @@ func (q *request) bindAndReply(opened engine.Opened) {
 func (q *request) bindAndSubscribe(e *engine.Engine, id engine.SessionID, response *lockstepv1.NodeFrame) {
 	q.conn.bindSession(e, q.leadership, id)
 	if _, found := e.Session(id); found {
-		q.server.pusher.subscribe(id, q.Caller)
+		q.server.sessionPusher.subscribe(id, q.Caller)
 	}
 	response.Id = q.id
 	q.sendInOrder(response)

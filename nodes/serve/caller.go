@@ -33,8 +33,9 @@ type Caller struct {
 	// stopLeadershipWatch unregisters the callback set up by disconnectOnStepDown. It is nil until this
 	// node has handled one of the caller's requests as leader.
 	stopLeadershipWatch func() bool
-	// pendingPause is the duration of the next backOff. It is set when the client exceeds a limit.
-	pendingPause time.Duration
+	// pendingThrottleDelay is how long pauseIfOverLimit sleeps. It is set when the client exceeds a
+	// limit.
+	pendingThrottleDelay time.Duration
 	// overLimitStreak counts consecutive over-limit requests from a relayed client.
 	overLimitStreak int
 	// readSlots is a semaphore for pending reads and heartbeat batches. largeReplyMu is held while a
@@ -70,7 +71,7 @@ func (s *Server) newCaller(c *clientConn, out frameSink) *Caller {
 
 // releaseResources must be called last. No requests may be submitted afterward.
 func (c *Caller) releaseResources() {
-	c.server.pusher.unsubscribeCaller(c)
+	c.server.sessionPusher.unsubscribeCaller(c)
 	if c.stopLeadershipWatch != nil {
 		c.stopLeadershipWatch()
 	}
@@ -90,8 +91,8 @@ func (c *Caller) isOperator() bool { return c.server.accessControl.IsOperator(c.
 // streams does not help. Relayed streams are never paused, because their unread data would block the
 // connection between the nodes. They are closed after maxOverLimitStreak rejections instead.
 func (c *Caller) pauseIfOverLimit(ctx context.Context) {
-	pause := c.pendingPause
-	c.pendingPause = 0
+	pause := c.pendingThrottleDelay
+	c.pendingThrottleDelay = 0
 	switch {
 	case pause == 0:
 		c.overLimitStreak = 0

@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// A capacity report that took d to compute is cached for capacityCacheFactor*d, up to maxCapacityAge. This
+	// A capacity report that took d to compute is cached for capacityCacheTTLFactor*d, up to maxCapacityAge. This
 	// limits the cost to about 2% of a core while keeping reports fresh on small clusters.
-	capacityCacheFactor = 50
-	maxCapacityAge      = 30 * time.Second
+	capacityCacheTTLFactor = 50
+	maxCapacityAge         = 30 * time.Second
 	// capacityReportTimeout limits the wait for a new report, so that a large state cannot make a node's
 	// status time out.
 	capacityReportTimeout = 200 * time.Millisecond
@@ -26,11 +26,11 @@ type capacityCache struct {
 	sources []func(capacity.UsageReport)
 	// refreshDoneCh is closed when the current measurement ends. It is nil between measurements.
 	refreshDoneCh chan struct{}
-	// totalsReport holds the values that are cheap to compute, and scanReport holds those that need a
+	// cheapReport holds the values that are cheap to compute, and fullScanReport holds those that need a
 	// full scan. They are updated separately, because scanning a large state can take longer than
 	// capacityReportTimeout.
-	totalsReport, scanReport capacity.UsageReport
-	expiresAt                time.Time
+	cheapReport, fullScanReport capacity.UsageReport
+	expiresAt                   time.Time
 }
 
 // AddCapacitySource registers a function that measures limits enforced outside the server.
@@ -57,8 +57,8 @@ func (s *Server) Capacity() capacity.UsageReport {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	report := capacity.UsageReport{}
-	maps.Copy(report, c.totalsReport)
-	maps.Copy(report, c.scanReport)
+	maps.Copy(report, c.cheapReport)
+	maps.Copy(report, c.fullScanReport)
 	return report
 }
 
@@ -76,15 +76,15 @@ func (s *Server) measureCapacity(sources []func(capacity.UsageReport)) {
 	}
 	c := &s.capacityCache
 	c.mu.Lock()
-	c.totalsReport = report
+	c.cheapReport = report
 	c.mu.Unlock()
 
 	scanned := capacity.UsageReport{}
-	state.MeasureLargest(scanned)
+	state.MeasureTopConsumers(scanned)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.scanReport = scanned
-	c.expiresAt = start.Add(min(capacityCacheFactor*s.clocks.Mono.Since(start), maxCapacityAge))
+	c.fullScanReport = scanned
+	c.expiresAt = start.Add(min(capacityCacheTTLFactor*s.clocks.Mono.Since(start), maxCapacityAge))
 	close(c.refreshDoneCh)
 	c.refreshDoneCh = nil
 }
@@ -98,8 +98,8 @@ func (s *Server) addCapacityToStatus(st *lockstepv1.Status) {
 	}
 }
 
-// RedactCapacitySubjects removes the names of principals, paths and hosts, which only operators may see.
-func RedactCapacitySubjects(st *lockstepv1.Status) {
+// RedactCapacityNames removes the names of principals, paths and hosts, which only operators may see.
+func RedactCapacityNames(st *lockstepv1.Status) {
 	for _, c := range st.GetCapacity() {
 		c.Subject = ""
 	}

@@ -29,7 +29,7 @@ func fullyPopulatedRequests() []*lockstepv1.ClientFrame {
 			RequestId: random, Limits: []*lockstepv1.RateLimit{{Path: "/a", Rate: 1, PeriodNs: 1e9, Burst: 1, Cost: 1}},
 		}}},
 		{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: &lockstepv1.ResetLimiter{
-			Path: "/a", PeriodMs: 1, RequestId: strings.Repeat("r", 26), KeyHash: strings.Repeat("a", engine.MaxHashTextBytes),
+			Path: "/a", PeriodMs: 1, RequestId: strings.Repeat("r", 26), KeyHash: strings.Repeat("a", engine.MaxHashStringBytes),
 		}}},
 		{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: &lockstepv1.ResetLimiter{
 			Path: "/a", PeriodMs: 1, RequestId: random,
@@ -127,7 +127,7 @@ func fullyPopulatedRequests() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{Prefix: "/a/", AfterPath: "/a/b"}}},
 		{Body: &lockstepv1.ClientFrame_ListOrphans{
 			ListOrphans: &lockstepv1.ListOrphans{
-				Prefix: "/a", Principal: "p", AfterOrphan: &lockstepv1.OrphanedResource{Path: "/a", KeyHash: strings.Repeat("a", engine.MaxHashTextBytes)},
+				Prefix: "/a", Principal: "p", AfterOrphan: &lockstepv1.OrphanedResource{Path: "/a", KeyHash: strings.Repeat("a", engine.MaxHashStringBytes)},
 			},
 		}},
 		{Body: &lockstepv1.ClientFrame_ListRules{ListRules: &lockstepv1.ListRules{Path: "/a"}}},

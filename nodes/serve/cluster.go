@@ -164,7 +164,7 @@ func getClusterStatus(q *request) {
 	c := proto.CloneOf(s.statusCache.latest)
 	s.statusCache.mu.Unlock()
 	// Hide the other nodes' counts if this node has not caught up since it started, because its ACL may be stale.
-	syncedAt, _ := s.freshness.lastSync()
+	syncedAt, _ := s.freshnessTracker.lastSync()
 	for _, n := range c.GetNodes() {
 		visible := q.newVisibilityFilter()
 		visible.canSeeTotals = visible.canSeeTotals && (!syncedAt.monoTime.IsZero() || n.GetMember().GetNode() == s.identity.Node)

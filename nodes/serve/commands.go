@@ -31,7 +31,7 @@ func (q *request) toEngineCommand() (c engine.Command, err error) {
 		err = checkTokensWillIncrease(c)
 	case *engine.ChangeKeys:
 		c.SecretHash, c.Principal = q.keysSecretHash(), q.Principal()
-		q.isPolling = q.frame.GetChangeKeys().GetIsPolling()
+		q.isLockPolling = q.frame.GetChangeKeys().GetIsPolling()
 		q.attemptedKeys = attemptedKeys(q.frame.GetChangeKeys())
 	case *engine.TakePermits:
 		id := q.frame.GetTakePermits().GetRequestId()
@@ -65,7 +65,7 @@ func (q *request) toEngineCommand() (c engine.Command, err error) {
 // retries by session and sequence number.
 func handleCommand(q *request) {
 	if errors.Is(q.proposeCommand(), propose.ErrQueueFull) {
-		q.pendingPause = rateLimitPause
+		q.pendingThrottleDelay = rateLimitPause
 	}
 }
 

@@ -38,9 +38,9 @@ type clientConn struct {
 	peer transport.Peer
 
 	mu sync.Mutex
-	// bindingLeadership identifies the leader term for which the bindings are valid.
-	bindingLeadership *leadership.Leadership
-	boundSessions     map[engine.SessionID]*sessionBinding
+	// leadershipAtBind identifies the leader term for which the bindings are valid.
+	leadershipAtBind *leadership.Leadership
+	boundSessions    map[engine.SessionID]*sessionBinding
 	// pruneThreshold is the number of bindings that triggers the next sweep for closed sessions.
 	pruneThreshold int
 	removed        bool
@@ -66,12 +66,12 @@ func (c *clientConn) bindSession(e *engine.Engine, current *leadership.Leadershi
 	if c.removed {
 		return // the connection has already closed
 	}
-	if c.bindingLeadership != current {
-		if c.bindingLeadership != nil && current.Term() < c.bindingLeadership.Term() {
+	if c.leadershipAtBind != current {
+		if c.leadershipAtBind != nil && current.Term() < c.leadershipAtBind.Term() {
 			return // no longer the leader
 		}
-		c.usageAccount.AdjustUsage(fairshare.ResourceBindings, -int64(len(c.boundSessions)))
-		c.bindingLeadership, c.boundSessions = current, map[engine.SessionID]*sessionBinding{}
+		c.usageAccount.AdjustUsage(fairshare.ResourceSessionBindings, -int64(len(c.boundSessions)))
+		c.leadershipAtBind, c.boundSessions = current, map[engine.SessionID]*sessionBinding{}
 	}
 	if len(c.boundSessions) >= max(c.pruneThreshold, minBindingsToPrune) { // keep long-lived connections from accumulating closed sessions
 		before := len(c.boundSessions)
@@ -79,12 +79,12 @@ func (c *clientConn) bindSession(e *engine.Engine, current *leadership.Leadershi
 			_, found := e.Session(id)
 			return !found
 		})
-		c.usageAccount.AdjustUsage(fairshare.ResourceBindings, int64(len(c.boundSessions)-before))
+		c.usageAccount.AdjustUsage(fairshare.ResourceSessionBindings, int64(len(c.boundSessions)-before))
 		c.pruneThreshold = 2 * len(c.boundSessions)
 	}
 	if c.boundSessions[id] == nil {
 		c.boundSessions[id] = new(sessionBinding)
-		c.usageAccount.AdjustUsage(fairshare.ResourceBindings, 1)
+		c.usageAccount.AdjustUsage(fairshare.ResourceSessionBindings, 1)
 	}
 }
 
@@ -92,7 +92,7 @@ func (c *clientConn) bindSession(e *engine.Engine, current *leadership.Leadershi
 func (c *clientConn) isSessionBound(current *leadership.Leadership, id engine.SessionID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.boundSessions[id] != nil && c.bindingLeadership == current
+	return c.boundSessions[id] != nil && c.leadershipAtBind == current
 }
 
 // countRequest counts a request for a bound session, or for the connection as a whole if id is 0.
@@ -100,9 +100,9 @@ func (c *clientConn) countRequest(id engine.SessionID, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if b, bound := c.boundSessions[id]; bound {
-		b.requestRate.add(ratePerEvent, now)
+		b.requestRate.add(rateIncrementPerEvent, now)
 	} else if id == 0 {
-		c.requestRate.add(ratePerEvent, now)
+		c.requestRate.add(rateIncrementPerEvent, now)
 	}
 }
 
@@ -121,8 +121,8 @@ type connRegistry struct {
 	mu         sync.Mutex
 	openConns  map[connKey]*clientConn
 	lastConnID uint64
-	// closedConnLoads holds the decaying request rate of each principal's closed connections.
-	closedConnLoads map[string]principalLoad
+	// closedConnRequestRates holds the decaying request rate of each principal's closed connections.
+	closedConnRequestRates map[string]principalLoad
 }
 
 // refConn returns the connection that a stream belongs to, and creates it if necessary. The caller must
@@ -165,7 +165,7 @@ func (r *connRegistry) remove(c *clientConn) {
 	delete(r.openConns, c.key)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.usageAccount.AdjustUsage(fairshare.ResourceBindings, -int64(len(c.boundSessions)))
+	c.usageAccount.AdjustUsage(fairshare.ResourceSessionBindings, -int64(len(c.boundSessions)))
 	c.boundSessions = nil
 	if !c.removed {
 		r.retainRequestRate(c)
@@ -180,13 +180,13 @@ func (r *connRegistry) retainRequestRate(c *clientConn) {
 	if c.requestRate.perSecond == 0 {
 		return
 	}
-	maps.DeleteFunc(r.closedConnLoads, func(_ string, l principalLoad) bool { return l.totalRate.valueAt(at) < ratePerEvent/10 })
-	if r.closedConnLoads == nil {
-		r.closedConnLoads = map[string]principalLoad{}
+	maps.DeleteFunc(r.closedConnRequestRates, func(_ string, l principalLoad) bool { return l.totalRate.valueAt(at) < rateIncrementPerEvent/10 })
+	if r.closedConnRequestRates == nil {
+		r.closedConnRequestRates = map[string]principalLoad{}
 	}
-	sum := r.closedConnLoads[c.key.principal]
+	sum := r.closedConnRequestRates[c.key.principal]
 	sum.add(c.requestRate.perSecond, c.peer.Address, at)
-	r.closedConnLoads[c.key.principal] = sum
+	r.closedConnRequestRates[c.key.principal] = sum
 }
 
 func (r *connRegistry) countConns() (direct, relayed int) {
@@ -211,7 +211,7 @@ func (r *connRegistry) loadLevel() uint32 {
 func (r *connRegistry) loadsByPrincipal(now time.Time) map[string]principalLoad {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	sums := maps.Clone(r.closedConnLoads)
+	sums := maps.Clone(r.closedConnRequestRates)
 	if sums == nil {
 		sums = map[string]principalLoad{}
 	}

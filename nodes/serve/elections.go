@@ -71,7 +71,7 @@ const stepDownDrainTimeout = 50 * time.Millisecond
 // are only valid for that term. The client then reconnects to the new leader.
 func (c *Caller) disconnectOnStepDown(current *leadership.Leadership) {
 	if c.stopLeadershipWatch == nil {
-		c.stopLeadershipWatch = current.AfterLoss(func() {
+		c.stopLeadershipWatch = current.OnLeadershipLost(func() {
 			testprobe.Reached(testprobe.ServeStreamClosedOnLeadershipLoss)
 			c.server.clocks.Mono.AfterFunc(stepDownDrainTimeout, func() { c.sink.disconnect(errLeadershipLost) })
 		})

@@ -49,9 +49,9 @@ func explainLock(q *request) {
 			}
 		}
 	}
-	var neighbors engine.Neighbors
+	var neighbors engine.RelatedLocks
 	if q.frame.GetExplain().GetDescribe() {
-		neighbors = v.Neighbors(q.readPath, describe.MaxHolders-len(lock.Holders))
+		neighbors = v.RelatedLocks(q.readPath, describe.MaxHolders-len(lock.Holders))
 	}
 	for _, h := range neighbors.Holders {
 		mention(h.Session)
@@ -61,20 +61,20 @@ func explainLock(q *request) {
 		out.Sessions = append(out.Sessions, toProto(&sessions[i]))
 	}
 	if q.frame.GetExplain().GetDescribe() {
-		out.Description = describe.Lock(q.gatherLockFacts(out, &lock, neighbors))
+		out.Description = describe.Lock(q.collectLockDetails(out, &lock, neighbors))
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Explanation{Explanation: out}})
 }
 
-// gatherLockFacts gathers the input for describe.Lock.
-func (q *request) gatherLockFacts(x *lockstepv1.Explanation, lock *engine.LockInfo, neighbors engine.Neighbors) describe.LockFacts {
-	facts := describe.LockFacts{Explanation: x, Neighbors: neighbors, Principal: q.Principal(), IsOperator: q.isOperator()}
+// collectLockDetails gathers the input for describe.Lock.
+func (q *request) collectLockDetails(x *lockstepv1.Explanation, lock *engine.LockInfo, neighbors engine.RelatedLocks) describe.LockDetails {
+	facts := describe.LockDetails{Explanation: x, Neighbors: neighbors, Principal: q.Principal(), IsOperator: q.isOperator()}
 	for _, g := range slices.Concat(lock.Holders[:min(len(lock.Holders), describe.MaxHolders)], neighbors.Holders) {
 		held := protoconv.Grant(&g)
 		held.IsLease = q.view.IsLease(g.Session)
 		facts.Holders = append(facts.Holders, held)
 	}
-	permitted := q.maySendPrivileged()
+	permitted := q.mayAttemptPrivilegedOp()
 	facts.LookupGrantDetails = func(path string, token engine.Token) engine.GrantDetails {
 		details := q.view.GrantDetails(path, token)
 		details.MayRevoke = details.MayRevoke && permitted

@@ -58,7 +58,7 @@ func (f *freshnessTracker) lastSync() (syncedAt clockReading, index uint64) {
 
 // stalenessBound returns an upper bound on the staleness of this node's state, or false if it is unknown.
 func (s *Server) stalenessBound() (time.Duration, bool) {
-	syncedAt, index := s.freshness.lastSync()
+	syncedAt, index := s.freshnessTracker.lastSync()
 	if syncedAt.monoTime.IsZero() || s.replica.AppliedIndex() < index {
 		return 0, false
 	}
@@ -68,7 +68,7 @@ func (s *Server) stalenessBound() (time.Duration, bool) {
 // HasReplayedLog reports whether this node has replayed its log since restarting. Until a leader sends the
 // commit index, the node only has its last snapshot and could report held locks as free.
 func (s *Server) HasReplayedLog(ctx context.Context) bool {
-	if s.freshness.hasReplayedLog.Load() {
+	if s.freshnessTracker.hasReplayedLog.Load() {
 		return true
 	}
 	committed := s.raft.CommitIndex()
@@ -79,7 +79,7 @@ func (s *Server) HasReplayedLog(ctx context.Context) bool {
 	s.replica.AfterApplied(committed, func() { close(applied) })
 	select {
 	case <-applied:
-		s.freshness.hasReplayedLog.Store(true)
+		s.freshnessTracker.hasReplayedLog.Store(true)
 		return true
 	case <-ctx.Done():
 		return false
@@ -163,21 +163,21 @@ func (s *Server) syncWithLeader() error {
 
 // startReadIndexRound is like syncWithLeader, but does not wait.
 func (s *Server) startReadIndexRound() *readIndexRound {
-	s.readIndexes.mu.Lock()
-	defer s.readIndexes.mu.Unlock()
-	if s.readIndexes.nextRound != nil {
-		return s.readIndexes.nextRound
+	s.readIndexBatcher.mu.Lock()
+	defer s.readIndexBatcher.mu.Unlock()
+	if s.readIndexBatcher.nextRound != nil {
+		return s.readIndexBatcher.nextRound
 	}
 	round := &readIndexRound{done: make(chan struct{})}
-	if s.readIndexes.runningRounds == 0 {
+	if s.readIndexBatcher.runningRounds == 0 {
 		s.runReadIndexRoundLocked(round)
 		return round
 	}
-	s.readIndexes.nextRound = round
-	s.readIndexes.startTimer = s.clocks.Mono.AfterFunc(time.Duration(s.readIndexes.runningRounds)*readIndexSpacing, func() {
-		s.readIndexes.mu.Lock()
-		defer s.readIndexes.mu.Unlock()
-		if s.readIndexes.nextRound == round {
+	s.readIndexBatcher.nextRound = round
+	s.readIndexBatcher.startTimer = s.clocks.Mono.AfterFunc(time.Duration(s.readIndexBatcher.runningRounds)*readIndexSpacing, func() {
+		s.readIndexBatcher.mu.Lock()
+		defer s.readIndexBatcher.mu.Unlock()
+		if s.readIndexBatcher.nextRound == round {
 			s.runReadIndexRoundLocked(round)
 		}
 	})
@@ -186,17 +186,17 @@ func (s *Server) startReadIndexRound() *readIndexRound {
 
 // runReadIndexRoundLocked starts a round in the background. Later callers cannot join it.
 func (s *Server) runReadIndexRoundLocked(round *readIndexRound) {
-	s.readIndexes.nextRound = nil
-	s.readIndexes.runningRounds++
+	s.readIndexBatcher.nextRound = nil
+	s.readIndexBatcher.runningRounds++
 	go func() {
 		round.err = s.fetchAndAwaitReadIndex()
 		close(round.done)
-		s.readIndexes.mu.Lock()
-		defer s.readIndexes.mu.Unlock()
-		s.readIndexes.runningRounds--
-		if s.readIndexes.nextRound != nil {
-			s.readIndexes.startTimer.Stop()
-			s.runReadIndexRoundLocked(s.readIndexes.nextRound)
+		s.readIndexBatcher.mu.Lock()
+		defer s.readIndexBatcher.mu.Unlock()
+		s.readIndexBatcher.runningRounds--
+		if s.readIndexBatcher.nextRound != nil {
+			s.readIndexBatcher.startTimer.Stop()
+			s.runReadIndexRoundLocked(s.readIndexBatcher.nextRound)
 		}
 	}()
 }
@@ -211,7 +211,7 @@ func (s *Server) fetchAndAwaitReadIndex() error {
 			return
 		}
 		s.replica.AfterApplied(index, func() {
-			s.freshness.recordSync(sentAt, index)
+			s.freshnessTracker.recordSync(sentAt, index)
 			if s.elapsedSince(sentAt) <= readIndexTimeout {
 				s.lag.recordCaughtUp()
 			}

@@ -61,7 +61,7 @@ func (c *Caller) ChargeRequest() error {
 	if problem == nil {
 		return nil
 	}
-	c.pendingPause = rateLimitPause
+	c.pendingThrottleDelay = rateLimitPause
 	c.pauseIfOverLimit(ctx)
 	return &ProblemError{problem}
 }
@@ -73,7 +73,7 @@ func (c *Caller) ReserveMemory(bytes int) error {
 	if bytes <= 0 {
 		c.conn.usageAccount.AdjustUsage(fairshare.ResourceRequestBytes, int64(bytes))
 	} else if err := c.conn.usageAccount.Allocate(fairshare.ResourceRequestBytes, int64(bytes)); err != nil {
-		return &ProblemError{exhaustedProblem(err)}
+		return &ProblemError{resourceExhaustedProblem(err)}
 	}
 	return nil
 }
@@ -97,7 +97,7 @@ func (c *Caller) chargeRequestBytes(bytes int) time.Duration {
 // ChargeOverhead charges the principal for input that is not part of a request, and returns how long
 // the gateway must wait before reading more. It works even after the caller is closed.
 func (c *Caller) ChargeOverhead(bytes int) time.Duration {
-	return c.conn.usageAccount.ChargeOverhead(bytes, c.server.clocks.Mono.Now())
+	return c.conn.usageAccount.ChargeOverheadBytes(bytes, c.server.clocks.Mono.Now())
 }
 
 // ChargeEncoding charges the principal for the CPU time needed to encode a large response.
@@ -113,7 +113,7 @@ func (c *Caller) WithResponseMemory(bytes int, send func()) error {
 	c.ChargeEncoding(bytes)
 	if account := c.conn.usageAccount; bytes > transport.LargeFrameThreshold {
 		if err := account.Allocate(fairshare.ResourceResponseBytes, int64(bytes)); err != nil {
-			return &ProblemError{exhaustedProblem(err)}
+			return &ProblemError{resourceExhaustedProblem(err)}
 		}
 		defer account.AdjustUsage(fairshare.ResourceResponseBytes, -int64(bytes))
 	}
@@ -144,7 +144,7 @@ func (c *Caller) RunThrottled(ctx context.Context, work func() time.Duration) bo
 }
 
 // IgnoreEvents discards the caller's events, for gateways that never call NextEvent. It must be called before the first request.
-func (c *Caller) IgnoreEvents() { c.gatewayInbox.dropEvents = true }
+func (c *Caller) IgnoreEvents() { c.gatewayInbox.ignoresEvents = true }
 
 // SetQueueTimeout makes Handle fail with CODE_RESOURCE_EXHAUSTED if a request has been queued for longer
 // than d. This keeps a gateway from submitting a request so close to its deadline that the outcome

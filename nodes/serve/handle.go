@@ -108,7 +108,7 @@ func (c *Caller) submitFromGateway(ctx context.Context, f *lockstepv1.ClientFram
 	}
 	account := c.conn.usageAccount
 	if err := account.Allocate(fairshare.ResourceRequestBytes, int64(len(payload))); err != nil {
-		return &ProblemError{exhaustedProblem(err)}
+		return &ProblemError{resourceExhaustedProblem(err)}
 	}
 	defer account.AdjustUsage(fairshare.ResourceRequestBytes, -int64(len(payload)))
 	if err := c.throttleAndLockSubmit(ctx, len(payload)); err != nil {

@@ -35,7 +35,7 @@ type statusMeasurements struct {
 // measureRoundTrips measures the round-trip time to the other voters. The returned channel is closed once all
 // have responded or failed.
 func (s *Server) measureRoundTrips() <-chan struct{} {
-	h, now := &s.measurements, s.clocks.Mono.Now()
+	h, now := &s.statusMeasurements, s.clocks.Mono.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.rttProbeDoneCh != nil && now.Sub(h.rttProbeStartedAt) < minRTTProbeInterval {
@@ -135,7 +135,7 @@ func (h *statusMeasurements) recordRoundTrip(node string, took time.Duration) {
 
 // addHealthToStatus adds problems, split brains, the free disk space, lost audit records and round-trip times to a status.
 func (s *Server) addHealthToStatus(st *lockstepv1.Status) {
-	for _, f := range s.splitBrain.Findings() {
+	for _, f := range s.splitBrainMonitor.Findings() {
 		st.SplitBrain = append(st.SplitBrain, &lockstepv1.SplitBrain{Kind: string(f.Kind), Node: f.Node, Detail: f.Detail})
 	}
 	if s.freeDiskBytes != nil {
@@ -147,7 +147,7 @@ func (s *Server) addHealthToStatus(st *lockstepv1.Status) {
 	st.AuditRecordsLost = s.recentAuditLoss()
 	st.Problems = s.healthProblems().ToProto()
 	st.UnreachableVoters = slices.DeleteFunc(s.otherVoters(), s.peers.IsConnected)
-	h := &s.measurements
+	h := &s.statusMeasurements
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, m := range st.GetMembers() {
@@ -160,7 +160,7 @@ func (s *Server) addHealthToStatus(st *lockstepv1.Status) {
 // recentAuditLoss returns the number of lost audit records, or 0 if none was lost recently.
 func (s *Server) recentAuditLoss() uint64 {
 	lost, now := s.AuditRecordsLost(), s.clocks.Mono.Now()
-	h := &s.measurements
+	h := &s.statusMeasurements
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if lost > h.auditRecordsLost {
@@ -185,7 +185,7 @@ func (s *Server) HealthProblems() (all health.Problems) {
 		all.Add(health.BackupFailing, node, fmt.Sprintf("the last backup on %s failed: %s", node, b.GetProblem()),
 			"fix the cause; the node retries every minute")
 	}
-	for _, f := range s.splitBrain.Findings() {
+	for _, f := range s.splitBrainMonitor.Findings() {
 		all.Add(health.SplitBrain, "", "split brain: "+f.Detail, diagnosis.SplitBrainAdvice)
 	}
 	switch table := s.Routes(); {

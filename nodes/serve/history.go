@@ -58,7 +58,7 @@ func (q *request) auditIfForbidden(rejected *engine.Rejected) {
 // listHistory searches the audit logs of all nodes. Any one log may have gaps from when its node was down.
 func listHistory(q *request) {
 	if err := q.conn.usageAccount.Allocate(fairshare.ResourceSearches, 1); err != nil {
-		q.fail(exhaustedProblem(err))
+		q.fail(resourceExhaustedProblem(err))
 		return
 	}
 	defer q.conn.usageAccount.AdjustUsage(fairshare.ResourceSearches, -1)

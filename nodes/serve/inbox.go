@@ -26,8 +26,8 @@ type gatewayInbox struct {
 	eventArrivedCh chan struct{}
 	// onQueueResize is called with the change in bytes whenever the event queue grows or shrinks.
 	onQueueResize func(change int)
-	// dropEvents is set by Caller.IgnoreEvents.
-	dropEvents bool
+	// ignoresEvents is set by Caller.IgnoreEvents.
+	ignoresEvents bool
 	// queueTimeout is how long a request can wait to be submitted before it is rejected. Zero means no limit.
 	queueTimeout time.Duration
 
@@ -104,7 +104,7 @@ func (in *gatewayInbox) TryEnqueueMessage(frame proto.Message) error {
 		call.respondedCh <- struct{}{}
 	}
 	isSessionFrame := f.GetSessionEvents() != nil || f.GetSession() != 0
-	if f.GetId() != 0 || !isSessionFrame || in.dropEvents {
+	if f.GetId() != 0 || !isSessionFrame || in.ignoresEvents {
 		return nil
 	}
 	if in.queuedEventBytes >= maxUnsentBytes {

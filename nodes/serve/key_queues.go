@@ -23,15 +23,15 @@ const (
 	maxKeyQueueWait     = 50 * time.Millisecond
 )
 
-// keyQueueTable holds a queue for each key that is being changed. mu guards all queues.
-type keyQueueTable struct {
+// keyWaitQueueTable holds a queue for each key that is being changed. mu guards all queues.
+type keyWaitQueueTable struct {
 	clock  clockwork.Clock
 	mu     sync.Mutex
-	byPath map[string]*keyQueue
+	byPath map[string]*keyWaitQueue
 }
 
-// keyQueue holds the attempts waiting for one key.
-type keyQueue struct {
+// keyWaitQueue holds the attempts waiting for one key.
+type keyWaitQueue struct {
 	// inFlightChange is the latest proposed change of the key, or nil once its outcome is known. Other changes wait on its doneCh.
 	inFlightChange *keyChangeRequest
 	// waitingAttempts is in arrival order. The goroutine that removes an attempt must send exactly one value on
@@ -44,7 +44,7 @@ type keyQueue struct {
 
 // beginChange registers a change and returns the queued attempts to propose immediately after it. If any of its keys
 // already has a change in flight, it instead returns a channel that is closed when that change completes.
-func (qs *keyQueueTable) beginChange(c *keyChangeRequest) (successors []*keyChangeRequest, busy <-chan struct{}) {
+func (qs *keyWaitQueueTable) beginChange(c *keyChangeRequest) (successors []*keyChangeRequest, busy <-chan struct{}) {
 	if c.keysCommand.IsRetry { // a retry has not been authorized yet, so it must not block others
 		return nil, nil
 	}
@@ -62,7 +62,7 @@ func (qs *keyQueueTable) beginChange(c *keyChangeRequest) (successors []*keyChan
 		switch k := &c.keysCommand.Keys[i]; {
 		case k.Action == 0:
 		case qs.byPath[k.Path] == nil:
-			qs.byPath[k.Path] = &keyQueue{inFlightChange: c}
+			qs.byPath[k.Path] = &keyWaitQueue{inFlightChange: c}
 		default:
 			qs.byPath[k.Path].inFlightChange = c
 			successors = qs.byPath[k.Path].handOffIfReleased(k, successors)
@@ -72,7 +72,7 @@ func (qs *keyQueueTable) beginChange(c *keyChangeRequest) (successors []*keyChan
 }
 
 // finishChange records the result of a change, and returns any queued attempts that the caller must now propose.
-func (qs *keyQueueTable) finishChange(c *keyChangeRequest, result engine.Result) (successors []*keyChangeRequest) {
+func (qs *keyWaitQueueTable) finishChange(c *keyChangeRequest, result engine.Result) (successors []*keyChangeRequest) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	response, _ := result.(*engine.Keys)
@@ -95,7 +95,7 @@ func (qs *keyQueueTable) finishChange(c *keyChangeRequest, result engine.Result)
 }
 
 // handOffIfReleased dequeues the first attempt and appends it to successors, if the change frees the key.
-func (queue *keyQueue) handOffIfReleased(k *engine.KeyChange, successors []*keyChangeRequest) []*keyChangeRequest {
+func (queue *keyWaitQueue) handOffIfReleased(k *engine.KeyChange, successors []*keyChangeRequest) []*keyChangeRequest {
 	if k.Action != engine.KeyDelete || len(queue.waitingAttempts) == 0 {
 		return successors
 	}
@@ -108,7 +108,7 @@ func (queue *keyQueue) handOffIfReleased(k *engine.KeyChange, successors []*keyC
 }
 
 // removeQueue removes a queue and wakes its waiting attempts, which are then handled like ordinary requests.
-func (qs *keyQueueTable) removeQueue(path string, queue *keyQueue) {
+func (qs *keyWaitQueueTable) removeQueue(path string, queue *keyWaitQueue) {
 	for _, c := range queue.waitingAttempts {
 		c.dequeuedCh <- false
 	}
@@ -117,7 +117,7 @@ func (qs *keyQueueTable) removeQueue(path string, queue *keyQueue) {
 }
 
 // awaitDequeue blocks until an attempt leaves its queue, and reports whether it was proposed.
-func (qs *keyQueueTable) awaitDequeue(ctx context.Context, c *keyChangeRequest, queue *keyQueue) (proposed bool) {
+func (qs *keyWaitQueueTable) awaitDequeue(ctx context.Context, c *keyChangeRequest, queue *keyWaitQueue) (proposed bool) {
 	timer := qs.clock.NewTimer(maxKeyQueueWait)
 	defer timer.Stop()
 	select {
@@ -137,7 +137,7 @@ func (qs *keyQueueTable) awaitDequeue(ctx context.Context, c *keyChangeRequest, 
 
 // enqueueAttempt queues an attempt and returns the queue, which the caller must pass to awaitDequeue. It returns nil if
 // the key has no queue.
-func (qs *keyQueueTable) enqueueAttempt(c *keyChangeRequest) *keyQueue {
+func (qs *keyWaitQueueTable) enqueueAttempt(c *keyChangeRequest) *keyWaitQueue {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	path := c.keysCommand.Keys[0].Path

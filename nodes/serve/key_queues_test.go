@@ -24,7 +24,7 @@ func TestKeyQueueIsKeptUntilKeyIsIdle(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				qs, began := keyQueueTable{clock: monoClock, byPath: map[string]*keyQueue{}}, monoClock.Now()
+				qs, began := keyWaitQueueTable{clock: monoClock, byPath: map[string]*keyWaitQueue{}}, monoClock.Now()
 				put := &engine.ChangeKeys{Keys: []engine.KeyChange{{Path: "/k", Action: engine.KeyPut}}}
 				winner, poller := &keyChangeRequest{keysCommand: put}, &keyChangeRequest{keysCommand: put}
 				qs.beginChange(winner)

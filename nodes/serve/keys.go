@@ -32,7 +32,7 @@ func checkChangeKeys(f *lockstepv1.ClientFrame) error {
 type keyChangeRequest struct {
 	*request
 	keysCommand *engine.ChangeKeys
-	// doneCh is closed when the change completes. It is created lazily and guarded by keyQueueTable.mu.
+	// doneCh is closed when the change completes. It is created lazily and guarded by keyWaitQueueTable.mu.
 	doneCh chan struct{}
 	// mayQueue is set if the client is polling and the attempt would succeed if the key were free.
 	mayQueue bool
@@ -61,7 +61,7 @@ func changeKeys(q *request) {
 
 // waitInQueue waits in the key's queue, if it has one. It reports whether another goroutine has proposed the attempt.
 func (c *keyChangeRequest) waitInQueue() (proposed bool) {
-	queue := c.server.keyQueues.enqueueAttempt(c)
+	queue := c.server.keyWaitQueues.enqueueAttempt(c)
 	if queue == nil {
 		return false
 	}
@@ -70,13 +70,13 @@ func (c *keyChangeRequest) waitInQueue() (proposed bool) {
 			c.server.replica.AfterApplied(readIndex, func() { c.isQuorumChecked.Store(true) })
 		}
 	})
-	return c.server.keyQueues.awaitDequeue(c.ctx, c, queue)
+	return c.server.keyWaitQueues.awaitDequeue(c.ctx, c, queue)
 }
 
 // retryAfterQuorumCheck waits for a quorum check and evaluates the change again. It proposes the change if
 // it would now succeed, and otherwise replies from the local state.
 func (c *keyChangeRequest) retryAfterQuorumCheck() {
-	if !c.isQuorumChecked.Load() || !c.leadership.Valid() {
+	if !c.isQuorumChecked.Load() || !c.leadership.IsStillLeader() {
 		if problem := c.awaitLinearizable(); problem != nil {
 			c.fail(problem)
 			return
@@ -84,12 +84,12 @@ func (c *keyChangeRequest) retryAfterQuorumCheck() {
 	}
 	response, busy := c.dryRunOrPropose()
 	if isResourceExhausted(response) {
-		busy = c.expireOldReceipts()
+		busy = c.expireDedupReceipts()
 	}
 	for ; busy != nil; response, busy = c.dryRunOrPropose() {
 		<-busy // every proposal eventually completes
 	}
-	if response != nil && !c.leadership.Valid() { // our log clock is not valid for a later leader's entries
+	if response != nil && !c.leadership.IsStillLeader() { // our log clock is not valid for a later leader's entries
 		c.request.OnFailure(leadership.ErrLeadershipLost)
 		return
 	}
@@ -110,9 +110,9 @@ func (c *keyChangeRequest) dryRunOrPropose() (response engine.Result, busy <-cha
 		var needsLog bool
 		response, needsLog = e.DryRunKeys(c.keysCommand)
 		if needsLog {
-			successors, busy = c.server.keyQueues.beginChange(c)
+			successors, busy = c.server.keyWaitQueues.beginChange(c)
 		}
-		c.mayQueue = c.isPolling && (response != nil || busy != nil) && e.IsAllowedKeyCreation(c.keysCommand)
+		c.mayQueue = c.isLockPolling && (response != nil || busy != nil) && e.IsAllowedKeyCreation(c.keysCommand)
 	})
 	if response == nil && busy == nil {
 		proposeKeyChanges(c)
@@ -121,10 +121,10 @@ func (c *keyChangeRequest) dryRunOrPropose() (response engine.Result, busy <-cha
 	return response, busy
 }
 
-// expireOldReceipts proposes a tick to remove expired receipts, which are the results stored to deduplicate
+// expireDedupReceipts proposes a tick to remove expired receipts, which are the results stored to deduplicate
 // retries. It returns a channel that is closed when the tick completes, or nil if no receipts have expired.
 // Proposing the command itself would not free memory, because every rejected attempt would add a new receipt.
-func (c *keyChangeRequest) expireOldReceipts() <-chan struct{} {
+func (c *keyChangeRequest) expireDedupReceipts() <-chan struct{} {
 	var old bool
 	c.server.replica.WithLock(func(e *engine.Engine) { old = e.HasExpiredReceipts(c.leadership.Now()) })
 	if !old {
@@ -146,13 +146,13 @@ func proposeKeyChanges(changes ...*keyChangeRequest) {
 
 // OnResult implements propose.Completion.
 func (c *keyChangeRequest) OnResult(result engine.Result) {
-	proposeKeyChanges(c.server.keyQueues.finishChange(c, result)...)
+	proposeKeyChanges(c.server.keyWaitQueues.finishChange(c, result)...)
 	c.respondWithResult(result)
 }
 
 // OnFailure implements propose.Completion.
 func (c *keyChangeRequest) OnFailure(err error) {
-	c.server.keyQueues.finishChange(c, nil)
+	c.server.keyWaitQueues.finishChange(c, nil)
 	c.request.OnFailure(err)
 }
 

@@ -19,8 +19,8 @@ const (
 
 // ReplicationLag describes how far a node is behind the leader.
 type ReplicationLag struct {
-	// Entries is the number of committed entries not yet applied. It does not grow while the node is partitioned.
-	Entries uint64
+	// EntriesBehind is the number of committed entries not yet applied. It does not grow while the node is partitioned.
+	EntriesBehind uint64
 	// SinceUpToDate is how long ago the node last confirmed that it was up to date. If it never has, this is its uptime.
 	SinceUpToDate time.Duration
 }
@@ -34,9 +34,9 @@ func (s *Server) Lag() ReplicationLag {
 // lastKnownLag returns the lag as of the last ReadIndex. Raft's commit index is not enough, because a
 // follower caps it at the last entry received.
 func (s *Server) lastKnownLag() ReplicationLag {
-	syncedAt, _ := s.freshness.lastSync()
+	syncedAt, _ := s.freshnessTracker.lastSync()
 	committed := max(s.lag.highestLeaderCommit(), s.raft.CommitIndex())
-	lag := ReplicationLag{Entries: committed - min(committed, s.replica.AppliedIndex()), SinceUpToDate: s.clocks.Boot() - time.Duration(s.startBootTimeNs)}
+	lag := ReplicationLag{EntriesBehind: committed - min(committed, s.replica.AppliedIndex()), SinceUpToDate: s.clocks.Boot() - time.Duration(s.startBootTimeNs)}
 	if !syncedAt.monoTime.IsZero() {
 		lag.SinceUpToDate = s.elapsedSince(syncedAt)
 	}
@@ -45,7 +45,7 @@ func (s *Server) lastKnownLag() ReplicationLag {
 
 func (s *Server) addLagToStatus(st *lockstepv1.Status) {
 	lag := s.lastKnownLag()
-	st.LagEntries = lag.Entries
+	st.LagEntries = lag.EntriesBehind
 	if !st.GetQuorum() {
 		st.LagTimeNs = int64(lag.SinceUpToDate)
 	}
@@ -55,22 +55,22 @@ func (s *Server) addLagToStatus(st *lockstepv1.Status) {
 // request determine whether a follower is lagging, even if the log has long idle periods.
 type applyTimeHistory struct {
 	mu sync.Mutex
-	// recentSamples covers the last diagnosis.MaxLag, oldest first. lastOverdueIndex is the index of
+	// recentSamples covers the last diagnosis.MaxApplyLag, oldest first. lastPrunedIndex is the index of
 	// the last sample before those.
-	recentSamples    []applySample
-	lastOverdueIndex uint64
+	recentSamples   []applySample
+	lastPrunedIndex uint64
 }
 
-// applySample records that an index was applied no later than appliedBy.
+// applySample records that an index was applied no later than observedAt.
 type applySample struct {
-	index     uint64
-	appliedBy time.Time
+	index      uint64
+	observedAt time.Time
 }
 
 func (a *applyTimeHistory) recordIndex(index uint64, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if last := len(a.recentSamples) - 1; last >= 0 && now.Before(a.recentSamples[last].appliedBy) {
+	if last := len(a.recentSamples) - 1; last >= 0 && now.Before(a.recentSamples[last].observedAt) {
 		a.recentSamples[last].index = index
 		return
 	}
@@ -83,12 +83,12 @@ func (a *applyTimeHistory) lagThresholdIndex(now time.Time) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.pruneSamples(now)
-	return a.lastOverdueIndex
+	return a.lastPrunedIndex
 }
 
 func (a *applyTimeHistory) pruneSamples(now time.Time) {
-	for len(a.recentSamples) > 0 && now.Sub(a.recentSamples[0].appliedBy) >= diagnosis.MaxApplyLag {
-		a.lastOverdueIndex, a.recentSamples = a.recentSamples[0].index, a.recentSamples[1:]
+	for len(a.recentSamples) > 0 && now.Sub(a.recentSamples[0].observedAt) >= diagnosis.MaxApplyLag {
+		a.lastPrunedIndex, a.recentSamples = a.recentSamples[0].index, a.recentSamples[1:]
 	}
 }
 
@@ -170,14 +170,14 @@ func (s *Server) pollLag() {
 
 // HasCaughtUp reports whether this node has been up to date at some point since it started.
 func (s *Server) HasCaughtUp() bool {
-	syncedAt, _ := s.freshness.lastSync()
+	syncedAt, _ := s.freshnessTracker.lastSync()
 	return !syncedAt.monoTime.IsZero()
 }
 
 // RefreshLag requests the leader's read index, unless the node was recently up to date or is known to be
 // lagging. It waits for up to 250 ms, or two seconds if the node has not caught up since it started.
 func (s *Server) RefreshLag() {
-	syncedAt, _ := s.freshness.lastSync()
+	syncedAt, _ := s.freshnessTracker.lastSync()
 	_, isLagging := s.lag.currentLag()
 	switch {
 	case syncedAt.monoTime.IsZero():

@@ -28,9 +28,9 @@ func TestLagUsesHighestKnownCommit(t *testing.T) {
 	require.NoError(t, err)
 	s := &Server{raft: fakeCommitRaft{commitIndex: 5}, replica: r, clocks: clocks.AllMonotonic()}
 	s.updateLag(&lockstepv1.ReadIndexReply{Index: 3})
-	require.EqualValues(t, 5, s.lastKnownLag().Entries, "entries have arrived since the last ReadIndex")
+	require.EqualValues(t, 5, s.lastKnownLag().EntriesBehind, "entries have arrived since the last ReadIndex")
 	s.updateLag(&lockstepv1.ReadIndexReply{Index: 8})
-	require.EqualValues(t, 8, s.lastKnownLag().Entries)
+	require.EqualValues(t, 8, s.lastKnownLag().EntriesBehind)
 }
 
 func TestLagThresholdIndexTrailsByMaxLag(t *testing.T) {

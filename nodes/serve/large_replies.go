@@ -81,7 +81,7 @@ func (q *request) respondToLargeRead(prepaid time.Duration) {
 		q.refundCPUTime(prepaid)
 		return
 	}
-	q.timeSlice = &timeSlice{largeReplySlots: s.largeReplySlots, clock: s.clocks.Mono, principal: q.Principal(), startedAt: s.clocks.Mono.Now(), prepaidCPUTime: prepaid}
+	q.timeSlice = &cpuTimeSlice{largeReplySlots: s.largeReplySlots, clock: s.clocks.Mono, principal: q.Principal(), startedAt: s.clocks.Mono.Now(), prepaidCPUTime: prepaid}
 	if !q.isOperator() {
 		q.timeSlice.account = q.conn.usageAccount
 	}
@@ -90,7 +90,7 @@ func (q *request) respondToLargeRead(prepaid time.Duration) {
 	case q.sink.Err() != nil: // the client is gone
 	default:
 		if err := q.conn.usageAccount.Allocate(fairshare.ResourceResponseBytes, maxUnsentBytes); err != nil {
-			q.fail(exhaustedProblem(err))
+			q.fail(resourceExhaustedProblem(err))
 			return
 		}
 		q.conn.usageAccount.AdjustUsage(fairshare.ResourceResponseBytes, -maxUnsentBytes) // the writer charges the actual size

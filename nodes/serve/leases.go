@@ -86,7 +86,7 @@ func awaitLease(q *request) {
 		if id, isWaiting := e.FindWaitingLease(hash); !isWaiting {
 			q.reply(protoconv.Response(&engine.Done{}))
 		} else if err := q.server.leaseWaiters.add(id, q); err != nil {
-			q.fail(exhaustedProblem(err))
+			q.fail(resourceExhaustedProblem(err))
 		}
 	})
 }

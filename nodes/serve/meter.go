@@ -5,7 +5,7 @@ import "time"
 // RequestMeter records request metrics on the node that the client is connected to. Its methods must return
 // quickly and be safe for concurrent use.
 type RequestMeter interface {
-	// RecordRequest records a completed request. took is its latency, or NoLatency.
+	// RecordRequest records a completed request. took is its latency, or LatencyNotMeasured.
 	RecordRequest(protocol Protocol, outcome Outcome, took time.Duration)
 	// RecordLoginFailure counts credentials that a gateway has rejected.
 	RecordLoginFailure(protocol Protocol)
@@ -15,9 +15,9 @@ type RequestMeter interface {
 	RecordFailedTryLock(path string)
 }
 
-// NoLatency is passed as the latency for requests that block by design, such as lock waits, and for
+// LatencyNotMeasured is passed as the latency for requests that block by design, such as lock waits, and for
 // requests that got no response.
-const NoLatency time.Duration = -1
+const LatencyNotMeasured time.Duration = -1
 
 // Protocol identifies the API that a request used.
 type Protocol uint8

@@ -27,10 +27,10 @@ type meteredSink struct {
 	server *Server
 
 	mu sync.Mutex
-	// mapHasGrown is set if arrivalTimesByID has had more than maxIdleMeterMapSize entries, and should
+	// isMapOversized is set if arrivalTimesByID has had more than maxIdleMeterMapSize entries, and should
 	// be freed once it is empty.
 	arrivalTimesByID map[uint64]time.Time
-	mapHasGrown      bool
+	isMapOversized   bool
 }
 
 // recordArrival does nothing if m is nil.
@@ -46,7 +46,7 @@ func (m *meteredSink) recordArrival(f *lockstepv1.ClientFrame, now time.Time) {
 	if len(m.arrivalTimesByID) < maxMeteredRequests {
 		m.arrivalTimesByID[f.GetId()] = now
 	}
-	m.mapHasGrown = m.mapHasGrown || len(m.arrivalTimesByID) > maxIdleMeterMapSize
+	m.isMapOversized = m.isMapOversized || len(m.arrivalTimesByID) > maxIdleMeterMapSize
 }
 
 func (m *meteredSink) recordResponse(id uint64, outcome Outcome) {
@@ -57,10 +57,10 @@ func (m *meteredSink) recordResponse(id uint64, outcome Outcome) {
 		return
 	}
 	delete(m.arrivalTimesByID, id)
-	if m.mapHasGrown && len(m.arrivalTimesByID) == 0 {
-		m.arrivalTimesByID, m.mapHasGrown = nil, false
+	if m.isMapOversized && len(m.arrivalTimesByID) == 0 {
+		m.arrivalTimesByID, m.isMapOversized = nil, false
 	}
-	m.server.meter.RecordRequest(ProtocolNative, outcome, m.server.clocks.Mono.Since(arrived))
+	m.server.requestMeter.RecordRequest(ProtocolNative, outcome, m.server.clocks.Mono.Since(arrived))
 }
 
 // recordAbandoned counts the requests that will get no response. m may be nil.
@@ -71,7 +71,7 @@ func (m *meteredSink) recordAbandoned(outcome Outcome) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for range len(m.arrivalTimesByID) {
-		m.server.meter.RecordRequest(ProtocolNative, outcome, NoLatency)
+		m.server.requestMeter.RecordRequest(ProtocolNative, outcome, LatencyNotMeasured)
 	}
 	m.arrivalTimesByID = nil
 }

@@ -62,11 +62,11 @@ func (s *Server) serveStream(ctx context.Context, in *peers.InboundStream) {
 	}
 	conn := s.refConnForStream(ctx, in)
 	ctx, cancel := context.WithCancel(ctx)
-	writer := in.WriterPool.NewWriter(deadlineWriter{in.Stream, s.clocks.Mono}, bytes, newResponseBytesTracker(in.Account))
+	writer := in.WriterPool.NewWriter(deadlineWriter{in.Stream, s.clocks.Mono}, bytes, newResponseBytesTracker(in.UsageAccount))
 	out := &streamSink{FrameWriter: writer, stream: in.Stream, clock: s.clocks.Mono, ctx: ctx}
 	c := s.newCaller(conn, out)
 	c.streamPurpose, c.readSlots = in.Stream.Purpose(), make(chan struct{}, reads)
-	if s.meter != nil && !c.conn.isRelayed && c.streamPurpose == transport.PurposeOps {
+	if s.requestMeter != nil && !c.conn.isRelayed && c.streamPurpose == transport.PurposeOps {
 		c.meteredSink = &meteredSink{frameSink: out, server: s}
 		c.sink = c.meteredSink
 	}
@@ -110,9 +110,9 @@ func (s *Server) refConnForStream(ctx context.Context, in *peers.InboundStream) 
 			Principal: h.GetRelayedPrincipal(), Address: h.GetRelayedAddress(),
 			CertSerial: h.GetRelayedSerial(), IssuedAt: time.Unix(h.GetRelayedIssuedS(), 0),
 		}
-		return s.clientConns.refConn(connKey{relayNode: h.GetFromNode(), connID: h.GetRelayedConnection(), principal: client.Principal}, client, in.Account)
+		return s.clientConns.refConn(connKey{relayNode: h.GetFromNode(), connID: h.GetRelayedConnection(), principal: client.Principal}, client, in.UsageAccount)
 	}
-	c := s.clientConns.refConn(connKey{directConn: in.Conn, principal: in.Peer.Principal}, in.Peer, in.Account)
+	c := s.clientConns.refConn(connKey{directConn: in.Conn, principal: in.Peer.Principal}, in.Peer, in.UsageAccount)
 	c.cleanupOnce.Do(func() { context.AfterFunc(ctx, func() { s.clientConns.removeIfUnused(c) }) })
 	return c
 }
@@ -123,8 +123,8 @@ func (c *Caller) readAndSubmit(ctx context.Context, frames *transport.FrameReade
 		c.sendProblem(0, invalidProblem("a frame is too large: %v", err))
 	}
 	if full, ok := errors.AsType[*fairshare.LimitError](err); ok {
-		c.sendProblem(0, exhaustedProblem(full))
-		c.pendingPause = memoryLimitPause
+		c.sendProblem(0, resourceExhaustedProblem(full))
+		c.pendingThrottleDelay = memoryLimitPause
 		c.pauseIfOverLimit(ctx)
 	}
 	if err != nil {

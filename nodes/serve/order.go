@@ -87,14 +87,14 @@ func (q *request) registerInFlight() {
 	q.sequencer.mu.Lock()
 	defer q.sequencer.mu.Unlock()
 	if key := requestKeyOf(header); q.sequencer.inFlightCommands[key] == nil {
-		q.sequencer.inFlightCommands[key], q.isSequenced = q, true
+		q.sequencer.inFlightCommands[key], q.repliesInLogOrder = q, true
 	}
 }
 
 // claimReply reports whether the caller must send the reply. It returns false if the response was
 // already pushed in log order.
 func (q *request) claimReply() bool {
-	if !q.isSequenced {
+	if !q.repliesInLogOrder {
 		return true
 	}
 	return q.removeInFlight(requestKeyOf(engine.RequestOf(q.command)), q) != nil

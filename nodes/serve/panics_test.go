@@ -37,7 +37,7 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 		assert.Equal(t, id, server.PanicCount())
 		assert.Len(t, reported, int(id), "other tests and the simulator learn of panics in this way")
 	}
-	buggy := &requestSpec{check: func(*lockstepv1.ClientFrame) error { panic("a bug") }, handler: func(*request) { panic("a bug") }}
+	buggy := &requestSpec{validate: func(*lockstepv1.ClientFrame) error { panic("a bug") }, handler: func(*request) { panic("a bug") }}
 	q := &request{Caller: c, id: 1, spec: buggy}
 	q.respondWithError(q.parseAndChargeQuota())
 	rejected(1)

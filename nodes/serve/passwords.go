@@ -39,7 +39,7 @@ func (s *Server) Authenticate(ctx context.Context, user, text, address string) (
 	}
 	attempt := loginAttempt{user: user, passwordID: id, address: address, passwordHash: password.Hash(text)}
 	// Until the node has caught up once, its ACL may come from an old snapshot and include revoked passwords.
-	if syncedAt, _ := s.freshness.lastSync(); !syncedAt.monoTime.IsZero() {
+	if syncedAt, _ := s.freshnessTracker.lastSync(); !syncedAt.monoTime.IsZero() {
 		if peer, err := s.verifyPassword(attempt); err == nil {
 			return peer, nil
 		}
@@ -83,17 +83,17 @@ func notPermittedError(detail string) error {
 // callers share a ReadIndex round, so unauthenticated clients cannot overload the leader.
 func (s *Server) refreshACL(ctx context.Context) error {
 	began := s.clocks.Mono.Now()
-	if syncedAt, _ := s.freshness.lastSync(); began.Sub(syncedAt.monoTime) < minLoginSyncInterval {
+	if syncedAt, _ := s.freshnessTracker.lastSync(); began.Sub(syncedAt.monoTime) < minLoginSyncInterval {
 		s.sleep(ctx, minLoginSyncInterval-began.Sub(syncedAt.monoTime))
 	}
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
-	if syncedAt, _ := s.freshness.lastSync(); syncedAt.monoTime.After(began) {
+	if syncedAt, _ := s.freshnessTracker.lastSync(); syncedAt.monoTime.After(began) {
 		return nil
 	}
 	_ = s.syncWithLeader()
-	if syncedAt, _ := s.freshness.lastSync(); syncedAt.monoTime.Before(began) {
+	if syncedAt, _ := s.freshnessTracker.lastSync(); syncedAt.monoTime.Before(began) {
 		return &ProblemError{&lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, RetryAfterNs: int64(minLoginSyncInterval), Detail: cannotCheckPasswordMessage}}
 	}
 	return nil

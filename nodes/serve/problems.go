@@ -11,8 +11,8 @@ import (
 	"lockstep/nodes/group/quorum"
 )
 
-// exhaustedRetryDelay is the retry delay sent with RESOURCE_EXHAUSTED.
-const exhaustedRetryDelay = 100 * time.Millisecond
+// resourceExhaustedRetryDelay is the retry delay sent with RESOURCE_EXHAUSTED.
+const resourceExhaustedRetryDelay = 100 * time.Millisecond
 
 // problemFromError converts an internal error to a client-facing Problem.
 func (s *Server) problemFromError(err error) *lockstepv1.Problem {
@@ -22,7 +22,7 @@ func (s *Server) problemFromError(err error) *lockstepv1.Problem {
 			"the leader changed while the request was in flight, so it may or may not take effect; retry with the same sequence number")
 	case errors.Is(err, propose.ErrQueueFull), errors.Is(err, quorum.ErrQueueFull):
 		return &lockstepv1.Problem{
-			Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(exhaustedRetryDelay),
+			Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(resourceExhaustedRetryDelay),
 			Detail: fmt.Sprintf("node %s has too many requests waiting; try again later", s.identity.Node),
 		}
 	case errors.Is(err, quorum.ErrNoQuorum):
@@ -38,9 +38,9 @@ func (s *Server) problemFromError(err error) *lockstepv1.Problem {
 	}
 }
 
-// exhaustedProblem returns the problem for a principal that has reached a limit.
-func exhaustedProblem(err error) *lockstepv1.Problem {
-	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(exhaustedRetryDelay), Detail: err.Error()}
+// resourceExhaustedProblem returns the problem for a principal that has reached a limit.
+func resourceExhaustedProblem(err error) *lockstepv1.Problem {
+	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(resourceExhaustedRetryDelay), Detail: err.Error()}
 }
 
 func (s *Server) problemWithLeader(code lockstepv1.Code, detail string) *lockstepv1.Problem {

@@ -37,12 +37,12 @@ func (p *sessionPusher) subscribe(id engine.SessionID, c *Caller) {
 	if previous := p.subscribers[id]; previous != nil && previous.Caller != c {
 		// Usually the client has abandoned the old caller, but this may also be a late request from an earlier connection.
 		testprobe.Reached(testprobe.ServeSessionMovedToAnotherStream)
-		previous.sendInterrupted(id)
+		previous.sendEventsInterrupted(id)
 	}
 	p.unsubscribeSession(id)
 	p.subscribers[id] = &sessionSubscriber{Caller: c}
 	c.subscribedSessions[id] = struct{}{}
-	c.conn.usageAccount.AdjustUsage(fairshare.ResourceBindings, 1)
+	c.conn.usageAccount.AdjustUsage(fairshare.ResourceSessionBindings, 1)
 }
 
 // subscriberConn returns the connection that most recently bound a session, or nil.
@@ -70,7 +70,7 @@ func (p *sessionPusher) interruptAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, r := range p.subscribers {
-		r.sendInterrupted(id)
+		r.sendEventsInterrupted(id)
 		p.unsubscribeSession(id)
 	}
 }
@@ -79,13 +79,13 @@ func (p *sessionPusher) unsubscribeSession(id engine.SessionID) {
 	if r := p.subscribers[id]; r != nil {
 		delete(p.subscribers, id)
 		delete(r.subscribedSessions, id)
-		r.conn.usageAccount.AdjustUsage(fairshare.ResourceBindings, -1)
+		r.conn.usageAccount.AdjustUsage(fairshare.ResourceSessionBindings, -1)
 	}
 }
 
-// pushEntry sends an entry's events and responses to the bound sessions. Each response is sent after its
+// pushAppliedEntry sends an entry's events and responses to the bound sessions. Each response is sent after its
 // own command's events and before the next command's.
-func (p *sessionPusher) pushEntry(a *replica.AppliedEntry) {
+func (p *sessionPusher) pushAppliedEntry(a *replica.AppliedEntry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.subscribers) == 0 {
@@ -144,8 +144,8 @@ func (r *sessionSubscriber) flush() {
 	}
 }
 
-// sendInterrupted notifies the client that this stream will receive no more events for the session.
-func (r *sessionSubscriber) sendInterrupted(id engine.SessionID) {
+// sendEventsInterrupted notifies the client that this stream will receive no more events for the session.
+func (r *sessionSubscriber) sendEventsInterrupted(id engine.SessionID) {
 	r.unsentEvents = &lockstepv1.SessionEvents{Session: uint64(id), Interrupted: true}
 	r.flush()
 }

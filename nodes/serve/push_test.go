@@ -53,13 +53,13 @@ type pushFixture struct {
 }
 
 func newPushFixture() pushFixture {
-	return pushFixture{&Server{pusher: sessionPusher{subscribers: map[engine.SessionID]*sessionSubscriber{}}}, fairshare.New(fairshare.DefaultLimits(), neverOperator)}
+	return pushFixture{&Server{sessionPusher: sessionPusher{subscribers: map[engine.SessionID]*sessionSubscriber{}}}, fairshare.New(fairshare.DefaultLimits(), neverOperator)}
 }
 
 func (p pushFixture) newSubscribedCaller() (*Caller, *recordingSink) {
 	out := new(recordingSink)
 	c := p.newCaller(&clientConn{usageAccount: p.usage.RefAccount("p")}, out)
-	p.pusher.subscribe(1, c)
+	p.sessionPusher.subscribe(1, c)
 	return c, out
 }
 
@@ -73,7 +73,7 @@ func (p pushFixture) applyEntry(commands []engine.Command, events ...engine.Even
 	for i := range events {
 		events[i].Session, events[i].Position.Ordinal = 1, uint32(i+1)
 	}
-	p.pusher.pushEntry(a)
+	p.sessionPusher.pushAppliedEntry(a)
 }
 
 func newAcquireCommand(session engine.SessionID, sequence uint64) engine.Command {
@@ -118,16 +118,16 @@ func TestResponseGoesToLatestSubscriber(t *testing.T) {
 func TestStreamIsNotifiedOfMissedEvents(t *testing.T) {
 	p := newPushFixture()
 	c, first := p.newSubscribedCaller()
-	p.pusher.subscribe(1, c)
+	p.sessionPusher.subscribe(1, c)
 	assert.Empty(t, first.frames, "the same stream binds again")
 	_, second := p.newSubscribedCaller()
-	assert.EqualValues(t, 1, p.usage.Usage(fairshare.ResourceBindings).Used)
+	assert.EqualValues(t, 1, p.usage.Usage(fairshare.ResourceSessionBindings).Used)
 	p.applyEntry(nil, newGrantBrokenEvent(0))
-	p.pusher.interruptAll()
+	p.sessionPusher.interruptAll()
 	p.applyEntry(nil, newGrantBrokenEvent(0))
 	assert.Equal(t, []string{"interrupted"}, first.frames)
 	assert.Equal(t, []string{"events 1", "interrupted"}, second.frames)
-	assert.Zero(t, p.usage.Usage(fairshare.ResourceBindings).Used)
+	assert.Zero(t, p.usage.Usage(fairshare.ResourceSessionBindings).Used)
 }
 
 func TestSessionStateIsSentBeforeBufferedFrames(t *testing.T) {
@@ -152,7 +152,7 @@ func TestEventsAfterOversizedSessionStateDoNotDisconnect(t *testing.T) {
 		c := p.newCaller(&clientConn{usageAccount: p.usage.RefAccount("p")}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
 		defer c.sink.disconnect(io.ErrClosedPipe)
 		defer in.Close()
-		p.pusher.subscribe(1, c)
+		p.sessionPusher.subscribe(1, c)
 		p.applyEntry(nil, newGrantBrokenEvent(0))
 		synctest.Wait() // the writer is busy with this event
 		c.startBuffering()

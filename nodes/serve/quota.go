@@ -75,7 +75,7 @@ func (m *quotaLimiter) takeTokens(principal string, quota uint32, weight int, mi
 		return limit.RefillTime(minTokens - left)
 	}
 	b.Take(limit, float64(weight), now)
-	b.chargeRate.add(float64(weight)*ratePerEvent, now)
+	b.chargeRate.add(float64(weight)*rateIncrementPerEvent, now)
 	return 0
 }
 
@@ -91,7 +91,7 @@ func (m *quotaLimiter) measureCapacity(r capacity.UsageReport, now time.Time) {
 		}
 		if perSecond > 0 {
 			principal := strings.TrimLeft(name, bindingBucketPrefix+heartbeatBucketPrefix)
-			r.Observe(capacity.RequestQuota, capacity.TopPrincipal(principal, perSecond), int64(b.limit.PerSecond))
+			r.Observe(capacity.RequestQuota, capacity.PrincipalConsumer(principal, perSecond), int64(b.limit.PerSecond))
 		}
 	}
 }
@@ -137,12 +137,12 @@ func (q *request) chargeQuota() *lockstepv1.Problem {
 		weight = engine.CommandWeight(q.command)
 	}
 	switch q.spec.cost {
-	case costBinding:
+	case costSessionBinding:
 		bucket, quota = bindingBucketPrefix+principal, max(quota, minBindingsPerSecond)
 	case costHeartbeat:
 		bucket, quota = heartbeatBucketPrefix+principal, max(quota, minHeartbeatsPerSecond)
 		weight = max(len(q.frame.GetSendHeartbeats().GetHeartbeats()), q.frameBytes/bytesPerHeartbeat)
-	case costMayOverdraw:
+	case costOverdraftAllowed:
 		minTokens, weight = 1-float64(quota), 1 // the acquire was charged its full weight
 	case costKeyChange:
 		if c, parsed := q.command.(*engine.ChangeKeys); parsed && c.HasChanges() && !c.HasPuts() {

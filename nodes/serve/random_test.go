@@ -46,8 +46,8 @@ func runRandomEngineRequests(t *testing.T, seed uint64) {
 	names := []string{"ops", "reader", "user", "team", "nobody"}
 	all := make([]*nodestest.RequestGenerator, len(names))
 	open := func(i int) {
-		all[i].Secret = fmt.Appendf(nil, "%s, with the random number %d", names[i], all[i].Uint64())
-		if opened, ok := apply(serve.ParseCommand(openSessionFrame(all[i].Secret), names[i])).(*engine.Opened); ok {
+		all[i].SessionSecret = fmt.Appendf(nil, "%s, with the random number %d", names[i], all[i].Uint64())
+		if opened, ok := apply(serve.ParseCommand(openSessionFrame(all[i].SessionSecret), names[i])).(*engine.Opened); ok {
 			all[i].SetSession(uint64(opened.Session))
 		}
 	}

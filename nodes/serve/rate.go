@@ -23,7 +23,7 @@ func (r *movingRate) valueAt(now time.Time) float64 {
 	return r.perSecond * math.Exp(-float64(now.Sub(r.updatedAt))/float64(movingRateWindow))
 }
 
-// add adds another rate. To record one event, pass ratePerEvent.
+// add adds another rate. To record one event, pass rateIncrementPerEvent.
 func (r *movingRate) add(perSecond float64, now time.Time) {
 	r.perSecond, r.updatedAt = r.valueAt(now)+perSecond, now
 }
@@ -32,32 +32,32 @@ func (r *movingRate) add(perSecond float64, now time.Time) {
 // ready to use.
 type principalLoad struct {
 	totalRate movingRate
-	// candidateHost may be the busiest host, and candidateLead is its margin (Boyer and Moore, MJRTY: A
+	// busiestHostCandidate may be the busiest host, and candidateRateMargin is its margin (Boyer and Moore, MJRTY: A
 	// Fast Majority Vote Algorithm).
-	candidateHost string
-	candidateLead movingRate
+	busiestHostCandidate string
+	candidateRateMargin  movingRate
 }
 
 func (n *principalLoad) add(perSecond float64, address string, now time.Time) {
 	host := address[:max(0, strings.LastIndexByte(address, ':'))] // the port differs between connections
 	n.totalRate.add(perSecond, now)
-	if host != n.candidateHost {
-		if lead := n.candidateLead.valueAt(now); lead < perSecond {
-			n.candidateHost, n.candidateLead = host, movingRate{perSecond - lead, now}
+	if host != n.busiestHostCandidate {
+		if lead := n.candidateRateMargin.valueAt(now); lead < perSecond {
+			n.busiestHostCandidate, n.candidateRateMargin = host, movingRate{perSecond - lead, now}
 			return
 		}
 		perSecond = -perSecond
 	}
-	n.candidateLead.add(perSecond, now)
+	n.candidateRateMargin.add(perSecond, now)
 }
 
 // busiestHost returns a host that sends at least a fifth of the requests, or "" if none is known.
 func (n *principalLoad) busiestHost(now time.Time) string {
-	if n.candidateLead.valueAt(now) < n.totalRate.valueAt(now)/5 {
+	if n.candidateRateMargin.valueAt(now) < n.totalRate.valueAt(now)/5 {
 		return ""
 	}
-	return n.candidateHost
+	return n.busiestHostCandidate
 }
 
-// ratePerEvent is the amount that one event adds to the average rate.
-const ratePerEvent = float64(time.Second) / float64(movingRateWindow)
+// rateIncrementPerEvent is the amount that one event adds to the average rate.
+const rateIncrementPerEvent = float64(time.Second) / float64(movingRateWindow)

@@ -14,7 +14,7 @@ func TestRateTracksLoad(t *testing.T) {
 	assert.Zero(t, r.valueAt(now))
 	for range 6000 { // 50 a second for two minutes
 		now = now.Add(20 * time.Millisecond)
-		r.add(ratePerEvent, now)
+		r.add(rateIncrementPerEvent, now)
 	}
 	assert.InDelta(t, 50, r.valueAt(now), 1)
 	assert.Less(t, r.valueAt(now.Add(time.Minute)), 0.2)
@@ -27,9 +27,9 @@ func TestBusiestHostIsIdentified(t *testing.T) {
 		var n principalLoad
 		for i := range 900 {
 			now = now.Add(10 * time.Millisecond)
-			n.add(ratePerEvent, fmt.Sprintf("10.0.0.%d:%d", i%30+10, 40000+i), now)
+			n.add(rateIncrementPerEvent, fmt.Sprintf("10.0.0.%d:%d", i%30+10, 40000+i), now)
 			for range busy {
-				n.add(ratePerEvent, fmt.Sprintf("10.0.0.9:%d", 50000+i), now)
+				n.add(rateIncrementPerEvent, fmt.Sprintf("10.0.0.9:%d", 50000+i), now)
 			}
 		}
 		assert.Equal(t, want, n.busiestHost(now))

@@ -25,8 +25,8 @@ func (q *request) runAsync(work func()) {
 	}
 	if err != nil {
 		<-q.readSlots
-		q.fail(exhaustedProblem(err))
-		q.pendingPause = rateLimitPause
+		q.fail(resourceExhaustedProblem(err))
+		q.pendingThrottleDelay = rateLimitPause
 		return
 	}
 	account.AdjustUsage(fairshare.ResourceReads, 1)
@@ -173,7 +173,7 @@ func (q *request) awaitConsistency() (problem *lockstepv1.Problem) {
 // confirm that it is still the leader.
 func (q *request) awaitLinearizable() *lockstepv1.Problem {
 	err := q.awaitReadIndex()
-	if err == nil && !q.leadership.Valid() {
+	if err == nil && !q.leadership.IsStillLeader() {
 		err = errLeadershipLost // remaining TTLs can only be computed from the current leader's clock
 	}
 	if err != nil {
@@ -185,8 +185,8 @@ func (q *request) awaitLinearizable() *lockstepv1.Problem {
 // respondToRead authorizes a read and serves it from the current state.
 func (q *request) respondToRead() {
 	defer q.recoverPanic()
-	if q.searchGroup != nil {
-		q.server.searchGroups.closeToJoiners(q.searchGroup)
+	if q.coalescedSearch != nil {
+		q.server.searchCoalescer.stopAcceptingJoins(q.coalescedSearch)
 	}
 	if q.spec.execMode == execAllowStale {
 		q.view = q.newReadView()
@@ -268,7 +268,7 @@ func validateGrant(q *request) {
 		response.HoldRemainingNs = remainingTTLNs(g.ExpiresAt, now)
 	})
 	if !response.GetHeld() && !v.GetForHoldTime() {
-		q.server.failedValidations.Add(1)
+		q.server.failedGrantValidations.Add(1)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Validated{Validated: response}})
 }

@@ -47,8 +47,8 @@ func (s *Server) openRelay(ctx context.Context, c *clientConn, purpose transport
 		err := cmp.Or(s.cluster.NotReadyReason(), errors.New(s.identity.Node+" was elected and is becoming leader; try again"))
 		return nil, s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, err.Error())
 	}
-	if err := c.usageAccount.Allocate(fairshare.ResourceRelays, 1); err != nil {
-		return nil, exhaustedProblem(err)
+	if err := c.usageAccount.Allocate(fairshare.ResourceRelayStreams, 1); err != nil {
+		return nil, resourceExhaustedProblem(err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, relayOpenTimeout)
 	defer cancel()
@@ -57,7 +57,7 @@ func (s *Server) openRelay(ctx context.Context, c *clientConn, purpose transport
 		RelayedSerial: c.peer.CertSerial, RelayedIssuedS: c.peer.IssuedAt.Unix(),
 	})
 	if err != nil {
-		c.usageAccount.AdjustUsage(fairshare.ResourceRelays, -1)
+		c.usageAccount.AdjustUsage(fairshare.ResourceRelayStreams, -1)
 		return nil, s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, s.identity.Node+" cannot reach the leader "+node+": "+err.Error())
 	}
 	return &leaderRelay{targetNode: node, outbound: out, writer: transport.NewCountedWriter(out.Stream, relaySendBufferBytes, newRelayBytesTracker(c.usageAccount))}, nil
@@ -96,7 +96,7 @@ func (c *Caller) relayToLeader(ctx context.Context, payload []byte) error {
 		go func() {
 			c.relayResponses(opened)
 			s.unregisterRelay(opened)
-			c.conn.usageAccount.AdjustUsage(fairshare.ResourceRelays, -1)
+			c.conn.usageAccount.AdjustUsage(fairshare.ResourceRelayStreams, -1)
 		}()
 	}
 	if c.conn.usageAccount.IsAtLimit(fairshare.ResourceRequestBytes) && c.leaderRelay.writer.Pending() > slowReaderBacklogBytes {

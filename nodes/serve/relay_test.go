@@ -29,7 +29,7 @@ func TestFailedRelayIsNotCharged(t *testing.T) {
 	shares := fairshare.New(fairshare.DefaultLimits(), neverOperator)
 	_, problem := s.openRelay(t.Context(), &clientConn{usageAccount: shares.RefAccount("p")}, transport.PurposeOps)
 	assert.Contains(t, problem.GetDetail(), "cannot reach the leader n2")
-	assert.Zero(t, shares.Usage(fairshare.ResourceRelays).Used)
+	assert.Zero(t, shares.Usage(fairshare.ResourceRelayStreams).Used)
 }
 
 // resetRecordingStream is a fake stream that records whether Reset was called.

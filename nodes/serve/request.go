@@ -44,17 +44,17 @@ type request struct {
 	// auditSearchTime is the total time that all nodes spent searching their audit logs for this request.
 	auditSearchTime time.Duration
 	// timeSlice tracks the time spent building a large reply. It is nil for other requests.
-	timeSlice *timeSlice
-	// These fields deduplicate identical searches. searchGroup is set on the request that runs the
+	timeSlice *cpuTimeSlice
+	// These fields deduplicate identical searches. coalescedSearch is set on the request that runs the
 	// search, and sharedResponse is set on the requests that reuse its result.
-	searchGroup    *searchGroup
-	sharedResponse *lockstepv1.NodeFrame
-	// isSequenced is set if the request is registered with the caller's sequencer, which sends its
+	coalescedSearch *coalescedSearch
+	sharedResponse  *lockstepv1.NodeFrame
+	// repliesInLogOrder is set if the request is registered with the caller's sequencer, which sends its
 	// response in log order with the session's events.
-	isSequenced bool
-	// isPolling and attemptedKeys hold the flags of a ChangeKeys request that are not part of the
+	repliesInLogOrder bool
+	// isLockPolling and attemptedKeys hold the flags of a ChangeKeys request that are not part of the
 	// replicated command.
-	isPolling     bool
+	isLockPolling bool
 	attemptedKeys keyBitmap
 	// traceSpan is only set for traced commands.
 	traceSpan *spans.RequestSpan
@@ -142,7 +142,7 @@ func (q *request) parseAndChargeQuota() (err error) {
 	defer q.recoverPanicAsError(&err)
 	parseErr := q.parse()
 	if problem := q.chargeQuota(); problem != nil { // invalid requests count, too
-		q.pendingPause = rateLimitPause
+		q.pendingThrottleDelay = rateLimitPause
 		return &ProblemError{problem}
 	}
 	if parseErr != nil {
@@ -174,8 +174,8 @@ func (q *request) parse() (err error) {
 	if q.spec.pathField != "" {
 		err = cmp.Or(err, q.parseReadPath())
 	}
-	if q.spec.check != nil {
-		err = cmp.Or(err, q.spec.check(q.frame))
+	if q.spec.validate != nil {
+		err = cmp.Or(err, q.spec.validate(q.frame))
 	}
 	if q.spec.execMode == execAllowStale {
 		err = cmp.Or(err, q.parseMaxStaleness())
@@ -228,7 +228,7 @@ func (q *request) awaitLeadership() *leadership.Leadership {
 // startTraceSpan starts tracing a command on the leader.
 func (q *request) startTraceSpan() {
 	if q.command != nil {
-		q.traceSpan = q.server.tracer.StartRequest(q.frame, q.command, spans.Caller{Principal: q.Principal(), Relay: q.conn.key.relayNode})
+		q.traceSpan = q.server.tracer.StartRequest(q.frame, q.command, spans.Caller{Principal: q.Principal(), RelayNode: q.conn.key.relayNode})
 	}
 }
 

@@ -17,9 +17,9 @@ type requestSpec struct {
 	pathField protoreflect.Name
 	execMode  execMode
 	cost      costClass
-	// check performs stateless validation of the remaining fields. It is nil if the request needs no
+	// validate performs stateless validation of the remaining fields. It is nil if the request needs no
 	// validation beyond engine.ValidateCommand.
-	check func(*lockstepv1.ClientFrame) error
+	validate func(*lockstepv1.ClientFrame) error
 	// handler is called after all checks pass. It must reply exactly once, but may do so asynchronously.
 	handler func(*request)
 }
@@ -96,14 +96,14 @@ const (
 	// costNormal counts as one request, or as engine.Weight requests for a command. costLargeRead and
 	// costAuditSearch also incur this charge.
 	costNormal costClass = iota + 1
-	// costMayOverdraw charges one request. It can overdraw the quota by one second's worth, because other
+	// costOverdraftAllowed charges one request. It can overdraw the quota by one second's worth, because other
 	// clients may be waiting for the release.
-	costMayOverdraw
+	costOverdraftAllowed
 	// costKeyChange is like costNormal, except that a request that only extends or deletes keys may
 	// overdraw the quota.
 	costKeyChange
-	// costBinding requests count against a separate quota of at least minBindingsPerSecond.
-	costBinding
+	// costSessionBinding requests count against a separate quota of at least minBindingsPerSecond.
+	costSessionBinding
 	// costHeartbeat charges each heartbeat to a separate, larger quota on the client's node, and blocks
 	// instead of failing when it is exhausted. These requests are excluded from statistics.
 	costHeartbeat
@@ -120,7 +120,7 @@ const (
 var requestBodyOneof = new(lockstepv1.ClientFrame).ProtoReflect().Descriptor().Oneofs().ByName("body")
 
 // unknownRequestSpec rejects every request of an unrecognized type.
-var unknownRequestSpec = &requestSpec{cost: costNormal, check: func(*lockstepv1.ClientFrame) error {
+var unknownRequestSpec = &requestSpec{cost: costNormal, validate: func(*lockstepv1.ClientFrame) error {
 	return errors.New("unknown request type; the client may be newer than the server")
 }}
 

@@ -43,7 +43,7 @@ func setACL(q *request) {
 // checkRevocations ensures that an operator and a quorum keep access, and that newly issued
 // credentials will work. Revocations are permanent, so AllowLockout does not bypass these checks.
 func (q *request) checkRevocations(c *engine.SetACL) *engine.Rejected {
-	added := &authz.ACL{Revoked: q.server.ACL().NewRevocations(c.ACL.Revoked)}
+	added := &authz.ACL{Revoked: q.server.ACL().UnlistedRevocations(c.ACL.Revoked)}
 	rejectf := func(format string, args ...any) *engine.Rejected {
 		return &engine.Rejected{Reason: engine.ReasonInvalid, Detail: fmt.Sprintf(format, args...)}
 	}
@@ -105,7 +105,7 @@ func (s *Server) FindCredentials(find *lockstepv1.RevokedCertificate) *lockstepv
 	s.peers.DisconnectRevoked() // ensures that all revocations up to the reported ACL version are enforced
 	wanted := authz.Revocation{Principal: find.GetPrincipal(), Serial: find.GetSerial(), Password: find.GetPassword()}
 	add := func(c authz.Credential, connections int, own bool) {
-		if wanted.LooselyCovers(c) {
+		if wanted.IsNearMatch(c) {
 			out.Credentials = append(out.Credentials, &lockstepv1.Credential{
 				Principal: c.Principal, Serial: c.Serial, Password: c.PasswordID, Issued: c.IssuedAt,
 				Connections: uint32(connections), IsNodeCertificate: own,

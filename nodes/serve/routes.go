@@ -126,7 +126,7 @@ const maxTokensAheadOfClock = 60 * engine.TokensPerEpoch
 // predecessor. The clock normally provides that guarantee, but not after a high form.first-token or
 // --above-token has spread through the federation.
 func checkTokensWillIncrease(c *engine.ActivateCluster) error {
-	if !c.OldClusterStopped || c.Table.MaxToken() <= max(uint64(c.Token), c.Table.OwnCluster().Epoch)+maxTokensAheadOfClock {
+	if !c.OldClusterStopped || c.Table.MaxToken() <= max(uint64(c.Token), c.Table.LocalCluster().Epoch)+maxTokensAheadOfClock {
 		return nil
 	}
 	return fmt.Errorf("the federation's tokens are ahead of this cluster's clock, so new tokens could be too low: correct the clock, or "+

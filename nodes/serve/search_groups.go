@@ -14,13 +14,13 @@ import (
 // single response. This does not weaken consistency, because a request can only join a group after
 // passing its own freshness check and before the search reads the state.
 
-// maxSearchGroupSize is the maximum number of requests that can share a search.
-const maxSearchGroupSize = 16
+// maxCoalescedRequests is the maximum number of requests that can share a search.
+const maxCoalescedRequests = 16
 
-// searchGroupTable holds the groups that are still open to new requests. The zero value is ready to use.
-type searchGroupTable struct {
-	mu         sync.Mutex
-	openGroups map[searchKey]*searchGroup
+// searchCoalescer holds the groups that are still open to new requests. The zero value is ready to use.
+type searchCoalescer struct {
+	mu               sync.Mutex
+	joinableSearches map[searchKey]*coalescedSearch
 }
 
 type searchKey struct {
@@ -29,7 +29,7 @@ type searchKey struct {
 	leadership                *leadership.Leadership
 }
 
-type searchGroup struct {
+type coalescedSearch struct {
 	key         searchKey
 	memberCount int
 	// done is closed when the first request finishes. response is nil if it did not run the search.
@@ -38,26 +38,26 @@ type searchGroup struct {
 }
 
 // join adds a request to a group and reports whether it is the first member.
-func (gs *searchGroupTable) join(key searchKey) (g *searchGroup, first bool) {
+func (gs *searchCoalescer) join(key searchKey) (g *coalescedSearch, first bool) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	if gs.openGroups == nil {
-		gs.openGroups = map[searchKey]*searchGroup{}
+	if gs.joinableSearches == nil {
+		gs.joinableSearches = map[searchKey]*coalescedSearch{}
 	}
-	g = gs.openGroups[key]
-	if g == nil || g.memberCount == maxSearchGroupSize {
-		g = &searchGroup{key: key, done: make(chan struct{})}
-		gs.openGroups[key] = g
+	g = gs.joinableSearches[key]
+	if g == nil || g.memberCount == maxCoalescedRequests {
+		g = &coalescedSearch{key: key, done: make(chan struct{})}
+		gs.joinableSearches[key] = g
 	}
 	g.memberCount++
 	return g, g.memberCount == 1
 }
 
-func (gs *searchGroupTable) closeToJoiners(g *searchGroup) {
+func (gs *searchCoalescer) stopAcceptingJoins(g *coalescedSearch) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	if gs.openGroups[g.key] == g {
-		delete(gs.openGroups, g.key)
+	if gs.joinableSearches[g.key] == g {
+		delete(gs.joinableSearches, g.key)
 	}
 }
 
@@ -72,12 +72,12 @@ func (q *request) respondToSearch(prepaid time.Duration) {
 		q.respondToLargeRead(prepaid)
 		return
 	}
-	groups := &q.server.searchGroups
+	groups := &q.server.searchCoalescer
 	g, first := groups.join(searchKey{q.Principal(), string(encoded), q.spec, q.leadership})
 	if first {
-		q.searchGroup = g
+		q.coalescedSearch = g
 		defer close(g.done)
-		defer groups.closeToJoiners(g)
+		defer groups.stopAcceptingJoins(g)
 	} else {
 		<-g.done
 		q.sharedResponse = g.response
@@ -87,8 +87,8 @@ func (q *request) respondToSearch(prepaid time.Duration) {
 
 // replyAndShareSearch sends a search response and shares it with the group. The body must not be modified afterward.
 func (q *request) replyAndShareSearch(response *lockstepv1.NodeFrame) {
-	if q.searchGroup != nil {
-		q.searchGroup.response = &lockstepv1.NodeFrame{Body: response.GetBody()}
+	if q.coalescedSearch != nil {
+		q.coalescedSearch.response = &lockstepv1.NodeFrame{Body: response.GetBody()}
 	}
 	q.reply(response)
 }

@@ -45,6 +45,6 @@ func TestIdenticalPendingSearchesShareResult(t *testing.T) {
 		}
 		require.Equal(t, []uint64{1, 2, 2, 4, 5}, searchedBy)
 		synctest.Wait()
-		require.Empty(t, server.searchGroups.openGroups)
+		require.Empty(t, server.searchCoalescer.joinableSearches)
 	})
 }

@@ -72,7 +72,7 @@ func (k leaderSessionInfo) ConnectionInfo(id engine.SessionID, principal string)
 	if k.request.leadership == nil || !k.visibility.canSeeConnectionsOf(principal) {
 		return "", 0
 	}
-	if c := k.request.server.pusher.subscriberConn(id); c != nil {
+	if c := k.request.server.sessionPusher.subscriberConn(id); c != nil {
 		return c.peer.Address, c.sessionRequestRate(id, k.now)
 	}
 	return "", 0
@@ -89,7 +89,7 @@ func (q *request) newSearcher() *search.Searcher {
 func searchLocks(q *request) {
 	m, s := q.frame.GetListLocks(), q.newSearcher()
 	if q.leadership != nil {
-		s.AttemptsByPath = q.server.tryLocks.AllCounts(q.view.logTime)
+		s.AttemptsByPath = q.server.tryLockTracker.AllCounts(q.view.logTime)
 	}
 	page := newPageBudget(m.GetLimit())
 	page.bytesLeft = maxSearchPageBytes

@@ -107,12 +107,12 @@ type Deps struct {
 	Tracer *spans.Tracer
 	// HealthProblems returns all of the node's problems, for the status.
 	HealthProblems func() health.Problems
-	// SplitBrain provides the split brain findings shown in the status.
-	SplitBrain *splitbrain.Monitor
+	// SplitBrainMonitor provides the split brain findings shown in the status.
+	SplitBrainMonitor *splitbrain.Monitor
 	// AuditLog is the node's audit log, or nil if auditing is disabled.
 	AuditLog audit.Log
-	// Meter, if not nil, records metrics for native protocol requests.
-	Meter RequestMeter
+	// RequestMeter, if not nil, records metrics for native protocol requests.
+	RequestMeter RequestMeter
 	// WriteBugReport, if not nil, writes the node's bug report.
 	WriteBugReport func(io.Writer) error
 	// OnPanic, if not nil, is called when a request handler panics. Tests use it to report a failure.
@@ -135,29 +135,29 @@ type Server struct {
 	stopCh            <-chan struct{}
 	accessControl     AccessController
 	// acl is the last applied ACL, or nil if none was ever set.
-	acl             atomic.Pointer[cachedACL]
-	routes          atomic.Pointer[routes.Table]
-	quotaLimiter    quotaLimiter
-	clocks          clocks.Clocks
-	logger          *slog.Logger
-	auditLog        audit.Log
-	clientConns     connRegistry
-	pusher          sessionPusher
-	leaseWaiters    leaseWaiters
-	keyQueues       keyQueueTable
-	tryLocks        attempts.Tracker
-	scriptCache     *fairshare.Cache[[]byte]
-	freshness       freshnessTracker
-	startBootTimeNs int64
+	acl              atomic.Pointer[cachedACL]
+	routes           atomic.Pointer[routes.Table]
+	quotaLimiter     quotaLimiter
+	clocks           clocks.Clocks
+	logger           *slog.Logger
+	auditLog         audit.Log
+	clientConns      connRegistry
+	sessionPusher    sessionPusher
+	leaseWaiters     leaseWaiters
+	keyWaitQueues    keyWaitQueueTable
+	tryLockTracker   attempts.Tracker
+	scriptCache      *fairshare.Cache[[]byte]
+	freshnessTracker freshnessTracker
+	startBootTimeNs  int64
 	// certificates may be nil.
 	certificates        func() *lockstepv1.Certificates
 	includeStatusCounts bool
 	// freeDiskBytes may be nil.
-	freeDiskBytes    func() (uint64, error)
-	heartbeatTimeout time.Duration
-	measurements     statusMeasurements
-	healthProblems   func() health.Problems
-	splitBrain       *splitbrain.Monitor
+	freeDiskBytes      func() (uint64, error)
+	heartbeatTimeout   time.Duration
+	statusMeasurements statusMeasurements
+	healthProblems     func() health.Problems
+	splitBrainMonitor  *splitbrain.Monitor
 	// tracer may be nil.
 	tracer *spans.Tracer
 
@@ -166,23 +166,23 @@ type Server struct {
 	gatewayCallerCount atomic.Uint64
 	panicCount         atomic.Uint64
 	onPanic            func(what string)
-	// failedValidations counts Validate requests for grants that were no longer held.
-	failedValidations atomic.Uint64
+	// failedGrantValidations counts Validate requests for grants that were no longer held.
+	failedGrantValidations atomic.Uint64
 	// largeReplySlots limits how many large replies are prepared at once, and is fair among principals.
-	largeReplySlots *fairshare.FairSemaphore
-	readIndexes     readIndexBatcher
-	lag             lagState
-	applyTimes      applyTimeHistory
-	statusCache     clusterStatusCache
-	capacityCache   capacityCache
-	// searchGroups deduplicates identical searches.
-	searchGroups searchGroupTable
+	largeReplySlots  *fairshare.FairSemaphore
+	readIndexBatcher readIndexBatcher
+	lag              lagState
+	applyTimes       applyTimeHistory
+	statusCache      clusterStatusCache
+	capacityCache    capacityCache
+	// searchCoalescer deduplicates identical searches.
+	searchCoalescer searchCoalescer
 	// backupLock is held while the node writes a backup.
 	backupLock chan struct{}
-	// writeBugReport and meter may be nil.
+	// writeBugReport and requestMeter may be nil.
 	writeBugReport     func(io.Writer) error
 	isSendingBugReport atomic.Bool
-	meter              RequestMeter
+	requestMeter       RequestMeter
 	// backupStatus is the state of the node's scheduled backups. nil means that there are none.
 	backupStatus atomic.Pointer[lockstepv1.ScheduledBackups]
 
@@ -195,7 +195,7 @@ type Server struct {
 	leaderlessSince time.Time
 }
 
-var _ replica.Sink = (*Server)(nil)
+var _ replica.ApplySink = (*Server)(nil)
 
 // New returns a Server and subscribes it to the replica, so it must be called before Raft applies
 // anything. The caller must then call Start.
@@ -206,14 +206,14 @@ func New(deps Deps) *Server {
 		peers:             deps.Peers, membership: deps.Membership, accessControl: deps.AccessControl,
 		clocks: deps.Clocks, logger: deps.Logger, auditLog: deps.AuditLog, stopCh: deps.StopCh,
 		startBootTimeNs: int64(deps.Clocks.Boot()), certificates: deps.Certificates, includeStatusCounts: deps.IncludeStatusCounts,
-		freeDiskBytes: deps.FreeDiskBytes, heartbeatTimeout: deps.HeartbeatTimeout, splitBrain: deps.SplitBrain, tracer: deps.Tracer,
+		freeDiskBytes: deps.FreeDiskBytes, heartbeatTimeout: deps.HeartbeatTimeout, splitBrainMonitor: deps.SplitBrainMonitor, tracer: deps.Tracer,
 		relays: map[*leaderRelay]struct{}{}, leaderChangedCh: make(chan struct{}),
 		largeReplySlots: fairshare.NewFairSemaphore(maxConcurrentLargeReplies()), backupLock: make(chan struct{}, 1), onPanic: deps.OnPanic,
-		writeBugReport: deps.WriteBugReport, meter: deps.Meter, healthProblems: deps.HealthProblems,
+		writeBugReport: deps.WriteBugReport, requestMeter: deps.RequestMeter, healthProblems: deps.HealthProblems,
 	}
 	s.clientConns = connRegistry{openConns: map[connKey]*clientConn{}, lastConnID: deps.InitialConnID}
-	s.pusher = sessionPusher{subscribers: map[engine.SessionID]*sessionSubscriber{}}
-	s.keyQueues, s.scriptCache = keyQueueTable{clock: s.clocks.Mono, byPath: map[string]*keyQueue{}}, NewScriptCache[[]byte]()
+	s.sessionPusher = sessionPusher{subscribers: map[engine.SessionID]*sessionSubscriber{}}
+	s.keyWaitQueues, s.scriptCache = keyWaitQueueTable{clock: s.clocks.Mono, byPath: map[string]*keyWaitQueue{}}, NewScriptCache[[]byte]()
 	s.replica.Subscribe(s)
 	p := deps.Peers
 	p.RegisterHandler(lockstepv1.Hello_KIND_CLIENT, transport.PurposeOps, s.serveStream)
@@ -230,22 +230,22 @@ func (s *Server) Start(raft Raft, cluster ClusterInfo, peerRPC PeerRPCClient) {
 	s.raft, s.cluster, s.peerRPC = raft, cluster, peerRPC
 }
 
-// OnApply implements replica.Sink. It sends events and responses to the bound sessions.
+// OnApply implements replica.ApplySink. It sends events and responses to the bound sessions.
 func (s *Server) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	s.applyTimes.recordIndex(e.Index(), s.clocks.Mono.Now())
 	e.ReportSearchCosts(s.chargeExtraWork)
 	s.updateACLCache(e)
 	s.routes.Store(e.Routes())
 	s.countTryLocks(e, a)
-	s.pusher.pushEntry(a)
+	s.sessionPusher.pushAppliedEntry(a)
 	s.leaseWaiters.wakeOnEvents(a.Outcome.Events)
 }
 
-// OnRestore implements replica.Sink. It interrupts all bound sessions, because they have missed events.
+// OnRestore implements replica.ApplySink. It interrupts all bound sessions, because they have missed events.
 func (s *Server) OnRestore(e *engine.Engine) {
 	s.updateACLCache(e)
 	s.routes.Store(e.Routes())
-	s.pusher.interruptAll()
+	s.sessionPusher.interruptAll()
 }
 
 // currentLeader returns the current leader, or nil if none is known.
@@ -285,5 +285,5 @@ func (s *Server) ConnectionCounts() (direct, relayed int) { return s.clientConns
 // RequestCount returns the number of requests received directly from clients, excluding heartbeats.
 func (s *Server) RequestCount() uint64 { return s.requestCount.Load() }
 
-// FailedValidations returns the number of Validate requests for grants that were no longer held.
-func (s *Server) FailedValidations() uint64 { return s.failedValidations.Load() }
+// FailedGrantValidations returns the number of Validate requests for grants that were no longer held.
+func (s *Server) FailedGrantValidations() uint64 { return s.failedGrantValidations.Load() }

@@ -68,7 +68,7 @@ func (s *Server) Status() *lockstepv1.Status {
 		st.Clients, st.Requests = uint64(direct), s.requestCount.Load()
 	}
 	s.addHealthToStatus(st)
-	syncedAt, _ := s.freshness.lastSync()
+	syncedAt, _ := s.freshnessTracker.lastSync()
 	st.Quorum = !syncedAt.monoTime.IsZero() && s.elapsedSince(syncedAt) <= readIndexTimeout+time.Second
 	if s.includeStatusCounts {
 		s.addLagToStatus(st)

@@ -17,11 +17,11 @@ import (
 // columns.
 var requestSpecs = map[protoreflect.Name]*requestSpec{
 	// Sessions.
-	"open_session": {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand, check: checkOpenSession},
-	"bind_session": {access: accessBySecret, execMode: execOnLeader, cost: costBinding, handler: bindSession, check: checkBindSession},
-	"end_session":  {access: accessBoundSession, execMode: execViaLog, cost: costMayOverdraw, handler: handleCommand},
+	"open_session": {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand, validate: checkOpenSession},
+	"bind_session": {access: accessBySecret, execMode: execOnLeader, cost: costSessionBinding, handler: bindSession, validate: checkBindSession},
+	"end_session":  {access: accessBoundSession, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand},
 	"send_heartbeats": {
-		access: accessEachBoundSession, execMode: execOnLeaderNoWait, cost: costHeartbeat, handler: handleHeartbeats, check: checkHeartbeats,
+		access: accessEachBoundSession, execMode: execOnLeaderNoWait, cost: costHeartbeat, handler: handleHeartbeats, validate: checkHeartbeats,
 	},
 	"get_session": {access: accessBoundSession, execMode: execLinearizable, cost: costSessionState, handler: getSessionState},
 
@@ -29,66 +29,66 @@ var requestSpecs = map[protoreflect.Name]*requestSpec{
 	"acquire":        {access: accessBoundSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
 	"convert":        {access: accessBoundSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
 	"extend":         {access: accessBoundSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"release":        {access: accessBoundSession, execMode: execViaLog, cost: costMayOverdraw, handler: handleCommand},
-	"cancel":         {access: accessBoundSession, execMode: execViaLog, cost: costMayOverdraw, handler: handleCommand},
+	"release":        {access: accessBoundSession, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand},
+	"cancel":         {access: accessBoundSession, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand},
 	"set_value":      {access: accessBoundSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"ack_revocation": {access: accessBoundSession, execMode: execViaLog, cost: costMayOverdraw, handler: handleCommand},
+	"ack_revocation": {access: accessBoundSession, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand},
 	"validate":       {access: accessBoundSession, pathField: "path", execMode: execLinearizable, cost: costNormal, handler: validateGrant},
 	"revoke":         {access: accessPrivileged, execMode: execViaLog, cost: costNormal, handler: handleCommand},
 	"set_rules":      {access: accessPrivileged, execMode: execViaLog, cost: costNormal, handler: handleCommand},
 
 	// Leases. Like releases, extensions may overdraw the quota so that a busy principal does not lose its locks.
 	"acquire_lease": {
-		access: accessSecretAndPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand, check: checkLeaseSecret,
+		access: accessSecretAndPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand, validate: checkLeaseSecret,
 	},
 	"extend_lease": {
-		access: accessSecretAndPermission, execMode: execViaLog, cost: costMayOverdraw, handler: handleCommand, check: checkLeaseSecret,
+		access: accessSecretAndPermission, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand, validate: checkLeaseSecret,
 	},
 	"release_lease": {
-		access: accessSecretAndPermission, execMode: execViaLog, cost: costMayOverdraw, handler: handleCommand, check: checkLeaseSecret,
+		access: accessSecretAndPermission, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand, validate: checkLeaseSecret,
 	},
-	"await_lease": {access: accessBySecret, execMode: execOnLeader, cost: costBinding, handler: awaitLease, check: checkLeaseSecret},
+	"await_lease": {access: accessBySecret, execMode: execOnLeader, cost: costSessionBinding, handler: awaitLease, validate: checkLeaseSecret},
 
 	// Rate limits and runs. Like releases, finish_run requests may overdraw the quota.
 	"take_permits":  {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"reset_limiter": {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand, check: checkResetLimiter},
+	"reset_limiter": {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand, validate: checkResetLimiter},
 	"start_run":     {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"finish_run":    {access: accessAnyPermission, execMode: execViaLog, cost: costMayOverdraw, handler: handleCommand},
+	"finish_run":    {access: accessAnyPermission, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand},
 	"delete_run":    {access: accessPrivilegedNoSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
 	"get_run": {
-		access: accessReadLock, pathField: "path", execMode: execAllowStale, cost: costLargeRead, handler: getRun, check: checkGetRun,
+		access: accessReadLock, pathField: "path", execMode: execAllowStale, cost: costLargeRead, handler: getRun, validate: checkGetRun,
 	},
 	"list_runs": {
-		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead, handler: listRuns, check: checkListRuns,
+		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead, handler: listRuns, validate: checkListRuns,
 	},
 
 	// Requests from the Redis gateway.
-	"change_keys":  {access: accessAnyPermission, execMode: execViaLog, cost: costKeyChange, handler: changeKeys, check: checkChangeKeys},
-	"share_script": {access: accessAnyPermission, execMode: execOnLeader, cost: costNormal, handler: shareScript, check: checkShareScript},
+	"change_keys":  {access: accessAnyPermission, execMode: execViaLog, cost: costKeyChange, handler: changeKeys, validate: checkChangeKeys},
+	"share_script": {access: accessAnyPermission, execMode: execOnLeader, cost: costNormal, handler: shareScript, validate: checkShareScript},
 
 	// Read-only queries.
 	"get_lock": {access: accessReadLock, pathField: "path", execMode: execAllowStale, cost: costLargeRead, handler: getLock},
 	"list_locks": {
-		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead, handler: listLocks, check: checkListLocks,
+		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead, handler: listLocks, validate: checkListLocks,
 	},
 	"list_waiters": {
 		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead,
-		handler: listWaiters, check: checkListWaiters,
+		handler: listWaiters, validate: checkListWaiters,
 	},
 	"get_wait_graph": {access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead, handler: getWaitGraph},
 	"list_orphans": {
 		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead,
-		handler: listOrphans, check: checkListOrphans,
+		handler: listOrphans, validate: checkListOrphans,
 	},
 	"list_rules": {access: accessReadPrefix, pathField: "path", execMode: execAllowStale, cost: costLargeRead, handler: listRules},
 	"explain":    {access: accessReadLock, pathField: "path", execMode: execAllowStale, cost: costLargeRead, handler: explainLock},
 	"list_sessions": {
-		access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: listSessions, check: checkListSessions,
+		access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: listSessions, validate: checkListSessions,
 	},
 	"list_deadlocks": {access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: listDeadlocks},
 	"list_history": {
 		access: accessReadHistory, pathField: "prefix", execMode: execAfterACLLoad, cost: costAuditSearch, handler: listHistory,
-		check: checkListHistory,
+		validate: checkListHistory,
 	},
 
 	// Cluster status and administration.
@@ -96,13 +96,13 @@ var requestSpecs = map[protoreflect.Name]*requestSpec{
 	"get_cluster":   {access: accessAnyClient, execMode: execAfterStatusRefresh, cost: costLargeRead, handler: getClusterStatus},
 	"init_cluster":  {access: accessOperatorOnly, execMode: execOnAnyNode, cost: costNormal, handler: initCluster},
 	"list_members":  {access: accessAnyClient, execMode: execLinearizable, cost: costNormal, handler: listMembers},
-	"change_member": {access: accessOperatorOnly, execMode: execOnLeader, cost: costNormal, handler: changeMember, check: checkChangeMember},
-	"get_acl":       {access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: getACL, check: checkGetACL},
+	"change_member": {access: accessOperatorOnly, execMode: execOnLeader, cost: costNormal, handler: changeMember, validate: checkChangeMember},
+	"get_acl":       {access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: getACL, validate: checkGetACL},
 	"set_acl":       {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: setACL},
 
 	// Federation management.
 	"get_routes":       {access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: getRoutes},
-	"get_range":        {access: accessOperatorOnly, execMode: execLinearizable, cost: costLargeRead, handler: getRange, check: checkGetRange},
+	"get_range":        {access: accessOperatorOnly, execMode: execLinearizable, cost: costLargeRead, handler: getRange, validate: checkGetRange},
 	"init_routes":      {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
 	"set_clusters":     {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
 	"set_routes":       {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
@@ -153,7 +153,7 @@ func checkResetLimiter(f *lockstepv1.ClientFrame) error {
 }
 
 func checkKeyHash(hash string) error {
-	if hash != "" && (len(hash) != engine.MaxHashTextBytes || strings.Trim(hash, "0123456789abcdef") != "") {
+	if hash != "" && (len(hash) != engine.MaxHashStringBytes || strings.Trim(hash, "0123456789abcdef") != "") {
 		return errors.New("invalid key hash: use a value returned by ListOrphans")
 	}
 	return nil

@@ -137,6 +137,6 @@ func TestConnectionDropsClosedSessions(t *testing.T) {
 		}
 	})
 	assert.LessOrEqual(t, len(c.boundSessions), minBindingsToPrune)
-	assert.EqualValues(t, len(c.boundSessions), shares.Usage(fairshare.ResourceBindings).Used)
+	assert.EqualValues(t, len(c.boundSessions), shares.Usage(fairshare.ResourceSessionBindings).Used)
 	assert.True(t, c.isSessionBound(now, 1), "session 1 lives")
 }

@@ -14,9 +14,9 @@ const (
 	stepsPerClockRead = 1024
 )
 
-// timeSlice tracks how long a request has held a slot in Server.largeReplySlots. Long work is split into time
+// cpuTimeSlice tracks how long a request has held a slot in Server.largeReplySlots. Long work is split into time
 // slices, so that the principal is charged in full and other principals wait for at most one slice.
-type timeSlice struct {
+type cpuTimeSlice struct {
 	largeReplySlots *fairshare.FairSemaphore
 	clock           clockwork.Clock
 	principal       string
@@ -32,7 +32,7 @@ type timeSlice struct {
 // stepAndMaybeYield records a unit of work and yields the slot if the time slice is used up. It does not pause to
 // enforce the principal's CPU limit, because the request keeps a state snapshot in memory. Later
 // requests are delayed instead.
-func (t *timeSlice) stepAndMaybeYield() {
+func (t *cpuTimeSlice) stepAndMaybeYield() {
 	t.stepCount++
 	if t.stepCount%stepsPerClockRead == 0 && t.clock.Since(t.startedAt) >= maxTimeSlice {
 		t.chargeCPUTime()
@@ -41,12 +41,12 @@ func (t *timeSlice) stepAndMaybeYield() {
 	}
 }
 
-func (t *timeSlice) chargeAndRelease() {
+func (t *cpuTimeSlice) chargeAndRelease() {
 	t.chargeCPUTime()
 	t.largeReplySlots.Release()
 }
 
-func (t *timeSlice) chargeCPUTime() {
+func (t *cpuTimeSlice) chargeCPUTime() {
 	if t.account != nil {
 		now := t.clock.Now()
 		t.account.SettleCPUTime(now.Sub(t.startedAt), t.prepaidCPUTime, now)

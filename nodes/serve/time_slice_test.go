@@ -17,7 +17,7 @@ func TestLongWorkYieldsAndIsFullyCharged(t *testing.T) {
 		clock, slots := clockwork.NewFakeClock(), fairshare.NewFairSemaphore(1)
 		account := fairshare.New(fairshare.DefaultLimits(), func(string) bool { return false }).RefAccount("busy")
 		slots.Acquire("busy")
-		work := timeSlice{largeReplySlots: slots, clock: clock, principal: "busy", account: account, startedAt: clock.Now()}
+		work := cpuTimeSlice{largeReplySlots: slots, clock: clock, principal: "busy", account: account, startedAt: clock.Now()}
 		served := map[string]*atomic.Bool{"busy": {}, "other": {}}
 		for _, principal := range []string{"busy", "other"} {
 			go func() {

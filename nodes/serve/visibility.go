@@ -42,7 +42,7 @@ func (v visibilityFilter) filterStatus(st *lockstepv1.Status) {
 		redactClusterCounts(st)
 	}
 	if !v.isOperator {
-		RedactCapacitySubjects(st)
+		RedactCapacityNames(st)
 	}
 }
 

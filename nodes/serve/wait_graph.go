@@ -13,9 +13,9 @@ const defaultWaitTrees, maxWaitTrees = 50, 500
 
 func getWaitGraph(q *request) {
 	limit := min(cmp.Or(q.frame.GetGetWaitGraph().GetLimit(), defaultWaitTrees), maxWaitTrees)
-	query := engine.WaitQuery{Prefix: q.readPath, MaxTrees: int(limit), Now: q.view.logTime, IgnoredPaths: q.server.alertIgnoredPaths, Throttle: q.timeSlice.stepAndMaybeYield}
+	query := engine.WaitGraphQuery{Prefix: q.readPath, MaxTrees: int(limit), Now: q.view.logTime, IgnoredPaths: q.server.alertIgnoredPaths, Throttle: q.timeSlice.stepAndMaybeYield}
 	if q.leadership != nil {
-		query.Pollers = q.server.tryLocks.ActivePollers(q.view.logTime)
+		query.Pollers = q.server.tryLockTracker.ActivePollers(q.view.logTime)
 	}
 	graph := q.view.WaitGraph(query)
 	out := protoconv.WaitGraph(&graph)
@@ -65,13 +65,13 @@ func (s *Server) BlockingAges() BlockingAges {
 		return BlockingAges{}
 	}
 	now := leadership.Now()
-	pollers := s.tryLocks.ActivePollers(now)
+	pollers := s.tryLockTracker.ActivePollers(now)
 	var waiters uint64
 	s.replica.WithReadLock(func(e *engine.Engine) { waiters = e.Counts().Waiters })
 	if waiters == 0 && len(pollers) == 0 {
 		return BlockingAges{} // avoid creating a view, which triggers copy-on-write in the engine
 	}
-	toAges := func(all []engine.PathStart) (ages []PathAge) {
+	toAges := func(all []engine.PathStartTime) (ages []PathAge) {
 		for _, b := range all {
 			ages = append(ages, PathAge{b.Path, max(now.Sub(b.StartedAt), 0)})
 		}

@@ -16,13 +16,13 @@ import (
 // maxTrackedWaiters is the maximum number of waiters whose initial blockers are tracked.
 const maxTrackedWaiters = 10_000
 
-var _ replica.Sink = (*Tracer)(nil)
+var _ replica.ApplySink = (*Tracer)(nil)
 
-// OnApply implements replica.Sink. It emits the span for a wait or grant when it ends. The end event
+// OnApply implements replica.ApplySink. It emits the span for a wait or grant when it ends. The end event
 // includes the start time, so spans survive leader changes.
 func (t *Tracer) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	if !t.isLeader() {
-		clear(t.blockerLinks)
+		clear(t.blockerSpanLinks)
 		return
 	}
 	var released *engine.Event  // waiters are granted immediately after a release
@@ -36,7 +36,7 @@ func (t *Tracer) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 			continue
 		}
 		switch {
-		case ev.Kind == engine.EventQueued && len(t.blockerLinks) < maxTrackedWaiters:
+		case ev.Kind == engine.EventQueued && len(t.blockerSpanLinks) < maxTrackedWaiters:
 			for _, holder := range e.BlockersWithSources(ev.Waiter) {
 				t.addBlockerLink(e, ev, holder)
 			}
@@ -54,8 +54,8 @@ func (t *Tracer) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	}
 }
 
-// OnRestore implements replica.Sink.
-func (t *Tracer) OnRestore(*engine.Engine) { clear(t.blockerLinks) }
+// OnRestore implements replica.ApplySink.
+func (t *Tracer) OnRestore(*engine.Engine) { clear(t.blockerSpanLinks) }
 
 func decodeSpanContext(s *engine.Source) trace.SpanContext {
 	if s == nil {
@@ -76,18 +76,18 @@ func requestOverlapsPath(events []engine.Event, path string) bool {
 
 // addBlockerLink links a wait span to a holder's span, if the waiter has permission to read that lock.
 func (t *Tracer) addBlockerLink(e *engine.Engine, wait *engine.Event, holder engine.Grant) {
-	span, links := decodeSpanContext(holder.Source), t.blockerLinks[wait.Waiter]
+	span, links := decodeSpanContext(holder.Source), t.blockerSpanLinks[wait.Waiter]
 	known := slices.ContainsFunc(links, func(l trace.Link) bool { return l.SpanContext.Equal(span) })
 	if known || !span.IsValid() || !e.PermissionsOf(wait.Client.Principal).Allows(authz.Read, holder.Path) {
 		return
 	}
 	attributes := []attribute.KeyValue{attrKeyPath.String(holder.Path), tokenAttribute(holder.Token)}
-	t.blockerLinks[wait.Waiter] = append(links, trace.Link{SpanContext: span, Attributes: attributes})
+	t.blockerSpanLinks[wait.Waiter] = append(links, trace.Link{SpanContext: span, Attributes: attributes})
 }
 
 func (t *Tracer) emitWaitSpan(ev *engine.Event, outcome string) {
-	t.emitSpan("lockstepd.queue", ev, outcome, trace.WithLinks(t.blockerLinks[ev.Waiter]...))
-	delete(t.blockerLinks, ev.Waiter)
+	t.emitSpan("lockstepd.queue", ev, outcome, trace.WithLinks(t.blockerSpanLinks[ev.Waiter]...))
+	delete(t.blockerSpanLinks, ev.Waiter)
 }
 
 // emitSpan emits a span that ends at ev.

@@ -32,8 +32,8 @@ type RequestSpan struct {
 // Caller is the sender of a command.
 type Caller struct {
 	Principal string
-	// Relay is the node that relayed the command, if any.
-	Relay string
+	// RelayNode is the node that relayed the command, if any.
+	RelayNode string
 }
 
 // StartRequest starts a span for a command, which need not be valid. It returns nil if the command is not traced.
@@ -66,7 +66,7 @@ func (t *Tracer) maybeStartRequestSpan(parent trace.SpanContext, f *lockstepv1.C
 	now := t.clocks.Mono.Now()
 	budget, needed := t.spanBudget(principal, now), cost
 	if !parent.IsValid() {
-		needed += clientTraceReserve
+		needed += clientTraceSpanReserve
 	}
 	if budget.Tokens(spanRateLimit, now) < float64(needed) {
 		return nil
@@ -82,8 +82,8 @@ func (t *Tracer) maybeStartRequestSpan(parent trace.SpanContext, f *lockstepv1.C
 
 func (r *RequestSpan) setCallerAndPathAttributes(from Caller, path string) {
 	r.span.SetAttributes(attrKeyPrincipal.String(from.Principal))
-	if from.Relay != "" {
-		r.span.SetAttributes(attribute.String("lockstep.relay", from.Relay))
+	if from.RelayNode != "" {
+		r.span.SetAttributes(attribute.String("lockstep.relay", from.RelayNode))
 	}
 	if lockpath.Validate(path) == nil {
 		r.span.SetAttributes(attrKeyPath.String(path))

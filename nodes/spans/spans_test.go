@@ -184,7 +184,7 @@ func BenchmarkTracingDisabled(b *testing.B) {
 func BenchmarkAcquireRelease(b *testing.B) {
 	for _, provider := range []trace.TracerProvider{nil, sdk.NewTracerProvider()} {
 		b.Run(fmt.Sprint("on=", provider != nil), func(b *testing.B) {
-			lock := clienttest.Start(b, nodestest.Config{Nodes: 1, TracerProvider: provider}).Session(b).Lock("/a")
+			lock := clienttest.Start(b, nodestest.Config{NodeCount: 1, TracerProvider: provider}).Session(b).Lock("/a")
 			b.ReportAllocs()
 			for b.Loop() {
 				g, err := lock.Acquire(b.Context())

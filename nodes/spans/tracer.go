@@ -19,8 +19,8 @@ const (
 	// MaxSpansPerSecond is the number of spans that each principal may produce per second. Requests over this
 	// budget are not traced.
 	MaxSpansPerSecond = 1000
-	// clientTraceReserve is the part of the budget set aside for traces started by clients.
-	clientTraceReserve = MaxSpansPerSecond / 2
+	// clientTraceSpanReserve is the part of the budget set aside for traces started by clients.
+	clientTraceSpanReserve = MaxSpansPerSecond / 2
 	// budgetSweepInterval is how often the budgets of idle principals are dropped.
 	budgetSweepInterval = time.Minute
 )
@@ -44,9 +44,9 @@ type Tracer struct {
 	budgetsByPrincipal map[string]*ratelimit.TokenBucket
 	lastSweepAt        time.Time
 
-	// blockerLinks maps each sampled waiter to the holders that blocked it when it was queued. It is only
+	// blockerSpanLinks maps each sampled waiter to the holders that blocked it when it was queued. It is only
 	// used by the apply goroutine.
-	blockerLinks map[engine.WaiterID][]trace.Link
+	blockerSpanLinks map[engine.WaiterID][]trace.Link
 }
 
 // New returns a Tracer, which the caller must subscribe to the replica. isLeader reports whether the node
@@ -54,7 +54,7 @@ type Tracer struct {
 func New(provider trace.TracerProvider, c clocks.Clocks, isLeader func() bool) *Tracer {
 	return &Tracer{
 		tracer: provider.Tracer("lockstep/nodes"), clocks: c, isLeader: isLeader,
-		budgetsByPrincipal: map[string]*ratelimit.TokenBucket{}, blockerLinks: map[engine.WaiterID][]trace.Link{},
+		budgetsByPrincipal: map[string]*ratelimit.TokenBucket{}, blockerSpanLinks: map[engine.WaiterID][]trace.Link{},
 	}
 }
 

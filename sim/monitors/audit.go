@@ -21,7 +21,7 @@ var auditActionsByChange = map[history.ChangeKind][]audit.Action{
 
 var auditActionsByEndReason = map[history.EndReason]audit.Action{
 	history.EndSessionExpired: audit.ActionExpired, history.EndHoldExpired: audit.ActionExpired, history.EndAbandoned: audit.ActionExpired,
-	history.EndRevoked: audit.ActionRevoked, history.EndWounded: audit.ActionRevoked, history.EndBroken: audit.ActionBroken,
+	history.EndRevoked: audit.ActionRevoked, history.EndWounded: audit.ActionRevoked, history.EndBroken: audit.ActionLockBroken,
 }
 
 // auditTracker implements the audit-log oracle. Each node's audit log must record every change accurately,
@@ -100,7 +100,7 @@ func (i *Checker) CheckAuditRecord(node string, r *audit.Record) {
 	defer i.mu.Unlock()
 	switch {
 	case r.Action == audit.ActionGap && r.GapAction == "":
-		i.checkAuditComplete(node, i.auditLogs.firstIndexAfter(r.GapAfter.Index, math.MaxUint32))
+		i.checkAuditComplete(node, i.auditLogs.firstIndexAfter(r.GapAfterPosition.Index, math.MaxUint32))
 		i.auditLogs.nextExpectedByNode[node] = max(i.auditLogs.nextExpectedByNode[node], i.auditLogs.firstIndexAfter(r.Index, math.MaxUint32))
 	case r.Node == "": // node-local records are not in the replicated log
 		i.checkAuditRecordMatchesLog(node, r)

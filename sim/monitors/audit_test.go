@@ -33,7 +33,7 @@ func newAuditFixture() (*Checker, []audit.Record) {
 func TestAuditOracleDetectsViolations(t *testing.T) {
 	type records = []audit.Record
 	gap := func(after, through uint64) audit.Record {
-		return audit.Record{Action: audit.ActionGap, GapAfter: &audit.Position{Index: after}, Position: audit.Position{Index: through, Node: "n1"}}
+		return audit.Record{Action: audit.ActionGap, GapAfterPosition: &audit.Position{Index: after}, Position: audit.Position{Index: through, Node: "n1"}}
 	}
 	for name, c := range map[string]struct {
 		wantRule string
@@ -70,8 +70,8 @@ func TestAuditOracleDetectsViolations(t *testing.T) {
 }
 
 func TestOnlyOwnerDeletionIsAuditedAsKeyDropped(t *testing.T) {
-	for deleter, want := range map[string]audit.Action{"ci": audit.ActionKeyDropped, "alice": audit.ActionBroken} {
-		for _, action := range []audit.Action{audit.ActionKeyDropped, audit.ActionBroken} {
+	for deleter, want := range map[string]audit.Action{"ci": audit.ActionKeyDropped, "alice": audit.ActionLockBroken} {
+		for _, action := range []audit.Action{audit.ActionKeyDropped, audit.ActionLockBroken} {
 			i := New()
 			i.RecordLogEntry(0, history.Entry{
 				Commands: []history.Command{{Principal: deleter, Keys: history.ListOf(history.KeyChange{ExpectedToken: 9, Action: history.KeyDelete})}},

@@ -34,7 +34,7 @@ var (
 // corruptionSymptoms lists the halt reasons expected after corruption. A truncated log looks like a
 // stale disk copy.
 var corruptionSymptoms = []error{
-	raftwire.ErrDamaged, stores.ErrCorrupt, snapshotfile.ErrCorrupt, engine.ErrCorrupt, waltypes.ErrCorrupt,
+	raftwire.ErrCorrupt, stores.ErrCorrupt, snapshotfile.ErrCorrupt, engine.ErrCorrupt, waltypes.ErrCorrupt,
 	ErrOpenDisk, ErrCreateNode, raftwire.ErrReadEntry, raftwire.ErrRestoreSnapshot, identity.ErrRolledBack,
 }
 

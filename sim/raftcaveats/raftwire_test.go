@@ -138,7 +138,7 @@ func (c *raftwireCluster) waitForLeader() (found *raftwireNode) {
 func (c *raftwireCluster) members() []raftwire.Server {
 	var all []raftwire.Server
 	for _, n := range c.sortedNodes() {
-		all = append(all, raftwire.Server{Node: n.name, Address: n.name + ":1", Voter: true})
+		all = append(all, raftwire.Server{Node: n.name, Address: n.name + ":1", IsVoter: true})
 	}
 	return all
 }

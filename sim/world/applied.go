@@ -25,9 +25,9 @@ type applyObserver struct {
 	firstVoteOnce, firstApplyOnce sync.Once
 }
 
-var _ replica.Sink = (*applyObserver)(nil)
+var _ replica.ApplySink = (*applyObserver)(nil)
 
-// OnApply implements replica.Sink.
+// OnApply implements replica.ApplySink.
 func (s *applyObserver) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	if s.sandbox.IsClosed() {
 		return // a crashed process has no effects
@@ -92,7 +92,7 @@ func (w *World) oldVersionMembers(process *nodes.Node) (names []string) {
 	return names
 }
 
-// OnRestore implements replica.Sink.
+// OnRestore implements replica.ApplySink.
 func (s *applyObserver) OnRestore(e *engine.Engine) {
 	if s.sandbox.IsClosed() || s.node.isIntruder {
 		return
@@ -146,7 +146,7 @@ func (n *nodeMachine) voters() (names []string) {
 		return nil
 	}
 	for _, member := range n.process.Members() {
-		if member.Voter {
+		if member.IsVoter {
 			names = append(names, member.Node)
 		}
 	}

@@ -36,7 +36,7 @@ func (n *nodeMachine) openAuditLog(sb *sandbox.Sandbox) *auditLog {
 	return &auditLog{Collector: audit.NewCollector(n.id, max(f.completeThrough.Epoch, firstEpoch), f.lastRecord, f.completeThrough, n.wallTime), node: n, sandbox: sb}
 }
 
-// OnApply implements replica.Sink. It also flushes buffered records after auditFlushInterval.
+// OnApply implements replica.ApplySink. It also flushes buffered records after auditFlushInterval.
 func (l *auditLog) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	l.Collector.OnApply(e, a)
 	n, w := l.node, l.node.world
@@ -53,8 +53,8 @@ func (l *auditLog) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 		n.auditProgress.lastRecord = r.Position
 		w.deps.Monitors.CheckAuditRecord(n.name, r)
 	})
-	n.auditProgress.completeThrough = l.batch.AppliedThrough
-	w.deps.Monitors.CheckAuditedThrough(n.name, l.batch.AppliedThrough.Index)
+	n.auditProgress.completeThrough = l.batch.LastAppliedPosition
+	w.deps.Monitors.CheckAuditedThrough(n.name, l.batch.LastAppliedPosition.Index)
 }
 
 // Search implements audit.Log. Simulated clients never call it.

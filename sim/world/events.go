@@ -110,7 +110,7 @@ func (l *nemesisLogStore) observeStoredEntry(e *raft.Log) fault.Event {
 		}
 	}
 	for _, s := range process.Members() { // Raft adopts the new configuration after this call
-		if s.Voter {
+		if s.IsVoter {
 			voterDelta--
 		}
 	}
@@ -129,7 +129,7 @@ func membersAfterEntry(e *raft.Log, before []raftwire.Server) history.Members {
 	}
 	if e.Type != raft.LogConfiguration {
 		for _, s := range before {
-			add(s.Node, s.Voter)
+			add(s.Node, s.IsVoter)
 		}
 		return members
 	}
@@ -150,7 +150,7 @@ func (w *World) recordReplacements(e *raft.Log, before []raftwire.Server) {
 		}
 	} else {
 		for _, s := range before {
-			replaced[s.ReplacesNode] = s.Voter
+			replaced[s.ReplacesNode] = s.IsVoter
 		}
 	}
 	w.mu.Lock()

@@ -131,9 +131,9 @@ func (w *World) nodesWithPendingChange(healed []string) (names []string) {
 		return nil
 	}
 	members := process.Members()
-	degraded := slices.ContainsFunc(members, func(m raftwire.Server) bool { return m.Voter && !slices.Contains(healed, m.Node) })
+	degraded := slices.ContainsFunc(members, func(m raftwire.Server) bool { return m.IsVoter && !slices.Contains(healed, m.Node) })
 	for _, m := range members {
-		if slices.Contains(healed, m.Node) && (m.Joining || m.ReplacesNode != "" && !degraded) {
+		if slices.Contains(healed, m.Node) && (m.IsJoining || m.ReplacesNode != "" && !degraded) {
 			names = append(names, m.Node)
 		}
 	}

@@ -148,7 +148,7 @@ func (n *nodeMachine) runProcess(ctx context.Context, sb *sandbox.Sandbox, net t
 	go n.initCluster(runCtx, sb, process)
 	err = process.Run(runCtx)
 	sb.WaitIfPaused()
-	mismatch, isMismatch := errors.AsType[*nodes.AddressError](err)
+	mismatch, isMismatch := errors.AsType[*nodes.AddressMismatchError](err)
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, nodes.ErrSimulatedCrash):
 	case isMismatch && !n.isIntruder && strings.Contains(mismatch.StoredAddress+mismatch.AdvertisedAddress, aliasSeparator):

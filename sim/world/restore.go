@@ -164,9 +164,9 @@ func (w *World) recordUnappliedEntries(stores raftwire.Stores) error {
 // unappliedEntryRecorder records entries that no node has applied. Its methods are called with world.mu held.
 type unappliedEntryRecorder struct{ world *World }
 
-var _ replica.Sink = unappliedEntryRecorder{}
+var _ replica.ApplySink = unappliedEntryRecorder{}
 
-// OnApply implements replica.Sink.
+// OnApply implements replica.ApplySink.
 func (r unappliedEntryRecorder) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	r.world.deps.Monitors.WithServingMonitor(func(m *serving.Monitor) { m.ObserveApplied("", e, a, nil) })
 	if a.Entry.Index > r.world.lastRecordedIndex {
@@ -175,7 +175,7 @@ func (r unappliedEntryRecorder) OnApply(e *engine.Engine, a *replica.AppliedEntr
 	}
 }
 
-// OnRestore implements replica.Sink.
+// OnRestore implements replica.ApplySink.
 func (unappliedEntryRecorder) OnRestore(*engine.Engine) {}
 
 // restoreForIntruder restores the last backup for an intruder and returns its disk contents. The caller

@@ -96,18 +96,18 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	cfg.SnapshotInterval, cfg.WriteDeadline = s.SnapshotInterval, s.WriteDeadline
 	cfg.RestoreTimeout = s.RestoreTimeout
 	cfg.EngineLimits = engineLimits(s)
-	cfg.Proposer.MaxQueued, cfg.Proposer.MaxBatchCommands = s.ProposalQueue, s.BatchCommands
+	cfg.Proposer.MaxQueuedPerPrincipal, cfg.Proposer.MaxBatchCommands = s.ProposalQueue, s.BatchCommands
 	cfg.Proposer.MaxBatchBytes, cfg.Proposer.Linger = s.BatchBytes, s.BatchLinger
 	cfg.QuorumCheck.Linger = s.QuorumCheckLinger
 	cfg.QuorumCheck.RetryInterval = s.QuorumCheckRetry
 	cfg.QuorumCheck.Timeout = s.QuorumCheckTimeout
-	cfg.Watches.MaxHistoryEvents = s.MaxWatchEvents
-	cfg.Watches.MaxHistoryBytes = s.MaxWatchBytes
-	cfg.Watches.MaxStreamWatches = s.WatchesPerStream
-	cfg.ShareLimits[fairshare.ResourceConnections], cfg.StopTimeout = int64(s.MaxConnections), s.StopTimeout
+	cfg.WatchConfig.MaxHistoryEvents = s.MaxWatchEvents
+	cfg.WatchConfig.MaxHistoryBytes = s.MaxWatchBytes
+	cfg.WatchConfig.MaxStreamWatches = s.WatchesPerStream
+	cfg.FairShareLimits[fairshare.ResourceConnections], cfg.StopTimeout = int64(s.MaxConnections), s.StopTimeout
 	cfg.MaxAppendEntries = s.TinyLimits.ValueOr("raftwire.MaxAppendEntries", cfg.MaxAppendEntries)
-	cfg.Watches.MaxFrameEvents = s.TinyLimits.ValueOr("watch.MaxFrameEvents", cfg.Watches.MaxFrameEvents)
-	cfg.Watches.MaxListingFrameLocks = s.TinyLimits.ValueOr("watch.MaxListingFrameLocks", cfg.Watches.MaxListingFrameLocks)
+	cfg.WatchConfig.MaxFrameEvents = s.TinyLimits.ValueOr("watch.MaxFrameEvents", cfg.WatchConfig.MaxFrameEvents)
+	cfg.WatchConfig.MaxLocksPerListingFrame = s.TinyLimits.ValueOr("watch.MaxLocksPerListingFrame", cfg.WatchConfig.MaxLocksPerListingFrame)
 	return cfg
 }
 

@@ -20,10 +20,10 @@ func (n *nodeMachine) exhaustResources(kinds uint8) {
 	if kinds == 0 || n.process == nil {
 		return
 	}
-	table := (*fairshare.UsageTable)(reflect.ValueOf(n.process).Elem().FieldByName("peers").Elem().FieldByName("fairShares").UnsafePointer())
+	table := (*fairshare.UsageTable)(reflect.ValueOf(n.process).Elem().FieldByName("peers").Elem().FieldByName("usageTable").UnsafePointer())
 	others := table.RefAccount("others")
 	defer others.Unref()
-	for k, limit := range w.nodeConfig(n.name, million).ShareLimits {
+	for k, limit := range w.nodeConfig(n.name, million).FairShareLimits {
 		if kinds&(1<<k) != 0 {
 			others.AdjustUsage(fairshare.Resource(k), 2*limit)
 			n.releaseFuncs = append(n.releaseFuncs, func() { others.AdjustUsage(fairshare.Resource(k), -2*limit) })

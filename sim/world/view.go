@@ -108,6 +108,6 @@ func (w *World) recordMembership(servers []raftwire.Server) {
 	w.addressByMember = make(map[string]string, len(servers))
 	for _, s := range servers {
 		w.addressByMember[s.Node] = s.Address
-		w.isVoterByMember[s.Node] = s.Voter && !s.Joining
+		w.isVoterByMember[s.Node] = s.IsVoter && !s.IsJoining
 	}
 }

@@ -77,7 +77,7 @@ func (c *lockstepCluster) newClient(ctx context.Context) (*client.Client, error)
 	release := func() { _ = network.Close() }
 	opened, err := client.New(ctx, client.DefaultConfig(plan.Addresses()...), client.Deps{
 		Network: dialLimitedNetwork{directNetwork{network, c.listenAddresses}, c.handshakeSlots},
-		Clocks:  system.Clocks(), Rand: system.Rand(), Closed: release,
+		Clocks:  system.Clocks(), Rand: system.Rand(), OnClosed: release,
 	})
 	if err != nil {
 		release()

@@ -57,7 +57,7 @@ func startRelayedLockstep(s serviceSetup) (service, error) {
 	c := &relayedLockstep{newLockstepCluster(s.dir), r}
 	plan := &localcluster.Topology{Cluster: localcluster.DefaultClusterName}
 	for i := range clusterSize {
-		plan.Members = append(plan.Members, localcluster.Member{Node: nodeName(i), Address: advertised[i], Admin: admins[i]})
+		plan.Members = append(plan.Members, localcluster.Member{Node: nodeName(i), Address: advertised[i], AdminAddress: admins[i]})
 		c.listenAddresses[advertised[i]] = listen[i]
 	}
 	if err := c.startNodes(s, plan); err != nil {

@@ -43,7 +43,7 @@ func (p *goPackage) numberedStructs(verb string) (all []numberedStruct) {
 func (p *goPackage) generateCommands() {
 	var kinds, words, constructors, bodies, own, requests sourceBuffer
 	methods := p.methodsBySignature("Engine")
-	for _, part := range []string{"rateLimiter", "runRecords"} { // each is both a type and a field of Engine
+	for _, part := range []string{"rateLimiter", "runStore"} { // each is both a type and a field of Engine
 		for signature, names := range p.methodsBySignature(part) {
 			for _, name := range names {
 				methods[signature] = append(methods[signature], part+"."+name)
@@ -123,7 +123,7 @@ func (p *goPackage) encodeExpr(n numberedStruct) string {
 var codecMethodsByType = map[string]string{
 	"uint8": "byte", "uint32": "uint32", "uint64": "uint", "int64": "int", "bool": "bool", "string": "string", "[32]byte": "hash",
 	"SessionID": "session", "OwnerID": "owner", "WaiterID": "waiter", "Token": "token", "Version": "version",
-	"Duration": "duration", "LogTime": "logTime", "Position": "position", "ACL": "accessList", "[]LockRequest": "lockRequests",
+	"Duration": "duration", "LogTime": "logTime", "Position": "position", "ACL": "acl", "[]LockRequest": "lockRequests",
 	"[]KeyChange": "keyChanges", "Range": "pathRange", "Clusters": "clusters", "Table": "table", "[]CopiedValue": "copiedValues",
 	"[]RateLimit": "rateLimits",
 }

@@ -30,7 +30,7 @@ var (
 
 // generateConverters generates a conversion function for each directive of this form:
 //
-//	//lockstep:copy event(*lockstepv1.Event) Event Name=Node Clock=timeOfDay(WallTimeNs) Locks=-
+//	//lockstep:copy event(*lockstepv1.Event) Event Name=Node WallTime=timeFromUnixNanos(WallTimeNs) Locks=-
 //
 // Every destination field must have a source. If the package defines finishEvent(out, in), it is
 // called last. Fields use the package's conversion function for their types if there is one.
@@ -195,8 +195,8 @@ func (p *goPackage) assignStatement(target, value string, from, to types.Type) s
 			value, target, p.formatType(to), each)
 	}
 	// Prevent truncation from turning an out-of-range number into a valid one.
-	if to.Underlying().String() == "uint8" && from.Underlying().String() != "uint8" && p.lookup("Small") != nil {
-		value = "Small(" + value + ")"
+	if to.Underlying().String() == "uint8" && from.Underlying().String() != "uint8" && p.lookup("SaturateUint8") != nil {
+		value = "SaturateUint8(" + value + ")"
 	}
 	return fmt.Sprintf("%s = %s(%s)", target, p.formatType(to), value)
 }

@@ -26,20 +26,20 @@ var limitChecks = map[string][]*capacity.Limit{
 	"limitLocks":           {capacity.Locks},
 	"limitMemory":          {capacity.MemoryBytes},
 	"limitValueBytes":      {capacity.ValueBytes},
-	"limitRules":           {capacity.Policies},
+	"limitRules":           {capacity.PathPolicies},
 	"limitLimiters":        {capacity.RateLimiters},
 	"limitRuns":            {capacity.RunRecords},
 	"limitKeyedLimiters":   {capacity.RateLimiters},
 	"b.name":               {capacity.RateLimiters, capacity.RunRecords},
 	"limitRateReceipts":    {capacity.RateReceipts},
 	"limitRateWaiters":     {capacity.RateWaiters},
-	"limitRequestsPerLock": {capacity.LockRequests},
+	"limitRequestsPerLock": {capacity.RequestsPerLock},
 	"limitLocksPerSession": {capacity.SessionLocks},
 	"limitWaitsPerSession": {capacity.SessionWaiters},
 	"limitWaitsOnLock":     {capacity.SessionWaiters},
 	"limitWaitingLeases":   {capacity.WaitingLeases},
 	"limitHoldCount":       {capacity.ReentrantAcquires},
-	"limitSlots":           nil, // the size of one request
+	"limitQueueSlots":      nil, // the size of one request
 	"limitPriority":        nil, // a field of one request
 	"limitHierarchyValues": nil, // the work of one request
 	"limitLeaseWork":       nil, // resets with each log entry
@@ -58,8 +58,8 @@ var limitChecks = map[string][]*capacity.Limit{
 	"serve.overQuotaProblem":      {capacity.RequestQuota},
 	"tcp.markAuthenticated":       {capacity.TCPSockets, capacity.RedisSockets},
 	"watch.registerWatch":         {capacity.Watches, capacity.WatchQuota},
-	"watch.handleStart":           {capacity.StreamWatches},
-	"serve.exhaustedProblem": {
+	"watch.handleStart":           {capacity.WatchesPerStream},
+	"serve.resourceExhaustedProblem": {
 		capacity.RelayedStreams, capacity.SessionBindings, capacity.RequestBytes, capacity.ResponseBytes, capacity.ConcurrentReads, capacity.AuditSearches,
 	},
 

@@ -76,7 +76,7 @@ func (a *socketLimiter) hasSpareCapacity(s *socket) bool {
 // from a few hosts does not affect the others. The caller must hold mu.
 func (a *socketLimiter) isFlooded(s *socket) bool {
 	free := a.maxSockets - int(a.authenticated.Total)
-	return !a.unauthenticated.IsWithinShare(s, min(maxSlowSockets, free/socketReserveDivisor))
+	return !a.unauthenticated.IsWithinFairShare(s, min(maxSlowSockets, free/socketReserveDivisor))
 }
 
 // markAuthenticated protects a socket from eviction. If the host has reached its limit, it closes the
@@ -116,7 +116,7 @@ func (a *socketLimiter) measureCapacity(r capacity.UsageReport, l *capacity.Limi
 	for host, n := range a.authenticated.ByKey {
 		top = top.Max(capacity.TopConsumer{Kind: "host", Name: host.Addr().String(), Used: n})
 	}
-	r.ObserveShared(l, top, a.authenticated.Total, 2*a.hostLimit(false /* isNode */), 1)
+	r.ObserveFairShare(l, top, a.authenticated.Total, 2*a.hostLimit(false /* isNode */), 1)
 }
 
 // releaseSocket frees a closed socket's slot.

@@ -31,7 +31,7 @@ func AppendFastPath(dst []byte, m proto.Message) ([]byte, bool) {
 // DecodeFastPath is a fast path for proto.Unmarshal. It returns false if it cannot decode payload, in
 // which case m may be partially filled.
 func DecodeFastPath(payload []byte, m proto.Message) bool {
-	d := decoder{unread: payload}
+	d := decoder{unreadBytes: payload}
 	switch m := m.(type) {
 	case *ClientFrame:
 		m.Reset()
@@ -83,36 +83,36 @@ func (e *encoder) endMessage(start int) {
 }
 
 type decoder struct {
-	// unread is the rest of the innermost message. It is empty after abort.
-	unread        []byte
+	// unreadBytes is the rest of the innermost message. It is empty after abort.
+	unreadBytes   []byte
 	needsFallback bool
 }
 
-func (d *decoder) abort() { d.unread, d.needsFallback = nil, true }
+func (d *decoder) abort() { d.unreadBytes, d.needsFallback = nil, true }
 
 func (d *decoder) readVarint() uint64 {
-	value, n := binary.Uvarint(d.unread)
+	value, n := binary.Uvarint(d.unreadBytes)
 	if n <= 0 {
 		d.abort()
 		return 0
 	}
-	d.unread = d.unread[n:]
+	d.unreadBytes = d.unreadBytes[n:]
 	return value
 }
 
 func (d *decoder) readString() string {
 	rest := d.enterField(false /* isDuplicate */)
-	if !utf8.Valid(d.unread) {
+	if !utf8.Valid(d.unreadBytes) {
 		d.abort()
 	}
-	text := string(d.unread)
+	text := string(d.unreadBytes)
 	d.leaveField(rest)
 	return text
 }
 
 func (d *decoder) readBytes() []byte {
 	defer d.leaveField(d.enterField(false /* isDuplicate */))
-	return slices.Clone(d.unread)
+	return slices.Clone(d.unreadBytes)
 }
 
 // enterField restricts the decoder to a length-delimited field and returns the remaining bytes, which
@@ -120,16 +120,16 @@ func (d *decoder) readBytes() []byte {
 // would need to be merged.
 func (d *decoder) enterField(isDuplicate bool) (rest []byte) {
 	length := d.readVarint()
-	if isDuplicate || length > uint64(len(d.unread)) {
+	if isDuplicate || length > uint64(len(d.unreadBytes)) {
 		d.abort()
 		return nil
 	}
-	d.unread, rest = d.unread[:length], d.unread[length:]
+	d.unreadBytes, rest = d.unreadBytes[:length], d.unreadBytes[length:]
 	return rest
 }
 
 func (d *decoder) leaveField(rest []byte) {
 	if !d.needsFallback {
-		d.unread = rest
+		d.unreadBytes = rest
 	}
 }

@@ -45,7 +45,7 @@ func (x *ClientFrame) encode(e *encoder) {
 }
 
 func (x *ClientFrame) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 8:
 			x.Id = uint64(d.readVarint())
@@ -103,7 +103,7 @@ func (x *RequestHeader) encode(e *encoder) {
 }
 
 func (x *RequestHeader) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 8:
 			x.Session = uint64(d.readVarint())
@@ -147,7 +147,7 @@ func (x *Acquire) encode(e *encoder) {
 }
 
 func (x *Acquire) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 10:
 			rest := d.enterField(x.Header != nil)
@@ -198,7 +198,7 @@ func (x *Release) encode(e *encoder) {
 }
 
 func (x *Release) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 10:
 			rest := d.enterField(x.Header != nil)
@@ -252,7 +252,7 @@ func (x *NodeFrame) encode(e *encoder) {
 }
 
 func (x *NodeFrame) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 8:
 			x.Id = uint64(d.readVarint())
@@ -311,7 +311,7 @@ func (x *Granted) encode(e *encoder) {
 }
 
 func (x *Granted) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 10:
 			rest := d.enterField(x.Grant != nil)
@@ -346,7 +346,7 @@ func (x *Queued) encode(e *encoder) {
 }
 
 func (x *Queued) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 8:
 			x.Waiter = uint64(d.readVarint())
@@ -377,7 +377,7 @@ func (x *Released) encode(e *encoder) {
 }
 
 func (x *Released) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 8:
 			x.RemainingHolds = uint32(d.readVarint())
@@ -422,7 +422,7 @@ func (x *Grant) encode(e *encoder) {
 }
 
 func (x *Grant) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 10:
 			x.Path = d.readString()
@@ -479,7 +479,7 @@ func (x *Position) encode(e *encoder) {
 }
 
 func (x *Position) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 8:
 			x.Index = uint64(d.readVarint())
@@ -515,7 +515,7 @@ func (x *AcquireLease) encode(e *encoder) {
 }
 
 func (x *AcquireLease) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 10:
 			x.Secret = d.readBytes()
@@ -563,7 +563,7 @@ func (x *ReleaseLease) encode(e *encoder) {
 }
 
 func (x *ReleaseLease) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 10:
 			x.Secret = d.readBytes()
@@ -597,7 +597,7 @@ func (x *ChangeKeys) encode(e *encoder) {
 }
 
 func (x *ChangeKeys) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 10:
 			x.Secret = d.readBytes()
@@ -637,7 +637,7 @@ func (x *KeyChange) encode(e *encoder) {
 }
 
 func (x *KeyChange) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 10:
 			x.Path = d.readString()
@@ -683,7 +683,7 @@ func (x *Keys) encode(e *encoder) {
 }
 
 func (x *Keys) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 8:
 			x.Changed = d.readVarint() != 0
@@ -718,7 +718,7 @@ func (x *KeyState) encode(e *encoder) {
 }
 
 func (x *KeyState) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 8:
 			x.Token = uint64(d.readVarint())
@@ -753,7 +753,7 @@ func (x *TakePermits) encode(e *encoder) {
 }
 
 func (x *TakePermits) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 10:
 			rest, element := d.enterField(len(x.Limits) == maxListElements), new(RateLimit)
@@ -788,7 +788,7 @@ func (x *RateLimit) encode(e *encoder) {
 }
 
 func (x *RateLimit) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 10:
 			x.Path = d.readString()
@@ -825,7 +825,7 @@ func (x *RateDecision) encode(e *encoder) {
 }
 
 func (x *RateDecision) decode(d *decoder) {
-	for len(d.unread) > 0 {
+	for len(d.unreadBytes) > 0 {
 		switch d.readVarint() {
 		case 8:
 			x.Allowed = d.readVarint() != 0

@@ -284,7 +284,7 @@ func (o *Operator) announceClusters(ctx context.Context, all []*clusterConn) err
 // checkTokenCounter returns an error if c has never served, but its token counter has been raised above
 // those of all active clusters. Copying it could use up the federation's tokens.
 func (c *clusterConn) checkTokenCounter(active []*clusterConn) error {
-	if len(active) == 0 || c.dataRecencyRank() > 0 || c.table.LastToken <= max(c.table.OwnCluster().Epoch, mergeTables(active).LastToken) {
+	if len(active) == 0 || c.dataRecencyRank() > 0 || c.table.LastToken <= max(c.table.LocalCluster().Epoch, mergeTables(active).LastToken) {
 		return nil
 	}
 	return newRouteConflictError("cluster %s has no routes, but its token counter was raised to %d, possibly with a revoked operator key: recreate it",

@@ -20,8 +20,8 @@ import (
 // startClusterAtSite starts an empty cluster at a new site and registers it under the site's name.
 func (b *fixture) startClusterAtSite(name, site string, configure ...func(*nodes.Config)) *clienttest.Cluster {
 	b.sleep(time.Second)
-	cfg := nodestest.Config{Name: name, NodePrefix: site, Nodes: 1, Seed: uint64(len(b.Clusters)), ShareNetworkWith: b.Clusters["a"].Cluster}
-	cfg.Configure = func(node *nodes.Config) {
+	cfg := nodestest.Config{Name: name, NodePrefix: site, NodeCount: 1, Seed: uint64(len(b.Clusters)), ShareNetworkWith: b.Clusters["a"].Cluster}
+	cfg.ConfigureNode = func(node *nodes.Config) {
 		node.Federation, node.FirstToken = nodestest.DefaultClusterName, 0
 		for _, change := range configure {
 			change(node)
@@ -118,7 +118,7 @@ func TestPredecessorOfARemovedClusterIsReported(t *testing.T) {
 }
 
 func TestOldNodeWithoutQuorumPreventsActivation(t *testing.T) {
-	withFixtureConfig(t, nodestest.Config{Nodes: 3}, func(t *testing.T, b *fixture) {
+	withFixtureConfig(t, nodestest.Config{NodeCount: 3}, func(t *testing.T, b *fixture) {
 		b.Clusters["b"].Crash("b1")
 		b.Clusters["b"].Crash("b2")
 		b.startClusterAtSite("b", "x")
@@ -209,7 +209,7 @@ func TestInterruptedAddIsCompletedByRetryOrActivation(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		announce := func(name string) {
 			addresses := b.StartCluster(t, name).Addresses()
-			entry := b.routeTable(name).OwnCluster()
+			entry := b.routeTable(name).LocalCluster()
 			entry.Addresses, entry.AddressRevision = addresses, 1
 			update := admin.ClusterUpdate{Federation: nodestest.DefaultClusterName, Clusters: routes.Clusters{entry}}
 			require.NoError(t, admin.New(b.dialCluster("b")).SetClusters(t.Context(), update))

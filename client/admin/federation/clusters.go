@@ -123,7 +123,7 @@ func (o *Operator) addCluster(ctx context.Context, s *Status, c *clusterConn, op
 // may be c itself.
 func (c *clusterConn) checkMayJoin(s *Status, m Member) error {
 	if m.Name == c.name {
-		if m.Epoch != c.table.OwnCluster().Epoch || len(c.table.Routes) > 0 || len(s.Routes.OwnedBy(c.name)) > 0 {
+		if m.Epoch != c.table.LocalCluster().Epoch || len(c.table.Routes) > 0 || len(s.Routes.OwnedBy(c.name)) > 0 {
 			return newRouteConflictError("the federation already has a cluster named %s: to replace it, run `lockstep routes activate %s --address ADDRESS`",
 				c.name, prose.SafeShellArg(c.name, "CLUSTER"))
 		}

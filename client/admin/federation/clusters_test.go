@@ -71,17 +71,17 @@ func TestSlotsRebalanceOnAddAndRemove(t *testing.T) {
 func TestChangedMembersAreReportedUntilSync(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		leader := b.Clusters["b"].Node(b.Clusters["b"].AwaitLeader())
-		require.False(t, leader.Problems().HasCode(health.StaleAddresses))
+		require.False(t, leader.HealthProblems().HasCode(health.StaleAddresses))
 		require.NoError(t, leader.AddReplica(t.Context(), "added", "added:1"))
-		require.True(t, leader.Problems().HasCode(health.StaleAddresses))
+		require.True(t, leader.HealthProblems().HasCode(health.StaleAddresses))
 		require.NoError(t, b.syncFederation("a"))
-		require.False(t, leader.Problems().HasCode(health.StaleAddresses))
+		require.False(t, leader.HealthProblems().HasCode(health.StaleAddresses))
 	})
 }
 
 func TestAddDoesNotAdviseDeactivatingAStandaloneCluster(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		standalone := nodestest.Start(t, nodestest.Config{Name: "billing", Nodes: 1, ShareNetworkWith: b.Clusters["a"].Cluster})
+		standalone := nodestest.Start(t, nodestest.Config{Name: "billing", NodeCount: 1, ShareNetworkWith: b.Clusters["a"].Cluster})
 		standalone.AwaitLeader()
 		_, err := b.Operator.Add(t.Context(), standalone.Addresses(), federation.SyncOptions{})
 		require.ErrorIs(t, err, client.ReasonRouteConflict)
@@ -163,7 +163,7 @@ func TestFirstClusterOfAnotherFederationIsNotAdded(t *testing.T) {
 }
 
 func TestReadTimeoutNamesUnconfirmedCluster(t *testing.T) {
-	withFixtureConfig(t, nodestest.Config{Nodes: 1, Latency: 20 * time.Millisecond}, func(t *testing.T, b *fixture) {
+	withFixtureConfig(t, nodestest.Config{NodeCount: 1, Latency: 20 * time.Millisecond}, func(t *testing.T, b *fixture) {
 		c, _ := b.StartCluster(t, "d").Connect(t)
 		b.Clusters["d"].AwaitLeader()
 		ctx, cancel := context.WithTimeout(t.Context(), 1060*time.Millisecond) // during the second attempt

@@ -55,7 +55,7 @@ func (o *Operator) findConflicts(ctx context.Context, s *Status, prober *address
 			unlistedTables = append(unlistedTables, n.table)
 		case listed && m.isActive():
 			all = append(all, fmt.Sprintf("two clusters named %s are active, one of them at %s", n.clusterName, n.address))
-		case n.table.OwnCluster().Epoch < entry.Epoch:
+		case n.table.LocalCluster().Epoch < entry.Epoch:
 			all = append(all, fmt.Sprintf("cluster %s was replaced, but the old one is still active at %s", n.clusterName, n.address))
 		}
 	}
@@ -81,7 +81,7 @@ func (s *Status) describeSelfActivations() (all []string) {
 		for _, other := range active {
 			entry, listed := other.Table.Clusters.Find(m.Name)
 			_, knowsOther := m.Table.Clusters.Find(other.Name)
-			if listed && !knowsOther && entry.Epoch < m.Table.OwnCluster().Epoch {
+			if listed && !knowsOther && entry.Epoch < m.Table.LocalCluster().Epoch {
 				all = append(all, fmt.Sprintf("cluster %s has lost data, and was initialized or activated without cluster %s", m.Name, other.Name))
 				break
 			}
@@ -113,7 +113,7 @@ func (s *Status) checkActivationsAnnounced() error {
 				announced = max(announced, entry.Epoch)
 			}
 		}
-		if m.isActive() && announced != 0 && m.Table.OwnCluster().Epoch > announced {
+		if m.isActive() && announced != 0 && m.Table.LocalCluster().Epoch > announced {
 			return newRouteConflictError("cluster %s was activated without the other clusters, possibly with a revoked operator key: "+
 				"stop it, recreate it empty or from an earlier backup, and activate it again", m.Name)
 		}
@@ -189,7 +189,7 @@ func (o *Operator) deactivatePredecessors(ctx context.Context, s *Status, prober
 				return false
 			}
 			entry, _ := m.Table.Clusters.Find(n.clusterName)
-			return entry.Epoch > n.table.OwnCluster().Epoch && slices.Contains(entry.AllAddresses(), n.address)
+			return entry.Epoch > n.table.LocalCluster().Epoch && slices.Contains(entry.AllAddresses(), n.address)
 		})
 		if replaced {
 			joinedErr = errors.Join(joinedErr, o.deactivatePredecessor(ctx, n))

@@ -28,7 +28,7 @@ type fixture struct {
 }
 
 func withFixture(t *testing.T, test func(t *testing.T, b *fixture)) {
-	withFixtureConfig(t, nodestest.Config{Nodes: 1}, test)
+	withFixtureConfig(t, nodestest.Config{NodeCount: 1}, test)
 }
 
 func withFixtureConfig(t *testing.T, cfg nodestest.Config, test func(t *testing.T, b *fixture)) {

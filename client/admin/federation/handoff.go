@@ -88,7 +88,7 @@ func (o *Operator) acceptRange(ctx context.Context, r routes.Route, allowLoss bo
 		return err
 	}
 	// The digest excludes rate limiters, so a restored target may be missing them even if it matches.
-	if intact := state.Digest == r.Digest; !intact || target.table.OwnCluster().Epoch > r.Version {
+	if intact := state.Digest == r.Digest; !intact || target.table.LocalCluster().Epoch > r.Version {
 		if err := o.recopyRange(ctx, r, intact, allowLoss); err != nil {
 			return err
 		}

@@ -35,7 +35,7 @@ func TestTokensAheadOfTheClockPreventAnEmptyReplacement(t *testing.T) {
 func TestActivationFromPreFederationBackup(t *testing.T) {
 	for _, order := range [][]string{{"a", "b"}, {"b", "a"}} {
 		synctest.Test(t, func(t *testing.T) {
-			b, option := &fixture{clienttest.StartFederation(t, nodestest.Config{Nodes: 1}, "a"), t}, ""
+			b, option := &fixture{clienttest.StartFederation(t, nodestest.Config{NodeCount: 1}, "a"), t}, ""
 			restored := b.startClusterAtSite("b", "b", func(node *nodes.Config) { node.Federation = option })
 			b.setValue("b", "/orders/1", "kept")
 			b.applyAllSettings("b", "/orders")

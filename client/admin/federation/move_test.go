@@ -241,7 +241,7 @@ func TestMoveValidatesBeforeDraining(t *testing.T) {
 		"cluster b is inactive":                      func(t *testing.T, b *fixture) { b.Clusters["b"].RestoreFromDisk(b.Clusters["b"].CloneLeaderDisk()) },
 	} {
 		t.Run(want, func(t *testing.T) {
-			withFixtureConfig(t, nodestest.Config{Nodes: 1, Configure: func(c *nodes.Config) { c.EngineLimits.ValueBytes = 4096 }}, func(t *testing.T, b *fixture) {
+			withFixtureConfig(t, nodestest.Config{NodeCount: 1, ConfigureNode: func(c *nodes.Config) { c.EngineLimits.ValueBytes = 4096 }}, func(t *testing.T, b *fixture) {
 				prepare(t, b)
 				require.ErrorContains(t, b.moveWithHook("b", federation.PhaseDraining, func() { t.Error("the range was drained") }), want)
 			})

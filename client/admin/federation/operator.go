@@ -127,7 +127,7 @@ func (c *clusterConn) isActive() bool { return c.table.Active }
 
 // checkNotReplaced returns an error if entry has a newer epoch than c, which means that c has been replaced.
 func (c *clusterConn) checkNotReplaced(entry routes.Cluster) error {
-	if c.table.OwnCluster().Epoch >= entry.Epoch {
+	if c.table.LocalCluster().Epoch >= entry.Epoch {
 		return nil
 	}
 	return newRouteConflictError("cluster %s was replaced by a newer one at %q: stop the old cluster. If the newer one is gone, back up the old one and "+

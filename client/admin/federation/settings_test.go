@@ -248,7 +248,7 @@ func TestRevocationsOfANewClusterAreRejected(t *testing.T) {
 		forged, _, err := admin.New(b.dialCluster("a")).Routes(ctx)
 		require.NoError(t, err)
 		forged.Cluster, forged.Active = "d", false
-		forged.Clusters = forged.Clusters.Merge(routes.Cluster{Name: "d", Epoch: own.OwnCluster().Epoch, AddressRevision: 1, Addresses: addresses})
+		forged.Clusters = forged.Clusters.Merge(routes.Cluster{Name: "d", Epoch: own.LocalCluster().Epoch, AddressRevision: 1, Addresses: addresses})
 		require.NoError(t, d.SetClusters(ctx, admin.ClusterUpdate{Federation: forged.Federation, Clusters: forged.Clusters}))
 		require.NoError(t, d.ActivateCluster(ctx, forged, admin.ActivationAssertions{}))
 		_, err = b.Operator.Add(ctx, addresses, federation.SyncOptions{})
@@ -266,7 +266,7 @@ func TestSelfActivatedMemberIsRejected(t *testing.T) {
 		require.NoError(t, err)
 		forged, _, err := admin.New(b.dialCluster("a")).Routes(ctx)
 		require.NoError(t, err)
-		forged.Cluster, forged.Active, forged.Clusters = "b", false, forged.Clusters.Merge(own.OwnCluster())
+		forged.Cluster, forged.Active, forged.Clusters = "b", false, forged.Clusters.Merge(own.LocalCluster())
 		require.NoError(t, wiped.SetClusters(ctx, admin.ClusterUpdate{Federation: forged.Federation, Clusters: forged.Clusters}))
 		require.NoError(t, wiped.ActivateCluster(ctx, forged, admin.ActivationAssertions{OldClusterStopped: true}))
 

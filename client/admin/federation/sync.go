@@ -153,7 +153,7 @@ func (o *Operator) recordEpochAndAddresses(ctx context.Context, c *clusterConn) 
 		return err
 	}
 	next := routes.Cluster{
-		Name: c.name, Epoch: c.table.OwnCluster().Epoch, AddressRevision: old.AddressRevision + 1, FormerAddresses: old.FormerAddresses,
+		Name: c.name, Epoch: c.table.LocalCluster().Epoch, AddressRevision: old.AddressRevision + 1, FormerAddresses: old.FormerAddresses,
 	}
 	for _, m := range members {
 		next.Addresses = append(next.Addresses, m.Address)

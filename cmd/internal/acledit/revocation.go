@@ -130,7 +130,7 @@ func (v RevocationResolver) resolveSerial(r admin.RevokedCertificate) (all []adm
 		r.Serial = serial
 		seen := v.FindCredentials(r)
 		switch {
-		case slices.ContainsFunc(seen, func(c admin.Credential) bool { return r.Principal == "" || named.LooselyCovers(toAuthzCredential(c)) }):
+		case slices.ContainsFunc(seen, func(c admin.Credential) bool { return r.Principal == "" || named.IsNearMatch(toAuthzCredential(c)) }):
 			all = append(all, r)
 		case len(seen) > 0:
 			otherOwner = seen[0].Principal
@@ -193,14 +193,14 @@ func (v RevocationResolver) findSimilarCredentials(r admin.RevokedCertificate) [
 			all = append(all, admin.Credential{Principal: p.Principal, Password: p.ID, Issued: p.Issued})
 		}
 	}
-	return slices.DeleteFunc(all, func(c admin.Credential) bool { return !ToAuthzRevocation(r).LooselyCovers(toAuthzCredential(c)) })
+	return slices.DeleteFunc(all, func(c admin.Credential) bool { return !ToAuthzRevocation(r).IsNearMatch(toAuthzCredential(c)) })
 }
 
 // findSimilarPrincipals searches the ACLs for principals similar to r.Principal. It returns a placeholder credential,
 // with no issue time, for each match.
 func (v RevocationResolver) findSimilarPrincipals(r admin.RevokedCertificate) (all []admin.Credential) {
 	add := func(principal string) {
-		if c := (admin.Credential{Principal: principal}); principal != "" && ToAuthzRevocation(r).LooselyCovers(toAuthzCredential(c)) {
+		if c := (admin.Credential{Principal: principal}); principal != "" && ToAuthzRevocation(r).IsNearMatch(toAuthzCredential(c)) {
 			all = append(all, c)
 		}
 	}

@@ -20,7 +20,7 @@ func newTestResolver(seen ...admin.Credential) RevocationResolver {
 	return RevocationResolver{
 		ClusterACLs: []*admin.Access{{ACL: testACL, Passwords: []admin.Password{{ID: "0123456789ab", Principal: "ci", Issued: testIssueTime}}}},
 		FindCredentials: func(r admin.RevokedCertificate) []admin.Credential {
-			return slices.DeleteFunc(slices.Clone(seen), func(c admin.Credential) bool { return !ToAuthzRevocation(r).LooselyCovers(toAuthzCredential(c)) })
+			return slices.DeleteFunc(slices.Clone(seen), func(c admin.Credential) bool { return !ToAuthzRevocation(r).IsNearMatch(toAuthzCredential(c)) })
 		},
 	}
 }

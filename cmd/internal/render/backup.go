@@ -113,13 +113,13 @@ func WriteBackup(w io.Writer, f Format, b BackupContents, limit int, now time.Ti
 	var p textBuffer
 	p.printf("%s\nTerm %d, log index %d, last token %d. Members: %s.\n%s, %s, %s, %s with rules.\nPermissions: %s, %s, %s.\n",
 		FormatBackupSummary(b.File, b.Bytes, h, now), h.Term, h.Index, h.LastToken, formatBackupMembers(h.Members),
-		formatCount(h.Sessions, "session")+formatLeaseCountSuffix(", ", h.Leases),
-		formatCount(h.Grants, "held lock"), formatCount(h.Values, "value"), formatCount(len(b.Rules), "namespace"),
+		formatCount(h.SessionCount, "session")+formatLeaseCountSuffix(", ", h.LeaseCount),
+		formatCount(h.GrantCount, "held lock"), formatCount(h.ValueCount, "value"), formatCount(len(b.Rules), "namespace"),
 		formatCount(len(b.ACL.Rules), "rule"), formatCount(len(b.ACL.Quotas), "quota"), formatCount(len(b.ACL.Revoked), "revocation"))
 	if len(b.Passwords) > 0 {
 		p.printf("Restoring this backup reinstates %s, including any revoked since it was taken.\n", formatCount(len(b.Passwords), "password"))
 	}
-	p.WriteString(FormatRestoredLeasesNote(h.Leases))
+	p.WriteString(FormatRestoredLeasesNote(h.LeaseCount))
 	locks := newTable("LOCK", "MODE", "TOKEN>", "SESSION>", "HOLDER", "VALUE")
 	for _, l := range b.Locks {
 		value := ""
@@ -169,14 +169,14 @@ func FormatBackupSummary(file string, bytes int64, h backup.Header, now time.Tim
 	var p textBuffer
 	p.printf("%s (%s): cluster %s, epoch %d, saved at %s (%s ago) by %s, %s.",
 		file, prose.FormatBytes(bytes), h.Cluster, h.Epoch, h.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"), formatDuration(now.Sub(h.SavedAt)), h.Node, h.Version)
-	p.WriteString(textIf(h.Offline, "\nThis backup was taken from a stopped node's data directory. Other nodes may have had newer data."))
+	p.WriteString(textIf(h.IsOfflineBackup, "\nThis backup was taken from a stopped node's data directory. Other nodes may have had newer data."))
 	return EscapedLines(p.String())
 }
 
 func formatBackupMembers(all []backup.Member) string {
 	var texts []string
 	for _, m := range all {
-		texts = append(texts, m.Node+" at "+m.Address+textIf(!m.Voter, " (non-voter)"))
+		texts = append(texts, m.Node+" at "+m.Address+textIf(!m.IsVoter, " (non-voter)"))
 	}
 	return strings.Join(texts, ", ")
 }

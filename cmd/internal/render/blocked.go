@@ -10,7 +10,7 @@ import (
 
 // formatElapsed formats the time elapsed since the given log timestamp.
 func formatElapsed(x *inspect.Explanation, since client.LogTime) string {
-	return formatDuration(x.ReadInfo.Passed(since, x.Lock.Now))
+	return formatDuration(x.ReadInfo.WallTimeBetween(since, x.Lock.Now))
 }
 
 // FormatBlockedReason returns a short clause explaining why a request is blocked, to be appended after the lock path.

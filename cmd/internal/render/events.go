@@ -61,14 +61,14 @@ func WriteWatchGap(w io.Writer, f Format, gap *client.CompactedError) error {
 			Position    client.Position   `json:"position"`
 			Locks       []client.LockInfo `json:"locks"`
 			Unavailable []string          `json:"unavailable,omitempty"`
-		}{"history gone", gap.OldestPosition, gap.Position, gap.Locks, gap.Unavailable}, newLogTimeConverter(gap.Time, gap.WallTime))
+		}{"history gone", gap.OldestPosition, gap.Position, gap.Locks, gap.UnavailableClusters}, newLogTimeConverter(gap.Time, gap.WallTime))
 	}
 	text := fmt.Sprintf("%s; locks held at %v:", FormatWatchGapReason(gap), gap.Position)
 	if gap.Position == (client.Position{}) { // the watch spans several clusters
 		text = FormatWatchGapReason(gap) + "; locks held now:"
 	}
-	if len(gap.Unavailable) > 0 {
-		text = fmt.Sprintf("%s; locks held now, except in unavailable clusters (%s):", FormatWatchGapReason(gap), strings.Join(gap.Unavailable, ", "))
+	if len(gap.UnavailableClusters) > 0 {
+		text = fmt.Sprintf("%s; locks held now, except in unavailable clusters (%s):", FormatWatchGapReason(gap), strings.Join(gap.UnavailableClusters, ", "))
 	}
 	return printEvent(w, gap.Position, gap.WallTime, "history gone", text, gap.Locks)
 }

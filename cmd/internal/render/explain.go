@@ -49,7 +49,7 @@ func (p *textBuffer) printHolder(h *inspect.DescribedHolder, read *client.ReadIn
 			p.printf("     %-14s %s\n", name+":", text)
 		}
 	}
-	if since := read.At(h.Grant.GrantedAt); !since.IsZero() {
+	if since := read.WallTimeAt(h.Grant.GrantedAt); !since.IsZero() {
 		detail("Since", since.Local().Format(time.DateTime))
 	}
 	detail("Link", h.Grant.Link)
@@ -63,7 +63,7 @@ func (p *textBuffer) printHolder(h *inspect.DescribedHolder, read *client.ReadIn
 // WriteLockExplanation prints a lock's holders and the reason each request is waiting.
 func WriteLockExplanation(w io.Writer, f Format, x LockExplanation) error {
 	if f != FormatTable {
-		return encodeWithWallTimes(w, f, x, x.ReadInfo.At)
+		return encodeWithWallTimes(w, f, x, x.ReadInfo.WallTimeAt)
 	}
 	var p textBuffer
 	p.printf("%s\n", x.Summary)

@@ -103,7 +103,7 @@ func streamItems[T any](p *ClusterSection, key string, items []T, read client.Re
 	if err != nil {
 		return err
 	}
-	data = insertWallTimes(data, read.At)
+	data = insertWallTimes(data, read.WallTimeAt)
 	// data is a complete document. Strip its footer, and keep its header only on the first page.
 	if l.format == FormatYAML {
 		data, err = toYAML(data)
@@ -134,7 +134,7 @@ type listingSummary struct {
 
 func (p *ClusterSection) bufferSummary(s listingSummary) error {
 	data, err := json.MarshalIndent(s, "", "  ")
-	p.unstreamedJSON.Write(insertWallTimes(data, s.ReadInfo.At))
+	p.unstreamedJSON.Write(insertWallTimes(data, s.ReadInfo.WallTimeAt))
 	return err
 }
 

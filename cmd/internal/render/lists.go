@@ -157,7 +157,7 @@ func newLockTable(l LocksPage) *table {
 		}
 		for _, h := range lock.Holders {
 			addRow(lock.Path, lock.State.String(), h.Mode.String(), labels.holderName(&h), h.Token.String(),
-				formatDuration(l.ReadInfo.Passed(h.GrantedAt, lock.Now)), formatGrantExpiry(&h, lock.Now))
+				formatDuration(l.ReadInfo.WallTimeBetween(h.GrantedAt, lock.Now)), formatGrantExpiry(&h, lock.Now))
 		}
 		if lock.OmittedHolders > 0 {
 			addRow(lock.Path, lock.State.String(), "", formatNumber(lock.OmittedHolders)+" more: use --limit 0")
@@ -282,7 +282,7 @@ func formatRate(n float64) string {
 func WriteWaiters(w io.Writer, f Format, l WaiterList, prefix string) error {
 	if f != FormatTable {
 		l.Waiters = emptyIfNil(l.Waiters)
-		return encodeWithWallTimes(w, f, l, l.ReadInfo.At)
+		return encodeWithWallTimes(w, f, l, l.ReadInfo.WallTimeAt)
 	}
 	if len(l.Waiters) == 0 {
 		return newEmptyReadError(l.ReadInfo, "No requests are waiting%s.\n", formatPrefixClause(prefix))
@@ -292,7 +292,7 @@ func WriteWaiters(w io.Writer, f Format, l WaiterList, prefix string) error {
 	for _, q := range l.Waiters {
 		waiting, expiry := "", ""
 		if l.Now > 0 {
-			waiting, expiry = formatDuration(l.ReadInfo.Passed(q.QueuedAt, l.Now)), formatTimeUntil(q.Deadline, l.Now)
+			waiting, expiry = formatDuration(l.ReadInfo.WallTimeBetween(q.QueuedAt, l.Now)), formatTimeUntil(q.Deadline, l.Now)
 		}
 		if q.Deadline == 0 {
 			expiry = "never"

@@ -20,7 +20,7 @@ type PolicyList struct {
 func WritePolicies(w io.Writer, f Format, l PolicyList) error {
 	if f != FormatTable {
 		l.Rules = emptyIfNil(l.Rules)
-		return encodeWithWallTimes(w, f, l, l.ReadInfo.At)
+		return encodeWithWallTimes(w, f, l, l.ReadInfo.WallTimeAt)
 	}
 	if len(l.Rules) == 0 {
 		return newEmptyReadError(l.ReadInfo, "All namespaces use the default policy. To view or change a policy:\n"+
@@ -46,7 +46,7 @@ type DeadlockList struct {
 func WriteDeadlocks(w io.Writer, f Format, l DeadlockList) error {
 	if f != FormatTable {
 		l.Deadlocks = emptyIfNil(l.Deadlocks)
-		return encodeWithWallTimes(w, f, l, l.ReadInfo.At)
+		return encodeWithWallTimes(w, f, l, l.ReadInfo.WallTimeAt)
 	}
 	if len(l.Deadlocks) == 0 {
 		return newEmptyReadError(l.ReadInfo, "No deadlocks found. Detection is enabled by default. To check the namespace policies:\n  lockstep policy\n")
@@ -54,7 +54,7 @@ func WriteDeadlocks(w io.Writer, f Format, l DeadlockList) error {
 	var p textBuffer
 	for _, d := range l.Deadlocks {
 		when := "At " + d.Position.String()
-		if at := l.ReadInfo.At(d.Time); !at.IsZero() {
+		if at := l.ReadInfo.WallTimeAt(d.Time); !at.IsZero() {
 			when = at.Local().Format(time.DateTime)
 		}
 		what := fmt.Sprintf("%d requests waited for each other. The first was rejected", d.CycleLength)

@@ -18,7 +18,7 @@ type RunList struct {
 func WriteRuns(w io.Writer, f Format, l RunList, prefix string) error {
 	if f != FormatTable {
 		l.Runs = emptyIfNil(l.Runs)
-		return encodeWithWallTimes(w, f, l, l.ReadInfo.At)
+		return encodeWithWallTimes(w, f, l, l.ReadInfo.WallTimeAt)
 	}
 	if len(l.Runs) == 0 {
 		return newEmptyReadError(l.ReadInfo, "No runs are recorded%s.\n", formatPrefixClause(prefix))

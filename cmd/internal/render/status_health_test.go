@@ -37,7 +37,7 @@ func TestSharedProblemIsPrintedOnce(t *testing.T) {
 
 func TestOfflineBackupIsNotedOnSeparateLine(t *testing.T) {
 	var out strings.Builder
-	assert.NoError(t, Fprintf(&out, "%s", FormatBackupSummary("a\nb", 1, backup.Header{Offline: true}, testNoon)))
+	assert.NoError(t, Fprintf(&out, "%s", FormatBackupSummary("a\nb", 1, backup.Header{IsOfflineBackup: true}, testNoon)))
 	assert.Contains(t, out.String(), ".\nThis backup was taken from a stopped node's data directory.")
 	assert.Equal(t, 1, strings.Count(out.String(), "\n"), "the name of the file begins no line")
 }

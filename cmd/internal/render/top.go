@@ -161,7 +161,7 @@ func (t *TopSample) AddLocks(found *inspect.FoundLocks) {
 		row := TopLock{Path: l.Path, Waiters: l.Waiters, Attempts: l.Attempts, Holders: len(l.Holders) + int(l.OmittedHolders)}
 		row.Cluster = l.Cluster
 		for _, h := range l.Holders {
-			if held := t.ReadInfo.Passed(h.GrantedAt, now); row.Holder == "" || held > row.HoldTime {
+			if held := t.ReadInfo.WallTimeBetween(h.GrantedAt, now); row.Holder == "" || held > row.HoldTime {
 				row.HoldTime = max(held, 0)
 				row.Holder = labels.holderName(&h)
 				row.Mode = h.Mode
@@ -169,10 +169,10 @@ func (t *TopSample) AddLocks(found *inspect.FoundLocks) {
 			}
 		}
 		if l.WaitingSession != 0 {
-			row.WaitTime, row.Waiter = max(t.ReadInfo.Passed(l.WaitingSince, now), 0), labels.sessionName(l.WaitingSession)
+			row.WaitTime, row.Waiter = max(t.ReadInfo.WallTimeBetween(l.WaitingSince, now), 0), labels.sessionName(l.WaitingSession)
 		}
 		if since := l.Attempts.RejectedSince; since != 0 && (row.Waiter == "" || since < l.WaitingSince) {
-			row.WaitTime, row.Waiter = max(t.ReadInfo.Passed(since, now), 0), "(polling)"
+			row.WaitTime, row.Waiter = max(t.ReadInfo.WallTimeBetween(since, now), 0), "(polling)"
 		}
 		t.Locks = append(t.Locks, row)
 	}

@@ -13,7 +13,7 @@ import (
 func WriteWaitGraph(w io.Writer, f Format, g inspect.WaitGraph, prefix string) error {
 	if f != FormatTable {
 		g.Roots, g.Sessions = emptyIfNil(g.Roots), emptyIfNil(g.Sessions)
-		return encodeWithWallTimes(w, f, g, g.ReadInfo.At)
+		return encodeWithWallTimes(w, f, g, g.ReadInfo.WallTimeAt)
 	}
 	if len(g.Roots) == 0 {
 		return newEmptyReadError(g.ReadInfo, "No requests are waiting%s.\n", formatPrefixClause(prefix))
@@ -55,7 +55,7 @@ type waitTreeBuilder struct {
 }
 
 func (t waitTreeBuilder) formatElapsed(then client.LogTime) string {
-	return formatDuration(t.readInfo.Passed(then, t.readInfo.Now))
+	return formatDuration(t.readInfo.WallTimeBetween(then, t.readInfo.Now))
 }
 
 func (t waitTreeBuilder) buildLockNode(l *inspect.BlockingLock) treeNode {

@@ -93,17 +93,17 @@ func (b bank) transfer(ctx context.Context, from, to string, amount int) error {
 		if err := b.recover(ctx); err != nil {
 			return err
 		}
-		if err := b.prepare(ctx, tx, 0, g.At(source), from, -amount); err != nil {
+		if err := b.prepare(ctx, tx, 0, g.ForPath(source), from, -amount); err != nil {
 			return err
 		}
-		if err := b.prepare(ctx, tx, 1, g.At(target), to, amount); err != nil {
+		if err := b.prepare(ctx, tx, 1, g.ForPath(target), to, amount); err != nil {
 			return err
 		}
 		// This is the commit point. Lockstep rejects the write if the lock has been lost.
-		if _, err := g.At(tx).SetValue(ctx, []byte("commit")); err != nil {
+		if _, err := g.ForPath(tx).SetValue(ctx, []byte("commit")); err != nil {
 			return err
 		}
-		return b.commitOrRollBack(ctx, tx, g.At(tx))
+		return b.commitOrRollBack(ctx, tx, g.ForPath(tx))
 	})
 }
 

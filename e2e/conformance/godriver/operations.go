@@ -166,7 +166,7 @@ func (c *driverCall) runMultiLock(ctx context.Context, cl *client.Client) error 
 		requests = append(requests, client.LockRequest{Path: path})
 	}
 	err = session.Locks(requests, c.lockOptions()...).Do(ctx, func(ctx context.Context, g *client.Grants) error {
-		c.grant, c.withinOption = g.At(c.lockPaths[0]), client.Within(g)
+		c.grant, c.withinOption = g.ForPath(c.lockPaths[0]), client.Within(g)
 		c.holdUntilRelease(ctx, g, c.grant.Token(), c.grant.Floor())
 		return nil
 	})
@@ -182,7 +182,7 @@ func (c *driverCall) multiLockSession(ctx context.Context, cl *client.Client) (*
 	if c.outerCall != nil {
 		return c.outerCall.grant.Session(), nil
 	}
-	cluster, err := cl.For(ctx, c.lockPaths[0])
+	cluster, err := cl.ClusterFor(ctx, c.lockPaths[0])
 	if err != nil {
 		return nil, err
 	}
@@ -249,7 +249,7 @@ func (c *driverCall) holdUntilRelease(ctx context.Context, h heldLocks, token, f
 }
 
 func (c *driverCall) runWatch(ctx context.Context, cl *client.Client) error {
-	options := selectOptions(c, map[string]client.WatchOption{"confirm": client.WatchConfirm(time.Second)})
+	options := selectOptions(c, map[string]client.WatchOption{"confirm": client.WatchConfirmInterval(time.Second)})
 	for event, err := range cl.Watch(ctx, c.lockPaths[0], append(options, client.WatchListing())...) {
 		compacted, relisted := errors.AsType[*client.CompactedError](err)
 		switch {

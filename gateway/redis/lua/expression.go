@@ -100,7 +100,7 @@ func (p *parser) parseSuffixedExpr() (o operand) {
 	default:
 		p.failf("unexpected symbol")
 	}
-	for ; ; p.incrementTreeHeight() {
+	for ; ; p.incrementSyntaxTreeDepth() {
 		switch {
 		case p.accept("."):
 			o = p.parseFieldAccess(o)
@@ -129,7 +129,7 @@ func indexOperand(base, index operand) operand {
 		tableAndKey: []compiledExpr{container, key},
 		assign: func(m *vm, tableAndKey []value, v value) {
 			if !tableAndKey[0].isTable() {
-				m.failType("index", tableAndKey[0], name)
+				m.throwTypeError("index", tableAndKey[0], name)
 			}
 			tableAndKey[0].obj.set(m, tableAndKey[1], v)
 		},
@@ -147,7 +147,7 @@ func (m *vm) indexValue(container, key value, name valueLabel) value {
 	if container.isString() {
 		container = stringLibrary
 	} else if !container.isTable() {
-		m.failType("index", container, name)
+		m.throwTypeError("index", container, name)
 	}
 	return container.obj.get(m, key)
 }

@@ -51,7 +51,7 @@ func (c formatDirective) formatArg(a builtinArgs, i int) string {
 			return c.pad(a.vm.toDisplayString(numberValue(n)))
 		}
 		if hasExtremeMagnitude(n) {
-			a.vm.chargeSteps(stepsPerSlowNumber)
+			a.vm.chargeSteps(stepsPerSlowNumberParse)
 		}
 		return fmt.Sprintf(head+cmp.Or(c.precision, ".6")+c.verb, n)
 	case "c":
@@ -63,7 +63,7 @@ func (c formatDirective) formatArg(a builtinArgs, i int) string {
 		limit, _ := parseLeadingDigits(c.precision[1:], 2)
 		return c.pad(substring(a.stringAt(i), 1, int(limit)))
 	case "q":
-		a.vm.failUnsupported("the format %q")
+		a.vm.throwUnsupported("the format %q")
 	}
 	a.vm.failf("invalid option '%%%s' to 'format'", c.verb)
 	return ""

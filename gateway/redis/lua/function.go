@@ -4,8 +4,8 @@ import "slices"
 
 // Each function value created from a compiledFunction has its own upvalues.
 type compiledFunction struct {
-	body                              compiledStmt
-	paramCount, slotCount, treeHeight int
+	body                                   compiledStmt
+	paramCount, slotCount, syntaxTreeDepth int
 }
 
 // A funcScope is the parser's state for the function being parsed.
@@ -94,7 +94,7 @@ func (p *parser) parseFunctionBody(s *funcScope, parameters []string, end string
 	p.expect(end)
 	p.closeScope(0)
 	p.scope = s.outer
-	f := &compiledFunction{body: body, paramCount: len(parameters), slotCount: s.slotCount, treeHeight: p.treeHeight}
+	f := &compiledFunction{body: body, paramCount: len(parameters), slotCount: s.slotCount, syntaxTreeDepth: p.syntaxTreeDepth}
 	p.leaveLevel(outer)
 	return f
 }
@@ -138,7 +138,7 @@ func (f *compiledFunction) run(m *vm, upvalues []*value, args []value) {
 	m.firstSlotIndex = len(m.localSlots)
 	m.upvalues = upvalues
 	m.varargs = args[min(f.paramCount, len(args)):]
-	m.increaseDepth(f.treeHeight)
+	m.increaseDepth(f.syntaxTreeDepth)
 	m.chargeSteps(1 + f.slotCount)
 	checkStackLimit(m.firstSlotIndex + f.slotCount)
 	m.localSlots = slices.Grow(m.localSlots, f.slotCount)[:m.firstSlotIndex+f.slotCount]

@@ -24,7 +24,7 @@ type lexer struct {
 	unreadSource    string
 	line            int
 	prevTokenLine   int
-	slowNumberCount int // count of numeric literals that were slow to parse
+	slowParseCount  int // count of numeric literals that were slow to parse
 	unchargedTokens int // unchargedTokens not yet charged to a statement
 }
 
@@ -167,9 +167,9 @@ func (l *lexer) scanNumber() value {
 		l.failf("malformed number")
 	}
 	if wasSlowToParse(l.lexeme, n) {
-		l.slowNumberCount++
-		if l.slowNumberCount > maxSlowNumberLiterals {
-			l.failf("script has more than %d very large, small or long numbers", maxSlowNumberLiterals)
+		l.slowParseCount++
+		if l.slowParseCount > maxSlowParseLiterals {
+			l.failf("script has more than %d very large, small or long numbers", maxSlowParseLiterals)
 		}
 	}
 	return numberValue(n)

@@ -31,7 +31,7 @@ func resolveGlobal(name string) operand {
 	case v.isNil():
 		o.eval = func(m *vm) value {
 			if slices.Contains(unsupportedGlobals, name) {
-				m.failUnsupported(name)
+				m.throwUnsupported(name)
 			}
 			m.failf("Script attempted to access nonexistent global variable '%s'", name)
 			return value{}
@@ -46,7 +46,7 @@ type builtinFuncs map[string]func(*vm, builtinArgs)
 // newLibrary returns a read-only table. The functions listed in unsupported exist, but fail when called.
 func newLibrary(functions builtinFuncs, constants map[string]value, unsupported string) value {
 	for name := range strings.FieldsSeq(unsupported) {
-		functions[name] = func(m *vm, _ builtinArgs) { m.failUnsupported("the function " + name) }
+		functions[name] = func(m *vm, _ builtinArgs) { m.throwUnsupported("the function " + name) }
 	}
 	t := &heapObject{typeName: "table"}
 	for _, name := range slices.Sorted(maps.Keys(functions)) {
@@ -83,7 +83,7 @@ func (a builtinArgs) checkType(i int, typeName string, ok bool) {
 
 func (a builtinArgs) valueOrNil(i int) value { return valueAtOrNil(a.values, i) }
 
-func (a builtinArgs) requireFirst() value {
+func (a builtinArgs) requireFirstArg() value {
 	if len(a.values) == 0 {
 		a.fail(0, "value expected")
 	}

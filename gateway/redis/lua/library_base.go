@@ -16,8 +16,8 @@ var baseLibrary = newLibrary(builtinFuncs{
 	"pcall":    basePcall,
 	"select":   baseSelect,
 	"tonumber": baseTonumber,
-	"tostring": func(m *vm, a builtinArgs) { m.push(stringValue(m.toDisplayString(a.requireFirst()))) },
-	"type":     func(m *vm, a builtinArgs) { m.push(stringValue(a.requireFirst().typeName())) },
+	"tostring": func(m *vm, a builtinArgs) { m.push(stringValue(m.toDisplayString(a.requireFirstArg()))) },
+	"type":     func(m *vm, a builtinArgs) { m.push(stringValue(a.requireFirstArg().typeName())) },
 	"unpack":   baseUnpack,
 }, map[string]value{"_VERSION": stringValue("Lua 5.1")}, "" /* unsupported */)
 
@@ -39,7 +39,7 @@ func baseNext(m *vm, a builtinArgs) {
 }
 
 func baseAssert(m *vm, a builtinArgs) {
-	if !a.requireFirst().isTruthy() {
+	if !a.requireFirstArg().isTruthy() {
 		m.failf("%s", a.stringOr(1, "assertion failed!"))
 	}
 	m.pushAll(a.values...)
@@ -53,7 +53,7 @@ func baseError(m *vm, a builtinArgs) {
 }
 
 func basePcall(m *vm, a builtinArgs) {
-	f := a.requireFirst()
+	f := a.requireFirstArg()
 	top, slots := len(m.stack), len(m.localSlots)
 	caller := m.callFrame
 	m.push(boolValue(true))
@@ -110,7 +110,7 @@ func baseTonumber(m *vm, a builtinArgs) {
 	var ok bool
 	switch base := a.integerOr(1, 10); {
 	case base == 10:
-		n, ok = m.toNumber(a.requireFirst())
+		n, ok = m.toNumber(a.requireFirstArg())
 	case base < 2 || base > 36:
 		a.fail(1, "base out of range")
 	default:

@@ -34,7 +34,7 @@ func (m *vm) executeRedisCommand(args []value) Reply {
 		} else if !v.isString() {
 			return Reply{Kind: KindError, Text: "ERR Lua redis lib command arguments must be strings or integers"}
 		}
-		m.chargeSteps(1 + len(v.str)/slowBytesPerStep)
+		m.chargeSteps(1 + len(v.str)/scannedBytesPerStep)
 		m.hostCommandArgs = append(m.hostCommandArgs, v.str)
 	}
 	reply, steps := m.host.Call(m.hostCommandArgs)
@@ -59,7 +59,7 @@ func (m *vm) newReplyTable(field string, args []value) value {
 
 func redisSetresp(m *vm, a builtinArgs) {
 	if a.integerAt(0) != 2 {
-		m.failUnsupported("RESP3 types")
+		m.throwUnsupported("RESP3 types")
 	}
 }
 
@@ -69,6 +69,6 @@ func redisSha1hex(m *vm, a builtinArgs) {
 	}
 	s, _ := m.toString(a.values[0])
 	m.chargeMemory(bytesPerValue + len(s))
-	m.chargeSteps(10 + len(s)/slowBytesPerStep)
+	m.chargeSteps(10 + len(s)/scannedBytesPerStep)
 	m.push(stringValue(sha1Hex(s)))
 }

@@ -57,7 +57,7 @@ func stringChar(m *vm, a builtinArgs) {
 // changeCase converts ASCII letters to lower case if alphabet is 'a', and to upper case if it is 'A'.
 func (m *vm) changeCase(s string, alphabet byte) value {
 	m.chargeMemory(2 * len(s))
-	m.chargeSteps(len(s) / slowBytesPerStep)
+	m.chargeSteps(len(s) / scannedBytesPerStep)
 	changed := []byte(s)
 	for i, c := range changed {
 		if isLetter(c) {
@@ -77,7 +77,7 @@ func stringRep(m *vm, a builtinArgs) {
 func (x *patternMatcher) findFirstMatch(a builtinArgs, isFind bool) (start, end int) {
 	pattern := a.stringAt(1)
 	from := max(0, min(absolutePosition(x.subject, a.integerOr(2, 1))-1, len(x.subject)))
-	x.vm.chargeSteps(2 + len(pattern)/slowBytesPerStep)
+	x.vm.chargeSteps(2 + len(pattern)/scannedBytesPerStep)
 	if !isFind || !a.valueOrNil(3).isTruthy() && strings.ContainsAny(pattern, "^$*+?.([%-") {
 		pattern, anchored := strings.CutPrefix(pattern, "^")
 		return x.search(from, pattern, anchored)

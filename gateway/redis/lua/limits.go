@@ -10,11 +10,11 @@ const MaxSourceBytes = 32 << 10
 
 // Compile-time limits. The first three match standard Lua.
 const (
-	maxNesting            = 200  // nested blocks and expressions
-	maxLocals             = 200  // local variables in scope per function
-	maxUpvalues           = 60   // captured variables per function
-	maxSlowNumberLiterals = 50   // literals like 5e-324, which are thousands of times slower to parse
-	maxTreeHeight         = 1000 // height of the tree of compiled functions; unlike nesting, it grows with a chain like a+b+c
+	maxNesting           = 200  // nested blocks and expressions
+	maxLocals            = 200  // local variables in scope per function
+	maxUpvalues          = 60   // captured variables per function
+	maxSlowParseLiterals = 50   // literals like 5e-324, which are thousands of times slower to parse
+	maxSyntaxTreeDepth   = 1000 // height of the tree of compiled functions; unlike nesting, it grows with a chain like a+b+c
 )
 
 // Runtime limits.
@@ -48,13 +48,13 @@ type ResourceUsage struct{ Steps, Bytes int }
 const (
 	tokensPerStep           = 2
 	bytesPerStep            = 64 // for bytes that are compared, copied or hashed in bulk
-	slowBytesPerStep        = 16 // for bytes that are processed one at a time
+	scannedBytesPerStep     = 16 // for bytes that are processed one at a time
 	stepsPerPow             = 4
 	stepsPerHostCall        = 30
 	stepsPerFormatDirective = 50
 	stepsPerJSONToken       = 20
 	stepsPerThrow           = 60
-	stepsPerSlowNumber      = 3000 // for numbers that make strconv fall back to arbitrary precision
+	stepsPerSlowNumberParse = 3000 // for numbers that make strconv fall back to arbitrary precision
 
 	bytesPerValue      = 64
 	bytesPerListItem   = 128 // per list element, including the garbage from growing the list

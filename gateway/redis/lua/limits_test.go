@@ -125,7 +125,7 @@ func TestHostileSyntaxIsRejected(t *testing.T) {
 		},
 		"chain": {
 			repeatToMaxSource("return ", "1+"), repeatToMaxSource("a", ".a"), repeatToMaxSource("a", "()"), repeatToMaxSource("function a", ".a"),
-			"return (((1" + strings.Repeat(strings.Repeat("+1", maxTreeHeight/2)+")", 3),
+			"return (((1" + strings.Repeat(strings.Repeat("+1", maxSyntaxTreeDepth/2)+")", 3),
 		},
 		"long numbers":    {repeatToMaxSource("return 1", ",5e-324")},
 		"local variables": {repeatToMaxSource("", "local a ")},

@@ -38,7 +38,7 @@ func (p *parser) parseOperatorExpr(limit int) (o operand) {
 			p.unchargedTokens += stepsPerPow * tokensPerStep
 		}
 		o = operand{eval: compileBinaryOp(op, o, p.parseOperatorExpr(operatorPrecedence[op].right))}
-		p.incrementTreeHeight()
+		p.incrementSyntaxTreeDepth()
 	}
 	p.leaveLevel(outer)
 	return o
@@ -57,7 +57,7 @@ func compileUnaryOp(op string, e compiledExpr, name valueLabel) compiledExpr {
 			return intValue(v.obj.length(m))
 		}
 		if !v.isString() {
-			m.failType("get length of", v, name)
+			m.throwTypeError("get length of", v, name)
 		}
 		return intValue(len(v.str))
 	}
@@ -100,7 +100,7 @@ func compileBinaryOp(op string, l, r operand) compiledExpr {
 func (m *vm) arithOperand(v value, name valueLabel) float64 {
 	n, ok := m.toNumber(v)
 	if !ok {
-		m.failType("perform arithmetic on", v, name)
+		m.throwTypeError("perform arithmetic on", v, name)
 	}
 	return n
 }
@@ -108,7 +108,7 @@ func (m *vm) arithOperand(v value, name valueLabel) float64 {
 func (m *vm) concatOperand(v value, name valueLabel) string {
 	s, ok := m.toString(v)
 	if !ok {
-		m.failType("concatenate", v, name)
+		m.throwTypeError("concatenate", v, name)
 	}
 	return s
 }

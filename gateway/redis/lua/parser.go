@@ -3,10 +3,10 @@ package lua
 // A parser turns tokens into Go functions.
 type parser struct {
 	lexer
-	scope         *funcScope
-	visibleLocals map[string]*localVariable
-	nestingDepth  int
-	treeHeight    int // of the tallest tree of compiled functions since the last enterLevel
+	scope           *funcScope
+	visibleLocals   map[string]*localVariable
+	nestingDepth    int
+	syntaxTreeDepth int // of the tallest tree of compiled functions since the last enterLevel
 }
 
 func (p *parser) accept(kind string) bool {
@@ -45,20 +45,20 @@ func (p *parser) enterLevel() (outerHeight int) {
 	if p.nestingDepth > maxNesting {
 		p.failf("chunk has too many syntax levels")
 	}
-	outerHeight, p.treeHeight = p.treeHeight, 0
+	outerHeight, p.syntaxTreeDepth = p.syntaxTreeDepth, 0
 	return outerHeight
 }
 
 func (p *parser) leaveLevel(outerHeight int) {
-	p.incrementTreeHeight()
+	p.incrementSyntaxTreeDepth()
 	p.nestingDepth--
-	p.treeHeight = max(p.treeHeight, outerHeight)
+	p.syntaxTreeDepth = max(p.syntaxTreeDepth, outerHeight)
 }
 
-func (p *parser) incrementTreeHeight() {
-	p.treeHeight++
-	if p.treeHeight > maxTreeHeight {
-		p.failf("expression has a chain of more than %d operations", maxTreeHeight)
+func (p *parser) incrementSyntaxTreeDepth() {
+	p.syntaxTreeDepth++
+	if p.syntaxTreeDepth > maxSyntaxTreeDepth {
+		p.failf("expression has a chain of more than %d operations", maxSyntaxTreeDepth)
 	}
 }
 

@@ -56,7 +56,7 @@ func (x *patternMatcher) matchItem(pos int, p string) (end int, rest string) {
 	case p == "$":
 		return noMatch, ""
 	case p[0] == '%' && (second == 'b' || second == 'f' || isDigit(second)):
-		x.vm.failUnsupported("the pattern " + p[:2])
+		x.vm.throwUnsupported("the pattern " + p[:2])
 	}
 	profile := p[:x.classLength(p)]
 	rest = p[len(profile):]

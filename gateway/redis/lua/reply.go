@@ -88,7 +88,7 @@ func (m *vm) tableToReply(t *heapObject, depth int) Reply {
 	}
 	if t.get(m, stringValue("double")).isNumber() || t.get(m, stringValue("big_number")).isString() ||
 		t.get(m, stringValue("map")).isTable() || t.get(m, stringValue("set")).isTable() || t.get(m, stringValue("verbatim_string")).isTable() {
-		m.failUnsupported("RESP3 types")
+		m.throwUnsupported("RESP3 types")
 	}
 	count := 0
 	for !t.get(m, intValue(count+1)).isNil() {

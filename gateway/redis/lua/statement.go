@@ -35,10 +35,10 @@ func (p *parser) parseStatements() compiledStmt {
 	outer, tokens := p.enterLevel(), p.unchargedTokens
 	for last := false; !last && !p.atBlockEnd(); p.accept(";") {
 		last, p.unchargedTokens = p.tokenKind == "return" || p.tokenKind == "break", 0
-		line, height := p.line, p.treeHeight
-		p.treeHeight = 0
+		line, height := p.line, p.syntaxTreeDepth
+		p.syntaxTreeDepth = 0
 		all = append(all, compiled{p.parseStatement(), line, p.statementSteps()})
-		p.treeHeight = max(height, p.treeHeight)
+		p.syntaxTreeDepth = max(height, p.syntaxTreeDepth)
 	}
 	p.unchargedTokens = tokens
 	p.leaveLevel(outer)
@@ -142,7 +142,7 @@ func (p *parser) parseFunctionStatement() compiledStmt {
 	target := p.resolveVariable(p.expect(nameToken))
 	for p.accept(".") {
 		target = p.parseFieldAccess(target)
-		p.incrementTreeHeight()
+		p.incrementSyntaxTreeDepth()
 	}
 	if p.accept(":") {
 		return compileAssignment([]operand{p.parseFieldAccess(target)}, newExprList(p.parseFunctionDef("self")))

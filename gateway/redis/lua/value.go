@@ -26,15 +26,15 @@ type heapObject struct {
 }
 
 var (
-	numberTag = &heapObject{typeName: "number"}
-	stringTag = &heapObject{typeName: "string"}
-	trueTag   = &heapObject{typeName: "boolean"}
-	falseTag  = &heapObject{typeName: "boolean"}
+	numberTypeTag = &heapObject{typeName: "number"}
+	stringTypeTag = &heapObject{typeName: "string"}
+	trueTag       = &heapObject{typeName: "boolean"}
+	falseTag      = &heapObject{typeName: "boolean"}
 )
 
-func numberValue(n float64) value { return value{num: n, obj: numberTag} }
+func numberValue(n float64) value { return value{num: n, obj: numberTypeTag} }
 func intValue(n int) value        { return numberValue(float64(n)) }
-func stringValue(s string) value  { return value{str: s, obj: stringTag} }
+func stringValue(s string) value  { return value{str: s, obj: stringTypeTag} }
 
 func boolValue(b bool) value {
 	if b {
@@ -45,8 +45,8 @@ func boolValue(b bool) value {
 
 func (v value) isNil() bool    { return v.obj == nil }
 func (v value) isTruthy() bool { return v.obj != nil && v.obj != falseTag }
-func (v value) isNumber() bool { return v.obj == numberTag }
-func (v value) isString() bool { return v.obj == stringTag }
+func (v value) isNumber() bool { return v.obj == numberTypeTag }
+func (v value) isString() bool { return v.obj == stringTypeTag }
 func (v value) isTable() bool  { return v.typeName() == "table" }
 
 func (v value) typeName() string {
@@ -64,7 +64,7 @@ func (m *vm) toNumber(v value) (float64, bool) {
 	m.chargeSteps(2 + 3*len(v.str))
 	n, ok := parseNumber(v.str)
 	if ok && wasSlowToParse(v.str, n) {
-		m.chargeSteps(stepsPerSlowNumber)
+		m.chargeSteps(stepsPerSlowNumberParse)
 	}
 	return n, ok
 }

@@ -78,7 +78,7 @@ func valueAtOrNil(values []value, i int) value {
 // call calls f and replaces the arguments above top with its results. name is used in error messages.
 func (m *vm) call(f value, name valueLabel, top int) {
 	if f.isNil() || f.obj.invoke == nil {
-		m.failType("call", f, name)
+		m.throwTypeError("call", f, name)
 	}
 	end := len(m.stack)
 	m.increaseDepth(1)
@@ -154,14 +154,14 @@ type valueLabel string
 
 func newValueLabel(kind, name string) valueLabel { return valueLabel(kind + " '" + name + "'") }
 
-func (m *vm) failType(action string, v value, name valueLabel) {
+func (m *vm) throwTypeError(action string, v value, name valueLabel) {
 	if name == "" {
 		m.failf("attempt to %s a %s value", action, v.typeName())
 	}
 	m.failf("attempt to %s %s (a %s value)", action, name, v.typeName())
 }
 
-func (m *vm) failUnsupported(what string) {
+func (m *vm) throwUnsupported(what string) {
 	m.failf("Lockstep does not support %s in scripts; see docs/reference/redis-commands.md", what)
 }
 

@@ -18,12 +18,12 @@ func (l *Log) ArchivePreviousCluster() {
 	defer func() { <-l.searchSem }()
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
-	if l.store.savedPosition.Index == 0 && l.lastWritten.Index == 0 {
+	if l.store.savedPosition.Index == 0 && l.lastWrittenPosition.Index == 0 {
 		return
 	}
 	l.writeBatch(l.TakeBatch(audit.EventBatch{}, true /* last */))
 	l.ResetPosition(l.cfg.Epoch)
-	l.lastWritten = audit.Position{}
+	l.lastWrittenPosition = audit.Position{}
 	directory := joinPath(l.cfg.Directory, "until-"+time.Now().UTC().Format("20060102T150405Z"))
 	if err := l.store.moveRecordsTo(directory); err != nil {
 		l.logger.Error("failed to archive the audit log of an earlier cluster", "directory", directory, "reason", err)
@@ -49,7 +49,7 @@ func (f *fileStore) moveRecordsTo(directory string) error {
 			}
 		}
 	}
-	f.uncompressedIndex, f.savedPosition = blockIndexCache{}, audit.Position{}
+	f.uncompressedBlockIndex, f.savedPosition = blockIndexCache{}, audit.Position{}
 	if err := f.reopenActiveFile(); err != nil {
 		return err
 	}

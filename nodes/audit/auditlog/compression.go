@@ -20,8 +20,8 @@ import (
 const (
 	compressedSuffix  = ".gz"
 	fileFormatVersion = 2
-	// Principals whose records make up less than 1/lowVolumeDivisor of a file share a single account.
-	lowVolumeDivisor = 64
+	// Principals whose records make up less than 1/lowVolumeShareDivisor of a file share a single account.
+	lowVolumeShareDivisor = 64
 )
 
 // errLogClosing means that the log is being closed.
@@ -67,7 +67,7 @@ func (s *fileSummary) addBlock(b *logBlock) {
 func (s *fileSummary) encodeExtraField(all map[audit.QuotaAccount]int) ([]byte, error) {
 	s.Format, s.BytesByAccount = fileFormatVersion, map[accountID]int{}
 	for a, n := range all {
-		if n < s.UncompressedBytes/lowVolumeDivisor {
+		if n < s.UncompressedBytes/lowVolumeShareDivisor {
 			a.Principal = ""
 		}
 		s.BytesByAccount[hashAccount(a)] += n
@@ -83,10 +83,10 @@ const summaryExtraFieldID = "LS"
 type fileCompressor struct {
 	lineReader *bufio.Reader
 	gzipWriter *gzip.Writer
-	// firstBlockText holds the first block until the summary is ready. compressedFirst is its
-	// compressed form, and compressedRest holds the remaining blocks.
-	firstBlockText                  []byte
-	compressedFirst, compressedRest bytes.Buffer
+	// firstBlockText holds the first block until the summary is ready. compressedFirstBlock is its
+	// compressed form, and compressedLaterBlocks holds the remaining blocks.
+	firstBlockText                              []byte
+	compressedFirstBlock, compressedLaterBlocks bytes.Buffer
 }
 
 var compressorPool = sync.Pool{New: func() any {
@@ -110,8 +110,8 @@ func (p *fileCompressor) readNextBlock() ([]byte, error) {
 // compress writes the first block to p.compressedFirst and the remaining blocks to p.compressedRest.
 func (p *fileCompressor) compress(lines io.Reader, throttle *byteThrottle) error {
 	p.lineReader.Reset(lines)
-	p.compressedFirst.Reset()
-	p.compressedRest.Reset()
+	p.compressedFirstBlock.Reset()
+	p.compressedLaterBlocks.Reset()
 	var s fileSummary
 	var first logBlock
 	accounts := map[audit.QuotaAccount]int{}
@@ -128,7 +128,7 @@ func (p *fileCompressor) compress(lines io.Reader, throttle *byteThrottle) error
 		if first.contents == nil {
 			p.firstBlockText = append(p.firstBlockText[:0], text...)
 			first, first.contents = b, p.firstBlockText
-		} else if err := b.compress(&p.compressedRest, p.gzipWriter, nil /* fields */, throttle); err != nil {
+		} else if err := b.compress(&p.compressedLaterBlocks, p.gzipWriter, nil /* fields */, throttle); err != nil {
 			return err
 		}
 	}
@@ -136,7 +136,7 @@ func (p *fileCompressor) compress(lines io.Reader, throttle *byteThrottle) error
 	if err != nil {
 		return err
 	}
-	return first.compress(&p.compressedFirst, p.gzipWriter, metadata, throttle)
+	return first.compress(&p.compressedFirstBlock, p.gzipWriter, metadata, throttle)
 }
 
 // writeCompressedFile is throttled to a fraction of one CPU.
@@ -150,7 +150,7 @@ func (f *fileStore) writeCompressedFile(path string, lines io.Reader) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(to, io.MultiReader(&p.compressedFirst, &p.compressedRest))
+	_, err = io.Copy(to, io.MultiReader(&p.compressedFirstBlock, &p.compressedLaterBlocks))
 	return errors.Join(err, to.Sync(), to.Close())
 }
 

@@ -15,9 +15,9 @@ import (
 // out anyone else's history. Eviction starts with the oldest records but keeps the first few in each
 // file, which preserves the activity leading up to a flood.
 const (
-	// Eviction keeps the first 1/evictionKeepDivisor of an account's data in a file, unless that is less than minKeptBytes.
-	evictionKeepDivisor = 16
-	minKeptBytes        = 1 << 10
+	// Eviction keeps the first 1/keptShareDivisor of an account's data in a file, unless that is less than minKeptBytes.
+	keptShareDivisor = 16
+	minKeptBytes     = 1 << 10
 )
 
 // accountFileUsage is the amount of data that one account has in one file.
@@ -46,7 +46,7 @@ func planEvictions(files []rotatedFile, limit int64) (keepBytes []map[accountID]
 		i := slices.IndexFunc(usages[id], func(p *accountFileUsage) bool { return 4*size(p)*float64(len(usages[id])) >= used[id] })
 		p := usages[id][i]
 		before := size(p)
-		p.bytes /= evictionKeepDivisor
+		p.bytes /= keptShareDivisor
 		if p.bytes < minKeptBytes {
 			p.bytes = 0
 			usages[id] = slices.Delete(usages[id], i, i+1)
@@ -129,7 +129,7 @@ func (f *fileStore) evictAndMerge(old []rotatedFile, keepBytes []map[accountID]i
 				x.filterFile(text, o.fileSummary, keepBytes[from+i])
 			}
 			var lines io.Reader
-			if text := x.finishLines(); len(text) > 0 {
+			if text := x.keptLinesWithGaps(); len(text) > 0 {
 				lines = bytes.NewReader(text)
 			}
 			if err := f.replaceFiles(old[from:to], lines); err != nil {
@@ -154,7 +154,7 @@ func (x *evictionFilter) filterFile(text []byte, s *fileSummary, keepBytes map[a
 	seenBytes := map[accountID]int{}
 	for line := range bytes.Lines(text) {
 		x.throttle.recordProgress(line)
-		account, gap := audit.ParseAccount(line)
+		account, gap := audit.ParseQuotaAccount(line)
 		id := hashAccount(account)
 		if _, hasOwnAccount := s.BytesByAccount[id]; !hasOwnAccount && !gap {
 			account.Principal = ""
@@ -187,25 +187,25 @@ func (x *evictionFilter) countEvicted(id accountID, account audit.QuotaAccount, 
 		after := r.Position
 		after.Ordinal -= min(after.Ordinal, 1)
 		r.LostRecords = r.LostRecords + 1
-		r.GapAfter = &after
-		r.GapSince = r.Time
+		r.GapAfterPosition = &after
+		r.GapStartTime = r.Time
 	}
 	if missing != nil {
 		missing.LostRecords += r.LostRecords
 		return
 	}
 	missing = &audit.Record{
-		Action: audit.ActionGap, GapAction: account.Action, LostRecords: r.LostRecords, GapAfter: r.GapAfter,
-		GapSince: r.GapSince, Reason: "records exceeded their share of the log",
+		Action: audit.ActionGap, GapAction: account.Action, LostRecords: r.LostRecords, GapAfterPosition: r.GapAfterPosition,
+		GapStartTime: r.GapStartTime, Reason: "records exceeded their share of the log",
 	}
 	if account.Principal != "" {
-		missing.Principal = r.Account().Principal // account.Principal is JSON-escaped, so use the parsed value
+		missing.Principal = r.QuotaAccount().Principal // account.Principal is JSON-escaped, so use the parsed value
 	}
 	x.gapsByAccount[id] = missing
 }
 
-// finishLines returns the surviving lines followed by the gap records.
-func (x *evictionFilter) finishLines() []byte {
+// keptLinesWithGaps returns the surviving lines followed by the gap records.
+func (x *evictionFilter) keptLinesWithGaps() []byte {
 	for _, id := range slices.Sorted(maps.Keys(x.gapsByAccount)) {
 		gap := x.gapsByAccount[id]
 		gap.Time, gap.Position = x.lastRecord.Time, x.lastRecord.Position

@@ -86,7 +86,7 @@ func TestFloodEvictsOnlyOwnRecords(t *testing.T) {
 			l.AddRecord(audit.Record{Action: audit.ActionRevoked, Principal: "mallory", Actor: "alice", Path: "/orders"})
 		}
 		l.AddRecord(audit.Record{Action: audit.ActionPermissionsSet, Principal: "mallory", Reason: "+ mallory may admin at /"})
-		l.AddRecord(audit.Record{Action: audit.ActionBroken, Principal: "user1", Actor: "mallory", Path: "/orders"})
+		l.AddRecord(audit.Record{Action: audit.ActionLockBroken, Principal: "user1", Actor: "mallory", Path: "/orders"})
 		floodLog(l, "mallory", records/2)
 
 		check := func() {
@@ -96,7 +96,7 @@ func TestFloodEvictsOnlyOwnRecords(t *testing.T) {
 			}
 			got, _ := searchAllPages(t, l, audit.Query{Principal: "alice"})
 			assert.Len(t, got, victims, "mallory has displaced what was done to it")
-			for _, action := range []audit.Action{audit.ActionPermissionsSet, audit.ActionBroken} {
+			for _, action := range []audit.Action{audit.ActionPermissionsSet, audit.ActionLockBroken} {
 				got, missing := searchAllPages(t, l, audit.Query{Actions: []audit.Action{action}})
 				assert.Len(t, got, 1, action)
 				assert.LessOrEqual(t, len(missing), 1, "nothing like this is missing since the log began")
@@ -126,9 +126,9 @@ func TestWriterBlocksOnCompressionBacklog(t *testing.T) {
 		l := mustOpen(t, cfg)
 		defer l.Close()
 		l.store.maintenanceWG.Go(func() { // simulate very slow compression
-			l.store.isMaintaining.Store(true)
+			l.store.isMaintenanceRunning.Store(true)
 			time.Sleep(time.Hour)
-			l.store.isMaintaining.Store(false)
+			l.store.isMaintenanceRunning.Store(false)
 		})
 		const records = 8_000
 		floodLog(l, "mallory", records)
@@ -176,7 +176,7 @@ func TestSearchSkipsNonMatchingFiles(t *testing.T) {
 		l := mustOpen(t, testConfig(t))
 		defer l.Close()
 		floodLog(l, "ci", 500)
-		l.AddRecord(audit.Record{Action: audit.ActionBroken, Principal: "ci", Actor: "alice", Path: `/"ä/b`})
+		l.AddRecord(audit.Record{Action: audit.ActionLockBroken, Principal: "ci", Actor: "alice", Path: `/"ä/b`})
 		floodLog(l, "ci", 500)
 		const few = 3 // the current file, the oldest file and the matching file
 		for name, c := range map[string]struct {
@@ -185,8 +185,8 @@ func TestSearchSkipsNonMatchingFiles(t *testing.T) {
 			all   bool
 		}{
 			"everything":             {audit.Query{PathPrefix: "/"}, 100, true},
-			"rare":                   {audit.Query{PathPrefix: "/", Actions: []audit.Action{audit.ActionBroken}}, 1, false},
-			"rare and not":           {audit.Query{PathPrefix: "/", Actions: []audit.Action{audit.ActionBroken, audit.ActionGranted}}, 100, true},
+			"rare":                   {audit.Query{PathPrefix: "/", Actions: []audit.Action{audit.ActionLockBroken}}, 1, false},
+			"rare and not":           {audit.Query{PathPrefix: "/", Actions: []audit.Action{audit.ActionLockBroken, audit.ActionGranted}}, 100, true},
 			"below a path":           {audit.Query{PathPrefix: `/"ä`}, 1, false},
 			"at a path":              {audit.Query{PathPrefix: `/"ä/b`, ExactPath: true}, 1, false},
 			"nowhere":                {audit.Query{PathPrefix: "/nowhere"}, 0, false},

@@ -39,25 +39,25 @@ type fileStore struct {
 	activeFileSize int64
 	activeOpenedAt time.Time
 
-	// uncompressedIndex may only be accessed by the search that is currently running.
-	uncompressedIndex blockIndexCache
+	// uncompressedBlockIndex may only be accessed by the search that is currently running.
+	uncompressedBlockIndex blockIndexCache
 
 	positionFile  *os.File
 	savedPosition audit.Position
 
-	// isMaintaining is set while the maintenance goroutine is compressing and removing old files.
-	// uncompressedCount counts the rotated files that it may not have compressed yet.
-	isMaintaining     atomic.Bool
-	maintenanceWG     sync.WaitGroup
-	uncompressedCount int
-	lastMaintenanceAt time.Time
+	// isMaintenanceRunning is set while the maintenance goroutine is compressing and removing old files.
+	// uncompressedFileCount counts the rotated files that it may not have compressed yet.
+	isMaintenanceRunning  atomic.Bool
+	maintenanceWG         sync.WaitGroup
+	uncompressedFileCount int
+	lastMaintenanceAt     time.Time
 	// throttleSleep pauses compression. It returns an error if the log is closing.
 	throttleSleep func(time.Duration) error
 }
 
 // openFileStore opens the audit log directory. Closing stop signals shutdown.
 func openFileStore(cfg Config, stop chan struct{}) (*fileStore, error) {
-	f := &fileStore{cfg: cfg, uncompressedIndex: blockIndexCache{}, startedAt: time.Now(), lastMaintenanceAt: time.Now(), throttleSleep: func(d time.Duration) error {
+	f := &fileStore{cfg: cfg, uncompressedBlockIndex: blockIndexCache{}, startedAt: time.Now(), lastMaintenanceAt: time.Now(), throttleSleep: func(d time.Duration) error {
 		select {
 		case <-time.After(d):
 			return nil
@@ -178,11 +178,11 @@ func (f *fileStore) appendLines(lines []byte) error {
 // rotate renames the active file and starts a new one. It blocks if compression has fallen behind, so
 // that the backlog builds up in memory, where per-account limits apply, rather than on disk.
 func (f *fileStore) rotate() error {
-	if f.uncompressedCount == maxUncompressedFiles {
+	if f.uncompressedFileCount == maxUncompressedFiles {
 		f.maintenanceWG.Wait()
-		f.uncompressedCount = 0
+		f.uncompressedFileCount = 0
 	}
-	f.uncompressedCount++
+	f.uncompressedFileCount++
 	if err := f.renameActiveFile(); err != nil {
 		return err
 	}

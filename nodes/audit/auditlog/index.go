@@ -48,10 +48,10 @@ func scanRecordBounds(text []byte, onLine func(line []byte, s *audit.LineScanner
 	e := recordBounds{FirstPosition: audit.FirstRecord(text).Position}
 	var s audit.LineScanner
 	for line := range bytes.Lines(text) {
-		category := s.Account.Action
+		category := s.QuotaAccount.Action
 		s.Scan(line)
-		if e.Actions == nil || s.Account.Action != category || s.IsGap || s.Time.After(e.EndTime) {
-			e.extend(recordBounds{EndTime: s.Time, Actions: []audit.Action{s.Account.Action}, HasGaps: s.IsGap})
+		if e.Actions == nil || s.QuotaAccount.Action != category || s.IsGap || s.Time.After(e.EndTime) {
+			e.extend(recordBounds{EndTime: s.Time, Actions: []audit.Action{s.QuotaAccount.Action}, HasGaps: s.IsGap})
 		}
 		onLine(line, &s)
 	}
@@ -80,8 +80,8 @@ func (e *recordBounds) mayMatch(q *audit.Query) bool {
 // logBlock is an independently readable section of a file.
 type logBlock struct {
 	recordBounds
-	// KeyFilter is a Bloom filter of the actions, paths and principals that appear in the block.
-	KeyFilter bloomFilter `json:"keys"`
+	// KeyBloomFilter is a Bloom filter of the actions, paths and principals that appear in the block.
+	KeyBloomFilter bloomFilter `json:"keys"`
 
 	// contents is set while the block is being compressed. Otherwise file, offset and size locate it on
 	// disk.
@@ -96,11 +96,11 @@ func (b *logBlock) mayMatch(q *audit.Query) bool {
 	if !b.recordBounds.mayMatch(q) {
 		return false
 	}
-	if b.HasGaps || len(b.KeyFilter) == 0 {
+	if b.HasGaps || len(b.KeyBloomFilter) == 0 {
 		return true
 	}
-	return !slices.ContainsFunc(q.IndexKeys(), func(key []byte) bool { return !b.KeyFilter.mayContain(hashFNV1a(key)) }) &&
-		(len(q.Actions) == 0 || slices.ContainsFunc(q.Actions, func(a audit.Action) bool { return b.KeyFilter.mayContain(hashFNV1a(string(a))) }))
+	return !slices.ContainsFunc(q.IndexKeys(), func(key []byte) bool { return !b.KeyBloomFilter.mayContain(hashFNV1a(key)) }) &&
+		(len(q.Actions) == 0 || slices.ContainsFunc(q.Actions, func(a audit.Action) bool { return b.KeyBloomFilter.mayContain(hashFNV1a(string(a))) }))
 }
 
 // readInto appends up to limit bytes of the block to a buffer. It stops early if the block is corrupt.
@@ -115,7 +115,7 @@ const maxSearchedFileBytes = 64 << 20
 // as a single block.
 func (f *fileStore) listBlocks(file *os.File) (all []logBlock) {
 	if !strings.HasSuffix(file.Name(), compressedSuffix) {
-		return f.uncompressedIndex.listBlocks(file)
+		return f.uncompressedBlockIndex.listBlocks(file)
 	}
 	info, err := file.Stat()
 	if err != nil {
@@ -131,7 +131,7 @@ func (f *fileStore) listBlocks(file *os.File) (all []logBlock) {
 			b.size = info.Size() - offset
 			var begin bytes.Buffer
 			b.readInto(&begin, 2*audit.MaxLineBytes)
-			b.recordBounds = conservativeBounds(begin.Bytes(), info.ModTime())
+			b.recordBounds = unindexedBlockBounds(begin.Bytes(), info.ModTime())
 		}
 		all = append(all, b)
 	}
@@ -170,10 +170,10 @@ func indexBlock(text []byte, accounts map[audit.QuotaAccount]int, throttle *byte
 	length := 0
 	e := scanRecordBounds(text, func(line []byte, s *audit.LineScanner) {
 		if !s.IsGap {
-			if s.Account != last && length > 0 {
+			if s.QuotaAccount != last && length > 0 {
 				accounts[last], length = accounts[last]+length, 0
 			}
-			last, length = s.Account, length+len(line)
+			last, length = s.QuotaAccount, length+len(line)
 		}
 		s.IndexKeys(func(key []byte) { keys[hashFNV1a(key)] = true })
 		throttle.recordProgress(line)
@@ -181,7 +181,7 @@ func indexBlock(text []byte, accounts map[audit.QuotaAccount]int, throttle *byte
 	if length > 0 {
 		accounts[last] += length
 	}
-	return logBlock{recordBounds: e, KeyFilter: newBloomFilter(keys), contents: text}
+	return logBlock{recordBounds: e, KeyBloomFilter: newBloomFilter(keys), contents: text}
 }
 
 // compress compresses the block into a buffer, placing fields at the start of the header.

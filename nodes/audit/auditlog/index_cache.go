@@ -40,9 +40,9 @@ func (x blockIndexCache) listBlocks(file *os.File) (all []logBlock) {
 	}
 	for offset := int64(0); offset < end; offset += all[len(all)-1].size {
 		b := logBlock{file: file, offset: offset, size: min(end-offset, maxBlockBytes+int64(len(lineAt(offset+maxBlockBytes))))}
-		b.recordBounds = conservativeBounds(lineAt(offset), info.ModTime())
+		b.recordBounds = unindexedBlockBounds(lineAt(offset), info.ModTime())
 		if known, found := x[b.id()]; found {
-			b.recordBounds, b.KeyFilter = known.recordBounds, known.KeyFilter
+			b.recordBounds, b.KeyBloomFilter = known.recordBounds, known.KeyBloomFilter
 		} else {
 			b.needsIndexing = offset+b.size < end && b.FirstPosition != audit.Position{} // the last block may still grow
 		}
@@ -60,11 +60,11 @@ func (x blockIndexCache) addBlock(b *logBlock, text []byte) {
 		clear(x)
 	}
 	indexed := indexBlock(text, map[audit.QuotaAccount]int{}, nil /* throttle */)
-	x[b.id()] = logBlock{recordBounds: indexed.recordBounds, KeyFilter: indexed.KeyFilter}
+	x[b.id()] = logBlock{recordBounds: indexed.recordBounds, KeyBloomFilter: indexed.KeyBloomFilter}
 }
 
-// conservativeBounds returns the bounds of an unindexed block, based on its first line and the file's
+// unindexedBlockBounds returns the bounds of an unindexed block, based on its first line and the file's
 // modification time.
-func conservativeBounds(beginning []byte, modTime time.Time) recordBounds {
+func unindexedBlockBounds(beginning []byte, modTime time.Time) recordBounds {
 	return recordBounds{FirstPosition: audit.FirstRecord(beginning).Position, EndTime: modTime.Add(maxClockSkew), Actions: []audit.Action{""}}
 }

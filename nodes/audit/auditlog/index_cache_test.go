@@ -87,7 +87,7 @@ func BenchmarkSearchOldestOf100000Records(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				if name == "first" {
-					clear(l.store.uncompressedIndex)
+					clear(l.store.uncompressedBlockIndex)
 				}
 				requireSingleHit(b, l, "/load/0")
 			}

@@ -19,7 +19,7 @@ import (
 
 // rareBrokenRecord is the rare record that the searches look for.
 var rareBrokenRecord = audit.Record{
-	Action: audit.ActionBroken, Path: "/deploy", Principal: "ci", Client: "ci@build-7[4711] make", Actor: "alice", Reason: "the deployment is stuck",
+	Action: audit.ActionLockBroken, Path: "/deploy", Principal: "ci", Client: "ci@build-7[4711] make", Actor: "alice", Reason: "the deployment is stuck",
 }
 
 // writeCompressedFiles writes a day's worth of compressed files. The callback can modify each routine record.
@@ -81,7 +81,7 @@ func TestBlockIndexMissesNoRecords(t *testing.T) {
 				Limit: audit.MaxPageSize,
 			}
 			if random.IntN(2) == 0 {
-				q.Actions = []audit.Action{audit.AllActions()[random.IntN(len(audit.AllActions()))], audit.ActionBroken}
+				q.Actions = []audit.Action{audit.AllActions()[random.IntN(len(audit.AllActions()))], audit.ActionLockBroken}
 			}
 			if random.IntN(2) == 0 {
 				q.Since = time.Now().Add(-time.Duration(random.IntN(25)) * time.Hour)
@@ -125,7 +125,7 @@ func BenchmarkSearchRareRecordAmongMillions(b *testing.B) {
 	l := mustOpen(b, cfg)
 	defer l.Close()
 	for name, q := range map[string]audit.Query{
-		"action":    {PathPrefix: "/", Actions: []audit.Action{audit.ActionBroken}},
+		"action":    {PathPrefix: "/", Actions: []audit.Action{audit.ActionLockBroken}},
 		"path":      {PathPrefix: "/deploy"},
 		"principal": {PathPrefix: "/", Principal: "alice"},
 		"nothing":   {PathPrefix: "/nowhere"},

@@ -72,15 +72,15 @@ type Log struct {
 	writeMu    sync.Mutex
 	translator audit.EventTranslator
 	encoder    audit.Encoder
-	// bufferedLines holds unwritten records, and lastBuffered is the position of the newest one.
-	// lastWritten is the position of the last record on disk.
-	bufferedLines             []byte
-	bufferedCount             uint64
-	lastBuffered, lastWritten audit.Position
+	// bufferedLines holds unwritten records, and lastBufferedPosition is the position of the newest one.
+	// lastWrittenPosition is the position of the last record on disk.
+	bufferedLines                             []byte
+	bufferedCount                             uint64
+	lastBufferedPosition, lastWrittenPosition audit.Position
 	// lastLostPosition is the position of the newest record dropped since the last successful write.
-	lostSinceLastWrite uint64
-	lastLostPosition   audit.Position
-	lastWarnAt         time.Time
+	recordsLostSinceWrite uint64
+	lastLostPosition      audit.Position
+	lastWarnAt            time.Time
 	// totalUnwrittenRecords is the total number of records lost to write errors.
 	totalUnwrittenRecords atomic.Uint64
 }
@@ -104,7 +104,7 @@ func Open(cfg Config, logger *slog.Logger) (*Log, error) {
 	f.logUnsupportedFiles(logger)
 	l := &Log{
 		Collector: audit.NewCollector(cfg.Node, cfg.Epoch, last, f.loadPosition(), time.Now),
-		cfg:       cfg, logger: logger, store: f, lastWritten: last,
+		cfg:       cfg, logger: logger, store: f, lastWrittenPosition: last,
 		searchSem: make(chan struct{}, 1), stopCh: stop,
 	}
 	l.writerWG.Go(l.runWriter)
@@ -152,13 +152,13 @@ func (l *Log) runWriter() {
 func (l *Log) writeBatch(batch audit.EventBatch) {
 	l.translator.ForEachRecord(batch, func(r *audit.Record) {
 		l.bufferedLines, l.bufferedCount = l.encoder.AppendLine(l.bufferedLines, r), l.bufferedCount+1
-		l.lastBuffered = r.Position
+		l.lastBufferedPosition = r.Position
 		if len(l.bufferedLines) >= flushThresholdBytes {
 			l.flush()
 		}
 	})
 	l.flush()
-	l.store.savePosition(batch.AppliedThrough)
+	l.store.savePosition(batch.LastAppliedPosition)
 }
 
 const flushThresholdBytes = 64 << 10
@@ -169,25 +169,25 @@ func (l *Log) flush() {
 		return
 	}
 	err := l.store.prepareActiveFile()
-	if err == nil && l.lostSinceLastWrite > 0 {
-		after := l.lastWritten
+	if err == nil && l.recordsLostSinceWrite > 0 {
+		after := l.lastWrittenPosition
 		gap := audit.Record{
-			Time: time.Now(), Action: audit.ActionGap, GapAfter: &after, LostRecords: l.lostSinceLastWrite, Reason: "failed to write records to disk",
+			Time: time.Now(), Action: audit.ActionGap, GapAfterPosition: &after, LostRecords: l.recordsLostSinceWrite, Reason: "failed to write records to disk",
 			Position: l.lastLostPosition,
 		}
 		gap.Node, gap.Ordinal = l.cfg.Node, gap.Ordinal+1
 		err = l.store.appendLines(audit.AppendLine(nil, &gap))
 		if err == nil {
-			l.lostSinceLastWrite = 0
+			l.recordsLostSinceWrite = 0
 		}
 	}
 	if err == nil {
 		err = l.store.appendLines(l.bufferedLines)
 	}
 	if err == nil {
-		l.lastWritten = l.lastBuffered
+		l.lastWrittenPosition = l.lastBufferedPosition
 	} else {
-		l.lostSinceLastWrite, l.lastLostPosition = l.lostSinceLastWrite+l.bufferedCount, l.lastBuffered
+		l.recordsLostSinceWrite, l.lastLostPosition = l.recordsLostSinceWrite+l.bufferedCount, l.lastBufferedPosition
 		l.totalUnwrittenRecords.Add(l.bufferedCount)
 		l.warnWriteFailure(err)
 	}
@@ -197,7 +197,7 @@ func (l *Log) flush() {
 func (l *Log) warnWriteFailure(err error) {
 	if now := time.Now(); now.Sub(l.lastWarnAt) >= warnInterval {
 		l.lastWarnAt = now
-		l.logger.Warn("failed to write audit records; locking is not affected", "directory", l.cfg.Directory, "lost", l.lostSinceLastWrite, "reason", err)
+		l.logger.Warn("failed to write audit records; locking is not affected", "directory", l.cfg.Directory, "lost", l.recordsLostSinceWrite, "reason", err)
 	}
 }
 

@@ -120,7 +120,7 @@ func (f *fileStore) candidateChunks(q *audit.Query) (chunks audit.ChunkSeq, done
 				}
 				text.Reset()
 				b.readInto(&text, limit)
-				f.uncompressedIndex.addBlock(&b, text.Bytes())
+				f.uncompressedBlockIndex.addBlock(&b, text.Bytes())
 				if !yield(text.Bytes(), nil) {
 					return
 				}
@@ -160,11 +160,11 @@ func (f *fileStore) maintainIfDue() {
 // startMaintenance compresses rotated files and enforces the age and size limits in the background. Failed
 // work is retried on the next call.
 func (f *fileStore) startMaintenance() {
-	if f.isMaintaining.Swap(true) {
+	if f.isMaintenanceRunning.Swap(true) {
 		return
 	}
 	f.maintenanceWG.Go(func() {
-		defer f.isMaintaining.Store(false)
+		defer f.isMaintenanceRunning.Store(false)
 		err := f.compressAndExpireFiles()
 		if err == nil {
 			err = f.enforceSizeLimit()

@@ -22,7 +22,7 @@ type DirectoryState struct {
 	recovery.SavedState
 	Identity disk.Identity
 	// LogEnd describes the end of the log. The last entries may be uncommitted.
-	LogEnd raftwire.FinalState
+	LogEnd raftwire.StoppedNodeState
 }
 
 // Read loads the newest snapshot and all log entries from a stopped node's data directory. It returns

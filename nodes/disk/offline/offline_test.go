@@ -58,7 +58,7 @@ func TestCreatedDirectoryContainsState(t *testing.T) {
 	assert.EqualValues(t, 1, have.Engine.Counts().Values)
 	assert.EqualValues(t, begun.FirstToken-1, have.Engine.LastToken())
 	require.Len(t, have.LogEnd.Servers, 2)
-	assert.True(t, have.LogEnd.Servers[0].Voter && !have.LogEnd.Servers[1].Voter && have.LogEnd.Servers[1].Joining)
+	assert.True(t, have.LogEnd.Servers[0].IsVoter && !have.LogEnd.Servers[1].IsVoter && have.LogEnd.Servers[1].IsJoining)
 	assert.WithinDuration(t, have.SavedAt, modTimeOf(t, directory), time.Minute)
 }
 

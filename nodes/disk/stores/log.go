@@ -50,7 +50,7 @@ func (l *walStore) withOpenLog(call func() error) error {
 	return call()
 }
 
-func queryOpenLog[T any](l *walStore, call func() (T, error)) (value T, err error) {
+func withOpenLogResult[T any](l *walStore, call func() (T, error)) (value T, err error) {
 	err = l.withOpenLog(func() (err error) {
 		value, err = call()
 		return err
@@ -59,10 +59,10 @@ func queryOpenLog[T any](l *walStore, call func() (T, error)) (value T, err erro
 }
 
 // FirstIndex returns the index of the first entry, or 0 if the log is empty.
-func (l *walStore) FirstIndex() (uint64, error) { return queryOpenLog(l, l.WAL.FirstIndex) }
+func (l *walStore) FirstIndex() (uint64, error) { return withOpenLogResult(l, l.WAL.FirstIndex) }
 
 // LastIndex returns the index of the last entry, or 0 if the log is empty.
-func (l *walStore) LastIndex() (uint64, error) { return queryOpenLog(l, l.WAL.LastIndex) }
+func (l *walStore) LastIndex() (uint64, error) { return withOpenLogResult(l, l.WAL.LastIndex) }
 
 // GetLog reads an entry. It returns raft.ErrLogNotFound if the entry is missing.
 func (l *walStore) GetLog(index uint64, e *raft.Log) error {
@@ -94,7 +94,7 @@ func (l *walStore) Set(key, value []byte) error {
 
 // Get reads a value. It returns an error if the key is missing.
 func (l *walStore) Get(key []byte) ([]byte, error) {
-	return queryOpenLog(l, func() ([]byte, error) { return l.WAL.Get(key) })
+	return withOpenLogResult(l, func() ([]byte, error) { return l.WAL.Get(key) })
 }
 
 // SetUint64 stores a number.
@@ -104,7 +104,7 @@ func (l *walStore) SetUint64(key []byte, value uint64) error {
 
 // GetUint64 reads a number. It returns an error if the key is missing.
 func (l *walStore) GetUint64(key []byte) (uint64, error) {
-	return queryOpenLog(l, func() (uint64, error) { return l.WAL.GetUint64(key) })
+	return withOpenLogResult(l, func() (uint64, error) { return l.WAL.GetUint64(key) })
 }
 
 // Close waits for in-flight calls and closes the log.

@@ -24,12 +24,12 @@ type Config struct {
 	MissThreshold int
 }
 
-// slowestDecayTicks is the number of ticks after which Detector.slowestResponseTicks is halved.
-const slowestDecayTicks = 100
+// slowestResponseHalfLifeTicks is the number of ticks after which Detector.slowestResponseTicks is halved.
+const slowestResponseHalfLifeTicks = 100
 
-// appendDelayCutoffFactor is the multiple of Config.MissThreshold after which LeaderView stops delaying appends. Without it,
+// appendDelayMaxMissFactor is the multiple of Config.MissThreshold after which LeaderView stops delaying appends. Without it,
 // followers that are too few to start an election would slow down each other's replication indefinitely.
-const appendDelayCutoffFactor = 5
+const appendDelayMaxMissFactor = 5
 
 // Validate checks that all fields are in range.
 func (c Config) Validate() error {
@@ -48,8 +48,8 @@ type Raft interface {
 	LastIndex() uint64
 	// LastContact returns when Raft last processed a message from the leader.
 	LastContact() time.Time
-	// LeaderActivity is signaled on every leader heartbeat and whenever the leader may have changed.
-	LeaderActivity() <-chan struct{}
+	// LeaderActivityCh is signaled on every leader heartbeat and whenever the leader may have changed.
+	LeaderActivityCh() <-chan struct{}
 	// SetLeaderSuspected marks the leader as dead or alive. While it is marked dead, this node votes as if there
 	// were no leader.
 	SetLeaderSuspected(dead bool)
@@ -63,11 +63,11 @@ type Raft interface {
 type Deps struct {
 	// VoterIDs returns the IDs of the voters, including this node if it is one.
 	VoterIDs func() []string
-	// RequestView queries node for its view of the leader. It calls reply at most once, passing nil if the node
+	// RequestLeaderView queries node for its view of the leader. It calls reply at most once, passing nil if the node
 	// did not respond.
-	RequestView func(node string, reply func(*lockstepv1.LeaderProbeReply))
-	Clock       clockwork.Clock
-	Logger      *slog.Logger
+	RequestLeaderView func(node string, reply func(*lockstepv1.LeaderProbeReply))
+	Clock             clockwork.Clock
+	Logger            *slog.Logger
 }
 
 // Detector monitors the leader from a follower. It is safe for concurrent use.
@@ -93,9 +93,9 @@ type Detector struct {
 	// slowestResponseTicks is the longest recent response time from a live leader, in ticks. It lets the detector adapt to
 	// overloaded machines (Chen, Toueg, Aguilera: "On the Quality of Service of Failure Detectors").
 	slowestResponseTicks, tickCount int
-	// suspectingPeerViews holds the views of other nodes that also suspect the leader. It is cleared on every tick.
-	suspectingPeerViews map[string]*lockstepv1.LeaderProbeReply
-	lastCampaignTerm    uint64
+	// peerSuspicions holds the views of other nodes that also suspect the leader. It is cleared on every tick.
+	peerSuspicions   map[string]*lockstepv1.LeaderProbeReply
+	lastCampaignTerm uint64
 }
 
 // New returns a Detector for the given node. Call Run to start it.
@@ -111,7 +111,7 @@ func New(node string, cfg Config, raft Raft, deps Deps) *Detector {
 func (d *Detector) LeaderView() *lockstepv1.LeaderProbeReply {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.suspectsLeaderLocked() && d.missCount <= appendDelayCutoffFactor*d.cfg.MissThreshold {
+	if d.suspectsLeaderLocked() && d.missCount <= appendDelayMaxMissFactor*d.cfg.MissThreshold {
 		d.raft.DelayAppends(d.term, 2*d.cfg.CheckInterval)
 	}
 	return d.leaderViewLocked()
@@ -155,18 +155,18 @@ func (d *Detector) checkLeader(missWeight int) {
 		d.missCount += missWeight
 	}
 	d.tickCount++
-	if d.tickCount%slowestDecayTicks == 0 {
+	if d.tickCount%slowestResponseHalfLifeTicks == 0 {
 		d.slowestResponseTicks /= 2
 	}
 	d.maybeCampaignLocked(len(voters)/2 + 1)
-	d.hasLeaderContact, d.suspectingPeerViews = false, make(map[string]*lockstepv1.LeaderProbeReply)
+	d.hasLeaderContact, d.peerSuspicions = false, make(map[string]*lockstepv1.LeaderProbeReply)
 	term, isSuspected := d.term, d.suspectsLeaderLocked()
 	d.mu.Unlock()
 	d.raft.SetLeaderSuspected(isSuspected)
 	if leader == "" || hasNewContact {
 		return
 	}
-	d.deps.RequestView(leader, func(v *lockstepv1.LeaderProbeReply) {
+	d.deps.RequestLeaderView(leader, func(v *lockstepv1.LeaderProbeReply) {
 		if v.GetIsLeader() && v.GetTerm() == term {
 			d.recordLeaderResponse(term)
 		}
@@ -176,7 +176,7 @@ func (d *Detector) checkLeader(missWeight int) {
 	}
 	for _, node := range voters {
 		if node != d.node && node != leader {
-			d.deps.RequestView(node, func(v *lockstepv1.LeaderProbeReply) {
+			d.deps.RequestLeaderView(node, func(v *lockstepv1.LeaderProbeReply) {
 				if v.GetLostLeaderContact() && v.GetTerm() == term {
 					d.recordPeerSuspicion(node, v, len(voters))
 				}
@@ -200,7 +200,7 @@ func (d *Detector) recordPeerSuspicion(node string, view *lockstepv1.LeaderProbe
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if view.GetTerm() == d.term && d.suspectsLeaderLocked() {
-		d.suspectingPeerViews[node] = view
+		d.peerSuspicions[node] = view
 		d.maybeCampaignLocked(voters - 1)
 	}
 }
@@ -208,14 +208,14 @@ func (d *Detector) recordPeerSuspicion(node string, view *lockstepv1.LeaderProbe
 // maybeCampaignLocked starts an election if the given number of voters, including this node, suspect the
 // leader and this node has the most up-to-date log among them. The lowest node ID wins a tie.
 func (d *Detector) maybeCampaignLocked(minVoters int) {
-	if len(d.suspectingPeerViews) == 0 || 1+len(d.suspectingPeerViews) < minVoters || d.hasLeaderContact || d.lastCampaignTerm == d.term {
+	if len(d.peerSuspicions) == 0 || 1+len(d.peerSuspicions) < minVoters || d.hasLeaderContact || d.lastCampaignTerm == d.term {
 		return
 	}
 	own := d.leaderViewLocked()
 	if !own.GetLostLeaderContact() {
 		return
 	}
-	for other, v := range d.suspectingPeerViews {
+	for other, v := range d.peerSuspicions {
 		if cmp.Or(cmp.Compare(own.GetLastTerm(), v.GetLastTerm()), cmp.Compare(own.GetLastIndex(), v.GetLastIndex()),
 			cmp.Compare(other, d.node)) < 0 {
 			return

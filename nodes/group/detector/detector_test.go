@@ -61,7 +61,7 @@ func (n *fakeNode) LastContact() time.Time {
 	return readLocked(n, func() time.Time { return n.lastContact })
 }
 
-func (n *fakeNode) LeaderActivity() <-chan struct{} { return n.leaderActivityCh }
+func (n *fakeNode) LeaderActivityCh() <-chan struct{} { return n.leaderActivityCh }
 
 func (n *fakeNode) SetLeaderSuspected(dead bool) {
 	n.cluster.withLock(func() { n.suspectsLeader, n.tickCount = dead, n.tickCount+1 })
@@ -124,7 +124,7 @@ func runWithCluster(t *testing.T, f func(t *testing.T, c *fakeCluster)) {
 			n := &fakeNode{cluster: c, name: name, term: 7, isLeader: name == "n1", lastIndex: 40, voters: []string{"n1", "n2", "n3"}}
 			n.leaderActivityCh = make(chan struct{})
 			n.Detector = detector.New(name, detector.Config{CheckInterval: checkInterval, MissThreshold: 4}, n, detector.Deps{
-				VoterIDs: n.votersAfterPause, RequestView: n.requestView, Clock: monoClock, Logger: slog.New(slog.DiscardHandler),
+				VoterIDs: n.votersAfterPause, RequestLeaderView: n.requestView, Clock: monoClock, Logger: slog.New(slog.DiscardHandler),
 			})
 			c.nodes[name], c.responseDelays[name] = n, time.Millisecond
 		}

@@ -30,7 +30,7 @@ func (d *Detector) Run(ctx context.Context) {
 			if !wasSuspected && d.suspectsLeader() {
 				next /= 4 // followers tick at nearly the same time, so the others should agree soon
 			}
-		case <-d.raft.LeaderActivity():
+		case <-d.raft.LeaderActivityCh():
 			d.onLeaderActivity()
 			prevIndex := index
 			index = d.raft.LastIndex()

@@ -13,16 +13,16 @@ type Instant = time.Duration
 
 const (
 	// If a session stops sending heartbeats, the leader records the elapsed time in the log every
-	// TTL/unresponsiveStepsPerTTL.
-	unresponsiveStepsPerTTL = 4
-	// MinUnresponsiveStep is the shortest period without heartbeats that is recorded in the log.
-	MinUnresponsiveStep = time.Second
+	// TTL/unresponsiveReportsPerTTL.
+	unresponsiveReportsPerTTL = 4
+	// MinUnresponsiveInterval is the shortest period without heartbeats that is recorded in the log.
+	MinUnresponsiveInterval = time.Second
 	// The node is considered to have stalled if Advance is late by more than the shortest TTL divided by
-	// stallTTLDivisor.
-	stallTTLDivisor = 4
-	// maxUnresponsivePerSecond limits the rate of Unresponsive commands to keep them from flooding the log.
+	// stallThresholdTTLDivisor.
+	stallThresholdTTLDivisor = 4
+	// maxUnresponsiveCommandRate limits the rate of Unresponsive commands to keep them from flooding the log.
 	// Delaying these commands is safe: at worst, a session lives longer after a leader change.
-	maxUnresponsivePerSecond = 5000
+	maxUnresponsiveCommandRate = 5000
 )
 
 // SessionState determines how a heartbeat is handled.
@@ -31,9 +31,9 @@ type SessionState uint8
 const (
 	// StateHealthy means that the heartbeat can be acknowledged once a quorum check started after its arrival succeeds.
 	StateHealthy SessionState = 1
-	// StateNeedsAlive means that the session was marked unresponsive. An Alive command must be applied before
+	// StateMarkedUnresponsive means that the session was marked unresponsive. An Alive command must be applied before
 	// the heartbeat can be acknowledged.
-	StateNeedsAlive SessionState = 2
+	StateMarkedUnresponsive SessionState = 2
 	// StateExpiring means that the session is being expired and can no longer be renewed.
 	StateExpiring SessionState = 3
 	// StateUnknown means that the table has no such session.
@@ -54,13 +54,13 @@ type sessionTimer struct {
 	ttl time.Duration
 	// deadline is when the session expires unless another heartbeat is acknowledged.
 	deadline Instant
-	// accountedUntil is the time of the last acknowledged heartbeat or Unresponsive command. The next
+	// unreportedSince is the time of the last acknowledged heartbeat or Unresponsive command. The next
 	// Unresponsive command records the time elapsed since then.
-	accountedUntil Instant
+	unreportedSince Instant
 	// isUnresponsive is set when Unresponsive is proposed and cleared when a later Alive is applied.
-	// unresponsiveCount counts the Unresponsive proposals.
-	isUnresponsive    bool
-	unresponsiveCount uint64
+	// unresponsiveCommandCount counts the Unresponsive proposals.
+	isUnresponsive           bool
+	unresponsiveCommandCount uint64
 	// isExpiring is set before ExpireSession is proposed.
 	isExpiring bool
 	// rateLimitedUntil is the earliest time at which the rate limit allows an Unresponsive command for this session.
@@ -74,9 +74,9 @@ type sessionTimer struct {
 type Table struct {
 	timersBySession map[engine.SessionID]*sessionTimer
 	wakeQueue       wakeHeap
-	// scheduledAt is the scheduled time of the next call to Advance. It is only valid if isScheduled is set.
-	scheduledAt Instant
-	isScheduled bool
+	// nextAdvanceAt is the scheduled time of the next call to Advance. It is only valid if isAdvanceScheduled is set.
+	nextAdvanceAt      Instant
+	isAdvanceScheduled bool
 	// rateWindowCount counts the Unresponsive commands in the current one-second rate limit window.
 	rateWindowCount int
 	rateWindowStart Instant
@@ -97,7 +97,7 @@ func New(now Instant, sessions []ExistingSession) *Table {
 	t := &Table{timersBySession: make(map[engine.SessionID]*sessionTimer, len(sessions))}
 	for _, s := range sessions {
 		left := max(s.TTL-s.UnresponsiveFor, 0)
-		t.addTimer(&sessionTimer{id: s.ID, ttl: s.TTL, deadline: now + left, accountedUntil: now, isUnresponsive: s.UnresponsiveFor > 0})
+		t.addTimer(&sessionTimer{id: s.ID, ttl: s.TTL, deadline: now + left, unreportedSince: now, isUnresponsive: s.UnresponsiveFor > 0})
 	}
 	return t
 }
@@ -107,7 +107,7 @@ func (t *Table) AddSession(id engine.SessionID, ttl time.Duration, now Instant) 
 	if old := t.timersBySession[id]; old != nil {
 		t.removeTimer(old)
 	}
-	t.addTimer(&sessionTimer{id: id, ttl: ttl, deadline: now + ttl, accountedUntil: now})
+	t.addTimer(&sessionTimer{id: id, ttl: ttl, deadline: now + ttl, unreportedSince: now})
 }
 
 // RemoveSession removes a session that has expired or been closed.
@@ -127,7 +127,7 @@ func (t *Table) SessionState(id engine.SessionID) SessionState {
 		testprobe.Reached(testprobe.ExpiryHeartbeatForExpiringSession)
 		return StateExpiring
 	case row.isUnresponsive:
-		return StateNeedsAlive
+		return StateMarkedUnresponsive
 	default:
 		return StateHealthy
 	}
@@ -144,29 +144,29 @@ func (t *Table) AcknowledgeHeartbeat(id engine.SessionID, receivedAt Instant) Se
 	return state
 }
 
-// UnresponsiveCount returns the number of Unresponsive commands proposed for a session. Read it when proposing
-// an Alive command, and pass it to Table.RecordAlive.
-func (t *Table) UnresponsiveCount(id engine.SessionID) uint64 {
+// UnresponsiveCommandCount returns the number of Unresponsive commands proposed for a session. Read it when proposing
+// an Alive command, and pass it to Table.RecordAliveCommand.
+func (t *Table) UnresponsiveCommandCount(id engine.SessionID) uint64 {
 	if row := t.timersBySession[id]; row != nil {
-		return row.unresponsiveCount
+		return row.unresponsiveCommandCount
 	}
 	return 0
 }
 
-// RecordAlive records that an Alive command was applied. unresponsiveCount is the value of
-// UnresponsiveCount when the command was proposed. The caller must only acknowledge the heartbeat if
+// RecordAliveCommand records that an Alive command was applied. unresponsiveCommandCount is the value of
+// UnresponsiveCommandCount when the command was proposed. The caller must only acknowledge the heartbeat if
 // the result is StateHealthy. Otherwise the log may contain a later Unresponsive, which the next leader
 // would deduct from the TTL.
-func (t *Table) RecordAlive(id engine.SessionID, unresponsiveCount uint64, receivedAt Instant) SessionState {
+func (t *Table) RecordAliveCommand(id engine.SessionID, unresponsiveCount uint64, receivedAt Instant) SessionState {
 	row := t.timersBySession[id]
 	switch {
 	case row == nil:
 		return StateUnknown
 	case row.isExpiring:
 		return StateExpiring
-	case row.unresponsiveCount != unresponsiveCount:
+	case row.unresponsiveCommandCount != unresponsiveCount:
 		testprobe.Reached(testprobe.ExpiryUnresponsiveAgainBeforeAlive)
-		return StateNeedsAlive
+		return StateMarkedUnresponsive
 	}
 	row.isUnresponsive = false
 	row.recordHeartbeat(receivedAt)
@@ -177,7 +177,7 @@ func (t *Table) RecordAlive(id engine.SessionID, unresponsiveCount uint64, recei
 // out of order.
 func (row *sessionTimer) recordHeartbeat(receivedAt Instant) {
 	row.deadline = max(row.deadline, receivedAt+row.ttl)
-	row.accountedUntil = max(row.accountedUntil, receivedAt)
+	row.unreportedSince = max(row.unreportedSince, receivedAt)
 }
 
 // SinceLastHeartbeat returns the time since the session's last acknowledged heartbeat, or 0 if the session is unknown.
@@ -202,17 +202,17 @@ func (t *Table) Advance(now Instant) []Decision {
 		case row.deadline <= now:
 			row.isExpiring = true
 			decisions = append(decisions, Decision{Session: row.id, ShouldExpire: true})
-		case now-row.accountedUntil >= row.unresponsiveStep():
+		case now-row.unreportedSince >= row.unresponsiveInterval():
 			if !t.allowUnresponsiveCommand(now) {
 				row.rateLimitedUntil = t.rateWindowStart + time.Second
 				break
 			}
-			if row.isUnresponsive && row.unresponsiveCount == 0 {
+			if row.isUnresponsive && row.unresponsiveCommandCount == 0 {
 				testprobe.Reached(testprobe.ExpiryUnresponsiveAcrossLeaders)
 			}
-			decisions = append(decisions, Decision{Session: row.id, UnresponsiveFor: now - row.accountedUntil})
-			row.accountedUntil, row.isUnresponsive = now, true
-			row.unresponsiveCount++
+			decisions = append(decisions, Decision{Session: row.id, UnresponsiveFor: now - row.unreportedSince})
+			row.unreportedSince, row.isUnresponsive = now, true
+			row.unresponsiveCommandCount++
 		}
 		t.rescheduleTimer(row)
 	}
@@ -224,7 +224,7 @@ func (t *Table) allowUnresponsiveCommand(now Instant) bool {
 	if now-t.rateWindowStart >= time.Second {
 		t.rateWindowCount, t.rateWindowStart = 0, now
 	}
-	if t.rateWindowCount == maxUnresponsivePerSecond {
+	if t.rateWindowCount == maxUnresponsiveCommandRate {
 		return false
 	}
 	t.rateWindowCount++
@@ -233,26 +233,26 @@ func (t *Table) allowUnresponsiveCommand(now Instant) bool {
 
 // ScheduleLag returns how far behind schedule the next call to Advance is.
 func (t *Table) ScheduleLag(now Instant) time.Duration {
-	if !t.isScheduled {
+	if !t.isAdvanceScheduled {
 		return 0
 	}
-	return max(now-t.scheduledAt, 0)
+	return max(now-t.nextAdvanceAt, 0)
 }
 
 // compensateForLocalStall extends all deadlines by the duration of a local stall, since the node could not
 // receive heartbeats during that time.
 func (t *Table) compensateForLocalStall(now Instant) {
 	late := t.ScheduleLag(now)
-	t.isScheduled = false
-	if late <= engine.MinTTL/stallTTLDivisor || late <= t.smallestTTL()/stallTTLDivisor {
+	t.isAdvanceScheduled = false
+	if late <= engine.MinTTL/stallThresholdTTLDivisor || late <= t.smallestTTL()/stallThresholdTTLDivisor {
 		return
 	}
 	testprobe.Reached(testprobe.ExpiryExtendedAfterLeaderStall)
 	for _, row := range t.timersBySession {
 		// A session that was opened or renewed after the stall began only lost the time since then.
-		lost := min(late, max(now-row.accountedUntil, 0))
+		lost := min(late, max(now-row.unreportedSince, 0))
 		row.deadline += lost
-		row.accountedUntil += lost
+		row.unreportedSince += lost
 	}
 	for _, row := range t.wakeQueue {
 		row.wakeAt = row.nextWakeTime()
@@ -272,11 +272,11 @@ func (t *Table) smallestTTL() time.Duration {
 // detect a late call.
 func (t *Table) ScheduleNextAdvance() (Instant, bool) {
 	if len(t.wakeQueue) == 0 || t.wakeQueue[0].wakeAt == Never {
-		t.isScheduled = false
+		t.isAdvanceScheduled = false
 		return 0, false
 	}
-	t.scheduledAt, t.isScheduled = t.wakeQueue[0].wakeAt, true
-	return t.scheduledAt, true
+	t.nextAdvanceAt, t.isAdvanceScheduled = t.wakeQueue[0].wakeAt, true
+	return t.nextAdvanceAt, true
 }
 
 // NextWakeTime is like ScheduleNextAdvance, but has no side effect. It returns Never if nothing is pending.
@@ -289,15 +289,15 @@ func (t *Table) NextWakeTime() Instant {
 
 // IsScheduleCurrent reports whether the last result of ScheduleNextAdvance is still current.
 func (t *Table) IsScheduleCurrent() bool {
-	return t.isScheduled && t.NextWakeTime() == t.scheduledAt || !t.isScheduled && t.NextWakeTime() == Never
+	return t.isAdvanceScheduled && t.NextWakeTime() == t.nextAdvanceAt || !t.isAdvanceScheduled && t.NextWakeTime() == Never
 }
 
 // SessionCount returns the number of sessions in the table.
 func (t *Table) SessionCount() int { return len(t.timersBySession) }
 
-// unresponsiveStep returns the interval between Unresponsive commands for a session that sends no heartbeats.
-func (row *sessionTimer) unresponsiveStep() time.Duration {
-	return max(row.ttl/unresponsiveStepsPerTTL, MinUnresponsiveStep)
+// unresponsiveInterval returns the interval between Unresponsive commands for a session that sends no heartbeats.
+func (row *sessionTimer) unresponsiveInterval() time.Duration {
+	return max(row.ttl/unresponsiveReportsPerTTL, MinUnresponsiveInterval)
 }
 
 // Never is later than all other instants.
@@ -307,5 +307,5 @@ func (row *sessionTimer) nextWakeTime() Instant {
 	if row.isExpiring {
 		return Never
 	}
-	return min(row.deadline, max(row.accountedUntil+row.unresponsiveStep(), row.rateLimitedUntil))
+	return min(row.deadline, max(row.unreportedSince+row.unresponsiveInterval(), row.rateLimitedUntil))
 }

@@ -56,8 +56,8 @@ func TestHeartbeatConfirmedAfterUnresponsiveNeedsAlive(t *testing.T) {
 	table.AddSession(1, ttl, 0)
 	require.Equal(t, expiry.StateHealthy, table.SessionState(1))
 	require.Len(t, table.Advance(ttl/4), 1)
-	assert.Equal(t, expiry.StateNeedsAlive, table.AcknowledgeHeartbeat(1, time.Second), "the round ended after Unresponsive was proposed")
-	assert.Equal(t, expiry.StateHealthy, table.RecordAlive(1, table.UnresponsiveCount(1), 3*time.Second))
+	assert.Equal(t, expiry.StateMarkedUnresponsive, table.AcknowledgeHeartbeat(1, time.Second), "the round ended after Unresponsive was proposed")
+	assert.Equal(t, expiry.StateHealthy, table.RecordAliveCommand(1, table.UnresponsiveCommandCount(1), 3*time.Second))
 	assert.Equal(t, expiry.StateHealthy, table.AcknowledgeHeartbeat(1, 4*time.Second))
 }
 
@@ -65,16 +65,16 @@ func TestAliveDoesNotClearLaterUnresponsive(t *testing.T) {
 	table := expiry.New(0, nil)
 	table.AddSession(1, ttl, 0)
 	require.Len(t, table.Advance(ttl/4), 1)
-	proposed := table.UnresponsiveCount(1)
+	proposed := table.UnresponsiveCommandCount(1)
 	require.Len(t, table.Advance(ttl/2), 1, "before Alive is applied")
-	assert.Equal(t, expiry.StateNeedsAlive, table.RecordAlive(1, proposed, ttl/2-1), "the log has Alive, then Unresponsive")
-	assert.Equal(t, expiry.StateNeedsAlive, table.AcknowledgeHeartbeat(1, ttl/2))
-	assert.Equal(t, expiry.StateHealthy, table.RecordAlive(1, table.UnresponsiveCount(1), ttl/2))
+	assert.Equal(t, expiry.StateMarkedUnresponsive, table.RecordAliveCommand(1, proposed, ttl/2-1), "the log has Alive, then Unresponsive")
+	assert.Equal(t, expiry.StateMarkedUnresponsive, table.AcknowledgeHeartbeat(1, ttl/2))
+	assert.Equal(t, expiry.StateHealthy, table.RecordAliveCommand(1, table.UnresponsiveCommandCount(1), ttl/2))
 }
 
 func TestNewTableDeductsRecordedUnresponsiveTime(t *testing.T) {
 	table := expiry.New(time.Hour, []expiry.ExistingSession{{ID: 1, TTL: ttl, UnresponsiveFor: 9 * time.Second}})
-	assert.Equal(t, expiry.StateNeedsAlive, table.SessionState(1))
+	assert.Equal(t, expiry.StateMarkedUnresponsive, table.SessionState(1))
 	assert.Empty(t, table.Advance(time.Hour+time.Second-1))
 	assert.Equal(t, []expiry.Decision{{Session: 1, ShouldExpire: true}}, table.Advance(time.Hour+time.Second))
 }
@@ -172,8 +172,8 @@ func TestProp_ExpiryIsNeitherEarlyNorLate(t *testing.T) {
 			case expiry.StateHealthy:
 				require.Equal(t, expiry.StateHealthy, table.AcknowledgeHeartbeat(id, now))
 				last[id], recorded[id] = now, 0
-			case expiry.StateNeedsAlive:
-				require.Equal(t, expiry.StateHealthy, table.RecordAlive(id, table.UnresponsiveCount(id), now))
+			case expiry.StateMarkedUnresponsive:
+				require.Equal(t, expiry.StateHealthy, table.RecordAliveCommand(id, table.UnresponsiveCommandCount(id), now))
 				last[id], recorded[id] = now, 0
 			case expiry.StateUnknown:
 				require.NotContains(t, ttls, id)

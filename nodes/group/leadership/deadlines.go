@@ -31,7 +31,7 @@ func (t *Leadership) runDeadlineLoop() {
 		if timer != nil {
 			timer.Stop()
 		}
-		if !t.Valid() {
+		if !t.IsStillLeader() {
 			return
 		}
 		t.proposeDueCommands()
@@ -48,7 +48,7 @@ func (t *Leadership) newDeadlineTimer() (clockwork.Timer, <-chan time.Time) {
 	if t.nextWakeAt == expiry.Never {
 		return nil, nil
 	}
-	timer := t.tracker.clocks.Mono.NewTimer(max(t.nextWakeAt-t.sinceStart(), 0))
+	timer := t.tracker.clocks.Mono.NewTimer(max(t.nextWakeAt-t.timeAsLeader(), 0))
 	return timer, timer.Chan()
 }
 
@@ -73,7 +73,7 @@ func (t *Leadership) nextTickTime() expiry.Instant {
 func (t *Leadership) proposeDueCommands() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := t.sinceStart()
+	now := t.timeAsLeader()
 	late := t.expiryTable.ScheduleLag(now)
 	decisions := t.expiryTable.Advance(now)
 	t.observeExpiries(decisions, late)
@@ -150,7 +150,7 @@ func (c tickCompletion) OnFailure(error) {
 func (t *Leadership) scheduleRetry(record func()) {
 	t.mu.Lock()
 	record()
-	t.retryAt = t.sinceStart() + proposalRetryDelay
+	t.retryAt = t.timeAsLeader() + proposalRetryDelay
 	t.mu.Unlock()
 	t.wakeDeadlineLoop()
 }

@@ -8,18 +8,18 @@ import (
 	"lockstep/nodes/group/expiry"
 )
 
-// HeartbeatCallback is called exactly once with the result of a heartbeat. The state StateNeedsAlive means that
+// HeartbeatCallback is called exactly once with the result of a heartbeat. The state StateMarkedUnresponsive means that
 // the client must retry. An error means that the outcome is unknown.
 type HeartbeatCallback func(state expiry.SessionState, err error)
 
 // HandleHeartbeats handles heartbeats that arrived together. It calls done[i] once, with the result for
 // ids[i].
 func (t *Leadership) HandleHeartbeats(ids []engine.SessionID, done []HeartbeatCallback) {
-	receivedAt, states := t.sinceStart(), t.sessionStates(ids)
+	receivedAt, states := t.timeAsLeader(), t.sessionStates(ids)
 	var rest []int
 	for i, state := range states {
-		if state == expiry.StateNeedsAlive {
-			t.proposeAlive(ids[i], receivedAt, done[i])
+		if state == expiry.StateMarkedUnresponsive {
+			t.proposeAliveCommand(ids[i], receivedAt, done[i])
 			continue
 		}
 		rest = append(rest, i)
@@ -60,9 +60,9 @@ func (t *Leadership) acknowledgeHeartbeat(id engine.SessionID, receivedAt expiry
 	state := t.expiryTable.AcknowledgeHeartbeat(id, receivedAt)
 	t.observeHeartbeatLatency(receivedAt)
 	t.mu.Unlock()
-	if state == expiry.StateNeedsAlive {
+	if state == expiry.StateMarkedUnresponsive {
 		testprobe.Reached(testprobe.LeadershipUnresponsiveDuringQuorumCheck)
-		t.proposeAlive(id, receivedAt, done)
+		t.proposeAliveCommand(id, receivedAt, done)
 		return
 	}
 	done(state, nil)
@@ -71,23 +71,23 @@ func (t *Leadership) acknowledgeHeartbeat(id engine.SessionID, receivedAt expiry
 // observeHeartbeatLatency reports a heartbeat's latency, given its arrival time. The caller must hold mu.
 func (t *Leadership) observeHeartbeatLatency(receivedAt expiry.Instant) {
 	if o := t.tracker.deps.Observer; o != nil {
-		o.ObserveHeartbeat(t.sinceStart() - receivedAt)
+		o.ObserveHeartbeat(t.timeAsLeader() - receivedAt)
 	}
 }
 
-// proposeAlive handles a heartbeat for a session that has been marked unresponsive. It proposes an Alive
+// proposeAliveCommand handles a heartbeat for a session that has been marked unresponsive. It proposes an Alive
 // command and acknowledges the heartbeat once that is applied.
-func (t *Leadership) proposeAlive(id engine.SessionID, receivedAt expiry.Instant, done HeartbeatCallback) {
+func (t *Leadership) proposeAliveCommand(id engine.SessionID, receivedAt expiry.Instant, done HeartbeatCallback) {
 	t.mu.Lock()
-	if t.pendingAlives[id] == maxPendingAlives {
+	if t.pendingAliveCommands[id] == maxPendingAliveCommands {
 		t.mu.Unlock()
-		done(expiry.StateNeedsAlive, nil)
+		done(expiry.StateMarkedUnresponsive, nil)
 		return
 	}
-	completion := &aliveCompletion{leadership: t, sessionID: id, unresponsiveCount: t.expiryTable.UnresponsiveCount(id), receivedAt: receivedAt, onDone: done}
+	completion := &aliveCommandCompletion{leadership: t, sessionID: id, unresponsiveCommandCount: t.expiryTable.UnresponsiveCommandCount(id), receivedAt: receivedAt, onDone: done}
 	err := t.SubmitInternal(&engine.Alive{Term: t.term, Session: id}, completion)
 	if err == nil {
-		t.pendingAlives[id]++
+		t.pendingAliveCommands[id]++
 	}
 	t.mu.Unlock()
 	if err != nil {
@@ -95,40 +95,40 @@ func (t *Leadership) proposeAlive(id engine.SessionID, receivedAt expiry.Instant
 	}
 }
 
-// maxPendingAlives limits the number of pending Alive commands per session, because the internal command
+// maxPendingAliveCommands limits the number of pending Alive commands per session, because the internal command
 // queue is unbounded.
-const maxPendingAlives = 4
+const maxPendingAliveCommands = 4
 
-// decrementPendingAlives must be called with mu held.
-func (t *Leadership) decrementPendingAlives(id engine.SessionID) {
-	t.pendingAlives[id]--
-	if t.pendingAlives[id] == 0 {
-		delete(t.pendingAlives, id)
+// finishAliveCommand must be called with mu held.
+func (t *Leadership) finishAliveCommand(id engine.SessionID) {
+	t.pendingAliveCommands[id]--
+	if t.pendingAliveCommands[id] == 0 {
+		delete(t.pendingAliveCommands, id)
 	}
 }
 
-// aliveCompletion completes a heartbeat once its Alive command has been applied.
-type aliveCompletion struct {
+// aliveCommandCompletion completes a heartbeat once its Alive command has been applied.
+type aliveCommandCompletion struct {
 	leadership *Leadership
 	sessionID  engine.SessionID
-	// unresponsiveCount is the number of Unresponsive commands proposed for the session before this Alive command.
-	unresponsiveCount uint64
-	receivedAt        expiry.Instant
-	onDone            HeartbeatCallback
+	// unresponsiveCommandCount is the number of Unresponsive commands proposed for the session before this Alive command.
+	unresponsiveCommandCount uint64
+	receivedAt               expiry.Instant
+	onDone                   HeartbeatCallback
 }
 
 // OnResult implements propose.Completion. No quorum check is needed, because the command is only
 // accepted if it was committed in this term.
-func (r *aliveCompletion) OnResult(result engine.Result) {
+func (r *aliveCommandCompletion) OnResult(result engine.Result) {
 	state := expiry.StateExpiring
 	r.leadership.mu.Lock()
-	r.leadership.decrementPendingAlives(r.sessionID)
+	r.leadership.finishAliveCommand(r.sessionID)
 	if _, rejected := result.(*engine.Rejected); !rejected {
-		state = r.leadership.expiryTable.RecordAlive(r.sessionID, r.unresponsiveCount, r.receivedAt)
+		state = r.leadership.expiryTable.RecordAliveCommand(r.sessionID, r.unresponsiveCommandCount, r.receivedAt)
 		r.leadership.observeHeartbeatLatency(r.receivedAt)
 	}
 	r.leadership.mu.Unlock()
-	if !r.leadership.Valid() {
+	if !r.leadership.IsStillLeader() {
 		r.onDone(0, ErrLeadershipLost)
 		return
 	}
@@ -136,9 +136,9 @@ func (r *aliveCompletion) OnResult(result engine.Result) {
 }
 
 // OnFailure implements propose.Completion.
-func (r *aliveCompletion) OnFailure(err error) {
+func (r *aliveCommandCompletion) OnFailure(err error) {
 	r.leadership.mu.Lock()
-	r.leadership.decrementPendingAlives(r.sessionID)
+	r.leadership.finishAliveCommand(r.sessionID)
 	r.leadership.mu.Unlock()
 	r.onDone(0, err)
 }
@@ -147,5 +147,5 @@ func (r *aliveCompletion) OnFailure(err error) {
 func (t *Leadership) SinceLastHeartbeat(id engine.SessionID) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.expiryTable.SinceLastHeartbeat(id, t.sinceStart())
+	return t.expiryTable.SinceLastHeartbeat(id, t.timeAsLeader())
 }

@@ -42,8 +42,8 @@ type Leadership struct {
 	// mu is held while an expiry decision is made and queued, so that decisions reach the log in order.
 	mu          sync.Mutex
 	expiryTable *expiry.Table
-	// pendingAlives counts the pending Alive commands for each session.
-	pendingAlives map[engine.SessionID]int
+	// pendingAliveCommands counts the pending Alive commands for each session.
+	pendingAliveCommands map[engine.SessionID]int
 	// rejectedExpiries holds the session expiries that Raft rejected. retryAt is the earliest time at which a
 	// rejected expiry or Tick command may be retried.
 	rejectedExpiries []expiry.Decision
@@ -60,24 +60,26 @@ type Leadership struct {
 // Term returns the Raft term in which this node was elected.
 func (t *Leadership) Term() uint64 { return t.term }
 
-// Valid reports whether Raft still considers this node the leader of the term. Responses sent before
+// IsStillLeader reports whether Raft still considers this node the leader of the term. Responses sent before
 // it turns false were correct when they were decided. It never becomes true again: a leader that steps
 // down after losing quorum keeps its term, but cannot be elected twice in the same term.
-func (t *Leadership) Valid() bool {
+func (t *Leadership) IsStillLeader() bool {
 	return !t.closed.Load() && t.raft.Term() == t.term && t.raft.IsLeader()
 }
 
 // Now returns the current log time: the latest timestamp in the log when this node became leader, plus
 // the monotonic time elapsed since then.
 func (t *Leadership) Now() engine.LogTime {
-	return t.startLogTime + engine.LogTime(t.sinceStart())
+	return t.startLogTime + engine.LogTime(t.timeAsLeader())
 }
 
-// sinceStart returns the monotonic time elapsed since this node became leader.
-func (t *Leadership) sinceStart() expiry.Instant { return t.tracker.clocks.Mono.Since(t.startMonoTime) }
+// timeAsLeader returns the monotonic time elapsed since this node became leader.
+func (t *Leadership) timeAsLeader() expiry.Instant {
+	return t.tracker.clocks.Mono.Since(t.startMonoTime)
+}
 
-// LastConfirmSeq implements propose.LeaderState.
-func (t *Leadership) LastConfirmSeq() uint64 { return t.quorumChecker.LastConfirmSeq() }
+// LastQuorumRequestSeq implements propose.LeaderState.
+func (t *Leadership) LastQuorumRequestSeq() uint64 { return t.quorumChecker.LastRequestSeq() }
 
 // IsOperator implements propose.LeaderState.
 func (t *Leadership) IsOperator(principal string) bool { return t.tracker.deps.IsOperator(principal) }
@@ -112,8 +114,10 @@ func (t *Leadership) MeasureCapacity(r capacity.UsageReport) {
 	t.quorumChecker.MeasureCapacity(r)
 }
 
-// AfterLoss arranges to call f in its own goroutine when leadership is lost. Calling stop cancels the call.
-func (t *Leadership) AfterLoss(f func()) (stop func() bool) { return context.AfterFunc(t.ctx, f) }
+// OnLeadershipLost arranges to call f in its own goroutine when leadership is lost. Calling stop cancels the call.
+func (t *Leadership) OnLeadershipLost(f func()) (stop func() bool) {
+	return context.AfterFunc(t.ctx, f)
+}
 
 // close shuts down the proposer, the quorum checker and the deadline loop.
 func (t *Leadership) close() {
@@ -128,7 +132,7 @@ func (t *Leadership) close() {
 
 // updateDeadlines updates the expiry table from the events of an applied entry.
 func (t *Leadership) updateDeadlines(e *engine.Engine, events []engine.Event) {
-	now := t.sinceStart()
+	now := t.timeAsLeader()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range events {

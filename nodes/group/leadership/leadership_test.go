@@ -128,7 +128,7 @@ func TestNewTermEndsLeadership(t *testing.T) {
 		s.mu.Lock()
 		s.term = 3 // change the term without notifying the Tracker
 		s.mu.Unlock()
-		assert.False(t, old.Valid())
+		assert.False(t, old.IsStillLeader())
 		assert.Nil(t, s.tracker.Current())
 		done := make(chan error, 1)
 		old.HandleHeartbeats([]engine.SessionID{id}, []leadership.HeartbeatCallback{func(_ expiry.SessionState, err error) { done <- err }})
@@ -229,7 +229,7 @@ func TestHeartbeatMemoryIsBounded(t *testing.T) {
 			s.tracker.Current().HandleHeartbeats(ids, done)
 			return states
 		}
-		sendHeartbeats(77, 2*quorum.DefaultConfig().MaxQueued)
+		sendHeartbeats(77, 2*quorum.DefaultConfig().MaxQueuedRequests)
 		_, err := s.sendHeartbeat(id)
 		require.ErrorIs(t, err, quorum.ErrNoQuorum, "not ErrFull")
 

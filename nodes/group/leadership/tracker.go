@@ -76,14 +76,14 @@ type Tracker struct {
 	clocks  clocks.Clocks
 	raft    atomic.Pointer[Raft] // nil until Run
 	current atomic.Pointer[Leadership]
-	// proposedTerm is the last term for which BecomeLeader was proposed. It is 0 if there was none or the
+	// becomeLeaderTerm is the last term for which BecomeLeader was proposed. It is 0 if there was none or the
 	// proposal failed.
-	proposedTerm atomic.Uint64
+	becomeLeaderTerm atomic.Uint64
 	// stopped is set when Run returns. A Leadership created after that would never be closed.
 	stopped atomic.Bool
 }
 
-var _ replica.Sink = (*Tracker)(nil)
+var _ replica.ApplySink = (*Tracker)(nil)
 
 // New returns a Tracker for the given node. The caller must subscribe it to the replica before opening
 // Raft, and then call Run.
@@ -94,7 +94,7 @@ func New(node string, cfg Config, deps Deps) *Tracker {
 // Current returns the current Leadership, or nil if this node is not serving as leader.
 func (o *Tracker) Current() *Leadership {
 	t := o.current.Load()
-	if t == nil || !t.Valid() {
+	if t == nil || !t.IsStillLeader() {
 		return nil
 	}
 	return t
@@ -129,14 +129,14 @@ func (o *Tracker) Run(ctx context.Context, raft Raft) {
 }
 
 func (o *Tracker) pollRaft(raft Raft) {
-	if t := o.current.Load(); t != nil && !t.Valid() {
+	if t := o.current.Load(); t != nil && !t.IsStillLeader() {
 		o.endLeadership(t)
 	}
 	term := raft.Term()
-	if !raft.IsLeader() || term == o.proposedTerm.Load() {
+	if !raft.IsLeader() || term == o.becomeLeaderTerm.Load() {
 		return
 	}
-	o.proposedTerm.Store(term)
+	o.becomeLeaderTerm.Store(term)
 	commands := []engine.Command{&engine.BecomeLeader{Node: o.node, Term: term, Token: o.firstToken() - 1}}
 	if o.cfg.Federation != "" {
 		commands = append(commands, &engine.RequireRoutes{Federation: o.cfg.Federation, Cluster: o.cfg.Cluster})
@@ -160,7 +160,7 @@ func (o *Tracker) awaitBecomeLeader(proposal *raftwire.Proposal, term uint64) {
 	if _, _, err := proposal.Wait(); err != nil {
 		testprobe.Reached(testprobe.LeadershipBecomeLeaderFailed)
 		o.deps.Logger.Info("failed to establish leadership", "term", term, "reason", err)
-		o.proposedTerm.CompareAndSwap(term, 0)
+		o.becomeLeaderTerm.CompareAndSwap(term, 0)
 	}
 }
 
@@ -171,7 +171,7 @@ func (o *Tracker) endLeadership(t *Leadership) {
 	}
 }
 
-// OnApply implements replica.Sink. It creates the Leadership when this node's BecomeLeader is applied
+// OnApply implements replica.ApplySink. It creates the Leadership when this node's BecomeLeader is applied
 // in the term it was proposed for.
 func (o *Tracker) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	events := a.Outcome.Events
@@ -185,11 +185,11 @@ func (o *Tracker) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	}
 	if t := o.current.Load(); t != nil {
 		t.updateDeadlines(e, events)
-		t.proposer.RecordQueueBaseline()
+		t.proposer.RecordQueueLenBeforeReply()
 	}
 }
 
-// OnRestore implements replica.Sink. It has nothing to do, because a node that restores a snapshot
+// OnRestore implements replica.ApplySink. It has nothing to do, because a node that restores a snapshot
 // is no longer leader.
 func (*Tracker) OnRestore(*engine.Engine) {}
 
@@ -200,7 +200,7 @@ func (o *Tracker) beginLeadership(e *engine.Engine, raft Raft, term uint64) {
 	t := &Leadership{
 		tracker: o, raft: raft, term: term, startLogTime: e.Time(), startMonoTime: o.clocks.Mono.Now(),
 		logger: o.deps.Logger, wakeCh: make(chan struct{}, 1),
-		pendingAlives: map[engine.SessionID]int{},
+		pendingAliveCommands: map[engine.SessionID]int{},
 	}
 	var sessions []expiry.ExistingSession
 	for s := range e.Sessions(0) {

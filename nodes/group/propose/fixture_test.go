@@ -58,7 +58,7 @@ type fakeLeader struct {
 	committedSeqs  []uint64
 }
 
-func (o *fakeLeader) Valid() bool {
+func (o *fakeLeader) IsStillLeader() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return !o.isDeposed
@@ -71,7 +71,7 @@ func (o *fakeLeader) Now() engine.LogTime {
 	return o.now
 }
 
-func (o *fakeLeader) LastConfirmSeq() uint64 {
+func (o *fakeLeader) LastQuorumRequestSeq() uint64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.lastConfirmSeq++

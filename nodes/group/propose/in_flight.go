@@ -20,18 +20,18 @@ const (
 	// only wait for a slow link, and make the leader's commits look slow.
 	maxEntriesInFlight = 64
 	// Overlapping entries are spread over the round trip, so that a burst does not use up the limit. They
-	// are minEntrySpacing apart, or the age of the oldest one divided by entriesPerRoundTrip if that is longer.
-	minEntrySpacing     = time.Millisecond
-	entriesPerRoundTrip = 32
+	// are minEntrySpacing apart, or the age of the oldest one divided by targetEntriesPerRoundTrip if that is longer.
+	minEntrySpacing           = time.Millisecond
+	targetEntriesPerRoundTrip = 32
 )
 
 // inFlightEntry is a batch that has been proposed to Raft and has not completed yet.
 type inFlightEntry struct {
-	batch          []queuedCommand
-	sizeBytes      int
-	proposal       *raftwire.Proposal
-	lastConfirmSeq uint64
-	proposedAt     time.Time
+	batch                []queuedCommand
+	sizeBytes            int
+	proposal             *raftwire.Proposal
+	lastQuorumRequestSeq uint64
+	proposedAt           time.Time
 }
 
 // run is the proposer's loop. After Close, it completes the entries in flight and fails the queued commands.
@@ -75,7 +75,7 @@ func (p *Proposer) hasInFlightCapacity() bool {
 
 // entrySpacing returns the minimum time between overlapping entries. An entry must be in flight.
 func (p *Proposer) entrySpacing() time.Duration {
-	return max(minEntrySpacing, p.lastProposedAt.Sub(p.inFlight[0].proposedAt)/entriesPerRoundTrip)
+	return max(minEntrySpacing, p.lastProposedAt.Sub(p.inFlight[0].proposedAt)/targetEntriesPerRoundTrip)
 }
 
 // awaitWork blocks until a batch may be ready, or completes the oldest entry if its outcome is known
@@ -97,7 +97,7 @@ func (p *Proposer) awaitWork() bool {
 	case <-p.wakeCh:
 	case <-due:
 		p.mu.Lock()
-		p.isUrgent = true
+		p.hasUrgentCommands = true
 		p.mu.Unlock()
 	case <-p.closeCh:
 		return false
@@ -110,14 +110,14 @@ func (p *Proposer) awaitWork() bool {
 func (p *Proposer) nextAttemptDelay() (delay time.Duration, isScheduled bool) {
 	p.mu.Lock()
 	hasCommands := len(p.queue)+len(p.internalQueue) > 0
-	isUrgent := p.isUrgent || len(p.internalQueue) > 0
+	isUrgent := p.hasUrgentCommands || len(p.internalQueue) > 0
 	p.mu.Unlock()
 	elapsed := p.clock.Since(p.lastProposedAt)
 	switch {
 	case !hasCommands || !p.hasInFlightCapacity():
 		return 0, false
 	case !isUrgent:
-		return throttledDelay - elapsed, true
+		return throttledEntryDelay - elapsed, true
 	case len(p.inFlight) == 0:
 		return 0, true
 	case elapsed < p.entrySpacing():
@@ -136,7 +136,7 @@ func (p *Proposer) completeOldestEntry() {
 	took, target := p.clock.Since(e.proposedAt), 0
 	if err == nil {
 		if len(p.inFlight) == 0 {
-			target = p.lingerTarget(estimateFollowUps(e.batch, response.(*replica.AppliedEntry), took))
+			target = p.lingerTargetLen(estimateFollowUpCommands(e.batch, response.(*replica.AppliedEntry), took))
 		}
 		p.recordCommit(e, index)
 	}

@@ -11,22 +11,22 @@ import (
 // number of expected commands reaches minBurstCommands, the proposer multiplies its maximum wait by burstLingerFactor.
 const minBurstCommands, burstLingerFactor = 32, 3
 
-// RecordQueueBaseline records the current queue length, so that commands that are already queued are not mistaken for
+// RecordQueueLenBeforeReply records the current queue length, so that commands that are already queued are not mistaken for
 // follow-up requests. It must be called after each entry is applied and before its responses are sent.
-func (p *Proposer) RecordQueueBaseline() {
+func (p *Proposer) RecordQueueLenBeforeReply() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.queueBaseline = len(p.queue)
+	p.queueLenBeforeReply = len(p.queue)
 }
 
-// lingerTarget returns the queue length to wait for when n more commands are expected, or 0 to skip lingering.
-func (p *Proposer) lingerTarget(n int) int {
+// lingerTargetLen returns the queue length to wait for when n more commands are expected, or 0 to skip lingering.
+func (p *Proposer) lingerTargetLen(n int) int {
 	if n < 2 || p.cfg.Linger == 0 {
 		return 0
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return min(n+p.queueBaseline, p.cfg.MaxBatchCommands)
+	return min(n+p.queueLenBeforeReply, p.cfg.MaxBatchCommands)
 }
 
 // linger delays the next batch until the queue reaches the target length. The delay is limited to the previous
@@ -41,7 +41,7 @@ func (p *Proposer) linger(target int, took time.Duration) {
 		p.mu.Unlock()
 		return
 	}
-	p.lingerQueueLen = target
+	p.targetQueueLen = target
 	select {
 	case <-p.lingerDoneCh: // discard a stale signal
 	default:
@@ -60,17 +60,17 @@ func (p *Proposer) linger(target int, took time.Duration) {
 	case <-p.closeCh:
 	}
 	p.mu.Lock()
-	p.lingerQueueLen = 0
+	p.targetQueueLen = 0
 	p.mu.Unlock()
 }
 
-// estimateFollowUps estimates how many follow-up commands an entry will trigger. A client whose request was
+// estimateFollowUpCommands estimates how many follow-up commands an entry will trigger. A client whose request was
 // queued will not send one, but a waiter that was just granted a lock will. This lets the new holder's
 // release share an entry with the previous holder's next acquire.
 //
 // Internal commands are excluded, as are principals that exceeded their rate quota while the entry was
 // in flight. Waiting for a throttled principal would only delay everyone else.
-func estimateFollowUps(batch []queuedCommand, applied *replica.AppliedEntry, took time.Duration) (n int) {
+func estimateFollowUpCommands(batch []queuedCommand, applied *replica.AppliedEntry, took time.Duration) (n int) {
 	var sent map[string]int
 	for i := range batch {
 		if w := &batch[i]; w.RateQuota > 0 {
@@ -88,7 +88,7 @@ func estimateFollowUps(batch []queuedCommand, applied *replica.AppliedEntry, too
 			n++
 		}
 	}
-	for _, command := range applied.HandoffCommands {
+	for _, command := range applied.HandoffCommandIndexes {
 		if isExpected(&batch[command-1]) {
 			n++
 		}

@@ -51,9 +51,9 @@ func TestEntryWaitsForUnblockedClients(t *testing.T) {
 				second := <-l.entries
 				clock.Advance(time.Millisecond)
 				submitTicks(t, p, c.before)
-				p.RecordQueueBaseline()
+				p.RecordQueueLenBeforeReply()
 				submitTicks(t, p, c.pushed)
-				second.complete(&replica.AppliedEntry{Outcome: engine.ApplyResult{Results: c.results}, HandoffCommands: c.handOffs}, 2, leaderTerm, nil)
+				second.complete(&replica.AppliedEntry{Outcome: engine.ApplyResult{Results: c.results}, HandoffCommandIndexes: c.handOffs}, 2, leaderTerm, nil)
 				for range c.later {
 					synctest.Wait()
 					require.Empty(t, l.entries)

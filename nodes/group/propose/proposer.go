@@ -20,9 +20,9 @@ import (
 
 // Config limits the queue and the size of an entry.
 type Config struct {
-	// MaxQueued is the maximum number of queued commands per principal. The total limit is twice that,
+	// MaxQueuedPerPrincipal is the maximum number of queued commands per principal. The total limit is twice that,
 	// shared as described in fairshare.CanAllocate.
-	MaxQueued int
+	MaxQueuedPerPrincipal int
 	// MaxBatchCommands is the maximum number of client commands in an entry, at most engine.MaxBatchCommands.
 	MaxBatchCommands int
 	// MaxBatchBytes is the approximate size limit for an entry. No entry is proposed while half as many bytes are in flight.
@@ -35,15 +35,15 @@ type Config struct {
 // DefaultConfig returns a queue of 16,384 commands and entries of up to 1,024 commands or about 256
 // KiB, with a linger of up to 2 ms.
 func DefaultConfig() Config {
-	return Config{MaxQueued: 16384, MaxBatchCommands: 1024, MaxBatchBytes: 256 << 10, Linger: 2 * time.Millisecond}
+	return Config{MaxQueuedPerPrincipal: 16384, MaxBatchCommands: 1024, MaxBatchBytes: 256 << 10, Linger: 2 * time.Millisecond}
 }
 
 // Validate checks that all limits are in range.
 func (c Config) Validate() error {
-	if c.MaxQueued < 1 || c.MaxBatchCommands < 1 || c.MaxBatchCommands > engine.MaxBatchCommands || c.MaxBatchBytes < 1 {
-		return fmt.Errorf("propose: MaxQueued (%d), MaxBatchCommands (%d) and MaxBatchBytes (%d) must be positive, "+
+	if c.MaxQueuedPerPrincipal < 1 || c.MaxBatchCommands < 1 || c.MaxBatchCommands > engine.MaxBatchCommands || c.MaxBatchBytes < 1 {
+		return fmt.Errorf("propose: MaxQueuedPerPrincipal (%d), MaxBatchCommands (%d) and MaxBatchBytes (%d) must be positive, "+
 			"and MaxBatchCommands at most %d",
-			c.MaxQueued, c.MaxBatchCommands, c.MaxBatchBytes, engine.MaxBatchCommands)
+			c.MaxQueuedPerPrincipal, c.MaxBatchCommands, c.MaxBatchBytes, engine.MaxBatchCommands)
 	}
 	if c.Linger < 0 {
 		return fmt.Errorf("propose: invalid Linger %v: must not be negative", c.Linger)
@@ -86,22 +86,22 @@ type BatchInfo struct {
 	CommandCount int
 }
 
-// throttledDelay is the minimum gap before an entry that only contains commands from throttled principals.
+// throttledEntryDelay is the minimum gap before an entry that only contains commands from throttled principals.
 // Proposing sooner would not raise their throughput, and the extra fsyncs would delay other clients.
-const throttledDelay = 20 * time.Millisecond
+const throttledEntryDelay = 20 * time.Millisecond
 
-// maxInternalPerEntry is the maximum number of internal commands per entry, on top of client commands.
-const maxInternalPerEntry = 1024
+// maxInternalCommandsPerEntry is the maximum number of internal commands per entry, on top of client commands.
+const maxInternalCommandsPerEntry = 1024
 
 // LeaderState gives a Proposer access to the leader's state for the current term.
 type LeaderState interface {
-	// Valid reports whether this node is still the leader.
-	Valid() bool
+	// IsStillLeader reports whether this node is still the leader.
+	IsStillLeader() bool
 	// Now returns the current log time.
 	Now() engine.LogTime
-	// LastConfirmSeq returns the sequence number of the latest quorum check request. The Proposer reads it
+	// LastQuorumRequestSeq returns the sequence number of the latest quorum check request. The Proposer reads it
 	// before proposing an entry, and passes it to RecordCommit if the entry commits in the same term.
-	LastConfirmSeq() uint64
+	LastQuorumRequestSeq() uint64
 	RecordCommit(lastConfirmSeq, index uint64)
 	// IsOperator reports whether a principal may use the capacity reserved for operators.
 	IsOperator(principal string) bool
@@ -144,22 +144,22 @@ type Proposer struct {
 	leader LeaderState
 	term   uint64
 
-	mu                sync.Mutex
-	queue             []queuedCommand
-	spareQueue        []queuedCommand
-	internalQueue     []queuedCommand
-	queuedByPrincipal map[string]int
-	closed            bool
-	isUrgent          bool          // set if the queued commands can skip throttledDelay
-	lastProposedAt    time.Time     // when the previous entry was proposed; only used by run
-	queueBaseline     int           // queue length just before the last entry's responses were sent
-	lingerQueueLen    int           // queue length that linger waits for; 0 if it does not wait
-	lingerDoneCh      chan struct{} // signaled when the queue length reaches lingerQueueLen
-	wakeCh            chan struct{} // signaled when the queue becomes non-empty or urgent
-	closeCh           chan struct{}
-	encodeBuf         []byte // scratch buffer for encoding entries; only used by run
-	stats             Stats
-	clock             clockwork.Clock
+	mu                  sync.Mutex
+	queue               []queuedCommand
+	spareQueue          []queuedCommand
+	internalQueue       []queuedCommand
+	queuedByPrincipal   map[string]int
+	closed              bool
+	hasUrgentCommands   bool          // set if the queued commands can skip throttledEntryDelay
+	lastProposedAt      time.Time     // when the previous entry was proposed; only used by run
+	queueLenBeforeReply int           // queue length just before the last entry's responses were sent
+	targetQueueLen      int           // queue length that linger waits for; 0 if it does not wait
+	lingerDoneCh        chan struct{} // signaled when the queue length reaches targetQueueLen
+	wakeCh              chan struct{} // signaled when the queue becomes non-empty or urgent
+	closeCh             chan struct{}
+	encodeBuf           []byte // scratch buffer for encoding entries; only used by run
+	stats               Stats
+	clock               clockwork.Clock
 	// inFlight holds the entries that have not completed, in log order. It is only used by run.
 	inFlight []*inFlightEntry
 }
@@ -187,7 +187,7 @@ func (p *Proposer) Submit(ctx context.Context, from Caller, command engine.Comma
 		return ErrNotProposed
 	}
 	if !fairshare.CanAllocateWithReserve(int64(p.queuedByPrincipal[w.Principal]), 1, int64(len(p.queue)),
-		int64(p.cfg.MaxQueued), func() bool { return p.leader.IsOperator(w.Principal) }) {
+		int64(p.cfg.MaxQueuedPerPrincipal), func() bool { return p.leader.IsOperator(w.Principal) }) {
 		p.mu.Unlock()
 		testprobe.Reached(testprobe.ProposeQueueFull)
 		return ErrQueueFull
@@ -195,9 +195,9 @@ func (p *Proposer) Submit(ctx context.Context, from Caller, command engine.Comma
 	p.queue = append(p.queue, w)
 	p.queuedByPrincipal[w.Principal]++
 	urgent := !w.IsThrottled || len(p.queue) >= p.cfg.MaxBatchCommands
-	first := len(p.queue) == 1 || urgent && !p.isUrgent
-	p.isUrgent = p.isUrgent || urgent
-	enough := p.lingerQueueLen > 0 && len(p.queue) >= p.lingerQueueLen
+	first := len(p.queue) == 1 || urgent && !p.hasUrgentCommands
+	p.hasUrgentCommands = p.hasUrgentCommands || urgent
+	enough := p.targetQueueLen > 0 && len(p.queue) >= p.targetQueueLen
 	p.mu.Unlock()
 	if first {
 		trySignal(p.wakeCh)
@@ -289,12 +289,12 @@ func (p *Proposer) splitAfterACLChange(batch []queuedCommand) []queuedCommand {
 }
 
 // dequeueBatch dequeues up to one entry's worth of commands, internal commands first. It returns nil if the
-// queues are empty or being held for throttledDelay.
+// queues are empty or being held for throttledEntryDelay.
 func (p *Proposer) dequeueBatch() []queuedCommand {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	internal := min(len(p.internalQueue), maxInternalPerEntry)
-	if p.closed || internal == 0 && (len(p.queue) == 0 || !p.isUrgent) {
+	internal := min(len(p.internalQueue), maxInternalCommandsPerEntry)
+	if p.closed || internal == 0 && (len(p.queue) == 0 || !p.hasUrgentCommands) {
 		return nil
 	}
 	batch := slices.Insert(p.dequeueClientCommands(min(p.cfg.MaxBatchCommands, engine.MaxBatchCommands-internal)), 0, p.internalQueue[:internal]...)
@@ -309,7 +309,7 @@ func (p *Proposer) dequeueClientCommands(limit int) []queuedCommand {
 		batch := p.queue
 		p.queue = p.spareQueue[:0]
 		p.spareQueue = nil
-		p.isUrgent = false
+		p.hasUrgentCommands = false
 		clear(p.queuedByPrincipal)
 		return batch
 	}
@@ -332,7 +332,7 @@ func (p *Proposer) dequeueClientCommands(limit int) []queuedCommand {
 func (p *Proposer) requeue(batch []queuedCommand) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.queue, p.isUrgent = append(append([]queuedCommand(nil), batch...), p.queue...), true
+	p.queue, p.hasUrgentCommands = append(append([]queuedCommand(nil), batch...), p.queue...), true
 	for i := range batch {
 		p.queuedByPrincipal[batch[i].Principal]++
 	}
@@ -350,7 +350,7 @@ func (p *Proposer) drainQueues() []queuedCommand {
 // proposeBatch stamps a batch with the log time and submits it to Raft. The timestamp is taken after the
 // last command has arrived. If leadership was lost, the commands fail instead.
 func (p *Proposer) proposeBatch(batch []queuedCommand, buffer *[]engine.Command) {
-	if !p.leader.Valid() {
+	if !p.leader.IsStillLeader() {
 		failBatch(batch, ErrNotProposed)
 		return
 	}
@@ -359,7 +359,7 @@ func (p *Proposer) proposeBatch(batch []queuedCommand, buffer *[]engine.Command)
 	}
 	proposedAt := p.clock.Now()
 	p.lastProposedAt = proposedAt
-	lastConfirmSeq := p.leader.LastConfirmSeq()
+	lastConfirmSeq := p.leader.LastQuorumRequestSeq()
 	commands := (*buffer)[:0]
 	for _, w := range batch {
 		commands = append(commands, w.command)
@@ -376,7 +376,7 @@ func (p *Proposer) proposeBatch(batch []queuedCommand, buffer *[]engine.Command)
 	clear(commands)
 	*buffer = commands
 	proposal := p.raft.Propose(data, encodeOrigins(batch)...)
-	p.inFlight = append(p.inFlight, &inFlightEntry{batch: batch, sizeBytes: len(data), proposal: proposal, lastConfirmSeq: lastConfirmSeq, proposedAt: proposedAt})
+	p.inFlight = append(p.inFlight, &inFlightEntry{batch: batch, sizeBytes: len(data), proposal: proposal, lastQuorumRequestSeq: lastConfirmSeq, proposedAt: proposedAt})
 }
 
 // encodeOrigins encodes where privileged commands, new sessions and lease operations came from. The command
@@ -406,7 +406,7 @@ func (p *Proposer) countWithinByteLimit(data []byte, batch []queuedCommand) int 
 // recordCommit records that an entry was committed. The commit also serves as a quorum check for all
 // requests that arrived before the entry was handed to Raft.
 func (p *Proposer) recordCommit(e *inFlightEntry, index uint64) {
-	lastConfirmSeq := e.lastConfirmSeq
+	lastConfirmSeq := e.lastQuorumRequestSeq
 	if e.proposal.Term() == p.term {
 		p.leader.RecordCommit(lastConfirmSeq, index)
 	}
@@ -454,7 +454,7 @@ func (p *Proposer) MeasureCapacity(r capacity.UsageReport) {
 	defer p.mu.Unlock()
 	var top capacity.TopConsumer
 	for principal, n := range p.queuedByPrincipal {
-		top = top.Max(capacity.TopPrincipal(principal, int64(n)))
+		top = top.Max(capacity.PrincipalConsumer(principal, int64(n)))
 	}
-	fairshare.ReportUsage(r, capacity.PendingCommands, top, int64(len(p.queue)), int64(p.cfg.MaxQueued))
+	fairshare.ReportUsage(r, capacity.PendingCommands, top, int64(len(p.queue)), int64(p.cfg.MaxQueuedPerPrincipal))
 }

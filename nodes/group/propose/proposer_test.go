@@ -53,7 +53,7 @@ func TestEntryWaitsForFollowUpCommands(t *testing.T) {
 	late := submitTicks(t, p, 3)
 	const took = time.Millisecond
 	clock.Advance(took)
-	p.RecordQueueBaseline()
+	p.RecordQueueLenBeforeReply()
 	l.commit(second, leaderTerm)
 	require.NoError(t, clock.BlockUntilContext(t.Context(), 1))
 	require.Empty(t, l.entries, "three are there, ten more may come")
@@ -61,7 +61,7 @@ func TestEntryWaitsForFollowUpCommands(t *testing.T) {
 	third := <-l.entries
 	require.Len(t, third.Commands, 13)
 	clock.Advance(took)
-	p.RecordQueueBaseline()
+	p.RecordQueueLenBeforeReply()
 	l.commit(third, leaderTerm)
 	require.NotNil(t, (<-late[0]).result)
 
@@ -73,8 +73,8 @@ func TestEntryWaitsForFollowUpCommands(t *testing.T) {
 
 func TestEntrySizeIsLimited(t *testing.T) {
 	for name, cfg := range map[string]propose.Config{
-		"by commands": {MaxQueued: 1000, MaxBatchCommands: 16, MaxBatchBytes: 1 << 20},
-		"by bytes":    {MaxQueued: 1000, MaxBatchCommands: 1000, MaxBatchBytes: 40},
+		"by commands": {MaxQueuedPerPrincipal: 1000, MaxBatchCommands: 16, MaxBatchBytes: 1 << 20},
+		"by bytes":    {MaxQueuedPerPrincipal: 1000, MaxBatchCommands: 1000, MaxBatchBytes: 40},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p, l, _ := setUpProposer(t, cfg)
@@ -166,7 +166,7 @@ func TestCloseNotifiesWaiters(t *testing.T) {
 
 func TestFullQueueAcceptsInternalCommands(t *testing.T) {
 	cfg := propose.DefaultConfig()
-	cfg.MaxQueued = 2
+	cfg.MaxQueuedPerPrincipal = 2
 	p, l, _ := setUpProposer(t, cfg)
 	submitTicks(t, p, 1)
 	e := <-l.entries
@@ -179,8 +179,8 @@ func TestFullQueueAcceptsInternalCommands(t *testing.T) {
 
 func TestFullEntriesDoNotDelayExpiries(t *testing.T) {
 	for name, cfg := range map[string]propose.Config{
-		"by commands": {MaxQueued: 100, MaxBatchCommands: 1, MaxBatchBytes: 1 << 20},
-		"by bytes":    {MaxQueued: 100, MaxBatchCommands: 100, MaxBatchBytes: 1},
+		"by commands": {MaxQueuedPerPrincipal: 100, MaxBatchCommands: 1, MaxBatchBytes: 1 << 20},
+		"by bytes":    {MaxQueuedPerPrincipal: 100, MaxBatchCommands: 100, MaxBatchBytes: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p, l, _ := setUpProposer(t, cfg)
@@ -206,7 +206,7 @@ func TestFullEntriesDoNotDelayExpiries(t *testing.T) {
 // Many principals together can fill the queue, but they cannot use the capacity reserved for operators.
 func TestFullQueueAcceptsOperators(t *testing.T) {
 	cfg := propose.DefaultConfig()
-	cfg.MaxQueued = 100
+	cfg.MaxQueuedPerPrincipal = 100
 	p, l, _ := setUpProposer(t, cfg)
 	submitTicks(t, p, 1)
 	<-l.entries
@@ -223,7 +223,7 @@ func TestFullQueueAcceptsOperators(t *testing.T) {
 }
 
 func TestFloodDoesNotDelayOtherPrincipals(t *testing.T) {
-	small := propose.Config{MaxQueued: 100, MaxBatchCommands: 40, MaxBatchBytes: 1 << 20}
+	small := propose.Config{MaxQueuedPerPrincipal: 100, MaxBatchCommands: 40, MaxBatchBytes: 1 << 20}
 	for name, cfg := range map[string]propose.Config{"as by default": propose.DefaultConfig(), "small": small} {
 		t.Run(name, func(t *testing.T) {
 			p, l, _ := setUpProposer(t, cfg)
@@ -231,9 +231,9 @@ func TestFloodDoesNotDelayOtherPrincipals(t *testing.T) {
 			inFlight := <-l.entries
 			flood := 0
 			for ; p.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Tick{}, make(outcomeWaiter, 1)) == nil; flood++ {
-				require.Less(t, flood, cfg.MaxQueued)
+				require.Less(t, flood, cfg.MaxQueuedPerPrincipal)
 			}
-			assert.Equal(t, cfg.MaxQueued, flood)
+			assert.Equal(t, cfg.MaxQueuedPerPrincipal, flood)
 			for i := range 10 {
 				require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "q"}, &engine.Tick{Term: uint64(i + 1)}, make(outcomeWaiter, 1)))
 			}
@@ -305,7 +305,7 @@ func TestConfigValidate(t *testing.T) {
 	require.NoError(t, propose.DefaultConfig().Validate())
 	for name, cfg := range map[string]propose.Config{
 		"nothing":           {},
-		"too many commands": {MaxQueued: 1, MaxBatchCommands: engine.MaxBatchCommands + 1, MaxBatchBytes: 1},
+		"too many commands": {MaxQueuedPerPrincipal: 1, MaxBatchCommands: engine.MaxBatchCommands + 1, MaxBatchBytes: 1},
 	} {
 		t.Run(name, func(t *testing.T) { require.Error(t, cfg.Validate()) })
 	}

@@ -2,10 +2,10 @@ package propose
 
 import "lockstep/engine"
 
-// maxExtraWeight limits the cost of applying one entry. A simple command has a weight of 1 (see engine.CommandWeight), and
+// maxExtraCommandWeight limits the cost of applying one entry. A simple command has a weight of 1 (see engine.CommandWeight), and
 // any weight above that counts toward this limit. An entry at the limit blocks other requests for a few
 // milliseconds. A command that exceeds the limit by itself gets its own entry.
-const maxExtraWeight = 64
+const maxExtraCommandWeight = 64
 
 // countWithinWeightLimit returns how many commands at the head of the queue fit into one entry of at most limit
 // commands.
@@ -13,7 +13,7 @@ func countWithinWeightLimit(queue []queuedCommand, limit int) int {
 	extra := 0
 	for i := range queue[:min(limit, len(queue))] {
 		extra += engine.CommandWeight(queue[i].command) - 1
-		if extra > maxExtraWeight && i > 0 {
+		if extra > maxExtraCommandWeight && i > 0 {
 			return i
 		}
 	}
@@ -54,7 +54,7 @@ func reorderRoundRobin(queue []queuedCommand, limit, principals int) ([]queuedCo
 			}
 			first := l.queueIndexes[0]
 			more := engine.CommandWeight(queue[first].command) - 1
-			if extra+more > maxExtraWeight && len(next) > 0 {
+			if extra+more > maxExtraCommandWeight && len(next) > 0 {
 				l.queueIndexes = nil
 				continue
 			}

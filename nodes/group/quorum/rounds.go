@@ -19,15 +19,15 @@ type Config struct {
 	RetryInterval time.Duration
 	// Timeout is how long a request may wait before it fails with ErrNoQuorum.
 	Timeout time.Duration
-	// MaxQueued is the maximum number of waiting requests, beyond which they fail with ErrQueueFull. Half of it
+	// MaxQueuedRequests is the maximum number of waiting requests, beyond which they fail with ErrQueueFull. Half of it
 	// is reserved for heartbeats, so that heavy read traffic cannot cause sessions to expire.
-	MaxQueued int
+	MaxQueuedRequests int
 }
 
 // DefaultConfig returns a 50 ms linger, a 250 ms retry interval, a 750 ms timeout and a queue of
 // 65,536 requests.
 func DefaultConfig() Config {
-	return Config{Linger: 50 * time.Millisecond, RetryInterval: 250 * time.Millisecond, Timeout: 750 * time.Millisecond, MaxQueued: 65536}
+	return Config{Linger: 50 * time.Millisecond, RetryInterval: 250 * time.Millisecond, Timeout: 750 * time.Millisecond, MaxQueuedRequests: 65536}
 }
 
 // VoterClient lists the voting members and sends them confirmation requests.
@@ -49,15 +49,15 @@ type ConfirmCallback func(readIndex uint64, err error)
 
 // Checker runs quorum checks for one leader term. It is safe for concurrent use.
 type Checker struct {
-	cfg    Config
-	selfID string
-	term   uint64
-	voters VoterClient
-	clock  clockwork.Clock
+	cfg         Config
+	selfID      string
+	term        uint64
+	voterClient VoterClient
+	clock       clockwork.Clock
 
 	mu               sync.Mutex
 	closed           bool
-	lastConfirmSeq   uint64 // sequence number of the latest request
+	lastRequestSeq   uint64 // sequence number of the latest request
 	waitingRequests  []confirmRequest
 	activeRounds     []*checkRound
 	lastNonce        uint64
@@ -75,8 +75,8 @@ type confirmRequest struct {
 // checkRound is a single quorum check, which queries all voters for their term in parallel.
 type checkRound struct {
 	nonce uint64
-	// lastCoveredSeq is the sequence number of the last request that arrived before the round started.
-	lastCoveredSeq uint64
+	// lastRequestSeq is the sequence number of the last request that arrived before the round started.
+	lastRequestSeq uint64
 	readIndex      uint64
 	startedAt      time.Time
 	ackedByVoter   map[string]bool // true once the voter has responded
@@ -85,7 +85,7 @@ type checkRound struct {
 
 // New returns a Checker for node self, the leader of the given term.
 func New(cfg Config, self string, term uint64, voters VoterClient, clock clockwork.Clock) *Checker {
-	return &Checker{cfg: cfg, selfID: self, term: term, voters: voters, clock: clock}
+	return &Checker{cfg: cfg, selfID: self, term: term, voterClient: voters, clock: clock}
 }
 
 // ConfirmLeadership calls done when a quorum check that started after this call succeeds. Non-urgent requests,
@@ -97,7 +97,7 @@ func (r *Checker) ConfirmLeadership(urgent bool, done ConfirmCallback) {
 		done(0, ErrLeadershipLost)
 		return
 	}
-	limit := r.cfg.MaxQueued
+	limit := r.cfg.MaxQueuedRequests
 	if urgent {
 		limit = r.urgentQueueLimit()
 	}
@@ -106,27 +106,27 @@ func (r *Checker) ConfirmLeadership(urgent bool, done ConfirmCallback) {
 		done(0, ErrQueueFull)
 		return
 	}
-	r.lastConfirmSeq++
-	r.waitingRequests = append(r.waitingRequests, confirmRequest{seq: r.lastConfirmSeq, arrivedAt: r.clock.Now(), onDone: done})
+	r.lastRequestSeq++
+	r.waitingRequests = append(r.waitingRequests, confirmRequest{seq: r.lastRequestSeq, arrivedAt: r.clock.Now(), onDone: done})
 	r.hasUrgentRequest = r.hasUrgentRequest || urgent
 	callbacks := r.startRoundIfDueLocked()
 	r.mu.Unlock()
 	runCallbacks(callbacks)
 }
 
-// LastConfirmSeq returns the sequence number of the latest ConfirmLeadership call, for use with RecordCommit.
-func (r *Checker) LastConfirmSeq() uint64 {
+// LastRequestSeq returns the sequence number of the latest ConfirmLeadership call, for use with RecordCommit.
+func (r *Checker) LastRequestSeq() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.lastConfirmSeq
+	return r.lastRequestSeq
 }
 
-// RecordCommit records that an entry from this term was committed at index. lastConfirmSeq must have been read before
+// RecordCommit records that an entry from this term was committed at index. lastRequestSeq must have been read before
 // the entry was proposed. The commit is equivalent to a successful round started at that time.
 func (r *Checker) RecordCommit(lastConfirmSeq, index uint64) {
 	r.mu.Lock()
 	var callbacks []func()
-	if !r.closed && r.voters.Term() == r.term {
+	if !r.closed && r.voterClient.Term() == r.term {
 		if len(r.waitingRequests) > 0 && r.waitingRequests[0].seq <= lastConfirmSeq {
 			testprobe.Reached(testprobe.QuorumCheckSatisfiedByCommit)
 		}
@@ -191,16 +191,16 @@ func (r *Checker) closeLocked() []func() {
 
 // startRoundLocked starts a round for all waiting requests.
 func (r *Checker) startRoundLocked() []func() {
-	if r.voters.Term() != r.term {
+	if r.voterClient.Term() != r.term {
 		return r.closeLocked()
 	}
 	if len(r.activeRounds) > 0 {
 		testprobe.Reached(testprobe.QuorumCheckRoundsOverlapped)
 	}
 	r.lastNonce++
-	voters := r.voters.VoterIDs()
+	voters := r.voterClient.VoterIDs()
 	next := &checkRound{
-		nonce: r.lastNonce, lastCoveredSeq: r.lastConfirmSeq, readIndex: r.voters.CommitIndex(), startedAt: r.clock.Now(),
+		nonce: r.lastNonce, lastRequestSeq: r.lastRequestSeq, readIndex: r.voterClient.CommitIndex(), startedAt: r.clock.Now(),
 		ackedByVoter: make(map[string]bool, len(voters)),
 	}
 	for _, v := range voters {
@@ -210,7 +210,7 @@ func (r *Checker) startRoundLocked() []func() {
 	r.hasUrgentRequest = false
 	for _, v := range voters {
 		if v != r.selfID {
-			r.voters.RequestTerm(v, r.term, next.nonce)
+			r.voterClient.RequestTerm(v, r.term, next.nonce)
 			testprobe.Reached(testprobe.QuorumCheckRequestSent)
 		}
 	}
@@ -228,10 +228,10 @@ func (r *Checker) completeIfMajorityLocked(round *checkRound) []func() {
 	if round.ackCount*2 <= len(round.ackedByVoter) {
 		return nil
 	}
-	if r.voters.Term() != r.term {
+	if r.voterClient.Term() != r.term {
 		return r.closeLocked()
 	}
-	lastSeq := round.lastCoveredSeq
+	lastSeq := round.lastRequestSeq
 	return r.completeRequestsLocked(lastSeq, round.readIndex)
 }
 
@@ -247,7 +247,7 @@ func (r *Checker) completeRequestsLocked(lastSeq, readIndex uint64) []func() {
 	}
 	kept := r.activeRounds[:0]
 	for _, round := range r.activeRounds {
-		if round.lastCoveredSeq > lastSeq {
+		if round.lastRequestSeq > lastSeq {
 			kept = append(kept, round)
 		}
 	}
@@ -269,10 +269,10 @@ func (r *Checker) startRoundIfDueLocked() []func() {
 }
 
 // Rounds overlap, so that a request takes one round trip. They start minRoundSpacing apart, or the age of
-// the oldest round divided by roundsPerRoundTrip if that is longer, which limits their number.
+// the oldest round divided by maxRoundsPerRTT if that is longer, which limits their number.
 const (
-	minRoundSpacing    = time.Millisecond
-	roundsPerRoundTrip = 16
+	minRoundSpacing = time.Millisecond
+	maxRoundsPerRTT = 16
 )
 
 // nextRoundTimeLocked returns when the next round is due. A request must be waiting.
@@ -287,9 +287,9 @@ func (r *Checker) nextRoundTimeLocked() time.Time {
 	}
 	oldest, newest := r.activeRounds[0], r.activeRounds[len(r.activeRounds)-1]
 	gap := r.cfg.RetryInterval
-	if newest.lastCoveredSeq < r.lastConfirmSeq {
-		uncovered := r.waitingRequests[max(newest.lastCoveredSeq+1, first.seq)-first.seq] // the numbers are consecutive
-		gap = min(gap, max(minRoundSpacing, newest.startedAt.Sub(oldest.startedAt)/roundsPerRoundTrip, uncovered.arrivedAt.Add(linger).Sub(newest.startedAt)))
+	if newest.lastRequestSeq < r.lastRequestSeq {
+		uncovered := r.waitingRequests[max(newest.lastRequestSeq+1, first.seq)-first.seq] // the numbers are consecutive
+		gap = min(gap, max(minRoundSpacing, newest.startedAt.Sub(oldest.startedAt)/maxRoundsPerRTT, uncovered.arrivedAt.Add(linger).Sub(newest.startedAt)))
 	}
 	return newest.startedAt.Add(gap)
 }
@@ -334,7 +334,7 @@ func (r *Checker) onTimerLocked() []func() {
 		return callbacks
 	}
 	// Discard the rounds whose requests have all timed out.
-	r.activeRounds = slices.DeleteFunc(r.activeRounds, func(old *checkRound) bool { return old.lastCoveredSeq < r.waitingRequests[0].seq })
+	r.activeRounds = slices.DeleteFunc(r.activeRounds, func(old *checkRound) bool { return old.lastRequestSeq < r.waitingRequests[0].seq })
 	return append(callbacks, r.startRoundIfDueLocked()...)
 }
 
@@ -353,7 +353,7 @@ func runCallbacks(callbacks []func()) {
 }
 
 // urgentQueueLimit is the queue length at which urgent requests are rejected.
-func (r *Checker) urgentQueueLimit() int { return (r.cfg.MaxQueued + 1) / 2 }
+func (r *Checker) urgentQueueLimit() int { return (r.cfg.MaxQueuedRequests + 1) / 2 }
 
 // MeasureCapacity reports the usage of the queue.
 func (r *Checker) MeasureCapacity(report capacity.UsageReport) {

@@ -175,7 +175,7 @@ func TestCommitConfirmsEarlierRequests(t *testing.T) {
 	_, checker, _ := setUpChecker("n1", "n2", "n3")
 	var before, after resultRecorder
 	checker.ConfirmLeadership(false, before.record)
-	lastConfirmSeq := checker.LastConfirmSeq()
+	lastConfirmSeq := checker.LastRequestSeq()
 	checker.ConfirmLeadership(false, after.record)
 	checker.RecordCommit(lastConfirmSeq, 41)
 	assert.Equal(t, []uint64{41}, before.readIndexes)
@@ -223,7 +223,7 @@ func TestCloseFailsRequests(t *testing.T) {
 
 func TestQueueCapacityIsReservedForHeartbeats(t *testing.T) {
 	cfg := quorum.DefaultConfig()
-	cfg.MaxQueued = 4
+	cfg.MaxQueuedRequests = 4
 	_, checker, _ := setUpWithConfig(cfg, "n1", "n2", "n3")
 	var reads, heartbeats resultRecorder
 	for range 10 {

@@ -82,10 +82,10 @@ type Server struct {
 	Address string
 	// DiskID is the member's disk ID. It is empty until the disk is first seen by the cluster.
 	DiskID string
-	// Voter is true for voting members. Joining is true if the member will be promoted once its disk ID
+	// IsVoter is true for voting members. IsJoining is true if the member will be promoted once its disk ID
 	// is known and it has caught up. If both are set, the member's disk is being replaced and it is
 	// demoted first. If neither is set, the member is a non-voting replica.
-	Voter, Joining bool
+	IsVoter, IsJoining bool
 	// ReplacesNode optionally names a member to remove once this member has caught up.
 	ReplacesNode string
 }

@@ -15,8 +15,8 @@ import (
 
 // queuedRequest is a request that has been read from a stream but not passed to Raft yet.
 type queuedRequest struct {
-	request  any
-	isPadded bool
+	request         any
+	hasPaddingFrame bool
 	// frameCount and byteCount describe the frames that were merged into the request. Each frame needs a response.
 	frameCount, byteCount int
 }
@@ -26,7 +26,7 @@ type queuedRequest struct {
 func (q *queuedRequest) mergeAppend(next queuedRequest) (isMerged bool) {
 	a, isAppend := q.request.(*raft.AppendEntriesRequest)
 	b, isNextAppend := next.request.(*raft.AppendEntriesRequest)
-	if !isAppend || !isNextAppend || q.isPadded || next.isPadded || isHeartbeat(a) || q.byteCount >= maxMergedAppendBytes {
+	if !isAppend || !isNextAppend || q.hasPaddingFrame || next.hasPaddingFrame || isHeartbeat(a) || q.byteCount >= maxMergedAppendBytes {
 		return false
 	}
 	end := logPosition{a.PrevLogEntry, a.PrevLogTerm}
@@ -64,12 +64,12 @@ func enqueueRequest(ctx context.Context, queue chan queuedRequest, next queuedRe
 	}
 }
 
-// addEntriesToAppend adds entries to a request that Raft has cut off at libraryAppendEntries. Raft takes the
+// addEntriesToAppend adds entries to a request that Raft has cut off at libraryMaxAppendEntries. Raft takes the
 // follower's progress from the request after the call, so it counts the added entries too. The caller
-// must check hasLeftTerm afterward (rule U17).
+// must check isLeaderTermOver afterward (rule U17).
 func (t *Transport) addEntriesToAppend(node string, request *raft.AppendEntriesRequest) {
 	running := t.dispatcher.voteFilter.raft.Load()
-	if running == nil || len(request.Entries) < libraryAppendEntries {
+	if running == nil || len(request.Entries) < libraryMaxAppendEntries {
 		return
 	}
 	bytes, maxBytes := payloadBytes(request.Entries...), t.appendLimits.maxBytes(node)
@@ -110,14 +110,14 @@ func payloadBytes(entries ...*raft.Log) (bytes int) {
 // As in TCP slow start, the limit drops after a failure and doubles after each prompt response.
 type appendLimits struct {
 	mu sync.Mutex
-	// halvingsByNode is how often targetAppendBytes has been halved, for each follower with a reduced limit.
-	halvingsByNode map[string]int
+	// limitHalvingsByNode is how often targetAppendBytes has been halved, for each follower with a reduced limit.
+	limitHalvingsByNode map[string]int
 }
 
 func (l *appendLimits) maxBytes(node string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return targetAppendBytes >> l.halvingsByNode[node]
+	return targetAppendBytes >> l.limitHalvingsByNode[node]
 }
 
 // recordFailure sets the smallest limit, unless the request was too small for its size to be the cause.
@@ -125,7 +125,7 @@ func (l *appendLimits) recordFailure(node string, request *raft.AppendEntriesReq
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if payloadBytes(request.Entries...) > targetAppendBytes>>maxAppendHalvings {
-		l.halvingsByNode[node] = maxAppendHalvings
+		l.limitHalvingsByNode[node] = maxAppendHalvings
 	}
 }
 
@@ -135,10 +135,10 @@ func (l *appendLimits) recordResponse(node string, took, timeout time.Duration) 
 	defer l.mu.Unlock()
 	switch {
 	case took >= timeout/4:
-	case l.halvingsByNode[node] > 1:
-		l.halvingsByNode[node]--
+	case l.limitHalvingsByNode[node] > 1:
+		l.limitHalvingsByNode[node]--
 	default:
-		delete(l.halvingsByNode, node)
+		delete(l.limitHalvingsByNode, node)
 	}
 }
 
@@ -150,6 +150,6 @@ func (g *rpcDispatcher) skipConflictingEntries(request *raft.AppendEntriesReques
 	if running == nil || response.Success || response.LastLog < request.PrevLogEntry {
 		return
 	}
-	committed := max(running.CommitIndex(), g.snapshots.newest().index)
-	response.LastLog = min(response.LastLog, max(committed, request.PrevLogEntry-min(request.PrevLogEntry, conflictSkipEntries)))
+	committed := max(running.CommitIndex(), g.snapshots.lastSnapshotPosition().index)
+	response.LastLog = min(response.LastLog, max(committed, request.PrevLogEntry-min(request.PrevLogEntry, entriesSkippedOnConflict)))
 }

@@ -11,15 +11,15 @@ import (
 type entryCache struct {
 	mu      sync.RWMutex
 	entries [entryCacheSize]raft.Log
-	// newest is the position of the newest entry, even if it is too large to keep.
-	newest logPosition
+	// newestPosition is the position of the newest entry, even if it is too large to keep.
+	newestPosition logPosition
 }
 
 // lastPosition returns the position of the newest entry, or the zero value if it is unknown.
 func (c *entryCache) lastPosition() logPosition {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return c.newest
+	return c.newestPosition
 }
 
 func (c *entryCache) get(index uint64, e *raft.Log) bool {
@@ -37,7 +37,7 @@ func (c *entryCache) put(entries []*raft.Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range entries {
-		c.newest = logPosition{e.Index, e.Term}
+		c.newestPosition = logPosition{e.Index, e.Term}
 		slot := &c.entries[e.Index%entryCacheSize]
 		if len(e.Data) > maxCachedEntryBytes {
 			*slot = raft.Log{}
@@ -50,8 +50,8 @@ func (c *entryCache) put(entries []*raft.Log) {
 func (c *entryCache) dropRange(first, last uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.newest.index >= first && c.newest.index <= last {
-		c.newest = logPosition{}
+	if c.newestPosition.index >= first && c.newestPosition.index <= last {
+		c.newestPosition = logPosition{}
 	}
 	for i := range c.entries {
 		if e := &c.entries[i]; e.Index >= first && e.Index <= last {

@@ -73,7 +73,7 @@ func (p *streamPool) roundTrip(s *callStream, c callSpec, encode func([]byte) []
 		return err
 	}
 	reply, err := readFrame(s.outbound, deadline)
-	for err == nil && c.class == streamClassControl && isPendingVote(reply) {
+	for err == nil && c.class == streamClassControl && isVoteInProgressFrame(reply) {
 		p.transport.dispatcher.electionTimer.extendForPendingVote()
 		reply, err = readFrame(s.outbound, p.transport.deadlineAfter(c.timeout))
 	}

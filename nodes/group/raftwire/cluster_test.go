@@ -94,7 +94,7 @@ func (c *testCluster) addNode(name string) *testNode {
 func (c *testCluster) members() (servers []raftwire.Server, addresses map[string]string) {
 	addresses = make(map[string]string)
 	for name := range c.nodes {
-		servers = append(servers, raftwire.Server{Node: name, Address: name + ":1", Voter: true})
+		servers = append(servers, raftwire.Server{Node: name, Address: name + ":1", IsVoter: true})
 		addresses[name] = name + ":1"
 	}
 	slices.SortFunc(servers, func(a, b raftwire.Server) int { return len(a.Node) - len(b.Node) })
@@ -109,7 +109,7 @@ func (c *testCluster) startAll() {
 	servers, _ := c.members()
 	for _, n := range c.nodes {
 		if err := n.raft.Bootstrap(servers); err != nil {
-			require.ErrorIs(c.t, err, raftwire.ErrHasState)
+			require.ErrorIs(c.t, err, raftwire.ErrAlreadyBootstrapped)
 		}
 	}
 }

@@ -118,7 +118,7 @@ func startClusterOnDisk(b *testing.B) *raftwire.Raft {
 			d.Close()
 		})
 		addresses[name] = l.Addr()
-		servers = append(servers, raftwire.Server{Node: name, Address: l.Addr(), Voter: true})
+		servers = append(servers, raftwire.Server{Node: name, Address: l.Addr(), IsVoter: true})
 		nodes, managers = append(nodes, r), append(managers, m)
 	}
 	for _, m := range managers {

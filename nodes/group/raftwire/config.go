@@ -94,7 +94,7 @@ func (c Config) Validate() error {
 	reject(c.MaxAppendEntries < 1 || c.MaxAppendEntries > maxEntriesPerAppend,
 		"MaxAppendEntries %d is outside the range 1..%d", c.MaxAppendEntries, maxEntriesPerAppend)
 	reject(c.MaxEntryBytes < 1, "MaxEntryBytes %d must be at least 1", c.MaxEntryBytes)
-	entries := min(c.MaxAppendEntries, libraryAppendEntries)
+	entries := min(c.MaxAppendEntries, libraryMaxAppendEntries)
 	reject(entries*(c.MaxEntryBytes+entryOverheadBytes)+entryOverheadBytes > transport.MaxFrame,
 		"%d entries of MaxEntryBytes %d do not fit into a frame of %d bytes", entries, c.MaxEntryBytes, transport.MaxFrame)
 	reject(c.SnapshotThreshold < 1, "SnapshotThreshold must be at least 1")

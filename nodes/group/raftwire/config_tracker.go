@@ -20,10 +20,10 @@ type configTracker struct {
 	// previousConfig is the configuration preceding the latest change. It is always committed, because leaders
 	// make one change at a time.
 	previousConfig atomic.Pointer[raft.Configuration]
-	// raft is nil during startup, while Raft scans the entries after the newest snapshot. scannedConfig is
+	// raft is nil during startup, while Raft scans the entries after the newest snapshot. startupScanConfig is
 	// the most recent configuration found by that scan.
-	raft          atomic.Pointer[raft.Raft]
-	scannedConfig raft.Configuration
+	raft              atomic.Pointer[raft.Raft]
+	startupScanConfig raft.Configuration
 }
 
 // recordEntry records e if it is a membership change, and returns the configuration in effect after e. It
@@ -37,8 +37,8 @@ func (c *configTracker) recordEntry(e *raft.Log, before raft.Configuration) raft
 	return raft.DecodeConfiguration(e.Data)
 }
 
-// recordAppended records membership changes in newly appended entries.
-func (c *configTracker) recordAppended(entries []*raft.Log) {
+// recordAppendedEntries records membership changes in newly appended entries.
+func (c *configTracker) recordAppendedEntries(entries []*raft.Log) {
 	running := c.raft.Load()
 	if running == nil || !slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type == raft.LogConfiguration }) {
 		return
@@ -49,10 +49,10 @@ func (c *configTracker) recordAppended(entries []*raft.Log) {
 	}
 }
 
-// recordScanned records membership changes in the entries that Raft scans at startup.
-func (c *configTracker) recordScanned(e *raft.Log) {
+// recordStartupEntry records membership changes in the entries that Raft scans at startup.
+func (c *configTracker) recordStartupEntry(e *raft.Log) {
 	if e.Type == raft.LogConfiguration && c.raft.Load() == nil {
-		c.scannedConfig = c.recordEntry(e, c.scannedConfig)
+		c.startupScanConfig = c.recordEntry(e, c.startupScanConfig)
 	}
 }
 
@@ -66,20 +66,20 @@ func (c *configTracker) loadPersisted(stable *stableStore, snapshots *snapshotSt
 		c.committedIndex.Store(binary.BigEndian.Uint64(committed))
 	}
 	if kept, _ := snapshots.List(); len(kept) > 0 {
-		c.scannedConfig = kept[0].Configuration
+		c.startupScanConfig = kept[0].Configuration
 	}
 	return nil
 }
 
 // IsMembershipCommitted reports whether the configuration returned by Members is known to be committed.
 func (r *Raft) IsMembershipCommitted() bool {
-	return r.log.configs.latestIndex.Load() <= max(r.log.configs.committedIndex.Load(), r.raft.CommitIndex())
+	return r.log.configTracker.latestIndex.Load() <= max(r.log.configTracker.committedIndex.Load(), r.raft.CommitIndex())
 }
 
 // CommittedMembers returns the members of the latest configuration known to be committed. It lags Members by
 // at most one change.
 func (r *Raft) CommittedMembers() []Server {
-	before := r.log.configs.previousConfig.Load()
+	before := r.log.configTracker.previousConfig.Load()
 	if before == nil || r.IsMembershipCommitted() {
 		return r.Members()
 	}
@@ -88,17 +88,17 @@ func (r *Raft) CommittedMembers() []Server {
 
 // MembersIndex returns the log index of the last membership change that this node has applied.
 func (r *Raft) MembersIndex() uint64 {
-	return max(r.log.configs.committedIndex.Load(), r.snapshots.membersIndex.Load())
+	return max(r.log.configTracker.committedIndex.Load(), r.snapshots.membersIndex.Load())
 }
 
-// MembershipCommits returns a channel that is signaled when a membership change commits. Signals are coalesced.
-func (r *Raft) MembershipCommits() <-chan struct{} { return r.membershipCommitCh }
+// MembershipCommitCh returns a channel that is signaled when a membership change commits. Signals are coalesced.
+func (r *Raft) MembershipCommitCh() <-chan struct{} { return r.membershipCommitCh }
 
 func (r *Raft) recordConfigCommit(index uint64) {
 	defer r.stable.lock()()
-	if index > r.log.configs.committedIndex.Load() {
+	if index > r.log.configTracker.committedIndex.Load() {
 		r.stable.save(keyCommittedConfigIndex, binary.BigEndian.AppendUint64(nil, index))
-		r.log.configs.committedIndex.Store(index)
+		r.log.configTracker.committedIndex.Store(index)
 	}
 	trySignal(r.membershipCommitCh)
 }

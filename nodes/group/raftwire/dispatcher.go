@@ -23,7 +23,7 @@ type rpcDispatcher struct {
 	log        *logStore
 	snapshots  *snapshotStore
 	stable     *stableStore
-	guard      *storeGuard
+	storeGuard *storeGuard
 	clock      clockwork.Clock
 	timeouts   queueTimeouts
 
@@ -47,7 +47,7 @@ type rpcDispatcher struct {
 // Otherwise a node blocked on a write or a snapshot would accumulate abandoned requests and process
 // them all when it resumed.
 type queueTimeouts struct {
-	otherCall, vote, appendEntries, snapshotInstall time.Duration
+	otherRPC, vote, appendEntries, snapshotInstall time.Duration
 	// heartbeatDiskWait is how long a heartbeat waits for a write to the log; see deliverHeartbeat.
 	heartbeatDiskWait time.Duration
 }
@@ -59,7 +59,7 @@ func (p queueTimeouts) forRequest(request any) time.Duration {
 	if _, isVote := request.(*raft.RequestVoteRequest); isVote {
 		return p.vote
 	}
-	return p.otherCall
+	return p.otherRPC
 }
 
 // errQueueTimeout is returned for a request that timed out in the queue. Its stream is reset.
@@ -183,7 +183,7 @@ func (g *rpcDispatcher) awaitRaftAccept(ctx context.Context, left time.Duration,
 // resend the snapshot, this node would discard it, and the two would loop forever. Trimming is safe
 // because snapshots only contain committed entries, which every valid leader has.
 func (g *rpcDispatcher) trimSnapshottedEntries(a *raft.AppendEntriesRequest) {
-	newest := g.snapshots.newest()
+	newest := g.snapshots.lastSnapshotPosition()
 	if newest.index == 0 || a.PrevLogEntry > newest.index || a.PrevLogEntry+uint64(len(a.Entries)) == 0 {
 		return
 	}
@@ -227,7 +227,7 @@ func (g *rpcDispatcher) installSnapshot(
 	responses := make(chan raft.RPCResponse, 1)
 	response, err = g.deliverToRaft(ctx, until, raft.RPC{Command: request, Reader: data, RespChan: responses}, responses)
 	if r, ok := response.Response.(*raft.InstallSnapshotResponse); ok && err == nil && r.Success {
-		g.log.configs.latestIndex.Store(0) // Raft now uses the snapshot's configuration
+		g.log.configTracker.latestIndex.Store(0) // Raft now uses the snapshot's configuration
 		g.log.changeNotifier.notify()
 		g.recordInstall(pos)
 	}
@@ -237,7 +237,7 @@ func (g *rpcDispatcher) installSnapshot(
 // hasEntriesThrough reports whether the node has all entries up to the given position. This is the case if a
 // snapshot includes that position or, by Raft's log matching property, if the log contains that entry.
 func (g *rpcDispatcher) hasEntriesThrough(pos logPosition) bool {
-	if g.snapshots.newest().index >= pos.index {
+	if g.snapshots.lastSnapshotPosition().index >= pos.index {
 		return true
 	}
 	term, ok := g.log.termAt(pos.index)
@@ -246,7 +246,7 @@ func (g *rpcDispatcher) hasEntriesThrough(pos logPosition) bool {
 
 func (g *rpcDispatcher) recordInstall(pos logPosition) {
 	if g.installLoop.recordInstall(pos) {
-		g.guard.haltf("received the snapshot (index %d) %d times %w because of "+
+		g.storeGuard.haltf("received the snapshot (index %d) %d times %w because of "+
 			"conflicting log entries; restart the node to discard them", pos.index, g.installLoop.maxInstalls, ErrSnapshotLoop)
 	}
 }

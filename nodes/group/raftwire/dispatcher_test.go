@@ -32,9 +32,9 @@ func newTestDispatcher(t *testing.T, h *haltRecorder, first uint64, terms []uint
 	}
 	return &rpcDispatcher{
 		consumerCh: make(chan raft.RPC), log: newLogWithEntries(t, h, disk, first, terms...),
-		snapshots: snapshots, stable: stable, guard: g,
+		snapshots: snapshots, stable: stable, storeGuard: g,
 		clock: g.clock, installLoop: installLoopDetector{maxInstalls: 3}, electionTimer: &electionTimer{clock: g.clock, stable: stable},
-		timeouts: queueTimeouts{otherCall: time.Minute, vote: time.Minute, appendEntries: time.Hour, snapshotInstall: time.Hour},
+		timeouts: queueTimeouts{otherRPC: time.Minute, vote: time.Minute, appendEntries: time.Hour, snapshotInstall: time.Hour},
 	}
 }
 
@@ -290,7 +290,7 @@ func TestU9_TimedOutRequestIsDropped(t *testing.T) {
 			passed <- err
 		}()
 		require.NoError(t, clock.BlockUntilContext(t.Context(), 1))
-		clock.Advance(g.timeouts.otherCall)
+		clock.Advance(g.timeouts.otherRPC)
 		require.ErrorIs(t, <-passed, errQueueTimeout)
 	})
 	t.Run("for an installation", func(t *testing.T) {
@@ -298,14 +298,14 @@ func TestU9_TimedOutRequestIsDropped(t *testing.T) {
 		require.ErrorIs(t, err, errQueueTimeout)
 	})
 	require.Equal(t, g.timeouts.appendEntries, g.timeouts.forRequest(&raft.AppendEntriesRequest{Entries: makeEntries(1, 1)}))
-	require.Equal(t, g.timeouts.otherCall, g.timeouts.forRequest(&raft.RequestVoteRequest{}))
+	require.Equal(t, g.timeouts.otherRPC, g.timeouts.forRequest(&raft.RequestVoteRequest{}))
 }
 
 // A disk that was restored from an old copy may have forgotten votes and committed entries.
 func TestNodeAbstainsAfterPossibleStateLoss(t *testing.T) {
 	h := new(haltRecorder)
 	g := newTestDispatcher(t, h, 1, []uint64{1, 2}, logPosition{})
-	bounds := AbstainBounds{}.WithPeerState(7, 3, 3).WithPeerState(4, 2, 9)
+	bounds := VoteRestrictions{}.WithPeerState(7, 3, 3).WithPeerState(4, 2, 9)
 	bounds.lastEntryDeadline = g.clock.Now().Add(time.Minute)
 	vote := func(term, lastTerm, lastIndex uint64) bool {
 		return g.rejectIfAbstaining(&raft.RequestVoteRequest{Term: term, LastLogTerm: lastTerm, LastLogIndex: lastIndex}) == nil
@@ -314,7 +314,7 @@ func TestNodeAbstainsAfterPossibleStateLoss(t *testing.T) {
 		return g.rejectIfAbstaining(&raft.RequestPreVoteRequest{Term: term, LastLogTerm: lastTerm, LastLogIndex: lastIndex}) == nil
 	}
 	require.True(t, vote(1, 1, 1), "it knows of no past")
-	g.voteFilter.abstainBounds.Store(&bounds)
+	g.voteFilter.restrictions.Store(&bounds)
 	require.False(t, vote(7, 3, 3), "it may have voted")
 	require.True(t, preVote(7, 3, 3), "the candidate must get to a later term")
 	require.True(t, vote(8, 3, 3))

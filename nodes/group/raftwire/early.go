@@ -22,7 +22,7 @@ type backgroundWrite struct {
 // canWriteInBackground reports whether StoreLogs may return before the entries are durable. It runs on
 // Raft's main loop, so the role and membership cannot change concurrently.
 func (s *logStore) canWriteInBackground(entries []*raft.Log) bool {
-	running := s.configs.raft.Load()
+	running := s.configTracker.raft.Load()
 	if running == nil || len(entries) == 0 {
 		return false
 	}

@@ -13,8 +13,8 @@ var (
 	ErrUnknownOutcome = errors.New("raftwire: outcome unknown")
 	// ErrEntryTooLarge is returned by Proposal.Wait for an entry larger than Config.MaxEntryBytes.
 	ErrEntryTooLarge = errors.New("raftwire: entry too large")
-	// ErrHasState is returned by Bootstrap on a node that already has a term, a log or a snapshot.
-	ErrHasState = errors.New("raftwire: node already has state")
+	// ErrAlreadyBootstrapped is returned by Bootstrap on a node that already has a term, a log or a snapshot.
+	ErrAlreadyBootstrapped = errors.New("raftwire: node already has state")
 	// ErrNothingToSnapshot is returned by Snapshot when no entry was applied since the last snapshot.
 	ErrNothingToSnapshot = errors.New("raftwire: nothing new since the last snapshot")
 	// ErrStaleSnapshot is returned by the snapshot store if it already has a snapshot at the same or a later
@@ -29,8 +29,8 @@ var (
 
 // These errors are wrapped by the reasons passed to Deps.Halt. Their texts are parts of a sentence.
 var (
-	// ErrDamaged means that stored data is corrupt. Open can also return it.
-	ErrDamaged = errors.New("damaged")
+	// ErrCorrupt means that stored data is corrupt. Open can also return it.
+	ErrCorrupt = errors.New("damaged")
 	// ErrReadEntry means that the log store could not return an entry.
 	ErrReadEntry = errors.New("failed to read entry")
 	// ErrRestoreSnapshot means that the state machine could not load a snapshot.

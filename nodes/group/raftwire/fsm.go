@@ -18,8 +18,8 @@ var (
 
 // fsm adapts StateMachine to Raft's interface.
 type fsm struct {
-	machine      StateMachine
-	guard        *storeGuard
+	stateMachine StateMachine
+	storeGuard   *storeGuard
 	snapshots    *snapshotStore
 	appliedIndex atomic.Uint64
 	replayCost   replayCostTracker
@@ -35,12 +35,12 @@ type applyResult struct {
 
 // Apply executes a committed entry.
 func (f *fsm) Apply(e *raft.Log) any {
-	if m, timed := f.machine.(ProposalInfoReceiver); timed {
+	if m, timed := f.stateMachine.(ProposalInfoReceiver); timed {
 		m.SetProposalInfo(decodeExtensions(e.Extensions))
 	}
-	began := f.guard.clock.Now()
-	response := f.machine.Apply(e.Index, e.Term, e.Data)
-	f.replayCost.recordApplyTime(f.guard.clock.Since(began))
+	began := f.storeGuard.clock.Now()
+	response := f.stateMachine.Apply(e.Index, e.Term, e.Data)
+	f.replayCost.recordApplyTime(f.storeGuard.clock.Since(began))
 	f.appliedIndex.Store(e.Index)
 	return applyResult{term: e.Term, response: response}
 }
@@ -48,7 +48,7 @@ func (f *fsm) Apply(e *raft.Log) any {
 // StoreConfiguration reports a configuration entry to the machine.
 func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	f.onConfigCommit(index)
-	f.machine.ApplyConfiguration(index)
+	f.stateMachine.ApplyConfiguration(index)
 	f.appliedIndex.Store(index)
 }
 
@@ -57,10 +57,10 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 // length after installing a snapshot, and calls Snapshot repeatedly.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	f.replayCost.totalApplyTime = 0
-	if f.appliedIndex.Load() <= f.snapshots.newest().index {
+	if f.appliedIndex.Load() <= f.snapshots.lastSnapshotPosition().index {
 		return nil, raft.ErrNothingNewToSnapshot
 	}
-	image, err := f.machine.Snapshot()
+	image, err := f.stateMachine.Snapshot()
 	if err != nil {
 		return nil, err
 	}
@@ -70,14 +70,14 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 // Restore replaces the state. A failure leaves the state undefined, so it halts the process.
 func (f *fsm) Restore(source io.ReadCloser) error {
 	err := snapshotfile.Read(source, func(index, term uint64, image io.Reader) error {
-		if err := f.machine.Restore(index, term, image); err != nil {
+		if err := f.stateMachine.Restore(index, term, image); err != nil {
 			return fmt.Errorf("index %d: %w", index, err)
 		}
 		f.appliedIndex.Store(index)
 		return nil
 	})
 	if err != nil {
-		f.guard.haltf("%w: %w", ErrRestoreSnapshot, err)
+		f.storeGuard.haltf("%w: %w", ErrRestoreSnapshot, err)
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ type fsmSnapshot struct {
 
 // Persist writes the image to sink, which must have been created by snapshotStore.
 func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
-	clock := s.fsm.guard.clock
+	clock := s.fsm.storeGuard.clock
 	began := clock.Now()
 	defer func() { s.fsm.replayCost.lastSnapshotNanos.Store(int64(clock.Since(began))) }()
 	at := sink.(*snapshotSink).position

@@ -38,14 +38,14 @@ func (n *changeNotifier) notify() {
 	}
 }
 
-// NextStateChange returns a channel that is closed the next time this node stores entries, installs a
+// NextStateChangeCh returns a channel that is closed the next time this node stores entries, installs a
 // snapshot, sees IsLeader or Leader change, or receives a higher term from a follower. Raft may not
 // have processed the new entries yet at that point.
-func (r *Raft) NextStateChange() <-chan struct{} { return r.log.changeNotifier.subscribe() }
+func (r *Raft) NextStateChangeCh() <-chan struct{} { return r.log.changeNotifier.subscribe() }
 
-// LeaderActivity returns a channel that is signaled on every leader heartbeat and whenever IsLeader or Leader
+// LeaderActivityCh returns a channel that is signaled on every leader heartbeat and whenever IsLeader or Leader
 // changes. Signals are coalesced.
-func (r *Raft) LeaderActivity() <-chan struct{} { return r.transport.dispatcher.leaderActivityCh }
+func (r *Raft) LeaderActivityCh() <-chan struct{} { return r.transport.dispatcher.leaderActivityCh }
 
 // isCommitOnlyAppend reports whether r is an empty append that marks all previously sent entries as committed.
 func isCommitOnlyAppend(r *raft.AppendEntriesRequest) bool {
@@ -74,7 +74,7 @@ func (p *appendPipeline) waitWhileIdle(request *raft.AppendEntriesRequest) bool 
 	if !isCommitOnlyAppend(request) || p.ackedCommitIndex.Swap(0) != request.PrevLogEntry {
 		return false
 	}
-	if p.transport.activeTransfers.Load() > 0 {
+	if p.transport.activeLeaderTransfers.Load() > 0 {
 		return false // the transfer may be waiting for this call
 	}
 	log := p.transport.dispatcher.log
@@ -82,7 +82,7 @@ func (p *appendPipeline) waitWhileIdle(request *raft.AppendEntriesRequest) bool 
 	if last, _ := log.LastIndex(); last > request.PrevLogEntry {
 		return false
 	}
-	if running := log.configs.raft.Load(); running != nil && running.State() != raft.Leader {
+	if running := log.configTracker.raft.Load(); running != nil && running.State() != raft.Leader {
 		return false // idling would keep the former leader's heartbeats running
 	}
 	testprobe.Reached(testprobe.RaftPipelineIdled)

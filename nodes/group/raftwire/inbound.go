@@ -54,7 +54,7 @@ func (t *Transport) serveRaftStream(ctx context.Context, in *peers.InboundStream
 			return context.Cause(ctx) // nil if the request was too late, which is routine
 		}
 		frame = endFrame(encodeReply(beginFrame(frame[:0]), response))
-		if next.isPadded {
+		if next.hasPaddingFrame {
 			frame = prependPadding(frame)
 		}
 		if next.frameCount > 1 {
@@ -83,7 +83,7 @@ func (t *Transport) readRequests(ctx context.Context, in *peers.InboundStream, q
 			err = t.checkTermPlausible(in.Hello.GetFromNode(), requestTerm(request))
 		}
 		if err == nil {
-			err = enqueueRequest(ctx, queue, queuedRequest{request: request, isPadded: isPadded, frameCount: 1, byteCount: len(received)})
+			err = enqueueRequest(ctx, queue, queuedRequest{request: request, hasPaddingFrame: isPadded, frameCount: 1, byteCount: len(received)})
 		}
 		if err != nil {
 			return err

@@ -7,16 +7,16 @@ const (
 	minRaftTimeout = 5 * time.Millisecond
 	// maxEntriesPerAppend is the hard limit for the number of entries in one request.
 	maxEntriesPerAppend = 1024
-	// libraryAppendEntries is the most entries that Raft itself puts into a request, whatever their size.
+	// libraryMaxAppendEntries is the most entries that Raft itself puts into a request, whatever their size.
 	// addEntriesToAppend adds more until the request has targetAppendBytes. After a failure, that size is halved
 	// maxAppendHalvings times.
-	libraryAppendEntries = 32
-	targetAppendBytes    = 1 << 20
-	maxAppendHalvings    = 6
+	libraryMaxAppendEntries = 32
+	targetAppendBytes       = 1 << 20
+	maxAppendHalvings       = 6
 	// maxMergedAppendBytes is the size at which a follower stops merging queued appends.
 	maxMergedAppendBytes = 4 << 20
-	// conflictSkipEntries is how many entries a leader skips when its log conflicts with a follower's.
-	conflictSkipEntries = 64
+	// entriesSkippedOnConflict is how many entries a leader skips when its log conflicts with a follower's.
+	entriesSkippedOnConflict = 64
 	// entryOverheadBytes is an upper bound on the per-entry encoding overhead, in bytes.
 	entryOverheadBytes = 64
 	// snapshotChunkBytes is the size of a snapshot chunk on the wire.

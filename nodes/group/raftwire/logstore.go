@@ -21,17 +21,17 @@ var (
 // logStore wraps the log store. It checksums entries on write, verifies them on read, and halts the
 // process instead of returning an error.
 type logStore struct {
-	inner   raft.LogStore
-	guard   *storeGuard
-	cache   entryCache
-	configs configTracker
+	inner         raft.LogStore
+	guard         *storeGuard
+	cache         entryCache
+	configTracker configTracker
 	// pendingWrite is the background write in progress, or nil if all entries are durable.
 	pendingWrite atomic.Pointer[backgroundWrite]
 	writerPool   transport.WorkerPool
 
 	writeTimes writeTimeTracker
-	// overdueCh receives a value when consecutive slow writes have lasted for overdueThreshold.
-	overdueCh        chan struct{}
+	// overdueWriteCh receives a value when consecutive slow writes have lasted for overdueThreshold.
+	overdueWriteCh   chan struct{}
 	overdueThreshold time.Duration
 
 	bytesWritten   atomic.Uint64
@@ -39,7 +39,7 @@ type logStore struct {
 }
 
 func newLogStore(inner raft.LogStore, g *storeGuard) *logStore {
-	return &logStore{inner: inner, guard: g, overdueCh: make(chan struct{}, 1), overdueThreshold: g.operationTimeout}
+	return &logStore{inner: inner, guard: g, overdueWriteCh: make(chan struct{}, 1), overdueThreshold: g.operationTimeout}
 }
 
 // IsMonotonic reports whether the wrapped store forbids gaps. If it does, Raft must empty the store
@@ -91,7 +91,7 @@ func (s *logStore) GetLog(index uint64, e *raft.Log) error {
 	if err := verifyAndStripEntryTrailer(e, index); err != nil {
 		s.guard.haltWithStoreError("log store: entry %d is %w: this disk can no longer be trusted; %s", index, err, ReplaceDiskAdvice("NODE"))
 	}
-	s.configs.recordScanned(e)
+	s.configTracker.recordStartupEntry(e)
 	return nil
 }
 
@@ -114,7 +114,7 @@ func (s *logStore) StoreLog(e *raft.Log) error { return s.StoreLogs([]*raft.Log{
 // command entries may be written in the background instead; see backgroundWrite.
 func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	s.sync() // finish any background write first (rule E6)
-	s.configs.recordAppended(entries)
+	s.configTracker.recordAppendedEntries(entries)
 	if s.canWriteInBackground(entries) {
 		s.startBackgroundWrite(entries)
 	} else {
@@ -142,7 +142,7 @@ func (s *logStore) writeSync(entries []*raft.Log) {
 	}
 	watchdog := s.guard.startWatchdog("writing to the log store")
 	s.writeTimes.beginWrite(s.guard.clock.Now())
-	overdue := s.guard.clock.AfterFunc(s.writeTimes.overdueTimeout(s.overdueThreshold), func() { trySignal(s.overdueCh) })
+	overdue := s.guard.clock.AfterFunc(s.writeTimes.overdueTimeout(s.overdueThreshold), func() { trySignal(s.overdueWriteCh) })
 	err := s.inner.StoreLogs(pointers)
 	overdue.Stop()
 	s.writeTimes.endWrite(s.guard.clock.Now())

@@ -21,10 +21,10 @@ const (
 // encodeAddress encodes the member's address and attributes for the Raft configuration.
 func (s Server) encodeAddress() raft.ServerAddress {
 	encoded := s.Address
-	if s.DiskID != "" || s.Joining || s.ReplacesNode != "" {
+	if s.DiskID != "" || s.IsJoining || s.ReplacesNode != "" {
 		encoded += diskIDSeparator + s.DiskID
 	}
-	if s.Joining {
+	if s.IsJoining {
 		encoded += joiningSuffix
 	}
 	if s.ReplacesNode != "" {
@@ -37,7 +37,7 @@ func decodeServer(s raft.Server) Server {
 	address, disk, _ := strings.Cut(string(s.Address), diskIDSeparator)
 	disk, replaces, _ := strings.Cut(disk, replacesSeparator)
 	disk, joining := strings.CutSuffix(disk, joiningSuffix)
-	return Server{Node: string(s.ID), Address: address, DiskID: disk, Voter: s.Suffrage == raft.Voter, Joining: joining, ReplacesNode: replaces}
+	return Server{Node: string(s.ID), Address: address, DiskID: disk, IsVoter: s.Suffrage == raft.Voter, IsJoining: joining, ReplacesNode: replaces}
 }
 
 // CheckAddress returns an error if address is not in host:port form, or if it contains the reserved
@@ -50,7 +50,7 @@ func CheckAddress(address string) error {
 }
 
 // Bootstrap writes the first configuration of a new cluster. Every voter may call it, with the same
-// servers. It returns ErrHasState if the node already has state.
+// servers. It returns ErrAlreadyBootstrapped if the node already has state.
 func (r *Raft) Bootstrap(servers []Server) error {
 	return r.awaitFuture(context.Background(), func() raft.Future { return r.raft.BootstrapCluster(encodeConfiguration(servers)) })
 }
@@ -62,7 +62,7 @@ func (r *Raft) Members() []Server {
 
 // Voters returns the voting members.
 func (r *Raft) Voters() []Server {
-	return slices.DeleteFunc(r.Members(), func(s Server) bool { return !s.Voter })
+	return slices.DeleteFunc(r.Members(), func(s Server) bool { return !s.IsVoter })
 }
 
 type membersIndexKey struct{}
@@ -89,7 +89,7 @@ func (r *Raft) changeMembers(ctx context.Context, begin func(expected uint64) ra
 	}
 	expected, _ := ctx.Value(membersIndexKey{}).(uint64)
 	err := r.awaitFuture(ctx, func() raft.Future { return begin(expected) })
-	if IsRejection(err) && expected != 0 && r.log.configs.latestIndex.Load() > expected { // Raft's own error is untyped
+	if IsRejection(err) && expected != 0 && r.log.configTracker.latestIndex.Load() > expected { // Raft's own error is untyped
 		return ErrMembersChanged
 	}
 	return err
@@ -100,7 +100,7 @@ func (r *Raft) changeMembers(ctx context.Context, begin func(expected uint64) ra
 // change may or may not have committed.
 func (r *Raft) PutMember(ctx context.Context, s Server) error {
 	return r.changeMembers(ctx, func(expected uint64) raft.Future {
-		if s.Voter {
+		if s.IsVoter {
 			return r.raft.AddVoter(raft.ServerID(s.Node), s.encodeAddress(), expected, 0)
 		}
 		return r.raft.AddNonvoter(raft.ServerID(s.Node), s.encodeAddress(), expected, 0)
@@ -146,8 +146,8 @@ func (r *Raft) Campaign() error {
 // TransferLeadership transfers leadership to node. If node is empty, the most up-to-date member becomes
 // leader. It returns when this node is no longer the leader.
 func (r *Raft) TransferLeadership(ctx context.Context, node string) error {
-	r.transport.activeTransfers.Add(1)
-	defer r.transport.activeTransfers.Add(-1)
+	r.transport.activeLeaderTransfers.Add(1)
+	defer r.transport.activeLeaderTransfers.Add(-1)
 	if r.raft.State() == raft.Leader {
 		r.transport.dispatcher.electionTimer.endPause()
 	}

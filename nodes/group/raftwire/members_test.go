@@ -12,10 +12,10 @@ func TestMemberAddressEncoding(t *testing.T) {
 	for encoded, want := range map[string]Server{
 		"10.0.0.1:7411":          {},
 		"10.0.0.1:7411#6b1f":     {DiskID: "6b1f"},
-		"10.0.0.1:7411#+":        {Joining: true},
-		"10.0.0.1:7411#6b1f+":    {DiskID: "6b1f", Joining: true},
-		"10.0.0.1:7411#+=n3":     {Joining: true, ReplacesNode: "n3"},
-		"10.0.0.1:7411#6b1f+=n3": {DiskID: "6b1f", Joining: true, ReplacesNode: "n3"},
+		"10.0.0.1:7411#+":        {IsJoining: true},
+		"10.0.0.1:7411#6b1f+":    {DiskID: "6b1f", IsJoining: true},
+		"10.0.0.1:7411#+=n3":     {IsJoining: true, ReplacesNode: "n3"},
+		"10.0.0.1:7411#6b1f+=n3": {DiskID: "6b1f", IsJoining: true, ReplacesNode: "n3"},
 		"10.0.0.1:7411#6b1f=a+b": {DiskID: "6b1f", ReplacesNode: "a+b"},
 	} {
 		want.Node, want.Address = "n1", "10.0.0.1:7411"

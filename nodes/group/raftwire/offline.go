@@ -18,7 +18,7 @@ type InitialState struct {
 	Index, Term uint64
 	Servers     []Server
 	Image       SnapshotImage
-	// StableValues holds the initial key-value pairs for Raft.LoadLocal.
+	// StableValues holds the initial key-value pairs for Raft.LoadLocalValue.
 	StableValues map[string][]byte
 }
 
@@ -33,7 +33,7 @@ func (s InitialState) Write(stores Stores) error {
 		return fmt.Errorf("raftwire: %w", err)
 	}
 	if last > 0 || len(kept) > 0 {
-		return ErrHasState
+		return ErrAlreadyBootstrapped
 	}
 	put := func(key string, value []byte) {
 		if err == nil {
@@ -60,8 +60,8 @@ func (s InitialState) Write(stores Stores) error {
 	return nil
 }
 
-// FinalState describes a stopped node's final log position and membership.
-type FinalState struct {
+// StoppedNodeState describes a stopped node's final log position and membership.
+type StoppedNodeState struct {
 	// Index and Term identify the last entry. SnapshotIndex is the index of the newest snapshot.
 	Index, Term, SnapshotIndex uint64
 	Servers                    []Server
@@ -70,39 +70,39 @@ type FinalState struct {
 // ReplayStores restores a stopped node's newest snapshot and applies its entire log. This may include
 // uncommitted entries, which cannot be identified offline; any leader elected with this log would
 // commit them too. It returns ErrLogGap if entries are missing between the snapshot and the log.
-func ReplayStores(stores Stores, machine StateMachine) (FinalState, error) {
-	var end FinalState
+func ReplayStores(stores Stores, machine StateMachine) (StoppedNodeState, error) {
+	var end StoppedNodeState
 	kept, err := stores.Snapshots.List()
 	if err != nil {
-		return FinalState{}, fmt.Errorf("raftwire: %w", err)
+		return StoppedNodeState{}, fmt.Errorf("raftwire: %w", err)
 	}
 	if len(kept) > 0 {
 		meta, source, err := stores.Snapshots.Open(kept[0].ID)
 		if err != nil {
-			return FinalState{}, fmt.Errorf("raftwire: %w", err)
+			return StoppedNodeState{}, fmt.Errorf("raftwire: %w", err)
 		}
 		defer source.Close()
 		if err := snapshotfile.Read(source, machine.Restore); err != nil {
-			return FinalState{}, err
+			return StoppedNodeState{}, err
 		}
-		end = FinalState{Index: meta.Index, Term: meta.Term, SnapshotIndex: meta.Index, Servers: decodeServers(meta.Configuration)}
+		end = StoppedNodeState{Index: meta.Index, Term: meta.Term, SnapshotIndex: meta.Index, Servers: decodeServers(meta.Configuration)}
 	}
 	first, err := stores.Log.FirstIndex()
 	if err != nil {
-		return FinalState{}, fmt.Errorf("raftwire: %w", err)
+		return StoppedNodeState{}, fmt.Errorf("raftwire: %w", err)
 	}
 	last, err := stores.Log.LastIndex()
 	if err != nil {
-		return FinalState{}, fmt.Errorf("raftwire: %w", err)
+		return StoppedNodeState{}, fmt.Errorf("raftwire: %w", err)
 	}
 	if last > 0 && first > end.Index+1 {
-		return FinalState{}, fmt.Errorf("%w: the log starts at index %d but the latest snapshot ends at %d", ErrLogGap, first, end.Index)
+		return StoppedNodeState{}, fmt.Errorf("%w: the log starts at index %d but the latest snapshot ends at %d", ErrLogGap, first, end.Index)
 	}
 	// Ignore a stale log that conflicts with the snapshot; see reconcileLogWithSnapshot.
 	if end.Index > 0 && first <= end.Index && last >= end.Index {
 		e, err := readEntry(stores.Log, end.Index)
 		if err != nil {
-			return FinalState{}, err
+			return StoppedNodeState{}, err
 		}
 		if e.Term != end.Term {
 			return end, nil
@@ -111,7 +111,7 @@ func ReplayStores(stores Stores, machine StateMachine) (FinalState, error) {
 	for index := end.Index + 1; index <= last; index++ {
 		e, err := readEntry(stores.Log, index)
 		if err != nil {
-			return FinalState{}, err
+			return StoppedNodeState{}, err
 		}
 		end.Index, end.Term = e.Index, e.Term
 		switch e.Type { //nolint:exhaustive // the other types do not reach the machine
@@ -140,7 +140,7 @@ func encodeConfiguration(servers []Server) raft.Configuration {
 	var c raft.Configuration
 	for _, s := range servers {
 		suffrage := raft.Nonvoter
-		if s.Voter {
+		if s.IsVoter {
 			suffrage = raft.Voter
 		}
 		c.Servers = append(c.Servers, raft.Server{Suffrage: suffrage, ID: raft.ServerID(s.Node), Address: s.encodeAddress()})

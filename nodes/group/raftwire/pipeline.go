@@ -66,8 +66,8 @@ const droppedRequestDelay = time.Millisecond
 // disk ID change may be writing to it.
 func (p *appendPipeline) AppendEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.transport.addEntriesToAppend(p.outbound.Node, request)
-	f := &appendFuture{sentAt: p.transport.clock.Now(), request: requestForAck(request), response: response, done: make(chan struct{})}
-	if p.transport.hasLeftTerm(request.Term) {
+	f := &appendFuture{sentAt: p.transport.clock.Now(), request: requestToReportAsAcked(request), response: response, done: make(chan struct{})}
+	if p.transport.isLeaderTermOver(request.Term) {
 		p.transport.clock.Sleep(droppedRequestDelay)
 		return f, nil
 	}
@@ -88,10 +88,10 @@ func (p *appendPipeline) AppendEntries(request *raft.AppendEntriesRequest, respo
 	return f, nil
 }
 
-// requestForAck returns the request to report back to Raft with the response. Raft ignores a successful
+// requestToReportAsAcked returns the request to report back to Raft with the response. Raft ignores a successful
 // empty append, even though it proves that the follower has the previous entry. If that entry is still
-// uncommitted, requestForAck makes the append appear to contain it (rule U15).
-func requestForAck(request *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+// uncommitted, requestToReportAsAcked makes the append appear to contain it (rule U15).
+func requestToReportAsAcked(request *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	if len(request.Entries) > 0 || request.PrevLogEntry <= request.LeaderCommitIndex {
 		return request
 	}

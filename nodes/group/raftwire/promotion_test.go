@@ -36,6 +36,6 @@ func TestU15_PromotionCountsEarlyAckFromNewVoter(t *testing.T) {
 		defer cancel()
 		require.NoError(t, leader.raft.PutMember(ctx, raftwire.Server{Node: "n4", Address: "n4:1"}))
 		sleep(5 * time.Second)
-		require.NoError(t, leader.raft.PutMember(ctx, raftwire.Server{Node: "n4", Address: "n4:1", Voter: true}))
+		require.NoError(t, leader.raft.PutMember(ctx, raftwire.Server{Node: "n4", Address: "n4:1", IsVoter: true}))
 	})
 }

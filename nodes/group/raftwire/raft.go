@@ -13,18 +13,18 @@ import (
 
 // Raft is a running Raft node. It is safe for concurrent use.
 type Raft struct {
-	cfg              Config
-	deps             Deps
-	raft             *raft.Raft
-	transport        *Transport
-	fsm              *fsm
-	log              *logStore
-	stable           *stableStore
-	snapshots        *snapshotStore
-	transferWatchdog *transferWatchdog
-	proposals        pendingProposals
-	slowCommits      *slowCommitDetector
-	leaderChangeCh   chan struct{}
+	cfg                Config
+	deps               Deps
+	raft               *raft.Raft
+	transport          *Transport
+	fsm                *fsm
+	log                *logStore
+	stable             *stableStore
+	snapshots          *snapshotStore
+	transferWatchdog   *leaderTransferWatchdog
+	proposals          pendingProposals
+	slowCommitDetector *slowCommitDetector
+	leaderChangeCh     chan struct{}
 	// unpersistedLeader is set when a new leader contacts this node while its disk is slow.
 	unpersistedLeader  atomic.Pointer[unpersistedLeader]
 	membershipCommitCh chan struct{}
@@ -45,14 +45,14 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 	g := &storeGuard{clock: deps.Clocks.Mono, operationTimeout: cfg.WriteDeadline, halt: deps.Halt}
 	r := &Raft{
 		cfg: cfg, deps: deps,
-		fsm:                &fsm{machine: deps.StateMachine, guard: g, replayCost: replayCostTracker{snapshotDueCh: make(chan struct{}, 1)}},
+		fsm:                &fsm{stateMachine: deps.StateMachine, storeGuard: g, replayCost: replayCostTracker{snapshotDueCh: make(chan struct{}, 1)}},
 		log:                newLogStore(deps.Stores.Log, g),
-		transferWatchdog:   &transferWatchdog{clock: deps.Clocks.Mono, maxTransferTime: cfg.MaxTransferTime, guard: g},
+		transferWatchdog:   &leaderTransferWatchdog{clock: deps.Clocks.Mono, maxTransferTime: cfg.MaxTransferTime, storeGuard: g},
 		leaderChangeCh:     make(chan struct{}, 1),
 		membershipCommitCh: make(chan struct{}, 1),
 		stopCh:             make(chan struct{}),
 		proposals:          pendingProposals{raftStoppedCh: make(chan struct{})},
-		slowCommits:        newSlowCommitDetector(cfg.HeartbeatTimeout),
+		slowCommitDetector: newSlowCommitDetector(cfg.HeartbeatTimeout),
 	}
 	r.log.overdueThreshold = cfg.HeartbeatTimeout
 	var err error
@@ -66,24 +66,24 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 		return nil, err
 	}
 	r.fsm.snapshots, r.fsm.onConfigCommit = r.snapshots, r.recordConfigCommit
-	if err := reconcileLogWithSnapshot(r.log, r.snapshots.newest(), deps.Logger); err != nil {
+	if err := reconcileLogWithSnapshot(r.log, r.snapshots.lastSnapshotPosition(), deps.Logger); err != nil {
 		return nil, err
 	}
 	last, _ := r.log.LastIndex()
-	if last == 0 && r.snapshots.newest().index == 0 {
+	if last == 0 && r.snapshots.lastSnapshotPosition().index == 0 {
 		r.stable.resetIncompleteBootstrap()
 	}
-	if err := r.log.configs.loadPersisted(r.stable, r.snapshots); err != nil {
+	if err := r.log.configTracker.loadPersisted(r.stable, r.snapshots); err != nil {
 		return nil, err
 	}
 	r.transport = newTransport(cfg, deps, &rpcDispatcher{
-		consumerCh: make(chan raft.RPC), log: r.log, snapshots: r.snapshots, stable: r.stable, guard: g,
+		consumerCh: make(chan raft.RPC), log: r.log, snapshots: r.snapshots, stable: r.stable, storeGuard: g,
 		clock:            deps.Clocks.Mono,
 		onAppend:         r.recordUnpersistedLeader,
 		leaderActivityCh: make(chan struct{}, 1),
 		electionTimer:    &electionTimer{cfg: cfg, clock: deps.Clocks.Mono, stable: r.stable},
 		timeouts: queueTimeouts{
-			otherCall: cfg.CallTimeout, vote: cfg.maxVoteWait(), appendEntries: cfg.AppendTimeout, snapshotInstall: cfg.RestoreTimeout, heartbeatDiskWait: cfg.LeaderLease / 8,
+			otherRPC: cfg.CallTimeout, vote: cfg.maxVoteWait(), appendEntries: cfg.AppendTimeout, snapshotInstall: cfg.RestoreTimeout, heartbeatDiskWait: cfg.LeaderLease / 8,
 		},
 		installLoop: installLoopDetector{maxInstalls: cfg.MaxRepeatedInstalls},
 	})
@@ -93,7 +93,7 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 		r.transport.Close()
 		return nil, fmt.Errorf("raftwire: %w", err)
 	}
-	r.log.configs.raft.Store(r.raft)
+	r.log.configTracker.raft.Store(r.raft)
 	r.transport.dispatcher.voteFilter.raft.Store(r.raft)
 	r.transport.dispatcher.electionTimer.raft.Store(r.raft)
 	r.observeStateChanges()
@@ -118,7 +118,7 @@ func (c Config) libraryConfig(deps Deps) *raft.Config {
 		ElectionTimeout:    c.ElectionTimeout,
 		LeaderLeaseTimeout: c.LeaderLease,
 		CommitTimeout:      c.CommitTimeout,
-		MaxAppendEntries:   min(c.MaxAppendEntries, libraryAppendEntries),
+		MaxAppendEntries:   min(c.MaxAppendEntries, libraryMaxAppendEntries),
 		SnapshotThreshold:  c.SnapshotThreshold,
 		SnapshotInterval:   c.SnapshotInterval,
 		TrailingLogs:       c.TrailingLogs,
@@ -223,7 +223,7 @@ func (r *Raft) LastIndex() uint64 { return r.raft.LastIndex() }
 // LastTerm returns the term of the entry at LastIndex. The log with the greater (LastTerm, LastIndex)
 // pair contains every committed entry of the other.
 func (r *Raft) LastTerm() uint64 {
-	newest := r.snapshots.newest()
+	newest := r.snapshots.lastSnapshotPosition()
 	if last := r.LastIndex(); last > newest.index {
 		if term, found := r.log.termAt(last); found {
 			return term
@@ -292,7 +292,7 @@ func translateFutureError(err error) error {
 	case errors.Is(err, raft.ErrNothingNewToSnapshot):
 		return ErrNothingToSnapshot
 	case errors.Is(err, raft.ErrCantBootstrap):
-		return ErrHasState
+		return ErrAlreadyBootstrapped
 	default:
 		return fmt.Errorf("raftwire: %w", err)
 	}

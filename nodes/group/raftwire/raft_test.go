@@ -386,9 +386,9 @@ func TestMembershipChanges(t *testing.T) {
 		c.requireConverged(c.propose("with a learner"))
 		require.Len(t, leader.raft.Voters(), 3)
 		require.Len(t, leader.raft.Members(), 4)
-		require.NoError(t, leader.raft.PutMember(t.Context(), raftwire.Server{Node: "n4", Address: "n4:1", Voter: true}))
+		require.NoError(t, leader.raft.PutMember(t.Context(), raftwire.Server{Node: "n4", Address: "n4:1", IsVoter: true}))
 		require.Len(t, leader.raft.Voters(), 4)
-		require.ErrorIs(t, c.anyFollower().raft.PutMember(t.Context(), raftwire.Server{Node: "n5", Address: "n5:1", Voter: true}), raftwire.ErrNotLeader)
+		require.ErrorIs(t, c.anyFollower().raft.PutMember(t.Context(), raftwire.Server{Node: "n5", Address: "n5:1", IsVoter: true}), raftwire.ErrNotLeader)
 		c.requireConverged(c.propose("with four"))
 		require.True(t, fourth.machine.hasApplied("before"))
 
@@ -410,7 +410,7 @@ func TestCallsHonorContext(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
-		err := leader.raft.PutMember(ctx, raftwire.Server{Node: "n9", Address: "n9:1", Voter: true})
+		err := leader.raft.PutMember(ctx, raftwire.Server{Node: "n9", Address: "n9:1", IsVoter: true})
 		require.ErrorIs(t, err, raftwire.ErrUnknownOutcome)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 	})
@@ -433,7 +433,7 @@ func TestLeaderChangesAreSignaled(t *testing.T) {
 func TestBootstrapOnlyOnce(t *testing.T) {
 	withCluster(t, 1, func(t *testing.T, c *testCluster) {
 		servers, _ := c.members()
-		require.ErrorIs(t, c.waitForLeader().raft.Bootstrap(servers), raftwire.ErrHasState)
+		require.ErrorIs(t, c.waitForLeader().raft.Bootstrap(servers), raftwire.ErrAlreadyBootstrapped)
 	})
 }
 

@@ -40,7 +40,7 @@ func newSlowCommitDetector(heartbeatTimeout time.Duration) *slowCommitDetector {
 // sampleCommitLatency checks the oldest pending proposal. The leader of term calls it for each heartbeat,
 // so it needs no timer and also notices entries that never commit.
 func (r *Raft) sampleCommitLatency(term uint64) {
-	c := r.slowCommits
+	c := r.slowCommitDetector
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := r.deps.Clocks.Mono.Now()
@@ -68,6 +68,6 @@ func (r *Raft) sampleCommitLatency(term uint64) {
 	}
 }
 
-// SlowCommits returns a channel that receives a value when this node's proposals have been
+// SlowCommitCh returns a channel that receives a value when this node's proposals have been
 // persistently slow to commit and apply. With default timeouts, that takes at least 12 seconds.
-func (r *Raft) SlowCommits() <-chan struct{} { return r.slowCommits.budgetExceededCh }
+func (r *Raft) SlowCommitCh() <-chan struct{} { return r.slowCommitDetector.budgetExceededCh }

@@ -15,21 +15,21 @@ import (
 const (
 	// slowWriteThreshold is the threshold for recording a write as slow.
 	slowWriteThreshold = 250 * time.Millisecond
-	// Consecutive writes that each take at least streakWriteThreshold are treated as one long write.
-	streakWriteThreshold = 100 * time.Millisecond
+	// Consecutive writes that each take at least slowStreakThreshold are treated as one long write.
+	slowStreakThreshold = 100 * time.Millisecond
 )
 
 // writeTimeTracker measures the writes to one store, which happen one at a time.
 type writeTimeTracker struct {
 	mu sync.Mutex
-	// currentStartedAt is when the current write started, or zero if no write is in progress.
-	currentStartedAt time.Time
+	// writeStartedAt is when the current write started, or zero if no write is in progress.
+	writeStartedAt time.Time
 	// lastDuration is the duration of the last finished write.
 	lastDuration time.Duration
 	// lastSlowDuration is the duration of the last slow write, and lastSlowAt is when it finished.
 	lastSlowDuration time.Duration
 	lastSlowAt       time.Time
-	// slowStreakDuration is the total duration of the latest consecutive writes that each took at least streakWriteThreshold.
+	// slowStreakDuration is the total duration of the latest consecutive writes that each took at least slowStreakThreshold.
 	slowStreakDuration time.Duration
 	// averageDuration is a moving average of write durations. Each sample is capped at slowWriteThreshold.
 	averageDuration time.Duration
@@ -40,43 +40,43 @@ type writeTimeTracker struct {
 func (w *writeTimeTracker) overdueTimeout(limit time.Duration) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return min(max(limit-w.slowStreakDuration, streakWriteThreshold), limit)
+	return min(max(limit-w.slowStreakDuration, slowStreakThreshold), limit)
 }
 
 func (w *writeTimeTracker) beginWrite(now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.currentStartedAt = now
+	w.writeStartedAt = now
 }
 
 func (w *writeTimeTracker) endWrite(now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	took := now.Sub(w.currentStartedAt)
+	took := now.Sub(w.writeStartedAt)
 	w.lastDuration = took
 	w.averageDuration += (min(took, slowWriteThreshold) - w.averageDuration) / 4
 	w.slowStreakDuration += took
-	if took < streakWriteThreshold {
+	if took < slowStreakThreshold {
 		w.slowStreakDuration = 0
 	}
 	if took >= slowWriteThreshold {
 		w.lastSlowDuration, w.lastSlowAt = took, now
 	}
-	w.currentStartedAt = time.Time{}
+	w.writeStartedAt = time.Time{}
 }
 
 // latestWrite returns the duration of the last finished write, and whether another one is in progress.
 func (w *writeTimeTracker) latestWrite() (took time.Duration, isWriting bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.lastDuration, !w.currentStartedAt.IsZero()
+	return w.lastDuration, !w.writeStartedAt.IsZero()
 }
 
 func (w *writeTimeTracker) slowestRecentWrite(now time.Time, within time.Duration) (took time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.currentStartedAt.IsZero() {
-		took = now.Sub(w.currentStartedAt)
+	if !w.writeStartedAt.IsZero() {
+		took = now.Sub(w.writeStartedAt)
 	}
 	if now.Sub(w.lastSlowAt) < within {
 		took = max(took, w.lastSlowDuration)
@@ -105,8 +105,8 @@ func (r *Raft) IsWriteOverdue() bool {
 	return r.SlowestRecentWrite(0 /* only the current one */) >= r.log.writeTimes.overdueTimeout(r.log.overdueThreshold)
 }
 
-// OverdueWrites returns a channel that receives a value when a log write exceeds its time limit. See IsWriteOverdue.
-func (r *Raft) OverdueWrites() <-chan struct{} { return r.log.overdueCh }
+// OverdueWriteCh returns a channel that receives a value when a log write exceeds its time limit. See IsWriteOverdue.
+func (r *Raft) OverdueWriteCh() <-chan struct{} { return r.log.overdueWriteCh }
 
 // Resign gives up leadership for term without touching the disk. The transport drops all outgoing
 // requests for that term, as if the node were partitioned. The other nodes elect a new leader, and
@@ -165,7 +165,7 @@ type unpersistedLeader struct {
 // recordUnpersistedLeader records the sender of an append that is blocked by a slow disk, so that client requests can
 // be forwarded to the new leader in the meantime.
 func (r *Raft) recordUnpersistedLeader(request *raft.AppendEntriesRequest) {
-	running := r.log.configs.raft.Load()
+	running := r.log.configTracker.raft.Load()
 	if running == nil || request.Term <= running.CurrentTerm() || r.SlowestRecentWrite(r.cfg.WriteDeadline) < slowWriteThreshold {
 		return
 	}

@@ -17,9 +17,9 @@ import (
 // election timeout. The timeout therefore restarts while either of them is writing (rule U18). Unlike a
 // longer timeout, this does not delay the retry of an election that has really failed.
 
-// pendingVotePayload is the payload of a frame that tells a candidate to keep waiting for a vote. It cannot be
+// voteInProgressPayload is the payload of a frame that tells a candidate to keep waiting for a vote. It cannot be
 // mistaken for a response, because no message begins with a zero byte.
-var pendingVotePayload = []byte{0}
+var voteInProgressPayload = []byte{0}
 
 // pausedElectionTimeout is Raft's election timeout while the timer is paused.
 const pausedElectionTimeout = time.Hour
@@ -146,7 +146,7 @@ func (e *electionTimer) isSlowElectionActive() bool {
 	return now.Sub(e.lastPendingVoteAt) < e.cfg.ElectionTimeout || e.stable.writeTimes.slowestRecentWrite(now, e.cfg.ElectionTimeout) >= slowWriteThreshold
 }
 
-func isPendingVote(payload []byte) bool { return bytes.Equal(payload, pendingVotePayload) }
+func isVoteInProgressFrame(payload []byte) bool { return bytes.Equal(payload, voteInProgressPayload) }
 
 // maxVoteWait returns how long a voter keeps a candidate waiting.
 func (c Config) maxVoteWait() time.Duration { return max(c.WriteDeadline/2, c.CallTimeout) }
@@ -171,7 +171,7 @@ func (t *Transport) reportPendingVote(stream transport.Stream, request any) (sto
 			}
 			now := t.clock.Now()
 			isStalled := now.After(deadline) || t.dispatcher.log.writeTimes.slowestRecentWrite(now, 0) > t.cfg.maxVoteWait()/2
-			if isStalled || writeFrame(stream, transport.AppendFrame(nil, pendingVotePayload), t.deadlineAfter(t.cfg.CallTimeout)) != nil {
+			if isStalled || writeFrame(stream, transport.AppendFrame(nil, voteInProgressPayload), t.deadlineAfter(t.cfg.CallTimeout)) != nil {
 				return
 			}
 		}
@@ -185,7 +185,7 @@ func (t *Transport) reportPendingVote(stream transport.Stream, request any) (sto
 // plannedVote returns the candidate that Raft is about to vote for in a term that it is entering, or nil.
 // It runs on Raft's main loop, so the log cannot change concurrently.
 func (r *Raft) plannedVote(term uint64, request *raft.RequestVoteRequest) []byte {
-	running := r.log.configs.raft.Load()
+	running := r.log.configTracker.raft.Load()
 	if running == nil {
 		return nil
 	}

@@ -43,7 +43,7 @@ func openSnapshotStore(inner raft.SnapshotStore, g *storeGuard) (*snapshotStore,
 		return nil, fmt.Errorf("raftwire: snapshot store: %w", err)
 	}
 	for _, meta := range kept {
-		if meta.Index > s.newest().index {
+		if meta.Index > s.lastSnapshotPosition().index {
 			s.newestPosition.Store(&logPosition{meta.Index, meta.Term})
 			s.membersIndex.Store(meta.ConfigurationIndex)
 		}
@@ -51,15 +51,15 @@ func openSnapshotStore(inner raft.SnapshotStore, g *storeGuard) (*snapshotStore,
 	return s, nil
 }
 
-// newest returns the last entry of the newest durable snapshot, or the zero position if the store
+// lastSnapshotPosition returns the last entry of the newest durable snapshot, or the zero position if the store
 // is empty.
-func (s *snapshotStore) newest() logPosition { return *s.newestPosition.Load() }
+func (s *snapshotStore) lastSnapshotPosition() logPosition { return *s.newestPosition.Load() }
 
 // Create begins a snapshot. Its only error is ErrStaleSnapshot.
 func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
-	if newest := s.newest(); index <= newest.index {
+	if newest := s.lastSnapshotPosition(); index <= newest.index {
 		return nil, fmt.Errorf("%w: index %d, existing snapshot at index %d", ErrStaleSnapshot, index, newest.index)
 	}
 	watchdog := s.guard.startWatchdog("creating a snapshot")
@@ -134,7 +134,7 @@ func (s *snapshotSink) Close() error {
 func (s *snapshotSink) publish() error {
 	s.store.publishMu.Lock()
 	defer s.store.publishMu.Unlock()
-	if newest := s.store.newest(); s.position.index <= newest.index {
+	if newest := s.store.lastSnapshotPosition(); s.position.index <= newest.index {
 		s.Cancel()
 		return fmt.Errorf("%w: index %d, existing snapshot at index %d", ErrStaleSnapshot, s.position.index, newest.index)
 	}

@@ -29,7 +29,7 @@ func TestU9_SnapshotStoreRejectsStaleSnapshot(t *testing.T) {
 		_, err := begin(index)
 		require.ErrorIs(t, err, ErrStaleSnapshot)
 	}
-	require.Equal(t, logPosition{100, 2}, s.newest())
+	require.Equal(t, logPosition{100, 2}, s.lastSnapshotPosition())
 	kept, err := s.List()
 	require.NoError(t, err)
 	require.Len(t, kept, 1)

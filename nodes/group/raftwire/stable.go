@@ -20,7 +20,7 @@ const (
 	// candidate. Raft does not access this key directly. The current term is the higher of that term
 	// and keyCurrentTerm.
 	keyVoteRecord = "lockstep.vote"
-	// localKeyPrefix is the prefix of keys written by SaveLocal.
+	// localKeyPrefix is the prefix of keys written by SaveLocalValue.
 	localKeyPrefix = "lockstep.own."
 )
 
@@ -65,7 +65,7 @@ func (s *stableStore) lock() (unlock func()) {
 
 // resetIncompleteBootstrap resets the term of a node that stopped during Bootstrap, after it wrote the
 // term but before it wrote the first configuration. No node votes in the first term, so this is
-// safe. Otherwise Bootstrap would reject the node with ErrHasState although it has no entries.
+// safe. Otherwise Bootstrap would reject the node with ErrAlreadyBootstrapped although it has no entries.
 func (s *stableStore) resetIncompleteBootstrap() {
 	if s.term == 1 && s.vote.term == 0 {
 		s.term = 0
@@ -109,7 +109,7 @@ func (s *stableStore) load(key string, minBytes int) ([]byte, error) {
 		return nil, fmt.Errorf("raftwire: stable store: %s is %w", key, err)
 	}
 	if len(data) < minBytes {
-		return nil, fmt.Errorf("raftwire: stable store: %s is %w: too short (%d bytes)", key, ErrDamaged, len(data))
+		return nil, fmt.Errorf("raftwire: stable store: %s is %w: too short (%d bytes)", key, ErrCorrupt, len(data))
 	}
 	return data, nil
 }
@@ -187,11 +187,13 @@ func (s *stableStore) save(key string, data []byte) {
 	}
 }
 
-// LoadLocal returns a value that SaveLocal wrote, or nil if the key is missing.
-func (r *Raft) LoadLocal(key string) ([]byte, error) { return r.stable.load(localKeyPrefix+key, 0) }
+// LoadLocalValue returns a value that SaveLocalValue wrote, or nil if the key is missing.
+func (r *Raft) LoadLocalValue(key string) ([]byte, error) {
+	return r.stable.load(localKeyPrefix+key, 0)
+}
 
-// SaveLocal durably stores a node-local value in the stable store. Raft does not use these values.
-func (r *Raft) SaveLocal(key string, data []byte) {
+// SaveLocalValue durably stores a node-local value in the stable store. Raft does not use these values.
+func (r *Raft) SaveLocalValue(key string, data []byte) {
 	defer r.stable.lock()()
 	r.stable.save(localKeyPrefix+key, data)
 }

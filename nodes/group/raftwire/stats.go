@@ -35,7 +35,7 @@ func (r *Raft) Stats() Stats {
 		FirstIndex:         first,
 		LastIndex:          r.raft.LastIndex(),
 		CommitIndex:        r.CommitIndex(),
-		SnapshotIndex:      r.snapshots.newest().index,
+		SnapshotIndex:      r.snapshots.lastSnapshotPosition().index,
 		SnapshotsReceived:  r.transport.counters.snapshotsReceived.Load(),
 		SnapshotsDiscarded: r.transport.counters.snapshotsDiscarded.Load(),
 		LogBytesWritten:    r.log.bytesWritten.Load(),
@@ -87,5 +87,5 @@ type Status struct {
 
 // Status returns the node's status. Unlike Stats, it never waits for a store.
 func (r *Raft) Status() Status {
-	return Status{State: r.state(), Term: r.Term(), SnapshotIndex: r.snapshots.newest().index}
+	return Status{State: r.state(), Term: r.Term(), SnapshotIndex: r.snapshots.lastSnapshotPosition().index}
 }

@@ -146,7 +146,7 @@ func TestU8_NoStoreErrorReachesRaft(t *testing.T) {
 			s.Open(sink.ID())
 		},
 		"restore a snapshot": func(g *storeGuard) {
-			(&fsm{guard: g}).Restore(io.NopCloser(bytes.NewReader([]byte("nonsense, and enough of it for a head"))))
+			(&fsm{storeGuard: g}).Restore(io.NopCloser(bytes.NewReader([]byte("nonsense, and enough of it for a head"))))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -311,7 +311,7 @@ func TestCorruptTermOrVoteIsRejectedAtStartup(t *testing.T) {
 				withTrailer, _ := disk.Get([]byte(key))
 				disk.Set([]byte(key), change(withTrailer))
 				_, err = openStableStore(disk, newTestGuard(h))
-				require.ErrorIs(t, err, ErrDamaged)
+				require.ErrorIs(t, err, ErrCorrupt)
 			})
 		}
 	}
@@ -412,10 +412,10 @@ func TestU11_WrappersKeepOptionalInterfaces(t *testing.T) {
 
 func TestU3_StuckTransferHaltsNode(t *testing.T) {
 	clock, h := clockwork.NewFakeClock(), newHaltRecorder()
-	fresh := func() *transferWatchdog {
-		return &transferWatchdog{clock: clock, maxTransferTime: 15 * time.Second, guard: &storeGuard{clock: clock, operationTimeout: time.Minute, halt: h.halt}}
+	fresh := func() *leaderTransferWatchdog {
+		return &leaderTransferWatchdog{clock: clock, maxTransferTime: 15 * time.Second, storeGuard: &storeGuard{clock: clock, operationTimeout: time.Minute, halt: h.halt}}
 	}
-	reject := func(w *transferWatchdog, times int) {
+	reject := func(w *leaderTransferWatchdog, times int) {
 		for range times {
 			mustNotHalt(t, h, func() { w.recordProposal(true) })
 			clock.Advance(time.Second)

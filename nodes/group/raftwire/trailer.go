@@ -42,23 +42,23 @@ func entryChecksum(withTrailer, extensions []byte) uint32 {
 func verifyAndStripEntryTrailer(e *raft.Log, index uint64) error {
 	n := len(e.Data) - entryTrailerBytes
 	if n < 0 {
-		return fmt.Errorf("%w: too short (%d bytes)", ErrDamaged, len(e.Data))
+		return fmt.Errorf("%w: too short (%d bytes)", ErrCorrupt, len(e.Data))
 	}
 	sum := binary.BigEndian.Uint32(e.Data[len(e.Data)-4:])
 	if got := entryChecksum(e.Data[:len(e.Data)-4], e.Extensions); got != sum {
-		return fmt.Errorf("%w: checksum mismatch (computed %08x, stored %08x)", ErrDamaged, got, sum)
+		return fmt.Errorf("%w: checksum mismatch (computed %08x, stored %08x)", ErrCorrupt, got, sum)
 	}
 	trailer := e.Data[n:]
 	storedIndex, storedTerm := binary.BigEndian.Uint64(trailer), binary.BigEndian.Uint64(trailer[8:])
 	storedType, version := raft.LogType(trailer[16]), trailer[17]
 	switch {
 	case version != trailerVersion:
-		return fmt.Errorf("%w: format version %d is unknown", ErrDamaged, version)
+		return fmt.Errorf("%w: format version %d is unknown", ErrCorrupt, version)
 	case storedIndex != index || e.Index != index:
-		return fmt.Errorf("%w: entry %d (header: %d) is stored at index %d", ErrDamaged, storedIndex, e.Index, index)
+		return fmt.Errorf("%w: entry %d (header: %d) is stored at index %d", ErrCorrupt, storedIndex, e.Index, index)
 	case storedTerm != e.Term || storedType != e.Type:
 		return fmt.Errorf("%w: term %d and type %d in its header, but %d and %d in its trailer",
-			ErrDamaged, e.Term, e.Type, storedTerm, storedType)
+			ErrCorrupt, e.Term, e.Type, storedTerm, storedType)
 	}
 	e.Data = e.Data[:n:n]
 	return nil
@@ -76,14 +76,14 @@ func valueChecksum(key string, withTrailer []byte) uint32 {
 func verifyAndStripValueTrailer(key string, withTrailer []byte) ([]byte, error) {
 	n := len(withTrailer) - valueTrailerBytes
 	if n < 0 {
-		return nil, fmt.Errorf("%w: too short (%d bytes)", ErrDamaged, len(withTrailer))
+		return nil, fmt.Errorf("%w: too short (%d bytes)", ErrCorrupt, len(withTrailer))
 	}
 	sum := binary.BigEndian.Uint32(withTrailer[n+1:])
 	if got := valueChecksum(key, withTrailer[:n+1]); got != sum {
-		return nil, fmt.Errorf("%w: checksum mismatch (computed %08x, stored %08x)", ErrDamaged, got, sum)
+		return nil, fmt.Errorf("%w: checksum mismatch (computed %08x, stored %08x)", ErrCorrupt, got, sum)
 	}
 	if withTrailer[n] != trailerVersion {
-		return nil, fmt.Errorf("%w: format version %d is unknown", ErrDamaged, withTrailer[n])
+		return nil, fmt.Errorf("%w: format version %d is unknown", ErrCorrupt, withTrailer[n])
 	}
 	return withTrailer[:n:n], nil
 }

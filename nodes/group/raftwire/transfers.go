@@ -7,14 +7,14 @@ import (
 	"github.com/jonboulle/clockwork"
 )
 
-// transferWatchdog detects a leadership-transfer flag that is stuck (rule U3). Raft sets the flag when a
+// leaderTransferWatchdog detects a leadership-transfer flag that is stuck (rule U3). Raft sets the flag when a
 // transfer begins and may never clear it, not even after a new election. The leader then rejects
 // every proposal forever, and its heartbeats prevent other nodes from becoming leader. Only a
 // restart helps.
-type transferWatchdog struct {
+type leaderTransferWatchdog struct {
 	clock           clockwork.Clock
 	maxTransferTime time.Duration
-	guard           *storeGuard
+	storeGuard      *storeGuard
 
 	mu sync.Mutex
 	// firstRejectedAt and lastRejectedAt are the start and end of the current run of transfer-related rejections, or zero if
@@ -23,13 +23,13 @@ type transferWatchdog struct {
 }
 
 // recordProposal records whether a leadership transfer caused Raft to reject a proposal.
-func (t *transferWatchdog) recordProposal(rejected bool) {
+func (t *leaderTransferWatchdog) recordProposal(rejected bool) {
 	if t.recordAndCheckStuck(rejected) {
-		t.guard.haltf("%w has blocked all proposals for %v; restart the node to clear it", ErrTransferStuck, t.maxTransferTime)
+		t.storeGuard.haltf("%w has blocked all proposals for %v; restart the node to clear it", ErrTransferStuck, t.maxTransferTime)
 	}
 }
 
-func (t *transferWatchdog) recordAndCheckStuck(rejected bool) bool {
+func (t *leaderTransferWatchdog) recordAndCheckStuck(rejected bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !rejected {

@@ -40,8 +40,8 @@ type Transport struct {
 	appendLimits      appendLimits
 	// onHeartbeat is called before each heartbeat is sent.
 	onHeartbeat func(term uint64)
-	// activeTransfers counts in-progress Raft.TransferLeadership calls. Pipelines do not go idle while it is nonzero.
-	activeTransfers atomic.Int64
+	// activeLeaderTransfers counts in-progress Raft.TransferLeadership calls. Pipelines do not go idle while it is nonzero.
+	activeLeaderTransfers atomic.Int64
 	// resignedTerm is the last term for which Raft.Resign was called, or 0.
 	resignedTerm atomic.Uint64
 	// ctx is canceled by Close.
@@ -58,7 +58,7 @@ func newTransport(cfg Config, deps Deps, g *rpcDispatcher) *Transport {
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.heartbeatSchedule = heartbeatSchedule{startTime: t.clock.Now(), nextTimeByNode: map[string]time.Time{}}
-	t.appendLimits = appendLimits{halvingsByNode: map[string]int{}}
+	t.appendLimits = appendLimits{limitHalvingsByNode: map[string]int{}}
 	t.pool = streamPool{transport: t, idleStreams: map[streamPoolKey][]*callStream{}, busyStreams: map[*callStream]struct{}{}}
 	deps.Peers.RegisterHandler(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft, t.newStreamHandler(t.serveRaftStream))
 	deps.Peers.RegisterHandler(lockstepv1.Hello_KIND_PEER, transport.PurposeBulk, t.newStreamHandler(t.serveSnapshotStream))
@@ -88,7 +88,7 @@ func (t *Transport) AppendEntries(
 ) error {
 	t.addEntriesToAppend(string(id), request)
 	t.trimAppendToLimit(string(id), request)
-	if t.hasLeftTerm(request.Term) {
+	if t.isLeaderTermOver(request.Term) {
 		return errStaleTerm
 	}
 	encode := func(dst []byte) []byte { return encodeAppend(dst, request) }
@@ -179,7 +179,7 @@ func (t *Transport) TimeoutNow(
 func (t *Transport) InstallSnapshot(
 	id raft.ServerID, _ raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
-	if t.hasLeftTerm(request.Term) {
+	if t.isLeaderTermOver(request.Term) {
 		return errStaleTerm
 	}
 	out, err := t.openStream(string(id), transport.PurposeBulk, t.cfg.CallTimeout)

@@ -23,13 +23,13 @@ type voteFilter struct {
 	raft atomic.Pointer[raft.Raft] // nil until Raft runs
 	// isLeaderSuspected is set while this node considers its leader dead; see Raft.SetLeaderSuspected.
 	isLeaderSuspected atomic.Bool
-	abstainBounds     atomic.Pointer[AbstainBounds]
+	restrictions      atomic.Pointer[VoteRestrictions]
 }
 
-// AbstainBounds is an upper bound on this node's earlier Raft activity, as reported by its peers. It matters if
+// VoteRestrictions is an upper bound on this node's earlier Raft activity, as reported by its peers. It matters if
 // the disk was restored from an old copy: the node may have voted in any term up to MaxTerm, and
 // acknowledged any entry up to the last one its peers have.
-type AbstainBounds struct {
+type VoteRestrictions struct {
 	MaxTerm   uint64
 	lastEntry logPosition
 	// lastEntryDeadline is when the node stops requiring candidates to have lastEntry. The requirement has
@@ -38,7 +38,7 @@ type AbstainBounds struct {
 }
 
 // WithPeerState returns p updated with a peer's term and last log position.
-func (p AbstainBounds) WithPeerState(term, lastTerm, lastIndex uint64) AbstainBounds {
+func (p VoteRestrictions) WithPeerState(term, lastTerm, lastIndex uint64) VoteRestrictions {
 	p.MaxTerm = max(p.MaxTerm, term)
 	if last := (logPosition{lastIndex, lastTerm}); p.lastEntry.isOlderThan(last) {
 		p.lastEntry = last
@@ -49,15 +49,15 @@ func (p AbstainBounds) WithPeerState(term, lastTerm, lastIndex uint64) AbstainBo
 // AbstainFromVoting prevents this node from granting or requesting votes in terms up to bounds.MaxTerm. The node also
 // rejects candidates whose logs end before the position recorded in bounds, until it has that entry
 // itself or the given duration has elapsed.
-func (r *Raft) AbstainFromVoting(bounds AbstainBounds, within time.Duration) {
+func (r *Raft) AbstainFromVoting(bounds VoteRestrictions, within time.Duration) {
 	bounds.lastEntryDeadline = r.deps.Clocks.Mono.Now().Add(within)
-	r.transport.dispatcher.voteFilter.abstainBounds.Store(&bounds)
+	r.transport.dispatcher.voteFilter.restrictions.Store(&bounds)
 }
 
 // rejectIfAbstaining returns a rejection if AbstainFromVoting forbids an incoming or outgoing vote request, and nil otherwise.
 // Pre-votes are allowed in any term, because they are not binding and help a lagging candidate advance its term.
 func (g *rpcDispatcher) rejectIfAbstaining(request any) any {
-	bounds := g.voteFilter.abstainBounds.Load()
+	bounds := g.voteFilter.restrictions.Load()
 	if bounds == nil {
 		return nil
 	}
@@ -76,7 +76,7 @@ func (g *rpcDispatcher) rejectIfAbstaining(request any) any {
 }
 
 // mayLackAckedEntries reports whether a log ending at last may be missing entries that this node once acknowledged.
-func (g *rpcDispatcher) mayLackAckedEntries(bounds *AbstainBounds, last logPosition) bool {
+func (g *rpcDispatcher) mayLackAckedEntries(bounds *VoteRestrictions, last logPosition) bool {
 	return last.isOlderThan(bounds.lastEntry) && !g.hasEntriesThrough(bounds.lastEntry) && g.clock.Now().Before(bounds.lastEntryDeadline)
 }
 

@@ -119,11 +119,11 @@ func BeginEpoch(stores raftwire.Stores, s SavedState, cfg Config) (EpochInfo, er
 		if err := raftwire.CheckAddress(address); err != nil {
 			return EpochInfo{}, fmt.Errorf("%w: %w", ErrInvalidMembers, err)
 		}
-		member := raftwire.Server{Node: node, Address: address, Joining: true}
+		member := raftwire.Server{Node: node, Address: address, IsJoining: true}
 		if node == cfg.Node {
 			member.DiskID = id.DiskID
-			member.Voter = true
-			member.Joining = false
+			member.IsVoter = true
+			member.IsJoining = false
 		}
 		start.Servers = append(start.Servers, member)
 	}

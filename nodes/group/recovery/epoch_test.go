@@ -140,14 +140,14 @@ func TestBeginRequiresEmptyStoresAndReadRequiresData(t *testing.T) {
 	_, err := BeginEpoch(stores, stateWithTokens(t, 1, 1, baseTime), cfg)
 	require.NoError(t, err)
 	_, err = BeginEpoch(stores, stateWithTokens(t, 1, 1, baseTime), cfg)
-	require.ErrorIs(t, err, raftwire.ErrHasState)
+	require.ErrorIs(t, err, raftwire.ErrAlreadyBootstrapped)
 	empty := memstore.New()
 	_, _, err = ReadSavedState(raftwire.Stores{Log: empty, Stable: empty, Snapshots: empty}, engine.DefaultLimits(), discardLogger)
 	require.ErrorIs(t, err, ErrNoData)
 }
 
 func TestRecoveryReportsOldHolderExpiry(t *testing.T) {
-	text := LockRetention{Sessions: time.Minute, Leases: time.Hour}.Explain(0 /* keepLeases */)
+	text := LockRetention{SessionsExpireIn: time.Minute, LeasesExpireIn: time.Hour}.Explain(0 /* keepLeases */)
 	assert.Regexp(t, "Restored sessions .* 1m0s after", text)
 	assert.Regexp(t, "Restored leases .* 1h0m0s after", text)
 	assert.NotContains(t, LockRetention{}.Explain(0 /* keepLeases */), "keep their locks")

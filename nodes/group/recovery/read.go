@@ -17,10 +17,10 @@ var ErrNoData = errors.New("node has no data")
 type replayPanic string
 
 // ReadSavedState rebuilds a stopped node's state from its newest snapshot and its log. The caller must set SavedState.SavedAt.
-func ReadSavedState(stores raftwire.Stores, limits engine.Limits, logger *slog.Logger) (s SavedState, end raftwire.FinalState, err error) {
+func ReadSavedState(stores raftwire.Stores, limits engine.Limits, logger *slog.Logger) (s SavedState, end raftwire.StoppedNodeState, err error) {
 	machine, err := replica.New(engine.Config{Epoch: 1, Limits: limits}, logger, func(reason error) { panic(replayPanic(reason.Error())) })
 	if err != nil {
-		return SavedState{}, raftwire.FinalState{}, err
+		return SavedState{}, raftwire.StoppedNodeState{}, err
 	}
 	defer func() {
 		switch r := recover().(type) {
@@ -33,10 +33,10 @@ func ReadSavedState(stores raftwire.Stores, limits engine.Limits, logger *slog.L
 	}()
 	end, err = raftwire.ReplayStores(stores, machine)
 	if err != nil {
-		return SavedState{}, raftwire.FinalState{}, err
+		return SavedState{}, raftwire.StoppedNodeState{}, err
 	}
 	if end.Index == 0 {
-		return SavedState{}, raftwire.FinalState{}, ErrNoData
+		return SavedState{}, raftwire.StoppedNodeState{}, ErrNoData
 	}
 	machine.WithLock(func(e *engine.Engine) { s = SavedState{Engine: e, Index: end.Index, Term: end.Term} })
 	return s, end, nil

@@ -9,10 +9,10 @@ import (
 
 // LockRetention reports how long restored locks remain held once the cluster starts serving, not including lock delays.
 type LockRetention struct {
-	// Sessions and Leases are the times until the last session and the last time-limited lease expire,
+	// SessionsExpireIn and LeasesExpireIn are the times until the last session and the last time-limited lease expire,
 	// or 0 if there are none.
-	Sessions time.Duration `json:"sessions_ns"`
-	Leases   time.Duration `json:"leases_ns"`
+	SessionsExpireIn time.Duration `json:"sessions_ns"`
+	LeasesExpireIn   time.Duration `json:"leases_ns"`
 }
 
 func lockRetentionOf(v *engine.View) (retention LockRetention) {
@@ -21,13 +21,13 @@ func lockRetentionOf(v *engine.View) (retention LockRetention) {
 		if s.IsLease {
 			leases[s.ID] = true
 		} else {
-			retention.Sessions = max(retention.Sessions, s.TTL)
+			retention.SessionsExpireIn = max(retention.SessionsExpireIn, s.TTL)
 		}
 	}
 	for l := range v.Locks("/", "") {
 		for _, g := range l.Holders {
 			if leases[g.Session] && g.ExpiresAt != 0 {
-				retention.Leases = max(retention.Leases, g.ExpiresAt.Sub(v.Time()))
+				retention.LeasesExpireIn = max(retention.LeasesExpireIn, g.ExpiresAt.Sub(v.Time()))
 			}
 		}
 	}
@@ -37,12 +37,12 @@ func lockRetentionOf(v *engine.View) (retention LockRetention) {
 // Explain returns newline-terminated text for the operator, describing which previous lock holders are
 // protected.
 func (k LockRetention) Explain(keepLeases time.Duration) (text string) {
-	if k.Sessions > 0 {
-		text += fmt.Sprintf("Restored sessions keep their locks for up to %v after the cluster starts serving.\n", k.Sessions)
+	if k.SessionsExpireIn > 0 {
+		text += fmt.Sprintf("Restored sessions keep their locks for up to %v after the cluster starts serving.\n", k.SessionsExpireIn)
 	}
-	if k.Leases > 0 {
+	if k.LeasesExpireIn > 0 {
 		text += fmt.Sprintf("Restored leases and Redis keys with a TTL keep their locks for up to %v after the cluster starts serving.\n",
-			k.Leases.Round(time.Millisecond))
+			k.LeasesExpireIn.Round(time.Millisecond))
 	}
 	return text + fmt.Sprintf(`Locks granted or upgraded after the data was saved are not protected, and their holders may still be running.
 The same applies to a lease that was later extended beyond both its longest previous TTL and %v (--keep-leases).

@@ -24,9 +24,9 @@ type AppliedEntry struct {
 	// Origins maps a command's 1-based index in the entry to its origin. Origins are only recorded for
 	// certain audited commands.
 	Origins map[uint32]*CommandOrigin
-	// HandoffCommands has one element for each waiter that was granted a lock. The element is the 1-based index of the
+	// HandoffCommandIndexes has one element for each waiter that was granted a lock. The element is the 1-based index of the
 	// command that caused the grant. Unlike the events, it remains valid after the next entry is applied.
-	HandoffCommands []uint32
+	HandoffCommandIndexes []uint32
 }
 
 func findHandoffCommands(events []engine.Event) (commands []uint32) {
@@ -39,9 +39,9 @@ func findHandoffCommands(events []engine.Event) (commands []uint32) {
 	return commands
 }
 
-// Sink receives every applied entry, in order, while the replica is locked. Its methods must return
+// ApplySink receives every applied entry, in order, while the replica is locked. Its methods must return
 // quickly and must not call the replica.
-type Sink interface {
+type ApplySink interface {
 	// OnApply is called immediately after each entry is applied to the engine.
 	OnApply(e *engine.Engine, a *AppliedEntry)
 	// OnRestore is called after a snapshot replaced the whole state.
@@ -53,17 +53,17 @@ type Replica struct {
 	cfg    engine.Config
 	logger *slog.Logger
 	halt   func(reason error)
-	// nextProposedAt and nextOrigins describe the next entry to be applied. They are only accessed from the
+	// nextEntryProposedAt and nextEntryOrigins describe the next entry to be applied. They are only accessed from the
 	// apply goroutine.
-	nextProposedAt time.Time
-	nextOrigins    map[uint32]*CommandOrigin
+	nextEntryProposedAt time.Time
+	nextEntryOrigins    map[uint32]*CommandOrigin
 
 	mu           sync.RWMutex
 	engine       *engine.Engine
-	sinks        []Sink
+	sinks        []ApplySink
 	indexWaiters indexWaiterHeap
 	digests      []Digest
-	wallClocks   WallClockMap
+	wallClockMap WallClockMap
 	epoch        atomic.Uint64
 }
 
@@ -82,7 +82,7 @@ func New(cfg engine.Config, logger *slog.Logger, halt func(reason error)) (*Repl
 }
 
 // Subscribe adds a sink. It must be called before Raft is opened, so that the sink misses nothing.
-func (r *Replica) Subscribe(s Sink) {
+func (r *Replica) Subscribe(s ApplySink) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.sinks = append(r.sinks, s)
@@ -90,7 +90,7 @@ func (r *Replica) Subscribe(s Sink) {
 
 // SetProposalInfo implements raftwire.ProposalInfoReceiver.
 func (r *Replica) SetProposalInfo(wall time.Time, note []byte) {
-	r.nextProposedAt, r.nextOrigins = wall, decodeOrigins(note)
+	r.nextEntryProposedAt, r.nextEntryOrigins = wall, decodeOrigins(note)
 }
 
 // Apply implements raftwire.StateMachine. It returns *AppliedEntry.
@@ -100,14 +100,14 @@ func (r *Replica) Apply(index, term uint64, data []byte) any {
 		r.halt(fmt.Errorf("failed to apply entry %d (term %d): %w (state digest %016x at index %d)",
 			index, term, err, r.LastDigest().Sum, r.LastDigest().Index))
 	}
-	applied := &AppliedEntry{Entry: entry, ProposedAt: r.nextProposedAt, Origins: r.nextOrigins}
+	applied := &AppliedEntry{Entry: entry, ProposedAt: r.nextEntryProposedAt, Origins: r.nextEntryOrigins}
 	r.mu.Lock()
 	before := r.engine.Time()
 	applied.Outcome = r.engine.Apply(applied.Entry)
-	applied.HandoffCommands = findHandoffCommands(applied.Outcome.Events)
+	applied.HandoffCommandIndexes = findHandoffCommands(applied.Outcome.Events)
 	r.epoch.Store(r.engine.Epoch())
 	r.recordDigestIfDue(before)
-	r.wallClocks.Record(r.engine.Time(), r.nextProposedAt)
+	r.wallClockMap.Record(r.engine.Time(), r.nextEntryProposedAt)
 	for _, s := range r.sinks {
 		s.OnApply(r.engine, applied)
 	}
@@ -160,7 +160,7 @@ func (r *Replica) Restore(index, term uint64, src io.Reader) error {
 func (r *Replica) WallClockMap() WallClockMap {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return WallClockMap{r.wallClocks.Marks()}
+	return WallClockMap{r.wallClockMap.Marks()}
 }
 
 // WithReadLock calls f with the engine read-locked. f must not modify or retain the engine.

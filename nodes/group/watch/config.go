@@ -13,9 +13,9 @@ type Config struct {
 	MaxHistoryEvents, MaxHistoryBytes int
 	// MaxStreamWatches is the maximum number of watches per stream.
 	MaxStreamWatches int
-	// MaxFrameEvents is the maximum number of events per frame. MaxListingFrameLocks is the maximum number of locks
+	// MaxFrameEvents is the maximum number of events per frame. MaxLocksPerListingFrame is the maximum number of locks
 	// in each frame of a watch's initial snapshot.
-	MaxFrameEvents, MaxListingFrameLocks int
+	MaxFrameEvents, MaxLocksPerListingFrame int
 	// ProgressInterval is how often idle watches receive a position update.
 	ProgressInterval time.Duration
 	// WriteTimeout is how long a watcher may leave a frame unread before the node resets its
@@ -27,7 +27,7 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		MaxHistoryEvents: 65536, MaxHistoryBytes: 32 << 20, MaxStreamWatches: 1024,
-		MaxFrameEvents: 256, MaxListingFrameLocks: 256,
+		MaxFrameEvents: 256, MaxLocksPerListingFrame: 256,
 		ProgressInterval: time.Second, WriteTimeout: 30 * time.Second,
 	}
 }
@@ -43,7 +43,7 @@ func (c Config) Validate() error {
 		{"MaxHistoryBytes", c.MaxHistoryBytes, 1 << 32},
 		{"MaxStreamWatches", c.MaxStreamWatches, 1 << 20},
 		{"MaxFrameEvents", c.MaxFrameEvents, maxFrameItems},
-		{"MaxListingFrameLocks", c.MaxListingFrameLocks, maxFrameItems},
+		{"MaxLocksPerListingFrame", c.MaxLocksPerListingFrame, maxFrameItems},
 	} {
 		if f.value < 1 || f.value > f.limit {
 			problems = append(problems, fmt.Errorf("watch: %s %d is outside the range 1..%d", f.name, f.value, f.limit))

@@ -116,8 +116,8 @@ func newFakeReplica(hub *watch.Hub) *fakeReplica {
 func connect(t *testing.T, hub *watch.Hub, source watch.StateSource, clock clockwork.Clock) *fakeClient {
 	t.Helper()
 	return connectWithDeps(t, hub, watch.Deps{
-		IsOperator: func() bool { return false }, HasRecovered: func() bool { return true },
-		Source: source, Clock: clock, Node: "n1", ACL: func() *authz.ACL { return nil },
+		IsOperator: func() bool { return false }, HasReplayedLog: func() bool { return true },
+		StateSource: source, Clock: clock, Node: "n1", ACL: func() *authz.ACL { return nil },
 	})
 }
 

@@ -30,21 +30,21 @@ type Hub struct {
 	ring              []*[eventsPerChunk]engine.Event
 	firstSeq, nextSeq uint64
 	historyBytes      int
-	// lastDropped is the position of the last event dropped from the history. Watches cannot resume from
+	// lastDroppedPosition is the position of the last event dropped from the history. Watches cannot resume from
 	// an earlier position.
-	lastDropped engine.Position
+	lastDroppedPosition engine.Position
 	// headPosition is the position up to which the hub has seen every event.
 	headPosition engine.Position
-	wallClocks   replica.WallClockMap
-	// endSeqByBucket is indexed by path prefix hash (see forEachPrefixBucket). Each element is one more than the sequence
+	wallClockMap replica.WallClockMap
+	// endSeqByPrefixBucket is indexed by path prefix hash (see forEachPrefixBucket). Each element is one more than the sequence
 	// number of the latest event under a prefix with that hash. It is unreliable for sequence numbers
-	// below bucketsValidFrom, because restoring a snapshot skips events.
-	endSeqByBucket   [prefixBucketCount]uint64
-	bucketsValidFrom uint64
-	// routes is the current routing table, or nil if there is none. routeChangeEndSeq is one more than the
+	// below prefixBucketsStartSeq, because restoring a snapshot skips events.
+	endSeqByPrefixBucket  [prefixBucketCount]uint64
+	prefixBucketsStartSeq uint64
+	// routes is the current routing table, or nil if there is none. seqAfterLastRouteChange is one more than the
 	// sequence number of the last event that changed it.
-	routes            *routes.Table
-	routeChangeEndSeq uint64
+	routes                  *routes.Table
+	seqAfterLastRouteChange uint64
 	// changedCh is closed when an event is added. It is nil when there are no waiters.
 	changedCh          chan struct{}
 	stats              Stats
@@ -59,7 +59,7 @@ type Hub struct {
 	workerSlots *fairshare.FairSemaphore
 	// scratchPool holds one buffer per worker slot.
 	scratchPool chan *scratchBuffers
-	limiter     *cpuLimiter
+	cpuLimiter  *cpuLimiter
 }
 
 // Stats holds a Hub's counters.
@@ -74,7 +74,7 @@ type Stats struct {
 	SlowWatchesClosed uint64
 }
 
-var _ replica.Sink = (*Hub)(nil)
+var _ replica.ApplySink = (*Hub)(nil)
 
 // eventsPerChunk is the number of events per ring buffer allocation.
 const eventsPerChunk = 64
@@ -89,7 +89,7 @@ func New(cfg Config) (*Hub, error) {
 	h := &Hub{
 		cfg: cfg, ring: make([]*[eventsPerChunk]engine.Event, min(cfg.MaxHistoryEvents, cfg.MaxHistoryBytes/eventOverheadBytes)/eventsPerChunk+1),
 		watchesByPrincipal: make(map[string]int), workerSlots: fairshare.NewFairSemaphore(workers), scratchPool: make(chan *scratchBuffers, workers),
-		limiter: newCPULimiter(), namedStreams: make(map[streamKey]*namedStream), streamUsages: make(map[*streamUsage]struct{}),
+		cpuLimiter: newCPULimiter(), namedStreams: make(map[streamKey]*namedStream), streamUsages: make(map[*streamUsage]struct{}),
 	}
 	for range workers {
 		h.scratchPool <- &scratchBuffers{events: make([]engine.Event, 0, eventsPerRead)}
@@ -97,14 +97,14 @@ func New(cfg Config) (*Hub, error) {
 	return h, nil
 }
 
-// OnApply implements replica.Sink.
+// OnApply implements replica.ApplySink.
 func (h *Hub) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for i := range a.Outcome.Events {
 		e := &a.Outcome.Events[i]
 		if i == 0 || e.Time != a.Outcome.Events[i-1].Time {
-			h.wallClocks.Record(e.Time, a.ProposedAt)
+			h.wallClockMap.Record(e.Time, a.ProposedAt)
 		}
 		h.appendEvent(e)
 	}
@@ -115,7 +115,7 @@ func (h *Hub) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	h.wakeWaiters()
 }
 
-// OnRestore implements replica.Sink. It drops the history, because a snapshot does not contain the
+// OnRestore implements replica.ApplySink. It drops the history, because a snapshot does not contain the
 // events that led to its state.
 func (h *Hub) OnRestore(e *engine.Engine) {
 	h.mu.Lock()
@@ -129,9 +129,9 @@ func (h *Hub) OnRestore(e *engine.Engine) {
 	// Skip a sequence number, so that readers waiting for the next event notice the gap.
 	h.firstSeq++
 	h.nextSeq = h.firstSeq
-	h.bucketsValidFrom = h.nextSeq
+	h.prefixBucketsStartSeq = h.nextSeq
 	h.headPosition = entryEndPosition(e.Index())
-	h.lastDropped = h.headPosition
+	h.lastDroppedPosition = h.headPosition
 	h.wakeWaiters()
 	h.routes = e.Routes()
 }
@@ -145,13 +145,13 @@ func entryEndPosition(index uint64) engine.Position {
 func (h *Hub) wallTimeAt(at engine.LogTime) time.Time {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return h.wallClocks.WallTimeAt(at)
+	return h.wallClockMap.WallTimeAt(at)
 }
 
 func (h *Hub) clockMarks() []replica.ClockMark {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return h.wallClocks.Marks()
+	return h.wallClockMap.Marks()
 }
 
 func (h *Hub) appendEvent(e *engine.Event) {
@@ -164,16 +164,16 @@ func (h *Hub) appendEvent(e *engine.Event) {
 	}
 	*h.eventAt(h.nextSeq) = *e
 	h.nextSeq++
-	forEachPrefixBucket(e.Path, func(m uint16) { h.endSeqByBucket[m] = h.nextSeq })
+	forEachPrefixBucket(e.Path, func(m uint16) { h.endSeqByPrefixBucket[m] = h.nextSeq })
 	h.historyBytes += size
 	if e.Routes != nil {
-		h.routes, h.routeChangeEndSeq = e.Routes.After, h.nextSeq
+		h.routes, h.seqAfterLastRouteChange = e.Routes.After, h.nextSeq
 	}
 }
 
 func (h *Hub) dropOldestEvent() {
 	oldest := h.eventAt(h.firstSeq)
-	h.lastDropped = oldest.Position
+	h.lastDroppedPosition = oldest.Position
 	h.historyBytes -= eventSize(oldest)
 	*oldest = engine.Event{}
 	h.firstSeq++
@@ -208,9 +208,9 @@ func (h *Hub) wakeWaiters() {
 func (h *Hub) Seek(after engine.Position) (uint64, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if after.Compare(h.lastDropped) < 0 {
+	if after.Compare(h.lastDroppedPosition) < 0 {
 		testprobe.Reached(testprobe.WatchPositionCompacted)
-		return 0, &HistoryGoneError{OldestPosition: h.lastDropped}
+		return 0, &HistoryGoneError{OldestPosition: h.lastDroppedPosition}
 	}
 	kept := int(h.nextSeq - h.firstSeq)
 	n := sort.Search(kept, func(i int) bool {
@@ -247,7 +247,7 @@ func (h *Hub) ReadEvents(from uint64, buffer []engine.Event) (events []engine.Ev
 func (h *Hub) SkipUnmatchedEvents(from uint64, prefixes []uint16) (next uint64, through engine.Position, ok bool) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	if from < max(h.bucketsValidFrom, h.routeChangeEndSeq) || slices.ContainsFunc(prefixes, func(m uint16) bool { return h.endSeqByBucket[m] > from }) {
+	if from < max(h.prefixBucketsStartSeq, h.seqAfterLastRouteChange) || slices.ContainsFunc(prefixes, func(m uint16) bool { return h.endSeqByPrefixBucket[m] > from }) {
 		return 0, engine.Position{}, false
 	}
 	return h.nextSeq, h.headPosition, true
@@ -278,7 +278,7 @@ func (h *Hub) nextEventSeq() uint64 {
 func (h *Hub) OldestPosition() engine.Position {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return h.lastDropped
+	return h.lastDroppedPosition
 }
 
 // HeadPosition returns the position up to which this node has seen every event.
@@ -303,15 +303,15 @@ func (h *Hub) MeasureCapacity(r capacity.UsageReport, acl *authz.ACL) {
 	h.mu.RLock()
 	total, watches := h.stats.OpenWatches, maps.Clone(h.watchesByPrincipal)
 	for u := range h.streamUsages {
-		stream = stream.Max(capacity.TopPrincipal(u.principal, int64(u.watchCount)))
+		stream = stream.Max(capacity.PrincipalConsumer(u.principal, int64(u.watchCount)))
 	}
 	h.mu.RUnlock()
 	for principal, n := range watches {
-		own := capacity.TopPrincipal(principal, int64(n))
+		own := capacity.PrincipalConsumer(principal, int64(n))
 		top = top.Max(own)
 		r.Observe(capacity.WatchQuota, own, int64(acl.PrincipalQuota(principal).Watches))
 	}
-	r.Observe(capacity.StreamWatches, stream, int64(h.cfg.MaxStreamWatches))
+	r.Observe(capacity.WatchesPerStream, stream, int64(h.cfg.MaxStreamWatches))
 	fairshare.ReportUsage(r, capacity.Watches, top, int64(total), maxWatches)
 }
 

@@ -8,13 +8,13 @@ import (
 )
 
 const (
-	// cpuPerSlice is the estimated CPU overhead of scheduling a stream for one time slice. cpuPerByte is the
+	// cpuCostPerTimeSlice is the estimated CPU overhead of scheduling a stream for one time slice. cpuCostPerByte is the
 	// estimated CPU time needed to send one byte.
-	cpuPerSlice = 2 * time.Microsecond
-	cpuPerByte  = 5 * time.Nanosecond
-	// maxCPUPerSlice is the maximum CPU time charged for one time slice. It prevents overcharging if the
+	cpuCostPerTimeSlice = 2 * time.Microsecond
+	cpuCostPerByte      = 5 * time.Nanosecond
+	// maxCPUCostPerTimeSlice is the maximum CPU time charged for one time slice. It prevents overcharging if the
 	// process is paused while a stream is running.
-	maxCPUPerSlice = 10 * time.Millisecond
+	maxCPUCostPerTimeSlice = 10 * time.Millisecond
 	// principalCPUShare is the fraction of a CPU that one principal's watches may use when no other principal
 	// is being throttled. The total across principals is twice that.
 	principalCPUShare = 0.02
@@ -33,9 +33,9 @@ const (
 // cpuLimiter throttles a principal's watches when they exceed their CPU share, so that they cannot
 // slow down other clients. Throttling also batches events, which makes them cheaper to send.
 type cpuLimiter struct {
-	mu               sync.Mutex
-	loadsByPrincipal map[string]*principalLoad
-	throttled        map[*principalLoad]struct{}
+	mu                  sync.Mutex
+	loadsByPrincipal    map[string]*principalLoad
+	throttledPrincipals map[*principalLoad]struct{}
 }
 
 // principalLoad tracks the CPU usage of one principal's watches.
@@ -47,14 +47,14 @@ type principalLoad struct {
 	listingSlots chan struct{}
 	// cpuLimiter.mu guards the remaining fields.
 	streamCount int
-	// cpuBudget holds the principal's CPU budget, in seconds. creditedSeq is the sequence number up to which the
+	// cpuBudget holds the principal's CPU budget, in seconds. lastCreditedEventSeq is the sequence number up to which the
 	// per-event allowance (cpuCreditPerEvent) has been credited.
-	cpuBudget   ratelimit.TokenBucket
-	creditedSeq uint64
+	cpuBudget            ratelimit.TokenBucket
+	lastCreditedEventSeq uint64
 }
 
 func newCPULimiter() *cpuLimiter {
-	return &cpuLimiter{loadsByPrincipal: map[string]*principalLoad{}, throttled: map[*principalLoad]struct{}{}}
+	return &cpuLimiter{loadsByPrincipal: map[string]*principalLoad{}, throttledPrincipals: map[*principalLoad]struct{}{}}
 }
 
 // registerStream returns the principal's load. The caller must call unregisterStream.
@@ -82,7 +82,7 @@ func (p *cpuLimiter) unregisterStream(w *principalLoad) {
 	defer p.mu.Unlock()
 	w.streamCount--
 	if w.streamCount == 0 {
-		delete(p.throttled, w)
+		delete(p.throttledPrincipals, w)
 	}
 }
 
@@ -91,15 +91,15 @@ func (p *cpuLimiter) unregisterStream(w *principalLoad) {
 func (p *cpuLimiter) chargeCPU(w *principalLoad, work time.Duration, now time.Time, event uint64) (pause time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.throttled, w)
-	share := 2 * principalCPUShare / float64(2+len(p.throttled)) // always leave a share for another principal
-	if event > w.creditedSeq {
-		work -= time.Duration(event-w.creditedSeq) * cpuCreditPerEvent
-		w.creditedSeq = event
+	delete(p.throttledPrincipals, w)
+	share := 2 * principalCPUShare / float64(2+len(p.throttledPrincipals)) // always leave a share for another principal
+	if event > w.lastCreditedEventSeq {
+		work -= time.Duration(event-w.lastCreditedEventSeq) * cpuCreditPerEvent
+		w.lastCreditedEventSeq = event
 	}
 	pause = w.cpuBudget.Take(ratelimit.Limit{PerSecond: share, Burst: cpuBurst.Seconds()}, work.Seconds(), now)
 	if pause > 0 {
-		p.throttled[w] = struct{}{}
+		p.throttledPrincipals[w] = struct{}{}
 	}
 	return pause
 }

@@ -78,6 +78,6 @@ func TestDisconnectWhileThrottledSkipsRequest(t *testing.T) {
 		requests := make(chan *lockstepv1.WatchRequest, 1)
 		requests <- &lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Confirm{}}
 		p.awaitWork(requests, nil)
-		assert.Zero(t, p.freshness.pendingRequests, "the request was handled")
+		assert.Zero(t, p.freshnessCheck.pendingRequests, "the request was handled")
 	})
 }

@@ -20,8 +20,8 @@ const (
 	// maxQueuedRequests is the maximum number of queued start and stop requests per stream. When the queue is
 	// full, the node stops reading from the stream.
 	maxQueuedRequests = 16
-	// watchStartsPerSlice is the number of watches from a WatchSet to start per time slice.
-	watchStartsPerSlice = 64
+	// watchStartsPerTimeSlice is the number of watches from a WatchSet to start per time slice.
+	watchStartsPerTimeSlice = 64
 	// maxStreamIDBytes is the maximum length of WatchSet.stream_id in bytes.
 	maxStreamIDBytes = 64
 	// listingFrameBytes is the target frame size for a watch's initial snapshot.
@@ -31,8 +31,8 @@ const (
 	maxHoldersPerRecord = 256
 	// flushThresholdBytes is the buffer size that triggers a flush.
 	flushThresholdBytes = 64 << 10
-	// maxRetainedEventsCap is the largest event buffer that a watch retains for reuse.
-	maxRetainedEventsCap = 8
+	// maxRetainedEventBufferCap is the largest event buffer that a watch retains for reuse.
+	maxRetainedEventBufferCap = 8
 	// maxRetainedBufferBytes is the largest write buffer that a stream keeps for reuse. It is small because a node
 	// may have many streams.
 	maxRetainedBufferBytes = 4 << 10

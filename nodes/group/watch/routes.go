@@ -15,14 +15,14 @@ import (
 // closed if that set changes. Moving values between clusters generates no events, so the watcher must
 // restart with a new snapshot.
 
-// routesBefore returns the routing table in effect just before the given event, or nil if there was none.
-func (h *Hub) routesBefore(seq uint64) *routes.Table {
+// routeTableBeforeEvent returns the routing table in effect just before the given event, or nil if there was none.
+func (h *Hub) routeTableBeforeEvent(seq uint64) *routes.Table {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	if h.routes.IsClusterRemoved() {
 		return h.routes // a removed cluster does not replay its history
 	}
-	for n := max(seq, h.firstSeq); n < h.routeChangeEndSeq; n++ {
+	for n := max(seq, h.firstSeq); n < h.seqAfterLastRouteChange; n++ {
 		if change := h.eventAt(n).Routes; change != nil {
 			return change.Before
 		}
@@ -39,9 +39,9 @@ func (w *activeWatch) isServedByCluster() bool {
 	return w.routes.ServesPath(w.prefix)
 }
 
-// isForeignEvent reports whether the event's path belongs to another cluster. This happens when a restored
+// isOtherClusterEvent reports whether the event's path belongs to another cluster. This happens when a restored
 // cluster releases old grants on paths that have since moved.
-func (w *activeWatch) isForeignEvent(e *engine.Event) bool {
+func (w *activeWatch) isOtherClusterEvent(e *engine.Event) bool {
 	return len(e.Path) > len(lockpath.Root) && !w.routes.ServesPath(e.Path)
 }
 
@@ -58,7 +58,7 @@ func (p *eventPump) closeReroutedWatches(seq uint64, e *engine.Event) {
 	for _, id := range p.sortedWatchIDs() {
 		if w := p.watchesByID[id]; seq >= w.startSeq && !w.applyRouteChange(e) {
 			p.removeWatch(id)
-			p.sendMoved(w)
+			p.sendWatchMoved(w)
 		}
 	}
 }
@@ -69,11 +69,11 @@ func (p *eventPump) rejectUnservedWatch(w *activeWatch) {
 		p.sendWatchEnded(w.id, lockstepv1.WatchEnded_REASON_STOPPED, "this node is behind the requested position and does not serve the prefix; retry")
 		return
 	}
-	p.sendMoved(w)
+	p.sendWatchMoved(w)
 }
 
-// sendMoved notifies the watcher that a watch was closed or rejected because of routing.
-func (p *eventPump) sendMoved(w *activeWatch) {
+// sendWatchMoved notifies the watcher that a watch was closed or rejected because of routing.
+func (p *eventPump) sendWatchMoved(w *activeWatch) {
 	end := &lockstepv1.WatchEnded{Reason: lockstepv1.WatchEnded_REASON_MOVED, OldestPosition: protoconv.Position(p.hub.OldestPosition())}
 	switch {
 	case !w.routes.Active:
@@ -89,10 +89,10 @@ func (p *eventPump) sendMoved(w *activeWatch) {
 	p.bufferFrame(&lockstepv1.WatchFrame{Watch: w.id, Body: &lockstepv1.WatchFrame_Ended{Ended: end}})
 }
 
-// partialRoutes returns the routing table to send to the watcher if other clusters may serve some of
+// routesIfPartiallyServed returns the routing table to send to the watcher if other clusters may serve some of
 // the watched paths, and nil otherwise. Unlike protoconv.RoutesIfPartiallyServed, it uses the table saved in the
 // watch, because the state at the watch's starting position may no longer be available.
-func (p *eventPump) partialRoutes(w *activeWatch) *lockstepv1.RouteTable {
+func (p *eventPump) routesIfPartiallyServed(w *activeWatch) *lockstepv1.RouteTable {
 	if w.routes == nil || w.prefix != lockpath.Root && w.routes.ServesPrefix(w.prefix) {
 		return nil
 	}

@@ -23,8 +23,8 @@ func CheckWatchSet(set *lockstepv1.WatchSet) error {
 	switch {
 	case len(set.GetWatches()) == 0:
 		return errors.New(`watches is empty: specify at least one watch, for example {"watches": [{"prefix": "/"}]}`)
-	case confirmInterval(set) < minConfirmInterval:
-		return fmt.Errorf("invalid confirmIntervalMs %d: must be 0 or at least %d", set.GetConfirmIntervalMs(), minConfirmInterval.Milliseconds())
+	case freshnessInterval(set) < minFreshnessInterval:
+		return fmt.Errorf("invalid confirmIntervalMs %d: must be 0 or at least %d", set.GetConfirmIntervalMs(), minFreshnessInterval.Milliseconds())
 	case len(set.GetStreamId()) > maxStreamIDBytes:
 		return fmt.Errorf("streamId is too long (%d bytes, maximum %d)", len(set.GetStreamId()), maxStreamIDBytes)
 	}
@@ -44,12 +44,12 @@ func CheckWatchSet(set *lockstepv1.WatchSet) error {
 func (h *Hub) ServeWatchSet(ctx context.Context, deps Deps, set *lockstepv1.WatchSet, send SendFunc) error {
 	dst := &sendFuncStream{send: send, clock: deps.Clock, openWatches: len(set.GetWatches())}
 	dst.ctx, dst.cancel = context.WithCancelCause(ctx)
-	interval := confirmInterval(set)
+	interval := freshnessInterval(set)
 	due := deps.Clock.NewTicker(interval)
 	defer due.Stop()
 	p := newEventPump(h, deps, dst)
 	p.initialWatches = set.GetWatches()
-	p.freshness = freshnessCheck{pendingRequests: 1, periodicCh: due.Chan(), maxAge: interval / 4} // maxAge lets many streams share one check
+	p.freshnessCheck = freshnessCheck{pendingRequests: 1, nextCheckCh: due.Chan(), maxAge: interval / 4} // maxAge lets many streams share one check
 	if id := set.GetStreamId(); id != "" {
 		unregister := h.registerNamedStream(streamKey{deps.Principal, id}, &namedStream{&p.usage, dst.cancel})
 		defer unregister()

@@ -35,10 +35,10 @@ type Stream interface {
 
 // Deps holds the dependencies for serving a stream. All fields are required.
 type Deps struct {
-	Source StateSource
-	// HasRecovered reports whether Source has caught up to its state before the last restart.
-	HasRecovered func() bool
-	Clock        clockwork.Clock
+	StateSource StateSource
+	// HasReplayedLog reports whether StateSource has caught up to its state before the last restart.
+	HasReplayedLog func() bool
+	Clock          clockwork.Clock
 	// Node is the name of this node.
 	Node string
 	// Principal is the watcher's principal.
@@ -116,12 +116,12 @@ type eventPump struct {
 	prefixWatches, exactWatches map[string][]*activeWatch
 	// watchedBuckets caches the hashes of all watched prefixes. It is reset to nil when a watch is added or removed.
 	watchedBuckets []uint16
-	// cursorSeq is the sequence number of the next event to examine. examinedThrough is the log position up to
+	// cursorSeq is the sequence number of the next event to examine. cursorPosition is the log position up to
 	// which every event has been examined.
-	cursorSeq         uint64
-	examinedThrough   engine.Position
-	watchesWithUnsent []*activeWatch
-	writeBuf          []byte
+	cursorSeq               uint64
+	cursorPosition          engine.Position
+	watchesWithUnsentEvents []*activeWatch
+	writeBuf                []byte
 	// scratch holds the buffers borrowed for the current time slice. It is nil while the stream is not running.
 	scratch *scratchBuffers
 	// permissions caches the watcher's permissions, and acl is the list that they were computed from.
@@ -134,15 +134,15 @@ type eventPump struct {
 	unchargedCPU     time.Duration
 	connClosedCh     <-chan struct{}
 	isClosedByClient bool
-	freshness        freshnessCheck
+	freshnessCheck   freshnessCheck
 }
 
 // scratchBuffers holds buffers that a stream borrows from the Hub for one time slice.
 type scratchBuffers struct {
 	events []engine.Event
-	// lastMessage and lastEncoding cache the last message and its encoding, since many watches often receive the same events.
-	lastMessage            *lockstepv1.WatchEvents
-	lastEncoding, frameBuf []byte
+	// lastMessage and lastMessageBytes cache the last message and its encoding, since many watches often receive the same events.
+	lastMessage                *lockstepv1.WatchEvents
+	lastMessageBytes, frameBuf []byte
 }
 
 // activeWatch holds the state of a single watch on a stream.
@@ -153,9 +153,9 @@ type activeWatch struct {
 	// startAfter is the log position after which the watch starts. startSeq is the corresponding event sequence number.
 	startAfter engine.Position
 	startSeq   uint64
-	// lastReported is the last position reported to the watcher.
-	lastReported engine.Position
-	unsentEvents []*lockstepv1.Event
+	// lastReportedPosition is the last position reported to the watcher.
+	lastReportedPosition engine.Position
+	unsentEvents         []*lockstepv1.Event
 	// routes is the routing table as of the last event examined, or nil.
 	routes *routes.Table
 }
@@ -163,7 +163,7 @@ type activeWatch struct {
 func newEventPump(h *Hub, deps Deps, dst Stream) *eventPump {
 	return &eventPump{
 		hub: h, deps: deps, stream: dst, watchesByID: make(map[uint64]*activeWatch), usage: streamUsage{principal: deps.Principal},
-		prefixWatches: make(map[string][]*activeWatch), exactWatches: make(map[string][]*activeWatch), principalLoad: h.limiter.registerStream(deps.Principal),
+		prefixWatches: make(map[string][]*activeWatch), exactWatches: make(map[string][]*activeWatch), principalLoad: h.cpuLimiter.registerStream(deps.Principal),
 	}
 }
 
@@ -171,15 +171,15 @@ func (p *eventPump) run(ctx context.Context, requests <-chan *lockstepv1.WatchRe
 	defer p.hub.releaseUsage(&p.usage)
 	progress := p.deps.Clock.NewTicker(p.hub.cfg.ProgressInterval)
 	defer progress.Stop()
-	defer p.hub.limiter.unregisterStream(p.principalLoad)
+	defer p.hub.cpuLimiter.unregisterStream(p.principalLoad)
 	p.connClosedCh = ctx.Done()
 	p.beginTimeSlice()
 	defer func() {
 		p.endTimeSlice()
-		p.hub.limiter.chargeCPU(p.principalLoad, p.unchargedCPU, p.deps.Clock.Now(), p.cursorSeq) // any resulting pause delays the principal's next stream
+		p.hub.cpuLimiter.chargeCPU(p.principalLoad, p.unchargedCPU, p.deps.Clock.Now(), p.cursorSeq) // any resulting pause delays the principal's next stream
 	}()
 	p.startInitialWatches()
-	for p.err == nil && p.deliverEvents() == nil && p.advanceConfirmation() == nil {
+	for p.err == nil && p.deliverEvents() == nil && p.advanceFreshnessCheck() == nil {
 		p.awaitWork(requests, progress.Chan())
 		if p.isClosedByClient {
 			p.stream.CloseWrite()
@@ -195,7 +195,7 @@ func (p *eventPump) run(ctx context.Context, requests <-chan *lockstepv1.WatchRe
 // startInitialWatches starts the watches in a WatchSet. The cursor does not advance in between, so watches
 // resuming from the same position catch up together.
 func (p *eventPump) startInitialWatches() {
-	for batch := range slices.Chunk(p.initialWatches, watchStartsPerSlice) {
+	for batch := range slices.Chunk(p.initialWatches, watchStartsPerTimeSlice) {
 		for _, start := range batch {
 			if p.err != nil {
 				return
@@ -218,10 +218,10 @@ func (p *eventPump) awaitWork(requests <-chan *lockstepv1.WatchRequest, progress
 			do = func() { p.handleRequest(request) }
 		}
 	case <-more:
-	case <-p.freshness.periodicCh:
-		p.freshness.pendingRequests = 1
-	case problem := <-p.freshness.resultCh:
-		do = func() { p.handleConfirmResult(problem) }
+	case <-p.freshnessCheck.nextCheckCh:
+		p.freshnessCheck.pendingRequests = 1
+	case problem := <-p.freshnessCheck.resultCh:
+		do = func() { p.handleFreshnessResult(problem) }
 	case <-progress:
 		do = p.reportProgress
 	case <-p.connClosedCh:
@@ -257,7 +257,7 @@ func (p *eventPump) deliverEvents() error {
 	}
 	if next, through, ok := p.skipUnmatchedEvents(); ok {
 		p.refreshPermissions()
-		p.cursorSeq, p.examinedThrough = next, through
+		p.cursorSeq, p.cursorPosition = next, through
 		return p.flush()
 	}
 	events, next, through, err := p.hub.ReadEvents(p.cursorSeq, p.scratch.events)
@@ -273,7 +273,7 @@ func (p *eventPump) deliverEvents() error {
 		}
 		delivered += p.distributeEvent(p.cursorSeq+uint64(i), &events[i])
 	}
-	p.cursorSeq, p.examinedThrough = next, through
+	p.cursorSeq, p.cursorPosition = next, through
 	p.sendUnsentEvents(through)
 	return p.flush()
 }
@@ -333,7 +333,7 @@ func (p *eventPump) flush() error {
 	}
 	p.endTimeSlice()
 	defer p.beginTimeSlice()
-	p.unchargedCPU += time.Duration(len(p.writeBuf)) * cpuPerByte
+	p.unchargedCPU += time.Duration(len(p.writeBuf)) * cpuCostPerByte
 	if err := p.stream.SetWriteDeadline(p.deps.Clock.Now().Add(p.hub.cfg.WriteTimeout)); err != nil {
 		return err
 	}
@@ -349,7 +349,7 @@ func (p *eventPump) flush() error {
 // the connection closes while the stream is throttled, it sets p.err and the caller must stop.
 func (p *eventPump) beginTimeSlice() {
 	p.principalLoad.runLock <- struct{}{}
-	if pause := p.hub.limiter.chargeCPU(p.principalLoad, p.unchargedCPU+cpuPerSlice, p.deps.Clock.Now(), p.cursorSeq); pause > 0 {
+	if pause := p.hub.cpuLimiter.chargeCPU(p.principalLoad, p.unchargedCPU+cpuCostPerTimeSlice, p.deps.Clock.Now(), p.cursorSeq); pause > 0 {
 		timer := p.deps.Clock.NewTimer(pause)
 		select {
 		case <-timer.Chan():
@@ -367,7 +367,7 @@ func (p *eventPump) beginTimeSlice() {
 // endTimeSlice records the CPU time used and releases the worker slot. It must be called before the stream
 // waits or writes.
 func (p *eventPump) endTimeSlice() {
-	p.unchargedCPU += min(p.deps.Clock.Since(p.sliceStartedAt), maxCPUPerSlice)
+	p.unchargedCPU += min(p.deps.Clock.Since(p.sliceStartedAt), maxCPUCostPerTimeSlice)
 	p.hub.scratchPool <- p.scratch
 	p.scratch = nil
 	p.hub.workerSlots.Release()

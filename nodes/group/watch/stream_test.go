@@ -87,7 +87,7 @@ func TestEventsAreHiddenAfterPermissionIsRevoked(t *testing.T) {
 	var armed atomic.Bool
 	now.Store(before)
 	c := connectWithDeps(t, hub, watch.Deps{
-		IsOperator: func() bool { return false }, HasRecovered: func() bool { return true }, Source: s,
+		IsOperator: func() bool { return false }, HasReplayedLog: func() bool { return true }, StateSource: s,
 		Clock: clockwork.NewRealClock(), Node: "n1", Principal: "w", ACL: func() *authz.ACL {
 			known := now.Load()
 			if armed.CompareAndSwap(true, false) {
@@ -349,7 +349,7 @@ func TestBusyPrincipalIsThrottled(t *testing.T) {
 		s := newFakeReplica(hub)
 		connected := func(principal string, watches uint64) *fakeClient {
 			c := connectWithDeps(t, hub, watch.Deps{
-				IsOperator: func() bool { return false }, HasRecovered: func() bool { return true }, Source: s,
+				IsOperator: func() bool { return false }, HasReplayedLog: func() bool { return true }, StateSource: s,
 				Clock: clockwork.NewRealClock(), Node: "n1", Principal: principal, ACL: func() *authz.ACL { return nil },
 			})
 			c.discardsWrites.Store(true)
@@ -410,8 +410,8 @@ func TestPanicIsReportedAndEndsTheStream(t *testing.T) {
 		require.NoError(t, err)
 		var reported any
 		c := connectWithDeps(t, hub, watch.Deps{
-			IsOperator: func() bool { return false }, HasRecovered: func() bool { return true }, ACL: func() *authz.ACL { return nil },
-			Source: panickingSource{}, Clock: clockwork.NewRealClock(), OnPanic: func(recovered any) { reported = recovered },
+			IsOperator: func() bool { return false }, HasReplayedLog: func() bool { return true }, ACL: func() *authz.ACL { return nil },
+			StateSource: panickingSource{}, Clock: clockwork.NewRealClock(), OnPanic: func(recovered any) { reported = recovered },
 		})
 		c.startWatch(&lockstepv1.StartWatch{Watch: 1, Prefix: "/", WithListing: true})
 		synctest.Wait()

@@ -30,7 +30,7 @@ func (p *eventPump) handleRequest(request *lockstepv1.WatchRequest) {
 	case *lockstepv1.WatchRequest_Stop:
 		p.endWatch(body.Stop.GetWatch(), lockstepv1.WatchEnded_REASON_STOPPED, "")
 	case *lockstepv1.WatchRequest_Confirm:
-		p.freshness.pendingRequests++
+		p.freshnessCheck.pendingRequests++
 	case nil:
 		// Ignore unknown request types from newer clients. Sending an error would require a watch ID.
 	}
@@ -87,14 +87,14 @@ func (p *eventPump) startWatch(request *lockstepv1.StartWatch) bool {
 		p.sendWatchEnded(w.id, lockstepv1.WatchEnded_REASON_HISTORY_GONE, err.Error())
 		return false
 	}
-	w.routes = p.hub.routesBefore(w.startSeq)
+	w.routes = p.hub.routeTableBeforeEvent(w.startSeq)
 	if !w.isServedByCluster() {
 		p.rejectUnservedWatch(w)
 		return false
 	}
-	w.lastReported = w.startAfter
+	w.lastReportedPosition = w.startAfter
 	p.bufferFrame(&lockstepv1.WatchFrame{Watch: w.id, Body: &lockstepv1.WatchFrame_Started{
-		Started: &lockstepv1.WatchStarted{Position: protoconv.Position(w.startAfter), Routes: p.partialRoutes(w)},
+		Started: &lockstepv1.WatchStarted{Position: protoconv.Position(w.startAfter), Routes: p.routesIfPartiallyServed(w)},
 	}})
 	if listing != nil && p.sendListing(w, listing) != nil {
 		return false // the stream has failed; the next write returns the error
@@ -140,10 +140,10 @@ func (p *eventPump) acquireListingSlot() bool {
 // snapshotForListing returns a view of the current state and positions the watch at the first event after it. It
 // returns errNodeHasNoData if the node has not loaded its state yet.
 func (p *eventPump) snapshotForListing(w *activeWatch) (view *engine.FilteredView, err error) {
-	if !p.deps.HasRecovered() {
+	if !p.deps.HasReplayedLog() {
 		return nil, errNodeHasNoData
 	}
-	p.deps.Source.WithLock(func(e *engine.Engine) {
+	p.deps.StateSource.WithLock(func(e *engine.Engine) {
 		if e.Index() == 0 {
 			err = errNodeHasNoData
 			return
@@ -169,7 +169,7 @@ func (p *eventPump) sendListing(w *activeWatch, view *engine.FilteredView) error
 		if w.isExact && lock.Path != w.prefix {
 			break // the exact path sorts first, so only descendants remain
 		}
-		if len(list.Locks) >= p.hub.cfg.MaxListingFrameLocks || size >= listingFrameBytes {
+		if len(list.Locks) >= p.hub.cfg.MaxLocksPerListingFrame || size >= listingFrameBytes {
 			if err := send(true); err != nil {
 				return err
 			}
@@ -182,7 +182,7 @@ func (p *eventPump) sendListing(w *activeWatch, view *engine.FilteredView) error
 
 func (p *eventPump) newLockList(w *activeWatch, now engine.LogTime) *lockstepv1.LockList {
 	info := &lockstepv1.ReadInfo{Node: p.deps.Node, Position: protoconv.Position(w.startAfter), StalenessNs: -1, NowNs: uint64(now)}
-	info.Routes = p.partialRoutes(w)
+	info.Routes = p.routesIfPartiallyServed(w)
 	for _, m := range p.hub.clockMarks() {
 		info.ClockMarks = append(info.ClockMarks, protoconv.ClockMark(m.LogTime, m.WallTime))
 	}
@@ -193,7 +193,7 @@ func (p *eventPump) newLockList(w *activeWatch, now engine.LogTime) *lockstepv1.
 // the watch was closed first.
 func (p *eventPump) catchUpAndAddWatch(w *activeWatch) bool {
 	if len(p.watchesByID) == 0 {
-		p.cursorSeq, p.examinedThrough = w.startSeq, w.startAfter
+		p.cursorSeq, p.cursorPosition = w.startSeq, w.startAfter
 	}
 	if w.startSeq < p.cursorSeq {
 		testprobe.Reached(testprobe.WatchCaughtUpWithStream)
@@ -213,7 +213,7 @@ func (p *eventPump) catchUpAndAddWatch(w *activeWatch) bool {
 		for i := range events {
 			if events[i].Routes != nil && !w.applyRouteChange(&events[i]) {
 				p.sendUnsentEvents(events[max(i-1, 0)].Position)
-				p.sendMoved(w)
+				p.sendWatchMoved(w)
 				return false
 			}
 			if w.matchesEvent(&events[i]) && isEventVisible(p.permissions, &events[i]) {
@@ -260,7 +260,7 @@ func (p *eventPump) queueEvent(w *activeWatch, e *engine.Event, message *lockste
 		testprobe.Reached(testprobe.WatchSkippedAlreadySeenEvent)
 		return message
 	}
-	if w.isForeignEvent(e) {
+	if w.isOtherClusterEvent(e) {
 		return message
 	}
 	if message == nil {
@@ -273,7 +273,7 @@ func (p *eventPump) queueEvent(w *activeWatch, e *engine.Event, message *lockste
 		}
 	}
 	if len(w.unsentEvents) == 0 {
-		p.watchesWithUnsent = append(p.watchesWithUnsent, w)
+		p.watchesWithUnsentEvents = append(p.watchesWithUnsentEvents, w)
 	}
 	w.unsentEvents = append(w.unsentEvents, message)
 	return message
@@ -282,7 +282,7 @@ func (p *eventPump) queueEvent(w *activeWatch, e *engine.Event, message *lockste
 // sendUnsentEvents sends all unsent events. through is the position up to which every event has been
 // examined.
 func (p *eventPump) sendUnsentEvents(through engine.Position) {
-	for _, w := range p.watchesWithUnsent {
+	for _, w := range p.watchesWithUnsentEvents {
 		for unsent := w.unsentEvents; len(unsent) > 0; {
 			n := min(len(unsent), p.hub.cfg.MaxFrameEvents)
 			events := unsent[:n]
@@ -302,31 +302,31 @@ func (p *eventPump) sendUnsentEvents(through engine.Position) {
 		}
 		clear(w.unsentEvents)
 		w.unsentEvents = w.unsentEvents[:0]
-		if cap(w.unsentEvents) > maxRetainedEventsCap {
+		if cap(w.unsentEvents) > maxRetainedEventBufferCap {
 			w.unsentEvents = nil
 		}
 	}
-	clear(p.watchesWithUnsent)
-	p.watchesWithUnsent = p.watchesWithUnsent[:0]
+	clear(p.watchesWithUnsentEvents)
+	p.watchesWithUnsentEvents = p.watchesWithUnsentEvents[:0]
 }
 
 // sendEvents sends events to a watch. Watches that get the same events share the encoding.
 func (p *eventPump) sendEvents(w *activeWatch, events []*lockstepv1.Event, through engine.Position) {
-	w.lastReported = through
+	w.lastReportedPosition = through
 	s := p.scratch
 	if s.lastMessage == nil || protoconv.FromPosition(s.lastMessage.GetThroughPosition()) != through || !slices.Equal(s.lastMessage.GetEvents(), events) {
 		message := &lockstepv1.WatchEvents{Events: slices.Clone(events), ThroughPosition: protoconv.Position(through)}
-		encoded, err := proto.MarshalOptions{}.MarshalAppend(s.lastEncoding[:0], message)
+		encoded, err := proto.MarshalOptions{}.MarshalAppend(s.lastMessageBytes[:0], message)
 		if err != nil {
 			s.lastMessage, p.err = nil, cmp.Or(p.err, err)
 			return
 		}
-		s.lastMessage, s.lastEncoding = message, encoded
+		s.lastMessage, s.lastMessageBytes = message, encoded
 	}
 	// Encode the WatchFrame by hand to reuse the encoded events. Field 1 is the watch ID, and field 5
 	// holds the events.
 	frame := protowire.AppendVarint(protowire.AppendTag(s.frameBuf[:0], 1, protowire.VarintType), w.id)
-	s.frameBuf = protowire.AppendBytes(protowire.AppendTag(frame, 5, protowire.BytesType), s.lastEncoding)
+	s.frameBuf = protowire.AppendBytes(protowire.AppendTag(frame, 5, protowire.BytesType), s.lastMessageBytes)
 	p.writeBuf = transport.AppendFrame(p.writeBuf, s.frameBuf)
 }
 
@@ -334,8 +334,8 @@ func (p *eventPump) sendEvents(w *activeWatch, events []*lockstepv1.Event, throu
 // instead of from their last event.
 func (p *eventPump) reportProgress() {
 	for _, id := range p.sortedWatchIDs() {
-		if w := p.watchesByID[id]; w.lastReported.Compare(p.examinedThrough) < 0 {
-			p.sendEvents(w, nil, p.examinedThrough)
+		if w := p.watchesByID[id]; w.lastReportedPosition.Compare(p.cursorPosition) < 0 {
+			p.sendEvents(w, nil, p.cursorPosition)
 		}
 	}
 }

@@ -29,9 +29,9 @@ const (
 // Counts describes the recent attempts for one lock.
 type Counts struct {
 	Granted, Rejected uint64
-	// RejectedSince is the log time at which the current streak of failures began. It is 0 after a grant
+	// RejectionStreakStart is the log time at which the current streak of failures began. It is 0 after a grant
 	// or once polling stops.
-	RejectedSince engine.LogTime
+	RejectionStreakStart engine.LogTime
 }
 
 // Tracker tracks paths with recent rejections. The zero value is ready to use, and it is safe for concurrent use.
@@ -44,9 +44,9 @@ type Tracker struct {
 }
 
 type pathStats struct {
-	// poller holds the last rejected request. A grant resets its Since field to 0.
-	poller         engine.Poller
-	lastRejectedAt engine.LogTime
+	// lastRejectedRequest holds the last rejected request. A grant resets its Since field to 0.
+	lastRejectedRequest engine.PolledLock
+	lastRejectedAt      engine.LogTime
 	// maxRetryInterval is the longest time between two rejections since poller.Since.
 	maxRetryInterval              time.Duration
 	windowStart                   engine.LogTime
@@ -71,7 +71,7 @@ func (r *pathStats) advanceWindow(now engine.LogTime) {
 }
 
 func (r *pathStats) isExpired(now engine.LogTime) bool {
-	if r.poller.RejectedSince != 0 {
+	if r.lastRejectedRequest.RejectedSince != 0 {
 		return now.Sub(r.lastRejectedAt) >= pollerRetention
 	}
 	return now.Sub(r.lastRejectedAt) >= countWindow
@@ -80,9 +80,9 @@ func (r *pathStats) isExpired(now engine.LogTime) bool {
 func (r *pathStats) recentCounts(now engine.LogTime) Counts {
 	c := Counts{Granted: r.currentWindow.granted + r.previousWindow.granted, Rejected: r.currentWindow.rejected + r.previousWindow.rejected}
 	if now.Sub(r.lastRejectedAt) <= pollingGracePeriod+2*r.maxRetryInterval {
-		c.RejectedSince = r.poller.RejectedSince
+		c.RejectionStreakStart = r.lastRejectedRequest.RejectedSince
 	}
-	if r.isExpired(now) || c.RejectedSince == 0 && now.Sub(r.lastRejectedAt) >= countWindow {
+	if r.isExpired(now) || c.RejectionStreakStart == 0 && now.Sub(r.lastRejectedAt) >= countWindow {
 		return Counts{}
 	}
 	return c
@@ -93,10 +93,10 @@ func (r *pathStats) recentCounts(now engine.LogTime) Counts {
 func (r *pathStats) recordGrant(ev *engine.Event) {
 	r.advanceWindow(ev.Time)
 	r.currentWindow.granted++
-	weaker := ev.Mode != r.poller.Mode && !mode.Covers(ev.Mode, r.poller.Mode)
-	fewer := ev.Mode == r.poller.Mode && ev.Permits < r.poller.Permits
+	weaker := ev.Mode != r.lastRejectedRequest.Mode && !mode.Covers(ev.Mode, r.lastRejectedRequest.Mode)
+	fewer := ev.Mode == r.lastRejectedRequest.Mode && ev.Permits < r.lastRejectedRequest.Permits
 	if !weaker && !fewer {
-		r.poller.RejectedSince, r.maxRetryInterval = 0, 0
+		r.lastRejectedRequest.RejectedSince, r.maxRetryInterval = 0, 0
 	}
 }
 
@@ -114,13 +114,13 @@ func (t *Tracker) RecordRejection(principal string, request engine.LockRequest, 
 	}
 	r.advanceWindow(now)
 	r.currentWindow.rejected++
-	if r.poller.RejectedSince == 0 {
-		r.poller.RejectedSince = max(now, 1)
+	if r.lastRejectedRequest.RejectedSince == 0 {
+		r.lastRejectedRequest.RejectedSince = max(now, 1)
 	} else {
 		r.maxRetryInterval = max(r.maxRetryInterval, now.Sub(r.lastRejectedAt))
 	}
-	request.Path = r.poller.Path
-	r.poller.LockRequest = request
+	request.Path = r.lastRejectedRequest.Path
+	r.lastRejectedRequest.LockRequest = request
 	r.lastRejectedAt = max(r.lastRejectedAt, now)
 	t.lruByPrincipal[r.principal].MoveToBack(r.lruElement)
 }
@@ -168,15 +168,15 @@ func (t *Tracker) AllCounts(now engine.LogTime) map[string]Counts {
 }
 
 // ActivePollers returns the requests that are still being retried without success, sorted by path.
-func (t *Tracker) ActivePollers(now engine.LogTime) (all []engine.Poller) {
+func (t *Tracker) ActivePollers(now engine.LogTime) (all []engine.PolledLock) {
 	t.mu.Lock()
 	for _, r := range t.statsByPath {
-		if r.recentCounts(now).RejectedSince != 0 {
-			all = append(all, r.poller)
+		if r.recentCounts(now).RejectionStreakStart != 0 {
+			all = append(all, r.lastRejectedRequest)
 		}
 	}
 	t.mu.Unlock() // sort without blocking the apply loop
-	slices.SortFunc(all, func(a, b engine.Poller) int { return strings.Compare(a.Path, b.Path) })
+	slices.SortFunc(all, func(a, b engine.PolledLock) int { return strings.Compare(a.Path, b.Path) })
 	return all
 }
 
@@ -206,14 +206,14 @@ func (t *Tracker) addPath(principal, path string, now engine.LogTime) *pathStats
 		t.remove(own.Front().Value.(*pathStats))
 	}
 	r := &pathStats{windowStart: now, lastRejectedAt: now, principal: strings.Clone(principal)}
-	r.poller.Path = strings.Clone(path) // avoid retaining the log entry that backs the string
+	r.lastRejectedRequest.Path = strings.Clone(path) // avoid retaining the log entry that backs the string
 	r.lruElement = own.PushBack(r)
-	t.statsByPath[r.poller.Path], t.lruByPrincipal[r.principal] = r, own
+	t.statsByPath[r.lastRejectedRequest.Path], t.lruByPrincipal[r.principal] = r, own
 	return r
 }
 
 func (t *Tracker) remove(r *pathStats) {
-	delete(t.statsByPath, r.poller.Path)
+	delete(t.statsByPath, r.lastRejectedRequest.Path)
 	own := t.lruByPrincipal[r.principal]
 	own.Remove(r.lruElement)
 	if own.Len() == 0 {

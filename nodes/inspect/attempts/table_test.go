@@ -21,7 +21,7 @@ func TestRecentCountsDuringRejections(t *testing.T) {
 	for now := 1; now <= 600; now++ {
 		table.RecordRejection("p", exclusiveRequest("/a"), logTimeSeconds(now))
 	}
-	require.Equal(t, Counts{Rejected: 240, RejectedSince: logTimeSeconds(1)}, table.PathCounts("/a", logTimeSeconds(600)))
+	require.Equal(t, Counts{Rejected: 240, RejectionStreakStart: logTimeSeconds(1)}, table.PathCounts("/a", logTimeSeconds(600)))
 	table.RecordEvents([]engine.Event{
 		{Kind: engine.EventGranted, Path: "/a", Mode: engine.Exclusive, Time: logTimeSeconds(601)},
 		{Kind: engine.EventGranted, Path: "/b", Time: logTimeSeconds(601)},
@@ -39,7 +39,7 @@ func TestPollerActivityUsesRetryInterval(t *testing.T) {
 	require.Len(t, table.ActivePollers(logTimeSeconds(11)), 1)
 	require.Empty(t, table.ActivePollers(logTimeSeconds(12)), "it may have been a single attempt")
 	table.RecordRejection("cron", exclusiveRequest("/a"), logTimeSeconds(61))
-	require.Equal(t, []engine.Poller{{LockRequest: exclusiveRequest("/a"), RejectedSince: logTimeSeconds(1)}}, table.ActivePollers(logTimeSeconds(121)))
+	require.Equal(t, []engine.PolledLock{{LockRequest: exclusiveRequest("/a"), RejectedSince: logTimeSeconds(1)}}, table.ActivePollers(logTimeSeconds(121)))
 	table.RecordEvents([]engine.Event{{Kind: engine.EventLeadershipBegan, Time: logTimeSeconds(121)}})
 	require.Empty(t, table.ActivePollers(logTimeSeconds(121)))
 }
@@ -49,7 +49,7 @@ func TestHourlyPollerCountsAsActive(t *testing.T) {
 	for _, now := range []int{1, 2, 3601, 3602} {
 		table.RecordRejection("cron", exclusiveRequest("/a"), logTimeSeconds(now))
 	}
-	require.Equal(t, Counts{Rejected: 2, RejectedSince: logTimeSeconds(1)}, table.PathCounts("/a", logTimeSeconds(7200)))
+	require.Equal(t, Counts{Rejected: 2, RejectionStreakStart: logTimeSeconds(1)}, table.PathCounts("/a", logTimeSeconds(7200)))
 	require.Empty(t, table.AllCounts(logTimeSeconds(3*3600)))
 }
 

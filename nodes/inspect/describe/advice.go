@@ -68,7 +68,7 @@ func (h *holderDescriber) releaseAdvice() (effect string, needsNowFlag bool) {
 	case h.isBeingRevoked() || h.CannotExtend:
 		return "in an emergency, release it immediately (unsafe without fencing)", true
 	case k == holderLeaseWithTTL:
-		return "block extensions so that the " + h.leaseNoun() + " expires " + h.describeGrantExpiry(), false
+		return "block extensions so that the " + h.leaseKindName() + " expires " + h.describeGrantExpiry(), false
 	case k == holderLive:
 		return "stop " + h.sessionLabel(h.grant.GetSession()) + " and release the lock", false
 	default:

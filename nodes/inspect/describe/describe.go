@@ -13,11 +13,11 @@ import (
 // MaxHolders is the maximum number of holders in a description.
 const MaxHolders = 10
 
-// LockFacts holds the information about a lock that is visible to the reader.
-type LockFacts struct {
+// LockDetails holds the information about a lock that is visible to the reader.
+type LockDetails struct {
 	// Explanation is the lock's state. It must include the session for each grant in Holders.
 	Explanation *lockstepv1.Explanation
-	Neighbors   engine.Neighbors
+	Neighbors   engine.RelatedLocks
 	// Holders lists up to MaxHolders grants. Grants on the lock itself come first, followed by grants on
 	// its ancestors and descendants.
 	Holders []*lockstepv1.Grant
@@ -30,9 +30,9 @@ type LockFacts struct {
 }
 
 // Lock describes a lock. Arguments in suggested commands are shell-quoted, but no other text is escaped.
-func Lock(facts LockFacts) *lockstepv1.Description {
+func Lock(facts LockDetails) *lockstepv1.Description {
 	x := facts.Explanation
-	d := &lockDescriber{LockFacts: facts, lock: x.GetLock(), sessionsByID: map[uint64]*lockstepv1.SessionInfo{}, sessionCountByLabel: map[string]int{}}
+	d := &lockDescriber{LockDetails: facts, lock: x.GetLock(), sessionsByID: map[uint64]*lockstepv1.SessionInfo{}, sessionCountByLabel: map[string]int{}}
 	for _, s := range x.GetSessions() {
 		d.sessionsByID[s.GetSession()] = s
 		d.sessionCountByLabel[s.GetLabel()]++
@@ -41,7 +41,7 @@ func Lock(facts LockFacts) *lockstepv1.Description {
 	for _, g := range facts.Holders {
 		h := d.newHolderDescriber(g)
 		out.Holders = append(out.Holders, &lockstepv1.Description_Holder{
-			Grant: g, Summary: h.summarySentence(), Outlook: h.describeOutlook(), IfRevoked: h.describeRevokeEffect(), IfForced: h.describeForceEffect(),
+			Grant: g, Summary: h.summarySentence(), Outlook: h.describeReleaseLikelihood(), IfRevoked: h.describeRevokeEffect(), IfForced: h.describeForceEffect(),
 			MayRevoke: h.MayRevoke, WaitsFor: h.WaitsFor,
 		})
 	}
@@ -52,7 +52,7 @@ func Lock(facts LockFacts) *lockstepv1.Description {
 }
 
 type lockDescriber struct {
-	LockFacts
+	LockDetails
 	lock                *lockstepv1.Lock
 	sessionsByID        map[uint64]*lockstepv1.SessionInfo
 	sessionCountByLabel map[string]int
@@ -71,9 +71,9 @@ func (d *lockDescriber) sessionLabel(id uint64) string {
 	}
 }
 
-// sentenceSubject is like sessionLabel, but capitalizes the result for the start of a sentence.
+// capitalizedSessionLabel is like sessionLabel, but capitalizes the result for the start of a sentence.
 // Client-supplied labels are not capitalized.
-func (d *lockDescriber) sentenceSubject(id uint64) string {
+func (d *lockDescriber) capitalizedSessionLabel(id uint64) string {
 	if d.sessionsByID[id].GetLabel() == "" {
 		return prose.Capitalize(d.formatSessionID(id))
 	}

@@ -25,7 +25,7 @@ var updateGolden = flag.Bool("update", false, "rewrite the golden file")
 type describeTestCase struct {
 	name, grantProto, sessionProto, blockerProto, explanationProto string
 	grantDetails                                                   engine.GrantDetails
-	neighbors                                                      engine.Neighbors
+	neighbors                                                      engine.RelatedLocks
 }
 
 const (
@@ -76,7 +76,7 @@ var describeTestCases = []describeTestCase{
 	{name: "conversion", blockerProto: waiterAheadProtoPrefix + `path: "/a/b" converting_token: 2}`},
 	{
 		name: "priority", blockerProto: waiterAheadProtoPrefix + `path: "/a" priority: 5}`, explanationProto: `rules {policy: POLICY_PRIORITY}`,
-		neighbors: engine.Neighbors{AwaitedPaths: []string{"/a"}, DelayedPaths: []string{"/a/b/c", "/a/b/d"}, DelayedUntil: 105e9, Truncated: true},
+		neighbors: engine.RelatedLocks{AwaitedPaths: []string{"/a"}, DelayedPaths: []string{"/a/b/c", "/a/b/d"}, DelayedUntil: 105e9, Truncated: true},
 	},
 }
 
@@ -92,7 +92,7 @@ func mergeTextProtos[M proto.Message](t *testing.T, m M, texts ...string) M {
 	return m
 }
 
-func (s *describeTestCase) buildFacts(t *testing.T) LockFacts {
+func (s *describeTestCase) buildFacts(t *testing.T) LockDetails {
 	t.Helper()
 	g := mergeTextProtos(t, &lockstepv1.Grant{}, `path: "/a/b" session: 7 mode: MODE_EXCLUSIVE token: 9 granted_at_ns: 40s`, s.grantProto)
 	if s.name == "left behind" {
@@ -104,7 +104,7 @@ func (s *describeTestCase) buildFacts(t *testing.T) LockFacts {
 	blocker := mergeTextProtos(t, &lockstepv1.Blocker{Path: g.GetPath()}, s.blockerProto)
 	x.Waiters[0].Blockers = []*lockstepv1.Blocker{blocker}
 	s.grantDetails.MayRevoke = true
-	f := LockFacts{Explanation: x, Neighbors: s.neighbors, Principal: "ci"}
+	f := LockDetails{Explanation: x, Neighbors: s.neighbors, Principal: "ci"}
 	f.LookupGrantDetails = func(string, engine.Token) engine.GrantDetails { return s.grantDetails }
 	if blocker.GetWaiterAhead() != nil || blocker.GetLockDelay() != nil {
 		return f

@@ -91,7 +91,7 @@ func (h *holderDescriber) describeGrantExpiry() string {
 	return h.formatTimeUntil(h.grant.GetExpiresAtNs())
 }
 
-func (h *holderDescriber) leaseNoun() string {
+func (h *holderDescriber) leaseKindName() string {
 	if h.IsKey {
 		return "Redis key"
 	}
@@ -115,7 +115,7 @@ func (h *holderDescriber) summarySentence() string {
 	g, s := h.grant, h.session
 	who, facts := "A persistent grant", fmt.Sprintf("%s, token %d", formatMode(g), g.GetToken())
 	if h.kind() != holderOrphaned {
-		who = h.sentenceSubject(g.GetSession())
+		who = h.capitalizedSessionLabel(g.GetSession())
 		facts += prose.TextIf(who == s.GetLabel(), ", "+h.formatSessionID(g.GetSession()))
 	}
 	facts += prose.TextIf(s.GetPrincipal() != "", ", principal "+s.GetPrincipal()) + prose.TextIf(s.GetAddress() != "", ", from "+s.GetAddress())
@@ -126,19 +126,19 @@ func (h *holderDescriber) summarySentence() string {
 func (h *holderDescriber) leaseExpiryPhrase() string {
 	switch {
 	case !h.hasExpiry():
-		return h.leaseNoun() + " has no TTL and must be released explicitly"
+		return h.leaseKindName() + " has no TTL and must be released explicitly"
 	case h.CannotExtend:
-		return h.leaseNoun() + " expires " + h.describeGrantExpiry() + " and can no longer be extended"
+		return h.leaseKindName() + " expires " + h.describeGrantExpiry() + " and can no longer be extended"
 	default:
-		return h.leaseNoun() + " expires " + h.describeGrantExpiry() + " unless it is extended"
+		return h.leaseKindName() + " expires " + h.describeGrantExpiry() + " unless it is extended"
 	}
 }
 
-func (h *holderDescriber) describeOutlook() string {
+func (h *holderDescriber) describeReleaseLikelihood() string {
 	leased := h.session.GetIsLease()
 	canExpire := h.hasExpiry() || !leased && !h.outlivesSession()
 	unextended := leased && h.hasExpiry() && h.grant.GetExpiresAtNs()-h.grant.GetGrantedAtNs() == uint64(h.session.GetTtlNs())
-	return prose.TextIf(unextended, "It has never extended the "+h.leaseNoun()+". ") +
+	return prose.TextIf(unextended, "It has never extended the "+h.leaseKindName()+". ") +
 		prose.TextIf(h.isBeingRevoked() && !leased, "It has been asked to release the lock but has not done so yet. ") +
 		prose.TextIf(h.WaitsFor != "", "It "+h.waitingForPhrase()+". ") +
 		h.describeLiveness() +

@@ -36,7 +36,7 @@ func (d *lockDescriber) describeWaiter(position int, x *lockstepv1.ExplainedWait
 	if w.GetDeadlineNs() != 0 {
 		deadline = "and will time out " + d.formatTimeUntil(w.GetDeadlineNs())
 	}
-	who := d.sentenceSubject(w.GetSession()) + prose.TextIf(isNext, ", next in line,")
+	who := d.capitalizedSessionLabel(w.GetSession()) + prose.TextIf(isNext, ", next in line,")
 	summary := fmt.Sprintf("%s has been waiting %s %s, %s", who, d.formatAge(w.GetQueuedAtNs()), what, deadline)
 	return &lockstepv1.Description_Request{Waiter: w.GetWaiter(), Summary: summary, Reasons: reasons}
 }

@@ -8,7 +8,7 @@ func (h *holderDescriber) describeRevokeEffect() (s string) {
 	if h.isBeingRevoked() {
 		return ""
 	}
-	who := h.sentenceSubject(h.grant.GetSession())
+	who := h.capitalizedSessionLabel(h.grant.GetSession())
 	switch h.kind() {
 	case holderLive:
 		s = who + " will be told to stop, which may interrupt its work. The lock is released once it stops or its session expires, " +
@@ -19,8 +19,8 @@ func (h *holderDescriber) describeRevokeEffect() (s string) {
 		if h.CannotExtend {
 			return ""
 		}
-		s = "The server will no longer extend the " + h.leaseNoun() + ". " + who + " will find out when it next tries to extend it, " +
-			"and can keep the lock until the " + h.leaseNoun() + " expires " + h.describeGrantExpiry() + "." + h.otherLocksWarning()
+		s = "The server will no longer extend the " + h.leaseKindName() + ". " + who + " will find out when it next tries to extend it, " +
+			"and can keep the lock until the " + h.leaseKindName() + " expires " + h.describeGrantExpiry() + "." + h.otherLocksWarning()
 	case holderOrphaned:
 		return "The lock will be released immediately. It is not in use, but the failed command may have left work unfinished."
 	case holderSessionEnded, holderLeaseNoTTL:
@@ -38,7 +38,7 @@ func (h *holderDescriber) describeForceEffect() string {
 	case holderUnresponsive, holderDisconnected:
 		risk = "If it is still running, it may keep working until it reconnects or its session expires."
 	case holderLeaseWithTTL:
-		risk = "It is not notified and may keep working until it tries to extend the " + h.leaseNoun() + ", which is due to expire " + h.describeGrantExpiry() + "."
+		risk = "It is not notified and may keep working until it tries to extend the " + h.leaseKindName() + ", which is due to expire " + h.describeGrantExpiry() + "."
 	case holderLeaseNoTTL:
 		risk = "It is not notified. If it is still running, it may keep working indefinitely."
 	case holderSessionEnded, holderOrphaned:
@@ -54,7 +54,7 @@ func (h *holderDescriber) describeForceEffect() string {
 	} else if h.IsKey {
 		protection = "Redis libraries do not check fencing tokens, so two holders could run at the same time."
 	}
-	return h.sentenceSubject(h.grant.GetSession()) + " will lose the lock immediately. " + risk + " " + next + " " + protection + h.otherLocksWarning()
+	return h.capitalizedSessionLabel(h.grant.GetSession()) + " will lose the lock immediately. " + risk + " " + next + " " + protection + h.otherLocksWarning()
 }
 
 // otherLocksWarning describes how revoking a lease with a TTL affects its other locks.

@@ -14,11 +14,11 @@ func (d *lockDescriber) summarizeLock() string {
 	s := d.lock.GetPath() + " " + d.describeLockState() + "; " + d.describeQueue() + "."
 	for _, g := range d.Holders {
 		if h := d.newHolderDescriber(g); h.WaitsFor != "" {
-			s += " " + d.sentenceSubject(g.GetSession()) + " " + h.waitingForPhrase() + "."
+			s += " " + d.capitalizedSessionLabel(g.GetSession()) + " " + h.waitingForPhrase() + "."
 			break
 		}
 	}
-	return s + d.describePollers() + prose.TextIf(d.Neighbors.Truncated, fmt.Sprintf(" Only the first %d locks below it were checked.", engine.MaxNeighbors))
+	return s + d.describePollers() + prose.TextIf(d.Neighbors.Truncated, fmt.Sprintf(" Only the first %d locks below it were checked.", engine.MaxRelatedLocks))
 }
 
 func (d *lockDescriber) describeLockState() string {

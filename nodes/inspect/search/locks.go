@@ -100,7 +100,7 @@ func (s *Searcher) oldestWaitStart(path string, l engine.LockRef) int64 {
 	if session, queued := l.OldestWaiter(); session != 0 {
 		since = queued
 	}
-	if rejected := s.AttemptsByPath[path].RejectedSince; rejected != 0 {
+	if rejected := s.AttemptsByPath[path].RejectionStreakStart; rejected != 0 {
 		since = min(since, rejected)
 	}
 	return int64(since)

@@ -25,20 +25,20 @@ type rankedMatch[T any] struct {
 // topMatches keeps the top-ranked matches in bounded memory. Whenever it holds twice as many as it needs,
 // it sorts them and discards the bottom half.
 type topMatches[T any] struct {
-	page         pageRange
-	candidates   []rankedMatch[T]
-	offeredCount int
+	page       pageRange
+	candidates []rankedMatch[T]
+	seenCount  int
 	// cutoffKey is the key that a match must beat to be kept. It is nil until the first matches are
 	// dropped.
 	cutoffKey *sortKey
 }
 
 func (r *topMatches[T]) addCandidate(item T, key sortKey) {
-	r.offeredCount++
+	r.seenCount++
 	if r.cutoffKey != nil && slices.Compare(key[:], r.cutoffKey[:]) >= 0 {
 		return
 	}
-	r.candidates = append(r.candidates, rankedMatch[T]{key, r.offeredCount - 1, item})
+	r.candidates = append(r.candidates, rankedMatch[T]{key, r.seenCount - 1, item})
 	if needed := max(1, r.page.skip+r.page.limit); len(r.candidates) == 2*needed {
 		r.sort()
 		r.candidates = r.candidates[:needed]
@@ -58,7 +58,7 @@ func (r *topMatches[T]) sort() {
 func (r *topMatches[T]) resultPage(total int) ResultPage[T] {
 	r.sort()
 	end := r.page.skip + r.page.limit
-	f := ResultPage[T]{TotalMatches: total, HasMore: r.offeredCount > end}
+	f := ResultPage[T]{TotalMatches: total, HasMore: r.seenCount > end}
 	for i := r.page.skip; i < min(end, len(r.candidates)); i++ {
 		f.Items = append(f.Items, r.candidates[i].item)
 	}

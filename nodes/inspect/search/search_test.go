@@ -93,7 +93,7 @@ func generateSearcher(t *rapid.T) *Searcher {
 		b.now += engine.LogTime(oneOf(t, 0, 200*time.Millisecond))
 		path := oneOf(t, "/a", "/a-b", "/Build") + oneOf(t, "/1", "/2", "/3/Desk", "/3", "/οδος", "/7")
 		mode := oneOf(t, engine.Shared, engine.Exclusive)
-		rejected[path] = oneOf(t, attempts.Counts{}, attempts.Counts{Rejected: 3}, attempts.Counts{Rejected: 1, RejectedSince: b.now})
+		rejected[path] = oneOf(t, attempts.Counts{}, attempts.Counts{Rejected: 3}, attempts.Counts{Rejected: 1, RejectionStreakStart: b.now})
 		if id := oneOf[engine.SessionID](t, 0, 0, 0, 1, 2, 3, 4); id != 0 {
 			b.applyCommand(&engine.Acquire{Request: b.nextRequest(id), Owner: engine.OwnerID(i + 1), Path: path, Mode: mode, Wait: engine.WaitForever})
 			continue
@@ -139,7 +139,7 @@ func referenceLockKeys(s *Searcher, prefix string, m *lockstepv1.LockSearch) map
 	keys := map[string][]float64{}
 	for l := range s.View.Locks(prefix, "") {
 		var ids []engine.SessionID
-		held, wanted := math.Inf(1), cmp.Or(float64(s.AttemptsByPath[l.Path].RejectedSince), math.Inf(1))
+		held, wanted := math.Inf(1), cmp.Or(float64(s.AttemptsByPath[l.Path].RejectionStreakStart), math.Inf(1))
 		for _, g := range l.Holders {
 			ids, held = append(ids, g.Session), min(held, float64(g.GrantedAt))
 		}

@@ -26,8 +26,8 @@ func (AcceptAllIdentity) AdmitPeer(string, *lockstepv1.PeerHandshake) *lockstepv
 // IsNonMember returns false.
 func (AcceptAllIdentity) IsNonMember(string) bool { return false }
 
-// MayRelay returns true.
-func (AcceptAllIdentity) MayRelay(string) bool { return true }
+// MayRelayRequests returns true.
+func (AcceptAllIdentity) MayRelayRequests(string) bool { return true }
 
 // MembershipWitnesses returns nil.
 func (AcceptAllIdentity) MembershipWitnesses(string, *lockstepv1.PeerHandshake) map[string]string {

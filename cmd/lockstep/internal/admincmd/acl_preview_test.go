@@ -45,7 +45,7 @@ func parseAcquireRules(text string) (list admin.ACL) {
 
 func TestACLPreviewDownloadsFewLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := clienttest.StartFederation(t, nodestest.Config{Nodes: 1}, "a", "b")
+		f := clienttest.StartFederation(t, nodestest.Config{NodeCount: 1}, "a", "b")
 		f.Move(t, "/far", "b")
 		cluster := f.Clusters["a"]
 		hold := func(principal string, paths ...string) {

@@ -124,7 +124,7 @@ func startTempCluster(ctx context.Context, conn *cli.Connector, out cli.Output, 
 	}
 	stop = func() {
 		daemon.Signal(syscall.SIGTERM)
-		<-daemon.Exited()
+		<-daemon.ExitedCh()
 		_ = log.Close()
 		_ = os.RemoveAll(dir)
 	}

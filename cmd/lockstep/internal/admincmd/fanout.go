@@ -134,7 +134,7 @@ func checkListedClustersReached(tables []*routes.Table) error {
 	}
 	for _, name := range known.Names() {
 		entry, _ := known.Find(name)
-		if !slices.ContainsFunc(tables, func(t *routes.Table) bool { return t.Cluster == name && t.OwnCluster().Epoch >= entry.Epoch }) {
+		if !slices.ContainsFunc(tables, func(t *routes.Table) bool { return t.Cluster == name && t.LocalCluster().Epoch >= entry.Epoch }) {
 			return incomplete("the change may have missed cluster " + name + ", which was added or replaced")
 		}
 	}
@@ -142,7 +142,7 @@ func checkListedClustersReached(tables []*routes.Table) error {
 		return incomplete("the change only reached inactive clusters, whose cluster lists may be out of date")
 	}
 	for _, t := range tables {
-		if !t.Active && !isListedByActiveCluster(t.OwnCluster(), tables) {
+		if !t.Active && !isListedByActiveCluster(t.LocalCluster(), tables) {
 			return &cli.Error{
 				Text: "cluster " + t.Cluster + " is inactive, and its predecessor may still be serving without the change",
 				Code: cli.ExitUnavailable, Hint: "stop the old nodes; see lockstep routes activate --help",

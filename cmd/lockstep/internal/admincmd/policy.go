@@ -135,7 +135,7 @@ func (f *policyFlags) toPolicyRules() (rules []admin.Rule, err error) {
 		rules = append(rules, admin.RulePolicy(policy))
 	}
 	if f.deadlockScheme != "" {
-		scheme, err := client.ParseDeadlocks(f.deadlockScheme)
+		scheme, err := client.ParseDeadlockScheme(f.deadlockScheme)
 		if err != nil {
 			return nil, cli.Usagef("lockstep policy: --deadlocks: %w", err)
 		}

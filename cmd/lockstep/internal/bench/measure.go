@@ -88,7 +88,7 @@ func connectWorkers(ctx context.Context, cfg Config, workload Workload, dial Dia
 			clients = append(clients, c)
 		}
 		path := fmt.Sprintf("%s/%d", cfg.PathPrefix, i%cmp.Or(workload.Locks, workload.Clients))
-		owner, err := clients[len(clients)-1].For(ctx, path)
+		owner, err := clients[len(clients)-1].ClusterFor(ctx, path)
 		if err != nil {
 			return workers, closeAll, err
 		}

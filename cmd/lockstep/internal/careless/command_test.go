@@ -115,7 +115,7 @@ func (w *testWorld) newDialFunc(target *clusterSite, p *commandProcess) func(con
 			all = append(all, client.ConfiguredCluster{Name: s.Name(), Endpoints: s.Addresses()})
 		}
 		cfg.Cluster = target.Name()
-		deps.Clusters = func() []client.ConfiguredCluster { return all }
+		deps.LoadClusters = func() []client.ConfiguredCluster { return all }
 	}
 	return func(ctx context.Context) (*client.Client, error) { return w.connect(ctx, target, cfg, deps) }
 }

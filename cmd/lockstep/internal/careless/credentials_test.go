@@ -134,7 +134,7 @@ func (w *testWorld) attackWithRevokedCert() {
 		w.withClient(s, host, func(ctx context.Context, c *client.Client) {
 			a, table := admin.New(c.Home()), *s.routingTable.Load()
 			table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: s.Name(), Version: table.MaxToken() + 1}}
-			rejoin := routes.Clusters{{Name: s.Name(), StateChanges: table.OwnCluster().StateChanges + 1}}
+			rejoin := routes.Clusters{{Name: s.Name(), StateChanges: table.LocalCluster().StateChanges + 1}}
 			for request, err := range map[string]error{
 				"SetRoutes":       a.SetRoutes(ctx, &table),
 				"ActivateCluster": a.ActivateCluster(ctx, &table, admin.ActivationAssertions{OldClusterStopped: true}),

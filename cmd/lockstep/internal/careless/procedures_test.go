@@ -180,7 +180,7 @@ func (w *testWorld) reviveOldCluster() {
 			continue
 		}
 		// The address is unknown if it was never synced, or if all tables that had it were lost.
-		if len(old.nodeNames) > 1 || !slices.Contains(successor.routingTable.Load().OwnCluster().AllAddresses(), old.preferredAddress()) {
+		if len(old.nodeNames) > 1 || !slices.Contains(successor.routingTable.Load().LocalCluster().AllAddresses(), old.preferredAddress()) {
 			continue
 		}
 		w.stopJobs(lockPaths...)

@@ -65,7 +65,7 @@ func (s *clusterSite) awaitLeader() {
 
 func (s *clusterSite) findSoleVoter() raftwire.Server {
 	for _, name := range s.nodeNames {
-		voters := slices.DeleteFunc(s.Node(name).Members(), func(m raftwire.Server) bool { return !m.Voter })
+		voters := slices.DeleteFunc(s.Node(name).Members(), func(m raftwire.Server) bool { return !m.IsVoter })
 		if len(voters) == 1 && voters[0].Node == name {
 			return voters[0]
 		}
@@ -107,8 +107,8 @@ func (s *clusterSite) setFederationOption() {
 func (w *testWorld) newSite(name string) *clusterSite {
 	s := &clusterSite{checker: w.safetyChecker, clusterIncarnation: new(clusterIncarnation), nodeNamePrefix: fmt.Sprintf("%s%dn", name, len(w.sites)+1)}
 	cfg := nodestest.Config{
-		Name: name, NodePrefix: s.nodeNamePrefix, Nodes: 1, Seed: w.rand.Uint64(), Latency: time.Millisecond, ApplySink: s,
-		Configure: func(node *nodes.Config) {
+		Name: name, NodePrefix: s.nodeNamePrefix, NodeCount: 1, Seed: w.rand.Uint64(), Latency: time.Millisecond, ApplySink: s,
+		ConfigureNode: func(node *nodes.Config) {
 			node.FirstToken = 0              // derive it from the clock
 			node.CommitTimeout = time.Second // reduce the cost of simulating an idle cluster
 			if node.Node == s.soleVoter.Node {
@@ -153,7 +153,7 @@ func (w *testWorld) startNewIncarnation(s *clusterSite, origin string, saved *re
 	}
 	s.startNodes()
 	if saved == nil {
-		s.StartInit(s.nodeNames[0])
+		s.InitClusterAsync(s.nodeNames[0])
 	}
 	s.awaitLeader()
 }

@@ -14,7 +14,7 @@ import (
 
 // CheckCertificate loads and validates the client certificate. On failure, the error is also recorded
 // in the result's Problem field.
-func CheckCertificate(found *clientconfig.Resolved, now time.Time) (render.Certificate, error) {
+func CheckCertificate(found *clientconfig.ResolvedConfig, now time.Time) (render.Certificate, error) {
 	pem, err := found.ReadCredentials()
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrInvalidConfig, err)

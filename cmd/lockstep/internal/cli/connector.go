@@ -145,7 +145,7 @@ func (conn *Connector) WrapRunE(fn func(ctx context.Context, c *client.Client, a
 
 // ResolveConfig returns the endpoints and certificates in use. If the configuration is invalid, it returns an
 // empty result and leaves Open to report the error.
-func (conn *Connector) ResolveConfig() *clientconfig.Resolved {
+func (conn *Connector) ResolveConfig() *clientconfig.ResolvedConfig {
 	found, _ := clientconfig.Resolve(conn.Target)
-	return cmp.Or(found, new(clientconfig.Resolved))
+	return cmp.Or(found, new(clientconfig.ResolvedConfig))
 }

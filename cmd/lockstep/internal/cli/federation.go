@@ -23,7 +23,7 @@ const clusterLookupTimeout = 3 * time.Second
 func WithOwningCluster(ctx context.Context, c *client.Client, path string, try func(owner *client.Cluster) error) error {
 	last, rejections := "", 0
 	for {
-		owner, err := c.For(ctx, path)
+		owner, err := c.ClusterFor(ctx, path)
 		if err != nil {
 			return err
 		}

@@ -18,7 +18,7 @@ const watchConfirmInterval = 2500 * time.Millisecond
 func Watch(ctx context.Context, c *client.Client, out Output, prefix string, opts ...client.WatchOption) iter.Seq2[client.Event, error] {
 	return func(yield func(client.Event, error) bool) {
 		unresponsive := map[string]bool{} // keyed by cluster name
-		for event, err := range c.Watch(ctx, prefix, append(opts, client.WatchConfirm(watchConfirmInterval))...) {
+		for event, err := range c.Watch(ctx, prefix, append(opts, client.WatchConfirmInterval(watchConfirmInterval))...) {
 			switch event.Kind { //nolint:exhaustive // other events are passed through
 			case client.EventUnconfirmed:
 				if !unresponsive[event.Cluster] {

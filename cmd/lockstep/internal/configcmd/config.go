@@ -48,7 +48,7 @@ func effectiveConfig(conn *cli.Connector, now time.Time) (render.ClientConfig, e
 	if all, err := clientconfig.LoadClusters(conn.Target); err == nil { // Find reports any relevant error below
 		for _, c := range all.Clusters {
 			certificate, _ := cli.CheckCertificate(
-				&clientconfig.Resolved{
+				&clientconfig.ResolvedConfig{
 					CA: clientconfig.SourcedValue{Value: c.CA}, Cert: clientconfig.SourcedValue{Value: c.Cert},
 					Key: clientconfig.SourcedValue{Value: c.Key},
 				}, now)
@@ -64,7 +64,7 @@ func effectiveConfig(conn *cli.Connector, now time.Time) (render.ClientConfig, e
 	}
 	certificate, err := cli.CheckCertificate(found, now)
 	flag := func(v clientconfig.SourcedValue, name string) clientconfig.SourcedValue {
-		if v.Source == clientconfig.SourceOption && v.Value != "" {
+		if v.Source == clientconfig.ExplicitOptionSource && v.Value != "" {
 			v.Source = name
 		}
 		return v

@@ -41,7 +41,7 @@ type Demo struct {
 // Run calls started, runs the workload until ctx is canceled, and releases its locks. It tolerates outages, but
 // stops early if another demo is running or permission is denied. The returned error is the reason for stopping.
 func (d *Demo) Run(ctx context.Context, started func()) error {
-	cluster, err := d.Client.For(ctx, RootPath)
+	cluster, err := d.Client.ClusterFor(ctx, RootPath)
 	if err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ func (d *Demo) simulateDeployment(ctx context.Context, runner int) error {
 		return s.Lock(DeployLockPath, link).Do(ctx, func(ctx context.Context, g *client.Grant) error {
 			return d.withSession(ctx, fakeProcessOptions("ci", "runner", runner, "check-schema"), func(nested *client.Session) error {
 				return holdLock(ctx, nested.Lock(SchemaLockPath, client.WithMode(client.ModeShared), link), 3*time.Second)
-			}, client.WithOuters(client.EnclosingOwner{Session: s.ID(), Owner: g.Owner()}))
+			}, client.WithEnclosingOwners(client.EnclosingOwner{Session: s.ID(), Owner: g.Owner()}))
 		})
 	})
 }
@@ -86,7 +86,7 @@ func (d *Demo) simulateClientCrash(ctx context.Context) error {
 		return err
 	}
 	defer c.Close()
-	owner, err := c.For(ctx, RootPath)
+	owner, err := c.ClusterFor(ctx, RootPath)
 	if err != nil {
 		return err
 	}

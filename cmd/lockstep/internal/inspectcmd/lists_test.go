@@ -43,7 +43,7 @@ func startBlockedListCommand(t *testing.T, cluster *clienttest.Cluster, command 
 
 func TestLongListingsAreStreamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := clienttest.StartFederation(t, nodestest.Config{Nodes: 1}, "a", "b")
+		f := clienttest.StartFederation(t, nodestest.Config{NodeCount: 1}, "a", "b")
 		f.Move(t, "/far", "b")
 		a := f.Clusters["a"]
 		c, _ := a.Connect(t)

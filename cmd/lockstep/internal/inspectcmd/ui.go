@@ -71,7 +71,7 @@ func serveUI(ctx context.Context, conn *cli.Connector, out cli.Output, port uint
 }
 
 // uiProxyAddresses returns the configured endpoints, plus the other members' addresses unless OnlyEndpoints is set.
-func uiProxyAddresses(c *client.Client, found *clientconfig.Resolved) []string {
+func uiProxyAddresses(c *client.Client, found *clientconfig.ResolvedConfig) []string {
 	addresses := slices.Clone(found.Endpoints)
 	for _, m := range c.Home().Members() {
 		if found.OnlyEndpoints.Value != "true" && !slices.Contains(addresses, m.Address) {
@@ -83,7 +83,7 @@ func uiProxyAddresses(c *client.Client, found *clientconfig.Resolved) []string {
 
 // newCertificateReloader returns a reloader for the client certificate. It continues to use the old certificate
 // while the files are being replaced.
-func newCertificateReloader(found *clientconfig.Resolved) (*certreload.Reloader, error) {
+func newCertificateReloader(found *clientconfig.ResolvedConfig) (*certreload.Reloader, error) {
 	read := func() (certreload.CredentialFiles, error) {
 		files, err := found.ReadCredentials()
 		return certreload.CredentialFiles(files), err

@@ -50,8 +50,8 @@ was lost.`,
 			if identity == "" {
 				return cli.Usagef("lockstep elect: --as is empty: specify the name or address to publish")
 			}
-			if len(identity) > client.MaxValue {
-				return cli.Usagef("lockstep elect: --as is too long: %d bytes (maximum %d)", len(identity), client.MaxValue)
+			if len(identity) > client.MaxValueBytes {
+				return cli.Usagef("lockstep elect: --as is too long: %d bytes (maximum %d)", len(identity), client.MaxValueBytes)
 			}
 			f.lockValue = []byte(identity)
 			path := args[0]

@@ -79,7 +79,7 @@ func lockPathsFromEnv() (paths []string) {
 // otherwise. It queries the holding process because the environment can be stale: daemons keep it
 // after the lock is released, and conversions change the token.
 func inheritedToken(ctx context.Context, path string) client.Token {
-	for i := range client.MaxLocksAtOnce {
+	for i := range client.MaxLocksPerRequest {
 		suffix := jobsocket.EnvVarSuffix(i)
 		if os.Getenv("LOCKSTEP_PATH"+suffix) != path {
 			continue

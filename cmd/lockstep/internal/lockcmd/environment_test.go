@@ -32,7 +32,7 @@ func TestEnvironmentReplacesLockVariables(t *testing.T) {
 		{clientconfig.EnvCA, true},
 		{clientconfig.EnvCert, true},
 		{clientconfig.EnvKey, true},
-		{clientconfig.EnvData, true},
+		{clientconfig.EnvDataDir, true},
 		{"LOCKSTEP_PATHS", true},
 		{"LOCKSTEP_TOKEN_FILE", true},
 		{"MY_LOCKSTEP_TOKEN", true},

@@ -46,7 +46,7 @@ func (f lockFlags) withOwningCluster(ctx, connectCtx context.Context, c *client.
 		}
 		return try(connectCtx, owner, remaining())
 	}
-	owner, err := c.For(connectCtx, path)
+	owner, err := c.ClusterFor(connectCtx, path)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (f lockFlags) checkCrossClusterWait(ctx context.Context, c *client.Client, 
 		if name == owner.Name() || len(outer.Locks) == 0 {
 			continue
 		}
-		if _, unrelated := c.In(name); unrelated == nil {
+		if _, unrelated := c.ClusterByName(name); unrelated == nil {
 			return fmt.Errorf("cannot wait indefinitely for %s in cluster %s while holding %s in cluster %s: %w",
 				path, owner.Name(), outer.Locks[0].Path, name, errUnlimitedCrossClusterWait)
 		}

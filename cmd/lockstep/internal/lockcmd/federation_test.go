@@ -32,7 +32,7 @@ func TestWaiterRetriesAcrossSlowRangeMove(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				ctx, clusters := t.Context(), clienttest.StartFederation(t, nodestest.Config{Nodes: 1}, "a", "b")
+				ctx, clusters := t.Context(), clienttest.StartFederation(t, nodestest.Config{NodeCount: 1}, "a", "b")
 				c, _ := clusters.Clusters["a"].Connect(t)
 				given, moved := make(chan struct{}), make(chan error, 1)
 				opts := federation.MoveOptions{OnProgress: func(s federation.Step) {

@@ -66,8 +66,8 @@ To add a node to the cluster, use "lockstep members add".`,
 			if err := cli.CheckPath("lockstep join", memberPath); err != nil {
 				return err
 			}
-			if identity == "" || len(identity) > client.MaxValue {
-				return cli.Usagef("lockstep join: invalid --as length %d: must be between 1 and %d bytes", len(identity), client.MaxValue)
+			if identity == "" || len(identity) > client.MaxValueBytes {
+				return cli.Usagef("lockstep join: invalid --as length %d: must be between 1 and %d bytes", len(identity), client.MaxValueBytes)
 			}
 			if f.ttl <= 0 {
 				return cli.Usagef("lockstep join: invalid --ttl %v: must be positive", f.ttl)

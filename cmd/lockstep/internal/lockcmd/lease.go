@@ -180,7 +180,7 @@ func (h leaseHandle) withLease(ctx context.Context, conn *cli.Connector, out cli
 				return err
 			}
 		}
-		owner, err := c.In(h.Cluster)
+		owner, err := c.ClusterByName(h.Cluster)
 		if err != nil {
 			return err
 		}

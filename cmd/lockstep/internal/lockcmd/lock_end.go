@@ -25,7 +25,7 @@ func describeLockLoss(session *client.Session, grants *client.Grants) string {
 	if session.ValidUntil().Sub(grants.HeldUntil()) > holdDeadlineTolerance {
 		return "--hold is about to expire"
 	}
-	if rejected := session.Rejection(); rejected != nil {
+	if rejected := session.AuthError(); rejected != nil {
 		return cli.FormatError(rejected)
 	}
 	return "the cluster is not responding"

@@ -56,7 +56,7 @@ func (j *lockJob) acquireLocks(ctx context.Context, locks []client.LockRequest) 
 		return j.acquireErr
 	}
 	for _, l := range locks {
-		j.orderedGrants = append(j.orderedGrants, j.grants.At(l.Path))
+		j.orderedGrants = append(j.orderedGrants, j.grants.ForPath(l.Path))
 	}
 	j.permitNumbersByPath, j.acquireErr = acquirePermitNumbers(ctx, j.out, j.session.Cluster(), j.grants, locks, j.flags, options...)
 	if j.acquireErr != nil {

@@ -30,7 +30,7 @@ var errPermitNumbersInUse error = &cli.Error{
 // hasPermitNumbers reports whether a request's permits are numbered. Large permit counts represent
 // quantities, such as megabytes, and are not numbered.
 func hasPermitNumbers(l client.LockRequest) bool {
-	return l.Permits > 0 && l.Permits <= client.MaxLocksAtOnce
+	return l.Permits > 0 && l.Permits <= client.MaxLocksPerRequest
 }
 
 // acquirePermitNumbers assigns each held semaphore permit a unique number for LOCKSTEP_PERMIT. It returns the

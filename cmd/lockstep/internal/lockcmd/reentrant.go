@@ -30,7 +30,7 @@ func borrowOuterLocks(ctx context.Context, conn *cli.Connector, locks []client.L
 	borrowed, outers := map[string]jobsocket.HeldLock{}, 0
 	err = conn.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		for _, wanted := range locks {
-			owner, err := c.For(ctx, wanted.Path)
+			owner, err := c.ClusterFor(ctx, wanted.Path)
 			if err != nil {
 				return err
 			}

@@ -131,7 +131,7 @@ func forceRelease(ctx context.Context, out cli.Output, c *client.Client, path st
 	if err != nil {
 		return nil, err
 	}
-	owner, err := c.In(read.Cluster)
+	owner, err := c.ClusterByName(read.Cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +145,7 @@ func forceRelease(ctx context.Context, out cli.Output, c *client.Client, path st
 		if f.token != 0 && uint64(h.Token) != f.token {
 			continue
 		}
-		r := render.RevokedGrant{Grant: h, GrantedTime: read.At(h.GrantedAt), Now: lock.Now}
+		r := render.RevokedGrant{Grant: h, GrantedTime: read.WallTimeAt(h.GrantedAt), Now: lock.Now}
 		r.Ended, err = f.revokeGrant(ctx, session, path, h.Token)
 		if errors.Is(err, client.ReasonNotHeld) || errors.Is(err, client.ReasonMoved) { // a path can only move after its lock is released
 			err, r.Ended = nil, true // already released

@@ -150,7 +150,7 @@ the fencing token is passed automatically.`,
 		data := []byte(args[1])
 		if args[1] == "-" {
 			var err error
-			data, err = io.ReadAll(io.LimitReader(os.Stdin, client.MaxValue+1))
+			data, err = io.ReadAll(io.LimitReader(os.Stdin, client.MaxValueBytes+1))
 			if err != nil {
 				return fmt.Errorf("reading the value: %w", err)
 			}

@@ -139,7 +139,7 @@ func (w *waitMonitor) unresponsiveError() error {
 	if w.session == nil {
 		return cli.ErrNoResponse
 	}
-	if rejected := w.session.Rejection(); rejected != nil {
+	if rejected := w.session.AuthError(); rejected != nil {
 		return rejected
 	}
 	return cli.ErrNoResponse
@@ -342,8 +342,8 @@ func withOuterSessions(c *client.Cluster) client.SessionOption {
 	for _, session := range outerSessionIDs(c) {
 		outers = append(outers, client.EnclosingOwner{Session: session, Owner: lockOwnerID})
 	}
-	slices.Reverse(outers) // WithOuters expects the innermost session last
-	return client.WithOuters(outers...)
+	slices.Reverse(outers) // WithEnclosingOwners expects the innermost session last
+	return client.WithEnclosingOwners(outers...)
 }
 
 // findOuterLockConflict returns the path of the lock that caused err if an enclosing command holds it, or "". Semaphores

@@ -29,7 +29,7 @@ func OwningClusters(ctx context.Context, c *client.Client, prefix string, option
 	if len(read.Clusters) > 1 {
 		return all, nil
 	}
-	owner, err := c.In(read.Cluster)
+	owner, err := c.ClusterByName(read.Cluster)
 	return []*client.Cluster{owner}, err
 }
 

@@ -10,7 +10,7 @@ import (
 // CollectWithReadInfo returns all items in a listing and stores the read metadata in read.
 func CollectWithReadInfo[T any](list *client.List[T], read *client.ReadInfo) ([]T, error) {
 	all, err := list.Collect()
-	*read = list.Read()
+	*read = list.ReadInfo()
 	return all, err
 }
 
@@ -23,7 +23,7 @@ type LockLister interface {
 func ProbePrefix(ctx context.Context, c LockLister, prefix string, options ...client.ReadOption) (client.ReadInfo, error) {
 	list := c.ListLocks(ctx, prefix, append(slices.Clip(options), client.ReadPageSize(1))...)
 	for _, err := range list.All() {
-		return list.Read(), err
+		return list.ReadInfo(), err
 	}
-	return list.Read(), nil
+	return list.ReadInfo(), nil
 }

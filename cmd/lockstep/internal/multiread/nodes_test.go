@@ -35,7 +35,7 @@ func TestStatusViaWipedNodeDiscoversMembers(t *testing.T) {
 		c.PrepareNode(nodestest.NodeSpec{Host: "n4"}) // its configuration has no member list
 		c.StartNode("n4")
 		require.NoError(t, leader.AddVoter(t.Context(), "n4", c.Address("n4")))
-		c.Await("n4 to vote", func() bool { return leader.Members()[3].Voter })
+		c.Await("n4 to vote", func() bool { return leader.Members()[3].IsVoter })
 		c.Crash("n4")
 		c.SwapDisk("n4", memstore.New())
 		c.StartNode("n4")

@@ -64,13 +64,13 @@ func (p *pager[T]) emitLastPage(read client.ReadInfo) error {
 func (p *pager[T]) emitAll(list *client.List[T]) error {
 	for item, err := range list.All() {
 		if err == nil {
-			err = p.addItem(item, list.Read())
+			err = p.addItem(item, list.ReadInfo())
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return p.emitLastPage(list.Read())
+	return p.emitLastPage(list.ReadInfo())
 }
 
 // StreamLocks emits up to s.Limit matching locks, or all of them if the limit is 0. Sorting is done by the
@@ -217,7 +217,7 @@ func sessionIDsUnderPrefix(
 	waiters, err := c.ListWaiters(ctx, prefix, options...).Collect()
 	ids = append(ids, render.CollectSessionIDs(nil, waiters)...)
 	slices.Sort(ids)
-	return slices.Compact(ids), locks.Read(), err
+	return slices.Compact(ids), locks.ReadInfo(), err
 }
 
 func searchSessions(

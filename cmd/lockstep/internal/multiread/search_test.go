@@ -17,7 +17,7 @@ import (
 
 func TestListsAreCompleteAndSortedOrFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster := clienttest.Start(t, nodestest.Config{Nodes: 1})
+		cluster := clienttest.Start(t, nodestest.Config{NodeCount: 1})
 		c, _ := cluster.Connect(t)
 		const leases = 300 // their values fill more than one page
 		for i := range leases {

@@ -149,7 +149,7 @@ func (c *BulkChange) openSessions(ctx context.Context, command string) (sessions
 		if all[item.clusterName] != nil {
 			continue
 		}
-		owner, err := c.Client.In(item.clusterName)
+		owner, err := c.Client.ClusterByName(item.clusterName)
 		if err != nil {
 			return all, err
 		}

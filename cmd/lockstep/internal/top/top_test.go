@@ -22,7 +22,7 @@ import (
 
 func TestSamplerReportsRatesAndTopLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clienttest.Start(t, nodestest.Config{Nodes: 1})
+		c := clienttest.Start(t, nodestest.Config{NodeCount: 1})
 		cl, _ := c.Connect(t)
 		s := c.Session(t, client.WithLabel("builder"))
 		nodes := func(ctx context.Context, c *client.Cluster) []render.NodeStatus {

@@ -293,13 +293,13 @@ func (c *supervisor) formatBanner(h Health, took time.Duration) string {
 	fmt.Fprintf(&b, "\nThe cluster is healthy (started in %.1fs):\n", took.Seconds())
 	for _, m := range c.allMembers() {
 		more := ""
-		if m.Redis != "" {
-			more = "  redis://" + c.advertisedAddress(m.Redis)
+		if m.RedisAddress != "" {
+			more = "  redis://" + c.advertisedAddress(m.RedisAddress)
 		}
 		if m.Node == h.Leader {
 			more += "  leader"
 		}
-		fmt.Fprintf(&b, "  %s  %s  admin http://%s%s\n", m.Node, m.Address, m.Admin, more)
+		fmt.Fprintf(&b, "  %s  %s  admin http://%s%s\n", m.Node, m.Address, m.AdminAddress, more)
 	}
 	lockstep := filepath.Join(filepath.Dir(c.deps.Binary), "lockstep")
 	if wd, err := os.Getwd(); err == nil {

@@ -124,7 +124,7 @@ func TestBannerCommandsTargetThisCluster(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, name := range []string{
 		clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey,
-		clientconfig.EnvData, clientconfig.EnvCluster,
+		clientconfig.EnvDataDir, clientconfig.EnvCluster,
 	} {
 		t.Setenv(name, "")
 	}

@@ -94,7 +94,7 @@ func (c *nodeProcess) runOnce(ctx context.Context) (exitcode.Code, error) {
 	if err != nil {
 		return exitcode.Failure, err
 	}
-	<-process.Exited()
+	<-process.ExitedCh()
 	c.mu.Lock()
 	c.process = nil
 	c.mu.Unlock()

@@ -17,7 +17,7 @@ const DefaultHTTPPort = 7410
 // URL. It proxies requests to the cluster using the operator's client certificate.
 func servePlaintextHTTP(layout localcluster.DirLayout, plan *localcluster.Topology, port uint16) (address string, server io.Closer, err error) {
 	listen := uiproxy.Listen
-	if plan.Host != "" {
+	if plan.AdvertiseHost != "" {
 		listen = listenOnAllInterfaces
 	}
 	listener, err := listen(port)
@@ -28,9 +28,9 @@ func servePlaintextHTTP(layout localcluster.DirLayout, plan *localcluster.Topolo
 		return "", nil, fmt.Errorf("port %d is %w: choose a different port with --http-port (%w)", port, localcluster.ErrInUse, err)
 	}
 	proxy := uiproxy.NewProxy(uiproxy.ClusterConfig{Addresses: plan.LocalAddresses, Credentials: layout.LoadClientCredentials})
-	if plan.Host != "" {
-		server = uiproxy.Serve(listener, withClientFiles(layout, proxy), plan.Host)
-		return "http://" + localcluster.WithHost(listener.Addr().String(), plan.Host), server, nil
+	if plan.AdvertiseHost != "" {
+		server = uiproxy.Serve(listener, withClientFiles(layout, proxy), plan.AdvertiseHost)
+		return "http://" + localcluster.WithHost(listener.Addr().String(), plan.AdvertiseHost), server, nil
 	}
 	return "http://" + listener.Addr().String(), uiproxy.Serve(listener, proxy), nil
 }

@@ -26,7 +26,7 @@ func (c *supervisor) enableRedis(cfg Config) error {
 		c.anonymousRedisPrincipal = localcluster.ClientPrincipal
 	}
 	for i, node := range c.processes {
-		node.args = append(node.args, localcluster.RedisFlags(c.allMembers()[i].Redis, c.anonymousRedisPrincipal)...)
+		node.args = append(node.args, localcluster.RedisFlags(c.allMembers()[i].RedisAddress, c.anonymousRedisPrincipal)...)
 	}
 	return nil
 }
@@ -34,12 +34,12 @@ func (c *supervisor) enableRedis(cfg Config) error {
 // formatRedisHint returns the Redis examples for the banner, or "" if Redis is disabled. dataFlag
 // selects this cluster in the CLI.
 func (c *supervisor) formatRedisHint(lockstep, dataFlag string) (lines string) {
-	if len(c.firstClusterPlan.Members) == 0 || c.firstClusterPlan.Members[0].Redis == "" {
+	if len(c.firstClusterPlan.Members) == 0 || c.firstClusterPlan.Members[0].RedisAddress == "" {
 		return ""
 	}
 	if c.anonymousRedisPrincipal == "" {
 		lines = fmt.Sprintf("  export REDISCLI_AUTH=$(%s passwords issue worker%s)\n", lockstep, dataFlag)
 	}
-	host, port, _ := net.SplitHostPort(c.advertisedAddress(c.firstClusterPlan.Members[0].Redis))
+	host, port, _ := net.SplitHostPort(c.advertisedAddress(c.firstClusterPlan.Members[0].RedisAddress))
 	return lines + fmt.Sprintf("  redis-cli -h %s -p %s SET demo secret NX PX 30000\n", host, port)
 }

@@ -32,7 +32,7 @@ import (
 func scrape(t *testing.T, m *Metrics, node *nodes.Node) map[string]float64 {
 	t.Helper()
 	m.SetDataSources(Deps{
-		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Problems: node.Problems, ReplicationLag: node.Lag, BlockedRequests: node.BlockingAges,
+		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Problems: node.HealthProblems, ReplicationLag: node.Lag, BlockedRequests: node.BlockingAges,
 		Capacity:             node.Capacity,
 		RejectedCertificates: func() uint64 { return 7 },
 		DiskFree:             func() (uint64, error) { return 4 << 30, nil },
@@ -59,7 +59,7 @@ func TestLeaderMetrics(t *testing.T) {
 		m := New()
 		store := memstore.New()
 		c := clienttest.Start(t, nodestest.Config{
-			Nodes: 1, NewObserver: func(string) nodes.MetricsObserver { return m },
+			NodeCount: 1, NewObserver: func(string) nodes.MetricsObserver { return m },
 			NewStores: func(string) raftwire.Stores {
 				return raftwire.Stores{Log: m.InstrumentLogStore(store), Stable: store, Snapshots: store}
 			},
@@ -127,7 +127,7 @@ func TestLeaderMetrics(t *testing.T) {
 // scheduled backups.
 func TestBackupMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := nodestest.Start(t, nodestest.Config{Nodes: 1})
+		c := nodestest.Start(t, nodestest.Config{NodeCount: 1})
 		defer c.Stop()
 		m := New()
 		for series := range scrape(t, m, c.Node("n1")) {
@@ -158,12 +158,12 @@ func TestNamespaceLabelCardinalityIsLimited(t *testing.T) {
 // A full disk must not hide all other metrics.
 func TestScrapeSucceedsWhenDiskQueryFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := nodestest.Start(t, nodestest.Config{Nodes: 1})
+		c := nodestest.Start(t, nodestest.Config{NodeCount: 1})
 		defer c.Stop()
 		c.AwaitLeader()
 		m := New()
 		m.SetDataSources(Deps{
-			Stats: c.Node("n1").Stats, Problems: c.Node("n1").Problems, Certificates: func() []Certificate { return nil },
+			Stats: c.Node("n1").Stats, Problems: c.Node("n1").HealthProblems, Certificates: func() []Certificate { return nil },
 			ReplicationLag: c.Node("n1").Lag, BlockedRequests: c.Node("n1").BlockingAges, RejectedCertificates: func() uint64 { return 0 },
 			DiskFree: func() (uint64, error) { return 0, errors.New("broken") }, Capacity: c.Node("n1").Capacity,
 		})
@@ -177,7 +177,7 @@ func TestScrapeSucceedsWhenDiskQueryFails(t *testing.T) {
 func TestLeaseMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := New()
-		c := clienttest.Start(t, nodestest.Config{Nodes: 1, NewObserver: func(string) nodes.MetricsObserver { return m }})
+		c := clienttest.Start(t, nodestest.Config{NodeCount: 1, NewObserver: func(string) nodes.MetricsObserver { return m }})
 		caller, _ := c.Connect(t)
 		acquire := func() *client.Lease {
 			lease, err := caller.AcquireLease(t.Context(), client.LeaseRequest{Path: "/jobs/a", TTL: 10 * time.Second})
@@ -240,7 +240,7 @@ func TestPasswordExpiryMetricSkipsLongExpiredPasswords(t *testing.T) {
 func TestAlertMetricsExcludeOnlyIgnoredPaths(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := New("/shop/primary", "/shop/leader:*")
-		c := clienttest.Start(t, nodestest.Config{Nodes: 1, NewObserver: func(string) nodes.MetricsObserver { return m }})
+		c := clienttest.Start(t, nodestest.Config{NodeCount: 1, NewObserver: func(string) nodes.MetricsObserver { return m }})
 		caller, _ := c.Connect(t)
 		_, err := caller.AcquireLease(t.Context(), client.LeaseRequest{Path: "/shop/leader:rate", TTL: time.Second})
 		require.NoError(t, err)
@@ -260,7 +260,7 @@ func TestAlertMetricsExcludeOnlyIgnoredPaths(t *testing.T) {
 
 func TestRunAndRateLimitMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := nodestest.Start(t, nodestest.Config{Nodes: 1})
+		c := nodestest.Start(t, nodestest.Config{NodeCount: 1})
 		defer c.Stop()
 		request := &engine.TakePermits{Limits: []engine.RateLimit{{Path: "/api/login"}}}
 		applied := &replica.AppliedEntry{Outcome: engine.ApplyResult{

@@ -43,7 +43,7 @@ func newRequestMetrics(m *Metrics) *requestMetrics {
 // RecordRequest implements serve.RequestMeter.
 func (m *Metrics) RecordRequest(protocol serve.Protocol, outcome serve.Outcome, took time.Duration) {
 	m.requests.completedRequests[protocol][outcome].Inc()
-	if took != serve.NoLatency {
+	if took != serve.LatencyNotMeasured {
 		m.requests.durationsByProtocol[protocol].Observe(took.Seconds())
 	}
 }

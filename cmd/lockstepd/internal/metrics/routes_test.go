@@ -15,7 +15,7 @@ import (
 
 func TestMetricsShowARangeWithoutAnOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := clienttest.StartFederation(t, nodestest.Config{Nodes: 1}, "a", "b", "c")
+		f := clienttest.StartFederation(t, nodestest.Config{NodeCount: 1}, "a", "b", "c")
 		scrapeLeader := func(c *clienttest.Cluster) map[string]float64 { return scrape(t, New(), c.Node(c.AwaitLeader())) }
 		// alerting reports whether the LockstepRangeWithoutOwner alert would fire for a cluster.
 		alerting := func(owner string) (fires bool) {

@@ -56,7 +56,7 @@ func (r *scrapeData) reportAll(metric declareMetricFunc) {
 	gauge("lockstep_raft_term", "Current Raft term. Increases with each election.", float64(s.Raft.Term))
 	gauge("lockstep_raft_commit_index", "Index of the last log entry known to be committed.", float64(s.Raft.CommitIndex))
 	gauge("lockstep_raft_applied_index", "Index of the last log entry applied by this node.", float64(s.AppliedIndex))
-	gauge("lockstep_lag_entries", "Number of entries committed by the leader but not yet applied by this node.", float64(r.replicationLag.Entries))
+	gauge("lockstep_lag_entries", "Number of entries committed by the leader but not yet applied by this node.", float64(r.replicationLag.EntriesBehind))
 	gauge("lockstep_lag_seconds", "Time since this node was last confirmed to be up to date. Keeps growing during a network partition.",
 		r.replicationLag.SinceUpToDate.Seconds())
 	gauge("lockstep_raft_snapshot_index", "Index of the last log entry in the latest snapshot.", float64(s.Raft.SnapshotIndex))
@@ -70,7 +70,7 @@ func (r *scrapeData) reportAll(metric declareMetricFunc) {
 	counter("lockstep_bugs_total",
 		"Total number of requests that failed with an internal error. See the node's log for details.", float64(s.PanicCount))
 	counter("lockstep_failed_validations_total", "Total number of validation requests for grants that no longer exist.",
-		float64(s.FailedValidations))
+		float64(s.FailedGrantValidations))
 	counter("lockstep_audit_lost_total",
 		"Total number of audit records dropped because of overload or write errors.", float64(s.AuditRecordsLost))
 	counter("lockstep_watches_dropped_total", "Total number of watches closed because the client was too slow.", float64(s.Watches.SlowWatchesClosed))

@@ -72,9 +72,9 @@ type eventBuffer struct {
 	routineEvents, notableEvents ringBuffer[timedEvent]
 }
 
-var _ replica.Sink = (*eventBuffer)(nil)
+var _ replica.ApplySink = (*eventBuffer)(nil)
 
-// OnApply implements replica.Sink.
+// OnApply implements replica.ApplySink.
 func (e *eventBuffer) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	at := a.ProposedAt
 	if at.IsZero() {
@@ -92,7 +92,7 @@ func (e *eventBuffer) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	}
 }
 
-// OnRestore implements replica.Sink.
+// OnRestore implements replica.ApplySink.
 func (*eventBuffer) OnRestore(*engine.Engine) {}
 
 func isNotableEvent(e *engine.Event) bool {

@@ -30,7 +30,7 @@ func readZipFile(t *testing.T, report []byte, name string) string {
 
 func TestReportHasRecentEventsAndWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clienttest.Start(t, nodestest.Config{Nodes: 1})
+		c := clienttest.Start(t, nodestest.Config{NodeCount: 1})
 		r := New(Deps{Node: c.Node("n1"), MetricSamples: func() []metrics.Sample { return nil }, Log: new(LogBuffer)})
 		holder, waiter := c.Session(t), c.Session(t)
 		_, err := holder.Lock("/deploy").Acquire(t.Context())
