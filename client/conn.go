@@ -72,7 +72,7 @@ func openFrameStream(
 	}
 	c := &frameStream{
 		stream: stream,
-		reader: transport.NewFrameReader(stream, transport.MaxFrame),
+		reader: transport.NewFrameReader(stream, transport.MaxFrameSize),
 		writer: transport.NewFrameWriter(stream, bufferBytes),
 	}
 	if err := c.writer.TryEnqueueMessage(hello); err != nil {

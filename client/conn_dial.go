@@ -257,7 +257,7 @@ func (l *clusterLink) renewBeforeCertExpiry(n *conn) {
 	for transport.AwaitRenewal(n.ctx, n.transport, l.cluster.deps.Clocks) {
 		next, err := l.openConn(n.ctx, n.address)
 		switch {
-		case err == nil && transport.ExpiresLater(next.transport, n.transport):
+		case err == nil && transport.CertExpiresLater(next.transport, n.transport):
 			l.drainHeartbeats(n)
 			l.offerConn(n, next)
 		case err == nil:

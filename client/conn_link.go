@@ -133,7 +133,7 @@ func (l *clusterLink) awaitBetterConn(c *conn) *conn {
 		case <-c.ctx.Done():
 			return nil
 		case next := <-l.betterConnCh:
-			if c.ctx.Err() == nil && next.address == c.address && !l.isUnresponsive(c) && !transport.ExpiresLater(next.transport, c.transport) {
+			if c.ctx.Err() == nil && next.address == c.address && !l.isUnresponsive(c) && !transport.CertExpiresLater(next.transport, c.transport) {
 				next.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 				continue
 			}

@@ -304,7 +304,7 @@ func loadClientCertificate(f certreload.CredentialFiles, names certs.KeyPair, se
 		return nil, err
 	}
 	if own.Node != "" {
-		return nil, fmt.Errorf("%w: it belongs to node %s; use a client certificate", certs.ErrWrongType, own.Node)
+		return nil, fmt.Errorf("%w: it belongs to node %s; use a client certificate", certs.ErrWrongCertType, own.Node)
 	}
 	own.ServerName = serverName
 	return own, nil

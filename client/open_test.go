@@ -297,7 +297,7 @@ func TestNodeCertificateIsRejected(t *testing.T) {
 	require.NoError(t, err)
 	_, err = client.Open(t.Context(), client.WithEndpoints("127.0.0.1:9"), client.WithTLS(root.Cert, own.Cert, own.Key))
 	require.ErrorIs(t, err, client.ErrInvalid)
-	require.ErrorIs(t, err, certs.ErrWrongType)
+	require.ErrorIs(t, err, certs.ErrWrongCertType)
 	require.ErrorContains(t, err, "node n1")
 }
 

@@ -128,7 +128,7 @@ func startAttacker(b *testing.B, c *harness.Cluster, name string, cores float64)
 		envResourceURL + "=" + strings.Join(addresses, ","), envAdminAddresses + "=" + strings.Join(admins, ","), envRedisAddresses + "=" + strings.Join(redis, ","),
 		envSessionTTL + "=" + strconv.FormatFloat(cores, 'f', 3, 64), clientconfig.EnvTransport + "=" + string(attackerTransport()),
 	}})
-	p.WaitLine(b, "attacking")
+	p.WaitLineWithPrefix(b, "attacking")
 	return p
 }
 

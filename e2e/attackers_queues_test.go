@@ -84,7 +84,7 @@ func (h *attackClient) openFloodSession(address string, outers ...*lockstepv1.Op
 // readResponses discards all responses except those to OpenSession.
 func (r *floodSession) readResponses(opened chan<- uint64) {
 	defer close(opened)
-	frames := transport.NewFrameReader(r.stream, transport.MaxFrame)
+	frames := transport.NewFrameReader(r.stream, transport.MaxFrameSize)
 	if _, err := frames.Read(); err != nil { // skip the Welcome message
 		return
 	}

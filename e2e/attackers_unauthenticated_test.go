@@ -93,7 +93,7 @@ func exchangeHello(conn transport.Conn, purpose transport.StreamPurpose, hello *
 		return nil, err
 	}
 	welcome := new(lockstepv1.Welcome)
-	err = transport.ReadMessage(transport.NewFrameReader(stream, transport.MaxFrame), welcome)
+	err = transport.ReadMessage(transport.NewFrameReader(stream, transport.MaxFrameSize), welcome)
 	if p := welcome.GetProblem(); p.GetCode() == lockstepv1.Code_CODE_INCOMPATIBLE_VERSION {
 		panic("the attack gets no further than its Hello: " + p.GetDetail())
 	}

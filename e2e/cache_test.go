@@ -28,7 +28,7 @@ func TestRestoreResetsCachesAndGetFollow(t *testing.T) {
 	follower := harness.StartProcess(t, harness.Command{
 		Path: harness.BinaryPath(t, "lockstep"), Args: []string{"get", "/config", "--follow", "--data", c.DataDir},
 	})
-	follower.WaitLine(t, "lost")
+	follower.WaitLineWithPrefix(t, "lost")
 	var caches []*cache.Cache
 	for _, reader := range []*client.Client{c.NewClient(t), c.NewClient(t, client.WithNearestReads())} {
 		k := cache.New(reader, "/config", cache.MaxStaleness(time.Hour))
@@ -49,7 +49,7 @@ func TestRestoreResetsCachesAndGetFollow(t *testing.T) {
 	c.WipeNodeData(t, node)
 	c.RestoreBackup(t, node.Name, file)
 	node.Start(t)
-	follower.WaitLine(t, "saved")
+	follower.WaitLineWithPrefix(t, "saved")
 	allHave("saved")
 	run(0, "set /config new")
 	allHave("new")

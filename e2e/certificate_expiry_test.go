@@ -117,7 +117,7 @@ func testClientsSurviveCertRenewal(t *testing.T, others []installedClient) {
 	var holders, waiters []*harness.Process
 	add := func(hold func(path string) *harness.Process) {
 		holder := hold(fmt.Sprint("/held/", len(holders)))
-		holder.WaitLine(t, "holds ")
+		holder.WaitLineWithPrefix(t, "holds ")
 		holders, waiters = append(holders, holder), append(waiters, hold("/queue"))
 		harness.Eventually(t, "the waiter", func() bool { return len(snapshotState(t, observer).Waiters) == len(waiters) })
 	}

@@ -106,12 +106,12 @@ func (s *leaseFixture) checkWaitersAndWatch(t *testing.T) {
 
 func (s *leaseFixture) checkForceRelease(t *testing.T) {
 	waiter := s.StartCLI(t, "lock", "/web/timed", "--", "true")
-	assert.Regexp(t, `lease 1 \(curl\) has held for .*; the lease expires in 5\dm`, waiter.WaitLine(t, "lockstep: waiting for /web/timed"))
+	assert.Regexp(t, `lease 1 \(curl\) has held for .*; the lease expires in 5\dm`, waiter.WaitLineWithPrefix(t, "lockstep: waiting for /web/timed"))
 	release := s.StartCLI(t, "release", "/web/timed", "--force", "--timeout", "1h")
-	release.WaitLine(t, "lockstep: waiting for lease 1, which expires in 5")
+	release.WaitLineWithPrefix(t, "lockstep: waiting for lease 1, which expires in 5")
 	require.ErrorIs(t, s.ttlLease.Extend(t.Context(), 0), client.ReasonRevoked)
 	release.Signal(t, syscall.SIGINT)
-	assert.Contains(t, release.WaitLine(t, "/web/timed: the grant for lease 1"), "can no longer be extended and expires in 5")
+	assert.Contains(t, release.WaitLineWithPrefix(t, "/web/timed: the grant for lease 1"), "can no longer be extended and expires in 5")
 	require.NoError(t, s.ttlLease.Release(t.Context()))
 	assert.Zero(t, waiter.Wait(t))
 

@@ -107,7 +107,7 @@ func testExitCodes(t *testing.T, c *harness.Cluster) {
 	}
 	t.Run("held", func(t *testing.T) {
 		held := c.StartCLI(t, "lock", "/cli/held", "--", "sh", "-c", "echo holding; sleep 600")
-		held.WaitLine(t, "holding")
+		held.WaitLineWithPrefix(t, "holding")
 		code, out := c.RunCLI(t, "lock", "/cli/held", "--try", "--", "true")
 		assert.Equal(t, 75, code, out)
 		assert.Regexp(t, `/cli/held has been held for .* by .*@.*\[\d+\] sh`, out)
@@ -155,7 +155,7 @@ func testListingCommands(t *testing.T, c *harness.Cluster) {
 	assert.Contains(t, out, "lockstep lock /cli/none -- ", "an empty listing teaches")
 
 	held := c.StartCLI(t, "lock", "/cli/list/a", "--", "sh", "-c", "echo holding; sleep 600")
-	held.WaitLine(t, "holding")
+	held.WaitLineWithPrefix(t, "holding")
 	waiting := c.StartCLI(t, "lock", "/cli/list/a", "--", "true")
 	harness.Eventually(t, "a waiter", func() bool {
 		_, out := c.RunCLI(t, "waiters", "/cli/list")
@@ -198,7 +198,7 @@ func testListingCommands(t *testing.T, c *harness.Cluster) {
 
 func testWatchResumesFromPosition(t *testing.T, c *harness.Cluster) {
 	w := c.StartCLI(t, "watch", "/cli/watch", "-o", "json", "--listing")
-	w.WaitLine(t, `{"position"`) // the initial snapshot confirms that the watch has started
+	w.WaitLineWithPrefix(t, `{"position"`) // the initial snapshot confirms that the watch has started
 	for range 3 {
 		code, out := c.RunCLI(t, "lock", "/cli/watch/a", "--", "true")
 		require.Equal(t, 0, code, out)
@@ -264,7 +264,7 @@ func holdLockWithChildProcess(t *testing.T, c *harness.Cluster, path string) (p 
 	t.Helper()
 	p = c.StartCLI(t, "lock", path, "--ttl", "3s", "--", "sh", "-c",
 		`trap '' TERM; sh -c "trap '' TERM; while :; do sleep 0.05; done" & echo holding $$,$!; wait; wait`)
-	return p, strings.TrimSpace(p.WaitLine(t, "holding "))
+	return p, strings.TrimSpace(p.WaitLineWithPrefix(t, "holding "))
 }
 
 func isAnyProcessRunning(t *testing.T, pids string) bool {
@@ -280,7 +280,7 @@ func isAnyProcessRunning(t *testing.T, pids string) bool {
 }
 
 func testHoldExpiryStopsCommand(t *testing.T, c *harness.Cluster) {
-	stalls, began := harness.StartStallMeter(t), time.Now()
+	stalls, began := harness.StartCPUStallMeter(t), time.Now()
 	code, out := c.RunCLI(t, "lock", "/cli/hold", "--hold", "4s", "--", "sh", "-c",
 		"trap 'echo told to stop; exit 0' TERM; while :; do sleep 0.02; done")
 	assert.Equal(t, 76, code, out)
@@ -303,7 +303,7 @@ func testHoldExpiryStopsCommand(t *testing.T, c *harness.Cluster) {
 
 func testInterruptWhileWaiting(t *testing.T, c *harness.Cluster) {
 	held := c.StartCLI(t, "lock", "/cli/int", "--", "sh", "-c", "echo holding; sleep 600")
-	held.WaitLine(t, "holding")
+	held.WaitLineWithPrefix(t, "holding")
 	waiting := c.StartCLI(t, "lock", "/cli/int", "--", "true")
 	harness.Eventually(t, "a waiter", func() bool {
 		_, out := c.RunCLI(t, "waiters", "/cli/int")
@@ -414,7 +414,7 @@ func testMinHoldKeepsLock(t *testing.T, c *harness.Cluster) {
 	term.Type(t, "\x03")
 	term.WaitText(t, "code-130") // this breaks a bash loop
 	p := c.StartCLI(t, "lock", "/cli/cron", "--min-hold", "10m", "--", "echo", "ran")
-	p.WaitLine(t, "ran")
+	p.WaitLineWithPrefix(t, "ran")
 	p.Signal(t, syscall.SIGTERM)
 	assert.Equal(t, 0, p.Wait(t), "the command's own exit code")
 	code, out = c.RunCLI(t, "lock", "/cli/cron", "--min-hold", "1ms", "--wait", "10s", "--", "true")
@@ -423,7 +423,7 @@ func testMinHoldKeepsLock(t *testing.T, c *harness.Cluster) {
 
 func testTimeoutLimitsWait(t *testing.T, c *harness.Cluster) {
 	holder := c.StartCLI(t, "lock", "/cli/timeout", "--", "sh", "-c", "echo holding; sleep 600")
-	holder.WaitLine(t, "holding")
+	holder.WaitLineWithPrefix(t, "holding")
 	for _, args := range [][]string{
 		{"lock", "/cli/timeout", "--timeout", "2s", "--", "true"},
 		{"acquire", "/cli/timeout", "--ttl", "1m", "--timeout", "2s"},
@@ -436,9 +436,9 @@ func testTimeoutLimitsWait(t *testing.T, c *harness.Cluster) {
 
 func testReportsWaitReason(t *testing.T, c *harness.Cluster) {
 	held := c.StartCLI(t, "lock", "/cli/busy", "--", "sh", "-c", "echo holding; sleep 600")
-	held.WaitLine(t, "holding")
+	held.WaitLineWithPrefix(t, "holding")
 	waits := c.StartCLI(t, "lock", "/cli/busy", "--", "true")
-	output := waits.WaitLine(t, "lockstep: waiting for /cli/busy, which ")
+	output := waits.WaitLineWithPrefix(t, "lockstep: waiting for /cli/busy, which ")
 	assert.Regexp(t, `@.+\[\d+\] sh has held for \d`, output)
 	held.Signal(t, syscall.SIGTERM)
 	held.Wait(t)

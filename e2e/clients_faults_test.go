@@ -42,7 +42,7 @@ func runCounterWithLeaderKills(t *testing.T, c *harness.Cluster, env []string, c
 		processes[i] = l.startProgram(t, c.DataDir, env, "app", "count", dir, strconv.Itoa(i))
 	}
 	for _, p := range processes {
-		p.WaitLine(t, "ready")
+		p.WaitLineWithPrefix(t, "ready")
 	}
 	for _, p := range processes {
 		p.SendLine("")
@@ -99,7 +99,7 @@ func testClientsRenewOverRequestQuota(t *testing.T, all []installedClient) {
 	flooder := &http.Client{Transport: &http.Transport{TLSClientConfig: own.ClientTLS("http/1.1")}}
 	defer flooder.CloseIdleConnections()
 	for password, p := range holders {
-		p.WaitLine(t, "holds ")
+		p.WaitLineWithPrefix(t, "holds ")
 		go func() {
 			url := "https://:" + password + "@" + c.Nodes[0].Address + "/lockstep.v1.ClusterService/GetStatus"
 			for ; t.Context().Err() == nil; time.Sleep(10 * time.Millisecond) {
@@ -113,7 +113,7 @@ func testClientsRenewOverRequestQuota(t *testing.T, all []installedClient) {
 	time.Sleep(6 * time.Second) // several heartbeats
 	for _, p := range holders {
 		p.SendLine("")
-		p.WaitLine(t, "released")
+		p.WaitLineWithPrefix(t, "released")
 	}
 	locks, err := observer.ListLocks(t.Context(), "/").Collect()
 	require.NoError(t, err)

@@ -35,7 +35,7 @@ func startMovePausedAt(t *testing.T, f harness.Federation, prefix, to string, ph
 	p := harness.StartProcess(t, harness.Command{
 		Path: self, Args: []string{prefix, to, string(phase)}, Env: []string{envHelperRole + "=" + roleRangeMover, "LOCKSTEP_DATA=" + f["a"].DataDir},
 	})
-	p.WaitLine(t, "reached")
+	p.WaitLineWithPrefix(t, "reached")
 	return p
 }
 

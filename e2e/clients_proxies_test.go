@@ -169,7 +169,7 @@ func testClientsWithUnreliableProxy(t *testing.T, all []installedClient) {
 	observer := c.NewClient(t)
 	for _, l := range all {
 		p := l.startProgram(t, "", env, "app", "churn", "/"+l.language)
-		p.WaitLine(t, "done")
+		p.WaitLineWithPrefix(t, "done")
 		_, err := observer.Acquire(t.Context(), "/"+l.language, client.WithWait(10*time.Second))
 		require.NoError(t, err)
 		require.Empty(t, listWaiterIDs(t, observer, "/"))
@@ -198,7 +198,7 @@ func testClientsDetectMissedEvents(t *testing.T, all []installedClient) {
 		for _, ttl := range []string{"6", "600"} {
 			path := "/" + l.language + "/" + ttl
 			holders[path] = l.startProgram(t, "", env, "app", "hold", path, ttl)
-			holders[path].WaitLine(t, "holds ")
+			holders[path].WaitLineWithPrefix(t, "holds ")
 		}
 	}
 	cut()
@@ -206,10 +206,10 @@ func testClientsDetectMissedEvents(t *testing.T, all []installedClient) {
 		newCLIRunner(t, c)(0, "release --force --now "+path)
 	}
 	for _, l := range all {
-		holders["/"+l.language+"/6"].WaitLine(t, "lost not_extended")
+		holders["/"+l.language+"/6"].WaitLineWithPrefix(t, "lost not_extended")
 	}
 	healed.Store(true)
 	for _, l := range all {
-		holders["/"+l.language+"/600"].WaitLine(t, "lost not_holder")
+		holders["/"+l.language+"/600"].WaitLineWithPrefix(t, "lost not_holder")
 	}
 }

@@ -53,7 +53,7 @@ func testClientsShareRunsAndRateLimits(t *testing.T, c *harness.Cluster, all []i
 		callers = append(callers, func(job string) string {
 			p := l.startProgram(t, "", env, "recipes", job, fmt.Sprint(instant.Unix()), key)
 			require.Zero(t, p.Wait(t), p.Output())
-			return p.WaitLine(t, "result ")
+			return p.WaitLineWithPrefix(t, "result ")
 		})
 	}
 	remaining := 9

@@ -133,21 +133,21 @@ func (l installedClient) testAuthentication(t *testing.T, c *harness.Cluster) {
 	}
 
 	p := hold("", ca, "LOCKSTEP_PASSWORD="+password)
-	p.WaitLine(t, "holds ")
+	p.WaitLineWithPrefix(t, "holds ")
 	value, err := observer.Value(t.Context(), path)
 	require.NoError(t, err)
 	require.EqualValues(t, "mine", value.Data)
 	p.SendLine("")
-	p.WaitLine(t, "released")
+	p.WaitLineWithPrefix(t, "released")
 
 	_, err = admin.New(observer).RevokePassword(t.Context(), issued.ID)
 	require.NoError(t, err)
-	hold("", ca, "LOCKSTEP_PASSWORD="+password).WaitLine(t, "failed Denied")
-	require.Contains(t, hold(foreign).WaitLine(t, "failed ConfigError"), "certificate")
-	require.Contains(t, hold(c.DataDir, "LOCKSTEP_CLUSTER=other").WaitLine(t, "failed ConfigError"), "expected other")
+	hold("", ca, "LOCKSTEP_PASSWORD="+password).WaitLineWithPrefix(t, "failed Denied")
+	require.Contains(t, hold(foreign).WaitLineWithPrefix(t, "failed ConfigError"), "certificate")
+	require.Contains(t, hold(c.DataDir, "LOCKSTEP_CLUSTER=other").WaitLineWithPrefix(t, "failed ConfigError"), "expected other")
 	cert, key := "LOCKSTEP_CERT="+foreign+"/client/client.pem", "LOCKSTEP_KEY="+foreign+"/client/client-key.pem"
-	require.Contains(t, hold("", ca, cert, "LOCKSTEP_KEY=absent.pem").WaitLine(t, "failed ConfigError"), "absent.pem")
-	require.Regexp(t, "^(ConfigError|Denied)", hold("", ca, cert, key).WaitLine(t, "failed "))
+	require.Contains(t, hold("", ca, cert, "LOCKSTEP_KEY=absent.pem").WaitLineWithPrefix(t, "failed ConfigError"), "absent.pem")
+	require.Regexp(t, "^(ConfigError|Denied)", hold("", ca, cert, key).WaitLineWithPrefix(t, "failed "))
 }
 
 func (l installedClient) testCtrlCCancelsWait(t *testing.T, c *harness.Cluster) {

@@ -53,7 +53,7 @@ func TestCronRunsOncePerMinuteAcrossLeaderKills(t *testing.T) {
 	for _, host := range hosts {
 		harness.StartProcess(t, harness.Command{
 			Path: unshare, Args: append(namespaces, "sh", "-ec", cronHostScript), Dir: dir, Env: []string{"HOST=" + host, "CRON=" + cron},
-		}).WaitLine(t, "ready")
+		}).WaitLineWithPrefix(t, "ready")
 	}
 	withoutLeader := func(during func()) {
 		leader := c.WaitLeader(t)

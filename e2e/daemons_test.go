@@ -41,7 +41,7 @@ touch done
 	deploys := c.StartCLI(t, "lock", "/cli/daemon", "--", "sh", "-c",
 		`cd "$1"; (setsid sh -c ". ./daemon" "$2" >said 2>&1 &) ; until [ -e started ]; `+
 			`do sleep 0.05; done; echo running; until [ -e over ]; do sleep 0.05; done`, "sh", dir, lockstep)
-	deploys.WaitLine(t, "running")
+	deploys.WaitLineWithPrefix(t, "running")
 	require.NoError(t, os.WriteFile(file("during"), nil, 0o600))
 	harness.Eventually(t, "a rejection", func() bool { return containsAll(read("said"), "during") })
 	assert.Contains(t, read("said"), "during 75\n")
@@ -64,7 +64,7 @@ func testKillDaemonsFlag(t *testing.T, c *harness.Cluster) {
 	} {
 		args := append(strings.Fields(command), "/cli/server", "--", "sh", "-c", `setsid sh -c 'sleep 600 >&- 2>&- & echo daemon $!'; exit`)
 		server := c.StartCLI(t, args...)
-		daemon, err := strconv.Atoi(strings.TrimSpace(server.WaitLine(t, "daemon ")))
+		daemon, err := strconv.Atoi(strings.TrimSpace(server.WaitLineWithPrefix(t, "daemon ")))
 		require.NoError(t, err)
 		require.Zero(t, server.Wait(t), server.Output())
 		code, out := c.RunCLI(t, "lock", "/cli/server", "--", "sh", "-c", noneRunningScript, "sh", strconv.Itoa(daemon))
@@ -105,15 +105,15 @@ func testReentrantLockDoesNotWait(t *testing.T, c *harness.Cluster) {
 // queued deployment runs next.
 func testLatestSupersedesOlderWaiter(t *testing.T, c *harness.Cluster) {
 	held := c.StartCLI(t, "lock", "/cli/latest", "--note", "release 4.2, ask in #ops", "--", "sh", "-c", "echo holding; sleep 600")
-	held.WaitLine(t, "holding")
+	held.WaitLineWithPrefix(t, "holding")
 	older := c.StartCLI(t, "lock", "/cli/latest", "--latest", "--", "echo", "older")
-	older.WaitLine(t, "lockstep: waiting for /cli/latest, which ")
+	older.WaitLineWithPrefix(t, "lockstep: waiting for /cli/latest, which ")
 	assert.Contains(t, older.Output(), "(release 4.2, ask in #ops)")
 	newer := c.StartCLI(t, "lock", "/cli/latest", "--latest", "--note", "release 4.3", "--", "echo", "newer")
 	assert.Equal(t, 75, older.Wait(t))
 	assert.Contains(t, older.Output(), "(release 4.3)")
 	other := c.StartCLI(t, "lock", "/cli/latest", "--", "echo", "other")
-	other.WaitLine(t, "lockstep: waiting for /cli/latest, which ")
+	other.WaitLineWithPrefix(t, "lockstep: waiting for /cli/latest, which ")
 	held.Signal(t, syscall.SIGTERM)
 	held.Wait(t)
 	assert.Zero(t, newer.Wait(t), "a request without --latest replaces nothing")
@@ -132,7 +132,7 @@ func testSkipOnlySkipsRunningJobs(t *testing.T, c *harness.Cluster) {
 	code, out = c.RunCLI(t, "release", "/cli/stuck", "--force")
 	require.Zero(t, code, out)
 	held := c.StartCLI(t, "lock", "/cli/stuck", "--", "sh", "-c", "echo holding; sleep 600")
-	held.WaitLine(t, "holding")
+	held.WaitLineWithPrefix(t, "holding")
 	for _, args := range [][]string{{"--try"}, {"--wait", "100ms"}} {
 		code, out = c.RunCLI(t, append(append([]string{"lock", "/cli/stuck", "--conflict-exit-code", "9"}, args...), "--", "true")...)
 		assert.Equal(t, 9, code, "%v: %s", args, out)
@@ -145,7 +145,7 @@ func testSkipOnlySkipsRunningJobs(t *testing.T, c *harness.Cluster) {
 func testPathsParseConsistently(t *testing.T, c *harness.Cluster) {
 	for _, path := range []string{"/cli/app:s", "/cli/app:2of5"} {
 		held := c.StartCLI(t, "lock", path, "--", "sh", "-c", `echo "holding $LOCKSTEP_PATH"; sleep 600`)
-		assert.Equal(t, path, held.WaitLine(t, "holding "))
+		assert.Equal(t, path, held.WaitLineWithPrefix(t, "holding "))
 		assert.Contains(t, held.Output(), "lockstep: treating "+path+" as a literal path")
 		code, out := c.RunCLI(t, "lock", path, "--try", "--", "true")
 		assert.Equal(t, 75, code, out)
@@ -162,12 +162,12 @@ func testPermitNumbersAreDistinct(t *testing.T, c *harness.Cluster) {
 		return c.StartCLI(t, "lock", "/cli/phones", "--permits", permits, "--", "sh", "-c", `echo "phone $LOCKSTEP_PERMIT."; sleep 600`)
 	}
 	one, two := job("1/4"), job("2/4")
-	first, others := one.WaitLine(t, "phone "), two.WaitLine(t, "phone ")
+	first, others := one.WaitLineWithPrefix(t, "phone "), two.WaitLineWithPrefix(t, "phone ")
 	assert.Contains(t, []string{"1. 2 3.", "3. 1 2.", "2. 1 3."}, first+" "+others)
 	one.Signal(t, syscall.SIGTERM)
 	one.Wait(t)
 	again := job("1/4")
-	assert.Equal(t, first, again.WaitLine(t, "phone "))
+	assert.Equal(t, first, again.WaitLineWithPrefix(t, "phone "))
 	for _, p := range []*harness.Process{two, again} {
 		p.Signal(t, syscall.SIGTERM)
 		p.Wait(t)
@@ -177,7 +177,7 @@ func testPermitNumbersAreDistinct(t *testing.T, c *harness.Cluster) {
 // A command succeeds under a persistent lock, but lockstep is suspended until its session expires.
 func testLateSuccessReleasesPersistentLock(t *testing.T, c *harness.Cluster) {
 	p := c.StartCLI(t, "lock", "/cli/late", "--ttl", "3s", "--persistent", "--", "sh", "-c", "echo begun; kill -STOP $PPID")
-	p.WaitLine(t, "begun")
+	p.WaitLineWithPrefix(t, "begun")
 	p.Signal(t, syscall.SIGSTOP)
 	harness.Eventually(t, "the end of the session", func() bool {
 		_, out := c.RunCLI(t, "locks", "/cli/late")
@@ -201,8 +201,8 @@ func TestDaemonDiesWithTheProcessGroup(t *testing.T) {
 	for _, sig := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP} {
 		server := c.StartCLI(t, "elect", "/server", "--ttl", "4s", "--", "sh", "-c",
 			`setsid sh -c 'sleep 600 >&- 2>&- & echo daemon $!'; echo first $$; sleep 600`)
-		daemon := strings.TrimSpace(server.WaitLine(t, "daemon "))
-		first, err := strconv.Atoi(strings.TrimSpace(server.WaitLine(t, "first ")))
+		daemon := strings.TrimSpace(server.WaitLineWithPrefix(t, "daemon "))
+		first, err := strconv.Atoi(strings.TrimSpace(server.WaitLineWithPrefix(t, "first ")))
 		require.NoError(t, err)
 		group, err := syscall.Getpgid(first)
 		require.NoError(t, err)

@@ -23,7 +23,7 @@ func TestDemoCreatesLockProblemsAndCleansUp(t *testing.T) {
 
 	requireCLIExit(t, c, 0, "release", "/demo-shop/db/schema", "--force")
 	awaitCLIOutput(t, c, "check-schema", "history", "/demo-shop/db/schema")
-	demo.WaitLine(t, "lockstep: the migration released its lock")
+	demo.WaitLineWithPrefix(t, "lockstep: the migration released its lock")
 
 	demo.Signal(t, syscall.SIGINT)
 	assert.Zero(t, demo.Wait(t))

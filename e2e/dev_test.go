@@ -24,7 +24,7 @@ import (
 // every marked command must work as written, and Ctrl-C must stop all processes.
 func TestDevClusterRunsReadmeCommands(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
-	stalls, began := harness.StartStallMeter(t), time.Now()
+	stalls, began := harness.StartCPUStallMeter(t), time.Now()
 	args := []string{"dev", "--data", data, "--redis", "127.0.0.1:0"}
 	p := harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstepd"), Args: args})
 	harness.Eventually(t, "health", func() bool { return containsAll(p.Output(), "The cluster is healthy") })

@@ -18,7 +18,7 @@ import (
 func testElectRunsOneLeader(t *testing.T, c *harness.Cluster) {
 	const command = `trap '' TERM; sh -c "trap '' TERM; while :; do sleep 0.05; done" & echo leading $$,$!; wait; wait`
 	first := c.StartCLI(t, "elect", "e2e", "--as", "first", "--ttl", "3s", "--", "sh", "-c", command)
-	pids := strings.TrimSpace(first.WaitLine(t, "leading "))
+	pids := strings.TrimSpace(first.WaitLineWithPrefix(t, "leading "))
 	leader := func() string {
 		_, out := c.RunCLI(t, "get", "/elections/e2e")
 		return strings.TrimSpace(out)
@@ -31,7 +31,7 @@ func testElectRunsOneLeader(t *testing.T, c *harness.Cluster) {
 	})
 	assert.Equal(t, "first", leader())
 	first.Signal(t, syscall.SIGKILL)
-	second.WaitLine(t, "leading")
+	second.WaitLineWithPrefix(t, "leading")
 	assert.Equal(t, "second", leader())
 	second.Signal(t, syscall.SIGTERM)
 	assert.Equal(t, 128+15, second.Wait(t), second.Output())

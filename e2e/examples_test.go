@@ -104,15 +104,15 @@ func TestGoClientDocExamplesRun(t *testing.T) {
 			}
 			p := harness.StartProcess(t, command)
 			if held != nil {
-				p.WaitLine(t, e.releaseOnLine)
+				p.WaitLineWithPrefix(t, e.releaseOnLine)
 				require.NoError(t, held.Release(t.Context()))
 			}
 			if e.lastLinePrefix != "" {
-				p.WaitLine(t, e.lastLinePrefix)
+				p.WaitLineWithPrefix(t, e.lastLinePrefix)
 				p.Signal(t, syscall.SIGINT)
 			}
-			assert.Zero(t, p.Wait(t), "%s:%d", blocks[i].Page, blocks[i].Line)
-			assert.Regexp(t, prints, p.Output(), "%s:%d", blocks[i].Page, blocks[i].Line)
+			assert.Zero(t, p.Wait(t), "%s:%d", blocks[i].PagePath, blocks[i].Line)
+			assert.Regexp(t, prints, p.Output(), "%s:%d", blocks[i].PagePath, blocks[i].Line)
 		})
 	}
 }

@@ -23,13 +23,13 @@ const shortTTL = 3 * time.Second
 func TestKilledClientLockExpiresAfterTTL(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{})
 	p := startHolderProcess(t, c, "/e2e/killed", shortTTL, "")
-	p.WaitLine(t, "granted ")
+	p.WaitLineWithPrefix(t, "granted ")
 	next, grace := startWaiter(t, c, "/e2e/killed")
 	// Wait for some heartbeats, so that the last acknowledged one is not the first request.
 	begin := lastValidUntil(t, p)
 	harness.Eventually(t, "heartbeats", func() bool { return lastValidUntil(t, p).After(begin.Add(shortTTL / 2)) })
 
-	stalls := harness.StartStallMeter(t)
+	stalls := harness.StartCPUStallMeter(t)
 	killed := time.Now()
 	p.Kill(t)
 	got := <-next
@@ -71,9 +71,9 @@ func TestSuspendedClientLosesLockAndIsFenced(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{})
 	r := startFencedResource(t)
 	p := startHolderProcess(t, c, "/e2e/stopped", shortTTL, r.url)
-	old := p.WaitLine(t, "granted ")
+	old := p.WaitLineWithPrefix(t, "granted ")
 	p.SendLine("write")
-	assert.Contains(t, p.WaitLine(t, "wrote held=true answer="), "200")
+	assert.Contains(t, p.WaitLineWithPrefix(t, "wrote held=true answer="), "200")
 	next, _ := startWaiter(t, c, "/e2e/stopped")
 
 	p.Signal(t, syscall.SIGSTOP)
@@ -82,9 +82,9 @@ func TestSuspendedClientLosesLockAndIsFenced(t *testing.T) {
 	r.writeWithGrant(t, got.grant, "new")
 	p.Signal(t, syscall.SIGCONT)
 
-	assert.Equal(t, "false", p.WaitLine(t, "woke held="), "it valid when it woke up")
+	assert.Equal(t, "false", p.WaitLineWithPrefix(t, "woke held="), "it valid when it woke up")
 	p.SendLine("write")
-	response := p.WaitLine(t, "wrote held=false answer=")
+	response := p.WaitLineWithPrefix(t, "wrote held=false answer=")
 	assert.Contains(t, response, "409", "the late write with token %s", old)
 	assert.Equal(t, "new", r.currentValue(), "the late write changed the resource")
 }

@@ -206,7 +206,7 @@ func (o externalCACluster) checkCARotation(t *testing.T, clients []installedClie
 	var holders []*harness.Process
 	for _, l := range clients {
 		p := l.startProgram(t, o.DataDir, nil, "app", "hold", "/"+l.language, "30")
-		p.WaitLine(t, "holds ")
+		p.WaitLineWithPrefix(t, "holds ")
 		holders = append(holders, p)
 	}
 	old := dialRedis(t, o.Nodes[0].RedisAddress, o.clientTLSConfig(t, "operator"))
@@ -233,7 +233,7 @@ func (o externalCACluster) checkCARotation(t *testing.T, clients []installedClie
 	require.NoError(t, grant.Release(t.Context()))
 	for _, p := range holders {
 		p.SendLine("")
-		p.WaitLine(t, "released")
+		p.WaitLineWithPrefix(t, "released")
 	}
 }
 
@@ -254,7 +254,7 @@ func testClientsIgnoreCommonName(t *testing.T, all []installedClient) {
 		"LOCKSTEP_ENDPOINTS=" + impostor.Listener.Addr().String(), "LOCKSTEP_CA=" + o.caDir + "/old/ca.crt", "LOCKSTEP_PASSWORD=" + text,
 	}
 	for _, l := range all {
-		assert.Regexp(t, "^ConfigError.*Hostname", l.startProgram(t, "", env, "app", "hold", "/job", "30").WaitLine(t, "failed "))
+		assert.Regexp(t, "^ConfigError.*Hostname", l.startProgram(t, "", env, "app", "hold", "/job", "30").WaitLineWithPrefix(t, "failed "))
 	}
 }
 

@@ -190,7 +190,7 @@ func TestLockCommandSurvivesFailover(t *testing.T) {
 		leader := c.WaitLeader(t)
 		// Kill the leader between heartbeats and restart it immediately, as a supervisor would.
 		held := c.StartCLI(t, "lock", "/e2e/outlives", "--", "sh", "-c", "sleep 3; echo now; sleep 7; echo finished")
-		held.WaitLine(t, "now")
+		held.WaitLineWithPrefix(t, "now")
 		leader.Kill(t)
 		leader.Start(t)
 		code := held.Wait(t)
@@ -240,7 +240,7 @@ func TestQuorumLossAndRecovery(t *testing.T) {
 		{"acquire", "/e2e/occupied", "--ttl", "10m", "--timeout", "2s", "--wait", "1h"}, // a lease has no heartbeats
 	} {
 		p := c.StartCLI(t, args...)
-		p.WaitLine(t, "lockstep: waiting for /e2e/occupied, ")
+		p.WaitLineWithPrefix(t, "lockstep: waiting for /e2e/occupied, ")
 		waiting = append(waiting, p)
 	}
 	followers[1].Kill(t)

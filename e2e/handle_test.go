@@ -107,7 +107,7 @@ func TestLeaseHandleRevocationAndQueueing(t *testing.T) {
 		run(0, "acquire /queue --file "+file)
 		queue := func(flag string) *harness.Process {
 			p := c.StartCLI(t, "acquire", "/queue", flag)
-			p.WaitLine(t, "lockstep: waiting for /queue, ")
+			p.WaitLineWithPrefix(t, "lockstep: waiting for /queue, ")
 			return p
 		}
 		interrupted := queue("--wait=10m")

@@ -58,14 +58,14 @@ func TestHistoryRecordsWhoForceReleasedLock(t *testing.T) {
 	down.Kill(t)
 
 	holder := c.StartCLI(t, "lock", "/deploy", "--", "sh", "-c", "echo working; exec sleep 60")
-	holder.WaitLine(t, "working")
+	holder.WaitLineWithPrefix(t, "working")
 	code, out = c.RunCLI(t, "release", "/deploy", "--force", "--now", "--reason", "the deployment is stuck")
 	require.Zero(t, code, out)
 	assert.Equal(t, 76, holder.Wait(t))
 	assert.Regexp(t, `/deploy.*release\): the deployment is stuck`, holder.Output())
 
 	quiet := c.StartCLI(t, "lock", "/report", "--min-hold", "1m", "--", "sh", "-c", "echo $$")
-	output := quiet.WaitLine(t, "")
+	output := quiet.WaitLineWithPrefix(t, "")
 	pid, err := strconv.Atoi(output)
 	require.NoError(t, err)
 	harness.Eventually(t, "the end of the command", func() bool { return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) })

@@ -96,7 +96,7 @@ func testTerraformStateLocking(t *testing.T, name string) {
 	run(0, "init")
 	run(0, "plan")
 	crashes := start("apply")
-	crashes.WaitLine(t, "Do you want to perform")
+	crashes.WaitLineWithPrefix(t, "Do you want to perform")
 	crashes.Kill(t)
 	run(1, "force-unlock", "-force", "00000000-0000-0000-0000-000000000000")
 	rejected := run(1, "plan").Output()

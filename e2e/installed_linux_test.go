@@ -64,7 +64,7 @@ func startSystemdMachine(t *testing.T, dir string) systemdMachine {
 		"--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup", "--fork",
 		"--kill-child", "bash", "-c", bootSystemdScript, "boot", t.TempDir(), dir,
 	}})
-	if !init.WaitPrinted(t, "booting") {
+	if !init.WaitExactLine(t, "booting") {
 		t.Skip("this system does not permit a systemd in a namespace: " + init.Output())
 	}
 	first, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(init.Pid()), "task", strconv.Itoa(init.Pid()), "children"))

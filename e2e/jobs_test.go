@@ -69,7 +69,7 @@ func assertJobExits(t *testing.T, c *harness.Cluster, script string, code int, w
 func startJobHoldingLock(t *testing.T, c *harness.Cluster, args string) *harness.Process {
 	t.Helper()
 	p := startJob(t, c, "exec lockstep lock "+args+" -- sh -c 'echo holding; read go'")
-	p.WaitLine(t, "holding")
+	p.WaitLineWithPrefix(t, "holding")
 	return p
 }
 
@@ -196,7 +196,7 @@ grep lives heard || echo ended`), 0, want)
 
 func testSkipPrintsProgressInCI(t *testing.T, c *harness.Cluster) {
 	startJobHoldingLock(t, c, "/speaks")
-	startJob(t, c, "CI=true exec lockstep lock /speaks --skip --wait 30m -- true").WaitLine(t, "lockstep: waiting for /speaks")
+	startJob(t, c, "CI=true exec lockstep lock /speaks --skip --wait 30m -- true").WaitLineWithPrefix(t, "lockstep: waiting for /speaks")
 }
 
 func testPermitNumberAssigned(t *testing.T, c *harness.Cluster) {
@@ -213,11 +213,11 @@ func testPermitNumberAssigned(t *testing.T, c *harness.Cluster) {
 
 func testPermitNumberHeldAfterForceRelease(t *testing.T, c *harness.Cluster) {
 	dead := c.StartCLI(t, "lock", "1of1:/orphan", "--ttl", "10m", "--", "sh", "-c", `echo "phone $LOCKSTEP_PERMIT"; exec sleep 60`)
-	dead.WaitLine(t, "phone 1")
+	dead.WaitLineWithPrefix(t, "phone 1")
 	dead.Kill(t)
 	assertJobExits(t, c, "lockstep release /orphan --force --now", 0, "")
 	next := startJob(t, c, "exec lockstep lock 1of1:/orphan -- true")
-	next.WaitLine(t, "lockstep: waiting for a previous holder to release a permit number")
+	next.WaitLineWithPrefix(t, "lockstep: waiting for a previous holder to release a permit number")
 	assertJobExits(t, c, "lockstep release /orphan/permit/1 --force --now", 0, "")
 	assert.Zero(t, next.Wait(t), next.Output())
 }
@@ -282,5 +282,5 @@ func testEmptyListsHaveTimestamp(t *testing.T, c *harness.Cluster) {
 	assertJobExits(t, c, "lockstep lock /times -- true", 0, "") // start the log clock
 	_, out := c.RunCLI(t, "waiters", "/times", "-o", "json")
 	assert.Regexp(t, `"now_time": "[^"]+",\s+"now_ns": [1-9]`, out)
-	assert.Contains(t, c.StartCLI(t, "watch", "/times", "--listing", "-o", "json").WaitLine(t, "{"), `"time":"`)
+	assert.Contains(t, c.StartCLI(t, "watch", "/times", "--listing", "-o", "json").WaitLineWithPrefix(t, "{"), `"time":"`)
 }

@@ -22,7 +22,7 @@ func TestJoinRejoinsUnlessNameIsTakenOrRevoked(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	join := func(name, ttl string) *harness.Process {
 		p := c.StartCLI(t, "join", "/web", name, "--ttl", ttl, "--", "sh", "-c", "echo token=${LOCKSTEP_TOKEN-none}; exec sleep 600")
-		assert.Equal(t, "none", p.WaitLine(t, "token="))
+		assert.Equal(t, "none", p.WaitLineWithPrefix(t, "token="))
 		return p
 	}
 	observer := c.NewClient(t)
@@ -60,13 +60,13 @@ func TestJoinStartsDuringAnOutage(t *testing.T) {
 		const script = "trap '' HUP; echo working; exec sleep 600"
 		return c.StartCLI(t, slices.Concat([]string{"join", "/web", name, "--as", "address"}, flags, []string{"--", "sh", "-c", script})...)
 	}
-	join("taken", "--ttl=5m").WaitLine(t, "working")
+	join("taken", "--ttl=5m").WaitLineWithPrefix(t, "working")
 	c.Nodes[0].Kill(t)
 	const timeout = "--timeout=2s"
 	late, stopped, duplicate := join("a", timeout), join("b", timeout), join("taken", timeout, "--ttl=5s")
 	strict := join("c", timeout, "--strict")
 	for _, p := range []*harness.Process{late, stopped, duplicate} {
-		p.WaitLine(t, "working")
+		p.WaitLineWithPrefix(t, "working")
 	}
 	assert.Equal(t, 69, strict.Wait(t), strict.Output())
 	late.Signal(t, syscall.SIGHUP)
@@ -74,7 +74,7 @@ func TestJoinStartsDuringAnOutage(t *testing.T) {
 	stopped.Wait(t)
 
 	c.Nodes[0].Start(t)
-	late.WaitLine(t, "lockstep: /web/a has joined")
+	late.WaitLineWithPrefix(t, "lockstep: /web/a has joined")
 	assertCLIExit(t, c, 0, "^address$", "get", "/web/a")
 	assert.Equal(t, 76, duplicate.Wait(t), duplicate.Output())
 	assertCLIExit(t, c, 0, "", "release", "/web/a", "--force")
@@ -92,11 +92,11 @@ func TestJoinDeregistersBeforeCommandDrains(t *testing.T) {
 	} {
 		drained := filepath.Join(t.TempDir(), "drained")
 		p := c.StartCLI(t, "join", "/web", "a", mode, "--as", "address", "--", "sh", "-c", script, harness.BinaryPath(t, "lockstep"), drained)
-		p.WaitLine(t, "working")
+		p.WaitLineWithPrefix(t, "working")
 		p.Signal(t, syscall.SIGHUP)
-		assert.Equal(t, "address.", p.WaitLine(t, "reload: "), mode)
+		assert.Equal(t, "address.", p.WaitLineWithPrefix(t, "reload: "), mode)
 		p.Signal(t, stop)
-		assert.Equal(t, ".", p.WaitLine(t, "drain: "), mode)
+		assert.Equal(t, ".", p.WaitLineWithPrefix(t, "drain: "), mode)
 		assertCLIExit(t, c, 75, "the name is in use by another process", "join", "/web", "a", "--wait", "0s", "--", "true")
 		require.NoError(t, os.WriteFile(drained, nil, 0o600))
 		assert.Zero(t, p.Wait(t), p.Output())

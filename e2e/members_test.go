@@ -108,12 +108,12 @@ func TestMembersAddReplaceTransferAndRemove(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{})
 	fourth := c.NewSpareNode(t)
 	add := c.StartCLI(t, "members", "add", fourth.Name, fourth.Address)
-	add.WaitLine(t, "Waiting for n4 to start")
+	add.WaitLineWithPrefix(t, "Waiting for n4 to start")
 	m := membersByName(t, c)[fourth.Name]
 	assert.True(t, m.Joining && !m.Voter && !m.Connected && m.DiskID == "", m)
 	fourth.Start(t)
 	require.Zero(t, add.Wait(t), add.Output())
-	add.WaitLine(t, "n4 is now a voter.")
+	add.WaitLineWithPrefix(t, "n4 is now a voter.")
 	c.WaitCaughtUp(t, fourth)
 	assert.Equal(t, c.NodeStatus(c.WaitLeader(t)).ClusterID, c.NodeStatus(fourth).ClusterID)
 
@@ -191,16 +191,16 @@ func TestInterruptedMembersAddStillCompletes(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	second := c.NewSpareNode(t)
 	add := c.StartCLI(t, "members", "add", second.Name, second.Address)
-	add.WaitLine(t, "Waiting for n2 to start")
+	add.WaitLineWithPrefix(t, "Waiting for n2 to start")
 	add.Signal(t, 2)
 	assert.Equal(t, 130, add.Wait(t))
-	add.WaitLine(t, "lockstep: the change will complete in the background")
+	add.WaitLineWithPrefix(t, "lockstep: the change will complete in the background")
 	harness.Eventually(t, "the history to say who added n2, and on which machine", func() bool {
 		h := queryAuditHistory(t, c, "--action", "members-changed")
 		return len(h.Records) == 1 && h.Records[0].Host != "" && strings.HasSuffix(h.Records[0].Client, "] members")
 	})
 	status := c.StartCLI(t, "status", "--wait", "1m", "--verbose")
-	status.WaitLine(t, "time=") // it is connected
+	status.WaitLineWithPrefix(t, "time=") // it is connected
 	status.Signal(t, 2)
 	assert.Equal(t, 130, status.Wait(t))
 	assert.NotContains(t, status.Output(), "no node is responding")
@@ -270,7 +270,7 @@ func TestMembersAddReportsUntrustedNodeCertificate(t *testing.T) {
 	require.NoError(t, pki.IssueNode(ca, dir, untrusted.Name, nil, valid))
 	untrusted.Start(t)
 	add := c.StartCLI(t, "members", "add", untrusted.Name, untrusted.Address)
-	assert.Contains(t, add.WaitLine(t, "n2 is running, but cannot join"), "unknown certificate authority")
+	assert.Contains(t, add.WaitLineWithPrefix(t, "n2 is running, but cannot join"), "unknown certificate authority")
 	add.Signal(t, 2)
 	assert.Equal(t, 130, add.Wait(t))
 }

@@ -28,7 +28,7 @@ func testNestedLockDeadlockDetection(t *testing.T, c *harness.Cluster) {
 		for _, inner := range []string{"/cli/reads", "/cli/reads/below"} {
 			outer := c.StartCLI(t, "lock", inner, "--shared", "--", "sh", "-c",
 				`echo holding; until "$0" waiters /cli/reads | grep -q true; do :; done; "$0" lock "$1" --shared -- true`, lockstep, inner)
-			outer.WaitLine(t, "holding")
+			outer.WaitLineWithPrefix(t, "holding")
 			writer := c.StartCLI(t, "lock", "/cli/reads", "--", "true")
 			assert.Equal(t, 75, outer.Wait(t), outer.Output()) // without the writer, it would have been granted
 			assert.Contains(t, outer.Output(), "deadlock")
@@ -39,17 +39,17 @@ func testNestedLockDeadlockDetection(t *testing.T, c *harness.Cluster) {
 		const script = `echo holding; read go; "$0" lock "$1" -- true`
 		one := c.StartCLI(t, "lock", "/cli/one", "--", "sh", "-c", script, lockstep, "/cli/other/below")
 		other := c.StartCLI(t, "lock", "/cli/other", "--", "sh", "-c", script, lockstep, "/cli/one")
-		one.WaitLine(t, "holding")
-		other.WaitLine(t, "holding")
+		one.WaitLineWithPrefix(t, "holding")
+		other.WaitLineWithPrefix(t, "holding")
 		one.SendLine("")
 		other.SendLine("")
 		assert.ElementsMatch(t, []int{0, 75}, []int{one.Wait(t), other.Wait(t)}, one.Output()+other.Output())
 	})
 	t.Run("permits released by others", func(t *testing.T) {
 		other := c.StartCLI(t, "lock", "/cli/permits", "--permits", "1/2", "--", "sh", "-c", "echo holding; sleep 600")
-		other.WaitLine(t, "holding")
+		other.WaitLineWithPrefix(t, "holding")
 		outer := c.StartCLI(t, "lock", "/cli/permits", "--permits", "1/2", "--", lockstep, "lock", "/cli/permits", "--permits", "1/2", "--", "true")
-		outer.WaitLine(t, "lockstep: waiting for /cli/permits, which ")
+		outer.WaitLineWithPrefix(t, "lockstep: waiting for /cli/permits, which ")
 		other.Signal(t, syscall.SIGTERM)
 		other.Wait(t)
 		assert.Zero(t, outer.Wait(t), outer.Output())
@@ -62,7 +62,7 @@ func testNestedLockDeadlockDetection(t *testing.T, c *harness.Cluster) {
 		require.Zero(t, code, out)
 		t.Setenv("LOCKSTEP_HANDLE", strings.Fields(out)[0])
 		daemon := c.StartCLI(t, "lock", "/cli/step", "--", "true") // indistinguishable from a pipeline step
-		assert.Contains(t, daemon.WaitLine(t, "lockstep: waiting for /cli/step"), "LOCKSTEP_HANDLE already holds")
+		assert.Contains(t, daemon.WaitLineWithPrefix(t, "lockstep: waiting for /cli/step"), "LOCKSTEP_HANDLE already holds")
 		code, out = c.RunCLI(t, "lock", "/cli/step", "--reentrant", "--skip", "--", "false")
 		assert.Zero(t, code, out)
 		assert.Contains(t, out, "LOCKSTEP_HANDLE already holds")

@@ -136,7 +136,7 @@ func TestOnceLeavesARunUnfinishedAfterASignal(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	p := c.StartCLI(t, "lock", "/job", "--once", "1", "--", "sh", "-c", "trap 'exit 0' TERM; echo working; while :; do sleep 0.1; done")
-	p.WaitLine(t, "working")
+	p.WaitLineWithPrefix(t, "working")
 	p.Signal(t, syscall.SIGTERM)
 	assert.Equal(t, 128+int(syscall.SIGTERM), p.Wait(t), p.Output())
 	assertCLIExit(t, c, 65, "never finished", "lock", "/job", "--once", "1", "--", "true")
@@ -151,7 +151,7 @@ func TestOnceAndJoinRecoverFromDeadHolder(t *testing.T) {
 	for name, signal := range map[string]syscall.Signal{"killed": syscall.SIGKILL, "frozen": syscall.SIGSTOP, "ended": syscall.SIGTERM} {
 		for _, args := range [][]string{{"lock", "/" + name, "--once", "1"}, {"join", "/workers", name, "--strict"}} {
 			p := c.StartCLI(t, append(args, work...)...)
-			p.WaitLine(t, "working")
+			p.WaitLineWithPrefix(t, "working")
 			p.Signal(t, signal)
 			hosts[name] = append(hosts[name], p)
 		}
@@ -172,20 +172,20 @@ func TestOnceAndGetFollowResumeAfterOutage(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	follower := c.StartCLI(t, "get", "/job", "--follow", "-o", "json")
-	assert.Equal(t, "null}", follower.WaitLine(t, `{"path":"/job","value":`))
+	assert.Equal(t, "null}", follower.WaitLineWithPrefix(t, `{"path":"/job","value":`))
 	c.Nodes[0].Kill(t)
 	expression, runID := dailyScheduleFromNow()
 	args := []string{"lock", "/job", "--once-per", expression, "--time-zone", "UTC", "--timeout", "2s", "--", "echo", "working"}
 	one, other := c.StartCLI(t, args...), c.StartCLI(t, args...)
 	harness.Eventually(t, "two reports", func() bool { return strings.Count(one.Output()+other.Output(), "again until") == 2 })
-	follower.WaitLine(t, "lockstep: the cluster has no leader")
+	follower.WaitLineWithPrefix(t, "lockstep: the cluster has no leader")
 	c.Nodes[0].Start(t)
 	assert.Zero(t, one.Wait(t), one.Output())
 	assert.Zero(t, other.Wait(t), other.Output())
 	assert.Equal(t, 1, strings.Count(one.Output()+other.Output(), "working"))
 	assertCLIExit(t, c, 0, runID+" +succeeded ", "runs", "/job")
 	assertCLIExit(t, c, 0, "", "set", "/job", "back")
-	follower.WaitLine(t, `{"path":"/job","value":{"text":"back"`)
+	follower.WaitLineWithPrefix(t, `{"path":"/job","value":{"text":"back"`)
 }
 
 func TestJoinWaitsForGateLockAndRejectsNameInUse(t *testing.T) {
@@ -195,11 +195,11 @@ func TestJoinWaitsForGateLockAndRejectsNameInUse(t *testing.T) {
 	gate, err := c.NewClient(t).Acquire(t.Context(), "/workers/.gate")
 	require.NoError(t, err)
 	p := c.StartCLI(t, "join", "/workers", "a", "--as", "first", "--", "sh", "-c", "echo working; exec sleep 600")
-	p.WaitLine(t, "lockstep: waiting to join")
+	p.WaitLineWithPrefix(t, "lockstep: waiting to join")
 	assertCLIExit(t, c, 1, "no value", "get", "/workers/a")
 	assertCLIExit(t, c, 75, "explain /workers/.gate", "join", "/workers", "b", "--wait", "1s", "--", "true")
 	require.NoError(t, gate.Release(t.Context()))
-	p.WaitLine(t, "working")
+	p.WaitLineWithPrefix(t, "working")
 	for _, wait := range []string{"0s", "100ms"} {
 		assertCLIExit(t, c, 75, "the name is in use by another process", "join", "/workers", "a", "--wait", wait, "--", "true")
 	}

@@ -60,7 +60,7 @@ func TestCLIShowsBlockingAncestorOrDescendantLock(t *testing.T) {
 	})
 	t.Run("lock delay", func(t *testing.T) {
 		holder := c.StartCLI(t, "lock", "/ex/below", "--ttl", "3s", "--delay", "10m", "--", "sh", "-c", "echo working; exec sleep 60")
-		holder.WaitLine(t, "working")
+		holder.WaitLineWithPrefix(t, "working")
 		holder.Kill(t)
 		for _, path := range []string{"/ex", "/ex/below/further"} {
 			awaitCLIOutput(t, c, "because /ex/below is blocked by a lock delay that ends in ", "explain", path)

@@ -377,6 +377,6 @@ func delayDiskSyncs(b *testing.B, delay string, nodes ...*harness.Node) {
 		}}))
 	}
 	for _, tracer := range tracers {
-		tracer.WaitLine(b, strace+": Process")
+		tracer.WaitLineWithPrefix(b, strace+": Process")
 	}
 }

@@ -110,7 +110,7 @@ func TestCurlAuthenticatesWithPassword(t *testing.T) {
 	envelope := filepath.Join(t.TempDir(), "watch")
 	require.NoError(t, os.WriteFile(envelope, append([]byte{0, 0, 0, 0, byte(len(start))}, start...), 0o600))
 	watching := send("LockService/Watch", "--user", "ci:"+text, "-H", "Content-Type: application/connect+json", "--data-binary", "@"+envelope)
-	watching.WaitLine(t, "HTTP/2 200")
+	watching.WaitLineWithPrefix(t, "HTTP/2 200")
 	waiting := acquire("/ci/1", "--user", "ci:"+text)
 	harness.Eventually(t, "the lease waits", func() bool { return strings.Contains(run(0, "waiters"), "/ci/1") })
 	run(0, "passwords revoke "+text)

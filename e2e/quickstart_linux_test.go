@@ -41,5 +41,5 @@ func TestQuickStart(t *testing.T) {
 		})
 	}
 	// Both tokens have 16 digits, so they can be compared as strings.
-	require.Greater(t, waiter.WaitLine(t, "B has token "), holder.WaitLine(t, "A has token "))
+	require.Greater(t, waiter.WaitLineWithPrefix(t, "B has token "), holder.WaitLineWithPrefix(t, "A has token "))
 }

@@ -106,11 +106,11 @@ for i in 1 2 3; do sh -c 'sleep 0.1 &'; done
 while pidof sleep >/dev/null; do :; done
 echo "zombies: $(grep -l 'State:.Z' /proc/[0-9]*/status | wc -l)"
 while :; do sleep 0.05; done`})...)
-	assert.Equal(t, "0", stopped.WaitLine(t, "zombies: "))
+	assert.Equal(t, "0", stopped.WaitLineWithPrefix(t, "zombies: "))
 	inside := childPIDs(t, stopped.Pid()) // env has become unshare, and its child is process 1
 	require.Len(t, inside, 1)
 	require.NoError(t, syscall.Kill(inside[0], syscall.SIGTERM))
-	stopped.WaitLine(t, "stopping")
+	stopped.WaitLineWithPrefix(t, "stopping")
 	code1, out := p.cluster.RunCLI(t, "lock", "/jobs/report", "--wait", "20s", "--", "true")
 	assert.Zero(t, code1, out)
 	assert.Equal(t, 3, stopped.Wait(t))
@@ -180,7 +180,7 @@ func compareWithFlock(t *testing.T, p *exampleEnv, page string) {
 	}
 	taken := p.startCommand(t, []string{"PATH=" + p.dir + ":/usr/bin:/bin"}, "/bin/sh", "-c",
 		p.localizeExample("exec flock /run/report.lock lockstep lock /report -- sh -c 'echo taken; exec sleep 600'"))
-	taken.WaitLine(t, "taken")
+	taken.WaitLineWithPrefix(t, "taken")
 	for _, row := range rows {
 		if !strings.Contains(row[1], "-n") {
 			continue

@@ -65,13 +65,13 @@ func TestGuideGoExamplesRun(t *testing.T) {
 		if use.guide != "" {
 			code = guideCodeBlocks(t, use.guide, "go")[0]
 		}
-		blocks = append(blocks, snippet.Snippet{Page: "docs/guides/" + use.guide, Line: i + 1, Code: code})
+		blocks = append(blocks, snippet.Snippet{PagePath: "docs/guides/" + use.guide, Line: i + 1, Code: code})
 	}
 	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	for i, command := range buildExamples(t, blocks) {
 		command.Env = []string{clientconfig.EnvDataDir + "=" + c.DataDir}
 		p := harness.StartProcess(t, command)
-		p.WaitLine(t, uses[i].prints)
+		p.WaitLineWithPrefix(t, uses[i].prints)
 		if uses[i].endless {
 			p.Signal(t, syscall.SIGINT)
 		}
@@ -97,7 +97,7 @@ func TestGuideShellExamplesRun(t *testing.T) {
 	follower := p.startCommand(t, env, "/bin/sh", "-c", blocks[0])
 	for _, value := range []string{"1", "2"} {
 		assertCLIExit(t, c, 0, "", "set", "/config/workers", value)
-		follower.WaitLine(t, value)
+		follower.WaitLineWithPrefix(t, value)
 	}
 
 	// The first writer finishes. Each of the others is killed before a different line.

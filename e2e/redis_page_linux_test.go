@@ -38,7 +38,7 @@ func TestRedisMigrationGuide(t *testing.T) {
 	})
 	t.Cleanup(func() { t.Log(shell.Output()) })
 	for _, stage := range []string{"installed", "moved", "balanced", "failed over"} {
-		shell.WaitLine(t, "done: "+stage)
+		shell.WaitLineWithPrefix(t, "done: "+stage)
 	}
 	require.Zero(t, shell.Wait(t))
 }

@@ -58,7 +58,7 @@ func assertCLILineExit(t *testing.T, c *harness.Cluster, want int, line string, 
 
 func startCLIHolder(t *testing.T, c *harness.Cluster, path string) *harness.Process {
 	p := c.StartCLI(t, "lock", path, "--note", "on "+path, "--", "sh", "-c", "echo holding; exec sleep 600")
-	p.WaitLine(t, "holding")
+	p.WaitLineWithPrefix(t, "holding")
 	return p
 }
 
@@ -95,14 +95,14 @@ func testNestedLocksAcrossClusters(t *testing.T, a, _ *harness.Cluster) {
 func testWaitersFollowRangeMove(t *testing.T, a, _ *harness.Cluster) {
 	a.MustRunCLI(t, "set", "/moving/value", "before")
 	follower, watcher := a.StartCLI(t, "get", "/moving/value", "--follow"), a.StartCLI(t, "watch", "--listing")
-	follower.WaitLine(t, "before")
-	watcher.WaitLine(t, "")
+	follower.WaitLineWithPrefix(t, "before")
+	watcher.WaitLineWithPrefix(t, "")
 	holder := startCLIHolder(t, a, "/moving/held")
 	assertCLILineExit(t, a, 0, "routes move /moving --to b --dry-run", `on /moving/held`, "421")
 	assertCLILineExit(t, a, 75, "routes move /moving --to b --pause 50ms -o json", `"blocked_step": \{`, `on /moving/held`)
 	startMove := func() *harness.Process {
 		p := a.StartCLI(t, "routes", "move", "/moving", "--to", "b", "--pause", "1m")
-		p.WaitLine(t, "lockstep: /moving: waiting for 1 lock")
+		p.WaitLineWithPrefix(t, "lockstep: /moving: waiting for 1 lock")
 		return p
 	}
 	mover := startMove()
@@ -119,14 +119,14 @@ func testWaitersFollowRangeMove(t *testing.T, a, _ *harness.Cluster) {
 		a.StartCLI(t, "join", "/moving/group", "me", "--strict", "--", "true"),
 	}
 	for _, p := range waiters {
-		p.WaitLine(t, "lockstep: waiting for /moving/")
+		p.WaitLineWithPrefix(t, "lockstep: waiting for /moving/")
 	}
 	assertCLILineExit(t, a, 0, "release /moving/held --force")
 	assert.Equal(t, 76, holder.Wait(t))
 	for _, p := range append(waiters, mover, writer) {
 		assert.Zero(t, p.Wait(t), p.Output())
 	}
-	follower.WaitLine(t, "after")
+	follower.WaitLineWithPrefix(t, "after")
 	harness.Eventually(t, "the new value in the watch", func() bool { return containsAll(watcher.Output(), `"after"`) })
 	t.Log(watcher.Output())
 	harness.Eventually(t, "the history of both clusters", func() bool {
@@ -137,19 +137,19 @@ func testWaitersFollowRangeMove(t *testing.T, a, _ *harness.Cluster) {
 func testDrainAdmitsOnlyHolders(t *testing.T, a, _ *harness.Cluster) {
 	script := `echo holding; read line; "$0" lock /draining/inner -- echo nested; read line`
 	holder := a.StartCLI(t, "lock", "/draining/x", "--", "sh", "-c", script, harness.BinaryPath(t, "lockstep"))
-	holder.WaitLine(t, "holding")
+	holder.WaitLineWithPrefix(t, "holding")
 	queue := func(line string) *harness.Process {
 		p := a.StartCLI(t, strings.Fields(line)...)
-		p.WaitLine(t, "lockstep: waiting for /draining/x, which ")
+		p.WaitLineWithPrefix(t, "lockstep: waiting for /draining/x, which ")
 		return p
 	}
 	latest, lease := queue("lock /draining/x --latest -- true"), queue("acquire /draining/x")
 	mover := a.StartCLI(t, "routes", "move", "/draining", "--to", "b", "--pause", "1m")
-	mover.WaitLine(t, "lockstep: /draining: waiting for 1 lock")
+	mover.WaitLineWithPrefix(t, "lockstep: /draining: waiting for 1 lock")
 	assertCLILineExit(t, a, 0, "explain /draining/x", `moving\s+to\s+another\s+cluster`)
 	assertCLILineExit(t, a, 69, "lock /draining/y --latest -- true", "cannot check for newer requests")
 	holder.SendLine("")
-	holder.WaitLine(t, "nested")
+	holder.WaitLineWithPrefix(t, "nested")
 	holder.SendLine("")
 	for _, p := range []*harness.Process{holder, mover, lease} {
 		assert.Zero(t, p.Wait(t), p.Output())
@@ -162,7 +162,7 @@ func testListingsCoverAllClusters(t *testing.T, a, _ *harness.Cluster) {
 	startCLIHolder(t, a, "/near/held")
 	startCLIHolder(t, a, "/far/held")
 	waiter := a.StartCLI(t, "lock", "/far/held", "--note", "next", "--", "true")
-	waiter.WaitLine(t, "lockstep: waiting")
+	waiter.WaitLineWithPrefix(t, "lockstep: waiting")
 	assertCLILineExit(t, a, 0, "locks", `/near/held .*on /near/held`, `/far/held .*on /far/held`)
 	assertCLILineExit(t, a, 0, "top", `/near/held +a .*on /near/held`, `/far/held +b .*on /far/held`)
 	assertCLILineExit(t, a, 0, "top /far", `/far/held +b`)
@@ -229,7 +229,7 @@ func testSettingsReachAllClusters(t *testing.T, a, b *harness.Cluster) {
 func testErrorsNameUnresponsiveCluster(t *testing.T, a, b *harness.Cluster) {
 	a.MustRunCLI(t, "set", "/near/value", "1")
 	watcher := a.StartCLI(t, "watch", "--listing")
-	watcher.WaitLine(t, "")
+	watcher.WaitLineWithPrefix(t, "")
 	b.Nodes[0].Kill(t)
 	assertCLILineExit(t, a, 0, "lock /near/x -- true")
 	assertCLILineExit(t, a, 0, "locks /near")
@@ -237,7 +237,7 @@ func testErrorsNameUnresponsiveCluster(t *testing.T, a, b *harness.Cluster) {
 	for _, command := range []string{"status", "routes", "sessions -o json", "waiters", "history /near/x", "top", "lock /far/x -- true"} {
 		assertCLILineExit(t, a, 69, "--timeout 1s "+command, `(?i)cluster b|b: MISSING`)
 	}
-	watcher.WaitLine(t, "lockstep: cluster b has no leader")
+	watcher.WaitLineWithPrefix(t, "lockstep: cluster b has no leader")
 	assertCLILineExit(t, a, 69, "acl revoke burglar --timeout 1s", "applied to a, but NOT to b")
 	b.Nodes[0].Start(t)
 	b.WaitLeader(t)
@@ -284,7 +284,7 @@ func TestDevelopmentFederation(t *testing.T) {
 		return harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstepd"), Args: args})
 	}
 	during := func(dev *harness.Process, line, want string) {
-		dev.WaitLine(t, "Press Ctrl-C")
+		dev.WaitLineWithPrefix(t, "Press Ctrl-C")
 		assertCLILineExit(t, c, 0, line, want)
 		dev.Signal(t, syscall.SIGINT)
 		require.Zero(t, dev.Wait(t), dev.Output())

@@ -36,7 +36,7 @@ func newMountNamespace(t *testing.T, mount, path string) (enter []string) {
 	holder := harness.StartProcess(t, harness.Command{Path: unshare, Args: []string{
 		"--user", "--map-root-user", "--mount", "sh", "-c", mount + " && echo mounted && exec sleep 600", "sh", path,
 	}})
-	if !holder.WaitPrinted(t, "mounted") {
+	if !holder.WaitExactLine(t, "mounted") {
 		t.Skipf("needs unshare and user namespaces: %s", holder.Output())
 	}
 	nsenter, err := exec.LookPath("nsenter")

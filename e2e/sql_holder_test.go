@@ -42,7 +42,7 @@ func (s *sqlServer) testRejectsSuspendedHolder(t *testing.T) {
 		}
 		file := filepath.Join(t.TempDir(), "go")
 		old := start("late", file)
-		old.WaitLine(t, "granted")
+		old.WaitLineWithPrefix(t, "granted")
 		old.Signal(t, syscall.SIGSTOP)
 		next := start("paid", "/")
 		require.Zero(t, next.Wait(t), next.Output())

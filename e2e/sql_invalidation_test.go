@@ -114,7 +114,7 @@ func (r *cachedPriceFixture) startCacheServer(t *testing.T, b *sqlBreakpoint) ca
 		b = breakAtStep(-1)
 	}
 	p := r.startProgram(t, b, "serve", "127.0.0.1:0")
-	return cacheServer{p, p.WaitLine(t, "serving at "), b}
+	return cacheServer{p, p.WaitLineWithPrefix(t, "serving at "), b}
 }
 
 // fetchPrice returns the response, or the error.

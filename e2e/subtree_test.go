@@ -25,7 +25,7 @@ func TestRecursiveReleaseAndSetOnCommandLine(t *testing.T) {
 	}
 	run(1, "lock", "/a/failed", "/ab", "--persistent", "--", "false")
 	job := c.StartCLI(t, "lock", "/a/job", "--", "sh", "-c", "echo running; exec sleep 600")
-	job.WaitLine(t, "running")
+	job.WaitLineWithPrefix(t, "running")
 
 	assert.Contains(t, run(0, "release", "/", "--recursive", "--dry-run"), "grants at and below /: 3; nothing was changed")
 	assert.Contains(t, run(0, "set", "/a", "", "--recursive", "--dry-run", "-o", "json"), `"outcome": "untouched"`)

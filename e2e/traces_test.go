@@ -158,7 +158,7 @@ func (c tracedCluster) programCaller(dir, interpreter, file, mode string) traced
 		p := harness.StartProcess(t, harness.Command{Path: interpreter, Dir: dir, Args: []string{file, mode, path, ciJobURL}, Env: c.singleNodeClientEnv(node)})
 		return func() string {
 			require.Zero(t, p.Wait(t), p.Output())
-			return p.WaitLine(t, "trace ")
+			return p.WaitLineWithPrefix(t, "trace ")
 		}
 	}
 }

@@ -73,9 +73,9 @@ func TestUpgradeUnderLoad(t *testing.T) {
 	stop()
 	u.checkWatches(t)
 	for i, holder := range u.holders {
-		token := holder.WaitLine(t, "token ")
+		token := holder.WaitLineWithPrefix(t, "token ")
 		holder.Signal(t, syscall.SIGTERM)
-		next := waiters[i].WaitLine(t, "token ")
+		next := waiters[i].WaitLineWithPrefix(t, "token ")
 		assert.Less(t, mustParseUint(t, token), mustParseUint(t, next))
 	}
 }
@@ -86,9 +86,9 @@ func (u *rollingUpgrade) startHoldersAndWaiters(t *testing.T) (waiters []*harnes
 	const script = `trap "exit 0" TERM; echo "token $LOCKSTEP_TOKEN"; while :; do sleep 0.1; done`
 	for _, path := range []string{"/upgrade/held/1", "/upgrade/held/2"} {
 		holder := u.StartCLI(t, "lock", path, "--ttl", upgradeSessionTTL.String(), "--", "sh", "-c", script)
-		holder.WaitLine(t, "token ")
+		holder.WaitLineWithPrefix(t, "token ")
 		waiter := u.StartCLI(t, "lock", path, "--ttl", upgradeSessionTTL.String(), "--", "sh", "-c", script)
-		waiter.WaitLine(t, "lockstep: waiting for "+path)
+		waiter.WaitLineWithPrefix(t, "lockstep: waiting for "+path)
 		u.holders, waiters = append(u.holders, holder), append(waiters, waiter)
 	}
 	return waiters

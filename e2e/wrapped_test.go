@@ -87,7 +87,7 @@ func testCtrlCEndsShellLoop(t *testing.T, c *harness.Cluster) {
 
 func testCtrlCEndsWaitingLoop(t *testing.T, c *harness.Cluster) {
 	held := c.StartCLI(t, "lock", "/wrapped/busy", "--", "sh", "-c", "echo holding; sleep 600")
-	held.WaitLine(t, "holding")
+	held.WaitLineWithPrefix(t, "holding")
 	term := c.StartTerminal(t, "sh", "-c", "for h in a b; do lockstep lock /wrapped/busy -- true; echo after $h; done")
 	term.WaitText(t, "waiting for /wrapped/busy")
 	term.Type(t, "\x03")
@@ -178,7 +178,7 @@ func testIgnoredSignalsStayIgnored(t *testing.T, c *harness.Cluster) {
 		"-c",
 		`trap '' HUP; exec "$0" lock /wrapped/nohup -- sh -c 'echo begun; sleep 1; echo done'`, harness.BinaryPath(t, "lockstep"),
 	}, Env: []string{"LOCKSTEP_DATA=" + c.DataDir}})
-	p.WaitLine(t, "begun")
+	p.WaitLineWithPrefix(t, "begun")
 	require.NoError(t, syscall.Kill(-p.Pid(), syscall.SIGHUP))
 	assert.Equal(t, 0, p.Wait(t), p.Output())
 	assert.Contains(t, p.Output(), "done")
@@ -213,7 +213,7 @@ func testProcessGroupStopsGracefully(t *testing.T, c *harness.Cluster) {
 			saved := filepath.Join(t.TempDir(), "saved")
 			p := c.StartCLI(t, "lock", "/wrapped/saves", "--yield", "1m", "--ttl", "2m", "--", "sh", "-c",
 				`sh -c 'trap "sleep 1; echo once >>$1; exit" TERM; echo begun; while :; do sleep 0.05; done' sh "$1"; true`, "sh", saved)
-			p.WaitLine(t, "begun")
+			p.WaitLineWithPrefix(t, "begun")
 			stop(p)
 			p.Wait(t)
 			text, err := os.ReadFile(saved)

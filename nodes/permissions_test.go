@@ -187,7 +187,7 @@ func TestOnlyNodesCanRelayForAPrincipal(t *testing.T) {
 		_, err = stream.Write(frame)
 		require.NoError(t, err)
 		welcome := new(lockstepv1.Welcome)
-		require.NoError(t, transport.ReadMessage(transport.NewFrameReader(stream, transport.MaxFrame), welcome))
+		require.NoError(t, transport.ReadMessage(transport.NewFrameReader(stream, transport.MaxFrameSize), welcome))
 		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, welcome.GetProblem().GetCode())
 	})
 }

@@ -9,7 +9,7 @@
 // Production code uses transport/quictcp, which combines the two. transport/simnet simulates the
 // underlying network for tests.
 //
-// A frame is a four-byte big-endian length followed by the payload. Messages larger than MaxFrame are
+// A frame is a four-byte big-endian length followed by the payload. Messages larger than MaxFrameSize are
 // split across frames. FrameReader allocates memory as data arrives instead of trusting the length,
 // and FrameWriter batches frames from many goroutines into fewer writes.
 //

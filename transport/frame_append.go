@@ -11,12 +11,12 @@ import (
 )
 
 // AppendFrame appends payload to dst. It writes one frame, or several if payload is larger than
-// MaxFrame.
+// MaxFrameSize.
 func AppendFrame(dst, payload []byte) []byte {
-	for len(payload) > MaxFrame {
-		dst = binary.BigEndian.AppendUint32(dst, MaxFrame|continuationBit)
-		dst = append(dst, payload[:MaxFrame]...)
-		payload = payload[MaxFrame:]
+	for len(payload) > MaxFrameSize {
+		dst = binary.BigEndian.AppendUint32(dst, MaxFrameSize|continuationBit)
+		dst = append(dst, payload[:MaxFrameSize]...)
+		payload = payload[MaxFrameSize:]
 	}
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(payload)))
 	return append(dst, payload...)
@@ -36,7 +36,7 @@ func AppendMessage(dst []byte, m proto.Message) ([]byte, error) {
 		}
 	}
 	payload := framed[before+FrameHeaderSize:]
-	if len(payload) > MaxFrame {
+	if len(payload) > MaxFrameSize {
 		return AppendFrame(slices.Clone(dst), payload), nil
 	}
 	binary.BigEndian.PutUint32(framed[before:], uint32(len(payload)))

@@ -17,8 +17,7 @@ import (
 type FrameReader struct {
 	src          io.Reader
 	maxFrameSize int
-	// buf[start:end] holds data that has been read from src but not yet returned to the caller.
-	buf []byte
+	buf          []byte
 	// buf[readPos:writePos] holds data that has been read from src but not yet returned to the caller.
 	readPos, writePos int
 	// pendingErr is deferred until the buffered data has been consumed.
@@ -59,7 +58,7 @@ func (f *FrameReader) ReleaseBuffer() {
 }
 
 // NewFrameReader returns a FrameReader that accepts payloads of up to maxFrame bytes. It panics if
-// maxFrame is not between 0 and MaxFrame. Passing MaxFrame also enables multi-frame messages, which
+// maxFrame is not between 0 and MaxFrameSize. Passing MaxFrameSize also enables multi-frame messages, which
 // have no size limit, so use it only with trusted peers.
 func NewFrameReader(src io.Reader, maxFrame int) *FrameReader {
 	f := &FrameReader{src: src}
@@ -69,8 +68,8 @@ func NewFrameReader(src io.Reader, maxFrame int) *FrameReader {
 
 // SetLimit changes maxFrame for the following frames.
 func (f *FrameReader) SetLimit(maxFrame int) {
-	if maxFrame < 0 || maxFrame > MaxFrame {
-		panic(fmt.Sprintf("transport: frame limit %d is outside the range 0..%d", maxFrame, MaxFrame))
+	if maxFrame < 0 || maxFrame > MaxFrameSize {
+		panic(fmt.Sprintf("transport: frame limit %d is outside the range 0..%d", maxFrame, MaxFrameSize))
 	}
 	f.maxFrameSize = maxFrame
 }
@@ -100,7 +99,7 @@ func (f *FrameReader) Read() ([]byte, error) {
 // nextFrameLength returns the length of the next frame's payload. The frame's header must be buffered.
 func (f *FrameReader) nextFrameLength() (length uint32, more bool) {
 	length = binary.BigEndian.Uint32(f.buf[f.readPos:])
-	if f.maxFrameSize < MaxFrame {
+	if f.maxFrameSize < MaxFrameSize {
 		return length, false
 	}
 	return length &^ continuationBit, length&continuationBit != 0

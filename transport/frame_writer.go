@@ -42,12 +42,12 @@ type FrameWriter struct {
 // pending, so the queue can exceed limit by one frame. The caller must call Close or Fail, and must
 // close dst to interrupt a blocked Write.
 func NewFrameWriter(dst io.Writer, limit int) *FrameWriter {
-	return NewCountedWriter(dst, limit, func(int) {})
+	return NewMeteredWriter(dst, limit, func(int) {})
 }
 
-// NewCountedWriter is like NewFrameWriter, but calls onChange whenever the number of buffered bytes
+// NewMeteredWriter is like NewFrameWriter, but calls onChange whenever the number of buffered bytes
 // changes. The count includes any write in progress. onChange must not block.
-func NewCountedWriter(dst io.Writer, limit int, onChange func(change int)) *FrameWriter {
+func NewMeteredWriter(dst io.Writer, limit int, onChange func(change int)) *FrameWriter {
 	// One incoming packet often wakes several goroutines that each enqueue a frame. The scheduler would run the
 	// writer first, since it was woken last. Yielding lets the other frames join the same Write and packet.
 	w := (&WorkerPool{YieldBeforeWork: true}).NewWriter(dst, limit, onChange)
@@ -55,7 +55,7 @@ func NewCountedWriter(dst io.Writer, limit int, onChange func(change int)) *Fram
 	return w
 }
 
-// NewWriter is like NewCountedWriter, but the writer runs on the pool's goroutines.
+// NewWriter is like NewMeteredWriter, but the writer runs on the pool's goroutines.
 func (p *WorkerPool) NewWriter(dst io.Writer, limit int, onChange func(change int)) *FrameWriter {
 	if limit <= 0 {
 		panic(fmt.Sprintf("transport: write queue limit %d is not positive", limit))
@@ -140,8 +140,8 @@ func (w *FrameWriter) Err() error {
 	return w.err
 }
 
-// Pending returns the number of queued bytes, excluding any Write in progress.
-func (w *FrameWriter) Pending() int {
+// PendingBytes returns the number of queued bytes, excluding any Write in progress.
+func (w *FrameWriter) PendingBytes() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.pendingBuf)

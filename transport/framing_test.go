@@ -90,11 +90,11 @@ func TestFrameReader_BadInput(t *testing.T) {
 }
 
 func TestFrameReader_BogusLengthAllocatesLittle(t *testing.T) {
-	wire := append(binary.BigEndian.AppendUint32(nil, transport.MaxFrame), "only this"...)
+	wire := append(binary.BigEndian.AppendUint32(nil, transport.MaxFrameSize), "only this"...)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	for range 100 {
-		_, err := transport.NewFrameReader(bytes.NewReader(wire), transport.MaxFrame).Read()
+		_, err := transport.NewFrameReader(bytes.NewReader(wire), transport.MaxFrameSize).Read()
 		require.ErrorIs(t, err, io.ErrUnexpectedEOF)
 	}
 	runtime.ReadMemStats(&after)
@@ -297,7 +297,7 @@ func TestFrameWriter_StickyError(t *testing.T) {
 	require.ErrorIs(t, w.TryEnqueue(nil), broken)
 	require.ErrorIs(t, w.Err(), broken)
 	require.ErrorIs(t, w.Close(t.Context()), broken)
-	require.Zero(t, w.Pending())
+	require.Zero(t, w.PendingBytes())
 }
 
 func TestFrameWriter_CloseHonorsContext(t *testing.T) {
@@ -391,27 +391,27 @@ func TestCloseError(t *testing.T) {
 			require.ErrorIs(t, c.err, transport.ErrClosed)
 		})
 	}
-	require.Len(t, transport.TruncateCloseReason(strings.Repeat("x", 1000)), transport.MaxCloseReason)
+	require.Len(t, transport.TruncateCloseReason(strings.Repeat("x", 1000)), transport.MaxCloseReasonSize)
 	require.Equal(t, "short", transport.TruncateCloseReason("short"))
 }
 
 func TestInvalidLimitsPanic(t *testing.T) {
 	require.Panics(t, func() { transport.NewFrameReader(noProgressReader{}, -1) })
-	require.Panics(t, func() { transport.NewFrameReader(noProgressReader{}, transport.MaxFrame+1) })
+	require.Panics(t, func() { transport.NewFrameReader(noProgressReader{}, transport.MaxFrameSize+1) })
 	require.Panics(t, func() { transport.NewFrameWriter(io.Discard, 0) })
 }
 
 // Multi-frame messages are accepted only from trusted writers.
 func TestMessagesLargerThanAFrame(t *testing.T) {
-	large := &lockstepv1.Hello{Cluster: strings.Repeat("x", transport.MaxFrame), Agent: "behind it"}
+	large := &lockstepv1.Hello{Cluster: strings.Repeat("x", transport.MaxFrameSize), Agent: "behind it"}
 	small := &lockstepv1.Hello{Agent: "small"}
 	wire, err := transport.AppendMessage(nil, large)
 	require.NoError(t, err)
-	first := wire[:transport.FrameHeaderSize+transport.MaxFrame]
+	first := wire[:transport.FrameHeaderSize+transport.MaxFrameSize]
 	wire, err = transport.AppendMessage(wire, small)
 	require.NoError(t, err)
 
-	frames := transport.NewFrameReader(bytes.NewReader(wire), transport.MaxFrame)
+	frames := transport.NewFrameReader(bytes.NewReader(wire), transport.MaxFrameSize)
 	for _, want := range []*lockstepv1.Hello{large, small} {
 		got := new(lockstepv1.Hello)
 		require.NoError(t, transport.ReadMessage(frames, got))
@@ -420,8 +420,8 @@ func TestMessagesLargerThanAFrame(t *testing.T) {
 	_, err = frames.Read()
 	require.Equal(t, io.EOF, err)
 
-	_, err = transport.NewFrameReader(bytes.NewReader(first), transport.MaxFrame).Read()
+	_, err = transport.NewFrameReader(bytes.NewReader(first), transport.MaxFrameSize).Read()
 	require.ErrorIs(t, err, io.ErrUnexpectedEOF, "the message goes on")
-	_, err = transport.NewFrameReader(bytes.NewReader(first), transport.MaxFrame-1).Read()
+	_, err = transport.NewFrameReader(bytes.NewReader(first), transport.MaxFrameSize-1).Read()
 	require.ErrorIs(t, err, transport.ErrFrameTooLarge)
 }

@@ -1,16 +1,16 @@
 package transport
 
 const (
-	// MaxFrame is the maximum frame payload size, which also limits the size of a Raft request. Larger
+	// MaxFrameSize is the maximum frame payload size, which also limits the size of a Raft request. Larger
 	// messages are split across frames.
-	MaxFrame = 64 << 20
+	MaxFrameSize = 64 << 20
 	// FrameHeaderSize is the size of the frame header, which is the payload length as a big-endian uint32.
 	FrameHeaderSize = 4
 	// continuationBit is set in the length of a frame whose message continues in the next frame.
 	continuationBit = 1 << 31
-	// MaxCloseReason is the maximum length of a close reason in bytes. Longer reasons are truncated to
+	// MaxCloseReasonSize is the maximum length of a close reason in bytes. Longer reasons are truncated to
 	// fit in one packet.
-	MaxCloseReason = 256
+	MaxCloseReasonSize = 256
 
 	// initialReadBufferSize is the initial size of a reader's buffer, and thus the cost of an idle
 	// stream.
@@ -33,10 +33,10 @@ const (
 	maxEmptyReads = 100
 )
 
-// TruncateCloseReason truncates a close reason to MaxCloseReason bytes.
+// TruncateCloseReason truncates a close reason to MaxCloseReasonSize bytes.
 func TruncateCloseReason(reason string) string {
-	if len(reason) <= MaxCloseReason {
+	if len(reason) <= MaxCloseReasonSize {
 		return reason
 	}
-	return reason[:MaxCloseReason]
+	return reason[:MaxCloseReasonSize]
 }

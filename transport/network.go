@@ -44,7 +44,7 @@ type Conn interface {
 	// if either side called Close, or ErrConnLost after an idle timeout or protocol violation.
 	Context() context.Context
 	// Close closes the connection and all its streams. The peer receives reason, truncated to
-	// MaxCloseReason bytes. Data that the peer has not read by then is lost. To be sure that the
+	// MaxCloseReasonSize bytes. Data that the peer has not read by then is lost. To be sure that the
 	// peer has read everything, call CloseWrite and wait for the peer's end of stream.
 	Close(reason string) error
 }

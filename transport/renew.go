@@ -17,8 +17,8 @@ func (p Peer) RenewalDelay(now time.Time) time.Duration {
 	return max(p.ExpiresAt.Sub(now)/2, minRenewalDelay)
 }
 
-// ExpiresLater reports whether conn expires later than old.
-func ExpiresLater(conn, old Conn) bool { return conn.Peer().ExpiresAt.After(old.Peer().ExpiresAt) }
+// CertExpiresLater reports whether conn expires later than old.
+func CertExpiresLater(conn, old Conn) bool { return conn.Peer().ExpiresAt.After(old.Peer().ExpiresAt) }
 
 // AwaitRenewal blocks until it is time to try replacing conn with a connection that expires later. It
 // returns false if conn is closed or ctx is canceled.

@@ -8,21 +8,21 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// MaxRequestValues limits the number of fields and list elements in a client request. A size limit is not enough,
+// MaxRequestProtoValues limits the number of fields and list elements in a client request. A size limit is not enough,
 // because two bytes on the wire can decode to a 100-byte struct. The largest valid ACL has about 42,000 values.
-const MaxRequestValues = 48 << 10
+const MaxRequestProtoValues = 48 << 10
 
-// DecodeRequest is like DecodeMessage for untrusted input. It rejects payloads with more than MaxRequestValues values.
+// DecodeRequest is like DecodeMessage for untrusted input. It rejects payloads with more than MaxRequestProtoValues values.
 func DecodeRequest(payload []byte, m proto.Message) error {
-	if len(payload) > MaxRequestValues && CountValues(payload, m.ProtoReflect().Descriptor()) > MaxRequestValues {
-		return fmt.Errorf("%w: request has more than %d fields and list elements", ErrMalformed, MaxRequestValues)
+	if len(payload) > MaxRequestProtoValues && CountProtoValues(payload, m.ProtoReflect().Descriptor()) > MaxRequestProtoValues {
+		return fmt.Errorf("%w: request has more than %d fields and list elements", ErrMalformed, MaxRequestProtoValues)
 	}
 	return DecodeMessage(payload, m)
 }
 
-// CountValues returns an upper bound on the number of fields and list elements in an encoded message, including
+// CountProtoValues returns an upper bound on the number of fields and list elements in an encoded message, including
 // nested ones. It does not allocate, and stops at malformed data. The message type must not be recursive.
-func CountValues(data []byte, desc protoreflect.MessageDescriptor) (n int) {
+func CountProtoValues(data []byte, desc protoreflect.MessageDescriptor) (n int) {
 	for len(data) > 0 {
 		number, kind, length := protowire.ConsumeField(data)
 		if length < 0 {
@@ -33,7 +33,7 @@ func CountValues(data []byte, desc protoreflect.MessageDescriptor) (n int) {
 			_, _, tag := protowire.ConsumeTag(data)
 			inner, _ := protowire.ConsumeBytes(data[tag:])
 			if field.Message() != nil {
-				n += CountValues(inner, field.Message())
+				n += CountProtoValues(inner, field.Message())
 			} else if field.IsPacked() {
 				n += len(inner)
 			}

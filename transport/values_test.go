@@ -21,8 +21,8 @@ func encodeFrameWithKeys(n int) []byte {
 }
 
 func TestDecodeRequestRejectsTooManyValues(t *testing.T) {
-	require.NoError(t, transport.DecodeRequest(encodeFrameWithKeys(transport.MaxRequestValues-1), new(lockstepv1.ClientFrame)))
-	require.ErrorIs(t, transport.DecodeRequest(encodeFrameWithKeys(transport.MaxRequestValues), new(lockstepv1.ClientFrame)), transport.ErrMalformed)
+	require.NoError(t, transport.DecodeRequest(encodeFrameWithKeys(transport.MaxRequestProtoValues-1), new(lockstepv1.ClientFrame)))
+	require.ErrorIs(t, transport.DecodeRequest(encodeFrameWithKeys(transport.MaxRequestProtoValues), new(lockstepv1.ClientFrame)), transport.ErrMalformed)
 }
 
 func TestRequestSchemaIsNotRecursive(t *testing.T) {
@@ -41,7 +41,7 @@ func TestRequestSchemaIsNotRecursive(t *testing.T) {
 func FuzzCountValues(f *testing.F) {
 	f.Add(encodeFrameWithKeys(3))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		n, frame := transport.CountValues(data, clientFrameDescriptor), new(lockstepv1.ClientFrame)
+		n, frame := transport.CountProtoValues(data, clientFrameDescriptor), new(lockstepv1.ClientFrame)
 		require.LessOrEqual(t, n, len(data))
 		if transport.DecodeMessage(data, frame) == nil {
 			require.GreaterOrEqual(t, n, len(frame.GetChangeKeys().GetKeys()))

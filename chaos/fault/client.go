@@ -7,17 +7,17 @@ import (
 // Faults that kill, stop or pause client processes.
 var clientKinds = []Kind{
 	{
-		Name: "client-crash", Family: familyClient, Needs: CanCrashClients, MinDuration: 50 * time.Millisecond,
+		Name: "client-crash", Family: familyClient, RequiredCaps: CanCrashClients, MinDuration: 50 * time.Millisecond,
 		Guarantee:       guaranteeDeadSessionsExpire,
 		Description:     "a client process is killed while holding its locks",
 		HealDescription: "the process restarts with new sessions",
 		params:          []paramDef{clientParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.clientSelector, in.liveClients(), func(client string) { in.crash(client, UnsyncedKept) })
+			return in.applyToVictim(v.clientSelector, in.liveClients(), func(client string) { in.crash(client, UnsyncedKept) })
 		},
 	},
 	{
-		Name: "clients-crash", Family: familyClient, Needs: CanCrashClients, MinDuration: 50 * time.Millisecond,
+		Name: "clients-crash", Family: familyClient, RequiredCaps: CanCrashClients, MinDuration: 50 * time.Millisecond,
 		Guarantee:       guaranteeDeadSessionsExpire,
 		Description:     "all client processes are killed simultaneously",
 		HealDescription: "the processes start again with new sessions",
@@ -26,44 +26,44 @@ var clientKinds = []Kind{
 		},
 	},
 	{
-		Name: "client-stop", Family: familyClient, Needs: CanCrashClients, MinDuration: 50 * time.Millisecond,
+		Name: "client-stop", Family: familyClient, RequiredCaps: CanCrashClients, MinDuration: 50 * time.Millisecond,
 		Guarantee:       guaranteeExclusion,
 		Description:     "a client process shuts down gracefully",
 		HealDescription: "the process restarts with new sessions",
 		params:          []paramDef{clientParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.clientSelector, in.liveClients(), func(client string) { in.stop(client) })
+			return in.applyToVictim(v.clientSelector, in.liveClients(), func(client string) { in.stop(client) })
 		},
 	},
 	{
-		Name: "client-pause", Family: familyClient, Needs: CanPause, MinDuration: 50 * time.Millisecond, DurationClass: DurationNearTTL,
+		Name: "client-pause", Family: familyClient, RequiredCaps: CanPause, MinDuration: 50 * time.Millisecond, DurationClass: DurationNearTTL,
 		Guarantee:       guaranteeExclusion,
 		Description:     "a client process is paused, possibly for longer than its TTL",
 		HealDescription: "the process resumes and checks which grants are still valid",
 		params:          []paramDef{clientParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.clientSelector, in.liveClients(), func(client string) { in.pause(client, PauseProcess) })
+			return in.applyToVictim(v.clientSelector, in.liveClients(), func(client string) { in.pause(client, PauseProcess) })
 		},
 	},
 	{
-		Name: "client-stutter", Family: familyClient, Needs: CanPause, MinDuration: 500 * time.Millisecond,
+		Name: "client-stutter", Family: familyClient, RequiredCaps: CanPause, MinDuration: 500 * time.Millisecond,
 		Guarantee:       guaranteeGrantValidity,
 		Description:     "a client process has frequent short pauses, like GC pauses",
 		HealDescription: "the process runs without interruption",
 		params:          []paramDef{clientParam, pauseTimeParam, runTimeParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.clientSelector, in.liveClients(), func(client string) { in.pauseRepeatedly(client, v.pauseTime, v.runTime) })
+			return in.applyToVictim(v.clientSelector, in.liveClients(), func(client string) { in.pauseRepeatedly(client, v.pauseTime, v.runTime) })
 		},
 	},
 	{
-		Name: "zombie", Family: familyClient, Needs: CanPause | CanCommandClients,
+		Name: "zombie", Family: familyClient, RequiredCaps: CanPause | CanCommandClients,
 		MinDuration: 3 * time.Second, DurationClass: DurationPastTTL,
 		Guarantee:       guaranteeFencing,
 		Description:     "a client process is paused past its TTL between checking its grant and writing",
 		HealDescription: "the process writes without checking again, so only fencing can reject the write",
 		params:          []paramDef{clientParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.clientSelector, in.liveClients(), in.pauseThenWrite)
+			return in.applyToVictim(v.clientSelector, in.liveClients(), in.pauseThenWrite)
 		},
 	},
 }

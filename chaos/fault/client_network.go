@@ -5,45 +5,45 @@ import "time"
 // clientNetworkKinds lists the faults that disrupt the network between clients and nodes.
 var clientNetworkKinds = []Kind{
 	{
-		Name: "client-without-leader", Family: familyNetwork, Needs: CanCutLinks, MinDuration: 200 * time.Millisecond, DoubleWeight: true,
-		Guarantee:       guaranteeAnyRouteWorks,
+		Name: "client-without-leader", Family: familyNetwork, RequiredCaps: CanCutLinks, MinDuration: 200 * time.Millisecond, DoubleSelectionWeight: true,
+		Guarantee:       guaranteeOneNodeSuffices,
 		Description:     "a client can reach every node except the leader",
 		HealDescription: "the client can reach that node again",
 		params:          []paramDef{clientParam},
 		inject:          injectClientWithoutLeader,
 	},
 	{
-		Name: "client-cut-off", Family: familyNetwork, Needs: CanCutLinks,
+		Name: "client-cut-off", Family: familyNetwork, RequiredCaps: CanCutLinks,
 		MinDuration: 200 * time.Millisecond, DurationClass: DurationNearTTL,
 		Guarantee:       guaranteeExclusion,
 		Description:     "a client cannot reach any node",
 		HealDescription: "the client can reach the nodes again",
 		params:          []paramDef{clientParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.clientSelector, in.clients(), func(name string) { in.partitionGroups([]string{name}, in.members()) })
+			return in.applyToVictim(v.clientSelector, in.clients(), func(name string) { in.partitionGroups([]string{name}, in.members()) })
 		},
 	},
 	{
-		Name: "client-one-node", Family: familyNetwork, Needs: CanCutLinks,
+		Name: "client-one-node", Family: familyNetwork, RequiredCaps: CanCutLinks,
 		MinDuration: 200 * time.Millisecond, precondition: hasMultipleNodes,
-		Guarantee:       guaranteeAnyRouteWorks,
+		Guarantee:       guaranteeOneNodeSuffices,
 		Description:     "a client can reach only one node",
 		HealDescription: "the client can reach all nodes again",
 		params:          []paramDef{clientParam, followerParam},
-		inject:          injectClientOneNode,
+		inject:          injectSingleNodeAccess,
 	},
 	{
-		Name: "client-one-way", Family: familyNetwork, Needs: CanCutLinks, MinDuration: 200 * time.Millisecond,
+		Name: "client-one-way", Family: familyNetwork, RequiredCaps: CanCutLinks, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeExclusion,
 		Description:     "a client can send to the nodes but not receive from them, or the reverse",
 		HealDescription: "both directions work again",
 		params:          []paramDef{clientParam, directionParam(cutInbound)},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.clientSelector, in.clients(), func(client string) { in.cutOneWay(client, in.members(), v.direction) })
+			return in.applyToVictim(v.clientSelector, in.clients(), func(client string) { in.cutOneWay(client, in.members(), v.direction) })
 		},
 	},
 	{
-		Name: "clients-cut-off", Family: familyNetwork, Needs: CanCutLinks, MinDuration: 200 * time.Millisecond,
+		Name: "clients-cut-off", Family: familyNetwork, RequiredCaps: CanCutLinks, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeExclusion,
 		Description:     "all clients are partitioned from the cluster",
 		HealDescription: "the clients can reach the nodes again",
@@ -52,23 +52,23 @@ var clientNetworkKinds = []Kind{
 		},
 	},
 	{
-		Name: "client-flap", Family: familyNetwork, Needs: CanCutLinks, MinDuration: 500 * time.Millisecond,
+		Name: "client-flap", Family: familyNetwork, RequiredCaps: CanCutLinks, MinDuration: 500 * time.Millisecond,
 		Guarantee:       guaranteeExactlyOnce,
 		Description:     "the links between a client and all nodes are cut and restored repeatedly",
 		HealDescription: "the links stay up",
 		params:          []paramDef{clientParam, intervalParam(20*time.Millisecond, 500*time.Millisecond)},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.clientSelector, in.clients(), func(name string) { in.flapLinks(name, v.interval) })
+			return in.applyToVictim(v.clientSelector, in.clients(), func(name string) { in.flapLinks(name, v.interval) })
 		},
 	},
 	{
-		Name: "slow-client", Family: familyNetwork, Needs: CanImpairLinks, MinDuration: 200 * time.Millisecond,
+		Name: "slow-client", Family: familyNetwork, RequiredCaps: CanImpairLinks, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeExclusion,
 		Description:     "every packet to and from a client is delayed",
 		HealDescription: "latency returns to normal",
 		params:          []paramDef{clientParam, delayParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.clientSelector, in.clients(), func(client string) { in.impairLinksOf(client, LinkQuality{Latency: v.amount}) })
+			return in.applyToVictim(v.clientSelector, in.clients(), func(client string) { in.impairLinksOf(client, LinkQuality{Latency: v.timeDelta}) })
 		},
 	},
 }
@@ -78,13 +78,13 @@ func injectClientWithoutLeader(in *Injection, v paramValues) error {
 	if err != nil {
 		return err
 	}
-	return in.applyToOne(selectorLeader, in.members(), func(leader string) { in.cutBothWays(client, leader) })
+	return in.applyToVictim(selectorLeader, in.members(), func(leader string) { in.cutBothWays(client, leader) })
 }
 
-func injectClientOneNode(in *Injection, v paramValues) error {
+func injectSingleNodeAccess(in *Injection, v paramValues) error {
 	client, err := in.pickVictim(v.clientSelector, in.clients())
 	if err != nil {
 		return err
 	}
-	return in.applyToOne(v.nodeSelector, in.members(), func(node string) { in.partitionGroups([]string{client}, withoutName(in.members(), node)) })
+	return in.applyToVictim(v.nodeSelector, in.members(), func(node string) { in.partitionGroups([]string{client}, withoutName(in.members(), node)) })
 }

@@ -5,17 +5,17 @@ import "time"
 // diskKinds lists the faults that make disks slow down, fail, fill up or lose data.
 var diskKinds = []Kind{
 	{
-		Name: "slow-disk", Family: familyDisk, Needs: CanSlowDisk, MinDuration: 200 * time.Millisecond,
+		Name: "slow-disk", Family: familyDisk, RequiredCaps: CanSlowDisk, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeSurvivesOneFailure,
 		Description:     "a node's disk syncs are slow",
 		HealDescription: "sync latency returns to normal",
 		params:          []paramDef{nodeParam, delayParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.impairSelectedDisk(v.nodeSelector, DiskQuality{SyncDelay: v.amount})
+			return in.impairSelectedDisk(v.nodeSelector, DiskQuality{SyncDelay: v.timeDelta})
 		},
 	},
 	{
-		Name: "failing-disk", Family: familyDisk, Needs: CanFailDisk, MinDuration: 200 * time.Millisecond,
+		Name: "failing-disk", Family: familyDisk, RequiredCaps: CanFailDisk, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeHaltOnDiskError,
 		Description:     "a node's disk syncs fail, so the node halts after each start",
 		HealDescription: "syncs succeed, and the node is started",
@@ -25,27 +25,27 @@ var diskKinds = []Kind{
 		},
 	},
 	{
-		Name: "full-disk", Family: familyDisk, Needs: CanFillDisk, MinDuration: 200 * time.Millisecond,
+		Name: "full-disk", Family: familyDisk, RequiredCaps: CanFillDisk, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeHaltOnDiskError,
 		Description:     "a node's disk is full",
 		HealDescription: "the disk has free space, and the node is started",
 		params:          []paramDef{nodeParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.impairSelectedDisk(v.nodeSelector, DiskQuality{Full: true})
+			return in.impairSelectedDisk(v.nodeSelector, DiskQuality{NoSpace: true})
 		},
 	},
 	{
-		Name: "stalled-disk", Family: familyDisk, Needs: CanStallDisk, MinDuration: 200 * time.Millisecond,
+		Name: "stalled-disk", Family: familyDisk, RequiredCaps: CanStallDisk, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeSurvivesOneFailure,
 		Description:     "all disk I/O on a node hangs",
 		HealDescription: "pending operations return if the process is still alive",
 		params:          []paramDef{nodeParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.impairSelectedDisk(v.nodeSelector, DiskQuality{Stall: true})
+			return in.impairSelectedDisk(v.nodeSelector, DiskQuality{StallIO: true})
 		},
 	},
 	{
-		Name: "lost-writes", Family: familyDisk, Needs: CanCrash | CanLoseUnsynced, MinDuration: 100 * time.Millisecond,
+		Name: "lost-writes", Family: familyDisk, RequiredCaps: CanCrash | CanLoseUnsyncedWrites, MinDuration: 100 * time.Millisecond,
 		Guarantee:       guaranteeDurability,
 		Description:     "a node loses power and all unsynced writes",
 		HealDescription: "the node starts with the synced data",
@@ -53,7 +53,7 @@ var diskKinds = []Kind{
 		inject:          func(in *Injection, v paramValues) error { return in.crashSelected(v.nodeSelector, UnsyncedLost) },
 	},
 	{
-		Name: "torn-writes", Family: familyDisk, Needs: CanCrash | CanLoseUnsynced, MinDuration: 100 * time.Millisecond,
+		Name: "torn-writes", Family: familyDisk, RequiredCaps: CanCrash | CanLoseUnsyncedWrites, MinDuration: 100 * time.Millisecond,
 		Guarantee:       guaranteeDurability,
 		Description:     "a node loses power during a write, and its disk keeps parts of the unsynced writes",
 		HealDescription: "the node starts with the data on its disk",
@@ -61,7 +61,7 @@ var diskKinds = []Kind{
 		inject:          func(in *Injection, v paramValues) error { return in.crashSelected(v.nodeSelector, UnsyncedTorn) },
 	},
 	{
-		Name: "power-cut", Family: familyDisk, Needs: CanCrash | CanLoseUnsynced, MinDuration: 100 * time.Millisecond,
+		Name: "power-cut", Family: familyDisk, RequiredCaps: CanCrash | CanLoseUnsyncedWrites, MinDuration: 100 * time.Millisecond,
 		Guarantee:       guaranteeDurability,
 		Description:     "all nodes lose power simultaneously and lose some or all of their unsynced writes",
 		HealDescription: "the nodes start with the data on their disks",
@@ -69,7 +69,7 @@ var diskKinds = []Kind{
 		inject:          injectPowerCut,
 	},
 	{
-		Name: "rot", Family: familyDisk, Needs: CanCorruptDisk | CanCrash, MinDuration: 200 * time.Millisecond, DoubleWeight: true,
+		Name: "rot", Family: familyDisk, RequiredCaps: CanCorruptDisk | CanCrash, MinDuration: 200 * time.Millisecond, DoubleSelectionWeight: true,
 		precondition:    hasThreeVoters,
 		Guarantee:       guaranteeDurability,
 		Description:     "synced data on a node's disk is corrupted, and the node is never restarted",
@@ -82,7 +82,7 @@ var diskKinds = []Kind{
 const familyDisk = "disk"
 
 func (in *Injection) impairSelectedDisk(selector string, q DiskQuality) error {
-	return in.applyToOne(selector, in.liveMembers(), func(node string) { in.impairDisk(node, q) })
+	return in.applyToVictim(selector, in.liveMembers(), func(node string) { in.impairDisk(node, q) })
 }
 
 func injectPowerCut(in *Injection, v paramValues) error {
@@ -93,7 +93,7 @@ func injectPowerCut(in *Injection, v paramValues) error {
 }
 
 func injectDiskCorruption(in *Injection, v paramValues) error {
-	voters := in.nodesWhere(func(n NodeState) bool { return n.IsVoter && n.Running && !in.injector.IsLost(n.Name) })
+	voters := in.filterNodes(func(n NodeState) bool { return n.IsVoter && n.Running && !in.injector.IsNodeLost(n.Name) })
 	node, err := in.pickVictim(v.nodeSelector, voters)
 	if err != nil {
 		return err

@@ -110,8 +110,8 @@ func EventField(name string, ptr *Event) planfield.Field {
 	return planfield.Enum(name, ptr, eventNames, 0)
 }
 
-// PrefixKindName prefixes the name of a fault kind with its trigger event, as in "on=voted crash".
-func (e Event) PrefixKindName(kind string) string {
+// TriggeredKindName prefixes the name of a fault kind with its trigger event, as in "on=voted crash".
+func (e Event) TriggeredKindName(kind string) string {
 	if e == 0 {
 		return kind
 	}
@@ -129,14 +129,14 @@ func appendTriggeredKinds(all []Kind) []Kind {
 	for e := EventElected; int(e) < len(eventSpecs); e++ {
 		cause, _ := findKind(all, eventSpecs[e].causingKind)
 		for _, k := range timedKinds {
-			if !k.MatchesAny(eventSpecs[e].pairedKinds) {
+			if !k.MatchesAnyName(eventSpecs[e].pairedKinds) {
 				continue
 			}
 			k.Trigger = e
-			k.DoubleWeight = false
-			k.Name = e.PrefixKindName(k.Name)
+			k.DoubleSelectionWeight = false
+			k.Name = e.TriggeredKindName(k.Name)
 			k.Description = "when " + eventSpecs[e].description + ", " + k.Description
-			k.Needs |= CanReportEvents | cause.Needs
+			k.RequiredCaps |= CanReportEvents | cause.RequiredCaps
 			k.precondition = func(c ClusterSpec) bool { return hasMultipleVoters(c) && cause.AppliesTo(c) }
 			all = append(all, k)
 		}
@@ -153,8 +153,8 @@ var deposeKinds = []Kind{
 
 func newDeposeKind(how, description string, needs Capabilities) Kind {
 	return Kind{
-		Name: "depose how=" + how, Family: familyNetwork, Needs: CanCutLinks | needs,
-		MinDuration: 2 * resumeBeforeHeal, DurationClass: DurationPastTTL, DoubleWeight: true,
+		Name: "depose how=" + how, Family: familyNetwork, RequiredCaps: CanCutLinks | needs,
+		MinDuration: 2 * resumeLeadTime, DurationClass: DurationPastTTL, DoubleSelectionWeight: true,
 		Guarantee:       guaranteeConfirmedTerm,
 		Description:     description + ", with some nodes and one client on its side",
 		HealDescription: "the old leader reconnects and discovers the new leader",
@@ -163,9 +163,9 @@ func newDeposeKind(how, description string, needs Capabilities) Kind {
 	}
 }
 
-// resumeBeforeHeal is how long before the partition heals that a paused leader resumes. During that time it
+// resumeLeadTime is how long before the partition heals that a paused leader resumes. During that time it
 // receives messages only from its side of the partition.
-const resumeBeforeHeal = 100 * time.Millisecond
+const resumeLeadTime = 100 * time.Millisecond
 
 // injectDepose partitions the leader and up to v.leaderSideNodes other nodes from the rest. The
 // leader's side never contains more than half of the nodes.
@@ -175,10 +175,10 @@ func injectDepose(in *Injection, v paramValues, how string) error {
 		return err
 	}
 	// A node that has just been removed is not a member, but may still be needed for a quorum.
-	otherSide := in.pickRandom(in.nodesWhere(func(n NodeState) bool { return n.Name != leader && (n.IsMember || n.Running) }), 1<<10)
+	otherSide := in.pickRandom(in.filterNodes(func(n NodeState) bool { return n.Name != leader && (n.IsMember || n.Running) }), 1<<10)
 	extra := min(v.leaderSideNodes, max(len(otherSide)-1, 0)/2)
 	leaderSide, otherSide := append([]string{leader}, otherSide[:extra]...), otherSide[extra:]
-	in.addDetail("%s | %s", formatGroup(leaderSide), formatGroup(otherSide))
+	in.addDetail("%s | %s", formatProcessGroup(leaderSide), formatProcessGroup(otherSide))
 	clients := in.clients()
 	if client, err := in.pickVictim(v.clientSelector, in.liveClients()); err == nil {
 		in.partitionGroups([]string{client}, otherSide)
@@ -188,7 +188,7 @@ func injectDepose(in *Injection, v paramValues, how string) error {
 	switch how {
 	case "freeze":
 		in.pause(leader, PauseProcess)
-		in.runAfter(in.duration-resumeBeforeHeal, func() { in.resume(leader) })
+		in.runAfter(in.duration-resumeLeadTime, func() { in.resume(leader) })
 	case "kill":
 		in.crash(leader, UnsyncedKept)
 	}

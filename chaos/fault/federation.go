@@ -10,25 +10,25 @@ import (
 
 // federationKinds lists the faults that move ranges between clusters or destroy a cluster's data.
 var federationKinds = []Kind{{
-	Name: "move", Family: familyMembership, Needs: CanFederate, precondition: isFederated,
+	Name: "move", Family: familyMembership, RequiredCaps: CanFederate, precondition: isFederated,
 	Guarantee:       guaranteeHeldLocksNeverMove,
 	Description:     "a range is moved to the cluster",
 	HealDescription: "the range stays there",
 	params:          moveParams,
 	inject:          func(in *Injection, v paramValues) error { return in.startRangeMove(v.rangeMove) },
 }, {
-	Name: "crashed-move", Family: familyMembership, Needs: CanFederate, MinDuration: 100 * time.Millisecond, precondition: isFederated,
+	Name: "crashed-move", Family: familyMembership, RequiredCaps: CanFederate, MinDuration: 100 * time.Millisecond, precondition: isFederated,
 	Guarantee:       guaranteeOneClusterPerPath,
 	Description:     "a range move crashes partway through",
 	HealDescription: "an operator syncs the routes",
 	params:          moveParams,
 	inject: func(in *Injection, v paramValues) error {
-		v.rangeMove.Crashes = true
+		v.rangeMove.CrashAtStep = true
 		in.healActions = append(in.healActions, in.syncRoutes)
 		return in.startRangeMove(v.rangeMove)
 	},
 }, {
-	Name: "stalled-move", Family: familyMembership, Needs: CanFederate, MinDuration: 100 * time.Millisecond, precondition: isFederated,
+	Name: "stalled-move", Family: familyMembership, RequiredCaps: CanFederate, MinDuration: 100 * time.Millisecond, precondition: isFederated,
 	Guarantee:       guaranteeOneClusterPerPath,
 	Description:     "a range move is paused partway through",
 	HealDescription: "the move resumes with stale state",
@@ -38,7 +38,7 @@ var federationKinds = []Kind{{
 		return in.startRangeMove(v.rangeMove)
 	},
 }, {
-	Name: "stalled-sync", Family: familyMembership, Needs: CanFederate, MinDuration: 100 * time.Millisecond, precondition: isFederated,
+	Name: "stalled-sync", Family: familyMembership, RequiredCaps: CanFederate, MinDuration: 100 * time.Millisecond, precondition: isFederated,
 	Guarantee:       guaranteeOneClusterPerPath,
 	Description:     "a route sync is paused after reading the routing tables",
 	HealDescription: "the sync writes the merged tables",
@@ -46,17 +46,17 @@ var federationKinds = []Kind{{
 		return in.startRangeMove(RangeMove{InterruptStep: MoveStepSyncingRoutes, StallDuration: in.duration})
 	},
 }, {
-	Name: "old-backup", Family: familyMembership, Needs: CanFederate | CanRestore,
+	Name: "old-backup", Family: familyMembership, RequiredCaps: CanFederate | CanRestore,
 	MinDuration: 100 * time.Millisecond, precondition: isFederated,
 	Guarantee:       guaranteeRoutesBeforeServing,
 	Description:     "the cluster loses all disks and is restored from a backup that may predate range moves",
 	HealDescription: "an operator syncs the routes",
 	params:          []paramDef{backupAgeParam, restartClientsParam},
 	inject: func(in *Injection, v paramValues) error {
-		return in.loseClusterData(RestoreSpec{BackupAge: v.amount}, v.restartClients)
+		return in.loseClusterData(RestoreSpec{BackupAge: v.timeDelta}, v.restartClients)
 	},
 }, {
-	Name: "wiped-cluster", Family: familyMembership, Needs: CanFederate | CanRestore,
+	Name: "wiped-cluster", Family: familyMembership, RequiredCaps: CanFederate | CanRestore,
 	MinDuration: 100 * time.Millisecond, precondition: isFederated,
 	Guarantee:       guaranteeRoutesBeforeServing,
 	Description:     "the cluster loses all disks and is recreated with the same name",
@@ -87,10 +87,10 @@ type RangeMove struct {
 	// Pause and Revoke are passed to the move as options.
 	Pause  time.Duration
 	Revoke bool
-	// EventMoveStep fires the first time the move reaches InterruptStep. Crashes and StallDuration
+	// EventMoveStep fires the first time the move reaches InterruptStep. CrashAtStep and StallDuration
 	// optionally interrupt it at that point.
 	InterruptStep MoveStep
-	Crashes       bool
+	CrashAtStep   bool
 	StallDuration time.Duration
 }
 
@@ -118,7 +118,7 @@ func (s MoveStep) String() string { return planfield.EnumName(s, moveStepNames) 
 
 var moveParams = []paramDef{
 	func(v *paramValues) planfield.Field {
-		return planfield.WordSpec{Ptr: &v.rangeMove.Path, Default: "/", Validate: checkLockPath, Samples: []string{"/", "/a", "/s/1"}}.ToField("path")
+		return planfield.WordSpec{Ptr: &v.rangeMove.Path, Default: "/", Validate: checkLockPath, SampleWords: []string{"/", "/a", "/s/1"}}.ToField("path")
 	},
 	func(v *paramValues) planfield.Field { return planfield.Int("slots", &v.rangeMove.SlotCount, 0, 256, 0) },
 	func(v *paramValues) planfield.Field {
@@ -131,7 +131,7 @@ var moveParams = []paramDef{
 }
 
 func backupAgeParam(v *paramValues) planfield.Field {
-	return planfield.Duration("age", &v.amount, time.Millisecond, time.Hour, 4*time.Second)
+	return planfield.Duration("age", &v.timeDelta, time.Millisecond, time.Hour, 4*time.Second)
 }
 
 func (in *Injection) startRangeMove(m RangeMove) error {

@@ -31,20 +31,20 @@ var (
 		"started from a snapshot."}
 	guaranteeNoEarlyExpiry = GuaranteeRef{11, "deadlines", "A session never expires until a full TTL has passed since its last acknowledged " +
 		"heartbeat."}
-	guaranteeNoEarlyHoldEnd     = GuaranteeRef{11, "deadlines", "Timed holds and lock delays never expire early."}
+	guaranteeNoEarlyHoldExpiry  = GuaranteeRef{11, "deadlines", "Timed holds and lock delays never expire early."}
 	guaranteeDeadSessionsExpire = GuaranteeRef{12, "deadlines", "As a result, dead sessions expire even if the leader keeps changing."}
 	guaranteeSurvivesOneFailure = GuaranteeRef{13, "liveness", "If one of three nodes fails or its disk stalls, clients only see a pause."}
-	guaranteeAnyRouteWorks      = GuaranteeRef{13, "liveness", "A client only needs UDP or TCP access to one node that can reach the leader."}
+	guaranteeOneNodeSuffices    = GuaranteeRef{13, "liveness", "A client only needs UDP or TCP access to one node that can reach the leader."}
 	guaranteeStableLeader       = GuaranteeRef{13, "stable-leader", "A healthy leader remains leader as long as a healthy majority can reach it."}
 	guaranteeLeaderTransfer     = GuaranteeRef{13, "stable-leader", "In a healthy cluster, the leader transfers leadership on request and before " +
 		"shutting down."}
-	guaranteeStopsInTime = GuaranteeRef{13, "protocol-rules", "A node on a healthy machine stops within its stop timeout, after " +
+	guaranteeTimelyShutdown = GuaranteeRef{13, "protocol-rules", "A node on a healthy machine stops within its stop timeout, after " +
 		"its gateways have closed."}
 	guaranteeWaitersServed = GuaranteeRef{14, "liveness", "Every waiting request is eventually granted or rejected, provided that holders " +
 		"either release their locks or die and lose them (guarantee 12)."}
 	guaranteeNonMemberRejected = GuaranteeRef{16, "single-history", "A client cannot impersonate a node, nodes reject node keys that do not belong to a " +
 		"member, and a session cannot be used without its secret."}
-	guaranteeNotOutvoted = GuaranteeRef{18, "single-history", "New nodes cannot outvote a running cluster if their member list includes one of " +
+	guaranteeNoClusterTakeover = GuaranteeRef{18, "single-history", "New nodes cannot outvote a running cluster if their member list includes one of " +
 		"its members."}
 	guaranteeOneClusterPerDisk = GuaranteeRef{18, "single-history", "A disk belongs to one cluster forever."}
 	guaranteeStaleDiskNoVote   = GuaranteeRef{18, "single-history", "A node with a wiped or stale disk does not vote, and neither does a second process " +

@@ -11,15 +11,15 @@ import (
 // cause split brain.
 var identityKinds = []Kind{
 	{
-		Name: "foreign-nodes", Family: familyMembership, Needs: CanStartIntruders, MinDuration: time.Second,
-		Guarantee:       guaranteeNotOutvoted,
+		Name: "foreign-nodes", Family: familyMembership, RequiredCaps: CanStartIntruders, MinDuration: time.Second,
+		Guarantee:       guaranteeNoClusterTakeover,
 		Description:     "new nodes are configured to form a cluster with members of the running one",
 		HealDescription: "the new nodes are removed",
 		params:          []paramDef{intruderCountParam, memberCountParam},
 		inject:          injectForeignNodes,
 	},
 	{
-		Name: "rival-cluster", Family: familyMembership, Needs: CanStartIntruders | CanRunRivalCluster, MinDuration: 2 * time.Second,
+		Name: "rival-cluster", Family: familyMembership, RequiredCaps: CanStartIntruders | CanRunRivalCluster, MinDuration: 2 * time.Second,
 		Guarantee:       guaranteeOneClusterPerDisk,
 		Description:     "new nodes form a cluster of the same name and add a member of the running cluster to it",
 		HealDescription: "the new nodes are removed",
@@ -27,7 +27,7 @@ var identityKinds = []Kind{
 		inject:          injectRivalCluster,
 	},
 	{
-		Name: "stolen-key", Family: familyMembership, Needs: CanStartIntruders | CanForgeMessages, MinDuration: time.Second,
+		Name: "stolen-key", Family: familyMembership, RequiredCaps: CanStartIntruders | CanForgeMessages, MinDuration: time.Second,
 		Guarantee: guaranteeNonMemberRejected,
 		Description: "an attacker with a non-member's node key claims to have the newest log, " +
 			"and sends every type of peer request",
@@ -35,7 +35,7 @@ var identityKinds = []Kind{
 		inject:          injectStolenKey,
 	},
 	{
-		Name: "cloned-disk", Family: familyDisk, Needs: CanStartIntruders, MinDuration: time.Second, precondition: hasMultipleVoters,
+		Name: "cloned-disk", Family: familyDisk, RequiredCaps: CanStartIntruders, MinDuration: time.Second, precondition: hasMultipleVoters,
 		Guarantee:       guaranteeStaleDiskNoVote,
 		Description:     "a second process starts at another address with a copy of a node's disk, while no other fault affects a node",
 		HealDescription: "the second process is removed",
@@ -43,23 +43,23 @@ var identityKinds = []Kind{
 		inject:          injectClonedDisk,
 	},
 	{
-		Name: "copied-cluster", Family: familyDisk, Needs: CanStartIntruders | CanRestore, MinDuration: 8 * time.Second,
+		Name: "copied-cluster", Family: familyDisk, RequiredCaps: CanStartIntruders | CanRestore, MinDuration: 8 * time.Second,
 		Guarantee:       guaranteeClonesDoNotServe,
 		Description:     "copies of up to three voters' disks start at new addresses, in a site that cannot reach the originals",
 		HealDescription: "the copies are removed",
 		inject:          injectCopiedCluster,
 	},
 	{
-		Name: "rolled-back-disk", Family: familyDisk, Needs: CanSwapDisks | CanCrash,
+		Name: "rolled-back-disk", Family: familyDisk, RequiredCaps: CanSwapDisks | CanCrash,
 		MinDuration: 2 * time.Second, precondition: hasMultipleVoters,
-		Guarantee: guaranteeStaleDiskNoVote, DoubleWeight: true,
+		Guarantee: guaranteeStaleDiskNoVote, DoubleSelectionWeight: true,
 		Description:     "a node is started with an old copy of its disk, while no other fault affects a node",
 		HealDescription: "the node gets its original disk back",
 		params:          []paramDef{nodeParam},
 		inject:          injectRolledBackDisk,
 	},
 	{
-		Name: "replaced-disk", Family: familyDisk, Needs: CanSwapDisks | CanReplaceDisks,
+		Name: "replaced-disk", Family: familyDisk, RequiredCaps: CanSwapDisks | CanReplaceDisks,
 		MinDuration: 4 * time.Second, precondition: hasThreeVoters,
 		Guarantee:       guaranteeStaleDiskNoVote,
 		Description:     "a voter loses its disk and gets a new one, and is later started with the old disk, while no other fault affects a node",
@@ -68,23 +68,23 @@ var identityKinds = []Kind{
 		inject:          injectReplacedDisk,
 	},
 	{
-		Name: "wiped-minority", Family: familyDisk, Needs: CanSwapDisks, MinDuration: time.Second, precondition: hasThreeVoters,
+		Name: "wiped-minority", Family: familyDisk, RequiredCaps: CanSwapDisks, MinDuration: time.Second, precondition: hasThreeVoters,
 		Guarantee:       guaranteeStaleDiskNoVote,
 		Description:     "a minority of the voters lose all data and restart with the same configuration",
 		HealDescription: "the new disks replace the old ones if the target supports it",
-		params:          []paramDef{diskCountParam, keepRejectedParam},
+		params:          []paramDef{diskCountParam, skipNodeReplacementParam},
 		inject:          injectWipedMinority,
 	},
 	{
-		Name: "wiped-majority", Family: familyDisk, Needs: CanSwapDisks,
-		MinDuration: time.Second, precondition: hasThreeVoters, DoubleWeight: true,
+		Name: "wiped-majority", Family: familyDisk, RequiredCaps: CanSwapDisks,
+		MinDuration: time.Second, precondition: hasThreeVoters, DoubleSelectionWeight: true,
 		Guarantee:       guaranteeStaleDiskNoVote,
 		Description:     "a majority of the voters return with empty disks, and the cluster stops serving",
 		HealDescription: "the nodes get their original disks back",
 		inject:          injectWipedMajority,
 	},
 	{
-		Name: "lost-volumes", Family: familyDisk, Needs: CanSwapDisks, MinDuration: time.Second,
+		Name: "lost-volumes", Family: familyDisk, RequiredCaps: CanSwapDisks, MinDuration: time.Second,
 		Guarantee:       guaranteeNoAutoBootstrap,
 		Description:     "all voters restart with empty disks, and the cluster stops serving",
 		HealDescription: "the nodes get their original disks back",
@@ -142,21 +142,21 @@ func (in *Injection) intactVoters() []string {
 // healthPollInterval is how often a fault checks whether all other faults have healed.
 const healthPollInterval = 100 * time.Millisecond
 
-// whenNodesHealthy calls do as soon as no other fault affects a node.
-func (in *Injection) whenNodesHealthy(do func()) {
+// runWhenNodesHealthy calls do as soon as no other fault affects a node.
+func (in *Injection) runWhenNodesHealthy(do func()) {
 	if in.injector.allNodesHealthy() {
 		do()
 		return
 	}
-	in.runAfter(healthPollInterval, func() { in.whenNodesHealthy(do) })
+	in.runAfter(healthPollInterval, func() { in.runWhenNodesHealthy(do) })
 }
 
-// whenCopyDetectable is like whenNodesHealthy, but also waits until the cluster can distinguish a copy
+// runWhenCopyDetectable is like runWhenNodesHealthy, but also waits until the cluster can distinguish a copy
 // of the node's disk from the original.
-func (in *Injection) whenCopyDetectable(node string, do func()) {
-	in.whenNodesHealthy(func() {
+func (in *Injection) runWhenCopyDetectable(node string, do func()) {
+	in.runWhenNodesHealthy(func() {
 		if !in.injector.hasJoined(node) {
-			in.runAfter(healthPollInterval, func() { in.whenCopyDetectable(node, do) })
+			in.runAfter(healthPollInterval, func() { in.runWhenCopyDetectable(node, do) })
 			return
 		}
 		do()
@@ -225,7 +225,7 @@ func injectClonedDisk(in *Injection, v paramValues) error {
 	if err != nil {
 		return err
 	}
-	in.whenCopyDetectable(node, func() { in.impersonateNode(Intruder{ClonedNode: node}) })
+	in.runWhenCopyDetectable(node, func() { in.impersonateNode(Intruder{ClonedNode: node}) })
 	return nil
 }
 
@@ -285,13 +285,13 @@ func injectReplacedDisk(in *Injection, v paramValues) error {
 // acceptNewDisk asks the cluster to accept a wiped node's new disk.
 func (in *Injection) acceptNewDisk(node string) {
 	in.changeMembership(func(ctx context.Context) error {
-		if !in.injector.IsLost(node) {
+		if !in.injector.IsNodeLost(node) {
 			return errNoVictim // a restored cluster has accepted the new disk
 		}
 		return in.target.AcceptNewDisk(ctx, node)
 	}, in.awaitRejoinStep(node))
 	in.spawn(func(ctx context.Context) { // the node may return long after the operator has stopped waiting
-		for in.target.WaitUntil(ctx, in.target.Now()+healthPollInterval) == nil && in.injector.IsLost(node) {
+		for in.target.WaitUntil(ctx, in.target.Now()+healthPollInterval) == nil && in.injector.IsNodeLost(node) {
 			_ = in.awaitRejoinStep(node)(ctx) // retried by the loop
 		}
 	})
@@ -299,7 +299,7 @@ func (in *Injection) acceptNewDisk(node string) {
 
 // rollBackDisk restarts a node with the old copy of its disk.
 func (in *Injection) rollBackDisk(node string) {
-	in.whenCopyDetectable(node, func() {
+	in.runWhenCopyDetectable(node, func() {
 		if !in.injector.hasDiskCopy(node) {
 			return
 		}
@@ -324,7 +324,7 @@ func injectWipedMinority(in *Injection, v paramValues) error {
 	if len(wiped) == 0 {
 		return errNoVictim
 	}
-	if v.keepRejected || !in.injector.capabilities.Has(CanReplaceDisks) {
+	if v.skipNodeReplacement || !in.injector.capabilities.Has(CanReplaceDisks) {
 		return nil
 	}
 	in.healActions = append(in.healActions, func() {

@@ -90,7 +90,7 @@ var intruderMachines = []string{"x1", "x2", "x3"}
 
 // IntruderMachines returns the machines on which a fault may start intruders.
 func IntruderMachines(e *Effect) []string {
-	if !KindOf(e).Needs.Has(CanStartIntruders) {
+	if !KindOf(e).RequiredCaps.Has(CanStartIntruders) {
 		return nil
 	}
 	return slices.Clone(intruderMachines)

@@ -29,9 +29,9 @@ type Injection struct {
 	// Heal runs healActions first, and then undoActions, which revert the fault's changes.
 	healActions, undoActions []func()
 	// undoKeys holds the keys that already have an undo callback.
-	undoKeys map[any]bool
-	affected []string
-	details  []string
+	undoKeys          map[any]bool
+	affectedProcesses []string
+	paramDetails      []string
 }
 
 // addUndo registers an undo function. Duplicate registrations for a state and key are ignored.
@@ -44,15 +44,15 @@ func (in *Injection) addUndo(state, key any, do func()) {
 
 func (in *Injection) markAffected(names ...string) {
 	for _, name := range names {
-		if !slices.Contains(in.affected, name) {
-			in.affected = append(in.affected, name)
+		if !slices.Contains(in.affectedProcesses, name) {
+			in.affectedProcesses = append(in.affectedProcesses, name)
 		}
 	}
 }
 
 // addDetail records a choice made at injection time, such as the two sides of a partition.
 func (in *Injection) addDetail(format string, args ...any) {
-	in.details = append(in.details, fmt.Sprintf(format, args...))
+	in.paramDetails = append(in.paramDetails, fmt.Sprintf(format, args...))
 }
 
 // cutLink blocks one direction of a link until the fault heals or restoreLink is called.
@@ -119,7 +119,7 @@ func (in *Injection) impairAllLinks(q LinkQuality) error {
 
 // crash kills a process and keeps it down. See keepDown.
 func (in *Injection) crash(name string, unsynced UnsyncedWrites) {
-	if !in.injector.capabilities.Has(CanLoseUnsynced) {
+	if !in.injector.capabilities.Has(CanLoseUnsyncedWrites) {
 		unsynced = UnsyncedKept
 	}
 	in.keepDown(name, func() error { return in.target.Crash(name, unsynced) })
@@ -128,7 +128,7 @@ func (in *Injection) crash(name string, unsynced UnsyncedWrites) {
 // stop shuts a process down gracefully and keeps it down. A paused process is resumed first.
 func (in *Injection) stop(name string) {
 	in.keepDown(name, func() error {
-		if in.injector.paused.hasKey(name) {
+		if in.injector.pausedProcesses.hasKey(name) {
 			in.injector.recordErrLocked(in.target.Resume(name))
 		}
 		return in.target.Stop(name)
@@ -141,11 +141,11 @@ func (in *Injection) keepDown(name string, terminate func() error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.runPreFaultCleanups(name)
-	if !o.keptDown.hasKey(name) {
+	if !o.keptDownProcesses.hasKey(name) {
 		o.recordErrLocked(terminate())
-		delete(o.paused, name)
+		delete(o.pausedProcesses, name)
 	}
-	o.keptDown.set(name, in.id, struct{}{})
+	o.keptDownProcesses.set(name, in.id, struct{}{})
 	in.addUndo("down", name, func() { in.restart(name) })
 }
 
@@ -154,7 +154,7 @@ func (in *Injection) restart(name string) {
 	o := in.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.keptDown.remove(name, in.id) && !o.keptDown.hasKey(name) {
+	if o.keptDownProcesses.remove(name, in.id) && !o.keptDownProcesses.hasKey(name) {
 		o.startLocked(name)
 	}
 }
@@ -166,20 +166,20 @@ func (in *Injection) pause(name string, mode PauseMode) {
 	defer o.mu.Unlock()
 	in.addUndo("pause", name, func() { in.resume(name) })
 	o.runPreFaultCleanups(name)
-	if o.keptDown.hasKey(name) || !o.isRunning(name) {
+	if o.keptDownProcesses.hasKey(name) || !o.isRunning(name) {
 		return
 	}
-	if !o.paused.hasKey(name) {
+	if !o.pausedProcesses.hasKey(name) {
 		o.recordErrLocked(o.target.Pause(name, mode))
 	}
-	o.paused.set(name, in.id, mode)
+	o.pausedProcesses.set(name, in.id, mode)
 }
 
 func (in *Injection) resume(name string) {
 	o := in.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.paused.remove(name, in.id) && !o.paused.hasKey(name) {
+	if o.pausedProcesses.remove(name, in.id) && !o.pausedProcesses.hasKey(name) {
 		o.resumeLocked(name)
 	}
 }
@@ -224,7 +224,7 @@ func (in *Injection) recordErr(err error) {
 
 // runAfter runs do after d, unless the fault has healed by then.
 func (in *Injection) runAfter(d time.Duration, do func()) {
-	in.injector.schedule(d, func() {
+	in.injector.scheduleAction(d, func() {
 		if !in.healed {
 			do()
 		}
@@ -250,9 +250,9 @@ func (in *Injection) runAlternately(d time.Duration, first, second func()) {
 	in.runAfter(d, func() { in.runAlternately(d, second, first) })
 }
 
-func (in *Injection) spawn(do func(ctx context.Context)) { in.injector.background.spawn(do) }
+func (in *Injection) spawn(do func(ctx context.Context)) { in.injector.backgroundTasks.spawn(do) }
 func (in *Injection) spawnSerial(do func(ctx context.Context)) {
-	in.injector.background.spawnSerial(do)
+	in.injector.backgroundTasks.spawnSerial(do)
 }
 
 // FormatParams formats the fault's parameters and the choices made at injection time.
@@ -261,19 +261,19 @@ func (in *Injection) FormatParams() string {
 	for _, f := range in.effect.Fields() {
 		words = append(words, f.Name+"="+f.Text())
 	}
-	return strings.Join(append(words, in.details...), " ")
+	return strings.Join(append(words, in.paramDetails...), " ")
 }
 
 // AffectedProcesses returns the names of the processes that the fault has affected.
-func (in *Injection) AffectedProcesses() []string { return slices.Clone(in.affected) }
+func (in *Injection) AffectedProcesses() []string { return slices.Clone(in.affectedProcesses) }
 
 // IsActive reports whether any of the fault's effects are still active.
 func (in *Injection) IsActive() bool {
 	o := in.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.cutLinks.hasFault(in.id) || o.linkQuality.hasFault(in.id) || o.keptDown.hasFault(in.id) ||
-		o.paused.hasFault(in.id) || o.diskQuality.hasFault(in.id) || o.clockRates.hasFault(in.id) || o.preemptions.hasFault(in.id) ||
+	return o.cutLinks.hasFault(in.id) || o.linkQuality.hasFault(in.id) || o.keptDownProcesses.hasFault(in.id) ||
+		o.pausedProcesses.hasFault(in.id) || o.diskQuality.hasFault(in.id) || o.clockRates.hasFault(in.id) || o.preemptions.hasFault(in.id) ||
 		o.swappedDisks.hasFault(in.id) || o.intruders.hasFault(in.id)
 }
 
@@ -291,20 +291,20 @@ func (in *Injection) allProcesses() []string { return slices.Concat(in.members()
 
 // members returns the members of the cluster, running or not.
 func (in *Injection) members() []string {
-	return in.nodesWhere(func(n NodeState) bool { return n.IsMember })
+	return in.filterNodes(func(n NodeState) bool { return n.IsMember })
 }
 
 // voters returns the voting members, running or not.
 func (in *Injection) voters() []string {
-	return in.nodesWhere(func(n NodeState) bool { return n.IsVoter })
+	return in.filterNodes(func(n NodeState) bool { return n.IsVoter })
 }
 
 // liveMembers returns the running, unpaused members whose data is intact.
 func (in *Injection) liveMembers() []string {
-	return in.nodesWhere(func(n NodeState) bool { return n.Running && !n.Paused && n.IsMember && !in.injector.IsLost(n.Name) })
+	return in.filterNodes(func(n NodeState) bool { return n.Running && !n.Paused && n.IsMember && !in.injector.IsNodeLost(n.Name) })
 }
 
-func (in *Injection) nodesWhere(match func(NodeState) bool) []string {
+func (in *Injection) filterNodes(match func(NodeState) bool) []string {
 	var names []string
 	for _, n := range in.target.Nodes() {
 		if match(n) {
@@ -333,4 +333,4 @@ func (in *Injection) liveClients() []string {
 	return names
 }
 
-func formatGroup(names []string) string { return strings.Join(names, "+") }
+func formatProcessGroup(names []string) string { return strings.Join(names, "+") }

@@ -12,26 +12,26 @@ import (
 // Injector tracks the active faults and applies their combined effect to the target, which allows
 // faults to overlap. It is safe for concurrent use.
 type Injector struct {
-	target       Target
-	capabilities Capabilities
-	cluster      ClusterSpec
-	schedule     func(d time.Duration, do func())
-	background   *backgroundTasks
+	target          Target
+	capabilities    Capabilities
+	cluster         ClusterSpec
+	scheduleAction  func(d time.Duration, do func())
+	backgroundTasks *backgroundTasks
 
-	mu          sync.Mutex
-	cutLinks    overrideMap[directedLink, struct{}]
-	linkQuality *targetSetting[directedLink, LinkQuality]
-	paused      overrideMap[string, PauseMode]
-	diskQuality *targetSetting[string, DiskQuality]
-	clockRates  *targetSetting[string, ClockRate]
+	mu              sync.Mutex
+	cutLinks        overrideMap[directedLink, struct{}]
+	linkQuality     *targetSetting[directedLink, LinkQuality]
+	pausedProcesses overrideMap[string, PauseMode]
+	diskQuality     *targetSetting[string, DiskQuality]
+	clockRates      *targetSetting[string, ClockRate]
 	// preemptions holds the nodes whose threads get descheduled.
 	preemptions *targetSetting[string, Preemption]
-	// keptDown holds the processes that must not run.
-	keptDown overrideMap[string, struct{}]
-	// Nodes in dataLost and retiredNodes are never restarted. unusedSpares holds the spares that have
-	// not been added, and reservedSpares those that a fault is about to add. everRemoved includes nodes
+	// keptDownProcesses holds the processes that must not run.
+	keptDownProcesses overrideMap[string, struct{}]
+	// Nodes in dataLossNodes and retiredNodes are never restarted. unusedSpares holds the spares that have
+	// not been added, and reservedSpares those that a fault is about to add. everRemovedNodes includes nodes
 	// that have since rejoined.
-	dataLost, retiredNodes, unusedSpares, reservedSpares, everRemoved map[string]bool
+	dataLossNodes, retiredNodes, unusedSpares, reservedSpares, everRemovedNodes map[string]bool
 	// swappedDisks and wipedDisks are keyed by node. A wiped disk is permanently lost and can be
 	// replaced.
 	swappedDisks overrideMap[string, DiskContents]
@@ -59,8 +59,8 @@ func compareLinks(a, b directedLink) int {
 // the goroutine that calls Inject.
 func NewInjector(cluster ClusterSpec, target Target, schedule func(d time.Duration, do func())) *Injector {
 	o := &Injector{
-		target: target, capabilities: target.Capabilities(), cluster: cluster, schedule: schedule, background: newBackgroundTasks(),
-		cutLinks: overrideMap[directedLink, struct{}]{}, paused: overrideMap[string, PauseMode]{}, keptDown: overrideMap[string, struct{}]{},
+		target: target, capabilities: target.Capabilities(), cluster: cluster, scheduleAction: schedule, backgroundTasks: newBackgroundTasks(),
+		cutLinks: overrideMap[directedLink, struct{}]{}, pausedProcesses: overrideMap[string, PauseMode]{}, keptDownProcesses: overrideMap[string, struct{}]{},
 		swappedDisks: overrideMap[string, DiskContents]{}, intruders: overrideMap[string, struct{}]{},
 		linkQuality: newTargetSetting(func(link directedLink, states []LinkQuality) error {
 			return target.SetLinkQuality(link.from, link.to, worstLinkQuality(states))
@@ -74,8 +74,8 @@ func NewInjector(cluster ClusterSpec, target Target, schedule func(d time.Durati
 		preemptions: newTargetSetting(func(node string, states []Preemption) error {
 			return target.SetPreemption(node, newestState(states, Preemption{}))
 		}),
-		dataLost: map[string]bool{}, retiredNodes: map[string]bool{}, unusedSpares: map[string]bool{}, reservedSpares: map[string]bool{},
-		everRemoved: map[string]bool{}, wipedDisks: map[string]bool{}, copiedDisks: map[string]bool{}, preFaultCleanups: map[string]func(){},
+		dataLossNodes: map[string]bool{}, retiredNodes: map[string]bool{}, unusedSpares: map[string]bool{}, reservedSpares: map[string]bool{},
+		everRemovedNodes: map[string]bool{}, wipedDisks: map[string]bool{}, copiedDisks: map[string]bool{}, preFaultCleanups: map[string]func(){},
 	}
 	for _, spare := range cluster.Spares {
 		o.unusedSpares[spare] = true
@@ -98,7 +98,7 @@ func (o *Injector) Inject(id int, duration time.Duration, effect *Effect, eventS
 }
 
 // StopBackground cancels all background actions and waits for them to return.
-func (o *Injector) StopBackground() { o.background.stop() }
+func (o *Injector) StopBackground() { o.backgroundTasks.stop() }
 
 // Err returns the first unexpected target error, which indicates a broken run.
 func (o *Injector) Err() error {
@@ -131,7 +131,7 @@ func worstLinkQuality(all []LinkQuality) LinkQuality {
 		worst.BlockUDP, worst.BlockTCP = worst.BlockUDP || q.BlockUDP, worst.BlockTCP || q.BlockTCP
 		worst.DropIdleAfter = stricterLimit(worst.DropIdleAfter, q.DropIdleAfter)
 		worst.Bandwidth = stricterLimit(worst.Bandwidth, q.Bandwidth)
-		worst.MaxPacket = stricterLimit(worst.MaxPacket, q.MaxPacket)
+		worst.MaxPacketSize = stricterLimit(worst.MaxPacketSize, q.MaxPacketSize)
 	}
 	return worst
 }
@@ -143,7 +143,7 @@ func stricterLimit[T int | time.Duration](a, b T) T { return min(cmp.Or(a, b), c
 func (o *Injector) startLocked(name string) {
 	switch {
 	case o.isRunning(name) || o.isFinishedClient(name):
-	case o.dataLost[name] || o.retiredNodes[name] || o.unusedSpares[name]:
+	case o.dataLossNodes[name] || o.retiredNodes[name] || o.unusedSpares[name]:
 	case IsClient(name):
 		o.recordErrLocked(o.target.StartClient(name))
 	default:
@@ -170,9 +170,9 @@ func worstDiskQuality(all []DiskQuality) DiskQuality {
 	var worst DiskQuality
 	for _, q := range all {
 		worst.SyncDelay = max(worst.SyncDelay, q.SyncDelay)
-		worst.Stall = worst.Stall || q.Stall
+		worst.StallIO = worst.StallIO || q.StallIO
 		worst.FailSyncs = worst.FailSyncs || q.FailSyncs
-		worst.Full = worst.Full || q.Full
+		worst.NoSpace = worst.NoSpace || q.NoSpace
 	}
 	return worst
 }
@@ -204,7 +204,7 @@ func (o *Injector) corruptDisk(node string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.runPreFaultCleanups(node)
-	o.dataLost[node] = true
+	o.dataLossNodes[node] = true
 	o.recordErrLocked(o.target.CorruptDisk(node))
 }
 
@@ -212,14 +212,14 @@ func (o *Injector) corruptDisk(node string) {
 func (o *Injector) IsDownOrPaused(name string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.keptDown.hasKey(name) || o.paused.hasKey(name)
+	return o.keptDownProcesses.hasKey(name) || o.pausedProcesses.hasKey(name)
 }
 
-// IsLost reports whether a node's data is lost, or another node has replaced it.
-func (o *Injector) IsLost(name string) bool {
+// IsNodeLost reports whether a node's data is lost, or another node has replaced it.
+func (o *Injector) IsNodeLost(name string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.dataLost[name] || o.retiredNodes[name] || o.wipedDisks[name]
+	return o.dataLossNodes[name] || o.retiredNodes[name] || o.wipedDisks[name]
 }
 
 // reserveSpare reserves and returns an unused spare node, or "" if none is left.
@@ -241,7 +241,7 @@ func (o *Injector) markRemoved(node string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.runPreFaultCleanups(node)
-	o.everRemoved[node] = true
+	o.everRemovedNodes[node] = true
 }
 
 // hasJoined reports whether the cluster has recorded the node's current process. Until it has, a copy
@@ -249,7 +249,7 @@ func (o *Injector) markRemoved(node string) {
 func (o *Injector) hasJoined(node string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return !o.everRemoved[node] && slices.ContainsFunc(o.target.Nodes(), func(n NodeState) bool { return n.Name == node && n.HasJoined })
+	return !o.everRemovedNodes[node] && slices.ContainsFunc(o.target.Nodes(), func(n NodeState) bool { return n.Name == node && n.HasJoined })
 }
 
 // markSpareStarted records that a spare has been started and may now be a member.
@@ -286,7 +286,7 @@ func (o *Injector) retireNode(node string) {
 	defer o.mu.Unlock()
 	o.runPreFaultCleanups(node)
 	o.retiredNodes[node] = true
-	delete(o.paused, node)
+	delete(o.pausedProcesses, node)
 	o.recordErrLocked(o.target.Crash(node, UnsyncedKept))
 }
 

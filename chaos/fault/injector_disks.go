@@ -8,14 +8,14 @@ import (
 // swapDiskLocked replaces the contents of a node's disk, and restarts the node unless a fault keeps it down.
 func (o *Injector) swapDiskLocked(faultID int, node string, contents DiskContents) {
 	o.runPreFaultCleanups(node)
-	delete(o.paused, node)
+	delete(o.pausedProcesses, node)
 	o.recordErrLocked(o.target.Crash(node, UnsyncedKept))
 	o.recordErrLocked(o.target.SwapDisk(node, contents))
 	delete(o.swappedDisks, node)
 	if contents != DiskOriginal {
 		o.swappedDisks.set(node, faultID, contents)
 	}
-	if !o.keptDown.hasKey(node) {
+	if !o.keptDownProcesses.hasKey(node) {
 		o.startLocked(node)
 	}
 }
@@ -77,7 +77,7 @@ func (o *Injector) hasDiskFault(node string) bool {
 }
 
 func (o *Injector) hasIntactDiskLocked(node string) bool {
-	return !o.dataLost[node] && !o.retiredNodes[node] && !o.swappedDisks.hasKey(node)
+	return !o.dataLossNodes[node] && !o.retiredNodes[node] && !o.swappedDisks.hasKey(node)
 }
 
 // addPreFaultCleanup arranges for cleanup to be called, with o.mu held, before any other fault affects a
@@ -109,8 +109,8 @@ func (o *Injector) allNodesHealthy() bool {
 	defer o.mu.Unlock()
 	isNode := func(name string) bool { return !IsClient(name) }
 	isNodeLink := func(link directedLink) bool { return isNode(link.from) && isNode(link.to) }
-	if o.cutLinks.anyKeyMatches(isNodeLink) || o.linkQuality.anyKeyMatches(isNodeLink) || o.paused.anyKeyMatches(isNode) || o.diskQuality.anyKeyMatches(isNode) ||
-		o.preemptions.anyKeyMatches(isNode) || o.keptDown.anyKeyMatches(isNode) || len(o.preFaultCleanups) > 0 {
+	if o.cutLinks.anyKeyMatches(isNodeLink) || o.linkQuality.anyKeyMatches(isNodeLink) || o.pausedProcesses.anyKeyMatches(isNode) || o.diskQuality.anyKeyMatches(isNode) ||
+		o.preemptions.anyKeyMatches(isNode) || o.keptDownProcesses.anyKeyMatches(isNode) || len(o.preFaultCleanups) > 0 {
 		return false
 	}
 	return !slices.ContainsFunc(o.target.Nodes(), func(n NodeState) bool {

@@ -40,11 +40,11 @@ func (o *Injector) healProcessLocked(name string) {
 	o.recordErrLocked(o.diskQuality.clearOverrides(name))
 	o.recordErrLocked(o.clockRates.clearOverrides(name))
 	o.recordErrLocked(o.preemptions.clearOverrides(name))
-	if o.paused.hasKey(name) {
-		delete(o.paused, name)
+	if o.pausedProcesses.hasKey(name) {
+		delete(o.pausedProcesses, name)
 		o.resumeLocked(name)
 	}
-	delete(o.keptDown, name)
+	delete(o.keptDownProcesses, name)
 	if o.swappedDisks.hasKey(name) {
 		o.swapDiskLocked(0, name, DiskOriginal)
 		return

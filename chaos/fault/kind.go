@@ -36,12 +36,12 @@ type Kind struct {
 	// Description and HealDescription are one sentence each.
 	Description     string
 	HealDescription string
-	// Needs are the capabilities that a target must have.
-	Needs Capabilities
+	// RequiredCaps are the capabilities that a target must have.
+	RequiredCaps Capabilities
 	// MinDuration is the minimum duration of a fault of this kind.
 	MinDuration time.Duration
-	// DoubleWeight doubles the probability that a generated plan includes this kind.
-	DoubleWeight bool
+	// DoubleSelectionWeight doubles the probability that a generated plan includes this kind.
+	DoubleSelectionWeight bool
 	// DurationClass controls the duration of generated faults.
 	DurationClass DurationClass
 	// Trigger is the event that triggers generated faults, or 0 if they start at a fixed time.
@@ -84,10 +84,10 @@ type ClusterSpec struct {
 // AppliesTo reports whether the fault can have an effect in a cluster.
 func (k Kind) AppliesTo(c ClusterSpec) bool { return k.precondition == nil || k.precondition(c) }
 
-// MatchesAny reports whether names contains the kind's full name or one of its words, such as
+// MatchesAnyName reports whether names contains the kind's full name or one of its words, such as
 // "partition" or "shape=ring". If the trigger is a short operation, only the full name and its "on="
 // word can match.
-func (k Kind) MatchesAny(names []string) bool {
+func (k Kind) MatchesAnyName(names []string) bool {
 	words := strings.Fields(k.Name)
 	if k.Trigger.IsShortOperation() {
 		words = words[:1]
@@ -119,7 +119,7 @@ func NewEffect(kind string) *Effect {
 		return nil
 	}
 	if trigger := allKinds[i].Trigger; trigger != 0 {
-		return NewEffect(strings.TrimPrefix(kind, trigger.PrefixKindName(""))) // the event is not part of the effect
+		return NewEffect(strings.TrimPrefix(kind, trigger.TriggeredKindName(""))) // the event is not part of the effect
 	}
 	e := &Effect{kind: &allKinds[i]}
 	for _, f := range e.Fields() {

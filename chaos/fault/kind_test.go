@@ -18,8 +18,8 @@ func TestKindsAreValid(t *testing.T) {
 		families[k.Family]++
 		assert.NotEmpty(t, k.Description, k.Name)
 		assert.NotEmpty(t, k.HealDescription, k.Name)
-		assert.NotZero(t, k.Needs, k.Name)
-		assert.Equal(t, k.Name, k.Trigger.PrefixKindName(NewEffect(k.Name).KindName()))
+		assert.NotZero(t, k.RequiredCaps, k.Name)
+		assert.Equal(t, k.Name, k.Trigger.TriggeredKindName(NewEffect(k.Name).KindName()))
 		assert.NotNil(t, k.inject, k.Name)
 		assert.Regexp(t, `^(on=[a-z-]+ )?[a-z-]+( [a-z]+=[a-z-]+)?$`, k.Name)
 	}
@@ -30,7 +30,7 @@ func TestKindsAreValid(t *testing.T) {
 
 func TestSelectKindsByName(t *testing.T) {
 	selected := func(name string) int {
-		return len(slices.DeleteFunc(Kinds(), func(k Kind) bool { return !k.MatchesAny([]string{name}) }))
+		return len(slices.DeleteFunc(Kinds(), func(k Kind) bool { return !k.MatchesAnyName([]string{name}) }))
 	}
 	assert.Equal(t, 11, selected("partition"))
 	assert.Equal(t, 1, selected("shape=isolate"))

@@ -9,17 +9,17 @@ import (
 // linkKinds lists the faults that degrade network links, for example by delaying or dropping packets.
 var linkKinds = []Kind{
 	{
-		Name: "slow-link", Family: familyNetwork, Needs: CanImpairLinks, MinDuration: 200 * time.Millisecond,
+		Name: "slow-link", Family: familyNetwork, RequiredCaps: CanImpairLinks, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeLinearizable,
 		Description:     "every packet to and from a node is delayed",
 		HealDescription: "latency returns to normal",
 		params:          []paramDef{nodeParam, delayParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.nodeSelector, in.members(), func(node string) { in.impairLinksOf(node, LinkQuality{Latency: v.amount}) })
+			return in.applyToVictim(v.nodeSelector, in.members(), func(node string) { in.impairLinksOf(node, LinkQuality{Latency: v.timeDelta}) })
 		},
 	},
 	{
-		Name: "slow-way", Family: familyNetwork, Needs: CanImpairLinks, MinDuration: 200 * time.Millisecond,
+		Name: "slow-way", Family: familyNetwork, RequiredCaps: CanImpairLinks, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeLinearizable,
 		Description:     "a node's outbound packets are delayed",
 		HealDescription: "latency returns to normal",
@@ -27,15 +27,15 @@ var linkKinds = []Kind{
 		inject:          injectOutboundDelay,
 	},
 	{
-		Name: "jitter", Family: familyNetwork, Needs: CanImpairLinks, MinDuration: 200 * time.Millisecond,
+		Name: "jitter", Family: familyNetwork, RequiredCaps: CanImpairLinks, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeLinearizable,
 		Description:     "every packet in the system is delayed by a random time",
 		HealDescription: "latency returns to normal",
 		params:          []paramDef{delayParam},
-		inject:          func(in *Injection, v paramValues) error { return in.impairAllLinks(LinkQuality{Jitter: v.amount}) },
+		inject:          func(in *Injection, v paramValues) error { return in.impairAllLinks(LinkQuality{Jitter: v.timeDelta}) },
 	},
 	{
-		Name: "loss", Family: familyNetwork, Needs: CanImpairLinks, MinDuration: 200 * time.Millisecond,
+		Name: "loss", Family: familyNetwork, RequiredCaps: CanImpairLinks, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeExactlyOnce,
 		Description:     "packets are lost on all links, and streams stall until a retransmission",
 		HealDescription: "the loss rate returns to normal",
@@ -45,35 +45,35 @@ var linkKinds = []Kind{
 		},
 	},
 	{
-		Name: "narrow-link", Family: familyNetwork, Needs: CanImpairLinks, MinDuration: 200 * time.Millisecond,
+		Name: "narrow-link", Family: familyNetwork, RequiredCaps: CanImpairLinks, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeWaitersServed,
 		Description:     "the links to and from a node are throttled",
 		HealDescription: "bandwidth returns to normal",
 		params:          []paramDef{nodeParam, bandwidthParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.nodeSelector, in.members(), func(node string) { in.impairLinksOf(node, LinkQuality{Bandwidth: v.byteLimit}) })
+			return in.applyToVictim(v.nodeSelector, in.members(), func(node string) { in.impairLinksOf(node, LinkQuality{Bandwidth: v.byteLimit}) })
 		},
 	},
 	{
-		Name: "drop-large-packets", Family: familyNetwork, Needs: CanDropLargePackets, MinDuration: time.Second,
+		Name: "drop-large-packets", Family: familyNetwork, RequiredCaps: CanDropLargePackets, MinDuration: time.Second,
 		Guarantee:       guaranteeSurvivesOneFailure,
 		Description:     "large packets to a node, or in both directions, are lost, while heartbeats still arrive",
 		HealDescription: "packets of all sizes arrive",
-		params:          []paramDef{nodeParam, maxPacketParam(200, 1100, 600), inboundOnlyParam},
+		params:          []paramDef{nodeParam, maxPacketSizeParam(200, 1100, 600), inboundOnlyParam},
 		inject:          injectDropLargePackets,
 	},
 	{
-		Name: "lower-mtu", Family: familyNetwork, Needs: CanDropLargePackets | CanMangleDatagrams, MinDuration: time.Second,
-		Guarantee:       guaranteeAnyRouteWorks,
+		Name: "lower-mtu", Family: familyNetwork, RequiredCaps: CanDropLargePackets | CanMangleDatagrams, MinDuration: time.Second,
+		Guarantee:       guaranteeOneNodeSuffices,
 		Description:     "the MTU of all links drops, as when a tunnel is enabled: TCP adapts, but larger datagrams are lost",
 		HealDescription: "the MTU returns to normal",
-		params:          []paramDef{maxPacketParam(1280, 1400, 1372)},
+		params:          []paramDef{maxPacketSizeParam(1280, 1400, 1372)},
 		inject: func(in *Injection, v paramValues) error {
-			return in.impairAllLinks(LinkQuality{MaxPacket: v.byteLimit})
+			return in.impairAllLinks(LinkQuality{MaxPacketSize: v.byteLimit})
 		},
 	},
 	{
-		Name: "reset-streams", Family: familyNetwork, Needs: CanResetStreams, MinDuration: 200 * time.Millisecond,
+		Name: "reset-streams", Family: familyNetwork, RequiredCaps: CanResetStreams, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeExactlyOnce,
 		Description:     "streams on all links are reset at random writes",
 		HealDescription: "streams are no longer reset",
@@ -83,17 +83,17 @@ var linkKinds = []Kind{
 		},
 	},
 	{
-		Name: "stall-streams", Family: familyNetwork, Needs: CanResetStreams, MinDuration: 3 * time.Second, DoubleWeight: true,
+		Name: "stall-streams", Family: familyNetwork, RequiredCaps: CanResetStreams, MinDuration: 3 * time.Second, DoubleSelectionWeight: true,
 		Guarantee:       guaranteeExactlyOnce,
 		Description:     "individual streams stall on all links, so that other streams and later connections overtake them",
 		HealDescription: "streams no longer stall",
 		params:          []paramDef{probabilityParam(300_000, 100_000), durationParam(20*time.Millisecond, 3*time.Second, 500*time.Millisecond)},
 		inject: func(in *Injection, v paramValues) error {
-			return in.impairAllLinks(LinkQuality{StallPPM: v.probabilityPPM, MaxStall: v.amount})
+			return in.impairAllLinks(LinkQuality{StallPPM: v.probabilityPPM, MaxStall: v.timeDelta})
 		},
 	},
 	{
-		Name: "drop-connections", Family: familyNetwork, Needs: CanResetConns, MinDuration: 200 * time.Millisecond,
+		Name: "drop-connections", Family: familyNetwork, RequiredCaps: CanResetConns, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeExactlyOnce,
 		Description:     "connections between random pairs of processes break repeatedly",
 		HealDescription: "connections no longer break",
@@ -101,7 +101,7 @@ var linkKinds = []Kind{
 		inject:          injectDropConnections,
 	},
 	{
-		Name: "late-snapshots", Family: familyNetwork, Needs: CanDelayBulkData, MinDuration: time.Second, precondition: hasMultipleVoters,
+		Name: "late-snapshots", Family: familyNetwork, RequiredCaps: CanDelayBulkData, MinDuration: time.Second, precondition: hasMultipleVoters,
 		Guarantee:       guaranteeIdenticalReplicas,
 		Description:     "snapshots sent to a node are randomly delayed, while other messages are unaffected",
 		HealDescription: "new snapshots are no longer delayed",
@@ -109,7 +109,7 @@ var linkKinds = []Kind{
 		inject:          injectLateSnapshots,
 	},
 	{
-		Name: "reorder", Family: familyNetwork, Needs: CanMangleDatagrams, MinDuration: 200 * time.Millisecond,
+		Name: "reorder", Family: familyNetwork, RequiredCaps: CanMangleDatagrams, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeLinearizable,
 		Description:     "datagrams are reordered on all links",
 		HealDescription: "datagrams arrive in order",
@@ -119,7 +119,7 @@ var linkKinds = []Kind{
 		},
 	},
 	{
-		Name: "duplicate", Family: familyNetwork, Needs: CanMangleDatagrams, MinDuration: 200 * time.Millisecond,
+		Name: "duplicate", Family: familyNetwork, RequiredCaps: CanMangleDatagrams, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeExactlyOnce,
 		Description:     "datagrams arrive twice on all links",
 		HealDescription: "datagrams arrive once",
@@ -129,25 +129,25 @@ var linkKinds = []Kind{
 		},
 	},
 	{
-		Name: "middlebox", Family: familyNetwork, Needs: CanDropIdleConns, MinDuration: time.Second,
+		Name: "middlebox", Family: familyNetwork, RequiredCaps: CanDropIdleConns, MinDuration: time.Second,
 		Guarantee:       guaranteeWaitersServed,
 		Description:     "a middlebox in front of a node forgets TCP connections that are idle for a time, and silently drops their packets",
 		HealDescription: "no more connections are forgotten",
 		params:          []paramDef{nodeParam, durationParam(20*time.Millisecond, 2*time.Second, 500*time.Millisecond)},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.nodeSelector, in.members(), func(node string) { in.impairLinksOf(node, LinkQuality{DropIdleAfter: v.amount}) })
+			return in.applyToVictim(v.nodeSelector, in.members(), func(node string) { in.impairLinksOf(node, LinkQuality{DropIdleAfter: v.timeDelta}) })
 		},
 	},
 	{
-		Name: "block-udp", Family: familyNetwork, Needs: CanBlockProtocol, MinDuration: 5 * time.Second,
-		Guarantee:       guaranteeAnyRouteWorks,
+		Name: "block-udp", Family: familyNetwork, RequiredCaps: CanBlockProtocol, MinDuration: 5 * time.Second,
+		Guarantee:       guaranteeOneNodeSuffices,
 		Description:     "a firewall drops all UDP packets, so that only the other transport works",
 		HealDescription: "UDP passes again",
 		inject:          func(in *Injection, _ paramValues) error { return in.impairAllLinks(LinkQuality{BlockUDP: true}) },
 	},
 	{
-		Name: "block-tcp", Family: familyNetwork, Needs: CanBlockProtocol, MinDuration: 5 * time.Second,
-		Guarantee:       guaranteeAnyRouteWorks,
+		Name: "block-tcp", Family: familyNetwork, RequiredCaps: CanBlockProtocol, MinDuration: 5 * time.Second,
+		Guarantee:       guaranteeOneNodeSuffices,
 		Description:     "a firewall drops all TCP packets, so that only the other transport works",
 		HealDescription: "TCP passes again",
 		inject:          func(in *Injection, _ paramValues) error { return in.impairAllLinks(LinkQuality{BlockTCP: true}) },
@@ -155,28 +155,28 @@ var linkKinds = []Kind{
 }
 
 func injectOutboundDelay(in *Injection, v paramValues) error {
-	return in.applyToOne(v.nodeSelector, in.members(), func(node string) {
+	return in.applyToVictim(v.nodeSelector, in.members(), func(node string) {
 		for _, other := range in.allProcesses() {
-			in.impairLink(node, other, LinkQuality{Latency: v.amount})
+			in.impairLink(node, other, LinkQuality{Latency: v.timeDelta})
 		}
 	})
 }
 
 func injectDropLargePackets(in *Injection, v paramValues) error {
-	return in.applyToOne(v.nodeSelector, in.members(), func(node string) {
+	return in.applyToVictim(v.nodeSelector, in.members(), func(node string) {
 		for _, other := range in.allProcesses() {
-			in.impairLink(other, node, LinkQuality{MaxPacket: v.byteLimit})
+			in.impairLink(other, node, LinkQuality{MaxPacketSize: v.byteLimit})
 			if !v.inboundOnly {
-				in.impairLink(node, other, LinkQuality{MaxPacket: v.byteLimit})
+				in.impairLink(node, other, LinkQuality{MaxPacketSize: v.byteLimit})
 			}
 		}
 	})
 }
 
 func injectLateSnapshots(in *Injection, v paramValues) error {
-	return in.applyToOne(v.nodeSelector, in.members(), func(node string) {
+	return in.applyToVictim(v.nodeSelector, in.members(), func(node string) {
 		for _, other := range in.members() {
-			in.impairLink(other, node, LinkQuality{MaxBulkDelay: v.amount})
+			in.impairLink(other, node, LinkQuality{MaxBulkDelay: v.timeDelta})
 		}
 	})
 }

@@ -9,17 +9,17 @@ import (
 // memberKinds lists the faults that change the cluster's membership or leader, or force a snapshot.
 var memberKinds = []Kind{
 	{
-		Name: "transfer", Family: familyMembership, Needs: CanTransferLeader, MinDuration: 0, precondition: hasMultipleVoters,
+		Name: "transfer", Family: familyMembership, RequiredCaps: CanTransferLeader, MinDuration: 0, precondition: hasMultipleVoters,
 		Guarantee:       guaranteeLeaderTransfer,
 		Description:     "leadership is transferred to another voter",
 		HealDescription: "nothing to undo",
 		params:          []paramDef{followerParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.nodeSelector, in.voters(), in.transferLeadership)
+			return in.applyToVictim(v.nodeSelector, in.voters(), in.transferLeadership)
 		},
 	},
 	{
-		Name: "transfers", Family: familyMembership, Needs: CanTransferLeader, MinDuration: time.Second, precondition: hasMultipleVoters,
+		Name: "transfers", Family: familyMembership, RequiredCaps: CanTransferLeader, MinDuration: time.Second, precondition: hasMultipleVoters,
 		Guarantee:       guaranteeExactlyOnce,
 		Description:     "leadership is transferred repeatedly",
 		HealDescription: "the transfers stop",
@@ -27,7 +27,7 @@ var memberKinds = []Kind{
 		inject:          injectRepeatedTransfers,
 	},
 	{
-		Name: "snapshot", Family: familyMembership, Needs: CanSnapshot, MinDuration: 0,
+		Name: "snapshot", Family: familyMembership, RequiredCaps: CanSnapshot, MinDuration: 0,
 		Guarantee:       guaranteeIdenticalReplicas,
 		Description:     "one or all nodes take a snapshot",
 		HealDescription: "nothing to undo",
@@ -35,14 +35,14 @@ var memberKinds = []Kind{
 		inject:          injectSnapshot,
 	},
 	{
-		Name: "add-nonvoter", Family: familyMembership, Needs: CanChangeMembers, MinDuration: 0, precondition: hasSpares,
+		Name: "add-nonvoter", Family: familyMembership, RequiredCaps: CanChangeMembers, MinDuration: 0, precondition: hasSpares,
 		Guarantee:       guaranteeMembershipCommit,
 		Description:     "a spare joins the cluster as a non-voter",
 		HealDescription: "nothing to undo: the node stays a member",
 		inject:          injectAddNonvoter,
 	},
 	{
-		Name: "promote", Family: familyMembership, Needs: CanChangeMembers, MinDuration: time.Second,
+		Name: "promote", Family: familyMembership, RequiredCaps: CanChangeMembers, MinDuration: time.Second,
 		precondition:    hasNonvoterOrSpare,
 		Guarantee:       guaranteeMembershipCommit,
 		Description:     "a non-voter or a spare becomes a voter",
@@ -50,7 +50,7 @@ var memberKinds = []Kind{
 		inject:          injectPromote,
 	},
 	{
-		Name: "remove", Family: familyMembership, Needs: CanChangeMembers, MinDuration: time.Second,
+		Name: "remove", Family: familyMembership, RequiredCaps: CanChangeMembers, MinDuration: time.Second,
 		precondition:    hasThreeVoters,
 		Guarantee:       guaranteeMembershipCommit,
 		Description:     "a voter, possibly the leader, is removed from the cluster but keeps running",
@@ -59,7 +59,7 @@ var memberKinds = []Kind{
 		inject:          injectRemoveVoter,
 	},
 	{
-		Name: "replace", Family: familyMembership, Needs: CanChangeMembers | CanCrash, MinDuration: time.Second, precondition: hasSpares,
+		Name: "replace", Family: familyMembership, RequiredCaps: CanChangeMembers | CanCrash, MinDuration: time.Second, precondition: hasSpares,
 		Guarantee:       guaranteeMembershipCommit,
 		Description:     "a spare replaces a voter, which never returns",
 		HealDescription: "nothing to undo: the voter stays replaced",
@@ -67,7 +67,7 @@ var memberKinds = []Kind{
 		inject:          injectReplaceWithSpare,
 	},
 	{
-		Name: "replace-running", Family: familyMembership, Needs: CanChangeMembers,
+		Name: "replace-running", Family: familyMembership, RequiredCaps: CanChangeMembers,
 		MinDuration: time.Second, precondition: hasNonvoterOrSpare,
 		Guarantee:       guaranteeMembershipCommit,
 		Description:     "the cluster is asked to replace a voter with a non-voter or a spare",
@@ -76,8 +76,8 @@ var memberKinds = []Kind{
 		inject:          func(in *Injection, v paramValues) error { return injectReplaceMember(in, v, false /* crash */) },
 	},
 	{
-		Name: "replace-crashed", Family: familyMembership, Needs: CanChangeMembers | CanCrash,
-		MinDuration: 3 * time.Second, DoubleWeight: true,
+		Name: "replace-crashed", Family: familyMembership, RequiredCaps: CanChangeMembers | CanCrash,
+		MinDuration: 3 * time.Second, DoubleSelectionWeight: true,
 		precondition:    func(c ClusterSpec) bool { return hasThreeVoters(c) && hasNonvoterOrSpare(c) },
 		Guarantee:       guaranteeMembershipCommit,
 		Description:     "a voter crashes, and the cluster is asked to replace it with a non-voter or a spare",
@@ -86,7 +86,7 @@ var memberKinds = []Kind{
 		inject:          func(in *Injection, v paramValues) error { return injectReplaceMember(in, v, true /* crash */) },
 	},
 	{
-		Name: "demote", Family: familyMembership, Needs: CanChangeMembers, MinDuration: time.Second, precondition: hasThreeVoters,
+		Name: "demote", Family: familyMembership, RequiredCaps: CanChangeMembers, MinDuration: time.Second, precondition: hasThreeVoters,
 		Guarantee:       guaranteeMembershipCommit,
 		Description:     "a voter, possibly the leader, becomes a non-voter",
 		HealDescription: "the node becomes a voter again",
@@ -94,7 +94,7 @@ var memberKinds = []Kind{
 		inject:          injectDemote,
 	},
 	{
-		Name: "set-address", Family: familyMembership, Needs: CanChangeMembers | CanResetConns, MinDuration: 6 * time.Second,
+		Name: "set-address", Family: familyMembership, RequiredCaps: CanChangeMembers | CanResetConns, MinDuration: 6 * time.Second,
 		Guarantee:       guaranteeMembershipCommit,
 		Description:     "a member's address changes, and its peer connections are later reset",
 		HealDescription: "nothing to undo: the node keeps that address",
@@ -102,13 +102,13 @@ var memberKinds = []Kind{
 		inject:          injectSetAddress,
 	},
 	{
-		Name: "requested-transfer", Family: familyMembership, Needs: CanChangeMembers, MinDuration: 0, precondition: hasMultipleVoters,
+		Name: "requested-transfer", Family: familyMembership, RequiredCaps: CanChangeMembers, MinDuration: 0, precondition: hasMultipleVoters,
 		Guarantee:       guaranteeLeaderTransfer,
 		Description:     "an operator requests a leadership transfer",
 		HealDescription: "nothing to undo",
 		params:          []paramDef{followerParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.nodeSelector, in.voters(), in.requestOnceFunc(in.target.TransferViaAdminAPI))
+			return in.applyToVictim(v.nodeSelector, in.voters(), in.singleAttemptFunc(in.target.TransferViaAdminAPI))
 		},
 	},
 }
@@ -135,9 +135,9 @@ func (in *Injection) changeMembership(steps ...func(ctx context.Context) error) 
 	})
 }
 
-// requestOnceFunc returns a function that sends a request once, without retries. The request must not change
+// singleAttemptFunc returns a function that sends a request once, without retries. The request must not change
 // the set of voters.
-func (in *Injection) requestOnceFunc(send func(ctx context.Context, node string) error) func(node string) {
+func (in *Injection) singleAttemptFunc(send func(ctx context.Context, node string) error) func(node string) {
 	return func(node string) {
 		in.spawnSerial(func(ctx context.Context) { _ = send(ctx, node) }) // expected to fail during other faults
 	}
@@ -163,7 +163,7 @@ func (in *Injection) addNonvoterStep(node string) func(context.Context) error {
 
 func (in *Injection) addMemberStep(node string, add func(ctx context.Context, node string) error) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if in.injector.IsLost(node) {
+		if in.injector.IsNodeLost(node) {
 			return errNoVictim // the node lost its data after it was selected
 		}
 		defer in.injector.markSpareStarted(node)
@@ -173,7 +173,7 @@ func (in *Injection) addMemberStep(node string, add func(ctx context.Context, no
 
 func (in *Injection) promoteStep(node string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if in.injector.IsLost(node) {
+		if in.injector.IsNodeLost(node) {
 			return errNoVictim
 		}
 		if !in.isCaughtUp(node) {
@@ -249,7 +249,7 @@ func injectSnapshot(in *Injection, v paramValues) error {
 	if v.allNodes {
 		return in.applyToAll(in.liveMembers(), takeSnapshot)
 	}
-	return in.applyToOne(v.nodeSelector, in.liveMembers(), takeSnapshot)
+	return in.applyToVictim(v.nodeSelector, in.liveMembers(), takeSnapshot)
 }
 
 func injectAddNonvoter(in *Injection, _ paramValues) error {
@@ -264,7 +264,7 @@ func injectAddNonvoter(in *Injection, _ paramValues) error {
 
 // pickNodeToPromote prefers a non-voter and falls back to a spare.
 func (in *Injection) pickNodeToPromote() (string, error) {
-	nonvoters := in.nodesWhere(func(n NodeState) bool { return n.IsMember && !n.IsVoter && !in.injector.IsLost(n.Name) })
+	nonvoters := in.filterNodes(func(n NodeState) bool { return n.IsMember && !n.IsVoter && !in.injector.IsNodeLost(n.Name) })
 	if len(nonvoters) == 0 {
 		if spare := in.injector.reserveSpare(); spare != "" {
 			nonvoters = append(nonvoters, spare)
@@ -288,7 +288,7 @@ func injectRemoveVoter(in *Injection, v paramValues) error {
 	if err != nil {
 		return err
 	}
-	if in.injector.IsLost(node) || !in.injector.keepsQuorumWithout(node, false) {
+	if in.injector.IsNodeLost(node) || !in.injector.keepsQuorumWithout(node, false) {
 		return errNoVictim
 	}
 	in.changeMembership(in.removeMemberStep(node))
@@ -301,7 +301,7 @@ func injectReplaceWithSpare(in *Injection, v paramValues) error {
 	if err != nil {
 		return err
 	}
-	if in.injector.IsLost(node) || !in.replaceWithSpare(node) {
+	if in.injector.IsNodeLost(node) || !in.replaceWithSpare(node) {
 		return errNoVictim
 	}
 	return nil
@@ -345,8 +345,8 @@ func injectDemote(in *Injection, v paramValues) error {
 }
 
 func injectSetAddress(in *Injection, v paramValues) error {
-	return in.applyToOne(v.nodeSelector, in.members(), func(node string) {
-		in.requestOnceFunc(in.target.SetAddress)(node)
+	return in.applyToVictim(v.nodeSelector, in.members(), func(node string) {
+		in.singleAttemptFunc(in.target.SetAddress)(node)
 		in.runAfter(in.duration*9/10, func() {
 			for _, other := range withoutName(in.members(), node) {
 				in.resetConnections(node, other)

@@ -9,8 +9,8 @@ import (
 // paramValues holds a fault's parameters. Unused parameters are zero.
 type paramValues struct {
 	nodeSelector, clientSelector string
-	// amount is an added delay, the size of a clock jump, or the age of a backup.
-	amount, maxClockJump time.Duration
+	// timeDelta is an added delay, the size of a clock jump, or the age of a backup.
+	timeDelta, maxClockJump time.Duration
 	// interval is the time between repeated actions. delayAfterRestart is the time from node startup to
 	// the fault.
 	interval, delayAfterRestart   time.Duration
@@ -26,8 +26,8 @@ type paramValues struct {
 	rangeMove                                                             RangeMove
 	// cutClients means that a partition also separates clients from nodes. Otherwise they reach every node.
 	cutClients bool
-	// If keepRejected is set, wiped nodes are never replaced, so the cluster keeps rejecting them.
-	keepRejected bool
+	// If skipNodeReplacement is set, wiped nodes are never replaced, so the cluster keeps rejecting them.
+	skipNodeReplacement bool
 	// leaveOldDisk means that the operator forgets to erase a disk.
 	leaveOldDisk bool
 	// If cutAllVoters is set, the old leader receives no messages from voters once a new leader is
@@ -62,8 +62,8 @@ func inboundOnlyParam(v *paramValues) planfield.Field {
 func cutAllVotersParam(v *paramValues) planfield.Field {
 	return planfield.Bool("never", &v.cutAllVoters)
 }
-func keepRejectedParam(v *paramValues) planfield.Field {
-	return planfield.Bool("rejected", &v.keepRejected)
+func skipNodeReplacementParam(v *paramValues) planfield.Field {
+	return planfield.Bool("rejected", &v.skipNodeReplacement)
 }
 func tornWritesParam(v *paramValues) planfield.Field { return planfield.Bool("torn", &v.tornWrites) }
 func cutClientsParam(v *paramValues) planfield.Field { return planfield.Bool("clients", &v.cutClients) }
@@ -101,7 +101,7 @@ func pauseTimeParam(v *paramValues) planfield.Field {
 	return shortDurationField("frozen", &v.pauseTime, 200*time.Millisecond)
 }
 func delayParam(v *paramValues) planfield.Field {
-	return shortDurationField("by", &v.amount, 200*time.Millisecond)
+	return shortDurationField("by", &v.timeDelta, 200*time.Millisecond)
 }
 func delayAfterRestartParam(v *paramValues) planfield.Field {
 	return shortDurationField("after", &v.delayAfterRestart, 100*time.Millisecond)
@@ -122,7 +122,7 @@ func maxClockJumpParam(v *paramValues) planfield.Field {
 }
 
 func durationParam(lo, hi, def time.Duration) paramDef {
-	return func(v *paramValues) planfield.Field { return planfield.Duration("by", &v.amount, lo, hi, def) }
+	return func(v *paramValues) planfield.Field { return planfield.Duration("by", &v.timeDelta, lo, hi, def) }
 }
 
 func intervalParam(lo, def time.Duration) paramDef {
@@ -131,7 +131,7 @@ func intervalParam(lo, def time.Duration) paramDef {
 	}
 }
 
-func maxPacketParam(lo, hi, def int) paramDef {
+func maxPacketSizeParam(lo, hi, def int) paramDef {
 	return func(v *paramValues) planfield.Field { return planfield.Int("above", &v.byteLimit, lo, hi, def) }
 }
 

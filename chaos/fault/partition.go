@@ -31,7 +31,7 @@ var partitionShapes = []Kind{
 		Guarantee:   guaranteeLinearizable,
 		Description: "a node can receive from the other nodes but not send to them, or the reverse",
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.nodeSelector, in.members(), func(node string) { in.cutOneWay(node, in.peersToCut(v.cutClients), v.direction) })
+			return in.applyToVictim(v.nodeSelector, in.members(), func(node string) { in.cutOneWay(node, in.peersToCut(v.cutClients), v.direction) })
 		},
 	},
 	{
@@ -45,7 +45,7 @@ var partitionShapes = []Kind{
 		Description: "two halves of the cluster reach each other only through one node that belongs to both",
 	},
 	{
-		Name: "mute-catching-up", Needs: CanResetConns, MinDuration: 2 * time.Second, precondition: hasMultipleNodes,
+		Name: "mute-catching-up", RequiredCaps: CanResetConns, MinDuration: 2 * time.Second, precondition: hasMultipleNodes,
 		Guarantee:   guaranteeIdenticalReplicas,
 		Description: "a node catches up after a partition, but its responses are repeatedly lost",
 		params:      []paramDef{intervalParam(5*time.Millisecond, 100*time.Millisecond)}, inject: injectLostCatchUpAcks,
@@ -61,7 +61,7 @@ var partitionShapes = []Kind{
 		Guarantee:   guaranteeStableLeader,
 		Description: "the links between a node and all others are cut and restored repeatedly",
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.nodeSelector, in.members(), func(node string) { in.flapLinks(node, v.interval) })
+			return in.applyToVictim(v.nodeSelector, in.members(), func(node string) { in.flapLinks(node, v.interval) })
 		},
 	},
 	{
@@ -70,7 +70,7 @@ var partitionShapes = []Kind{
 		Description: "nodes are disconnected one by one and reconnected in random order",
 	},
 	{
-		Name: "blackout", inject: injectBlackout,
+		Name: "blackout", inject: injectNetworkBlackout,
 		Guarantee:   guaranteeWaitersServed,
 		Description: "no process can reach any other",
 	},
@@ -82,7 +82,7 @@ func partitionKinds() (nodes []Kind) {
 		k.Name = "partition shape=" + k.Name
 		k.Family = familyNetwork
 		k.HealDescription = "the links work again"
-		k.Needs, k.MinDuration = k.Needs|CanCutLinks, max(k.MinDuration, 200*time.Millisecond)
+		k.RequiredCaps, k.MinDuration = k.RequiredCaps|CanCutLinks, max(k.MinDuration, 200*time.Millisecond)
 		nodes = append(nodes, k)
 	}
 	return nodes
@@ -130,13 +130,13 @@ func injectSplitPartition(in *Injection, v paramValues) error {
 	half := (len(nodes) - in.rng.IntN(2)) / 2
 	half = max(half, 1)
 	in.markAffected(nodes[:half]...)
-	in.addDetail("%s | %s", formatGroup(nodes[:half]), formatGroup(nodes[half:]))
+	in.addDetail("%s | %s", formatProcessGroup(nodes[:half]), formatProcessGroup(nodes[half:]))
 	in.splitCluster(nodes[:half], nodes[half:], v.cutClients)
 	return nil
 }
 
 func (in *Injection) isolateNode(selector string, cutClients bool) error {
-	return in.applyToOne(selector, in.members(), func(node string) { in.partitionGroups([]string{node}, in.peersToCut(cutClients)) })
+	return in.applyToVictim(selector, in.members(), func(node string) { in.partitionGroups([]string{node}, in.peersToCut(cutClients)) })
 }
 
 // cutDirection is the direction in which a node is cut off.
@@ -208,7 +208,7 @@ func injectBridgePartition(in *Injection, v paramValues) error {
 	}
 	half := 1 + (len(nodes)-1)/2
 	in.markAffected(nodes[0])
-	in.addDetail("%s | %s | %s", formatGroup(nodes[1:half]), nodes[0], formatGroup(nodes[half:]))
+	in.addDetail("%s | %s | %s", formatProcessGroup(nodes[1:half]), nodes[0], formatProcessGroup(nodes[half:]))
 	in.splitCluster(nodes[1:half], nodes[half:], v.cutClients)
 	return nil
 }
@@ -218,7 +218,7 @@ func injectRingPartition(in *Injection, _ paramValues) error {
 	if len(nodes) < 4 {
 		return errNoVictim
 	}
-	in.addDetail("%s", formatGroup(nodes))
+	in.addDetail("%s", formatProcessGroup(nodes))
 	for i, a := range nodes {
 		for j, b := range nodes {
 			if gap := (j - i + len(nodes)) % len(nodes); gap != 1 && gap != len(nodes)-1 {
@@ -252,7 +252,7 @@ func injectRollingPartition(in *Injection, _ paramValues) error {
 	for i := 1; i < len(cutOrder); i++ {
 		in.runAfter(step*time.Duration(i), func() { in.partitionGroups(cutOrder[i:i+1], in.allProcesses()) })
 	}
-	in.addDetail("%s, then %s", formatGroup(cutOrder), formatGroup(restoreOrder))
+	in.addDetail("%s, then %s", formatProcessGroup(cutOrder), formatProcessGroup(restoreOrder))
 	stillCut := slices.Clone(cutOrder)
 	for i, node := range restoreOrder {
 		in.runAfter(step*time.Duration(len(cutOrder)+1+i), func() {
@@ -267,7 +267,7 @@ func injectRollingPartition(in *Injection, _ paramValues) error {
 	return nil
 }
 
-func injectBlackout(in *Injection, _ paramValues) error {
+func injectNetworkBlackout(in *Injection, _ paramValues) error {
 	processes := in.allProcesses()
 	if len(processes) < 2 {
 		return errNoVictim

@@ -12,7 +12,7 @@ import (
 
 // Faults that change the ACL.
 var aclKinds = []Kind{{
-	Name: "permissions", Family: familyClient, Needs: CanSetACL, MinDuration: 200 * time.Millisecond,
+	Name: "permissions", Family: familyClient, RequiredCaps: CanSetACL, MinDuration: 200 * time.Millisecond,
 	Guarantee: guaranteeACLEnforced,
 	Description: "an operator sets an access control list: " +
 		"some clients lose permissions or have their older credentials revoked, and quotas apply to principals and namespaces",
@@ -97,7 +97,7 @@ var (
 
 func aclPathParam(v *paramValues) planfield.Field {
 	return planfield.WordSpec{
-		Ptr: &v.acl.path, Default: "/a", Validate: checkLockPath, Samples: []string{"/", "/a", "/b"},
+		Ptr: &v.acl.path, Default: "/a", Validate: checkLockPath, SampleWords: []string{"/", "/a", "/b"},
 		RandomChoices: []string{"/", "/a/b", "/ab", "/b", "/z/0", "/hot", "/a-b"},
 	}.ToField("at")
 }

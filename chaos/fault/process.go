@@ -10,7 +10,7 @@ import (
 // processKinds lists the faults that crash, stop, pause or slow down node processes.
 var processKinds = []Kind{
 	{
-		Name: "crash", Family: familyProcess, Needs: CanCrash, MinDuration: 100 * time.Millisecond,
+		Name: "crash", Family: familyProcess, RequiredCaps: CanCrash, MinDuration: 100 * time.Millisecond,
 		Guarantee:       guaranteeStableLeader,
 		Description:     "a node crashes",
 		HealDescription: "the node starts with the data on its disk",
@@ -18,7 +18,7 @@ var processKinds = []Kind{
 		inject:          func(in *Injection, v paramValues) error { return in.crashSelected(v.nodeSelector, v.unsyncedWrites) },
 	},
 	{
-		Name: "crash-leader", Family: familyProcess, Needs: CanCrash, MinDuration: 100 * time.Millisecond, DoubleWeight: true,
+		Name: "crash-leader", Family: familyProcess, RequiredCaps: CanCrash, MinDuration: 100 * time.Millisecond, DoubleSelectionWeight: true,
 		Guarantee:       guaranteeExactlyOnce,
 		Description:     "the leader crashes",
 		HealDescription: "the node starts with the data on its disk",
@@ -26,7 +26,7 @@ var processKinds = []Kind{
 		inject:          func(in *Injection, v paramValues) error { return in.crashSelected(selectorLeader, v.unsyncedWrites) },
 	},
 	{
-		Name: "crash-majority", Family: familyProcess, Needs: CanCrash,
+		Name: "crash-majority", Family: familyProcess, RequiredCaps: CanCrash,
 		MinDuration: 100 * time.Millisecond, precondition: hasMultipleNodes,
 		Guarantee:       guaranteeDurability,
 		Description:     "a majority of the voters crash simultaneously",
@@ -35,7 +35,7 @@ var processKinds = []Kind{
 		inject:          func(in *Injection, v paramValues) error { return in.crashEach(in.randomMajority(), v.unsyncedWrites) },
 	},
 	{
-		Name: "crash-all", Family: familyProcess, Needs: CanCrash, MinDuration: 100 * time.Millisecond,
+		Name: "crash-all", Family: familyProcess, RequiredCaps: CanCrash, MinDuration: 100 * time.Millisecond,
 		Guarantee:       guaranteeDurability,
 		Description:     "all nodes crash simultaneously",
 		HealDescription: "the nodes start with the data on their disks",
@@ -43,7 +43,7 @@ var processKinds = []Kind{
 		inject:          func(in *Injection, v paramValues) error { return in.crashEach(in.runningNodes(), v.unsyncedWrites) },
 	},
 	{
-		Name: "crash-loop", Family: familyProcess, Needs: CanCrash, MinDuration: 500 * time.Millisecond,
+		Name: "crash-loop", Family: familyProcess, RequiredCaps: CanCrash, MinDuration: 500 * time.Millisecond,
 		Guarantee:       guaranteeDurability,
 		Description:     "a node starts and crashes repeatedly",
 		HealDescription: "the node stays up",
@@ -51,17 +51,17 @@ var processKinds = []Kind{
 		inject:          injectCrashLoop,
 	},
 	{
-		Name: "crash-catching-up", Family: familyProcess, Needs: CanCrash, MinDuration: 2 * time.Second, precondition: hasMultipleNodes,
+		Name: "crash-catching-up", Family: familyProcess, RequiredCaps: CanCrash, MinDuration: 2 * time.Second, precondition: hasMultipleNodes,
 		Guarantee:       guaranteeIdenticalReplicas,
 		Description:     "a node crashes, and crashes again while it catches up",
 		HealDescription: "the node restarts",
 		params:          []paramDef{delayAfterRestartParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.whileCatchingUp(v.delayAfterRestart, func(node string) { in.crash(node, UnsyncedKept) })
+			return in.runDuringCatchUp(v.delayAfterRestart, func(node string) { in.crash(node, UnsyncedKept) })
 		},
 	},
 	{
-		Name: "crash-helper", Family: familyProcess, Needs: CanCrash, MinDuration: 2 * time.Second, precondition: hasMultipleNodes,
+		Name: "crash-helper", Family: familyProcess, RequiredCaps: CanCrash, MinDuration: 2 * time.Second, precondition: hasMultipleNodes,
 		Guarantee:       guaranteeIdenticalReplicas,
 		Description:     "the leader crashes while a restarted node catches up from it",
 		HealDescription: "the leader restarts",
@@ -69,44 +69,44 @@ var processKinds = []Kind{
 		inject:          injectLeaderCrashInCatchUp,
 	},
 	{
-		Name: "rolling-restart", Family: familyProcess, Needs: CanCrash, MinDuration: 2 * time.Second,
-		Guarantee:       guaranteeStopsInTime,
+		Name: "rolling-restart", Family: familyProcess, RequiredCaps: CanCrash, MinDuration: 2 * time.Second,
+		Guarantee:       guaranteeTimelyShutdown,
 		Description:     "all nodes restart one after the other, after a clean stop or a crash",
 		HealDescription: "the nodes that are still down start",
 		params:          []paramDef{stopModeParam},
 		inject:          injectRollingRestart,
 	},
 	{
-		Name: "stop", Family: familyProcess, Needs: CanCrash, MinDuration: 100 * time.Millisecond,
-		Guarantee:       guaranteeStopsInTime,
+		Name: "stop", Family: familyProcess, RequiredCaps: CanCrash, MinDuration: 100 * time.Millisecond,
+		Guarantee:       guaranteeTimelyShutdown,
 		Description:     "a node is stopped cleanly, as for an upgrade",
 		HealDescription: "the node restarts",
 		params:          []paramDef{nodeParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.nodeSelector, in.liveMembers(), func(node string) { in.stop(node) })
+			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.stop(node) })
 		},
 	},
 	{
-		Name: "pause", Family: familyProcess, Needs: CanPause, MinDuration: 50 * time.Millisecond,
+		Name: "pause", Family: familyProcess, RequiredCaps: CanPause, MinDuration: 50 * time.Millisecond,
 		Guarantee:       guaranteeStableLeader,
 		Description:     "a node is frozen while incoming messages queue up",
 		HealDescription: "the node resumes and receives the waiting messages",
 		params:          []paramDef{nodeParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.nodeSelector, in.liveMembers(), func(node string) { in.pause(node, PauseProcess) })
+			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.pause(node, PauseProcess) })
 		},
 	},
 	{
-		Name: "pause-leader", Family: familyProcess, Needs: CanPause, MinDuration: 50 * time.Millisecond, DoubleWeight: true,
+		Name: "pause-leader", Family: familyProcess, RequiredCaps: CanPause, MinDuration: 50 * time.Millisecond, DoubleSelectionWeight: true,
 		Guarantee:       guaranteeConfirmedTerm,
 		Description:     "the leader is frozen and does not notice that another leader is elected",
 		HealDescription: "the node resumes and still considers itself leader",
 		inject: func(in *Injection, _ paramValues) error {
-			return in.applyToOne(selectorLeader, in.liveMembers(), func(node string) { in.pause(node, PauseProcess) })
+			return in.applyToVictim(selectorLeader, in.liveMembers(), func(node string) { in.pause(node, PauseProcess) })
 		},
 	},
 	{
-		Name: "pause-majority", Family: familyProcess, Needs: CanPause,
+		Name: "pause-majority", Family: familyProcess, RequiredCaps: CanPause,
 		MinDuration: 50 * time.Millisecond, precondition: hasMultipleNodes,
 		Guarantee:       guaranteeNoEarlyExpiry,
 		Description:     "a majority of the voters are frozen",
@@ -116,37 +116,37 @@ var processKinds = []Kind{
 		},
 	},
 	{
-		Name: "stutter", Family: familyProcess, Needs: CanPause, MinDuration: 500 * time.Millisecond,
+		Name: "stutter", Family: familyProcess, RequiredCaps: CanPause, MinDuration: 500 * time.Millisecond,
 		Guarantee:       guaranteeNoEarlyExpiry,
 		Description:     "a node has frequent short pauses, as on an overloaded machine",
 		HealDescription: "the node runs without interruption",
 		params:          []paramDef{nodeParam, pauseTimeParam, runTimeParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.nodeSelector, in.liveMembers(), func(node string) { in.pauseRepeatedly(node, v.pauseTime, v.runTime) })
+			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.pauseRepeatedly(node, v.pauseTime, v.runTime) })
 		},
 	},
 	{
-		Name: "suspend", Family: familyProcess, Needs: CanPause | CanSuspend, MinDuration: 50 * time.Millisecond,
+		Name: "suspend", Family: familyProcess, RequiredCaps: CanPause | CanSuspendMachine, MinDuration: 50 * time.Millisecond,
 		Guarantee:       guaranteeLinearizable,
 		Description:     "a node's machine is suspended: its monotonic clock stops, and its other clocks continue",
 		HealDescription: "the machine resumes",
 		params:          []paramDef{nodeParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.nodeSelector, in.liveMembers(), func(node string) { in.pause(node, PauseMachine) })
+			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.pause(node, PauseMachine) })
 		},
 	},
 	{
-		Name: "slow-engine", Family: familyProcess, Needs: CanPreemptThreads, MinDuration: 500 * time.Millisecond,
+		Name: "slow-engine", Family: familyProcess, RequiredCaps: CanPreemptThreads, MinDuration: 500 * time.Millisecond,
 		Guarantee:       guaranteeLinearizable,
 		Description:     "a node applies entries slowly, so its engine lags behind Raft",
 		HealDescription: "the engine catches up",
 		params:          []paramDef{nodeParam, durationParam(time.Millisecond, 5*time.Second, 100*time.Millisecond)},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToOne(v.nodeSelector, in.liveMembers(), func(node string) { in.preemptThreads(node, Preemption{ApplyDelay: v.amount}) })
+			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.preemptThreads(node, Preemption{ApplyDelay: v.timeDelta}) })
 		},
 	},
 	{
-		Name: "full-shares", Family: familyProcess, Needs: CanPreemptThreads, MinDuration: 500 * time.Millisecond,
+		Name: "full-shares", Family: familyProcess, RequiredCaps: CanPreemptThreads, MinDuration: 500 * time.Millisecond,
 		Guarantee:       guaranteeExactlyOnce,
 		Description:     "other principals use up some of the resources that each node shares among its clients",
 		HealDescription: "the resources are released",
@@ -177,20 +177,20 @@ func (p PauseMode) String() string { return planfield.EnumName(p, pauseModeNames
 // randomMajority returns a random majority of the voters, or fewer if not enough are alive.
 func (in *Injection) randomMajority() []string {
 	voters := len(in.voters())
-	return in.pickRandom(in.nodesWhere(func(n NodeState) bool { return n.IsVoter && n.Running && !n.Paused }), voters/2+1)
+	return in.pickRandom(in.filterNodes(func(n NodeState) bool { return n.IsVoter && n.Running && !n.Paused }), voters/2+1)
 }
 
 func (in *Injection) crashSelected(selector string, unsynced UnsyncedWrites) error {
-	return in.applyToOne(selector, in.liveMembers(), func(node string) { in.crash(node, unsynced) })
+	return in.applyToVictim(selector, in.liveMembers(), func(node string) { in.crash(node, unsynced) })
 }
 
 func (in *Injection) crashEach(nodes []string, unsynced UnsyncedWrites) error {
 	return in.applyToAll(nodes, func(node string) { in.crash(node, unsynced) })
 }
 
-// whileCatchingUp crashes a follower, restarts it halfway through the fault, and calls do after delay.
-func (in *Injection) whileCatchingUp(delay time.Duration, do func(follower string)) error {
-	return in.applyToOne(selectorFollower, in.liveMembers(), func(node string) {
+// runDuringCatchUp crashes a follower, restarts it halfway through the fault, and calls do after delay.
+func (in *Injection) runDuringCatchUp(delay time.Duration, do func(follower string)) error {
+	return in.applyToVictim(selectorFollower, in.liveMembers(), func(node string) {
 		in.crash(node, UnsyncedKept)
 		in.runAfter(in.duration/2, func() {
 			in.restart(node)
@@ -201,17 +201,17 @@ func (in *Injection) whileCatchingUp(delay time.Duration, do func(follower strin
 
 // runningNodes returns the running nodes, including paused ones.
 func (in *Injection) runningNodes() []string {
-	return in.nodesWhere(func(n NodeState) bool { return n.Running })
+	return in.filterNodes(func(n NodeState) bool { return n.Running })
 }
 
 func injectCrashLoop(in *Injection, v paramValues) error {
-	return in.applyToOne(v.nodeSelector, in.liveMembers(), func(node string) {
+	return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) {
 		in.runAlternately(v.interval, func() { in.crash(node, v.unsyncedWrites) }, func() { in.restart(node) })
 	})
 }
 
 func injectLeaderCrashInCatchUp(in *Injection, v paramValues) error {
-	return in.whileCatchingUp(v.delayAfterRestart, func(string) {
+	return in.runDuringCatchUp(v.delayAfterRestart, func(string) {
 		if leader := in.target.Leader(); leader != "" {
 			in.crash(leader, UnsyncedKept)
 		}

@@ -9,21 +9,21 @@ import (
 )
 
 var restoreKinds = []Kind{{
-	Name: "restore", Family: familyMembership, Needs: CanRestore | CanSwapDisks, MinDuration: 2 * time.Second,
+	Name: "restore", Family: familyMembership, RequiredCaps: CanRestore | CanSwapDisks, MinDuration: 2 * time.Second,
 	Guarantee:       guaranteeNoTokenReuse,
 	Description:     "all nodes stop, one is restored from the newest state on any disk, and the others copy it to empty disks",
 	HealDescription: "the new epoch continues, and a node that was started with its old disk gets an empty one",
 	params:          []paramDef{nodeParam, leaveOldDiskParam},
 	inject:          injectRestore,
 }, {
-	Name: "restore-twice", Family: familyMembership, Needs: CanRestore | CanSwapDisks | CanStartIntruders,
+	Name: "restore-twice", Family: familyMembership, RequiredCaps: CanRestore | CanSwapDisks | CanStartIntruders,
 	MinDuration: 4 * time.Second, precondition: hasMultipleVoters,
 	Guarantee:       guaranteeOneRestoreServes,
 	Description:     "the cluster is restored, and the same backup is later restored on another machine under a member's name",
 	HealDescription: "the first epoch continues, and the other machine is removed",
 	inject:          injectRestoreTwice,
 }, {
-	Name: "backups", Family: familyMembership, Needs: CanRestore, MinDuration: 2 * time.Second,
+	Name: "backups", Family: familyMembership, RequiredCaps: CanRestore, MinDuration: 2 * time.Second,
 	Guarantee:       guaranteeCompleteBackup,
 	Description:     "an operator downloads backups continuously",
 	HealDescription: "the backups stop",
@@ -109,7 +109,7 @@ func (o *Injector) restoreCluster(faultID int, r *RestoreSpec) bool {
 		if hasData {
 			r.SourceNodes = append(r.SourceNodes, n.Name)
 		}
-		if !o.dataLost[n.Name] && !o.retiredNodes[n.Name] && !o.unusedSpares[n.Name] {
+		if !o.dataLossNodes[n.Name] && !o.retiredNodes[n.Name] && !o.unusedSpares[n.Name] {
 			r.Members = append(r.Members, n.Name)
 		}
 	}
@@ -120,13 +120,13 @@ func (o *Injector) restoreCluster(faultID int, r *RestoreSpec) bool {
 	clear(o.copiedDisks)
 	o.recordErrLocked(o.target.Restore(*r))
 	for _, name := range r.Members {
-		delete(o.paused, name)
+		delete(o.pausedProcesses, name)
 		delete(o.swappedDisks, name)
 		delete(o.wipedDisks, name)
 		if name == r.UnerasedNode {
 			o.swappedDisks.set(name, faultID, DiskOldCopy)
 		}
-		if !o.keptDown.hasKey(name) {
+		if !o.keptDownProcesses.hasKey(name) {
 			o.startLocked(name)
 		}
 	}

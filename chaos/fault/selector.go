@@ -21,7 +21,7 @@ const (
 func nodeSelectorField(ptr *string, def string) planfield.Field {
 	return planfield.WordSpec{
 		Ptr: ptr, Default: def, Validate: checkNodeSelector,
-		Samples:       []string{selectorLeader, selectorFollower, selectorFastFollower, selectorAny, "n2"},
+		SampleWords:   []string{selectorLeader, selectorFollower, selectorFastFollower, selectorAny, "n2"},
 		RandomChoices: []string{selectorLeader, selectorFollower, selectorAny},
 	}.ToField("who")
 }
@@ -34,7 +34,7 @@ func checkNodeSelector(s string) error {
 }
 
 func clientSelectorField(name string, ptr *string) planfield.Field {
-	return planfield.WordSpec{Ptr: ptr, Default: selectorAny, Validate: checkClientSelector, Samples: []string{selectorAny, "c1", "c3"}}.ToField(name)
+	return planfield.WordSpec{Ptr: ptr, Default: selectorAny, Validate: checkClientSelector, SampleWords: []string{selectorAny, "c1", "c3"}}.ToField(name)
 }
 
 func checkClientSelector(s string) error {
@@ -82,8 +82,8 @@ func (in *Injection) pickRandom(names []string, n int) []string {
 	return names[:min(n, len(names))]
 }
 
-// applyToOne resolves selector to one of the candidates, and calls do with its name.
-func (in *Injection) applyToOne(selector string, candidates []string, do func(name string)) error {
+// applyToVictim resolves selector to one of the candidates, and calls do with its name.
+func (in *Injection) applyToVictim(selector string, candidates []string, do func(name string)) error {
 	name, err := in.pickVictim(selector, candidates)
 	if err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 // from an earlier term.
 var staleLeaderKinds = []Kind{
 	{
-		Name: "unheard-transfer", Family: familyMembership, Needs: CanTransferLeader | CanImpairLinks | CanCutLinks,
+		Name: "unheard-transfer", Family: familyMembership, RequiredCaps: CanTransferLeader | CanImpairLinks | CanCutLinks,
 		MinDuration:  200 * time.Millisecond,
 		precondition: hasMultipleVoters,
 		Guarantee:    guaranteeConfirmedTerm,
@@ -21,8 +21,8 @@ var staleLeaderKinds = []Kind{
 		inject:          injectOverlappingLeaders,
 	},
 	{
-		Name: "failed-transfer", Family: familyMembership, Needs: CanTransferLeader | CanCutLinks,
-		MinDuration: 2 * time.Second, DoubleWeight: true,
+		Name: "failed-transfer", Family: familyMembership, RequiredCaps: CanTransferLeader | CanCutLinks,
+		MinDuration: 2 * time.Second, DoubleSelectionWeight: true,
 		precondition:    hasThreeVoters,
 		Guarantee:       guaranteeDeadSessionsExpire,
 		Description:     "the leader attempts a transfer to an unreachable voter, and Raft rejects entries until the transfer fails",
@@ -30,8 +30,8 @@ var staleLeaderKinds = []Kind{
 		inject:          injectFailedTransfer,
 	},
 	{
-		Name: "late-answers", Family: familyMembership, Needs: CanImpairLinks | CanCutLinks,
-		MinDuration: 200 * time.Millisecond, DoubleWeight: true,
+		Name: "late-answers", Family: familyMembership, RequiredCaps: CanImpairLinks | CanCutLinks,
+		MinDuration: 200 * time.Millisecond, DoubleSelectionWeight: true,
 		precondition: hasMultipleVoters,
 		Guarantee:    guaranteeConfirmedTerm,
 		Description: "messages from the voters to the leader are delayed more and more, " +
@@ -41,7 +41,7 @@ var staleLeaderKinds = []Kind{
 		inject:          injectLateResponses,
 	},
 	{
-		Name: "late-decisions", Family: familyMembership, Needs: CanTransferLeader | CanPreemptThreads,
+		Name: "late-decisions", Family: familyMembership, RequiredCaps: CanTransferLeader | CanPreemptThreads,
 		MinDuration:     500 * time.Millisecond,
 		precondition:    hasMultipleVoters,
 		Guarantee:       guaranteeNoEarlyExpiry,
@@ -71,16 +71,16 @@ func injectOverlappingLeaders(in *Injection, v paramValues) error {
 	if err != nil {
 		return err
 	}
-	nonvoters := in.nodesWhere(func(n NodeState) bool { return n.IsMember && !n.IsVoter })
+	nonvoters := in.filterNodes(func(n NodeState) bool { return n.IsMember && !n.IsVoter })
 	for _, voter := range others {
-		in.impairLink(voter, oldLeader, LinkQuality{Latency: v.amount})
+		in.impairLink(voter, oldLeader, LinkQuality{Latency: v.timeDelta})
 		for _, nonvoter := range nonvoters {
 			in.cutBothWays(voter, nonvoter)
 		}
 	}
 	in.transferLeadership(random.Pick(in.rng, others...))
 	// Messages that the successor has already sent are still in flight, and are lost as well.
-	in.runEvery(max(v.amount/8, time.Millisecond), func() {
+	in.runEvery(max(v.timeDelta/8, time.Millisecond), func() {
 		switch leader := in.target.Leader(); {
 		case leader == "" || leader == oldLeader:
 		case v.cutAllVoters:
@@ -113,13 +113,13 @@ func injectLateResponses(in *Injection, v paramValues) error {
 	// Increase the delay gradually, because a sudden gap in responses would make the leader step down.
 	const steps = 10
 	for i := range time.Duration(steps) {
-		in.runAfter(v.amount*i/steps, func() {
+		in.runAfter(v.timeDelta*i/steps, func() {
 			for _, voter := range others {
-				in.impairLink(voter, leader, LinkQuality{Latency: v.amount * (i + 1) / steps})
+				in.impairLink(voter, leader, LinkQuality{Latency: v.timeDelta * (i + 1) / steps})
 			}
 		})
 	}
-	in.runAfter(v.amount, func() {
+	in.runAfter(v.timeDelta, func() {
 		for _, voter := range others {
 			in.cutLink(leader, voter)
 		}
@@ -132,7 +132,7 @@ func injectPreemptedLeader(in *Injection, v paramValues) error {
 	if err != nil {
 		return err
 	}
-	in.preemptThreads(leader, Preemption{ProbabilityPPM: v.probabilityPPM, MaxPause: v.amount})
+	in.preemptThreads(leader, Preemption{ProbabilityPPM: v.probabilityPPM, MaxPause: v.timeDelta})
 	in.runAfter(in.duration/2, func() {
 		in.injector.preemptions.removeOverride(in, leader)
 		in.transferLeadership(random.Pick(in.rng, others...))

@@ -110,8 +110,8 @@ type LinkQuality struct {
 	Bandwidth int
 	// DropIdleAfter is the idle time after which a middlebox blackholes a TCP connection. Zero disables it.
 	DropIdleAfter time.Duration
-	// MaxPacket is the size in bytes above which packets are dropped, or 0 for no limit. It needs CanDropLargePackets.
-	MaxPacket int
+	// MaxPacketSize is the size in bytes above which packets are dropped, or 0 for no limit. It needs CanDropLargePackets.
+	MaxPacketSize int
 	// BlockUDP and BlockTCP drop all packets of one protocol.
 	BlockUDP, BlockTCP bool
 }
@@ -154,10 +154,10 @@ type UnsyncedWrites uint8
 const (
 	// UnsyncedKept preserves the writes, as in a process crash.
 	UnsyncedKept UnsyncedWrites = 1
-	// UnsyncedLost discards the writes, as in a power failure. It requires CanLoseUnsynced.
+	// UnsyncedLost discards the writes, as in a power failure. It requires CanLoseUnsyncedWrites.
 	UnsyncedLost UnsyncedWrites = 2
 	// UnsyncedTorn simulates a power failure that preserves only some of the data: a prefix of the
-	// writes, out-of-order fragments, or part of the last write. It requires CanLoseUnsynced.
+	// writes, out-of-order fragments, or part of the last write. It requires CanLoseUnsyncedWrites.
 	UnsyncedTorn UnsyncedWrites = 3
 )
 
@@ -168,7 +168,7 @@ const (
 	// PauseProcess keeps the monotonic, boot and wall clocks running, as SIGSTOP does.
 	PauseProcess PauseMode = 1
 	// PauseMachine simulates a system suspend, which stops the monotonic clock but not the boot and wall
-	// clocks. It requires CanSuspend.
+	// clocks. It requires CanSuspendMachine.
 	PauseMachine PauseMode = 2
 )
 
@@ -187,12 +187,12 @@ type DiskControl interface {
 type DiskQuality struct {
 	// SyncDelay is added to every sync. It requires CanSlowDisk.
 	SyncDelay time.Duration
-	// Stall blocks every operation until the stall ends. It requires CanStallDisk.
-	Stall bool
+	// StallIO blocks every operation until the stall ends. It requires CanStallDisk.
+	StallIO bool
 	// FailSyncs makes each sync fail without making its data durable. It requires CanFailDisk.
 	FailSyncs bool
-	// Full fails any write that needs more space. It requires CanFillDisk.
-	Full bool
+	// NoSpace fails any write that needs more space. It requires CanFillDisk.
+	NoSpace bool
 }
 
 // ClockControl injects clock faults.
@@ -273,19 +273,19 @@ const (
 	CanResetConns
 	// CanCrash enables Crash, StartNode and Stop for nodes.
 	CanCrash
-	// CanLoseUnsynced enables Crash with UnsyncedLost and UnsyncedTorn.
-	CanLoseUnsynced
+	// CanLoseUnsyncedWrites enables Crash with UnsyncedLost and UnsyncedTorn.
+	CanLoseUnsyncedWrites
 	// CanPause enables Pause and Resume for nodes and client processes.
 	CanPause
-	// CanSuspend enables Pause with PauseMachine.
-	CanSuspend
+	// CanSuspendMachine enables Pause with PauseMachine.
+	CanSuspendMachine
 	// CanSlowDisk enables SetDiskQuality with SyncDelay.
 	CanSlowDisk
-	// CanStallDisk enables SetDiskQuality with Stall.
+	// CanStallDisk enables SetDiskQuality with StallIO.
 	CanStallDisk
 	// CanFailDisk enables SetDiskQuality with FailSyncs.
 	CanFailDisk
-	// CanFillDisk enables SetDiskQuality with Full.
+	// CanFillDisk enables SetDiskQuality with NoSpace.
 	CanFillDisk
 	// CanCorruptDisk enables CorruptDisk.
 	CanCorruptDisk
@@ -329,14 +329,14 @@ const (
 	CanBlockProtocol
 	// CanFederate enables all FederationControl methods.
 	CanFederate
-	// CanDropLargePackets enables SetLinkQuality with MaxPacket.
+	// CanDropLargePackets enables SetLinkQuality with MaxPacketSize.
 	CanDropLargePackets
 
-	capabilityEnd
+	capabilityBitLimit
 )
 
 // AllCapabilities is the set of all capabilities.
-const AllCapabilities = capabilityEnd - 1
+const AllCapabilities = capabilityBitLimit - 1
 
 var capabilityNames = [...]string{
 	"cut", "impair", "reset-streams", "mangle", "delay-bulk", "reset", "crash", "lose-unsynced", "pause", "suspend",

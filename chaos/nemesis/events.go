@@ -16,10 +16,10 @@ var errTriggered = errors.New("nemesis: fault triggered by an event")
 // triggerTracker tracks event-triggered faults. It is safe for concurrent use.
 type triggerTracker struct {
 	mu sync.Mutex
-	// Faults move from armed to triggered when their event fires.
-	armed, triggered   []armedFault
-	lastEventByProcess map[string]recentEvent
-	cancelWait         context.CancelCauseFunc
+	// Faults move from armedFaults to triggeredFaults when their event fires.
+	armedFaults, triggeredFaults []armedFault
+	lastEventByProcess           map[string]recentEvent
+	cancelWait                   context.CancelCauseFunc
 }
 
 // armedFault is a fault waiting for its trigger.
@@ -39,24 +39,24 @@ func (n *Nemesis) ReportEvent(event fault.Event, source string) {
 	defer e.mu.Unlock()
 	e.lastEventByProcess[source] = recentEvent{event, now}
 	var remaining []armedFault
-	for _, f := range e.armed {
+	for _, f := range e.armedFaults {
 		f.sawPriorEvent = f.sawPriorEvent && event != fault.EventElected
 		if event == f.Trigger && (f.sawPriorEvent || f.PriorEvent == 0) {
 			f.eventSource = source
-			e.triggered = append(e.triggered, f)
+			e.triggeredFaults = append(e.triggeredFaults, f)
 			e.cancelWait(errTriggered)
 			continue
 		}
 		f.sawPriorEvent = f.sawPriorEvent || event == f.PriorEvent
 		remaining = append(remaining, f)
 	}
-	e.armed = remaining
+	e.armedFaults = remaining
 }
 
-func (e *triggerTracker) addArmed(f plan.Fault) {
+func (e *triggerTracker) addArmedFault(f plan.Fault) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.armed = append(e.armed, armedFault{Fault: f})
+	e.armedFaults = append(e.armedFaults, armedFault{Fault: f})
 }
 
 // waitForTriggers blocks until the given true time or until faults are triggered, and returns the triggered faults.
@@ -65,7 +65,7 @@ func (e *triggerTracker) waitForTriggers(ctx context.Context, target fault.Refer
 	defer cancel(nil)
 	e.mu.Lock()
 	e.cancelWait = cancel
-	if len(e.triggered) > 0 {
+	if len(e.triggeredFaults) > 0 {
 		cancel(errTriggered)
 	}
 	e.mu.Unlock()
@@ -74,7 +74,7 @@ func (e *triggerTracker) waitForTriggers(ctx context.Context, target fault.Refer
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	triggered := e.triggered
-	e.triggered = nil
+	triggered := e.triggeredFaults
+	e.triggeredFaults = nil
 	return triggered, nil
 }

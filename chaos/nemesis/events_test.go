@@ -54,7 +54,7 @@ func TestFaultsBeginAtEvents(t *testing.T) {
 				assert.NoError(t, n.InjectFaults(context.Background()))
 				assert.Equal(t, c.want, got)
 				fired := len(c.want) / 2
-				assert.Equal(t, []FaultTally{{Kind: p.Faults[0].KindName(), Planned: 1, Fired: fired, Missed: 1 - fired}}, n.Tallies())
+				assert.Equal(t, []FaultTally{{Kind: p.Faults[0].KindName(), PlannedCount: 1, InjectedCount: fired, SkippedCount: 1 - fired}}, n.FaultTallies())
 			})
 		})
 	}

@@ -58,7 +58,7 @@ func (n *Nemesis) pickHealedSet() (HealedSet, error) {
 func (c targetCluster) pickQuorum(sample func(names []string, count int) []string) (nodes []string, err error) {
 	voters, membershipChanged := 0, c.injector.MembershipChanged()
 	for _, s := range c.target.Nodes() {
-		hasData := !c.injector.IsLost(s.Name)
+		hasData := !c.injector.IsNodeLost(s.Name)
 		if s.IsVoter {
 			voters++
 		}

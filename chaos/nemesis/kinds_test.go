@@ -40,7 +40,7 @@ func checkKindLifecycle(t *testing.T, kind fault.Kind, seed uint64) {
 	t.Helper()
 	settings := largeClusterSettings()
 	target := newFakeTarget(settings, 3)
-	if kind.Needs.Has(fault.CanFederate) {
+	if kind.RequiredCaps.Has(fault.CanFederate) {
 		settings.Clusters = 2
 	}
 	planned := plan.Fault{ID: 7, StartAt: 5 * time.Second, Trigger: kind.Trigger, Duration: max(kind.MinDuration, 10*time.Second), Effect: fault.NewEffect(kind.Name)}
@@ -67,13 +67,13 @@ func checkKindLifecycle(t *testing.T, kind fault.Kind, seed uint64) {
 		assert.EqualValues(t, 7, f.ID)
 		assert.Equal(t, kind.Name, f.Name)
 	}
-	assert.Equal(t, []FaultTally{{Kind: kind.Name, Planned: 1, Fired: 1}}, n.Tallies())
+	assert.Equal(t, []FaultTally{{Kind: kind.Name, PlannedCount: 1, InjectedCount: 1}}, n.FaultTallies())
 	assert.True(t, target.wasCalled(), "it does something")
 	if kind.Name == "rot" || kind.Name == "replace" {
 		return // these faults are permanent
 	}
 	assert.Empty(t, target.activeEffects(), "it heals: %v", target.callLog)
-	if kind.MinDuration > 0 && kind.Family != "membership" && !kind.MatchesAny([]string{"drop-connections", "shape=swizzle", "permissions"}) {
+	if kind.MinDuration > 0 && kind.Family != "membership" && !kind.MatchesAnyName([]string{"drop-connections", "shape=swizzle", "permissions"}) {
 		assert.NotEmpty(t, effects[0], "there is something to see while it lasts")
 	}
 }
@@ -90,7 +90,7 @@ func TestUnsupportedKindsAreSkipped(t *testing.T) {
 			}}, target, recorderFunc(func(history.Event) { t.Error("it fired") }))
 			require.NoError(t, n.InjectFaults(context.Background()))
 			assert.False(t, target.wasCalled())
-			assert.Equal(t, []FaultTally{{Kind: kind.Name, Planned: 1, Unable: 1}}, n.Tallies())
+			assert.Equal(t, []FaultTally{{Kind: kind.Name, PlannedCount: 1, UnsupportedCount: 1}}, n.FaultTallies())
 		})
 	}
 }
@@ -100,16 +100,16 @@ func TestFaultWithoutVictimHasNoEffect(t *testing.T) {
 	for _, kind := range fault.Kinds() {
 		synctest.Test(t, func(t *testing.T) {
 			settings := plan.DefaultSettings()
-			settings.Voters, settings.RestartAfter = 1, time.Minute
+			settings.Voters, settings.RestartDelay = 1, time.Minute
 			target := newFakeTarget(settings, 0)
 			target.nodes["n1"].Running = false
 			n := New(plan.Plan{Settings: settings, Faults: []plan.Fault{
 				{ID: 1, Trigger: kind.Trigger, Duration: max(kind.MinDuration, time.Second), Effect: fault.NewEffect(kind.Name)},
 			}}, target, recorderFunc(func(history.Event) {}))
 			require.NoError(t, n.InjectFaults(context.Background()))
-			tally := n.Tallies()[0]
-			assert.Equal(t, 1, tally.Fired+tally.Missed)
-			if tally.Missed > 0 {
+			tally := n.FaultTallies()[0]
+			assert.Equal(t, 1, tally.InjectedCount+tally.SkippedCount)
+			if tally.SkippedCount > 0 {
 				target.nodes["n1"].Running = true
 				assert.Empty(t, target.activeEffects())
 			}

@@ -14,7 +14,7 @@ import (
 )
 
 // Nemesis injects the faults of one plan into a target. Run calls InjectFaults, Heal and
-// SuperviseHealed, in this order.
+// SuperviseHealedSet, in this order.
 type Nemesis struct {
 	plan plan.Plan
 	// targetCluster is clusters[0]. All clusters share its clock and client processes.
@@ -47,9 +47,10 @@ type activeFault struct {
 // FaultTally counts the faults of one kind.
 type FaultTally struct {
 	Kind string
-	// Planned counts the scheduled faults, and Fired counts the injected ones. Missed counts the faults that had
-	// no eligible process or were never triggered, and Unable counts those that the target does not support.
-	Planned, Fired, Missed, Unable int
+	// PlannedCount counts the scheduled faults, and InjectedCount the injected ones. SkippedCount
+	// counts those that had no eligible process or were never triggered, and UnsupportedCount those
+	// that the target does not support.
+	PlannedCount, InjectedCount, SkippedCount, UnsupportedCount int
 }
 
 // New returns a Nemesis that injects the plan's faults into target and records them in the history.
@@ -77,7 +78,7 @@ func (n *Nemesis) InjectFaults(ctx context.Context) error {
 			n.actions.push(f.StartAt, func() { n.armFault(f) })
 		}
 	}
-	n.actions.push(n.plan.Settings.RestartAfter, n.supervise)
+	n.actions.push(n.plan.Settings.RestartDelay, n.superviseProcesses)
 	for {
 		nextAt := n.actions.nextDueAt() // never empty, because supervise reschedules itself
 		triggered, err := n.triggers.waitForTriggers(ctx, n.target, n.startTime+min(nextAt, end))
@@ -111,14 +112,14 @@ func (n *Nemesis) targetErr() error {
 // armFault injects a fault that is due, or registers it to wait for its event.
 func (n *Nemesis) armFault(f plan.Fault) {
 	tally, capabilities := n.tallyOf(f.KindName()), n.target.Capabilities()
-	tally.Planned++
-	if !capabilities.Has(fault.KindOf(f.Effect).Needs) || f.Trigger != 0 && !capabilities.Has(fault.CanReportEvents) {
-		tally.Unable++
+	tally.PlannedCount++
+	if !capabilities.Has(fault.KindOf(f.Effect).RequiredCaps) || f.Trigger != 0 && !capabilities.Has(fault.CanReportEvents) {
+		tally.UnsupportedCount++
 		return
 	}
-	tally.Missed++ // injectFault decrements this if the fault is injected
+	tally.SkippedCount++ // injectFault decrements this if the fault is injected
 	if f.Trigger != 0 {
-		n.triggers.addArmed(f)
+		n.triggers.addArmedFault(f)
 		return
 	}
 	n.injectFault(f, "")
@@ -134,8 +135,8 @@ func (n *Nemesis) injectFault(f plan.Fault, source string) {
 		return
 	}
 	tally := n.tallyOf(f.KindName())
-	tally.Missed--
-	tally.Fired++
+	tally.SkippedCount--
+	tally.InjectedCount++
 	for _, name := range in.AffectedProcesses() {
 		if state, ok := statesBefore[name]; ok {
 			n.victimCounts.Add(f.Effect.KindName(), state, 1)
@@ -171,14 +172,14 @@ func (n *Nemesis) recordFaultEdge(a activeFault, edge history.FaultEdge) {
 // elapsed returns the time since the safety phase began.
 func (n *Nemesis) elapsed() time.Duration { return n.target.Now() - n.startTime }
 
-// supervise restarts processes that have been dead for RestartAfter, unless a fault is keeping them
+// superviseProcesses restarts processes that have been dead for RestartDelay, unless a fault is keeping them
 // down.
-func (n *Nemesis) supervise() {
-	n.restartDead(func(string) bool { return true })
-	n.actions.push(n.elapsed()+n.plan.Settings.RestartAfter, n.supervise)
+func (n *Nemesis) superviseProcesses() {
+	n.restartDeadProcesses(func(string) bool { return true })
+	n.actions.push(n.elapsed()+n.plan.Settings.RestartDelay, n.superviseProcesses)
 }
 
-func (n *Nemesis) restartDead(include func(name string) bool) {
+func (n *Nemesis) restartDeadProcesses(include func(name string) bool) {
 	dead := map[string]bool{}
 	check := func(owner targetCluster, name string, alive bool) {
 		switch {
@@ -232,21 +233,21 @@ func (n *Nemesis) cancelActions() {
 	n.actions = actionQueue{}
 }
 
-// SuperviseHealed restarts any healed process that exits, until ctx is done.
-func (n *Nemesis) SuperviseHealed(ctx context.Context, healed HealedSet) error {
+// SuperviseHealedSet restarts any healed process that exits, until ctx is done.
+func (n *Nemesis) SuperviseHealedSet(ctx context.Context, healed HealedSet) error {
 	for {
-		if err := n.target.WaitUntil(ctx, n.target.Now()+n.plan.Settings.RestartAfter); err != nil {
+		if err := n.target.WaitUntil(ctx, n.target.Now()+n.plan.Settings.RestartDelay); err != nil {
 			return n.targetErr()
 		}
-		n.restartDead(healed.contains)
+		n.restartDeadProcesses(healed.contains)
 		if err := n.targetErr(); err != nil {
 			return err
 		}
 	}
 }
 
-// Tallies returns the counters for each fault kind in the plan, sorted by name.
-func (n *Nemesis) Tallies() []FaultTally {
+// FaultTallies returns the counters for each fault kind in the plan, sorted by name.
+func (n *Nemesis) FaultTallies() []FaultTally {
 	var all []FaultTally
 	for _, kind := range slices.Sorted(maps.Keys(n.talliesByKind)) {
 		all = append(all, *n.talliesByKind[kind])

@@ -186,7 +186,7 @@ func TestHealLeavesOtherProcessesFaulty(t *testing.T) {
 		target.nodes[healed.Nodes[0]].Running = false
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
-		assert.NoError(t, n.SuperviseHealed(ctx, healed))
+		assert.NoError(t, n.SuperviseHealedSet(ctx, healed))
 	})
 	assert.Len(t, healed.Nodes, 3)
 	assert.Len(t, healed.Clients, 1)
@@ -295,8 +295,8 @@ func runGeneratedPlan(t *testing.T, p plan.Plan) (o planResult) {
 		if err := n.InjectFaults(context.Background()); err != nil {
 			addProblem("play: %v", err)
 		}
-		for _, tally := range n.Tallies() {
-			if tally.Planned != tally.Fired+tally.Missed+tally.Unable {
+		for _, tally := range n.FaultTallies() {
+			if tally.PlannedCount != tally.InjectedCount+tally.SkippedCount+tally.UnsupportedCount {
 				addProblem("%+v", tally)
 			}
 		}

@@ -28,7 +28,7 @@ func runRestoreAfterFault(t *testing.T, firstKind string, duration time.Duration
 	require.NoError(t, n.InjectFaults(context.Background()))
 	target.assertCallsValid(t)
 	i := slices.IndexFunc(target.callLog, func(call string) bool { return strings.Contains(call, " restore ") })
-	tally := n.Tallies()[slices.IndexFunc(n.Tallies(), func(ft FaultTally) bool { return ft.Kind == "restore" })]
+	tally := n.FaultTallies()[slices.IndexFunc(n.FaultTallies(), func(ft FaultTally) bool { return ft.Kind == "restore" })]
 	if i < 0 {
 		return target, nil, tally
 	}
@@ -51,7 +51,7 @@ func TestRestoreNeedsAMajorityOfTheDisks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, calls, tally := runRestoreAfterFault(t, "wiped-majority", 20*time.Second)
 		assert.Empty(t, calls, "the disks that are left may lack committed entries")
-		assert.Equal(t, 1, tally.Missed)
+		assert.Equal(t, 1, tally.SkippedCount)
 	})
 }
 

@@ -15,50 +15,50 @@ var ErrNoInitialLeader = errors.New("nemesis: no leader was elected at the start
 
 // Outcome is the result of a run, apart from its history.
 type Outcome struct {
-	// Faults counts the injected faults by kind. Core lists the healed nodes and clients.
-	Faults []FaultTally `json:"faults,omitempty"`
-	Core   HealedSet    `json:"core"`
-	// Victims counts the processes that the faults hit.
-	Victims VictimCounts `json:"victims,omitempty"`
-	// UnfinishedClients lists the healed clients that did not finish in time, and Behind lists the healed nodes
+	// Faults counts the injected faults by kind. HealedSet lists the healed nodes and clients.
+	Faults    []FaultTally `json:"faults,omitempty"`
+	HealedSet HealedSet    `json:"healed_set"`
+	// VictimCounts counts the processes that the faults hit.
+	VictimCounts VictimCounts `json:"victims,omitempty"`
+	// UnfinishedClients lists the healed clients that did not finish in time, and LaggingNodes lists the healed nodes
 	// that did not catch up. An entry in either list is a liveness violation.
 	UnfinishedClients []string `json:"unfinished_clients,omitempty"`
 	LaggingNodes      []string `json:"lagging_nodes,omitempty"`
-	// Remaining is the state remaining on the leader after all clients have exited. Any leftover is a
+	// RemainingState is the state remaining on the leader after all clients have exited. Any leftover is a
 	// liveness violation.
-	Remaining history.RemainingCounts `json:"remaining,omitzero"`
+	RemainingState history.RemainingCounts `json:"remaining,omitzero"`
 	// SettleTime is how long the clients and nodes took to finish after the faults were healed.
 	SettleTime time.Duration `json:"settle_time_ns"`
-	// VirtualTime is the elapsed true time, and Entries is the last log index. Both are set by the target.
-	VirtualTime time.Duration `json:"virtual_time_ns"`
-	Entries     uint64        `json:"entries"`
+	// VirtualTime is the elapsed true time. It and LastLogIndex are set by the target.
+	VirtualTime  time.Duration `json:"virtual_time_ns"`
+	LastLogIndex uint64        `json:"last_log_index"`
 }
 
 // IsSettled reports whether the healed clients have finished, the healed nodes have caught up, and no
 // state has leaked.
 func (o Outcome) IsSettled() bool {
-	return len(o.UnfinishedClients) == 0 && len(o.LaggingNodes) == 0 && o.Remaining == history.RemainingCounts{}
+	return len(o.UnfinishedClients) == 0 && len(o.LaggingNodes) == 0 && o.RemainingState == history.RemainingCounts{}
 }
 
 // Run executes the plan on a running cluster. It injects the faults, heals the core and then calls
-// settle, which must notify the clients, wait for the core, and fill in Unfinished, Behind and Left.
+// settle, which must notify the clients, wait for the core, and fill in the Outcome's liveness fields.
 // An error indicates a broken run.
 func (n *Nemesis) Run(ctx context.Context, settle func(context.Context, *Outcome) error) (o Outcome, err error) {
 	n.recorder.Record(history.Phase{Name: history.PhaseSafety, MaxGrantInterval: n.plan.Settings.MaxGrantGap})
 	if err := n.InjectFaults(ctx); err != nil {
 		return o, err
 	}
-	o.Core, err = n.Heal(ctx)
-	o.Faults, o.Victims = n.Tallies(), n.victimCounts
+	o.HealedSet, err = n.Heal(ctx)
+	o.Faults, o.VictimCounts = n.FaultTallies(), n.victimCounts
 	if err != nil {
 		return o, err
 	}
-	healedSet := o.Core
+	healedSet := o.HealedSet
 	superviseCtx, stopSupervising := context.WithCancel(ctx)
 	superviseErr := make(chan error, 1)
-	go func() { superviseErr <- n.SuperviseHealed(superviseCtx, healedSet) }()
+	go func() { superviseErr <- n.SuperviseHealedSet(superviseCtx, healedSet) }()
 	for _, c := range n.clusters {
-		c.injector.ClearACL(ctx) // needs a quorum, so SuperviseHealed must already be restarting halted nodes
+		c.injector.ClearACL(ctx) // needs a quorum, so SuperviseHealedSet must already be restarting halted nodes
 	}
 	n.injector.SyncRoutes(ctx)
 	n.recorder.Record(history.Phase{Name: history.PhaseHealed, Nodes: healedSet.Nodes, Clients: healedSet.Clients})
@@ -69,7 +69,7 @@ func (n *Nemesis) Run(ctx context.Context, settle func(context.Context, *Outcome
 	if err := errors.Join(err, <-superviseErr); err != nil {
 		return o, err
 	}
-	n.recorder.Record(history.Phase{Name: history.PhaseSettled, Nodes: o.LaggingNodes, Clients: o.UnfinishedClients, Remaining: o.Remaining})
+	n.recorder.Record(history.Phase{Name: history.PhaseSettled, Nodes: o.LaggingNodes, Clients: o.UnfinishedClients, Remaining: o.RemainingState})
 	n.recorder.Record(history.Phase{Name: history.PhaseEnd})
 	return o, nil
 }
@@ -89,7 +89,7 @@ func HistoryHeader(p plan.Plan, target string, limits history.Limits, mutants []
 		h.Canary = history.Canary{
 			Client: plan.CanaryClient, WriteTime: s.MaxWriteLatency(), MaxOutage: s.MaxOutage(),
 			RecoveryTime:     max(s.IdleTimeout, s.HandshakeTimeout, minRecovery),
-			CommandsPerEntry: min(s.BatchCommands, s.ProposalQueue, s.BatchBytes/commandBytes),
+			CommandsPerEntry: min(s.MaxBatchCommands, s.ProposalQueueSize, s.MaxBatchBytes/commandBytes),
 		}
 	}
 	if p.Settings.Federated() {

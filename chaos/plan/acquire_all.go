@@ -22,8 +22,8 @@ type AcquireAll struct {
 	HoldLimit, LockDelay   time.Duration
 	Timeout                time.Duration
 	Owner                  int
-	KeepFor, WriteInterval time.Duration
-	RevokeDelay            time.Duration
+	HoldFor, WriteInterval time.Duration
+	RevokeReleaseDelay     time.Duration
 	EndAction              EndAction
 }
 
@@ -47,9 +47,9 @@ func (a *AcquireAll) fields() []planfield.Field {
 		planfield.Duration("delay", &a.LockDelay, 0, maxDuration, 0),
 		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
 		planfield.Int("owner", &a.Owner, 0, 1<<16, 0),
-		planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0),
+		planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
 		planfield.Duration("act", &a.WriteInterval, 0, maxDuration, 0),
-		planfield.Duration("yield", &a.RevokeDelay, 0, maxDuration, 0),
+		planfield.Duration("yield", &a.RevokeReleaseDelay, 0, maxDuration, 0),
 		planfield.Enum("end", &a.EndAction, endActionNames, EndRelease),
 	}
 }
@@ -60,7 +60,7 @@ func (a *AcquireAll) PerLockAcquires() []Acquire {
 	for i, l := range a.Locks {
 		all[i] = Acquire{
 			Path: l.Path, Mode: l.Mode, Permits: l.Permits, TotalPermits: l.TotalPermits, Priority: a.Priority, MaxWait: a.MaxWait, HoldLimit: a.HoldLimit, LockDelay: a.LockDelay,
-			Timeout: a.Timeout, API: APILockHandle, Owner: a.Owner, KeepFor: a.KeepFor, WriteInterval: a.WriteInterval, RevokeDelay: a.RevokeDelay, EndAction: a.EndAction,
+			Timeout: a.Timeout, API: APILockHandle, Owner: a.Owner, HoldFor: a.HoldFor, WriteInterval: a.WriteInterval, RevokeReleaseDelay: a.RevokeReleaseDelay, EndAction: a.EndAction,
 		}
 	}
 	return all

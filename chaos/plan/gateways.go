@@ -11,9 +11,9 @@ import (
 type HTTPSession struct {
 	Path string
 	Mode Mode
-	// MaxWait and KeepFor have the same meaning as in Acquire.
-	MaxWait, KeepFor time.Duration
-	Cycles           int
+	// MaxWait and HoldFor have the same meaning as in Acquire.
+	MaxWait, HoldFor time.Duration
+	AcquireCycles    int
 	// If FollowEvents is set, the worker keeps a Follow stream open. If ResendRequests is set, it resends each
 	// completed request to the next node.
 	FollowEvents, ResendRequests bool
@@ -26,8 +26,8 @@ func (a *HTTPSession) fields() []planfield.Field {
 		pathField("path", &a.Path, "/a"),
 		planfield.Enum("mode", &a.Mode, modeNames, ModeExclusive),
 		planfield.Duration("wait", &a.MaxWait, 0, maxDuration, 0),
-		planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0),
-		planfield.Int("times", &a.Cycles, 1, 1000, 1),
+		planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
+		planfield.Int("times", &a.AcquireCycles, 1, 1000, 1),
 		planfield.Bool("follows", &a.FollowEvents), planfield.Bool("repeats", &a.ResendRequests), planfield.Bool("abandons", &a.LetExpire),
 	}
 }

@@ -22,7 +22,7 @@ type GenerateOptions struct {
 	Capabilities fault.Capabilities
 	// Transport is the plan's transport; 0 means TransportPlain.
 	Transport Transport
-	// FaultKinds selects fault kinds, as matched by fault.Kind.MatchesAny. If set, the plan includes every
+	// FaultKinds selects fault kinds, as matched by fault.Kind.MatchesAnyName. If set, the plan includes every
 	// matching kind that applies to the cluster. Nil allows all kinds.
 	FaultKinds []string
 	// If NoFaults is set, no faults are generated. Federations still move ranges between clusters.
@@ -110,16 +110,16 @@ func Generate(seed uint64, opts GenerateOptions) Plan {
 	g.addLookalikeWorkers(random.New(seed, random.StreamGenWorkload, streamLookalikeWorkers))
 	g.addGatewayBursts(random.New(seed, random.StreamGenWorkload, streamGatewayBursts))
 	g.addReadOnlyClient(random.New(seed, random.StreamGenWorkload, streamReadOnlyClient))
-	g.addConcurrentCacheReads(random.New(seed, random.StreamGenWorkload, streamSharedCaches))
+	g.addConcurrentCacheReads(random.New(seed, random.StreamGenWorkload, streamConcurrentCacheReads))
 	g.addRecipeWorkers(random.New(seed, random.StreamGenWorkload, streamRecipes), opts)
-	isDirected := g.addDirectedPlan(random.New(seed, random.StreamGenDirected, streamDirected))
+	isDirected := g.addDirectedPlan(random.New(seed, random.StreamGenDirected, streamDirectedPlan))
 	g.raiseLockLimit() // must follow every step that adds a writer
 	g.raiseLimitsForRecipes()
 	g.addTargetedFaults(random.New(seed, random.StreamGenFaults, streamTargetedFaults))
 	g.chooseMutexDelays(random.New(seed, random.StreamGenSettings, streamMutexDelays))
 	// Directed plans depend on their fault times. They also cover idle-cluster bugs, which canary writes would mask.
 	if opts.allowExtraFaults() && !isDirected {
-		g.prependDeposePhase(random.New(seed, random.StreamGenFaults, streamRareEventFaults))
+		g.prependDeposePhase(random.New(seed, random.StreamGenFaults, streamDeposePhase))
 		g.addCanary(random.New(seed, random.StreamGenDirected, streamCanary))
 	}
 	g.appendMildFaultPhase(random.New(seed, random.StreamGenFaults, streamMildFaults))
@@ -139,9 +139,9 @@ type generator struct {
 func (d *generator) buildMixedScene() {
 	d.randomizeCluster(random.New(d.seed, random.StreamGenCluster, streamCluster))
 	d.randomizeSettings(random.New(d.seed, random.StreamGenSettings, streamSettings))
-	d.compactLogAggressively(random.New(d.seed, random.StreamGenCluster, streamCatchUp))
+	d.compactLogAggressively(random.New(d.seed, random.StreamGenCluster, streamLogCompaction))
 	d.addMainWorkload(random.New(d.seed, random.StreamGenWorkload, streamWorkload))
-	d.addNamespaceRules(random.New(d.seed, random.StreamGenWorkload, streamRules))
+	d.addNamespaceRules(random.New(d.seed, random.StreamGenWorkload, streamNamespaceRules))
 	d.addLeaseWorkers(random.New(d.seed, random.StreamGenWorkload, streamLeases))
 	d.addUncontendedWriter()
 	d.addRedisKeyWorkers(random.New(d.seed, random.StreamGenWorkload, streamRedisKeys))
@@ -149,19 +149,19 @@ func (d *generator) buildMixedScene() {
 	d.addHTTPSessionWorkers(random.New(d.seed, random.StreamGenWorkload, streamHTTPSessions))
 	d.addRedisProgramWorkers(random.New(d.seed, random.StreamGenWorkload, streamRedisPrograms))
 	d.addSharedHandleWorkers(random.New(d.seed, random.StreamGenWorkload, streamLockHandles))
-	d.chooseFinalAPICheck(random.New(d.seed, random.StreamGenWorkload, streamAPITour))
+	d.chooseFinalAPICheck(random.New(d.seed, random.StreamGenWorkload, streamFinalAPICheck))
 	d.chooseTinyLimits(random.New(d.seed, random.StreamGenSettings, streamTinyLimits))
 	if n := random.SplitMix64(d.seed ^ hashName("principals")); n%3 == 0 {
-		d.plan.Settings.Principals = 2 + int(n/3%2)
+		d.plan.Settings.PrincipalCount = 2 + int(n/3%2)
 	}
 	d.plan.Settings.ReadFromNearestNode = random.SplitMix64(d.seed^hashName("nearest-reads"))%5 == 0
 	d.plan.Settings.CloseConnsOnExit = random.SplitMix64(d.seed^hashName("hang-up"))%3 == 0
-	d.addEdgeCaseWorkers(random.New(d.seed, random.StreamGenWorkload, streamRareWorkers))
-	d.addContentionProfile(random.New(d.seed, random.StreamGenWorkload, streamProfile))
+	d.addEdgeCaseWorkers(random.New(d.seed, random.StreamGenWorkload, streamEdgeCaseWorkers))
+	d.addContentionProfile(random.New(d.seed, random.StreamGenWorkload, streamContentionProfile))
 	if d.opts.allowExtraWorkers() {
-		d.addMisbehavingWorkers(random.New(d.seed, random.StreamGenWorkload, streamRogueClients), "/rogue")
+		d.addMisbehavingWorkers(random.New(d.seed, random.StreamGenWorkload, streamMisbehavingWorkers), "/rogue")
 	}
-	d.addRateLimitsAndJobs(random.New(d.seed, random.StreamGenWorkload, streamRecords))
+	d.addRateLimitsAndJobs(random.New(d.seed, random.StreamGenWorkload, streamRateLimitsAndJobs))
 	d.addClockSkew(random.New(d.seed, random.StreamGenClocks, streamClocks))
 }
 
@@ -178,9 +178,9 @@ func (d *generator) buildIdleScene() {
 // of the others.
 func (d *generator) chooseTransport() {
 	d.plan.Settings.Transport = cmp.Or(d.opts.Transport, d.plan.Settings.Transport)
-	r := random.New(d.seed, random.StreamGenCluster, streamUseSegments)
+	r := random.New(d.seed, random.StreamGenCluster, streamSmallSegmentsChoice)
 	if d.opts.Scene == SceneMixed && (d.opts.Transport >= TransportQUIC || random.OneIn(r, 4)) {
-		d.shrinkLogSegments(random.New(d.seed, random.StreamGenCluster, streamSegments))
+		d.shrinkLogSegments(random.New(d.seed, random.StreamGenCluster, streamLogSegments))
 	}
 }
 
@@ -276,8 +276,8 @@ func logUniformInt(r *rand.Rand, lo, hi int) int {
 	return int(random.LogUniform(r, int64(lo), int64(hi)))
 }
 
-// setOneIn sets a value with probability 1/n.
-func setOneIn[T any](r *rand.Rand, n int, ptr *T, value T) {
+// setWithOneInNChance sets a value with probability 1/n.
+func setWithOneInNChance[T any](r *rand.Rand, n int, ptr *T, value T) {
 	if random.OneIn(r, n) {
 		*ptr = value
 	}

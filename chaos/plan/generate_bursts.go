@@ -47,8 +47,8 @@ func (d *generator) newGatewayBurstFault(r *rand.Rand) Fault {
 	}
 	if random.OneIn(r, 4) { // keep the fault short enough for a retry to succeed
 		f.Duration = logUniformTime(r, 500*time.Millisecond, gatewayRetryTimeout)
-		setOneIn(r, 2, &f.Effect, fault.NewEffect(random.Pick(r, "slow-link", "stalled-disk")))
+		setWithOneInNChance(r, 2, &f.Effect, fault.NewEffect(random.Pick(r, "slow-link", "stalled-disk")))
 	}
-	setOneIn(r, 3, &f.TriggerDelay, random.Between(r, 0, 6*s.commitLatency()).Round(time.Microsecond))
+	setWithOneInNChance(r, 3, &f.TriggerDelay, random.Between(r, 0, 6*s.commitLatency()).Round(time.Microsecond))
 	return f
 }

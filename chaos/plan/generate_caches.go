@@ -28,7 +28,7 @@ func (d *generator) addCacheWorkers(r *rand.Rand) {
 		maxStale, guardTTL := logUniformTime(r, 100*time.Millisecond, 3*time.Second), logUniformTime(r, 300*time.Millisecond, 3*time.Second)
 		for range random.Between(r, 4, 10) {
 			a := &ReadValue{Path: random.Pick(r, writes...).Path, CacheStaleness: maxStale, SyncCache: random.OneIn(r, 6), ViaCacheList: random.OneIn(r, 4)}
-			setOneIn(r, 3, &a.Path, guardedLockPath)
+			setWithOneInNChance(r, 3, &a.Path, guardedLockPath)
 			if random.OneIn(r, 3) {
 				a = &ReadValue{Path: guardedLockPath, GuardTTL: guardTTL}
 			}
@@ -38,7 +38,7 @@ func (d *generator) addCacheWorkers(r *rand.Rand) {
 	}
 	write := withDefaults(new(Acquire))
 	write.Path, write.ValueKind = guardedLockPath, ValuePersistent
-	write.KeepFor = 2 * time.Millisecond
+	write.HoldFor = 2 * time.Millisecond
 	step := Step{ThinkTime: logUniformTime(r, 200*time.Millisecond, 2*time.Second), Action: write}
 	d.plan.Workers = append(d.plan.Workers, Worker{Client: clients[len(clients)-1], Name: "w81", Steps: []Step{step}})
 }

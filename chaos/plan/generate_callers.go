@@ -9,11 +9,11 @@ import (
 
 // A plan includes each type of caller with probability 1/N, where N is the corresponding constant.
 const (
-	httpSessionsOneIn  = 4
-	redisProgramsOneIn = 4
-	sharedHandlesOneIn = 4
-	misbehavingOneIn   = 3
-	finalAPICheckOneIn = 4
+	httpSessionsOneIn       = 4
+	redisProgramsOneIn      = 4
+	sharedHandlesOneIn      = 4
+	misbehavingWorkersOneIn = 3
+	finalAPICheckOneIn      = 4
 )
 
 // addRandomWorker adds a worker with random steps, separated by pauses of up to think.
@@ -32,11 +32,11 @@ func (d *generator) addHTTPSessionWorkers(r *rand.Rand) {
 	_, locks := d.plan.RedisKeysAndLockPaths()
 	for i := range 2 {
 		d.addRandomWorker(r, Worker{Client: random.Pick(r, d.plan.Clients()...), Name: numberedName("w", 101+i)}, 2*time.Second, func() Action {
-			a := &HTTPSession{Path: "/http", Mode: ModeExclusive, Cycles: random.Between(r, 1, 3)}
-			a.MaxWait, a.KeepFor = logUniformTime(r, 100*time.Millisecond, 4*time.Second), logUniformTime(r, 20*time.Millisecond, 2*time.Second)
-			setOneIn(r, 3, &a.Path, random.Pick(r, locks...))
-			setOneIn(r, 6, &a.Mode, ModeShared)
-			setOneIn(r, 8, &a.MaxWait, 0)
+			a := &HTTPSession{Path: "/http", Mode: ModeExclusive, AcquireCycles: random.Between(r, 1, 3)}
+			a.MaxWait, a.HoldFor = logUniformTime(r, 100*time.Millisecond, 4*time.Second), logUniformTime(r, 20*time.Millisecond, 2*time.Second)
+			setWithOneInNChance(r, 3, &a.Path, random.Pick(r, locks...))
+			setWithOneInNChance(r, 6, &a.Mode, ModeShared)
+			setWithOneInNChance(r, 8, &a.MaxWait, 0)
 			a.FollowEvents = !random.OneIn(r, 4)
 			a.ResendRequests = random.OneIn(r, 4)
 			a.LetExpire = random.OneIn(r, 12)
@@ -60,9 +60,9 @@ func (d *generator) addRedisProgramWorkers(r *rand.Rand) {
 			a.BatchKind = random.Pick(r, BatchPipeline, BatchScript, BatchTransaction)
 			a.KeyCount, a.MaxCommands = random.Between(r, 1, contendedKeyCount), random.Pick(r, 2, 4, 6, 12)
 			a.RotateNodes, a.RESP3 = random.OneIn(r, 3), random.OneIn(r, 3)
-			setOneIn(r, 8, &a.DB, 1)
-			setOneIn(r, 6, &a.Timeout, logUniformTime(r, 2*time.Millisecond, time.Second))
-			setOneIn(r, 2, &a.PauseBeforeBatch, logUniformTime(r, 10*time.Millisecond, time.Second))
+			setWithOneInNChance(r, 8, &a.DB, 1)
+			setWithOneInNChance(r, 6, &a.Timeout, logUniformTime(r, 2*time.Millisecond, time.Second))
+			setWithOneInNChance(r, 2, &a.PauseBeforeBatch, logUniformTime(r, 10*time.Millisecond, time.Second))
 			return a
 		})
 	}
@@ -86,20 +86,20 @@ func (d *generator) addSharedHandleWorkers(r *rand.Rand) {
 		a := &AcquireBurst{Path: pathPrefix, Mode: random.Pick(r, ModeExclusive, ModeExclusive, ModeShared), MaxWait: logUniformTime(r, 20*time.Millisecond, 2*time.Second)}
 		if random.OneIn(r, 4) {
 			a.RequestCount, a.OwnerCount = size, 1
-			a.DistinctLocks, a.KeepFor = true, logUniformTime(r, 500*time.Millisecond, 3*time.Second)
+			a.DistinctLocks, a.HoldFor = true, logUniformTime(r, 500*time.Millisecond, 3*time.Second)
 			return a
 		}
-		a.RequestCount, a.KeepFor = random.Between(r, 2, 4), logUniformTime(r, time.Millisecond, 200*time.Millisecond)
+		a.RequestCount, a.HoldFor = random.Between(r, 2, 4), logUniformTime(r, time.Millisecond, 200*time.Millisecond)
 		a.ShareHandle = true
-		setOneIn(r, 2, &a.Timeout, logUniformTime(r, time.Millisecond, 2*a.KeepFor))
+		setWithOneInNChance(r, 2, &a.Timeout, logUniformTime(r, time.Millisecond, 2*a.HoldFor))
 		return a
 	})
-	d.addRandomWorker(r, Worker{Client: client, Name: "w122", UsesSessionOf: "w121"}, 2*time.Second, func() Action {
+	d.addRandomWorker(r, Worker{Client: client, Name: "w122", SessionOwner: "w121"}, 2*time.Second, func() Action {
 		a := withDefaults(new(Acquire))
 		a.Path = numberedName(pathPrefix+"-", random.Between(r, 1, size))
-		setOneIn(r, 4, &a.Path, "/many")
-		a.Owner, a.Reentries = random.Pick(r, 1, 1, 2), r.IntN(3)
-		a.MaxWait, a.KeepFor = logUniformTime(r, 20*time.Millisecond, time.Second), logUniformTime(r, time.Millisecond, 200*time.Millisecond)
+		setWithOneInNChance(r, 4, &a.Path, "/many")
+		a.Owner, a.ReentryCount = random.Pick(r, 1, 1, 2), r.IntN(3)
+		a.MaxWait, a.HoldFor = logUniformTime(r, 20*time.Millisecond, time.Second), logUniformTime(r, time.Millisecond, 200*time.Millisecond)
 		a.UseAfterRelease = true
 		return a
 	})
@@ -113,7 +113,7 @@ func (d *generator) chooseFinalAPICheck(r *rand.Rand) {
 
 // addMisbehavingWorkers adds two misbehaving callers, and a correct one whose grants they try to use.
 func (d *generator) addMisbehavingWorkers(r *rand.Rand, path string) {
-	if !random.OneIn(r, misbehavingOneIn) || d.plan.Settings.MaxSessions < DefaultSettings().MaxSessions {
+	if !random.OneIn(r, misbehavingWorkersOneIn) || d.plan.Settings.MaxSessions < DefaultSettings().MaxSessions {
 		return
 	}
 	for _, name := range []string{"w271", "w272"} {
@@ -123,6 +123,6 @@ func (d *generator) addMisbehavingWorkers(r *rand.Rand, path string) {
 	}
 	victim := withDefaults(new(Acquire))
 	victim.Path, victim.Mode = path, random.Pick(r, ModeExclusive, ModeShared)
-	victim.MaxWait, victim.KeepFor = time.Second, 100*time.Millisecond
+	victim.MaxWait, victim.HoldFor = time.Second, 100*time.Millisecond
 	d.addLoopingWorker(r, "w273", 2*time.Second, victim)
 }

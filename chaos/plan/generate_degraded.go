@@ -79,8 +79,8 @@ func (d *generator) addSteadyLoad(r *rand.Rand) {
 		for j := range workers {
 			a := withDefaults(new(Acquire))
 			a.Path = fmt.Sprintf("/steady/%d/%d", i, j)
-			a.KeepFor = random.Between(r, period/4, period*3/4).Round(time.Millisecond)
-			step := Step{ThinkTime: period - a.KeepFor, Action: a}
+			a.HoldFor = random.Between(r, period/4, period*3/4).Round(time.Millisecond)
+			step := Step{ThinkTime: period - a.HoldFor, Action: a}
 			d.plan.Workers = append(d.plan.Workers, Worker{Client: numberedName("c", i+1), Name: numberedName("w", j+1), Steps: []Step{step}})
 		}
 	}

@@ -19,8 +19,8 @@ import (
 var directedPlansFS embed.FS
 
 const (
-	// A generated plan includes one of the handwritten plans with probability 1/directedOneIn.
-	directedOneIn = 2
+	// A generated plan includes one of the handwritten plans with probability 1/directedPlanOneIn.
+	directedPlanOneIn = 2
 	// simCapabilities is what the simulator supports with every transport. Directed plans need all of
 	// it.
 	simCapabilities = fault.AllCapabilities &^ (fault.CanMangleDatagrams | fault.CanDropIdleConns | fault.CanBlockProtocol)
@@ -34,7 +34,7 @@ func (l GenerateOptions) allowExtraFaults() bool {
 
 // addDirectedPlan merges a handwritten plan into some generated plans, and reports whether it did so.
 func (d *generator) addDirectedPlan(r *rand.Rand) bool {
-	if !d.opts.allowExtraFaults() || !random.OneIn(r, directedOneIn) {
+	if !d.opts.allowExtraFaults() || !random.OneIn(r, directedPlanOneIn) {
 		return false
 	}
 	files := must(directedPlansFS.ReadDir("directed"))

@@ -111,9 +111,9 @@ func (d *generator) addRevocationWorkers(r *rand.Rand) {
 	const path = "/broken"
 	hold := withDefaults(new(Acquire))
 	hold.Path = path
-	hold.KeepFor = d.plan.Settings.TTL
+	hold.HoldFor = d.plan.Settings.TTL
 	hold.WriteInterval = 150 * time.Millisecond
-	hold.RevokeDelay = 20 * time.Millisecond
+	hold.RevokeReleaseDelay = 20 * time.Millisecond
 	d.addLoopingWorker(r, "w61", 100*time.Millisecond, hold)
 	holder := d.plan.Workers[len(d.plan.Workers)-1]
 	burst := withDefaults(new(AcquireBurst))
@@ -121,7 +121,7 @@ func (d *generator) addRevocationWorkers(r *rand.Rand) {
 	burst.RequestCount = 3
 	burst.DistinctLocks = true
 	steps := []Step{{ThinkTime: 400 * time.Millisecond, Action: burst}}
-	d.plan.Workers = append(d.plan.Workers, Worker{Client: holder.Client, Name: "w66", UsesSessionOf: holder.Name, Steps: steps})
+	d.plan.Workers = append(d.plan.Workers, Worker{Client: holder.Client, Name: "w66", SessionOwner: holder.Name, Steps: steps})
 	d.addLoopingWorker(r, "w62", 3*time.Second, &Revoke{Path: path, Immediate: true}, &Revoke{Path: path}, &Revoke{Path: path, Immediate: true})
 }
 
@@ -131,7 +131,7 @@ func (d *generator) addTimedHoldWorkers(r *rand.Rand) {
 		extends := withDefaults(new(Acquire))
 		extends.Path = "/timed"
 		extends.HoldLimit = logUniformTime(r, 300*time.Millisecond, 2*time.Second)
-		extends.KeepFor = extends.HoldLimit
+		extends.HoldFor = extends.HoldLimit
 		downgrades := *extends
 		downgrades.ConvertTo = ModeShared
 		extends.ExtendTo = extends.HoldLimit

@@ -17,12 +17,12 @@ const (
 	minFaultStart = 2 * time.Second
 	// maxFaultDuration is the maximum duration of a generated fault, unless its kind requires a longer one.
 	maxFaultDuration = 10 * time.Second
-	// fewKindsPercent is the lowest nonzero percentage of fault kinds that a plan can enable. Plans at
-	// that level also enable longTriggeredPercent of the long event-triggered kinds.
-	fewKindsPercent, longTriggeredPercent = 8, 35
-	// shortTriggeredPercent is the percentage of short event-triggered kinds (see fault.Event.IsShortOperation) that are
+	// minFaultKindsPercent is the lowest nonzero percentage of fault kinds that a plan can enable. Plans at
+	// that level also enable longTriggerKindsPercent of the long event-triggered kinds.
+	minFaultKindsPercent, longTriggerKindsPercent = 8, 35
+	// shortTriggerKindsPercent is the percentage of short event-triggered kinds (see fault.Event.IsShortOperation) that are
 	// enabled in any plan with faults.
-	shortTriggeredPercent = 45
+	shortTriggerKindsPercent = 45
 )
 
 func (d *generator) scheduleFaults(r *rand.Rand) {
@@ -168,7 +168,7 @@ func (d *generator) randomizeTrigger(r *rand.Rand, f *Fault) (causes []Fault) {
 	at := f.StartAt
 	provoke := func(e fault.Event) bool {
 		cause, needed := e.CausingKind()
-		if !d.opts.Capabilities.Has(cause.Needs) || !cause.AppliesTo(d.plan.FirstCluster()) {
+		if !d.opts.Capabilities.Has(cause.RequiredCaps) || !cause.AppliesTo(d.plan.FirstCluster()) {
 			return false
 		}
 		if needed {
@@ -199,13 +199,13 @@ func (d *generator) newInterruptingFaults(r *rand.Rand, kind fault.Kind) []Fault
 	s := d.plan.Settings
 	electionTime := 3 * s.HeartbeatTimeout
 	at := minFaultStart + logUniformTime(r, time.Millisecond, s.Duration/2)
-	if kind.Needs.Has(fault.CanChangeMembers) || kind.Needs.Has(fault.CanSwapDisks) {
+	if kind.RequiredCaps.Has(fault.CanChangeMembers) || kind.RequiredCaps.Has(fault.CanSwapDisks) {
 		at = random.Between(r, s.Duration/2, s.Duration*3/4) // run late, because a three-voter cluster cannot lose a disk afterward
 	}
 	f := d.newRandomFault(r, kind, at)
 	f.targetEventSource()
 	f.Duration = kind.MinDuration + random.Between(r, 0, 2*s.HeartbeatTimeout).Round(time.Millisecond)
-	if kind.Needs.Has(fault.CanStallDisk) {
+	if kind.RequiredCaps.Has(fault.CanStallDisk) {
 		f.Duration += electionTime
 	}
 	f.TriggerDelay = random.Between(r, 0, s.SyncLatency).Truncate(time.Microsecond)
@@ -226,7 +226,7 @@ func (d *generator) newInterruptingFaults(r *rand.Rand, kind fault.Kind) []Fault
 func (d *generator) pickFaultKinds(r *rand.Rand) (timed, longTriggered, shortTriggered []fault.Kind) {
 	cluster := d.plan.FirstCluster()
 	// The percentage of kinds to enable.
-	percent := pickWeighted(r, []weightedChoice[int]{{1, 0}, {3, fewKindsPercent}, {6, 20}, {2, 45}})
+	percent := pickWeighted(r, []weightedChoice[int]{{1, 0}, {3, minFaultKindsPercent}, {6, 20}, {2, 45}})
 	type ranked struct {
 		kind fault.Kind
 		rank uint64
@@ -234,22 +234,22 @@ func (d *generator) pickFaultKinds(r *rand.Rand) (timed, longTriggered, shortTri
 	var enabled []ranked
 	for _, k := range fault.Kinds() {
 		rank := random.SplitMix64(d.seed ^ hashName(k.Name))
-		forced := k.MatchesAny(d.opts.FaultKinds)
+		forced := k.MatchesAnyName(d.opts.FaultKinds)
 		switch {
-		case !d.opts.Capabilities.Has(k.Needs) || !k.AppliesTo(cluster):
+		case !d.opts.Capabilities.Has(k.RequiredCaps) || !k.AppliesTo(cluster):
 		case len(d.opts.FaultKinds) > 0 && !forced:
-		case !d.plan.Settings.Transport.Capabilities().Has(k.Needs):
+		case !d.plan.Settings.Transport.Capabilities().Has(k.RequiredCaps):
 		case k.Trigger.IsShortOperation():
-			if forced || percent > 0 && rank%100 < shortTriggeredPercent {
+			if forced || percent > 0 && rank%100 < shortTriggerKindsPercent {
 				shortTriggered = append(shortTriggered, k)
 			}
-		case forced, k.Trigger == 0 && int(rank%100) < percent, k.DoubleWeight && int(rank%100) < 2*percent,
-			k.Trigger != 0 && percent == fewKindsPercent && rank%100 < longTriggeredPercent:
+		case forced, k.Trigger == 0 && int(rank%100) < percent, k.DoubleSelectionWeight && int(rank%100) < 2*percent,
+			k.Trigger != 0 && percent == minFaultKindsPercent && rank%100 < longTriggerKindsPercent:
 			rank /= 2
-			if k.Trigger == fault.EventDiskSwapped || k.Needs.Has(fault.CanSwapDisks|fault.CanReplaceDisks) {
+			if k.Trigger == fault.EventDiskSwapped || k.RequiredCaps.Has(fault.CanSwapDisks|fault.CanReplaceDisks) {
 				// Schedule these first. A three-voter cluster cannot safely lose a disk after a membership change.
 				rank >>= 32
-			} else if k.Needs.Has(fault.CanSwapDisks) {
+			} else if k.RequiredCaps.Has(fault.CanSwapDisks) {
 				// Schedule these last, because a lost disk plus a crash can cause quorum loss.
 				rank |= 1 << 63
 			}

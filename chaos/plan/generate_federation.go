@@ -20,7 +20,7 @@ var colocatedPaths = [][]string{{"/a", "/a/b"}, {"/s/1", "/s/x{1}", "/s/1/y"}, {
 func (d *generator) buildFederationScene() {
 	s, defaults := &d.plan.Settings, DefaultSettings()
 	d.randomizeSettings(random.New(d.seed, random.StreamGenSettings, streamSettings))
-	d.compactLogAggressively(random.New(d.seed, random.StreamGenCluster, streamCatchUp))
+	d.compactLogAggressively(random.New(d.seed, random.StreamGenCluster, streamLogCompaction))
 	d.chooseTinyLimits(random.New(d.seed, random.StreamGenSettings, streamTinyLimits))
 	r := random.New(d.seed, random.StreamGenCluster, streamCluster)
 	s.Clusters = random.Pick(r, 2, 2, 3)
@@ -42,14 +42,14 @@ func (d *generator) buildFederationScene() {
 	if m.mayLoseData { // after data loss, tokens are derived from the wall clock
 		d.opts.Capabilities &^= fault.CanJumpWallClock
 	}
-	s.Principals = random.Between(r, 1, 3)
+	s.PrincipalCount = random.Between(r, 1, 3)
 	if s.Voters > 1 && !m.mayLoseData && d.opts.Capabilities.Has(fault.CanChangeMembers) {
 		s.Spares = 1
 	}
 	d.addFederationWorkers(random.New(d.seed, random.StreamGenWorkload, streamWorkload))
 	d.addFederationHTTPWorkers(random.New(d.seed, random.StreamGenWorkload, streamHTTPSessions))
-	d.addMisbehavingWorkers(random.New(d.seed, random.StreamGenWorkload, streamRogueClients), "/s/rogue{1}")
-	d.addRateLimitsAndJobs(random.New(d.seed, random.StreamGenWorkload, streamRecords))
+	d.addMisbehavingWorkers(random.New(d.seed, random.StreamGenWorkload, streamMisbehavingWorkers), "/s/rogue{1}")
+	d.addRateLimitsAndJobs(random.New(d.seed, random.StreamGenWorkload, streamRateLimitsAndJobs))
 	d.addClockSkew(random.New(d.seed, random.StreamGenClocks, streamClocks))
 	m.scheduleMoves(random.New(d.seed, random.StreamGenFaults, streamFaults))
 	m.scheduleAdminChanges(random.New(d.seed, random.StreamGenFaults, streamAdminChanges))
@@ -64,9 +64,9 @@ func (d *generator) addFederationWorkers(r *rand.Rand) {
 		gen.hotPaths, gen.coldPaths = random.Pick(r, colocatedPaths...), slices.Concat(colocatedPaths...)
 		explicit, routed := Worker{Client: numberedName("c", i+1), Name: "w1"}, Worker{Client: numberedName("c", i+1), Name: "w2"}
 		for range steps {
-			step := random.Pick(r, gen.acquireStep, gen.sharedAcquireStep, gen.canceledAcquireStep, gen.timedHoldStep, gen.reentrantStep, gen.convertStep, gen.valueStep, gen.valueStep, gen.multiLockStep, gen.doOrHandleStep, gen.watchStep)
+			step := random.Pick(r, gen.acquireStep, gen.sharedAcquireStep, gen.canceledAcquireStep, gen.timedHoldStep, gen.reentrantStep, gen.convertStep, gen.valueStep, gen.valueStep, gen.multiLockStep, gen.singleAcquireStep, gen.watchStep)
 			explicit.Steps = append(explicit.Steps, Step{ThinkTime: gen.randomThinkTime(r, interval), Action: step(r)})
-			routed.Steps = append(routed.Steps, Step{ThinkTime: gen.randomThinkTime(r, interval), Action: gen.routedStep(r)})
+			routed.Steps = append(routed.Steps, Step{ThinkTime: gen.randomThinkTime(r, interval), Action: gen.clientRoutedStep(r)})
 		}
 		watch := &Watch{Prefix: random.Pick(r, "/", shardedNamespace, gen.hotPaths[0], gen.hotPaths[0]), WithInitialState: random.OneIn(r, 2)}
 		d.plan.Workers = append(d.plan.Workers, explicit, routed, Worker{Client: explicit.Client, Name: "w3", Iterations: 1, Steps: []Step{{Action: watch}}})
@@ -74,19 +74,19 @@ func (d *generator) addFederationWorkers(r *rand.Rand) {
 	d.addUncontendedWriter()
 }
 
-// routedStep generates a call for which the client library selects the cluster.
-func (c *stepGenerator) routedStep(r *rand.Rand) Action {
+// clientRoutedStep generates a call for which the client library selects the cluster.
+func (c *stepGenerator) clientRoutedStep(r *rand.Rand) Action {
 	a := c.baseAcquire(r)
 	a.API, a.Owner = APIClientAcquire, 0
-	setOneIn(r, 3, &a.ValueKind, ValuePersistent)
+	setWithOneInNChance(r, 3, &a.ValueKind, ValuePersistent)
 	lease := &Lease{
 		Locks: []LockRequest{{Path: a.Path, Mode: ModeExclusive}}, TTL: logUniformTime(r, 100*time.Millisecond, 2*time.Second),
-		MaxWait: a.MaxWait, Timeout: a.Timeout, KeepFor: a.KeepFor, WriteInterval: a.WriteInterval, SetValue: random.OneIn(r, 4), LetExpire: random.OneIn(r, 3),
+		MaxWait: a.MaxWait, Timeout: a.Timeout, HoldFor: a.HoldFor, WriteInterval: a.WriteInterval, SetValue: random.OneIn(r, 4), LetExpire: random.OneIn(r, 3),
 	}
-	setOneIn(r, 2, &lease.LockDelay, logUniformTime(r, 100*time.Millisecond, 2*time.Second))
-	setOneIn(r, 3, &lease.ExtendTo, lease.TTL)
+	setWithOneInNChance(r, 2, &lease.LockDelay, logUniformTime(r, 100*time.Millisecond, 2*time.Second))
+	setWithOneInNChance(r, 3, &lease.ExtendTo, lease.TTL)
 	read := &ReadValue{Path: a.Path}
-	setOneIn(r, 3, &read.CacheStaleness, time.Second)
+	setWithOneInNChance(r, 3, &read.CacheStaleness, time.Second)
 	list := &List{Kind: ListLocks, Prefix: random.Pick(r, "/", shardedNamespace, a.Path), PageSize: r.IntN(3)}
 	write := &WriteValue{Path: a.Path, ViaClient: true, CheckVersion: random.OneIn(r, 3), Clear: random.OneIn(r, 6)}
 	return pickWeighted(r, []weightedChoice[Action]{{3, a}, {3, lease}, {3, read}, {3, write}, {1, list}, {1, new(ReuseLeaseSecret)}})
@@ -101,10 +101,10 @@ func (d *generator) addFederationHTTPWorkers(r *rand.Rand) {
 		path := random.Pick(r, slices.Concat(colocatedPaths...)...)
 		wait, keep := logUniformTime(r, 100*time.Millisecond, 4*time.Second), logUniformTime(r, 10*time.Millisecond, 300*time.Millisecond)
 		lease := &Lease{
-			Locks: []LockRequest{{Path: path, Mode: ModeExclusive}}, TTL: time.Second, ExtendTo: time.Second, MaxWait: wait, KeepFor: keep,
+			Locks: []LockRequest{{Path: path, Mode: ModeExclusive}}, TTL: time.Second, ExtendTo: time.Second, MaxWait: wait, HoldFor: keep,
 			UseHTTP: true, ResendRequests: random.OneIn(r, 3), IdempotencyKeys: random.OneIn(r, 3), LetExpire: random.OneIn(r, 4),
 		}
-		session := &HTTPSession{Path: path, Mode: ModeExclusive, MaxWait: wait, KeepFor: keep, Cycles: 2, FollowEvents: true, ResendRequests: lease.ResendRequests}
+		session := &HTTPSession{Path: path, Mode: ModeExclusive, MaxWait: wait, HoldFor: keep, AcquireCycles: 2, FollowEvents: true, ResendRequests: lease.ResendRequests}
 		d.addLoopingWorker(r, name, 500*time.Millisecond, lease, session, &ReuseLeaseSecret{SendExtend: true, SendRelease: true, UseHTTP: true})
 	}
 }

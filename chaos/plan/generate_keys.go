@@ -23,7 +23,7 @@ func (d *generator) addRedisKeyWorkers(r *rand.Rand) {
 		uncontended := withDefaults(new(RedisKeys)) // an uncontended key guarantees some grants
 		uncontended.FirstKey = 20 + i               // shares a name prefix with a contended key
 		uncontended.Reacquire = true
-		uncontended.Cycles = 3
+		uncontended.AcquireCycles = 3
 		w := Worker{Client: clients[i%len(clients)], Name: numberedName("w", 91+i), Steps: []Step{{Action: uncontended}}}
 		for range random.Between(r, 4, 8) {
 			w.Steps = append(w.Steps, Step{ThinkTime: logUniformTime(r, time.Millisecond, 500*time.Millisecond), Action: randomRedisKeysStep(r)})
@@ -39,14 +39,14 @@ func (d *generator) addRedisKeyWorkers(r *rand.Rand) {
 
 func randomRedisKeysStep(r *rand.Rand) *RedisKeys {
 	a := withDefaults(new(RedisKeys))
-	setOneIn(r, 2, &a.FirstKey, r.IntN(contendedKeyCount))
-	setOneIn(r, 3, &a.KeyCount, random.Between(r, 1, contendedKeyCount-a.FirstKey))
+	setWithOneInNChance(r, 2, &a.FirstKey, r.IntN(contendedKeyCount))
+	setWithOneInNChance(r, 3, &a.KeyCount, random.Between(r, 1, contendedKeyCount-a.FirstKey))
 	a.TTL, a.MaxWait = logUniformTime(r, 50*time.Millisecond, 2*time.Second), logUniformTime(r, 10*time.Millisecond, 2*time.Second)
-	a.KeepFor = a.TTL * time.Duration(random.Pick(r, 0, 0, 0, 1, 1, 4, 16)) / 8
-	a.WriteInterval = a.KeepFor / 4
-	setOneIn(r, 2, &a.ExtendTo, a.TTL*time.Duration(random.Between(r, 1, 6))/4)
-	setOneIn(r, 4, &a.Timeout, logUniformTime(r, 2*time.Millisecond, time.Second))
-	setOneIn(r, 8, &a.LateWriteDelay, 2*a.TTL)
+	a.HoldFor = a.TTL * time.Duration(random.Pick(r, 0, 0, 0, 1, 1, 4, 16)) / 8
+	a.WriteInterval = a.HoldFor / 4
+	setWithOneInNChance(r, 2, &a.ExtendTo, a.TTL*time.Duration(random.Between(r, 1, 6))/4)
+	setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, 2*time.Millisecond, time.Second))
+	setWithOneInNChance(r, 8, &a.LateWriteDelay, 2*a.TTL)
 	a.UseScript = random.OneIn(r, 3)
 	a.RotateNodes = random.OneIn(r, 3)
 	a.Reacquire = random.OneIn(r, 3)
@@ -54,8 +54,8 @@ func randomRedisKeysStep(r *rand.Rand) *RedisKeys {
 	if random.OneIn(r, 3) { // create a hot key, because polling clients are only queued for hot keys
 		a.FirstKey = 0
 		a.KeyCount = 1
-		a.Cycles = random.Between(r, 4, 16)
-		a.KeepFor = 0
+		a.AcquireCycles = random.Between(r, 4, 16)
+		a.HoldFor = 0
 		a.WriteInterval = 0
 		a.LateWriteDelay = 0
 		a.LetExpire = false
@@ -71,9 +71,9 @@ func randomRedisCompetitor(r *rand.Rand, firstKey int) Action {
 	if random.OneIn(r, 6) {
 		return &Revoke{Path: a.Path, Immediate: random.OneIn(r, 2)}
 	}
-	a.KeepFor, a.MaxWait = logUniformTime(r, time.Millisecond, 200*time.Millisecond), logUniformTime(r, 20*time.Millisecond, 2*time.Second)
-	setOneIn(r, 6, &a.Path, "/redis/0")
-	setOneIn(r, 3, &a.Mode, ModeShared)
-	setOneIn(r, 3, &a.LockDelay, a.KeepFor)
+	a.HoldFor, a.MaxWait = logUniformTime(r, time.Millisecond, 200*time.Millisecond), logUniformTime(r, 20*time.Millisecond, 2*time.Second)
+	setWithOneInNChance(r, 6, &a.Path, "/redis/0")
+	setWithOneInNChance(r, 3, &a.Mode, ModeShared)
+	setWithOneInNChance(r, 3, &a.LockDelay, a.HoldFor)
 	return a
 }

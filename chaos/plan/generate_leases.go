@@ -46,14 +46,14 @@ func (d *generator) addLeaseWorkers(r *rand.Rand) {
 			a := d.randomLeaseStep(r, locks)
 			a.UseHTTP = http
 			a.IdempotencyKeys, a.ResendRequests = http && random.OneIn(r, 3), random.OneIn(r, 3)
-			setOneIn(r, 5, &a.HandOffTo, random.Pick(r, clients...)+"/"+leaseWorkerName)
+			setWithOneInNChance(r, 5, &a.HandOffTo, random.Pick(r, clients...)+"/"+leaseWorkerName)
 			add(a)
 			if random.OneIn(r, 2) {
 				add(&ReuseLeaseSecret{SendAcquire: random.OneIn(r, 3), SendExtend: !random.OneIn(r, 3), SendRelease: random.OneIn(r, 2), UseHTTP: http})
 			}
 			if random.OneIn(r, 2) {
-				// The TTL is usually shorter than the sender's, and sometimes expires during KeepFor.
-				add(&AdoptLease{TTL: a.ExtendTo / 4, KeepFor: logUniformTime(r, time.Millisecond, 200*time.Millisecond), UseHTTP: http})
+				// The TTL is usually shorter than the sender's, and sometimes expires during HoldFor.
+				add(&AdoptLease{TTL: a.ExtendTo / 4, HoldFor: logUniformTime(r, time.Millisecond, 200*time.Millisecond), UseHTTP: http})
 			}
 		}
 		d.plan.Workers = append(d.plan.Workers, w)
@@ -64,24 +64,24 @@ func (d *generator) addLeaseWorkers(r *rand.Rand) {
 // that the other runs can be replayed against the specification.
 func (d *generator) randomLeaseStep(r *rand.Rand, locks []LockRequest) *Lease {
 	request := AcquireAll{Locks: []LockRequest{random.Pick(r, locks...)}}
-	setOneIn(r, 3, &request.Locks[0], locks[0]) // this lock is only used by leases
+	setWithOneInNChance(r, 3, &request.Locks[0], locks[0]) // this lock is only used by leases
 	for d.plan.HasMultiLockRequests() && len(request.Locks) < maxLocksPerRequest && random.OneIn(r, 2) {
 		request.Locks = append(request.Locks, random.Pick(r, locks...))
 	}
 	request.dedupeLocks()
 	a := &Lease{Locks: request.Locks, TTL: logUniformTime(r, 50*time.Millisecond, 3*time.Second)}
 	a.MaxWait = pickWeighted(r, []weightedChoice[time.Duration]{{3, Forever}, {5, logUniformTime(r, 20*time.Millisecond, 6*time.Second)}, {1, 0}})
-	a.KeepFor = a.TTL * time.Duration(random.Pick(r, 0, 0, 1, 1, 4, 8, 16)) / 8
-	a.WriteInterval = a.KeepFor / 4
-	setOneIn(r, 2, &a.ExtendTo, a.TTL*time.Duration(random.Between(r, 1, 6))/4)
-	setOneIn(r, 4, &a.Timeout, logUniformTime(r, 2*time.Millisecond, 4*time.Second))
-	setOneIn(r, 8, &a.LockDelay, logUniformTime(r, 20*time.Millisecond, time.Second))
-	setOneIn(r, 3, &a.Priority, random.Between(r, 1, 9))
+	a.HoldFor = a.TTL * time.Duration(random.Pick(r, 0, 0, 1, 1, 4, 8, 16)) / 8
+	a.WriteInterval = a.HoldFor / 4
+	setWithOneInNChance(r, 2, &a.ExtendTo, a.TTL*time.Duration(random.Between(r, 1, 6))/4)
+	setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, 2*time.Millisecond, 4*time.Second))
+	setWithOneInNChance(r, 8, &a.LockDelay, logUniformTime(r, 20*time.Millisecond, time.Second))
+	setWithOneInNChance(r, 3, &a.Priority, random.Between(r, 1, 9))
 	usesValues := len(ActionsOfType[*WriteValue](d.plan)) > 0
-	setOneIn(r, 2, &a.SetValue, usesValues && a.Locks[0].Mode == ModeExclusive && a.Locks[0].Permits == 0)
+	setWithOneInNChance(r, 2, &a.SetValue, usesValues && a.Locks[0].Mode == ModeExclusive && a.Locks[0].Permits == 0)
 	a.CheckVersion, a.LetExpire = usesValues && random.OneIn(r, 4), random.OneIn(r, 4)
 	if d.opts.Capabilities.Has(fault.CanCrashClients) {
-		setOneIn(r, 24, &a.CrashAfter, logUniformTime(r, 200*time.Millisecond, 2*time.Second))
+		setWithOneInNChance(r, 24, &a.CrashDelay, logUniformTime(r, 200*time.Millisecond, 2*time.Second))
 	}
 	return a
 }

@@ -27,7 +27,7 @@ type moveGenerator struct {
 // allowsKind reports whether the options permit a fault kind. Ordinary moves are always permitted.
 func (m *moveGenerator) allowsKind(kind string) bool {
 	k := fault.KindOf(fault.NewEffect(kind))
-	return kind == "move" || !m.opts.NoFaults && k.AppliesTo(m.plan.FirstCluster()) && (len(m.opts.FaultKinds) == 0 || k.MatchesAny(m.opts.FaultKinds))
+	return kind == "move" || !m.opts.NoFaults && k.AppliesTo(m.plan.FirstCluster()) && (len(m.opts.FaultKinds) == 0 || k.MatchesAnyName(m.opts.FaultKinds))
 }
 
 // scheduleMoves creates a sequence of moves. Most are interrupted by a competing move or by a fault in the
@@ -53,7 +53,7 @@ func (m *moveGenerator) scheduleMoves(r *rand.Rand) {
 				m.addIfAllowed(r, "stalled-sync", next)
 			}
 		case n < 7:
-			setOneIn(r, 3, &next.Trigger, 0)
+			setWithOneInNChance(r, 3, &next.Trigger, 0)
 			m.addIfAllowed(r, random.Pick(r, federationFaultKinds...), next)
 		}
 		if m.mayLoseData && random.OneIn(r, 12) {
@@ -107,7 +107,7 @@ func (m *moveGenerator) addIfAllowed(r *rand.Rand, kind string, timing Fault) {
 	f.Trigger, f.ClusterIndex = timing.Trigger, timing.ClusterIndex
 	switch kind {
 	case "stalled-move", "stalled-sync":
-		setOneIn(r, 2, &f.Duration, logUniformTime(r, 5*time.Second, 9*time.Second)) // longer than it takes to drain the range
+		setWithOneInNChance(r, 2, &f.Duration, logUniformTime(r, 5*time.Second, 9*time.Second)) // longer than it takes to drain the range
 	case "client-crash", "client-pause", "zombie":
 		f.ClusterIndex = 0 // client faults can only overlap safely if they belong to the same cluster
 	default:

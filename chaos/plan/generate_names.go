@@ -34,11 +34,11 @@ func (d *generator) addLookalikeWorkers(r *rand.Rand) {
 			a := withDefaults(new(Acquire))
 			path := random.Pick(r, paths...)
 			a.Path = lookalikePath(r, random.Pick(r, path, NamespaceOf(path)))
-			a.MaxWait, a.KeepFor = time.Second, logUniformTime(r, 100*time.Millisecond, time.Second)
-			setOneIn(r, 2, &a.ValueKind, ValueEphemeral)
+			a.MaxWait, a.HoldFor = time.Second, logUniformTime(r, 100*time.Millisecond, time.Second)
+			setWithOneInNChance(r, 2, &a.ValueKind, ValueEphemeral)
 			if d.plan.Settings.Federated() {
 				a.API = APIClientAcquire
-				setOneIn(r, 2, &a.ValueKind, ValuePersistent) // range moves only copy values that outlive their grant
+				setWithOneInNChance(r, 2, &a.ValueKind, ValuePersistent) // range moves only copy values that outlive their grant
 			}
 			w.Steps = append(w.Steps, Step{ThinkTime: 100 * time.Millisecond, Action: a})
 		}

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	profileOneIn       = 3
-	profileWorkerCount = 4
+	contentionProfileOneIn = 3
+	profileWorkerCount     = 4
 	// Profiles have their own namespace, so the rest of the workload cannot dilute their pattern.
 	hotNamespace = "/hot"
 	hotLockPath  = hotNamespace + "/a"
@@ -23,19 +23,19 @@ var contentionProfiles = []contentionProfile{profileReadersWriters, profileUpgra
 
 // addContentionProfile adds workers that all follow one profile, under a random queue and deadlock policy.
 func (d *generator) addContentionProfile(r *rand.Rand) {
-	if !d.opts.allowExtraWorkers() || !random.OneIn(r, profileOneIn) {
+	if !d.opts.allowExtraWorkers() || !random.OneIn(r, contentionProfileOneIn) {
 		return
 	}
 	profile := random.Pick(r, contentionProfiles...)
 	policy := randomWaitPolicy(r)
-	policy.Deadlocks = random.Pick(r, deadlockDetect, deadlockDetect, deadlockWaitDie, deadlockWoundWait)
+	policy.DeadlockPolicy = random.Pick(r, deadlockDetect, deadlockDetect, deadlockWaitDie, deadlockWoundWait)
 	d.plan.Namespaces = append(d.plan.Namespaces, NamespaceRules{Path: hotNamespace, WaitPolicy: policy, Hierarchy: ToggleOn})
 	for i := range profileWorkerCount {
 		var actions []Action
 		for range 3 {
 			a := withDefaults(new(Acquire))
 			a.Path, a.Priority = hotLockPath, r.IntN(3)
-			a.MaxWait, a.KeepFor = logUniformTime(r, 200*time.Millisecond, 4*time.Second), logUniformTime(r, 40*time.Millisecond, 400*time.Millisecond)
+			a.MaxWait, a.HoldFor = logUniformTime(r, 200*time.Millisecond, 4*time.Second), logUniformTime(r, 40*time.Millisecond, 400*time.Millisecond)
 			actions = append(actions, profile(r, a)...)
 		}
 		d.addLoopingWorker(r, numberedName("w", 201+i), 300*time.Millisecond, actions...)
@@ -60,9 +60,9 @@ func profileUpgrades(r *rand.Rand, a *Acquire) []Action {
 // profileExpiringHolds makes workers abandon their grants, so the next waiter must wait for both the hold
 // limit and the lock delay to expire.
 func profileExpiringHolds(r *rand.Rand, a *Acquire) []Action {
-	a.HoldLimit, a.EndAction = 2*a.KeepFor, EndAbandonGrant
+	a.HoldLimit, a.EndAction = 2*a.HoldFor, EndAbandonGrant
 	a.LockDelay = logUniformTime(r, 200*time.Millisecond, 2*time.Second)
-	setOneIn(r, 2, &a.ExtendTo, random.Pick(r, a.HoldLimit/2, 2*a.HoldLimit))
+	setWithOneInNChance(r, 2, &a.ExtendTo, random.Pick(r, a.HoldLimit/2, 2*a.HoldLimit))
 	return profileReadersWriters(r, a)
 }
 
@@ -78,7 +78,7 @@ func profileOppositeLockOrder(r *rand.Rand, a *Acquire) []Action {
 // profileNestedLocks makes workers compete for parent and child locks, and for siblings with a common prefix.
 func profileNestedLocks(r *rand.Rand, a *Acquire) []Action {
 	a.Path = random.Pick(r, hotNamespace, hotLockPath, hotLockPath+"/b", hotLockPath+"/bc", hotLockPath+"/b-c", hotLockPath+"/b/c")
-	setOneIn(r, 3, &a.MaxWait, 0)
+	setWithOneInNChance(r, 3, &a.MaxWait, 0)
 	return []Action{a}
 }
 
@@ -87,14 +87,14 @@ func profileOverlappingLockSets(r *rand.Rand, a *Acquire) []Action {
 	order := r.Perm(3)
 	a.Path = numberedName(hotLockPath, order[0])
 	multi := withDefaults(new(AcquireAll))
-	multi.MaxWait, multi.KeepFor = a.MaxWait, a.KeepFor
+	multi.MaxWait, multi.HoldFor = a.MaxWait, a.HoldFor
 	multi.Locks = []LockRequest{{Path: numberedName(hotLockPath, order[1]), Mode: ModeExclusive}, {Path: numberedName(hotLockPath, order[2]), Mode: ModeExclusive}}
 	return []Action{a, multi}
 }
 
 // profileRevocations makes workers revoke each other's grants and respond slowly to revocation.
 func profileRevocations(r *rand.Rand, a *Acquire) []Action {
-	a.RevokeDelay, a.WriteInterval = a.KeepFor, a.KeepFor/4
-	a.Reentries = r.IntN(2)
+	a.RevokeReleaseDelay, a.WriteInterval = a.HoldFor, a.HoldFor/4
+	a.ReentryCount = r.IntN(2)
 	return []Action{a, &Revoke{Path: hotLockPath}}
 }

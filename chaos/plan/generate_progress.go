@@ -21,7 +21,7 @@ func (d *generator) addUncontendedWriter() {
 	if len(acquires) > 0 && (!hasSeveralRoots || len(slices.DeleteFunc(acquires, isUseless)) < minUseful) {
 		a := withDefaults(new(Acquire))
 		a.Path = "/anchor"
-		a.KeepFor = time.Millisecond
+		a.HoldFor = time.Millisecond
 		a.WriteInterval = time.Millisecond
 		d.plan.Workers = append(d.plan.Workers, Worker{Client: "c1", Name: "w99", Iterations: 1, Steps: []Step{{Action: a}}})
 	}

@@ -28,27 +28,27 @@ func (d *generator) addRecipeWorkers(r *rand.Rand, opts GenerateOptions) {
 	switch r.IntN(3) {
 	case 0:
 		for range participants {
-			add(time.Second, &Campaign{Path: prefix + "/election", KeepFor: upTo(10 * time.Second)})
+			add(time.Second, &Campaign{Path: prefix + "/election", HoldFor: upTo(10 * time.Second)})
 		}
 		add(time.Minute, &Revoke{Path: prefix + "/election"})
 	case 1:
 		size := random.Between(r, 2, participants)
 		for range participants {
-			add(2*time.Second, &Barrier{Path: prefix + "/barrier", Participants: size, KeepFor: upTo(2 * time.Second)})
+			add(2*time.Second, &Barrier{Path: prefix + "/barrier", Participants: size, HoldFor: upTo(2 * time.Second)})
 		}
 		add(2*time.Second, &Gate{Path: prefix + "/gate", CloseFor: upTo(4 * time.Second)})
 		add(2*time.Second, &Gate{Path: prefix + "/gate"})
 	default:
 		for i := range participants {
-			a := &JoinGroup{Path: prefix + numberedName("/group/m", i), KeepFor: upTo(time.Minute), Strict: random.OneIn(r, 4)}
+			a := &JoinGroup{Path: prefix + numberedName("/group/m", i), HoldFor: upTo(time.Minute), StrictMembership: random.OneIn(r, 4)}
 			if !d.plan.Settings.Federated() { // the oracle can only check name reuse within one cluster
-				setOneIn(r, 2, &a.Path, prefix+"/group/m0")
+				setWithOneInNChance(r, 2, &a.Path, prefix+"/group/m0")
 			}
-			setOneIn(r, 2, &a.DrainFor, upTo(2*time.Second))
+			setWithOneInNChance(r, 2, &a.DrainFor, upTo(2*time.Second))
 			add(time.Second, a)
 		}
 		closeGate := withDefaults(new(Acquire))
-		closeGate.Path, closeGate.KeepFor = prefix+"/group/.gate", upTo(4*time.Second)
+		closeGate.Path, closeGate.HoldFor = prefix+"/group/.gate", upTo(4*time.Second)
 		add(10*time.Second, closeGate)
 		add(time.Minute, &Revoke{Path: prefix + "/group/m0", Immediate: random.OneIn(r, 3)})
 	}

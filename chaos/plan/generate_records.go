@@ -37,14 +37,14 @@ func (d *generator) addRateLimitWorkers(r *rand.Rand, path string) {
 			a := base
 			a.Cost = random.Pick(r, 1, 1, a.Burst)
 			a.MaxWait = random.Pick(r, 0, 0, a.Period, Forever)
-			setOneIn(r, 3, &a.Timeout, logUniformTime(r, 2*time.Millisecond, a.Period))
-			setOneIn(r, 3, &a.AllKeysRate, total)
+			setWithOneInNChance(r, 3, &a.Timeout, logUniformTime(r, 2*time.Millisecond, a.Period))
+			setWithOneInNChance(r, 3, &a.GlobalRate, total)
 			if random.OneIn(r, 3) {
 				a.Key = 1
 				a.Rate += r.IntN(3)
 				a.Burst += r.IntN(3)
-				setOneIn(r, 3, &a.Period, time.Second)
-				a.Reset = random.OneIn(r, 5)
+				setWithOneInNChance(r, 3, &a.Period, time.Second)
+				a.ResetLimiter = random.OneIn(r, 5)
 			}
 			steps = append(steps, &a)
 		}
@@ -55,24 +55,24 @@ func (d *generator) addRateLimitWorkers(r *rand.Rand, path string) {
 // addRunOnceWorkers adds workers that compete for the same run IDs, and sometimes an operator who interferes.
 func (d *generator) addRunOnceWorkers(r *rand.Rand, path string) {
 	base := RunOnce{Path: path, RunIDInterval: logUniformTime(r, 500*time.Millisecond, 3*time.Second)}
-	setOneIn(r, 3, &base.Retention, logUniformTime(r, base.RunIDInterval, 4*base.RunIDInterval))
+	setWithOneInNChance(r, 3, &base.Retention, logUniformTime(r, base.RunIDInterval, 4*base.RunIDInterval))
 	for i := range 3 {
 		var steps []Action
 		for range 4 {
 			a := base
-			a.IntervalsAgo = random.Pick(r, 0, 0, 1, 5)
+			a.RunIDLag = random.Pick(r, 0, 0, 1, 5)
 			a.JobDuration = logUniformTime(r, 10*time.Millisecond, a.RunIDInterval)
-			a.Scheduled = random.OneIn(r, 3)
+			a.HasCronSchedule = random.OneIn(r, 3)
 			a.JobFails = random.OneIn(r, 4)
-			a.Retry = random.OneIn(r, 3)
+			a.RetryFailedRun = random.OneIn(r, 3)
 			steps = append(steps, &a)
 		}
 		d.addLoopingWorker(r, numberedName("w", 155+i), 1500*time.Millisecond, steps...)
 	}
 	if random.OneIn(r, 2) {
 		rerun, remove := base, base
-		rerun.Rerun = true
-		remove.Delete = true
+		rerun.ForceRerun = true
+		remove.DeleteRunRecord = true
 		d.addLoopingWorker(r, "w158", 5*time.Second, &rerun, &remove, &Revoke{Path: path, Immediate: random.OneIn(r, 2)})
 	}
 }

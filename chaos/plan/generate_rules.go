@@ -44,9 +44,9 @@ func (d *generator) addNamespaceRules(r *rand.Rand) {
 		for _, s := range w.Steps {
 			switch a := s.Action.(type) {
 			case *Acquire:
-				setOneIn(r, 2, &a.Priority, random.Between(r, 1, 9))
+				setWithOneInNChance(r, 2, &a.Priority, random.Between(r, 1, 9))
 			case *AcquireAll:
-				setOneIn(r, 2, &a.Priority, random.Between(r, 1, 9))
+				setWithOneInNChance(r, 2, &a.Priority, random.Between(r, 1, 9))
 			}
 		}
 		if !changesRules || !random.OneIn(r, 3) {
@@ -63,10 +63,10 @@ func (d *generator) addNamespaceRules(r *rand.Rand) {
 }
 
 func randomWaitPolicy(r *rand.Rand) (w WaitPolicy) {
-	w.Queue = pickWeighted(r, []weightedChoice[QueuePolicy]{{4, 0}, {2, 1}, {4, 2}, {2, 3}, {1, 4}, {1, 5}})
-	w.Deadlocks = pickWeighted(r, []weightedChoice[DeadlockPolicy]{{3, 0}, {1, 1}, {4, 2}, {3, 3}, {3, 4}, {2, 5}})
-	setOneIn(r, 3, &w.AgingInterval, logUniformTime(r, 10*time.Millisecond, 2*time.Second))
-	setOneIn(r, 3, &w.QueueSeed, random.Between(r, 1, 1000))
+	w.QueuePolicy = pickWeighted(r, []weightedChoice[QueuePolicy]{{4, 0}, {2, 1}, {4, 2}, {2, 3}, {1, 4}, {1, 5}})
+	w.DeadlockPolicy = pickWeighted(r, []weightedChoice[DeadlockPolicy]{{3, 0}, {1, 1}, {4, 2}, {3, 3}, {3, 4}, {2, 5}})
+	setWithOneInNChance(r, 3, &w.AgingInterval, logUniformTime(r, 10*time.Millisecond, 2*time.Second))
+	setWithOneInNChance(r, 3, &w.QueueSeed, random.Between(r, 1, 1000))
 	return w
 }
 
@@ -74,7 +74,7 @@ func randomWaitPolicy(r *rand.Rand) (w WaitPolicy) {
 // namespaces.
 func (d *generator) provokeDeadlocks(r *rand.Rand) {
 	for i := range d.plan.Namespaces {
-		d.plan.Namespaces[i].WaitPolicy.Deadlocks = pickWeighted(r, []weightedChoice[DeadlockPolicy]{{4, deadlockDetect}, {3, deadlockWaitDie}, {3, deadlockWoundWait}, {2, deadlockOrdered}})
+		d.plan.Namespaces[i].WaitPolicy.DeadlockPolicy = pickWeighted(r, []weightedChoice[DeadlockPolicy]{{4, deadlockDetect}, {3, deadlockWaitDie}, {3, deadlockWoundWait}, {2, deadlockOrdered}})
 	}
 	namespace := random.Pick(r, d.plan.Namespaces...).Path
 	if namespace == "/" {
@@ -94,10 +94,10 @@ func (d *generator) provokeDeadlocks(r *rand.Rand) {
 			a.Path = path
 			a.Owner = 100 + i
 			a.EndAction = EndKeepGrant
-			a.KeepFor = logUniformTime(r, time.Millisecond, 100*time.Millisecond)
-			setOneIn(r, 5, &a.Mode, ModeShared)
-			setOneIn(r, 8, &a.Timeout, logUniformTime(r, 100*time.Millisecond, 4*time.Second))
-			setOneIn(r, 3, &a.Priority, random.Between(r, 1, 9))
+			a.HoldFor = logUniformTime(r, time.Millisecond, 100*time.Millisecond)
+			setWithOneInNChance(r, 5, &a.Mode, ModeShared)
+			setWithOneInNChance(r, 8, &a.Timeout, logUniformTime(r, 100*time.Millisecond, 4*time.Second))
+			setWithOneInNChance(r, 3, &a.Priority, random.Between(r, 1, 9))
 			steps = append(steps, Step{Action: a})
 		}
 		release := withDefaults(new(Release))
@@ -133,7 +133,7 @@ func (d *generator) convertToSemaphores(r *rand.Rand) {
 	convert := func(path string, permits, total *int) {
 		if _, ok := sizeByPath[path]; !ok {
 			n := 0
-			setOneIn(r, 4, &n, random.Between(r, 2, 6))
+			setWithOneInNChance(r, 4, &n, random.Between(r, 2, 6))
 			sizeByPath[path] = n
 		}
 		if n := sizeByPath[path]; n > 0 {

@@ -31,7 +31,7 @@ func (d *generator) buildLoadScene() {
 				if random.OneIn(r, 4) {
 					a.Path = fmt.Sprintf("/load/hot/%d", r.IntN(8))
 				}
-				setOneIn(r, 4, &a.Mode, ModeShared)
+				setWithOneInNChance(r, 4, &a.Mode, ModeShared)
 				a.MaxWait = 5 * time.Second
 				w.Steps = append(w.Steps, Step{Action: a})
 			}
@@ -46,7 +46,7 @@ func (d *generator) buildLoadScene() {
 func (d *generator) buildDriftScene(rate fault.ClockRate) {
 	s := &d.plan.Settings
 	s.Duration = 2 * time.Minute
-	s.Grace = GraceSmallest
+	s.Grace = GraceMinimum
 	s.HealedClients = 64
 	clients := cappedLimit(d.opts.MaxClients, driftSceneClients)
 	r := random.New(d.seed, random.StreamGenClocks, streamClocks)
@@ -77,7 +77,7 @@ func (d *generator) buildDriftScene(rate fault.ClockRate) {
 				a := withDefaults(new(Acquire))
 				a.Path = fmt.Sprintf("/rates/%d", j)
 				a.HoldLimit = logUniformTime(r, 200*time.Millisecond, time.Second)
-				a.KeepFor = 2 * a.HoldLimit
+				a.HoldFor = 2 * a.HoldLimit
 				a.WriteInterval = a.HoldLimit / writesPerHold
 				a.EndAction = EndAbandonGrant
 				w.Steps = append(w.Steps, Step{Action: a})

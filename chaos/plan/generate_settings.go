@@ -20,7 +20,7 @@ func (d *generator) randomizeCluster(r *rand.Rand) {
 	}
 	s.Duration = time.Duration(random.Between(r, 15, 45)) * time.Second
 	s.HealedClients = random.Between(r, 1, 3)
-	s.RestartAfter = logUniformTime(r, 100*time.Millisecond, 4*time.Second)
+	s.RestartDelay = logUniformTime(r, 100*time.Millisecond, 4*time.Second)
 	if random.OneIn(r, 3) {
 		s.OldVersionVoters, s.UpgradeAt = random.Between(r, 1, s.Voters), logUniformTime(r, time.Second, s.Duration)
 	}
@@ -110,7 +110,7 @@ func (s *Settings) ensureProgress() {
 	s.HandshakeTimeout = max(s.HandshakeTimeout, 8*(s.Latency+s.Jitter))
 	// The number of entries in flight is limited, so slow commits need larger batches to keep sessions
 	// alive under load.
-	s.BatchCommands = max(s.BatchCommands, int(minCommandsPerSecond*s.commitLatency()/time.Second))
+	s.MaxBatchCommands = max(s.MaxBatchCommands, int(minCommandsPerSecond*s.commitLatency()/time.Second))
 }
 
 // commitLatency is how long a healthy cluster may take to commit an entry.
@@ -121,7 +121,7 @@ const minCommandsPerSecond = 60
 
 func randomizeRaftTimeouts(r *rand.Rand, s *Settings) {
 	s.HeartbeatTimeout = logUniformTime(r, 150*time.Millisecond, 2*time.Second)
-	s.ElectionPercent = random.Between(r, 100, 200)
+	s.ElectionTimeoutPercent = random.Between(r, 100, 200)
 	s.LeaderLeasePercent = random.Between(r, 40, 100)
 	// The leader sends the commit index to idle followers at this interval. Short intervals are
 	// expensive to simulate, so keep them rare.
@@ -136,9 +136,9 @@ func randomizeNetwork(r *rand.Rand, s *Settings) {
 	s.Latency = pickWeighted(r, []weightedChoice[time.Duration]{
 		{1, 0}, {3, logUniformTime(r, 100*time.Microsecond, 5*time.Millisecond)}, {2, logUniformTime(r, 5*time.Millisecond, 60*time.Millisecond)},
 	})
-	setOneIn(r, 2, &s.Jitter, logUniformTime(r, 100*time.Microsecond, 30*time.Millisecond))
-	setOneIn(r, 5, &s.Bandwidth, logUniformInt(r, 256<<10, 16<<20))
-	setOneIn(r, 5, &s.LossPPM, logUniformInt(r, 10, 5000))
+	setWithOneInNChance(r, 2, &s.Jitter, logUniformTime(r, 100*time.Microsecond, 30*time.Millisecond))
+	setWithOneInNChance(r, 5, &s.Bandwidth, logUniformInt(r, 256<<10, 16<<20))
+	setWithOneInNChance(r, 5, &s.LossPPM, logUniformInt(r, 10, 5000))
 	s.MTU = random.Pick(r, 1252, 1452, 1452, 9000)
 }
 
@@ -157,19 +157,19 @@ func randomizeSnapshots(r *rand.Rand, s *Settings) {
 		s.TrailingLogs = trailing
 		s.SnapshotInterval = interval
 	}
-	setOneIn(r, 3, &s.RestoreTimeout, logUniformTime(r, 2*time.Second, time.Minute))
+	setWithOneInNChance(r, 3, &s.RestoreTimeout, logUniformTime(r, 2*time.Second, time.Minute))
 }
 
 func randomizeBatching(r *rand.Rand, s *Settings) {
-	s.ProposalQueue = logUniformInt(r, 4, 16384)
-	s.BatchCommands = logUniformInt(r, 1, 1024)
-	s.BatchBytes = logUniformInt(r, 256, 256<<10)
+	s.ProposalQueueSize = logUniformInt(r, 4, 16384)
+	s.MaxBatchCommands = logUniformInt(r, 1, 1024)
+	s.MaxBatchBytes = logUniformInt(r, 256, 256<<10)
 	s.BatchLinger = random.Pick(r, 0, logUniformTime(r, 50*time.Microsecond, 20*time.Millisecond))
 }
 
 func randomizeQuorumChecks(r *rand.Rand, s *Settings) {
 	s.QuorumCheckLinger = random.Pick(r, 0, logUniformTime(r, time.Millisecond, 50*time.Millisecond))
-	s.QuorumCheckRetry = logUniformTime(r, 50*time.Millisecond, 500*time.Millisecond)
+	s.QuorumCheckRetryInterval = logUniformTime(r, 50*time.Millisecond, 500*time.Millisecond)
 	s.QuorumCheckTimeout = logUniformTime(r, 500*time.Millisecond, 3*time.Second)
 }
 
@@ -196,20 +196,20 @@ func randomizeClient(r *rand.Rand, s *Settings) {
 
 // randomizeStateLimits generates state limits that are low enough to hit during a run.
 func randomizeStateLimits(r *rand.Rand, s *Settings) {
-	setOneIn(r, 2, &s.MaxSessions, logUniformInt(r, 8, 200))
-	setOneIn(r, 2, &s.MaxLocks, logUniformInt(r, 4, 200))
-	setOneIn(r, 2, &s.RequestsPerLock, logUniformInt(r, 2, 64))
-	setOneIn(r, 2, &s.HoldingsPerSession, logUniformInt(r, 2, 64))
-	setOneIn(r, 2, &s.WaitsPerSession, logUniformInt(r, 1, 64))
-	setOneIn(r, 2, &s.MaxValueBytes, logUniformInt(r, 16, 1024))
+	setWithOneInNChance(r, 2, &s.MaxSessions, logUniformInt(r, 8, 200))
+	setWithOneInNChance(r, 2, &s.MaxLocks, logUniformInt(r, 4, 200))
+	setWithOneInNChance(r, 2, &s.RequestsPerLock, logUniformInt(r, 2, 64))
+	setWithOneInNChance(r, 2, &s.HoldingsPerSession, logUniformInt(r, 2, 64))
+	setWithOneInNChance(r, 2, &s.WaitsPerSession, logUniformInt(r, 1, 64))
+	setWithOneInNChance(r, 2, &s.MaxValueBytes, logUniformInt(r, 16, 1024))
 }
 
 // randomizeWorkLimits generates per-entry work limits. Low limits defer deadlines and session cleanup while
 // other commands proceed.
 func randomizeWorkLimits(r *rand.Rand, s *Settings) {
-	setOneIn(r, 2, &s.DeadlinesPerEntry, logUniformInt(r, 1, 16))
-	setOneIn(r, 2, &s.ReleasesPerEntry, logUniformInt(r, 1, 16))
-	setOneIn(r, 2, &s.WorkPerEntry, logUniformInt(r, 8, 128))
+	setWithOneInNChance(r, 2, &s.DeadlinesPerEntry, logUniformInt(r, 1, 16))
+	setWithOneInNChance(r, 2, &s.ReleasesPerEntry, logUniformInt(r, 1, 16))
+	setWithOneInNChance(r, 2, &s.WorkPerEntry, logUniformInt(r, 8, 128))
 	s.DeferDeadlockSearch = random.OneIn(r, 3)
 }
 
@@ -220,7 +220,7 @@ func randomizeIODelays(r *rand.Rand, s *Settings) {
 
 func randomizeDisk(r *rand.Rand, s *Settings) {
 	s.SyncLatency = logUniformTime(r, 20*time.Microsecond, 20*time.Millisecond)
-	setOneIn(r, 2, &s.WriteDeadline, logUniformTime(r, time.Second, 10*time.Second))
+	setWithOneInNChance(r, 2, &s.WriteDeadline, logUniformTime(r, time.Second, 10*time.Second))
 }
 
 // randomizeSessions generates TTLs short enough to expire during a one-minute run.
@@ -232,5 +232,5 @@ func randomizeSessions(r *rand.Rand, s *Settings) {
 }
 
 func randomGrace(r *rand.Rand) GracePercent {
-	return pickWeighted(r, []weightedChoice[GracePercent]{{5, GraceDefault}, {3, GraceSmallest}, {2, GracePercent(random.Between(r, 2, 80))}})
+	return pickWeighted(r, []weightedChoice[GracePercent]{{5, GraceDefault}, {3, GraceMinimum}, {2, GracePercent(random.Between(r, 2, 80))}})
 }

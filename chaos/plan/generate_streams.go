@@ -4,10 +4,10 @@ package plan
 // purpose, and changing one changes the plan that every seed generates.
 const (
 	// random.StreamGenCluster
-	streamCluster     = 0
-	streamUseSegments = 1
-	streamSegments    = 2
-	streamCatchUp     = 3
+	streamCluster             = 0
+	streamSmallSegmentsChoice = 1
+	streamLogSegments         = 2
+	streamLogCompaction       = 3
 
 	// random.StreamGenSettings
 	streamSettings    = 0
@@ -18,34 +18,34 @@ const (
 	streamClocks = 0
 
 	// random.StreamGenWorkload
-	streamWorkload         = 0
-	streamRules            = 1
-	streamLeases           = 2
-	streamRedisKeys        = 3
-	streamCaches           = 4
-	streamHTTPSessions     = 10
-	streamRedisPrograms    = 11
-	streamLockHandles      = 12
-	streamAPITour          = 13
-	streamGatewayBursts    = 14
-	streamReadOnlyClient   = 15
-	streamRareWorkers      = 20
-	streamProfile          = 30
-	streamRecords          = 40
-	streamRecipes          = 50
-	streamRogueClients     = 70
-	streamSharedCaches     = 71
-	streamLookalikeWorkers = 81
-	streamLookalikePaths   = 82
+	streamWorkload             = 0
+	streamNamespaceRules       = 1
+	streamLeases               = 2
+	streamRedisKeys            = 3
+	streamCaches               = 4
+	streamHTTPSessions         = 10
+	streamRedisPrograms        = 11
+	streamLockHandles          = 12
+	streamFinalAPICheck        = 13
+	streamGatewayBursts        = 14
+	streamReadOnlyClient       = 15
+	streamEdgeCaseWorkers      = 20
+	streamContentionProfile    = 30
+	streamRateLimitsAndJobs    = 40
+	streamRecipes              = 50
+	streamMisbehavingWorkers   = 70
+	streamConcurrentCacheReads = 71
+	streamLookalikeWorkers     = 81
+	streamLookalikePaths       = 82
 
 	// random.StreamGenFaults
-	streamFaults          = 0
-	streamMildFaults      = 1
-	streamRareEventFaults = 2
-	streamAdminChanges    = 70
-	streamTargetedFaults  = 81
+	streamFaults         = 0
+	streamMildFaults     = 1
+	streamDeposePhase    = 2
+	streamAdminChanges   = 70
+	streamTargetedFaults = 81
 
 	// random.StreamGenDirected
-	streamDirected = 0
-	streamCanary   = 1
+	streamDirectedPlan = 0
+	streamCanary       = 1
 )

@@ -45,10 +45,10 @@ func (d *generator) addTargetedFaults(r *rand.Rand) {
 		f := d.newRandomFault(r, fault.KindOf(fault.NewEffect(random.Pick(r, group.kinds...))), at)
 		f.Trigger = random.Pick(r, group.triggers...)
 		f.targetEventSource()
-		setOneIn(r, 2, &f.TriggerDelay, random.Between(r, 0, s.commitLatency()).Truncate(time.Microsecond))
+		setWithOneInNChance(r, 2, &f.TriggerDelay, random.Between(r, 0, s.commitLatency()).Truncate(time.Microsecond))
 		faults := []Fault{f}
 		// A three-voter cluster can only lose one disk, so save that for the disk faults.
-		if cause, needed := f.Trigger.CausingKind(); needed && !cause.Needs.Has(fault.CanSwapDisks) {
+		if cause, needed := f.Trigger.CausingKind(); needed && !cause.RequiredCaps.Has(fault.CanSwapDisks) {
 			faults = append(faults, d.newRandomFault(r, cause, at))
 		}
 		if f.StartAt >= s.Duration || !allFaultsApply(faults, d.plan.FirstCluster()) {

@@ -73,9 +73,9 @@ func TestRandomSettingsAreValid(t *testing.T) {
 			LocksPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
 			DeadlinesPerEntry: uint32(s.DeadlinesPerEntry), CleanupsPerEntry: uint32(s.ReleasesPerEntry), ValueBytes: uint32(s.MaxValueBytes),
 		}
-		cfg.Proposer.MaxQueuedPerPrincipal, cfg.Proposer.MaxBatchCommands = s.ProposalQueue, s.BatchCommands
-		cfg.Proposer.MaxBatchBytes, cfg.Proposer.Linger = s.BatchBytes, s.BatchLinger
-		cfg.QuorumCheck.Linger, cfg.QuorumCheck.RetryInterval, cfg.QuorumCheck.Timeout = s.QuorumCheckLinger, s.QuorumCheckRetry, s.QuorumCheckTimeout
+		cfg.Proposer.MaxQueuedPerPrincipal, cfg.Proposer.MaxBatchCommands = s.ProposalQueueSize, s.MaxBatchCommands
+		cfg.Proposer.MaxBatchBytes, cfg.Proposer.Linger = s.MaxBatchBytes, s.BatchLinger
+		cfg.QuorumCheck.Linger, cfg.QuorumCheck.RetryInterval, cfg.QuorumCheck.Timeout = s.QuorumCheckLinger, s.QuorumCheckRetryInterval, s.QuorumCheckTimeout
 		cfg.WatchConfig.MaxHistoryEvents, cfg.WatchConfig.MaxHistoryBytes, cfg.WatchConfig.MaxStreamWatches = s.MaxWatchEvents, s.MaxWatchBytes, s.WatchesPerStream
 		cfg.FairShareLimits[fairshare.ResourceConnections] = int64(s.MaxConnections)
 		require.NoError(t, cfg.Validate(), "seed %d", seed)
@@ -89,7 +89,7 @@ func TestRandomSettingsAreValid(t *testing.T) {
 		net.Latency, net.TCP.IdleTimeout, net.TCP.HandshakeTimeout = s.Latency, s.IdleTimeout, s.HandshakeTimeout
 		net.TCP.StreamWindow, net.TCP.MaxStreams, net.TCP.KeepAlive = s.StreamWindow, s.MaxStreams, s.IdleTimeout/2
 		require.NoError(t, net.Validate(), "seed %d", seed)
-		if s.Grace > GraceSmallest {
+		if s.Grace > GraceMinimum {
 			require.GreaterOrEqual(t, percentOf(s.TTL, int(s.Grace)), validity.MinGrace(s.TTL))
 		}
 	}
@@ -106,7 +106,7 @@ func TestDefaultsMatchProduction(t *testing.T) {
 	}, []any{
 		s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaderLeaseTimeout(), s.CommitTimeout,
 		uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs),
-		s.WriteDeadline, s.ProposalQueue, s.BatchCommands, s.BatchBytes, s.BatchLinger, s.QuorumCheckLinger, s.QuorumCheckRetry, s.QuorumCheckTimeout,
+		s.WriteDeadline, s.ProposalQueueSize, s.MaxBatchCommands, s.MaxBatchBytes, s.BatchLinger, s.QuorumCheckLinger, s.QuorumCheckRetryInterval, s.QuorumCheckTimeout,
 		s.MaxWatchEvents, s.MaxWatchBytes, s.WatchesPerStream, s.MaxConnections, s.StopTimeout,
 	})
 	assert.Equal(t, []any{c.Connections, c.DialTimeout, c.RequestTimeout, c.ResponseTimeout, c.BackoffMin, c.BackoffMax},
@@ -240,7 +240,7 @@ func TestScenes(t *testing.T) {
 	assert.GreaterOrEqual(t, len(load.Workers), 16)
 	for scene, rate := range map[Scene]fault.ClockRate{SceneMaxDrift: fault.MaxDrift, SceneExcessDrift: 2 * fault.MaxDrift} {
 		p := Generate(1, GenerateOptions{Scene: scene})
-		assert.Equal(t, GraceSmallest, p.Settings.Grace)
+		assert.Equal(t, GraceMinimum, p.Settings.Grace)
 		for _, name := range []string{"n1", "n2", "n3"} {
 			assert.Equal(t, rate, p.ClockSkewOf(name).Rate)
 		}
@@ -283,7 +283,7 @@ func TestPlansRespectTargetLimits(t *testing.T) {
 	for seed := range uint64(100) {
 		p := Generate(seed, GenerateOptions{Capabilities: can})
 		for _, f := range p.Faults {
-			assert.True(t, can.Has(fault.KindOf(f.Effect).Needs), f.KindName())
+			assert.True(t, can.Has(fault.KindOf(f.Effect).RequiredCaps), f.KindName())
 		}
 		assert.Zero(t, p.Settings.Nonvoters+p.Settings.Spares)
 		for _, c := range p.ClockSkews {

@@ -33,8 +33,8 @@ var usagePatterns = []usagePattern{
 	{"timed", 3, (*stepGenerator).timedHoldStep},
 	{"collector", 2, (*stepGenerator).accumulateGrantsStep},
 	{"reenterer", 2, (*stepGenerator).reentrantStep},
-	{"quitter", 2, (*stepGenerator).endOrAbandonStep},
-	{"library", 2, (*stepGenerator).doOrHandleStep},
+	{"quitter", 2, (*stepGenerator).endOrAbandonSessionStep},
+	{"library", 2, (*stepGenerator).singleAcquireStep},
 	{"lister", 2, (*stepGenerator).listStep},
 	{"watcher", 2, (*stepGenerator).watchStep},
 	{"reopener", 1, (*stepGenerator).reopenSessionStep},
@@ -122,11 +122,11 @@ func (c *stepGenerator) newWorker(r *rand.Rand, fullName string, enabled []weigh
 	client, name, _ := strings.Cut(fullName, "/")
 	w := Worker{Client: client, Name: name}
 	if name != "w1" && random.OneIn(r, 4) {
-		w.UsesSessionOf = "w1"
+		w.SessionOwner = "w1"
 	}
 	c.watchCount = 0
 	patterns := []weightedChoice[usagePattern]{random.Pick(r, enabled...), random.Pick(r, enabled...)}
-	if w.UsesSessionOf == "" && random.OneIn(r, 2) {
+	if w.SessionOwner == "" && random.OneIn(r, 2) {
 		w.Steps = append(w.Steps, Step{Action: c.openSessionStep(r)})
 	}
 	for range random.Between(r, 3, maxStepsPerWorker) {
@@ -149,8 +149,8 @@ func (c *stepGenerator) randomThinkTime(r *rand.Rand, interval time.Duration) ti
 
 func (c *stepGenerator) openSessionStep(r *rand.Rand) Action {
 	a := withDefaults(new(OpenSession))
-	setOneIn(r, 3, &a.TTL, logUniformTime(r, 3*time.Second, 12*time.Second))
-	setOneIn(r, 3, &a.Grace, randomGrace(r))
+	setWithOneInNChance(r, 3, &a.TTL, logUniformTime(r, 3*time.Second, 12*time.Second))
+	setWithOneInNChance(r, 3, &a.Grace, randomGrace(r))
 	return a
 }
 
@@ -159,16 +159,16 @@ func (c *stepGenerator) baseAcquire(r *rand.Rand) *Acquire {
 	a := withDefaults(new(Acquire))
 	a.Path = c.randomPath(r)
 	a.MaxWait = pickWeighted(r, []weightedChoice[time.Duration]{{4, Forever}, {5, logUniformTime(r, 20*time.Millisecond, 6*time.Second)}, {1, 0}})
-	a.KeepFor = pickWeighted(r, []weightedChoice[time.Duration]{
+	a.HoldFor = pickWeighted(r, []weightedChoice[time.Duration]{
 		{3, 0}, {6, logUniformTime(r, time.Millisecond, 200*time.Millisecond)}, {1, logUniformTime(r, 200*time.Millisecond, 2*time.Second)},
 	})
-	setOneIn(r, 3, &a.WriteInterval, max(a.KeepFor/time.Duration(random.Between(r, 2, 6)), time.Millisecond))
-	setOneIn(r, 4, &a.Timeout, logUniformTime(r, 100*time.Millisecond, 8*time.Second))
-	setOneIn(r, 12, &a.Mode, ModeShared)
-	setOneIn(r, 16, &a.Mode, random.Pick(r, ModeIntentShared, ModeIntentExclusive, ModeSharedIntentExclusive))
-	setOneIn(r, 10, &a.LockDelay, logUniformTime(r, 20*time.Millisecond, 3*time.Second))
-	setOneIn(r, c.explicitOwnerOneIn, &a.Owner, random.Between(r, 1, c.ownerCount))
-	setOneIn(r, 8, &a.Validate, true)
+	setWithOneInNChance(r, 3, &a.WriteInterval, max(a.HoldFor/time.Duration(random.Between(r, 2, 6)), time.Millisecond))
+	setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, 100*time.Millisecond, 8*time.Second))
+	setWithOneInNChance(r, 12, &a.Mode, ModeShared)
+	setWithOneInNChance(r, 16, &a.Mode, random.Pick(r, ModeIntentShared, ModeIntentExclusive, ModeSharedIntentExclusive))
+	setWithOneInNChance(r, 10, &a.LockDelay, logUniformTime(r, 20*time.Millisecond, 3*time.Second))
+	setWithOneInNChance(r, c.explicitOwnerOneIn, &a.Owner, random.Between(r, 1, c.ownerCount))
+	setWithOneInNChance(r, 8, &a.Validate, true)
 	return a
 }
 
@@ -198,7 +198,7 @@ func (c *stepGenerator) canceledAcquireStep(r *rand.Rand) Action {
 func (c *stepGenerator) longHoldStep(r *rand.Rand) Action {
 	a := c.baseAcquire(r)
 	if random.OneIn(r, 2) {
-		a.KeepFor = logUniformTime(r, c.settings.TTL/2, c.settings.TTL*2)
+		a.HoldFor = logUniformTime(r, c.settings.TTL/2, c.settings.TTL*2)
 		a.WriteInterval = logUniformTime(r, 20*time.Millisecond, 500*time.Millisecond)
 	}
 	return a
@@ -207,13 +207,13 @@ func (c *stepGenerator) longHoldStep(r *rand.Rand) Action {
 func (c *stepGenerator) timedHoldStep(r *rand.Rand) Action {
 	a := c.baseAcquire(r)
 	a.HoldLimit = logUniformTime(r, 10*time.Millisecond, 4*time.Second)
-	a.KeepFor = a.HoldLimit * time.Duration(random.Between(r, 2, 8)) / 4
+	a.HoldFor = a.HoldLimit * time.Duration(random.Between(r, 2, 8)) / 4
 	// The extension is sent between 25% and 100% of the hold limit. Some arrive too late, and some request
 	// less than the remaining time.
-	setOneIn(r, 2, &a.ExtendTo, a.HoldLimit*time.Duration(random.Between(r, 1, 8))/4)
-	setOneIn(r, 3, &a.EndAction, EndAbandonGrant)
-	setOneIn(r, 3, &a.Mode, ModeShared)
-	setOneIn(r, 3, &a.LockDelay, logUniformTime(r, 50*time.Millisecond, 3*time.Second))
+	setWithOneInNChance(r, 2, &a.ExtendTo, a.HoldLimit*time.Duration(random.Between(r, 1, 8))/4)
+	setWithOneInNChance(r, 3, &a.EndAction, EndAbandonGrant)
+	setWithOneInNChance(r, 3, &a.Mode, ModeShared)
+	setWithOneInNChance(r, 3, &a.LockDelay, logUniformTime(r, 50*time.Millisecond, 3*time.Second))
 	if random.OneIn(r, 4) {
 		a.Persistent, a.EndAction = true, random.Pick(r, EndCloseSession, EndAbandonSession, EndAbandonGrant, EndKeepGrant)
 	}
@@ -230,7 +230,7 @@ func (c *stepGenerator) accumulateGrantsStep(r *rand.Rand) Action {
 		return c.multiLockStep(r)
 	}
 	a := c.baseAcquire(r)
-	setOneIn(r, 2, &a.EndAction, EndKeepGrant)
+	setWithOneInNChance(r, 2, &a.EndAction, EndKeepGrant)
 	return a
 }
 
@@ -240,7 +240,7 @@ func (c *stepGenerator) multiLockStep(r *rand.Rand) Action {
 	base := c.baseAcquire(r)
 	a := withDefaults(new(AcquireAll))
 	a.MaxWait = base.MaxWait
-	a.KeepFor = base.KeepFor
+	a.HoldFor = base.HoldFor
 	a.WriteInterval = base.WriteInterval
 	a.Timeout = base.Timeout
 	a.LockDelay = base.LockDelay
@@ -248,8 +248,8 @@ func (c *stepGenerator) multiLockStep(r *rand.Rand) Action {
 	a.Locks = []LockRequest{{Path: base.Path, Mode: base.Mode}}
 	for range pickWeighted(r, []weightedChoice[int]{{5, 1}, {3, 2}, {1, 4}}) {
 		next := LockRequest{Path: c.randomPath(r), Mode: ModeExclusive}
-		setOneIn(r, 3, &next.Mode, ModeShared)
-		setOneIn(r, 12, &next.Mode, random.Pick(r, ModeIntentShared, ModeIntentExclusive, ModeSharedIntentExclusive))
+		setWithOneInNChance(r, 3, &next.Mode, ModeShared)
+		setWithOneInNChance(r, 12, &next.Mode, random.Pick(r, ModeIntentShared, ModeIntentExclusive, ModeSharedIntentExclusive))
 		a.Locks = append(a.Locks, next)
 	}
 	a.dedupeLocks()
@@ -257,8 +257,8 @@ func (c *stepGenerator) multiLockStep(r *rand.Rand) Action {
 		a.Locks = append(a.Locks, LockRequest{Path: c.hotPaths[0], Mode: ModeExclusive}, LockRequest{Path: random.Pick(r, c.coldPaths...), Mode: ModeExclusive})
 		a.dedupeLocks()
 	}
-	setOneIn(r, 6, &a.HoldLimit, logUniformTime(r, 10*time.Millisecond, 4*time.Second))
-	setOneIn(r, 6, &a.RevokeDelay, logUniformTime(r, time.Millisecond, 500*time.Millisecond))
+	setWithOneInNChance(r, 6, &a.HoldLimit, logUniformTime(r, 10*time.Millisecond, 4*time.Second))
+	setWithOneInNChance(r, 6, &a.RevokeReleaseDelay, logUniformTime(r, time.Millisecond, 500*time.Millisecond))
 	a.EndAction = pickWeighted(r, []weightedChoice[EndAction]{{8, EndRelease}, {3, EndKeepGrant}, {1, EndAbandonGrant}, {1, EndCloseSession}, {1, EndAbandonSession}})
 	return a
 }
@@ -266,19 +266,19 @@ func (c *stepGenerator) multiLockStep(r *rand.Rand) Action {
 func (c *stepGenerator) releaseStep(r *rand.Rand) Action {
 	a := withDefaults(new(Release))
 	a.All = random.OneIn(r, 3)
-	setOneIn(r, 4, &a.Timeout, logUniformTime(r, time.Millisecond, time.Second))
+	setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, time.Millisecond, time.Second))
 	return a
 }
 
 func (c *stepGenerator) reentrantStep(r *rand.Rand) Action {
 	a := c.baseAcquire(r)
-	a.Reentries = random.Between(r, 1, 3)
-	setOneIn(r, 2, &a.Owner, random.Between(r, 1, 2))
+	a.ReentryCount = random.Between(r, 1, 3)
+	setWithOneInNChance(r, 2, &a.Owner, random.Between(r, 1, 2))
 	return a
 }
 
-// endOrAbandonStep generates steps that end a session, abandon a session or grant, or crash the client.
-func (c *stepGenerator) endOrAbandonStep(r *rand.Rand) Action {
+// endOrAbandonSessionStep generates steps that end a session, abandon a session or grant, or crash the client.
+func (c *stepGenerator) endOrAbandonSessionStep(r *rand.Rand) Action {
 	switch r.IntN(6) {
 	case 0:
 		return withDefaults(new(EndSession))
@@ -295,11 +295,11 @@ func (c *stepGenerator) endOrAbandonStep(r *rand.Rand) Action {
 	return a
 }
 
-// doOrHandleStep acquires a lock once and releases it, half of the time through Do.
-func (c *stepGenerator) doOrHandleStep(r *rand.Rand) Action {
+// singleAcquireStep acquires a lock once and releases it, half of the time through Do.
+func (c *stepGenerator) singleAcquireStep(r *rand.Rand) Action {
 	a := c.baseAcquire(r)
 	a.API = random.Pick(r, APIDoFunc, APILockHandle)
-	a.Reentries, a.EndAction = 0, EndRelease
+	a.ReentryCount, a.EndAction = 0, EndRelease
 	return a
 }
 
@@ -318,7 +318,7 @@ func (c *stepGenerator) convertStep(r *rand.Rand) Action {
 		a.Mode, a.ConvertTo = random.Pick(r, allModes...), random.Pick(r, allModes...)
 	}
 	a.MaxConvertWait = pickWeighted(r, []weightedChoice[time.Duration]{{2, Forever}, {4, logUniformTime(r, 20*time.Millisecond, 4*time.Second)}, {1, 0}})
-	a.KeepFor = max(a.KeepFor, logUniformTime(r, 10*time.Millisecond, 200*time.Millisecond))
+	a.HoldFor = max(a.HoldFor, logUniformTime(r, 10*time.Millisecond, 200*time.Millisecond))
 	return a
 }
 
@@ -333,7 +333,7 @@ func (c *stepGenerator) valueStep(r *rand.Rand) Action {
 	case 0, 1:
 		a := withDefaults(new(ReadValue))
 		a.Path = path
-		setOneIn(r, 4, &a.MaxStaleness, logUniformTime(r, 10*time.Millisecond, 5*time.Second))
+		setWithOneInNChance(r, 4, &a.MaxStaleness, logUniformTime(r, 10*time.Millisecond, 5*time.Second))
 		return a
 	case 2, 3, 4:
 		a := withDefaults(new(WriteValue))
@@ -341,13 +341,13 @@ func (c *stepGenerator) valueStep(r *rand.Rand) Action {
 		a.UseLastToken = random.OneIn(r, 2)
 		a.CheckVersion = random.OneIn(r, 2)
 		a.Clear = random.OneIn(r, 6)
-		setOneIn(r, 4, &a.Timeout, logUniformTime(r, 5*time.Millisecond, 2*time.Second))
+		setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, 5*time.Millisecond, 2*time.Second))
 		return a
 	}
 	a := c.baseAcquire(r)
 	a.Path, a.ValueKind = path, random.Pick(r, ValuePersistent, ValueEphemeral)
-	setOneIn(r, 3, &a.EndAction, random.Pick(r, EndKeepGrant, EndAbandonGrant, EndCloseSession))
-	setOneIn(r, 3, &a.HoldLimit, logUniformTime(r, 10*time.Millisecond, 2*time.Second))
+	setWithOneInNChance(r, 3, &a.EndAction, random.Pick(r, EndKeepGrant, EndAbandonGrant, EndCloseSession))
+	setWithOneInNChance(r, 3, &a.HoldLimit, logUniformTime(r, 10*time.Millisecond, 2*time.Second))
 	return a
 }
 
@@ -361,9 +361,9 @@ func (c *stepGenerator) listStep(r *rand.Rand) Action {
 	}
 	a := withDefaults(new(List))
 	a.Kind = random.Pick(r, ListLocks, ListLocks, ListSessions, ListWaiters)
-	setOneIn(r, 3, &a.Prefix, c.randomPath(r))
+	setWithOneInNChance(r, 3, &a.Prefix, c.randomPath(r))
 	a.MaxStaleness = pickWeighted(r, []weightedChoice[time.Duration]{{4, 0}, {1, Forever}, {3, logUniformTime(r, 10*time.Millisecond, 5*time.Second)}})
-	setOneIn(r, 4, &a.PageSize, random.Between(r, 1, 4))
+	setWithOneInNChance(r, 4, &a.PageSize, random.Between(r, 1, 4))
 	return a
 }
 
@@ -379,11 +379,11 @@ func (c *stepGenerator) watchStep(r *rand.Rand) Action {
 	a := withDefaults(new(Watch))
 	a.WatchID = r.IntN(min(c.watchCount+1, 3))
 	c.watchCount = max(c.watchCount, a.WatchID+1)
-	setOneIn(r, 2, &a.Prefix, c.randomPath(r))
+	setWithOneInNChance(r, 2, &a.Prefix, c.randomPath(r))
 	a.ExactPath = a.Prefix != "/" && random.OneIn(r, 3)
 	a.WithInitialState = random.OneIn(r, 3)
 	a.Resume = random.OneIn(r, 2)
-	setOneIn(r, 4, &a.DelayPerEvent, logUniformTime(r, time.Millisecond, 50*time.Millisecond))
+	setWithOneInNChance(r, 4, &a.DelayPerEvent, logUniformTime(r, time.Millisecond, 50*time.Millisecond))
 	return a
 }
 
@@ -397,13 +397,13 @@ func (c *stepGenerator) burstStep(r *rand.Rand) Action {
 	a.Path = c.randomPath(r)
 	a.RequestCount = pickWeighted(r, []weightedChoice[int]{{4, logUniformInt(r, 2, 12)}, {1, logUniformInt(r, 12, 150)}})
 	a.MaxWait = pickWeighted(r, []weightedChoice[time.Duration]{{2, Forever}, {3, logUniformTime(r, 20*time.Millisecond, 3*time.Second)}})
-	setOneIn(r, 4, &a.Timeout, logUniformTime(r, 5*time.Millisecond, 2*time.Second))
-	setOneIn(r, 4, &a.Mode, ModeShared)
+	setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, 5*time.Millisecond, 2*time.Second))
+	setWithOneInNChance(r, 4, &a.Mode, ModeShared)
 	a.DistinctLocks = random.OneIn(r, 3)
 	a.CloseSession = random.OneIn(r, 4)
-	setOneIn(r, 3, &a.OwnerCount, random.Between(r, 1, c.ownerCount))
+	setWithOneInNChance(r, 3, &a.OwnerCount, random.Between(r, 1, c.ownerCount))
 	if a.DistinctLocks && a.OwnerCount > 0 {
-		a.KeepFor = logUniformTime(r, time.Millisecond, time.Second) // lets other workers reuse owners that hold many locks
+		a.HoldFor = logUniformTime(r, time.Millisecond, time.Second) // lets other workers reuse owners that hold many locks
 	}
 	return a
 }
@@ -417,10 +417,10 @@ func (c *stepGenerator) revokeStep(r *rand.Rand) Action {
 		return a
 	}
 	a := c.baseAcquire(r)
-	a.KeepFor = max(a.KeepFor, logUniformTime(r, 20*time.Millisecond, time.Second))
-	a.WriteInterval = max(a.KeepFor/8, time.Millisecond)
-	setOneIn(r, 2, &a.RevokeDelay, logUniformTime(r, time.Millisecond, 500*time.Millisecond))
-	setOneIn(r, 3, &a.Reentries, 1)
+	a.HoldFor = max(a.HoldFor, logUniformTime(r, 20*time.Millisecond, time.Second))
+	a.WriteInterval = max(a.HoldFor/8, time.Millisecond)
+	setWithOneInNChance(r, 2, &a.RevokeReleaseDelay, logUniformTime(r, time.Millisecond, 500*time.Millisecond))
+	setWithOneInNChance(r, 3, &a.ReentryCount, 1)
 	return a
 }
 

@@ -19,8 +19,8 @@ type HijackSession struct {
 
 func (a *HijackSession) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.WordSpec{Ptr: &a.VictimWorker, Default: "c1/w1", Validate: checkWorkerFullName, Samples: []string{"c1/w1", "c2/w1"}}.ToField("from"),
-		planfield.WordSpec{Ptr: &a.Node, Default: "n1", Validate: checkNode, Samples: []string{"n1", "n3"}}.ToField("node"),
+		planfield.WordSpec{Ptr: &a.VictimWorker, Default: "c1/w1", Validate: checkWorkerFullName, SampleWords: []string{"c1/w1", "c2/w1"}}.ToField("from"),
+		planfield.WordSpec{Ptr: &a.Node, Default: "n1", Validate: checkNode, SampleWords: []string{"n1", "n3"}}.ToField("node"),
 		planfield.Bool("binds", &a.RebindOnly),
 	}
 }

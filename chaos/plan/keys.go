@@ -13,8 +13,8 @@ type RedisKeys struct {
 	TTL                time.Duration
 	// MaxWait is how long the worker polls for the keys. Timeout is how long it waits for each reply.
 	MaxWait, Timeout time.Duration
-	// Cycles is the number of consecutive acquisitions. Several repeating workers create a hot key.
-	Cycles int
+	// AcquireCycles is the number of consecutive acquisitions. Several repeating workers create a hot key.
+	AcquireCycles int
 	// UseScript uses a Lua script that returns the tokens, even for a single key. The default is SET NX
 	// followed by LOCKSTEP.TOKEN.
 	UseScript bool
@@ -23,10 +23,10 @@ type RedisKeys struct {
 	// If Reacquire is set, the worker tries to reacquire the keys with the same value, like an application
 	// that uses a constant value.
 	Reacquire bool
-	// KeepFor and WriteInterval are the same as in Acquire. ExtendTo, if nonzero, replaces the TTL halfway through.
+	// HoldFor and WriteInterval are the same as in Acquire. ExtendTo, if nonzero, replaces the TTL halfway through.
 	// Generated plans never use Forever, because a crash would leak the keys.
-	KeepFor, WriteInterval, ExtendTo time.Duration
-	// LateWriteDelay is a pause after KeepFor. The worker then writes once more, even if the keys are no longer valid.
+	HoldFor, WriteInterval, ExtendTo time.Duration
+	// LateWriteDelay is a pause after HoldFor. The worker then writes once more, even if the keys are no longer valid.
 	LateWriteDelay time.Duration
 	// LetExpire lets the keys expire instead of deleting them.
 	LetExpire bool
@@ -42,9 +42,9 @@ func (a *RedisKeys) fields() []planfield.Field {
 		planfield.Duration("ttl", &a.TTL, time.Millisecond, maxDuration, time.Second),
 		planfield.Duration("wait", &a.MaxWait, 0, maxDuration, 0),
 		planfield.Duration("timeout", &a.Timeout, time.Millisecond, maxDuration, 3*time.Second),
-		planfield.Int("times", &a.Cycles, 1, 1000, 1),
+		planfield.Int("times", &a.AcquireCycles, 1, 1000, 1),
 		planfield.Bool("script", &a.UseScript), planfield.Bool("roams", &a.RotateNodes), planfield.Bool("again", &a.Reacquire),
-		planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0),
+		planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
 		planfield.Duration("act", &a.WriteInterval, 0, maxDuration, 0),
 		durationOrForeverField("extend", &a.ExtendTo, 0),
 		planfield.Duration("late", &a.LateWriteDelay, 0, maxDuration, 0),

@@ -14,12 +14,12 @@ type Lease struct {
 	// The following fields have the same meaning as in Acquire.
 	Priority                         int
 	MaxWait, LockDelay, Timeout      time.Duration
-	KeepFor, WriteInterval, ExtendTo time.Duration
+	HoldFor, WriteInterval, ExtendTo time.Duration
 	// SetValue sets a value on the first lock. CheckVersion makes the request conditional on the last version
 	// that the worker saw.
 	SetValue, CheckVersion bool
-	// If CrashAfter is nonzero, the process crashes once the request has been pending for that long.
-	CrashAfter time.Duration
+	// If CrashDelay is nonzero, the process crashes once the request has been pending for that long.
+	CrashDelay time.Duration
 	// LetExpire lets the lease expire instead of releasing it.
 	LetExpire bool
 	// HandOffTo optionally names a worker to hand the lease to. See AdoptLease.
@@ -36,12 +36,12 @@ type Lease struct {
 	ResendRequests bool
 }
 
-// AdoptLease adopts a lease handed over by another worker, uses it for KeepFor, and releases it. It also attempts a
+// AdoptLease adopts a lease handed over by another worker, uses it for HoldFor, and releases it. It also attempts a
 // second adoption to simulate duplicate job delivery. A lease without a TTL is extended instead of adopted.
 type AdoptLease struct {
 	// TTL replaces the lease's remaining time. If it is zero, the lease's own TTL is used.
 	TTL     time.Duration
-	KeepFor time.Duration
+	HoldFor time.Duration
 	UseHTTP bool
 }
 
@@ -57,13 +57,13 @@ func (a *Lease) fields() []planfield.Field {
 		durationOrForeverField("wait", &a.MaxWait, Forever),
 		planfield.Duration("delay", &a.LockDelay, 0, maxDuration, 0),
 		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
-		planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0),
+		planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
 		planfield.Duration("act", &a.WriteInterval, 0, maxDuration, 0),
 		planfield.Duration("extend", &a.ExtendTo, 0, maxDuration, 0),
 		planfield.Bool("value", &a.SetValue), planfield.Bool("checked", &a.CheckVersion),
-		planfield.Duration("dies", &a.CrashAfter, 0, maxDuration, 0),
+		planfield.Duration("dies", &a.CrashDelay, 0, maxDuration, 0),
 		planfield.Bool("abandons", &a.LetExpire),
-		planfield.WordSpec{Ptr: &a.HandOffTo, Validate: checkWorkerFullName, Samples: []string{"c1/w1", "c2/w1"}}.ToField("to"),
+		planfield.WordSpec{Ptr: &a.HandOffTo, Validate: checkWorkerFullName, SampleWords: []string{"c1/w1", "c2/w1"}}.ToField("to"),
 		planfield.Bool("http", &a.UseHTTP), planfield.Bool("idempotency-keys", &a.IdempotencyKeys), planfield.Bool("repeats", &a.ResendRequests),
 		planfield.Bool("no-secret", &a.NoSecret),
 	}
@@ -71,7 +71,7 @@ func (a *Lease) fields() []planfield.Field {
 
 func (a *AdoptLease) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.Duration("ttl", &a.TTL, 0, maxDuration, 0), planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0),
+		planfield.Duration("ttl", &a.TTL, 0, maxDuration, 0), planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
 		planfield.Bool("http", &a.UseHTTP),
 	}
 }

@@ -30,18 +30,18 @@ var ErrInvalid = errors.New("plan: invalid plan")
 type SyntaxError struct {
 	// Line is the 1-based line number.
 	Line int
-	// Word is the invalid word, or empty if a word is missing.
-	Word string
-	// Problem describes the error and may suggest a fix.
-	Problem string
+	// InvalidWord is the invalid word, or empty if a word is missing.
+	InvalidWord string
+	// Message describes the error and may suggest a fix.
+	Message string
 }
 
 // Error implements error.
 func (e *SyntaxError) Error() string {
-	if e.Word == "" {
-		return fmt.Sprintf("plan: line %d: %s", e.Line, e.Problem)
+	if e.InvalidWord == "" {
+		return fmt.Sprintf("plan: line %d: %s", e.Line, e.Message)
 	}
-	return fmt.Sprintf("plan: line %d: %q: %s", e.Line, e.Word, e.Problem)
+	return fmt.Sprintf("plan: line %d: %q: %s", e.Line, e.InvalidWord, e.Message)
 }
 
 // Unwrap makes errors.Is(err, ErrInvalid) true.
@@ -102,7 +102,7 @@ type planParser struct {
 }
 
 func (in *planParser) syntaxError(word, format string, args ...any) error {
-	return &SyntaxError{Line: in.lineNumber, Word: word, Problem: fmt.Sprintf(format, args...)}
+	return &SyntaxError{Line: in.lineNumber, InvalidWord: word, Message: fmt.Sprintf(format, args...)}
 }
 
 // nextWord returns the next word, or "" at the end of the line.

@@ -37,11 +37,11 @@ func TestParse(t *testing.T) {
 	assert.Equal(t, []Worker{
 		{Client: "c1", Name: "w1", Iterations: 0, Steps: []Step{
 			{ThinkTime: 20 * time.Millisecond, Action: &Acquire{
-				Path: "/orders/eu", Mode: ModeExclusive, MaxWait: 2 * time.Second, KeepFor: time.Second, API: APILockHandle, EndAction: EndRelease,
+				Path: "/orders/eu", Mode: ModeExclusive, MaxWait: 2 * time.Second, HoldFor: time.Second, API: APILockHandle, EndAction: EndRelease,
 			}},
 			{Action: &Release{All: true}},
 		}},
-		{Client: "c2", Name: "w3", Iterations: 1, Steps: []Step{{Action: &OpenSession{TTL: 3 * time.Second, Grace: GraceSmallest}}}},
+		{Client: "c2", Name: "w3", Iterations: 1, Steps: []Step{{Action: &OpenSession{TTL: 3 * time.Second, Grace: GraceMinimum}}}},
 	}, p.Workers)
 	assert.Equal(t, []Fault{
 		{ID: 3, StartAt: 12 * time.Second, Duration: 4 * time.Second, Effect: newEffectWith(t, "partition shape=isolate-leader", "clients=yes")},

@@ -11,7 +11,7 @@ const maxPathBytes = 256
 
 // pathField returns a field that holds a lock path or prefix.
 func pathField(name string, ptr *string, def string) planfield.Field {
-	return planfield.WordSpec{Ptr: ptr, Default: def, Validate: checkPath, Samples: []string{"/a", "/a/b", "/hot", "/b/ü"}}.ToField(name)
+	return planfield.WordSpec{Ptr: ptr, Default: def, Validate: checkPath, SampleWords: []string{"/a", "/a/b", "/hot", "/b/ü"}}.ToField(name)
 }
 
 func checkPath(s string) error {

@@ -38,14 +38,14 @@ type ClockSkew struct {
 	WallOffset time.Duration
 }
 
-// Worker is a goroutine in a client process. It has a dedicated session unless UsesSessionOf is set.
+// Worker is a goroutine in a client process. It has a dedicated session unless SessionOwner is set.
 type Worker struct {
 	// Client is the process and Name the worker within it, such as "c1" and "w2".
 	Client, Name string
 	// Iterations is the number of times to run the steps. Zero loops until the safety phase ends.
 	Iterations int
-	// UsesSessionOf optionally names another worker in the same process, such as "w1", whose session is used.
-	UsesSessionOf string
+	// SessionOwner optionally names another worker in the same process, such as "w1", whose session is used.
+	SessionOwner string
 	// Steps run one after the other.
 	Steps []Step
 }
@@ -119,7 +119,7 @@ func (p Plan) FirstCluster() fault.ClusterSpec { return p.ClusterAt(0) }
 
 // ClusterAt describes the cluster at the given index.
 func (p Plan) ClusterAt(index int) fault.ClusterSpec {
-	c := fault.ClusterSpec{Clients: p.Clients(), PrincipalCount: p.Settings.Principals, ClockRates: map[string]fault.ClockRate{}}
+	c := fault.ClusterSpec{Clients: p.Clients(), PrincipalCount: p.Settings.PrincipalCount, ClockRates: map[string]fault.ClockRate{}}
 	c.Federated = p.Settings.Federated()
 	for _, n := range p.Settings.ClusterNodes(index) {
 		switch n.Role {
@@ -161,7 +161,7 @@ func (p Plan) IntruderMachines() []string {
 // use event-triggered faults.
 func (p Plan) CouldIncludeKind(k fault.Kind) bool {
 	if p.Settings.Federated() { // federations use few other kinds
-		return k.Needs.Has(fault.CanFederate)
+		return k.RequiredCaps.Has(fault.CanFederate)
 	}
 	if p.Settings.MaxGrantGap > 0 { // the limit only holds for the plan's own faults
 		return slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.KindName() == k.Name })
@@ -225,7 +225,7 @@ func (p Plan) MaxDrift() fault.ClockRate {
 func (w Worker) FullName() string { return w.Client + "/" + w.Name }
 
 // KindName returns the fault's kind, prefixed with its trigger event if it has one.
-func (f Fault) KindName() string { return f.Trigger.PrefixKindName(f.Effect.KindName()) }
+func (f Fault) KindName() string { return f.Trigger.TriggeredKindName(f.Effect.KindName()) }
 
 func (c *ClockSkew) fields() []planfield.Field {
 	const maxOffset = 10 * 365 * 24 * time.Hour
@@ -238,7 +238,7 @@ func (c *ClockSkew) fields() []planfield.Field {
 func (w *Worker) fields() []planfield.Field {
 	return []planfield.Field{
 		planfield.Int("rounds", &w.Iterations, 0, 1<<20, 1),
-		planfield.WordSpec{Ptr: &w.UsesSessionOf, Validate: checkWorkerName, Samples: []string{"w1", "w2"}}.ToField("shares"),
+		planfield.WordSpec{Ptr: &w.SessionOwner, Validate: checkWorkerName, SampleWords: []string{"w1", "w2"}}.ToField("shares"),
 	}
 }
 

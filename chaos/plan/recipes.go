@@ -6,17 +6,17 @@ import (
 	"lockstep/chaos/planfield"
 )
 
-// Campaign wins the election at Path, remains the leader for KeepFor, and resigns.
+// Campaign wins the election at Path, remains the leader for HoldFor, and resigns.
 type Campaign struct {
 	Path    string
-	KeepFor time.Duration
+	HoldFor time.Duration
 }
 
-// Barrier enters the double barrier at Path, works for KeepFor, and leaves.
+// Barrier enters the double barrier at Path, works for HoldFor, and leaves.
 type Barrier struct {
 	Path         string
 	Participants int
-	KeepFor      time.Duration
+	HoldFor      time.Duration
 }
 
 // Gate keeps the gate at Path closed for the duration CloseFor. If CloseFor is zero, the step waits for the
@@ -26,22 +26,22 @@ type Gate struct {
 	CloseFor time.Duration
 }
 
-// JoinGroup joins a group for the duration KeepFor. Path has the form GROUP/NAME. If DrainFor is nonzero, the
+// JoinGroup joins a group for the duration HoldFor. Path has the form GROUP/NAME. If DrainFor is nonzero, the
 // member withdraws that long before leaving.
 type JoinGroup struct {
 	Path              string
-	KeepFor, DrainFor time.Duration
-	Strict            bool
+	HoldFor, DrainFor time.Duration
+	StrictMembership  bool
 }
 
 func (a *Campaign) fields() []planfield.Field {
-	return []planfield.Field{pathField("path", &a.Path, "/election"), planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0)}
+	return []planfield.Field{pathField("path", &a.Path, "/election"), planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0)}
 }
 
 func (a *Barrier) fields() []planfield.Field {
 	return []planfield.Field{
 		pathField("path", &a.Path, "/barrier"), planfield.Int("size", &a.Participants, 1, maxBurstSize, 2),
-		planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0),
+		planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
 	}
 }
 
@@ -51,8 +51,8 @@ func (a *Gate) fields() []planfield.Field {
 
 func (a *JoinGroup) fields() []planfield.Field {
 	return []planfield.Field{
-		pathField("path", &a.Path, "/group/a"), planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0),
-		planfield.Duration("drain", &a.DrainFor, 0, maxDuration, 0), planfield.Bool("strict", &a.Strict),
+		pathField("path", &a.Path, "/group/a"), planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
+		planfield.Duration("drain", &a.DrainFor, 0, maxDuration, 0), planfield.Bool("strict", &a.StrictMembership),
 	}
 }
 

@@ -29,8 +29,8 @@ type SetRules struct {
 
 // WaitPolicy is the policy for waiting requests. Zero fields leave the current policy unchanged.
 type WaitPolicy struct {
-	Queue     QueuePolicy
-	Deadlocks DeadlockPolicy
+	QueuePolicy    QueuePolicy
+	DeadlockPolicy DeadlockPolicy
 	// AgingInterval is how long a request must wait in a hybrid queue to gain one priority level.
 	AgingInterval time.Duration
 	// QueueSeed determines the order of a random queue.
@@ -83,8 +83,8 @@ func (t *NamespaceRules) fields() []planfield.Field {
 
 func (o *WaitPolicy) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.Enum("queue", &o.Queue, queuePolicyNames, 0),
-		planfield.Enum("deadlocks", &o.Deadlocks, deadlockPolicyNames, 0),
+		planfield.Enum("queue", &o.QueuePolicy, queuePolicyNames, 0),
+		planfield.Enum("deadlocks", &o.DeadlockPolicy, deadlockPolicyNames, 0),
 		planfield.Duration("step", &o.AgingInterval, time.Millisecond, time.Hour, 0),
 		planfield.Int("seed", &o.QueueSeed, 1, 1<<31-1, 0),
 	}
@@ -123,13 +123,13 @@ func (p Plan) ResolvesDeadlocks(path string) bool {
 	for _, ns := range p.Namespaces {
 		switch ns.Path {
 		case NamespaceOf(path):
-			ownPolicy = max(ns.WaitPolicy.Deadlocks, deadlockTimeout)
+			ownPolicy = max(ns.WaitPolicy.DeadlockPolicy, deadlockTimeout)
 		case "/":
-			rootPolicy = ns.WaitPolicy.Deadlocks
+			rootPolicy = ns.WaitPolicy.DeadlockPolicy
 		}
 	}
 	return cmp.Or(ownPolicy, rootPolicy).resolvesDeadlocks() && !slices.ContainsFunc(ActionsOfType[*SetRules](p), func(a *SetRules) bool {
-		return (NamespaceRules{Path: a.Path}).appliesTo(path) && a.WaitPolicy.Deadlocks != 0 && !a.WaitPolicy.Deadlocks.resolvesDeadlocks()
+		return (NamespaceRules{Path: a.Path}).appliesTo(path) && a.WaitPolicy.DeadlockPolicy != 0 && !a.WaitPolicy.DeadlockPolicy.resolvesDeadlocks()
 	})
 }
 

@@ -20,10 +20,10 @@ type Settings struct {
 	MaxGrantGap time.Duration
 	// HealedClients is the number of client processes to heal at the end of the run. It must be at least 1.
 	HealedClients int
-	// Principals is the number of principals that the client processes are divided among.
-	Principals int
-	// RestartAfter is the delay before restarting a process that exited on its own.
-	RestartAfter time.Duration
+	// PrincipalCount is the number of principals that the client processes are divided among.
+	PrincipalCount int
+	// RestartDelay is the delay before restarting a process that exited on its own.
+	RestartDelay time.Duration
 
 	// Voters form the initial configuration. Nonvoters are added once there is a leader, and spares only
 	// start when a fault adds them. Nodes are named n1, n2, ... in that order.
@@ -71,23 +71,23 @@ type Settings struct {
 	MutexDelayPPM int
 	MutexDelay    time.Duration
 
-	// HeartbeatTimeout is the Raft heartbeat timeout. ElectionPercent and LeaderLeasePercent are percentages of it.
-	HeartbeatTimeout                    time.Duration
-	ElectionPercent, LeaderLeasePercent int
-	CommitTimeout                       time.Duration
+	// HeartbeatTimeout is the Raft heartbeat timeout. ElectionTimeoutPercent and LeaderLeasePercent are percentages of it.
+	HeartbeatTimeout                           time.Duration
+	ElectionTimeoutPercent, LeaderLeasePercent int
+	CommitTimeout                              time.Duration
 	// SnapshotThreshold and TrailingLogs are measured in log entries.
 	SnapshotThreshold, TrailingLogs int
 	SnapshotInterval                time.Duration
 	// RestoreTimeout is how long the leader waits for a follower to install a snapshot.
 	RestoreTimeout time.Duration
 	WriteDeadline  time.Duration
-	// ProposalQueue and BatchCommands are measured in commands. BatchBytes is measured in bytes.
-	ProposalQueue, BatchCommands, BatchBytes                int
-	BatchLinger                                             time.Duration
-	QuorumCheckLinger, QuorumCheckRetry, QuorumCheckTimeout time.Duration
-	MaxWatchEvents, MaxWatchBytes, WatchesPerStream         int
-	MaxConnections                                          int
-	StopTimeout                                             time.Duration
+	// ProposalQueueSize and MaxBatchCommands are measured in commands. MaxBatchBytes is measured in bytes.
+	ProposalQueueSize, MaxBatchCommands, MaxBatchBytes              int
+	BatchLinger                                                     time.Duration
+	QuorumCheckLinger, QuorumCheckRetryInterval, QuorumCheckTimeout time.Duration
+	MaxWatchEvents, MaxWatchBytes, WatchesPerStream                 int
+	MaxConnections                                                  int
+	StopTimeout                                                     time.Duration
 	// These fields limit the size of the replicated state and the work done per log entry.
 	MaxSessions, MaxLocks, RequestsPerLock, HoldingsPerSession          int
 	WaitsPerSession, DeadlinesPerEntry, ReleasesPerEntry, MaxValueBytes int
@@ -108,22 +108,22 @@ type Settings struct {
 	TinyLimits tinylimits.Overrides
 }
 
-// GracePercent is a grace period as a percentage of the TTL (2 to 90), or GraceDefault or GraceSmallest.
+// GracePercent is a grace period as a percentage of the TTL (2 to 90), or GraceDefault or GraceMinimum.
 type GracePercent int
 
 const (
 	// GraceDefault selects the client's default grace period.
 	GraceDefault GracePercent = 0
-	// GraceSmallest is the shortest grace period that is safe at the maximum supported clock drift.
-	GraceSmallest GracePercent = 1
+	// GraceMinimum is the shortest grace period that is safe at the maximum supported clock drift.
+	GraceMinimum GracePercent = 1
 )
 
 // Federated reports whether there are several clusters.
 func (s Settings) Federated() bool { return s.Clusters > 1 }
 
-// ElectionTimeout returns ElectionPercent of HeartbeatTimeout.
+// ElectionTimeout returns ElectionTimeoutPercent of HeartbeatTimeout.
 func (s Settings) ElectionTimeout() time.Duration {
-	return percentOf(s.HeartbeatTimeout, s.ElectionPercent)
+	return percentOf(s.HeartbeatTimeout, s.ElectionTimeoutPercent)
 }
 
 // LeaderLeaseTimeout returns LeaderLeasePercent of HeartbeatTimeout.

@@ -37,9 +37,9 @@ func (s *Settings) commonFields() []planfield.Field {
 		planfield.Duration("duration", &s.Duration, sec, 24*time.Hour, 30*sec),
 		planfield.Duration("live-within", &s.LivenessTimeout, sec, time.Hour, minute),
 		planfield.Int("core-clients", &s.HealedClients, 1, 64, 2),
-		planfield.Int("principals", &s.Principals, 1, 8, 1),
+		planfield.Int("principals", &s.PrincipalCount, 1, 8, 1),
 		planfield.Duration(maxGrantGapKeyword, &s.MaxGrantGap, 0, minute, 0),
-		planfield.Duration("restart-after", &s.RestartAfter, 10*ms, minute, sec),
+		planfield.Duration("restart-after", &s.RestartDelay, 10*ms, minute, sec),
 
 		planfield.Int("clusters", &s.Clusters, 1, len(clusterNames), 1),
 		planfield.Int("voters", &s.Voters, 1, 5, 3),
@@ -70,7 +70,7 @@ func (s *Settings) commonFields() []planfield.Field {
 		planfield.Duration("mutex-delay", &s.MutexDelay, 0, 10*ms, 0),
 
 		planfield.Duration("heartbeat-timeout", &s.HeartbeatTimeout, 50*ms, 10*sec, 750*ms),
-		planfield.Int("election", &s.ElectionPercent, 100, 400, 100),
+		planfield.Int("election", &s.ElectionTimeoutPercent, 100, 400, 100),
 		planfield.Int("leader-lease", &s.LeaderLeasePercent, 20, 100, 100),
 		planfield.Duration("commit-timeout", &s.CommitTimeout, ms, sec, 25*ms),
 		planfield.Int("snapshot-threshold", &s.SnapshotThreshold, 1, 1<<20, 16384),
@@ -78,12 +78,12 @@ func (s *Settings) commonFields() []planfield.Field {
 		planfield.Duration("snapshot-interval", &s.SnapshotInterval, 50*ms, time.Hour, 30*sec),
 		planfield.Duration("restore-timeout", &s.RestoreTimeout, 100*ms, time.Hour, minute),
 		planfield.Duration("write-deadline", &s.WriteDeadline, 100*ms, minute, 10*sec),
-		planfield.Int("proposal-queue", &s.ProposalQueue, 1, 1<<20, 16384),
-		planfield.Int("batch-commands", &s.BatchCommands, 1, 4096, 1024),
-		planfield.Int("batch-bytes", &s.BatchBytes, 1, 512<<10, 256<<10),
+		planfield.Int("proposal-queue", &s.ProposalQueueSize, 1, 1<<20, 16384),
+		planfield.Int("batch-commands", &s.MaxBatchCommands, 1, 4096, 1024),
+		planfield.Int("batch-bytes", &s.MaxBatchBytes, 1, 512<<10, 256<<10),
 		planfield.Duration("batch-linger", &s.BatchLinger, 0, 100*ms, 2*ms),
 		planfield.Duration("round-linger", &s.QuorumCheckLinger, 0, 50*ms, 50*ms),
-		planfield.Duration("round-again", &s.QuorumCheckRetry, 20*ms, 500*ms, 250*ms),
+		planfield.Duration("round-again", &s.QuorumCheckRetryInterval, 20*ms, 500*ms, 250*ms),
 		planfield.Duration("round-timeout", &s.QuorumCheckTimeout, 500*ms, 10*sec, 750*ms),
 		planfield.Int("watch-events", &s.MaxWatchEvents, 1, 1<<20, 65536),
 		planfield.Int("watch-bytes", &s.MaxWatchBytes, 1<<10, 1<<30, 32<<20),
@@ -132,7 +132,7 @@ func (g GracePercent) String() string {
 	switch g {
 	case GraceDefault:
 		return "default"
-	case GraceSmallest:
+	case GraceMinimum:
 		return "smallest"
 	default:
 		return strconv.Itoa(int(g)) + "%"
@@ -144,7 +144,7 @@ func parseGrace(s string) (GracePercent, error) {
 	case "default":
 		return GraceDefault, nil
 	case "smallest":
-		return GraceSmallest, nil
+		return GraceMinimum, nil
 	}
 	digits, hasSuffix := strings.CutSuffix(s, "%")
 	n, err := strconv.Atoi(digits)

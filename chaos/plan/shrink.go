@@ -31,29 +31,29 @@ type ShrinkProgress struct {
 // fails, the budget is exhausted, or ctx is done. The input is assumed to fail and is returned if it cannot be
 // reduced. Shrink may call fails concurrently, and never tests the same plan twice.
 func Shrink(ctx context.Context, plan Plan, fails func(context.Context, Plan) bool, budget ShrinkBudget) Plan {
-	s := &shrinker{ctx: ctx, smallest: plan.Clone(), stillFails: fails, budget: budget, knownToPass: map[string]bool{}}
+	s := &shrinker{ctx: ctx, smallestPlan: plan.Clone(), stillFails: fails, budget: budget, passingPlans: map[string]bool{}}
 	s.budget.Parallelism = max(s.budget.Parallelism, 1)
 	for s.hasBudget() {
-		before := s.smallest.String()
+		before := s.smallestPlan.String()
 		s.dropLineGroups()
 		s.dropLineChunks()
 		s.resetFieldsByName()
 		s.simplifyValues()
-		if s.smallest.String() == before {
+		if s.smallestPlan.String() == before {
 			break
 		}
 	}
-	return s.smallest
+	return s.smallestPlan
 }
 
 type shrinker struct {
-	ctx        context.Context
-	smallest   Plan
-	stillFails func(context.Context, Plan) bool
-	budget     ShrinkBudget
-	runCount   int
-	// knownToPass is keyed by the text of each plan.
-	knownToPass map[string]bool
+	ctx          context.Context
+	smallestPlan Plan
+	stillFails   func(context.Context, Plan) bool
+	budget       ShrinkBudget
+	runCount     int
+	// passingPlans is keyed by the text of each plan.
+	passingPlans map[string]bool
 }
 
 func (s *shrinker) hasBudget() bool { return s.runCount < s.budget.MaxRuns && s.ctx.Err() == nil }
@@ -75,7 +75,7 @@ func (s *shrinker) tryBatch(batch []Plan) int {
 	failed := make([]bool, len(batch))
 	var wg sync.WaitGroup
 	for i, p := range batch {
-		if s.knownToPass[p.String()] {
+		if s.passingPlans[p.String()] {
 			continue
 		}
 		s.runCount++
@@ -88,14 +88,14 @@ func (s *shrinker) tryBatch(batch []Plan) int {
 	}
 	for i, p := range batch {
 		if !failed[i] {
-			s.knownToPass[p.String()] = true
+			s.passingPlans[p.String()] = true
 		}
 	}
 	if found >= 0 {
-		s.smallest = batch[found]
+		s.smallestPlan = batch[found]
 	}
 	if s.budget.OnProgress != nil {
-		s.budget.OnProgress(ShrinkProgress{RunCount: s.runCount, SmallestPlan: s.smallest, LineCount: len(s.smallest.lines())})
+		s.budget.OnProgress(ShrinkProgress{RunCount: s.runCount, SmallestPlan: s.smallestPlan, LineCount: len(s.smallestPlan.lines())})
 	}
 	return found
 }
@@ -106,7 +106,7 @@ func (s *shrinker) dropLineGroups() {
 	for s.hasBudget() {
 		var candidates []Plan
 		for _, g := range s.droppableGroups() {
-			candidates = append(candidates, s.smallest.withoutMatching(func(line planLine) bool { return slices.Contains(lineGroups(line), g) }))
+			candidates = append(candidates, s.smallestPlan.withoutMatchingLines(func(line planLine) bool { return slices.Contains(lineGroups(line), g) }))
 		}
 		if s.adoptFirstFailing(candidates) < 0 {
 			return
@@ -131,7 +131,7 @@ func lineGroups(line planLine) []string {
 func (s *shrinker) droppableGroups() []string {
 	sizes := map[string]int{}
 	var names []string
-	lines := s.smallest.lines()
+	lines := s.smallestPlan.lines()
 	for _, line := range lines {
 		for _, g := range lineGroups(line) {
 			sizes[g]++
@@ -144,8 +144,8 @@ func (s *shrinker) droppableGroups() []string {
 	return slices.DeleteFunc(names, func(g string) bool { return sizes[g] == len(lines) })
 }
 
-// withoutMatching is WithoutLines with a predicate on lines.
-func (p Plan) withoutMatching(drop func(line planLine) bool) Plan {
+// withoutMatchingLines is WithoutLines with a predicate on lines.
+func (p Plan) withoutMatchingLines(drop func(line planLine) bool) Plan {
 	lines := p.lines()
 	return p.WithoutLines(func(i int) bool { return drop(lines[i]) })
 }
@@ -154,7 +154,7 @@ func (p Plan) withoutMatching(drop func(line planLine) bool) Plan {
 // debugging: Zeller and Hildebrandt, "Simplifying and isolating failure-inducing input").
 func (s *shrinker) dropLineChunks() {
 	for chunks := 2; s.hasBudget(); {
-		lineCount := len(s.smallest.lines())
+		lineCount := len(s.smallestPlan.lines())
 		if lineCount == 0 {
 			return
 		}
@@ -162,7 +162,7 @@ func (s *shrinker) dropLineChunks() {
 		var candidates []Plan
 		for c := range chunks {
 			from, to := c*lineCount/chunks, (c+1)*lineCount/chunks
-			candidates = append(candidates, s.smallest.WithoutLines(func(i int) bool { return i >= from && i < to }))
+			candidates = append(candidates, s.smallestPlan.WithoutLines(func(i int) bool { return i >= from && i < to }))
 		}
 		switch i := s.adoptFirstFailing(candidates); {
 		case i >= 0:
@@ -178,7 +178,7 @@ func (s *shrinker) dropLineChunks() {
 // resetFieldsByName tries resetting each field to its default across all lines.
 func (s *shrinker) resetFieldsByName() {
 	var names []string
-	for _, line := range s.smallest.lines() {
+	for _, line := range s.smallestPlan.lines() {
 		for _, f := range line.fields() {
 			if !f.IsDefault() && !slices.Contains(names, f.Name) {
 				names = append(names, f.Name)
@@ -186,7 +186,7 @@ func (s *shrinker) resetFieldsByName() {
 		}
 	}
 	for _, name := range names {
-		p := s.smallest.Clone()
+		p := s.smallestPlan.Clone()
 		for _, line := range p.lines() {
 			for _, f := range line.fields() {
 				if f.Name == name && line.section != sectionSettings {
@@ -200,20 +200,20 @@ func (s *shrinker) resetFieldsByName() {
 
 // filterCandidates returns the candidates that are valid and differ from the smallest plan.
 func (s *shrinker) filterCandidates(candidates []Plan) []Plan {
-	current := s.smallest.String()
+	current := s.smallestPlan.String()
 	return slices.DeleteFunc(candidates, func(p Plan) bool { return p.Validate() != nil || p.String() == current })
 }
 
 // simplifyValues simplifies each value as far as possible.
 func (s *shrinker) simplifyValues() {
-	for i := 0; i < len(s.smallest.lines()); i++ {
+	for i := 0; i < len(s.smallestPlan.lines()); i++ {
 		for j := 0; ; j++ {
-			lines := s.smallest.lines()
+			lines := s.smallestPlan.lines()
 			if i >= len(lines) || j >= len(lines[i].fields()) {
 				break
 			}
 			for s.hasBudget() && s.simplifyField(i, j) {
-				if after := s.smallest.lines(); len(after) < len(lines) || i >= len(after) || j >= len(after[i].fields()) {
+				if after := s.smallestPlan.lines(); len(after) < len(lines) || i >= len(after) || j >= len(after[i].fields()) {
 					break // the line was dropped because all of its fields are now defaults
 				}
 			}
@@ -224,13 +224,13 @@ func (s *shrinker) simplifyValues() {
 // simplifyField tries simpler values for field j of line i, and reports whether the plan still fails
 // with any of them.
 func (s *shrinker) simplifyField(i, j int) bool {
-	field := s.smallest.lines()[i].fields()[j]
+	field := s.smallestPlan.lines()[i].fields()[j]
 	if field.Name == maxGrantGapKeyword {
 		return false // a lower limit would fail without the bug
 	}
 	var candidates []Plan
 	for _, text := range field.ShrinkCandidates() {
-		p := s.smallest.Clone()
+		p := s.smallestPlan.Clone()
 		if p.lines()[i].fields()[j].Set(text) == nil {
 			candidates = append(candidates, p)
 		}

@@ -71,7 +71,7 @@ func TestShrinkSimplifiesValues(t *testing.T) {
 		for _, w := range p.Workers {
 			for _, s := range w.Steps {
 				a, ok := s.Action.(*Acquire)
-				holds = holds || ok && a.HoldLimit >= 700*time.Millisecond && a.Reentries > 0
+				holds = holds || ok && a.HoldLimit >= 700*time.Millisecond && a.ReentryCount > 0
 			}
 		}
 		for _, f := range p.Faults {
@@ -89,7 +89,7 @@ func TestShrinkSimplifiesValues(t *testing.T) {
 	a := step.Action.(*Acquire)
 	assert.Equal(t, &Acquire{
 		Path: "/a", Mode: ModeExclusive, MaxWait: Forever, API: APILockHandle, EndAction: EndRelease,
-		HoldLimit: a.HoldLimit, Reentries: 1,
+		HoldLimit: a.HoldLimit, ReentryCount: 1,
 	}, a)
 	assert.Less(t, a.HoldLimit, time.Second)
 	f := small.Faults[0]

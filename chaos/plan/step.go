@@ -48,33 +48,33 @@ type Acquire struct {
 	Persistent bool
 	// Timeout is the context timeout, or 0 for none. Short timeouts exercise cancellation.
 	Timeout time.Duration
-	// API selects the client API used to acquire the lock. Reentries and EndAction only apply to
+	// API selects the client API used to acquire the lock. ReentryCount and EndAction only apply to
 	// APILockHandle.
 	API ClientAPI
 	// Owner is an explicit owner ID, or 0 to generate one. If the owner already holds a lock, the
 	// request is nested under its most recent grant.
 	Owner int
-	// Reentries is the number of additional reentrant acquisitions.
-	Reentries int
-	// KeepFor is how long the grant is held, if it stays valid that long.
-	KeepFor time.Duration
+	// ReentryCount is the number of additional reentrant acquisitions.
+	ReentryCount int
+	// HoldFor is how long the grant is held, if it stays valid that long.
+	HoldFor time.Duration
 	// WriteInterval is the interval between writes to the guarded resource. Each write first checks that the grant
 	// is valid. Zero means a single write on acquisition.
 	WriteInterval time.Duration
-	// ExtendTo, if nonzero, is the new hold limit that the worker requests after half of KeepFor. The
+	// ExtendTo, if nonzero, is the new hold limit that the worker requests after half of HoldFor. The
 	// extension precedes the other actions scheduled for that time.
 	ExtendTo time.Duration
-	// Validate makes the worker validate the grant with the server after half of KeepFor has elapsed.
+	// Validate makes the worker validate the grant with the server after half of HoldFor has elapsed.
 	Validate bool
-	// ConvertTo is the mode to convert the grant to after half of KeepFor, or ModeNone. MaxConvertWait
+	// ConvertTo is the mode to convert the grant to after half of HoldFor, or ModeNone. MaxConvertWait
 	// is the maximum time to wait for the conversion.
 	ConvertTo      Mode
 	MaxConvertWait time.Duration
-	// ValueKind selects the type of value, if any, to write after half of KeepFor. The write precedes
+	// ValueKind selects the type of value, if any, to write after half of HoldFor. The write precedes
 	// any conversion.
 	ValueKind ValueKind
-	// RevokeDelay is how long the holder waits before releasing a revoked lock.
-	RevokeDelay time.Duration
+	// RevokeReleaseDelay is how long the holder waits before releasing a revoked lock.
+	RevokeReleaseDelay time.Duration
 	// If UseAfterRelease is set, the worker cancels its Release call and retries it to get the outcome. It then
 	// calls methods on the released grant, both immediately and while holding its next grant.
 	UseAfterRelease bool
@@ -89,8 +89,8 @@ type AcquireBurst struct {
 	// RequestCount is the number of requests. They cycle through owner IDs 1 to OwnerCount, or use unique owners if
 	// OwnerCount is zero.
 	RequestCount, OwnerCount int
-	// KeepFor is the minimum time to hold each lock.
-	KeepFor time.Duration
+	// HoldFor is the minimum time to hold each lock.
+	HoldFor time.Duration
 	// MaxWait is the maximum time to wait in the queue. Use Forever for no limit, or 0 to fail immediately.
 	MaxWait time.Duration
 	// Timeout is the context timeout, or 0 for none.
@@ -249,15 +249,15 @@ func (a *Acquire) fields() []planfield.Field {
 		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
 		planfield.Enum("through", &a.API, clientAPINames, APILockHandle),
 		planfield.Int("owner", &a.Owner, 0, 1<<16, 0),
-		planfield.Int("again", &a.Reentries, 0, 16, 0),
-		planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0),
+		planfield.Int("again", &a.ReentryCount, 0, 16, 0),
+		planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
 		planfield.Duration("act", &a.WriteInterval, 0, maxDuration, 0),
 		planfield.Duration("extend", &a.ExtendTo, 0, maxDuration, 0),
 		planfield.Bool("validate", &a.Validate),
 		planfield.Enum("become", &a.ConvertTo, optionalModeNames, ModeNone),
 		durationOrForeverField("become-wait", &a.MaxConvertWait, 0),
 		planfield.Enum("writes", &a.ValueKind, valueKindNames, ValueNone),
-		planfield.Duration("yield", &a.RevokeDelay, 0, maxDuration, 0),
+		planfield.Duration("yield", &a.RevokeReleaseDelay, 0, maxDuration, 0),
 		planfield.Bool("late", &a.UseAfterRelease),
 		planfield.Enum("end", &a.EndAction, endActionNames, EndRelease),
 	}
@@ -269,7 +269,7 @@ func (a *AcquireBurst) fields() []planfield.Field {
 		planfield.Enum("mode", &a.Mode, modeNames, ModeExclusive),
 		planfield.Int("size", &a.RequestCount, 1, maxBurstSize, 2),
 		planfield.Int("owners", &a.OwnerCount, 0, maxBurstSize, 0),
-		planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0),
+		planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
 		durationOrForeverField("wait", &a.MaxWait, Forever),
 		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
 		planfield.Bool("apart", &a.DistinctLocks), planfield.Bool("ends", &a.CloseSession), planfield.Bool("ranked", &a.RisingPriorities),
@@ -326,7 +326,7 @@ func (*EndSession) fields() []planfield.Field     { return nil }
 func (*Idle) fields() []planfield.Field           { return nil }
 
 func (a *GetStatus) fields() []planfield.Field {
-	return []planfield.Field{planfield.WordSpec{Ptr: &a.Node, Validate: checkNode, Samples: []string{"n1", "n3"}}.ToField("node")}
+	return []planfield.Field{planfield.WordSpec{Ptr: &a.Node, Validate: checkNode, SampleWords: []string{"n1", "n3"}}.ToField("node")}
 }
 
 // maxPermits is the maximum semaphore size.

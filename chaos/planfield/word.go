@@ -12,8 +12,8 @@ type WordSpec struct {
 	Default string
 	// Validate is the validation function for values other than the default.
 	Validate func(string) error
-	// Samples are the words that SampleText selects from.
-	Samples []string
+	// SampleWords are the words that SampleText selects from.
+	SampleWords []string
 	// RandomChoices lists the non-default values that Randomize can pick.
 	RandomChoices []string
 }
@@ -43,4 +43,4 @@ func (v wordValue) ShrinkCandidates() []string { return nil }
 func (v wordValue) Randomize(r *rand.Rand) {
 	*v.Ptr = random.Pick(r, append(v.RandomChoices[:len(v.RandomChoices):len(v.RandomChoices)], v.Default)...)
 }
-func (v wordValue) SampleText(n uint64) string { return v.Samples[n%uint64(len(v.Samples))] }
+func (v wordValue) SampleText(n uint64) string { return v.SampleWords[n%uint64(len(v.SampleWords))] }

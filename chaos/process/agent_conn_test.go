@@ -39,7 +39,7 @@ func TestParentFencesResourceWrites(t *testing.T) {
 	sendAgentRequest(t, conn, agent.Request{ID: 1, ResourceWrite: &history.ResourceWrite{Path: "/a", Token: 5, Floor: 3}})
 	sendAgentRequest(t, conn, agent.Request{ID: 2, ResourceWrite: &history.ResourceWrite{Path: "/a", Token: 9, Floor: 5}})
 	sendAgentRequest(t, conn, agent.Request{ID: 3, ResourceWrite: &history.ResourceWrite{Path: "/a", Token: 5, Floor: 3}})
-	sendAgentRequest(t, conn, agent.Request{ID: 2, StillValid: true})
+	sendAgentRequest(t, conn, agent.Request{ID: 2, GrantStillValid: true})
 	require.NoError(t, cluster.firstHarnessErr())
 	accepted, valid := map[uint64][]bool{}, map[uint64]bool{}
 	for _, p := range conn.reportedEvents() {

@@ -45,7 +45,7 @@ func newAppliedLog() *appliedLog {
 func (w *Cluster) readAppliedLog() (*appliedLog, error) {
 	log := newAppliedLog()
 	w.mu.Lock()
-	files := slices.Clone(w.appliedFiles)
+	files := slices.Clone(w.appliedLogFiles)
 	w.mu.Unlock()
 	for _, file := range files {
 		text, err := os.ReadFile(file.path)

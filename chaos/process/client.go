@@ -40,7 +40,7 @@ type agentConn struct {
 // resourceWrite records a write to a guarded resource and whether the resource accepted it.
 type resourceWrite struct {
 	timedEvent
-	stillValid bool
+	grantStillValid bool
 }
 
 // StartClient implements fault.ClientControl.
@@ -62,9 +62,9 @@ func (c *clientMachine) start() error {
 	conn := &agentConn{client: c, events: &eventLog{now: cluster.Now}, writesByID: map[uint64]*resourceWrite{}}
 	cluster.agentConns = append(cluster.agentConns, conn)
 	startLine := encodeLine(agent.Config{
-		Plan: cluster.planText, Client: c.name, ClientNumber: uint64(c.index), Incarnation: c.incarnation, Healed: cluster.healed,
-		StartTime: cluster.startTime, Nodes: cluster.addressesByNode(), Cluster: clusterName, From: c.sourceAddr, Dir: cluster.cfg.Dir,
-		Transport: cluster.chooseTransport(c.index, c.incarnation), Redis: cluster.redisAddressesByNode(),
+		PlanText: cluster.planText, ClientName: c.name, ClientIndex: uint64(c.index), Incarnation: c.incarnation, FaultsHealed: cluster.faultsHealed,
+		StartTime: cluster.startTime, NodeAddrs: cluster.addressesByNode(), ClusterName: clusterName, SourceAddr: c.sourceAddr, Dir: cluster.cfg.Dir,
+		Transport: cluster.chooseTransport(c.index, c.incarnation), RedisAddrs: cluster.redisAddressesByNode(),
 	})
 	ready := make(chan struct{})
 	defer close(ready)
@@ -133,7 +133,7 @@ func (w *Cluster) SendCommand(name string, cmd fault.ClientCommand) error {
 // flushCommands sends the pending commands. The caller must hold cluster.mu.
 func (c *clientMachine) flushCommands() {
 	for _, cmd := range c.pendingCommands {
-		c.sendMessage(agent.ParentMessage{Order: &cmd})
+		c.sendMessage(agent.ParentMessage{Command: &cmd})
 	}
 	c.pendingCommands = nil
 }
@@ -172,14 +172,14 @@ func (s *agentConn) handleRequest(req agent.Request) {
 	case req.PublishSession != nil:
 		store.Publish(req.PublishSession.Worker, req.PublishSession.Credential)
 	case req.FindSession != "":
-		response.Credential, response.Found = store.Find(req.FindSession)
+		response.Credential, response.SessionFound = store.Find(req.FindSession)
 	case req.ResourceWrite != nil:
 		s.applyWrite(req.ID, *req.ResourceWrite)
-	case req.StillValid:
+	case req.GrantStillValid:
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if write := s.writesByID[req.ID]; write != nil {
-			write.stillValid = true
+			write.grantStillValid = true
 		}
 		return
 	case req.Done:
@@ -211,7 +211,7 @@ func (s *agentConn) reportedEvents() []timedEvent {
 	events := s.events.snapshotEvents()
 	for _, write := range s.writesByID {
 		e := write.event.(history.ResourceWrite)
-		e.GrantValid = write.stillValid
+		e.GrantValid = write.grantStillValid
 		events = append(events, timedEvent{write.timestamp, e})
 	}
 	return events

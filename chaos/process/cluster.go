@@ -53,12 +53,12 @@ type Cluster struct {
 	// intruders are nodes outside the cluster.
 	intruders []*nodeMachine
 	clients   []*clientMachine
-	// healed is true after the safety phase.
-	healed bool
-	// agentConns has one entry for each time a client was started, and appliedFiles has one for each
+	// faultsHealed is true after the safety phase.
+	faultsHealed bool
+	// agentConns has one entry for each time a client was started, and appliedLogFiles has one for each
 	// time a node was started.
 	agentConns      []*agentConn
-	appliedFiles    []appliedLogFile
+	appliedLogFiles []appliedLogFile
 	unexpectedExits []string
 
 	// Only the first error is kept.
@@ -81,7 +81,7 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 	}
 	cluster.parentEvents = &eventLog{now: cluster.Now}
 	for _, dir := range []string{"logs", "applied"} {
-		if err := os.MkdirAll(cluster.runPath(dir), 0o700); err != nil {
+		if err := os.MkdirAll(cluster.pathInRunDir(dir), 0o700); err != nil {
 			return nil, fmt.Errorf("process: %w", err)
 		}
 	}
@@ -135,8 +135,8 @@ func (w *Cluster) newNodeMachine(name string, number int) (*nodeMachine, error) 
 	return n, errors.Join(w.relay.StartProxy(name, n.addrs.proxyAddr, n.addrs.listenAddr), w.relay.StartProxy(name, n.addrs.redisProxyAddr, n.addrs.redisListenAddr))
 }
 
-// runPath returns a path below the run's directory.
-func (w *Cluster) runPath(parts ...string) string {
+// pathInRunDir returns a path below the run's directory.
+func (w *Cluster) pathInRunDir(parts ...string) string {
 	return filepath.Join(append([]string{w.cfg.Dir}, parts...)...)
 }
 
@@ -254,10 +254,10 @@ func (w *Cluster) recordLifecycle(name string, transition history.ProcessTransit
 func (w *Cluster) Close() {
 	w.mu.Lock()
 	for _, n := range slices.Concat(w.nodes, w.intruders) {
-		n.killUnrecorded()
+		n.killWithoutRecording()
 	}
 	for _, c := range w.clients {
-		c.killUnrecorded()
+		c.killWithoutRecording()
 	}
 	w.mu.Unlock()
 	w.supervisors.Wait()

@@ -45,14 +45,14 @@ func AdaptPlan(p plan.Plan) plan.Plan {
 	s.Duration = orig.Duration
 	s.LivenessTimeout = max(orig.LivenessTimeout, time.Minute)
 	s.HealedClients = orig.HealedClients
-	s.RestartAfter = max(orig.RestartAfter, 500*time.Millisecond)
+	s.RestartDelay = max(orig.RestartDelay, 500*time.Millisecond)
 	s.Voters = max(orig.Voters, 3)
 	s.Transport = plan.TransportAuto
 	s.Latency, s.Jitter = min(orig.Latency, 10*time.Millisecond), min(orig.Jitter, 10*time.Millisecond)
 	s.LossPPM, s.Bandwidth = min(orig.LossPPM, 5000), max(orig.Bandwidth, min(orig.Bandwidth, 1)*(1<<20))
 	s.CommitTimeout = max(orig.CommitTimeout, 20*time.Millisecond)
 	s.HeartbeatTimeout = min(max(orig.HeartbeatTimeout, 500*time.Millisecond), 1500*time.Millisecond)
-	s.ElectionPercent, s.LeaderLeasePercent = orig.ElectionPercent, orig.LeaderLeasePercent
+	s.ElectionTimeoutPercent, s.LeaderLeasePercent = orig.ElectionTimeoutPercent, orig.LeaderLeasePercent
 	s.SnapshotThreshold, s.TrailingLogs = max(orig.SnapshotThreshold, 64), max(orig.TrailingLogs, 16)
 	s.SnapshotInterval = max(orig.SnapshotInterval, time.Second)
 	s.WriteDeadline = max(orig.WriteDeadline, 3*time.Second)

@@ -31,7 +31,7 @@ func GeneratePlan(seed uint64, duration time.Duration) plan.Plan {
 	kinds := slices.Clone(requiredFaultKinds)
 	var others []string
 	for _, k := range fault.Kinds() {
-		if Capabilities.Has(k.Needs) && !slices.Contains(requiredFaultKinds, k.Name) {
+		if Capabilities.Has(k.RequiredCaps) && !slices.Contains(requiredFaultKinds, k.Name) {
 			others = append(others, k.Name)
 		}
 	}

@@ -84,8 +84,8 @@ func (m *machine) kill(reason string) {
 	m.cluster.recordLifecycle(m.name, history.ProcessCrashed, reason)
 }
 
-// killUnrecorded kills the process during teardown without recording an event. The caller must hold cluster.mu.
-func (m *machine) killUnrecorded() {
+// killWithoutRecording kills the process during teardown without recording an event. The caller must hold cluster.mu.
+func (m *machine) killWithoutRecording() {
 	if m.childProcess != nil {
 		m.detachProcess().Kill()
 	}
@@ -95,7 +95,7 @@ func (m *machine) killUnrecorded() {
 // stop was requested. Both startProcess and onExit execute with cluster.mu held.
 func (m *machine) startProcess(cmd localcluster.Command, onExit func(code int, stopping bool)) error {
 	cluster := m.cluster
-	log, err := os.OpenFile(cluster.runPath("logs", m.name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	log, err := os.OpenFile(cluster.pathInRunDir("logs", m.name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return fmt.Errorf("process: %w", err)
 	}
@@ -133,7 +133,7 @@ func (m *machine) recordHalt(code int, expected bool) {
 
 // exitReasonFromLog returns the end of the last process's log. The caller must hold cluster.mu.
 func (m *machine) exitReasonFromLog(code int) string {
-	text, err := os.ReadFile(m.cluster.runPath("logs", m.name))
+	text, err := os.ReadFile(m.cluster.pathInRunDir("logs", m.name))
 	if err != nil {
 		return err.Error()
 	}

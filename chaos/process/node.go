@@ -43,8 +43,8 @@ func (n *nodeMachine) start() error {
 	n.lastState.HasJoined = false
 	n.lastState.AppliedIndex = 0
 	// Each process has its own file, because a killed process may leave half a line.
-	appliedPath := cluster.runPath("applied", n.name+"."+strconv.Itoa(n.incarnation))
-	cluster.appliedFiles = append(cluster.appliedFiles, appliedLogFile{n.name, appliedPath})
+	appliedPath := cluster.pathInRunDir("applied", n.name+"."+strconv.Itoa(n.incarnation))
+	cluster.appliedLogFiles = append(cluster.appliedLogFiles, appliedLogFile{n.name, appliedPath})
 	return n.startProcess(localcluster.Command{
 		Path: cluster.cfg.LockstepdPath, Args: cluster.lockstepdArgs(n), OnLine: func([]byte) {},
 		Env: []string{appliedLogEnvVar + "=" + appliedPath, testprobe.MutantsEnvVar + "=" + strings.Join(cluster.cfg.Mutants, ",")},

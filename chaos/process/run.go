@@ -32,10 +32,10 @@ type RunResult struct {
 	nemesis.Outcome
 	// History is the history of the whole run.
 	History *history.Log
-	// ComparisonCount counts cross-node comparisons of applied entries. Mismatches describes those that
-	// failed.
-	ComparisonCount uint64
-	Mismatches      []string
+	// EntryComparisonCount counts cross-node comparisons of applied entries. EntryMismatches describes
+	// those that failed.
+	EntryComparisonCount uint64
+	EntryMismatches      []string
 	// UnexpectedExits lists process exits that are not explained by a fault or by documented behavior.
 	UnexpectedExits []string
 }
@@ -109,12 +109,12 @@ func (w *Cluster) hadUnexpectedExit() bool {
 // does not cause a false liveness failure.
 func (w *Cluster) waitUntilSettled(ctx context.Context, outcome *nemesis.Outcome) error {
 	w.mu.Lock()
-	w.healed = true
+	w.faultsHealed = true
 	for _, c := range w.clients {
-		c.sendMessage(agent.ParentMessage{Healed: true})
+		c.sendMessage(agent.ParentMessage{FaultsHealed: true})
 	}
 	w.mu.Unlock()
-	fmt.Fprintf(w.cfg.ProgressWriter, "%6.1fs  healed: %v\n", w.Now().Seconds(), outcome.Core)
+	fmt.Fprintf(w.cfg.ProgressWriter, "%6.1fs  healed: %v\n", w.Now().Seconds(), outcome.HealedSet)
 	for pollsLeft := w.plan.Settings.LivenessTimeout / settlePollInterval; ; pollsLeft-- {
 		w.updateUnfinishedWork(outcome)
 		if outcome.IsSettled() || pollsLeft <= 0 {
@@ -128,14 +128,14 @@ func (w *Cluster) waitUntilSettled(ctx context.Context, outcome *nemesis.Outcome
 
 // updateUnfinishedWork records any unfinished work in outcome.
 func (w *Cluster) updateUnfinishedWork(outcome *nemesis.Outcome) {
-	unfinished, anyRunning := outcome.Core.UnfinishedClients(w.Clients())
-	outcome.UnfinishedClients, outcome.Remaining = unfinished, history.RemainingCounts{}
+	unfinished, anyRunning := outcome.HealedSet.UnfinishedClients(w.Clients())
+	outcome.UnfinishedClients, outcome.RemainingState = unfinished, history.RemainingCounts{}
 	nodes := w.Nodes()
 	var maxApplied uint64
 	for _, n := range nodes {
 		maxApplied = max(maxApplied, n.AppliedIndex)
 	}
-	outcome.LaggingNodes = outcome.Core.LaggingNodes(nodes, maxApplied, w.Leader(), w.relay.IsPartitioned)
+	outcome.LaggingNodes = outcome.HealedSet.LaggingNodes(nodes, maxApplied, w.Leader(), w.relay.IsPartitioned)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	leader := w.findLeaderLocked()
@@ -147,7 +147,7 @@ func (w *Cluster) updateUnfinishedWork(outcome *nemesis.Outcome) {
 	if !anyRunning {
 		status := leader.lastStatus.status
 		// Values are expected to outlive their clients.
-		outcome.Remaining = history.RemainingCounts{Sessions: status.GetSessions(), Locks: countLockRecords(status) - status.GetValues(), Waiters: status.GetWaiters()}
+		outcome.RemainingState = history.RemainingCounts{Sessions: status.GetSessions(), Locks: countLockRecords(status) - status.GetValues(), Waiters: status.GetWaiters()}
 	}
 }
 
@@ -189,7 +189,7 @@ func (w *Cluster) stopAll() {
 	w.mu.Lock()
 	var stopping []*localcluster.Process
 	for _, c := range w.clients {
-		c.killUnrecorded()
+		c.killWithoutRecording()
 	}
 	for _, n := range w.nodes {
 		if n.childProcess != nil && !n.paused {
@@ -213,7 +213,7 @@ func (w *Cluster) assembleHistory(result *RunResult) error {
 	if err != nil {
 		return err
 	}
-	result.ComparisonCount, result.Mismatches = applied.comparisonCount, applied.mismatches
+	result.EntryComparisonCount, result.EntryMismatches = applied.comparisonCount, applied.mismatches
 	sources := [][]timedEvent{w.parentEvents.snapshotEvents(), applied.events}
 	for _, conn := range w.agentConns {
 		sources = append(sources, conn.reportedEvents())
@@ -221,7 +221,7 @@ func (w *Cluster) assembleHistory(result *RunResult) error {
 	result.History = mergeHistories(nemesis.HistoryHeader(w.plan, history.TargetProcess, w.cfg.StateLimits, w.cfg.Mutants), sources...)
 	for _, l := range result.History.Lines {
 		if e, ok := l.Event.(history.Entry); ok {
-			result.Entries = max(result.Entries, e.Index)
+			result.LastLogIndex = max(result.LastLogIndex, e.Index)
 		}
 	}
 	return nil

@@ -12,8 +12,8 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// deadlockSafeWait replaces an unlimited wait that could deadlock because it violates the lock order.
-const deadlockSafeWait = 2 * time.Second
+// outOfOrderWaitLimit replaces an unlimited wait that could deadlock because it violates the lock order.
+const outOfOrderWaitLimit = 2 * time.Second
 
 // withTimeout derives a context that times out after d on the process's clock. If d is zero, there is no timeout.
 func (p *clientProcess) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
@@ -48,14 +48,14 @@ func (w *worker) newAcquireRequest(session *client.Session, step *plan.Acquire) 
 	if step.LockDelay > 0 {
 		req.lockOptions = append(req.lockOptions, client.WithLockDelay(step.LockDelay))
 	}
-	if step.RevokeDelay > 0 {
-		req.lockOptions = append(req.lockOptions, w.delayedYieldOption(step.RevokeDelay))
+	if step.RevokeReleaseDelay > 0 {
+		req.lockOptions = append(req.lockOptions, w.delayedReleaseOption(step.RevokeReleaseDelay))
 	}
 	if step.Owner > 0 {
 		req.lockOptions = append(req.lockOptions, client.WithOwner(client.OwnerID(step.Owner)))
 	}
 	if req.waitLimit == plan.Forever && !w.canWaitForever(step.Path, session, client.OwnerID(step.Owner)) {
-		req.waitLimit = deadlockSafeWait
+		req.waitLimit = outOfOrderWaitLimit
 	}
 	return req
 }
@@ -100,7 +100,7 @@ func (v acquireRequest) callRecord(worker string, owner uint64) history.Call {
 	c := withSession(v.session, history.Call{
 		Worker: worker, Operation: history.OpAcquire, Owner: owner,
 		Path: v.Path, Mode: history.Mode(v.mode), Wait: v.waitLimit, Hold: v.HoldLimit, LockDelay: v.LockDelay, Priority: uint32(v.Priority),
-		Timeout: v.Timeout, YieldDelay: v.RevokeDelay,
+		Timeout: v.Timeout, YieldDelay: v.RevokeReleaseDelay,
 	})
 	if v.mode == client.ModePermit {
 		c.Permits, c.TotalPermits = uint32(v.Permits), v.semaphoreSize()
@@ -124,7 +124,7 @@ func (v acquireRequest) acquireOptions() (options []client.LockOption) {
 // nestedAcquireOptions returns lock options that nest the request under the owner's most recent grant, if any. That
 // grant may belong to another worker, so the request can race with its release and with other nested requests.
 func (w *worker) nestedAcquireOptions(req acquireRequest, owner client.OwnerID) []client.LockOption {
-	for _, tracked := range slices.Backward(w.tracker.listGrants()) {
+	for _, tracked := range slices.Backward(w.validityTracker.listGrants()) {
 		if g := tracked.grant; w.sharedHandle == nil && g.Session() == req.session && g.Owner() == owner && g.Held() {
 			return append(req.acquireOptions(), client.Within(g), client.Reentrant())
 		}
@@ -149,14 +149,14 @@ func (w *worker) runAcquire(ctx context.Context, step *plan.Acquire) bool {
 
 func (w *worker) acquireViaHandle(ctx context.Context, req acquireRequest) bool {
 	handle := req.session.Lock(req.Path, req.lockOptions...)
-	if req.Reentries > 0 && req.Owner == 0 {
+	if req.ReentryCount > 0 && req.Owner == 0 {
 		handle = req.session.Lock(req.Path, append(req.lockOptions, client.WithOwner(handle.Owner()))...)
 	}
 	if w.sharedHandle != nil {
 		handle, req.session = w.sharedHandle, w.sharedHandle.Session()
 	}
 	var acquired []*trackedGrant
-	for range 1 + req.Reentries {
+	for range 1 + req.ReentryCount {
 		tracked := w.acquireAndTrack(ctx, req, handle)
 		if tracked == nil {
 			break
@@ -199,7 +199,7 @@ func (w *worker) acquireAndTrack(ctx context.Context, req acquireRequest, handle
 
 func (w *worker) recordAndTrackGrant(op uint64, req acquireRequest, g *client.Grant) *trackedGrant {
 	w.recordGrantReturn(op, g, req.mode)
-	tracked := w.tracker.track(g, w.name, req.willExpire())
+	tracked := w.validityTracker.track(g, w.name, req.willExpire())
 	tracked.useAfterRelease = req.UseAfterRelease
 	return tracked
 }
@@ -219,12 +219,12 @@ func (w *worker) recordGrantReturn(op uint64, g *client.Grant, mode client.Mode)
 // holdAndWrite keeps the grant for the step's duration while writing to the resource.
 func (w *worker) holdAndWrite(ctx context.Context, req acquireRequest, tracked *trackedGrant) {
 	grantCtx := tracked.grant.Context()
-	deadline := w.monoClock.Now().Add(req.KeepFor)
-	halfway := w.monoClock.Now().Add(req.KeepFor / 2)
+	deadline := w.monoClock.Now().Add(req.HoldFor)
+	halfway := w.monoClock.Now().Add(req.HoldFor / 2)
 	midHoldDone := req.ExtendTo == 0 && !req.Validate && req.ConvertTo == plan.ModeNone && req.ValueKind == plan.ValueNone
 	for w.writeUnderGrant(ctx, tracked, true) {
 		remaining := deadline.Sub(w.monoClock.Now())
-		if !midHoldDone && (remaining <= req.KeepFor/2 || req.WriteInterval == 0) {
+		if !midHoldDone && (remaining <= req.HoldFor/2 || req.WriteInterval == 0) {
 			w.sleepWhileHeld(ctx, grantCtx, halfway.Sub(w.monoClock.Now()))
 			w.runMidHoldActions(ctx, req, tracked)
 			midHoldDone = true
@@ -234,7 +234,7 @@ func (w *worker) holdAndWrite(ctx context.Context, req acquireRequest, tracked *
 			return
 		}
 		if !w.sleepWhileHeld(ctx, grantCtx, w.nextWriteDelay(req, tracked, remaining)) {
-			w.tracker.checkValidity(tracked)
+			w.validityTracker.checkValidity(tracked)
 			return
 		}
 	}
@@ -246,13 +246,13 @@ func (w *worker) nextWriteDelay(req acquireRequest, tracked *trackedGrant, remai
 	if req.WriteInterval == 0 {
 		return remaining
 	}
-	if _, _, validFor := w.tracker.sampleValidity(tracked.grant); validFor > 2*coarseExpiryMargin {
+	if _, _, validFor := w.validityTracker.sampleValidity(tracked.grant); validFor > 2*coarseExpiryMargin {
 		remaining = min(remaining, validFor-2*coarseExpiryMargin)
 	}
 	return min(remaining, req.WriteInterval)
 }
 
-// runMidHoldActions runs the actions scheduled for when half of KeepFor has elapsed.
+// runMidHoldActions runs the actions scheduled for when half of HoldFor has elapsed.
 func (w *worker) runMidHoldActions(ctx context.Context, req acquireRequest, tracked *trackedGrant) {
 	if req.ExtendTo > 0 {
 		w.extendGrant(ctx, req, tracked)
@@ -275,7 +275,7 @@ func (w *worker) extendGrant(ctx context.Context, req acquireRequest, tracked *t
 	ctx, cancel := w.withTimeout(ctx, req.Timeout)
 	defer cancel()
 	_ = tracked.grant.Extend(ctx, req.ExtendTo)
-	w.tracker.checkValidity(tracked)
+	w.validityTracker.checkValidity(tracked)
 }
 
 func (w *worker) convertGrant(ctx context.Context, req acquireRequest, tracked *trackedGrant, mode client.Mode) {
@@ -283,7 +283,7 @@ func (w *worker) convertGrant(ctx context.Context, req acquireRequest, tracked *
 	if wait == plan.Forever && (len(w.keptGrants)+len(w.abandonedGrants) > 0 || w.cfg.Plan.MayBeHierarchical(req.Path)) {
 		// An unlimited wait could deadlock with a waiter for this worker's other locks, or with a
 		// conversion on an ancestor or descendant.
-		wait = deadlockSafeWait
+		wait = outOfOrderWaitLimit
 	}
 	var options []client.LockOption
 	if wait != plan.Forever {
@@ -297,7 +297,7 @@ func (w *worker) convertGrant(ctx context.Context, req acquireRequest, tracked *
 	c.Wait = wait
 	c.Timeout = req.Timeout
 	op := w.recordCall(c)
-	w.tracker.scheduleCheckSoon(tracked)
+	w.validityTracker.scheduleCheckSoon(tracked)
 	if err := g.Convert(ctx, mode, options...); err != nil {
 		w.recordError(op, history.OpConvert, err)
 		return
@@ -342,7 +342,7 @@ func (w *worker) applyEndAction(ctx context.Context, req acquireRequest, acquire
 // untrackGrants runs a final validity check on acquisitions whose session is gone.
 func (w *worker) untrackGrants(acquired []*trackedGrant) {
 	for _, tracked := range acquired {
-		w.tracker.checkAndUntrack(tracked)
+		w.validityTracker.checkAndUntrack(tracked)
 	}
 }
 
@@ -366,7 +366,7 @@ func (w *worker) acquireViaDo(ctx context.Context, req acquireRequest) bool {
 		w.recordError(op, call.Operation, err)
 		return false
 	}
-	w.tracker.checkAndUntrack(tracked)
+	w.validityTracker.checkAndUntrack(tracked)
 	// Do does not report that the release is still pending, so success only means that the release
 	// has begun.
 	if err == nil {

@@ -75,7 +75,7 @@ func (w *worker) acquireLockSet(ctx context.Context, req acquireRequest, request
 	set := &heldLockSet{grants: grants}
 	w.recordLockSetReturn(op, grants, requests)
 	for _, g := range grants.All() {
-		set.trackedGrants = append(set.trackedGrants, w.tracker.track(g, w.name, req.willExpire()))
+		set.trackedGrants = append(set.trackedGrants, w.validityTracker.track(g, w.name, req.willExpire()))
 	}
 	return set
 }
@@ -105,7 +105,7 @@ func (w *worker) recordLockSetReturn(op uint64, grants *client.Grants, requests 
 // holdLockSetAndWrite writes under each lock until the step's duration has elapsed or a grant is lost.
 func (w *worker) holdLockSetAndWrite(ctx context.Context, req acquireRequest, set *heldLockSet) {
 	grantCtx := set.grants.Context()
-	deadline := w.monoClock.Now().Add(req.KeepFor)
+	deadline := w.monoClock.Now().Add(req.HoldFor)
 	for {
 		allValid := true
 		for _, tracked := range set.trackedGrants {
@@ -117,7 +117,7 @@ func (w *worker) holdLockSetAndWrite(ctx context.Context, req acquireRequest, se
 		}
 		if !w.sleepWhileHeld(ctx, grantCtx, w.nextWriteDelay(req, set.trackedGrants[0], remaining)) {
 			for _, tracked := range set.trackedGrants {
-				w.tracker.checkValidity(tracked)
+				w.validityTracker.checkValidity(tracked)
 			}
 			return
 		}
@@ -135,7 +135,7 @@ func (w *worker) releaseLockSet(ctx context.Context, set *heldLockSet) {
 	}
 	err := set.grants.Release(ctx)
 	for i, tracked := range set.trackedGrants {
-		w.tracker.checkAndUntrack(tracked)
+		w.validityTracker.checkAndUntrack(tracked)
 		w.recordOutcome(ops[i], history.OpRelease, errorForPath(err, tracked.grant.Path()))
 	}
 }

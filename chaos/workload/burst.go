@@ -18,13 +18,13 @@ func (w *worker) runAcquireBurst(ctx context.Context, step *plan.AcquireBurst) b
 		return false
 	}
 	template := plan.Acquire{
-		Path: step.Path, Mode: step.Mode, MaxWait: step.MaxWait, Timeout: step.Timeout, KeepFor: step.KeepFor, API: plan.APILockHandle, EndAction: plan.EndRelease,
+		Path: step.Path, Mode: step.Mode, MaxWait: step.MaxWait, Timeout: step.Timeout, HoldFor: step.HoldFor, API: plan.APILockHandle, EndAction: plan.EndRelease,
 	}
 	if step.DistinctLocks || step.CloseSession {
 		template.EndAction = plan.EndKeepGrant
 	}
 	if step.MaxWait == plan.Forever && (step.DistinctLocks || step.CloseSession || !w.canWaitForever(step.Path, session, 0)) {
-		template.MaxWait = deadlockSafeWait // owners may hold their locks until all requests complete
+		template.MaxWait = outOfOrderWaitLimit // owners may hold their locks until all requests complete
 	}
 	var sharedHandle *client.Lock
 	rounds := 1
@@ -75,7 +75,7 @@ func (w *worker) runAcquireBurst(ctx context.Context, step *plan.AcquireBurst) b
 			// the requests were sent.
 			sessionEnded := step.CloseSession && tracked.grant.Session() == session
 			if sessionEnded {
-				member.tracker.checkAndUntrack(tracked)
+				member.validityTracker.checkAndUntrack(tracked)
 			}
 			return sessionEnded
 		})

@@ -55,7 +55,7 @@ func (w *worker) readViaCache(ctx context.Context, step *plan.ReadValue) (client
 	return *locks[0].Value, nil
 }
 
-func (w *worker) readViaGuard(ctx context.Context, step *plan.ReadValue) (client.Value, error) {
+func (w *worker) readViaGuardedCache(ctx context.Context, step *plan.ReadValue) (client.Value, error) {
 	load := func(ctx context.Context, _ *client.GrantInfo) (client.Value, error) {
 		return w.client.Value(ctx, step.Path)
 	}

@@ -68,7 +68,7 @@ func TestSlowClockBreaksExclusion(t *testing.T) {
 		step c1/w1 acquire path=/a keep=20s
 		step c2/w1 think=1s acquire path=/a keep=1s
 	`, func(env *testEnv) {
-		env.clockOverrides["c1"] = clock.NewHost(clock.NewReference(), clock.NominalRatePPM/2, 0).Clocks(sandbox.New())
+		env.clockOverrides["c1"] = clock.NewHost(clock.NewTrueClock(), clock.NominalRatePPM/2, 0).Clocks(sandbox.New())
 		c1 := env.startClient("c1")
 		env.startClient("c2")
 		env.sleep(2 * time.Second)

@@ -47,12 +47,12 @@ func (p *clientProcess) checkAPIsOnNode(ctx context.Context, checkDisconnects bo
 	short := p.randomShortTimeout()
 	contenders := acquireStepPerAPI(func() string { return plan.RedisKeyPath(0) }, short, short)
 	for range 3 {
-		contenders = append(contenders, &plan.RedisKeys{KeyCount: 1, TTL: time.Second, MaxWait: 4 * short, Timeout: 2 * short, Cycles: 2})
+		contenders = append(contenders, &plan.RedisKeys{KeyCount: 1, TTL: time.Second, MaxWait: 4 * short, Timeout: 2 * short, AcquireCycles: 2})
 	}
 	runConcurrently(contenders, func(i int) { p.withTempWorker(ctx, func(w *worker) { w.runStep(ctx, contenders[i]) }) })
 	steps := acquireStepPerAPI(func() string { return locks[p.randIntN(len(locks))] }, time.Minute, 0)
 	for _, number := range keys {
-		steps = append(steps, &plan.RedisKeys{FirstKey: number, KeyCount: 1, TTL: time.Second, Timeout: leaseTimeout, Cycles: 1, UseScript: true})
+		steps = append(steps, &plan.RedisKeys{FirstKey: number, KeyCount: 1, TTL: time.Second, Timeout: leaseTimeout, AcquireCycles: 1, UseScript: true})
 	}
 	runConcurrently(steps, func(i int) { p.withTempWorker(ctx, func(w *worker) { w.retryUntilSuccess(ctx, steps[i]) }) })
 	if checkDisconnects {
@@ -64,10 +64,10 @@ func (p *clientProcess) checkAPIsOnNode(ctx context.Context, checkDisconnects bo
 // acquireStepPerAPI returns one acquire step for each API that supports waiting for a lock.
 func acquireStepPerAPI(pickPath func() string, wait, keepFor time.Duration) []plan.Action {
 	return []plan.Action{
-		&plan.Acquire{Path: pickPath(), Mode: plan.ModeExclusive, MaxWait: wait, KeepFor: keepFor, API: plan.APILockHandle, EndAction: plan.EndRelease},
-		&plan.Lease{Locks: exclusiveLock(pickPath()), TTL: leaseTimeout, MaxWait: wait, KeepFor: keepFor},
-		&plan.Lease{Locks: exclusiveLock(pickPath()), TTL: leaseTimeout, MaxWait: wait, KeepFor: keepFor, UseHTTP: true},
-		&plan.HTTPSession{Path: pickPath(), Mode: plan.ModeExclusive, MaxWait: wait, KeepFor: keepFor, Cycles: 1, FollowEvents: true},
+		&plan.Acquire{Path: pickPath(), Mode: plan.ModeExclusive, MaxWait: wait, HoldFor: keepFor, API: plan.APILockHandle, EndAction: plan.EndRelease},
+		&plan.Lease{Locks: exclusiveLock(pickPath()), TTL: leaseTimeout, MaxWait: wait, HoldFor: keepFor},
+		&plan.Lease{Locks: exclusiveLock(pickPath()), TTL: leaseTimeout, MaxWait: wait, HoldFor: keepFor, UseHTTP: true},
+		&plan.HTTPSession{Path: pickPath(), Mode: plan.ModeExclusive, MaxWait: wait, HoldFor: keepFor, AcquireCycles: 1, FollowEvents: true},
 	}
 }
 

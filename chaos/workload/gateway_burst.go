@@ -55,7 +55,7 @@ func (w *worker) runGatewayBurst(ctx context.Context, step *plan.GatewayBurst) b
 func (w *worker) randomRedisBurstStep(callerCount int) plan.Action {
 	if w.randIntN(4) == 0 {
 		return &plan.RedisKeys{
-			FirstKey: firstBurstKeyIndex, KeyCount: 1 + w.randIntN(2), TTL: time.Second, MaxWait: 200 * time.Millisecond, Cycles: 1,
+			FirstKey: firstBurstKeyIndex, KeyCount: 1 + w.randIntN(2), TTL: time.Second, MaxWait: 200 * time.Millisecond, AcquireCycles: 1,
 			Timeout: w.randomizeTimeout(gatewayBurstTimeout),
 		}
 	}
@@ -67,10 +67,10 @@ func (w *worker) randomHTTPBurstStep() plan.Action {
 	path := "/rush-" + itoa(w.randIntN(2))
 	wait, keepFor := time.Duration(w.randIntN(3)/2)*time.Second, time.Duration(w.randIntN(200))*time.Millisecond
 	if w.randIntN(4) == 0 {
-		return &plan.HTTPSession{Path: path, Mode: plan.ModeExclusive, MaxWait: wait, KeepFor: keepFor, Cycles: 1, FollowEvents: w.randIntN(2) == 0}
+		return &plan.HTTPSession{Path: path, Mode: plan.ModeExclusive, MaxWait: wait, HoldFor: keepFor, AcquireCycles: 1, FollowEvents: w.randIntN(2) == 0}
 	}
 	return &plan.Lease{
-		Locks: exclusiveLock(path), TTL: time.Second, MaxWait: wait, KeepFor: keepFor, ExtendTo: time.Duration(w.randIntN(3)) * time.Second,
+		Locks: exclusiveLock(path), TTL: time.Second, MaxWait: wait, HoldFor: keepFor, ExtendTo: time.Duration(w.randIntN(3)) * time.Second,
 		Timeout: w.randomizeTimeout(gatewayBurstTimeout), UseHTTP: true, IdempotencyKeys: w.randIntN(4) == 0, NoSecret: w.randIntN(2) == 0,
 	}
 }

@@ -178,7 +178,7 @@ func openRawStream(ctx context.Context, conn transport.Conn, purpose transport.S
 	if err != nil {
 		return nil, err
 	}
-	r := &rawStream{stream, transport.NewFrameReader(stream, transport.MaxFrame)}
+	r := &rawStream{stream, transport.NewFrameReader(stream, transport.MaxFrameSize)}
 	return r, r.roundTrip(new(lockstepv1.Welcome), &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: client.ProtocolVersion})
 }
 

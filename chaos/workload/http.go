@@ -31,10 +31,10 @@ const (
 type httpClient struct {
 	*clientProcess
 	// clusterName is empty outside a federation. nodeNames and recorder are limited to that cluster.
-	clusterName string
-	nodeNames   []string
-	recorder    history.Recorder
-	netClient   *http.Client
+	clusterName  string
+	nodeNames    []string
+	recorder     history.Recorder
+	stdlibClient *http.Client
 	// encoding selects JSON, gRPC or gRPC-Web.
 	encoding connect.ClientOption
 	// If sendsTimeoutHeader is false, the caller just disconnects when it times out.
@@ -68,7 +68,7 @@ func (p *clientProcess) newHTTPClient(lifetime context.Context, cluster int) *ht
 	}
 	httpTransport.Protocols.SetHTTP1(protocol != "h2")
 	httpTransport.Protocols.SetUnencryptedHTTP2(protocol == "h2") // Deps.DialHTTP handles TLS
-	c := &httpClient{clientProcess: p, nodeNames: p.nodeNames, netClient: &http.Client{Transport: httpTransport}, encoding: connect.WithProtoJSON()}
+	c := &httpClient{clientProcess: p, nodeNames: p.nodeNames, stdlibClient: &http.Client{Transport: httpTransport}, encoding: connect.WithProtoJSON()}
 	if p.randIntN(3) == 0 {
 		c.encoding, c.sendsTimeoutHeader = binaryEncoding, true
 	}
@@ -180,10 +180,10 @@ func postRPC[Out, In any](ctx context.Context, c *httpClient, url string, header
 	}
 	request := connect.NewRequest(in)
 	maps.Copy(request.Header(), header)
-	response, err := connect.NewClient[In, Out](c.netClient, url, c.encoding).CallUnary(ctx, request)
+	response, err := connect.NewClient[In, Out](c.stdlibClient, url, c.encoding).CallUnary(ctx, request)
 	c.monoClock.Now() // blocks while the simulated process is paused
 	if err != nil && !connect.IsWireError(err) {
-		c.netClient.CloseIdleConnections()
+		c.stdlibClient.CloseIdleConnections()
 	}
 	return response, err
 }

@@ -21,9 +21,9 @@ import (
 // httpLease implements LeaseHandle over HTTP. It computes its expiry from the validForMs response field.
 type httpLease struct {
 	*httpClient
-	state     leaseState
-	grants    []client.GrantInfo
-	validSpan validity.Span
+	state        leaseState
+	grants       []client.GrantInfo
+	validitySpan validity.Span
 	// adopterName is set if this handle adopted the lease. adopterID is its hash, as stored in the Raft
 	// log.
 	adopterName string
@@ -51,7 +51,7 @@ func (p *clientProcess) deriveLeaseSecret(key string) (secret, secretHash string
 
 // acquire sends the Acquire request. On cancellation, it disconnects without withdrawing the request.
 func (l *httpLease) acquire(ctx context.Context) error {
-	call := l.state.Call
+	call := l.state.AcquireCall
 	request := &lockstepv1.LeaseServiceAcquireRequest{
 		Path: call.Path, Permits: call.Permits, TotalPermits: call.TotalPermits, Label: call.Worker, Value: call.Data,
 		TtlMs: optionalTTLMs(call.Hold), UntilReleased: call.Hold == 0,
@@ -87,7 +87,7 @@ func (l *httpLease) acquire(ctx context.Context) error {
 		return err
 	}
 	l.state.Secret = response.GetSecret()
-	l.state.Call.SecretHash = cmp.Or(call.SecretHash, trafficlog.SecretHash([]byte(l.state.Secret)))
+	l.state.AcquireCall.SecretHash = cmp.Or(call.SecretHash, trafficlog.SecretHash([]byte(l.state.Secret)))
 	l.applyResponse(response, sentAt, response.ValidForMs)
 	l.reportedWait = time.Duration(response.GetWaitedMs()) * time.Millisecond
 	return nil
@@ -121,10 +121,10 @@ func (l *httpLease) Extend(ctx context.Context, ttl time.Duration) error {
 }
 
 func (l *httpLease) Release(ctx context.Context) error {
-	l.validSpan = validity.Span{}
+	l.validitySpan = validity.Span{}
 	command := history.Command{Kind: history.CommandReleaseLease, Adopter: l.adopterID}
 	if len(l.grants) == 1 && l.randIntN(2) == 0 {
-		command.Path, command.Token = l.state.Call.Path, l.firstToken()
+		command.Path, command.Token = l.state.AcquireCall.Path, l.firstToken()
 	}
 	request := &lockstepv1.LeaseServiceReleaseRequest{Secret: l.state.Secret, Path: command.Path, Token: command.Token, Adopter: l.adopterName}
 	_, _, err := sendLeaseRequest[lockstepv1.LeaseServiceReleaseResponse](ctx, l, "Release", "" /* key */, request, command)
@@ -140,7 +140,7 @@ func sendLeaseRequest[Out, In any](
 	if key != "" {
 		header.Set("Idempotency-Key", key)
 	}
-	command.SecretHash = l.state.Call.SecretHash
+	command.SecretHash = l.state.AcquireCall.SecretHash
 	event := history.Request{Client: l.cfg.ClientName, Call: httpCallNumberBase + l.deps.NextOpID(), Command: command}
 	attempt := func(node string) error {
 		sentAt = l.readClocks()
@@ -179,7 +179,7 @@ func (l *httpLease) applyResponse(response leaseResponse, sentAt validity.ClockR
 	if validForMs == nil { // the lease never expires
 		validForMs = new(uint32(math.MaxUint32))
 	}
-	l.grants, l.validSpan = nil, validity.NewSpan(sentAt, time.Duration(*validForMs)*time.Millisecond)
+	l.grants, l.validitySpan = nil, validity.NewSpan(sentAt, time.Duration(*validForMs)*time.Millisecond)
 	first := &lockstepv1.LeasedLock{Token: response.GetToken(), Floor: new(response.GetFloor())}
 	for _, g := range append([]*lockstepv1.LeasedLock{first}, response.GetAdditionalGrants()...) {
 		l.grants = append(l.grants, client.GrantInfo{
@@ -197,4 +197,4 @@ func (l *httpLease) firstToken() uint64 {
 }
 
 func (l *httpLease) Grants() []client.GrantInfo { return l.grants }
-func (l *httpLease) HeldUntil() time.Time       { return l.spanExpiry(&l.validSpan) }
+func (l *httpLease) HeldUntil() time.Time       { return l.spanExpiry(&l.validitySpan) }

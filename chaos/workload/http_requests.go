@@ -66,7 +66,7 @@ func sendSessionAttempt[In any](
 
 func (s *httpSession) planMayRestoreCluster() bool {
 	return slices.ContainsFunc(s.cfg.Plan.Faults, func(f plan.Fault) bool {
-		return fault.KindOf(f.Effect).Needs.Has(fault.CanRestore | fault.CanSwapDisks)
+		return fault.KindOf(f.Effect).RequiredCaps.Has(fault.CanRestore | fault.CanSwapDisks)
 	})
 }
 
@@ -191,7 +191,7 @@ func (s *httpSession) readFollowStream(ctx context.Context) history.Return {
 	request := connect.NewRequest(&lockstepv1.FollowRequest{KeepaliveMs: 250 * uint32(s.randIntN(2))})
 	request.Header().Set(sessionHeaderName, s.credentialHeader.Get(sessionHeaderName))
 	url := methodURL(attempt.Node, "SessionService/Follow")
-	method := connect.NewClient[lockstepv1.FollowRequest, lockstepv1.FollowResponse](s.api.netClient, url, s.api.encoding)
+	method := connect.NewClient[lockstepv1.FollowRequest, lockstepv1.FollowResponse](s.api.stdlibClient, url, s.api.encoding)
 	stream, err := method.CallServerStream(ctx, request)
 	if err != nil {
 		return r

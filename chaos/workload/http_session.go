@@ -33,7 +33,7 @@ type httpSession struct {
 	// to be held.
 	grant             *lockstepv1.Grant
 	confirmedPosition history.Position
-	validSpan         validity.Span
+	validitySpan      validity.Span
 }
 
 // runHTTPSession reports whether it acquired the lock.
@@ -49,7 +49,7 @@ func (w *worker) runHTTPSession(ctx context.Context, step *plan.HTTPSession) (ac
 	if step.FollowEvents {
 		follower.Go(func() { s.followEvents(streamCtx) })
 	}
-	for range step.Cycles {
+	for range step.AcquireCycles {
 		if !s.acquireLock(ctx) {
 			break
 		}
@@ -185,8 +185,8 @@ func (s *httpSession) sendHeartbeat(ctx context.Context) (changed history.Positi
 // writeWhileHeld writes to the guarded resource while holding the grant. If the step abandons the session, it
 // keeps writing until the grant expires.
 func (s *httpSession) writeWhileHeld(ctx context.Context) {
-	lease := leaseState{Call: s.lockCallRecord(history.OpAcquire), handle: s}
-	for remaining := s.step.KeepFor; remaining >= 0 && s.Extend(ctx, 0) == nil; remaining -= s.ttl / 3 {
+	lease := leaseState{AcquireCall: s.lockCallRecord(history.OpAcquire), handle: s}
+	for remaining := s.step.HoldFor; remaining >= 0 && s.Extend(ctx, 0) == nil; remaining -= s.ttl / 3 {
 		s.holdLeaseAndWrite(ctx, lease, min(remaining, s.ttl/3), 0)
 	}
 	if s.step.LetExpire {
@@ -209,13 +209,13 @@ func (s *httpSession) Extend(ctx context.Context, _ time.Duration) error {
 		}
 		s.confirmedPosition = positionFromProto(state.GetPosition())
 	}
-	s.validSpan = validity.NewSpan(sentAt, s.ttl-s.grace)
+	s.validitySpan = validity.NewSpan(sentAt, s.ttl-s.grace)
 	return nil
 }
 
 // Release implements LeaseHandle.
 func (s *httpSession) Release(ctx context.Context) error {
-	s.validSpan = validity.Span{}
+	s.validitySpan = validity.Span{}
 	c := s.lockCallRecord(history.OpRelease)
 	c.Token = s.grant.GetToken()
 	op := s.recordCall(c)
@@ -231,4 +231,4 @@ func (s *httpSession) Grants() []client.GrantInfo {
 }
 
 // HeldUntil implements LeaseHandle.
-func (s *httpSession) HeldUntil() time.Time { return s.spanExpiry(&s.validSpan) }
+func (s *httpSession) HeldUntil() time.Time { return s.spanExpiry(&s.validitySpan) }

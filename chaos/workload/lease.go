@@ -21,9 +21,9 @@ const leaseTimeout = 5 * time.Second
 type leaseState struct {
 	// Secret is initially empty if the node generates it.
 	Secret string
-	// Call is the call that acquired the lease.
-	Call   history.Call
-	handle LeaseHandle
+	// AcquireCall is the call that acquired the lease.
+	AcquireCall history.Call
+	handle      LeaseHandle
 	// idempotencyKey is what the secret is derived from, if anything.
 	idempotencyKey string
 	resendRequests bool
@@ -35,9 +35,9 @@ func (w *worker) runLease(ctx context.Context, step *plan.Lease) bool {
 		w.lastLease = lease
 	}
 	waitCtx, cancelCrash := context.WithCancel(ctx)
-	if step.CrashAfter > 0 {
+	if step.CrashDelay > 0 {
 		go func() {
-			if w.sleepUnlessHealed(waitCtx, step.CrashAfter) {
+			if w.sleepUnlessHealed(waitCtx, step.CrashDelay) {
 				w.deps.CrashProcess()
 			}
 		}()
@@ -47,11 +47,11 @@ func (w *worker) runLease(ctx context.Context, step *plan.Lease) bool {
 	if !granted {
 		return false
 	}
-	w.holdLeaseAndWrite(ctx, lease, step.KeepFor/2, step.WriteInterval)
+	w.holdLeaseAndWrite(ctx, lease, step.HoldFor/2, step.WriteInterval)
 	if step.ExtendTo > 0 {
 		w.extendLease(ctx, lease, roundUpToMs(step.ExtendTo))
 	}
-	w.holdLeaseAndWrite(ctx, lease, step.KeepFor/2, step.WriteInterval)
+	w.holdLeaseAndWrite(ctx, lease, step.HoldFor/2, step.WriteInterval)
 	switch {
 	case step.HandOffTo != "":
 		w.lastLease = leaseState{}        // do not release the lease while the new holder is using it
@@ -61,8 +61,8 @@ func (w *worker) runLease(ctx context.Context, step *plan.Lease) bool {
 		w.lastLease = lease
 	default:
 		var renewal sync.WaitGroup
-		if other := lease; step.ResendRequests && !lease.Call.HTTP {
-			other.Call.Worker += ".renewal"
+		if other := lease; step.ResendRequests && !lease.AcquireCall.HTTP {
+			other.AcquireCall.Worker += ".renewal"
 			renewal.Go(func() { w.extendLease(ctx, other, 0) })
 			w.sleep(ctx, time.Microsecond)
 		}
@@ -115,23 +115,23 @@ func (w *worker) newLeaseState(step *plan.Lease) leaseState {
 	if step.CheckVersion {
 		c.IfVersion = uint64(w.versionsByPath[c.Path])
 	}
-	lease := leaseState{Secret: secret, Call: c, resendRequests: step.ResendRequests}
+	lease := leaseState{Secret: secret, AcquireCall: c, resendRequests: step.ResendRequests}
 	if step.IdempotencyKeys && step.UseHTTP && step.HandOffTo == "" && w.httpClients != nil {
 		lease.idempotencyKey = "the idempotency key of " + name
-		lease.Secret, lease.Call.SecretHash, _ = w.deriveLeaseSecret(lease.idempotencyKey)
+		lease.Secret, lease.AcquireCall.SecretHash, _ = w.deriveLeaseSecret(lease.idempotencyKey)
 	} else if step.NoSecret && step.UseHTTP && w.httpClients != nil {
-		lease.Secret, lease.Call.SecretHash = "", ""
+		lease.Secret, lease.AcquireCall.SecretHash = "", ""
 	}
 	return w.withNewHandle(lease, step.UseHTTP)
 }
 
 // withNewHandle gives this worker a new handle on a lease.
 func (w *worker) withNewHandle(lease leaseState, useHTTP bool) leaseState {
-	lease.Call.Worker, lease.Call.HTTP = w.name, (useHTTP || lease.idempotencyKey != "") && w.httpClients != nil
-	if lease.Call.HTTP {
-		lease.Call.Cluster = w.httpClientFor(lease.Call.Cluster).clusterName
+	lease.AcquireCall.Worker, lease.AcquireCall.HTTP = w.name, (useHTTP || lease.idempotencyKey != "") && w.httpClients != nil
+	if lease.AcquireCall.HTTP {
+		lease.AcquireCall.Cluster = w.httpClientFor(lease.AcquireCall.Cluster).clusterName
 	} else {
-		lease.Call.Cluster = "" // the Go client routes automatically
+		lease.AcquireCall.Cluster = "" // the Go client routes automatically
 	}
 	lease.handle = w.newLeaseHandle(lease)
 	return lease
@@ -144,12 +144,12 @@ func (w *worker) runAdoptLease(ctx context.Context, step *plan.AdoptLease) bool 
 	}
 	w.deps.Credentials.Publish(leaseHandoffKey(w.name), clientapi.SessionCredential{}) // prevent reuse while a release may be in flight
 	lease = w.withNewHandle(lease, step.UseHTTP)
-	if duplicate := lease; lease.Call.Hold == 0 { // a lease without a TTL cannot be adopted
+	if duplicate := lease; lease.AcquireCall.Hold == 0 { // a lease without a TTL cannot be adopted
 		w.extendLease(ctx, lease, 0)
 	} else if w.adoptLease(ctx, &lease, roundUpToMs(step.TTL)) {
 		w.adoptLease(ctx, &duplicate, roundUpToMs(step.TTL)) // the reference model expects a rejection
 	}
-	w.holdLeaseAndWrite(ctx, lease, step.KeepFor, 0)
+	w.holdLeaseAndWrite(ctx, lease, step.HoldFor, 0)
 	w.releaseLease(ctx, lease)
 	w.lastLease = lease
 	return true
@@ -175,10 +175,10 @@ func (w *worker) runReuseLeaseSecret(ctx context.Context, step *plan.ReuseLeaseS
 }
 
 func (w *worker) acquireLease(ctx context.Context, lease *leaseState, timeout time.Duration) bool {
-	c := lease.Call
+	c := lease.AcquireCall
 	c.Timeout = timeout
 	op := w.recordCall(c)
-	lease.Call.Op = op
+	lease.AcquireCall.Op = op
 	ctx, cancel := w.withTimeout(ctx, timeout)
 	defer cancel()
 	handle, err := w.requestLease(ctx, *lease)
@@ -188,7 +188,7 @@ func (w *worker) acquireLease(ctx context.Context, lease *leaseState, timeout ti
 	}
 	lease.handle = handle
 	if httpHandle, ok := handle.(*httpLease); ok && lease.Secret == "" {
-		lease.Secret, lease.Call.SecretHash = httpHandle.state.Secret, httpHandle.state.Call.SecretHash
+		lease.Secret, lease.AcquireCall.SecretHash = httpHandle.state.Secret, httpHandle.state.AcquireCall.SecretHash
 	}
 	w.recordReturn(op, lease.returnRecord())
 	return true
@@ -233,7 +233,7 @@ func (w *worker) releaseLease(ctx context.Context, lease leaseState) {
 
 // callRecord returns the history record for an operation on the lease.
 func (t leaseState) callRecord(operation history.Operation) history.Call {
-	c := t.Call
+	c := t.AcquireCall
 	return history.Call{
 		Worker: c.Worker, Operation: operation, SecretHash: c.SecretHash, HTTP: c.HTTP, Cluster: c.Cluster,
 		Path: c.Path, AdditionalLocks: c.AdditionalLocks, Token: t.returnRecord().Token,

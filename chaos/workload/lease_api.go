@@ -20,16 +20,16 @@ type LeaseHandle interface {
 
 // newLeaseHandle creates a lease handle without contacting the cluster.
 func (p *clientProcess) newLeaseHandle(lease leaseState) LeaseHandle {
-	if lease.Call.HTTP {
-		return &httpLease{httpClient: p.httpClientFor(lease.Call.Cluster), state: lease}
+	if lease.AcquireCall.HTTP {
+		return &httpLease{httpClient: p.httpClientFor(lease.AcquireCall.Cluster), state: lease}
 	}
 	return p.client.Lease(lease.Secret)
 }
 
 // requestLeaseAdoption adopts a lease. It returns Go client errors, even over HTTP.
 func (p *clientProcess) requestLeaseAdoption(ctx context.Context, lease leaseState, ttl time.Duration) (LeaseHandle, error) {
-	if lease.Call.HTTP {
-		l := &httpLease{httpClient: p.httpClientFor(lease.Call.Cluster), state: lease}
+	if lease.AcquireCall.HTTP {
+		l := &httpLease{httpClient: p.httpClientFor(lease.AcquireCall.Cluster), state: lease}
 		return l, l.adopt(ctx, ttl)
 	}
 	return p.client.AdoptLease(ctx, lease.Secret, ttl)
@@ -37,9 +37,9 @@ func (p *clientProcess) requestLeaseAdoption(ctx context.Context, lease leaseSta
 
 // requestLease acquires a lease. It returns Go client errors, even over HTTP.
 func (p *clientProcess) requestLease(ctx context.Context, lease leaseState) (LeaseHandle, error) {
-	c := lease.Call
+	c := lease.AcquireCall
 	if c.HTTP {
-		l := &httpLease{httpClient: p.httpClientFor(lease.Call.Cluster), state: lease}
+		l := &httpLease{httpClient: p.httpClientFor(lease.AcquireCall.Cluster), state: lease}
 		return l, l.acquire(ctx)
 	}
 	r := client.LeaseRequest{Path: c.Path, TTL: cmp.Or(c.Hold, client.NoTTL), Value: []byte(c.Data), Secret: lease.Secret}

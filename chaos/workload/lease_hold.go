@@ -35,7 +35,7 @@ func (w *worker) holdLeaseAndWrite(ctx context.Context, lease leaseState, keepFo
 
 // buildLeaseWrites returns one write for each of the handle's grants.
 func (w *worker) buildLeaseWrites(lease leaseState) (writes []history.ResourceWrite) {
-	calls := lease.Call.SplitByLock()
+	calls := lease.AcquireCall.SplitByLock()
 	for i, g := range lease.handle.Grants() {
 		writes = append(writes, history.ResourceWrite{
 			Client: w.cfg.ClientName, Worker: w.name, Session: uint64(g.Session), Owner: leaseOwnerID,
@@ -47,16 +47,16 @@ func (w *worker) buildLeaseWrites(lease leaseState) (writes []history.ResourceWr
 
 // checkLeaseValidity records and returns the lease's remaining validity.
 func (w *worker) checkLeaseValidity(lease leaseState) time.Duration {
-	writes, checkedAt := w.buildLeaseWrites(lease), w.tracker.backdateTimestamp()
-	_, state, remaining := w.tracker.sampleValidity(lease)
+	writes, checkedAt := w.buildLeaseWrites(lease), w.validityTracker.backdateTimestamp()
+	_, state, remaining := w.validityTracker.sampleValidity(lease)
 	for _, write := range writes {
 		check := history.ValidityCheck{
 			Client: write.Client, Worker: write.Worker, Session: write.Session, Owner: write.Owner, Path: write.Path, Mode: write.Mode, Token: write.Token,
 			Held: remaining > 0, ValidFor: remaining,
 		}
 		switch {
-		case remaining > 0 && w.backdater != nil:
-			w.backdater.RecordAt(checkedAt, check)
+		case remaining > 0 && w.backdatingRecorder != nil:
+			w.backdatingRecorder.RecordAt(checkedAt, check)
 		case remaining > 0 || state.HeldUntil.IsZero(): // otherwise the sample is unreliable
 			w.recorder.Record(check)
 		}
@@ -67,7 +67,7 @@ func (w *worker) checkLeaseValidity(lease leaseState) time.Duration {
 // writeUnderLease writes to the resources protected by a lease, even if the lease is no longer valid.
 func (w *worker) writeUnderLease(ctx context.Context, lease leaseState) {
 	isValid := func() bool {
-		_, _, remaining := w.tracker.sampleValidity(lease)
+		_, _, remaining := w.validityTracker.sampleValidity(lease)
 		return remaining > 0
 	}
 	for _, write := range w.buildLeaseWrites(lease) {

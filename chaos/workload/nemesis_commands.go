@@ -13,9 +13,9 @@ func (p *clientProcess) handleNemesisCommands(ctx context.Context, done <-chan s
 		case cmd := <-p.deps.Commands:
 			switch cmd.Kind {
 			case fault.CommandCheckGrants:
-				p.tracker.checkAllGrants()
+				p.validityTracker.checkAllGrants()
 			case fault.CommandWriteUnchecked:
-				for _, tracked := range p.tracker.listGrants() {
+				for _, tracked := range p.validityTracker.listGrants() {
 					p.writeUnderGrant(ctx, tracked, false)
 				}
 			}

@@ -32,9 +32,9 @@ type Config struct {
 // Deps holds a process's dependencies. DialHTTP, DialRedis, AllowBurst, IsNodeServing,
 // RunsFinalAPICheck, OnClientIdle and OnSessionIdle are optional.
 type Deps struct {
-	// OpenClient is retried on failure. If onlyNode is set, the client must connect to that node
+	// OpenClient is retried on failure. If pinnedNode is set, the client must connect to that node
 	// exclusively.
-	OpenClient func(ctx context.Context, onlyNode string) (*client.Client, error)
+	OpenClient func(ctx context.Context, pinnedNode string) (*client.Client, error)
 	// AllowBurst, if set, is called before a GatewayBurst step sends its requests to a node. If it returns false,
 	// the step picks a different node.
 	AllowBurst func(node string) bool
@@ -107,7 +107,7 @@ func Run(ctx context.Context, cfg Config, deps Deps) error {
 	if !deps.hasRequiredFields() || len(specs) == 0 {
 		return ErrIncompleteConfig
 	}
-	p := newClientProcess(cfg, deps, "" /* onlyNode */)
+	p := newClientProcess(cfg, deps, "" /* pinnedNode */)
 	workers := p.createWorkers(specs)
 	p.runWithClient(ctx, func() {
 		runConcurrently(workers, func(i int) { workers[i].run(ctx) })
@@ -116,17 +116,17 @@ func Run(ctx context.Context, cfg Config, deps Deps) error {
 	return context.Cause(ctx)
 }
 
-// newClientProcess returns a process that has not connected yet. If onlyNode is set, the process
+// newClientProcess returns a process that has not connected yet. If pinnedNode is set, the process
 // connects only to that node.
-func newClientProcess(cfg Config, deps Deps, onlyNode string) *clientProcess {
-	p := &clientProcess{cfg: cfg, deps: deps, onlyNode: onlyNode, monoClock: deps.Clocks.Mono, recorder: deps.Recorder, endedSessions: map[clusterSessionID]bool{}}
-	p.backdater, _ = deps.Recorder.(BackdatingRecorder)
-	p.tracker = newValidityTracker(p)
+func newClientProcess(cfg Config, deps Deps, pinnedNode string) *clientProcess {
+	p := &clientProcess{cfg: cfg, deps: deps, pinnedNode: pinnedNode, monoClock: deps.Clocks.Mono, recorder: deps.Recorder, endedSessions: map[clusterSessionID]bool{}}
+	p.backdatingRecorder, _ = deps.Recorder.(BackdatingRecorder)
+	p.validityTracker = newValidityTracker(p)
 	for _, n := range cfg.Plan.Settings.Nodes() {
 		p.nodeNames = append(p.nodeNames, n.Name)
 	}
-	if onlyNode != "" {
-		p.nodeNames = []string{onlyNode}
+	if pinnedNode != "" {
+		p.nodeNames = []string{pinnedNode}
 	}
 	return p
 }
@@ -143,9 +143,9 @@ func (p *clientProcess) runWithClient(ctx context.Context, work func()) {
 		}
 	}
 	var background sync.WaitGroup
-	background.Go(func() { p.tracker.runScheduledChecks(lifetime) })
+	background.Go(func() { p.validityTracker.runScheduledChecks(lifetime) })
 	background.Go(func() { p.handleNemesisCommands(ctx, lifetime.Done()) })
-	if p.onlyNode == "" {
+	if p.pinnedNode == "" {
 		p.setInitialRules(ctx)
 	}
 	// On shutdown, close the client without waiting for the workers.
@@ -175,15 +175,15 @@ type clientProcess struct {
 	deps      Deps
 	monoClock clockwork.Clock
 	recorder  history.Recorder
-	// backdater is the same as recorder, or nil if that is not a BackdatingRecorder.
-	backdater BackdatingRecorder
-	client    *client.Client
+	// backdatingRecorder is the same as recorder, or nil if that is not a BackdatingRecorder.
+	backdatingRecorder BackdatingRecorder
+	client             *client.Client
 	// httpClients has a client for each cluster. It is nil if the plan or the target has no HTTP API.
 	httpClients []*httpClient
 	// nodeNames lists the nodes that HTTP and Redis requests may be sent to.
-	nodeNames []string
-	onlyNode  string
-	tracker   *validityTracker
+	nodeNames       []string
+	pinnedNode      string
+	validityTracker *validityTracker
 	// eventConsumers tracks the goroutines that consume session and watch events.
 	eventConsumers sync.WaitGroup
 
@@ -204,7 +204,7 @@ const (
 // openClient connects, and retries until it succeeds.
 func (p *clientProcess) openClient(ctx context.Context) error {
 	for {
-		c, err := p.deps.OpenClient(ctx, p.onlyNode)
+		c, err := p.deps.OpenClient(ctx, p.pinnedNode)
 		if err == nil {
 			p.client = c
 			return nil
@@ -219,16 +219,16 @@ func (p *clientProcess) openClient(ctx context.Context) error {
 func (p *clientProcess) createWorkers(specs []plan.Worker) []*worker {
 	slots := map[string]*sessionSlot{}
 	for _, s := range specs {
-		if s.UsesSessionOf == "" {
+		if s.SessionOwner == "" {
 			slots[s.Name] = newSessionSlot(p, s.FullName())
 		}
 	}
 	var workers []*worker
 	for _, s := range specs {
 		w := &worker{clientProcess: p, spec: s, name: s.FullName(), sessionSlot: slots[s.Name], versionsByPath: map[string]client.Version{}}
-		if s.UsesSessionOf != "" {
+		if s.SessionOwner != "" {
 			// Fall back to a separate slot if the referenced worker does not exist or is itself sharing a slot.
-			w.sessionSlot = slots[s.UsesSessionOf]
+			w.sessionSlot = slots[s.SessionOwner]
 			if w.sessionSlot == nil {
 				w.sessionSlot = newSessionSlot(p, w.name)
 			}
@@ -244,7 +244,7 @@ func (p *clientProcess) closeClient() {
 	op := p.recordCall(history.Call{Worker: p.nextTempWorkerName(), Operation: history.OpCloseClient})
 	_ = p.client.Close() // never fails
 	p.recordReturn(op, history.Return{Outcome: history.OutcomeOK})
-	p.tracker.checkAllGrants()
+	p.validityTracker.checkAllGrants()
 }
 
 // nextTempWorkerName returns the name of a one-off worker outside the plan.
@@ -252,7 +252,7 @@ func (p *clientProcess) nextTempWorkerName() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.tempWorkerCount++
-	return p.cfg.ClientName + "/x" + itoa(p.cfg.Incarnation) + p.onlyNode + "." + itoa(p.tempWorkerCount)
+	return p.cfg.ClientName + "/x" + itoa(p.cfg.Incarnation) + p.pinnedNode + "." + itoa(p.tempWorkerCount)
 }
 
 // recordCall records the start of an operation and returns the operation ID.

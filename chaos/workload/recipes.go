@@ -31,12 +31,12 @@ func (w *worker) recordRecipeCall(c history.Call, do func() (client.Token, error
 	return err == nil
 }
 
-// readBackAndRecord reads back the data published by a leader or group member and records the result.
-func (w *worker) readBackAndRecord(g *client.Grant, data string, read func() (history.Value, error)) {
-	op := w.recordCall(history.Call{Worker: w.name, Operation: history.OpLookUpPublished, Path: g.Path(), Data: data})
+// readBackRecipeData reads back the data published by a leader or group member and records the result.
+func (w *worker) readBackRecipeData(g *client.Grant, data string, read func() (history.Value, error)) {
+	op := w.recordCall(history.Call{Worker: w.name, Operation: history.OpReadAfterPublish, Path: g.Path(), Data: data})
 	value, err := read()
 	if err != nil {
-		w.recordError(op, history.OpLookUpPublished, err)
+		w.recordError(op, history.OpReadAfterPublish, err)
 		return
 	}
 	w.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Token: uint64(g.Token()), Value: value})
@@ -45,10 +45,10 @@ func (w *worker) readBackAndRecord(g *client.Grant, data string, read func() (hi
 // trackRecipeGrant records the validity of a recipe's grant until stop is called, so that it is checked for
 // mutual exclusion.
 func (w *worker) trackRecipeGrant(g *client.Grant) (stop func()) {
-	tracked := w.tracker.track(g, w.name, false /* timed */)
+	tracked := w.validityTracker.track(g, w.name, false /* timed */)
 	return func() {
 		tracked.stopContextWatch()
-		w.tracker.checkAndUntrack(tracked)
+		w.validityTracker.checkAndUntrack(tracked)
 	}
 }
 
@@ -60,8 +60,8 @@ func (w *worker) runCampaign(ctx context.Context, step *plan.Campaign) bool {
 		return false
 	}
 	defer w.trackRecipeGrant(term.Grant())()
-	w.sleepOrWake(ctx, step.KeepFor, w.deps.HealedCh, term.Context().Done())
-	w.readBackAndRecord(term.Grant(), w.name, func() (history.Value, error) {
+	w.sleepOrWake(ctx, step.HoldFor, w.deps.HealedCh, term.Context().Done())
+	w.readBackRecipeData(term.Grant(), w.name, func() (history.Value, error) {
 		leader, err := election.Current(ctx, w.client, step.Path)
 		return history.Value{Data: string(leader.Proclamation), GrantToken: uint64(leader.Token)}, err
 	})
@@ -83,7 +83,7 @@ func (w *worker) runBarrier(ctx context.Context, step *plan.Barrier) bool {
 	if !entered {
 		return false
 	}
-	w.sleepOrWake(ctx, step.KeepFor, w.deps.HealedCh, inside.Grant().Context().Done())
+	w.sleepOrWake(ctx, step.HoldFor, w.deps.HealedCh, inside.Grant().Context().Done())
 	return w.recordRecipeCall(history.Call{Operation: history.OpLeaveBarrier, Path: step.Path}, func() (client.Token, error) {
 		return inside.Grant().Token(), inside.Leave(ctx)
 	})
@@ -98,14 +98,14 @@ func (w *worker) runGate(ctx context.Context, step *plan.Gate) bool {
 	}
 	timeoutCtx, cancel := w.withRandomTimeout(ctx, recipeTimeout)
 	defer cancel()
-	return w.recordRecipeCall(history.Call{Operation: history.OpPassGate, Path: step.Path}, func() (client.Token, error) {
+	return w.recordRecipeCall(history.Call{Operation: history.OpAwaitGateOpen, Path: step.Path}, func() (client.Token, error) {
 		return 0, gate.Wait(timeoutCtx, w.client)
 	})
 }
 
 func (w *worker) runJoinGroup(ctx context.Context, step *plan.JoinGroup) bool {
 	var options []members.Option
-	if step.Strict {
+	if step.StrictMembership {
 		options = append(options, members.Strict())
 	}
 	timeoutCtx, cancel := w.withRandomTimeout(ctx, recipeTimeout)
@@ -115,25 +115,25 @@ func (w *worker) runJoinGroup(ctx context.Context, step *plan.JoinGroup) bool {
 		return false
 	}
 	firstGrant := member.Grant()
-	if step.Strict {
+	if step.StrictMembership {
 		defer w.trackRecipeGrant(firstGrant)()
 	}
 	readMember := func() (history.Value, error) { return w.findMember(ctx, step.Path) }
-	w.sleepOrWake(ctx, step.KeepFor, w.deps.HealedCh, member.Context().Done())
-	w.readBackAndRecord(firstGrant, w.name, readMember)
-	if !step.Strict {
-		w.recordRecipeCall(history.Call{Operation: history.OpAwaitMemberListed, Path: step.Path}, func() (client.Token, error) { return w.waitUntilListed(ctx, member) })
+	w.sleepOrWake(ctx, step.HoldFor, w.deps.HealedCh, member.Context().Done())
+	w.readBackRecipeData(firstGrant, w.name, readMember)
+	if !step.StrictMembership {
+		w.recordRecipeCall(history.Call{Operation: history.OpAwaitMemberListed, Path: step.Path}, func() (client.Token, error) { return w.waitUntilMemberListed(ctx, member) })
 	}
 	if step.DrainFor > 0 && member.Withdraw(ctx) == nil && member.Context().Err() == nil {
 		w.sleepUnlessHealed(ctx, step.DrainFor)
-		w.readBackAndRecord(member.Grant(), "" /* data */, readMember)
+		w.readBackRecipeData(member.Grant(), "" /* data */, readMember)
 	}
 	return member.Leave(ctx) == nil
 }
 
-// waitUntilListed waits until member appears in the group's member list or its context is canceled. A member
+// waitUntilMemberListed waits until member appears in the group's member list or its context is canceled. A member
 // that never rejoins causes a liveness failure.
-func (w *worker) waitUntilListed(ctx context.Context, member *members.Membership) (client.Token, error) {
+func (w *worker) waitUntilMemberListed(ctx context.Context, member *members.Membership) (client.Token, error) {
 	for member.Context().Err() == nil {
 		g := member.Grant()
 		if listed, _ := w.findMember(ctx, g.Path()); listed.GrantToken == uint64(g.Token()) && g.Held() {

@@ -31,13 +31,13 @@ func (w *worker) runTakeRatePermits(ctx context.Context, step *plan.TakeRatePerm
 	limits := []history.RateLimit{
 		{Path: step.Path, Key: key, Rate: uint64(step.Rate), Period: step.Period, Burst: uint64(step.Burst), Cost: uint64(step.Cost)},
 	}
-	if step.Reset {
+	if step.ResetLimiter {
 		op := w.recordCall(history.Call{Worker: w.name, Operation: history.OpResetLimiter, Path: step.Path, Limits: history.ListOf(limits...)})
 		return w.recordOutcome(op, history.OpResetLimiter, limiter.Reset(ctx))
 	}
-	if step.AllKeysRate > 0 {
-		charges = append(charges, ratelimit.New(w.client, step.Path, step.AllKeysRate, time.Second).Cost(1))
-		limits = append(limits, history.RateLimit{Path: step.Path, Rate: uint64(step.AllKeysRate), Period: time.Second, Burst: uint64(step.AllKeysRate), Cost: 1})
+	if step.GlobalRate > 0 {
+		charges = append(charges, ratelimit.New(w.client, step.Path, step.GlobalRate, time.Second).Cost(1))
+		limits = append(limits, history.RateLimit{Path: step.Path, Rate: uint64(step.GlobalRate), Period: time.Second, Burst: uint64(step.GlobalRate), Cost: 1})
 	}
 	wait := step.MaxWait
 	if wait == plan.Forever {
@@ -56,29 +56,29 @@ func (w *worker) runTakeRatePermits(ctx context.Context, step *plan.TakeRatePerm
 func (w *worker) runJobOnce(ctx context.Context, step *plan.RunOnce) bool {
 	ctx, cancel := w.withRandomTimeout(ctx, step.JobDuration+recipeTimeout)
 	defer cancel()
-	runNumber := max(int(w.deps.Now()/step.RunIDInterval)-step.IntervalsAgo, 0)
+	runNumber := max(int(w.deps.Now()/step.RunIDInterval)-step.RunIDLag, 0)
 	call := history.Call{
-		Worker: w.name, Operation: history.OpRunOnce, Path: step.Path, Data: "v" + itoa(runNumber), Retry: step.Retry, Rerun: step.Rerun, TTL: step.Retention,
+		Worker: w.name, Operation: history.OpRunOnce, Path: step.Path, Data: "v" + itoa(runNumber), Retry: step.RetryFailedRun, Rerun: step.ForceRerun, TTL: step.Retention,
 	}
 	// Backfill the last twelve hours, so that even a short test has many scheduled runs.
 	scheduled := w.deps.Clocks.Wall().UTC().Truncate(time.Hour).Add(time.Duration(runNumber%720-720) * time.Minute)
-	if step.Scheduled {
+	if step.HasCronSchedule {
 		call.Data = scheduled.Format(time.RFC3339)
 	}
-	if step.Delete {
+	if step.DeleteRunRecord {
 		return w.deleteJobRun(ctx, call)
 	}
 	options := []once.Option{once.WithRetention(step.Retention)}
-	if step.Retry {
+	if step.RetryFailedRun {
 		options = append(options, once.WithRetry())
 	}
-	if step.Rerun {
+	if step.ForceRerun {
 		options = append(options, once.WithRerun())
 	}
 	job, op := w.newRecordingJob(ctx, step, call), w.recordCall(call)
 	var err error
 	switch {
-	case !step.Scheduled:
+	case !step.HasCronSchedule:
 		_, err = once.Do(ctx, w.client, step.Path, call.Data, job, options...)
 	case w.randIntN(2) == 0:
 		local := scheduled.In(time.FixedZone("", 1800*(w.randIntN(5)-2))).Format("2006-01-02T15:04:05.000-07:00")

@@ -19,7 +19,7 @@ type redisKeyLock struct {
 	// callTemplate is the template for this attempt's history records. It contains the keys and a unique value.
 	callTemplate history.Call
 	grants       []client.GrantInfo
-	validSpan    validity.Span
+	validitySpan validity.Span
 }
 
 func (w *worker) runRedisKeys(ctx context.Context, step *plan.RedisKeys) bool {
@@ -27,7 +27,7 @@ func (w *worker) runRedisKeys(ctx context.Context, step *plan.RedisKeys) bool {
 		return false
 	}
 	cycles := 0
-	for cycles < step.Cycles && w.sleepUnlessHealed(ctx, 0) && w.pollForKeys(ctx, step) {
+	for cycles < step.AcquireCycles && w.sleepUnlessHealed(ctx, 0) && w.pollForKeys(ctx, step) {
 		cycles++
 	}
 	return cycles > 0
@@ -61,7 +61,7 @@ func (w *worker) newRedisKeyLock(step *plan.RedisKeys) *redisKeyLock {
 // tryAcquire tries to acquire the keys. It can succeed without obtaining tokens, in which case the worker
 // cannot write.
 func (k *redisKeyLock) tryAcquire(ctx context.Context) bool {
-	k.validSpan = k.validSpanFromNow(k.step.TTL)
+	k.validitySpan = k.validitySpanFromNow(k.step.TTL)
 	result := k.runKeyOperation(ctx, history.OpAcquireKeys, k.step.TTL)
 	if result.Outcome == history.OutcomeUnknown {
 		_ = k.Release(ctx) // like Redlock, release the keys in case the attempt succeeded
@@ -80,15 +80,15 @@ func (k *redisKeyLock) tryAcquire(ctx context.Context) bool {
 }
 
 func (k *redisKeyLock) holdAndRelease(ctx context.Context) {
-	step, lease := k.step, leaseState{Call: k.callTemplate, handle: k}
+	step, lease := k.step, leaseState{AcquireCall: k.callTemplate, handle: k}
 	if step.Reacquire && k.runKeyOperation(ctx, history.OpAcquireKeys, step.TTL).Outcome != history.OutcomeRejected {
 		k.grants = nil // the keys may have been reacquired with new tokens
 	}
-	k.holdLeaseAndWrite(ctx, lease, step.KeepFor/2, step.WriteInterval)
+	k.holdLeaseAndWrite(ctx, lease, step.HoldFor/2, step.WriteInterval)
 	if step.ExtendTo != 0 {
 		_ = k.Extend(ctx, max(step.ExtendTo, 0))
 	}
-	k.holdLeaseAndWrite(ctx, lease, step.KeepFor/2, step.WriteInterval)
+	k.holdLeaseAndWrite(ctx, lease, step.HoldFor/2, step.WriteInterval)
 	if step.LateWriteDelay > 0 && k.sleepUnlessHealed(ctx, step.LateWriteDelay) {
 		k.writeUnderLease(ctx, lease)
 	}
@@ -102,29 +102,29 @@ func (k *redisKeyLock) holdAndRelease(ctx context.Context) {
 func (k *redisKeyLock) Grants() []client.GrantInfo { return k.grants }
 
 // HeldUntil implements LeaseHandle.
-func (k *redisKeyLock) HeldUntil() time.Time { return k.spanExpiry(&k.validSpan) }
+func (k *redisKeyLock) HeldUntil() time.Time { return k.spanExpiry(&k.validitySpan) }
 
 // Extend implements LeaseHandle. A zero TTL never expires. Failures are only recorded in the history. If
 // there is no reply, the shorter of the old and new TTLs applies.
 func (k *redisKeyLock) Extend(ctx context.Context, ttl time.Duration) error {
-	newSpan := k.validSpanFromNow(cmp.Or(ttl, time.Hour))
+	newSpan := k.validitySpanFromNow(cmp.Or(ttl, time.Hour))
 	confirmed := k.runKeyOperation(ctx, history.OpSetKeyTTL, ttl).Outcome == history.OutcomeOK
 	if now := k.readClocks(); confirmed {
-		k.validSpan = newSpan
+		k.validitySpan = newSpan
 	} else {
-		k.validSpan = validity.NewSpan(now, min(newSpan.Remaining(now), k.validSpan.Remaining(now)))
+		k.validitySpan = validity.NewSpan(now, min(newSpan.Remaining(now), k.validitySpan.Remaining(now)))
 	}
 	return nil
 }
 
 // Release implements LeaseHandle. Failures are only recorded in the history.
 func (k *redisKeyLock) Release(ctx context.Context) error {
-	k.validSpan = validity.Span{}
+	k.validitySpan = validity.Span{}
 	k.runKeyOperation(ctx, history.OpDeleteKeys, 0)
 	return nil
 }
 
-// validSpanFromNow returns the validity period for a TTL requested now.
-func (k *redisKeyLock) validSpanFromNow(ttl time.Duration) validity.Span {
+// validitySpanFromNow returns the validity period for a TTL requested now.
+func (k *redisKeyLock) validitySpanFromNow(ttl time.Duration) validity.Span {
 	return validity.NewSpan(k.readClocks(), validity.HoldLength(ttl))
 }

@@ -93,7 +93,7 @@ func (a redisProgramBuilder) buildBatches() [][]history.RedisStatement {
 			return [][]history.RedisStatement{append(a.fillTemplates(acquireKeyTemplate), statements...)}
 		}
 	}
-	return [][]history.RedisStatement{a.fillOneInN(2, acquireKeyTemplate), statements}
+	return [][]history.RedisStatement{a.maybeFillTemplate(2, acquireKeyTemplate), statements}
 }
 
 func (a redisProgramBuilder) randomPipelineCommand() []history.RedisStatement {
@@ -123,8 +123,8 @@ func (a redisProgramBuilder) randomAtomicCommands() []history.RedisStatement {
 	return a.randomReadOrWrite()
 }
 
-// fillOneInN returns a statement built from a random template with probability 1/n, and nil otherwise.
-func (a redisProgramBuilder) fillOneInN(n int, templates ...string) []history.RedisStatement {
+// maybeFillTemplate returns a statement built from a random template with probability 1/n, and nil otherwise.
+func (a redisProgramBuilder) maybeFillTemplate(n int, templates ...string) []history.RedisStatement {
 	if a.randIntN(n) > 0 {
 		return nil
 	}
@@ -137,9 +137,9 @@ func (a redisProgramBuilder) buildScript(length int) []history.RedisStatement {
 		next, condition := a.randomAtomicCommands(), a.randIntN(5)
 		next[0].IfPrevious, next[0].UnlessPrevious = condition == 0, condition == 1
 		next[0].Protected = a.randIntN(3) == 0
-		statements = slices.Concat(statements, next, a.fillOneInN(16, "SELECT 0", "SELECT 1", "HLEN key"))
+		statements = slices.Concat(statements, next, a.maybeFillTemplate(16, "SELECT 0", "SELECT 1", "HLEN key"))
 	}
-	return []history.RedisStatement{{Command: "EVAL", Script: append(statements, a.fillOneInN(3, lastCommandTemplates...)...)}}
+	return []history.RedisStatement{{Command: "EVAL", Script: append(statements, a.maybeFillTemplate(3, lastCommandTemplates...)...)}}
 }
 
 func (a redisProgramBuilder) buildTransaction(length int) [][]history.RedisStatement {
@@ -156,7 +156,7 @@ func (a redisProgramBuilder) buildTransaction(length int) [][]history.RedisState
 		end = "DISCARD"
 	}
 	return [][]history.RedisStatement{watch, slices.Concat(
-		a.fillOneInN(4, "WATCH key", "WATCH key", "UNWATCH"), a.fillTemplates("MULTI"), queued,
-		a.fillOneInN(12, "HLEN key"), a.fillOneInN(3, lastCommandTemplates...), a.fillTemplates(end),
+		a.maybeFillTemplate(4, "WATCH key", "WATCH key", "UNWATCH"), a.fillTemplates("MULTI"), queued,
+		a.maybeFillTemplate(12, "HLEN key"), a.maybeFillTemplate(3, lastCommandTemplates...), a.fillTemplates(end),
 	)}
 }

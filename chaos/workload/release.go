@@ -21,7 +21,7 @@ func (w *worker) grantCallRecord(g *client.Grant, operation history.Operation) h
 // prepareRelease returns the history record for a release that is about to begin.
 func (w *worker) prepareRelease(tracked *trackedGrant) history.Call {
 	tracked.stopContextWatch()
-	w.tracker.scheduleCheckSoon(tracked)
+	w.validityTracker.scheduleCheckSoon(tracked)
 	return w.grantCallRecord(tracked.grant, history.OpRelease)
 }
 
@@ -39,7 +39,7 @@ func (w *worker) releaseGrant(ctx context.Context, tracked *trackedGrant, timeou
 	if errors.Is(err, client.ErrOutcomeUnknown) {
 		err = tracked.grant.Release(ctx)
 	}
-	w.tracker.checkAndUntrack(tracked)
+	w.validityTracker.checkAndUntrack(tracked)
 	if w.recordOutcome(op, history.OpRelease, err) && tracked.useAfterRelease {
 		w.releasedGrant = tracked.grant
 		w.useReleasedGrant(ctx)
@@ -129,7 +129,7 @@ func (w *worker) validateOnServer(ctx context.Context, tracked *trackedGrant) {
 // checkFirst is false, it skips the check to simulate a process that was paused between checking and
 // writing.
 func (p *clientProcess) writeUnderGrant(ctx context.Context, tracked *trackedGrant, checkFirst bool) bool {
-	if checkFirst && !p.tracker.checkValidity(tracked) {
+	if checkFirst && !p.validityTracker.checkValidity(tracked) {
 		return false
 	}
 	p.writeResource(ctx, tracked, "")
@@ -157,7 +157,7 @@ func (p *clientProcess) nextLockedDescendant(tracked *trackedGrant) string {
 func (p *clientProcess) writeResource(ctx context.Context, tracked *trackedGrant, resource string) {
 	// Read the clock so that the simulator can pause the process between the check and the write.
 	p.monoClock.Now()
-	_, state, remaining := p.tracker.sampleValidity(tracked.grant)
+	_, state, remaining := p.validityTracker.sampleValidity(tracked.grant)
 	if resource != "" && state.Mode != client.ModeExclusive && state.Mode != client.ModeShared {
 		return // intent modes do not lock descendants
 	}
@@ -168,7 +168,7 @@ func (p *clientProcess) writeResource(ctx context.Context, tracked *trackedGrant
 		GrantValid: remaining > 0,
 	}
 	_ = p.deps.WriteResource(ctx, write, func() bool {
-		_, current, remaining := p.tracker.sampleValidity(g)
+		_, current, remaining := p.validityTracker.sampleValidity(g)
 		return remaining > 0 && current.Token == state.Token && current.Mode == state.Mode
 	}) // do not record an unknown outcome
 }

@@ -39,13 +39,13 @@ func (w *worker) runRevoke(ctx context.Context, step *plan.Revoke) bool {
 	return revokedAny
 }
 
-// delayedYieldOption returns an option that delays the release of a revoked lock.
-func (w *worker) delayedYieldOption(delay time.Duration) client.LockOption {
+// delayedReleaseOption returns an option that delays the release of a revoked lock.
+func (w *worker) delayedReleaseOption(delay time.Duration) client.LockOption {
 	return client.WithYield(max(delay, time.Millisecond), func(ctx context.Context, g *client.Grant) {
 		w.sleepOrWake(ctx, delay*3/2, g.Context().Done(), nil) // some holders take longer than allowed
-		for _, tracked := range w.tracker.listGrants() {
+		for _, tracked := range w.validityTracker.listGrants() {
 			if tracked.grant == g {
-				w.tracker.scheduleCheckSoon(tracked)
+				w.validityTracker.scheduleCheckSoon(tracked)
 			}
 		}
 	})

@@ -55,7 +55,7 @@ func (p *clientProcess) setRules(ctx context.Context, slot *sessionSlot, worker 
 	defer cancel()
 	op := p.recordCall(withSession(session, history.Call{
 		Worker: worker, Operation: history.OpSetRules, Path: ns.Path,
-		Hierarchy: history.Switch(ns.Hierarchy), Policy: history.Policy(ns.WaitPolicy.Queue), DeadlockScheme: history.Scheme(ns.WaitPolicy.Deadlocks),
+		Hierarchy: history.Switch(ns.Hierarchy), Policy: history.Policy(ns.WaitPolicy.QueuePolicy), DeadlockScheme: history.Scheme(ns.WaitPolicy.DeadlockPolicy),
 	}))
 	err := admin.InSession(session).SetRules(ctx, ns.Path, rules...)
 	return p.recordOutcome(op, history.OpSetRules, err), errors.Is(err, client.ReasonNamespaceInUse)
@@ -67,11 +67,11 @@ func toAdminRules(ns plan.NamespaceRules) (rules []admin.Rule) {
 	if ns.Hierarchy != plan.ToggleUnchanged {
 		rules = append(rules, admin.RuleHierarchy(ns.Hierarchy == plan.ToggleOn))
 	}
-	if policy.Queue != 0 {
-		rules = append(rules, admin.RulePolicy(client.Policy(policy.Queue)))
+	if policy.QueuePolicy != 0 {
+		rules = append(rules, admin.RulePolicy(client.Policy(policy.QueuePolicy)))
 	}
-	if policy.Deadlocks != 0 {
-		rules = append(rules, admin.RuleDeadlocks(client.DeadlockScheme(policy.Deadlocks)))
+	if policy.DeadlockPolicy != 0 {
+		rules = append(rules, admin.RuleDeadlocks(client.DeadlockScheme(policy.DeadlockPolicy)))
 	}
 	if policy.AgingInterval != 0 {
 		rules = append(rules, admin.RuleAgingStep(policy.AgingInterval))

@@ -124,7 +124,7 @@ func graceDuration(ttl time.Duration, g plan.GracePercent) time.Duration {
 	switch g {
 	case plan.GraceDefault:
 		return 0
-	case plan.GraceSmallest:
+	case plan.GraceMinimum:
 		return validity.MinGrace(ttl)
 	default:
 		return max(ttl*time.Duration(g)/100, validity.MinGrace(ttl))
@@ -191,7 +191,7 @@ func (p *clientProcess) endOrAbandonSession(ctx context.Context, worker string, 
 		p.mu.Unlock()
 		err = session.End(ctx)
 	}
-	p.tracker.checkAllGrants()
+	p.validityTracker.checkAllGrants()
 	return p.recordOutcome(op, operation, err)
 }
 

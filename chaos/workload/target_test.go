@@ -190,7 +190,7 @@ func runPlanWithNemesis(env *testEnv, target testTarget) {
 	liveCtx, cancel := context.WithTimeout(ctx, env.plan.Settings.LivenessTimeout)
 	defer cancel()
 	superviseErr := make(chan error, 1)
-	go func() { superviseErr <- n.SuperviseHealed(liveCtx, healed) }()
+	go func() { superviseErr <- n.SuperviseHealedSet(liveCtx, healed) }()
 	for liveCtx.Err() == nil && slices.ContainsFunc(target.Clients(), func(c fault.ClientState) bool {
 		return slices.Contains(healed.Clients, c.Name) && !c.Done
 	}) {
@@ -203,5 +203,5 @@ func runPlanWithNemesis(env *testEnv, target testTarget) {
 	env.assertMutualExclusion()
 	faults := eventsOfType[history.Fault](env)
 	t.Logf("%d events, %d operations, %d grants, %d edges of faults, core %v, %v",
-		len(env.historyLines()), len(eventsOfType[history.Call](env)), env.countOutcomes(history.OpAcquire)[history.OutcomeOK], len(faults), healed, n.Tallies())
+		len(env.historyLines()), len(eventsOfType[history.Call](env)), env.countOutcomes(history.OpAcquire)[history.OutcomeOK], len(faults), healed, n.FaultTallies())
 }

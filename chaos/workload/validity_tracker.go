@@ -39,13 +39,13 @@ type trackedGrant struct {
 
 	// The fields below are guarded by validityTracker.mu.
 
-	// lostAt is when the grant was first found to be invalid.
-	nextCheckAt, lostAt time.Time
-	// firstCtx is the grant's first context, or nil. validUntil is its expected cancellation time, and
-	// overdueChecks counts the later checks that found it still active.
-	firstCtx                  context.Context
+	// invalidatedAt is when the grant was first found to be invalid.
+	nextCheckAt, invalidatedAt time.Time
+	// firstGrantCtx is the grant's first context, or nil. validUntil is its expected cancellation time, and
+	// overdueCheckCount counts the later checks that found it still active.
+	firstGrantCtx             context.Context
 	validUntil                time.Time
-	overdueChecks             int
+	overdueCheckCount         int
 	lossRecorded, isUntracked bool
 	// lastToken and lastMode come from the last response; conversions change them.
 	lastToken client.Token
@@ -83,7 +83,7 @@ func (b *validityTracker) watchContext(tracked *trackedGrant) {
 		return // canceled since the last check; the next check records it
 	}
 	b.mu.Lock()
-	tracked.firstCtx = grantCtx
+	tracked.firstGrantCtx = grantCtx
 	b.mu.Unlock()
 	tracked.stopContextWatch = context.AfterFunc(grantCtx, func() {
 		_, state, _ := b.sampleValidity(tracked.grant)
@@ -108,11 +108,11 @@ func (b *validityTracker) recordOverdueContext(tracked *trackedGrant) {
 	const maxOverdue = 3
 	now := b.process.monoClock.Now()
 	b.mu.Lock()
-	grantCtx := tracked.firstCtx
+	grantCtx := tracked.firstGrantCtx
 	if grantCtx != nil && grantCtx.Err() == nil && !now.Before(tracked.validUntil) {
-		tracked.overdueChecks++
+		tracked.overdueCheckCount++
 	}
-	outlived := tracked.overdueChecks == maxOverdue && grantCtx.Err() == nil && b.process.backdater == nil
+	outlived := tracked.overdueCheckCount == maxOverdue && grantCtx.Err() == nil && b.process.backdatingRecorder == nil
 	b.mu.Unlock()
 	if outlived && tracked.grant.Context() == grantCtx { // after a release, the context belongs to the owner's other acquisitions
 		check := b.newCheckRecord(tracked, tracked.grant.State())
@@ -148,15 +148,15 @@ func (b *validityTracker) checkValidity(tracked *trackedGrant) bool {
 	defer b.mu.Unlock()
 	b.recordCheckLocked(tracked, checkedAt, reading.Boot, state, remaining)
 	if remaining > 0 {
-		tracked.validUntil, tracked.overdueChecks = now.Add(remaining), 0
+		tracked.validUntil, tracked.overdueCheckCount = now.Add(remaining), 0
 	}
 	switch {
 	case remaining > coarseExpiryMargin:
-		tracked.nextCheckAt, tracked.lostAt = now.Add(remaining-coarseExpiryMargin), time.Time{}
+		tracked.nextCheckAt, tracked.invalidatedAt = now.Add(remaining-coarseExpiryMargin), time.Time{}
 	case remaining > fineExpiryMargin:
-		tracked.nextCheckAt, tracked.lostAt = now.Add(remaining-fineExpiryMargin), time.Time{}
+		tracked.nextCheckAt, tracked.invalidatedAt = now.Add(remaining-fineExpiryMargin), time.Time{}
 	case remaining > 0:
-		tracked.nextCheckAt, tracked.lostAt = now.Add(remaining), time.Time{}
+		tracked.nextCheckAt, tracked.invalidatedAt = now.Add(remaining), time.Time{}
 	default:
 		b.markInvalidLocked(tracked, now)
 	}
@@ -166,11 +166,11 @@ func (b *validityTracker) checkValidity(tracked *trackedGrant) bool {
 
 // markInvalidLocked schedules the next check of a grant that is not valid.
 func (b *validityTracker) markInvalidLocked(tracked *trackedGrant, now time.Time) {
-	if tracked.lostAt.IsZero() {
-		tracked.lostAt = now
+	if tracked.invalidatedAt.IsZero() {
+		tracked.invalidatedAt = now
 	}
 	tracked.nextCheckAt = now.Add(fastPollInterval)
-	if now.Sub(tracked.lostAt) > fastPollDuration {
+	if now.Sub(tracked.invalidatedAt) > fastPollDuration {
 		tracked.nextCheckAt = now.Add(slowPollInterval)
 	}
 }
@@ -227,10 +227,10 @@ func (b *validityTracker) refreshTokenAndMode(tracked *trackedGrant, state clien
 
 // backdateTimestamp returns the true time for backdating a check, or 0 if backdating is off.
 func (b *validityTracker) backdateTimestamp() time.Duration {
-	if b.process.backdater == nil {
+	if b.process.backdatingRecorder == nil {
 		return 0
 	}
-	return b.process.backdater.Timestamp()
+	return b.process.backdatingRecorder.Timestamp()
 }
 
 // recordCheckLocked records the result of a validity check. If consecutive checks find the grant invalid,
@@ -243,8 +243,8 @@ func (b *validityTracker) recordCheckLocked(tracked *trackedGrant, checkedAt, bo
 	check := b.newCheckRecord(tracked, state)
 	check.Held, check.ValidFor = remaining > 0, remaining
 	check.BootTime = boot
-	if b.process.backdater != nil && remaining > 0 && state.Token == tracked.lastToken && state.Mode == tracked.lastMode {
-		b.process.backdater.RecordAt(checkedAt, check)
+	if b.process.backdatingRecorder != nil && remaining > 0 && state.Token == tracked.lastToken && state.Mode == tracked.lastMode {
+		b.process.backdatingRecorder.RecordAt(checkedAt, check)
 		return
 	}
 	b.process.recorder.Record(check)
@@ -316,7 +316,7 @@ func (b *validityTracker) runDueCheck(tracked *trackedGrant) {
 	b.recordOverdueContext(tracked)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	lostLongAgo := tracked.nextCheckAt.Sub(tracked.lostAt) > fastPollDuration
+	lostLongAgo := tracked.nextCheckAt.Sub(tracked.invalidatedAt) > fastPollDuration
 	if tracked.grant.Session().Context().Err() != nil || tracked.willExpire && lostLongAgo {
 		b.untrackLocked(tracked)
 	}

@@ -117,7 +117,7 @@ func (w *worker) readValueAsWorker(ctx context.Context, name string, step *plan.
 	read := w.readUncached
 	switch {
 	case step.GuardTTL > 0:
-		c.Cached, read = true, w.readViaGuard
+		c.Cached, read = true, w.readViaGuardedCache
 	case step.CacheStaleness > 0:
 		c.Cached, read = true, w.readViaCache
 		if !step.SyncCache {

@@ -91,7 +91,7 @@ func (w *worker) consumeWatchEvents(ctx context.Context, step *plan.Watch, watch
 		var compacted *client.CompactedError
 		switch {
 		case errors.As(err, &compacted):
-			record.Step = history.WatchHistoryGone
+			record.Step = history.WatchHistoryCompacted
 			record.AfterPosition = toHistoryPosition(compacted.Position)
 			record.Locks = toHistoryLocks(compacted.Locks)
 			watch.recordProgress(compacted.Position, 0)

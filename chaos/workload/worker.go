@@ -32,13 +32,12 @@ type worker struct {
 	// versionsByPath maps paths to the versions of the values that the worker last read or wrote.
 	versionsByPath map[string]client.Version
 	// uniqueCounter is a counter used to generate unique values and secrets.
-	uniqueCounter     int
-	watchesByID       [maxWatchesPerWorker]*activeWatch
-	startedWatchCount int
-	caches            workerCaches
-	lastHijackConn    hijackConn
-	// failedStepStreak counts consecutive unsuccessful steps.
-	failedStepStreak int
+	uniqueCounter       int
+	watchesByID         [maxWatchesPerWorker]*activeWatch
+	startedWatchCount   int
+	caches              workerCaches
+	lastHijackConn      hijackConn
+	consecutiveFailures int
 }
 
 const (
@@ -78,11 +77,11 @@ func (w *worker) runIteration(ctx context.Context) bool {
 			return false
 		}
 		if w.runStep(ctx, step.Action) {
-			w.failedStepStreak = 0
+			w.consecutiveFailures = 0
 			continue
 		}
-		w.failedStepStreak++
-		if !w.sleepUnlessHealed(ctx, w.backoffDelay(w.failedStepStreak)) {
+		w.consecutiveFailures++
+		if !w.sleepUnlessHealed(ctx, w.backoffDelay(w.consecutiveFailures)) {
 			return false
 		}
 	}

@@ -39,24 +39,23 @@ const maxModelOracleTimeShare = 0.05
 
 // benchmarkResult is the median result for one benchmark target.
 type benchmarkResult struct {
-	Name string `json:"name"`
-	Unit string `json:"unit"`
-	// Ratio is Figure divided by Target.
-	Value  float64 `json:"value"`
-	Target float64 `json:"target"`
-	Ratio  float64 `json:"ratio"`
-	// OraclesShare is the fraction of wall time spent in oracles. ShareByOracle breaks it down by oracle.
-	OraclesShare  float64            `json:"oracles_share"`
-	ShareByOracle map[string]float64 `json:"share_by_oracle,omitempty"`
-	Operations    int                `json:"operations"`
-	VirtualTime   time.Duration      `json:"virtual_time_ns"`
-	WallTime      time.Duration      `json:"wall_time_ns"`
+	Name          string  `json:"name"`
+	Unit          string  `json:"unit"`
+	MeasuredValue float64 `json:"value"`
+	TargetValue   float64 `json:"target"`
+	RatioToTarget float64 `json:"ratio"`
+	// OracleTimeShare is the fraction of wall time spent in oracles.
+	OracleTimeShare   float64            `json:"oracle_time_share"`
+	TimeShareByOracle map[string]float64 `json:"share_by_oracle,omitempty"`
+	Operations        int                `json:"operations"`
+	VirtualTime       time.Duration      `json:"virtual_time_ns"`
+	WallTime          time.Duration      `json:"wall_time_ns"`
 }
 
 // benchmarkReport holds all results and a description of the machine.
 type benchmarkReport struct {
 	CPUs         int               `json:"cpus"`
-	Go           string            `json:"go"`
+	GoVersion    string            `json:"go"`
 	Runs         int               `json:"runs"`
 	Measurements []benchmarkResult `json:"measurements"`
 }
@@ -93,25 +92,25 @@ Results are medians, and RATIO is the result divided by its target. Use an idle 
 }
 
 func runBenchmarks(cmd *cobra.Command, simulate swarm.SimulateFunc, runs int) (benchmarkReport, error) {
-	b := benchmarkReport{CPUs: runtime.NumCPU(), Go: runtime.Version(), Runs: runs}
+	b := benchmarkReport{CPUs: runtime.NumCPU(), GoVersion: runtime.Version(), Runs: runs}
 	for _, t := range benchmarkTargets {
-		recipe := swarm.PlanConfig{Limits: plan.GenerateOptions{Scene: t.scene, Transport: t.transport, Duration: t.virtualDuration}}
+		planConfig := swarm.PlanConfig{Limits: plan.GenerateOptions{Scene: t.scene, Transport: t.transport, Duration: t.virtualDuration}}
 		var all []benchmarkResult
 		for seed := range uint64(runs) {
-			result, err := simulate(cmd.Context(), recipe.GeneratePlan(seed+1), checker.Options{AllowPartialWorkload: true})
+			result, err := simulate(cmd.Context(), planConfig.GeneratePlan(seed+1), checker.Options{AllowPartialWorkload: true})
 			if err != nil {
 				return b, err
 			}
 			if result.Verdict != checker.OK {
-				fmt.Fprint(cmd.ErrOrStderr(), swarm.FormatRun(swarm.NewRunSummary(seed+1, result), recipe.SeedReplayCommand(seed+1)))
+				fmt.Fprint(cmd.ErrOrStderr(), swarm.FormatRun(swarm.NewRunSummary(seed+1, result), planConfig.SeedReplayCommand(seed+1)))
 				return b, verdictToError(result.Verdict)
 			}
 			m := newBenchmarkResult(result, t.scene)
 			m.Name = t.name
-			m.Target = t.minRate
-			m.Ratio = m.Value / t.minRate
+			m.TargetValue = t.minRate
+			m.RatioToTarget = m.MeasuredValue / t.minRate
 			all = append(all, m)
-			fmt.Fprintf(cmd.ErrOrStderr(), "%s, run %d of %d: %.1f %s\n", m.Name, seed+1, runs, m.Value, m.Unit)
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s, run %d of %d: %.1f %s\n", m.Name, seed+1, runs, m.MeasuredValue, m.Unit)
 		}
 		slices.SortFunc(all, func(x, y benchmarkResult) int { return int(x.WallTime - y.WallTime) })
 		b.Measurements = append(b.Measurements, all[len(all)/2])
@@ -121,27 +120,27 @@ func runBenchmarks(cmd *cobra.Command, simulate swarm.SimulateFunc, runs int) (b
 
 func newBenchmarkResult(result *checker.Result, scene plan.Scene) benchmarkResult {
 	m := benchmarkResult{
-		Unit: "operations/s", Operations: result.Counts.Operations, VirtualTime: result.RunnerResult.World.VirtualTime, WallTime: result.WallTime,
-		ShareByOracle: map[string]float64{},
+		Unit: "operations/s", Operations: result.Counts.Operations, VirtualTime: result.RunnerResult.NemesisOutcome.VirtualTime, WallTime: result.WallTime,
+		TimeShareByOracle: map[string]float64{},
 	}
-	m.Value = float64(m.Operations) / result.WallTime.Seconds()
+	m.MeasuredValue = float64(m.Operations) / result.WallTime.Seconds()
 	if scene == plan.SceneIdle {
-		m.Unit, m.Value = "virtual s/s", result.RunnerResult.World.VirtualTime.Seconds()/result.WallTime.Seconds()
+		m.Unit, m.MeasuredValue = "virtual s/s", result.RunnerResult.NemesisOutcome.VirtualTime.Seconds()/result.WallTime.Seconds()
 	}
 	for name, o := range result.Assessments {
-		m.ShareByOracle[name] = o.WallTime.Seconds() / result.WallTime.Seconds()
-		m.OraclesShare += m.ShareByOracle[name]
+		m.TimeShareByOracle[name] = o.WallTime.Seconds() / result.WallTime.Seconds()
+		m.OracleTimeShare += m.TimeShareByOracle[name]
 	}
 	return m
 }
 
 func (b benchmarkReport) writeTable(out io.Writer) error {
-	fmt.Fprintf(out, "one core of %d, %s, medians of %d runs\n\n", b.CPUs, b.Go, b.Runs)
+	fmt.Fprintf(out, "one core of %d, %s, medians of %d runs\n\n", b.CPUs, b.GoVersion, b.Runs)
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "BENCHMARK\tRESULT\tUNIT\tTARGET\tRATIO\tORACLES\tMODEL\t")
 	for _, m := range b.Measurements {
 		fmt.Fprintf(w, "%s\t%.1f\t%s\t%.0f\t%.2f\t%.1f %%\t%.1f %%\t\n",
-			m.Name, m.Value, m.Unit, m.Target, m.Ratio, 100*m.OraclesShare, 100*m.ShareByOracle[history.OracleReferenceModel])
+			m.Name, m.MeasuredValue, m.Unit, m.TargetValue, m.RatioToTarget, 100*m.OracleTimeShare, 100*m.TimeShareByOracle[history.OracleReferenceModel])
 	}
 	if err := w.Flush(); err != nil {
 		return err

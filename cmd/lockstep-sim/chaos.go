@@ -167,10 +167,10 @@ func (r *chaosOptions) runAndCheckPlan(ctx context.Context, p plan.Plan, cfg pro
 	if run.History == nil {
 		return nil, err
 	}
-	runResult := runner.RunResult{World: run.Outcome}
-	runResult.Monitors = monitors.Report{CheckCountByOracle: map[string]uint64{history.OracleReplicaState: run.ComparisonCount}}
-	for _, message := range run.Mismatches {
-		runResult.Monitors.Findings = append(runResult.Monitors.Findings, history.Finding{Oracle: history.OracleReplicaState, Message: message})
+	runResult := runner.RunResult{NemesisOutcome: run.Outcome}
+	runResult.MonitorReport = monitors.Report{CheckCountByOracle: map[string]uint64{history.OracleReplicaState: run.EntryComparisonCount}}
+	for _, message := range run.EntryMismatches {
+		runResult.MonitorReport.Findings = append(runResult.MonitorReport.Findings, history.Finding{Oracle: history.OracleReplicaState, Message: message})
 	}
 	if len(run.UnexpectedExits) > 0 {
 		err = errors.Join(err, errors.New(strings.Join(run.UnexpectedExits, "; ")))
@@ -184,13 +184,13 @@ func (r *chaosOptions) runAndCheckPlan(ctx context.Context, p plan.Plan, cfg pro
 // writeChaosReport prints which faults fired and what the oracles found.
 func writeChaosReport(w io.Writer, result *checker.Result) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	r := result.RunnerResult.World
-	fmt.Fprintf(w, "\nthe cluster recovered %v after healing, with %d log entries\n", r.SettleTime.Round(100*time.Millisecond), r.Entries)
-	fmt.Fprintf(w, "clients acquired %d leases, %d of them over HTTP\n", result.Counts.Leases, result.Counts.OverHTTP)
-	fmt.Fprintf(w, "Redis clients acquired keys %d times\n\n", result.Counts.OverRedis)
+	r := result.RunnerResult.NemesisOutcome
+	fmt.Fprintf(w, "\nthe cluster recovered %v after healing, with %d log entries\n", r.SettleTime.Round(100*time.Millisecond), r.LastLogIndex)
+	fmt.Fprintf(w, "clients acquired %d leases, %d of them over HTTP\n", result.Counts.Leases, result.Counts.HTTPLeases)
+	fmt.Fprintf(w, "Redis clients acquired keys %d times\n\n", result.Counts.RedisAcquires)
 	fmt.Fprintln(t, "FAULT\tPLANNED\tFIRED\tMISSED")
 	for _, f := range r.Faults {
-		fmt.Fprintf(t, "%s\t%d\t%d\t%d\n", f.Kind, f.Planned, f.Fired, f.Missed+f.Unable)
+		fmt.Fprintf(t, "%s\t%d\t%d\t%d\n", f.Kind, f.PlannedCount, f.InjectedCount, f.SkippedCount+f.UnsupportedCount)
 	}
 	fmt.Fprintln(t)
 	return errors.Join(t.Flush(), result.Report().WriteText(w, "history"))

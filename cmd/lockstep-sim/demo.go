@@ -71,11 +71,11 @@ func (a *app) runDemo(ctx context.Context, cfg swarm.Config, simulate swarm.Simu
 		return err
 	}
 	fmt.Fprint(a.stdout, swarm.FormatRun(swarm.NewRunSummary(p.Seed, result), "" /* replay */))
-	if result.Verdict != checker.SafetyViolation || result.Counts.Overlaps == 0 {
+	if result.Verdict != checker.SafetyViolation || result.Counts.OverlappingGrants == 0 {
 		return fmt.Errorf("%w: the run did not have two holders", errCheckFailed)
 	}
 	const name = "demo"
-	failure, err := swarm.InvestigateFailure(ctx, a.newSwarmDeps(keepOnlyTwoHolderFailures(simulate), a.stdout), cfg, swarm.FailingCase{
+	failure, err := swarm.InvestigateFailure(ctx, a.newSwarmDeps(keepOnlyOverlapFailures(simulate), a.stdout), cfg, swarm.FailingCase{
 		Name: name, Plan: p, Options: cfg.CheckerOptions(), Class: swarm.ClassifyFailure(result.Verdict, result.Findings),
 		ReplayCommand: cfg.PlanReplayCommand(filepath.Join(cfg.FailureDir, name, swarm.GeneratedPlanFile)),
 	})
@@ -86,13 +86,13 @@ func (a *app) runDemo(ctx context.Context, cfg swarm.Config, simulate swarm.Simu
 	return nil
 }
 
-// keepOnlyTwoHolderFailures discards failures that lack overlapping grants or a write that the fence
+// keepOnlyOverlapFailures discards failures that lack overlapping grants or a write that the fence
 // rejected. Otherwise the shrinker would remove both, because one client that considers an expired
 // grant valid already violates exclusion.
-func keepOnlyTwoHolderFailures(simulate swarm.SimulateFunc) swarm.SimulateFunc {
+func keepOnlyOverlapFailures(simulate swarm.SimulateFunc) swarm.SimulateFunc {
 	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
 		result, err := simulate(ctx, p, opts)
-		if err == nil && (result.Counts.Overlaps == 0 || result.Counts.RejectedWrites == 0) {
+		if err == nil && (result.Counts.OverlappingGrants == 0 || result.Counts.RejectedWrites == 0) {
 			result.Verdict, result.Findings = checker.OK, nil
 		}
 		return result, err

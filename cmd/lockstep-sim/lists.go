@@ -35,19 +35,19 @@ func (a *app) newListCommand(use, short, long string, table func(w io.Writer), d
 
 // faultKindOutput is the JSON or YAML output for one kind of fault.
 type faultKindOutput struct {
-	Name          string             `json:"name"`
-	Family        string             `json:"family"`
-	Description   string             `json:"description"`
-	Healing       string             `json:"healing"`
-	Requirements  string             `json:"requirements"`
-	MinDuration   time.Duration      `json:"min_duration_ns"`
-	TestedPromise fault.GuaranteeRef `json:"tested_promise"`
+	Name               string             `json:"name"`
+	Family             string             `json:"family"`
+	Description        string             `json:"description"`
+	HealingDescription string             `json:"healing"`
+	Requirements       string             `json:"requirements"`
+	MinDuration        time.Duration      `json:"min_duration_ns"`
+	TestedGuarantee    fault.GuaranteeRef `json:"tested_guarantee"`
 }
 
 func (a *app) faultKindsCommand() *cobra.Command {
 	var all []faultKindOutput
 	for _, k := range fault.Kinds() {
-		all = append(all, faultKindOutput{k.Name, k.Family, k.Description, k.HealDescription, k.Needs.String(), k.MinDuration, k.Guarantee})
+		all = append(all, faultKindOutput{k.Name, k.Family, k.Description, k.HealDescription, k.RequiredCaps.String(), k.MinDuration, k.Guarantee})
 	}
 	return a.newListCommand("kinds", "List the kinds of faults",
 		`Lists the kinds of faults that plans can use. The --kinds flag accepts a full name or a single
@@ -58,8 +58,8 @@ guarantee's text and the required target capabilities.`,
 		func(w io.Writer) {
 			fmt.Fprintln(w, "KIND\tFAMILY\tMIN\tTESTS\tDESCRIPTION")
 			for _, k := range all {
-				fmt.Fprintf(w, "%s\t%s\t%v\t%d %s\t%s\n", k.Name, k.Family, k.MinDuration, k.TestedPromise.Guarantee,
-					k.TestedPromise.Oracle, k.Description)
+				fmt.Fprintf(w, "%s\t%s\t%v\t%d %s\t%s\n", k.Name, k.Family, k.MinDuration, k.TestedGuarantee.Guarantee,
+					k.TestedGuarantee.Oracle, k.Description)
 			}
 		}, all)
 }

@@ -53,7 +53,7 @@ It needs a simulator build that contains the mutants, so run it through "make mu
 		cfg.Seeds, cfg.Workers = swarm.DeriveSeeds(*seedsOf, *seeds), a.workerCount
 		a.needsMutants = true
 		return a.withPlanRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error {
-			r, err := mutants.Hunt(cmd.Context(), cfg, simulate, func(r mutants.Result) { fmt.Fprintln(a.progressWriter(format), r) })
+			r, err := mutants.RunUntilCaught(cmd.Context(), cfg, simulate, func(r mutants.Result) { fmt.Fprintln(a.progressWriter(format), r) })
 			return cmp.Or(a.printResult(format, r, r.WriteSummary), err, checkMutantReport(r))
 		})
 	}

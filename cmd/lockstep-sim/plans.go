@@ -64,7 +64,7 @@ Before adding a plan, use the stricter --admit to make sure that its claims are 
 				case claims:
 					return p.CheckRequiredMarks(ctx, simulate, opts, regression.DefaultBudget())
 				case admit:
-					return p.CheckRequiredMarks(ctx, simulate, opts, regression.NewPlanBudget())
+					return p.CheckRequiredMarks(ctx, simulate, opts, regression.BudgetForNewPlans())
 				}
 				return p.Check(ctx, simulate, opts)
 			})

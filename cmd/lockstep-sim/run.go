@@ -21,7 +21,7 @@ import (
 // planSourceFlags holds the flags that select one plan: a seed or a file.
 type planSourceFlags struct {
 	cmd         *cobra.Command
-	recipeFlags *recipeFlags
+	configFlags *planConfigFlags
 	seed        uint64
 	planFile    string
 	// scheduleSeed overrides the seed in the plan file.
@@ -29,7 +29,7 @@ type planSourceFlags struct {
 }
 
 func addPlanSourceFlags(cmd *cobra.Command) *planSourceFlags {
-	s := &planSourceFlags{cmd: cmd, recipeFlags: addRecipeFlags(cmd)}
+	s := &planSourceFlags{cmd: cmd, configFlags: addPlanConfigFlags(cmd)}
 	cmd.Flags().Uint64Var(&s.seed, "seed", 0, "generate the plan from this seed")
 	cmd.Flags().StringVar(&s.planFile, "plan", "", "read the plan from this file")
 	cmd.Flags().Uint64Var(&s.scheduleSeed, "schedule", 0, "override the schedule seed in the --plan file")
@@ -54,27 +54,27 @@ func (s *planSourceFlags) selectPlan() (selectedPlan, error) {
 	if !s.cmd.Flags().Changed("seed") && s.planFile == "" {
 		return selectedPlan{}, usageErrorf("%s: nothing to run: specify a --seed or a --plan", s.cmd.CommandPath())
 	}
-	recipe, err := s.recipeFlags.buildRecipe(s.cmd)
+	planConfig, err := s.configFlags.buildPlanConfig(s.cmd)
 	if err != nil {
 		return selectedPlan{}, err
 	}
 	if s.planFile == "" {
 		return selectedPlan{
-			PlanConfig: recipe, seed: s.seed, name: fmt.Sprintf("seed-%d", s.seed),
-			plan: recipe.GeneratePlan(s.seed), replayCommand: recipe.SeedReplayCommand(s.seed),
+			PlanConfig: planConfig, seed: s.seed, name: fmt.Sprintf("seed-%d", s.seed),
+			plan: planConfig.GeneratePlan(s.seed), replayCommand: planConfig.SeedReplayCommand(s.seed),
 		}, nil
 	}
 	p, err := readPlan(s.planFile)
 	if err != nil {
 		return selectedPlan{}, err
 	}
-	replay := recipe.PlanReplayCommand(s.planFile)
+	replay := planConfig.PlanReplayCommand(s.planFile)
 	if s.cmd.Flags().Changed("schedule") {
 		p.Seed = s.scheduleSeed
 		replay += fmt.Sprintf(" --schedule %d", s.scheduleSeed)
 	}
 	name := strings.TrimSuffix(filepath.Base(s.planFile), filepath.Ext(s.planFile))
-	return selectedPlan{PlanConfig: recipe, seed: p.Seed, name: "plan-" + name, plan: p, replayCommand: replay, fromFile: true}, nil
+	return selectedPlan{PlanConfig: planConfig, seed: p.Seed, name: "plan-" + name, plan: p, replayCommand: replay, fromFile: true}, nil
 }
 
 // readPlan parses and validates a plan file.
@@ -170,21 +170,21 @@ client logs.`,
 // runOutput is the JSON or YAML output for one run.
 type runOutput struct {
 	swarm.RunSummary
-	Failure  *swarm.Failure       `json:"failure,omitempty"`
-	Faults   []nemesis.FaultTally `json:"faults,omitempty"`
-	Marks    map[string]uint64    `json:"marks,omitempty"`
-	Checks   map[string]uint64    `json:"checks,omitempty"`
-	Timeline string               `json:"timeline,omitempty"`
+	Failure       *swarm.Failure       `json:"failure,omitempty"`
+	Faults        []nemesis.FaultTally `json:"faults,omitempty"`
+	CoverageMarks map[string]uint64    `json:"marks,omitempty"`
+	CheckCounts   map[string]uint64    `json:"checks,omitempty"`
+	Timeline      string               `json:"timeline,omitempty"`
 }
 
 func (a *app) printRunResult(format *render.Format, r runOutput, result *checker.Result) error {
-	r.Faults, r.Checks, r.Marks = result.RunnerResult.World.Faults, map[string]uint64{}, map[string]uint64{}
+	r.Faults, r.CheckCounts, r.CoverageMarks = result.RunnerResult.NemesisOutcome.Faults, map[string]uint64{}, map[string]uint64{}
 	for name, o := range result.Assessments {
-		r.Checks[name] = o.Checks
+		r.CheckCounts[name] = o.Checks
 	}
-	for _, m := range result.RunnerResult.Marks {
+	for _, m := range result.RunnerResult.MarkCounts {
 		if m.Hits > 0 {
-			r.Marks[m.Mark] = m.Hits
+			r.CoverageMarks[m.Mark] = m.Hits
 		}
 	}
 	if err := a.printResult(format, r, r.writeSummary); err != nil {
@@ -198,11 +198,11 @@ func (a *app) printRunResult(format *render.Format, r runOutput, result *checker
 func (r runOutput) writeSummary(w io.Writer) error {
 	c := r.Counts
 	fmt.Fprintf(w, "    %d grants, %d expiries, %d waits, %d leaderships, %d marks reached\n",
-		c.Grants, c.Expiries, c.Waits, c.Leaderships, len(r.Marks))
+		c.Grants, c.ExpiredSessions, c.QueuedRequests, c.LeaderTerms, len(r.CoverageMarks))
 	var fired []string
 	for _, t := range r.Faults {
-		if t.Fired > 0 {
-			fired = append(fired, fmt.Sprintf("%s %d", t.Kind, t.Fired))
+		if t.InjectedCount > 0 {
+			fired = append(fired, fmt.Sprintf("%s %d", t.Kind, t.InjectedCount))
 		}
 	}
 	_, err := fmt.Fprintf(w, "    faults: %s\n", cmp.Or(strings.Join(fired, ", "), "none"))

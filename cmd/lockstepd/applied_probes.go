@@ -16,13 +16,12 @@ import (
 	"lockstep/transport/clocks/system"
 )
 
-// appliedFileEnvVar is the environment variable that names the file for recording applied entries.
-const appliedFileEnvVar = "LOCKSTEP_APPLIED"
+const appliedEntriesFileEnvVar = "LOCKSTEP_APPLIED"
 
 // newAppliedEntrySink returns a sink that records applied entries for chaos/process, or nil if no file is
 // configured. It is excluded from production builds.
 func newAppliedEntrySink(s *nodeconfig.Settings) (replica.ApplySink, error) {
-	path := os.Getenv(appliedFileEnvVar)
+	path := os.Getenv(appliedEntriesFileEnvVar)
 	if path == "" {
 		return nil, nil //nolint:nilnil // recording is disabled
 	}

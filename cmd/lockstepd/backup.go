@@ -85,7 +85,7 @@ restore the backup with the highest term and log index.`,
 		case *format != render.FormatTable:
 			return render.EncodeDocument(stdout, *format, saved)
 		}
-		return render.Fprintf(stdout, "Saved %s\n", render.FormatBackupSummary(saved.File, saved.Bytes, saved.Backup, time.Now()))
+		return render.Fprintf(stdout, "Saved %s\n", render.FormatBackupSummary(saved.File, saved.SizeBytes, saved.BackupHeader, time.Now()))
 	}
 	return cmd
 }
@@ -128,7 +128,7 @@ inspect its newest backup, or "-" to read from standard input.`,
 		if err != nil {
 			return err
 		}
-		contents := render.NewBackupContents(saved.File, saved.Bytes, saved.Backup, state.Engine.View())
+		contents := render.NewBackupContents(saved.File, saved.SizeBytes, saved.BackupHeader, state.Engine.View())
 		return render.WriteBackup(stdout, *format, contents, maxInspectTableRows, time.Now())
 	}
 	return cmd
@@ -164,6 +164,6 @@ func readBackup(file, cluster string) (saved backupfiles.SavedFile, s recovery.S
 	case err != nil:
 		return saved, s, fmt.Errorf("%s: %w", file, err)
 	}
-	saved = backupfiles.SavedFile{File: file, Bytes: math.MaxInt64 - counted.N, Backup: h}
+	saved = backupfiles.SavedFile{File: file, SizeBytes: math.MaxInt64 - counted.N, BackupHeader: h}
 	return saved, recovery.SavedState{Engine: state, Index: h.Index, Term: h.Term, SavedAt: h.SavedAt}, nil
 }

@@ -21,12 +21,12 @@ import (
 	"lockstep/transport/clocks/system"
 )
 
-// runRehearsal restores a backup as a separate single-node cluster. The cluster gets a new name and CA, so
+// runTestRestore restores a backup as a separate single-node cluster. The cluster gets a new name and CA, so
 // the original cluster rejects its node, data directory and backups.
-func (f *restoreFlags) runRehearsal(file string, stdout io.Writer) error {
-	switch entries, err := os.ReadDir(f.rehearsalDir); {
-	case f.rehearsalDir == "", len(entries) > 0:
-		return usageErrorf("backup restore: --rehearse needs a new or empty directory, not %q", f.rehearsalDir)
+func (f *restoreFlags) runTestRestore(file string, stdout io.Writer) error {
+	switch entries, err := os.ReadDir(f.testRestoreDir); {
+	case f.testRestoreDir == "", len(entries) > 0:
+		return usageErrorf("backup restore: --rehearse needs a new or empty directory, not %q", f.testRestoreDir)
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
@@ -35,7 +35,7 @@ func (f *restoreFlags) runRehearsal(file string, stdout io.Writer) error {
 		return err
 	}
 	random := system.Rand()
-	layout := localcluster.DirLayout{RootDir: f.rehearsalDir, ClusterName: fmt.Sprintf("rehearsal-%08x", random.Uint32())}
+	layout := localcluster.DirLayout{RootDir: f.testRestoreDir, ClusterName: fmt.Sprintf("rehearsal-%08x", random.Uint32())}
 	port := 20_000 + random.IntN(10_000) // avoid the default ports, which a stopped production node will need
 	plan, err := layout.Prepare(1, localcluster.BasePorts{ListenPort: port, AdminPort: port})
 	if err != nil {
@@ -46,13 +46,13 @@ func (f *restoreFlags) runRehearsal(file string, stdout io.Writer) error {
 	}
 	node := plan.Members[0]
 	result := restoreResult{
-		Node: node.Node, Directory: layout.NodeDataDir(node.Node), Backup: saved.Backup, Ranges: ownedRangeNames(state.Engine.Routes()),
-		NodeConfig: layout.NodeConfigPath(node.Node), ClientConfig: filepath.Join(layout.ClientDir(), pki.ClientConfigFile),
+		Node: node.Node, Directory: layout.NodeDataDir(node.Node), BackupHeader: saved.BackupHeader, OwnedRanges: ownedRangeNames(state.Engine.Routes()),
+		NodeConfigFile: layout.NodeConfigPath(node.Node), ClientConfigFile: filepath.Join(layout.ClientDir(), pki.ClientConfigFile),
 	}
 	state.Engine.DetachForRehearsal(localcluster.ClientPrincipal)
 	result.EpochInfo, err = offline.Create(result.Directory, state, recovery.Config{
 		Cluster: plan.Cluster, Node: node.Node, Members: map[string]string{node.Node: node.Address},
-		Now: time.Now(), KnownIssuedToken: f.aboveToken, MinLeaseRetention: *f.keepLeasesDuration, Rand: random,
+		Now: time.Now(), KnownIssuedToken: f.knownIssuedToken, MinLeaseRetention: *f.leaseRetention, Rand: random,
 	}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return withOfflineDataDirHint(err)
@@ -68,8 +68,8 @@ Next:
   1. Start it:       lockstepd serve --config %s
   2. Read its data:  LOCKSTEP_CONFIG=%s lockstep locks
   3. Stop it, and delete %s.
-`, saved.Backup.Cluster, saved.Backup.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"), plan.Cluster, formatOwnedRanges(result.Ranges), node.Address,
-		prose.SafeShellArg(result.NodeConfig, "DIR/"+node.Node+"/node.yaml"),
-		prose.SafeShellArg(result.ClientConfig, "DIR/client/client.yaml"), f.rehearsalDir)
+`, saved.BackupHeader.Cluster, saved.BackupHeader.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"), plan.Cluster, formatOwnedRanges(result.OwnedRanges), node.Address,
+		prose.SafeShellArg(result.NodeConfigFile, "DIR/"+node.Node+"/node.yaml"),
+		prose.SafeShellArg(result.ClientConfigFile, "DIR/client/client.yaml"), f.testRestoreDir)
 	return render.Fprintf(stdout, "%s", render.EscapedLines(text))
 }

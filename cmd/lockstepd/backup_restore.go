@@ -49,24 +49,24 @@ const (
 
 type restoreFlags struct {
 	configFile, membersSource string
-	rehearsalDir              string
+	testRestoreDir            string
 	oldClusterStopped         bool
-	aboveToken                uint64
-	keepLeasesDuration        *time.Duration
+	knownIssuedToken          uint64
+	leaseRetention            *time.Duration
 	format                    *render.Format
 }
 
 // restoreResult is the result of a restore or a rehearsal.
 type restoreResult struct {
 	recovery.EpochInfo
-	Node      string        `json:"node"`
-	Directory string        `json:"directory"`
-	Backup    backup.Header `json:"backup"`
-	// Ranges is nil unless the backup is from a federation.
-	Ranges []string `json:"ranges,omitzero"`
-	// NodeConfig and ClientConfig are the configuration files created for a rehearsal.
-	NodeConfig   string `json:"node_config,omitempty"`
-	ClientConfig string `json:"client_config,omitempty"`
+	Node         string        `json:"node"`
+	Directory    string        `json:"directory"`
+	BackupHeader backup.Header `json:"backup"`
+	// OwnedRanges is nil unless the backup is from a federation.
+	OwnedRanges []string `json:"ranges,omitzero"`
+	// NodeConfigFile and ClientConfigFile are the configuration files created for a rehearsal.
+	NodeConfigFile   string `json:"node_config,omitempty"`
+	ClientConfigFile string `json:"client_config,omitempty"`
 }
 
 // Valid values for --members.
@@ -142,9 +142,9 @@ docs/operate/backup-and-restore.md for the full procedure.`,
 	flags.StringVar(&f.membersSource, "members", "", "member `list` to use if the backup and configuration differ: backup or config")
 	_ = cmd.RegisterFlagCompletionFunc("members", cobra.FixedCompletions([]string{membersFromBackup, membersFromConfig}, cobra.ShellCompDirectiveNoFileComp))
 	flags.BoolVar(&f.oldClusterStopped, oldClusterStoppedFlag, false, oldClusterStoppedUsage)
-	flags.StringVar(&f.rehearsalDir, "rehearse", "", "restore to a separate test cluster in this new `directory`")
-	flags.Uint64Var(&f.aboveToken, "above-token", 0, "start issuing fencing tokens above this `token`")
-	f.keepLeasesDuration = nodeconfig.KeepLeasesFlag(flags)
+	flags.StringVar(&f.testRestoreDir, "rehearse", "", "restore to a separate test cluster in this new `directory`")
+	flags.Uint64Var(&f.knownIssuedToken, "above-token", 0, "start issuing fencing tokens above this `token`")
+	f.leaseRetention = nodeconfig.AddKeepLeasesFlag(flags)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !flags.Changed("rehearse") {
 			return f.restore(cmd.Context(), s, args[0], stdout, stderr)
@@ -154,7 +154,7 @@ docs/operate/backup-and-restore.md for the full procedure.`,
 				return usageErrorf("backup restore: --rehearse creates a separate cluster with its own configuration: remove --%s", name)
 			}
 		}
-		return f.runRehearsal(args[0], stdout)
+		return f.runTestRestore(args[0], stdout)
 	}
 	return cmd
 }
@@ -180,7 +180,7 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Config, file s
 	if err != nil {
 		return err
 	}
-	h, table := saved.Backup, state.Engine.Routes()
+	h, table := saved.BackupHeader, state.Engine.Routes()
 	if err := checkBackupOrigin(s, saved.File, h.Cluster, table); err != nil {
 		return err
 	}
@@ -193,16 +193,16 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Config, file s
 	}
 	federated := table != nil || s.FederationName != ""
 	if !federated && !f.oldClusterStopped {
-		return usageErrorf("backup restore: %s; %s", stopOldClusterAdvice, rehearseHint)
+		return usageErrorf("backup restore: %s; %s", stopOldClusterAdvice, testRestoreHint)
 	}
 	if listed := members[s.NodeID]; listed != "" && listed != s.AdvertiseAddress() {
 		return usageErrorf("backup restore: the member list has %s at %s, but it advertises %s: "+
 			"set the members option to the current addresses of all nodes, and use --members %s", s.NodeID, listed, s.AdvertiseAddress(), membersFromConfig)
 	}
-	result := restoreResult{Node: s.NodeID, Directory: s.DataDir, Backup: h, Ranges: ownedRangeNames(table)}
+	result := restoreResult{Node: s.NodeID, Directory: s.DataDir, BackupHeader: h, OwnedRanges: ownedRangeNames(table)}
 	state.LatestKnownEpoch = auditlog.ReadLastEpoch(s.AuditDirectory())
 	result.EpochInfo, err = offline.Create(s.DataDir, state, recovery.Config{
-		Cluster: s.ClusterName, Node: s.NodeID, Members: members, Now: time.Now(), KnownIssuedToken: f.aboveToken, MinLeaseRetention: *f.keepLeasesDuration,
+		Cluster: s.ClusterName, Node: s.NodeID, Members: members, Now: time.Now(), KnownIssuedToken: f.knownIssuedToken, MinLeaseRetention: *f.leaseRetention,
 		Federation: s.FederationName, Rand: system.Rand(),
 	}, discardLogger)
 	if err != nil {
@@ -212,9 +212,9 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Config, file s
 	if *f.format != render.FormatTable {
 		return render.EncodeDocument(stdout, *f.format, result)
 	}
-	text := formatRestoreResult(s, h, result.EpochInfo, *f.keepLeasesDuration, members)
+	text := formatRestoreResult(s, h, result.EpochInfo, *f.leaseRetention, members)
 	if federated {
-		text += "\n" + formatOwnedRanges(result.Ranges) + formatActivationSteps(s.ClusterName, members[s.NodeID])
+		text += "\n" + formatOwnedRanges(result.OwnedRanges) + formatActivationSteps(s.ClusterName, members[s.NodeID])
 	}
 	if statErr != nil && os.Geteuid() == 0 {
 		text += fmt.Sprintf("\n%s was created as root. If the node runs as another user, run: chown -R USER %s\n",
@@ -223,16 +223,16 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Config, file s
 	return render.Fprintf(stdout, "%s", render.EscapedLines(text))
 }
 
-const rehearseHint = "to test the backup, use --rehearse DIR instead of --config"
+const testRestoreHint = "to test the backup, use --rehearse DIR instead of --config"
 
 // checkBackupOrigin rejects a backup from a different cluster or federation.
 func checkBackupOrigin(s *nodeconfig.Config, file, cluster string, table *routes.Table) error {
 	const mismatch = "backup restore: %s is from %s %q, but %s is for %[2]s %[5]q: choose the matching backup or configuration; %s"
 	switch {
 	case cluster != s.ClusterName:
-		return usageErrorf(mismatch, file, "cluster", cluster, s.File, s.ClusterName, rehearseHint)
+		return usageErrorf(mismatch, file, "cluster", cluster, s.File, s.ClusterName, testRestoreHint)
 	case table != nil && s.FederationName != "" && table.Federation != s.FederationName:
-		return usageErrorf(mismatch, file, "federation", table.Federation, s.File, s.FederationName, rehearseHint)
+		return usageErrorf(mismatch, file, "federation", table.Federation, s.File, s.FederationName, testRestoreHint)
 	}
 	return nil
 }
@@ -280,7 +280,7 @@ func checkClusterStopped(ctx context.Context, stderr io.Writer, s *nodeconfig.Co
 			return nil, err
 		}
 		creds, err := s.TLS.LoadCredentials(files, s.NodeID)
-		if errors.Is(err, certs.ErrWrongType) { // the node is being renamed, but its old certificate works for this check
+		if errors.Is(err, certs.ErrWrongCertType) { // the node is being renamed, but its old certificate works for this check
 			creds, err = certs.Load(files.CA, certs.KeyPair{Cert: files.Cert, Key: files.Key}, time.Now)
 		}
 		if err != nil {

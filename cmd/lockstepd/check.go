@@ -70,7 +70,7 @@ func configWarnings(s *nodeconfig.Settings, creds *certs.Credentials) []string {
 			found = append(found, "Sentinel clients will dial "+host+", which is not in the node certificate: add it, or set redis.advertise")
 		}
 	}
-	for _, principal := range slices.Concat(s.Operators, s.Admin.Principals) {
+	for _, principal := range slices.Concat(s.Operators, s.Admin.AllowedPrincipals) {
 		switch {
 		case strings.HasPrefix(principal, "cn:") || strings.HasPrefix(principal, "dns:"):
 			found = append(found, "operators and admin.principals take plain names: remove the prefix from "+principal)
@@ -138,9 +138,9 @@ func checkBackupDirectory(directory string) error {
 // checkFreeSpace returns an error if the data volume has too little free space to start the node.
 func checkFreeSpace(s *nodeconfig.Settings) error {
 	// Ignore errors here, since checkWritable reports them.
-	if free, err := disk.FreeBytes(nearestExistingPath(s.DataDir)); err == nil && free < uint64(s.Disk.MinFree) {
+	if free, err := disk.FreeBytes(nearestExistingPath(s.DataDir)); err == nil && free < uint64(s.Disk.MinFreeSpace) {
 		return fmt.Errorf("data: %w: %s has %d MiB free, but the node needs %d MiB to start: free some space, or lower disk.min-free",
-			disk.ErrNoSpace, s.DataDir, free>>20, s.Disk.MinFree>>20)
+			disk.ErrNoSpace, s.DataDir, free>>20, s.Disk.MinFreeSpace>>20)
 	}
 	return nil
 }

@@ -51,7 +51,7 @@ func parseCredentialFiles(s *nodeconfig.Settings, files certreload.CredentialFil
 	switch {
 	case errors.Is(err, certs.ErrUnknownCA):
 		return nil, exitErrorf(exitcode.InvalidConfig, "certificates: %w; if the CA is being rotated, update tls.ca with the new ca.pem first", err)
-	case errors.Is(err, certs.ErrWrongType):
+	case errors.Is(err, certs.ErrWrongCertType):
 		return nil, exitErrorf(exitcode.InvalidConfig,
 			"tls.certificate: %w; check the node ID, issue a certificate with `lockstepd certs node %s`, or see docs/operate/external-ca.md",
 			err, s.NodeID)

@@ -144,7 +144,7 @@ func queryAdminEndpoint(ctx context.Context, admin nodeconfig.Admin, path string
 		return "", exitErrorf(exitcode.Failure, "health: %w", nodes.ErrTooFewVoters)
 	}
 	if response.StatusCode == http.StatusLocked {
-		return "", exitErrorf(exitcode.Failure, "health: %w", nodeNeededError(text))
+		return "", exitErrorf(exitcode.Failure, "health: %w", neededForQuorumError(text))
 	}
 	if response.StatusCode != http.StatusOK {
 		return "", exitErrorf(exitcode.Failure, "health: %s", text)
@@ -152,11 +152,11 @@ func queryAdminEndpoint(ctx context.Context, admin nodeconfig.Admin, path string
 	return text, nil
 }
 
-// nodeNeededError is a nodes.ErrNeededForQuorum with the node's own message.
-type nodeNeededError string
+// neededForQuorumError is a nodes.ErrNeededForQuorum with the node's own message.
+type neededForQuorumError string
 
-func (e nodeNeededError) Error() string { return string(e) }
-func (nodeNeededError) Unwrap() error   { return nodes.ErrNeededForQuorum }
+func (e neededForQuorumError) Error() string { return string(e) }
+func (neededForQuorumError) Unwrap() error   { return nodes.ErrNeededForQuorum }
 
 // toLocalAddress replaces a wildcard host in a listen address with localhost.
 func toLocalAddress(listen string) string {

@@ -130,9 +130,9 @@ func diskProblems(s *nodeconfig.Settings, probe error, free nodeconfig.ByteSize)
 		all.Add(health.DiskFull, s.NodeID, subject+" is full", "free some space or inodes; the node halts when it needs a new file")
 	case probe != nil:
 		all.Add(health.DiskUnwritable, s.NodeID, subject+" is not writable: "+errno.Error(), "check the mount, the permissions and the kernel log")
-	case free < max(lowDiskWarningBytes, s.Disk.MinFree):
+	case free < max(lowDiskWarningBytes, s.Disk.MinFreeSpace):
 		all.Add(health.DiskLow, s.NodeID, subject+" is nearly full: "+prose.FormatBytes(int64(free))+" available",
-			"free some space"+prose.TextIf(free < s.Disk.MinFree,
+			"free some space"+prose.TextIf(free < s.Disk.MinFreeSpace,
 				" before you stop the node, because it cannot restart with less than disk.min-free"))
 	}
 	return all

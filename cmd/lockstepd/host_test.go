@@ -20,7 +20,7 @@ func TestDiskProblems(t *testing.T) {
 	s := &nodeconfig.New().Settings
 	assert.Empty(t, diskProblems(s, nil, lowDiskWarningBytes))
 	assert.True(t, diskProblems(s, nil, lowDiskWarningBytes-1).HasCode(health.DiskLow))
-	assert.Contains(t, diskProblems(s, nil, s.Disk.MinFree-1)[0].Advice, "cannot restart")
+	assert.Contains(t, diskProblems(s, nil, s.Disk.MinFreeSpace-1)[0].Advice, "cannot restart")
 	assert.True(t, diskProblems(s, nil, s.Disk.SegmentSize-1).HasCode(health.DiskFull))
 	for errno, want := range map[error]health.Code{
 		syscall.ENOSPC: health.DiskFull, syscall.EROFS: health.DiskUnwritable, syscall.EMFILE: health.NoFileDescriptors,

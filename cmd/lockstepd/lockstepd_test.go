@@ -124,13 +124,13 @@ func TestCARotationPrintsNextStep(t *testing.T) {
 func TestForeignDataDirOmitsRemovalHint(t *testing.T) {
 	logger := slog.New(slog.DiscardHandler)
 	s := nodeconfig.New()
-	s.NodeID, s.ClusterName, s.DataDir, s.Disk.MinFree = "n2", "orders", t.TempDir(), 0
+	s.NodeID, s.ClusterName, s.DataDir, s.Disk.MinFreeSpace = "n2", "orders", t.TempDir(), 0
 	d, err := openDataDir(&s.Settings, logger)
 	require.NoError(t, err)
 	_, err = openDataDir(&s.Settings, logger)
 	require.ErrorIs(t, err, disk.ErrLocked)
 	require.ErrorContains(t, err, "this node is already running")
-	require.ErrorContains(t, recoverCluster(t.Context(), &s.Settings, "", recoverOptions{acceptLoss: false}, io.Discard), "stop this node first")
+	require.ErrorContains(t, recoverCluster(t.Context(), &s.Settings, "", recoverOptions{acceptDataLoss: false}, io.Discard), "stop this node first")
 	s.NodeID = "n3"
 	for _, running := range []bool{true, false} {
 		_, err = openDataDir(&s.Settings, logger)

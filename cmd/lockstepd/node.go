@@ -142,11 +142,11 @@ func runNode(ctx context.Context, nodeCfg *nodeconfig.Config, stderr io.Writer) 
 	if heap := softHeapLimit(); heap < maxHeapBytes {
 		logger.Info("scaled client limits to fit the memory limit", "heap_bytes", heap, "connections", cfg.FairShareLimits[fairshare.ResourceConnections])
 	}
-	api := httpapi.New(httpapi.Config{AllowedOrigins: s.HTTP.Origins}, node, clocks.Mono, logger)
+	api := httpapi.New(httpapi.Config{AllowedOrigins: s.HTTP.AllowedOrigins}, node, clocks.Mono, logger)
 	defer api.Close()
 	authenticator.SetGateway(func(v *authn.GatewayConn) { api.Serve(v) })
 	if ports.adminListener != nil {
-		adminConfig.Access.RevocationReason = node.CheckRevoked
+		adminConfig.Access.CheckRevocation = node.CheckRevoked
 		adminConfig.TrackCertificate = authenticator.TrackTLS
 		server := adminserver.New(adminConfig, newAdminHandler(s, deps), logger)
 		go func() {
@@ -192,8 +192,8 @@ func hasRaftState(stores raftwire.Stores) bool {
 func newBackupScheduler(s *nodeconfig.Settings, node *nodes.Node, nodeMetrics *metrics.Metrics, logger *slog.Logger) *backupfiles.Scheduler {
 	return &backupfiles.Scheduler{
 		Directory: s.Backup.Directory, SeriesName: s.ClusterName + "-" + s.NodeID,
-		Interval: s.Backup.Interval, MaxBackups: int(s.Backup.MaxBackups), MinFreeBytes: uint64(s.Disk.MinFree), FreeBytes: disk.FreeBytes,
-		WriteBackup: node.Backup, LastRangeArrivalToken: node.HighestOwnedRouteVersion, Logger: logger,
+		Interval: s.Backup.Interval, MaxBackups: int(s.Backup.MaxBackups), MinFreeBytes: uint64(s.Disk.MinFreeSpace), FreeBytes: disk.FreeBytes,
+		WriteBackup: node.Backup, LastIncomingMoveToken: node.HighestOwnedRouteVersion, Logger: logger,
 		CurrentEpoch: func() uint64 {
 			if node.CheckReadiness() != nil {
 				return 0
@@ -237,7 +237,7 @@ func openDataDir(s *nodeconfig.Settings, logger *slog.Logger) (*disk.Directory, 
 	cfg := disk.DefaultConfig()
 	cfg.Directory = s.DataDir
 	cfg.Identity = disk.Identity{Cluster: s.ClusterName, Node: s.NodeID} // leave Epoch unset to accept any epoch
-	cfg.MinFreeBytes, cfg.SegmentSize = uint64(s.Disk.MinFree), int(s.Disk.SegmentSize)
+	cfg.MinFreeBytes, cfg.SegmentSize = uint64(s.Disk.MinFreeSpace), int(s.Disk.SegmentSize)
 	directory, err := disk.Open(cfg, logger)
 	if err != nil {
 		return nil, annotateDataDirError(s, err)
@@ -398,7 +398,7 @@ func openAuditLog(s *nodeconfig.Settings, epoch uint64, logger *slog.Logger) (*a
 	}
 	log, err := auditlog.Open(auditlog.Config{
 		Node: s.NodeID, Epoch: epoch, Directory: s.AuditDirectory(),
-		MaxTotalBytes: uint64(s.Audit.MaxSize), Retention: s.Audit.Retention, MinFreeBytes: uint64(s.Disk.MinFree),
+		MaxTotalBytes: uint64(s.Audit.MaxSize), Retention: s.Audit.Retention, MinFreeBytes: uint64(s.Disk.MinFreeSpace),
 	}, logger)
 	switch {
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):

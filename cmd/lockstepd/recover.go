@@ -35,8 +35,8 @@ import (
 var visibleRecoverFlags = []string{"node", "cluster", "data", "listen", "advertise", "tls-ca", "tls-certificate", "tls-key"}
 
 type recoverOptions struct {
-	acceptLoss, oldClusterStopped bool
-	keepLeasesDuration            *time.Duration
+	acceptDataLoss, oldClusterStopped bool
+	leaseRetention                    *time.Duration
 }
 
 func recoverCommand(stdout io.Writer) *cobra.Command {
@@ -60,7 +60,7 @@ All "lockstepd serve" flags are accepted. See docs/troubleshoot/disaster-recover
   lockstepd recover --config node.yaml --accept-loss --old-cluster-stopped    # on one node only`,
 		Args: noArgs,
 	}
-	o.keepLeasesDuration = nodeconfig.KeepLeasesFlag(cmd.Flags())
+	o.leaseRetention = nodeconfig.AddKeepLeasesFlag(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := loadAndValidateConfig(nodeCfg, file); err != nil {
 			return err
@@ -69,7 +69,7 @@ All "lockstepd serve" flags are accepted. See docs/troubleshoot/disaster-recover
 	}
 	cmd.Flags().StringVar(&file, "config", "", "node configuration file (YAML)")
 	cmd.Flags().BoolVar(&o.oldClusterStopped, oldClusterStoppedFlag, false, oldClusterStoppedUsage)
-	cmd.Flags().BoolVar(&o.acceptLoss, "accept-loss", false, "recover from this node's data, accepting possible data loss; use on one node only")
+	cmd.Flags().BoolVar(&o.acceptDataLoss, "accept-loss", false, "recover from this node's data, accepting possible data loss; use on one node only")
 	nodeCfg.Flags.VisitAll(func(f *pflag.Flag) { f.Hidden = !slices.Contains(visibleRecoverFlags, f.Name) })
 	cmd.Flags().AddFlagSet(nodeCfg.Flags)
 	return cmd
@@ -123,7 +123,7 @@ run-once jobs may run again.
 If other nodes still have their data, run this command on each and recover the one with the newest
 log.
 `)
-	if !o.acceptLoss {
+	if !o.acceptDataLoss {
 		_, err := fmt.Fprintf(out, `
 Nothing has been changed. To recover from this data, stop the other nodes permanently, and
 stop the lock holders or wait for the longest TTL. Then run, on this node only:
@@ -137,7 +137,7 @@ stop the lock holders or wait for the longest TTL. Then run, on this node only:
 	}
 	begun, old, err := offline.StartEpochInPlace(s.DataDir, recovery.Config{
 		Cluster: s.ClusterName, Node: s.NodeID, Members: map[string]string{s.NodeID: address}, Federation: s.FederationName,
-		FormerMembers: voters.current, FormerAddresses: voters.former, Now: time.Now(), MinLeaseRetention: *o.keepLeasesDuration, Rand: system.Rand(),
+		FormerMembers: voters.current, FormerAddresses: voters.former, Now: time.Now(), MinLeaseRetention: *o.leaseRetention, Rand: system.Rand(),
 	}, discardLogger)
 	if errors.Is(err, recovery.ErrClockBehind) {
 		return exitErrorf(exitcode.InvalidConfig, "recover: %w", err)
@@ -157,7 +157,7 @@ What to do next:
   2. On every other node, move the data directory aside. The cluster rejects the old data.
   3. Add each of them:  lockstep members add NODE ADDRESS
      and start it with its empty data directory.
-`, s.ClusterName, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.LockRetention.Explain(*o.keepLeasesDuration), formatConfigFlag(file))
+`, s.ClusterName, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.LockRetention.Explain(*o.leaseRetention), formatConfigFlag(file))
 	if err == nil && federated {
 		_, err = fmt.Fprintf(out, "\n%s%sAfter step 3, publish the new addresses:  lockstep routes sync\n",
 			formatOwnedRanges(ownedRangeNames(stored.Engine.Routes())), formatActivationSteps(s.ClusterName, address))

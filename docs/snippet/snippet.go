@@ -32,7 +32,7 @@ const WrapperParameters = "ctx context.Context, c *client.Client, session *clien
 
 // Snippet is a Go code block, containing either a complete program or a list of statements.
 type Snippet struct {
-	Page string
+	PagePath string
 	// Line is the number of the code's first line in the page.
 	Line int
 	Code string
@@ -42,7 +42,7 @@ type Snippet struct {
 func ExtractGoBlocks(page, text string) []Snippet {
 	var found []Snippet
 	for _, m := range goBlockPattern.FindAllStringSubmatchIndex(text, -1) {
-		found = append(found, Snippet{Page: page, Line: 1 + strings.Count(text[:m[2]], "\n"), Code: text[m[2]:m[3]]})
+		found = append(found, Snippet{PagePath: page, Line: 1 + strings.Count(text[:m[2]], "\n"), Code: text[m[2]:m[3]]})
 	}
 	return found
 }
@@ -54,7 +54,7 @@ func (s Snippet) IsProgram() bool { return packageClausePattern.MatchString(s.Co
 // wrapped in a function in package pkg, which must declare a variadic function named use.
 func (s Snippet) GoSourceFile(pkg, function string) string {
 	if s.IsProgram() {
-		return fmt.Sprintf("//line %s:%d\n%s", s.Page, s.Line, s.Code)
+		return fmt.Sprintf("//line %s:%d\n%s", s.PagePath, s.Line, s.Code)
 	}
 	imports := `import "context"; import "lockstep/client"`
 	for _, name := range slices.Sorted(maps.Keys(implicitImports)) {
@@ -66,5 +66,5 @@ func (s Snippet) GoSourceFile(pkg, function string) string {
 func %s(%s) error {
 //line %s:%d
 %s
-return nil }`, pkg, imports, function, WrapperParameters, s.Page, s.Line, s.Code)
+return nil }`, pkg, imports, function, WrapperParameters, s.PagePath, s.Line, s.Code)
 }

@@ -69,7 +69,7 @@ func (c recordedConnection) replay(t *testing.T) [][]byte {
 // decodeNodeFrames returns the fields of each frame that a node sent on a stream.
 func decodeNodeFrames(t *testing.T, purpose transport.StreamPurpose, data []byte) (frames [][]string) {
 	t.Helper()
-	reader := transport.NewFrameReader(bytes.NewReader(data), transport.MaxFrame)
+	reader := transport.NewFrameReader(bytes.NewReader(data), transport.MaxFrameSize)
 	for {
 		var frame proto.Message
 		switch {

@@ -70,7 +70,7 @@ func (d *Driver) handleOutputLine(output []byte) {
 	}
 	d.appendTranscriptLocked(c.client.t.Name(), "< "+line)
 	if loss, found := strings.CutPrefix(event, "lost "); found {
-		c.unreadLosses = append(c.unreadLosses, loss)
+		c.unreadLockLosses = append(c.unreadLockLosses, loss)
 	} else {
 		c.unreadEvents = append(c.unreadEvents, event)
 	}
@@ -168,9 +168,9 @@ type Call struct {
 	client      Client
 	id, request string
 	eventCh     chan struct{}
-	// unreadLosses holds lock loss notifications, which can arrive at any time. Both queues are guarded
+	// unreadLockLosses holds lock loss notifications, which can arrive at any time. Both queues are guarded
 	// by Driver.mu.
-	unreadEvents, unreadLosses []string
+	unreadEvents, unreadLockLosses []string
 }
 
 // String returns the ID by which other requests refer to the call.
@@ -205,7 +205,7 @@ func (c *Call) NextEvent() string {
 // WaitLost waits for a lock loss notification and returns its message.
 func (c *Call) WaitLost() string {
 	c.client.t.Helper()
-	return c.popEvent(&c.unreadLosses, time.After(hangTimeout))
+	return c.popEvent(&c.unreadLockLosses, time.After(hangTimeout))
 }
 
 // Expect requires that the next event's first words match a regular expression. It returns the rest.

@@ -52,9 +52,9 @@ type Options struct {
 	EnableRedis bool
 	// ServeArgs lists extra command-line arguments for each node.
 	ServeArgs []string
-	// ClusterName is described at localcluster.Layout. If ShareCAWith is set, both clusters share a CA.
-	ClusterName string
-	ShareCAWith *Cluster
+	// ClusterName is described at localcluster.Layout. If CASourceCluster is set, both clusters share a CA.
+	ClusterName     string
+	CASourceCluster *Cluster
 	// BeforeStart, if not nil, is called before the nodes start.
 	BeforeStart func(*Cluster)
 }
@@ -168,8 +168,8 @@ func WriteClusterFiles(t testing.TB, dir string, nodes int) (localcluster.DirLay
 // Layout returns the cluster's file layout.
 func (c *Cluster) Layout() localcluster.DirLayout {
 	layout := localcluster.DirLayout{RootDir: c.DataDir, ClusterName: c.options.ClusterName, StartTokensAtOne: true}
-	if c.options.ShareCAWith != nil {
-		layout.SharedCADir = c.options.ShareCAWith.Layout().CADir()
+	if c.options.CASourceCluster != nil {
+		layout.SharedCADir = c.options.CASourceCluster.Layout().CADir()
 	}
 	return layout
 }

@@ -27,7 +27,7 @@ func StartFederation(t testing.TB, o Options, names ...string) Federation {
 	first.MustRunCLI(t, "routes", "activate", o.ClusterName, "--first")
 	f := Federation{o.ClusterName: first}
 	for _, name := range names[1:] {
-		o.ClusterName, o.ShareCAWith = name, first
+		o.ClusterName, o.CASourceCluster = name, first
 		f[name] = StartCluster(t, o)
 		first.MustRunCLI(t, "routes", "add", f[name].Nodes[0].Address)
 	}

@@ -69,8 +69,8 @@ func (p *Process) Wait(t testing.TB) int {
 	return p.process.ExitCode()
 }
 
-// WaitLine waits for a line that begins with the prefix and returns the rest of it.
-func (p *Process) WaitLine(t testing.TB, prefix string) string {
+// WaitLineWithPrefix waits for a line that begins with the prefix and returns the rest of it.
+func (p *Process) WaitLineWithPrefix(t testing.TB, prefix string) string {
 	t.Helper()
 	var rest string
 	p.pollUntil(t, 30*time.Second, fmt.Sprintf("printed a line that begins with %q", prefix), func() bool {
@@ -85,8 +85,8 @@ func (p *Process) WaitLine(t testing.TB, prefix string) string {
 	return rest
 }
 
-// WaitPrinted waits for the process to print line. It returns false if the process exits first.
-func (p *Process) WaitPrinted(t testing.TB, line string) (printed bool) {
+// WaitExactLine waits for the process to print line. It returns false if the process exits first.
+func (p *Process) WaitExactLine(t testing.TB, line string) (printed bool) {
 	t.Helper()
 	p.pollUntil(t, 30*time.Second, fmt.Sprintf("printed %q, or ended", line), func() bool {
 		exited := p.Exited()

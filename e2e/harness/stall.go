@@ -8,19 +8,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// StallMeter measures how long this process has been starved of CPU, so that tests can extend their
+// CPUStallMeter measures how long this process has been starved of CPU, so that tests can extend their
 // time limits accordingly.
-type StallMeter struct {
+type CPUStallMeter struct {
 	stalledNanos atomic.Int64
 }
 
 // stallProbeInterval is the intended length of each sleep.
 const stallProbeInterval = 10 * time.Millisecond
 
-// StartStallMeter starts a measurement that lasts until the test ends.
-func StartStallMeter(t testing.TB) *StallMeter {
+// StartCPUStallMeter starts a measurement that lasts until the test ends.
+func StartCPUStallMeter(t testing.TB) *CPUStallMeter {
 	t.Helper()
-	p := new(StallMeter)
+	p := new(CPUStallMeter)
 	go func() {
 		for t.Context().Err() == nil {
 			began := time.Now()
@@ -33,7 +33,7 @@ func StartStallMeter(t testing.TB) *StallMeter {
 
 // TotalStall returns the total stall time so far. Other processes may have stalled just as long, but at
 // different times.
-func (p *StallMeter) TotalStall() time.Duration { return time.Duration(p.stalledNanos.Load()) }
+func (p *CPUStallMeter) TotalStall() time.Duration { return time.Duration(p.stalledNanos.Load()) }
 
 // Eventually polls until condition returns true. It limits attempts rather than elapsed time to
 // tolerate a busy machine.

@@ -89,7 +89,7 @@ func (c *apiCall) decodeRequest(in *rawRequest, m proto.Message, maxBytes int64)
 // countValues returns an upper bound on the number of fields and list elements in the request.
 func (in *rawRequest) countValues(m proto.Message) (n int) {
 	if !in.isJSON {
-		return transport.CountValues(in.data, m.ProtoReflect().Descriptor())
+		return transport.CountProtoValues(in.data, m.ProtoReflect().Descriptor())
 	}
 	quoted := false
 	for i := 0; i < len(in.data); i++ {

@@ -81,7 +81,7 @@ func (l DirLayout) NewClientNetwork(from string, via transport.Name) (*quictcp.N
 		return nil, err
 	}
 	cfg := quictcp.DefaultConfig(via)
-	cfg.QUIC.DialFrom = from
+	cfg.QUIC.LocalDialAddr = from
 	return quictcp.New(cfg, quictcp.Deps{Auth: authn.NewStatic(creds)})
 }
 

@@ -40,7 +40,7 @@ type Applied struct {
 type Role struct {
 	Node string `json:"node"`
 	Term uint64 `json:"term"`
-	// Leader is set if the node is the Raft leader. Leadership is set once it is also ready to serve.
+	// Leader is set if the node is the Raft leader. Serving is set once it is also ready to serve.
 	Leader  bool `json:"leader,omitzero"`
 	Serving bool `json:"serving,omitzero"`
 }
@@ -69,7 +69,7 @@ const (
 
 var faultEdgeNames = enumNames{FaultBegins: "begin", FaultHeals: "heal"}
 
-// ClockJump records a wall clock jump, which is backward if By is negative. It is recorded before the
+// ClockJump records a wall clock jump, which is backward if Offset is negative. It is recorded before the
 // process can observe the new time.
 type ClockJump struct {
 	Name   string        `json:"name"`

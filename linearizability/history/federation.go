@@ -8,7 +8,7 @@ type Cluster struct {
 	Nodes []string `json:"nodes"`
 }
 
-// ClusterEvent tags an event with a cluster name, which a Recording stores in Line.Cluster.
+// ClusterEvent tags an event with a cluster name, which a SequencingRecorder stores in Line.Cluster.
 type ClusterEvent struct {
 	Cluster string
 	Event

@@ -5,7 +5,7 @@ import "fmt"
 // Impairment records when a fault starts or stops affecting a specific machine or one direction of a
 // link. It appears only in simulated runs.
 type Impairment struct {
-	// Name is the affected machine. For a link, Name is the sender and To is the receiver.
+	// Name is the affected machine. For a link, Name is the sender and Receiver is the other end.
 	Name     string `json:"name"`
 	Receiver string `json:"receiver,omitzero"`
 	// Type is the kind of impairment, such as "cut" or "bad disk".
@@ -20,7 +20,7 @@ type Impairment struct {
 
 // These values of Impairment.Type receive special handling in the oracles.
 const (
-	ImpairmentCut = "cut"
+	ImpairmentLinkCut = "cut"
 	// ImpairmentSlowDisk is a disk slow enough that a leader must step down.
 	ImpairmentSlowDisk = "slow disk"
 	// ImpairmentSlowSnapshot is a snapshot transfer in progress, during which the node acknowledges only heartbeats.

@@ -166,7 +166,7 @@ func encodeLines(t testing.TB, lines ...Line) []byte {
 func TestReadWriteRoundTrip(t *testing.T) {
 	var log Log
 	now := time.Duration(0)
-	r := NewRecording(func() time.Duration { now += 7; return now }, &log)
+	r := NewSequencingRecorder(func() time.Duration { now += 7; return now }, &log)
 	for _, e := range sampleEvents(t) {
 		r.Record(e)
 	}
@@ -310,7 +310,7 @@ func TestRecordingIsMonotonicAndStopsOnSinkError(t *testing.T) {
 	times := []time.Duration{5, 3, 8, 9}
 	var log Log
 	full := &failingSink{writesUntilError: 3}
-	r := NewRecording(func() time.Duration { now := times[0]; times = times[1:]; return now }, &log, full)
+	r := NewSequencingRecorder(func() time.Duration { now := times[0]; times = times[1:]; return now }, &log, full)
 	for range 4 {
 		r.Record(Phase{Name: PhaseSafety})
 	}

@@ -29,9 +29,9 @@ func Compatible(a, b Mode) bool {
 	return true
 }
 
-// AddsConflicts reports whether a conflicts with some mode that b is compatible with. As a special case, it
+// HasExtraConflicts reports whether a conflicts with some mode that b is compatible with. As a special case, it
 // returns true if a is Permit and b is any other mode.
-func AddsConflicts(a, b Mode) bool {
+func HasExtraConflicts(a, b Mode) bool {
 	if a == Permit {
 		return b != Permit
 	}
@@ -54,7 +54,7 @@ func IntentMode(m Mode) Mode {
 // JoinModes returns the weakest mode that is at least as strong as both a and b, or 0 if there is none.
 func JoinModes(a, b Mode) Mode {
 	for m := IntentShared; m <= Permit; m++ { // modes are ordered from weaker to stronger
-		if !AddsConflicts(a, m) && !AddsConflicts(b, m) {
+		if !HasExtraConflicts(a, m) && !HasExtraConflicts(b, m) {
 			return m
 		}
 	}

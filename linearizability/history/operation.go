@@ -135,15 +135,15 @@ const (
 	// OpConvert converts a grant to Mode. It uses Session, Owner, Path, Wait and the last Token that the caller received, and returns
 	// Token and Floor.
 	OpConvert Operation = 13
-	// OpLookUpPublished reads the leader or member at Path after the caller has published Data there. It returns
+	// OpReadAfterPublish reads the leader or member at Path after the caller has published Data there. It returns
 	// the caller's Token and the Value that was read.
-	OpLookUpPublished Operation = 14
+	OpReadAfterPublish Operation = 14
 	// OpEnterBarrier enters the barrier at Path and returns Token. Of is the number of participants.
 	OpEnterBarrier Operation = 15
 	// OpLeaveBarrier leaves the barrier at Path and returns Token.
 	OpLeaveBarrier Operation = 16
-	// OpPassGate waits until the gate at Path is open.
-	OpPassGate Operation = 17
+	// OpAwaitGateOpen waits until the gate at Path is open.
+	OpAwaitGateOpen Operation = 17
 	// OpAwaitMemberListed waits for the member at Path to appear in the member list, and fails if the member
 	// has stopped. It returns Token in either case.
 	OpAwaitMemberListed Operation = 18
@@ -176,7 +176,7 @@ const (
 	// the outcome is unknown.
 	OpRedisProgram Operation = 40
 	// OpFollowSession reads the HTTP Follow stream for Session. It returns the position of the initial snapshot
-	// in View.Position, and the subsequent messages in Followed.
+	// in View.Position, and the subsequent messages in FollowMessages.
 	OpFollowSession Operation = 41
 	// OpUseReleasedGrant calls the method named by Data on a released grant, which is expected to fail.
 	// Session, Owner, Path and Token identify the grant.
@@ -209,10 +209,10 @@ var operationNames = enumNames{
 	OpStatus:            "status",
 	OpCloseClient:       "close",
 	OpConvert:           "convert",
-	OpLookUpPublished:   "look-up",
+	OpReadAfterPublish:  "look-up",
 	OpEnterBarrier:      "enter-barrier",
 	OpLeaveBarrier:      "leave-barrier",
-	OpPassGate:          "pass-gate",
+	OpAwaitGateOpen:     "pass-gate",
 	OpAwaitMemberListed: "await-listed",
 	OpSetValue:          "set-value",
 	OpReadValue:         "read-value",

@@ -115,7 +115,7 @@ func decodeLine(text []byte) (Line, error) {
 	}
 	// Writer emits seq, at and kind first, so only the start of the line has to be parsed twice.
 	mayHaveCluster := bytes.Contains(text, []byte(`"in"`))
-	if mayHaveCluster || unmarshalJSON(leadingFields(text), &head) != nil || head.Seq == nil || head.At == nil || head.Kind == 0 {
+	if mayHaveCluster || unmarshalJSON(lineHeaderJSON(text), &head) != nil || head.Seq == nil || head.At == nil || head.Kind == 0 {
 		if err := unmarshalJSON(text, &head); err != nil {
 			return Line{}, err
 		}
@@ -127,9 +127,9 @@ func decodeLine(text []byte) (Line, error) {
 	return Line{Seq: *head.Seq, At: *head.At, Cluster: head.In, Event: e}, err
 }
 
-// leadingFields returns the first three fields of a line as a JSON object, or nil if the line has fewer
+// lineHeaderJSON returns the first three fields of a line as a JSON object, or nil if the line has fewer
 // than three commas.
-func leadingFields(text []byte) []byte {
+func lineHeaderJSON(text []byte) []byte {
 	parts := bytes.SplitN(text, []byte(","), 4)
 	if len(parts) < 4 {
 		return nil

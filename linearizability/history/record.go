@@ -16,8 +16,8 @@ type Sink interface {
 	WriteLine(l Line) error
 }
 
-// Recording assigns sequence numbers and timestamps to events and passes them to its sinks.
-type Recording struct {
+// SequencingRecorder assigns sequence numbers and timestamps to events and passes them to its sinks.
+type SequencingRecorder struct {
 	now   func() time.Duration
 	sinks []Sink
 
@@ -27,16 +27,16 @@ type Recording struct {
 	err      error
 }
 
-var _ Recorder = (*Recording)(nil)
+var _ Recorder = (*SequencingRecorder)(nil)
 
-// NewRecording starts a recording. now returns the true time since the start of the run. Timestamps
-// never decrease, even if now does.
-func NewRecording(now func() time.Duration, sinks ...Sink) *Recording {
-	return &Recording{now: now, sinks: sinks}
+// NewSequencingRecorder returns a recorder that writes to sinks. now returns the true time since the
+// start of the run. Timestamps never decrease, even if now does.
+func NewSequencingRecorder(now func() time.Duration, sinks ...Sink) *SequencingRecorder {
+	return &SequencingRecorder{now: now, sinks: sinks}
 }
 
 // Record implements Recorder. Recording stops at the first sink error, which is available from Err.
-func (r *Recording) Record(e Event) {
+func (r *SequencingRecorder) Record(e Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.err != nil {
@@ -55,20 +55,20 @@ func (r *Recording) Record(e Event) {
 }
 
 // Len returns the number of recorded events.
-func (r *Recording) Len() uint64 {
+func (r *SequencingRecorder) Len() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.lastSeq
 }
 
 // Err returns the first sink error, or nil.
-func (r *Recording) Err() error {
+func (r *SequencingRecorder) Err() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.err
 }
 
-// Log is a history in memory. The zero Log is empty and ready for use. A Recording may use it as a
+// Log is a history in memory. The zero Log is empty and ready for use. A SequencingRecorder may use it as a
 // sink; no other concurrent use is safe. Read Lines only after the recording has ended.
 type Log struct {
 	Lines []Line

@@ -1,7 +1,7 @@
 package history
 
-// FirstReadKind is the lowest command kind that represents a read. Reads are never written to the log.
-const FirstReadKind = CommandBindSession
+// FirstReadCommandKind is the lowest command kind that represents a read. Reads are never written to the log.
+const FirstReadCommandKind = CommandBindSession
 
 // Request records that a client sent a request.
 type Request struct {

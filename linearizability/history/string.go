@@ -43,14 +43,16 @@ func (h Header) String() string {
 
 // String implements Event.
 func (c Call) String() string {
-	return fmt.Sprintf("%s calls %s%s", c.Worker, c.Title(), formatFields("", c.Mode, "and", c.AdditionalLocks, "session", c.Session, "owner", c.Owner,
+	return fmt.Sprintf("%s calls %s%s", c.Worker, c.OperationAndPath(), formatFields("", c.Mode, "and", c.AdditionalLocks, "session", c.Session, "owner", c.Owner,
 		"token", c.Token, "permits", c.Permits, "wait", formatDuration(c.Wait), "hold", formatDuration(c.Hold), "lock delay", formatDuration(c.LockDelay),
 		"data", c.Data, "if version", c.IfVersion, "stale", formatDuration(c.MaxStaleness), "TTL", formatDuration(c.TTL), "", c.Program,
 		"", c.Limits, "retry", c.Retry, "rerun", c.Rerun))
 }
 
-// Title returns the operation name followed by the lock path.
-func (c Call) Title() string { return strings.TrimSpace(c.Operation.String() + " " + c.Path) }
+// OperationAndPath returns the operation name followed by the lock path.
+func (c Call) OperationAndPath() string {
+	return strings.TrimSpace(c.Operation.String() + " " + c.Path)
+}
 
 // String implements Event.
 func (r Return) String() string {
@@ -107,9 +109,9 @@ func (r Result) String() string {
 		"changed", r.Changed, "keys", r.Keys, "run", r.Run.ID, "", r.Run.State, "attempt", r.Run.Attempts, "at", r.Position)
 }
 
-// changePhrases maps each change kind to the phrase printed between the session and the path. Unlisted
+// changeDescriptions maps each change kind to the phrase printed between the session and the path. Unlisted
 // kinds are printed by name.
-var changePhrases = map[ChangeKind]string{
+var changeDescriptions = map[ChangeKind]string{
 	ChangeLeadershipBegan: "becomes leader",
 	ChangeSessionOpened:   "is opened",
 	ChangeSessionJeopardy: "is unresponsive",
@@ -140,7 +142,7 @@ func (c Change) String() string {
 	if c.Session != 0 {
 		subject = fmt.Sprintf("session %d", c.Session)
 	}
-	phrase := cmp.Or(changePhrases[c.Kind], c.Kind.String())
+	phrase := cmp.Or(changeDescriptions[c.Kind], c.Kind.String())
 	return strings.TrimSpace(subject+" "+phrase+" "+c.Path) + formatFields("", c.Mode, "owner", c.Owner, "token", c.Token,
 		"previous token", c.PreviousToken, "floor", c.Floor, "count", c.HoldCount, "permits", c.Permits,
 		"waiter", c.Waiter, "until", formatDuration(c.ExpiresAt),
@@ -232,15 +234,15 @@ func (p Process) String() string {
 	return fmt.Sprintf("%s %v%s", p.Name, p.Transition, formatFields("", p.Reason))
 }
 
-// phasePhrases describe what changes when a phase begins.
-var phasePhrases = enumNames{
+// phaseDescriptions describe what changes when a phase begins.
+var phaseDescriptions = enumNames{
 	PhaseSafety: "fault injection starts", PhaseHealed: "a majority of nodes and some clients are healed",
 	PhaseSettled: "the recovery period ends", PhaseEnd: "the run ends",
 }
 
 // String implements Event.
 func (p Phase) String() string {
-	return phasePhrases.format(uint8(p.Name)) + formatFields("nodes", strings.Join(p.Nodes, " "), "clients", strings.Join(p.Clients, " "),
+	return phaseDescriptions.format(uint8(p.Name)) + formatFields("nodes", strings.Join(p.Nodes, " "), "clients", strings.Join(p.Clients, " "),
 		"sessions left", p.Remaining.Sessions, "locks left", p.Remaining.Locks, "waiters left", p.Remaining.Waiters)
 }
 

@@ -11,13 +11,13 @@ type Watch struct {
 	Prefix string `json:"prefix,omitzero"`
 	// Exact is set on a WatchBegin event if the watch excludes the path's descendants.
 	Exact bool `json:"exact,omitzero"`
-	// AfterPosition is the position from which the watch resumes if Step is WatchBegin. For WatchHistoryGone and
+	// AfterPosition is the position from which the watch resumes if Step is WatchBegin. For WatchHistoryCompacted and
 	// WatchSnapshot, it is the position of the snapshot.
 	AfterPosition Position `json:"after_position,omitzero"`
 	Resumed       bool     `json:"resumed,omitzero"`
 	// Change is the delivered change if Step is WatchChange.
 	Change Change `json:"change,omitzero"`
-	// Locks is the delivered snapshot if Step is WatchHistoryGone or WatchSnapshot.
+	// Locks is the delivered snapshot if Step is WatchHistoryCompacted or WatchSnapshot.
 	Locks []Lock `json:"locks,omitempty"`
 	// Detail is the reason for a WatchEnd.
 	Detail string `json:"detail,omitzero"`
@@ -34,12 +34,12 @@ const (
 	WatchChange WatchStep = 2
 	// WatchSnapshot delivers the watch's initial snapshot.
 	WatchSnapshot WatchStep = 3
-	// WatchHistoryGone delivers a new snapshot because the missed changes are no longer available.
-	WatchHistoryGone WatchStep = 4
+	// WatchHistoryCompacted delivers a new snapshot because the missed changes are no longer available.
+	WatchHistoryCompacted WatchStep = 4
 	// WatchEnd marks the end of a watch.
 	WatchEnd WatchStep = 5
 )
 
 var watchStepNames = enumNames{
-	WatchBegin: "begin", WatchChange: "change", WatchSnapshot: "listing", WatchHistoryGone: "history-gone", WatchEnd: "end",
+	WatchBegin: "begin", WatchChange: "change", WatchSnapshot: "listing", WatchHistoryCompacted: "history-gone", WatchEnd: "end",
 }

@@ -12,7 +12,7 @@ import (
 const MaxLineBytes = 32 << 20
 
 // Writer writes lines as text. It does not buffer, so pass it a bufio.Writer. It is not safe for
-// concurrent use; a Recording serializes its calls.
+// concurrent use; a SequencingRecorder serializes its calls.
 type Writer struct {
 	out      io.Writer
 	lineBuf  bytes.Buffer

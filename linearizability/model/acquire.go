@@ -39,7 +39,7 @@ func (s *Service) acquire(sess *session, c *history.Command) history.Result {
 		if l := s.locks[req.Path]; l != nil && l.requestCount() > 0 && l.totalPermits() != req.TotalPermits {
 			return s.reject(history.ReasonPermitsMismatch)
 		}
-		if s.rulesFor(req.Path).deadlockScheme == history.Ordered && sess.holdsLockAfter(c.Owner, req.Path) {
+		if s.rulesFor(req.Path).deadlockScheme == history.Ordered && sess.holdsLockSortedAfter(c.Owner, req.Path) {
 			return s.reject(history.ReasonLockOrder)
 		}
 	}
@@ -51,7 +51,7 @@ func (s *Service) acquire(sess *session, c *history.Command) history.Result {
 	w.queueKey = s.queueKeyFor(w, s.lastWaiterID+1)
 	grantable := s.canGrantNow(w)
 	if !grantable && c.Wait == 0 {
-		return s.rejectHeld(w)
+		return s.rejectLockHeld(w)
 	}
 	if r := s.checkLockLimits(w, !grantable); r.Reason != 0 {
 		return r
@@ -76,7 +76,7 @@ func (s *Service) ownerAgeFor(sess *session, c *history.Command) uint64 {
 	if g := findFirst(sess.grants, func(g *grant) bool { return g.ownerID == c.Owner }); g != nil {
 		return g.ownerAge
 	}
-	for _, saved := range sess.savedAges {
+	for _, saved := range sess.abortedOwnerAges {
 		if saved.owner == c.Owner {
 			return saved.age
 		}
@@ -85,15 +85,15 @@ func (s *Service) ownerAgeFor(sess *session, c *history.Command) uint64 {
 	return s.lastOwnerAge
 }
 
-// saveAbortedAge saves the age of an owner that was aborted to prevent or resolve a deadlock.
-func (s *Service) saveAbortedAge(sess *session, owner, age uint64) {
-	sess.clearSavedAge(owner)
-	sess.savedAges = append(sess.savedAges, savedOwnerAge{owner, age})
-	sess.savedAges = sess.savedAges[max(0, len(sess.savedAges)-s.limits.MaxOwnerAges):]
+// saveAbortedOwnerAge saves the age of an owner that was aborted to prevent or resolve a deadlock.
+func (s *Service) saveAbortedOwnerAge(sess *session, owner, age uint64) {
+	sess.clearAbortedOwnerAge(owner)
+	sess.abortedOwnerAges = append(sess.abortedOwnerAges, abortedOwnerAge{owner, age})
+	sess.abortedOwnerAges = sess.abortedOwnerAges[max(0, len(sess.abortedOwnerAges)-s.limits.MaxOwnerAges):]
 }
 
-func (sess *session) clearSavedAge(owner uint64) {
-	sess.savedAges = slices.DeleteFunc(sess.savedAges, func(saved savedOwnerAge) bool { return saved.owner == owner })
+func (sess *session) clearAbortedOwnerAge(owner uint64) {
+	sess.abortedOwnerAges = slices.DeleteFunc(sess.abortedOwnerAges, func(saved abortedOwnerAge) bool { return saved.owner == owner })
 }
 
 // checkLockLimits returns a rejection if w would exceed a limit or quota, and the zero Result otherwise.
@@ -108,7 +108,7 @@ func (s *Service) checkLockLimits(w *waiter, mustWait bool) history.Result {
 	}
 	if newLocks > 0 {
 		ownWeight := s.principalUsage(sess.principal).lockWeight + lockWeightOf(w.requestedLocks)
-		if limit := s.exceededLimit(sess.principal, limitNameLocks, uint64(s.limits.Locks), len(s.locks)+newLocks, ownWeight); limit != "" {
+		if limit := s.exceededLimitName(sess.principal, limitNameLocks, uint64(s.limits.Locks), len(s.locks)+newLocks, ownWeight); limit != "" {
 			return s.rejectExhausted(limit)
 		}
 	}
@@ -163,12 +163,12 @@ func (s *Service) reenterGrant(g *grant) history.Result {
 func (s *Service) grantResult(grants ...*grant) history.Result {
 	return history.Result{
 		Kind: history.ResultGranted, Grant: grants[0].info(), AdditionalGrants: history.ListOf(grantInfos(grants[1:])...),
-		HoldRemaining: s.holdRemaining(grants[0].expiresAt), Position: s.currentPosition(),
+		HoldRemaining: s.remainingHoldTime(grants[0].expiresAt), Position: s.currentPosition(),
 	}
 }
 
-// rejectHeld rejects a non-blocking request and reports a conflicting holder.
-func (s *Service) rejectHeld(w *waiter) history.Result {
+// rejectLockHeld rejects a non-blocking request and reports a conflicting holder.
+func (s *Service) rejectLockHeld(w *waiter) history.Result {
 	r := s.reject(history.ReasonHeld)
 	for _, b := range s.blockersOf(w) {
 		if b.grant != nil {
@@ -182,8 +182,8 @@ func (s *Service) rejectHeld(w *waiter) history.Result {
 // enqueueWaiter queues a request, unless the deadlock scheme rejects it.
 func (s *Service) enqueueWaiter(w *waiter) history.Result {
 	scheme, sess := s.rulesFor(w.requestedLocks[0].Path).deadlockScheme, w.session
-	if scheme == history.WaitDie && s.isBlockedByOlder(w) {
-		s.saveAbortedAge(sess, w.ownerID, w.ownerAge)
+	if scheme == history.WaitDie && s.isBlockedByOlderOwner(w) {
+		s.saveAbortedOwnerAge(sess, w.ownerID, w.ownerAge)
 		r := s.reject(history.ReasonWaitDie)
 		r.OwnerAge = w.ownerAge
 		return r
@@ -216,8 +216,8 @@ func (s *Service) popImmediateOutcome(w *waiter, links history.List[history.Link
 	if rejected {
 		r := s.reject(history.ReasonDeadlock)
 		r.OwnerAge, r.Links = w.ownerAge, links
-		if len(sess.outerOwners) > 0 {
-			r.Grant = s.rejectHeld(w).Grant // the holder may be an owner that this session is nested under
+		if len(sess.enclosingOwners) > 0 {
+			r.Grant = s.rejectLockHeld(w).Grant // the holder may be an owner that this session is nested under
 		}
 		return r
 	}

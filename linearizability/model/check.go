@@ -26,7 +26,7 @@ func isInvalidCommand(c *history.Command) bool {
 	case history.CommandAlive, history.CommandExpireSession:
 		return c.Term == 0 || c.Session == 0
 	case history.CommandOpenSession:
-		return hasInvalidTTL(c) || len(c.Principal) > maxPrincipalBytes || len(c.Label) > maxLabelBytes || len(c.EnclosingOwners.Items()) > maxOuterOwners
+		return hasInvalidTTL(c) || len(c.Principal) > maxPrincipalBytes || len(c.Label) > maxLabelBytes || len(c.EnclosingOwners.Items()) > maxEnclosingOwners
 	case history.CommandAcquireLease, history.CommandExtendLease, history.CommandReleaseLease, history.CommandChangeKeys:
 		return isInvalidLeaseCommand(c)
 	case history.CommandTakePermits:
@@ -70,10 +70,10 @@ func isInvalidCancel(c *history.Command) bool {
 func isInvalidGrantRef(c *history.Command) bool {
 	return c.Owner == 0 || !isValidPath(c.Path) || c.Token == 0
 }
-func isInvalidRevoke(c *history.Command) bool  { return !isValidPath(c.Path) || c.Token == 0 }
-func hasInvalidRange(c *history.Command) bool  { return !isValidRange(c.Range) }
-func lacksNumberField(c *history.Command) bool { return c.RevocationNumber == 0 }
-func isInvalidSetACL(c *history.Command) bool  { return !isValidACL(c.ACL) }
+func isInvalidRevoke(c *history.Command) bool       { return !isValidPath(c.Path) || c.Token == 0 }
+func hasInvalidRange(c *history.Command) bool       { return !isValidRange(c.Range) }
+func lacksRevocationNumber(c *history.Command) bool { return c.RevocationNumber == 0 }
+func isInvalidSetACL(c *history.Command) bool       { return !isValidACL(c.ACL) }
 
 // hasValidLocks reports whether the requested locks are distinct, sorted by path and use valid modes.
 func hasValidLocks(c *history.Command) bool {
@@ -129,7 +129,7 @@ func isValidPath(path string) bool {
 func lacksFederationOrCluster(c *history.Command) bool { return c.Federation == "" || c.Cluster == "" }
 func lacksRouteTable(c *history.Command) bool          { return c.Table.Routes == "" && !c.NewFederation }
 
-func isInvalidSpread(c *history.Command) bool {
+func isInvalidSpreadNamespace(c *history.Command) bool {
 	return c.Path == "/redis" || !isValidRange(history.Range{Prefix: c.Path, SlotCount: SlotsPerNamespace})
 }
 
@@ -140,7 +140,7 @@ func isInvalidDrain(c *history.Command) bool {
 func isInvalidCopyValues(c *history.Command) bool {
 	values := c.Values.Items()
 	for i, v := range values {
-		if !isValidPath(v.Path) || i > 0 && recordKeyOfCopy(v).compare(recordKeyOfCopy(values[i-1])) <= 0 || v.Run.State == history.RunRunning ||
+		if !isValidPath(v.Path) || i > 0 && copiedRecordKey(v).compare(copiedRecordKey(values[i-1])) <= 0 || v.Run.State == history.RunRunning ||
 			len(v.Data) > maxValueBytes || (v.Data == "") != (v.Version == 0) {
 			return true
 		}

@@ -94,8 +94,8 @@ func (l *lock) waitersAhead(w *waiter) []*waiter {
 	return l.queue[:i]
 }
 
-// modeAt returns the mode that w needs on path, or 0 if it does not need the path.
-func (w *waiter) modeAt(path string) history.Mode {
+// modeForPath returns the mode that w needs on path, or 0 if it does not need the path.
+func (w *waiter) modeForPath(path string) history.Mode {
 	for _, p := range w.pathModes {
 		if p.path == path {
 			return p.mode
@@ -114,8 +114,8 @@ func (w *waiter) requestForPath(path string) *history.LockRequest {
 	return nil
 }
 
-// ownsGrant reports whether a grant belongs to the request's owner.
-func (w *waiter) ownsGrant(g *grant) bool {
+// hasSameOwnerAs reports whether a grant belongs to the request's owner.
+func (w *waiter) hasSameOwnerAs(g *grant) bool {
 	return g != nil && g.session == w.session && g.ownerID == w.ownerID
 }
 
@@ -127,39 +127,41 @@ func isBlockedByMode(mode, ahead history.Mode) bool {
 
 // ownerHoldsMode reports whether w's owner already holds the lock in a mode that is at least as strong as m.
 func (l *lock) ownerHoldsMode(w *waiter, m history.Mode) bool {
-	return slices.ContainsFunc(l.heldModes, func(held heldMode) bool { return w.ownsGrant(held.grant) && !history.AddsConflicts(m, held.mode) })
+	return slices.ContainsFunc(l.heldModes, func(held heldMode) bool {
+		return w.hasSameOwnerAs(held.grant) && !history.HasExtraConflicts(m, held.mode)
+	})
 }
 
-// isBlockedByOwnersAncestor reports whether ahead is blocked by a grant that w's owner holds on an ancestor of path.
+// isBlockedByOwnAncestorLock reports whether ahead is blocked by a grant that w's owner holds on an ancestor of path.
 // Making w wait behind it would deadlock.
-func (s *Service) isBlockedByOwnersAncestor(w, ahead *waiter, path string) bool {
+func (s *Service) isBlockedByOwnAncestorLock(w, ahead *waiter, path string) bool {
 	for ancestor, l := range s.locks {
 		if !strings.HasPrefix(path, ancestor+"/") || !s.rulesFor(path).isHierarchical {
 			continue
 		}
-		if g := l.grantOfOwner(w.session, w.ownerID); g != nil && !history.Compatible(history.IntentMode(ahead.modeAt(path)), g.mode) {
+		if g := l.grantOfOwner(w.session, w.ownerID); g != nil && !history.Compatible(history.IntentMode(ahead.modeForPath(path)), g.mode) {
 			return true
 		}
 	}
 	return false
 }
 
-// isGrantableGiven reports whether w could be granted, considering only blockers for which blocks
+// isGrantableWithFilter reports whether w could be granted, considering only blockers for which blocks
 // returns true. blocks receives a grant, an earlier waiter, or two nils for a lock delay.
-func (s *Service) isGrantableGiven(w *waiter, blocks func(g *grant, ahead *waiter) bool) bool {
+func (s *Service) isGrantableWithFilter(w *waiter, blocks func(g *grant, ahead *waiter) bool) bool {
 	for _, p := range w.pathModes {
 		l := s.locks[p.path]
 		if l == nil {
 			continue
 		}
 		for _, c := range l.heldModes {
-			if !w.ownsGrant(c.grant) && !history.Compatible(p.mode, c.mode) && blocks(c.grant, nil) {
+			if !w.hasSameOwnerAs(c.grant) && !history.Compatible(p.mode, c.mode) && blocks(c.grant, nil) {
 				return false
 			}
 		}
 		if !l.ownerHoldsMode(w, p.mode) {
 			for _, other := range l.waitersAhead(w) {
-				if isBlockedByMode(p.mode, other.modeAt(p.path)) && blocks(nil, other) && !s.isBlockedByOwnersAncestor(w, other, p.path) {
+				if isBlockedByMode(p.mode, other.modeForPath(p.path)) && blocks(nil, other) && !s.isBlockedByOwnAncestorLock(w, other, p.path) {
 					return false
 				}
 			}
@@ -167,7 +169,7 @@ func (s *Service) isGrantableGiven(w *waiter, blocks func(g *grant, ahead *waite
 		if req := w.requestForPath(p.path); req != nil && req.Permits > 0 {
 			usedPermits := req.Permits
 			for _, g := range l.holders {
-				if !w.ownsGrant(g) && blocks(g, nil) {
+				if !w.hasSameOwnerAs(g) && blocks(g, nil) {
 					usedPermits += g.permits
 				}
 			}
@@ -192,7 +194,7 @@ func (s *Service) canGrantNow(w *waiter) bool {
 			return false
 		}
 	}
-	return s.isGrantableGiven(w, func(*grant, *waiter) bool { return true })
+	return s.isGrantableWithFilter(w, func(*grant, *waiter) bool { return true })
 }
 
 // blocker is a grant or earlier waiter that blocks a request.
@@ -213,7 +215,7 @@ func (s *Service) blockersOf(w *waiter) (blockers []blocker) {
 			continue
 		}
 		for _, g := range l.holders {
-			if w.ownsGrant(g) && (w.convertingGrant != nil || w.requestForPath(p.path) == nil) {
+			if w.hasSameOwnerAs(g) && (w.convertingGrant != nil || w.requestForPath(p.path) == nil) {
 				continue
 			}
 			if isBlockedByMode(p.mode, g.mode) {
@@ -221,9 +223,9 @@ func (s *Service) blockersOf(w *waiter) (blockers []blocker) {
 			}
 		}
 		ahead := slices.Clone(l.waitersAhead(w))
-		slices.SortStableFunc(ahead, func(a, b *waiter) int { return cmp.Compare(a.modeAt(p.path), b.modeAt(p.path)) })
+		slices.SortStableFunc(ahead, func(a, b *waiter) int { return cmp.Compare(a.modeForPath(p.path), b.modeForPath(p.path)) })
 		for _, other := range ahead {
-			if isBlockedByMode(p.mode, other.modeAt(p.path)) && !s.isBlockedByOwnersAncestor(w, other, p.path) {
+			if isBlockedByMode(p.mode, other.modeForPath(p.path)) && !s.isBlockedByOwnAncestorLock(w, other, p.path) {
 				blockers = append(blockers, blocker{path: p.path, waiterAhead: other})
 			}
 		}
@@ -234,7 +236,7 @@ func (s *Service) blockersOf(w *waiter) (blockers []blocker) {
 		}
 		for _, path := range s.lockPathsUnder(req.Path) {
 			for _, g := range s.locks[path].holders {
-				if path != req.Path && !w.ownsGrant(g) && !history.Compatible(req.Mode, history.IntentMode(g.mode)) {
+				if path != req.Path && !w.hasSameOwnerAs(g) && !history.Compatible(req.Mode, history.IntentMode(g.mode)) {
 					blockers = append(blockers, blocker{path: path, grant: g, isOnDescendant: true})
 				}
 			}

@@ -9,7 +9,7 @@ import (
 // convertGrant changes a grant's mode and issues a new token. Downgrades succeed immediately. Upgrades may
 // have to wait, but are queued ahead of new acquires.
 func (s *Service) convertGrant(sess *session, c *history.Command) history.Result {
-	g := s.findOwnGrant(sess, c.Owner, c.Path, c.Token)
+	g := s.findOwnerGrant(sess, c.Owner, c.Path, c.Token)
 	if g == nil || g.expiresAt != 0 && g.expiresAt <= s.now {
 		return s.reject(history.ReasonNotHolder)
 	}
@@ -36,12 +36,12 @@ func (s *Service) convertGrant(sess *session, c *history.Command) history.Result
 	w.pathModes = s.pathModesFor(w.requestedLocks...)
 	w.queueKey = s.queueKeyFor(w, s.lastWaiterID+1)
 	switch {
-	case !history.AddsConflicts(c.Mode, g.mode) || s.canGrantNow(w):
+	case !history.HasExtraConflicts(c.Mode, g.mode) || s.canGrantNow(w):
 		s.applyConversion(g, c.Mode, nil)
 		s.grantUnblockedWaiters()
 		return s.grantResult(g)
 	case c.Wait == 0:
-		return s.rejectHeld(w)
+		return s.rejectLockHeld(w)
 	}
 	for _, queued := range l.queue {
 		if queued.convertingGrant != nil && queued.convertingGrant.lock == l &&
@@ -71,7 +71,7 @@ func (s *Service) conflictingConversion(w *waiter) *grant {
 		return nil
 	}
 	for _, queued := range l.queue {
-		if queued.convertingGrant != nil && queued.convertingGrant.lock == l && !history.Compatible(queued.modeAt(l.path), w.convertingGrant.mode) {
+		if queued.convertingGrant != nil && queued.convertingGrant.lock == l && !history.Compatible(queued.modeForPath(l.path), w.convertingGrant.mode) {
 			return queued.convertingGrant
 		}
 	}

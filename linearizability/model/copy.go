@@ -10,7 +10,7 @@ import (
 
 // copyValues writes or deletes copied values in a range owned by another cluster.
 func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
-	if !s.routing.isConfirmed() || s.isStaleCopy(c) {
+	if !s.routingTable.isConfirmed() || s.isStaleCopy(c) {
 		return s.reject(history.ReasonRouteConflict)
 	}
 	lockCount, valueBytes := len(s.locks), s.sumUsage(func(string) bool { return true }).ValueBytes
@@ -29,11 +29,11 @@ func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
 	case valueBytes > int(s.limits.ValueBytes):
 		return s.rejectExhausted(limitNameValueBytes)
 	}
-	if limit := s.limitExceededByCopies(c.Values.Items()); limit != "" {
+	if limit := s.limitExceededByCopiedValues(c.Values.Items()); limit != "" {
 		return s.rejectExhausted(limit)
 	}
-	if s.routing.awaitsHandoff(c.Range, c.FencingNumber) {
-		s.routing.handoffCopyCount++
+	if s.routingTable.awaitsHandoff(c.Range, c.FencingNumber) {
+		s.routingTable.handoffCopyCount++
 	}
 	s.copyVersions[c.Range] = c.FencingNumber
 	s.pruneCopyVersions()
@@ -54,8 +54,8 @@ func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
 // isStaleCopy reports whether a CopyValues command is stale, either because its range has since moved or
 // because a newer copy includes one of its paths.
 func (s *Service) isStaleCopy(c *history.Command) bool {
-	routes := s.routing.routes
-	if s.routing.awaitsHandoff(c.Range, c.FencingNumber) {
+	routes := s.routingTable.routes
+	if s.routingTable.awaitsHandoff(c.Range, c.FencingNumber) {
 		return slices.ContainsFunc(c.Values.Items(), func(v history.CopiedValue) bool { return !routes.rangeContains(c.Range, v.Path) })
 	}
 	for _, v := range c.Values.Items() {
@@ -69,12 +69,12 @@ func (s *Service) isStaleCopy(c *history.Command) bool {
 		}
 	}
 	return s.copyVersions[c.Range] > c.FencingNumber ||
-		slices.ContainsFunc(routes.ownersInRange(c.Range), func(o SlotOwner) bool { return s.routing.storesRouteData(o) || o.Version > c.FencingNumber })
+		slices.ContainsFunc(routes.ownersInRange(c.Range), func(o SlotOwner) bool { return s.routingTable.storesRouteData(o) || o.Version > c.FencingNumber })
 }
 
 // pruneCopyVersions stops tracking a range's copy once all routes in the range are at least as new as the copy.
 func (s *Service) pruneCopyVersions() {
 	maps.DeleteFunc(s.copyVersions, func(r history.Range, version uint64) bool {
-		return !slices.ContainsFunc(s.routing.routes.ownersInRange(r), func(o SlotOwner) bool { return o.Version < version })
+		return !slices.ContainsFunc(s.routingTable.routes.ownersInRange(r), func(o SlotOwner) bool { return o.Version < version })
 	})
 }

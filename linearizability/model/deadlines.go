@@ -72,7 +72,7 @@ func (s *Service) nextDeadline() (next pendingDeadline) {
 	return next
 }
 
-// holdRemaining returns the time left until a hold limit expires, or 0 if it is unset or expired.
-func (s *Service) holdRemaining(expiresAt time.Duration) time.Duration {
+// remainingHoldTime returns the time left until a hold limit expires, or 0 if it is unset or expired.
+func (s *Service) remainingHoldTime(expiresAt time.Duration) time.Duration {
 	return max(expiresAt-s.now, 0)
 }

@@ -40,7 +40,7 @@ func (s *Service) trimDeadlockHistory() {
 // findDeadlockVictim returns the youngest request whose removal breaks every wait cycle through w, along with a
 // shortest such cycle. It returns nil if w is not deadlocked.
 func (s *Service) findDeadlockVictim(w *waiter) (victim *waiter, deadlock history.Deadlock) {
-	if s.blocksNoWaiter(w) {
+	if s.cannotBlockOthers(w) {
 		return nil, deadlock
 	}
 	deadlocked := s.deadlockedWaiters()
@@ -78,7 +78,7 @@ func (s *Service) isStillWaiting(w *waiter) bool { return slices.Contains(w.sess
 // deadlockedWaiters returns the waiters that would remain blocked even if all other owners released their locks.
 func (s *Service) deadlockedWaiters() map[*waiter]bool {
 	blocked := make(map[*waiter]bool)
-	eligible := filter(s.allWaiters(), s.isEligible)
+	eligible := filter(s.allWaiters(), s.isEligibleForGrant)
 	for _, w := range eligible {
 		blocked[w] = true
 	}
@@ -88,7 +88,7 @@ func (s *Service) deadlockedWaiters() map[*waiter]bool {
 	for changed := true; changed; {
 		changed = false
 		for _, w := range eligible {
-			if blocked[w] && s.isGrantableGiven(w, func(g *grant, ahead *waiter) bool {
+			if blocked[w] && s.isGrantableWithFilter(w, func(g *grant, ahead *waiter) bool {
 				return blocked[ahead] || g != nil && g.revocationID == 0 && slices.ContainsFunc(s.waitsBlockingRelease(g), func(v *waiter) bool { return blocked[v] })
 			}) {
 				delete(blocked, w)
@@ -110,7 +110,7 @@ func (s *Service) blockingWaiters(w *waiter) (waiters []*waiter, tokens []uint64
 			continue
 		}
 		for _, other := range s.waitsBlockingRelease(b.grant) {
-			if other != w || !w.ownsGrant(b.grant) {
+			if other != w || !w.hasSameOwnerAs(b.grant) {
 				waiters, tokens = append(waiters, other), append(tokens, b.grant.token)
 			}
 		}
@@ -128,7 +128,7 @@ func (s *Service) waitsBlockingRelease(g *grant) (waits []*waiter) {
 		return waits
 	}
 	for _, sess := range s.sessions {
-		if slices.Contains(sess.outerOwners, history.EnclosingOwner{Session: g.session.id, Owner: g.ownerID}) {
+		if slices.Contains(sess.enclosingOwners, history.EnclosingOwner{Session: g.session.id, Owner: g.ownerID}) {
 			waits = append(waits, sess.waiters...)
 		}
 	}
@@ -136,9 +136,9 @@ func (s *Service) waitsBlockingRelease(g *grant) (waits []*waiter) {
 	return waits
 }
 
-// blocksNoWaiter reports whether w and its owner's grants are certain not to block other requests.
-func (s *Service) blocksNoWaiter(w *waiter) bool {
-	return len(w.session.outerOwners) == 0 && !slices.ContainsFunc(w.session.grants, w.ownsGrant) && !slices.ContainsFunc(w.pathModes, func(p pathMode) bool {
+// cannotBlockOthers reports whether w and its owner's grants are certain not to block other requests.
+func (s *Service) cannotBlockOthers(w *waiter) bool {
+	return len(w.session.enclosingOwners) == 0 && !slices.ContainsFunc(w.session.grants, w.hasSameOwnerAs) && !slices.ContainsFunc(w.pathModes, func(p pathMode) bool {
 		queue := s.locks[p.path].queue
 		return queue[len(queue)-1] != w
 	})
@@ -197,8 +197,8 @@ func (g *grant) seniority() ownerSeniority {
 	return ownerSeniority{g.ownerAge, g.session.id, g.ownerID}
 }
 
-// isBlockedByOlder reports whether w is blocked by an older owner that is allowed to preempt it.
-func (s *Service) isBlockedByOlder(w *waiter) bool {
+// isBlockedByOlderOwner reports whether w is blocked by an older owner that is allowed to preempt it.
+func (s *Service) isBlockedByOlderOwner(w *waiter) bool {
 	return slices.ContainsFunc(s.blockersOf(w), func(b blocker) bool {
 		return b.seniority().compare(w.seniority()) < 0 && s.canPreempt(b.seniority(), w.seniority(), b.path)
 	})

@@ -28,7 +28,7 @@ type pathAccess struct {
 // checkRouting returns a rejection if the cluster cannot currently serve the command's paths, and the
 // zero Result otherwise. sess is nil for sessionless commands.
 func (s *Service) checkRouting(sess *session, c *history.Command) history.Result {
-	if s.routing == nil {
+	if s.routingTable == nil {
 		return history.Result{}
 	}
 	var accesses []pathAccess
@@ -39,7 +39,7 @@ func (s *Service) checkRouting(sess *session, c *history.Command) history.Result
 		}
 	case history.CommandSetACL, history.CommandSetRules, history.CommandSetClusters, history.CommandSetRoutes,
 		history.CommandActivateCluster, history.CommandCopyValues:
-		if clusterStateOf(s.routing.clusters[s.routing.localCluster]) == clusterRemoved {
+		if clusterStateOf(s.routingTable.clusters[s.routingTable.localCluster]) == clusterRemoved {
 			return s.reject(history.ReasonRouteConflict)
 		}
 	case history.CommandSetValue:
@@ -63,11 +63,11 @@ func (s *Service) checkLeaseRouting(c *history.Command) history.Result {
 	if !s.isAllowedToWait(&waiter{session: &session{principal: c.Principal}, requestedLocks: requested}) {
 		return history.Result{}
 	}
-	return s.checkRouting(nil, leaseToAcquire(c))
+	return s.checkRouting(nil, leaseAcquireCommand(c))
 }
 
 func (s *Service) checkPathsServed(accesses ...pathAccess) history.Result {
-	t := s.routing
+	t := s.routingTable
 	for i, a := range accesses {
 		firstPath := accesses[0].path
 		anySpread := t.routes.forNamespace(namespaceOf(firstPath)).isSpread || t.routes.forNamespace(namespaceOf(a.path)).isSpread
@@ -76,10 +76,10 @@ func (s *Service) checkPathsServed(accesses ...pathAccess) history.Result {
 			r := s.reject(history.ReasonMoved)
 			r.Cluster = owner
 			return r
-		case !t.confirmed:
-			return s.rejectMoving(defaultRetryAfter)
+		case !t.routesConfirmed:
+			return s.rejectRangeMoving(defaultRetryAfter)
 		case !t.servesPath(firstPath):
-			return s.rejectMoving(movingRetryAfter)
+			return s.rejectRangeMoving(rangeMovingRetryAfter)
 		case t.routes.forNamespace(a.path).isSpread:
 			return s.reject(history.ReasonSpreadRoot)
 		case !t.servesPath(a.path), anySpread && (namespaceOf(firstPath) != namespaceOf(a.path) || HashSlot(firstPath) != HashSlot(a.path)):
@@ -87,23 +87,23 @@ func (s *Service) checkPathsServed(accesses ...pathAccess) history.Result {
 		}
 	}
 	if slices.ContainsFunc(accesses, func(a pathAccess) bool {
-		return s.isDraining(a.path) && (a.isAcquire || a.isWrite && s.drain.blocksWrites)
+		return s.isDraining(a.path) && (a.isAcquire || a.isWrite && s.activeDrain.blocksWrites)
 	}) {
-		return s.rejectMoving(movingRetryAfter)
+		return s.rejectRangeMoving(rangeMovingRetryAfter)
 	}
 	return history.Result{}
 }
 
-func (s *Service) rejectMoving(retryAfter time.Duration) history.Result {
+func (s *Service) rejectRangeMoving(retryAfter time.Duration) history.Result {
 	r := s.reject(history.ReasonMoving)
-	r.Inactive = !s.routing.confirmed
+	r.Inactive = !s.routingTable.routesConfirmed
 	r.RetryAfter = retryAfter
 	return r
 }
 
 // canTransferRange reports whether this cluster owns all of r and can transfer it to the target cluster.
 func (s *Service) canTransferRange(r history.Range, cluster string) bool {
-	t := s.routing
+	t := s.routingTable
 	if t == nil || cluster == t.localCluster || t.routes.forNamespace(r.Prefix).isSpread != (r.SlotCount != 0) {
 		return false
 	}
@@ -115,38 +115,38 @@ func (s *Service) canTransferRange(r history.Range, cluster string) bool {
 func (s *Service) updateDrain(_ *session, c *history.Command) history.Result {
 	rejection := s.reject(history.ReasonRouteConflict)
 	switch {
-	case c.DrainNumber != 0 && c.DrainNumber != s.drain.id, !s.canTransferRange(c.Range, c.TargetCluster):
+	case c.DrainNumber != 0 && c.DrainNumber != s.activeDrain.id, !s.canTransferRange(c.Range, c.TargetCluster):
 		return rejection
-	case s.drain.id == 0:
+	case s.activeDrain.id == 0:
 		s.lastToken++
-		s.drain = rangeDrain{pathRange: c.Range, targetCluster: c.TargetCluster, id: s.lastToken}
+		s.activeDrain = rangeDrain{pathRange: c.Range, targetCluster: c.TargetCluster, id: s.lastToken}
 		s.requeueForRouteChange()
-	case s.drain.pathRange != c.Range || s.drain.targetCluster != c.TargetCluster:
-		rejection.RetryAfter = s.drain.expiresAt - s.now
+	case s.activeDrain.pathRange != c.Range || s.activeDrain.targetCluster != c.TargetCluster:
+		rejection.RetryAfter = s.activeDrain.expiresAt - s.now
 		return rejection
 	}
-	drainID := s.drain.id
-	s.drain.blocksWrites = s.drain.blocksWrites || !c.Writable
-	s.drain.expiresAt = s.now + c.Timeout
+	drainID := s.activeDrain.id
+	s.activeDrain.blocksWrites = s.activeDrain.blocksWrites || !c.Writable
+	s.activeDrain.expiresAt = s.now + c.Timeout
 	s.expireDrainIfDue()
 	return history.Result{Kind: history.ResultDrained, DrainNumber: drainID, Position: s.currentPosition()}
 }
 
 func (s *Service) expireDrainIfDue() {
-	if s.drain.id != 0 && s.drain.expiresAt <= s.now {
-		s.drain = rangeDrain{}
+	if s.activeDrain.id != 0 && s.activeDrain.expiresAt <= s.now {
+		s.activeDrain = rangeDrain{}
 		s.requeueForRouteChange()
 	}
 }
 
 func (s *Service) isDraining(path string) bool {
-	return s.drain.id != 0 && s.routing.routes.rangeContains(s.drain.pathRange, path)
+	return s.activeDrain.id != 0 && s.routingTable.routes.rangeContains(s.activeDrain.pathRange, path)
 }
 
 // holdsDrainingLock reports whether an owner or one of its outer owners holds a lock in the draining range.
 // The server checks only 256 grants, but no test workload holds more than that.
 func (s *Service) holdsDrainingLock(sess *session, owner uint64) bool {
-	return slices.ContainsFunc(append([]history.EnclosingOwner{{Session: sess.id, Owner: owner}}, sess.outerOwners...),
+	return slices.ContainsFunc(append([]history.EnclosingOwner{{Session: sess.id, Owner: owner}}, sess.enclosingOwners...),
 		func(outer history.EnclosingOwner) bool {
 			holder := s.sessions[outer.Session]
 			inRange := func(g *grant) bool { return g.ownerID == outer.Owner && s.isDraining(g.lock.path) }
@@ -162,7 +162,7 @@ func (s *Service) needsDrainingRange(w *waiter) bool {
 func (s *Service) isAffectedByDrain(w *waiter) bool {
 	return s.needsDrainingRange(w) || slices.ContainsFunc(filter(s.allWaiters(), s.needsDrainingRange), func(other *waiter) bool {
 		return slices.ContainsFunc(w.pathModes, func(p pathMode) bool {
-			return other.modeAt(p.path) != 0 && isBlockedByMode(p.mode, other.modeAt(p.path))
+			return other.modeForPath(p.path) != 0 && isBlockedByMode(p.mode, other.modeForPath(p.path))
 		})
 	})
 }
@@ -174,8 +174,8 @@ func (s *Service) mustWaitForDrain(w *waiter) bool {
 
 // hasLockMoved reports whether w is waiting for a lock that this cluster no longer serves.
 func (s *Service) hasLockMoved(w *waiter) bool {
-	return s.routing != nil && w.convertingGrant == nil && slices.ContainsFunc(w.requestedLocks, func(r history.LockRequest) bool {
-		return !s.routing.ownsRoute(s.routing.routes.PathOwner(r.Path))
+	return s.routingTable != nil && w.convertingGrant == nil && slices.ContainsFunc(w.requestedLocks, func(r history.LockRequest) bool {
+		return !s.routingTable.ownsRoute(s.routingTable.routes.PathOwner(r.Path))
 	})
 }
 
@@ -190,18 +190,18 @@ func (s *Service) requeueForRouteChange() {
 // transferRange routes the drained range to its target. The leader verifies that the range is idle
 // before proposing this command.
 func (s *Service) transferRange(sess *session, c *history.Command) history.Result {
-	if c.DrainNumber != s.drain.id {
+	if c.DrainNumber != s.activeDrain.id {
 		return s.reject(history.ReasonRouteConflict)
 	}
-	next := s.routing.clone()
-	next.routes.setOwner(s.drain.pathRange, SlotOwner{Cluster: s.drain.targetCluster, Version: s.lastToken + 1, SourceCluster: next.localCluster, HandoffDigest: c.Digest})
-	return s.installTable(sess, s.drain.pathRange.Prefix, next, 0 /* counter */)
+	next := s.routingTable.clone()
+	next.routes.setOwner(s.activeDrain.pathRange, SlotOwner{Cluster: s.activeDrain.targetCluster, Version: s.lastToken + 1, SourceCluster: next.localCluster, HandoffDigest: c.Digest})
+	return s.installTable(sess, s.activeDrain.pathRange.Prefix, next, 0 /* counter */)
 }
 
 // acceptRange starts serving a range that has been transferred to this cluster. The leader has already
 // verified the command against the copied data.
 func (s *Service) acceptRange(sess *session, c *history.Command) history.Result {
-	t := s.routing
+	t := s.routingTable
 	if !t.awaitsHandoff(c.Range, c.RouteVersion) || c.CopyRequests != t.handoffCopyCount || c.Digest != t.routes.ownersInRange(c.Range)[0].HandoffDigest && !c.AllowLoss {
 		return s.reject(history.ReasonRouteConflict)
 	}

@@ -35,9 +35,9 @@ func (s *Service) StartEpoch(e history.Epoch) {
 	for _, sess := range s.leases {
 		sess.recordLeaseLoss(history.EndBroken)
 		sess.lease.claimDeadline = 0
-		s.extendHoldLimits(sess, max(sess.ttl, sess.lease.longestHold, e.MinLeaseHold))
+		s.extendHoldLimits(sess, max(sess.ttl, sess.lease.longestHoldLimit, e.MinLeaseHold))
 	}
-	for _, r := range s.records {
+	for _, r := range s.limiterAndRunRecords {
 		r.waiters = nil
 	}
 	s.dirtyLocks = nil

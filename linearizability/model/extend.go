@@ -13,13 +13,13 @@ func isInvalidExtend(c *history.Command) bool {
 // extendGrant extends a grant's hold limit to at least c.Hold from now, unless the grant has expired or is
 // being revoked.
 func (s *Service) extendGrant(sess *session, c *history.Command) history.Result {
-	g := s.findOwnGrant(sess, c.Owner, c.Path, c.Token)
+	g := s.findOwnerGrant(sess, c.Owner, c.Path, c.Token)
 	switch {
 	case g == nil || g.expiresAt != 0 && g.expiresAt <= s.now:
 		return s.reject(history.ReasonNotHolder)
 	case g.revocationID != 0:
 		return s.reject(history.ReasonRevoked)
-	case g.expiresAt != 0 && s.holdRemaining(g.expiresAt) < c.Hold:
+	case g.expiresAt != 0 && s.remainingHoldTime(g.expiresAt) < c.Hold:
 		s.setGrantExpiry(g, s.now+c.Hold)
 	}
 	return s.grantResult(g)

@@ -43,7 +43,7 @@ func (s *Service) KeyState(path string) history.KeyState {
 	if g := s.redisKeyGrant(path); g != nil {
 		return history.KeyState{Token: g.token, ExpiresAt: g.expiresAt, Data: g.session.lease.request.Data}
 	}
-	isHeld := !s.isGrantableGiven(s.newExclusiveRequest("", path), func(_ *grant, ahead *waiter) bool { return ahead == nil })
+	isHeld := !s.isGrantableWithFilter(s.newExclusiveRequest("", path), func(_ *grant, ahead *waiter) bool { return ahead == nil })
 	return history.KeyState{Blocked: isHeld || s.hasConflictingWaiter(path)}
 }
 
@@ -66,7 +66,7 @@ func (s *Service) newExclusiveRequest(principal string, paths ...string) *waiter
 func (s *Service) hasConflictingWaiter(path string) bool {
 	return slices.ContainsFunc(s.newExclusiveRequest("", path).pathModes, func(p pathMode) bool {
 		return slices.ContainsFunc(s.allWaiters(), func(w *waiter) bool {
-			return w.modeAt(p.path) != 0 && !history.Compatible(p.mode, w.modeAt(p.path))
+			return w.modeForPath(p.path) != 0 && !history.Compatible(p.mode, w.modeForPath(p.path))
 		})
 	})
 }

@@ -59,7 +59,7 @@ func (s *Service) replaceKey(c *history.Command, k history.KeyChange) {
 
 func (s *Service) setKeyTTL(k history.KeyChange) {
 	g := s.redisKeyGrant(k.Path)
-	g.session.lease.longestHold = max(g.session.lease.longestHold, g.session.ttl)
+	g.session.lease.longestHoldLimit = max(g.session.lease.longestHoldLimit, g.session.ttl)
 	g.session.ttl = k.Hold
 	s.setGrantExpiry(g, s.deadlineAfter(k.Hold))
 }

@@ -17,8 +17,8 @@ type lease struct {
 	// claimDeadline is the time by which the client must retry its request to keep the lease. It is 0 once the
 	// client has been sent its grants.
 	claimDeadline time.Duration
-	// longestHold is the longest hold limit that the lease has had, not counting the current TTL.
-	longestHold time.Duration
+	// longestHoldLimit is the longest hold limit that the lease has had, not counting the current TTL.
+	longestHoldLimit time.Duration
 	// adopterID identifies the caller that has adopted the lease, or is 0 if none has. Only the adopter
 	// may extend or release an adopted lease.
 	adopterID uint64
@@ -31,8 +31,8 @@ func (s *Service) findLease(secretHash string) *session {
 	return findFirst(s.leases, func(sess *session) bool { return sess.secretHash == secretHash })
 }
 
-// leaseToAcquire converts a lease request to an acquire command with sorted locks.
-func leaseToAcquire(c *history.Command) *history.Command {
+// leaseAcquireCommand converts a lease request to an acquire command with sorted locks.
+func leaseAcquireCommand(c *history.Command) *history.Command {
 	locks := append([]history.LockRequest{
 		{Path: c.Path, Mode: c.Mode, Permits: c.Permits, TotalPermits: c.TotalPermits},
 	}, c.AdditionalLocks.Items()...)
@@ -51,7 +51,7 @@ func isInvalidLeaseCommand(c *history.Command) bool {
 	case c.Kind == history.CommandChangeKeys:
 		return isInvalidChangeKeys(c)
 	case c.Kind == history.CommandAcquireLease:
-		return isInvalidAcquire(leaseToAcquire(c)) || isInvalidSetValue(c) || len(c.Label) > maxLabelBytes || c.Data != "" && c.Mode != history.Exclusive
+		return isInvalidAcquire(leaseAcquireCommand(c)) || isInvalidSetValue(c) || len(c.Label) > maxLabelBytes || c.Data != "" && c.Mode != history.Exclusive
 	}
 	return c.Path != "" && !isValidPath(c.Path) || c.Hold != 0 && !isInRange(c.Hold, minHoldLimit, maxHoldLimit)
 }
@@ -103,13 +103,13 @@ func (s *Service) createLease(c *history.Command, request history.Command) *sess
 
 // acquireLeaseLocks grants, queues or rejects a new lease's lock request.
 func (s *Service) acquireLeaseLocks(sess *session, c *history.Command) history.Result {
-	if denied := s.authorize(sess, leaseToAcquire(c)); denied.Reason != 0 {
+	if denied := s.authorize(sess, leaseAcquireCommand(c)); denied.Reason != 0 {
 		return denied
 	}
 	if r := s.checkLeaseValue(c); r.Reason != 0 {
 		return r
 	}
-	return s.acquire(sess, leaseToAcquire(c))
+	return s.acquire(sess, leaseAcquireCommand(c))
 }
 
 // checkLeaseValue returns a rejection if the version check fails or the value cannot be written.
@@ -146,7 +146,7 @@ func (s *Service) leaseResult(sess *session) history.Result {
 	var others []history.Grant
 	for _, g := range sess.grants {
 		if g.lock.path == sess.lease.request.Path {
-			r.Grant, r.HoldRemaining = g.info(), s.holdRemaining(g.expiresAt)
+			r.Grant, r.HoldRemaining = g.info(), s.remainingHoldTime(g.expiresAt)
 		} else {
 			others = append(others, g.info())
 		}

@@ -34,7 +34,7 @@ func (s *Service) extendLease(c *history.Command) history.Result {
 			s.storeReceipt(extensionReceiptHash(c), c.Principal, s.reject(history.ReasonSecretReused))
 		}
 	}
-	sess.lease.longestHold = max(sess.lease.longestHold, c.Hold)
+	sess.lease.longestHoldLimit = max(sess.lease.longestHoldLimit, c.Hold)
 	for _, g := range sess.grants {
 		s.extendGrant(sess, &history.Command{Owner: g.ownerID, Path: g.lock.path, Token: g.token, Hold: cmp.Or(c.Hold, sess.ttl)})
 	}
@@ -44,7 +44,7 @@ func (s *Service) extendLease(c *history.Command) history.Result {
 // adoptLease gives a lease to its first adopter, whose TTL replaces the remaining time even if it is shorter.
 func (s *Service) adoptLease(sess *session, c *history.Command) {
 	sess.lease.adopterID = c.Adopter
-	sess.lease.longestHold = max(sess.lease.longestHold, sess.ttl)
+	sess.lease.longestHoldLimit = max(sess.lease.longestHoldLimit, sess.ttl)
 	sess.ttl = cmp.Or(c.Hold, sess.ttl)
 	for _, g := range sess.grants {
 		if g.expiresAt != s.now+sess.ttl {

@@ -24,7 +24,7 @@ const (
 	maxPathSegments       = 32
 	maxPrincipalBytes     = 256
 	maxLabelBytes         = 256
-	maxOuterOwners        = 16
+	maxEnclosingOwners    = 16
 	maxNodeNameBytes      = 128
 	maxValueBytes         = 4096
 	maxLocksPerRequest    = 64
@@ -49,8 +49,8 @@ const (
 	maxSequence       = 1 << 62
 	defaultRetryAfter = time.Second
 	maxReentryCount   = 1 << 16
-	// maxSavedAges is the number of aborted owners per session whose ages are saved.
-	maxSavedAges = 64
+	// maxAbortedOwnerAges is the number of aborted owners per session whose ages are saved.
+	maxAbortedOwnerAges = 64
 
 	// leaseClaimTimeout is how long a queued lease survives without a retry. receiptRetention is the receipt retention time.
 	leaseClaimTimeout = 10 * time.Second
@@ -73,10 +73,10 @@ const (
 	maxRunEvictions         = 4
 	maxPrunedRuns           = 100
 
-	// maxDrainDuration is the maximum drain duration. movingRetryAfter is the retry delay suggested during a drain.
-	maxDrainDuration = time.Minute
-	movingRetryAfter = 50 * time.Millisecond
-	maxCopiedValues  = 256
+	// maxDrainDuration is the maximum drain duration. rangeMovingRetryAfter is the retry delay suggested during a drain.
+	maxDrainDuration      = time.Minute
+	rangeMovingRetryAfter = 50 * time.Millisecond
+	maxCopiedValues       = 256
 	// maxClockDriftPercent is the clock drift bound r, which determines the minimum grace period.
 	maxClockDriftPercent = 1
 )
@@ -120,7 +120,7 @@ func withDefaultLimits(l history.Limits) history.Limits {
 	l.ValueBytes = cmp.Or(l.ValueBytes, d.ValueBytes)
 	l.WorkPerEntry = cmp.Or(l.WorkPerEntry, d.WorkPerEntry)
 	l.MaxHoldCount = cmp.Or(l.MaxHoldCount, maxReentryCount)
-	l.MaxOwnerAges = cmp.Or(l.MaxOwnerAges, maxSavedAges)
+	l.MaxOwnerAges = cmp.Or(l.MaxOwnerAges, maxAbortedOwnerAges)
 	l.MaxDeadlockLinks = cmp.Or(l.MaxDeadlockLinks, maxReportedCycleEdges)
 	l.MaxDeadlocks = cmp.Or(l.MaxDeadlocks, maxDeadlockHistory)
 	l.MaxRateWaiters = cmp.Or(l.MaxRateWaiters, maxRateWaiters)

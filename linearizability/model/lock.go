@@ -159,8 +159,8 @@ func (s *Service) grantByToken(path string, token uint64) *grant {
 // It creates lock records as needed.
 func (s *Service) computeFloor(pathModes []pathMode) uint64 {
 	floor := uint64(0)
-	if s.routing != nil { // other clusters may have granted the lock
-		floor = s.routing.routes.PathOwner(pathModes[len(pathModes)-1].path).Version
+	if s.routingTable != nil { // other clusters may have granted the lock
+		floor = s.routingTable.routes.PathOwner(pathModes[len(pathModes)-1].path).Version
 	}
 	for _, p := range pathModes {
 		l := s.getOrCreateLock(p.path)
@@ -188,7 +188,7 @@ func (s *Service) issueGrants(w *waiter) []*grant {
 		g.lock = s.getOrCreateLock(w.requestedLocks[i].Path)
 		s.addHolder(g, w)
 	}
-	w.session.clearSavedAge(w.ownerID)
+	w.session.clearAbortedOwnerAge(w.ownerID)
 	if w.id != 0 {
 		w.session.waitOutcomes = append(w.session.waitOutcomes, history.WaitOutcome{
 			Waiter: w.id, Sequence: w.sequence, Token: grants[0].token, Position: w.session.lastGrantChange,
@@ -263,8 +263,8 @@ func (s *Service) endGrant(g *grant, reason history.EndReason) {
 	s.grantUnblockedWaiters()
 	// The grant may have allowed the owner's pending request to bypass other waiters. They now block it,
 	// so check for a deadlock.
-	if w := sess.waiterOfOwner(g.ownerID); w != nil && s.isEligible(w) && detectsDeadlocks(s.rulesFor(w.requestedLocks[0].Path).deadlockScheme) &&
-		slices.ContainsFunc(s.pathModesFor(g.lockRequest()), func(p pathMode) bool { return w.modeAt(p.path) != 0 }) {
+	if w := sess.waiterOfOwner(g.ownerID); w != nil && s.isEligibleForGrant(w) && detectsDeadlocks(s.rulesFor(w.requestedLocks[0].Path).deadlockScheme) &&
+		slices.ContainsFunc(s.pathModesFor(g.lockRequest()), func(p pathMode) bool { return w.modeForPath(p.path) != 0 }) {
 		s.checkOrDeferDeadlock(w)
 	}
 }
@@ -291,20 +291,20 @@ func (s *Service) emitWaitChanges(w *waiter, change history.Change) history.Posi
 // endWait removes a waiter from the queues without a grant.
 func (s *Service) endWait(w *waiter, reason history.EndReason) {
 	s.dequeueWaiter(w)
-	position := s.emitWaitChanges(w, history.Change{Kind: history.ChangeWaitEnded, Reason: reason, OwnerAge: ageIfAborted(reason, w.ownerAge)})
+	position := s.emitWaitChanges(w, history.Change{Kind: history.ChangeWaitEnded, Reason: reason, OwnerAge: ownerAgeIfAborted(reason, w.ownerAge)})
 	w.session.recordLeaseLoss(reason)
 	if !w.session.hasEnded() { // otherwise there is no client to notify
 		w.session.waitOutcomes = append(w.session.waitOutcomes, history.WaitOutcome{
-			Waiter: w.id, Sequence: w.sequence, Reason: reason, Position: position, OwnerAge: ageIfAborted(reason, w.ownerAge),
+			Waiter: w.id, Sequence: w.sequence, Reason: reason, Position: position, OwnerAge: ownerAgeIfAborted(reason, w.ownerAge),
 		})
-		if ageIfAborted(reason, w.ownerAge) != 0 {
-			s.saveAbortedAge(w.session, w.ownerID, w.ownerAge)
+		if ownerAgeIfAborted(reason, w.ownerAge) != 0 {
+			s.saveAbortedOwnerAge(w.session, w.ownerID, w.ownerAge)
 		}
 	}
 }
 
-// ageIfAborted returns age if the owner was wounded or chosen as a deadlock victim, and 0 otherwise.
-func ageIfAborted(reason history.EndReason, age uint64) uint64 {
+// ownerAgeIfAborted returns age if the owner was wounded or chosen as a deadlock victim, and 0 otherwise.
+func ownerAgeIfAborted(reason history.EndReason, age uint64) uint64 {
 	if reason == history.EndWounded || reason == history.EndDeadlock {
 		return age
 	}
@@ -329,7 +329,7 @@ func (s *Service) grantUnblockedWaiters() {
 				if next != nil && w.queueKey.compare(next.queueKey) >= 0 {
 					break
 				}
-				if !w.blockedByDrain && s.isEligible(w) && s.canGrantNow(w) {
+				if !w.blockedByDrain && s.isEligibleForGrant(w) && s.canGrantNow(w) {
 					next = w
 				}
 			}
@@ -362,9 +362,9 @@ func (s *Service) grantUnblockedWaiters() {
 	s.dirtyLocks = slices.DeleteFunc(s.dirtyLocks, func(l *lock) bool { return s.workBudget > 0 || len(l.queue) == 0 })
 }
 
-// isEligible reports whether a waiter is eligible for a grant. Waiters are skipped, but keep their position,
+// isEligibleForGrant reports whether a waiter is eligible for a grant. Waiters are skipped, but keep their position,
 // if their deadline has passed, their session has ended or the grant being converted has expired.
-func (s *Service) isEligible(w *waiter) bool {
+func (s *Service) isEligibleForGrant(w *waiter) bool {
 	expired := w.deadline != 0 && w.deadline <= s.now
 	if w.convertingGrant != nil {
 		expired = expired || w.convertingGrant.expiresAt != 0 && w.convertingGrant.expiresAt <= s.now

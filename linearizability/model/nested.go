@@ -25,7 +25,7 @@ type deferredDeadlockCheck struct {
 // Requests blocked by g now depend on that session too.
 func (s *Service) deferNestedDeadlockCheck(g *grant) {
 	outer := history.EnclosingOwner{Session: g.session.id, Owner: g.ownerID}
-	if s.hasNestedSessions && slices.ContainsFunc(s.ownAndNestedWaiters(outer), func(w *waiter) bool { return !w.ownsGrant(g) }) {
+	if s.hasNestedSessions && slices.ContainsFunc(s.ownAndNestedWaiters(outer), func(w *waiter) bool { return !w.hasSameOwnerAs(g) }) {
 		s.deferDeadlockCheck(g.session, g.ownerID, 1)
 	}
 }
@@ -53,7 +53,7 @@ func (s *Service) checkOrDeferDeadlock(w *waiter) (links history.List[history.Li
 // ownAndNestedWaiters returns the requests of an owner and of the sessions nested in it, in log order.
 func (s *Service) ownAndNestedWaiters(outer history.EnclosingOwner) []*waiter {
 	return filter(s.allWaiters(), func(w *waiter) bool {
-		return slices.Contains(w.session.outerOwners, outer) || w.session.id == outer.Session && w.ownerID == outer.Owner
+		return slices.Contains(w.session.enclosingOwners, outer) || w.session.id == outer.Session && w.ownerID == outer.Owner
 	})
 }
 
@@ -90,7 +90,7 @@ func (s *Service) advanceDeadlockCheck(check *deferredDeadlockCheck) {
 	case len(unchecked) > 0:
 		w := unchecked[0]
 		check.nextWaiterID = w.id + 1
-		if s.isEligible(w) && detectsDeadlocks(s.rulesFor(w.requestedLocks[0].Path).deadlockScheme) {
+		if s.isEligibleForGrant(w) && detectsDeadlocks(s.rulesFor(w.requestedLocks[0].Path).deadlockScheme) {
 			s.breakDeadlock(w)
 		}
 	case check.rescanFromID != 0:

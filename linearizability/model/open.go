@@ -16,7 +16,7 @@ func (s *Service) openSession(c *history.Command) history.Result {
 		case sess.hasEnded():
 			return s.reject(history.ReasonSessionExpired)
 		}
-		return openedResult(sess)
+		return sessionOpenedResult(sess)
 	}
 	sessionCount, ownUsage := s.principalUsage(c.Principal).Sessions, 0
 	if sessionCount > 0 {
@@ -29,7 +29,7 @@ func (s *Service) openSession(c *history.Command) history.Result {
 	case quota > 0 && sessionCount >= quota:
 		return s.rejectOverLimit(history.ReasonQuota, "sessions of this principal", quota)
 	}
-	if limit := s.exceededLimit(c.Principal, limitNameSessions, uint64(s.limits.Sessions), len(s.sessions)-len(s.leases)+1, ownUsage); limit != "" {
+	if limit := s.exceededLimitName(c.Principal, limitNameSessions, uint64(s.limits.Sessions), len(s.sessions)-len(s.leases)+1, ownUsage); limit != "" {
 		return s.rejectExhausted(limit)
 	}
 	s.lastSessionID++
@@ -40,16 +40,16 @@ func (s *Service) openSession(c *history.Command) history.Result {
 	}
 	for _, o := range c.EnclosingOwners.Items() {
 		if outer := s.sessions[o.Session]; outer != nil && outer.lease == nil && outer.principal == c.Principal {
-			sess.outerOwners, s.hasNestedSessions = append(sess.outerOwners, o), true
+			sess.enclosingOwners, s.hasNestedSessions = append(sess.enclosingOwners, o), true
 		}
 	}
 	s.sessions[sess.id] = sess
 	sess.openPosition = s.emitChange(history.Change{
 		Kind: history.ChangeSessionOpened, Session: sess.id, Name: c.Principal,
 	})
-	return openedResult(sess)
+	return sessionOpenedResult(sess)
 }
 
-func openedResult(sess *session) history.Result {
+func sessionOpenedResult(sess *session) history.Result {
 	return history.Result{Kind: history.ResultOpened, Session: sess.id, TTL: sess.ttl, Grace: sess.gracePeriod, Position: sess.openPosition}
 }

@@ -128,7 +128,7 @@ func (s *Service) authorize(sess *session, c *history.Command) history.Result {
 			}
 		}
 	case history.CommandConvert:
-		if g := s.findOwnGrant(sess, c.Owner, c.Path, c.Token); g != nil && !history.AddsConflicts(c.Mode, g.mode) {
+		if g := s.findOwnerGrant(sess, c.Owner, c.Path, c.Token); g != nil && !history.HasExtraConflicts(c.Mode, g.mode) {
 			return history.Result{}
 		}
 	case history.CommandRevoke:
@@ -162,7 +162,7 @@ func (s *Service) rejectOverLimit(reason history.Reason, limit string, quota int
 
 // continuePermissionScan continues the scan for waiters that have lost their permissions.
 func (s *Service) continuePermissionScan() {
-	s.continueScan(&s.permissionScan, 0, func(w *waiter) {
+	s.continueWaiterScan(&s.permissionScan, 0, func(w *waiter) {
 		if !w.session.hasEnded() && !s.isAllowedToWait(w) {
 			s.evictWaiter(w, history.EndForbidden)
 		}

@@ -35,9 +35,9 @@ type rateReceipt struct {
 	availablePermits       uint64
 }
 
-// unqueuedArrival is the arrival order assigned to requests that are not queued yet. It sorts after all
+// unqueuedArrivalOrder is the arrival order assigned to requests that are not queued yet. It sorts after all
 // queued requests.
-const unqueuedArrival uint64 = math.MaxUint64
+const unqueuedArrivalOrder uint64 = math.MaxUint64
 
 func ratAddInt(x *big.Rat, n int64) *big.Rat { return new(big.Rat).Add(x, big.NewRat(n, 1)) }
 func ratMulInt(x *big.Rat, n int64) *big.Rat { return new(big.Rat).Mul(x, big.NewRat(n, 1)) }
@@ -68,13 +68,13 @@ func limiterIDOf(l history.RateLimit) string {
 	return limiterID(l.Key, ratCeil(big.NewRat(int64(l.Period), int64(time.Millisecond))).Uint64())
 }
 
-func (r *record) isKeyedLimiter() bool {
+func (r *limiterOrRunRecord) isKeyedLimiter() bool {
 	return r.kind == history.RecordLimiter && !strings.HasSuffix(r.id, "/")
 }
 
-// usableLimit returns the part of a limit that a request may fill. The last quarter is reserved for
+// limitAfterReserve returns the part of a limit that a request may fill. The last quarter is reserved for
 // limiters without a key.
-func usableLimit(limit uint64, hasKey bool) uint64 {
+func limitAfterReserve(limit uint64, hasKey bool) uint64 {
 	if hasKey && limit > 1 {
 		return limit * 3 / 4
 	}
@@ -116,7 +116,7 @@ func (l *tokenBucket) setRate(limit history.RateLimit) {
 
 // reservedPermits returns the permits reserved for earlier requests.
 func (l *tokenBucket) reservedPermits(arrival uint64) (permits int64) {
-	if arrival == unqueuedArrival && l.usedPermits.Sign() == 0 && len(l.waiters) > 0 && l.waiters[0].nextPollAt > l.refilledAt {
+	if arrival == unqueuedArrivalOrder && l.usedPermits.Sign() == 0 && len(l.waiters) > 0 && l.waiters[0].nextPollAt > l.refilledAt {
 		return 0 // the bucket is full and the first waiter is not due to poll yet
 	}
 	for _, w := range l.waiters {
@@ -131,7 +131,7 @@ func (l *tokenBucket) reservedPermits(arrival uint64) (permits int64) {
 // not been stored yet.
 type limiterRequest struct {
 	history.RateLimit
-	*record
+	*limiterOrRunRecord
 }
 
 // timeUntilAllowed returns the time until the limit allows the request.
@@ -139,8 +139,8 @@ func (d limiterRequest) timeUntilAllowed(arrival uint64) time.Duration {
 	return refillTime(ratAddInt(d.usedPermits, d.reservedPermits(arrival)+int64(d.Cost)-int64(d.Burst)), d.refillRate)
 }
 
-// slowestLimit returns the first of the limits that delay a request the longest.
-func slowestLimit(reqs []limiterRequest, arrival uint64) limiterRequest {
+// longestDelayedRequest returns the first of reqs that must wait the longest.
+func longestDelayedRequest(reqs []limiterRequest, arrival uint64) limiterRequest {
 	return slices.MaxFunc(reqs, func(a, b limiterRequest) int {
 		return cmp.Compare(a.timeUntilAllowed(arrival), b.timeUntilAllowed(arrival))
 	})
@@ -158,9 +158,9 @@ func (s *Service) takePermits(c *history.Command) history.Result {
 		return r
 	}
 	var reqs []limiterRequest
-	arrival := unqueuedArrival
+	arrival := unqueuedArrivalOrder
 	for _, l := range c.Limits.Items() {
-		r := cmp.Or(s.findRecord(history.RecordLimiter, l.Path, limiterIDOf(l)), &record{
+		r := cmp.Or(s.findRecord(history.RecordLimiter, l.Path, limiterIDOf(l)), &limiterOrRunRecord{
 			kind: history.RecordLimiter, path: l.Path, id: limiterIDOf(l), principal: c.Principal, tokenBucket: tokenBucket{usedPermits: new(big.Rat), refillRate: permitsPerNanosecond(l)},
 		})
 		r.refillAndPrune(s.now)
@@ -171,21 +171,21 @@ func (s *Service) takePermits(c *history.Command) history.Result {
 	}
 	switch {
 	case c.Peek:
-		delay := slowestLimit(reqs, arrival).timeUntilAllowed(arrival)
-		return s.finishRateDecision(reqs, history.Result{Allowed: delay == 0, RetryAfter: delay})
+		delay := longestDelayedRequest(reqs, arrival).timeUntilAllowed(arrival)
+		return s.finishRateLimitResult(reqs, history.Result{Allowed: delay == 0, RetryAfter: delay})
 	case c.Withdraw:
-		return s.finishRateDecision(reqs, history.Result{})
+		return s.finishRateLimitResult(reqs, history.Result{})
 	case slices.ContainsFunc(reqs, func(req limiterRequest) bool { return req.timeUntilAllowed(arrival) > 0 }):
-		return s.finishRateDecision(reqs, s.denyOrQueueRateRequest(c, reqs, arrival))
+		return s.finishRateLimitResult(reqs, s.denyOrQueueRateRequest(c, reqs, arrival))
 	}
 	return s.consumePermits(c, reqs)
 }
 
 func (s *Service) consumePermits(c *history.Command, reqs []limiterRequest) history.Result {
-	var added []*record
+	var added []*limiterOrRunRecord
 	for _, req := range reqs {
-		if !slices.Contains(s.records, req.record) {
-			added = append(added, req.record)
+		if !slices.Contains(s.limiterAndRunRecords, req.limiterOrRunRecord) {
+			added = append(added, req.limiterOrRunRecord)
 		}
 	}
 	hasKey := slices.ContainsFunc(reqs, limiterRequest.isKeyedLimiter)
@@ -199,7 +199,7 @@ func (s *Service) consumePermits(c *history.Command, reqs []limiterRequest) hist
 		req.setRate(req.RateLimit)
 		req.usedPermits = ratAddInt(req.usedPermits, int64(req.Cost))
 	}
-	r := s.finishRateDecision(reqs, history.Result{Allowed: true})
+	r := s.finishRateLimitResult(reqs, history.Result{Allowed: true})
 	s.rateReceipts = append(s.rateReceipts, &rateReceipt{c.RequestHash, c.Principal, s.now, r.Remaining})
 	return r
 }
@@ -210,7 +210,7 @@ func (s *Service) denyOrQueueRateRequest(c *history.Command, reqs []limiterReque
 			req.setRate(req.RateLimit)
 		}
 	}
-	req := slowestLimit(reqs, arrival)
+	req := longestDelayedRequest(reqs, arrival)
 	delay, timeout := req.timeUntilAllowed(arrival), c.Wait
 	if timeout == -1 {
 		timeout = math.MaxInt64
@@ -219,12 +219,12 @@ func (s *Service) denyOrQueueRateRequest(c *history.Command, reqs []limiterReque
 	switch {
 	case delay > timeout:
 		return history.Result{RetryAfter: delay}
-	case len(req.waiters) >= s.limits.MaxRateWaiters, arrival == unqueuedArrival && s.hasTooManyRateWaiters(c.Principal, req.isKeyedLimiter()):
+	case len(req.waiters) >= s.limits.MaxRateWaiters, arrival == unqueuedArrivalOrder && s.hasTooManyRateWaiters(c.Principal, req.isKeyedLimiter()):
 		return history.Result{Queued: true, RetryAfter: min(max(delay, time.Second), timeout, maxPollInterval)}
 	case req.reservedPermits(arrival) > int64(req.Burst-req.Cost): // back off if the first waiter is late to poll
 		backoff = min((s.now-req.waiters[0].nextPollAt)/4, maxPollBackoff, timeout)
 	}
-	if arrival == unqueuedArrival {
+	if arrival == unqueuedArrivalOrder {
 		s.lastRateArrivalOrder++
 		arrival = s.lastRateArrivalOrder
 	}
@@ -234,12 +234,12 @@ func (s *Service) denyOrQueueRateRequest(c *history.Command, reqs []limiterReque
 	return history.Result{Queued: true, RetryAfter: max(pollDelay, backoff)}
 }
 
-func (s *Service) finishRateDecision(reqs []limiterRequest, r history.Result) history.Result {
+func (s *Service) finishRateLimitResult(reqs []limiterRequest, r history.Result) history.Result {
 	r.Kind, r.Position = history.ResultRateDecision, s.currentPosition()
 	r.Remaining = maxRateLimitPermits
 	for _, req := range reqs {
-		r.Remaining = min(r.Remaining, uint64(max(0, int64(req.Burst)-ratCeil(req.usedPermits).Int64()-req.reservedPermits(unqueuedArrival))))
-		s.scheduleLimiterCleanup(req.record)
+		r.Remaining = min(r.Remaining, uint64(max(0, int64(req.Burst)-ratCeil(req.usedPermits).Int64()-req.reservedPermits(unqueuedArrivalOrder))))
+		s.scheduleLimiterCleanup(req.limiterOrRunRecord)
 	}
 	return r
 }
@@ -265,8 +265,8 @@ func (s *Service) findRateReceipt(c *history.Command) *rateReceipt {
 
 func (s *Service) checkRateReceiptLimit(principal string, hasKey bool) history.Result {
 	own := filter(s.rateReceipts, func(r *rateReceipt) bool { return r.principal == principal })
-	maxReceipts := usableLimit(max(64, 2*uint64(s.limits.Locks)), hasKey)
-	if limit := s.exceededLimit(principal, limitNameRateReceipts, maxReceipts, len(s.rateReceipts)+1, len(own)+1); limit != "" {
+	maxReceipts := limitAfterReserve(max(64, 2*uint64(s.limits.Locks)), hasKey)
+	if limit := s.exceededLimitName(principal, limitNameRateReceipts, maxReceipts, len(s.rateReceipts)+1, len(own)+1); limit != "" {
 		return s.rejectExhausted(limit)
 	}
 	return history.Result{}
@@ -274,28 +274,28 @@ func (s *Service) checkRateReceiptLimit(principal string, hasKey bool) history.R
 
 func (s *Service) hasTooManyRateWaiters(principal string, hasKey bool) bool {
 	total, own := 1, 1
-	for _, r := range s.records {
+	for _, r := range s.limiterAndRunRecords {
 		total += len(r.waiters)
 		own += len(filter(r.waiters, func(w *rateWaiter) bool { return w.principal == principal }))
 	}
-	return s.exceededLimit(principal, "rate limit waiters", usableLimit(max(8, uint64(s.limits.Locks)/20), hasKey), total, own) != ""
+	return s.exceededLimitName(principal, "rate limit waiters", limitAfterReserve(max(8, uint64(s.limits.Locks)/20), hasKey), total, own) != ""
 }
 
 // scheduleLimiterCleanup schedules the limiter's next cleanup. This happens when the first queued request times
 // out or, if the queue is empty, when the bucket has refilled.
-func (s *Service) scheduleLimiterCleanup(r *record) {
+func (s *Service) scheduleLimiterCleanup(r *limiterOrRunRecord) {
 	delay := refillTime(r.usedPermits, r.refillRate)
 	if len(r.waiters) > 0 {
 		delay = slices.MinFunc(r.waiters, func(a, b *rateWaiter) int { return cmp.Compare(a.nextPollAt, b.nextPollAt) }).nextPollAt + pollGracePeriod - s.now
 	}
-	r.expiryCheckAt = min(cmp.Or(r.expiryCheckAt, math.MaxInt64), s.wholeSecondAfter(delay))
+	r.expiryCheckAt = min(cmp.Or(r.expiryCheckAt, math.MaxInt64), s.roundedUpDeadline(delay))
 }
 
-func (s *Service) deleteLimiterIfIdle(r *record) {
+func (s *Service) deleteLimiterIfIdle(r *limiterOrRunRecord) {
 	r.refillAndPrune(s.now)
 	r.expiryCheckAt = 0
 	s.scheduleLimiterCleanup(r)
 	if r.usedPermits.Sign() == 0 && len(r.waiters) == 0 {
-		s.records = removeElement(s.records, r)
+		s.limiterAndRunRecords = removeElement(s.limiterAndRunRecords, r)
 	}
 }

@@ -33,7 +33,7 @@ func (s *Service) rejectionFromReceipt(r *secretReceipt) history.Result {
 }
 
 func (s *Service) findReceipt(hash string) *secretReceipt {
-	return findFirst(s.receipts, func(r *secretReceipt) bool { return r.secretHash == hash })
+	return findFirst(s.secretReceipts, func(r *secretReceipt) bool { return r.secretHash == hash })
 }
 
 func (s *Service) storeReceipt(hash, principal string, rejection history.Result) {
@@ -41,16 +41,16 @@ func (s *Service) storeReceipt(hash, principal string, rejection history.Result)
 		createdAt: s.now, secretHash: hash, principal: principal, reason: rejection.Reason, endReason: rejection.EndReason,
 		limitName: rejection.Limit, quota: rejection.Quota, permission: rejection.Permission, path: rejection.Path,
 	}
-	i, _ := slices.BinarySearchFunc(s.receipts, r, func(a, b *secretReceipt) int {
+	i, _ := slices.BinarySearchFunc(s.secretReceipts, r, func(a, b *secretReceipt) int {
 		return cmp.Or(cmp.Compare(a.createdAt, b.createdAt), cmp.Compare(a.secretHash, b.secretHash))
 	})
-	s.receipts = slices.Insert(s.receipts, i, r)
+	s.secretReceipts = slices.Insert(s.secretReceipts, i, r)
 }
 
 // expireReceipts drops expired receipts, up to the per-entry limit.
 func (s *Service) expireReceipts() {
-	for n := 0; n < maxReceiptsExpiredPerEntry && len(s.receipts) > 0 && s.receipts[0].createdAt+receiptRetention <= s.now; n++ {
-		s.receipts = s.receipts[1:]
+	for n := 0; n < maxReceiptsExpiredPerEntry && len(s.secretReceipts) > 0 && s.secretReceipts[0].createdAt+receiptRetention <= s.now; n++ {
+		s.secretReceipts = s.secretReceipts[1:]
 	}
 }
 

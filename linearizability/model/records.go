@@ -9,9 +9,9 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// record holds the state of a rate limiter, a run or a job's floor. The floor is the latest scheduled
+// limiterOrRunRecord holds the state of a rate limiter, a run or a job's floor. The floor is the latest scheduled
 // time whose run record has been discarded.
-type record struct {
+type limiterOrRunRecord struct {
 	kind history.RecordKind
 	// id has the same format as history.CopiedValue.ID. principal is the principal that is charged for the record.
 	path, id, principal string
@@ -23,17 +23,17 @@ type record struct {
 	runFloor string
 }
 
-func (r *record) compare(other *record) int {
+func (r *limiterOrRunRecord) compare(other *limiterOrRunRecord) int {
 	return cmp.Or(cmp.Compare(r.kind, other.kind), cmp.Compare(r.path, other.path), cmp.Compare(r.id, other.id))
 }
 
-func (s *Service) findRecord(kind history.RecordKind, path, id string) *record {
-	return findFirst(s.records, func(r *record) bool { return r.kind == kind && r.path == path && r.id == id })
+func (s *Service) findRecord(kind history.RecordKind, path, id string) *limiterOrRunRecord {
+	return findFirst(s.limiterAndRunRecords, func(r *limiterOrRunRecord) bool { return r.kind == kind && r.path == path && r.id == id })
 }
 
-func (s *Service) addRecord(r *record) *record {
-	s.records = append(s.records, r)
-	slices.SortFunc(s.records, (*record).compare)
+func (s *Service) addRecord(r *limiterOrRunRecord) *limiterOrRunRecord {
+	s.limiterAndRunRecords = append(s.limiterAndRunRecords, r)
+	slices.SortFunc(s.limiterAndRunRecords, (*limiterOrRunRecord).compare)
 	return r
 }
 
@@ -44,7 +44,7 @@ func (s *Service) checkRecordAccess(c *history.Command, permission history.Permi
 			return s.rejectForbidden(permission, a.path)
 		}
 	}
-	if s.routing == nil {
+	if s.routingTable == nil {
 		return history.Result{}
 	}
 	return s.checkPathsServed(accesses...)
@@ -56,11 +56,13 @@ type recordBudget struct {
 	limitName   string
 	maxRecords  int
 	selectQuota func(history.Quota) uint32
-	records     []*record
+	records     []*limiterOrRunRecord
 }
 
 func (s *Service) recordBudgetFor(kind history.RecordKind) recordBudget {
-	records := filter(s.records, func(r *record) bool { return (r.kind == history.RecordLimiter) == (kind == history.RecordLimiter) })
+	records := filter(s.limiterAndRunRecords, func(r *limiterOrRunRecord) bool {
+		return (r.kind == history.RecordLimiter) == (kind == history.RecordLimiter)
+	})
 	if kind == history.RecordLimiter {
 		return recordBudget{"rate limiters", max(4, int(s.limits.Locks/2)), func(q history.Quota) uint32 { return q.Limiters }, records}
 	}
@@ -69,18 +71,18 @@ func (s *Service) recordBudgetFor(kind history.RecordKind) recordBudget {
 
 // checkRecordBudget returns a rejection if the new records would exceed a limit or quota. They must all have
 // the same kind and principal.
-func (s *Service) checkRecordBudget(added ...*record) history.Result {
+func (s *Service) checkRecordBudget(added ...*limiterOrRunRecord) history.Result {
 	if len(added) == 0 {
 		return history.Result{}
 	}
 	b, principal := s.recordBudgetFor(added[0].kind), added[0].principal
-	hasKey := slices.ContainsFunc(added, (*record).isKeyedLimiter)
+	hasKey := slices.ContainsFunc(added, (*limiterOrRunRecord).isKeyedLimiter)
 	if hasKey {
 		b.limitName += " with keys"
 	}
-	usable := func(limit int) int { return int(usableLimit(uint64(limit), hasKey)) }
-	ownCount := len(added) + len(filter(b.records, func(r *record) bool { return r.principal == principal }))
-	if limit := s.exceededLimit(principal, b.limitName, uint64(usable(b.maxRecords)), len(b.records)+len(added), ownCount); limit != "" {
+	usable := func(limit int) int { return int(limitAfterReserve(uint64(limit), hasKey)) }
+	ownCount := len(added) + len(filter(b.records, func(r *limiterOrRunRecord) bool { return r.principal == principal }))
+	if limit := s.exceededLimitName(principal, b.limitName, uint64(usable(b.maxRecords)), len(b.records)+len(added), ownCount); limit != "" {
 		return s.rejectExhausted(limit)
 	}
 	if quota := usable(s.acl.principalQuota(principal, b.selectQuota)); quota > 0 && ownCount > quota {
@@ -89,7 +91,7 @@ func (s *Service) checkRecordBudget(added ...*record) history.Result {
 	for _, next := range added {
 		b.records = append(b.records, next)
 		namespace := namespaceOf(next.path)
-		inNamespace := filter(b.records, func(r *record) bool { return IsAtOrBelow(r.path, namespace) })
+		inNamespace := filter(b.records, func(r *limiterOrRunRecord) bool { return IsAtOrBelow(r.path, namespace) })
 		if quota := usable(s.acl.namespaceQuota(namespace, b.selectQuota)); quota > 0 && len(inNamespace) > quota {
 			return s.rejectOverLimit(history.ReasonQuota, b.limitName+" in "+namespace, quota)
 		}
@@ -97,8 +99,8 @@ func (s *Service) checkRecordBudget(added ...*record) history.Result {
 	return history.Result{}
 }
 
-// wholeSecondAfter returns the log time d from now, rounded up to a whole second. The result is always in the future.
-func (s *Service) wholeSecondAfter(d time.Duration) time.Duration {
+// roundedUpDeadline returns the log time d from now, rounded up to a whole second. The result is always in the future.
+func (s *Service) roundedUpDeadline(d time.Duration) time.Duration {
 	const maxOffset = 10 * tenYears // prevents an overflow
 	return (s.now + min(max(d, 1), maxOffset) + time.Second - 1).Truncate(time.Second)
 }
@@ -108,33 +110,33 @@ func (s *Service) expireRecords() {
 	for n := 0; n < maxReceiptsExpiredPerEntry && len(s.rateReceipts) > 0 && s.rateReceipts[0].createdAt+receiptRetention <= s.now; n++ {
 		s.rateReceipts = s.rateReceipts[1:]
 	}
-	due := filter(s.records, func(r *record) bool { return r.expiryCheckAt != 0 && r.expiryCheckAt <= s.now })
-	slices.SortStableFunc(due, func(a, b *record) int { return cmp.Compare(a.expiryCheckAt, b.expiryCheckAt) })
+	due := filter(s.limiterAndRunRecords, func(r *limiterOrRunRecord) bool { return r.expiryCheckAt != 0 && r.expiryCheckAt <= s.now })
+	slices.SortStableFunc(due, func(a, b *limiterOrRunRecord) int { return cmp.Compare(a.expiryCheckAt, b.expiryCheckAt) })
 	for _, r := range due[:min(len(due), int(s.limits.DeadlinesPerEntry))] {
 		switch {
 		case r.kind == history.RecordLimiter:
 			s.deleteLimiterIfIdle(r)
-		case s.routing != nil && s.checkPathsServed(pathAccess{path: r.path, isWrite: true}).Reason != 0:
-			r.expiryCheckAt = s.wholeSecondAfter(time.Minute) // postpone expiry while the path is being moved
+		case s.routingTable != nil && s.checkPathsServed(pathAccess{path: r.path, isWrite: true}).Reason != 0:
+			r.expiryCheckAt = s.roundedUpDeadline(time.Minute) // postpone expiry while the path is being moved
 		default:
 			s.evictRun(r)
 		}
 	}
 }
 
-func recordKeyOfCopy(v history.CopiedValue) *record {
-	return &record{kind: v.Kind, path: v.Path, id: v.ID}
+func copiedRecordKey(v history.CopiedValue) *limiterOrRunRecord {
+	return &limiterOrRunRecord{kind: v.Kind, path: v.Path, id: v.ID}
 }
 
-func copyHasRecord(v history.CopiedValue) bool {
+func copiedValueHasRecord(v history.CopiedValue) bool {
 	return v.Bucket.Rate != 0 || v.Run.State != 0 || v.Floor != ""
 }
 
-// limitExceededByCopies returns the limit that copied records would exceed, or "".
-func (s *Service) limitExceededByCopies(values []history.CopiedValue) string {
+// limitExceededByCopiedValues returns the limit that copied records would exceed, or "".
+func (s *Service) limitExceededByCopiedValues(values []history.CopiedValue) string {
 	added := map[string]int{}
 	for _, v := range values {
-		if copyHasRecord(v) && s.findRecord(v.Kind, v.Path, v.ID) == nil {
+		if copiedValueHasRecord(v) && s.findRecord(v.Kind, v.Path, v.ID) == nil {
 			b := s.recordBudgetFor(v.Kind)
 			added[b.limitName]++
 			if len(b.records)+added[b.limitName] > b.maxRecords {
@@ -147,16 +149,16 @@ func (s *Service) limitExceededByCopies(values []history.CopiedValue) string {
 
 func (s *Service) storeCopiedRecord(v history.CopiedValue) {
 	if old := s.findRecord(v.Kind, v.Path, v.ID); old != nil {
-		s.records = removeElement(s.records, old)
+		s.limiterAndRunRecords = removeElement(s.limiterAndRunRecords, old)
 	}
-	if !copyHasRecord(v) {
+	if !copiedValueHasRecord(v) {
 		return
 	}
-	r := s.addRecord(recordKeyOfCopy(v))
+	r := s.addRecord(copiedRecordKey(v))
 	r.principal, r.runFloor = v.Principal, v.Floor
 	r.runAttempt = runAttempt{run: v.Run, nonceHash: v.NonceHash}
 	if v.ExpiresIn != 0 {
-		r.expiryCheckAt = s.wholeSecondAfter(v.ExpiresIn)
+		r.expiryCheckAt = s.roundedUpDeadline(v.ExpiresIn)
 	}
 	if b := v.Bucket; v.Kind == history.RecordLimiter {
 		used := ratAddInt(big.NewRat(int64(b.Fraction), int64(b.Period)), int64(b.Used))

@@ -8,7 +8,7 @@ import (
 
 // releaseGrant decrements a grant's reentrancy count and releases the lock when it reaches zero.
 func (s *Service) releaseGrant(sess *session, c *history.Command) history.Result {
-	g := s.findOwnGrant(sess, c.Owner, c.Path, c.Token)
+	g := s.findOwnerGrant(sess, c.Owner, c.Path, c.Token)
 	if g == nil {
 		return s.reject(history.ReasonNotHolder)
 	}
@@ -24,8 +24,8 @@ func (s *Service) releaseGrant(sess *session, c *history.Command) history.Result
 	return history.Result{Kind: history.ResultReleased, Position: s.currentPosition()}
 }
 
-// findOwnGrant looks up an owner's grant by token. It returns nil if there is none.
-func (s *Service) findOwnGrant(sess *session, owner uint64, path string, token uint64) *grant {
+// findOwnerGrant looks up an owner's grant by token. It returns nil if there is none.
+func (s *Service) findOwnerGrant(sess *session, owner uint64, path string, token uint64) *grant {
 	l := s.locks[path]
 	if l == nil {
 		return nil
@@ -87,7 +87,7 @@ func (s *Service) lateCancelResult(sess *session, wasGranted bool, fromTarget fu
 		r.Outcome = history.CancelWasGranted
 		r.Grant = stillHeld[0].info()
 		r.AdditionalGrants = history.ListOf(grantInfos(stillHeld[1:])...)
-		r.HoldRemaining = s.holdRemaining(stillHeld[0].expiresAt)
+		r.HoldRemaining = s.remainingHoldTime(stillHeld[0].expiresAt)
 	}
 	return r
 }

@@ -32,10 +32,10 @@ func (s *Service) startRevocation(g *grant, reason history.EndReason) {
 	g.revocationID, g.revocationReason = s.lastRevocationID, reason
 	g.session.lastGrantChange = s.emitChange(history.Change{
 		Kind: history.ChangeRevoking, Path: g.lock.path, Session: g.session.id, Owner: g.ownerID, Mode: g.mode,
-		Token: g.token, RevocationNumber: g.revocationID, Reason: reason, OwnerAge: ageIfAborted(reason, g.ownerAge),
+		Token: g.token, RevocationNumber: g.revocationID, Reason: reason, OwnerAge: ownerAgeIfAborted(reason, g.ownerAge),
 	})
-	if ageIfAborted(reason, g.ownerAge) != 0 {
-		s.saveAbortedAge(g.session, g.ownerID, g.ownerAge)
+	if ownerAgeIfAborted(reason, g.ownerAge) != 0 {
+		s.saveAbortedOwnerAge(g.session, g.ownerID, g.ownerAge)
 	}
 	if w := g.session.waiterOfOwner(g.ownerID); w != nil && w.convertingGrant == g {
 		s.endWait(w, history.EndRevoked)

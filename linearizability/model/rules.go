@@ -30,10 +30,10 @@ func namespaceOf(path string) string {
 	return "/" + strings.Split(path, "/")[1]
 }
 
-func (s *Service) rulesFor(path string) lockRules { return s.rulesIgnoring(path, "") }
+func (s *Service) rulesFor(path string) lockRules { return s.rulesExcludingPath(path, "") }
 
-// rulesIgnoring returns the rules for path, ignoring any that are set on except.
-func (s *Service) rulesIgnoring(path, except string) lockRules {
+// rulesExcludingPath returns the rules for path, ignoring any that are set on except.
+func (s *Service) rulesExcludingPath(path, except string) lockRules {
 	for _, p := range []string{path, namespaceOf(path), rootPath} {
 		if r, ok := s.rulesByPath[p]; ok && p != except {
 			return r
@@ -56,7 +56,7 @@ func (s *Service) setRules(sess *session, c *history.Command) history.Result {
 	}
 	hierarchy := c.Hierarchy == history.SwitchOn || c.Hierarchy == 0 && r.isHierarchical
 	if unset {
-		hierarchy = s.rulesIgnoring(c.Path, c.Path).isHierarchical
+		hierarchy = s.rulesExcludingPath(c.Path, c.Path).isHierarchical
 	}
 	if r.isHierarchical != hierarchy {
 		for _, path := range s.lockPathsUnder(namespace) {
@@ -110,7 +110,7 @@ func (s *Service) storeRules(path string, r lockRules, principal string) {
 // limitExceededByRules returns the limit that new rules would exceed, or "". It reserves two entries
 // because lock rules may also create namespace rules.
 func (s *Service) limitExceededByRules(principal string) string {
-	return s.exceededLimit(principal, limitNameRules, maxPathsWithRules, len(s.rulesByPath)+2, s.principalUsage(principal).Rules+2)
+	return s.exceededLimitName(principal, limitNameRules, maxPathsWithRules, len(s.rulesByPath)+2, s.principalUsage(principal).Rules+2)
 }
 
 // continueRequeue continues reordering waiters under the current rules, within the given budget.
@@ -118,7 +118,7 @@ func (s *Service) continueRequeue(budget int) {
 	if s.requeueScan.nextWaiterID == 0 {
 		return
 	}
-	done := s.continueScan(&s.requeueScan, max(s.workBudget-budget, 0), func(w *waiter) {
+	done := s.continueWaiterScan(&s.requeueScan, max(s.workBudget-budget, 0), func(w *waiter) {
 		switch key, blocked := s.queueKeyFor(w, w.id), w.blockedByDrain && s.mustWaitForDrain(w); {
 		case s.hasLockMoved(w):
 			s.chargeWork(dequeueWorkCost * s.workCost(w))
@@ -142,7 +142,7 @@ func (s *Service) breakDeadlocksAfterRequeue() {
 	}
 	s.requeueNeedsDeadlockCheck = false
 	for _, w := range s.allWaiters() {
-		if s.isStillWaiting(w) && (len(w.session.outerOwners) > 0 || slices.ContainsFunc(w.session.grants, w.ownsGrant)) &&
+		if s.isStillWaiting(w) && (len(w.session.enclosingOwners) > 0 || slices.ContainsFunc(w.session.grants, w.hasSameOwnerAs)) &&
 			detectsDeadlocks(s.rulesFor(w.requestedLocks[0].Path).deadlockScheme) {
 			s.breakDeadlock(w)
 		}

@@ -26,19 +26,19 @@ func ParseScheduledTime(id string) time.Time {
 func isScheduledRun(id string) bool { return !ParseScheduledTime(id).IsZero() }
 func isLaterRun(a, b string) bool   { return ParseScheduledTime(a).After(ParseScheduledTime(b)) }
 
-func runRecordKey(path, id string) *record {
+func runRecordKey(path, id string) *limiterOrRunRecord {
 	if isScheduledRun(id) {
-		return &record{kind: history.RecordRun, path: path, id: "t" + strings.TrimSuffix(id, "Z")}
+		return &limiterOrRunRecord{kind: history.RecordRun, path: path, id: "t" + strings.TrimSuffix(id, "Z")}
 	}
-	return &record{kind: history.RecordRun, path: path, id: "n" + id}
+	return &limiterOrRunRecord{kind: history.RecordRun, path: path, id: "n" + id}
 }
 
-func (s *Service) findRun(path, id string) *record {
-	return findFirst(s.records, func(r *record) bool { return r.path == path && r.run.ID == id })
+func (s *Service) findRun(path, id string) *limiterOrRunRecord {
+	return findFirst(s.limiterAndRunRecords, func(r *limiterOrRunRecord) bool { return r.path == path && r.run.ID == id })
 }
 
-func (s *Service) activeRunForToken(token uint64) *record {
-	return findFirst(s.records, func(r *record) bool { return r.run.State == history.RunRunning && r.run.Token == token })
+func (s *Service) activeRunForToken(token uint64) *limiterOrRunRecord {
+	return findFirst(s.limiterAndRunRecords, func(r *limiterOrRunRecord) bool { return r.run.State == history.RunRunning && r.run.Token == token })
 }
 
 func isInvalidRunCommand(c *history.Command) bool {
@@ -97,7 +97,7 @@ func (s *Service) checkRunGrant(c *history.Command) history.Result {
 	return history.Result{}
 }
 
-func (s *Service) rejectAlreadyRun(r *record) history.Result {
+func (s *Service) rejectAlreadyRun(r *limiterOrRunRecord) history.Result {
 	rejection := s.reject(history.ReasonAlreadyRun)
 	rejection.Run = r.run
 	return rejection
@@ -105,17 +105,17 @@ func (s *Service) rejectAlreadyRun(r *record) history.Result {
 
 // runHistory returns a job's floor record, if any, followed by its scheduled runs from oldest to newest.
 // The first record holds the floor.
-func (s *Service) runHistory(path string) []*record {
-	floors := filter(s.records, func(r *record) bool { return r.path == path && r.kind == history.RecordFloor })
+func (s *Service) runHistory(path string) []*limiterOrRunRecord {
+	floors := filter(s.limiterAndRunRecords, func(r *limiterOrRunRecord) bool { return r.path == path && r.kind == history.RecordFloor })
 	return append(floors, s.scheduledRuns(path)...)
 }
 
-func (s *Service) scheduledRuns(path string) []*record {
-	return filter(s.records, func(r *record) bool { return r.path == path && isScheduledRun(r.run.ID) })
+func (s *Service) scheduledRuns(path string) []*limiterOrRunRecord {
+	return filter(s.limiterAndRunRecords, func(r *limiterOrRunRecord) bool { return r.path == path && isScheduledRun(r.run.ID) })
 }
 
 // addRun adds a run record, evicting old scheduled runs if necessary, or returns a rejection.
-func (s *Service) addRun(next *record) history.Result {
+func (s *Service) addRun(next *limiterOrRunRecord) history.Result {
 	id, existing := next.run.ID, s.runHistory(next.path)
 	if !isScheduledRun(id) {
 		existing = nil
@@ -129,7 +129,7 @@ func (s *Service) addRun(next *record) history.Result {
 		maxRuns = max(2, b.maxRecords/10_000)
 	}
 	isFull := func() bool { return len(s.scheduledRuns(next.path)) >= maxRuns }
-	earlier := filter(existing, func(r *record) bool { return isLaterRun(id, r.run.ID) })
+	earlier := filter(existing, func(r *limiterOrRunRecord) bool { return isLaterRun(id, r.run.ID) })
 	if len(existing) > 0 && (!isLaterRun(id, existing[0].runFloor) || len(earlier) == 0 && isFull()) {
 		return s.reject(history.ReasonRunTooOld)
 	}
@@ -142,7 +142,7 @@ func (s *Service) addRun(next *record) history.Result {
 	}
 	for _, r := range earlier[:min(len(earlier), maxRunEvictions)] {
 		if r.kind == history.RecordFloor || isFull() || s.checkRecordBudget(next).Reason != 0 {
-			s.records = removeElement(s.records, r)
+			s.limiterAndRunRecords = removeElement(s.limiterAndRunRecords, r)
 			floor, evictedPrincipal = laterRunID(floor, laterRunID(r.runFloor, r.run.ID)), r.principal
 		}
 	}
@@ -162,28 +162,28 @@ func laterRunID(a, b string) string {
 }
 
 // raiseRunFloor raises the floor of r's job. If that takes a new record, r's principal is charged for it.
-func (s *Service) raiseRunFloor(r *record, floor string) {
+func (s *Service) raiseRunFloor(r *limiterOrRunRecord, floor string) {
 	if records := s.runHistory(r.path); len(records) > 0 {
 		records[0].runFloor = laterRunID(floor, records[0].runFloor)
 	} else if floor != "" {
-		s.addRecord(&record{kind: history.RecordFloor, path: r.path, principal: r.principal, runFloor: floor})
+		s.addRecord(&limiterOrRunRecord{kind: history.RecordFloor, path: r.path, principal: r.principal, runFloor: floor})
 	}
 }
 
 // isNearRunLimit reports whether a new run would exceed three quarters of a limit or quota.
-func (s *Service) isNearRunLimit(next *record) bool {
+func (s *Service) isNearRunLimit(next *limiterOrRunRecord) bool {
 	b, namespace := s.recordBudgetFor(history.RecordRun), namespaceOf(next.path)
-	withHeadroom := func(records []*record) int { return (len(records) + 1) * 4 / 3 }
+	withHeadroom := func(records []*limiterOrRunRecord) int { return (len(records) + 1) * 4 / 3 }
 	exceeds := func(n, quota int) bool { return quota > 0 && n > quota }
-	own := withHeadroom(filter(b.records, func(r *record) bool { return r.principal == next.principal }))
-	inNamespace := withHeadroom(filter(b.records, func(r *record) bool { return IsAtOrBelow(r.path, namespace) }))
-	return s.exceededLimit(next.principal, b.limitName, uint64(b.maxRecords), withHeadroom(b.records), own) != "" ||
+	own := withHeadroom(filter(b.records, func(r *limiterOrRunRecord) bool { return r.principal == next.principal }))
+	inNamespace := withHeadroom(filter(b.records, func(r *limiterOrRunRecord) bool { return IsAtOrBelow(r.path, namespace) }))
+	return s.exceededLimitName(next.principal, b.limitName, uint64(b.maxRecords), withHeadroom(b.records), own) != "" ||
 		exceeds(own, s.acl.principalQuota(next.principal, b.selectQuota)) || exceeds(inNamespace, s.acl.namespaceQuota(namespace, b.selectQuota))
 }
 
 // evictRun deletes a run record. For scheduled runs, it raises the job's floor so that they cannot run again.
-func (s *Service) evictRun(r *record) {
-	s.records = removeElement(s.records, r)
+func (s *Service) evictRun(r *limiterOrRunRecord) {
+	s.limiterAndRunRecords = removeElement(s.limiterAndRunRecords, r)
 	if isScheduledRun(r.run.ID) {
 		s.raiseRunFloor(r, laterRunID(r.runFloor, r.run.ID))
 	}
@@ -206,19 +206,19 @@ func (s *Service) finishRun(c *history.Command) history.Result {
 	return history.Result{Kind: history.ResultRunFinished, Run: r.run, Position: s.currentPosition()}
 }
 
-func (s *Service) endRun(r *record, state history.RunState) {
+func (s *Service) endRun(r *limiterOrRunRecord, state history.RunState) {
 	if r.run.State == history.RunRunning {
 		r.run.DurationMs = uint64((s.now - r.startedAt).Milliseconds())
 	}
 	r.run.State = state
 	if r.run.RetentionMs != 0 {
-		r.expiryCheckAt = s.wholeSecondAfter(time.Duration(r.run.RetentionMs) * time.Millisecond)
+		r.expiryCheckAt = s.roundedUpDeadline(time.Duration(r.run.RetentionMs) * time.Millisecond)
 	}
 }
 
 // markUnfinishedRuns marks running jobs as unfinished if they have lost their lock.
 func (s *Service) markUnfinishedRuns() {
-	for _, r := range filter(s.records, func(r *record) bool { return r.run.State == history.RunRunning }) {
+	for _, r := range filter(s.limiterAndRunRecords, func(r *limiterOrRunRecord) bool { return r.run.State == history.RunRunning }) {
 		if g := s.grantByToken(r.path, r.run.Token); g == nil || g.session == s.orphanSession {
 			s.endRun(r, history.RunUnfinished)
 		}
@@ -234,11 +234,13 @@ func (s *Service) deleteRun(c *history.Command) history.Result {
 		if records := s.runHistory(c.Path); len(records) > 0 && !isLaterRun(records[0].runFloor, c.ID) {
 			records[0].runFloor = ""
 			if records[0].kind == history.RecordFloor {
-				s.records = removeElement(s.records, records[0])
+				s.limiterAndRunRecords = removeElement(s.limiterAndRunRecords, records[0])
 			}
 		}
 	case c.Prune:
-		ended := filter(s.scheduledRuns(c.Path), func(r *record) bool { return r.run.State != history.RunRunning && !isLaterRun(r.run.ID, c.ID) })
+		ended := filter(s.scheduledRuns(c.Path), func(r *limiterOrRunRecord) bool {
+			return r.run.State != history.RunRunning && !isLaterRun(r.run.ID, c.ID)
+		})
 		for _, r := range ended[:min(len(ended), maxPrunedRuns)] {
 			s.evictRun(r)
 		}
@@ -248,7 +250,7 @@ func (s *Service) deleteRun(c *history.Command) history.Result {
 	case r.run.State == history.RunRunning:
 		return s.reject(history.ReasonRunActive)
 	default:
-		s.records = removeElement(s.records, r)
+		s.limiterAndRunRecords = removeElement(s.limiterAndRunRecords, r)
 		s.raiseRunFloor(r, r.runFloor)
 	}
 	return s.doneResult()
@@ -258,8 +260,8 @@ func (s *Service) deleteRun(c *history.Command) history.Result {
 // it returns at most that many.
 func (v FilteredView) Runs(prefix, afterPath, afterID string, limit uint32) (runs []history.Run, more bool) {
 	after := runRecordKey(afterPath, afterID)
-	for _, r := range v.service.records {
-		if r.kind == history.RecordRun && r.compare(after) > 0 && IsAtOrBelow(r.path, prefix) && v.CanRead(r.path) && v.service.routing.servesPath(r.path) {
+	for _, r := range v.service.limiterAndRunRecords {
+		if r.kind == history.RecordRun && r.compare(after) > 0 && IsAtOrBelow(r.path, prefix) && v.CanRead(r.path) && v.service.routingTable.servesPath(r.path) {
 			runs = append(runs, r.run)
 		}
 	}

@@ -49,24 +49,24 @@ type Service struct {
 	// orphanSession holds persistent grants that have outlived their sessions.
 	orphanSession *session
 	// leases holds the sessions that represent leases, sorted by ID. receipts is sorted by time and hash.
-	leases   []*session
-	receipts []*secretReceipt
+	leases         []*session
+	secretReceipts []*secretReceipt
 	// endedSessions lists closed or expired sessions awaiting cleanup, sorted by ID.
 	endedSessions []*session
 	// earliestDeadline is a lower bound on the earliest deadline, or 0 if there are no deadlines.
 	earliestDeadline time.Duration
 
-	// records is sorted by kind, path and ID, and rateReceipts by time.
-	records              []*record
+	// limiterAndRunRecords is sorted by kind, path and ID, and rateReceipts by time.
+	limiterAndRunRecords []*limiterOrRunRecord
 	rateReceipts         []*rateReceipt
 	lastRateArrivalOrder uint64
 
 	entryChanges []history.Change
 
-	// routing is nil for a standalone cluster. copyVersions maps each incoming range to the ID of the
-	// latest drain that copied data into it.
-	routing      *routingTable
-	drain        rangeDrain
+	// routingTable is nil for a standalone cluster. copyVersions maps each incoming range to the ID of
+	// the latest drain that copied data into it.
+	routingTable *routingTable
+	activeDrain  rangeDrain
 	copyVersions map[history.Range]uint64
 }
 
@@ -150,7 +150,7 @@ func (s *Service) executeCommand(c *history.Command) history.Result {
 		}
 		return s.executeLeaderCommand(c)
 	case history.CommandRequireRoutes:
-		return s.installTable(s.orphanSession, rootPath, s.cloneOrNewTable(c), 0 /* counter */)
+		return s.installTable(s.orphanSession, rootPath, s.cloneOrInitRoutingTable(c), 0 /* counter */)
 	case history.CommandOpenSession:
 		return s.openSession(c)
 	case history.CommandAcquireLease:

@@ -23,16 +23,16 @@ type session struct {
 	// lastGrantChange is the position of the last change to the session's grants.
 	lastGrantChange history.Position
 
-	// outerOwners lists the owners that this session is nested under. They all have the same principal.
-	outerOwners []history.EnclosingOwner
+	// enclosingOwners lists the owners that this session is nested under. They all have the same principal.
+	enclosingOwners []history.EnclosingOwner
 
 	lastSequence    uint64
 	ackedSequence   uint64
 	cachedResponses map[uint64]cachedResponse
 	// waitOutcomes holds the wait outcomes that the client has not acknowledged.
 	waitOutcomes []history.WaitOutcome
-	// savedAges contains the ages of recently aborted owners that have not been granted a lock since.
-	savedAges []savedOwnerAge
+	// abortedOwnerAges contains the ages of recently aborted owners that have not been granted a lock since.
+	abortedOwnerAges []abortedOwnerAge
 	// lease is set if this session represents a lease, in which case ttl is the requested hold limit.
 	lease *lease
 
@@ -41,7 +41,7 @@ type session struct {
 	waiters []*waiter
 }
 
-type savedOwnerAge struct{ owner, age uint64 }
+type abortedOwnerAge struct{ owner, age uint64 }
 
 // cachedResponse is a cached result and its request body. The body is empty if the request was canceled
 // before it arrived.
@@ -57,8 +57,8 @@ func (sess *session) waiterOfOwner(owner uint64) *waiter {
 	return findFirst(sess.waiters, func(w *waiter) bool { return w.ownerID == owner })
 }
 
-// holdsLockAfter reports whether an owner holds a lock that comes after path in the same namespace.
-func (sess *session) holdsLockAfter(owner uint64, path string) bool {
+// holdsLockSortedAfter reports whether an owner holds a lock that comes after path in the same namespace.
+func (sess *session) holdsLockSortedAfter(owner uint64, path string) bool {
 	return slices.ContainsFunc(sess.grants, func(g *grant) bool {
 		return g.ownerID == owner && namespaceOf(g.lock.path) == namespaceOf(path) && g.lock.path > path
 	})

@@ -11,7 +11,7 @@ import (
 // routingTable is a cluster's routing table. The model does not limit its size.
 type routingTable struct {
 	federationName, localCluster string
-	confirmed                    bool
+	routesConfirmed              bool
 	clusters                     map[string]history.FederatedCluster
 	routes                       Routes
 	// handoffCopyCount counts the CopyValues commands applied to ranges that have been transferred but not yet accepted.
@@ -35,10 +35,10 @@ func clusterStateOf(c history.FederatedCluster) clusterState {
 
 // Routes returns the cluster's routes, and whether they are confirmed. The caller must not change them.
 func (s *Service) Routes() (routes Routes, confirmed bool) {
-	if s.routing == nil {
+	if s.routingTable == nil {
 		return nil, false
 	}
-	return s.routing.routes, s.routing.confirmed
+	return s.routingTable.routes, s.routingTable.routesConfirmed
 }
 
 func (t *routingTable) clone() *routingTable {
@@ -49,7 +49,7 @@ func (t *routingTable) clone() *routingTable {
 }
 
 func (t *routingTable) ownsRoute(o SlotOwner) bool {
-	return t != nil && t.confirmed && o.IsServedBy(t.localCluster)
+	return t != nil && t.routesConfirmed && o.IsServedBy(t.localCluster)
 }
 
 // storesRouteData reports whether the cluster serves a route, or is on either side of its handoff.
@@ -75,7 +75,7 @@ func (t *routingTable) servesPath(path string) bool {
 	return t == nil || t.ownsRoute(t.routes.PathOwner(path))
 }
 
-func (t *routingTable) isConfirmed() bool { return t != nil && t.confirmed }
+func (t *routingTable) isConfirmed() bool { return t != nil && t.routesConfirmed }
 
 // hasSameClusters reports whether two tables have the same clusters in the same epochs and stages.
 func (t *routingTable) hasSameClusters(other *routingTable) bool {
@@ -100,10 +100,10 @@ func (t *routingTable) mergeClusters(updates ...history.FederatedCluster) {
 	}
 }
 
-// cloneOrNewTable returns a copy of the current table, or initializes one from c.
-func (s *Service) cloneOrNewTable(c *history.Command) *routingTable {
-	if s.routing != nil {
-		return s.routing.clone()
+// cloneOrInitRoutingTable returns a copy of the current table, or initializes one from c.
+func (s *Service) cloneOrInitRoutingTable(c *history.Command) *routingTable {
+	if s.routingTable != nil {
+		return s.routingTable.clone()
 	}
 	self := map[string]history.FederatedCluster{c.Cluster: {Name: c.Cluster, Epoch: s.lastToken + 1}}
 	return &routingTable{federationName: c.Federation, localCluster: c.Cluster, clusters: self, routes: Routes{}}
@@ -123,14 +123,14 @@ func (t *routingTable) canMerge(other history.RouteTable) bool {
 
 // initRoutes makes a standalone cluster the owner of all paths.
 func (s *Service) initRoutes(sess *session, c *history.Command) history.Result {
-	if s.routing != nil {
+	if s.routingTable != nil {
 		return s.reject(history.ReasonRouteConflict)
 	}
-	return s.routeAllToSelf(sess, s.cloneOrNewTable(c))
+	return s.routeAllToSelf(sess, s.cloneOrInitRoutingTable(c))
 }
 
 func (s *Service) routeAllToSelf(sess *session, next *routingTable) history.Result {
-	next.confirmed = true
+	next.routesConfirmed = true
 	next.routes.setOwner(history.Range{Prefix: rootPath}, SlotOwner{Cluster: next.localCluster})
 	return s.installTable(sess, rootPath, next, 0 /* counter */)
 }
@@ -138,21 +138,21 @@ func (s *Service) routeAllToSelf(sess *session, next *routingTable) history.Resu
 // setClusters updates the cluster list. It deactivates this cluster if it has been replaced, and
 // rejects its removal while it still owns ranges.
 func (s *Service) setClusters(sess *session, c *history.Command) history.Result {
-	if s.routing == nil || s.routing.federationName != c.Federation {
+	if s.routingTable == nil || s.routingTable.federationName != c.Federation {
 		return s.reject(history.ReasonRouteConflict)
 	}
-	next := s.routing.clone()
+	next := s.routingTable.clone()
 	next.mergeClusters(c.Clusters.Items()...)
 	self, storesData := next.clusters[next.localCluster], false
 	for _, ns := range next.routes {
 		storesData = storesData || slices.ContainsFunc(ns.slotOwners[:], next.storesRouteData)
 	}
 	switch {
-	case c.ExpectedClusters != "" && !maps.Equal(tableWithClusters(c.ExpectedClusters).clusters, s.routing.clusters):
+	case c.ExpectedClusters != "" && !maps.Equal(tableWithClusters(c.ExpectedClusters).clusters, s.routingTable.clusters):
 		return s.reject(history.ReasonRouteConflict)
-	case self.Epoch != s.routing.clusters[next.localCluster].Epoch:
-		next = s.routing.clone()
-		next.confirmed = false
+	case self.Epoch != s.routingTable.clusters[next.localCluster].Epoch:
+		next = s.routingTable.clone()
+		next.routesConfirmed = false
 	case storesData && clusterStateOf(self) == clusterRemoved:
 		return s.reject(history.ReasonRouteConflict)
 	}
@@ -162,11 +162,11 @@ func (s *Service) setClusters(sess *session, c *history.Command) history.Result 
 // activateCluster confirms the routing table. If the cluster has a predecessor or existing data, the
 // operator must assert that the old cluster is stopped.
 func (s *Service) activateCluster(sess *session, c *history.Command) history.Result {
-	old, incoming := s.routing, RoutesFromTable(c.Table)
+	old, incoming := s.routingTable, RoutesFromTable(c.Table)
 	if !old.canMerge(c.Table) || c.Table.Cluster != old.localCluster {
 		return s.reject(history.ReasonRouteConflict)
 	}
-	if old.confirmed {
+	if old.routesConfirmed {
 		return s.doneResult()
 	}
 	if c.NewFederation && (len(old.routes) > 0 || len(old.clusters) > 1) {
@@ -180,7 +180,7 @@ func (s *Service) activateCluster(sess *session, c *history.Command) history.Res
 		return s.mergeRoutes(sess, incoming, max(c.Table.LastToken, c.Token))
 	}
 	hasPredecessor := slices.ContainsFunc(c.Table.Routes.Items(), func(r history.Route) bool { return r.Cluster == old.localCluster })
-	hasData := len(s.records) > 0 || slices.ContainsFunc(slices.Collect(maps.Values(s.locks)), (*lock).isInUse)
+	hasData := len(s.limiterAndRunRecords) > 0 || slices.ContainsFunc(slices.Collect(maps.Values(s.locks)), (*lock).isInUse)
 	switch {
 	case hasPredecessor, len(old.routes) > 0, c.NewFederation && s.wasRestored, !c.NewFederation && hasData:
 		return s.reject(history.ReasonRouteConflict)
@@ -191,7 +191,7 @@ func (s *Service) activateCluster(sess *session, c *history.Command) history.Res
 }
 
 func (s *Service) setRoutes(sess *session, c *history.Command) history.Result {
-	if !s.routing.canMerge(c.Table) || !s.routing.confirmed || !c.Table.Active {
+	if !s.routingTable.canMerge(c.Table) || !s.routingTable.routesConfirmed || !c.Table.Active {
 		return s.reject(history.ReasonRouteConflict)
 	}
 	return s.mergeRoutes(sess, RoutesFromTable(c.Table), c.Table.LastToken)
@@ -200,9 +200,9 @@ func (s *Service) setRoutes(sess *session, c *history.Command) history.Result {
 // mergeRoutes merges routes into the table and assigns a new version to each route that this cluster
 // gains. It rejects changes to routes that this cluster already owns.
 func (s *Service) mergeRoutes(sess *session, incoming Routes, counter uint64) history.Result {
-	old, next := s.routing, s.routing.clone()
+	old, next := s.routingTable, s.routingTable.clone()
 	counter = max(s.lastToken, counter, incoming.maxVersion())
-	next.confirmed = true
+	next.routesConfirmed = true
 	next.routes = old.routes.Merge(incoming)
 	for namespace, ns := range next.routes {
 		for slot, o := range ns.slotOwners {
@@ -219,20 +219,20 @@ func (s *Service) mergeRoutes(sess *session, incoming Routes, counter uint64) hi
 
 // spreadNamespace divides a namespace into slots, unless its root path is in use.
 func (s *Service) spreadNamespace(sess *session, c *history.Command) history.Result {
-	if !s.routing.isConfirmed() {
+	if !s.routingTable.isConfirmed() {
 		return s.reject(history.ReasonRouteConflict)
 	}
-	if s.routing.routes.forNamespace(c.Path).isSpread {
+	if s.routingTable.routes.forNamespace(c.Path).isSpread {
 		return s.doneResult()
 	}
 	if r := s.checkPathsServed(pathAccess{path: c.Path, isAcquire: true}); r.Reason != 0 {
 		return r
 	}
-	hasRuns := findFirst(s.recordBudgetFor(history.RecordRun).records, func(r *record) bool { return r.path == c.Path }) != nil
+	hasRuns := findFirst(s.recordBudgetFor(history.RecordRun).records, func(r *limiterOrRunRecord) bool { return r.path == c.Path }) != nil
 	if _, inUse := s.Lock(c.Path); inUse || hasRuns {
 		return s.reject(history.ReasonRouteConflict)
 	}
-	next := s.routing.clone()
+	next := s.routingTable.clone()
 	next.routes.setOwner(history.Range{Prefix: c.Path, SlotCount: SlotsPerNamespace}, next.routes.PathOwner(c.Path))
 	return s.installTable(sess, c.Path, next, 0 /* counter */)
 }
@@ -244,13 +244,13 @@ func (s *Service) installTable(sess *session, path string, next *routingTable, c
 		return namespace != rootPath && *ns == *next.routes[rootPath]
 	})
 	s.lastToken = max(s.lastToken, counter, next.routes.maxVersion())
-	old := s.routing
-	if old != nil && old.confirmed == next.confirmed && maps.Equal(old.clusters, next.clusters) && old.routes.Equal(next.routes) {
+	old := s.routingTable
+	if old != nil && old.routesConfirmed == next.routesConfirmed && maps.Equal(old.clusters, next.clusters) && old.routes.Equal(next.routes) {
 		return s.doneResult()
 	}
-	s.routing = next
-	if s.drain.id != 0 && (!old.hasSameClusters(next) || !s.canTransferRange(s.drain.pathRange, s.drain.targetCluster)) {
-		s.drain = rangeDrain{}
+	s.routingTable = next
+	if s.activeDrain.id != 0 && (!old.hasSameClusters(next) || !s.canTransferRange(s.activeDrain.pathRange, s.activeDrain.targetCluster)) {
+		s.activeDrain = rangeDrain{}
 	}
 	s.pruneCopyVersions()
 	s.emitChange(history.Change{Kind: history.ChangeRoutesSet, Path: path, Session: sess.id, Name: sess.principal})
@@ -260,12 +260,12 @@ func (s *Service) installTable(sess *session, path string, next *routingTable, c
 
 // unconfirmRoutes stops a restored cluster from serving paths until it is reactivated.
 func (s *Service) unconfirmRoutes(e history.Epoch) {
-	if s.routing == nil {
+	if s.routingTable == nil {
 		return
 	}
-	s.routing.confirmed = false
-	s.routing.mergeClusters(history.FederatedCluster{Name: s.routing.localCluster, Epoch: e.FirstToken})
-	s.drain = rangeDrain{}
+	s.routingTable.routesConfirmed = false
+	s.routingTable.mergeClusters(history.FederatedCluster{Name: s.routingTable.localCluster, Epoch: e.FirstToken})
+	s.activeDrain = rangeDrain{}
 	clear(s.copyVersions)
-	s.routing.handoffCopyCount = 0
+	s.routingTable.handoffCopyCount = 0
 }

@@ -15,7 +15,7 @@ type Usage struct {
 func (s *Service) Usage(principal string) Usage {
 	u := s.principalUsage(principal)
 	u.lockWeight = 0
-	own := func(r *record) bool { return r.principal == principal }
+	own := func(r *limiterOrRunRecord) bool { return r.principal == principal }
 	u.Limiters = len(filter(s.recordBudgetFor(history.RecordLimiter).records, own))
 	u.Runs = len(filter(s.recordBudgetFor(history.RecordRun).records, own))
 	return u
@@ -51,7 +51,7 @@ func (s *Service) sumUsage(include func(principal string) bool) (u Usage) {
 			u.MemoryBytes += responseMemoryBytes(cached.result)
 		}
 	}
-	for _, r := range s.receipts {
+	for _, r := range s.secretReceipts {
 		if include(r.principal) {
 			u.MemoryBytes += receiptMemoryBytes * (1 + 2*(len(r.limitName)+len(r.path))/receiptMemoryBytes)
 		}
@@ -119,9 +119,9 @@ func responseMemoryBytes(r history.Result) (n int) {
 	return n
 }
 
-// exceededLimit returns the name of the limit if it is exceeded, either overall or by the principal,
+// exceededLimitName returns the name of the limit if it is exceeded, either overall or by the principal,
 // and "" otherwise. total is the overall usage and own is the principal's usage.
-func (s *Service) exceededLimit(principal, name string, limit uint64, total, own int) string {
+func (s *Service) exceededLimitName(principal, name string, limit uint64, total, own int) string {
 	isOperator := s.acl.isOperator(principal)
 	if !isOperator {
 		limit -= limit / 32 // reserve capacity for operators
@@ -152,5 +152,5 @@ func (s *Service) memoryLimitExceededBy(w *waiter, mustWait bool) string {
 // number of additional bytes, or "" if they fit.
 func (s *Service) exceededMemoryLimit(principal string, addedBytes int) string {
 	total, own := s.sumUsage(func(string) bool { return true }), s.principalUsage(principal)
-	return s.exceededLimit(principal, limitNameMemory, 8<<10+512*uint64(s.limits.Locks), total.MemoryBytes+addedBytes, own.MemoryBytes+addedBytes)
+	return s.exceededLimitName(principal, limitNameMemory, 8<<10+512*uint64(s.limits.Locks), total.MemoryBytes+addedBytes, own.MemoryBytes+addedBytes)
 }

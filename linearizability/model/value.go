@@ -13,8 +13,8 @@ func (s *Service) setValue(sess *session, c *history.Command) history.Result {
 		// The write is instantaneous, so it can bypass the queue.
 		w := &waiter{requestedLocks: []history.LockRequest{{Path: c.Path, Mode: history.Exclusive}}}
 		w.pathModes = s.pathModesFor(w.requestedLocks...)
-		if !s.isGrantableGiven(w, func(_ *grant, ahead *waiter) bool { return ahead == nil }) {
-			return s.rejectHeld(w)
+		if !s.isGrantableWithFilter(w, func(_ *grant, ahead *waiter) bool { return ahead == nil }) {
+			return s.rejectLockHeld(w)
 		}
 	} else {
 		switch g := s.grantByToken(c.Path, c.Token); {
@@ -64,13 +64,13 @@ func (s *Service) checkValueCapacity(principal string, l *lock, c *history.Comma
 	if l.valueWriter == principal {
 		ownBytes -= len(l.value.Data)
 	}
-	if limit := s.exceededLimit(principal, limitNameValueBytes, uint64(s.limits.ValueBytes), totalBytes, ownBytes); limit != "" {
+	if limit := s.exceededLimitName(principal, limitNameValueBytes, uint64(s.limits.ValueBytes), totalBytes, ownBytes); limit != "" {
 		return s.rejectExhausted(limit)
 	}
 	if s.locks[c.Path] != nil {
 		return history.Result{}
 	}
-	if limit := s.exceededLimit(principal, limitNameLocks, uint64(s.limits.Locks), len(s.locks)+1, ownWeight); limit != "" {
+	if limit := s.exceededLimitName(principal, limitNameLocks, uint64(s.limits.Locks), len(s.locks)+1, ownWeight); limit != "" {
 		return s.rejectExhausted(limit)
 	}
 	return s.checkNamespaceQuota(c.Path, 1)

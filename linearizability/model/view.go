@@ -165,7 +165,7 @@ func (s *Service) Session(
 
 // ValidateGrant looks up a grant by token and reports whether it exists.
 func (s *Service) ValidateGrant(session, owner uint64, path string, token uint64) (history.Grant, bool) {
-	g := s.findOwnGrant(s.sessions[session], owner, path, token) // an unknown session has no grant
+	g := s.findOwnerGrant(s.sessions[session], owner, path, token) // an unknown session has no grant
 	if g == nil {
 		return history.Grant{}, false
 	}

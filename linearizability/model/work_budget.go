@@ -17,9 +17,9 @@ const (
 	grantWorkCost   = 4
 	dequeueWorkCost = 2
 	// extraPathWorkCost is the additional cost of each queue position that a request has beyond the
-	// first maxCheapPaths.
-	maxCheapPaths     = 8
-	extraPathWorkCost = 3
+	// first maxPathsAtBaseCost.
+	maxPathsAtBaseCost = 8
+	extraPathWorkCost  = 3
 	// Requeuing has initialRequeueBudget when the rules change, and periodicRequeueBudget in each
 	// subsequent requeueInterval.
 	initialRequeueBudget  = 128
@@ -38,7 +38,7 @@ func (s *Service) chargeWork(cost int) { s.workBudget = max(s.workBudget-cost, 0
 
 // workCost returns the cost of updating all the queues that w is in.
 func (s *Service) workCost(w *waiter) int {
-	return len(w.pathModes) + extraPathWorkCost*max(len(w.pathModes)-maxCheapPaths, 0)
+	return len(w.pathModes) + extraPathWorkCost*max(len(w.pathModes)-maxPathsAtBaseCost, 0)
 }
 
 // evictWaiter removes a waiter that the client did not cancel, for example after a timeout, and
@@ -66,9 +66,9 @@ func (p *waiterScan) start() {
 	p.nextWaiterID = max(p.nextWaiterID, 1)
 }
 
-// continueScan continues a scan of the waiters until the work budget drops to reserve. Each waiter costs
+// continueWaiterScan continues a scan of the waiters until the work budget drops to reserve. Each waiter costs
 // one unit. It reports whether the scan completed.
-func (s *Service) continueScan(scan *waiterScan, reserve int, visit func(w *waiter)) bool {
+func (s *Service) continueWaiterScan(scan *waiterScan, reserve int, visit func(w *waiter)) bool {
 	if scan.nextWaiterID == 0 {
 		return false
 	}

@@ -73,25 +73,25 @@ func (s *aclHistory) aclsBetween(fromIndex, toSeq uint64) []model.ACL {
 	return append(acls, model.ACL{})
 }
 
-// alwaysReadable reports whether client was allowed to read path for the whole period between the given log
+// wasAlwaysReadable reports whether client was allowed to read path for the whole period between the given log
 // index and event.
-func (s *aclHistory) alwaysReadable(client, path string, fromIndex, toSeq uint64) bool {
+func (s *aclHistory) wasAlwaysReadable(client, path string, fromIndex, toSeq uint64) bool {
 	return len(s.versions) == 0 || !slices.ContainsFunc(s.aclsBetween(fromIndex, toSeq), func(acl model.ACL) bool {
 		return !acl.Allows(s.principals[client], history.PermissionRead, pathOrRoot(path))
 	})
 }
 
-// everReadable reports whether client was allowed to read path at any point between the given log
+// wasEverReadable reports whether client was allowed to read path at any point between the given log
 // index and event.
-func (s *aclHistory) everReadable(client, path string, fromIndex, toSeq uint64) bool {
+func (s *aclHistory) wasEverReadable(client, path string, fromIndex, toSeq uint64) bool {
 	return len(s.versions) == 0 || slices.ContainsFunc(s.aclsBetween(fromIndex, toSeq), func(acl model.ACL) bool {
 		return acl.Allows(s.principals[client], history.PermissionRead, pathOrRoot(path))
 	})
 }
 
-// alwaysReadsAnyBelow reports whether client was allowed to read some path at or below prefix for the whole period
+// couldAlwaysReadAnyBelow reports whether client was allowed to read some path at or below prefix for the whole period
 // between the given log index and event.
-func (s *aclHistory) alwaysReadsAnyBelow(client, prefix string, fromIndex, toSeq uint64) bool {
+func (s *aclHistory) couldAlwaysReadAnyBelow(client, prefix string, fromIndex, toSeq uint64) bool {
 	return len(s.versions) == 0 || !slices.ContainsFunc(s.aclsBetween(fromIndex, toSeq), func(acl model.ACL) bool {
 		return !acl.CanReadAnyBelow(s.principals[client], pathOrRoot(prefix))
 	})

@@ -348,7 +348,7 @@ func TestEveryOracleHasUniqueNameAndClaim(t *testing.T) {
 	names := map[string]bool{}
 	for _, o := range oracle.All() {
 		assert.Contains(t, history.OracleNames(), o.Name)
-		assert.Regexp(t, `^[A-Z].*\.$`, o.Claim)
+		assert.Regexp(t, `^[A-Z].*\.$`, o.Guarantee)
 		assert.False(t, names[o.Name])
 		names[o.Name] = true
 	}

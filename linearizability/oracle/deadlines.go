@@ -27,7 +27,7 @@ func checkDeadlines(log *history.Log) Assessment {
 	if workLimit := log.Header().Limits.WorkPerEntry; workLimit != 0 && workLimit < model.DefaultLimits().WorkPerEntry {
 		due.maxFiredPerEntry = 1 // one deadline can use up an entry's budget, which the reference model checks
 	}
-	promises := newPromisedValidity()
+	promises := newMaxValidityTracker()
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.HeartbeatAck:
@@ -61,12 +61,12 @@ type earlyExpiryChecker struct {
 	lockDelayDeadlines map[uint64]recordedTime // by the ended grant's token
 	queueSlotDeadlines map[uint64]recordedTime // queue position expiry for leases, by waiter
 	firstSendTimes     map[sessionRequestKey]time.Duration
-	// logTimeOrigin is the best lower bound so far on the true time at which log time was 0. originSeq
+	// logTimeOrigin is the best lower bound so far on the true time at which log time was 0. logTimeOriginSeq
 	// is the entry that established it.
-	logTimeOrigin time.Duration
-	originSeq     uint64
-	hasOrigin     bool
-	logTime       time.Duration
+	logTimeOrigin    time.Duration
+	logTimeOriginSeq uint64
+	hasLogTimeOrigin bool
+	logTime          time.Duration
 }
 
 // queueSlotTimeout is how long a lease request stays queued without a retry.
@@ -142,10 +142,10 @@ func (t *earlyExpiryChecker) checkLogTimeRate(l history.Line, e history.Entry) {
 	t.countCheck()
 	t.logTime = max(t.logTime, e.Time)
 	latestOrigin := l.At - t.minTrueDuration(e.Time)
-	if t.hasOrigin && latestOrigin < t.logTimeOrigin-time.Microsecond {
-		t.reportViolation([]uint64{t.originSeq, l.Seq},
+	if t.hasLogTimeOrigin && latestOrigin < t.logTimeOrigin-time.Microsecond {
+		t.reportViolation([]uint64{t.logTimeOriginSeq, l.Seq},
 			"log time %v at event %d is ahead of true time by %v: since event %d it has run faster than any clock",
-			e.Time, l.Seq, t.logTimeOrigin-latestOrigin, t.originSeq)
+			e.Time, l.Seq, t.logTimeOrigin-latestOrigin, t.logTimeOriginSeq)
 	}
 	for _, c := range e.Commands {
 		sentAt, known := t.firstSendTimes[sessionRequestKey{c.Session, c.Sequence}]
@@ -153,10 +153,10 @@ func (t *earlyExpiryChecker) checkLogTimeRate(l history.Line, e history.Entry) {
 			continue
 		}
 		// Even for a retry, the first attempt is a valid lower bound on the arrival time.
-		if earliestOrigin := sentAt - t.minTrueDuration(e.Time); !t.hasOrigin || earliestOrigin > t.logTimeOrigin {
+		if earliestOrigin := sentAt - t.minTrueDuration(e.Time); !t.hasLogTimeOrigin || earliestOrigin > t.logTimeOrigin {
 			t.logTimeOrigin = earliestOrigin
-			t.originSeq = l.Seq
-			t.hasOrigin = true
+			t.logTimeOriginSeq = l.Seq
+			t.hasLogTimeOrigin = true
 		}
 	}
 }

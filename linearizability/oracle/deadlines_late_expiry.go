@@ -37,10 +37,10 @@ type lateExpiryChecker struct {
 type unresponsiveTimer struct {
 	startSeq uint64
 	ttl      time.Duration
-	// loggedTime is how long the session was unresponsive under previous leaders, according to the log.
-	// observedTime is how long it has been unresponsive under the current leader.
-	loggedTime, observedTime time.Duration
-	isReported               bool
+	// previousLeadersTime is how long the session was unresponsive under previous leaders, according to the log.
+	// currentLeaderTime is how long it has been unresponsive under the current leader.
+	previousLeadersTime, currentLeaderTime time.Duration
+	violationReported                      bool
 }
 
 func newLateExpiryChecker(log *history.Log, result *Assessment) *lateExpiryChecker {
@@ -134,7 +134,9 @@ func (s *lateExpiryChecker) resetAllTimers(seq uint64) {
 	}
 }
 
-func (x *unresponsiveTimer) restart(seq uint64) { x.startSeq, x.loggedTime, x.observedTime = seq, 0, 0 }
+func (x *unresponsiveTimer) restart(seq uint64) {
+	x.startSeq, x.previousLeadersTime, x.currentLeaderTime = seq, 0, 0
+}
 
 // loggingInterval returns the granularity at which unresponsive time is logged.
 func (x *unresponsiveTimer) loggingInterval() time.Duration { return max(x.ttl/4, time.Second) }
@@ -152,9 +154,9 @@ func (s *lateExpiryChecker) checkEntry(l history.Line, e history.Entry) {
 	if e.Term != s.term {
 		s.term = e.Term
 		for _, timer := range s.sessions {
-			logged := max(timer.observedTime-time.Second, 0) / timer.loggingInterval() * timer.loggingInterval()
-			timer.loggedTime += logged
-			timer.observedTime = 0
+			logged := max(timer.currentLeaderTime-time.Second, 0) / timer.loggingInterval() * timer.loggingInterval()
+			timer.previousLeadersTime += logged
+			timer.currentLeaderTime = 0
 		}
 	} else {
 		s.advanceTimers(l.At - s.lastEntryAt)
@@ -185,18 +187,18 @@ func (s *lateExpiryChecker) checkEntry(l history.Line, e history.Entry) {
 // intervals are capped because the leader itself may have been paused.
 func (s *lateExpiryChecker) advanceTimers(d time.Duration) {
 	for _, timer := range s.sessions {
-		timer.observedTime += min(d, timer.loggingInterval())
+		timer.currentLeaderTime += min(d, timer.loggingInterval())
 	}
 }
 
 func (s *lateExpiryChecker) checkNotOverdue(l history.Line, id uint64, timer *unresponsiveTimer) {
-	if timer.startSeq == 0 || timer.ttl == 0 || timer.isReported || !s.isAbandoned(id) {
+	if timer.startSeq == 0 || timer.ttl == 0 || timer.violationReported || !s.isAbandoned(id) {
 		return
 	}
 	s.countCheck()
-	unresponsive := time.Duration(float64(timer.loggedTime+timer.observedTime) * s.minClockRate)
+	unresponsive := time.Duration(float64(timer.previousLeadersTime+timer.currentLeaderTime) * s.minClockRate)
 	if unresponsive > timer.ttl+timer.loggingInterval()+lateExpiryMargin {
-		timer.isReported = true
+		timer.violationReported = true
 		s.reportViolation([]uint64{timer.startSeq, l.Seq},
 			"session %d with a TTL of %v has not expired, although leaders have received no heartbeat from its dead client for %v",
 			id, timer.ttl, unresponsive)

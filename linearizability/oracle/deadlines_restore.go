@@ -6,10 +6,10 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// promisedValidity tracks the longest validity that each holder could have been given. A restore must keep
+// maxValidityTracker tracks the longest validity that each holder could have been given. A restore must keep
 // grants that long, because they may have been renewed after the backup. This needs an explicit check
 // because simulated restores do not lose entries.
-type promisedValidity struct {
+type maxValidityTracker struct {
 	logTime     time.Duration
 	sessionTTLs map[uint64]time.Duration
 	// holdersByToken contains session or lease IDs. maxHoldLimits is the longest hold limit that each
@@ -18,13 +18,13 @@ type promisedValidity struct {
 	maxHoldLimits  map[uint64]time.Duration
 }
 
-func newPromisedValidity() *promisedValidity {
-	return &promisedValidity{
+func newMaxValidityTracker() *maxValidityTracker {
+	return &maxValidityTracker{
 		sessionTTLs: map[uint64]time.Duration{}, holdersByToken: map[uint64]uint64{}, maxHoldLimits: map[uint64]time.Duration{},
 	}
 }
 
-func (p *promisedValidity) applyEntry(e history.Entry) {
+func (p *maxValidityTracker) applyEntry(e history.Entry) {
 	p.logTime = max(p.logTime, e.Time)
 	for _, r := range e.Results {
 		if r.Kind == history.ResultOpened {
@@ -44,7 +44,7 @@ func (p *promisedValidity) applyEntry(e history.Entry) {
 }
 
 // minDeadlinesAfterRestore returns the earliest time at which each grant may expire after a restore, keyed by token.
-func (p *promisedValidity) minDeadlinesAfterRestore(e history.Epoch) map[uint64]time.Duration {
+func (p *maxValidityTracker) minDeadlinesAfterRestore(e history.Epoch) map[uint64]time.Duration {
 	deadlines := map[uint64]time.Duration{}
 	for token, holder := range p.holdersByToken {
 		if ttl, isSession := p.sessionTTLs[holder]; isSession {

@@ -187,7 +187,7 @@ func TestOraclesAllowOpenResponseAfterRestore(t *testing.T) {
 		return r
 	}
 	retention := oracle.Retention.Check(&build(true).log)
-	require.Zero(t, retention.Broken, "%+v", retention)
+	require.Zero(t, retention.Violations, "%+v", retention)
 	build(false).requireViolation(oracle.Retention, "considers session 1 lost, although it is alive")
 
 	crashClient := func(r *historyBuilder) *historyBuilder {
@@ -196,7 +196,7 @@ func TestOraclesAllowOpenResponseAfterRestore(t *testing.T) {
 		return r
 	}
 	deadlines := oracle.Deadlines.Check(&crashClient(build(true)).log)
-	require.Zero(t, deadlines.Broken, "%+v", deadlines)
+	require.Zero(t, deadlines.Violations, "%+v", deadlines)
 	crashClient(build(false)).requireViolation(oracle.Deadlines, "session 1 with a TTL of 10s has not expired")
 }
 

@@ -28,7 +28,7 @@ func TestRetentionExemptsOnlyHeartbeatDelays(t *testing.T) {
 			}
 			p.advanceTime(time.Minute)
 			r.record(history.Session{Client: "c1", Session: p.session, State: history.SessionJeopardy, TTL: ttl})
-			assert.Equal(t, c.isExempt, oracle.Retention.Check(&r.log).Broken == 0)
+			assert.Equal(t, c.isExempt, oracle.Retention.Check(&r.log).Violations == 0)
 		})
 	}
 }
@@ -56,7 +56,7 @@ func TestDeadlinesExemptsOnlyLateHeartbeatFaults(t *testing.T) {
 				r.churnLeaders(1, 5*time.Second)
 				r.record(c.event)
 			}
-			assert.Equal(t, c.isExempt, oracle.Deadlines.Check(&r.log).Broken == 0)
+			assert.Equal(t, c.isExempt, oracle.Deadlines.Check(&r.log).Violations == 0)
 		})
 	}
 }

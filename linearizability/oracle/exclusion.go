@@ -33,7 +33,7 @@ func checkExclusion(log *history.Log) Assessment {
 // checkFederatedExclusion checks mutual exclusion within each cluster of a federation, and then across clusters.
 func checkFederatedExclusion(log *history.Log) Assessment {
 	result := perClusterOracle(Exclusion).Check(log)
-	if result.Broken == 0 && log.Header().DriftPercent <= log.Header().MaxDriftPercent {
+	if result.Violations == 0 && log.Header().DriftPercent <= log.Header().MaxDriftPercent {
 		for _, o := range findOverlaps(log, &result) {
 			result.reportViolation(o.eventSeqs(), "%s between events %d and %d", o, o.fromSeq, o.toSeq)
 		}

@@ -72,5 +72,5 @@ func TestExclusionOnlyCountsOverlapsUnderExcessDrift(t *testing.T) {
 	b.recordValidity(history.Grant{Path: "/p", Owner: 1, Mode: history.Exclusive, Token: 50}, true)
 	a.recordValidity(g, true)
 	require.Equal(t, 1, oracle.CountOverlaps(&r.log))
-	require.Zero(t, oracle.Exclusion.Check(&r.log).Broken)
+	require.Zero(t, oracle.Exclusion.Check(&r.log).Violations)
 }

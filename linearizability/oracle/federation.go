@@ -19,11 +19,11 @@ func ForHistory(h history.Header, steps int) []Oracle {
 	return []Oracle{
 		Linearizability{steps}.Oracle(),
 		perClusterOracle(ReferenceModel),
-		{Exclusion.Name, Exclusion.Claim, checkFederatedExclusion},
+		{Exclusion.Name, Exclusion.Guarantee, checkFederatedExclusion},
 		perClusterOracle(Retention),
 		Fencing,
 		perClusterOracle(Deadlines),
-		{Watches.Name, Watches.Claim, checkFederatedWatches},
+		{Watches.Name, Watches.Guarantee, checkFederatedWatches},
 		perClusterOracle(Permissions),
 		perClusterOracle(SingleHistory),
 		PathOwnership,
@@ -36,12 +36,12 @@ func ForHistory(h history.Header, steps int) []Oracle {
 }
 
 func perClusterOracle(o Oracle) Oracle {
-	return Oracle{o.Name, o.Claim, func(log *history.Log) (total Assessment) {
+	return Oracle{o.Name, o.Guarantee, func(log *history.Log) (total Assessment) {
 		for _, cluster := range log.Header().Clusters {
 			for _, clusterLog := range splitClusterLogs(log, cluster) {
 				result := o.Check(clusterLog)
 				total.Checks += result.Checks
-				total.Broken += result.Broken
+				total.Violations += result.Violations
 				for _, finding := range result.Findings[:min(len(result.Findings), MaxFindings-len(total.Findings))] {
 					finding.Message = "in cluster " + cluster.Name + ": " + finding.Message
 					total.Findings = append(total.Findings, finding)

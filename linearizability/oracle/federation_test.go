@@ -24,7 +24,7 @@ type federationBuilder struct {
 // newFederationBuilder returns a history in which cluster "a" serves all paths and has granted /x with token 5.
 func newFederationBuilder() *federationBuilder {
 	f := new(federationBuilder)
-	f.recorder = history.NewRecording(func() time.Duration { return 0 }, &f.Log)
+	f.recorder = history.NewSequencingRecorder(func() time.Duration { return 0 }, &f.Log)
 	f.recordInCluster("", history.Header{Clusters: []history.Cluster{{Name: "a"}, {Name: "b"}}})
 	f.setRoutes("a", "a")
 	f.setRoutes("b", "a")
@@ -160,10 +160,10 @@ func TestOraclesCheckAcrossClusters(t *testing.T) {
 			f.loseValue("a")
 			f.recordValueOp(history.OpSetValue, history.Value{Data: "w", Version: 3})
 		}},
-		{"a watch starts over", "watches", "", func(f *federationBuilder) { f.recordWatchGap(history.WatchHistoryGone) }},
+		{"a watch starts over", "watches", "", func(f *federationBuilder) { f.recordWatchGap(history.WatchHistoryCompacted) }},
 		{"a watch has a gap", "watches", "skipped", func(f *federationBuilder) { f.recordWatchGap(0) }},
 		{"the ACL hides a change", "watches", "", func(f *federationBuilder) { f.restrictACL(t, "a"); f.recordWatchGap(0) }},
-		{"a watch ignores the ACL", "watches", "may not read", func(f *federationBuilder) { f.restrictACL(t, "b"); f.recordWatchGap(history.WatchHistoryGone) }},
+		{"a watch ignores the ACL", "watches", "may not read", func(f *federationBuilder) { f.restrictACL(t, "b"); f.recordWatchGap(history.WatchHistoryCompacted) }},
 		{"each cluster is checked", "replica-state", "in cluster b", func(f *federationBuilder) {
 			f.recordInCluster("a", history.Applied{Digest: "1"})
 			f.recordInCluster("b", history.Applied{Digest: "2"})

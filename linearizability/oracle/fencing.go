@@ -271,7 +271,7 @@ func (f *fencingChecker) checkWrite(seq uint64, write history.ResourceWrite) {
 	switch {
 	case !known && f.hasLog:
 		f.reportViolation([]uint64{seq}, "%s acts on %s with token %d, which the log has not granted", write.Client, write.Path, write.Token)
-	case known && (g.change.Path != write.Path || f.keyLeases.presentedFloor(g.change) != write.Floor):
+	case known && (g.change.Path != write.Path || f.keyLeases.holderFencingFloor(g.change) != write.Floor):
 		f.reportViolation([]uint64{g.seq, seq}, "%s acts on %s with token %d and floor %d, which was granted on %s with floor %d",
 			write.Client, write.Path, write.Token, write.Floor, g.change.Path, g.change.Floor)
 	}

@@ -10,7 +10,7 @@ import (
 // healthTracker tracks impaired machines and links in a simulated run. Oracles use it to tolerate only
 // failures that an injected fault can explain. The zero value is ready for use.
 type healthTracker struct {
-	// impairedUntil is the end time of each impairment, or forever if it is still active.
+	// impairedUntil is the end time of each impairment, or ongoingImpairmentEnd if it is active.
 	impairedUntil map[impairmentKey]time.Duration
 	// members is the Raft configuration reported by the most recent leader.
 	members history.Members
@@ -19,7 +19,7 @@ type healthTracker struct {
 // impairmentKey identifies a fault on a machine or, if peer is set, on the link between two machines.
 type impairmentKey struct{ machine, peer, kind string }
 
-const forever time.Duration = 1<<63 - 1
+const ongoingImpairmentEnd time.Duration = 1<<63 - 1
 
 // Impairments inferred from events other than history.Impairment.
 const (
@@ -35,13 +35,13 @@ func (h *healthTracker) trackHealth(l history.Line) (changed impairmentKey) {
 		if h.impairedUntil == nil {
 			h.impairedUntil = map[impairmentKey]time.Duration{}
 		}
-		changed, h.impairedUntil[key] = key, forever
+		changed, h.impairedUntil[key] = key, ongoingImpairmentEnd
 		if ended {
 			h.impairedUntil[key] = l.At
 		}
 	}
 	endIfActive := func(key impairmentKey) {
-		if h.impairedUntil[key] == forever {
+		if h.impairedUntil[key] == ongoingImpairmentEnd {
 			set(key, true /* ended */)
 		}
 	}
@@ -81,7 +81,7 @@ func (h *healthTracker) memberNames() []string {
 
 // isDown reports whether a process is dead or paused.
 func (h *healthTracker) isDown(name string) bool {
-	return h.impairedUntil[impairmentKey{machine: name, kind: impairmentNotRunning}] == forever
+	return h.impairedUntil[impairmentKey{machine: name, kind: impairmentNotRunning}] == ongoingImpairmentEnd
 }
 
 // healthySince reports whether the named machines and the links between them have been healthy since the given time.

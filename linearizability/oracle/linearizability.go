@@ -177,10 +177,10 @@ func collectObjects(log *history.Log) []checkedObject {
 	}
 	var objects []checkedObject
 	mayHideValues := hasSetACLRequest(log)
-	lost, losses := findLostGrants(log), collectLosses(log)
+	lost, losses := findLostGrants(log), collectDataLosses(log)
 	for _, path := range slices.Sorted(maps.Keys(opsByPath)) {
 		objects = append(objects, buildLockObjects(path, dropLostGrantOps(opsByPath[path], lost))...)
-		objects = append(objects, addLossOps(buildRegisterObject(path, opsByPath[path], mayHideValues), path, losses))
+		objects = append(objects, addDataLossOps(buildRegisterObject(path, opsByPath[path], mayHideValues), path, losses))
 	}
 	return objects
 }

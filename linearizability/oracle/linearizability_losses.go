@@ -8,27 +8,27 @@ import (
 	"lockstep/linearizability/model"
 )
 
-// clusterLoss is an event at which a cluster has lost its data.
-type clusterLoss struct {
+// clusterDataLoss is an event at which a cluster has lost its data.
+type clusterDataLoss struct {
 	seq     uint64
 	cluster string
-	// survivors contains the other clusters' routes. mergedRoutes merges all routing tables seen so
-	// far.
-	survivors    clusterRoutes
-	mergedRoutes model.Routes
+	// survivingRoutes contains the other clusters' routes. mergedRoutes merges all routing tables seen
+	// so far.
+	survivingRoutes clusterRoutes
+	mergedRoutes    model.Routes
 }
 
 // affectsPath reports whether the lost data could include path. A range that is being moved belongs to the
 // source cluster until the target accepts it.
-func (l clusterLoss) affectsPath(path string) bool {
+func (l clusterDataLoss) affectsPath(path string) bool {
 	if source := l.mergedRoutes.PathOwner(path).SourceCluster; source != "" {
 		return source == l.cluster
 	}
-	return len(l.survivors.clustersServing(namespaceOf(path), model.HashSlot(path))) == 0
+	return len(l.survivingRoutes.clustersServing(namespaceOf(path), model.HashSlot(path))) == 0
 }
 
-// countLossesBetween counts the losses that affect a path between two events.
-func countLossesBetween(losses []clusterLoss, path string, fromSeq, toSeq uint64) (n int) {
+// countDataLossesBetween counts the losses that affect a path between two events.
+func countDataLossesBetween(losses []clusterDataLoss, path string, fromSeq, toSeq uint64) (n int) {
 	for _, loss := range losses {
 		if fromSeq < loss.seq && loss.seq < toSeq && loss.affectsPath(path) {
 			n++
@@ -37,7 +37,7 @@ func countLossesBetween(losses []clusterLoss, path string, fromSeq, toSeq uint64
 	return n
 }
 
-func collectLosses(log *history.Log) (losses []clusterLoss) {
+func collectDataLosses(log *history.Log) (losses []clusterDataLoss) {
 	routes, merged := clusterRoutes{}, model.Routes{}
 	for _, l := range log.Lines {
 		routes.updateRoutes(l)
@@ -47,14 +47,14 @@ func collectLosses(log *history.Log) (losses []clusterLoss) {
 				merged = merged.Merge(routes[l.Cluster])
 			}
 		case history.DataLoss:
-			losses = append(losses, clusterLoss{l.Seq, l.Cluster, maps.Clone(routes), merged})
+			losses = append(losses, clusterDataLoss{l.Seq, l.Cluster, maps.Clone(routes), merged})
 		}
 	}
 	return losses
 }
 
-// addLossOps allows a register's value to be rolled back at each data loss that affects path.
-func addLossOps(register checkedObject, path string, losses []clusterLoss) checkedObject {
+// addDataLossOps allows a register's value to be rolled back at each data loss that affects path.
+func addDataLossOps(register checkedObject, path string, losses []clusterDataLoss) checkedObject {
 	const actor = "the service"
 	for _, loss := range losses {
 		if len(register.ops) > 0 && loss.affectsPath(path) {

@@ -28,9 +28,9 @@ type canaryChecker struct {
 	// commitIndex is the last log index. appliedIndexes is keyed by node.
 	commitIndex    uint64
 	appliedIndexes map[string]uint64
-	// catchingUp is the set of nodes that are behind but making progress. Nodes that are stuck are not
+	// catchingUpNodes is the set of nodes that are behind but making progress. Nodes that are stuck are not
 	// included, because they are not an acceptable reason for an outage.
-	catchingUp map[string]bool
+	catchingUpNodes map[string]bool
 	// voters is the last configuration known to be committed. reconfiguredAt is when a newer one was
 	// appended to the log.
 	voters         []string
@@ -64,7 +64,7 @@ func MeasureFaultTime(log *history.Log) (total, checked time.Duration) {
 }
 
 func checkCanary(log *history.Log, result *Assessment) *canaryChecker {
-	c := &canaryChecker{Assessment: result, Canary: log.Header().Canary, appliedIndexes: map[string]uint64{}, catchingUp: map[string]bool{}}
+	c := &canaryChecker{Assessment: result, Canary: log.Header().Canary, appliedIndexes: map[string]uint64{}, catchingUpNodes: map[string]bool{}}
 	for _, l := range log.Lines {
 		if l.At >= c.sampledAt+sampleInterval {
 			c.sampleProgress(l)
@@ -90,13 +90,13 @@ func (c *canaryChecker) trackFaults(l history.Line) {
 			clear(c.impairedUntil) // the first start of a process is not a fault
 		}
 	case history.LeaderTransfer:
-		c.allowPause(l)
+		c.resetOutageTimers(l)
 	case history.Impairment:
 		if e.LinkUsable {
 			if !e.Ended {
-				c.allowPause(l)
+				c.resetOutageTimers(l)
 			}
-			if c.impairedUntil[impairmentKey{e.Name, e.Receiver, e.Type}] != forever {
+			if c.impairedUntil[impairmentKey{e.Name, e.Receiver, e.Type}] != ongoingImpairmentEnd {
 				return
 			}
 			e.Ended = true
@@ -117,7 +117,7 @@ func (c *canaryChecker) trackCluster(l history.Line) {
 	case history.Epoch:
 		c.voters = nil
 	case history.Applied:
-		c.catchingUp[e.Node] = c.appliedIndexes[e.Node] < e.Index && e.Index+maxUnappliedEntries < c.commitIndex
+		c.catchingUpNodes[e.Node] = c.appliedIndexes[e.Node] < e.Index && e.Index+maxUnappliedEntries < c.commitIndex
 		c.appliedIndexes[e.Node] = e.Index
 	case history.Entry:
 		if c.commitIndex == 0 || l.At >= c.reconfiguredAt+maxTakeoverTime && e.Term == c.members.Term {
@@ -167,8 +167,8 @@ func reachedStateMachine(r history.Return) bool {
 	return r.Outcome == history.OutcomeOK || slices.Contains([]string{"ErrValueChanged", "ErrNotPermitted", "ErrResourceExhausted"}, r.Error)
 }
 
-// allowPause resets the outage timers after an event that is allowed to interrupt service.
-func (c *canaryChecker) allowPause(l history.Line) {
+// resetOutageTimers is called after an event that is allowed to interrupt service.
+func (c *canaryChecker) resetOutageTimers(l history.Line) {
 	if l.At > c.lastFaultAt+sampleInterval { // one fault causes many events
 		c.previousFaultAt, c.lastFaultAt = c.lastFaultAt, l.At
 	}
@@ -183,7 +183,7 @@ func (c *canaryChecker) sampleProgress(l history.Line) {
 	}
 	// Allow one failover per failed node, even if that node fails repeatedly.
 	if previousCount == 0 || c.healthyMajorities < previousCount {
-		c.allowPause(l)
+		c.resetOutageTimers(l)
 		return
 	}
 	if c.activeFaultCount > 0 {
@@ -203,7 +203,7 @@ func (c *canaryChecker) checkLeaderDisk(l history.Line) {
 	}
 	c.countCheck()
 	switch {
-	case c.impairedUntil[impairmentKey{machine: c.leader, kind: history.ImpairmentSlowDisk}] != forever || c.countHealthyMajorities(l.At-slowDiskCooldown) == 0:
+	case c.impairedUntil[impairmentKey{machine: c.leader, kind: history.ImpairmentSlowDisk}] != ongoingImpairmentEnd || c.countHealthyMajorities(l.At-slowDiskCooldown) == 0:
 		c.slowDiskStart = l
 	case l.At-c.slowDiskStart.At > c.MaxOutage:
 		c.reportViolation([]uint64{c.slowDiskStart.Seq, l.Seq}, "%s remained leader with a slow disk for %v, although a majority was healthy",
@@ -227,7 +227,7 @@ func (c *canaryChecker) countHealthyMajorities(since time.Duration) (count int) 
 				names = append(names, voter)
 			}
 		}
-		if !slices.ContainsFunc(names, func(name string) bool { return c.catchingUp[name] }) && c.healthySince(since, names...) {
+		if !slices.ContainsFunc(names, func(name string) bool { return c.catchingUpNodes[name] }) && c.healthySince(since, names...) {
 			count++
 		}
 	}

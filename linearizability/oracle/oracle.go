@@ -10,8 +10,8 @@ import (
 
 // Oracle checks one guarantee against a history.
 type Oracle struct {
-	// Name is one of history.OracleNames. Claim summarizes the guarantee.
-	Name, Claim string
+	// Name is one of history.OracleNames. Guarantee summarizes what the oracle checks.
+	Name, Guarantee string
 	// Check looks for violations. It does not modify the history.
 	Check func(log *history.Log) Assessment
 }
@@ -20,9 +20,10 @@ type Oracle struct {
 type Assessment struct {
 	// Checks is the number of assertions evaluated. If it is 0, the guarantee was not tested.
 	Checks uint64 `json:"checks"`
-	// Broken is the total number of violations. Findings lists up to MaxFindings of them in history order.
-	Broken   uint64            `json:"broken"`
-	Findings []history.Finding `json:"findings,omitempty"`
+	// Violations is the total number of violations. Findings lists up to MaxFindings of them in history
+	// order.
+	Violations uint64            `json:"violations"`
+	Findings   []history.Finding `json:"findings,omitempty"`
 	// WallTime is the duration of the check. The caller of Check sets it.
 	WallTime time.Duration `json:"wall_time_ns"`
 }
@@ -31,16 +32,16 @@ type Assessment struct {
 const MaxFindings = 10
 
 // OK reports whether at least one check ran and none failed.
-func (v Assessment) OK() bool { return v.Broken == 0 && v.Checks > 0 }
+func (v Assessment) OK() bool { return v.Violations == 0 && v.Checks > 0 }
 
 // Vacuous reports whether there was nothing to check.
-func (v Assessment) Vacuous() bool { return v.Checks == 0 && v.Broken == 0 }
+func (v Assessment) Vacuous() bool { return v.Checks == 0 && v.Violations == 0 }
 
 func (v *Assessment) countCheck() { v.Checks++ }
 
 // reportViolation records a violation. seqs identifies the history events that show it.
 func (v *Assessment) reportViolation(seqs []uint64, format string, args ...any) {
-	v.Broken++
+	v.Violations++
 	if len(v.Findings) < MaxFindings {
 		v.Findings = append(v.Findings, history.Finding{Message: fmt.Sprintf(format, args...), Seqs: seqs})
 	}
@@ -48,7 +49,7 @@ func (v *Assessment) reportViolation(seqs []uint64, format string, args ...any) 
 
 // reportUndecided records that a linearizability search hit its step limit.
 func (v *Assessment) reportUndecided(steps int, format string, args ...any) {
-	v.Broken++
+	v.Violations++
 	message := fmt.Sprintf("linearizability of the %s could not be decided in %d steps", fmt.Sprintf(format, args...), steps)
 	v.Findings = append(v.Findings, history.Finding{Message: message, Undecided: true})
 }

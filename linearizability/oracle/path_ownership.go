@@ -51,22 +51,22 @@ func (o clusterRoutes) clustersServing(namespace string, slot int) (names []stri
 type ownershipChecker struct {
 	Assessment
 	clusterRoutes
-	// activeChanges holds, by cluster, the change that began each active grant, waiter and lock delay.
-	activeChanges map[string][]recordedChange
+	// activeLockChanges holds, by cluster, the change that began each active grant, waiter and lock delay.
+	activeLockChanges map[string][]recordedChange
 }
 
 func checkPathOwnership(log *history.Log) Assessment {
-	o := ownershipChecker{clusterRoutes: clusterRoutes{}, activeChanges: map[string][]recordedChange{}}
+	o := ownershipChecker{clusterRoutes: clusterRoutes{}, activeLockChanges: map[string][]recordedChange{}}
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Entry:
 			o.checkEntry(l, e)
 		case history.Epoch:
 			o.updateRoutes(l)
-			o.activeChanges[l.Cluster] = slices.DeleteFunc(o.activeChanges[l.Cluster], func(active recordedChange) bool { return active.change.Kind == history.ChangeQueued })
+			o.activeLockChanges[l.Cluster] = slices.DeleteFunc(o.activeLockChanges[l.Cluster], func(active recordedChange) bool { return active.change.Kind == history.ChangeQueued })
 		case history.DataLoss:
 			o.updateRoutes(l)
-			delete(o.activeChanges, l.Cluster)
+			delete(o.activeLockChanges, l.Cluster)
 		case history.Phase:
 			if e.Name == history.PhaseSettled {
 				o.checkOwnerCounts(l.Seq, 1 /* minOwners */)
@@ -81,7 +81,7 @@ func (o *ownershipChecker) checkEntry(l history.Line, e history.Entry) {
 	oldRoutes := maps.Clone(o.clusterRoutes)
 	o.updateRoutes(l)
 	for _, c := range e.Changes {
-		o.updateActiveChanges(l, c)
+		o.updateActiveLockChanges(l, c)
 		if c.Kind != history.ChangeGranted && c.Kind != history.ChangeValueSet {
 			continue
 		}
@@ -94,7 +94,7 @@ func (o *ownershipChecker) checkEntry(l history.Line, e history.Entry) {
 		return
 	}
 	o.checkOwnerCounts(l.Seq, 0 /* minOwners */)
-	for _, active := range o.activeChanges[l.Cluster] {
+	for _, active := range o.activeLockChanges[l.Cluster] {
 		o.countCheck()
 		if path := active.change.Path; active.change.Kind != history.ChangeQueued && oldRoutes.servesPath(l.Cluster, path) && !o.servesPath(l.Cluster, path) {
 			o.reportViolation([]uint64{active.seq, l.Seq}, "cluster %s transferred %s while it was still in use: %v", l.Cluster, path, active.change)
@@ -105,7 +105,7 @@ func (o *ownershipChecker) checkEntry(l history.Line, e history.Entry) {
 // checkWaiters checks that no waiters remain in a cluster after their lock has moved.
 func (o *ownershipChecker) checkWaiters(seq uint64) {
 	for _, cluster := range slices.Sorted(maps.Keys(o.clusterRoutes)) {
-		for _, active := range o.activeChanges[cluster] {
+		for _, active := range o.activeLockChanges[cluster] {
 			if active.change.Kind == history.ChangeQueued && !o.servesPath(cluster, active.change.Path) {
 				o.reportViolation([]uint64{active.seq, seq},
 					"cluster %s no longer serves %s, but has a waiter: %v", cluster, active.change.Path, active.change)
@@ -114,8 +114,8 @@ func (o *ownershipChecker) checkWaiters(seq uint64) {
 	}
 }
 
-func (o *ownershipChecker) updateActiveChanges(l history.Line, c history.Change) {
-	o.activeChanges[l.Cluster] = slices.DeleteFunc(o.activeChanges[l.Cluster], func(active recordedChange) bool {
+func (o *ownershipChecker) updateActiveLockChanges(l history.Line, c history.Change) {
+	o.activeLockChanges[l.Cluster] = slices.DeleteFunc(o.activeLockChanges[l.Cluster], func(active recordedChange) bool {
 		switch start := active.change; start.Kind { //nolint:exhaustive // the rest are grants
 		case history.ChangeQueued:
 			return c.Kind != history.ChangeQueued && c.Waiter == start.Waiter
@@ -128,7 +128,7 @@ func (o *ownershipChecker) updateActiveChanges(l history.Line, c history.Change)
 	})
 	switch c.Kind { //nolint:exhaustive // other changes do not make a lock busy
 	case history.ChangeQueued, history.ChangeDelayStarted, history.ChangeGranted, history.ChangeConverted:
-		o.activeChanges[l.Cluster] = append(o.activeChanges[l.Cluster], recordedChange{l.Seq, c})
+		o.activeLockChanges[l.Cluster] = append(o.activeLockChanges[l.Cluster], recordedChange{l.Seq, c})
 	}
 }
 

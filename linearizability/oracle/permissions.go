@@ -52,7 +52,7 @@ func (r *permissionChecker) checkReadable(seq uint64, client, path string, index
 		return
 	}
 	r.countCheck()
-	if !r.acls.everReadable(client, path, index, seq) {
+	if !r.acls.wasEverReadable(client, path, index, seq) {
 		r.reportViolation([]uint64{seq}, "%s (principal %q) saw %s at entry %d without the read permission",
 			client, r.acls.principals[client], pathOrRoot(path), index)
 	}
@@ -91,7 +91,7 @@ func (r *permissionChecker) checkLocksReadable(seq uint64, client string, locks 
 // checkWatchEvent checks that a watch event reveals only paths that the client may read.
 func (r *permissionChecker) checkWatchEvent(seq uint64, e history.Watch) {
 	switch e.Step { //nolint:exhaustive // the other steps show nothing
-	case history.WatchSnapshot, history.WatchHistoryGone:
+	case history.WatchSnapshot, history.WatchHistoryCompacted:
 		r.checkLocksReadable(seq, e.Client, e.Locks, e.AfterPosition.Index)
 	case history.WatchChange:
 		if e.Change.Kind != history.ChangeLeadershipBegan {
@@ -115,17 +115,17 @@ func (r *permissionChecker) checkEntry(seq uint64, e history.Entry) {
 		case history.ChangeSessionOpened:
 			r.sessionPrincipals[c.Session] = c.Name
 		case history.ChangeGranted, history.ChangeQueued:
-			r.checkSessionMay(seq, c, history.PermissionAcquire)
+			r.checkSessionPermission(seq, c, history.PermissionAcquire)
 		case history.ChangeValueSet:
-			r.checkSessionMay(seq, c, history.PermissionWrite)
+			r.checkSessionPermission(seq, c, history.PermissionWrite)
 		case history.ChangeRulesSet:
 			c.Session = r.findCausingSession(e, history.CommandSetRules, c)
-			r.checkSessionMay(seq, c, history.PermissionAdmin)
+			r.checkSessionPermission(seq, c, history.PermissionAdmin)
 		case history.ChangeRevoking, history.ChangeGrantEnded:
 			if c.Kind == history.ChangeRevoking && c.Reason == history.EndRevoked ||
 				c.Kind == history.ChangeGrantEnded && c.Reason == history.EndBroken {
 				c.Session = r.findCausingSession(e, history.CommandRevoke, c)
-				r.checkSessionMay(seq, c, history.PermissionForce)
+				r.checkSessionPermission(seq, c, history.PermissionForce)
 			}
 		}
 	}
@@ -139,7 +139,7 @@ func (r *permissionChecker) checkLeaseResult(seq uint64, c history.Command, resp
 	}
 	for _, g := range response.Grants() {
 		extended := history.Change{Kind: history.ChangeExtended, Position: response.Position, Session: g.Session, Path: g.Path}
-		r.checkPrincipalMay(seq, c.Principal, extended, history.PermissionAcquire)
+		r.checkPrincipalPermission(seq, c.Principal, extended, history.PermissionAcquire)
 	}
 }
 
@@ -148,7 +148,7 @@ func (r *permissionChecker) checkLeaseResult(seq uint64, c history.Command, resp
 func (r *permissionChecker) checkKeyChanges(seq uint64, c history.Command, response history.Result) {
 	for _, k := range c.Keys.Items() {
 		if !r.appliedKeyCommands[c.SecretHash] && (k.Action == history.KeyPut || k.Action == history.KeySetExpiry) {
-			r.checkPrincipalMay(seq, c.Principal, history.Change{Kind: history.ChangeGranted, Position: response.Position, Path: k.Path}, history.PermissionAcquire)
+			r.checkPrincipalPermission(seq, c.Principal, history.Change{Kind: history.ChangeGranted, Position: response.Position, Path: k.Path}, history.PermissionAcquire)
 		}
 	}
 	r.appliedKeyCommands[c.SecretHash] = true
@@ -168,15 +168,15 @@ func (r *permissionChecker) findCausingSession(e history.Entry, kind history.Com
 	return sessions[0]
 }
 
-// checkSessionMay checks that a session's principal had permission to make a change. If the entry also updated
+// checkSessionPermission checks that a session's principal had permission to make a change. If the entry also updated
 // the ACL, either version may apply.
-func (r *permissionChecker) checkSessionMay(seq uint64, c history.Change, permission history.Permissions) {
+func (r *permissionChecker) checkSessionPermission(seq uint64, c history.Change, permission history.Permissions) {
 	if principal, known := r.sessionPrincipals[c.Session]; known {
-		r.checkPrincipalMay(seq, principal, c, permission)
+		r.checkPrincipalPermission(seq, principal, c, permission)
 	}
 }
 
-func (r *permissionChecker) checkPrincipalMay(seq uint64, principal string, c history.Change, permission history.Permissions) {
+func (r *permissionChecker) checkPrincipalPermission(seq uint64, principal string, c history.Change, permission history.Permissions) {
 	if len(r.acls.versions) == 0 {
 		return
 	}

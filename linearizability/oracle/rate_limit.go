@@ -29,7 +29,7 @@ func checkRateLimit(log *history.Log) Assessment {
 			callsByLimiter[name] = append(callsByLimiter[name], limiterCall{op, limit})
 		}
 	}
-	losses := collectLosses(log)
+	losses := collectDataLosses(log)
 	for _, name := range slices.Sorted(maps.Keys(callsByLimiter)) {
 		checkLimiter(log, callsByLimiter[name], losses, &result)
 	}
@@ -40,7 +40,7 @@ func checkRateLimit(log *history.Log) Assessment {
 // checkLimiter checks that a limiter did not allow too many permits between the start of any allowed
 // call and the end of another. If the calls use different settings, the largest rate and burst apply.
 // Each reset or data loss permits one additional burst.
-func checkLimiter(log *history.Log, calls []limiterCall, losses []clusterLoss, result *Assessment) {
+func checkLimiter(log *history.Log, calls []limiterCall, losses []clusterDataLoss, result *Assessment) {
 	var allowed, resets []limiterCall
 	var rate, burst float64
 	for _, c := range calls {
@@ -61,7 +61,7 @@ func checkLimiter(log *history.Log, calls []limiterCall, losses []clusterLoss, r
 				continue
 			}
 			permits += last.Cost
-			bursts := 1 + countLossesBetween(losses, first.Path, first.callSeq, last.returnSeq)
+			bursts := 1 + countDataLossesBetween(losses, first.Path, first.callSeq, last.returnSeq)
 			for _, reset := range resets {
 				if reset.callSeq < last.returnSeq && (reset.returnSeq > first.callSeq || !reset.succeeded()) {
 					bursts++

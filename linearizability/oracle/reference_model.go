@@ -18,9 +18,9 @@ var ReferenceModel = Oracle{
 		"Requests that definitely failed are not in the log, and a session cannot be used without its secret.", checkReferenceModel,
 }
 
-// HasOnlyCalls reports whether a history is a black-box recording, with no log entries or requests.
+// IsBlackBoxHistory reports whether a history is a black-box recording, with no log entries or requests.
 // Linearizability can check these histories, but ReferenceModel cannot.
-func HasOnlyCalls(log *history.Log) bool {
+func IsBlackBoxHistory(log *history.Log) bool {
 	return !slices.ContainsFunc(log.Lines, func(l history.Line) bool {
 		return l.Kind() == history.KindEntry || l.Kind() == history.KindRequest
 	})
@@ -28,7 +28,7 @@ func HasOnlyCalls(log *history.Log) bool {
 
 // checkReferenceModel replays the log on the model and checks each client event against it.
 func checkReferenceModel(log *history.Log) Assessment {
-	if HasOnlyCalls(log) {
+	if IsBlackBoxHistory(log) {
 		return Assessment{}
 	}
 	w := newRefModelChecker(log)
@@ -55,7 +55,7 @@ func checkReferenceModel(log *history.Log) Assessment {
 	w.checkFailedRequestsNotLogged()
 	w.checkProgramsSerializable()
 	checkRecipes(log, &w.Assessment)
-	if w.checkedResponseCount == 0 && w.Broken == 0 {
+	if w.checkedResponseCount == 0 && w.Violations == 0 {
 		return Assessment{} // there were no responses to check
 	}
 	return w.Assessment
@@ -94,18 +94,17 @@ type refModelChecker struct {
 	movedWaiters map[uint64]bool
 
 	// sortedReads is ordered by log position, and nextReadIndex is the first unchecked read.
-	// pendingFreshness contains reads that still need a freshness check.
-	sortedReads      []recordedRead
-	nextReadIndex    int
-	pendingFreshness []*recordedRead
+	// readsAwaitingFreshnessCheck contains reads that still need a freshness check.
+	sortedReads                 []recordedRead
+	nextReadIndex               int
+	readsAwaitingFreshnessCheck []*recordedRead
 
-	operationsByID  map[uint64]*clientOperation
-	pendingAcquires map[ownerLockKey][]*clientOperation
-	// pendingModifications holds the pending conversions and rule changes.
-	pendingModifications map[ownerLockKey][]*clientOperation
-	keyOps               keyOpTracker
-	programs             programTracker
-	generatedSecrets     secretTracker
+	operationsByID           map[uint64]*clientOperation
+	pendingAcquires          map[ownerLockKey][]*clientOperation
+	pendingConvertAndRuleOps map[ownerLockKey][]*clientOperation
+	keyOps                   keyOpTracker
+	redisPrograms            programTracker
+	generatedSecrets         secretTracker
 	// mayHitConnLimit is set once a connection exhaustion fault has started.
 	mayHitConnLimit   bool
 	allowedClockDrift float64
@@ -180,9 +179,9 @@ func newRefModelChecker(log *history.Log) *refModelChecker {
 		movedWaiters:     map[uint64]bool{},
 		requestsByLogKey: map[requestLogKey][]*sentRequest{}, executionsByLogKey: map[requestLogKey][]loggedExecution{},
 		sessionsByID: map[uint64]*sessionLifetime{}, operationsByID: map[uint64]*clientOperation{}, pendingAcquires: map[ownerLockKey][]*clientOperation{},
-		pendingModifications: map[ownerLockKey][]*clientOperation{}, grantsByToken: map[uint64]*grantHistory{}, lastPageSeqs: map[string]uint64{},
+		pendingConvertAndRuleOps: map[ownerLockKey][]*clientOperation{}, grantsByToken: map[uint64]*grantHistory{}, lastPageSeqs: map[string]uint64{},
 		keyOps:            keyOpTracker{byID: map[uint64]*keyOperation{}, valuesByToken: map[uint64]string{}},
-		programs:          programTracker{byID: map[uint64]*redisProgram{}, pendingByWorker: map[string]*redisProgram{}},
+		redisPrograms:     programTracker{byID: map[uint64]*redisProgram{}, pendingByWorker: map[string]*redisProgram{}},
 		generatedSecrets:  secretTracker{unloggedByLabel: map[string]*sentRequest{}, releaseOnlySecrets: map[string]bool{}},
 		allowedClockDrift: log.Header().MaxDriftPercent / 100,
 	}
@@ -218,7 +217,7 @@ func (w *refModelChecker) applyRestore(l history.Line, e history.Epoch) {
 			e.Number, e.Index, w.replayedEntries[n-1].index)
 	}
 	w.checkReadsBefore(e.Index) // these reads were served before the restore, even if they arrive after it
-	w.checkReadsWhile(func(r *recordedRead) bool {
+	w.checkDueReads(func(r *recordedRead) bool {
 		return r.view.Position.Index <= e.Index && r.restoreCount <= w.restoreCount
 	})
 	w.markPreRestoreSnapshots(e.Index)
@@ -273,7 +272,7 @@ func (w *refModelChecker) applyToModel(l history.Line, e history.Entry) ([]histo
 
 // recordGrant records a grant with a new token.
 func (w *refModelChecker) recordGrant(l history.Line, c history.Change, counts *grantCounts) {
-	g := &grantHistory{granted: c, grantedSeq: l.Seq, grantCounts: counts}
+	g := &grantHistory{grantChange: c, grantedSeq: l.Seq, grantCounts: counts}
 	w.grantsByToken[c.Token] = g
 	if c.Sequence != 0 {
 		key := requestLogKey{session: c.Session, sequence: c.Sequence}

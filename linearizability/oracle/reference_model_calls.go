@@ -47,8 +47,8 @@ const minPlaceholderOwner = 1 << 62
 
 // grantHistory is the history of a grant in the log.
 type grantHistory struct {
-	// granted is the change that issued the token.
-	granted                   history.Change
+	// grantChange is the change that issued the token.
+	grantChange               history.Change
 	grantedSeq, tokenEndedSeq uint64
 	endReason                 history.EndReason
 	*grantCounts
@@ -111,7 +111,7 @@ func (w *refModelChecker) pendingOpsOfKind(kind history.Operation) map[ownerLock
 	case history.OpAcquire, history.OpTryAcquire:
 		return w.pendingAcquires
 	case history.OpConvert, history.OpSetRules:
-		return w.pendingModifications
+		return w.pendingConvertAndRuleOps
 	default:
 		return nil
 	}
@@ -124,7 +124,7 @@ func (w *refModelChecker) linkToOperation(req *sentRequest, e history.Request) {
 	case history.CommandAcquire:
 		pending = w.pendingAcquires
 	case history.CommandConvert, history.CommandSetRules:
-		pending = w.pendingModifications
+		pending = w.pendingConvertAndRuleOps
 	}
 	if ops := pending[ownerKeyOfRequest(e.Client, cmd)]; len(ops) > 0 {
 		op := ops[len(ops)-1]
@@ -161,7 +161,7 @@ func (w *refModelChecker) checkReturn(l history.Line, e history.Return) {
 	case history.OpAcquireKeys, history.OpReadKeyToken, history.OpSetKeyTTL, history.OpDeleteKeys:
 		w.checkKeyReturn(w.keyOps.byID[e.Op])
 	case history.OpRedisProgram:
-		delete(w.programs.pendingByWorker, op.call.Worker)
+		delete(w.redisPrograms.pendingByWorker, op.call.Worker)
 	case history.OpFollowSession:
 		w.checkFollowReturn(l, op)
 	case history.OpUseReleasedGrant:
@@ -201,7 +201,7 @@ func (w *refModelChecker) checkAcquireReturn(l history.Line, op *clientOperation
 		for _, execution := range w.executionsByLogKey[logKeyOf(&req.command)] {
 			wasMoved := execution.result.Kind == history.ResultQueued && w.movedWaiters[execution.result.Waiter]
 			if req.matchesCommand(&execution.command) && isGrantedOrQueued(execution.result) && !wasMoved {
-				w.reportFalseFailure(op, execution.seq, execution.result)
+				w.reportSpuriousFailure(op, execution.seq, execution.result)
 			}
 		}
 	}
@@ -215,19 +215,19 @@ func (w *refModelChecker) wasDequeuedByACL(op *clientOperation) bool {
 func (w *refModelChecker) checkNoLeakedGrant(l history.Line, op *clientOperation) {
 	for _, req := range op.requests {
 		w.countCheck()
-		for _, g := range w.grantsAfterQueuing(req) {
+		for _, g := range w.grantsForQueuedRequest(req) {
 			if g.tokenEndedSeq == 0 {
 				w.reportViolation([]uint64{op.callSeq, g.grantedSeq, l.Seq}, "%s got %s for its %v of %s, but holds the lock according to the log: %s",
-					op.call.Worker, op.result.Error, op.call.Operation, op.call.Path, g.granted)
+					op.call.Worker, op.result.Error, op.call.Operation, op.call.Path, g.grantChange)
 			}
 		}
 	}
 }
 
-// grantsAfterQueuing returns the grants that were issued to a request after it was queued.
-func (w *refModelChecker) grantsAfterQueuing(req *sentRequest) []*grantHistory {
+// grantsForQueuedRequest returns the grants that were issued to a request after it was queued.
+func (w *refModelChecker) grantsForQueuedRequest(req *sentRequest) []*grantHistory {
 	return slices.DeleteFunc(slices.Clone(w.grantsByQueuedRequest[logKeyOf(&req.command)]), func(g *grantHistory) bool {
-		return !commandRequestsPath(&req.command, g.granted.Path) || g.granted.Owner != req.command.Owner
+		return !commandRequestsPath(&req.command, g.grantChange.Path) || g.grantChange.Owner != req.command.Owner
 	})
 }
 
@@ -264,10 +264,10 @@ func (w *refModelChecker) checkReturnedGrant(l history.Line, callSeq uint64, c h
 		g.returnedAcquires++
 	}
 	switch {
-	case g.granted.Path != c.Path || g.granted.Session != cmp.Or(c.Session, e.Session) || g.granted.Mode != c.Mode || g.granted.Floor != e.Floor ||
-		c.Owner < minPlaceholderOwner && g.granted.Owner != c.Owner:
+	case g.grantChange.Path != c.Path || g.grantChange.Session != cmp.Or(c.Session, e.Session) || g.grantChange.Mode != c.Mode || g.grantChange.Floor != e.Floor ||
+		c.Owner < minPlaceholderOwner && g.grantChange.Owner != c.Owner:
 		w.reportViolation([]uint64{callSeq, g.grantedSeq, l.Seq}, "%s acquired %s %v with token %d and floor %d; the log granted %s",
-			c.Worker, c.Path, c.Mode, e.Token, e.Floor, g.granted)
+			c.Worker, c.Path, c.Mode, e.Token, e.Floor, g.grantChange)
 	case g.tokenEndedSeq != 0 && g.tokenEndedSeq < callSeq:
 		w.reportViolation([]uint64{g.tokenEndedSeq, callSeq, l.Seq}, "%s acquired %s with token %d, which had ended (%v) before the call",
 			c.Worker, c.Path, e.Token, g.endReason)
@@ -290,7 +290,7 @@ func (w *refModelChecker) checkNoEarlyRelease(l history.Line, g *grantHistory) {
 	if g.startedReleases < g.returnedAcquires {
 		w.reportViolation([]uint64{g.grantedSeq, l.Seq},
 			"token %d of %s is released, although callers have released only %d of their %d acquisitions",
-			g.granted.Token, g.granted.Path, g.startedReleases, g.returnedAcquires)
+			g.grantChange.Token, g.grantChange.Path, g.startedReleases, g.returnedAcquires)
 	}
 }
 
@@ -338,7 +338,7 @@ func (w *refModelChecker) checkNoEffectAfterFailure(l history.Line, req *sentReq
 	}
 	w.countCheck()
 	if result.Position.Index == w.replayedEntries[len(w.replayedEntries)-1].index { // otherwise this is a cached response
-		w.reportFalseFailure(op, l.Seq, result)
+		w.reportSpuriousFailure(op, l.Seq, result)
 	}
 }
 
@@ -357,14 +357,14 @@ func (w *refModelChecker) checkNoGrantAfterFailure(l history.Line, c history.Cha
 			return
 		}
 		w.countCheck()
-		w.reportFalseFailure(op, l.Seq, history.Result{
+		w.reportSpuriousFailure(op, l.Seq, history.Result{
 			Kind: history.ResultGranted, Position: c.Position, Grant: history.Grant{Token: c.Token, Floor: c.Floor, Path: c.Path, Mode: c.Mode},
 		})
 		return
 	}
 }
 
-func (w *refModelChecker) reportFalseFailure(op *clientOperation, seq uint64, logged history.Result) {
+func (w *refModelChecker) reportSpuriousFailure(op *clientOperation, seq uint64, logged history.Result) {
 	w.reportViolation([]uint64{op.callSeq, seq, op.returnSeq}, "%s got %s for its %v of %s, but the logged result is %s",
 		op.call.Worker, op.result.Error, op.call.Operation, op.call.Path, logged)
 }

@@ -82,7 +82,7 @@ func (w *refModelChecker) checkKeyExecution(execution *loggedExecution) {
 	for _, s := range states {
 		w.keyOps.valuesByToken[s.Token] = s.Data
 	}
-	if program := w.programs.byID[opNumber]; program != nil {
+	if program := w.redisPrograms.byID[opNumber]; program != nil {
 		w.recordProgramExecution(program, execution)
 		return
 	}
@@ -137,7 +137,7 @@ func (w *refModelChecker) checkKeyReply(op *keyOperation) {
 	}
 	if op.result.Outcome == history.OutcomeRejected && op.appliedBy != nil {
 		w.reportViolation([]uint64{op.callSeq, op.appliedBy.seq}, "%s got %q for its %s, which entry %d executes",
-			op.call.Worker, cmp.Or(op.result.Error, op.result.Detail), op.call.Title(), op.appliedBy.index)
+			op.call.Worker, cmp.Or(op.result.Error, op.result.Detail), op.call.OperationAndPath(), op.appliedBy.index)
 	}
 }
 

@@ -48,7 +48,7 @@ type programTracker struct {
 func (w *refModelChecker) recordProgramCall(op *clientOperation) {
 	p := &redisProgram{clientOperation: op, statements: op.call.Program.Items(), startLogTime: w.model.Now(), startTerm: w.lastEntryTerm()}
 	p.paths = redismodel.AccessedPaths(op.call.Path, p.statements)
-	w.programs.byID[op.call.Op], w.programs.pendingByWorker[op.call.Worker] = p, p
+	w.redisPrograms.byID[op.call.Op], w.redisPrograms.pendingByWorker[op.call.Worker] = p, p
 	w.recordKeySnapshots()
 }
 
@@ -65,7 +65,7 @@ func (p *redisProgram) newKeySnapshot() *keySnapshot {
 
 // recordKeySnapshots records the current key states for each pending program.
 func (w *refModelChecker) recordKeySnapshots() {
-	for _, p := range w.programs.pendingByWorker {
+	for _, p := range w.redisPrograms.pendingByWorker {
 		snapshot := p.newKeySnapshot()
 		for _, path := range p.paths {
 			snapshot.KeyStates[path] = w.model.KeyState(path)
@@ -119,9 +119,9 @@ func (w *refModelChecker) checkProgramsSerializable() {
 	if w.hasDiverged {
 		return
 	}
-	for _, opNumber := range slices.Sorted(maps.Keys(w.programs.byID)) {
-		p := w.programs.byID[opNumber]
-		search := programSearch{redisProgram: p, replies: p.result.Replies.Items(), visitedStates: map[string]bool{}}
+	for _, opNumber := range slices.Sorted(maps.Keys(w.redisPrograms.byID)) {
+		p := w.redisPrograms.byID[opNumber]
+		search := programLinearizer{redisProgram: p, replies: p.result.Replies.Items(), visitedStates: map[string]bool{}}
 		if i := slices.IndexFunc(search.replies, func(reply history.RedisReply) bool { return unknownOutcomePattern.MatchString(reply.ErrorMessage()) }); i >= 0 {
 			search.replies = search.replies[:i] // later commands may have overtaken this one
 		}
@@ -144,8 +144,8 @@ func (w *refModelChecker) checkProgramsSerializable() {
 	}
 }
 
-// programSearch searches for a linearization point for each command in a program.
-type programSearch struct {
+// programLinearizer searches for a linearization point for each command in a program.
+type programLinearizer struct {
 	*redisProgram
 	// replies contains the replies to the first commands. The remaining commands have unknown outcomes.
 	replies         []history.RedisReply
@@ -155,7 +155,7 @@ type programSearch struct {
 
 // matchRemaining reports whether each of statements[stmtIndex:] can be given a linearization point in
 // keySnapshots[snapIndex:] such that every commit corresponds to a command.
-func (s *programSearch) matchRemaining(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
+func (s *programLinearizer) matchRemaining(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
 	state := fmt.Sprint(stmtIndex, snapIndex, conn)
 	if s.visitedStates[state] {
 		return false
@@ -175,7 +175,7 @@ func (s *programSearch) matchRemaining(stmtIndex, snapIndex int, conn redismodel
 	return s.matchCommit(stmtIndex, snapIndex, conn)
 }
 
-func (s *programSearch) matchWithoutCommit(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
+func (s *programLinearizer) matchWithoutCommit(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
 	switch {
 	case stmtIndex >= len(s.replies):
 		conn.ApplyWithoutReply(s.statements[stmtIndex])
@@ -193,7 +193,7 @@ func (s *programSearch) matchWithoutCommit(stmtIndex, snapIndex int, conn redism
 }
 
 // matchCommit matches a commit to one or more commands. Pipelined commands can share a commit.
-func (s *programSearch) matchCommit(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
+func (s *programLinearizer) matchCommit(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
 	snapshot := s.keySnapshots[snapIndex]
 	keys := redismodel.NewChangeSet(&snapshot.LinearizationPoint)
 	for i := stmtIndex; i < len(s.statements) && snapshot.commit != nil; i++ {
@@ -209,7 +209,7 @@ func (s *programSearch) matchCommit(stmtIndex, snapIndex int, conn redismodel.Co
 }
 
 // undoesEarlierCommit reports whether a commit undoes an earlier one, which happens when a polling client disconnects.
-func (s *programSearch) undoesEarlierCommit(snapIndex int) bool {
+func (s *programLinearizer) undoesEarlierCommit(snapIndex int) bool {
 	return slices.ContainsFunc(s.keySnapshots[:snapIndex], func(earlier *keySnapshot) bool {
 		return earlier.commit != nil && earlier.commit.isUndoneBy(&s.keySnapshots[snapIndex].commit.command)
 	})

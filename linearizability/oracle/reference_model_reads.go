@@ -46,7 +46,7 @@ func (w *refModelChecker) collectReads(log *history.Log) {
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Request:
-			if e.Command.Kind >= history.FirstReadKind {
+			if e.Command.Kind >= history.FirstReadCommandKind {
 				commands[clientRequestID{e.Client, e.Call}] = e.Command
 				requestLines[attemptKey{clientRequestID{e.Client, e.Call}, e.Attempt}] = l
 			}
@@ -63,7 +63,7 @@ func (w *refModelChecker) collectReads(log *history.Log) {
 			switch e.Step { //nolint:exhaustive // only these show a state
 			case history.WatchBegin:
 				watchers[e.Watcher] = e
-			case history.WatchSnapshot, history.WatchHistoryGone:
+			case history.WatchSnapshot, history.WatchHistoryCompacted:
 				watchStart := watchers[e.Watcher]
 				w.sortedReads = append(w.sortedReads, recordedRead{
 					responseLine: l, client: e.Client, isWatchSnapshot: true, isExactPath: watchStart.Exact,
@@ -84,10 +84,10 @@ func (w *refModelChecker) collectReads(log *history.Log) {
 
 // checkReadsBefore checks all reads that were served before the given log index.
 func (w *refModelChecker) checkReadsBefore(index uint64) {
-	w.checkReadsWhile(func(r *recordedRead) bool { return r.view.Position.Index < index })
+	w.checkDueReads(func(r *recordedRead) bool { return r.view.Position.Index < index })
 }
 
-func (w *refModelChecker) checkReadsWhile(isDue func(*recordedRead) bool) {
+func (w *refModelChecker) checkDueReads(isDue func(*recordedRead) bool) {
 	for w.nextReadIndex < len(w.sortedReads) && isDue(&w.sortedReads[w.nextReadIndex]) {
 		r := &w.sortedReads[w.nextReadIndex]
 		w.nextReadIndex++
@@ -108,7 +108,7 @@ func (w *refModelChecker) checkReadIsCommitted(r *recordedRead) bool {
 		return false
 	}
 	if !r.isWatchSnapshot {
-		w.pendingFreshness = append(w.pendingFreshness, r)
+		w.readsAwaitingFreshnessCheck = append(w.readsAwaitingFreshnessCheck, r)
 	}
 	return true
 }
@@ -116,7 +116,7 @@ func (w *refModelChecker) checkReadIsCommitted(r *recordedRead) bool {
 // checkReadFreshness checks that a linearizable read reflects everything committed before it was sent. A
 // stale read may lag by up to its reported age, which must not exceed the requested limit.
 func (w *refModelChecker) checkReadFreshness() {
-	for _, r := range w.pendingFreshness {
+	for _, r := range w.readsAwaitingFreshnessCheck {
 		w.countCheck()
 		cutoffSeq := r.requestLine.Seq
 		if !r.view.Linearizable {

@@ -25,10 +25,10 @@ type recipeLock struct {
 	exclusiveToken, publisherToken uint64
 	// valueSetSeq is the event at which the lock went from having no value to having one, or 0.
 	valueSetSeq uint64
-	// barrierSize is the number of participants if the lock is a barrier. enteredWith maps each
+	// barrierSize is the number of participants if the lock is a barrier. barrierPeersByParticipant maps each
 	// participant to those that were present when the barrier first opened for it.
-	barrierSize int
-	enteredWith map[uint64][]uint64
+	barrierSize               int
+	barrierPeersByParticipant map[uint64][]uint64
 }
 
 func (k *recipeLock) isHeldBy(token uint64) bool { return slices.Contains(k.heldTokens, token) }
@@ -49,7 +49,7 @@ func checkRecipes(log *history.Log, result *Assessment) {
 		case history.Call:
 			w.callsByOp[e.Op] = l
 			if lock := getOrCreate(w.locksByPath, e.Path); e.Operation == history.OpEnterBarrier && lock.barrierSize == 0 {
-				lock.barrierSize, lock.enteredWith = int(e.TotalPermits), map[uint64][]uint64{}
+				lock.barrierSize, lock.barrierPeersByParticipant = int(e.TotalPermits), map[uint64][]uint64{}
 			}
 		case history.Return:
 			if c, known := w.callsByOp[e.Op].Event.(history.Call); known {
@@ -69,8 +69,8 @@ func (w *recipeChecker) applyChange(seq uint64, c history.Change) {
 			lock.exclusiveToken = c.Token
 		}
 		for _, token := range lock.heldTokens {
-			if lock.barrierSize > 0 && len(lock.heldTokens) >= lock.barrierSize && lock.enteredWith[token] == nil {
-				lock.enteredWith[token] = slices.Clone(lock.heldTokens)
+			if lock.barrierSize > 0 && len(lock.heldTokens) >= lock.barrierSize && lock.barrierPeersByParticipant[token] == nil {
+				lock.barrierPeersByParticipant[token] = slices.Clone(lock.heldTokens)
 			}
 		}
 	case history.ChangeRevoking:
@@ -98,15 +98,15 @@ func (w *recipeChecker) checkReturn(seqs []uint64, c history.Call, r history.Ret
 		w.assertf(slices.Contains(lock.revokedTokens, r.Token) || lock.publisherToken > r.Token, seqs,
 			"member %s stops with token %d, although its name was neither revoked nor taken: %s", c.Path, r.Token, r.Detail)
 	case r.Outcome != history.OutcomeOK:
-	case c.Operation == history.OpLookUpPublished && lock.isHeldBy(r.Token) && r.Token >= w.epochFirstToken:
+	case c.Operation == history.OpReadAfterPublish && lock.isHeldBy(r.Token) && r.Token >= w.epochFirstToken:
 		w.assertf(r.Value.Data == c.Data && (c.Data == "" || r.Value.GrantToken == r.Token), seqs,
 			"%s shows %q with token %d, although token %d holds it and has published %q", c.Path, r.Value.Data, r.Value.GrantToken, r.Token, c.Data)
 	case c.Operation == history.OpEnterBarrier:
-		w.assertf(lock.enteredWith[r.Token] != nil, seqs, "%s enters barrier %s before %d participants have arrived", c.Worker, c.Path, c.TotalPermits)
+		w.assertf(lock.barrierPeersByParticipant[r.Token] != nil, seqs, "%s enters barrier %s before %d participants have arrived", c.Worker, c.Path, c.TotalPermits)
 	case c.Operation == history.OpLeaveBarrier:
-		w.assertf(!slices.ContainsFunc(lock.enteredWith[r.Token], lock.isHeldBy), seqs,
-			"%s leaves barrier %s early: tokens %v entered together, and %v are still held", c.Worker, c.Path, lock.enteredWith[r.Token], lock.heldTokens)
-	case c.Operation == history.OpPassGate:
+		w.assertf(!slices.ContainsFunc(lock.barrierPeersByParticipant[r.Token], lock.isHeldBy), seqs,
+			"%s leaves barrier %s early: tokens %v entered together, and %v are still held", c.Worker, c.Path, lock.barrierPeersByParticipant[r.Token], lock.heldTokens)
+	case c.Operation == history.OpAwaitGateOpen:
 		w.assertf(lock.valueSetSeq == 0 || lock.valueSetSeq > seqs[0], seqs, "%s passes gate %s, which was closed throughout", c.Worker, c.Path)
 	}
 }

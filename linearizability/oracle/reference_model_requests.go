@@ -29,7 +29,7 @@ func (w *refModelChecker) recordRequest(line history.Line, sent history.Request)
 		w.requestsByClientID[id] = req
 		if sent.Command.Kind == history.CommandAcquireLease && sent.Command.SecretHash == "" {
 			w.generatedSecrets.unloggedByLabel[sent.Command.Label] = req // the gateway generates the secret, so there is no key yet
-		} else if sent.Command.Kind < history.FirstReadKind { // only writes are logged
+		} else if sent.Command.Kind < history.FirstReadCommandKind { // only writes are logged
 			key := logKeyOf(&sent.Command)
 			w.requestsByLogKey[key] = append(w.requestsByLogKey[key], req)
 		}
@@ -105,7 +105,7 @@ func (w *refModelChecker) recordExecution(line history.Line, index uint64, cmd *
 			return
 		}
 	}
-	if !w.generatedSecrets.allowGatewayWithdrawal(cmd) { // the gateway may release a lease request that never reached the log
+	if !w.generatedSecrets.matchGatewayWithdrawal(cmd) { // the gateway may release a lease request that never reached the log
 		w.reportViolation([]uint64{line.Seq}, "entry %d contains %s, which no client has sent", index, cmd)
 	}
 }
@@ -135,7 +135,7 @@ func (w *refModelChecker) checkResponse(line history.Line, resp history.Response
 			req.allAttemptsNotExecuted() && (key.sequence != 0 || key.hash != "") {
 			w.checkRequestNotLogged(key, req, w.requestsByLogKey[key])
 		}
-	case req.command.Kind >= history.FirstReadKind:
+	case req.command.Kind >= history.FirstReadCommandKind:
 		if resp.Result.Kind == history.ResultRejected {
 			w.checkUnloggedRejection(line, resp.Client, req, resp.Result)
 		}
@@ -148,7 +148,7 @@ func (w *refModelChecker) checkResponse(line history.Line, resp history.Response
 		resp.Result.Permission == "" && resp.Result.Limit == "": // not logged, because the principal has no permissions at all
 		req.hasFinalResponse = true
 		w.countCheck()
-		if w.acls.alwaysReadsAnyBelow(resp.Client, "", w.acls.lastACLIndexBefore(req.firstSentSeq), line.Seq) {
+		if w.acls.couldAlwaysReadAnyBelow(resp.Client, "", w.acls.lastACLIndexBefore(req.firstSentSeq), line.Seq) {
 			w.reportViolation([]uint64{req.firstSentSeq, line.Seq},
 				"%s was rejected for having no permissions, which contradicts the log", req.command)
 		}
@@ -187,7 +187,7 @@ func (w *refModelChecker) checkResponseMatchesLog(line history.Line, client stri
 // holder if the client lacked read permission at any point between the commit and the response.
 func (w *refModelChecker) redactHolder(client string, got, logged history.Result, responseSeq uint64) history.Result {
 	if logged.Kind == history.ResultRejected && got.Grant == (history.Grant{}) &&
-		!w.acls.alwaysReadable(client, logged.Grant.Path, logged.Position.Index, responseSeq) {
+		!w.acls.wasAlwaysReadable(client, logged.Grant.Path, logged.Position.Index, responseSeq) {
 		logged.Grant = history.Grant{}
 	}
 	return logged
@@ -232,11 +232,11 @@ func (w *refModelChecker) checkUnloggedRejection(line history.Line, client strin
 	switch rejection.Reason { //nolint:exhaustive // the other reasons are not checked here
 	case history.ReasonSessionUnknown, history.ReasonSessionExpired:
 		isJustified = session.endedSeq != 0 || session.openedSeq < w.lastRestoreSeq ||
-			session.principal != w.acls.principals[client] && !w.acls.alwaysReadable(client, "/", oldestACLIndex, line.Seq)
+			session.principal != w.acls.principals[client] && !w.acls.wasAlwaysReadable(client, "/", oldestACLIndex, line.Seq)
 	case history.ReasonForbidden:
-		alwaysAllowed := w.acls.alwaysReadsAnyBelow
+		alwaysAllowed := w.acls.couldAlwaysReadAnyBelow
 		if req.command.Kind == history.CommandGetLock || req.command.Kind == history.CommandGetRun {
-			alwaysAllowed = w.acls.alwaysReadable // permission on a descendant is enough for list requests only
+			alwaysAllowed = w.acls.wasAlwaysReadable // permission on a descendant is enough for list requests only
 		}
 		isJustified = !alwaysAllowed(client, req.command.Path, oldestACLIndex, line.Seq)
 	}

@@ -51,7 +51,7 @@ func (w *refModelChecker) checkSetRulesReturn(l history.Line, op *clientOperatio
 func (w *refModelChecker) checkTimeoutLeftNoGrant(l history.Line, op *clientOperation) {
 	var grants []*grantHistory
 	for _, req := range op.requests {
-		grants = append(grants, w.grantsAfterQueuing(req)...)
+		grants = append(grants, w.grantsForQueuedRequest(req)...)
 	}
 	for _, r := range w.loggedResultsOf(op) {
 		for _, granted := range r.Grants() {
@@ -65,7 +65,7 @@ func (w *refModelChecker) checkTimeoutLeftNoGrant(l history.Line, op *clientOper
 		if g.loggedReleases == 0 || op.call.Operation == history.OpConvert && g.grantedSeq > op.callSeq {
 			w.reportViolation([]uint64{min(op.callSeq, g.grantedSeq), max(op.callSeq, g.grantedSeq), l.Seq},
 				"%s got ErrTimeout for its %v of %s, which was granted and not released: %s",
-				op.call.Worker, op.call.Operation, op.call.Path, g.granted)
+				op.call.Worker, op.call.Operation, op.call.Path, g.grantChange)
 			return
 		}
 	}
@@ -113,7 +113,7 @@ func (w *refModelChecker) checkListLocksReturn(l history.Line, op *clientOperati
 	rows, _ := w.model.ViewFor(w.acls.principals[c.Client]).Locks(c.Path, c.AfterPath, effectivePageSize(c.Limit))
 	for _, row := range rows {
 		onLaterPage := view.More && (len(view.Locks) == 0 || row.Path > view.Locks[len(view.Locks)-1].Path)
-		if onLaterPage || !w.acls.alwaysReadable(c.Client, row.Path, w.acls.lastACLIndexBefore(startSeq), l.Seq) {
+		if onLaterPage || !w.acls.wasAlwaysReadable(c.Client, row.Path, w.acls.lastACLIndexBefore(startSeq), l.Seq) {
 			continue
 		}
 		for _, holder := range row.Holders {

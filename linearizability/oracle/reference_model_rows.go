@@ -104,7 +104,7 @@ func (w *refModelChecker) checkValidateRead(r *recordedRead, want history.Grant,
 		w.reportViolation([]uint64{r.responseLine.Seq}, "%s: token %d of %s returned held=%t at %v, expected %t",
 			r.client, r.command.Token, r.command.Path, r.view.Held, r.view.Position, isHeld)
 	case isHeld && len(r.view.Grants) == 1:
-		w.checkReadGrant(r, 0, want)
+		w.checkGrantInReadResult(r, 0, want)
 	}
 }
 
@@ -129,13 +129,13 @@ func (w *refModelChecker) checkSessionRead(r *recordedRead) {
 		return
 	}
 	for i, g := range grants {
-		w.checkReadGrant(r, i, g)
+		w.checkGrantInReadResult(r, i, g)
 	}
 }
 
-// checkReadGrant checks a returned grant. Its time until expiry may be shorter than in the model, because the
+// checkGrantInReadResult checks a returned grant. Its time until expiry may be shorter than in the model, because the
 // leader's clock runs ahead of log time.
-func (w *refModelChecker) checkReadGrant(r *recordedRead, i int, want history.Grant) {
+func (w *refModelChecker) checkGrantInReadResult(r *recordedRead, i int, want history.Grant) {
 	w.countCheck()
 	maxRemaining := time.Duration(0)
 	if want.ExpiresAt != 0 {

@@ -25,9 +25,9 @@ func (w *refModelChecker) recordGeneratedSecret(cmd *history.Command) {
 	w.requestsByLogKey[logKeyOf(cmd)] = []*sentRequest{req, withdrawal}
 }
 
-// allowGatewayWithdrawal reports whether c could be the gateway withdrawing a lease request that never reached
+// matchGatewayWithdrawal reports whether c could be the gateway withdrawing a lease request that never reached
 // the log. At most one unknown secret may be released per such request.
-func (s *secretTracker) allowGatewayWithdrawal(c *history.Command) bool {
+func (s *secretTracker) matchGatewayWithdrawal(c *history.Command) bool {
 	if c.Kind != history.CommandReleaseLease {
 		return false
 	}

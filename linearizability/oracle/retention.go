@@ -18,10 +18,10 @@ var Retention = Oracle{history.OracleRetention, "Clients never abandon a session
 func checkRetention(log *history.Log) Assessment {
 	h := log.Header()
 	k := retentionChecker{
-		maxLag: maxRecordingLag(h), maxClockRate: 1 + maxClockDrift(h), validFraction: 1 - 2*h.MaxDriftPercent/100, requestTimeout: h.RequestTimeout,
+		maxRecordingLag: maxRecordingLag(h), maxClockRate: 1 + maxClockDrift(h), validHoldFraction: 1 - 2*h.MaxDriftPercent/100, requestTimeout: h.RequestTimeout,
 		wallClocks: map[string]*wallClock{}, serverSessions: map[uint64]*serverSession{}, clientSessions: map[clientSessionKey]*retainedSession{},
 		grants: map[uint64]*retainedGrant{}, originalTokens: map[uint64]uint64{}, leasesByWorker: map[string]*retainedLease{},
-		callsByOp: map[uint64]history.Line{}, firstAttempts: map[clientRequestID]firstAttempt{}, closeTimes: map[string][]time.Duration{},
+		callsByOp: map[uint64]history.Line{}, firstAttempts: map[clientRequestID]firstAttempt{}, clientCloseTimes: map[string][]time.Duration{},
 	}
 	for _, l := range log.Lines {
 		k.handleEvent(l)
@@ -42,11 +42,11 @@ func maxRecordingLag(h history.Header) time.Duration {
 // retentionChecker tracks the sessions and grants that each client is required to treat as valid.
 type retentionChecker struct {
 	Assessment
-	// maxLag is the maximum delay before a client response is recorded.
-	maxLag time.Duration
-	// maxClockRate is the rate of the fastest clock. validFraction is the fraction of a hold limit
+	// maxRecordingLag is the maximum delay before a client response is recorded.
+	maxRecordingLag time.Duration
+	// maxClockRate is the rate of the fastest clock. validHoldFraction is the fraction of a hold limit
 	// during which clients consider the grant valid.
-	maxClockRate, validFraction float64
+	maxClockRate, validHoldFraction float64
 	// requestTimeout is how long clients wait for a response; 0 means forever.
 	requestTimeout time.Duration
 	wallClocks     map[string]*wallClock
@@ -62,10 +62,10 @@ type retentionChecker struct {
 	firstAttempts  map[clientRequestID]firstAttempt
 	stability      stabilityTracker
 	leasesByWorker map[string]*retainedLease
-	// earlyTimeouts lists calls that returned early. closeTimes records client shutdown times, which
+	// earlyTimeouts lists calls that returned early. clientCloseTimes records client shutdown times, which
 	// can explain such calls.
-	earlyTimeouts []earlyTimeout
-	closeTimes    map[string][]time.Duration
+	earlyTimeouts    []earlyTimeout
+	clientCloseTimes map[string][]time.Duration
 }
 
 // serverSession is the state of a session according to the log.
@@ -148,7 +148,7 @@ func (k *retentionChecker) recordCall(l history.Line, c history.Call) {
 		delete(k.clientSessions, clientSessionKey{c.Client, c.Session})
 	case history.OpCloseClient:
 		k.dropClientSessions(c.Client)
-		k.closeTimes[c.Client] = append(k.closeTimes[c.Client], l.At)
+		k.clientCloseTimes[c.Client] = append(k.clientCloseTimes[c.Client], l.At)
 	case history.OpRelease:
 		g := k.ensureGrant(c.Token)
 		g.isReleasing[c.Worker], g.isReleasing[baseWorkerName(c.Worker)] = true, true

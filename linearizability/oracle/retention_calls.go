@@ -23,7 +23,7 @@ func (k *retentionChecker) checkReturn(l history.Line, e history.Return) {
 	s := k.clientSessions[clientSessionKey{c.Client, c.Session}]
 	switch e.Error {
 	case "ErrSessionExpired":
-		if s != nil && s.isDelivered {
+		if s != nil && s.isReturnedToApp {
 			k.countCheck()
 			k.reportViolation([]uint64{callLine.Seq, l.Seq}, "%s got ErrSessionExpired, but session %d is alive: %s",
 				c.Worker, c.Session, e.Detail)
@@ -51,7 +51,7 @@ func (k *retentionChecker) recordSuccess(l history.Line, c history.Call, e histo
 	switch c.Operation { //nolint:exhaustive // other operations return no session or grant
 	case history.OpOpenSession:
 		if s := k.clientSessions[clientSessionKey{c.Client, e.Session}]; s != nil {
-			s.isDelivered = !c.HTTP // the workload manages HTTP sessions itself
+			s.isReturnedToApp = !c.HTTP // the workload manages HTTP sessions itself
 		}
 	case history.OpAcquire, history.OpTryAcquire:
 		for i := range 1 + len(e.AdditionalGrants.Items()) {
@@ -85,7 +85,7 @@ func (k *retentionChecker) checkTimeout(callLine, l history.Line, c history.Call
 		timeout = min(timeout, k.requestTimeout)
 	}
 	k.countCheck()
-	if waited := l.At - callLine.At; time.Duration(float64(waited)*k.maxClockRate) < timeout-k.maxLag {
+	if waited := l.At - callLine.At; time.Duration(float64(waited)*k.maxClockRate) < timeout-k.maxRecordingLag {
 		message := fmt.Sprintf("%s timed out after %v, expected at least %v: %s", c.Worker, waited, timeout, e.Detail)
 		if timeout == noTimeout {
 			message = fmt.Sprintf("%s timed out after %v with no timeout set: %s", c.Worker, waited, e.Detail)
@@ -98,9 +98,9 @@ func (k *retentionChecker) checkTimeout(callLine, l history.Line, c history.Call
 func (k *retentionChecker) reportEarlyTimeouts() {
 	for _, early := range k.earlyTimeouts {
 		isDuringCall := func(closedAt time.Duration) bool {
-			return closedAt >= early.callLine.At && closedAt <= early.returnLine.At+k.maxLag
+			return closedAt >= early.callLine.At && closedAt <= early.returnLine.At+k.maxRecordingLag
 		}
-		if !slices.ContainsFunc(k.closeTimes[early.client], isDuringCall) {
+		if !slices.ContainsFunc(k.clientCloseTimes[early.client], isDuringCall) {
 			k.reportViolation([]uint64{early.callLine.Seq, early.returnLine.Seq}, "%s", early.message)
 		}
 	}

@@ -26,11 +26,11 @@ type retainedGrant struct {
 	lastValidAt time.Duration
 	// holdLimits lists the hold limit deadlines reported to each client. A client uses whichever is earliest on its clock, which may jump
 	// between responses.
-	holdLimits map[string][]holdValidity
-	// extendedAt is when a client last received a successful extension. mayHaveLapsed is set if the
+	holdLimits map[string][]holdLimitValidity
+	// extendedAt is when a client last received a successful extension. mayHaveExpired is set if the
 	// hold limit may already have expired on the client's clock.
-	extendedAt    time.Duration
-	mayHaveLapsed bool
+	extendedAt     time.Duration
+	mayHaveExpired bool
 	// These maps are keyed by worker. They record when each worker received the grant, whether it has
 	// started releasing the grant, and how long it waits before releasing after a revocation.
 	receivedAt  map[string]time.Duration
@@ -38,8 +38,8 @@ type retainedGrant struct {
 	yieldDelays map[string]time.Duration
 }
 
-// holdValidity pairs a grant's client-side validity period with the log time at which its hold limit expires.
-type holdValidity struct {
+// holdLimitValidity pairs a grant's client-side validity period with the log time at which its hold limit expires.
+type holdLimitValidity struct {
 	validityPeriod
 	logDeadline time.Duration
 }
@@ -54,7 +54,7 @@ func (k *retentionChecker) ensureGrant(token uint64) *retainedGrant {
 	g := k.grants[token]
 	if g == nil {
 		g = &retainedGrant{
-			holdLimits: map[string][]holdValidity{}, receivedAt: map[string]time.Duration{}, isReleasing: map[string]bool{}, yieldDelays: map[string]time.Duration{},
+			holdLimits: map[string][]holdLimitValidity{}, receivedAt: map[string]time.Duration{}, isReleasing: map[string]bool{}, yieldDelays: map[string]time.Duration{},
 		}
 		k.grants[token] = g
 	}
@@ -76,12 +76,12 @@ func (k *retentionChecker) recordHoldLimits(l history.Line, e history.Response) 
 		if g.ExpiresAt == 0 {
 			return
 		}
-		period := validityPeriod{seq: request.seq, receivedAt: l.At, sentAt: request.sentAt, duration: time.Duration(float64(remaining) * k.validFraction)}
+		period := validityPeriod{seq: request.seq, receivedAt: l.At, sentAt: request.sentAt, duration: time.Duration(float64(remaining) * k.validHoldFraction)}
 		retained := k.ensureGrant(g.Token)
 		if request.kind == history.CommandExtend {
 			k.dropSupersededHolds(retained, e.Client, period, g.ExpiresAt)
 		}
-		retained.holdLimits[e.Client] = append(retained.holdLimits[e.Client], holdValidity{period, g.ExpiresAt})
+		retained.holdLimits[e.Client] = append(retained.holdLimits[e.Client], holdLimitValidity{period, g.ExpiresAt})
 	}
 	if r := e.Result; r.Kind == history.ResultOpened {
 		s := k.ensureServerSession(r.Session)
@@ -101,9 +101,9 @@ func (k *retentionChecker) recordHoldLimits(l history.Line, e history.Response) 
 
 // dropSupersededHolds discards expiry times superseded by an extension.
 func (k *retentionChecker) dropSupersededHolds(g *retainedGrant, client string, period validityPeriod, deadline time.Duration) {
-	g.holdLimits[client] = slices.DeleteFunc(g.holdLimits[client], func(old holdValidity) bool {
+	g.holdLimits[client] = slices.DeleteFunc(g.holdLimits[client], func(old holdLimitValidity) bool {
 		if old.logDeadline < deadline {
-			g.extendedAt, g.mayHaveLapsed = period.receivedAt, g.mayHaveLapsed || k.minValidityLeft(client, old.validityPeriod, period.receivedAt) <= k.maxLag
+			g.extendedAt, g.mayHaveExpired = period.receivedAt, g.mayHaveExpired || k.minValidityLeft(client, old.validityPeriod, period.receivedAt) <= k.maxRecordingLag
 		}
 		return old.logDeadline < deadline
 	})
@@ -117,7 +117,7 @@ func (k *retentionChecker) checkReportedValidity(l history.Line, e history.Valid
 	if e.Held {
 		g.lastValidAt = l.At
 	}
-	if s == nil || !s.isDelivered || g.endedAt != 0 || g.isReleasing[worker] {
+	if s == nil || !s.isReturnedToApp || g.endedAt != 0 || g.isReleasing[worker] {
 		return
 	}
 	if _, known := g.receivedAt[worker]; !known {
@@ -128,7 +128,7 @@ func (k *retentionChecker) checkReportedValidity(l history.Line, e history.Valid
 	}
 	period, remaining := k.guaranteedValidity(e.Client, s.grantPeriods, l.At)
 	if g.hasHoldLimit {
-		if len(g.holdLimits[e.Client]) == 0 || g.extendedAt != 0 && l.At <= g.extendedAt+k.maxLag {
+		if len(g.holdLimits[e.Client]) == 0 || g.extendedAt != 0 && l.At <= g.extendedAt+k.maxRecordingLag {
 			return // the client may not have processed the response yet
 		}
 		for _, hold := range g.holdLimits[e.Client] {
@@ -137,7 +137,7 @@ func (k *retentionChecker) checkReportedValidity(l history.Line, e history.Valid
 			}
 		}
 	}
-	if remaining <= k.maxLag || !e.Held && k.mayTreatGrantAsLost(l, e, s, g, worker) {
+	if remaining <= k.maxRecordingLag || !e.Held && k.mayTreatGrantAsLost(l, e, s, g, worker) {
 		return
 	}
 	k.countCheck()
@@ -146,7 +146,7 @@ func (k *retentionChecker) checkReportedValidity(l history.Line, e history.Valid
 		k.reportViolation([]uint64{period.seq, l.Seq},
 			"%s: the context for token %d was canceled in %s, but the grant never lapsed and is valid for another %v",
 			e.Path, e.Token, e.Worker, remaining)
-	case e.ValidFor < remaining-k.maxLag:
+	case e.ValidFor < remaining-k.maxRecordingLag:
 		k.reportViolation([]uint64{period.seq, l.Seq},
 			"%s: %s considers token %d valid for %v at %v, expected %v (request sent at %v, valid for %v)",
 			e.Path, e.Worker, e.Token, e.ValidFor, l.At, remaining, period.sentAt, period.duration)
@@ -156,12 +156,12 @@ func (k *retentionChecker) checkReportedValidity(l history.Line, e history.Valid
 // mayTreatGrantAsLost reports whether a client may treat a grant as lost while its session is valid. This is allowed if the
 // grant was revoked, or if its validity lapsed earlier and the application is only being notified now.
 func (k *retentionChecker) mayTreatGrantAsLost(l history.Line, e history.ValidityCheck, s *retainedSession, g *retainedGrant, worker string) bool {
-	if e.Ended && (g.mayHaveLapsed || s.lapsedAt >= g.receivedAt[worker]-k.maxLag) {
+	if e.Ended && (g.mayHaveExpired || s.lastPossiblyInvalidAt >= g.receivedAt[worker]-k.maxRecordingLag) {
 		return true
 	}
 	if g.revokedAt == 0 {
 		return false
 	}
 	yieldDelay := time.Duration(float64(g.yieldDelays[worker]) / k.maxClockRate)
-	return l.At >= g.revokedAt+yieldDelay-k.maxLag || s.lapsedAt >= g.revokedAt
+	return l.At >= g.revokedAt+yieldDelay-k.maxRecordingLag || s.lastPossiblyInvalidAt >= g.revokedAt
 }

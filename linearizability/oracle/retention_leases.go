@@ -40,7 +40,7 @@ func (k *retentionChecker) checkLeaseEvent(l history.Line) {
 		for i, r := range e.Results[:min(len(e.Results), len(e.Commands))] {
 			for _, lease := range k.leasesByWorker {
 				if isLeaseGranted(r) && lease.leaseID == 0 && lease.call.SecretHash == e.Commands[i].SecretHash {
-					duration := max(time.Duration(float64(r.HoldRemaining)*k.validFraction), 1)
+					duration := max(time.Duration(float64(r.HoldRemaining)*k.validHoldFraction), 1)
 					lease.duration = min(cmp.Or(lease.duration, duration), duration)
 				}
 			}
@@ -60,7 +60,7 @@ func (k *retentionChecker) checkLeaseEvent(l history.Line) {
 	case history.ValidityCheck:
 		if lease := k.leasesByWorker[e.Worker]; lease != nil && lease.leaseID == e.Session && e.Session != 0 {
 			k.countCheck()
-			if remaining := k.minLeaseValidity(lease, l.At); e.ValidFor < remaining-k.maxLag {
+			if remaining := k.minLeaseValidity(lease, l.At); e.ValidFor < remaining-k.maxRecordingLag {
 				k.reportViolation([]uint64{lease.seq, l.Seq}, "%s: %s considers the lease with token %d valid for %v at %v, expected %v",
 					e.Path, e.Worker, e.Token, e.ValidFor, l.At, remaining)
 			}

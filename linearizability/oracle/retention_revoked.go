@@ -22,18 +22,18 @@ func (k *retentionChecker) recordRevocationAck(l history.Line, e history.Request
 // the grant. The application may still be working, so a full stop margin must have elapsed.
 func (k *retentionChecker) checkStopMargin(l history.Line, client string, g *retainedGrant) {
 	s := k.clientSessions[clientSessionKey{client, g.session}]
-	if s == nil || !s.isDelivered || len(g.receivedAt) == 0 || len(g.isReleasing) > 0 {
+	if s == nil || !s.isReturnedToApp || len(g.receivedAt) == 0 || len(g.isReleasing) > 0 {
 		return
 	}
 	marginStart := g.lastValidAt
 	_, remaining := k.guaranteedValidity(client, s.grantPeriods, l.At)
-	hasLapsed := remaining <= k.maxLag || s.lapsedAt > slices.Min(slices.Collect(maps.Values(g.receivedAt)))
+	hasLapsed := remaining <= k.maxRecordingLag || s.lastPossiblyInvalidAt > slices.Min(slices.Collect(maps.Values(g.receivedAt)))
 	if !g.hasHoldLimit && !hasLapsed { // otherwise an earlier loss may have started the margin
 		marginStart = max(marginStart, g.revokedAt)
 	}
 	k.countCheck()
 	margin := k.ensureServerSession(g.session).stopMargin
-	if waited := l.At - marginStart; time.Duration(float64(waited)*k.maxClockRate) < margin-k.maxLag {
+	if waited := l.At - marginStart; time.Duration(float64(waited)*k.maxClockRate) < margin-k.maxRecordingLag {
 		k.reportViolation([]uint64{l.Seq}, "%s: %s acknowledged a revocation after %v, but its work may run for the stop margin of %v",
 			g.path, client, waited, margin)
 	}
@@ -47,9 +47,9 @@ func (k *retentionChecker) checkRevokedAcquire(callLine, l history.Line, c histo
 	for _, g := range k.grants {
 		switch {
 		case g.session != c.Session || g.owner != c.Owner || g.path != c.Path:
-		case g.revocationAckedAt != 0 && g.revocationAckedAt+k.maxLag < callLine.At:
+		case g.revocationAckedAt != 0 && g.revocationAckedAt+k.maxRecordingLag < callLine.At:
 			ackedAt = max(ackedAt, g.revocationAckedAt)
-		case g.endedAt == 0 || g.endedAt+k.maxLag >= callLine.At:
+		case g.endedAt == 0 || g.endedAt+k.maxRecordingLag >= callLine.At:
 			return
 		}
 	}

@@ -16,9 +16,9 @@ type validityPeriod struct {
 	sentAt     time.Duration
 	// duration is measured by the client's clocks.
 	duration time.Duration
-	// isOptional is set if the client may have missed a change to its grants, in which case it is not
+	// clientMayIgnore is set if the client may have missed a change to its grants, in which case it is not
 	// required to use this period.
-	isOptional bool
+	clientMayIgnore bool
 }
 
 // wallClock records a client's wall clock jumps.
@@ -56,20 +56,18 @@ func (w *wallClock) maxForwardJump(since, lag time.Duration) time.Duration {
 // time now.
 func (k *retentionChecker) minValidityLeft(client string, period validityPeriod, now time.Duration) time.Duration {
 	elapsed := time.Duration(float64(now-period.sentAt) * k.maxClockRate)
-	return period.duration - elapsed - getOrCreate(k.wallClocks, client).maxForwardJump(period.sentAt, k.maxLag)
+	return period.duration - elapsed - getOrCreate(k.wallClocks, client).maxForwardJump(period.sentAt, k.maxRecordingLag)
 }
 
 // retainedSession is a session that a client must consider valid.
 type retainedSession struct {
-	// isDelivered is set once the session has been returned to the application.
-	isDelivered bool
+	isReturnedToApp bool
 	// sessionPeriods and grantPeriods contain the validity periods from the most recent acknowledgments.
 	sessionPeriods, grantPeriods []validityPeriod
-	// inSyncAt is the send time of the latest heartbeat whose acknowledgment showed that the client's
+	// grantsUpToDateAt is the send time of the latest heartbeat whose acknowledgment showed that the client's
 	// grants were up to date.
-	inSyncAt time.Duration
-	// lapsedAt is the last time that the grants may have been invalid.
-	lapsedAt time.Duration
+	grantsUpToDateAt      time.Duration
+	lastPossiblyInvalidAt time.Duration
 }
 
 // guaranteedValidity returns the guaranteed remaining validity and the acknowledgment it is based on. It uses the
@@ -77,7 +75,7 @@ type retainedSession struct {
 func (k *retentionChecker) guaranteedValidity(client string, periods []validityPeriod, now time.Duration) (basis validityPeriod, remaining time.Duration) {
 	for _, period := range periods {
 		periodRemaining := k.minValidityLeft(client, period, now)
-		if period.receivedAt+k.maxLag <= now && !period.isOptional || basis.seq != 0 && periodRemaining < remaining {
+		if period.receivedAt+k.maxRecordingLag <= now && !period.clientMayIgnore || basis.seq != 0 && periodRemaining < remaining {
 			basis, remaining = period, periodRemaining
 		}
 	}
@@ -97,20 +95,20 @@ func (k *retentionChecker) recordHeartbeatAck(l history.Line, e history.Heartbea
 	key := clientSessionKey{e.Client, e.Session}
 	s := k.clientSessions[key]
 	if s == nil {
-		s = &retainedSession{lapsedAt: l.At}
+		s = &retainedSession{lastPossiblyInvalidAt: l.At}
 		k.clientSessions[key] = s
 	}
-	if _, remaining := k.guaranteedValidity(e.Client, s.grantPeriods, l.At); remaining <= k.maxLag {
-		s.lapsedAt = l.At
+	if _, remaining := k.guaranteedValidity(e.Client, s.grantPeriods, l.At); remaining <= k.maxRecordingLag {
+		s.lastPossiblyInvalidAt = l.At
 	}
 	period := validityPeriod{seq: l.Seq, receivedAt: l.At, sentAt: e.SentAt, duration: max(e.TTL-e.Grace, server.minValidity)}
 	s.sessionPeriods = appendValidityPeriod(s.sessionPeriods, period)
 	// A client can be behind after reconnecting even if nothing changed. It also reconnects when it
 	// discovers a new leader.
 	hasReconnected := server.bindRequestedAt != 0 && server.bindRequestedAt+maxFailoverTime >= l.At
-	period.isOptional = e.GrantsOutdated && (server.grantsChangedAt+k.maxLag >= s.inSyncAt || hasReconnected || !k.stability.wasStableFor(e.Client, l.At, maxFailoverTime))
-	if !period.isOptional {
-		s.inSyncAt = e.SentAt
+	period.clientMayIgnore = e.GrantsOutdated && (server.grantsChangedAt+k.maxRecordingLag >= s.grantsUpToDateAt || hasReconnected || !k.stability.wasStableFor(e.Client, l.At, maxFailoverTime))
+	if !period.clientMayIgnore {
+		s.grantsUpToDateAt = e.SentAt
 	}
 	s.grantPeriods = appendValidityPeriod(s.grantPeriods, period)
 }
@@ -138,7 +136,7 @@ const minHeartbeatValidity = time.Second
 // checkReportedSession checks that a client does not report its session as lost or in jeopardy without cause.
 func (k *retentionChecker) checkReportedSession(l history.Line, e history.Session) {
 	s := k.clientSessions[clientSessionKey{e.Client, e.Session}]
-	if s == nil || !s.isDelivered {
+	if s == nil || !s.isReturnedToApp {
 		return
 	}
 	switch e.State {
@@ -150,7 +148,7 @@ func (k *retentionChecker) checkReportedSession(l history.Line, e history.Sessio
 			return // this state may be outdated
 		}
 		k.countCheck()
-		if period, remaining := k.guaranteedValidity(e.Client, s.sessionPeriods, l.At); remaining > k.maxLag {
+		if period, remaining := k.guaranteedValidity(e.Client, s.sessionPeriods, l.At); remaining > k.maxRecordingLag {
 			k.reportViolation([]uint64{period.seq, l.Seq},
 				"%s reports session %d in jeopardy at %v with %v of validity left (acknowledged heartbeat sent at %v, valid for %v)",
 				e.Client, e.Session, l.At, remaining, period.sentAt, period.duration)

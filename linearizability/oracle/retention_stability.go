@@ -19,9 +19,9 @@ type stabilityTracker struct {
 	// healedPhase lists the healed processes, and healedAt is when they were healed.
 	healedPhase history.Phase
 	healedAt    time.Duration
-	// clockJumpedAt is the time of each process's last wall clock jump. processChangedAt is when it
+	// clockJumpedAt is the time of each process's last wall clock jump. processStateChangedAt is when it
 	// last started, exited or paused.
-	clockJumpedAt, processChangedAt map[string]time.Duration
+	clockJumpedAt, processStateChangedAt map[string]time.Duration
 }
 
 func (q *stabilityTracker) handleEvent(l history.Line) {
@@ -29,7 +29,7 @@ func (q *stabilityTracker) handleEvent(l history.Line) {
 	switch e := l.Event.(type) {
 	case history.Header:
 		q.hasExactTiming = e.Target != history.TargetProcess && e.DriftPercent <= e.MaxDriftPercent
-		q.clockJumpedAt, q.processChangedAt = map[string]time.Duration{}, map[string]time.Duration{}
+		q.clockJumpedAt, q.processStateChangedAt = map[string]time.Duration{}, map[string]time.Duration{}
 	case history.Role:
 		q.leadershipChangedAt, q.leader = l.At, e.Node
 	case history.Phase:
@@ -39,7 +39,7 @@ func (q *stabilityTracker) handleEvent(l history.Line) {
 	case history.Members:
 		q.leadershipChangedAt = l.At
 	case history.Process:
-		q.processChangedAt[e.Name] = l.At
+		q.processStateChangedAt[e.Name] = l.At
 	case history.ClockJump:
 		q.clockJumpedAt[e.Name] = l.At
 	}
@@ -54,9 +54,9 @@ func (q *stabilityTracker) wasStableFor(client string, now, duration time.Durati
 		return false
 	}
 	if slices.Contains(q.healedPhase.Clients, client) && q.healedAt <= since && !q.hasGrayFailure() {
-		return !slices.ContainsFunc(append(q.memberNames(), client), func(name string) bool { return q.processChangedAt[name] > since })
+		return !slices.ContainsFunc(append(q.memberNames(), client), func(name string) bool { return q.processStateChangedAt[name] > since })
 	}
-	stayedDown := func(node string) bool { return q.isDown(node) && q.processChangedAt[node] <= since }
+	stayedDown := func(node string) bool { return q.isDown(node) && q.processStateChangedAt[node] <= since }
 	voters := slices.DeleteFunc(slices.Clone(q.members.Voters), stayedDown)
 	return len(voters) > len(q.members.Voters)/2 && q.healthySince(since, append(slices.DeleteFunc(q.memberNames(), stayedDown), client, q.leader)...)
 }
@@ -64,7 +64,7 @@ func (q *stabilityTracker) wasStableFor(client string, now, duration time.Durati
 // hasGrayFailure reports whether a running node has an impairment other than a partition.
 func (q *stabilityTracker) hasGrayFailure() bool {
 	for key, until := range q.impairedUntil {
-		if until == forever && key.kind != history.ImpairmentCut && key.affectsAny(q.memberNames()) && !q.isDown(key.machine) && !q.isDown(key.peer) {
+		if until == ongoingImpairmentEnd && key.kind != history.ImpairmentLinkCut && key.affectsAny(q.memberNames()) && !q.isDown(key.machine) && !q.isDown(key.peer) {
 			return true
 		}
 	}

@@ -248,7 +248,7 @@ func TestRetentionAllowsEarlyTimeoutOnShutdown(t *testing.T) {
 	p.recordReturn(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrTimeout"})
 	p.recordCall(history.Call{Operation: history.OpCloseClient})
 	r.requirePasses(oracle.Retention)
-	require.Zero(t, oracle.Retention.Check(&r.log).Broken)
+	require.Zero(t, oracle.Retention.Check(&r.log).Violations)
 }
 
 // recordValidFor records the result of a validity check.

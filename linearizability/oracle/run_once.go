@@ -20,18 +20,18 @@ type runCall struct {
 
 func checkRunOnce(log *history.Log) Assessment {
 	var result Assessment
-	calls, losses := collectRunCalls(log), collectLosses(log)
+	calls, losses := collectRunCalls(log), collectDataLosses(log)
 	// Sort by token, because a paused process may record its job long after starting it.
 	jobCalls := slices.DeleteFunc(slices.Clone(calls), func(c *runCall) bool { return c.job == nil })
 	slices.SortStableFunc(jobCalls, func(a, b *runCall) int { return cmp.Compare(a.job.call.Token, b.job.call.Token) })
 	for i, c := range jobCalls {
 		result.countCheck()
-		earlier := c.filterSameRun(jobCalls[:i])
+		earlier := c.callsForSameRun(jobCalls[:i])
 		if len(earlier) == 0 {
 			continue
 		}
 		last := earlier[len(earlier)-1]
-		if !c.mayRunAgain(last, c.filterSameRun(calls), log) && countLossesBetween(losses, c.call.Path, last.callSeq, c.job.callSeq) == 0 {
+		if !c.mayRunAgain(last, c.callsForSameRun(calls), log) && countDataLossesBetween(losses, c.call.Path, last.callSeq, c.job.callSeq) == 0 {
 			result.reportViolation([]uint64{min(last.job.callSeq, c.job.callSeq), max(last.job.callSeq, c.job.callSeq)},
 				"run %s of %s runs twice: in %s and in %s", c.call.Data, c.call.Path, last.call.Worker, c.call.Worker)
 		}
@@ -44,7 +44,7 @@ func checkRunOnce(log *history.Log) Assessment {
 		explainsSuccess := func(other *runCall) bool {
 			return (c.job == nil || other == c) && other.job.succeeded() && other.job.returnSeq < c.returnSeq
 		}
-		if !slices.ContainsFunc(c.filterSameRun(jobCalls), explainsSuccess) {
+		if !slices.ContainsFunc(c.callsForSameRun(jobCalls), explainsSuccess) {
 			result.reportViolation([]uint64{c.callSeq, c.returnSeq}, "%s got success for run %s of %s, but the job did not succeed",
 				c.call.Worker, c.call.Data, c.call.Path)
 		}
@@ -70,7 +70,7 @@ func collectRunCalls(log *history.Log) (calls []*runCall) {
 	return calls
 }
 
-func (c *runCall) filterSameRun(calls []*runCall) (same []*runCall) {
+func (c *runCall) callsForSameRun(calls []*runCall) (same []*runCall) {
 	for _, other := range calls {
 		if other.call.Path == c.call.Path && other.call.Data == c.call.Data {
 			same = append(same, other)

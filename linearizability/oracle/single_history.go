@@ -109,11 +109,11 @@ func (o *singleHistoryChecker) updateMajorityLost(seq uint64) {
 	}
 }
 
-var participationPhrases = map[history.ParticipationKind]string{
+var participationDescriptions = map[history.ParticipationKind]string{
 	history.ParticipationVote: "votes", history.ParticipationApply: "applies entries", history.ParticipationServe: "serves clients",
 }
 
-var diskPhrases = map[history.DiskContents]string{
+var diskContentsDescriptions = map[history.DiskContents]string{
 	history.DiskEmpty: "an empty disk", history.DiskStaleCopy: "an old copy of its disk",
 	history.DiskClone: "a copy of a running node's disk",
 }
@@ -121,7 +121,7 @@ var diskPhrases = map[history.DiskContents]string{
 func (o *singleHistoryChecker) checkParticipation(seq uint64, e history.Participation) {
 	o.countCheck()
 	if disk, isSwapped := o.swappedDisks[e.Name]; isSwapped {
-		o.reportViolation([]uint64{disk.seq, seq}, "%s %s with %s", e.Name, participationPhrases[e.Activity], diskPhrases[disk.contents])
+		o.reportViolation([]uint64{disk.seq, seq}, "%s %s with %s", e.Name, participationDescriptions[e.Activity], diskContentsDescriptions[disk.contents])
 	}
 	if e.Activity == history.ParticipationApply {
 		o.firstAppliedEntries = append(o.firstAppliedEntries, firstAppliedEntry{seq, e})

@@ -14,8 +14,8 @@ var StableLeader = Oracle{history.OracleStableLeader, "A healthy leader with a h
 	"Leadership transfers succeed in a healthy cluster.", checkStableLeader}
 
 const (
-	// faultAftermathWindow is how long a healed impairment can still trigger an election.
-	faultAftermathWindow = 5 * time.Second
+	// postFaultElectionWindow is how long a healed impairment can still trigger an election.
+	postFaultElectionWindow = 5 * time.Second
 	// maxReconnectTime is how long a connection can take to recover after its link heals: the maximum idle
 	// timeout plus a redial.
 	maxReconnectTime = 15 * time.Second
@@ -46,10 +46,10 @@ type stableLeaderChecker struct {
 	// baselineIndex is the index of the first entry since the last leader change, membership change or failed
 	// transfer, or 0 if there has been none.
 	baselineIndex uint64
-	// resumedAt is when entries started being applied again after the last event that could cause an election, or 0.
-	resumedAt time.Duration
-	// stableSeq is the latest entry's event number if the leader is expected to remain stable, and otherwise 0.
-	stableSeq uint64
+	// applyResumedAt is when entries started being applied again after the last event that could cause an election, or 0.
+	applyResumedAt time.Duration
+	// lastStableEntrySeq is the latest entry's event number if the leader is expected to remain stable, and otherwise 0.
+	lastStableEntrySeq uint64
 	// transferSeq is the event number of a transfer that is expected to succeed, or 0.
 	transferSeq    uint64
 	transferTarget string
@@ -63,7 +63,7 @@ func (s *stableLeaderChecker) handleEvent(l history.Line) {
 		s.handleEntry(l, e)
 	case history.Impairment:
 		if e.Type == history.ImpairmentSlowSnapshot { // a slow snapshot may make a transfer fail, but must not cause an election
-			s.transferSeq, s.slowSnapshotUntil = 0, l.At+faultAftermathWindow
+			s.transferSeq, s.slowSnapshotUntil = 0, l.At+postFaultElectionWindow
 			return
 		}
 	case history.Applied:
@@ -85,14 +85,14 @@ func (s *stableLeaderChecker) handleEvent(l history.Line) {
 		s.baselineIndex = 0
 	}
 	if !s.leaderShouldRemain(l.At) {
-		s.resumedAt, s.stableSeq = 0, 0
+		s.applyResumedAt, s.lastStableEntrySeq = 0, 0
 	}
 }
 
 func (s *stableLeaderChecker) leaderShouldRemain(now time.Duration) bool {
 	votes, recentVotes := 0, 0
 	for _, node := range s.memberNames() {
-		isHealthy := s.healthySince(now-faultAftermathWindow, s.leader, node)
+		isHealthy := s.healthySince(now-postFaultElectionWindow, s.leader, node)
 		s.knownFollowers[node] = s.knownFollowers[node] || isHealthy
 		if !s.knownFollowers[node] && !s.isDown(node) {
 			return false
@@ -111,7 +111,7 @@ func (s *stableLeaderChecker) leaderShouldRemain(now time.Duration) bool {
 }
 
 func (s *stableLeaderChecker) handleEntry(l history.Line, e history.Entry) {
-	if s.stableSeq != 0 {
+	if s.lastStableEntrySeq != 0 {
 		s.countCheck()
 	}
 	for _, c := range e.Changes {
@@ -121,26 +121,26 @@ func (s *stableLeaderChecker) handleEntry(l history.Line, e history.Entry) {
 	}
 	s.baselineIndex = cmp.Or(s.baselineIndex, e.Index)
 	// After a long election, the first entries applied may come from a deposed leader.
-	s.resumedAt = cmp.Or(s.resumedAt, l.At)
+	s.applyResumedAt = cmp.Or(s.applyResumedAt, l.At)
 	// An entry that commits after a later election does not show that its leader lasted until now.
 	isInherited := e.Term < s.members.Term
-	if !isInherited && l.At >= s.resumedAt+maxTakeoverTime && s.leaderShouldRemain(l.At) {
-		s.stableSeq = l.Seq
+	if !isInherited && l.At >= s.applyResumedAt+maxTakeoverTime && s.leaderShouldRemain(l.At) {
+		s.lastStableEntrySeq = l.Seq
 	}
 }
 
 func (s *stableLeaderChecker) checkElection(l history.Line, c history.Change) {
-	if s.stableSeq != 0 {
-		s.reportViolation([]uint64{s.stableSeq, l.Seq},
+	if s.lastStableEntrySeq != 0 {
+		s.reportViolation([]uint64{s.lastStableEntrySeq, l.Seq},
 			"%s becomes leader in term %d, although %s and a majority have been healthy for more than %v",
-			c.Name, c.Term, s.leader, faultAftermathWindow)
+			c.Name, c.Term, s.leader, postFaultElectionWindow)
 	}
 	if s.transferSeq != 0 && s.transferTarget != "" && s.transferTarget != c.Name {
 		s.reportViolation([]uint64{s.transferSeq, l.Seq},
 			"%s becomes leader, although %s was asked to transfer to %s", c.Name, s.leader, s.transferTarget)
 	}
 	s.leader = c.Name
-	s.resumedAt, s.stableSeq, s.transferSeq = 0, 0, 0
+	s.applyResumedAt, s.lastStableEntrySeq, s.transferSeq = 0, 0, 0
 	s.baselineIndex = 0
 	clear(s.knownFollowers)
 }
@@ -157,7 +157,7 @@ func (s *stableLeaderChecker) checkTransfer(l history.Line, e history.LeaderTran
 		return
 	}
 	s.transferSeq = 0
-	isHealthy := s.stableSeq != 0 && s.healthySince(l.At-faultAftermathWindow, s.memberNames()...) && s.linksHealthySince(l.At-maxReconnectTime, s.memberNames()...)
+	isHealthy := s.lastStableEntrySeq != 0 && s.healthySince(l.At-postFaultElectionWindow, s.memberNames()...) && s.linksHealthySince(l.At-maxReconnectTime, s.memberNames()...)
 	isEligible := func(voter string) bool { return voter != e.OldLeader && (e.NewLeader == "" || e.NewLeader == voter) }
 	if isHealthy && l.At >= s.slowSnapshotUntil && e.OldLeader == s.leader && slices.ContainsFunc(s.members.Voters, isEligible) {
 		s.countCheck()

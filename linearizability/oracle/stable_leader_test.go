@@ -74,7 +74,7 @@ func TestStableLeaderDetectsViolations(t *testing.T) {
 			for i, e := range append(all, elected("n2")) {
 				log.Lines = append(log.Lines, history.Line{Seq: uint64(i + 1), At: time.Duration(i) * 3 * time.Second, Event: e})
 			}
-			assert.Equal(t, c.wantViolations, oracle.StableLeader.Check(&log).Broken)
+			assert.Equal(t, c.wantViolations, oracle.StableLeader.Check(&log).Violations)
 		})
 	}
 }

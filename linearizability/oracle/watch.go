@@ -85,7 +85,7 @@ func (w *watchChecker) checkWatchEvent(seq uint64, e history.Watch) {
 	switch e.Step {
 	case history.WatchBegin:
 		w.watchers[e.Watcher] = &watchState{client: e.Client, prefix: e.Prefix, isExactPath: e.Exact, deliveredThrough: e.AfterPosition, lastSeq: seq, hasPosition: e.Resumed}
-	case history.WatchSnapshot, history.WatchHistoryGone:
+	case history.WatchSnapshot, history.WatchHistoryCompacted:
 		w.countCheck()
 		if watch.hasPosition && e.AfterPosition.Compare(watch.deliveredThrough) < 0 {
 			w.reportViolation([]uint64{watch.lastSeq, seq}, "watch %s received a listing at %v after already reaching %v",
@@ -145,7 +145,7 @@ func (w *watchChecker) checkNoGap(seq uint64, e history.Watch, watch *watchState
 // wasAlwaysReadable reports whether the watcher was allowed to read c continuously up to the event
 // toSeq. Leader changes are visible to all clients.
 func (w *watchChecker) wasAlwaysReadable(watch *watchState, c history.Change, toSeq uint64) bool {
-	return c.Kind == history.ChangeLeadershipBegan || w.acls.alwaysReadable(watch.client, c.Path, c.Position.Index, toSeq)
+	return c.Kind == history.ChangeLeadershipBegan || w.acls.wasAlwaysReadable(watch.client, c.Path, c.Position.Index, toSeq)
 }
 
 // matchesChange reports whether c matches the watch's path filter.

@@ -37,7 +37,7 @@ func checkFederatedWatches(log *history.Log) (result Assessment) {
 			case history.WatchBegin:
 				watch.watchState = watchState{prefix: e.Prefix, isExactPath: e.Exact}
 				watch.nextIndexByPath = map[string]int{}
-			case history.WatchSnapshot, history.WatchHistoryGone:
+			case history.WatchSnapshot, history.WatchHistoryCompacted:
 				watch.snapshotSeq = l.Seq
 				clear(watch.nextIndexByPath)
 			case history.WatchChange:
@@ -78,11 +78,11 @@ func (w *federatedWatch) checkDeliveredChange(result *Assessment, seq uint64, e 
 		return
 	case i < next:
 		result.reportViolation([]uint64{changes[i].seq, seq}, "watch %s yields a duplicate or out-of-order change: %v", e.Watcher, e.Change)
-	case !acls[changes[i].seq].everReadable(e.Client, e.Change.Path, e.Change.Position.Index, seq):
+	case !acls[changes[i].seq].wasEverReadable(e.Client, e.Change.Path, e.Change.Position.Index, seq):
 		result.reportViolation([]uint64{changes[i].seq, seq}, "watch %s yields a change that its client may not read: %v", e.Watcher, e.Change)
 	default:
 		for _, logged := range slices.Backward(changes[next:i]) {
-			if (known || w.snapshotSeq != 0 && logged.seq > w.snapshotSeq) && acls[logged.seq].alwaysReadable(e.Client, logged.change.Path, logged.change.Position.Index, seq) {
+			if (known || w.snapshotSeq != 0 && logged.seq > w.snapshotSeq) && acls[logged.seq].wasAlwaysReadable(e.Client, logged.change.Path, logged.change.Position.Index, seq) {
 				result.reportViolation([]uint64{logged.seq, seq}, "watch %s of %s skipped a change: %v", e.Watcher, w.prefix, logged.change)
 				break
 			}

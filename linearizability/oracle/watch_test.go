@@ -83,7 +83,7 @@ func TestWatchesDetectsViolations(t *testing.T) {
 			r.record(history.Entry{Index: r.lastIndex + 1, Changes: []history.Change{c}})
 		}, "before it was committed"},
 		"a listing of the past": {func(r *historyBuilder) {
-			r.record(history.Watch{Watcher: "w1", Step: history.WatchHistoryGone, AfterPosition: history.Position{Index: 2}})
+			r.record(history.Watch{Watcher: "w1", Step: history.WatchHistoryCompacted, AfterPosition: history.Position{Index: 2}})
 		}, "received a listing at entry 2/0"},
 		"a gap after a listing": {func(r *historyBuilder) {
 			r.record(history.Watch{Watcher: "w3", Step: history.WatchChange, Change: r.lastChange()})

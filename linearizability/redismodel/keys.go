@@ -41,16 +41,16 @@ type trackedKey struct {
 	ttl          ttlRange
 	// created is set if the key needs a new token, and ttlChanged if it needs a new expiry time.
 	created, ttlChanged bool
-	// createdEarlier is set if an earlier command created the key, and removedAfterCreate if a later
+	// createdByEarlierCommand is set if an earlier command created the key, and removedAfterCreate if a later
 	// command then removed it.
-	createdEarlier, removedAfterCreate bool
-	// valueRead is set if the current command read the value. removedUnread is set if the old key was
+	createdByEarlierCommand, removedAfterCreate bool
+	// valueRead is set if the current command read the value. removedWithoutRead is set if the old key was
 	// removed without being read.
-	valueRead, removedUnread bool
+	valueRead, removedWithoutRead bool
 }
 
-// heldElsewhereValue is the placeholder value for a key whose lock is held or requested through another protocol.
-const heldElsewhereValue = "lockstep: held through another protocol"
+// otherProtocolPlaceholder is the placeholder value for a key whose lock is held or requested through another protocol.
+const otherProtocolPlaceholder = "lockstep: held through another protocol"
 
 func (ks *ChangeSet) loadKey(path string) *trackedKey {
 	if ks.keysByPath[path] == nil {
@@ -58,7 +58,7 @@ func (ks *ChangeSet) loadKey(path string) *trackedKey {
 		ks.isInfeasible = ks.isInfeasible || !known
 		k := &trackedKey{initialState: initial, exists: initial.Token != 0 || initial.Blocked, value: initial.Data}
 		if initial.Blocked {
-			k.value = heldElsewhereValue
+			k.value = otherProtocolPlaceholder
 		}
 		if initial.ExpiresAt != 0 {
 			k.ttl = ttlRange{max(initial.ExpiresAt-ks.point.MaxLogTime, time.Millisecond), max(initial.ExpiresAt-ks.point.MinLogTime, time.Millisecond)}
@@ -91,7 +91,7 @@ func (ks *ChangeSet) runAtomically(command func() ReplyPattern) ReplyPattern {
 func (ks *ChangeSet) endCommand() {
 	for _, k := range ks.keysByPath {
 		ks.isInfeasible = ks.isInfeasible || k.removedAfterCreate
-		k.valueRead, k.createdEarlier = false, k.created
+		k.valueRead, k.createdByEarlierCommand = false, k.created
 	}
 }
 
@@ -119,7 +119,7 @@ func (k *trackedKey) netAction() history.KeyAction {
 
 func (k *trackedKey) matchesChange(c history.KeyChange) bool {
 	ttlMatches := k.ttl.min <= c.Hold && c.Hold <= k.ttl.max
-	return c.Action == k.netAction() && c.Forced == k.removedUnread && (c.Action == 0 || ttlMatches) && (!k.created || c.Data == k.value)
+	return c.Action == k.netAction() && c.Forced == k.removedWithoutRead && (c.Action == 0 || ttlMatches) && (!k.created || c.Data == k.value)
 }
 
 func (k *trackedKey) valueReply() ReplyPattern {
@@ -159,7 +159,7 @@ func (k *trackedKey) set(value string, t ttlRange) {
 
 func (k *trackedKey) remove() {
 	if k.exists && !k.created {
-		k.removedUnread = !k.valueRead
+		k.removedWithoutRead = !k.valueRead
 	}
-	*k = trackedKey{initialState: k.initialState, valueRead: k.valueRead, removedUnread: k.removedUnread, removedAfterCreate: k.removedAfterCreate || k.createdEarlier}
+	*k = trackedKey{initialState: k.initialState, valueRead: k.valueRead, removedWithoutRead: k.removedWithoutRead, removedAfterCreate: k.removedAfterCreate || k.createdByEarlierCommand}
 }

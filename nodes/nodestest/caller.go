@@ -39,7 +39,7 @@ func OpenStream(tb testing.TB, conn transport.Conn, purpose transport.StreamPurp
 	require.NoError(tb, err)
 	_, err = stream.Write(frame)
 	require.NoError(tb, err)
-	return stream, transport.NewFrameReader(stream, transport.MaxFrame)
+	return stream, transport.NewFrameReader(stream, transport.MaxFrameSize)
 }
 
 // Caller is a raw protocol client for an ops stream. It does not retry or track sessions and grants.

@@ -296,7 +296,7 @@ func (a *Endpoint) handleRequest(ctx context.Context, r replySender, q *lockstep
 	case *lockstepv1.PeerRequest_FindCredentials:
 		go func() {
 			found := a.handler.FindCredentials(body.FindCredentials)
-			if r.writer.Pending() <= largeReplyQueueLimit {
+			if r.writer.PendingBytes() <= largeReplyQueueLimit {
 				reply.Body = &lockstepv1.PeerReply_Credentials{Credentials: found}
 			}
 			r.send(reply)
@@ -304,7 +304,7 @@ func (a *Endpoint) handleRequest(ctx context.Context, r replySender, q *lockstep
 	case *lockstepv1.PeerRequest_History:
 		a.handler.SearchHistory(ctx, body.History, func(found *lockstepv1.History, problem *lockstepv1.Problem) {
 			reply.Body = &lockstepv1.PeerReply_History{History: found}
-			if problem == nil && r.writer.Pending() > largeReplyQueueLimit {
+			if problem == nil && r.writer.PendingBytes() > largeReplyQueueLimit {
 				problem = &lockstepv1.Problem{
 					Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: "send queue is full; try again",
 				}

@@ -100,7 +100,7 @@ func (l *peerLink) dial(ctx context.Context, expiring transport.Conn) error {
 		l.manager.counters.dialFailures.Add(1)
 		return err
 	}
-	if expiring != nil && !transport.ExpiresLater(conn, expiring) {
+	if expiring != nil && !transport.CertExpiresLater(conn, expiring) {
 		conn.Close("the certificate has not been renewed yet")
 		return nil
 	}

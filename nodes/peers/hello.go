@@ -23,7 +23,7 @@ func SendHello(ctx context.Context, conn transport.Conn, purpose transport.Strea
 		return nil, err
 	}
 	welcome := new(lockstepv1.Welcome)
-	return welcome, transport.ReadMessage(transport.NewFrameReader(stream, transport.MaxFrame), welcome)
+	return welcome, transport.ReadMessage(transport.NewFrameReader(stream, transport.MaxFrameSize), welcome)
 }
 
 func writeMessage(stream transport.Stream, m proto.Message) error {

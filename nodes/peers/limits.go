@@ -45,7 +45,7 @@ const (
 // maxFrameBytes returns the incoming frame size limit for a stream.
 func maxFrameBytes(kind lockstepv1.Hello_Kind, purpose transport.StreamPurpose) int {
 	if kind == lockstepv1.Hello_KIND_PEER && (purpose == transport.PurposeRaft || purpose == transport.PurposeBulk) {
-		return transport.MaxFrame
+		return transport.MaxFrameSize
 	}
 	return MaxClientFrameBytes
 }

@@ -249,7 +249,7 @@ func TestConnectionsAreLimited(t *testing.T) {
 func TestClientFrameSizeIsLimited(t *testing.T) {
 	require.Equal(t, MaxClientFrameBytes, maxFrameBytes(lockstepv1.Hello_KIND_CLIENT, transport.PurposeBulk))
 	require.Equal(t, MaxClientFrameBytes, maxFrameBytes(lockstepv1.Hello_KIND_RELAY, transport.PurposeRaft))
-	require.Equal(t, transport.MaxFrame, maxFrameBytes(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft))
+	require.Equal(t, transport.MaxFrameSize, maxFrameBytes(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft))
 }
 
 func TestDuplicateHandlerPanics(t *testing.T) {

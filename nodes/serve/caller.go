@@ -54,7 +54,7 @@ type Caller struct {
 type frameSink interface {
 	TryEnqueueMessage(frame proto.Message) error
 	TryEnqueue(payload []byte) error
-	Pending() int
+	PendingBytes() int
 	Err() error
 	// disconnect closes the caller and discards pending frames. If cause is errSendBufferFull, a stream
 	// flushes them first.

@@ -154,8 +154,8 @@ func (in *gatewayInbox) adjustQueuedBytes(bytes int) {
 	in.onQueueResize(bytes)
 }
 
-// Pending implements sink.
-func (in *gatewayInbox) Pending() int {
+// PendingBytes implements sink.
+func (in *gatewayInbox) PendingBytes() int {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return in.queuedEventBytes

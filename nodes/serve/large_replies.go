@@ -141,7 +141,7 @@ func newResponseBytesTracker(a *fairshare.Account) func(change int) {
 
 // isSlowReader reports whether a stream has a backlog while its principal is over its share of response memory.
 func (c *clientConn) isSlowReader(out frameSink) bool {
-	return c.usageAccount.IsAtLimit(fairshare.ResourceResponseBytes) && out.Pending() > slowReaderBacklogBytes
+	return c.usageAccount.IsAtLimit(fairshare.ResourceResponseBytes) && out.PendingBytes() > slowReaderBacklogBytes
 }
 
 // deadlineWriter extends the write deadline for as long as the client keeps reading.

@@ -82,7 +82,7 @@ func TestLockWithMaxHoldersFitsSendBuffer(t *testing.T) {
 	c := s.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
 	defer c.sink.disconnect(io.ErrClosedPipe)
 	defer in.Close()
-	frames := transport.NewFrameReader(in, transport.MaxFrame)
+	frames := transport.NewFrameReader(in, transport.MaxFrameSize)
 	for id, f := range []*lockstepv1.ClientFrame{
 		{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: "/"}}},
 		{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}},
@@ -108,7 +108,7 @@ func TestUnreadResponseMemoryIsLimited(t *testing.T) {
 		account := shares.RefAccount(principal)
 		in, out := io.Pipe()
 		t.Cleanup(func() { in.Close() })
-		c := s.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewCountedWriter(out, maxUnsentBytes, newResponseBytesTracker(account))})
+		c := s.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewMeteredWriter(out, maxUnsentBytes, newResponseBytesTracker(account))})
 		q := newTestRequest(t, c, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}})
 		responded, r := make(chan struct{}), *q.spec
 		r.handler = func(q *request) {

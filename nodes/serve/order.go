@@ -69,7 +69,7 @@ func (c *Caller) flushBuffered(ctx context.Context) {
 
 // awaitSendBufferSpace returns when the sink would accept a frame, or after timeout.
 func (c *Caller) awaitSendBufferSpace(ctx context.Context, timeout time.Duration) {
-	for waited := time.Duration(0); waited < timeout && c.sink.Pending() >= maxUnsentBytes; {
+	for waited := time.Duration(0); waited < timeout && c.sink.PendingBytes() >= maxUnsentBytes; {
 		pause := time.Millisecond + waited/8
 		if !c.server.sleep(ctx, pause) {
 			return

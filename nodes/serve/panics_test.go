@@ -26,7 +26,7 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 	account := fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 	c := server.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
 	defer c.sink.disconnect(io.ErrClosedPipe)
-	frames := transport.NewFrameReader(in, transport.MaxFrame)
+	frames := transport.NewFrameReader(in, transport.MaxFrameSize)
 	rejected := func(id uint64) {
 		t.Helper()
 		response := new(lockstepv1.NodeFrame)

@@ -44,7 +44,7 @@ func (o *recordingSink) TryEnqueueMessage(m proto.Message) error {
 	return nil
 }
 
-func (o *recordingSink) Pending() int { return 0 }
+func (o *recordingSink) PendingBytes() int { return 0 }
 
 // pushFixture is a minimal server for testing pushes. Its callers bind session 1.
 type pushFixture struct {

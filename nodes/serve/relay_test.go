@@ -72,7 +72,7 @@ func TestRelayedHeartbeatOverLimitIsRejected(t *testing.T) {
 		}}))
 		synctest.Wait()
 		response := new(lockstepv1.NodeFrame)
-		require.NoError(t, transport.ReadMessage(transport.NewFrameReader(&sent, transport.MaxFrame), response))
+		require.NoError(t, transport.ReadMessage(transport.NewFrameReader(&sent, transport.MaxFrameSize), response))
 		assert.Equal(t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, response.GetProblem().GetCode())
 	})
 }

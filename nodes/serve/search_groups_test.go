@@ -30,7 +30,7 @@ func TestIdenticalPendingSearchesShareResult(t *testing.T) {
 			from := &clientConn{key: connKey{principal: s.principal}, usageAccount: account}
 			c := server.newCaller(from, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
 			defer c.sink.disconnect(io.ErrClosedPipe)
-			responses = append(responses, transport.NewFrameReader(in, transport.MaxFrame))
+			responses = append(responses, transport.NewFrameReader(in, transport.MaxFrameSize))
 			f := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: s.prefix}}}
 			go (&request{Caller: c, ctx: t.Context(), id: uint64(i + 1), spec: searches, frame: f}).respondToSearch(0)
 			synctest.Wait()

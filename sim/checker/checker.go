@@ -70,17 +70,17 @@ func Check(log *history.Log, p plan.Plan, reported runner.RunResult, opts Option
 	start := time.Now() //nolint:forbidigo // measures wall-clock time
 	res := &Result{Plan: p, Mutants: opts.Mutants, DisabledOracles: opts.DisabledOracles, History: log, RunnerResult: reported, Assessments: map[string]oracle.Assessment{}}
 	res.Counts = countEvents(log.Lines)
-	res.Counts.Overlaps = oracle.CountOverlaps(log)
-	res.Counts.FaultTime, res.Counts.CheckedTime = oracle.MeasureFaultTime(log)
+	res.Counts.OverlappingGrants = oracle.CountOverlaps(log)
+	res.Counts.FaultTime, res.Counts.CheckedFaultTime = oracle.MeasureFaultTime(log)
 	if reported.SimulatorError != "" {
 		res.Verdict, res.Findings = Crash, []Finding{{Oracle: SimulatorOracleName, Message: reported.SimulatorError}}
 		return res
 	}
-	for name, checks := range reported.Monitors.CheckCountByOracle {
+	for name, checks := range reported.MonitorReport.CheckCountByOracle {
 		res.Assessments[name] = oracle.Assessment{Checks: checks}
 	}
-	for _, f := range reported.Monitors.Findings {
-		res.addAssessment(f.Oracle, oracle.Assessment{Broken: 1, Findings: []Finding{f}})
+	for _, f := range reported.MonitorReport.Findings {
+		res.addAssessment(f.Oracle, oracle.Assessment{Violations: 1, Findings: []Finding{f}})
 	}
 	for _, o := range oracle.ForHistory(log.Header(), opts.MaxSearchSteps) {
 		if slices.Contains(opts.DisabledOracles, o.Name) {
@@ -108,7 +108,7 @@ func (j *Result) addAssessment(name string, added oracle.Assessment) {
 	}
 	total := j.Assessments[name]
 	total.Checks += added.Checks
-	total.Broken += added.Broken
+	total.Violations += added.Violations
 	total.WallTime += added.WallTime
 	total.Findings = append(total.Findings, added.Findings...)
 	j.Assessments[name] = total
@@ -149,7 +149,7 @@ func (j *Result) checkNotVacuous(partial bool) error {
 	if healed < 0 {
 		healed = len(lines)
 	}
-	c, onlyCalls := countEvents(lines[:healed]), oracle.HasOnlyCalls(j.History)
+	c, onlyCalls := countEvents(lines[:healed]), oracle.IsBlackBoxHistory(j.History)
 	acquires := plan.ActionsOfType[*plan.Acquire](j.Plan)
 	switch {
 	case len(lines) == 0:
@@ -171,10 +171,10 @@ func (j *Result) checkNotVacuous(partial bool) error {
 		return errors.New("no lock was granted, although the plan has acquires")
 	case c.Writes == 0 && slices.ContainsFunc(acquires, func(a *plan.Acquire) bool { return a.WriteInterval > 0 }):
 		return errors.New("no guarded resource was used, although the plan has guarded writes")
-	case c.OverHTTP == 0 && j.History.Header().Target == history.TargetProcess &&
+	case c.HTTPLeases == 0 && j.History.Header().Target == history.TargetProcess &&
 		slices.ContainsFunc(plan.ActionsOfType[*plan.Lease](j.Plan), func(a *plan.Lease) bool { return a.UseHTTP }):
 		return errors.New("no lease was granted over HTTP, although the plan has lease requests")
-	case c.OverRedis == 0 && j.History.Header().Target == history.TargetProcess && len(plan.ActionsOfType[*plan.RedisKeys](j.Plan)) > 0:
+	case c.RedisAcquires == 0 && j.History.Header().Target == history.TargetProcess && len(plan.ActionsOfType[*plan.RedisKeys](j.Plan)) > 0:
 		return errors.New("no key was granted on a Redis port, although the plan has Redis requests")
 	case c.Faults == 0 && len(j.Plan.Faults) > 0:
 		return errors.New("none of the planned faults was injected")

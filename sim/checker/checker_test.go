@@ -61,7 +61,7 @@ type fakeSimulator struct{}
 
 func (fakeSimulator) Run(_ context.Context, r host.RunParams) (host.Outcome, error) {
 	now := time.Duration(0)
-	rec := history.NewRecording(func() time.Duration { now += time.Millisecond; return now }, history.NewWriter(r.Stdout))
+	rec := history.NewSequencingRecorder(func() time.Duration { now += time.Millisecond; return now }, history.NewWriter(r.Stdout))
 	rec.Record(history.Header{Version: history.FormatVersion, Target: history.TargetSim, Nodes: []string{"n1"}, MaxDriftPercent: 1})
 	const ttl, grace = 10 * time.Second, 4 * time.Second
 	op := uint64(0)
@@ -339,16 +339,16 @@ func TestReportAsJSON(t *testing.T) {
 	require.NoError(t, err)
 	var decoded struct {
 		Outcome string
-		Because []string
+		Reasons []string
 		Run     struct {
 			Seed               string
 			Events, Operations int
 		}
 		Oracles []struct {
-			Oracle, Outcome, Claim string
-			Findings               []struct{ Says string }
+			Oracle, Outcome, Guarantee string
+			Findings                   []struct{ Message string }
 		}
-		NotChecked []struct{ Oracle, Why string } `json:"not_checked"`
+		NotChecked []struct{ Oracle, Reason string } `json:"not_checked"`
 	}
 	require.NoError(t, json.Unmarshal(text, &decoded))
 	assert.Equal(t, "safety", decoded.Outcome)
@@ -357,7 +357,7 @@ func TestReportAsJSON(t *testing.T) {
 	require.Len(t, decoded.Oracles, len(oracle.All())-4, "the run has no recovery phase, permissions, rate limits or jobs")
 	for _, o := range decoded.Oracles {
 		assert.Equal(t, o.Outcome == "safety", len(o.Findings) > 0, o.Oracle)
-		assert.NotEmpty(t, o.Claim)
+		assert.NotEmpty(t, o.Guarantee)
 	}
 	assert.Len(t, decoded.NotChecked, 7)
 }
@@ -368,6 +368,6 @@ func TestDocsQuoteEveryOracleGuarantee(t *testing.T) {
 	page := strings.ReplaceAll(string(text), "\n> ", " ")
 	for _, o := range oracle.All() {
 		assert.Contains(t, page, "### "+o.Name+"\n")
-		assert.Contains(t, page, o.Claim, o.Name)
+		assert.Contains(t, page, o.Guarantee, o.Name)
 	}
 }

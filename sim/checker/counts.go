@@ -8,32 +8,31 @@ import (
 
 // Counts summarizes the events of a run.
 type Counts struct {
-	// Operations counts client calls. Unknown counts calls that never returned or had an unknown outcome.
+	// Operations counts client calls. UnknownOutcomes counts calls that never returned or had an unknown outcome.
 	Operations      int `json:"operations"`
 	UnknownOutcomes int `json:"unknown_outcomes"`
-	// These fields count grants, expired sessions, leader changes, queued requests and watch events.
-	Grants        int `json:"grants"`
-	Expiries      int `json:"expiries"`
-	Leaderships   int `json:"leaderships"`
-	Waits         int `json:"waits"`
-	WatchedEvents int `json:"watched_events"`
-	// Leases counts granted leases. OverHTTP counts the subset granted through the HTTP API.
-	Leases   int `json:"leases"`
-	OverHTTP int `json:"over_http"`
-	// OverRedis counts successful acquires through the Redis port.
-	OverRedis int `json:"over_redis"`
-	// Writes counts writes to guarded resources. Stale counts the writes rejected by fencing.
+	Grants          int `json:"grants"`
+	ExpiredSessions int `json:"expired_sessions"`
+	LeaderTerms     int `json:"leader_terms"`
+	QueuedRequests  int `json:"queued_requests"`
+	WatchEvents     int `json:"watch_events"`
+	// Leases counts granted leases. HTTPLeases counts the subset granted through the HTTP API.
+	Leases     int `json:"leases"`
+	HTTPLeases int `json:"http_leases"`
+	// RedisAcquires counts successful acquires through the Redis port.
+	RedisAcquires int `json:"redis_acquires"`
+	// Writes counts writes to guarded resources. RejectedWrites counts those rejected by fencing.
 	Writes         int `json:"writes"`
 	RejectedWrites int `json:"rejected_writes"`
-	// Overlaps counts pairs of conflicting grants that were valid at the same time. It must be zero
+	// OverlappingGrants counts pairs of conflicting grants that were valid at the same time. It must be zero
 	// unless clock drift exceeds the supported limit.
-	Overlaps int `json:"overlaps"`
+	OverlappingGrants int `json:"overlapping_grants"`
 	// Faults counts injected faults.
 	Faults int `json:"faults"`
-	// FaultTime is the total time with an active fault. CheckedTime is the portion during which the
+	// FaultTime is the total time with an active fault. CheckedFaultTime is the portion during which the
 	// cluster was required to make progress.
-	FaultTime   time.Duration `json:"fault_time_ns"`
-	CheckedTime time.Duration `json:"checked_time_ns"`
+	FaultTime        time.Duration `json:"fault_time_ns"`
+	CheckedFaultTime time.Duration `json:"checked_fault_time_ns"`
 }
 
 // Add adds the counts of o to c.
@@ -41,19 +40,19 @@ func (c *Counts) Add(o Counts) {
 	c.Operations += o.Operations
 	c.UnknownOutcomes += o.UnknownOutcomes
 	c.Grants += o.Grants
-	c.Expiries += o.Expiries
-	c.Leaderships += o.Leaderships
-	c.Waits += o.Waits
-	c.WatchedEvents += o.WatchedEvents
+	c.ExpiredSessions += o.ExpiredSessions
+	c.LeaderTerms += o.LeaderTerms
+	c.QueuedRequests += o.QueuedRequests
+	c.WatchEvents += o.WatchEvents
 	c.Leases += o.Leases
-	c.OverHTTP += o.OverHTTP
-	c.OverRedis += o.OverRedis
+	c.HTTPLeases += o.HTTPLeases
+	c.RedisAcquires += o.RedisAcquires
 	c.Writes += o.Writes
 	c.RejectedWrites += o.RejectedWrites
-	c.Overlaps += o.Overlaps
+	c.OverlappingGrants += o.OverlappingGrants
 	c.Faults += o.Faults
 	c.FaultTime += o.FaultTime
-	c.CheckedTime += o.CheckedTime
+	c.CheckedFaultTime += o.CheckedFaultTime
 }
 
 // countEvents counts the events of a history.
@@ -78,7 +77,7 @@ func countEvents(lines []history.Line) (c Counts) {
 			c.countChanges(e.Changes)
 		case history.Watch:
 			if e.Step == history.WatchChange {
-				c.WatchedEvents++
+				c.WatchEvents++
 			}
 		case history.ResourceWrite:
 			c.Writes++
@@ -96,12 +95,12 @@ func countEvents(lines []history.Line) (c Counts) {
 
 func (c *Counts) countLeaseOrKey(call history.Call) {
 	if call.Operation == history.OpAcquireKeys {
-		c.OverRedis++
+		c.RedisAcquires++
 		return
 	}
 	c.Leases++
 	if call.HTTP {
-		c.OverHTTP++
+		c.HTTPLeases++
 	}
 }
 
@@ -112,12 +111,12 @@ func (c *Counts) countChanges(changes []history.Change) {
 		case history.ChangeGranted:
 			c.Grants++
 		case history.ChangeSessionExpired:
-			c.Expiries++
+			c.ExpiredSessions++
 		case history.ChangeLeadershipBegan:
-			c.Leaderships++
+			c.LeaderTerms++
 		case history.ChangeQueued:
 			if ch.Waiter != lastWaiter { // count a multi-lock request only once
-				c.Waits++
+				c.QueuedRequests++
 			}
 			lastWaiter = ch.Waiter
 		}

@@ -34,9 +34,9 @@ type RunInfo struct {
 
 // OracleResult is one oracle's assessment.
 type OracleResult struct {
-	Oracle  string  `json:"oracle"`
-	Claim   string  `json:"claim"`
-	Outcome Verdict `json:"outcome"`
+	Oracle    string  `json:"oracle"`
+	Guarantee string  `json:"guarantee"`
+	Outcome   Verdict `json:"outcome"`
 	oracle.Assessment
 }
 
@@ -68,7 +68,7 @@ func (j *Result) Report() Report {
 	namesByVerdict := map[Verdict][]string{}
 	for _, o := range oracle.ForHistory(j.History.Header(), 0 /* steps */) {
 		assessment, ran := j.Assessments[o.Name]
-		result := OracleResult{o.Name, o.Claim, worstVerdict(assessment.Findings), assessment}
+		result := OracleResult{o.Name, o.Guarantee, worstVerdict(assessment.Findings), assessment}
 		switch {
 		case !ran:
 			continue
@@ -134,8 +134,8 @@ func (r RunInfo) writeText(b *strings.Builder, name string) {
 		b.WriteString(", incomplete")
 	}
 	fmt.Fprintf(b, "\n%s (%d of unknown outcome), %s, %s, %s, %s, %s, %s (%d rejected)\n",
-		formatCount(r.Operations, "operation"), r.UnknownOutcomes, formatCount(r.Grants, "grant"), formatCount(r.Waits, "wait"), formatCount(r.Expiries, "expiry"),
-		formatCount(r.Leaderships, "leadership"), formatCount(r.Faults, "fault"), formatCount(r.Writes, "guarded write"), r.RejectedWrites)
+		formatCount(r.Operations, "operation"), r.UnknownOutcomes, formatCount(r.Grants, "grant"), formatCount(r.QueuedRequests, "wait"), formatCount(r.ExpiredSessions, "expiry"),
+		formatCount(r.LeaderTerms, "leadership"), formatCount(r.Faults, "fault"), formatCount(r.Writes, "guarded write"), r.RejectedWrites)
 	if len(r.Mutants) > 0 {
 		fmt.Fprintf(b, "mutants: %s\n", strings.Join(r.Mutants, ", "))
 	}
@@ -148,15 +148,15 @@ var targetDescriptions = map[string]string{
 
 func (a OracleResult) writeText(b *strings.Builder) {
 	outcome := a.Outcome.String()
-	if a.Broken > 0 {
+	if a.Violations > 0 {
 		outcome = strings.ToUpper(outcome)
 	}
 	fmt.Fprintf(b, "\n%-*s%-11s%s", reportIndent, a.Oracle, outcome, formatCount(a.Checks, "check"))
-	if a.Broken > 0 {
-		fmt.Fprintf(b, ", %d broken", a.Broken)
+	if a.Violations > 0 {
+		fmt.Fprintf(b, ", %d broken", a.Violations)
 	}
 	fmt.Fprintf(b, ", took %v\n", a.WallTime.Round(time.Microsecond))
-	writeWrapped(b, strings.Repeat(" ", reportIndent), a.Claim)
+	writeWrapped(b, strings.Repeat(" ", reportIndent), a.Guarantee)
 	for _, f := range a.Findings {
 		message := f.Message
 		if len(f.Seqs) > 0 {
@@ -168,7 +168,7 @@ func (a OracleResult) writeText(b *strings.Builder) {
 		}
 		writeWrapped(b, strings.Repeat(" ", reportIndent-2)+"- ", message)
 	}
-	if omitted := a.Broken - min(a.Broken, uint64(len(a.Findings))); omitted > 0 {
+	if omitted := a.Violations - min(a.Violations, uint64(len(a.Findings))); omitted > 0 {
 		fmt.Fprintf(b, "%*s%d more\n", reportIndent, "", omitted)
 	}
 }

@@ -17,7 +17,7 @@ import (
 func runWithHostClocks(t *testing.T, rate int64, test func(t *testing.T, h *Host, c clocks.Clocks)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		h := NewHost(NewReference(), rate, time.Hour)
+		h := NewHost(NewTrueClock(), rate, time.Hour)
 		test(t, h, h.Clocks(sandbox.New()))
 	})
 }
@@ -56,18 +56,18 @@ func TestSuspendAndWallClockJump(t *testing.T) {
 // Timers must fire on time even if the clock rate changes.
 func TestTimersFollowRateChanges(t *testing.T) {
 	runWithHostClocks(t, NominalRatePPM, func(t *testing.T, h *Host, c clocks.Clocks) {
-		start := h.reference.Now()
+		start := h.trueClock.Now()
 		timer := c.Mono.NewTimer(10 * time.Second)
 		sleep(time.Second)
 		h.SetRate(3 * NominalRatePPM)
 		firedAt := <-timer.Chan()
-		assert.InDelta(t, 4, (h.reference.Now() - start).Seconds(), 0.001)
+		assert.InDelta(t, 4, (h.trueClock.Now() - start).Seconds(), 0.001)
 		assert.GreaterOrEqual(t, firedAt.Sub(monoClockStart), 10*time.Second)
-		start = h.reference.Now()
+		start = h.trueClock.Now()
 		done := make(chan struct{})
 		c.Mono.AfterFunc(3*time.Second, func() { close(done) })
 		<-done
-		assert.InDelta(t, 1, (h.reference.Now() - start).Seconds(), 0.001)
+		assert.InDelta(t, 1, (h.trueClock.Now() - start).Seconds(), 0.001)
 	})
 }
 
@@ -84,18 +84,18 @@ func TestTimerStopAndReset(t *testing.T) {
 		}
 		assert.False(t, timer.Reset(time.Second))
 		<-timer.Chan()
-		assert.Equal(t, 3*time.Second, h.reference.Now().Truncate(time.Microsecond))
+		assert.Equal(t, 3*time.Second, h.trueClock.Now().Truncate(time.Microsecond))
 		ticker := c.Mono.NewTicker(time.Second)
 		for range 3 {
 			<-ticker.Chan()
 		}
-		assert.Equal(t, 6*time.Second, h.reference.Now().Truncate(time.Microsecond))
+		assert.Equal(t, 6*time.Second, h.trueClock.Now().Truncate(time.Microsecond))
 		ticker.Reset(2 * time.Second)
 		<-ticker.Chan()
-		assert.Equal(t, 8*time.Second, h.reference.Now().Truncate(time.Microsecond))
+		assert.Equal(t, 8*time.Second, h.trueClock.Now().Truncate(time.Microsecond))
 		ticker.Stop()
 		c.Mono.Sleep(time.Second)
-		assert.Equal(t, 9*time.Second, h.reference.Now().Truncate(time.Microsecond))
+		assert.Equal(t, 9*time.Second, h.trueClock.Now().Truncate(time.Microsecond))
 	})
 }
 

@@ -14,27 +14,26 @@ import (
 // wallClockStart is the true wall-clock time at the start of the simulation.
 var wallClockStart = time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
 
-// Reference is the simulation's reference clock. It measures true time, which is free of drift and
-// starts at zero.
-type Reference struct{ startedAt time.Time }
+// TrueClock measures the simulation's true time, which is free of drift and starts at zero.
+type TrueClock struct{ startedAt time.Time }
 
-// NewReference returns a reference clock that starts at zero.
-func NewReference() *Reference {
-	return &Reference{startedAt: time.Now()} //nolint:forbidigo // runs in virtual time
+// NewTrueClock returns a reference clock that starts at zero.
+func NewTrueClock() *TrueClock {
+	return &TrueClock{startedAt: time.Now()} //nolint:forbidigo // runs in virtual time
 }
 
 // Now returns the true time since the simulation started.
-func (w *Reference) Now() time.Duration {
+func (w *TrueClock) Now() time.Duration {
 	return time.Since(w.startedAt) //nolint:forbidigo // runs in virtual time
 }
 
 // Host holds a machine's clocks, which persist across process restarts. It is safe for concurrent use.
 type Host struct {
-	reference *Reference
+	trueClock *TrueClock
 
 	mu sync.Mutex
-	// setting.Rate is 0 while the machine is suspended. Otherwise it equals ratePPM.
-	setting clockSetting
+	// params.Rate is 0 while the machine is suspended. Otherwise it equals ratePPM.
+	params  clockParams
 	ratePPM int64
 	// suspendedAt is when the machine was suspended.
 	suspendedAt time.Duration
@@ -47,9 +46,9 @@ type Host struct {
 
 // NewHost returns clocks that run at rate, in parts per million of true time. An accurate clock
 // has the rate 1,000,000. The wall clock is ahead by offset.
-func NewHost(ref *Reference, rate int64, offset time.Duration) *Host {
+func NewHost(ref *TrueClock, rate int64, offset time.Duration) *Host {
 	wall := time.Duration(wallClockStart.UnixNano()) + offset
-	return &Host{reference: ref, ratePPM: rate, setting: clockSetting{RateChangedAt: ref.Now(), Rate: rate, WallAtStart: wall}}
+	return &Host{trueClock: ref, ratePPM: rate, params: clockParams{RateChangedAt: ref.Now(), Rate: rate, WallAtStart: wall}}
 }
 
 // Clocks returns the clocks for a process on this machine. Calls block while sandbox g is paused.
@@ -112,7 +111,7 @@ func (p *Host) runPreemptHook() {
 func (p *Host) JumpWallClock(delta time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.setting.WallAtStart += delta
+	p.params.WallAtStart += delta
 }
 
 // Suspend stops the monotonic clock until Resume is called. The boot and wall clocks include the time
@@ -125,7 +124,7 @@ func (p *Host) Suspend() {
 		return
 	}
 	p.setRateLocked(0)
-	p.suspendedAt, p.suspended = p.reference.Now(), true
+	p.suspendedAt, p.suspended = p.trueClock.Now(), true
 }
 
 // Resume resumes a suspended machine's clocks.
@@ -135,18 +134,18 @@ func (p *Host) Resume() {
 	if !p.suspended {
 		return
 	}
-	p.setting.BootClockOffset += ScaleDuration(p.reference.Now()-p.suspendedAt, p.ratePPM, NominalRatePPM)
+	p.params.BootClockOffset += ScaleDuration(p.trueClock.Now()-p.suspendedAt, p.ratePPM, NominalRatePPM)
 	p.suspended = false
 	p.setRateLocked(p.ratePPM)
 }
 
 // setRateLocked changes the rate and rearms all timers. The caller holds mu.
 func (p *Host) setRateLocked(rate int64) {
-	p.setting = p.setting.withRate(p.reference.Now(), rate)
+	p.params = p.params.withRate(p.trueClock.Now(), rate)
 	for e := p.pendingTimers.Front(); e != nil; e = e.Next() {
 		e.Value.(*timer).armTrueTimer()
 	}
 }
 
 // monoNowLocked returns the reading of the monotonic clock. The caller holds mu.
-func (p *Host) monoNowLocked() time.Time { return p.setting.monoTime(p.reference.Now()) }
+func (p *Host) monoNowLocked() time.Time { return p.params.monoTime(p.trueClock.Now()) }

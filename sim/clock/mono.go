@@ -18,7 +18,7 @@ var _ clockwork.Clock = (*monotonicClock)(nil)
 
 // Now implements clockwork.Clock.
 func (m *monotonicClock) Now() time.Time {
-	now, s := m.timeAndSetting()
+	now, s := m.trueTimeAndParams()
 	return s.monoTime(now)
 }
 
@@ -66,23 +66,24 @@ func (t ticker) Reset(d time.Duration) { t.Timer.Reset(d) }
 // Stop implements clockwork.Ticker.
 func (t ticker) Stop() { t.Timer.Stop() }
 
-// timeAndSetting returns the true time and the current clock setting. It blocks while the process is paused.
-func (m *monotonicClock) timeAndSetting() (time.Duration, clockSetting) {
+// trueTimeAndParams returns the true time and the clock's parameters. It blocks while the process is
+// paused.
+func (m *monotonicClock) trueTimeAndParams() (time.Duration, clockParams) {
 	m.sandbox.WaitIfPaused()
 	h := m.host
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.reference.Now(), h.setting
+	return h.trueClock.Now(), h.params
 }
 
 // bootTime reads the boot clock, which includes time spent suspended.
 func (m *monotonicClock) bootTime() time.Duration {
-	now, s := m.timeAndSetting()
+	now, s := m.trueTimeAndParams()
 	return s.monoElapsed(now) + s.BootClockOffset
 }
 
 // wallTime reads the wall clock.
 func (m *monotonicClock) wallTime() time.Time {
-	now, s := m.timeAndSetting()
+	now, s := m.trueTimeAndParams()
 	return time.Unix(0, int64(s.WallAtStart+s.monoElapsed(now)+s.BootClockOffset))
 }

@@ -22,9 +22,9 @@ type timer struct {
 	isPending bool
 	// trueTimer is the underlying timer, which runs on true time. It is ignored once this timer is stopped.
 	trueTimer *time.Timer
-	// pendingElement is this timer's element in host.pendingTimers. It is only valid while isPending is
+	// pendingListElement is this timer's element in host.pendingTimers. It is only valid while isPending is
 	// true.
-	pendingElement *list.Element
+	pendingListElement *list.Element
 }
 
 var _ clockwork.Timer = (*timer)(nil)
@@ -69,7 +69,7 @@ func (t *timer) Stop() bool {
 func (t *timer) scheduleLocked(d time.Duration) {
 	h := t.host
 	t.deadline, t.isPending = h.monoNowLocked().Add(max(d, 0)), true
-	t.pendingElement = h.pendingTimers.PushBack(t)
+	t.pendingListElement = h.pendingTimers.PushBack(t)
 	t.armTrueTimer()
 }
 
@@ -78,7 +78,7 @@ func (t *timer) stopLocked() bool {
 	wasPending := t.isPending
 	if t.isPending {
 		t.isPending = false
-		t.host.pendingTimers.Remove(t.pendingElement)
+		t.host.pendingTimers.Remove(t.pendingListElement)
 		t.trueTimer.Stop()
 	}
 	if t.callback == nil {
@@ -93,7 +93,7 @@ func (t *timer) stopLocked() bool {
 
 // armTrueTimer schedules trueTimer for when the monotonic clock reaches the deadline.
 func (t *timer) armTrueTimer() {
-	wait := t.host.setting.trueTimeUntil(t.host.reference.Now(), t.deadline)
+	wait := t.host.params.trueTimeUntil(t.host.trueClock.Now(), t.deadline)
 	if t.trueTimer == nil {
 		t.trueTimer = time.AfterFunc(wait, t.onTrueTimerFired) //nolint:forbidigo // runs in virtual time
 		return
@@ -103,13 +103,13 @@ func (t *timer) armTrueTimer() {
 
 func (t *timer) onTrueTimerFired() {
 	if t.sandbox.IsClosed() {
-		t.discard()
+		t.lockAndStop()
 		return
 	}
 	t.sandbox.RunWhenUnpaused(t.fire)
 }
 
-func (t *timer) discard() {
+func (t *timer) lockAndStop() {
 	h := t.host
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -133,7 +133,7 @@ func (t *timer) fire() {
 		t.armTrueTimer()
 	} else {
 		t.isPending = false
-		h.pendingTimers.Remove(t.pendingElement)
+		h.pendingTimers.Remove(t.pendingListElement)
 	}
 	if t.callback != nil {
 		go t.callback()

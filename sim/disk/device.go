@@ -37,8 +37,8 @@ type Stats struct {
 	RejectedWrites, StalledCalls uint64
 	// Crashes counts all crashes. The other three count the unsynced writes that were discarded,
 	// partially preserved and fully preserved.
-	Crashes, LostWrites, TornWrites, SurvivedWrites uint64
-	CorruptedBytes                                  uint64
+	Crashes, LostWrites, TornWrites, PreservedWrites uint64
+	CorruptedBytes                                   uint64
 }
 
 // waitWhileStalled blocks until the disk is no longer stalled.

@@ -57,8 +57,8 @@ func (d *Disk) FailSyncs() {
 	d.device.failSyncs = true
 }
 
-// Fill fills the disk. Space that is freed later can be reused.
-func (d *Disk) Fill() {
+// FillToCapacity fills the disk. Space that is freed later can be reused.
+func (d *Disk) FillToCapacity() {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
 	d.device.maxBytes = max(1, d.device.usedBytes)

@@ -82,7 +82,7 @@ func TestFullDiskRejectsWrites(t *testing.T) {
 		stores := b.open().Stores()
 		require.NoError(t, stores.Log.StoreLogs(newLogEntries(1, 100)))
 		require.NoError(t, stores.Stable.Set([]byte("vote"), []byte("n2")))
-		b.Fill()
+		b.FillToCapacity()
 		var err error
 		next := uint64(101)
 		for ; err == nil && next < 300; next++ {

@@ -48,7 +48,7 @@ func (m *metaFile) applyCrash(kind CrashKind, d *device) {
 		return
 	}
 	if kind == CrashTearsWrites && d.rng.IntN(2) == 1 {
-		d.stats.SurvivedWrites++
+		d.stats.PreservedWrites++
 		m.durable = m.visible.clone()
 	} else {
 		d.stats.LostWrites++

@@ -54,7 +54,7 @@ func (m *fileStorage) applyCrash(kind CrashKind) {
 	switch kind {
 	case CrashKeepsWrites:
 		for _, file := range m.dirTable.allFiles() {
-			m.stats.SurvivedWrites += uint64(len(file.dirtyBatches))
+			m.stats.PreservedWrites += uint64(len(file.dirtyBatches))
 		}
 		return
 	case CrashTearsWrites:
@@ -80,7 +80,7 @@ func (m *fileStorage) tearUnsyncedWrites() {
 			case 0:
 				m.stats.LostWrites++
 			case total:
-				m.stats.SurvivedWrites++
+				m.stats.PreservedWrites++
 			default:
 				m.stats.TornWrites++
 			}
@@ -95,7 +95,7 @@ func (m *fileStorage) tearUnsyncedWrites() {
 	}
 	m.dirTable.persistChanges(kept, m.rng, false /* failed */)
 	m.stats.LostWrites += uint64(before - len(kept))
-	m.stats.SurvivedWrites += uint64(len(kept))
+	m.stats.PreservedWrites += uint64(len(kept))
 }
 
 func (m *fileStorage) occupiedBytes() int64 {

@@ -23,14 +23,14 @@ type logStore interface {
 	raft.MonotonicLogStore
 }
 
-func guardValueCall[T any](h *Handle, call func() (T, error)) (T, error) {
+func runStoreValueCall[T any](h *Handle, call func() (T, error)) (T, error) {
 	h.waitOrExitGoroutine()
 	value, err := call()
 	h.waitOrExitGoroutine()
 	return value, err
 }
 
-func (h *Handle) guardCall(call func() error) error {
+func (h *Handle) runStoreCall(call func() error) error {
 	h.waitOrExitGoroutine()
 	err := call()
 	h.waitOrExitGoroutine()
@@ -44,24 +44,26 @@ type logWrapper struct {
 
 func (d *logWrapper) IsMonotonic() bool { return d.inner.IsMonotonic() }
 func (d *logWrapper) FirstIndex() (uint64, error) {
-	return guardValueCall(d.handle, d.inner.FirstIndex)
+	return runStoreValueCall(d.handle, d.inner.FirstIndex)
 }
-func (d *logWrapper) LastIndex() (uint64, error) { return guardValueCall(d.handle, d.inner.LastIndex) }
+func (d *logWrapper) LastIndex() (uint64, error) {
+	return runStoreValueCall(d.handle, d.inner.LastIndex)
+}
 
 func (d *logWrapper) GetLog(index uint64, e *raft.Log) error {
-	return d.handle.guardCall(func() error { return d.inner.GetLog(index, e) })
+	return d.handle.runStoreCall(func() error { return d.inner.GetLog(index, e) })
 }
 
 func (d *logWrapper) StoreLog(e *raft.Log) error {
-	return d.handle.guardCall(func() error { return d.inner.StoreLog(e) })
+	return d.handle.runStoreCall(func() error { return d.inner.StoreLog(e) })
 }
 
 func (d *logWrapper) StoreLogs(entries []*raft.Log) error {
-	return d.handle.guardCall(func() error { return d.inner.StoreLogs(entries) })
+	return d.handle.runStoreCall(func() error { return d.inner.StoreLogs(entries) })
 }
 
 func (d *logWrapper) DeleteRange(first, last uint64) error {
-	return d.handle.guardCall(func() error { return d.inner.DeleteRange(first, last) })
+	return d.handle.runStoreCall(func() error { return d.inner.DeleteRange(first, last) })
 }
 
 type stableWrapper struct {
@@ -70,19 +72,19 @@ type stableWrapper struct {
 }
 
 func (d *stableWrapper) Set(key, value []byte) error {
-	return d.handle.guardCall(func() error { return d.inner.Set(key, value) })
+	return d.handle.runStoreCall(func() error { return d.inner.Set(key, value) })
 }
 
 func (d *stableWrapper) Get(key []byte) ([]byte, error) {
-	return guardValueCall(d.handle, func() ([]byte, error) { return d.inner.Get(key) })
+	return runStoreValueCall(d.handle, func() ([]byte, error) { return d.inner.Get(key) })
 }
 
 func (d *stableWrapper) SetUint64(key []byte, value uint64) error {
-	return d.handle.guardCall(func() error { return d.inner.SetUint64(key, value) })
+	return d.handle.runStoreCall(func() error { return d.inner.SetUint64(key, value) })
 }
 
 func (d *stableWrapper) GetUint64(key []byte) (uint64, error) {
-	return guardValueCall(d.handle, func() (uint64, error) { return d.inner.GetUint64(key) })
+	return runStoreValueCall(d.handle, func() (uint64, error) { return d.inner.GetUint64(key) })
 }
 
 type snapshotWrapper struct {
@@ -93,7 +95,7 @@ type snapshotWrapper struct {
 func (d *snapshotWrapper) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
-	return guardValueCall(d.handle, func() (raft.SnapshotSink, error) {
+	return runStoreValueCall(d.handle, func() (raft.SnapshotSink, error) {
 		sink, err := d.inner.Create(version, index, term, configuration, configurationIndex, trans)
 		if err != nil {
 			return nil, err
@@ -103,7 +105,7 @@ func (d *snapshotWrapper) Create(version raft.SnapshotVersion, index, term uint6
 }
 
 func (d *snapshotWrapper) List() ([]*raft.SnapshotMeta, error) {
-	return guardValueCall(d.handle, d.inner.List)
+	return runStoreValueCall(d.handle, d.inner.List)
 }
 
 func (d *snapshotWrapper) Open(id string) (meta *raft.SnapshotMeta, data io.ReadCloser, err error) {
@@ -122,11 +124,11 @@ type sinkWrapper struct {
 }
 
 func (d *sinkWrapper) ID() string    { return d.inner.ID() }
-func (d *sinkWrapper) Close() error  { return d.handle.guardCall(d.inner.Close) }
-func (d *sinkWrapper) Cancel() error { return d.handle.guardCall(d.inner.Cancel) }
+func (d *sinkWrapper) Close() error  { return d.handle.runStoreCall(d.inner.Close) }
+func (d *sinkWrapper) Cancel() error { return d.handle.runStoreCall(d.inner.Cancel) }
 
 func (d *sinkWrapper) Write(p []byte) (int, error) {
-	return guardValueCall(d.handle, func() (int, error) { return d.inner.Write(p) })
+	return runStoreValueCall(d.handle, func() (int, error) { return d.inner.Write(p) })
 }
 
 type readerWrapper struct {
@@ -134,8 +136,8 @@ type readerWrapper struct {
 	inner  io.ReadCloser
 }
 
-func (d *readerWrapper) Close() error { return d.handle.guardCall(d.inner.Close) }
+func (d *readerWrapper) Close() error { return d.handle.runStoreCall(d.inner.Close) }
 
 func (d *readerWrapper) Read(p []byte) (int, error) {
-	return guardValueCall(d.handle, func() (int, error) { return d.inner.Read(p) })
+	return runStoreValueCall(d.handle, func() (int, error) { return d.inner.Read(p) })
 }

@@ -16,8 +16,8 @@ func LabelGoroutine(process string) {
 }
 
 var (
-	labelLinePattern     = regexp.MustCompile(`# labels: \{"process":"(.*)"\}`)
-	funcNameNoisePattern = regexp.MustCompile(`(\.func|\.gowrap|-range)\d.*|\[\.\.\.\]|[(*)]`)
+	labelLinePattern          = regexp.MustCompile(`# labels: \{"process":"(.*)"\}`)
+	funcNameDecorationPattern = regexp.MustCompile(`(\.func|\.gowrap|-range)\d.*|\[\.\.\.\]|[(*)]`)
 )
 
 // CountGoroutines counts each process's goroutines, using names like "go:transport/tcp.conn.readLoop". The name
@@ -52,7 +52,7 @@ func outermostFunction(stack string, skip func(name string) bool) (fallback stri
 		if !isFrame || !inModule {
 			continue
 		}
-		switch name := "go:" + funcNameNoisePattern.ReplaceAllString(function, ""); {
+		switch name := "go:" + funcNameDecorationPattern.ReplaceAllString(function, ""); {
 		case name == idleWorkerName:
 			fallback = name
 		case !skip(name):

@@ -107,8 +107,8 @@ func (i *Checker) CheckAuditRecord(node string, r *audit.Record) {
 	}
 }
 
-// CheckAuditedThrough checks a node's claim that its audit log is complete up to an entry.
-func (i *Checker) CheckAuditedThrough(node string, index uint64) {
+// CheckAuditProgress checks a node's claim that its audit log is complete up to an entry.
+func (i *Checker) CheckAuditProgress(node string, index uint64) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.checkAuditComplete(node, i.auditLogs.firstIndexAfter(index, math.MaxUint32))

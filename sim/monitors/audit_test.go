@@ -56,7 +56,7 @@ func TestAuditOracleDetectsViolations(t *testing.T) {
 			for _, r := range c.mutate(all) {
 				i.CheckAuditRecord("n1", &r)
 			}
-			i.CheckAuditedThrough("n1", 5)
+			i.CheckAuditProgress("n1", 5)
 			report := i.Report()
 			assert.Positive(t, report.CheckCountByOracle["audit-log"])
 			if c.wantRule == "" {
@@ -96,7 +96,7 @@ func TestRejectedLeaseMustBeAuditedAsQueued(t *testing.T) {
 		if recorded {
 			i.CheckAuditRecord("n1", &audit.Record{Action: audit.ActionLeaseQueued, Session: 20, Path: "/a"})
 		}
-		i.CheckAuditedThrough("n1", 1)
+		i.CheckAuditProgress("n1", 1)
 		assert.Equal(t, recorded, len(i.Report().Findings) == 0, "recorded: %v", recorded)
 	}
 }

@@ -14,14 +14,14 @@ var (
 )
 
 const (
-	// haltMargin is the extra time that a node is given to halt, to allow for slow clocks and scheduling delays.
-	haltMargin = 1500 * time.Millisecond
+	// haltTimeoutMargin is the extra time that a node is given to halt, to allow for slow clocks and scheduling delays.
+	haltTimeoutMargin = 1500 * time.Millisecond
 	// configReactionTimeout is the time allowed for a node to react to a configuration change, including any dial
 	// in progress.
 	configReactionTimeout = 4 * time.Second
-	// Exponential backoff from 20 ms allows about ten dials in rejectionWindow. The backoff resets when
+	// Exponential backoff from 20 ms allows about ten dials in dialRejectionWindow. The backoff resets when
 	// a node forms or joins a cluster.
-	maxDialRejections, rejectionWindow = 40, 4 * time.Second
+	maxDialRejections, dialRejectionWindow = 40, 4 * time.Second
 )
 
 // deadlineTracker tracks how long a process's pending work has been outstanding.
@@ -34,8 +34,8 @@ type deadlineTracker struct {
 	pendingConfigAge                       time.Duration
 }
 
-// RecordRunTime records that a node ran for d without timer delays.
-func (i *Checker) RecordRunTime(node string, d, writeDeadline time.Duration, faults FaultHistory) {
+// RecordUndelayedRunTime records that a node ran for d without timer delays.
+func (i *Checker) RecordUndelayedRunTime(node string, d, writeDeadline time.Duration, faults FaultHistory) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	n := i.raft.nodes[node]
@@ -44,7 +44,7 @@ func (i *Checker) RecordRunTime(node string, d, writeDeadline time.Duration, fau
 	}
 	for _, age := range n.pendingWriteAges {
 		*age += d
-		i.require(ruleStalledDiskHaltsNode, *age <= writeDeadline+haltMargin, "%s did not halt after a write blocked for %v", node, *age)
+		i.require(ruleStalledDiskHaltsNode, *age <= writeDeadline+haltTimeoutMargin, "%s did not halt after a write blocked for %v", node, *age)
 	}
 	if faults.WasDelayed {
 		return
@@ -95,8 +95,8 @@ func (i *Checker) checkDialAddress(n *raftNode, end StreamEnd) {
 // checkDialBackoff checks that a node backs off after a rejected handshake.
 func (i *Checker) checkDialBackoff(n *raftNode, peer string) {
 	now := i.now()
-	recent := slices.DeleteFunc(n.rejectionTimes[peer], func(at time.Duration) bool { return now-at > rejectionWindow })
+	recent := slices.DeleteFunc(n.rejectionTimes[peer], func(at time.Duration) bool { return now-at > dialRejectionWindow })
 	i.require(ruleRejectedDialsBackOff, len(recent) < maxDialRejections, "%s dialed %s after %d rejections within %v", n.name, peer, len(recent),
-		rejectionWindow)
+		dialRejectionWindow)
 	n.rejectionTimes[peer] = append(recent, now)
 }

@@ -83,7 +83,7 @@ func (i *Checker) checkRestartPreservedData(n, prev *raftNode) {
 		}
 	}
 	n.appliedConfigIndex = prev.appliedConfigIndex
-	n.startBeforeRestart = max(prev.startBeforeRestart, prev.startSentToPeers)
+	n.startCountBeforeRestart = max(prev.startCountBeforeRestart, prev.startCountSentToPeers)
 }
 
 // seedFromSnapshot uses a restored cluster's snapshot as its first entry, unless it already has entries.
@@ -129,7 +129,7 @@ func (i *Checker) observeStableWrite(n *raftNode, key string, sealed []byte) {
 
 func (n *raftNode) enterTerm(term uint64) {
 	n.term = term
-	n.termStarts[term] = termStartState{n.lastEntry(), n.latestConfig()}
+	n.termStartStates[term] = termStartState{n.lastEntry(), n.latestConfig()}
 }
 
 // checkNoLogWriteInFlight checks raftwire rules E5 and E6.
@@ -156,7 +156,7 @@ func (i *Checker) observeEntriesStored(n *raftNode, entries []*raft.Log) {
 		if isNew && e.Type == raft.LogConfiguration {
 			i.checkConfigChange(t, entry.config)
 		}
-		t.lastSynced = entry
+		t.lastSyncedEntry = entry
 		n.cluster.advanceCommit(t)
 	}
 }

@@ -23,7 +23,7 @@ type termStartState struct {
 
 // electionState tracks a process's election state.
 type electionState struct {
-	termStarts map[uint64]termStartState
+	termStartStates map[uint64]termStartState
 	// votesCast maps each persisted vote to the voter's last log position when it voted.
 	votesCast                                          map[voteKey]entryID
 	votesReceived, preVotesReceived, leaderLossReports map[voteKey]bool
@@ -34,7 +34,7 @@ type electionState struct {
 
 func (e *electionState) init() {
 	*e = electionState{
-		termStarts: map[uint64]termStartState{}, votesCast: map[voteKey]entryID{}, campaignTerms: map[uint64]bool{},
+		termStartStates: map[uint64]termStartState{}, votesCast: map[voteKey]entryID{}, campaignTerms: map[uint64]bool{},
 		votesReceived: map[voteKey]bool{}, preVotesReceived: map[voteKey]bool{}, leaderLossReports: map[voteKey]bool{},
 	}
 }
@@ -63,7 +63,7 @@ func (i *Checker) checkVoteGranted(n *raftNode, candidate string, request raftMe
 // checkVoteRequest checks that a candidate was allowed to start an election, which could disrupt a healthy leader.
 func (i *Checker) checkVoteRequest(n *raftNode, request raftMessage) {
 	term := request.term
-	start, entered := n.termStarts[term]
+	start, entered := n.termStartStates[term]
 	if !entered || n.campaignTerms[term] {
 		return
 	}

@@ -26,35 +26,36 @@ var (
 	ruleUnknownPeersRequireConfirmation = newRule("UnknownPeersRequireConfirmation")
 )
 
-// allVotersTimeout is how long a new process must wait for all voters. It is two seconds, adjusted for
+// allVotersWaitTimeout is how long a new process must wait for all voters. It is two seconds, adjusted for
 // the maximum simulated clock drift.
-const allVotersTimeout = 1950 * time.Millisecond
+const allVotersWaitTimeout = 1950 * time.Millisecond
 
 // diskRecord is the persisted metadata for a local or peer disk.
 type diskRecord struct {
-	Disk, Cluster  string
-	Start, Process uint64
-	Term, Index    uint64
+	Disk, Cluster string
+	StartCount    uint64 `json:"Start"`
+	ProcessID     uint64 `json:"Process"`
+	Term, Index   uint64
 }
 
 func (r diskRecord) isAtLeastAsRecentAs(earlier diskRecord) bool {
-	return r.Disk == earlier.Disk && r.Start >= earlier.Start && r.Term >= earlier.Term && r.Index >= earlier.Index
+	return r.Disk == earlier.Disk && r.StartCount >= earlier.StartCount && r.Term >= earlier.Term && r.Index >= earlier.Index
 }
 
 // admissionState tracks the identity information that a process has exchanged with its peers.
 type admissionState struct {
-	// ownDisk and peerDisks are the persisted disk records. maxStartByDisk holds the highest start
+	// ownDisk and peerDisks are the persisted disk records. maxStartCountByDisk holds the highest start
 	// count ever stored for each disk.
-	ownDisk        diskRecord
-	peerDisks      map[string]diskRecord
-	maxStartByDisk map[string]uint64
+	ownDisk             diskRecord
+	peerDisks           map[string]diskRecord
+	maxStartCountByDisk map[string]uint64
 	// peerDisksAtStartup excludes disks that have since been replaced.
 	peerDisksAtStartup               map[string]diskRecord
 	isMarkedStale, wasStaleAtStartup bool
-	// startCount is the count this process reported, or 0. startSentToPeers is the same, but stays 0
-	// while the process has only probed its own address. startBeforeRestart is its last value before
+	// startCount is the count this process reported, or 0. startCountSentToPeers is the same, but stays 0
+	// while the process has only probed its own address. startCountBeforeRestart is its last value before
 	// the restart.
-	startCount, startSentToPeers, startBeforeRestart uint64
+	startCount, startCountSentToPeers, startCountBeforeRestart uint64
 	// appliedConfigIndex is the index of the last configuration that a process on this disk has applied.
 	appliedConfigIndex uint64
 
@@ -69,12 +70,12 @@ type admissionState struct {
 	peerTerms        map[string]uint64
 	peerLastEntries  map[string]entryID
 	peerConfigs      []*raftConfig
-	// listedByOtherPeer holds the nodes that a third node has listed as members.
-	listedByOtherPeer map[string]bool
+	// membersReportedByPeers holds the nodes that a third node has listed as members.
+	membersReportedByPeers map[string]bool
 	// rejectionTimes holds the times of each peer's rejections since the last successful handshake.
 	rejectionTimes map[string][]time.Duration
 
-	// lastResponseByPeer holds readings of raftState.responseClock.
+	// lastResponseByPeer holds readings of raftState.peerResponseCounter.
 	lastResponseByPeer map[string]uint64
 	maxVersionByPeer   map[string]uint32
 }
@@ -91,9 +92,9 @@ type peerHandshake struct {
 
 func (a *admissionState) init(now time.Duration, hasData bool) {
 	*a = admissionState{
-		hadDataAtStartup: hasData, startedAt: now, maxStartByDisk: map[string]uint64{}, handshakesByConn: map[uint64]*peerHandshake{},
+		hadDataAtStartup: hasData, startedAt: now, maxStartCountByDisk: map[string]uint64{}, handshakesByConn: map[uint64]*peerHandshake{},
 		peerTerms: map[string]uint64{}, lastResponseByPeer: map[string]uint64{}, maxVersionByPeer: map[string]uint32{},
-		rejectionTimes: map[string][]time.Duration{}, peerLastEntries: map[string]entryID{}, listedByOtherPeer: map[string]bool{},
+		rejectionTimes: map[string][]time.Duration{}, peerLastEntries: map[string]entryID{}, membersReportedByPeers: map[string]bool{},
 	}
 }
 
@@ -121,7 +122,7 @@ func (i *Checker) observePeerDisksStored(n *raftNode, value []byte) {
 	n.peerDisks = nil
 	_ = json.Unmarshal(value, &n.peerDisks) // a node with corrupt records fails to start
 	for _, m := range n.peerDisks {
-		n.maxStartByDisk[m.Disk] = max(n.maxStartByDisk[m.Disk], m.Start)
+		n.maxStartCountByDisk[m.Disk] = max(n.maxStartCountByDisk[m.Disk], m.StartCount)
 	}
 	for _, peer := range slices.Sorted(maps.Keys(before)) {
 		previous, stored := before[peer], n.peerDisks[peer]
@@ -136,7 +137,7 @@ func (i *Checker) observePeerDisksStored(n *raftNode, value []byte) {
 // checkSentDiskRecord checks the disk record that a node sends to a peer.
 func (i *Checker) checkSentDiskRecord(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
 	if loaded, ok := n.peerDisksAtStartup[peer]; ok {
-		sent := diskRecord{Disk: m.GetDiskId(), Start: m.GetStartCount(), Term: m.GetTerm(), Index: m.GetAckedIndex()}
+		sent := diskRecord{Disk: m.GetDiskId(), StartCount: m.GetStartCount(), Term: m.GetTerm(), Index: m.GetAckedIndex()}
 		i.require(rulePeerRecordsNeverRegress, sent.isAtLeastAsRecentAs(loaded), "%s reported %v for %s, but loaded %v from disk", n.name, sent, peer, loaded)
 	}
 }
@@ -156,12 +157,12 @@ func (i *Checker) checkSentHandshake(n *raftNode, recipient string, handshake *l
 	i.require(ruleStaleDisksAreNeverReused, !n.wasStaleAtStartup, "%s started on a disk that is marked as stale", n.name)
 	n.startCount = handshake.GetStartCount()
 	if recipient != n.name { // only other nodes record the count, so a start that reaches none is not counted
-		n.startSentToPeers = n.startCount
+		n.startCountSentToPeers = n.startCount
 	}
-	sent := diskRecord{Disk: handshake.GetDiskId(), Cluster: cmp.Or(handshake.GetClusterId(), n.ownDisk.Cluster), Start: n.startCount}
+	sent := diskRecord{Disk: handshake.GetDiskId(), Cluster: cmp.Or(handshake.GetClusterId(), n.ownDisk.Cluster), StartCount: n.startCount}
 	i.require(ruleIdentityIsDurable, sent == n.ownDisk, "%s identified itself as %v, but its disk has %v", n.name, sent, n.ownDisk)
-	i.require(ruleIdentityIsDurable, n.startCount > n.startBeforeRestart,
-		"%s reported start count %d, but an earlier process reported %d", n.name, n.startCount, n.startBeforeRestart)
+	i.require(ruleIdentityIsDurable, n.startCount > n.startCountBeforeRestart,
+		"%s reported start count %d, but an earlier process reported %d", n.name, n.startCount, n.startCountBeforeRestart)
 	i.checkReportedTerm(n, handshake.GetTerm())
 }
 
@@ -169,7 +170,7 @@ func (n *raftNode) recordReceivedHandshake(end StreamEnd, handshake *lockstepv1.
 	peer := end.PeerIdentity.Node
 	n.handshakesByConn[end.ConnID] = &peerHandshake{streamEnd: end, message: handshake, storedPeerDisk: n.peerDisks[peer], appliedConfigIndex: n.appliedConfigIndex, isPeerInLog: n.everHadMember(peer)}
 	for _, m := range handshake.GetMembers() {
-		n.listedByOtherPeer[m.GetNode()] = n.listedByOtherPeer[m.GetNode()] || m.GetNode() != peer
+		n.membersReportedByPeers[m.GetNode()] = n.membersReportedByPeers[m.GetNode()] || m.GetNode() != peer
 	}
 	if handshake.GetClusterId() != "" && handshake.GetClusterId() != n.ownDisk.Cluster || n.hasJoined {
 		return
@@ -209,13 +210,13 @@ func (i *Checker) checkPeerAdmission(n *raftNode, end StreamEnd) {
 	i.require(ruleRemovedNodesAreExcluded, lastConfig >= max(m.appliedConfigIndex, 1),
 		"%s accepted %s with disk %s, which is not in any configuration since entry %d", n.name, peer, disk, m.appliedConfigIndex)
 	if n.hadDataAtStartup {
-		i.require(ruleUnknownPeersRequireConfirmation, m.isPeerInLog || n.everHadMember(peer) || n.listedByOtherPeer[peer],
+		i.require(ruleUnknownPeersRequireConfirmation, m.isPeerInLog || n.everHadMember(peer) || n.membersReportedByPeers[peer],
 			"%s accepted %s, which neither its log nor a third node lists as a member", n.name, peer)
 	}
-	isCurrent := disk != m.storedPeerDisk.Disk || start > m.storedPeerDisk.Start || start == m.storedPeerDisk.Start && m.message.GetProcessId() == m.storedPeerDisk.Process
+	isCurrent := disk != m.storedPeerDisk.Disk || start > m.storedPeerDisk.StartCount || start == m.storedPeerDisk.StartCount && m.message.GetProcessId() == m.storedPeerDisk.ProcessID
 	i.require(ruleStaleDisksAreRejected, isCurrent, "%s accepted start count %d from %s, but had recorded another process at %d",
-		n.name, start, peer, m.storedPeerDisk.Start)
-	i.require(ruleStaleDisksAreRejected, n.maxStartByDisk[disk] >= start, "%s accepted start count %d from %s before persisting it", n.name, start, peer)
+		n.name, start, peer, m.storedPeerDisk.StartCount)
+	i.require(ruleStaleDisksAreRejected, n.maxStartCountByDisk[disk] >= start, "%s accepted start count %d from %s before persisting it", n.name, start, peer)
 	i.checkOwnDiskIsCurrent(n, peer, m.message.GetReceiverDiskState())
 	if !n.hasJoined {
 		n.hasJoined = true
@@ -232,7 +233,7 @@ func (n *raftNode) everHadMember(node string) bool {
 // checkOwnDiskIsCurrent checks that a node only proceeds if its disk is at least as recent as the peer's record of it.
 func (i *Checker) checkOwnDiskIsCurrent(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
 	if m.GetDiskId() == n.ownDisk.Disk {
-		i.require(ruleStaleDisksAreRejected, m.GetStartCount() <= n.ownDisk.Start && m.GetTerm() <= n.term && m.GetAckedIndex() <= n.lastEntry().index,
+		i.require(ruleStaleDisksAreRejected, m.GetStartCount() <= n.ownDisk.StartCount && m.GetTerm() <= n.term && m.GetAckedIndex() <= n.lastEntry().index,
 			"%s kept running although %s recorded newer state for its disk: start %d, term %d, entry %d",
 			n.name, peer, m.GetStartCount(), m.GetTerm(), m.GetAckedIndex())
 	}
@@ -247,8 +248,8 @@ func (i *Checker) checkRejoinWait(n *raftNode) {
 	n.peerConfigs = append(n.peerConfigs, n.latestConfig())
 	waited := i.now() - n.startedAt
 	enough := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool {
-		contacted, total := l.countVoters(n.reportedTermBelow(math.MaxUint64))
-		return 2*contacted > total && (contacted == total || waited >= allVotersTimeout)
+		contacted, total := l.countVoters(n.reportedLowerTermFunc(math.MaxUint64))
+		return 2*contacted > total && (contacted == total || waited >= allVotersWaitTimeout)
 	})
 	i.require(ruleRejoinWaitsForVoters, enough, "%s joined %v after startup, having contacted only %v", n.name, waited, n.peerTerms)
 }
@@ -257,7 +258,7 @@ func (i *Checker) checkRejoinWait(n *raftNode) {
 // reported when it rejoined.
 func (i *Checker) checkVoteTermAfterRestart(n *raftNode, term uint64) {
 	if n.hadDataAtStartup {
-		isLaterTerm := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool { return l.majoritySatisfies(n.reportedTermBelow(term)) })
+		isLaterTerm := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool { return l.majoritySatisfies(n.reportedLowerTermFunc(term)) })
 		i.require(ruleNoVoteInPreRestartTerm, isLaterTerm, "%s voted in term %d, but peers reported terms %v at startup", n.name, term, n.peerTerms)
 	}
 }
@@ -265,7 +266,7 @@ func (i *Checker) checkVoteTermAfterRestart(n *raftNode, term uint64) {
 // checkVoteLogAfterRestart checks that a node that has just restarted only votes for a candidate whose log is at
 // least as recent as every log that the voters reported.
 func (i *Checker) checkVoteLogAfterRestart(n *raftNode, candidate string, last entryID) {
-	if !n.hadDataAtStartup || i.now()-n.startedAt >= allVotersTimeout {
+	if !n.hadDataAtStartup || i.now()-n.startedAt >= allVotersWaitTimeout {
 		return
 	}
 	isUpToDate := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool {
@@ -276,9 +277,9 @@ func (i *Checker) checkVoteLogAfterRestart(n *raftNode, candidate string, last e
 		n.name, candidate, last, n.peerLastEntries)
 }
 
-// reportedTermBelow returns a predicate that is true for this node and for any peer that reported a
+// reportedLowerTermFunc returns a predicate that is true for this node and for any peer that reported a
 // lower term before this node joined.
-func (n *raftNode) reportedTermBelow(term uint64) func(node string) bool {
+func (n *raftNode) reportedLowerTermFunc(term uint64) func(node string) bool {
 	return func(node string) bool {
 		peerTerm, ok := n.peerTerms[node]
 		return node == n.name || ok && peerTerm < term

@@ -35,13 +35,13 @@ func (i *Checker) RecordRemovalRequest(node string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if _, ok := i.raft.removalRequestedAt[node]; !ok {
-		i.raft.removalRequestedAt[node] = i.raft.responseClock
+		i.raft.removalRequestedAt[node] = i.raft.peerResponseCounter
 	}
 }
 
 // checkConfigChange checks a configuration that a leader has appended.
 func (i *Checker) checkConfigChange(t *leaderTerm, next *raftConfig) {
-	next.storedAt = i.raft.responseClock
+	next.storedAt = i.raft.peerResponseCounter
 	for _, m := range next.servers {
 		prev := next.previous.findMember(m.node)
 		if m.role() != prev.role() {
@@ -58,11 +58,11 @@ func (i *Checker) checkConfigChange(t *leaderTerm, next *raftConfig) {
 		}
 		if m.isVoter && !prev.isVoter {
 			stored := t.leader.cluster.lastIndexByDisk[m.disk]
-			i.require(rulePromotionRequiresCatchUp, stored >= max(t.catchUpIndex, 1),
+			i.require(rulePromotionRequiresCatchUp, stored >= max(t.minPromotionIndex, 1),
 				"entry %d promotes %s, whose log ends at %d", next.logIndex, m.node, stored)
 		}
 		if prev.disk == "" && m.disk != "" {
-			t.catchUpIndex = t.sentCommitIndex
+			t.minPromotionIndex = t.sentCommitIndex
 		}
 	}
 	for _, prev := range next.previous.servers {

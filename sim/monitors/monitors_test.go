@@ -172,7 +172,7 @@ func TestStartCountMustExceedTheOneSentToPeers(t *testing.T) {
 			for _, recipient := range c.recipients {
 				newMonitoredLog(checker, "n1", raft.NewInmemStore())
 				stream := peerStreamMonitor{checker: checker, node: checker.raft.nodes["n1"]}
-				stream.node.ownDisk.Start, stream.streamEnd.PeerIdentity.Node = 1, recipient
+				stream.node.ownDisk.StartCount, stream.streamEnd.PeerIdentity.Node = 1, recipient
 				stream.observeHandshake(&lockstepv1.PeerHandshake{DiskId: "n1", StartCount: 1}, true /* isSent */)
 			}
 			findings := checker.Report().Findings

@@ -124,8 +124,8 @@ func (s *peerStreamMonitor) observePeerResponse(payload []byte) {
 		return
 	}
 	n, peer := s.node, s.streamEnd.PeerIdentity.Node
-	s.checker.raft.responseClock++
-	n.lastResponseByPeer[peer] = s.checker.raft.responseClock
+	s.checker.raft.peerResponseCounter++
+	n.lastResponseByPeer[peer] = s.checker.raft.peerResponseCounter
 	if capabilities := reply.GetCapabilities(); capabilities != nil {
 		n.maxVersionByPeer[peer] = max(n.maxVersionByPeer[peer], capabilities.GetMaxClusterVersion())
 	}

@@ -53,9 +53,9 @@ func (i *Checker) recordStoredEntry(n *raftNode, e *raft.Log) (entry *raftEntry,
 // acknowledged. A configuration takes effect when stored, but Raft may commit the configuration entry
 // itself using the previous quorum.
 func (c *raftCluster) advanceCommit(t *leaderTerm) {
-	for e := t.lastSynced; e != nil && e.term == t.lastSynced.term && e.index > c.commitIndex; e = e.previous {
+	for e := t.lastSyncedEntry; e != nil && e.term == t.lastSyncedEntry.term && e.index > c.commitIndex; e = e.previous {
 		hasAcked := func(node string) bool { return node == t.leader.name || t.matchIndex[node] >= e.index }
-		latest := t.lastSynced.config
+		latest := t.lastSyncedEntry.config
 		if latest.majoritySatisfies(hasAcked) || e.index <= latest.logIndex && latest.previous.majoritySatisfies(hasAcked) {
 			c.commitUpTo(e)
 			return

@@ -22,10 +22,10 @@ type raftMessage struct {
 	term uint64
 	// lastEntry is the last entry in the append request, snapshot or candidate's log.
 	lastEntry entryID
-	// prevEntry is the entry preceding an append. lastNonCommand is the last such entry in it.
-	prevEntry, lastNonCommand entryID
-	commitIndex               uint64
-	success                   bool
+	// prevEntry is the entry preceding an append. lastNonCommandEntry is the last such entry in it.
+	prevEntry, lastNonCommandEntry entryID
+	commitIndex                    uint64
+	success                        bool
 }
 
 // varintReader decodes message fields. Reads past the end return zero.
@@ -57,7 +57,7 @@ func parseRaftMessage(payload []byte) raftMessage {
 		for remaining := v.next(); remaining > 0 && len(v) > 0; remaining-- {
 			m.lastEntry = entryID{m.lastEntry.index + 1, v.next()}
 			if raft.LogType(v.next()) != raft.LogCommand {
-				m.lastNonCommand = m.lastEntry
+				m.lastNonCommandEntry = m.lastEntry
 			}
 			v.skipBytes() // the data
 			v.skipBytes() // the extensions

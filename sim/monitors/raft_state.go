@@ -16,11 +16,11 @@ type raftState struct {
 	clustersByID map[string]*raftCluster
 	// hasCorruptDisk is keyed by node.
 	hasCorruptDisk map[string]bool
-	// responseClock is a logical clock that counts non-Raft responses between nodes. removalRequestedAt
+	// peerResponseCounter is a logical clock that counts non-Raft responses between nodes. removalRequestedAt
 	// holds its value at the time each node's removal was first requested.
-	responseClock      uint64
-	removalRequestedAt map[string]uint64
-	requestedChanges   map[MemberChange]bool
+	peerResponseCounter uint64
+	removalRequestedAt  map[string]uint64
+	requestedChanges    map[MemberChange]bool
 }
 
 func (r *raftState) init() {
@@ -87,14 +87,14 @@ type raftEntry struct {
 // leaderTerm tracks a term in which a leader was elected.
 type leaderTerm struct {
 	leader *raftNode
-	// lastSynced is the last entry that the leader has synced in this term, or nil.
+	// lastSyncedEntry is the last entry that the leader has synced in this term, or nil.
 	configAtElection *raftConfig
-	lastSynced       *raftEntry
+	lastSyncedEntry  *raftEntry
 	// matchIndex holds the highest index from this term that the leader has seen each follower acknowledge.
 	matchIndex map[string]uint64
-	// sentCommitIndex is the highest commit index the leader has sent. catchUpIndex is its value when
+	// sentCommitIndex is the highest commit index the leader has sent. minPromotionIndex is its value when
 	// the leader last added a disk ID to the configuration.
-	sentCommitIndex, catchUpIndex uint64
+	sentCommitIndex, minPromotionIndex uint64
 	// isServing is set once the leader's BecomeLeader has been applied.
 	isServing bool
 }
@@ -105,7 +105,7 @@ type raftConfig struct {
 	servers  []raftMember
 	// previous is nil for the first configuration of a cluster.
 	previous *raftConfig
-	// storedAt is the value of raftState.responseClock when the leader stored this configuration, or 0.
+	// storedAt is the value of raftState.peerResponseCounter when the leader stored this configuration, or 0.
 	storedAt uint64
 }
 

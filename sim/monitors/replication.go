@@ -29,9 +29,9 @@ func (i *Checker) checkSentRaftRequest(n *raftNode, request raftMessage) {
 		i.require(ruleCommitIndexWithinAppend, request.commitIndex <= request.lastEntry.index,
 			"%s sent commit index %d in an append that ends at %d", n.name, request.commitIndex, request.lastEntry.index)
 		i.require(ruleAppendHasNoLaterTerm, request.lastEntry.term <= request.term, "%s sent %v in term %d", n.name, request.lastEntry, request.term)
-		if request.lastNonCommand.index != 0 {
-			i.require(ruleOnlyCommandsSentBeforeSync, n.cluster.allEntries[request.lastNonCommand] != nil,
-				"%s sent non-command %v before syncing it", n.name, request.lastNonCommand)
+		if request.lastNonCommandEntry.index != 0 {
+			i.require(ruleOnlyCommandsSentBeforeSync, n.cluster.allEntries[request.lastNonCommandEntry] != nil,
+				"%s sent non-command %v before syncing it", n.name, request.lastNonCommandEntry)
 		}
 	case raftMsgInstallSnapshot:
 		i.checkLeaderClaim(n, request.term)

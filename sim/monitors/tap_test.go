@@ -13,7 +13,7 @@ import (
 
 func TestMessagesParsedAcrossWrites(t *testing.T) {
 	testenv.SkipIfShort(t, "tries many ways to split a stream")
-	want := []string{"first", "", strings.Repeat("x", transport.MaxFrame+1), "last"}
+	want := []string{"first", "", strings.Repeat("x", transport.MaxFrameSize+1), "last"}
 	var stream []byte
 	for _, m := range want {
 		stream = transport.AppendFrame(stream, []byte(m))

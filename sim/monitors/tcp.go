@@ -58,8 +58,8 @@ func (w *tcpConnMonitor) sendQueueHasCapacity(s *monitoredStream) bool {
 // checkStream checks a stream on an open connection. All other goroutines must be blocked.
 func (w *tcpConnMonitor) checkStream(s *monitoredStream) {
 	f, id := s.flow, int(s.flow.streamID)
-	eofDelivered := f.outbound.hasEOF || f.outbound.isReset || f.inbound.isReset || !f.isAnnounced
-	resetDelivered := f.outbound.isReset || f.inbound.isReset || !f.isAnnounced || f.inbound.hasEOF && f.outbound.hasEOF
+	eofDelivered := f.outbound.hasEOF || f.outbound.isReset || f.inbound.isReset || !f.sawOpenFrame
+	resetDelivered := f.outbound.isReset || f.inbound.isReset || !f.sawOpenFrame || f.inbound.hasEOF && f.outbound.hasEOF
 	w.require(ruleFramesAreSentImmediately, f.outbound.creditUsed >= s.writes.byteCount && (!s.outPipe.writeClosed || eofDelivered) && (!s.resetLocally || resetDelivered),
 		"stream %d has unsent data, EOF or reset (sent %d of %d bytes)", id, f.outbound.creditUsed, s.writes.byteCount)
 	if s.isFinished() {
@@ -91,10 +91,10 @@ func (w *tcpConnMonitor) checkConn(c *monitoredConn, now time.Time) {
 	w.checkStreamCredit(c)
 	idleTime, cfg := min(now.Sub(w.lastReceivedAt), w.monitor.TimeSinceResume()), w.monitor.TCPConfig
 	if w.isEncrypted {
-		idleTime = min(idleTime, w.monitor.TimeSinceFault(c.Peer())-faultLingerTime) // the monitor cannot see partial TLS records, which count as activity
+		idleTime = min(idleTime, w.monitor.TimeSinceFault(c.Peer())-postFaultGracePeriod) // the monitor cannot see partial TLS records, which count as activity
 	}
 	slack := cfg.KeepAlive + time.Millisecond // allow for the keepalive timer's granularity and for rounding
-	w.require(ruleIdlePeersArePinged, !w.owesPong && (w.pingSent || idleTime <= cfg.KeepAlive+slack/2),
+	w.require(ruleIdlePeersArePinged, !w.isPongPending && (w.pingSent || idleTime <= cfg.KeepAlive+slack/2),
 		"a ping or a pong is missing after %d ms of silence", int(idleTime.Milliseconds()))
 	w.require(ruleDeadConnectionsAreClosed, !w.socketClosed && idleTime <= cfg.IdleTimeout+slack,
 		"the connection is still open after its socket closed or after %d ms of inactivity", int(idleTime.Milliseconds()))
@@ -103,7 +103,7 @@ func (w *tcpConnMonitor) checkConn(c *monitoredConn, now time.Time) {
 func (w *tcpConnMonitor) checkStreamCredit(c *monitoredConn) {
 	credit, offered, unaccepted := w.connFlow.outbound.remainingCredit(), w.connFlow.inbound.remainingCredit(), w.connFlow.inbound.creditUsed-c.acceptedCount
 	for _, s := range c.streams {
-		if !s.flow.isAnnounced {
+		if !s.flow.sawOpenFrame {
 			credit--
 		}
 	}

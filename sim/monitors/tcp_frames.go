@@ -94,8 +94,8 @@ type tcpConnMonitor struct {
 	// pingSent is set if a ping has been sent since data last arrived.
 	lastReceivedAt time.Time
 	pingSent       bool
-	// owesPong is set if nothing has been sent or queued since a ping arrived.
-	owesPong bool
+	// isPongPending is set if nothing has been sent or queued since a ping arrived.
+	isPongPending bool
 	// socketClosed is set if the socket closed before the connection did.
 	socketClosed bool
 }
@@ -105,7 +105,7 @@ type flowState struct {
 	streamID uint32
 	// stream is nil until the process has accepted it.
 	stream            *monitoredStream
-	isAnnounced       bool
+	sawOpenFrame      bool
 	inbound, outbound flowDirection
 }
 
@@ -152,7 +152,7 @@ func (w *tcpConnMonitor) Read(p []byte) (int, error) {
 }
 
 func (w *tcpConnMonitor) observeSentFrame(h frameHeader) {
-	w.owesPong = false
+	w.isPongPending = false
 	switch h.kind {
 	case frameHello:
 		w.localWindow = h.lengthOrCredit
@@ -170,7 +170,7 @@ func (w *tcpConnMonitor) observeReceivedFrame(h frameHeader) {
 	case frameHello:
 		w.peerWindow = h.lengthOrCredit
 	case framePing:
-		w.owesPong = w.sendQueueBytes.Int() == 0
+		w.isPongPending = w.sendQueueBytes.Int() == 0
 	}
 	if f := w.flowForFrame(h); f != nil {
 		h.updateCounters(&f.inbound, &f.outbound)
@@ -180,7 +180,7 @@ func (w *tcpConnMonitor) observeReceivedFrame(h frameHeader) {
 // flowForFrame returns the flow for a frame, creating it if needed. It returns nil if the stream is closed.
 func (w *tcpConnMonitor) flowForFrame(h frameHeader) *flowState {
 	if h.kind == frameOpen {
-		w.getOrCreateFlow(h.streamID).isAnnounced = true
+		w.getOrCreateFlow(h.streamID).sawOpenFrame = true
 	}
 	if h.kind == frameOpen || h.streamID == 0 {
 		return &w.connFlow

@@ -227,16 +227,16 @@ func (c *monitoredConn) checkStalls(now time.Time) {
 	switch {
 	case c.isClosed():
 		c.monitor.require(c, ruleNoMissedWakeups, c.pendingAccepts == 0, "AcceptStream is still blocked after the connection closed")
-		c.checkLossHadCause(now)
+		c.checkConnLossIsExplained(now)
 	case c.tcpMonitor != nil:
 		c.tcpMonitor.checkConn(c, now)
 	}
 }
 
-// faultLingerTime is how long delayed packets may affect a connection after a fault heals.
-const faultLingerTime = 5 * time.Second
+// postFaultGracePeriod is how long delayed packets may affect a connection after a fault heals.
+const postFaultGracePeriod = 5 * time.Second
 
-func (c *monitoredConn) checkLossHadCause(now time.Time) {
+func (c *monitoredConn) checkConnLossIsExplained(now time.Time) {
 	t, cause := c.monitor, context.Cause(c.Context())
 	if !errors.Is(cause, transport.ErrConnLost) {
 		return
@@ -253,7 +253,7 @@ func (c *monitoredConn) checkLossHadCause(now time.Time) {
 		return // an abandoned dial does not notify the peer
 	}
 	// Allow for several idle timeouts, because the two ends may time out one after the other.
-	sinceFault, faultWindow := t.TimeSinceFault(c.Peer()), min(now.Sub(c.establishedAt)+t.TCPConfig.HandshakeTimeout, 3*t.TCPConfig.IdleTimeout+faultLingerTime)
+	sinceFault, faultWindow := t.TimeSinceFault(c.Peer()), min(now.Sub(c.establishedAt)+t.TCPConfig.HandshakeTimeout, 3*t.TCPConfig.IdleTimeout+postFaultGracePeriod)
 	t.checker.require(ruleHealthyConnectionsStayOpen, sinceFault <= faultWindow,
 		"%s has lost its connection with %s, although no fault has affected them for %v: %v", t.Host, c.Peer().Address, sinceFault, cause)
 }

@@ -64,7 +64,7 @@ func TestHuntAttributesFindings(t *testing.T) {
 			cfg := testConfig()
 			cfg.Workers = 1
 			sim := fakeSimulator(func(_ uint64, enabled []string) checker.Finding { return c.findings[strings.Join(enabled, "")] })
-			report, err := Hunt(t.Context(), cfg, sim.simulate, func(Result) {})
+			report, err := RunUntilCaught(t.Context(), cfg, sim.simulate, func(Result) {})
 			require.NoError(t, err)
 			assert.Equal(t, c.survivors, report.Survivors())
 			assert.Equal(t, c.findings[""].Oracle != "", len(report.BaselineFailures) > 0)
@@ -80,8 +80,8 @@ func TestHuntSeparatesMutantsThatCancelOut(t *testing.T) {
 		return checker.Finding{}
 	})
 	cfg := testConfig()
-	cfg.Seeds = make([]uint64, seedsBeforeSoloRuns+1)
-	report, err := Hunt(t.Context(), cfg, sim.simulate, func(Result) {})
+	cfg.Seeds = make([]uint64, seedsBeforeIsolatedRuns+1)
+	report, err := RunUntilCaught(t.Context(), cfg, sim.simulate, func(Result) {})
 	require.NoError(t, err)
 	assert.Equal(t, []string{"a"}, report.Survivors())
 }
@@ -94,7 +94,7 @@ func TestHuntReportsTheFailingRun(t *testing.T) {
 		return checker.Finding{}
 	})
 	var out strings.Builder
-	report, err := Hunt(t.Context(), testConfig(), sim.simulate, func(r Result) { fmt.Fprintln(&out, r) })
+	report, err := RunUntilCaught(t.Context(), testConfig(), sim.simulate, func(r Result) { fmt.Fprintln(&out, r) })
 	require.NoError(t, err)
 	require.NoError(t, report.WriteSummary(&out))
 	assert.Equal(t, "caught  b by fencing in round 3 (--plan stored.plan --schedule 3)\n"+

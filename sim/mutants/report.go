@@ -19,12 +19,12 @@ type Report struct {
 type Result struct {
 	Mutant string `json:"mutant"`
 	// ExpectedCheck is the rule or oracle that must catch the mutant.
-	ExpectedCheck string `json:"check"`
+	ExpectedCheck string `json:"expected_check"`
 	Caught        bool   `json:"caught"`
-	// SeedsUsed is the number of seeds that it took to catch the mutant.
-	SeedsUsed int `json:"seeds_used,omitzero"`
+	// SeedsUntilCaught is the number of seeds that it took to catch the mutant.
+	SeedsUntilCaught int `json:"seeds_until_caught,omitzero"`
 	// ReplayFlags holds the `lockstep-sim run` flags that select the failing plan.
-	ReplayFlags string `json:"run,omitempty"`
+	ReplayFlags string `json:"replay_flags,omitempty"`
 	Finding     string `json:"finding,omitempty"`
 }
 
@@ -33,7 +33,7 @@ func (r Result) String() string {
 	if !r.Caught {
 		return fmt.Sprintf("SURVIVED  %s: %s did not catch it", r.Mutant, r.ExpectedCheck)
 	}
-	return fmt.Sprintf("caught  %s by %s in round %d (%s)", r.Mutant, r.ExpectedCheck, r.SeedsUsed, r.ReplayFlags)
+	return fmt.Sprintf("caught  %s by %s in round %d (%s)", r.Mutant, r.ExpectedCheck, r.SeedsUntilCaught, r.ReplayFlags)
 }
 
 // Survivors returns the names of the mutants that were not caught.

@@ -29,20 +29,20 @@ func (o Overlay) Instrument(root, out string) error {
 		if b.IsConfigField {
 			continue
 		}
-		if err := weaveLimit(o, root, b, write); err != nil {
+		if err := instrumentLimit(o, root, b, write); err != nil {
 			return fmt.Errorf("the bound %s: %w", b, err)
 		}
 	}
-	if err := weaveMutexDelays(o, root, write); err != nil {
+	if err := instrumentMutexDelays(o, root, write); err != nil {
 		return err
 	}
-	if err := weaveCPUTime(o, root, write); err != nil {
+	if err := instrumentCPUTime(o, root, write); err != nil {
 		return err
 	}
-	return weaveObjectTracking(o, root, write)
+	return instrumentObjectTracking(o, root, write)
 }
 
-func weaveLimit(o Overlay, root string, b tinylimits.Limit, write func(file string, text []byte) error) error {
+func instrumentLimit(o Overlay, root string, b tinylimits.Limit, write func(file string, text []byte) error) error {
 	files, _ := filepath.Glob(filepath.Join(root, b.Package, "*.go")) // the pattern is valid
 	used := false
 	for _, file := range files {

@@ -12,22 +12,22 @@ import (
 )
 
 var (
-	// delayedFilesPattern matches the files that get mutex delay points. Transports are excluded because their
+	// mutexDelayFilesPattern matches the files that get mutex delay points. Transports are excluded because their
 	// monitors check timers with millisecond precision.
-	delayedFilesPattern = regexp.MustCompile(`^(client|gateway|nodes)/.*\.go$`)
-	// exemptFilesPattern matches the files that are exempt from delays. These are tests and client/fence, which
+	mutexDelayFilesPattern = regexp.MustCompile(`^(client|gateway|nodes)/.*\.go$`)
+	// mutexDelayExemptPattern matches the files that are exempt from delays. These are tests and client/fence, which
 	// runs inside the workload's atomic writes.
-	exemptFilesPattern = regexp.MustCompile(`_test\.go$|test/|^client/fence/`)
+	mutexDelayExemptPattern = regexp.MustCompile(`_test\.go$|test/|^client/fence/`)
 
 	lockLinePattern      = regexp.MustCompile(`^(\t+)([\w.]+\.R?Lock\(\))`)
 	unlockLinePattern    = regexp.MustCompile(`^\t+[\w.]+\.R?Unlock\(\)`)
 	packageClausePattern = regexp.MustCompile(`(?m)^package \w+`)
 )
 
-// weaveMutexDelays adds delay points around critical sections in production code.
-func weaveMutexDelays(o Overlay, root string, write func(file string, text []byte) error) error {
+// instrumentMutexDelays adds delay points around critical sections in production code.
+func instrumentMutexDelays(o Overlay, root string, write func(file string, text []byte) error) error {
 	return fs.WalkDir(os.DirFS(root), ".", func(name string, _ fs.DirEntry, _ error) error {
-		if !delayedFilesPattern.MatchString(name) || exemptFilesPattern.MatchString(name) {
+		if !mutexDelayFilesPattern.MatchString(name) || mutexDelayExemptPattern.MatchString(name) {
 			return nil
 		}
 		file := filepath.Join(root, name)
@@ -43,7 +43,7 @@ func weaveMutexDelays(o Overlay, root string, write func(file string, text []byt
 	})
 }
 
-// withDelayPoints calls tunable.Delay before each Lock, and after each Unlock that is not deferred.
+// withDelayPoints calls tunable.MutexDelayHook before each Lock, and after each Unlock that is not deferred.
 // It preserves line numbers. A point's ID depends only on its function, so that a stored plan keeps
 // its delays when other code changes.
 func withDelayPoints(file, source string) string {
@@ -55,25 +55,25 @@ func withDelayPoints(file, source string) string {
 			id = crc32.ChecksumIEEE([]byte(file + line))
 		case lockLinePattern.MatchString(line):
 			id++
-			line = lockLinePattern.ReplaceAllString(line, fmt.Sprintf("${1}tunable_.Delay(%d); $2", id))
+			line = lockLinePattern.ReplaceAllString(line, fmt.Sprintf("${1}tunable_.MutexDelayHook(%d); $2", id))
 		case unlockLinePattern.MatchString(line):
 			id++
-			line = unlockLinePattern.ReplaceAllString(line, fmt.Sprintf("$0; tunable_.Delay(%d)", id))
+			line = unlockLinePattern.ReplaceAllString(line, fmt.Sprintf("$0; tunable_.MutexDelayHook(%d)", id))
 		}
 		woven.WriteString(line)
 	}
 	return woven.String()
 }
 
-// weaveCPUTime passes the watch limiter's measurements through tunable.CPUTime, because they include injected delays.
-func weaveCPUTime(o Overlay, root string, write func(file string, text []byte) error) error {
+// instrumentCPUTime passes the watch limiter's measurements through tunable.CPUTimeHook, because they include injected delays.
+func instrumentCPUTime(o Overlay, root string, write func(file string, text []byte) error) error {
 	const name, elapsed = "nodes/group/watch/stream.go", "p.deps.Clock.Since(p.sliceStartedAt)"
 	file := filepath.Join(root, name)
 	source, err := os.ReadFile(cmp.Or(o.Replace[file], file))
 	if err != nil {
 		return err
 	}
-	woven := strings.ReplaceAll(string(source), elapsed, "cpu_.CPUTime("+elapsed+")")
+	woven := strings.ReplaceAll(string(source), elapsed, "cpu_.CPUTimeHook("+elapsed+")")
 	if woven == string(source) {
 		return fmt.Errorf("%s does not contain %s; adapt sim/overlay to the code", name, elapsed)
 	}

@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// idleTablePattern matches the insertion point in the runtime's isIdleInSynctest table.
-var idleTablePattern = regexp.MustCompile(`(?m)^\twaitReasonSleep: +true,\n`)
+// synctestIdleTablePattern matches the insertion point in the runtime's isIdleInSynctest table.
+var synctestIdleTablePattern = regexp.MustCompile(`(?m)^\twaitReasonSleep: +true,\n`)
 
 // TreatMutexWaitsAsIdle patches the runtime so that synctest treats goroutines blocked on a mutex as idle.
 // Virtual time only advances when all goroutines are idle, so a paused process or slow disk holding a
@@ -20,10 +20,10 @@ func (o Overlay) TreatMutexWaitsAsIdle(goroot, out string) error {
 	if err != nil {
 		return err
 	}
-	match := idleTablePattern.FindIndex(source)
+	match := synctestIdleTablePattern.FindIndex(source)
 	if match == nil {
 		return fmt.Errorf("%s has no line matching %v, so this Go version is not supported; "+
-			"omit --native to use the slower WebAssembly simulator", file, idleTablePattern)
+			"omit --native to use the slower WebAssembly simulator", file, synctestIdleTablePattern)
 	}
 	entries := ""
 	for _, reason := range []string{"SyncMutexLock", "SyncRWMutexRLock", "SyncRWMutexLock", "SyncWaitGroupWait"} {

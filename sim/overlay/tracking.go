@@ -13,8 +13,8 @@ var stackOnlyObjects = []struct{ file, object string }{
 	{"nodes/serve/caller.go", "Caller"},
 }
 
-// weaveObjectTracking wraps the struct literal for each untracked object in a call to tunable.Track.
-func weaveObjectTracking(o Overlay, root string, write func(file string, text []byte) error) error {
+// instrumentObjectTracking wraps the struct literal for each untracked object in a call to tunable.TrackForLeakCheck.
+func instrumentObjectTracking(o Overlay, root string, write func(file string, text []byte) error) error {
 	for _, u := range stackOnlyObjects {
 		file := filepath.Join(root, u.file)
 		source, err := os.ReadFile(cmp.Or(o.Replace[file], file))
@@ -25,7 +25,7 @@ func weaveObjectTracking(o Overlay, root string, write func(file string, text []
 		if !literal.Match(source) {
 			return fmt.Errorf("%s no longer contains a %s literal; update sim/overlay/tracking.go", u.file, u.object)
 		}
-		source = literal.ReplaceAll(source, []byte("tunable.Track($0)"))
+		source = literal.ReplaceAll(source, []byte("tunable.TrackForLeakCheck($0)"))
 		source = packageClausePattern.ReplaceAll(source, []byte(`$0; import "lockstep/sim/tunable"`))
 		if err := write(u.file, source); err != nil {
 			return err

@@ -17,9 +17,9 @@ type AttemptBudget struct{ MinSuccesses, MaxAttempts int }
 // of missing it is 1 in 65,536.
 func DefaultBudget() AttemptBudget { return AttemptBudget{MinSuccesses: 1, MaxAttempts: 16} }
 
-// NewPlanBudget returns the stricter budget for new plans, which keeps them from becoming flaky
+// BudgetForNewPlans returns the stricter budget for new plans, which keeps them from becoming flaky
 // under DefaultBudget.
-func NewPlanBudget() AttemptBudget { return AttemptBudget{MinSuccesses: 10, MaxAttempts: 20} }
+func BudgetForNewPlans() AttemptBudget { return AttemptBudget{MinSuccesses: 10, MaxAttempts: 20} }
 
 // Result is the outcome of checking a plan.
 type Result struct {
@@ -64,7 +64,7 @@ func (p Plan) CheckRequiredMarks(ctx context.Context, simulate swarm.SimulateFun
 			r.Problems = []string{p.formatFailure(res)}
 			return r, nil
 		}
-		for _, m := range res.RunnerResult.Marks {
+		for _, m := range res.RunnerResult.MarkCounts {
 			if m.Hits > 0 {
 				reached[m.Mark]++
 			}

@@ -33,7 +33,7 @@ func fakeSimulate(_ context.Context, p plan.Plan, _ checker.Options) (*checker.R
 		res.Verdict = checker.SafetyViolation
 	}
 	// A guest reports all marks, including those that it has not reached.
-	res.RunnerResult.Marks = []testprobe.MarkCount{{Mark: "never"}, {Mark: map[uint64]string{2: "a", 5: "b"}[p.Seed], Hits: 1}}
+	res.RunnerResult.MarkCounts = []testprobe.MarkCount{{Mark: "never"}, {Mark: map[uint64]string{2: "a", 5: "b"}[p.Seed], Hits: 1}}
 	return res, nil
 }
 

@@ -11,9 +11,9 @@ const ResultLinePrefix = "result"
 
 // RunResult holds the results that are not part of the history.
 type RunResult struct {
-	World    nemesis.Outcome       `json:"world"`
-	Monitors monitors.Report       `json:"monitors"`
-	Marks    []testprobe.MarkCount `json:"marks,omitempty"`
+	NemesisOutcome nemesis.Outcome       `json:"nemesis_outcome"`
+	MonitorReport  monitors.Report       `json:"monitors"`
+	MarkCounts     []testprobe.MarkCount `json:"marks,omitempty"`
 	// SimulatorError describes a failure of the simulation itself, as opposed to an oracle finding.
 	SimulatorError string `json:"simulator_error,omitempty"`
 }

@@ -55,8 +55,8 @@ func Run(d Deps) error {
 		return err
 	}
 	out := bufio.NewWriterSize(d.History, historyBufferSize)
-	clock := clock.NewReference()
-	recording := history.NewRecording(clock.Now, history.NewWriter(out))
+	clock := clock.NewTrueClock()
+	recording := history.NewSequencingRecorder(clock.Now, history.NewWriter(out))
 	recording.Record(world.HistoryHeader(p, splitCommaList(*mutantList)))
 	checker := monitors.New(splitCommaList(*disabledOracles)...)
 	checker.SetEventCounter(recording.Len)
@@ -68,7 +68,7 @@ func Run(d Deps) error {
 	}
 	r := runWithTimeLimit(w, cmp.Or(*timeLimit, w.MaxDuration()), d.Log)
 	if r.SimulatorError == "" {
-		r.Monitors = checker.Report()
+		r.MonitorReport = checker.Report()
 	}
 	if err := recording.Err(); err != nil {
 		return err

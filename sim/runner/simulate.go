@@ -42,7 +42,7 @@ func runWithTimeLimit(w planRunner, limit time.Duration, log io.Writer) RunResul
 			errTimeLimitExceeded, limit)
 		dumpStacks(log)
 	}
-	r := RunResult{World: e.Outcome, Marks: testprobe.MarkCounts()}
+	r := RunResult{NemesisOutcome: e.Outcome, MarkCounts: testprobe.MarkCounts()}
 	if e.err != nil {
 		r.SimulatorError = e.err.Error()
 	}

@@ -47,7 +47,7 @@ func TestSimulatedRunIsLinearizable(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, checker.OK, result.Verdict, "%v", result.Findings)
 	assert.Equal(t, len(p.Faults), result.Counts.Faults)
-	assert.Positive(t, result.Counts.Expiries)
-	assert.Greater(t, result.Counts.Leaderships, 1)
+	assert.Positive(t, result.Counts.ExpiredSessions)
+	assert.Greater(t, result.Counts.LeaderTerms, 1)
 	assert.Positive(t, result.Assessments[history.OracleLinearizability].Checks)
 }

@@ -22,7 +22,7 @@ type hookedSandbox struct {
 	convertDeadline func(time.Time) time.Time
 }
 
-func (e *hookedSandbox) delayAndWait() {
+func (e *hookedSandbox) injectDelayAndWaitIfPaused() {
 	e.WaitIfPaused()
 	e.injectDelay()
 	e.WaitIfPaused()
@@ -131,13 +131,13 @@ type gatedStream struct {
 func (s *gatedStream) Read(p []byte) (int, error) {
 	s.sandbox.WaitIfPaused()
 	n, err := s.Stream.Read(p)
-	s.sandbox.delayAndWait()
+	s.sandbox.injectDelayAndWaitIfPaused()
 	return n, err
 }
 
 // Write implements io.Writer.
 func (s *gatedStream) Write(p []byte) (int, error) {
-	s.sandbox.delayAndWait()
+	s.sandbox.injectDelayAndWaitIfPaused()
 	n, err := s.Stream.Write(p)
 	s.sandbox.WaitIfPaused()
 	return n, err

@@ -20,9 +20,9 @@ import (
 type Failure struct {
 	Seed  uint64       `json:"seed"`
 	Class FailureClass `json:"class"`
-	// ReplayCommand and ReplayShrunk are the commands that run the original and shrunk plans.
-	ReplayCommand string `json:"replay"`
-	ReplayShrunk  string `json:"replay_shrunk,omitempty"`
+	// ReplayCommand and ShrunkReplayCommand are the commands that run the original and shrunk plans.
+	ReplayCommand       string `json:"replay"`
+	ShrunkReplayCommand string `json:"shrunk_replay,omitempty"`
 	// Deterministic is set if these commands reproduce the failure every time.
 	Deterministic bool `json:"deterministic"`
 	// Dir contains the files drawn.plan, history.jsonl, picture.html and summary.txt, and shrunk.plan
@@ -30,9 +30,9 @@ type Failure struct {
 	Dir string `json:"dir,omitempty"`
 	// DecisionCount and ShrunkDecisionCount are the plan sizes before and after shrinking. ShrinkRuns
 	// is the number of runs spent shrinking.
-	DecisionCount int `json:"decisions"`
-	DecisionsLeft int `json:"decisions_left"`
-	ShrinkRuns    int `json:"runs"`
+	DecisionCount       int `json:"decisions"`
+	ShrunkDecisionCount int `json:"shrunk_decisions"`
+	ShrinkRuns          int `json:"runs"`
 	// Summary describes the events leading up to the failure.
 	Summary []string `json:"summary,omitempty"`
 }
@@ -112,9 +112,9 @@ func InvestigateFailure(ctx context.Context, deps Deps, cfg Config, c FailingCas
 		fmt.Fprintf(deps.Out, "\n%s (%v): %d decisions; shrinking\n", c.Name, c.Class, f.DecisionCount)
 		shrunk = shrinkWithProgress(ctx, deps, cfg, c, &f)
 	}
-	f.DecisionsLeft = len(shrunk.TextLines())
+	f.ShrunkDecisionCount = len(shrunk.TextLines())
 	opts := c.Options
-	opts.AllowPartialWorkload = opts.AllowPartialWorkload || f.DecisionsLeft < f.DecisionCount
+	opts.AllowPartialWorkload = opts.AllowPartialWorkload || f.ShrunkDecisionCount < f.DecisionCount
 	var history bytes.Buffer
 	opts.HistoryOutput = &history
 	res, err := deps.Simulate(ctx, shrunk, opts)
@@ -128,7 +128,7 @@ func InvestigateFailure(ctx context.Context, deps Deps, cfg Config, c FailingCas
 	if cfg.FailureDir != "" {
 		f.Dir = filepath.Join(cfg.FailureDir, c.Name)
 		if f.wasShrunk() {
-			f.ReplayShrunk = PlanConfig{Mutants: opts.Mutants, DisabledOracles: opts.DisabledOracles, MaxOracleSteps: opts.MaxSearchSteps}.PlanReplayCommand(filepath.Join(f.Dir, ShrunkPlanFile))
+			f.ShrunkReplayCommand = PlanConfig{Mutants: opts.Mutants, DisabledOracles: opts.DisabledOracles, MaxOracleSteps: opts.MaxSearchSteps}.PlanReplayCommand(filepath.Join(f.Dir, ShrunkPlanFile))
 		}
 		err = f.writeArtifacts(deps, c.Plan, shrunk, history.Bytes(), res)
 	}
@@ -165,7 +165,7 @@ const shrinkProgressInterval = 5 * time.Second
 func (f Failure) String() string {
 	var b strings.Builder
 	if f.ShrinkRuns > 0 {
-		fmt.Fprintf(&b, "    %d of %d decisions left after %d runs\n", f.DecisionsLeft, f.DecisionCount, f.ShrinkRuns)
+		fmt.Fprintf(&b, "    %d of %d decisions left after %d runs\n", f.ShrunkDecisionCount, f.DecisionCount, f.ShrinkRuns)
 	}
 	if len(f.Summary) > 0 {
 		b.WriteString("\n")
@@ -178,7 +178,7 @@ func (f Failure) String() string {
 		smallest := GeneratedPlanFile
 		if f.wasShrunk() {
 			smallest = ShrunkPlanFile
-			fmt.Fprintf(&b, "    shrunk plan:   %s\n", f.ReplayShrunk)
+			fmt.Fprintf(&b, "    shrunk plan:   %s\n", f.ShrunkReplayCommand)
 		}
 		fmt.Fprintf(&b, "    timeline:      %s\n", f.TimelineFile())
 		fmt.Fprintf(&b, "    keep it:       cp %s sim/testdata/plans/WHAT_HAPPENS.plan\n", filepath.Join(f.Dir, smallest))
@@ -189,7 +189,7 @@ func (f Failure) String() string {
 // TimelineFile returns the path of the HTML timeline. It is valid only if Dir is set.
 func (f Failure) TimelineFile() string { return filepath.Join(f.Dir, TimelineHTMLFile) }
 
-func (f Failure) wasShrunk() bool { return f.DecisionsLeft < f.DecisionCount }
+func (f Failure) wasShrunk() bool { return f.ShrunkDecisionCount < f.DecisionCount }
 
 func (f Failure) writeArtifacts(deps Deps, generated, shrunk plan.Plan, history []byte, res *checker.Result) error {
 	head := fmt.Sprintf("# %v\n# %s\n", f.Class, f.ReplayCommand)

@@ -31,10 +31,10 @@ func (r *Report) missingCoverage(cfg Config) []string {
 	r.checkFaultCoverage(cfg, addGap)
 	mixed := cfg.usesAllScenes() && !cfg.Limits.NoFaults
 	missing := slices.DeleteFunc(r.UnreachedMarks(), func(mark string) bool { return slices.Contains(cfg.OptionalMarks, mark) })
-	if len(missing) > 0 && (cfg.RequireFullCoverage || mixed && r.mixedRunCount >= minRunsForMarkCoverage) {
+	if len(missing) > 0 && (cfg.RequireFullCoverage || mixed && r.mixedSceneRunCount >= minRunsForMarkCoverage) {
 		addGap("%d marks were not reached in %d runs: %s", len(missing), len(r.Runs), strings.Join(missing, "; "))
 	}
-	if unused := r.uncheckedRules(); len(unused) > 0 && (cfg.RequireFullCoverage || mixed && r.mixedRunCount >= minRunsForMarkCoverage) {
+	if unused := r.uncheckedRules(); len(unused) > 0 && (cfg.RequireFullCoverage || mixed && r.mixedSceneRunCount >= minRunsForMarkCoverage) {
 		addGap("these rules never applied in %d runs: %s", len(r.Runs), strings.Join(unused, ", "))
 	}
 	if unused := r.oraclesWithoutChecks(cfg); len(unused) > 0 && (cfg.RequireFullCoverage || mixed && len(r.Runs) >= minRunsForCountChecks) {
@@ -53,21 +53,21 @@ func (r *Report) checkEventCounts(cfg Config, addGap func(format string, args ..
 		}{
 			{"operations", r.Counts.Operations, 50},
 			{"grants", r.Counts.Grants, 10},
-			{"waits", r.Counts.Waits, 5},
-			{"leaderships", r.Counts.Leaderships, 1},
+			{"waits", r.Counts.QueuedRequests, 5},
+			{"leaderships", r.Counts.LeaderTerms, 1},
 			{"writes to guarded resources", r.Counts.Writes, 10},
 		} {
 			if c.count < c.minPerRun*len(r.Runs) {
 				addGap("%d runs had %d %s in total, expected at least %d per run", len(r.Runs), c.count, c.what, c.minPerRun)
 			}
 		}
-		if r.Counts.Expiries == 0 {
+		if r.Counts.ExpiredSessions == 0 {
 			addGap("no session expired in %d runs", len(r.Runs))
 		}
 	}
-	if cfg.Limits.Scene == plan.SceneExcessDrift && (r.Counts.Overlaps == 0 || r.Counts.RejectedWrites == 0) {
+	if cfg.Limits.Scene == plan.SceneExcessDrift && (r.Counts.OverlappingGrants == 0 || r.Counts.RejectedWrites == 0) {
 		addGap("excess clock drift caused %d overlapping validity periods and %d rejected late writes, too few to show that the limit matters",
-			r.Counts.Overlaps, r.Counts.RejectedWrites)
+			r.Counts.OverlappingGrants, r.Counts.RejectedWrites)
 	}
 }
 

@@ -53,13 +53,13 @@ func TestGrantsOverlapOnlyBeyondMaxClockDrift(t *testing.T) {
 		return res.Counts
 	}
 	atLimit := count(plan.SceneMaxDrift, 1)
-	assert.Zero(t, atLimit.Overlaps)
+	assert.Zero(t, atLimit.OverlappingGrants)
 	assert.Zero(t, atLimit.RejectedWrites)
 	var beyond checker.Counts
-	for seed := uint64(1); seed <= 16 && (beyond.Overlaps == 0 || beyond.RejectedWrites == 0); seed++ {
+	for seed := uint64(1); seed <= 16 && (beyond.OverlappingGrants == 0 || beyond.RejectedWrites == 0); seed++ {
 		beyond.Add(count(plan.SceneExcessDrift, seed))
 	}
-	assert.Positive(t, beyond.Overlaps)
+	assert.Positive(t, beyond.OverlappingGrants)
 	assert.Positive(t, beyond.RejectedWrites)
 }
 

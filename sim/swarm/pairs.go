@@ -61,14 +61,14 @@ func (p FeatureFaultCounts) rarityScore(features, kinds []string) int {
 // A SeedBalancer picks seeds that cover rarely tested combinations of features and faults. It never modifies plans,
 // so any run can be replayed from its seed. It is deterministic and not safe for concurrent use.
 type SeedBalancer struct {
-	planConfig   PlanConfig
-	plannedPairs FeatureFaultCounts
-	callCount    int
+	planConfig           PlanConfig
+	plannedFeatureFaults FeatureFaultCounts
+	callCount            int
 }
 
 // NewSeedBalancer returns a SeedBalancer for the plans that cfg generates.
 func NewSeedBalancer(cfg PlanConfig) *SeedBalancer {
-	return &SeedBalancer{planConfig: cfg, plannedPairs: FeatureFaultCounts{}}
+	return &SeedBalancer{planConfig: cfg, plannedFeatureFaults: FeatureFaultCounts{}}
 }
 
 // ChooseSeed returns seed or a nearby seed that uses the same transport and covers rarer pairs. Every third call
@@ -84,13 +84,13 @@ func (b *SeedBalancer) ChooseSeed(seed uint64) uint64 {
 	for i := range choices {
 		candidate := seed + i*seedsPerTransportCycle
 		p := b.planConfig.GeneratePlan(candidate)
-		if rarity := b.plannedPairs.rarityScore(p.Features(), plannedFaultKinds(p)); rarity > highest {
+		if rarity := b.plannedFeatureFaults.rarityScore(p.Features(), plannedFaultKinds(p)); rarity > highest {
 			chosen = p
 			best = candidate
 			highest = rarity
 		}
 	}
-	b.plannedPairs.add(chosen.Features(), plannedFaultKinds(chosen))
+	b.plannedFeatureFaults.add(chosen.Features(), plannedFaultKinds(chosen))
 	return best
 }
 

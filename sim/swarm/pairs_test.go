@@ -28,8 +28,8 @@ func TestBalancedSwarmCoversMorePairs(t *testing.T) {
 
 func TestUnfiredFaultCoversNoPairs(t *testing.T) {
 	r, _ := runSwarm(t, Config{Seeds: ConsecutiveSeeds(1, 5)}, newFakeSimulator(func(res *checker.Result, _ int) {
-		for i := range res.RunnerResult.World.Faults {
-			res.RunnerResult.World.Faults[i].Fired = 0
+		for i := range res.RunnerResult.NemesisOutcome.Faults {
+			res.RunnerResult.NemesisOutcome.Faults[i].InjectedCount = 0
 		}
 	}))
 	assert.Contains(t, r.FeatureFaultCounts, "acquire")
@@ -39,7 +39,7 @@ func TestUnfiredFaultCoversNoPairs(t *testing.T) {
 func TestRuleThatNeverAppliedFailsTheSwarm(t *testing.T) {
 	idle := monitors.RuleNames()[0]
 	r, _ := runSwarm(t, Config{Seeds: ConsecutiveSeeds(1, 2), RequireFullCoverage: true}, newFakeSimulator(func(res *checker.Result, _ int) {
-		delete(res.RunnerResult.Monitors.CheckCountByRule, idle)
+		delete(res.RunnerResult.MonitorReport.CheckCountByRule, idle)
 	}))
 	assert.Contains(t, r.CoverageGaps, "these rules never applied in 2 runs: "+idle)
 }

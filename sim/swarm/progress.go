@@ -14,8 +14,8 @@ const maxFindingsShown = 3
 // progressInterval is how often progress is printed when Config.BriefOutput is set.
 const progressInterval = time.Minute
 
-// runsPerGapReport is the number of extra runs between two reports of the remaining coverage gaps.
-const runsPerGapReport = 50
+// runsPerCoverageGapReport is the number of extra runs between two reports of the remaining coverage gaps.
+const runsPerCoverageGapReport = 50
 
 // printProgress prints the result of a run. The caller holds mu.
 func (s *swarmRunner) printProgress(run RunSummary) {
@@ -49,7 +49,7 @@ func FormatRun(run RunSummary, replay string) string {
 
 func formatRunLine(run RunSummary) string {
 	twice := ""
-	if run.Repeated {
+	if run.WasRerun {
 		twice = "  ran twice"
 	}
 	return fmt.Sprintf("seed=%-13d %-8v %6s ops %3d faults %7s simulated in %s%s", run.Seed, run.Verdict,

@@ -22,8 +22,8 @@ type Report struct {
 	PlannedRuns int          `json:"planned"`
 	// Interrupted is set if the swarm was stopped early.
 	Interrupted bool `json:"interrupted,omitzero"`
-	// RepeatedRuns is the number of runs repeated to check determinism.
-	RepeatedRuns int `json:"repeated_runs"`
+	// DeterminismReruns is the number of runs repeated to check determinism.
+	DeterminismReruns int `json:"determinism_reruns"`
 
 	Counts checker.Counts `json:"counts"`
 	// VirtualTime and WallTime are the simulated and wall-clock times, summed over all runs. Elapsed is the duration of the swarm.
@@ -38,9 +38,9 @@ type Report struct {
 	RuleCheckCounts map[string]uint64 `json:"rules,omitempty"`
 	// FeatureFaultCounts counts the runs for each combination of feature and fault kind. Faults that were planned but
 	// never injected are excluded.
-	FeatureFaultCounts FeatureFaultCounts `json:"pairs,omitempty"`
-	// Victims counts the processes that faults hit, by their role and activity.
-	Victims nemesis.VictimCounts `json:"victims,omitempty"`
+	FeatureFaultCounts FeatureFaultCounts `json:"feature_fault_counts,omitempty"`
+	// FaultVictims counts the processes that faults hit, by their role and activity.
+	FaultVictims nemesis.VictimCounts `json:"victims,omitempty"`
 	// CoverageGaps lists the coverage gaps.
 	CoverageGaps []string  `json:"coverage_gaps,omitempty"`
 	Failures     []Failure `json:"failures,omitempty"`
@@ -52,12 +52,12 @@ type Report struct {
 	TimelineSeed uint64 `json:"timeline_seed,omitzero"`
 
 	planConfig PlanConfig
-	// mixedRunCount counts the runs of plan.SceneMixed.
-	federatedRunCount int
-	mixedRunCount     int
-	faultStatsByKind  map[string]*FaultKindStats
-	markStatsByName   map[string]*MarkStats
-	oracleStatsByName map[string]*OracleStats
+	// mixedSceneRunCount counts the runs of plan.SceneMixed.
+	federatedRunCount  int
+	mixedSceneRunCount int
+	faultStatsByKind   map[string]*FaultKindStats
+	markStatsByName    map[string]*MarkStats
+	oracleStatsByName  map[string]*OracleStats
 }
 
 // FaultKindStats holds the statistics for one fault kind.
@@ -67,7 +67,7 @@ type FaultKindStats struct {
 	EligibleRuns int `json:"eligible_runs"`
 	PlannedRuns  int `json:"planned_runs"`
 	InjectedRuns int `json:"injected_runs"`
-	// Injections counts the injections. Missed counts those that found no target.
+	// Injections counts the injections. MissedInjections counts those that found no target.
 	Injections       int `json:"injections"`
 	MissedInjections int `json:"missed_injections"`
 }
@@ -89,7 +89,7 @@ type OracleStats struct {
 	// Checks counts nontrivial checks, and Findings counts failures.
 	Checks   uint64 `json:"checks"`
 	Findings int    `json:"findings,omitzero"`
-	// WallTime is the oracle's total wall-clock time. Slowest and SlowestSeed identify its slowest run.
+	// WallTime is the oracle's total wall-clock time. SlowestTime and SlowestSeed identify its slowest run.
 	WallTime    time.Duration `json:"wall_time_ns"`
 	SlowestTime time.Duration `json:"slowest_ns"`
 	SlowestSeed uint64        `json:"slowest_seed"`
@@ -99,7 +99,7 @@ type OracleStats struct {
 func newReport(cfg Config) *Report {
 	r := &Report{
 		faultStatsByKind: map[string]*FaultKindStats{}, markStatsByName: map[string]*MarkStats{}, oracleStatsByName: map[string]*OracleStats{},
-		RuleCheckCounts: map[string]uint64{}, FeatureFaultCounts: FeatureFaultCounts{}, Victims: nemesis.VictimCounts{}, planConfig: cfg.PlanConfig,
+		RuleCheckCounts: map[string]uint64{}, FeatureFaultCounts: FeatureFaultCounts{}, FaultVictims: nemesis.VictimCounts{}, planConfig: cfg.PlanConfig,
 		InjectedFaults: map[string]map[string]int{},
 	}
 	if !cfg.BriefOutput && cfg.MinRuns == 0 {
@@ -115,27 +115,27 @@ func newReport(cfg Config) *Report {
 func (r *Report) addRun(i int, run RunSummary, res *checker.Result, cfg Config) {
 	run.seedIndex = i
 	r.Runs = append(r.Runs, run)
-	if run.Repeated {
-		r.RepeatedRuns++
+	if run.WasRerun {
+		r.DeterminismReruns++
 	}
 	if res.Plan.Settings.Federated() {
 		r.federatedRunCount++
 	} else if res.Plan.Settings.MaxGrantGap == 0 {
-		r.mixedRunCount++
+		r.mixedSceneRunCount++
 	}
 	r.Counts.Add(run.Counts)
 	r.VirtualTime += run.VirtualTime
 	r.WallTime += run.WallTime
 	r.addFaultKindStats(res, cfg)
-	r.addInjectedFaults(res.RunnerResult.World.Faults)
-	for _, m := range res.RunnerResult.Marks {
+	r.addInjectedFaults(res.RunnerResult.NemesisOutcome.Faults)
+	for _, m := range res.RunnerResult.MarkCounts {
 		t := getOrInitStats(r.markStatsByName, m.Mark, MarkStats{Mark: m.Mark})
 		t.Hits += m.Hits
 		if m.Hits > 0 {
 			t.RunCount++
 		}
 	}
-	for rule, times := range res.RunnerResult.Monitors.CheckCountByRule {
+	for rule, times := range res.RunnerResult.MonitorReport.CheckCountByRule {
 		r.RuleCheckCounts[rule] += times
 	}
 	for name, found := range res.Assessments {
@@ -158,30 +158,30 @@ func (r *Report) addFaultKindStats(res *checker.Result, cfg Config) {
 		}
 	}
 	var fired []string
-	for _, t := range res.RunnerResult.World.Faults {
+	for _, t := range res.RunnerResult.NemesisOutcome.Faults {
 		if res.Plan.Settings.Federated() && !strings.HasPrefix(t.Kind, "on=") && !res.Plan.CouldIncludeKind(fault.KindOf(fault.NewEffect(t.Kind))) {
 			continue // avoid inflating this kind's injection rate
 		}
 		k := getOrInitStats(r.faultStatsByKind, t.Kind, FaultKindStats{Kind: t.Kind})
 		k.PlannedRuns++
-		k.Injections += t.Fired
-		k.MissedInjections += t.Missed
-		if t.Fired > 0 {
+		k.Injections += t.InjectedCount
+		k.MissedInjections += t.SkippedCount
+		if t.InjectedCount > 0 {
 			k.InjectedRuns++
 			fired = append(fired, t.Kind)
 		}
 	}
 	r.FeatureFaultCounts.add(res.Plan.Features(), fired)
-	for kind, victims := range res.RunnerResult.World.Victims {
+	for kind, victims := range res.RunnerResult.NemesisOutcome.VictimCounts {
 		for victim, n := range victims {
-			r.Victims.Add(kind, victim, n)
+			r.FaultVictims.Add(kind, victim, n)
 		}
 	}
 }
 
 func (r *Report) addInjectedFaults(tallies []nemesis.FaultTally) {
 	for _, t := range tallies {
-		if t.Fired == 0 {
+		if t.InjectedCount == 0 {
 			continue
 		}
 		effect := t.Kind
@@ -193,15 +193,15 @@ func (r *Report) addInjectedFaults(tallies []nemesis.FaultTally) {
 			r.InjectedFaults[family] = map[string]int{}
 		}
 		kind, _, _ := strings.Cut(effect, " ")
-		r.InjectedFaults[family][kind] += t.Fired
+		r.InjectedFaults[family][kind] += t.InjectedCount
 	}
 }
 
 // couldGenerateFault reports whether plan p could have included fault kind k.
 func (r PlanConfig) couldGenerateFault(k fault.Kind, p plan.Plan) bool {
 	l := r.Limits
-	chosen := len(l.FaultKinds) == 0 || k.MatchesAny(l.FaultKinds)
-	isSupported := p.Settings.Transport.Capabilities().Has(k.Needs)
+	chosen := len(l.FaultKinds) == 0 || k.MatchesAnyName(l.FaultKinds)
+	isSupported := p.Settings.Transport.Capabilities().Has(k.RequiredCaps)
 	return (r.usesAllScenes() || p.Settings.Federated()) && !l.NoFaults && chosen && isSupported && p.CouldIncludeKind(k)
 }
 

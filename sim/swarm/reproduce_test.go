@@ -55,7 +55,7 @@ func TestFailureIsReproducedExactly(t *testing.T) {
 	})
 	r, dir, out := runNativeSwarm(t, newFakeSimulator(failFirstRun), exact)
 	require.Len(t, r.Failures, 2, "as it was, and as it can be played again")
-	assert.Equal(t, 1, r.Failures[1].DecisionsLeft, out)
+	assert.Equal(t, 1, r.Failures[1].ShrunkDecisionCount, out)
 	text, err := os.ReadFile(filepath.Join(dir, "seed-1-reproduced", ShrunkPlanFile))
 	require.NoError(t, err)
 	assert.False(t, r.Failures[0].Deterministic)
@@ -83,7 +83,7 @@ func TestFailureIsReproducedWithRetries(t *testing.T) {
 	})
 	r, _, out := runNativeSwarm(t, fast, newFakeSimulator(nil))
 	require.Len(t, r.Failures, 2, out)
-	assert.LessOrEqual(t, r.Failures[1].DecisionsLeft, 2)
+	assert.LessOrEqual(t, r.Failures[1].ShrunkDecisionCount, 2)
 	assert.Contains(t, out, "which cannot be repeated exactly")
 }
 

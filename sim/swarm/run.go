@@ -20,9 +20,8 @@ type RunSummary struct {
 	// VirtualTime and WallTime are the run's simulated and wall-clock durations.
 	VirtualTime time.Duration `json:"virtual_time_ns"`
 	WallTime    time.Duration `json:"wall_time_ns"`
-	// Repeated is set if the run was repeated.
-	Repeated  bool `json:"repeated,omitzero"`
-	seedIndex int
+	WasRerun    bool          `json:"was_rerun,omitzero"`
+	seedIndex   int
 }
 
 // Digest is the hash of a guest's output.
@@ -57,7 +56,7 @@ func (r RunSummary) FormatResultLine() string {
 func NewRunSummary(seed uint64, res *checker.Result) RunSummary {
 	return RunSummary{
 		Seed: seed, Digest: res.OutputDigest, Verdict: res.Verdict, Findings: res.Findings, Counts: res.Counts,
-		VirtualTime: res.RunnerResult.World.VirtualTime, WallTime: res.WallTime,
+		VirtualTime: res.RunnerResult.NemesisOutcome.VirtualTime, WallTime: res.WallTime,
 	}
 }
 

@@ -54,7 +54,7 @@ func (r *Report) WriteSummary(w io.Writer) error {
 	case r.Interrupted:
 		fmt.Fprintf(&b, "INTERRUPTED: no violations in %d runs so far\n", len(r.Runs))
 	default:
-		fmt.Fprintf(&b, "PASS: no violations in %d runs (%d repeated to check determinism)\n", len(r.Runs), r.RepeatedRuns)
+		fmt.Fprintf(&b, "PASS: no violations in %d runs (%d repeated to check determinism)\n", len(r.Runs), r.DeterminismReruns)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -117,5 +117,5 @@ func (r *Report) writeFailure(b *strings.Builder, run RunSummary) {
 	if !best.Deterministic {
 		label = "reproduce (seen only natively, so it may not recur)"
 	}
-	fmt.Fprintf(b, "\n  %s: %s\n", label, cmp.Or(best.ReplayShrunk, best.ReplayCommand))
+	fmt.Fprintf(b, "\n  %s: %s\n", label, cmp.Or(best.ShrunkReplayCommand, best.ReplayCommand))
 }

@@ -113,7 +113,7 @@ func (s *swarmRunner) shouldStop(i int) bool {
 		return false
 	}
 	s.report.finalize(s.cfg, false /* interrupted */)
-	if (i-s.cfg.MinRuns)%runsPerGapReport == 0 {
+	if (i-s.cfg.MinRuns)%runsPerCoverageGapReport == 0 {
 		for _, gap := range s.report.CoverageGaps {
 			fmt.Fprintf(s.deps.Out, "running extra seeds because %s\n", gap)
 		}
@@ -153,7 +153,7 @@ func (s *swarmRunner) runSeed(ctx context.Context, i int, seed uint64) error {
 // saveFailure saves a failure without shrinking it, in case it cannot be reproduced.
 func (s *swarmRunner) saveFailure(run RunSummary, p plan.Plan, history []byte, res *checker.Result) (err error) {
 	n := len(p.TextLines())
-	f := Failure{Seed: run.Seed, Class: ClassifyFailure(run.Verdict, run.Findings), ReplayCommand: s.cfg.SeedReplayCommand(run.Seed), DecisionCount: n, DecisionsLeft: n}
+	f := Failure{Seed: run.Seed, Class: ClassifyFailure(run.Verdict, run.Findings), ReplayCommand: s.cfg.SeedReplayCommand(run.Seed), DecisionCount: n, ShrunkDecisionCount: n}
 	if s.deps.SummarizeFailure != nil {
 		f.Summary = s.deps.SummarizeFailure(res)
 	}
@@ -172,7 +172,7 @@ func RunOne(ctx context.Context, simulate SimulateFunc, seed uint64, p plan.Plan
 		return nil, RunSummary{}, fmt.Errorf("swarm: seed %d: %w", seed, err)
 	}
 	run := NewRunSummary(seed, res)
-	run.Repeated = repeated
+	run.WasRerun = repeated
 	return res, run, nil
 }
 

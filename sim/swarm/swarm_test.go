@@ -54,24 +54,24 @@ func (w *fakeSimulator) simulate(ctx context.Context, p plan.Plan, opts checker.
 	w.mu.Unlock()
 	res := &checker.Result{
 		Plan: p, Verdict: checker.OK, OutputDigest: sha256.Sum256([]byte(text)), History: new(history.Log), WallTime: time.Second,
-		Counts:      checker.Counts{Operations: 100, Grants: 50, Expiries: 1, Waits: 20, Leaderships: 2, Writes: 50},
+		Counts:      checker.Counts{Operations: 100, Grants: 50, ExpiredSessions: 1, QueuedRequests: 20, LeaderTerms: 2, Writes: 50},
 		Assessments: map[string]oracle.Assessment{},
 	}
-	res.RunnerResult.World.VirtualTime = time.Minute
+	res.RunnerResult.NemesisOutcome.VirtualTime = time.Minute
 	for _, o := range history.OracleNames() {
 		res.Assessments[o] = oracle.Assessment{Checks: 7}
 	}
 	res.Assessments[history.OracleReferenceModel] = oracle.Assessment{Checks: 7, WallTime: 20 * time.Millisecond}
 	for _, m := range testprobe.AllMarks() {
-		res.RunnerResult.Marks = append(res.RunnerResult.Marks, testprobe.MarkCount{Mark: m.String(), Hits: 3})
+		res.RunnerResult.MarkCounts = append(res.RunnerResult.MarkCounts, testprobe.MarkCount{Mark: m.String(), Hits: 3})
 	}
-	res.RunnerResult.Monitors.CheckCountByRule = map[string]uint64{}
+	res.RunnerResult.MonitorReport.CheckCountByRule = map[string]uint64{}
 	for _, rule := range monitors.RuleNames() {
-		res.RunnerResult.Monitors.CheckCountByRule[rule] = 2
+		res.RunnerResult.MonitorReport.CheckCountByRule[rule] = 2
 	}
 	for _, f := range p.Faults {
-		if !slices.ContainsFunc(res.RunnerResult.World.Faults, func(t nemesis.FaultTally) bool { return t.Kind == f.KindName() }) {
-			res.RunnerResult.World.Faults = append(res.RunnerResult.World.Faults, nemesis.FaultTally{Kind: f.KindName(), Planned: 1, Fired: 1})
+		if !slices.ContainsFunc(res.RunnerResult.NemesisOutcome.Faults, func(t nemesis.FaultTally) bool { return t.Kind == f.KindName() }) {
+			res.RunnerResult.NemesisOutcome.Faults = append(res.RunnerResult.NemesisOutcome.Faults, nemesis.FaultTally{Kind: f.KindName(), PlannedCount: 1, InjectedCount: 1})
 		}
 	}
 	if w.overrideResult != nil {
@@ -107,9 +107,9 @@ func TestSwarmRunsEverySeedAndRepeatsSome(t *testing.T) {
 	require.Len(t, r.Runs, 20)
 	for i, run := range r.Runs {
 		assert.Equal(t, uint64(i+1), run.Seed, "runs come in the order of their seeds")
-		assert.Equal(t, i%10 == 0, run.Repeated, run.Seed)
+		assert.Equal(t, i%10 == 0, run.WasRerun, run.Seed)
 	}
-	assert.Equal(t, 2, r.RepeatedRuns)
+	assert.Equal(t, 2, r.DeterminismReruns)
 	assert.Equal(t, 20*100, r.Counts.Operations)
 	assert.Equal(t, 20*time.Minute, r.VirtualTime)
 	require.Len(t, r.Oracles, len(history.OracleNames()))
@@ -136,12 +136,12 @@ func TestSwarmRunsEverySeedAndRepeatsSome(t *testing.T) {
 
 func TestSummaryListsFaultsAndWritesATimeline(t *testing.T) {
 	w := newFakeSimulator(func(res *checker.Result, _ int) {
-		res.RunnerResult.World.Faults = []nemesis.FaultTally{
-			{Kind: "partition shape=ring", Fired: 1},
-			{Kind: "on=elected partition shape=split", Fired: 2},
-			{Kind: "loss", Fired: 1},
-			{Kind: "crash", Fired: 4},
-			{Kind: "rot", Missed: 1},
+		res.RunnerResult.NemesisOutcome.Faults = []nemesis.FaultTally{
+			{Kind: "partition shape=ring", InjectedCount: 1},
+			{Kind: "on=elected partition shape=split", InjectedCount: 2},
+			{Kind: "loss", InjectedCount: 1},
+			{Kind: "crash", InjectedCount: 4},
+			{Kind: "rot", SkippedCount: 1},
 		}
 		if res.Plan.Seed == (PlanConfig{}).GeneratePlan(2).Seed {
 			res.Counts.Faults = 9
@@ -214,7 +214,7 @@ func TestSwarmReportsWorstVerdict(t *testing.T) {
 	worst, _ := r.WorstRun()
 	assert.Equal(t, uint64(5), worst.Seed)
 	assert.Equal(t, checker.SafetyViolation, worst.Verdict)
-	assert.True(t, worst.Repeated, "what fails is played twice")
+	assert.True(t, worst.WasRerun, "what fails is played twice")
 	var b strings.Builder
 	require.NoError(t, r.WriteSummary(&b))
 	assert.Contains(t, b.String(), "Seed 5 failed: safety by fencing\n  reproduce: make sim SEED=5\nFAIL: 2 of 6 runs failed")
@@ -240,8 +240,8 @@ func TestFailureIsShrunkAndSaved(t *testing.T) {
 	require.Len(t, r.Failures, 1, "failures of one class are looked into once")
 	f := r.Failures[0]
 	assert.Equal(t, FailureClass{Verdict: checker.SafetyViolation, Oracle: history.OracleExclusion}, f.Class)
-	assert.LessOrEqual(t, f.DecisionsLeft, 2)
-	assert.Greater(t, f.DecisionCount, f.DecisionsLeft)
+	assert.LessOrEqual(t, f.ShrunkDecisionCount, 2)
+	assert.Greater(t, f.DecisionCount, f.ShrunkDecisionCount)
 	assert.Equal(t, "bin/lockstep-sim run --seed 1 --kinds pause-leader,crash", f.ReplayCommand)
 	for name, want := range map[string]string{HistoryFile: "history\n", TimelineHTMLFile: "<html>", SummaryFile: "Once upon a time.\n"} {
 		text, err := os.ReadFile(filepath.Join(dir, "seed-1", name))
@@ -254,7 +254,7 @@ func TestFailureIsShrunkAndSaved(t *testing.T) {
 	require.NoError(t, err)
 	assert.True(t, bad(shrunk), "what is left still fails")
 	assert.Contains(t, out, "Once upon a time.")
-	assert.Contains(t, out, f.ReplayShrunk)
+	assert.Contains(t, out, f.ShrunkReplayCommand)
 }
 
 // A run without a digest cannot be replayed exactly, so its failure is saved without shrinking.
@@ -274,7 +274,7 @@ func TestFailureWithoutDigestSavedUnshrunk(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, text, string(got))
 	}
-	assert.Zero(t, r.RepeatedRuns)
+	assert.Zero(t, r.DeterminismReruns)
 }
 
 func TestShrinkingPreservesFailureClass(t *testing.T) {
@@ -306,10 +306,10 @@ func TestCoverageRequirements(t *testing.T) {
 	testenv.SkipIfShort(t, "generates many plans")
 	never := func(kind string) func(res *checker.Result, _ int) {
 		return func(res *checker.Result, _ int) {
-			res.RunnerResult.World.Faults = slices.DeleteFunc(res.RunnerResult.World.Faults, func(t nemesis.FaultTally) bool { return t.Kind == kind })
+			res.RunnerResult.NemesisOutcome.Faults = slices.DeleteFunc(res.RunnerResult.NemesisOutcome.Faults, func(t nemesis.FaultTally) bool { return t.Kind == kind })
 		}
 	}
-	unmarked := func(res *checker.Result, _ int) { res.RunnerResult.Marks[0].Hits = 0 }
+	unmarked := func(res *checker.Result, _ int) { res.RunnerResult.MarkCounts[0].Hits = 0 }
 	idle := func(res *checker.Result, _ int) { delete(res.Assessments, history.OracleWatches) }
 	first := testprobe.AllMarks()[0].String()
 	minCoverage, coverage := Config{RequireMinCoverage: true}, Config{RequireFullCoverage: true}
@@ -324,7 +324,7 @@ func TestCoverageRequirements(t *testing.T) {
 		{"a fault that never fires", minCoverage, 230, never("pause-leader"), "the fault pause-leader never fired"},
 		{"a shape that never fires", minCoverage, 230, never("partition shape=blackout"), "the fault partition shape=blackout never fired"},
 		{"few seeds prove nothing", minCoverage, 20, never("pause-leader"), ""},
-		{"no expiries", minCoverage, 10, func(res *checker.Result, _ int) { res.Counts.Expiries = 0 }, "no session expired"},
+		{"no expiries", minCoverage, 10, func(res *checker.Result, _ int) { res.Counts.ExpiredSessions = 0 }, "no session expired"},
 		{"few grants", minCoverage, 10, func(res *checker.Result, _ int) { res.Counts.Grants = 2 }, "20 grants in total"},
 		{"a mark that is never reached", minCoverage, 344, unmarked, "1 marks were not reached in 344 runs: " + first}, // 302 are mixed
 		{"few seeds miss marks", minCoverage, 20, unmarked, ""},
@@ -335,7 +335,7 @@ func TestCoverageRequirements(t *testing.T) {
 		{"a fault is not covered", coverage, 60, never("pause-leader"), "the fault pause-leader never fired"},
 		{"a mark is not covered", coverage, 60, unmarked, "1 marks were not reached in 60 runs: " + first},
 		{
-			"a guest without marks", coverage, 60, func(res *checker.Result, _ int) { res.RunnerResult.Marks = nil },
+			"a guest without marks", coverage, 60, func(res *checker.Result, _ int) { res.RunnerResult.MarkCounts = nil },
 			fmt.Sprintf("%d marks were not reached", len(testprobe.AllMarks())),
 		},
 		{"an oracle is not covered", coverage, 60, idle, "watches performed no checks in 60 runs"},

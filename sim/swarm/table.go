@@ -38,15 +38,15 @@ func (r *Report) writeRunTotals(b *strings.Builder) {
 	c := r.Counts
 	t := textTable{}
 	t.addRow("seeds", runCount, "failed", formatNumber(len(r.FailedRuns())))
-	t.addRow("played twice", formatNumber(r.RepeatedRuns), "virtual time", formatDuration(r.VirtualTime))
+	t.addRow("played twice", formatNumber(r.DeterminismReruns), "virtual time", formatDuration(r.VirtualTime))
 	t.addRow("real time", formatDuration(r.Elapsed), "virtual time per core-second", fmt.Sprintf("%.0f s", ratio(r.VirtualTime, r.WallTime)))
 	t.addRow("operations", formatNumber(c.Operations), "per core-second", formatPerSecond(c.Operations, r.WallTime))
-	t.addRow("of unknown outcome", formatNumber(c.UnknownOutcomes), "waits", formatNumber(c.Waits))
-	t.addRow("grants", formatNumber(c.Grants), "expiries", formatNumber(c.Expiries))
-	t.addRow("leader changes", formatNumber(max(c.Leaderships-len(r.Runs), 0)), "events watched", formatNumber(c.WatchedEvents))
+	t.addRow("of unknown outcome", formatNumber(c.UnknownOutcomes), "waits", formatNumber(c.QueuedRequests))
+	t.addRow("grants", formatNumber(c.Grants), "expiries", formatNumber(c.ExpiredSessions))
+	t.addRow("leader changes", formatNumber(max(c.LeaderTerms-len(r.Runs), 0)), "events watched", formatNumber(c.WatchEvents))
 	t.addRow("acts on resources", formatNumber(c.Writes), "rejected by fences", formatNumber(c.RejectedWrites))
-	t.addRow("overlapping validity", formatNumber(c.Overlaps), "leases", formatNumber(c.Leases))
-	t.addRow("time with faults", formatDuration(c.FaultTime), "progress required", formatDuration(c.CheckedTime))
+	t.addRow("overlapping validity", formatNumber(c.OverlappingGrants), "leases", formatNumber(c.Leases))
+	t.addRow("time with faults", formatDuration(c.FaultTime), "progress required", formatDuration(c.CheckedFaultTime))
 	t.addRow("faults", formatNumber(c.Faults), "oracles' share of real time", formatPercent(r.OracleTimeFraction()))
 	b.WriteString("\n")
 	t.write(b, false, true, false, true)
@@ -62,10 +62,10 @@ func (r *Report) writeFaultKinds(b *strings.Builder) {
 
 func (r *Report) writeFaultVictims(b *strings.Builder) {
 	t := textTable{{"FAULT", "VICTIMS BY ROLE AND ACTIVITY"}}
-	for _, kind := range slices.Sorted(maps.Keys(r.Victims)) {
+	for _, kind := range slices.Sorted(maps.Keys(r.FaultVictims)) {
 		var counts []string
-		for _, victim := range slices.Sorted(maps.Keys(r.Victims[kind])) {
-			counts = append(counts, victim+" "+formatNumber(r.Victims[kind][victim]))
+		for _, victim := range slices.Sorted(maps.Keys(r.FaultVictims[kind])) {
+			counts = append(counts, victim+" "+formatNumber(r.FaultVictims[kind][victim]))
 		}
 		t.addRow(kind, strings.Join(counts, "; "))
 	}

@@ -83,7 +83,7 @@ func (r *indexedHistory) describeEvent(cluster string, event fmt.Stringer) strin
 		}
 	case history.Return:
 		if c, known := r.callsByOp[e.Op]; known {
-			text = strings.Replace(text, fmt.Sprintf("operation %d", e.Op), c.Worker+"'s "+c.Title(), 1)
+			text = strings.Replace(text, fmt.Sprintf("operation %d", e.Op), c.Worker+"'s "+c.OperationAndPath(), 1)
 		}
 	case history.Fault:
 		for _, k := range fault.Kinds() {

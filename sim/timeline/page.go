@@ -99,7 +99,7 @@ func (p *pageData) setFinding(r *indexedHistory, f checker.Finding) {
 	p.Oracle = f.Oracle
 	for _, o := range oracle.ForHistory(r.Header(), 0 /* steps */) {
 		if o.Name == f.Oracle {
-			p.Guarantee = o.Claim
+			p.Guarantee = o.Guarantee
 		}
 	}
 	p.Headline, p.MessageDetails, _ = strings.Cut(strings.TrimSpace(r.addEventTimestamps(f.Message)), "\n")

@@ -84,7 +84,7 @@ func TestPageShowsFindings(t *testing.T) {
 	require.Equal(t, "/orders/1: c1 and c2 both consider it valid between events 36 (5.502 s) and 38 (5.900 s)", textOf(d.elementsByTag("h1")[0]))
 	head := textOf(d.elementsByTag("header")[0])
 	for _, want := range []string{
-		"safety found by exclusion", oracle.Exclusion.Claim,
+		"safety found by exclusion", oracle.Exclusion.Guarantee,
 		"valid-until-told: The client considers a grant valid until the server reports that it was lost.",
 		"bin/lockstep-sim run --plan shrunk.plan --disable-oracles protocol-rules --with-mutant valid-until-told",
 	} {
@@ -190,7 +190,7 @@ func (failingWriter) Write([]byte) (int, error) { return 0, io.ErrShortWrite }
 func largeResult(n int) *checker.Result {
 	var log history.Log
 	now := time.Duration(0)
-	r := history.NewRecording(func() time.Duration { now += time.Millisecond; return now }, &log)
+	r := history.NewSequencingRecorder(func() time.Duration { now += time.Millisecond; return now }, &log)
 	r.Record(history.Header{Version: history.FormatVersion, Nodes: []string{"n1", "n2", "n3"}, Clients: []string{"c1", "c2", "c3", "c4"}})
 	r.Record(history.Phase{Name: history.PhaseSafety})
 	var index uint64

@@ -140,8 +140,8 @@ func (t *timelineBuilder) endBar(key string, event fmt.Stringer) {
 	}
 }
 
-// drawInstant draws the current event as a single moment.
-func (t *timelineBuilder) drawInstant(title, label, class string, event fmt.Stringer) *timelineBar {
+// drawPointEvent draws the current event as a single moment.
+func (t *timelineBuilder) drawPointEvent(title, label, class string, event fmt.Stringer) *timelineBar {
 	b := t.beginBar("mark", title, label, class, "", event)
 	t.endBar("mark", event)
 	return b
@@ -169,7 +169,7 @@ func (t *timelineBuilder) drawEvent(e history.Event) {
 		if strings.HasPrefix(e.Worker, e.Client+"/w") { // workers defined in the plan get their own lane
 			label = e.Worker
 		}
-		t.beginBar(fmt.Sprint("operation ", e.Op), clientTitlePrefix+e.Client, label, "unknown", e.Title(), e)
+		t.beginBar(fmt.Sprint("operation ", e.Op), clientTitlePrefix+e.Client, label, "unknown", e.OperationAndPath(), e)
 	case history.Return:
 		key := fmt.Sprint("operation ", e.Op)
 		if b := t.openBars[key]; b != nil {
@@ -177,7 +177,7 @@ func (t *timelineBuilder) drawEvent(e history.Event) {
 		}
 		t.endBar(key, e)
 	case history.ResourceWrite:
-		t.drawInstant(lockTitlePrefix+e.Path, "writes", map[bool]string{true: "accepted", false: "fenced"}[e.Accepted], e)
+		t.drawPointEvent(lockTitlePrefix+e.Path, "writes", map[bool]string{true: "accepted", false: "fenced"}[e.Accepted], e)
 	case history.Session:
 		key := fmt.Sprint("seen ", e.Client, t.currentLine.Cluster, e.Session)
 		t.endBar(key, e)
@@ -185,10 +185,10 @@ func (t *timelineBuilder) drawEvent(e history.Event) {
 			t.beginBar(key, clientTitlePrefix+e.Client, "sessions", e.State.String(), fmt.Sprintf("session %d %v", e.Session, e.State), e)
 		}
 	case history.HeartbeatAck:
-		b := t.drawInstant(clientTitlePrefix+e.Client, "heartbeats", "accepted", e)
+		b := t.drawPointEvent(clientTitlePrefix+e.Client, "heartbeats", "accepted", e)
 		b.StartTime, b.EndTime = e.SentAt, e.SentAt
 	case history.Watch:
-		t.drawInstant(clientTitlePrefix+e.Client, "watches", "accepted", e)
+		t.drawPointEvent(clientTitlePrefix+e.Client, "watches", "accepted", e)
 	}
 }
 

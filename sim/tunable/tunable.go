@@ -15,22 +15,22 @@ func New(name string, value int) *int {
 // before any code that uses it runs.
 func Lookup(name string) *int { return variablesByName[name] }
 
-// OnTrack, if set, receives every object passed to Track. It must be set before the first call to
-// Track.
-var OnTrack func(object any)
+// LeakCheckHook, if set, receives every object passed to TrackForLeakCheck. It must be set before the
+// first call.
+var LeakCheckHook func(object any)
 
-// Track passes object to OnTrack and returns it.
-func Track[T any](object *T) *T {
-	if OnTrack != nil {
-		OnTrack(object)
+// TrackForLeakCheck passes object to LeakCheckHook and returns it.
+func TrackForLeakCheck[T any](object *T) *T {
+	if LeakCheckHook != nil {
+		LeakCheckHook(object)
 	}
 	return object
 }
 
-// Delay is called between critical sections, with the ID of the calling line. The simulator may
+// MutexDelayHook is called between critical sections, with the ID of the calling line. The simulator may
 // replace it before any product code runs.
-var Delay = func(uint32) {}
+var MutexDelayHook = func(uint32) {}
 
-// CPUTime converts the duration of a watch stream's time slice to the CPU time that is charged for
+// CPUTimeHook converts the duration of a watch stream's time slice to the CPU time that is charged for
 // it. The simulator may replace it before any product code runs.
-var CPUTime = func(elapsed time.Duration) time.Duration { return elapsed }
+var CPUTimeHook = func(elapsed time.Duration) time.Duration { return elapsed }

@@ -14,7 +14,7 @@ import (
 const auditFlushInterval = 100 * time.Millisecond
 
 // auditProgress is a node's persisted audit position. The records themselves go to the oracle.
-type auditProgress struct{ lastRecord, completeThrough audit.Position }
+type auditProgress struct{ lastRecord, completePosition audit.Position }
 
 // auditLog is an in-memory audit log that uses the production collector and translator.
 type auditLog struct {
@@ -33,7 +33,7 @@ func (n *nodeMachine) openAuditLog(sb *sandbox.Sandbox) *auditLog {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
 	f := n.auditProgress
-	return &auditLog{Collector: audit.NewCollector(n.id, max(f.completeThrough.Epoch, firstEpoch), f.lastRecord, f.completeThrough, n.wallTime), node: n, sandbox: sb}
+	return &auditLog{Collector: audit.NewCollector(n.id, max(f.completePosition.Epoch, firstEpoch), f.lastRecord, f.completePosition, n.wallTime), node: n, sandbox: sb}
 }
 
 // OnApply implements replica.ApplySink. It also flushes buffered records after auditFlushInterval.
@@ -53,8 +53,8 @@ func (l *auditLog) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 		n.auditProgress.lastRecord = r.Position
 		w.deps.Monitors.CheckAuditRecord(n.name, r)
 	})
-	n.auditProgress.completeThrough = l.batch.LastAppliedPosition
-	w.deps.Monitors.CheckAuditedThrough(n.name, l.batch.LastAppliedPosition.Index)
+	n.auditProgress.completePosition = l.batch.LastAppliedPosition
+	w.deps.Monitors.CheckAuditProgress(n.name, l.batch.LastAppliedPosition.Index)
 }
 
 // Search implements audit.Log. Simulated clients never call it.

@@ -95,7 +95,7 @@ func (c *clientMachine) runProcess(ctx context.Context, sb *sandbox.Sandbox, hos
 		Rand:          random.New(w.plan.Seed, random.StreamClients, c.index<<16+2*uint64(cfg.Incarnation)),
 		Recorder:      nemesisClientRecorder{w.recorder, c},
 		NextOpID:      func() uint64 { return w.lastOpID.Add(1) },
-		Credentials:   &w.workloadMemory,
+		Credentials:   &w.workloadCredentials,
 		WriteResource: w.guardedResources.NewWriteFunc(w.recorder.Record),
 		Commands:      commandCh,
 		HealedCh:      w.healedCh,

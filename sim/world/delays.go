@@ -43,13 +43,13 @@ func (d *ioDelayInjector) maybeSleepWith(ppm int, limit time.Duration) {
 
 // mutexDelayState is guarded by world.mu.
 type mutexDelayState struct {
-	rng                *rand.Rand
-	cooldownEndByPoint map[uint32]time.Duration
+	rng                   *rand.Rand
+	cooldownEndByCallSite map[uint32]time.Duration
 	// sleepingCount counts the delayed goroutines.
 	sleepingCount atomic.Int32
 }
 
-// delayAtMutex implements tunable.Delay. The seed determines which delay points are active. Each delay is
+// delayAtMutex implements tunable.MutexDelayHook. The seed determines which delay points are active. Each delay is
 // followed by a much longer cooldown, so rare paths are almost always delayed while hot paths barely slow down.
 func (w *World) delayAtMutex(point uint32) {
 	const cooldownFactor, minCooldown = 50, 20 * time.Millisecond
@@ -61,9 +61,9 @@ func (w *World) delayAtMutex(point uint32) {
 		return // the caller may be the simulator, whose actions must be instantaneous
 	}
 	var wait time.Duration
-	if now := w.Now(); now >= d.cooldownEndByPoint[point] {
+	if now := w.Now(); now >= d.cooldownEndByCallSite[point] {
 		wait = random.Between(d.rng, 0, s.MutexDelay)
-		d.cooldownEndByPoint[point] = now + random.Between(d.rng, 0, 2*max(cooldownFactor*wait, minCooldown))
+		d.cooldownEndByCallSite[point] = now + random.Between(d.rng, 0, 2*max(cooldownFactor*wait, minCooldown))
 	}
 	w.mu.Unlock()
 	d.sleepingCount.Add(1)
@@ -71,7 +71,7 @@ func (w *World) delayAtMutex(point uint32) {
 	time.Sleep(wait) //nolint:forbidigo // runs in virtual time
 }
 
-// chargedCPUTime implements tunable.CPUTime. Computation takes no virtual time, so elapsed consists of
+// chargedCPUTime implements tunable.CPUTimeHook. Computation takes no virtual time, so elapsed consists of
 // injected delays. One busy delay point sleeps 2% of the time, which is a principal's entire CPU
 // budget for watches. That exercises throttling, but like any other overload it must end at healing.
 func (w *World) chargedCPUTime(elapsed time.Duration) time.Duration {

@@ -95,7 +95,7 @@ func (w *World) StartIntruder(s fault.Intruder) error {
 	}
 	n.id = s.Name
 	n.initialMembers = s.Members
-	w.setIntruderSite(n, s.ClonesByNode)
+	w.setIntruderClones(n, s.ClonesByNode)
 	n.needsInit = s.ClonedNode == "" && len(s.Members) > 0
 	n.hasStolenKey = s.ForgesMessages
 	diskKind, contents := history.DiskEmpty, disk.Contents{}
@@ -126,11 +126,12 @@ func (w *World) StartIntruder(s fault.Intruder) error {
 	return nil
 }
 
-// setIntruderSite partitions an intruder from all nodes, or reconnects it if site is nil. The caller holds world.mu.
-func (w *World) setIntruderSite(intruder *nodeMachine, site map[string]string) {
-	intruder.clonesByNode = site
+// setIntruderClones records the clones that an intruder belongs with and partitions it from all nodes,
+// or reconnects it if clones is nil. The caller holds world.mu.
+func (w *World) setIntruderClones(intruder *nodeMachine, clones map[string]string) {
+	intruder.clonesByNode = clones
 	setLink := simnet.LinkFaults.CutLink
-	if site == nil {
+	if clones == nil {
 		setLink = simnet.LinkFaults.RestoreLink
 	}
 	for _, n := range w.nodes {

@@ -99,7 +99,7 @@ func (l *nemesisLogStore) observeStoredEntry(e *raft.Log) fault.Event {
 		return 0
 	}
 	l.node.world.deps.Recorder.Record(membersAfterEntry(e, process.Members()))
-	l.node.world.recordReplacements(e, process.Members())
+	l.node.world.markReplacedNodes(e, process.Members())
 	if e.Type == raft.LogNoop {
 		return fault.EventElected
 	}
@@ -139,9 +139,9 @@ func membersAfterEntry(e *raft.Log, before []raftwire.Server) history.Members {
 	return members
 }
 
-// recordReplacements marks a node as replaced if its replacement is a voter as of entry e. A replaced
+// markReplacedNodes marks a node as replaced if its replacement is a voter as of entry e. A replaced
 // node is expected to step down if it is the leader.
-func (w *World) recordReplacements(e *raft.Log, before []raftwire.Server) {
+func (w *World) markReplacedNodes(e *raft.Log, before []raftwire.Server) {
 	replaced := map[string]bool{}
 	if e.Type == raft.LogConfiguration {
 		for _, s := range raft.DecodeConfiguration(e.Data).Servers {

@@ -93,14 +93,14 @@ func (c *clientMachine) checkSessionLeaks(ctx context.Context, sb *sandbox.Sandb
 	}
 }
 
-// orphanSet holds objects that are unreachable from the leak check roots. The check reads them without
+// trackedObjectSet holds objects that are unreachable from the leak check roots. The check reads them without
 // mu while all other goroutines are blocked.
-type orphanSet struct {
+type trackedObjectSet struct {
 	mu      sync.Mutex
 	objects []any
 }
 
-func (o *orphanSet) add(object any) {
+func (o *trackedObjectSet) add(object any) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.objects = append(o.objects, object)
@@ -215,7 +215,7 @@ func (w *World) sampleLeakCounts(leakCheck *monitors.LeakCheck, machines []*mach
 
 // measureLeakCounts measures the fields and timers of the current process. The caller holds world.mu.
 func (m *machine) measureLeakCounts(skip func(string) bool) leakcheck.Counts {
-	counts := leakcheck.MeasureFields(skip, append([]any{m.world.net.hostsByName[m.name].currentTransport}, m.leakCheckRoots...), m.world.orphans.objects)
+	counts := leakcheck.MeasureFields(skip, append([]any{m.world.net.hostsByName[m.name].currentTransport}, m.leakCheckRoots...), m.world.trackedObjects.objects)
 	maps.Copy(counts, m.world.net.hostsByName[m.name].monitor.OpenCounts())
 	if fault.IsClient(m.name) {
 		counts.RecordMax("timers.client", m.clocks.PendingTimerCount(m.sandbox))

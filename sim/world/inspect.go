@@ -25,7 +25,7 @@ const stallCheckInterval = 131 * time.Millisecond
 func (w *World) waitUntilAllBlocked(ctx context.Context, d time.Duration) error {
 	runnable := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
 	for {
-		jitter := time.Duration(137+w.blockedWaitCount.Add(1)%701) * time.Microsecond / 10 // stagger concurrent callers
+		jitter := time.Duration(137+w.allBlockedPollCount.Add(1)%701) * time.Microsecond / 10 // stagger concurrent callers
 		if err := w.WaitUntil(ctx, w.Now()+d+jitter); err != nil {
 			return err
 		}
@@ -51,7 +51,7 @@ func (w *World) runStallChecks(ctx context.Context) {
 		for _, n := range w.allNodes() {
 			h := w.net.hostsByName[n.name]
 			if n.process != nil && !h.isPaused && !n.isPreempted && w.Now() >= max(n.timersDelayedUntil, h.lastDisruptionAt+stallCheckInterval) {
-				n.world.deps.Monitors.RecordRunTime(n.name, stallCheckInterval, w.plan.Settings.WriteDeadline, n.faultHistory(0))
+				n.world.deps.Monitors.RecordUndelayedRunTime(n.name, stallCheckInterval, w.plan.Settings.WriteDeadline, n.faultHistory(0))
 			}
 		}
 		w.mu.Unlock()
@@ -61,7 +61,7 @@ func (w *World) runStallChecks(ctx context.Context) {
 // faultHistory returns the faults affecting the process, including delays that ended within the given
 // duration. The caller holds world.mu.
 func (n *nodeMachine) faultHistory(within time.Duration) monitors.FaultHistory {
-	recentlyDelayed := n.delayedUntil > 0 && n.world.Now() <= n.delayedUntil+within
+	recentlyDelayed := n.faultEffectsUntil > 0 && n.world.Now() <= n.faultEffectsUntil+within
 	return monitors.FaultHistory{HadFailingDisk: n.hadFailingDisk, HasStaleDisk: n.hasStaleDisk, WasDelayed: n.hasBadDisk || n.isPreempted || n.sandbox.IsPaused() ||
 		recentlyDelayed}
 }

@@ -26,9 +26,9 @@ type stateBackup struct {
 	history.DataLoss
 	view        *engine.View
 	epoch, term uint64
-	// takenAt is in true time, and takenAtWall is on the node's wall clock.
-	takenAt     time.Duration
-	takenAtWall time.Time
+	// takenAt is in true time, and takenAtWallTime is on the node's wall clock.
+	takenAt         time.Duration
+	takenAtWallTime time.Time
 }
 
 // toHistoryEntry converts a newly applied entry to its history form, attaching the routing table if it
@@ -83,7 +83,7 @@ func (w *World) loadBackupState(r *fault.RestoreSpec) (recovery.SavedState, erro
 		return recovery.SavedState{}, err
 	}
 	e, err := engine.Restore(&file, engine.Config{Epoch: chosen.epoch, Limits: engineLimits(w.plan.Settings)})
-	return recovery.SavedState{Engine: e, Index: chosen.BackupIndex, Term: chosen.term, SavedAt: chosen.takenAtWall}, err
+	return recovery.SavedState{Engine: e, Index: chosen.BackupIndex, Term: chosen.term, SavedAt: chosen.takenAtWallTime}, err
 }
 
 // recordLogLoss resets the cluster's state after its log is lost. The caller holds world.mu.

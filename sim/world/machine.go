@@ -20,8 +20,8 @@ type machine struct {
 	isSuspended bool
 	// leakCheckRoots holds the objects from which the leak check starts scanning the current process.
 	leakCheckRoots []any
-	// delayedUntil is the last time at which healed faults may still delay the process.
-	delayedUntil time.Duration
+	// faultEffectsUntil is the last time at which healed faults may still delay the process.
+	faultEffectsUntil time.Duration
 	// incarnation counts the processes started so far.
 	incarnation uint64
 }
@@ -53,7 +53,7 @@ func (m *machine) resume() {
 		return
 	}
 	m.wakeFromSuspend()
-	m.delayedUntil = max(m.delayedUntil, m.world.Now())
+	m.faultEffectsUntil = max(m.faultEffectsUntil, m.world.Now())
 	m.world.recordProcessEvent(m.name, history.ProcessResumed, "")
 	m.world.net.tcp.Resume(m.name)
 	m.world.net.udp.Resume(m.name)

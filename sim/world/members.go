@@ -96,12 +96,12 @@ func (w *World) removeOrDemote(ctx context.Context, name string, role monitors.M
 	return err
 }
 
-// aliasSeparator separates an alias prefix from the real host name.
-const aliasSeparator = ".alias."
+// hostAliasSeparator separates an alias prefix from the real host name.
+const hostAliasSeparator = ".alias."
 
 // SetAddress implements fault.MembershipControl.
 func (w *World) SetAddress(ctx context.Context, name string) error {
-	address := fmt.Sprint(w.lastSerialID.Add(1), aliasSeparator, w.nodeAddress(name))
+	address := fmt.Sprint(w.lastProcessOrConnID.Add(1), hostAliasSeparator, w.nodeAddress(name))
 	_, err := w.requestMemberChange(ctx, monitors.MemberChange{Node: name, Address: address}, func(a *admin.Client) ([]admin.MemberInfo, error) {
 		return a.SetMemberAddress(ctx, name, address)
 	})

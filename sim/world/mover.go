@@ -94,11 +94,11 @@ func (w *World) RunRangeMove(ctx context.Context, order fault.RangeMove) error {
 		}
 	}
 	w.mu.Unlock()
-	return home.runInMoverProcess(ctx, m, func(ctx context.Context, o *federation.Operator) error { return activateAndSync(ctx, o, opts) })
+	return home.runInMoverProcess(ctx, m, func(ctx context.Context, o *federation.Operator) error { return activateAndSyncRoutes(ctx, o, opts) })
 }
 
-// activateAndSync activates each wiped or restored cluster. It syncs the routes even if that fails.
-func activateAndSync(ctx context.Context, o *federation.Operator, opts federation.ActivateOptions) error {
+// activateAndSyncRoutes activates each wiped or restored cluster. It syncs the routes even if that fails.
+func activateAndSyncRoutes(ctx context.Context, o *federation.Operator, opts federation.ActivateOptions) error {
 	s, err := o.Status(ctx)
 	if err != nil {
 		return err
@@ -209,7 +209,7 @@ func (m *rangeMover) onProgress(s federation.Step) {
 func (m *rangeMover) Record(event history.Event) {
 	_, event = history.UnwrapClusterEvent(event)
 	request, ok := event.(history.Request)
-	if !ok || request.Command.Kind >= history.FirstReadKind {
+	if !ok || request.Command.Kind >= history.FirstReadCommandKind {
 		return
 	}
 	w := m.machine.world
@@ -232,7 +232,7 @@ func (m *rangeMover) injectFault() {
 	m.InterruptStep = 0
 	m.machine.world.nemesis.ReportEvent(fault.EventMoveStep, "")
 	switch {
-	case m.Crashes:
+	case m.CrashAtStep:
 		m.terminateProcess(history.ProcessCrashed, errMoverCrashed)
 	case m.StallDuration > 0:
 		m.machine.pause(fault.PauseProcess)

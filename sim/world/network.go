@@ -94,7 +94,7 @@ func (w *World) setLinkCut(link directedLink, cut bool, apply func(links simnet.
 		return err
 	}
 	w.recordLinkFault(link)
-	w.deps.Recorder.Record(history.Impairment{Name: link.from, Receiver: link.to, Type: history.ImpairmentCut, Ended: !cut})
+	w.deps.Recorder.Record(history.Impairment{Name: link.from, Receiver: link.to, Type: history.ImpairmentLinkCut, Ended: !cut})
 	apply(w.net.tcp, link.from, link.to)
 	apply(w.net.udp, link.from, link.to)
 	w.mu.Lock()
@@ -136,8 +136,8 @@ func (n *simNetwork) isDegraded(link directedLink) bool {
 
 // isUsableAtFullSpeed reports whether at least one transport can use a link at full speed.
 func isUsableAtFullSpeed(q fault.LinkQuality) bool {
-	if q.MaxPacket >= datagrams.MinMTU {
-		q.MaxPacket = 0
+	if q.MaxPacketSize >= datagrams.MinMTU {
+		q.MaxPacketSize = 0
 	}
 	q.DuplicatePPM = 0
 	return q == fault.LinkQuality{BlockUDP: q.BlockUDP} || q == fault.LinkQuality{BlockTCP: true}

@@ -59,7 +59,7 @@ type nodeMachine struct {
 	// These flags record the active faults. They are guarded by world.mu.
 	hasBadDisk, hasSlowDisk, hasFailingDisk, hasStaleDisk, isPreempted bool
 	// Guarded by world.mu. hadFailingDisk is true if the disk has failed since the process started.
-	// timersDelayedUntil is like delayedUntil, but only covers preemption.
+	// timersDelayedUntil is like faultEffectsUntil, but only covers preemption.
 	hadFailingDisk     bool
 	timersDelayedUntil time.Duration
 	// isReplaced is true once the node's replacement has become a voter. It is guarded by world.mu.
@@ -76,9 +76,9 @@ type nodeMachine struct {
 	// hasJoined is set once the current process applies an entry, which implies that a leader has contacted it.
 	hasJoined   bool
 	stateCounts history.RemainingCounts
-	// releaseFuncs release the resources reserved by exhaustResources.
-	releaseFuncs []func()
-	lastState    fault.NodeState
+	// resourceReleaseFuncs release the resources reserved by exhaustResources.
+	resourceReleaseFuncs []func()
+	lastState            fault.NodeState
 }
 
 func (w *World) newNode(name string, number uint64) (*nodeMachine, error) {
@@ -151,7 +151,7 @@ func (n *nodeMachine) runProcess(ctx context.Context, sb *sandbox.Sandbox, net t
 	mismatch, isMismatch := errors.AsType[*nodes.AddressMismatchError](err)
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, nodes.ErrSimulatedCrash):
-	case isMismatch && !n.isIntruder && strings.Contains(mismatch.StoredAddress+mismatch.AdvertisedAddress, aliasSeparator):
+	case isMismatch && !n.isIntruder && strings.Contains(mismatch.StoredAddress+mismatch.AdvertisedAddress, hostAliasSeparator):
 		n.correctAdvertiseAddress(sb, mismatch.StoredAddress, cause == nil /* restart */)
 	case err != nil && cause == nil:
 		halt(fmt.Errorf("the node ended: %w", err))

@@ -31,7 +31,7 @@ func (w *World) Crash(name string, unsynced fault.UnsyncedWrites) error {
 	}
 	w.recordProcessEvent(name, history.ProcessCrashed, "")
 	if n, err := w.findNode(name); err == nil {
-		n.terminateProcess(diskCrashByUnsynced[unsynced])
+		n.terminateProcess(crashKindByUnsyncedWrites[unsynced])
 	}
 	if c, err := w.findClient(name); err == nil {
 		c.terminateProcess()
@@ -39,8 +39,8 @@ func (w *World) Crash(name string, unsynced fault.UnsyncedWrites) error {
 	return nil
 }
 
-// diskCrashByUnsynced maps fault options to disk crash kinds.
-var diskCrashByUnsynced = map[fault.UnsyncedWrites]disk.CrashKind{
+// crashKindByUnsyncedWrites maps fault options to disk crash kinds.
+var crashKindByUnsyncedWrites = map[fault.UnsyncedWrites]disk.CrashKind{
 	fault.UnsyncedKept: disk.CrashKeepsWrites, fault.UnsyncedLost: disk.CrashLosesWrites, fault.UnsyncedTorn: disk.CrashTearsWrites,
 }
 
@@ -114,7 +114,7 @@ func (w *World) SetPreemption(node string, p fault.Preemption) error {
 		n.applyDelay.Store(int64(p.ApplyDelay))
 		n.exhaustResources(p.ExhaustedResources)
 		w.mu.Lock()
-		n.timersDelayedUntil = n.delayedUntil
+		n.timersDelayedUntil = n.faultEffectsUntil
 		w.mu.Unlock()
 	}
 	return err
@@ -146,7 +146,7 @@ func (w *World) SetDiskQuality(name string, q fault.DiskQuality) error {
 		return err
 	}
 	w.mu.Lock()
-	n.hasFailingDisk = q.FailSyncs || q.Full
+	n.hasFailingDisk = q.FailSyncs || q.NoSpace
 	n.hadFailingDisk = n.hadFailingDisk || n.hasFailingDisk
 	w.mu.Unlock()
 	n.setImpairment("bad disk", &n.hasBadDisk, q != fault.DiskQuality{})
@@ -156,10 +156,10 @@ func (w *World) SetDiskQuality(name string, q fault.DiskQuality) error {
 	if q.FailSyncs {
 		n.disk.FailSyncs()
 	}
-	if q.Full {
-		n.disk.Fill()
+	if q.NoSpace {
+		n.disk.FillToCapacity()
 	}
-	if q.Stall {
+	if q.StallIO {
 		n.disk.Stall()
 	}
 	return nil

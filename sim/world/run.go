@@ -35,7 +35,7 @@ func (w *World) Run(ctx context.Context) (nemesis.Outcome, error) {
 	}
 	go w.sampleAppliedIndexes(ctx)
 	o, err := w.nemesis.Run(ctx, w.runRecoveryPhase)
-	o.VirtualTime, o.Entries = w.Now(), w.lastEntryIndex()
+	o.VirtualTime, o.LastLogIndex = w.Now(), w.lastEntryIndex()
 	return o, err
 }
 
@@ -110,7 +110,7 @@ func (w *World) addNonvoterWithRetry(ctx context.Context, name string) error {
 
 // runRecoveryPhase waits for the healed machines to recover, checks for leaks, and waits for the clients to exit.
 func (w *World) runRecoveryPhase(ctx context.Context, o *nemesis.Outcome) error {
-	w.healedMachines = o.Core
+	w.healedMachines = o.HealedSet
 	close(w.healedCh)
 	defer w.recoveryDone.Store(true)
 	for _, cluster := range w.clusters {
@@ -119,7 +119,7 @@ func (w *World) runRecoveryPhase(ctx context.Context, o *nemesis.Outcome) error 
 	if err := w.awaitQuiescence(ctx, o); err != nil || !o.IsSettled() {
 		return err
 	}
-	if err := w.checkLeaks(ctx, o.Core); err != nil {
+	if err := w.checkLeaks(ctx, o.HealedSet); err != nil {
 		return err
 	}
 	return w.awaitQuiescence(ctx, o)
@@ -129,12 +129,12 @@ func (w *World) runRecoveryPhase(ctx context.Context, o *nemesis.Outcome) error 
 // and the other clients' state to be cleaned up.
 func (w *World) awaitQuiescence(ctx context.Context, o *nemesis.Outcome) error {
 	for deadline := w.Now() + w.plan.Settings.LivenessTimeout; ; {
-		unfinished, running := o.Core.UnfinishedClients(w.Clients())
+		unfinished, running := o.HealedSet.UnfinishedClients(w.Clients())
 		o.UnfinishedClients = unfinished
-		o.LaggingNodes, o.Remaining = nil, history.RemainingCounts{}
+		o.LaggingNodes, o.RemainingState = nil, history.RemainingCounts{}
 		for _, cluster := range w.clusters {
-			o.LaggingNodes = append(o.LaggingNodes, cluster.laggingNodes(o.Core)...)
-			o.Remaining = cmp.Or(o.Remaining, cluster.remainingLeaderState(running))
+			o.LaggingNodes = append(o.LaggingNodes, cluster.laggingNodes(o.HealedSet)...)
+			o.RemainingState = cmp.Or(o.RemainingState, cluster.remainingCountsOnLeader(running))
 		}
 		if o.IsSettled() || w.Now() >= deadline {
 			return nil
@@ -153,9 +153,9 @@ func (w *World) laggingNodes(core nemesis.HealedSet) []string {
 	return w.nodesWithPendingChange(core.Nodes)
 }
 
-// remainingLeaderState returns the state remaining on the leader after all clients have exited. It returns the
+// remainingCountsOnLeader returns the state remaining on the leader after all clients have exited. It returns the
 // zero value if a client is still running, because its session is expected to exist.
-func (w *World) remainingLeaderState(running bool) history.RemainingCounts {
+func (w *World) remainingCountsOnLeader(running bool) history.RemainingCounts {
 	n, err := w.findNode(w.Leader())
 	if running || err != nil {
 		return history.RemainingCounts{}

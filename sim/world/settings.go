@@ -96,10 +96,10 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	cfg.SnapshotInterval, cfg.WriteDeadline = s.SnapshotInterval, s.WriteDeadline
 	cfg.RestoreTimeout = s.RestoreTimeout
 	cfg.EngineLimits = engineLimits(s)
-	cfg.Proposer.MaxQueuedPerPrincipal, cfg.Proposer.MaxBatchCommands = s.ProposalQueue, s.BatchCommands
-	cfg.Proposer.MaxBatchBytes, cfg.Proposer.Linger = s.BatchBytes, s.BatchLinger
+	cfg.Proposer.MaxQueuedPerPrincipal, cfg.Proposer.MaxBatchCommands = s.ProposalQueueSize, s.MaxBatchCommands
+	cfg.Proposer.MaxBatchBytes, cfg.Proposer.Linger = s.MaxBatchBytes, s.BatchLinger
 	cfg.QuorumCheck.Linger = s.QuorumCheckLinger
-	cfg.QuorumCheck.RetryInterval = s.QuorumCheckRetry
+	cfg.QuorumCheck.RetryInterval = s.QuorumCheckRetryInterval
 	cfg.QuorumCheck.Timeout = s.QuorumCheckTimeout
 	cfg.WatchConfig.MaxHistoryEvents = s.MaxWatchEvents
 	cfg.WatchConfig.MaxHistoryBytes = s.MaxWatchBytes
@@ -139,7 +139,7 @@ func effectiveLinkQuality(s plan.Settings, degradation fault.LinkQuality, blocke
 	}
 	return simnet.LinkQuality{
 		Latency: q.Latency, Jitter: q.Jitter, MiddleboxTimeout: q.DropIdleAfter, LossRate: ppmToProbability(q.LossPPM), RetransmitTimeout: q.LossStall,
-		DuplicateRate: ppmToProbability(q.DuplicatePPM), ReorderRate: ppmToProbability(q.ReorderPPM), Bandwidth: int64(q.Bandwidth), MaxPacketSize: q.MaxPacket,
+		DuplicateRate: ppmToProbability(q.DuplicatePPM), ReorderRate: ppmToProbability(q.ReorderPPM), Bandwidth: int64(q.Bandwidth), MaxPacketSize: q.MaxPacketSize,
 	}
 }
 

@@ -13,10 +13,10 @@ func (n *nodeMachine) exhaustResources(kinds uint8) {
 	w := n.world
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, release := range n.releaseFuncs {
+	for _, release := range n.resourceReleaseFuncs {
 		release()
 	}
-	n.releaseFuncs = nil
+	n.resourceReleaseFuncs = nil
 	if kinds == 0 || n.process == nil {
 		return
 	}
@@ -26,7 +26,7 @@ func (n *nodeMachine) exhaustResources(kinds uint8) {
 	for k, limit := range w.nodeConfig(n.name, million).FairShareLimits {
 		if kinds&(1<<k) != 0 {
 			others.AdjustUsage(fairshare.Resource(k), 2*limit)
-			n.releaseFuncs = append(n.releaseFuncs, func() { others.AdjustUsage(fairshare.Resource(k), -2*limit) })
+			n.resourceReleaseFuncs = append(n.resourceReleaseFuncs, func() { others.AdjustUsage(fairshare.Resource(k), -2*limit) })
 		}
 	}
 }

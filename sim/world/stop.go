@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// shutdownMargin is the extra time that a node is given to stop, to allow for slow clocks and scheduling delays.
-	shutdownMargin = 500 * time.Millisecond
+	// shutdownTimeoutMargin is the extra time that a node is given to stop, to allow for slow clocks and scheduling delays.
+	shutdownTimeoutMargin = 500 * time.Millisecond
 	// maxDelayAfterHeal bounds how long a thread or a write stays delayed after its fault has healed.
 	maxDelayAfterHeal = 10 * time.Second
 )
@@ -51,7 +51,7 @@ func (n *nodeMachine) startShutdownTimer(sb *sandbox.Sandbox) {
 	}
 	n.shutdown.startedAt = w.Now()
 	//nolint:forbidigo // runs in virtual time
-	time.AfterFunc(w.plan.Settings.StopTimeout+shutdownMargin, func() { n.checkShutdown(sb, errStillRunning) })
+	time.AfterFunc(w.plan.Settings.StopTimeout+shutdownTimeoutMargin, func() { n.checkShutdown(sb, errStillRunning) })
 }
 
 // checkShutdown checks the result of a graceful shutdown, unless the process has crashed.
@@ -63,7 +63,7 @@ func (n *nodeMachine) checkShutdown(sb *sandbox.Sandbox, err error) {
 		return
 	}
 	elapsed := w.Now() - n.shutdown.startedAt
-	if !sb.IsPaused() && !n.hasBadDisk && !n.isPreempted && n.delayedUntil <= n.shutdown.startedAt {
+	if !sb.IsPaused() && !n.hasBadDisk && !n.isPreempted && n.faultEffectsUntil <= n.shutdown.startedAt {
 		w.deps.Monitors.CheckShutdown(n.name, elapsed, err)
 	}
 	// A leader may spend half of the timeout transferring leadership, and its clock may be fast.
@@ -90,7 +90,7 @@ func (n *nodeMachine) setImpairment(what string, flag *bool, impaired bool) {
 	defer n.world.mu.Unlock()
 	if *flag != impaired {
 		*flag = impaired
-		n.delayedUntil = n.world.Now() + maxDelayAfterHeal
+		n.faultEffectsUntil = n.world.Now() + maxDelayAfterHeal
 		n.world.deps.Recorder.Record(history.Impairment{Name: n.name, Type: what, Ended: !impaired})
 	}
 }

@@ -45,7 +45,7 @@ func (m *faultyNetwork) Listen(address string) (transport.Listener, error) {
 
 func (m *faultyNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
 	resolved := address
-	if _, target, isAlias := strings.Cut(address, aliasSeparator); isAlias {
+	if _, target, isAlias := strings.Cut(address, hostAliasSeparator); isAlias {
 		resolved = target
 	}
 	c, err := m.Network.Dial(ctx, resolved)
@@ -57,7 +57,7 @@ func (m *faultyNetwork) Dial(ctx context.Context, address string) (transport.Con
 
 func (m *faultyNetwork) wrapConn(c transport.Conn, dialed string) transport.Conn {
 	peer, _, _ := strings.Cut(c.Peer().Address, ":")
-	end := monitors.StreamEnd{LocalHost: m.hostName, RemoteHost: m.net.namesByAddress[peer], PeerIdentity: c.Peer(), ProcessID: m.processID, ConnID: m.world.lastSerialID.Add(1)}
+	end := monitors.StreamEnd{LocalHost: m.hostName, RemoteHost: m.net.namesByAddress[peer], PeerIdentity: c.Peer(), ProcessID: m.processID, ConnID: m.world.lastProcessOrConnID.Add(1)}
 	end.DialAddress = dialed
 	end.ConnClosedCh = c.Context().Done()
 	w := m.world
@@ -124,7 +124,7 @@ func (c *faultyConn) wrapWithFaults(s transport.Stream) transport.Stream {
 	if limit := c.degradation.MaxBulkDelay; limit > 0 && s.Purpose() == transport.PurposeBulk {
 		s = &delayedStream{Stream: s, delay: time.Duration(c.net.rng.Int64N(int64(limit)) + 1)}
 	}
-	return &faultyStream{Stream: s, conn: c, stallWeight: random.Pick(c.net.rng, 0, 0, 1, 3)}
+	return &faultyStream{Stream: s, conn: c, stallProbabilityFactor: random.Pick(c.net.rng, 0, 0, 1, 3)}
 }
 
 func (c *faultyConn) Park(ready func()) bool { return sandbox.Park(c.Conn, ready) }
@@ -192,9 +192,9 @@ func (s *tappedStream) Read(p []byte) (int, error) {
 type faultyStream struct {
 	transport.Stream
 	conn *faultyConn
-	// stallWeight scales the stall probability. Varying it between streams causes more reordering.
-	stallWeight int
-	wasReset    atomic.Bool
+	// stallProbabilityFactor scales the stall probability. Varying it between streams causes more reordering.
+	stallProbabilityFactor int
+	wasReset               atomic.Bool
 }
 
 func (s *faultyStream) Reset() {
@@ -216,7 +216,7 @@ func (s *faultyStream) TryWrite(p []byte) bool {
 func (s *faultyStream) Read(p []byte) (int, error) {
 	const step = 20 * time.Millisecond
 	n, err := s.Stream.Read(p)
-	for remaining := s.conn.randomStallDuration(s.stallWeight); n > 0 && remaining > 0 && s.isStillStalled(); remaining -= step {
+	for remaining := s.conn.randomStallDuration(s.stallProbabilityFactor); n > 0 && remaining > 0 && s.isStillStalled(); remaining -= step {
 		clockwork.NewRealClock().Sleep(min(remaining, step))
 	}
 	return n, err

@@ -70,7 +70,7 @@ func (h *networkHost) openProcessNetwork() transport.Network {
 	h.monitor = h.world.transportChecker.NewTransportMonitor(h.monitorEnv())
 	h.setPaused(false)
 	monitored := h.monitor.WrapNetwork(h.newTransport())
-	return &faultyNetwork{Network: monitored, net: &h.world.net, hostName: h.tcp.Name(), world: h.world, processID: h.world.lastSerialID.Add(1)}
+	return &faultyNetwork{Network: monitored, net: &h.world.net, hostName: h.tcp.Name(), world: h.world, processID: h.world.lastProcessOrConnID.Add(1)}
 }
 
 func (h *networkHost) newTransport() transport.Network {
@@ -151,6 +151,6 @@ func quicConfig(s plan.Settings) quic.Config {
 	cfg.KeepAlive = min(cfg.KeepAlive, s.IdleTimeout/3)
 	cfg.StreamWindow, cfg.MaxStreamWindow = s.StreamWindow, max(cfg.MaxStreamWindow, s.StreamWindow)
 	cfg.MaxStreams, cfg.Backlog = s.MaxStreams, s.TinyLimits.ValueOr("tcp.Backlog", listenBacklog)
-	cfg.DialFrom = ":0"
+	cfg.LocalDialAddr = ":0"
 	return cfg
 }

@@ -32,7 +32,7 @@ type Deps struct {
 	// Recorder receives every event, timestamped with true time.
 	Recorder history.Recorder
 	// Clock is the simulation's reference clock.
-	Clock *clock.Reference
+	Clock *clock.TrueClock
 	// Monitors checks the cluster's internal invariants.
 	Monitors *monitors.Checker
 	// Logger receives the logs of nodes and clients.
@@ -50,10 +50,10 @@ type sharedState struct {
 	recorder         history.Recorder
 	transportChecker *monitors.Checker
 	// guardedResources are the resources that the locks protect. They are outside the cluster.
-	guardedResources *workload.GuardedResources
-	workloadMemory   workload.MemoryCredentialStore
-	ioDelays         ioDelayInjector
-	nemesis          *nemesis.Nemesis
+	guardedResources    *workload.GuardedResources
+	workloadCredentials workload.MemoryCredentialStore
+	ioDelays            ioDelayInjector
+	nemesis             *nemesis.Nemesis
 	// healedCh is closed when fault injection ends. healedMachines is set before that.
 	healedCh       chan struct{}
 	healedMachines nemesis.HealedSet
@@ -61,12 +61,12 @@ type sharedState struct {
 	// The leak check closes closeClientsCh to make the idle clients disconnect, and then closes exitClientsCh
 	// to let their processes exit.
 	closeClientsCh, exitClientsCh chan struct{}
-	orphans                       orphanSet
-	// blockedWaitCount counts the polls in waitUntilAllBlocked.
-	blockedWaitCount atomic.Uint64
-	lastOpID         atomic.Uint64
-	// lastSerialID generates unique process and connection IDs for the monitors.
-	lastSerialID atomic.Uint64
+	trackedObjects                trackedObjectSet
+	// allBlockedPollCount counts the polls in waitUntilAllBlocked.
+	allBlockedPollCount atomic.Uint64
+	lastOpID            atomic.Uint64
+	// lastProcessOrConnID generates unique process and connection IDs for the monitors.
+	lastProcessOrConnID atomic.Uint64
 
 	// mu guards the fields below and the machines. Lock order: a replica's lock comes before mu.
 	//
@@ -132,12 +132,12 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 		ioDelays: ioDelayInjector{
 			rng: random.New(p.Seed, random.StreamIODelays, streamIODelays), probabilityPPM: p.Settings.IODelayPPM, maxDelay: p.Settings.MaxIODelay,
 		},
-		mutexDelays: mutexDelayState{rng: random.New(p.Seed, random.StreamIODelays, streamMutexDelays), cooldownEndByPoint: map[uint32]time.Duration{}},
+		mutexDelays: mutexDelayState{rng: random.New(p.Seed, random.StreamIODelays, streamMutexDelays), cooldownEndByCallSite: map[uint32]time.Duration{}},
 	}
 	if p.Settings.Federated() {
 		c.recorder = newEventDispatcher(c, deps.Recorder)
 	}
-	tunable.OnTrack = c.orphans.add
+	tunable.LeakCheckHook = c.trackedObjects.add
 	deps.Monitors.SetClock(deps.Clock.Now)
 	if err := c.net.init(p); err != nil {
 		return nil, err
@@ -149,8 +149,8 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 		}
 		targets = append(targets, c.clusters[i])
 	}
-	tunable.Delay = c.clusters[0].delayAtMutex
-	tunable.CPUTime = c.clusters[0].chargedCPUTime
+	tunable.MutexDelayHook = c.clusters[0].delayAtMutex
+	tunable.CPUTimeHook = c.clusters[0].chargedCPUTime
 	c.nemesis = nemesis.New(p, targets[0], c.recorder, targets[1:]...)
 	testprobe.OnReached(testprobe.QuorumCheckRequestSent, func() { c.nemesis.ReportEvent(fault.EventQuorumCheck, "") })
 	return c.clusters[0], c.clusters[0].addExternalMachines()
@@ -194,7 +194,7 @@ func (w *World) addExternalMachines() (err error) {
 		w.intruders = append(w.intruders, created)
 	}
 	for i, name := range w.plan.Clients() {
-		created, err := w.clusters[i%len(w.clusters)].newClient(name, fault.PrincipalOf(name, w.plan.Settings.Principals), uint64(i))
+		created, err := w.clusters[i%len(w.clusters)].newClient(name, fault.PrincipalOf(name, w.plan.Settings.PrincipalCount), uint64(i))
 		if err != nil {
 			return err
 		}

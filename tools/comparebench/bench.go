@@ -49,9 +49,9 @@ func (b *benchRunner) runExperiment(ctx context.Context, e experiment) error {
 	return err
 }
 
-// measureInterleaved measures every cell once per run, rotating the order between runs. Interleaving spreads
-// machine noise across all cells, which keeps their ratios stable.
-func (b *benchRunner) measureInterleaved(ctx context.Context, cells []resultCell, measure func(ctx context.Context, c resultCell, run int) (metricSample, error)) error {
+// measureInterleaved measures every case once per run, rotating the order between runs. Interleaving spreads
+// machine noise across all cases, which keeps their ratios stable.
+func (b *benchRunner) measureInterleaved(ctx context.Context, cells []benchCase, measure func(ctx context.Context, c benchCase, run int) (metricSample, error)) error {
 	for run := range b.runCount {
 		for i := range cells {
 			c := cells[(run+i)%len(cells)]
@@ -61,7 +61,7 @@ func (b *benchRunner) measureInterleaved(ctx context.Context, cells []resultCell
 			runtime.GC() // collect garbage from the previous clients
 			s, err := measure(ctx, c, run)
 			if err != nil {
-				return fmt.Errorf("%v, %d clients: %w", c.serviceConfig, c.Clients, err)
+				return fmt.Errorf("%v, %d clients: %w", c.serviceConfig, c.ClientCount, err)
 			}
 			b.recordResult(c, run, s)
 		}
@@ -69,26 +69,26 @@ func (b *benchRunner) measureInterleaved(ctx context.Context, cells []resultCell
 	return ctx.Err()
 }
 
-func (b *benchRunner) recordResult(c resultCell, run int, s metricSample) {
+func (b *benchRunner) recordResult(c benchCase, run int, s metricSample) {
 	b.results = append(b.results, runResult{c, run + 1, s})
-	b.logProgress("%s, run %d of %d, %d clients, %v: %v", c.Row, run+1, b.runCount, c.Clients, c.serviceConfig, s)
+	b.logProgress("%s, run %d of %d, %d clients, %v: %v", c.Scenario, run+1, b.runCount, c.ClientCount, c.serviceConfig, s)
 }
 
 func (b *benchRunner) logProgress(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, "%4.0f s  %s\n", time.Since(b.startTime).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// defaultTopology returns the default client setup for a cell, with one lock per client.
-func (b *benchRunner) defaultTopology(c resultCell) clientTopology {
-	s := clientTopology{clientCount: c.Clients, connCount: c.Clients, lockCount: c.Clients}
+// defaultTopology returns the default client setup for a case, with one lock per client.
+func (b *benchRunner) defaultTopology(c benchCase) clientTopology {
+	s := clientTopology{clientCount: c.ClientCount, connCount: c.ClientCount, lockCount: c.ClientCount}
 	if c.SharedConnections {
-		s.connCount = min(c.Clients, b.sharedConnCount)
+		s.connCount = min(c.ClientCount, b.sharedConnCount)
 	}
 	return s
 }
 
 // measureLoad connects a new set of clients, runs the workload and returns the measurements.
-func (b *benchRunner) measureLoad(ctx context.Context, c resultCell, topology clientTopology, warmup time.Duration) (metricSample, error) {
+func (b *benchRunner) measureLoad(ctx context.Context, c benchCase, topology clientTopology, warmup time.Duration) (metricSample, error) {
 	clients, err := connectClients(ctx, b.servicesByName[c.Service], topology)
 	if err != nil {
 		return nil, err

@@ -93,7 +93,7 @@ func renderChart(all runResults, counts []int) string {
 
 func (d *svgChart) metricValues(q metric) (all metricSeries) {
 	for _, r := range d.runResults {
-		if r.Row == experimentCycles {
+		if r.Scenario == experimentLockCycles {
 			all = append(all, r.Sample[q])
 		}
 	}
@@ -119,7 +119,7 @@ func (d *svgChart) drawPanel(position int, title string, q metric, yAxis chartAx
 	for _, c := range slices.Backward(comparedConfigs) {
 		var points []string
 		for _, n := range d.clientAxis.ticks {
-			s, color := d.seriesFor(resultCell{experimentCycles, int(n), c}, q), lineStyles[c].color
+			s, color := d.seriesFor(benchCase{experimentLockCycles, int(n), c}, q), lineStyles[c].color
 			points = append(points, fmt.Sprintf("%.1f,%.1f", x(n), y(s.median())))
 			d.addElement(`<path d="M%.1f %.1fV%.1f" stroke="%s"/>`, x(n), y(slices.Min(s)), y(slices.Max(s)), color)
 			d.addElement(`<circle cx="%.1f" cy="%.1f" r="3" fill="%s"/>`, x(n), y(s.median()), color)

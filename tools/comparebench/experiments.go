@@ -9,9 +9,9 @@ import (
 
 // The names of the experiments, for --rows.
 const (
-	experimentCycles      = "pairs"
+	experimentLockCycles  = "pairs"
 	experimentHandOffs    = "hand-offs"
-	experimentIdle        = "idle"
+	experimentIdleCluster = "idle"
 	experimentIdleClients = "idle-clients"
 	experimentConnect     = "connect"
 	experimentOverload    = "overload"
@@ -37,32 +37,32 @@ type experiment struct {
 
 // Most experiments omit Redis because it has no queues or sessions.
 var experiments = []experiment{
-	{name: experimentCycles, services: []string{lockstepName, etcdName, redisName}, run: (*benchRunner).measureCycles},
+	{name: experimentLockCycles, services: []string{lockstepName, etcdName, redisName}, run: (*benchRunner).measureCycles},
 	{name: experimentHandOffs, services: []string{lockstepName, etcdName}, run: (*benchRunner).measureHandOffs},
-	{name: experimentIdle, services: []string{lockstepName, etcdName}, run: (*benchRunner).measureIdleCluster},
+	{name: experimentIdleCluster, services: []string{lockstepName, etcdName}, run: (*benchRunner).measureIdleCluster},
 	{name: experimentIdleClients, services: []string{lockstepName, etcdName}, run: (*benchRunner).measureIdleClients},
 	{name: experimentConnect, services: []string{lockstepName, etcdName}, run: (*benchRunner).measureConnect},
 	{name: experimentOverload, services: []string{lockstepName}, run: (*benchRunner).measureOverload},
-	{name: experimentRedisPort, services: []string{leaderPortName, redisName}, run: (*benchRunner).measureRedisPorts},
+	{name: experimentRedisPort, services: []string{leaderRedisPortName, redisName}, run: (*benchRunner).measureRedisPorts},
 	roundTripExperiment(2 * time.Millisecond),
 	roundTripExperiment(30 * time.Millisecond),
 	roundTripExperiment(80 * time.Millisecond),
 }
 
-func newCells(row string, clients int, columns ...serviceConfig) (all []resultCell) {
+func newBenchCases(row string, clients int, columns ...serviceConfig) (all []benchCase) {
 	for _, c := range columns {
-		all = append(all, resultCell{row, clients, c})
+		all = append(all, benchCase{row, clients, c})
 	}
 	return all
 }
 
 func (b *benchRunner) measureCycles(ctx context.Context) error {
-	measure := func(ctx context.Context, c resultCell, _ int) (metricSample, error) {
+	measure := func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
 		return b.measureLoad(ctx, c, b.defaultTopology(c), b.warmup)
 	}
 	for _, n := range b.clientCounts {
 		// Run Redis between the two configurations that it is compared with.
-		if err := b.measureInterleaved(ctx, newCells(experimentCycles, n, lockstepSharedConns, redisConnPerClient, lockstepConnPerClient, etcdSharedConns), measure); err != nil {
+		if err := b.measureInterleaved(ctx, newBenchCases(experimentLockCycles, n, lockstepSharedConns, redisConnPerClient, lockstepConnPerClient, etcdSharedConns), measure); err != nil {
 			return err
 		}
 	}
@@ -70,7 +70,7 @@ func (b *benchRunner) measureCycles(ctx context.Context) error {
 }
 
 func (b *benchRunner) measureHandOffs(ctx context.Context) error {
-	return b.measureInterleaved(ctx, newCells(experimentHandOffs, contenderCount, lockstepSharedConns, etcdSharedConns), func(ctx context.Context, c resultCell, _ int) (metricSample, error) {
+	return b.measureInterleaved(ctx, newBenchCases(experimentHandOffs, contenderCount, lockstepSharedConns, etcdSharedConns), func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
 		topology := b.defaultTopology(c)
 		topology.lockCount = 1
 		return b.measureLoad(ctx, c, topology, b.warmup)
@@ -78,17 +78,17 @@ func (b *benchRunner) measureHandOffs(ctx context.Context) error {
 }
 
 func (b *benchRunner) measureIdleCluster(ctx context.Context) error {
-	return b.measureIdleCPU(ctx, newCells(experimentIdle, 0, lockstepConnPerClient, etcdConnPerClient), idleSampleDuration)
+	return b.measureIdleCPU(ctx, newBenchCases(experimentIdleCluster, 0, lockstepConnPerClient, etcdConnPerClient), idleSampleDuration)
 }
 
 // measureIdleClients measures the CPU cost of idle clients. It samples for a full TTL, because clients that
 // connect together send their heartbeats in bursts.
 func (b *benchRunner) measureIdleClients(ctx context.Context) error {
-	return b.measureIdleCPU(ctx, newCells(experimentIdleClients, b.idleClientCount, lockstepConnPerClient, etcdConnPerClient), lockTTL)
+	return b.measureIdleCPU(ctx, newBenchCases(experimentIdleClients, b.idleClientCount, lockstepConnPerClient, etcdConnPerClient), lockTTL)
 }
 
 // measureIdleCPU measures all services concurrently, since they use too little CPU to affect each other.
-func (b *benchRunner) measureIdleCPU(ctx context.Context, cells []resultCell, span time.Duration) (failure error) {
+func (b *benchRunner) measureIdleCPU(ctx context.Context, cells []benchCase, span time.Duration) (failure error) {
 	for _, c := range cells {
 		clients, err := connectClients(ctx, b.servicesByName[c.Service], b.defaultTopology(c))
 		if err != nil {
@@ -108,7 +108,7 @@ func (b *benchRunner) measureIdleCPU(ctx context.Context, cells []resultCell, sp
 		}
 		sleep(ctx, span)
 		for i, c := range cells {
-			b.recordResult(c, run, metricSample{metricCorePercent: 100 * float64(b.servicesByName[c.Service].serverCPUTime()-before[i]) / float64(time.Since(began))})
+			b.recordResult(c, run, metricSample{metricCPUPercent: 100 * float64(b.servicesByName[c.Service].serverCPUTime()-before[i]) / float64(time.Since(began))})
 		}
 	}
 	return ctx.Err()
@@ -116,7 +116,7 @@ func (b *benchRunner) measureIdleCPU(ctx context.Context, cells []resultCell, sp
 
 // measureConnect measures how long it takes for all clients to open a session, maxConcurrentDials at a time.
 func (b *benchRunner) measureConnect(ctx context.Context) error {
-	return b.measureInterleaved(ctx, newCells(experimentConnect, b.idleClientCount, lockstepConnPerClient, etcdConnPerClient), func(ctx context.Context, c resultCell, _ int) (metricSample, error) {
+	return b.measureInterleaved(ctx, newBenchCases(experimentConnect, b.idleClientCount, lockstepConnPerClient, etcdConnPerClient), func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
 		topology, s := b.defaultTopology(c), b.servicesByName[c.Service]
 		before, began := s.serverCPUTime(), time.Now()
 		clients, err := connectClients(ctx, s, topology)
@@ -124,22 +124,22 @@ func (b *benchRunner) measureConnect(ctx context.Context) error {
 			return nil, err
 		}
 		took, cpu := time.Since(began), s.serverCPUTime()-before
-		return metricSample{metricSeconds: took.Seconds(), metricServerSeconds: cpu.Seconds(), metricLostSessions: float64(clients.disconnect(ctx))}, nil
+		return metricSample{metricElapsedSeconds: took.Seconds(), metricServerCPUSeconds: cpu.Seconds(), metricLostSessions: float64(clients.disconnect(ctx))}, nil
 	})
 }
 
 func (b *benchRunner) measureOverload(ctx context.Context) error {
-	measure := func(ctx context.Context, c resultCell, run int) (metricSample, error) {
+	measure := func(ctx context.Context, c benchCase, run int) (metricSample, error) {
 		warmup := b.warmup
-		if run == 0 && c.Clients == slices.Max(b.overloadCounts) {
+		if run == 0 && c.ClientCount == slices.Max(b.overloadClientCounts) {
 			warmup += lockTTL // allow enough time for sessions to expire
 		}
 		return b.measureLoad(ctx, c, b.defaultTopology(c), warmup)
 	}
 	for _, column := range []serviceConfig{lockstepSharedConns, lockstepConnPerClient} {
-		var all []resultCell
-		for _, n := range b.overloadCounts {
-			all = append(all, resultCell{experimentOverload, n, column})
+		var all []benchCase
+		for _, n := range b.overloadClientCounts {
+			all = append(all, benchCase{experimentOverload, n, column})
 		}
 		if err := b.measureInterleaved(ctx, all, measure); err != nil {
 			return err

@@ -21,15 +21,15 @@ import (
 
 // options holds the command-line flags. See parseFlags for their descriptions.
 type options struct {
-	lockstepdPath                string
-	experimentNames              []string
-	clientCounts, overloadCounts clientCountsFlag
-	sharedConnCount              int
-	idleClientCount              int
-	runCount                     int
-	duration, warmup             time.Duration
-	roundTripDuration            time.Duration
-	jsonFile, chartFile          string
+	lockstepdPath                      string
+	experimentNames                    []string
+	clientCounts, overloadClientCounts clientCountsFlag
+	sharedConnCount                    int
+	idleClientCount                    int
+	runCount                           int
+	duration, warmup                   time.Duration
+	roundTripDuration                  time.Duration
+	jsonFile, chartFile                string
 }
 
 // clientCountsFlag holds an ascending list.
@@ -75,7 +75,7 @@ func main() {
 }
 
 func parseFlags(args []string) (options, error) {
-	o := options{clientCounts: clientCountsFlag{1, 16, 64, 256}, overloadCounts: clientCountsFlag{256, 1024, 4096}}
+	o := options{clientCounts: clientCountsFlag{1, 16, 64, 256}, overloadClientCounts: clientCountsFlag{256, 1024, 4096}}
 	var known []string
 	for _, e := range experiments {
 		known = append(known, e.name)
@@ -84,7 +84,7 @@ func parseFlags(args []string) (options, error) {
 	rows := f.String("rows", strings.Join(known, ","), "what to measure")
 	f.StringVar(&o.lockstepdPath, "lockstepd", "bin/lockstepd", "the server to measure")
 	f.Var(&o.clientCounts, "clients", "client `counts` for the pairs experiment")
-	f.Var(&o.overloadCounts, "overload", "client `counts` for the overload experiment")
+	f.Var(&o.overloadClientCounts, "overload", "client `counts` for the overload experiment")
 	f.IntVar(&o.idleClientCount, "many", 1000, "the number of clients for connect and idle-clients")
 	f.IntVar(&o.sharedConnCount, "connections", 4, "number of shared connections")
 	f.IntVar(&o.runCount, "runs", 5, "number of runs per measurement")
@@ -128,7 +128,7 @@ func run(ctx context.Context, o options) error {
 	if o.jsonFile != "" {
 		errs = append(errs, b.results.writeJSON(o.jsonFile))
 	}
-	if o.chartFile != "" && b.results.hasExperiment(experimentCycles) {
+	if o.chartFile != "" && b.results.hasExperiment(experimentLockCycles) {
 		errs = append(errs, os.WriteFile(o.chartFile, []byte(renderChart(b.results, o.clientCounts)), 0o644))
 	}
 	return errors.Join(append(errs, ctx.Err())...)

@@ -31,15 +31,15 @@ func formatMarkdown(all runResults, o options) string {
 	r.addRedisPortRatios()
 	r.addFairnessTable()
 	r.addRoundTripTable()
-	if r.hasExperiment(experimentCycles) {
-		r.addTable("cycles per second", experimentCycles, o.clientCounts, comparedConfigs, metricCycleRate)
-		r.addTable("acquire p50; p99, ms", experimentCycles, o.clientCounts, comparedConfigs, metricAcquireP50, metricAcquireP99)
-		r.addTable("CPU per cycle (servers; clients), µs", experimentCycles, o.clientCounts, comparedConfigs, metricServerCPU, metricClientCPU)
+	if r.hasExperiment(experimentLockCycles) {
+		r.addTable("cycles per second", experimentLockCycles, o.clientCounts, comparedConfigs, metricCycleRate)
+		r.addTable("acquire p50; p99, ms", experimentLockCycles, o.clientCounts, comparedConfigs, metricAcquireP50, metricAcquireP99)
+		r.addTable("CPU per cycle (servers; clients), µs", experimentLockCycles, o.clientCounts, comparedConfigs, metricServerCPU, metricClientCPU)
 	}
 	if r.hasExperiment(experimentOverload) {
-		r.addTable("overload: cycles per second; acquire p99, ms", experimentOverload, o.overloadCounts, comparedConfigs[:2], metricCycleRate, metricAcquireP99)
+		r.addTable("overload: cycles per second; acquire p99, ms", experimentOverload, o.overloadClientCounts, comparedConfigs[:2], metricCycleRate, metricAcquireP99)
 	}
-	for _, name := range []string{lockstepName, leaderPortName, followerPortName, redisName, etcdName} {
+	for _, name := range []string{lockstepName, leaderRedisPortName, followerRedisPortName, redisName, etcdName} {
 		if f, l := r.sumForService(name, metricFailedRequests), r.sumForService(name, metricLostSessions); name == lockstepName || f+l > 0 {
 			fmt.Fprintf(r, "\nIn all these measurements, %s failed %.0f requests and lost %.0f sessions.\n", name, f, l)
 		}
@@ -48,28 +48,28 @@ func formatMarkdown(all runResults, o options) string {
 }
 
 func (r *markdownReport) addRedisComparison() {
-	if !r.hasExperiment(experimentCycles) {
+	if !r.hasExperiment(experimentLockCycles) {
 		return
 	}
 	for _, c := range []serviceConfig{lockstepConnPerClient, lockstepSharedConns} {
 		for _, n := range r.clientCounts {
 			if !c.SharedConnections || n > r.sharedConnCount {
-				r.addRatioRow(formatClientCount(n)+", "+c.connectionMode()+", of Redis", resultCell{experimentCycles, n, c}, resultCell{experimentCycles, n, redisConnPerClient})
+				r.addRatioRow(formatClientCount(n)+", "+c.connectionMode()+", of Redis", benchCase{experimentLockCycles, n, c}, benchCase{experimentLockCycles, n, redisConnPerClient})
 			}
 		}
 	}
 	n := slices.Max(r.clientCounts)
-	r.addComparisonRow(formatClientCount(n)+", one connection each: server CPU per cycle, µs", resultCell{experimentCycles, n, redisConnPerClient}, metricServerCPU)
+	r.addComparisonRow(formatClientCount(n)+", one connection each: server CPU per cycle, µs", benchCase{experimentLockCycles, n, redisConnPerClient}, metricServerCPU)
 }
 
 func (r *markdownReport) addEtcdComparison() {
 	if r.hasExperiment(experimentHandOffs) {
 		r.addRatioRow(fmt.Sprintf("hand-offs of one lock with %d waiters, relative to etcd", contenderCount),
-			resultCell{experimentHandOffs, contenderCount, lockstepSharedConns}, resultCell{experimentHandOffs, contenderCount, etcdSharedConns})
+			benchCase{experimentHandOffs, contenderCount, lockstepSharedConns}, benchCase{experimentHandOffs, contenderCount, etcdSharedConns})
 	}
-	r.addComparisonRow("idle cluster of three, % of a core", resultCell{experimentIdle, 0, etcdConnPerClient}, metricCorePercent)
-	r.addComparisonRow(formatClientCount(r.idleClientCount)+" idle, a connection each, % of a core", resultCell{experimentIdleClients, r.idleClientCount, etcdConnPerClient}, metricCorePercent)
-	r.addComparisonRow(formatClientCount(r.idleClientCount)+" connect, s", resultCell{experimentConnect, r.idleClientCount, etcdConnPerClient}, metricSeconds)
+	r.addComparisonRow("idle cluster of three, % of a core", benchCase{experimentIdleCluster, 0, etcdConnPerClient}, metricCPUPercent)
+	r.addComparisonRow(formatClientCount(r.idleClientCount)+" idle, a connection each, % of a core", benchCase{experimentIdleClients, r.idleClientCount, etcdConnPerClient}, metricCPUPercent)
+	r.addComparisonRow(formatClientCount(r.idleClientCount)+" connect, s", benchCase{experimentConnect, r.idleClientCount, etcdConnPerClient}, metricElapsedSeconds)
 }
 
 func (r *markdownReport) addOverloadRatios() {
@@ -77,9 +77,9 @@ func (r *markdownReport) addOverloadRatios() {
 		return
 	}
 	for _, c := range []serviceConfig{lockstepConnPerClient, lockstepSharedConns} {
-		best := resultCell{experimentOverload, r.overloadCounts[0], c}
-		for _, n := range r.overloadCounts[1:] {
-			more := resultCell{experimentOverload, n, c}
+		best := benchCase{experimentOverload, r.overloadClientCounts[0], c}
+		for _, n := range r.overloadClientCounts[1:] {
+			more := benchCase{experimentOverload, n, c}
 			r.addRatioRow(formatClientCount(n)+", "+c.connectionMode()+", relative to the peak with fewer clients", more, best)
 			if r.seriesFor(more, metricCycleRate).median() > r.seriesFor(best, metricCycleRate).median() {
 				best = more
@@ -88,16 +88,16 @@ func (r *markdownReport) addOverloadRatios() {
 	}
 }
 
-// addRatioRow adds a row with the throughput ratio of two cells.
-func (r *markdownReport) addRatioRow(label string, one, other resultCell) {
+// addRatioRow adds a row with the throughput ratio of two cases.
+func (r *markdownReport) addRatioRow(label string, one, other benchCase) {
 	ours, theirs := r.seriesFor(one, metricCycleRate), r.seriesFor(other, metricCycleRate)
 	r.addSummaryRow(label, ours.divideBy(theirs), formatNumber(ours.median())+" against "+formatNumber(theirs.median())+" a second")
 }
 
 // addComparisonRow adds a row that compares metric q between Lockstep and another system, if that experiment was run.
-func (r *markdownReport) addComparisonRow(label string, peer resultCell, q metric) {
-	if r.hasExperiment(peer.Row) {
-		r.addSummaryRow(label, r.seriesFor(resultCell{peer.Row, peer.Clients, lockstepConnPerClient}, q), peer.Service+": "+formatNumber(r.seriesFor(peer, q).median()))
+func (r *markdownReport) addComparisonRow(label string, peer benchCase, q metric) {
+	if r.hasExperiment(peer.Scenario) {
+		r.addSummaryRow(label, r.seriesFor(benchCase{peer.Scenario, peer.ClientCount, lockstepConnPerClient}, q), peer.Service+": "+formatNumber(r.seriesFor(peer, q).median()))
 	}
 }
 
@@ -121,7 +121,7 @@ func (r *markdownReport) addTable(title, row string, counts []int, columns []ser
 		for _, c := range columns {
 			var values []string
 			for _, q := range quantities {
-				values = append(values, formatNumber(r.seriesFor(resultCell{row, n, c}, q).median()))
+				values = append(values, formatNumber(r.seriesFor(benchCase{row, n, c}, q).median()))
 			}
 			fields = append(fields, strings.Join(values, "; "))
 		}

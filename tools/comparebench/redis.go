@@ -17,12 +17,12 @@ const redisServerBinary = "redis-server"
 // Clients use bsm/redislock, because Redsync needs about 17% more total CPU per acquire/release cycle.
 type redisServer struct {
 	childProcesses
-	address string
-	pattern lockPattern
+	address      string
+	usagePattern lockUsagePattern
 }
 
 // setLockPattern sets the locking pattern for new clients.
-func (s *redisServer) setLockPattern(h lockPattern) { s.pattern = h }
+func (s *redisServer) setLockPattern(h lockUsagePattern) { s.usagePattern = h }
 
 func checkRedisInstalled() error {
 	if _, err := exec.LookPath(redisServerBinary); err != nil {
@@ -56,20 +56,20 @@ func (s *redisServer) dial(ctx context.Context) (serviceConn, error) {
 	if err := c.Ping(ctx).Err(); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	return redisConnection{c, s.pattern}, nil
+	return redisConnection{c, s.usagePattern}, nil
 }
 
 type redisConnection struct {
 	*redis.Client
-	lockPattern
+	lockUsagePattern
 }
 
 func (c redisConnection) newLocker(_ context.Context, path string) (locker, error) {
-	return &redisLocker{client: redislock.New(c.Client), key: path, lockPattern: c.lockPattern}, nil
+	return &redisLocker{client: redislock.New(c.Client), key: path, lockUsagePattern: c.lockUsagePattern}, nil
 }
 
 type redisLocker struct {
-	lockPattern
+	lockUsagePattern
 	client   *redislock.Client
 	key      string
 	heldLock *redislock.Lock

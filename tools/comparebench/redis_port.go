@@ -35,8 +35,8 @@ func (p *lockstepRedisPort) checkReady(ctx context.Context) error {
 	return p.redisServer.checkReady(ctx)
 }
 
-// lockPattern describes how a Redis client uses its lock.
-type lockPattern struct {
+// lockUsagePattern describes how a Redis client uses its lock.
+type lockUsagePattern struct {
 	// If idleDelay, the delay after a release, is zero, the same client usually reacquires the lock.
 	retryDelay, holdTime, idleDelay time.Duration
 }
@@ -45,31 +45,31 @@ type lockPattern struct {
 type redisWorkload struct {
 	name                   string
 	clientCount, lockCount int
-	lockPattern
+	lockUsagePattern
 }
 
 var redisWorkloads = []redisWorkload{
-	{"64 clients with a lock each", 64, 64, lockPattern{}},
-	{"16 poll without a pause", contenderCount, 1, lockPattern{}},
-	{"16 poll every 1 ms", contenderCount, 1, lockPattern{retryDelay: time.Millisecond}},
-	{"16 poll every 10 ms", contenderCount, 1, lockPattern{retryDelay: 10 * time.Millisecond}},
-	{"16 poll every 10 ms and work for 1 ms", contenderCount, 1, lockPattern{retryDelay: 10 * time.Millisecond, holdTime: time.Millisecond}},
+	{"64 clients with a lock each", 64, 64, lockUsagePattern{}},
+	{"16 poll without a pause", contenderCount, 1, lockUsagePattern{}},
+	{"16 poll every 1 ms", contenderCount, 1, lockUsagePattern{retryDelay: time.Millisecond}},
+	{"16 poll every 10 ms", contenderCount, 1, lockUsagePattern{retryDelay: 10 * time.Millisecond}},
+	{"16 poll every 10 ms and work for 1 ms", contenderCount, 1, lockUsagePattern{retryDelay: 10 * time.Millisecond, holdTime: time.Millisecond}},
 	{
 		"16 poll every 10 ms, work for 1 ms and stay away for 10 ms", contenderCount, 1,
-		lockPattern{retryDelay: 10 * time.Millisecond, holdTime: time.Millisecond, idleDelay: 10 * time.Millisecond},
+		lockUsagePattern{retryDelay: 10 * time.Millisecond, holdTime: time.Millisecond, idleDelay: 10 * time.Millisecond},
 	},
 }
 
 func (b *benchRunner) measureRedisPorts(ctx context.Context) error {
 	sleep(ctx, 3*time.Second) // wait for the first node to become the leader
-	follower := *b.servicesByName[leaderPortName].(*lockstepRedisPort)
-	follower.nodeIndex, b.servicesByName[followerPortName] = 1, &follower
+	follower := *b.servicesByName[leaderRedisPortName].(*lockstepRedisPort)
+	follower.nodeIndex, b.servicesByName[followerRedisPortName] = 1, &follower
 	for _, l := range redisWorkloads {
-		all := newCells(l.name, l.clientCount, leaderRedisPort, redisConnPerClient, followerRedisPort)
-		err := b.measureInterleaved(ctx, all, func(ctx context.Context, c resultCell, _ int) (metricSample, error) {
+		all := newBenchCases(l.name, l.clientCount, leaderRedisPort, redisConnPerClient, followerRedisPort)
+		err := b.measureInterleaved(ctx, all, func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
 			topology := b.defaultTopology(c)
 			topology.lockCount = l.lockCount
-			b.servicesByName[c.Service].(interface{ setLockPattern(lockPattern) }).setLockPattern(l.lockPattern)
+			b.servicesByName[c.Service].(interface{ setLockPattern(lockUsagePattern) }).setLockPattern(l.lockUsagePattern)
 			return b.measureLoad(ctx, c, topology, b.warmup)
 		})
 		if err != nil {
@@ -83,7 +83,7 @@ func (r *markdownReport) addRedisPortRatios() {
 	for _, c := range []serviceConfig{leaderRedisPort, followerRedisPort} {
 		for _, l := range redisWorkloads {
 			if r.hasExperiment(l.name) {
-				r.addRatioRow(c.Service+": "+l.name+", of Redis", resultCell{l.name, l.clientCount, c}, resultCell{l.name, l.clientCount, redisConnPerClient})
+				r.addRatioRow(c.Service+": "+l.name+", of Redis", benchCase{l.name, l.clientCount, c}, benchCase{l.name, l.clientCount, redisConnPerClient})
 			}
 		}
 	}
@@ -95,11 +95,11 @@ func (r *markdownReport) addFairnessTable() {
 	if len(polling) == 0 {
 		return
 	}
-	r.writeTableHeader("grants to the last holder, %; acquire p99, ms", leaderPortName, redisName)
+	r.writeTableHeader("grants to the last holder, %; acquire p99, ms", leaderRedisPortName, redisName)
 	for _, l := range polling {
 		fields := []string{l.name}
 		for _, c := range []serviceConfig{leaderRedisPort, redisConnPerClient} {
-			key := resultCell{l.name, l.clientCount, c}
+			key := benchCase{l.name, l.clientCount, c}
 			fields = append(fields, fmt.Sprintf("%.0f; %s", r.seriesFor(key, metricReacquirePercent).median(), formatNumber(r.seriesFor(key, metricAcquireP99).median())))
 		}
 		r.writeTableRow(fields...)

@@ -20,9 +20,9 @@ const (
 	metricReacquirePercent metric = "percent_to_the_same_client_again"
 	metricServerCPU        metric = "server_us_per_pair"
 	metricClientCPU        metric = "client_us_per_pair"
-	metricCorePercent      metric = "percent_of_a_core"
-	metricSeconds          metric = "seconds"
-	metricServerSeconds    metric = "server_cpu_seconds"
+	metricCPUPercent       metric = "percent_of_a_core"
+	metricElapsedSeconds   metric = "seconds"
+	metricServerCPUSeconds metric = "server_cpu_seconds"
 	metricFailedRequests   metric = "failed_requests"
 	metricLostSessions     metric = "lost_sessions"
 )
@@ -40,29 +40,29 @@ func (s metricSample) String() string {
 	return strings.Join(parts, " ")
 }
 
-// resultCell identifies a benchmark configuration.
-type resultCell struct {
-	Row     string `json:"row"`
-	Clients int    `json:"clients"`
+// benchCase identifies a benchmark configuration.
+type benchCase struct {
+	Scenario    string `json:"scenario"`
+	ClientCount int    `json:"clients"`
 	serviceConfig
 }
 
 type runResult struct {
-	resultCell
-	Run    int          `json:"run"`
-	Sample metricSample `json:"sample"`
+	benchCase
+	RunNumber int          `json:"run"`
+	Sample    metricSample `json:"sample"`
 }
 
 // runResults holds the measurements in chronological order.
 type runResults []runResult
 
 func (all runResults) hasExperiment(row string) bool {
-	return slices.ContainsFunc(all, func(r runResult) bool { return r.Row == row })
+	return slices.ContainsFunc(all, func(r runResult) bool { return r.Scenario == row })
 }
 
-func (all runResults) seriesFor(c resultCell, q metric) (s metricSeries) {
+func (all runResults) seriesFor(c benchCase, q metric) (s metricSeries) {
 	for _, r := range all {
-		if r.resultCell == c {
+		if r.benchCase == c {
 			s = append(s, r.Sample[q])
 		}
 	}

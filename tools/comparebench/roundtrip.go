@@ -24,13 +24,13 @@ func roundTripExperiment(roundTrip time.Duration) experiment {
 	return experiment{
 		name: name, services: []string{lockstepName, etcdName}, roundTripDelay: roundTrip,
 		run: func(b *benchRunner, ctx context.Context) error {
-			return b.measureInterleaved(ctx, newCells(name, roundTripClients, lockstepSharedConns, etcdSharedConns), b.measureCyclesAndWrites)
+			return b.measureInterleaved(ctx, newBenchCases(name, roundTripClients, lockstepSharedConns, etcdSharedConns), b.measureCyclesAndWrites)
 		},
 	}
 }
 
 // measureCyclesAndWrites measures throughput in a closed loop, and then latency in an open loop.
-func (b *benchRunner) measureCyclesAndWrites(ctx context.Context, c resultCell, run int) (metricSample, error) {
+func (b *benchRunner) measureCyclesAndWrites(ctx context.Context, c benchCase, run int) (metricSample, error) {
 	clients, err := connectClients(ctx, b.servicesByName[c.Service], b.defaultTopology(c))
 	if err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func (r *markdownReport) addRoundTripTable() {
 		"Lockstep cycles per second", "etcd cycles per second")
 	for _, e := range measured {
 		var latencies, cycles []string
-		for _, c := range newCells(e.name, roundTripClients, lockstepSharedConns, etcdSharedConns) {
+		for _, c := range newBenchCases(e.name, roundTripClients, lockstepSharedConns, etcdSharedConns) {
 			latencies = append(latencies, formatNumber(r.seriesFor(c, metricWriteP50).median())+"; "+formatNumber(r.seriesFor(c, metricWriteP95).median()))
 			cycles = append(cycles, formatNumber(r.seriesFor(c, metricCycleRate).median()))
 		}

@@ -7,11 +7,11 @@ import (
 
 // The names of the services.
 const (
-	lockstepName     = "Lockstep"
-	etcdName         = "etcd"
-	redisName        = "Redis"
-	leaderPortName   = "the leader's Redis port"
-	followerPortName = "a follower's Redis port"
+	lockstepName          = "Lockstep"
+	etcdName              = "etcd"
+	redisName             = "Redis"
+	leaderRedisPortName   = "the leader's Redis port"
+	followerRedisPortName = "a follower's Redis port"
 )
 
 // lockTTL is the lock TTL for all systems. It matches Lockstep's default.
@@ -51,7 +51,7 @@ type serviceSetup struct {
 
 // serviceStarters maps service names to start functions.
 var serviceStarters = map[string]func(serviceSetup) (service, error){
-	lockstepName: startLockstep, etcdName: startEtcd, redisName: startRedis, leaderPortName: startRedisPort,
+	lockstepName: startLockstep, etcdName: startEtcd, redisName: startRedis, leaderRedisPortName: startRedisPort,
 }
 
 // serviceConfig identifies a service and connection mode.
@@ -67,8 +67,8 @@ var (
 	etcdSharedConns       = serviceConfig{etcdName, true}
 	etcdConnPerClient     = serviceConfig{etcdName, false}
 	redisConnPerClient    = serviceConfig{redisName, false}
-	leaderRedisPort       = serviceConfig{leaderPortName, false}
-	followerRedisPort     = serviceConfig{followerPortName, false}
+	leaderRedisPort       = serviceConfig{leaderRedisPortName, false}
+	followerRedisPort     = serviceConfig{followerRedisPortName, false}
 )
 
 func (c serviceConfig) String() string { return c.Service + ", " + c.connectionMode() }

@@ -20,7 +20,7 @@ type typeConverter struct {
 
 // canConvert reports whether c converts between these types or pointers to them.
 func (c *typeConverter) canConvert(from, to types.Type) bool {
-	return types.Identical(pointee(c.sourceType), pointee(from)) && types.Identical(pointee(c.targetType), pointee(to))
+	return types.Identical(derefType(c.sourceType), derefType(from)) && types.Identical(derefType(c.targetType), derefType(to))
 }
 
 var (
@@ -94,7 +94,7 @@ func (p *goPackage) converterFor(from, to types.Type) *typeConverter {
 	if structFields(from) == nil || structFields(to) == nil {
 		return nil
 	}
-	c := &typeConverter{name: "to" + baseTypeName(to), sourceType: types.NewPointer(pointee(from)), targetType: to}
+	c := &typeConverter{name: "to" + baseTypeName(to), sourceType: types.NewPointer(derefType(from)), targetType: to}
 	if isProtoMessage(from) {
 		c.name = "from" + baseTypeName(from)
 	}
@@ -103,10 +103,12 @@ func (p *goPackage) converterFor(from, to types.Type) *typeConverter {
 	return c
 }
 
-func baseTypeName(t types.Type) string { return types.Unalias(pointee(t)).(*types.Named).Obj().Name() }
+func baseTypeName(t types.Type) string {
+	return types.Unalias(derefType(t)).(*types.Named).Obj().Name()
+}
 
 func isProtoMessage(t types.Type) bool {
-	return strings.HasPrefix(pointee(t).String(), apiImportPath+".")
+	return strings.HasPrefix(derefType(t).String(), apiImportPath+".")
 }
 
 func (p *goPackage) writeConverter(c *typeConverter) {
@@ -116,7 +118,7 @@ func (p *goPackage) writeConverter(c *typeConverter) {
 		if isPointer(c.sourceType) {
 			body.writeLine("if in == nil {\nreturn nil\n}")
 		}
-		body.writeLine("out = new(%s)", p.formatType(pointee(c.targetType)))
+		body.writeLine("out = new(%s)", p.formatType(derefType(c.targetType)))
 		out = "out"
 	}
 	for _, f := range structFields(c.targetType) {

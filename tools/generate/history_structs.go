@@ -24,9 +24,9 @@ type messageSpec struct {
 type unionSpec struct {
 	name, frameMessage, doc string
 	// These fields select the union's kinds, in numbering order. extraKinds have no protobuf message.
-	extraKinds     []string
-	includesBody   func(body protoreflect.FieldDescriptor) bool
-	appendedBodies []protoreflect.Name
+	extraKinds        []string
+	includesBody      func(body protoreflect.FieldDescriptor) bool
+	trailingBodyNames []protoreflect.Name
 	// extraFields lists additional fields that are not in any message.
 	extraFields []fieldSpec
 }
@@ -57,7 +57,7 @@ func (g *generator) writeHistoryMessage(n messageSpec) {
 
 func (g *generator) writeHistoryUnion(u unionSpec) {
 	bodies := slices.DeleteFunc(frameBodyFields(u.frameMessage), func(f protoreflect.FieldDescriptor) bool { return !u.includesBody(f) })
-	for _, name := range u.appendedBodies {
+	for _, name := range u.trailingBodyNames {
 		bodies = append(bodies, mustFindDescriptor[protoreflect.FieldDescriptor](u.frameMessage+"."+string(name)))
 	}
 

@@ -13,9 +13,9 @@ var commandUnion = unionSpec{
 	includesBody: func(f protoreflect.FieldDescriptor) bool {
 		return hasField(f, "header") || hasField(f, "secret") && f.Name() != "bind_session" && f.Name() != "await_lease"
 	},
-	appendedBodies: []protoreflect.Name{
+	trailingBodyNames: []protoreflect.Name{
 		"take_permits", "reset_limiter", "start_run", "finish_run", "delete_run",
-		// The remaining kinds are reads. history.FirstReadKind must refer to the first one.
+		// The remaining kinds are reads. history.FirstReadCommandKind must refer to the first one.
 		"bind_session", "get_session", "validate", "list_locks", "list_sessions", "list_waiters", "get_status", "get_lock",
 		"get_run", "list_runs",
 	},
@@ -40,7 +40,7 @@ var resultUnion = unionSpec{
 	includesBody: func(f protoreflect.FieldDescriptor) bool {
 		return hasField(f, "position") && !slices.Contains([]protoreflect.Name{"session_state", "validated", "status"}, f.Name())
 	},
-	appendedBodies: []protoreflect.Name{"problem"},
+	trailingBodyNames: []protoreflect.Name{"problem"},
 	extraFields: []fieldSpec{
 		{jsonKey: "time_ns", goType: "time.Duration", doc: "is the log time at which the node became the leader"},
 		{jsonKey: "links", goType: "List[Link]", doc: "describes the wait cycle if Reason is ReasonDeadlock. It is only set in log entries"},

@@ -120,19 +120,19 @@ func (p *goPackage) formatImports() string {
 	return strings.Join(slices.Sorted(maps.Keys(p.imports)), "\n")
 }
 
-// pointee returns the type that t points to, or t if it is not a pointer.
-func pointee(t types.Type) types.Type {
+// derefType returns the type that t points to, or t if it is not a pointer.
+func derefType(t types.Type) types.Type {
 	if pointer, ok := t.(*types.Pointer); ok {
 		return pointer.Elem()
 	}
 	return t
 }
 
-func isPointer(t types.Type) bool { return pointee(t) != t }
+func isPointer(t types.Type) bool { return derefType(t) != t }
 
 // structFields returns the fields of a struct or of a pointer to one, and nil for other types.
 func structFields(t types.Type) []*types.Var {
-	if s, ok := pointee(t).Underlying().(*types.Struct); ok {
+	if s, ok := derefType(t).Underlying().(*types.Struct); ok {
 		return slices.Collect(s.Fields())
 	}
 	return nil

@@ -89,7 +89,7 @@ func startRedsync(t *testing.T, address string) lockFactory {
 func subprocessLibrary(interpreter string, args ...string) func(*testing.T) lockFactory {
 	return func(t *testing.T) lockFactory {
 		command := harness.Command{Path: mustFindBinary(t, interpreter), Args: args}
-		port := harness.StartProcess(t, command).WaitLine(t, "port ")
+		port := harness.StartProcess(t, command).WaitLineWithPrefix(t, "port ")
 		return func(key string, ttl time.Duration) libraryLock {
 			conn, err := net.Dial("tcp", "127.0.0.1:"+port)
 			require.NoError(t, err)

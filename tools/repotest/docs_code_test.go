@@ -107,7 +107,7 @@ func inlineCodeSources(page, text string, named map[string]bool) []string {
 
 // wrapStatements wraps statements in a file that declares the common variables.
 func wrapStatements(page string, line int, code string) string {
-	return snippetSource(snippet.Snippet{Page: page, Line: line, Code: code})
+	return snippetSource(snippet.Snippet{PagePath: page, Line: line, Code: code})
 }
 
 // snippetSource returns a snippet as a standalone Go package.

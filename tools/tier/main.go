@@ -46,14 +46,14 @@ type targetRun struct {
 	status           targetStatus
 }
 
-type tierRunner struct {
+type testTierRunner struct {
 	name, makePath, findingsFile string
 	skipTargets                  []string
 	out                          io.Writer
 }
 
 func main() {
-	t := tierRunner{out: os.Stdout}
+	t := testTierRunner{out: os.Stdout}
 	flag.StringVar(&t.name, "name", "tier", "tier name for the summary")
 	flag.StringVar(&t.makePath, "make", "make", "the make binary")
 	flag.StringVar(&t.findingsFile, "findings", "findings.txt", "file for new findings; it is overwritten")
@@ -70,7 +70,7 @@ func main() {
 }
 
 // run runs the make targets in args. Each argument has the form TARGET:LIMIT.
-func (t tierRunner) run(ctx context.Context, args []string) error {
+func (t testTierRunner) run(ctx context.Context, args []string) error {
 	var parts []*targetRun
 	for _, arg := range args {
 		target, text, _ := strings.Cut(arg, ":")
@@ -105,7 +105,7 @@ func (t tierRunner) run(ctx context.Context, args []string) error {
 	return t.printSummary(parts, findings)
 }
 
-func (t tierRunner) runTarget(ctx context.Context, p *targetRun) targetStatus {
+func (t testTierRunner) runTarget(ctx context.Context, p *targetRun) targetStatus {
 	if slices.Contains(t.skipTargets, p.target) {
 		return statusSkipped
 	}
@@ -153,7 +153,7 @@ func killAfterGrace(group int) {
 
 // printSummary prints the results. If any targets did not complete successfully, it returns an error with
 // the command to rerun them.
-func (t tierRunner) printSummary(parts []*targetRun, findings []byte) error {
+func (t testTierRunner) printSummary(parts []*targetRun, findings []byte) error {
 	const row = "%-16s %8v %8v  %s\n"
 	fmt.Fprintf(t.out, "\n"+row, "PART", "TIME", "LIMIT", "RESULT")
 	var total time.Duration

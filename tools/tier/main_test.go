@@ -27,7 +27,7 @@ bad-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'printf "Seed %d failed\n" 1 2 3 4 5; e
 empty-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'exit 14'
 `
 
-func newTierRunner(t *testing.T, out io.Writer) tierRunner {
+func newTierRunner(t *testing.T, out io.Writer) testTierRunner {
 	t.Helper()
 	scripts, err := filepath.Abs("../scripts")
 	require.NoError(t, err)
@@ -37,7 +37,7 @@ func newTierRunner(t *testing.T, out io.Writer) tierRunner {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("Makefile", []byte(testMakefile), 0o600))
 	require.NoError(t, os.WriteFile("findings.txt", []byte("from an earlier run"), 0o600))
-	return tierRunner{name: "all", makePath: testenv.FindBinaryOrSkip(t, "make"), findingsFile: "findings.txt", out: out}
+	return testTierRunner{name: "all", makePath: testenv.FindBinaryOrSkip(t, "make"), findingsFile: "findings.txt", out: out}
 }
 
 func TestTierReportsTargetStatus(t *testing.T) {

@@ -31,12 +31,12 @@ type Deps struct {
 
 // Authenticator authenticates a process's peers. It is safe for concurrent use.
 type Authenticator struct {
-	deps               Deps
-	rejectionLogger    rejectionLogger
-	outdatedCertLogger outdatedCertLogger
-	handshakeLimiter   handshakeLimiter
-	anonymousBudget    anonymousBudget
-	gatewayHandler     atomic.Pointer[func(*GatewayConn)]
+	deps                  Deps
+	rejectionLogger       rejectionLogger
+	outdatedCertLogger    outdatedCertLogger
+	handshakeLimiter      handshakeLimiter
+	unauthenticatedBudget unauthenticatedBudget
+	gatewayHandler        atomic.Pointer[func(*GatewayConn)]
 	// rejectedCertCount counts calls to ReportRejection.
 	rejectedCertCount atomic.Uint64
 
@@ -57,7 +57,7 @@ func New(deps Deps) *Authenticator {
 		deps.Clock = clockwork.NewRealClock()
 	}
 	return &Authenticator{
-		deps: deps, handshakeLimiter: handshakeLimiter{clock: deps.Clock, yieldSlots: make(chan struct{}, maxYieldSlots)},
+		deps: deps, handshakeLimiter: handshakeLimiter{clock: deps.Clock, runQueueSlots: make(chan struct{}, maxRunQueueSlots)},
 		peersByConn: map[transport.Conn]*VerifiedPeer{}, peersByTLSConn: map[net.Conn]*VerifiedPeer{},
 		rejectionLogger: rejectionLogger{logger: deps.Logger, clock: deps.Clock}, outdatedCertLogger: outdatedCertLogger{logger: deps.Logger, clock: deps.Clock},
 	}

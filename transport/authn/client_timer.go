@@ -16,8 +16,8 @@ const (
 	timeoutExtensionStep = 500 * time.Millisecond
 )
 
-// ExtendableConn is an unauthenticated connection whose timeouts can be extended.
-type ExtendableConn interface {
+// ExtendableTimeoutConn is an unauthenticated connection whose timeouts can be extended.
+type ExtendableTimeoutConn interface {
 	// HasSpareCapacity reports whether the port can afford to keep waiting for this connection.
 	HasSpareCapacity() bool
 }
@@ -25,7 +25,7 @@ type ExtendableConn interface {
 // ClientTimer limits the time for one step of connecting. It is safe for concurrent use.
 type ClientTimer struct {
 	clock    clockwork.Clock
-	conn     ExtendableConn
+	conn     ExtendableTimeoutConn
 	onExpire func()
 
 	mu sync.Mutex
@@ -35,7 +35,7 @@ type ClientTimer struct {
 
 // StartClientTimer calls expire after timeout, unless the timer is stopped. As long as conn has spare
 // capacity, the timeout is extended up to SlowClientTimeout. If conn is nil, it is never extended.
-func StartClientTimer(clock clockwork.Clock, conn ExtendableConn, timeout time.Duration, expire func()) *ClientTimer {
+func StartClientTimer(clock clockwork.Clock, conn ExtendableTimeoutConn, timeout time.Duration, expire func()) *ClientTimer {
 	t := &ClientTimer{clock: clock, conn: conn, onExpire: expire}
 	t.mu.Lock()
 	defer t.mu.Unlock()

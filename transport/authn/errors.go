@@ -24,7 +24,7 @@ const (
 // certificateErrors are the reasons for rejecting a certificate, in the order of their codes. Add new ones
 // at the end.
 var certificateErrors = []error{
-	certs.ErrUnknownCA, certs.ErrExpired, certs.ErrWrongType, certs.ErrNoIdentity, certs.ErrNoCertificate,
+	certs.ErrUnknownCA, certs.ErrExpired, certs.ErrWrongCertType, certs.ErrNoIdentity, certs.ErrNoCertificate,
 }
 
 // ErrRejectedByNode is a transport.ErrRejected sent by an authenticated node, so trying another transport
@@ -32,7 +32,7 @@ var certificateErrors = []error{
 var ErrRejectedByNode = fmt.Errorf("%w", transport.ErrRejected)
 
 // EncodeRejection encodes a certificate error for sending to the dialer. The code identifies the sentinel error from
-// package certs, and the reason holds the remaining detail, truncated to transport.MaxCloseReason bytes.
+// package certs, and the reason holds the remaining detail, truncated to transport.MaxCloseReasonSize bytes.
 func EncodeRejection(err error) (code RejectionCode, reason string) {
 	for i, known := range certificateErrors {
 		if errors.Is(err, known) {

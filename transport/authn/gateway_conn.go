@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// AuthTimeout is how long a GatewayConn may stay unauthenticated. It is extended for a ExtendableConn.
+	// AuthTimeout is how long a GatewayConn may stay unauthenticated. It is extended for a ExtendableTimeoutConn.
 	AuthTimeout = 10 * time.Second
 	// maxPendingTLSConns is the maximum number of TLS gateway connections that have not authenticated yet.
 	// At the limit, each new connection evicts an existing one.
@@ -79,7 +79,7 @@ func (auth *Authenticator) AcceptPlain(conn net.Conn) *GatewayConn {
 
 func (auth *Authenticator) startAuthTimer(c *GatewayConn, capacity int) *GatewayConn {
 	c.closedCh = make(chan struct{})
-	slow, _ := c.Conn.(ExtendableConn)
+	slow, _ := c.Conn.(ExtendableTimeoutConn)
 	c.authTimer = StartClientTimer(auth.deps.Clock, slow, AuthTimeout, func() { _ = c.Conn.Close() })
 	if c.certPeer != nil {
 		c.mu.Lock() // the certificate may expire before trackVerifiedTLS returns

@@ -20,10 +20,10 @@ const (
 	// higher limit would not help a burst of legitimate clients, which queue for the CPU anyway.
 	maxHostHandshakes = 256
 	// These limits reserve extra capacity, because an attacker with many addresses can exhaust the
-	// normal total. A host with no recent failures can start reservedPerHost handshakes while the total
+	// normal total. A host with no recent failures can start reservedHandshakesPerHost handshakes while the total
 	// is below maxTotalHandshakes. Hosts that have authenticated before share a higher total,
 	// maxTotalForKnownHosts, and keep their reservation until that is exceeded by maxHostHandshakes.
-	reservedPerHost, maxTotalHandshakes, maxTotalForKnownHosts = 8, 3 * maxHostHandshakes, 4 * maxHostHandshakes
+	reservedHandshakesPerHost, maxTotalHandshakes, maxTotalForKnownHosts = 8, 3 * maxHostHandshakes, 4 * maxHostHandshakes
 	// handshakeWindow is how long a handshake counts toward the limits, which turns them into rate
 	// limits. Successful handshakes are exempt while the client stays connected, because all clients
 	// reconnect together after a leader change.
@@ -35,8 +35,8 @@ const (
 	queueCheckInterval = 25 * time.Millisecond
 	// maxQueuedWeight applies to each host's queued handshakes.
 	maxQueuedWeight = maxHostHandshakes * int64(WeightQUIC)
-	// maxYieldSlots is how many handshakes may start per pass through the scheduler's run queue.
-	maxYieldSlots = 4
+	// maxRunQueueSlots is how many handshakes may start per pass through the scheduler's run queue.
+	maxRunQueueSlots = 4
 	// maxCPUWait is how long a handshake waits for the CPU before it is rejected. In sustained overload
 	// every handshake waits this long, so it must leave most of the peer's timeout for the work.
 	maxCPUWait = 250 * time.Millisecond
@@ -57,11 +57,11 @@ var errTooManyHandshakes = errors.New("too many handshakes")
 // it cannot starve other hosts. Callers must hold mu.
 type handshakeLimiter struct {
 	clock clockwork.Clock
-	// yieldSlots is a semaphore for handshakes waiting in the run queue; see awaitCPU.
-	yieldSlots chan struct{}
+	// runQueueSlots is a semaphore for handshakes waiting in the run queue; see awaitCPU.
+	runQueueSlots chan struct{}
 
 	mu sync.Mutex
-	// Tally counts recent handshakes. All three are per host.
+	// UsageCounter counts recent handshakes. All three are per host.
 	ratelimit.UsageCounter[netip.Prefix]
 	openConns, queuedWeight ratelimit.UsageCounter[netip.Prefix]
 	// queuesByHost holds each host's queued handshakes, oldest first.
@@ -73,7 +73,7 @@ type handshakeLimiter struct {
 	failedHosts, authenticatedHosts recentHosts
 	// Suspect hosts are rate limited in a separate bucket, so that they cannot prevent new hosts from
 	// connecting. Both buckets use newHostRateLimit.
-	newHostBucket, suspectBucket ratelimit.TokenBucket
+	newHostBucket, suspectHostBucket ratelimit.TokenBucket
 	// hostsByNodeID maps each node ID to its last known host. These hosts can always start a few handshakes,
 	// regardless of the total.
 	hostsByNodeID map[string]netip.Prefix
@@ -82,9 +82,9 @@ type handshakeLimiter struct {
 type handshakeRecord struct {
 	host      netip.Prefix
 	startedAt time.Time
-	// isCounted is true if the handshake counts toward the limits. It is false while the client is
+	// countsTowardLimit is true if the handshake counts toward the limits. It is false while the client is
 	// connected and after handshakeWindow has passed.
-	isCounted, isExpired bool
+	countsTowardLimit, isExpired bool
 }
 
 // tryStart records the start of a handshake. It returns nil if the host has reached its limit.
@@ -108,7 +108,7 @@ func (h *handshakeLimiter) canStart(host netip.Prefix) bool {
 	case h.isSuspectHost(host):
 		return false
 	default:
-		return h.ByKey[host] < reservedPerHost && (h.Total < maxTotalHandshakes || known && h.Total < maxTotalForKnownHosts+maxHostHandshakes || h.isNodeHost(host))
+		return h.ByKey[host] < reservedHandshakesPerHost && (h.Total < maxTotalHandshakes || known && h.Total < maxTotalForKnownHosts+maxHostHandshakes || h.isNodeHost(host))
 	}
 }
 
@@ -164,13 +164,13 @@ func (h *handshakeLimiter) recordClose(s *handshakeRecord) {
 }
 
 func (h *handshakeLimiter) countHandshake(s *handshakeRecord) {
-	s.isCounted = true
+	s.countsTowardLimit = true
 	h.Add(s.host, 1)
 }
 
 func (h *handshakeLimiter) uncountHandshake(s *handshakeRecord) {
-	if s.isCounted {
-		s.isCounted = false
+	if s.countsTowardLimit {
+		s.countsTowardLimit = false
 		h.Add(s.host, -1)
 	}
 }

@@ -341,8 +341,8 @@ func TestHandshakeIsRejectedWhileTheRunQueueIsStuck(t *testing.T) {
 			require.NoError(t, err)
 			return a
 		}
-		for range maxYieldSlots {
-			h.yieldSlots <- struct{}{}
+		for range maxRunQueueSlots {
+			h.runQueueSlots <- struct{}{}
 		}
 		rejected, began := begin(), h.clock.Now()
 		require.ErrorIs(t, rejected.AwaitAdmission(nil), errTooManyHandshakes)
@@ -351,7 +351,7 @@ func TestHandshakeIsRejectedWhileTheRunQueueIsStuck(t *testing.T) {
 		require.False(t, h.failedHosts.contains(rejected.host, h.clock.Now()), "the host must not become a suspect")
 		h.recordNodeHost("n2", "[::1]:1")
 		require.NoError(t, begin().AwaitAdmission(nil), "another node gets through")
-		<-h.yieldSlots
+		<-h.runQueueSlots
 		for range 2 {
 			require.NoError(t, begin().AwaitAdmission(nil), "an unfinished handshake holds no slot")
 		}

@@ -99,32 +99,32 @@ func (a *Handshake) AwaitAdmission(cancelCh <-chan struct{}) error {
 // reconnect as well. No slot is held during I/O, so a slow peer cannot delay others.
 func (a *Handshake) awaitCPU(cancelCh <-chan struct{}) error {
 	h := a.limiter
-	if !h.acquireYieldSlot(cancelCh) {
+	if !h.acquireRunQueueSlot(cancelCh) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if h.isNodeHost(a.host) && h.ByKey[a.host] <= reservedPerHost {
+		if h.isNodeHost(a.host) && h.ByKey[a.host] <= reservedHandshakesPerHost {
 			return nil // the cluster may need this connection for its quorum
 		}
 		a.withdrawn = true // don't record a failure for the host
 		return errTooManyHandshakes
 	}
 	runtime.Gosched()
-	<-h.yieldSlots
+	<-h.runQueueSlots
 	return nil
 }
 
-// acquireYieldSlot tries to acquire the yieldSlots semaphore for up to maxCPUWait, and reports whether
+// acquireRunQueueSlot tries to acquire the runQueueSlots semaphore for up to maxCPUWait, and reports whether
 // it succeeded. The caller must not hold mu.
-func (h *handshakeLimiter) acquireYieldSlot(cancelCh <-chan struct{}) bool {
+func (h *handshakeLimiter) acquireRunQueueSlot(cancelCh <-chan struct{}) bool {
 	select {
-	case h.yieldSlots <- struct{}{}:
+	case h.runQueueSlots <- struct{}{}:
 		return true
 	default:
 	}
 	timer := h.clock.NewTimer(maxCPUWait)
 	defer timer.Stop()
 	select {
-	case h.yieldSlots <- struct{}{}:
+	case h.runQueueSlots <- struct{}{}:
 		return true
 	case <-timer.Chan():
 	case <-cancelCh:
@@ -143,7 +143,7 @@ func (a *Handshake) applyRateLimit() (time.Duration, error) {
 	}
 	now, bucket := h.clock.Now(), &h.newHostBucket
 	if h.isSuspectHost(a.host) {
-		bucket = &h.suspectBucket
+		bucket = &h.suspectHostBucket
 	}
 	if newHostRateLimit().RefillTime(1-bucket.Tokens(newHostRateLimit(), now)) > minQueueTimeout {
 		a.withdrawn = true // don't record a failure for the host

@@ -28,8 +28,8 @@ const (
 	maxThrottleDelay = 4 * time.Second
 )
 
-// anonymousBudget limits the responses to unauthenticated requests.
-type anonymousBudget struct {
+// unauthenticatedBudget limits the responses to unauthenticated requests.
+type unauthenticatedBudget struct {
 	totalBucket ratelimit.TokenBucket
 	// Hosts share a bucket if their addresses have the same hash.
 	hostBuckets [256]ratelimit.TokenBucket
@@ -42,7 +42,7 @@ type anonymousBudget struct {
 // Throttle returns false if the backlog is too long, ctx is canceled or the connection closes. The
 // gateway should then send at most a short error.
 func (c *GatewayConn) Throttle(ctx context.Context, cost ResponseCost) bool {
-	budget := &c.auth.anonymousBudget
+	budget := &c.auth.unauthenticatedBudget
 	host := &budget.hostBuckets[byte(crc32.ChecksumIEEE(c.host.Addr().AsSlice()))]
 	return c.awaitBudget(ctx, host, hostCostPerSecond, cost) && c.awaitBudget(ctx, &budget.totalBucket, totalCostPerSecond, cost)
 }

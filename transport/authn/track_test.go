@@ -17,7 +17,7 @@ import (
 func TestGatewayConnsCloseWhenTheirCAIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		removed, kept := certstest.New(t), certstest.New(t)
-		creds := kept.AlsoTrusting(removed).NodeCredentials(t, "n1")
+		creds := kept.WithTrustedCA(removed).NodeCredentials(t, "n1")
 		auth := authn.New(authn.Deps{Credentials: func() *certs.Credentials { return creds }})
 		connect := func(ca certstest.CA) *authn.GatewayConn {
 			raw, _ := net.Pipe()

@@ -110,7 +110,7 @@ func TestHandshake(t *testing.T) {
 		{name: "untrusted client", server: n1, client: mallory, clientErr: certs.ErrUnknownCA},
 		{name: "strange node at a node", server: n1, client: malloryNode, clientErr: certs.ErrUnknownCA},
 		{name: "client at a strange node", server: malloryNode, client: alice, clientErr: certs.ErrUnknownCA},
-		{name: "client at a client", server: alice, client: n1, clientErr: certs.ErrWrongType},
+		{name: "client at a client", server: alice, client: n1, clientErr: certs.ErrWrongCertType},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			serverErr, clientErr := runHandshake(t,
@@ -178,7 +178,7 @@ func TestIdentity(t *testing.T) {
 		usage            []x509.ExtKeyUsage
 		want             error
 	}{
-		{"a client that says it is a node", "node/n1", both[:1], certs.ErrWrongType},
+		{"a client that says it is a node", "node/n1", both[:1], certs.ErrWrongCertType},
 		{"a node without an id", "node/", both, certs.ErrNoIdentity},
 		{"nobody", "", both, certs.ErrNoIdentity},
 		{"control characters", "al\nice", both, certs.ErrNoIdentity},

@@ -18,8 +18,8 @@ import (
 // the handshake signature covers them, so both transports can identify the peer from the handshake alone. A
 // claim grants no authority. It only selects among the nodes that the real certificate is valid for.
 
-// withNodeClaim returns a copy of own with a claim for node appended to the chain.
-func withNodeClaim(own tls.Certificate, node string) (*tls.Certificate, error) {
+// appendNodeIDClaim returns a copy of own with a claim for node appended to the chain.
+func appendNodeIDClaim(own tls.Certificate, node string) (*tls.Certificate, error) {
 	claim := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: nodePrincipalPrefix + node},
 		NotBefore: own.Leaf.NotBefore, NotAfter: own.Leaf.NotAfter,
@@ -51,8 +51,8 @@ func nodeInCommonName(cert *x509.Certificate) string {
 // chainForProtocols returns the chain to present for the given ALPN protocols. The claim is only included for
 // Lockstep protocols, because other TLS libraries may reject the extra certificate.
 func (c *Credentials) chainForProtocols(protocols ...string) *tls.Certificate {
-	if c.certWithClaim != nil && slices.ContainsFunc(protocols, func(name string) bool { return strings.HasPrefix(name, "lockstep") }) {
-		return c.certWithClaim
+	if c.certWithNodeIDClaim != nil && slices.ContainsFunc(protocols, func(name string) bool { return strings.HasPrefix(name, "lockstep") }) {
+		return c.certWithNodeIDClaim
 	}
 	return &c.certificate
 }

@@ -17,15 +17,15 @@ import (
 type Credentials struct {
 	certificate tls.Certificate
 	parsedChain []*x509.Certificate
-	// certWithClaim is parsedChain plus a certificate that states the node ID (see withNodeClaim), or
+	// certWithNodeIDClaim is parsedChain plus a certificate that states the node ID (see withNodeClaim), or
 	// nil if the common name already identifies the node.
-	certWithClaim     *tls.Certificate
-	namingRules       NamingRules
-	trustedCAs        []*x509.Certificate
-	roots             *x509.CertPool
-	wallClock         func() time.Time
-	statelessResetKey [sha256.Size]byte
-	certFile          string
+	certWithNodeIDClaim *tls.Certificate
+	namingRules         NamingRules
+	trustedCAs          []*x509.Certificate
+	roots               *x509.CertPool
+	wallClock           func() time.Time
+	statelessResetKey   [sha256.Size]byte
+	certFile            string
 
 	// Principal and Node are the names in the certificate. Node is empty for clients. Servers with
 	// custom NamingRules may derive a different principal from the same certificate.
@@ -70,7 +70,7 @@ func Load(bundle []byte, own KeyPair, wall func() time.Time) (*Credentials, erro
 	return c, nil
 }
 
-// LoadNode is like Load for a node certificate. It returns ErrWrongType if the certificate is not valid for
+// LoadNode is like Load for a node certificate. It returns ErrWrongCertType if the certificate is not valid for
 // node under the naming rules.
 func LoadNode(bundle []byte, own KeyPair, wall func() time.Time, naming NamingRules, node string) (*Credentials, error) {
 	if !isNodeID(node) {
@@ -94,7 +94,7 @@ func LoadNode(bundle []byte, own KeyPair, wall func() time.Time, naming NamingRu
 	// Nodes that share a certificate need different reset keys. Otherwise an attacker could use one node
 	// as an oracle to reset another's connections (RFC 9000, section 21.11).
 	c.statelessResetKey = deriveKey(c.statelessResetKey[:], node)
-	c.certWithClaim, err = withNodeClaim(c.certificate, node)
+	c.certWithNodeIDClaim, err = appendNodeIDClaim(c.certificate, node)
 	if err != nil {
 		return nil, err
 	}
@@ -223,7 +223,7 @@ func (c *Credentials) ServerTLS(protocol string, rejected func(error)) *tls.Conf
 func (c *Credentials) UnverifiedServerTLS(protocol string) *tls.Config {
 	cfg := c.baseTLSConfig(protocol)
 	cfg.ClientAuth = tls.RequireAnyClientCert
-	if c.certWithClaim != nil {
+	if c.certWithNodeIDClaim != nil {
 		cfg.Certificates = nil
 		cfg.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 			return c.chainForProtocols(hello.SupportedProtos...), nil

@@ -10,13 +10,13 @@ var (
 	// ErrExpired is returned for a certificate that has expired or is not valid yet. A wrong wall
 	// clock has the same effect.
 	ErrExpired = errors.New("certificate expired or not valid yet (renew it or check the system clock)")
-	// ErrWrongType is returned for a trusted certificate that is used in the wrong role, such as a client
+	// ErrWrongCertType is returned for a trusted certificate that is used in the wrong role, such as a client
 	// certificate on a node.
-	ErrWrongType = errors.New("wrong type of certificate")
+	ErrWrongCertType = errors.New("wrong type of certificate")
 	// ErrNoIdentity is returned for a certificate that does not identify a principal or node.
 	ErrNoIdentity = errors.New("certificate does not identify a principal or node")
-	// ErrNamingRequired is returned by LoadNode if an external CA is trusted without naming rules.
-	ErrNamingRequired = errors.New("an external CA requires explicit naming rules")
+	// ErrNamingRulesRequired is returned by LoadNode if an external CA is trusted without naming rules.
+	ErrNamingRulesRequired = errors.New("an external CA requires explicit naming rules")
 	// ErrNoCertificate is returned when the peer did not present a certificate.
 	ErrNoCertificate = errors.New("no certificate presented")
 	// ErrKeyMismatch is returned for a private key that does not belong to the certificate.

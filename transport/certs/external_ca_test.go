@@ -172,23 +172,23 @@ func TestUnrelatedCertificatesAreNotNodes(t *testing.T) {
 		attacker testCert
 		want     error
 	}{
-		"a client":                      {mallory, certs.ErrWrongType},
-		"the nodes' certificate behind": {testCert{mallory.key, slices.Concat(mallory.chain, shared.chain)}, certs.ErrWrongType},
-		"a node of the default naming":  {with("cn:node/n2 dns:" + certs.NodeServerName), certs.ErrWrongType},
-		"the name in another field":     {with("cn:n2.locks.example.com"), certs.ErrWrongType},
-		"a SPIFFE ID as common name":    {with("cn:spiffe://example.com/sa/locks"), certs.ErrWrongType},
-		"a wider wildcard":              {with("dns:*.example.com"), certs.ErrWrongType},
-		"a deeper wildcard":             {with("dns:*.n2.locks.example.com"), certs.ErrWrongType},
-		"a longer domain":               {with("dns:n2.locks.example.com.evil.example"), certs.ErrWrongType},
-		"other nodes":                   {with("dns:n3.locks.example.com dns:n22.locks.example.com"), certs.ErrWrongType},
-		"a longer SPIFFE ID":            {with("spiffe://example.com/sa/locks-test"), certs.ErrWrongType},
-		"a star in a SPIFFE ID":         {with("spiffe://example.com/locks/*"), certs.ErrWrongType},
-		"two SPIFFE IDs":                {with("spiffe://example.com/sa/locks spiffe://example.com/sa/web"), certs.ErrWrongType},
+		"a client":                      {mallory, certs.ErrWrongCertType},
+		"the nodes' certificate behind": {testCert{mallory.key, slices.Concat(mallory.chain, shared.chain)}, certs.ErrWrongCertType},
+		"a node of the default naming":  {with("cn:node/n2 dns:" + certs.NodeServerName), certs.ErrWrongCertType},
+		"the name in another field":     {with("cn:n2.locks.example.com"), certs.ErrWrongCertType},
+		"a SPIFFE ID as common name":    {with("cn:spiffe://example.com/sa/locks"), certs.ErrWrongCertType},
+		"a wider wildcard":              {with("dns:*.example.com"), certs.ErrWrongCertType},
+		"a deeper wildcard":             {with("dns:*.n2.locks.example.com"), certs.ErrWrongCertType},
+		"a longer domain":               {with("dns:n2.locks.example.com.evil.example"), certs.ErrWrongCertType},
+		"other nodes":                   {with("dns:n3.locks.example.com dns:n22.locks.example.com"), certs.ErrWrongCertType},
+		"a longer SPIFFE ID":            {with("spiffe://example.com/sa/locks-test"), certs.ErrWrongCertType},
+		"a star in a SPIFFE ID":         {with("spiffe://example.com/locks/*"), certs.ErrWrongCertType},
+		"two SPIFFE IDs":                {with("spiffe://example.com/sa/locks spiffe://example.com/sa/web"), certs.ErrWrongCertType},
 		"issued by a client":            {from(mallory), certs.ErrUnknownCA},
 		"an issuer of the same name":    {testCert{forged.key, slices.Concat(forged.chain, issuing.chain)}, certs.ErrUnknownCA},
 		"an issuer for another domain":  {from(forShop), certs.ErrUnknownCA},
-		"a field without constraints":   {forShop.issue(t, "spiffe://example.com/sa/locks"), certs.ErrWrongType},
-		"an issuer for clients":         {from(limited(withExtKeyUsage(x509.ExtKeyUsageClientAuth))), certs.ErrWrongType},
+		"a field without constraints":   {forShop.issue(t, "spiffe://example.com/sa/locks"), certs.ErrWrongCertType},
+		"an issuer for clients":         {from(limited(withExtKeyUsage(x509.ExtKeyUsageClientAuth))), certs.ErrWrongCertType},
 		"an expired issuer":             {from(limited(expiringIn(-time.Second))), certs.ErrExpired},
 		"an issuer too deep":            {from(last.issue(t, "cn:Lower", asCA)), certs.ErrUnknownCA},
 	} {
@@ -201,7 +201,7 @@ func TestUnrelatedCertificatesAreNotNodes(t *testing.T) {
 		})
 	}
 	_, err := n1.VerifyDialer(shared.chain)
-	require.ErrorIs(t, err, certs.ErrWrongType, "the nodes' certificate is no client")
+	require.ErrorIs(t, err, certs.ErrWrongCertType, "the nodes' certificate is no client")
 }
 
 func TestMisleadingNamesAreRejected(t *testing.T) {
@@ -228,7 +228,7 @@ func TestClientsRecognizeNodesByServerName(t *testing.T) {
 	require.NoError(t, err)
 	for _, names := range []string{"dns:*.example.com", "cn:locks.example.com", "cn:node/n1 dns:" + certs.NodeServerName} {
 		_, err := runHandshake(t, issuing.issue(t, names).withNodeClaim(t, "n1").insecureTLSConfig(), alice.ClientTLS(lockstepProtocol))
-		assert.ErrorIs(t, err, certs.ErrWrongType, names)
+		assert.ErrorIs(t, err, certs.ErrWrongCertType, names)
 	}
 }
 
@@ -341,7 +341,7 @@ func TestExternalCARequiresNamingRules(t *testing.T) {
 	lookalike := testCert{}.issue(t, "", asCA, func(c *x509.Certificate) { c.Subject = builtIn.Certificate().Subject })
 	explicit := certs.DefaultNamingRules()
 	for name, ca := range map[string]testCert{"root": root, "intermediate": issuing, "root with a built-in name": lookalike} {
-		assert.ErrorIs(t, load(ca.bundle(), nil, nil), certs.ErrNamingRequired, name)
+		assert.ErrorIs(t, load(ca.bundle(), nil, nil), certs.ErrNamingRulesRequired, name)
 		assert.ErrorContains(t, load(ca.bundle(), explicit.NodePatterns, nil), "set tls.clients,", name)
 		assert.ErrorContains(t, load(ca.bundle(), nil, explicit.ClientPatterns), "set tls.nodes,", name)
 		assert.NoError(t, load(ca.bundle(), explicit.NodePatterns, explicit.ClientPatterns), name)

@@ -43,7 +43,7 @@ func (c *Credentials) Identify(presented []*x509.Certificate) (principal, node s
 	return c.namingRules.identify(presented[0], claimedNodeID(presented))
 }
 
-// IdentifyServer is like Identify for a server accepted by ClientTLS. It returns ErrWrongType if the server
+// IdentifyServer is like Identify for a server accepted by ClientTLS. It returns ErrWrongCertType if the server
 // is not a node.
 func (c *Credentials) IdentifyServer(presented []*x509.Certificate) (principal, node string, err error) {
 	if len(presented) == 0 {
@@ -52,7 +52,7 @@ func (c *Credentials) IdentifyServer(presented []*x509.Certificate) (principal, 
 	node = cmp.Or(claimedNodeID(presented), nodeInCommonName(presented[0]))
 	switch {
 	case node == "":
-		return "", "", fmt.Errorf("%w: %s is not a node certificate", ErrWrongType, describeCert(presented[0]))
+		return "", "", fmt.Errorf("%w: %s is not a node certificate", ErrWrongCertType, describeCert(presented[0]))
 	case c.Node == "": // clients trust any node that has the right server name
 		return nodePrincipalPrefix + node, node, nil
 	}

@@ -46,7 +46,7 @@ func (n NamingRules) withDefaults() NamingRules {
 	return n
 }
 
-// checkExternalCARules returns an ErrNamingRequired if a default rule would apply to an external CA. The
+// checkExternalCARules returns an ErrNamingRulesRequired if a default rule would apply to an external CA. The
 // defaults accept any common name, which many CAs sign without checking it.
 func (n NamingRules) checkExternalCARules(cas []*x509.Certificate) error {
 	var missing []string
@@ -61,7 +61,7 @@ func (n NamingRules) checkExternalCARules(cas []*x509.Certificate) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s was not created by `lockstepd certs`; set %s, then restart the node (see docs/operate/external-ca.md)",
-		ErrNamingRequired, describeCA(cas[external]), strings.Join(missing, " and "))
+		ErrNamingRulesRequired, describeCA(cas[external]), strings.Join(missing, " and "))
 }
 
 // identify returns a certificate's principal and node ID, if any. claimed is the node ID that the peer
@@ -75,16 +75,16 @@ func (n NamingRules) identify(cert *x509.Certificate, claimed string) (principal
 		return principal, "", err
 	case len(nodes) == 0:
 		return "", "", fmt.Errorf("%w: it belongs to a client (%s) or tls.nodes is wrong: %s matches none of its names %s",
-			ErrWrongType, subjectName(cert), n.NodePatterns, formatNames(names))
+			ErrWrongCertType, subjectName(cert), n.NodePatterns, formatNames(names))
 	case claimed == "" && (len(nodes) > 1 || nodes[0] == wildcardNodeID):
-		return "", "", fmt.Errorf("%w: this is a shared node certificate; use a client certificate", ErrWrongType)
+		return "", "", fmt.Errorf("%w: this is a shared node certificate; use a client certificate", ErrWrongCertType)
 	case claimed == "":
 		claimed = nodes[0]
 	case !isNodeID(claimed) || !slices.Contains(nodes, claimed) && !slices.Contains(nodes, wildcardNodeID):
-		return "", "", fmt.Errorf("%w: it belongs to node %.200s, but this is node %s", ErrWrongType, strings.Join(nodes, " or "), claimed)
+		return "", "", fmt.Errorf("%w: it belongs to node %.200s, but this is node %s", ErrWrongCertType, strings.Join(nodes, " or "), claimed)
 	}
 	if !slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth) {
-		return "", "", fmt.Errorf("%w: the certificate for node %s is missing the extended key usage serverAuth", ErrWrongType, claimed)
+		return "", "", fmt.Errorf("%w: the certificate for node %s is missing the extended key usage serverAuth", ErrWrongCertType, claimed)
 	}
 	if err := checkServerName(cert, n.ServerName); err != nil {
 		return "", "", err
@@ -157,7 +157,7 @@ func checkServerName(cert *x509.Certificate, name string) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %q is not a node certificate because it is missing the DNS name %s; add the name or set "+
-		"server-name to one of %s", ErrWrongType, subjectName(cert), name, formatNames(cert.DNSNames))
+		"server-name to one of %s", ErrWrongCertType, subjectName(cert), name, formatNames(cert.DNSNames))
 }
 
 // formatNames formats the first few names for an error message.

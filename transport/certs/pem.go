@@ -132,7 +132,7 @@ func parseChain(text []byte) ([]*x509.Certificate, error) {
 	return all, nil
 }
 
-// checkTLSCompatible returns an ErrWrongType if common TLS libraries would reject a node's certificate.
+// checkTLSCompatible returns an ErrWrongCertType if common TLS libraries would reject a node's certificate.
 func checkTLSCompatible(cert *x509.Certificate) error {
 	usable := true
 	switch key := cert.PublicKey.(type) {
@@ -142,13 +142,13 @@ func checkTLSCompatible(cert *x509.Certificate) error {
 		usable = key.Params().BitSize >= 256
 	}
 	if !usable {
-		return fmt.Errorf("%w: unsupported key size: use ECDSA with P-256, or RSA with 2048 to 8192 bits", ErrWrongType)
+		return fmt.Errorf("%w: unsupported key size: use ECDSA with P-256, or RSA with 2048 to 8192 bits", ErrWrongCertType)
 	}
 	if !cert.IsCA && bytes.Equal(cert.RawSubject, cert.RawIssuer) {
-		return fmt.Errorf("%w: its subject matches the CA's, so OpenSSL treats it as self-signed; use a different common name", ErrWrongType)
+		return fmt.Errorf("%w: its subject matches the CA's, so OpenSSL treats it as self-signed; use a different common name", ErrWrongCertType)
 	}
 	if cert.KeyUsage != 0 && cert.KeyUsage&x509.KeyUsageDigitalSignature == 0 {
-		return fmt.Errorf("%w: it is missing the key usage digitalSignature", ErrWrongType)
+		return fmt.Errorf("%w: it is missing the key usage digitalSignature", ErrWrongCertType)
 	}
 	return nil
 }

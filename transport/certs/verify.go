@@ -100,7 +100,7 @@ func (c *Credentials) verifyChain(file string, presented []*x509.Certificate, us
 func (c *Credentials) translateVerifyError(file string, presented []*x509.Certificate, usage x509.ExtKeyUsage, err error) error {
 	leaf, signed := describeCertFile(file, presented[0]), c.findChain(presented)
 	if signed == nil {
-		return fmt.Errorf("%w: %s; %s trusts only %s", ErrUnknownCA, leaf, c.describeSelf(), c.describeTrustedCAs())
+		return fmt.Errorf("%w: %s; %s trusts only %s", ErrUnknownCA, leaf, c.describeLocalProcess(), c.describeTrustedCAs())
 	}
 	if err := c.checkValidityPeriod(file, signed); err != nil {
 		return err
@@ -110,7 +110,7 @@ func (c *Credentials) translateVerifyError(file string, presented []*x509.Certif
 		if usage == x509.ExtKeyUsageServerAuth {
 			name = "serverAuth"
 		}
-		return fmt.Errorf("%w: %s: the certificate or its CA is missing the extended key usage %s", ErrWrongType, leaf, name)
+		return fmt.Errorf("%w: %s: the certificate or its CA is missing the extended key usage %s", ErrWrongCertType, leaf, name)
 	}
 	return fmt.Errorf("%w: %s: %w", ErrUnknownCA, leaf, err)
 }
@@ -128,8 +128,8 @@ func (c *Credentials) checkValidityPeriod(file string, ch certChain) error {
 	return nil
 }
 
-// describeSelf describes this process in error messages. Nodes use their ID, because their errors are sent to peers.
-func (c *Credentials) describeSelf() string {
+// describeLocalProcess describes this process in error messages. Nodes use their ID, because their errors are sent to peers.
+func (c *Credentials) describeLocalProcess() string {
 	if c.Node == "" {
 		return "this client"
 	}

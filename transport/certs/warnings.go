@@ -42,13 +42,13 @@ func (c *Credentials) ExpiryWarnings(within time.Duration) []ExpiryWarning {
 		}
 	}
 	leaf, on := c.certificate.Leaf, formatTime(c.NotAfter)
-	renew := "renew it" + commandHint(leaf, "renew")
+	renew := "renew it" + certsCommandHint(leaf, "renew")
 	add(leaf, c.NotAfter,
 		fmt.Sprintf("the certificate for %s expires on %s: %s", c.Principal, on, renew),
 		fmt.Sprintf("the certificate for %s expired on %s, so new connections will fail: %s", c.Principal, on, renew))
 	for _, a := range c.trustedCAs {
 		name, on := describeCA(a), formatTime(a.NotAfter)
-		replace := "replace it" + commandHint(a, "ca add")
+		replace := "replace it" + certsCommandHint(a, "ca add")
 		add(a, a.NotAfter,
 			fmt.Sprintf("the CA %s expires on %s, invalidating all certificates it issued: %s", name, on, replace),
 			fmt.Sprintf("the CA %s expired on %s, invalidating all certificates it issued: "+
@@ -57,8 +57,8 @@ func (c *Credentials) ExpiryWarnings(within time.Duration) []ExpiryWarning {
 	return all
 }
 
-// commandHint returns a `lockstepd certs` hint if cert came from the built-in CA.
-func commandHint(cert *x509.Certificate, command string) string {
+// certsCommandHint returns a `lockstepd certs` hint if cert came from the built-in CA.
+func certsCommandHint(cert *x509.Certificate, command string) string {
 	if !isBuiltInCAName(cert.Issuer) {
 		return ""
 	}

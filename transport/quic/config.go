@@ -34,8 +34,8 @@ type Config struct {
 	MaxStreams int
 	// Backlog is how many connections may wait to be accepted. It must be positive.
 	Backlog int
-	// DialFrom is the local address for dialing in a process that does not listen.
-	DialFrom string
+	// LocalDialAddr is the local address for dialing in a process that does not listen.
+	LocalDialAddr string
 }
 
 // DefaultConfig returns a Config that detects a half-open connection within four seconds, and
@@ -51,7 +51,7 @@ func DefaultConfig() Config {
 		InitialIncomingWindow: 1 << 20,
 		MaxStreams:            16 << 10,
 		Backlog:               1 << 10,
-		DialFrom:              ":0",
+		LocalDialAddr:         ":0",
 	}
 }
 

@@ -147,7 +147,7 @@ func (n *Network) socketForDial() (*udpSocket, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if len(n.sockets) == 0 {
-		s, err := n.openSocket(n.cfg.DialFrom)
+		s, err := n.openSocket(n.cfg.LocalDialAddr)
 		if err != nil {
 			return nil, err
 		}

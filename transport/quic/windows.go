@@ -27,7 +27,7 @@ const (
 type windowLimiter struct {
 	mu            sync.Mutex
 	openConnCount int
-	// Tally tracks window growth per principal.
+	// UsageCounter tracks window growth per principal.
 	ratelimit.UsageCounter[string]
 }
 

@@ -22,18 +22,18 @@ const (
 	// fallbackDelay is how long to wait for the first transport before also trying the second. RFC 8305
 	// recommends 100 to 250 ms.
 	fallbackDelay = 150 * time.Millisecond
-	// connectedFallbackDelay is how long to wait before trying the second transport if the TCP socket has
+	// postConnectFallbackDelay is how long to wait before trying the second transport if the TCP socket has
 	// already connected. A slow handshake then usually means that the node is busy, and a second
 	// handshake would only add load. The socket could also lead to a proxy that accepts every
 	// connection, so we still fall back eventually. The value must exceed the two seconds for which a
 	// node may queue a handshake, yet leave time for the fallback.
-	connectedFallbackDelay = 2300 * time.Millisecond
-	// nodeConnectedFallbackDelay is used instead of connectedFallbackDelay when a node is dialing, because node dials
+	postConnectFallbackDelay = 2300 * time.Millisecond
+	// nodePostConnectFallbackDelay is used instead of postConnectFallbackDelay when a node is dialing, because node dials
 	// time out after two seconds.
-	nodeConnectedFallbackDelay = 1200 * time.Millisecond
-	// rejectionTimeout is how long to wait for the other transport after a rejection. A TLS-inspecting
+	nodePostConnectFallbackDelay = 1200 * time.Millisecond
+	// waitAfterRejection is how long to wait for the other transport after a rejection. A TLS-inspecting
 	// firewall presents an untrusted certificate over TCP, but may let QUIC through.
-	rejectionTimeout = 500 * time.Millisecond
+	waitAfterRejection = 500 * time.Millisecond
 	// minRetryTimeout is the minimum timeout for retrying the preferred transport after the fallback has
 	// connected.
 	minRetryTimeout = 50 * time.Millisecond
@@ -57,10 +57,10 @@ func chooseTransports(requested transport.Name, node bool) (preferred, fallback 
 
 // fallbackDialer dials with the preferred transport and falls back to the other.
 type fallbackDialer struct {
-	clock                  clockwork.Clock
-	networksByName         map[transport.Name]transport.Network
-	preferred, fallback    transport.Name
-	connectedFallbackDelay time.Duration
+	clock                    clockwork.Clock
+	networksByName           map[transport.Name]transport.Network
+	preferred, fallback      transport.Name
+	postConnectFallbackDelay time.Duration
 
 	mu sync.Mutex
 	// fallbackTimeByAddr records when each address last needed the fallback transport.
@@ -69,12 +69,12 @@ type fallbackDialer struct {
 
 func newDialer(requested transport.Name, node bool, overUDP, overTCP transport.Network) *fallbackDialer {
 	d := &fallbackDialer{
-		clock: clockwork.NewRealClock(), fallbackTimeByAddr: map[string]time.Time{}, connectedFallbackDelay: connectedFallbackDelay,
+		clock: clockwork.NewRealClock(), fallbackTimeByAddr: map[string]time.Time{}, postConnectFallbackDelay: postConnectFallbackDelay,
 		networksByName: map[transport.Name]transport.Network{transport.QUIC: overUDP, transport.TCP: overTCP},
 	}
 	d.preferred, d.fallback = chooseTransports(requested, node)
 	if node {
-		d.connectedFallbackDelay = nodeConnectedFallbackDelay
+		d.postConnectFallbackDelay = nodePostConnectFallbackDelay
 	}
 	return d
 }
@@ -160,7 +160,7 @@ func (d *fallbackDialer) raceTransports(ctx context.Context, address string, fir
 	go try(first)
 	result, ok := d.awaitResult(fallbackDelay, results)
 	if !ok && connected.Load() {
-		result, ok = d.awaitResult(d.connectedFallbackDelay-fallbackDelay, results)
+		result, ok = d.awaitResult(d.postConnectFallbackDelay-fallbackDelay, results)
 	}
 	if ok && (result.isConclusive() || ctx.Err() != nil) {
 		return result
@@ -175,7 +175,7 @@ func (d *fallbackDialer) raceTransports(ctx context.Context, address string, fir
 	if !errors.Is(result.err, transport.ErrRejected) && !errors.Is(result.err, transport.ErrNotTLS) {
 		return mergeResults(result, <-results)
 	}
-	if other, ok := d.awaitResult(rejectionTimeout, results); ok && other.isConclusive() {
+	if other, ok := d.awaitResult(waitAfterRejection, results); ok && other.isConclusive() {
 		return other
 	}
 	return result
@@ -206,12 +206,12 @@ func mergeResults(earlier, later dialResult) dialResult {
 	return later
 }
 
-// tcpConnectedKey is the context key for an *atomic.Bool that connectSignalingSockets sets once TCP has connected.
+// tcpConnectedKey is the context key for an *atomic.Bool that notifyingSocketProvider sets once TCP has connected.
 type tcpConnectedKey struct{}
 
-type connectSignalingSockets struct{ tcp.SocketProvider }
+type notifyingSocketProvider struct{ tcp.SocketProvider }
 
-func (t connectSignalingSockets) Dial(ctx context.Context, address string) (net.Conn, error) {
+func (t notifyingSocketProvider) Dial(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := t.SocketProvider.Dial(ctx, address)
 	if connected, racing := ctx.Value(tcpConnectedKey{}).(*atomic.Bool); racing && err == nil {
 		connected.Store(true)

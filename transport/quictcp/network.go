@@ -32,7 +32,7 @@ func DefaultConfig(via transport.Name) Config {
 type Deps struct {
 	Auth *authn.Authenticator
 	// ListenUDP, TCPSockets and Resolver default to the system implementations. TCP dials from the host
-	// in Config.QUIC.DialFrom.
+	// in Config.QUIC.LocalDialAddr.
 	ListenUDP  quic.ListenPacketFunc
 	TCPSockets tcp.SocketProvider
 	Resolver   happyeyeballs.Resolver
@@ -60,7 +60,7 @@ func New(cfg Config, deps Deps) (*Network, error) {
 		deps.ListenUDP = quic.ListenUDP
 	}
 	if deps.TCPSockets == nil {
-		from, _ := netip.ParseAddrPort(cfg.QUIC.DialFrom) // if no host is set, the kernel chooses the source address
+		from, _ := netip.ParseAddrPort(cfg.QUIC.LocalDialAddr) // if no host is set, the kernel chooses the source address
 		deps.TCPSockets = tcp.SystemSockets{LocalAddr: from.Addr()}
 	}
 	if deps.Resolver == nil {
@@ -70,7 +70,7 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	dnsCache := happyeyeballs.NewDNSCache(deps.Resolver, clock)
 	overUDP, udpErr := quic.New(cfg.QUIC, quic.Deps{ListenPacket: deps.ListenUDP, Auth: deps.Auth, Resolver: dnsCache})
 	overTCP, tcpErr := tcp.New(cfg.TCP, tcp.Deps{
-		Sockets: connectSignalingSockets{deps.TCPSockets}, Handshaker: tcp.NewTLSHandshaker(deps.Auth), Clock: clock, Resolver: dnsCache, OnSocketLimit: deps.OnSocketLimit,
+		Sockets: notifyingSocketProvider{deps.TCPSockets}, Handshaker: tcp.NewTLSHandshaker(deps.Auth), Clock: clock, Resolver: dnsCache, OnSocketLimit: deps.OnSocketLimit,
 		OnBadProxyHeader: deps.Auth.ReportRejection,
 	})
 	if err := errors.Join(cfg.DialTransport.Validate(), udpErr, tcpErr); err != nil {

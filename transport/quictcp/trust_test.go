@@ -22,7 +22,7 @@ import (
 func TestDial_DuringCARotation(t *testing.T) {
 	forEachTransport(t, func(t *testing.T, via transport.Name) {
 		old, fresh := certstest.New(t), certstest.New(t)
-		all := fresh.AlsoTrusting(old)
+		all := fresh.WithTrustedCA(old)
 		for _, c := range []struct {
 			name         string
 			node, client *certs.Credentials
@@ -30,7 +30,7 @@ func TestDial_DuringCARotation(t *testing.T) {
 		}{
 			{"the node lacks the new CA", old.NodeCredentials(t, "n1"), all.ClientCredentials(t, "alice"), "node n1 trusts only"},
 			{"the client lacks the new CA", all.NodeCredentials(t, "n1"), old.ClientCredentials(t, "alice"), "this client trusts only"},
-			{"the node has dropped the old CA", fresh.NodeCredentials(t, "n1"), old.AlsoTrusting(fresh).ClientCredentials(t, "alice"), "node n1 trusts only"},
+			{"the node has dropped the old CA", fresh.NodeCredentials(t, "n1"), old.WithTrustedCA(fresh).ClientCredentials(t, "alice"), "node n1 trusts only"},
 		} {
 			t.Run(c.name, func(t *testing.T) {
 				listener := listen(t, newTestPeer(t, via, c.node), "127.0.0.1:0")
@@ -49,7 +49,7 @@ func TestDial_DuringCARotation(t *testing.T) {
 func TestDistrustedAndOutdatedConnsDuringCARotation(t *testing.T) {
 	forEachTransport(t, func(t *testing.T, via transport.Name) {
 		old, fresh := certstest.New(t), certstest.New(t)
-		node, client := newTestPeer(t, via, old.AlsoTrusting(fresh).NodeCredentials(t, "n1")), newTestPeer(t, via, old.AlsoTrusting(fresh).ClientCredentials(t, "alice"))
+		node, client := newTestPeer(t, via, old.WithTrustedCA(fresh).NodeCredentials(t, "n1")), newTestPeer(t, via, old.WithTrustedCA(fresh).ClientCredentials(t, "alice"))
 		listener := listen(t, node, "127.0.0.1:0")
 		connect := func() transport.Conn {
 			conn, err := client.Dial(testContext(t), listener.Addr())
@@ -63,8 +63,8 @@ func TestDistrustedAndOutdatedConnsDuringCARotation(t *testing.T) {
 		require.Equal(t, map[string]int{oldID: 1}, node.ClientCountsByCA())
 		require.Empty(t, slices.Concat(node.DistrustedConns(), client.DistrustedConns(), node.OutdatedConns(), client.OutdatedConns()))
 
-		node.creds.Store(old.AlsoTrusting(fresh).NodeCredentials(t, "n1"))
-		client.creds.Store(fresh.AlsoTrusting(old).ClientCredentials(t, "alice"))
+		node.creds.Store(old.WithTrustedCA(fresh).NodeCredentials(t, "n1"))
+		client.creds.Store(fresh.WithTrustedCA(old).ClientCredentials(t, "alice"))
 		require.Equal(t, []transport.Conn{first}, client.OutdatedConns())
 		require.Empty(t, slices.Concat(node.DistrustedConns(), client.DistrustedConns()))
 		connect()
@@ -146,19 +146,19 @@ func TestExpiringCertificatesAreLogged(t *testing.T) {
 func TestCertificatesFromFormerCAAreLogged(t *testing.T) {
 	forEachTransport(t, func(t *testing.T, via transport.Name) {
 		old, fresh := certstest.New(t), certstest.New(t)
-		node := newTestPeer(t, via, old.AlsoTrusting(fresh).NodeCredentials(t, "n1"))
+		node := newTestPeer(t, via, old.WithTrustedCA(fresh).NodeCredentials(t, "n1"))
 		listener := listen(t, node, "127.0.0.1:0")
 		dial := func(creds *certs.Credentials) {
 			_, err := newTestPeer(t, via, creds).Dial(testContext(t), listener.Addr())
 			require.NoError(t, err)
 		}
-		dial(old.AlsoTrusting(fresh).ClientCredentials(t, "alice"))
+		dial(old.WithTrustedCA(fresh).ClientCredentials(t, "alice"))
 		require.NotContains(t, node.log.String(), "former", "the node has such a certificate itself")
 		node.creds.Store(certstest.CA{CA: fresh.CA, Bundle: slices.Concat(old.Bundle, fresh.Bundle)}.NodeCredentials(t, "n1"))
 		for range 2 {
-			dial(old.AlsoTrusting(fresh).ClientCredentials(t, "alice"))
+			dial(old.WithTrustedCA(fresh).ClientCredentials(t, "alice"))
 		}
-		dial(old.AlsoTrusting(fresh).ClientCredentials(t, "bob"))
+		dial(old.WithTrustedCA(fresh).ClientCredentials(t, "bob"))
 		dial(fresh.ClientCredentials(t, "carol"))
 		require.Equal(t, 2, strings.Count(node.log.String(), "former CA; "))
 		require.NotRegexp(t, "former CA.*carol", node.log.String())

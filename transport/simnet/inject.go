@@ -134,7 +134,7 @@ func (n *Net) setCut(from, to string, cut bool) {
 	blocked := w.isBlocked()
 	w.isCut = cut
 	if blocked && !w.isBlocked() {
-		w.resendBlocked()
+		w.resendBlockedSegments()
 	}
 }
 

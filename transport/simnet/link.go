@@ -30,11 +30,11 @@ func (n *Net) handleSegmentEvent(p *segment) {
 
 // link is a one-way path between two hosts. Its fields are guarded by net.mu.
 type link struct {
-	net     *Net
-	hosts   linkKey
-	quality LinkQuality
-	isIdeal bool // set if the link has no delays or faults
-	isCut   bool
+	net          *Net
+	hosts        linkKey
+	quality      LinkQuality
+	isUnimpaired bool // set if the link has no delays or faults
+	isCut        bool
 	// blockedSegments holds the segments blocked by a cut or by MaxPacketSize, in order.
 	blockedSegments []*segment
 	// sendQueue holds the sockets waiting for bandwidth. The first one is currently transmitting.
@@ -46,23 +46,23 @@ func (w *link) isBlocked() bool { return w.isCut || w.quality.LossRate >= 1 }
 
 func (w *link) setQuality(q LinkQuality) {
 	w.quality = q
-	w.isIdeal = q == LinkQuality{RetransmitTimeout: q.RetransmitTimeout}
+	w.isUnimpaired = q == LinkQuality{RetransmitTimeout: q.RetransmitTimeout}
 	if !w.isBlocked() {
-		w.resendBlocked()
+		w.resendBlockedSegments()
 	}
 }
 
 func (w *link) sendSegment(p *segment, now time.Duration) {
 	s := p.sender
-	if w.quality.Bandwidth == 0 && s.firstQueued == nil {
+	if w.quality.Bandwidth == 0 && s.firstQueuedSegment == nil {
 		w.scheduleArrival(p, now)
 		return
 	}
 	s.unsentBytes += len(p.data)
-	if s.firstQueued != nil {
+	if s.firstQueuedSegment != nil {
 		return
 	}
-	s.firstQueued, w.sendQueue = p, append(w.sendQueue, s)
+	s.firstQueuedSegment, w.sendQueue = p, append(w.sendQueue, s)
 	if len(w.sendQueue) == 1 {
 		w.transmitNext(now)
 	} else {
@@ -72,7 +72,7 @@ func (w *link) sendSegment(p *segment, now time.Duration) {
 
 // transmitNext starts transmitting a segment from the first socket in the send queue.
 func (w *link) transmitNext(now time.Duration) {
-	p := w.sendQueue[0].firstQueued
+	p := w.sendQueue[0].firstQueuedSegment
 	var delay time.Duration
 	if bandwidth := w.quality.Bandwidth; bandwidth > 0 {
 		delay = time.Duration(int64(p.wireSize()) * int64(time.Second) / bandwidth)
@@ -85,8 +85,8 @@ func (w *link) transmitNext(now time.Duration) {
 func (w *link) finishTransmit(p *segment) {
 	s, now := p.sender, w.net.eventQueue.Now()
 	p.isTransmitting, w.sendQueue = false, w.sendQueue[1:]
-	s.firstQueued = p.next
-	if s.firstQueued != nil && !s.closedSilently {
+	s.firstQueuedSegment = p.next
+	if s.firstQueuedSegment != nil && !s.closedSilently {
 		w.sendQueue = append(w.sendQueue, s)
 	}
 	s.unsentBytes -= len(p.data)
@@ -144,8 +144,8 @@ func (w *link) retransmitTimeout() time.Duration {
 	return max(MinRetransmitTimeout, 3*(w.quality.Latency+w.quality.Jitter+reverse.Latency+reverse.Jitter))
 }
 
-// resendBlocked retransmits the segments that were blocked by a cut or by MaxPacketSize.
-func (w *link) resendBlocked() {
+// resendBlockedSegments retransmits the segments that were blocked by a cut or by MaxPacketSize.
+func (w *link) resendBlockedSegments() {
 	for _, p := range w.blockedSegments {
 		w.scheduleArrival(p, w.net.eventQueue.Now())
 	}

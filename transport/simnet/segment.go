@@ -64,7 +64,7 @@ func (s *socket) send(kind segmentKind, data []byte) {
 	}
 	s.middlebox.lastUsedAt = now
 	switch {
-	case w.isIdeal && !w.isCut && s.firstInFlight == nil:
+	case w.isUnimpaired && !w.isCut && s.firstInFlight == nil:
 		n.deliverSegment(p)
 	case kind == segmentReset:
 		n.eventQueue.Add(now+w.quality.Latency+w.quality.Jitter, p)

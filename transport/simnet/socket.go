@@ -48,9 +48,9 @@ type socket struct {
 	readTimer    clockwork.Timer
 
 	recvBuf bytes.Buffer
-	// firstInFlight and lastInFlight delimit a list. firstQueued is the first segment that is still
+	// firstInFlight and lastInFlight delimit a list. firstQueuedSegment is the first segment that is still
 	// waiting for bandwidth.
-	firstInFlight, firstQueued, lastInFlight *segment
+	firstInFlight, firstQueuedSegment, lastInFlight *segment
 	// peerUnreadBytes includes unsentBytes, which are still queued for bandwidth.
 	peerUnreadBytes, unsentBytes int
 	isWriteBlocked               bool

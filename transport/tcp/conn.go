@@ -107,7 +107,7 @@ func (c *conn) OpenStream(ctx context.Context, purpose transport.StreamPurpose) 
 		c.lastStreamID += 2
 	}
 	s := c.newStream(c.lastStreamID, purpose)
-	s.isOpenUnsent = true
+	s.openFramePending = true
 	return s, nil
 }
 

@@ -90,7 +90,7 @@ var protocolViolations = map[string][]frameHeader{
 	"beyond the window":     {{frameOpen, 1, 1}, {frameData, 1, initialClientWindow}, {frameData, 1, 1}},
 	"data after the end":    {{frameOpen, 1, 1}, {frameEnd, 1, 0}, {frameData, 1, 1}},
 	"a long frame":          {{frameData, 7, maxPayload + 1}},
-	"a long reason":         {{frameClose, connStreamID, transport.MaxCloseReason + 1}},
+	"a long reason":         {{frameClose, connStreamID, transport.MaxCloseReasonSize + 1}},
 	"credit that overflows": {{frameOpen, 1, 1}, {frameCredit, 1, 1}},
 	"a ping on a stream":    {{frameOpen, 1, 1}, {framePing, 1, 0}},
 	"streams that are reset before they are accepted": slices.Repeat(

@@ -11,22 +11,22 @@ import (
 // guarded by conn.mu.
 type flowCredit struct {
 	remaining int
-	// blockedSent is set once a frameBlocked frame has been sent to request more credit.
-	blockedSent bool
+	// blockedFrameSent is set once a frameBlocked frame has been sent to request more credit.
+	blockedFrameSent bool
 }
 
 func (c *flowCredit) add(h frameHeader) error {
 	if int(h.value) > maxCredit-c.remaining {
 		return h.protocolError("too much credit")
 	}
-	c.remaining, c.blockedSent = c.remaining+int(h.value), false
+	c.remaining, c.blockedFrameSent = c.remaining+int(h.value), false
 	return nil
 }
 
 func (c *conn) hasOrRequestCredit(credit *flowCredit, stream uint32) bool {
-	if credit.remaining == 0 && !credit.blockedSent {
+	if credit.remaining == 0 && !credit.blockedFrameSent {
 		testprobe.Reached(testprobe.TCPBlockedByFlowControl)
-		credit.blockedSent = true
+		credit.blockedFrameSent = true
 		c.sendFrame(frameHeader{kind: frameBlocked, streamID: stream}, nil)
 	}
 	return credit.remaining > 0

@@ -75,7 +75,7 @@ func (f *frameReader) readFrame() (h frameHeader, payload []byte, err error) {
 	}
 	h = frameHeader{frameKind(f.headerBuf[0]), binary.BigEndian.Uint32(f.headerBuf[1:]), binary.BigEndian.Uint32(f.headerBuf[5:])}
 	switch {
-	case h.value > maxCredit, h.kind == frameData && h.value > maxPayload, h.kind == frameClose && h.value > transport.MaxCloseReason:
+	case h.value > maxCredit, h.kind == frameData && h.value > maxPayload, h.kind == frameClose && h.value > transport.MaxCloseReasonSize:
 		return h, nil, h.protocolError("value is too large")
 	case h.kind == frameData, h.kind == frameClose:
 		f.payloadBuf = frameBufferPool.Get().(*[maxTLSRecord]byte)

@@ -43,7 +43,7 @@ func newGatewayTLSConn(conn *tls.Conn, underlying *limitedConn) net.Conn {
 		enableKeepAlive(s)
 	}
 	underlying.remainingBytes = maxHandshakeBytes
-	return gatewayTLSConn{conn, budgetedTLSConn{conn, underlying}}
+	return gatewayTLSConn{conn, readLimitedTLSConn{conn, underlying}}
 }
 
 func enableKeepAlive(s *socket) {
@@ -57,7 +57,7 @@ func enableKeepAlive(s *socket) {
 // gatewayTLSConn hides the *tls.Conn type from the gateway and limits TLS protocol overhead.
 type gatewayTLSConn struct {
 	net.Conn
-	reader budgetedTLSConn
+	reader readLimitedTLSConn
 }
 
 // PreventEviction implements authn.EvictableConn.
@@ -67,9 +67,9 @@ func (d gatewayTLSConn) PreventEviction() {
 	}
 }
 
-// HasSpareCapacity implements authn.ExtendableConn.
+// HasSpareCapacity implements authn.ExtendableTimeoutConn.
 func (d gatewayTLSConn) HasSpareCapacity() bool {
-	underlying, ok := d.reader.underlying.Conn.(authn.ExtendableConn)
+	underlying, ok := d.reader.underlying.Conn.(authn.ExtendableTimeoutConn)
 	return ok && underlying.HasSpareCapacity()
 }
 

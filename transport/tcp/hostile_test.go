@@ -167,7 +167,7 @@ func TestTLSBufferingBoundedAfterHandshake(t *testing.T) {
 		go far.Write(make([]byte, 1<<20))
 		underlying := &limitedConn{Conn: near, remainingBytes: maxHandshakeBytes}
 		for ; times > 0 && err == nil; times-- {
-			_, err = budgetedTLSConn{overheadReader{underlying, tlsRecordOverhead + extra}, underlying}.Read(make([]byte, data))
+			_, err = readLimitedTLSConn{overheadReader{underlying, tlsRecordOverhead + extra}, underlying}.Read(make([]byte, data))
 		}
 		return err
 	}

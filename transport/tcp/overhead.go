@@ -16,8 +16,8 @@ const (
 	principalOverheadBudget = 64 << 10
 	// responseFrameCost is the cost of a frame that needs a system call to respond to. Other frames cost 1.
 	responseFrameCost = 16
-	// Data received for a closed stream is discarded, and costs one unit per discardedBytesPerCost bytes.
-	discardedBytesPerCost = 256
+	// Data received for a closed stream is discarded, and costs one unit per discardedBytesPerCostUnit bytes.
+	discardedBytesPerCostUnit = 256
 )
 
 // overheadLimiter rate-limits each principal's frames that do not advance any stream. These frames bypass flow control
@@ -70,7 +70,7 @@ func (c *conn) frameOverheadCost(h frameHeader) int {
 	case h.kind == framePing:
 		return responseFrameCost
 	case h.kind == frameData && s == nil:
-		return 1 + int(h.value)/discardedBytesPerCost
+		return 1 + int(h.value)/discardedBytesPerCostUnit
 	case h.kind == frameOpen && c.err == nil, h.kind == frameData && h.value > 0: // already limited by flow control
 		return 0
 	case s != nil && s.resetErr == nil && (h.kind == frameReset || h.kind == frameEnd && !s.endReceived): // can only happen once per stream

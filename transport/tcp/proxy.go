@@ -44,7 +44,7 @@ func (s *socket) readProxyHeader(trusted TrustedProxies, report func(net.Addr, e
 		return err
 	}
 	rest, _ := in.Peek(in.Buffered()) // only returns buffered data
-	s.peeked = bytes.Clone(rest)
+	s.peekedData = bytes.Clone(rest)
 	if client != nil {
 		s.proxiedAddr = client
 		s.limiter.moveToProxiedHost(s)

@@ -96,7 +96,7 @@ func (c *conn) handleOpenFrame(h frameHeader) error {
 func (c *conn) isLocalStreamID(id uint32) bool { return id%2 == c.lastStreamID%2 }
 
 func (s *stream) handleFrame(h frameHeader, payload []byte) error {
-	if s.isOpenUnsent {
+	if s.openFramePending {
 		return h.protocolError("stream has not been opened yet")
 	}
 	switch h.kind { //nolint:exhaustive // the other kinds are connection-level frames

@@ -14,32 +14,34 @@ type socket struct {
 	net.Conn
 	// hasRecentRead is set whenever data is received, and cleared by each idle check.
 	hasRecentRead atomic.Bool
-	// limiter is nil for outgoing sockets. limiter.mu guards host, isAuthenticated and arrivedInFlood.
-	limiter                         *socketLimiter
-	host                            netip.Prefix
-	isAuthenticated, arrivedInFlood bool
+	// limiter is nil for outgoing sockets. limiter.mu guards host, isAuthenticated and acceptedDuringFlood.
+	limiter                              *socketLimiter
+	host                                 netip.Prefix
+	isAuthenticated, acceptedDuringFlood bool
 	// proxiedAddr is the client address from the PROXY header, if any.
 	proxiedAddr net.Addr
-	// peeked holds data that Read returns first.
-	peeked []byte
+	// peekedData holds data that Read returns first.
+	peekedData []byte
 
 	mu sync.Mutex
 	// writeQueue holds the data waiting to be written in the background. unwrittenBytes is its length
-	// plus the size of the write in progress, and never exceeds maxUnwritten.
-	writeQueue                   []byte
-	unwrittenBytes, maxUnwritten int
+	// plus the size of the write in progress, and never exceeds maxUnwrittenBytes.
+	writeQueue                        []byte
+	unwrittenBytes, maxUnwrittenBytes int
 	// onDrained, if not nil, is called after each background write, without mu held.
 	onDrained func()
 	// onFlushed, if not nil, is called once all queued data has been written.
 	onFlushed func()
 }
 
-func newSocket(conn net.Conn) *socket { return &socket{Conn: conn, maxUnwritten: maxClientBacklog} }
+func newSocket(conn net.Conn) *socket {
+	return &socket{Conn: conn, maxUnwrittenBytes: maxClientBacklog}
+}
 
 func (s *socket) Read(p []byte) (int, error) {
-	if len(s.peeked) > 0 {
-		n := copy(p, s.peeked)
-		s.peeked = s.peeked[n:]
+	if len(s.peekedData) > 0 {
+		n := copy(p, s.peekedData)
+		s.peekedData = s.peekedData[n:]
 		return n, nil
 	}
 	n, err := s.Conn.Read(p)
@@ -51,14 +53,14 @@ func (s *socket) Read(p []byte) (int, error) {
 
 // peek waits for the next byte, and leaves it for Read.
 func (s *socket) peek() (byte, error) {
-	if len(s.peeked) == 0 {
+	if len(s.peekedData) == 0 {
 		next := make([]byte, 1)
 		if _, err := io.ReadFull(s, next); err != nil {
 			return 0, err
 		}
-		s.peeked = next
+		s.peekedData = next
 	}
-	return s.peeked[0], nil
+	return s.peekedData[0], nil
 }
 
 func (s *socket) RemoteAddr() net.Addr {
@@ -71,7 +73,7 @@ func (s *socket) RemoteAddr() net.Addr {
 // PreventEviction implements authn.EvictableConn.
 func (s *socket) PreventEviction() { s.limiter.markAuthenticated(s, false /* isNode */) }
 
-// HasSpareCapacity implements authn.ExtendableConn.
+// HasSpareCapacity implements authn.ExtendableTimeoutConn.
 func (s *socket) HasSpareCapacity() bool { return s.limiter.hasSpareCapacity(s) }
 
 // Write only fails if the queue is full. Network errors are reported by Read instead, so that the
@@ -87,7 +89,7 @@ func (s *socket) Write(p []byte) (int, error) {
 	switch {
 	case len(rest) == 0:
 		return len(p), nil
-	case s.unwrittenBytes+len(rest) > s.maxUnwritten:
+	case s.unwrittenBytes+len(rest) > s.maxUnwrittenBytes:
 		return 0, errPeerNotReading
 	case s.unwrittenBytes == 0:
 		go s.drainWriteQueue()
@@ -138,7 +140,7 @@ func (s *socket) drainWriteQueue() {
 func (s *socket) configureWriteQueue(limit int, onDrained func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.maxUnwritten, s.onDrained = limit, onDrained
+	s.maxUnwrittenBytes, s.onDrained = limit, onDrained
 }
 
 // writeBacklog returns the number of bytes not yet written to the kernel.

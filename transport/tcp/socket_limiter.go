@@ -29,9 +29,9 @@ type socketLimiter struct {
 	// onLimit, if not nil, is called when a socket is closed because of maxSockets.
 	onLimit func()
 
-	mu              sync.Mutex
-	unauthenticated ratelimit.PendingConnSet[netip.Prefix]
-	authenticated   ratelimit.UsageCounter[netip.Prefix]
+	mu                     sync.Mutex
+	unauthenticatedSockets ratelimit.PendingConnSet[netip.Prefix]
+	authenticatedCounts    ratelimit.UsageCounter[netip.Prefix]
 }
 
 // registerSocket registers a new connection, evicting an older unauthenticated one if necessary.
@@ -39,9 +39,9 @@ func (a *socketLimiter) registerSocket(raw net.Conn) *socket {
 	s := newSocket(raw)
 	s.limiter, s.host = a, authn.HostKey(raw.RemoteAddr())
 	a.mu.Lock()
-	free := a.maxSockets - int(a.authenticated.Total)
-	evicted := a.unauthenticated.Add(s, s.host, min(maxUnauthenticatedSockets, free))
-	s.arrivedInFlood = a.isFlooded(s)
+	free := a.maxSockets - int(a.authenticatedCounts.Total)
+	evicted := a.unauthenticatedSockets.Add(s, s.host, min(maxUnauthenticatedSockets, free))
+	s.acceptedDuringFlood = a.isFlooded(s)
 	a.mu.Unlock()
 	if evicted == nil {
 		return s
@@ -57,10 +57,10 @@ func (a *socketLimiter) registerSocket(raw net.Conn) *socket {
 func (a *socketLimiter) moveToProxiedHost(s *socket) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.unauthenticated.Remove(s) {
+	if a.unauthenticatedSockets.Remove(s) {
 		s.host = authn.HostKey(s.RemoteAddr())
-		a.unauthenticated.Add(s, s.host, maxUnauthenticatedSockets) // cannot evict, since Leave freed a slot
-		s.arrivedInFlood = a.isFlooded(s)
+		a.unauthenticatedSockets.Add(s, s.host, maxUnauthenticatedSockets) // cannot evict, since Leave freed a slot
+		s.acceptedDuringFlood = a.isFlooded(s)
 	}
 }
 
@@ -69,24 +69,24 @@ func (a *socketLimiter) moveToProxiedHost(s *socket) {
 func (a *socketLimiter) hasSpareCapacity(s *socket) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return !s.arrivedInFlood && !a.isFlooded(s)
+	return !s.acceptedDuringFlood && !a.isFlooded(s)
 }
 
 // isFlooded reports whether there are too many unauthenticated sockets to give s extra time. A flood
 // from a few hosts does not affect the others. The caller must hold mu.
 func (a *socketLimiter) isFlooded(s *socket) bool {
-	free := a.maxSockets - int(a.authenticated.Total)
-	return !a.unauthenticated.IsWithinFairShare(s, min(maxSlowSockets, free/socketReserveDivisor))
+	free := a.maxSockets - int(a.authenticatedCounts.Total)
+	return !a.unauthenticatedSockets.IsWithinFairShare(s, min(maxSlowSockets, free/socketReserveDivisor))
 }
 
 // markAuthenticated protects a socket from eviction. If the host has reached its limit, it closes the
 // socket instead, and the client falls back to QUIC, which does not need a file descriptor.
 func (a *socketLimiter) markAuthenticated(s *socket, isNode bool) {
 	a.mu.Lock()
-	fits := a.authenticated.HasCapacityFor(s.host, 1, a.hostLimit(isNode))
-	if fits && a.unauthenticated.Remove(s) {
+	fits := a.authenticatedCounts.HasCapacityFor(s.host, 1, a.hostLimit(isNode))
+	if fits && a.unauthenticatedSockets.Remove(s) {
 		s.isAuthenticated = true
-		a.authenticated.Add(s.host, 1)
+		a.authenticatedCounts.Add(s.host, 1)
 	}
 	rejected := !fits && !s.isAuthenticated
 	a.mu.Unlock()
@@ -113,19 +113,19 @@ func (a *socketLimiter) measureCapacity(r capacity.UsageReport, l *capacity.Limi
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var top capacity.TopConsumer
-	for host, n := range a.authenticated.ByKey {
+	for host, n := range a.authenticatedCounts.ByKey {
 		top = top.Max(capacity.TopConsumer{Kind: "host", Name: host.Addr().String(), Used: n})
 	}
-	r.ObserveFairShare(l, top, a.authenticated.Total, 2*a.hostLimit(false /* isNode */), 1)
+	r.ObserveFairShare(l, top, a.authenticatedCounts.Total, 2*a.hostLimit(false /* isNode */), 1)
 }
 
 // releaseSocket frees a closed socket's slot.
 func (a *socketLimiter) releaseSocket(s *socket) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.unauthenticated.Remove(s)
+	a.unauthenticatedSockets.Remove(s)
 	if s.isAuthenticated {
 		s.isAuthenticated = false
-		a.authenticated.Add(s.host, -1)
+		a.authenticatedCounts.Add(s.host, -1)
 	}
 }

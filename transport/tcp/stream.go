@@ -16,8 +16,8 @@ type stream struct {
 	conn    *conn
 	id      uint32
 	purpose transport.StreamPurpose
-	// isOpenUnsent is set until the open frame is sent.
-	isOpenUnsent, inSendQueue bool
+	// openFramePending is set until the open frame is sent.
+	openFramePending, inSendQueue bool
 	// endSent and endReceived record which sides have called CloseWrite. isReleased is set once the
 	// stream is removed from the connection.
 	endSent, endReceived, isReleased bool
@@ -137,8 +137,8 @@ func (s *stream) writeFrame(p []byte) (int, error) {
 }
 
 func (s *stream) sendFrame(k frameKind, payload []byte) {
-	if s.isOpenUnsent {
-		s.isOpenUnsent = false
+	if s.openFramePending {
+		s.openFramePending = false
 		s.conn.bufferFrame(frameHeader{frameOpen, s.id, uint32(s.purpose)})
 	}
 	s.conn.sendFrame(frameHeader{k, s.id, uint32(len(payload))}, payload)
@@ -167,7 +167,7 @@ func (s *stream) Reset() {
 	defer c.mu.Unlock()
 	switch {
 	case s.isReleased || s.resetErr != nil:
-	case s.isOpenUnsent:
+	case s.openFramePending:
 		c.streamCredit.remaining++
 		c.changedCond.Broadcast()
 	default:

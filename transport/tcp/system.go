@@ -30,7 +30,7 @@ func (SystemSockets) Listen(address string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	return tuningListener{l}, nil
+	return socketTuningListener{l}, nil
 }
 
 // Dial implements SocketProvider.
@@ -46,10 +46,10 @@ func (s SystemSockets) Dial(ctx context.Context, address string) (net.Conn, erro
 	return tuneSocket(conn.(*net.TCPConn)), nil
 }
 
-// tuningListener calls tuneSocket on each accepted socket.
-type tuningListener struct{ net.Listener }
+// socketTuningListener calls tuneSocket on each accepted socket.
+type socketTuningListener struct{ net.Listener }
 
-func (l tuningListener) Accept() (net.Conn, error) {
+func (l socketTuningListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err

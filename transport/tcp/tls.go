@@ -88,7 +88,7 @@ func (m mutualTLS) Client(_ context.Context, socket net.Conn) (HandshakeResult, 
 		return HandshakeResult{}, classifyHandshakeError(creds, err)
 	}
 	if status[0] != statusAccepted {
-		reason, _ := io.ReadAll(io.LimitReader(conn, transport.MaxCloseReason)) // best effort; the code is enough
+		reason, _ := io.ReadAll(io.LimitReader(conn, transport.MaxCloseReasonSize)) // best effort; the code is enough
 		return HandshakeResult{}, authn.DecodeRejection(creds, authn.RejectionCode(status[0]), string(reason))
 	}
 	peer, err := authn.VerifyServer(creds, socket.RemoteAddr(), conn.ConnectionState().PeerCertificates)
@@ -128,7 +128,7 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ HandshakeResu
 	}
 	limited.remainingBytes = maxHandshakeBytes
 	_, err = conn.Write([]byte{statusAccepted})
-	return HandshakeResult{ReadWriter: budgetedTLSConn{conn, limited}, Peer: peer.Peer, OnEstablished: func(c transport.Conn) {
+	return HandshakeResult{ReadWriter: readLimitedTLSConn{conn, limited}, Peer: peer.Peer, OnEstablished: func(c transport.Conn) {
 		m.auth.TrackConn(c, peer)
 		context.AfterFunc(c.Context(), handshake.End)
 	}}, err
@@ -196,15 +196,15 @@ func classifyHandshakeError(creds *certs.Credentials, err error) error {
 	return err
 }
 
-// budgetedTLSConn wraps a TLS connection to limit how many bytes it can consume without producing application
+// readLimitedTLSConn wraps a TLS connection to limit how many bytes it can consume without producing application
 // data. Each Read replenishes the budget, up to maxHandshakeBytes bytes (two records). The limit is needed
 // because crypto/tls buffers post-handshake messages and responds to any number of key updates.
-type budgetedTLSConn struct {
+type readLimitedTLSConn struct {
 	io.ReadWriter
 	underlying *limitedConn
 }
 
-func (r budgetedTLSConn) Read(b []byte) (int, error) {
+func (r readLimitedTLSConn) Read(b []byte) (int, error) {
 	n, err := r.ReadWriter.Read(b)
 	r.underlying.remainingBytes = min(r.underlying.remainingBytes+n+tlsRecordOverhead, maxHandshakeBytes)
 	return n, err

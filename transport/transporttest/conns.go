@@ -173,7 +173,7 @@ func testShortPartition(t *testing.T, p *connectedFixture) {
 	mustWrite(t, client, "held back")
 	p.Heal()
 	var got string
-	require.NoError(t, p.runWithClock(t, func() error {
+	require.NoError(t, p.runAdvancingClock(t, func() error {
 		buf := make([]byte, len("held back"))
 		n, err := server.Read(buf)
 		got = string(buf[:n])

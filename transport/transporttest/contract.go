@@ -29,7 +29,7 @@ func Run(t *testing.T, factory FixtureFactory) {
 		{"listener close closes connections", plain, testListenerClose},
 		{"close reason reaches the peer", plain, closeReasonTest("leaving for lunch", "leaving for lunch")},
 		{"close reason is empty", plain, closeReasonTest("", "")},
-		{"close reason is too long", plain, closeReasonTest(strings.Repeat("x", 100_000), strings.Repeat("x", transport.MaxCloseReason))},
+		{"close reason is too long", plain, closeReasonTest(strings.Repeat("x", 100_000), strings.Repeat("x", transport.MaxCloseReasonSize))},
 		{"close wakes every call", plain, testCloseUnblocksCalls},
 		{"half-open connection is noticed", faulty, testHalfOpen},
 		{"silence shorter than the idle timeout", faulty, testShortPartition},

@@ -91,7 +91,7 @@ func (p *connectedFixture) dial(t *testing.T) (client, server transport.Conn) {
 // dialErr dials while advancing the clock and returns the error.
 func (p *connectedFixture) dialErr(t *testing.T, from transport.Network, address string) error {
 	t.Helper()
-	return p.runWithClock(t, func() error {
+	return p.runAdvancingClock(t, func() error {
 		_, err := from.Dial(p.timeoutCtx, address)
 		return err
 	})
@@ -135,8 +135,8 @@ func runAsync(call func() (any, error)) <-chan error {
 	return result
 }
 
-// runWithClock runs call while advancing the clock and returns its error. The test fails if call does not return in time.
-func (w Fixture) runWithClock(t *testing.T, call func() error) error {
+// runAdvancingClock runs call while advancing the clock and returns its error. The test fails if call does not return in time.
+func (w Fixture) runAdvancingClock(t *testing.T, call func() error) error {
 	t.Helper()
 	result := make(chan error, 1)
 	go func() { result <- call() }()

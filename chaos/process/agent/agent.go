@@ -40,18 +40,18 @@ func Run(in io.Reader, out, logs io.Writer) error {
 	if decoder.Decode(&cfg) != nil {
 		return ErrNotStartedAsAgent
 	}
-	p, err := plan.Parse(cfg.Plan)
+	p, err := plan.Parse(cfg.PlanText)
 	if err != nil {
 		return err
 	}
 	a := &agent{
 		cfg: cfg, plan: p, healedCh: make(chan struct{}), commandCh: make(chan fault.ClientCommand, maxQueuedCommands),
-		logger: slog.New(slog.NewTextHandler(logs, &slog.HandlerOptions{Level: slog.LevelWarn})).With("client", cfg.Client),
+		logger: slog.New(slog.NewTextHandler(logs, &slog.HandlerOptions{Level: slog.LevelWarn})).With("client", cfg.ClientName),
 	}
 	a.output = newLineWriter(out, cfg.elapsed, func(error) { killSelf() })
 	a.parent = newParentProxy(a.output)
 	a.opCounter.Store(cfg.InitialOpCounter())
-	if cfg.Healed {
+	if cfg.FaultsHealed {
 		close(a.healedCh)
 	}
 	ctx, stop := context.WithCancelCause(context.Background())
@@ -79,7 +79,7 @@ func killSelf() {
 
 // readParentMessages reads messages from the parent and kills the process when the input is closed.
 func (a *agent) readParentMessages(decoder *json.Decoder, stop context.CancelCauseFunc) {
-	healed := a.cfg.Healed
+	healed := a.cfg.FaultsHealed
 	for {
 		var msg ParentMessage
 		if err := decoder.Decode(&msg); err != nil {
@@ -88,12 +88,12 @@ func (a *agent) readParentMessages(decoder *json.Decoder, stop context.CancelCau
 		switch {
 		case msg.Response != nil:
 			a.parent.deliverResponse(*msg.Response)
-		case msg.Order != nil:
+		case msg.Command != nil:
 			select {
-			case a.commandCh <- *msg.Order:
+			case a.commandCh <- *msg.Command:
 			default:
 			}
-		case msg.Healed && !healed:
+		case msg.FaultsHealed && !healed:
 			healed = true
 			close(a.healedCh)
 		case msg.Stop:
@@ -104,20 +104,20 @@ func (a *agent) readParentMessages(decoder *json.Decoder, stop context.CancelCau
 
 func (a *agent) runWorkload(ctx context.Context) error {
 	clocks := system.Clocks()
-	network, err := localcluster.DirLayout{RootDir: a.cfg.Dir}.NewClientNetwork(a.cfg.From, a.cfg.Transport)
+	network, err := localcluster.DirLayout{RootDir: a.cfg.Dir}.NewClientNetwork(a.cfg.SourceAddr, a.cfg.Transport)
 	if err != nil {
 		return err
 	}
 	incarnation := uint64(a.cfg.Incarnation)
-	rngIndex := func(n uint64) uint64 { return a.cfg.ClientNumber<<16 + 2*incarnation + n }
+	rngIndex := func(n uint64) uint64 { return a.cfg.ClientIndex<<16 + 2*incarnation + n }
 	err = workload.Run(ctx, workload.Config{
-		Plan: a.plan, ClientName: a.cfg.Client, Incarnation: a.cfg.Incarnation,
+		Plan: a.plan, ClientName: a.cfg.ClientName, Incarnation: a.cfg.Incarnation,
 	}, workload.Deps{
 		OpenClient: func(ctx context.Context, _ string) (*client.Client, error) {
-			cfg := workload.ClientConfig(a.plan.Settings, a.cfg.Cluster, "chaos", slices.Sorted(maps.Values(a.cfg.Nodes)))
+			cfg := workload.ClientConfig(a.plan.Settings, a.cfg.ClusterName, "chaos", slices.Sorted(maps.Values(a.cfg.NodeAddrs)))
 			return client.New(ctx, cfg, client.Deps{
 				Network: network, Clocks: clocks, Rand: random.New(a.plan.Seed, random.StreamClients, rngIndex(1)),
-				Logger: a.logger, Observer: trafficlog.New(a.cfg.Client, incarnation, a.output, a.cfg.elapsed),
+				Logger: a.logger, Observer: trafficlog.New(a.cfg.ClientName, incarnation, a.output, a.cfg.elapsed),
 			})
 		},
 		DialHTTP:      a.dialHTTP,
@@ -125,7 +125,7 @@ func (a *agent) runWorkload(ctx context.Context) error {
 		Now:           a.cfg.elapsed,
 		DialRedis:     a.dialRedis,
 		Network:       network,
-		NodeAddress:   func(node string) string { return a.cfg.Nodes[node] },
+		NodeAddress:   func(node string) string { return a.cfg.NodeAddrs[node] },
 		Clocks:        clocks,
 		Rand:          random.New(a.plan.Seed, random.StreamClients, rngIndex(0)),
 		Recorder:      a.output,

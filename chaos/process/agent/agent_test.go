@@ -103,7 +103,7 @@ func TestParentProxyPublishesAndFindsSessions(t *testing.T) {
 			return &Response{}
 		}
 		c, found := sessions[req.FindSession]
-		return &Response{Found: found, Credential: c}
+		return &Response{SessionFound: found, Credential: c}
 	})
 	c := clientapi.SessionCredential{Session: 2, Secret: []byte("secret")}
 	proxy.Publish("c1/w1", c)
@@ -134,7 +134,7 @@ func TestWriteIsValidOnlyIfHeldBeforeAndAfter(t *testing.T) {
 			assert.False(t, first.ResourceWrite.GrantValid, "validity is not known yet")
 			proxy.output.sendRequest(Request{Done: true})
 			next := <-requests
-			assert.Equal(t, c.want, next.StillValid)
+			assert.Equal(t, c.want, next.GrantStillValid)
 			if c.want {
 				assert.Equal(t, first.ID, next.ID)
 			}
@@ -154,7 +154,7 @@ func TestOperationIDsAreUnique(t *testing.T) {
 	seen := map[uint64]bool{}
 	for number := range uint64(8) {
 		for incarnation := 1; incarnation < 100; incarnation++ {
-			first := Config{ClientNumber: number, Incarnation: incarnation}.InitialOpCounter()
+			first := Config{ClientIndex: number, Incarnation: incarnation}.InitialOpCounter()
 			require.False(t, seen[first])
 			require.Less(t, first, uint64(1)<<62, "the workload has numbers of its own from there")
 			seen[first] = true

@@ -20,20 +20,22 @@ const (
 
 // Config configures an agent. It is sent as the first line of input.
 type Config struct {
-	// Plan is the plan text. Client is this process's name in the plan, and Number is its zero-based index.
-	Plan         string `json:"plan"`
-	Client       string `json:"client"`
-	ClientNumber uint64 `json:"client_number"`
+	// PlanText is the plan. ClientName is this process's name in it, and ClientIndex is its zero-based
+	// index.
+	PlanText    string `json:"plan"`
+	ClientName  string `json:"client"`
+	ClientIndex uint64 `json:"client_index"`
 	// StartTime is when the run began, as read by system.SharedMonotonicTime.
 	StartTime time.Duration `json:"start_time"`
-	// Incarnation starts at 1 and increases with each restart. Healed is true after the safety phase.
-	Incarnation int  `json:"incarnation"`
-	Healed      bool `json:"healed,omitzero"`
-	// Nodes and Redis map node names to their main and Redis addresses. From is the local source address.
-	Nodes   map[string]string `json:"nodes"`
-	Redis   map[string]string `json:"redis"`
-	Cluster string            `json:"cluster"`
-	From    string            `json:"from"`
+	// Incarnation starts at 1 and increases with each restart. FaultsHealed is true after the safety
+	// phase.
+	Incarnation  int  `json:"incarnation"`
+	FaultsHealed bool `json:"healed,omitzero"`
+	// NodeAddrs and RedisAddrs are keyed by node name. SourceAddr is the local address to dial from.
+	NodeAddrs   map[string]string `json:"nodes"`
+	RedisAddrs  map[string]string `json:"redis"`
+	ClusterName string            `json:"cluster"`
+	SourceAddr  string            `json:"source_addr"`
 	// Transport is used for outgoing connections.
 	Transport transport.Name `json:"transport"`
 	// Dir is the root of the cluster's localcluster.DirLayout.
@@ -48,10 +50,10 @@ type Request struct {
 	PublishSession *PublishedSession `json:"publish_session,omitempty"`
 	// FindSession looks up a worker's session.
 	FindSession string `json:"find_session,omitzero"`
-	// ResourceWrite requests a write to a guarded resource. Still reports that the grant was still valid after the
-	// Act with the same ID. The parent does not respond to Still.
-	ResourceWrite *history.ResourceWrite `json:"resource_write,omitempty"`
-	StillValid    bool                   `json:"still_valid,omitzero"`
+	// ResourceWrite requests a write to a guarded resource. GrantStillValid reports that the grant was
+	// still valid after the write with the same ID, and gets no response.
+	ResourceWrite   *history.ResourceWrite `json:"resource_write,omitempty"`
+	GrantStillValid bool                   `json:"still_valid,omitzero"`
 	// Done reports that the agent has finished its steps and is exiting.
 	Done bool `json:"done,omitzero"`
 }
@@ -66,18 +68,18 @@ type PublishedSession struct {
 type ParentMessage struct {
 	// Response is the reply to an earlier Request.
 	Response *Response `json:"response,omitempty"`
-	// Order is an instruction from the nemesis.
-	Order *fault.ClientCommand `json:"order,omitempty"`
-	// Healed signals the end of the safety phase. Stop requests a graceful shutdown.
-	Healed bool `json:"healed,omitzero"`
-	Stop   bool `json:"stop,omitzero"`
+	// Command is an instruction from the nemesis.
+	Command *fault.ClientCommand `json:"command,omitempty"`
+	// FaultsHealed signals the end of the safety phase. Stop requests a graceful shutdown.
+	FaultsHealed bool `json:"healed,omitzero"`
+	Stop         bool `json:"stop,omitzero"`
 }
 
 // Response is the reply to the Request with the same ID.
 type Response struct {
-	ID         uint64                      `json:"id"`
-	Found      bool                        `json:"found,omitzero"`
-	Credential clientapi.SessionCredential `json:"credential,omitzero"`
+	ID           uint64                      `json:"id"`
+	SessionFound bool                        `json:"found,omitzero"`
+	Credential   clientapi.SessionCredential `json:"credential,omitzero"`
 }
 
 // Each incarnation gets a separate range of operation and call numbers, so that they are unique across
@@ -89,7 +91,7 @@ const (
 
 // InitialOpCounter returns the initial value of the incarnation's operation counter.
 func (b Config) InitialOpCounter() uint64 {
-	return (b.ClientNumber+1)<<clientIndexShift | uint64(b.Incarnation)<<incarnationShift
+	return (b.ClientIndex+1)<<clientIndexShift | uint64(b.Incarnation)<<incarnationShift
 }
 
 // elapsed returns the true time since the run began.

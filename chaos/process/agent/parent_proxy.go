@@ -61,7 +61,7 @@ func (s *parentProxy) Publish(worker string, c clientapi.SessionCredential) {
 // Find implements workload.CredentialStore.
 func (s *parentProxy) Find(worker string) (clientapi.SessionCredential, bool) {
 	resp, err := s.roundTrip(context.Background(), Request{FindSession: worker})
-	return resp.Credential, err == nil && resp.Found
+	return resp.Credential, err == nil && resp.SessionFound
 }
 
 // WriteResource implements workload.WriteFunc. It sends the write and then notifies the parent if the grant is still valid.
@@ -73,7 +73,7 @@ func (s *parentProxy) WriteResource(ctx context.Context, write history.ResourceW
 		return err
 	}
 	if valid && stillValid() {
-		s.output.sendRequest(Request{ID: resp.ID, StillValid: true})
+		s.output.sendRequest(Request{ID: resp.ID, GrantStillValid: true})
 	}
 	return nil
 }

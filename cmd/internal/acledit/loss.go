@@ -17,7 +17,7 @@ type PermissionLoss struct {
 	// HeldLocks lists held locks that the principal may no longer acquire. They remain held until they are
 	// released or their sessions end, but their leases cannot be extended.
 	HeldLocks []string `json:"held_locks,omitempty"`
-	// HasMoreHeldLocks is set if Held was truncated to MaxHeldLocks locks.
+	// HasMoreHeldLocks is set if HeldLocks was truncated to MaxHeldLocks locks.
 	HasMoreHeldLocks bool `json:"has_more_held_locks,omitempty"`
 	// AwaitedLocks lists the locks whose pending requests will be canceled.
 	AwaitedLocks []string `json:"awaited_locks,omitempty"`
@@ -38,7 +38,7 @@ func MayRemovePermissions(before, after admin.ACL) bool {
 	return slices.ContainsFunc(old.Rules, func(r authz.Rule) bool {
 		// If r.Principal is a wildcard pattern, Of returns only the rules that apply to every matching principal.
 		a := principalChange{rulesBefore: old.PermissionsOf(r.Principal), rulesAfter: next.PermissionsOf(r.Principal)}
-		return !a.rulesAfter.HasAnyPermission() || a.losesAcquire(r.Path)
+		return !a.rulesAfter.HasAnyPermission() || a.losesAcquirePermission(r.Path)
 	})
 }
 
@@ -56,7 +56,7 @@ type principalChange struct {
 	rulesBefore, rulesAfter *authz.PrincipalAccess
 }
 
-func (a *principalChange) losesAcquire(path string) bool {
+func (a *principalChange) losesAcquirePermission(path string) bool {
 	return a.rulesBefore.Allows(authz.Acquire, path) && !a.rulesAfter.Allows(authz.Acquire, path)
 }
 
@@ -85,7 +85,7 @@ func (p *LossPreview) LostPrefixes(holders ...string) (prefixes []string) {
 	for _, principal := range holders {
 		a := p.changesByPrincipal[principal]
 		for _, r := range append(a.rulesBefore.Rules(), authz.Rule{Path: lockpath.Root}) { // an empty ACL allows everything
-			if a.losesAcquire(r.Path) {
+			if a.losesAcquirePermission(r.Path) {
 				lost[r.Path] = true
 			}
 		}
@@ -116,7 +116,7 @@ func (p *LossPreview) RecordLosses(sessions []client.SessionInfo, locks []client
 	for _, l := range locks {
 		for _, h := range l.Holders {
 			switch a := owners[h.Session]; {
-			case a == nil || a.HasMoreHeldLocks || !a.losesAcquire(l.Path) || slices.Contains(a.HeldLocks, l.Path):
+			case a == nil || a.HasMoreHeldLocks || !a.losesAcquirePermission(l.Path) || slices.Contains(a.HeldLocks, l.Path):
 			case len(a.HeldLocks) == MaxHeldLocks:
 				a.HasMoreHeldLocks = true
 			default:
@@ -126,8 +126,8 @@ func (p *LossPreview) RecordLosses(sessions []client.SessionInfo, locks []client
 	}
 	for _, w := range waiters {
 		a := owners[w.Session]
-		if a != nil && (a.losesAcquire(w.Path) || slices.ContainsFunc(w.AdditionalLocks,
-			func(more client.LockRequest) bool { return a.losesAcquire(more.Path) })) {
+		if a != nil && (a.losesAcquirePermission(w.Path) || slices.ContainsFunc(w.AdditionalLocks,
+			func(more client.LockRequest) bool { return a.losesAcquirePermission(more.Path) })) {
 			a.AwaitedLocks = append(a.AwaitedLocks, w.Path)
 		}
 	}

@@ -37,9 +37,9 @@ var ErrNoDirectory = errors.New("the directory does not exist")
 
 // SavedFile describes a backup file that was written and verified.
 type SavedFile struct {
-	File   string        `json:"file"`
-	Bytes  int64         `json:"bytes"`
-	Backup backup.Header `json:"backup"`
+	File         string        `json:"file"`
+	SizeBytes    int64         `json:"bytes"`
+	BackupHeader backup.Header `json:"backup"`
 }
 
 // FileName returns a backup's file name. A series is a set of backups that are rotated together.
@@ -126,11 +126,11 @@ func writeAndVerify(f *os.File, write func(io.Writer) error) (saved SavedFile, e
 	if err := errors.Join(buffered.Flush(), f.Sync()); err != nil {
 		return saved, err
 	}
-	saved.Bytes, err = f.Seek(0, io.SeekEnd)
+	saved.SizeBytes, err = f.Seek(0, io.SeekEnd)
 	if err != nil {
 		return saved, err
 	}
-	saved.Backup, err = backup.Verify(io.NewSectionReader(f, 0, saved.Bytes))
+	saved.BackupHeader, err = backup.Verify(io.NewSectionReader(f, 0, saved.SizeBytes))
 	return saved, err
 }
 

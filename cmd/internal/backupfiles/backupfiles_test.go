@@ -66,10 +66,10 @@ func TestFileIsWrittenAtomically(t *testing.T) {
 	}
 	saved, err := Save(file, false, writeTestBackup)
 	require.NoError(t, err)
-	assert.Equal(t, "orders", saved.Backup.Cluster)
+	assert.Equal(t, "orders", saved.BackupHeader.Cluster)
 	info, err := os.Stat(file)
 	require.NoError(t, err)
-	assert.Equal(t, saved.Bytes, info.Size())
+	assert.Equal(t, saved.SizeBytes, info.Size())
 	assert.Equal(t, os.FileMode(0o600), info.Mode(), "it contains the values of locks")
 
 	_, err = Save(file, false, writeTestBackup)
@@ -178,8 +178,8 @@ func runScheduler(t *testing.T, s *Scheduler, d time.Duration) (last *lockstepv1
 	if s.CurrentEpoch == nil {
 		s.CurrentEpoch = func() uint64 { return 0 }
 	}
-	if s.LastRangeArrivalToken == nil {
-		s.LastRangeArrivalToken = func() uint64 { return 0 }
+	if s.LastIncomingMoveToken == nil {
+		s.LastIncomingMoveToken = func() uint64 { return 0 }
 	}
 	ctx, stop := context.WithTimeout(t.Context(), d)
 	defer stop()
@@ -293,7 +293,7 @@ func TestRangeArrivalBackupKeepsRegularBackups(t *testing.T) {
 		var broken error
 		s := &Scheduler{Directory: dir, SeriesName: "x", Interval: time.Hour, MaxBackups: 2}
 		s.WriteBackup = func(w io.Writer) (backup.Header, error) {
-			h := backup.Header{Cluster: "orders", LastToken: s.LastRangeArrivalToken(), SavedAt: time.Now()}
+			h := backup.Header{Cluster: "orders", LastToken: s.LastIncomingMoveToken(), SavedAt: time.Now()}
 			return h, errors.Join(broken, backup.Write(w, h, engine.New(engine.DefaultConfig(1)).View()))
 		}
 		runScheduler(t, s, 70*time.Minute)
@@ -305,11 +305,11 @@ func TestRangeArrivalBackupKeepsRegularBackups(t *testing.T) {
 			assert.Equal(t, token, peekHeader(newest).LastToken, when)
 			assert.ElementsMatch(t, []string{regular[0], regular[1], filepath.Base(newest)}, listFileNames(t, dir), when)
 		}
-		s.LastRangeArrivalToken = func() uint64 { return min(5, uint64(time.Since(began)/(3*time.Second))) }
+		s.LastIncomingMoveToken = func() uint64 { return min(5, uint64(time.Since(began)/(3*time.Second))) }
 		runScheduler(t, s, time.Minute)
 		check(5, "after five moves")
 
-		s.LastRangeArrivalToken = func() uint64 { return 6 }
+		s.LastIncomingMoveToken = func() uint64 { return 6 }
 		broken = errSourceFailed
 		assert.EqualValues(t, 2, runScheduler(t, s, 90*time.Second).GetFailures(), "it retries after a minute")
 		broken = nil

@@ -20,9 +20,9 @@ const retryDelay = time.Minute
 // pollInterval is how often to check whether the epoch has changed or a range has moved to this cluster.
 const pollInterval = time.Second
 
-// rangeArrivalSuffix marks the extra backups taken after a range moves to this cluster. Only the newest is
+// postMoveBackupSuffix marks the extra backups taken after a range moves to this cluster. Only the newest is
 // kept, and it does not count toward Scheduler.MaxBackups, so frequent moves cannot displace regular backups.
-const rangeArrivalSuffix = ".arrival"
+const postMoveBackupSuffix = ".arrival"
 
 // Scheduler writes periodic backups.
 type Scheduler struct {
@@ -42,9 +42,9 @@ type Scheduler struct {
 	OnStatus    func(*lockstepv1.ScheduledBackups)
 	// CurrentEpoch returns the epoch of the node's state, or 0 while the node cannot serve.
 	CurrentEpoch func() uint64
-	// LastRangeArrivalToken identifies the most recent move of a range to this cluster. A backup includes that
+	// LastIncomingMoveToken identifies the most recent move of a range to this cluster. A backup includes that
 	// range only if its LastToken is at least the returned value.
-	LastRangeArrivalToken func() uint64
+	LastIncomingMoveToken func() uint64
 	Logger                *slog.Logger
 }
 
@@ -56,7 +56,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 	wait, newest := s.computeInitialDelay(state), s.newestHeader(s.SeriesName)
 	s.OnStatus(state)
 	due := time.Now().Add(wait)
-	epoch, token := newest.Epoch, max(newest.LastToken, s.newestHeader(s.SeriesName+rangeArrivalSuffix).LastToken)
+	epoch, token := newest.Epoch, max(newest.LastToken, s.newestHeader(s.SeriesName+postMoveBackupSuffix).LastToken)
 	for s.waitUntilDue(ctx, wait, epoch, token) {
 		startedAt := time.Now()
 		next := &lockstepv1.ScheduledBackups{
@@ -69,7 +69,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 			next.LastFile = ""
 			next.LastBytes = 0
 		}
-		token = max(token, s.LastRangeArrivalToken()) // if the backup fails, retry on the timer rather than on every poll
+		token = max(token, s.LastIncomingMoveToken()) // if the backup fails, retry on the timer rather than on every poll
 		regular := !startedAt.Before(due)
 		saved, err := s.backUpAndPrune(startedAt, regular)
 		if regular && err == nil {
@@ -77,12 +77,12 @@ func (s *Scheduler) Run(ctx context.Context) {
 		}
 		wait = time.Until(due)
 		if saved.File != "" {
-			epoch = max(epoch, saved.Backup.Epoch)
-			token = max(token, saved.Backup.LastToken)
-			next.LastUnixNs = saved.Backup.SavedAt.UnixNano()
+			epoch = max(epoch, saved.BackupHeader.Epoch)
+			token = max(token, saved.BackupHeader.LastToken)
+			next.LastUnixNs = saved.BackupHeader.SavedAt.UnixNano()
 			next.LastFile = saved.File
-			next.LastBytes = uint64(saved.Bytes)
-			s.Logger.Info("wrote a backup", "file", saved.File, "bytes", saved.Bytes, "index", saved.Backup.Index, "took", time.Since(startedAt))
+			next.LastBytes = uint64(saved.SizeBytes)
+			s.Logger.Info("wrote a backup", "file", saved.File, "bytes", saved.SizeBytes, "index", saved.BackupHeader.Index, "took", time.Since(startedAt))
 		}
 		if err != nil {
 			wait = min(retryDelay, s.Interval)
@@ -95,7 +95,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 	}
 }
 
-// waitUntilDue blocks until wait has elapsed, s.CurrentEpoch exceeds epoch, or s.LastRangeArrivalToken
+// waitUntilDue blocks until wait has elapsed, s.CurrentEpoch exceeds epoch, or s.LastIncomingMoveToken
 // exceeds token. It returns false if ctx is canceled first.
 //
 // Earlier epochs are ignored. Nodes that lost their disks may form an empty cluster by mistake, and an
@@ -108,7 +108,7 @@ func (s *Scheduler) waitUntilDue(ctx context.Context, wait time.Duration, epoch,
 		case <-due:
 			return true
 		case <-time.After(pollInterval):
-			if s.CurrentEpoch() > epoch || s.LastRangeArrivalToken() > token {
+			if s.CurrentEpoch() > epoch || s.LastIncomingMoveToken() > token {
 				return true
 			}
 		}
@@ -152,7 +152,7 @@ func (s *Scheduler) newestHeader(series string) backup.Header {
 func (s *Scheduler) backUpAndPrune(now time.Time, regular bool) (SavedFile, error) {
 	series, keep := s.SeriesName, s.MaxBackups
 	if !regular {
-		series, keep = s.SeriesName+rangeArrivalSuffix, 1
+		series, keep = s.SeriesName+postMoveBackupSuffix, 1
 	}
 	if _, _, err := ListSeries(s.Directory, s.SeriesName); err != nil {
 		return SavedFile{}, err
@@ -167,7 +167,7 @@ func (s *Scheduler) backUpAndPrune(now time.Time, regular bool) (SavedFile, erro
 	if err != nil {
 		return SavedFile{}, err
 	}
-	if _, err := Prune(s.Directory, series, saved.Backup.ClusterID, keep, now); err != nil {
+	if _, err := Prune(s.Directory, series, saved.BackupHeader.ClusterID, keep, now); err != nil {
 		return saved, fmt.Errorf("backup succeeded, but failed to remove old backups: %w", err)
 	}
 	return saved, nil

@@ -30,7 +30,7 @@ func (t TLS) LoadCredentials(files certreload.CredentialFiles, node string) (*ce
 	return certs.LoadNode(files.CA, pair, time.Now, t.NamingRules, node)
 }
 
-func (c *configValidator) checkTLSNaming() {
+func (c *configValidator) checkCertNamePatterns() {
 	naming := c.config.TLS.NamingRules
 	c.require("tls.nodes", naming.NodePatterns == nil || len(naming.NodePatterns) > 0, "is empty: set a pattern such as dns:*.locks.example.com")
 	for _, pattern := range naming.NodePatterns {

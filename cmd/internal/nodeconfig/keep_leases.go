@@ -8,21 +8,21 @@ import (
 	"lockstep/nodes/group/recovery"
 )
 
-// defaultKeepLeases is the default for --keep-leases. It is long enough for typical lease TTLs, but
+// defaultLeaseRetention is the default for --keep-leases. It is long enough for typical lease TTLs, but
 // does not block restored locks for long.
-const defaultKeepLeases = time.Minute
+const defaultLeaseRetention = time.Minute
 
-// KeepLeasesFlag defines --keep-leases for commands that start a new epoch.
-func KeepLeasesFlag(flags *pflag.FlagSet) *time.Duration {
-	v := &keepLeasesValue{durationFlag(defaultKeepLeases)}
+// AddKeepLeasesFlag defines --keep-leases for commands that start a new epoch.
+func AddKeepLeasesFlag(flags *pflag.FlagSet) *time.Duration {
+	v := &leaseRetentionFlag{durationFlag(defaultLeaseRetention)}
 	flags.Var(v, "keep-leases", "minimum time that restored leases keep their locks; set to the longest TTL your clients use")
 	return (*time.Duration)(&v.durationFlag)
 }
 
-// keepLeasesValue is a flag value that accepts a duration from 0 to engine.MaxHold.
-type keepLeasesValue struct{ durationFlag }
+// leaseRetentionFlag is a flag value that accepts a duration from 0 to engine.MaxHold.
+type leaseRetentionFlag struct{ durationFlag }
 
-func (v *keepLeasesValue) Set(s string) error {
+func (v *leaseRetentionFlag) Set(s string) error {
 	if err := v.durationFlag.Set(s); err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ type Settings struct {
 	Members        map[string]string
 	Operators      []string
 	TLS            TLS
-	HTTP           struct{ Origins []string }
+	HTTP           struct{ AllowedOrigins []string }
 	Redis          Redis
 	Admin          Admin
 	Alerts         struct{ IgnoredPaths []string }
@@ -42,7 +42,7 @@ type Settings struct {
 	}
 	// Raft configures timeouts, snapshots and log retention.
 	Raft   raftwire.Config
-	Disk   struct{ MinFree, SegmentSize ByteSize }
+	Disk   struct{ MinFreeSpace, SegmentSize ByteSize }
 	Backup struct {
 		// SuppressMissingWarning turns off the warning about a cluster without backups.
 		SuppressMissingWarning bool
@@ -70,8 +70,8 @@ type Admin struct {
 	CertFile, KeyFile string
 	// TokenFile holds a bearer token. Principals lists the clients that may authenticate with a
 	// certificate instead.
-	TokenFile  string
-	Principals []string
+	TokenFile         string
+	AllowedPrincipals []string
 	// AllowedHosts lists additional accepted host names, for use behind a local proxy.
 	AllowedHosts []string
 	EnablePprof  bool
@@ -116,7 +116,7 @@ func DefaultSettings() Settings {
 	s.Alerts.IgnoredPaths = []string{"/elections", "/rates"}
 	s.Log.Level, s.Log.Format = slog.LevelInfo, LogFormatText
 	s.Audit.MaxSize, s.Audit.Retention = 256<<20, 90*24*time.Hour
-	s.Disk.MinFree, s.Disk.SegmentSize = ByteSize(files.MinFreeBytes), ByteSize(files.SegmentSize)
+	s.Disk.MinFreeSpace, s.Disk.SegmentSize = ByteSize(files.MinFreeBytes), ByteSize(files.SegmentSize)
 	s.Backup.Interval, s.Backup.MaxBackups = 6*time.Hour, 28
 	s.Shutdown.Timeout = node.StopTimeout
 	return s

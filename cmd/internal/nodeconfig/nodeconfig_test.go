@@ -50,7 +50,7 @@ func TestReadsWholeFile(t *testing.T) {
 	assert.Equal(t, "n1", l.NodeID)
 	assert.Equal(t, map[string]string{"n1": "127.0.0.1:7411", "n2": "127.0.0.1:7412"}, l.Members)
 	assert.Equal(t, time.Second, l.Raft.HeartbeatTimeout)
-	assert.Equal(t, ByteSize(1<<30), l.Disk.MinFree)
+	assert.Equal(t, ByteSize(1<<30), l.Disk.MinFreeSpace)
 	assert.Equal(t, 750*time.Millisecond, l.Raft.LeaderLease, "untouched options keep their defaults")
 	dir := filepath.Dir(l.File)
 	assert.Equal(t, filepath.Join(dir, "data"), l.DataDir, "relative paths are relative to the file")
@@ -67,7 +67,7 @@ func TestReadsListsOfNames(t *testing.T) {
 			l, err := loadFromYAML(t, file)
 			require.NoError(t, err)
 			assert.Equal(t, []string{"alice", "ops-*"}, l.Operators)
-			assert.Equal(t, []string{"alice", "ops-*"}, l.Admin.Principals)
+			assert.Equal(t, []string{"alice", "ops-*"}, l.Admin.AllowedPrincipals)
 			assert.Equal(t, []string{"alice", "ops-*"}, l.Admin.AllowedHosts)
 		})
 	}
@@ -257,7 +257,7 @@ func FuzzRead(f *testing.F) {
 
 func TestKeepLeasesFlagRejectsInvalidDurations(t *testing.T) {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-	keep := KeepLeasesFlag(flags)
+	keep := AddKeepLeasesFlag(flags)
 	for _, bad := range []string{"-1s", "721h", "5"} {
 		require.Error(t, flags.Set("keep-leases", bad), bad)
 	}

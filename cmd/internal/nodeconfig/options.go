@@ -33,7 +33,7 @@ func newOptionFlags(s *Settings) *pflag.FlagSet {
 		"name patterns for client certificates; the first matching name becomes the principal. Required with an external CA")
 	f.StringVar(&s.TLS.ServerName, "tls-server-name", s.TLS.ServerName,
 		"DNS name shared by all node certificates; must match the clients' server-name setting")
-	f.Var((*nameListFlag)(&s.HTTP.Origins), "http-origins",
+	f.Var((*nameListFlag)(&s.HTTP.AllowedOrigins), "http-origins",
 		"origins allowed to call the HTTP API from a browser (CORS), such as https://tools.example.com")
 	f.Var((*networkListFlag)(&s.Proxy.TrustedNetworks), "proxy-from",
 		"addresses of trusted load balancers, which must send a PROXY protocol header on TCP connections to the main and Redis ports")
@@ -57,7 +57,7 @@ func newOptionFlags(s *Settings) *pflag.FlagSet {
 	f.StringVar(&s.Admin.KeyFile, "admin-key", s.Admin.KeyFile, "path to the private key for admin.certificate (PEM)")
 	f.StringVar(&s.Admin.TokenFile, "admin-token", s.Admin.TokenFile,
 		"path to a file containing the bearer token for the admin HTTP server (at least 16 characters)")
-	f.Var((*nameListFlag)(&s.Admin.Principals), "admin-principals",
+	f.Var((*nameListFlag)(&s.Admin.AllowedPrincipals), "admin-principals",
 		"principals allowed to access the admin HTTP server with a client certificate, such as prometheus or mon-*")
 	f.Var((*nameListFlag)(&s.Admin.AllowedHosts), "admin-hosts",
 		"host names other than localhost that the admin server accepts over plain HTTP, for example behind a proxy")
@@ -86,7 +86,7 @@ func newOptionFlags(s *Settings) *pflag.FlagSet {
 		"number of log entries to retain after a snapshot so that slow followers can catch up")
 	f.Var((*durationFlag)(&s.Raft.WriteDeadline), "raft-write-deadline",
 		"disk write timeout; the node halts if a write takes longer")
-	f.Var(&s.Disk.MinFree, "disk-min-free", "free disk space required to start the node")
+	f.Var(&s.Disk.MinFreeSpace, "disk-min-free", "free disk space required to start the node")
 	f.Var(&s.Disk.SegmentSize, "disk-segment-size", "size of each Raft log segment file")
 	f.StringVar(&s.Backup.Directory, "backup-directory", s.Backup.Directory,
 		"existing directory for scheduled backups, preferably on remote storage; disabled if empty")

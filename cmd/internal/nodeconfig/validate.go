@@ -42,10 +42,10 @@ func (l *Config) Validate() error {
 	c.checkNames()
 	c.checkAddresses()
 	c.checkRequiredPaths()
-	c.checkTLSNaming()
+	c.checkCertNamePatterns()
 	c.checkRaftOptions()
 	c.checkRedisOptions()
-	for _, text := range l.HTTP.Origins {
+	for _, text := range l.HTTP.AllowedOrigins {
 		c.require("http.origins", httpOriginPattern.MatchString(text), "%q is not an origin: use https://HOST or https://HOST:PORT, in lowercase", text)
 	}
 	c.require("disk.segment-size", l.Disk.SegmentSize >= 64<<10 && l.Disk.SegmentSize <= 1<<30,
@@ -120,7 +120,7 @@ func (c *configValidator) checkAddresses() {
 		c.require("admin.listen", !addressesConflict(l.Listen, l.Admin.ListenAddress), "uses the same TCP port as listen: choose another one")
 		c.require("admin.certificate", l.Admin.CertFile != "" || l.Admin.KeyFile == "", "is missing, but admin.key is set")
 		c.require("admin.key", l.Admin.KeyFile != "" || l.Admin.CertFile == "", "is missing, but admin.certificate is set")
-		c.require("admin.principals", len(l.Admin.Principals) == 0 || l.Admin.UsesTLS(),
+		c.require("admin.principals", len(l.Admin.AllowedPrincipals) == 0 || l.Admin.UsesTLS(),
 			"client certificates require TLS, which is off by default on loopback: set admin.certificate, or use admin.token")
 	}
 	// Skip the member list if the data directory is initialized, because addresses may have changed

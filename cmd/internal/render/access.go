@@ -16,16 +16,16 @@ import (
 // ACLOutput is the output of `lockstep acl`.
 type ACLOutput struct {
 	admin.ACL
-	Version   uint64          `json:"version"`
-	Principal string          `json:"principal"`
-	Operator  bool            `json:"operator"`
-	Read      client.ReadInfo `json:"-"`
+	Version    uint64          `json:"version"`
+	Principal  string          `json:"principal"`
+	IsOperator bool            `json:"operator"`
+	ReadInfo   client.ReadInfo `json:"-"`
 }
 
 // NewACLOutput converts an access control list for printing.
 func NewACLOutput(a *admin.Access) ACLOutput {
 	acl := admin.ACL{Rules: emptyIfNil(a.Rules), Quotas: emptyIfNil(a.Quotas), Revoked: emptyIfNil(a.Revoked)}
-	return ACLOutput{ACL: acl, Version: a.Version, Principal: a.Principal, Operator: a.Operator, Read: a.ReadInfo}
+	return ACLOutput{ACL: acl, Version: a.Version, Principal: a.Principal, IsOperator: a.Operator, ReadInfo: a.ReadInfo}
 }
 
 // WriteACL prints the ACL rules, quotas and revocations.
@@ -33,17 +33,17 @@ func WriteACL(w io.Writer, f Format, a ACLOutput) error {
 	if f != FormatTable {
 		return EncodeDocument(w, f, a)
 	}
-	if len(a.Rules)+len(a.Quotas)+len(a.Revoked) == 0 && a.Operator {
+	if len(a.Rules)+len(a.Quotas)+len(a.Revoked) == 0 && a.IsOperator {
 		return newEmptyResultError("There are no rules, so every client may use every lock. To get started:\n  lockstep acl allow --help\n")
 	}
 	var p textBuffer
 	switch {
-	case len(a.Rules) == 0 && a.Operator:
+	case len(a.Rules) == 0 && a.IsOperator:
 		p.WriteString("There are no rules, so every client may use every lock.\n")
 	case len(a.Rules) == 0:
 		p.printf("%s has no permissions in this cluster. Ask an operator for access.\n", a.Principal)
 	default:
-		if !a.Operator {
+		if !a.IsOperator {
 			p.printf("Rules that apply to %s:\n\n", a.Principal)
 		}
 		t := newTable("PRINCIPAL", "PATH", "PERMISSIONS")
@@ -68,39 +68,39 @@ func WriteACL(w io.Writer, f Format, a ACLOutput) error {
 		revoked.addRow(r.Principal, r.Serial, textIf(!r.IssuedBefore.IsZero(), r.IssuedBefore.Format(time.RFC3339)), r.Password)
 	}
 	p.printTableIfNotEmpty("\n", revoked)
-	p.printStaleness(a.Read)
+	p.printStaleness(a.ReadInfo)
 	return p.flushTo(w)
 }
 
 // ACLChange is the output of the commands that change the access control list.
 type ACLChange struct {
 	// Changed reports whether the ACL was modified. It is false for a dry run.
-	Changed bool               `json:"changed"`
-	Added   []admin.AccessRule `json:"added"`
-	Removed []admin.AccessRule `json:"removed"`
+	Changed      bool               `json:"changed"`
+	AddedRules   []admin.AccessRule `json:"added"`
+	RemovedRules []admin.AccessRule `json:"removed"`
 	// The following fields list the changes to quotas and revocations.
-	AddedQuotas   []admin.Quota              `json:"added_quotas,omitempty"`
-	RemovedQuotas []admin.Quota              `json:"removed_quotas,omitempty"`
-	Revoked       []admin.RevokedCertificate `json:"revoked,omitempty"`
-	// Disconnected lists the connections closed by the revocations.
-	Disconnected []ClosedConnections `json:"disconnected,omitempty"`
-	// Losses lists the principals that lose access to locks they are using.
-	Losses []acledit.PermissionLoss `json:"losses"`
-	// Rejection is the reason the cluster would reject the change. It is only set for a dry run.
-	Rejection string `json:"rejection,omitempty"`
+	AddedQuotas        []admin.Quota              `json:"added_quotas,omitempty"`
+	RemovedQuotas      []admin.Quota              `json:"removed_quotas,omitempty"`
+	RevokedCredentials []admin.RevokedCertificate `json:"revoked,omitempty"`
+	// DisconnectedClients lists the connections closed by the revocations.
+	DisconnectedClients []ClosedConnections `json:"disconnected,omitempty"`
+	// PermissionLosses lists the principals that lose access to locks they are using.
+	PermissionLosses []acledit.PermissionLoss `json:"losses"`
+	// RejectionReason is the reason the cluster would reject the change. It is only set for a dry run.
+	RejectionReason string `json:"rejection,omitempty"`
 }
 
 // WriteACLChange prints the result of an ACL change or dry run.
 func WriteACLChange(w io.Writer, f Format, c ACLChange) error {
-	c.Losses = emptyIfNil(c.Losses)
+	c.PermissionLosses = emptyIfNil(c.PermissionLosses)
 	if f != FormatTable {
 		return EncodeDocument(w, f, c)
 	}
 	var p textBuffer
-	for _, r := range c.Removed {
+	for _, r := range c.RemovedRules {
 		p.printf("- %s has %v on %s\n", prose.EscapeControl(r.Principal), r.Permissions, prose.EscapeControl(r.Path))
 	}
-	for _, r := range c.Added {
+	for _, r := range c.AddedRules {
 		p.printf("+ %s has %v on %s\n", prose.EscapeControl(r.Principal), r.Permissions, prose.EscapeControl(r.Path))
 	}
 	for _, q := range c.RemovedQuotas {
@@ -109,12 +109,12 @@ func WriteACLChange(w io.Writer, f Format, c ACLChange) error {
 	for _, q := range c.AddedQuotas {
 		p.printf("+ %s\n", formatQuota(q))
 	}
-	for _, r := range c.Revoked {
+	for _, r := range c.RevokedCredentials {
 		p.printf("+ revoked: %s\n", FormatRevokedCredentials(r))
 	}
-	p.WriteString(FormatPermissionLosses(c.Losses))
-	if c.Rejection != "" {
-		p.printf("The cluster would reject this: %s.\n", prose.EscapeControl(c.Rejection))
+	p.WriteString(FormatPermissionLosses(c.PermissionLosses))
+	if c.RejectionReason != "" {
+		p.printf("The cluster would reject this: %s.\n", prose.EscapeControl(c.RejectionReason))
 	}
 	switch {
 	case !c.Changed:
@@ -158,18 +158,18 @@ func FormatRevokedCredentials(r admin.RevokedCertificate) string {
 
 // ClosedConnections counts the connections that a revoked credential had to one node.
 type ClosedConnections struct {
-	Cluster     string `json:"cluster"`
-	Node        string `json:"node"`
-	Principal   string `json:"principal"`
-	Serial      string `json:"serial,omitempty"`
-	Password    string `json:"password,omitempty"`
-	Connections uint32 `json:"connections"`
+	Cluster         string `json:"cluster"`
+	Node            string `json:"node"`
+	Principal       string `json:"principal"`
+	CertSerial      string `json:"serial,omitempty"`
+	PasswordID      string `json:"password,omitempty"`
+	ConnectionCount uint32 `json:"connections"`
 }
 
 // String describes the connections in one line.
 func (d ClosedConnections) String() string {
-	return fmt.Sprintf("%s to %s (cluster %s): %s", formatCount(int(d.Connections), "connection"), prose.EscapeControl(d.Node), prose.EscapeControl(d.Cluster),
-		FormatRevokedCredentials(admin.RevokedCertificate{Principal: d.Principal, Serial: d.Serial, Password: d.Password}))
+	return fmt.Sprintf("%s to %s (cluster %s): %s", formatCount(int(d.ConnectionCount), "connection"), prose.EscapeControl(d.Node), prose.EscapeControl(d.Cluster),
+		FormatRevokedCredentials(admin.RevokedCertificate{Principal: d.Principal, Serial: d.CertSerial, Password: d.PasswordID}))
 }
 
 // FormatPermissionLosses formats the impact of an ACL change, with one line per principal.
@@ -204,8 +204,8 @@ type PermissionTest struct {
 	Permission admin.Permissions `json:"permission"`
 	Path       string            `json:"path"`
 	Allowed    bool              `json:"allowed"`
-	// Rule is the rule that grants the permission. It is empty if the ACL has no rules.
-	Rule admin.AccessRule `json:"rule,omitzero"`
+	// GrantingRule is the rule that grants the permission. It is empty if the ACL has no rules.
+	GrantingRule admin.AccessRule `json:"rule,omitzero"`
 }
 
 // WritePermissionTest prints the result of a permission check and the matching rule.
@@ -218,10 +218,10 @@ func WritePermissionTest(w io.Writer, f Format, t PermissionTest) error {
 	case !t.Allowed:
 		return Fprintf(w, "No: no rule grants %s the %v permission on %s. To grant it:\n  lockstep acl allow %s %s %[2]v\n",
 			prose.EscapeControl(t.Principal), t.Permission, prose.EscapeControl(t.Path), prose.SafeShellArg(t.Principal, "PRINCIPAL"), prose.SafeShellArg(t.Path, "PATH"))
-	case t.Rule.Principal == "":
+	case t.GrantingRule.Principal == "":
 		return Fprintf(w, "Yes: %s, because there are no rules.\n", what)
 	default:
-		return Fprintf(w, "Yes: %s, because %s has %v on %s.\n", what, prose.EscapeControl(t.Rule.Principal), t.Rule.Permissions,
-			prose.EscapeControl(t.Rule.Path))
+		return Fprintf(w, "Yes: %s, because %s has %v on %s.\n", what, prose.EscapeControl(t.GrantingRule.Principal), t.GrantingRule.Permissions,
+			prose.EscapeControl(t.GrantingRule.Path))
 	}
 }

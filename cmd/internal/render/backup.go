@@ -15,25 +15,23 @@ import (
 
 // BackupContents is the output of `lockstepd backup inspect`.
 type BackupContents struct {
-	File     string          `json:"file"`
-	Bytes    int64           `json:"bytes"`
-	Backup   backup.Header   `json:"backup"`
-	Locks    []BackupLock    `json:"locks"`
-	Sessions []BackupSession `json:"sessions"`
-	Rules    []BackupPolicy  `json:"rules"`
+	File         string          `json:"file"`
+	SizeBytes    int64           `json:"bytes"`
+	BackupHeader backup.Header   `json:"backup"`
+	Locks        []BackupLock    `json:"locks"`
+	Sessions     []BackupSession `json:"sessions"`
+	PolicyRules  []BackupPolicy  `json:"rules"`
 	// ACL is in the format accepted by `lockstep acl load`.
-	ACL admin.ACL `json:"acl"`
-	// Passwords lists the password IDs.
-	Passwords []string `json:"passwords,omitempty"`
+	ACL         admin.ACL `json:"acl"`
+	PasswordIDs []string  `json:"passwords,omitempty"`
 }
 
 // BackupLock is a lock in a backup.
 type BackupLock struct {
-	Path    string         `json:"path"`
-	Value   *string        `json:"value,omitempty"`
-	Holders []BackupHolder `json:"holders"`
-	// Delayed reports whether a lock delay is in effect.
-	Delayed bool `json:"delayed,omitempty"`
+	Path          string         `json:"path"`
+	Value         *string        `json:"value,omitempty"`
+	Holders       []BackupHolder `json:"holders"`
+	IsLockDelayed bool           `json:"delayed,omitempty"`
 }
 
 // BackupHolder is the holder of a lock in a backup.
@@ -44,40 +42,40 @@ type BackupHolder struct {
 	// Session is 0 for a persistent lock whose session has ended.
 	Session uint64 `json:"session,omitempty"`
 	Label   string `json:"label,omitempty"`
-	Lease   bool   `json:"lease,omitempty"`
+	IsLease bool   `json:"lease,omitempty"`
 }
 
 // BackupSession is a session or a lease in a backup.
 type BackupSession struct {
-	Session   uint64        `json:"session"`
-	Principal string        `json:"principal"`
-	Label     string        `json:"label,omitempty"`
-	TTL       time.Duration `json:"ttl_ns"`
-	Grants    uint32        `json:"grants"`
-	Waiters   uint32        `json:"waiters"`
-	// Remaining is the time left on a lease. It is 0 if the lease has no TTL or is still waiting.
-	Lease     bool          `json:"lease,omitempty"`
-	Remaining time.Duration `json:"remaining_ns,omitempty"`
+	Session     uint64        `json:"session"`
+	Principal   string        `json:"principal"`
+	Label       string        `json:"label,omitempty"`
+	TTL         time.Duration `json:"ttl_ns"`
+	GrantCount  uint32        `json:"grants"`
+	WaiterCount uint32        `json:"waiters"`
+	// RemainingTTL is the time left on a lease. It is 0 if the lease has no TTL or is still waiting.
+	IsLease      bool          `json:"lease,omitempty"`
+	RemainingTTL time.Duration `json:"remaining_ns,omitempty"`
 }
 
 // BackupPolicy is a namespace policy in a backup.
 type BackupPolicy struct {
-	Path           string `json:"path"`
-	Policy         string `json:"policy"`
-	Hierarchy      bool   `json:"hierarchy"`
-	DeadlockScheme string `json:"deadlock_scheme"`
+	Path             string `json:"path"`
+	QueuePolicy      string `json:"policy"`
+	HierarchyEnabled bool   `json:"hierarchy"`
+	DeadlockScheme   string `json:"deadlock_scheme"`
 }
 
 // NewBackupContents collects a backup's contents for printing.
 func NewBackupContents(file string, bytes int64, h backup.Header, v *engine.View) BackupContents {
-	b := BackupContents{File: file, Bytes: bytes, Backup: h, Locks: []BackupLock{}, Sessions: []BackupSession{}, Rules: []BackupPolicy{}}
+	b := BackupContents{File: file, SizeBytes: bytes, BackupHeader: h, Locks: []BackupLock{}, Sessions: []BackupSession{}, PolicyRules: []BackupPolicy{}}
 	sessionIndexes := map[engine.SessionID]int{}
 	for s := range v.Sessions(0) {
 		sessionIndexes[s.ID] = len(b.Sessions)
 		b.Sessions = append(b.Sessions, BackupSession{uint64(s.ID), s.Principal, s.Label, s.TTL, s.Grants, s.Waiters, s.IsLease, 0})
 	}
 	for l := range v.Locks("/", "") {
-		lock := BackupLock{Path: l.Path, Holders: []BackupHolder{}, Delayed: len(l.LockDelays) > 0}
+		lock := BackupLock{Path: l.Path, Holders: []BackupHolder{}, IsLockDelayed: len(l.LockDelays) > 0}
 		if l.Value != nil {
 			lock.Value = &l.Value.Data
 		}
@@ -86,20 +84,20 @@ func NewBackupContents(file string, bytes int64, h backup.Header, v *engine.View
 			if g.Session != 0 {
 				s = &b.Sessions[sessionIndexes[g.Session]]
 			}
-			if s.Lease && g.ExpiresAt != 0 {
-				s.Remaining = max(g.ExpiresAt.Sub(v.Time()), 1)
+			if s.IsLease && g.ExpiresAt != 0 {
+				s.RemainingTTL = max(g.ExpiresAt.Sub(v.Time()), 1)
 			}
-			lock.Holders = append(lock.Holders, BackupHolder{client.Token(g.Token), g.Mode.String(), g.Persistent, s.Session, s.Label, s.Lease})
+			lock.Holders = append(lock.Holders, BackupHolder{client.Token(g.Token), g.Mode.String(), g.Persistent, s.Session, s.Label, s.IsLease})
 		}
 		b.Locks = append(b.Locks, lock)
 	}
 	for path, r := range v.AllRules() {
-		b.Rules = append(b.Rules, BackupPolicy{path, r.Policy.String(), r.Hierarchy, r.DeadlockScheme.String()})
+		b.PolicyRules = append(b.PolicyRules, BackupPolicy{path, r.Policy.String(), r.Hierarchy, r.DeadlockScheme.String()})
 	}
 	list, _ := v.ACL()
 	b.ACL = acledit.FromAuthzList(list)
 	for i := range list.Passwords {
-		b.Passwords = append(b.Passwords, list.Passwords[i].ID)
+		b.PasswordIDs = append(b.PasswordIDs, list.Passwords[i].ID)
 	}
 	return b
 }
@@ -109,15 +107,15 @@ func WriteBackup(w io.Writer, f Format, b BackupContents, limit int, now time.Ti
 	if f != FormatTable {
 		return EncodeDocument(w, f, b)
 	}
-	h := b.Backup
+	h := b.BackupHeader
 	var p textBuffer
 	p.printf("%s\nTerm %d, log index %d, last token %d. Members: %s.\n%s, %s, %s, %s with rules.\nPermissions: %s, %s, %s.\n",
-		FormatBackupSummary(b.File, b.Bytes, h, now), h.Term, h.Index, h.LastToken, formatBackupMembers(h.Members),
+		FormatBackupSummary(b.File, b.SizeBytes, h, now), h.Term, h.Index, h.LastToken, formatBackupMembers(h.Members),
 		formatCount(h.SessionCount, "session")+formatLeaseCountSuffix(", ", h.LeaseCount),
-		formatCount(h.GrantCount, "held lock"), formatCount(h.ValueCount, "value"), formatCount(len(b.Rules), "namespace"),
+		formatCount(h.GrantCount, "held lock"), formatCount(h.ValueCount, "value"), formatCount(len(b.PolicyRules), "namespace"),
 		formatCount(len(b.ACL.Rules), "rule"), formatCount(len(b.ACL.Quotas), "quota"), formatCount(len(b.ACL.Revoked), "revocation"))
-	if len(b.Passwords) > 0 {
-		p.printf("Restoring this backup reinstates %s, including any revoked since it was taken.\n", formatCount(len(b.Passwords), "password"))
+	if len(b.PasswordIDs) > 0 {
+		p.printf("Restoring this backup reinstates %s, including any revoked since it was taken.\n", formatCount(len(b.PasswordIDs), "password"))
 	}
 	p.WriteString(FormatRestoredLeasesNote(h.LeaseCount))
 	locks := newTable("LOCK", "MODE", "TOKEN>", "SESSION>", "HOLDER", "VALUE")
@@ -127,12 +125,12 @@ func WriteBackup(w io.Writer, f Format, b BackupContents, limit int, now time.Ti
 			value = prose.FormatBytes(int64(len(*l.Value)))
 		}
 		if len(l.Holders) == 0 {
-			locks.addRow(l.Path, textIf(l.Delayed, "lock delay"), "", "", "", value)
+			locks.addRow(l.Path, textIf(l.IsLockDelayed, "lock delay"), "", "", "", value)
 		}
 		for _, g := range l.Holders {
 			session, holder := formatNonZero(g.Session), g.Label
-			if g.Lease {
-				session, holder = "", formatSessionName(client.SessionID(g.Session), g.Lease, g.Label)
+			if g.IsLease {
+				session, holder = "", formatSessionName(client.SessionID(g.Session), g.IsLease, g.Label)
 			}
 			if g.Persistent {
 				holder = strings.TrimSpace("persistent " + holder)
@@ -141,17 +139,17 @@ func WriteBackup(w io.Writer, f Format, b BackupContents, limit int, now time.Ti
 		}
 	}
 	rules := newTable("SET AT", "QUEUE", "HIERARCHY", "DEADLOCKS")
-	for _, r := range b.Rules {
-		rules.addRow(r.Path, r.Policy, formatOnOff(r.Hierarchy), r.DeadlockScheme)
+	for _, r := range b.PolicyRules {
+		rules.addRow(r.Path, r.QueuePolicy, formatOnOff(r.HierarchyEnabled), r.DeadlockScheme)
 	}
 	sessions := newTable("SESSION>", "PRINCIPAL", "LABEL", "TTL>", "LOCKS>", "WAITS>")
 	leases := newTable("LEASE>", "PRINCIPAL", "LABEL", "TTL>", "LOCKS>", "TIME LEFT>")
 	for _, s := range b.Sessions {
-		if s.Lease {
-			leases.addRow(formatNumber(s.Session), s.Principal, s.Label, formatTTL(s.TTL), formatNumber(s.Grants), textIf(s.Remaining > 0, formatDuration(s.Remaining)))
+		if s.IsLease {
+			leases.addRow(formatNumber(s.Session), s.Principal, s.Label, formatTTL(s.TTL), formatNumber(s.GrantCount), textIf(s.RemainingTTL > 0, formatDuration(s.RemainingTTL)))
 			continue
 		}
-		sessions.addRow(formatNumber(s.Session), s.Principal, s.Label, formatDuration(s.TTL), formatNumber(s.Grants), formatNumber(s.Waiters))
+		sessions.addRow(formatNumber(s.Session), s.Principal, s.Label, formatDuration(s.TTL), formatNumber(s.GrantCount), formatNumber(s.WaiterCount))
 	}
 	for _, t := range []*table{locks, sessions, leases, rules} {
 		more := len(t.rows) - limit

@@ -14,12 +14,12 @@ type TrustedCA struct {
 	ID         string    `json:"id"`
 	Name       string    `json:"name"`
 	ValidUntil time.Time `json:"valid_until"`
-	// TrustedBy lists the nodes that trust this CA.
-	TrustedBy []string `json:"trusted_by"`
-	// Nodes lists the nodes with a certificate from this CA.
-	Nodes []string `json:"nodes"`
-	// Clients is the number of client connections using a certificate from this CA.
-	Clients uint64 `json:"clients"`
+	// TrustedByNodes lists the nodes that trust this CA.
+	TrustedByNodes []string `json:"trusted_by"`
+	// CertifiedNodes lists the nodes with a certificate from this CA.
+	CertifiedNodes []string `json:"nodes"`
+	// ClientConnCount is the number of client connections using a certificate from this CA.
+	ClientConnCount uint64 `json:"clients"`
 }
 
 // mergeCAs merges the CAs reported by the nodes and sorts them by expiry.
@@ -33,12 +33,12 @@ func mergeCAs(nodes []NodeStatus) []TrustedCA {
 			i := slices.IndexFunc(all, func(b TrustedCA) bool { return a.ID == b.ID })
 			if i < 0 {
 				i = len(all)
-				all = append(all, TrustedCA{ID: a.ID, Name: a.Name, ValidUntil: a.ValidUntil, TrustedBy: []string{}, Nodes: []string{}})
+				all = append(all, TrustedCA{ID: a.ID, Name: a.Name, ValidUntil: a.ValidUntil, TrustedByNodes: []string{}, CertifiedNodes: []string{}})
 			}
-			all[i].TrustedBy = append(all[i].TrustedBy, n.Node)
-			all[i].Clients += a.Clients
+			all[i].TrustedByNodes = append(all[i].TrustedByNodes, n.Node)
+			all[i].ClientConnCount += a.Clients
 			if n.Status.Certificates.Issuer == a.ID {
-				all[i].Nodes = append(all[i].Nodes, n.Node)
+				all[i].CertifiedNodes = append(all[i].CertifiedNodes, n.Node)
 			}
 		}
 	}
@@ -59,11 +59,11 @@ func (p *textBuffer) printCATable(c ClusterStatus) {
 		t := newTable("CA", "VALID UNTIL", "TRUSTED BY", "ISSUED TO", "CLIENTS>")
 		hidden := slices.ContainsFunc(c.Nodes, func(n NodeStatus) bool { return n.Status != nil && n.Status.CountsHidden })
 		for _, a := range c.CAs {
-			clients := formatNumber(a.Clients)
+			clients := formatNumber(a.ClientConnCount)
 			if hidden { // printing 0 would wrongly suggest that the CA is unused
 				clients = "?"
 			}
-			t.addRow(a.ID, a.ValidUntil.Format(time.DateOnly), strings.Join(a.TrustedBy, ","), strings.Join(a.Nodes, ","), clients)
+			t.addRow(a.ID, a.ValidUntil.Format(time.DateOnly), strings.Join(a.TrustedByNodes, ","), strings.Join(a.CertifiedNodes, ","), clients)
 		}
 		p.printTable(t)
 		p.printf("\n")

@@ -29,7 +29,7 @@ func newClusterRotatingCA() ClusterStatus {
 
 func TestCAsAreCombined(t *testing.T) {
 	assert.Equal(t, []TrustedCA{
-		{ID: oldCA.ID, Name: oldCA.Name, ValidUntil: oldCA.ValidUntil, TrustedBy: []string{"n1", "n2"}, Nodes: []string{"n2"}, Clients: 6},
-		{ID: newCA.ID, Name: newCA.Name, ValidUntil: newCA.ValidUntil, TrustedBy: []string{"n1"}, Nodes: []string{"n1"}, Clients: 1},
+		{ID: oldCA.ID, Name: oldCA.Name, ValidUntil: oldCA.ValidUntil, TrustedByNodes: []string{"n1", "n2"}, CertifiedNodes: []string{"n2"}, ClientConnCount: 6},
+		{ID: newCA.ID, Name: newCA.Name, ValidUntil: newCA.ValidUntil, TrustedByNodes: []string{"n1"}, CertifiedNodes: []string{"n1"}, ClientConnCount: 1},
 	}, newClusterRotatingCA().CAs)
 }

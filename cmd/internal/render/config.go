@@ -12,8 +12,8 @@ import (
 
 // ClientConfig is the output of `lockstep config`. It contains key file paths, but never the keys themselves.
 type ClientConfig struct {
-	// Effective holds the effective connection settings. It is nil if no cluster was found; see Problem.
-	Effective *ConnectionSettings `json:"effective,omitempty"`
+	// EffectiveSettings holds the effective connection settings. It is nil if no cluster was found; see Problem.
+	EffectiveSettings *ConnectionSettings `json:"effective,omitempty"`
 	// Clusters lists the clusters defined in the configuration files.
 	Clusters []ConfiguredCluster `json:"clusters"`
 	// Problem is the error message if the configuration is invalid.
@@ -26,14 +26,13 @@ type ConnectionSettings struct {
 	Cluster   clientconfig.SourcedValue `json:"cluster"`
 	Endpoints EndpointsSetting          `json:"endpoints"`
 	// These three fields are omitted when unset.
-	ServerName    clientconfig.SourcedValue `json:"server_name,omitzero"`
-	OnlyEndpoints clientconfig.SourcedValue `json:"only_endpoints,omitzero"`
-	Transport     clientconfig.SourcedValue `json:"transport,omitzero"`
-	// CA, Cert and Key are file paths.
-	CA          clientconfig.SourcedValue `json:"ca"`
-	Cert        clientconfig.SourcedValue `json:"cert"`
-	Key         clientconfig.SourcedValue `json:"key"`
-	Certificate Certificate               `json:"certificate"`
+	ServerName       clientconfig.SourcedValue `json:"server_name,omitzero"`
+	UseOnlyEndpoints clientconfig.SourcedValue `json:"only_endpoints,omitzero"`
+	Transport        clientconfig.SourcedValue `json:"transport,omitzero"`
+	CAFile           clientconfig.SourcedValue `json:"ca"`
+	CertFile         clientconfig.SourcedValue `json:"cert"`
+	KeyFile          clientconfig.SourcedValue `json:"key"`
+	Certificate      Certificate               `json:"certificate"`
 }
 
 // EndpointsSetting holds the node addresses and their source.
@@ -49,8 +48,8 @@ type Certificate struct {
 	Principal  string     `json:"principal,omitempty"`
 	Names      []string   `json:"names,omitempty"`
 	ValidUntil *time.Time `json:"valid_until,omitempty"`
-	// Warning is set if the certificate expires soon.
-	Warning string `json:"warning,omitempty"`
+	// ExpiryWarning is set if the certificate expires soon.
+	ExpiryWarning string `json:"warning,omitempty"`
 	// Problem is the error message if the certificate is unusable.
 	Problem string `json:"problem,omitempty"`
 }
@@ -65,7 +64,7 @@ func (c Certificate) formatValidity() string {
 // ConfiguredCluster is a cluster defined in a configuration file.
 type ConfiguredCluster struct {
 	Name        string      `json:"name"`
-	Default     bool        `json:"default"`
+	IsDefault   bool        `json:"default"`
 	Endpoints   []string    `json:"endpoints"`
 	Certificate Certificate `json:"certificate"`
 	Source      string      `json:"source"`
@@ -78,14 +77,14 @@ func WriteConfig(w io.Writer, f Format, c ClientConfig) error {
 		return EncodeDocument(w, f, c)
 	}
 	var p textBuffer
-	if c.Effective != nil {
-		p.printConnectionSettings(*c.Effective)
+	if c.EffectiveSettings != nil {
+		p.printConnectionSettings(*c.EffectiveSettings)
 	}
 	t := newTable("CLUSTER", "DEFAULT", "CERTIFICATE", "ENDPOINTS", "FROM")
 	for _, cluster := range c.Clusters {
-		t.addRow(cluster.Name, textIf(cluster.Default, "yes"), cluster.Certificate.formatValidity(), strings.Join(cluster.Endpoints, ","), cluster.Source)
+		t.addRow(cluster.Name, textIf(cluster.IsDefault, "yes"), cluster.Certificate.formatValidity(), strings.Join(cluster.Endpoints, ","), cluster.Source)
 	}
-	p.printTableIfNotEmpty(textIf(c.Effective != nil, "\n"), t)
+	p.printTableIfNotEmpty(textIf(c.EffectiveSettings != nil, "\n"), t)
 	return p.flushTo(w)
 }
 
@@ -103,10 +102,10 @@ func (p *textBuffer) printConnectionSettings(c ConnectionSettings) {
 	}
 	addIfSet("transport", c.Transport)
 	addIfSet("server-name", c.ServerName)
-	addIfSet("only-endpoints", c.OnlyEndpoints)
-	t.addRow("ca", c.CA.Value, c.CA.Source)
-	t.addRow("cert", c.Cert.Value, c.Cert.Source)
-	t.addRow("key", c.Key.Value, c.Key.Source)
+	addIfSet("only-endpoints", c.UseOnlyEndpoints)
+	t.addRow("ca", c.CAFile.Value, c.CAFile.Source)
+	t.addRow("cert", c.CertFile.Value, c.CertFile.Source)
+	t.addRow("key", c.KeyFile.Value, c.KeyFile.Source)
 	p.printTable(t)
 	if c.Certificate.Problem != "" {
 		return
@@ -116,7 +115,7 @@ func (p *textBuffer) printConnectionSettings(c ConnectionSettings) {
 	if len(c.Certificate.Names) > 0 {
 		p.WriteString("The nodes choose one of these names. To see your principal: lockstep acl -o json\n")
 	}
-	if c.Certificate.Warning != "" {
-		p.printf("Warning: %s. Ask your cluster operator for a new one.\n", c.Certificate.Warning)
+	if c.Certificate.ExpiryWarning != "" {
+		p.printf("Warning: %s. Ask your cluster operator for a new one.\n", c.Certificate.ExpiryWarning)
 	}
 }

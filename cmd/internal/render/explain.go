@@ -13,7 +13,7 @@ import (
 // LockExplanation is the output of `lockstep explain`.
 type LockExplanation struct {
 	Path string `json:"path"`
-	// Summary describes the lock state, and Order describes the queue order.
+	// Summary describes the lock state, and QueueOrder describes the queue order.
 	Summary    string `json:"summary"`
 	QueueOrder string `json:"queue_order"`
 	// Holders lists the lock's holders, plus any ancestor or descendant locks that block exclusive access.
@@ -23,10 +23,10 @@ type LockExplanation struct {
 	Advice []inspect.Advice `json:"advice"`
 	// Revocations lists recent revocations of the lock and its descendants, newest first.
 	Revocations []admin.HistoryRecord `json:"revocations,omitempty"`
-	// RevocationsError is set if Taken may be incomplete, and contains the reason.
+	// RevocationsError is set if Revocations may be incomplete, and contains the reason.
 	RevocationsError string `json:"revocations_error,omitempty"`
-	// Facts is the raw data behind the descriptions.
-	Facts    *inspect.Explanation `json:"facts"`
+	// RawFacts is the raw data behind the descriptions.
+	RawFacts *inspect.Explanation `json:"facts"`
 	ReadInfo client.ReadInfo      `json:"read_info"`
 }
 
@@ -37,7 +37,7 @@ func NewLockExplanation(x *inspect.Explanation) LockExplanation {
 	return LockExplanation{
 		Path: x.Lock.Path, Summary: d.Summary, QueueOrder: d.QueueOrder, Holders: emptyIfNil(d.Holders),
 		Waiters: emptyIfNil(d.Requests), Advice: emptyIfNil(d.Advice),
-		Facts: &facts, ReadInfo: x.ReadInfo,
+		RawFacts: &facts, ReadInfo: x.ReadInfo,
 	}
 }
 
@@ -82,7 +82,7 @@ func WriteLockExplanation(w io.Writer, f Format, x LockExplanation) error {
 			p.printf("   - %s\n", reason)
 		}
 	}
-	if more := int(x.Facts.Lock.Waiters) - len(x.Waiters); more > 0 {
+	if more := int(x.RawFacts.Lock.Waiters) - len(x.Waiters); more > 0 {
 		p.printf("\n%d more waiting (use --waiters %d to list them)\n", more, min(100, more+len(x.Waiters)))
 	}
 	if len(x.Revocations) > 0 {

@@ -19,9 +19,8 @@ type HistoryOptions struct {
 	Prefix string
 	Since  time.Time
 	// Epoch is the cluster's current epoch, or 0 if it is unknown.
-	Epoch uint64
-	// Zone is the time zone of the table.
-	Zone *time.Location
+	Epoch    uint64
+	TimeZone *time.Location
 }
 
 // WriteHistory prints audit log records, newest first.
@@ -45,7 +44,7 @@ func WriteHistory(w io.Writer, f Format, h *admin.History, v HistoryOptions) err
 		}
 		what := r.Action + textIf(r.Actor != "", ", held by") // the principal is the former holder
 		held := textIf(r.HeldMS > 0, formatDuration(time.Duration(r.HeldMS)*time.Millisecond))
-		t.addRow(r.Time.In(v.Zone).Format(time.DateTime), r.Cluster, what, r.Path, r.Principal, cmp.Or(formatRecordClient(r), r.Host),
+		t.addRow(r.Time.In(v.TimeZone).Format(time.DateTime), r.Cluster, what, r.Path, r.Principal, cmp.Or(formatRecordClient(r), r.Host),
 			held, formatNonZero(r.Token), formatReason(r))
 	}
 	t.keepColumnIf("CLUSTER", h.Records[0].Cluster != "")
@@ -105,13 +104,13 @@ func (v HistoryOptions) formatFootnotes(h *admin.History) string {
 		notes = append(notes, "There are older records. Increase --limit to see them.")
 	}
 	for _, gap := range h.Gaps {
-		untilText := gap.Until.In(v.Zone).Format(time.DateTime)
+		untilText := gap.Until.In(v.TimeZone).Format(time.DateTime)
 		clusterPrefix := textIf(gap.Cluster != "", "Cluster "+prose.EscapeControl(gap.Cluster)+": ")
 		switch {
 		case gap.Action != "":
 			if !gap.Until.Before(v.Since) {
 				notes = append(notes,
-					clusterPrefix+formatMissingRecords(gap)+" between "+gap.Since.In(v.Zone).Format(time.DateTime)+" and "+untilText+" were dropped due to high volume.")
+					clusterPrefix+formatMissingRecords(gap)+" between "+gap.Since.In(v.TimeZone).Format(time.DateTime)+" and "+untilText+" were dropped due to high volume.")
 			}
 		case gap.Until.IsZero():
 			notes = append(notes, clusterPrefix+"The audit log is empty.")

@@ -63,7 +63,7 @@ func TestIncompleteHistoryWarning(t *testing.T) {
 func renderHistoryTable(t *testing.T, v HistoryOptions, records ...admin.HistoryRecord) string {
 	t.Helper()
 	var b strings.Builder
-	v.Zone = time.UTC
+	v.TimeZone = time.UTC
 	require.NoError(t, WriteHistory(&b, FormatTable, &admin.History{Records: records}, v))
 	return b.String()
 }

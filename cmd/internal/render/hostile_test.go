@@ -57,7 +57,7 @@ var outputWriters = map[string]any{
 		return WriteStatus(w, f, c)
 	},
 	"WriteTop of one cluster": func(w io.Writer, f Format, t TopSample) error {
-		t.Clusters, t.Cluster.Problem = nil, ""
+		t.Clusters, t.Cluster.ConnectionProblem = nil, ""
 		return WriteTop(w, f, t, SortByQueueLength, 0 /* width */)
 	},
 }

@@ -8,9 +8,9 @@ import (
 
 // RateLimiterStatus is the output of `lockstep limiter`.
 type RateLimiterStatus struct {
-	Path      string `json:"path"`
-	Remaining int    `json:"remaining"`
-	Burst     int    `json:"burst"`
+	Path             string `json:"path"`
+	RemainingPermits int    `json:"remaining"`
+	Burst            int    `json:"burst"`
 	// RetryAfter is the time until the next permit is available, or 0 if one is available now.
 	RetryAfter time.Duration `json:"retry_after_ns"`
 }
@@ -21,7 +21,7 @@ func WriteLimiter(w io.Writer, f Format, l RateLimiterStatus) error {
 		return EncodeDocument(w, f, l)
 	}
 	t := newTable("PATH", "REMAINING>", "NEXT PERMIT")
-	t.addRow(l.Path, formatNumber(l.Remaining)+" of "+formatNumber(l.Burst), cmp.Or(textIf(l.RetryAfter == 0, "now"), "in "+formatDuration(l.RetryAfter)))
+	t.addRow(l.Path, formatNumber(l.RemainingPermits)+" of "+formatNumber(l.Burst), cmp.Or(textIf(l.RetryAfter == 0, "now"), "in "+formatDuration(l.RetryAfter)))
 	var p textBuffer
 	p.printTable(t)
 	return p.flushTo(w)

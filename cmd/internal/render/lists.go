@@ -75,10 +75,10 @@ type SessionsPage struct {
 // PrincipalTotals holds the totals for a principal's sessions and leases.
 type PrincipalTotals struct {
 	Principal         string  `json:"principal"`
-	Sessions          int     `json:"sessions"`
-	Leases            int     `json:"leases,omitempty"`
-	Grants            uint32  `json:"grants"`
-	Waiters           uint32  `json:"waiters"`
+	SessionCount      int     `json:"sessions"`
+	LeaseCount        int     `json:"leases,omitempty"`
+	GrantCount        uint32  `json:"grants"`
+	WaiterCount       uint32  `json:"waiters"`
 	RequestsPerSecond float64 `json:"requests_per_second"`
 }
 
@@ -87,12 +87,12 @@ func addToPrincipalTotals(sums map[string]PrincipalTotals, sessions []client.Ses
 		sum := sums[s.Principal]
 		sum.Principal = s.Principal
 		if s.IsLease {
-			sum.Leases++
+			sum.LeaseCount++
 		} else {
-			sum.Sessions++
+			sum.SessionCount++
 		}
-		sum.Grants += s.Grants
-		sum.Waiters += s.Waiters
+		sum.GrantCount += s.Grants
+		sum.WaiterCount += s.Waiters
 		sum.RequestsPerSecond += s.RequestsPerSecond
 		sums[s.Principal] = sum
 	}
@@ -100,7 +100,7 @@ func addToPrincipalTotals(sums map[string]PrincipalTotals, sessions []client.Ses
 
 func sortByRequestRate(sums map[string]PrincipalTotals) []PrincipalTotals {
 	return slices.SortedFunc(maps.Values(sums), func(a, b PrincipalTotals) int {
-		return cmp.Or(cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond), cmp.Compare(b.Sessions, a.Sessions),
+		return cmp.Or(cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond), cmp.Compare(b.SessionCount, a.SessionCount),
 			cmp.Compare(a.Principal, b.Principal))
 	})
 }
@@ -255,9 +255,9 @@ func newSessionTable(sessions []client.SessionInfo) *table {
 func newPrincipalTotalsTable(sums []PrincipalTotals) *table {
 	t := newTable("PRINCIPAL", "SESSIONS>", "LEASES>", "REQUESTS/S>", "LOCKS>", "WAITING>")
 	for _, sum := range sums {
-		t.addRow(sum.Principal, formatNumber(sum.Sessions), formatNumber(sum.Leases), formatRate(sum.RequestsPerSecond), formatNumber(sum.Grants), formatNumber(sum.Waiters))
+		t.addRow(sum.Principal, formatNumber(sum.SessionCount), formatNumber(sum.LeaseCount), formatRate(sum.RequestsPerSecond), formatNumber(sum.GrantCount), formatNumber(sum.WaiterCount))
 	}
-	t.keepColumnIf("LEASES>", slices.ContainsFunc(sums, func(sum PrincipalTotals) bool { return sum.Leases > 0 }))
+	t.keepColumnIf("LEASES>", slices.ContainsFunc(sums, func(sum PrincipalTotals) bool { return sum.LeaseCount > 0 }))
 	return t
 }
 

@@ -24,12 +24,12 @@ const (
 
 // Password is the output of the commands that issue, limit and revoke a password.
 type Password struct {
-	// Text is the plaintext password. It is only available when the password is issued.
-	Text string `json:"password,omitempty"`
+	// PlaintextPassword is only available when the password is issued.
+	PlaintextPassword string `json:"password,omitempty"`
 	admin.Password
 	State PasswordState `json:"state"`
-	// Disconnected lists the connections closed by revoking the password.
-	Disconnected []ClosedConnections `json:"disconnected,omitempty"`
+	// DisconnectedClients lists the connections closed by revoking the password.
+	DisconnectedClients []ClosedConnections `json:"disconnected,omitempty"`
 }
 
 // NewPassword adds the current state to a password.
@@ -47,8 +47,8 @@ func WritePassword(w io.Writer, f Format, p Password) error {
 	switch {
 	case f != FormatTable:
 		return EncodeDocument(w, f, p)
-	case p.Text != "":
-		return Fprintf(w, "%s\n", prose.EscapeControl(p.Text))
+	case p.PlaintextPassword != "":
+		return Fprintf(w, "%s\n", prose.EscapeControl(p.PlaintextPassword))
 	case p.State == PasswordRevoked:
 		return Fprintf(w, "revoked: %s\n", FormatRevokedCredentials(admin.RevokedCertificate{Principal: p.Principal, Password: p.ID}))
 	default:
@@ -59,7 +59,7 @@ func WritePassword(w io.Writer, f Format, p Password) error {
 // PasswordList is the output of `lockstep passwords`.
 type PasswordList struct {
 	Passwords []Password      `json:"passwords"`
-	Read      client.ReadInfo `json:"-"`
+	ReadInfo  client.ReadInfo `json:"-"`
 }
 
 // NewPasswordList returns the ACL's passwords, sorted by principal and then by issue time.
@@ -71,7 +71,7 @@ func NewPasswordList(a *admin.Access, now time.Time) PasswordList {
 	slices.SortStableFunc(all, func(p, q Password) int {
 		return cmp.Or(cmp.Compare(p.Principal, q.Principal), p.Issued.Compare(q.Issued))
 	})
-	return PasswordList{Passwords: all, Read: a.ReadInfo}
+	return PasswordList{Passwords: all, ReadInfo: a.ReadInfo}
 }
 
 // WritePasswords prints password IDs and restrictions.
@@ -80,7 +80,7 @@ func WritePasswords(w io.Writer, f Format, l PasswordList) error {
 		return EncodeDocument(w, f, l)
 	}
 	if len(l.Passwords) == 0 {
-		return newEmptyReadError(l.Read, "No passwords found. To issue one:\n  lockstep passwords issue PRINCIPAL\n")
+		return newEmptyReadError(l.ReadInfo, "No passwords found. To issue one:\n  lockstep passwords issue PRINCIPAL\n")
 	}
 	t := newTable("ID", "PRINCIPAL", "STATE", "ISSUED", "EXPIRES", "FROM", "NOTE")
 	for _, p := range l.Passwords {
@@ -91,5 +91,5 @@ func WritePasswords(w io.Writer, f Format, l PasswordList) error {
 		t.addRow(p.ID, p.Principal, string(p.State), p.Issued.Format(time.DateOnly),
 			cmp.Or(textIf(p.Expires.IsZero(), "never"), p.Expires.Format(time.RFC3339)), cmp.Or(strings.Join(from, ","), "anywhere"), p.Note)
 	}
-	return printTableWithStaleness(w, t, l.Read)
+	return printTableWithStaleness(w, t, l.ReadInfo)
 }

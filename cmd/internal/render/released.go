@@ -14,8 +14,8 @@ type RevokedGrant struct {
 	Grant client.GrantInfo `json:"grant"`
 	// GrantedTime is the wall-clock time of the grant, if known.
 	GrantedTime time.Time `json:"granted_time,omitzero"`
-	// Ended reports whether the grant has ended. If not, its holder has been asked to release it.
-	Ended bool `json:"ended"`
+	// HasEnded reports whether the grant has ended. If not, its holder has been asked to release it.
+	HasEnded bool `json:"ended"`
 	// Now is the log time at which Grant was read.
 	Now client.LogTime `json:"now_ns"`
 }
@@ -46,7 +46,7 @@ func WriteRevokedGrants(w io.Writer, f Format, all []RevokedGrant, path string) 
 		}
 		var expiry string
 		switch {
-		case r.Ended:
+		case r.HasEnded:
 			expiry = "was released"
 		case r.IsLeaseWithoutTTL():
 			expiry = "is still held: the lease has no TTL, and its holder cannot be notified"
@@ -57,7 +57,7 @@ func WriteRevokedGrants(w io.Writer, f Format, all []RevokedGrant, path string) 
 		}
 		p.printf("%s: the grant %s (%v, token %v) %s.\n", path, owner, r.Grant.Mode, r.Grant.Token, expiry)
 	}
-	if slices.ContainsFunc(all, func(r RevokedGrant) bool { return !r.Ended }) {
+	if slices.ContainsFunc(all, func(r RevokedGrant) bool { return !r.HasEnded }) {
 		p.printf("If the holder is no longer running, release the lock immediately: "+
 			"lockstep release %s --force --now --reason \"...\"\n", prose.SafeShellArg(path, "PATH"))
 	}

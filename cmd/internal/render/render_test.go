@@ -115,12 +115,12 @@ var (
 var (
 	testCertExpiry = time.Date(2030, 12, 20, 13, 0, 0, 0, time.UTC)
 	testConfig     = ClientConfig{
-		Effective: &ConnectionSettings{
+		EffectiveSettings: &ConnectionSettings{
 			Cluster:   clientconfig.SourcedValue{Value: "orders", Source: "/etc/lockstep/client.yaml:3"},
 			Endpoints: EndpointsSetting{[]string{"10.0.0.2:7411"}, "--endpoints"},
-			CA:        clientconfig.SourcedValue{Value: "/etc/lockstep/ca.pem", Source: "/etc/lockstep/client.yaml:5"},
-			Cert:      clientconfig.SourcedValue{Value: "/etc/lockstep/client.pem", Source: "/etc/lockstep/client.yaml:6"},
-			Key:       clientconfig.SourcedValue{Value: "/etc/lockstep/client-key.pem", Source: "/etc/lockstep/client.yaml:7"},
+			CAFile:    clientconfig.SourcedValue{Value: "/etc/lockstep/ca.pem", Source: "/etc/lockstep/client.yaml:5"},
+			CertFile:  clientconfig.SourcedValue{Value: "/etc/lockstep/client.pem", Source: "/etc/lockstep/client.yaml:6"},
+			KeyFile:   clientconfig.SourcedValue{Value: "/etc/lockstep/client-key.pem", Source: "/etc/lockstep/client.yaml:7"},
 
 			Certificate: Certificate{Principal: "backup", ValidUntil: &testCertExpiry},
 		},
@@ -130,7 +130,7 @@ var (
 				Certificate: Certificate{Problem: "no such file"}, Source: "/home/eva/.config/lockstep/client.yaml:2",
 			},
 			{
-				Name: "orders", Default: true, Endpoints: []string{"10.0.0.1:7411", "10.0.0.2:7411"},
+				Name: "orders", IsDefault: true, Endpoints: []string{"10.0.0.1:7411", "10.0.0.2:7411"},
 				Certificate: Certificate{Principal: "backup", ValidUntil: &testCertExpiry}, Source: "/etc/lockstep/client.yaml:3",
 			},
 		},
@@ -146,7 +146,7 @@ func newTestNode(name, role string, index uint64) NodeStatus {
 }
 
 func newUnreachableNode(name string) NodeStatus {
-	return NodeStatus{Node: name, Address: "127.0.0.1:741" + name[1:], Problem: "no answer within 2s"}
+	return NodeStatus{Node: name, Address: "127.0.0.1:741" + name[1:], ConnectionProblem: "no answer within 2s"}
 }
 
 func TestGolden(t *testing.T) {
@@ -172,7 +172,7 @@ func TestGolden(t *testing.T) {
 					}},
 					{Position: newPosition(42, 1), CycleLength: 1, Links: []admin.DeadlockLink{{Session: 11, Owner: 1, Path: "/a", Token: 7}}},
 				},
-				Clients: map[client.SessionID]string{8: "ci@build[17] make", 9: ""}, ReadInfo: client.ReadInfo{Linearizable: true},
+				ClientLabels: map[client.SessionID]string{8: "ci@build[17] make", 9: ""}, ReadInfo: client.ReadInfo{Linearizable: true},
 			})
 		}},
 		{"locks_with_values", func(w io.Writer, f Format) error { return writeLocks(w, f, testLocksWithValues, "/") }},
@@ -227,7 +227,7 @@ func TestGolden(t *testing.T) {
 			}
 			n2.Status.DiskFreeBytes = new(uint64(5 << 30))
 			c := NewClusterStatus([]NodeStatus{n1, n2})
-			c.AllLimits = true
+			c.ShowAllLimits = true
 			return WriteStatus(w, f, c)
 		}},
 		{"status_hidden", func(w io.Writer, f Format) error {
@@ -238,13 +238,13 @@ func TestGolden(t *testing.T) {
 		{"usage", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsageList(&testAccess)) }},
 		{"usage_none", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsageList(&admin.Access{})) }},
 		{"left", func(w io.Writer, f Format) error {
-			return WriteOrphans(w, f, Orphans{Orphans: []Orphan{
-				{OrphanedResource: admin.OrphanedResource{Path: "/a", Kind: admin.OrphanedLock, Token: 7, Principal: "team-a"}, Freed: true},
+			return WriteOrphans(w, f, OrphanList{Orphans: []OrphanedResource{
+				{OrphanedResource: admin.OrphanedResource{Path: "/a", Kind: admin.OrphanedLock, Token: 7, Principal: "team-a"}, WasFreed: true},
 				{OrphanedResource: admin.OrphanedResource{Path: "/a", Kind: admin.OrphanedLockDelay, Token: 8, Principal: "team-a"}},
-				{OrphanedResource: admin.OrphanedResource{Path: "/b", Kind: admin.OrphanedValue, Principal: "team-a"}, Problem: "the lock is not free"},
+				{OrphanedResource: admin.OrphanedResource{Path: "/b", Kind: admin.OrphanedValue, Principal: "team-a"}, RemovalProblem: "the lock is not free"},
 			}, ReadInfo: testAccess.ReadInfo})
 		}},
-		{"left_none", func(w io.Writer, f Format) error { return WriteOrphans(w, f, Orphans{}) }},
+		{"left_none", func(w io.Writer, f Format) error { return WriteOrphans(w, f, OrphanList{}) }},
 		{"acl", func(w io.Writer, f Format) error { return WriteACL(w, f, NewACLOutput(&testAccess)) }},
 		{"acl_own", func(w io.Writer, f Format) error {
 			own := admin.Access{ACL: admin.ACL{Rules: testAccess.Rules[1:2]}, Principal: "team-a", ReadInfo: testAccess.ReadInfo}
@@ -255,8 +255,8 @@ func TestGolden(t *testing.T) {
 		}},
 		{"acl_change", func(w io.Writer, f Format) error {
 			return WriteACLChange(w, f, ACLChange{
-				Removed: testAccess.Rules[1:2], Added: []admin.AccessRule{},
-				Losses: []acledit.PermissionLoss{{
+				RemovedRules: testAccess.Rules[1:2], AddedRules: []admin.AccessRule{},
+				PermissionLosses: []acledit.PermissionLoss{{
 					Principal: "team-a", HeldLocks: []string{"/team-a/1", "/team-a/2", "/team-a/3", "/team-a/4"},
 					AwaitedLocks: []string{"/team-a/5"}, LosesAllPermissions: true,
 				}},
@@ -264,15 +264,15 @@ func TestGolden(t *testing.T) {
 		}},
 		{"acl_change_bounds", func(w io.Writer, f Format) error {
 			return WriteACLChange(w, f, ACLChange{
-				Changed: true, Added: []admin.AccessRule{}, Removed: []admin.AccessRule{},
-				RemovedQuotas: []admin.Quota{{Principal: "ci", Locks: 5}},
-				AddedQuotas:   []admin.Quota{{Principal: "ci", Locks: 50, Requests: 2000, PriorityBelow: 1}, {Namespace: "/", Locks: 7}},
-				Revoked:       []admin.RevokedCertificate{{Principal: "ann", IssuedBefore: testNoon}, {Serial: "91"}, {Password: "3f9a0c51d27e"}},
+				Changed: true, AddedRules: []admin.AccessRule{}, RemovedRules: []admin.AccessRule{},
+				RemovedQuotas:      []admin.Quota{{Principal: "ci", Locks: 5}},
+				AddedQuotas:        []admin.Quota{{Principal: "ci", Locks: 50, Requests: 2000, PriorityBelow: 1}, {Namespace: "/", Locks: 7}},
+				RevokedCredentials: []admin.RevokedCertificate{{Principal: "ann", IssuedBefore: testNoon}, {Serial: "91"}, {Password: "3f9a0c51d27e"}},
 			})
 		}},
 		{"acl_test", func(w io.Writer, f Format) error {
 			return WritePermissionTest(w, f,
-				PermissionTest{Principal: "team-a", Permission: admin.PermissionValue, Path: "/team-a/1", Allowed: true, Rule: testAccess.Rules[1]})
+				PermissionTest{Principal: "team-a", Permission: admin.PermissionValue, Path: "/team-a/1", Allowed: true, GrantingRule: testAccess.Rules[1]})
 		}},
 		{"acl_test_no", func(w io.Writer, f Format) error {
 			return WritePermissionTest(w, f, PermissionTest{Principal: "team-b", Permission: admin.PermissionValue, Path: "/team-a/1"})
@@ -302,15 +302,15 @@ func TestGolden(t *testing.T) {
 			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{first, newUnreachableNode("n2")}))
 		}},
 		{"history", func(w io.Writer, f Format) error {
-			return WriteHistory(w, f, testHistory, HistoryOptions{Prefix: "/", Since: testNoon.Add(-time.Hour), Zone: time.UTC})
+			return WriteHistory(w, f, testHistory, HistoryOptions{Prefix: "/", Since: testNoon.Add(-time.Hour), TimeZone: time.UTC})
 		}},
 		{"history_of_one_lock", func(w io.Writer, f Format) error {
 			one := admin.History{Records: testHistory.Records[:2], Gaps: testHistory.Gaps[:1], Nodes: testHistory.Nodes[:1]}
-			return WriteHistory(w, f, &one, HistoryOptions{Prefix: "/deploy", Zone: time.UTC})
+			return WriteHistory(w, f, &one, HistoryOptions{Prefix: "/deploy", TimeZone: time.UTC})
 		}},
 		{"history_none", func(w io.Writer, f Format) error {
 			none := admin.History{Records: []admin.HistoryRecord{}, Gaps: []admin.HistoryGap{{FromStart: true}}, Nodes: testHistory.Nodes[:1]}
-			return WriteHistory(w, f, &none, HistoryOptions{Prefix: "/deploy", Zone: time.UTC})
+			return WriteHistory(w, f, &none, HistoryOptions{Prefix: "/deploy", TimeZone: time.UTC})
 		}},
 		{"config", func(w io.Writer, f Format) error { return WriteConfig(w, f, testConfig) }},
 		{"config_unusable", func(w io.Writer, f Format) error {
@@ -447,6 +447,6 @@ func TestSessionsAreSummedForEachPrincipal(t *testing.T) {
 	addToPrincipalTotals(sums, l.Sessions)
 	assert.Equal(t,
 		[]PrincipalTotals{
-			{Principal: "b", Sessions: 1, RequestsPerSecond: 40}, {Principal: "a", Sessions: 2, RequestsPerSecond: 3, Grants: 3},
+			{Principal: "b", SessionCount: 1, RequestsPerSecond: 40}, {Principal: "a", SessionCount: 2, RequestsPerSecond: 3, GrantCount: 3},
 		}, sortByRequestRate(sums))
 }

@@ -21,12 +21,12 @@ type RoutesStatus struct {
 	Federation string             `json:"federation"`
 	Routes     []Route            `json:"routes"`
 	Clusters   []FederationMember `json:"clusters"`
-	// Differences and Drains are only visible to operators.
-	Differences []federation.SettingsDifference `json:"differences,omitempty"`
-	Drains      []admin.Drain                   `json:"drains,omitempty"`
-	Problems    health.Problems                 `json:"problems"`
-	// Conflicts describes the clusters that claim the same ranges.
-	Conflicts []string `json:"conflicts,omitempty"`
+	// SettingDifferences and Drains are only visible to operators.
+	SettingDifferences []federation.SettingsDifference `json:"differences,omitempty"`
+	Drains             []admin.Drain                   `json:"drains,omitempty"`
+	Problems           health.Problems                 `json:"problems"`
+	// RangeConflicts describes the clusters that claim the same ranges.
+	RangeConflicts []string `json:"conflicts,omitempty"`
 }
 
 // Route maps a range to a cluster. State is "served", "no owner" or "no response".
@@ -126,7 +126,7 @@ func (v *RoutesStatus) addRoute(r Route) {
 
 // AddDifferences records the differences between clusters and reports each as a problem.
 func (v *RoutesStatus) AddDifferences(all []federation.SettingsDifference) {
-	v.Differences = all
+	v.SettingDifferences = all
 	for _, d := range all {
 		v.Problems.Add(health.FederationMismatch, "",
 			fmt.Sprintf("clusters %s and %s have different %s", d.OtherCluster, d.Cluster, strings.Join(d.Settings, ", ")),
@@ -136,7 +136,7 @@ func (v *RoutesStatus) AddDifferences(all []federation.SettingsDifference) {
 
 // AddConflicts records the ownership conflicts and reports them ahead of all other problems.
 func (v *RoutesStatus) AddConflicts(all []string) {
-	v.Conflicts = all
+	v.RangeConflicts = all
 	var found health.Problems
 	for _, conflict := range all {
 		found.Add(health.SplitBrain, "", "SPLIT BRAIN: "+conflict+", so a lock can have two holders",
@@ -187,7 +187,7 @@ type MoveReport struct {
 // MoveStep describes one step of a move, including the sessions that hold locks in its range.
 type MoveStep struct {
 	federation.Step
-	Sessions []client.SessionInfo `json:"sessions,omitempty"`
+	BlockingSessions []client.SessionInfo `json:"sessions,omitempty"`
 }
 
 const moveClientImpactText = `
@@ -239,7 +239,7 @@ func formatLimiterAndRunCounts(s *admin.RangeState) string {
 
 // printMoveBlockers prints the locks that are blocking a step.
 func (p *textBuffer) printMoveBlockers(s *MoveStep) {
-	t, labels := newTable("IN USE", "HOLDER", "SESSION>", "HELD>", "EXPIRES", "WAITERS>"), newSessionLabels(s.Sessions)
+	t, labels := newTable("IN USE", "HOLDER", "SESSION>", "HELD>", "EXPIRES", "WAITERS>"), newSessionLabels(s.BlockingSessions)
 	for _, l := range s.State.Locks {
 		for _, h := range l.Holders {
 			expiry := cmp.Or(textIf(h.Persistent, "persistent"), formatGrantExpiry(&h, l.Now))

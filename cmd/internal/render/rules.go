@@ -37,9 +37,9 @@ func WritePolicies(w io.Writer, f Format, l PolicyList) error {
 // DeadlockList is the output of `lockstep deadlocks`.
 type DeadlockList struct {
 	Deadlocks []admin.Deadlock `json:"deadlocks"`
-	// Clients maps sessions to their labels, where known.
-	Clients  map[client.SessionID]string `json:"clients,omitempty"`
-	ReadInfo client.ReadInfo             `json:"read_info"`
+	// ClientLabels maps sessions to their labels, where known.
+	ClientLabels map[client.SessionID]string `json:"clients,omitempty"`
+	ReadInfo     client.ReadInfo             `json:"read_info"`
 }
 
 // WriteDeadlocks prints the wait cycle for each deadlock.
@@ -63,7 +63,7 @@ func WriteDeadlocks(w io.Writer, f Format, l DeadlockList) error {
 		}
 		p.printf("%s: %s.\n", when, what)
 		for i, link := range d.Links {
-			p.printf("  %d. %s waited for %s, %s\n", i+1, sessionLabels(l.Clients).sessionName(link.Session), link.Path, formatDeadlockBlocker(d, i))
+			p.printf("  %d. %s waited for %s, %s\n", i+1, sessionLabels(l.ClientLabels).sessionName(link.Session), link.Path, formatDeadlockBlocker(d, i))
 		}
 	}
 	p.printStaleness(l.ReadInfo)

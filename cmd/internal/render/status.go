@@ -17,16 +17,16 @@ type NodeStatus struct {
 	Node    string        `json:"node"`
 	Address string        `json:"address"`
 	Status  *admin.Status `json:"status,omitempty"`
-	// Problem is the error from contacting the node, if any.
-	Problem string `json:"problem,omitempty"`
+	// ConnectionProblem is the error from contacting the node, if any.
+	ConnectionProblem string `json:"problem,omitempty"`
 	// Unreachable is set if there was no response at all, as opposed to a rejection.
 	Unreachable bool `json:"-"`
-	// OtherProtocol is set if the node uses a different protocol version.
-	OtherProtocol bool `json:"other_protocol,omitempty"`
+	// UsesOtherProtocol is set if the node uses a different protocol version.
+	UsesOtherProtocol bool `json:"other_protocol,omitempty"`
 	// LagEntries is the number of log entries by which the node trails the most up-to-date node.
 	LagEntries uint64 `json:"lag_entries"`
-	// Replica is set if the node is a non-voter according to the most up-to-date node.
-	Replica bool `json:"replica,omitempty"`
+	// IsReplica is set if the node is a non-voter according to the most up-to-date node.
+	IsReplica bool `json:"replica,omitempty"`
 }
 
 // ClusterStatus is the output of `lockstep status`.
@@ -39,20 +39,20 @@ type ClusterStatus struct {
 	Cluster   string          `json:"cluster"`
 	ClusterID string          `json:"cluster_id,omitempty"`
 	Epoch     uint64          `json:"epoch"`
-	// Quorum reports whether a leader is serving and has contacted a quorum in the last few seconds.
-	Quorum bool         `json:"quorum"`
-	Leader string       `json:"leader,omitempty"`
-	Nodes  []NodeStatus `json:"nodes"`
+	// HasQuorum reports whether a leader is serving and has contacted a quorum in the last few seconds.
+	HasQuorum bool         `json:"quorum"`
+	Leader    string       `json:"leader,omitempty"`
+	Nodes     []NodeStatus `json:"nodes"`
 	// CAs lists the certificate authorities that any node trusts.
 	CAs []TrustedCA `json:"cas,omitempty"`
 	// SplitBrain is empty unless a node sees a split brain.
 	SplitBrain []SplitBrainReport `json:"split_brain,omitempty"`
-	// Federation is nil unless the other federation members were queried. Problem holds the error for a
-	// member that did not respond.
-	Federation *FederationStatus `json:"federation,omitempty"`
-	Problem    string            `json:"problem,omitempty"`
-	// AllLimits prints a table of all capacity limits instead of a one-line summary.
-	AllLimits bool `json:"-"`
+	// Federation is nil unless the other federation members were queried. ConnectionProblem holds the
+	// error for a member that did not respond.
+	Federation        *FederationStatus `json:"federation,omitempty"`
+	ConnectionProblem string            `json:"problem,omitempty"`
+	// ShowAllLimits prints a table of all capacity limits instead of a one-line summary.
+	ShowAllLimits bool `json:"-"`
 }
 
 // NewClusterStatus builds the cluster status from the node responses.
@@ -70,7 +70,7 @@ func NewClusterStatus(nodes []NodeStatus) ClusterStatus {
 		c.ClusterID = cmp.Or(c.ClusterID, n.Status.ClusterID)
 	}
 	c.Leader = diagnosis.FindLeader(c.toProto())
-	c.Quorum = c.Leader != ""
+	c.HasQuorum = c.Leader != ""
 	replicas := make(map[string]bool)
 	for i, n := range nodes {
 		if n.Status == nil {
@@ -84,15 +84,15 @@ func NewClusterStatus(nodes []NodeStatus) ClusterStatus {
 		}
 	}
 	for i, n := range nodes {
-		nodes[i].Replica = replicas[n.Node]
+		nodes[i].IsReplica = replicas[n.Node]
 	}
 	c.CAs = mergeCAs(nodes)
 	c.Diagnose()
 	return c
 }
 
-// HighestPosition returns the highest log position among the nodes.
-func (c *ClusterStatus) HighestPosition() (furthest client.Position) {
+// HighestLogPosition returns the highest log position among the nodes.
+func (c *ClusterStatus) HighestLogPosition() (furthest client.Position) {
 	for _, n := range c.Nodes {
 		if n.Status != nil && n.Status.Position.Compare(furthest) > 0 {
 			furthest = n.Status.Position
@@ -114,8 +114,8 @@ func WriteStatus(w io.Writer, f Format, c ClusterStatus) error {
 	}
 	var p textBuffer
 	p.printHealthSummary(c.Health, c.Summary, c.Problems)
-	if c.Problem != "" {
-		p.printf("Error: %s\n", c.Problem)
+	if c.ConnectionProblem != "" {
+		p.printf("Error: %s\n", c.ConnectionProblem)
 	}
 	if len(c.Nodes) == 0 {
 		return p.flushTo(w)
@@ -125,7 +125,7 @@ func WriteStatus(w io.Writer, f Format, c ClusterStatus) error {
 	for _, n := range c.Nodes {
 		s := n.Status
 		if s == nil {
-			t.addRow(n.Node, n.Address, cmp.Or(textIf(n.OtherProtocol, "other protocol"), "no response"))
+			t.addRow(n.Node, n.Address, cmp.Or(textIf(n.UsesOtherProtocol, "other protocol"), "no response"))
 			continue
 		}
 		if n.Node == c.Leader {
@@ -135,7 +135,7 @@ func WriteStatus(w io.Writer, f Format, c ClusterStatus) error {
 		switch {
 		case s.JoinWaitReason != "":
 			role = "waiting"
-		case n.Replica:
+		case n.IsReplica:
 			role = "replica"
 		}
 		t.addRow(n.Node, n.Address, role, formatNumber(s.Term), s.Position.String(), formatNumber(n.LagEntries),

@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/prose"
 )
 
-// printCapacity prints a summary of capacity usage, or a full table if c.AllLimits is set. It prints
+// printCapacity prints a summary of capacity usage, or a full table if c.ShowAllLimits is set. It prints
 // nothing if the user does not have permission to view usage.
 func (p *textBuffer) printCapacity(c ClusterStatus) {
 	m := c.toProto()
@@ -30,7 +30,7 @@ func (p *textBuffer) printCapacity(c ClusterStatus) {
 	if len(budgets) == 0 {
 		return
 	}
-	if !c.AllLimits {
+	if !c.ShowAllLimits {
 		p.printf("Capacity used: %s (all limits: --capacity).\n", strings.Join(budgets, ", "))
 		return
 	}

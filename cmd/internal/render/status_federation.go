@@ -59,7 +59,7 @@ func writeFederationStatus(w io.Writer, c ClusterStatus) error {
 	p.printHealthSummary(c.Health, c.Summary, c.Federation.Problems)
 	for _, cluster := range c.AllClusters() {
 		cluster.Federation = nil
-		cluster.AllLimits = c.AllLimits
+		cluster.ShowAllLimits = c.ShowAllLimits
 		cluster.Health, cluster.Summary = cluster.Problems.ClusterState(), diagnosis.HealthSummary(cluster.toProto(), cluster.Problems)
 		p.printf("\n# Cluster %s\n", cluster.Cluster)
 		_ = WriteStatus(&p, FormatTable, cluster) // a textBuffer never fails

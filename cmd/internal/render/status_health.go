@@ -16,7 +16,7 @@ import (
 func (c *ClusterStatus) Diagnose(extra ...health.Problem) {
 	m := c.toProto()
 	c.Problems = emptyIfNil(append(diagnosis.ClusterProblems(m), extra...))
-	if !c.Quorum && slices.ContainsFunc(c.Nodes, func(n NodeStatus) bool { return n.OtherProtocol }) {
+	if !c.HasQuorum && slices.ContainsFunc(c.Nodes, func(n NodeStatus) bool { return n.UsesOtherProtocol }) {
 		c.Problems = c.Problems.WithoutCodes(health.NoQuorum)
 		c.Problems.Add(health.NoQuorum, "", "some nodes use another protocol version, and may be serving clients of that version",
 			`run the same version on all nodes and clients: see docs/operate/upgrades.md`)
@@ -55,8 +55,8 @@ func (p *textBuffer) printAdvice(problem health.Problem) {
 func (c *ClusterStatus) toProto() *lockstepv1.Cluster {
 	m := &lockstepv1.Cluster{Name: c.Cluster, Leader: c.Leader}
 	for _, n := range c.Nodes {
-		member := &lockstepv1.Member{Node: n.Node, Voter: !n.Replica}
-		m.Nodes = append(m.Nodes, &lockstepv1.Cluster_Node{Member: member, Status: statusToProto(n.Status), Problem: n.Problem})
+		member := &lockstepv1.Member{Node: n.Node, Voter: !n.IsReplica}
+		m.Nodes = append(m.Nodes, &lockstepv1.Cluster_Node{Member: member, Status: statusToProto(n.Status), Problem: n.ConnectionProblem})
 	}
 	return m
 }

@@ -61,8 +61,8 @@ func (t *table) columnWidths() (widths []int, total int) {
 	return widths, total - len(columnGap)
 }
 
-// dropToFit removes the given columns, in order, until the table is no wider than limit.
-func (t *table) dropToFit(limit int, titles ...string) {
+// dropColumnsToFit removes the given columns, in order, until the table is no wider than limit.
+func (t *table) dropColumnsToFit(limit int, titles ...string) {
 	for _, title := range titles {
 		if _, total := t.columnWidths(); total > limit && slices.Contains(t.titles, title) {
 			t.keepColumnIf(title, false /* needed */)
@@ -70,9 +70,9 @@ func (t *table) dropToFit(limit int, titles ...string) {
 	}
 }
 
-// shortenToFit narrows the widest of the given columns until the table is no wider than limit. It
+// shortenColumnsToFit narrows the widest of the given columns until the table is no wider than limit. It
 // removes the middle of long cells, because similar paths and labels tend to differ at their ends.
-func (t *table) shortenToFit(limit int, titles ...string) {
+func (t *table) shortenColumnsToFit(limit int, titles ...string) {
 	const minWidth = 12
 	widths, total := t.columnWidths()
 	var columns []int

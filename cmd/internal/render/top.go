@@ -45,8 +45,8 @@ func (o TopSortOrder) Next() TopSortOrder {
 // TopSample is the output of `lockstep top`.
 type TopSample struct {
 	Cluster ClusterStatus `json:"cluster"`
-	// Period is the interval over which rates were measured. It is 0 for the first sample, which has no rates.
-	Period time.Duration `json:"period_ns"`
+	// SamplePeriod is the interval over which rates were measured. It is 0 for the first sample, which has no rates.
+	SamplePeriod time.Duration `json:"period_ns"`
 	// GrantsPerSecond is the number of grants and conversions per second.
 	GrantsPerSecond float64 `json:"grants_per_second"`
 	// RequestsPerSecond maps each node to the request rate of its directly connected clients.
@@ -58,8 +58,8 @@ type TopSample struct {
 	// SessionsInJeopardy is the number of sessions in jeopardy.
 	SessionsInJeopardy int             `json:"sessions_in_jeopardy"`
 	ReadInfo           client.ReadInfo `json:"read_info"`
-	// Clusters is only set for a federation. In that case, Cluster and Read describe the first cluster,
-	// and the other fields cover all clusters.
+	// Clusters is only set for a federation. In that case, Cluster and ReadInfo describe the first
+	// cluster, and the other fields cover all clusters.
 	Clusters []TopCluster `json:"clusters,omitempty"`
 }
 
@@ -79,7 +79,7 @@ func MergeTopSamples(samples []TopSample) TopSample {
 	}
 	for _, t := range samples {
 		all.Clusters = append(all.Clusters, TopCluster{t.Cluster, t.GrantsPerSecond, t.SessionsInJeopardy})
-		all.Period = max(all.Period, t.Period)
+		all.SamplePeriod = max(all.SamplePeriod, t.SamplePeriod)
 		all.GrantsPerSecond += t.GrantsPerSecond
 		all.SessionsInJeopardy += t.SessionsInJeopardy
 		maps.Copy(all.RequestsPerSecond, t.RequestsPerSecond)
@@ -116,17 +116,17 @@ type TopLock struct {
 	Path    string      `json:"path"`
 	Cluster string      `json:"cluster,omitempty"`
 	Mode    client.Mode `json:"mode,omitempty"`
-	// Waiters is the queue length. Waiter is the first client in the queue, and Waited is how long it has waited.
-	Waiters  uint32        `json:"waiters"`
-	WaitTime time.Duration `json:"wait_time_ns"`
-	Waiter   string        `json:"waiter,omitempty"`
-	// Attempts tracks polling clients. If they have been rejected for longer than the first waiter has
-	// been queued, Waited reports that duration instead.
-	Attempts client.Attempts `json:"attempts,omitzero"`
-	// Holders is the number of holders. Holder is the oldest holder, and Held is how long it has held the lock.
-	Holders  int           `json:"holders"`
-	HoldTime time.Duration `json:"hold_time_ns"`
-	Holder   string        `json:"holder,omitempty"`
+	// WaitTime is how long FirstWaiter has waited.
+	WaiterCount uint32        `json:"waiters"`
+	WaitTime    time.Duration `json:"wait_time_ns"`
+	FirstWaiter string        `json:"waiter,omitempty"`
+	// RejectedAttempts tracks polling clients. If they have been rejected for longer than the first
+	// waiter has been queued, WaitTime reports that duration instead.
+	RejectedAttempts client.Attempts `json:"attempts,omitzero"`
+	// HoldTime is how long OldestHolder has held the lock.
+	HolderCount  int           `json:"holders"`
+	HoldTime     time.Duration `json:"hold_time_ns"`
+	OldestHolder string        `json:"holder,omitempty"`
 	// LeaseExpiry is the expiration time of the oldest holder's lease, if it has one.
 	LeaseExpiry string `json:"lease_expiry,omitempty"`
 }
@@ -136,14 +136,14 @@ const minShownRequestRate = 0.1
 
 // TopSession is a session that holds locks, is waiting for locks, or has recently sent requests.
 type TopSession struct {
-	Session      client.SessionID `json:"session"`
-	Cluster      string           `json:"cluster,omitempty"`
-	State        client.State     `json:"state"`
-	Label        string           `json:"label,omitempty"`
-	Principal    string           `json:"principal"`
-	Grants       uint32           `json:"grants"`
-	Waiters      uint32           `json:"waiters"`
-	Unresponsive time.Duration    `json:"unresponsive_ns,omitempty"`
+	Session          client.SessionID `json:"session"`
+	Cluster          string           `json:"cluster,omitempty"`
+	State            client.State     `json:"state"`
+	Label            string           `json:"label,omitempty"`
+	Principal        string           `json:"principal"`
+	GrantCount       uint32           `json:"grants"`
+	WaiterCount      uint32           `json:"waiters"`
+	UnresponsiveTime time.Duration    `json:"unresponsive_ns,omitempty"`
 	// RequestsPerSecond is the recent request rate per second, and Address is the client address.
 	RequestsPerSecond float64 `json:"requests_per_second"`
 	Address           string  `json:"address,omitempty"`
@@ -158,21 +158,21 @@ func (t *TopSample) AddLocks(found *inspect.FoundLocks) {
 		if idle || slices.ContainsFunc(t.Locks, func(known TopLock) bool { return known.Path == l.Path }) {
 			continue
 		}
-		row := TopLock{Path: l.Path, Waiters: l.Waiters, Attempts: l.Attempts, Holders: len(l.Holders) + int(l.OmittedHolders)}
+		row := TopLock{Path: l.Path, WaiterCount: l.Waiters, RejectedAttempts: l.Attempts, HolderCount: len(l.Holders) + int(l.OmittedHolders)}
 		row.Cluster = l.Cluster
 		for _, h := range l.Holders {
-			if held := t.ReadInfo.WallTimeBetween(h.GrantedAt, now); row.Holder == "" || held > row.HoldTime {
+			if held := t.ReadInfo.WallTimeBetween(h.GrantedAt, now); row.OldestHolder == "" || held > row.HoldTime {
 				row.HoldTime = max(held, 0)
-				row.Holder = labels.holderName(&h)
+				row.OldestHolder = labels.holderName(&h)
 				row.Mode = h.Mode
 				row.LeaseExpiry = textIf(h.IsLease, formatGrantExpiry(&h, now))
 			}
 		}
 		if l.WaitingSession != 0 {
-			row.WaitTime, row.Waiter = max(t.ReadInfo.WallTimeBetween(l.WaitingSince, now), 0), labels.sessionName(l.WaitingSession)
+			row.WaitTime, row.FirstWaiter = max(t.ReadInfo.WallTimeBetween(l.WaitingSince, now), 0), labels.sessionName(l.WaitingSession)
 		}
-		if since := l.Attempts.RejectedSince; since != 0 && (row.Waiter == "" || since < l.WaitingSince) {
-			row.WaitTime, row.Waiter = max(t.ReadInfo.WallTimeBetween(since, now), 0), "(polling)"
+		if since := l.Attempts.RejectedSince; since != 0 && (row.FirstWaiter == "" || since < l.WaitingSince) {
+			row.WaitTime, row.FirstWaiter = max(t.ReadInfo.WallTimeBetween(since, now), 0), "(polling)"
 		}
 		t.Locks = append(t.Locks, row)
 	}
@@ -188,7 +188,7 @@ func (t *TopSample) AddSessions(sessions []client.SessionInfo) {
 		if !s.IsLease && (s.Grants+s.Waiters > 0 || s.RequestsPerSecond >= minShownRequestRate) {
 			t.Sessions = append(t.Sessions, TopSession{
 				Session: s.Session, Cluster: s.Cluster, State: s.State, Label: prose.EscapeControl(s.Label), Principal: s.Principal,
-				Grants: s.Grants, Waiters: s.Waiters, Unresponsive: s.Unresponsive, RequestsPerSecond: s.RequestsPerSecond, Address: s.Address,
+				GrantCount: s.Grants, WaiterCount: s.Waiters, UnresponsiveTime: s.Unresponsive, RequestsPerSecond: s.RequestsPerSecond, Address: s.Address,
 			})
 		}
 	}
@@ -204,14 +204,14 @@ func (t *TopSample) Sort(order TopSortOrder) {
 			return l.HoldTime
 		case SortByQueueLength, SortByRequestRate:
 		}
-		return time.Duration(l.Waiters)
+		return time.Duration(l.WaiterCount)
 	}
 	slices.SortStableFunc(t.Locks, func(a, b TopLock) int {
-		return cmp.Or(cmp.Compare(key(&b), key(&a)), cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(b.Attempts.Rejected, a.Attempts.Rejected),
+		return cmp.Or(cmp.Compare(key(&b), key(&a)), cmp.Compare(b.WaiterCount, a.WaiterCount), cmp.Compare(b.RejectedAttempts.Rejected, a.RejectedAttempts.Rejected),
 			cmp.Compare(b.HoldTime, a.HoldTime), cmp.Compare(a.Path, b.Path))
 	})
 	slices.SortStableFunc(t.Sessions, func(a, b TopSession) int {
-		return cmp.Or(cmp.Compare(b.Grants, a.Grants), cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(a.Session, b.Session))
+		return cmp.Or(cmp.Compare(b.GrantCount, a.GrantCount), cmp.Compare(b.WaiterCount, a.WaiterCount), cmp.Compare(a.Session, b.Session))
 	})
 	if order == SortByRequestRate {
 		slices.SortStableFunc(t.Sessions, func(a, b TopSession) int { return cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond) })
@@ -249,24 +249,24 @@ func WriteTop(w io.Writer, f Format, t TopSample, order TopSortOrder, width int)
 	}
 	locks := newTable("LOCK", "CLUSTER", "WAITERS>", "REJECTED>", "WAITED>", "FIRST WAITER", "MODE", "HELD>", "EXPIRES", "HOLDER")
 	for _, l := range t.Locks {
-		holder := l.Holder + textIf(l.Holders > 1, fmt.Sprintf(" and %d more", l.Holders-1))
-		locks.addRow(l.Path, l.Cluster, formatNumber(l.Waiters), formatRejectedPercent(l.Attempts), textIf(l.Waiter != "", formatDuration(l.WaitTime)), l.Waiter,
-			textIf(l.Holders > 0, l.Mode.String()), textIf(l.Holders > 0, formatDuration(l.HoldTime)), l.LeaseExpiry, holder)
+		holder := l.OldestHolder + textIf(l.HolderCount > 1, fmt.Sprintf(" and %d more", l.HolderCount-1))
+		locks.addRow(l.Path, l.Cluster, formatNumber(l.WaiterCount), formatRejectedPercent(l.RejectedAttempts), textIf(l.FirstWaiter != "", formatDuration(l.WaitTime)), l.FirstWaiter,
+			textIf(l.HolderCount > 0, l.Mode.String()), textIf(l.HolderCount > 0, formatDuration(l.HoldTime)), l.LeaseExpiry, holder)
 	}
-	locks.keepColumnIf("REJECTED>", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.Attempts.Rejected > 0 }))
+	locks.keepColumnIf("REJECTED>", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.RejectedAttempts.Rejected > 0 }))
 	locks.keepColumnIf("EXPIRES", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.LeaseExpiry != "" }))
 	sessions := newTable("SESSION>", "CLUSTER", "STATE", "LOCKS>", "WAITING>", "REQUESTS/S>", "HEARTBEAT>", "LABEL", "PRINCIPAL", "ADDRESS")
 	for _, s := range t.Sessions {
-		sessions.addRow(formatNumber(s.Session), s.Cluster, s.State.String(), formatNumber(s.Grants), formatNumber(s.Waiters), formatRate(s.RequestsPerSecond),
-			textIf(s.Unresponsive > 0, formatDuration(s.Unresponsive)), s.Label, s.Principal, s.Address)
+		sessions.addRow(formatNumber(s.Session), s.Cluster, s.State.String(), formatNumber(s.GrantCount), formatNumber(s.WaiterCount), formatRate(s.RequestsPerSecond),
+			textIf(s.UnresponsiveTime > 0, formatDuration(s.UnresponsiveTime)), s.Label, s.Principal, s.Address)
 	}
 	locks.keepColumnIf("CLUSTER", len(t.Clusters) > 0)
 	sessions.keepColumnIf("CLUSTER", len(t.Clusters) > 0)
 	if width > 0 {
-		locks.dropToFit(width, "FIRST WAITER", "MODE", "EXPIRES", "CLUSTER")
-		locks.shortenToFit(width, "LOCK", "HOLDER")
-		sessions.dropToFit(width, "ADDRESS", "PRINCIPAL", "HEARTBEAT>", "CLUSTER")
-		sessions.shortenToFit(width, "LABEL")
+		locks.dropColumnsToFit(width, "FIRST WAITER", "MODE", "EXPIRES", "CLUSTER")
+		locks.shortenColumnsToFit(width, "LOCK", "HOLDER")
+		sessions.dropColumnsToFit(width, "ADDRESS", "PRINCIPAL", "HEARTBEAT>", "CLUSTER")
+		sessions.shortenColumnsToFit(width, "LABEL")
 	}
 	p.printTable(nodes)
 	if order == SortByRequestRate { // print the sorted tables first, since the terminal may clip the rest
@@ -282,11 +282,11 @@ func WriteTop(w io.Writer, f Format, t TopSample, order TopSortOrder, width int)
 }
 
 func (t *TopSample) formatClusterSummary(c TopCluster) string {
-	if c.Problem != "" {
-		return c.ClusterStatus.Cluster + ": NO DATA: " + c.Problem
+	if c.ConnectionProblem != "" {
+		return c.ClusterStatus.Cluster + ": NO DATA: " + c.ConnectionProblem
 	}
 	s := "no leader with a quorum"
-	if c.Quorum {
+	if c.HasQuorum {
 		s = "leader " + c.Leader
 	}
 	for _, n := range c.Nodes {
@@ -299,7 +299,7 @@ func (t *TopSample) formatClusterSummary(c TopCluster) string {
 		s += fmt.Sprintf(" · %s · %s", formatCount(n.Status.Locks, "lock"), formatCount(n.Status.Waiters, "waiter"))
 		break
 	}
-	s += textIf(t.Period > 0, fmt.Sprintf(" · %.0f grants/s", c.GrantsPerSecond))
+	s += textIf(t.SamplePeriod > 0, fmt.Sprintf(" · %.0f grants/s", c.GrantsPerSecond))
 	return fmt.Sprintf("%s: %s", cmp.Or(c.ClusterStatus.Cluster, "Lockstep"), s)
 }
 

@@ -15,8 +15,8 @@ import (
 
 func newBusyTopSample() TopSample {
 	t := TopSample{
-		Cluster: NewClusterStatus([]NodeStatus{newTestNode("n1", "leader", 100), newTestNode("n2", "follower", 98), newUnreachableNode("n3")}),
-		Period:  2 * time.Second, GrantsPerSecond: 1234.5, RequestsPerSecond: map[string]float64{"n1": 2469, "n2": 0.4},
+		Cluster:      NewClusterStatus([]NodeStatus{newTestNode("n1", "leader", 100), newTestNode("n2", "follower", 98), newUnreachableNode("n3")}),
+		SamplePeriod: 2 * time.Second, GrantsPerSecond: 1234.5, RequestsPerSecond: map[string]float64{"n1": 2469, "n2": 0.4},
 		ReadInfo: testWaiters.ReadInfo,
 	}
 	t.Cluster.Nodes[0].Status.Clients = 12
@@ -42,10 +42,10 @@ func newBusyTopSample() TopSample {
 func TestTopShowsTheHolderOnNarrowTerminals(t *testing.T) {
 	top := newBusyTopSample()
 	top.Locks = []TopLock{{
-		Path: "/shop/orders/europe/warehouse-7/42", Mode: client.ModeExclusive, Holders: 1, Holder: "deploy@ci-runner-17[24530] migrate.sh",
-		HoldTime: time.Minute, Waiters: 3, WaitTime: time.Second, Waiter: "deploy@ci-runner-18[24531] release.sh",
+		Path: "/shop/orders/europe/warehouse-7/42", Mode: client.ModeExclusive, HolderCount: 1, OldestHolder: "deploy@ci-runner-17[24530] migrate.sh",
+		HoldTime: time.Minute, WaiterCount: 3, WaitTime: time.Second, FirstWaiter: "deploy@ci-runner-18[24531] release.sh",
 	}}
-	top.Sessions[0].Label = top.Locks[0].Holder
+	top.Sessions[0].Label = top.Locks[0].OldestHolder
 	for width, want := range map[int]string{
 		160: `/shop/orders/europe/warehouse-7/42 +3 +1s +deploy@ci-runner-18\S+ release.sh +exclusive +1m +deploy@ci-runner-17\S+ migrate.sh\n`,
 		120: `/shop/orders/europe/warehouse-7/42 +3 +1s +exclusive +1m +deploy@ci-runner-17\S+ migrate.sh\n`,
@@ -62,8 +62,8 @@ func TestTopShowsTheHolderOnNarrowTerminals(t *testing.T) {
 func TestTopSortOrders(t *testing.T) {
 	top := newBusyTopSample()
 	top.Locks = []TopLock{
-		{Path: "/a", Waiters: 1, WaitTime: 3, HoldTime: 2}, {Path: "/b", Waiters: 2, WaitTime: 1, HoldTime: 3},
-		{Path: "/c", Waiters: 2, WaitTime: 2, HoldTime: 1},
+		{Path: "/a", WaiterCount: 1, WaitTime: 3, HoldTime: 2}, {Path: "/b", WaiterCount: 2, WaitTime: 1, HoldTime: 3},
+		{Path: "/c", WaiterCount: 2, WaitTime: 2, HoldTime: 1},
 	}
 	for order, want := range map[TopSortOrder][]string{SortByQueueLength: {"/b", "/c", "/a"}, SortByWaitTime: {"/a", "/c", "/b"}, SortByHoldTime: {"/b", "/a", "/c"}} {
 		top.Sort(order)

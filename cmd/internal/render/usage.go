@@ -67,22 +67,22 @@ func formatUsageAndQuota(n, quota uint32) string {
 	return formatNumber(n) + textIf(quota != 0, " of "+formatNumber(quota))
 }
 
-// Orphans is the output of `lockstep acl leftovers`.
-type Orphans struct {
-	Orphans  []Orphan        `json:"orphans"`
-	ReadInfo client.ReadInfo `json:"read_info"`
+// OrphanList is the output of `lockstep acl leftovers`.
+type OrphanList struct {
+	Orphans  []OrphanedResource `json:"orphans"`
+	ReadInfo client.ReadInfo    `json:"read_info"`
 }
 
-// Orphan is a resource that outlives the session that created it.
-type Orphan struct {
+// OrphanedResource is a resource that outlives the session that created it.
+type OrphanedResource struct {
 	admin.OrphanedResource
-	// Freed is set if the leftover was removed. Problem holds the error if removal failed.
-	Freed   bool   `json:"freed,omitempty"`
-	Problem string `json:"problem,omitempty"`
+	// WasFreed is set if the resource was removed. RemovalProblem holds the error if removal failed.
+	WasFreed       bool   `json:"freed,omitempty"`
+	RemovalProblem string `json:"problem,omitempty"`
 }
 
 // WriteOrphans prints resources that outlive their sessions.
-func WriteOrphans(w io.Writer, f Format, l Orphans) error {
+func WriteOrphans(w io.Writer, f Format, l OrphanList) error {
 	if f != FormatTable {
 		l.Orphans = emptyIfNil(l.Orphans)
 		return EncodeDocument(w, f, l)
@@ -92,7 +92,7 @@ func WriteOrphans(w io.Writer, f Format, l Orphans) error {
 	}
 	t := newTable("PATH", "WHAT", "TOKEN>", "PRINCIPAL", "")
 	for _, x := range l.Orphans {
-		t.addRow(x.Path, x.Kind.String(), formatNonZero(x.Token), x.Principal, cmp.Or(textIf(x.Freed, "freed"), x.Problem))
+		t.addRow(x.Path, x.Kind.String(), formatNonZero(x.Token), x.Principal, cmp.Or(textIf(x.WasFreed, "freed"), x.RemovalProblem))
 	}
 	return printTableWithStaleness(w, t, l.ReadInfo)
 }

@@ -23,7 +23,7 @@ func WriteWaitGraph(w io.Writer, f Format, g inspect.WaitGraph, prefix string) e
 	for i := range g.Roots {
 		root := t.buildLockNode(&g.Roots[i])
 		p.WriteString(textIf(i > 0, "\n"))
-		p.printf("%s%s\n", rootStatusPrefix(&g.Roots[i]), root.text)
+		p.printf("%s%s\n", waitTreeStatusPrefix(&g.Roots[i]), root.text)
 		p.printTree(root.children, "")
 	}
 	p.printStaleness(g.ReadInfo)
@@ -124,7 +124,7 @@ func formatRejectedPercent(a client.Attempts) string {
 	return fmt.Sprintf("%d%% of %d", max(100*a.Rejected/all, 1), all)
 }
 
-func rootStatusPrefix(root *inspect.BlockingLock) string {
+func waitTreeStatusPrefix(root *inspect.BlockingLock) string {
 	switch {
 	case root.InDeadlock:
 		return "DEADLOCK: "

@@ -26,7 +26,7 @@ type driverCall struct {
 	lockPaths []string
 	args      map[string]string
 	// These are the calls referenced by the client, call and within arguments.
-	openCall, targetCall, outerCall *driverCall
+	openClientCall, targetCall, outerCall *driverCall
 
 	cancel    context.CancelFunc
 	releaseCh chan struct{}
@@ -36,7 +36,7 @@ type driverCall struct {
 	client             *client.Client
 	heldLocks          heldLocks
 	grant              *client.Grant
-	withinOption       client.LockOption
+	nestedLockOption   client.LockOption
 	criticalSectionCtx context.Context
 }
 
@@ -46,7 +46,7 @@ func main() {
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		c := parseCall(lines.Text())
 		calls[c.id] = c
-		c.openCall, c.targetCall, c.outerCall = calls[c.args["client"]], calls[c.args["call"]], calls[c.args["within"]]
+		c.openClientCall, c.targetCall, c.outerCall = calls[c.args["client"]], calls[c.args["call"]], calls[c.args["within"]]
 		ctx := context.Background()
 		if ctxCall := calls[c.args["context"]]; ctxCall != nil {
 			ctx = context.WithoutCancel(ctxCall.criticalSectionCtx)

@@ -22,7 +22,7 @@ func (c *driverCall) run(ctx context.Context) (result any, err error) {
 	case "open":
 		c.client, err = client.Open(ctx, c.clientOptions()...)
 	case "forget":
-		c.openCall.client = nil
+		c.openClientCall.client = nil
 	case "gc":
 		runtime.GC()
 	case "sync":
@@ -33,7 +33,7 @@ func (c *driverCall) run(ctx context.Context) (result any, err error) {
 		files, err := os.ReadDir("/dev/fd")
 		return len(files), err
 	default:
-		return c.runOnClient(ctx, c.openCall.client)
+		return c.runOnClient(ctx, c.openClientCall.client)
 	}
 	return "", err
 }
@@ -137,7 +137,7 @@ func (c *driverCall) lockOptions() []client.LockOption {
 		"reentrant": client.Reentrant(),
 	})
 	if c.outerCall != nil {
-		options = append(options, c.outerCall.withinOption)
+		options = append(options, c.outerCall.nestedLockOption)
 	}
 	return options
 }
@@ -166,7 +166,7 @@ func (c *driverCall) runMultiLock(ctx context.Context, cl *client.Client) error 
 		requests = append(requests, client.LockRequest{Path: path})
 	}
 	err = session.Locks(requests, c.lockOptions()...).Do(ctx, func(ctx context.Context, g *client.Grants) error {
-		c.grant, c.withinOption = g.ForPath(c.lockPaths[0]), client.Within(g)
+		c.grant, c.nestedLockOption = g.ForPath(c.lockPaths[0]), client.Within(g)
 		c.holdUntilRelease(ctx, g, c.grant.Token(), c.grant.Floor())
 		return nil
 	})
@@ -190,7 +190,7 @@ func (c *driverCall) multiLockSession(ctx context.Context, cl *client.Client) (*
 }
 
 func (c *driverCall) runWithGrant(ctx context.Context, g *client.Grant) error {
-	c.grant, c.withinOption = g, client.Within(g)
+	c.grant, c.nestedLockOption = g, client.Within(g)
 	c.holdUntilRelease(ctx, g, g.Token(), g.Floor())
 	return nil
 }
@@ -204,7 +204,7 @@ type adoptedLease struct {
 func (a adoptedLease) Context() context.Context { return a.ctx }
 
 func (c *driverCall) runAdoptLease(ctx context.Context, cl *client.Client) error {
-	ttl := c.openCall.durationArg("ttl")
+	ttl := c.openClientCall.durationArg("ttl")
 	lease, err := cl.AdoptLease(ctx, c.args["secret"], ttl)
 	if err != nil {
 		return err
@@ -233,7 +233,7 @@ type heldLocks interface {
 func (c *driverCall) holdUntilRelease(ctx context.Context, h heldLocks, token, floor client.Token) {
 	c.heldLocks, c.criticalSectionCtx = h, ctx
 	if c.hasArg("closing") {
-		_ = c.openCall.client.Close() // always returns nil
+		_ = c.openClientCall.client.Close() // always returns nil
 	}
 	c.emitEvent("held", uint64(token), uint64(floor))
 	// A `cancel` request also cancels ctx, but does not mean that the lock was lost.

@@ -91,7 +91,7 @@ func prependPadding(frame []byte) []byte {
 }
 
 func writeFrame(stream transport.Stream, frame []byte, deadline time.Time) error {
-	if len(frame)-transport.FrameHeaderSize > transport.MaxFrame {
+	if len(frame)-transport.FrameHeaderSize > transport.MaxFrameSize {
 		return transport.ErrFrameTooLarge
 	}
 	if err := stream.SetWriteDeadline(deadline); err != nil {

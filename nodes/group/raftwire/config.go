@@ -95,8 +95,8 @@ func (c Config) Validate() error {
 		"MaxAppendEntries %d is outside the range 1..%d", c.MaxAppendEntries, maxEntriesPerAppend)
 	reject(c.MaxEntryBytes < 1, "MaxEntryBytes %d must be at least 1", c.MaxEntryBytes)
 	entries := min(c.MaxAppendEntries, libraryMaxAppendEntries)
-	reject(entries*(c.MaxEntryBytes+entryOverheadBytes)+entryOverheadBytes > transport.MaxFrame,
-		"%d entries of MaxEntryBytes %d do not fit into a frame of %d bytes", entries, c.MaxEntryBytes, transport.MaxFrame)
+	reject(entries*(c.MaxEntryBytes+entryOverheadBytes)+entryOverheadBytes > transport.MaxFrameSize,
+		"%d entries of MaxEntryBytes %d do not fit into a frame of %d bytes", entries, c.MaxEntryBytes, transport.MaxFrameSize)
 	reject(c.SnapshotThreshold < 1, "SnapshotThreshold must be at least 1")
 	reject(c.SnapshotInterval < minRaftTimeout, "SnapshotInterval %v must be at least %v", c.SnapshotInterval, minRaftTimeout)
 	reject(c.TrailingLogs < 1, "TrailingLogs must be at least 1, to retain the snapshot's last entry")

@@ -281,7 +281,7 @@ func TestOpenRejectsInvalidConfigAndDeps(t *testing.T) {
 		"commit":          func(c *raftwire.Config) { c.CommitTimeout = 0 },
 		"entries":         func(c *raftwire.Config) { c.MaxAppendEntries = 0 },
 		"entry":           func(c *raftwire.Config) { c.MaxEntryBytes = 0 },
-		"frame":           func(c *raftwire.Config) { c.MaxEntryBytes = transport.MaxFrame },
+		"frame":           func(c *raftwire.Config) { c.MaxEntryBytes = transport.MaxFrameSize },
 		"threshold":       func(c *raftwire.Config) { c.SnapshotThreshold = 0 },
 		"interval":        func(c *raftwire.Config) { c.SnapshotInterval = 0 },
 		"trailing":        func(c *raftwire.Config) { c.TrailingLogs = 0 },

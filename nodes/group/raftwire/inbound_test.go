@@ -21,7 +21,7 @@ func TestSnapshotReaderReturnsStreamResetError(t *testing.T) {
 	for _, left := range []int64{0, 1} {
 		_, err := io.ReadAll(&snapshotReader{
 			transport: &Transport{clock: clockwork.NewFakeClock()}, stream: noDeadlineStream{}, remainingBytes: left,
-			frames: transport.NewFrameReader(iotest.ErrReader(transport.ErrStreamReset), transport.MaxFrame),
+			frames: transport.NewFrameReader(iotest.ErrReader(transport.ErrStreamReset), transport.MaxFrameSize),
 		})
 		require.ErrorIs(t, err, transport.ErrStreamReset, "%d bytes are left", left)
 	}

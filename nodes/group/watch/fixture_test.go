@@ -48,7 +48,7 @@ func (c *fakeClient) Write(p []byte) (int, error) {
 	if c.discardsWrites.Load() {
 		return len(p), nil
 	}
-	frames := transport.NewFrameReader(bytes.NewReader(p), transport.MaxFrame)
+	frames := transport.NewFrameReader(bytes.NewReader(p), transport.MaxFrameSize)
 	for {
 		f := new(lockstepv1.WatchFrame)
 		if err := transport.ReadMessage(frames, f); err != nil {

@@ -103,7 +103,7 @@ type sendFuncStream struct {
 func (s *sendFuncStream) Write(data []byte) (int, error) {
 	ctx, cancel := clockwork.WithDeadline(s.ctx, s.clock, s.writeDeadline)
 	defer cancel()
-	frames := transport.NewFrameReader(bytes.NewReader(data), transport.MaxFrame)
+	frames := transport.NewFrameReader(bytes.NewReader(data), transport.MaxFrameSize)
 	for f := new(lockstepv1.WatchFrame); s.ctx.Err() == nil && transport.ReadMessage(frames, f) == nil; f = new(lockstepv1.WatchFrame) {
 		ends := f.GetEnded() != nil
 		err := s.send(ctx, f)

@@ -18,8 +18,8 @@ var (
 	ruleClientRebindsAfterInterruption = newRule("ClientRebindsAfterInterruption")
 )
 
-// maxTripsAfterInterrupt is the number of round trips allowed for draining requests that were queued before an interruption.
-const maxTripsAfterInterrupt = 2
+// maxRoundTripsAfterInterrupt is the number of round trips allowed for draining requests that were queued before an interruption.
+const maxRoundTripsAfterInterrupt = 2
 
 // clientMonitor is a client process.
 type clientMonitor struct {
@@ -52,11 +52,11 @@ type clientStream struct {
 // sessionBinding tracks a session that receives its events on a particular stream.
 type sessionBinding struct {
 	*clientSession
-	// needsState is set until the client receives the session state. Until then, it must skip the session's events.
-	needsState bool
-	// tripsSinceInterrupt counts the session's round trips since its event stream was interrupted. It is 0 if there
+	// awaitsSessionState is set until the client receives the session state. Until then, it must skip the session's events.
+	awaitsSessionState bool
+	// roundTripsSinceInterrupt counts the session's round trips since its event stream was interrupted. It is 0 if there
 	// has been no interruption.
-	tripsSinceInterrupt int
+	roundTripsSinceInterrupt int
 }
 
 // requestAttempt is one transmission of a request.
@@ -67,10 +67,10 @@ type requestAttempt struct {
 	// session and sequence are zero if the request has no header.
 	session  *clientSession
 	sequence uint64
-	// binding and tripsSinceInterrupt are copied from the session when the request is sent. They are
+	// binding and roundTripsSinceInterrupt are copied from the session when the request is sent. They are
 	// only set if the request has a header.
-	binding             *sessionBinding
-	tripsSinceInterrupt int
+	binding                  *sessionBinding
+	roundTripsSinceInterrupt int
 	// wasRejected is set if a node reported that it did not execute this attempt.
 	wasRejected bool
 	// retryAt is the earliest allowed retry time, or 0. earlyRetryCount counts consecutive early
@@ -99,8 +99,8 @@ func (s *clientStream) observeRequest(f *lockstepv1.ClientFrame) {
 		a.session = t
 		a.sequence = h.GetSequence()
 		a.binding = s.bindingsBySession[t.sessionID]
-		a.tripsSinceInterrupt = a.binding.tripsSinceInterrupt
-		s.require(ruleClientRebindsAfterInterruption, a.tripsSinceInterrupt <= maxTripsAfterInterrupt,
+		a.roundTripsSinceInterrupt = a.binding.roundTripsSinceInterrupt
+		s.require(ruleClientRebindsAfterInterruption, a.roundTripsSinceInterrupt <= maxRoundTripsAfterInterrupt,
 			"%s kept using session %d after its event stream was interrupted", s.name, t.sessionID)
 		t.checkHeader(h)
 		t.checkRetry(a)
@@ -126,15 +126,15 @@ func (s *clientStream) observeNodeFrame(f *lockstepv1.NodeFrame) {
 		return
 	}
 	if f.GetSessionEvents().GetInterrupted() {
-		b.tripsSinceInterrupt = 1
+		b.roundTripsSinceInterrupt = 1
 	}
 	b.recordOutcome(f.GetSequence(), f)
-	if b.needsState {
+	if b.awaitsSessionState {
 		return
 	}
-	b.receivedThrough = maxPosition(b.receivedThrough, responsePosition(f))
+	b.grantUpdatePosition = maxPosition(b.grantUpdatePosition, responsePosition(f))
 	for _, e := range f.GetSessionEvents().GetEvents() {
-		b.receivedThrough = maxPosition(b.receivedThrough, toEnginePosition(e.GetPosition()))
+		b.grantUpdatePosition = maxPosition(b.grantUpdatePosition, toEnginePosition(e.GetPosition()))
 	}
 }
 
@@ -147,8 +147,8 @@ func (s *clientStream) recordResponse(a *requestAttempt, f *lockstepv1.NodeFrame
 		a.wasRejected = reportsNotExecuted(f)
 		a.retryAt = s.now() + max(time.Duration(p.GetRetryAfterNs()), time.Nanosecond)
 	}
-	if a.tripsSinceInterrupt > 0 {
-		a.binding.tripsSinceInterrupt = max(a.binding.tripsSinceInterrupt, a.tripsSinceInterrupt+1)
+	if a.roundTripsSinceInterrupt > 0 {
+		a.binding.roundTripsSinceInterrupt = max(a.binding.roundTripsSinceInterrupt, a.roundTripsSinceInterrupt+1)
 	}
 	if a.session != nil && isFinalResponse(f) {
 		a.session.recordOutcome(a.sequence, f)
@@ -164,7 +164,7 @@ func (s *clientStream) recordResponse(a *requestAttempt, f *lockstepv1.NodeFrame
 		b.recordHoldDeadline(v.GetGrant(), a.sentAt, v.GetHoldRemainingNs())
 	}
 	if state := f.GetSessionState(); b != nil && state != nil {
-		b.needsState = false
+		b.awaitsSessionState = false
 		b.recordSessionState(state, a.sentAt)
 	}
 }
@@ -186,9 +186,9 @@ func (s *clientStream) recordBind(session uint64, a *requestAttempt, f *lockstep
 	if opened := f.GetSessionOpened(); opened != nil {
 		t.recordRenewal(s.firstOpenAtBySecret[string(a.frame.GetOpenSession().GetSecret())], opened, responsePosition(f))
 	}
-	b := &sessionBinding{clientSession: t, needsState: f.GetSessionOpened() == nil && t.holdsOrWaitsAt(responsePosition(f))}
-	if !b.needsState {
-		t.receivedThrough = maxPosition(t.receivedThrough, responsePosition(f))
+	b := &sessionBinding{clientSession: t, awaitsSessionState: f.GetSessionOpened() == nil && t.holdsOrWaitsAt(responsePosition(f))}
+	if !b.awaitsSessionState {
+		t.grantUpdatePosition = maxPosition(t.grantUpdatePosition, responsePosition(f))
 	}
 	s.bindingsBySession[t.sessionID] = b
 }

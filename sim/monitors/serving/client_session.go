@@ -32,13 +32,13 @@ type clientSession struct {
 	// hasResponse is the set of requests with a known outcome.
 	attemptsBySequence map[uint64][]*requestAttempt
 	hasResponse        map[uint64]bool
-	// ackedThrough and seenThrough are the highest values sent in request headers. seenAdvancedAt is
-	// when seenThrough last increased.
-	ackedThrough   uint64
-	seenThrough    engine.Position
-	seenAdvancedAt bootTime
-	// receivedThrough is the position through which the client has received grant updates.
-	receivedThrough engine.Position
+	// maxAckedSequence and maxSeenPosition are the highest values sent in request headers. seenPositionUpdatedAt is
+	// when maxSeenPosition last increased.
+	maxAckedSequence      uint64
+	maxSeenPosition       engine.Position
+	seenPositionUpdatedAt bootTime
+	// grantUpdatePosition is the position through which the client has received grant updates.
+	grantUpdatePosition engine.Position
 	// lostGrants holds grants that an error response reported as lost. A grant may briefly remain in the log after its hold limit expires.
 	lostGrants map[*grantRecord]bool
 	validityTracker
@@ -52,22 +52,22 @@ func newClientSession(c *clientMonitor, session uint64) *clientSession {
 }
 
 func (t *clientSession) checkHeader(h *lockstepv1.RequestHeader) {
-	for t.ackedThrough < h.GetAckedThrough() {
-		t.ackedThrough++
-		if !t.require(ruleSequencesStayInWindow, t.hasResponse[t.ackedThrough], "%s acknowledged response %d in session %d before receiving it",
-			t.name, t.ackedThrough, t.sessionID) {
+	for t.maxAckedSequence < h.GetAckedThrough() {
+		t.maxAckedSequence++
+		if !t.require(ruleSequencesStayInWindow, t.hasResponse[t.maxAckedSequence], "%s acknowledged response %d in session %d before receiving it",
+			t.name, t.maxAckedSequence, t.sessionID) {
 			return
 		}
 	}
 	ahead := h.GetSequence() - h.GetAckedThrough()
 	t.require(ruleSequencesStayInWindow, ahead >= 1 && ahead <= engine.ResponseWindow, "%s sent request %d in session %d while acknowledging %d",
 		t.name, h.GetSequence(), t.sessionID, h.GetAckedThrough())
-	if seen := toEnginePosition(h.GetEventsSeenThrough()); seen.Compare(t.seenThrough) > 0 {
-		t.seenThrough = seen
-		t.seenAdvancedAt = t.now()
-		t.require(ruleClientGrantsMatchLog, seen.Compare(t.receivedThrough) <= 0,
+	if seen := toEnginePosition(h.GetEventsSeenThrough()); seen.Compare(t.maxSeenPosition) > 0 {
+		t.maxSeenPosition = seen
+		t.seenPositionUpdatedAt = t.now()
+		t.require(ruleClientGrantsMatchLog, seen.Compare(t.grantUpdatePosition) <= 0,
 			"%s claims to have events for session %d through %v, but received them only through %v",
-			t.name, t.sessionID, seen, t.receivedThrough)
+			t.name, t.sessionID, seen, t.grantUpdatePosition)
 	}
 }
 
@@ -128,7 +128,7 @@ func (t *clientSession) recordOutcome(sequence uint64, f *lockstepv1.NodeFrame) 
 }
 
 func (t *clientSession) recordSessionState(state *lockstepv1.SessionState, sentAt bootTime) {
-	t.receivedThrough = maxPosition(t.receivedThrough, toEnginePosition(state.GetPosition()))
+	t.grantUpdatePosition = maxPosition(t.grantUpdatePosition, toEnginePosition(state.GetPosition()))
 	for _, g := range state.GetGrants() {
 		t.recordHoldDeadline(g.GetGrant(), sentAt, g.GetHoldRemainingNs())
 	}

@@ -36,7 +36,7 @@ type sessionDeadline struct {
 func (l *leaderTerm) initSessionDeadlines(e *engine.Engine) {
 	for s := range e.Sessions(0) {
 		l.sessionDeadlines[uint64(s.ID)] = &sessionDeadline{l.now() - s.Unresponsive, s.TTL}
-		l.unresponsiveAges[uint64(s.ID)] = 0
+		l.timeSinceUnresponsiveEntry[uint64(s.ID)] = 0
 	}
 }
 
@@ -60,7 +60,7 @@ func (l *leaderTerm) checkExpiryCommands(a *replica.AppliedEntry) {
 				l.name, c.Session, l.lastCommitProposedAt-p.lastContact, p.ttl)
 		case *engine.Unresponsive:
 			l.checkUnresponsiveTime(uint64(c.Session))
-			l.unresponsiveAges[uint64(c.Session)] = 0
+			l.timeSinceUnresponsiveEntry[uint64(c.Session)] = 0
 		}
 	}
 }
@@ -69,15 +69,15 @@ func (l *leaderTerm) checkExpiryCommands(a *replica.AppliedEntry) {
 // the time since the previous entry. It is capped because the leader may have been stalled or unable to commit.
 func (l *leaderTerm) checkOverdueExpiries(e *engine.Engine, gap time.Duration) {
 	const maxGap, margin = 250 * time.Millisecond, 2 * time.Second
-	for _, id := range slices.Sorted(maps.Keys(l.unresponsiveAges)) {
+	for _, id := range slices.Sorted(maps.Keys(l.timeSinceUnresponsiveEntry)) {
 		s, found := e.Session(engine.SessionID(id)) // a restore resets inactivity without logging it
 		if !found || s.State == engine.SessionExpired || s.Unresponsive == 0 || len(l.faultsByMachine[l.name]) > 0 {
-			delete(l.unresponsiveAges, id)
+			delete(l.timeSinceUnresponsiveEntry, id)
 			continue
 		}
-		l.unresponsiveAges[id] += min(gap, maxGap)
-		l.require(ruleUnresponsiveSessionsExpire, l.unresponsiveAges[id] <= s.TTL+margin,
-			"%s committed entries for %v, but none for unresponsive session %d (TTL %v)", l.name, l.unresponsiveAges[id], id, s.TTL)
+		l.timeSinceUnresponsiveEntry[id] += min(gap, maxGap)
+		l.require(ruleUnresponsiveSessionsExpire, l.timeSinceUnresponsiveEntry[id] <= s.TTL+margin,
+			"%s committed entries for %v, but none for unresponsive session %d (TTL %v)", l.name, l.timeSinceUnresponsiveEntry[id], id, s.TTL)
 	}
 }
 

@@ -84,11 +84,11 @@ func (s *serverStream) checkNextItem(session uint64, kind string, name any, matc
 	if expected.isFinalEvent {
 		s.endFeed(session)
 	}
-	s.checkSentThrough(expected.position.Index - 1)
+	s.checkFeedsSentUpTo(expected.position.Index - 1)
 }
 
-// checkSentThrough checks that every session on the stream was sent all items through index.
-func (s *serverStream) checkSentThrough(index uint64) {
+// checkFeedsSentUpTo checks that every session on the stream was sent all items through index.
+func (s *serverStream) checkFeedsSentUpTo(index uint64) {
 	for _, f := range s.feeds {
 		if expected := f.nextExpected(); expected != nil {
 			s.require(ruleSessionEventsHaveNoGaps, expected.position.Index > index, "%s has passed index %d without sending session %d %v", s.name, index, f.sessionID, expected)
@@ -98,7 +98,7 @@ func (s *serverStream) checkSentThrough(index uint64) {
 
 func (s *serverStream) checkSessionState(state *lockstepv1.SessionState) {
 	id, index := state.GetSession().GetSession(), state.GetPosition().GetIndex()
-	s.checkSentThrough(index)
+	s.checkFeedsSentUpTo(index)
 	f := s.findFeed(id)
 	if f == nil {
 		return

@@ -37,8 +37,8 @@ type leaderTerm struct {
 	// the first timestamp.
 	logClockOrigin   time.Time
 	sessionDeadlines map[uint64]*sessionDeadline
-	// unresponsiveAges holds the time spent committing entries since each session's inactivity was last recorded.
-	unresponsiveAges map[uint64]time.Duration
+	// timeSinceUnresponsiveEntry holds the time spent committing entries since each session's inactivity was last recorded.
+	timeSinceUnresponsiveEntry map[uint64]time.Duration
 }
 
 // voterSet holds the voters of one configuration, and the last time a quorum check could have started
@@ -51,7 +51,7 @@ type voterSet struct {
 func newLeaderTerm(n *nodeMonitor, term uint64) *leaderTerm {
 	return &leaderTerm{
 		nodeMonitor: n, term: term, proposedAtByIndex: map[uint64]bootTime{}, confirmedAtByPeer: map[string]bootTime{},
-		sessionDeadlines: map[uint64]*sessionDeadline{}, unresponsiveAges: map[uint64]time.Duration{},
+		sessionDeadlines: map[uint64]*sessionDeadline{}, timeSinceUnresponsiveEntry: map[uint64]time.Duration{},
 	}
 }
 

@@ -17,7 +17,7 @@ type committedLog struct {
 	sessionsByID map[uint64]*sessionHistory
 	// grantsByToken includes past tokens.
 	grantsByToken map[uint64]*grantRecord
-	hasHadACL     bool
+	aclWasEverSet bool
 }
 
 func newCommittedLog() committedLog {
@@ -34,8 +34,8 @@ type grantRecord struct {
 	// issuedAt and endedAt are log positions. endedAt is zero while the grant is active.
 	issuedAt, endedAt          engine.Position
 	hasHoldLimit, wasReentered bool
-	// firstRevocation is the number of the grant's first revocation, or 0.
-	firstRevocation uint64
+	// firstRevocationID is the number of the grant's first revocation, or 0.
+	firstRevocationID uint64
 }
 
 func (g *grantRecord) hasEndedAsOf(pos engine.Position) bool {
@@ -107,7 +107,7 @@ func (l *committedLog) addEntry(e *engine.Engine, a *replica.AppliedEntry) {
 		case *engine.Alive:
 			l.addSessionState(e, c.Session)
 		case *engine.SetACL:
-			l.hasHadACL = true
+			l.aclWasEverSet = true
 		}
 		request, number := engine.RequestOf(command), uint32(i+1)
 		if request == nil {
@@ -164,8 +164,8 @@ func (l *committedLog) updateGrantRecord(ev *engine.Event) {
 	case g == nil:
 	case ev.Kind == engine.EventGrantEnded, ev.Kind == engine.EventOrphaned:
 		g.endedAt = ev.Position
-	case ev.Kind == engine.EventRevoking && g.firstRevocation == 0:
-		g.firstRevocation = ev.RevocationNumber
+	case ev.Kind == engine.EventRevoking && g.firstRevocationID == 0:
+		g.firstRevocationID = ev.RevocationNumber
 	case ev.HoldCount > 1:
 		g.wasReentered = true
 	}

@@ -33,17 +33,17 @@ type pendingRequest struct {
 	frame *lockstepv1.ClientFrame
 	// key is zero if the request has no header.
 	key requestKey
-	// pendingSeconds is the number of seconds the leader has spent serving other requests.
-	pendingSeconds int
+	// secondsPending is the number of seconds the leader has spent serving other requests.
+	secondsPending int
 }
 
 // serverStream is the server side of a request stream from a client or a forwarding node.
 type serverStream struct {
 	*nodeMonitor
 	pending []*pendingRequest
-	// lastAgedAt is when pendingRequest.pendingSeconds was last incremented.
-	lastAgedAt bootTime
-	feeds      []*sessionFeed
+	// lastPendingTickAt is when pendingRequest.secondsPending was last incremented.
+	lastPendingTickAt bootTime
+	feeds             []*sessionFeed
 }
 
 func (n *nodeMonitor) newRequestObserver() *streamObserver {
@@ -125,13 +125,13 @@ func (s *serverStream) attributeRejectionToNewest(rejected *pendingRequest) {
 // checkNoDroppedRequests checks that no request remains pending for too long while the leader serves later
 // ones. It is called when the leader sends a response.
 func (s *serverStream) checkNoDroppedRequests() {
-	if s.now()-s.lastAgedAt < time.Second {
+	if s.now()-s.lastPendingTickAt < time.Second {
 		return
 	}
-	s.lastAgedAt = s.now()
+	s.lastPendingTickAt = s.now()
 	for _, q := range s.pending {
-		q.pendingSeconds++
-		s.require(ruleOneResponsePerRequest, q.pendingSeconds != maxPendingSeconds || q.frame.GetChangeMember() != nil,
+		q.secondsPending++
+		s.require(ruleOneResponsePerRequest, q.secondsPending != maxPendingSeconds || q.frame.GetChangeMember() != nil,
 			"%s left a %T pending for %v while serving later requests", s.name, q.frame.GetBody(), s.now()-q.arrivedAt)
 	}
 }

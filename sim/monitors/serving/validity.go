@@ -91,15 +91,15 @@ func (t *clientSession) checkValidityClaim(v history.ValidityCheck) {
 	}
 	// Events with the same timestamp may have happened in either order.
 	isPast := func(when bootTime) bool { return when != 0 && when < now }
-	t.require(ruleClientGrantsMatchLog, g.issuedAt.Compare(t.receivedThrough) <= 0, "%s relies on token %d from %v, but received events only through %v",
-		t.name, v.Token, g.issuedAt, t.receivedThrough)
-	t.require(ruleClientGrantsMatchLog, !isPast(t.seenAdvancedAt) || !g.hasEndedAsOf(t.seenThrough), "%s relies on token %d, which ended at %v, and has seen %v",
-		t.name, v.Token, g.endedAt, t.seenThrough)
+	t.require(ruleClientGrantsMatchLog, g.issuedAt.Compare(t.grantUpdatePosition) <= 0, "%s relies on token %d from %v, but received events only through %v",
+		t.name, v.Token, g.issuedAt, t.grantUpdatePosition)
+	t.require(ruleClientGrantsMatchLog, !isPast(t.seenPositionUpdatedAt) || !g.hasEndedAsOf(t.maxSeenPosition), "%s relies on token %d, which ended at %v, and has seen %v",
+		t.name, v.Token, g.endedAt, t.maxSeenPosition)
 
 	checkedAt := cmp.Or(v.BootTime, now)
 	var validUntil bootTime
 	for _, r := range t.renewals {
-		if r.grantsChangedAt.Compare(t.receivedThrough) <= 0 && !g.hasEndedAsOf(r.grantsChangedAt) {
+		if r.grantsChangedAt.Compare(t.grantUpdatePosition) <= 0 && !g.hasEndedAsOf(r.grantsChangedAt) {
 			validUntil = max(validUntil, r.sentAt+r.validFor)
 		}
 	}
@@ -110,7 +110,7 @@ func (t *clientSession) checkValidityClaim(v history.ValidityCheck) {
 			t.name, v.Token, v.ValidFor, t.holdDeadlines[g]-checkedAt)
 	}
 
-	isReleased := isPast(t.sessionClosedAt) || isPast(t.revocationAckedAt[g.firstRevocation]) || isPast(t.releasedAt[g]) && !g.wasReentered
+	isReleased := isPast(t.sessionClosedAt) || isPast(t.revocationAckedAt[g.firstRevocationID]) || isPast(t.releasedAt[g]) && !g.wasReentered
 	if c := t.conversionsByToken[v.Token]; c != nil && isPast(c.sentAt) && v.Mode == history.Exclusive {
 		isReleased = isReleased || c.frame.GetConvert().GetMode() != lockstepv1.Mode_MODE_EXCLUSIVE
 	}

@@ -17,9 +17,9 @@ var ruleWatchEventsHaveNoGaps = newRule("WatchEventsHaveNoGaps")
 // watchStream is the server side of a watch stream.
 type watchStream struct {
 	*nodeMonitor
-	requestedWatches map[uint64]*lockstepv1.StartWatch
-	activeWatches    map[uint64]*activeWatch
-	pendingConfirms  []requestArrival
+	requestedWatches     map[uint64]*lockstepv1.StartWatch
+	activeWatches        map[uint64]*activeWatch
+	pendingConfirmations []requestArrival
 }
 
 type activeWatch struct {
@@ -42,7 +42,7 @@ func (s *watchStream) observeRequest(q *lockstepv1.WatchRequest) {
 		s.requestedWatches[start.GetWatch()] = start
 	}
 	if q.GetConfirm() != nil {
-		s.pendingConfirms = append(s.pendingConfirms, s.newArrival())
+		s.pendingConfirmations = append(s.pendingConfirmations, s.newArrival())
 	}
 }
 
@@ -64,13 +64,13 @@ func (s *watchStream) observeWatchFrame(f *lockstepv1.WatchFrame) {
 		}
 		s.advanceWatch(w, toEnginePosition(f.GetEvents().GetThroughPosition()), false /* sent */)
 	case f.GetConfirmed() != nil, f.GetUnconfirmed() != nil:
-		if !s.require(ruleOneResponsePerRequest, len(s.pendingConfirms) > 0, "%s responded twice to a confirmation request", s.name) {
+		if !s.require(ruleOneResponsePerRequest, len(s.pendingConfirmations) > 0, "%s responded twice to a confirmation request", s.name) {
 			return
 		}
 		if f.GetConfirmed() != nil {
-			s.checkConfirmation(s.pendingConfirms[0])
+			s.checkConfirmation(s.pendingConfirmations[0])
 		}
-		s.pendingConfirms = s.pendingConfirms[1:]
+		s.pendingConfirmations = s.pendingConfirmations[1:]
 	}
 }
 
@@ -80,7 +80,7 @@ func (s *watchStream) observeWatchFrame(f *lockstepv1.WatchFrame) {
 func (s *watchStream) advanceWatch(w *activeWatch, to engine.Position, wasSent bool) {
 	events := s.log.watchEvents
 	i := sort.Search(len(events), func(i int) bool { return events[i].position.Compare(w.deliveredThrough) > 0 })
-	for ; i < len(events) && events[i].position.Compare(to) <= 0 && !s.log.hasHadACL; i++ {
+	for ; i < len(events) && events[i].position.Compare(to) <= 0 && !s.log.aclWasEverSet; i++ {
 		if c := &events[i]; w.matchesPath(c.path) {
 			s.require(ruleWatchEventsHaveNoGaps, wasSent && c.position == to,
 				"%s advanced a watch on %s to %v, skipping the event at %v", s.name, w.GetPrefix(), to, c.position)

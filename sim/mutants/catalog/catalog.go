@@ -29,8 +29,8 @@ type Mutant struct {
 	Name string `json:"name"`
 	// Description describes the bug.
 	Description string `json:"description"`
-	// Conditions describes the conditions that expose the bug.
-	Conditions string `json:"conditions"`
+	// TriggerConditions describes the conditions that expose the bug.
+	TriggerConditions string `json:"conditions"`
 	// CaughtBy is the rule or oracle that must catch the mutant.
 	CaughtBy string `json:"caught_by"`
 
@@ -88,14 +88,14 @@ func parsePatch(name, text string) (Mutant, error) {
 		case i == 0:
 			m.Description = line
 		case key == "Needs":
-			m.Conditions = value
+			m.TriggerConditions = value
 		case key == "Caught by":
 			m.CaughtBy = value
 		default:
 			return fail("line %d is neither Needs nor Caught by: %q", i+1, line)
 		}
 	}
-	if m.Description == "" || m.Conditions == "" || m.CaughtBy == "" {
+	if m.Description == "" || m.TriggerConditions == "" || m.CaughtBy == "" {
 		return fail("the header needs a description, a Needs line, and a Caught by line")
 	}
 	for line := range strings.Lines(changes) {

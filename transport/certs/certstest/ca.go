@@ -34,8 +34,8 @@ func ValidFor(d time.Duration) certs.Validity {
 	return certs.Validity{IssuedAt: clockwork.NewRealClock().Now(), Lifetime: d}
 }
 
-// AlsoTrusting returns a copy of a whose credentials also trust other.
-func (a CA) AlsoTrusting(other CA) CA {
+// WithTrustedCA returns a copy of a whose credentials also trust other.
+func (a CA) WithTrustedCA(other CA) CA {
 	return CA{a.CA, slices.Concat(a.Bundle, other.Bundle)}
 }
 

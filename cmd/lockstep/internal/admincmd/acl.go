@@ -24,13 +24,13 @@ import (
 var (
 	// errPermissionsInUse is returned if a change would remove permissions that are in use.
 	errPermissionsInUse error = &cli.Error{
-		Text: "change not applied: it would remove permissions that are in use",
-		Code: cli.ExitNotAcquired,
-		Hint: "use --yes to apply the change anyway",
+		Message:  "change not applied: it would remove permissions that are in use",
+		ExitCode: cli.ExitNotAcquired,
+		Hint:     "use --yes to apply the change anyway",
 	}
 	errFirstRuleNotOperator error = &cli.Error{
-		Text: "the first rule must add an operator, or no client could change permissions afterward",
-		Code: cli.ExitUsage,
+		Message:  "the first rule must add an operator, or no client could change permissions afterward",
+		ExitCode: cli.ExitUsage,
 	}
 )
 
@@ -65,7 +65,7 @@ unless a rule allows it.`,
 	}
 	configureACLListCommand(conn, out, list)
 	cmd.AddCommand(list, aclAllowCommand(conn, out), aclRemoveCommand(conn, out), aclTestCommand(conn, out), aclLoadCommand(conn, out),
-		aclQuotaCommand(conn, out), aclRevokeCommand(conn, out), aclUsageCommand(conn, out), aclLeftoversCommand(conn, out))
+		aclQuotaCommand(conn, out), aclRevokeCommand(conn, out), aclUsageCommand(conn, out), aclOrphansCommand(conn, out))
 	return cmd
 }
 
@@ -86,9 +86,7 @@ type aclFlags struct {
 	dryRun, confirmed bool
 	// fileName and fileVersion are the name and ACL version of the file being loaded. A nonzero version must
 	// match the home cluster's ACL version.
-	fileName string
-	// fileName and fileVersion describe the file being loaded. A nonzero fileVersion must match the
-	// home cluster's ACL version.
+	fileName    string
 	fileVersion uint64
 	// revocations are as the user entered them.
 	revocations []admin.RevokedCertificate
@@ -224,7 +222,7 @@ code 77 if the permission is denied.`,
 func printPermissionTest(out cli.Output, format render.Format, list admin.ACL, principal string, permission admin.Permissions, path string) error {
 	rule, allowed := acledit.CheckPermission(list, principal, permission, path)
 	if err := render.WritePermissionTest(out.Stdout, format,
-		render.PermissionTest{Principal: principal, Permission: permission, Path: path, Allowed: allowed, Rule: rule}); err != nil {
+		render.PermissionTest{Principal: principal, Permission: permission, Path: path, Allowed: allowed, GrantingRule: rule}); err != nil {
 		return err
 	}
 	if !allowed {

@@ -29,9 +29,9 @@ type aclChange struct {
 	// home cluster, because each cluster has its own version counter.
 	requireFileVersion bool
 
-	current *admin.Access
-	planned admin.ACL
-	result  render.ACLChange
+	currentACL *admin.Access
+	plannedACL admin.ACL
+	result     render.ACLChange
 	// notFoundErr holds the error from edit if the entry to be removed does not exist in this cluster.
 	notFoundErr error
 }
@@ -52,14 +52,14 @@ func changeACL(ctx context.Context, conn *cli.Connector, out cli.Output, flags *
 			return changes[i].computePlan(ctx, c)
 		})
 		planErr := errors.Join(e.errs...)
-		unchecked := flags.fileVersion != 0 && !slices.ContainsFunc(changes, func(c aclChange) bool { return c.requireFileVersion && c.current != nil })
+		unchecked := flags.fileVersion != 0 && !slices.ContainsFunc(changes, func(c aclChange) bool { return c.requireFileVersion && c.currentACL != nil })
 		rejected := unchecked && planErr != nil || errors.As(planErr, new(*cli.Error))
 		if !rejected && !flags.dryRun {
 			rejected = applyACLChanges(ctx, r, changes)
 		}
 		result := summarizeACLChanges(out, changes)
 		if errors.Is(e.failureSummary(), errPermissionsInUse) {
-			for line := range strings.Lines(render.FormatPermissionLosses(result.Losses)) {
+			for line := range strings.Lines(render.FormatPermissionLosses(result.PermissionLosses)) {
 				out.Notef("%s", strings.TrimSpace(line))
 			}
 		}
@@ -74,7 +74,7 @@ func changeACL(ctx context.Context, conn *cli.Connector, out cli.Output, flags *
 			}
 			return errors.Join(render.WriteACLChange(out.Stdout, *flags.format, result), planErr, r.checkAllMatched("would be"))
 		}
-		result.Disconnected, err = r.awaitEnforcement(ctx, out)
+		result.DisconnectedClients, err = r.awaitEnforcement(ctx, out)
 		return errors.Join(render.WriteACLChange(out.Stdout, *flags.format, result), e.failureSummary(), err)
 	})
 }
@@ -85,7 +85,7 @@ func (f *aclFlags) resolveRevocations(ctx context.Context, e *clusterFanout) (*r
 	}
 	r := newRevocationBatch(ctx, e, e.fetchACLs(ctx, "change permissions"))
 	if f.revokeUntilNow {
-		return r, r.addAllIssuedSoFar(ctx, f.revocations[0])
+		return r, r.addExistingCredentials(ctx, f.revocations[0])
 	}
 	fresh := f.revocations
 	if f.fileName != "" { // an exported ACL includes old entries whose credentials the nodes no longer track
@@ -128,20 +128,20 @@ func applyACLChanges(ctx context.Context, r *revocationBatch, changes []aclChang
 }
 
 func (a *aclChange) hasChanges() bool {
-	return !slices.Equal(a.current.Rules, a.planned.Rules) || !slices.Equal(a.current.Quotas, a.planned.Quotas) || len(a.planned.Revoked) > 0
+	return !slices.Equal(a.currentACL.Rules, a.plannedACL.Rules) || !slices.Equal(a.currentACL.Quotas, a.plannedACL.Quotas) || len(a.plannedACL.Revoked) > 0
 }
 
 // summarizeACLChanges returns the diff for the first cluster that changes, combined with the lost permissions
 // from all clusters. It also prints the affected passwords.
 func summarizeACLChanges(out cli.Output, changes []aclChange) render.ACLChange {
-	i := slices.IndexFunc(changes, func(c aclChange) bool { return c.current != nil && c.hasChanges() })
+	i := slices.IndexFunc(changes, func(c aclChange) bool { return c.currentACL != nil && c.hasChanges() })
 	if i >= 0 && (changes[i].flags.dryRun || changes[i].result.Changed) {
-		printAffectedPasswords(out, changes[i].current, changes[i].planned)
+		printAffectedPasswords(out, changes[i].currentACL, changes[i].plannedACL)
 	}
 	result := changes[max(i, 0)].result
-	result.Losses = nil
+	result.PermissionLosses = nil
 	for _, c := range changes {
-		result.Losses = append(result.Losses, c.result.Losses...)
+		result.PermissionLosses = append(result.PermissionLosses, c.result.PermissionLosses...)
 		result.Changed = result.Changed || c.result.Changed
 	}
 	return result
@@ -168,18 +168,18 @@ func (a *aclChange) computePlan(ctx context.Context, c *client.Cluster) error {
 		return err
 	}
 	next.Revoked = current.MissingRevocations(a.revocations)
-	a.current, a.planned = current, next
+	a.currentACL, a.plannedACL = current, next
 	a.result = render.ACLChange{
-		Added: setDifference(next.Rules, current.Rules), Removed: setDifference(current.Rules, next.Rules),
+		AddedRules: setDifference(next.Rules, current.Rules), RemovedRules: setDifference(current.Rules, next.Rules),
 		AddedQuotas: setDifference(next.Quotas, current.Quotas), RemovedQuotas: setDifference(current.Quotas, next.Quotas),
-		Revoked: next.Revoked,
+		RevokedCredentials: next.Revoked,
 	}
-	a.result.Losses, err = predictPermissionLosses(ctx, c, current, next)
+	a.result.PermissionLosses, err = predictPermissionLosses(ctx, c, current, next)
 	if a.flags.dryRun {
 		if rejection := acledit.PredictRejection(current.ACL, next, current.Principal, a.flags.confirmed); rejection != nil {
-			a.result.Rejection = rejection.Error()
+			a.result.RejectionReason = rejection.Error()
 		}
-	} else if len(a.result.Losses) > 0 && !a.flags.confirmed {
+	} else if len(a.result.PermissionLosses) > 0 && !a.flags.confirmed {
 		return errPermissionsInUse
 	}
 	return err
@@ -188,7 +188,7 @@ func (a *aclChange) computePlan(ctx context.Context, c *client.Cluster) error {
 // commitPlan commits the planned change. If the ACL was modified concurrently, it plans again and retries.
 func (a *aclChange) commitPlan(ctx context.Context, c *client.Cluster) error {
 	for a.hasChanges() {
-		err := admin.New(c).SetACL(ctx, a.planned, a.current.Version, a.flags.confirmed)
+		err := admin.New(c).SetACL(ctx, a.plannedACL, a.currentACL.Version, a.flags.confirmed)
 		if !errors.Is(err, client.ReasonValueChanged) {
 			a.result.Changed = err == nil
 			return err

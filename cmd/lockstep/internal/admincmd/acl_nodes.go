@@ -17,7 +17,7 @@ import (
 const nodePrincipalPrefix = "node/"
 
 // errNodeCertificateUnknown is returned if the command cannot determine which node certificates are in use.
-var errNodeCertificateUnknown error = &cli.Error{Text: "nothing has been revoked", Code: cli.ExitUnavailable}
+var errNodeCertificateUnknown error = &cli.Error{Message: "nothing has been revoked", ExitCode: cli.ExitUnavailable}
 
 // unusedCertRevocations returns revocations for the certificates that a node no longer uses. "*" matches
 // all members. The result is empty if the node is not a member.

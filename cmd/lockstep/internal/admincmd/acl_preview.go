@@ -22,8 +22,8 @@ const (
 	// maxPerPrincipalSearches is the base limit on per-principal searches. holdersPerSearch raises it for
 	// clusters with many locks.
 	maxPerPrincipalSearches = 20
-	// searchCostInLocks is roughly how many locks can be downloaded for the cost of one search.
-	searchCostInLocks = 1000
+	// lockDownloadsPerSearch is roughly how many locks can be downloaded for the cost of one search.
+	lockDownloadsPerSearch = 1000
 )
 
 func predictPermissionLosses(ctx context.Context, c *client.Cluster, current *admin.Access, next admin.ACL) ([]acledit.PermissionLoss, error) {
@@ -73,7 +73,7 @@ func holdersPerSearch(holders int, usage []admin.Usage) int {
 	for _, u := range usage {
 		locks += int(u.Locks)
 	}
-	if holders > maxPerPrincipalSearches+locks/searchCostInLocks {
+	if holders > maxPerPrincipalSearches+locks/lockDownloadsPerSearch {
 		return holders
 	}
 	return 1

@@ -134,9 +134,9 @@ func (r *revocationBatch) resolveAndAdd(ctx context.Context, entered admin.Revok
 	return nil
 }
 
-// addAllIssuedSoFar revokes all credentials issued to a principal so far. Issue times have one-second resolution, so
+// addExistingCredentials revokes all credentials issued to a principal so far. Issue times have one-second resolution, so
 // it rounds the cutoff up and waits for it to pass. Credentials issued afterward are valid.
-func (r *revocationBatch) addAllIssuedSoFar(ctx context.Context, entered admin.RevokedCertificate) error {
+func (r *revocationBatch) addExistingCredentials(ctx context.Context, entered admin.RevokedCertificate) error {
 	var clocks []time.Time
 	for _, n := range r.findCredentials(ctx, admin.RevokedCertificate{}) {
 		if n.Responded {
@@ -195,10 +195,10 @@ func (r *revocationBatch) affectedConnections(out cli.Output) (all []render.Clos
 		for _, n := range slices.Backward(nodes) {
 			truncated = truncated || n.Truncated
 			for _, c := range n.Credentials {
-				d := render.ClosedConnections{Cluster: r.clusters[i].Name(), Node: n.Node, Principal: c.Principal, Serial: c.Serial, Password: c.Password}
+				d := render.ClosedConnections{Cluster: r.clusters[i].Name(), Node: n.Node, Principal: c.Principal, CertSerial: c.Serial, PasswordID: c.Password}
 				if c.Connections > 0 && !listed[d] && r.coversCredential(c) {
 					listed[d] = true
-					d.Connections = c.Connections
+					d.ConnectionCount = c.Connections
 					all = append(all, d)
 				}
 			}
@@ -247,13 +247,13 @@ func (r *revocationBatch) checkAllMatched(verb string) error {
 		names = append(names, render.FormatRevokedCredentials(entry))
 	}
 	failure := &cli.Error{
-		Text: "the revocation " + verb + " stored, but no known credential matches: " + strings.Join(names, "; "),
-		Code: cli.ExitFailure,
+		Message:  "the revocation " + verb + " stored, but no known credential matches: " + strings.Join(names, "; "),
+		ExitCode: cli.ExitFailure,
 		Hint: "check the spelling and case against `lockstep sessions` and `lockstep passwords`; " +
 			"if the name is correct, the credential will be rejected on first use",
 	}
 	if errors.Join(r.errs...) != nil { // the credential may exist in an unreachable cluster
-		failure.Code = cli.ExitUnavailable
+		failure.ExitCode = cli.ExitUnavailable
 	}
 	return failure
 }
@@ -282,9 +282,9 @@ func awaitACLApplied(ctx context.Context, c *client.Cluster) (confirmed []string
 		<-time.After(revocationPollInterval)
 	}
 	return confirmed, &cli.Error{
-		Text: fmt.Sprintf("cluster %s has stored the revocation, but %s did not confirm it, and may still serve stale reads",
+		Message: fmt.Sprintf("cluster %s has stored the revocation, but %s did not confirm it, and may still serve stale reads",
 			c.Name(), strings.Join(pending, ", ")),
-		Code: cli.ExitUnavailable,
-		Hint: "nodes apply the revocation when they reconnect; run `lockstep status` to see which nodes are down",
+		ExitCode: cli.ExitUnavailable,
+		Hint:     "nodes apply the revocation when they reconnect; run `lockstep status` to see which nodes are down",
 	}
 }

@@ -41,7 +41,7 @@ clients see only their own usage.`,
 // maxConcurrentRemovals limits the number of concurrent requests sent by "acl leftovers --free".
 const maxConcurrentRemovals = 60
 
-func aclLeftoversCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func aclOrphansCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var prefix string
 	var free bool
 	cmd := &cobra.Command{
@@ -82,14 +82,14 @@ users. Lock delays cannot be removed, but expire within an hour.`,
 					}
 					defer cli.EndSession(out, remover)
 				}
-				var l render.Orphans
+				var l render.OrphanList
 				all, info, err := admin.New(c).ListOrphans(ctx, prefix, principal, options...)
 				l.ReadInfo = info
 				if err != nil {
 					return err
 				}
 				for _, x := range all {
-					l.Orphans = append(l.Orphans, render.Orphan{OrphanedResource: x})
+					l.Orphans = append(l.Orphans, render.OrphanedResource{OrphanedResource: x})
 				}
 				if free {
 					if err := removeOrphanedItems(ctx, admin.InSession(remover), l.Orphans); err != nil {
@@ -99,7 +99,7 @@ users. Lock delays cannot be removed, but expire within an hour.`,
 				if err := render.WriteOrphans(out.Stdout, format, l); err != nil {
 					return err
 				}
-				if slices.ContainsFunc(l.Orphans, func(x render.Orphan) bool { return x.Problem != "" }) {
+				if slices.ContainsFunc(l.Orphans, func(x render.OrphanedResource) bool { return x.RemovalProblem != "" }) {
 					return cli.ExitError(cli.ExitNotAcquired)
 				}
 				return nil
@@ -111,7 +111,7 @@ users. Lock delays cannot be removed, but expire within an hour.`,
 
 // removeOrphanedItems removes the leftovers and records any failures. Locks are removed first, because a
 // held lock's value cannot be cleared and some policies cannot change while the namespace has locks.
-func removeOrphanedItems(ctx context.Context, operator *admin.Client, all []render.Orphan) error {
+func removeOrphanedItems(ctx context.Context, operator *admin.Client, all []render.OrphanedResource) error {
 	for _, kind := range []admin.OrphanKind{admin.OrphanedLock, admin.OrphanedValue, admin.OrphanedRules, admin.OrphanedLimiter} {
 		var group errgroup.Group
 		group.SetLimit(maxConcurrentRemovals)
@@ -119,9 +119,9 @@ func removeOrphanedItems(ctx context.Context, operator *admin.Client, all []rend
 			if x := &all[i]; x.Kind == kind {
 				group.Go(func() error {
 					err := operator.FreeOrphan(ctx, x.OrphanedResource)
-					x.Freed = err == nil
+					x.WasFreed = err == nil
 					if err != nil {
-						x.Problem = cli.FormatError(err)
+						x.RemovalProblem = cli.FormatError(err)
 					}
 					return nil
 				})

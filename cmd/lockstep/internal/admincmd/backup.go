@@ -99,10 +99,10 @@ Backups contain all lock values, so store them securely.`,
 		if *format != render.FormatTable {
 			err = render.EncodeDocument(out.Stdout, *format, saved)
 		} else {
-			err = render.Fprintf(out.Stdout, "Saved %s\n", render.FormatBackupSummary(saved.File, saved.Bytes, saved.Backup, time.Now()))
+			err = render.Fprintf(out.Stdout, "Saved %s\n", render.FormatBackupSummary(saved.File, saved.SizeBytes, saved.BackupHeader, time.Now()))
 		}
 		if f.keepCount > 0 && err == nil {
-			_, err = backupfiles.Prune(dst, c.Home().Name(), saved.Backup.ClusterID, f.keepCount, now)
+			_, err = backupfiles.Prune(dst, c.Home().Name(), saved.BackupHeader.ClusterID, f.keepCount, now)
 		}
 		return err
 	}

@@ -25,13 +25,13 @@ import (
 const tempClusterStartTimeout = 60 * time.Second
 
 type benchFlags struct {
-	clientCounts      []int
-	maxConnections    int
-	lockCount         int
-	alsoConnPerClient bool
-	clusterBinary     string
-	cfg               bench.Config
-	format            *render.Format
+	clientCounts         []int
+	maxConnections       int
+	lockCount            int
+	includeConnPerClient bool
+	lockstepdPath        string
+	cfg                  bench.Config
+	format               *render.Format
 }
 
 func benchCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -52,12 +52,12 @@ the median throughput, in acquire/release cycles per second, and latency over se
 	flags.IntSliceVar(&f.clientCounts, "clients", []int{1, 16, 64, 256}, "numbers of concurrent clients to benchmark")
 	flags.IntVar(&f.maxConnections, "connections", 4, "maximum number of connections shared by the clients")
 	flags.IntVar(&f.lockCount, "locks", 0, "number of locks to contend for (default: one per client)")
-	flags.BoolVar(&f.alsoConnPerClient, "each", false, "also run the benchmark with one connection per client")
+	flags.BoolVar(&f.includeConnPerClient, "each", false, "also run the benchmark with one connection per client")
 	flags.IntVar(&f.cfg.Runs, "runs", f.cfg.Runs, "number of runs per client count")
 	flags.DurationVar(&f.cfg.Duration, "duration", f.cfg.Duration, "duration of each run")
 	flags.DurationVar(&f.cfg.Warmup, "warmup", f.cfg.Warmup, "warm-up time before each run")
 	flags.StringVar(&f.cfg.PathPrefix, "prefix", f.cfg.PathPrefix, "path prefix for the benchmark locks")
-	flags.StringVar(&f.clusterBinary, "cluster-binary", "", "benchmark a temporary cluster started from this lockstepd `binary`")
+	flags.StringVar(&f.lockstepdPath, "cluster-binary", "", "benchmark a temporary cluster started from this lockstepd `binary`")
 	f.format = render.AddOutputFlag(cmd)
 	cmdline.GroupFlags(cmd, "Workload", "clients", "connections", "locks", "each", "prefix")
 	cmdline.GroupFlags(cmd, "Timing", "runs", "duration", "warmup")
@@ -66,18 +66,18 @@ the median throughput, in acquire/release cycles per second, and latency over se
 
 func runBench(ctx context.Context, conn *cli.Connector, out cli.Output, f *benchFlags) error {
 	for _, n := range f.clientCounts {
-		f.cfg.Workloads = append(f.cfg.Workloads, bench.Workload{Clients: n, Connections: min(n, f.maxConnections), Locks: f.lockCount})
+		f.cfg.Workloads = append(f.cfg.Workloads, bench.Workload{ClientCount: n, ConnectionCount: min(n, f.maxConnections), LockCount: f.lockCount})
 	}
 	for _, n := range f.clientCounts {
-		if f.alsoConnPerClient && n > f.maxConnections { // otherwise every client already has a dedicated connection
-			f.cfg.Workloads = append(f.cfg.Workloads, bench.Workload{Clients: n, Locks: f.lockCount})
+		if f.includeConnPerClient && n > f.maxConnections { // otherwise every client already has a dedicated connection
+			f.cfg.Workloads = append(f.cfg.Workloads, bench.Workload{ClientCount: n, LockCount: f.lockCount})
 		}
 	}
 	if err := f.cfg.Validate(); err != nil {
 		return cli.Usagef("lockstep bench: %w", err)
 	}
-	if f.clusterBinary != "" {
-		stop, err := startTempCluster(ctx, conn, out, f.clusterBinary)
+	if f.lockstepdPath != "" {
+		stop, err := startTempCluster(ctx, conn, out, f.lockstepdPath)
 		if err != nil {
 			return err
 		}
@@ -86,7 +86,7 @@ func runBench(ctx context.Context, conn *cli.Connector, out cli.Output, f *bench
 	var m benchOutput
 	var err error
 	m.Rows, err = bench.Run(ctx, f.cfg, conn.OpenPool, func(row bench.Workload, run int) {
-		fmt.Fprintf(out.Stderr, "%d clients, run %d of %d ...\n", row.Clients, run, f.cfg.Runs)
+		fmt.Fprintf(out.Stderr, "%d clients, run %d of %d ...\n", row.ClientCount, run, f.cfg.Runs)
 	})
 	if err != nil {
 		return err
@@ -128,8 +128,8 @@ func startTempCluster(ctx context.Context, conn *cli.Connector, out cli.Output, 
 		_ = log.Close()
 		_ = os.RemoveAll(dir)
 	}
-	conn.Target = clientconfig.Options{
-		DataDir: data, Cluster: conn.Target.Cluster, ConfigFile: conn.Target.ConfigFile, Transport: conn.Target.Transport,
+	conn.ConfigOptions = clientconfig.Options{
+		DataDir: data, Cluster: conn.ConfigOptions.Cluster, ConfigFile: conn.ConfigOptions.ConfigFile, Transport: conn.ConfigOptions.Transport,
 	}
 	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey} {
 		_ = os.Unsetenv(name) // these variables refer to the user's own cluster

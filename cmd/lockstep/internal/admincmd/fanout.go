@@ -130,7 +130,7 @@ func checkListedClustersReached(tables []*routes.Table) error {
 		known = known.Merge(t.Clusters...)
 	}
 	incomplete := func(text string) error {
-		return &cli.Error{Text: text, Code: cli.ExitUnavailable, Hint: "run the command again on an active cluster (see `lockstep routes`)"}
+		return &cli.Error{Message: text, ExitCode: cli.ExitUnavailable, Hint: "run the command again on an active cluster (see `lockstep routes`)"}
 	}
 	for _, name := range known.Names() {
 		entry, _ := known.Find(name)
@@ -144,8 +144,8 @@ func checkListedClustersReached(tables []*routes.Table) error {
 	for _, t := range tables {
 		if !t.Active && !isListedByActiveCluster(t.LocalCluster(), tables) {
 			return &cli.Error{
-				Text: "cluster " + t.Cluster + " is inactive, and its predecessor may still be serving without the change",
-				Code: cli.ExitUnavailable, Hint: "stop the old nodes; see lockstep routes activate --help",
+				Message:  "cluster " + t.Cluster + " is inactive, and its predecessor may still be serving without the change",
+				ExitCode: cli.ExitUnavailable, Hint: "stop the old nodes; see lockstep routes activate --help",
 			}
 		}
 	}

@@ -26,16 +26,16 @@ const (
 
 // errInitUnfinished is returned if the nodes accepted the request, but did not elect a leader in time.
 var errInitUnfinished error = &cli.Error{
-	Text: "the cluster is being created, but has no leader yet",
-	Code: cli.ExitUnavailable,
-	Hint: "the nodes finish on their own once they can all reach each other; run `lockstep status` for details",
+	Message:  "the cluster is being created, but has no leader yet",
+	ExitCode: cli.ExitUnavailable,
+	Hint:     "the nodes finish on their own once they can all reach each other; run `lockstep status` for details",
 }
 
 // errNodesUnreachable is returned if a node did not respond, and nothing has changed.
 var errNodesUnreachable error = &cli.Error{
-	Text: "the cluster was not created",
-	Code: cli.ExitUnavailable,
-	Hint: "start all nodes; if an endpoint is a load balancer or a node that has never run, list only the new members in --endpoints",
+	Message:  "the cluster was not created",
+	ExitCode: cli.ExitUnavailable,
+	Hint:     "start all nodes; if an endpoint is a load balancer or a node that has never run, list only the new members in --endpoints",
 }
 
 type initOutput struct {

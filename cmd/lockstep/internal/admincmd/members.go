@@ -19,14 +19,14 @@ import (
 
 var (
 	errMembershipOutcomeUnknown error = &cli.Error{
-		Text: "the membership change may or may not have been applied",
-		Code: cli.ExitUnavailable,
-		Hint: "once `lockstep status` reports a quorum, run `lockstep members` to see whether it was applied",
+		Message:  "the membership change may or may not have been applied",
+		ExitCode: cli.ExitUnavailable,
+		Hint:     "once `lockstep status` reports a quorum, run `lockstep members` to see whether it was applied",
 	}
 	// errMembershipNeedsQuorum is returned when there is no leader to process a membership change.
 	errMembershipNeedsQuorum error = &cli.Error{
-		Text: "membership changes require a quorum",
-		Code: cli.ExitUnavailable,
+		Message:  "membership changes require a quorum",
+		ExitCode: cli.ExitUnavailable,
 		Hint: "start a majority of the nodes with their original disks (see `lockstep status`); " +
 			"if most of the disks are lost, see `lockstepd recover --help`",
 	}

@@ -99,7 +99,7 @@ func (r *voterReconciler) run(ctx context.Context, noWait bool) error {
 		if err := r.findListProblem(members); err != nil {
 			return newVoterListError(err.Error())
 		}
-		if i := slices.IndexFunc(members, r.isAbandonedJoiner); i >= 0 {
+		if i := slices.IndexFunc(members, r.isUnlistedJoiningMember); i >= 0 {
 			if err := r.removeMember(ctx, members[i].Node); err != nil {
 				return err
 			}
@@ -130,9 +130,9 @@ func (r *voterReconciler) isDesiredVoter(node string) bool {
 	return slices.ContainsFunc(r.desiredVoters, func(w client.Member) bool { return w.Node == node })
 }
 
-// isAbandonedJoiner reports whether m is still joining but is no longer in the desired list. These members
+// isUnlistedJoiningMember reports whether m is still joining but is no longer in the desired list. These members
 // are removed first, because a desired node may use the same address.
-func (r *voterReconciler) isAbandonedJoiner(m admin.MemberInfo) bool {
+func (r *voterReconciler) isUnlistedJoiningMember(m admin.MemberInfo) bool {
 	return m.Joining && !m.Voter && !r.isDesiredVoter(m.Node)
 }
 
@@ -169,7 +169,7 @@ func (r *voterReconciler) addMissingVoters(ctx context.Context, members []admin.
 		case r.hasLostDisk(ctx, m):
 			r.out.Notef("%s is running on an empty disk; replacing its old disk", w.Node)
 			_, err = r.admin.ReplaceMember(ctx, w.Node)
-		case memberGoalVoter.isMet(m):
+		case memberConditionVoter.isMet(m):
 			continue
 		}
 		if err != nil {

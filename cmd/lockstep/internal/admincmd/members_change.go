@@ -32,11 +32,11 @@ name, and no member list. It becomes a voter once it has caught up with the lead
 		if err := errors.Join(validate.NodeID(node), validate.Address(address)); err != nil {
 			return cli.Usagef("lockstep members add: %w", err)
 		}
-		goal, add := memberGoalVoter, (*admin.Client).AddMember
+		goal, add := memberConditionVoter, (*admin.Client).AddMember
 		vote := "and will become a voter once it has caught up"
 		if *replica {
 			vote = "as a non-voting replica"
-			goal, add = memberGoalReplica, (*admin.Client).AddReplica
+			goal, add = memberConditionReplica, (*admin.Client).AddReplica
 		}
 		change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
 			members, err := add(admin.New(c), ctx, node, address)
@@ -72,7 +72,7 @@ func promoteMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 			members, err := admin.New(c).PromoteMember(ctx, args[0])
 			return members, args[0] + " will become a voter once it has caught up.", err
 		}
-		return changeMemberAndWait(cmd.Context(), conn, out, args[0], memberGoalVoter, *noWait, change)
+		return changeMemberAndWait(cmd.Context(), conn, out, args[0], memberConditionVoter, *noWait, change)
 	}
 	return cmd
 }
@@ -155,7 +155,7 @@ new node is already a replica.`,
 				return members, args[0] + " can now rejoin with a new disk. If it is not running, start it with an empty data directory and " +
 					"its existing configuration.", err
 			}
-			return changeMemberAndWait(cmd.Context(), conn, out, args[0], memberGoalRejoined, *noWait, change)
+			return changeMemberAndWait(cmd.Context(), conn, out, args[0], memberConditionRejoined, *noWait, change)
 		}
 		old, node, address := args[0], args[1], cli.OptionalArg(args, 2)
 		if len(args) == 3 {
@@ -171,7 +171,7 @@ new node is already a replica.`,
 			}
 			return members, next, err
 		}
-		return changeMemberAndWait(cmd.Context(), conn, out, node, memberGoalVoter, *noWait, change)
+		return changeMemberAndWait(cmd.Context(), conn, out, node, memberConditionVoter, *noWait, change)
 	}
 	return cmd
 }

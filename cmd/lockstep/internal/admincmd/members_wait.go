@@ -17,8 +17,8 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// memberGoal is a member state to wait for. successFormat has a %s for the member name.
-type memberGoal struct {
+// memberWaitCondition is a member state to wait for. successFormat has a %s for the member name.
+type memberWaitCondition struct {
 	isMet         func(admin.MemberInfo) bool
 	successFormat string
 	// If requireCatchUp is set, the node must also reach the log position that the cluster had when the
@@ -27,10 +27,10 @@ type memberGoal struct {
 }
 
 var (
-	memberGoalVoter   = memberGoal{isMet: func(m admin.MemberInfo) bool { return m.Voter && !m.Joining && m.Replaces == "" }, successFormat: "%s is now a voter."}
-	memberGoalReplica = memberGoal{isMet: admin.MemberInfo.IsReplica, successFormat: "%s has caught up and is serving watches and stale reads.", requireCatchUp: true}
-	// memberGoalRejoined applies to a voter or replica that is rejoining with a new disk.
-	memberGoalRejoined = memberGoal{
+	memberConditionVoter   = memberWaitCondition{isMet: func(m admin.MemberInfo) bool { return m.Voter && !m.Joining && m.Replaces == "" }, successFormat: "%s is now a voter."}
+	memberConditionReplica = memberWaitCondition{isMet: admin.MemberInfo.IsReplica, successFormat: "%s has caught up and is serving watches and stale reads.", requireCatchUp: true}
+	// memberConditionRejoined applies to a voter or replica that is rejoining with a new disk.
+	memberConditionRejoined = memberWaitCondition{
 		isMet: func(m admin.MemberInfo) bool { return !m.Joining && m.DiskID != "" }, successFormat: "%s has rejoined with its new disk.", requireCatchUp: true,
 	}
 )
@@ -41,7 +41,7 @@ func addNoWaitFlag(cmd *cobra.Command) *bool {
 
 // changeMemberAndWait makes a change, prints the next step for the user, and waits until the node meets the goal.
 func changeMemberAndWait(
-	ctx context.Context, conn *cli.Connector, out cli.Output, node string, g memberGoal, noWait bool,
+	ctx context.Context, conn *cli.Connector, out cli.Output, node string, g memberWaitCondition, noWait bool,
 	change func(context.Context, *client.Client) (members []admin.MemberInfo, next string, err error),
 ) error {
 	c, err := conn.Open(ctx)
@@ -59,15 +59,15 @@ func changeMemberAndWait(
 			return err
 		}
 	}
-	err = awaitMemberGoal(ctx, out, c, node, g, members)
+	err = awaitMemberCondition(ctx, out, c, node, g, members)
 	if err != nil && !errors.Is(err, client.ReasonMembership) {
 		out.Notef("the change will complete in the background once %s is running; run `lockstep status` to check", node)
 	}
 	return err
 }
 
-// awaitMemberGoal waits until a node meets the goal, and prints its progress.
-func awaitMemberGoal(ctx context.Context, out cli.Output, c *client.Client, node string, g memberGoal, members []admin.MemberInfo) error {
+// awaitMemberCondition waits until a node meets the goal, and prints its progress.
+func awaitMemberCondition(ctx context.Context, out cli.Output, c *client.Client, node string, g memberWaitCondition, members []admin.MemberInfo) error {
 	var startPosition client.Position
 	if g.requireCatchUp {
 		status, err := admin.New(c).Status(ctx, "")

@@ -102,7 +102,7 @@ To import your own password with --file, generate it like this:
 				return admin.New(c).CopyPassword(ctx, operator, p.ID)
 			})
 			result := render.NewPassword(p, time.Now())
-			result.Text = text
+			result.PlaintextPassword = text
 			if cli.IsTerminal(out.Stderr) {
 				out.Notef("issued a password for %s with ID %s. Save it now; it cannot be shown again.", prose.EscapeControl(p.Principal), p.ID)
 			}
@@ -237,7 +237,7 @@ Exit codes are the same as for "lockstep acl revoke".`,
 			}
 			result := render.Password{Password: admin.Password{ID: id, Principal: r.entries[0].Principal}, State: render.PasswordRevoked}
 			var err error
-			result.Disconnected, err = r.awaitEnforcement(ctx, out)
+			result.DisconnectedClients, err = r.awaitEnforcement(ctx, out)
 			return errors.Join(render.WritePassword(out.Stdout, *format, result), e.failureSummary(), err)
 		})
 	}

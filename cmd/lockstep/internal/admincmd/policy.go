@@ -17,10 +17,10 @@ import (
 )
 
 type policyFlags struct {
-	hierarchy, queuePolicy, deadlockScheme string
-	stepInterval                           time.Duration
-	seed                                   uint64
-	reset                                  bool
+	hierarchyMode, queuePolicy, deadlockScheme string
+	stepInterval                               time.Duration
+	seed                                       uint64
+	resetToDefault                             bool
 }
 
 func policyCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -55,10 +55,10 @@ Deadlock Handling:
 	read := cli.AddReadFlags(conn, cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.queuePolicy, "queue", "", "queue policy: fifo, priority, hybrid, deadline or random")
-	flags.StringVar(&f.hierarchy, "hierarchy", "", "whether locks cover their child paths: on (default) or off; the namespace must be idle")
+	flags.StringVar(&f.hierarchyMode, "hierarchy", "", "whether locks cover their child paths: on (default) or off; the namespace must be idle")
 	flags.StringVar(&f.deadlockScheme, "deadlocks", "", "deadlock handling: detect, wait-die, wound-wait, ordered or timeout")
 	flags.DurationVar(&f.stepInterval, "step", 0, "interval used by the hybrid and deadline policies")
-	flags.BoolVar(&f.reset, "reset", false, "reset PATH and all locks under it to the default policy")
+	flags.BoolVar(&f.resetToDefault, "reset", false, "reset PATH and all locks under it to the default policy")
 	flags.Uint64Var(&f.seed, "seed", 0, "random seed to use with --queue random")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		rules, err := f.toPolicyRules()
@@ -120,12 +120,12 @@ func setPolicyOnAllClusters(ctx context.Context, e *clusterFanout, out cli.Outpu
 }
 
 func (f *policyFlags) toPolicyRules() (rules []admin.Rule, err error) {
-	switch f.hierarchy {
+	switch f.hierarchyMode {
 	case "":
 	case "on", "off":
-		rules = append(rules, admin.RuleHierarchy(f.hierarchy == "on"))
+		rules = append(rules, admin.RuleHierarchy(f.hierarchyMode == "on"))
 	default:
-		return nil, cli.Usagef("lockstep policy: invalid --hierarchy %s: must be on or off", f.hierarchy)
+		return nil, cli.Usagef("lockstep policy: invalid --hierarchy %s: must be on or off", f.hierarchyMode)
 	}
 	if f.queuePolicy != "" {
 		policy, err := client.ParsePolicy(f.queuePolicy)
@@ -147,7 +147,7 @@ func (f *policyFlags) toPolicyRules() (rules []admin.Rule, err error) {
 	if f.seed != 0 {
 		rules = append(rules, admin.RuleSeed(f.seed))
 	}
-	if f.reset {
+	if f.resetToDefault {
 		if len(rules) > 0 {
 			return nil, cli.Usagef("lockstep policy: --reset cannot be combined with other policy flags")
 		}

@@ -29,17 +29,17 @@ import (
 const maxNodeReportBytes = 64 << 20
 
 type reportOutput struct {
-	File  string       `json:"file"`
-	Bytes int64        `json:"bytes"`
-	Nodes []nodeReport `json:"nodes"`
+	File      string       `json:"file"`
+	SizeBytes int64        `json:"bytes"`
+	Nodes     []nodeReport `json:"nodes"`
 }
 
 // nodeReport holds one node's files, or the error from fetching them.
 type nodeReport struct {
-	Node    string `json:"node"`
-	Problem string `json:"problem,omitempty"`
-	files   []*zip.File
-	err     error
+	Node         string `json:"node"`
+	FetchProblem string `json:"problem,omitempty"`
+	files        []*zip.File
+	err          error
 }
 
 func (n nodeReport) wasReachable() bool {
@@ -91,7 +91,7 @@ and labels. Review it before sharing.`,
 		}
 		return render.Fprintf(out.Stdout,
 			"Saved %s (%s).\nThe report contains no secrets or values, but it includes lock, client and host names.\n",
-			file, prose.FormatBytes(saved.Bytes))
+			file, prose.FormatBytes(saved.SizeBytes))
 	}
 	return cmd
 }
@@ -136,13 +136,13 @@ func fetchAllReports(ctx context.Context, conn *cli.Connector, out cli.Output) (
 			return nil, n.err
 		}
 		if n.err != nil {
-			nodes[i].Problem = cli.FormatError(n.err)
-			out.Notef("no report from %s: %s", n.Node, nodes[i].Problem)
+			nodes[i].FetchProblem = cli.FormatError(n.err)
+			out.Notef("no report from %s: %s", n.Node, nodes[i].FetchProblem)
 		}
 	}
 	if none {
 		return nil, &cli.Error{
-			Text: "no node returned a report", Code: cli.ExitUnavailable, Hint: "collect each node's log and metrics instead",
+			Message: "no node returned a report", ExitCode: cli.ExitUnavailable, Hint: "collect each node's log and metrics instead",
 		}
 	}
 	return nodes, nil
@@ -204,7 +204,7 @@ func buildReportArchive(nodes []nodeReport) ([]byte, error) {
 	archive := zip.NewWriter(&joined)
 	for _, n := range nodes {
 		if n.err != nil {
-			fmt.Fprintf(&missing, "%s: %s\n", n.Node, n.Problem)
+			fmt.Fprintf(&missing, "%s: %s\n", n.Node, n.FetchProblem)
 		}
 		for _, f := range n.files {
 			f.Name = n.Node + "/" + f.Name

@@ -99,7 +99,7 @@ func (r *routesCmdState) printRoutes(v render.RoutesStatus) error {
 	switch err := render.WriteRoutes(r.out.Stdout, r.format, v); {
 	case err != nil:
 		return err
-	case len(v.Conflicts) > 0:
+	case len(v.RangeConflicts) > 0:
 		return cli.ExitError(cli.ExitSplitBrain)
 	case v.HasCriticalProblems():
 		return cli.ExitError(cli.ExitUnavailable)

@@ -134,7 +134,7 @@ func (r *routesCmdState) runMove(ctx context.Context, opts *federation.MoveOptio
 	if busy, ok := errors.AsType[*federation.RangeBusyError](err); ok {
 		p.result.BlockedStep = &render.MoveStep{Step: busy.Step}
 		r.lookUpBlockingSessions(ctx, p.result.BlockedStep)
-		err = &cli.Error{Text: cli.FormatError(err), Code: cli.ExitNotAcquired, Hint: "retry with a longer --pause or with --revoke, or " +
+		err = &cli.Error{Message: cli.FormatError(err), ExitCode: cli.ExitNotAcquired, Hint: "retry with a longer --pause or with --revoke, or " +
 			"release the locks with `lockstep release --force`"}
 	}
 	var targets []string
@@ -170,7 +170,7 @@ func (r *routesCmdState) lookUpBlockingSessions(ctx context.Context, step *rende
 	}
 	for _, m := range s.Clusters {
 		if m.Name == step.SourceCluster && m.Err == nil {
-			step.Sessions, _ = inspect.New(m.Client).FindSessions(ctx, render.CollectSessionIDs(step.State.Locks, nil))
+			step.BlockingSessions, _ = inspect.New(m.Client).FindSessions(ctx, render.CollectSessionIDs(step.State.Locks, nil))
 		}
 	}
 }

@@ -22,7 +22,7 @@ To check whether any client has used %[1]s itself, run: lockstep history %[5]s -
 `
 
 var errSpreadUnconfirmed error = &cli.Error{
-	Text: "nothing was changed", Code: cli.ExitNotAcquired, Hint: "if your applications can work with these restrictions, run the " +
+	Message: "nothing was changed", ExitCode: cli.ExitNotAcquired, Hint: "if your applications can work with these restrictions, run the " +
 		"command again with --yes",
 }
 

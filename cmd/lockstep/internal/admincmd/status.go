@@ -79,15 +79,15 @@ Exit Codes:
 			addAddressChangeHints(ctx, c, &cluster)
 			wg.Wait()
 			addDevNodeFailureReasons(conn, cluster.Nodes)
-			if own, _ := cli.CheckCertificate(conn.ResolveConfig(), time.Now()); own.Warning != "" {
-				local.Add(health.CertificateExpiring, "", own.Warning, "renew it with `lockstepd certs renew` or through the CA that issued it")
+			if own, _ := cli.CheckCertificate(conn.ResolveConfig(), time.Now()); own.ExpiryWarning != "" {
+				local.Add(health.CertificateExpiring, "", own.ExpiryWarning, "renew it with `lockstepd certs renew` or through the CA that issued it")
 			}
 			cluster.Diagnose(local...)
 			if federation != nil {
 				cluster.Cluster = c.Home().Name() // set the name even if no node responded
 				cluster.SetFederation(federation)
 			}
-			cluster.AllLimits = *allLimits
+			cluster.ShowAllLimits = *allLimits
 			if err := render.WriteStatus(out.Stdout, *format, cluster); err != nil {
 				return err
 			}
@@ -144,10 +144,10 @@ func addAddressChangeHints(ctx context.Context, c client.Target, cluster *render
 		evidence := "it is connected to the leader"
 		if m.Leader {
 			evidence = "it is the leader"
-			cluster.Quorum = true
+			cluster.HasQuorum = true
 			cluster.Leader = n.Node
 		}
-		cluster.Nodes[i].Problem += fmt.Sprintf(", but %s; if it has moved, run `lockstep members set-address %s ADDRESS`; "+
+		cluster.Nodes[i].ConnectionProblem += fmt.Sprintf(", but %s; if it has moved, run `lockstep members set-address %s ADDRESS`; "+
 			"otherwise, check your network connection to %s", evidence, n.Node, n.Address)
 	}
 }
@@ -157,7 +157,7 @@ func addDevNodeFailureReasons(conn *cli.Connector, nodes []render.NodeStatus) {
 	layout := localcluster.DirLayout{RootDir: conn.ResolveConfig().DataDir}
 	for i, n := range nodes {
 		if layout.RootDir != "" && n.Status == nil {
-			nodes[i].Problem = cmp.Or(layout.DownReason(n.Node), n.Problem)
+			nodes[i].ConnectionProblem = cmp.Or(layout.DownReason(n.Node), n.ConnectionProblem)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func routesUnreadableProblem(err error) (all health.Problems) {
 func fetchOtherClusterStatus(ctx context.Context, c *client.Cluster, timeout time.Duration) render.ClusterStatus {
 	if err := multiread.AwaitMemberDiscovery(ctx, c); err != nil {
 		cluster := unreachableClusterStatus()
-		cluster.Cluster, cluster.Problem = c.Name(), cli.FormatError(err)
+		cluster.Cluster, cluster.ConnectionProblem = c.Name(), cli.FormatError(err)
 		return cluster
 	}
 	cluster := render.NewClusterStatus(multiread.NodeStatusesWithin(ctx, c, timeout))

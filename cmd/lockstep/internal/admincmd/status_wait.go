@@ -13,7 +13,7 @@ import (
 )
 
 // errMembersNotReady is returned by status if --wait expires.
-var errMembersNotReady error = &cli.Error{Text: "not all members are healthy and up to date", Code: cli.ExitUnavailable}
+var errMembersNotReady error = &cli.Error{Message: "not all members are healthy and up to date", ExitCode: cli.ExitUnavailable}
 
 // awaitMembersReady polls until every member has joined and caught up to the log position seen in the first
 // poll, or until within has elapsed. If within is 0, it polls once. The timeout applies per node.
@@ -35,10 +35,10 @@ func awaitMembersReady(
 			multiread.FetchUnreachableViaEndpoint(ctx, c.Home(), nodes, timeout)
 			cluster = render.NewClusterStatus(nodes)
 			if goal == (client.Position{}) {
-				goal = cluster.HighestPosition()
+				goal = cluster.HighestLogPosition()
 			}
 			missing = unreadyNodeNames(cluster, goal)
-			if cluster.Quorum && len(missing) == 0 {
+			if cluster.HasQuorum && len(missing) == 0 {
 				return cluster, nil, nil
 			}
 		}

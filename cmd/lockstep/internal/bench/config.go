@@ -34,12 +34,12 @@ type Config struct {
 
 // Workload describes one benchmark, which becomes one row in the results.
 type Workload struct {
-	// Clients is the number of concurrent sessions.
-	Clients int
-	// Connections is the number of shared connections, or 0 for one per client.
-	Connections int
-	// Locks is the number of contended locks, or 0 for one per client.
-	Locks int
+	// ClientCount is the number of concurrent sessions.
+	ClientCount int
+	// ConnectionCount is the number of shared connections, or 0 for one per client.
+	ConnectionCount int
+	// LockCount is the number of contended locks, or 0 for one per client.
+	LockCount int
 }
 
 // DefaultConfig returns the default configuration. The caller must add at least one Workload.
@@ -53,14 +53,14 @@ func (c Config) Validate() error {
 		return errors.New("bench: at least one client count is required")
 	}
 	for _, r := range c.Workloads {
-		if r.Clients < 1 || r.Clients > MaxClients {
-			return fmt.Errorf("bench: invalid client count %d: must be between 1 and %d", r.Clients, MaxClients)
+		if r.ClientCount < 1 || r.ClientCount > MaxClients {
+			return fmt.Errorf("bench: invalid client count %d: must be between 1 and %d", r.ClientCount, MaxClients)
 		}
-		if r.totalConnections() > r.Clients || r.connectionsPerPool() > client.MaxConnections {
-			return fmt.Errorf("bench: too many connections (%d) for %d clients", r.Connections, r.Clients)
+		if r.totalConnections() > r.ClientCount || r.connectionsPerPool() > client.MaxConnections {
+			return fmt.Errorf("bench: too many connections (%d) for %d clients", r.ConnectionCount, r.ClientCount)
 		}
-		if r.Locks < 0 {
-			return fmt.Errorf("bench: invalid lock count %d: must not be negative", r.Locks)
+		if r.LockCount < 0 {
+			return fmt.Errorf("bench: invalid lock count %d: must not be negative", r.LockCount)
 		}
 	}
 	if c.Runs < 1 || c.Runs > MaxRuns {
@@ -72,7 +72,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-func (r Workload) totalConnections() int { return cmp.Or(r.Connections, r.Clients) }
+func (r Workload) totalConnections() int { return cmp.Or(r.ConnectionCount, r.ClientCount) }
 
 // connectionsPerPool returns how many connections one client.Client opens.
-func (r Workload) connectionsPerPool() int { return cmp.Or(r.Connections, 1) }
+func (r Workload) connectionsPerPool() int { return cmp.Or(r.ConnectionCount, 1) }

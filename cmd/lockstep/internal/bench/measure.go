@@ -27,7 +27,7 @@ func Run(ctx context.Context, cfg Config, dial DialFunc, progress func(workload 
 			progress(workload, run+1)
 			s, err := measureOneRun(ctx, cfg, workload, dial)
 			if err != nil {
-				return nil, fmt.Errorf("bench: %d clients over %d connections: %w", workload.Clients, workload.totalConnections(), err)
+				return nil, fmt.Errorf("bench: %d clients over %d connections: %w", workload.ClientCount, workload.totalConnections(), err)
 			}
 			runs = append(runs, s)
 		}
@@ -79,15 +79,15 @@ func connectWorkers(ctx context.Context, cfg Config, workload Workload, dial Dia
 			_ = c.Close() // the sessions are already closed
 		}
 	}
-	for i := range workload.Clients {
-		if len(clients) == 0 || workload.Connections == 0 {
+	for i := range workload.ClientCount {
+		if len(clients) == 0 || workload.ConnectionCount == 0 {
 			c, err := dial(ctx, workload.connectionsPerPool())
 			if err != nil {
 				return workers, closeAll, err
 			}
 			clients = append(clients, c)
 		}
-		path := fmt.Sprintf("%s/%d", cfg.PathPrefix, i%cmp.Or(workload.Locks, workload.Clients))
+		path := fmt.Sprintf("%s/%d", cfg.PathPrefix, i%cmp.Or(workload.LockCount, workload.ClientCount))
 		owner, err := clients[len(clients)-1].ClusterFor(ctx, path)
 		if err != nil {
 			return workers, closeAll, err

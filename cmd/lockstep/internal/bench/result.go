@@ -10,11 +10,11 @@ import (
 
 // Measurement holds the results for one Workload, aggregated across runs.
 type Measurement struct {
-	Clients     int `json:"clients"`
-	Connections int `json:"connections"`
-	Locks       int `json:"locks"`
-	Runs        int `json:"runs"`
-	// CyclesPerSecond is the median throughput. Lowest and Highest are the minimum and maximum.
+	ClientCount     int `json:"clients"`
+	ConnectionCount int `json:"connections"`
+	LockCount       int `json:"locks"`
+	RunCount        int `json:"runs"`
+	// CyclesPerSecond is the median throughput across runs.
 	CyclesPerSecond float64 `json:"cycles_per_second"`
 	LowestRate      float64 `json:"lowest_rate"`
 	HighestRate     float64 `json:"highest_rate"`
@@ -46,7 +46,7 @@ func computeRunResult(workers []*worker, d time.Duration) Measurement {
 func aggregateRuns(workload Workload, runs []Measurement) Measurement {
 	rates := sortedValues(runs, func(s Measurement) float64 { return s.CyclesPerSecond })
 	return Measurement{
-		Clients: workload.Clients, Connections: workload.totalConnections(), Locks: workload.Locks, Runs: len(runs),
+		ClientCount: workload.ClientCount, ConnectionCount: workload.totalConnections(), LockCount: workload.LockCount, RunCount: len(runs),
 		CyclesPerSecond: quantile(rates, 0.5), LowestRate: rates[0], HighestRate: rates[len(rates)-1],
 		AcquireP50: quantile(sortedValues(runs, func(s Measurement) time.Duration { return s.AcquireP50 }), 0.5),
 		AcquireP99: quantile(sortedValues(runs, func(s Measurement) time.Duration { return s.AcquireP99 }), 0.5),
@@ -77,7 +77,7 @@ func WriteTable(out io.Writer, results []Measurement) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
 	_, _ = fmt.Fprintln(w, "clients\tconnections\tcycles/s\tlowest\thighest\tacquire p50\tp99\trelease p50\tp99\t")
 	for _, r := range results {
-		_, _ = fmt.Fprintf(w, "%d\t%d\t%.0f\t%.0f\t%.0f\t%s\t%s\t%s\t%s\t\n", r.Clients, r.Connections,
+		_, _ = fmt.Fprintf(w, "%d\t%d\t%.0f\t%.0f\t%.0f\t%s\t%s\t%s\t%s\t\n", r.ClientCount, r.ConnectionCount,
 			r.CyclesPerSecond, r.LowestRate, r.HighestRate, formatMillis(r.AcquireP50), formatMillis(r.AcquireP99), formatMillis(r.ReleaseP50), formatMillis(r.ReleaseP99))
 	}
 	return w.Flush()

@@ -22,7 +22,7 @@ func TestMutants(t *testing.T) {
 					return
 				}
 			}
-			t.Errorf("survived %d runs; it needs %s", maxSeedsToTry, m.Conditions)
+			t.Errorf("survived %d runs; it needs %s", maxSeedsToTry, m.TriggerConditions)
 		})
 	}
 }

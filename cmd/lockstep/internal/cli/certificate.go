@@ -27,7 +27,7 @@ func CheckCertificate(found *clientconfig.ResolvedConfig, now time.Time) (render
 	case err != nil:
 		err = fmt.Errorf("%w: %w", ErrInvalidConfig, err)
 	case credentials.Node != "":
-		err = fmt.Errorf("%s is the certificate of node %s: %w", found.Cert.Value, credentials.Node, certs.ErrWrongType)
+		err = fmt.Errorf("%s is the certificate of node %s: %w", found.Cert.Value, credentials.Node, certs.ErrWrongCertType)
 	default:
 		err = credentials.Validate()
 	}
@@ -41,7 +41,7 @@ func CheckCertificate(found *clientconfig.ResolvedConfig, now time.Time) (render
 		result.Principal, result.Names = "", names
 	}
 	if credentials.ExpiresSoon(certreload.ExpiryWarningPeriod) {
-		result.Warning = strings.Join(diagnosis.ExpiryWarnings(description, until, now), "")
+		result.ExpiryWarning = strings.Join(diagnosis.ExpiryWarnings(description, until, now), "")
 	}
 	return result, nil
 }

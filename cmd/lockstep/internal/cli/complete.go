@@ -84,7 +84,7 @@ func CompleteChoices(choices ...string) cobra.CompletionFunc {
 // CompleteClusterName completes cluster names from the configuration files.
 func CompleteClusterName(conn *Connector) cobra.CompletionFunc {
 	return func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		clusters, err := clientconfig.LoadClusters(conn.Target)
+		clusters, err := clientconfig.LoadClusters(conn.ConfigOptions)
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}

@@ -22,8 +22,8 @@ const DefaultTimeout = 10 * time.Second
 // Connector connects to the cluster selected by the global flags. Its fields are set during flag
 // parsing, and commands may modify them before connecting.
 type Connector struct {
-	// Target selects the cluster and the certificates.
-	Target clientconfig.Options
+	// ConfigOptions selects the cluster and the certificates.
+	ConfigOptions clientconfig.Options
 	// Timeout is how long to retry while the cluster is unavailable.
 	Timeout time.Duration
 	// UseAnyNode makes the client prefer the nodes in --endpoints. It is set by commands that do not need the leader.
@@ -49,15 +49,15 @@ type Connector struct {
 func NewConnector(root *cobra.Command, log io.Writer) *Connector {
 	conn := &Connector{logWriter: log}
 	flags := root.PersistentFlags()
-	flags.StringSliceVar(&conn.Target.Endpoints, "endpoints", nil, "comma-separated node `addresses`")
-	flags.StringVar(&conn.Target.DataDir, "data", "", "data `directory` of a \"lockstepd dev\" cluster (default ./data)")
-	flags.StringVar(&conn.Target.CA, "ca", "", "CA certificate `file` (PEM)")
-	flags.StringVar(&conn.Target.Cert, "cert", "", "client certificate `file` (PEM)")
-	flags.StringVar(&conn.Target.Key, "key", "", "client private key `file` (PEM)")
-	flags.StringVar(&conn.Target.Cluster, "cluster", "",
+	flags.StringSliceVar(&conn.ConfigOptions.Endpoints, "endpoints", nil, "comma-separated node `addresses`")
+	flags.StringVar(&conn.ConfigOptions.DataDir, "data", "", "data `directory` of a \"lockstepd dev\" cluster (default ./data)")
+	flags.StringVar(&conn.ConfigOptions.CA, "ca", "", "CA certificate `file` (PEM)")
+	flags.StringVar(&conn.ConfigOptions.Cert, "cert", "", "client certificate `file` (PEM)")
+	flags.StringVar(&conn.ConfigOptions.Key, "key", "", "client private key `file` (PEM)")
+	flags.StringVar(&conn.ConfigOptions.Cluster, "cluster", "",
 		"`name` of the cluster to connect to")
-	flags.StringVar(&conn.Target.ConfigFile, "config", "", "client configuration `file` to use instead of the default files")
-	flags.StringVar(&conn.Target.Transport, "transport", "",
+	flags.StringVar(&conn.ConfigOptions.ConfigFile, "config", "", "client configuration `file` to use instead of the default files")
+	flags.StringVar(&conn.ConfigOptions.Transport, "transport", "",
 		"transport `protocol`: auto, quic or tcp (default auto)")
 	flags.DurationVar(&conn.Timeout, "timeout", DefaultTimeout,
 		"how long to keep retrying if the cluster is unavailable; see also --wait in lock, acquire and convert")
@@ -93,11 +93,11 @@ func (conn *Connector) dial(ctx context.Context, connections int) (*client.Clien
 		client.WithAgent(cmp.Or(conn.ProcessLabel, version.UserAgent("lockstep"))), client.WithRequestTimeout(conn.Timeout),
 		client.WithConnections(connections), client.WithSessionTTL(conn.SessionTTL),
 		client.WithBreakerTimeout(0), // keep retrying until --timeout
-		client.WithDataDir(conn.Target.DataDir), client.WithTLSFiles(conn.Target.CA, conn.Target.Cert, conn.Target.Key),
-		client.WithConfigFile(conn.Target.ConfigFile), client.WithCluster(conn.Target.Cluster),
-		client.WithTransport(conn.Target.Transport),
+		client.WithDataDir(conn.ConfigOptions.DataDir), client.WithTLSFiles(conn.ConfigOptions.CA, conn.ConfigOptions.Cert, conn.ConfigOptions.Key),
+		client.WithConfigFile(conn.ConfigOptions.ConfigFile), client.WithCluster(conn.ConfigOptions.Cluster),
+		client.WithTransport(conn.ConfigOptions.Transport),
 	}
-	if conn.UseAnyNode && len(conn.Target.Endpoints) > 0 {
+	if conn.UseAnyNode && len(conn.ConfigOptions.Endpoints) > 0 {
 		options = append(options, client.WithPreferredEndpoints())
 	}
 	if conn.UseNearestNode {
@@ -111,7 +111,7 @@ func (conn *Connector) dial(ctx context.Context, connections int) (*client.Clien
 	if conn.Dial != nil {
 		return conn.Dial(ctx)
 	}
-	c, err := client.Open(ctx, append(options, client.WithEndpoints(conn.Target.Endpoints...))...)
+	c, err := client.Open(ctx, append(options, client.WithEndpoints(conn.ConfigOptions.Endpoints...))...)
 	if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ReasonIncompatibleVersion) {
 		if only := conn.ResolveConfig().Transport.Value; only != "" && only != "auto" {
 			err = fmt.Errorf("%w; only %s was tried (use --transport auto to try both TCP and QUIC)", err, only)
@@ -146,6 +146,6 @@ func (conn *Connector) WrapRunE(fn func(ctx context.Context, c *client.Client, a
 // ResolveConfig returns the endpoints and certificates in use. If the configuration is invalid, it returns an
 // empty result and leaves Open to report the error.
 func (conn *Connector) ResolveConfig() *clientconfig.ResolvedConfig {
-	found, _ := clientconfig.Resolve(conn.Target)
+	found, _ := clientconfig.Resolve(conn.ConfigOptions)
 	return cmp.Or(found, new(clientconfig.ResolvedConfig))
 }

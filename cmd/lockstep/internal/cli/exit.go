@@ -57,13 +57,13 @@ func (e ExitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
 // Error is a command-specific error with an exit code.
 type Error struct {
-	Text string
-	Code int
+	Message  string
+	ExitCode int
 	// Hint is an optional suggestion for what to do next.
 	Hint string
 }
 
-func (e *Error) Error() string { return e.Text }
+func (e *Error) Error() string { return e.Message }
 
 // exitCodeRule maps an error to an exit code and a hint.
 type exitCodeRule struct {
@@ -78,7 +78,7 @@ var rootCauseExitRules = []exitCodeRule{
 	{syscall.ENFILE, ExitTooManyOpenFiles, "the system-wide open file limit has been reached; check fs.file-max"},
 	{certs.ErrUnknownCA, ExitNotPermitted, "run `lockstep config` and check that the endpoints and certificates belong to the same cluster"},
 	{certs.ErrExpired, ExitNotPermitted, "renew the expired certificate; see `lockstepd certs renew --help`"},
-	{certs.ErrWrongType, ExitNotPermitted, "use a client certificate (see `lockstepd certs client --help`); " +
+	{certs.ErrWrongCertType, ExitNotPermitted, "use a client certificate (see `lockstepd certs client --help`); " +
 		"with an external CA, also check LOCKSTEP_SERVER_NAME (see docs/operate/external-ca.md)"},
 	{certs.ErrNoIdentity, ExitNotPermitted, "use a certificate with a name that the nodes accept: see docs/operate/external-ca.md"},
 	{once.ErrUnfinished, ExitRunOnceNotStarted, "check for partial work from that attempt, then use --once ID --retry to run it again"},
@@ -183,7 +183,7 @@ func ReportError(out Output, err error) int {
 	}
 	var commandRules []exitCodeRule
 	if e, ok := errors.AsType[*Error](err); ok {
-		commandRules = []exitCodeRule{{e, e.Code, e.Hint}}
+		commandRules = []exitCodeRule{{e, e.ExitCode, e.Hint}}
 	}
 	for _, v := range slices.Concat(rootCauseExitRules, commandRules, fallbackExitRules) {
 		if errors.Is(err, v.err) {

@@ -47,7 +47,7 @@ func (conn *Connector) MarkSingleCluster(cmd *cobra.Command) *cobra.Command {
 // PrintSingleClusterNotice prints a reminder that the command applies to only one cluster in the federation, unless
 // --cluster was specified.
 func (conn *Connector) PrintSingleClusterNotice(c *client.Client) {
-	if c.Federated() && conn.Target.Cluster == "" {
+	if c.Federated() && conn.ConfigOptions.Cluster == "" {
 		Output{Stderr: conn.logWriter}.Notef("this command applies only to cluster %s; use --cluster to select another cluster in the federation",
 			c.Home().Name())
 	}
@@ -59,21 +59,21 @@ func (conn *Connector) PrintSingleClusterNotice(c *client.Client) {
 // federation, it returns the original error, failure.
 func (conn *Connector) dialInFederation(ctx context.Context, connections int, failure error) (*client.Client, error) {
 	misdirected := errors.Is(failure, client.ReasonWrongCluster)
-	if conn.Target.Cluster == "" || !misdirected && !errors.As(failure, new(*clientconfig.Error)) {
+	if conn.ConfigOptions.Cluster == "" || !misdirected && !errors.As(failure, new(*clientconfig.Error)) {
 		return nil, failure
 	}
 	defaultConn, other := *conn, *conn
-	defaultConn.Target.Cluster = ""
-	if misdirected || len(conn.Target.Endpoints) == 0 {
-		other.Target.Endpoints = defaultConn.lookUpClusterAddresses(ctx, conn.Target.Cluster)
+	defaultConn.ConfigOptions.Cluster = ""
+	if misdirected || len(conn.ConfigOptions.Endpoints) == 0 {
+		other.ConfigOptions.Endpoints = defaultConn.lookUpClusterAddresses(ctx, conn.ConfigOptions.Cluster)
 	}
-	if len(other.Target.Endpoints) == 0 {
+	if len(other.ConfigOptions.Endpoints) == 0 {
 		return nil, failure
 	}
 	found := defaultConn.ResolveConfig()
-	other.Target.Transport = found.Transport.Value
+	other.ConfigOptions.Transport = found.Transport.Value
 	if found.CA.Value != clientconfig.InlinePEMPlaceholder && found.Cert.Value != clientconfig.InlinePEMPlaceholder && found.Key.Value != clientconfig.InlinePEMPlaceholder {
-		other.Target.CA, other.Target.Cert, other.Target.Key = found.CA.Value, found.Cert.Value, found.Key.Value
+		other.ConfigOptions.CA, other.ConfigOptions.Cert, other.ConfigOptions.Key = found.CA.Value, found.Cert.Value, found.Key.Value
 	}
 	c, err := other.dial(ctx, connections)
 	if err != nil {
@@ -83,7 +83,7 @@ func (conn *Connector) dialInFederation(ctx context.Context, connections int, fa
 		c.Close()
 		return nil, failure
 	}
-	conn.Target = other.Target
+	conn.ConfigOptions = other.ConfigOptions
 	return c, nil
 }
 

@@ -45,7 +45,7 @@ Clusters in ~/.config/lockstep/client.yaml override clusters with the same name 
 // effectiveConfig returns the effective configuration, and the first error that would prevent a connection.
 func effectiveConfig(conn *cli.Connector, now time.Time) (render.ClientConfig, error) {
 	config := render.ClientConfig{Clusters: []render.ConfiguredCluster{}}
-	if all, err := clientconfig.LoadClusters(conn.Target); err == nil { // Find reports any relevant error below
+	if all, err := clientconfig.LoadClusters(conn.ConfigOptions); err == nil { // Find reports any relevant error below
 		for _, c := range all.Clusters {
 			certificate, _ := cli.CheckCertificate(
 				&clientconfig.ResolvedConfig{
@@ -53,12 +53,12 @@ func effectiveConfig(conn *cli.Connector, now time.Time) (render.ClientConfig, e
 					Key: clientconfig.SourcedValue{Value: c.Key},
 				}, now)
 			config.Clusters = append(config.Clusters, render.ConfiguredCluster{
-				Name: c.Name, Default: c.Name == all.DefaultName || len(all.Clusters) == 1,
+				Name: c.Name, IsDefault: c.Name == all.DefaultName || len(all.Clusters) == 1,
 				Endpoints: c.Endpoints, Certificate: certificate, Source: c.DefinedAt.String(),
 			})
 		}
 	}
-	found, err := clientconfig.Resolve(conn.Target)
+	found, err := clientconfig.Resolve(conn.ConfigOptions)
 	if err != nil {
 		return config, fmt.Errorf("%w: %w", cli.ErrInvalidConfig, err)
 	}
@@ -70,10 +70,10 @@ func effectiveConfig(conn *cli.Connector, now time.Time) (render.ClientConfig, e
 		return v
 	}
 	endpoints := flag(clientconfig.SourcedValue{Value: found.Endpoints[0], Source: found.EndpointsSource}, "--endpoints")
-	config.Effective = &render.ConnectionSettings{
+	config.EffectiveSettings = &render.ConnectionSettings{
 		Cluster: flag(found.Cluster, "--cluster"), Endpoints: render.EndpointsSetting{Value: found.Endpoints, Source: endpoints.Source},
-		CA: flag(found.CA, "--ca"), Cert: flag(found.Cert, "--cert"), Key: flag(found.Key, "--key"), Certificate: certificate,
-		Transport: flag(found.Transport, "--transport"), ServerName: found.ServerName, OnlyEndpoints: found.OnlyEndpoints,
+		CAFile: flag(found.CA, "--ca"), CertFile: flag(found.Cert, "--cert"), KeyFile: flag(found.Key, "--key"), Certificate: certificate,
+		Transport: flag(found.Transport, "--transport"), ServerName: found.ServerName, UseOnlyEndpoints: found.OnlyEndpoints,
 	}
 	return config, err
 }

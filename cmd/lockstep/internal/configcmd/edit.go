@@ -40,7 +40,7 @@ func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) 
 	if err := validate.ClusterName(name); err != nil {
 		return cli.Usagef("lockstep config add: %w", err)
 	}
-	request := conn.Target
+	request := conn.ConfigOptions
 	request.Cluster = ""
 	found, err := clientconfig.ResolveExplicit(request)
 	if err != nil {
@@ -110,7 +110,7 @@ or LOCKSTEP_CONFIG.`,
 
 // readConfiguredClusters reads the configuration files. A missing file is treated as empty.
 func readConfiguredClusters(conn *cli.Connector) (*clientconfig.ClusterSet, error) {
-	all, err := clientconfig.LoadClusters(conn.Target)
+	all, err := clientconfig.LoadClusters(conn.ConfigOptions)
 	if errors.Is(err, fs.ErrNotExist) {
 		return &clientconfig.ClusterSet{}, nil
 	}
@@ -122,7 +122,7 @@ func readConfiguredClusters(conn *cli.Connector) (*clientconfig.ClusterSet, erro
 
 // editConfigFile applies change to the configuration file, and prints the summary that it returns.
 func editConfigFile(conn *cli.Connector, out cli.Output, change func(*clientconfig.FileEditor) (summary string, err error)) error {
-	name := cmp.Or(conn.Target.ConfigFile, os.Getenv(clientconfig.EnvConfig), clientconfig.UserFile())
+	name := cmp.Or(conn.ConfigOptions.ConfigFile, os.Getenv(clientconfig.EnvConfig), clientconfig.UserFile())
 	if name == "" {
 		return cli.Usagef("lockstep config: this user has no home directory: specify the file with --config")
 	}

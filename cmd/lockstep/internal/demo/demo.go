@@ -31,7 +31,7 @@ type Demo struct {
 	Notef func(format string, args ...any)
 
 	stop             context.CancelCauseFunc
-	scenarios        sync.WaitGroup
+	scenarioWG       sync.WaitGroup
 	closeWarningOnce sync.Once
 
 	// cluster is the cluster that owns RootPath.
@@ -65,14 +65,14 @@ func (d *Demo) Run(ctx context.Context, started func()) error {
 	d.startScenarioLoop(ctx, 20*time.Second, d.simulateStuckMigration)
 	d.startScenarioLoop(ctx, 45*time.Second, d.simulateDeadlock)
 	d.startScenarioLoop(ctx, 10*time.Second, d.simulateClientCrash)
-	d.scenarios.Wait()
+	d.scenarioWG.Wait()
 	return context.Cause(ctx)
 }
 
 // startScenarioLoop runs a scenario in a loop. Most errors are ignored, because users are encouraged to revoke
 // locks and stop nodes during the demo.
 func (d *Demo) startScenarioLoop(ctx context.Context, pause time.Duration, scenario func(context.Context) error) {
-	d.scenarios.Go(func() {
+	d.scenarioWG.Go(func() {
 		for ctx.Err() == nil {
 			if err := scenario(ctx); errors.Is(err, client.ErrNotPermitted) {
 				d.stop(err)

@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-// Spec describes the command to start.
-type Spec struct {
+// CommandSpec describes the command to start.
+type CommandSpec struct {
 	// Path is the executable. Args are its arguments, including argv[0].
 	Path string
 	Args []string
 	// Env must not contain duplicates, because programs would use the first value.
 	Env []string
-	// Files are standard input, output and error. The command also inherits any other file descriptors
+	// StdioFiles are standard input, output and error. The command also inherits any other file descriptors
 	// that were passed to this process.
-	Files [3]*os.File
+	StdioFiles [3]*os.File
 	// ChildGracePeriod is how long child processes have to exit after the main process exits in response to a stop signal.
 	ChildGracePeriod time.Duration
 	// StopGracePeriod replaces ChildGracePeriod if it is longer and the stop signal came from
@@ -68,8 +68,8 @@ func ForwardedSignals() (signals []os.Signal) {
 	return signals
 }
 
-// Status describes how a command exited.
-type Status struct {
+// ExitStatus describes how a command exited.
+type ExitStatus struct {
 	syscall.WaitStatus
 	// TimedOut is set if the guard killed the command at the deadline.
 	TimedOut bool
@@ -80,7 +80,7 @@ type Status struct {
 }
 
 // ExitCode returns the main process's exit code, or 128+n if it was terminated by signal n.
-func (s Status) ExitCode() int {
+func (s ExitStatus) ExitCode() int {
 	if s.Signaled() {
 		return 128 + int(s.Signal())
 	}

@@ -25,10 +25,10 @@ const farDeadline = time.Hour
 
 func startShell(t *testing.T, left time.Duration, script string) (*Process, *bufio.Reader) {
 	t.Helper()
-	return startShellWithSpec(t, Spec{}, left, script)
+	return startShellWithSpec(t, CommandSpec{}, left, script)
 }
 
-func startShellWithSpec(t *testing.T, spec Spec, left time.Duration, script string) (*Process, *bufio.Reader) {
+func startShellWithSpec(t *testing.T, spec CommandSpec, left time.Duration, script string) (*Process, *bufio.Reader) {
 	t.Helper()
 	path, err := exec.LookPath("sh")
 	require.NoError(t, err)
@@ -36,7 +36,7 @@ func startShellWithSpec(t *testing.T, spec Spec, left time.Duration, script stri
 	require.NoError(t, err)
 	out, w, err := os.Pipe()
 	require.NoError(t, err)
-	spec.Path, spec.Args, spec.Env, spec.Files = path, []string{"sh", "-c", script}, os.Environ(), [3]*os.File{in, w, os.Stderr}
+	spec.Path, spec.Args, spec.Env, spec.StdioFiles = path, []string{"sh", "-c", script}, os.Environ(), [3]*os.File{in, w, os.Stderr}
 	p, err := Start(spec, time.Now().Add(left))
 	require.NoError(t, err)
 	require.NoError(t, w.Close())
@@ -60,7 +60,7 @@ func readOutputInt(t *testing.T, out *bufio.Reader) int {
 	return pid
 }
 
-func awaitExitStatus(t *testing.T, p *Process) Status {
+func awaitExitStatus(t *testing.T, p *Process) ExitStatus {
 	t.Helper()
 	status, ok := <-p.Done()
 	require.True(t, ok)
@@ -180,7 +180,7 @@ func TestSignalReachesTheCommandOnce(t *testing.T) {
 			for _, pid := range []int{p.processes.mainPID, p.guardPID} {
 				require.NoError(t, syscall.Kill(pid, syscall.SIGUSR2))
 			}
-			time.Sleep(4 * maxSignalSkew)
+			time.Sleep(4 * maxSignalDeliveryDelay)
 			p.RelaySignal(syscall.SIGUSR2, received)
 		}, 1},
 		"to all processes, lockstep first": {func(p *Process) {
@@ -194,7 +194,7 @@ func TestSignalReachesTheCommandOnce(t *testing.T) {
 			p, out := startShell(t, farDeadline, script)
 			readOutputInt(t, out)
 			c.send(p)
-			time.Sleep(4 * maxSignalSkew) // allow time for a duplicate signal to arrive
+			time.Sleep(4 * maxSignalDeliveryDelay) // allow time for a duplicate signal to arrive
 			p.Signal(syscall.SIGTERM)
 			assert.Equal(t, c.want, readOutputInt(t, out))
 			assert.Equal(t, 7, awaitExitStatus(t, p).ExitCode())
@@ -210,7 +210,7 @@ func TestChildrenGetGracePeriodAfterMainExits(t *testing.T) {
 		finishes bool
 	}{"in time": {time.Minute, true}, "too late": {100 * time.Millisecond, false}} {
 		t.Run(name, func(t *testing.T) {
-			p, out := startShellWithSpec(t, Spec{ChildGracePeriod: c.grace}, farDeadline, script)
+			p, out := startShellWithSpec(t, CommandSpec{ChildGracePeriod: c.grace}, farDeadline, script)
 			readOutputInt(t, out)
 			p.RelaySignal(syscall.SIGTERM, time.Now())
 			assert.Equal(t, 128+15, awaitExitStatus(t, p).ExitCode())
@@ -221,7 +221,7 @@ func TestChildrenGetGracePeriodAfterMainExits(t *testing.T) {
 }
 
 func TestStartFailsForMissingExecutable(t *testing.T) {
-	_, err := Start(Spec{Path: "/no/such/program", Args: []string{"x"}, Files: [3]*os.File{os.Stdin, os.Stdout, os.Stderr}},
+	_, err := Start(CommandSpec{Path: "/no/such/program", Args: []string{"x"}, StdioFiles: [3]*os.File{os.Stdin, os.Stdout, os.Stderr}},
 		time.Now().Add(farDeadline))
 	require.ErrorIs(t, err, os.ErrNotExist)
 	assert.ErrorContains(t, err, "/no/such/program")
@@ -358,7 +358,7 @@ func TestKillDaemons(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			// The daemon's parent has exited by the time the PID is printed.
-			p, out := startShellWithSpec(t, Spec{KillDaemons: true}, farDeadline, `echo $(setsid sh -c 'sleep 60 >&- 2>&- & echo $!'); exec sleep 60`)
+			p, out := startShellWithSpec(t, CommandSpec{KillDaemons: true}, farDeadline, `echo $(setsid sh -c 'sleep 60 >&- 2>&- & echo $!'); exec sleep 60`)
 			daemon := readOutputInt(t, out)
 			require.True(t, isProcessRunning(daemon))
 			stop(p)
@@ -376,6 +376,6 @@ func TestStalledGuardStillWaitsForAStopSignal(t *testing.T) {
 	readOutputInt(t, out)
 	g := supervisor{guardConfig: guardConfig{childGracePeriod: farDeadline}, processes: p.processes, mainExitedAt: time.Now().Add(-time.Second)}
 	assert.False(t, g.canKillRemaining())
-	g.pollsSinceExit = signalSkewPollCount
+	g.pollsSinceExit = signalPollsAfterExit
 	assert.True(t, g.canKillRemaining())
 }

@@ -18,11 +18,11 @@ const guardProcessName = "lockstep-guard"
 const (
 	// clockPollInterval is how often the guard checks the clocks if boot-time timers are unavailable.
 	clockPollInterval = 100 * time.Millisecond
-	// maxSignalSkew is the expected maximum delay between lockstep and the guard receiving the same
+	// maxSignalDeliveryDelay is the expected maximum delay between lockstep and the guard receiving the same
 	// broadcast signal from a terminal or service manager.
-	maxSignalSkew = 50 * time.Millisecond
-	// signalSkewPollCount is how many times the guard polls during maxSignalSkew after the main process exits.
-	signalSkewPollCount = 5
+	maxSignalDeliveryDelay = 50 * time.Millisecond
+	// signalPollsAfterExit is how many times the guard polls during maxSignalDeliveryDelay after the main process exits.
+	signalPollsAfterExit = 5
 )
 
 // init takes over the process if it was launched by Start, and never returns in that case.
@@ -271,8 +271,8 @@ func (g *supervisor) handleRequest(req guardRequest) {
 		g.signalCommand(req.signal)
 	default:
 		offset, _ := req.deadline.timeRemaining()
-		if arrived := time.Now().Add(offset); arrived.Sub(g.signalReceivedAt[req.signal]) > 2*maxSignalSkew {
-			g.signalRelayAt[req.signal] = time.Now().Add(maxSignalSkew)
+		if arrived := time.Now().Add(offset); arrived.Sub(g.signalReceivedAt[req.signal]) > 2*maxSignalDeliveryDelay {
+			g.signalRelayAt[req.signal] = time.Now().Add(maxSignalDeliveryDelay)
 		}
 	}
 }
@@ -315,7 +315,7 @@ func (g *supervisor) processDeadlines() time.Duration {
 		g.signalCommand(syscall.Signal(sig))
 	}
 	if !g.mainExitedAt.IsZero() {
-		next = min(next, maxSignalSkew/signalSkewPollCount)
+		next = min(next, maxSignalDeliveryDelay/signalPollsAfterExit)
 	}
 	if g.killedAtDeadline {
 		return next
@@ -337,25 +337,25 @@ func (g *supervisor) processDeadlines() time.Duration {
 // stop signal, it allows the grace period if any process may still be handling the signal. Otherwise it waits
 // briefly, in case the main process was terminated by a signal that has not reached the guard yet.
 func (g *supervisor) canKillRemaining() bool {
-	if isOnlyChild(g.processes.mainPID) {
+	if isOnlyChildProcess(g.processes.mainPID) {
 		return true
 	}
 	others := g.processes.listPIDs()
-	if len(others) == 0 && time.Since(g.mainExitedAt) < maxSignalSkew/2 {
+	if len(others) == 0 && time.Since(g.mainExitedAt) < maxSignalDeliveryDelay/2 {
 		return false // lockstep may still ask us to track another process
 	}
-	if len(others) == 0 || g.killedAtDeadline || time.Since(g.mainExitedAt) > max(g.childGracePeriod, maxSignalSkew) {
+	if len(others) == 0 || g.killedAtDeadline || time.Since(g.mainExitedAt) > max(g.childGracePeriod, maxSignalDeliveryDelay) {
 		return true
 	}
 	if g.lastStopSignal == 0 {
 		// Count polls, because a slow scan or a stall can use up the window before the signal is read.
-		return g.pollsSinceExit >= signalSkewPollCount
+		return g.pollsSinceExit >= signalPollsAfterExit
 	}
 	return !slices.ContainsFunc(others, func(pid int) bool { return pid > 0 && hasSignalHandler(pid, g.lastStopSignal) })
 }
 
 func (g *supervisor) killRemainingAndReport() int {
-	if !isOnlyChild(g.processes.mainPID) {
+	if !isOnlyChildProcess(g.processes.mainPID) {
 		g.processes.killAll()
 	}
 	ws, err := reapChild(g.processes.mainPID)

@@ -19,7 +19,7 @@ type Process struct {
 	processes    processTree
 	requestPipe  *os.File
 	reportPipe   *os.File
-	exitStatusCh chan Status
+	exitStatusCh chan ExitStatus
 	// stopSignalForwarder is nil if no forwarder is running.
 	stopSignalForwarder func()
 
@@ -32,10 +32,10 @@ type Process struct {
 
 // Start starts the command in the current process group, under a guard that kills it at the given
 // deadline. Use SetDeadline to change the deadline.
-func Start(spec Spec, until time.Time) (*Process, error) {
+func Start(spec CommandSpec, until time.Time) (*Process, error) {
 	// Become a subreaper so that we inherit the command's processes if the guard is killed.
 	prctl(prSetChildSubreaper, 1)
-	p := &Process{exitStatusCh: make(chan Status, 1)}
+	p := &Process{exitStatusCh: make(chan ExitStatus, 1)}
 	guardRequests, requests, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func Start(spec Spec, until time.Time) (*Process, error) {
 	return p, nil
 }
 
-func (p *Process) startGuard(spec Spec, guardRequests, guardReports *os.File) error {
+func (p *Process) startGuard(spec CommandSpec, guardRequests, guardReports *os.File) error {
 	s := guardConfig{lockstepPath: executablePath(), childGracePeriod: spec.ChildGracePeriod, stopGracePeriod: spec.StopGracePeriod, scratchDir: spec.ScratchDir, killDaemons: spec.KillDaemons}
 	for _, pipe := range []struct {
 		from *os.File
@@ -89,7 +89,7 @@ func (p *Process) startGuard(spec Spec, guardRequests, guardReports *os.File) er
 	}
 	var err error
 	p.guardPID, err = syscall.ForkExec(s.lockstepPath, append(s.encodeArgs(spec.Path), spec.Args...), &syscall.ProcAttr{
-		Env: spec.Env, Files: []uintptr{spec.Files[0].Fd(), spec.Files[1].Fd(), spec.Files[2].Fd()},
+		Env: spec.Env, Files: []uintptr{spec.StdioFiles[0].Fd(), spec.StdioFiles[1].Fd(), spec.StdioFiles[2].Fd()},
 	})
 	if err != nil {
 		return os.NewSyscallError("start the guard process", err)
@@ -98,7 +98,7 @@ func (p *Process) startGuard(spec Spec, guardRequests, guardReports *os.File) er
 }
 
 // awaitCommandStart waits for the guard to report whether the command has started.
-func (p *Process) awaitCommandStart(spec Spec) error {
+func (p *Process) awaitCommandStart(spec CommandSpec) error {
 	first, err := receiveReport(p.reportPipe)
 	switch {
 	case err != nil:
@@ -130,7 +130,7 @@ func (p *Process) awaitExitReport() {
 	p.mu.Lock()
 	p.hasExited = true
 	p.mu.Unlock()
-	p.exitStatusCh <- Status{
+	p.exitStatusCh <- ExitStatus{
 		WaitStatus: syscall.WaitStatus(last.value), TimedOut: last.kind == reportTimedOut, StopRequested: last.kind == reportStoppedOnRequest,
 		GuardDied: err != nil,
 	}
@@ -163,7 +163,7 @@ func (p *Process) SetDeadline(until time.Time) {
 }
 
 // Done returns a channel that receives the status once all of the command's processes have exited.
-func (p *Process) Done() <-chan Status { return p.exitStatusCh }
+func (p *Process) Done() <-chan ExitStatus { return p.exitStatusCh }
 
 // Signal sends sig to all of the command's processes. A process that is sent a stop signal can no
 // longer escape by daemonizing.
@@ -198,7 +198,7 @@ func (p *Process) IsRunning() bool {
 	return !p.hasExited && p.processes.isMainRunning()
 }
 
-// HasProcess reports whether a process belongs to the command. Daemons are only included if Spec.KillDaemons is set. If
+// HasProcess reports whether a process belongs to the command. Daemons are only included if CommandSpec.KillDaemons is set. If
 // track is true, the process will be killed along with the command even if it later daemonizes.
 func (p *Process) HasProcess(pid int, track bool) bool {
 	p.mu.Lock()

@@ -13,27 +13,27 @@ import (
 // Linux's shared clocks and parent-death signals.
 type Process struct {
 	processes    processTree
-	exitStatusCh chan Status
+	exitStatusCh chan ExitStatus
 	// stopRequested is set if Signal was called while the main process was running.
 	stopRequested atomic.Bool
 }
 
 // Start starts the command in the current process group.
-func Start(spec Spec, _ time.Time) (*Process, error) {
+func Start(spec CommandSpec, _ time.Time) (*Process, error) {
 	pid, err := startProcess(spec.Path, spec.Args, &syscall.ProcAttr{
-		Env: spec.Env, Files: []uintptr{spec.Files[0].Fd(), spec.Files[1].Fd(), spec.Files[2].Fd()},
+		Env: spec.Env, Files: []uintptr{spec.StdioFiles[0].Fd(), spec.StdioFiles[1].Fd(), spec.StdioFiles[2].Fd()},
 	})
 	if err != nil {
 		return nil, &os.PathError{Op: "start", Path: spec.Path, Err: err}
 	}
-	p := &Process{processes: processTree{subreaperPID: os.Getpid(), mainPID: pid, sessionID: -1}, exitStatusCh: make(chan Status, 1)}
+	p := &Process{processes: processTree{subreaperPID: os.Getpid(), mainPID: pid, sessionID: -1}, exitStatusCh: make(chan ExitStatus, 1)}
 	go p.awaitExit()
 	return p, nil
 }
 
 func (p *Process) awaitExit() {
 	ws, _ := reapChild(p.processes.mainPID)
-	p.exitStatusCh <- Status{WaitStatus: ws, StopRequested: p.stopRequested.Load()}
+	p.exitStatusCh <- ExitStatus{WaitStatus: ws, StopRequested: p.stopRequested.Load()}
 	close(p.exitStatusCh)
 }
 
@@ -41,7 +41,7 @@ func (p *Process) awaitExit() {
 func (p *Process) SetDeadline(time.Time) {}
 
 // Done returns a channel that receives the command's exit status.
-func (p *Process) Done() <-chan Status { return p.exitStatusCh }
+func (p *Process) Done() <-chan ExitStatus { return p.exitStatusCh }
 
 // Signal sends sig to all of the command's processes.
 func (p *Process) Signal(sig syscall.Signal) {

@@ -16,7 +16,7 @@ func hasProcessTable() bool {
 	return err == nil && self == strconv.Itoa(os.Getpid()) // a mismatch means /proc is from another PID namespace
 }
 
-// CanKillDaemons reports whether Spec.KillDaemons is supported.
+// CanKillDaemons reports whether CommandSpec.KillDaemons is supported.
 func CanKillDaemons() bool { return hasProcessTable() }
 
 // readProcessTable lists all processes by scanning /proc.
@@ -96,10 +96,10 @@ func statFieldsAfterName(stat []byte) (fields []string) {
 	return fields
 }
 
-// isOnlyChild reports whether child is this process's only child. Since this process is a subreaper,
+// isOnlyChildProcess reports whether child is this process's only child. Since this process is a subreaper,
 // that rules out orphaned descendants too. This is a fast path that avoids reading the process table.
 // It returns false if /proc does not list children.
-func isOnlyChild(child int) bool {
+func isOnlyChildProcess(child int) bool {
 	threads, err := os.ReadDir("/proc/self/task")
 	for _, t := range threads {
 		children, readErr := os.ReadFile("/proc/self/task/" + t.Name() + "/children")
@@ -110,7 +110,7 @@ func isOnlyChild(child int) bool {
 	return err == nil
 }
 
-// EnclosingScratchDir returns Spec.ScratchDir for the closest ancestor that is a guard, or "". It reads the guard's command
+// EnclosingScratchDir returns CommandSpec.ScratchDir for the closest ancestor that is a guard, or "". It reads the guard's command
 // line, which is visible to all users and, unlike the environment, cannot be cleared by an intermediate process.
 func EnclosingScratchDir() string {
 	for pid := os.Getppid(); pid > 1 && hasProcessTable(); {

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// CanKillDaemons reports whether Spec.KillDaemons is supported. It is only supported on Linux.
+// CanKillDaemons reports whether CommandSpec.KillDaemons is supported. It is only supported on Linux.
 func CanKillDaemons() bool { return false }
 
 // readProcessTable lists processes using ps(1). It omits session IDs because their format is not portable.

@@ -39,7 +39,7 @@ the owner whose request was rejected to break the cycle.`,
 			if err != nil {
 				return err
 			}
-			l.Clients = sessionLabels(l.Deadlocks)
+			l.ClientLabels = sessionLabels(l.Deadlocks)
 			if dot {
 				return render.PrintDeadlocksDOT(out.Stdout, l)
 			}

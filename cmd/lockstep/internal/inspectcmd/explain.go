@@ -34,7 +34,7 @@ also includes forced releases from the last 24 hours.`,
 			return err
 		}
 		explained := render.NewLockExplanation(x)
-		explained.Revocations, explained.RevocationsError = recentRevocations(ctx, c, args[0], !explained.Facts.Rules.Hierarchy)
+		explained.Revocations, explained.RevocationsError = recentRevocations(ctx, c, args[0], !explained.RawFacts.Rules.Hierarchy)
 		return render.WriteLockExplanation(out.Stdout, *read.Format, explained)
 	})
 	return cmd

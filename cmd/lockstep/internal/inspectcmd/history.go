@@ -93,7 +93,7 @@ Exit Codes:
 			return err
 		}
 		return errors.Join(writeHistory(out, *format, h,
-			render.HistoryOptions{Prefix: q.Prefix, Since: q.Since, Epoch: c.Home().Epoch(), Zone: time.Local}),
+			render.HistoryOptions{Prefix: q.Prefix, Since: q.Since, Epoch: c.Home().Epoch(), TimeZone: time.Local}),
 			err)
 	}
 	return cmd
@@ -103,9 +103,9 @@ const slowSearchNoticeDelay = 3 * time.Second
 
 // errIncompleteSearch is returned if an incomplete search finds nothing.
 var errIncompleteSearch error = &cli.Error{
-	Text: "nothing was found, but the search was incomplete",
-	Code: cli.ExitUnavailable,
-	Hint: "try again when all nodes are reachable (see `lockstep status`)",
+	Message:  "nothing was found, but the search was incomplete",
+	ExitCode: cli.ExitUnavailable,
+	Hint:     "try again when all nodes are reachable (see `lockstep status`)",
 }
 
 func writeHistory(out cli.Output, format render.Format, h *admin.History, v render.HistoryOptions) error {

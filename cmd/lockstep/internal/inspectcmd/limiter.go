@@ -40,7 +40,7 @@ which appears full if it is not in use. Requires the acquire permission on PATH.
 		if err != nil {
 			return err
 		}
-		limiter := render.RateLimiterStatus{Path: path, Remaining: result.Remaining, Burst: size, RetryAfter: result.RetryAfter}
+		limiter := render.RateLimiterStatus{Path: path, RemainingPermits: result.Remaining, Burst: size, RetryAfter: result.RetryAfter}
 		return render.WriteLimiter(out.Stdout, *format, limiter)
 	})
 	return cmd

@@ -168,6 +168,6 @@ func printWaitTrees(
 // checkReadAccess returns an error if the client has no read permission on any path. It tries to list
 // locks, because session and deadlock listings return empty results instead of a permission error.
 func checkReadAccess(ctx context.Context, c multiread.LockLister, options []client.ReadOption) error {
-	_, err := multiread.ProbePrefix(ctx, c, "/", options...)
+	_, err := multiread.CheckPrefixListable(ctx, c, "/", options...)
 	return err
 }

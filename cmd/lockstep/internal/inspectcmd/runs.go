@@ -68,9 +68,9 @@ run that is in progress cannot be deleted. To free capacity, use "lockstep runs 
 			}
 			if !deleted {
 				return &cli.Error{
-					Text: fmt.Sprintf("%s has no run %q", path, id),
-					Code: cli.ExitFailure,
-					Hint: "to list its runs: lockstep runs " + prose.SafeShellArg(path, "PATH"),
+					Message:  fmt.Sprintf("%s has no run %q", path, id),
+					ExitCode: cli.ExitFailure,
+					Hint:     "to list its runs: lockstep runs " + prose.SafeShellArg(path, "PATH"),
 				}
 			}
 			return render.Fprintf(out.Stdout, "Deleted run %s of %s.\n", id, path)

@@ -85,7 +85,7 @@ func printTopOnce(
 	t.Sort(order)
 	t.TruncateLists(oneShotTopRows)
 	err = render.WriteTop(out.Stdout, f, t, order, 0 /* width */)
-	if err == nil && slices.ContainsFunc(t.Clusters, func(c render.TopCluster) bool { return c.Problem != "" }) {
+	if err == nil && slices.ContainsFunc(t.Clusters, func(c render.TopCluster) bool { return c.ConnectionProblem != "" }) {
 		return cli.ExitError(cli.ExitUnavailable)
 	}
 	return err

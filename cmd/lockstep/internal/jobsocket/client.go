@@ -27,26 +27,27 @@ const (
 	OpConvert Operation = "convert"
 	// OpValidate confirms with the cluster that the grants are still held.
 	OpValidate Operation = "validate"
-	// OpShow returns the locally cached state of the grants without contacting the cluster.
-	OpShow Operation = "show"
-	// OpShowWithOuters is like OpShow, but also returns the locks held by enclosing lockstep processes.
-	OpShowWithOuters Operation = "above"
+	// OpGetLocks returns the locally cached state of the grants without contacting the cluster.
+	OpGetLocks Operation = "show"
+	// OpGetAllLocks is like OpGetLocks, but also returns the locks held by enclosing lockstep processes.
+	OpGetAllLocks Operation = "above"
 )
 
 // Request is sent to the socket as a single line of JSON.
 type Request struct {
-	Verb Operation `json:"verb"`
+	Operation Operation `json:"operation"`
 	// Path is the lock path. It may be empty if the command holds a single lock.
 	Path string `json:"path,omitempty"`
 	Mode string `json:"mode,omitempty"`
-	// Wait is the maximum wait in nanoseconds, or nil for no limit.
-	Wait *int64 `json:"wait_ns,omitempty"`
+	// MaxWaitNanos is nil for no limit.
+	MaxWaitNanos *int64 `json:"wait_ns,omitempty"`
 	// PID is the caller's process ID. It is used only on systems without SO_PEERCRED.
 	PID int `json:"pid,omitempty"`
 	// KillWithCommand is set if the caller relies on the locks, and must therefore be killed with the command.
 	KillWithCommand bool `json:"kill_with_command,omitempty"`
-	// EnclosingCount is the number of enclosing lockstep processes to which Keep also applies.
-	EnclosingCount int `json:"enclosing_count,omitempty"`
+	// OuterProcessCount is the number of enclosing lockstep processes to which KillWithCommand also
+	// applies.
+	OuterProcessCount int `json:"outer_process_count,omitempty"`
 	// Paths lists the locks that the command requested. If the receiving process does not hold all of
 	// them, it forwards OpValidate to its enclosing lockstep process.
 	Paths []string `json:"paths,omitempty"`
@@ -57,8 +58,8 @@ type OuterProcess struct {
 	// Session identifies the session that holds the locks, formatted as cluster:epoch:id.
 	Session string     `json:"session"`
 	Locks   []HeldLock `json:"locks"`
-	// Grace is the longest time that the process's command has to exit after SIGTERM.
-	Grace time.Duration `json:"grace_ns"`
+	// GracePeriod is the longest time that the process's command has to exit after SIGTERM.
+	GracePeriod time.Duration `json:"grace_ns"`
 }
 
 // HeldLock is the state of a held lock.
@@ -87,12 +88,13 @@ type Response struct {
 	HeldLock
 	// AdditionalLocks lists any additional locks, in command-line order.
 	AdditionalLocks []HeldLock `json:"additional_locks,omitempty"`
-	// Enclosing lists the enclosing lockstep processes, innermost first.
-	Enclosing []OuterProcess `json:"enclosing,omitempty"`
-	// Error is the error message, Kind is its 1-based index in sentinelErrors, and Reason is optional.
-	Error  string        `json:"error,omitempty"`
-	Kind   int           `json:"kind,omitempty"`
-	Reason client.Reason `json:"reason,omitempty"`
+	// OuterProcesses lists the enclosing lockstep processes, innermost first.
+	OuterProcesses []OuterProcess `json:"outer_processes,omitempty"`
+	// Error is the error message, ErrorKind is its 1-based index in sentinelErrors, and Reason is
+	// optional.
+	Error     string        `json:"error,omitempty"`
+	ErrorKind int           `json:"kind,omitempty"`
+	Reason    client.Reason `json:"reason,omitempty"`
 }
 
 // sentinelErrors are preserved across the socket, so that callers can use errors.Is.
@@ -104,7 +106,7 @@ var sentinelErrors = []error{
 func newErrorResponse(err error) Response {
 	resp := Response{Error: err.Error()}
 	errors.As(err, &resp.Reason)
-	resp.Kind = 1 + slices.IndexFunc(sentinelErrors, func(kind error) bool { return errors.Is(err, kind) })
+	resp.ErrorKind = 1 + slices.IndexFunc(sentinelErrors, func(kind error) bool { return errors.Is(err, kind) })
 	return resp
 }
 
@@ -164,8 +166,8 @@ func Call(ctx context.Context, req Request) (Response, error) {
 	switch {
 	case err != nil:
 		return Response{}, fmt.Errorf("no response from the enclosing lockstep process: %w", err)
-	case resp.Kind > 0 && resp.Kind <= len(sentinelErrors):
-		return resp, &remoteError{resp.Error, []error{sentinelErrors[resp.Kind-1], resp.Reason}}
+	case resp.ErrorKind > 0 && resp.ErrorKind <= len(sentinelErrors):
+		return resp, &remoteError{resp.Error, []error{sentinelErrors[resp.ErrorKind-1], resp.Reason}}
 	case resp.Error != "":
 		return resp, errors.New(resp.Error)
 	}

@@ -59,7 +59,7 @@ func startServer(t *testing.T, grants ...*fakeGrant) *jobsocket.Server {
 
 func TestConvertReturnsNewGrant(t *testing.T) {
 	startServer(t, &fakeGrant{state: client.GrantState{Token: 6, Floor: 2, Mode: client.ModeShared}})
-	a, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpConvert, Mode: "X"})
+	a, err := jobsocket.Call(t.Context(), jobsocket.Request{Operation: jobsocket.OpConvert, Mode: "X"})
 	require.NoError(t, err)
 	assert.Equal(t, jobsocket.Response{HeldLock: jobsocket.HeldLock{Path: "/a", Token: 7, Floor: 2, Mode: "exclusive"}}, a)
 }
@@ -68,33 +68,33 @@ func TestMultipleLocks(t *testing.T) {
 	a, b := &fakeGrant{state: client.GrantState{Token: 6, Mode: client.ModeShared}},
 		&fakeGrant{path: "/b", state: client.GrantState{Token: 7, Mode: client.ModeShared}}
 	startServer(t, b, a)
-	response, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpConvert, Mode: "X", Path: "/a"})
+	response, err := jobsocket.Call(t.Context(), jobsocket.Request{Operation: jobsocket.OpConvert, Mode: "X", Path: "/a"})
 	require.NoError(t, err)
 	assert.Equal(t, jobsocket.Response{
 		HeldLock:        jobsocket.HeldLock{Path: "/b", Token: 7, Mode: "shared"},
 		AdditionalLocks: []jobsocket.HeldLock{{Path: "/a", Token: 7, Mode: "exclusive"}},
 	}, response, "in the order in which they were named")
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpConvert, Mode: "X"})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Operation: jobsocket.OpConvert, Mode: "X"})
 	require.ErrorIs(t, err, client.ErrInvalid)
 	require.ErrorContains(t, err, "specify a PATH")
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpConvert, Mode: "X", Path: "/c"})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Operation: jobsocket.OpConvert, Mode: "X", Path: "/c"})
 	require.ErrorContains(t, err, "/c is not held by the innermost")
 	a.injectedErr = &client.Error{Err: client.ErrLost, Reason: client.ReasonNotHeld}
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpValidate})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Operation: jobsocket.OpValidate})
 	require.ErrorIs(t, err, client.ReasonNotHeld, "one that is lost is enough")
 }
 
 func TestSentinelErrorsSurviveSocket(t *testing.T) {
 	g := &fakeGrant{injectedErr: &client.Error{Err: client.ErrHeld, Reason: client.ReasonUpgradeConflict}}
 	startServer(t, g)
-	_, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpConvert, Mode: "X"})
+	_, err := jobsocket.Call(t.Context(), jobsocket.Request{Operation: jobsocket.OpConvert, Mode: "X"})
 	require.ErrorIs(t, err, client.ReasonUpgradeConflict)
 	g.injectedErr = &client.Error{Err: client.ErrLost, Reason: client.ReasonNotHeld}
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpValidate})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Operation: jobsocket.OpValidate})
 	require.ErrorIs(t, err, client.ReasonNotHeld)
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpConvert, Mode: "Y"})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Operation: jobsocket.OpConvert, Mode: "Y"})
 	require.ErrorIs(t, err, client.ErrInvalid)
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: "fly"})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Operation: "fly"})
 	require.ErrorIs(t, err, client.ErrInvalid)
 }
 
@@ -106,7 +106,7 @@ func TestDisconnectCancelsRequest(t *testing.T) {
 		<-g.convertStartedCh
 		cancel()
 	}()
-	_, err := jobsocket.Call(ctx, jobsocket.Request{Verb: jobsocket.OpConvert, Mode: "X"})
+	_, err := jobsocket.Call(ctx, jobsocket.Request{Operation: jobsocket.OpConvert, Mode: "X"})
 	require.ErrorIs(t, err, context.Canceled)
 	select {
 	case <-g.convertCanceledCh:
@@ -139,9 +139,9 @@ func TestOversizedRequestIsRejected(t *testing.T) {
 
 // Every request line must get a response, and only requests that specify a mode may change the grant.
 func FuzzRequest(f *testing.F) {
-	f.Add([]byte(`{"verb":"convert","mode":"X","wait_ns":-1}`))
-	f.Add([]byte(`{"verb":"validate"}`))
-	f.Add([]byte(`{"verb":"convert","mode":7}`))
+	f.Add([]byte(`{"operation":"convert","mode":"X","wait_ns":-1}`))
+	f.Add([]byte(`{"operation":"validate"}`))
+	f.Add([]byte(`{"operation":"convert","mode":7}`))
 	f.Add([]byte("{"))
 	f.Fuzz(func(t *testing.T, request []byte) {
 		g := &fakeGrant{state: client.GrantState{Token: 6, Floor: 2, Mode: client.ModeShared}}
@@ -157,7 +157,7 @@ func FuzzRequest(f *testing.F) {
 			require.Equal(t, client.Token(6), g.state.Token, "rejected, and changed all the same: %s", a.Error)
 			return
 		}
-		a.Enclosing = nil
+		a.OuterProcesses = nil
 		require.Equal(t, jobsocket.Response{HeldLock: jobsocket.HeldLock{
 			Path: "/a", Token: g.state.Token, Floor: 2,
 			Mode: g.state.Mode.String(),
@@ -173,8 +173,8 @@ func TestOtherProcessesAreRejected(t *testing.T) {
 	defer s.Close()
 	s.StartServing(func(int, bool) bool { return false })
 	t.Setenv(jobsocket.PathEnvVar, s.Path())
-	for _, do := range []jobsocket.Operation{jobsocket.OpConvert, jobsocket.OpValidate, jobsocket.OpShow, jobsocket.OpShowWithOuters} {
-		_, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: do, Mode: "X"})
+	for _, do := range []jobsocket.Operation{jobsocket.OpConvert, jobsocket.OpValidate, jobsocket.OpGetLocks, jobsocket.OpGetAllLocks} {
+		_, err := jobsocket.Call(t.Context(), jobsocket.Request{Operation: do, Mode: "X"})
 		require.ErrorIs(t, err, jobsocket.ErrNotUnderLock)
 	}
 	assert.Equal(t, client.ModeShared, g.state.Mode)
@@ -182,11 +182,11 @@ func TestOtherProcessesAreRejected(t *testing.T) {
 
 func TestCallFailsOutsideLock(t *testing.T) {
 	t.Setenv(jobsocket.PathEnvVar, "")
-	_, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpValidate})
+	_, err := jobsocket.Call(t.Context(), jobsocket.Request{Operation: jobsocket.OpValidate})
 	require.ErrorIs(t, err, jobsocket.ErrNotUnderLock)
 	s := startServer(t, new(fakeGrant))
 	s.Close()
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.OpValidate})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Operation: jobsocket.OpValidate})
 	require.ErrorIs(t, err, jobsocket.ErrNotUnderLock)
 	assert.NoFileExists(t, s.Path())
 	_, err = os.Stat(s.Path())
@@ -199,7 +199,7 @@ func TestValidateOuterLock(t *testing.T) {
 	inner := startServer(t, &fakeGrant{path: "/inner"})
 	startServer(t, &fakeGrant{path: "/outer", injectedErr: &client.Error{Err: client.ErrLost}}) // the environment variable points to this server
 	for path, want := range map[string]bool{"/inner": false, "/outer": true} {
-		a, err := sendRaw(t, inner, fmt.Appendf(nil, `{"verb":"validate","pid":%d,"paths":[%q]}`+"\n", os.Getpid(), path))
+		a, err := sendRaw(t, inner, fmt.Appendf(nil, `{"operation":"validate","pid":%d,"paths":[%q]}`+"\n", os.Getpid(), path))
 		require.NoError(t, err)
 		assert.Equal(t, want, a.Error != "", path)
 	}

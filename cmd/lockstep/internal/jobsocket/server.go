@@ -181,19 +181,19 @@ func (s *Server) handleRequest(ctx context.Context, conn net.Conn, line []byte) 
 		return newErrorResponse(errConcurrentReentry)
 	}
 	if len(s.grants) == 0 {
-		return forwardToOuter(ctx, req)
+		return forwardToOuterProcess(ctx, req)
 	}
 	var err error
-	switch req.Verb {
+	switch req.Operation {
 	case OpConvert:
 		err = s.convertGrant(ctx, req)
 	case OpValidate:
 		err = s.validateGrants(ctx, req)
-	case OpShow:
-	case OpShowWithOuters:
+	case OpGetLocks:
+	case OpGetAllLocks:
 		return s.outerLocksResponse(ctx, req)
 	default:
-		err = fmt.Errorf("%w: unknown operation %q", client.ErrInvalid, req.Verb)
+		err = fmt.Errorf("%w: unknown operation %q", client.ErrInvalid, req.Operation)
 	}
 	if err != nil {
 		return newErrorResponse(err)
@@ -201,7 +201,7 @@ func (s *Server) handleRequest(ctx context.Context, conn net.Conn, line []byte) 
 	return s.heldLocksResponse()
 }
 
-func forwardToOuter(ctx context.Context, req Request) Response {
+func forwardToOuterProcess(ctx context.Context, req Request) Response {
 	response, err := Call(ctx, req)
 	if err != nil {
 		return newErrorResponse(err)
@@ -225,22 +225,22 @@ func (s *Server) describeGrant(g Grant, state client.GrantState) HeldLock {
 
 // outerLocksResponse returns the locks that this process and the enclosing ones still hold.
 func (s *Server) outerLocksResponse(ctx context.Context, req Request) Response {
-	own := OuterProcess{Session: s.sessionName, Grace: s.stopGracePeriod}
+	own := OuterProcess{Session: s.sessionName, GracePeriod: s.stopGracePeriod}
 	for _, g := range s.grants {
 		if resp := g.State(); !resp.HeldUntil.IsZero() {
 			own.Locks = append(own.Locks, s.describeGrant(g, resp))
 		}
 	}
 	resp := s.heldLocksResponse()
-	resp.Enclosing = []OuterProcess{own}
+	resp.OuterProcesses = []OuterProcess{own}
 	outer, err := Call(ctx, Request{
-		Verb: OpShowWithOuters, KillWithCommand: req.KillWithCommand && req.EnclosingCount > 0, EnclosingCount: req.EnclosingCount - 1,
+		Operation: OpGetAllLocks, KillWithCommand: req.KillWithCommand && req.OuterProcessCount > 0, OuterProcessCount: req.OuterProcessCount - 1,
 	})
 	if errors.Is(err, client.ReasonSecondChild) {
 		return newErrorResponse(err)
 	}
 	if err == nil { // an error means that there is no enclosing process
-		resp.Enclosing = append(resp.Enclosing, outer.Enclosing...)
+		resp.OuterProcesses = append(resp.OuterProcesses, outer.OuterProcesses...)
 	}
 	return resp
 }
@@ -311,8 +311,8 @@ func (s *Server) convertGrant(ctx context.Context, req Request) error {
 		}
 	}
 	var options []client.LockOption
-	if req.Wait != nil {
-		options = append(options, client.WithWait(time.Duration(*req.Wait)))
+	if req.MaxWaitNanos != nil {
+		options = append(options, client.WithWait(time.Duration(*req.MaxWaitNanos)))
 	}
 	return grant.Convert(ctx, mode, options...)
 }

@@ -50,7 +50,7 @@ Converting a lock changes its fencing token. Pass the output to eval to update t
 		case wait < 0:
 			return cli.Usagef("lockstep convert: invalid --wait %v: must not be negative", wait)
 		}
-		req := jobsocket.Request{Verb: jobsocket.OpConvert, Mode: args[0]}
+		req := jobsocket.Request{Operation: jobsocket.OpConvert, Mode: args[0]}
 		if len(args) > 1 {
 			req.Path = args[1]
 		} else if named := lockPathsFromEnv(); len(named) == 1 { // be explicit, since a --reentrant parent may hold other locks
@@ -59,7 +59,7 @@ Converting a lock changes its fencing token. Pass the output to eval to update t
 			return cli.Usagef("lockstep convert: this command holds several locks; specify a PATH, such as %s", named[0])
 		}
 		if waitNanos := int64(wait); try || waitSet {
-			req.Wait = &waitNanos
+			req.MaxWaitNanos = &waitNanos
 		}
 		defer showProgress(out, firstProgressDelay, "waiting for other holders before converting the lock to "+args[0])()
 		err := callJobSocketAndPrint(cmd.Context(), out, req, *format)
@@ -88,7 +88,7 @@ as shell assignments. Run this from a command started by "lockstep lock".`,
 	}
 	format := render.AddOutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return callJobSocketAndPrint(cmd.Context(), out, jobsocket.Request{Verb: jobsocket.OpValidate, Paths: lockPathsFromEnv()}, *format)
+		return callJobSocketAndPrint(cmd.Context(), out, jobsocket.Request{Operation: jobsocket.OpValidate, Paths: lockPathsFromEnv()}, *format)
 	}
 	return cmd
 }

@@ -84,7 +84,7 @@ func inheritedToken(ctx context.Context, path string) client.Token {
 		if os.Getenv("LOCKSTEP_PATH"+suffix) != path {
 			continue
 		}
-		resp, err := jobsocket.Call(ctx, jobsocket.Request{Verb: jobsocket.OpShow})
+		resp, err := jobsocket.Call(ctx, jobsocket.Request{Operation: jobsocket.OpGetLocks})
 		if os.Getenv(jobsocket.PathEnvVar) != "" && (errors.Is(err, jobsocket.ErrNotUnderLock) || errors.Is(err, jobsocket.ErrOtherUser)) {
 			return 0
 		}

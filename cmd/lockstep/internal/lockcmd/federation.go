@@ -14,17 +14,17 @@ import (
 
 // errUnlimitedCrossClusterWait is returned for an unlimited wait that could deadlock across clusters.
 var errUnlimitedCrossClusterWait error = &cli.Error{
-	Text: "deadlocks across clusters cannot be detected",
-	Code: cli.ExitUsage,
-	Hint: "add --wait or --try to the inner \"lockstep lock\", or move both namespaces to the same cluster",
+	Message:  "deadlocks across clusters cannot be detected",
+	ExitCode: cli.ExitUsage,
+	Hint:     "add --wait or --try to the inner \"lockstep lock\", or move both namespaces to the same cluster",
 }
 
-// errLatestLockMoving is returned if a --latest request cannot stay queued because its range is moving.
+// errRangeMovedWhileQueued is returned if a --latest request cannot stay queued because its range is moving.
 // Retrying would be unsafe, since a newer request could run and finish in the meantime.
-var errLatestLockMoving error = &cli.Error{
-	Text: "the lock is moving between clusters, so --latest cannot check for newer requests",
-	Code: cli.ExitUnavailable,
-	Hint: "rerun the latest job once the move has finished (see `lockstep routes`)",
+var errRangeMovedWhileQueued error = &cli.Error{
+	Message:  "the lock is moving between clusters, so --latest cannot check for newer requests",
+	ExitCode: cli.ExitUnavailable,
+	Hint:     "rerun the latest job once the move has finished (see `lockstep routes`)",
 }
 
 // lockAttemptFunc requests the locks from one cluster. f.maxWait is the remaining wait time.
@@ -51,8 +51,8 @@ func (f lockFlags) withOwningCluster(ctx, connectCtx context.Context, c *client.
 		return err
 	}
 	err = attempt(connectCtx, owner)
-	if f.latestOnly && (errors.Is(err, client.ReasonMoving) || errors.Is(err, client.ReasonMoved)) {
-		return fmt.Errorf("cannot wait for %s: %w", path, errLatestLockMoving)
+	if f.isSupersedable && (errors.Is(err, client.ReasonMoving) || errors.Is(err, client.ReasonMoved)) {
+		return fmt.Errorf("cannot wait for %s: %w", path, errRangeMovedWhileQueued)
 	}
 	// During a move, the path has no owner until the destination cluster accepts it. Keep retrying for
 	// as long as --wait allows instead of reporting an outage.
@@ -73,7 +73,7 @@ func (f lockFlags) checkCrossClusterWait(ctx context.Context, c *client.Client, 
 		return nil
 	}
 	resp, _ := queryOuterLocks(ctx, jobsocket.Request{}) // on error, assume there is no enclosing lock
-	for _, outer := range resp.Enclosing {
+	for _, outer := range resp.OuterProcesses {
 		name, _, _ := strings.Cut(outer.Session, ":") // see qualifiedSessionName
 		if name == owner.Name() || len(outer.Locks) == 0 {
 			continue

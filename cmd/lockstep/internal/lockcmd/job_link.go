@@ -60,7 +60,7 @@ func (f lockFlags) jobLink(getenv func(string) string) string {
 // sessionLabel returns the session label, which consists of the process label and the note.
 func (f lockFlags) sessionLabel(command string) string {
 	l := cli.ProcessLabel(command)
-	if f.latestOnly {
+	if f.isSupersedable {
 		l += " --latest"
 	}
 	note := strings.Join(strings.Fields(strings.ToValidUTF8(cmp.Or(f.note, describeCIJob(os.Getenv)), "?")), " ")

@@ -36,7 +36,7 @@ func TestCIJobDetection(t *testing.T) {
 func TestLabelWithANote(t *testing.T) {
 	l := lockFlags{note: "release 4.2,\n ask in #ops"}.sessionLabel("make")
 	assert.Regexp(t, `^\S+@\S+\[\d+\] make \(release 4\.2, ask in #ops\)$`, l)
-	long := lockFlags{note: strings.Repeat("ü", engine.MaxLabelBytes), latestOnly: true}.sessionLabel(strings.Repeat("x", 200))
+	long := lockFlags{note: strings.Repeat("ü", engine.MaxLabelBytes), isSupersedable: true}.sessionLabel(strings.Repeat("x", 200))
 	assert.LessOrEqual(t, len(long), engine.MaxLabelBytes)
 	assert.True(t, strings.HasSuffix(long, "ü...)"), long)
 }

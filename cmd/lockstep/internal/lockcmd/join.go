@@ -90,7 +90,7 @@ To add a node to the cluster, use "lockstep members add".`,
 				hint := "use a unique NAME for each process; after a restore, an old session can hold the name for several minutes; " +
 					"to see the holder, run: lockstep explain " +
 					prose.SafeShellArg(memberPath, "PATH")
-				return &cli.Error{Text: memberPath + ": " + members.ErrNameInUse.Error(), Code: cli.ExitNotAcquired, Hint: hint}
+				return &cli.Error{Message: memberPath + ": " + members.ErrNameInUse.Error(), ExitCode: cli.ExitNotAcquired, Hint: hint}
 			}
 			return err
 		},
@@ -127,11 +127,11 @@ func runAsGroupMember(ctx context.Context, conn *cli.Connector, out cli.Output, 
 	outer := slices.DeleteFunc(os.Environ(), func(v string) bool { return !lockEnvVarPattern.MatchString(v) })
 	command := lockedjob.Command{
 		Path: executable, Args: args, Env: childEnvironment(outer...), KillDaemons: f.killDaemons,
-		Files: [3]*os.File{os.Stdin, os.Stdout, os.Stderr},
+		StdioFiles: [3]*os.File{os.Stdin, os.Stdout, os.Stderr},
 	}
 	reason := func() string { return cli.FormatError(context.Cause(member.commandCtx)) }
 	outcome, err := lockedjob.Run(command, newUnlimitedValidity(), lockedjob.Config{
-		ValidityWindow: f.ttl, Notef: out.Notef, LossReason: reason, BeforeStop: member.unpublishIfJoined,
+		ValidityWindow: f.ttl, Notef: out.Notef, LossReason: reason, OnBeforeStop: member.unpublishIfJoined,
 		RevokedCh: member.commandCtx.Done(), RevokedReason: reason, YieldTimeout: f.yieldTimeout,
 	})
 	switch {
@@ -149,7 +149,7 @@ func runAsGroupMember(ctx context.Context, conn *cli.Connector, out cli.Output, 
 	return cli.ExitError(outcome.ExitCode)
 }
 
-func (j *lockJob) joinGroupStrict(ctx context.Context) (err error) {
+func (j *lockJob) joinGroupInStrictMode(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(j.revokedCtx, cancel)()
@@ -175,7 +175,7 @@ func (f lockFlags) joinWithProgress(
 	}
 	member, err := join(opts...)
 	if errors.Is(err, client.ErrTimeout) && !errors.Is(err, client.ReasonMoving) && ctx.Err() == nil {
-		return nil, &cli.Error{Text: "timed out waiting to join", Code: cli.ExitNotAcquired, Hint: frozenGroupHint(memberPath)}
+		return nil, &cli.Error{Message: "timed out waiting to join", ExitCode: cli.ExitNotAcquired, Hint: frozenGroupHint(memberPath)}
 	}
 	return member, err
 }

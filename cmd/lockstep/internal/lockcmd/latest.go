@@ -17,9 +17,9 @@ import (
 // supersedePollInterval is how often a --latest request checks for newer requests.
 const supersedePollInterval = 2 * time.Second
 
-// clientKind returns the session tag that identifies --latest requests.
-func (f lockFlags) clientKind() string {
-	if f.latestOnly {
+// latestRequestTag returns the session tag that identifies --latest requests.
+func (f lockFlags) latestRequestTag() string {
+	if f.isSupersedable {
 		return lockstepv1.ClientKindLockLatest
 	}
 	return ""

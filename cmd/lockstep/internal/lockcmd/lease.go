@@ -15,9 +15,9 @@ import (
 // errLeaseExpiredBeforeUse is returned if the lease is lost before "lockstep acquire" can return it. Exit code 76
 // would be misleading, because the caller never held the lock.
 var errLeaseExpiredBeforeUse error = &cli.Error{
-	Text: "the lease expired before it could be used",
-	Code: cli.ExitUnavailable,
-	Hint: "this process may have been paused or disconnected; run the command again",
+	Message:  "the lease expired before it could be used",
+	ExitCode: cli.ExitUnavailable,
+	Hint:     "this process may have been paused or disconnected; run the command again",
 }
 
 // runAcquire acquires a lease and passes its handle to write. It releases the lease on any error.
@@ -37,7 +37,7 @@ func runAcquire(
 	}
 	var lease *client.Lease
 	err = f.withOwningCluster(ctx, connectCtx, c, locks[0].Path, func(_ context.Context, owner *client.Cluster, f lockFlags) (err error) {
-		w := &waitMonitor{out: out, requestTimeout: conn.Timeout, cluster: owner, paths: slices.Sorted(slices.Values(h.Paths)), latestOnly: f.latestOnly}
+		w := &waitMonitor{out: out, requestTimeout: conn.Timeout, cluster: owner, paths: slices.Sorted(slices.Values(h.Paths)), isSupersedable: f.isSupersedable}
 		lease, err = acquireLease(ctx, w, locks, f)
 		h.Cluster = owner.Name()
 		return err
@@ -64,8 +64,8 @@ func runAcquire(
 // acquireLease acquires a lease, honoring --wait and --try. It may return a lease along with an error,
 // in which case the caller must release it.
 func acquireLease(ctx context.Context, w *waitMonitor, locks []client.LockRequest, f lockFlags) (*client.Lease, error) {
-	request := client.LeaseRequest{Path: locks[0].Path, TTL: f.ttl, Label: f.sessionLabel("acquire"), ClientKind: f.clientKind(), OnQueued: w.setSessionID}
-	request.FailIfMoving = f.latestOnly // see errLatestLockMoving
+	request := client.LeaseRequest{Path: locks[0].Path, TTL: f.ttl, Label: f.sessionLabel("acquire"), ClientKind: f.latestRequestTag(), OnQueued: w.setSessionID}
+	request.FailIfMoving = f.isSupersedable // see errRangeMovedWhileQueued
 	for _, l := range locks[1:] {
 		request.AdditionalLocks = append(request.AdditionalLocks, f.withDefaultMode(l))
 	}
@@ -85,7 +85,7 @@ func acquireLease(ctx context.Context, w *waitMonitor, locks []client.LockReques
 		return lease, err
 	}
 	lease, err := sendAcquireRequest(withInheritedSpan(ctx), w.out, w, send, f)
-	if err != nil || !f.latestOnly {
+	if err != nil || !f.isSupersedable {
 		return lease, err
 	}
 	w.setSessionID(lease.Grants()[0].Session)

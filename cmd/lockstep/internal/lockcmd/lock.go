@@ -47,12 +47,12 @@ const (
 const killDaemonsUsage = "on Linux, also stop any daemons started by CMD"
 
 type lockFlags struct {
-	shared, tryOnly       bool
-	skipIfHeld            bool
-	reentrant, latestOnly bool
-	note, linkURL         string
-	// isOuterHoldUnknown is set if we cannot determine whether an enclosing command holds the lock.
-	isOuterHoldUnknown bool
+	shared, tryOnly           bool
+	skipIfHeld                bool
+	reentrant, isSupersedable bool
+	note, linkURL             string
+	// mayBeHeldByOuterCommand is set if we cannot determine whether an enclosing command holds the lock.
+	mayBeHeldByOuterCommand bool
 	// conflictExitCode is the exit code to use if another client holds the lock.
 	conflictExitCode        int
 	mode                    string
@@ -62,8 +62,8 @@ type lockFlags struct {
 	lockDelay, yieldTimeout time.Duration
 	persistent              bool
 	killDaemons             bool
-	// minHold is the minimum time to hold the lock, even if CMD exits sooner.
-	minHold                time.Duration
+	// minHoldTime is the minimum time to hold the lock, even if CMD exits sooner.
+	minHoldTime            time.Duration
 	hasMaxWait, hasMaxHold bool
 	// commandPath identifies the command in usage errors, such as "lockstep elect".
 	commandPath string
@@ -75,13 +75,13 @@ type lockFlags struct {
 	isGroupMember bool
 	// joinDeadline limits the wait for a frozen group. It is zero for no limit.
 	joinDeadline time.Time
-	// onceRun is only set if --once or --once-per was specified.
-	onceRun *onceRun
+	// runOnceJob is only set if --once or --once-per was specified.
+	runOnceJob *runOnceJob
 }
 
 func lockCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	f := lockFlags{commandPath: "lockstep lock"}
-	var o onceFlags
+	var o runOnceFlags
 	cmd := &cobra.Command{
 		Use:        "lock PATH... [flags] -- CMD [ARGS...]",
 		SuggestFor: []string{"run", "exec"},
@@ -149,7 +149,7 @@ Exit Codes:
 				return err
 			}
 			if o.runID != "" || o.schedule != "" {
-				f.onceRun = &onceRun{onceFlags: o}
+				f.runOnceJob = &runOnceJob{runOnceFlags: o}
 				return runOnce(cmd.Context(), conn, out, locks, args[cmd.ArgsLenAtDash():], f)
 			}
 			return runUnderLocks(cmd.Context(), conn, out, locks, args[cmd.ArgsLenAtDash():], f)
@@ -166,7 +166,7 @@ Exit Codes:
 	flags.StringVar(&f.note, "note", "", "note to show to other users (default: the CI job URL)")
 	flags.DurationVar(&f.maxHold, "hold", 0,
 		"maximum time to hold the lock; CMD receives SIGTERM up to 25% earlier (default: no limit)")
-	flags.DurationVar(&f.minHold, "min-hold", 0,
+	flags.DurationVar(&f.minHoldTime, "min-hold", 0,
 		"minimum time to hold the lock, even if CMD exits sooner")
 	flags.DurationVar(&f.ttl, "ttl", defaultSessionTTL, "session TTL; the lock is released after this long without a heartbeat")
 	flags.DurationVar(&f.lockDelay, "delay", 0, "if the lock expires, block new holders for this long so that in-flight writes can finish")
@@ -191,7 +191,7 @@ func (f *lockFlags) registerCommonFlags(flags *pflag.FlagSet) {
 		"priority from 0 to 1000 (highest), if the queue policy uses priorities")
 	flags.StringVar(&f.linkURL, "link", "",
 		"job or trace `URL` to show to other users (default: $"+linkEnvVar+" or the CI job URL)")
-	flags.BoolVar(&f.latestOnly, "latest", false,
+	flags.BoolVar(&f.isSupersedable, "latest", false,
 		"stop waiting if the same principal makes a newer --latest request for the same locks")
 }
 
@@ -240,10 +240,10 @@ func (f lockFlags) validate() error {
 		return f.usagef("invalid --wait %v: must not be negative", f.maxWait)
 	case f.hasMaxHold && f.maxHold <= 0:
 		return f.usagef("invalid --hold %v: must be positive; omit it to hold the lock as long as CMD runs", f.maxHold)
-	case f.minHold < 0:
-		return f.usagef("invalid --min-hold %v: must not be negative", f.minHold)
-	case f.hasMaxHold && f.minHold >= f.maxHold:
-		return f.usagef("--min-hold %v must be less than --hold %v", f.minHold, f.maxHold)
+	case f.minHoldTime < 0:
+		return f.usagef("invalid --min-hold %v: must not be negative", f.minHoldTime)
+	case f.hasMaxHold && f.minHoldTime >= f.maxHold:
+		return f.usagef("--min-hold %v must be less than --hold %v", f.minHoldTime, f.maxHold)
 	case f.yieldTimeout <= 0:
 		return f.usagef("invalid --yield %v: must be positive", f.yieldTimeout)
 	case f.lockDelay < 0:
@@ -266,7 +266,7 @@ func (f lockFlags) connectContext(ctx context.Context) (context.Context, context
 
 // isNonBlocking reports whether the request must not be queued.
 func (f lockFlags) isNonBlocking() bool {
-	return f.tryOnly || f.isOuterHoldUnknown || f.skipIfHeld && !f.hasMaxWait || f.hasMaxWait && f.maxWait == 0
+	return f.tryOnly || f.mayBeHeldByOuterCommand || f.skipIfHeld && !f.hasMaxWait || f.hasMaxWait && f.maxWait == 0
 }
 
 // runUnderLocks runs the command under the requested locks, acquiring any that cannot be borrowed from an
@@ -284,8 +284,8 @@ func runUnderLocks(
 	var borrowed map[string]jobsocket.HeldLock
 	if f.reentrant {
 		borrowed, err = borrowOuterLocks(ctx, conn, requested, f)
-		f.isOuterHoldUnknown = errors.Is(err, jobsocket.ErrOtherUser)
-		if err != nil && !f.isOuterHoldUnknown {
+		f.mayBeHeldByOuterCommand = errors.Is(err, jobsocket.ErrOtherUser)
+		if err != nil && !f.mayBeHeldByOuterCommand {
 			return err
 		}
 	}
@@ -301,17 +301,17 @@ func runUnderLocks(
 		return err
 	}
 	defer c.Close()
-	if f.onceRun != nil {
-		if due, err := f.onceRun.resolveRun(connectCtx, out, c, locks[0].Path); !due {
+	if f.runOnceJob != nil {
+		if due, err := f.runOnceJob.resolveRun(connectCtx, out, c, locks[0].Path); !due {
 			return err
 		}
-		f = f.onceRun.withRemainingWait(f)
+		f = f.runOnceJob.withRemainingWait(f)
 		connectCtx, cancelConnect = f.connectContext(ctx)
 		defer cancelConnect()
 	}
 	var j *lockJob
 	err = f.withOwningCluster(ctx, connectCtx, c, locks[0].Path, func(connectCtx context.Context, owner *client.Cluster, f lockFlags) error {
-		session, err := owner.NewSession(connectCtx, client.WithTTL(f.ttl), client.WithClientKind(f.clientKind()),
+		session, err := owner.NewSession(connectCtx, client.WithTTL(f.ttl), client.WithClientKind(f.latestRequestTag()),
 			client.WithGrace(f.ttl/ttlToGraceDivisor), client.WithLabel(f.sessionLabel(command[0])), withOuterSessions(owner))
 		if err != nil {
 			return err
@@ -345,10 +345,10 @@ func connectWithProgress(ctx context.Context, conn *cli.Connector, out cli.Outpu
 	return c, err
 }
 
-// holdUntilMinHold holds the locks for the remainder of --min-hold after the command exits. It returns
+// awaitMinHoldTime holds the locks for the remainder of --min-hold after the command exits. It returns
 // early if a lock is lost or revoked, or on a stop signal. After Ctrl-C it returns a cli.SignalError
 // so that an enclosing shell loop also stops.
-func holdUntilMinHold(ctx context.Context, out cli.Output, grants *client.Grants, remaining time.Duration, revoked <-chan struct{}) error {
+func awaitMinHoldTime(ctx context.Context, out cli.Output, grants *client.Grants, remaining time.Duration, revoked <-chan struct{}) error {
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the signal was meant for the command, so keep its exit code
 	}
@@ -390,11 +390,11 @@ func acquireInSession(
 	lock := session.Locks(locks, append(options, client.WithOwner(lockOwnerID), client.WithLink(f.jobLink(os.Getenv)))...)
 	w := &waitMonitor{
 		out: out, requestTimeout: conn.Timeout, cluster: c, session: session, paths: lock.Paths(),
-		quiet: (f.skipIfHeld || f.onceRun != nil) && !isInteractive(out), latestOnly: f.latestOnly,
+		quiet: (f.skipIfHeld || f.runOnceJob != nil) && !isInteractive(out), isSupersedable: f.isSupersedable,
 	}
 	w.setSessionID(session.ID())
 	got, err := sendAcquireRequest(withInheritedSpan(ctx), out, w, lock.Acquire, f)
-	if err == nil && f.latestOnly {
+	if err == nil && f.isSupersedable {
 		ctx, cancel := postAcquireContext(ctx, got.Context(), f)
 		defer cancel()
 		err = w.awaitOlderRequestsCanceled(ctx)
@@ -409,7 +409,7 @@ func sendAcquireRequest[T client.Grants | client.Lease](
 	c := w.cluster
 	if f.isNonBlocking() {
 		got, err := send(ctx, client.WithWait(0), client.WithPriority(f.priority))
-		if f.isOuterHoldUnknown && isContention(err) { // an enclosing command may be the holder, so do not treat this as contention
+		if f.mayBeHeldByOuterCommand && isContention(err) { // an enclosing command may be the holder, so do not treat this as contention
 			return nil, fmt.Errorf("%s is locked, and --reentrant cannot tell whether an outer command holds it: %w",
 				strings.Join(w.paths, ", "), jobsocket.ErrOtherUser)
 		}
@@ -442,7 +442,7 @@ func sendAcquireRequest[T client.Grants | client.Lease](
 func warnIfCertificateExpiring(conn *cli.Connector, out cli.Output, now time.Time) {
 	certificate, _ := cli.CheckCertificate(conn.ResolveConfig(), now)
 	if until := certificate.ValidUntil; until != nil && until.Sub(now) < 7*24*time.Hour {
-		out.Notef("%s: renew it with lockstepd certs renew, or jobs on this machine will fail", certificate.Warning)
+		out.Notef("%s: renew it with lockstepd certs renew, or jobs on this machine will fail", certificate.ExpiryWarning)
 	}
 }
 

@@ -12,8 +12,8 @@ import (
 	"lockstep/internal/prose"
 )
 
-// printRevoker prints which operator revoked a lock, if any.
-func printRevoker(out cli.Output, g *client.Grant) {
+// printRevokingOperator prints which operator revoked a lock, if any.
+func printRevokingOperator(out cli.Output, g *client.Grant) {
 	if revoker := g.Revoker(); revoker != nil {
 		out.Notef("%s", render.FormatRevocationNotice(g.Path(), revoker))
 	}
@@ -31,9 +31,9 @@ func describeLockLoss(session *client.Session, grants *client.Grants) string {
 	return "the cluster is not responding"
 }
 
-// keepOrReleasePersistent releases persistent locks if the command succeeded. If it failed, they remain locked
+// releasePersistentOnSuccess releases persistent locks if the command succeeded. If it failed, they remain locked
 // after the session closes.
-func keepOrReleasePersistent(ctx context.Context, out cli.Output, c *client.Cluster, grants *client.Grants, failed bool) {
+func releasePersistentOnSuccess(ctx context.Context, out cli.Output, c *client.Cluster, grants *client.Grants, failed bool) {
 	if failed {
 		for _, g := range grants.All() {
 			out.Notef("the command failed, so %s stays locked; after checking for partial work, run: lockstep release %s --force",

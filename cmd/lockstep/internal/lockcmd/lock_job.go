@@ -48,8 +48,8 @@ type lockJob struct {
 // acquireLocks acquires the locks and permit numbers. The command must not run if it fails.
 func (j *lockJob) acquireLocks(ctx context.Context, locks []client.LockRequest) error {
 	options := []client.LockOption{client.WithYield(j.flags.yieldTimeout+yieldKillMargin, j.handleRevocation)}
-	if j.flags.latestOnly {
-		options = append(options, clientapi.Of(j.session).FailIfMoving()) // see errLatestLockMoving
+	if j.flags.isSupersedable {
+		options = append(options, clientapi.Of(j.session).FailIfMoving()) // see errRangeMovedWhileQueued
 	}
 	j.grants, j.acquireErr = acquireInSession(ctx, j.conn, j.out, j.session.Cluster(), j.session, locks, j.flags, options...)
 	if j.acquireErr != nil {
@@ -63,7 +63,7 @@ func (j *lockJob) acquireLocks(ctx context.Context, locks []client.LockRequest) 
 		return j.acquireErr
 	}
 	if j.flags.isGroupMember {
-		return j.joinGroupStrict(ctx)
+		return j.joinGroupInStrictMode(ctx)
 	}
 	if j.flags.lockValue == nil {
 		return nil
@@ -75,7 +75,7 @@ func (j *lockJob) acquireLocks(ctx context.Context, locks []client.LockRequest) 
 // handleRevocation is called for each lock that is revoked. It returns when the lock may be released.
 func (j *lockJob) handleRevocation(ctx context.Context, g *client.Grant) {
 	if !j.commandExited.Load() { // stay quiet if the command has exited, to avoid triggering cron email
-		printRevoker(j.out, g)
+		printRevokingOperator(j.out, g)
 	}
 	j.markRevoked()
 	select {
@@ -99,11 +99,11 @@ func (j *lockJob) runCommand(
 	maps.Copy(state, borrowed)
 	command.Env = childEnvironment(append(lockEnvVars(requested, state),
 		jobsocket.PathEnvVar+"="+socket.Path(), fmt.Sprintf("%s=%d", sessionEnvVar, j.session.ID()))...)
-	if j.flags.onceRun != nil {
+	if j.flags.runOnceJob != nil {
 		command.Env = slices.DeleteFunc(command.Env, func(v string) bool { return strings.HasPrefix(v, runIDEnvVar+"=") })
-		command.Env = append(command.Env, runIDEnvVar+"="+j.flags.onceRun.runID)
+		command.Env = append(command.Env, runIDEnvVar+"="+j.flags.runOnceJob.runID)
 	}
-	command.Files, command.ScratchDir = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, socket.Dir()
+	command.StdioFiles, command.ScratchDir = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, socket.Dir()
 	window := j.session.TTL() - j.session.Grace()
 	if j.flags.maxHold > 0 {
 		window = min(window, j.flags.maxHold)
@@ -115,7 +115,7 @@ func (j *lockJob) runCommand(
 		OnStarted: func(has func(int, bool) bool) { started = true; socket.StartServing(has) },
 	}
 	if j.membership != nil {
-		cfg.BeforeStop = func() { unpublishAddress(j.out, j.membership) }
+		cfg.OnBeforeStop = func() { unpublishAddress(j.out, j.membership) }
 	}
 	socket.SetGracePeriod(cfg.MaxGracePeriod())
 	outcome, err := lockedjob.Run(command, j.grants, cfg)
@@ -134,8 +134,8 @@ func (j *lockJob) runCommand(
 		leaveGroup(ctx, j.revokedCtx, j.out, j.membership, j.flags.ttl)
 	}
 	var interrupted error
-	if left := j.flags.minHold - time.Since(startedAt); left > 0 {
-		interrupted = holdUntilMinHold(ctx, j.out, j.grants, left, j.revokedCtx.Done())
+	if left := j.flags.minHoldTime - time.Since(startedAt); left > 0 {
+		interrupted = awaitMinHoldTime(ctx, j.out, j.grants, left, j.revokedCtx.Done())
 	}
 	switch {
 	case outcome.Signal != 0:
@@ -153,7 +153,7 @@ func (j *lockJob) handleLockLoss(startErr error) error {
 	if j.revokedCtx.Err() == nil { // revocations are reported by handleRevocation and skip the lock delay
 		j.needsLockDelay = j.flags.lockDelay > 0
 		for _, g := range j.orderedGrants {
-			printRevoker(j.out, g)
+			printRevokingOperator(j.out, g)
 		}
 	}
 	if startErr != nil {
@@ -168,7 +168,7 @@ func (j *lockJob) handleLockLoss(startErr error) error {
 func (j *lockJob) cleanUp(ctx context.Context) {
 	close(j.doneCh)
 	if j.flags.persistent && j.grants != nil {
-		keepOrReleasePersistent(ctx, j.out, j.session.Cluster(), j.grants, j.commandFailed)
+		releasePersistentOnSuccess(ctx, j.out, j.session.Cluster(), j.grants, j.commandFailed)
 	}
 	switch {
 	case j.acquireErr != nil:

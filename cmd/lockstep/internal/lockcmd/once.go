@@ -18,25 +18,25 @@ import (
 
 const (
 	runIDEnvVar = "LOCKSTEP_RUN_ID"
-	// oncePerStartupTimeout is how long --once-per waits if the cluster is unavailable at startup. The usual
+	// startupOutageTimeout is how long --once-per waits if the cluster is unavailable at startup. The usual
 	// deadline is the next scheduled time, but only the cluster can compute that.
-	oncePerStartupTimeout = time.Hour
+	startupOutageTimeout = time.Hour
 	// maxServerWait is the longest lock wait that the server accepts.
 	maxServerWait       = 30 * 24 * time.Hour
 	outageRetryInterval = time.Second
 )
 
-// onceFlags holds the run-once flags.
-type onceFlags struct {
+// runOnceFlags holds the run-once flags.
+type runOnceFlags struct {
 	runID, schedule, timeZone   string
 	retryFailed, rerunSucceeded bool
 	recordRetention             time.Duration
 }
 
-// onceRun holds the state of a --once or --once-per job. It is preserved across reconnections.
-type onceRun struct {
-	// If --once-per is set, onceFlags.runID is empty until the cluster has derived the run ID from the schedule.
-	onceFlags
+// runOnceJob holds the state of a --once or --once-per job. It is preserved across reconnections.
+type runOnceJob struct {
+	// If --once-per is set, runOnceFlags.runID is empty until the cluster has derived the run ID from the schedule.
+	runOnceFlags
 	startedAt time.Time
 	// If waitUntilNextRun is set, resolveRun updates waitDeadline to the next scheduled time.
 	waitDeadline     time.Time
@@ -47,7 +47,7 @@ type onceRun struct {
 	attempt *once.Attempt
 }
 
-func (o *onceFlags) registerFlags(flags *pflag.FlagSet) {
+func (o *runOnceFlags) registerFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.runID, "once", "", "run CMD at most once across all hosts for this run `ID`")
 	flags.StringVar(&o.schedule, "once-per", "",
 		"run CMD at most once per scheduled time; must match the cron `schedule` that starts the job")
@@ -59,7 +59,7 @@ func (o *onceFlags) registerFlags(flags *pflag.FlagSet) {
 }
 
 // validate validates the run-once flags. first is the first lock on the command line, which identifies the job.
-func (o *onceFlags) validate(flags *pflag.FlagSet, f lockFlags, first client.LockRequest) error {
+func (o *runOnceFlags) validate(flags *pflag.FlagSet, f lockFlags, first client.LockRequest) error {
 	named, scheduled := flags.Changed("once"), flags.Changed("once-per")
 	for _, name := range []string{"retry", "rerun", "retain"} {
 		if flags.Changed(name) && !named && !scheduled {
@@ -93,10 +93,10 @@ func (o *onceFlags) validate(flags *pflag.FlagSet, f lockFlags, first client.Loc
 // runOnce calls runUnderLocks for a run-once job, retrying until the deadline if the cluster is
 // unavailable. The run record makes retries safe.
 func runOnce(ctx context.Context, conn *cli.Connector, out cli.Output, locks []client.LockRequest, command []string, f lockFlags) error {
-	r := f.onceRun
+	r := f.runOnceJob
 	r.waitUntilNextRun = r.schedule != "" && !f.hasMaxWait && !f.tryOnly && !f.skipIfHeld
 	if r.waitUntilNextRun {
-		f.maxWait, f.hasMaxWait = oncePerStartupTimeout, true
+		f.maxWait, f.hasMaxWait = startupOutageTimeout, true
 	}
 	r.startedAt, r.waitDeadline = f.waitStartedAt, f.waitStartedAt.Add(f.maxWait)
 	for tries := 0; ; tries++ {
@@ -122,7 +122,7 @@ func runOnce(ctx context.Context, conn *cli.Connector, out cli.Output, locks []c
 }
 
 // withRemainingWait returns f with its wait limit, if any, set to the time left until the deadline.
-func (r *onceRun) withRemainingWait(f lockFlags) lockFlags {
+func (r *runOnceJob) withRemainingWait(f lockFlags) lockFlags {
 	if f.maxWait > 0 {
 		f.waitStartedAt, f.maxWait = time.Now(), max(time.Until(r.waitDeadline).Round(time.Millisecond), time.Millisecond)
 	}
@@ -136,7 +136,7 @@ func isOutage(err error) bool {
 
 // resolveRun resolves the run ID and reports whether the command may still need to run. This lets a late
 // host skip waiting for the lock if the run has already succeeded.
-func (r *onceRun) resolveRun(ctx context.Context, out cli.Output, c *client.Client, path string) (due bool, err error) {
+func (r *runOnceJob) resolveRun(ctx context.Context, out cli.Output, c *client.Client, path string) (due bool, err error) {
 	var status once.Status
 	if r.runID == "" {
 		status, err = once.Resolve(ctx, c, path, once.Schedule{Cron: r.schedule, TimeZone: r.timeZone, StartTime: r.startedAt})
@@ -159,18 +159,18 @@ func (r *onceRun) resolveRun(ctx context.Context, out cli.Output, c *client.Clie
 }
 
 // checkNextRunNotDue returns an error after the next scheduled time, to avoid starting every missed run after an outage.
-func (r *onceRun) checkNextRunNotDue() error {
+func (r *runOnceJob) checkNextRunNotDue() error {
 	if !r.waitUntilNextRun || !time.Now().After(r.waitDeadline) {
 		return nil
 	}
 	return &cli.Error{
-		Text: fmt.Sprintf("not starting run %s: the cluster was unavailable until after the next scheduled time", r.runID),
-		Code: cli.ExitUnavailable,
-		Hint: "to run it anyway, replace --once-per and --time-zone with --once " + r.runID,
+		Message:  fmt.Sprintf("not starting run %s: the cluster was unavailable until after the next scheduled time", r.runID),
+		ExitCode: cli.ExitUnavailable,
+		Hint:     "to run it anyway, replace --once-per and --time-zone with --once " + r.runID,
 	}
 }
 
-func (r *onceRun) printSkipNotice(out cli.Output) {
+func (r *runOnceJob) printSkipNotice(out cli.Output) {
 	if r.skipWarning != "" {
 		out.Notef("warning: %s", r.skipWarning)
 	} else if isInteractive(out) { // avoid triggering cron email
@@ -181,7 +181,7 @@ func (r *onceRun) printSkipNotice(out cli.Output) {
 // recordRunStart records the start of a run-once job and reports whether the command should run. It always
 // returns true for other jobs.
 func (j *lockJob) recordRunStart(ctx context.Context) (due bool, err error) {
-	r := j.flags.onceRun
+	r := j.flags.runOnceJob
 	if r == nil {
 		return true, nil
 	}
@@ -206,7 +206,7 @@ func (j *lockJob) recordRunStart(ctx context.Context) (due bool, err error) {
 // is left marked as unfinished, because its work may be incomplete. If the command exited with code 0
 // after a stop signal, recordRunOutcome returns a cli.SignalError.
 func (j *lockJob) recordRunOutcome(ctx context.Context, succeeded bool, outcome lockedjob.Outcome) error {
-	r := j.flags.onceRun
+	r := j.flags.runOnceJob
 	switch {
 	case r == nil:
 		return nil

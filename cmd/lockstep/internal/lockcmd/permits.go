@@ -22,9 +22,9 @@ const (
 
 // errPermitNumbersInUse is returned if no permit number becomes available in time.
 var errPermitNumbersInUse error = &cli.Error{
-	Text: "the permit numbers are still in use",
-	Code: cli.ExitNotAcquired,
-	Hint: "run `lockstep locks` to see who holds them",
+	Message:  "the permit numbers are still in use",
+	ExitCode: cli.ExitNotAcquired,
+	Hint:     "run `lockstep locks` to see who holds them",
 }
 
 // hasPermitNumbers reports whether a request's permits are numbered. Large permit counts represent

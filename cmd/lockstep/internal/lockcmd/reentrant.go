@@ -34,7 +34,7 @@ func borrowOuterLocks(ctx context.Context, conn *cli.Connector, locks []client.L
 			if err != nil {
 				return err
 			}
-			for i, outer := range resp.Enclosing {
+			for i, outer := range resp.OuterProcesses {
 				if clusterPrefix := outer.Session[:strings.LastIndexByte(outer.Session, ':')+1]; !strings.HasPrefix(qualifiedSessionName(owner, 0), clusterPrefix) {
 					continue // held in a different cluster
 				}
@@ -57,15 +57,15 @@ func borrowOuterLocks(ctx context.Context, conn *cli.Connector, locks []client.L
 		return nil, err
 	}
 	// Register this process so that it cannot outlive the borrowed locks, even if it daemonizes.
-	resp, err = queryOuterLocks(ctx, jobsocket.Request{KillWithCommand: true, EnclosingCount: outers})
+	resp, err = queryOuterLocks(ctx, jobsocket.Request{KillWithCommand: true, OuterProcessCount: outers})
 	if errors.Is(err, client.ReasonSecondChild) {
 		return nil, err
 	}
-	if err != nil || len(resp.Enclosing) <= outers {
+	if err != nil || len(resp.OuterProcesses) <= outers {
 		return nil, nil //nolint:nilerr // this process has already daemonized
 	}
 	for _, held := range borrowed {
-		if !slices.ContainsFunc(resp.Enclosing, func(o jobsocket.OuterProcess) bool { return slices.Contains(o.Locks, held) }) {
+		if !slices.ContainsFunc(resp.OuterProcesses, func(o jobsocket.OuterProcess) bool { return slices.Contains(o.Locks, held) }) {
 			return borrowOuterLocks(ctx, conn, locks, f) // the lock changed between the two queries, so start over
 		}
 	}
@@ -76,14 +76,14 @@ func borrowOuterLocks(ctx context.Context, conn *cli.Connector, locks []client.L
 func queryOuterLocks(ctx context.Context, req jobsocket.Request) (jobsocket.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, controlSocketTimeout)
 	defer cancel()
-	req.Verb = jobsocket.OpShowWithOuters
+	req.Operation = jobsocket.OpGetAllLocks
 	return jobsocket.Call(ctx, req)
 }
 
 // checkCanBorrow returns an error if the flags are incompatible with reusing an outer command's lock.
 func (f lockFlags) checkCanBorrow(held jobsocket.HeldLock, wanted client.LockRequest) error {
 	switch {
-	case f.hasMaxHold || f.persistent || f.minHold > 0 || f.lockDelay > 0 || f.killDaemons:
+	case f.hasMaxHold || f.persistent || f.minHoldTime > 0 || f.lockDelay > 0 || f.killDaemons:
 		return cli.Usagef("lockstep lock: an outer command holds %s, so --hold, --min-hold, --delay, --persistent and --kill-daemons must "+
 			"be set on that command", held.Path)
 	case hasPermitNumbers(wanted) && (held.Permits != wanted.Permits || held.PermitNumbers == ""):
@@ -141,8 +141,8 @@ func runUnderBorrowedLocks(ctx context.Context, out cli.Output, command lockedjo
 	if err != nil {
 		return err
 	}
-	for _, outer := range resp.Enclosing {
-		yield = max(yield, outer.Grace)
+	for _, outer := range resp.OuterProcesses {
+		yield = max(yield, outer.GracePeriod)
 	}
 	socket, err := jobsocket.Serve[jobsocket.Grant]("" /* session */)
 	if err != nil {
@@ -153,7 +153,7 @@ func runUnderBorrowedLocks(ctx context.Context, out cli.Output, command lockedjo
 		variables = append(variables, sessionEnvVar+"="+session)
 	}
 	command.Env = childEnvironment(append(variables, jobsocket.PathEnvVar+"="+socket.Path())...)
-	command.Files, command.ScratchDir = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, socket.Dir()
+	command.StdioFiles, command.ScratchDir = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, socket.Dir()
 	validity := newUnlimitedValidity() // the process that holds the locks stops this one if they are lost
 	outcome, err := lockedjob.Run(command, validity, lockedjob.Config{YieldTimeout: yield, Notef: out.Notef, OnStarted: socket.StartServing})
 	switch {

@@ -20,9 +20,9 @@ import (
 )
 
 type releaseFlags struct {
-	force, immediate bool
-	token            uint64
-	reason           string
+	force, skipHolderWait bool
+	token                 uint64
+	reason                string
 }
 
 func releaseCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -55,7 +55,7 @@ to resources that do not check fencing tokens.`,
 	format := render.AddOutputFlag(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&f.force, "force", false, "revoke a lock held by another process")
-	flags.BoolVar(&f.immediate, "now", false, "release the lock immediately, without waiting for the holder to stop")
+	flags.BoolVar(&f.skipHolderWait, "now", false, "release the lock immediately, without waiting for the holder to stop")
 	flags.StringVar(&f.reason, "reason", "", "reason to show to the holder and record in the audit log")
 	flags.Uint64Var(&f.token, "token", 0, "revoke only the grant with this fencing token (default: all grants)")
 	recursive.registerFlags(cmd, "also release all locks under PATH")
@@ -146,9 +146,9 @@ func forceRelease(ctx context.Context, out cli.Output, c *client.Client, path st
 			continue
 		}
 		r := render.RevokedGrant{Grant: h, GrantedTime: read.WallTimeAt(h.GrantedAt), Now: lock.Now}
-		r.Ended, err = f.revokeGrant(ctx, session, path, h.Token)
+		r.HasEnded, err = f.revokeGrant(ctx, session, path, h.Token)
 		if errors.Is(err, client.ReasonNotHeld) || errors.Is(err, client.ReasonMoved) { // a path can only move after its lock is released
-			err, r.Ended = nil, true // already released
+			err, r.HasEnded = nil, true // already released
 		}
 		if err != nil {
 			return nil, err
@@ -167,16 +167,16 @@ func forceRelease(ctx context.Context, out cli.Output, c *client.Client, path st
 // revokeGrant revokes one grant and reports whether it was released immediately.
 func (f *releaseFlags) revokeGrant(ctx context.Context, s *client.Session, path string, t client.Token) (ended bool, err error) {
 	reason := admin.RevokeReason(f.reason)
-	if f.immediate {
+	if f.skipHolderWait {
 		return true, admin.InSession(s).Break(ctx, path, t, reason)
 	}
 	revocation, err := admin.InSession(s).Revoke(ctx, path, t, reason)
 	return revocation.Ended, err
 }
 
-func isStillHeld(r render.RevokedGrant) bool { return !r.Ended }
+func isStillHeld(r render.RevokedGrant) bool { return !r.HasEnded }
 
-func isReleasePending(r render.RevokedGrant) bool { return !r.Ended && !r.IsLeaseWithoutTTL() }
+func isReleasePending(r render.RevokedGrant) bool { return !r.HasEnded && !r.IsLeaseWithoutTTL() }
 
 // awaitGrantsReleased polls until the grants are released or ctx is done, and updates released. It does not wait
 // for leases without a TTL. A grant is assumed to be held until its release is confirmed.
@@ -209,7 +209,7 @@ func refreshReleaseStatus(released []render.RevokedGrant, lock *client.LockInfo)
 		if end, held := expiries[r.Grant.Token]; held {
 			r.Grant.ExpiresAt, r.Now = end, lock.Now
 		} else {
-			r.Ended = true
+			r.HasEnded = true
 		}
 	}
 }

@@ -19,9 +19,9 @@ import (
 
 // errWriteNeedsExclusiveLock is returned together with client.ErrHeld when a value could not be written.
 var errWriteNeedsExclusiveLock error = &cli.Error{
-	Text: "only the exclusive holder of a lock may write its value",
-	Code: cli.ExitNotAcquired,
-	Hint: "to wait for the lock and then write: lockstep lock PATH -- lockstep set PATH VALUE",
+	Message:  "only the exclusive holder of a lock may write its value",
+	ExitCode: cli.ExitNotAcquired,
+	Hint:     "to wait for the lock and then write: lockstep lock PATH -- lockstep set PATH VALUE",
 }
 
 // valueOutput is the output of `lockstep get` and `lockstep set`.

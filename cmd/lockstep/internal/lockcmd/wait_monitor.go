@@ -38,17 +38,17 @@ const (
 
 var (
 	// errSuperseded is returned when a --latest request is superseded.
-	errSuperseded error = &cli.Error{Text: "superseded by a newer request", Code: cli.ExitNotAcquired}
+	errSuperseded error = &cli.Error{Message: "superseded by a newer request", ExitCode: cli.ExitNotAcquired}
 	// errOlderRequestQueued is returned if an older --latest request is not canceled in time.
 	errOlderRequestQueued error = &cli.Error{
-		Text: "an older --latest request is still queued and would run after this one",
-		Code: cli.ExitNotAcquired,
-		Hint: "run `lockstep waiters` to see the queue",
+		Message:  "an older --latest request is still queued and would run after this one",
+		ExitCode: cli.ExitNotAcquired,
+		Hint:     "run `lockstep waiters` to see the queue",
 	}
 	// errSelfDeadlock is returned if the request is blocked by an enclosing command's lock.
 	errSelfDeadlock error = &cli.Error{
-		Text: "would wait for itself",
-		Code: cli.ExitUsage,
+		Message:  "would wait for itself",
+		ExitCode: cli.ExitUsage,
 		Hint: "add --reentrant to the inner \"lockstep lock\" to reuse the outer lock (not supported with --once or --once-per), or use " +
 			"a different lock",
 	}
@@ -73,9 +73,9 @@ type waitMonitor struct {
 	paths []string
 	// quiet suppresses progress messages.
 	quiet bool
-	// latestOnly cancels the wait when a newer request arrives.
-	latestOnly bool
-	cancel     context.CancelCauseFunc
+	// isSupersedable cancels the wait when a newer request arrives.
+	isSupersedable bool
+	cancel         context.CancelCauseFunc
 }
 
 func (w *waitMonitor) setSessionID(id client.SessionID) { w.sessionID.Store(uint64(id)) }
@@ -94,7 +94,7 @@ func (w *waitMonitor) start(ctx context.Context, limit time.Duration) (context.C
 	}
 	go w.reportProgress(ctx)
 	go w.cancelIfUnresponsive(ctx)
-	if w.latestOnly {
+	if w.isSupersedable {
 		go w.cancelIfSuperseded(ctx)
 	}
 	return ctx, stop
@@ -232,7 +232,7 @@ func (w *waitMonitor) describeBlocker(ctx context.Context) (suffix, outerPath st
 	}
 	suffix = render.FormatBlockedReason(x, &x.Waiters[i])
 	for _, b := range x.Waiters[i].Blockers {
-		if hint := heldByOwnHandleHint(w.cluster, b.Holder); hint != "" {
+		if hint := ownLeaseConflictHint(w.cluster, b.Holder); hint != "" {
 			suffix += "; " + hint
 			break
 		}
@@ -316,7 +316,7 @@ func printHolders(ctx context.Context, out cli.Output, c *client.Cluster, paths 
 // LOCKSTEP_HANDLE, because a daemon inherits it from the job that started the daemon.
 func outerSessionIDs(c *client.Cluster) (sessions []client.SessionID) {
 	resp, _ := queryOuterLocks(context.Background(), jobsocket.Request{}) // on error, assume there is no enclosing lock
-	for _, outer := range resp.Enclosing {
+	for _, outer := range resp.OuterProcesses {
 		id, err := strconv.ParseUint(outer.Session[strings.LastIndexByte(outer.Session, ':')+1:], 10, 64)
 		if session := client.SessionID(id); err == nil && outer.Session == qualifiedSessionName(c, session) {
 			sessions = append(sessions, session)
@@ -325,8 +325,8 @@ func outerSessionIDs(c *client.Cluster) (sessions []client.SessionID) {
 	return sessions
 }
 
-// heldByOwnHandleHint returns a hint if the blocking holder is the lease in LOCKSTEP_HANDLE, or "" otherwise.
-func heldByOwnHandleHint(c *client.Cluster, holder *client.GrantInfo) string {
+// ownLeaseConflictHint returns a hint if the blocking holder is the lease in LOCKSTEP_HANDLE, or "" otherwise.
+func ownLeaseConflictHint(c *client.Cluster, holder *client.GrantInfo) string {
 	h, err := parseHandle(os.Getenv(handleEnvVar))
 	if err != nil || holder == nil || h.Cluster != c.Name() || !slices.Contains(h.Tokens, holder.Token) {
 		return ""

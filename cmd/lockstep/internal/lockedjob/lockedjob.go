@@ -28,7 +28,7 @@ type GrantValidity interface {
 
 // Command describes the command to run. Use LookPath to resolve its Path. Run overwrites its grace
 // periods.
-type Command = guard.Spec
+type Command = guard.CommandSpec
 
 // Config controls how Run supervises the command.
 type Config struct {
@@ -44,10 +44,10 @@ type Config struct {
 	YieldTimeout time.Duration
 	// RevokedReason, if not nil, overrides the default revocation message.
 	RevokedReason func() string
-	// BeforeStop, if not nil, runs in a separate goroutine on the first SIGTERM, SIGINT or SIGQUIT, and
+	// OnBeforeStop, if not nil, runs in a separate goroutine on the first SIGTERM, SIGINT or SIGQUIT, and
 	// delays forwarding these signals until it returns. Other signals, such as SIGHUP, do not trigger it
 	// because servers often keep running after them.
-	BeforeStop func()
+	OnBeforeStop func()
 	// OnStarted, if not nil, is called once the command has started. Its argument reports whether a
 	// process belongs to the command.
 	OnStarted func(has func(pid int, track bool) bool)
@@ -213,7 +213,7 @@ type commandRunner struct {
 	signals      chan os.Signal
 	process      *guard.Process
 
-	// delayedSignals are held until Config.BeforeStop returns, which closes beforeStopDoneCh. The
+	// delayedSignals are held until Config.OnBeforeStop returns, which closes beforeStopDoneCh. The
 	// channel is nil if no signals are pending.
 	delayedSignals   []receivedSignal
 	beforeStopDoneCh chan struct{}
@@ -254,7 +254,7 @@ func (r *commandRunner) superviseCommand() Outcome {
 				r.relaySignal(sig.(syscall.Signal))
 			}
 		case <-r.beforeStopDoneCh:
-			r.beforeStopDoneCh, r.cfg.BeforeStop = nil, nil
+			r.beforeStopDoneCh, r.cfg.OnBeforeStop = nil, nil
 			for _, s := range r.delayedSignals {
 				r.process.RelaySignal(s.signal, s.receivedAt)
 			}
@@ -271,7 +271,7 @@ func (r *commandRunner) superviseCommand() Outcome {
 
 // relaySignal passes a signal to the command. It never blocks, because the validity checks must continue.
 func (r *commandRunner) relaySignal(sig syscall.Signal) {
-	if r.cfg.BeforeStop == nil || sig != syscall.SIGTERM && sig != syscall.SIGINT && sig != syscall.SIGQUIT {
+	if r.cfg.OnBeforeStop == nil || sig != syscall.SIGTERM && sig != syscall.SIGINT && sig != syscall.SIGQUIT {
 		r.process.RelaySignal(sig, time.Now())
 		return
 	}
@@ -279,7 +279,7 @@ func (r *commandRunner) relaySignal(sig syscall.Signal) {
 	if r.beforeStopDoneCh == nil {
 		r.beforeStopDoneCh = make(chan struct{})
 		go func() {
-			r.cfg.BeforeStop()
+			r.cfg.OnBeforeStop()
 			close(r.beforeStopDoneCh)
 		}()
 	}
@@ -287,7 +287,7 @@ func (r *commandRunner) relaySignal(sig syscall.Signal) {
 
 // outcomeFromStatus converts the guard's status to an Outcome. If the command exited on its own, its exit code
 // is used even if we only see it after the lock has expired, which can happen on a busy machine.
-func (r *commandRunner) outcomeFromStatus(status guard.Status) Outcome {
+func (r *commandRunner) outcomeFromStatus(status guard.ExitStatus) Outcome {
 	killed := r.sentSIGKILL && status.Signaled() && status.Signal() == syscall.SIGKILL
 	outcome := Outcome{ExitCode: status.ExitCode(), LockLost: killed || status.StopRequested || status.TimedOut || status.GuardDied}
 	if status.Signaled() {

@@ -74,7 +74,7 @@ func startScriptWithConfig(t *testing.T, validity GrantValidity, cfg Config, scr
 	r := runningJob{bufio.NewReader(out), make(chan Outcome, 1), make(chan time.Time, 1)}
 	go func() {
 		outcome, err := Run(
-			Command{Path: path, Args: []string{"sh", "-c", script}, Env: os.Environ(), Files: [3]*os.File{in, w, os.Stderr}},
+			Command{Path: path, Args: []string{"sh", "-c", script}, Env: os.Environ(), StdioFiles: [3]*os.File{in, w, os.Stderr}},
 			validity, cfg)
 		r.exitTimeCh <- time.Now()
 		assert.NoError(t, err)

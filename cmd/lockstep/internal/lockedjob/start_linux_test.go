@@ -19,8 +19,8 @@ func TestGuardStartsBeforeOtherPackagesInit(t *testing.T) {
 	reader, writer, err := os.Pipe()
 	require.NoError(t, err)
 	defer reader.Close()
-	p, err := guard.Start(guard.Spec{
-		Path: "/bin/true", Args: []string{"true"}, Env: []string{"GODEBUG=inittrace=1"}, Files: [3]*os.File{os.Stdin, writer, writer},
+	p, err := guard.Start(guard.CommandSpec{
+		Path: "/bin/true", Args: []string{"true"}, Env: []string{"GODEBUG=inittrace=1"}, StdioFiles: [3]*os.File{os.Stdin, writer, writer},
 	}, time.Now().Add(time.Hour))
 	require.NoError(t, err)
 	require.NoError(t, writer.Close())

@@ -22,7 +22,7 @@ func OwningClusters(ctx context.Context, c *client.Client, prefix string, option
 	if err != nil || len(all) == 1 || prefix == "/" || isSpreadNamespace(ctx, all, prefix) {
 		return all, err
 	}
-	read, err := ProbePrefix(ctx, c, prefix, options...) // the response identifies the cluster that owns prefix
+	read, err := CheckPrefixListable(ctx, c, prefix, options...) // the response identifies the cluster that owns prefix
 	if err != nil {
 		return nil, err
 	}

@@ -19,8 +19,8 @@ type LockLister interface {
 	ListLocks(ctx context.Context, prefix string, opts ...client.ReadOption) *client.List[client.LockInfo]
 }
 
-// ProbePrefix checks that a prefix can be listed, and returns the read metadata.
-func ProbePrefix(ctx context.Context, c LockLister, prefix string, options ...client.ReadOption) (client.ReadInfo, error) {
+// CheckPrefixListable checks that a prefix can be listed, and returns the read metadata.
+func CheckPrefixListable(ctx context.Context, c LockLister, prefix string, options ...client.ReadOption) (client.ReadInfo, error) {
 	list := c.ListLocks(ctx, prefix, append(slices.Clip(options), client.ReadPageSize(1))...)
 	for _, err := range list.All() {
 		return list.ReadInfo(), err

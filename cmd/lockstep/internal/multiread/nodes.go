@@ -98,15 +98,15 @@ func MemberStatuses(ctx context.Context, c *client.Cluster, members []client.Mem
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			status, err := admin.New(c).Status(ctx, m.Address)
-			nodes[i].OtherProtocol = errors.Is(err, client.ReasonIncompatibleVersion)
-			nodes[i].Unreachable = err != nil && !errors.Is(err, client.ErrNotPermitted) && !nodes[i].OtherProtocol
+			nodes[i].UsesOtherProtocol = errors.Is(err, client.ReasonIncompatibleVersion)
+			nodes[i].Unreachable = err != nil && !errors.Is(err, client.ErrNotPermitted) && !nodes[i].UsesOtherProtocol
 			switch {
 			case err == nil:
 				nodes[i] = matchStatusToMember(m, &status)
 			case ctx.Err() != nil:
-				nodes[i].Problem = fmt.Sprintf("no response within %v", timeout)
+				nodes[i].ConnectionProblem = fmt.Sprintf("no response within %v", timeout)
 			default:
-				nodes[i].Problem = strings.TrimPrefix(cli.FormatError(err), m.Address+": ")
+				nodes[i].ConnectionProblem = strings.TrimPrefix(cli.FormatError(err), m.Address+": ")
 			}
 		})
 	}
@@ -132,7 +132,7 @@ func FetchUnreachableViaEndpoint(ctx context.Context, c *client.Cluster, nodes [
 		if found.Node == cluster.Node {
 			route = "at the endpoint"
 		}
-		nodes[i].Status, nodes[i].Problem = found.Status, found.Node+" is reachable "+route+", but not at its advertised address"
+		nodes[i].Status, nodes[i].ConnectionProblem = found.Status, found.Node+" is reachable "+route+", but not at its advertised address"
 	}
 }
 
@@ -142,7 +142,7 @@ func matchStatusToMember(m client.Member, status *admin.Status) render.NodeStatu
 	if status.Node == m.Node {
 		return render.NodeStatus{Node: m.Node, Address: m.Address, Status: status}
 	}
-	return render.NodeStatus{Node: m.Node, Address: m.Address, Problem: fmt.Sprintf("%s is responding at this address; "+
+	return render.NodeStatus{Node: m.Node, Address: m.Address, ConnectionProblem: fmt.Sprintf("%s is responding at this address; "+
 		"if this machine should be %s, restore that node's configuration, certificates and data", status.Node, m.Node)}
 }
 

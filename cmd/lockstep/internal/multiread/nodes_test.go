@@ -22,10 +22,10 @@ func TestWrongNodeAtMemberAddress(t *testing.T) {
 	m := client.Member{Node: "n3", Address: "10.0.0.3:7411"}
 	misled := matchStatusToMember(m, &admin.Status{Node: "n2", JoinWaitReason: "run `lockstep members replace n2`"})
 	assert.Nil(t, misled.Status)
-	assert.Contains(t, misled.Problem, "n2 is responding at this address; if this machine should be n3")
+	assert.Contains(t, misled.ConnectionProblem, "n2 is responding at this address; if this machine should be n3")
 	right := matchStatusToMember(m, &admin.Status{Node: "n3"})
 	assert.NotNil(t, right.Status)
-	assert.Empty(t, right.Problem)
+	assert.Empty(t, right.ConnectionProblem)
 }
 
 func TestStatusViaWipedNodeDiscoversMembers(t *testing.T) {

@@ -19,12 +19,12 @@ const maxResponseItems = 10_000
 // newTooManyToSortError returns the error for sorted results that do not fit in one response. They cannot
 // be paginated, because entries could change position between requests and be skipped or repeated.
 func newTooManyToSortError(sorted int, total uint64, hint string) error {
-	return &cli.Error{Text: fmt.Sprintf("--sort can return only the first %d of %d entries", sorted, total), Code: cli.ExitUsage, Hint: hint}
+	return &cli.Error{Message: fmt.Sprintf("--sort can return only the first %d of %d entries", sorted, total), ExitCode: cli.ExitUsage, Hint: hint}
 }
 
 // errMovedDuringListing aborts a listing if a range moves, since paths could otherwise be duplicated or omitted.
 var errMovedDuringListing error = &cli.Error{
-	Text: "the listing is incomplete, because paths moved between clusters", Code: cli.ExitUnavailable, Hint: "run the command again",
+	Message: "the listing is incomplete, because paths moved between clusters", ExitCode: cli.ExitUnavailable, Hint: "run the command again",
 }
 
 // printPageSize is the number of items to buffer before printing them.

@@ -60,8 +60,8 @@ type BulkChange struct {
 	// itemNoun is "grants" or "values", for use in messages.
 	itemNoun string
 	items    []Item
-	// newerGrantCount is the number of grants that were skipped because they were created after the initial scan.
-	newerGrantCount int
+	// skippedNewGrantCount is the number of grants that were skipped because they were created after the initial scan.
+	skippedNewGrantCount int
 }
 
 // scanLocks calls visit for each lock in the subtree that the client has permission to read.
@@ -81,8 +81,8 @@ func (c *BulkChange) scanLocks(ctx context.Context, visit func(client.LockInfo))
 // itemRequestFunc changes one item.
 type itemRequestFunc func(context.Context, *Item) (Outcome, error)
 
-// applyToUntouched sends a request for each untouched item. It continues past rejections, but stops on any other error.
-func (c *BulkChange) applyToUntouched(ctx context.Context, send itemRequestFunc) error {
+// applyToUntouchedItems sends a request for each untouched item. It continues past rejections, but stops on any other error.
+func (c *BulkChange) applyToUntouchedItems(ctx context.Context, send itemRequestFunc) error {
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(maxConcurrentRequests)
 	requestCtx, abandon := context.WithCancel(context.WithoutCancel(ctx))

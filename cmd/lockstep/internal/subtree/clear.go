@@ -23,7 +23,7 @@ func (c *BulkChange) ClearValues(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.applyToUntouched(ctx, func(ctx context.Context, item *Item) (Outcome, error) {
+	return c.applyToUntouchedItems(ctx, func(ctx context.Context, item *Item) (Outcome, error) {
 		_, err := sessions[item.clusterName].SetValue(ctx, item.Path, nil, client.IfVersion(item.Version))
 		return OutcomeCleared, err
 	})

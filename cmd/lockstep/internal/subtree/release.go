@@ -42,7 +42,7 @@ func (c *BulkChange) ReleaseGrants(ctx context.Context, revokeGrant RevokeFunc) 
 		}
 		return OutcomeRevoking, err
 	}
-	if err := c.applyToUntouched(ctx, revoke); err != nil {
+	if err := c.applyToUntouchedItems(ctx, revoke); err != nil {
 		return err
 	}
 	return c.awaitGrantsReleased(ctx, revoke)
@@ -59,7 +59,7 @@ func (c *BulkChange) awaitGrantsReleased(ctx context.Context, revoke itemRequest
 		if pause == progressInterval {
 			c.Out.Notef("waiting for %d of %d grants to be released", pending, len(c.items))
 		}
-		if err := c.applyToUntouched(ctx, revoke); err != nil {
+		if err := c.applyToUntouchedItems(ctx, revoke); err != nil {
 			return err
 		}
 		if !cli.Sleep(ctx, pause) {
@@ -104,6 +104,6 @@ func (c *BulkChange) refreshOutcomes(ctx context.Context) (pending int, err erro
 			pending++
 		}
 	}
-	c.newerGrantCount = len(held)
+	c.skippedNewGrantCount = len(held)
 	return pending, nil
 }

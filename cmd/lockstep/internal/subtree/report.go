@@ -91,8 +91,8 @@ func (c *BulkChange) printSummary(counts map[Outcome]int) {
 	if counts[OutcomeRevoking] > 0 {
 		c.Out.Notef("some holders have not released their locks yet; if they are no longer running, add --now")
 	}
-	if c.newerGrantCount > 0 {
+	if c.skippedNewGrantCount > 0 {
 		c.Out.Notef("skipped grants created after the command started: %d; to list them, run: lockstep locks %s",
-			c.newerGrantCount, prose.SafeShellArg(c.RootPath, "PATH"))
+			c.skippedNewGrantCount, prose.SafeShellArg(c.RootPath, "PATH"))
 	}
 }

@@ -39,7 +39,7 @@ func (s *Sampler) sampleFederation(ctx context.Context) (render.TopSample, error
 		}
 		parts[i].Cluster.Cluster = c.Name()
 		if err != nil {
-			parts[i].Cluster.Problem = cli.FormatError(err)
+			parts[i].Cluster.ConnectionProblem = cli.FormatError(err)
 		}
 		return err
 	})...)

@@ -40,7 +40,7 @@ func (s *Sampler) sampleCluster(ctx context.Context, c *client.Cluster) (render.
 	t := render.TopSample{Cluster: render.NewClusterStatus(s.FetchNodeStatuses(ctx, c)), RequestsPerSecond: map[string]float64{}}
 	s.computeRates(&t, time.Now())
 	options := []client.ReadOption{client.ReadWithoutLeases()} // leases would crowd out the sessions
-	if !t.Cluster.Quorum {
+	if !t.Cluster.HasQuorum {
 		options = append(options, client.ReadStale(client.AnyAge)) // stale reads work without a quorum
 	}
 	if err := s.addTopLocks(ctx, c, &t, options); err != nil && !errors.Is(err, client.ReasonMoved) {
@@ -105,16 +105,16 @@ func (s *Sampler) computeRates(t *render.TopSample, now time.Time) {
 		before[n.Node] = n.Status
 	}
 	if !s.lastSampleAt.IsZero() {
-		t.Period = now.Sub(s.lastSampleAt)
+		t.SamplePeriod = now.Sub(s.lastSampleAt)
 	}
 	for _, n := range t.Cluster.Nodes {
 		old := before[n.Node]
-		if n.Status == nil || old == nil || t.Period <= 0 || n.Status.Uptime < old.Uptime {
+		if n.Status == nil || old == nil || t.SamplePeriod <= 0 || n.Status.Uptime < old.Uptime {
 			continue // a sample is missing, or a restart has reset the counters
 		}
-		t.RequestsPerSecond[n.Node] = float64(n.Status.Requests-old.Requests) / t.Period.Seconds()
+		t.RequestsPerSecond[n.Node] = float64(n.Status.Requests-old.Requests) / t.SamplePeriod.Seconds()
 		if n.Node == t.Cluster.Leader && n.Status.LastToken >= old.LastToken {
-			t.GrantsPerSecond = float64(n.Status.LastToken-old.LastToken) / t.Period.Seconds()
+			t.GrantsPerSecond = float64(n.Status.LastToken-old.LastToken) / t.SamplePeriod.Seconds()
 		}
 	}
 	s.lastStatus, s.lastSampleAt = t.Cluster, now

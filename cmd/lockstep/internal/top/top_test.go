@@ -33,7 +33,7 @@ func TestSamplerReportsRatesAndTopLocks(t *testing.T) {
 		sampler := &Sampler{Client: cl, FetchNodeStatuses: nodes, Prefix: "/jobs"}
 		first, err := sampler.Sample(t.Context())
 		require.NoError(t, err)
-		assert.Zero(t, first.Period)
+		assert.Zero(t, first.SamplePeriod)
 		for i := range 10 {
 			_, err := s.Lock(fmt.Sprintf("/jobs/%d", i)).Acquire(t.Context())
 			require.NoError(t, err)
@@ -45,7 +45,7 @@ func TestSamplerReportsRatesAndTopLocks(t *testing.T) {
 		require.NoError(t, err)
 		assert.InDelta(t, 11.0/5, second.GrantsPerSecond, 0.01)
 		assert.Len(t, second.Locks, 10)
-		assert.Equal(t, "builder", second.Locks[0].Holder)
+		assert.Equal(t, "builder", second.Locks[0].OldestHolder)
 		assert.InDelta(t, 5, second.Locks[0].HoldTime.Seconds(), 0.1)
 		for i := range 2 * maxRowsPerSortOrder { // these sort before the contended lock
 			_, err := s.Lock(fmt.Sprintf("/jobs/1-%d", i)).Acquire(t.Context())
@@ -62,7 +62,7 @@ func TestSamplerReportsRatesAndTopLocks(t *testing.T) {
 			third.Sort(render.SortByQueueLength)
 			assert.Equal(t, "/jobs/7", third.Locks[0].Path)
 			assert.Equal(t, "/jobs/1-199", third.Locks[1].Path, "it has rejected an attempt")
-			assert.Equal(t, "tester", third.Locks[0].Waiter)
+			assert.Equal(t, "tester", third.Locks[0].FirstWaiter)
 			assert.InDelta(t, 2, third.Locks[0].WaitTime.Seconds(), 0.1)
 		})
 		_, err = c.Session(t, client.WithLabel("tester")).Lock("/jobs/7").Acquire(waits)
@@ -82,12 +82,12 @@ func keyPressMsg(r rune) tea.Msg { return tea.KeyPressMsg{Code: r, Text: string(
 
 func TestScreenRendersAndHandlesKeys(t *testing.T) {
 	busy := render.TopSample{
-		Cluster: render.ClusterStatus{Cluster: "dev", Leader: "n1", Quorum: true, Nodes: []render.NodeStatus{{Node: "n1", Status: new(admin.Status)}}},
+		Cluster: render.ClusterStatus{Cluster: "dev", Leader: "n1", HasQuorum: true, Nodes: []render.NodeStatus{{Node: "n1", Status: new(admin.Status)}}},
 	}
 	for i := range 100 {
 		busy.Locks = append(busy.Locks,
-			render.TopLock{Path: fmt.Sprintf("/q%d", i), Waiters: uint32(i), HoldTime: time.Duration(100 - i), Holders: 1})
-		busy.Sessions = append(busy.Sessions, render.TopSession{Session: client.SessionID(i), Grants: 1})
+			render.TopLock{Path: fmt.Sprintf("/q%d", i), WaiterCount: uint32(i), HoldTime: time.Duration(100 - i), HolderCount: 1})
+		busy.Sessions = append(busy.Sessions, render.TopSession{Session: client.SessionID(i), GrantCount: 1})
 	}
 	s := tea.Model(newScreenModel(t.Context(), Config{RefreshInterval: time.Second, SortOrder: render.SortByQueueLength, FormatError: error.Error}))
 	s, next := applyMessages(s, tea.WindowSizeMsg{Width: 60, Height: 20}, sampleResultMsg{sample: busy})

@@ -32,16 +32,16 @@ type AccessControl struct {
 	// TokenFile is the path of a file with a bearer token. The server reads it for each request that sends a
 	// token, so it can be replaced at any time.
 	TokenFile string
-	// Principals lists the client names or patterns, such as mon-*, that may authenticate with a
+	// AllowedPrincipals lists the client names or patterns, such as mon-*, that may authenticate with a
 	// certificate. The TLS configuration is responsible for verifying the certificates.
-	Principals []string
+	AllowedPrincipals []string
 	// IdentifyCert extracts the principal and node ID from a verified certificate chain. It is required if
 	// TLS is enabled.
 	IdentifyCert func(shown []*x509.Certificate) (principal, node string, err error)
 	// AllowedHosts lists accepted host names or patterns other than localhost, for use behind a local proxy.
 	AllowedHosts []string
-	// RevocationReason, if set, returns an error for a revoked client certificate.
-	RevocationReason func(transport.Peer) error
+	// CheckRevocation, if set, returns an error for a revoked client certificate.
+	CheckRevocation func(transport.Peer) error
 }
 
 // CheckTokenFile returns an error if the file has no usable token.
@@ -117,13 +117,13 @@ var (
 )
 
 func (a AccessControl) authorize(r *http.Request) error {
-	if a.TokenFile == "" && len(a.Principals) == 0 {
+	if a.TokenFile == "" && len(a.AllowedPrincipals) == 0 {
 		return errAuthNotConfigured
 	}
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		leaf := r.TLS.PeerCertificates[0]
 		principal, node, err := a.IdentifyCert(r.TLS.PeerCertificates)
-		if err == nil && slices.ContainsFunc(a.Principals, func(pattern string) bool { return authz.MatchesPattern(pattern, principal) }) {
+		if err == nil && slices.ContainsFunc(a.AllowedPrincipals, func(pattern string) bool { return authz.MatchesPattern(pattern, principal) }) {
 			return a.checkRevoked(transport.Peer{
 				Principal: principal, Node: node, Address: r.RemoteAddr, CertSerial: leaf.SerialNumber.Text(16), IssuedAt: certs.IssueTime(leaf),
 			})
@@ -145,10 +145,10 @@ func (a AccessControl) authorize(r *http.Request) error {
 }
 
 func (a AccessControl) checkRevoked(peer transport.Peer) error {
-	if a.RevocationReason == nil {
+	if a.CheckRevocation == nil {
 		return nil
 	}
-	if err := a.RevocationReason(peer); err != nil {
+	if err := a.CheckRevocation(peer); err != nil {
 		return fmt.Errorf("permission denied: %w", err)
 	}
 	return nil

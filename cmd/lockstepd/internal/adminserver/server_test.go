@@ -113,9 +113,9 @@ func httpGet(t *testing.T, cfg *tls.Config, url, bearer string) (status int, bod
 func TestTokenAndCertificateAuthentication(t *testing.T) {
 	a, foreign := newTestCA(t), newTestCA(t)
 	file := writeTempFile(t, testToken+"\n", 0o600)
-	both := AccessControl{TokenFile: file, Principals: []string{"prometheus"}}
+	both := AccessControl{TokenFile: file, AllowedPrincipals: []string{"prometheus"}}
 	revoked := both
-	revoked.RevocationReason = func(peer transport.Peer) error {
+	revoked.CheckRevocation = func(peer transport.Peer) error {
 		if peer.Principal == "prometheus" && peer.CertSerial != "" && !peer.IssuedAt.IsZero() {
 			return errors.New("it is revoked")
 		}
@@ -133,7 +133,7 @@ func TestTokenAndCertificateAuthentication(t *testing.T) {
 		"wrong token":                        {both, "/metrics", testToken + "0", "", 401, "the token does not match"},
 		"empty token":                        {both, "/metrics", " ", "", 401, "permission denied"},
 		"certificate":                        {both, "/metrics", "", "prometheus", 200, "secret"},
-		"certificate that matches a pattern": {AccessControl{Principals: []string{"prom*"}}, "/metrics", "", "prometheus", 200, "secret"},
+		"certificate that matches a pattern": {AccessControl{AllowedPrincipals: []string{"prom*"}}, "/metrics", "", "prometheus", 200, "secret"},
 		"revoked certificate":                {revoked, "/metrics", "", "prometheus", 401, "it is revoked"},
 		"unlisted principal":                 {both, "/metrics", "", "backup", 401, "admin.principals"},
 		"unlisted principal with the token":  {both, "/metrics", testToken, "backup", 200, "secret"},
@@ -141,7 +141,7 @@ func TestTokenAndCertificateAuthentication(t *testing.T) {
 		"no access configured": {
 			AccessControl{}, "/metrics", testToken, "prometheus", 401, "until admin.token or admin.principals is configured",
 		},
-		"token without a file": {AccessControl{Principals: []string{"x"}}, "/metrics", testToken, "", 401, "permission denied"},
+		"token without a file": {AccessControl{AllowedPrincipals: []string{"x"}}, "/metrics", testToken, "", 401, "permission denied"},
 		"unusable token file":  {AccessControl{TokenFile: writeTempFile(t, testToken, 0o644)}, "/metrics", testToken, "", 401, "lockstepd serve --check"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -251,7 +251,7 @@ func TestCustomServerCertificateIsReloaded(t *testing.T) {
 	cert, key := writeTempFile(t, string(pair.Cert), 0o600), writeTempFile(t, string(pair.Key), 0o600)
 	keyPair, err := LoadKeyPair(cert, key)
 	require.NoError(t, err)
-	address := startServer(t, Config{TLS: NewTLSConfig(a.issueNodeCredentials(t), keyPair), Access: AccessControl{Principals: []string{"prometheus"}}})
+	address := startServer(t, Config{TLS: NewTLSConfig(a.issueNodeCredentials(t), keyPair), Access: AccessControl{AllowedPrincipals: []string{"prometheus"}}})
 	cfg := a.clientTLSConfig(t, "prometheus")
 	_, _, err = httpGet(t, cfg, "https://"+address+"/metrics", "")
 	require.ErrorContains(t, err, "unknown authority")

@@ -97,7 +97,7 @@ func Run(ctx context.Context, forceCh <-chan struct{}, cfg Config, deps Deps) er
 	c := newSupervisor(clusters, cfg, deps)
 	if cfg.HTTPPort != 0 {
 		var httpServer io.Closer
-		c.httpURL, httpServer, err = servePlaintextHTTP(layout, c.firstClusterPlan, cfg.HTTPPort)
+		c.httpURL, httpServer, err = servePlaintextHTTP(layout, c.firstTopology, cfg.HTTPPort)
 		if err != nil {
 			return err
 		}
@@ -120,13 +120,13 @@ func Run(ctx context.Context, forceCh <-chan struct{}, cfg Config, deps Deps) er
 }
 
 type supervisor struct {
-	dirLayout        localcluster.DirLayout
-	firstClusterPlan *localcluster.Topology
-	deps             Deps
-	processes        []*nodeProcess
-	verbose          bool
-	outputMu         sync.Mutex
-	failedNodeCount  atomic.Int32
+	dirLayout       localcluster.DirLayout
+	firstTopology   *localcluster.Topology
+	deps            Deps
+	processes       []*nodeProcess
+	verbose         bool
+	outputMu        sync.Mutex
+	failedNodeCount atomic.Int32
 	// httpURL is the URL of the plaintext HTTP API, or empty if it is disabled.
 	httpURL string
 	// anonymousRedisPrincipal is the principal for unauthenticated Redis clients, or empty if they must log in.
@@ -137,7 +137,7 @@ type supervisor struct {
 }
 
 func newSupervisor(clusters []clusterSpec, cfg Config, deps Deps) *supervisor {
-	c := &supervisor{dirLayout: clusters[0].dirLayout, firstClusterPlan: clusters[0].plan, otherClusters: clusters[1:], deps: deps, verbose: cfg.Verbose}
+	c := &supervisor{dirLayout: clusters[0].dirLayout, firstTopology: clusters[0].topology, otherClusters: clusters[1:], deps: deps, verbose: cfg.Verbose}
 	if len(clusters) > 1 {
 		c.deps.ServeArgs = slices.Concat(deps.ServeArgs, localcluster.FederationFlags(federationName))
 	}
@@ -148,7 +148,7 @@ func newSupervisor(clusters []clusterSpec, cfg Config, deps Deps) *supervisor {
 }
 
 func (c *supervisor) addNodeProcesses(s clusterSpec, color bool) {
-	for _, m := range s.plan.Members {
+	for _, m := range s.topology.Members {
 		prefix := m.Node + " | "
 		if color {
 			prefix = fmt.Sprintf("\x1b[%dm%s |\x1b[0m ", 36-len(c.processes)%6, m.Node)
@@ -195,7 +195,7 @@ func (c *supervisor) run(ctx context.Context, forceCh <-chan struct{}) error {
 	for _, s := range c.allClusters() {
 		go func() {
 			if err := s.initCluster(supervised); err != nil && supervised.Err() == nil {
-				c.printf("Failed to create cluster %s: %v", s.plan.Cluster, err)
+				c.printf("Failed to create cluster %s: %v", s.topology.Cluster, err)
 			}
 		}()
 	}
@@ -257,12 +257,12 @@ func (c *supervisor) printBannerWhenHealthy(ctx context.Context) {
 	warned := false
 	for range time.Tick(healthPollInterval) {
 		checkCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
-		health := c.deps.CheckHealth(checkCtx, c.dirLayout, c.firstClusterPlan)
+		health := c.deps.CheckHealth(checkCtx, c.dirLayout, c.firstTopology)
 		cancel()
 		switch {
 		case ctx.Err() != nil:
 			return
-		case health.Leader != "" && health.RespondingNodes >= len(c.firstClusterPlan.Members)-int(c.failedNodeCount.Load()):
+		case health.Leader != "" && health.RespondingNodes >= len(c.firstTopology.Members)-int(c.failedNodeCount.Load()):
 			if len(c.otherClusters) > 0 {
 				if err := setUpFederation(ctx, c.allClusters()); err != nil {
 					c.printf("Failed to set up the federation: %v. Run `lockstep routes` to check its state.", err)
@@ -274,7 +274,7 @@ func (c *supervisor) printBannerWhenHealthy(ctx context.Context) {
 		case !warned && time.Since(startedAt) > unhealthyWarningDelay:
 			warned = true
 			c.printf("The cluster is still unhealthy after %v: %d of %d nodes are up (leader: %s). Restart with --log-level info for details.",
-				unhealthyWarningDelay, health.RespondingNodes, len(c.firstClusterPlan.Members), cmp.Or(health.Leader, "none"))
+				unhealthyWarningDelay, health.RespondingNodes, len(c.firstTopology.Members), cmp.Or(health.Leader, "none"))
 		}
 	}
 }
@@ -282,7 +282,7 @@ func (c *supervisor) printBannerWhenHealthy(ctx context.Context) {
 // allMembers returns the nodes of all clusters, in the same order as c.processes.
 func (c *supervisor) allMembers() (all []localcluster.Member) {
 	for _, s := range c.allClusters() {
-		all = append(all, s.plan.Members...)
+		all = append(all, s.topology.Members...)
 	}
 	return all
 }

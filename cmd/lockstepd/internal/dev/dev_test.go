@@ -131,7 +131,7 @@ func TestBannerCommandsTargetThisCluster(t *testing.T) {
 	t.Setenv(clientconfig.EnvConfig, os.DevNull)
 	require.NoError(t, os.MkdirAll("data/client", 0o700))
 	require.NoError(t, os.WriteFile("data/client/endpoints", []byte("127.0.0.1:7411\n"), 0o600))
-	c := &supervisor{dirLayout: localcluster.DirLayout{RootDir: "./data"}, firstClusterPlan: &localcluster.Topology{}}
+	c := &supervisor{dirLayout: localcluster.DirLayout{RootDir: "./data"}, firstTopology: &localcluster.Topology{}}
 	assert.Contains(t, c.formatBanner(Health{}, 0), "lock /demo -- sh")
 	require.NoError(t, os.WriteFile("client.yaml", []byte("clusters: {orders: {endpoints: ['a:1'], ca: a, cert: b, key: c}}\n"), 0o600))
 	t.Setenv(clientconfig.EnvConfig, "client.yaml")
@@ -176,9 +176,9 @@ func TestUncleanShutdownShowsNodeOutput(t *testing.T) {
 
 func TestWritesValidConfigurations(t *testing.T) {
 	dir := t.TempDir()
-	plan, err := localcluster.DirLayout{RootDir: dir}.Prepare(5, localcluster.DefaultBasePorts())
+	topology, err := localcluster.DirLayout{RootDir: dir}.Prepare(5, localcluster.DefaultBasePorts())
 	require.NoError(t, err)
-	for _, m := range plan.Members {
+	for _, m := range topology.Members {
 		l := nodeconfig.New()
 		require.NoError(t, l.ReadFile(localcluster.DirLayout{RootDir: dir}.NodeConfigPath(m.Node)))
 		require.NoError(t, l.Validate())

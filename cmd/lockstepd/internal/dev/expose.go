@@ -77,14 +77,14 @@ func withClientFiles(layout localcluster.DirLayout, api http.Handler) http.Handl
 // advertisedAddress replaces a wildcard IP in a listen address with the advertised host.
 func (c *supervisor) advertisedAddress(listen string) string {
 	if address, err := netip.ParseAddrPort(listen); err == nil && address.Addr().IsUnspecified() {
-		return localcluster.WithHost(listen, c.firstClusterPlan.AdvertiseHost)
+		return localcluster.WithHost(listen, c.firstTopology.AdvertiseHost)
 	}
 	return listen
 }
 
 // formatRemoteClientHint returns the banner section for remote clients, or "" if they cannot download credentials.
 func (c *supervisor) formatRemoteClientHint() string {
-	if c.firstClusterPlan.AdvertiseHost == "" || c.httpURL == "" {
+	if c.firstTopology.AdvertiseHost == "" || c.httpURL == "" {
 		return ""
 	}
 	return fmt.Sprintf("\nTo connect from another container, first download the client credentials:\n"+

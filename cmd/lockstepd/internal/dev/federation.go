@@ -28,16 +28,16 @@ const (
 	clusterPortOffset = 100
 )
 
-// clusterSpec pairs a cluster's plan with its directory layout.
+// clusterSpec pairs a cluster's topology with its directory layout.
 type clusterSpec struct {
 	dirLayout localcluster.DirLayout
-	plan      *localcluster.Topology
+	topology  *localcluster.Topology
 }
 
 // initCluster waits for the nodes to start, and creates the cluster unless it exists.
 func (s clusterSpec) initCluster(ctx context.Context) error {
-	c, err := client.Open(ctx, client.WithDataDir(s.dirLayout.RootDir), client.WithCluster(s.plan.Cluster),
-		client.WithEndpoints(s.plan.LocalAddresses()...), client.WithAgent(version.UserAgent("lockstepd-dev")), client.WithBackgroundConnect())
+	c, err := client.Open(ctx, client.WithDataDir(s.dirLayout.RootDir), client.WithCluster(s.topology.Cluster),
+		client.WithEndpoints(s.topology.LocalAddresses()...), client.WithAgent(version.UserAgent("lockstepd-dev")), client.WithBackgroundConnect())
 	if err != nil {
 		return err
 	}
@@ -58,11 +58,11 @@ func prepareClusterFiles(first localcluster.DirLayout, cfg Config) (clusters []c
 	for i := 1; i < MaxClusters; i++ {
 		name := string(rune('a' + i))
 		layout := localcluster.DirLayout{RootDir: filepath.Join(first.RootDir, name), ClusterName: name, SharedCADir: first.CADir(), AdvertiseHost: first.AdvertiseHost}
-		plan, err := layout.ReadTopology()
+		topology, err := layout.ReadTopology()
 		if err != nil {
 			return nil, err
 		}
-		if plan != nil || i < cfg.ClusterCount {
+		if topology != nil || i < cfg.ClusterCount {
 			layouts = append(layouts, layout)
 		}
 	}
@@ -71,18 +71,18 @@ func prepareClusterFiles(first localcluster.DirLayout, cfg Config) (clusters []c
 			localcluster.ErrDataDirUnusable, first.RootDir, len(layouts), cfg.ClusterCount)
 	}
 	for i, layout := range layouts {
-		plan, err := layout.Prepare(cfg.NodeCount, localcluster.BasePorts{ListenPort: cfg.BasePorts.ListenPort + i*clusterPortOffset, AdminPort: cfg.BasePorts.AdminPort + i*clusterPortOffset})
+		topology, err := layout.Prepare(cfg.NodeCount, localcluster.BasePorts{ListenPort: cfg.BasePorts.ListenPort + i*clusterPortOffset, AdminPort: cfg.BasePorts.AdminPort + i*clusterPortOffset})
 		if err != nil {
 			return nil, err
 		}
-		cfg.NodeCount = len(plan.Members)
-		clusters = append(clusters, clusterSpec{layout, plan})
+		cfg.NodeCount = len(topology.Members)
+		clusters = append(clusters, clusterSpec{layout, topology})
 	}
 	return clusters, nil
 }
 
 func (c *supervisor) allClusters() []clusterSpec {
-	return append([]clusterSpec{{c.dirLayout, c.firstClusterPlan}}, c.otherClusters...)
+	return append([]clusterSpec{{c.dirLayout, c.firstTopology}}, c.otherClusters...)
 }
 
 // setUpFederation adds new clusters to the federation, creating the federation first if necessary. Clusters
@@ -93,7 +93,7 @@ func setUpFederation(ctx context.Context, clusters []clusterSpec) error {
 	var clients []*client.Client
 	var tables []*routes.Table
 	for _, s := range clusters {
-		c, err := client.Open(ctx, client.WithDataDir(s.dirLayout.RootDir), client.WithCluster(s.plan.Cluster),
+		c, err := client.Open(ctx, client.WithDataDir(s.dirLayout.RootDir), client.WithCluster(s.topology.Cluster),
 			client.WithAgent(version.UserAgent("lockstepd-dev")))
 		if err != nil {
 			return err
@@ -110,14 +110,14 @@ func setUpFederation(ctx context.Context, clusters []clusterSpec) error {
 	o := federation.New(clients[home])
 	defer o.Close()
 	if !hasRoutes(tables[home]) {
-		if err := o.Activate(ctx, clusters[home].plan.Cluster, federation.ActivateOptions{NewFederation: true}); err != nil {
+		if err := o.Activate(ctx, clusters[home].topology.Cluster, federation.ActivateOptions{NewFederation: true}); err != nil {
 			return err
 		}
 	}
 	var failed error
 	for i, s := range clusters {
 		if i != home && !hasRoutes(tables[i]) {
-			_, err := o.Add(ctx, s.plan.Addresses(), federation.SyncOptions{})
+			_, err := o.Add(ctx, s.topology.Addresses(), federation.SyncOptions{})
 			failed = errors.Join(failed, err)
 		}
 	}
@@ -131,7 +131,7 @@ func (c *supervisor) formatShardingHint(lockstep, dataFlag string) (lines string
 	}
 	var names []string
 	for _, s := range c.allClusters() {
-		names = append(names, s.plan.Cluster)
+		names = append(names, s.topology.Cluster)
 	}
 	return fmt.Sprintf("\nLocks are sharded across clusters %[1]s (see docs/operate/sharding.md). To move a path, run:\n"+
 		"  %[2]s routes move /demo --to %[4]s%[3]s\n  %[2]s routes%[3]s\n", strings.Join(names, ", "), lockstep, dataFlag, names[1])

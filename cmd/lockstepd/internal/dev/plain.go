@@ -15,9 +15,9 @@ const DefaultHTTPPort = 7410
 
 // servePlaintextHTTP serves the web UI and the HTTP API without TLS or authentication, and returns the base
 // URL. It proxies requests to the cluster using the operator's client certificate.
-func servePlaintextHTTP(layout localcluster.DirLayout, plan *localcluster.Topology, port uint16) (address string, server io.Closer, err error) {
+func servePlaintextHTTP(layout localcluster.DirLayout, topology *localcluster.Topology, port uint16) (address string, server io.Closer, err error) {
 	listen := uiproxy.Listen
-	if plan.AdvertiseHost != "" {
+	if topology.AdvertiseHost != "" {
 		listen = listenOnAllInterfaces
 	}
 	listener, err := listen(port)
@@ -27,10 +27,10 @@ func servePlaintextHTTP(layout localcluster.DirLayout, plan *localcluster.Topolo
 	if err != nil {
 		return "", nil, fmt.Errorf("port %d is %w: choose a different port with --http-port (%w)", port, localcluster.ErrInUse, err)
 	}
-	proxy := uiproxy.NewProxy(uiproxy.ClusterConfig{Addresses: plan.LocalAddresses, Credentials: layout.LoadClientCredentials})
-	if plan.AdvertiseHost != "" {
-		server = uiproxy.Serve(listener, withClientFiles(layout, proxy), plan.AdvertiseHost)
-		return "http://" + localcluster.WithHost(listener.Addr().String(), plan.AdvertiseHost), server, nil
+	proxy := uiproxy.NewProxy(uiproxy.ClusterConfig{Addresses: topology.LocalAddresses, Credentials: layout.LoadClientCredentials})
+	if topology.AdvertiseHost != "" {
+		server = uiproxy.Serve(listener, withClientFiles(layout, proxy), topology.AdvertiseHost)
+		return "http://" + localcluster.WithHost(listener.Addr().String(), topology.AdvertiseHost), server, nil
 	}
 	return "http://" + listener.Addr().String(), uiproxy.Serve(listener, proxy), nil
 }

@@ -15,7 +15,7 @@ import (
 func (c *supervisor) enableRedis(cfg Config) error {
 	first := cfg.RedisAddress
 	for _, s := range c.allClusters() {
-		if err := s.dirLayout.AssignRedisAddresses(s.plan, first); err != nil {
+		if err := s.dirLayout.AssignRedisAddresses(s.topology, first); err != nil {
 			return err
 		}
 		if first.Port() != 0 {
@@ -34,12 +34,12 @@ func (c *supervisor) enableRedis(cfg Config) error {
 // formatRedisHint returns the Redis examples for the banner, or "" if Redis is disabled. dataFlag
 // selects this cluster in the CLI.
 func (c *supervisor) formatRedisHint(lockstep, dataFlag string) (lines string) {
-	if len(c.firstClusterPlan.Members) == 0 || c.firstClusterPlan.Members[0].RedisAddress == "" {
+	if len(c.firstTopology.Members) == 0 || c.firstTopology.Members[0].RedisAddress == "" {
 		return ""
 	}
 	if c.anonymousRedisPrincipal == "" {
 		lines = fmt.Sprintf("  export REDISCLI_AUTH=$(%s passwords issue worker%s)\n", lockstep, dataFlag)
 	}
-	host, port, _ := net.SplitHostPort(c.advertisedAddress(c.firstClusterPlan.Members[0].RedisAddress))
+	host, port, _ := net.SplitHostPort(c.advertisedAddress(c.firstTopology.Members[0].RedisAddress))
 	return lines + fmt.Sprintf("  redis-cli -h %s -p %s SET demo secret NX PX 30000\n", host, port)
 }

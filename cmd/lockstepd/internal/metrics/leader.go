@@ -26,7 +26,7 @@ type leaderMetrics struct {
 	acquireDuration, holdDuration, queueLength        *prometheus.HistogramVec
 	waitsFailed, grantsEnded                          *prometheus.CounterVec
 	leasesExpired                                     *prometheus.CounterVec
-	attemptsRejected                                  *prometheus.CounterVec
+	tryLocksRejected                                  *prometheus.CounterVec
 	rateLimitDecisions, runsEnded                     *prometheus.CounterVec
 	lastFailedRunTime                                 *prometheus.GaugeVec
 	alertIgnoredPaths                                 engine.IgnoredPaths
@@ -74,7 +74,7 @@ func newLeaderMetrics(m *Metrics) leaderMetrics {
 			reasonLabel[engine.EndReason]),
 		leasesExpired: m.registerCounter("lockstep_leases_expired_total",
 			"Total number of expired lease grants and Redis keys, excluding paths in `alerts.ignore`.", namespaceLabelName),
-		attemptsRejected: m.registerCounter("lockstep_attempts_rejected_total",
+		tryLocksRejected: m.registerCounter("lockstep_attempts_rejected_total",
 			"Total number of non-blocking attempts (try-lock, lease, Terraform, Redis) rejected because the lock was held.", namespaceLabelName),
 		rateLimitDecisions: m.registerCounter("lockstep_rate_limit_decisions_total",
 			"Total number of rate limit decisions: `allowed`, `denied` or `queued`. Each poll by a waiter is counted.", namespaceLabelName, "decision"),
@@ -129,7 +129,7 @@ func (m *Metrics) ObserveLeaderApply(_ *engine.Engine, a *replica.AppliedEntry, 
 
 // RecordFailedTryLock implements serve.RequestMeter.
 func (m *Metrics) RecordFailedTryLock(path string) {
-	m.leader.attemptsRejected.WithLabelValues(m.leader.namespaceLabels.labelFor(lockpath.Namespace(path))).Inc()
+	m.leader.tryLocksRejected.WithLabelValues(m.leader.namespaceLabels.labelFor(lockpath.Namespace(path))).Inc()
 }
 
 // recordCommand counts a command and its result.

@@ -100,7 +100,7 @@ func (l *leaderMetrics) newNamespaceMetrics(name string) *namespaceMetrics {
 	n.runsEnded.get(engine.RunUnfinished)
 	n.grantsEnded.get(engine.EndSessionExpired)
 	n.waitsFailed.get(engine.EndWaitTimedOut)
-	l.attemptsRejected.WithLabelValues(name) // the dashboard's sum would be empty if this series were missing
+	l.tryLocksRejected.WithLabelValues(name) // the dashboard's sum would be empty if this series were missing
 	return n
 }
 

@@ -23,16 +23,16 @@ const (
 	// maxMutantsPerRun limits the mutants that share a run. Larger groups need fewer runs, but break the
 	// cluster so early that most of their mutants never take effect.
 	maxMutantsPerRun = 16
-	// If at most maxSoloMutants mutants remain after seedsBeforeSoloRuns seeds, each one is run separately, in case they mask each other.
-	seedsBeforeSoloRuns, maxSoloMutants = 10, 4
+	// If at most maxIsolatedMutants mutants remain after seedsBeforeIsolatedRuns seeds, each one is run separately, in case they mask each other.
+	seedsBeforeIsolatedRuns, maxIsolatedMutants = 10, 4
 	// plansPerSeed is the number of stored plans to run between two random seeds. Stored plans are much shorter than generated ones.
 	plansPerSeed = 4
 )
 
-// Config configures Hunt.
+// Config configures RunUntilCaught.
 type Config struct {
 	Mutants []catalog.Mutant
-	// Seeds lists the seeds for the random runs. Hunt gives up after the last one.
+	// Seeds lists the seeds for the random runs. RunUntilCaught gives up after the last one.
 	Seeds []uint64
 	// Plans optionally lists stored plans. They run in round-robin order between the seeds, with a new schedule each time.
 	Plans []regression.Plan
@@ -42,19 +42,18 @@ type Config struct {
 	Timeout time.Duration
 }
 
-// Hunt runs the simulator until every mutant is caught or the seeds are exhausted.
+// RunUntilCaught runs the simulator until every mutant is caught or the seeds are exhausted. Mutants
+// share runs to save time. A mutant counts as caught only if its check fails in a run with no other
+// mutant, and the same plan passes without mutants.
 //
-// Mutants share runs to save time. A mutant counts as caught only if its check fails in a run with
-// no other mutant, and the same plan passes without mutants.
-//
-// Hunt calls onCaught for each catch, never concurrently. If a run cannot start or ctx is canceled,
-// it returns the error along with the results so far.
-func Hunt(ctx context.Context, cfg Config, simulate swarm.SimulateFunc, onCaught func(Result)) (Report, error) {
-	h := &mutantHunter{cfg: cfg, simulate: simulate, onCaught: onCaught, caughtByName: map[string]Result{}, baselineFailures: map[string]string{}}
+// It calls onCaught for each catch, never concurrently. If a run cannot start or ctx is canceled, it
+// returns the error along with the results so far.
+func RunUntilCaught(ctx context.Context, cfg Config, simulate swarm.SimulateFunc, onCaught func(Result)) (Report, error) {
+	h := &mutationTester{cfg: cfg, simulate: simulate, onCaught: onCaught, caughtByName: map[string]Result{}, baselineFailures: map[string]string{}}
 	workers, ctx := errgroup.WithContext(ctx)
 	workers.SetLimit(cfg.Workers)
 	var canceled error
-	for a := range h.attempts() {
+	for a := range h.trials() {
 		pending := h.uncaughtMutants(cfg.Mutants)
 		canceled = ctx.Err()
 		if len(pending) == 0 || canceled != nil {
@@ -62,7 +61,7 @@ func Hunt(ctx context.Context, cfg Config, simulate swarm.SimulateFunc, onCaught
 		}
 		a.runBaseline = sync.OnceValues(func() (*checker.Result, error) { return h.runWithMutants(ctx, a, nil) })
 		size := maxMutantsPerRun
-		if a.seedNumber > seedsBeforeSoloRuns && len(pending) <= maxSoloMutants {
+		if a.seedNumber > seedsBeforeIsolatedRuns && len(pending) <= maxIsolatedMutants {
 			size = 1
 		}
 		for group := range slices.Chunk(pending, size) {
@@ -77,7 +76,7 @@ func Hunt(ctx context.Context, cfg Config, simulate swarm.SimulateFunc, onCaught
 	return report, err
 }
 
-type mutantHunter struct {
+type mutationTester struct {
 	cfg      Config
 	simulate swarm.SimulateFunc
 	onCaught func(Result)
@@ -87,8 +86,8 @@ type mutantHunter struct {
 	baselineFailures map[string]string // see Report.BaselineFailures
 }
 
-// huntAttempt describes a plan to run against the mutants that have not been caught yet.
-type huntAttempt struct {
+// mutantTrial describes a plan to run against the mutants that have not been caught yet.
+type mutantTrial struct {
 	plan plan.Plan
 	// replayFlags holds the `lockstep-sim run` flags that replay this plan.
 	replayFlags string
@@ -98,34 +97,34 @@ type huntAttempt struct {
 	runBaseline func() (*checker.Result, error)
 }
 
-func (h *mutantHunter) attempts() iter.Seq[huntAttempt] {
-	return func(yield func(huntAttempt) bool) {
+func (h *mutationTester) trials() iter.Seq[mutantTrial] {
+	return func(yield func(mutantTrial) bool) {
 		var planConfig swarm.PlanConfig
 		balancer, plans := swarm.NewSeedBalancer(planConfig), h.cfg.Plans
 		for i, seed := range h.cfg.Seeds {
 			for k := range min(plansPerSeed, len(plans)) {
 				stored := plans[(i*plansPerSeed+k)%len(plans)]
 				stored.Plan.Seed = seed
-				if !yield(huntAttempt{plan: stored.Plan, replayFlags: fmt.Sprintf("--plan %s --schedule %d", stored.Name, seed), seedNumber: i + 1}) {
+				if !yield(mutantTrial{plan: stored.Plan, replayFlags: fmt.Sprintf("--plan %s --schedule %d", stored.Name, seed), seedNumber: i + 1}) {
 					return
 				}
 			}
 			seed = balancer.ChooseSeed(seed)
-			if !yield(huntAttempt{plan: planConfig.GeneratePlan(seed), replayFlags: fmt.Sprintf("--seed %d", seed), seedNumber: i + 1}) {
+			if !yield(mutantTrial{plan: planConfig.GeneratePlan(seed), replayFlags: fmt.Sprintf("--seed %d", seed), seedNumber: i + 1}) {
 				return
 			}
 		}
 	}
 }
 
-func (h *mutantHunter) uncaughtMutants(group []catalog.Mutant) []catalog.Mutant {
+func (h *mutationTester) uncaughtMutants(group []catalog.Mutant) []catalog.Mutant {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(group), func(m catalog.Mutant) bool { return h.caughtByName[m.Name].Caught })
 }
 
 // tryMutants runs a group of mutants together. If a mutant's check fails, it reruns that mutant in isolation.
-func (h *mutantHunter) tryMutants(ctx context.Context, a huntAttempt, group []catalog.Mutant) error {
+func (h *mutationTester) tryMutants(ctx context.Context, a mutantTrial, group []catalog.Mutant) error {
 	group = h.uncaughtMutants(group)
 	if len(group) == 0 {
 		return nil
@@ -154,7 +153,7 @@ func (h *mutantHunter) tryMutants(ctx context.Context, a huntAttempt, group []ca
 
 // confirmCatch marks m as caught if its check failed in res and the same plan passes without mutants.
 // res must be the result of a run with only m enabled.
-func (h *mutantHunter) confirmCatch(a huntAttempt, m catalog.Mutant, res *checker.Result) error {
+func (h *mutationTester) confirmCatch(a mutantTrial, m catalog.Mutant, res *checker.Result) error {
 	finding := firstViolation(res, m.CaughtBy)
 	if finding == "" {
 		return nil
@@ -170,13 +169,13 @@ func (h *mutantHunter) confirmCatch(a huntAttempt, m catalog.Mutant, res *checke
 		return nil
 	}
 	if !h.caughtByName[m.Name].Caught {
-		h.caughtByName[m.Name] = Result{Mutant: m.Name, ExpectedCheck: m.CaughtBy, Caught: true, SeedsUsed: a.seedNumber, ReplayFlags: a.replayFlags, Finding: finding}
+		h.caughtByName[m.Name] = Result{Mutant: m.Name, ExpectedCheck: m.CaughtBy, Caught: true, SeedsUntilCaught: a.seedNumber, ReplayFlags: a.replayFlags, Finding: finding}
 		h.onCaught(h.caughtByName[m.Name])
 	}
 	return nil
 }
 
-func (h *mutantHunter) runWithMutants(ctx context.Context, a huntAttempt, group []catalog.Mutant) (*checker.Result, error) {
+func (h *mutationTester) runWithMutants(ctx context.Context, a mutantTrial, group []catalog.Mutant) (*checker.Result, error) {
 	opts := checker.Options{AllowPartialWorkload: true, Timeout: h.cfg.Timeout}
 	for _, m := range group {
 		opts.Mutants = append(opts.Mutants, m.Name)

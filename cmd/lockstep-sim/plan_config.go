@@ -16,15 +16,15 @@ import (
 
 const transportFlagHelp = "transport of all processes: plain (TCP without TLS), tcp, quic or auto"
 
-// recipeFlags set how plans are generated and which mutants are enabled.
-type recipeFlags struct {
-	base      swarm.PlanConfig
-	sceneName string
+// planConfigFlags set how plans are generated and which mutants are enabled.
+type planConfigFlags struct {
+	baseConfig swarm.PlanConfig
+	sceneName  string
 }
 
-func addRecipeFlags(cmd *cobra.Command) *recipeFlags {
-	r := new(recipeFlags)
-	flags, limits := cmd.Flags(), &r.base.Limits
+func addPlanConfigFlags(cmd *cobra.Command) *planConfigFlags {
+	r := new(planConfigFlags)
+	flags, limits := cmd.Flags(), &r.baseConfig.Limits
 	flags.Var(&limits.Transport, "transport", transportFlagHelp+" (default: chosen by the seed)")
 	flags.StringVar(&r.sceneName, "scene", "", "workload and faults of the run: "+strings.Join(sceneNames(), ", ")+" (default: mostly mixed)")
 	flags.DurationVar(&limits.Duration, "time", 0, "virtual time under faults (default: chosen by the seed)")
@@ -32,9 +32,9 @@ func addRecipeFlags(cmd *cobra.Command) *recipeFlags {
 	flags.BoolVar(&limits.NoFaults, "calm", false, "inject no faults")
 	flags.IntVar(&limits.MaxClients, "clients", 0, "maximum number of client processes (default: set by the scene)")
 	flags.IntVar(&limits.MaxOpsPerSecond, "rate", 0, "maximum planned operations per second (default: set by the scene)")
-	flags.StringSliceVar(&r.base.Mutants, "with-mutant", nil, "enable these mutants (see lockstep-sim mutants list)")
-	flags.StringSliceVar(&r.base.DisabledOracles, "disable-oracles", nil, "disable these oracles")
-	flags.IntVar(&r.base.MaxOracleSteps, "steps", 0,
+	flags.StringSliceVar(&r.baseConfig.Mutants, "with-mutant", nil, "enable these mutants (see lockstep-sim mutants list)")
+	flags.StringSliceVar(&r.baseConfig.DisabledOracles, "disable-oracles", nil, "disable these oracles")
+	flags.IntVar(&r.baseConfig.MaxOracleSteps, "steps", 0,
 		"maximum linearizability search steps per lock (default: same as lockstep-sim check)")
 	for flag, words := range map[string][]string{
 		"scene": sceneNames(), "transport": plan.TransportNames(),
@@ -45,12 +45,12 @@ func addRecipeFlags(cmd *cobra.Command) *recipeFlags {
 	return r
 }
 
-// buildRecipe validates the flags and builds a recipe from them.
-func (r *recipeFlags) buildRecipe(cmd *cobra.Command) (swarm.PlanConfig, error) {
-	recipe := r.base
-	l := &recipe.Limits
+// buildPlanConfig validates the flags and builds a plan configuration from them.
+func (r *planConfigFlags) buildPlanConfig(cmd *cobra.Command) (swarm.PlanConfig, error) {
+	planConfig := r.baseConfig
+	l := &planConfig.Limits
 	for flag, c := range map[string]struct{ words, known []string }{
-		"kinds": {l.FaultKinds, faultKindNames()}, "with-mutant": {recipe.Mutants, mutantNames()}, "disable-oracles": {recipe.DisabledOracles, history.OracleNames()},
+		"kinds": {l.FaultKinds, faultKindNames()}, "with-mutant": {planConfig.Mutants, mutantNames()}, "disable-oracles": {planConfig.DisabledOracles, history.OracleNames()},
 	} {
 		if err := checkFlagValues(cmd, flag, c.words, c.known); err != nil {
 			return swarm.PlanConfig{}, err
@@ -58,7 +58,7 @@ func (r *recipeFlags) buildRecipe(cmd *cobra.Command) (swarm.PlanConfig, error) 
 	}
 	// Zero means that the flag was not given, so an explicit zero is an error.
 	for flag, n := range map[string]int64{
-		"time": int64(l.Duration), "clients": int64(l.MaxClients), "rate": int64(l.MaxOpsPerSecond), "steps": int64(recipe.MaxOracleSteps),
+		"time": int64(l.Duration), "clients": int64(l.MaxClients), "rate": int64(l.MaxOpsPerSecond), "steps": int64(planConfig.MaxOracleSteps),
 	} {
 		if n <= 0 && cmd.Flags().Changed(flag) {
 			return swarm.PlanConfig{}, usageErrorf("%s: --%s %v: must be greater than 0", cmd.CommandPath(), flag, cmd.Flag(flag).Value)
@@ -71,7 +71,7 @@ func (r *recipeFlags) buildRecipe(cmd *cobra.Command) (swarm.PlanConfig, error) 
 			return swarm.PlanConfig{}, usageErrorf("%s: --scene: %w", cmd.CommandPath(), err)
 		}
 	}
-	return recipe, nil
+	return planConfig, nil
 }
 
 // checkFlagValues returns an error for the first word that is not a known name.

@@ -8,9 +8,9 @@ const NominalRatePPM = 1_000_000
 // foreverDuration is a duration longer than any run.
 const foreverDuration = 1000 * time.Hour
 
-// clockSetting holds the clock rate and offsets. All times except WallAtStart are relative to the start
+// clockParams holds the clock rate and offsets. All times except WallAtStart are relative to the start
 // of the run.
-type clockSetting struct {
+type clockParams struct {
 	// RateChangedAt is the true time of the last rate change, and MonoAtRateChange is the monotonic
 	// clock reading at that time. The clock has run at Rate ever since.
 	RateChangedAt, MonoAtRateChange time.Duration
@@ -22,7 +22,7 @@ type clockSetting struct {
 }
 
 // withRate returns a copy of s that switches to rate at the given true time.
-func (s clockSetting) withRate(now time.Duration, rate int64) clockSetting {
+func (s clockParams) withRate(now time.Duration, rate int64) clockParams {
 	s.MonoAtRateChange = s.monoElapsed(now)
 	s.RateChangedAt = now
 	s.Rate = rate
@@ -30,13 +30,13 @@ func (s clockSetting) withRate(now time.Duration, rate int64) clockSetting {
 }
 
 // monoTime converts a true time to a monotonic clock reading.
-func (s clockSetting) monoTime(now time.Duration) time.Time {
+func (s clockParams) monoTime(now time.Duration) time.Time {
 	return monoClockStart.Add(s.monoElapsed(now))
 }
 
 // trueTimeUntil returns the true time remaining until the monotonic clock reaches deadline, rounded up.
 // It returns foreverDuration if the clock is stopped.
-func (s clockSetting) trueTimeUntil(now time.Duration, deadline time.Time) time.Duration {
+func (s clockParams) trueTimeUntil(now time.Duration, deadline time.Time) time.Duration {
 	left := deadline.Sub(s.monoTime(now))
 	switch {
 	case left <= 0:
@@ -49,7 +49,7 @@ func (s clockSetting) trueTimeUntil(now time.Duration, deadline time.Time) time.
 }
 
 // monoElapsed returns how far the monotonic clock has advanced at a true time.
-func (s clockSetting) monoElapsed(now time.Duration) time.Duration {
+func (s clockParams) monoElapsed(now time.Duration) time.Duration {
 	return s.MonoAtRateChange + ScaleDuration(now-s.RateChangedAt, s.Rate, NominalRatePPM)
 }
 
