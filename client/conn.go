@@ -94,15 +94,15 @@ func (c *conn) openStream(purpose transport.StreamPurpose) (*frameStream, error)
 	return ch, err
 }
 
-func (c *frameStream) close(cause error) {
-	c.writer.Fail(cause)
-	c.stream.Reset()
+func (s *frameStream) close(cause error) {
+	s.writer.Fail(cause)
+	s.stream.Reset()
 }
 
 // readWelcome reads the Welcome, the first frame of every stream.
-func (c *frameStream) readWelcome() (*lockstepv1.Welcome, error) {
+func (s *frameStream) readWelcome() (*lockstepv1.Welcome, error) {
 	w := new(lockstepv1.Welcome)
-	if err := transport.ReadMessage(c.reader, w); err != nil {
+	if err := transport.ReadMessage(s.reader, w); err != nil {
 		return nil, err
 	}
 	if w.GetVersion() != ProtocolVersion && w.GetProblem() == nil {

@@ -117,27 +117,27 @@ func newUnaryCall(op, path string) *unaryCall {
 	return q
 }
 
-func (q *unaryCall) onResponse(_ *rpcCall, f *lockstepv1.NodeFrame, err error) {
+func (c *unaryCall) onResponse(_ *rpcCall, f *lockstepv1.NodeFrame, err error) {
 	select {
-	case q.resultCh <- callResult{frame: f, err: err}:
+	case c.resultCh <- callResult{frame: f, err: err}:
 	default: // the call timed out concurrently
 	}
 }
 
-func (q *unaryCall) onTimeout(*rpcCall) bool {
+func (c *unaryCall) onTimeout(*rpcCall) bool {
 	select {
-	case q.resultCh <- callResult{err: q.noResponseError(nil)}:
+	case c.resultCh <- callResult{err: c.noResponseError(nil)}:
 	default: // raced with onResponse
 	}
 	return true
 }
 
 // noResponseError returns the error for a caller that stops waiting. ctxErr is the cancellation cause and may be nil.
-func (q *unaryCall) noResponseError(ctxErr error) *Error {
-	uncertain, cause := q.pendingStatus()
+func (c *unaryCall) noResponseError(ctxErr error) *Error {
+	uncertain, cause := c.pendingStatus()
 	e := newUnavailableError(cause)
 	e.Cause = joinErrors(ctxErr, cause)
-	if uncertain && q.isWrite {
+	if uncertain && c.isWrite {
 		e.Cause = joinErrors(ErrOutcomeUnknown, e.Cause)
 	}
 	return e
@@ -156,11 +156,11 @@ func (c *rpcCall) restartTimeout() {
 
 // markIfTimedOut reports whether the call has timed out or the cluster is rejecting this client. It returns
 // true only once.
-func (j *callState) markIfTimedOut(now time.Time, rejected error) bool {
-	if j.timedOut || rejected == nil && (j.deadline.IsZero() || now.Before(j.deadline)) {
+func (s *callState) markIfTimedOut(now time.Time, rejected error) bool {
+	if s.timedOut || rejected == nil && (s.deadline.IsZero() || now.Before(s.deadline)) {
 		return false
 	}
-	j.timedOut = true
+	s.timedOut = true
 	return true
 }
 

@@ -110,8 +110,8 @@ type nodeSearch struct {
 }
 
 // hasRecoveredLocked reports whether the unresponsive node that triggered the search has since responded.
-func (g nodeSearch) hasRecoveredLocked(n *conn) bool {
-	return g.isUnresponsive && (n.lastFrameAt.After(g.lastFrameAt) || g.pingTimedOut && !n.detector.isPinging())
+func (s nodeSearch) hasRecoveredLocked(n *conn) bool {
+	return s.isUnresponsive && (n.lastFrameAt.After(s.lastFrameAt) || s.pingTimedOut && !n.detector.isPinging())
 }
 
 // followLeader tries to switch to the leader, unless n is already connected to it or the client
@@ -361,23 +361,23 @@ type lockedRand struct {
 }
 
 // Uint64 implements rand.Source.
-func (d *lockedRand) Uint64() uint64 {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.source.Uint64()
+func (r *lockedRand) Uint64() uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.source.Uint64()
 }
 
-func (d *lockedRand) int64N(n int64) int64 {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.source.Int64N(n)
+func (r *lockedRand) int64N(n int64) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.source.Int64N(n)
 }
 
-func (d *lockedRand) fillBytes(b []byte) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (r *lockedRand) fillBytes(b []byte) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for i := 0; i < len(b); i += 8 {
-		word := d.source.Uint64()
+		word := r.source.Uint64()
 		for j := i; j < min(i+8, len(b)); j++ {
 			b[j] = byte(word)
 			word >>= 8
@@ -386,8 +386,8 @@ func (d *lockedRand) fillBytes(b []byte) {
 }
 
 // shuffle permutes n elements randomly.
-func (d *lockedRand) shuffle(n int, swap func(i, j int)) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.source.Shuffle(n, swap)
+func (r *lockedRand) shuffle(n int, swap func(i, j int)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.source.Shuffle(n, swap)
 }

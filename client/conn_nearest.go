@@ -29,8 +29,8 @@ type nodeRTTResult struct {
 }
 
 // hasLeader reports whether the node has a leader. Without one, it receives no new events.
-func (s nodeRTTResult) hasLeader() bool {
-	return s.err == nil && s.conn.welcome.GetLeader().GetNode() != ""
+func (r nodeRTTResult) hasLeader() bool {
+	return r.err == nil && r.conn.welcome.GetLeader().GetNode() != ""
 }
 
 func (l *clusterLink) searchNearestIfDue(n *conn, now time.Time) {

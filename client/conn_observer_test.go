@@ -33,35 +33,35 @@ type recordingObserver struct {
 
 var _ clientapi.Observer = (*recordingObserver)(nil)
 
-func (n *recordingObserver) Now() time.Duration { return testClock.Since(n.startedAt) }
+func (o *recordingObserver) Now() time.Duration { return testClock.Since(o.startedAt) }
 
-func (n *recordingObserver) OnRequest(s clientapi.RequestAttempt) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.logLines = append(n.logLines, fmt.Sprintf("%d.%d to %s: %T", s.CallID, s.Attempt, s.Node, s.Frame.GetBody()))
-	n.requests[clientapi.RequestAttempt{CallID: s.CallID, Attempt: s.Attempt}] = true
+func (o *recordingObserver) OnRequest(s clientapi.RequestAttempt) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.logLines = append(o.logLines, fmt.Sprintf("%d.%d to %s: %T", s.CallID, s.Attempt, s.Node, s.Frame.GetBody()))
+	o.requests[clientapi.RequestAttempt{CallID: s.CallID, Attempt: s.Attempt}] = true
 }
 
-func (n *recordingObserver) OnResponse(s clientapi.RequestAttempt, f *lockstepv1.NodeFrame) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.logLines = append(n.logLines, fmt.Sprintf("%d.%d from %s: %T to %T", s.CallID, s.Attempt, s.Node, f.GetBody(), s.Frame.GetBody()))
-	if !n.requests[clientapi.RequestAttempt{CallID: s.CallID, Attempt: s.Attempt}] {
-		n.logLines = append(n.logLines, "an answer to what was never asked")
+func (o *recordingObserver) OnResponse(s clientapi.RequestAttempt, f *lockstepv1.NodeFrame) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.logLines = append(o.logLines, fmt.Sprintf("%d.%d from %s: %T to %T", s.CallID, s.Attempt, s.Node, f.GetBody(), s.Frame.GetBody()))
+	if !o.requests[clientapi.RequestAttempt{CallID: s.CallID, Attempt: s.Attempt}] {
+		o.logLines = append(o.logLines, "an answer to what was never asked")
 	}
 }
 
-func (n *recordingObserver) OnKeepAliveAck(a clientapi.KeepAliveAck) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.acks = append(n.acks, a)
-	n.ackedAt = append(n.ackedAt, n.Now())
+func (o *recordingObserver) OnKeepAliveAck(a clientapi.KeepAliveAck) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.acks = append(o.acks, a)
+	o.ackedAt = append(o.ackedAt, o.Now())
 }
 
-func (n *recordingObserver) OnSessionChange(c clientapi.SessionChange) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.states = append(n.states, State(c.State))
+func (o *recordingObserver) OnSessionChange(c clientapi.SessionChange) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.states = append(o.states, State(c.State))
 }
 
 // connectWithObserver starts a client process with an observer on the given host.
@@ -81,12 +81,12 @@ func (s *fakeService) connectWithObserver(t *testing.T, host string) (*Client, *
 	return c, n
 }
 
-func (n *recordingObserver) drainLines() []string {
+func (o *recordingObserver) drainLines() []string {
 	synctest.Wait()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	lines := n.logLines
-	n.logLines = nil
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	lines := o.logLines
+	o.logLines = nil
 	return lines
 }
 
@@ -183,11 +183,11 @@ type cancelingObserver struct {
 	cancel context.CancelFunc
 }
 
-func (i *cancelingObserver) OnResponse(s clientapi.RequestAttempt, f *lockstepv1.NodeFrame) {
-	i.recordingObserver.OnResponse(s, f)
-	if f.GetProblem() != nil && i.cancel != nil {
-		i.cancel()
-		i.cancel = nil
+func (o *cancelingObserver) OnResponse(s clientapi.RequestAttempt, f *lockstepv1.NodeFrame) {
+	o.recordingObserver.OnResponse(s, f)
+	if f.GetProblem() != nil && o.cancel != nil {
+		o.cancel()
+		o.cancel = nil
 		time.Sleep(10 * time.Millisecond) //nolint:forbidigo // virtual time
 	}
 }

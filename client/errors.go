@@ -404,9 +404,9 @@ func joinErrors(errs ...error) error {
 }
 
 // Error joins the messages into one line, omitting "deadline exceeded" if there is a more specific cause.
-func (c joinedErrors) Error() string {
+func (e joinedErrors) Error() string {
 	var texts []string
-	for _, err := range c {
+	for _, err := range e {
 		if err != context.DeadlineExceeded { //nolint:errorlint // keep wrapped errors, which add detail
 			texts = append(texts, messageWithoutPrefix(err))
 		}
@@ -418,4 +418,4 @@ func (c joinedErrors) Error() string {
 }
 
 // Unwrap returns all of the errors.
-func (c joinedErrors) Unwrap() []error { return c }
+func (e joinedErrors) Unwrap() []error { return e }

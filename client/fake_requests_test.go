@@ -10,8 +10,8 @@ import (
 )
 
 // handleRequest handles a request synchronously.
-func (o *fakeStream) handleRequest(node string, f *lockstepv1.ClientFrame) {
-	s := o.service
+func (fs *fakeStream) handleRequest(node string, f *lockstepv1.ClientFrame) {
+	s := fs.service
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if st := f.GetGetStatus(); st != nil {
@@ -21,44 +21,44 @@ func (o *fakeStream) handleRequest(node string, f *lockstepv1.ClientFrame) {
 				status.Leader = m
 			}
 		}
-		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Status{Status: status}})
+		fs.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Status{Status: status}})
 		return
 	}
 	if f.GetListMembers() != nil && (s.dropRequest == nil || !s.dropRequest(f)) {
-		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_MemberList{MemberList: &lockstepv1.MemberList{}}})
+		fs.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_MemberList{MemberList: &lockstepv1.MemberList{}}})
 		return
 	}
 	if s.removedNodeProblem != nil && node == s.removedNode {
-		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Problem{Problem: s.removedNodeProblem}})
+		fs.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Problem{Problem: s.removedNodeProblem}})
 		return
 	}
 	if s.injectedProblem != nil {
-		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Problem{Problem: s.injectedProblem}})
+		fs.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Problem{Problem: s.injectedProblem}})
 		return
 	}
 	if node == s.unresponsiveNode || s.dropRequest != nil && s.dropRequest(f) {
 		return
 	}
-	response := o.execute(f)
+	response := fs.execute(f)
 	response.Id = f.GetId()
-	o.send(response)
+	fs.send(response)
 }
 
 func rejectionFrame(reason lockstepv1.Reason) *lockstepv1.NodeFrame {
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Rejection{Rejection: &lockstepv1.Rejection{Reason: reason}}}
 }
 
-func (o *fakeStream) execute(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
-	s := o.service
+func (fs *fakeStream) execute(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
+	s := fs.service
 	switch b := f.GetBody().(type) {
 	case *lockstepv1.ClientFrame_OpenSession:
-		return o.openSession(b.OpenSession)
+		return fs.openSession(b.OpenSession)
 	case *lockstepv1.ClientFrame_BindSession:
 		x := s.sessions[b.BindSession.GetSession()]
 		if x == nil {
 			return rejectionFrame(lockstepv1.Reason_REASON_SESSION_UNKNOWN)
 		}
-		o.bindSession(x)
+		fs.bindSession(x)
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: &lockstepv1.SessionBound{
 			TtlNs: x.info.GetTtlNs(), GraceNs: x.info.GetGraceNs(), Position: &lockstepv1.Position{Index: s.logIndex, Ordinal: ^uint32(0)},
 		}}}
@@ -78,19 +78,19 @@ func (o *fakeStream) execute(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 	case *lockstepv1.ClientFrame_ListLocks:
 		return s.listLocks(b.ListLocks)
 	case *lockstepv1.ClientFrame_Acquire:
-		return o.executeOnce(b.Acquire.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.acquire(x, b.Acquire) })
+		return fs.executeOnce(b.Acquire.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.acquire(x, b.Acquire) })
 	case *lockstepv1.ClientFrame_Release:
-		return o.executeOnce(b.Release.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.release(x, b.Release) })
+		return fs.executeOnce(b.Release.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.release(x, b.Release) })
 	case *lockstepv1.ClientFrame_Cancel:
-		return o.executeOnce(b.Cancel.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.cancel(x, b.Cancel.GetTargetSequence()) })
+		return fs.executeOnce(b.Cancel.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.cancel(x, b.Cancel.GetTargetSequence()) })
 	case *lockstepv1.ClientFrame_Revoke:
-		return o.executeOnce(b.Revoke.GetHeader(), func(*fakeSession) *lockstepv1.NodeFrame { return s.handleRevoke(b.Revoke) })
+		return fs.executeOnce(b.Revoke.GetHeader(), func(*fakeSession) *lockstepv1.NodeFrame { return s.handleRevoke(b.Revoke) })
 	case *lockstepv1.ClientFrame_AckRevocation:
-		return o.executeOnce(b.AckRevocation.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame {
+		return fs.executeOnce(b.AckRevocation.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame {
 			return s.handleRevocationSeen(x, b.AckRevocation.GetRevocationNumber())
 		})
 	case *lockstepv1.ClientFrame_EndSession:
-		return o.executeOnce(b.EndSession.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame {
+		return fs.executeOnce(b.EndSession.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame {
 			s.expireSession(x, lockstepv1.EndReason_END_REASON_SESSION_ENDED)
 			return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: &lockstepv1.Done{Position: s.nextPosition()}}}
 		})
@@ -101,23 +101,23 @@ func (o *fakeStream) execute(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 }
 
 // bindSession moves the events of a session to this stream.
-func (o *fakeStream) bindSession(x *fakeSession) {
-	if x.eventStream != o {
+func (fs *fakeStream) bindSession(x *fakeSession) {
+	if x.eventStream != fs {
 		x.interruptEvents()
 	}
-	x.eventStream, o.boundSessions[x.info.GetSession()] = o, true
+	x.eventStream, fs.boundSessions[x.info.GetSession()] = fs, true
 }
 
-func (x *fakeSession) interruptEvents() {
-	if x.eventStream != nil {
-		events := &lockstepv1.SessionEvents{Session: x.info.GetSession(), Interrupted: true}
-		x.eventStream.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: events}})
-		x.eventStream = nil
+func (s *fakeSession) interruptEvents() {
+	if s.eventStream != nil {
+		events := &lockstepv1.SessionEvents{Session: s.info.GetSession(), Interrupted: true}
+		s.eventStream.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: events}})
+		s.eventStream = nil
 	}
 }
 
-func (o *fakeStream) openSession(m *lockstepv1.OpenSession) *lockstepv1.NodeFrame {
-	s := o.service
+func (fs *fakeStream) openSession(m *lockstepv1.OpenSession) *lockstepv1.NodeFrame {
+	s := fs.service
 	var x *fakeSession
 	for _, other := range s.sessions {
 		if bytes.Equal(other.secret, m.GetSecret()) {
@@ -138,7 +138,7 @@ func (o *fakeStream) openSession(m *lockstepv1.OpenSession) *lockstepv1.NodeFram
 			s.expireSession(x, lockstepv1.EndReason_END_REASON_SESSION_EXPIRED)
 		})
 	}
-	o.bindSession(x)
+	fs.bindSession(x)
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionOpened{SessionOpened: &lockstepv1.SessionOpened{
 		Session: x.info.GetSession(), TtlNs: m.GetTtlNs(), GraceNs: m.GetGraceNs(),
 		Position: &lockstepv1.Position{Index: s.logIndex, Ordinal: ^uint32(0)},
@@ -146,13 +146,13 @@ func (o *fakeStream) openSession(m *lockstepv1.OpenSession) *lockstepv1.NodeFram
 }
 
 // executeOnce executes a request at most once, and saves its response for retries.
-func (o *fakeStream) executeOnce(h *lockstepv1.RequestHeader, do func(*fakeSession) *lockstepv1.NodeFrame) *lockstepv1.NodeFrame {
-	s := o.service
+func (fs *fakeStream) executeOnce(h *lockstepv1.RequestHeader, do func(*fakeSession) *lockstepv1.NodeFrame) *lockstepv1.NodeFrame {
+	s := fs.service
 	x := s.sessions[h.GetSession()]
 	switch {
 	case x == nil:
 		return rejectionFrame(lockstepv1.Reason_REASON_SESSION_EXPIRED)
-	case !o.boundSessions[h.GetSession()]:
+	case !fs.boundSessions[h.GetSession()]:
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Problem{Problem: &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NOT_BOUND}}}
 	}
 	for x.ackedThrough < h.GetAckedThrough() {
@@ -177,7 +177,7 @@ func (o *fakeStream) executeOnce(h *lockstepv1.RequestHeader, do func(*fakeSessi
 	a := do(x)
 	a.Session, a.Sequence = h.GetSession(), h.GetSequence()
 	x.responses[h.GetSequence()] = a
-	if x.eventStream != o && x.eventStream != nil {
+	if x.eventStream != fs && x.eventStream != nil {
 		x.eventStream.send(cloneFrame(a))
 	}
 	return cloneFrame(a)

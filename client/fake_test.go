@@ -188,46 +188,46 @@ func panicOnError(err error) {
 	}
 }
 
-func (o *fakeStream) sendWelcome(node string, hello *lockstepv1.Hello, purpose transport.StreamPurpose) bool {
-	o.service.mu.Lock()
-	defer o.service.mu.Unlock()
-	o.service.lastHello = hello
+func (fs *fakeStream) sendWelcome(node string, hello *lockstepv1.Hello, purpose transport.StreamPurpose) bool {
+	fs.service.mu.Lock()
+	defer fs.service.mu.Unlock()
+	fs.service.lastHello = hello
 	w := &lockstepv1.Welcome{
-		Version: ProtocolVersion, Cluster: "test", ClusterId: o.service.clusterID, Epoch: o.service.epoch, Node: node, Members: o.service.nodes,
+		Version: ProtocolVersion, Cluster: "test", ClusterId: fs.service.clusterID, Epoch: fs.service.epoch, Node: node, Members: fs.service.nodes,
 	}
-	for _, m := range o.service.nodes {
-		if m.GetNode() == o.service.leader && node != o.service.removedNode {
+	for _, m := range fs.service.nodes {
+		if m.GetNode() == fs.service.leader && node != fs.service.removedNode {
 			w.Leader = m
 		}
 	}
 	switch {
 	case hello.GetCluster() != "" && hello.GetCluster() != "test":
 		w.Problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_WRONG_CLUSTER}
-	case hello.GetEpoch() != 0 && hello.GetEpoch() != o.service.epoch:
+	case hello.GetEpoch() != 0 && hello.GetEpoch() != fs.service.epoch:
 		w.Problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_WRONG_EPOCH}
-	case o.service.rejectStream != nil:
-		w.Problem = o.service.rejectStream(purpose)
+	case fs.service.rejectStream != nil:
+		w.Problem = fs.service.rejectStream(purpose)
 	}
-	_ = o.writer.TryEnqueueMessage(w)
+	_ = fs.writer.TryEnqueueMessage(w)
 	return w.GetProblem() == nil
 }
 
-func (o *fakeStream) send(f *lockstepv1.NodeFrame) {
-	if f.GetId() != 0 && o.service.dropResponse != nil && o.service.dropResponse(f) {
+func (fs *fakeStream) send(f *lockstepv1.NodeFrame) {
+	if f.GetId() != 0 && fs.service.dropResponse != nil && fs.service.dropResponse(f) {
 		return
 	}
-	_ = o.writer.TryEnqueueMessage(f)
+	_ = fs.writer.TryEnqueueMessage(f)
 }
 
-func (o *fakeStream) handleHeartbeats(node string, id uint64, r *lockstepv1.SendHeartbeats) {
-	s := o.service
+func (fs *fakeStream) handleHeartbeats(node string, id uint64, r *lockstepv1.SendHeartbeats) {
+	s := fs.service
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if node == s.unresponsiveNode || s.onHeartbeats != nil && !s.onHeartbeats(r) {
 		return
 	}
 	if s.dropBindingsOnce {
-		clear(o.boundSessions)
+		clear(fs.boundSessions)
 		s.dropBindingsOnce = false
 	}
 	reply := &lockstepv1.HeartbeatReply{}
@@ -237,7 +237,7 @@ func (o *fakeStream) handleHeartbeats(node string, id uint64, r *lockstepv1.Send
 		switch {
 		case x == nil:
 			result.State = lockstepv1.HeartbeatResult_STATE_GONE
-		case !o.boundSessions[h.GetSession()]:
+		case !fs.boundSessions[h.GetSession()]:
 			result.State = lockstepv1.HeartbeatResult_STATE_NOT_BOUND
 		default:
 			result.TtlNs, result.GraceNs, result.LastGrantChange = x.info.GetTtlNs(), x.info.GetGraceNs(), x.lastGrantChange
@@ -251,7 +251,7 @@ func (o *fakeStream) handleHeartbeats(node string, id uint64, r *lockstepv1.Send
 	if s.injectedProblem != nil {
 		f.Body = &lockstepv1.NodeFrame_Problem{Problem: s.injectedProblem}
 	}
-	_ = o.writer.TryEnqueueMessage(f)
+	_ = fs.writer.TryEnqueueMessage(f)
 }
 
 func (s *fakeService) nextPosition() *lockstepv1.Position {

@@ -33,47 +33,47 @@ type internalAPI struct {
 // sessionAPI is the internal API of a Session. It sends writes in that session.
 type sessionAPI struct{ internalAPI }
 
-func (b sessionAPI) Credential() clientapi.SessionCredential {
-	return clientapi.SessionCredential{Session: uint64(b.session.id), Secret: b.session.secret, Cluster: b.FederatedClusterName()}
+func (a sessionAPI) Credential() clientapi.SessionCredential {
+	return clientapi.SessionCredential{Session: uint64(a.session.id), Secret: a.session.secret, Cluster: a.FederatedClusterName()}
 }
 
 // DisableHoldMargin disables the safety margin on a new session's hold limits. Use it only if the caller
 // stops working before HeldUntil, or to test the exact limit.
-func (b sessionAPI) DisableHoldMargin() {
-	b.session.mu.Lock()
-	defer b.session.mu.Unlock()
-	b.session.isHoldMarginDisabled = true
+func (a sessionAPI) DisableHoldMargin() {
+	a.session.mu.Lock()
+	defer a.session.mu.Unlock()
+	a.session.isHoldMarginDisabled = true
 }
 
 // Abandon invalidates the session and stops its heartbeats without notifying the server.
-func (b sessionAPI) Abandon() {
-	b.session.markEnded(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
+func (a sessionAPI) Abandon() {
+	a.session.markEnded(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
 }
 
-func (b internalAPI) Agent() string { return b.cluster.cfg.Agent }
+func (a internalAPI) Agent() string { return a.cluster.cfg.Agent }
 
-func (b internalAPI) Host() string { return b.cluster.cfg.Host }
+func (a internalAPI) Host() string { return a.cluster.cfg.Host }
 
-func (b internalAPI) Now() time.Time { return b.cluster.deps.Clocks.Wall() }
+func (a internalAPI) Now() time.Time { return a.cluster.deps.Clocks.Wall() }
 
-func (b internalAPI) ReadInfo(m *lockstepv1.ReadInfo) ReadInfo {
-	return b.cluster.origin().toReadInfo(m)
+func (a internalAPI) ReadInfo(m *lockstepv1.ReadInfo) ReadInfo {
+	return a.cluster.origin().toReadInfo(m)
 }
 
-func (b internalAPI) LockInfo(m *lockstepv1.Lock) LockInfo { return b.cluster.origin().toLockInfo(m) }
+func (a internalAPI) LockInfo(m *lockstepv1.Lock) LockInfo { return a.cluster.origin().toLockInfo(m) }
 
-func (b internalAPI) SessionInfo(m *lockstepv1.SessionInfo) SessionInfo {
-	return b.cluster.origin().toSessionInfo(m)
+func (a internalAPI) SessionInfo(m *lockstepv1.SessionInfo) SessionInfo {
+	return a.cluster.origin().toSessionInfo(m)
 }
 
 // FederatedClusterName returns the cluster's name, or "" if the cluster is not in a federation.
-func (b internalAPI) FederatedClusterName() string { return b.cluster.origin().Cluster }
+func (a internalAPI) FederatedClusterName() string { return a.cluster.origin().Cluster }
 
-func (b internalAPI) SetGrantOrigin(g *GrantInfo) { b.cluster.origin().tagGrant(g) }
+func (a internalAPI) SetGrantOrigin(g *GrantInfo) { a.cluster.origin().tagGrant(g) }
 
-func (b internalAPI) SetWaiterOrigin(w *WaiterInfo) { b.cluster.origin().tagWaiter(w) }
+func (a internalAPI) SetWaiterOrigin(w *WaiterInfo) { a.cluster.origin().tagWaiter(w) }
 
-func (b internalAPI) Clock() clockwork.Clock { return b.cluster.clock() }
+func (a internalAPI) Clock() clockwork.Clock { return a.cluster.clock() }
 
 func (internalAPI) CheckString(op, name, s string) error {
 	if err := checkString(name, s); err != nil {
@@ -83,8 +83,8 @@ func (internalAPI) CheckString(op, name, s string) error {
 }
 
 // Acquire acquires a lock in the default session.
-func (b internalAPI) Acquire(ctx context.Context, path string, opts ...LockOption) (*Grant, error) {
-	return acquireAtOwner(ctx, b.target, path, opts)
+func (a internalAPI) Acquire(ctx context.Context, path string, opts ...LockOption) (*Grant, error) {
+	return acquireAtOwner(ctx, a.target, path, opts)
 }
 
 // WithWaitLimitOf returns an option with the same wait limit as g's lock.
@@ -123,19 +123,19 @@ func (internalAPI) FailIfMoving() LockOption {
 	return func(o *lockOptions) { o.failIfMoving = true }
 }
 
-func (b internalAPI) ClearValue(ctx context.Context, path string) (err error) {
-	if b.session != nil {
-		_, err = b.session.SetValue(ctx, path, nil)
+func (a internalAPI) ClearValue(ctx context.Context, path string) (err error) {
+	if a.session != nil {
+		_, err = a.session.SetValue(ctx, path, nil)
 	} else {
-		_, err = setValueAtOwner(ctx, b.target, path, nil /* data */, nil /* opts */)
+		_, err = setValueAtOwner(ctx, a.target, path, nil /* data */, nil /* opts */)
 	}
 	return err
 }
 
-func (b internalAPI) OwningCluster(ctx context.Context, prefix string) (*Cluster, error) {
-	c, ok := b.target.(*Client)
+func (a internalAPI) OwningCluster(ctx context.Context, prefix string) (*Cluster, error) {
+	c, ok := a.target.(*Client)
 	if !ok || len(prefix) <= len(routes.Root) || c.router.routes().IsSpread(prefix) {
-		return b.cluster, nil
+		return a.cluster, nil
 	}
 	return c.ClusterFor(ctx, prefix)
 }
@@ -145,37 +145,37 @@ func (o readOptions) readParams() clientapi.ReadParams {
 }
 
 // Read sends a read to the home cluster.
-func (b internalAPI) Read(
+func (a internalAPI) Read(
 	ctx context.Context, op, path string, opts []ReadOption, build clientapi.ReadRequestBuilder,
 ) (*lockstepv1.NodeFrame, error) {
 	options := newReadOptions(opts)
-	return routeRead(ctx, b.cluster, op, path, options, build(options.readParams()), unchangedFrame)
+	return routeRead(ctx, a.cluster, op, path, options, build(options.readParams()), unchangedFrame)
 }
 
 // ReadWithoutReroute is like Read, but does not retry if the path is moving between clusters. ReadAcrossClusters handles
 // those retries.
-func (b internalAPI) ReadWithoutReroute(
+func (a internalAPI) ReadWithoutReroute(
 	ctx context.Context, op, path string, opts []ReadOption, build clientapi.ReadRequestBuilder,
 ) (*lockstepv1.NodeFrame, error) {
 	options := newReadOptions(opts)
-	return readFromCluster(ctx, b.cluster, op, path, options, build(options.readParams()), unchangedFrame)
+	return readFromCluster(ctx, a.cluster, op, path, options, build(options.readParams()), unchangedFrame)
 }
 
 // ReadAtOwner sends a read to the owner of its path, and also returns that cluster.
-func (b internalAPI) ReadAtOwner(
+func (a internalAPI) ReadAtOwner(
 	ctx context.Context, op, path string, opts []ReadOption, build clientapi.ReadRequestBuilder,
 ) (*lockstepv1.NodeFrame, *Cluster, error) {
 	options := newReadOptions(opts)
-	return readAtOwner(ctx, b.target, op, path, options, build(options.readParams()), unchangedFrame)
+	return readAtOwner(ctx, a.target, op, path, options, build(options.readParams()), unchangedFrame)
 }
 
 // ReadAcrossClusters calls fetch concurrently for every cluster that owns paths under prefix. It retries until the
 // responses agree on which cluster owns each path, and then calls accept for each response.
-func (b internalAPI) ReadAcrossClusters(
+func (a internalAPI) ReadAcrossClusters(
 	ctx context.Context, op, prefix string, opts []ReadOption,
 	fetch func(ctx context.Context, c *Cluster, isOnly bool) (clientapi.ReadResponse, error), accept func(*Cluster, clientapi.ReadResponse),
 ) (ReadInfo, error) {
-	g := prefixRead[clientapi.ReadResponse]{target: b.target, op: op, prefix: prefix, options: newReadOptions(opts), fetch: fetch}
+	g := prefixRead[clientapi.ReadResponse]{target: a.target, op: op, prefix: prefix, options: newReadOptions(opts), fetch: fetch}
 	responses, err := g.readAll(ctx)
 	if err != nil {
 		return ReadInfo{}, err
@@ -186,11 +186,11 @@ func (b internalAPI) ReadAcrossClusters(
 	return mergedReadInfo(responses, 0), nil
 }
 
-func (b internalAPI) Send(ctx context.Context, op string, changes bool, frame *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+func (a internalAPI) Send(ctx context.Context, op string, changes bool, frame *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	q := newUnaryCall(op, "")
 	q.isWrite = changes
 	q.frame.Body = frame.GetBody()
-	response, err := invoke(ctx, b.cluster.links[0], q, unchangedFrame)
+	response, err := invoke(ctx, a.cluster.links[0], q, unchangedFrame)
 	// A rejected retry does not show what happened to an attempt whose response was lost.
 	if e, failed := errors.AsType[*Error](err); failed && changes && q.link != nil && q.isOutcomeUnknown() && !errors.Is(e, ErrOutcomeUnknown) {
 		inDoubt := *e
@@ -200,14 +200,14 @@ func (b internalAPI) Send(ctx context.Context, op string, changes bool, frame *l
 	return response, err
 }
 
-func (b internalAPI) Write(
+func (a internalAPI) Write(
 	ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
 ) (*lockstepv1.NodeFrame, error) {
-	b.target = b.cluster
-	return b.WriteAtOwner(ctx, op, path, withdraw, build)
+	a.target = a.cluster
+	return a.WriteAtOwner(ctx, op, path, withdraw, build)
 }
 
-func (b internalAPI) WriteAtOwner(
+func (a internalAPI) WriteAtOwner(
 	ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
 ) (response *lockstepv1.NodeFrame, err error) {
 	write := func(s *Session) (err error) {
@@ -217,10 +217,10 @@ func (b internalAPI) WriteAtOwner(
 		response, err = invokeWrite(ctx, r, unchangedFrame)
 		return err
 	}
-	if b.session != nil {
-		err = write(b.session)
+	if a.session != nil {
+		err = write(a.session)
 	} else {
-		err = writeAtOwner(ctx, b.target, op, path, write)
+		err = writeAtOwner(ctx, a.target, op, path, write)
 	}
 	return response, err
 }
@@ -228,8 +228,8 @@ func (b internalAPI) WriteAtOwner(
 func unchangedFrame(f *lockstepv1.NodeFrame) *lockstepv1.NodeFrame { return f }
 
 // Status implements admin.Client.Status.
-func (b internalAPI) Status(ctx context.Context, endpoint string) (*lockstepv1.Status, error) {
-	c := b.cluster
+func (a internalAPI) Status(ctx context.Context, endpoint string) (*lockstepv1.Status, error) {
+	c := a.cluster
 	frame := &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}}
 	if endpoint == "" {
 		return routeRead(ctx, c, "status", "", readOptions{}, frame, (*lockstepv1.NodeFrame).GetStatus)
@@ -255,13 +255,13 @@ func (b internalAPI) Status(ctx context.Context, endpoint string) (*lockstepv1.S
 }
 
 // ReadClocks reads the clocks used to measure validity.
-func (b internalAPI) ReadClocks() validity.ClockReading { return b.cluster.readClocks() }
+func (a internalAPI) ReadClocks() validity.ClockReading { return a.cluster.readClocks() }
 
-func (b internalAPI) RequestTimeout() time.Duration { return b.cluster.cfg.RequestTimeout }
+func (a internalAPI) RequestTimeout() time.Duration { return a.cluster.cfg.RequestTimeout }
 
 // CheckBreaker returns an error if the circuit breaker would reject a read with this context.
-func (b internalAPI) CheckBreaker(ctx context.Context, op, path string) error {
-	cluster, err := b.target.clusterForPath(path)
+func (a internalAPI) CheckBreaker(ctx context.Context, op, path string) error {
+	cluster, err := a.target.clusterForPath(path)
 	if err != nil {
 		return withOp(op, path, err)
 	}
@@ -313,8 +313,8 @@ const (
 )
 
 // Backup implements admin.Client.Backup.
-func (b internalAPI) Backup(ctx context.Context, w io.Writer) error {
-	c := b.cluster
+func (a internalAPI) Backup(ctx context.Context, w io.Writer) error {
+	c := a.cluster
 	dst := &countingWriter{dst: w}
 	startCtx, cancel := c.withTimeout(ctx, c.cfg.RequestTimeout)
 	defer cancel()
@@ -348,9 +348,9 @@ func (b internalAPI) Backup(ctx context.Context, w io.Writer) error {
 }
 
 // DiagnosticReport implements admin.Client.DiagnosticReport.
-func (b internalAPI) DiagnosticReport(ctx context.Context, endpoint string, w io.Writer) error {
+func (a internalAPI) DiagnosticReport(ctx context.Context, endpoint string, w io.Writer) error {
 	dst := &countingWriter{dst: w}
-	switch err := b.cluster.streamBackup(ctx, endpoint, &lockstepv1.BackupRequest{BugReport: true}, dst); {
+	switch err := a.cluster.streamBackup(ctx, endpoint, &lockstepv1.BackupRequest{BugReport: true}, dst); {
 	case err == nil, dst.err != nil:
 		return dst.err
 	default:

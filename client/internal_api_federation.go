@@ -10,13 +10,13 @@ import (
 
 // Dial connects to a cluster in the federation, bypassing the client's routing. The caller must call
 // disconnect before closing the client.
-func (b internalAPI) Dial(name string, addresses []string) (c *Cluster, disconnect func(), err error) {
-	c, err = b.cluster.newSiblingCluster(name, addresses)
+func (a internalAPI) Dial(name string, addresses []string) (c *Cluster, disconnect func(), err error) {
+	c, err = a.cluster.newSiblingCluster(name, addresses)
 	if err != nil {
 		return nil, nil, err
 	}
-	if name == b.cluster.Name() && b.cluster.isConnected() { // pin the cluster ID, in case a replaced cluster is still running
-		hello := b.cluster.newHello()
+	if name == a.cluster.Name() && a.cluster.isConnected() { // pin the cluster ID, in case a replaced cluster is still running
+		hello := a.cluster.newHello()
 		c.clusterID, c.epoch = hello.GetClusterId(), hello.GetEpoch()
 		c.isEpochConfirmed = true
 	}
@@ -25,17 +25,17 @@ func (b internalAPI) Dial(name string, addresses []string) (c *Cluster, disconne
 }
 
 // ClusterID returns the connected cluster's ID, which distinguishes it from clusters with the same name.
-func (b internalAPI) ClusterID() string { return b.cluster.newHello().GetClusterId() }
+func (a internalAPI) ClusterID() string { return a.cluster.newHello().GetClusterId() }
 
 // ConfiguredClusters returns the home cluster and the other configured clusters that share its CA.
-func (b internalAPI) ConfiguredClusters() []ConfiguredCluster {
-	return append([]ConfiguredCluster{{Name: b.cluster.Name(), Endpoints: b.cluster.currentEndpoints()}}, b.cluster.configuredClusters()...)
+func (a internalAPI) ConfiguredClusters() []ConfiguredCluster {
+	return append([]ConfiguredCluster{{Name: a.cluster.Name(), Endpoints: a.cluster.currentEndpoints()}}, a.cluster.configuredClusters()...)
 }
 
 // ProbeNode contacts a single node, accepting any cluster ID and epoch. It does not require a quorum. It
 // returns the node's Welcome even if reading the table fails. The table may be stale or nil.
-func (b internalAPI) ProbeNode(ctx context.Context, name, address string) (*lockstepv1.Welcome, *routes.Table, error) {
-	c, err := b.cluster.newSiblingCluster(name, []string{address})
+func (a internalAPI) ProbeNode(ctx context.Context, name, address string) (*lockstepv1.Welcome, *routes.Table, error) {
+	c, err := a.cluster.newSiblingCluster(name, []string{address})
 	if err != nil {
 		return nil, nil, err
 	}

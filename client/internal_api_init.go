@@ -12,9 +12,9 @@ import (
 )
 
 // InitCluster implements admin.Client.InitCluster.
-func (b internalAPI) InitCluster(ctx context.Context) error {
+func (a internalAPI) InitCluster(ctx context.Context) error {
 	const op = "create cluster"
-	attempts := clusterInitializer{cluster: b.cluster}
+	attempts := clusterInitializer{cluster: a.cluster}
 	var lastErr error
 	for n := 0; ; n++ {
 		err := attempts.sendRequest(ctx)
@@ -24,7 +24,7 @@ func (b internalAPI) InitCluster(ctx context.Context) error {
 		if lastErr == nil || ctx.Err() == nil { // an interrupted attempt does not show what is missing
 			lastErr = err
 		}
-		if ctx.Err() != nil || !b.cluster.backOff(ctx, n) {
+		if ctx.Err() != nil || !a.cluster.backOff(ctx, n) {
 			break
 		}
 	}

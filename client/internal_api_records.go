@@ -14,14 +14,14 @@ import (
 const opRateLimit = "rate limit"
 
 // NewNonce returns a random ID that makes a request idempotent.
-func (b internalAPI) NewNonce() string { return b.cluster.newLeaseSecret() }
+func (a internalAPI) NewNonce() string { return a.cluster.newLeaseSecret() }
 
 // SendToOwner sends an idempotent write to the cluster that owns its path.
-func (b internalAPI) SendToOwner(
+func (a internalAPI) SendToOwner(
 	ctx context.Context, op, path string, frame *lockstepv1.ClientFrame,
 ) (response *lockstepv1.NodeFrame, err error) {
 	request := routedRequest{op: op, path: path, pinWhileOutcomeUnknown: true}
-	err = routeRequest(ctx, b.target, request, func(ctx context.Context, c *Cluster, _ time.Duration) (err error) {
+	err = routeRequest(ctx, a.target, request, func(ctx context.Context, c *Cluster, _ time.Duration) (err error) {
 		q := newUnaryCall(op, path)
 		q.frame.Body, q.isWrite = frame.GetBody(), true
 		response, err = invoke(ctx, c.links[0], q, unchangedFrame)
@@ -39,9 +39,9 @@ func (internalAPI) RunFromError(err error) *lockstepv1.Run {
 }
 
 // ListRuns lists the run records at or below prefix, across all clusters.
-func (b internalAPI) ListRuns(ctx context.Context, prefix string, opts []ReadOption) *List[*lockstepv1.Run] {
+func (a internalAPI) ListRuns(ctx context.Context, prefix string, opts []ReadOption) *List[*lockstepv1.Run] {
 	options := newReadOptions(opts)
-	source := prefixRead[listPage[*lockstepv1.Run]]{target: b.target, op: "list runs", prefix: prefix, options: options}
+	source := prefixRead[listPage[*lockstepv1.Run]]{target: a.target, op: "list runs", prefix: prefix, options: options}
 	fetch := func(ctx context.Context, cluster *Cluster, last *lockstepv1.Run) (listPage[*lockstepv1.Run], error) {
 		m := &lockstepv1.ListRuns{
 			Prefix: prefix, Consistency: options.consistency(), Limit: options.pageSize, AfterPath: last.GetPath(), AfterId: last.GetId(),
@@ -55,15 +55,15 @@ func (b internalAPI) ListRuns(ctx context.Context, prefix string, opts []ReadOpt
 
 // TakePermits requests permits from one or more rate limiters, and blocks until the request is allowed
 // or denied. If wait is -1, it waits indefinitely.
-func (b internalAPI) TakePermits(
+func (a internalAPI) TakePermits(
 	ctx context.Context, limits []*lockstepv1.RateLimit, wait time.Duration,
 ) (decision *lockstepv1.RateDecision, err error) {
-	r := permitRequest{path: limits[0].GetPath(), id: b.NewNonce(), limits: limits}
+	r := permitRequest{path: limits[0].GetPath(), id: a.NewNonce(), limits: limits}
 	for _, l := range limits {
 		r.path = min(r.path, l.GetPath()) // route by the first path
 	}
 	if wait == noWaitLimit && ctx.Err() == nil {
-		leave, admitted := b.cluster.pollLimiter.acquireSlot(ctx, limits)
+		leave, admitted := a.cluster.pollLimiter.acquireSlot(ctx, limits)
 		defer leave()
 		if !admitted {
 			return nil, r.canceledError(ctx, nil)
@@ -71,7 +71,7 @@ func (b internalAPI) TakePermits(
 	}
 	// Don't reroute, because only the cluster that charged a request can deduplicate a retry.
 	request := routedRequest{op: opRateLimit, path: r.path, waitLimit: wait, pinWhileOutcomeUnknown: true}
-	err = routeRequest(ctx, b.target, request, func(ctx context.Context, c *Cluster, wait time.Duration) (err error) {
+	err = routeRequest(ctx, a.target, request, func(ctx context.Context, c *Cluster, wait time.Duration) (err error) {
 		if err := c.links[0].breaker.check(ctx, opRateLimit, r.path, wait); err != nil {
 			return err
 		}
@@ -141,8 +141,8 @@ func (internalAPI) WaitLimit(opts []LockOption) (wait time.Duration, isSet bool)
 }
 
 // Warn logs a likely application bug. For a client from Open, it falls back to the default logger.
-func (b internalAPI) Warn(message string, args ...any) {
-	cmp.Or(b.cluster.deps.leakLogger, b.cluster.log).Warn(message, args...)
+func (a internalAPI) Warn(message string, args ...any) {
+	cmp.Or(a.cluster.deps.leakLogger, a.cluster.log).Warn(message, args...)
 }
 
 // OnValueWrite calls fn with the data of each Grant.SetValue call that may have taken effect. It must be

@@ -68,30 +68,30 @@ func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 }
 
 // onOutcomeLocked implements outcomeHandler.
-func (x *extendRequest) onOutcomeLocked(d requestOutcome) {
-	h, granted := x.record, d.response.GetGranted()
+func (r *extendRequest) onOutcomeLocked(d requestOutcome) {
+	h, granted := r.record, d.response.GetGranted()
 	h.pendingExtends--
 	switch {
 	case errors.Is(d.err, ReasonNotHeld):
 		h.removeAsLostLocked(h.newMissedEndError())
 	case d.err != nil:
 	case granted == nil:
-		d.err = newUnexpectedError(x.op, x.path, d.response)
+		d.err = newUnexpectedError(r.op, r.path, d.response)
 	case h.endCause != nil:
-		d.err = &Error{Op: x.op, Path: x.path, Err: ErrLost, Detail: "the hold was extended, but the grant has since ended", Cause: h.endCause}
+		d.err = &Error{Op: r.op, Path: r.path, Err: ErrLost, Detail: "the hold was extended, but the grant has since ended", Cause: h.endCause}
 	case h.hasHoldLimit:
-		d.err = x.applyNewHoldLocked(time.Duration(granted.GetHoldRemainingNs()))
+		d.err = r.applyNewHoldLocked(time.Duration(granted.GetHoldRemainingNs()))
 	}
-	x.notifyCallerLocked(d.err)
+	r.notifyCallerLocked(d.err)
 }
 
 // applyNewHoldLocked updates the hold from the remaining time reported by the server. It counts from the
 // first send, which precedes the commit even if the request was retried. Holds never shrink, so it
 // keeps the previous expiry if that is later.
-func (x *extendRequest) applyNewHoldLocked(remaining time.Duration) error {
-	h, now := x.record, x.session.cluster.readClocks()
-	h.holdValidity = validity.LaterSpan(h.holdValidity, h.usableHoldSpan(x.firstSentAt, remaining), now)
-	x.session.refreshValidityLocked(now)
+func (r *extendRequest) applyNewHoldLocked(remaining time.Duration) error {
+	h, now := r.record, r.session.cluster.readClocks()
+	h.holdValidity = validity.LaterSpan(h.holdValidity, h.usableHoldSpan(r.firstSentAt, remaining), now)
+	r.session.refreshValidityLocked(now)
 	if h.holdValidity.Remaining(now) <= 0 {
 		return h.checkValidLocked(now)
 	}

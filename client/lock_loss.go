@@ -20,43 +20,43 @@ const holdMarginDivisor = 6
 
 // usableHoldSpan returns the period during which the client may use a grant whose hold limit is reached at
 // from plus remaining. It allows for clock drift and the stop margin.
-func (h *grantRecord) usableHoldSpan(from validity.ClockReading, remaining time.Duration) validity.Span {
+func (gr *grantRecord) usableHoldSpan(from validity.ClockReading, remaining time.Duration) validity.Span {
 	length := validity.HoldLength(remaining)
-	if !h.session.isHoldMarginDisabled {
-		length -= min(h.session.Grace(), remaining/holdMarginDivisor)
+	if !gr.session.isHoldMarginDisabled {
+		length -= min(gr.session.Grace(), remaining/holdMarginDivisor)
 	}
 	return validity.NewSpan(from, length)
 }
 
 // checkValidLocked returns nil if the grant is valid, and a loss or jeopardy error otherwise. Every validity check
 // that the application can observe goes through here, which ensures that a reported loss is permanent.
-func (h *grantRecord) checkValidLocked(now validity.ClockReading) error {
-	if h.endCause != nil || h.validForLocked(now) > 0 {
-		return h.endCause
+func (gr *grantRecord) checkValidLocked(now validity.ClockReading) error {
+	if gr.endCause != nil || gr.validForLocked(now) > 0 {
+		return gr.endCause
 	}
-	s := h.session
-	cause, recoverable := h.newLostError("no heartbeat was acknowledged in time"), !h.endsOnJeopardy
+	s := gr.session
+	cause, recoverable := gr.newLostError("no heartbeat was acknowledged in time"), !gr.endsOnJeopardy
 	switch {
 	case s.isEnding:
 		cause.Detail, cause.Reason = "the session is closing", ReasonReleased
 		if s.isDefault || s.isClientClosed {
 			cause.Reason = ReasonClosed
-			h.endCause = cause // so that Release reports the loss, too
+			gr.endCause = cause // so that Release reports the loss, too
 		}
-		h.cancelContextLocked(cause)
+		gr.cancelContextLocked(cause)
 		return cause
-	case h.hasHoldLimit && h.holdValidity.Remaining(now) <= 0:
+	case gr.hasHoldLimit && gr.holdValidity.Remaining(now) <= 0:
 		testprobe.Reached(testprobe.ClientHoldLimitExpired)
 		cause.Detail = "the hold has expired"
-		recoverable = recoverable && h.pendingExtends > 0
+		recoverable = recoverable && gr.pendingExtends > 0
 	default:
 		cause.Cause = s.AuthError()
 	}
 	if recoverable {
 		cause.Err, cause.Reason = ErrUnavailable, ReasonJeopardy
-		h.cancelContextLocked(cause)
+		gr.cancelContextLocked(cause)
 	} else {
-		h.markLostLocked(cause)
+		gr.markLostLocked(cause)
 	}
 	return cause
 }
@@ -80,32 +80,32 @@ func (g *Grant) lossErrorLocked() error {
 
 // markLostLocked permanently invalidates the grant and starts the stop margin. Any acquire that is
 // waiting for the grant to become valid fails with the given error.
-func (h *grantRecord) markLostLocked(cause error) {
-	h.endCause = cmp.Or(h.endCause, cause)
-	h.cancelContextLocked(cause)
-	for _, g := range h.handles {
+func (gr *grantRecord) markLostLocked(cause error) {
+	gr.endCause = cmp.Or(gr.endCause, cause)
+	gr.cancelContextLocked(cause)
+	for _, g := range gr.handles {
 		for _, cancel := range g.lossCancelFuncs {
-			(*cancel)(h.endCause)
+			(*cancel)(gr.endCause)
 		}
 	}
-	h.session.signalChangeLocked()
-	h.startStopMarginLocked(h.session.Grace())
+	gr.session.signalChangeLocked()
+	gr.startStopMarginLocked(gr.session.Grace())
 }
 
 // startStopMarginLocked starts the timer that gives up an invalid grant, unless it has already started.
-func (h *grantRecord) startStopMarginLocked(margin time.Duration) {
-	s, wasRevoked := h.session, h.revoked
-	if len(h.handles) == 0 || h.stopMarginTimer != nil || errors.Is(s.endCause, ReasonClosed) {
+func (gr *grantRecord) startStopMarginLocked(margin time.Duration) {
+	s, wasRevoked := gr.session, gr.revoked
+	if len(gr.handles) == 0 || gr.stopMarginTimer != nil || errors.Is(s.endCause, ReasonClosed) {
 		return
 	}
-	if !h.revoked {
-		margin += h.handles[0].lock.options.lockDelay // the server applies no lock delay after a release
+	if !gr.revoked {
+		margin += gr.handles[0].lock.options.lockDelay // the server applies no lock delay after a release
 	}
-	h.stopMarginTimer = s.cluster.clock().AfterFunc(margin, func() {
+	gr.stopMarginTimer = s.cluster.clock().AfterFunc(margin, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if h.revoked == wasRevoked { // otherwise the revocation has replaced this timer
-			h.endStopMarginLocked()
+		if gr.revoked == wasRevoked { // otherwise the revocation has replaced this timer
+			gr.endStopMarginLocked()
 		}
 	})
 }
@@ -170,11 +170,11 @@ func (g *Grant) cancelOnLoss(cancel context.CancelCauseFunc) (stop func()) {
 }
 
 // endStopMarginLocked gives up the acquisitions that the application has not released within the stop margin.
-func (h *grantRecord) endStopMarginLocked() {
-	for _, g := range slices.Clone(h.handles) {
+func (gr *grantRecord) endStopMarginLocked() {
+	for _, g := range slices.Clone(gr.handles) {
 		switch {
-		case g.releasedByDo && !h.revoked: // Do releases it
-		case (h.endsOnJeopardy || h.session.isEnding) && h.needsReleaseLocked() && !g.lock.options.persistent:
+		case g.releasedByDo && !gr.revoked: // Do releases it
+		case (gr.endsOnJeopardy || gr.session.isEnding) && gr.needsReleaseLocked() && !g.lock.options.persistent:
 			g.releaseLocked(nil)
 		default: // the server is ending the grant, or it is persistent and must remain held
 			g.detachLocked()

@@ -81,10 +81,10 @@ func (l ticketList) withoutTicket(t *sendTicket) ticketList {
 }
 
 // isBlocking reports whether t must wait for an earlier call.
-func (l *pathQueue) isBlocking(t *sendTicket) bool {
-	conflicting := l.tickets
+func (q *pathQueue) isBlocking(t *sendTicket) bool {
+	conflicting := q.tickets
 	if t.isShared {
-		conflicting = l.nonSharedTickets
+		conflicting = q.nonSharedTickets
 	}
 	return len(conflicting) > 0 && conflicting[0].number < t.number
 }

@@ -31,32 +31,32 @@ func WithYield(within time.Duration, do func(ctx context.Context, g *Grant)) Loc
 }
 
 // onRevokingLocked handles a revocation notice.
-func (h *grantRecord) onRevokingLocked(number uint64) {
-	s := h.session
+func (gr *grantRecord) onRevokingLocked(number uint64) {
+	s := gr.session
 	if s.endCause != nil {
 		return
 	}
-	h.revocationID = number
-	if h.isConverting {
+	gr.revocationID = number
+	if gr.isConverting {
 		testprobe.Reached(testprobe.ClientRevokedDuringConversion)
 	}
 	var yielding []*Grant
-	for _, g := range h.handles {
-		if h.endCause == nil && !s.isEnding && g.lock.options.yieldConfig.callback != nil {
+	for _, g := range gr.handles {
+		if gr.endCause == nil && !s.isEnding && g.lock.options.yieldConfig.callback != nil {
 			yielding = append(yielding, g)
 		}
 	}
 	if len(yielding) == 0 {
-		h.markRevokedLocked()
+		gr.markRevokedLocked()
 		return
 	}
 	testprobe.Reached(testprobe.ClientYieldCallbackStarted)
-	go h.runYieldCallbacks(yielding)
+	go gr.runYieldCallbacks(yielding)
 }
 
 // runYieldCallbacks runs the WithYield callbacks and then invalidates the grant.
-func (h *grantRecord) runYieldCallbacks(yielding []*Grant) {
-	s := h.session
+func (gr *grantRecord) runYieldCallbacks(yielding []*Grant) {
+	s := gr.session
 	var all sync.WaitGroup
 	for _, g := range yielding {
 		y := g.lock.options.yieldConfig
@@ -78,45 +78,45 @@ func (h *grantRecord) runYieldCallbacks(yielding []*Grant) {
 	all.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	h.markRevokedLocked()
+	gr.markRevokedLocked()
 }
 
 // markRevokedLocked invalidates a grant that is being revoked.
-func (h *grantRecord) markRevokedLocked() {
-	if !h.revoked && h.stopMarginTimer != nil { // a Do function outlasts the margin of an earlier loss
-		h.stopMarginTimer.Stop()
-		h.stopMarginTimer = nil
+func (gr *grantRecord) markRevokedLocked() {
+	if !gr.revoked && gr.stopMarginTimer != nil { // a Do function outlasts the margin of an earlier loss
+		gr.stopMarginTimer.Stop()
+		gr.stopMarginTimer = nil
 	}
-	h.revoked = true
-	h.markLostLocked(h.revokedError())
-	h.confirmRevocationLocked()
+	gr.revoked = true
+	gr.markLostLocked(gr.revokedError())
+	gr.confirmRevocationLocked()
 }
 
-func (h *grantRecord) revokedError() error {
-	return &Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: "it was revoked" + h.revokerSuffix(), Reason: ReasonRevoked}
+func (gr *grantRecord) revokedError() error {
+	return &Error{Op: "hold", Path: gr.path, Err: ErrLost, Detail: "it was revoked" + gr.revokerSuffix(), Reason: ReasonRevoked}
 }
 
 // confirmRevocationLocked notifies the server that it can release a revoked lock. It does nothing if
 // the application is still using the grant.
-func (h *grantRecord) confirmRevocationLocked() {
-	s := h.session
-	if !h.revoked || len(h.handles) > 0 {
+func (gr *grantRecord) confirmRevocationLocked() {
+	s := gr.session
+	if !gr.revoked || len(gr.handles) > 0 {
 		return
 	}
-	if !s.grants.has(h) || s.endCause != nil {
+	if !s.grants.has(gr) || s.endCause != nil {
 		return // it has already ended
 	}
-	r := s.newRequest("confirm revocation", h.path, func(d requestOutcome) {
+	r := s.newRequest("confirm revocation", gr.path, func(d requestOutcome) {
 		if d.err != nil { // otherwise an event reports the end of the grant
 			s.cluster.clock().AfterFunc(s.cluster.cfg.BackoffMax, func() {
 				s.mu.Lock()
 				defer s.mu.Unlock()
-				h.confirmRevocationLocked()
+				gr.confirmRevocationLocked()
 			})
 		}
 	})
 	r.frame.Body = &lockstepv1.ClientFrame_AckRevocation{
-		AckRevocation: &lockstepv1.AckRevocation{Header: &r.header, RevocationNumber: h.revocationID},
+		AckRevocation: &lockstepv1.AckRevocation{Header: &r.header, RevocationNumber: gr.revocationID},
 	}
 	r.submitLocked()
 }

@@ -22,13 +22,13 @@ var testClock = clockwork.NewRealClock()
 // skewedClocks simulates system suspend and wall clock jumps. The monotonic clock follows the test's virtual time.
 type skewedClocks struct{ suspendedNanos, wallOffsetNanos atomic.Int64 }
 
-func (b *skewedClocks) clocks() clocks.Clocks {
+func (c *skewedClocks) clocks() clocks.Clocks {
 	start := testClock.Now()
 	return clocks.Clocks{
 		Mono: testClock,
-		Boot: func() time.Duration { return testClock.Since(start) + time.Duration(b.suspendedNanos.Load()) },
+		Boot: func() time.Duration { return testClock.Since(start) + time.Duration(c.suspendedNanos.Load()) },
 		Wall: func() time.Time {
-			return testClock.Now().Add(time.Duration(b.suspendedNanos.Load() + b.wallOffsetNanos.Load())).Round(0)
+			return testClock.Now().Add(time.Duration(c.suspendedNanos.Load() + c.wallOffsetNanos.Load())).Round(0)
 		},
 	}
 }

@@ -177,25 +177,25 @@ func remainingWait(wait, elapsed time.Duration) time.Duration {
 
 // backOff backs off before the next attempt, or returns an error if the request has timed out. cause is
 // the *Error from the last attempt.
-func (q *routedRequest) backOff(ctx context.Context, c *Cluster, cause error) error {
+func (r *routedRequest) backOff(ctx context.Context, c *Cluster, cause error) error {
 	rejection, _ := errors.AsType[*Error](cause)
-	q.lastErr = rejection
-	if rejection.Reason == ReasonMoved && !q.wasRedirected {
-		q.wasRedirected = true
+	r.lastErr = rejection
+	if rejection.Reason == ReasonMoved && !r.wasRedirected {
+		r.wasRedirected = true
 		return nil
 	}
-	if q.rejectionCount == maxFastRetries {
-		c.log.Warn("still waiting for a cluster to serve a path", "reason", q.newMoveTimeoutError(ctx, rejection))
+	if r.rejectionCount == maxFastRetries {
+		c.log.Warn("still waiting for a cluster to serve a path", "reason", r.newMoveTimeoutError(ctx, rejection))
 	}
-	length := max(rejection.RetryAfter, c.backoffDelay(max(min(q.rejectionCount, maxFastBackoffStep), q.rejectionCount-maxFastRetries)))
-	q.rejectionCount++
-	limit := q.waitLimit
+	length := max(rejection.RetryAfter, c.backoffDelay(max(min(r.rejectionCount, maxFastBackoffStep), r.rejectionCount-maxFastRetries)))
+	r.rejectionCount++
+	limit := r.waitLimit
 	if limit == 0 {
 		limit = c.cfg.RequestTimeout
 	}
-	rest := limit - c.clock().Since(q.startedAt)
+	rest := limit - c.clock().Since(r.startedAt)
 	if limit > 0 && rest <= 0 {
-		return q.newMoveTimeoutError(ctx, rejection)
+		return r.newMoveTimeoutError(ctx, rejection)
 	}
 	if limit > 0 {
 		length = min(length, rest)
@@ -206,27 +206,27 @@ func (q *routedRequest) backOff(ctx context.Context, c *Cluster, cause error) er
 	case <-timer.Chan():
 		return nil
 	case <-c.ctx.Done():
-		return withOp(q.op, q.path, context.Cause(c.ctx))
+		return withOp(r.op, r.path, context.Cause(c.ctx))
 	case <-ctx.Done():
-		return q.newMoveTimeoutError(ctx, rejection)
+		return r.newMoveTimeoutError(ctx, rejection)
 	}
 }
 
 // timedOutDuringMove reports whether an attempt timed out only because earlier attempts used up the
 // deadline waiting for a move.
-func (q *routedRequest) timedOutDuringMove(ctx context.Context, err error) bool {
+func (r *routedRequest) timedOutDuringMove(ctx context.Context, err error) bool {
 	cutShort := ctx.Err() != nil && errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrOutcomeUnknown)
-	return cutShort && q.lastErr != nil && q.lastErr.Reason == ReasonMoving
+	return cutShort && r.lastErr != nil && r.lastErr.Reason == ReasonMoving
 }
 
 // newMoveTimeoutError returns the error for a request that timed out during a move.
-func (q *routedRequest) newMoveTimeoutError(ctx context.Context, last *Error) error {
-	e := &Error{Op: q.op, Path: q.path, Cluster: last.Cluster, Err: ErrUnavailable, Reason: ReasonMoving, Detail: last.Detail}
+func (r *routedRequest) newMoveTimeoutError(ctx context.Context, last *Error) error {
+	e := &Error{Op: r.op, Path: r.path, Cluster: last.Cluster, Err: ErrUnavailable, Reason: ReasonMoving, Detail: last.Detail}
 	e.Cause = contextCause(ctx)
 	if last.Reason == ReasonMoved {
 		e.Detail = "the clusters disagree about the owner, possibly after an interrupted move: if this persists, run `lockstep routes sync`"
 	}
-	if q.waitLimit != 0 {
+	if r.waitLimit != 0 {
 		e.Err = ErrTimeout
 	}
 	return e

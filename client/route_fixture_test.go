@@ -173,23 +173,23 @@ func runInBackground(ctx context.Context, work func(context.Context) error) <-ch
 // routeCounter measures a client's routing overhead.
 type routeCounter struct{ dialCount, tableReadCount, redirectCount atomic.Int32 }
 
-func (n *routeCounter) attach(_ *client.Config, deps *client.Deps) { deps.Observer = n }
+func (c *routeCounter) attach(_ *client.Config, deps *client.Deps) { deps.Observer = c }
 
 func (*routeCounter) Now() time.Duration                      { return 0 }
 func (*routeCounter) OnRequest(clientapi.RequestAttempt)      {}
 func (*routeCounter) OnKeepAliveAck(clientapi.KeepAliveAck)   {}
 func (*routeCounter) OnSessionChange(clientapi.SessionChange) {}
 
-func (n *routeCounter) ForCluster(string) clientapi.Observer {
-	n.dialCount.Add(1)
-	return n
+func (c *routeCounter) ForCluster(string) clientapi.Observer {
+	c.dialCount.Add(1)
+	return c
 }
 
-func (n *routeCounter) OnResponse(_ clientapi.RequestAttempt, f *lockstepv1.NodeFrame) {
+func (c *routeCounter) OnResponse(_ clientapi.RequestAttempt, f *lockstepv1.NodeFrame) {
 	if f.GetRoutes() != nil {
-		n.tableReadCount.Add(1)
+		c.tableReadCount.Add(1)
 	}
 	if f.GetRejection().GetReason() == lockstepv1.Reason_REASON_MOVED {
-		n.redirectCount.Add(1)
+		c.redirectCount.Add(1)
 	}
 }

@@ -19,8 +19,8 @@ type watchTargets struct {
 	unavailableClusters []string
 }
 
-func (l watchTargets) isUnavailable(c *Cluster) bool {
-	return slices.Contains(l.unavailableClusters, c.Name())
+func (t watchTargets) isUnavailable(c *Cluster) bool {
+	return slices.Contains(t.unavailableClusters, c.Name())
 }
 
 // locateWatchTargets refreshes the routes for prefix and reads the log position of each cluster that owns paths

@@ -34,15 +34,15 @@ type prefixRead[A clientapi.ReadResponse] struct {
 }
 
 // readAll returns one response per owning cluster, or a single response if the target is a Cluster.
-func (g prefixRead[A]) readAll(ctx context.Context) ([]clusterResponse[A], error) {
-	ctx, cancel := g.options.withPageTimeout(ctx, g.target.homeCluster())
+func (p prefixRead[A]) readAll(ctx context.Context) ([]clusterResponse[A], error) {
+	ctx, cancel := p.options.withPageTimeout(ctx, p.target.homeCluster())
 	defer cancel()
-	if c, ok := g.target.(*Client); ok {
-		return g.readAllOwners(ctx, c)
+	if c, ok := p.target.(*Client); ok {
+		return p.readAllOwners(ctx, c)
 	}
 	var s clusterResponse[A]
-	err := routeRequest(ctx, g.target, routedRequest{op: g.op, path: g.prefix}, func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
-		s = g.readCluster(ctx, cluster, true /* alone */)
+	err := routeRequest(ctx, p.target, routedRequest{op: p.op, path: p.prefix}, func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
+		s = p.readCluster(ctx, cluster, true /* alone */)
 		return s.err
 	})
 	if err != nil {
@@ -53,18 +53,18 @@ func (g prefixRead[A]) readAll(ctx context.Context) ([]clusterResponse[A], error
 
 // readAllOwners reads from every cluster that owns paths under the prefix. It retries if a range
 // moves between two of the reads, so that no path is missed or duplicated.
-func (g prefixRead[A]) readAllOwners(ctx context.Context, c *Client) ([]clusterResponse[A], error) {
-	prefix := cmp.Or(g.prefix, routes.Root)
-	q := routedRequest{op: g.op, path: g.prefix, startedAt: c.home.clock().Now()}
+func (p prefixRead[A]) readAllOwners(ctx context.Context, c *Client) ([]clusterResponse[A], error) {
+	prefix := cmp.Or(p.prefix, routes.Root)
+	q := routedRequest{op: p.op, path: p.prefix, startedAt: c.home.clock().Now()}
 	var latest routes.Routes
 	for {
 		owners, err := c.router.getOrDialClusters(c.router.routes().ForPrefix(prefix).Owners())
 		if err != nil {
-			return nil, withOp(g.op, g.prefix, err)
+			return nil, withOp(p.op, p.prefix, err)
 		}
 		responses := make([]clusterResponse[A], len(owners))
-		forEachCluster(owners, func(i int, cluster *Cluster) { responses[i] = g.readCluster(ctx, cluster, len(owners) == 1) })
-		latest = g.mergeRoutes(c.router, latest, responses)
+		forEachCluster(owners, func(i int, cluster *Cluster) { responses[i] = p.readCluster(ctx, cluster, len(owners) == 1) })
+		latest = p.mergeRoutes(c.router, latest, responses)
 		if complete := coveringResponses(latest, prefix, responses); complete != nil {
 			return complete, nil
 		}
@@ -84,10 +84,10 @@ func (g prefixRead[A]) readAllOwners(ctx context.Context, c *Client) ([]clusterR
 	}
 }
 
-func (g prefixRead[A]) readCluster(ctx context.Context, cluster *Cluster, isOnly bool) clusterResponse[A] {
+func (p prefixRead[A]) readCluster(ctx context.Context, cluster *Cluster, isOnly bool) clusterResponse[A] {
 	s := clusterResponse[A]{cluster: cluster}
-	err := g.target.runAttempt(ctx, cluster, routedRequest{path: cmp.Or(g.prefix, routes.Root)}, func(ctx context.Context) (err error) {
-		s.response, err = g.fetch(ctx, cluster, isOnly)
+	err := p.target.runAttempt(ctx, cluster, routedRequest{path: cmp.Or(p.prefix, routes.Root)}, func(ctx context.Context) (err error) {
+		s.response, err = p.fetch(ctx, cluster, isOnly)
 		return err
 	})
 	if err == nil {
@@ -99,14 +99,14 @@ func (g prefixRead[A]) readCluster(ctx context.Context, cluster *Cluster, isOnly
 
 // mergeRoutes merges the responses' routing tables into latest, since any single table may be partly
 // outdated. If the responses contradict the client's table, the merged routes replace it.
-func (g prefixRead[A]) mergeRoutes(r *router, latest routes.Routes, responses []clusterResponse[A]) routes.Routes {
+func (p prefixRead[A]) mergeRoutes(r *router, latest routes.Routes, responses []clusterResponse[A]) routes.Routes {
 	merged := routes.Table{Active: true}
 	outdated := false
 	for _, s := range responses {
 		if s.table != nil {
 			latest = latest.Merge(s.table.Routes)
 			merged.Federation, merged.Clusters = s.table.Federation, merged.Clusters.Merge(s.table.Clusters...)
-			outdated = outdated || !tableMatchesRoutes(r.routes(), cmp.Or(g.prefix, routes.Root), s.cluster.Name(), s.table)
+			outdated = outdated || !tableMatchesRoutes(r.routes(), cmp.Or(p.prefix, routes.Root), s.cluster.Name(), s.table)
 		}
 	}
 	if merged.Federation != "" {

@@ -151,8 +151,8 @@ func (s *Session) setStateLocked(state State, at time.Time) {
 // sessionListeners holds the channels that Session.Events has returned.
 type sessionListeners []chan SessionEvent
 
-func (all *sessionListeners) notify(e SessionEvent) {
-	for _, l := range *all {
+func (s *sessionListeners) notify(e SessionEvent) {
+	for _, l := range *s {
 		if len(l) == cap(l) {
 			select {
 			case <-l: // drop the oldest event
@@ -165,7 +165,7 @@ func (all *sessionListeners) notify(e SessionEvent) {
 		}
 	}
 	if e.State == StateExpired {
-		*all = nil
+		*s = nil
 	}
 }
 

@@ -123,19 +123,19 @@ func writeAtOwner(ctx context.Context, t Target, op, path string, write func(*Se
 	})
 }
 
-func (o *defaultSession) getOrOpen(ctx context.Context, c *Cluster) (*Session, error) {
-	return o.getOrOpenFailFast(ctx, c, func() error { return nil })
+func (d *defaultSession) getOrOpen(ctx context.Context, c *Cluster) (*Session, error) {
+	return d.getOrOpenFailFast(ctx, c, func() error { return nil })
 }
 
 // getOrOpenFailFast is like getOrOpen, but fails if reject returns an error. This lets callers fail fast instead of
 // queueing behind attempts that may each take RequestTimeout.
-func (o *defaultSession) getOrOpenFailFast(ctx context.Context, c *Cluster, reject func() error) (*Session, error) {
+func (d *defaultSession) getOrOpenFailFast(ctx context.Context, c *Cluster, reject func() error) (*Session, error) {
 	if err := reject(); err != nil {
 		return nil, err
 	}
 	select {
-	case o.sem <- struct{}{}:
-		defer func() { <-o.sem }()
+	case d.sem <- struct{}{}:
+		defer func() { <-d.sem }()
 	case <-c.ctx.Done():
 		return nil, &Error{Op: "acquire", Err: ErrUnavailable, Reason: ReasonClosed}
 	case <-ctx.Done():
@@ -143,31 +143,31 @@ func (o *defaultSession) getOrOpenFailFast(ctx context.Context, c *Cluster, reje
 			Op: "open session", Err: ErrTimeout, Detail: "another call was still opening the session", Cause: contextCause(ctx),
 		}
 	}
-	if o.closed.Load() {
+	if d.closed.Load() {
 		return nil, &Error{Op: "acquire", Err: ErrUnavailable, Reason: ReasonClosed}
 	}
-	if o.session != nil && o.session.isOpen() {
-		return o.session, nil
+	if d.session != nil && d.session.isOpen() {
+		return d.session, nil
 	}
 	if err := reject(); err != nil {
 		return nil, err
 	}
-	s, err := c.NewSession(ctx, func(o *sessionOptions) { o.isDefault = true })
+	s, err := c.NewSession(ctx, func(d *sessionOptions) { d.isDefault = true })
 	if err != nil {
 		return nil, err
 	}
-	o.session = s
+	d.session = s
 	return s, nil
 }
 
 // close prevents new sessions, and briefly waits for one that is being opened so that Close can end it.
-func (o *defaultSession) close(c *Cluster) {
-	o.closed.Store(true)
+func (d *defaultSession) close(c *Cluster) {
+	d.closed.Store(true)
 	opening, cancel := c.withTimeout(c.ctx, closeTimeout)
 	defer cancel()
 	select {
-	case o.sem <- struct{}{}:
-		<-o.sem
+	case d.sem <- struct{}{}:
+		<-d.sem
 	case <-opening.Done(): // the caller that is opening the session fails when the client stops
 	}
 }

@@ -57,13 +57,13 @@ func (s *Session) newEndRequest() *endRequest {
 }
 
 // sendWhenWorkStops sends the request once no work is running under the session's grants.
-func (f *endRequest) sendWhenWorkStops() {
-	s := f.session
+func (r *endRequest) sendWhenWorkStops() {
+	s := r.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.awaitReleasesLocked((*Grant).blocksSessionEnd)
 	if s.endCause == nil && s.hasGrantLocked((*Grant).outlastsStopMargin) {
-		f.notifyCallerLocked(errWorkRunning)
+		r.notifyCallerLocked(errWorkRunning)
 		for _, h := range s.grants.byLock {
 			h.startStopMarginLocked(0) // the session has already waited for the margin
 		}
@@ -71,15 +71,15 @@ func (f *endRequest) sendWhenWorkStops() {
 			s.awaitChangeLocked(s.ctx)
 		}
 	}
-	f.sendLocked()
+	r.sendLocked()
 }
 
 // sendLocked sends the request and stops heartbeats.
-func (f *endRequest) sendLocked() {
-	f.submitLocked()
-	f.link.mu.Lock()
-	defer f.link.mu.Unlock()
-	f.session.heartbeatsStopped = true
+func (r *endRequest) sendLocked() {
+	r.submitLocked()
+	r.link.mu.Lock()
+	defer r.link.mu.Unlock()
+	r.session.heartbeatsStopped = true
 }
 
 // beginEndLocked marks the session as closing, which invalidates its grants and fails its pending acquires.
@@ -191,22 +191,22 @@ func (s *Session) failLockRequestsLocked() {
 }
 
 // ignoreIfAlreadyEnded returns nil if the error means that the session had already ended.
-func (f *endRequest) ignoreIfAlreadyEnded(cause error) error {
+func (r *endRequest) ignoreIfAlreadyEnded(cause error) error {
 	if errors.Is(cause, errEndedByApplication) || errors.Is(cause, ErrSessionExpired) && !errors.Is(cause, ReasonClosed) {
 		return nil
 	}
-	return newSessionEndedError(f.op, "", cause)
+	return newSessionEndedError(r.op, "", cause)
 }
 
 // onOutcomeLocked implements outcomeHandler.
-func (f *endRequest) onOutcomeLocked(d requestOutcome) {
+func (r *endRequest) onOutcomeLocked(d requestOutcome) {
 	switch {
 	case d.err != nil:
-		f.notifyCallerLocked(f.ignoreIfAlreadyEnded(d.err))
+		r.notifyCallerLocked(r.ignoreIfAlreadyEnded(d.err))
 	case d.response.GetDone() == nil:
-		f.notifyCallerLocked(newUnexpectedError(f.op, "", d.response))
+		r.notifyCallerLocked(newUnexpectedError(r.op, "", d.response))
 	default:
-		f.session.markEndedLocked(f.session.endedErrorLocked())
-		f.notifyCallerLocked(nil)
+		r.session.markEndedLocked(r.session.endedErrorLocked())
+		r.notifyCallerLocked(nil)
 	}
 }

@@ -21,38 +21,38 @@ type eventApplier struct {
 
 // onSessionBound is called when the session is bound to a new stream whose events start after the given
 // position. It refetches the session state if relevant events may have been missed.
-func (f *eventApplier) onSessionBound(pos Position) {
-	s := f.session
+func (a *eventApplier) onSessionBound(pos Position) {
+	s := a.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.endCause != nil:
-	case len(s.grants.byLock)+len(s.requestWindow.openRequests) > 0 || f.stateFetch != nil:
-		f.startFetchLocked()
+	case len(s.grants.byLock)+len(s.requestWindow.openRequests) > 0 || a.stateFetch != nil:
+		a.startFetchLocked()
 	default: // no grants or requests could have changed during the gap
-		f.appliedThrough = maxPosition(f.appliedThrough, pos)
+		a.appliedThrough = maxPosition(a.appliedThrough, pos)
 		s.tryExtendGrantsLocked()
 	}
 }
 
 // applyFrame applies a frame and reports whether it did. Frames are skipped during a state fetch, because
 // the fetched state includes them.
-func (f *eventApplier) applyFrame(frame *lockstepv1.NodeFrame, from *conn) (applied bool) {
-	s := f.session
+func (a *eventApplier) applyFrame(frame *lockstepv1.NodeFrame, from *conn) (applied bool) {
+	s := a.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if f.stateFetch != nil {
+	if a.stateFetch != nil {
 		testprobe.Reached(testprobe.ClientSkippedFrameDuringStateFetch)
 		return false
 	}
 	for _, e := range frame.GetSessionEvents().GetEvents() {
 		// Skip events that were already applied. A former leader can lag behind this client and resend them.
-		if pos := positionFromProto(e.GetPosition()); pos.Compare(f.appliedThrough) > 0 && s.endCause == nil {
-			f.appliedThrough = pos
-			f.applyEventLocked(e)
+		if pos := positionFromProto(e.GetPosition()); pos.Compare(a.appliedThrough) > 0 && s.endCause == nil {
+			a.appliedThrough = pos
+			a.applyEventLocked(e)
 		}
 	}
-	f.applyResponseLocked(frame, from)
+	a.applyResponseLocked(frame, from)
 	s.tryExtendGrantsLocked()
 	return true
 }
@@ -64,12 +64,12 @@ func responsePosition(f *lockstepv1.NodeFrame) *lockstepv1.Position {
 }
 
 // applyResponseLocked applies a response to the request with the matching sequence number, if any.
-func (f *eventApplier) applyResponseLocked(frame *lockstepv1.NodeFrame, from *conn) {
-	s := f.session
+func (a *eventApplier) applyResponseLocked(frame *lockstepv1.NodeFrame, from *conn) {
+	s := a.session
 	// Only adopt grants from up-to-date responses. An older response is a duplicate or comes from a
 	// state fetch, and its grants may have since ended.
-	if pos := positionFromProto(responsePosition(frame)); pos.Compare(f.appliedThrough) >= 0 {
-		f.appliedThrough = pos
+	if pos := positionFromProto(responsePosition(frame)); pos.Compare(a.appliedThrough) >= 0 {
+		a.appliedThrough = pos
 		if granted := frame.GetGranted(); granted != nil {
 			s.grants.addOrUpdate(s, grantInfo(granted.GetGrant()))
 			for _, g := range granted.GetAdditionalGrants() {
@@ -84,8 +84,8 @@ func (f *eventApplier) applyResponseLocked(frame *lockstepv1.NodeFrame, from *co
 	}
 }
 
-func (f *eventApplier) applyEventLocked(e *lockstepv1.Event) {
-	s := f.session
+func (a *eventApplier) applyEventLocked(e *lockstepv1.Event) {
+	s := a.session
 	h, r := s.grants.get(OwnerID(e.GetOwner()), e.GetPath()), s.requestWindow.openRequests[e.GetSequence()]
 	switch e.GetKind() { //nolint:exhaustive // other changes are reported by responses or ignored
 	case lockstepv1.EventKind_EVENT_KIND_GRANTED:
@@ -131,61 +131,61 @@ type stateFetch struct{ rpcCall }
 
 // startFetchLocked starts a state fetch. It discards any fetch in progress, since events may have been
 // missed after that snapshot.
-func (f *eventApplier) startFetchLocked() {
-	s := f.session
-	if f.stateFetch != nil {
-		s.link.discardCall(&f.stateFetch.rpcCall)
+func (a *eventApplier) startFetchLocked() {
+	s := a.session
+	if a.stateFetch != nil {
+		s.link.discardCall(&a.stateFetch.rpcCall)
 	}
 	q := new(stateFetch)
 	q.handler = q
 	q.session = s
 	q.tracksSendTime = true
 	q.frame.Body = &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: uint64(s.id)}}
-	f.stateFetch = q
+	a.stateFetch = q
 	s.link.submit(&q.rpcCall)
 }
 
 // onTimeout implements responseHandler. Grants cannot become valid without the state, so the fetch never times out.
-func (q *stateFetch) onTimeout(*rpcCall) bool { return false }
+func (f *stateFetch) onTimeout(*rpcCall) bool { return false }
 
 // onResponse implements responseHandler.
-func (q *stateFetch) onResponse(_ *rpcCall, response *lockstepv1.NodeFrame, err error) {
-	s := q.session
+func (f *stateFetch) onResponse(_ *rpcCall, response *lockstepv1.NodeFrame, err error) {
+	s := f.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	state := response.GetSessionState()
 	switch {
-	case s.endCause != nil || s.eventApplier.stateFetch != q:
+	case s.endCause != nil || s.eventApplier.stateFetch != f:
 	case isSessionEnded(response.GetRejection()):
 		s.markEndedLocked(newRejectionError("session", "", response.GetRejection()))
 	case state == nil:
 		s.cluster.log.Error("failed to fetch session state", "session", s.id, "reason", err)
-		s.cluster.clock().AfterFunc(s.cluster.cfg.BackoffMax, q.retry)
+		s.cluster.clock().AfterFunc(s.cluster.cfg.BackoffMax, f.retry)
 	case state.GetSession().GetState() == lockstepv1.SessionStateKind_SESSION_STATE_KIND_EXPIRED:
 		s.markEndedLocked(s.endedErrorLocked())
 	default:
 		s.eventApplier.stateFetch, s.eventApplier.appliedThrough = nil, maxPosition(s.eventApplier.appliedThrough, positionFromProto(state.GetPosition()))
-		s.eventApplier.replaceGrantsLocked(state, q.firstSentAt)
-		s.eventApplier.completeRequestsLocked(state, q.responseConn)
+		s.eventApplier.replaceGrantsLocked(state, f.firstSentAt)
+		s.eventApplier.completeRequestsLocked(state, f.responseConn)
 		s.tryExtendGrantsLocked()
 		s.refreshValidityLocked(s.cluster.readClocks())
 	}
 }
 
 // retry retries the fetch unless it has been superseded.
-func (q *stateFetch) retry() {
-	s := q.session
+func (f *stateFetch) retry() {
+	s := f.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.endCause == nil && s.eventApplier.stateFetch == q {
+	if s.endCause == nil && s.eventApplier.stateFetch == f {
 		s.eventApplier.startFetchLocked()
 	}
 }
 
 // replaceGrantsLocked replaces the session's grants with the fetched state. sentAt is when the fetch was
 // first sent.
-func (f *eventApplier) replaceGrantsLocked(state *lockstepv1.SessionState, sentAt validity.ClockReading) {
-	s := f.session
+func (a *eventApplier) replaceGrantsLocked(state *lockstepv1.SessionState, sentAt validity.ClockReading) {
+	s := a.session
 	present := make(map[*grantRecord]bool, len(state.GetGrants()))
 	for _, hg := range state.GetGrants() {
 		info := grantInfo(hg.GetGrant())
@@ -210,10 +210,10 @@ func (f *eventApplier) replaceGrantsLocked(state *lockstepv1.SessionState, sentA
 }
 
 // completeRequestsLocked completes pending requests using the responses and wait outcomes in the fetched state.
-func (f *eventApplier) completeRequestsLocked(state *lockstepv1.SessionState, from *conn) {
-	s := f.session
+func (a *eventApplier) completeRequestsLocked(state *lockstepv1.SessionState, from *conn) {
+	s := a.session
 	for _, response := range state.GetResponses() {
-		f.applyResponseLocked(response, from)
+		a.applyResponseLocked(response, from)
 	}
 	for _, o := range state.GetWaitOutcomes() {
 		switch r := s.requestWindow.openRequests[o.GetSequence()]; {

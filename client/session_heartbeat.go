@@ -37,8 +37,8 @@ func newHeartbeatStream() *heartbeatStream {
 }
 
 // oldestUnacked returns when the oldest unacknowledged batch was sent, if there is one.
-func (b *heartbeatStream) oldestUnacked() (sent time.Time, isAwaiting bool) {
-	for _, u := range b.batchesByID {
+func (s *heartbeatStream) oldestUnacked() (sent time.Time, isAwaiting bool) {
+	for _, u := range s.batchesByID {
 		if at := u.sentAt.Mono; !isAwaiting || at.Before(sent) {
 			sent, isAwaiting = at, true
 		}

@@ -26,21 +26,21 @@ type sessionValidity struct {
 }
 
 // extend records an acknowledged heartbeat. from is the clock reading taken before it was sent.
-func (l *sessionValidity) extend(from validity.ClockReading, changed Position, now validity.ClockReading) {
-	span := validity.NewSpan(from, validity.SessionLength(l.ttl, l.grace))
-	l.sessionSpan = validity.LaterSpan(l.sessionSpan, span, now)
-	l.hasPendingSpan = true
-	l.pendingSpan = span
-	l.grantsChangedAt = changed
+func (v *sessionValidity) extend(from validity.ClockReading, changed Position, now validity.ClockReading) {
+	span := validity.NewSpan(from, validity.SessionLength(v.ttl, v.grace))
+	v.sessionSpan = validity.LaterSpan(v.sessionSpan, span, now)
+	v.hasPendingSpan = true
+	v.pendingSpan = span
+	v.grantsChangedAt = changed
 	if span.Remaining(now) <= 0 {
-		l.lastLateAckAt = now.Mono
+		v.lastLateAckAt = now.Mono
 	}
 }
 
 // canExtendGrants reports whether a pending heartbeat can extend the grants' validity, given that the session has
 // applied all events through applied.
-func (l *sessionValidity) canExtendGrants(applied Position) bool {
-	return l.hasPendingSpan && l.grantsChangedAt.Compare(applied) <= 0
+func (v *sessionValidity) canExtendGrants(applied Position) bool {
+	return v.hasPendingSpan && v.grantsChangedAt.Compare(applied) <= 0
 }
 
 // onHeartbeatAck extends the session's validity after a successful heartbeat.

@@ -54,36 +54,36 @@ func newSwarmTest(t *testing.T, seed uint64) *swarmTest {
 	return w
 }
 
-func (w *swarmTest) randomDuration(d time.Duration) time.Duration {
-	return time.Duration(w.rng.int64N(int64(d)))
+func (st *swarmTest) randomDuration(d time.Duration) time.Duration {
+	return time.Duration(st.rng.int64N(int64(d)))
 }
-func (w *swarmTest) oneIn(n int64) bool { return w.rng.int64N(n) == 0 }
+func (st *swarmTest) oneIn(n int64) bool { return st.rng.int64N(n) == 0 }
 
-func (w *swarmTest) run(t *testing.T) {
+func (st *swarmTest) run(t *testing.T) {
 	ctx, stop := context.WithTimeout(t.Context(), 80*time.Second)
 	defer stop()
 	var workers sync.WaitGroup
-	for _, c := range w.clients {
+	for _, c := range st.clients {
 		for range 5 {
-			workers.Go(func() { w.runWorker(ctx, t, c) })
+			workers.Go(func() { st.runWorker(ctx, t, c) })
 		}
 	}
 	watching := make(chan struct{})
 	go func() {
 		defer close(watching)
 		for ctx.Err() == nil {
-			w.checkGrantsExist(t)
+			st.checkGrantsExist(t)
 			<-testClock.After(7 * time.Millisecond)
 		}
 	}()
-	w.runNemesis(ctx)
+	st.runNemesis(ctx)
 	workers.Wait()
 	<-watching
-	assert.NotZero(t, w.grantCount, "nothing was ever held")
+	assert.NotZero(t, st.grantCount, "nothing was ever held")
 
 	// Let the faults clear and pending requests finish.
 	sleep(30 * time.Second)
-	for session := range w.sessions {
+	for session := range st.sessions {
 		session.mu.Lock()
 		if session.endCause == nil {
 			assert.EqualValues(t, session.requestWindow.lastSequence-uint64(len(session.requestWindow.freeSequences)),
@@ -95,11 +95,11 @@ func (w *swarmTest) run(t *testing.T) {
 		session.mu.Unlock()
 	}
 	for _, path := range []string{"/a", "/b", "/c"} {
-		assert.Zero(t, w.service.holderCount(path), path)
-		assert.Zero(t, w.service.waiterCount(path), path)
+		assert.Zero(t, st.service.holderCount(path), path)
+		assert.Zero(t, st.service.waiterCount(path), path)
 	}
-	w.service.requireAtMostOnce(t)
-	t.Log(w.grantCount, "held;", w.errorCounts)
+	st.service.requireAtMostOnce(t)
+	t.Log(st.grantCount, "held;", st.errorCounts)
 }
 
 func countOutOfOrderResponses(w sequenceWindow) (n int) {
@@ -110,146 +110,146 @@ func countOutOfOrderResponses(w sequenceWindow) (n int) {
 }
 
 // checkGrantsExist asserts that every locally valid grant exists on the server.
-func (w *swarmTest) checkGrantsExist(t *testing.T) {
+func (st *swarmTest) checkGrantsExist(t *testing.T) {
 	t.Helper()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for g := range w.grants {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	for g := range st.grants {
 		if !g.Held() {
 			continue
 		}
-		w.service.mu.Lock()
-		assert.NotNil(t, w.service.findGrant(g.Path(), uint64(g.Token())), "%v is valid in, and gone", g)
-		w.service.mu.Unlock()
+		st.service.mu.Lock()
+		assert.NotNil(t, st.service.findGrant(g.Path(), uint64(g.Token())), "%v is valid in, and gone", g)
+		st.service.mu.Unlock()
 	}
 }
 
 // runWorker runs one owner after another, each with a new session.
-func (w *swarmTest) runWorker(ctx context.Context, t *testing.T, c *clientProcess) {
+func (st *swarmTest) runWorker(ctx context.Context, t *testing.T, c *clientProcess) {
 	var session *Session
 	for ctx.Err() == nil {
 		if session == nil || session.State() == StateExpired {
 			opening, cancel := context.WithTimeout(ctx, 5*time.Second)
-			s, err := c.NewSession(opening, WithTTL(3*time.Second+w.randomDuration(7*time.Second)))
+			s, err := c.NewSession(opening, WithTTL(3*time.Second+st.randomDuration(7*time.Second)))
 			cancel()
 			if err != nil {
-				w.recordError(err)
+				st.recordError(err)
 				<-testClock.After(50 * time.Millisecond) // the circuit breaker may be open
 				continue
 			}
 			session = s
-			w.mu.Lock()
-			w.sessions[s] = true
-			w.mu.Unlock()
+			st.mu.Lock()
+			st.sessions[s] = true
+			st.mu.Unlock()
 		}
-		w.runLockCycle(ctx, t, session)
-		<-testClock.After(w.randomDuration(50 * time.Millisecond))
+		st.runLockCycle(ctx, t, session)
+		<-testClock.After(st.randomDuration(50 * time.Millisecond))
 	}
 }
 
-func (w *swarmTest) runLockCycle(ctx context.Context, t *testing.T, session *Session) {
+func (st *swarmTest) runLockCycle(ctx context.Context, t *testing.T, session *Session) {
 	var lockOpts []LockOption
 	var opts []LockOption
-	if w.oneIn(3) {
+	if st.oneIn(3) {
 		lockOpts = append(lockOpts, WithMode(ModeShared))
 	}
-	if w.oneIn(3) {
-		lockOpts = append(lockOpts, WithHold(time.Second+w.randomDuration(2*time.Second)))
+	if st.oneIn(3) {
+		lockOpts = append(lockOpts, WithHold(time.Second+st.randomDuration(2*time.Second)))
 	}
-	if w.oneIn(3) {
-		opts = append(opts, WithWait(w.randomDuration(2*time.Second)))
+	if st.oneIn(3) {
+		opts = append(opts, WithWait(st.randomDuration(2*time.Second)))
 	}
 	timeout := 20 * time.Second
-	if w.oneIn(2) {
-		timeout = w.randomDuration(200 * time.Millisecond)
+	if st.oneIn(2) {
+		timeout = st.randomDuration(200 * time.Millisecond)
 	}
 	trying, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
-	lock := session.Lock([]string{"/a", "/b", "/c"}[w.rng.int64N(3)], lockOpts...)
-	for range 1 + w.rng.int64N(2) { // sometimes reenter the lock
+	lock := session.Lock([]string{"/a", "/b", "/c"}[st.rng.int64N(3)], lockOpts...)
+	for range 1 + st.rng.int64N(2) { // sometimes reenter the lock
 		g, err := lock.Acquire(trying, opts...)
 		if err != nil {
-			w.recordError(err)
+			st.recordError(err)
 			continue
 		}
-		w.mu.Lock()
-		w.grants[g] = true
-		w.grantCount++
-		w.mu.Unlock()
-		defer w.release(t, g)
+		st.mu.Lock()
+		st.grants[g] = true
+		st.grantCount++
+		st.mu.Unlock()
+		defer st.release(t, g)
 	}
-	<-testClock.After(w.randomDuration(100 * time.Millisecond))
+	<-testClock.After(st.randomDuration(100 * time.Millisecond))
 }
 
-func (w *swarmTest) release(t *testing.T, g *Grant) {
+func (st *swarmTest) release(t *testing.T, g *Grant) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), w.randomDuration(500*time.Millisecond))
+	ctx, cancel := context.WithTimeout(context.Background(), st.randomDuration(500*time.Millisecond))
 	defer cancel()
 	err := g.Release(ctx)
 	assert.False(t, g.Held(), "considered after valid its release")
-	w.recordError(err)
-	w.mu.Lock()
-	delete(w.grants, g)
-	w.mu.Unlock()
+	st.recordError(err)
+	st.mu.Lock()
+	delete(st.grants, g)
+	st.mu.Unlock()
 }
 
-func (w *swarmTest) recordError(err error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (st *swarmTest) recordError(err error) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
 	for _, known := range []error{
 		ErrOutcomeUnknown, ErrHeld, ErrTimeout, ErrLost, ReasonNotHeld, ErrSessionExpired, ErrUnavailable,
 	} {
 		if errors.Is(err, known) {
-			w.errorCounts[known]++
+			st.errorCounts[known]++
 			return
 		}
 	}
-	w.errorCounts[err]++
+	st.errorCounts[err]++
 }
 
 // runNemesis injects faults until shortly before the end, and then heals them.
-func (w *swarmTest) runNemesis(ctx context.Context) {
+func (st *swarmTest) runNemesis(ctx context.Context) {
 	end := testClock.Now().Add(60 * time.Second)
 	for testClock.Now().Before(end) {
-		c := w.clients[w.rng.int64N(3)]
-		node := []string{"n1", "n2"}[w.rng.int64N(2)]
-		lasting := w.randomDuration(3 * time.Second)
-		switch w.rng.int64N(9) {
+		c := st.clients[st.rng.int64N(3)]
+		node := []string{"n1", "n2"}[st.rng.int64N(2)]
+		lasting := st.randomDuration(3 * time.Second)
+		switch st.rng.int64N(9) {
 		case 0:
-			w.service.net.Partition(c.host, node)
-			testClock.AfterFunc(lasting*4, func() { w.service.net.Heal(c.host, node) })
+			st.service.net.Partition(c.host, node)
+			testClock.AfterFunc(lasting*4, func() { st.service.net.Heal(c.host, node) })
 		case 1:
-			w.service.net.PartitionOneWay(node, c.host)
-			testClock.AfterFunc(lasting*2, func() { w.service.net.Heal(c.host, node) })
+			st.service.net.PartitionOneWay(node, c.host)
+			testClock.AfterFunc(lasting*2, func() { st.service.net.Heal(c.host, node) })
 		case 2, 3:
-			w.service.net.CutConnections(c.host, node)
+			st.service.net.CutConnections(c.host, node)
 		case 4:
-			w.service.withMutex(func() { w.service.leader = node })
+			st.service.withMutex(func() { st.service.leader = node })
 		case 5:
-			w.injectFaultFor(lasting, func() { w.service.injectedProblem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER} }, func() { w.service.injectedProblem = nil })
+			st.injectFaultFor(lasting, func() { st.service.injectedProblem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER} }, func() { st.service.injectedProblem = nil })
 		case 6:
-			w.injectFaultFor(lasting, func() { w.service.dropResponse = func(*lockstepv1.NodeFrame) bool { return w.oneIn(3) } }, func() { w.service.dropResponse = nil })
+			st.injectFaultFor(lasting, func() { st.service.dropResponse = func(*lockstepv1.NodeFrame) bool { return st.oneIn(3) } }, func() { st.service.dropResponse = nil })
 		case 7:
-			w.injectFaultFor(lasting, func() { w.service.dropEvents = true }, func() { w.service.dropEvents = false })
+			st.injectFaultFor(lasting, func() { st.service.dropEvents = true }, func() { st.service.dropEvents = false })
 		case 8:
 			c.skew.suspendedNanos.Add(int64(lasting))
-			c.skew.wallOffsetNanos.Add(int64(w.randomDuration(4*time.Second) - 2*time.Second))
+			c.skew.wallOffsetNanos.Add(int64(st.randomDuration(4*time.Second) - 2*time.Second))
 		}
-		<-testClock.After(w.randomDuration(2 * time.Second))
+		<-testClock.After(st.randomDuration(2 * time.Second))
 	}
 	<-testClock.After(13 * time.Second) // until the last fault has passed
-	w.service.net.HealAll()
-	for _, c := range w.clients {
+	st.service.net.HealAll()
+	for _, c := range st.clients {
 		// Dropped requests are only resent after a reconnect.
-		w.service.net.CutConnections(c.host, "n1")
-		w.service.net.CutConnections(c.host, "n2")
+		st.service.net.CutConnections(c.host, "n1")
+		st.service.net.CutConnections(c.host, "n2")
 	}
 	<-ctx.Done()
 }
 
-func (w *swarmTest) injectFaultFor(d time.Duration, begin, end func()) {
-	w.service.withMutex(begin)
-	testClock.AfterFunc(d, func() { w.service.withMutex(end) })
+func (st *swarmTest) injectFaultFor(d time.Duration, begin, end func()) {
+	st.service.withMutex(begin)
+	testClock.AfterFunc(d, func() { st.service.withMutex(end) })
 }
 
 func TestSwarmCheckerDetectsMissingGrant(t *testing.T) {

@@ -75,12 +75,12 @@ func startNewClientProbes(b *testing.B, c *harness.Cluster) (stop func()) {
 }
 
 // floodHTTP2Frames sends unknown frames, pings, settings and rapid resets. Half of the connections authenticate.
-func (h *attackClient) floodHTTP2Frames() error {
+func (a *attackClient) floodHTTP2Frames() error {
 	var block bytes.Buffer
 	for _, f := range [][2]string{{":method", "POST"}, {":scheme", "https"}, {":path", "/lockstep.v1.ClusterService/ListMembers"}} {
 		_ = hpack.NewEncoder(&block).WriteField(hpack.HeaderField{Name: f[0], Value: f[1]})
 	}
-	h.runOnSockets(100*len(h.nodeAddrs), []string{"127.9.0.3"}, func(i int, socket net.Conn) {
+	a.runOnSockets(100*len(a.nodeAddrs), []string{"127.9.0.3"}, func(i int, socket net.Conn) {
 		conn := tls.Client(socket, gatewayTLSConfig([]string{"", os.Getenv("LOCKSTEP_DATA")}[i%2], "h2"))
 		go func() { _, _ = io.Copy(io.Discard, conn) }()
 		_ = socket.(*net.TCPConn).SetWriteBuffer(16 << 10)
@@ -108,14 +108,14 @@ func (h *attackClient) floodHTTP2Frames() error {
 }
 
 // sendCostlyHTTPBodies sends JSON that is expensive to decode, requests the API description, and disconnects early.
-func (h *attackClient) sendCostlyHTTPBodies() error {
+func (a *attackClient) sendCostlyHTTPBodies() error {
 	requests := []string{
 		formatHTTPPost("ClusterService/SetACL", `{"acl":{"passwords":[`+strings.Repeat("{},", 340_000)+"{}]}}"),
 		formatHTTPPost("LeaseService/Acquire", `{"additionalLocks":[`+strings.Repeat("{},", 20_000)+"{}]}"),
 		strings.Repeat(formatHTTPPost("LeaseService/Acquire", `{"additionalLocks":[`+strings.Repeat("{},", 1600)+"{}]}"), 50),
 		strings.Repeat("GET /openapi.json HTTP/1.1\r\nHost: n\r\n\r\n", 500),
 	}
-	h.runOnSockets(16*len(h.nodeAddrs), []string{"127.9.0.4"}, func(i int, socket net.Conn) {
+	a.runOnSockets(16*len(a.nodeAddrs), []string{"127.9.0.4"}, func(i int, socket net.Conn) {
 		conn := tls.Client(socket, gatewayTLSConfig(os.Getenv("LOCKSTEP_DATA")))
 		_ = conn.SetDeadline(time.Now().Add(time.Second))
 		_, _ = io.WriteString(conn, requests[i%len(requests)])
@@ -126,12 +126,12 @@ func (h *attackClient) sendCostlyHTTPBodies() error {
 
 // holdIdleSockets holds 4,800 sockets open on each of a node's ports, from 24 addresses. A third send
 // the first byte of a TLS handshake, and another third send the first byte of a command.
-func (h *attackClient) holdIdleSockets() error {
+func (a *attackClient) holdIdleSockets() error {
 	var hosts []string
 	for i := range 24 {
 		hosts = append(hosts, fmt.Sprintf("127.9.4.%d", i+1))
 	}
-	for _, port := range []string{h.nodeAddrs[0], h.redisAddrs[0]} {
+	for _, port := range []string{a.nodeAddrs[0], a.redisAddrs[0]} {
 		(&attackClient{nodeAddrs: []string{port}}).runOnSockets(4800, hosts, func(i int, socket net.Conn) {
 			_, _ = io.WriteString(socket, []string{"", "\x16", "*"}[i/len(hosts)%3])
 			_, _ = socket.Read(make([]byte, 1))
@@ -142,12 +142,12 @@ func (h *attackClient) holdIdleSockets() error {
 
 // floodRedisPipelines sends endless pipelines of unauthorized commands. Half of the connections try wrong
 // passwords instead.
-func (h *attackClient) floodRedisPipelines() error {
+func (a *attackClient) floodRedisPipelines() error {
 	var sets strings.Builder
 	for i := range 50 {
 		fmt.Fprintf(&sets, "SET k%d v NX PX 1000\r\n", i)
 	}
-	(&attackClient{nodeAddrs: h.redisAddrs}).runOnSockets(200, []string{"127.9.0.5"}, func(i int, conn net.Conn) {
+	(&attackClient{nodeAddrs: a.redisAddrs}).runOnSockets(200, []string{"127.9.0.5"}, func(i int, conn net.Conn) {
 		commands := strings.Repeat("AUTH wrong\r\n", 50)
 		_ = conn.(*net.TCPConn).SetWriteBuffer(16 << 10)
 		if i%2 == 0 {

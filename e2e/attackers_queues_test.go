@@ -34,12 +34,12 @@ type floodSession struct {
 }
 
 // runInFloodSessions runs attack in n concurrent sessions on each node, opening a new session whenever it returns.
-func (h *attackClient) runInFloodSessions(n int, attack func(r *floodSession) error) error {
-	h.sessionsInSetup.Store(int32(n * len(h.nodeAddrs)))
-	for i := range n * len(h.nodeAddrs) {
+func (a *attackClient) runInFloodSessions(n int, attack func(r *floodSession) error) error {
+	a.sessionsInSetup.Store(int32(n * len(a.nodeAddrs)))
+	for i := range n * len(a.nodeAddrs) {
 		go func() {
 			for {
-				if r, err := h.openFloodSession(h.nodeAddrs[i%len(h.nodeAddrs)]); err == nil {
+				if r, err := a.openFloodSession(a.nodeAddrs[i%len(a.nodeAddrs)]); err == nil {
 					_ = attack(r) // continue with a new session
 				}
 			}
@@ -49,13 +49,13 @@ func (h *attackClient) runInFloodSessions(n int, attack func(r *floodSession) er
 }
 
 // openFloodSession opens a session on a new connection, nested in the given owners.
-func (h *attackClient) openFloodSession(address string, outers ...*lockstepv1.OpenSession_EnclosingOwner) (*floodSession, error) {
-	conn, err := h.network.Dial(context.Background(), address)
+func (a *attackClient) openFloodSession(address string, outers ...*lockstepv1.OpenSession_EnclosingOwner) (*floodSession, error) {
+	conn, err := a.network.Dial(context.Background(), address)
 	if err != nil {
 		return nil, err
 	}
 	r := &floodSession{address: address, conn: conn, acksResponses: true}
-	r.stream, err = h.openStream(conn, transport.PurposeOps)
+	r.stream, err = a.openStream(conn, transport.PurposeOps)
 	if err != nil {
 		return nil, err
 	}
@@ -82,9 +82,9 @@ func (h *attackClient) openFloodSession(address string, outers ...*lockstepv1.Op
 }
 
 // readResponses discards all responses except those to OpenSession.
-func (r *floodSession) readResponses(opened chan<- uint64) {
+func (s *floodSession) readResponses(opened chan<- uint64) {
 	defer close(opened)
-	frames := transport.NewFrameReader(r.stream, transport.MaxFrameSize)
+	frames := transport.NewFrameReader(s.stream, transport.MaxFrameSize)
 	if _, err := frames.Read(); err != nil { // skip the Welcome message
 		return
 	}
@@ -93,7 +93,7 @@ func (r *floodSession) readResponses(opened chan<- uint64) {
 		if err != nil {
 			return
 		}
-		r.responseCount.Add(1)
+		s.responseCount.Add(1)
 		if f := new(lockstepv1.NodeFrame); waits && transport.DecodeMessage(payload, f) == nil {
 			opened <- f.GetSessionOpened().GetSession()
 			waits = f.GetSessionOpened() == nil
@@ -101,45 +101,45 @@ func (r *floodSession) readResponses(opened chan<- uint64) {
 	}
 }
 
-func (r *floodSession) send(f *lockstepv1.ClientFrame) error {
-	f.Id = r.lastRequestID.Add(1)
+func (s *floodSession) send(f *lockstepv1.ClientFrame) error {
+	f.Id = s.lastRequestID.Add(1)
 	frame, err := transport.AppendMessage(nil, f)
 	if err != nil {
 		return err
 	}
-	_, err = r.stream.Write(frame)
+	_, err = s.stream.Write(frame)
 	return err
 }
 
-func (r *floodSession) nextHeader() *lockstepv1.RequestHeader {
-	r.sequence++
-	h := &lockstepv1.RequestHeader{Session: r.sessionID, Sequence: r.sequence}
-	if r.acksResponses {
-		h.AckedThrough = r.sequence - 1
+func (s *floodSession) nextHeader() *lockstepv1.RequestHeader {
+	s.sequence++
+	h := &lockstepv1.RequestHeader{Session: s.sessionID, Sequence: s.sequence}
+	if s.acksResponses {
+		h.AckedThrough = s.sequence - 1
 	}
 	return h
 }
 
 // waitForResponses waits until every request has a response.
-func (r *floodSession) waitForResponses() {
-	for r.responseCount.Load() < r.lastRequestID.Load() && r.conn.Context().Err() == nil {
+func (s *floodSession) waitForResponses() {
+	for s.responseCount.Load() < s.lastRequestID.Load() && s.conn.Context().Err() == nil {
 		time.Sleep(10 * time.Millisecond)
 	}
 }
 
 // acquire requests locks with a new owner each time.
-func (r *floodSession) acquire(wait time.Duration, paths ...string) error {
-	a := &lockstepv1.Acquire{Header: r.nextHeader(), Owner: r.sequence, Path: paths[0], Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: int64(wait)}
+func (s *floodSession) acquire(wait time.Duration, paths ...string) error {
+	a := &lockstepv1.Acquire{Header: s.nextHeader(), Owner: s.sequence, Path: paths[0], Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: int64(wait)}
 	for _, path := range paths[1:] {
 		a.AdditionalLocks = append(a.AdditionalLocks, &lockstepv1.LockRequest{Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE})
 	}
-	return r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: a}})
+	return s.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: a}})
 }
 
-func (r *floodSession) cancelLastRequest() error {
-	target := r.sequence
-	return r.send(&lockstepv1.ClientFrame{
-		Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: r.nextHeader(), TargetSequence: target}},
+func (s *floodSession) cancelLastRequest() error {
+	target := s.sequence
+	return s.send(&lockstepv1.ClientFrame{
+		Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: s.nextHeader(), TargetSequence: target}},
 	})
 }
 
@@ -147,13 +147,13 @@ const waitForever = -1
 
 // floodDeepPaths sends as many requests as possible, each waiting in the maximum number of queues. Some
 // requests exceed the limit.
-func (h *attackClient) floodDeepPaths() error {
+func (a *attackClient) floodDeepPaths() error {
 	path := func(i int) string { return fmt.Sprintf("/hostile/%02d%s", i, strings.Repeat("/dddddddddddddd", 30)) }
 	var paths []string
 	for i := range 64 {
 		paths = append(paths, path(i))
 	}
-	return h.runInFloodSessions(4, func(r *floodSession) error {
+	return a.runInFloodSessions(4, func(r *floodSession) error {
 		for i := 0; ; i++ {
 			locks := 8
 			if i%50 == 0 {
@@ -175,8 +175,8 @@ func (h *attackClient) floodDeepPaths() error {
 }
 
 // floodWaitQueue fills one queue and never acknowledges responses or outcomes.
-func (h *attackClient) floodWaitQueue() error {
-	return h.runInFloodSessions(4, func(r *floodSession) error {
+func (a *attackClient) floodWaitQueue() error {
+	return a.runInFloodSessions(4, func(r *floodSession) error {
 		for i := range 4000 {
 			r.acksResponses = i%64 != 0
 			if err := r.acquire(waitForever, "/hostile/queue"); err != nil {
@@ -199,15 +199,15 @@ func (h *attackClient) floodWaitQueue() error {
 }
 
 // floodLockListings repeatedly lists thousands of locks.
-func (h *attackClient) floodLockListings() error {
-	return h.runInFloodSessions(2, func(r *floodSession) error {
+func (a *attackClient) floodLockListings() error {
+	return a.runInFloodSessions(2, func(r *floodSession) error {
 		for i := range 5000 {
 			if err := r.acquire(0, fmt.Sprintf("/hostile/%d/%04d", r.sessionID, i)); err != nil {
 				return err
 			}
 		}
 		r.waitForResponses()
-		h.finishSetup()
+		a.finishSetup()
 		for {
 			if err := r.send(&lockstepv1.ClientFrame{
 				Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Limit: 10_000}},
@@ -219,14 +219,14 @@ func (h *attackClient) floodLockListings() error {
 }
 
 // floodSessionStateReads repeatedly fetches a large session's state, so that other responses queue up behind it.
-func (h *attackClient) floodSessionStateReads() error {
-	return h.runInFloodSessions(2, func(r *floodSession) (err error) {
+func (a *attackClient) floodSessionStateReads() error {
+	return a.runInFloodSessions(2, func(r *floodSession) (err error) {
 		for i := 0; i < 2000 && err == nil; i++ {
 			err = r.acquire(0, r.chainLockPath(i))
 			time.Sleep(7 * time.Millisecond) // stay within the request quota
 		}
 		state := &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: r.sessionID}}
-		for h.finishSetup(); err == nil; {
+		for a.finishSetup(); err == nil; {
 			err = errors.Join(r.send(&lockstepv1.ClientFrame{Body: state}), r.acquire(0, r.chainLockPath(0)))
 		}
 		return err
@@ -234,25 +234,25 @@ func (h *attackClient) floodSessionStateReads() error {
 }
 
 // acquireAsOwner makes an owner wait for a lock.
-func (r *floodSession) acquireAsOwner(owner uint64, path string) error {
-	return r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
-		Header: r.nextHeader(), Owner: owner, Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: waitForever,
+func (s *floodSession) acquireAsOwner(owner uint64, path string) error {
+	return s.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
+		Header: s.nextHeader(), Owner: owner, Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: waitForever,
 	}}})
 }
 
 // chainLockPath returns the path of lock i in the session's chain.
-func (r *floodSession) chainLockPath(i int) string {
-	return fmt.Sprintf("/hostile/%d/%04d", r.sessionID, i)
+func (s *floodSession) chainLockPath(i int) string {
+	return fmt.Sprintf("/hostile/%d/%04d", s.sessionID, i)
 }
 
 // buildWaitChain builds a wait chain and returns its last owner. It stays within the request quota, because a
 // rejected request would break the chain.
-func (r *floodSession) buildWaitChain(length int) (last uint64, err error) {
+func (s *floodSession) buildWaitChain(length int) (last uint64, err error) {
 	const first = 1 << 32
 	for i := 0; i < length && err == nil; i++ {
-		err = r.acquireAsOwner(first+uint64(i), r.chainLockPath(i))
+		err = s.acquireAsOwner(first+uint64(i), s.chainLockPath(i))
 		if i > 0 && err == nil {
-			err = r.acquireAsOwner(first+uint64(i-1), r.chainLockPath(i))
+			err = s.acquireAsOwner(first+uint64(i-1), s.chainLockPath(i))
 		}
 		time.Sleep(7 * time.Millisecond)
 	}
@@ -260,10 +260,10 @@ func (r *floodSession) buildWaitChain(length int) (last uint64, err error) {
 }
 
 // floodDeadlocks repeatedly turns a wait chain into a cycle.
-func (h *attackClient) floodDeadlocks() error {
-	return h.runInFloodSessions(1, func(r *floodSession) error {
+func (a *attackClient) floodDeadlocks() error {
+	return a.runInFloodSessions(1, func(r *floodSession) error {
 		last, err := r.buildWaitChain(300) // the longest chain that deadlock detection follows in one command
-		for h.finishSetup(); err == nil; { // the last owner is rejected each time
+		for a.finishSetup(); err == nil; { // the last owner is rejected each time
 			err = r.acquireAsOwner(last, r.chainLockPath(0))
 		}
 		return err
@@ -272,17 +272,17 @@ func (h *attackClient) floodDeadlocks() error {
 
 // floodNestedDeadlockChecks blocks many nested requests on a chain while their outer owner acquires a series of locks.
 // Each grant triggers deadlock detection for all of them.
-func (h *attackClient) floodNestedDeadlockChecks() error {
-	return h.runInFloodSessions(1, func(r *floodSession) error {
+func (a *attackClient) floodNestedDeadlockChecks() error {
+	return a.runInFloodSessions(1, func(r *floodSession) error {
 		if _, err := r.buildWaitChain(1500); err != nil {
 			return err
 		}
-		inner, err := h.openFloodSession(r.address, &lockstepv1.OpenSession_EnclosingOwner{Session: r.sessionID, Owner: 1})
+		inner, err := a.openFloodSession(r.address, &lockstepv1.OpenSession_EnclosingOwner{Session: r.sessionID, Owner: 1})
 		for i := 0; i < 500 && err == nil; i++ {
 			err = inner.acquireAsOwner(uint64(i+1), r.chainLockPath(0))
 			time.Sleep(4 * time.Millisecond)
 		}
-		h.finishSetup()
+		a.finishSetup()
 		for i := 0; err == nil; i++ {
 			err = r.acquireAsOwner(1, fmt.Sprintf("/hostile/%d/outer/%d", r.sessionID, i))
 		}
@@ -291,8 +291,8 @@ func (h *attackClient) floodNestedDeadlockChecks() error {
 }
 
 // floodRuleChanges repeatedly changes the rules of a namespace that has waiters.
-func (h *attackClient) floodRuleChanges() error {
-	return h.runInFloodSessions(2, func(r *floodSession) error {
+func (a *attackClient) floodRuleChanges() error {
+	return a.runInFloodSessions(2, func(r *floodSession) error {
 		for range 100 {
 			if err := r.acquire(waitForever, "/hostile/rules"); err != nil {
 				return err
@@ -309,9 +309,9 @@ func (h *attackClient) floodRuleChanges() error {
 }
 
 // leavePersistentState leaves persistent locks, lock delays and values behind.
-func (h *attackClient) leavePersistentState() error {
+func (a *attackClient) leavePersistentState() error {
 	value := []byte(strings.Repeat("v", 4096))
-	return h.runInFloodSessions(4, func(r *floodSession) error {
+	return a.runInFloodSessions(4, func(r *floodSession) error {
 		for i := range 1000 {
 			path := fmt.Sprintf("/hostile/%d/%d/a/b", r.sessionID, i)
 			err := r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
@@ -332,8 +332,8 @@ func (h *attackClient) leavePersistentState() error {
 }
 
 // floodHeartbeats floods the node with heartbeats for one live and one ended session.
-func (h *attackClient) floodHeartbeats() error {
-	return h.runInFloodSessions(4, func(r *floodSession) error {
+func (a *attackClient) floodHeartbeats() error {
+	return a.runInFloodSessions(4, func(r *floodSession) error {
 		if r.sessionID%2 == 0 {
 			if err := r.send(&lockstepv1.ClientFrame{
 				Body: &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: r.nextHeader()}},
@@ -345,7 +345,7 @@ func (h *attackClient) floodHeartbeats() error {
 		if err != nil {
 			return err
 		}
-		stream, err := h.openStream(r.conn, transport.PurposeHeartbeat)
+		stream, err := a.openStream(r.conn, transport.PurposeHeartbeat)
 		if err != nil {
 			return err
 		}
@@ -358,10 +358,10 @@ func (h *attackClient) floodHeartbeats() error {
 }
 
 // floodAuditSearches starts audit log searches without waiting for the results.
-func (h *attackClient) floodAuditSearches() error {
-	return h.runInFloodSessions(1, func(r *floodSession) error {
+func (a *attackClient) floodAuditSearches() error {
+	return a.runInFloodSessions(1, func(r *floodSession) error {
 		for id := uint64(1); ; id++ {
-			stream, err := h.openStream(r.conn, transport.PurposeOps)
+			stream, err := a.openStream(r.conn, transport.PurposeOps)
 			if err != nil {
 				return err
 			}
@@ -379,8 +379,8 @@ func (h *attackClient) floodAuditSearches() error {
 }
 
 // floodLongNames fills the audit log with grants that have maximum-length paths and labels.
-func (h *attackClient) floodLongNames() error {
-	return h.runInFloodSessions(4, func(r *floodSession) error {
+func (a *attackClient) floodLongNames() error {
+	return a.runInFloodSessions(4, func(r *floodSession) error {
 		for i := 0; ; i++ {
 			err := r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
 				Header: r.nextHeader(), Owner: r.sequence, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, HoldNs: int64(time.Millisecond),
@@ -394,8 +394,8 @@ func (h *attackClient) floodLongNames() error {
 }
 
 // floodWoundWait keeps creating owners that request held locks in a wound-wait namespace.
-func (h *attackClient) floodWoundWait() error {
-	return h.runInFloodSessions(4, func(r *floodSession) error {
+func (a *attackClient) floodWoundWait() error {
+	return a.runInFloodSessions(4, func(r *floodSession) error {
 		err := r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRules{SetRules: &lockstepv1.SetRules{
 			Header: r.nextHeader(), Path: "/hostile", DeadlockScheme: lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_WOUND_WAIT,
 		}}})

@@ -123,9 +123,9 @@ type attackClient struct {
 }
 
 // finishSetup records that one attacking session has completed its setup.
-func (h *attackClient) finishSetup() {
-	if h.sessionsInSetup.Add(-1) == 0 {
-		h.announceStart()
+func (a *attackClient) finishSetup() {
+	if a.sessionsInSetup.Add(-1) == 0 {
+		a.announceStart()
 	}
 }
 
@@ -176,37 +176,37 @@ func attackerTransport() transport.Name {
 }
 
 // openClient returns a regular client with the attacker's certificate.
-func (h *attackClient) openClient(ctx context.Context) (*client.Client, error) {
+func (a *attackClient) openClient(ctx context.Context) (*client.Client, error) {
 	dir := os.Getenv("LOCKSTEP_DATA")
 	file := func(name string) string { return filepath.Join(dir, name) }
-	return client.Open(ctx, client.WithEndpoints(h.nodeAddrs...),
+	return client.Open(ctx, client.WithEndpoints(a.nodeAddrs...),
 		client.WithTLSFiles(file(pki.CAFile), file(pki.ClientFile), file(pki.ClientKeyFile)))
 }
 
 // floodSessionsAndListings opens sessions and lists locks as fast as possible, reading only half of the responses. It
 // also sends large, truncated requests.
-func (h *attackClient) floodSessionsAndListings() error {
+func (a *attackClient) floodSessionsAndListings() error {
 	session := &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: &lockstepv1.OpenSession{
 		Secret: []byte("a secret with at least 16 bytes"), TtlNs: int64(time.Hour), GraceNs: int64(20 * time.Minute),
 	}}}
 	listing := &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Limit: 10_000}}}
-	for _, address := range h.nodeAddrs {
+	for _, address := range a.nodeAddrs {
 		for range 5 {
-			go h.floodRequest(address, session, true /* reads */)
-			go h.floodRequest(address, listing, true /* reads */)
-			go h.floodRequest(address, listing, false /* reads */)
-			go h.floodRequest(address, nil, false /* reads */)
+			go a.floodRequest(address, session, true /* reads */)
+			go a.floodRequest(address, listing, true /* reads */)
+			go a.floodRequest(address, listing, false /* reads */)
+			go a.floodRequest(address, nil, false /* reads */)
 		}
 	}
 	select {}
 }
 
 // floodOversizedRequests sends invalid requests that are slow to decode.
-func (h *attackClient) floodOversizedRequests() error {
+func (a *attackClient) floodOversizedRequests() error {
 	open := &lockstepv1.OpenSession{EnclosingOwners: slices.Repeat([]*lockstepv1.OpenSession_EnclosingOwner{{}}, 30_000)}
-	for _, address := range h.nodeAddrs {
+	for _, address := range a.nodeAddrs {
 		for range 5 {
-			go h.floodRequest(address, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: open}}, true /* reads */)
+			go a.floodRequest(address, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: open}}, true /* reads */)
 		}
 	}
 	select {}
@@ -214,7 +214,7 @@ func (h *attackClient) floodOversizedRequests() error {
 
 // floodRequest sends a request as fast as possible over dedicated connections. If request is nil, it sends
 // large, truncated requests.
-func (h *attackClient) floodRequest(address string, request *lockstepv1.ClientFrame, reads bool) {
+func (a *attackClient) floodRequest(address string, request *lockstepv1.ClientFrame, reads bool) {
 	frames := transport.AppendFrame(nil, make([]byte, 1<<20))[:1<<20]
 	if request != nil {
 		frames = frames[:0]
@@ -223,12 +223,12 @@ func (h *attackClient) floodRequest(address string, request *lockstepv1.ClientFr
 		}
 	}
 	for {
-		conn, err := h.network.Dial(context.Background(), address)
+		conn, err := a.network.Dial(context.Background(), address)
 		if err != nil {
 			continue
 		}
 		for conn.Context().Err() == nil {
-			stream, err := h.openStream(conn, transport.PurposeOps)
+			stream, err := a.openStream(conn, transport.PurposeOps)
 			if err != nil {
 				break
 			}
@@ -246,7 +246,7 @@ func (h *attackClient) floodRequest(address string, request *lockstepv1.ClientFr
 }
 
 // openStream opens a stream and sends a Hello.
-func (h *attackClient) openStream(conn transport.Conn, purpose transport.StreamPurpose) (transport.Stream, error) {
+func (a *attackClient) openStream(conn transport.Conn, purpose transport.StreamPurpose) (transport.Stream, error) {
 	stream, err := conn.OpenStream(conn.Context(), purpose)
 	if err != nil {
 		return nil, err
@@ -258,17 +258,17 @@ func (h *attackClient) openStream(conn transport.Conn, purpose transport.StreamP
 }
 
 // floodRandomRequests sends requests of all kinds.
-func (h *attackClient) floodRandomRequests() error {
-	for i, address := range h.nodeAddrs {
+func (a *attackClient) floodRandomRequests() error {
+	for i, address := range a.nodeAddrs {
 		go func() {
 			r := &nodestest.RequestGenerator{Rand: rand.New(rand.NewPCG(1, uint64(i))), SessionSecret: make([]byte, 32)}
 			for {
-				conn, err := h.network.Dial(context.Background(), address)
+				conn, err := a.network.Dial(context.Background(), address)
 				if err != nil {
 					continue
 				}
 				for conn.Context().Err() == nil {
-					stream, err := h.openStream(conn, transport.PurposeOps)
+					stream, err := a.openStream(conn, transport.PurposeOps)
 					if err != nil {
 						break
 					}
@@ -287,14 +287,14 @@ func (h *attackClient) floodRandomRequests() error {
 }
 
 // floodWatches opens many overlapping watches and generates as many events as possible.
-func (h *attackClient) floodWatches() error {
-	for _, address := range h.nodeAddrs {
+func (a *attackClient) floodWatches() error {
+	for _, address := range a.nodeAddrs {
 		for range 10 {
-			go h.keepWatchesOpen(address, 1024 /* as many as a stream may have */)
+			go a.keepWatchesOpen(address, 1024 /* as many as a stream may have */)
 		}
 	}
 	for {
-		c, err := h.openClient(context.Background())
+		c, err := a.openClient(context.Background())
 		if err != nil {
 			continue
 		}
@@ -312,14 +312,14 @@ func (h *attackClient) floodWatches() error {
 }
 
 // keepWatchesOpen keeps the given number of root watches open on one stream.
-func (h *attackClient) keepWatchesOpen(address string, watches int) {
+func (a *attackClient) keepWatchesOpen(address string, watches int) {
 	for {
-		conn, err := h.network.Dial(context.Background(), address)
+		conn, err := a.network.Dial(context.Background(), address)
 		if err != nil {
 			continue
 		}
 		for conn.Context().Err() == nil {
-			stream, err := h.openStream(conn, transport.PurposeWatch)
+			stream, err := a.openStream(conn, transport.PurposeWatch)
 			if err != nil {
 				break
 			}
@@ -336,7 +336,7 @@ func (h *attackClient) keepWatchesOpen(address string, watches int) {
 }
 
 // floodHandshakes connects from the given hosts as fast as possible, with missing or untrusted certificates.
-func (h *attackClient) floodHandshakes(hosts ...string) error {
+func (a *attackClient) floodHandshakes(hosts ...string) error {
 	ca, err := certs.NewCA("another", certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour})
 	if err != nil {
 		return err
@@ -353,7 +353,7 @@ func (h *attackClient) floodHandshakes(hosts ...string) error {
 	none := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{quic.ALPNProtocol, tcp.ALPNProtocol}}
 	dialers := max(len(hosts), 60)
 	if attackerTransport() != transport.QUIC {
-		h.runOnSockets(dialers, hosts, func(i int, socket net.Conn) {
+		a.runOnSockets(dialers, hosts, func(i int, socket net.Conn) {
 			_, _ = io.Copy(io.Discard, tls.Client(socket, []*tls.Config{untrusted, none}[i%2])) // until it is rejected
 		})
 		select {}
@@ -364,7 +364,7 @@ func (h *attackClient) floodHandshakes(hosts ...string) error {
 			return err
 		}
 		from := &quicgo.Transport{Conn: packets}
-		to, err := net.ResolveUDPAddr("udp", h.nodeAddrs[i%len(h.nodeAddrs)])
+		to, err := net.ResolveUDPAddr("udp", a.nodeAddrs[i%len(a.nodeAddrs)])
 		if err != nil {
 			return err
 		}

@@ -24,14 +24,14 @@ import (
 const nonMemberNode = "n9"
 
 // impersonatePeer uses a non-member's key to pose as a peer with cluster data and relay requests as the operator.
-func (h *attackClient) impersonatePeer() error {
+func (a *attackClient) impersonatePeer() error {
 	asNode, err := newNetworkWithCert(os.Getenv("LOCKSTEP_DATA"), pki.NodeFile, pki.NodeKeyFile)
 	if err != nil {
 		return err
 	}
 	admitted := make(chan error)
-	for _, address := range h.nodeAddrs {
-		asClient, err := h.network.Dial(context.Background(), address)
+	for _, address := range a.nodeAddrs {
+		asClient, err := a.network.Dial(context.Background(), address)
 		if err != nil {
 			return err
 		}
@@ -101,12 +101,12 @@ func exchangeHello(conn transport.Conn, purpose transport.StreamPurpose, hello *
 }
 
 // attemptDNSRebinding simulates a browser-based DNS rebinding attack on the metrics endpoint.
-func (h *attackClient) attemptDNSRebinding() error {
+func (a *attackClient) attemptDNSRebinding() error {
 	const connections = 6
 	browser := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections}}
 	served := make(chan error)
-	for i := range connections * len(h.adminAddrs) {
-		request, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+h.adminAddrs[i%len(h.adminAddrs)]+"/metrics", nil)
+	for i := range connections * len(a.adminAddrs) {
+		request, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+a.adminAddrs[i%len(a.adminAddrs)]+"/metrics", nil)
 		if err != nil {
 			return err
 		}

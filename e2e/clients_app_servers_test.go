@@ -95,14 +95,14 @@ func docCodeBlockAfter(t *testing.T, page, begin string) string {
 
 // runCounterWithLeaderKill kills the leader while the application is counting. Counting pauses two-thirds of the way
 // through to wait for the kill.
-func (h appServer) runCounterWithLeaderKill(t *testing.T, dir string) {
+func (s appServer) runCounterWithLeaderKill(t *testing.T, dir string) {
 	t.Helper()
 	c := harness.StartCluster(t, harness.Options{})
 	counter, address := filepath.Join(t.TempDir(), "counter"), harness.FreeAddress(t)
 	pause := fmt.Sprint(counter, "-pause-", appServerTargetCount*2/3)
 	require.NoError(t, errors.Join(os.WriteFile(counter, []byte("0000"), 0o600), os.WriteFile(pause, nil, 0o600)))
 	env := []string{"LOCKSTEP_DATA=" + c.DataDir, "COUNTER=" + counter, "ADDRESS=" + address, "TOTAL=" + strconv.Itoa(appServerTargetCount)}
-	p := harness.StartProcess(t, harness.Command{Path: "/bin/bash", Args: []string{"-euc", h.startScript}, Dir: dir, Env: env})
+	p := harness.StartProcess(t, harness.Command{Path: "/bin/bash", Args: []string{"-euc", s.startScript}, Dir: dir, Env: env})
 	defer func() {
 		if t.Failed() {
 			t.Log(p.Output())
@@ -110,7 +110,7 @@ func (h appServer) runCounterWithLeaderKill(t *testing.T, dir string) {
 	}()
 	failures := make([]error, appServerCallers)
 	var callers sync.WaitGroup
-	if h.isWebApp {
+	if s.isWebApp {
 		awaitListener(t, address)
 		for i := range appServerCallers {
 			callers.Go(func() {
@@ -124,7 +124,7 @@ func (h appServer) runCounterWithLeaderKill(t *testing.T, dir string) {
 	callers.Wait()
 	require.NoError(t, errors.Join(failures...))
 	harness.Eventually(t, "the whole count", func() bool { return readCounter(t, counter) == appServerTargetCount })
-	if h.exitsWhenDone {
+	if s.exitsWhenDone {
 		require.Zero(t, p.Wait(t))
 	}
 	require.NotRegexp(t, "Traceback|no longer safe to use", p.Output())

@@ -104,13 +104,13 @@ func randomConfigLookupInput(rng *rand.Rand, dir string) (s configLookupInput) {
 
 // lookUpWithGoClient returns the configuration resolved by the Go client. On error, it returns a pattern matching
 // the file and line.
-func (s configLookupInput) lookUpWithGoClient(t *testing.T) configLookupResult {
+func (i configLookupInput) lookUpWithGoClient(t *testing.T) configLookupResult {
 	t.Helper()
-	t.Chdir(s.Dir)
-	for name, value := range s.Env {
+	t.Chdir(i.Dir)
+	for name, value := range i.Env {
 		t.Setenv(name, value)
 	}
-	o := s.Options
+	o := i.Options
 	found, err := clientconfig.Resolve(clientconfig.Options{
 		Endpoints: o.Endpoints, CA: o.CA, Cert: o.Cert, Key: o.Key, DataDir: o.Data, Cluster: o.Cluster, ConfigFile: o.Config,
 	})

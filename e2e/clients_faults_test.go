@@ -20,9 +20,9 @@ import (
 	"lockstep/e2e/harness"
 )
 
-func (l installedClient) testCounterWithLeaderKills(t *testing.T) {
+func (i installedClient) testCounterWithLeaderKills(t *testing.T) {
 	t.Helper()
-	runCounterWithLeaderKills(t, harness.StartCluster(t, harness.Options{}), nil, slices.Repeat([]installedClient{l}, 20), 150, 450, 750)
+	runCounterWithLeaderKills(t, harness.StartCluster(t, harness.Options{}), nil, slices.Repeat([]installedClient{i}, 20), 150, 450, 750)
 }
 
 // runCounterWithLeaderKills has each client increment a counter 50 times, and kills the leader at the given counts.

@@ -111,25 +111,25 @@ func installTypeScriptClient(t testing.TB) installedClient {
 	return l
 }
 
-func (l installedClient) startProgram(t testing.TB, data string, env []string, program string, args ...string) *harness.Process {
+func (i installedClient) startProgram(t testing.TB, data string, env []string, program string, args ...string) *harness.Process {
 	t.Helper()
-	interpreter, err := exec.LookPath(l.interpreter)
+	interpreter, err := exec.LookPath(i.interpreter)
 	require.NoError(t, err)
 	return harness.StartProcess(t, harness.Command{
-		Path: interpreter, Args: append([]string{program + l.fileExtension}, args...), Dir: l.dir,
+		Path: interpreter, Args: append([]string{program + i.fileExtension}, args...), Dir: i.dir,
 		Env: append([]string{"LOCKSTEP_DATA=" + data, "PYTHONUNBUFFERED=1", "NODE_EXTRA_CA_CERTS="}, env...),
 	})
 }
 
-func (l installedClient) testAuthentication(t *testing.T, c *harness.Cluster) {
+func (i installedClient) testAuthentication(t *testing.T, c *harness.Cluster) {
 	t.Helper()
-	observer, foreign, path := c.NewClient(t), t.TempDir(), "/credentials/"+l.language
+	observer, foreign, path := c.NewClient(t), t.TempDir(), "/credentials/"+i.language
 	harness.WriteClusterFiles(t, foreign, 1)
 	password, issued, err := admin.New(observer).IssuePassword(t.Context(), "ci", "", admin.PasswordLimits{})
 	require.NoError(t, err)
 	ca := "LOCKSTEP_CA=" + c.DataDir + "/client/ca.pem"
 	hold := func(data string, env ...string) *harness.Process {
-		return l.startProgram(t, data, append(env, "LOCKSTEP_ENDPOINTS="+c.Nodes[0].Address), "app", "hold", path, "30")
+		return i.startProgram(t, data, append(env, "LOCKSTEP_ENDPOINTS="+c.Nodes[0].Address), "app", "hold", path, "30")
 	}
 
 	p := hold("", ca, "LOCKSTEP_PASSWORD="+password)
@@ -150,12 +150,12 @@ func (l installedClient) testAuthentication(t *testing.T, c *harness.Cluster) {
 	require.Regexp(t, "^(ConfigError|Denied)", hold("", ca, cert, key).WaitLineWithPrefix(t, "failed "))
 }
 
-func (l installedClient) testCtrlCCancelsWait(t *testing.T, c *harness.Cluster) {
+func (i installedClient) testCtrlCCancelsWait(t *testing.T, c *harness.Cluster) {
 	t.Helper()
-	observer, path := c.NewClient(t), "/interrupt/"+l.language
+	observer, path := c.NewClient(t), "/interrupt/"+i.language
 	_, err := observer.Acquire(t.Context(), path)
 	require.NoError(t, err)
-	p := l.startProgram(t, c.DataDir, nil, "app", "hold", path, "30")
+	p := i.startProgram(t, c.DataDir, nil, "app", "hold", path, "30")
 	harness.Eventually(t, "a waiter", func() bool { return len(listWaiterIDs(t, observer, path)) == 1 })
 	p.Signal(t, syscall.SIGINT)
 	require.Equal(t, 128+int(syscall.SIGINT), p.Wait(t), p.Output())

@@ -104,45 +104,45 @@ type reentrantHolder struct {
 
 // runRound acquires three times and releases twice, so that the count reveals every command that took
 // effect twice or not at all.
-func (k *reentrantHolder) runRound(ctx context.Context) error {
+func (r *reentrantHolder) runRound(ctx context.Context) error {
 	for range 3 {
 		var outer *client.Grant
-		if n := len(k.grants); n > 0 {
-			outer = k.grants[n-1]
+		if n := len(r.grants); n > 0 {
+			outer = r.grants[n-1]
 		}
-		g, err := k.session.Lock(k.path, client.Within(outer), client.Reentrant()).Acquire(ctx)
+		g, err := r.session.Lock(r.path, client.Within(outer), client.Reentrant()).Acquire(ctx)
 		if err != nil {
-			return fmt.Errorf("acquire in round %d: %w", k.roundCount, err)
+			return fmt.Errorf("acquire in round %d: %w", r.roundCount, err)
 		}
-		k.grants = append(k.grants, g)
-		k.expectedCount++
+		r.grants = append(r.grants, g)
+		r.expectedCount++
 	}
 	for range 2 {
-		if err := k.release(ctx); err != nil {
-			return fmt.Errorf("release in round %d: %w", k.roundCount, err)
+		if err := r.release(ctx); err != nil {
+			return fmt.Errorf("release in round %d: %w", r.roundCount, err)
 		}
 	}
-	k.roundCount++
+	r.roundCount++
 	return nil
 }
 
-func (k *reentrantHolder) release(ctx context.Context) error {
-	last := len(k.grants) - 1
-	err := k.grants[last].Release(ctx)
+func (r *reentrantHolder) release(ctx context.Context) error {
+	last := len(r.grants) - 1
+	err := r.grants[last].Release(ctx)
 	if err == nil {
-		k.grants = k.grants[:last]
-		k.expectedCount--
+		r.grants = r.grants[:last]
+		r.expectedCount--
 	}
 	return err
 }
 
 // serverHoldCount returns the acquisition count recorded by the server.
-func (k *reentrantHolder) serverHoldCount(t *testing.T) uint32 {
+func (r *reentrantHolder) serverHoldCount(t *testing.T) uint32 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	var n uint32
-	for l, err := range k.client.ListLocks(ctx, k.path).All() {
+	for l, err := range r.client.ListLocks(ctx, r.path).All() {
 		require.NoError(t, err)
 		for _, h := range l.Holders {
 			n += h.HoldCount

@@ -76,74 +76,74 @@ func startExternalCACluster(t *testing.T, script string) externalCACluster {
 	return o
 }
 
-func (o externalCACluster) generateCA(t *testing.T, ca string) {
+func (c externalCACluster) generateCA(t *testing.T, ca string) {
 	t.Helper()
-	runBashScript(t, o.caDir, fmt.Sprintf(`umask 77; mkdir %[1]s; cd %[1]s; bash -eu "$root"/e2e/testdata/organisation/%s`, ca, o.caScript))
+	runBashScript(t, c.caDir, fmt.Sprintf(`umask 77; mkdir %[1]s; cd %[1]s; bash -eu "$root"/e2e/testdata/organisation/%s`, ca, c.caScript))
 	time.Sleep(time.Second) // certificate and revocation times have one-second resolution
 }
 
 // mountCertificates atomically replaces all files by swapping a symlink, as Kubernetes does.
-func (o externalCACluster) mountCertificates(t *testing.T, issuer, trusted string) {
+func (c externalCACluster) mountCertificates(t *testing.T, issuer, trusted string) {
 	t.Helper()
-	runBashScript(t, o.caDir, fmt.Sprintf(`to=$(mktemp -d ..XXXXXX); cp -Rp %s/{nodes,operator} $to
+	runBashScript(t, c.caDir, fmt.Sprintf(`to=$(mktemp -d ..XXXXXX); cp -Rp %s/{nodes,operator} $to
 		for a in %s; do cat $a/ca.crt; done > $to/ca.crt; ln -s $to next`, issuer, trusted))
-	require.NoError(t, os.Rename(o.caDir+"/next", o.caDir+"/mounted"))
+	require.NoError(t, os.Rename(c.caDir+"/next", c.caDir+"/mounted"))
 }
 
 // waitCertsReloaded waits until each node has reloaded its certificates the given number of times.
-func (o externalCACluster) waitCertsReloaded(t *testing.T, times int) {
+func (c externalCACluster) waitCertsReloaded(t *testing.T, times int) {
 	t.Helper()
-	for _, n := range o.Nodes {
+	for _, n := range c.Nodes {
 		harness.Eventually(t, "new certificates", func() bool {
 			return strings.Count(n.Process.Output(), "reloaded TLS certificates") >= times
 		})
 	}
 }
 
-func (o externalCACluster) sendSIGHUP(t *testing.T) {
+func (c externalCACluster) sendSIGHUP(t *testing.T) {
 	t.Helper()
-	for _, n := range o.Nodes {
+	for _, n := range c.Nodes {
 		n.Process.Signal(t, syscall.SIGHUP)
 	}
 }
 
 // clientTLSConfig returns the configuration of an ordinary TLS client.
-func (o externalCACluster) clientTLSConfig(t *testing.T, who string) *tls.Config {
+func (c externalCACluster) clientTLSConfig(t *testing.T, who string) *tls.Config {
 	t.Helper()
-	pair, err := tls.LoadX509KeyPair(o.caDir+"/old/"+who+"/tls.crt", o.caDir+"/old/"+who+"/tls.key")
+	pair, err := tls.LoadX509KeyPair(c.caDir+"/old/"+who+"/tls.crt", c.caDir+"/old/"+who+"/tls.key")
 	require.NoError(t, err)
-	ca, err := os.ReadFile(o.caDir + "/old/ca.crt")
+	ca, err := os.ReadFile(c.caDir + "/old/ca.crt")
 	require.NoError(t, err)
 	cfg := &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool(), ServerName: certs.NodeServerName}
 	require.True(t, cfg.RootCAs.AppendCertsFromPEM(ca))
 	return cfg
 }
 
-func (o externalCACluster) runCLIAs(t *testing.T, who, line string) (code int, output string) {
+func (c externalCACluster) runCLIAs(t *testing.T, who, line string) (code int, output string) {
 	t.Helper()
-	files := o.caDir + "/old/"
+	files := c.caDir + "/old/"
 	flags := []string{"--ca", files + "ca.crt", "--cert", files + who + "/tls.crt", "--key", files + who + "/tls.key"}
-	return o.RunCLI(t, append(flags, strings.Fields(line)...)...)
+	return c.RunCLI(t, append(flags, strings.Fields(line)...)...)
 }
 
-func (o externalCACluster) checkClientAllowlist(t *testing.T) {
+func (c externalCACluster) checkClientAllowlist(t *testing.T) {
 	t.Helper()
-	n := o.Nodes[0]
+	n := c.Nodes[0]
 	admits := func(who string, want bool) {
 		t.Helper()
 		for _, via := range []string{"quic", "tcp"} {
-			code, output := o.runCLIAs(t, who, "--transport "+via+" lock /job -- true")
+			code, output := c.runCLIAs(t, who, "--transport "+via+" lock /job -- true")
 			assert.Equal(t, map[bool]int{true: 0, false: 77}[want], code, "%s over %s: %s", who, via, output)
 			assert.NotContains(t, output, "expires")
 		}
-		web := &http.Client{Transport: &http.Transport{TLSClientConfig: o.clientTLSConfig(t, who), DisableKeepAlives: true}}
+		web := &http.Client{Transport: &http.Transport{TLSClientConfig: c.clientTLSConfig(t, who), DisableKeepAlives: true}}
 		succeeds := func(response *http.Response, err error) bool {
 			return err == nil && response.Body.Close() == nil && response.StatusCode == http.StatusOK
 		}
 		acquire, body := "https://"+n.Address+"/lockstep.v1.LeaseService/Acquire", fmt.Sprintf(`{"path": "/%s/%t"}`, who, want)
 		assert.Equal(t, want, succeeds(web.Post(acquire, "application/json", strings.NewReader(body))), "%s over HTTP", who)
 		assert.Equal(t, want, succeeds(web.Get("https://"+n.AdminAddress+"/metrics")), "%s at the admin port", who)
-		assert.Equal(t, want, dialRedis(t, n.RedisAddress, o.clientTLSConfig(t, who))("SET "+who+" 1") == "+OK", "%s at the Redis port", who)
+		assert.Equal(t, want, dialRedis(t, n.RedisAddress, c.clientTLSConfig(t, who))("SET "+who+" 1") == "+OK", "%s at the Redis port", who)
 	}
 	admits("operator", true)
 	admits("prometheus", true)
@@ -151,85 +151,85 @@ func (o externalCACluster) checkClientAllowlist(t *testing.T) {
 	admits("nodes", false)
 
 	text, _ := password.New()
-	require.NoError(t, os.WriteFile(o.caDir+"/password", []byte(text+"\n"), 0o600))
+	require.NoError(t, os.WriteFile(c.caDir+"/password", []byte(text+"\n"), 0o600))
 	for range 2 {
-		assert.NotContains(t, o.MustRunCLI(t, "passwords", "issue", "ci", "--file", o.caDir+"/password"), text)
+		assert.NotContains(t, c.MustRunCLI(t, "passwords", "issue", "ci", "--file", c.caDir+"/password"), text)
 	}
 	assert.Equal(t, "+OK", dialRedis(t, n.RedisAddress, nil)("AUTH ci "+text))
 
-	o.MustRunCLI(t, "acl", "revoke", "prometheus.ops.example.com") // its certificate is some seconds old
+	c.MustRunCLI(t, "acl", "revoke", "prometheus.ops.example.com") // its certificate is some seconds old
 	harness.Eventually(t, "the revocation", func() bool {
-		return dialRedis(t, n.RedisAddress, o.clientTLSConfig(t, "prometheus"))("SET a 1") != "+OK"
+		return dialRedis(t, n.RedisAddress, c.clientTLSConfig(t, "prometheus"))("SET a 1") != "+OK"
 	})
 	admits("prometheus", false)
 }
 
 // checkNodeRejected starts a node with the named old certificate and waits for the cluster to reject it with the
 // given reason.
-func (o externalCACluster) checkNodeRejected(t *testing.T, node, who, pattern, reason string) {
+func (c externalCACluster) checkNodeRejected(t *testing.T, node, who, pattern, reason string) {
 	t.Helper()
-	address, files, victim := harness.FreeAddress(t), o.caDir+"/old/"+who, o.Nodes[0]
+	address, files, victim := harness.FreeAddress(t), c.caDir+"/old/"+who, c.Nodes[0]
 	p := harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstepd"), Args: []string{
-		"serve", "--config", o.Layout().NodeConfigPath("n1"), "--node", node, "--listen", address, "--admin-listen=", "--data", t.TempDir(),
+		"serve", "--config", c.Layout().NodeConfigPath("n1"), "--node", node, "--listen", address, "--admin-listen=", "--data", t.TempDir(),
 		"--members", "n1=" + victim.Address + "," + node + "=" + address, "--tls-nodes", pattern + ",dns:*.locks.example.com",
-		"--tls-ca", o.caDir + "/mounted/ca.crt", "--tls-certificate", files + "/tls.crt", "--tls-key", files + "/tls.key",
+		"--tls-ca", c.caDir + "/mounted/ca.crt", "--tls-certificate", files + "/tls.crt", "--tls-key", files + "/tls.key",
 		"--tls-clients=cn:operator",
 	}})
 	defer p.Kill(t)
 	harness.Eventually(t, reason, func() bool {
-		return strings.Contains(o.MustRunCLI(t, "history", "--action", "connection-rejected"), reason)
+		return strings.Contains(c.MustRunCLI(t, "history", "--action", "connection-rejected"), reason)
 	})
 }
 
-func (o externalCACluster) checkNonMembersRejected(t *testing.T) {
+func (c externalCACluster) checkNonMembersRejected(t *testing.T) {
 	t.Helper()
-	o.checkNodeRejected(t, "n2", "stranger", "dns:*.test.example.com", "belongs to a client (stranger)")
-	o.checkNodeRejected(t, "n8", "nodes", "dns:*.locks.example.com", "n8 is not a member")
+	c.checkNodeRejected(t, "n2", "stranger", "dns:*.test.example.com", "belongs to a client (stranger)")
+	c.checkNodeRejected(t, "n8", "nodes", "dns:*.locks.example.com", "n8 is not a member")
 }
 
 // checkRestoreDetectsRunningNodes checks that restore can use the shared certificate to detect running nodes.
-func (o externalCACluster) checkRestoreDetectsRunningNodes(t *testing.T) {
+func (c externalCACluster) checkRestoreDetectsRunningNodes(t *testing.T) {
 	t.Helper()
-	o.MustRunCLI(t, "backup", "save", o.caDir+"/backup")
-	runBashScript(t, o.caDir, `sed 's|ca.pem|mounted/ca.crt|; s|node.pem|mounted/nodes/tls.crt|; s|node-key.pem|mounted/nodes/tls.key|' `+
-		o.Layout().NodeConfigPath("n1")+` | awk '1; /^tls:/ { print "  nodes: [\"dns:*.locks.example.com\"]\n  clients: [cn:operator]" }' > node.yaml`)
-	code, output := harness.RunLockstepd(t, "backup", "restore", o.caDir+"/backup", "--config", o.caDir+"/node.yaml")
+	c.MustRunCLI(t, "backup", "save", c.caDir+"/backup")
+	runBashScript(t, c.caDir, `sed 's|ca.pem|mounted/ca.crt|; s|node.pem|mounted/nodes/tls.crt|; s|node-key.pem|mounted/nodes/tls.key|' `+
+		c.Layout().NodeConfigPath("n1")+` | awk '1; /^tls:/ { print "  nodes: [\"dns:*.locks.example.com\"]\n  clients: [cn:operator]" }' > node.yaml`)
+	code, output := harness.RunLockstepd(t, "backup", "restore", c.caDir+"/backup", "--config", c.caDir+"/node.yaml")
 	assert.NotZero(t, code)
 	assert.Contains(t, output, "n1, n2, n3; if they still have a quorum")
 }
 
 // checkCARotation checks that every process reloads its certificates and stops accepting the old ones.
-func (o externalCACluster) checkCARotation(t *testing.T, clients []installedClient) {
+func (c externalCACluster) checkCARotation(t *testing.T, clients []installedClient) {
 	t.Helper()
-	grant, err := o.NewClient(t, client.WithTransport("tcp")).Acquire(t.Context(), "/go")
+	grant, err := c.NewClient(t, client.WithTransport("tcp")).Acquire(t.Context(), "/go")
 	require.NoError(t, err)
 	var holders []*harness.Process
 	for _, l := range clients {
-		p := l.startProgram(t, o.DataDir, nil, "app", "hold", "/"+l.language, "30")
+		p := l.startProgram(t, c.DataDir, nil, "app", "hold", "/"+l.language, "30")
 		p.WaitLineWithPrefix(t, "holds ")
 		holders = append(holders, p)
 	}
-	old := dialRedis(t, o.Nodes[0].RedisAddress, o.clientTLSConfig(t, "operator"))
+	old := dialRedis(t, c.Nodes[0].RedisAddress, c.clientTLSConfig(t, "operator"))
 	require.Equal(t, "+PONG", old("PING"))
 
-	o.generateCA(t, "new")
-	o.mountCertificates(t, "old", "old new")
-	o.sendSIGHUP(t)
-	o.waitCertsReloaded(t, 1)
-	o.mountCertificates(t, "new", "old new")
-	o.waitCertsReloaded(t, 2)
+	c.generateCA(t, "new")
+	c.mountCertificates(t, "old", "old new")
+	c.sendSIGHUP(t)
+	c.waitCertsReloaded(t, 1)
+	c.mountCertificates(t, "new", "old new")
+	c.waitCertsReloaded(t, 2)
 	require.Equal(t, "+PONG", old("PING"), "a chain that is still trusted")
 
-	code, output := o.RunCLI(t, "acl", "revoke", "node/n2")
+	code, output := c.RunCLI(t, "acl", "revoke", "node/n2")
 	require.Equal(t, 64, code, output)
-	o.MustRunCLI(t, "acl", "revoke", "node/*")
-	o.checkNodeRejected(t, "n9", "nodes", "dns:*.locks.example.com", "are revoked; issue a new one")
+	c.MustRunCLI(t, "acl", "revoke", "node/*")
+	c.checkNodeRejected(t, "n9", "nodes", "dns:*.locks.example.com", "are revoked; issue a new one")
 
-	o.mountCertificates(t, "new", "new")
-	o.sendSIGHUP(t)
-	o.waitCertsReloaded(t, 3)
+	c.mountCertificates(t, "new", "new")
+	c.sendSIGHUP(t)
+	c.waitCertsReloaded(t, 3)
 	harness.Eventually(t, "the end of old connections", func() bool { return old("PING") == "" })
-	o.MustRunCLI(t, "lock", "/job", "--", "true")
+	c.MustRunCLI(t, "lock", "/job", "--", "true")
 	require.NoError(t, grant.Release(t.Context()))
 	for _, p := range holders {
 		p.SendLine("")

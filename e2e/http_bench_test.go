@@ -155,10 +155,10 @@ func dialLeaseService(tb testing.TB, c *harness.Cluster, n *harness.Node) leaseH
 }
 
 // post sends a request with the same headers as curl.
-func (c leaseHTTPConn) post(method, body string) ([]byte, error) {
-	_, _ = fmt.Fprintf(c, "POST /lockstep.v1.LeaseService/%s HTTP/1.1\r\nHost: localhost\r\nUser-Agent: bench\r\nAccept: */*\r\n"+
+func (h leaseHTTPConn) post(method, body string) ([]byte, error) {
+	_, _ = fmt.Fprintf(h, "POST /lockstep.v1.LeaseService/%s HTTP/1.1\r\nHost: localhost\r\nUser-Agent: bench\r\nAccept: */*\r\n"+
 		"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", method, len(body), body) // errors surface on the next read
-	return readResponseBody(http.ReadResponse(c.responseReader, nil))
+	return readResponseBody(http.ReadResponse(h.responseReader, nil))
 }
 
 // leasePostFunc calls a method of the LeaseService.

@@ -23,9 +23,9 @@ import (
 )
 
 // startInTerminal runs a script on a terminal in the fixture's directory.
-func (p *exampleEnv) startInTerminal(t *testing.T, script string) *harness.Terminal {
+func (e *exampleEnv) startInTerminal(t *testing.T, script string) *harness.Terminal {
 	t.Helper()
-	return p.cluster.StartTerminal(t, "/bin/sh", "-c", "cd '"+p.dir+"'; PATH='"+p.dir+"':$PATH; "+script)
+	return e.cluster.StartTerminal(t, "/bin/sh", "-c", "cd '"+e.dir+"'; PATH='"+e.dir+"':$PATH; "+script)
 }
 
 // runDeployScript deploys from two terminals. The second reports the current holder, waits, and then gives up.
@@ -74,13 +74,13 @@ func runRemoteCommandExample(t *testing.T, p *exampleEnv, code string) {
 }
 
 // startInPIDNamespace starts a command as process 1 of a PID namespace, as container runtimes do.
-func (p *exampleEnv) startInPIDNamespace(t *testing.T, command ...string) *harness.Process {
+func (e *exampleEnv) startInPIDNamespace(t *testing.T, command ...string) *harness.Process {
 	t.Helper()
 	unshare := []string{"unshare", "--user", "--map-root-user", "--pid", "--fork", "--kill-child", "--mount-proc"}
 	if out, err := exec.Command(unshare[0], slices.Concat(unshare[1:], []string{"true"})...).CombinedOutput(); err != nil {
 		t.Skipf("needs unshare and user namespaces: %v: %s", err, out)
 	}
-	return p.startCommand(t, []string{"PATH=" + p.dir + ":/usr/bin:/bin"}, slices.Concat(unshare, command)...)
+	return e.startCommand(t, []string{"PATH=" + e.dir + ":/usr/bin:/bin"}, slices.Concat(unshare, command)...)
 }
 
 func runDockerfileExample(t *testing.T, p *exampleEnv, code string) {

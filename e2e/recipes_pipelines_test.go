@@ -35,38 +35,38 @@ sleep 0.1
 echo "$PIPELINE has done $1" >>"$LOG"
 `
 
-func (p *exampleEnv) newPipeline(t *testing.T, name string, variables ...string) *ciPipeline {
+func (e *exampleEnv) newPipeline(t *testing.T, name string, variables ...string) *ciPipeline {
 	t.Helper()
 	dir := t.TempDir()
 	harness.WriteExecutable(t, filepath.Join(dir, "deploy"), deployStubScript)
-	env := []string{"PATH=" + p.dir + ":/usr/bin:/bin", "RUNNER_TEMP=" + t.TempDir(), "PIPELINE=" + name, "LOG=" + filepath.Join(p.dir, "log")}
-	return &ciPipeline{name: name, dir: dir, env: append(append(env, p.clientEnvVars(t)...), variables...)}
+	env := []string{"PATH=" + e.dir + ":/usr/bin:/bin", "RUNNER_TEMP=" + t.TempDir(), "PIPELINE=" + name, "LOG=" + filepath.Join(e.dir, "log")}
+	return &ciPipeline{name: name, dir: dir, env: append(append(env, e.clientEnvVars(t)...), variables...)}
 }
 
 // runScript executes a script in a new shell, stopping at the first error, and reports whether it succeeded.
-func (l *ciPipeline) runScript(t *testing.T, script string) bool {
+func (p *ciPipeline) runScript(t *testing.T, script string) bool {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // in case a lock is never released
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-e", "-c", script)
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = l.dir, l.env, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Dir, cmd.Env, cmd.SysProcAttr = p.dir, p.env, &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	out, err := cmd.CombinedOutput()
-	t.Logf("%s: %s\n%s(%v)", l.name, script, out, err)
+	t.Logf("%s: %s\n%s(%v)", p.name, script, out, err)
 	return err == nil
 }
 
 // checkDeploysSerialized runs a pipeline twice concurrently and then once with a failure. Deployments must not
 // overlap, and the lock must be free afterward.
-func (p *exampleEnv) checkDeploysSerialized(t *testing.T, parts []string, run func(*ciPipeline) bool) {
+func (e *exampleEnv) checkDeploysSerialized(t *testing.T, parts []string, run func(*ciPipeline) bool) {
 	t.Helper()
 	results := make(chan bool)
-	one, two := p.newPipeline(t, "one"), p.newPipeline(t, "two")
+	one, two := e.newPipeline(t, "one"), e.newPipeline(t, "two")
 	for _, l := range []*ciPipeline{one, two} {
 		go func() { results <- run(l) }()
 	}
 	assert.True(t, <-results)
 	assert.True(t, <-results)
-	log := p.readStubLog(t)
+	log := e.readStubLog(t)
 	require.Len(t, log, 2*2*len(parts))
 	for i := 0; i < len(log); i += len(log) / 2 {
 		name, _, _ := strings.Cut(log[i], " ")
@@ -77,10 +77,10 @@ func (p *exampleEnv) checkDeploysSerialized(t *testing.T, parts []string, run fu
 		assert.Equal(t, want, trimLines(log[i:i+len(log)/2]))
 	}
 
-	assert.False(t, run(p.newPipeline(t, "fails", "FAIL="+parts[0])))
+	assert.False(t, run(e.newPipeline(t, "fails", "FAIL="+parts[0])))
 	// Wait long enough for a session to expire, in case a leader change prevented `lockstep lock` from
 	// releasing. A leaked lease has a longer TTL and would still fail the test.
-	code, out := p.cluster.RunCLI(t, "lock", "/deploy", "--wait", "30s", "--", "true")
+	code, out := e.cluster.RunCLI(t, "lock", "/deploy", "--wait", "30s", "--", "true")
 	assert.Zero(t, code, "the lock is still held: %s", out)
 }
 
@@ -95,7 +95,7 @@ func trimLines(lines []string) (all []string) {
 type gitHubStep struct{ ID, If, Uses, Run string }
 
 // runGitHubJob emulates the GitHub Actions runner.
-func (l *ciPipeline) runGitHubJob(t *testing.T, steps []gitHubStep) bool {
+func (p *ciPipeline) runGitHubJob(t *testing.T, steps []gitHubStep) bool {
 	succeeded, outcome := true, map[string]bool{}
 	for _, step := range steps {
 		due := succeeded
@@ -107,7 +107,7 @@ func (l *ciPipeline) runGitHubJob(t *testing.T, steps []gitHubStep) bool {
 		if !due || step.Uses != "" {
 			continue
 		}
-		outcome[step.ID] = l.runScript(t, step.Run)
+		outcome[step.ID] = p.runScript(t, step.Run)
 		succeeded = succeeded && outcome[step.ID]
 	}
 	return succeeded
@@ -136,7 +136,7 @@ type gitLabJob struct {
 }
 
 // runGitLabStages runs the jobs stage by stage, passing dotenv report variables to later jobs.
-func (l *ciPipeline) runGitLabStages(t *testing.T, stages []string, jobs map[string]gitLabJob) bool {
+func (p *ciPipeline) runGitLabStages(t *testing.T, stages []string, jobs map[string]gitLabJob) bool {
 	succeeded := true
 	for _, stage := range stages {
 		for _, name := range slices.Sorted(maps.Keys(jobs)) {
@@ -144,16 +144,16 @@ func (l *ciPipeline) runGitLabStages(t *testing.T, stages []string, jobs map[str
 			if job.Stage != stage || !succeeded && job.When != "always" {
 				continue
 			}
-			done := l.runScript(t, strings.Join(job.Script, "\n"))
+			done := p.runScript(t, strings.Join(job.Script, "\n"))
 			if job.AfterScript != nil {
-				l.runScript(t, strings.Join(job.AfterScript, "\n"))
+				p.runScript(t, strings.Join(job.AfterScript, "\n"))
 			}
 			if report := job.Artifacts.Reports.Dotenv; done && report != "" {
-				text, err := os.ReadFile(filepath.Join(l.dir, report))
+				text, err := os.ReadFile(filepath.Join(p.dir, report))
 				if !assert.NoError(t, err) {
 					return false
 				}
-				l.env = append(l.env, strings.Split(strings.TrimSpace(string(text)), "\n")...)
+				p.env = append(p.env, strings.Split(strings.TrimSpace(string(text)), "\n")...)
 			}
 			succeeded = succeeded && done
 		}

@@ -74,17 +74,17 @@ func parseSystemdDuration(t *testing.T, text string) time.Duration {
 }
 
 // startSystemdService runs a unit's ExecStart command the way systemd would.
-func (p *exampleEnv) startSystemdService(t *testing.T, code string) *harness.Process {
+func (e *exampleEnv) startSystemdService(t *testing.T, code string) *harness.Process {
 	t.Helper()
-	line := parseSystemdUnit(t, p.localizeExample(code))["Service"]["ExecStart"]
+	line := parseSystemdUnit(t, e.localizeExample(code))["Service"]["ExecStart"]
 	require.NotRegexp(t, `[%$'\\;]`, line, "systemd would change this line")
 	// systemd uses a fixed search path that includes /usr/local/bin.
-	env := []string{"PATH=" + p.dir + ":/usr/bin:/bin", "LANG=C.UTF-8", "INVOCATION_ID=1", "JOURNAL_STREAM=1:1"}
+	env := []string{"PATH=" + e.dir + ":/usr/bin:/bin", "LANG=C.UTF-8", "INVOCATION_ID=1", "JOURNAL_STREAM=1:1"}
 	var words []string
 	for _, word := range regexp.MustCompile(`"[^"]*"|\S+`).FindAllString(line, -1) {
 		words = append(words, strings.Trim(word, `"`))
 	}
-	return p.startCommand(t, env, words...)
+	return e.startCommand(t, env, words...)
 }
 
 func checkSystemdTimer(t *testing.T, _ *exampleEnv, code string) {

@@ -156,23 +156,23 @@ func newExampleEnv(t *testing.T, c *harness.Cluster) *exampleEnv {
 }
 
 // writeScript creates an executable script.
-func (p *exampleEnv) writeScript(t *testing.T, name, script string) {
+func (e *exampleEnv) writeScript(t *testing.T, name, script string) {
 	t.Helper()
-	harness.WriteExecutable(t, filepath.Join(p.dir, name), script)
+	harness.WriteExecutable(t, filepath.Join(e.dir, name), script)
 }
 
 // localizeExample rewrites an example's paths to use the fixture's directory. It also shifts the schedule to the
 // current time, so that the run ID is valid and stable during the test.
-func (p *exampleEnv) localizeExample(code string) string {
-	return strings.NewReplacer("/usr/local/bin", p.dir, "/opt/shop", p.dir, "/run/", p.dir+"/", "0 2 * * *", p.cronSchedule).Replace(code)
+func (e *exampleEnv) localizeExample(code string) string {
+	return strings.NewReplacer("/usr/local/bin", e.dir, "/opt/shop", e.dir, "/run/", e.dir+"/", "0 2 * * *", e.cronSchedule).Replace(code)
 }
 
 // clientEnvVars returns the variables that the page describes for clients without a configuration file.
-func (p *exampleEnv) clientEnvVars(t *testing.T) []string {
+func (e *exampleEnv) clientEnvVars(t *testing.T) []string {
 	t.Helper()
-	dir := filepath.Join(p.cluster.DataDir, "client")
+	dir := filepath.Join(e.cluster.DataDir, "client")
 	var endpoints []string
-	for _, n := range p.cluster.Nodes {
+	for _, n := range e.cluster.Nodes {
 		endpoints = append(endpoints, n.Address)
 	}
 	return []string{
@@ -183,18 +183,18 @@ func (p *exampleEnv) clientEnvVars(t *testing.T) []string {
 }
 
 // startCommand runs a command with only the given variables and the client environment.
-func (p *exampleEnv) startCommand(t *testing.T, variables []string, command ...string) *harness.Process {
+func (e *exampleEnv) startCommand(t *testing.T, variables []string, command ...string) *harness.Process {
 	t.Helper()
 	env, err := exec.LookPath("env")
 	require.NoError(t, err)
-	args := append([]string{"-i"}, p.clientEnvVars(t)...)
-	return harness.StartProcess(t, harness.Command{Path: env, Args: append(append(args, variables...), command...), Dir: p.dir})
+	args := append([]string{"-i"}, e.clientEnvVars(t)...)
+	return harness.StartProcess(t, harness.Command{Path: env, Args: append(append(args, variables...), command...), Dir: e.dir})
 }
 
 // readStubLog returns the lines logged by the stubs.
-func (p *exampleEnv) readStubLog(t *testing.T) []string {
+func (e *exampleEnv) readStubLog(t *testing.T) []string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(p.dir, "log"))
+	text, err := os.ReadFile(filepath.Join(e.dir, "log"))
 	if !os.IsNotExist(err) {
 		require.NoError(t, err)
 	}
@@ -203,7 +203,7 @@ func (p *exampleEnv) readStubLog(t *testing.T) []string {
 
 // checkJobRunsOnce starts a job concurrently on several servers, including one with a slow clock. Exactly
 // one must run it, and the rest must exit silently.
-func (p *exampleEnv) checkJobRunsOnce(t *testing.T, path, want string, start func() *harness.Process) {
+func (e *exampleEnv) checkJobRunsOnce(t *testing.T, path, want string, start func() *harness.Process) {
 	t.Helper()
 	servers := []*harness.Process{start(), start(), start()}
 	for _, s := range servers {
@@ -215,11 +215,11 @@ func (p *exampleEnv) checkJobRunsOnce(t *testing.T, path, want string, start fun
 		output += s.Output()
 	}
 	assert.Regexp(t, "^"+want+"$", output)
-	assert.Len(t, p.readStubLog(t), 1)
-	runs, _, err := once.List(t.Context(), p.cluster.NewClient(t), path)
+	assert.Len(t, e.readStubLog(t), 1)
+	runs, _, err := once.List(t.Context(), e.cluster.NewClient(t), path)
 	require.NoError(t, err)
 	require.Len(t, runs, 1)
-	code, out := p.cluster.RunCLI(t, "runs", "delete", path, runs[0].ID) // the next recipe may have the same run ID
+	code, out := e.cluster.RunCLI(t, "runs", "delete", path, runs[0].ID) // the next recipe may have the same run ID
 	require.Zero(t, code, out)
 }
 

@@ -83,22 +83,22 @@ type cachedPriceFixture struct {
 	cluster                      *harness.Cluster
 }
 
-func (r *cachedPriceFixture) startProgram(t *testing.T, b *sqlBreakpoint, args ...string) *harness.Process {
+func (f *cachedPriceFixture) startProgram(t *testing.T, b *sqlBreakpoint, args ...string) *harness.Process {
 	t.Helper()
-	return harness.StartProcess(t, harness.Command{Path: r.programPath, Args: args, Env: []string{
-		clientconfig.EnvDataDir + "=" + r.cluster.DataDir, clientconfig.EnvTransport + "=" + r.clientTransport,
-		"DATABASE_URL=" + b.startProxy(t, r.sqlSchema), "LOCK=/" + r.name,
+	return harness.StartProcess(t, harness.Command{Path: f.programPath, Args: args, Env: []string{
+		clientconfig.EnvDataDir + "=" + f.cluster.DataDir, clientconfig.EnvTransport + "=" + f.clientTransport,
+		"DATABASE_URL=" + b.startProxy(t, f.sqlSchema), "LOCK=/" + f.name,
 	}})
 }
 
-func (r *cachedPriceFixture) setPrice(t *testing.T, cents string) {
+func (f *cachedPriceFixture) setPrice(t *testing.T, cents string) {
 	t.Helper()
-	p := r.startProgram(t, nil, "set", cents)
+	p := f.startProgram(t, nil, "set", cents)
 	require.Zero(t, p.Wait(t), p.Output())
 }
 
-func (r *cachedPriceFixture) storedPrice(t *testing.T) string {
-	return r.queryValue(t, "SELECT cents FROM @.prices")
+func (f *cachedPriceFixture) storedPrice(t *testing.T) string {
+	return f.queryValue(t, "SELECT cents FROM @.prices")
 }
 
 // cacheServer is a running instance of the example.
@@ -108,12 +108,12 @@ type cacheServer struct {
 	sqlProxy *sqlBreakpoint
 }
 
-func (r *cachedPriceFixture) startCacheServer(t *testing.T, b *sqlBreakpoint) cacheServer {
+func (f *cachedPriceFixture) startCacheServer(t *testing.T, b *sqlBreakpoint) cacheServer {
 	t.Helper()
 	if b == nil {
 		b = breakAtStep(-1)
 	}
-	p := r.startProgram(t, b, "serve", "127.0.0.1:0")
+	p := f.startProgram(t, b, "serve", "127.0.0.1:0")
 	return cacheServer{p, p.WaitLineWithPrefix(t, "serving at "), b}
 }
 
@@ -154,9 +154,9 @@ func (s cacheServer) warmUp() <-chan struct{} {
 
 // checkUpdateAfterServerLoss kills or freezes a server during or after loading the row into its cache, and
 // then updates the row.
-func (r *cachedPriceFixture) checkUpdateAfterServerLoss(t *testing.T, step string, signal syscall.Signal) {
+func (f *cachedPriceFixture) checkUpdateAfterServerLoss(t *testing.T, step string, signal syscall.Signal) {
 	b := breakAtPattern(step)
-	s := r.startCacheServer(t, b)
+	s := f.startCacheServer(t, b)
 	warm, resume := s.warmUp(), b.resume
 	if step == "none" {
 		<-warm
@@ -166,9 +166,9 @@ func (r *cachedPriceFixture) checkUpdateAfterServerLoss(t *testing.T, step strin
 	}
 	s.Signal(t, signal)
 	resume() // the old row reaches the frozen server
-	r.setPrice(t, "200")
+	f.setPrice(t, "200")
 	if signal == syscall.SIGKILL {
-		s = r.startCacheServer(t, nil)
+		s = f.startCacheServer(t, nil)
 	}
 	s.Signal(t, syscall.SIGCONT)
 	assert.Equal(t, "200", s.fetchPrice())
@@ -176,23 +176,23 @@ func (r *cachedPriceFixture) checkUpdateAfterServerLoss(t *testing.T, step strin
 
 // isFreshAfterLateCommit delays a suspended writer's commit until it has lost its lock and a server
 // has started loading.
-func (r *cachedPriceFixture) isFreshAfterLateCommit(t *testing.T) bool {
-	b, s, operator := breakAtPattern("before COMMIT"), r.startCacheServer(t, nil), r.cluster.NewClient(t)
-	writer := r.startProgram(t, b, "set", "200")
+func (f *cachedPriceFixture) isFreshAfterLateCommit(t *testing.T) bool {
+	b, s, operator := breakAtPattern("before COMMIT"), f.startCacheServer(t, nil), f.cluster.NewClient(t)
+	writer := f.startProgram(t, b, "set", "200")
 	b.awaitHit(t, writer)
 	writer.Signal(t, syscall.SIGSTOP)
-	breakLocksBelow(t, operator, "/"+r.name)
+	breakLocksBelow(t, operator, "/"+f.name)
 	warm := s.warmUp()
 	harness.Eventually(t, "the server to load or to wait", func() bool {
 		select {
 		case <-warm:
 			return true
 		default:
-			return r.hasRowLockWaiter(t)
+			return f.hasRowLockWaiter(t)
 		}
 	})
 	b.resume()
 	<-warm
-	require.Equal(t, "200", r.storedPrice(t))
+	require.Equal(t, "200", f.storedPrice(t))
 	return s.fetchPrice() == "200"
 }

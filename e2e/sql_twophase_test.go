@@ -71,13 +71,13 @@ type twoPhaseFixture struct {
 	client      *client.Client
 }
 
-func (w twoPhaseFixture) withEditedProgram(t *testing.T, edits ...string) twoPhaseFixture {
-	w.programPath = buildExampleProgram(t, "twophase", edits...)
-	return w
+func (f twoPhaseFixture) withEditedProgram(t *testing.T, edits ...string) twoPhaseFixture {
+	f.programPath = buildExampleProgram(t, "twophase", edits...)
+	return f
 }
 
-func (w twoPhaseFixture) testTransferUnderFault(t *testing.T, b *sqlBreakpoint, fault breakpointFault) {
-	k := w.newBank(t)
+func (f twoPhaseFixture) testTransferUnderFault(t *testing.T, b *sqlBreakpoint, fault breakpointFault) {
+	k := f.newBank(t)
 	p := k.startProgram(t, b, "alice", "bob", "10")
 	fault(t, p, b, func() { k.mustRunProgram(t, nil, "alice", "bob", "1") })
 	decided := slices.ContainsFunc(b.recordedSteps(), regexp.MustCompile(stepAfterCommitDecision).MatchString)
@@ -89,13 +89,13 @@ func (w twoPhaseFixture) testTransferUnderFault(t *testing.T, b *sqlBreakpoint, 
 }
 
 // testRecoveryUnderFaults kills a coordinator at one step, and then kills and freezes its recovery at each step.
-func (w twoPhaseFixture) testRecoveryUnderFaults(t *testing.T, step, want string) {
+func (f twoPhaseFixture) testRecoveryUnderFaults(t *testing.T, step, want string) {
 	crashed := func(t *testing.T) testBank {
-		k, b := w.newBank(t), breakAtPattern(step)
+		k, b := f.newBank(t), breakAtPattern(step)
 		p := k.startProgram(t, b, "alice", "bob", "10")
 		b.awaitHit(t, p)
 		p.Kill(t)
-		breakLocksBelow(t, w.client, k.lockPrefix)
+		breakLocksBelow(t, f.client, k.lockPrefix)
 		return k
 	}
 	recorder := breakAtStep(-1)
@@ -107,8 +107,8 @@ func (w twoPhaseFixture) testRecoveryUnderFaults(t *testing.T, step, want string
 	})
 }
 
-func (w twoPhaseFixture) testRejectsBadTransfers(t *testing.T) {
-	k := w.newBank(t)
+func (f twoPhaseFixture) testRejectsBadTransfers(t *testing.T) {
+	k := f.newBank(t)
 	for _, args := range [][]string{{"alice", "bob", "101"}, {"alice", "bob", "-101"}, {"alice", "o'hara", "1"}} {
 		p := k.startProgram(t, nil, args...)
 		assert.NotZero(t, p.Wait(t))
@@ -120,10 +120,10 @@ func (w twoPhaseFixture) testRejectsBadTransfers(t *testing.T) {
 
 // testRollsBackLatePrepare delays the second participant's PREPARE until recovery has rolled back the
 // first participant. The fence cannot reject it, because it has not seen a newer token.
-func (w twoPhaseFixture) testRollsBackLatePrepare(t *testing.T) {
-	k, b := w.newBank(t), breakAtPattern(stepBeforeSecondPrepare)
+func (f twoPhaseFixture) testRollsBackLatePrepare(t *testing.T) {
+	k, b := f.newBank(t), breakAtPattern(stepBeforeSecondPrepare)
 	freezeAtStep(t, k.startProgram(t, b, "alice", "bob", "10"), b, func() {
-		breakLocksBelow(t, w.client, k.lockPrefix)
+		breakLocksBelow(t, f.client, k.lockPrefix)
 		k.recoverAndReadBalances(t)
 	})
 	assert.Equal(t, "100 100", k.recoverAndReadBalances(t))
@@ -131,11 +131,11 @@ func (w twoPhaseFixture) testRollsBackLatePrepare(t *testing.T) {
 
 // testRejectsLateDecision resumes a paused coordinator after recovery has rolled back only one of its
 // prepared transactions.
-func (w twoPhaseFixture) testRejectsLateDecision(t *testing.T) {
-	k, b := w.newBank(t), breakAtPattern(stepBeforeCommitDecision)
+func (f twoPhaseFixture) testRejectsLateDecision(t *testing.T) {
+	k, b := f.newBank(t), breakAtPattern(stepBeforeCommitDecision)
 	p := k.startProgram(t, b, "alice", "bob", "10")
 	freezeAtStep(t, p, b, func() {
-		free := func() { breakLocksBelow(t, w.client, k.lockPrefix) }
+		free := func() { breakLocksBelow(t, f.client, k.lockPrefix) }
 		free()
 		halfway := breakAtPattern("after ROLLBACK")
 		killAtStep(t, k.startProgram(t, halfway, "recover"), halfway, free)
@@ -145,8 +145,8 @@ func (w twoPhaseFixture) testRejectsLateDecision(t *testing.T) {
 }
 
 // recoverDuringTransfer runs recovery while a slow coordinator is still alive, and returns the balances.
-func (w twoPhaseFixture) recoverDuringTransfer(t *testing.T) string {
-	k, b := w.newBank(t), breakAtPattern(stepBeforeSecondPrepare)
+func (f twoPhaseFixture) recoverDuringTransfer(t *testing.T) string {
+	k, b := f.newBank(t), breakAtPattern(stepBeforeSecondPrepare)
 	p := k.startProgram(t, b, "alice", "bob", "10")
 	b.awaitHit(t, p)
 	k.mustRunProgram(t, nil, "recover")
@@ -156,10 +156,10 @@ func (w twoPhaseFixture) recoverDuringTransfer(t *testing.T) string {
 }
 
 // canLatePrepareLockRow reports whether a dead coordinator can still lock the row of an account that its successor has used.
-func (w twoPhaseFixture) canLatePrepareLockRow(t *testing.T) bool {
-	k, b := w.newBank(t), breakAtPattern(stepBeforeSecondPrepare)
+func (f twoPhaseFixture) canLatePrepareLockRow(t *testing.T) bool {
+	k, b := f.newBank(t), breakAtPattern(stepBeforeSecondPrepare)
 	killAtStep(t, k.startProgram(t, b, "alice", "bob", "10"), b, func() {
-		breakLocksBelow(t, w.client, k.lockPrefix)
+		breakLocksBelow(t, f.client, k.lockPrefix)
 		k.mustRunProgram(t, nil, "alice", "bob", "1")
 	})
 	return k.hasPreparedTx(t)
@@ -172,40 +172,40 @@ type testBank struct {
 	lockPrefix                 string
 }
 
-func (w twoPhaseFixture) newBank(t *testing.T) testBank {
+func (f twoPhaseFixture) newBank(t *testing.T) testBank {
 	t.Helper()
-	from, to := w.databases[0].createExampleSchema(t, "twophase"), w.databases[1].createExampleSchema(t, "twophase")
-	return testBank{fixture: w, sourceSchema: from, targetSchema: to, lockPrefix: "/" + from.name}
+	from, to := f.databases[0].createExampleSchema(t, "twophase"), f.databases[1].createExampleSchema(t, "twophase")
+	return testBank{fixture: f, sourceSchema: from, targetSchema: to, lockPrefix: "/" + from.name}
 }
 
-func (k testBank) startProgram(t *testing.T, b *sqlBreakpoint, args ...string) *harness.Process {
+func (tb testBank) startProgram(t *testing.T, b *sqlBreakpoint, args ...string) *harness.Process {
 	t.Helper()
-	return harness.StartProcess(t, harness.Command{Path: k.fixture.programPath, Args: args, Env: []string{
-		clientconfig.EnvDataDir + "=" + k.fixture.cluster.DataDir, "BANK=" + k.lockPrefix, "FROM_URL=" + b.startProxy(t, k.sourceSchema), "TO_URL=" + b.startProxy(t, k.targetSchema),
+	return harness.StartProcess(t, harness.Command{Path: tb.fixture.programPath, Args: args, Env: []string{
+		clientconfig.EnvDataDir + "=" + tb.fixture.cluster.DataDir, "BANK=" + tb.lockPrefix, "FROM_URL=" + b.startProxy(t, tb.sourceSchema), "TO_URL=" + b.startProxy(t, tb.targetSchema),
 	}})
 }
 
-func (k testBank) mustRunProgram(t *testing.T, b *sqlBreakpoint, args ...string) {
+func (tb testBank) mustRunProgram(t *testing.T, b *sqlBreakpoint, args ...string) {
 	t.Helper()
-	p := k.startProgram(t, b, args...)
+	p := tb.startProgram(t, b, args...)
 	require.Zero(t, p.Wait(t), p.Output())
 }
 
-func (k testBank) hasPreparedTx(t *testing.T) bool {
+func (tb testBank) hasPreparedTx(t *testing.T) bool {
 	t.Helper()
-	query := "SELECT count(*) FROM pg_prepared_xacts WHERE starts_with(gid, '" + k.lockPrefix + "/')"
-	return k.sourceSchema.queryValue(t, query) != "0" || k.targetSchema.queryValue(t, query) != "0"
+	query := "SELECT count(*) FROM pg_prepared_xacts WHERE starts_with(gid, '" + tb.lockPrefix + "/')"
+	return tb.sourceSchema.queryValue(t, query) != "0" || tb.targetSchema.queryValue(t, query) != "0"
 }
 
 // recoverAndReadBalances runs recovery once all locks are free, checks that it leaves nothing behind, and returns the two balances.
-func (k testBank) recoverAndReadBalances(t *testing.T) string {
+func (tb testBank) recoverAndReadBalances(t *testing.T) string {
 	t.Helper()
 	harness.Eventually(t, "the locks to be free", func() bool {
-		return !slices.ContainsFunc(listLocksBelow(t, k.fixture.client, k.lockPrefix), func(l client.LockInfo) bool { return len(l.Holders) > 0 })
+		return !slices.ContainsFunc(listLocksBelow(t, tb.fixture.client, tb.lockPrefix), func(l client.LockInfo) bool { return len(l.Holders) > 0 })
 	})
-	k.mustRunProgram(t, nil, "recover")
-	assert.False(t, k.hasPreparedTx(t), "a prepared transaction is left")
-	assert.Empty(t, listLocksBelow(t, k.fixture.client, k.lockPrefix), "a decision is left")
+	tb.mustRunProgram(t, nil, "recover")
+	assert.False(t, tb.hasPreparedTx(t), "a prepared transaction is left")
+	assert.Empty(t, listLocksBelow(t, tb.fixture.client, tb.lockPrefix), "a decision is left")
 	const query = "SELECT balance FROM @.accounts WHERE name = "
-	return k.sourceSchema.queryValue(t, query+"'alice'") + " " + k.targetSchema.queryValue(t, query+"'bob'")
+	return tb.sourceSchema.queryValue(t, query+"'alice'") + " " + tb.targetSchema.queryValue(t, query+"'bob'")
 }

@@ -88,42 +88,42 @@ type orderWorkflow struct {
 	chargeCount   atomic.Int64
 }
 
-func (f *orderWorkflow) startWorker(t *testing.T, b *sqlBreakpoint) *harness.Process {
+func (w *orderWorkflow) startWorker(t *testing.T, b *sqlBreakpoint) *harness.Process {
 	t.Helper()
-	return harness.StartProcess(t, harness.Command{Path: f.programPath, Args: []string{f.name}, Env: []string{
-		clientconfig.EnvDataDir + "=" + f.cluster.DataDir, "DATABASE_URL=" + b.startProxy(t, f.sqlSchema), "PAYMENTS_URL=" + f.paymentServer.URL,
+	return harness.StartProcess(t, harness.Command{Path: w.programPath, Args: []string{w.name}, Env: []string{
+		clientconfig.EnvDataDir + "=" + w.cluster.DataDir, "DATABASE_URL=" + b.startProxy(t, w.sqlSchema), "PAYMENTS_URL=" + w.paymentServer.URL,
 	}})
 }
 
-func (f *orderWorkflow) runToCompletion(t *testing.T, b *sqlBreakpoint) {
+func (w *orderWorkflow) runToCompletion(t *testing.T, b *sqlBreakpoint) {
 	t.Helper()
-	p := f.startWorker(t, b)
+	p := w.startWorker(t, b)
 	require.Zero(t, p.Wait(t), p.Output())
 }
 
-func (f *orderWorkflow) queryOutcome(t *testing.T) string {
+func (w *orderWorkflow) queryOutcome(t *testing.T) string {
 	t.Helper()
-	return f.queryValue(t, `SELECT concat_ws(' ', (SELECT items FROM @.stock), (SELECT count(*) FROM @.parcels),
+	return w.queryValue(t, `SELECT concat_ws(' ', (SELECT items FROM @.stock), (SELECT count(*) FROM @.parcels),
 		(SELECT string_agg(CASE WHEN error IS NULL THEN step ELSE 'failed' END, ',' ORDER BY array_position('{reserve,charge,ship}', step))
 		FROM @.attempts))`)
 }
 
 // runWithDelayedCommit delays a worker's first commit until a second worker is waiting, and returns the outcome.
 // If deposed is set, the first worker is also suspended and loses its lock.
-func (f *orderWorkflow) runWithDelayedCommit(t *testing.T, deposed bool) string {
+func (w *orderWorkflow) runWithDelayedCommit(t *testing.T, deposed bool) string {
 	t.Helper()
-	b, path := breakAtPattern("before COMMIT"), "/flows/"+f.name
-	first := f.startWorker(t, b)
+	b, path := breakAtPattern("before COMMIT"), "/flows/"+w.name
+	first := w.startWorker(t, b)
 	b.awaitHit(t, first)
 	if deposed {
 		first.Signal(t, syscall.SIGSTOP)
-		assert.Equal(t, "reserve", string(listLocksBelow(t, f.client, path)[0].Value.Data), "the value shows progress")
-		breakLocksBelow(t, f.client, path)
+		assert.Equal(t, "reserve", string(listLocksBelow(t, w.client, path)[0].Value.Data), "the value shows progress")
+		breakLocksBelow(t, w.client, path)
 	}
-	second := f.startWorker(t, nil)
+	second := w.startWorker(t, nil)
 	harness.Eventually(t, "the second worker to wait", func() bool {
-		locks := listLocksBelow(t, f.client, path)
-		return f.hasRowLockWaiter(t) || len(locks) > 0 && locks[0].Waiters > 0
+		locks := listLocksBelow(t, w.client, path)
+		return w.hasRowLockWaiter(t) || len(locks) > 0 && locks[0].Waiters > 0
 	})
 	b.resume()
 	require.Zero(t, second.Wait(t), second.Output())
@@ -131,5 +131,5 @@ func (f *orderWorkflow) runWithDelayedCommit(t *testing.T, deposed bool) string 
 		first.Signal(t, syscall.SIGCONT)
 	}
 	assert.Equal(t, deposed, first.Wait(t) != 0, first.Output())
-	return f.queryOutcome(t)
+	return w.queryOutcome(t)
 }

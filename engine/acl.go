@@ -105,8 +105,8 @@ func (st *state) IsSessionHidden(owner, principal string) bool {
 	return owner != principal && !st.PermissionsOf(principal).Allows(authz.Read, rootPath)
 }
 
-func (c *SetACL) validate() error {
-	return cmp.Or(c.checkHeader(), c.ACL.Validate(checkPrincipal))
+func (a *SetACL) validate() error {
+	return cmp.Or(a.checkHeader(), a.ACL.Validate(checkPrincipal))
 }
 
 func checkPrincipal(name string) error { return checkText("principal", name, MaxPrincipalBytes) }

@@ -68,10 +68,10 @@ func TestNodeCertificatesCanBeRevoked(t *testing.T) {
 }
 
 // revokeCredentials adds revocations to an ACL without rules.
-func (tr *engineFixture) revokeCredentials(revoked ...authz.Revocation) {
-	tr.Helper()
-	_, version := tr.ACL()
-	tr.requireAccepted(tr.apply(&SetACL{Request: tr.nextHeader(1), Version: version, ACL: authz.ACL{Revoked: revoked}}))
+func (f *engineFixture) revokeCredentials(revoked ...authz.Revocation) {
+	f.Helper()
+	_, version := f.ACL()
+	f.requireAccepted(f.apply(&SetACL{Request: f.nextHeader(1), Version: version, ACL: authz.ACL{Revoked: revoked}}))
 }
 
 func TestRevokingAPrincipalEndsItsQueuedRequests(t *testing.T) {

@@ -77,8 +77,8 @@ func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 }
 
 // appendRequestedLocks appends every requested lock to dst, in path order.
-func (c *Acquire) appendRequestedLocks(dst []LockRequest) []LockRequest {
-	return append(append(dst, LockRequest{c.Path, c.Mode, c.Permits, c.TotalPermits}), c.AdditionalLocks...)
+func (ac *Acquire) appendRequestedLocks(dst []LockRequest) []LockRequest {
+	return append(append(dst, LockRequest{ac.Path, ac.Mode, ac.Permits, ac.TotalPermits}), ac.AdditionalLocks...)
 }
 
 // grantImmediately grants a request that did not have to wait.

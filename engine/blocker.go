@@ -32,15 +32,15 @@ type cachedLookup struct {
 type lockLookupCache [3]cachedLookup
 
 // put updates the cache entry for path.
-func (f *lockLookupCache) put(path string, l *lock) {
+func (c *lockLookupCache) put(path string, l *lock) {
 	switch path {
-	case f[0].path:
-	case f[1].path:
-		f[1] = f[0]
+	case c[0].path:
+	case c[1].path:
+		c[1] = c[0]
 	default:
-		f[1], f[2] = f[0], f[1]
+		c[1], c[2] = c[0], c[1]
 	}
-	f[0] = cachedLookup{path, l}
+	c[0] = cachedLookup{path, l}
 }
 
 // findLock returns the record for path.
@@ -326,15 +326,15 @@ func (g *grant) seniority() ownerSeniority { return ownerSeniority{g.ownerAge, g
 func (w *waiter) seniority() ownerSeniority { return ownerSeniority{w.ownerAge, w.session, w.owner} }
 
 // compare returns -1 if a is older than b, 1 if it is younger, and 0 if they are equal.
-func (a ownerSeniority) compare(b ownerSeniority) int {
-	return cmp.Or(cmp.Compare(a.age, b.age), cmp.Compare(a.session, b.session), cmp.Compare(a.owner, b.owner))
+func (s ownerSeniority) compare(b ownerSeniority) int {
+	return cmp.Or(cmp.Compare(s.age, b.age), cmp.Compare(s.session, b.session), cmp.Compare(s.owner, b.owner))
 }
 
-func (o blocker) seniority() ownerSeniority {
-	if o.grant != nil {
-		return o.grant.seniority()
+func (b blocker) seniority() ownerSeniority {
+	if b.grant != nil {
+		return b.grant.seniority()
 	}
-	return o.waiterAhead.seniority()
+	return b.waiterAhead.seniority()
 }
 
 // isBlockedByOlderOwner reports whether w is blocked by an older owner that is allowed to preempt it.

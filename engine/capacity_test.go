@@ -29,12 +29,12 @@ func newMultiTenantFixture(t *testing.T) *engineFixture {
 	return tr
 }
 
-func (tr *engineFixture) openSessionAs(principal string) SessionID {
-	tr.Helper()
+func (f *engineFixture) openSessionAs(principal string) SessionID {
+	f.Helper()
 	next := newOpenCommand(0)
-	next.Principal, next.SecretHash[1], next.SecretHash[2], next.SecretHash[3] = principal, byte(tr.lastSession), byte(tr.lastSession>>8), 1
-	opened := tr.apply(next)
-	require.IsType(tr, &Opened{}, opened)
+	next.Principal, next.SecretHash[1], next.SecretHash[2], next.SecretHash[3] = principal, byte(f.lastSession), byte(f.lastSession>>8), 1
+	opened := f.apply(next)
+	require.IsType(f, &Opened{}, opened)
 	return opened.(*Opened).Session
 }
 
@@ -133,30 +133,30 @@ func TestPrincipalCannotExhaustLimits(t *testing.T) {
 }
 
 // releaseAllResources releases all of a principal's resources, including leftovers.
-func (tr *engineFixture) releaseAllResources(principal string) {
-	for s := range tr.View().Sessions(0) {
+func (f *engineFixture) releaseAllResources(principal string) {
+	for s := range f.View().Sessions(0) {
 		if s.Principal == principal {
-			tr.apply(&ExpireSession{Term: 1, Session: s.ID})
+			f.apply(&ExpireSession{Term: 1, Session: s.ID})
 		}
 	}
-	operator := tr.openSessionAs("p")
-	for l, who := range tr.View().FilterFor("p").Orphans("/", OrphanedResource{}) {
+	operator := f.openSessionAs("p")
+	for l, who := range f.View().FilterFor("p").Orphans("/", OrphanedResource{}) {
 		if who != principal {
 			continue
 		}
 		switch l.Kind {
 		case OrphanedGrant:
-			tr.requireAccepted(tr.apply(&Revoke{Request: tr.nextHeader(operator), Path: l.Path, Token: l.Token}))
+			f.requireAccepted(f.apply(&Revoke{Request: f.nextHeader(operator), Path: l.Path, Token: l.Token}))
 		case OrphanedValue:
-			tr.requireAccepted(tr.apply(&SetValue{Request: tr.nextHeader(operator), Path: l.Path}))
+			f.requireAccepted(f.apply(&SetValue{Request: f.nextHeader(operator), Path: l.Path}))
 		case OrphanedRules:
-			tr.requireAccepted(tr.apply(&SetRules{Request: tr.nextHeader(operator), Path: l.Path, Hierarchy: SwitchUnset}))
+			f.requireAccepted(f.apply(&SetRules{Request: f.nextHeader(operator), Path: l.Path, Hierarchy: SwitchUnset}))
 		case OrphanedDelay: // expires automatically
 		}
 	}
-	tr.applyAt(time.Duration(tr.Time())+MaxLockDelay, &Tick{Term: 1})
-	for cow.Len(&tr.endingSessions)+cow.Len(&tr.deadlines) > 0 {
-		tr.apply(&Tick{Term: 1})
+	f.applyAt(time.Duration(f.Time())+MaxLockDelay, &Tick{Term: 1})
+	for cow.Len(&f.endingSessions)+cow.Len(&f.deadlines) > 0 {
+		f.apply(&Tick{Term: 1})
 	}
 }
 
@@ -175,9 +175,9 @@ func TestLimitQueuesPerRequest(t *testing.T) {
 	assert.Zero(t, rejected.RetryAfter)
 }
 
-func (tr *engineFixture) capacityUsage(l *capacity.Limit) capacity.Usage {
+func (f *engineFixture) capacityUsage(l *capacity.Limit) capacity.Usage {
 	report := capacity.UsageReport{}
-	view := tr.CapacityView()
+	view := f.CapacityView()
 	view.MeasureTotals(report)
 	view.MeasureTopConsumers(report)
 	return report[l]

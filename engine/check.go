@@ -22,37 +22,37 @@ func ValidateCommand(cmd Command) *Rejected {
 	return nil
 }
 
-func (c *BecomeLeader) validate() error {
-	if EpochOf(c.Token) >= MaxEpoch {
+func (l *BecomeLeader) validate() error {
+	if EpochOf(l.Token) >= MaxEpoch {
 		return errors.New("the first token is too high")
 	}
-	return cmp.Or(checkText("node", c.Node, MaxNodeNameBytes), checkRequiredField("node", len(c.Node) > 0), checkRequiredField("term", c.Term > 0))
+	return cmp.Or(checkText("node", l.Node, MaxNodeNameBytes), checkRequiredField("node", len(l.Node) > 0), checkRequiredField("term", l.Term > 0))
 }
 
-func (c *Unresponsive) validate() error {
-	return cmp.Or(checkLeaderCommand(c.Term, c.Session), checkDuration("observed silence", c.HeartbeatAge, 1, MaxTTL))
+func (u *Unresponsive) validate() error {
+	return cmp.Or(checkLeaderCommand(u.Term, u.Session), checkDuration("observed silence", u.HeartbeatAge, 1, MaxTTL))
 }
 
-func (c *Release) validate() error {
-	return cmp.Or(c.checkHeader(), checkRequiredField("owner", c.Owner > 0), checkRequiredField("token", c.Token > 0), checkPath(c.Path))
+func (r *Release) validate() error {
+	return cmp.Or(r.checkHeader(), checkRequiredField("owner", r.Owner > 0), checkRequiredField("token", r.Token > 0), checkPath(r.Path))
 }
 
-func (c *Revoke) validate() error {
-	return cmp.Or(c.checkHeader(), checkRequiredField("token", c.Token > 0), checkPath(c.Path), checkText("reason", c.Reason, MaxReasonBytes))
+func (r *Revoke) validate() error {
+	return cmp.Or(r.checkHeader(), checkRequiredField("token", r.Token > 0), checkPath(r.Path), checkText("reason", r.Reason, MaxReasonBytes))
 }
 
-func (c *AckRevocation) validate() error {
-	return cmp.Or(c.checkHeader(), checkRequiredField("revocation number", c.RevocationNumber > 0))
+func (r *AckRevocation) validate() error {
+	return cmp.Or(r.checkHeader(), checkRequiredField("revocation number", r.RevocationNumber > 0))
 }
 
 func (c *RaiseClusterVersion) validate() error {
 	return cmp.Or(checkRequiredField("term", c.Term > 0), checkRequiredField("version", c.Version > 0))
 }
 
-func (c *Tick) validate() error          { return checkRequiredField("term", c.Term > 0) }
-func (c *EndSession) validate() error    { return c.checkHeader() }
-func (c *Alive) validate() error         { return checkLeaderCommand(c.Term, c.Session) }
-func (c *ExpireSession) validate() error { return checkLeaderCommand(c.Term, c.Session) }
+func (t *Tick) validate() error          { return checkRequiredField("term", t.Term > 0) }
+func (s *EndSession) validate() error    { return s.checkHeader() }
+func (a *Alive) validate() error         { return checkLeaderCommand(a.Term, a.Session) }
+func (s *ExpireSession) validate() error { return checkLeaderCommand(s.Term, s.Session) }
 
 // checkLeaderCommand validates a leader-generated command that targets a session.
 func checkLeaderCommand(term uint64, s SessionID) error {
@@ -99,15 +99,15 @@ func (r *Request) checkHeader() error {
 	}
 }
 
-func (c *OpenSession) validate() error {
-	if len(c.EnclosingOwners) > MaxEnclosingOwners {
-		return fmt.Errorf("session is nested in too many owners: %d (maximum %d)", len(c.EnclosingOwners), MaxEnclosingOwners)
+func (s *OpenSession) validate() error {
+	if len(s.EnclosingOwners) > MaxEnclosingOwners {
+		return fmt.Errorf("session is nested in too many owners: %d (maximum %d)", len(s.EnclosingOwners), MaxEnclosingOwners)
 	}
 	return cmp.Or(
-		checkTTL(c.TTL, c.Grace),
-		checkRequiredField("secret", c.SecretHash != [32]byte{}),
-		checkText("principal", c.Principal, MaxPrincipalBytes),
-		c.client().validate(),
+		checkTTL(s.TTL, s.Grace),
+		checkRequiredField("secret", s.SecretHash != [32]byte{}),
+		checkText("principal", s.Principal, MaxPrincipalBytes),
+		s.client().validate(),
 	)
 }
 
@@ -123,36 +123,36 @@ func checkTTL(ttl, grace time.Duration) error {
 	return nil
 }
 
-func (c *Acquire) validate() error {
+func (ac *Acquire) validate() error {
 	switch {
-	case c.Owner == 0:
+	case ac.Owner == 0:
 		return errors.New("no owner was specified")
-	case len(c.AdditionalLocks) >= MaxLocksPerRequest:
-		return fmt.Errorf("too many locks in one request: %d (maximum %d)", len(c.AdditionalLocks)+1, MaxLocksPerRequest)
-	case c.Priority > MaxPriority:
-		return fmt.Errorf("invalid priority %d: must be between 0 and %d", c.Priority, MaxPriority)
+	case len(ac.AdditionalLocks) >= MaxLocksPerRequest:
+		return fmt.Errorf("too many locks in one request: %d (maximum %d)", len(ac.AdditionalLocks)+1, MaxLocksPerRequest)
+	case ac.Priority > MaxPriority:
+		return fmt.Errorf("invalid priority %d: must be between 0 and %d", ac.Priority, MaxPriority)
 	}
-	if err := cmp.Or(checkWaitTimeout(c.Wait), c.checkLocks(), c.Source.validate()); err != nil {
+	if err := cmp.Or(checkWaitTimeout(ac.Wait), ac.checkLocks(), ac.Source.validate()); err != nil {
 		return err
 	}
-	if c.Hold != 0 {
-		if err := checkDuration("hold", c.Hold, MinHold, MaxHold); err != nil {
+	if ac.Hold != 0 {
+		if err := checkDuration("hold", ac.Hold, MinHold, MaxHold); err != nil {
 			return err
 		}
 	}
-	if err := checkDuration("delay", c.LockDelay, 0, MaxLockDelay); err != nil {
+	if err := checkDuration("delay", ac.LockDelay, 0, MaxLockDelay); err != nil {
 		return err
 	}
-	return c.checkHeader()
+	return ac.checkHeader()
 }
 
-func (c *Acquire) checkLocks() error {
-	if err := (&LockRequest{c.Path, c.Mode, c.Permits, c.TotalPermits}).validate(); err != nil || len(c.AdditionalLocks) == 0 {
+func (ac *Acquire) checkLocks() error {
+	if err := (&LockRequest{ac.Path, ac.Mode, ac.Permits, ac.TotalPermits}).validate(); err != nil || len(ac.AdditionalLocks) == 0 {
 		return err
 	}
-	before := LockRequest{Path: c.Path, Mode: c.Mode}
-	for i := range c.AdditionalLocks {
-		w := &c.AdditionalLocks[i]
+	before := LockRequest{Path: ac.Path, Mode: ac.Mode}
+	for i := range ac.AdditionalLocks {
+		w := &ac.AdditionalLocks[i]
 		switch err := w.validate(); {
 		case err != nil:
 			return err
@@ -166,41 +166,41 @@ func (c *Acquire) checkLocks() error {
 	return nil
 }
 
-func (w *LockRequest) validate() error {
+func (r *LockRequest) validate() error {
 	switch {
-	case !w.Mode.Valid():
-		return fmt.Errorf("unknown mode %d", uint8(w.Mode))
-	case w.Mode != mode.Permit && (w.Permits != 0 || w.TotalPermits != 0):
+	case !r.Mode.Valid():
+		return fmt.Errorf("unknown mode %d", uint8(r.Mode))
+	case r.Mode != mode.Permit && (r.Permits != 0 || r.TotalPermits != 0):
 		return errors.New("permits cannot be combined with a lock mode: omit the mode to use a semaphore")
-	case w.Mode == mode.Permit && (w.Permits == 0 || w.Permits > w.TotalPermits || w.TotalPermits > MaxPermits):
-		return fmt.Errorf("invalid permits %d/%d: must be between 1 and the semaphore size (at most %d)", w.Permits, w.TotalPermits, MaxPermits)
+	case r.Mode == mode.Permit && (r.Permits == 0 || r.Permits > r.TotalPermits || r.TotalPermits > MaxPermits):
+		return fmt.Errorf("invalid permits %d/%d: must be between 1 and the semaphore size (at most %d)", r.Permits, r.TotalPermits, MaxPermits)
 	default:
-		return checkPath(w.Path)
+		return checkPath(r.Path)
 	}
 }
 
-func (c *SetRules) validate() error {
+func (s *SetRules) validate() error {
 	switch {
-	case c.Hierarchy > SwitchUnset:
-		return fmt.Errorf("unknown hierarchy setting %d", uint8(c.Hierarchy))
-	case c.Hierarchy == SwitchUnset && *c != SetRules{Request: c.Request, Path: c.Path, Hierarchy: SwitchUnset}:
+	case s.Hierarchy > SwitchUnset:
+		return fmt.Errorf("unknown hierarchy setting %d", uint8(s.Hierarchy))
+	case s.Hierarchy == SwitchUnset && *s != SetRules{Request: s.Request, Path: s.Path, Hierarchy: SwitchUnset}:
 		return errors.New("cannot remove and set rules in the same request: send two separate requests")
-	case c.Policy != 0 && !c.Policy.Valid():
-		return fmt.Errorf("unknown policy %d", uint8(c.Policy))
-	case c.DeadlockScheme != 0 && !c.DeadlockScheme.Valid():
-		return fmt.Errorf("unknown deadlock scheme %d", uint8(c.DeadlockScheme))
-	case c.Hierarchy == 0 && c.Policy == 0 && c.DeadlockScheme == 0 && c.AgingStep == 0 && c.Seed == 0:
+	case s.Policy != 0 && !s.Policy.Valid():
+		return fmt.Errorf("unknown policy %d", uint8(s.Policy))
+	case s.DeadlockScheme != 0 && !s.DeadlockScheme.Valid():
+		return fmt.Errorf("unknown deadlock scheme %d", uint8(s.DeadlockScheme))
+	case s.Hierarchy == 0 && s.Policy == 0 && s.DeadlockScheme == 0 && s.AgingStep == 0 && s.Seed == 0:
 		return errors.New("no rule was specified: set at least one")
 	}
-	if c.AgingStep != 0 {
-		if err := checkDuration("waiting step", c.AgingStep, MinAgingStep, MaxAgingStep); err != nil {
+	if s.AgingStep != 0 {
+		if err := checkDuration("waiting step", s.AgingStep, MinAgingStep, MaxAgingStep); err != nil {
 			return err
 		}
 	}
-	if c.Path == rootPath {
-		return c.checkHeader()
+	if s.Path == rootPath {
+		return s.checkHeader()
 	}
-	return cmp.Or(c.checkHeader(), checkPath(c.Path))
+	return cmp.Or(s.checkHeader(), checkPath(s.Path))
 }
 
 func checkWaitTimeout(w WaitTimeout) error {

@@ -97,8 +97,8 @@ func (x codec) acquireLease(c *AcquireLease) codec {
 	return x.duration(&c.Hold).duration(&c.LockDelay).string(&c.Data).flagAndSource(&c.CheckVersion, &c.Source).version(&c.IfVersion)
 }
 
-func (c *Acquire) hasOptionalFields() bool {
-	return c.Permits != 0 || c.TotalPermits != 0 || len(c.AdditionalLocks) != 0 || c.Priority != 0 || c.Persistent
+func (ac *Acquire) hasOptionalFields() bool {
+	return ac.Permits != 0 || ac.TotalPermits != 0 || len(ac.AdditionalLocks) != 0 || ac.Priority != 0 || ac.Persistent
 }
 
 func (x codec) lockRequests(requested *[]LockRequest) codec {

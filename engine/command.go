@@ -156,7 +156,7 @@ type Release struct {
 	Token Token
 }
 
-func (c *Release) pathAndPermission() (string, authz.Permissions) { return c.Path, 0 }
+func (r *Release) pathAndPermission() (string, authz.Permissions) { return r.Path, 0 }
 
 // Cancel cancels the request with sequence Target, whether or not it has arrived.
 //
@@ -225,7 +225,7 @@ type Revoke struct {
 	ForMove bool
 }
 
-func (c *Revoke) pathAndPermission() (string, authz.Permissions) { return c.Path, authz.Force }
+func (r *Revoke) pathAndPermission() (string, authz.Permissions) { return r.Path, authz.Force }
 
 // AckRevocation acknowledges a revocation. The client sends it after it has stopped using the grant.
 //

@@ -246,12 +246,12 @@ type Extend struct {
 	Hold  time.Duration
 }
 
-func (c *Extend) pathAndPermission() (string, authz.Permissions) { return c.Path, authz.Acquire }
+func (e *Extend) pathAndPermission() (string, authz.Permissions) { return e.Path, authz.Acquire }
 
-func (c *Extend) validate() error {
+func (e *Extend) validate() error {
 	return cmp.Or(
-		c.checkHeader(), checkRequiredField("owner", c.Owner > 0), checkRequiredField("token", c.Token > 0), checkPath(c.Path),
-		checkDuration("hold", c.Hold, MinHold, MaxHold),
+		e.checkHeader(), checkRequiredField("owner", e.Owner > 0), checkRequiredField("token", e.Token > 0), checkPath(e.Path),
+		checkDuration("hold", e.Hold, MinHold, MaxHold),
 	)
 }
 

@@ -254,11 +254,11 @@ func oldestInBusiestNamespace(all []Deadlock) (oldest int) {
 }
 
 // namespace returns the namespace of the lock that the victim waited for.
-func (s *Deadlock) namespace() string {
-	if len(s.Links) == 0 {
+func (d *Deadlock) namespace() string {
+	if len(d.Links) == 0 {
 		return ""
 	}
-	return lockpath.Namespace(s.Links[0].Path)
+	return lockpath.Namespace(d.Links[0].Path)
 }
 
 // eligibleWaiterOf returns an owner's waiting request, or nil if it has none that can still be granted.

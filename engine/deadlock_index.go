@@ -33,8 +33,8 @@ func (k modeQueueKey) compare(l modeQueueKey) int {
 }
 
 // complexWaiterBefore returns the last complex waiter that has mode m and is queued ahead of k.
-func (r *deadlockQueueIndex) complexWaiterBefore(m Mode, k queue.Key) (*waiter, bool) {
-	last, w, found := cow.LastBefore(&r.complexWaiters, modeQueueKey{m, k})
+func (i *deadlockQueueIndex) complexWaiterBefore(m Mode, k queue.Key) (*waiter, bool) {
+	last, w, found := cow.LastBefore(&i.complexWaiters, modeQueueKey{m, k})
 	return w, found && last.mode == m
 }
 
@@ -49,9 +49,9 @@ func (k permitRequestKey) compare(l permitRequestKey) int {
 
 // permitRequestsUpTo yields the simple semaphore requests, largest first. For each request size, it stops
 // after the first request that is not queued ahead of key.
-func (r *deadlockQueueIndex) permitRequestsUpTo(key queue.Key) iter.Seq2[permitRequestKey, *waiter] {
+func (i *deadlockQueueIndex) permitRequestsUpTo(key queue.Key) iter.Seq2[permitRequestKey, *waiter] {
 	return func(yield func(permitRequestKey, *waiter) bool) {
-		for next := cow.All(&r.permitRequests); next != nil; {
+		for next := cow.All(&i.permitRequests); next != nil; {
 			requests := next
 			next = nil
 			for k, w := range requests {
@@ -59,7 +59,7 @@ func (r *deadlockQueueIndex) permitRequestsUpTo(key queue.Key) iter.Seq2[permitR
 					return
 				}
 				if k.key.Compare(key) >= 0 {
-					next = cow.AllFrom(&r.permitRequests, permitRequestKey{k.permits, queue.MaxKey})
+					next = cow.AllFrom(&i.permitRequests, permitRequestKey{k.permits, queue.MaxKey})
 					break
 				}
 			}
@@ -91,27 +91,27 @@ func (w *waiter) isSimpleWaiter(path string) bool {
 }
 
 // addWaiter adds a request that is queued at a lock in mode m.
-func (r *deadlockQueueIndex) addWaiter(w *waiter, path string, m Mode) {
+func (i *deadlockQueueIndex) addWaiter(w *waiter, path string, m Mode) {
 	if w.convertingToken != 0 && w.firstPath() == path {
-		cow.Insert(&r.conversions, 0, conversionKey{w.convertingFromMode, w.firstMode(), w.id}, w)
+		cow.Insert(&i.conversions, 0, conversionKey{w.convertingFromMode, w.firstMode(), w.id}, w)
 	}
 	switch {
 	case !w.isSimpleWaiter(path):
-		cow.Insert(&r.complexWaiters, 0, modeQueueKey{m, w.queueKey}, w)
+		cow.Insert(&i.complexWaiters, 0, modeQueueKey{m, w.queueKey}, w)
 	case m == mode.Permit:
-		cow.Insert(&r.permitRequests, 0, permitRequestKey{w.requestedLocks[0].Permits, w.queueKey}, w)
+		cow.Insert(&i.permitRequests, 0, permitRequestKey{w.requestedLocks[0].Permits, w.queueKey}, w)
 	}
 }
 
-func (r *deadlockQueueIndex) removeWaiter(w *waiter, path string, m Mode) {
+func (i *deadlockQueueIndex) removeWaiter(w *waiter, path string, m Mode) {
 	if w.convertingToken != 0 && w.firstPath() == path {
-		cow.Delete(&r.conversions, 0, conversionKey{w.convertingFromMode, w.firstMode(), w.id})
+		cow.Delete(&i.conversions, 0, conversionKey{w.convertingFromMode, w.firstMode(), w.id})
 	}
 	switch {
 	case !w.isSimpleWaiter(path):
-		cow.Delete(&r.complexWaiters, 0, modeQueueKey{m, w.queueKey})
+		cow.Delete(&i.complexWaiters, 0, modeQueueKey{m, w.queueKey})
 	case m == mode.Permit:
-		cow.Delete(&r.permitRequests, 0, permitRequestKey{w.requestedLocks[0].Permits, w.queueKey})
+		cow.Delete(&i.permitRequests, 0, permitRequestKey{w.requestedLocks[0].Permits, w.queueKey})
 	}
 }
 

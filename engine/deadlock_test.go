@@ -47,36 +47,36 @@ func newRandomLockWorkload(t *testing.T, rng *rand.Rand, scheme DeadlockScheme) 
 	return c
 }
 
-func (c *randomLockWorkload) apply(cmd Command) ApplyResult {
-	return c.e.Apply(Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Commands: []Command{cmd}}})
+func (r *randomLockWorkload) apply(cmd Command) ApplyResult {
+	return r.e.Apply(Entry{Index: r.e.Index() + 1, Term: 1, Batch: Batch{Commands: []Command{cmd}}})
 }
 
 // runDeferredWork applies a Tick when deferred work is next due. It returns false if there is none.
-func (c *randomLockWorkload) runDeferredWork() bool {
-	due, found := c.e.NextDeadline()
+func (r *randomLockWorkload) runDeferredWork() bool {
+	due, found := r.e.NextDeadline()
 	if found {
-		c.e.Apply(Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Time: due, Commands: []Command{&Tick{Term: 1}}}})
+		r.e.Apply(Entry{Index: r.e.Index() + 1, Term: 1, Batch: Batch{Time: due, Commands: []Command{&Tick{Term: 1}}}})
 	}
 	return found
 }
 
-func (c *randomLockWorkload) nextHeader(s SessionID) Request {
-	c.lastSequences[s]++
+func (r *randomLockWorkload) nextHeader(s SessionID) Request {
+	r.lastSequences[s]++
 	return Request{
-		Session: s, Sequence: c.lastSequences[s], AckedThrough: c.lastSequences[s] - 1, EventsSeenThrough: Position{Index: c.e.Index(), Ordinal: 1 << 20},
+		Session: s, Sequence: r.lastSequences[s], AckedThrough: r.lastSequences[s] - 1, EventsSeenThrough: Position{Index: r.e.Index(), Ordinal: 1 << 20},
 	}
 }
 
 // randomCommand generates a random request, usually an acquire.
-func (c *randomLockWorkload) randomCommand(rng *rand.Rand) Command {
+func (r *randomLockWorkload) randomCommand(rng *rand.Rand) Command {
 	s, owner := SessionID(1+rng.IntN(randomSessionCount)), OwnerID(1+rng.IntN(2))
-	grants := c.e.SessionGrants(s)
+	grants := r.e.SessionGrants(s)
 	if len(grants) > 0 && rng.IntN(4) == 0 {
 		g := grants[rng.IntN(len(grants))]
 		if g.Mode != mode.Permit && rng.IntN(2) == 0 {
-			return &Convert{Request: c.nextHeader(s), Owner: g.Owner, Path: g.Path, Token: g.Token, Mode: Mode(1 + rng.IntN(5)), Wait: WaitForever}
+			return &Convert{Request: r.nextHeader(s), Owner: g.Owner, Path: g.Path, Token: g.Token, Mode: Mode(1 + rng.IntN(5)), Wait: WaitForever}
 		}
-		return &Release{Request: c.nextHeader(s), Owner: g.Owner, Path: g.Path, Token: g.Token}
+		return &Release{Request: r.nextHeader(s), Owner: g.Owner, Path: g.Path, Token: g.Token}
 	}
 	var requested []LockRequest
 	for _, path := range []string{"/a", "/a/b", "/a/b/c", "/a/d", "/e", "/pool", "/pool/f"} {
@@ -94,7 +94,7 @@ func (c *randomLockWorkload) randomCommand(rng *rand.Rand) Command {
 	}
 	first := requested[0]
 	return &Acquire{
-		Request: c.nextHeader(s), Owner: owner, Path: first.Path, Mode: first.Mode, Permits: first.Permits,
+		Request: r.nextHeader(s), Owner: owner, Path: first.Path, Mode: first.Mode, Permits: first.Permits,
 		TotalPermits: first.TotalPermits, AdditionalLocks: requested[1:],
 		Wait: WaitForever, Priority: rng.Uint32N(3),
 	}
@@ -102,23 +102,23 @@ func (c *randomLockWorkload) randomCommand(rng *rand.Rand) Command {
 
 // findDeadlockedWaiters finds deadlocked waiters by simulation rather than graph search. It repeatedly releases the
 // locks of owners that are not waiting or were revoked, and returns the waiters that remain.
-func (c *randomLockWorkload) findDeadlockedWaiters() (waiters []WaiterID) {
-	c.t.Helper()
+func (r *randomLockWorkload) findDeadlockedWaiters() (waiters []WaiterID) {
+	r.t.Helper()
 	for again := true; again; {
 		again, waiters = false, nil
 		for s := range SessionID(randomSessionCount) {
-			waits := c.e.SessionWaiters(s + 1)
+			waits := r.e.SessionWaiters(s + 1)
 			for _, w := range waits {
 				waiters = append(waiters, w.ID)
 			}
-			for _, m := range c.e.SessionRevocations(s+1, 100) {
-				c.apply(&AckRevocation{Request: c.nextHeader(s + 1), RevocationNumber: m.Number})
+			for _, m := range r.e.SessionRevocations(s+1, 100) {
+				r.apply(&AckRevocation{Request: r.nextHeader(s + 1), RevocationNumber: m.Number})
 				again = true
 			}
-			for _, g := range c.e.SessionGrants(s + 1) {
+			for _, g := range r.e.SessionGrants(s + 1) {
 				if !slices.ContainsFunc(waits, func(w Waiter) bool { return w.Owner == g.Owner }) {
-					out := c.apply(&Release{Request: c.nextHeader(s + 1), Owner: g.Owner, Path: g.Path, Token: g.Token})
-					require.IsType(c.t, &Released{}, out.Results[0])
+					out := r.apply(&Release{Request: r.nextHeader(s + 1), Owner: g.Owner, Path: g.Path, Token: g.Token})
+					require.IsType(r.t, &Released{}, out.Results[0])
 					again = true
 				}
 			}
@@ -128,28 +128,28 @@ func (c *randomLockWorkload) findDeadlockedWaiters() (waiters []WaiterID) {
 }
 
 // restoreCopy returns an independent copy of c, restored from v.
-func (c *randomLockWorkload) restoreCopy(v *View) *randomLockWorkload {
-	c.t.Helper()
+func (r *randomLockWorkload) restoreCopy(v *View) *randomLockWorkload {
+	r.t.Helper()
 	var b bytes.Buffer
-	require.NoError(c.t, v.WriteSnapshot(&b))
+	require.NoError(r.t, v.WriteSnapshot(&b))
 	e, err := Restore(&b, Config{Limits: DefaultLimits(), Epoch: 1})
-	require.NoError(c.t, err)
+	require.NoError(r.t, err)
 	next := map[SessionID]uint64{}
 	for s := range SessionID(randomSessionCount) {
 		info, _ := e.Session(s + 1)
 		next[s+1] = info.LastSequence
 	}
-	return &randomLockWorkload{t: c.t, e: e, lastSequences: next}
+	return &randomLockWorkload{t: r.t, e: e, lastSequences: next}
 }
 
 // applyWithoutDetection applies cmd and leaves any resulting deadlock in place. It disables detection after
 // cmd, but before the deferred search, because Timeout rejects conversions that could deadlock.
-func (c *randomLockWorkload) applyWithoutDetection(cmd Command) {
-	c.apply(&SetRules{Request: c.nextHeader(1), Path: rootPath, DeadlockScheme: SchemeDetect})
-	c.e.limits.DeferDeadlockSearch = true
-	*cmd.header() = c.nextHeader(cmd.header().Session)
-	disable := &SetRules{Request: c.nextHeader(1), Path: rootPath, DeadlockScheme: SchemeTimeout}
-	c.e.Apply(Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Commands: []Command{cmd, disable}}})
+func (r *randomLockWorkload) applyWithoutDetection(cmd Command) {
+	r.apply(&SetRules{Request: r.nextHeader(1), Path: rootPath, DeadlockScheme: SchemeDetect})
+	r.e.limits.DeferDeadlockSearch = true
+	*cmd.header() = r.nextHeader(cmd.header().Session)
+	disable := &SetRules{Request: r.nextHeader(1), Path: rootPath, DeadlockScheme: SchemeTimeout}
+	r.e.Apply(Entry{Index: r.e.Index() + 1, Term: 1, Batch: Batch{Commands: []Command{cmd, disable}}})
 }
 
 // No deadlock may remain after a request, every victim must really have been deadlocked, and each

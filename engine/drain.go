@@ -76,14 +76,14 @@ const drainEndedDetail = "the drain has ended because it timed out, another move
 func (*Drain) pathAndPermission() (string, authz.Permissions)         { return rootPath, authz.Admin }
 func (*TransferRange) pathAndPermission() (string, authz.Permissions) { return rootPath, authz.Admin }
 
-func (c *Drain) validate() error {
+func (d *Drain) validate() error {
 	return cmp.Or(
-		c.checkHeader(), c.Range.Validate(), routes.ValidateName("cluster", c.TargetCluster), checkDuration("drain", c.Timeout, 0, MaxDrainTimeout),
+		d.checkHeader(), d.Range.Validate(), routes.ValidateName("cluster", d.TargetCluster), checkDuration("drain", d.Timeout, 0, MaxDrainTimeout),
 	)
 }
 
-func (c *TransferRange) validate() error {
-	return cmp.Or(c.checkHeader(), checkRequiredField("drain number", c.DrainNumber > 0))
+func (r *TransferRange) validate() error {
+	return cmp.Or(r.checkHeader(), checkRequiredField("drain number", r.DrainNumber > 0))
 }
 
 // ActiveDrain returns the drain in progress, if any.
@@ -335,7 +335,7 @@ const (
 
 func (*AcceptRange) pathAndPermission() (string, authz.Permissions) { return rootPath, authz.Admin }
 
-func (c *AcceptRange) validate() error { return cmp.Or(c.checkHeader(), c.Range.Validate()) }
+func (r *AcceptRange) validate() error { return cmp.Or(r.checkHeader(), r.Range.Validate()) }
 
 // findPendingRoute looks up a pending route to this cluster by exact range and number. The cluster must be active.
 func (st *state) findPendingRoute(r routes.Range, number Token) (routes.Route, bool) {

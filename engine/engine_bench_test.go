@@ -61,28 +61,28 @@ func newAcquireReleaseLoad(sessions int) *acquireReleaseLoad {
 	return p
 }
 
-func (p *acquireReleaseLoad) nextHeader(i int) Request {
-	p.lastSequences[i]++
-	q := p.lastSequences[i]
+func (l *acquireReleaseLoad) nextHeader(i int) Request {
+	l.lastSequences[i]++
+	q := l.lastSequences[i]
 	return Request{Session: SessionID(i + 1), Sequence: q, AckedThrough: q - 1}
 }
 
 // nextBatch returns a batch in which each session acquires a lock, or releases the one from its last
 // batch.
-func (p *acquireReleaseLoad) nextBatch(n int, t LogTime) Batch {
+func (l *acquireReleaseLoad) nextBatch(n int, t LogTime) Batch {
 	b := Batch{Time: t}
-	for i := range p.lastSequences {
-		path := p.paths[(i*16+n/2)%len(p.paths)]
+	for i := range l.lastSequences {
+		path := l.paths[(i*16+n/2)%len(l.paths)]
 		if n%2 == 0 {
 			b.Commands = append(b.Commands, &Acquire{
-				Request: p.nextHeader(i), Owner: 1, Path: path, Mode: Exclusive, Wait: WaitTimeout(10 * time.Second),
+				Request: l.nextHeader(i), Owner: 1, Path: path, Mode: Exclusive, Wait: WaitTimeout(10 * time.Second),
 			})
 		} else {
-			b.Commands = append(b.Commands, &Release{Request: p.nextHeader(i), Owner: 1, Path: path, Token: p.lastToken + Token(i) + 1})
+			b.Commands = append(b.Commands, &Release{Request: l.nextHeader(i), Owner: 1, Path: path, Token: l.lastToken + Token(i) + 1})
 		}
 	}
 	if n%2 == 1 {
-		p.lastToken += Token(len(p.lastSequences))
+		l.lastToken += Token(len(l.lastSequences))
 	}
 	return b
 }

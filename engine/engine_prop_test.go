@@ -328,8 +328,8 @@ func TestProp_ViewsAreImmutable(t *testing.T) {
 
 // randomRoutingCommand generates a routing command. It also transfers busy ranges, because Apply must tolerate
 // any log contents.
-func (w *logGenerator) randomRoutingCommand(t *rapid.T) Command {
-	header, table, last := w.randomHeader(t), w.engine.Routes(), w.engine.LastToken()
+func (lg *logGenerator) randomRoutingCommand(t *rapid.T) Command {
+	header, table, last := lg.randomHeader(t), lg.engine.Routes(), lg.engine.LastToken()
 	path := randomElement(t, generatedPaths, "path")
 	r := routes.Range{Prefix: randomElement(t, []string{routes.Root, lockpath.Namespace(path)}, "prefix")}
 	if table != nil && table.Routes.IsSpread(r.Prefix) {
@@ -343,7 +343,7 @@ func (w *logGenerator) randomRoutingCommand(t *rapid.T) Command {
 	case kind < 4:
 		return &Drain{Request: header, Range: r, TargetCluster: "there", Timeout: MaxDrainTimeout, Writable: kind < 2}
 	case kind < 6:
-		return &TransferRange{Request: header, DrainNumber: w.engine.ActiveDrain().DrainNumber}
+		return &TransferRange{Request: header, DrainNumber: lg.engine.ActiveDrain().DrainNumber}
 	case kind < 7:
 		return &SpreadNamespace{Request: header, Path: "/a"}
 	case kind < 8:

@@ -230,17 +230,17 @@ type RelatedLocks struct {
 
 // RelatedLocks returns a lock's readable ancestors and descendants, listing at most limit holders. The
 // result is empty if hierarchy is off.
-func (s *FilteredView) RelatedLocks(path string, limit int) (n RelatedLocks) {
-	if !s.view.effectiveRules(path).Hierarchy {
+func (v *FilteredView) RelatedLocks(path string, limit int) (n RelatedLocks) {
+	if !v.view.effectiveRules(path).Hierarchy {
 		return n
 	}
 	for ancestor := range lockpath.Ancestors(path) {
-		if l, found := cow.Get(&s.view.locks, ancestor); found && s.CanRead(ancestor) {
+		if l, found := cow.Get(&v.view.locks, ancestor); found && v.CanRead(ancestor) {
 			n.addLock(l, limit, func(m Mode) bool { return m != mode.Intent(m) })
 		}
 	}
 	examined := 0
-	for _, l := range s.servedLocks(path, path+"/") {
+	for _, l := range v.servedLocks(path, path+"/") {
 		if examined == MaxRelatedLocks {
 			n.Truncated = true
 			break
@@ -251,32 +251,32 @@ func (s *FilteredView) RelatedLocks(path string, limit int) (n RelatedLocks) {
 	return n
 }
 
-func (n *RelatedLocks) addLock(l *lock, limit int, blocks func(Mode) bool) {
+func (r *RelatedLocks) addLock(l *lock, limit int, blocks func(Mode) bool) {
 	held, delayed, info := false, false, l.infoWithoutHolders()
 	for g := range l.holders.all() {
 		if !blocks(g.mode) {
 			continue
 		}
 		held = true
-		if len(n.Holders) >= limit {
+		if len(r.Holders) >= limit {
 			break
 		}
-		n.Holders = append(n.Holders, l.exportGrantWithSource(g))
+		r.Holders = append(r.Holders, l.exportGrantWithSource(g))
 	}
 	for _, d := range info.LockDelays {
 		if blocks(d.Mode) {
 			delayed = true
-			n.DelayedUntil = max(n.DelayedUntil, d.ExpiresAt)
+			r.DelayedUntil = max(r.DelayedUntil, d.ExpiresAt)
 		}
 	}
 	if held {
-		n.HeldPaths = append(n.HeldPaths, l.path)
+		r.HeldPaths = append(r.HeldPaths, l.path)
 	}
 	if delayed {
-		n.DelayedPaths = append(n.DelayedPaths, l.path)
+		r.DelayedPaths = append(r.DelayedPaths, l.path)
 	}
 	if info.Waiters > 0 {
-		n.AwaitedPaths = append(n.AwaitedPaths, l.path)
+		r.AwaitedPaths = append(r.AwaitedPaths, l.path)
 	}
 }
 
@@ -297,24 +297,24 @@ type GrantDetails struct {
 }
 
 // GrantDetails returns the details of a grant, or the zero value if there is no such grant.
-func (s *FilteredView) GrantDetails(path string, token Token) (d GrantDetails) {
-	l, found := cow.Get(&s.view.locks, path)
-	if !found || !s.CanRead(path) {
+func (v *FilteredView) GrantDetails(path string, token Token) (d GrantDetails) {
+	l, found := cow.Get(&v.view.locks, path)
+	if !found || !v.CanRead(path) {
 		return d
 	}
 	g, found := l.holders.get(token)
 	if !found {
 		return d
 	}
-	creator, left := cow.Get(&s.view.orphanCreators, OrphanedResource{path, OrphanedGrant, token})
+	creator, left := cow.Get(&v.view.orphanCreators, OrphanedResource{path, OrphanedGrant, token})
 	d.LockDelay = g.extras().lockDelay
-	d.MayRevoke = s.permissions.Allows(authz.Force, path) || left && creator == s.principal
-	holder, exists := cow.Get(&s.view.sessions, g.session)
+	d.MayRevoke = v.permissions.Allows(authz.Force, path) || left && creator == v.principal
+	holder, exists := cow.Get(&v.view.sessions, g.session)
 	if !exists {
 		return d
 	}
-	lr := lockReader{state: s.view.state}
-	if awaited, nested := lr.pathAwaitedBy(holder, g.owner); s.CanRead(awaited) {
+	lr := lockReader{state: v.view.state}
+	if awaited, nested := lr.pathAwaitedBy(holder, g.owner); v.CanRead(awaited) {
 		d.WaitsFor, d.NestedSessionWaits = awaited, nested
 	}
 	if holder.lease != nil {

@@ -38,39 +38,39 @@ func (st *state) Routes() *routes.Table {
 
 // Routes returns the routing table, omitting namespaces that the principal cannot read. It returns nil
 // for a standalone cluster.
-func (s *FilteredView) Routes() *routes.Table {
-	if s.view.federation == nil {
+func (v *FilteredView) Routes() *routes.Table {
+	if v.view.federation == nil {
 		return nil
 	}
-	table := *s.view.Routes()
-	if s.permissions.IsOperator() {
-		table.LastToken = uint64(s.view.lastToken)
+	table := *v.view.Routes()
+	if v.permissions.IsOperator() {
+		table.LastToken = uint64(v.view.lastToken)
 		return &table
 	}
-	table.Routes = table.Routes.Redact(s.CanReadAnyBelow)
+	table.Routes = table.Routes.Redact(v.CanReadAnyBelow)
 	return &table
 }
 
 // ServesPrefix reports whether the cluster serves all paths at and below a prefix.
-func (s *FilteredView) ServesPrefix(prefix string) bool { return s.view.Routes().ServesPrefix(prefix) }
+func (v *FilteredView) ServesPrefix(prefix string) bool { return v.view.Routes().ServesPrefix(prefix) }
 
 // ActiveDrain is like View.Draining, but returns the zero value to non-operators.
-func (s *FilteredView) ActiveDrain() ActiveDrain {
-	if !s.permissions.IsOperator() {
+func (v *FilteredView) ActiveDrain() ActiveDrain {
+	if !v.permissions.IsOperator() {
 		return ActiveDrain{}
 	}
-	return s.view.ActiveDrain()
+	return v.view.ActiveDrain()
 }
 
 // CheckReadRoute returns a rejection if this cluster does not serve prefix. Any active cluster accepts
 // reads of "/" or a spread namespace and returns the part that it serves.
-func (s *FilteredView) CheckReadRoute(prefix string) *Rejected {
-	table := s.view.Routes()
+func (v *FilteredView) CheckReadRoute(prefix string) *Rejected {
+	table := v.view.Routes()
 	switch {
 	case table == nil:
 		return nil
 	case prefix != routes.Root && !table.Routes.IsSpread(prefix):
-		return s.view.checkPathServed(prefix)
+		return v.view.checkPathServed(prefix)
 	case !table.Active:
 		return newRouteRejection(ReasonMoving, Cause{Inactive: true}, DefaultRetryAfter)
 	}

@@ -26,34 +26,34 @@ func (v *View) FilterFor(principal string) *FilteredView {
 func (v *View) Unfiltered() *FilteredView { return &FilteredView{view: v} }
 
 // Principal returns the principal that the view is filtered for.
-func (s *FilteredView) Principal() string { return s.principal }
+func (v *FilteredView) Principal() string { return v.principal }
 
 // CanReadAll reports whether the principal may read everything.
-func (s *FilteredView) CanReadAll() bool { return s.permissions.Allows(authz.Read, rootPath) }
+func (v *FilteredView) CanReadAll() bool { return v.permissions.Allows(authz.Read, rootPath) }
 
 // CanRead reports whether the principal may read the lock at a path.
-func (s *FilteredView) CanRead(path string) bool { return s.permissions.Allows(authz.Read, path) }
+func (v *FilteredView) CanRead(path string) bool { return v.permissions.Allows(authz.Read, path) }
 
 // CanReadAnyBelow reports whether the principal may read any path at or below a prefix.
-func (s *FilteredView) CanReadAnyBelow(prefix string) bool {
-	return len(s.permissions.ReadableSpans(prefix)) > 0
+func (v *FilteredView) CanReadAnyBelow(prefix string) bool {
+	return len(v.permissions.ReadableSpans(prefix)) > 0
 }
 
 // Index returns the index of the last applied entry.
-func (s *FilteredView) Index() uint64 { return s.view.Index() }
+func (v *FilteredView) Index() uint64 { return v.view.Index() }
 
 // Time returns the log time.
-func (s *FilteredView) Time() LogTime { return s.view.Time() }
+func (v *FilteredView) Time() LogTime { return v.view.Time() }
 
 // servedLocks is like readableLocks, but also skips paths owned by other clusters. Records for those
 // paths can exist during a move or after a restore.
-func (s *FilteredView) servedLocks(prefix, from string) iter.Seq2[string, *lock] {
-	table := s.view.Routes()
+func (v *FilteredView) servedLocks(prefix, from string) iter.Seq2[string, *lock] {
+	table := v.view.Routes()
 	if table == nil {
-		return s.readableLocks(prefix, from)
+		return v.readableLocks(prefix, from)
 	}
 	return func(yield func(string, *lock) bool) {
-		for path, l := range s.readableLocks(prefix, from) {
+		for path, l := range v.readableLocks(prefix, from) {
 			if table.ServesPath(path) && !yield(path, l) {
 				return
 			}
@@ -63,13 +63,13 @@ func (s *FilteredView) servedLocks(prefix, from string) iter.Seq2[string, *lock]
 
 // readableLocks yields the readable locks at and below prefix, in path order. Its cost does not depend on
 // the number of hidden locks.
-func (s *FilteredView) readableLocks(prefix, from string) iter.Seq2[string, *lock] {
-	if s.CanReadAll() {
-		return s.view.locksAtOrBelow(prefix, from)
+func (v *FilteredView) readableLocks(prefix, from string) iter.Seq2[string, *lock] {
+	if v.CanReadAll() {
+		return v.view.locksAtOrBelow(prefix, from)
 	}
 	return func(yield func(string, *lock) bool) {
-		for _, span := range s.permissions.ReadableSpans(prefix) {
-			for path, l := range cow.AllFrom(&s.view.locks, max(span.From, from)) {
+		for _, span := range v.permissions.ReadableSpans(prefix) {
+			for path, l := range cow.AllFrom(&v.view.locks, max(span.From, from)) {
 				if path >= span.To {
 					break
 				}
@@ -82,31 +82,31 @@ func (s *FilteredView) readableLocks(prefix, from string) iter.Seq2[string, *loc
 }
 
 // Locks is like View.Locks, but omits locks that the principal cannot read.
-func (s *FilteredView) Locks(prefix, after string) iter.Seq[LockInfo] {
-	return lockInfosOf(s.servedLocks(prefix, after), after)
+func (v *FilteredView) Locks(prefix, after string) iter.Seq[LockInfo] {
+	return lockInfosOf(v.servedLocks(prefix, after), after)
 }
 
 // LockChunks is like View.LockChunks, but omits locks that the principal cannot read.
-func (s *FilteredView) LockChunks(prefix, after string, limit int) iter.Seq[LockInfo] {
-	return lockChunksOf(s.servedLocks(prefix, after), after, limit)
+func (v *FilteredView) LockChunks(prefix, after string, limit int) iter.Seq[LockInfo] {
+	return lockChunksOf(v.servedLocks(prefix, after), after, limit)
 }
 
 // Lock is like View.Lock, but returns false if the lock is unreadable or belongs to another cluster.
-func (s *FilteredView) Lock(path string) (LockInfo, bool) {
-	if !s.CanRead(path) || !s.view.Routes().ServesPath(path) {
+func (v *FilteredView) Lock(path string) (LockInfo, bool) {
+	if !v.CanRead(path) || !v.view.Routes().ServesPath(path) {
 		return LockInfo{}, false
 	}
-	return s.view.Lock(path)
+	return v.view.Lock(path)
 }
 
 // Waiters is like View.Waiters, but omits unreadable locks from multi-lock requests.
-func (s *FilteredView) Waiters(prefix, afterPath string, afterWaiter WaiterID) iter.Seq[Waiter] {
-	if s.CanReadAll() {
-		return s.view.Waiters(prefix, afterPath, afterWaiter)
+func (v *FilteredView) Waiters(prefix, afterPath string, afterWaiter WaiterID) iter.Seq[Waiter] {
+	if v.CanReadAll() {
+		return v.view.Waiters(prefix, afterPath, afterWaiter)
 	}
 	return func(yield func(Waiter) bool) {
-		for w := range waiterInfosOf(s.readableLocks(prefix, afterPath), afterPath, afterWaiter) {
-			if !yield(s.redactWaiter(w)) {
+		for w := range waiterInfosOf(v.readableLocks(prefix, afterPath), afterPath, afterWaiter) {
+			if !yield(v.redactWaiter(w)) {
 				return
 			}
 		}
@@ -114,16 +114,16 @@ func (s *FilteredView) Waiters(prefix, afterPath string, afterWaiter WaiterID) i
 }
 
 // firstReadablePath returns the first readable path in a request. At least one must be readable.
-func (s *FilteredView) firstReadablePath(w *waiter) string {
-	return w.requestedLocks[slices.IndexFunc(w.requestedLocks, func(r LockRequest) bool { return s.CanRead(r.Path) })].Path
+func (v *FilteredView) firstReadablePath(w *waiter) string {
+	return w.requestedLocks[slices.IndexFunc(w.requestedLocks, func(r LockRequest) bool { return v.CanRead(r.Path) })].Path
 }
 
 // redactWaiter removes unreadable locks from w.And. w.Path must be readable.
-func (s *FilteredView) redactWaiter(w Waiter) Waiter {
-	if s.CanReadAll() {
+func (v *FilteredView) redactWaiter(w Waiter) Waiter {
+	if v.CanReadAll() {
 		return w
 	}
-	w.AdditionalLocks = slices.DeleteFunc(slices.Clone(w.AdditionalLocks), func(r LockRequest) bool { return !s.CanRead(r.Path) })
+	w.AdditionalLocks = slices.DeleteFunc(slices.Clone(w.AdditionalLocks), func(r LockRequest) bool { return !v.CanRead(r.Path) })
 	if len(w.AdditionalLocks) == 0 {
 		w.AdditionalLocks = nil
 	}
@@ -135,17 +135,17 @@ type visibleCounts struct{ grants, waiters uint32 }
 
 // Sessions is like View.Sessions, but yields only the principal's own sessions and sessions that hold or are
 // waiting for a readable lock. For other principals' sessions, activity on unreadable paths is hidden.
-func (s *FilteredView) Sessions(after SessionID) iter.Seq[SessionInfo] {
-	if s.CanReadAll() {
-		return s.view.Sessions(after)
+func (v *FilteredView) Sessions(after SessionID) iter.Seq[SessionInfo] {
+	if v.CanReadAll() {
+		return v.view.Sessions(after)
 	}
 	return func(yield func(SessionInfo) bool) {
 		var seen map[SessionID]visibleCounts
-		for id, record := range cow.AllFrom(&s.view.sessions, after) {
+		for id, record := range cow.AllFrom(&v.view.sessions, after) {
 			if id == after {
 				continue
 			}
-			if info, visible := s.redactSession(record, &seen); visible && !yield(info) {
+			if info, visible := v.redactSession(record, &seen); visible && !yield(info) {
 				return
 			}
 		}
@@ -153,11 +153,11 @@ func (s *FilteredView) Sessions(after SessionID) iter.Seq[SessionInfo] {
 }
 
 // SessionsByID looks up sessions by ID, skipping any that are hidden from the principal.
-func (s *FilteredView) SessionsByID(ids []SessionID) (all []SessionInfo) {
+func (v *FilteredView) SessionsByID(ids []SessionID) (all []SessionInfo) {
 	var seen map[SessionID]visibleCounts
 	for _, id := range ids {
-		if record, found := cow.Get(&s.view.sessions, id); found {
-			if info, visible := s.redactSession(record, &seen); visible {
+		if record, found := cow.Get(&v.view.sessions, id); found {
+			if info, visible := v.redactSession(record, &seen); visible {
 				all = append(all, info)
 			}
 		}
@@ -166,23 +166,23 @@ func (s *FilteredView) SessionsByID(ids []SessionID) (all []SessionInfo) {
 }
 
 // IsLease reports whether id is a lease. The caller must ensure that id is visible to the principal.
-func (s *FilteredView) IsLease(id SessionID) bool {
-	if s.view.leaseCount == 0 {
+func (v *FilteredView) IsLease(id SessionID) bool {
+	if v.view.leaseCount == 0 {
 		return false
 	}
-	record, found := cow.Get(&s.view.sessions, id)
+	record, found := cow.Get(&v.view.sessions, id)
 	return found && record.lease != nil
 }
 
 // LeaseExpiry returns a lease's expiry time, or 0 if it has no TTL or is still waiting. The caller must
 // ensure that id is visible to the principal.
-func (s *FilteredView) LeaseExpiry(id SessionID) LogTime {
-	record, found := cow.Get(&s.view.sessions, id)
+func (v *FilteredView) LeaseExpiry(id SessionID) LogTime {
+	record, found := cow.Get(&v.view.sessions, id)
 	if !found || record.grantCount == 0 {
 		return 0
 	}
 	token, path := record.firstGrant() // all grants in a lease expire together
-	l, _ := cow.Get(&s.view.locks, path)
+	l, _ := cow.Get(&v.view.locks, path)
 	g, _ := l.holders.get(token)
 	return g.extras().expiresAt
 }
@@ -193,20 +193,20 @@ const maxLocksForDirectScan = 4
 // visibleCountsOf counts a session's grants and waiters on readable paths. A large session may have many hidden locks,
 // so in that case it scans all readable locks once and caches the result in seen. Small sessions are scanned
 // directly, because a full scan per page would be too slow when listing 100,000 leases.
-func (s *FilteredView) visibleCountsOf(record *session, seen *map[SessionID]visibleCounts) (u visibleCounts) {
+func (v *FilteredView) visibleCountsOf(record *session, seen *map[SessionID]visibleCounts) (u visibleCounts) {
 	if *seen == nil && record.grantCount+record.requestedLockCount > maxLocksForDirectScan {
-		*seen = s.allVisibleCounts()
+		*seen = v.allVisibleCounts()
 	}
 	if *seen != nil {
 		return (*seen)[record.id]
 	}
 	for _, path := range record.grantsFrom(0) {
-		if s.CanRead(path) {
+		if v.CanRead(path) {
 			u.grants++
 		}
 	}
 	for _, w := range cow.All(&record.index.waitersByID) {
-		if slices.ContainsFunc(w.requestedLocks, func(r LockRequest) bool { return s.CanRead(r.Path) }) {
+		if slices.ContainsFunc(w.requestedLocks, func(r LockRequest) bool { return v.CanRead(r.Path) }) {
 			u.waiters++
 		}
 	}
@@ -214,9 +214,9 @@ func (s *FilteredView) visibleCountsOf(record *session, seen *map[SessionID]visi
 }
 
 // allVisibleCounts counts every session's grants and waiters on readable paths.
-func (s *FilteredView) allVisibleCounts() map[SessionID]visibleCounts {
+func (v *FilteredView) allVisibleCounts() map[SessionID]visibleCounts {
 	seen := map[SessionID]visibleCounts{}
-	for path, l := range s.readableLocks(rootPath, "") {
+	for path, l := range v.readableLocks(rootPath, "") {
 		for g := range l.holders.all() {
 			u := seen[g.session]
 			u.grants++
@@ -226,7 +226,7 @@ func (s *FilteredView) allVisibleCounts() map[SessionID]visibleCounts {
 			continue
 		}
 		for _, w := range queue.All(&l.queue.waiters) {
-			if s.firstReadablePath(w) == path {
+			if v.firstReadablePath(w) == path {
 				u := seen[w.session]
 				u.waiters++
 				seen[w.session] = u
@@ -236,12 +236,12 @@ func (s *FilteredView) allVisibleCounts() map[SessionID]visibleCounts {
 	return seen
 }
 
-func (s *FilteredView) redactSession(record *session, seen *map[SessionID]visibleCounts) (SessionInfo, bool) {
+func (v *FilteredView) redactSession(record *session, seen *map[SessionID]visibleCounts) (SessionInfo, bool) {
 	info := record.info()
-	if s.CanReadAll() || info.Principal == s.principal {
+	if v.CanReadAll() || info.Principal == v.principal {
 		return info, true
 	}
-	u := s.visibleCountsOf(record, seen)
+	u := v.visibleCountsOf(record, seen)
 	info.Grants = u.grants
 	info.Waiters = u.waiters
 	info.LastGrantChange = Position{}
@@ -251,28 +251,28 @@ func (s *FilteredView) redactSession(record *session, seen *map[SessionID]visibl
 }
 
 // Explain is like View.Explain. For hidden blockers, it reports only that they exist.
-func (s *FilteredView) Explain(path string, limit int) []ExplainedWaiter {
-	if !s.CanRead(path) {
+func (v *FilteredView) Explain(path string, limit int) []ExplainedWaiter {
+	if !v.CanRead(path) {
 		return nil
 	}
-	all := s.view.Explain(path, limit)
-	if s.CanReadAll() {
+	all := v.view.Explain(path, limit)
+	if v.CanReadAll() {
 		return all
 	}
 	for i := range all {
 		x := &all[i]
-		x.Waiter = s.redactWaiter(x.Waiter)
+		x.Waiter = v.redactWaiter(x.Waiter)
 		by := x.Blockers[:0]
 		for _, o := range x.Blockers {
-			if !s.CanRead(o.Path) {
+			if !v.CanRead(o.Path) {
 				x.HasHiddenBlockers = true
 				continue
 			}
-			if !s.CanRead(o.WaitsFor) {
+			if !v.CanRead(o.WaitsFor) {
 				o.WaitsFor, o.NestedSessionWaits = "", false
 			}
 			if o.WaiterAhead != nil {
-				ahead := s.redactWaiter(*o.WaiterAhead)
+				ahead := v.redactWaiter(*o.WaiterAhead)
 				o.WaiterAhead = &ahead
 			}
 			by = append(by, o)
@@ -283,23 +283,23 @@ func (s *FilteredView) Explain(path string, limit int) []ExplainedWaiter {
 }
 
 // Deadlocks returns the deadlocks that involve only readable locks.
-func (s *FilteredView) Deadlocks() []Deadlock {
-	return slices.DeleteFunc(slices.Clone(s.view.Deadlocks()), func(d Deadlock) bool { return !s.CanReadDeadlockLinks(d.Links) })
+func (v *FilteredView) Deadlocks() []Deadlock {
+	return slices.DeleteFunc(slices.Clone(v.view.Deadlocks()), func(d Deadlock) bool { return !v.CanReadDeadlockLinks(d.Links) })
 }
 
 // CanReadDeadlockLinks reports whether the principal can read every lock in a deadlock cycle.
-func (s *FilteredView) CanReadDeadlockLinks(links []DeadlockLink) bool {
-	return !slices.ContainsFunc(links, func(l DeadlockLink) bool { return !s.CanRead(l.Path) })
+func (v *FilteredView) CanReadDeadlockLinks(links []DeadlockLink) bool {
+	return !slices.ContainsFunc(links, func(l DeadlockLink) bool { return !v.CanRead(l.Path) })
 }
 
 // RulesOf is like View.RulesOf. The default rules are visible to all principals.
-func (s *FilteredView) RulesOf(path string) (r Rules, at string) { return s.view.RulesOf(path) }
+func (v *FilteredView) RulesOf(path string) (r Rules, at string) { return v.view.RulesOf(path) }
 
 // AllRules is like View.AllRules, but yields only the defaults and the rules that apply to readable locks.
-func (s *FilteredView) AllRules() iter.Seq2[string, Rules] {
+func (v *FilteredView) AllRules() iter.Seq2[string, Rules] {
 	return func(yield func(string, Rules) bool) {
-		for path, r := range s.view.AllRules() {
-			if (path == rootPath || s.CanReadAnyBelow(path)) && !yield(path, r) {
+		for path, r := range v.view.AllRules() {
+			if (path == rootPath || v.CanReadAnyBelow(path)) && !yield(path, r) {
 				return
 			}
 		}
@@ -308,10 +308,10 @@ func (s *FilteredView) AllRules() iter.Seq2[string, Rules] {
 
 // ACL returns the access control list and its version. Non-operators see only the rules and quotas
 // that apply to them.
-func (s *FilteredView) ACL() (list authz.ACL, version uint64) {
-	list, version = s.view.ACL()
-	if !s.permissions.IsOperator() {
-		list = list.EntriesFor(s.principal)
+func (v *FilteredView) ACL() (list authz.ACL, version uint64) {
+	list, version = v.view.ACL()
+	if !v.permissions.IsOperator() {
+		list = list.EntriesFor(v.principal)
 	}
 	return list, version
 }
@@ -321,9 +321,9 @@ func (s *FilteredView) ACL() (list authz.ACL, version uint64) {
 type LockRef struct{ record *lock }
 
 // LockRefs yields the readable locks at and below prefix in path order, including locks for which InUse is false.
-func (s *FilteredView) LockRefs(prefix string) iter.Seq2[string, LockRef] {
+func (v *FilteredView) LockRefs(prefix string) iter.Seq2[string, LockRef] {
 	return func(yield func(string, LockRef) bool) {
-		for path, l := range s.servedLocks(prefix, "") {
+		for path, l := range v.servedLocks(prefix, "") {
 			if !yield(path, LockRef{l}) {
 				return
 			}
@@ -333,9 +333,9 @@ func (s *FilteredView) LockRefs(prefix string) iter.Seq2[string, LockRef] {
 
 // LockRef returns the lock at path. It returns false if the lock does not exist, is unreadable or belongs
 // to another cluster.
-func (s *FilteredView) LockRef(path string) (LockRef, bool) {
-	l, found := cow.Get(&s.view.locks, path)
-	if !found || !s.CanRead(path) || !s.view.Routes().ServesPath(path) {
+func (v *FilteredView) LockRef(path string) (LockRef, bool) {
+	l, found := cow.Get(&v.view.locks, path)
+	if !found || !v.CanRead(path) || !v.view.Routes().ServesPath(path) {
 		return LockRef{}, false
 	}
 	return LockRef{l}, true
@@ -343,8 +343,8 @@ func (s *FilteredView) LockRef(path string) (LockRef, bool) {
 
 // ClientOf returns a session's client, or nil if the session does not exist. The caller must ensure
 // that id is visible to the principal.
-func (s *FilteredView) ClientOf(id SessionID) *Client {
-	if record, found := cow.Get(&s.view.sessions, id); found {
+func (v *FilteredView) ClientOf(id SessionID) *Client {
+	if record, found := cow.Get(&v.view.sessions, id); found {
 		return record.client
 	}
 	return nil
@@ -352,28 +352,28 @@ func (s *FilteredView) ClientOf(id SessionID) *Client {
 
 // Clients is the bulk form of ClientOf. It returns an iterator over all sessions in ID order, and
 // their count. Hidden sessions are included, so the caller must filter the results.
-func (s *FilteredView) Clients() (all iter.Seq2[SessionID, *Client], n int) {
+func (v *FilteredView) Clients() (all iter.Seq2[SessionID, *Client], n int) {
 	return func(yield func(SessionID, *Client) bool) {
-		for id, record := range cow.All(&s.view.sessions) {
+		for id, record := range cow.All(&v.view.sessions) {
 			if !yield(id, record.client) {
 				return
 			}
 		}
-	}, cow.Len(&s.view.sessions)
+	}, cow.Len(&v.view.sessions)
 }
 
 // GrantExpiries is the bulk form of LeaseExpiry. It yields each grant's session and expiry time, which is 0
 // if the grant does not expire. As with Clients, the results are unfiltered.
-func (s *FilteredView) GrantExpiries() (all iter.Seq2[SessionID, LogTime], n int) {
+func (v *FilteredView) GrantExpiries() (all iter.Seq2[SessionID, LogTime], n int) {
 	return func(yield func(SessionID, LogTime) bool) {
-		for _, l := range cow.All(&s.view.locks) {
+		for _, l := range cow.All(&v.view.locks) {
 			for g := range l.holders.all() {
 				if !yield(g.session, g.extras().expiresAt) {
 					return
 				}
 			}
 		}
-	}, max(int(s.view.grantCount), cow.Len(&s.view.locks))
+	}, max(int(v.view.grantCount), cow.Len(&v.view.locks))
 }
 
 // InUse reports whether the lock is held, waited for, under a lock delay, or has a value.

@@ -208,22 +208,22 @@ type blockedGroup struct {
 var minQueueKey = queue.Key{IsConversion: true}
 
 // groupFor returns the list of waiters for a class, creating it if necessary.
-func (s *blockedIndex) groupFor(class blockClass) *blockedGroup {
+func (b *blockedIndex) groupFor(class blockClass) *blockedGroup {
 	empty := -1
-	for i := range s.groups {
+	for i := range b.groups {
 		switch {
-		case s.groups[i].blockClass == class:
-			return &s.groups[i]
-		case cow.Len(&s.groups[i].waiters) == 0:
+		case b.groups[i].blockClass == class:
+			return &b.groups[i]
+		case cow.Len(&b.groups[i].waiters) == 0:
 			empty = i
 		}
 	}
 	if empty < 0 {
-		s.groups = append(s.groups, blockedGroup{waiters: cow.New[queue.Key, *waiter](queue.Key.Compare)})
-		empty = len(s.groups) - 1
+		b.groups = append(b.groups, blockedGroup{waiters: cow.New[queue.Key, *waiter](queue.Key.Compare)})
+		empty = len(b.groups) - 1
 	}
-	s.groups[empty].blockClass, s.groups[empty].resumeKey = class, minQueueKey
-	return &s.groups[empty]
+	b.groups[empty].blockClass, b.groups[empty].resumeKey = class, minQueueKey
+	return &b.groups[empty]
 }
 
 // blockClassOf returns the class of a request that is queued on l in mode m.

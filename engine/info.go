@@ -155,12 +155,12 @@ type Client struct {
 	IsLease bool
 }
 
-func (c *OpenSession) client() Client {
-	return Client{Principal: c.Principal, Label: c.Label, Host: c.Host, Kind: c.ClientKind}
+func (s *OpenSession) client() Client {
+	return Client{Principal: s.Principal, Label: s.Label, Host: s.Host, Kind: s.ClientKind}
 }
 
-func (c *AcquireLease) client() Client {
-	return Client{Principal: c.Principal, Label: c.Label, Host: c.Host, Kind: c.ClientKind, IsLease: true}
+func (l *AcquireLease) client() Client {
+	return Client{Principal: l.Principal, Label: l.Label, Host: l.Host, Kind: l.ClientKind, IsLease: true}
 }
 
 func (c *ChangeKeys) client() Client {

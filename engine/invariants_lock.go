@@ -59,16 +59,16 @@ type grantOrDelay struct {
 
 // mayHaveSameOwner reports whether p and q may coexist on a lock and its ancestor even though their
 // modes conflict. This is allowed if they were acquired by the same owner.
-func (p grantOrDelay) mayHaveSameOwner(q grantOrDelay) bool {
+func (d grantOrDelay) mayHaveSameOwner(q grantOrDelay) bool {
 	switch {
-	case p.age != 0 && q.age != 0 && (p.session == 0 || q.session == 0):
-		return p.age == q.age
-	case p.session != 0 && q.session != 0:
-		return p.session == q.session && p.owner == q.owner
-	case p.session != 0:
-		return p.converted || p.position.Compare(q.position) < 0
+	case d.age != 0 && q.age != 0 && (d.session == 0 || q.session == 0):
+		return d.age == q.age
+	case d.session != 0 && q.session != 0:
+		return d.session == q.session && d.owner == q.owner
+	case d.session != 0:
+		return d.converted || d.position.Compare(q.position) < 0
 	case q.session != 0:
-		return q.converted || q.position.Compare(p.position) < 0
+		return q.converted || q.position.Compare(d.position) < 0
 	default:
 		return true
 	}

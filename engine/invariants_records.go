@@ -130,15 +130,15 @@ type usageRecount struct {
 	unchargedOrphans         []OrphanedResource
 }
 
-func (c *usageRecount) usageOf(principal string) *principalUsage {
-	if c.byPrincipal[principal] == nil {
-		c.byPrincipal[principal] = &principalUsage{Usage: Usage{Principal: principal}}
+func (ur *usageRecount) usageOf(principal string) *principalUsage {
+	if ur.byPrincipal[principal] == nil {
+		ur.byPrincipal[principal] = &principalUsage{Usage: Usage{Principal: principal}}
 	}
-	return c.byPrincipal[principal]
+	return ur.byPrincipal[principal]
 }
 
-func (c *usageRecount) addUsage(u *principalUsage, share, memory int) {
-	c.memoryBytes += memory
+func (ur *usageRecount) addUsage(u *principalUsage, share, memory int) {
+	ur.memoryBytes += memory
 	if u != nil {
 		u.weightedLockCount += share
 		u.MemoryBytes += memory
@@ -146,31 +146,31 @@ func (c *usageRecount) addUsage(u *principalUsage, share, memory int) {
 }
 
 // countOrphan counts a leftover and returns the usage that it is charged to.
-func (c *usageRecount) countOrphan(l OrphanedResource) *principalUsage {
-	principal, known := cow.Get(&c.Engine.orphanCreators, l)
+func (ur *usageRecount) countOrphan(l OrphanedResource) *principalUsage {
+	principal, known := cow.Get(&ur.Engine.orphanCreators, l)
 	if !known {
-		c.unchargedOrphans = append(c.unchargedOrphans, l)
+		ur.unchargedOrphans = append(ur.unchargedOrphans, l)
 		return nil
 	}
-	c.orphanCount++
-	u := c.usageOf(principal)
+	ur.orphanCount++
+	u := ur.usageOf(principal)
 	*u.orphanCounter(l.Kind)++
 	return u
 }
 
-func (c *usageRecount) countSession(s *session) {
-	u := c.usageOf(s.client.Principal)
+func (ur *usageRecount) countSession(s *session) {
+	u := ur.usageOf(s.client.Principal)
 	if s.lease == nil {
 		u.Sessions++
 	} else {
 		u.Leases++
-		c.addUsage(u, 0, leaseBytes+len(s.lease.keyValue))
+		ur.addUsage(u, 0, leaseBytes+len(s.lease.keyValue))
 		if s.lease.claimDeadline != 0 {
 			u.unclaimedLeases++
 		}
 	}
 	for _, path := range s.grantsFrom(0) {
-		c.addUsage(u, lockWeight(path), lockEntryBytes)
+		ur.addUsage(u, lockWeight(path), lockEntryBytes)
 	}
 	u.Grants += s.grantCount
 	u.Waiters += s.waiterCount
@@ -179,39 +179,39 @@ func (c *usageRecount) countSession(s *session) {
 	for i := range s.cachedResponses {
 		memory += responseBytes(s.cachedResponses[i].result)
 	}
-	c.addUsage(u, 0, memory)
+	ur.addUsage(u, 0, memory)
 }
 
-func (c *usageRecount) countLock(l *lock) {
+func (ur *usageRecount) countLock(l *lock) {
 	for g := range l.holders.all() {
 		if g.session == 0 {
-			c.addUsage(c.countOrphan(OrphanedResource{l.path, OrphanedGrant, g.token}), lockWeight(l.path), g.memoryBytes())
+			ur.addUsage(ur.countOrphan(OrphanedResource{l.path, OrphanedGrant, g.token}), lockWeight(l.path), g.memoryBytes())
 		} else if extra := g.memoryBytes() - lockEntryBytes; extra > 0 { // usageRecount.countSession has counted the rest
-			s, _ := cow.Get(&c.sessions, g.session)
-			c.addUsage(c.usageOf(s.client.Principal), 0, extra)
+			s, _ := cow.Get(&ur.sessions, g.session)
+			ur.addUsage(ur.usageOf(s.client.Principal), 0, extra)
 		}
 	}
 	if l.queue != nil {
 		for _, d := range cow.All(&l.queue.lockDelays) {
-			c.addUsage(c.countOrphan(OrphanedResource{l.path, OrphanedDelay, d.Token}), lockWeight(l.path), lockEntryBytes)
+			ur.addUsage(ur.countOrphan(OrphanedResource{l.path, OrphanedDelay, d.Token}), lockWeight(l.path), lockEntryBytes)
 		}
 	}
 	if l.value != nil {
-		if u := c.countOrphan(OrphanedResource{Path: l.path, Kind: OrphanedValue}); u != nil {
+		if u := ur.countOrphan(OrphanedResource{Path: l.path, Kind: OrphanedValue}); u != nil {
 			u.ValueBytes += int(l.valueBytes())
-			c.addUsage(u, lockWeight(l.path), 0)
+			ur.addUsage(u, lockWeight(l.path), 0)
 		}
 	}
 }
 
-func (c *usageRecount) countKeyedRecords() {
-	for key, r := range cow.All(&c.keyedRecords) {
-		*c.usageOf(r.principal).recordCounter(key.Kind)++
+func (ur *usageRecount) countKeyedRecords() {
+	for key, r := range cow.All(&ur.keyedRecords) {
+		*ur.usageOf(r.principal).recordCounter(key.Kind)++
 		for _, w := range r.waiters {
-			c.usageOf(w.principal).rateWaiterCount++
+			ur.usageOf(w.principal).rateWaiterCount++
 		}
 	}
-	for _, r := range c.rateReceipts.All() {
-		c.usageOf(r.principal).rateReceiptCount++
+	for _, r := range ur.rateReceipts.All() {
+		ur.usageOf(r.principal).rateReceiptCount++
 	}
 }

@@ -12,16 +12,16 @@ import (
 )
 
 // randomChangeKeys generates a ChangeKeys command whose preconditions usually hold.
-func (w *logGenerator) randomChangeKeys(t *rapid.T) *ChangeKeys {
-	w.keyCommandCount++
-	c := newKeysCommand(w.keyCommandCount)
+func (lg *logGenerator) randomChangeKeys(t *rapid.T) *ChangeKeys {
+	lg.keyCommandCount++
+	c := newKeysCommand(lg.keyCommandCount)
 	c.Principal = randomElement(t, []string{"p", "p", "q", "r"}, "principal")
 	one := randomElement(t, generatedPaths, "path")
 	for _, path := range generatedPaths {
 		if path != one && (lockpath.Depth(path) != lockpath.Depth(one) || randomInt(t, 3, "and") < 2) {
 			continue
 		}
-		k := newKeyChange(w.engine, path, randomElement(t, []KeyAction{KeySetExpiry, KeyDelete, KeyPut, KeySetExpiry, 0}, "action"), w.randomDuration(t))
+		k := newKeyChange(lg.engine, path, randomElement(t, []KeyAction{KeySetExpiry, KeyDelete, KeyPut, KeySetExpiry, 0}, "action"), lg.randomDuration(t))
 		k.Data, k.Forced = "val"[:randomInt(t, 4, "bytes")], randomInt(t, 3, "forced") == 2
 		switch randomInt(t, 10, "odd") {
 		case 8:

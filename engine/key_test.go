@@ -98,10 +98,10 @@ func TestInvalidKeys(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func (tr *engineFixture) requireKeysChanged(r Result) {
-	tr.Helper()
+func (f *engineFixture) requireKeysChanged(r Result) {
+	f.Helper()
 	keys, ok := r.(*Keys)
-	require.True(tr, ok && keys.Changed, "%v", r)
+	require.True(f, ok && keys.Changed, "%v", r)
 }
 
 // Each command exceeds a limit by one key. It also includes a deletion, which must not be applied.

@@ -53,42 +53,42 @@ type AcquireLease struct {
 }
 
 // toAcquire returns the equivalent Acquire command.
-func (c *AcquireLease) toAcquire() Acquire {
+func (l *AcquireLease) toAcquire() Acquire {
 	a := Acquire{
-		Request: Request{Session: 1, Sequence: 1}, Owner: leaseOwner, Source: c.Source,
-		Path: c.Path, Mode: c.Mode, Permits: c.Permits, TotalPermits: c.TotalPermits, AdditionalLocks: c.AdditionalLocks,
-		Wait: c.Wait, Priority: c.Priority, Hold: c.Hold, LockDelay: c.LockDelay,
+		Request: Request{Session: 1, Sequence: 1}, Owner: leaseOwner, Source: l.Source,
+		Path: l.Path, Mode: l.Mode, Permits: l.Permits, TotalPermits: l.TotalPermits, AdditionalLocks: l.AdditionalLocks,
+		Wait: l.Wait, Priority: l.Priority, Hold: l.Hold, LockDelay: l.LockDelay,
 	}
-	if len(c.AdditionalLocks) > 0 {
+	if len(l.AdditionalLocks) > 0 {
 		a.sortLocks()
 	}
 	return a
 }
 
-func (c *Acquire) sortLocks() {
-	if len(c.AdditionalLocks) >= MaxLocksPerRequest {
+func (ac *Acquire) sortLocks() {
+	if len(ac.AdditionalLocks) >= MaxLocksPerRequest {
 		return // validation will reject the request anyway
 	}
-	all := c.appendRequestedLocks(nil)
+	all := ac.appendRequestedLocks(nil)
 	slices.SortStableFunc(all, func(a, b LockRequest) int { return strings.Compare(a.Path, b.Path) })
-	c.Path = all[0].Path
-	c.Mode = all[0].Mode
-	c.Permits = all[0].Permits
-	c.TotalPermits = all[0].TotalPermits
-	c.AdditionalLocks = all[1:]
+	ac.Path = all[0].Path
+	ac.Mode = all[0].Mode
+	ac.Permits = all[0].Permits
+	ac.TotalPermits = all[0].TotalPermits
+	ac.AdditionalLocks = all[1:]
 }
 
-func (c *AcquireLease) validate() error {
+func (l *AcquireLease) validate() error {
 	switch {
-	case len(c.Data) > MaxValueBytes:
-		return fmt.Errorf("value is too large: %d bytes (maximum %d)", len(c.Data), MaxValueBytes)
-	case c.Data != "" && c.Mode != Exclusive:
+	case len(l.Data) > MaxValueBytes:
+		return fmt.Errorf("value is too large: %d bytes (maximum %d)", len(l.Data), MaxValueBytes)
+	case l.Data != "" && l.Mode != Exclusive:
 		return errors.New("only an exclusive lease can have a value")
-	case c.IfVersion != 0 && !c.CheckVersion:
+	case l.IfVersion != 0 && !l.CheckVersion:
 		return errors.New("a version was specified without enabling the version check")
 	}
-	request := c.toAcquire()
-	return cmp.Or(checkSecretAndPrincipal(c.SecretHash, c.Principal), c.client().validate(), request.validate())
+	request := l.toAcquire()
+	return cmp.Or(checkSecretAndPrincipal(l.SecretHash, l.Principal), l.client().validate(), request.validate())
 }
 
 func checkSecretAndPrincipal(secretHash [32]byte, principal string) error {
@@ -249,13 +249,13 @@ type ReleaseLease struct {
 	Adopter uint64
 }
 
-func (c *ExtendLease) validate() error {
-	hold := cmp.Or(c.Hold, MinHold)
-	return cmp.Or(checkSecretAndPrincipal(c.SecretHash, c.Principal), checkOptionalPath(c.Path), checkDuration("hold", hold, MinHold, MaxHold))
+func (l *ExtendLease) validate() error {
+	hold := cmp.Or(l.Hold, MinHold)
+	return cmp.Or(checkSecretAndPrincipal(l.SecretHash, l.Principal), checkOptionalPath(l.Path), checkDuration("hold", hold, MinHold, MaxHold))
 }
 
-func (c *ReleaseLease) validate() error {
-	return cmp.Or(checkSecretAndPrincipal(c.SecretHash, c.Principal), checkOptionalPath(c.Path))
+func (l *ReleaseLease) validate() error {
+	return cmp.Or(checkSecretAndPrincipal(l.SecretHash, l.Principal), checkOptionalPath(l.Path))
 }
 
 func checkOptionalPath(path string) error {

@@ -36,46 +36,46 @@ func newOpenCommand(n byte) *OpenSession {
 }
 
 // applyAt applies a single command at the given log time.
-func (tr *engineFixture) applyAt(now time.Duration, c Command) Result {
-	tr.Helper()
-	out := tr.Apply(Entry{Index: tr.Index() + 1, Term: 1, Batch: Batch{Time: LogTime(now), Commands: []Command{c}}})
-	require.NoError(tr, tr.CheckInvariants())
+func (f *engineFixture) applyAt(now time.Duration, c Command) Result {
+	f.Helper()
+	out := f.Apply(Entry{Index: f.Index() + 1, Term: 1, Batch: Batch{Time: LogTime(now), Commands: []Command{c}}})
+	require.NoError(f, f.CheckInvariants())
 	return out.Results[0]
 }
 
-func (tr *engineFixture) apply(c Command) Result {
-	tr.Helper()
-	return tr.applyAt(0, c)
+func (f *engineFixture) apply(c Command) Result {
+	f.Helper()
+	return f.applyAt(0, c)
 }
 
-func (tr *engineFixture) nextHeader(id SessionID) Request {
-	tr.lastSequences[id]++
-	q := tr.lastSequences[id]
+func (f *engineFixture) nextHeader(id SessionID) Request {
+	f.lastSequences[id]++
+	q := f.lastSequences[id]
 	return Request{Session: id, Sequence: q, AckedThrough: q - 1}
 }
 
-func (tr *engineFixture) requireLimitRejection(limit string, r Result) {
-	tr.Helper()
+func (f *engineFixture) requireLimitRejection(limit string, r Result) {
+	f.Helper()
 	rejected, ok := r.(*Rejected)
-	require.True(tr, ok, "%v", r)
-	assert.Equal(tr, ReasonResourceExhausted, rejected.Reason)
-	assert.Equal(tr, limit, rejected.Limit)
-	assert.Equal(tr, DefaultRetryAfter, rejected.RetryAfter)
-	assert.Contains(tr, rejected.Detail, limit)
+	require.True(f, ok, "%v", r)
+	assert.Equal(f, ReasonResourceExhausted, rejected.Reason)
+	assert.Equal(f, limit, rejected.Limit)
+	assert.Equal(f, DefaultRetryAfter, rejected.RetryAfter)
+	assert.Contains(f, rejected.Detail, limit)
 }
 
-func (tr *engineFixture) requireInvalid(what string, r Result) {
-	tr.Helper()
+func (f *engineFixture) requireInvalid(what string, r Result) {
+	f.Helper()
 	rejected, ok := r.(*Rejected)
-	require.True(tr, ok, "%v", r)
-	assert.Equal(tr, ReasonInvalid, rejected.Reason)
-	assert.Contains(tr, rejected.Detail, what)
+	require.True(f, ok, "%v", r)
+	assert.Equal(f, ReasonInvalid, rejected.Reason)
+	assert.Contains(f, rejected.Detail, what)
 }
 
-func (tr *engineFixture) requireAccepted(r Result) {
-	tr.Helper()
+func (f *engineFixture) requireAccepted(r Result) {
+	f.Helper()
 	_, rejected := r.(*Rejected)
-	require.False(tr, rejected, "%v", r)
+	require.False(f, rejected, "%v", r)
 }
 
 func TestLimitSessions(t *testing.T) {

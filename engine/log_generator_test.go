@@ -32,13 +32,13 @@ func newLogGenerator(limits Limits) *logGenerator {
 }
 
 // apply applies an entry to the world's own engine.
-func (w *logGenerator) apply(entry Entry) {
-	w.engine.Apply(entry)
-	w.index = entry.Index
+func (lg *logGenerator) apply(entry Entry) {
+	lg.engine.Apply(entry)
+	lg.index = entry.Index
 }
 
-func (w *logGenerator) sessions() (all []*session) {
-	for _, s := range cow.All(&w.engine.sessions) {
+func (lg *logGenerator) sessions() (all []*session) {
+	for _, s := range cow.All(&lg.engine.sessions) {
 		if s.lease == nil {
 			all = append(all, s)
 		}
@@ -46,29 +46,29 @@ func (w *logGenerator) sessions() (all []*session) {
 	return all
 }
 
-func (w *logGenerator) findSession(id SessionID) *session {
-	s, _ := cow.Get(&w.engine.sessions, id)
+func (lg *logGenerator) findSession(id SessionID) *session {
+	s, _ := cow.Get(&lg.engine.sessions, id)
 	return s
 }
 
-func (w *logGenerator) grants() (all []Grant) {
-	for _, s := range w.sessions() {
-		all = append(all, w.engine.SessionGrants(s.id)...)
+func (lg *logGenerator) grants() (all []Grant) {
+	for _, s := range lg.sessions() {
+		all = append(all, lg.engine.SessionGrants(s.id)...)
 	}
 	return all
 }
 
-func (w *logGenerator) waiters() (all []Waiter) {
-	for _, s := range w.sessions() {
-		all = append(all, w.engine.SessionWaiters(s.id)...)
+func (lg *logGenerator) waiters() (all []Waiter) {
+	for _, s := range lg.sessions() {
+		all = append(all, lg.engine.SessionWaiters(s.id)...)
 	}
 	return all
 }
 
 // grantsSharingConversion returns the grants that share a lock with another grant's pending conversion.
-func (w *logGenerator) grantsSharingConversion() (all []Grant) {
-	for _, waits := range w.waiters() {
-		for _, g := range w.grants() {
+func (lg *logGenerator) grantsSharingConversion() (all []Grant) {
+	for _, waits := range lg.waiters() {
+		for _, g := range lg.grants() {
 			if waits.ConvertingToken != 0 && g.Path == waits.Path && g.Token != waits.ConvertingToken {
 				all = append(all, g)
 			}
@@ -94,102 +94,102 @@ func randomElement[T any](t *rapid.T, items []T, label string) T {
 	return items[randomInt(t, len(items), label)]
 }
 
-func (w *logGenerator) randomCommand(t *rapid.T) Command {
+func (lg *logGenerator) randomCommand(t *rapid.T) Command {
 	kind := randomInt(t, 100, "kind")
-	term := w.term
+	term := lg.term
 	if randomInt(t, 20, "stale") == 0 {
 		term--
 	}
-	if list, _ := w.engine.ACL(); randomInt(t, 60, "acl") == 0 || len(list.Rules) > 1 && randomInt(t, 4, "back") == 0 {
-		return w.randomSetACL(t)
+	if list, _ := lg.engine.ACL(); randomInt(t, 60, "acl") == 0 || len(list.Rules) > 1 && randomInt(t, 4, "back") == 0 {
+		return lg.randomSetACL(t)
 	}
-	if w.routingEnabled && randomInt(t, 7, "routes") == 2 {
-		return w.randomRoutingCommand(t)
+	if lg.routingEnabled && randomInt(t, 7, "routes") == 2 {
+		return lg.randomRoutingCommand(t)
 	}
 	if randomInt(t, 7, "lease") == 3 {
-		return w.randomLeaseCommand(t)
+		return lg.randomLeaseCommand(t)
 	}
 	if randomInt(t, 14, "keys") == 5 {
-		return w.randomChangeKeys(t)
+		return lg.randomChangeKeys(t)
 	}
 	if randomInt(t, 8, "record") == 4 {
-		return w.randomRecordCommand(t)
+		return lg.randomRecordCommand(t)
 	}
 	if randomInt(t, 9, "other") == 0 {
-		return w.randomRevocationCommand(t)
+		return lg.randomRevocationCommand(t)
 	}
 	switch {
 	case kind < 3:
-		return w.randomSetRules(t)
+		return lg.randomSetRules(t)
 	case kind < 7:
-		return w.randomDeadlockingAcquire(t)
+		return lg.randomDeadlockingAcquire(t)
 	case kind < 27:
-		return w.randomAcquire(t)
-	case kind < 29 && len(w.grants()) > 0:
-		g := randomElement(t, w.grants(), "grant")
-		return &Extend{Request: w.validHeader(g.Session), Owner: g.Owner, Path: g.Path, Token: g.Token, Hold: w.randomDuration(t)}
+		return lg.randomAcquire(t)
+	case kind < 29 && len(lg.grants()) > 0:
+		g := randomElement(t, lg.grants(), "grant")
+		return &Extend{Request: lg.validHeader(g.Session), Owner: g.Owner, Path: g.Path, Token: g.Token, Hold: lg.randomDuration(t)}
 	case kind < 36:
-		return w.randomRelease(t)
+		return lg.randomRelease(t)
 	case kind < 43:
-		return w.randomConvert(t)
+		return lg.randomConvert(t)
 	case kind < 48:
-		return w.randomSetValue(t)
-	case kind < 55 || len(w.sessions()) == 0:
-		return w.randomOpen(t)
+		return lg.randomSetValue(t)
+	case kind < 55 || len(lg.sessions()) == 0:
+		return lg.randomOpen(t)
 	case kind < 63:
-		return w.randomCancel(t)
-	case kind < 71 && len(w.sentCommands) > 0:
-		return randomElement(t, w.sentCommands[max(0, len(w.sentCommands)-12):], "retry")
+		return lg.randomCancel(t)
+	case kind < 71 && len(lg.sentCommands) > 0:
+		return randomElement(t, lg.sentCommands[max(0, len(lg.sentCommands)-12):], "retry")
 	case kind < 75:
 		return &Tick{Term: term}
 	case kind < 76:
 		return &RaiseClusterVersion{Term: term, Version: MaxClusterVersion}
 	case kind < 80:
-		return &Unresponsive{Term: term, Session: w.randomSessionID(t), HeartbeatAge: w.randomDuration(t)}
+		return &Unresponsive{Term: term, Session: lg.randomSessionID(t), HeartbeatAge: lg.randomDuration(t)}
 	case kind < 83:
-		return &Alive{Term: term, Session: w.randomSessionID(t)}
+		return &Alive{Term: term, Session: lg.randomSessionID(t)}
 	case kind < 87:
-		return &ExpireSession{Term: term, Session: w.randomSessionID(t)}
+		return &ExpireSession{Term: term, Session: lg.randomSessionID(t)}
 	case kind < 94:
-		return &EndSession{w.randomHeader(t)}
+		return &EndSession{lg.randomHeader(t)}
 	default:
 		return &BecomeLeader{Node: "n", Term: term}
 	}
 }
 
-func (w *logGenerator) randomDuration(t *rapid.T) time.Duration {
+func (lg *logGenerator) randomDuration(t *rapid.T) time.Duration {
 	return time.Duration(1+randomInt(t, 12, "seconds")) * time.Second
 }
 
-func (w *logGenerator) randomSessionID(t *rapid.T) SessionID {
-	if len(w.sessions()) > 0 && randomInt(t, 10, "known") > 0 {
-		return randomElement(t, w.sessions(), "session").id
+func (lg *logGenerator) randomSessionID(t *rapid.T) SessionID {
+	if len(lg.sessions()) > 0 && randomInt(t, 10, "known") > 0 {
+		return randomElement(t, lg.sessions(), "session").id
 	}
 	return SessionID(1 + randomInt(t, 9, "session"))
 }
 
-func (w *logGenerator) randomOpen(t *rapid.T) Command {
+func (lg *logGenerator) randomOpen(t *rapid.T) Command {
 	c := &OpenSession{TTL: 3 * time.Second, Grace: time.Second, Principal: "p"}
 	c.SecretHash[0] = byte((1 + randomInt(t, 200, "secret")))
-	if len(w.sessions()) > 0 && randomInt(t, 3, "again") == 0 {
-		c.SecretHash = randomElement(t, w.sessions(), "session").secretHash
+	if len(lg.sessions()) > 0 && randomInt(t, 3, "again") == 0 {
+		c.SecretHash = randomElement(t, lg.sessions(), "session").secretHash
 	}
 	if randomInt(t, 10, "stranger") == 0 {
 		c.Principal = "q"
 	}
 	for range randomInt(t, 4, "outers") {
-		c.EnclosingOwners = append(c.EnclosingOwners, EnclosingOwner{w.randomSessionID(t), OwnerID(1 + randomInt(t, 2, "outer owner"))})
+		c.EnclosingOwners = append(c.EnclosingOwners, EnclosingOwner{lg.randomSessionID(t), OwnerID(1 + randomInt(t, 2, "outer owner"))})
 	}
 	return c
 }
 
-func (w *logGenerator) randomHeader(t *rapid.T) Request {
-	id := w.randomSessionID(t)
-	s := w.findSession(id)
+func (lg *logGenerator) randomHeader(t *rapid.T) Request {
+	id := lg.randomSessionID(t)
+	s := lg.findSession(id)
 	if s == nil {
 		return Request{Session: id, Sequence: 1}
 	}
-	q := max(w.lastSequences[id], s.lastSequence) + 1
+	q := max(lg.lastSequences[id], s.lastSequence) + 1
 	r := Request{Session: id, Sequence: q}
 	switch randomInt(t, 20, "header") {
 	case 0:
@@ -197,12 +197,12 @@ func (w *logGenerator) randomHeader(t *rapid.T) Request {
 	case 1:
 		r.Sequence += ResponseWindow + s.ackedThrough - min(q, ResponseWindow+s.ackedThrough) // the last sequence in the window
 	}
-	w.lastSequences[id] = max(q, min(r.Sequence, q+3))
+	lg.lastSequences[id] = max(q, min(r.Sequence, q+3))
 	r.AckedThrough = r.Sequence - 1
 	r.AckedThrough -= min(r.AckedThrough, randomElement(t, []uint64{0, 1, 2, 3, 30, 100}, "behind"))
 	switch randomInt(t, 4, "seen") {
 	case 0:
-		r.EventsSeenThrough = Position{Index: w.index, Ordinal: 1 << 31} // everything so far
+		r.EventsSeenThrough = Position{Index: lg.index, Ordinal: 1 << 31} // everything so far
 	case 1:
 		if len(s.waitOutcomes) > 0 {
 			r.EventsSeenThrough = s.waitOutcomes[0].Position
@@ -217,36 +217,36 @@ var (
 )
 
 // randomDeadlockingAcquire tries to generate a deadlock by having a holder request a lock that one of its waiters holds.
-func (w *logGenerator) randomDeadlockingAcquire(t *rapid.T) Command {
-	for _, waits := range w.waiters() {
-		for _, has := range w.grants() {
-			for _, held := range w.grants() {
+func (lg *logGenerator) randomDeadlockingAcquire(t *rapid.T) Command {
+	for _, waits := range lg.waiters() {
+		for _, has := range lg.grants() {
+			for _, held := range lg.grants() {
 				theirs := has.Session == waits.Session && has.Owner == waits.Owner
-				if theirs && held.Path == waits.Path && has.Path != held.Path && w.findSession(held.Session).state != SessionExpired {
-					return &Acquire{Request: w.validHeader(held.Session), Owner: held.Owner, Path: has.Path, Mode: Exclusive, Wait: WaitForever}
+				if theirs && held.Path == waits.Path && has.Path != held.Path && lg.findSession(held.Session).state != SessionExpired {
+					return &Acquire{Request: lg.validHeader(held.Session), Owner: held.Owner, Path: has.Path, Mode: Exclusive, Wait: WaitForever}
 				}
 			}
 		}
 	}
-	return w.randomAcquire(t)
+	return lg.randomAcquire(t)
 }
 
-func (w *logGenerator) randomAcquire(t *rapid.T) Command {
+func (lg *logGenerator) randomAcquire(t *rapid.T) Command {
 	c := &Acquire{
-		Request: w.randomHeader(t), Owner: OwnerID((1 + randomInt(t, 2, "owner"))), Path: randomElement(t, generatedPaths, "path"), Mode: randomElement(t, generatedModes, "mode"),
+		Request: lg.randomHeader(t), Owner: OwnerID((1 + randomInt(t, 2, "owner"))), Path: randomElement(t, generatedPaths, "path"), Mode: randomElement(t, generatedModes, "mode"),
 	}
 	switch randomInt(t, 4, "wait") {
 	case 0:
 	case 1:
 		c.Wait = WaitForever
 	default:
-		c.Wait = WaitTimeout(w.randomDuration(t))
+		c.Wait = WaitTimeout(lg.randomDuration(t))
 	}
 	if randomInt(t, 3, "holds") == 0 {
-		c.Hold = w.randomDuration(t)
+		c.Hold = lg.randomDuration(t)
 	}
 	if randomInt(t, 3, "delays") == 0 {
-		c.LockDelay = w.randomDuration(t)
+		c.LockDelay = lg.randomDuration(t)
 	}
 	c.Persistent = randomInt(t, 12, "persistent") == 0
 	c.Priority = uint32(randomInt(t, 3, "priority"))
@@ -264,9 +264,9 @@ func (w *logGenerator) randomAcquire(t *rapid.T) Command {
 	return c
 }
 
-func (w *logGenerator) randomSetRules(t *rapid.T) Command {
+func (lg *logGenerator) randomSetRules(t *rapid.T) Command {
 	return &SetRules{
-		Request: w.randomHeader(t), Path: randomElement(t, []string{"/a", "/a", "/a/b", "/c", "/", "/"}, "path"), Hierarchy: RuleSwitch(randomInt(t, 3, "hierarchy")),
+		Request: lg.randomHeader(t), Path: randomElement(t, []string{"/a", "/a", "/a/b", "/c", "/", "/"}, "path"), Hierarchy: RuleSwitch(randomInt(t, 3, "hierarchy")),
 		Policy: QueuePolicy(randomInt(t, 6, "policy")), DeadlockScheme: randomElement(t, []DeadlockScheme{
 			0, 0, SchemeDetect, SchemeDetect, SchemeTimeout, SchemeWaitDie, SchemeWoundWait, SchemeOrdered,
 		}, "scheme"),
@@ -274,114 +274,114 @@ func (w *logGenerator) randomSetRules(t *rapid.T) Command {
 	}
 }
 
-func (w *logGenerator) randomRelease(t *rapid.T) Command {
-	if len(w.grants()) == 0 || randomInt(t, 10, "wrong") == 0 {
-		return &Release{Request: w.randomHeader(t), Owner: 1, Path: randomElement(t, generatedPaths, "path"), Token: w.engine.lastToken + 1}
+func (lg *logGenerator) randomRelease(t *rapid.T) Command {
+	if len(lg.grants()) == 0 || randomInt(t, 10, "wrong") == 0 {
+		return &Release{Request: lg.randomHeader(t), Owner: 1, Path: randomElement(t, generatedPaths, "path"), Token: lg.engine.lastToken + 1}
 	}
-	g := randomElement(t, w.grants(), "grant")
-	return &Release{Request: w.validHeader(g.Session), Owner: g.Owner, Path: g.Path, Token: g.Token}
+	g := randomElement(t, lg.grants(), "grant")
+	return &Release{Request: lg.validHeader(g.Session), Owner: g.Owner, Path: g.Path, Token: g.Token}
 }
 
-func (w *logGenerator) randomConvert(t *rapid.T) Command {
-	c := &Convert{Owner: 1, Path: randomElement(t, generatedPaths, "path"), Token: w.engine.lastToken + 1, Mode: randomElement(t, generatedModes, "mode")}
-	if len(w.grants()) == 0 || randomInt(t, 15, "wrong") == 0 {
-		c.Request = w.randomHeader(t)
+func (lg *logGenerator) randomConvert(t *rapid.T) Command {
+	c := &Convert{Owner: 1, Path: randomElement(t, generatedPaths, "path"), Token: lg.engine.lastToken + 1, Mode: randomElement(t, generatedModes, "mode")}
+	if len(lg.grants()) == 0 || randomInt(t, 15, "wrong") == 0 {
+		c.Request = lg.randomHeader(t)
 	} else {
-		g := randomElement(t, w.grants(), "grant")
-		if rivals := w.grantsSharingConversion(); len(rivals) > 0 && randomInt(t, 4, "rival") > 0 {
+		g := randomElement(t, lg.grants(), "grant")
+		if rivals := lg.grantsSharingConversion(); len(rivals) > 0 && randomInt(t, 4, "rival") > 0 {
 			g = randomElement(t, rivals, "rival's grant")
 		}
-		c.Request, c.Owner, c.Path, c.Token = w.validHeader(g.Session), g.Owner, g.Path, g.Token
+		c.Request, c.Owner, c.Path, c.Token = lg.validHeader(g.Session), g.Owner, g.Path, g.Token
 	}
 	if randomInt(t, 3, "waits") > 0 {
-		c.Wait = WaitTimeout(w.randomDuration(t))
+		c.Wait = WaitTimeout(lg.randomDuration(t))
 	}
-	if len(w.grantsSharingConversion()) > 0 || randomInt(t, 2, "upgrades") == 0 {
+	if len(lg.grantsSharingConversion()) > 0 || randomInt(t, 2, "upgrades") == 0 {
 		c.Mode = Exclusive
 	}
 	return c
 }
 
-func (w *logGenerator) randomCancel(t *rapid.T) Command {
-	if len(w.waiters()) == 0 || randomInt(t, 2, "wrong") == 0 {
-		h := w.randomHeader(t)
+func (lg *logGenerator) randomCancel(t *rapid.T) Command {
+	if len(lg.waiters()) == 0 || randomInt(t, 2, "wrong") == 0 {
+		h := lg.randomHeader(t)
 		return &Cancel{Request: h, TargetSequence: h.Sequence + 2 - min(h.Sequence+1, uint64(randomInt(t, 7, "back")))}
 	}
-	waits := randomElement(t, w.waiters(), "waits")
-	return &Cancel{Request: w.validHeader(waits.Session), TargetSequence: waits.Sequence}
+	waits := randomElement(t, lg.waiters(), "waits")
+	return &Cancel{Request: lg.validHeader(waits.Session), TargetSequence: waits.Sequence}
 }
 
 // randomSetValue generates a SetValue command with an optional fencing token and an optional version check.
-func (w *logGenerator) randomSetValue(t *rapid.T) Command {
-	c := &SetValue{Request: w.randomHeader(t), Path: randomElement(t, generatedPaths, "path"), Data: "values"[:randomInt(t, 7, "bytes")]}
-	if len(w.grants()) > 0 && randomInt(t, 3, "fenced") > 0 {
-		g := randomElement(t, w.grants(), "grant")
+func (lg *logGenerator) randomSetValue(t *rapid.T) Command {
+	c := &SetValue{Request: lg.randomHeader(t), Path: randomElement(t, generatedPaths, "path"), Data: "values"[:randomInt(t, 7, "bytes")]}
+	if len(lg.grants()) > 0 && randomInt(t, 3, "fenced") > 0 {
+		g := randomElement(t, lg.grants(), "grant")
 		c.Path, c.Token = g.Path, g.Token
 		c.Ephemeral = c.Data != "" && randomInt(t, 2, "goes") == 0
 	}
 	if randomInt(t, 3, "checked") == 0 {
-		l, _ := cow.Get(&w.engine.locks, c.Path)
+		l, _ := cow.Get(&lg.engine.locks, c.Path)
 		c.CheckVersion, c.IfVersion = true, l.valueVersion()+Version(randomInt(t, 3, "too late")/2)
 	}
 	return c
 }
 
 // validHeader returns the header of a session's next request.
-func (w *logGenerator) validHeader(id SessionID) Request {
-	s := w.findSession(id)
-	q := max(w.lastSequences[id], s.lastSequence) + 1
-	w.lastSequences[id] = q
+func (lg *logGenerator) validHeader(id SessionID) Request {
+	s := lg.findSession(id)
+	q := max(lg.lastSequences[id], s.lastSequence) + 1
+	lg.lastSequences[id] = q
 	return Request{Session: id, Sequence: q, AckedThrough: max(s.ackedThrough, q-min(q, 5))}
 }
 
 // randomEntry generates the next entry. Its commands are all based on the same state, so later ones may be
 // invalid by the time they run.
-func (w *logGenerator) randomEntry(t *rapid.T, commands int) Entry {
+func (lg *logGenerator) randomEntry(t *rapid.T, commands int) Entry {
 	if randomInt(t, 30, "election") == 0 {
-		w.term++
+		lg.term++
 	}
-	w.time += LogTime(randomElement(t, []time.Duration{0, 0, 0, time.Second, time.Second, 2 * time.Second, 7 * time.Second}, "passes"))
-	entry := Entry{Index: w.index + 1 + uint64(randomInt(t, 21, "gap")/20), Term: w.term, Batch: Batch{Time: w.time}}
+	lg.time += LogTime(randomElement(t, []time.Duration{0, 0, 0, time.Second, time.Second, 2 * time.Second, 7 * time.Second}, "passes"))
+	entry := Entry{Index: lg.index + 1 + uint64(randomInt(t, 21, "gap")/20), Term: lg.term, Batch: Batch{Time: lg.time}}
 	for range commands {
-		c := w.randomCommand(t)
+		c := lg.randomCommand(t)
 		entry.Commands = append(entry.Commands, c)
-		w.sentCommands = append(w.sentCommands, c)
+		lg.sentCommands = append(lg.sentCommands, c)
 	}
 	return entry
 }
 
 // generateLog generates and applies a random log.
-func (w *logGenerator) generateLog(t *rapid.T, entries, mostCommands int) (log []Entry) {
+func (lg *logGenerator) generateLog(t *rapid.T, entries, mostCommands int) (log []Entry) {
 	for range entries {
-		entry := w.randomEntry(t, 1+randomInt(t, mostCommands, "commands"))
-		w.apply(entry)
+		entry := lg.randomEntry(t, 1+randomInt(t, mostCommands, "commands"))
+		lg.apply(entry)
 		log = append(log, entry)
 	}
 	return log
 }
 
 // randomLeaseCommand generates a new lease request, or retries, extends or releases a recent lease.
-func (w *logGenerator) randomLeaseCommand(t *rapid.T) Command {
-	if len(w.leases) == 0 || randomInt(t, 5, "new lease") < 2 {
-		a := w.randomAcquire(t).(*Acquire)
+func (lg *logGenerator) randomLeaseCommand(t *rapid.T) Command {
+	if len(lg.leases) == 0 || randomInt(t, 5, "new lease") < 2 {
+		a := lg.randomAcquire(t).(*Acquire)
 		c := AcquireLease{
-			SecretHash: testHash(len(w.leases)), Principal: randomElement(t, []string{"p", "p", "q", "r"}, "principal"),
+			SecretHash: testHash(len(lg.leases)), Principal: randomElement(t, []string{"p", "p", "q", "r"}, "principal"),
 			Path: a.Path, Mode: a.Mode, Permits: a.Permits, TotalPermits: a.TotalPermits, AdditionalLocks: a.AdditionalLocks,
 			Wait: a.Wait, Priority: a.Priority, LockDelay: a.LockDelay,
 			CheckVersion: randomInt(t, 5, "checked") == 0,
 		}
 		if randomInt(t, 12, "without end") != 11 {
-			c.Hold = w.randomDuration(t)
+			c.Hold = lg.randomDuration(t)
 		}
 		if c.Mode == Exclusive {
 			c.Data = "val"[:randomInt(t, 4, "bytes")]
 		}
-		w.leases = append(w.leases, c)
+		lg.leases = append(lg.leases, c)
 		if randomInt(t, 10, "late") != 9 {
 			return &c
 		}
 	}
-	c := randomElement(t, w.leases[max(0, len(w.leases)-3):], "lease")
+	c := randomElement(t, lg.leases[max(0, len(lg.leases)-3):], "lease")
 	if randomInt(t, 6, "passed on") == 5 {
 		c.Principal = "q"
 	}
@@ -390,7 +390,7 @@ func (w *logGenerator) randomLeaseCommand(t *rapid.T) Command {
 	switch randomInt(t, 4, "what") {
 	case 0:
 		return &ExtendLease{
-			SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Hold: w.randomDuration(t), Nonce: uint64(randomInt(t, 3, "nonce")), Adopter: adopter,
+			SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Hold: lg.randomDuration(t), Nonce: uint64(randomInt(t, 3, "nonce")), Adopter: adopter,
 		}
 	case 1:
 		return &ReleaseLease{SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Adopter: adopter}
@@ -400,12 +400,12 @@ func (w *logGenerator) randomLeaseCommand(t *rapid.T) Command {
 }
 
 // randomSetACL generates an ACL change. Most are permissive, because restrictive lists reduce coverage.
-func (w *logGenerator) randomSetACL(t *rapid.T) Command {
+func (lg *logGenerator) randomSetACL(t *rapid.T) Command {
 	all, exists := authz.Rule{Principal: "*", Path: "/", Permissions: authz.Admin},
 		authz.Rule{Principal: "p", Path: "/a", Permissions: authz.Acquire}
 	lists := [][]authz.Rule{{all}, {all}, nil, {{Principal: "q", Path: "/", Permissions: authz.Admin}, exists}, {exists}}
-	_, version := w.engine.ACL()
-	c := &SetACL{Request: w.randomHeader(t), Version: version, AllowLockout: randomInt(t, 4, "sure") > 0}
+	_, version := lg.engine.ACL()
+	c := &SetACL{Request: lg.randomHeader(t), Version: version, AllowLockout: randomInt(t, 4, "sure") > 0}
 	c.ACL.Rules = lists[randomInt(t, len(lists), "list")]
 	if randomInt(t, 3, "quota") == 0 {
 		c.ACL.Quotas = []authz.Quota{{
@@ -415,9 +415,9 @@ func (w *logGenerator) randomSetACL(t *rapid.T) Command {
 			c.ACL.Quotas = []authz.Quota{{Namespace: randomElement(t, []string{"/", "/a"}, "of"), Locks: 1 + uint32(randomInt(t, 4, "in use"))}}
 		}
 	}
-	for _, s := range w.sessions() {
-		if w.engine.PermissionsOf(s.client.Principal).IsOperator() && s.state != SessionExpired {
-			c.Request = w.validHeader(s.id)
+	for _, s := range lg.sessions() {
+		if lg.engine.PermissionsOf(s.client.Principal).IsOperator() && s.state != SessionExpired {
+			c.Request = lg.validHeader(s.id)
 			return c
 		}
 	}
@@ -425,29 +425,29 @@ func (w *logGenerator) randomSetACL(t *rapid.T) Command {
 }
 
 // randomRevocationCommand generates a revocation or its confirmation.
-func (w *logGenerator) randomRevocationCommand(t *rapid.T) Command {
+func (lg *logGenerator) randomRevocationCommand(t *rapid.T) Command {
 	if randomInt(t, 7, "other") < 3 {
-		return w.randomRevoke(t)
+		return lg.randomRevoke(t)
 	}
-	return w.randomAckRevocation(t)
+	return lg.randomAckRevocation(t)
 }
 
 // allGrants returns all grants, including those without an owner.
-func (w *logGenerator) allGrants() (all []Grant) {
-	for l := range w.engine.View().Locks("", "") {
+func (lg *logGenerator) allGrants() (all []Grant) {
+	for l := range lg.engine.View().Locks("", "") {
 		all = append(all, l.Holders...)
 	}
 	return all
 }
 
-func (w *logGenerator) randomRevoke(t *rapid.T) Command {
+func (lg *logGenerator) randomRevoke(t *rapid.T) Command {
 	c := &Revoke{
-		Request: w.randomHeader(t), Path: randomElement(t, generatedPaths, "path"), Token: w.engine.lastToken + 1,
+		Request: lg.randomHeader(t), Path: randomElement(t, generatedPaths, "path"), Token: lg.engine.lastToken + 1,
 		Immediate: randomInt(t, 4, "now") == 0, Reason: randomElement(t, []string{"", "it is stuck"}, "reason"),
 	}
-	if held := w.allGrants(); len(held) > 0 && randomInt(t, 10, "wrong") > 0 {
+	if held := lg.allGrants(); len(held) > 0 && randomInt(t, 10, "wrong") > 0 {
 		g := randomElement(t, held, "grant")
-		if converting := w.convertingGrants(); len(converting) > 0 && randomInt(t, 2, "converting") == 0 {
+		if converting := lg.convertingGrants(); len(converting) > 0 && randomInt(t, 2, "converting") == 0 {
 			g = randomElement(t, converting, "grant that waits for its conversion")
 		}
 		c.Path, c.Token = g.Path, g.Token
@@ -456,9 +456,9 @@ func (w *logGenerator) randomRevoke(t *rapid.T) Command {
 }
 
 // convertingGrants returns the grants with a waiting conversion.
-func (w *logGenerator) convertingGrants() (all []Grant) {
-	for _, waits := range w.waiters() {
-		for _, g := range w.grants() {
+func (lg *logGenerator) convertingGrants() (all []Grant) {
+	for _, waits := range lg.waiters() {
+		for _, g := range lg.grants() {
 			if waits.ConvertingToken == g.Token {
 				all = append(all, g)
 			}
@@ -467,11 +467,11 @@ func (w *logGenerator) convertingGrants() (all []Grant) {
 	return all
 }
 
-func (w *logGenerator) randomAckRevocation(t *rapid.T) Command {
-	for _, g := range w.grants() {
+func (lg *logGenerator) randomAckRevocation(t *rapid.T) Command {
+	for _, g := range lg.grants() {
 		if g.RevocationNumber != 0 && randomInt(t, 3, "responses") > 0 {
-			return &AckRevocation{Request: w.validHeader(g.Session), RevocationNumber: g.RevocationNumber}
+			return &AckRevocation{Request: lg.validHeader(g.Session), RevocationNumber: g.RevocationNumber}
 		}
 	}
-	return &AckRevocation{Request: w.randomHeader(t), RevocationNumber: 1 + uint64(randomInt(t, 9, "number"))}
+	return &AckRevocation{Request: lg.randomHeader(t), RevocationNumber: 1 + uint64(randomInt(t, 9, "number"))}
 }

@@ -31,8 +31,8 @@ const (
 	OrphanedRules OrphanKind = 4
 )
 
-func (l OrphanedResource) compare(k OrphanedResource) int {
-	return cmp.Or(strings.Compare(l.Path, k.Path), cmp.Compare(l.Kind, k.Kind), cmp.Compare(l.Token, k.Token))
+func (r OrphanedResource) compare(k OrphanedResource) int {
+	return cmp.Or(strings.Compare(r.Path, k.Path), cmp.Compare(r.Kind, k.Kind), cmp.Compare(r.Token, k.Token))
 }
 
 // addOrphan records a leftover and charges it to u.
@@ -91,18 +91,18 @@ func (x codec) orphan(l *OrphanedResource, principal *string) codec {
 }
 
 // Orphans yields the leftovers at and below prefix with their principals, starting after the given leftover.
-func (s *FilteredView) Orphans(prefix string, after OrphanedResource) iter.Seq2[OrphanedResource, string] {
+func (v *FilteredView) Orphans(prefix string, after OrphanedResource) iter.Seq2[OrphanedResource, string] {
 	return func(yield func(OrphanedResource, string) bool) {
-		for _, span := range s.permissions.ReadableSpans(prefix) {
+		for _, span := range v.permissions.ReadableSpans(prefix) {
 			from := OrphanedResource{Path: span.From}
 			if from.compare(after) < 0 {
 				from = after
 			}
-			for l, principal := range cow.AllFrom(&s.view.orphanCreators, from) {
+			for l, principal := range cow.AllFrom(&v.view.orphanCreators, from) {
 				if l.Path >= span.To {
 					break
 				}
-				foreign := l.Kind != OrphanedRules && !s.view.Routes().ServesPath(l.Path)
+				foreign := l.Kind != OrphanedRules && !v.view.Routes().ServesPath(l.Path)
 				if l != after && !foreign && !yield(l, principal) {
 					return
 				}
@@ -113,19 +113,19 @@ func (s *FilteredView) Orphans(prefix string, after OrphanedResource) iter.Seq2[
 
 // Limiters yields the rate limiters at and below prefix with their creators, starting after the given one.
 // It requires the admin permission on each path, because a key such as an email address can be guessed from its hash.
-func (s *FilteredView) Limiters(prefix string, last LimiterID) iter.Seq2[LimiterID, string] {
+func (v *FilteredView) Limiters(prefix string, last LimiterID) iter.Seq2[LimiterID, string] {
 	after := last.recordKey()
 	return func(yield func(LimiterID, string) bool) {
-		for _, span := range s.permissions.ReadableSpans(prefix) {
+		for _, span := range v.permissions.ReadableSpans(prefix) {
 			from := RecordKey{Kind: RecordLimiter, Path: span.From}
 			if from.compare(after) < 0 {
 				from = after
 			}
-			for key, r := range cow.AllFrom(&s.view.keyedRecords, from) {
+			for key, r := range cow.AllFrom(&v.view.keyedRecords, from) {
 				if key.Kind != RecordLimiter || key.Path >= span.To {
 					break
 				}
-				isVisible := s.permissions.Allows(authz.Admin, key.Path) && s.view.Routes().ServesPath(key.Path)
+				isVisible := v.permissions.Allows(authz.Admin, key.Path) && v.view.Routes().ServesPath(key.Path)
 				if key != after && isVisible && !yield(key.limiterID(), r.principal) {
 					return
 				}

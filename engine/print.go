@@ -117,19 +117,19 @@ func (w Waiter) String() string {
 }
 
 // String formats the path and the mode or permit count.
-func (w LockRequest) String() string {
-	if w.Permits != 0 {
-		return fmt.Sprintf("%s %d of %d permits", w.Path, w.Permits, w.TotalPermits)
+func (r LockRequest) String() string {
+	if r.Permits != 0 {
+		return fmt.Sprintf("%s %d of %d permits", r.Path, r.Permits, r.TotalPermits)
 	}
-	return fmt.Sprintf("%s %v", w.Path, w.Mode)
+	return fmt.Sprintf("%s %v", r.Path, r.Mode)
 }
 
 // String formats a lock delay.
-func (c LockDelay) String() string {
+func (d LockDelay) String() string {
 	var p fieldPrinter
-	p.printMode(c.Mode)
-	p.printNumber("permits", uint64(c.Permits))
-	p.printf("token=%d until=%v", c.Token, time.Duration(c.ExpiresAt))
+	p.printMode(d.Mode)
+	p.printNumber("permits", uint64(d.Permits))
+	p.printf("token=%d until=%v", d.Token, time.Duration(d.ExpiresAt))
 	return p.String()
 }
 
@@ -142,10 +142,10 @@ func (l DeadlockLink) String() string {
 }
 
 // String formats the cycle of a deadlock.
-func (s Deadlock) String() string {
+func (d Deadlock) String() string {
 	var p fieldPrinter
-	p.printf("%v a cycle of %d:", s.Position, s.CycleLength)
-	for i, l := range s.Links {
+	p.printf("%v a cycle of %d:", d.Position, d.CycleLength)
+	for i, l := range d.Links {
 		if i > 0 {
 			p.WriteByte(',')
 		}
@@ -164,10 +164,10 @@ func (r Rules) String() string {
 }
 
 // String formats the leftover's path, kind and token.
-func (l OrphanedResource) String() string {
+func (r OrphanedResource) String() string {
 	var p fieldPrinter
-	p.printf("%s: %v", l.Path, l.Kind)
-	p.printNumber("token", uint64(l.Token))
+	p.printf("%s: %v", r.Path, r.Kind)
+	p.printNumber("token", uint64(r.Token))
 	return p.String()
 }
 
@@ -203,43 +203,43 @@ func (o WaitOutcome) String() string {
 }
 
 // String formats the response for logs and tests.
-func (a *BecameLeader) String() string {
-	return fmt.Sprintf("leadership taken at %v", time.Duration(a.Time))
+func (l *BecameLeader) String() string {
+	return fmt.Sprintf("leadership taken at %v", time.Duration(l.Time))
 }
 
-func (a *Opened) String() string {
-	return fmt.Sprintf("opened session=%d ttl=%v grace=%v", a.Session, a.TTL, a.Grace)
+func (o *Opened) String() string {
+	return fmt.Sprintf("opened session=%d ttl=%v grace=%v", o.Session, o.TTL, o.Grace)
 }
 
-func (a *Done) String() string { return "done" }
+func (d *Done) String() string { return "done" }
 
-func (a *Granted) String() string {
+func (gr *Granted) String() string {
 	var p fieldPrinter
-	p.printf("granted %v", a.Grant)
-	for _, g := range a.AdditionalGrants {
+	p.printf("granted %v", gr.Grant)
+	for _, g := range gr.AdditionalGrants {
 		p.printf("and %v", g)
 	}
-	p.printDuration("remaining", a.HoldRemaining)
+	p.printDuration("remaining", gr.HoldRemaining)
 	return p.String()
 }
 
-func (a *Leased) String() string {
-	if a.Waiter != 0 {
-		return fmt.Sprintf("lease %d %v", a.Session, &Queued{Waiter: a.Waiter, WaitersAhead: a.WaitersAhead})
+func (l *Leased) String() string {
+	if l.Waiter != 0 {
+		return fmt.Sprintf("lease %d %v", l.Session, &Queued{Waiter: l.Waiter, WaitersAhead: l.WaitersAhead})
 	}
-	return fmt.Sprintf("lease %d %v", a.Session, &Granted{
-		Grant: a.Grant, AdditionalGrants: a.AdditionalGrants, HoldRemaining: a.HoldRemaining,
+	return fmt.Sprintf("lease %d %v", l.Session, &Granted{
+		Grant: l.Grant, AdditionalGrants: l.AdditionalGrants, HoldRemaining: l.HoldRemaining,
 	})
 }
 
-func (a *Keys) String() string {
+func (ke *Keys) String() string {
 	var p fieldPrinter
-	if a.Changed {
+	if ke.Changed {
 		p.printf("changed")
 	} else {
 		p.printf("unchanged")
 	}
-	for _, k := range a.Keys {
+	for _, k := range ke.Keys {
 		p.printf("[%v]", k)
 	}
 	return p.String()
@@ -261,48 +261,48 @@ func (k KeyState) String() string {
 	return p.String()
 }
 
-func (a *Queued) String() string {
-	return fmt.Sprintf("queued waiter=%d ahead=%d", a.Waiter, a.WaitersAhead)
+func (q *Queued) String() string {
+	return fmt.Sprintf("queued waiter=%d ahead=%d", q.Waiter, q.WaitersAhead)
 }
 
-func (a *Revoked) String() string {
-	if a.RevocationNumber == 0 {
+func (r *Revoked) String() string {
+	if r.RevocationNumber == 0 {
 		return "revoked: the grant has ended"
 	}
-	return fmt.Sprintf("revoked: number=%d", a.RevocationNumber)
+	return fmt.Sprintf("revoked: number=%d", r.RevocationNumber)
 }
 
-func (a *Released) String() string { return fmt.Sprintf("released remaining=%d", a.RemainingHolds) }
+func (r *Released) String() string { return fmt.Sprintf("released remaining=%d", r.RemainingHolds) }
 
-func (a *Cancelled) String() string {
+func (c *Cancelled) String() string {
 	var p fieldPrinter
-	p.printf("cancelled (%v)", a.Outcome)
-	p.printText(a.Grant.String())
-	for _, g := range a.AdditionalGrants {
+	p.printf("cancelled (%v)", c.Outcome)
+	p.printText(c.Grant.String())
+	for _, g := range c.AdditionalGrants {
 		p.printf("and %v", g)
 	}
-	p.printDuration("remaining", a.HoldRemaining)
+	p.printDuration("remaining", c.HoldRemaining)
 	return p.String()
 }
 
-func (a *Rejected) String() string {
+func (r *Rejected) String() string {
 	var p fieldPrinter
-	p.printf("rejected (%v)", a.Reason)
-	if a.Reason.hasCustomDetail() {
-		p.printText(a.Detail)
+	p.printf("rejected (%v)", r.Reason)
+	if r.Reason.hasCustomDetail() {
+		p.printText(r.Detail)
 	}
-	p.printText(a.summary())
-	if a.Holder != nil {
-		p.printf("holder: %v", *a.Holder)
+	p.printText(r.summary())
+	if r.Holder != nil {
+		p.printf("holder: %v", *r.Holder)
 	}
-	if a.Run != nil {
-		p.printf("%v", a.Run)
+	if r.Run != nil {
+		p.printf("%v", r.Run)
 	}
-	for _, l := range a.Links {
+	for _, l := range r.Links {
 		p.printf("| %v", l)
 	}
-	p.printNumber("age", a.OwnerAge)
-	p.printDuration("retry after", a.RetryAfter)
+	p.printNumber("age", r.OwnerAge)
+	p.printDuration("retry after", r.RetryAfter)
 	return p.String()
 }
 
@@ -324,20 +324,20 @@ func (c Cause) summary() string {
 	}
 }
 
-func (a *Drained) String() string { return fmt.Sprintf("drained number=%d", a.DrainNumber) }
+func (d *Drained) String() string { return fmt.Sprintf("drained number=%d", d.DrainNumber) }
 
-func (a *RateDecision) String() string {
+func (d *RateDecision) String() string {
 	var p fieldPrinter
 	switch {
-	case a.Allowed:
+	case d.Allowed:
 		p.printf("allowed")
-	case a.Queued:
+	case d.Queued:
 		p.printf("queued")
 	default:
 		p.printf("denied")
 	}
-	p.printf("remaining=%d", a.Remaining)
-	p.printDuration("retry after", a.RetryAfter)
+	p.printf("remaining=%d", d.Remaining)
+	p.printDuration("retry after", d.RetryAfter)
 	return p.String()
 }
 
@@ -349,9 +349,9 @@ func (r Run) String() string {
 	return p.String()
 }
 
-func (a *RunStarted) String() string { return "started " + a.Run.String() }
+func (s *RunStarted) String() string { return "started " + s.Run.String() }
 
-func (a *RunFinished) String() string { return "finished " + a.Run.String() }
+func (f *RunFinished) String() string { return "finished " + f.Run.String() }
 
 // These enum names are used consistently in logs, scenarios, failure reports and traces.
 

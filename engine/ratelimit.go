@@ -120,25 +120,25 @@ func availableLimit(hasKey bool, limit uint64) uint64 {
 	return limit
 }
 
-func (c *TakePermits) validate() error {
-	if len(c.Limits) == 0 || len(c.Limits) > MaxLimitsPerRequest {
-		return fmt.Errorf("invalid number of limits %d: must be between 1 and %d", len(c.Limits), MaxLimitsPerRequest)
+func (p *TakePermits) validate() error {
+	if len(p.Limits) == 0 || len(p.Limits) > MaxLimitsPerRequest {
+		return fmt.Errorf("invalid number of limits %d: must be between 1 and %d", len(p.Limits), MaxLimitsPerRequest)
 	}
-	for i, l := range c.Limits {
+	for i, l := range p.Limits {
 		if err := l.validate(); err != nil {
 			return err
 		}
-		if slices.ContainsFunc(c.Limits[:i], func(other RateLimit) bool { return other.limiterID() == l.limiterID() }) {
+		if slices.ContainsFunc(p.Limits[:i], func(other RateLimit) bool { return other.limiterID() == l.limiterID() }) {
 			return errors.New(l.Path + " appears twice with the same key and period: give each limit its own path")
 		}
 	}
-	if c.Wait < WaitForever {
+	if p.Wait < WaitForever {
 		return errors.New("invalid negative wait: use -1 to wait indefinitely")
 	}
-	if c.Peek && (c.Wait != NoWait || c.Withdraw) {
+	if p.Peek && (p.Wait != NoWait || p.Withdraw) {
 		return errors.New("a request that only reads a limiter cannot wait or withdraw")
 	}
-	return checkPrincipal(c.Principal)
+	return checkPrincipal(p.Principal)
 }
 
 func (l *RateLimit) validate() error {
@@ -176,11 +176,11 @@ func checkRate(rate uint64, period time.Duration) error {
 
 func checkHash(hash string) error { return checkText("hash", hash, MaxHashStringBytes) }
 
-func (c *ResetLimiter) validate() error {
-	if c.PeriodMs == 0 || c.PeriodMs > periodMillis(MaxPeriod) {
-		return fmt.Errorf("invalid period of %d ms: specify the limiter's period, between %v and 10 years", c.PeriodMs, MinPeriod)
+func (l *ResetLimiter) validate() error {
+	if l.PeriodMs == 0 || l.PeriodMs > periodMillis(MaxPeriod) {
+		return fmt.Errorf("invalid period of %d ms: specify the limiter's period, between %v and 10 years", l.PeriodMs, MinPeriod)
 	}
-	return cmp.Or(checkPath(c.Path), checkHash(c.Key), checkPrincipal(c.Principal))
+	return cmp.Or(checkPath(l.Path), checkHash(l.Key), checkPrincipal(l.Principal))
 }
 
 // rateLimiter executes rate limit commands.
@@ -199,11 +199,11 @@ type rateLimitCharge struct {
 }
 
 // availablePermits returns the number of permits left after reserving setAside.
-func (d *rateLimitCharge) availablePermits(setAside uint64) uint64 {
-	if d.record != nil {
-		setAside += d.record.bucket.PermitsInUse()
+func (c *rateLimitCharge) availablePermits(setAside uint64) uint64 {
+	if c.record != nil {
+		setAside += c.record.bucket.PermitsInUse()
 	}
-	return d.Burst - min(d.Burst, setAside)
+	return c.Burst - min(c.Burst, setAside)
 }
 
 func (rl *rateLimiter) takePermits(c *TakePermits) Result {

@@ -147,20 +147,20 @@ type rateReceipt struct {
 // which is discarded once it is empty.
 type rateReceiptIndex struct{ olderByID, newerByID map[requestID]uint64 }
 
-func (x *rateReceiptIndex) add(id requestID, number uint64) {
-	if x.newerByID == nil {
-		x.newerByID = map[requestID]uint64{}
+func (i *rateReceiptIndex) add(id requestID, number uint64) {
+	if i.newerByID == nil {
+		i.newerByID = map[requestID]uint64{}
 	}
-	x.newerByID[id] = number
+	i.newerByID[id] = number
 }
 
-func (x *rateReceiptIndex) removeOldest(id requestID) {
-	if x.olderByID == nil {
-		x.olderByID, x.newerByID = x.newerByID, nil
+func (i *rateReceiptIndex) removeOldest(id requestID) {
+	if i.olderByID == nil {
+		i.olderByID, i.newerByID = i.newerByID, nil
 	}
-	delete(x.olderByID, id)
-	if len(x.olderByID) == 0 {
-		x.olderByID = nil
+	delete(i.olderByID, id)
+	if len(i.olderByID) == 0 {
+		i.olderByID = nil
 	}
 }
 

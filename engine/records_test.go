@@ -47,10 +47,10 @@ func newEngineWithRecords() *Engine {
 }
 
 // randomRecordCommand generates a command for a rate limit or a run.
-func (w *logGenerator) randomRecordCommand(t *rapid.T) Command {
+func (lg *logGenerator) randomRecordCommand(t *rapid.T) Command {
 	path, id := randomElement(t, generatedPaths, "path"), randomElement(t, []string{runIDAtMinute(2), runIDAtMinute(1), "name", runIDAtMinute(3)}, "run")
-	runs := slices.Collect(w.engine.View().Unfiltered().Runs("/", "", ""))
-	grants := slices.DeleteFunc(w.grants(), func(g Grant) bool { return g.Mode != Exclusive })
+	runs := slices.Collect(lg.engine.View().Unfiltered().Runs("/", "", ""))
+	grants := slices.DeleteFunc(lg.grants(), func(g Grant) bool { return g.Mode != Exclusive })
 	switch kind := randomInt(t, 10, "record command"); {
 	case kind < 4 && len(grants) > 0:
 		g := randomElement(t, grants, "grant")
@@ -65,11 +65,11 @@ func (w *logGenerator) randomRecordCommand(t *rapid.T) Command {
 		r := randomElement(t, runs, "run")
 		return &DeleteRun{Principal: "p", Path: r.Path, ID: r.ID, Token: r.Token + Token(randomInt(t, 2, "wrong")), Prune: randomInt(t, 3, "prune") == 0}
 	case kind == 7:
-		return &ResetLimiter{Principal: "q", RequestHash: testHash(len(w.sentCommands)), Path: path, PeriodMs: 1000}
+		return &ResetLimiter{Principal: "q", RequestHash: testHash(len(lg.sentCommands)), Path: path, PeriodMs: 1000}
 	}
-	c := newTakeCommand(len(w.sentCommands), path, randomElement(t, []WaitTimeout{WaitForever, NoWait}, "wait"))
+	c := newTakeCommand(len(lg.sentCommands), path, randomElement(t, []WaitTimeout{WaitForever, NoWait}, "wait"))
 	c.Principal = randomElement(t, []string{"p", "q"}, "principal")
-	c.Limits[0].Period = 5 * w.randomDuration(t)
+	c.Limits[0].Period = 5 * lg.randomDuration(t)
 	if randomInt(t, 3, "several") == 0 {
 		c.Limits = append(c.Limits, RateLimit{Path: "/c", Key: "k", Rate: 3, Period: time.Minute, Burst: 3, Cost: 2})
 	}

@@ -124,8 +124,8 @@ func (st *state) validateHeader() error {
 	return nil
 }
 
-func (r waiterScan) isValid(st *state) bool {
-	return r.nextID <= st.lastWaiter+1 && (r.restartID == 0 || r.restartID < r.nextID)
+func (s waiterScan) isValid(st *state) bool {
+	return s.nextID <= st.lastWaiter+1 && (s.restartID == 0 || s.restartID < s.nextID)
 }
 
 func (rs snapshotRestorer) restorePendingChecks(s *snapshotReader, count uint64) (valid bool) {

@@ -159,12 +159,12 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 }
 
 // applyTo returns r with the command's settings applied.
-func (c *SetRules) applyTo(r Rules) Rules {
-	if c.Hierarchy != SwitchUnchanged {
-		r.Hierarchy = c.Hierarchy == SwitchOn
+func (s *SetRules) applyTo(r Rules) Rules {
+	if s.Hierarchy != SwitchUnchanged {
+		r.Hierarchy = s.Hierarchy == SwitchOn
 	}
-	r.Policy, r.DeadlockScheme = cmp.Or(c.Policy, r.Policy), cmp.Or(c.DeadlockScheme, r.DeadlockScheme)
-	r.AgingStep, r.Seed = cmp.Or(c.AgingStep, r.AgingStep), cmp.Or(c.Seed, r.Seed)
+	r.Policy, r.DeadlockScheme = cmp.Or(s.Policy, r.Policy), cmp.Or(s.DeadlockScheme, r.DeadlockScheme)
+	r.AgingStep, r.Seed = cmp.Or(s.AgingStep, r.AgingStep), cmp.Or(s.Seed, r.Seed)
 	return r
 }
 

@@ -125,34 +125,34 @@ func (r *Run) validate() error {
 	)
 }
 
-func (c *StartRun) firstAttempt() Run {
+func (r *StartRun) firstAttempt() Run {
 	return Run{
-		Path: c.Path, ID: c.ID, State: RunRunning, Attempts: 1, Token: c.Token,
-		Principal: c.Principal, Host: c.Host, StartTime: c.StartTime, RetentionMs: c.RetentionMs,
+		Path: r.Path, ID: r.ID, State: RunRunning, Attempts: 1, Token: r.Token,
+		Principal: r.Principal, Host: r.Host, StartTime: r.StartTime, RetentionMs: r.RetentionMs,
 	}
 }
 
-func (c *StartRun) validate() error {
-	run := c.firstAttempt()
-	return cmp.Or(run.validate(), checkHash(c.NonceHash))
+func (r *StartRun) validate() error {
+	run := r.firstAttempt()
+	return cmp.Or(run.validate(), checkHash(r.NonceHash))
 }
 
-func (c *FinishRun) validate() error {
-	if c.Outcome != RunSucceeded && c.Outcome != RunFailed {
+func (r *FinishRun) validate() error {
+	if r.Outcome != RunSucceeded && r.Outcome != RunFailed {
 		return errors.New("the outcome must be RUN_STATE_SUCCEEDED or RUN_STATE_FAILED")
 	}
-	return cmp.Or(checkRunIdentity(c.Principal, c.Path, c.ID), checkHash(c.NonceHash))
+	return cmp.Or(checkRunIdentity(r.Principal, r.Path, r.ID), checkHash(r.NonceHash))
 }
 
-func (c *DeleteRun) validate() error {
-	isSingleRun := !c.ClearFloor && !c.Prune
+func (r *DeleteRun) validate() error {
+	isSingleRun := !r.ClearFloor && !r.Prune
 	switch {
-	case c.ClearFloor && c.Prune:
+	case r.ClearFloor && r.Prune:
 		return errors.New("prune the runs and clear the floor in separate requests")
-	case !isSingleRun && !isScheduledRunID(c.ID):
+	case !isSingleRun && !isScheduledRunID(r.ID):
 		return errors.New("to prune runs or clear a floor, the ID must be a timestamp")
 	}
-	return cmp.Or(checkRunIdentity(c.Principal, c.Path, c.ID), checkRequiredField("token", c.Token > 0 || !isSingleRun))
+	return cmp.Or(checkRunIdentity(r.Principal, r.Path, r.ID), checkRequiredField("token", r.Token > 0 || !isSingleRun))
 }
 
 func (r *keyedRecord) isRunning() bool { return r != nil && r.run != nil && r.run.State == RunRunning }
@@ -164,130 +164,130 @@ type runStore struct {
 	reader *lockReader
 }
 
-func (rr *runStore) startRun(c *StartRun) Result {
-	u := rr.callerUsage(c.Principal)
+func (rs *runStore) startRun(c *StartRun) Result {
+	u := rs.callerUsage(c.Principal)
 	// This write is safe during a drain, because the range cannot be copied while the caller holds the lock.
-	if rejection := rr.checkCallerAccess(u, authz.Acquire, pathAccess{path: c.Path}); rejection != nil {
+	if rejection := rs.checkCallerAccess(u, authz.Acquire, pathAccess{path: c.Path}); rejection != nil {
 		return rejection
 	}
-	if rejection := rr.checkRunGrant(c.Principal, c.Path, c.Token); rejection != nil {
+	if rejection := rs.checkRunGrant(c.Principal, c.Path, c.Token); rejection != nil {
 		return rejection
 	}
 	key := runKey(c.Path, c.ID)
-	r, found := cow.Get(&rr.keyedRecords, key)
-	_, busy := rr.activeRuns[c.Token]
+	r, found := cow.Get(&rs.keyedRecords, key)
+	_, busy := rs.activeRuns[c.Token]
 	switch {
 	case r.isRunning() && r.run.nonceHash == c.NonceHash:
-		return &RunStarted{Run: r.run.Run, Position: rr.entry.position()}
+		return &RunStarted{Run: r.run.Run, Position: rs.entry.position()}
 	case found && !c.allowsAttemptAfter(r.run):
-		return rr.rejectAlreadyRun(r)
+		return rs.rejectAlreadyRun(r)
 	case busy:
-		return rr.entry.reject(ReasonRunActive)
+		return rs.entry.reject(ReasonRunActive)
 	}
-	next := &keyedRecord{key: key, principal: c.Principal, run: &runAttempt{Run: c.firstAttempt(), nonceHash: c.NonceHash, startedAt: rr.logTime}}
+	next := &keyedRecord{key: key, principal: c.Principal, run: &runAttempt{Run: c.firstAttempt(), nonceHash: c.NonceHash, startedAt: rs.logTime}}
 	if found {
 		next.principal, next.runFloor = r.principal, r.runFloor
 		next.run.Attempts += r.run.Attempts
-		rr.deleteRecord(r)
-	} else if rejection := rr.admitNewRun(u, next); rejection != nil {
+		rs.deleteRecord(r)
+	} else if rejection := rs.admitNewRun(u, next); rejection != nil {
 		return rejection
 	}
-	rr.insertRecord(next)
-	rr.entry.reportRunChange(RunChange{Run: next.run.Run})
-	return &RunStarted{Run: next.run.Run, Position: rr.entry.position()}
+	rs.insertRecord(next)
+	rs.entry.reportRunChange(RunChange{Run: next.run.Run})
+	return &RunStarted{Run: next.run.Run, Position: rs.entry.position()}
 }
 
 // allowsAttemptAfter reports whether c may start another attempt after last. A new grant is required so that a delayed
 // duplicate cannot restart the run, and a new nonce so that the earlier caller cannot finish the new attempt.
-func (c *StartRun) allowsAttemptAfter(last *runAttempt) bool {
-	return c.Token != last.Token && c.NonceHash != last.nonceHash && (c.Rerun || c.Retry && last.State != RunSucceeded)
+func (r *StartRun) allowsAttemptAfter(last *runAttempt) bool {
+	return r.Token != last.Token && r.NonceHash != last.nonceHash && (r.Rerun || r.Retry && last.State != RunSucceeded)
 }
 
 // checkRunGrant returns a rejection unless token identifies a valid exclusive grant held by principal.
-func (rr *runStore) checkRunGrant(principal, path string, token Token) Result {
-	g, reason := rr.reader.checkWriteToken(path, token)
+func (rs *runStore) checkRunGrant(principal, path string, token Token) Result {
+	g, reason := rs.reader.checkWriteToken(path, token)
 	if reason != 0 {
-		return rr.entry.reject(reason)
+		return rs.entry.reject(reason)
 	}
-	switch s, found := cow.Get(&rr.sessions, g.session); {
+	switch s, found := cow.Get(&rs.sessions, g.session); {
 	case !found || s.client.Principal != principal || s.leaseLossReason != 0:
-		return rr.entry.reject(ReasonNotHolder)
+		return rs.entry.reject(ReasonNotHolder)
 	case g.extras().revocationNumber != 0:
-		return rr.entry.reject(ReasonRevoked)
+		return rs.entry.reject(ReasonRevoked)
 	default:
 		return nil
 	}
 }
 
-func (rr *runStore) rejectAlreadyRun(r *keyedRecord) Result {
-	rejection := rr.entry.reject(ReasonAlreadyRun)
+func (rs *runStore) rejectAlreadyRun(r *keyedRecord) Result {
+	rejection := rs.entry.reject(ReasonAlreadyRun)
 	rejection.Run = new(r.run.Run)
 	return rejection
 }
 
-func (rr *runStore) finishRun(c *FinishRun) Result {
-	r, found := cow.Get(&rr.keyedRecords, runKey(c.Path, c.ID))
+func (rs *runStore) finishRun(c *FinishRun) Result {
+	r, found := cow.Get(&rs.keyedRecords, runKey(c.Path, c.ID))
 	// If the run has lost its lock, a move may already have copied its record, so the write must be
 	// rejected while the range is read-only.
 	isUnfinished := found && r.run.State == RunUnfinished
-	if rejection := rr.checkCallerAccess(rr.callerUsage(c.Principal), authz.Acquire, pathAccess{path: c.Path, mayWrite: isUnfinished}); rejection != nil {
+	if rejection := rs.checkCallerAccess(rs.callerUsage(c.Principal), authz.Acquire, pathAccess{path: c.Path, mayWrite: isUnfinished}); rejection != nil {
 		return rejection
 	}
 	switch {
 	case !found || r.run.nonceHash != c.NonceHash || r.run.Principal != c.Principal:
-		return rr.entry.reject(ReasonRunUnknown)
+		return rs.entry.reject(ReasonRunUnknown)
 	case isUnfinished || r.isRunning():
-		r = rr.endRun(r, c.Outcome)
+		r = rs.endRun(r, c.Outcome)
 	case r.run.State != c.Outcome:
-		return rr.rejectAlreadyRun(r)
+		return rs.rejectAlreadyRun(r)
 	}
-	return &RunFinished{Run: r.run.Run, Position: rr.entry.position()}
+	return &RunFinished{Run: r.run.Run, Position: rs.entry.position()}
 }
 
 // endRun sets the outcome of an active or unfinished run and returns its writable record.
-func (rr *runStore) endRun(r *keyedRecord, state RunState) *keyedRecord {
-	r = rr.mutableRecord(r)
+func (rs *runStore) endRun(r *keyedRecord, state RunState) *keyedRecord {
+	r = rs.mutableRecord(r)
 	if r.isRunning() {
-		delete(rr.activeRuns, r.run.Token)
-		r.run.DurationMs = uint64(rr.logTime.Sub(r.run.startedAt).Milliseconds())
+		delete(rs.activeRuns, r.run.Token)
+		r.run.DurationMs = uint64(rs.logTime.Sub(r.run.startedAt).Milliseconds())
 	}
 	if r.run.RetentionMs != 0 {
-		rr.setExpiry(r, roundedExpiry(rr.logTime, time.Duration(r.run.RetentionMs)*time.Millisecond))
+		rs.setExpiry(r, roundedExpiry(rs.logTime, time.Duration(r.run.RetentionMs)*time.Millisecond))
 	}
 	r.run.State = state
-	rr.entry.reportRunChange(RunChange{Run: r.run.Run})
+	rs.entry.reportRunChange(RunChange{Run: r.run.Run})
 	return r
 }
 
 // interruptRun marks a grant's active run, if any, as unfinished. It is called when the grant or its
 // session ends.
-func (rr *runStore) interruptRun(token Token) {
-	if key, found := rr.activeRuns[token]; found {
-		r, _ := cow.Get(&rr.keyedRecords, key)
-		rr.endRun(r, RunUnfinished)
+func (rs *runStore) interruptRun(token Token) {
+	if key, found := rs.activeRuns[token]; found {
+		r, _ := cow.Get(&rs.keyedRecords, key)
+		rs.endRun(r, RunUnfinished)
 	}
 }
 
-func (rr *runStore) deleteRun(c *DeleteRun) Result {
-	if rejection := rr.checkCallerAccess(rr.callerUsage(c.Principal), authz.Force, pathAccess{path: c.Path, mayWrite: true}); rejection != nil {
+func (rs *runStore) deleteRun(c *DeleteRun) Result {
+	if rejection := rs.checkCallerAccess(rs.callerUsage(c.Principal), authz.Force, pathAccess{path: c.Path, mayWrite: true}); rejection != nil {
 		return rejection
 	}
 	key := runKey(c.Path, c.ID)
-	switch r, found := cow.Get(&rr.keyedRecords, key); {
+	switch r, found := cow.Get(&rs.keyedRecords, key); {
 	case c.ClearFloor:
-		rr.clearFloor(c.Path, c.ID)
+		rs.clearFloor(c.Path, c.ID)
 	case c.Prune:
-		rr.pruneRuns(key)
+		rs.pruneRuns(key)
 	case !found:
 	case r.run.Token != c.Token:
-		return rr.entry.reject(ReasonRunUnknown)
+		return rs.entry.reject(ReasonRunUnknown)
 	case r.isRunning():
-		return rr.entry.reject(ReasonRunActive)
+		return rs.entry.reject(ReasonRunActive)
 	default:
-		rr.entry.reportRunChange(RunChange{Run: r.run.Run, Deleted: true})
-		rr.removeRun(r, r.runFloor)
+		rs.entry.reportRunChange(RunChange{Run: r.run.Run, Deleted: true})
+		rs.removeRun(r, r.runFloor)
 	}
-	return &Done{Position: rr.entry.position()}
+	return &Done{Position: rs.entry.position()}
 }
 
 func (es *entryState) reportRunChange(change RunChange) {

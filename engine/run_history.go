@@ -78,29 +78,29 @@ func (st *state) findFloorRecord(path string) *keyedRecord {
 
 // admitNewRun frees capacity for a new run record and sets its floor and principal. If it cannot, it
 // returns a rejection and leaves the state unchanged.
-func (rr *runStore) admitNewRun(u *principalUsage, next *keyedRecord) Result {
+func (rs *runStore) admitNewRun(u *principalUsage, next *keyedRecord) Result {
 	path, id := next.key.Path, next.run.ID
 	checkCapacity := func() Result {
-		_, runs := rr.countLimitersAndRuns()
-		return rr.checkRecordCapacity(u, &runRecordLimit, runs, path)
+		_, runs := rs.countLimitersAndRuns()
+		return rs.checkRecordCapacity(u, &runRecordLimit, runs, path)
 	}
-	oldest := rr.findFloorRecord(path)
+	oldest := rs.findFloorRecord(path)
 	if oldest == nil || !isScheduledRunID(id) {
 		return checkCapacity()
 	}
-	_, runs := rr.countLimitersAndRuns()
-	window := rr.scheduledHistorySize(u, path, runs)
-	isWindowFull := func() bool { return rr.countScheduledRuns(path) >= window }
+	_, runs := rs.countLimitersAndRuns()
+	window := rs.scheduledHistorySize(u, path, runs)
+	isWindowFull := func() bool { return rs.countScheduledRuns(path) >= window }
 	isBeforeNext := func(r *keyedRecord) bool { return r != nil && (r.key.Kind == RecordFloor || r.key.ID < next.key.ID) }
 	if !isLaterScheduledTime(id, oldest.runFloor) || !isBeforeNext(oldest) && isWindowFull() {
-		return rr.entry.reject(ReasonRunTooOld)
+		return rs.entry.reject(ReasonRunTooOld)
 	}
 	if !isBeforeNext(oldest) { // a backfill, which must not evict later runs
 		if rejection := checkCapacity(); rejection != nil {
 			return rejection
 		}
 		next.runFloor = oldest.runFloor
-		rr.mutableRecord(oldest).runFloor = ""
+		rs.mutableRecord(oldest).runFloor = ""
 		return nil
 	}
 	// No evicted run is in progress, because the caller holds the job's lock and has no active run.
@@ -110,15 +110,15 @@ func (rr *runStore) admitNewRun(u *principalUsage, next *keyedRecord) Result {
 		}
 		next.runFloor = laterScheduledTime(next.runFloor, oldest.floorAfterEviction())
 		next.principal = oldest.principal
-		rr.deleteRecord(oldest)
-		oldest = rr.findFloorRecord(path)
+		rs.deleteRecord(oldest)
+		oldest = rs.findFloorRecord(path)
 	}
 	// A caller without capacity leaves the charge with the evicted record's principal, so no usage grows.
 	if checkCapacity() == nil {
 		next.principal = u.Principal
 	}
 	if isBeforeNext(oldest) {
-		rr.raiseFloor(oldest, next.runFloor)
+		rs.raiseFloor(oldest, next.runFloor)
 		next.runFloor = ""
 	}
 	return nil
@@ -139,45 +139,45 @@ func (r *keyedRecord) floorAfterEviction() string {
 	return r.runFloor
 }
 
-func (rr *runStore) raiseFloor(oldest *keyedRecord, floor string) {
+func (rs *runStore) raiseFloor(oldest *keyedRecord, floor string) {
 	if isLaterScheduledTime(floor, oldest.runFloor) {
-		rr.mutableRecord(oldest).runFloor = floor
+		rs.mutableRecord(oldest).runFloor = floor
 	}
 }
 
 // scheduledHistorySize returns the number of scheduled runs to keep for a job. With the default limits, it drops
 // to 100 once usage exceeds 75% of a limit or quota. Shrinking early prevents a frequent job from
 // crowding out named runs and other jobs.
-func (rr *runStore) scheduledHistorySize(u *principalUsage, path string, runs int) int {
+func (rs *runStore) scheduledHistorySize(u *principalUsage, path string, runs int) int {
 	padded := func(used int) int { return (used + 1) * 4 / 3 }
 	own := padded(int(*u.recordCounter(RecordRun)))
-	nearLimit := exceededLimitName(u.permissions, runRecordLimit.limitName, rr.limits.MaxRunRecords(), padded(runs), own) != ""
-	if !nearLimit && rr.acl != nil {
+	nearLimit := exceededLimitName(u.permissions, runRecordLimit.limitName, rs.limits.MaxRunRecords(), padded(runs), own) != ""
+	if !nearLimit && rs.acl != nil {
 		namespace := lockpath.Namespace(path)
-		ownQuota, sharedQuota := int(runRecordLimit.quota(u.quota)), int(runRecordLimit.quota(rr.acl.NamespaceQuota(namespace)))
+		ownQuota, sharedQuota := int(runRecordLimit.quota(u.quota)), int(runRecordLimit.quota(rs.acl.NamespaceQuota(namespace)))
 		nearLimit = ownQuota != 0 && own > ownQuota ||
-			sharedQuota != 0 && padded(rr.countRecords(runRecordLimit.kinds, authz.SubtreeSpans(namespace)...)) > sharedQuota
+			sharedQuota != 0 && padded(rs.countRecords(runRecordLimit.kinds, authz.SubtreeSpans(namespace)...)) > sharedQuota
 	}
 	if nearLimit {
-		return max(2, int(rr.limits.MaxRunRecords()/10_000))
+		return max(2, int(rs.limits.MaxRunRecords()/10_000))
 	}
-	return rr.limits.scheduledRunsToKeep(runs)
+	return rs.limits.scheduledRunsToKeep(runs)
 }
 
 // removeRun deletes a run record and raises the job's floor to at least the given time, which may be empty.
-func (rr *runStore) removeRun(r *keyedRecord, floor string) {
-	rr.deleteRecord(r)
-	if oldest := rr.findFloorRecord(r.key.Path); oldest != nil {
-		rr.raiseFloor(oldest, floor)
+func (rs *runStore) removeRun(r *keyedRecord, floor string) {
+	rs.deleteRecord(r)
+	if oldest := rs.findFloorRecord(r.key.Path); oldest != nil {
+		rs.raiseFloor(oldest, floor)
 	} else if floor != "" {
-		rr.insertRecord(&keyedRecord{key: RecordKey{Kind: RecordFloor, Path: r.key.Path}, principal: r.principal, runFloor: floor})
+		rs.insertRecord(&keyedRecord{key: RecordKey{Kind: RecordFloor, Path: r.key.Path}, principal: r.principal, runFloor: floor})
 	}
 }
 
 // pruneRuns evicts a job's oldest scheduled runs up to the given one, except for a run in progress.
-func (rr *runStore) pruneRuns(upTo RecordKey) {
+func (rs *runStore) pruneRuns(upTo RecordKey) {
 	var pruned []*keyedRecord
-	for r := range rr.scheduledRuns(upTo.Path) {
+	for r := range rs.scheduledRuns(upTo.Path) {
 		if r.key.ID > upTo.ID || len(pruned) == MaxPrunedRuns {
 			break
 		}
@@ -188,50 +188,50 @@ func (rr *runStore) pruneRuns(upTo RecordKey) {
 	if len(pruned) == 0 {
 		return
 	}
-	rr.entry.reportRunChange(RunChange{Run: Run{Path: upTo.Path, ID: pruned[len(pruned)-1].run.ID}, Deleted: true})
+	rs.entry.reportRunChange(RunChange{Run: Run{Path: upTo.Path, ID: pruned[len(pruned)-1].run.ID}, Deleted: true})
 	for _, r := range pruned {
-		r, _ = cow.Get(&rr.keyedRecords, r.key) // raising the floor may have copied the record
-		rr.removeRun(r, r.floorAfterEviction())
+		r, _ = cow.Get(&rs.keyedRecords, r.key) // raising the floor may have copied the record
+		rs.removeRun(r, r.floorAfterEviction())
 	}
 }
 
 // clearFloor deletes a job's history cutoff, unless the cutoff is later than the given time.
-func (rr *runStore) clearFloor(path, upTo string) {
-	r := rr.findFloorRecord(path)
+func (rs *runStore) clearFloor(path, upTo string) {
+	r := rs.findFloorRecord(path)
 	if r == nil || r.runFloor == "" || isLaterScheduledTime(r.runFloor, upTo) {
 		return
 	}
-	rr.entry.reportRunChange(RunChange{Run: Run{Path: path, ID: r.runFloor}, Deleted: true})
+	rs.entry.reportRunChange(RunChange{Run: Run{Path: path, ID: r.runFloor}, Deleted: true})
 	if r.key.Kind == RecordFloor {
-		rr.deleteRecord(r)
+		rs.deleteRecord(r)
 	} else {
-		rr.mutableRecord(r).runFloor = ""
+		rs.mutableRecord(r).runFloor = ""
 	}
 }
 
 // expireRun deletes a run whose retention period has passed. Expiry is postponed while the range is
 // frozen or not served, because a move compares the records in both clusters.
-func (rr *runStore) expireRun(r *keyedRecord) {
-	if rr.federation != nil && rr.checkPathAccesses([]pathAccess{{path: r.key.Path, mayWrite: true}}) != nil {
-		rr.setExpiry(rr.mutableRecord(r), roundedExpiry(rr.logTime, runExpiryDeferral))
+func (rs *runStore) expireRun(r *keyedRecord) {
+	if rs.federation != nil && rs.checkPathAccesses([]pathAccess{{path: r.key.Path, mayWrite: true}}) != nil {
+		rs.setExpiry(rs.mutableRecord(r), roundedExpiry(rs.logTime, runExpiryDeferral))
 		return
 	}
-	rr.removeRun(r, r.floorAfterEviction())
+	rs.removeRun(r, r.floorAfterEviction())
 }
 
 // Run looks up a run by job path and ID. It returns nil if the run does not exist or is not visible.
-func (s *FilteredView) Run(path, id string) *Run {
-	r, found := cow.Get(&s.view.keyedRecords, runKey(path, id))
-	if !found || !s.CanRead(path) || !s.view.Routes().ServesPath(path) {
+func (v *FilteredView) Run(path, id string) *Run {
+	r, found := cow.Get(&v.view.keyedRecords, runKey(path, id))
+	if !found || !v.CanRead(path) || !v.view.Routes().ServesPath(path) {
 		return nil
 	}
 	return new(r.run.Run)
 }
 
 // RunFloor returns a job's floor. It returns "" if the job has none or is not visible.
-func (s *FilteredView) RunFloor(path string) string {
-	r := s.view.findFloorRecord(path)
-	if r == nil || !s.CanRead(path) || !s.view.Routes().ServesPath(path) {
+func (v *FilteredView) RunFloor(path string) string {
+	r := v.view.findFloorRecord(path)
+	if r == nil || !v.CanRead(path) || !v.view.Routes().ServesPath(path) {
 		return ""
 	}
 	return r.runFloor
@@ -239,10 +239,10 @@ func (s *FilteredView) RunFloor(path string) string {
 
 // Runs yields the runs at and below prefix in path order, starting after the given run. Within a job,
 // named runs come first, followed by scheduled runs from oldest to newest.
-func (s *FilteredView) Runs(prefix, afterPath, afterID string) iter.Seq[Run] {
+func (v *FilteredView) Runs(prefix, afterPath, afterID string) iter.Seq[Run] {
 	return func(yield func(Run) bool) {
-		for r := range s.view.recordsAfter(RecordRun, s.permissions.ReadableSpans(prefix), runKey(afterPath, afterID)) {
-			if s.view.Routes().ServesPath(r.key.Path) && !yield(r.run.Run) {
+		for r := range v.view.recordsAfter(RecordRun, v.permissions.ReadableSpans(prefix), runKey(afterPath, afterID)) {
+			if v.view.Routes().ServesPath(r.key.Path) && !yield(r.run.Run) {
 				return
 			}
 		}

@@ -25,39 +25,39 @@ func newJobFixture(t *testing.T, limit func(*Limits)) *jobFixture {
 	return tr
 }
 
-func (tr *jobFixture) setQuotas(quotas ...authz.Quota) {
-	tr.Helper()
+func (f *jobFixture) setQuotas(quotas ...authz.Quota) {
+	f.Helper()
 	list := authz.ACL{Quotas: quotas, Rules: []authz.Rule{
 		{Principal: "p", Path: "/", Permissions: authz.Admin}, {Principal: "*", Path: "/cron", Permissions: authz.Admin},
 	}}
-	tr.requireAccepted(tr.apply(&SetACL{Request: tr.nextHeader(1), ACL: list, Version: tr.aclVersion}))
-	tr.aclVersion++
+	f.requireAccepted(f.apply(&SetACL{Request: f.nextHeader(1), ACL: list, Version: f.aclVersion}))
+	f.aclVersion++
 }
 
 // runJobWith calls work during a run, and returns the reason if the start was rejected.
-func (tr *jobFixture) runJobWith(c StartRun, work func()) Reason {
-	tr.Helper()
-	session := tr.sessions[c.Principal]
-	c.Token = tr.apply(&Acquire{Request: tr.nextHeader(session), Owner: 1, Path: c.Path, Mode: Exclusive}).(*Granted).Grant.Token
+func (f *jobFixture) runJobWith(c StartRun, work func()) Reason {
+	f.Helper()
+	session := f.sessions[c.Principal]
+	c.Token = f.apply(&Acquire{Request: f.nextHeader(session), Owner: 1, Path: c.Path, Mode: Exclusive}).(*Granted).Grant.Token
 	c.NonceHash = fmt.Sprint(c.Token)
 	defer func() {
-		tr.requireAccepted(tr.apply(&Release{Request: tr.nextHeader(session), Owner: 1, Path: c.Path, Token: c.Token}))
+		f.requireAccepted(f.apply(&Release{Request: f.nextHeader(session), Owner: 1, Path: c.Path, Token: c.Token}))
 	}()
-	if rejection, ok := tr.apply(&c).(*Rejected); ok {
+	if rejection, ok := f.apply(&c).(*Rejected); ok {
 		return rejection.Reason
 	}
 	work()
-	tr.requireAccepted(tr.apply(&FinishRun{Principal: c.Principal, Path: c.Path, ID: c.ID, NonceHash: c.NonceHash, Outcome: RunSucceeded}))
+	f.requireAccepted(f.apply(&FinishRun{Principal: c.Principal, Path: c.Path, ID: c.ID, NonceHash: c.NonceHash, Outcome: RunSucceeded}))
 	return 0
 }
 
-func (tr *jobFixture) runJob(principal, path, id string) Reason {
-	tr.Helper()
-	return tr.runJobWith(StartRun{Principal: principal, Path: path, ID: id}, func() {})
+func (f *jobFixture) runJob(principal, path, id string) Reason {
+	f.Helper()
+	return f.runJobWith(StartRun{Principal: principal, Path: path, ID: id}, func() {})
 }
 
-func (tr *jobFixture) runRecordCount() int {
-	_, runs := tr.countLimitersAndRuns()
+func (f *jobFixture) runRecordCount() int {
+	_, runs := f.countLimitersAndRuns()
 	return runs
 }
 

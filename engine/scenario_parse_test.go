@@ -36,10 +36,10 @@ func parseDirective(t *testing.T, line string) directiveArgs {
 	return w
 }
 
-func (w directiveArgs) arg(i int) string {
-	w.t.Helper()
-	require.Greater(w.t, len(w.positional), i, "too few words in %v", w.positional)
-	return w.positional[i]
+func (a directiveArgs) arg(i int) string {
+	a.t.Helper()
+	require.Greater(a.t, len(a.positional), i, "too few words in %v", a.positional)
+	return a.positional[i]
 }
 
 // parseLeaseCommand parses lease commands. The name is used as the secret.
@@ -155,41 +155,41 @@ func printUsage(b *strings.Builder, e *Engine) {
 	}
 }
 
-func (w directiveArgs) hasFlag(name string) bool { return slices.Contains(w.positional, name) }
+func (a directiveArgs) hasFlag(name string) bool { return slices.Contains(a.positional, name) }
 
-func (w directiveArgs) numberOption(name string, otherwise uint64) uint64 {
-	w.t.Helper()
-	v, found := w.options[name]
+func (a directiveArgs) numberOption(name string, otherwise uint64) uint64 {
+	a.t.Helper()
+	v, found := a.options[name]
 	if !found {
 		return otherwise
 	}
 	n, err := strconv.ParseUint(v, 10, 64)
-	require.NoError(w.t, err)
+	require.NoError(a.t, err)
 	return n
 }
 
-func (w directiveArgs) durationOption(name string, otherwise time.Duration) time.Duration {
-	w.t.Helper()
-	v, found := w.options[name]
+func (a directiveArgs) durationOption(name string, otherwise time.Duration) time.Duration {
+	a.t.Helper()
+	v, found := a.options[name]
 	if !found {
 		return otherwise
 	}
 	d, err := time.ParseDuration(v)
-	require.NoError(w.t, err)
+	require.NoError(a.t, err)
 	return d
 }
 
-func (w directiveArgs) textOption(name, otherwise string) string {
-	if v, found := w.options[name]; found {
+func (a directiveArgs) textOption(name, otherwise string) string {
+	if v, found := a.options[name]; found {
 		return v
 	}
 	return otherwise
 }
 
-func (w directiveArgs) positionOption(name string) (p Position) {
-	if v, found := w.options[name]; found {
+func (a directiveArgs) positionOption(name string) (p Position) {
+	if v, found := a.options[name]; found {
 		_, err := fmt.Sscanf(v, "%d.%d", &p.Index, &p.Ordinal)
-		require.NoError(w.t, err)
+		require.NoError(a.t, err)
 	}
 	return p
 }

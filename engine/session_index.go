@@ -39,9 +39,9 @@ func (s *session) addGrant(l *lock, g *grant) {
 	}
 }
 
-func (p *sessionIndex) insertGrant(generation uint64, key ownerGrantKey, token Token) {
-	cow.Insert(&p.pathsByToken, generation, token, key.path)
-	cow.Insert(&p.tokensByOwner, generation, key, token)
+func (i *sessionIndex) insertGrant(generation uint64, key ownerGrantKey, token Token) {
+	cow.Insert(&i.pathsByToken, generation, token, key.path)
+	cow.Insert(&i.tokensByOwner, generation, key, token)
 }
 
 // removeGrant undoes addGrant.

@@ -76,10 +76,10 @@ func checkFederationNames(federation, cluster string) error {
 	return cmp.Or(routes.ValidateName("federation", federation), routes.ValidateName("cluster", cluster))
 }
 
-func (c *RequireRoutes) validate() error { return checkFederationNames(c.Federation, c.Cluster) }
+func (r *RequireRoutes) validate() error { return checkFederationNames(r.Federation, r.Cluster) }
 
-func (c *InitRoutes) validate() error {
-	return cmp.Or(c.checkHeader(), checkFederationNames(c.Federation, c.Cluster))
+func (r *InitRoutes) validate() error {
+	return cmp.Or(r.checkHeader(), checkFederationNames(r.Federation, r.Cluster))
 }
 
 func (c *SetClusters) validate() error {
@@ -87,20 +87,20 @@ func (c *SetClusters) validate() error {
 		c.ExpectedClusters.Validate())
 }
 
-func (c *SetRoutes) validate() error {
-	return cmp.Or(c.checkHeader(), c.Table.Validate(), checkRequiredField("route", len(c.Table.Routes) > 0))
+func (r *SetRoutes) validate() error {
+	return cmp.Or(r.checkHeader(), r.Table.Validate(), checkRequiredField("route", len(r.Table.Routes) > 0))
 }
 
-func (c *SpreadNamespace) validate() error {
-	if c.Path == redisNamespace {
+func (n *SpreadNamespace) validate() error {
+	if n.Path == redisNamespace {
 		//nolint:staticcheck // Redis is a proper noun
 		return errors.New("Redis clients cannot be redirected by slot, so " + redisNamespace + " cannot be spread: move it as a whole")
 	}
-	return cmp.Or(c.checkHeader(), c.slots().Validate(), checkPath(c.Path))
+	return cmp.Or(n.checkHeader(), n.slots().Validate(), checkPath(n.Path))
 }
 
-func (c *SpreadNamespace) slots() routes.Range {
-	return routes.Range{Prefix: c.Path, SlotCount: routes.SlotsPerNamespace}
+func (n *SpreadNamespace) slots() routes.Range {
+	return routes.Range{Prefix: n.Path, SlotCount: routes.SlotsPerNamespace}
 }
 
 func (st *state) emptyRoutingTable(federation, cluster string) routes.Table {

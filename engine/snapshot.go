@@ -248,9 +248,9 @@ func (g *grant) fingerprint() uint64 {
 	return fingerprint.Of(seedGrant, newEncoder(buf[:0]).grantRecord(g).data)
 }
 
-func (c *lockDelay) fingerprint() uint64 {
+func (d *lockDelay) fingerprint() uint64 {
 	var buf [64]byte
-	return fingerprint.Of(seedLockDelay, newEncoder(buf[:0]).lockDelay(c).data)
+	return fingerprint.Of(seedLockDelay, newEncoder(buf[:0]).lockDelay(d).data)
 }
 
 // Digest returns a fingerprint of the entire state. Replicas at the same index have the same digest, including

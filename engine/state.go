@@ -100,17 +100,17 @@ type waiterScan struct {
 
 // scheduleFrom schedules a scan of all waiters whose IDs are at least id. It never rewinds the current scan,
 // so repeated calls cannot starve later waiters.
-func (r *waiterScan) scheduleFrom(id WaiterID) {
+func (s *waiterScan) scheduleFrom(id WaiterID) {
 	switch {
-	case r.nextID == 0:
-		r.nextID = id
-	case id < r.nextID && (r.restartID == 0 || id < r.restartID):
-		r.restartID = id
+	case s.nextID == 0:
+		s.nextID = id
+	case id < s.nextID && (s.restartID == 0 || id < s.restartID):
+		s.restartID = id
 	}
 }
 
 // finishPass completes the current pass and starts the follow-up pass, if any.
-func (r *waiterScan) finishPass() { r.nextID, r.restartID = r.restartID, 0 }
+func (s *waiterScan) finishPass() { s.nextID, s.restartID = s.restartID, 0 }
 
 // recordHeader is embedded in every copy-on-write record. A record is writable only in the generation that
 // created or cloned it. Each View increments the generation, so records visible to a view never

@@ -292,19 +292,19 @@ func CommandWeight(c Command) int {
 	}
 }
 
-func (c *Acquire) weight() int {
-	slots := lockpath.Depth(c.Path)
-	bytes := len(c.Path)
-	long := len(c.Path) / pathBytesPerWeight
-	previous := c.Path
-	for i := range c.AdditionalLocks {
-		path := c.AdditionalLocks[i].Path
+func (ac *Acquire) weight() int {
+	slots := lockpath.Depth(ac.Path)
+	bytes := len(ac.Path)
+	long := len(ac.Path) / pathBytesPerWeight
+	previous := ac.Path
+	for i := range ac.AdditionalLocks {
+		path := ac.AdditionalLocks[i].Path
 		slots += lockpath.Depth(path) - commonSegmentCount(previous, path)
 		bytes += len(path)
 		long += len(path) / pathBytesPerWeight
 		previous = path
 	}
-	bytes += c.Source.SizeBytes() * (1 + len(c.AdditionalLocks)) // the link is written to the audit log once per lock
+	bytes += ac.Source.SizeBytes() * (1 + len(ac.AdditionalLocks)) // the link is written to the audit log once per lock
 	return max(slotWeight(slots)+bytes/bytesPerWeight, 1+long)
 }
 

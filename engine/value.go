@@ -245,18 +245,18 @@ func (g *grant) hadToken(t Token) bool {
 	return t == g.token || g.extras().originalToken != 0 && g.extras().originalToken <= t && t < g.token
 }
 
-func (c *SetValue) validate() error {
+func (v *SetValue) validate() error {
 	switch {
-	case len(c.Data) > MaxValueBytes:
-		return fmt.Errorf("value is too large: %d bytes (maximum %d)", len(c.Data), MaxValueBytes)
-	case c.Ephemeral && c.Token == 0:
+	case len(v.Data) > MaxValueBytes:
+		return fmt.Errorf("value is too large: %d bytes (maximum %d)", len(v.Data), MaxValueBytes)
+	case v.Ephemeral && v.Token == 0:
 		return errors.New("an ephemeral value requires the grant's token")
-	case c.Ephemeral && c.Data == "":
+	case v.Ephemeral && v.Data == "":
 		return errors.New("an ephemeral value must not be empty")
-	case c.IfVersion != 0 && !c.CheckVersion:
+	case v.IfVersion != 0 && !v.CheckVersion:
 		return errors.New("a version was specified without enabling the version check")
 	}
-	return cmp.Or(c.checkHeader(), checkPath(c.Path))
+	return cmp.Or(v.checkHeader(), checkPath(v.Path))
 }
 
 // maxPrintedValueBytes is the length at which String truncates a value.
@@ -275,9 +275,9 @@ func (v *Value) String() string {
 	return p.String()
 }
 
-func (a *ValueSet) String() string {
-	if a.Version == 0 {
+func (s *ValueSet) String() string {
+	if s.Version == 0 {
 		return "value cleared"
 	}
-	return fmt.Sprintf("value set version=%d", a.Version)
+	return fmt.Sprintf("value set version=%d", s.Version)
 }

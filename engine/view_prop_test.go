@@ -46,25 +46,25 @@ func grantEntry(g Grant) lockEntry { return lockEntry{g.Path, g.Session, g.Mode,
 // eventReplica reconstructs the state from events alone.
 type eventReplica struct{ grants, waits []lockEntry }
 
-func (w *eventReplica) applyEvent(ev Event) {
+func (r *eventReplica) applyEvent(ev Event) {
 	endWait := func() {
-		w.waits = slices.DeleteFunc(w.waits, func(c lockEntry) bool { return c.path == ev.Path && c.waiter == ev.Waiter })
+		r.waits = slices.DeleteFunc(r.waits, func(c lockEntry) bool { return c.path == ev.Path && c.waiter == ev.Waiter })
 	}
 	endGrant := func(token Token) {
-		w.grants = slices.DeleteFunc(w.grants, func(c lockEntry) bool { return c.token == token })
+		r.grants = slices.DeleteFunc(r.grants, func(c lockEntry) bool { return c.token == token })
 	}
 	switch ev.Kind {
 	case EventQueued:
-		w.waits = append(w.waits, lockEntry{ev.Path, ev.Session, ev.Mode, ev.Token, ev.Waiter})
+		r.waits = append(r.waits, lockEntry{ev.Path, ev.Session, ev.Mode, ev.Token, ev.Waiter})
 	case EventWaitEnded:
 		endWait()
 	case EventGranted, EventConverted:
 		endWait()
 		endGrant(ev.PreviousToken)
-		w.grants = append(w.grants, lockEntry{ev.Path, ev.Session, ev.Mode, ev.Token, 0})
+		r.grants = append(r.grants, lockEntry{ev.Path, ev.Session, ev.Mode, ev.Token, 0})
 	case EventOrphaned:
 		endGrant(ev.Token)
-		w.grants = append(w.grants, lockEntry{path: ev.Path, mode: ev.Mode, token: ev.Token})
+		r.grants = append(r.grants, lockEntry{path: ev.Path, mode: ev.Mode, token: ev.Token})
 	case EventGrantEnded:
 		endGrant(ev.Token)
 	}

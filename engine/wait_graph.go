@@ -78,8 +78,8 @@ type BlockedRequest struct {
 
 // WaitGraph returns one tree per root blocker or deadlock. The cost is proportional to the number of
 // waiters, their owners' grants, and the holders of contended locks.
-func (s *FilteredView) WaitGraph(q WaitGraphQuery) WaitGraph {
-	builder := newWaitGraphBuilder(s, q.Pollers, q.Throttle)
+func (v *FilteredView) WaitGraph(q WaitGraphQuery) WaitGraph {
+	builder := newWaitGraphBuilder(v, q.Pollers, q.Throttle)
 	f := waitForest{waitGraphBuilder: builder, query: &q, nodeByKey: map[lockNodeKey]*lockNode{}, nodeByHeldVertex: map[*waitVertex]*lockNode{}}
 	f.addOwnerEdges()
 	f.choosePrimaryBlockers()

@@ -86,9 +86,9 @@ type waitEdge struct {
 	grant  *grant
 }
 
-func (a waitEdge) weight() int64 {
-	if a.grant != nil && a.grant.mode == mode.Permit {
-		return int64(a.grant.extras().permits)
+func (e waitEdge) weight() int64 {
+	if e.grant != nil && e.grant.mode == mode.Permit {
+		return int64(e.grant.extras().permits)
 	}
 	return 1
 }

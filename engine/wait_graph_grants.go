@@ -24,8 +24,8 @@ type grantSelector struct {
 	selectsDescendants bool
 }
 
-func (k *grantSelector) excludes(g *grant) bool {
-	return g.session != 0 && k.excludedOwner == EnclosingOwner{g.session, g.owner}
+func (s *grantSelector) excludes(g *grant) bool {
+	return g.session != 0 && s.excludedOwner == EnclosingOwner{g.session, g.owner}
 }
 
 // lockOccupancy summarizes a lock's grants and lock delays by mode.

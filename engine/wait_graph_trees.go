@@ -48,14 +48,14 @@ type subtreeStats struct {
 	urgency    treeUrgency
 }
 
-func (b *subtreeStats) merge(part subtreeStats) {
-	if part.waiterCount > 0 && (b.waiterCount == 0 || part.oldestQueuedAt < b.oldestQueuedAt) {
-		b.oldestQueuedAt = part.oldestQueuedAt
+func (s *subtreeStats) merge(part subtreeStats) {
+	if part.waiterCount > 0 && (s.waiterCount == 0 || part.oldestQueuedAt < s.oldestQueuedAt) {
+		s.oldestQueuedAt = part.oldestQueuedAt
 	}
-	b.waiterCount += part.waiterCount
-	b.totalWaitSeconds += part.totalWaitSeconds
-	b.urgency = max(b.urgency, part.urgency)
-	b.matchesPrefix = b.matchesPrefix || part.matchesPrefix
+	s.waiterCount += part.waiterCount
+	s.totalWaitSeconds += part.totalWaitSeconds
+	s.urgency = max(s.urgency, part.urgency)
+	s.matchesPrefix = s.matchesPrefix || part.matchesPrefix
 }
 
 // compareDeadlocksFirst orders deadlocked subtrees before others.
@@ -70,15 +70,15 @@ func compareDeadlocksFirst(a, b *subtreeStats) int {
 	}
 }
 
-func (b *lockNode) compare(c *lockNode) int {
+func (n *lockNode) compare(c *lockNode) int {
 	return cmp.Or(
-		compareDeadlocksFirst(&b.subtreeStats, &c.subtreeStats), cmp.Compare(c.urgency, b.urgency),
-		cmp.Compare(c.totalWaitSeconds, b.totalWaitSeconds), cmp.Compare(c.waiterCount, b.waiterCount),
+		compareDeadlocksFirst(&n.subtreeStats, &c.subtreeStats), cmp.Compare(c.urgency, n.urgency),
+		cmp.Compare(c.totalWaitSeconds, n.totalWaitSeconds), cmp.Compare(c.waiterCount, n.waiterCount),
 	)
 }
 
-func (t *requestNode) compare(u *requestNode) int {
-	return cmp.Or(compareDeadlocksFirst(&t.subtreeStats, &u.subtreeStats), cmp.Compare(u.waiterCount, t.waiterCount), cmp.Compare(t.id, u.id))
+func (n *requestNode) compare(u *requestNode) int {
+	return cmp.Or(compareDeadlocksFirst(&n.subtreeStats, &u.subtreeStats), cmp.Compare(u.waiterCount, n.waiterCount), cmp.Compare(n.id, u.id))
 }
 
 // waitForest arranges the requests of a resolved wait graph in trees.
@@ -163,8 +163,8 @@ func (f *waitForest) lockNodeOf(v *waitVertex) *lockNode {
 
 // findCycle follows parent links from b. If it discovers a new cycle, it marks the cycle and returns
 // one of its branches.
-func (b *lockNode) findCycle(walk int) *lockNode {
-	at := b
+func (n *lockNode) findCycle(walk int) *lockNode {
+	at := n
 	for at.parentRequest != nil && at.cycleSearchID == 0 {
 		at.cycleSearchID = walk
 		at = at.parentRequest.treeNode.blockingLock

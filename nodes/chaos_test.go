@@ -58,39 +58,39 @@ type exclusionChecker struct {
 	grantCount        int
 }
 
-func (w *exclusionChecker) lastToken(path string) client.Token {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.lastTokenByPath[path]
+func (c *exclusionChecker) lastToken(path string) client.Token {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.lastTokenByPath[path]
 }
 
 // checkGrant checks a new grant. floor is the lock's last token when Acquire was called.
-func (w *exclusionChecker) checkGrant(g *client.Grant, floor client.Token) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (c *exclusionChecker) checkGrant(g *client.Grant, floor client.Token) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	path := g.Path()
 	var valid []*client.Grant
-	for _, other := range w.validGrantsByPath[path] {
+	for _, other := range c.validGrantsByPath[path] {
 		if other.Held() {
 			valid = append(valid, other)
 		}
 	}
 	if g.Held() && len(valid) > 0 {
-		w.t.Errorf("%s is considered by valid %v and %v", path, valid, g)
+		c.t.Errorf("%s is considered by valid %v and %v", path, valid, g)
 	}
-	w.validGrantsByPath[path] = append(valid, g)
-	if g.Token() <= floor || w.seenTokens[g.Token()] {
-		w.t.Errorf("%s: token %d after %d", path, g.Token(), floor)
+	c.validGrantsByPath[path] = append(valid, g)
+	if g.Token() <= floor || c.seenTokens[g.Token()] {
+		c.t.Errorf("%s: token %d after %d", path, g.Token(), floor)
 	}
-	w.seenTokens[g.Token()] = true
-	w.lastTokenByPath[path] = max(w.lastTokenByPath[path], g.Token())
-	w.grantCount++
+	c.seenTokens[g.Token()] = true
+	c.lastTokenByPath[path] = max(c.lastTokenByPath[path], g.Token())
+	c.grantCount++
 }
 
-func (w *exclusionChecker) grantsSeen() int {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.grantCount
+func (c *exclusionChecker) grantsSeen() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.grantCount
 }
 
 func runChaos(t *testing.T, seed uint64) {

@@ -25,17 +25,17 @@ type clusterVersionUpgrader struct {
 }
 
 // maybeRaiseVersion proposes the highest cluster version that this node supports, if all other members support it too.
-func (m *clusterVersionUpgrader) maybeRaiseVersion() {
-	n := m.node
+func (u *clusterVersionUpgrader) maybeRaiseVersion() {
+	n := u.node
 	current, now := n.leaderTracker.Current(), n.deps.Clocks.Mono.Now()
 	target := engine.ClusterVersion(n.maxClusterVersion.Load())
-	if current == nil || now.Before(m.nextCheckAt) || n.clusterVersion() >= target {
+	if current == nil || now.Before(u.nextCheckAt) || n.clusterVersion() >= target {
 		return
 	}
-	m.nextCheckAt = now.Add(clusterVersionCheckInterval)
+	u.nextCheckAt = now.Add(clusterVersionCheckInterval)
 	if err := n.checkMembersSupportVersion(target); err != nil {
-		if m.lastLoggedReason != err.Error() {
-			m.lastLoggedReason = err.Error()
+		if u.lastLoggedReason != err.Error() {
+			u.lastLoggedReason = err.Error()
 			n.deps.Logger.Info("cannot raise the cluster version yet", "target", target, "reason", err)
 		}
 		return

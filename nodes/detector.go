@@ -13,12 +13,12 @@ type peerRequestHandler struct {
 }
 
 // LeaderView implements peerrpc.RequestHandler.
-func (a peerRequestHandler) LeaderView() *lockstepv1.LeaderProbeReply {
-	raft := a.node.raft.Load() // if raft is set, the detector has been set too
+func (h peerRequestHandler) LeaderView() *lockstepv1.LeaderProbeReply {
+	raft := h.node.raft.Load() // if raft is set, the detector has been set too
 	if raft == nil {
 		return nil
 	}
-	view := a.node.failureDetector.Load().LeaderView()
+	view := h.node.failureDetector.Load().LeaderView()
 	view.SlowWriteNs = int64(raft.EstimatedWriteTime(slowWriteReportWindow))
 	return view
 }

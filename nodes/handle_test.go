@@ -54,18 +54,18 @@ func newGatewayClient(t *testing.T, c *nodestest.Cluster, node, principal string
 	return gatewayClient{caller, t}
 }
 
-func (h gatewayClient) mustHandle(request *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
-	h.t.Helper()
-	response, err := serve.Handle(h.t.Context(), h.Caller, request)
-	require.NoError(h.t, err)
+func (c gatewayClient) mustHandle(request *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
+	c.t.Helper()
+	response, err := serve.Handle(c.t.Context(), c.Caller, request)
+	require.NoError(c.t, err)
 	return response
 }
 
 // handleForCode sends a request and returns its problem code, or 0 if there is no problem.
-func (h gatewayClient) handleForCode(request *lockstepv1.ClientFrame) lockstepv1.Code {
-	h.t.Helper()
-	_, err := serve.Handle(h.t.Context(), h.Caller, request)
-	return problemCodeOf(h.t, err)
+func (c gatewayClient) handleForCode(request *lockstepv1.ClientFrame) lockstepv1.Code {
+	c.t.Helper()
+	_, err := serve.Handle(c.t.Context(), c.Caller, request)
+	return problemCodeOf(c.t, err)
 }
 
 func problemCodeOf(t *testing.T, err error) lockstepv1.Code {
@@ -77,10 +77,10 @@ func problemCodeOf(t *testing.T, err error) lockstepv1.Code {
 	return problem.Problem.GetCode()
 }
 
-func (h gatewayClient) openSession() (session uint64) {
-	h.t.Helper()
-	opened := h.mustHandle(defaultOpenSessionFrame()).GetSessionOpened()
-	require.NotNil(h.t, opened)
+func (c gatewayClient) openSession() (session uint64) {
+	c.t.Helper()
+	opened := c.mustHandle(defaultOpenSessionFrame()).GetSessionOpened()
+	require.NotNil(c.t, opened)
 	return opened.GetSession()
 }
 

@@ -43,9 +43,9 @@ func tryOpenStream(g *rawClient, conn transport.Conn) *lockstepv1.Problem {
 }
 
 // tryOnNewStream sends a request on a new stream and returns the rejection, if any.
-func (g *rawClient) tryOnNewStream(node string, f *lockstepv1.ClientFrame) *lockstepv1.Problem {
-	g.t.Helper()
-	return nodestest.NewCaller(g.t, g.cluster.Connect(g.network, node)).MustCall(f).GetProblem()
+func (c *rawClient) tryOnNewStream(node string, f *lockstepv1.ClientFrame) *lockstepv1.Problem {
+	c.t.Helper()
+	return nodestest.NewCaller(c.t, c.cluster.Connect(c.network, node)).MustCall(f).GetProblem()
 }
 
 // sendConcurrently sends a request and returns the first rejection. The hostile client sends several copies
@@ -185,9 +185,9 @@ type concurrencyAuditLog struct {
 	runningSearches, maxRunningSearches int
 }
 
-func (s *concurrencyAuditLog) Search(ctx context.Context, _ audit.Query) (audit.SearchResult, error) {
-	s.adjustRunning(1)
-	defer s.adjustRunning(-1)
+func (l *concurrencyAuditLog) Search(ctx context.Context, _ audit.Query) (audit.SearchResult, error) {
+	l.adjustRunning(1)
+	defer l.adjustRunning(-1)
 	select {
 	case <-clocks.AllMonotonic().Mono.After(time.Second):
 	case <-ctx.Done():
@@ -195,12 +195,12 @@ func (s *concurrencyAuditLog) Search(ctx context.Context, _ audit.Query) (audit.
 	return audit.SearchResult{}, nil
 }
 
-func (s *concurrencyAuditLog) adjustRunning(change int) (most int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.runningSearches += change
-	s.maxRunningSearches = max(s.maxRunningSearches, s.runningSearches)
-	return s.maxRunningSearches
+func (l *concurrencyAuditLog) adjustRunning(change int) (most int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.runningSearches += change
+	l.maxRunningSearches = max(l.maxRunningSearches, l.runningSearches)
+	return l.maxRunningSearches
 }
 
 // A search counts against the limit until all nodes finish it, even if the client stops waiting.

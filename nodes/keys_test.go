@@ -38,17 +38,17 @@ func deleteKeyChange(path string, token uint64) *lockstepv1.KeyChange {
 }
 
 // mustChangeKeys sends a request, asserts that it succeeds, and returns the resulting state of the first key.
-func (h gatewayClient) mustChangeKeys(f *lockstepv1.ClientFrame) *lockstepv1.KeyState {
-	h.t.Helper()
-	response := h.mustHandle(f)
-	require.True(h.t, response.GetKeys().GetChanged(), "%v", response)
+func (c gatewayClient) mustChangeKeys(f *lockstepv1.ClientFrame) *lockstepv1.KeyState {
+	c.t.Helper()
+	response := c.mustHandle(f)
+	require.True(c.t, response.GetKeys().GetChanged(), "%v", response)
 	return response.GetKeys().GetKeys()[0]
 }
 
 // readKey returns the state of a key.
-func (h gatewayClient) readKey(path string) *lockstepv1.KeyState {
-	h.t.Helper()
-	return h.mustHandle(keysFrame("read", &lockstepv1.KeyChange{Path: path})).GetKeys().GetKeys()[0]
+func (c gatewayClient) readKey(path string) *lockstepv1.KeyState {
+	c.t.Helper()
+	return c.mustHandle(keysFrame("read", &lockstepv1.KeyChange{Path: path})).GetKeys().GetKeys()[0]
 }
 
 func awaitMaxClusterVersion(c *nodestest.Cluster) {

@@ -20,34 +20,34 @@ type countingObserver struct {
 	heartbeatCount, expiryCount                     int
 }
 
-func (l *countingObserver) ObserveLeaderApply(e *engine.Engine, a *replica.AppliedEntry, now engine.LogTime) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (o *countingObserver) ObserveLeaderApply(e *engine.Engine, a *replica.AppliedEntry, now engine.LogTime) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	if now < a.Entry.Time || e.Index() != a.Entry.Index {
 		panic("told at another moment")
 	}
 	for _, ev := range a.Outcome.Events {
 		switch ev.Kind {
 		case engine.EventLeadershipBegan:
-			l.leadershipCount++
+			o.leadershipCount++
 		case engine.EventSessionOpened:
-			l.openedSessionCount++
+			o.openedSessionCount++
 		case engine.EventGranted:
-			l.grantCount++
+			o.grantCount++
 		}
 	}
 }
 
-func (l *countingObserver) ObserveExpiry(time.Duration) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.expiryCount++
+func (o *countingObserver) ObserveExpiry(time.Duration) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.expiryCount++
 }
 
-func (l *countingObserver) ObserveHeartbeat(time.Duration) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.heartbeatCount++
+func (o *countingObserver) ObserveHeartbeat(time.Duration) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.heartbeatCount++
 }
 
 // If followers or log replay notified the observer, metrics would count each event once per node and

@@ -45,10 +45,10 @@ func (n *Node) fetchCapabilities(ctx context.Context, node string) *lockstepv1.C
 }
 
 // Capabilities implements peerrpc.RequestHandler.
-func (a peerRequestHandler) Capabilities() *lockstepv1.CapabilitiesReply {
+func (h peerRequestHandler) Capabilities() *lockstepv1.CapabilitiesReply {
 	return &lockstepv1.CapabilitiesReply{
-		MaxClusterVersion: a.node.maxClusterVersion.Load(), Certificates: a.node.certificates(), Digests: a.node.splitBrainMonitor.Digests(),
-		HasLocalFailure: a.node.hasLocalFailure(),
+		MaxClusterVersion: h.node.maxClusterVersion.Load(), Certificates: h.node.certificates(), Digests: h.node.splitBrainMonitor.Digests(),
+		HasLocalFailure: h.node.hasLocalFailure(),
 	}
 }
 

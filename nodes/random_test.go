@@ -90,79 +90,79 @@ type fuzzClient struct {
 	session       uint64
 }
 
-func (s *fuzzClient) sendRandomRequest() {
-	s.t.Helper()
-	if s.caller == nil || s.IntN(60) == 0 {
-		s.connect()
+func (c *fuzzClient) sendRandomRequest() {
+	c.t.Helper()
+	if c.caller == nil || c.IntN(60) == 0 {
+		c.connect()
 	}
-	if s.IntN(10) == 0 {
-		s.sendOnOtherStream()
+	if c.IntN(10) == 0 {
+		c.sendOnOtherStream()
 		return
 	}
-	f := s.NextRequest()
-	if s.isOperator && (f.GetSetAcl() != nil || f.GetChangeMember() != nil) {
+	f := c.NextRequest()
+	if c.isOperator && (f.GetSetAcl() != nil || f.GetChangeMember() != nil) {
 		return
 	}
-	if s.IntN(5) == 0 {
-		s.sendViaGateway(f)
+	if c.IntN(5) == 0 {
+		c.sendViaGateway(f)
 		return
 	}
-	reply, err := s.caller.Send(f)
+	reply, err := c.caller.Send(f)
 	if err != nil {
-		s.caller = nil
+		c.caller = nil
 		return
 	}
-	if s.IntN(3) > 0 {
+	if c.IntN(3) > 0 {
 		return
 	}
 	select {
 	case a, open := <-reply:
 		if !open {
-			s.caller = nil
+			c.caller = nil
 		}
-		s.RecordID(a.GetGranted().GetGrant().GetToken())
-		s.RecordID(a.GetQueued().GetWaiter())
-		if s.IsSessionLost(a.GetRejection().GetReason()) {
-			s.openSession()
+		c.RecordID(a.GetGranted().GetGrant().GetToken())
+		c.RecordID(a.GetQueued().GetWaiter())
+		if c.IsSessionLost(a.GetRejection().GetReason()) {
+			c.openSession()
 		}
-	case <-s.cluster.Clocks().Mono.After(20 * time.Millisecond):
+	case <-c.cluster.Clocks().Mono.After(20 * time.Millisecond):
 	}
 }
 
 // sendViaGateway calls Handle on a random node with a short timeout and checks the response type.
-func (s *fuzzClient) sendViaGateway(f *lockstepv1.ClientFrame) {
-	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), time.Duration(1+s.IntN(20_000))*time.Microsecond)
+func (c *fuzzClient) sendViaGateway(f *lockstepv1.ClientFrame) {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Duration(1+c.IntN(20_000))*time.Microsecond)
 	defer cancel()
-	if s.gatewayCaller == nil || s.IntN(10) == 0 {
+	if c.gatewayCaller == nil || c.IntN(10) == 0 {
 		var err error
-		s.gatewayCaller, err = s.cluster.Node(s.cluster.Names()[s.IntN(3)]).Admit(transport.Peer{Principal: s.principal})
+		c.gatewayCaller, err = c.cluster.Node(c.cluster.Names()[c.IntN(3)]).Admit(transport.Peer{Principal: c.principal})
 		if err != nil {
 			return
 		}
 	}
-	if s.IntN(2) == 0 { // move the session's events between the stream and this caller
-		_, _ = serve.Handle(ctx, s.gatewayCaller, bindSessionFrame(s.session, s.SessionSecret))
+	if c.IntN(2) == 0 { // move the session's events between the stream and this caller
+		_, _ = serve.Handle(ctx, c.gatewayCaller, bindSessionFrame(c.session, c.SessionSecret))
 	}
-	reply, err := serve.Handle(ctx, s.gatewayCaller, f)
+	reply, err := serve.Handle(ctx, c.gatewayCaller, f)
 	if err != nil || reply.GetRejection() != nil {
 		return
 	}
-	s.RecordID(reply.GetGranted().GetGrant().GetToken())
+	c.RecordID(reply.GetGranted().GetGrant().GetToken())
 	if strings.HasSuffix(string(f.BodyName()), "_lease") { // lease requests have no dedicated method
-		require.True(s.t, reply.GetLeased() != nil || reply.GetDone() != nil, "%v", reply)
+		require.True(c.t, reply.GetLeased() != nil || reply.GetDone() != nil, "%v", reply)
 		return
 	}
 	if f.GetChangeKeys() != nil && reply.GetKeys() != nil || f.GetShareScript() != nil && reply.GetScript() != nil {
 		return // Redis requests have no dedicated method either
 	}
 	if want, listed := responseFieldsByRequest[f.BodyName()]; listed {
-		require.Equal(s.t, want, bodyField(reply).Name())
+		require.Equal(c.t, want, bodyField(reply).Name())
 		return
 	}
 	response := bodyField(f).Message().FullName() + "Response"
 	fields := lockstepv1.File_lockstep_v1_client_proto.Messages().ByName(response.Name()).Fields()
-	require.NotNil(s.t, fields.ByNumber(bodyField(reply).Number()), "%s lacks the response %v", response, reply)
+	require.NotNil(c.t, fields.ByNumber(bodyField(reply).Number()), "%s lacks the response %v", response, reply)
 }
 
 // responseFieldsByRequest maps rate limit and run requests to their response types.
@@ -176,47 +176,47 @@ func bodyField(frame proto.Message) protoreflect.FieldDescriptor {
 }
 
 // connect opens a stream and a session on a random node.
-func (s *fuzzClient) connect() {
-	s.t.Helper()
-	s.caller = nodestest.NewCaller(s.t, s.cluster.Connect(s.network, s.cluster.Names()[s.IntN(3)]))
-	s.openSession()
+func (c *fuzzClient) connect() {
+	c.t.Helper()
+	c.caller = nodestest.NewCaller(c.t, c.cluster.Connect(c.network, c.cluster.Names()[c.IntN(3)]))
+	c.openSession()
 }
 
-func (s *fuzzClient) openSession() {
-	s.SessionSecret = fmt.Appendf(nil, "%s, with the random number %d", s.principal, s.Uint64())
-	if opened, err := s.caller.Call(openSessionFrame(s.SessionSecret)); err == nil && opened.GetSessionOpened() != nil {
-		s.session = opened.GetSessionOpened().GetSession()
-		s.SetSession(s.session)
+func (c *fuzzClient) openSession() {
+	c.SessionSecret = fmt.Appendf(nil, "%s, with the random number %d", c.principal, c.Uint64())
+	if opened, err := c.caller.Call(openSessionFrame(c.SessionSecret)); err == nil && opened.GetSessionOpened() != nil {
+		c.session = opened.GetSessionOpened().GetSession()
+		c.SetSession(c.session)
 	}
 }
 
 // sendOnOtherStream sends frames on a stream other than the ops stream, or sends an arbitrary Hello.
-func (s *fuzzClient) sendOnOtherStream() {
-	s.t.Helper()
-	purpose := transport.StreamPurpose(1 + s.IntN(5))
-	conn := s.cluster.Connect(s.network, s.cluster.Names()[s.IntN(3)])
+func (c *fuzzClient) sendOnOtherStream() {
+	c.t.Helper()
+	purpose := transport.StreamPurpose(1 + c.IntN(5))
+	conn := c.cluster.Connect(c.network, c.cluster.Names()[c.IntN(3)])
 	defer conn.Close("done")
-	stream, err := conn.OpenStream(s.t.Context(), purpose)
+	stream, err := conn.OpenStream(c.t.Context(), purpose)
 	if err != nil {
 		return
 	}
 	hello := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: peers.ProtocolVersion, Cluster: nodestest.DefaultClusterName}
-	if s.IntN(4) == 0 {
-		s.FillMessage(hello)
+	if c.IntN(4) == 0 {
+		c.FillMessage(hello)
 	}
 	var data []byte
-	for _, m := range append([]proto.Message{hello}, s.randomFrames(purpose)...) {
+	for _, m := range append([]proto.Message{hello}, c.randomFrames(purpose)...) {
 		data, err = transport.AppendMessage(data, m)
-		require.NoError(s.t, err)
+		require.NoError(c.t, err)
 	}
 	go io.Copy(io.Discard, stream) //nolint:errcheck // the response is irrelevant
 	if _, err := stream.Write(data); err == nil {
-		<-s.cluster.Clocks().Mono.After(time.Millisecond)
+		<-c.cluster.Clocks().Mono.After(time.Millisecond)
 	}
 }
 
-func (s *fuzzClient) randomFrames(purpose transport.StreamPurpose) (all []proto.Message) {
-	for range s.IntN(8) {
+func (c *fuzzClient) randomFrames(purpose transport.StreamPurpose) (all []proto.Message) {
+	for range c.IntN(8) {
 		var m proto.Message = new(lockstepv1.PeerRequest)
 		switch purpose {
 		case transport.PurposeHeartbeat:
@@ -226,10 +226,10 @@ func (s *fuzzClient) randomFrames(purpose transport.StreamPurpose) (all []proto.
 		case transport.PurposeBulk:
 			m = new(lockstepv1.BackupRequest)
 		}
-		s.FillMessage(m)
-		if f, ok := m.(*lockstepv1.ClientFrame); ok && s.IntN(4) > 0 {
+		c.FillMessage(m)
+		if f, ok := m.(*lockstepv1.ClientFrame); ok && c.IntN(4) > 0 {
 			bundle := new(lockstepv1.SendHeartbeats)
-			s.FillMessage(bundle)
+			c.FillMessage(bundle)
 			f.Id, f.Body = 1, &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: bundle}
 		}
 		all = append(all, m)

@@ -51,24 +51,24 @@ func openSessionFrame(secret []byte) *lockstepv1.ClientFrame {
 }
 
 // connect connects to a node without binding the session.
-func (g *rawClient) connect(node string) {
-	g.t.Helper()
-	g.conn = g.cluster.Connect(g.network, node)
-	g.opsStream = nodestest.NewCaller(g.t, g.conn)
-	g.heartbeatStream = nodestest.NewHeartbeatCaller(g.t, g.conn)
+func (c *rawClient) connect(node string) {
+	c.t.Helper()
+	c.conn = c.cluster.Connect(c.network, node)
+	c.opsStream = nodestest.NewCaller(c.t, c.conn)
+	c.heartbeatStream = nodestest.NewHeartbeatCaller(c.t, c.conn)
 }
 
 // reconnectAndBind connects to a node and binds the session there as soon as the cluster has a leader.
-func (g *rawClient) reconnectAndBind(node string) {
-	g.t.Helper()
-	g.cluster.Await(g.principal+" binds its session at "+node, func() bool {
-		g.connect(node)
-		f, err := g.opsStream.Call(g.bindFrame())
+func (c *rawClient) reconnectAndBind(node string) {
+	c.t.Helper()
+	c.cluster.Await(c.principal+" binds its session at "+node, func() bool {
+		c.connect(node)
+		f, err := c.opsStream.Call(c.bindFrame())
 		return err == nil && f.GetSessionBound() != nil
 	})
 }
 
-func (g *rawClient) bindFrame() *lockstepv1.ClientFrame { return bindSessionFrame(g.session, g.secret) }
+func (c *rawClient) bindFrame() *lockstepv1.ClientFrame { return bindSessionFrame(c.session, c.secret) }
 
 func bindSessionFrame(session uint64, secret []byte) *lockstepv1.ClientFrame {
 	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{
@@ -76,70 +76,70 @@ func bindSessionFrame(session uint64, secret []byte) *lockstepv1.ClientFrame {
 	}}}
 }
 
-func (g *rawClient) nextHeader() *lockstepv1.RequestHeader {
-	g.sequence++
-	return &lockstepv1.RequestHeader{Session: g.session, Sequence: g.sequence}
+func (c *rawClient) nextHeader() *lockstepv1.RequestHeader {
+	c.sequence++
+	return &lockstepv1.RequestHeader{Session: c.session, Sequence: c.sequence}
 }
 
-func (g *rawClient) acquireFrame(path string, wait, hold time.Duration) *lockstepv1.ClientFrame {
+func (c *rawClient) acquireFrame(path string, wait, hold time.Duration) *lockstepv1.ClientFrame {
 	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
-		Header: g.nextHeader(), Owner: 1, Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: int64(wait), HoldNs: int64(hold),
+		Header: c.nextHeader(), Owner: 1, Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: int64(wait), HoldNs: int64(hold),
 	}}}
 }
 
 // acquire acquires a lock and requires an immediate grant. No other requests may be pending.
-func (g *rawClient) acquire(path string) *lockstepv1.Grant {
-	g.t.Helper()
-	request := g.acquireFrame(path, 0, 0)
-	request.GetAcquire().Header.AckedThrough = g.sequence - 1
-	f := g.opsStream.MustCall(request)
-	require.NotNil(g.t, f.GetGranted(), "%v", f)
+func (c *rawClient) acquire(path string) *lockstepv1.Grant {
+	c.t.Helper()
+	request := c.acquireFrame(path, 0, 0)
+	request.GetAcquire().Header.AckedThrough = c.sequence - 1
+	f := c.opsStream.MustCall(request)
+	require.NotNil(c.t, f.GetGranted(), "%v", f)
 	return f.GetGranted().GetGrant()
 }
 
 // acquireQueued requests a lock with no timeout and asserts that the request is queued.
-func (g *rawClient) acquireQueued(path string) *lockstepv1.Queued {
-	g.t.Helper()
-	request := g.acquireFrame(path, -1, 0)
+func (c *rawClient) acquireQueued(path string) *lockstepv1.Queued {
+	c.t.Helper()
+	request := c.acquireFrame(path, -1, 0)
 	request.GetAcquire().Owner = 2 // a waiting owner cannot make other requests
-	f := g.opsStream.MustCall(request)
-	require.NotNil(g.t, f.GetQueued(), "%v", f)
+	f := c.opsStream.MustCall(request)
+	require.NotNil(c.t, f.GetQueued(), "%v", f)
 	return f.GetQueued()
 }
 
-func (g *rawClient) release(grant *lockstepv1.Grant) {
-	g.t.Helper()
-	f := g.opsStream.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Release{Release: &lockstepv1.Release{
-		Header: g.nextHeader(), Owner: 1, Path: grant.GetPath(), Token: grant.GetToken(),
+func (c *rawClient) release(grant *lockstepv1.Grant) {
+	c.t.Helper()
+	f := c.opsStream.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Release{Release: &lockstepv1.Release{
+		Header: c.nextHeader(), Owner: 1, Path: grant.GetPath(), Token: grant.GetToken(),
 	}}})
-	require.NotNil(g.t, f.GetReleased(), "%v", f)
+	require.NotNil(c.t, f.GetReleased(), "%v", f)
 }
 
 // getSessionState reads everything that the session holds.
-func (g *rawClient) getSessionState() *lockstepv1.NodeFrame {
-	g.t.Helper()
-	return g.opsStream.MustCall(&lockstepv1.ClientFrame{
-		Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: g.session}},
+func (c *rawClient) getSessionState() *lockstepv1.NodeFrame {
+	c.t.Helper()
+	return c.opsStream.MustCall(&lockstepv1.ClientFrame{
+		Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: c.session}},
 	})
 }
 
 // sendHeartbeat sends one heartbeat and returns its state.
-func (g *rawClient) sendHeartbeat() lockstepv1.HeartbeatResult_State {
-	g.t.Helper()
-	reply, err := g.heartbeatStream.SendHeartbeats(g.session)
+func (c *rawClient) sendHeartbeat() lockstepv1.HeartbeatResult_State {
+	c.t.Helper()
+	reply, err := c.heartbeatStream.SendHeartbeats(c.session)
 	if err != nil || reply.GetProblem() != nil {
 		return lockstepv1.HeartbeatResult_STATE_UNDECIDED
 	}
-	require.Len(g.t, reply.GetHeartbeatReply().GetResults(), 1)
+	require.Len(c.t, reply.GetHeartbeatReply().GetResults(), 1)
 	return reply.GetHeartbeatReply().GetResults()[0].GetState()
 }
 
 // awaitGrantEvent waits until a grant on path has been pushed to the session.
-func (g *rawClient) awaitGrantEvent(path string) *lockstepv1.Event {
-	g.t.Helper()
+func (c *rawClient) awaitGrantEvent(path string) *lockstepv1.Event {
+	c.t.Helper()
 	var found *lockstepv1.Event
-	g.cluster.Await(g.principal+" hears of its grant on "+path, func() bool {
-		for _, pushed := range g.opsStream.TakePushedEvents() {
+	c.cluster.Await(c.principal+" hears of its grant on "+path, func() bool {
+		for _, pushed := range c.opsStream.TakePushedEvents() {
 			for _, e := range pushed.GetEvents() {
 				if e.GetKind() == lockstepv1.EventKind_EVENT_KIND_GRANTED && e.GetPath() == path {
 					found = e

@@ -12,14 +12,14 @@ type raftVoterClient struct{ node *Node }
 var _ quorum.VoterClient = raftVoterClient{}
 
 // Term implements quorum.VoterClient.
-func (e raftVoterClient) Term() uint64 { return e.node.raft.Load().Term() }
+func (c raftVoterClient) Term() uint64 { return c.node.raft.Load().Term() }
 
 // CommitIndex implements quorum.VoterClient.
-func (e raftVoterClient) CommitIndex() uint64 { return e.node.raft.Load().CommitIndex() }
+func (c raftVoterClient) CommitIndex() uint64 { return c.node.raft.Load().CommitIndex() }
 
 // VoterIDs implements quorum.VoterClient.
-func (e raftVoterClient) VoterIDs() []string {
-	servers := e.node.raft.Load().Voters()
+func (c raftVoterClient) VoterIDs() []string {
+	servers := c.node.raft.Load().Voters()
 	ids := make([]string, len(servers))
 	for i, s := range servers {
 		ids[i] = s.Node
@@ -29,16 +29,16 @@ func (e raftVoterClient) VoterIDs() []string {
 
 // RequestTerm implements quorum.VoterClient. Replies are only delivered to the Leadership that sent the request,
 // because each Leadership restarts its nonce sequence.
-func (e raftVoterClient) RequestTerm(node string, term, nonce uint64) {
+func (c raftVoterClient) RequestTerm(node string, term, nonce uint64) {
 	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_QuorumCheck{
 		QuorumCheck: &lockstepv1.QuorumCheckRequest{Term: term, Nonce: nonce},
 	}}
-	e.node.peerRPC.SendRequest(node, request, func(reply *lockstepv1.PeerReply) {
+	c.node.peerRPC.SendRequest(node, request, func(reply *lockstepv1.PeerReply) {
 		response := reply.GetQuorumCheck()
 		if response == nil || response.GetNonce() != nonce {
 			return
 		}
-		if current := e.node.leaderTracker.Current(); current != nil && current.Term() == term {
+		if current := c.node.leaderTracker.Current(); current != nil && current.Term() == term {
 			current.RecordVoterResponse(node, response.GetTerm(), nonce)
 		}
 	})

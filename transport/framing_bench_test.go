@@ -17,12 +17,12 @@ type repeatingReader struct {
 	offset int
 }
 
-func (l *repeatingReader) Read(p []byte) (int, error) {
-	if l.offset == len(l.data) {
-		l.offset = 0
+func (r *repeatingReader) Read(p []byte) (int, error) {
+	if r.offset == len(r.data) {
+		r.offset = 0
 	}
-	n := copy(p, l.data[l.offset:])
-	l.offset += n
+	n := copy(p, r.data[r.offset:])
+	r.offset += n
 	return n, nil
 }
 

@@ -118,10 +118,10 @@ func TestFrameReader_ResumesAfterDeadline(t *testing.T) {
 // failoverReader reads from first until its first error, then from the other reader.
 type failoverReader struct{ current, fallback io.Reader }
 
-func (s *failoverReader) Read(p []byte) (int, error) {
-	n, err := s.current.Read(p)
+func (r *failoverReader) Read(p []byte) (int, error) {
+	n, err := r.current.Read(p)
 	if err != nil {
-		s.current = s.fallback
+		r.current = r.fallback
 	}
 	return n, err
 }
@@ -234,12 +234,12 @@ func newBlockingWriter() *blockingWriter {
 	return &blockingWriter{writeStartedCh: make(chan struct{}), writeResultCh: make(chan error)}
 }
 
-func (g *blockingWriter) Write(p []byte) (int, error) {
-	g.mu.Lock()
-	g.writes = append(g.writes, bytes.Clone(p))
-	g.mu.Unlock()
-	g.writeStartedCh <- struct{}{}
-	if err := <-g.writeResultCh; err != nil {
+func (w *blockingWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	w.writes = append(w.writes, bytes.Clone(p))
+	w.mu.Unlock()
+	w.writeStartedCh <- struct{}{}
+	if err := <-w.writeResultCh; err != nil {
 		return 0, err
 	}
 	return len(p), nil

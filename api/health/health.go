@@ -49,40 +49,40 @@ func (p Problem) String() string {
 type Problems []Problem
 
 // Add appends a problem, deriving its severity from code.
-func (all *Problems) Add(code Code, node, message, advice string) {
-	*all = append(*all, Problem{Code: code, Severity: code.Severity(), Node: node, Message: message, Advice: advice})
+func (pr *Problems) Add(code Code, node, message, advice string) {
+	*pr = append(*pr, Problem{Code: code, Severity: code.Severity(), Node: node, Message: message, Advice: advice})
 }
 
-func (all Problems) filter(keep func(Problem) bool) Problems {
-	return slices.DeleteFunc(slices.Clone(all), func(p Problem) bool { return !keep(p) })
+func (pr Problems) filter(keep func(Problem) bool) Problems {
+	return slices.DeleteFunc(slices.Clone(pr), func(p Problem) bool { return !keep(p) })
 }
 
 // HasCode reports whether the list contains a code.
-func (all Problems) HasCode(code Code) bool {
-	return slices.ContainsFunc(all, func(p Problem) bool { return p.Code == code })
+func (pr Problems) HasCode(code Code) bool {
+	return slices.ContainsFunc(pr, func(p Problem) bool { return p.Code == code })
 }
 
 // WithoutCodes returns the list with the given codes filtered out.
-func (all Problems) WithoutCodes(codes ...Code) Problems {
-	return all.filter(func(p Problem) bool { return !slices.Contains(codes, p.Code) })
+func (pr Problems) WithoutCodes(codes ...Code) Problems {
+	return pr.filter(func(p Problem) bool { return !slices.Contains(codes, p.Code) })
 }
 
 // WithSeverity returns the problems of one severity.
-func (all Problems) WithSeverity(s Severity) Problems {
-	return all.filter(func(p Problem) bool { return p.Severity == s })
+func (pr Problems) WithSeverity(s Severity) Problems {
+	return pr.filter(func(p Problem) bool { return p.Severity == s })
 }
 
 // NodeFailures returns the problems that prevent a node from serving requests or writing to disk.
-func (all Problems) NodeFailures(node string) Problems {
-	return all.filter(func(p Problem) bool {
+func (pr Problems) NodeFailures(node string) Problems {
+	return pr.filter(func(p Problem) bool {
 		return p.Node == node && (p.Severity == SeverityError || p.Severity == SeverityFatal)
 	})
 }
 
 // SortBySeverity moves the most severe problems to the front.
-func (all Problems) SortBySeverity() {
+func (pr Problems) SortBySeverity() {
 	order := []Severity{SeverityCritical, SeverityFatal, SeverityError, SeverityWarning}
-	slices.SortStableFunc(all, func(a, b Problem) int {
+	slices.SortStableFunc(pr, func(a, b Problem) int {
 		return cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity))
 	})
 }
@@ -102,13 +102,13 @@ const (
 )
 
 // ClusterState returns the state of a cluster with these problems.
-func (all Problems) ClusterState() State {
+func (pr Problems) ClusterState() State {
 	switch {
-	case len(all.WithSeverity(SeverityCritical).WithoutCodes(NoClusterData)) > 0:
+	case len(pr.WithSeverity(SeverityCritical).WithoutCodes(NoClusterData)) > 0:
 		return StateDown
-	case all.HasCode(NoClusterData):
+	case pr.HasCode(NoClusterData):
 		return StateUnknown
-	case len(all.WithSeverity(SeverityWarning)) < len(all):
+	case len(pr.WithSeverity(SeverityWarning)) < len(pr):
 		return StateDegraded
 	default:
 		return StateOK
@@ -116,8 +116,8 @@ func (all Problems) ClusterState() State {
 }
 
 // ToProto converts the list to protobuf messages.
-func (all Problems) ToProto() (messages []*lockstepv1.HealthProblem) {
-	for _, p := range all {
+func (pr Problems) ToProto() (messages []*lockstepv1.HealthProblem) {
+	for _, p := range pr {
 		messages = append(messages, &lockstepv1.HealthProblem{
 			Code: string(p.Code), Severity: string(p.Severity), Node: p.Node, Message: p.Message, Advice: p.Advice,
 		})

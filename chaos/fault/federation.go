@@ -166,8 +166,8 @@ func (in *Injection) syncRoutes() {
 
 // SyncRoutes syncs the federation's routes, retrying until it succeeds or times out. It is a no-op for
 // a standalone cluster.
-func (o *Injector) SyncRoutes(ctx context.Context) {
-	if o.cluster.Federated {
-		o.retryUntilDone(ctx, func(ctx context.Context) error { return o.target.RunRangeMove(ctx, RangeMove{}) })
+func (i *Injector) SyncRoutes(ctx context.Context) {
+	if i.cluster.Federated {
+		i.retryUntilDone(ctx, func(ctx context.Context) error { return i.target.RunRangeMove(ctx, RangeMove{}) })
 	}
 }

@@ -85,9 +85,9 @@ func NewInjector(cluster ClusterSpec, target Target, schedule func(d time.Durati
 
 // Inject injects a fault with the given duration. It returns false if no process is eligible. If
 // eventSource is set, the "leader" and "any" selectors resolve to that node.
-func (o *Injector) Inject(id int, duration time.Duration, effect *Effect, eventSource string, rng *rand.Rand) (*Injection, bool) {
+func (i *Injector) Inject(id int, duration time.Duration, effect *Effect, eventSource string, rng *rand.Rand) (*Injection, bool) {
 	in := &Injection{
-		id: id, duration: duration, effect: effect, injector: o, target: o.target, eventSource: eventSource, rng: rng, undoKeys: map[any]bool{},
+		id: id, duration: duration, effect: effect, injector: i, target: i.target, eventSource: eventSource, rng: rng, undoKeys: map[any]bool{},
 	}
 	if err := effect.kind.inject(in, effect.params); errors.Is(err, errNoVictim) {
 		in.Heal() // revert any partial changes
@@ -98,19 +98,19 @@ func (o *Injector) Inject(id int, duration time.Duration, effect *Effect, eventS
 }
 
 // StopBackground cancels all background actions and waits for them to return.
-func (o *Injector) StopBackground() { o.backgroundTasks.stop() }
+func (i *Injector) StopBackground() { i.backgroundTasks.stop() }
 
 // Err returns the first unexpected target error, which indicates a broken run.
-func (o *Injector) Err() error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.firstErr
+func (i *Injector) Err() error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.firstErr
 }
 
 // recordErrLocked records the first unexpected error.
-func (o *Injector) recordErrLocked(err error) {
-	if err != nil && !errors.Is(err, ErrUnsupported) && !errors.Is(err, ErrUnknownName) && o.firstErr == nil {
-		o.firstErr = err
+func (i *Injector) recordErrLocked(err error) {
+	if err != nil && !errors.Is(err, ErrUnsupported) && !errors.Is(err, ErrUnknownName) && i.firstErr == nil {
+		i.firstErr = err
 	}
 }
 
@@ -140,29 +140,29 @@ func worstLinkQuality(all []LinkQuality) LinkQuality {
 func stricterLimit[T int | time.Duration](a, b T) T { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 // startLocked starts a stopped process if it is eligible to run.
-func (o *Injector) startLocked(name string) {
+func (i *Injector) startLocked(name string) {
 	switch {
-	case o.isRunning(name) || o.isFinishedClient(name):
-	case o.dataLossNodes[name] || o.retiredNodes[name] || o.unusedSpares[name]:
+	case i.isRunning(name) || i.isFinishedClient(name):
+	case i.dataLossNodes[name] || i.retiredNodes[name] || i.unusedSpares[name]:
 	case IsClient(name):
-		o.recordErrLocked(o.target.StartClient(name))
+		i.recordErrLocked(i.target.StartClient(name))
 	default:
-		o.recordErrLocked(o.target.StartNode(name))
+		i.recordErrLocked(i.target.StartNode(name))
 	}
 }
 
 // RestartProcess restarts a process that exited on its own.
-func (o *Injector) RestartProcess(name string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.startLocked(name)
+func (i *Injector) RestartProcess(name string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.startLocked(name)
 }
 
-func (o *Injector) resumeLocked(name string) {
-	if IsClient(name) && o.capabilities.Has(CanCommandClients) {
-		o.recordErrLocked(o.target.SendCommand(name, ClientCommand{Kind: CommandCheckGrants}))
+func (i *Injector) resumeLocked(name string) {
+	if IsClient(name) && i.capabilities.Has(CanCommandClients) {
+		i.recordErrLocked(i.target.SendCommand(name, ClientCommand{Kind: CommandCheckGrants}))
 	}
-	o.recordErrLocked(o.target.Resume(name))
+	i.recordErrLocked(i.target.Resume(name))
 }
 
 // worstDiskQuality merges disk impairments by taking the most severe value of each field.
@@ -180,55 +180,55 @@ func worstDiskQuality(all []DiskQuality) DiskQuality {
 // keepsQuorumWithout reports whether a majority of voters would still have intact data without node. If
 // losesDisk is true, the node is assumed to remain a voter. Otherwise, it is assumed to be removed or
 // demoted.
-func (o *Injector) keepsQuorumWithout(node string, losesDisk bool) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+func (i *Injector) keepsQuorumWithout(node string, losesDisk bool) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
 	voters, intact := 0, 0
-	for _, n := range o.target.Nodes() {
+	for _, n := range i.target.Nodes() {
 		if !n.IsVoter || !losesDisk && n.Name == node {
 			continue
 		}
 		voters++
-		if o.hasIntactDiskLocked(n.Name) && n.Name != node {
+		if i.hasIntactDiskLocked(n.Name) && n.Name != node {
 			intact++
 		}
 	}
-	if losesDisk && o.membershipChanged {
+	if losesDisk && i.membershipChanged {
 		intact-- // a pending membership change may remove another voter
 	}
 	return intact > voters/2 && intact > 0
 }
 
 // corruptDisk corrupts a node's disk and records that its data is lost.
-func (o *Injector) corruptDisk(node string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.runPreFaultCleanups(node)
-	o.dataLossNodes[node] = true
-	o.recordErrLocked(o.target.CorruptDisk(node))
+func (i *Injector) corruptDisk(node string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.runPreFaultCleanups(node)
+	i.dataLossNodes[node] = true
+	i.recordErrLocked(i.target.CorruptDisk(node))
 }
 
 // IsDownOrPaused reports whether any fault keeps a process down or paused.
-func (o *Injector) IsDownOrPaused(name string) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.keptDownProcesses.hasKey(name) || o.pausedProcesses.hasKey(name)
+func (i *Injector) IsDownOrPaused(name string) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.keptDownProcesses.hasKey(name) || i.pausedProcesses.hasKey(name)
 }
 
 // IsNodeLost reports whether a node's data is lost, or another node has replaced it.
-func (o *Injector) IsNodeLost(name string) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.dataLossNodes[name] || o.retiredNodes[name] || o.wipedDisks[name]
+func (i *Injector) IsNodeLost(name string) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.dataLossNodes[name] || i.retiredNodes[name] || i.wipedDisks[name]
 }
 
 // reserveSpare reserves and returns an unused spare node, or "" if none is left.
-func (o *Injector) reserveSpare() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for _, spare := range o.cluster.Spares {
-		if o.unusedSpares[spare] && !o.reservedSpares[spare] {
-			o.reservedSpares[spare] = true
+func (i *Injector) reserveSpare() string {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for _, spare := range i.cluster.Spares {
+		if i.unusedSpares[spare] && !i.reservedSpares[spare] {
+			i.reservedSpares[spare] = true
 			return spare
 		}
 	}
@@ -237,66 +237,66 @@ func (o *Injector) reserveSpare() string {
 
 // markRemoved records that a node is about to be removed or demoted. After that, the cluster may be unable
 // to distinguish the node from a clone.
-func (o *Injector) markRemoved(node string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.runPreFaultCleanups(node)
-	o.everRemovedNodes[node] = true
+func (i *Injector) markRemoved(node string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.runPreFaultCleanups(node)
+	i.everRemovedNodes[node] = true
 }
 
 // hasJoined reports whether the cluster has recorded the node's current process. Until it has, a copy
 // of the node's disk is a valid substitute for the original.
-func (o *Injector) hasJoined(node string) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return !o.everRemovedNodes[node] && slices.ContainsFunc(o.target.Nodes(), func(n NodeState) bool { return n.Name == node && n.HasJoined })
+func (i *Injector) hasJoined(node string) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return !i.everRemovedNodes[node] && slices.ContainsFunc(i.target.Nodes(), func(n NodeState) bool { return n.Name == node && n.HasJoined })
 }
 
 // markSpareStarted records that a spare has been started and may now be a member.
-func (o *Injector) markSpareStarted(node string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.unusedSpares[node] = false
+func (i *Injector) markSpareStarted(node string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.unusedSpares[node] = false
 }
 
 // IsUnusedSpare reports whether a node is a spare that has not been added.
-func (o *Injector) IsUnusedSpare(node string) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.unusedSpares[node]
+func (i *Injector) IsUnusedSpare(node string) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.unusedSpares[node]
 }
 
 // MembershipChanged reports whether the membership may have changed in this run.
-func (o *Injector) MembershipChanged() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.membershipChanged
+func (i *Injector) MembershipChanged() bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.membershipChanged
 }
 
 // markMembershipChanged records that the membership may change from now on.
-func (o *Injector) markMembershipChanged() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.membershipChanged = true
+func (i *Injector) markMembershipChanged() {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.membershipChanged = true
 }
 
 // retireNode kills a replaced node and prevents it from restarting.
-func (o *Injector) retireNode(node string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.runPreFaultCleanups(node)
-	o.retiredNodes[node] = true
-	delete(o.pausedProcesses, node)
-	o.recordErrLocked(o.target.Crash(node, UnsyncedKept))
+func (i *Injector) retireNode(node string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.runPreFaultCleanups(node)
+	i.retiredNodes[node] = true
+	delete(i.pausedProcesses, node)
+	i.recordErrLocked(i.target.Crash(node, UnsyncedKept))
 }
 
-func (o *Injector) isRunning(name string) bool {
+func (i *Injector) isRunning(name string) bool {
 	if IsClient(name) {
-		return slices.ContainsFunc(o.target.Clients(), func(c ClientState) bool { return c.Name == name && c.Running })
+		return slices.ContainsFunc(i.target.Clients(), func(c ClientState) bool { return c.Name == name && c.Running })
 	}
-	return slices.ContainsFunc(o.target.Nodes(), func(n NodeState) bool { return n.Name == name && n.Running })
+	return slices.ContainsFunc(i.target.Nodes(), func(n NodeState) bool { return n.Name == name && n.Running })
 }
 
-func (o *Injector) isFinishedClient(name string) bool {
-	return IsClient(name) && slices.ContainsFunc(o.target.Clients(), func(c ClientState) bool { return c.Name == name && c.Done })
+func (i *Injector) isFinishedClient(name string) bool {
+	return IsClient(name) && slices.ContainsFunc(i.target.Clients(), func(c ClientState) bool { return c.Name == name && c.Done })
 }

@@ -8,46 +8,46 @@ import (
 // HealProcesses clears all faults on the given nodes and clients and the links between them, and restarts any
 // that are down. Other nodes stay faulty. It also restores the link speed of every client, because
 // slow clients hold locks longer and would delay the healed clients queued behind them.
-func (o *Injector) HealProcesses(nodes, clients []string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.runPreFaultCleanups()
+func (i *Injector) HealProcesses(nodes, clients []string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.runPreFaultCleanups()
 	names := slices.Concat(nodes, clients)
 	isHealed := func(name string) bool { return slices.Contains(names, name) }
-	for _, link := range slices.SortedFunc(maps.Keys(o.cutLinks), compareLinks) {
+	for _, link := range slices.SortedFunc(maps.Keys(i.cutLinks), compareLinks) {
 		if isHealed(link.from) && isHealed(link.to) {
-			delete(o.cutLinks, link)
-			o.recordErrLocked(o.target.RestoreLink(link.from, link.to))
+			delete(i.cutLinks, link)
+			i.recordErrLocked(i.target.RestoreLink(link.from, link.to))
 		}
 	}
-	for _, link := range slices.SortedFunc(maps.Keys(o.linkQuality.overrideMap), compareLinks) {
+	for _, link := range slices.SortedFunc(maps.Keys(i.linkQuality.overrideMap), compareLinks) {
 		if isHealed(link.from) && isHealed(link.to) || IsClient(link.from) || IsClient(link.to) {
-			o.recordErrLocked(o.linkQuality.clearOverrides(link))
+			i.recordErrLocked(i.linkQuality.clearOverrides(link))
 		}
 	}
 	for _, name := range names {
-		o.healProcessLocked(name)
+		i.healProcessLocked(name)
 	}
 	// Stop the simulated load from other principals, or the leader could legitimately keep rejecting requests.
-	for _, node := range slices.Sorted(maps.Keys(o.preemptions.overrideMap)) {
-		if newestState(o.preemptions.statesOf(node), Preemption{}).ExhaustedResources != 0 {
-			o.recordErrLocked(o.preemptions.clearOverrides(node))
+	for _, node := range slices.Sorted(maps.Keys(i.preemptions.overrideMap)) {
+		if newestState(i.preemptions.statesOf(node), Preemption{}).ExhaustedResources != 0 {
+			i.recordErrLocked(i.preemptions.clearOverrides(node))
 		}
 	}
 }
 
-func (o *Injector) healProcessLocked(name string) {
-	o.recordErrLocked(o.diskQuality.clearOverrides(name))
-	o.recordErrLocked(o.clockRates.clearOverrides(name))
-	o.recordErrLocked(o.preemptions.clearOverrides(name))
-	if o.pausedProcesses.hasKey(name) {
-		delete(o.pausedProcesses, name)
-		o.resumeLocked(name)
+func (i *Injector) healProcessLocked(name string) {
+	i.recordErrLocked(i.diskQuality.clearOverrides(name))
+	i.recordErrLocked(i.clockRates.clearOverrides(name))
+	i.recordErrLocked(i.preemptions.clearOverrides(name))
+	if i.pausedProcesses.hasKey(name) {
+		delete(i.pausedProcesses, name)
+		i.resumeLocked(name)
 	}
-	delete(o.keptDownProcesses, name)
-	if o.swappedDisks.hasKey(name) {
-		o.swapDiskLocked(0, name, DiskOriginal)
+	delete(i.keptDownProcesses, name)
+	if i.swappedDisks.hasKey(name) {
+		i.swapDiskLocked(0, name, DiskOriginal)
 		return
 	}
-	o.startLocked(name)
+	i.startLocked(name)
 }

@@ -12,38 +12,38 @@ type faultOverride[V any] struct {
 }
 
 // set records a fault's state for key as the newest one, replacing any earlier state from that fault.
-func (h overrideMap[K, V]) set(key K, faultID int, state V) {
-	h.remove(key, faultID)
-	h[key] = append(h[key], faultOverride[V]{faultID, state})
+func (m overrideMap[K, V]) set(key K, faultID int, state V) {
+	m.remove(key, faultID)
+	m[key] = append(m[key], faultOverride[V]{faultID, state})
 }
 
 // remove removes the state that a fault set for key, and reports whether there was one.
-func (h overrideMap[K, V]) remove(key K, faultID int) bool {
-	before := len(h[key])
-	remaining := slices.DeleteFunc(h[key], func(o faultOverride[V]) bool { return o.faultID == faultID })
+func (m overrideMap[K, V]) remove(key K, faultID int) bool {
+	before := len(m[key])
+	remaining := slices.DeleteFunc(m[key], func(o faultOverride[V]) bool { return o.faultID == faultID })
 	if len(remaining) == 0 {
-		delete(h, key)
+		delete(m, key)
 	} else {
-		h[key] = remaining
+		m[key] = remaining
 	}
 	return len(remaining) < before
 }
 
 // statesOf returns the active states for key, oldest first.
-func (h overrideMap[K, V]) statesOf(key K) []V {
+func (m overrideMap[K, V]) statesOf(key K) []V {
 	var states []V
-	for _, o := range h[key] {
+	for _, o := range m[key] {
 		states = append(states, o.state)
 	}
 	return states
 }
 
 // hasKey reports whether any fault currently affects key.
-func (h overrideMap[K, V]) hasKey(key K) bool { return len(h[key]) > 0 }
+func (m overrideMap[K, V]) hasKey(key K) bool { return len(m[key]) > 0 }
 
 // hasFault reports whether the given fault still affects at least one key.
-func (h overrideMap[K, V]) hasFault(faultID int) bool {
-	for _, overrides := range h {
+func (m overrideMap[K, V]) hasFault(faultID int) bool {
+	for _, overrides := range m {
 		if slices.ContainsFunc(overrides, func(o faultOverride[V]) bool { return o.faultID == faultID }) {
 			return true
 		}
@@ -51,8 +51,8 @@ func (h overrideMap[K, V]) hasFault(faultID int) bool {
 	return false
 }
 
-func (h overrideMap[K, V]) anyKeyMatches(match func(key K) bool) bool {
-	for key := range h {
+func (m overrideMap[K, V]) anyKeyMatches(match func(key K) bool) bool {
+	for key := range m {
 		if match(key) {
 			return true
 		}
@@ -72,34 +72,34 @@ func newTargetSetting[K comparable, V any](apply func(key K, states []V) error) 
 }
 
 // addOverride applies state to key until the fault heals or calls removeOverride.
-func (p *targetSetting[K, V]) addOverride(in *Injection, key K, state V, affected ...string) {
+func (s *targetSetting[K, V]) addOverride(in *Injection, key K, state V, affected ...string) {
 	o := in.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(affected) > 0 {
 		o.runPreFaultCleanups(affected...)
 	}
-	p.set(key, in.id, state)
-	o.recordErrLocked(p.applyStates(key, p.statesOf(key)))
-	in.addUndo(p, key, func() { p.removeOverride(in, key) })
+	s.set(key, in.id, state)
+	o.recordErrLocked(s.applyStates(key, s.statesOf(key)))
+	in.addUndo(s, key, func() { s.removeOverride(in, key) })
 }
 
 // removeOverride removes a fault's state for key and reapplies the remaining states.
-func (p *targetSetting[K, V]) removeOverride(in *Injection, key K) {
+func (s *targetSetting[K, V]) removeOverride(in *Injection, key K) {
 	in.injector.mu.Lock()
 	defer in.injector.mu.Unlock()
-	if p.remove(key, in.id) {
-		in.injector.recordErrLocked(p.applyStates(key, p.statesOf(key)))
+	if s.remove(key, in.id) {
+		in.injector.recordErrLocked(s.applyStates(key, s.statesOf(key)))
 	}
 }
 
 // clearOverrides removes all states for key. The caller must hold Injector.mu.
-func (p *targetSetting[K, V]) clearOverrides(key K) error {
-	if !p.hasKey(key) {
+func (s *targetSetting[K, V]) clearOverrides(key K) error {
+	if !s.hasKey(key) {
 		return nil
 	}
-	delete(p.overrideMap, key)
-	return p.applyStates(key, nil)
+	delete(s.overrideMap, key)
+	return s.applyStates(key, nil)
 }
 
 // newestState returns the newest state, or initial if there is none.

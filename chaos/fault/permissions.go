@@ -114,30 +114,30 @@ func checkLockPath(path string) error {
 	return nil
 }
 
-func (f *aclParams) accessList() AccessList {
+func (p *aclParams) accessList() AccessList {
 	var l AccessList
 	addRule := func(principal, path string, permission uint8) {
 		if permission != 0 {
 			l.Rules = append(l.Rules, AccessRule{principal, path, permissionNames[permission]})
 		}
 	}
-	if f.path != "/" || principalNames[f.principal] != allClientsPattern { // otherwise both rules would be the same
-		addRule(principalNames[f.principal], f.path, f.pathPermission)
+	if p.path != "/" || principalNames[p.principal] != allClientsPattern { // otherwise both rules would be the same
+		addRule(principalNames[p.principal], p.path, p.pathPermission)
 	}
-	if sibling, ok := lookalikePaths[f.path]; ok {
-		addRule(principalNames[f.principal], sibling, f.siblingPermission)
+	if sibling, ok := lookalikePaths[p.path]; ok {
+		addRule(principalNames[p.principal], sibling, p.siblingPermission)
 	}
-	addRule(allClientsPattern, "/", f.globalPermission)
-	if f.maxSessions+f.maxLocks+f.maxWaiters > 0 {
+	addRule(allClientsPattern, "/", p.globalPermission)
+	if p.maxSessions+p.maxLocks+p.maxWaiters > 0 {
 		l.Quotas = append(l.Quotas, AccessQuota{
-			Principal: allClientsPattern, MaxSessions: uint32(f.maxSessions), MaxLocks: uint32(f.maxLocks), MaxWaiters: uint32(f.maxWaiters),
+			Principal: allClientsPattern, MaxSessions: uint32(p.maxSessions), MaxLocks: uint32(p.maxLocks), MaxWaiters: uint32(p.maxWaiters),
 		})
 	}
-	if f.maxNamespaceLocks > 0 {
-		l.Quotas = append(l.Quotas, AccessQuota{Namespace: "/", MaxLocks: uint32(f.maxNamespaceLocks)})
+	if p.maxNamespaceLocks > 0 {
+		l.Quotas = append(l.Quotas, AccessQuota{Namespace: "/", MaxLocks: uint32(p.maxNamespaceLocks)})
 	}
-	if f.revokedPrincipal != 0 {
-		l.RevokedPrincipal = revokedPrincipalNames[f.revokedPrincipal]
+	if p.revokedPrincipal != 0 {
+		l.RevokedPrincipal = revokedPrincipalNames[p.revokedPrincipal]
 	}
 	return l
 }
@@ -159,18 +159,18 @@ func (in *Injection) applyACL(list AccessList) {
 }
 
 // ClearACL removes any ACL set by a fault, retrying until it succeeds or times out.
-func (o *Injector) ClearACL(ctx context.Context) {
-	if o.aclWasSet {
-		o.retryUntilDone(ctx, func(ctx context.Context) error { return o.target.SetACL(ctx, AccessList{}) })
+func (i *Injector) ClearACL(ctx context.Context) {
+	if i.aclWasSet {
+		i.retryUntilDone(ctx, func(ctx context.Context) error { return i.target.SetACL(ctx, AccessList{}) })
 	}
 }
 
 // retryUntilDone retries an operator request until it succeeds or times out.
-func (o *Injector) retryUntilDone(ctx context.Context, request func(context.Context) error) {
+func (i *Injector) retryUntilDone(ctx context.Context, request func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*membershipTimeout)
 	defer cancel()
 	for request(ctx) != nil {
-		if o.target.WaitUntil(ctx, o.target.Now()+membershipTimeout/20) != nil {
+		if i.target.WaitUntil(ctx, i.target.Now()+membershipTimeout/20) != nil {
 			return
 		}
 	}

@@ -93,13 +93,13 @@ func injectRestoreTwice(in *Injection, _ paramValues) error {
 // restoreCluster starts a new epoch and restarts the members, except those held down by a fault. Every node
 // that has not lost its disk or been replaced becomes a member, even if it was removed earlier. It
 // returns false if the remaining disks might be missing committed entries.
-func (o *Injector) restoreCluster(faultID int, r *RestoreSpec) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.runPreFaultCleanups()
+func (i *Injector) restoreCluster(faultID int, r *RestoreSpec) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.runPreFaultCleanups()
 	voters, intactVoters := 0, 0
-	for _, n := range o.target.Nodes() {
-		hasData := o.hasIntactDiskLocked(n.Name) && !o.unusedSpares[n.Name]
+	for _, n := range i.target.Nodes() {
+		hasData := i.hasIntactDiskLocked(n.Name) && !i.unusedSpares[n.Name]
 		if n.IsVoter {
 			voters++
 		}
@@ -109,25 +109,25 @@ func (o *Injector) restoreCluster(faultID int, r *RestoreSpec) bool {
 		if hasData {
 			r.SourceNodes = append(r.SourceNodes, n.Name)
 		}
-		if !o.dataLossNodes[n.Name] && !o.retiredNodes[n.Name] && !o.unusedSpares[n.Name] {
+		if !i.dataLossNodes[n.Name] && !i.retiredNodes[n.Name] && !i.unusedSpares[n.Name] {
 			r.Members = append(r.Members, n.Name)
 		}
 	}
-	if intactVoters <= voters/2 || !slices.Contains(r.SourceNodes, r.Node) || o.cluster.Federated && !o.target.IsSafeToRestore(*r) {
+	if intactVoters <= voters/2 || !slices.Contains(r.SourceNodes, r.Node) || i.cluster.Federated && !i.target.IsSafeToRestore(*r) {
 		return false
 	}
-	o.membershipChanged = true
-	clear(o.copiedDisks)
-	o.recordErrLocked(o.target.Restore(*r))
+	i.membershipChanged = true
+	clear(i.copiedDisks)
+	i.recordErrLocked(i.target.Restore(*r))
 	for _, name := range r.Members {
-		delete(o.pausedProcesses, name)
-		delete(o.swappedDisks, name)
-		delete(o.wipedDisks, name)
+		delete(i.pausedProcesses, name)
+		delete(i.swappedDisks, name)
+		delete(i.wipedDisks, name)
 		if name == r.UnerasedNode {
-			o.swappedDisks.set(name, faultID, DiskOldCopy)
+			i.swappedDisks.set(name, faultID, DiskOldCopy)
 		}
-		if !o.keptDownProcesses.hasKey(name) {
-			o.startLocked(name)
+		if !i.keptDownProcesses.hasKey(name) {
+			i.startLocked(name)
 		}
 	}
 	return true

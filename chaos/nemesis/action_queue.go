@@ -14,16 +14,16 @@ type timedAction struct {
 	run   func()
 }
 
-func (t *actionQueue) push(at time.Duration, do func()) {
-	i := sort.Search(len(*t), func(i int) bool { return (*t)[i].dueAt > at })
-	*t = slices.Insert(*t, i, timedAction{at, do})
+func (q *actionQueue) push(at time.Duration, do func()) {
+	i := sort.Search(len(*q), func(i int) bool { return (*q)[i].dueAt > at })
+	*q = slices.Insert(*q, i, timedAction{at, do})
 }
 
 // nextDueAt returns when the earliest action is due. The queue must not be empty.
-func (t *actionQueue) nextDueAt() time.Duration { return (*t)[0].dueAt }
+func (q *actionQueue) nextDueAt() time.Duration { return (*q)[0].dueAt }
 
-func (t *actionQueue) pop() func() {
-	first := (*t)[0]
-	*t = (*t)[1:]
+func (q *actionQueue) pop() func() {
+	first := (*q)[0]
+	*q = (*q)[1:]
 	return first.run
 }

@@ -53,28 +53,28 @@ func (n *Nemesis) ReportEvent(event fault.Event, source string) {
 	e.armedFaults = remaining
 }
 
-func (e *triggerTracker) addArmedFault(f plan.Fault) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.armedFaults = append(e.armedFaults, armedFault{Fault: f})
+func (t *triggerTracker) addArmedFault(f plan.Fault) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.armedFaults = append(t.armedFaults, armedFault{Fault: f})
 }
 
 // waitForTriggers blocks until the given true time or until faults are triggered, and returns the triggered faults.
-func (e *triggerTracker) waitForTriggers(ctx context.Context, target fault.ReferenceClock, until time.Duration) ([]armedFault, error) {
+func (t *triggerTracker) waitForTriggers(ctx context.Context, target fault.ReferenceClock, until time.Duration) ([]armedFault, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	e.mu.Lock()
-	e.cancelWait = cancel
-	if len(e.triggeredFaults) > 0 {
+	t.mu.Lock()
+	t.cancelWait = cancel
+	if len(t.triggeredFaults) > 0 {
 		cancel(errTriggered)
 	}
-	e.mu.Unlock()
+	t.mu.Unlock()
 	if err := target.WaitUntil(ctx, until); err != nil && !errors.Is(err, errTriggered) {
 		return nil, err
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	triggered := e.triggeredFaults
-	e.triggeredFaults = nil
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	triggered := t.triggeredFaults
+	t.triggeredFaults = nil
 	return triggered, nil
 }

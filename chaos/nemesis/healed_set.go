@@ -22,8 +22,8 @@ type HealedSet struct {
 // healed. Faults alone never cause this.
 var ErrNoQuorum = errors.New("nemesis: too many voters have lost their data to form a quorum")
 
-func (c HealedSet) contains(name string) bool {
-	return slices.Contains(c.Nodes, name) || slices.Contains(c.Clients, name)
+func (s HealedSet) contains(name string) bool {
+	return slices.Contains(s.Nodes, name) || slices.Contains(s.Clients, name)
 }
 
 func (n *Nemesis) pickHealedSet() (HealedSet, error) {
@@ -87,10 +87,10 @@ func (c targetCluster) filterOwnNodes(names []string) (own []string) {
 }
 
 // UnfinishedClients returns the core clients that have not finished, and whether any client is running.
-func (c HealedSet) UnfinishedClients(clients []fault.ClientState) (names []string, anyRunning bool) {
+func (s HealedSet) UnfinishedClients(clients []fault.ClientState) (names []string, anyRunning bool) {
 	for _, client := range clients {
 		anyRunning = anyRunning || client.Running
-		if slices.Contains(c.Clients, client.Name) && !client.Done {
+		if slices.Contains(s.Clients, client.Name) && !client.Done {
 			names = append(names, client.Name)
 		}
 	}
@@ -101,11 +101,11 @@ func (c HealedSet) UnfinishedClients(clients []fault.ClientState) (names []strin
 // not healed, nodes partitioned from it are excluded, because they cannot catch up and the cluster
 // works without them. Pass an empty leader if there is none. isCut reports whether two nodes are
 // partitioned in either direction.
-func (c HealedSet) LaggingNodes(nodes []fault.NodeState, lastIndex uint64, leader string, isCut func(a, b string) bool) []string {
-	leaderUnhealed := leader != "" && !slices.Contains(c.Nodes, leader)
+func (s HealedSet) LaggingNodes(nodes []fault.NodeState, lastIndex uint64, leader string, isCut func(a, b string) bool) []string {
+	leaderUnhealed := leader != "" && !slices.Contains(s.Nodes, leader)
 	var names []string
 	for _, n := range nodes {
-		if !slices.Contains(c.Nodes, n.Name) || !n.IsMember || n.Running && n.AppliedIndex >= lastIndex {
+		if !slices.Contains(s.Nodes, n.Name) || !n.IsMember || n.Running && n.AppliedIndex >= lastIndex {
 			continue
 		}
 		if leaderUnhealed && isCut(n.Name, leader) {

@@ -21,9 +21,9 @@ func (linkLeakingTarget) RestoreLink(string, string) error { return nil }
 // strayResumeTarget simulates a fault that resumes a process it never paused.
 type strayResumeTarget struct{ *fakeTarget }
 
-func (c strayResumeTarget) RestoreLink(from, to string) error {
-	_ = c.Resume("n1")
-	return c.fakeTarget.RestoreLink(from, to)
+func (s strayResumeTarget) RestoreLink(from, to string) error {
+	_ = s.Resume("n1")
+	return s.fakeTarget.RestoreLink(from, to)
 }
 
 // TestFakeDetectsBadCleanup verifies that missing and spurious cleanup are both detected.

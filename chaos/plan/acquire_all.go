@@ -95,14 +95,14 @@ func (p Plan) HasMultiLockRequests() bool {
 
 // String returns the path, followed by the mode or permits unless the lock is exclusive, such as
 // /a, /b:shared, /c:2of5.
-func (w LockRequest) String() string {
+func (r LockRequest) String() string {
 	switch {
-	case w.Permits > 0:
-		return fmt.Sprintf("%s:%dof%d", w.Path, w.Permits, w.TotalPermits)
-	case w.Mode != ModeExclusive:
-		return w.Path + ":" + w.Mode.String()
+	case r.Permits > 0:
+		return fmt.Sprintf("%s:%dof%d", r.Path, r.Permits, r.TotalPermits)
+	case r.Mode != ModeExclusive:
+		return r.Path + ":" + r.Mode.String()
 	}
-	return w.Path
+	return r.Path
 }
 
 // parseLockRequest is the inverse of String.

@@ -25,8 +25,8 @@ type ProbeWrite struct {
 	ValueSize int
 }
 
-func (a *ProbeWrite) fields() []planfield.Field {
-	return []planfield.Field{planfield.Int("size", &a.ValueSize, 1, 4000, 3000)}
+func (w *ProbeWrite) fields() []planfield.Field {
+	return []planfield.Field{planfield.Int("size", &w.ValueSize, 1, 4000, 3000)}
 }
 
 // ForClient returns the settings that apply to a client process.
@@ -59,9 +59,9 @@ func (s Settings) MaxOutage() time.Duration {
 
 // addCanary adds the canary client and starts the run with a single long fault. Regular faults overlap or
 // heal too quickly to show whether the cluster can recover on its own.
-func (d *generator) addCanary(r *rand.Rand) {
+func (g *generator) addCanary(r *rand.Rand) {
 	const interval, maxLength = 300 * time.Millisecond, 15 * time.Second
-	s := &d.plan.Settings
+	s := &g.plan.Settings
 	spec := randomMinorityFault(r, s.Transport)
 	if strings.HasPrefix(spec, "drop-large-packets") || spec == "lower-mtu" { // tiny buffers never fill a packet
 		s.TinyLimits, s.StreamWindow = tinylimits.Overrides{}, DefaultSettings().StreamWindow
@@ -70,14 +70,14 @@ func (d *generator) addCanary(r *rand.Rand) {
 	if s.hasTinyStreamBuffers() {
 		probe.ValueSize = 1
 	}
-	d.plan.Workers = append(d.plan.Workers, Worker{Client: CanaryClient, Name: "w1", Steps: []Step{{ThinkTime: interval, Action: probe}}})
+	g.plan.Workers = append(g.plan.Workers, Worker{Client: CanaryClient, Name: "w1", Steps: []Step{{ThinkTime: interval, Action: probe}}})
 	s.MaxSessions = min(s.MaxSessions+1, DefaultSettings().MaxSessions)
-	if s.Voters < 3 || d.opts.Duration > 0 {
+	if s.Voters < 3 || g.opts.Duration > 0 {
 		return
 	}
 	length := min(2*s.MaxOutage(), maxLength).Round(time.Second)
-	d.postponeFaults(length + time.Second)
-	d.addFault(minFaultStart+logUniformTime(r, time.Millisecond, time.Second), length, spec)
+	g.postponeFaults(length + time.Second)
+	g.addFault(minFaultStart+logUniformTime(r, time.Millisecond, time.Second), length, spec)
 }
 
 // hasTinyStreamBuffers reports whether the stream buffers are so small that sending a few kilobytes takes

@@ -21,14 +21,14 @@ type HTTPSession struct {
 	LetExpire bool
 }
 
-func (a *HTTPSession) fields() []planfield.Field {
+func (h *HTTPSession) fields() []planfield.Field {
 	return []planfield.Field{
-		pathField("path", &a.Path, "/a"),
-		planfield.Enum("mode", &a.Mode, modeNames, ModeExclusive),
-		planfield.Duration("wait", &a.MaxWait, 0, maxDuration, 0),
-		planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
-		planfield.Int("times", &a.AcquireCycles, 1, 1000, 1),
-		planfield.Bool("follows", &a.FollowEvents), planfield.Bool("repeats", &a.ResendRequests), planfield.Bool("abandons", &a.LetExpire),
+		pathField("path", &h.Path, "/a"),
+		planfield.Enum("mode", &h.Mode, modeNames, ModeExclusive),
+		planfield.Duration("wait", &h.MaxWait, 0, maxDuration, 0),
+		planfield.Duration("keep", &h.HoldFor, 0, maxDuration, 0),
+		planfield.Int("times", &h.AcquireCycles, 1, 1000, 1),
+		planfield.Bool("follows", &h.FollowEvents), planfield.Bool("repeats", &h.ResendRequests), planfield.Bool("abandons", &h.LetExpire),
 	}
 }
 
@@ -63,16 +63,16 @@ var batchKindNames = []string{BatchPipeline: "pipeline", BatchScript: "script", 
 // firstRedisProgramKey is the first key number used by programs. It is chosen to avoid the keys used by generated RedisKeys steps.
 const firstRedisProgramKey = 100
 
-func (a *RedisProgram) fields() []planfield.Field {
+func (p *RedisProgram) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.Enum("form", &a.BatchKind, batchKindNames, BatchPipeline),
-		planfield.Int("first", &a.FirstKey, 0, 1000, firstRedisProgramKey),
-		planfield.Int("count", &a.KeyCount, 1, maxLocksPerRequest, 1),
-		planfield.Int("db", &a.DB, 0, 1, 0),
-		planfield.Int("length", &a.MaxCommands, 1, 32, 1),
-		planfield.Duration("timeout", &a.Timeout, time.Millisecond, maxDuration, 3*time.Second),
-		planfield.Duration("pause", &a.PauseBeforeBatch, 0, maxDuration, 0),
-		planfield.Bool("roams", &a.RotateNodes), planfield.Bool("resp3", &a.RESP3),
+		planfield.Enum("form", &p.BatchKind, batchKindNames, BatchPipeline),
+		planfield.Int("first", &p.FirstKey, 0, 1000, firstRedisProgramKey),
+		planfield.Int("count", &p.KeyCount, 1, maxLocksPerRequest, 1),
+		planfield.Int("db", &p.DB, 0, 1, 0),
+		planfield.Int("length", &p.MaxCommands, 1, 32, 1),
+		planfield.Duration("timeout", &p.Timeout, time.Millisecond, maxDuration, 3*time.Second),
+		planfield.Duration("pause", &p.PauseBeforeBatch, 0, maxDuration, 0),
+		planfield.Bool("roams", &p.RotateNodes), planfield.Bool("resp3", &p.RESP3),
 	}
 }
 
@@ -80,8 +80,8 @@ func (a *RedisProgram) fields() []planfield.Field {
 // finish.
 type GatewayBurst struct{ RedisCallers, HTTPCallers int }
 
-func (a *GatewayBurst) fields() []planfield.Field {
-	return []planfield.Field{planfield.Int("redis", &a.RedisCallers, 0, 32, 0), planfield.Int("http", &a.HTTPCallers, 0, 32, 0)}
+func (b *GatewayBurst) fields() []planfield.Field {
+	return []planfield.Field{planfield.Int("redis", &b.RedisCallers, 0, 32, 0), planfield.Int("http", &b.HTTPCallers, 0, 32, 0)}
 }
 
 // UsesRedis reports whether the plan uses the Redis API.

@@ -136,57 +136,57 @@ type generator struct {
 }
 
 // buildMixedScene generates the settings, workload and clocks for SceneMixed.
-func (d *generator) buildMixedScene() {
-	d.randomizeCluster(random.New(d.seed, random.StreamGenCluster, streamCluster))
-	d.randomizeSettings(random.New(d.seed, random.StreamGenSettings, streamSettings))
-	d.compactLogAggressively(random.New(d.seed, random.StreamGenCluster, streamLogCompaction))
-	d.addMainWorkload(random.New(d.seed, random.StreamGenWorkload, streamWorkload))
-	d.addNamespaceRules(random.New(d.seed, random.StreamGenWorkload, streamNamespaceRules))
-	d.addLeaseWorkers(random.New(d.seed, random.StreamGenWorkload, streamLeases))
-	d.addUncontendedWriter()
-	d.addRedisKeyWorkers(random.New(d.seed, random.StreamGenWorkload, streamRedisKeys))
-	d.addCacheWorkers(random.New(d.seed, random.StreamGenWorkload, streamCaches))
-	d.addHTTPSessionWorkers(random.New(d.seed, random.StreamGenWorkload, streamHTTPSessions))
-	d.addRedisProgramWorkers(random.New(d.seed, random.StreamGenWorkload, streamRedisPrograms))
-	d.addSharedHandleWorkers(random.New(d.seed, random.StreamGenWorkload, streamLockHandles))
-	d.chooseFinalAPICheck(random.New(d.seed, random.StreamGenWorkload, streamFinalAPICheck))
-	d.chooseTinyLimits(random.New(d.seed, random.StreamGenSettings, streamTinyLimits))
-	if n := random.SplitMix64(d.seed ^ hashName("principals")); n%3 == 0 {
-		d.plan.Settings.PrincipalCount = 2 + int(n/3%2)
+func (g *generator) buildMixedScene() {
+	g.randomizeCluster(random.New(g.seed, random.StreamGenCluster, streamCluster))
+	g.randomizeSettings(random.New(g.seed, random.StreamGenSettings, streamSettings))
+	g.compactLogAggressively(random.New(g.seed, random.StreamGenCluster, streamLogCompaction))
+	g.addMainWorkload(random.New(g.seed, random.StreamGenWorkload, streamWorkload))
+	g.addNamespaceRules(random.New(g.seed, random.StreamGenWorkload, streamNamespaceRules))
+	g.addLeaseWorkers(random.New(g.seed, random.StreamGenWorkload, streamLeases))
+	g.addUncontendedWriter()
+	g.addRedisKeyWorkers(random.New(g.seed, random.StreamGenWorkload, streamRedisKeys))
+	g.addCacheWorkers(random.New(g.seed, random.StreamGenWorkload, streamCaches))
+	g.addHTTPSessionWorkers(random.New(g.seed, random.StreamGenWorkload, streamHTTPSessions))
+	g.addRedisProgramWorkers(random.New(g.seed, random.StreamGenWorkload, streamRedisPrograms))
+	g.addSharedHandleWorkers(random.New(g.seed, random.StreamGenWorkload, streamLockHandles))
+	g.chooseFinalAPICheck(random.New(g.seed, random.StreamGenWorkload, streamFinalAPICheck))
+	g.chooseTinyLimits(random.New(g.seed, random.StreamGenSettings, streamTinyLimits))
+	if n := random.SplitMix64(g.seed ^ hashName("principals")); n%3 == 0 {
+		g.plan.Settings.PrincipalCount = 2 + int(n/3%2)
 	}
-	d.plan.Settings.ReadFromNearestNode = random.SplitMix64(d.seed^hashName("nearest-reads"))%5 == 0
-	d.plan.Settings.CloseConnsOnExit = random.SplitMix64(d.seed^hashName("hang-up"))%3 == 0
-	d.addEdgeCaseWorkers(random.New(d.seed, random.StreamGenWorkload, streamEdgeCaseWorkers))
-	d.addContentionProfile(random.New(d.seed, random.StreamGenWorkload, streamContentionProfile))
-	if d.opts.allowExtraWorkers() {
-		d.addMisbehavingWorkers(random.New(d.seed, random.StreamGenWorkload, streamMisbehavingWorkers), "/rogue")
+	g.plan.Settings.ReadFromNearestNode = random.SplitMix64(g.seed^hashName("nearest-reads"))%5 == 0
+	g.plan.Settings.CloseConnsOnExit = random.SplitMix64(g.seed^hashName("hang-up"))%3 == 0
+	g.addEdgeCaseWorkers(random.New(g.seed, random.StreamGenWorkload, streamEdgeCaseWorkers))
+	g.addContentionProfile(random.New(g.seed, random.StreamGenWorkload, streamContentionProfile))
+	if g.opts.allowExtraWorkers() {
+		g.addMisbehavingWorkers(random.New(g.seed, random.StreamGenWorkload, streamMisbehavingWorkers), "/rogue")
 	}
-	d.addRateLimitsAndJobs(random.New(d.seed, random.StreamGenWorkload, streamRateLimitsAndJobs))
-	d.addClockSkew(random.New(d.seed, random.StreamGenClocks, streamClocks))
+	g.addRateLimitsAndJobs(random.New(g.seed, random.StreamGenWorkload, streamRateLimitsAndJobs))
+	g.addClockSkew(random.New(g.seed, random.StreamGenClocks, streamClocks))
 }
 
 // buildIdleScene generates a cluster with a single idle session.
-func (d *generator) buildIdleScene() {
-	d.plan.Settings.Duration = 5 * time.Minute
+func (g *generator) buildIdleScene() {
+	g.plan.Settings.Duration = 5 * time.Minute
 	// Raft heartbeats dominate the cost of simulating an idle cluster, so send them less often.
-	d.plan.Settings.HeartbeatTimeout = 2 * time.Second
-	d.plan.Settings.CommitTimeout = 200 * time.Millisecond
-	d.plan.Workers = []Worker{{Client: "c1", Name: "w1", Iterations: 1, Steps: []Step{{Action: withDefaults(new(OpenSession))}}}}
+	g.plan.Settings.HeartbeatTimeout = 2 * time.Second
+	g.plan.Settings.CommitTimeout = 200 * time.Millisecond
+	g.plan.Workers = []Worker{{Client: "c1", Name: "w1", Iterations: 1, Steps: []Step{{Action: withDefaults(new(OpenSession))}}}}
 }
 
 // chooseTransport sets the transport. It also randomizes log segment settings for all QUIC runs and a quarter
 // of the others.
-func (d *generator) chooseTransport() {
-	d.plan.Settings.Transport = cmp.Or(d.opts.Transport, d.plan.Settings.Transport)
-	r := random.New(d.seed, random.StreamGenCluster, streamSmallSegmentsChoice)
-	if d.opts.Scene == SceneMixed && (d.opts.Transport >= TransportQUIC || random.OneIn(r, 4)) {
-		d.shrinkLogSegments(random.New(d.seed, random.StreamGenCluster, streamLogSegments))
+func (g *generator) chooseTransport() {
+	g.plan.Settings.Transport = cmp.Or(g.opts.Transport, g.plan.Settings.Transport)
+	r := random.New(g.seed, random.StreamGenCluster, streamSmallSegmentsChoice)
+	if g.opts.Scene == SceneMixed && (g.opts.Transport >= TransportQUIC || random.OneIn(r, 4)) {
+		g.shrinkLogSegments(random.New(g.seed, random.StreamGenCluster, streamLogSegments))
 	}
 }
 
 // shrinkLogSegments shrinks the log segments so that most runs rotate and delete some.
-func (d *generator) shrinkLogSegments(r *rand.Rand) {
-	s := &d.plan.Settings
+func (g *generator) shrinkLogSegments(r *rand.Rand) {
+	s := &g.plan.Settings
 	smallSegments, snapshotOften := random.OneIn(r, 2), random.OneIn(r, 2)
 	size := logUniformInt(r, 4<<10, 16<<10)
 	threshold := logUniformInt(r, 4, 64)
@@ -203,8 +203,8 @@ func (d *generator) shrinkLogSegments(r *rand.Rand) {
 }
 
 // compactLogAggressively applies to some runs, so that lagging nodes need a snapshot.
-func (d *generator) compactLogAggressively(r *rand.Rand) {
-	s := &d.plan.Settings
+func (g *generator) compactLogAggressively(r *rand.Rand) {
+	s := &g.plan.Settings
 	threshold := logUniformInt(r, 2, 64)
 	trailing := logUniformInt(r, 1, 8)
 	interval := logUniformTime(r, 50*time.Millisecond, time.Second)
@@ -217,13 +217,13 @@ func (d *generator) compactLogAggressively(r *rand.Rand) {
 
 // livenessTimeout returns the timeout for the final phase. It allows for several elections, client backoff,
 // and the longest TTLs, holds and delays.
-func (d *generator) livenessTimeout() time.Duration {
-	s := d.plan.Settings
+func (g *generator) livenessTimeout() time.Duration {
+	s := g.plan.Settings
 	longest := s.TTL
-	for _, a := range ActionsOfType[*OpenSession](d.plan) {
+	for _, a := range ActionsOfType[*OpenSession](g.plan) {
 		longest = max(longest, a.TTL)
 	}
-	for _, a := range ActionsOfType[*Acquire](d.plan) {
+	for _, a := range ActionsOfType[*Acquire](g.plan) {
 		longest = max(longest, a.HoldLimit+a.LockDelay)
 	}
 	if s.FinalAPICheck {
@@ -233,38 +233,38 @@ func (d *generator) livenessTimeout() time.Duration {
 }
 
 // addClockSkew adds per-process clock drift and offsets to some plans.
-func (d *generator) addClockSkew(r *rand.Rand) {
+func (g *generator) addClockSkew(r *rand.Rand) {
 	var names []string
-	for _, n := range d.plan.Settings.Nodes() {
+	for _, n := range g.plan.Settings.Nodes() {
 		names = append(names, n.Name)
 	}
-	names = append(names, d.plan.Clients()...)
+	names = append(names, g.plan.Clients()...)
 	skewLevel := r.IntN(4)
 	for _, name := range names {
 		c := ClockSkew{Process: name}
 		randomDrift := random.Between(r, -fault.MaxDrift, fault.MaxDrift)
 		extremeDrift := random.Pick(r, -fault.MaxDrift, 0, fault.MaxDrift)
 		offset := logUniformTime(r, time.Millisecond, 30*24*time.Hour) * time.Duration(1-2*r.IntN(2))
-		if skewLevel >= 1 && (skewLevel < 3 && d.canSkewClock(name)) {
+		if skewLevel >= 1 && (skewLevel < 3 && g.canSkewClock(name)) {
 			c.Rate = randomDrift
 		}
-		if skewLevel == 3 && d.canSkewClock(name) {
+		if skewLevel == 3 && g.canSkewClock(name) {
 			c.Rate = extremeDrift
 		}
-		if skewLevel >= 2 && d.opts.Capabilities.Has(fault.CanJumpWallClock) {
+		if skewLevel >= 2 && g.opts.Capabilities.Has(fault.CanJumpWallClock) {
 			c.WallOffset = offset
 		}
 		if c.Rate != 0 || c.WallOffset != 0 {
-			d.plan.ClockSkews = append(d.plan.ClockSkews, c)
+			g.plan.ClockSkews = append(g.plan.ClockSkews, c)
 		}
 	}
 }
 
-func (d *generator) canSkewClock(name string) bool {
+func (g *generator) canSkewClock(name string) bool {
 	if fault.IsClient(name) {
-		return d.opts.Capabilities.Has(fault.CanSkewClientClocks)
+		return g.opts.Capabilities.Has(fault.CanSkewClientClocks)
 	}
-	return d.opts.Capabilities.Has(fault.CanSkewNodeClocks)
+	return g.opts.Capabilities.Has(fault.CanSkewNodeClocks)
 }
 
 // logUniformTime generates a duration from a logarithmic distribution and rounds it to three digits.

@@ -17,28 +17,28 @@ const (
 
 // addGatewayBursts adds bursts of gateway requests, and faults triggered by those bursts. Randomly timed faults
 // rarely hit a gateway with a request in flight.
-func (d *generator) addGatewayBursts(r *rand.Rand) {
-	opts, s := d.opts, d.plan.Settings
+func (g *generator) addGatewayBursts(r *rand.Rand) {
+	opts, s := g.opts, g.plan.Settings
 	if !opts.allowExtraWorkers() || !random.OneIn(r, gatewayBurstsOneIn) {
 		return
 	}
 	step := Step{ThinkTime: 1500 * time.Millisecond, Action: &GatewayBurst{RedisCallers: random.Between(r, 6, 10), HTTPCallers: random.Between(r, 4, 6)}}
-	d.plan.Workers = append(d.plan.Workers, Worker{Client: random.Pick(r, d.plan.Clients()...), Name: "w131", Steps: []Step{step}})
-	if len(d.plan.Faults) == 0 || len(opts.FaultKinds) > 0 {
+	g.plan.Workers = append(g.plan.Workers, Worker{Client: random.Pick(r, g.plan.Clients()...), Name: "w131", Steps: []Step{step}})
+	if len(g.plan.Faults) == 0 || len(opts.FaultKinds) > 0 {
 		return
 	}
 	for at := minFaultStart; at < s.Duration; at += logUniformTime(r, 6*time.Second, 12*time.Second) {
-		f := d.newGatewayBurstFault(r)
-		f.ID, f.StartAt = len(d.plan.Faults)+1, at
-		if fault.KindOf(f.Effect).AppliesTo(d.plan.FirstCluster()) {
-			d.plan.Faults = append(d.plan.Faults, f)
+		f := g.newGatewayBurstFault(r)
+		f.ID, f.StartAt = len(g.plan.Faults)+1, at
+		if fault.KindOf(f.Effect).AppliesTo(g.plan.FirstCluster()) {
+			g.plan.Faults = append(g.plan.Faults, f)
 		}
 	}
 }
 
 // newGatewayBurstFault generates a fault that loses or delays the responses to a gateway. Its requests still reach the other nodes.
-func (d *generator) newGatewayBurstFault(r *rand.Rand) Fault {
-	s := d.plan.Settings
+func (g *generator) newGatewayBurstFault(r *rand.Rand) Fault {
+	s := g.plan.Settings
 	f := Fault{Trigger: fault.EventGatewayBurst, Effect: fault.NewEffect("partition shape=one-way"), Duration: gatewayRetryTimeout + 3*s.HeartbeatTimeout + time.Second}
 	for _, field := range f.Effect.Fields() {
 		if field.Name == "is" {

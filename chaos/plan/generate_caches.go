@@ -17,12 +17,12 @@ const (
 )
 
 // addCacheWorkers adds readers for both cache types, and a writer for the guarded lock, if the plan writes values.
-func (d *generator) addCacheWorkers(r *rand.Rand) {
-	writes := ActionsOfType[*WriteValue](d.plan)
+func (g *generator) addCacheWorkers(r *rand.Rand) {
+	writes := ActionsOfType[*WriteValue](g.plan)
 	if len(writes) == 0 {
 		return
 	}
-	clients := d.plan.Clients()
+	clients := g.plan.Clients()
 	for _, client := range clients[:min(len(clients), maxCacheWorkers)] {
 		w := Worker{Client: client, Name: cacheWorkerName}
 		maxStale, guardTTL := logUniformTime(r, 100*time.Millisecond, 3*time.Second), logUniformTime(r, 300*time.Millisecond, 3*time.Second)
@@ -34,21 +34,21 @@ func (d *generator) addCacheWorkers(r *rand.Rand) {
 			}
 			w.Steps = append(w.Steps, Step{ThinkTime: logUniformTime(r, 10*time.Millisecond, 500*time.Millisecond), Action: a})
 		}
-		d.plan.Workers = append(d.plan.Workers, w)
+		g.plan.Workers = append(g.plan.Workers, w)
 	}
 	write := withDefaults(new(Acquire))
 	write.Path, write.ValueKind = guardedLockPath, ValuePersistent
 	write.HoldFor = 2 * time.Millisecond
 	step := Step{ThinkTime: logUniformTime(r, 200*time.Millisecond, 2*time.Second), Action: write}
-	d.plan.Workers = append(d.plan.Workers, Worker{Client: clients[len(clients)-1], Name: "w81", Steps: []Step{step}})
+	g.plan.Workers = append(g.plan.Workers, Worker{Client: clients[len(clients)-1], Name: "w81", Steps: []Step{step}})
 }
 
 // addConcurrentCacheReads makes several goroutines use each cache in half of the plans.
-func (d *generator) addConcurrentCacheReads(r *rand.Rand) {
+func (g *generator) addConcurrentCacheReads(r *rand.Rand) {
 	if random.OneIn(r, 2) {
 		return
 	}
-	for _, a := range ActionsOfType[*ReadValue](d.plan) {
+	for _, a := range ActionsOfType[*ReadValue](g.plan) {
 		if a.CacheStaleness > 0 || a.GuardTTL > 0 {
 			a.ExtraReaders = r.IntN(3)
 		}

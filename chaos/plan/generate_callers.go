@@ -17,21 +17,21 @@ const (
 )
 
 // addRandomWorker adds a worker with random steps, separated by pauses of up to think.
-func (d *generator) addRandomWorker(r *rand.Rand, w Worker, think time.Duration, newAction func() Action) {
+func (g *generator) addRandomWorker(r *rand.Rand, w Worker, think time.Duration, newAction func() Action) {
 	for range random.Between(r, 4, 8) {
 		w.Steps = append(w.Steps, Step{ThinkTime: logUniformTime(r, think/20, think), Action: newAction()})
 	}
-	d.plan.Workers = append(d.plan.Workers, w)
+	g.plan.Workers = append(g.plan.Workers, w)
 }
 
 // addHTTPSessionWorkers adds HTTP session workers, which compete with each other and with the rest of the workload.
-func (d *generator) addHTTPSessionWorkers(r *rand.Rand) {
-	if !d.opts.UseAllAPIs && !random.OneIn(r, httpSessionsOneIn) {
+func (g *generator) addHTTPSessionWorkers(r *rand.Rand) {
+	if !g.opts.UseAllAPIs && !random.OneIn(r, httpSessionsOneIn) {
 		return
 	}
-	_, locks := d.plan.RedisKeysAndLockPaths()
+	_, locks := g.plan.RedisKeysAndLockPaths()
 	for i := range 2 {
-		d.addRandomWorker(r, Worker{Client: random.Pick(r, d.plan.Clients()...), Name: numberedName("w", 101+i)}, 2*time.Second, func() Action {
+		g.addRandomWorker(r, Worker{Client: random.Pick(r, g.plan.Clients()...), Name: numberedName("w", 101+i)}, 2*time.Second, func() Action {
 			a := &HTTPSession{Path: "/http", Mode: ModeExclusive, AcquireCycles: random.Between(r, 1, 3)}
 			a.MaxWait, a.HoldFor = logUniformTime(r, 100*time.Millisecond, 4*time.Second), logUniformTime(r, 20*time.Millisecond, 2*time.Second)
 			setWithOneInNChance(r, 3, &a.Path, random.Pick(r, locks...))
@@ -49,13 +49,13 @@ func (d *generator) addHTTPSessionWorkers(r *rand.Rand) {
 }
 
 // addRedisProgramWorkers adds workers that send random Redis commands, and a Go client that competes for the same locks.
-func (d *generator) addRedisProgramWorkers(r *rand.Rand) {
-	if !d.opts.UseAllAPIs && !random.OneIn(r, redisProgramsOneIn) {
+func (g *generator) addRedisProgramWorkers(r *rand.Rand) {
+	if !g.opts.UseAllAPIs && !random.OneIn(r, redisProgramsOneIn) {
 		return
 	}
-	clients := d.plan.Clients()
+	clients := g.plan.Clients()
 	for i := range 3 {
-		d.addRandomWorker(r, Worker{Client: clients[i%len(clients)], Name: numberedName("w", 111+i)}, time.Second, func() Action {
+		g.addRandomWorker(r, Worker{Client: clients[i%len(clients)], Name: numberedName("w", 111+i)}, time.Second, func() Action {
 			a := withDefaults(new(RedisProgram))
 			a.BatchKind = random.Pick(r, BatchPipeline, BatchScript, BatchTransaction)
 			a.KeyCount, a.MaxCommands = random.Between(r, 1, contendedKeyCount), random.Pick(r, 2, 4, 6, 12)
@@ -66,23 +66,23 @@ func (d *generator) addRedisProgramWorkers(r *rand.Rand) {
 			return a
 		})
 	}
-	d.addRandomWorker(r, Worker{Client: random.Pick(r, clients...), Name: "w115"}, 6*time.Second, func() Action {
+	g.addRandomWorker(r, Worker{Client: random.Pick(r, clients...), Name: "w115"}, 6*time.Second, func() Action {
 		return randomRedisCompetitor(r, firstRedisProgramKey)
 	})
 }
 
 // addSharedHandleWorkers adds workers that share a lock handle between goroutines, hold many locks under one owner,
 // and use grants after releasing them.
-func (d *generator) addSharedHandleWorkers(r *rand.Rand) {
-	if !d.opts.UseAllAPIs && !random.OneIn(r, sharedHandlesOneIn) {
+func (g *generator) addSharedHandleWorkers(r *rand.Rand) {
+	if !g.opts.UseAllAPIs && !random.OneIn(r, sharedHandlesOneIn) {
 		return
 	}
-	for _, a := range ActionsOfType[*Acquire](d.plan) {
+	for _, a := range ActionsOfType[*Acquire](g.plan) {
 		a.UseAfterRelease = random.OneIn(r, 2)
 	}
 	const pathPrefix = "/many/lock"
-	client, size := random.Pick(r, d.plan.Clients()...), logUniformInt(r, 6, 40)
-	d.addRandomWorker(r, Worker{Client: client, Name: "w121"}, 4*time.Second, func() Action {
+	client, size := random.Pick(r, g.plan.Clients()...), logUniformInt(r, 6, 40)
+	g.addRandomWorker(r, Worker{Client: client, Name: "w121"}, 4*time.Second, func() Action {
 		a := &AcquireBurst{Path: pathPrefix, Mode: random.Pick(r, ModeExclusive, ModeExclusive, ModeShared), MaxWait: logUniformTime(r, 20*time.Millisecond, 2*time.Second)}
 		if random.OneIn(r, 4) {
 			a.RequestCount, a.OwnerCount = size, 1
@@ -94,7 +94,7 @@ func (d *generator) addSharedHandleWorkers(r *rand.Rand) {
 		setWithOneInNChance(r, 2, &a.Timeout, logUniformTime(r, time.Millisecond, 2*a.HoldFor))
 		return a
 	})
-	d.addRandomWorker(r, Worker{Client: client, Name: "w122", SessionOwner: "w121"}, 2*time.Second, func() Action {
+	g.addRandomWorker(r, Worker{Client: client, Name: "w122", SessionOwner: "w121"}, 2*time.Second, func() Action {
 		a := withDefaults(new(Acquire))
 		a.Path = numberedName(pathPrefix+"-", random.Between(r, 1, size))
 		setWithOneInNChance(r, 4, &a.Path, "/many")
@@ -107,22 +107,22 @@ func (d *generator) addSharedHandleWorkers(r *rand.Rand) {
 
 // chooseFinalAPICheck always enables the check in plans that use Redis keys, because polling for a key
 // leaves state on the leader.
-func (d *generator) chooseFinalAPICheck(r *rand.Rand) {
-	d.plan.Settings.FinalAPICheck = len(ActionsOfType[*RedisKeys](d.plan)) > 0 || random.OneIn(r, finalAPICheckOneIn)
+func (g *generator) chooseFinalAPICheck(r *rand.Rand) {
+	g.plan.Settings.FinalAPICheck = len(ActionsOfType[*RedisKeys](g.plan)) > 0 || random.OneIn(r, finalAPICheckOneIn)
 }
 
 // addMisbehavingWorkers adds two misbehaving callers, and a correct one whose grants they try to use.
-func (d *generator) addMisbehavingWorkers(r *rand.Rand, path string) {
-	if !random.OneIn(r, misbehavingWorkersOneIn) || d.plan.Settings.MaxSessions < DefaultSettings().MaxSessions {
+func (g *generator) addMisbehavingWorkers(r *rand.Rand, path string) {
+	if !random.OneIn(r, misbehavingWorkersOneIn) || g.plan.Settings.MaxSessions < DefaultSettings().MaxSessions {
 		return
 	}
 	for _, name := range []string{"w271", "w272"} {
-		d.addLoopingWorker(r, name, 2*time.Second,
+		g.addLoopingWorker(r, name, 2*time.Second,
 			&SendBadRequests{Path: path, RequestCount: 32, Pause: logUniformTime(r, time.Millisecond, 30*time.Millisecond)},
 			&SendBadRequests{Path: path, RequestCount: 16, Pause: logUniformTime(r, 30*time.Millisecond, 500*time.Millisecond)})
 	}
 	victim := withDefaults(new(Acquire))
 	victim.Path, victim.Mode = path, random.Pick(r, ModeExclusive, ModeShared)
 	victim.MaxWait, victim.HoldFor = time.Second, 100*time.Millisecond
-	d.addLoopingWorker(r, "w273", 2*time.Second, victim)
+	g.addLoopingWorker(r, "w273", 2*time.Second, victim)
 }

@@ -12,9 +12,9 @@ import (
 // buildDegradedScene generates a cluster with slow disks, distant nodes or both, in which a minority fails
 // later. The degradation lasts through the recovery, and MaxGrantGap limits the outage. Timeouts and
 // limits keep their production values, because other values may legitimately slow the recovery.
-func (d *generator) buildDegradedScene() {
+func (g *generator) buildDegradedScene() {
 	const ms = time.Millisecond
-	s, r := &d.plan.Settings, random.New(d.seed, random.StreamGenCluster, streamCluster)
+	s, r := &g.plan.Settings, random.New(g.seed, random.StreamGenCluster, streamCluster)
 	s.Voters = random.Pick(r, 3, 3, 3, 5)
 	s.CloseConnsOnExit = random.OneIn(r, 2)
 	s.SyncLatency = logUniformTime(r, 20*time.Microsecond, 2*ms)
@@ -27,16 +27,16 @@ func (d *generator) buildDegradedScene() {
 	if slowDisks == 0 || random.OneIn(r, 2) {
 		s.Latency = random.Pick(r, logUniformTime(r, ms, 150*ms), random.Pick(r, 15*ms, 40*ms, 150*ms))
 	}
-	d.addSteadyLoad(random.New(d.seed, random.StreamGenWorkload, streamWorkload))
-	d.addClockSkew(random.New(d.seed, random.StreamGenClocks, streamClocks))
+	g.addSteadyLoad(random.New(g.seed, random.StreamGenWorkload, streamWorkload))
+	g.addClockSkew(random.New(g.seed, random.StreamGenClocks, streamClocks))
 
 	failure := random.Pick(r, "crash-leader", "pause-leader", crashFastFollowerSpec, crashFastFollowerSpec)
 	s.MaxGrantGap = s.maxDegradedOutage(slowSync, failure != crashFastFollowerSpec)
 	s.TTL = max(s.TTL, s.MaxGrantGap) // so that no session may expire
-	slowAt := minFaultStart + d.estimateSetupTime()
+	slowAt := minFaultStart + g.estimateSetupTime()
 	failAt := slowAt + random.Between(r, 5*time.Second, 15*time.Second).Round(ms)
-	s.Duration = cmp.Or(d.opts.Duration, (failAt + s.MaxGrantGap + 2*time.Second).Round(time.Second))
-	if d.opts.NoFaults {
+	s.Duration = cmp.Or(g.opts.Duration, (failAt + s.MaxGrantGap + 2*time.Second).Round(time.Second))
+	if g.opts.NoFaults {
 		return
 	}
 	for i := range slowDisks {
@@ -44,15 +44,15 @@ func (d *generator) buildDegradedScene() {
 		if i == s.Voters-1 {
 			who = "leader" // last, because a leader steps down in favor of a faster majority
 		}
-		d.addFault(slowAt, s.Duration, fmt.Sprintf("slow-disk who=%s by=%v", who, slowSync))
+		g.addFault(slowAt, s.Duration, fmt.Sprintf("slow-disk who=%s by=%v", who, slowSync))
 	}
 	length := s.Duration
 	if failure == "pause-leader" {
 		length = 2 * time.Second
 	}
-	d.addFault(failAt, length, failure)
+	g.addFault(failAt, length, failure)
 	if s.Voters == 5 {
-		d.addFault(failAt, s.Duration, crashFastFollowerSpec)
+		g.addFault(failAt, s.Duration, crashFastFollowerSpec)
 	}
 }
 
@@ -72,16 +72,16 @@ func (s Settings) maxDegradedOutage(slowSync time.Duration, needsElection bool) 
 
 // addSteadyLoad adds workers that acquire and release private locks, at up to 240 writes per second. That
 // is far more entries than a slow disk can sync one by one.
-func (d *generator) addSteadyLoad(r *rand.Rand) {
+func (g *generator) addSteadyLoad(r *rand.Rand) {
 	const clients, workers = 3, 4
 	period := logUniformTime(r, 100*time.Millisecond, 400*time.Millisecond)
-	for i := range cappedLimit(d.opts.MaxClients, clients) {
+	for i := range cappedLimit(g.opts.MaxClients, clients) {
 		for j := range workers {
 			a := withDefaults(new(Acquire))
 			a.Path = fmt.Sprintf("/steady/%d/%d", i, j)
 			a.HoldFor = random.Between(r, period/4, period*3/4).Round(time.Millisecond)
 			step := Step{ThinkTime: period - a.HoldFor, Action: a}
-			d.plan.Workers = append(d.plan.Workers, Worker{Client: numberedName("c", i+1), Name: numberedName("w", j+1), Steps: []Step{step}})
+			g.plan.Workers = append(g.plan.Workers, Worker{Client: numberedName("c", i+1), Name: numberedName("w", j+1), Steps: []Step{step}})
 		}
 	}
 }

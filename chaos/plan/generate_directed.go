@@ -27,20 +27,20 @@ const (
 )
 
 // allowExtraFaults reports whether the options permit additional faults and their workers.
-func (l GenerateOptions) allowExtraFaults() bool {
-	restricted := l.NoFaults || len(l.FaultKinds) > 0 || l.MaxClients > 0 || l.MaxOpsPerSecond > 0
-	return !l.NoDirectedPlans && !restricted && l.Scene == SceneMixed && l.Capabilities.Has(simCapabilities)
+func (o GenerateOptions) allowExtraFaults() bool {
+	restricted := o.NoFaults || len(o.FaultKinds) > 0 || o.MaxClients > 0 || o.MaxOpsPerSecond > 0
+	return !o.NoDirectedPlans && !restricted && o.Scene == SceneMixed && o.Capabilities.Has(simCapabilities)
 }
 
 // addDirectedPlan merges a handwritten plan into some generated plans, and reports whether it did so.
-func (d *generator) addDirectedPlan(r *rand.Rand) bool {
-	if !d.opts.allowExtraFaults() || !random.OneIn(r, directedPlanOneIn) {
+func (g *generator) addDirectedPlan(r *rand.Rand) bool {
+	if !g.opts.allowExtraFaults() || !random.OneIn(r, directedPlanOneIn) {
 		return false
 	}
 	files := must(directedPlansFS.ReadDir("directed"))
 	// Use rendezvous hashing, so that adding a directed plan only affects the seeds that select it.
-	rank := func(f fs.DirEntry) uint64 { return random.SplitMix64(d.seed ^ hashName(f.Name())) }
-	d.mergePlanText(readDirectedPlan(slices.MaxFunc(files, func(a, b fs.DirEntry) int { return cmp.Compare(rank(a), rank(b)) }).Name()))
+	rank := func(f fs.DirEntry) uint64 { return random.SplitMix64(g.seed ^ hashName(f.Name())) }
+	g.mergePlanText(readDirectedPlan(slices.MaxFunc(files, func(a, b fs.DirEntry) int { return cmp.Compare(rank(a), rank(b)) }).Name()))
 	return true
 }
 
@@ -58,24 +58,24 @@ func must[T any](value T, err error) T {
 
 // mergePlanText merges a plan's text into the generated plan. Its workers and faults are appended, and
 // its settings override the generated ones. The longer duration is used unless the options set one.
-func (d *generator) mergePlanText(text string) {
-	base := d.plan
+func (g *generator) mergePlanText(text string) {
+	base := g.plan
 	extra := must(parseWithDefaults(base.Settings, text))
-	s := &d.plan.Settings
+	s := &g.plan.Settings
 	*s = extra.Settings
-	s.Duration = cmp.Or(d.opts.Duration, max(s.Duration, base.Settings.Duration))
+	s.Duration = cmp.Or(g.opts.Duration, max(s.Duration, base.Settings.Duration))
 	s.OldVersionVoters = 0 // directed plans assume the current version
 	s.ensureProgress()
-	if !allFaultsApply(extra.Faults, d.plan.FirstCluster()) {
+	if !allFaultsApply(extra.Faults, g.plan.FirstCluster()) {
 		s.Voters = DefaultSettings().Voters
 	}
-	d.plan.Workers = append(slices.Clip(base.Workers), extra.Workers...)
-	d.plan.Faults = slices.Clip(base.Faults)
+	g.plan.Workers = append(slices.Clip(base.Workers), extra.Workers...)
+	g.plan.Faults = slices.Clip(base.Faults)
 	for _, f := range extra.Faults {
-		f.ID = len(d.plan.Faults) + 1
-		d.plan.Faults = append(d.plan.Faults, f)
+		f.ID = len(g.plan.Faults) + 1
+		g.plan.Faults = append(g.plan.Faults, f)
 	}
-	d.raiseLockLimit()
+	g.raiseLockLimit()
 }
 
 // allFaultsApply reports whether all of these faults can have an effect in a cluster.

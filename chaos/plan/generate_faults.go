@@ -25,33 +25,33 @@ const (
 	shortTriggerKindsPercent = 45
 )
 
-func (d *generator) scheduleFaults(r *rand.Rand) {
-	timed, longTriggered, shortTriggered := d.pickFaultKinds(r)
+func (g *generator) scheduleFaults(r *rand.Rand) {
+	timed, longTriggered, shortTriggered := g.pickFaultKinds(r)
 	density := pickWeighted(r, []weightedChoice[int]{{3, 4}, {5, 10}, {3, 20}, {1, 40}})
 	if len(longTriggered) > 0 {
 		density = 4 // inject fewer faults, because events only fire while there is a leader
 	}
-	faults := slices.Concat(d.newFaultSeries(r, timed, density), d.newFaultSeries(r, longTriggered, 5))
-	if s := d.plan.Settings; s.OldVersionVoters > 0 && len(faults) > 0 && len(d.opts.FaultKinds) == 0 && d.opts.Capabilities.Has(fault.CanCrash) {
-		faults = append(faults, d.newRandomFault(r, fault.KindOf(fault.NewEffect("rolling-restart")), s.UpgradeAt))
+	faults := slices.Concat(g.newFaultSeries(r, timed, density), g.newFaultSeries(r, longTriggered, 5))
+	if s := g.plan.Settings; s.OldVersionVoters > 0 && len(faults) > 0 && len(g.opts.FaultKinds) == 0 && g.opts.Capabilities.Has(fault.CanCrash) {
+		faults = append(faults, g.newRandomFault(r, fault.KindOf(fault.NewEffect("rolling-restart")), s.UpgradeAt))
 	}
 	for _, kind := range shortTriggered {
-		faults = append(faults, d.newInterruptingFaults(r, kind)...)
+		faults = append(faults, g.newInterruptingFaults(r, kind)...)
 	}
 	for i := range faults {
 		faults[i].ID = i + 1
 	}
-	d.plan.Faults = faults
+	g.plan.Faults = faults
 }
 
 // appendMildFaultPhase appends a phase with many failed and reordered requests, but no crashes, to two thirds of the
 // plans. A crash would erase state leaked by an error path before the liveness and leak checks could detect it.
-func (d *generator) appendMildFaultPhase(r *rand.Rand) {
+func (g *generator) appendMildFaultPhase(r *rand.Rand) {
 	const length = 8 * time.Second
-	if !d.opts.allowExtraFaults() || d.opts.Duration > 0 || random.OneIn(r, 3) {
+	if !g.opts.allowExtraFaults() || g.opts.Duration > 0 || random.OneIn(r, 3) {
 		return
 	}
-	s := &d.plan.Settings
+	s := &g.plan.Settings
 	stall := logUniformTime(r, 30*time.Millisecond, 3*time.Second)
 	for _, spec := range []string{
 		fmt.Sprintf("stall-streams share=%d%% by=%v", min(30, 8*time.Second/stall), stall),
@@ -61,70 +61,70 @@ func (d *generator) appendMildFaultPhase(r *rand.Rand) {
 		"full-shares",
 	} {
 		if r.IntN(5) < 2 {
-			d.addFault(s.Duration, length-time.Millisecond, spec)
+			g.addFault(s.Duration, length-time.Millisecond, spec)
 		}
 	}
 	if random.OneIn(r, 2) { // unresponsive sessions recover or expire while Raft is rejecting entries
 		cutOffTime := min(s.TTL/2, 2*time.Second)
-		d.addFault(s.Duration, cutOffTime, "clients-cut-off")
-		d.addFault(s.Duration+cutOffTime, 3*time.Second, "failed-transfer")
+		g.addFault(s.Duration, cutOffTime, "clients-cut-off")
+		g.addFault(s.Duration+cutOffTime, 3*time.Second, "failed-transfer")
 	}
 	s.Duration += length
 }
 
 // prependDeposePhase prepends a phase to half of the plans. The phase causes each rare event in turn, deposes the
 // leader when it fires, and lets the cluster recover. Among other faults, there is usually no leader to depose.
-func (d *generator) prependDeposePhase(r *rand.Rand) {
-	if len(d.plan.Faults) == 0 || d.opts.Duration > 0 || random.OneIn(r, 2) {
+func (g *generator) prependDeposePhase(r *rand.Rand) {
+	if len(g.plan.Faults) == 0 || g.opts.Duration > 0 || random.OneIn(r, 2) {
 		return
 	}
-	s, at := d.plan.Settings, minFaultStart
+	s, at := g.plan.Settings, minFaultStart
 	var phase []Fault
 	// The disk comes first, because a three-voter cluster cannot lose one after a membership change.
 	for _, event := range []fault.Event{fault.EventDiskSwapped, fault.EventVoterAdded, fault.EventVoterRemoved, fault.EventSessionUnresponsive} {
-		kinds := slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool { return k.Trigger != event || !k.AppliesTo(d.plan.FirstCluster()) })
+		kinds := slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool { return k.Trigger != event || !k.AppliesTo(g.plan.FirstCluster()) })
 		if len(kinds) == 0 {
 			continue
 		}
-		f := d.newRandomFault(r, random.Pick(r, kinds...), at)
+		f := g.newRandomFault(r, random.Pick(r, kinds...), at)
 		f.TriggerDelay = randomTriggerDelay(r, s)
 		cause, _ := event.CausingKind()
 		phase = append(phase, f, Fault{StartAt: f.StartAt, Duration: f.Duration, Effect: fault.NewEffect(cause.Name)})
 		at += (f.Duration + s.MaxOutage()).Round(time.Millisecond)
 	}
-	d.postponeFaults(at - minFaultStart)
+	g.postponeFaults(at - minFaultStart)
 	for _, f := range phase {
-		f.ID = len(d.plan.Faults) + 1
-		d.plan.Faults = append(d.plan.Faults, f)
+		f.ID = len(g.plan.Faults) + 1
+		g.plan.Faults = append(g.plan.Faults, f)
 	}
 }
 
 // addFault parses a fault description and adds the fault if it applies to the cluster.
-func (d *generator) addFault(at, length time.Duration, spec string) {
-	text := fmt.Sprintf("plan 2\nseed 1\nfault %d at=%v for=%v %s\n", len(d.plan.Faults)+1, at, length, spec)
-	for _, client := range d.plan.Clients() { // the fault may refer to a client
+func (g *generator) addFault(at, length time.Duration, spec string) {
+	text := fmt.Sprintf("plan 2\nseed 1\nfault %d at=%v for=%v %s\n", len(g.plan.Faults)+1, at, length, spec)
+	for _, client := range g.plan.Clients() { // the fault may refer to a client
 		text += "worker " + client + "/w1\n"
 	}
-	if faults := must(Parse(text)).Faults; allFaultsApply(faults, d.plan.FirstCluster()) {
-		d.plan.Faults = append(d.plan.Faults, faults...)
+	if faults := must(Parse(text)).Faults; allFaultsApply(faults, g.plan.FirstCluster()) {
+		g.plan.Faults = append(g.plan.Faults, faults...)
 	}
 }
 
 // estimateSetupTime estimates the time until the first grants, given that every client first configures every namespace.
-func (d *generator) estimateSetupTime() time.Duration {
+func (g *generator) estimateSetupTime() time.Duration {
 	const otherRoundTrips = 16 // round trips for connecting, managing sessions and acquiring
-	entries := len(d.plan.Clients())*len(d.plan.Namespaces) + otherRoundTrips
-	return (time.Duration(entries) * d.plan.Settings.commitLatency()).Round(time.Millisecond)
+	entries := len(g.plan.Clients())*len(g.plan.Namespaces) + otherRoundTrips
+	return (time.Duration(entries) * g.plan.Settings.commitLatency()).Round(time.Millisecond)
 }
 
 // postponeFaults delays all faults. A run that loses quorum before the first grant tests nothing.
-func (d *generator) postponeFaults(delay time.Duration) {
-	s := &d.plan.Settings
-	if delay <= 0 || d.opts.Scene != SceneMixed || d.opts.Duration > 0 {
+func (g *generator) postponeFaults(delay time.Duration) {
+	s := &g.plan.Settings
+	if delay <= 0 || g.opts.Scene != SceneMixed || g.opts.Duration > 0 {
 		return
 	}
-	for i := range d.plan.Faults {
-		d.plan.Faults[i].StartAt += delay
+	for i := range g.plan.Faults {
+		g.plan.Faults[i].StartAt += delay
 	}
 	s.Duration += delay
 	if s.OldVersionVoters > 0 {
@@ -134,11 +134,11 @@ func (d *generator) postponeFaults(delay time.Duration) {
 
 // newFaultSeries schedules faults of the given kinds throughout the run. On average, density/10 faults
 // are active at a time.
-func (d *generator) newFaultSeries(r *rand.Rand, kinds []fault.Kind, density int) []Fault {
+func (g *generator) newFaultSeries(r *rand.Rand, kinds []fault.Kind, density int) []Fault {
 	if len(kinds) == 0 {
 		return nil
 	}
-	s := d.plan.Settings
+	s := g.plan.Settings
 	var faults, causes []Fault
 	for at := minFaultStart + logUniformTime(r, time.Millisecond, 4*time.Second); at < s.Duration; {
 		faultRNG := rand.New(rand.NewPCG(r.Uint64(), r.Uint64()))
@@ -147,9 +147,9 @@ func (d *generator) newFaultSeries(r *rand.Rand, kinds []fault.Kind, density int
 		if len(faults) >= len(kinds) {
 			kind = random.Pick(faultRNG, kinds...)
 		}
-		f := d.newRandomFault(faultRNG, kind, at)
+		f := g.newRandomFault(faultRNG, kind, at)
 		if f.Trigger != 0 {
-			causes = append(causes, d.randomizeTrigger(faultRNG, &f)...)
+			causes = append(causes, g.randomizeTrigger(faultRNG, &f)...)
 		}
 		faults = append(faults, f)
 		gap := f.Duration * 10 / time.Duration(density)
@@ -163,16 +163,16 @@ func (d *generator) newFaultSeries(r *rand.Rand, kinds []fault.Kind, density int
 }
 
 // randomizeTrigger randomizes a fault's trigger and returns additional faults that cause the triggering events.
-func (d *generator) randomizeTrigger(r *rand.Rand, f *Fault) (causes []Fault) {
-	f.TriggerDelay = randomTriggerDelay(r, d.plan.Settings)
+func (g *generator) randomizeTrigger(r *rand.Rand, f *Fault) (causes []Fault) {
+	f.TriggerDelay = randomTriggerDelay(r, g.plan.Settings)
 	at := f.StartAt
 	provoke := func(e fault.Event) bool {
 		cause, needed := e.CausingKind()
-		if !d.opts.Capabilities.Has(cause.RequiredCaps) || !cause.AppliesTo(d.plan.FirstCluster()) {
+		if !g.opts.Capabilities.Has(cause.RequiredCaps) || !cause.AppliesTo(g.plan.FirstCluster()) {
 			return false
 		}
 		if needed {
-			causes = append(causes, d.newRandomFault(r, cause, at))
+			causes = append(causes, g.newRandomFault(r, cause, at))
 			at += logUniformTime(r, 50*time.Millisecond, 2*time.Second)
 		}
 		return true
@@ -195,14 +195,14 @@ func randomTriggerDelay(r *rand.Rand, s Settings) time.Duration {
 
 // newInterruptingFaults generates a fault that interrupts a short operation, such as storing a vote. If necessary,
 // it adds a second fault to provoke that operation.
-func (d *generator) newInterruptingFaults(r *rand.Rand, kind fault.Kind) []Fault {
-	s := d.plan.Settings
+func (g *generator) newInterruptingFaults(r *rand.Rand, kind fault.Kind) []Fault {
+	s := g.plan.Settings
 	electionTime := 3 * s.HeartbeatTimeout
 	at := minFaultStart + logUniformTime(r, time.Millisecond, s.Duration/2)
 	if kind.RequiredCaps.Has(fault.CanChangeMembers) || kind.RequiredCaps.Has(fault.CanSwapDisks) {
 		at = random.Between(r, s.Duration/2, s.Duration*3/4) // run late, because a three-voter cluster cannot lose a disk afterward
 	}
-	f := d.newRandomFault(r, kind, at)
+	f := g.newRandomFault(r, kind, at)
 	f.targetEventSource()
 	f.Duration = kind.MinDuration + random.Between(r, 0, 2*s.HeartbeatTimeout).Round(time.Millisecond)
 	if kind.RequiredCaps.Has(fault.CanStallDisk) {
@@ -213,7 +213,7 @@ func (d *generator) newInterruptingFaults(r *rand.Rand, kind fault.Kind) []Fault
 	if !needed {
 		return []Fault{f}
 	}
-	causeFault := d.newRandomFault(r, cause, at)
+	causeFault := g.newRandomFault(r, cause, at)
 	if causeFault.Duration > 0 {
 		causeFault.Duration = max(cause.MinDuration, electionTime)
 	}
@@ -223,8 +223,8 @@ func (d *generator) newInterruptingFaults(r *rand.Rand, kind fault.Kind) []Fault
 // pickFaultKinds selects the seed's fault kinds, in random order. Kinds are hashed independently, so adding one
 // does not affect the others. Long event-triggered faults are only used in seeds with few timed kinds,
 // because other runs are rarely healthy for long enough.
-func (d *generator) pickFaultKinds(r *rand.Rand) (timed, longTriggered, shortTriggered []fault.Kind) {
-	cluster := d.plan.FirstCluster()
+func (g *generator) pickFaultKinds(r *rand.Rand) (timed, longTriggered, shortTriggered []fault.Kind) {
+	cluster := g.plan.FirstCluster()
 	// The percentage of kinds to enable.
 	percent := pickWeighted(r, []weightedChoice[int]{{1, 0}, {3, minFaultKindsPercent}, {6, 20}, {2, 45}})
 	type ranked struct {
@@ -233,12 +233,12 @@ func (d *generator) pickFaultKinds(r *rand.Rand) (timed, longTriggered, shortTri
 	}
 	var enabled []ranked
 	for _, k := range fault.Kinds() {
-		rank := random.SplitMix64(d.seed ^ hashName(k.Name))
-		forced := k.MatchesAnyName(d.opts.FaultKinds)
+		rank := random.SplitMix64(g.seed ^ hashName(k.Name))
+		forced := k.MatchesAnyName(g.opts.FaultKinds)
 		switch {
-		case !d.opts.Capabilities.Has(k.RequiredCaps) || !k.AppliesTo(cluster):
-		case len(d.opts.FaultKinds) > 0 && !forced:
-		case !d.plan.Settings.Transport.Capabilities().Has(k.RequiredCaps):
+		case !g.opts.Capabilities.Has(k.RequiredCaps) || !k.AppliesTo(cluster):
+		case len(g.opts.FaultKinds) > 0 && !forced:
+		case !g.plan.Settings.Transport.Capabilities().Has(k.RequiredCaps):
 		case k.Trigger.IsShortOperation():
 			if forced || percent > 0 && rank%100 < shortTriggerKindsPercent {
 				shortTriggered = append(shortTriggered, k)
@@ -276,7 +276,7 @@ func hashName(name string) uint64 {
 	return h
 }
 
-func (d *generator) newRandomFault(r *rand.Rand, kind fault.Kind, at time.Duration) Fault {
+func (g *generator) newRandomFault(r *rand.Rand, kind fault.Kind, at time.Duration) Fault {
 	f := Fault{StartAt: at.Round(time.Millisecond), Trigger: kind.Trigger, Effect: fault.NewEffect(kind.Name)}
 	for _, field := range f.Effect.Fields() {
 		fieldRNG := rand.New(rand.NewPCG(r.Uint64(), r.Uint64()))
@@ -289,9 +289,9 @@ func (d *generator) newRandomFault(r *rand.Rand, kind fault.Kind, at time.Durati
 	switch kind.DurationClass {
 	case fault.DurationAny:
 	case fault.DurationNearTTL:
-		f.Duration = durationNearTTL(r, d.plan.Settings)
+		f.Duration = durationNearTTL(r, g.plan.Settings)
 	case fault.DurationPastTTL:
-		f.Duration = durationPastTTL(r, d.plan.Settings)
+		f.Duration = durationPastTTL(r, g.plan.Settings)
 	}
 	return f
 }

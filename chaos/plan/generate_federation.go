@@ -17,15 +17,15 @@ const shardedNamespace = "/s"
 var colocatedPaths = [][]string{{"/a", "/a/b"}, {"/s/1", "/s/x{1}", "/s/1/y"}, {"/s/2", "/s/{2}x"}, {"/ab", "/c/1"}}
 
 // buildFederationScene generates a federation with continuous range moves.
-func (d *generator) buildFederationScene() {
-	s, defaults := &d.plan.Settings, DefaultSettings()
-	d.randomizeSettings(random.New(d.seed, random.StreamGenSettings, streamSettings))
-	d.compactLogAggressively(random.New(d.seed, random.StreamGenCluster, streamLogCompaction))
-	d.chooseTinyLimits(random.New(d.seed, random.StreamGenSettings, streamTinyLimits))
-	r := random.New(d.seed, random.StreamGenCluster, streamCluster)
+func (g *generator) buildFederationScene() {
+	s, defaults := &g.plan.Settings, DefaultSettings()
+	g.randomizeSettings(random.New(g.seed, random.StreamGenSettings, streamSettings))
+	g.compactLogAggressively(random.New(g.seed, random.StreamGenCluster, streamLogCompaction))
+	g.chooseTinyLimits(random.New(g.seed, random.StreamGenSettings, streamTinyLimits))
+	r := random.New(g.seed, random.StreamGenCluster, streamCluster)
 	s.Clusters = random.Pick(r, 2, 2, 3)
 	s.Voters = random.Pick(r, 1, 3)
-	s.Duration = cmp.Or(d.opts.Duration, s.Duration)
+	s.Duration = cmp.Or(g.opts.Duration, s.Duration)
 	s.CloseConnsOnExit = random.OneIn(r, 2)
 	s.ShortTimeouts = random.OneIn(r, 2)
 	s.ReadFromNearestNode = random.OneIn(r, 5)
@@ -35,32 +35,32 @@ func (d *generator) buildFederationScene() {
 	s.MaxSessions = defaults.MaxSessions
 	s.MaxLocks = defaults.MaxLocks
 
-	m := &moveGenerator{generator: d, clusterByPath: map[string]int{}, mayLoseData: random.OneIn(r, 2)}
-	if len(d.opts.FaultKinds) > 0 {
+	m := &moveGenerator{generator: g, clusterByPath: map[string]int{}, mayLoseData: random.OneIn(r, 2)}
+	if len(g.opts.FaultKinds) > 0 {
 		m.mayLoseData = m.allowsKind("old-backup") || m.allowsKind("wiped-cluster")
 	}
 	if m.mayLoseData { // after data loss, tokens are derived from the wall clock
-		d.opts.Capabilities &^= fault.CanJumpWallClock
+		g.opts.Capabilities &^= fault.CanJumpWallClock
 	}
 	s.PrincipalCount = random.Between(r, 1, 3)
-	if s.Voters > 1 && !m.mayLoseData && d.opts.Capabilities.Has(fault.CanChangeMembers) {
+	if s.Voters > 1 && !m.mayLoseData && g.opts.Capabilities.Has(fault.CanChangeMembers) {
 		s.Spares = 1
 	}
-	d.addFederationWorkers(random.New(d.seed, random.StreamGenWorkload, streamWorkload))
-	d.addFederationHTTPWorkers(random.New(d.seed, random.StreamGenWorkload, streamHTTPSessions))
-	d.addMisbehavingWorkers(random.New(d.seed, random.StreamGenWorkload, streamMisbehavingWorkers), "/s/rogue{1}")
-	d.addRateLimitsAndJobs(random.New(d.seed, random.StreamGenWorkload, streamRateLimitsAndJobs))
-	d.addClockSkew(random.New(d.seed, random.StreamGenClocks, streamClocks))
-	m.scheduleMoves(random.New(d.seed, random.StreamGenFaults, streamFaults))
-	m.scheduleAdminChanges(random.New(d.seed, random.StreamGenFaults, streamAdminChanges))
+	g.addFederationWorkers(random.New(g.seed, random.StreamGenWorkload, streamWorkload))
+	g.addFederationHTTPWorkers(random.New(g.seed, random.StreamGenWorkload, streamHTTPSessions))
+	g.addMisbehavingWorkers(random.New(g.seed, random.StreamGenWorkload, streamMisbehavingWorkers), "/s/rogue{1}")
+	g.addRateLimitsAndJobs(random.New(g.seed, random.StreamGenWorkload, streamRateLimitsAndJobs))
+	g.addClockSkew(random.New(g.seed, random.StreamGenClocks, streamClocks))
+	m.scheduleMoves(random.New(g.seed, random.StreamGenFaults, streamFaults))
+	m.scheduleAdminChanges(random.New(g.seed, random.StreamGenFaults, streamAdminChanges))
 }
 
 // addFederationWorkers generates three workers per client: one with explicit sessions, one that uses
 // automatic routing, and one with a long-lived watch.
-func (d *generator) addFederationWorkers(r *rand.Rand) {
+func (g *generator) addFederationWorkers(r *rand.Rand) {
 	const steps, interval = 10, 200 * time.Millisecond
-	for i := range cappedLimit(d.opts.MaxClients, random.Between(r, 2, 4)) {
-		gen := &stepGenerator{settings: &d.plan.Settings, capabilities: d.opts.Capabilities, explicitOwnerOneIn: 12, ownerCount: 2}
+	for i := range cappedLimit(g.opts.MaxClients, random.Between(r, 2, 4)) {
+		gen := &stepGenerator{settings: &g.plan.Settings, capabilities: g.opts.Capabilities, explicitOwnerOneIn: 12, ownerCount: 2}
 		gen.hotPaths, gen.coldPaths = random.Pick(r, colocatedPaths...), slices.Concat(colocatedPaths...)
 		explicit, routed := Worker{Client: numberedName("c", i+1), Name: "w1"}, Worker{Client: numberedName("c", i+1), Name: "w2"}
 		for range steps {
@@ -69,14 +69,14 @@ func (d *generator) addFederationWorkers(r *rand.Rand) {
 			routed.Steps = append(routed.Steps, Step{ThinkTime: gen.randomThinkTime(r, interval), Action: gen.clientRoutedStep(r)})
 		}
 		watch := &Watch{Prefix: random.Pick(r, "/", shardedNamespace, gen.hotPaths[0], gen.hotPaths[0]), WithInitialState: random.OneIn(r, 2)}
-		d.plan.Workers = append(d.plan.Workers, explicit, routed, Worker{Client: explicit.Client, Name: "w3", Iterations: 1, Steps: []Step{{Action: watch}}})
+		g.plan.Workers = append(g.plan.Workers, explicit, routed, Worker{Client: explicit.Client, Name: "w3", Iterations: 1, Steps: []Step{{Action: watch}}})
 	}
-	d.addUncontendedWriter()
+	g.addUncontendedWriter()
 }
 
 // clientRoutedStep generates a call for which the client library selects the cluster.
-func (c *stepGenerator) clientRoutedStep(r *rand.Rand) Action {
-	a := c.baseAcquire(r)
+func (g *stepGenerator) clientRoutedStep(r *rand.Rand) Action {
+	a := g.baseAcquire(r)
 	a.API, a.Owner = APIClientAcquire, 0
 	setWithOneInNChance(r, 3, &a.ValueKind, ValuePersistent)
 	lease := &Lease{
@@ -93,7 +93,7 @@ func (c *stepGenerator) clientRoutedStep(r *rand.Rand) Action {
 }
 
 // addFederationHTTPWorkers adds HTTP sessions and leases to half of the federations.
-func (d *generator) addFederationHTTPWorkers(r *rand.Rand) {
+func (g *generator) addFederationHTTPWorkers(r *rand.Rand) {
 	if random.OneIn(r, 2) {
 		return
 	}
@@ -105,6 +105,6 @@ func (d *generator) addFederationHTTPWorkers(r *rand.Rand) {
 			UseHTTP: true, ResendRequests: random.OneIn(r, 3), IdempotencyKeys: random.OneIn(r, 3), LetExpire: random.OneIn(r, 4),
 		}
 		session := &HTTPSession{Path: path, Mode: ModeExclusive, MaxWait: wait, HoldFor: keep, AcquireCycles: 2, FollowEvents: true, ResendRequests: lease.ResendRequests}
-		d.addLoopingWorker(r, name, 500*time.Millisecond, lease, session, &ReuseLeaseSecret{SendExtend: true, SendRelease: true, UseHTTP: true})
+		g.addLoopingWorker(r, name, 500*time.Millisecond, lease, session, &ReuseLeaseSecret{SendExtend: true, SendRelease: true, UseHTTP: true})
 	}
 }

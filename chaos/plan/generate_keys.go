@@ -14,11 +14,11 @@ const (
 )
 
 // addRedisKeyWorkers adds Redis lock clients, and a Go client that competes for the same locks.
-func (d *generator) addRedisKeyWorkers(r *rand.Rand) {
-	if !d.opts.UseAllAPIs && !random.OneIn(r, redisKeysOneIn) {
+func (g *generator) addRedisKeyWorkers(r *rand.Rand) {
+	if !g.opts.UseAllAPIs && !random.OneIn(r, redisKeysOneIn) {
 		return
 	}
-	clients := d.plan.Clients()
+	clients := g.plan.Clients()
 	for i := range maxLeaseWorkers {
 		uncontended := withDefaults(new(RedisKeys)) // an uncontended key guarantees some grants
 		uncontended.FirstKey = 20 + i               // shares a name prefix with a contended key
@@ -28,13 +28,13 @@ func (d *generator) addRedisKeyWorkers(r *rand.Rand) {
 		for range random.Between(r, 4, 8) {
 			w.Steps = append(w.Steps, Step{ThinkTime: logUniformTime(r, time.Millisecond, 500*time.Millisecond), Action: randomRedisKeysStep(r)})
 		}
-		d.plan.Workers = append(d.plan.Workers, w)
+		g.plan.Workers = append(g.plan.Workers, w)
 	}
 	competitor := Worker{Client: random.Pick(r, clients...), Name: "w95"}
 	for range 4 {
 		competitor.Steps = append(competitor.Steps, Step{ThinkTime: logUniformTime(r, 200*time.Millisecond, 2*time.Second), Action: randomRedisCompetitor(r, 0)})
 	}
-	d.plan.Workers = append(d.plan.Workers, competitor)
+	g.plan.Workers = append(g.plan.Workers, competitor)
 }
 
 func randomRedisKeysStep(r *rand.Rand) *RedisKeys {

@@ -17,12 +17,12 @@ const (
 )
 
 // addLeaseWorkers adds lease workers that compete with the sessions. Half of them use HTTP.
-func (d *generator) addLeaseWorkers(r *rand.Rand) {
-	if !d.opts.UseAllAPIs && !random.OneIn(r, leasesOneIn) {
+func (g *generator) addLeaseWorkers(r *rand.Rand) {
+	if !g.opts.UseAllAPIs && !random.OneIn(r, leasesOneIn) {
 		return
 	}
 	locks := []LockRequest{{Path: "/leased", Mode: ModeExclusive}}
-	for _, a := range ActionsOfType[*Acquire](d.plan) {
+	for _, a := range ActionsOfType[*Acquire](g.plan) {
 		l := LockRequest{Path: a.Path, Mode: a.Mode}
 		if a.Permits > 0 {
 			l.Mode = ModeExclusive
@@ -31,7 +31,7 @@ func (d *generator) addLeaseWorkers(r *rand.Rand) {
 		}
 		locks = append(locks, l)
 	}
-	clients := d.plan.Clients()
+	clients := g.plan.Clients()
 	clients = clients[:min(len(clients), maxLeaseWorkers)]
 	for i, client := range clients {
 		w, http := Worker{Client: client, Name: leaseWorkerName}, i%2 == 0
@@ -43,7 +43,7 @@ func (d *generator) addLeaseWorkers(r *rand.Rand) {
 		const longTTL = 20 * time.Second
 		add(&Lease{Locks: []LockRequest{{Path: "/leased-" + client, Mode: ModeExclusive}}, TTL: longTTL, ExtendTo: longTTL, UseHTTP: http})
 		for range random.Between(r, 3, 8) {
-			a := d.randomLeaseStep(r, locks)
+			a := g.randomLeaseStep(r, locks)
 			a.UseHTTP = http
 			a.IdempotencyKeys, a.ResendRequests = http && random.OneIn(r, 3), random.OneIn(r, 3)
 			setWithOneInNChance(r, 5, &a.HandOffTo, random.Pick(r, clients...)+"/"+leaseWorkerName)
@@ -56,16 +56,16 @@ func (d *generator) addLeaseWorkers(r *rand.Rand) {
 				add(&AdoptLease{TTL: a.ExtendTo / 4, HoldFor: logUniformTime(r, time.Millisecond, 200*time.Millisecond), UseHTTP: http})
 			}
 		}
-		d.plan.Workers = append(d.plan.Workers, w)
+		g.plan.Workers = append(g.plan.Workers, w)
 	}
 }
 
 // randomLeaseStep generates a lease step. It only uses values or multiple locks if the plan already does, so
 // that the other runs can be replayed against the specification.
-func (d *generator) randomLeaseStep(r *rand.Rand, locks []LockRequest) *Lease {
+func (g *generator) randomLeaseStep(r *rand.Rand, locks []LockRequest) *Lease {
 	request := AcquireAll{Locks: []LockRequest{random.Pick(r, locks...)}}
 	setWithOneInNChance(r, 3, &request.Locks[0], locks[0]) // this lock is only used by leases
-	for d.plan.HasMultiLockRequests() && len(request.Locks) < maxLocksPerRequest && random.OneIn(r, 2) {
+	for g.plan.HasMultiLockRequests() && len(request.Locks) < maxLocksPerRequest && random.OneIn(r, 2) {
 		request.Locks = append(request.Locks, random.Pick(r, locks...))
 	}
 	request.dedupeLocks()
@@ -77,10 +77,10 @@ func (d *generator) randomLeaseStep(r *rand.Rand, locks []LockRequest) *Lease {
 	setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, 2*time.Millisecond, 4*time.Second))
 	setWithOneInNChance(r, 8, &a.LockDelay, logUniformTime(r, 20*time.Millisecond, time.Second))
 	setWithOneInNChance(r, 3, &a.Priority, random.Between(r, 1, 9))
-	usesValues := len(ActionsOfType[*WriteValue](d.plan)) > 0
+	usesValues := len(ActionsOfType[*WriteValue](g.plan)) > 0
 	setWithOneInNChance(r, 2, &a.SetValue, usesValues && a.Locks[0].Mode == ModeExclusive && a.Locks[0].Permits == 0)
 	a.CheckVersion, a.LetExpire = usesValues && random.OneIn(r, 4), random.OneIn(r, 4)
-	if d.opts.Capabilities.Has(fault.CanCrashClients) {
+	if g.opts.Capabilities.Has(fault.CanCrashClients) {
 		setWithOneInNChance(r, 24, &a.CrashDelay, logUniformTime(r, 200*time.Millisecond, 2*time.Second))
 	}
 	return a

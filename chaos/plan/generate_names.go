@@ -19,36 +19,36 @@ func lookalikePath(r *rand.Rand, path string) string {
 
 // addLookalikeWorkers adds workers that lock and write to paths resembling the plan's locks, keys, namespaces
 // and watch prefixes. ACL rules and range moves use the same paths.
-func (d *generator) addLookalikeWorkers(r *rand.Rand) {
-	opts, paths := d.opts, d.stepPaths()
+func (g *generator) addLookalikeWorkers(r *rand.Rand) {
+	opts, paths := g.opts, g.stepPaths()
 	if opts.Scene == SceneFederation {
 		opts.Scene = SceneMixed
 	}
 	// With a low lock limit, these workers would starve the rest of the workload.
-	if !opts.allowExtraWorkers() || len(paths) == 0 || d.plan.Settings.MaxLocks < 32 || random.OneIn(r, 2) {
+	if !opts.allowExtraWorkers() || len(paths) == 0 || g.plan.Settings.MaxLocks < 32 || random.OneIn(r, 2) {
 		return
 	}
 	for i := range 2 {
-		w := Worker{Client: random.Pick(r, d.plan.Clients()...), Name: numberedName("w", 241+i)}
+		w := Worker{Client: random.Pick(r, g.plan.Clients()...), Name: numberedName("w", 241+i)}
 		for range 6 {
 			a := withDefaults(new(Acquire))
 			path := random.Pick(r, paths...)
 			a.Path = lookalikePath(r, random.Pick(r, path, NamespaceOf(path)))
 			a.MaxWait, a.HoldFor = time.Second, logUniformTime(r, 100*time.Millisecond, time.Second)
 			setWithOneInNChance(r, 2, &a.ValueKind, ValueEphemeral)
-			if d.plan.Settings.Federated() {
+			if g.plan.Settings.Federated() {
 				a.API = APIClientAcquire
 				setWithOneInNChance(r, 2, &a.ValueKind, ValuePersistent) // range moves only copy values that outlive their grant
 			}
 			w.Steps = append(w.Steps, Step{ThinkTime: 100 * time.Millisecond, Action: a})
 		}
-		d.plan.Workers = append(d.plan.Workers, w)
+		g.plan.Workers = append(g.plan.Workers, w)
 	}
 }
 
 // stepPaths returns every path used in the plan's steps, including duplicates.
-func (d *generator) stepPaths() (paths []string) {
-	for _, a := range ActionsOfType[Action](d.plan) {
+func (g *generator) stepPaths() (paths []string) {
+	for _, a := range ActionsOfType[Action](g.plan) {
 		for _, f := range a.fields() {
 			if (f.Name == "path" || f.Name == "prefix") && len(f.Text()) > len("/") {
 				paths = append(paths, f.Text())

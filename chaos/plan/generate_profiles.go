@@ -22,14 +22,14 @@ type contentionProfile func(r *rand.Rand, a *Acquire) []Action
 var contentionProfiles = []contentionProfile{profileReadersWriters, profileUpgrades, profileExpiringHolds, profileOppositeLockOrder, profileNestedLocks, profileOverlappingLockSets, profileRevocations}
 
 // addContentionProfile adds workers that all follow one profile, under a random queue and deadlock policy.
-func (d *generator) addContentionProfile(r *rand.Rand) {
-	if !d.opts.allowExtraWorkers() || !random.OneIn(r, contentionProfileOneIn) {
+func (g *generator) addContentionProfile(r *rand.Rand) {
+	if !g.opts.allowExtraWorkers() || !random.OneIn(r, contentionProfileOneIn) {
 		return
 	}
 	profile := random.Pick(r, contentionProfiles...)
 	policy := randomWaitPolicy(r)
 	policy.DeadlockPolicy = random.Pick(r, deadlockDetect, deadlockDetect, deadlockWaitDie, deadlockWoundWait)
-	d.plan.Namespaces = append(d.plan.Namespaces, NamespaceRules{Path: hotNamespace, WaitPolicy: policy, Hierarchy: ToggleOn})
+	g.plan.Namespaces = append(g.plan.Namespaces, NamespaceRules{Path: hotNamespace, WaitPolicy: policy, Hierarchy: ToggleOn})
 	for i := range profileWorkerCount {
 		var actions []Action
 		for range 3 {
@@ -38,9 +38,9 @@ func (d *generator) addContentionProfile(r *rand.Rand) {
 			a.MaxWait, a.HoldFor = logUniformTime(r, 200*time.Millisecond, 4*time.Second), logUniformTime(r, 40*time.Millisecond, 400*time.Millisecond)
 			actions = append(actions, profile(r, a)...)
 		}
-		d.addLoopingWorker(r, numberedName("w", 201+i), 300*time.Millisecond, actions...)
+		g.addLoopingWorker(r, numberedName("w", 201+i), 300*time.Millisecond, actions...)
 	}
-	d.raiseLockLimit()
+	g.raiseLockLimit()
 }
 
 func profileReadersWriters(r *rand.Rand, a *Acquire) []Action {

@@ -9,9 +9,9 @@ import (
 // addUncontendedWriter adds a worker that writes under an uncontended lock, so that the run has something to check. It is
 // needed if few steps are likely to acquire a lock and write (or just acquire, in a plan without writes). It is
 // also needed if all locks share one tree, where a single holder could block all workers until the faults start.
-func (d *generator) addUncontendedWriter() {
+func (g *generator) addUncontendedWriter() {
 	const minUseful, entries = 3, 4
-	acquires, minTimeout := ActionsOfType[*Acquire](d.plan), entries*d.plan.Settings.commitLatency()
+	acquires, minTimeout := ActionsOfType[*Acquire](g.plan), entries*g.plan.Settings.commitLatency()
 	anyWrites := slices.ContainsFunc(acquires, func(a *Acquire) bool { return a.WriteInterval > 0 })
 	isUseless := func(a *Acquire) bool {
 		return anyWrites && a.WriteInterval == 0 || a.Timeout > 0 && a.Timeout < minTimeout
@@ -23,16 +23,16 @@ func (d *generator) addUncontendedWriter() {
 		a.Path = "/anchor"
 		a.HoldFor = time.Millisecond
 		a.WriteInterval = time.Millisecond
-		d.plan.Workers = append(d.plan.Workers, Worker{Client: "c1", Name: "w99", Iterations: 1, Steps: []Step{{Action: a}}})
+		g.plan.Workers = append(g.plan.Workers, Worker{Client: "c1", Name: "w99", Iterations: 1, Steps: []Step{{Action: a}}})
 	}
 }
 
 // raiseLockLimit raises the lock limit if stored values could exhaust it. A lock with a value, along
 // with its ancestors, counts toward the limit even after it is released. That could keep workers from
 // reacquiring their locks at the end of the run.
-func (d *generator) raiseLockLimit() {
+func (g *generator) raiseLockLimit() {
 	retained, maxDepth := map[string]bool{}, 0
-	if d.plan.Settings.FinalAPICheck {
+	if g.plan.Settings.FinalAPICheck {
 		maxDepth = strings.Count(RedisKeyPath(0), "/")
 	}
 	retain := func(path string) {
@@ -40,7 +40,7 @@ func (d *generator) raiseLockLimit() {
 			retained[path] = true
 		}
 	}
-	for _, w := range d.plan.Workers {
+	for _, w := range g.plan.Workers {
 		for _, s := range w.Steps {
 			for _, a := range s.Acquires() {
 				maxDepth = max(maxDepth, strings.Count(a.Path, "/"))
@@ -59,6 +59,6 @@ func (d *generator) raiseLockLimit() {
 		}
 	}
 	if len(retained) > 0 {
-		d.plan.Settings.MaxLocks = max(d.plan.Settings.MaxLocks, len(retained)+maxDepth)
+		g.plan.Settings.MaxLocks = max(g.plan.Settings.MaxLocks, len(retained)+maxDepth)
 	}
 }

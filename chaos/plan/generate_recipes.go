@@ -8,7 +8,7 @@ import (
 )
 
 // addRecipeWorkers adds an election, barriers or a group to a third of the simulated plans.
-func (d *generator) addRecipeWorkers(r *rand.Rand, opts GenerateOptions) {
+func (g *generator) addRecipeWorkers(r *rand.Rand, opts GenerateOptions) {
 	prefix := ""
 	if opts.Scene == SceneFederation {
 		prefix, opts.Scene = "/a", SceneMixed // /a is moved between clusters during the run
@@ -17,10 +17,10 @@ func (d *generator) addRecipeWorkers(r *rand.Rand, opts GenerateOptions) {
 		return
 	}
 	const participants = 3
-	clients, added := d.plan.Clients(), 0
+	clients, added := g.plan.Clients(), 0
 	upTo := func(longest time.Duration) time.Duration { return logUniformTime(r, longest/20, longest) }
 	add := func(think time.Duration, a Action) {
-		d.plan.Workers = append(d.plan.Workers, Worker{
+		g.plan.Workers = append(g.plan.Workers, Worker{
 			Client: clients[added%len(clients)], Name: numberedName("w", 170+added), Steps: []Step{{ThinkTime: upTo(think), Action: a}},
 		})
 		added++
@@ -41,7 +41,7 @@ func (d *generator) addRecipeWorkers(r *rand.Rand, opts GenerateOptions) {
 	default:
 		for i := range participants {
 			a := &JoinGroup{Path: prefix + numberedName("/group/m", i), HoldFor: upTo(time.Minute), StrictMembership: random.OneIn(r, 4)}
-			if !d.plan.Settings.Federated() { // the oracle can only check name reuse within one cluster
+			if !g.plan.Settings.Federated() { // the oracle can only check name reuse within one cluster
 				setWithOneInNChance(r, 2, &a.Path, prefix+"/group/m0")
 			}
 			setWithOneInNChance(r, 2, &a.DrainFor, upTo(2*time.Second))
@@ -56,9 +56,9 @@ func (d *generator) addRecipeWorkers(r *rand.Rand, opts GenerateOptions) {
 
 // raiseLimitsForRecipes raises the limits to cover resources that recipes hold until the run ends: each
 // client's default session, a closed gate, and the names of members waiting for that gate.
-func (d *generator) raiseLimitsForRecipes() {
+func (g *generator) raiseLimitsForRecipes() {
 	const locks = 16
-	p := &d.plan
+	p := &g.plan
 	s, defaults := &p.Settings, DefaultSettings()
 	if p.UsesDefaultSessions() {
 		s.MaxSessions = min(s.MaxSessions+len(p.Clients()), defaults.MaxSessions)

@@ -9,24 +9,24 @@ import (
 
 // addRateLimitsAndJobs adds rate limits and run-once jobs, each with probability 1/2. Federations always get both,
 // on paths that are moved between clusters.
-func (d *generator) addRateLimitsAndJobs(r *rand.Rand) {
+func (g *generator) addRateLimitsAndJobs(r *rand.Rand) {
 	limiter, job := random.Pick(r, "/a", "/rates"), "/job"
-	always := d.opts.UseAllAPIs
-	if d.plan.Settings.Federated() {
+	always := g.opts.UseAllAPIs
+	if g.plan.Settings.Federated() {
 		limiter, job = random.Pick(r, "/a", "/s/1"), random.Pick(r, "/a/job", "/s/job{1}")
 		always = true
 	}
 	if always || random.OneIn(r, 2) {
-		d.addRateLimitWorkers(r, limiter)
+		g.addRateLimitWorkers(r, limiter)
 	}
 	if always || random.OneIn(r, 2) {
-		d.addRunOnceWorkers(r, job)
+		g.addRunOnceWorkers(r, job)
 	}
 }
 
 // addRateLimitWorkers adds workers that exceed a rate limit. Only key 1 is reconfigured and reset, so the
 // oracle can check tight bounds for key 0 and for the total.
-func (d *generator) addRateLimitWorkers(r *rand.Rand, path string) {
+func (g *generator) addRateLimitWorkers(r *rand.Rand, path string) {
 	base := TakeRatePermits{
 		Path: path, Rate: random.Between(r, 1, 3), Period: logUniformTime(r, 500*time.Millisecond, 4*time.Second), Burst: random.Between(r, 1, 4),
 	}
@@ -48,12 +48,12 @@ func (d *generator) addRateLimitWorkers(r *rand.Rand, path string) {
 			}
 			steps = append(steps, &a)
 		}
-		d.addLoopingWorker(r, numberedName("w", 151+i), 600*time.Millisecond, steps...)
+		g.addLoopingWorker(r, numberedName("w", 151+i), 600*time.Millisecond, steps...)
 	}
 }
 
 // addRunOnceWorkers adds workers that compete for the same run IDs, and sometimes an operator who interferes.
-func (d *generator) addRunOnceWorkers(r *rand.Rand, path string) {
+func (g *generator) addRunOnceWorkers(r *rand.Rand, path string) {
 	base := RunOnce{Path: path, RunIDInterval: logUniformTime(r, 500*time.Millisecond, 3*time.Second)}
 	setWithOneInNChance(r, 3, &base.Retention, logUniformTime(r, base.RunIDInterval, 4*base.RunIDInterval))
 	for i := range 3 {
@@ -67,12 +67,12 @@ func (d *generator) addRunOnceWorkers(r *rand.Rand, path string) {
 			a.RetryFailedRun = random.OneIn(r, 3)
 			steps = append(steps, &a)
 		}
-		d.addLoopingWorker(r, numberedName("w", 155+i), 1500*time.Millisecond, steps...)
+		g.addLoopingWorker(r, numberedName("w", 155+i), 1500*time.Millisecond, steps...)
 	}
 	if random.OneIn(r, 2) {
 		rerun, remove := base, base
 		rerun.ForceRerun = true
 		remove.DeleteRunRecord = true
-		d.addLoopingWorker(r, "w158", 5*time.Second, &rerun, &remove, &Revoke{Path: path, Immediate: random.OneIn(r, 2)})
+		g.addLoopingWorker(r, "w158", 5*time.Second, &rerun, &remove, &Revoke{Path: path, Immediate: random.OneIn(r, 2)})
 	}
 }

@@ -15,32 +15,32 @@ const namespaceRulesOneIn = 3
 
 // addNamespaceRules generates rules for namespaces, and moves the workload into a few of them, so that workers
 // compete for ancestors and descendants. Some workers change the rules during the run.
-func (d *generator) addNamespaceRules(r *rand.Rand) {
+func (g *generator) addNamespaceRules(r *rand.Rand) {
 	if !random.OneIn(r, namespaceRulesOneIn) {
 		return
 	}
-	d.remapToRelatedPaths(r)
-	d.convertToSemaphores(r)
-	namespaces := d.busiestNamespaces()
+	g.remapToRelatedPaths(r)
+	g.convertToSemaphores(r)
+	namespaces := g.busiestNamespaces()
 	if len(namespaces) == 0 {
 		return
 	}
 	for _, namespace := range namespaces {
 		ns := NamespaceRules{Path: namespace, WaitPolicy: randomWaitPolicy(r)}
 		ns.Hierarchy = pickWeighted(r, []weightedChoice[Toggle]{{3, ToggleUnchanged}, {1, ToggleOff}})
-		d.plan.Namespaces = append(d.plan.Namespaces, ns)
+		g.plan.Namespaces = append(g.plan.Namespaces, ns)
 	}
 	if random.OneIn(r, 5) { // apply the same rules to all namespaces
-		d.plan.Namespaces = d.plan.Namespaces[:1]
-		d.plan.Namespaces[0].Path = "/"
+		g.plan.Namespaces = g.plan.Namespaces[:1]
+		g.plan.Namespaces[0].Path = "/"
 		namespaces = []string{"/"}
 	}
 	if random.OneIn(r, 2) {
-		d.provokeDeadlocks(r)
+		g.provokeDeadlocks(r)
 	}
 	changesRules, togglesHierarchy := random.OneIn(r, 2), random.OneIn(r, 4)
-	for i := range d.plan.Workers {
-		w := &d.plan.Workers[i]
+	for i := range g.plan.Workers {
+		w := &g.plan.Workers[i]
 		for _, s := range w.Steps {
 			switch a := s.Action.(type) {
 			case *Acquire:
@@ -72,17 +72,17 @@ func randomWaitPolicy(r *rand.Rand) (w WaitPolicy) {
 
 // provokeDeadlocks makes workers acquire locks in different orders. It enables deadlock handling in the
 // namespaces.
-func (d *generator) provokeDeadlocks(r *rand.Rand) {
-	for i := range d.plan.Namespaces {
-		d.plan.Namespaces[i].WaitPolicy.DeadlockPolicy = pickWeighted(r, []weightedChoice[DeadlockPolicy]{{4, deadlockDetect}, {3, deadlockWaitDie}, {3, deadlockWoundWait}, {2, deadlockOrdered}})
+func (g *generator) provokeDeadlocks(r *rand.Rand) {
+	for i := range g.plan.Namespaces {
+		g.plan.Namespaces[i].WaitPolicy.DeadlockPolicy = pickWeighted(r, []weightedChoice[DeadlockPolicy]{{4, deadlockDetect}, {3, deadlockWaitDie}, {3, deadlockWoundWait}, {2, deadlockOrdered}})
 	}
-	namespace := random.Pick(r, d.plan.Namespaces...).Path
+	namespace := random.Pick(r, g.plan.Namespaces...).Path
 	if namespace == "/" {
 		namespace = "/a"
 	}
 	locks := []string{namespace + "/b", namespace + "/bc", namespace + "/b/c", namespace + "/d"}[:random.Between(r, 2, 4)]
-	for i := range d.plan.Workers {
-		w := &d.plan.Workers[i]
+	for i := range g.plan.Workers {
+		w := &g.plan.Workers[i]
 		if random.OneIn(r, 4) {
 			continue
 		}
@@ -108,12 +108,12 @@ func (d *generator) provokeDeadlocks(r *rand.Rand) {
 }
 
 // remapToRelatedPaths consistently remaps most locks onto a few related paths.
-func (d *generator) remapToRelatedPaths(r *rand.Rand) {
-	nameRNG := random.New(d.seed, random.StreamGenWorkload, streamLookalikePaths)
+func (g *generator) remapToRelatedPaths(r *rand.Rand) {
+	nameRNG := random.New(g.seed, random.StreamGenWorkload, streamLookalikePaths)
 	sibling := lookalikePath(nameRNG, "/a")
 	related := []string{"/a", "/a/b", "/a/b/c", lookalikePath(nameRNG, "/a/b"), sibling, sibling + "/c"}
 	remapped := map[string]string{}
-	for _, path := range d.lockPathPointers() {
+	for _, path := range g.lockPathPointers() {
 		if _, ok := remapped[*path]; !ok {
 			remapped[*path] = *path
 			if !random.OneIn(r, 4) {
@@ -122,13 +122,13 @@ func (d *generator) remapToRelatedPaths(r *rand.Rand) {
 		}
 		*path = remapped[*path]
 	}
-	for _, a := range ActionsOfType[*AcquireAll](d.plan) {
+	for _, a := range ActionsOfType[*AcquireAll](g.plan) {
 		a.dedupeLocks()
 	}
 }
 
 // convertToSemaphores applies to a random subset of the locks.
-func (d *generator) convertToSemaphores(r *rand.Rand) {
+func (g *generator) convertToSemaphores(r *rand.Rand) {
 	sizeByPath := map[string]int{}
 	convert := func(path string, permits, total *int) {
 		if _, ok := sizeByPath[path]; !ok {
@@ -140,7 +140,7 @@ func (d *generator) convertToSemaphores(r *rand.Rand) {
 			*permits, *total = random.Between(r, 1, n), n
 		}
 	}
-	for _, a := range ActionsOfType[Action](d.plan) {
+	for _, a := range ActionsOfType[Action](g.plan) {
 		switch a := a.(type) {
 		case *Acquire:
 			convert(a.Path, &a.Permits, &a.TotalPermits)
@@ -157,9 +157,9 @@ func (d *generator) convertToSemaphores(r *rand.Rand) {
 }
 
 // busiestNamespaces returns up to three of the most heavily used namespaces.
-func (d *generator) busiestNamespaces() []string {
+func (g *generator) busiestNamespaces() []string {
 	stepCounts := map[string]int{}
-	for _, path := range d.lockPathPointers() {
+	for _, path := range g.lockPathPointers() {
 		stepCounts[NamespaceOf(*path)]++
 	}
 	names := slices.SortedFunc(maps.Keys(stepCounts), func(a, b string) int {
@@ -170,8 +170,8 @@ func (d *generator) busiestNamespaces() []string {
 	return names
 }
 
-func (d *generator) lockPathPointers() (all []*string) {
-	for _, a := range ActionsOfType[Action](d.plan) {
+func (g *generator) lockPathPointers() (all []*string) {
+	for _, a := range ActionsOfType[Action](g.plan) {
 		switch a := a.(type) {
 		case *Acquire:
 			all = append(all, &a.Path)

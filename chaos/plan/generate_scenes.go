@@ -20,9 +20,9 @@ const (
 )
 
 // buildLoadScene generates a workload that saturates a healthy cluster, using both private and contended locks.
-func (d *generator) buildLoadScene() {
-	r := random.New(d.seed, random.StreamGenWorkload, streamWorkload)
-	for i := range cappedLimit(d.opts.MaxClients, loadSceneClients) {
+func (g *generator) buildLoadScene() {
+	r := random.New(g.seed, random.StreamGenWorkload, streamWorkload)
+	for i := range cappedLimit(g.opts.MaxClients, loadSceneClients) {
 		for j := range loadSceneWorkers {
 			w := Worker{Client: numberedName("c", i+1), Name: numberedName("w", j+1)}
 			for range 8 {
@@ -35,25 +35,25 @@ func (d *generator) buildLoadScene() {
 				a.MaxWait = 5 * time.Second
 				w.Steps = append(w.Steps, Step{Action: a})
 			}
-			d.plan.Workers = append(d.plan.Workers, w)
+			g.plan.Workers = append(g.plan.Workers, w)
 		}
 	}
-	d.plan.Settings.Duration = 30 * time.Second
+	g.plan.Settings.Duration = 30 * time.Second
 }
 
 // buildDriftScene generates a scenario with fast node clocks and mostly slow client clocks. Workers keep using
 // their grants until they expire, while other workers wait for the same locks.
-func (d *generator) buildDriftScene(rate fault.ClockRate) {
-	s := &d.plan.Settings
+func (g *generator) buildDriftScene(rate fault.ClockRate) {
+	s := &g.plan.Settings
 	s.Duration = 2 * time.Minute
 	s.Grace = GraceMinimum
 	s.HealedClients = 64
-	clients := cappedLimit(d.opts.MaxClients, driftSceneClients)
-	r := random.New(d.seed, random.StreamGenClocks, streamClocks)
+	clients := cappedLimit(g.opts.MaxClients, driftSceneClients)
+	r := random.New(g.seed, random.StreamGenClocks, streamClocks)
 	for _, n := range s.Nodes() {
 		// Fast nodes expire sessions early. Followers' clocks do not matter, but any node may
 		// become leader.
-		d.plan.ClockSkews = append(d.plan.ClockSkews, ClockSkew{Process: n.Name, Rate: rate})
+		g.plan.ClockSkews = append(g.plan.ClockSkews, ClockSkew{Process: n.Name, Rate: rate})
 	}
 	for i := range clients {
 		// Slow clients consider their grants valid for longer. Some clients are fast, for
@@ -62,13 +62,13 @@ func (d *generator) buildDriftScene(rate fault.ClockRate) {
 		if i > 1 && random.OneIn(r, 3) {
 			c.Rate = rate
 		}
-		d.plan.ClockSkews = append(d.plan.ClockSkews, c)
+		g.plan.ClockSkews = append(g.plan.ClockSkews, c)
 	}
 	writesPerHold := time.Duration(driftWritesPerHold)
 	if rate > fault.MaxDrift {
 		writesPerHold = excessDriftWritesPerHold
 	}
-	r = random.New(d.seed, random.StreamGenWorkload, streamWorkload)
+	r = random.New(g.seed, random.StreamGenWorkload, streamWorkload)
 	for i := range clients {
 		for j := range driftSceneWorkers {
 			// Workers with the same number compete for one lock.
@@ -82,16 +82,16 @@ func (d *generator) buildDriftScene(rate fault.ClockRate) {
 				a.EndAction = EndAbandonGrant
 				w.Steps = append(w.Steps, Step{Action: a})
 			}
-			d.plan.Workers = append(d.plan.Workers, w)
+			g.plan.Workers = append(g.plan.Workers, w)
 		}
 	}
-	if d.opts.NoFaults {
+	if g.opts.NoFaults {
 		return
 	}
 	// Partition clients for longer than their TTL, so that sessions are also used until they expire.
 	s.TTL = 4 * time.Second
 	for id := 1; time.Duration(id)*10*time.Second < s.Duration; id++ {
 		f := Fault{ID: id, StartAt: time.Duration(id) * 10 * time.Second, Duration: 6 * time.Second, Effect: fault.NewEffect("client-cut-off")}
-		d.plan.Faults = append(d.plan.Faults, f)
+		g.plan.Faults = append(g.plan.Faults, f)
 	}
 }

@@ -10,12 +10,12 @@ import (
 )
 
 // randomizeCluster generates the numbers of voters, nonvoters and spares.
-func (d *generator) randomizeCluster(r *rand.Rand) {
-	s := &d.plan.Settings
+func (g *generator) randomizeCluster(r *rand.Rand) {
+	s := &g.plan.Settings
 	s.Voters = pickWeighted(r, []weightedChoice[int]{{2, 1}, {11, 3}, {7, 5}})
 	s.Nonvoters = pickWeighted(r, []weightedChoice[int]{{14, 0}, {4, 1}, {2, 2}})
 	s.Spares = pickWeighted(r, []weightedChoice[int]{{9, 0}, {7, 1}, {4, 2}})
-	if !d.opts.Capabilities.Has(fault.CanChangeMembers) {
+	if !g.opts.Capabilities.Has(fault.CanChangeMembers) {
 		s.Nonvoters, s.Spares = 0, 0
 	}
 	s.Duration = time.Duration(random.Between(r, 15, 45)) * time.Second
@@ -28,8 +28,8 @@ func (d *generator) randomizeCluster(r *rand.Rand) {
 
 // randomizeSettings randomizes each group of settings, or leaves it at its defaults. Every result must allow a
 // healthy cluster to make progress.
-func (d *generator) randomizeSettings(r *rand.Rand) {
-	s := &d.plan.Settings
+func (g *generator) randomizeSettings(r *rand.Rand) {
+	s := &g.plan.Settings
 	for _, group := range []struct {
 		defaultWeight int // the group keeps its defaults with probability defaultWeight/12
 		randomize     func(*rand.Rand, *Settings)
@@ -60,13 +60,13 @@ func (d *generator) randomizeSettings(r *rand.Rand) {
 }
 
 // chooseTinyLimits makes most limits and buffers tiny, in half of the simulated runs.
-func (d *generator) chooseTinyLimits(r *rand.Rand) {
-	if !d.opts.Capabilities.Has(simCapabilities) || random.OneIn(r, 2) {
+func (g *generator) chooseTinyLimits(r *rand.Rand) {
+	if !g.opts.Capabilities.Has(simCapabilities) || random.OneIn(r, 2) {
 		return
 	}
 	for i, limit := range tinylimits.All {
 		tiny := logUniformInt(r, limit.Min, limit.Max)
-		d.plan.Settings.TinyLimits[i] = random.Pick(r, tiny, tiny, 0)
+		g.plan.Settings.TinyLimits[i] = random.Pick(r, tiny, tiny, 0)
 	}
 }
 
@@ -86,9 +86,9 @@ func (s *Settings) raiseWatchBuffer() {
 
 // chooseMutexDelays delays goroutines between critical sections, in half of the simulated runs. A delay
 // may outlast a round trip on a fast network, but stays far below every timeout.
-func (d *generator) chooseMutexDelays(r *rand.Rand) {
-	s := &d.plan.Settings
-	if !s.Federated() && (d.opts.Scene != SceneMixed || !d.opts.Capabilities.Has(simCapabilities)) || random.OneIn(r, 2) {
+func (g *generator) chooseMutexDelays(r *rand.Rand) {
+	s := &g.plan.Settings
+	if !s.Federated() && (g.opts.Scene != SceneMixed || !g.opts.Capabilities.Has(simCapabilities)) || random.OneIn(r, 2) {
 		return
 	}
 	s.MutexDelayPPM = logUniformInt(r, 20_000, 200_000)

@@ -34,29 +34,29 @@ var targetedFaultGroups = []struct {
 
 // addTargetedFaults adds faults that hit a process as it starts a specific activity. Most activities are
 // too short to be hit by randomly timed faults.
-func (d *generator) addTargetedFaults(r *rand.Rand) {
-	if !d.opts.allowExtraFaults() || len(d.plan.Faults) == 0 || random.OneIn(r, 2) {
+func (g *generator) addTargetedFaults(r *rand.Rand) {
+	if !g.opts.allowExtraFaults() || len(g.plan.Faults) == 0 || random.OneIn(r, 2) {
 		return
 	}
-	s := d.plan.Settings
+	s := g.plan.Settings
 	for range random.Between(r, 2, 6) {
 		group := random.Pick(r, targetedFaultGroups...)
 		at := minFaultStart + random.Between(r, 0, s.Duration*3/4)
-		f := d.newRandomFault(r, fault.KindOf(fault.NewEffect(random.Pick(r, group.kinds...))), at)
+		f := g.newRandomFault(r, fault.KindOf(fault.NewEffect(random.Pick(r, group.kinds...))), at)
 		f.Trigger = random.Pick(r, group.triggers...)
 		f.targetEventSource()
 		setWithOneInNChance(r, 2, &f.TriggerDelay, random.Between(r, 0, s.commitLatency()).Truncate(time.Microsecond))
 		faults := []Fault{f}
 		// A three-voter cluster can only lose one disk, so save that for the disk faults.
 		if cause, needed := f.Trigger.CausingKind(); needed && !cause.RequiredCaps.Has(fault.CanSwapDisks) {
-			faults = append(faults, d.newRandomFault(r, cause, at))
+			faults = append(faults, g.newRandomFault(r, cause, at))
 		}
-		if f.StartAt >= s.Duration || !allFaultsApply(faults, d.plan.FirstCluster()) {
+		if f.StartAt >= s.Duration || !allFaultsApply(faults, g.plan.FirstCluster()) {
 			continue
 		}
 		for _, f := range faults {
-			f.ID = len(d.plan.Faults) + 1
-			d.plan.Faults = append(d.plan.Faults, f)
+			f.ID = len(g.plan.Faults) + 1
+			g.plan.Faults = append(g.plan.Faults, f)
 		}
 	}
 }

@@ -61,13 +61,13 @@ type stepGenerator struct {
 }
 
 // addMainWorkload generates the client processes, their workers and the workers' steps.
-func (d *generator) addMainWorkload(r *rand.Rand) {
-	gen := &stepGenerator{settings: &d.plan.Settings, capabilities: d.opts.Capabilities}
-	gen.choosePaths(r, random.SplitMix64(d.seed^hashName("crowded"))%3 == 0)
+func (g *generator) addMainWorkload(r *rand.Rand) {
+	gen := &stepGenerator{settings: &g.plan.Settings, capabilities: g.opts.Capabilities}
+	gen.choosePaths(r, random.SplitMix64(g.seed^hashName("crowded"))%3 == 0)
 	gen.explicitOwnerOneIn, gen.ownerCount = random.Pick(r, 12, 12, 4, 1), random.Pick(r, 1, 2, 3, 8)
-	clients := random.Between(r, 1, cappedLimit(d.opts.MaxClients, maxClients))
+	clients := random.Between(r, 1, cappedLimit(g.opts.MaxClients, maxClients))
 	if clients == 1 && r.IntN(3) > 0 {
-		clients = min(2, cappedLimit(d.opts.MaxClients, maxClients))
+		clients = min(2, cappedLimit(g.opts.MaxClients, maxClients))
 	}
 	for i := range clients {
 		for j := range random.Between(r, 1, maxWorkersPerClient) {
@@ -81,12 +81,12 @@ func (d *generator) addMainWorkload(r *rand.Rand) {
 			enabled = append(enabled, weightedChoice[usagePattern]{pattern.weight, pattern})
 		}
 	}
-	rate := logUniformInt(r, 8, cappedLimit(d.opts.MaxOpsPerSecond, maxOpsPerSecond))
+	rate := logUniformInt(r, 8, cappedLimit(g.opts.MaxOpsPerSecond, maxOpsPerSecond))
 	interval := time.Second * time.Duration(len(gen.workerNames)) / time.Duration(rate)
 	for _, fullName := range gen.workerNames {
 		// Each worker has its own random stream.
 		workerRNG := rand.New(rand.NewPCG(r.Uint64(), r.Uint64()))
-		d.plan.Workers = append(d.plan.Workers, gen.newWorker(workerRNG, fullName, enabled, interval))
+		g.plan.Workers = append(g.plan.Workers, gen.newWorker(workerRNG, fullName, enabled, interval))
 	}
 }
 
@@ -100,54 +100,54 @@ func cappedLimit(limit, ceiling int) int {
 
 // choosePaths generates the lock paths. If adjacent is set, they all sort close to /a and its
 // descendants.
-func (c *stepGenerator) choosePaths(r *rand.Rand, adjacent bool) {
+func (g *stepGenerator) choosePaths(r *rand.Rand, adjacent bool) {
 	// These names catch wrong comparisons of prefixes or segments.
 	paths := []string{"/a", "/a/b", "/ab", "/a/bc", "/b", "/a/b/c", "/B", "/b-1", "/ä/ö", "/z/0", "/z/00", "/one/of/many/segments"}
 	if adjacent {
 		paths = []string{"/a", "/a/b", "/ab", "/a/b-c", "/a.b", "/a/b/c", "/A", "/a-b", "/a!/b", "/a0/b", "/a0/b0", "/a%2Fb/c"}
 	}
 	r.Shuffle(len(paths), func(i, j int) { paths[i], paths[j] = paths[j], paths[i] })
-	c.hotPaths = paths[:random.Between(r, 1, 3)]
-	c.coldPaths = paths[len(c.hotPaths):random.Between(r, len(c.hotPaths)+1, len(paths))]
+	g.hotPaths = paths[:random.Between(r, 1, 3)]
+	g.coldPaths = paths[len(g.hotPaths):random.Between(r, len(g.hotPaths)+1, len(paths))]
 }
 
-func (c *stepGenerator) randomPath(r *rand.Rand) string {
+func (g *stepGenerator) randomPath(r *rand.Rand) string {
 	if random.OneIn(r, 4) {
-		return random.Pick(r, c.coldPaths...)
+		return random.Pick(r, g.coldPaths...)
 	}
-	return random.Pick(r, c.hotPaths...)
+	return random.Pick(r, g.hotPaths...)
 }
 
-func (c *stepGenerator) newWorker(r *rand.Rand, fullName string, enabled []weightedChoice[usagePattern], interval time.Duration) Worker {
+func (g *stepGenerator) newWorker(r *rand.Rand, fullName string, enabled []weightedChoice[usagePattern], interval time.Duration) Worker {
 	client, name, _ := strings.Cut(fullName, "/")
 	w := Worker{Client: client, Name: name}
 	if name != "w1" && random.OneIn(r, 4) {
 		w.SessionOwner = "w1"
 	}
-	c.watchCount = 0
+	g.watchCount = 0
 	patterns := []weightedChoice[usagePattern]{random.Pick(r, enabled...), random.Pick(r, enabled...)}
 	if w.SessionOwner == "" && random.OneIn(r, 2) {
-		w.Steps = append(w.Steps, Step{Action: c.openSessionStep(r)})
+		w.Steps = append(w.Steps, Step{Action: g.openSessionStep(r)})
 	}
 	for range random.Between(r, 3, maxStepsPerWorker) {
-		action := pickWeighted(r, patterns).newStep(c, r)
-		w.Steps = append(w.Steps, Step{ThinkTime: c.randomThinkTime(r, interval), Action: action})
+		action := pickWeighted(r, patterns).newStep(g, r)
+		w.Steps = append(w.Steps, Step{ThinkTime: g.randomThinkTime(r, interval), Action: action})
 		if a := w.Steps[len(w.Steps)-1].Acquires(); len(a) > 0 && a[0].EndAction == EndKeepGrant && random.OneIn(r, 2) {
-			w.Steps = append(w.Steps, Step{ThinkTime: c.randomThinkTime(r, interval), Action: c.releaseStep(r)})
+			w.Steps = append(w.Steps, Step{ThinkTime: g.randomThinkTime(r, interval), Action: g.releaseStep(r)})
 		}
 	}
 	return w
 }
 
 // randomThinkTime returns a random think time near interval, or occasionally zero.
-func (c *stepGenerator) randomThinkTime(r *rand.Rand, interval time.Duration) time.Duration {
+func (g *stepGenerator) randomThinkTime(r *rand.Rand, interval time.Duration) time.Duration {
 	if random.OneIn(r, 5) {
 		return 0
 	}
 	return logUniformTime(r, max(interval/8, time.Microsecond), 3*interval)
 }
 
-func (c *stepGenerator) openSessionStep(r *rand.Rand) Action {
+func (g *stepGenerator) openSessionStep(r *rand.Rand) Action {
 	a := withDefaults(new(OpenSession))
 	setWithOneInNChance(r, 3, &a.TTL, logUniformTime(r, 3*time.Second, 12*time.Second))
 	setWithOneInNChance(r, 3, &a.Grace, randomGrace(r))
@@ -155,9 +155,9 @@ func (c *stepGenerator) openSessionStep(r *rand.Rand) Action {
 }
 
 // baseAcquire generates a basic acquire step for the usage patterns to customize.
-func (c *stepGenerator) baseAcquire(r *rand.Rand) *Acquire {
+func (g *stepGenerator) baseAcquire(r *rand.Rand) *Acquire {
 	a := withDefaults(new(Acquire))
-	a.Path = c.randomPath(r)
+	a.Path = g.randomPath(r)
 	a.MaxWait = pickWeighted(r, []weightedChoice[time.Duration]{{4, Forever}, {5, logUniformTime(r, 20*time.Millisecond, 6*time.Second)}, {1, 0}})
 	a.HoldFor = pickWeighted(r, []weightedChoice[time.Duration]{
 		{3, 0}, {6, logUniformTime(r, time.Millisecond, 200*time.Millisecond)}, {1, logUniformTime(r, 200*time.Millisecond, 2*time.Second)},
@@ -167,45 +167,45 @@ func (c *stepGenerator) baseAcquire(r *rand.Rand) *Acquire {
 	setWithOneInNChance(r, 12, &a.Mode, ModeShared)
 	setWithOneInNChance(r, 16, &a.Mode, random.Pick(r, ModeIntentShared, ModeIntentExclusive, ModeSharedIntentExclusive))
 	setWithOneInNChance(r, 10, &a.LockDelay, logUniformTime(r, 20*time.Millisecond, 3*time.Second))
-	setWithOneInNChance(r, c.explicitOwnerOneIn, &a.Owner, random.Between(r, 1, c.ownerCount))
+	setWithOneInNChance(r, g.explicitOwnerOneIn, &a.Owner, random.Between(r, 1, g.ownerCount))
 	setWithOneInNChance(r, 8, &a.Validate, true)
 	return a
 }
 
-func (c *stepGenerator) acquireStep(r *rand.Rand) Action { return c.baseAcquire(r) }
+func (g *stepGenerator) acquireStep(r *rand.Rand) Action { return g.baseAcquire(r) }
 
-func (c *stepGenerator) sharedAcquireStep(r *rand.Rand) Action {
-	a := c.baseAcquire(r)
+func (g *stepGenerator) sharedAcquireStep(r *rand.Rand) Action {
+	a := g.baseAcquire(r)
 	if !random.OneIn(r, 5) {
 		a.Mode = ModeShared
 	}
 	return a
 }
 
-func (c *stepGenerator) tryAcquireStep(r *rand.Rand) Action {
-	a := c.baseAcquire(r)
+func (g *stepGenerator) tryAcquireStep(r *rand.Rand) Action {
+	a := g.baseAcquire(r)
 	a.MaxWait = 0
 	return a
 }
 
-func (c *stepGenerator) canceledAcquireStep(r *rand.Rand) Action {
-	a := c.baseAcquire(r)
+func (g *stepGenerator) canceledAcquireStep(r *rand.Rand) Action {
+	a := g.baseAcquire(r)
 	a.Timeout = logUniformTime(r, time.Millisecond, 300*time.Millisecond)
 	return a
 }
 
 // longHoldStep holds a grant for up to twice the session TTL.
-func (c *stepGenerator) longHoldStep(r *rand.Rand) Action {
-	a := c.baseAcquire(r)
+func (g *stepGenerator) longHoldStep(r *rand.Rand) Action {
+	a := g.baseAcquire(r)
 	if random.OneIn(r, 2) {
-		a.HoldFor = logUniformTime(r, c.settings.TTL/2, c.settings.TTL*2)
+		a.HoldFor = logUniformTime(r, g.settings.TTL/2, g.settings.TTL*2)
 		a.WriteInterval = logUniformTime(r, 20*time.Millisecond, 500*time.Millisecond)
 	}
 	return a
 }
 
-func (c *stepGenerator) timedHoldStep(r *rand.Rand) Action {
-	a := c.baseAcquire(r)
+func (g *stepGenerator) timedHoldStep(r *rand.Rand) Action {
+	a := g.baseAcquire(r)
 	a.HoldLimit = logUniformTime(r, 10*time.Millisecond, 4*time.Second)
 	a.HoldFor = a.HoldLimit * time.Duration(random.Between(r, 2, 8)) / 4
 	// The extension is sent between 25% and 100% of the hold limit. Some arrive too late, and some request
@@ -220,24 +220,24 @@ func (c *stepGenerator) timedHoldStep(r *rand.Rand) Action {
 	return a
 }
 
-func (c *stepGenerator) accumulateGrantsStep(r *rand.Rand) Action {
+func (g *stepGenerator) accumulateGrantsStep(r *rand.Rand) Action {
 	switch r.IntN(7) {
 	case 0, 1:
-		return c.releaseStep(r)
+		return g.releaseStep(r)
 	case 2:
 		return withDefaults(new(Validate))
 	case 3:
-		return c.multiLockStep(r)
+		return g.multiLockStep(r)
 	}
-	a := c.baseAcquire(r)
+	a := g.baseAcquire(r)
 	setWithOneInNChance(r, 2, &a.EndAction, EndKeepGrant)
 	return a
 }
 
 // multiLockStep generates a multi-lock acquire. Other workers acquire most of the same locks individually,
 // and some of the locks are nested.
-func (c *stepGenerator) multiLockStep(r *rand.Rand) Action {
-	base := c.baseAcquire(r)
+func (g *stepGenerator) multiLockStep(r *rand.Rand) Action {
+	base := g.baseAcquire(r)
 	a := withDefaults(new(AcquireAll))
 	a.MaxWait = base.MaxWait
 	a.HoldFor = base.HoldFor
@@ -247,14 +247,14 @@ func (c *stepGenerator) multiLockStep(r *rand.Rand) Action {
 	a.Owner = base.Owner
 	a.Locks = []LockRequest{{Path: base.Path, Mode: base.Mode}}
 	for range pickWeighted(r, []weightedChoice[int]{{5, 1}, {3, 2}, {1, 4}}) {
-		next := LockRequest{Path: c.randomPath(r), Mode: ModeExclusive}
+		next := LockRequest{Path: g.randomPath(r), Mode: ModeExclusive}
 		setWithOneInNChance(r, 3, &next.Mode, ModeShared)
 		setWithOneInNChance(r, 12, &next.Mode, random.Pick(r, ModeIntentShared, ModeIntentExclusive, ModeSharedIntentExclusive))
 		a.Locks = append(a.Locks, next)
 	}
 	a.dedupeLocks()
 	if len(a.Locks) == 1 {
-		a.Locks = append(a.Locks, LockRequest{Path: c.hotPaths[0], Mode: ModeExclusive}, LockRequest{Path: random.Pick(r, c.coldPaths...), Mode: ModeExclusive})
+		a.Locks = append(a.Locks, LockRequest{Path: g.hotPaths[0], Mode: ModeExclusive}, LockRequest{Path: random.Pick(r, g.coldPaths...), Mode: ModeExclusive})
 		a.dedupeLocks()
 	}
 	setWithOneInNChance(r, 6, &a.HoldLimit, logUniformTime(r, 10*time.Millisecond, 4*time.Second))
@@ -263,51 +263,51 @@ func (c *stepGenerator) multiLockStep(r *rand.Rand) Action {
 	return a
 }
 
-func (c *stepGenerator) releaseStep(r *rand.Rand) Action {
+func (g *stepGenerator) releaseStep(r *rand.Rand) Action {
 	a := withDefaults(new(Release))
 	a.All = random.OneIn(r, 3)
 	setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, time.Millisecond, time.Second))
 	return a
 }
 
-func (c *stepGenerator) reentrantStep(r *rand.Rand) Action {
-	a := c.baseAcquire(r)
+func (g *stepGenerator) reentrantStep(r *rand.Rand) Action {
+	a := g.baseAcquire(r)
 	a.ReentryCount = random.Between(r, 1, 3)
 	setWithOneInNChance(r, 2, &a.Owner, random.Between(r, 1, 2))
 	return a
 }
 
 // endOrAbandonSessionStep generates steps that end a session, abandon a session or grant, or crash the client.
-func (c *stepGenerator) endOrAbandonSessionStep(r *rand.Rand) Action {
+func (g *stepGenerator) endOrAbandonSessionStep(r *rand.Rand) Action {
 	switch r.IntN(6) {
 	case 0:
 		return withDefaults(new(EndSession))
 	case 1:
 		return withDefaults(new(AbandonSession))
 	case 2:
-		return c.openSessionStep(r)
+		return g.openSessionStep(r)
 	}
-	a := c.baseAcquire(r)
+	a := g.baseAcquire(r)
 	a.EndAction = random.Pick(r, EndAbandonGrant, EndCloseSession, EndAbandonSession, EndRelease, EndRelease)
-	if c.capabilities.Has(fault.CanCrashClients) && random.OneIn(r, 6) {
+	if g.capabilities.Has(fault.CanCrashClients) && random.OneIn(r, 6) {
 		a.EndAction = EndCrash
 	}
 	return a
 }
 
 // singleAcquireStep acquires a lock once and releases it, half of the time through Do.
-func (c *stepGenerator) singleAcquireStep(r *rand.Rand) Action {
-	a := c.baseAcquire(r)
+func (g *stepGenerator) singleAcquireStep(r *rand.Rand) Action {
+	a := g.baseAcquire(r)
 	a.API = random.Pick(r, APIDoFunc, APILockHandle)
 	a.ReentryCount, a.EndAction = 0, EndRelease
 	return a
 }
 
 // convertStep generates a mode conversion, usually an upgrade from shared to exclusive or the reverse.
-func (c *stepGenerator) convertStep(r *rand.Rand) Action {
-	a := c.baseAcquire(r)
+func (g *stepGenerator) convertStep(r *rand.Rand) Action {
+	a := g.baseAcquire(r)
 	if !random.OneIn(r, 4) {
-		a.Path = c.hotPaths[0] // use a contended lock
+		a.Path = g.hotPaths[0] // use a contended lock
 	}
 	a.Mode, a.ConvertTo = ModeShared, ModeExclusive
 	if random.OneIn(r, 3) {
@@ -324,10 +324,10 @@ func (c *stepGenerator) convertStep(r *rand.Rand) Action {
 
 // valueStep generates value reads and writes, mostly on a single lock. The worker may be the current
 // holder, a former holder, or neither.
-func (c *stepGenerator) valueStep(r *rand.Rand) Action {
-	path := c.hotPaths[0]
+func (g *stepGenerator) valueStep(r *rand.Rand) Action {
+	path := g.hotPaths[0]
 	if random.OneIn(r, 5) {
-		path = c.randomPath(r)
+		path = g.randomPath(r)
 	}
 	switch r.IntN(8) {
 	case 0, 1:
@@ -344,42 +344,42 @@ func (c *stepGenerator) valueStep(r *rand.Rand) Action {
 		setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, 5*time.Millisecond, 2*time.Second))
 		return a
 	}
-	a := c.baseAcquire(r)
+	a := g.baseAcquire(r)
 	a.Path, a.ValueKind = path, random.Pick(r, ValuePersistent, ValueEphemeral)
 	setWithOneInNChance(r, 3, &a.EndAction, random.Pick(r, EndKeepGrant, EndAbandonGrant, EndCloseSession))
 	setWithOneInNChance(r, 3, &a.HoldLimit, logUniformTime(r, 10*time.Millisecond, 2*time.Second))
 	return a
 }
 
-func (c *stepGenerator) listStep(r *rand.Rand) Action {
+func (g *stepGenerator) listStep(r *rand.Rand) Action {
 	if random.OneIn(r, 8) {
 		a := withDefaults(new(GetStatus))
 		if random.OneIn(r, 2) {
-			a.Node = numberedName("n", random.Between(r, 1, c.settings.Voters))
+			a.Node = numberedName("n", random.Between(r, 1, g.settings.Voters))
 		}
 		return a
 	}
 	a := withDefaults(new(List))
 	a.Kind = random.Pick(r, ListLocks, ListLocks, ListSessions, ListWaiters)
-	setWithOneInNChance(r, 3, &a.Prefix, c.randomPath(r))
+	setWithOneInNChance(r, 3, &a.Prefix, g.randomPath(r))
 	a.MaxStaleness = pickWeighted(r, []weightedChoice[time.Duration]{{4, 0}, {1, Forever}, {3, logUniformTime(r, 10*time.Millisecond, 5*time.Second)}})
 	setWithOneInNChance(r, 4, &a.PageSize, random.Between(r, 1, 4))
 	return a
 }
 
-func (c *stepGenerator) watchStep(r *rand.Rand) Action {
-	if c.watchCount > 0 && random.OneIn(r, 4) {
+func (g *stepGenerator) watchStep(r *rand.Rand) Action {
+	if g.watchCount > 0 && random.OneIn(r, 4) {
 		a := withDefaults(new(Unwatch))
-		a.WatchID = r.IntN(c.watchCount)
+		a.WatchID = r.IntN(g.watchCount)
 		return a
 	}
-	if c.watchCount > 0 && random.OneIn(r, 3) {
-		return c.acquireStep(r)
+	if g.watchCount > 0 && random.OneIn(r, 3) {
+		return g.acquireStep(r)
 	}
 	a := withDefaults(new(Watch))
-	a.WatchID = r.IntN(min(c.watchCount+1, 3))
-	c.watchCount = max(c.watchCount, a.WatchID+1)
-	setWithOneInNChance(r, 2, &a.Prefix, c.randomPath(r))
+	a.WatchID = r.IntN(min(g.watchCount+1, 3))
+	g.watchCount = max(g.watchCount, a.WatchID+1)
+	setWithOneInNChance(r, 2, &a.Prefix, g.randomPath(r))
 	a.ExactPath = a.Prefix != "/" && random.OneIn(r, 3)
 	a.WithInitialState = random.OneIn(r, 3)
 	a.Resume = random.OneIn(r, 2)
@@ -389,19 +389,19 @@ func (c *stepGenerator) watchStep(r *rand.Rand) Action {
 
 // burstStep generates a burst of concurrent acquires. Most bursts are small, but some exceed the
 // in-flight request limit.
-func (c *stepGenerator) burstStep(r *rand.Rand) Action {
+func (g *stepGenerator) burstStep(r *rand.Rand) Action {
 	if !random.OneIn(r, 3) {
-		return c.baseAcquire(r)
+		return g.baseAcquire(r)
 	}
 	a := withDefaults(new(AcquireBurst))
-	a.Path = c.randomPath(r)
+	a.Path = g.randomPath(r)
 	a.RequestCount = pickWeighted(r, []weightedChoice[int]{{4, logUniformInt(r, 2, 12)}, {1, logUniformInt(r, 12, 150)}})
 	a.MaxWait = pickWeighted(r, []weightedChoice[time.Duration]{{2, Forever}, {3, logUniformTime(r, 20*time.Millisecond, 3*time.Second)}})
 	setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, 5*time.Millisecond, 2*time.Second))
 	setWithOneInNChance(r, 4, &a.Mode, ModeShared)
 	a.DistinctLocks = random.OneIn(r, 3)
 	a.CloseSession = random.OneIn(r, 4)
-	setWithOneInNChance(r, 3, &a.OwnerCount, random.Between(r, 1, c.ownerCount))
+	setWithOneInNChance(r, 3, &a.OwnerCount, random.Between(r, 1, g.ownerCount))
 	if a.DistinctLocks && a.OwnerCount > 0 {
 		a.HoldFor = logUniformTime(r, time.Millisecond, time.Second) // lets other workers reuse owners that hold many locks
 	}
@@ -409,14 +409,14 @@ func (c *stepGenerator) burstStep(r *rand.Rand) Action {
 }
 
 // revokeStep generates either a revocation or an acquire that is likely to be revoked.
-func (c *stepGenerator) revokeStep(r *rand.Rand) Action {
+func (g *stepGenerator) revokeStep(r *rand.Rand) Action {
 	if random.OneIn(r, 3) {
 		a := withDefaults(new(Revoke))
-		a.Path = c.randomPath(r)
+		a.Path = g.randomPath(r)
 		a.Immediate = random.OneIn(r, 6)
 		return a
 	}
-	a := c.baseAcquire(r)
+	a := g.baseAcquire(r)
 	a.HoldFor = max(a.HoldFor, logUniformTime(r, 20*time.Millisecond, time.Second))
 	a.WriteInterval = max(a.HoldFor/8, time.Millisecond)
 	setWithOneInNChance(r, 2, &a.RevokeReleaseDelay, logUniformTime(r, time.Millisecond, 500*time.Millisecond))
@@ -424,17 +424,17 @@ func (c *stepGenerator) revokeStep(r *rand.Rand) Action {
 	return a
 }
 
-func (c *stepGenerator) idleStep(r *rand.Rand) Action {
+func (g *stepGenerator) idleStep(r *rand.Rand) Action {
 	if random.OneIn(r, 2) {
 		return withDefaults(new(Idle))
 	}
-	return c.baseAcquire(r)
+	return g.baseAcquire(r)
 }
 
 // reopenSessionStep replaces the worker's session about as often as it acquires a lock.
-func (c *stepGenerator) reopenSessionStep(r *rand.Rand) Action {
+func (g *stepGenerator) reopenSessionStep(r *rand.Rand) Action {
 	if random.OneIn(r, 2) {
-		return c.baseAcquire(r)
+		return g.baseAcquire(r)
 	}
 	return random.Pick[Action](r, withDefaults(new(OpenSession)), new(EndSession))
 }

@@ -17,11 +17,11 @@ type HijackSession struct {
 	RebindOnly bool
 }
 
-func (a *HijackSession) fields() []planfield.Field {
+func (s *HijackSession) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.WordSpec{Ptr: &a.VictimWorker, Default: "c1/w1", Validate: checkWorkerFullName, SampleWords: []string{"c1/w1", "c2/w1"}}.ToField("from"),
-		planfield.WordSpec{Ptr: &a.Node, Default: "n1", Validate: checkNode, SampleWords: []string{"n1", "n3"}}.ToField("node"),
-		planfield.Bool("binds", &a.RebindOnly),
+		planfield.WordSpec{Ptr: &s.VictimWorker, Default: "c1/w1", Validate: checkWorkerFullName, SampleWords: []string{"c1/w1", "c2/w1"}}.ToField("from"),
+		planfield.WordSpec{Ptr: &s.Node, Default: "n1", Validate: checkNode, SampleWords: []string{"n1", "n3"}}.ToField("node"),
+		planfield.Bool("binds", &s.RebindOnly),
 	}
 }
 
@@ -34,9 +34,9 @@ type SendBadRequests struct {
 	Pause        time.Duration
 }
 
-func (a *SendBadRequests) fields() []planfield.Field {
+func (r *SendBadRequests) fields() []planfield.Field {
 	return []planfield.Field{
-		pathField("path", &a.Path, "/a"), planfield.Int("requests", &a.RequestCount, 1, 1000, 1),
-		planfield.Duration("pause", &a.Pause, 0, maxDuration, 0),
+		pathField("path", &r.Path, "/a"), planfield.Int("requests", &r.RequestCount, 1, 1000, 1),
+		planfield.Duration("pause", &r.Pause, 0, maxDuration, 0),
 	}
 }

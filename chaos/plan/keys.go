@@ -35,19 +35,19 @@ type RedisKeys struct {
 // RedisKeyPath returns the lock path for a key. The last segment is the key name.
 func RedisKeyPath(number int) string { return numberedName("/redis/0/k", number) }
 
-func (a *RedisKeys) fields() []planfield.Field {
+func (k *RedisKeys) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.Int("first", &a.FirstKey, 0, 1000, 0),
-		planfield.Int("count", &a.KeyCount, 1, maxLocksPerRequest, 1),
-		planfield.Duration("ttl", &a.TTL, time.Millisecond, maxDuration, time.Second),
-		planfield.Duration("wait", &a.MaxWait, 0, maxDuration, 0),
-		planfield.Duration("timeout", &a.Timeout, time.Millisecond, maxDuration, 3*time.Second),
-		planfield.Int("times", &a.AcquireCycles, 1, 1000, 1),
-		planfield.Bool("script", &a.UseScript), planfield.Bool("roams", &a.RotateNodes), planfield.Bool("again", &a.Reacquire),
-		planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
-		planfield.Duration("act", &a.WriteInterval, 0, maxDuration, 0),
-		durationOrForeverField("extend", &a.ExtendTo, 0),
-		planfield.Duration("late", &a.LateWriteDelay, 0, maxDuration, 0),
-		planfield.Bool("abandons", &a.LetExpire),
+		planfield.Int("first", &k.FirstKey, 0, 1000, 0),
+		planfield.Int("count", &k.KeyCount, 1, maxLocksPerRequest, 1),
+		planfield.Duration("ttl", &k.TTL, time.Millisecond, maxDuration, time.Second),
+		planfield.Duration("wait", &k.MaxWait, 0, maxDuration, 0),
+		planfield.Duration("timeout", &k.Timeout, time.Millisecond, maxDuration, 3*time.Second),
+		planfield.Int("times", &k.AcquireCycles, 1, 1000, 1),
+		planfield.Bool("script", &k.UseScript), planfield.Bool("roams", &k.RotateNodes), planfield.Bool("again", &k.Reacquire),
+		planfield.Duration("keep", &k.HoldFor, 0, maxDuration, 0),
+		planfield.Duration("act", &k.WriteInterval, 0, maxDuration, 0),
+		durationOrForeverField("extend", &k.ExtendTo, 0),
+		planfield.Duration("late", &k.LateWriteDelay, 0, maxDuration, 0),
+		planfield.Bool("abandons", &k.LetExpire),
 	}
 }

@@ -49,23 +49,23 @@ type AdoptLease struct {
 // holders. It ignores the responses.
 type ReuseLeaseSecret struct{ SendAcquire, SendExtend, SendRelease, UseHTTP bool }
 
-func (a *Lease) fields() []planfield.Field {
+func (l *Lease) fields() []planfield.Field {
 	return []planfield.Field{
-		{Name: "locks", Value: lockListValue{&a.Locks}},
-		planfield.Duration("ttl", &a.TTL, 0, maxDuration, time.Second),
-		planfield.Int("priority", &a.Priority, 0, maxPriority, 0),
-		durationOrForeverField("wait", &a.MaxWait, Forever),
-		planfield.Duration("delay", &a.LockDelay, 0, maxDuration, 0),
-		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
-		planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
-		planfield.Duration("act", &a.WriteInterval, 0, maxDuration, 0),
-		planfield.Duration("extend", &a.ExtendTo, 0, maxDuration, 0),
-		planfield.Bool("value", &a.SetValue), planfield.Bool("checked", &a.CheckVersion),
-		planfield.Duration("dies", &a.CrashDelay, 0, maxDuration, 0),
-		planfield.Bool("abandons", &a.LetExpire),
-		planfield.WordSpec{Ptr: &a.HandOffTo, Validate: checkWorkerFullName, SampleWords: []string{"c1/w1", "c2/w1"}}.ToField("to"),
-		planfield.Bool("http", &a.UseHTTP), planfield.Bool("idempotency-keys", &a.IdempotencyKeys), planfield.Bool("repeats", &a.ResendRequests),
-		planfield.Bool("no-secret", &a.NoSecret),
+		{Name: "locks", Value: lockListValue{&l.Locks}},
+		planfield.Duration("ttl", &l.TTL, 0, maxDuration, time.Second),
+		planfield.Int("priority", &l.Priority, 0, maxPriority, 0),
+		durationOrForeverField("wait", &l.MaxWait, Forever),
+		planfield.Duration("delay", &l.LockDelay, 0, maxDuration, 0),
+		planfield.Duration("timeout", &l.Timeout, 0, maxDuration, 0),
+		planfield.Duration("keep", &l.HoldFor, 0, maxDuration, 0),
+		planfield.Duration("act", &l.WriteInterval, 0, maxDuration, 0),
+		planfield.Duration("extend", &l.ExtendTo, 0, maxDuration, 0),
+		planfield.Bool("value", &l.SetValue), planfield.Bool("checked", &l.CheckVersion),
+		planfield.Duration("dies", &l.CrashDelay, 0, maxDuration, 0),
+		planfield.Bool("abandons", &l.LetExpire),
+		planfield.WordSpec{Ptr: &l.HandOffTo, Validate: checkWorkerFullName, SampleWords: []string{"c1/w1", "c2/w1"}}.ToField("to"),
+		planfield.Bool("http", &l.UseHTTP), planfield.Bool("idempotency-keys", &l.IdempotencyKeys), planfield.Bool("repeats", &l.ResendRequests),
+		planfield.Bool("no-secret", &l.NoSecret),
 	}
 }
 
@@ -76,9 +76,9 @@ func (a *AdoptLease) fields() []planfield.Field {
 	}
 }
 
-func (a *ReuseLeaseSecret) fields() []planfield.Field {
+func (s *ReuseLeaseSecret) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.Bool("acquire", &a.SendAcquire), planfield.Bool("extend", &a.SendExtend), planfield.Bool("release", &a.SendRelease),
-		planfield.Bool("http", &a.UseHTTP),
+		planfield.Bool("acquire", &s.SendAcquire), planfield.Bool("extend", &s.SendExtend), planfield.Bool("release", &s.SendRelease),
+		planfield.Bool("http", &s.UseHTTP),
 	}
 }

@@ -87,13 +87,13 @@ func (w *Worker) hasCustomSettings() bool {
 	return slices.ContainsFunc(w.fields(), func(f planfield.Field) bool { return !f.IsDefault() })
 }
 
-func (d planLine) fields() []planfield.Field {
-	return append(slices.Clip(d.leadingFields), d.trailingFields...)
+func (l planLine) fields() []planfield.Field {
+	return append(slices.Clip(l.leadingFields), l.trailingFields...)
 }
 
-func (d planLine) format() string {
+func (l planLine) format() string {
 	var b strings.Builder
-	b.WriteString(d.prefix)
+	b.WriteString(l.prefix)
 	writeFields := func(fields []planfield.Field) {
 		for _, f := range fields {
 			if !f.IsDefault() {
@@ -101,16 +101,16 @@ func (d planLine) format() string {
 			}
 		}
 	}
-	writeFields(d.leadingFields)
-	if d.keyword != "" {
-		b.WriteString(" " + d.keyword)
+	writeFields(l.leadingFields)
+	if l.keyword != "" {
+		b.WriteString(" " + l.keyword)
 	}
-	writeFields(d.trailingFields)
+	writeFields(l.trailingFields)
 	return b.String()
 }
 
-func (d planLine) check() error {
-	for _, f := range d.fields() {
+func (l planLine) check() error {
+	for _, f := range l.fields() {
 		if err := f.Check(); err != nil {
 			return fmt.Errorf("%s: %w", f.Name, err)
 		}

@@ -101,26 +101,26 @@ type planParser struct {
 	entryCount        int
 }
 
-func (in *planParser) syntaxError(word, format string, args ...any) error {
-	return &SyntaxError{Line: in.lineNumber, InvalidWord: word, Message: fmt.Sprintf(format, args...)}
+func (p *planParser) syntaxError(word, format string, args ...any) error {
+	return &SyntaxError{Line: p.lineNumber, InvalidWord: word, Message: fmt.Sprintf(format, args...)}
 }
 
 // nextWord returns the next word, or "" at the end of the line.
-func (in *planParser) nextWord() string {
-	if len(in.unreadWords) == 0 {
+func (p *planParser) nextWord() string {
+	if len(p.unreadWords) == 0 {
 		return ""
 	}
-	w := in.unreadWords[0]
-	in.unreadWords = in.unreadWords[1:]
+	w := p.unreadWords[0]
+	p.unreadWords = p.unreadWords[1:]
 	return w
 }
 
 // checkUnique returns an error if key has occurred before.
-func (in *planParser) checkUnique(key, word string) error {
-	if firstLine := in.firstLineByKey[key]; firstLine > 0 {
-		return in.syntaxError(word, "already appears in line %d", firstLine)
+func (p *planParser) checkUnique(key, word string) error {
+	if firstLine := p.firstLineByKey[key]; firstLine > 0 {
+		return p.syntaxError(word, "already appears in line %d", firstLine)
 	}
-	in.firstLineByKey[key] = in.lineNumber
+	p.firstLineByKey[key] = p.lineNumber
 	return nil
 }
 
@@ -129,157 +129,157 @@ var parsersByKeyword = map[string]func(*planParser) error{
 	"namespace": (*planParser).parseNamespace, "worker": (*planParser).parseWorker, "step": (*planParser).parseStep, "fault": (*planParser).parseFault,
 }
 
-func (in *planParser) parseLine() error {
-	keyword := in.nextWord()
-	if !in.sawHeader {
-		return in.parseHeader(keyword)
+func (p *planParser) parseLine() error {
+	keyword := p.nextWord()
+	if !p.sawHeader {
+		return p.parseHeader(keyword)
 	}
 	parse := parsersByKeyword[keyword]
 	if parse == nil {
 		keywords := slices.Sorted(maps.Keys(parsersByKeyword))
-		return in.syntaxError(keyword, "unknown keyword; expected one of %s%s", strings.Join(keywords, ", "), planfield.DidYouMean(keyword, keywords))
+		return p.syntaxError(keyword, "unknown keyword; expected one of %s%s", strings.Join(keywords, ", "), planfield.DidYouMean(keyword, keywords))
 	}
-	in.entryCount++
-	if in.entryCount > MaxLines {
-		return in.syntaxError(keyword, "plan exceeds the limit of %d lines", MaxLines)
+	p.entryCount++
+	if p.entryCount > MaxLines {
+		return p.syntaxError(keyword, "plan exceeds the limit of %d lines", MaxLines)
 	}
-	if err := parse(in); err != nil {
+	if err := parse(p); err != nil {
 		return err
 	}
-	if rest := in.nextWord(); rest != "" {
-		return in.syntaxError(rest, "unexpected word")
+	if rest := p.nextWord(); rest != "" {
+		return p.syntaxError(rest, "unexpected word")
 	}
 	return nil
 }
 
-func (in *planParser) parseHeader(keyword string) error {
-	if version := in.nextWord(); keyword != "plan" || version != strconv.Itoa(formatVersion) {
-		return in.syntaxError(strings.TrimSpace(keyword+" "+version), "the first line must be \"plan %d\"", formatVersion)
+func (p *planParser) parseHeader(keyword string) error {
+	if version := p.nextWord(); keyword != "plan" || version != strconv.Itoa(formatVersion) {
+		return p.syntaxError(strings.TrimSpace(keyword+" "+version), "the first line must be \"plan %d\"", formatVersion)
 	}
-	in.sawHeader = true
+	p.sawHeader = true
 	return nil
 }
 
-func (in *planParser) parseSeed() error {
-	text := in.nextWord()
+func (p *planParser) parseSeed() error {
+	text := p.nextWord()
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return in.syntaxError(text, "the seed must be an integer below 2^64")
+		return p.syntaxError(text, "the seed must be an integer below 2^64")
 	}
-	in.plan.Seed = n
-	return in.checkUnique("seed", text)
+	p.plan.Seed = n
+	return p.checkUnique("seed", text)
 }
 
-func (in *planParser) parseSetting() error {
-	word := in.nextWord()
+func (p *planParser) parseSetting() error {
+	word := p.nextWord()
 	name, _, ok := strings.Cut(word, "=")
 	if !ok {
-		return in.syntaxError(word, "expected name=value, such as voters=5")
+		return p.syntaxError(word, "expected name=value, such as voters=5")
 	}
-	if err := in.checkUnique("set "+name, name); err != nil {
+	if err := p.checkUnique("set "+name, name); err != nil {
 		return err
 	}
-	rest := in.unreadWords
-	in.unreadWords = []string{word}
-	err := in.parseFields(in.plan.Settings.fields())
-	in.unreadWords = rest
+	rest := p.unreadWords
+	p.unreadWords = []string{word}
+	err := p.parseFields(p.plan.Settings.fields())
+	p.unreadWords = rest
 	return err
 }
 
-func (in *planParser) parseClock() error {
-	c := ClockSkew{Process: in.nextWord()}
+func (p *planParser) parseClock() error {
+	c := ClockSkew{Process: p.nextWord()}
 	if !fault.IsNumberedName(c.Process, 'n') && !fault.IsNumberedName(c.Process, 'c') {
-		return in.syntaxError(c.Process, "a clock must belong to a node or client process, such as n1 or c1")
+		return p.syntaxError(c.Process, "a clock must belong to a node or client process, such as n1 or c1")
 	}
-	if err := in.checkUnique("clock "+c.Process, c.Process); err != nil {
+	if err := p.checkUnique("clock "+c.Process, c.Process); err != nil {
 		return err
 	}
-	if err := in.parseFields(c.fields()); err != nil {
+	if err := p.parseFields(c.fields()); err != nil {
 		return err
 	}
-	in.plan.ClockSkews = append(in.plan.ClockSkews, c)
+	p.plan.ClockSkews = append(p.plan.ClockSkews, c)
 	return nil
 }
 
 // findOrAddWorker returns the worker that the current line refers to.
-func (in *planParser) findOrAddWorker() (*Worker, error) {
-	fullName := in.nextWord()
+func (p *planParser) findOrAddWorker() (*Worker, error) {
+	fullName := p.nextWord()
 	if err := checkWorkerFullName(fullName); err != nil {
-		return nil, in.syntaxError(fullName, "expected a client process and one of its workers, such as c1/w2")
+		return nil, p.syntaxError(fullName, "expected a client process and one of its workers, such as c1/w2")
 	}
-	i, ok := in.workerIndexByName[fullName]
+	i, ok := p.workerIndexByName[fullName]
 	if !ok {
-		i = len(in.plan.Workers)
-		in.workerIndexByName[fullName] = i
+		i = len(p.plan.Workers)
+		p.workerIndexByName[fullName] = i
 		client, name, _ := strings.Cut(fullName, "/")
-		in.plan.Workers = append(in.plan.Workers, Worker{Client: client, Name: name, Iterations: 1})
+		p.plan.Workers = append(p.plan.Workers, Worker{Client: client, Name: name, Iterations: 1})
 	}
-	return &in.plan.Workers[i], nil
+	return &p.plan.Workers[i], nil
 }
 
-func (in *planParser) parseWorker() error {
-	w, err := in.findOrAddWorker()
+func (p *planParser) parseWorker() error {
+	w, err := p.findOrAddWorker()
 	if err != nil {
 		return err
 	}
-	if err := in.checkUnique("worker "+w.FullName(), w.FullName()); err != nil {
+	if err := p.checkUnique("worker "+w.FullName(), w.FullName()); err != nil {
 		return err
 	}
-	return in.parseFields(w.fields())
+	return p.parseFields(w.fields())
 }
 
-func (in *planParser) parseStep() error {
-	w, err := in.findOrAddWorker()
+func (p *planParser) parseStep() error {
+	w, err := p.findOrAddWorker()
 	if err != nil {
 		return err
 	}
 	var s Step
-	if err := in.parseFields(s.fields()); err != nil {
+	if err := p.parseFields(s.fields()); err != nil {
 		return err
 	}
-	word := in.nextWord()
+	word := p.nextWord()
 	s.Action = newAction(word)
 	if s.Action == nil {
-		return in.syntaxError(word, "unknown step; expected one of %s%s", strings.Join(actionKeywords(), ", "), planfield.DidYouMean(word, actionKeywords()))
+		return p.syntaxError(word, "unknown step; expected one of %s%s", strings.Join(actionKeywords(), ", "), planfield.DidYouMean(word, actionKeywords()))
 	}
-	if err := in.parseFields(s.Action.fields()); err != nil {
+	if err := p.parseFields(s.Action.fields()); err != nil {
 		return err
 	}
 	w.Steps = append(w.Steps, s)
 	return nil
 }
 
-func (in *planParser) parseFault() error {
-	id := in.nextWord()
+func (p *planParser) parseFault() error {
+	id := p.nextWord()
 	n, err := strconv.ParseUint(id, 10, 31)
 	if err != nil || n == 0 || id[0] == '0' {
-		return in.syntaxError(id, "expected a positive fault ID, as in: fault 1 at=10s for=5s crash")
+		return p.syntaxError(id, "expected a positive fault ID, as in: fault 1 at=10s for=5s crash")
 	}
 	f := Fault{ID: int(n), Duration: durationUnset}
-	if err := in.checkUnique("fault "+id, id); err != nil {
+	if err := p.checkUnique("fault "+id, id); err != nil {
 		return err
 	}
-	if err := in.parseFields(f.fields()); err != nil {
+	if err := p.parseFields(f.fields()); err != nil {
 		return err
 	}
-	word := in.nextWord()
+	word := p.nextWord()
 	if slices.ContainsFunc(faultKindNames(), func(name string) bool { return strings.HasPrefix(name, word+" ") }) {
-		word = strings.TrimSpace(word + " " + in.nextWord())
+		word = strings.TrimSpace(word + " " + p.nextWord())
 	}
 	f.Effect = fault.NewEffect(word)
 	if f.Effect == nil {
-		return in.syntaxError(word, "unknown kind of fault%s", planfield.DidYouMean(word, faultKindNames()))
+		return p.syntaxError(word, "unknown kind of fault%s", planfield.DidYouMean(word, faultKindNames()))
 	}
 	if f.Duration == durationUnset {
 		f.Duration = f.minDuration()
 	}
 	if f.Duration < f.minDuration() {
-		return in.syntaxError("for="+f.Duration.String(), "%s must last at least %v", word, f.minDuration())
+		return p.syntaxError("for="+f.Duration.String(), "%s must last at least %v", word, f.minDuration())
 	}
-	if err := in.parseFields(f.Effect.Fields()); err != nil {
+	if err := p.parseFields(f.Effect.Fields()); err != nil {
 		return err
 	}
-	in.plan.Faults = append(in.plan.Faults, f)
+	p.plan.Faults = append(p.plan.Faults, f)
 	return nil
 }
 
@@ -287,26 +287,26 @@ func (in *planParser) parseFault() error {
 const durationUnset time.Duration = -1
 
 // parseFields consumes consecutive name=value pairs.
-func (in *planParser) parseFields(fields []planfield.Field) error {
+func (p *planParser) parseFields(fields []planfield.Field) error {
 	seen := map[string]bool{}
-	for len(in.unreadWords) > 0 {
-		name, text, ok := strings.Cut(in.unreadWords[0], "=")
+	for len(p.unreadWords) > 0 {
+		name, text, ok := strings.Cut(p.unreadWords[0], "=")
 		if !ok {
 			break
 		}
 		i := slices.IndexFunc(fields, func(f planfield.Field) bool { return f.Name == name })
 		if i < 0 {
 			names := fieldNames(fields)
-			return in.syntaxError(name, "unknown field%s%s", formatList("; expected one of ", names), planfield.DidYouMean(name, names))
+			return p.syntaxError(name, "unknown field%s%s", formatList("; expected one of ", names), planfield.DidYouMean(name, names))
 		}
 		if seen[name] {
-			return in.syntaxError(name, "appears twice in the line")
+			return p.syntaxError(name, "appears twice in the line")
 		}
 		seen[name] = true
 		if err := fields[i].Set(text); err != nil {
-			return in.syntaxError(in.unreadWords[0], "%v", err)
+			return p.syntaxError(p.unreadWords[0], "%v", err)
 		}
-		in.unreadWords = in.unreadWords[1:]
+		p.unreadWords = p.unreadWords[1:]
 	}
 	return nil
 }

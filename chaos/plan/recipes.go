@@ -34,25 +34,25 @@ type JoinGroup struct {
 	StrictMembership  bool
 }
 
-func (a *Campaign) fields() []planfield.Field {
-	return []planfield.Field{pathField("path", &a.Path, "/election"), planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0)}
+func (c *Campaign) fields() []planfield.Field {
+	return []planfield.Field{pathField("path", &c.Path, "/election"), planfield.Duration("keep", &c.HoldFor, 0, maxDuration, 0)}
 }
 
-func (a *Barrier) fields() []planfield.Field {
+func (b *Barrier) fields() []planfield.Field {
 	return []planfield.Field{
-		pathField("path", &a.Path, "/barrier"), planfield.Int("size", &a.Participants, 1, maxBurstSize, 2),
-		planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
+		pathField("path", &b.Path, "/barrier"), planfield.Int("size", &b.Participants, 1, maxBurstSize, 2),
+		planfield.Duration("keep", &b.HoldFor, 0, maxDuration, 0),
 	}
 }
 
-func (a *Gate) fields() []planfield.Field {
-	return []planfield.Field{pathField("path", &a.Path, "/gate"), planfield.Duration("close", &a.CloseFor, 0, maxDuration, 0)}
+func (g *Gate) fields() []planfield.Field {
+	return []planfield.Field{pathField("path", &g.Path, "/gate"), planfield.Duration("close", &g.CloseFor, 0, maxDuration, 0)}
 }
 
-func (a *JoinGroup) fields() []planfield.Field {
+func (g *JoinGroup) fields() []planfield.Field {
 	return []planfield.Field{
-		pathField("path", &a.Path, "/group/a"), planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
-		planfield.Duration("drain", &a.DrainFor, 0, maxDuration, 0), planfield.Bool("strict", &a.StrictMembership),
+		pathField("path", &g.Path, "/group/a"), planfield.Duration("keep", &g.HoldFor, 0, maxDuration, 0),
+		planfield.Duration("drain", &g.DrainFor, 0, maxDuration, 0), planfield.Bool("strict", &g.StrictMembership),
 	}
 }
 

@@ -42,25 +42,25 @@ type RunOnce struct {
 	DeleteRunRecord bool
 }
 
-func (a *TakeRatePermits) fields() []planfield.Field {
+func (p *TakeRatePermits) fields() []planfield.Field {
 	return []planfield.Field{
-		pathField("path", &a.Path, "/a"), planfield.Int("key", &a.Key, 0, 1000, 0),
-		planfield.Int("rate", &a.Rate, 1, maxPermits, 1),
-		planfield.Duration("period", &a.Period, time.Millisecond, maxDuration, time.Second),
-		planfield.Int("burst", &a.Burst, 1, maxPermits, 1),
-		planfield.Int("cost", &a.Cost, 1, maxPermits, 1),
-		planfield.Int("total", &a.GlobalRate, 0, maxPermits, 0),
-		durationOrForeverField("wait", &a.MaxWait, 0), planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0), planfield.Bool("reset", &a.ResetLimiter),
+		pathField("path", &p.Path, "/a"), planfield.Int("key", &p.Key, 0, 1000, 0),
+		planfield.Int("rate", &p.Rate, 1, maxPermits, 1),
+		planfield.Duration("period", &p.Period, time.Millisecond, maxDuration, time.Second),
+		planfield.Int("burst", &p.Burst, 1, maxPermits, 1),
+		planfield.Int("cost", &p.Cost, 1, maxPermits, 1),
+		planfield.Int("total", &p.GlobalRate, 0, maxPermits, 0),
+		durationOrForeverField("wait", &p.MaxWait, 0), planfield.Duration("timeout", &p.Timeout, 0, maxDuration, 0), planfield.Bool("reset", &p.ResetLimiter),
 	}
 }
 
-func (a *RunOnce) fields() []planfield.Field {
+func (o *RunOnce) fields() []planfield.Field {
 	return []planfield.Field{
-		pathField("path", &a.Path, "/job"),
-		planfield.Duration("every", &a.RunIDInterval, time.Millisecond, maxDuration, time.Second),
-		planfield.Int("back", &a.RunIDLag, 0, 1000, 0), planfield.Bool("scheduled", &a.HasCronSchedule),
-		planfield.Duration("keep", &a.JobDuration, 0, maxDuration, 0), planfield.Bool("fails", &a.JobFails),
-		planfield.Bool("retry", &a.RetryFailedRun), planfield.Bool("rerun", &a.ForceRerun),
-		planfield.Duration("retention", &a.Retention, 0, maxDuration, 0), planfield.Bool("delete", &a.DeleteRunRecord),
+		pathField("path", &o.Path, "/job"),
+		planfield.Duration("every", &o.RunIDInterval, time.Millisecond, maxDuration, time.Second),
+		planfield.Int("back", &o.RunIDLag, 0, 1000, 0), planfield.Bool("scheduled", &o.HasCronSchedule),
+		planfield.Duration("keep", &o.JobDuration, 0, maxDuration, 0), planfield.Bool("fails", &o.JobFails),
+		planfield.Bool("retry", &o.RetryFailedRun), planfield.Bool("rerun", &o.ForceRerun),
+		planfield.Duration("retention", &o.Retention, 0, maxDuration, 0), planfield.Bool("delete", &o.DeleteRunRecord),
 	}
 }

@@ -9,6 +9,6 @@ type Revoke struct {
 	Immediate bool
 }
 
-func (a *Revoke) fields() []planfield.Field {
-	return []planfield.Field{pathField("path", &a.Path, "/a"), planfield.Bool("now", &a.Immediate)}
+func (r *Revoke) fields() []planfield.Field {
+	return []planfield.Field{pathField("path", &r.Path, "/a"), planfield.Bool("now", &r.Immediate)}
 }

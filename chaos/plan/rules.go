@@ -77,22 +77,22 @@ func (d DeadlockPolicy) resolvesDeadlocks() bool {
 // maxPriority is the highest priority of a request.
 const maxPriority = 1000
 
-func (t *NamespaceRules) fields() []planfield.Field {
-	return append([]planfield.Field{planfield.Enum("hierarchy", &t.Hierarchy, toggleNames, ToggleUnchanged)}, t.WaitPolicy.fields()...)
+func (r *NamespaceRules) fields() []planfield.Field {
+	return append([]planfield.Field{planfield.Enum("hierarchy", &r.Hierarchy, toggleNames, ToggleUnchanged)}, r.WaitPolicy.fields()...)
 }
 
-func (o *WaitPolicy) fields() []planfield.Field {
+func (p *WaitPolicy) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.Enum("queue", &o.QueuePolicy, queuePolicyNames, 0),
-		planfield.Enum("deadlocks", &o.DeadlockPolicy, deadlockPolicyNames, 0),
-		planfield.Duration("step", &o.AgingInterval, time.Millisecond, time.Hour, 0),
-		planfield.Int("seed", &o.QueueSeed, 1, 1<<31-1, 0),
+		planfield.Enum("queue", &p.QueuePolicy, queuePolicyNames, 0),
+		planfield.Enum("deadlocks", &p.DeadlockPolicy, deadlockPolicyNames, 0),
+		planfield.Duration("step", &p.AgingInterval, time.Millisecond, time.Hour, 0),
+		planfield.Int("seed", &p.QueueSeed, 1, 1<<31-1, 0),
 	}
 }
 
-func (a *SetRules) fields() []planfield.Field {
-	hierarchy := planfield.Enum("hierarchy", &a.Hierarchy, toggleNames, ToggleUnchanged)
-	return append([]planfield.Field{pathField("path", &a.Path, "/a"), hierarchy}, a.WaitPolicy.fields()...)
+func (r *SetRules) fields() []planfield.Field {
+	hierarchy := planfield.Enum("hierarchy", &r.Hierarchy, toggleNames, ToggleUnchanged)
+	return append([]planfield.Field{pathField("path", &r.Path, "/a"), hierarchy}, r.WaitPolicy.fields()...)
 }
 
 // NamespaceOf returns the first segment of a path, which identifies its namespace.
@@ -149,8 +149,8 @@ func (p Plan) hierarchySettings(path string) (all []Toggle) {
 }
 
 // appliesTo reports whether the namespace's rules may apply to path.
-func (t NamespaceRules) appliesTo(path string) bool {
-	return t.Path == "/" || t.Path == NamespaceOf(path)
+func (r NamespaceRules) appliesTo(path string) bool {
+	return r.Path == "/" || r.Path == NamespaceOf(path)
 }
 
 // LockedDescendants returns the sorted descendants of path that the plan's workers lock.
@@ -169,18 +169,18 @@ func (p Plan) LockedDescendants(path string) []string {
 	return slices.Compact(all)
 }
 
-func (in *planParser) parseNamespace() error {
-	ns := NamespaceRules{Path: in.nextWord()}
+func (p *planParser) parseNamespace() error {
+	ns := NamespaceRules{Path: p.nextWord()}
 	if err := checkNamespace(ns.Path); err != nil {
-		return in.syntaxError(ns.Path, "%v", err)
+		return p.syntaxError(ns.Path, "%v", err)
 	}
-	if err := in.checkUnique("namespace "+ns.Path, ns.Path); err != nil {
+	if err := p.checkUnique("namespace "+ns.Path, ns.Path); err != nil {
 		return err
 	}
-	if err := in.parseFields(ns.fields()); err != nil {
+	if err := p.parseFields(ns.fields()); err != nil {
 		return err
 	}
-	in.plan.Namespaces = append(in.plan.Namespaces, ns)
+	p.plan.Namespaces = append(p.plan.Namespaces, ns)
 	return nil
 }
 

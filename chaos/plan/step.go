@@ -231,8 +231,8 @@ func (s *Step) fields() []planfield.Field {
 	return []planfield.Field{planfield.Duration("think", &s.ThinkTime, 0, maxDuration, 0)}
 }
 
-func (a *OpenSession) fields() []planfield.Field {
-	return []planfield.Field{ttlField("ttl", &a.TTL, 0), graceField("grace", &a.Grace)}
+func (s *OpenSession) fields() []planfield.Field {
+	return []planfield.Field{ttlField("ttl", &s.TTL, 0), graceField("grace", &s.Grace)}
 }
 
 func (a *Acquire) fields() []planfield.Field {
@@ -277,56 +277,56 @@ func (a *AcquireBurst) fields() []planfield.Field {
 	}
 }
 
-func (a *WriteValue) fields() []planfield.Field {
+func (v *WriteValue) fields() []planfield.Field {
 	return []planfield.Field{
-		pathField("path", &a.Path, "/a"), planfield.Bool("late", &a.UseLastToken), planfield.Bool("checked", &a.CheckVersion), planfield.Bool("clear", &a.Clear),
-		planfield.Bool("routed", &a.ViaClient),
-		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
+		pathField("path", &v.Path, "/a"), planfield.Bool("late", &v.UseLastToken), planfield.Bool("checked", &v.CheckVersion), planfield.Bool("clear", &v.Clear),
+		planfield.Bool("routed", &v.ViaClient),
+		planfield.Duration("timeout", &v.Timeout, 0, maxDuration, 0),
 	}
 }
 
-func (a *ReadValue) fields() []planfield.Field {
+func (v *ReadValue) fields() []planfield.Field {
 	return []planfield.Field{
-		pathField("path", &a.Path, "/a"), durationOrForeverField("stale", &a.MaxStaleness, 0),
-		planfield.Duration("cache", &a.CacheStaleness, 0, maxDuration, 0), planfield.Bool("sync", &a.SyncCache), planfield.Bool("listed", &a.ViaCacheList),
-		planfield.Duration("guard", &a.GuardTTL, 0, maxDuration, 0), planfield.Int("others", &a.ExtraReaders, 0, 8, 0),
+		pathField("path", &v.Path, "/a"), durationOrForeverField("stale", &v.MaxStaleness, 0),
+		planfield.Duration("cache", &v.CacheStaleness, 0, maxDuration, 0), planfield.Bool("sync", &v.SyncCache), planfield.Bool("listed", &v.ViaCacheList),
+		planfield.Duration("guard", &v.GuardTTL, 0, maxDuration, 0), planfield.Int("others", &v.ExtraReaders, 0, 8, 0),
 	}
 }
 
-func (a *Release) fields() []planfield.Field {
-	return []planfield.Field{planfield.Bool("all", &a.All), planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0)}
+func (r *Release) fields() []planfield.Field {
+	return []planfield.Field{planfield.Bool("all", &r.All), planfield.Duration("timeout", &r.Timeout, 0, maxDuration, 0)}
 }
 
 func (*Validate) fields() []planfield.Field { return nil }
 
-func (a *List) fields() []planfield.Field {
+func (l *List) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.Enum("what", &a.Kind, listKindNames, ListLocks),
-		pathField("prefix", &a.Prefix, "/"),
-		durationOrForeverField("stale", &a.MaxStaleness, 0),
-		planfield.Int("page", &a.PageSize, 0, 10_000, 0),
+		planfield.Enum("what", &l.Kind, listKindNames, ListLocks),
+		pathField("prefix", &l.Prefix, "/"),
+		durationOrForeverField("stale", &l.MaxStaleness, 0),
+		planfield.Int("page", &l.PageSize, 0, 10_000, 0),
 	}
 }
 
-func (a *Watch) fields() []planfield.Field {
+func (w *Watch) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.Int("slot", &a.WatchID, 0, maxWatchesPerWorker-1, 0),
-		pathField("prefix", &a.Prefix, "/"),
-		planfield.Bool("exact", &a.ExactPath), planfield.Bool("listing", &a.WithInitialState), planfield.Bool("resume", &a.Resume),
-		planfield.Duration("slow", &a.DelayPerEvent, 0, maxDuration, 0),
+		planfield.Int("slot", &w.WatchID, 0, maxWatchesPerWorker-1, 0),
+		pathField("prefix", &w.Prefix, "/"),
+		planfield.Bool("exact", &w.ExactPath), planfield.Bool("listing", &w.WithInitialState), planfield.Bool("resume", &w.Resume),
+		planfield.Duration("slow", &w.DelayPerEvent, 0, maxDuration, 0),
 	}
 }
 
-func (a *Unwatch) fields() []planfield.Field {
-	return []planfield.Field{planfield.Int("slot", &a.WatchID, 0, maxWatchesPerWorker-1, 0)}
+func (u *Unwatch) fields() []planfield.Field {
+	return []planfield.Field{planfield.Int("slot", &u.WatchID, 0, maxWatchesPerWorker-1, 0)}
 }
 
 func (*AbandonSession) fields() []planfield.Field { return nil }
 func (*EndSession) fields() []planfield.Field     { return nil }
 func (*Idle) fields() []planfield.Field           { return nil }
 
-func (a *GetStatus) fields() []planfield.Field {
-	return []planfield.Field{planfield.WordSpec{Ptr: &a.Node, Validate: checkNode, SampleWords: []string{"n1", "n3"}}.ToField("node")}
+func (s *GetStatus) fields() []planfield.Field {
+	return []planfield.Field{planfield.WordSpec{Ptr: &s.Node, Validate: checkNode, SampleWords: []string{"n1", "n3"}}.ToField("node")}
 }
 
 // maxPermits is the maximum semaphore size.

@@ -34,8 +34,8 @@ type nodeAddrs struct {
 	redisProxyAddr, redisListenAddr string
 }
 
-func (b loopbackSubnet) hostIP(kind, number int) netip.Addr {
-	return netip.AddrFrom4([4]byte{127, byte(b), byte(kind), byte(number)})
+func (s loopbackSubnet) hostIP(kind, number int) netip.Addr {
+	return netip.AddrFrom4([4]byte{127, byte(s), byte(kind), byte(number)})
 }
 
 // The third byte of an IP address identifies the type of host.
@@ -47,8 +47,8 @@ const (
 )
 
 // addrsForNode returns the addresses of the nth node, where n starts at 1.
-func (b loopbackSubnet) addrsForNode(n int) nodeAddrs {
-	addr := func(kind, port int) string { return netip.AddrPortFrom(b.hostIP(kind, n), uint16(port)).String() }
+func (s loopbackSubnet) addrsForNode(n int) nodeAddrs {
+	addr := func(kind, port int) string { return netip.AddrPortFrom(s.hostIP(kind, n), uint16(port)).String() }
 	return nodeAddrs{
 		proxyAddr: addr(hostKindProxy, nodePort), listenAddr: addr(hostKindNode, nodePort), adminAddr: addr(hostKindNode, adminPort),
 		redisProxyAddr: addr(hostKindProxy, redisPort), redisListenAddr: addr(hostKindNode, redisPort),

@@ -42,11 +42,11 @@ func newAppliedLog() *appliedLog {
 
 // readAppliedLog reads the log entries that each node applied. An entry's timestamp is the earliest time
 // at which any node applied it.
-func (w *Cluster) readAppliedLog() (*appliedLog, error) {
+func (cl *Cluster) readAppliedLog() (*appliedLog, error) {
 	log := newAppliedLog()
-	w.mu.Lock()
-	files := slices.Clone(w.appliedLogFiles)
-	w.mu.Unlock()
+	cl.mu.Lock()
+	files := slices.Clone(cl.appliedLogFiles)
+	cl.mu.Unlock()
 	for _, file := range files {
 		text, err := os.ReadFile(file.path)
 		if os.IsNotExist(err) {
@@ -74,16 +74,16 @@ func (w *Cluster) readAppliedLog() (*appliedLog, error) {
 		return nil, err
 	}
 	for i := range log.events {
-		log.events[i].timestamp -= w.startTime // nodes do not know when the run began
+		log.events[i].timestamp -= cl.startTime // nodes do not know when the run began
 	}
 	return log, nil
 }
 
 // recordFirstEntry records that a process has joined, based on its first applied entry.
-func (t *appliedLog) recordFirstEntry(node string, line []byte) {
+func (a *appliedLog) recordFirstEntry(node string, line []byte) {
 	if l, err := history.ParseLine(line); err == nil {
 		e := l.Event.(history.Entry)
-		t.events = append(t.events, timedEvent{
+		a.events = append(a.events, timedEvent{
 			l.At, history.Participation{Name: node, Activity: history.ParticipationApply, Term: e.Term, Index: e.Index},
 		})
 	}
@@ -92,7 +92,7 @@ func (t *appliedLog) recordFirstEntry(node string, line []byte) {
 var entryKindMarker = []byte(`"kind":"entry",`)
 
 // addLine processes one line. Each entry is parsed only once, even if several nodes applied it.
-func (t *appliedLog) addLine(node string, line []byte) error {
+func (a *appliedLog) addLine(node string, line []byte) error {
 	head, body, isEntry := bytes.Cut(line, entryKindMarker)
 	if isEntry {
 		var index uint64
@@ -100,7 +100,7 @@ func (t *appliedLog) addLine(node string, line []byte) error {
 		if _, err := fmt.Sscanf(string(head), `{"seq":%d,"at":%d,`, &index, &at); err != nil {
 			return fmt.Errorf("%w: %.60q", err, line)
 		}
-		t.addEntry(index, appliedEntry{time.Duration(at), node, line, maphash.Bytes(t.hashSeed, body)})
+		a.addEntry(index, appliedEntry{time.Duration(at), node, line, maphash.Bytes(a.hashSeed, body)})
 		return nil
 	}
 	l, err := history.ParseLine(line)
@@ -109,11 +109,11 @@ func (t *appliedLog) addLine(node string, line []byte) error {
 	}
 	switch e := l.Event.(type) {
 	case history.Applied:
-		t.addDigest(l.At, e)
+		a.addDigest(l.At, e)
 	case history.Role:
-		if !t.seenRoleChanges[e] { // deduplicate across nodes and restarts
-			t.seenRoleChanges[e] = true
-			t.events = append(t.events, timedEvent{l.At, e})
+		if !a.seenRoleChanges[e] { // deduplicate across nodes and restarts
+			a.seenRoleChanges[e] = true
+			a.events = append(a.events, timedEvent{l.At, e})
 		}
 	default:
 		return fmt.Errorf("%w: unexpected %v in a file of applied entries", history.ErrInvalidValue, l.Kind())
@@ -121,44 +121,44 @@ func (t *appliedLog) addLine(node string, line []byte) error {
 	return nil
 }
 
-func (t *appliedLog) addEntry(index uint64, e appliedEntry) {
-	first, ok := t.entriesByIndex[index]
+func (a *appliedLog) addEntry(index uint64, e appliedEntry) {
+	first, ok := a.entriesByIndex[index]
 	if ok {
-		t.comparisonCount++
-		if first.bodyHash != e.bodyHash && len(t.mismatches) < maxReportedMismatches {
+		a.comparisonCount++
+		if first.bodyHash != e.bodyHash && len(a.mismatches) < maxReportedMismatches {
 			const format = "at index %d %s applied a different entry, or got a different result, than %s: %.300s and %.300s"
-			t.mismatches = append(t.mismatches, fmt.Sprintf(format, index, e.node, first.node, e.rawLine, first.rawLine))
+			a.mismatches = append(a.mismatches, fmt.Sprintf(format, index, e.node, first.node, e.rawLine, first.rawLine))
 		}
 	}
 	if !ok || e.appliedAt < first.appliedAt {
-		t.entriesByIndex[index] = e
+		a.entriesByIndex[index] = e
 	}
 }
 
-func (t *appliedLog) addDigest(at time.Duration, e history.Applied) {
-	first, ok := t.digestsByIndex[e.Index]
+func (a *appliedLog) addDigest(at time.Duration, e history.Applied) {
+	first, ok := a.digestsByIndex[e.Index]
 	if !ok {
-		t.digestsByIndex[e.Index] = e.Digest
-		t.events = append(t.events, timedEvent{at, e})
+		a.digestsByIndex[e.Index] = e.Digest
+		a.events = append(a.events, timedEvent{at, e})
 		return
 	}
-	t.comparisonCount++
+	a.comparisonCount++
 	if first != e.Digest {
-		t.events = append(t.events, timedEvent{at, e}) // record the mismatch for the replica-state oracle
+		a.events = append(a.events, timedEvent{at, e}) // record the mismatch for the replica-state oracle
 	}
 }
 
 const maxReportedMismatches = 10
 
 // emitEntryEvents parses the entries in order of their index.
-func (t *appliedLog) emitEntryEvents() error {
-	for _, i := range slices.Sorted(maps.Keys(t.entriesByIndex)) {
-		e := t.entriesByIndex[i]
+func (a *appliedLog) emitEntryEvents() error {
+	for _, i := range slices.Sorted(maps.Keys(a.entriesByIndex)) {
+		e := a.entriesByIndex[i]
 		l, err := history.ParseLine(e.rawLine)
 		if err != nil {
 			return fmt.Errorf("process: entry %d of %s: %w", i, e.node, err)
 		}
-		t.events = append(t.events, timedEvent{e.appliedAt, l.Event})
+		a.events = append(a.events, timedEvent{e.appliedAt, l.Event})
 	}
 	return nil
 }

@@ -44,10 +44,10 @@ type resourceWrite struct {
 }
 
 // StartClient implements fault.ClientControl.
-func (w *Cluster) StartClient(name string) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	c, err := w.findClient(name)
+func (cl *Cluster) StartClient(name string) error {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	c, err := cl.findClient(name)
 	if err != nil || c.childProcess != nil {
 		return err
 	}
@@ -85,11 +85,11 @@ func (c *clientMachine) start() error {
 const signalExitBase = 128
 
 // handleExit handles a process exit that was not caused by kill. The caller must hold cluster.mu.
-func (s *agentConn) handleExit(code int, stopping bool) {
-	c := s.client
-	s.mu.Lock()
-	c.done = s.done
-	s.mu.Unlock()
+func (a *agentConn) handleExit(code int, stopping bool) {
+	c := a.client
+	a.mu.Lock()
+	c.done = a.done
+	a.mu.Unlock()
 	switch {
 	case code == 0:
 		c.cluster.recordLifecycle(c.name, history.ProcessStopped, "")
@@ -116,10 +116,10 @@ func encodeLine[T agent.Config | agent.ParentMessage](msg T) []byte {
 }
 
 // SendCommand implements fault.ClientControl.
-func (w *Cluster) SendCommand(name string, cmd fault.ClientCommand) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	c, err := w.findClient(name)
+func (cl *Cluster) SendCommand(name string, cmd fault.ClientCommand) error {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	c, err := cl.findClient(name)
 	if err != nil || c.childProcess == nil {
 		return err
 	}
@@ -139,8 +139,8 @@ func (c *clientMachine) flushCommands() {
 }
 
 // handleLine handles one line of the process's output. Calls are sequential.
-func (s *agentConn) handleLine(line []byte) {
-	cluster := s.client.cluster
+func (a *agentConn) handleLine(line []byte) {
+	cluster := a.client.cluster
 	if len(line) == 0 {
 		return
 	}
@@ -148,25 +148,25 @@ func (s *agentConn) handleLine(line []byte) {
 	case agent.LinePrefixEvent:
 		l, err := history.ParseLine(body)
 		if err != nil {
-			cluster.setHarnessErr(fmt.Errorf("process: cannot parse an event from %s: %w", s.client.name, err))
+			cluster.setHarnessErr(fmt.Errorf("process: cannot parse an event from %s: %w", a.client.name, err))
 			return
 		}
-		s.events.recordAt(l.At, l.Event)
+		a.events.recordAt(l.At, l.Event)
 	case agent.LinePrefixRequest:
 		var req agent.Request
 		if err := json.Unmarshal(body, &req); err != nil {
-			cluster.setHarnessErr(fmt.Errorf("process: cannot parse a request from %s: %w", s.client.name, err))
+			cluster.setHarnessErr(fmt.Errorf("process: cannot parse a request from %s: %w", a.client.name, err))
 			return
 		}
-		s.handleRequest(req)
+		a.handleRequest(req)
 	default:
-		cluster.setHarnessErr(fmt.Errorf("process: unexpected output from %s: %.60q", s.client.name, line))
+		cluster.setHarnessErr(fmt.Errorf("process: unexpected output from %s: %.60q", a.client.name, line))
 	}
 }
 
 // handleRequest handles a request from the agent.
-func (s *agentConn) handleRequest(req agent.Request) {
-	store := &s.client.cluster.credentials
+func (a *agentConn) handleRequest(req agent.Request) {
+	store := &a.client.cluster.credentials
 	response := agent.Response{ID: req.ID}
 	switch {
 	case req.PublishSession != nil:
@@ -174,30 +174,30 @@ func (s *agentConn) handleRequest(req agent.Request) {
 	case req.FindSession != "":
 		response.Credential, response.SessionFound = store.Find(req.FindSession)
 	case req.ResourceWrite != nil:
-		s.applyWrite(req.ID, *req.ResourceWrite)
+		a.applyWrite(req.ID, *req.ResourceWrite)
 	case req.GrantStillValid:
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if write := s.writesByID[req.ID]; write != nil {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		if write := a.writesByID[req.ID]; write != nil {
 			write.grantStillValid = true
 		}
 		return
 	case req.Done:
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.done = true
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.done = true
 		return
 	}
-	s.writeStdin(encodeLine(agent.ParentMessage{Response: &response}))
+	a.writeStdin(encodeLine(agent.ParentMessage{Response: &response}))
 }
 
 // applyWrite submits a write to the guarded resource and records when it was accepted or rejected.
-func (s *agentConn) applyWrite(id uint64, e history.ResourceWrite) {
-	cluster := s.client.cluster
+func (a *agentConn) applyWrite(id uint64, e history.ResourceWrite) {
+	cluster := a.client.cluster
 	write := cluster.resources.NewWriteFunc(func(e history.Event) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.writesByID[id] = &resourceWrite{timedEvent: timedEvent{cluster.Now(), e}}
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.writesByID[id] = &resourceWrite{timedEvent: timedEvent{cluster.Now(), e}}
 	})
 	if err := write(context.Background(), e, nil); err != nil {
 		cluster.setHarnessErr(fmt.Errorf("process: the guarded resource failed: %w", err))
@@ -205,11 +205,11 @@ func (s *agentConn) applyWrite(id uint64, e history.ResourceWrite) {
 }
 
 // reportedEvents returns all events that the process reported.
-func (s *agentConn) reportedEvents() []timedEvent {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	events := s.events.snapshotEvents()
-	for _, write := range s.writesByID {
+func (a *agentConn) reportedEvents() []timedEvent {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	events := a.events.snapshotEvents()
+	for _, write := range a.writesByID {
 		e := write.event.(history.ResourceWrite)
 		e.GrantValid = write.grantStillValid
 		events = append(events, timedEvent{write.timestamp, e})

@@ -99,90 +99,90 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 }
 
 // createMachines creates the machines and the files they need. All client processes share one principal.
-func (w *Cluster) createMachines() error {
-	w.relay.RegisterProcess(operatorName, w.subnet.hostIP(hostKindOperator, 1))
+func (cl *Cluster) createMachines() error {
+	cl.relay.RegisterProcess(operatorName, cl.subnet.hostIP(hostKindOperator, 1))
 	var members []string
-	for _, n := range w.plan.Settings.Nodes() {
+	for _, n := range cl.plan.Settings.Nodes() {
 		members = append(members, n.Name)
 	}
 	files := &localcluster.Topology{Cluster: clusterName}
-	for i, name := range slices.Concat(members, w.plan.IntruderMachines()) {
-		created, err := w.newNodeMachine(name, i+1)
+	for i, name := range slices.Concat(members, cl.plan.IntruderMachines()) {
+		created, err := cl.newNodeMachine(name, i+1)
 		if err != nil {
 			return err
 		}
 		files.Members = append(files.Members, localcluster.Member{Node: name, Address: created.addrs.proxyAddr, AdminAddress: created.addrs.adminAddr})
 		if i >= len(members) {
-			w.intruders = append(w.intruders, created)
+			cl.intruders = append(cl.intruders, created)
 			continue
 		}
 		created.initialMembers = members
 		created.lastState = fault.NodeState{Name: name, IsMember: true, IsVoter: true}
-		w.nodes = append(w.nodes, created)
+		cl.nodes = append(cl.nodes, created)
 	}
-	for i, name := range w.plan.Clients() {
-		ip := w.subnet.hostIP(hostKindClient, i+1)
-		w.relay.RegisterProcess(name, ip)
-		w.clients = append(w.clients, &clientMachine{machine: machine{name: name, cluster: w}, index: i, sourceAddr: ip.String() + ":0"})
+	for i, name := range cl.plan.Clients() {
+		ip := cl.subnet.hostIP(hostKindClient, i+1)
+		cl.relay.RegisterProcess(name, ip)
+		cl.clients = append(cl.clients, &clientMachine{machine: machine{name: name, cluster: cl}, index: i, sourceAddr: ip.String() + ":0"})
 	}
-	return w.fileLayout.WriteFiles(files)
+	return cl.fileLayout.WriteFiles(files)
 }
 
 // newNodeMachine creates a node's machine. Numbers start at 1.
-func (w *Cluster) newNodeMachine(name string, number int) (*nodeMachine, error) {
-	n := &nodeMachine{machine: machine{name: name, cluster: w}, hostNumber: number, addrs: w.subnet.addrsForNode(number), nodeID: name}
-	w.relay.RegisterProcess(name, w.subnet.hostIP(hostKindNode, number))
-	return n, errors.Join(w.relay.StartProxy(name, n.addrs.proxyAddr, n.addrs.listenAddr), w.relay.StartProxy(name, n.addrs.redisProxyAddr, n.addrs.redisListenAddr))
+func (cl *Cluster) newNodeMachine(name string, number int) (*nodeMachine, error) {
+	n := &nodeMachine{machine: machine{name: name, cluster: cl}, hostNumber: number, addrs: cl.subnet.addrsForNode(number), nodeID: name}
+	cl.relay.RegisterProcess(name, cl.subnet.hostIP(hostKindNode, number))
+	return n, errors.Join(cl.relay.StartProxy(name, n.addrs.proxyAddr, n.addrs.listenAddr), cl.relay.StartProxy(name, n.addrs.redisProxyAddr, n.addrs.redisListenAddr))
 }
 
 // pathInRunDir returns a path below the run's directory.
-func (w *Cluster) pathInRunDir(parts ...string) string {
-	return filepath.Join(append([]string{w.cfg.Dir}, parts...)...)
+func (cl *Cluster) pathInRunDir(parts ...string) string {
+	return filepath.Join(append([]string{cl.cfg.Dir}, parts...)...)
 }
 
 // addressesByNode returns the addresses at which clients reach the nodes.
-func (w *Cluster) addressesByNode() map[string]string {
-	byNode := make(map[string]string, len(w.nodes))
-	for _, n := range w.nodes {
+func (cl *Cluster) addressesByNode() map[string]string {
+	byNode := make(map[string]string, len(cl.nodes))
+	for _, n := range cl.nodes {
 		byNode[n.name] = n.addrs.proxyAddr
 	}
 	return byNode
 }
 
-func (w *Cluster) redisAddressesByNode() map[string]string {
-	byNode := make(map[string]string, len(w.nodes))
-	for _, n := range w.nodes {
+func (cl *Cluster) redisAddressesByNode() map[string]string {
+	byNode := make(map[string]string, len(cl.nodes))
+	for _, n := range cl.nodes {
 		byNode[n.name] = n.addrs.redisProxyAddr
 	}
 	return byNode
 }
 
 // Capabilities implements fault.Target.
-func (w *Cluster) Capabilities() fault.Capabilities { return Capabilities }
+func (cl *Cluster) Capabilities() fault.Capabilities { return Capabilities }
 
 // Now implements fault.ReferenceClock.
-func (w *Cluster) Now() time.Duration { return system.SharedMonotonicTime() - w.startTime }
+func (cl *Cluster) Now() time.Duration { return system.SharedMonotonicTime() - cl.startTime }
 
 // WaitUntil implements fault.ReferenceClock.
-func (w *Cluster) WaitUntil(ctx context.Context, until time.Duration) error {
-	remaining := until - w.Now()
+func (cl *Cluster) WaitUntil(ctx context.Context, until time.Duration) error {
+	remaining := until - cl.Now()
 	if remaining <= 0 || ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	select {
-	case <-w.clock.After(remaining):
-		return w.firstHarnessErr()
+	case <-cl.clock.After(remaining):
+		return cl.firstHarnessErr()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-func (w *Cluster) setHarnessErr(err error) { w.harnessErr.CompareAndSwap(nil, &err) }
+func (cl *Cluster) setHarnessErr(err error) { cl.harnessErr.CompareAndSwap(nil, &err) }
 
-func (w *Cluster) firstHarnessErr() error { return *cmp.Or(w.harnessErr.Load(), new(error)) }
+func (cl *Cluster) firstHarnessErr() error { return *cmp.Or(cl.harnessErr.Load(), new(error)) }
 
-func (w *Cluster) findNode(name string) (*nodeMachine, error) {
-	for _, n := range slices.Concat(w.nodes, w.intruders) {
+func (cl *Cluster) findNode(name string) (*nodeMachine, error) {
+	for _, n := range slices.Concat(cl.nodes, cl.intruders) {
 		if n.name == name {
 			return n, nil
 		}
@@ -191,29 +191,29 @@ func (w *Cluster) findNode(name string) (*nodeMachine, error) {
 }
 
 // withNode calls do on the named node with mu held.
-func (w *Cluster) withNode(name string, do func(n *nodeMachine) error) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	n, err := w.findNode(name)
+func (cl *Cluster) withNode(name string, do func(n *nodeMachine) error) error {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	n, err := cl.findNode(name)
 	if err != nil {
 		return err
 	}
 	return do(n)
 }
 
-func (w *Cluster) findClient(name string) (*clientMachine, error) {
-	i := slices.IndexFunc(w.clients, func(c *clientMachine) bool { return c.name == name })
+func (cl *Cluster) findClient(name string) (*clientMachine, error) {
+	i := slices.IndexFunc(cl.clients, func(c *clientMachine) bool { return c.name == name })
 	if i < 0 {
 		return nil, fmt.Errorf("%w: %s", fault.ErrUnknownName, name)
 	}
-	return w.clients[i], nil
+	return cl.clients[i], nil
 }
 
-func (w *Cluster) findMachine(name string) (*machine, error) {
-	if n, err := w.findNode(name); err == nil {
+func (cl *Cluster) findMachine(name string) (*machine, error) {
+	if n, err := cl.findNode(name); err == nil {
 		return &n.machine, nil
 	}
-	c, err := w.findClient(name)
+	c, err := cl.findClient(name)
 	if err != nil {
 		return nil, err
 	}
@@ -221,10 +221,10 @@ func (w *Cluster) findMachine(name string) (*machine, error) {
 }
 
 // withMachine calls do on the named node or client machine with mu held.
-func (w *Cluster) withMachine(name string, do func(m *machine)) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	m, err := w.findMachine(name)
+func (cl *Cluster) withMachine(name string, do func(m *machine)) error {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	m, err := cl.findMachine(name)
 	if err == nil {
 		do(m)
 	}
@@ -232,9 +232,9 @@ func (w *Cluster) withMachine(name string, do func(m *machine)) error {
 }
 
 // withLink calls do if both machines exist.
-func (w *Cluster) withLink(from, to string, do func(from, to string)) error {
-	_, fromErr := w.findMachine(from)
-	_, toErr := w.findMachine(to)
+func (cl *Cluster) withLink(from, to string, do func(from, to string)) error {
+	_, fromErr := cl.findMachine(from)
+	_, toErr := cl.findMachine(to)
 	if fromErr == nil && toErr == nil {
 		do(from, to)
 	}
@@ -242,24 +242,24 @@ func (w *Cluster) withLink(from, to string, do func(from, to string)) error {
 }
 
 // recordLifecycle records a process lifecycle event.
-func (w *Cluster) recordLifecycle(name string, transition history.ProcessTransition, reason string) {
+func (cl *Cluster) recordLifecycle(name string, transition history.ProcessTransition, reason string) {
 	e := history.Process{Name: name, Transition: transition, Reason: reason}
 	if fault.IsClient(name) {
 		e.Principal = localcluster.ClientPrincipal
 	}
-	w.parentEvents.Record(e)
+	cl.parentEvents.Record(e)
 }
 
 // Close kills all remaining processes and closes the relay.
-func (w *Cluster) Close() {
-	w.mu.Lock()
-	for _, n := range slices.Concat(w.nodes, w.intruders) {
+func (cl *Cluster) Close() {
+	cl.mu.Lock()
+	for _, n := range slices.Concat(cl.nodes, cl.intruders) {
 		n.killWithoutRecording()
 	}
-	for _, c := range w.clients {
+	for _, c := range cl.clients {
 		c.killWithoutRecording()
 	}
-	w.mu.Unlock()
-	w.supervisors.Wait()
-	w.relay.Close()
+	cl.mu.Unlock()
+	cl.supervisors.Wait()
+	cl.relay.Close()
 }

@@ -28,27 +28,27 @@ type eventLog struct {
 var _ history.Recorder = (*eventLog)(nil)
 
 // Record adds an event with the current time.
-func (b *eventLog) Record(e history.Event) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	at := b.now()
-	for at <= b.lastTimestamp {
-		at = b.now()
+func (l *eventLog) Record(e history.Event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	at := l.now()
+	for at <= l.lastTimestamp {
+		at = l.now()
 	}
-	b.lastTimestamp = at
-	b.events = append(b.events, timedEvent{at, e})
+	l.lastTimestamp = at
+	l.events = append(l.events, timedEvent{at, e})
 }
 
 // recordAt adds an event that happened at the given time.
-func (b *eventLog) recordAt(at time.Duration, e history.Event) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.events = append(b.events, timedEvent{at, e})
+func (l *eventLog) recordAt(at time.Duration, e history.Event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.events = append(l.events, timedEvent{at, e})
 }
 
 // snapshotEvents returns the events so far.
-func (b *eventLog) snapshotEvents() []timedEvent {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.events
+func (l *eventLog) snapshotEvents() []timedEvent {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.events
 }

@@ -8,32 +8,34 @@ import (
 )
 
 // CutLink implements fault.NetworkControl.
-func (w *Cluster) CutLink(from, to string) error { return w.withLink(from, to, w.relay.CutLink) }
+func (cl *Cluster) CutLink(from, to string) error { return cl.withLink(from, to, cl.relay.CutLink) }
 
 // RestoreLink implements fault.NetworkControl.
-func (w *Cluster) RestoreLink(from, to string) error {
-	return w.withLink(from, to, w.relay.RestoreLink)
+func (cl *Cluster) RestoreLink(from, to string) error {
+	return cl.withLink(from, to, cl.relay.RestoreLink)
 }
 
 // ResetConnections implements fault.NetworkControl. It only affects TCP, because the relay cannot reset QUIC
 // connections.
-func (w *Cluster) ResetConnections(a, b string) error {
-	return w.withLink(a, b, w.relay.ResetConnections)
+func (cl *Cluster) ResetConnections(a, b string) error {
+	return cl.withLink(a, b, cl.relay.ResetConnections)
 }
 
 // SetLinkQuality implements fault.NetworkControl.
-func (w *Cluster) SetLinkQuality(from, to string, quality fault.LinkQuality) error {
-	return w.withLink(from, to, func(from, to string) { w.relay.SetLinkQuality(from, to, w.plan.Settings.EffectiveLinkQuality(quality)) })
+func (cl *Cluster) SetLinkQuality(from, to string, quality fault.LinkQuality) error {
+	return cl.withLink(from, to, func(from, to string) {
+		cl.relay.SetLinkQuality(from, to, cl.plan.Settings.EffectiveLinkQuality(quality))
+	})
 }
 
 // Crash implements fault.ProcessControl.
-func (w *Cluster) Crash(name string, _ fault.UnsyncedWrites) error {
-	return w.withMachine(name, func(m *machine) { m.kill("") })
+func (cl *Cluster) Crash(name string, _ fault.UnsyncedWrites) error {
+	return cl.withMachine(name, func(m *machine) { m.kill("") })
 }
 
 // StartNode implements fault.ProcessControl.
-func (w *Cluster) StartNode(name string) error {
-	return w.withNode(name, func(n *nodeMachine) error {
+func (cl *Cluster) StartNode(name string) error {
+	return cl.withNode(name, func(n *nodeMachine) error {
 		if n.stopRequested {
 			n.kill("was stopping")
 		}
@@ -45,15 +47,15 @@ func (w *Cluster) StartNode(name string) error {
 }
 
 // Stop implements fault.ProcessControl.
-func (w *Cluster) Stop(name string) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if c, err := w.findClient(name); err == nil {
+func (cl *Cluster) Stop(name string) error {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	if c, err := cl.findClient(name); err == nil {
 		c.stopRequested = c.childProcess != nil
 		c.sendMessage(agent.ParentMessage{Stop: true})
 		return nil
 	}
-	n, err := w.findNode(name)
+	n, err := cl.findNode(name)
 	if err == nil {
 		n.beginShutdown()
 	}
@@ -61,17 +63,17 @@ func (w *Cluster) Stop(name string) error {
 }
 
 // Pause implements fault.ProcessControl. It cannot suspend a machine.
-func (w *Cluster) Pause(name string, mode fault.PauseMode) error {
+func (cl *Cluster) Pause(name string, mode fault.PauseMode) error {
 	if mode == fault.PauseMachine {
 		return fault.ErrUnsupported
 	}
-	return w.withMachine(name, (*machine).pause)
+	return cl.withMachine(name, (*machine).pause)
 }
 
 // Resume implements fault.ProcessControl.
-func (w *Cluster) Resume(name string) error {
-	return w.withMachine(name, func(m *machine) {
-		if c, err := w.findClient(name); err == nil {
+func (cl *Cluster) Resume(name string) error {
+	return cl.withMachine(name, func(m *machine) {
+		if c, err := cl.findClient(name); err == nil {
 			c.flushCommands()
 		}
 		m.resume()

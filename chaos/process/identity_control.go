@@ -21,8 +21,8 @@ const (
 func (n *nodeMachine) dataDir() string { return n.cluster.fileLayout.NodeDataDir(n.name) }
 
 // CopyDisk implements fault.IdentityControl.
-func (w *Cluster) CopyDisk(name string) error {
-	return w.withNode(name, func(n *nodeMachine) error { return n.copyDataTo(n.dataDir() + copyDirSuffix) })
+func (cl *Cluster) CopyDisk(name string) error {
+	return cl.withNode(name, func(n *nodeMachine) error { return n.copyDataTo(n.dataDir() + copyDirSuffix) })
 }
 
 // copyDataTo takes a point-in-time copy of the node's data. The caller must hold cluster.mu.
@@ -41,8 +41,8 @@ func copyDir(from, to string) error {
 }
 
 // SwapDisk replaces a node's data directory.
-func (w *Cluster) SwapDisk(name string, contents fault.DiskContents) error {
-	return w.withNode(name, func(n *nodeMachine) error {
+func (cl *Cluster) SwapDisk(name string, contents fault.DiskContents) error {
+	return cl.withNode(name, func(n *nodeMachine) error {
 		if _, err := os.Stat(n.dataDir() + originalDirSuffix); err != nil {
 			if err := os.Rename(n.dataDir(), n.dataDir()+originalDirSuffix); err != nil {
 				return fmt.Errorf("process: %w", err)
@@ -59,21 +59,21 @@ func (w *Cluster) SwapDisk(name string, contents fault.DiskContents) error {
 			err = errors.Join(err, copyDir(n.dataDir()+copyDirSuffix, n.dataDir()))
 		case fault.DiskEmpty:
 		}
-		w.parentEvents.Record(history.DiskSwap{Name: name, Contents: recorded})
+		cl.parentEvents.Record(history.DiskSwap{Name: name, Contents: recorded})
 		return err
 	})
 }
 
 // StartIntruder starts an intruder's process.
-func (w *Cluster) StartIntruder(intruder fault.Intruder) error {
-	return w.withNode(intruder.Name, func(n *nodeMachine) error {
+func (cl *Cluster) StartIntruder(intruder fault.Intruder) error {
+	return cl.withNode(intruder.Name, func(n *nodeMachine) error {
 		if err := os.RemoveAll(n.dataDir()); err != nil {
 			return fmt.Errorf("process: %w", err)
 		}
 		n.nodeID, n.initialMembers = intruder.Name, intruder.Members
 		recorded := history.DiskEmpty
 		if intruder.ClonedNode != "" {
-			original, err := w.findNode(intruder.ClonedNode)
+			original, err := cl.findNode(intruder.ClonedNode)
 			if err != nil {
 				return err
 			}
@@ -84,10 +84,10 @@ func (w *Cluster) StartIntruder(intruder fault.Intruder) error {
 				return fmt.Errorf("process: %w", err)
 			}
 		}
-		w.parentEvents.Record(history.DiskSwap{Name: intruder.Name, Contents: recorded})
+		cl.parentEvents.Record(history.DiskSwap{Name: intruder.Name, Contents: recorded})
 		return n.start()
 	})
 }
 
 // RemoveIntruder kills an intruder's process.
-func (w *Cluster) RemoveIntruder(name string) error { return w.Crash(name, fault.UnsyncedKept) }
+func (cl *Cluster) RemoveIntruder(name string) error { return cl.Crash(name, fault.UnsyncedKept) }

@@ -26,10 +26,10 @@ const operatorName = "operator"
 const streamOperator = 0
 
 // initCluster waits for the nodes to start, and creates the cluster.
-func (w *Cluster) initCluster(ctx context.Context) error {
+func (cl *Cluster) initCluster(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, firstLeaderTimeout)
 	defer cancel()
-	c, err := w.newOperatorClient(ctx)
+	c, err := cl.newOperatorClient(ctx)
 	if err != nil {
 		return err
 	}
@@ -41,11 +41,11 @@ func (w *Cluster) initCluster(ctx context.Context) error {
 }
 
 // AcceptNewDisk asks the cluster to accept a node's new disk and waits until the node is a voter again.
-func (w *Cluster) AcceptNewDisk(ctx context.Context, name string) error {
-	if err := w.withNode(name, (*nodeMachine).deleteOriginalDisk); err != nil {
+func (cl *Cluster) AcceptNewDisk(ctx context.Context, name string) error {
+	if err := cl.withNode(name, (*nodeMachine).deleteOriginalDisk); err != nil {
 		return err
 	}
-	c, err := w.newOperatorClient(ctx)
+	c, err := cl.newOperatorClient(ctx)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (w *Cluster) AcceptNewDisk(ctx context.Context, name string) error {
 		if slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Node == name && m.Voter && !m.Joining }) {
 			return nil
 		}
-		if err := w.WaitUntil(ctx, w.Now()+settlePollInterval); err != nil {
+		if err := cl.WaitUntil(ctx, cl.Now()+settlePollInterval); err != nil {
 			return err
 		}
 	}
@@ -73,16 +73,16 @@ func (n *nodeMachine) deleteOriginalDisk() error {
 }
 
 // newOperatorClient connects the operator to the cluster. The caller must close the client.
-func (w *Cluster) newOperatorClient(ctx context.Context) (*client.Client, error) {
+func (cl *Cluster) newOperatorClient(ctx context.Context) (*client.Client, error) {
 	logger := slog.New(slog.DiscardHandler)
-	network, err := w.fileLayout.NewClientNetwork(w.subnet.hostIP(hostKindOperator, 1).String()+":0", transport.Auto)
+	network, err := cl.fileLayout.NewClientNetwork(cl.subnet.hostIP(hostKindOperator, 1).String()+":0", transport.Auto)
 	if err != nil {
 		return nil, fmt.Errorf("process: %w", err)
 	}
-	cfg := client.DefaultConfig(slices.Sorted(maps.Values(w.addressesByNode()))...)
+	cfg := client.DefaultConfig(slices.Sorted(maps.Values(cl.addressesByNode()))...)
 	cfg.Cluster, cfg.Agent = clusterName, operatorName
 	c, err := client.New(ctx, cfg, client.Deps{
-		Network: network, Clocks: system.Clocks(), Rand: random.New(w.plan.Seed, random.StreamClients, streamOperator), Logger: logger,
+		Network: network, Clocks: system.Clocks(), Rand: random.New(cl.plan.Seed, random.StreamClients, streamOperator), Logger: logger,
 		OnClosed: func() { network.Close() },
 	})
 	if err != nil {

@@ -42,55 +42,55 @@ type RunResult struct {
 
 // Run starts the cluster, injects the faults, heals the core and shuts down. An error indicates a
 // broken run, in which case the history is incomplete.
-func (w *Cluster) Run(ctx context.Context) (RunResult, error) {
+func (cl *Cluster) Run(ctx context.Context) (RunResult, error) {
 	pollCtx, stopPolling := context.WithCancel(context.WithoutCancel(ctx))
 	var pollers sync.WaitGroup
-	for _, n := range w.nodes {
-		pollers.Go(func() { w.pollStatus(pollCtx, n) })
+	for _, n := range cl.nodes {
+		pollers.Go(func() { cl.pollStatus(pollCtx, n) })
 	}
-	outcome, err := w.startAndRunNemesis(ctx)
+	outcome, err := cl.startAndRunNemesis(ctx)
 	result := RunResult{Outcome: outcome}
 	stopPolling()
 	pollers.Wait()
-	result.VirtualTime = w.Now()
-	w.stopAll()
-	w.Close()
-	w.mu.Lock()
-	result.UnexpectedExits = w.unexpectedExits
-	w.mu.Unlock()
-	return result, errors.Join(err, w.firstHarnessErr(), w.assembleHistory(&result))
+	result.VirtualTime = cl.Now()
+	cl.stopAll()
+	cl.Close()
+	cl.mu.Lock()
+	result.UnexpectedExits = cl.unexpectedExits
+	cl.mu.Unlock()
+	return result, errors.Join(err, cl.firstHarnessErr(), cl.assembleHistory(&result))
 }
 
-func (w *Cluster) startAndRunNemesis(ctx context.Context) (nemesis.Outcome, error) {
-	if err := w.startNodesAndClients(ctx); err != nil {
+func (cl *Cluster) startAndRunNemesis(ctx context.Context) (nemesis.Outcome, error) {
+	if err := cl.startNodesAndClients(ctx); err != nil {
 		return nemesis.Outcome{}, err
 	}
 	progressCtx, stopProgress := context.WithCancel(ctx)
 	defer stopProgress()
-	w.supervisors.Go(func() { w.reportProgress(progressCtx) })
-	return nemesis.New(w.plan, w, w.parentEvents).Run(ctx, w.waitUntilSettled)
+	cl.supervisors.Go(func() { cl.reportProgress(progressCtx) })
+	return nemesis.New(cl.plan, cl, cl.parentEvents).Run(ctx, cl.waitUntilSettled)
 }
 
-func (w *Cluster) startNodesAndClients(ctx context.Context) error {
-	for _, n := range w.nodes {
-		if err := w.StartNode(n.name); err != nil {
+func (cl *Cluster) startNodesAndClients(ctx context.Context) error {
+	for _, n := range cl.nodes {
+		if err := cl.StartNode(n.name); err != nil {
 			return err
 		}
 	}
-	if err := w.initCluster(ctx); err != nil {
+	if err := cl.initCluster(ctx); err != nil {
 		return fmt.Errorf("%w: %w", nemesis.ErrNoInitialLeader, err)
 	}
-	for pollsLeft := firstLeaderTimeout / settlePollInterval; w.Leader() == ""; pollsLeft-- {
-		if pollsLeft == 0 || w.hadUnexpectedExit() {
+	for pollsLeft := firstLeaderTimeout / settlePollInterval; cl.Leader() == ""; pollsLeft-- {
+		if pollsLeft == 0 || cl.hadUnexpectedExit() {
 			return nemesis.ErrNoInitialLeader
 		}
-		if err := w.WaitUntil(ctx, w.Now()+settlePollInterval); err != nil {
+		if err := cl.WaitUntil(ctx, cl.Now()+settlePollInterval); err != nil {
 			return err
 		}
 	}
-	fmt.Fprintf(w.cfg.ProgressWriter, "%6.1fs  started %d nodes (leader: %s)\n", w.Now().Seconds(), len(w.nodes), w.Leader())
-	for _, c := range w.clients {
-		if err := w.StartClient(c.name); err != nil {
+	fmt.Fprintf(cl.cfg.ProgressWriter, "%6.1fs  started %d nodes (leader: %s)\n", cl.Now().Seconds(), len(cl.nodes), cl.Leader())
+	for _, c := range cl.clients {
+		if err := cl.StartClient(c.name); err != nil {
 			return err
 		}
 	}
@@ -98,47 +98,47 @@ func (w *Cluster) startNodesAndClients(ctx context.Context) error {
 }
 
 // hadUnexpectedExit reports whether any process has exited unexpectedly.
-func (w *Cluster) hadUnexpectedExit() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return len(w.unexpectedExits) > 0
+func (cl *Cluster) hadUnexpectedExit() bool {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	return len(cl.unexpectedExits) > 0
 }
 
 // waitUntilSettled waits up to LivenessTimeout for the core clients to finish, the core nodes to catch up, and other
 // clients' state to be cleaned up. It counts polls instead of elapsed time, so that a busy machine
 // does not cause a false liveness failure.
-func (w *Cluster) waitUntilSettled(ctx context.Context, outcome *nemesis.Outcome) error {
-	w.mu.Lock()
-	w.faultsHealed = true
-	for _, c := range w.clients {
+func (cl *Cluster) waitUntilSettled(ctx context.Context, outcome *nemesis.Outcome) error {
+	cl.mu.Lock()
+	cl.faultsHealed = true
+	for _, c := range cl.clients {
 		c.sendMessage(agent.ParentMessage{FaultsHealed: true})
 	}
-	w.mu.Unlock()
-	fmt.Fprintf(w.cfg.ProgressWriter, "%6.1fs  healed: %v\n", w.Now().Seconds(), outcome.HealedSet)
-	for pollsLeft := w.plan.Settings.LivenessTimeout / settlePollInterval; ; pollsLeft-- {
-		w.updateUnfinishedWork(outcome)
+	cl.mu.Unlock()
+	fmt.Fprintf(cl.cfg.ProgressWriter, "%6.1fs  healed: %v\n", cl.Now().Seconds(), outcome.HealedSet)
+	for pollsLeft := cl.plan.Settings.LivenessTimeout / settlePollInterval; ; pollsLeft-- {
+		cl.updateUnfinishedWork(outcome)
 		if outcome.IsSettled() || pollsLeft <= 0 {
 			return nil
 		}
-		if err := w.WaitUntil(ctx, w.Now()+settlePollInterval); err != nil {
+		if err := cl.WaitUntil(ctx, cl.Now()+settlePollInterval); err != nil {
 			return err
 		}
 	}
 }
 
 // updateUnfinishedWork records any unfinished work in outcome.
-func (w *Cluster) updateUnfinishedWork(outcome *nemesis.Outcome) {
-	unfinished, anyRunning := outcome.HealedSet.UnfinishedClients(w.Clients())
+func (cl *Cluster) updateUnfinishedWork(outcome *nemesis.Outcome) {
+	unfinished, anyRunning := outcome.HealedSet.UnfinishedClients(cl.Clients())
 	outcome.UnfinishedClients, outcome.RemainingState = unfinished, history.RemainingCounts{}
-	nodes := w.Nodes()
+	nodes := cl.Nodes()
 	var maxApplied uint64
 	for _, n := range nodes {
 		maxApplied = max(maxApplied, n.AppliedIndex)
 	}
-	outcome.LaggingNodes = outcome.HealedSet.LaggingNodes(nodes, maxApplied, w.Leader(), w.relay.IsPartitioned)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	leader := w.findLeaderLocked()
+	outcome.LaggingNodes = outcome.HealedSet.LaggingNodes(nodes, maxApplied, cl.Leader(), cl.relay.IsPartitioned)
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	leader := cl.findLeaderLocked()
 	if leader == nil {
 		// Leftover state cannot be checked without the leader's status, so keep waiting.
 		outcome.LaggingNodes = append(outcome.LaggingNodes, "the leader")
@@ -163,42 +163,42 @@ func countLockRecords(s *lockstepv1.Status) uint64 {
 }
 
 // reportProgress prints a status line periodically.
-func (w *Cluster) reportProgress(ctx context.Context) {
-	for w.WaitUntil(ctx, w.Now()+progressInterval) == nil {
-		w.mu.Lock()
+func (cl *Cluster) reportProgress(ctx context.Context) {
+	for cl.WaitUntil(ctx, cl.Now()+progressInterval) == nil {
+		cl.mu.Lock()
 		events := 0
-		for _, conn := range w.agentConns {
+		for _, conn := range cl.agentConns {
 			events += len(conn.events.snapshotEvents())
 		}
-		w.mu.Unlock()
+		cl.mu.Unlock()
 		running := 0
 		var maxApplied uint64
-		for _, n := range w.Nodes() {
+		for _, n := range cl.Nodes() {
 			if n.Running && !n.Paused {
 				running++
 			}
 			maxApplied = max(maxApplied, n.AppliedIndex)
 		}
-		fmt.Fprintf(w.cfg.ProgressWriter, "%6.1fs  %d of %d nodes running, leader %q, log index %d, %d client events\n",
-			w.Now().Seconds(), running, len(w.nodes), w.Leader(), maxApplied, events)
+		fmt.Fprintf(cl.cfg.ProgressWriter, "%6.1fs  %d of %d nodes running, leader %q, log index %d, %d client events\n",
+			cl.Now().Seconds(), running, len(cl.nodes), cl.Leader(), maxApplied, events)
 	}
 }
 
 // stopAll shuts the nodes down gracefully, waiting up to shutdownTimeout.
-func (w *Cluster) stopAll() {
-	w.mu.Lock()
+func (cl *Cluster) stopAll() {
+	cl.mu.Lock()
 	var stopping []*localcluster.Process
-	for _, c := range w.clients {
+	for _, c := range cl.clients {
 		c.killWithoutRecording()
 	}
-	for _, n := range w.nodes {
+	for _, n := range cl.nodes {
 		if n.childProcess != nil && !n.paused {
 			n.beginShutdown()
 			stopping = append(stopping, n.childProcess)
 		}
 	}
-	w.mu.Unlock()
-	timeout := w.clock.After(shutdownTimeout)
+	cl.mu.Unlock()
+	timeout := cl.clock.After(shutdownTimeout)
 	for _, c := range stopping {
 		select {
 		case <-c.ExitedCh():
@@ -208,17 +208,17 @@ func (w *Cluster) stopAll() {
 	}
 }
 
-func (w *Cluster) assembleHistory(result *RunResult) error {
-	applied, err := w.readAppliedLog()
+func (cl *Cluster) assembleHistory(result *RunResult) error {
+	applied, err := cl.readAppliedLog()
 	if err != nil {
 		return err
 	}
 	result.EntryComparisonCount, result.EntryMismatches = applied.comparisonCount, applied.mismatches
-	sources := [][]timedEvent{w.parentEvents.snapshotEvents(), applied.events}
-	for _, conn := range w.agentConns {
+	sources := [][]timedEvent{cl.parentEvents.snapshotEvents(), applied.events}
+	for _, conn := range cl.agentConns {
 		sources = append(sources, conn.reportedEvents())
 	}
-	result.History = mergeHistories(nemesis.HistoryHeader(w.plan, history.TargetProcess, w.cfg.StateLimits, w.cfg.Mutants), sources...)
+	result.History = mergeHistories(nemesis.HistoryHeader(cl.plan, history.TargetProcess, cl.cfg.StateLimits, cl.cfg.Mutants), sources...)
 	for _, l := range result.History.Lines {
 		if e, ok := l.Event.(history.Entry); ok {
 			result.LastLogIndex = max(result.LastLogIndex, e.Index)

@@ -32,30 +32,30 @@ const (
 )
 
 // pollStatus polls a node's status until ctx is done.
-func (w *Cluster) pollStatus(ctx context.Context, n *nodeMachine) {
-	for w.WaitUntil(ctx, w.Now()+statusPollInterval) == nil {
-		w.refreshStatus(ctx, n)
+func (cl *Cluster) pollStatus(ctx context.Context, n *nodeMachine) {
+	for cl.WaitUntil(ctx, cl.Now()+statusPollInterval) == nil {
+		cl.refreshStatus(ctx, n)
 	}
 }
 
 // refreshStatus fetches a node's status unless the node is stopped or paused.
-func (w *Cluster) refreshStatus(ctx context.Context, n *nodeMachine) {
-	w.mu.Lock()
+func (cl *Cluster) refreshStatus(ctx context.Context, n *nodeMachine) {
+	cl.mu.Lock()
 	child, paused := n.childProcess, n.paused
-	w.mu.Unlock()
+	cl.mu.Unlock()
 	if child == nil || paused {
 		return
 	}
 	status, err := fetchStatus(ctx, n.addrs.adminAddr)
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
 	if err == nil && n.childProcess == child {
-		n.lastStatus = cachedStatus{status, w.Now()}
+		n.lastStatus = cachedStatus{status, cl.Now()}
 		n.lastState.AppliedIndex = status.GetPosition().GetIndex()
 		n.lastState.HasJoined = status.GetClusterId() != "" && status.GetJoinWaitReason() == ""
 		if id := status.GetClusterId(); !n.clusterIDRecorded && id != "" && status.GetLeader() != nil {
 			n.clusterIDRecorded = true
-			w.parentEvents.Record(history.Participation{Name: n.name, Activity: history.ParticipationServe, Cluster: id})
+			cl.parentEvents.Record(history.Participation{Name: n.name, Activity: history.ParticipationServe, Cluster: id})
 		}
 	}
 }
@@ -81,21 +81,21 @@ func fetchStatus(ctx context.Context, address string) (*lockstepv1.Status, error
 }
 
 // Leader implements fault.ClusterView.
-func (w *Cluster) Leader() string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if n := w.findLeaderLocked(); n != nil {
+func (cl *Cluster) Leader() string {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	if n := cl.findLeaderLocked(); n != nil {
 		return n.name
 	}
 	return ""
 }
 
 // findLeaderLocked returns the node that most recently served as leader in the latest term. The caller must hold w.mu.
-func (w *Cluster) findLeaderLocked() *nodeMachine {
+func (cl *Cluster) findLeaderLocked() *nodeMachine {
 	var leader *nodeMachine
-	for _, n := range w.nodes {
+	for _, n := range cl.nodes {
 		s := n.lastStatus.status
-		if n.childProcess == nil || n.paused || !s.GetServing() || w.Now()-n.lastStatus.receivedAt > maxStatusAge {
+		if n.childProcess == nil || n.paused || !s.GetServing() || cl.Now()-n.lastStatus.receivedAt > maxStatusAge {
 			continue
 		}
 		if leader == nil || s.GetTerm() > leader.lastStatus.status.GetTerm() {
@@ -106,11 +106,11 @@ func (w *Cluster) findLeaderLocked() *nodeMachine {
 }
 
 // Nodes implements fault.ClusterView.
-func (w *Cluster) Nodes() []fault.NodeState {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	states := make([]fault.NodeState, 0, len(w.nodes))
-	for _, n := range w.nodes {
+func (cl *Cluster) Nodes() []fault.NodeState {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	states := make([]fault.NodeState, 0, len(cl.nodes))
+	for _, n := range cl.nodes {
 		n.lastState.Running, n.lastState.Paused = n.childProcess != nil, n.paused
 		states = append(states, n.lastState)
 	}
@@ -118,11 +118,11 @@ func (w *Cluster) Nodes() []fault.NodeState {
 }
 
 // Clients implements fault.ClusterView.
-func (w *Cluster) Clients() []fault.ClientState {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	states := make([]fault.ClientState, 0, len(w.clients))
-	for _, c := range w.clients {
+func (cl *Cluster) Clients() []fault.ClientState {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	states := make([]fault.ClientState, 0, len(cl.clients))
+	for _, c := range cl.clients {
 		states = append(states, fault.ClientState{Name: c.name, Running: c.childProcess != nil, Paused: c.paused, Done: c.done})
 	}
 	return states

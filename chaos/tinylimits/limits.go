@@ -23,15 +23,15 @@ type Limit struct {
 }
 
 // String returns the limit's name in plans, such as "tcp.maxPayload".
-func (b Limit) String() string { return path.Base(b.Package) + "." + b.Name }
+func (l Limit) String() string { return path.Base(l.Package) + "." + l.Name }
 
 // Overrides holds an override for each entry in All. Zero keeps the production value.
 type Overrides [len(All)]int
 
 // ValueOr returns the named override, or def if it is not set. It panics if the name is unknown.
-func (v *Overrides) ValueOr(name string, def int) int {
+func (o *Overrides) ValueOr(name string, def int) int {
 	i := slices.IndexFunc(All[:], func(l Limit) bool { return l.String() == name })
-	return cmp.Or(v[i], def)
+	return cmp.Or(o[i], def)
 }
 
 // All lists the limits that can be overridden. It must not be modified.

@@ -62,10 +62,10 @@ func (w *worker) newAcquireRequest(session *client.Session, step *plan.Acquire) 
 
 // willExpire reports whether the grant is guaranteed to expire. That is not the case with an explicit owner
 // ID, because a reentrant acquire keeps the existing grant's hold limit, which may be unlimited.
-func (v acquireRequest) willExpire() bool { return v.HoldLimit > 0 && v.Owner == 0 }
+func (r acquireRequest) willExpire() bool { return r.HoldLimit > 0 && r.Owner == 0 }
 
 // semaphoreSize returns the semaphore size, or 0 for a regular lock.
-func (v acquireRequest) semaphoreSize() uint32 { return uint32(max(v.TotalPermits, v.Permits)) }
+func (r acquireRequest) semaphoreSize() uint32 { return uint32(max(r.TotalPermits, r.Permits)) }
 
 // canWaitForever reports whether the worker can wait for path indefinitely without risking a deadlock.
 //
@@ -96,27 +96,27 @@ func (w *worker) canWaitForever(path string, session *client.Session, owner clie
 }
 
 // callRecord returns the history record for an acquire.
-func (v acquireRequest) callRecord(worker string, owner uint64) history.Call {
-	c := withSession(v.session, history.Call{
+func (r acquireRequest) callRecord(worker string, owner uint64) history.Call {
+	c := withSession(r.session, history.Call{
 		Worker: worker, Operation: history.OpAcquire, Owner: owner,
-		Path: v.Path, Mode: history.Mode(v.mode), Wait: v.waitLimit, Hold: v.HoldLimit, LockDelay: v.LockDelay, Priority: uint32(v.Priority),
-		Timeout: v.Timeout, YieldDelay: v.RevokeReleaseDelay,
+		Path: r.Path, Mode: history.Mode(r.mode), Wait: r.waitLimit, Hold: r.HoldLimit, LockDelay: r.LockDelay, Priority: uint32(r.Priority),
+		Timeout: r.Timeout, YieldDelay: r.RevokeReleaseDelay,
 	})
-	if v.mode == client.ModePermit {
-		c.Permits, c.TotalPermits = uint32(v.Permits), v.semaphoreSize()
+	if r.mode == client.ModePermit {
+		c.Permits, c.TotalPermits = uint32(r.Permits), r.semaphoreSize()
 	}
-	if v.waitLimit == 0 {
+	if r.waitLimit == 0 {
 		c.Operation = history.OpTryAcquire
 	}
 	return c
 }
 
-func (v acquireRequest) acquireOptions() (options []client.LockOption) {
-	if v.Priority > 0 {
-		options = append(options, client.WithPriority(uint32(v.Priority)))
+func (r acquireRequest) acquireOptions() (options []client.LockOption) {
+	if r.Priority > 0 {
+		options = append(options, client.WithPriority(uint32(r.Priority)))
 	}
-	if v.waitLimit != plan.Forever {
-		options = append(options, client.WithWait(v.waitLimit))
+	if r.waitLimit != plan.Forever {
+		options = append(options, client.WithWait(r.waitLimit))
 	}
 	return options
 }

@@ -79,36 +79,36 @@ func withPlan(t *testing.T, p plan.Plan, do func(env *testEnv)) {
 	})
 }
 
-func (w *testEnv) startClient(name string) *runningClient {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	proc := &runningClient{exitErrCh: make(chan error, 1), commandCh: make(chan fault.ClientCommand, 8), incarnation: 1, clocks: w.cluster.Clocks()}
-	if previous := w.processesByName[name]; previous != nil {
+func (te *testEnv) startClient(name string) *runningClient {
+	te.mu.Lock()
+	defer te.mu.Unlock()
+	proc := &runningClient{exitErrCh: make(chan error, 1), commandCh: make(chan fault.ClientCommand, 8), incarnation: 1, clocks: te.cluster.Clocks()}
+	if previous := te.processesByName[name]; previous != nil {
 		proc.network, proc.host, proc.incarnation = previous.network, previous.host, previous.incarnation+1
 	} else {
-		proc.network, proc.host = w.cluster.NewClientHost("worker")
+		proc.network, proc.host = te.cluster.NewClientHost("worker")
 	}
-	if override, ok := w.clockOverrides[name]; ok {
+	if override, ok := te.clockOverrides[name]; ok {
 		proc.clocks = override
 	}
-	w.processesByName[name] = proc
+	te.processesByName[name] = proc
 	seed := uint64(len(name))<<32 | uint64(name[1])<<8 | uint64(proc.incarnation)
 	ctx, stop := context.WithCancel(context.Background())
 	proc.cancel = stop
 	go func() {
 		proc.exitErrCh <- workload.Run(ctx, workload.Config{
-			Plan: w.plan, ClientName: name, Incarnation: proc.incarnation,
+			Plan: te.plan, ClientName: name, Incarnation: proc.incarnation,
 		}, workload.Deps{
 			OpenClient: func(ctx context.Context, _ string) (*client.Client, error) {
-				return client.New(ctx, client.DefaultConfig(w.cluster.Addresses()...), client.Deps{
+				return client.New(ctx, client.DefaultConfig(te.cluster.Addresses()...), client.Deps{
 					Network: proc.network, Clocks: proc.clocks, Rand: rand.New(rand.NewPCG(seed, 1)), Logger: slog.New(slog.DiscardHandler),
 				})
 			},
-			Network: proc.network, NodeAddress: w.cluster.Address, Clocks: proc.clocks, Rand: rand.New(rand.NewPCG(seed, 2)),
-			Recorder: w.recorder, Now: w.now, NextOpID: func() uint64 { return w.opCounter.Add(1) },
-			Credentials: &w.credentials, WriteResource: w.resources.writeResource, Commands: proc.commandCh, HealedCh: w.healedCh,
+			Network: proc.network, NodeAddress: te.cluster.Address, Clocks: proc.clocks, Rand: rand.New(rand.NewPCG(seed, 2)),
+			Recorder: te.recorder, Now: te.now, NextOpID: func() uint64 { return te.opCounter.Add(1) },
+			Credentials: &te.credentials, WriteResource: te.resources.writeResource, Commands: proc.commandCh, HealedCh: te.healedCh,
 			CrashProcess: func() {
-				w.cluster.Net().Crash(proc.host)
+				te.cluster.Net().Crash(proc.host)
 				proc.cancel()
 			},
 		})
@@ -117,49 +117,49 @@ func (w *testEnv) startClient(name string) *runningClient {
 }
 
 // stopClient stops a client process and waits for it to exit.
-func (w *testEnv) stopClient(name string) {
-	proc := w.processesByName[name]
+func (te *testEnv) stopClient(name string) {
+	proc := te.processesByName[name]
 	proc.cancel()
 	select {
 	case err := <-proc.exitErrCh:
 		proc.exitErrCh <- err
 	case <-time.After(time.Minute): //nolint:forbidigo // virtual time
-		w.t.Errorf("%s does not stop", name)
+		te.t.Errorf("%s does not stop", name)
 	}
 }
 
-func (w *testEnv) stopAllClients() {
-	for name := range w.processesByName {
-		w.stopClient(name)
+func (te *testEnv) stopAllClients() {
+	for name := range te.processesByName {
+		te.stopClient(name)
 	}
 }
 
 // healAndWait ends the safety phase and waits until all processes are done.
-func (w *testEnv) healAndWait() {
-	w.t.Helper()
-	close(w.healedCh)
-	for name, proc := range w.processesByName {
+func (te *testEnv) healAndWait() {
+	te.t.Helper()
+	close(te.healedCh)
+	for name, proc := range te.processesByName {
 		select {
 		case err := <-proc.exitErrCh:
-			require.NoError(w.t, err, name)
+			require.NoError(te.t, err, name)
 			proc.exitErrCh <- nil
-		case <-time.After(w.plan.Settings.LivenessTimeout): //nolint:forbidigo // virtual time
-			w.t.Errorf("%s is not through", name)
+		case <-time.After(te.plan.Settings.LivenessTimeout): //nolint:forbidigo // virtual time
+			te.t.Errorf("%s is not through", name)
 		}
 	}
 }
 
 // sleep advances virtual time.
-func (w *testEnv) sleep(d time.Duration) { <-w.cluster.Clocks().Mono.After(d) }
+func (te *testEnv) sleep(d time.Duration) { <-te.cluster.Clocks().Mono.After(d) }
 
 // history waits for all goroutines to block before returning the history, because session ends are
 // recorded asynchronously.
-func (w *testEnv) history() *history.Log {
+func (te *testEnv) history() *history.Log {
 	synctest.Wait()
-	return w.recorder.sortedHistory()
+	return te.recorder.sortedHistory()
 }
 
-func (w *testEnv) historyLines() []history.Line { return w.history().Lines }
+func (te *testEnv) historyLines() []history.Line { return te.history().Lines }
 
 // eventsOfType returns the recorded events of one kind.
 func eventsOfType[T history.Event](env *testEnv) []T {
@@ -173,13 +173,13 @@ func eventsOfType[T history.Event](env *testEnv) []T {
 }
 
 // countOutcomes counts an operation's results by outcome.
-func (w *testEnv) countOutcomes(op history.Operation) map[history.Outcome]int {
+func (te *testEnv) countOutcomes(op history.Operation) map[history.Outcome]int {
 	calls := map[uint64]history.Operation{}
 	counts := map[history.Outcome]int{}
-	for _, c := range eventsOfType[history.Call](w) {
+	for _, c := range eventsOfType[history.Call](te) {
 		calls[c.Op] = c.Operation
 	}
-	for _, r := range eventsOfType[history.Return](w) {
+	for _, r := range eventsOfType[history.Return](te) {
 		if calls[r.Op] == op {
 			counts[r.Outcome]++
 		}
@@ -187,11 +187,11 @@ func (w *testEnv) countOutcomes(op history.Operation) map[history.Outcome]int {
 	return counts
 }
 
-func (w *testEnv) assertHistoryInvariants() {
-	t := w.t
+func (te *testEnv) assertHistoryInvariants() {
+	t := te.t
 	t.Helper()
 	pending, busy := map[uint64]history.Call{}, map[string]bool{}
-	for _, l := range w.historyLines() {
+	for _, l := range te.historyLines() {
 		switch e := l.Event.(type) {
 		case history.Call:
 			assert.False(t, busy[e.Worker], "%s has one operation at a time: %+v", e.Worker, e)
@@ -206,9 +206,9 @@ func (w *testEnv) assertHistoryInvariants() {
 		}
 	}
 	assert.Empty(t, pending, "what never returned")
-	w.assertMutualExclusion()
+	te.assertMutualExclusion()
 	floors := map[string]uint64{}
-	for _, write := range eventsOfType[history.ResourceWrite](w) {
+	for _, write := range eventsOfType[history.ResourceWrite](te) {
 		if write.Accepted {
 			assert.Greater(t, write.Token, floors[write.Path], "%+v", write)
 			floors[write.Path] = max(floors[write.Path], write.Floor)

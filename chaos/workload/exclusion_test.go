@@ -14,15 +14,15 @@ import (
 
 // assertMutualExclusion checks that conflicting grants were never valid at the same time, and that no client
 // relied on a grant it had lost.
-func (w *testEnv) assertMutualExclusion() {
-	w.t.Helper()
-	verdict := oracle.Exclusion.Check(w.history())
-	assert.True(w.t, verdict.OK(), "%+v", verdict)
+func (te *testEnv) assertMutualExclusion() {
+	te.t.Helper()
+	verdict := oracle.Exclusion.Check(te.history())
+	assert.True(te.t, verdict.OK(), "%+v", verdict)
 }
 
 // heldInterval returns the first and last times that a client reported holding path in the given mode.
-func (w *testEnv) heldInterval(client, path string, mode history.Mode) (first, last time.Duration) {
-	for _, l := range w.historyLines() {
+func (te *testEnv) heldInterval(client, path string, mode history.Mode) (first, last time.Duration) {
+	for _, l := range te.historyLines() {
 		if v, ok := l.Event.(history.ValidityCheck); ok && v.Held && v.Client == client && v.Path == path && v.Mode == mode {
 			if first == 0 {
 				first = l.At

@@ -28,11 +28,11 @@ type hijackConn struct {
 	stream transport.Stream
 }
 
-func (t *hijackConn) close() {
-	if t.conn != nil {
-		_ = t.conn.Close("") // the node may have closed it
+func (c *hijackConn) close() {
+	if c.conn != nil {
+		_ = c.conn.Close("") // the node may have closed it
 	}
-	*t = hijackConn{}
+	*c = hijackConn{}
 }
 
 // runHijackSession sends raw protocol frames, because client.Client cannot produce these requests.

@@ -232,19 +232,19 @@ func (w *worker) releaseLease(ctx context.Context, lease leaseState) {
 }
 
 // callRecord returns the history record for an operation on the lease.
-func (t leaseState) callRecord(operation history.Operation) history.Call {
-	c := t.AcquireCall
+func (s leaseState) callRecord(operation history.Operation) history.Call {
+	c := s.AcquireCall
 	return history.Call{
 		Worker: c.Worker, Operation: operation, SecretHash: c.SecretHash, HTTP: c.HTTP, Cluster: c.Cluster,
-		Path: c.Path, AdditionalLocks: c.AdditionalLocks, Token: t.returnRecord().Token,
+		Path: c.Path, AdditionalLocks: c.AdditionalLocks, Token: s.returnRecord().Token,
 	}
 }
 
 // returnRecord builds a result from the handle's grants.
-func (t leaseState) returnRecord() history.Return {
+func (s leaseState) returnRecord() history.Return {
 	r := history.Return{Outcome: history.OutcomeOK}
 	var additional []history.TokenAndFloor
-	for i, g := range t.handle.Grants() {
+	for i, g := range s.handle.Grants() {
 		if i == 0 {
 			r.Session = uint64(g.Session)
 			r.Token = uint64(g.Token)
@@ -254,7 +254,7 @@ func (t leaseState) returnRecord() history.Return {
 		}
 	}
 	r.AdditionalGrants = history.ListOf(additional...)
-	if l, ok := t.handle.(*httpLease); ok {
+	if l, ok := s.handle.(*httpLease); ok {
 		r.Waited, r.ValidFor = l.reportedWait, l.reportedValidity
 	}
 	return r

@@ -14,8 +14,8 @@ import (
 const leaseOwnerID = 1
 
 // State implements grantStateReporter. Only HeldUntil is set.
-func (t leaseState) State() client.GrantState {
-	return client.GrantState{HeldUntil: t.handle.HeldUntil()}
+func (s leaseState) State() client.GrantState {
+	return client.GrantState{HeldUntil: s.handle.HeldUntil()}
 }
 
 // holdLeaseAndWrite writes periodically until keepFor has elapsed or the lease expires. It also writes

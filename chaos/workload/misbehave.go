@@ -47,15 +47,15 @@ func (w *worker) runSendBadRequests(ctx context.Context, step *plan.SendBadReque
 
 // sendRandomRequests sends up to count requests, some of which are replays. It stops and returns false if a
 // request's outcome is unknown.
-func (r *misbehavingClient) sendRandomRequests(ctx context.Context, count int, pause time.Duration) bool {
+func (c *misbehavingClient) sendRandomRequests(ctx context.Context, count int, pause time.Duration) bool {
 	var requests []replayableRequest
 	for range count {
-		if len(requests) > 0 && r.randIntN(5) == 0 {
-			requests = append(requests, requests[r.randIntN(len(requests))])
+		if len(requests) > 0 && c.randIntN(5) == 0 {
+			requests = append(requests, requests[c.randIntN(len(requests))])
 		} else {
-			requests = append(requests, r.randomRequest())
+			requests = append(requests, c.randomRequest())
 		}
-		if !r.sleepUnlessHealed(ctx, pause) || !requests[len(requests)-1](ctx) {
+		if !c.sleepUnlessHealed(ctx, pause) || !requests[len(requests)-1](ctx) {
 			return false
 		}
 	}
@@ -67,71 +67,71 @@ const maxSequenceSkew = 3
 
 // randomHeader returns a request header whose sequence number is sometimes stale, slightly ahead of the
 // expected one, or far ahead of it.
-func (r *misbehavingClient) randomHeader() *lockstepv1.RequestHeader {
-	h := r.nextRequestHeader()
-	switch r.randIntN(12) {
+func (c *misbehavingClient) randomHeader() *lockstepv1.RequestHeader {
+	h := c.nextRequestHeader()
+	switch c.randIntN(12) {
 	case 0, 1:
-		h.Sequence -= min(h.Sequence-1, uint64(1+r.randIntN(maxSequenceSkew)))
+		h.Sequence -= min(h.Sequence-1, uint64(1+c.randIntN(maxSequenceSkew)))
 	case 2:
-		h.Sequence += uint64(1 + r.randIntN(maxSequenceSkew))
+		h.Sequence += uint64(1 + c.randIntN(maxSequenceSkew))
 	case 3:
 		h.Sequence += 1 << 16
 	}
-	h.AckedThrough = uint64(r.randIntN(int(min(h.Sequence, r.lastSequence))))
+	h.AckedThrough = uint64(c.randIntN(int(min(h.Sequence, c.lastSequence))))
 	return h
 }
 
 // randomRequest returns a random request for a recent grant, which may have been released or may belong to
 // another caller.
-func (r *misbehavingClient) randomRequest() replayableRequest {
-	g, hdr := r.seenGrants[len(r.seenGrants)-1-r.randIntN(min(len(r.seenGrants), 3))], r.randomHeader()
-	path, owner, token := r.lockPath, g.GetOwner(), g.GetToken()
-	switch r.randIntN(8) {
+func (c *misbehavingClient) randomRequest() replayableRequest {
+	g, hdr := c.seenGrants[len(c.seenGrants)-1-c.randIntN(min(len(c.seenGrants), 3))], c.randomHeader()
+	path, owner, token := c.lockPath, g.GetOwner(), g.GetToken()
+	switch c.randIntN(8) {
 	case 0:
 		path += "/below"
 	case 1:
-		owner = uint64(1 + r.randIntN(2))
+		owner = uint64(1 + c.randIntN(2))
 	case 2, 3:
 		hdr.Session = g.GetSession()
 	}
-	mode := []lockstepv1.Mode{lockstepv1.Mode_MODE_SHARED, lockstepv1.Mode_MODE_EXCLUSIVE}[r.randIntN(2)]
-	hold := int64(100*time.Millisecond) << r.randIntN(3)
-	wait := hold * int64(r.randIntN(3)/2)
-	switch r.randIntN(15) {
+	mode := []lockstepv1.Mode{lockstepv1.Mode_MODE_SHARED, lockstepv1.Mode_MODE_EXCLUSIVE}[c.randIntN(2)]
+	hold := int64(100*time.Millisecond) << c.randIntN(3)
+	wait := hold * int64(c.randIntN(3)/2)
+	switch c.randIntN(15) {
 	case 0, 1:
-		return prepareRequest(r, hdr.Session, &lockstepv1.Release{Header: hdr, Owner: owner, Path: path, Token: token})
+		return prepareRequest(c, hdr.Session, &lockstepv1.Release{Header: hdr, Owner: owner, Path: path, Token: token})
 	case 2:
-		return prepareRequest(r, hdr.Session, &lockstepv1.Extend{Header: hdr, Owner: owner, Path: path, Token: token, HoldNs: hold})
+		return prepareRequest(c, hdr.Session, &lockstepv1.Extend{Header: hdr, Owner: owner, Path: path, Token: token, HoldNs: hold})
 	case 3:
-		return prepareRequest(r, hdr.Session, &lockstepv1.Convert{Header: hdr, Owner: owner, Path: path, Token: token, Mode: mode, WaitNs: wait})
+		return prepareRequest(c, hdr.Session, &lockstepv1.Convert{Header: hdr, Owner: owner, Path: path, Token: token, Mode: mode, WaitNs: wait})
 	case 4:
-		return prepareRequest(r, hdr.Session, &lockstepv1.SetValue{Header: hdr, Path: path, Token: token, Data: []byte(r.uniqueString()), Ephemeral: true})
+		return prepareRequest(c, hdr.Session, &lockstepv1.SetValue{Header: hdr, Path: path, Token: token, Data: []byte(c.uniqueString()), Ephemeral: true})
 	case 5:
-		return prepareRequest(r, hdr.Session, &lockstepv1.Validate{Session: hdr.Session, Owner: owner, Path: path, Token: token})
+		return prepareRequest(c, hdr.Session, &lockstepv1.Validate{Session: hdr.Session, Owner: owner, Path: path, Token: token})
 	case 6:
-		target := uint64(1 + r.randIntN(int(r.lastSequence)))
+		target := uint64(1 + c.randIntN(int(c.lastSequence)))
 		if target >= hdr.Sequence {
 			target++ // a request cannot cancel itself
 		}
-		return prepareRequest(r, hdr.Session, &lockstepv1.Cancel{Header: hdr, TargetSequence: target})
+		return prepareRequest(c, hdr.Session, &lockstepv1.Cancel{Header: hdr, TargetSequence: target})
 	case 7, 8:
-		r.leaseCount++
-		if r.randIntN(2) == 0 {
-			path = r.lockPath + "-lease" // usually free, so later requests name a live lease with the wrong path
+		c.leaseCount++
+		if c.randIntN(2) == 0 {
+			path = c.lockPath + "-lease" // usually free, so later requests name a live lease with the wrong path
 		}
-		return prepareRequest(r, 0, &lockstepv1.AcquireLease{Secret: r.pickLeaseSecret(), Label: r.name, Path: path, Mode: mode, HoldNs: hold})
+		return prepareRequest(c, 0, &lockstepv1.AcquireLease{Secret: c.pickLeaseSecret(), Label: c.name, Path: path, Mode: mode, HoldNs: hold})
 	case 9:
-		return prepareRequest(r, 0, &lockstepv1.ExtendLease{Secret: r.pickLeaseSecret(), Path: path, Token: token, HoldNs: hold})
+		return prepareRequest(c, 0, &lockstepv1.ExtendLease{Secret: c.pickLeaseSecret(), Path: path, Token: token, HoldNs: hold})
 	case 10:
-		return prepareRequest(r, 0, &lockstepv1.ReleaseLease{Secret: r.pickLeaseSecret(), Path: path, Token: token})
+		return prepareRequest(c, 0, &lockstepv1.ReleaseLease{Secret: c.pickLeaseSecret(), Path: path, Token: token})
 	}
-	hold *= int64(r.randIntN(2))
-	return prepareRequest(r, hdr.Session, &lockstepv1.Acquire{Header: hdr, Owner: owner, Path: path, Mode: mode, WaitNs: wait, HoldNs: hold})
+	hold *= int64(c.randIntN(2))
+	return prepareRequest(c, hdr.Session, &lockstepv1.Acquire{Header: hdr, Owner: owner, Path: path, Mode: mode, WaitNs: wait, HoldNs: hold})
 }
 
 // pickLeaseSecret returns the secret of the newest lease, or sometimes the previous one.
-func (r *misbehavingClient) pickLeaseSecret() []byte {
-	return []byte(string(r.secret) + "." + itoa(r.leaseCount-r.randIntN(4)/3))
+func (c *misbehavingClient) pickLeaseSecret() []byte {
+	return []byte(string(c.secret) + "." + itoa(c.leaseCount-c.randIntN(4)/3))
 }
 
 // prepareRequest builds a request that is sent over HTTP or the native protocol. For lease requests, which
@@ -164,22 +164,22 @@ func prepareRequest[In any](r *misbehavingClient, session uint64, request *In) r
 }
 
 // sendViaNativeStream sends a request, sometimes twice without waiting for the first response.
-func (r *misbehavingClient) sendViaNativeStream(attempt clientapi.RequestAttempt) bool {
-	copies := uint32(1 + r.randIntN(4)/3)
+func (c *misbehavingClient) sendViaNativeStream(attempt clientapi.RequestAttempt) bool {
+	copies := uint32(1 + c.randIntN(4)/3)
 	for attempt.Attempt = 1; attempt.Attempt <= copies; attempt.Attempt++ {
-		r.newTrafficObserver().OnRequest(attempt)
-		if r.nativeStream.send(attempt.Frame) != nil {
+		c.newTrafficObserver().OnRequest(attempt)
+		if c.nativeStream.send(attempt.Frame) != nil {
 			return false
 		}
 	}
 	attempt.Attempt = 1 // attribute both responses to the first attempt, because they are indistinguishable
 	for range copies {
 		response := new(lockstepv1.NodeFrame)
-		if r.nativeStream.readResponse(response) != nil {
+		if c.nativeStream.readResponse(response) != nil {
 			return false
 		}
-		r.newTrafficObserver().OnResponse(attempt, response)
-		if !r.observeResponse(response) {
+		c.newTrafficObserver().OnResponse(attempt, response)
+		if !c.observeResponse(response) {
 			return false
 		}
 	}
@@ -187,9 +187,9 @@ func (r *misbehavingClient) sendViaNativeStream(attempt clientapi.RequestAttempt
 }
 
 // observeResponse remembers the grant in a response, and reports whether the request's outcome is known.
-func (r *misbehavingClient) observeResponse(f *lockstepv1.NodeFrame) bool {
+func (c *misbehavingClient) observeResponse(f *lockstepv1.NodeFrame) bool {
 	if g := cmp.Or(f.GetGranted().GetGrant(), f.GetLeased().GetGrant(), f.GetRejection().GetHolder()); g.GetOwner() != 0 {
-		r.seenGrants = append(r.seenGrants, g)
+		c.seenGrants = append(c.seenGrants, g)
 	}
 	return f != nil && (f.GetProblem() == nil || f.GetProblem().GetCode() == lockstepv1.Code_CODE_NOT_BOUND)
 }

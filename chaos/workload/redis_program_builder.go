@@ -41,17 +41,17 @@ type redisProgramBuilder struct {
 	step *plan.RedisProgram
 }
 
-func (a redisProgramBuilder) pickOne(choices ...string) string {
-	return choices[a.randIntN(len(choices))]
+func (b redisProgramBuilder) pickOne(choices ...string) string {
+	return choices[b.randIntN(len(choices))]
 }
-func (a redisProgramBuilder) randomKey() string {
-	return "k" + itoa(a.step.FirstKey+a.randIntN(a.step.KeyCount))
+func (b redisProgramBuilder) randomKey() string {
+	return "k" + itoa(b.step.FirstKey+b.randIntN(b.step.KeyCount))
 }
 
 // fillTemplates instantiates templates with the same two keys. It uses few distinct values so that comparisons
 // often match.
-func (a redisProgramBuilder) fillTemplates(templates ...string) (statements []history.RedisStatement) {
-	key, other := a.randomKey(), a.randomKey()
+func (b redisProgramBuilder) fillTemplates(templates ...string) (statements []history.RedisStatement) {
+	key, other := b.randomKey(), b.randomKey()
 	for _, template := range templates {
 		words := strings.Fields(template)
 		for i, word := range words {
@@ -61,11 +61,11 @@ func (a redisProgramBuilder) fillTemplates(templates ...string) (statements []hi
 			case "other":
 				words[i] = other
 			case "value":
-				words[i] = a.pickOne("me", "me", "me", "mE", "me2")
+				words[i] = b.pickOne("me", "me", "me", "mE", "me2")
 			case "ms":
-				words[i] = itoa(20<<a.randIntN(8) + a.randIntN(20))
+				words[i] = itoa(20<<b.randIntN(8) + b.randIntN(20))
 			case "s":
-				words[i] = a.pickOne("1", "2")
+				words[i] = b.pickOne("1", "2")
 			}
 		}
 		statements = append(statements, history.RedisStatement{Command: strings.Join(words, " ")})
@@ -74,89 +74,89 @@ func (a redisProgramBuilder) fillTemplates(templates ...string) (statements []hi
 }
 
 // buildBatches returns the statements, grouped into pipelined batches.
-func (a redisProgramBuilder) buildBatches() [][]history.RedisStatement {
-	length := 1 + a.randIntN(a.step.MaxCommands)
+func (b redisProgramBuilder) buildBatches() [][]history.RedisStatement {
+	length := 1 + b.randIntN(b.step.MaxCommands)
 	var statements []history.RedisStatement
-	switch a.step.BatchKind {
+	switch b.step.BatchKind {
 	case plan.BatchTransaction:
-		return a.buildTransaction(length)
+		return b.buildTransaction(length)
 	case plan.BatchScript:
-		statements = a.buildScript(length)
-		if a.randIntN(3) == 0 {
+		statements = b.buildScript(length)
+		if b.randIntN(3) == 0 {
 			statements = []history.RedisStatement{{Command: "SCRIPT LOAD", Script: statements[0].Script}, {Command: "EVALSHA", Script: statements[0].Script}}
 		}
 	case plan.BatchPipeline:
 		for range length {
-			statements = append(statements, a.randomPipelineCommand()...)
+			statements = append(statements, b.randomPipelineCommand()...)
 		}
-		if a.step.PauseBeforeBatch == 0 { // put the write in the same batch as the other commands
-			return [][]history.RedisStatement{append(a.fillTemplates(acquireKeyTemplate), statements...)}
+		if b.step.PauseBeforeBatch == 0 { // put the write in the same batch as the other commands
+			return [][]history.RedisStatement{append(b.fillTemplates(acquireKeyTemplate), statements...)}
 		}
 	}
-	return [][]history.RedisStatement{a.maybeFillTemplate(2, acquireKeyTemplate), statements}
+	return [][]history.RedisStatement{b.maybeFillTemplate(2, acquireKeyTemplate), statements}
 }
 
-func (a redisProgramBuilder) randomPipelineCommand() []history.RedisStatement {
-	switch a.randIntN(12) {
+func (b redisProgramBuilder) randomPipelineCommand() []history.RedisStatement {
+	switch b.randIntN(12) {
 	case 0:
-		return a.buildScript(2)
+		return b.buildScript(2)
 	case 1, 2:
-		return a.fillTemplates(a.pickOne(lastCommandTemplates...))
+		return b.fillTemplates(b.pickOne(lastCommandTemplates...))
 	case 3:
-		return a.fillTemplates(a.pickOne("PING", "HLEN key"))
+		return b.fillTemplates(b.pickOne("PING", "HLEN key"))
 	}
-	return a.randomReadOrWrite()
+	return b.randomReadOrWrite()
 }
 
-func (a redisProgramBuilder) randomReadOrWrite() []history.RedisStatement {
-	if a.randIntN(3) == 0 {
-		return a.fillTemplates(a.pickOne(readTemplates...))
+func (b redisProgramBuilder) randomReadOrWrite() []history.RedisStatement {
+	if b.randIntN(3) == 0 {
+		return b.fillTemplates(b.pickOne(readTemplates...))
 	}
-	return a.fillTemplates(a.pickOne(writeTemplates...))
+	return b.fillTemplates(b.pickOne(writeTemplates...))
 }
 
 // randomAtomicCommands returns a command for a script or transaction, plus any required follow-up commands.
-func (a redisProgramBuilder) randomAtomicCommands() []history.RedisStatement {
-	if a.randIntN(6) == 0 {
-		return a.fillTemplates(a.pickOne(noTTLTemplates...), a.pickOne(noTTLProbeTemplates...), "PEXPIRE key ms", "PEXPIRE other ms")
+func (b redisProgramBuilder) randomAtomicCommands() []history.RedisStatement {
+	if b.randIntN(6) == 0 {
+		return b.fillTemplates(b.pickOne(noTTLTemplates...), b.pickOne(noTTLProbeTemplates...), "PEXPIRE key ms", "PEXPIRE other ms")
 	}
-	return a.randomReadOrWrite()
+	return b.randomReadOrWrite()
 }
 
 // maybeFillTemplate returns a statement built from a random template with probability 1/n, and nil otherwise.
-func (a redisProgramBuilder) maybeFillTemplate(n int, templates ...string) []history.RedisStatement {
-	if a.randIntN(n) > 0 {
+func (b redisProgramBuilder) maybeFillTemplate(n int, templates ...string) []history.RedisStatement {
+	if b.randIntN(n) > 0 {
 		return nil
 	}
-	return a.fillTemplates(a.pickOne(templates...))
+	return b.fillTemplates(b.pickOne(templates...))
 }
 
-func (a redisProgramBuilder) buildScript(length int) []history.RedisStatement {
+func (b redisProgramBuilder) buildScript(length int) []history.RedisStatement {
 	var statements []history.RedisStatement
 	for range length {
-		next, condition := a.randomAtomicCommands(), a.randIntN(5)
+		next, condition := b.randomAtomicCommands(), b.randIntN(5)
 		next[0].IfPrevious, next[0].UnlessPrevious = condition == 0, condition == 1
-		next[0].Protected = a.randIntN(3) == 0
-		statements = slices.Concat(statements, next, a.maybeFillTemplate(16, "SELECT 0", "SELECT 1", "HLEN key"))
+		next[0].Protected = b.randIntN(3) == 0
+		statements = slices.Concat(statements, next, b.maybeFillTemplate(16, "SELECT 0", "SELECT 1", "HLEN key"))
 	}
-	return []history.RedisStatement{{Command: "EVAL", Script: append(statements, a.maybeFillTemplate(3, lastCommandTemplates...)...)}}
+	return []history.RedisStatement{{Command: "EVAL", Script: append(statements, b.maybeFillTemplate(3, lastCommandTemplates...)...)}}
 }
 
-func (a redisProgramBuilder) buildTransaction(length int) [][]history.RedisStatement {
+func (b redisProgramBuilder) buildTransaction(length int) [][]history.RedisStatement {
 	var watch, queued []history.RedisStatement
-	if a.randIntN(4) > 0 {
-		afterWatch := a.pickOne("GET key", "GET key", "GET key", "PEXPIRE key ms", "SET key value XX KEEPTTL", a.pickOne(writeTemplates...))
-		watch = a.fillTemplates(a.pickOne(acquireKeyTemplate, "GET key"), a.pickOne("WATCH key", "WATCH other key"), afterWatch)
+	if b.randIntN(4) > 0 {
+		afterWatch := b.pickOne("GET key", "GET key", "GET key", "PEXPIRE key ms", "SET key value XX KEEPTTL", b.pickOne(writeTemplates...))
+		watch = b.fillTemplates(b.pickOne(acquireKeyTemplate, "GET key"), b.pickOne("WATCH key", "WATCH other key"), afterWatch)
 	}
 	for range length {
-		queued = append(queued, a.randomAtomicCommands()...)
+		queued = append(queued, b.randomAtomicCommands()...)
 	}
 	end := "EXEC"
-	if a.randIntN(10) == 0 {
+	if b.randIntN(10) == 0 {
 		end = "DISCARD"
 	}
 	return [][]history.RedisStatement{watch, slices.Concat(
-		a.maybeFillTemplate(4, "WATCH key", "WATCH key", "UNWATCH"), a.fillTemplates("MULTI"), queued,
-		a.maybeFillTemplate(12, "HLEN key"), a.maybeFillTemplate(3, lastCommandTemplates...), a.fillTemplates(end),
+		b.maybeFillTemplate(4, "WATCH key", "WATCH key", "UNWATCH"), b.fillTemplates("MULTI"), queued,
+		b.maybeFillTemplate(12, "HLEN key"), b.maybeFillTemplate(3, lastCommandTemplates...), b.fillTemplates(end),
 	)}
 }

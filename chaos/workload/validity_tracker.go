@@ -68,85 +68,85 @@ func newValidityTracker(p *clientProcess) *validityTracker {
 }
 
 // track starts tracking a grant. It checks the grant's validity and schedules the next check.
-func (b *validityTracker) track(g *client.Grant, worker string, timed bool) *trackedGrant {
+func (t *validityTracker) track(g *client.Grant, worker string, timed bool) *trackedGrant {
 	tracked := &trackedGrant{grant: g, workerName: worker, willExpire: timed, stopContextWatch: func() bool { return false }}
-	if b.checkValidity(tracked) {
-		b.watchContext(tracked)
+	if t.checkValidity(tracked) {
+		t.watchContext(tracked)
 	}
 	return tracked
 }
 
 // watchContext records the cancellation of the grant's context.
-func (b *validityTracker) watchContext(tracked *trackedGrant) {
+func (t *validityTracker) watchContext(tracked *trackedGrant) {
 	grantCtx := tracked.grant.Context()
 	if grantCtx.Err() != nil {
 		return // canceled since the last check; the next check records it
 	}
-	b.mu.Lock()
+	t.mu.Lock()
 	tracked.firstGrantCtx = grantCtx
-	b.mu.Unlock()
+	t.mu.Unlock()
 	tracked.stopContextWatch = context.AfterFunc(grantCtx, func() {
-		_, state, _ := b.sampleValidity(tracked.grant)
-		check := b.newCheckRecord(tracked, state)
+		_, state, _ := t.sampleValidity(tracked.grant)
+		check := t.newCheckRecord(tracked, state)
 		check.Ended = true
-		b.process.recorder.Record(check)
+		t.process.recorder.Record(check)
 	})
 }
 
 // scheduleCheckSoon schedules a validity check to run while a release or conversion is in flight.
-func (b *validityTracker) scheduleCheckSoon(tracked *trackedGrant) {
-	now := b.process.monoClock.Now()
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (t *validityTracker) scheduleCheckSoon(tracked *trackedGrant) {
+	now := t.process.monoClock.Now()
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	tracked.nextCheckAt = now.Add(fineExpiryMargin)
-	b.scheduleCheckLocked(tracked)
+	t.scheduleCheckLocked(tracked)
 }
 
 // recordOverdueContext records a grant as valid if its context is still active three checks after expiry, because
 // applications may rely on the context alone. It skips real processes, whose timers can be arbitrarily late.
-func (b *validityTracker) recordOverdueContext(tracked *trackedGrant) {
+func (t *validityTracker) recordOverdueContext(tracked *trackedGrant) {
 	const maxOverdue = 3
-	now := b.process.monoClock.Now()
-	b.mu.Lock()
+	now := t.process.monoClock.Now()
+	t.mu.Lock()
 	grantCtx := tracked.firstGrantCtx
 	if grantCtx != nil && grantCtx.Err() == nil && !now.Before(tracked.validUntil) {
 		tracked.overdueCheckCount++
 	}
-	outlived := tracked.overdueCheckCount == maxOverdue && grantCtx.Err() == nil && b.process.backdatingRecorder == nil
-	b.mu.Unlock()
+	outlived := tracked.overdueCheckCount == maxOverdue && grantCtx.Err() == nil && t.process.backdatingRecorder == nil
+	t.mu.Unlock()
 	if outlived && tracked.grant.Context() == grantCtx { // after a release, the context belongs to the owner's other acquisitions
-		check := b.newCheckRecord(tracked, tracked.grant.State())
+		check := t.newCheckRecord(tracked, tracked.grant.State())
 		check.Held = true
-		b.process.recorder.Record(check)
+		t.process.recorder.Record(check)
 	}
 }
 
 // checkAndUntrack checks a grant's validity one last time and stops tracking it.
-func (b *validityTracker) checkAndUntrack(tracked *trackedGrant) {
-	b.checkValidity(tracked)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.untrackLocked(tracked)
+func (t *validityTracker) checkAndUntrack(tracked *trackedGrant) {
+	t.checkValidity(tracked)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.untrackLocked(tracked)
 }
 
-func (b *validityTracker) untrackLocked(tracked *trackedGrant) {
+func (t *validityTracker) untrackLocked(tracked *trackedGrant) {
 	tracked.isUntracked = true
-	b.trackedGrants = slices.DeleteFunc(b.trackedGrants, func(other *trackedGrant) bool { return other == tracked })
+	t.trackedGrants = slices.DeleteFunc(t.trackedGrants, func(other *trackedGrant) bool { return other == tracked })
 }
 
 // checkValidity reports whether the grant is held, records the result, and schedules the next check.
-func (b *validityTracker) checkValidity(tracked *trackedGrant) bool {
-	checkedAt := b.backdateTimestamp()
-	reading, state, remaining := b.sampleValidity(tracked.grant)
-	if !b.refreshTokenAndMode(tracked, state) {
+func (t *validityTracker) checkValidity(tracked *trackedGrant) bool {
+	checkedAt := t.backdateTimestamp()
+	reading, state, remaining := t.sampleValidity(tracked.grant)
+	if !t.refreshTokenAndMode(tracked, state) {
 		// The grant may have been converted during the check, so take a new sample and timestamp.
-		checkedAt = b.backdateTimestamp()
-		reading, state, remaining = b.sampleValidity(tracked.grant)
+		checkedAt = t.backdateTimestamp()
+		reading, state, remaining = t.sampleValidity(tracked.grant)
 	}
 	now := reading.Mono
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.recordCheckLocked(tracked, checkedAt, reading.Boot, state, remaining)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.recordCheckLocked(tracked, checkedAt, reading.Boot, state, remaining)
 	if remaining > 0 {
 		tracked.validUntil, tracked.overdueCheckCount = now.Add(remaining), 0
 	}
@@ -158,14 +158,14 @@ func (b *validityTracker) checkValidity(tracked *trackedGrant) bool {
 	case remaining > 0:
 		tracked.nextCheckAt, tracked.invalidatedAt = now.Add(remaining), time.Time{}
 	default:
-		b.markInvalidLocked(tracked, now)
+		t.markInvalidLocked(tracked, now)
 	}
-	b.scheduleCheckLocked(tracked)
+	t.scheduleCheckLocked(tracked)
 	return remaining > 0
 }
 
 // markInvalidLocked schedules the next check of a grant that is not valid.
-func (b *validityTracker) markInvalidLocked(tracked *trackedGrant, now time.Time) {
+func (t *validityTracker) markInvalidLocked(tracked *trackedGrant, now time.Time) {
 	if tracked.invalidatedAt.IsZero() {
 		tracked.invalidatedAt = now
 	}
@@ -175,16 +175,16 @@ func (b *validityTracker) markInvalidLocked(tracked *trackedGrant, now time.Time
 	}
 }
 
-func (b *validityTracker) scheduleCheckLocked(tracked *trackedGrant) {
+func (t *validityTracker) scheduleCheckLocked(tracked *trackedGrant) {
 	if tracked.isUntracked {
 		return
 	}
-	if !slices.Contains(b.trackedGrants, tracked) {
-		b.trackedGrants = append(b.trackedGrants, tracked)
+	if !slices.Contains(t.trackedGrants, tracked) {
+		t.trackedGrants = append(t.trackedGrants, tracked)
 	}
-	if slices.MinFunc(b.trackedGrants, compareNextCheck) == tracked {
+	if slices.MinFunc(t.trackedGrants, compareNextCheck) == tracked {
 		select {
-		case b.wakeCh <- struct{}{}:
+		case t.wakeCh <- struct{}{}:
 		default:
 		}
 	}
@@ -196,8 +196,8 @@ type grantStateReporter interface{ State() client.GrantState }
 // sampleValidity returns the grant's remaining validity. It reads now.Boot before querying the client and
 // now.Mono afterward. No fault can pause the process after the last clock read, so the result is
 // accurate if the caller records it immediately.
-func (b *validityTracker) sampleValidity(g grantStateReporter) (now validity.ClockReading, state client.GrantState, remaining time.Duration) {
-	clocks := b.process.deps.Clocks
+func (t *validityTracker) sampleValidity(g grantStateReporter) (now validity.ClockReading, state client.GrantState, remaining time.Duration) {
+	clocks := t.process.deps.Clocks
 	for range maxSampleAttempts {
 		now.Boot = clocks.Boot()
 		before := clocks.Mono.Now()
@@ -217,76 +217,76 @@ func (b *validityTracker) sampleValidity(g grantStateReporter) (now validity.Clo
 
 // refreshTokenAndMode stores the grant's token and mode, and reports whether they are unchanged since
 // the last check.
-func (b *validityTracker) refreshTokenAndMode(tracked *trackedGrant, state client.GrantState) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (t *validityTracker) refreshTokenAndMode(tracked *trackedGrant, state client.GrantState) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	unchanged := tracked.lastToken == state.Token && tracked.lastMode == state.Mode
 	tracked.lastToken, tracked.lastMode = state.Token, state.Mode
 	return unchanged
 }
 
 // backdateTimestamp returns the true time for backdating a check, or 0 if backdating is off.
-func (b *validityTracker) backdateTimestamp() time.Duration {
-	if b.process.backdatingRecorder == nil {
+func (t *validityTracker) backdateTimestamp() time.Duration {
+	if t.process.backdatingRecorder == nil {
 		return 0
 	}
-	return b.process.backdatingRecorder.Timestamp()
+	return t.process.backdatingRecorder.Timestamp()
 }
 
 // recordCheckLocked records the result of a validity check. If consecutive checks find the grant invalid,
 // only the first is recorded.
-func (b *validityTracker) recordCheckLocked(tracked *trackedGrant, checkedAt, boot time.Duration, state client.GrantState, remaining time.Duration) {
+func (t *validityTracker) recordCheckLocked(tracked *trackedGrant, checkedAt, boot time.Duration, state client.GrantState, remaining time.Duration) {
 	if remaining <= 0 && (tracked.lossRecorded || !state.HeldUntil.IsZero()) {
 		return // already recorded, or the sample is unreliable
 	}
 	tracked.lossRecorded = remaining <= 0
-	check := b.newCheckRecord(tracked, state)
+	check := t.newCheckRecord(tracked, state)
 	check.Held, check.ValidFor = remaining > 0, remaining
 	check.BootTime = boot
-	if b.process.backdatingRecorder != nil && remaining > 0 && state.Token == tracked.lastToken && state.Mode == tracked.lastMode {
-		b.process.backdatingRecorder.RecordAt(checkedAt, check)
+	if t.process.backdatingRecorder != nil && remaining > 0 && state.Token == tracked.lastToken && state.Mode == tracked.lastMode {
+		t.process.backdatingRecorder.RecordAt(checkedAt, check)
 		return
 	}
-	b.process.recorder.Record(check)
+	t.process.recorder.Record(check)
 }
 
 // newCheckRecord builds the history record for a check, with the result left blank.
-func (b *validityTracker) newCheckRecord(tracked *trackedGrant, state client.GrantState) history.ValidityCheck {
+func (t *validityTracker) newCheckRecord(tracked *trackedGrant, state client.GrantState) history.ValidityCheck {
 	g := tracked.grant
 	return history.ValidityCheck{
-		Client: b.process.cfg.ClientName, Worker: tracked.workerName, Session: uint64(g.Session().ID()),
+		Client: t.process.cfg.ClientName, Worker: tracked.workerName, Session: uint64(g.Session().ID()),
 		Owner: uint64(g.Owner()), Path: g.Path(), Mode: history.Mode(state.Mode), Token: uint64(state.Token),
 	}
 }
 
-func (b *validityTracker) checkAllGrants() {
-	for _, tracked := range b.listGrants() {
-		b.checkValidity(tracked)
+func (t *validityTracker) checkAllGrants() {
+	for _, tracked := range t.listGrants() {
+		t.checkValidity(tracked)
 	}
 }
 
 // listGrants returns the tracked grants, oldest first.
-func (b *validityTracker) listGrants() []*trackedGrant {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.Clone(b.trackedGrants)
+func (t *validityTracker) listGrants() []*trackedGrant {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Clone(t.trackedGrants)
 }
 
 // runScheduledChecks performs the scheduled checks until ctx is done.
-func (b *validityTracker) runScheduledChecks(ctx context.Context) {
+func (t *validityTracker) runScheduledChecks(ctx context.Context) {
 	for {
 		wait := slowPollInterval
-		if next, due := b.earliestCheck(); next != nil {
-			wait = due.Sub(b.process.monoClock.Now())
+		if next, due := t.earliestCheck(); next != nil {
+			wait = due.Sub(t.process.monoClock.Now())
 			if wait <= 0 {
-				b.runDueCheck(next)
+				t.runDueCheck(next)
 				continue
 			}
 		}
-		timer := b.process.monoClock.NewTimer(wait)
+		timer := t.process.monoClock.NewTimer(wait)
 		select {
 		case <-timer.Chan():
-		case <-b.wakeCh:
+		case <-t.wakeCh:
 		case <-ctx.Done():
 			timer.Stop()
 			return
@@ -296,28 +296,28 @@ func (b *validityTracker) runScheduledChecks(ctx context.Context) {
 }
 
 // earliestCheck returns the acquisition with the earliest check, or nil.
-func (b *validityTracker) earliestCheck() (*trackedGrant, time.Time) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.trackedGrants) == 0 {
+func (t *validityTracker) earliestCheck() (*trackedGrant, time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.trackedGrants) == 0 {
 		return nil, time.Time{}
 	}
-	tracked := slices.MinFunc(b.trackedGrants, compareNextCheck)
+	tracked := slices.MinFunc(t.trackedGrants, compareNextCheck)
 	return tracked, tracked.nextCheckAt
 }
 
 func compareNextCheck(a, b *trackedGrant) int { return a.nextCheckAt.Compare(b.nextCheckAt) }
 
 // runDueCheck runs a scheduled check, and stops tracking the grant if it is permanently lost.
-func (b *validityTracker) runDueCheck(tracked *trackedGrant) {
-	if b.checkValidity(tracked) {
+func (t *validityTracker) runDueCheck(tracked *trackedGrant) {
+	if t.checkValidity(tracked) {
 		return
 	}
-	b.recordOverdueContext(tracked)
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	t.recordOverdueContext(tracked)
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	lostLongAgo := tracked.nextCheckAt.Sub(tracked.invalidatedAt) > fastPollDuration
 	if tracked.grant.Session().Context().Err() != nil || tracked.willExpire && lostLongAgo {
-		b.untrackLocked(tracked)
+		t.untrackLocked(tracked)
 	}
 }

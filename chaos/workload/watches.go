@@ -57,28 +57,28 @@ func (w *worker) startWatch(ctx context.Context, step *plan.Watch) {
 }
 
 // stopAndWait stops the watch and waits for its consumer to exit.
-func (s *activeWatch) stopAndWait() {
-	s.cancel()
-	<-s.doneCh
+func (w *activeWatch) stopAndWait() {
+	w.cancel()
+	<-w.doneCh
 }
 
-func (s *activeWatch) recordProgress(p client.Position, token client.Token) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.lastPosition.Compare(p) < 0 || logpos.Position(p).LogID().Epoch > logpos.Position(s.lastPosition).LogID().Epoch {
-		s.lastPosition = p
+func (w *activeWatch) recordProgress(p client.Position, token client.Token) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.lastPosition.Compare(p) < 0 || logpos.Position(p).LogID().Epoch > logpos.Position(w.lastPosition).LogID().Epoch {
+		w.lastPosition = p
 	}
-	s.highestToken = max(s.highestToken, token)
+	w.highestToken = max(w.highestToken, token)
 	select {
-	case s.eventCh <- struct{}{}:
+	case w.eventCh <- struct{}{}:
 	default:
 	}
 }
 
-func (s *activeWatch) hasSeenToken(token client.Token) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.highestToken >= token
+func (w *activeWatch) hasSeenToken(token client.Token) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.highestToken >= token
 }
 
 // consumeWatchEvents records watch events until the watch stops.

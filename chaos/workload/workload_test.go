@@ -211,24 +211,24 @@ func TestRandomWorkloadsKeepMutualExclusion(t *testing.T) {
 }
 
 // restartCrashedClients restarts processes that crashed themselves.
-func (w *testEnv) restartCrashedClients() {
-	for _, name := range w.plan.Clients() {
+func (te *testEnv) restartCrashedClients() {
+	for _, name := range te.plan.Clients() {
 		select {
-		case err := <-w.processesByName[name].exitErrCh:
+		case err := <-te.processesByName[name].exitErrCh:
 			if err == nil {
-				w.processesByName[name].exitErrCh <- nil
+				te.processesByName[name].exitErrCh <- nil
 				continue
 			}
-			w.startClient(name)
+			te.startClient(name)
 		default:
 		}
 	}
 }
 
 // restartedClients returns the processes that were started more than once.
-func (w *testEnv) restartedClients() []string {
+func (te *testEnv) restartedClients() []string {
 	var names []string
-	for name, proc := range w.processesByName {
+	for name, proc := range te.processesByName {
 		if proc.incarnation > 1 {
 			names = append(names, name)
 		}

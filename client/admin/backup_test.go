@@ -60,9 +60,9 @@ type limitedWriter struct{ freeBytes int }
 
 var errDiskFull = errors.New("no space left")
 
-func (f *limitedWriter) Write(p []byte) (int, error) {
-	f.freeBytes -= len(p)
-	if f.freeBytes < 0 {
+func (w *limitedWriter) Write(p []byte) (int, error) {
+	w.freeBytes -= len(p)
+	if w.freeBytes < 0 {
 		return 0, errDiskFull
 	}
 	return len(p), nil

@@ -27,10 +27,10 @@ type RevokedCertificate struct {
 }
 
 // MissingRevocations returns the revocations that are not already in the ACL, without duplicates.
-func (l *ACL) MissingRevocations(revocations []RevokedCertificate) (missing []RevokedCertificate) {
+func (ac *ACL) MissingRevocations(revocations []RevokedCertificate) (missing []RevokedCertificate) {
 	key := func(r RevokedCertificate) [3]string { return [...]string{r.Principal, r.Serial, r.Password} }
 	have := map[[3]string]int64{}
-	for _, r := range l.Revoked {
+	for _, r := range ac.Revoked {
 		have[key(r)] = r.IssuedBefore.Unix()
 	}
 	latestFirst := func(a, b RevokedCertificate) int { return b.IssuedBefore.Compare(a.IssuedBefore) }
@@ -51,9 +51,9 @@ func (l *ACL) MissingRevocations(revocations []RevokedCertificate) (missing []Re
 //
 // It returns the same errors as [Client.SetACL]. Even with allowLockout, the cluster rejects
 // revocations that are dated in the future, or that would lock out the caller or a quorum of nodes.
-func (a *Client) RevokeCredentials(ctx context.Context, revocations []RevokedCertificate, allowLockout bool) error {
+func (cl *Client) RevokeCredentials(ctx context.Context, revocations []RevokedCertificate, allowLockout bool) error {
 	for {
-		current, err := a.Access(ctx)
+		current, err := cl.Access(ctx)
 		if err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func (a *Client) RevokeCredentials(ctx context.Context, revocations []RevokedCer
 			return nil
 		}
 		current.Revoked = missing[:min(len(missing), maxRevocationsPerRequest)]
-		if err := a.SetACL(ctx, current.ACL, current.Version, allowLockout); err != nil && !errors.Is(err, client.ReasonValueChanged) {
+		if err := cl.SetACL(ctx, current.ACL, current.Version, allowLockout); err != nil && !errors.Is(err, client.ReasonValueChanged) {
 			return err
 		}
 	}
@@ -97,12 +97,12 @@ type Credential struct {
 
 // FindCredentials queries every member for credentials that match r, ignoring case and issue time. It
 // returns [client.ErrNotPermitted] unless the caller is an operator.
-func (a *Client) FindCredentials(ctx context.Context, r RevokedCertificate) (nodes []NodeCredentials, err error) {
+func (cl *Client) FindCredentials(ctx context.Context, r RevokedCertificate) (nodes []NodeCredentials, err error) {
 	const op = "find credentials"
-	if err := a.checkACLStrings(op, &ACL{Revoked: []RevokedCertificate{r}}); err != nil {
+	if err := cl.checkACLStrings(op, &ACL{Revoked: []RevokedCertificate{r}}); err != nil {
 		return nil, err
 	}
-	list, err := a.getACL(ctx, op, &lockstepv1.GetACL{FindCredentials: wireRevoked(&r)})
+	list, err := cl.getACL(ctx, op, &lockstepv1.GetACL{FindCredentials: wireRevoked(&r)})
 	for _, m := range list.GetNodes() {
 		nodes = append(nodes, nodeCredentials(m))
 	}
@@ -110,8 +110,8 @@ func (a *Client) FindCredentials(ctx context.Context, r RevokedCertificate) (nod
 }
 
 // getACL sends a GetACL request that requires operator access.
-func (a *Client) getACL(ctx context.Context, op string, m *lockstepv1.GetACL) (*lockstepv1.ACL, error) {
-	f, err := a.backend.Send(ctx, op, false /* changes */, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: m}})
+func (cl *Client) getACL(ctx context.Context, op string, m *lockstepv1.GetACL) (*lockstepv1.ACL, error) {
+	f, err := cl.backend.Send(ctx, op, false /* changes */, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: m}})
 	list, err := expectResponse(op, f.GetAcl(), err)
 	if err == nil && !list.GetOperator() {
 		return nil, &client.Error{Op: op, Err: client.ErrNotPermitted, Reason: client.ReasonForbidden, Detail: "operator access required"}

@@ -109,16 +109,16 @@ func (d Double) enterOnCluster(ctx context.Context, participant *Participant, c 
 }
 
 // releaseGrant releases the participant's lock after a failed Enter.
-func (in *Participant) releaseGrant(ctx context.Context) error {
-	if in.grant == nil {
+func (p *Participant) releaseGrant(ctx context.Context) error {
+	if p.grant == nil {
 		return nil
 	}
-	return in.grant.Release(context.WithoutCancel(ctx))
+	return p.grant.Release(context.WithoutCancel(ctx))
 }
 
 // Grant returns the participant's grant. Once its context is canceled, the other participants may stop
 // waiting for this one.
-func (in *Participant) Grant() *client.Grant { return in.grant }
+func (p *Participant) Grant() *client.Grant { return p.grant }
 
 // Leave leaves the barrier and blocks until every participant from the same round has left or died.
 // The caller has left even if Leave fails, unless the error is [client.ErrOutcomeUnknown].
@@ -126,16 +126,16 @@ func (in *Participant) Grant() *client.Grant { return in.grant }
 // Errors:
 //   - [client.ErrTimeout]: ctx was done.
 //   - Any error from [client.Grant.Release] and [client.Client.Watch].
-func (in *Participant) Leave(ctx context.Context) error {
-	if err := in.grant.Release(ctx); err != nil && !errors.Is(err, client.ErrLost) {
+func (p *Participant) Leave(ctx context.Context) error {
+	if err := p.grant.Release(ctx); err != nil && !errors.Is(err, client.ErrLost) {
 		return err
 	}
 	// Leave does not wait for participants of the next round. It keeps the set intact for retries.
-	remaining, current := maps.Clone(in.roundParticipants), participantSet{}
+	remaining, current := maps.Clone(p.roundParticipants), participantSet{}
 	// Start from a snapshot, because a restore may have invalidated the positions that Enter saw. A
 	// lagging node's snapshot can omit participants, so it only counts once the watch is confirmed.
 	confirmed := false
-	for e, err := range in.client.Watch(ctx, in.grant.Path(), client.WatchExact(), client.WatchListing(), client.WatchConfirmInterval(confirmInterval)) {
+	for e, err := range p.client.Watch(ctx, p.grant.Path(), client.WatchExact(), client.WatchListing(), client.WatchConfirmInterval(confirmInterval)) {
 		var compacted *client.CompactedError
 		switch {
 		case errors.As(err, &compacted):

@@ -90,8 +90,8 @@ func New(c *client.Client, prefix string, opts ...Option) *Cache {
 
 // Lock returns the state of a lock, which is [client.LockFree] if it is not in use. As with List, the
 // Now and LastToken fields reflect the time at which the entry was loaded.
-func (k *Cache) Lock(ctx context.Context, path string) (client.LockInfo, error) {
-	locks, err := k.get(ctx, entryKey{path: path})
+func (c *Cache) Lock(ctx context.Context, path string) (client.LockInfo, error) {
+	locks, err := c.get(ctx, entryKey{path: path})
 	if err != nil {
 		return client.LockInfo{}, err
 	}
@@ -99,14 +99,14 @@ func (k *Cache) Lock(ctx context.Context, path string) (client.LockInfo, error) 
 }
 
 // Value returns the value of a lock, or the zero Value if it has none.
-func (k *Cache) Value(ctx context.Context, path string) (client.Value, error) {
-	lock, err := k.Lock(ctx, path)
+func (c *Cache) Value(ctx context.Context, path string) (client.Value, error) {
+	lock, err := c.Lock(ctx, path)
 	return *cmp.Or(lock.Value, new(client.Value)), err
 }
 
 // List returns the locks at or below prefix, sorted by path. A change to any of them invalidates the whole list.
-func (k *Cache) List(ctx context.Context, prefix string) ([]client.LockInfo, error) {
-	shared, err := k.get(ctx, entryKey{path: prefix, isSubtree: true})
+func (c *Cache) List(ctx context.Context, prefix string) ([]client.LockInfo, error) {
+	shared, err := c.get(ctx, entryKey{path: prefix, isSubtree: true})
 	var locks []client.LockInfo
 	for _, l := range shared {
 		locks = append(locks, l.Clone())
@@ -123,43 +123,43 @@ type Stats struct {
 }
 
 // Stats returns the current counters.
-func (k *Cache) Stats() Stats {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return Stats{Hits: k.hitCount, Loads: k.loadCount, Bytes: k.entries.sizeBytes}
+func (c *Cache) Stats() Stats {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return Stats{Hits: c.hitCount, Loads: c.loadCount, Bytes: c.entries.sizeBytes}
 }
 
 // Close stops the watch and discards all entries. It does not close the client, and always returns nil.
-func (k *Cache) Close() error {
-	k.mu.Lock()
-	k.cancel(newClosedError(k.prefix))
-	k.mu.Unlock()
-	k.goroutines.Wait()
+func (c *Cache) Close() error {
+	c.mu.Lock()
+	c.cancel(newClosedError(c.prefix))
+	c.mu.Unlock()
+	c.goroutines.Wait()
 	return nil
 }
 
 // get returns the locks for a key. The caller must not modify them.
-func (k *Cache) get(ctx context.Context, wanted entryKey) ([]client.LockInfo, error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.ctx.Err() == nil && (lockpath.ValidatePrefix(wanted.path) != nil || !lockpath.Contains(k.prefix, wanted.path)) {
-		return nil, newInvalidError(wanted.path, "the path is outside the cache's prefix %s", k.prefix)
+func (c *Cache) get(ctx context.Context, wanted entryKey) ([]client.LockInfo, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ctx.Err() == nil && (lockpath.ValidatePrefix(wanted.path) != nil || !lockpath.Contains(c.prefix, wanted.path)) {
+		return nil, newInvalidError(wanted.path, "the path is outside the cache's prefix %s", c.prefix)
 	}
-	loadsBefore := k.loadCount
+	loadsBefore := c.loadCount
 	for {
-		isFresh := k.awaitFreshLocked(ctx)
-		if k.ctx.Err() != nil {
-			return nil, context.Cause(k.ctx)
+		isFresh := c.awaitFreshLocked(ctx)
+		if c.ctx.Err() != nil {
+			return nil, context.Cause(c.ctx)
 		}
-		if locks, found := k.entries.get(wanted); found && isFresh {
-			k.hitCount++
+		if locks, found := c.entries.get(wanted); found && isFresh {
+			c.hitCount++
 			return locks, nil
 		}
-		if err := clientapi.Of(k.client).CheckBreaker(ctx, opRead, wanted.path); err != nil {
+		if err := clientapi.Of(c.client).CheckBreaker(ctx, opRead, wanted.path); err != nil {
 			return nil, err
 		}
-		l := k.getOrStartLoadLocked(wanted)
-		if !k.waitLocked(ctx, l.done, nil) {
+		l := c.getOrStartLoadLocked(wanted)
+		if !c.waitLocked(ctx, l.done, nil) {
 			return nil, newNoResponseError(ctx, opRead, wanted.path)
 		}
 		// If the load started before this call, its result could be too stale to return directly. In that
@@ -172,9 +172,9 @@ func (k *Cache) get(ctx context.Context, wanted entryKey) ([]client.LockInfo, er
 
 // waitLocked releases the mutex until done is closed. It returns false if ctx is done or timeout fires
 // first. timeout may be nil.
-func (k *Cache) waitLocked(ctx context.Context, done <-chan struct{}, timeout <-chan time.Time) bool {
-	k.mu.Unlock()
-	defer k.mu.Lock()
+func (c *Cache) waitLocked(ctx context.Context, done <-chan struct{}, timeout <-chan time.Time) bool {
+	c.mu.Unlock()
+	defer c.mu.Lock()
 	select {
 	case <-done:
 		return true

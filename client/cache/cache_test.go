@@ -54,39 +54,39 @@ func withFixture(t *testing.T, f func(t *testing.T, b *fixture)) {
 	})
 }
 
-func (b *fixture) newCache(prefix string, opts ...cache.Option) *cache.Cache {
-	k := cache.New(b.reader, prefix, opts...)
-	b.t.Cleanup(func() { _ = k.Close() })
+func (f *fixture) newCache(prefix string, opts ...cache.Option) *cache.Cache {
+	k := cache.New(f.reader, prefix, opts...)
+	f.t.Cleanup(func() { _ = k.Close() })
 	return k
 }
 
-func (b *fixture) setValue(path, data string) {
-	b.t.Helper()
-	require.NoError(b.t, errOf(b.session.SetValue(b.t.Context(), path, []byte(data))))
+func (f *fixture) setValue(path, data string) {
+	f.t.Helper()
+	require.NoError(f.t, errOf(f.session.SetValue(f.t.Context(), path, []byte(data))))
 }
 
-func (b *fixture) readValue(k *cache.Cache, path string) string {
-	b.t.Helper()
-	v, err := k.Value(b.t.Context(), path)
-	assert.NoError(b.t, err)
+func (f *fixture) readValue(k *cache.Cache, path string) string {
+	f.t.Helper()
+	v, err := k.Value(f.t.Context(), path)
+	assert.NoError(f.t, err)
 	defer clear(v.Data) // must not affect the cached copy
 	return string(v.Data)
 }
 
-func (b *fixture) partitionReader() {
-	for _, node := range b.Names() {
-		b.Net().Partition(b.readerHost, node)
+func (f *fixture) partitionReader() {
+	for _, node := range f.Names() {
+		f.Net().Partition(f.readerHost, node)
 	}
 }
 
-func (b *fixture) restrictReaderTo(paths ...string) {
-	access, err := admin.New(b.writer).Access(b.t.Context())
-	require.NoError(b.t, err)
+func (f *fixture) restrictReaderTo(paths ...string) {
+	access, err := admin.New(f.writer).Access(f.t.Context())
+	require.NoError(f.t, err)
 	list := admin.ACL{Rules: []admin.AccessRule{{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin}}}
 	for _, path := range paths {
 		list.Rules = append(list.Rules, admin.AccessRule{Principal: "reader", Path: path, Permissions: admin.PermissionRead})
 	}
-	require.NoError(b.t, admin.New(b.writer).SetACL(b.t.Context(), list, access.Version, false))
+	require.NoError(f.t, admin.New(f.writer).SetACL(f.t.Context(), list, access.Version, false))
 }
 
 func totalRequestCount(c *clienttest.Cluster) (sum uint64) {

@@ -68,13 +68,13 @@ type entryLRU struct {
 }
 
 // get looks up a key. If the key has no entry, get looks for a cached subtree that contains it.
-func (s *entryLRU) get(wanted entryKey) (locks []client.LockInfo, found bool) {
-	element := s.byKey[wanted]
+func (l *entryLRU) get(wanted entryKey) (locks []client.LockInfo, found bool) {
+	element := l.byKey[wanted]
 	for path := range lockpath.Prefixes(wanted.path) {
 		if element != nil {
 			break
 		}
-		element = s.byKey[entryKey{path: path, isSubtree: true}]
+		element = l.byKey[entryKey{path: path, isSubtree: true}]
 	}
 	if element == nil {
 		return nil, false
@@ -84,36 +84,36 @@ func (s *entryLRU) get(wanted entryKey) (locks []client.LockInfo, found bool) {
 	if len(locks) == 0 && e.key != wanted {
 		return nil, false // the lock may exist but be hidden from lists by the ACL
 	}
-	s.lruList.MoveToFront(element)
+	l.lruList.MoveToFront(element)
 	return locks, true
 }
 
 // put stores an entry of at most maxBytes.
-func (s *entryLRU) put(e *cacheEntry) {
-	if s.byKey == nil {
-		s.byKey = map[entryKey]*list.Element{}
+func (l *entryLRU) put(e *cacheEntry) {
+	if l.byKey == nil {
+		l.byKey = map[entryKey]*list.Element{}
 	}
-	if old := s.byKey[e.key]; old != nil {
-		s.remove(old)
+	if old := l.byKey[e.key]; old != nil {
+		l.remove(old)
 	}
-	for s.sizeBytes+e.sizeBytes > s.maxBytes {
-		s.remove(s.lruList.Back())
+	for l.sizeBytes+e.sizeBytes > l.maxBytes {
+		l.remove(l.lruList.Back())
 	}
-	s.byKey[e.key] = s.lruList.PushFront(e)
-	s.sizeBytes += e.sizeBytes
+	l.byKey[e.key] = l.lruList.PushFront(e)
+	l.sizeBytes += e.sizeBytes
 }
 
 // removeIfOlder removes k's entry if it is older than at.
-func (s *entryLRU) removeIfOlder(k entryKey, at clusterPositions) {
-	if element := s.byKey[k]; element != nil && !element.Value.(*cacheEntry).readPositions.isAtLeast(at) {
-		s.remove(element)
+func (l *entryLRU) removeIfOlder(k entryKey, at clusterPositions) {
+	if element := l.byKey[k]; element != nil && !element.Value.(*cacheEntry).readPositions.isAtLeast(at) {
+		l.remove(element)
 	}
 }
 
-func (s *entryLRU) remove(element *list.Element) {
-	e := s.lruList.Remove(element).(*cacheEntry)
-	delete(s.byKey, e.key)
-	s.sizeBytes -= e.sizeBytes
+func (l *entryLRU) remove(element *list.Element) {
+	e := l.lruList.Remove(element).(*cacheEntry)
+	delete(l.byKey, e.key)
+	l.sizeBytes -= e.sizeBytes
 }
 
-func (s *entryLRU) clear() { *s = entryLRU{maxBytes: s.maxBytes} }
+func (l *entryLRU) clear() { *l = entryLRU{maxBytes: l.maxBytes} }

@@ -38,116 +38,116 @@ type watchFreshness struct {
 	changedCh chan struct{}
 }
 
-func (p *watchFreshness) notifyChanged() {
-	close(p.changedCh)
-	p.changedCh = make(chan struct{})
+func (f *watchFreshness) notifyChanged() {
+	close(f.changedCh)
+	f.changedCh = make(chan struct{})
 }
 
 // Sync blocks until the cache reflects every write acknowledged before the call. It makes one request
 // and keeps unchanged entries.
-func (k *Cache) Sync(ctx context.Context) error {
+func (c *Cache) Sync(ctx context.Context) error {
 	const op = "sync cache"
-	api := clientapi.Of(k.client)
-	if err := api.CheckBreaker(ctx, op, k.prefix); err != nil {
+	api := clientapi.Of(c.client)
+	if err := api.CheckBreaker(ctx, op, c.prefix); err != nil {
 		return err
 	}
 	var timeout <-chan time.Time
 	if d := api.RequestTimeout(); d > 0 {
 		timeout = api.Clock().After(d)
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for p := &k.freshness; k.ctx.Err() == nil; {
-		k.requestConfirmLocked()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for p := &c.freshness; c.ctx.Err() == nil; {
+		c.requestConfirmLocked()
 		for sequence, ended := p.requestedSeq, p.endedWatchCount; p.endedWatchCount == ended; {
 			if p.confirmedSeq >= sequence {
 				return nil
 			}
-			if !k.waitLocked(ctx, p.changedCh, timeout) {
-				return newNoResponseError(ctx, op, k.prefix)
+			if !c.waitLocked(ctx, p.changedCh, timeout) {
+				return newNoResponseError(ctx, op, c.prefix)
 			}
 		}
 		if p.watchErr != nil {
 			return p.watchErr
 		}
 	}
-	return context.Cause(k.ctx)
+	return context.Cause(c.ctx)
 }
 
 // awaitFreshLocked reports whether the entries are fresh enough to serve. It renews the confirmation
 // before it expires, and waits briefly if it already has.
-func (k *Cache) awaitFreshLocked(ctx context.Context) bool {
-	p, api := &k.freshness, clientapi.Of(k.client)
+func (c *Cache) awaitFreshLocked(ctx context.Context) bool {
+	p, api := &c.freshness, clientapi.Of(c.client)
 	now := api.ReadClocks()
-	if k.ctx.Err() != nil || p.requestConfirm == nil && p.watchErr != nil && now.Mono.Sub(p.failedAt) < bypassTimeout {
+	if c.ctx.Err() != nil || p.requestConfirm == nil && p.watchErr != nil && now.Mono.Sub(p.failedAt) < bypassTimeout {
 		return false
 	}
 	remaining := p.validSpan.Remaining(now)
-	if remaining < k.maxStaleness/2 && p.requestedSeq <= p.confirmedSeq {
-		k.requestConfirmLocked()
+	if remaining < c.maxStaleness/2 && p.requestedSeq <= p.confirmedSeq {
+		c.requestConfirmLocked()
 	}
 	if wait := bypassTimeout - now.Mono.Sub(p.requestedAt); remaining == 0 && wait > 0 {
-		k.waitLocked(ctx, p.changedCh, api.Clock().After(wait))
+		c.waitLocked(ctx, p.changedCh, api.Clock().After(wait))
 		remaining = p.validSpan.Remaining(api.ReadClocks())
 	}
 	return remaining > 0
 }
 
 // requestConfirmLocked requests a confirmation, starting the watch if necessary.
-func (k *Cache) requestConfirmLocked() {
-	p := &k.freshness
+func (c *Cache) requestConfirmLocked() {
+	p := &c.freshness
 	if p.requestConfirm == nil {
-		k.startWatchLocked()
+		c.startWatchLocked()
 	}
 	if p.requestedSeq <= p.confirmedSeq {
-		p.requestedAt = clientapi.Of(k.client).Clock().Now()
+		p.requestedAt = clientapi.Of(c.client).Clock().Now()
 	}
 	p.requestedSeq = p.requestConfirm()
 }
 
 // startWatchLocked starts the watch. A single goroutine handles events and confirmations in order, so a
 // confirmation never takes effect before the events that precede it.
-func (k *Cache) startWatchLocked() {
-	watch := clientapi.Of(k.client).Watch(k.client, k.prefix)
-	k.freshness.requestConfirm = watch.RequestConfirm
-	k.goroutines.Go(func() {
+func (c *Cache) startWatchLocked() {
+	watch := clientapi.Of(c.client).Watch(c.client, c.prefix)
+	c.freshness.requestConfirm = watch.RequestConfirm
+	c.goroutines.Go(func() {
 		defer watch.Stop()
 		for running := true; running; {
-			event, confirmed, err := watch.Next(k.ctx)
-			k.mu.Lock()
+			event, confirmed, err := watch.Next(c.ctx)
+			c.mu.Lock()
 			switch {
 			case errors.Is(err, client.ReasonCompacted):
-				k.invalidateAllLocked()
+				c.invalidateAllLocked()
 			case err != nil:
-				k.handleWatchEndLocked(err)
+				c.handleWatchEndLocked(err)
 				running = false
 			case confirmed != nil:
-				k.handleConfirmLocked(confirmed.Sequence, confirmed.SentAt, confirmed.ACLVersion)
+				c.handleConfirmLocked(confirmed.Sequence, confirmed.SentAt, confirmed.ACLVersion)
 			case event.Path != "":
-				k.invalidateOverlapsLocked(entryKey{path: event.Path}, clusterPositions{event.Position})
+				c.invalidateOverlapsLocked(entryKey{path: event.Path}, clusterPositions{event.Position})
 			}
-			k.mu.Unlock()
+			c.mu.Unlock()
 		}
 	})
 }
 
 // handleConfirmLocked extends the entries' validity. It measures from when the request was sent, because
 // the response could have been delayed.
-func (k *Cache) handleConfirmLocked(sequence uint64, sent validity.ClockReading, aclVersion uint64) {
-	p := &k.freshness
+func (c *Cache) handleConfirmLocked(sequence uint64, sent validity.ClockReading, aclVersion uint64) {
+	p := &c.freshness
 	if aclVersion != p.aclVersion { // an ACL change can show or hide locks without events
-		k.invalidateAllLocked()
+		c.invalidateAllLocked()
 	}
 	p.confirmedSeq, p.aclVersion = sequence, aclVersion
-	p.validSpan = validity.NewSpan(sent, validity.HoldLength(k.maxStaleness))
+	p.validSpan = validity.NewSpan(sent, validity.HoldLength(c.maxStaleness))
 	p.notifyChanged()
 }
 
-func (k *Cache) handleWatchEndLocked(cause error) {
-	k.invalidateAllLocked()
-	k.freshness = watchFreshness{watchErr: cause, failedAt: clientapi.Of(k.client).Clock().Now(), endedWatchCount: k.freshness.endedWatchCount + 1, changedCh: k.freshness.changedCh}
+func (c *Cache) handleWatchEndLocked(cause error) {
+	c.invalidateAllLocked()
+	c.freshness = watchFreshness{watchErr: cause, failedAt: clientapi.Of(c.client).Clock().Now(), endedWatchCount: c.freshness.endedWatchCount + 1, changedCh: c.freshness.changedCh}
 	if errors.Is(cause, client.ReasonMoving) {
-		k.freshness.watchErr = nil // restart the watch immediately
+		c.freshness.watchErr = nil // restart the watch immediately
 	}
-	k.freshness.notifyChanged()
+	c.freshness.notifyChanged()
 }

@@ -25,9 +25,9 @@ type guardedCounter struct {
 
 var errDatabaseDown = errors.New("the database is down")
 
-func (b *fixture) newGuardedCounter(path string, lease time.Duration) *guardedCounter {
+func (f *fixture) newGuardedCounter(path string, lease time.Duration) *guardedCounter {
 	r := new(guardedCounter)
-	r.Guarded = cache.Guard(b.reader, path, cache.LeaseTTL(lease), func(context.Context, *client.GrantInfo) (int64, error) {
+	r.Guarded = cache.Guard(f.reader, path, cache.LeaseTTL(lease), func(context.Context, *client.GrantInfo) (int64, error) {
 		defer clock.Sleep(time.Millisecond)
 		if r.failLoads.Load() {
 			return 0, errDatabaseDown
@@ -35,26 +35,26 @@ func (b *fixture) newGuardedCounter(path string, lease time.Duration) *guardedCo
 		r.loadCount.Add(1)
 		return r.storedValue.Load(), nil
 	})
-	b.t.Cleanup(func() { _ = r.Close() })
+	f.t.Cleanup(func() { _ = r.Close() })
 	return r
 }
 
-func (b *fixture) assertReadIsCurrent(r *guardedCounter) {
-	b.t.Helper()
-	got, err := r.Get(b.t.Context())
-	assert.NoError(b.t, err)
-	assert.Equal(b.t, r.storedValue.Load(), got)
+func (f *fixture) assertReadIsCurrent(r *guardedCounter) {
+	f.t.Helper()
+	got, err := r.Get(f.t.Context())
+	assert.NoError(f.t, err)
+	assert.Equal(f.t, r.storedValue.Load(), got)
 }
 
 // incrementUnderLocks returns how long it had to wait for the locks.
-func (b *fixture) incrementUnderLocks(r *guardedCounter, locks ...client.LockRequest) (waited time.Duration) {
-	b.t.Helper()
+func (f *fixture) incrementUnderLocks(r *guardedCounter, locks ...client.LockRequest) (waited time.Duration) {
+	f.t.Helper()
 	start := clock.Now()
-	require.NoError(b.t, b.session.Locks(locks).Do(b.t.Context(), func(context.Context, *client.Grants) error {
+	require.NoError(f.t, f.session.Locks(locks).Do(f.t.Context(), func(context.Context, *client.Grants) error {
 		waited = clock.Since(start)
-		b.assertReadIsCurrent(r)
+		f.assertReadIsCurrent(r)
 		r.storedValue.Add(1)
-		b.assertReadIsCurrent(r)
+		f.assertReadIsCurrent(r)
 		return nil
 	}))
 	return waited

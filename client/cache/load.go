@@ -20,28 +20,28 @@ type pendingLoad struct {
 	mayMissEvents bool
 }
 
-func (k *Cache) getOrStartLoadLocked(wanted entryKey) *pendingLoad {
-	if l := k.pendingLoads[wanted]; l != nil {
+func (c *Cache) getOrStartLoadLocked(wanted entryKey) *pendingLoad {
+	if l := c.pendingLoads[wanted]; l != nil {
 		return l
 	}
-	k.loadCount++
-	l := &pendingLoad{sequence: k.loadCount, done: make(chan struct{}), mayMissEvents: k.freshness.confirmedSeq == 0}
+	c.loadCount++
+	l := &pendingLoad{sequence: c.loadCount, done: make(chan struct{}), mayMissEvents: c.freshness.confirmedSeq == 0}
 	l.cacheEntry = cacheEntry{key: wanted, sizeBytes: 2*recordOverheadBytes + len(wanted.path)}
-	k.pendingLoads[wanted] = l
-	maxBytes := k.entries.maxBytes
-	k.goroutines.Go(func() {
-		l.err = k.fetchLoad(l, maxBytes)
-		k.finishLoad(l)
+	c.pendingLoads[wanted] = l
+	maxBytes := c.entries.maxBytes
+	c.goroutines.Go(func() {
+		l.err = c.fetchLoad(l, maxBytes)
+		c.finishLoad(l)
 	})
 	return l
 }
 
-func (k *Cache) fetchLoad(l *pendingLoad, maxBytes int) error {
+func (c *Cache) fetchLoad(l *pendingLoad, maxBytes int) error {
 	var err error
 	if l.key.isSubtree {
-		err = k.fetchList(l, maxBytes)
+		err = c.fetchList(l, maxBytes)
 	} else {
-		err = k.fetchLock(l)
+		err = c.fetchLock(l)
 	}
 	if err == nil && l.sizeBytes > maxBytes {
 		tooLarge := newInvalidError(l.key.path, "it needs more than %d bytes: raise cache.MaxBytes, or read fewer locks at once", maxBytes)
@@ -51,8 +51,8 @@ func (k *Cache) fetchLoad(l *pendingLoad, maxBytes int) error {
 	return err
 }
 
-func (k *Cache) fetchLock(l *pendingLoad) error {
-	lock, read, err := k.client.GetLock(k.ctx, l.key.path)
+func (c *Cache) fetchLock(l *pendingLoad) error {
+	lock, read, err := c.client.GetLock(c.ctx, l.key.path)
 	if err != nil {
 		return err
 	}
@@ -63,8 +63,8 @@ func (k *Cache) fetchLock(l *pendingLoad) error {
 }
 
 // fetchList reads all locks in a subtree. It stops early if their size exceeds maxBytes.
-func (k *Cache) fetchList(l *pendingLoad, maxBytes int) error {
-	listing := k.client.ListLocks(k.ctx, l.key.path)
+func (c *Cache) fetchList(l *pendingLoad, maxBytes int) error {
+	listing := c.client.ListLocks(c.ctx, l.key.path)
 	for lock, err := range listing.All() {
 		if err != nil {
 			return err
@@ -85,56 +85,56 @@ func (k *Cache) fetchList(l *pendingLoad, maxBytes int) error {
 }
 
 // finishLoad delivers the result, and caches it if the watch is guaranteed to report the next change.
-func (k *Cache) finishLoad(l *pendingLoad) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (c *Cache) finishLoad(l *pendingLoad) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	defer close(l.done)
-	delete(k.pendingLoads, l.key)
+	delete(c.pendingLoads, l.key)
 	if l.err != nil {
 		l.locks = nil
 		return
 	}
 	// The watch may lag behind this response, so drop older entries to keep reads monotonic.
-	k.invalidateOverlapsLocked(l.key, l.lastPagePositions)
+	c.invalidateOverlapsLocked(l.key, l.lastPagePositions)
 	isCurrent := l.readPositions.isAtLeast(l.minCacheablePositions)
 	if isCurrent && !l.mayMissEvents {
-		k.entries.put(&l.cacheEntry)
+		c.entries.put(&l.cacheEntry)
 	}
 }
 
 // invalidateOverlapsLocked invalidates all entries and loads that overlap a key and are older than at.
-func (k *Cache) invalidateOverlapsLocked(newer entryKey, at clusterPositions) {
-	k.invalidateKeyLocked(newer, at)
+func (c *Cache) invalidateOverlapsLocked(newer entryKey, at clusterPositions) {
+	c.invalidateKeyLocked(newer, at)
 	for path := range lockpath.Prefixes(newer.path) {
-		k.invalidateKeyLocked(entryKey{path: path, isSubtree: true}, at)
+		c.invalidateKeyLocked(entryKey{path: path, isSubtree: true}, at)
 	}
 	if !newer.isSubtree {
 		return
 	}
-	for other := range k.entries.byKey {
+	for other := range c.entries.byKey {
 		if newer.covers(other) {
-			k.invalidateKeyLocked(other, at)
+			c.invalidateKeyLocked(other, at)
 		}
 	}
-	for other := range k.pendingLoads {
+	for other := range c.pendingLoads {
 		if newer.covers(other) {
-			k.invalidateKeyLocked(other, at)
+			c.invalidateKeyLocked(other, at)
 		}
 	}
 }
 
 // invalidateKeyLocked invalidates a key's entry and in-flight load if they are older than at.
-func (k *Cache) invalidateKeyLocked(key entryKey, at clusterPositions) {
-	k.entries.removeIfOlder(key, at)
-	if l := k.pendingLoads[key]; l != nil {
+func (c *Cache) invalidateKeyLocked(key entryKey, at clusterPositions) {
+	c.entries.removeIfOlder(key, at)
+	if l := c.pendingLoads[key]; l != nil {
 		l.minCacheablePositions = l.minCacheablePositions.mergeMax(at...)
 	}
 }
 
 // invalidateAllLocked clears the cache and prevents in-flight loads from being cached.
-func (k *Cache) invalidateAllLocked() {
-	k.entries.clear()
-	for _, l := range k.pendingLoads {
+func (c *Cache) invalidateAllLocked() {
+	c.entries.clear()
+	for _, l := range c.pendingLoads {
 		l.mayMissEvents = true
 	}
 }

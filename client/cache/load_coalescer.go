@@ -29,9 +29,9 @@ type loadCall[T any] struct {
 
 // loadShared returns the result of the next load. If the caller running the load is canceled or panics,
 // another caller takes over.
-func (s *loadCoalescer[T]) loadShared(ctx context.Context, path string, load func() (T, error)) (data T, err error) {
+func (l *loadCoalescer[T]) loadShared(ctx context.Context, path string, load func() (T, error)) (data T, err error) {
 	c := &loadCall[T]{ctx: ctx, runLoadCh: make(chan struct{}), done: make(chan struct{})}
-	defer s.removeCall(s.addCall(c))
+	defer l.removeCall(l.addCall(c))
 	select {
 	case <-c.runLoadCh:
 	case <-c.done:
@@ -41,48 +41,48 @@ func (s *loadCoalescer[T]) loadShared(ctx context.Context, path string, load fun
 	}
 	data, err = load()
 	if err == nil || ctx.Err() == nil {
-		s.deliverResult(data, err)
+		l.deliverResult(data, err)
 	}
 	return data, err
 }
 
-func (s *loadCoalescer[T]) addCall(c *loadCall[T]) *list.Element {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	e := s.pendingCalls.PushBack(c)
-	if s.runningCall == nil {
-		s.startNextLocked()
+func (l *loadCoalescer[T]) addCall(c *loadCall[T]) *list.Element {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e := l.pendingCalls.PushBack(c)
+	if l.runningCall == nil {
+		l.startNextLocked()
 	}
 	return e
 }
 
-func (s *loadCoalescer[T]) removeCall(e *list.Element) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.pendingCalls.Remove(e) == s.runningCall {
-		s.startNextLocked()
+func (l *loadCoalescer[T]) removeCall(e *list.Element) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.pendingCalls.Remove(e) == l.runningCall {
+		l.startNextLocked()
 	}
 }
 
-func (s *loadCoalescer[T]) startNextLocked() {
-	s.runningCall = nil
-	for e := s.pendingCalls.Front(); e != nil; e = e.Next() {
+func (l *loadCoalescer[T]) startNextLocked() {
+	l.runningCall = nil
+	for e := l.pendingCalls.Front(); e != nil; e = e.Next() {
 		c := e.Value.(*loadCall[T])
 		c.canShareResult = true
-		if s.runningCall == nil || !expiresBefore(c.ctx, s.runningCall.ctx) {
-			s.runningCall = c
+		if l.runningCall == nil || !expiresBefore(c.ctx, l.runningCall.ctx) {
+			l.runningCall = c
 		}
 	}
-	if s.runningCall != nil {
-		close(s.runningCall.runLoadCh)
+	if l.runningCall != nil {
+		close(l.runningCall.runLoadCh)
 	}
 }
 
-func (s *loadCoalescer[T]) deliverResult(data T, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for e := s.pendingCalls.Front(); e != nil && e.Value.(*loadCall[T]).canShareResult; e = s.pendingCalls.Front() {
-		c := s.pendingCalls.Remove(e).(*loadCall[T])
+func (l *loadCoalescer[T]) deliverResult(data T, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for e := l.pendingCalls.Front(); e != nil && e.Value.(*loadCall[T]).canShareResult; e = l.pendingCalls.Front() {
+		c := l.pendingCalls.Remove(e).(*loadCall[T])
 		c.data, c.err = data, err
 		close(c.done)
 	}

@@ -58,16 +58,16 @@ func InjectAtEachStep(t *testing.T, test func(*testing.T, *FaultTrial)) {
 	}
 }
 
-func (r *FaultTrial) start(t *testing.T) {
-	r.Cluster = Start(t, nodestest.Config{})
-	r.AwaitLeader()
-	r.Holder, r.holderHost = r.Connect(t)
-	r.HealthyClient, _ = r.Connect(t)
-	r.holderStoppedCh, r.othersDoneCh = make(chan struct{}), make(chan struct{})
-	r.Sleep(time.Second) // let both clients find the leader
-	for _, node := range r.Names() {
-		r.Net().SetLatency(r.holderHost, node, stepDuration)
-		r.Net().SetLatency(node, r.holderHost, stepDuration)
+func (f *FaultTrial) start(t *testing.T) {
+	f.Cluster = Start(t, nodestest.Config{})
+	f.AwaitLeader()
+	f.Holder, f.holderHost = f.Connect(t)
+	f.HealthyClient, _ = f.Connect(t)
+	f.holderStoppedCh, f.othersDoneCh = make(chan struct{}), make(chan struct{})
+	f.Sleep(time.Second) // let both clients find the leader
+	for _, node := range f.Names() {
+		f.Net().SetLatency(f.holderHost, node, stepDuration)
+		f.Net().SetLatency(node, f.holderHost, stepDuration)
 	}
 }
 
@@ -76,7 +76,7 @@ func (c *Cluster) Sleep(d time.Duration) { <-c.Clocks().Mono.After(d) }
 
 // Run starts holder, injects the fault, and calls others. It then resumes the holder if it was frozen
 // and waits for it to return. Both functions get a context with a two-minute timeout.
-func (r *FaultTrial) Run(holder, others func(context.Context)) {
+func (f *FaultTrial) Run(holder, others func(context.Context)) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	holderDone := make(chan struct{})
@@ -84,54 +84,54 @@ func (r *FaultTrial) Run(holder, others func(context.Context)) {
 		defer close(holderDone)
 		holder(ctx)
 	}()
-	r.Sleep(time.Duration(r.faultStep)*stepDuration + stepDuration/2)
-	r.hasMoreSteps = !isClosed(holderDone)
-	r.injectFault()
+	f.Sleep(time.Duration(f.faultStep)*stepDuration + stepDuration/2)
+	f.hasMoreSteps = !isClosed(holderDone)
+	f.injectFault()
 	defer func() {
-		if r.Fault == FaultKillHolder {
-			_ = r.Holder.Close() // never fails
+		if f.Fault == FaultKillHolder {
+			_ = f.Holder.Close() // never fails
 		}
-		r.Net().Resume(r.holderHost)
-		close(r.othersDoneCh)
+		f.Net().Resume(f.holderHost)
+		close(f.othersDoneCh)
 		<-holderDone
 	}()
 	others(ctx)
 }
 
-func (r *FaultTrial) injectFault() {
-	switch r.Fault {
+func (f *FaultTrial) injectFault() {
+	switch f.Fault {
 	case FaultKillHolder:
-		close(r.holderStoppedCh)
-		r.Net().Kill(r.holderHost)
-		for _, node := range r.Names() {
-			r.Net().Partition(r.holderHost, node)
+		close(f.holderStoppedCh)
+		f.Net().Kill(f.holderHost)
+		for _, node := range f.Names() {
+			f.Net().Partition(f.holderHost, node)
 		}
 	case FaultFreezeHolder:
-		close(r.holderStoppedCh)
-		r.Net().Pause(r.holderHost)
+		close(f.holderStoppedCh)
+		f.Net().Pause(f.holderHost)
 	case FaultKillLeader:
-		r.Crash(r.AwaitLeader())
+		f.Crash(f.AwaitLeader())
 	case FaultLoseMessage:
-		for _, node := range r.Names() {
-			r.Net().ResetConnections(r.holderHost, node)
+		for _, node := range f.Names() {
+			f.Net().ResetConnections(f.holderHost, node)
 		}
 	}
 }
 
 // SimulateWork simulates one step of application work. It blocks while the holder is frozen, and returns false
 // if the holder was killed.
-func (r *FaultTrial) SimulateWork() (alive bool) {
-	r.Sleep(stepDuration)
-	if !isClosed(r.holderStoppedCh) {
+func (f *FaultTrial) SimulateWork() (alive bool) {
+	f.Sleep(stepDuration)
+	if !isClosed(f.holderStoppedCh) {
 		return true
 	}
-	<-r.othersDoneCh
-	return r.Fault != FaultKillHolder
+	<-f.othersDoneCh
+	return f.Fault != FaultKillHolder
 }
 
 // HolderSurvives reports whether the holder is expected to succeed despite the fault.
-func (r *FaultTrial) HolderSurvives() bool {
-	return r.Fault == FaultKillLeader || r.Fault == FaultLoseMessage
+func (f *FaultTrial) HolderSurvives() bool {
+	return f.Fault == FaultKillLeader || f.Fault == FaultLoseMessage
 }
 
 func isClosed(c <-chan struct{}) bool {

@@ -131,22 +131,22 @@ type refCountedMutex struct {
 	unlockedCh chan struct{}
 }
 
-func (l *keyedMutex) lock(ctx context.Context, name string) (unlock func(), err error) {
-	l.mu.Lock()
-	e := l.mutexesByName[name]
+func (m *keyedMutex) lock(ctx context.Context, name string) (unlock func(), err error) {
+	m.mu.Lock()
+	e := m.mutexesByName[name]
 	if e == nil {
 		e = &refCountedMutex{unlockedCh: make(chan struct{}, 1)}
 		e.unlockedCh <- struct{}{}
-		l.mutexesByName[name] = e
+		m.mutexesByName[name] = e
 	}
 	e.refCount++
-	l.mu.Unlock()
+	m.mu.Unlock()
 	unref := func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
+		m.mu.Lock()
+		defer m.mu.Unlock()
 		e.refCount--
 		if e.refCount == 0 {
-			delete(l.mutexesByName, name)
+			delete(m.mutexesByName, name)
 		}
 	}
 	select {

@@ -42,22 +42,22 @@ func newMemberIndex(group string, locks []client.LockInfo) memberIndex {
 }
 
 // applyValue records a lock's value, which may be nil, and reports whether the group changed.
-func (r memberIndex) applyValue(path string, value *client.Value) bool {
-	name, inGroup := strings.CutPrefix(path, r.group+"/")
+func (i memberIndex) applyValue(path string, value *client.Value) bool {
+	name, inGroup := strings.CutPrefix(path, i.group+"/")
 	if !inGroup || !isValidMemberName(name) {
 		return false
 	}
 	if value == nil || value.GrantToken == 0 {
-		_, existed := r.byName[name]
-		delete(r.byName, name)
+		_, existed := i.byName[name]
+		delete(i.byName, name)
 		return existed
 	}
-	r.byName[name] = Member{Name: name, Data: value.Data, Token: value.GrantToken}
+	i.byName[name] = Member{Name: name, Data: value.Data, Token: value.GrantToken}
 	return true
 }
 
-func (r memberIndex) sortedMembers() []Member {
-	return slices.SortedFunc(maps.Values(r.byName), func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
+func (i memberIndex) sortedMembers() []Member {
+	return slices.SortedFunc(maps.Values(i.byName), func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
 }
 
 // List returns the members of a group, sorted by name. It does not require a session, and returns the

@@ -87,30 +87,30 @@ its history, plan and node logs are saved in the --out directory.`,
 	return cmd
 }
 
-func (r *chaosOptions) loadOrGeneratePlan(cmd *cobra.Command) (plan.Plan, error) {
+func (o *chaosOptions) loadOrGeneratePlan(cmd *cobra.Command) (plan.Plan, error) {
 	if err := checkMutuallyExclusive(cmd, "seed", "plan"); err != nil {
 		return plan.Plan{}, err
 	}
-	if r.planFile != "" {
-		p, err := readPlan(r.planFile)
+	if o.planFile != "" {
+		p, err := readPlan(o.planFile)
 		if err != nil {
 			return p, err
 		}
 		p = process.AdaptPlan(p)
-		r.seed = p.Seed
+		o.seed = p.Seed
 		return p, p.Validate()
 	}
 	if !cmd.Flags().Changed("seed") {
-		r.seed = uint64(rand.Uint32())
+		o.seed = uint64(rand.Uint32())
 	}
-	if r.faultDuration < time.Second {
-		return plan.Plan{}, usageErrorf("%s: --time %v: must be at least 1s", cmd.CommandPath(), r.faultDuration)
+	if o.faultDuration < time.Second {
+		return plan.Plan{}, usageErrorf("%s: --time %v: must be at least 1s", cmd.CommandPath(), o.faultDuration)
 	}
-	return process.GeneratePlan(r.seed, r.faultDuration), nil
+	return process.GeneratePlan(o.seed, o.faultDuration), nil
 }
 
-func (r *chaosOptions) run(cmd *cobra.Command) error {
-	p, err := r.loadOrGeneratePlan(cmd)
+func (o *chaosOptions) run(cmd *cobra.Command) error {
+	p, err := o.loadOrGeneratePlan(cmd)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (r *chaosOptions) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	daemon, err := r.app.findBinary(r.lockstepdPath, filepath.Join("chaos", "lockstepd"))
+	daemon, err := o.app.findBinary(o.lockstepdPath, filepath.Join("chaos", "lockstepd"))
 	if err != nil {
 		return fmt.Errorf("%w: build it with `make chaos` (`make mutants-chaos` for mutants), or set its path with --lockstepd", err)
 	}
@@ -127,18 +127,18 @@ func (r *chaosOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	out := r.app.stdout
+	out := o.app.stdout
 	fmt.Fprintf(out, "seed %d: %d nodes, %d client processes with %d workers, %d faults in %v\n",
-		r.seed, len(p.Settings.Nodes()), len(p.Clients()), len(p.Workers), len(p.Faults), p.Settings.Duration)
-	result, err := r.runAndCheckPlan(cmd.Context(), p, process.Config{
+		o.seed, len(p.Settings.Nodes()), len(p.Clients()), len(p.Workers), len(p.Faults), p.Settings.Duration)
+	result, err := o.runAndCheckPlan(cmd.Context(), p, process.Config{
 		LockstepdPath: daemon, AgentCommand: []string{self, "agent"}, Dir: dir, StateLimits: world.HistoryLimits(engine.DefaultLimits()),
-		Mutants: r.mutants, ProgressWriter: out,
+		Mutants: o.mutants, ProgressWriter: out,
 	})
 	if err != nil {
 		return err
 	}
-	if r.historyFile != "" {
-		if err := writeHistory(r.historyFile, result.History); err != nil {
+	if o.historyFile != "" {
+		if err := writeHistory(o.historyFile, result.History); err != nil {
 			return err
 		}
 	}
@@ -146,16 +146,16 @@ func (r *chaosOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	if result.Verdict != checker.OK {
-		if err := r.saveFailedRun(out, dir, result); err != nil {
+		if err := o.saveFailedRun(out, dir, result); err != nil {
 			return err
 		}
 	}
-	fmt.Fprintf(out, "seed=%d verdict=%v\n", r.seed, result.Verdict)
+	fmt.Fprintf(out, "seed=%d verdict=%v\n", o.seed, result.Verdict)
 	return verdictToError(result.Verdict)
 }
 
 // runAndCheckPlan runs a plan on real processes and checks the history.
-func (r *chaosOptions) runAndCheckPlan(ctx context.Context, p plan.Plan, cfg process.Config) (*checker.Result, error) {
+func (o *chaosOptions) runAndCheckPlan(ctx context.Context, p plan.Plan, cfg process.Config) (*checker.Result, error) {
 	w, err := process.New(p, cfg)
 	if err != nil {
 		return nil, err
@@ -178,7 +178,7 @@ func (r *chaosOptions) runAndCheckPlan(ctx context.Context, p plan.Plan, cfg pro
 	if err != nil {
 		runResult.SimulatorError = err.Error()
 	}
-	return checker.Check(run.History, p, runResult, checker.Options{Mutants: r.mutants, AllowPartialWorkload: r.planFile != "" && !r.requirePlannedActivity}), nil
+	return checker.Check(run.History, p, runResult, checker.Options{Mutants: o.mutants, AllowPartialWorkload: o.planFile != "" && !o.requirePlannedActivity}), nil
 }
 
 // writeChaosReport prints which faults fired and what the oracles found.
@@ -197,8 +197,8 @@ func writeChaosReport(w io.Writer, result *checker.Result) error {
 }
 
 // saveFailedRun saves a failed run's history, plan and logs, and prints their location.
-func (r *chaosOptions) saveFailedRun(w io.Writer, dir string, result *checker.Result) error {
-	failureDir := filepath.Join(r.failureDir, fmt.Sprintf("seed-%d", r.seed))
+func (o *chaosOptions) saveFailedRun(w io.Writer, dir string, result *checker.Result) error {
+	failureDir := filepath.Join(o.failureDir, fmt.Sprintf("seed-%d", o.seed))
 	file := filepath.Join(failureDir, "history.jsonl")
 	if err := errors.Join(
 		os.RemoveAll(failureDir), os.CopyFS(filepath.Join(failureDir, "logs"), os.DirFS(filepath.Join(dir, "logs"))),

@@ -143,9 +143,9 @@ type modifiedMachine struct {
 	modify runModifier
 }
 
-func (c modifiedMachine) Run(ctx context.Context, r host.RunParams) (host.Outcome, error) {
-	c.modify(&r)
-	return c.Simulator.Run(ctx, r)
+func (m modifiedMachine) Run(ctx context.Context, r host.RunParams) (host.Outcome, error) {
+	m.modify(&r)
+	return m.Simulator.Run(ctx, r)
 }
 
 func TestNondeterministicRunFails(t *testing.T) {
@@ -180,11 +180,11 @@ type truncatingWriter struct {
 	truncated bool
 }
 
-func (c *truncatingWriter) Write(p []byte) (int, error) {
+func (w *truncatingWriter) Write(p []byte) (int, error) {
 	head, _, found := bytes.Cut(p, []byte("result {"))
-	if !c.truncated {
-		_, _ = c.w.Write(head)
+	if !w.truncated {
+		_, _ = w.w.Write(head)
 	}
-	c.truncated = c.truncated || found
+	w.truncated = w.truncated || found
 	return len(p), nil
 }

@@ -46,8 +46,8 @@ func addPlanConfigFlags(cmd *cobra.Command) *planConfigFlags {
 }
 
 // buildPlanConfig validates the flags and builds a plan configuration from them.
-func (r *planConfigFlags) buildPlanConfig(cmd *cobra.Command) (swarm.PlanConfig, error) {
-	planConfig := r.baseConfig
+func (f *planConfigFlags) buildPlanConfig(cmd *cobra.Command) (swarm.PlanConfig, error) {
+	planConfig := f.baseConfig
 	l := &planConfig.Limits
 	for flag, c := range map[string]struct{ words, known []string }{
 		"kinds": {l.FaultKinds, faultKindNames()}, "with-mutant": {planConfig.Mutants, mutantNames()}, "disable-oracles": {planConfig.DisabledOracles, history.OracleNames()},
@@ -64,9 +64,9 @@ func (r *planConfigFlags) buildPlanConfig(cmd *cobra.Command) (swarm.PlanConfig,
 			return swarm.PlanConfig{}, usageErrorf("%s: --%s %v: must be greater than 0", cmd.CommandPath(), flag, cmd.Flag(flag).Value)
 		}
 	}
-	if r.sceneName != "" {
+	if f.sceneName != "" {
 		var err error
-		l.Scene, err = plan.ParseScene(r.sceneName)
+		l.Scene, err = plan.ParseScene(f.sceneName)
 		if err != nil {
 			return swarm.PlanConfig{}, usageErrorf("%s: --scene: %w", cmd.CommandPath(), err)
 		}

@@ -90,9 +90,9 @@ func readPlan(file string) (plan.Plan, error) {
 	return p, nil
 }
 
-func (o selectedPlan) newFailureCase(run swarm.RunSummary, opts checker.Options) swarm.FailingCase {
+func (p selectedPlan) newFailureCase(run swarm.RunSummary, opts checker.Options) swarm.FailingCase {
 	opts.LogOutput, opts.HistoryOutput = nil, nil
-	return swarm.FailingCase{Name: o.name, Plan: o.plan, Class: swarm.ClassifyFailure(run.Verdict, run.Findings), ReplayCommand: o.replayCommand, Options: opts}
+	return swarm.FailingCase{Name: p.name, Plan: p.plan, Class: swarm.ClassifyFailure(run.Verdict, run.Findings), ReplayCommand: p.replayCommand, Options: opts}
 }
 
 func (a *app) runSubcommand() *cobra.Command {

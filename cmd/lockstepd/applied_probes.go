@@ -47,34 +47,34 @@ type appliedEntryRecorder struct {
 var _ replica.ApplySink = (*appliedEntryRecorder)(nil)
 
 // OnApply implements replica.ApplySink.
-func (w *appliedEntryRecorder) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
+func (r *appliedEntryRecorder) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	at := system.SharedMonotonicTime()
-	w.appendEvent(a.Entry.Index, at, historyconv.ConvertEntry(a))
+	r.appendEvent(a.Entry.Index, at, historyconv.ConvertEntry(a))
 	for i, c := range a.Entry.Commands {
 		cmd, isBecomeLeader := c.(*engine.BecomeLeader)
-		if _, succeeded := a.Outcome.Results[i].(*engine.BecameLeader); isBecomeLeader && succeeded && cmd.Node == w.nodeID {
-			w.appendEvent(a.Entry.Index, at, history.Role{Node: cmd.Node, Term: cmd.Term, Leader: true, Serving: true})
+		if _, succeeded := a.Outcome.Results[i].(*engine.BecameLeader); isBecomeLeader && succeeded && cmd.Node == r.nodeID {
+			r.appendEvent(a.Entry.Index, at, history.Role{Node: cmd.Node, Term: cmd.Term, Leader: true, Serving: true})
 		}
 	}
-	w.recordDigestAndFlush(at, e)
+	r.recordDigestAndFlush(at, e)
 }
 
 // OnRestore implements replica.ApplySink.
-func (w *appliedEntryRecorder) OnRestore(e *engine.Engine) {
-	w.recordDigestAndFlush(system.SharedMonotonicTime(), e)
+func (r *appliedEntryRecorder) OnRestore(e *engine.Engine) {
+	r.recordDigestAndFlush(system.SharedMonotonicTime(), e)
 }
 
-func (w *appliedEntryRecorder) recordDigestAndFlush(at time.Duration, e *engine.Engine) {
-	w.appendEvent(e.Index(), at, history.Applied{Node: w.nodeID, Index: e.Index(), Digest: fmt.Sprintf("%016x", e.Digest())})
-	if _, err := w.file.Write(w.pendingLines.Bytes()); err != nil {
+func (r *appliedEntryRecorder) recordDigestAndFlush(at time.Duration, e *engine.Engine) {
+	r.appendEvent(e.Index(), at, history.Applied{Node: r.nodeID, Index: e.Index(), Digest: fmt.Sprintf("%016x", e.Digest())})
+	if _, err := r.file.Write(r.pendingLines.Bytes()); err != nil {
 		panic("applied: " + err.Error()) // an unrecorded entry must not take effect
 	}
-	w.pendingLines.Reset()
+	r.pendingLines.Reset()
 }
 
 // appendEvent appends an event as a self-contained line, tagged with its log index.
-func (w *appliedEntryRecorder) appendEvent(index uint64, at time.Duration, e history.Event) {
-	if err := w.historyWriter.WriteLine(history.Line{Seq: index, At: at, Event: e}); err != nil {
+func (r *appliedEntryRecorder) appendEvent(index uint64, at time.Duration, e history.Event) {
+	if err := r.historyWriter.WriteLine(history.Line{Seq: index, At: at, Event: e}); err != nil {
 		panic("applied: " + err.Error()) // every event can be encoded
 	}
 }

@@ -132,23 +132,23 @@ type devHealthChecker struct {
 	needsLeaderTransfer bool
 }
 
-func (a *devHealthChecker) checkHealth(ctx context.Context, l localcluster.DirLayout, p *localcluster.Topology) dev.Health {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.client == nil {
+func (d *devHealthChecker) checkHealth(ctx context.Context, l localcluster.DirLayout, p *localcluster.Topology) dev.Health {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.client == nil {
 		c, err := client.Open(ctx, client.WithDataDir(l.RootDir), client.WithEndpoints(p.LocalAddresses()...),
 			client.WithAgent(version.UserAgent("lockstepd-dev")))
 		if err != nil {
 			return dev.Health{}
 		}
-		a.client = c
+		d.client = c
 	}
 	var mu sync.Mutex
 	var h dev.Health
 	var wg sync.WaitGroup
 	for _, m := range p.Members {
 		wg.Go(func() {
-			s, err := admin.New(a.client).Status(ctx, p.LocalAddress(m))
+			s, err := admin.New(d.client).Status(ctx, p.LocalAddress(m))
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {
@@ -160,26 +160,26 @@ func (a *devHealthChecker) checkHealth(ctx context.Context, l localcluster.DirLa
 		})
 	}
 	wg.Wait()
-	if first := p.Members[0].Node; a.needsLeaderTransfer && h.Leader != "" && h.Leader != first && h.RespondingNodes == len(p.Members) {
-		a.needsLeaderTransfer = false
-		_, _ = admin.New(a.client).TransferLeadership(ctx, first) // best effort
+	if first := p.Members[0].Node; d.needsLeaderTransfer && h.Leader != "" && h.Leader != first && h.RespondingNodes == len(p.Members) {
+		d.needsLeaderTransfer = false
+		_, _ = admin.New(d.client).TransferLeadership(ctx, first) // best effort
 		return dev.Health{RespondingNodes: h.RespondingNodes}
 	}
 	if h.Leader != "" {
-		a.closeLocked() // this is usually the last check, and an open client would keep waking the nodes
+		d.closeLocked() // this is usually the last check, and an open client would keep waking the nodes
 	}
 	return h
 }
 
-func (a *devHealthChecker) close() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.closeLocked()
+func (d *devHealthChecker) close() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.closeLocked()
 }
 
-func (a *devHealthChecker) closeLocked() {
-	if a.client != nil {
-		_ = a.client.Close()
-		a.client = nil
+func (d *devHealthChecker) closeLocked() {
+	if d.client != nil {
+		_ = d.client.Close()
+		d.client = nil
 	}
 }

@@ -65,9 +65,9 @@ func (l *logRateLimiter) allow(message string) (omitted int, ok bool) {
 }
 
 // Handle implements slog.Handler.
-func (c *rateLimitedLogHandler) Handle(ctx context.Context, r slog.Record) error {
+func (h *rateLimitedLogHandler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Level >= slog.LevelInfo {
-		omitted, ok := c.limiter.allow(r.Message)
+		omitted, ok := h.limiter.allow(r.Message)
 		if !ok {
 			return nil
 		}
@@ -76,15 +76,15 @@ func (c *rateLimitedLogHandler) Handle(ctx context.Context, r slog.Record) error
 			r.AddAttrs(slog.Int("omitted", omitted))
 		}
 	}
-	return c.Handler.Handle(ctx, r)
+	return h.Handler.Handle(ctx, r)
 }
 
 // WithAttrs implements slog.Handler.
-func (c *rateLimitedLogHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &rateLimitedLogHandler{c.Handler.WithAttrs(attrs), c.limiter}
+func (h *rateLimitedLogHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &rateLimitedLogHandler{h.Handler.WithAttrs(attrs), h.limiter}
 }
 
 // WithGroup implements slog.Handler.
-func (c *rateLimitedLogHandler) WithGroup(name string) slog.Handler {
-	return &rateLimitedLogHandler{c.Handler.WithGroup(name), c.limiter}
+func (h *rateLimitedLogHandler) WithGroup(name string) slog.Handler {
+	return &rateLimitedLogHandler{h.Handler.WithGroup(name), h.limiter}
 }

@@ -320,10 +320,10 @@ func annotateListenError(key, address string, err error) error {
 
 // listenUDP returns the UDP socket that was opened at startup if address is the node's listen address.
 // Otherwise it opens a new socket.
-func (p *nodeSockets) listenUDP(address string) (net.PacketConn, error) {
-	if address == p.listenAddress && p.udpConn != nil {
-		socket := p.udpConn
-		p.udpConn = nil
+func (s *nodeSockets) listenUDP(address string) (net.PacketConn, error) {
+	if address == s.listenAddress && s.udpConn != nil {
+		socket := s.udpConn
+		s.udpConn = nil
 		return socket, nil
 	}
 	return quic.ListenUDP(address)
@@ -331,18 +331,18 @@ func (p *nodeSockets) listenUDP(address string) (net.PacketConn, error) {
 
 // Listen returns the TCP listener that was opened at startup if address is the node's listen address.
 // Otherwise it opens a new listener.
-func (p *nodeSockets) Listen(address string) (net.Listener, error) {
-	if address == p.listenAddress && p.tcpListener != nil {
-		socket := p.tcpListener
-		p.tcpListener = nil
+func (s *nodeSockets) Listen(address string) (net.Listener, error) {
+	if address == s.listenAddress && s.tcpListener != nil {
+		socket := s.tcpListener
+		s.tcpListener = nil
 		return socket, nil
 	}
-	return p.SystemSockets.Listen(address)
+	return s.SystemSockets.Listen(address)
 }
 
 // Close closes any sockets that have not been handed over to the transport.
-func (p *nodeSockets) Close() {
-	for _, socket := range []io.Closer{p.udpConn, p.tcpListener, p.adminListener, p.redisListener} {
+func (s *nodeSockets) Close() {
+	for _, socket := range []io.Closer{s.udpConn, s.tcpListener, s.adminListener, s.redisListener} {
 		if socket != nil {
 			socket.Close()
 		}

@@ -22,16 +22,16 @@ type fakeNode struct {
 	healthCheckCount atomic.Int64
 }
 
-func (p *fakeNode) CheckLiveness() error {
-	p.healthCheckCount.Add(1)
-	return errorUnless(p.healthy.Load(), "nodes: not running")
+func (n *fakeNode) CheckLiveness() error {
+	n.healthCheckCount.Add(1)
+	return errorUnless(n.healthy.Load(), "nodes: not running")
 }
 
-func (p *fakeNode) CheckReadiness() error {
-	if !p.healthy.Load() {
+func (n *fakeNode) CheckReadiness() error {
+	if !n.healthy.Load() {
 		return errors.New("nodes: not running")
 	}
-	return errorUnless(p.ready.Load(), "nodes: no leader is known")
+	return errorUnless(n.ready.Load(), "nodes: no leader is known")
 }
 
 func errorUnless(ok bool, problem string) error {

@@ -31,30 +31,30 @@ type redisListener struct {
 
 // serveWithNode runs the node and the Redis listener. When ctx is canceled, in-flight commands complete before
 // the node stops.
-func (p redisListener) serveWithNode(ctx context.Context, node *nodes.Node, host *hostMonitor, logger *slog.Logger) error {
+func (l redisListener) serveWithNode(ctx context.Context, node *nodes.Node, host *hostMonitor, logger *slog.Logger) error {
 	clocks := system.Clocks()
-	cfg := redis.Config{AnonymousPrincipal: p.AnonymousPrincipal, DatabaseCount: int(p.DatabaseCount), AdvertisedAddress: p.advertiseAddress, SentinelAddresses: p.SentinelAddresses}
+	cfg := redis.Config{AnonymousPrincipal: l.AnonymousPrincipal, DatabaseCount: int(l.DatabaseCount), AdvertisedAddress: l.advertiseAddress, SentinelAddresses: l.SentinelAddresses}
 	server := redis.New(cfg, node, clocks, logger)
 	go func() {
-		tcp.ServePort(p.listener, tcp.PortConfig{
-			AllowPlaintext: p.AllowPlaintext, AllowTLS12: p.AllowTLS12, AllowAnonymous: p.AnonymousPrincipal != "", AllowedNetworks: p.AllowedNetworks,
-			Proxies: p.tcpConfig.Proxies, MaxSockets: p.tcpConfig.MaxSockets, HandshakeTimeout: p.tcpConfig.HandshakeTimeout,
+		tcp.ServePort(l.listener, tcp.PortConfig{
+			AllowPlaintext: l.AllowPlaintext, AllowTLS12: l.AllowTLS12, AllowAnonymous: l.AnonymousPrincipal != "", AllowedNetworks: l.AllowedNetworks,
+			Proxies: l.tcpConfig.Proxies, MaxSockets: l.tcpConfig.MaxSockets, HandshakeTimeout: l.tcpConfig.HandshakeTimeout,
 		}, tcp.PortDeps{
-			Auth: p.authenticator, Clock: clocks.Mono, Serve: func(v *authn.GatewayConn) { server.Serve(v) }, FormatRejection: formatRedisRejection, OnSocketLimit: p.onConnectionLimit,
+			Auth: l.authenticator, Clock: clocks.Mono, Serve: func(v *authn.GatewayConn) { server.Serve(v) }, FormatRejection: formatRedisRejection, OnSocketLimit: l.onConnectionLimit,
 			AddCapacitySource: node.AddCapacitySource,
 		})
 		if ctx.Err() == nil {
 			host.addPermanentProblem(health.ListenerFailed, host.nodeID+" no longer accepts Redis connections", "restart it")
 		}
 	}()
-	logger.Info("listening for Redis clients", "address", p.listener.Addr().String(), "plain", p.AllowPlaintext, "anonymous", p.AnonymousPrincipal,
-		"advertise", p.advertiseAddress)
-	if warning := p.SecurityWarning(); warning != "" {
+	logger.Info("listening for Redis clients", "address", l.listener.Addr().String(), "plain", l.AllowPlaintext, "anonymous", l.AnonymousPrincipal,
+		"advertise", l.advertiseAddress)
+	if warning := l.SecurityWarning(); warning != "" {
 		logger.Warn(warning)
 	}
 	running, stopNode := context.WithCancel(context.WithoutCancel(ctx))
 	stop := sync.OnceFunc(func() {
-		p.listener.Close()
+		l.listener.Close()
 		server.Close()
 		stopNode()
 	})

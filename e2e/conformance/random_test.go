@@ -59,10 +59,10 @@ type programBatch struct {
 
 type firstEventTime struct{ timestamp atomic.Pointer[time.Time] }
 
-func (m *firstEventTime) recordNow() { m.timestamp.CompareAndSwap(nil, new(time.Now())) }
+func (f *firstEventTime) recordNow() { f.timestamp.CompareAndSwap(nil, new(time.Now())) }
 
-func (m *firstEventTime) isOlderThan(d time.Duration) bool {
-	at := m.timestamp.Load()
+func (f *firstEventTime) isOlderThan(d time.Duration) bool {
+	at := f.timestamp.Load()
 	return at != nil && time.Since(*at) >= d
 }
 

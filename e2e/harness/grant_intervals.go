@@ -30,7 +30,7 @@ type GrantIntervals struct {
 
 // HoldAndRecord monitors a grant for up to d and records how long it remained valid. Call it immediately after
 // acquiring the lock, and release the lock as soon as it returns.
-func (b *GrantIntervals) HoldAndRecord(holder string, g *client.Grant, d time.Duration) (held bool) {
+func (gi *GrantIntervals) HoldAndRecord(holder string, g *client.Grant, d time.Duration) (held bool) {
 	record := GrantInterval{Path: g.Path(), Client: holder, Token: g.Token(), Floor: g.Floor(), Begin: time.Now()}
 	until := g.HeldUntil()
 	release, poll := time.After(d), time.Tick(5*time.Millisecond)
@@ -52,28 +52,28 @@ func (b *GrantIntervals) HoldAndRecord(holder string, g *client.Grant, d time.Du
 	if !held && until.Before(record.End) {
 		record.End = until
 	}
-	b.Add(record)
+	gi.Add(record)
 	return held
 }
 
 // Add records an interval.
-func (b *GrantIntervals) Add(v GrantInterval) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.intervals = append(b.intervals, v)
+func (gi *GrantIntervals) Add(v GrantInterval) {
+	gi.mu.Lock()
+	defer gi.mu.Unlock()
+	gi.intervals = append(gi.intervals, v)
 }
 
 // All returns the intervals recorded so far.
-func (b *GrantIntervals) All() []GrantInterval {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.Clone(b.intervals)
+func (gi *GrantIntervals) All() []GrantInterval {
+	gi.mu.Lock()
+	defer gi.mu.Unlock()
+	return slices.Clone(gi.intervals)
 }
 
 // CheckMutualExclusion returns the first violation: two clients that considered one lock valid at the same time, a
 // token that was granted twice, or a later holder with a smaller token.
-func (b *GrantIntervals) CheckMutualExclusion() error {
-	all := b.All()
+func (gi *GrantIntervals) CheckMutualExclusion() error {
+	all := gi.All()
 	seen := map[client.Token]GrantInterval{}
 	for _, x := range all {
 		if y, twice := seen[x.Token]; twice {
@@ -100,7 +100,7 @@ func (b *GrantIntervals) CheckMutualExclusion() error {
 }
 
 // String describes the interval for a test's failure message.
-func (x GrantInterval) String() string {
-	return fmt.Sprintf("%s by %s with token %v floor %v from %s to %s", x.Path, x.Client, x.Token, x.Floor,
-		x.Begin.Format("15:04:05.000000"), x.End.Format("15:04:05.000000"))
+func (i GrantInterval) String() string {
+	return fmt.Sprintf("%s by %s with token %v floor %v from %s to %s", i.Path, i.Client, i.Token, i.Floor,
+		i.Begin.Format("15:04:05.000000"), i.End.Format("15:04:05.000000"))
 }

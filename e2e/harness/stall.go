@@ -33,7 +33,7 @@ func StartCPUStallMeter(t testing.TB) *CPUStallMeter {
 
 // TotalStall returns the total stall time so far. Other processes may have stalled just as long, but at
 // different times.
-func (p *CPUStallMeter) TotalStall() time.Duration { return time.Duration(p.stalledNanos.Load()) }
+func (m *CPUStallMeter) TotalStall() time.Duration { return time.Duration(m.stalledNanos.Load()) }
 
 // Eventually polls until condition returns true. It limits attempts rather than elapsed time to
 // tolerate a busy machine.

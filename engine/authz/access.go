@@ -19,12 +19,12 @@ type PrincipalAccess struct {
 type PathSpan struct{ From, To string }
 
 // PermissionsOf returns the permissions of a principal. A nil list has no rules.
-func (l *ACL) PermissionsOf(principal string) *PrincipalAccess {
-	if l == nil || len(l.Rules) == 0 {
+func (ac *ACL) PermissionsOf(principal string) *PrincipalAccess {
+	if ac == nil || len(ac.Rules) == 0 {
 		return nil
 	}
 	access := new(PrincipalAccess)
-	for _, r := range l.Rules {
+	for _, r := range ac.Rules {
 		if MatchesPattern(r.Principal, principal) {
 			access.rules = append(access.rules, r)
 		}
@@ -34,18 +34,18 @@ func (l *ACL) PermissionsOf(principal string) *PrincipalAccess {
 }
 
 // Allows reports whether the principal has permission v on path. v must be a single permission.
-func (o *PrincipalAccess) Allows(v Permissions, path string) bool {
-	_, may := o.GrantingRule(v, path)
+func (a *PrincipalAccess) Allows(v Permissions, path string) bool {
+	_, may := a.GrantingRule(v, path)
 	return may
 }
 
 // GrantingRule returns the rule that grants permission v on path. It returns the zero Rule and true if access
 // control is off.
-func (o *PrincipalAccess) GrantingRule(v Permissions, path string) (Rule, bool) {
-	if o == nil {
+func (a *PrincipalAccess) GrantingRule(v Permissions, path string) (Rule, bool) {
+	if a == nil {
 		return Rule{}, true
 	}
-	for _, r := range o.rules {
+	for _, r := range a.rules {
 		if r.Permissions.withImplied()&v != 0 && lockpath.Contains(r.Path, path) {
 			return r, true
 		}
@@ -54,27 +54,27 @@ func (o *PrincipalAccess) GrantingRule(v Permissions, path string) (Rule, bool) 
 }
 
 // HasAnyPermission reports whether the principal has at least one permission on any path.
-func (o *PrincipalAccess) HasAnyPermission() bool { return o == nil || len(o.rules) > 0 }
+func (a *PrincipalAccess) HasAnyPermission() bool { return a == nil || len(a.rules) > 0 }
 
 // IsOperator reports whether the principal may change members, permissions and quotas.
-func (o *PrincipalAccess) IsOperator() bool { return o.Allows(Admin, lockpath.Root) }
+func (a *PrincipalAccess) IsOperator() bool { return a.Allows(Admin, lockpath.Root) }
 
 // Rules returns the rules that apply to the principal.
-func (o *PrincipalAccess) Rules() []Rule {
-	if o == nil {
+func (a *PrincipalAccess) Rules() []Rule {
+	if a == nil {
 		return nil
 	}
-	return slices.Clone(o.rules)
+	return slices.Clone(a.rules)
 }
 
 // ReadableSpans returns the sorted path ranges under prefix that the principal can read.
-func (o *PrincipalAccess) ReadableSpans(prefix string) []PathSpan {
+func (a *PrincipalAccess) ReadableSpans(prefix string) []PathSpan {
 	below := SubtreeSpans(prefix)
-	if o == nil {
+	if a == nil {
 		return below
 	}
 	var both []PathSpan
-	for _, s := range o.readableSpans {
+	for _, s := range a.readableSpans {
 		for _, t := range below {
 			if from, to := max(s.From, t.From), min(s.To, t.To); from < to {
 				both = append(both, PathSpan{from, to})

@@ -46,16 +46,16 @@ func (r Rule) String() string {
 }
 
 // Sort puts the rules, quotas and revocations in canonical order.
-func (l *ACL) Sort() {
-	slices.SortFunc(l.Rules, Rule.compare)
-	slices.SortFunc(l.Quotas, Quota.compare)
-	slices.SortFunc(l.Revoked, Revocation.compare)
+func (ac *ACL) Sort() {
+	slices.SortFunc(ac.Rules, Rule.compare)
+	slices.SortFunc(ac.Quotas, Quota.compare)
+	slices.SortFunc(ac.Revoked, Revocation.compare)
 }
 
 // WithChange returns the result of applying change. The rules and quotas in change
 // replace the existing ones, while revocations and password updates are applied incrementally.
-func (l *ACL) WithChange(change *ACL) (after ACL, err error) {
-	after = ACL{Rules: change.Rules, Quotas: change.Quotas, Revoked: l.Revoked, Passwords: slices.Clone(l.Passwords)}
+func (ac *ACL) WithChange(change *ACL) (after ACL, err error) {
+	after = ACL{Rules: change.Rules, Quotas: change.Quotas, Revoked: ac.Revoked, Passwords: slices.Clone(ac.Passwords)}
 	for i := range change.Passwords {
 		if err := after.changePassword(&change.Passwords[i]); err != nil {
 			return ACL{}, err
@@ -74,17 +74,17 @@ func MatchesPattern(pattern, principal string) bool {
 }
 
 // Validate checks the ACL. It calls checkName to validate each principal name.
-func (l *ACL) Validate(checkName func(string) error) error {
-	return cmp.Or(l.checkRules(checkName), l.checkQuotas(checkName), l.checkRevocations(checkName),
-		l.checkPasswords(checkName))
+func (ac *ACL) Validate(checkName func(string) error) error {
+	return cmp.Or(ac.checkRules(checkName), ac.checkQuotas(checkName), ac.checkRevocations(checkName),
+		ac.checkPasswords(checkName))
 }
 
-func (l *ACL) checkRules(checkName func(string) error) error {
-	if len(l.Rules) > MaxEntries {
+func (ac *ACL) checkRules(checkName func(string) error) error {
+	if len(ac.Rules) > MaxEntries {
 		return fmt.Errorf("too many ACL rules (%d, maximum %d): use patterns for principals that have the same permissions",
-			len(l.Rules), MaxEntries)
+			len(ac.Rules), MaxEntries)
 	}
-	for i, r := range l.Rules {
+	for i, r := range ac.Rules {
 		if err := checkPattern(r.Principal, checkName); err != nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func (l *ACL) checkRules(checkName func(string) error) error {
 		if i == 0 {
 			continue
 		}
-		switch c := l.Rules[i-1].compare(r); {
+		switch c := ac.Rules[i-1].compare(r); {
 		case c == 0:
 			return fmt.Errorf("duplicate rules for %q on %s: combine them into one rule", r.Principal, r.Path)
 		case c > 0:
@@ -121,14 +121,14 @@ func checkPattern(pattern string, checkName func(string) error) error {
 type RedundantRule struct{ Rule, CoveredBy Rule }
 
 // RedundantRules returns the rules that can be removed without changing any permissions.
-func (l *ACL) RedundantRules() (idle []RedundantRule) {
-	for _, r := range l.Rules {
-		i := slices.IndexFunc(l.Rules, func(by Rule) bool {
+func (ac *ACL) RedundantRules() (idle []RedundantRule) {
+	for _, r := range ac.Rules {
+		i := slices.IndexFunc(ac.Rules, func(by Rule) bool {
 			return by != r && patternIncludes(by.Principal, r.Principal) && lockpath.Contains(by.Path, r.Path) &&
 				r.Permissions.withImplied()&^by.Permissions.withImplied() == 0
 		})
 		if i >= 0 {
-			idle = append(idle, RedundantRule{Rule: r, CoveredBy: l.Rules[i]})
+			idle = append(idle, RedundantRule{Rule: r, CoveredBy: ac.Rules[i]})
 		}
 	}
 	return idle
@@ -141,12 +141,12 @@ func patternIncludes(pattern, other string) bool {
 }
 
 // EntriesFor returns the rules and quotas that apply to principal.
-func (l *ACL) EntriesFor(principal string) ACL {
+func (ac *ACL) EntriesFor(principal string) ACL {
 	return ACL{
-		Rules: l.PermissionsOf(principal).Rules(),
-		Quotas: slices.DeleteFunc(slices.Clone(l.Quotas), func(q Quota) bool {
+		Rules: ac.PermissionsOf(principal).Rules(),
+		Quotas: slices.DeleteFunc(slices.Clone(ac.Quotas), func(q Quota) bool {
 			if q.Namespace != "" {
-				return !l.PermissionsOf(principal).Allows(Read, q.Namespace)
+				return !ac.PermissionsOf(principal).Allows(Read, q.Namespace)
 			}
 			return !MatchesPattern(q.Principal, principal)
 		}),
@@ -154,6 +154,6 @@ func (l *ACL) EntriesFor(principal string) ACL {
 }
 
 // HasOperator reports whether any principal is an operator.
-func (l *ACL) HasOperator() bool {
-	return slices.ContainsFunc(l.Rules, func(r Rule) bool { return r.Path == lockpath.Root && r.Permissions&Admin != 0 })
+func (ac *ACL) HasOperator() bool {
+	return slices.ContainsFunc(ac.Rules, func(r Rule) bool { return r.Path == lockpath.Root && r.Permissions&Admin != 0 })
 }

@@ -68,10 +68,10 @@ func (p *Password) UsableFrom(address string) bool {
 }
 
 // FindPassword returns the password with the given ID, or nil if there is none. l may be nil.
-func (l *ACL) FindPassword(id string) *Password {
-	if l != nil {
-		if i, found := findPassword(l.Passwords, id); found {
-			return &l.Passwords[i]
+func (ac *ACL) FindPassword(id string) *Password {
+	if ac != nil {
+		if i, found := findPassword(ac.Passwords, id); found {
+			return &ac.Passwords[i]
 		}
 	}
 	return nil
@@ -86,36 +86,36 @@ func (p *Password) credential() Credential {
 }
 
 // changePassword applies an update in place.
-func (l *ACL) changePassword(c *Password) error {
-	switch i, found := findPassword(l.Passwords, c.ID); {
+func (ac *ACL) changePassword(c *Password) error {
+	switch i, found := findPassword(ac.Passwords, c.ID); {
 	case c.hasHash():
-		return l.issuePassword(c)
+		return ac.issuePassword(c)
 	case !found:
 		return fmt.Errorf("password %s not found: run `lockstep passwords` to list password IDs", c.ID)
 	case c.Revoke:
-		l.AddRevocations(Revocation{Principal: l.Passwords[i].Principal, Password: c.ID})
+		ac.AddRevocations(Revocation{Principal: ac.Passwords[i].Principal, Password: c.ID})
 	default:
-		l.Passwords[i].Expires, l.Passwords[i].Networks = c.Expires, c.Networks
+		ac.Passwords[i].Expires, ac.Passwords[i].Networks = c.Expires, c.Networks
 	}
 	return nil
 }
 
-func (l *ACL) issuePassword(p *Password) error {
-	i, found := findPassword(l.Passwords, p.ID)
-	by, revoked := l.FindRevocation(p.credential())
+func (ac *ACL) issuePassword(p *Password) error {
+	i, found := findPassword(ac.Passwords, p.ID)
+	by, revoked := ac.FindRevocation(p.credential())
 	switch {
 	case revoked && by.Password != "":
 		return fmt.Errorf("password %s is permanently revoked: generate a new one", p.ID)
 	case revoked:
 		return fmt.Errorf("password %s predates the revocation of %q: check your clock and generate a new one", p.ID, by.Principal)
-	case found && (l.Passwords[i].Hash != p.Hash || l.Passwords[i].Principal != p.Principal):
+	case found && (ac.Passwords[i].Hash != p.Hash || ac.Passwords[i].Principal != p.Principal):
 		return fmt.Errorf("password %s already exists with a different secret or principal: generate a password with a new ID", p.ID)
 	case found:
-		l.Passwords[i].mergeStricterLimits(p)
-	case len(l.Passwords) >= MaxEntries:
-		return fmt.Errorf("the limit of %d passwords has been reached: revoke expired or unused passwords", len(l.Passwords))
+		ac.Passwords[i].mergeStricterLimits(p)
+	case len(ac.Passwords) >= MaxEntries:
+		return fmt.Errorf("the limit of %d passwords has been reached: revoke expired or unused passwords", len(ac.Passwords))
 	default:
-		l.Passwords = slices.Insert(l.Passwords, i, *p)
+		ac.Passwords = slices.Insert(ac.Passwords, i, *p)
 	}
 	return nil
 }
@@ -154,20 +154,20 @@ func isNetworkCovered(network string, list []string) bool {
 
 // HasOnlyCompletePasswords reports whether every password is a complete entry rather than an update. This must be true
 // for a stored list.
-func (l *ACL) HasOnlyCompletePasswords() bool {
-	return !slices.ContainsFunc(l.Passwords, func(p Password) bool { return !p.hasHash() })
+func (ac *ACL) HasOnlyCompletePasswords() bool {
+	return !slices.ContainsFunc(ac.Passwords, func(p Password) bool { return !p.hasHash() })
 }
 
-func (l *ACL) checkPasswords(checkName func(string) error) error {
-	if len(l.Passwords) > MaxEntries {
-		return fmt.Errorf("too many passwords: %d (maximum %d)", len(l.Passwords), MaxEntries)
+func (ac *ACL) checkPasswords(checkName func(string) error) error {
+	if len(ac.Passwords) > MaxEntries {
+		return fmt.Errorf("too many passwords: %d (maximum %d)", len(ac.Passwords), MaxEntries)
 	}
-	for i := range l.Passwords {
-		p := &l.Passwords[i]
+	for i := range ac.Passwords {
+		p := &ac.Passwords[i]
 		if err := cmp.Or(checkName(p.Principal), checkPasswordID(p.ID), p.validate(), p.checkLimits()); err != nil {
 			return err
 		}
-		if i > 0 && l.Passwords[i-1].ID >= p.ID {
+		if i > 0 && ac.Passwords[i-1].ID >= p.ID {
 			return fmt.Errorf("password %s is listed twice or out of order", p.ID)
 		}
 	}

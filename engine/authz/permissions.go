@@ -28,30 +28,30 @@ const (
 var permissionNames = [...]string{"read", "acquire", "value", "force", "admin"}
 
 // Valid reports whether the set is non-empty and contains only known permissions.
-func (v Permissions) Valid() bool { return v != 0 && v&^allPermissions == 0 }
+func (p Permissions) Valid() bool { return p != 0 && p&^allPermissions == 0 }
 
 // withImplied returns v plus the permissions that it implies.
-func (v Permissions) withImplied() Permissions {
+func (p Permissions) withImplied() Permissions {
 	switch {
-	case v&Admin != 0:
+	case p&Admin != 0:
 		return allPermissions
-	case v != 0:
-		return v | Read
+	case p != 0:
+		return p | Read
 	default:
 		return 0
 	}
 }
 
 // String returns the permission names, separated by commas.
-func (v Permissions) String() string {
+func (p Permissions) String() string {
 	var names []string
 	for i, name := range permissionNames {
-		if v&(1<<i) != 0 {
+		if p&(1<<i) != 0 {
 			names = append(names, name)
 		}
 	}
-	if v&^allPermissions != 0 {
-		names = append(names, fmt.Sprintf("unknown(%d)", uint8(v&^allPermissions)))
+	if p&^allPermissions != 0 {
+		names = append(names, fmt.Sprintf("unknown(%d)", uint8(p&^allPermissions)))
 	}
 	return strings.Join(names, ",")
 }

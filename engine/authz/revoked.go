@@ -102,9 +102,9 @@ func NewRevocationIndex(revocations []Revocation) RevocationIndex {
 }
 
 // FindRevocation returns an entry that revokes a credential, if there is one.
-func (x RevocationIndex) FindRevocation(c Credential) (by Revocation, revoked bool) {
+func (i RevocationIndex) FindRevocation(c Credential) (by Revocation, revoked bool) {
 	for _, key := range [...]string{cmp.Or(c.Serial, c.PasswordID), strings.ToLower(c.Principal), "*"} {
-		if by, revoked := findRevocation(x[key], c); revoked {
+		if by, revoked := findRevocation(i[key], c); revoked {
 			return by, true
 		}
 	}
@@ -112,8 +112,8 @@ func (x RevocationIndex) FindRevocation(c Credential) (by Revocation, revoked bo
 }
 
 // FindRevocation is like RevocationIndex.FindRevocation, but scans the whole list.
-func (l *ACL) FindRevocation(c Credential) (by Revocation, revoked bool) {
-	return findRevocation(l.Revoked, c)
+func (ac *ACL) FindRevocation(c Credential) (by Revocation, revoked bool) {
+	return findRevocation(ac.Revoked, c)
 }
 
 func findRevocation(in []Revocation, c Credential) (by Revocation, revoked bool) {
@@ -126,26 +126,26 @@ func findRevocation(in []Revocation, c Credential) (by Revocation, revoked bool)
 }
 
 // UnlistedRevocations returns the revocations that are not yet in the list. l may be nil.
-func (l *ACL) UnlistedRevocations(revocations []Revocation) []Revocation {
-	if l == nil {
+func (ac *ACL) UnlistedRevocations(revocations []Revocation) []Revocation {
+	if ac == nil {
 		return revocations
 	}
 	return slices.DeleteFunc(slices.Clone(revocations), func(r Revocation) bool {
-		i, found := slices.BinarySearchFunc(l.Revoked, r, Revocation.compare)
-		return found && l.Revoked[i].IssuedBefore >= r.IssuedBefore
+		i, found := slices.BinarySearchFunc(ac.Revoked, r, Revocation.compare)
+		return found && ac.Revoked[i].IssuedBefore >= r.IssuedBefore
 	})
 }
 
 // AddRevocations adds revocations and replaces the affected passwords with tombstones, which prevents them
 // from being reissued with a later date. It does not modify the list's existing slices.
-func (l *ACL) AddRevocations(revocations ...Revocation) {
-	added := l.UnlistedRevocations(revocations)
+func (ac *ACL) AddRevocations(revocations ...Revocation) {
+	added := ac.UnlistedRevocations(revocations)
 	if len(added) == 0 {
 		return
 	}
-	all, index := slices.Concat(l.Revoked, added), NewRevocationIndex(added)
+	all, index := slices.Concat(ac.Revoked, added), NewRevocationIndex(added)
 	var kept []Password
-	for _, p := range l.Passwords {
+	for _, p := range ac.Passwords {
 		if _, revoked := index.FindRevocation(p.credential()); revoked {
 			all = append(all, Revocation{Principal: p.Principal, Password: p.ID})
 		} else {
@@ -153,24 +153,24 @@ func (l *ACL) AddRevocations(revocations ...Revocation) {
 		}
 	}
 	slices.SortFunc(all, func(a, b Revocation) int { return cmp.Or(a.compare(b), cmp.Compare(b.IssuedBefore, a.IssuedBefore)) })
-	l.Revoked = slices.CompactFunc(all, func(a, b Revocation) bool { return a.compare(b) == 0 })
-	l.Passwords = kept
+	ac.Revoked = slices.CompactFunc(all, func(a, b Revocation) bool { return a.compare(b) == 0 })
+	ac.Passwords = kept
 }
 
 // RevocationUsage returns the number of entries that count toward MaxRevokedIDs and MaxRevokedNames.
-func (l *ACL) RevocationUsage() (ids, names int) {
-	for _, r := range l.Revoked {
+func (ac *ACL) RevocationUsage() (ids, names int) {
+	for _, r := range ac.Revoked {
 		if r.IssuedBefore == 0 {
 			ids++
 		} else if r.Principal != "*" && r.Principal != nodePrincipalPrefix+"*" {
 			names++
 		}
 	}
-	return ids + len(l.Passwords), names
+	return ids + len(ac.Passwords), names
 }
 
-func (l *ACL) checkRevocationLimits() error {
-	switch ids, names := l.RevocationUsage(); {
+func (ac *ACL) checkRevocationLimits() error {
+	switch ids, names := ac.RevocationUsage(); {
 	case ids > MaxRevokedIDs:
 		return fmt.Errorf("reached the limit of %d passwords and revoked serial numbers: use certificates and revoke by name", MaxRevokedIDs)
 	case names > MaxRevokedNames:
@@ -184,12 +184,12 @@ func TrimSubjectPrefix(name string) string {
 	return subjectFieldPrefix.ReplaceAllString(strings.TrimSpace(name), "")
 }
 
-func (l *ACL) checkRevocations(checkName func(string) error) error {
-	for i, r := range l.Revoked {
+func (ac *ACL) checkRevocations(checkName func(string) error) error {
+	for i, r := range ac.Revoked {
 		if err := cmp.Or(checkName(r.Principal), r.validate(checkName)); err != nil {
 			return err
 		}
-		if i > 0 && l.Revoked[i-1].compare(r) >= 0 {
+		if i > 0 && ac.Revoked[i-1].compare(r) >= 0 {
 			return fmt.Errorf("the revocation for %q is listed twice or out of order", r.Principal+r.Serial)
 		}
 	}

@@ -87,13 +87,13 @@ func (c *apiCall) decodeRequest(in *rawRequest, m proto.Message, maxBytes int64)
 }
 
 // countValues returns an upper bound on the number of fields and list elements in the request.
-func (in *rawRequest) countValues(m proto.Message) (n int) {
-	if !in.isJSON {
-		return transport.CountProtoValues(in.data, m.ProtoReflect().Descriptor())
+func (r *rawRequest) countValues(m proto.Message) (n int) {
+	if !r.isJSON {
+		return transport.CountProtoValues(r.data, m.ProtoReflect().Descriptor())
 	}
 	quoted := false
-	for i := 0; i < len(in.data); i++ {
-		switch b := in.data[i]; {
+	for i := 0; i < len(r.data); i++ {
+		switch b := r.data[i]; {
 		case b == '"':
 			quoted = !quoted
 		case b == '\\':
@@ -107,14 +107,14 @@ func (in *rawRequest) countValues(m proto.Message) (n int) {
 
 // decode unmarshals the body into m. It rejects unknown fields so that a misspelled condition is not
 // silently ignored.
-func (in *rawRequest) decode(m proto.Message) (err error) {
-	if len(in.data) == 0 {
+func (r *rawRequest) decode(m proto.Message) (err error) {
+	if len(r.data) == 0 {
 		return nil
 	}
-	if in.isJSON {
-		err = protojson.Unmarshal(in.data, m)
+	if r.isJSON {
+		err = protojson.Unmarshal(r.data, m)
 	} else {
-		err = transport.DecodeMessage(in.data, m)
+		err = transport.DecodeMessage(r.data, m)
 		if err == nil && hasUnknownFields(m) {
 			return invalidf("request contains an unknown field: the client may be newer than this node")
 		}

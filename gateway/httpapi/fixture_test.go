@@ -58,19 +58,19 @@ func withFixture(t *testing.T, f func(t *testing.T, b *fixture)) {
 	})
 }
 
-func (b *fixture) startServer(node string) {
-	b.servers[node] = New(Config{AllowedOrigins: []string{allowedOrigin}}, b.Node(node), clock, slog.New(slog.NewTextHandler(b, nil)))
+func (f *fixture) startServer(node string) {
+	f.servers[node] = New(Config{AllowedOrigins: []string{allowedOrigin}}, f.Node(node), clock, slog.New(slog.NewTextHandler(f, nil)))
 }
 
 // Write captures the Server's error logs.
-func (b *fixture) Write(line []byte) (int, error) {
-	b.t.Errorf("%s", line)
+func (f *fixture) Write(line []byte) (int, error) {
+	f.t.Errorf("%s", line)
 	return len(line), nil
 }
 
-func (b *fixture) crashNode(node string) {
-	b.servers[node].Close()
-	b.Crash(node)
+func (f *fixture) crashNode(node string) {
+	f.servers[node].Close()
+	f.Crash(node)
 }
 
 // pipeConn is a connection with an optional client certificate.
@@ -104,30 +104,30 @@ type testClient struct {
 	header http.Header
 }
 
-func (b *fixture) newClient(principal, node string) testClient {
-	s := b.servers[node]
-	return testClient{t: b.t, header: http.Header{}, Client: &http.Client{Transport: &http.Transport{
+func (f *fixture) newClient(principal, node string) testClient {
+	s := f.servers[node]
+	return testClient{t: f.t, header: http.Header{}, Client: &http.Client{Transport: &http.Transport{
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return dialServer(s, principal), nil },
 	}}}
 }
 
-func (u testClient) withHTTP2() testClient {
+func (c testClient) withHTTP2() testClient {
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
-	u.Transport.(*http.Transport).Protocols = protocols
-	return u
+	c.Transport.(*http.Transport).Protocols = protocols
+	return c
 }
 
-func (u testClient) withHeader(name, value string) testClient {
-	u.header = u.header.Clone()
-	u.header.Add(name, value)
-	return u
+func (c testClient) withHeader(name, value string) testClient {
+	c.header = c.header.Clone()
+	c.header.Add(name, value)
+	return c
 }
 
 // withTimeout returns a client that disconnects if it gets no response within d.
-func (u testClient) withTimeout(d time.Duration) testClient {
-	u.Client = &http.Client{Transport: u.Transport, Timeout: d}
-	return u
+func (c testClient) withTimeout(d time.Duration) testClient {
+	c.Client = &http.Client{Transport: c.Transport, Timeout: d}
+	return c
 }
 
 // testResponse is an HTTP response. Its outcome is "200" on success, the status code and reason on failure,
@@ -153,13 +153,13 @@ func (r testResponse) jsonField(path ...any) string {
 	return fmt.Sprint(v)
 }
 
-func (u testClient) send(verb, path string, body io.Reader) testResponse {
-	request, err := http.NewRequestWithContext(u.t.Context(), verb, "http://node"+path, body)
-	if !assert.NoError(u.t, err) {
+func (c testClient) send(verb, path string, body io.Reader) testResponse {
+	request, err := http.NewRequestWithContext(c.t.Context(), verb, "http://node"+path, body)
+	if !assert.NoError(c.t, err) {
 		return testResponse{}
 	}
-	request.Header = u.header.Clone()
-	response, err := u.Do(request)
+	request.Header = c.header.Clone()
+	response, err := c.Do(request)
 	if err != nil {
 		return testResponse{outcome: "none", body: err.Error()}
 	}
@@ -169,40 +169,40 @@ func (u testClient) send(verb, path string, body io.Reader) testResponse {
 }
 
 // post calls a method such as "Lease/Acquire".
-func (u testClient) post(method, format string, args ...any) testResponse {
+func (c testClient) post(method, format string, args ...any) testResponse {
 	path := "/lockstep.v1." + strings.Replace(method, "/", "Service/", 1)
-	return u.send(http.MethodPost, path, strings.NewReader(fmt.Sprintf(format, args...)))
+	return c.send(http.MethodPost, path, strings.NewReader(fmt.Sprintf(format, args...)))
 }
 
-func (u testClient) mustPost(outcome, method, format string, args ...any) testResponse {
-	u.t.Helper()
-	r := u.post(method, format, args...)
-	require.Equal(u.t, outcome, r.outcome, r.body)
+func (c testClient) mustPost(outcome, method, format string, args ...any) testResponse {
+	c.t.Helper()
+	r := c.post(method, format, args...)
+	require.Equal(c.t, outcome, r.outcome, r.body)
 	return r
 }
 
 // postAsync sends a request in the background and returns once the server has received it.
-func (u testClient) postAsync(method, format string, args ...any) <-chan testResponse {
+func (c testClient) postAsync(method, format string, args ...any) <-chan testResponse {
 	done := make(chan testResponse, 1)
-	go func() { done <- u.post(method, format, args...) }()
+	go func() { done <- c.post(method, format, args...) }()
 	clock.Sleep(100 * time.Millisecond)
 	return done
 }
 
 // openSession returns a client for a new session, the session ID and a function that builds the request
 // header for a sequence number.
-func (u testClient) openSession() (_ testClient, id string, header func(sequence int) string) {
-	u.t.Helper()
-	r := u.mustPost("200", "Session/OpenSession", `{"secret":%q,"ttlNs":10e9,"graceNs":1e9}`, rand.Text()[:24])
+func (c testClient) openSession() (_ testClient, id string, header func(sequence int) string) {
+	c.t.Helper()
+	r := c.mustPost("200", "Session/OpenSession", `{"secret":%q,"ttlNs":10e9,"graceNs":1e9}`, rand.Text()[:24])
 	id = r.jsonField("sessionOpened", "session")
-	return u.withHeader(sessionHeader, r.header.Get(sessionHeader)), id, func(sequence int) string {
+	return c.withHeader(sessionHeader, r.header.Get(sessionHeader)), id, func(sequence int) string {
 		return fmt.Sprintf(`"header":{"session":%s,"sequence":%d}`, id, sequence)
 	}
 }
 
 // setUpACL makes "root" the operator, and lets "a" and "b" acquire locks and write values under /open.
-func (b *fixture) setUpACL(quotas string) {
-	root, _, header := b.newClient("root", b.AwaitLeader()).openSession()
+func (f *fixture) setUpACL(quotas string) {
+	root, _, header := f.newClient("root", f.AwaitLeader()).openSession()
 	root.mustPost("200", "Cluster/SetACL", `{%s,"acl":{"quotas":[%s],"rules":[{"principal":"root","path":"/","permissions":16},
 		{"principal":"a","path":"/open","permissions":6},{"principal":"b","path":"/open","permissions":6}]}}`, header(1), quotas)
 	clock.Sleep(time.Second)

@@ -66,7 +66,7 @@ func shortProtoName(d protoreflect.Descriptor) string {
 
 func schemaRef(name string) jsonObject { return jsonObject{"$ref": "#/components/schemas/" + name} }
 
-func (d openAPIBuilder) describeMethod(m protoreflect.MethodDescriptor) jsonObject {
+func (a openAPIBuilder) describeMethod(m protoreflect.MethodDescriptor) jsonObject {
 	media, header := "application/json", sessionHeader
 	text := jsonObject{"type": "string"}
 	if m.IsStreamingServer() {
@@ -77,11 +77,11 @@ func (d openAPIBuilder) describeMethod(m protoreflect.MethodDescriptor) jsonObje
 	}
 	return jsonObject{
 		"operationId": strings.ReplaceAll(shortProtoName(m), ".", "_"), "summary": m.Name(), "tags": []string{shortProtoName(m.Parent())},
-		"description": cmp.Or(d.commentsByName[shortProtoName(m)], d.commentsByName[shortProtoName(m.Input())]),
+		"description": cmp.Or(a.commentsByName[shortProtoName(m)], a.commentsByName[shortProtoName(m.Input())]),
 		"parameters":  []jsonObject{{"name": header, "in": "header", "schema": text}},
-		"requestBody": jsonObject{"required": true, "content": jsonObject{media: jsonObject{"schema": d.addMessageSchema(m.Input())}}},
+		"requestBody": jsonObject{"required": true, "content": jsonObject{media: jsonObject{"schema": a.addMessageSchema(m.Input())}}},
 		"responses": jsonObject{
-			"200": jsonObject{"description": "Successful response.", "content": jsonObject{media: jsonObject{"schema": d.addMessageSchema(m.Output())}}},
+			"200": jsonObject{"description": "Successful response.", "content": jsonObject{media: jsonObject{"schema": a.addMessageSchema(m.Output())}}},
 			"default": jsonObject{
 				"description": "Error response.", "headers": jsonObject{reasonHeader: jsonObject{"schema": text}},
 				"content": jsonObject{"application/json": jsonObject{"schema": schemaRef("Error")}},
@@ -91,19 +91,19 @@ func (d openAPIBuilder) describeMethod(m protoreflect.MethodDescriptor) jsonObje
 }
 
 // addMessageSchema adds the schema of a message and returns a reference to it.
-func (d openAPIBuilder) addMessageSchema(m protoreflect.MessageDescriptor) jsonObject {
-	if d.schemasByName[shortProtoName(m)] != nil {
+func (a openAPIBuilder) addMessageSchema(m protoreflect.MessageDescriptor) jsonObject {
+	if a.schemasByName[shortProtoName(m)] != nil {
 		return schemaRef(shortProtoName(m))
 	}
 	properties := jsonObject{}
-	d.schemasByName[shortProtoName(m)] = jsonObject{"type": "object", "description": d.commentsByName[shortProtoName(m)], "properties": properties}
+	a.schemasByName[shortProtoName(m)] = jsonObject{"type": "object", "description": a.commentsByName[shortProtoName(m)], "properties": properties}
 	for i := range m.Fields().Len() {
 		f := m.Fields().Get(i)
-		schema := d.fieldSchema(f)
+		schema := a.fieldSchema(f)
 		if f.IsList() {
 			schema = jsonObject{"type": "array", "items": schema}
 		}
-		if comment := d.commentsByName[shortProtoName(f)]; comment != "" && schema["$ref"] == nil {
+		if comment := a.commentsByName[shortProtoName(f)]; comment != "" && schema["$ref"] == nil {
 			schema["description"] = comment
 		}
 		properties[f.JSONName()] = schema
@@ -111,10 +111,10 @@ func (d openAPIBuilder) addMessageSchema(m protoreflect.MessageDescriptor) jsonO
 	return schemaRef(shortProtoName(m))
 }
 
-func (d openAPIBuilder) fieldSchema(f protoreflect.FieldDescriptor) jsonObject {
+func (a openAPIBuilder) fieldSchema(f protoreflect.FieldDescriptor) jsonObject {
 	switch kind := f.Kind().String(); {
 	case kind == "message":
-		return d.addMessageSchema(f.Message())
+		return a.addMessageSchema(f.Message())
 	case kind == "enum":
 		return jsonObject{"type": "string", "enum": enumValueNames(f.Enum())}
 	case kind == "bool":

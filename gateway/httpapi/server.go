@@ -334,17 +334,17 @@ type chanListener struct {
 	closeOnce sync.Once
 }
 
-func (d *chanListener) Accept() (net.Conn, error) {
+func (l *chanListener) Accept() (net.Conn, error) {
 	select {
-	case conn := <-d.conns:
+	case conn := <-l.conns:
 		return conn, nil
-	case <-d.closedCh:
+	case <-l.closedCh:
 		return nil, net.ErrClosed
 	}
 }
 
-func (d *chanListener) Close() error {
-	d.closeOnce.Do(func() { close(d.closedCh) })
+func (l *chanListener) Close() error {
+	l.closeOnce.Do(func() { close(l.closedCh) })
 	return nil
 }
 

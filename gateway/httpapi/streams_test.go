@@ -37,8 +37,8 @@ func readUntilConfirmed(t *testing.T, stream *connect.ServerStreamForClient[lock
 	return ended
 }
 
-func (u testClient) openWatch(set *lockstepv1.WatchSet) *connect.ServerStreamForClient[lockstepv1.WatchFrame] {
-	return openStream[lockstepv1.WatchFrame](u, "LockService/Watch", set, connect.WithProtoJSON())
+func (c testClient) openWatch(set *lockstepv1.WatchSet) *connect.ServerStreamForClient[lockstepv1.WatchFrame] {
+	return openStream[lockstepv1.WatchFrame](c, "LockService/Watch", set, connect.WithProtoJSON())
 }
 
 func TestInvalidWatchSetsAreRejected(t *testing.T) {

@@ -11,15 +11,15 @@ import (
 )
 
 // mustSendTerraform sends a Terraform request with the given lock ID. If id is empty, it omits the body.
-func (u testClient) mustSendTerraform(outcome, verb, id string) testResponse {
-	u.t.Helper()
+func (c testClient) mustSendTerraform(outcome, verb, id string) testResponse {
+	c.t.Helper()
 	body := ""
 	if id != "" {
 		body = fmt.Sprintf(`{"ID":%q,"Operation":"OperationTypeApply","Info":"","Who":"ci@runner","Version":"1.11.5",`+
 			`"Created":"2026-12-28T01:02:03.456789Z","Path":""}`, id)
 	}
-	r := u.withHeader("Content-Type", "application/json").send(verb, "/open/prod", strings.NewReader(body))
-	require.Equal(u.t, outcome, r.outcome, r.body)
+	r := c.withHeader("Content-Type", "application/json").send(verb, "/open/prod", strings.NewReader(body))
+	require.Equal(c.t, outcome, r.outcome, r.body)
 	return r
 }
 

@@ -41,14 +41,14 @@ type pendingCharges struct {
 }
 
 // addCPUCredit adds the CPU credit for a completed request to the leader.
-func (d *pendingCharges) addCPUCredit(keys int) {
-	d.cpuDebt = max(d.cpuDebt-cpuCreditPerKey*time.Duration(max(1, keys)), -maxCPUCredit)
+func (c *pendingCharges) addCPUCredit(keys int) {
+	c.cpuDebt = max(c.cpuDebt-cpuCreditPerKey*time.Duration(max(1, keys)), -maxCPUCredit)
 }
 
 // takeCPUDebt returns and clears the CPU time that the connection owes, if that is at least threshold. Otherwise it returns 0.
-func (d *pendingCharges) takeCPUDebt(threshold time.Duration) (work time.Duration) {
-	if d.cpuDebt >= threshold {
-		work, d.cpuDebt = d.cpuDebt, 0
+func (c *pendingCharges) takeCPUDebt(threshold time.Duration) (work time.Duration) {
+	if c.cpuDebt >= threshold {
+		work, c.cpuDebt = c.cpuDebt, 0
 	}
 	return work
 }

@@ -44,25 +44,25 @@ type commandGenerator struct {
 	templates []string
 }
 
-func (d commandGenerator) expandTemplate(form string) string {
-	return keyOrValuePattern.ReplaceAllStringFunc(choicePattern.ReplaceAllStringFunc(form, d.pickAlternative), func(word string) string {
-		return d.pickAlternative(map[string]string{"K": "<a|b|c>", "V": `<a|b|value|"">`}[word])
+func (g commandGenerator) expandTemplate(form string) string {
+	return keyOrValuePattern.ReplaceAllStringFunc(choicePattern.ReplaceAllStringFunc(form, g.pickAlternative), func(word string) string {
+		return g.pickAlternative(map[string]string{"K": "<a|b|c>", "V": `<a|b|value|"">`}[word])
 	})
 }
 
-func (d commandGenerator) pickAlternative(among string) string {
+func (g commandGenerator) pickAlternative(among string) string {
 	all := strings.Split(among[1:len(among)-1], "|")
-	return all[d.IntN(len(all))]
+	return all[g.IntN(len(all))]
 }
 
-func (d commandGenerator) generateCommands() (all []string) {
-	for range 1 + d.IntN(8) {
-		all = append(all, d.expandTemplate(d.templates[d.IntN(len(d.templates))]))
+func (g commandGenerator) generateCommands() (all []string) {
+	for range 1 + g.IntN(8) {
+		all = append(all, g.expandTemplate(g.templates[g.IntN(len(g.templates))]))
 	}
-	if d.IntN(4) == 0 {
+	if g.IntN(4) == 0 {
 		// Avoid no-op writes, which also abort the transaction in Redis.
-		begin := []string{d.expandTemplate("WATCH K K"), d.expandTemplate("<PING|UNWATCH|DEL K|SETNX K V|PERSIST K|EXEC|DISCARD>"), "MULTI"}
-		all = append(append(begin, all...), d.expandTemplate("<EXEC|EXEC|EXEC|DISCARD>"))
+		begin := []string{g.expandTemplate("WATCH K K"), g.expandTemplate("<PING|UNWATCH|DEL K|SETNX K V|PERSIST K|EXEC|DISCARD>"), "MULTI"}
+		all = append(append(begin, all...), g.expandTemplate("<EXEC|EXEC|EXEC|DISCARD>"))
 	}
 	return all
 }

@@ -73,52 +73,52 @@ func withCluster(t *testing.T, cfg nodestest.Config, f func(t *testing.T, b *fix
 	})
 }
 
-func (b *fixture) close() {
-	b.Net().HealAll()
-	for _, s := range b.servers {
+func (fi *fixture) close() {
+	fi.Net().HealAll()
+	for _, s := range fi.servers {
 		s.Close()
-		assert.Empty(b.t, s.callerPool.byPeer)
-		assert.Empty(b.t, s.callerPool.windowsByPrincipal)
+		assert.Empty(fi.t, s.callerPool.byPeer)
+		assert.Empty(fi.t, s.callerPool.windowsByPrincipal)
 	}
 	clock.Sleep(5 * time.Second)
-	assert.Nil(b.t, b.loggedError.Load())
-	for _, name := range b.Names() {
-		if node := b.Node(name); node != nil {
-			assert.Zero(b.t, node.Stats().PanicCount)
+	assert.Nil(fi.t, fi.loggedError.Load())
+	for _, name := range fi.Names() {
+		if node := fi.Node(name); node != nil {
+			assert.Zero(fi.t, node.Stats().PanicCount)
 			for kind, usage := range node.Stats().Peers.ResourceUsage {
-				assert.Zero(b.t, usage.Used, "%v at %s", kind, name)
+				assert.Zero(fi.t, usage.Used, "%v at %s", kind, name)
 			}
 		}
 	}
 }
 
-func (b *fixture) startServer(node string, cfg Config) {
-	if old := b.servers[node]; old != nil {
+func (fi *fixture) startServer(node string, cfg Config) {
+	if old := fi.servers[node]; old != nil {
 		old.Close()
 	}
 	cfg.AdvertisedAddress = cmp.Or(cfg.AdvertisedAddress, node+":6379")
-	b.servers[node] = New(cfg, b.Node(node), b.Clocks(), slog.New(slog.NewTextHandler(b, &slog.HandlerOptions{Level: slog.LevelError})))
+	fi.servers[node] = New(cfg, fi.Node(node), fi.Clocks(), slog.New(slog.NewTextHandler(fi, &slog.HandlerOptions{Level: slog.LevelError})))
 }
 
-func (b *fixture) Write(line []byte) (int, error) {
-	b.loggedError.Store(string(line))
+func (fi *fixture) Write(line []byte) (int, error) {
+	fi.loggedError.Store(string(line))
 	return len(line), nil
 }
 
-func (b *fixture) OnRestore(*engine.Engine) {}
+func (fi *fixture) OnRestore(*engine.Engine) {}
 
-func (b *fixture) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
+func (fi *fixture) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	for _, command := range a.Entry.Commands {
 		if _, ok := command.(*engine.ChangeKeys); ok {
-			b.keyChangeCount.Add(1)
+			fi.keyChangeCount.Add(1)
 		}
 	}
 }
 
 // takeKeyChangeCount returns the number of ChangeKeys commands logged since the previous call.
-func (b *fixture) takeKeyChangeCount() int {
+func (fi *fixture) takeKeyChangeCount() int {
 	clock.Sleep(time.Second)
-	return int(b.keyChangeCount.Swap(0)) / len(b.servers)
+	return int(fi.keyChangeCount.Swap(0)) / len(fi.servers)
 }
 
 // pipeConn is a connection with an optional client certificate.
@@ -139,25 +139,25 @@ func (pipeConn) ReportRejection(error) {}
 
 func (pipeConn) Throttle(context.Context, authn.ResponseCost) bool { return true }
 
-func (b *fixture) dial(principal, node string) *testClient {
+func (fi *fixture) dial(principal, node string) *testClient {
 	clientSide, serverSide := net.Pipe()
 	_ = clientSide.SetReadDeadline(clock.Now().Add(time.Minute))
-	b.servers[node].Serve(pipeConn{serverSide, principal})
+	fi.servers[node].Serve(pipeConn{serverSide, principal})
 	return newClient(clientSide)
 }
 
 // sendAsRoot sends a native protocol frame as "root".
-func (b *fixture) sendAsRoot(format string, args ...any) *lockstepv1.NodeFrame {
-	b.t.Helper()
-	caller, err := b.Node(b.AwaitLeader()).Admit(transport.Peer{Principal: "root"})
-	require.NoError(b.t, err)
+func (fi *fixture) sendAsRoot(format string, args ...any) *lockstepv1.NodeFrame {
+	fi.t.Helper()
+	caller, err := fi.Node(fi.AwaitLeader()).Admit(transport.Peer{Principal: "root"})
+	require.NoError(fi.t, err)
 	defer caller.Close()
 	send := func(text string) *lockstepv1.NodeFrame {
 		f := new(lockstepv1.ClientFrame)
-		require.NoError(b.t, prototext.Unmarshal([]byte(text), f))
-		response, err := serve.Handle(b.t.Context(), caller, f)
-		require.NoError(b.t, err)
-		require.Nil(b.t, response.GetRejection())
+		require.NoError(fi.t, prototext.Unmarshal([]byte(text), f))
+		response, err := serve.Handle(fi.t.Context(), caller, f)
+		require.NoError(fi.t, err)
+		require.Nil(fi.t, response.GetRejection())
 		return response
 	}
 	session := send(`open_session {ttl_ns: 10000000000 grace_ns: 1000000000 secret: "` + rand.Text() + `"}`).GetSessionOpened().GetSession()
@@ -167,11 +167,11 @@ func (b *fixture) sendAsRoot(format string, args ...any) *lockstepv1.NodeFrame {
 
 // setUpACL makes "root" the operator. In database 0, it lets "a" and "b" acquire locks and gives "reader"
 // read access. acl and change hold additional fields.
-func (b *fixture) setUpACL(acl, change string) {
-	b.t.Helper()
-	b.sendAsRoot(`set_acl {HEADER version: %d %s acl {%s rules: [{principal: "root" path: "/" permissions: 31},
+func (fi *fixture) setUpACL(acl, change string) {
+	fi.t.Helper()
+	fi.sendAsRoot(`set_acl {HEADER version: %d %s acl {%s rules: [{principal: "root" path: "/" permissions: 31},
 		{principal: "a" path: "/redis/0" permissions: 3}, {principal: "b" path: "/redis/0" permissions: 3},
-		{principal: "reader" path: "/redis/0" permissions: 1}]}}`, b.sendAsRoot("get_acl {}").GetAcl().GetVersion(), change, acl)
+		{principal: "reader" path: "/redis/0" permissions: 1}]}}`, fi.sendAsRoot("get_acl {}").GetAcl().GetVersion(), change, acl)
 	clock.Sleep(time.Second)
 }
 

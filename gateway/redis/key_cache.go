@@ -20,13 +20,13 @@ type keyStateCacheEntry struct {
 	keyState
 }
 
-func (g *keyStateCache) slotFor(principal, path string) *atomic.Pointer[keyStateCacheEntry] {
-	return &g.slots[(maphash.String(g.hashSeed, principal)+maphash.String(g.hashSeed, path))%uint64(len(g.slots))]
+func (c *keyStateCache) slotFor(principal, path string) *atomic.Pointer[keyStateCacheEntry] {
+	return &c.slots[(maphash.String(c.hashSeed, principal)+maphash.String(c.hashSeed, path))%uint64(len(c.slots))]
 }
 
 // get returns the cached state of a key. On a miss, it guesses that the key does not exist.
-func (g *keyStateCache) get(principal, path string) keyState {
-	if last := g.slotFor(principal, path).Load(); last != nil && last.principal == principal && last.path == path {
+func (c *keyStateCache) get(principal, path string) keyState {
+	if last := c.slotFor(principal, path).Load(); last != nil && last.principal == principal && last.path == path {
 		return last.keyState
 	}
 	return keyState{}
@@ -34,8 +34,8 @@ func (g *keyStateCache) get(principal, path string) keyState {
 
 // put caches the state from a response. expected is the token that the request assumed. Responses to a release
 // and the next acquire can arrive out of order, so an entry with a newer token is not overwritten.
-func (g *keyStateCache) put(principal, path string, s keyState, expected uint64) {
-	slot := g.slotFor(principal, path)
+func (c *keyStateCache) put(principal, path string, s keyState, expected uint64) {
+	slot := c.slotFor(principal, path)
 	last := slot.Load()
 	same := last != nil && last.principal == principal && last.path == path
 	switch {

@@ -182,10 +182,10 @@ func TestPartitionedLeaderServesNoLocalReads(t *testing.T) {
 }
 
 // addLatency adds 10 ms of latency between nodes.
-func (b *fixture) addLatency() {
-	for _, from := range b.Names() {
-		for _, to := range b.Names() {
-			b.Net().SetLatency(from, to, 10*time.Millisecond)
+func (fi *fixture) addLatency() {
+	for _, from := range fi.Names() {
+		for _, to := range fi.Names() {
+			fi.Net().SetLatency(from, to, 10*time.Millisecond)
 		}
 	}
 }

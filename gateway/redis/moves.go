@@ -17,12 +17,12 @@ type keyMoveRetrier struct {
 
 // sleepBeforeRetry sleeps and reports whether to retry the command. It gives up if more input arrives, since that
 // could be the release that the drain is waiting for.
-func (w *keyMoveRetrier) sleepBeforeRetry(c *conn) bool {
+func (r *keyMoveRetrier) sleepBeforeRetry(c *conn) bool {
 	clock := c.server.clocks.Mono
-	if w.deadline.IsZero() {
-		w.deadline = clock.Now().Add(commandTimeout)
+	if r.deadline.IsZero() {
+		r.deadline = clock.Now().Add(commandTimeout)
 	}
-	if clock.Until(w.deadline) < 2*keyMoveRetryInterval {
+	if clock.Until(r.deadline) < 2*keyMoveRetryInterval {
 		return false
 	}
 	c.writer.flush()

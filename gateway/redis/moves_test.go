@@ -27,8 +27,8 @@ func withFederation(t *testing.T, test func(t *testing.T, f *clienttest.Federati
 	})
 }
 
-func (b *fixture) startDrain(d time.Duration) {
-	b.sendAsRoot(`drain {HEADER range {prefix: "/redis"} target_cluster: "b" timeout_ns: %d}`, d)
+func (fi *fixture) startDrain(d time.Duration) {
+	fi.sendAsRoot(`drain {HEADER range {prefix: "/redis"} target_cluster: "b" timeout_ns: %d}`, d)
 }
 
 func TestHoldersCanExtendAndReleaseDuringDrain(t *testing.T) {

@@ -63,8 +63,8 @@ type replayConn struct {
 	chunkSize int
 }
 
-func (t replayConn) Read(p []byte) (int, error)  { return t.in.Read(p[:min(len(p), t.chunkSize)]) }
-func (t replayConn) Write(p []byte) (int, error) { return t.out.Write(p) }
+func (c replayConn) Read(p []byte) (int, error)  { return c.in.Read(p[:min(len(p), c.chunkSize)]) }
+func (c replayConn) Write(p []byte) (int, error) { return c.out.Write(p) }
 
 func FuzzConnection(f *testing.F) {
 	for _, e := range connClosingInputs {

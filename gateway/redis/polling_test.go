@@ -10,21 +10,21 @@ import (
 
 // startQueuedPollers returns a client that holds a key and polling clients whose attempts to acquire it are
 // queued. The holder has just extended the key, which takes 20 ms.
-func (b *fixture) startQueuedPollers(principals ...string) (holder *testClient, pollers []*testClient) {
-	holder = b.dial("a", b.AwaitLeader())
-	require.Equal(b.t, "+OK", holder.do("SET k v NX"))
+func (fi *fixture) startQueuedPollers(principals ...string) (holder *testClient, pollers []*testClient) {
+	holder = fi.dial("a", fi.AwaitLeader())
+	require.Equal(fi.t, "+OK", holder.do("SET k v NX"))
 	for i, principal := range principals {
-		pollers = append(pollers, b.dial(principal, b.AwaitLeader()))
-		require.Equal(b.t, "$-1", pollers[i].do("SET k w NX"))
+		pollers = append(pollers, fi.dial(principal, fi.AwaitLeader()))
+		require.Equal(fi.t, "$-1", pollers[i].do("SET k w NX"))
 	}
-	b.addLatency()
-	b.takeKeyChangeCount()
+	fi.addLatency()
+	fi.takeKeyChangeCount()
 	holder.send(encodeCommands("EXPIRE k 60"))
 	for _, c := range pollers {
 		synctest.Wait()
 		c.send(encodeCommands("SET k w NX"))
 	}
-	require.Equal(b.t, ":1", holder.receive())
+	require.Equal(fi.t, ":1", holder.receive())
 	return holder, pollers
 }
 

@@ -66,15 +66,15 @@ func (c *conn) checkServing() error {
 	return nil
 }
 
-func (cfg *Config) describeMaster(name string) []reply {
-	others := strconv.Itoa(len(cfg.describeOtherSentinels()))
+func (c *Config) describeMaster(name string) []reply {
+	others := strconv.Itoa(len(c.describeOtherSentinels()))
 	more := bulkReplies("role-reported", "master", "config-epoch", "0", "num-slaves", "0", "num-other-sentinels", others)
-	return append(describeInstance(name, cfg.AdvertisedAddress, "master"), more...)
+	return append(describeInstance(name, c.AdvertisedAddress, "master"), more...)
 }
 
-func (cfg *Config) describeOtherSentinels() (all [][]reply) {
-	for _, address := range cfg.SentinelAddresses {
-		if address != cfg.AdvertisedAddress {
+func (c *Config) describeOtherSentinels() (all [][]reply) {
+	for _, address := range c.SentinelAddresses {
+		if address != c.AdvertisedAddress {
 			all = append(all, describeInstance(address, address, "sentinel"))
 		}
 	}

@@ -47,36 +47,36 @@ type callerPool struct {
 }
 
 // acquire assigns a sharedCaller to a new connection from peer. It must be passed to release.
-func (all *callerPool) acquire(peer transport.Peer) *sharedCaller {
+func (p *callerPool) acquire(peer transport.Peer) *sharedCaller {
 	peer.Address = hostWithoutPort(peer.Address)
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	l := all.byPeer[peer]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	l := p.byPeer[peer]
 	if l == nil || l.refCount == maxConnsPerCaller {
-		if all.windowsByPrincipal[peer.Principal] == nil {
-			all.windowsByPrincipal[peer.Principal] = &pipelineWindow{slots: make(chan struct{}, pipelineWindowSize)}
+		if p.windowsByPrincipal[peer.Principal] == nil {
+			p.windowsByPrincipal[peer.Principal] = &pipelineWindow{slots: make(chan struct{}, pipelineWindowSize)}
 		}
-		l = &sharedCaller{peer: peer, pipelineWindow: all.windowsByPrincipal[peer.Principal]}
+		l = &sharedCaller{peer: peer, pipelineWindow: p.windowsByPrincipal[peer.Principal]}
 		l.pipelineWindow.refCount++
-		all.byPeer[peer] = l
+		p.byPeer[peer] = l
 	}
 	l.refCount++
 	return l
 }
 
-func (all *callerPool) release(l *sharedCaller) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
+func (p *callerPool) release(l *sharedCaller) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	l.refCount--
 	if l.refCount > 0 {
 		return
 	}
-	if all.byPeer[l.peer] == l {
-		delete(all.byPeer, l.peer)
+	if p.byPeer[l.peer] == l {
+		delete(p.byPeer, l.peer)
 	}
 	l.pipelineWindow.refCount--
 	if l.pipelineWindow.refCount == 0 {
-		delete(all.windowsByPrincipal, l.peer.Principal)
+		delete(p.windowsByPrincipal, l.peer.Principal)
 	}
 	if l.caller != nil {
 		l.caller.Close()
@@ -84,19 +84,19 @@ func (all *callerPool) release(l *sharedCaller) {
 }
 
 // activeCaller creates a new caller if the previous one was closed, for example by a leader change.
-func (l *sharedCaller) activeCaller(node Node) (*serve.Caller, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.caller == nil || l.caller.IsClosed() {
-		next, err := node.Admit(l.peer)
+func (c *sharedCaller) activeCaller(node Node) (*serve.Caller, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.caller == nil || c.caller.IsClosed() {
+		next, err := node.Admit(c.peer)
 		if err != nil {
 			return nil, err
 		}
 		next.IgnoreEvents()
 		next.SetQueueTimeout(minAttemptTimeout / 2)
-		l.caller = next
+		c.caller = next
 	}
-	return l.caller, nil
+	return c.caller, nil
 }
 
 // requestSender sends a connection's requests over a sharedCaller, one at a time. It reuses the same context

@@ -26,13 +26,13 @@ type pemFile struct {
 	data        *[]byte
 }
 
-func (f *ResolvedConfig) pemFiles(p *PEMCredentials) []pemFile {
-	return []pemFile{{"CA", &f.CA, &p.CA}, {"certificate", &f.Cert, &p.Cert}, {"key", &f.Key, &p.Key}}
+func (c *ResolvedConfig) pemFiles(p *PEMCredentials) []pemFile {
+	return []pemFile{{"CA", &c.CA, &p.CA}, {"certificate", &c.Cert, &p.Cert}, {"key", &c.Key, &p.Key}}
 }
 
 // extractInlinePEM replaces inline PEM data in the file name fields with InlinePEMPlaceholder. It rejects other encodings.
-func (f *ResolvedConfig) extractInlinePEM() error {
-	for _, file := range f.pemFiles(&f.inlinePEM) {
+func (c *ResolvedConfig) extractInlinePEM() error {
+	for _, file := range c.pemFiles(&c.inlinePEM) {
 		given := file.path.Value
 		if strings.Contains(given, "-----BEGIN") {
 			*file.data = []byte(strings.ReplaceAll(given, `\n`, "\n")) // many platforms escape newlines in variables
@@ -45,9 +45,9 @@ func (f *ResolvedConfig) extractInlinePEM() error {
 }
 
 // ReadCredentials reads the certificates.
-func (f *ResolvedConfig) ReadCredentials() (p PEMCredentials, err error) {
-	p = f.inlinePEM
-	for _, file := range f.pemFiles(&p) {
+func (c *ResolvedConfig) ReadCredentials() (p PEMCredentials, err error) {
+	p = c.inlinePEM
+	for _, file := range c.pemFiles(&p) {
 		if *file.data != nil {
 			continue
 		}

@@ -34,9 +34,9 @@ type FileLocation struct {
 }
 
 // String returns FILE:LINE.
-func (o FileLocation) String() string {
-	if o.Line == 0 {
-		return o.File
+func (l FileLocation) String() string {
+	if l.Line == 0 {
+		return l.File
 	}
-	return fmt.Sprintf("%s:%d", o.File, o.Line)
+	return fmt.Sprintf("%s:%d", l.File, l.Line)
 }

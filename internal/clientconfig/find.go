@@ -92,9 +92,9 @@ func newResolver(r Options, system string) *resolver {
 }
 
 // applySources tries each source in order until both endpoints and certificates are found.
-func (f *resolver) applySources(sources ...func() error) error {
+func (re *resolver) applySources(sources ...func() error) error {
 	for _, source := range sources {
-		if err := source(); err != nil || len(f.resolved.Endpoints) > 0 && f.hasCertificates() {
+		if err := source(); err != nil || len(re.resolved.Endpoints) > 0 && re.hasCertificates() {
 			return err
 		}
 	}
@@ -102,25 +102,25 @@ func (f *resolver) applySources(sources ...func() error) error {
 }
 
 // validateResult validates and returns the resolved settings.
-func (f *resolver) validateResult() (*ResolvedConfig, error) {
-	for _, address := range f.resolved.Endpoints {
+func (re *resolver) validateResult() (*ResolvedConfig, error) {
+	for _, address := range re.resolved.Endpoints {
 		if err := CheckAddress(address); err != nil {
-			return nil, withOrigin(f.resolved.EndpointsSource, err)
+			return nil, withOrigin(re.resolved.EndpointsSource, err)
 		}
 	}
-	if err := transport.Name(f.resolved.Transport.Value).Validate(); err != nil {
-		return nil, withOrigin(f.resolved.Transport.Source, err)
+	if err := transport.Name(re.resolved.Transport.Value).Validate(); err != nil {
+		return nil, withOrigin(re.resolved.Transport.Source, err)
 	}
-	if err := checkServerName(f.resolved.ServerName.Value); err != nil {
-		return nil, withOrigin(f.resolved.ServerName.Source, err)
+	if err := checkServerName(re.resolved.ServerName.Value); err != nil {
+		return nil, withOrigin(re.resolved.ServerName.Source, err)
 	}
-	if err := checkBoolean(f.resolved.OnlyEndpoints.Value); err != nil {
-		return nil, withOrigin(f.resolved.OnlyEndpoints.Source, err)
+	if err := checkBoolean(re.resolved.OnlyEndpoints.Value); err != nil {
+		return nil, withOrigin(re.resolved.OnlyEndpoints.Source, err)
 	}
-	if err := f.resolved.extractInlinePEM(); err != nil {
+	if err := re.resolved.extractInlinePEM(); err != nil {
 		return nil, err
 	}
-	return &f.resolved, nil
+	return &re.resolved, nil
 }
 
 // withOrigin prefixes err with the source of the invalid value, unless it was passed as an option.
@@ -131,83 +131,83 @@ func withOrigin(from string, err error) error {
 	return fmt.Errorf("%s: %w", from, err)
 }
 
-func (f *resolver) hasCertificates() bool {
-	return f.options.HasCertificates || f.resolved.CA.Value != ""
+func (re *resolver) hasCertificates() bool {
+	return re.options.HasCertificates || re.resolved.CA.Value != ""
 }
 
 // applyOptions applies the caller's explicit options.
-func (f *resolver) applyOptions() error {
-	f.fillEndpoints(f.options.Endpoints, ExplicitOptionSource)
-	if f.options.CA+f.options.Cert+f.options.Key != "" {
-		if err := f.applyCertificateFiles(f.options.CA, f.options.Cert, f.options.Key); err != nil {
+func (re *resolver) applyOptions() error {
+	re.fillEndpoints(re.options.Endpoints, ExplicitOptionSource)
+	if re.options.CA+re.options.Cert+re.options.Key != "" {
+		if err := re.applyCertificateFiles(re.options.CA, re.options.Cert, re.options.Key); err != nil {
 			return err
 		}
 	}
-	if f.options.DataDir != "" {
-		return f.applyDataDir(f.options.DataDir)
+	if re.options.DataDir != "" {
+		return re.applyDataDir(re.options.DataDir)
 	}
 	return nil
 }
 
 // applyNamedCluster applies the configuration for the requested cluster. If no file defines it, the name is only
 // used to verify the cluster on connection.
-func (f *resolver) applyNamedCluster() error {
-	if f.options.Cluster == "" {
+func (re *resolver) applyNamedCluster() error {
+	if re.options.Cluster == "" {
 		return nil
 	}
-	all, err := loadClusters(f.options, f.systemFile)
+	all, err := loadClusters(re.options, re.systemFile)
 	if err != nil {
 		return err
 	}
-	if c := all.Lookup(f.options.Cluster); c != nil {
-		f.applyCluster(c)
+	if c := all.Lookup(re.options.Cluster); c != nil {
+		re.applyCluster(c)
 	}
 	return nil
 }
 
-func (f *resolver) applyEnv() error {
-	f.applyEnvClusterName()
-	f.fillEndpoints(trimAndDropEmpty(strings.Split(os.Getenv(EnvEndpoints), ",")), EnvEndpoints)
+func (re *resolver) applyEnv() error {
+	re.applyEnvClusterName()
+	re.fillEndpoints(trimAndDropEmpty(strings.Split(os.Getenv(EnvEndpoints), ",")), EnvEndpoints)
 	if os.Getenv(EnvCA)+os.Getenv(EnvCert)+os.Getenv(EnvKey) != "" {
-		if err := f.applyCertificateFiles("", "", ""); err != nil {
+		if err := re.applyCertificateFiles("", "", ""); err != nil {
 			return err
 		}
 	}
 	if dir := os.Getenv(EnvDataDir); dir != "" {
-		return f.applyDataDir(dir)
+		return re.applyDataDir(dir)
 	}
 	return nil
 }
 
-func (f *resolver) applyEnvClusterName() {
-	if name := os.Getenv(EnvCluster); f.resolved.Cluster.Value == "" && name != "" {
-		f.resolved.Cluster = SourcedValue{name, EnvCluster}
+func (re *resolver) applyEnvClusterName() {
+	if name := os.Getenv(EnvCluster); re.resolved.Cluster.Value == "" && name != "" {
+		re.resolved.Cluster = SourcedValue{name, EnvCluster}
 	}
 }
 
 // applyConfigFiles applies the selected or default cluster from the configuration files, if any exist.
-func (f *resolver) applyConfigFiles() error {
-	f.applyEnvClusterName()
-	all, err := loadClusters(f.options, f.systemFile)
+func (re *resolver) applyConfigFiles() error {
+	re.applyEnvClusterName()
+	all, err := loadClusters(re.options, re.systemFile)
 	if err != nil || len(all.SourceFiles) == 0 {
 		return err
 	}
-	c, err := all.SelectCluster(f.resolved.Cluster.Value)
+	c, err := all.SelectCluster(re.resolved.Cluster.Value)
 	if err != nil {
 		return err
 	}
-	f.applyCluster(c)
+	re.applyCluster(c)
 	return nil
 }
 
 // applyDevDataDir falls back to the `lockstepd dev` data directory in the working directory.
-func (f *resolver) applyDevDataDir() error {
+func (re *resolver) applyDevDataDir() error {
 	ca := filepath.Join(DefaultDataDir, "client", caFileName)
-	if _, err := os.Stat(ca); len(f.resolved.Endpoints) > 0 && errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(ca); len(re.resolved.Endpoints) > 0 && errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("no certificates: specify them with flags, with %s, %s and %s, or in %s (`lockstep config add`); there is no %s",
 			EnvCA, EnvCert, EnvKey, suggestedConfigFiles(), ca)
 	}
-	err := f.applyDataDir(DefaultDataDir)
+	err := re.applyDataDir(DefaultDataDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: list its nodes in %s (`lockstep config add`), or start one with `lockstepd dev` and pass its data directory (%s)",
 			ErrNoCluster, suggestedConfigFiles(), EnvDataDir)
@@ -225,16 +225,16 @@ func suggestedConfigFiles() string {
 }
 
 // recordCommonSource records place as the source of both endpoints and certificates, if neither has been found yet.
-func (f *resolver) recordCommonSource(place string) {
-	if len(f.resolved.Endpoints) == 0 && f.resolved.CA.Value == "" && !f.options.HasCertificates {
-		f.resolved.commonSource = place
+func (re *resolver) recordCommonSource(place string) {
+	if len(re.resolved.Endpoints) == 0 && re.resolved.CA.Value == "" && !re.options.HasCertificates {
+		re.resolved.commonSource = place
 	}
 }
 
 // fillEndpoints sets the endpoints unless an earlier source provided them.
-func (f *resolver) fillEndpoints(endpoints []string, from string) {
-	if len(f.resolved.Endpoints) == 0 && len(endpoints) > 0 {
-		f.resolved.Endpoints, f.resolved.EndpointsSource = endpoints, from
+func (re *resolver) fillEndpoints(endpoints []string, from string) {
+	if len(re.resolved.Endpoints) == 0 && len(endpoints) > 0 {
+		re.resolved.Endpoints, re.resolved.EndpointsSource = endpoints, from
 	}
 }
 
@@ -246,20 +246,20 @@ func (v *SourcedValue) setIfEmpty(value, from string) {
 }
 
 // fillCertificates sets the CA, certificate and key as a unit, unless an earlier source provided them.
-func (f *resolver) fillCertificates(ca, cert, key SourcedValue) {
-	if !f.hasCertificates() {
-		f.resolved.CA, f.resolved.Cert, f.resolved.Key = ca, cert, key
+func (re *resolver) fillCertificates(ca, cert, key SourcedValue) {
+	if !re.hasCertificates() {
+		re.resolved.CA, re.resolved.Cert, re.resolved.Key = ca, cert, key
 	}
 }
 
 // applyCertificateFiles uses the given files, falling back to environment variables for empty arguments.
-func (f *resolver) applyCertificateFiles(ca, cert, key string) error {
+func (re *resolver) applyCertificateFiles(ca, cert, key string) error {
 	values := []SourcedValue{{ca, ExplicitOptionSource}, {cert, ExplicitOptionSource}, {key, ExplicitOptionSource}}
 	for i, variable := range []string{EnvCA, EnvCert, EnvKey} {
 		if values[i].Value == "" {
 			values[i] = SourcedValue{os.Getenv(variable), variable}
 		}
-		if values[i].Value == "" && !f.hasCertificates() {
+		if values[i].Value == "" && !re.hasCertificates() {
 			missing := variable + " is not set"
 			if ca+cert+key != "" {
 				missing = []string{"--ca", "--cert", "--key"}[i] + " is missing, and " + missing
@@ -267,28 +267,28 @@ func (f *resolver) applyCertificateFiles(ca, cert, key string) error {
 			return fmt.Errorf("specify all three files, or none: %s", missing) // omit the values, which may contain a private key
 		}
 	}
-	f.fillCertificates(values[0], values[1], values[2])
+	re.fillCertificates(values[0], values[1], values[2])
 	return nil
 }
 
 // applyCluster applies a configured cluster. The client then verifies the cluster name on connection.
-func (f *resolver) applyCluster(c *Cluster) {
-	f.recordCommonSource(c.DefinedAt.String())
-	f.resolved.Transport.setIfEmpty(c.Transport, c.OptionLocation("transport").String())
-	f.resolved.ServerName.setIfEmpty(c.ServerName, c.OptionLocation("server-name").String())
-	f.resolved.OnlyEndpoints.setIfEmpty(c.OnlyEndpoints, c.OptionLocation("only-endpoints").String())
-	f.fillEndpoints(c.Endpoints, c.OptionLocation("endpoints").String())
-	f.fillCertificates(SourcedValue{c.CA, c.OptionLocation("ca").String()}, SourcedValue{c.Cert, c.OptionLocation("cert").String()}, SourcedValue{c.Key, c.OptionLocation("key").String()})
-	if f.resolved.Cluster.Value == "" {
-		f.resolved.Cluster = SourcedValue{c.Name, c.DefinedAt.String()}
+func (re *resolver) applyCluster(c *Cluster) {
+	re.recordCommonSource(c.DefinedAt.String())
+	re.resolved.Transport.setIfEmpty(c.Transport, c.OptionLocation("transport").String())
+	re.resolved.ServerName.setIfEmpty(c.ServerName, c.OptionLocation("server-name").String())
+	re.resolved.OnlyEndpoints.setIfEmpty(c.OnlyEndpoints, c.OptionLocation("only-endpoints").String())
+	re.fillEndpoints(c.Endpoints, c.OptionLocation("endpoints").String())
+	re.fillCertificates(SourcedValue{c.CA, c.OptionLocation("ca").String()}, SourcedValue{c.Cert, c.OptionLocation("cert").String()}, SourcedValue{c.Key, c.OptionLocation("key").String()})
+	if re.resolved.Cluster.Value == "" {
+		re.resolved.Cluster = SourcedValue{c.Name, c.DefinedAt.String()}
 	}
 }
 
 // applyDataDir reads the endpoints and certificate paths from a `lockstepd dev` data directory.
-func (f *resolver) applyDataDir(dir string) error {
+func (re *resolver) applyDataDir(dir string) error {
 	dir = filepath.Join(dir, "client")
-	f.recordCommonSource(dir)
-	if len(f.resolved.Endpoints) == 0 {
+	re.recordCommonSource(dir)
+	if len(re.resolved.Endpoints) == 0 {
 		file := filepath.Join(dir, endpointsFileName)
 		data, err := configfile.Read(file)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -301,10 +301,10 @@ func (f *resolver) applyDataDir(dir string) error {
 		if len(endpoints) == 0 {
 			return fmt.Errorf("%s lists no endpoints", file)
 		}
-		f.fillEndpoints(endpoints, dir)
-		f.resolved.DataDir = filepath.Dir(dir)
+		re.fillEndpoints(endpoints, dir)
+		re.resolved.DataDir = filepath.Dir(dir)
 	}
-	f.fillCertificates(SourcedValue{filepath.Join(dir, caFileName), dir}, SourcedValue{filepath.Join(dir, certFileName), dir}, SourcedValue{filepath.Join(dir, keyFileName), dir})
+	re.fillCertificates(SourcedValue{filepath.Join(dir, caFileName), dir}, SourcedValue{filepath.Join(dir, certFileName), dir}, SourcedValue{filepath.Join(dir, keyFileName), dir})
 	return nil
 }
 

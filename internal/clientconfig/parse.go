@@ -83,28 +83,28 @@ type fileParser struct {
 }
 
 // addError records an error at the given YAML node and returns it.
-func (r *fileParser) addError(node *yaml.Node, key, format string, args ...any) *Error {
-	problem := &Error{File: r.fileName, Line: node.Line, OptionPath: key, Detail: fmt.Sprintf(format, args...)}
-	r.errs = append(r.errs, problem)
+func (p *fileParser) addError(node *yaml.Node, key, format string, args ...any) *Error {
+	problem := &Error{File: p.fileName, Line: node.Line, OptionPath: key, Detail: fmt.Sprintf(format, args...)}
+	p.errs = append(p.errs, problem)
 	return problem
 }
 
 // checkSyntax rejects the YAML features that not every client can parse, so that a file that works
 // with the CLI works in every language.
-func (r *fileParser) checkSyntax(node *yaml.Node) {
+func (p *fileParser) checkSyntax(node *yaml.Node) {
 	if node.Anchor != "" || node.Style&(yaml.TaggedStyle|yaml.LiteralStyle|yaml.FoldedStyle) != 0 {
-		r.addError(node, "", "YAML anchors, tags and block scalars are not supported: write a plain or quoted value")
+		p.addError(node, "", "YAML anchors, tags and block scalars are not supported: write a plain or quoted value")
 	}
 	for _, child := range node.Content {
-		r.checkSyntax(child)
+		p.checkSyntax(child)
 	}
 }
 
 // forEachOption calls read for each option of a mapping. It accepts only the known names, or any name if
 // known is nil.
-func (r *fileParser) forEachOption(prefix string, node *yaml.Node, known []string, read func(key string, name, value *yaml.Node)) {
+func (p *fileParser) forEachOption(prefix string, node *yaml.Node, known []string, read func(key string, name, value *yaml.Node)) {
 	if node.Kind != yaml.MappingNode {
-		r.addError(node, strings.TrimSuffix(prefix, "."), "expected `name: value` pairs")
+		p.addError(node, strings.TrimSuffix(prefix, "."), "expected `name: value` pairs")
 		return
 	}
 	seen := map[string]int{}
@@ -115,79 +115,79 @@ func (r *fileParser) forEachOption(prefix string, node *yaml.Node, known []strin
 		seen[name.Value] = name.Line
 		switch {
 		case name.Kind != yaml.ScalarNode || name.Value == "":
-			r.addError(name, strings.TrimSuffix(prefix, "."), "contains an option with no name")
+			p.addError(name, strings.TrimSuffix(prefix, "."), "contains an option with no name")
 		case twice:
-			r.addError(name, key, "is set twice, first on line %d", first)
+			p.addError(name, key, "is set twice, first on line %d", first)
 		case known != nil && !slices.Contains(known, name.Value):
-			unknown := r.addError(name, key, "no such option; the options are: %s", strings.Join(known, ", "))
+			unknown := p.addError(name, key, "no such option; the options are: %s", strings.Join(known, ", "))
 			unknown.UnknownName, unknown.ValidNames = name.Value, known
 		case value.Tag == "!!null":
-			r.addError(name, key, "has no value: set one, or remove the line")
+			p.addError(name, key, "has no value: set one, or remove the line")
 		default:
 			read(key, name, value)
 		}
 	}
 }
 
-func (r *fileParser) parseTopLevelOption(key string, name, value *yaml.Node) {
+func (p *fileParser) parseTopLevelOption(key string, name, value *yaml.Node) {
 	if name.Value == optionClusters {
-		r.forEachOption(optionClusters+".", value, nil, r.parseCluster)
+		p.forEachOption(optionClusters+".", value, nil, p.parseCluster)
 		return
 	}
-	r.parsed.DefaultName, r.parsed.DefaultLocation = r.parseString(key, value), FileLocation{r.fileName, name.Line}
+	p.parsed.DefaultName, p.parsed.DefaultLocation = p.parseString(key, value), FileLocation{p.fileName, name.Line}
 }
 
-func (r *fileParser) parseCluster(key string, name, value *yaml.Node) {
-	c := &Cluster{Name: name.Value, DefinedAt: FileLocation{r.fileName, name.Line}, OptionLines: map[string]int{}}
+func (p *fileParser) parseCluster(key string, name, value *yaml.Node) {
+	c := &Cluster{Name: name.Value, DefinedAt: FileLocation{p.fileName, name.Line}, OptionLines: map[string]int{}}
 	required := []string{optionEndpoints, optionCA, optionCert, optionKey}
-	before := len(r.errs)
-	r.forEachOption(key+".", value, append(required, optionTransport, optionServerName, optionOnlyEndpoints), func(key string, name, value *yaml.Node) {
+	before := len(p.errs)
+	p.forEachOption(key+".", value, append(required, optionTransport, optionServerName, optionOnlyEndpoints), func(key string, name, value *yaml.Node) {
 		c.OptionLines[name.Value] = name.Line
 		var err error
 		switch name.Value {
 		case optionEndpoints:
-			c.Endpoints = r.parseEndpoints(key, value)
+			c.Endpoints = p.parseEndpoints(key, value)
 		case optionCA:
-			c.CA = r.parsePath(key, value)
+			c.CA = p.parsePath(key, value)
 		case optionCert:
-			c.Cert = r.parsePath(key, value)
+			c.Cert = p.parsePath(key, value)
 		case optionKey:
-			c.Key = r.parsePath(key, value)
+			c.Key = p.parsePath(key, value)
 		case optionServerName:
-			c.ServerName = r.parseString(key, value)
+			c.ServerName = p.parseString(key, value)
 			err = checkServerName(c.ServerName)
 		case optionOnlyEndpoints:
-			c.OnlyEndpoints = r.parseString(key, value)
+			c.OnlyEndpoints = p.parseString(key, value)
 			err = checkBoolean(c.OnlyEndpoints)
 		case optionTransport:
-			c.Transport = r.parseString(key, value)
+			c.Transport = p.parseString(key, value)
 			err = transport.Name(c.Transport).Validate()
 		}
 		if err != nil {
-			r.addError(value, key, "%v", err)
+			p.addError(value, key, "%v", err)
 		}
 	})
-	r.parsed.Clusters = append(r.parsed.Clusters, c)
-	if len(r.errs) > before {
+	p.parsed.Clusters = append(p.parsed.Clusters, c)
+	if len(p.errs) > before {
 		return // do not also report a misspelled option as missing
 	}
 	for _, option := range required {
 		if c.OptionLines[option] == 0 {
-			r.addError(name, key, "%s is missing", option)
+			p.addError(name, key, "%s is missing", option)
 		}
 	}
 }
 
-func (r *fileParser) parseEndpoints(key string, value *yaml.Node) []string {
+func (p *fileParser) parseEndpoints(key string, value *yaml.Node) []string {
 	if value.Kind != yaml.SequenceNode || len(value.Content) == 0 {
-		r.addError(value, key, "expected a list of addresses, such as [10.0.0.1:7411, 10.0.0.2:7411]")
+		p.addError(value, key, "expected a list of addresses, such as [10.0.0.1:7411, 10.0.0.2:7411]")
 		return nil
 	}
 	var endpoints []string
 	for _, item := range value.Content {
-		address := r.parseString(key, item)
+		address := p.parseString(key, item)
 		if err := CheckAddress(address); address != "" && err != nil {
-			r.addError(item, key, "%v", err)
+			p.addError(item, key, "%v", err)
 		}
 		endpoints = append(endpoints, address)
 	}
@@ -221,21 +221,21 @@ func checkBoolean(value string) error {
 }
 
 // parsePath resolves a path relative to the configuration file.
-func (r *fileParser) parsePath(key string, value *yaml.Node) string {
-	path := r.parseString(key, value)
+func (p *fileParser) parsePath(key string, value *yaml.Node) string {
+	path := p.parseString(key, value)
 	if strings.Contains(path, "-----BEGIN") {
-		r.addError(value, key, "must be a file path, not inline PEM data")
+		p.addError(value, key, "must be a file path, not inline PEM data")
 		return ""
 	}
 	if path == "" || filepath.IsAbs(path) {
 		return path
 	}
-	return filepath.Join(filepath.Dir(r.fileName), path)
+	return filepath.Join(filepath.Dir(p.fileName), path)
 }
 
-func (r *fileParser) parseString(key string, value *yaml.Node) string {
+func (p *fileParser) parseString(key string, value *yaml.Node) string {
 	if value.Kind != yaml.ScalarNode || value.Value == "" {
-		r.addError(value, key, "needs a single value")
+		p.addError(value, key, "needs a single value")
 		return ""
 	}
 	return value.Value

@@ -69,20 +69,20 @@ type ResolvedConfig struct {
 }
 
 // DescribeSources describes where the endpoints and certificates came from, omitting explicit options.
-func (f *ResolvedConfig) DescribeSources() string {
+func (c *ResolvedConfig) DescribeSources() string {
 	ofCluster := ""
-	if f.Cluster.Value != "" {
-		ofCluster = " of cluster " + f.Cluster.Value
+	if c.Cluster.Value != "" {
+		ofCluster = " of cluster " + c.Cluster.Value
 	}
 	var parts []string
-	if f.EndpointsSource != ExplicitOptionSource {
-		parts = append(parts, "endpoints"+ofCluster+" from "+f.EndpointsSource)
+	if c.EndpointsSource != ExplicitOptionSource {
+		parts = append(parts, "endpoints"+ofCluster+" from "+c.EndpointsSource)
 	}
-	if f.Cert.Value != "" && f.Cert.Source != ExplicitOptionSource {
-		parts = append(parts, "certificate"+ofCluster+" from "+f.Cert.Source)
+	if c.Cert.Value != "" && c.Cert.Source != ExplicitOptionSource {
+		parts = append(parts, "certificate"+ofCluster+" from "+c.Cert.Source)
 	}
-	if f.commonSource != "" {
-		return "endpoints and certificate" + ofCluster + " from " + f.commonSource
+	if c.commonSource != "" {
+		return "endpoints and certificate" + ofCluster + " from " + c.commonSource
 	}
 	return strings.Join(parts, ", ")
 }

@@ -171,9 +171,9 @@ func (l DirLayout) renderNodeConfig(p *Topology, m Member) []byte {
 }
 
 // Addresses returns the advertised address of each member.
-func (p *Topology) Addresses() []string {
+func (t *Topology) Addresses() []string {
 	var addresses []string
-	for _, m := range p.Members {
+	for _, m := range t.Members {
 		addresses = append(addresses, m.Address)
 	}
 	return addresses
@@ -181,18 +181,18 @@ func (p *Topology) Addresses() []string {
 
 // LocalAddress returns the address for connecting to m from the same machine, where the advertised
 // host name might not resolve.
-func (p *Topology) LocalAddress(m Member) string {
-	if p.AdvertiseHost == "" {
+func (t *Topology) LocalAddress(m Member) string {
+	if t.AdvertiseHost == "" {
 		return m.Address
 	}
 	return WithHost(m.Address, localhost)
 }
 
 // LocalAddresses returns the LocalAddress of each member.
-func (p *Topology) LocalAddresses() []string {
+func (t *Topology) LocalAddresses() []string {
 	var addresses []string
-	for _, m := range p.Members {
-		addresses = append(addresses, p.LocalAddress(m))
+	for _, m := range t.Members {
+		addresses = append(addresses, t.LocalAddress(m))
 	}
 	return addresses
 }

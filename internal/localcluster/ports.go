@@ -72,9 +72,9 @@ func IsAddressFree(address string) bool {
 	return err == nil && listener.Close() == nil
 }
 
-func (p *Topology) checkPortsFree() error {
-	for _, m := range p.Members {
-		if !IsAddressFree(p.LocalAddress(m)) {
+func (t *Topology) checkPortsFree() error {
+	for _, m := range t.Members {
+		if !IsAddressFree(t.LocalAddress(m)) {
 			return fmt.Errorf("address %s for node %s is %w: "+
 				"stop the other process (find it with ss -tulpn), or use a different --data directory", m.Address, m.Node, ErrInUse)
 		}

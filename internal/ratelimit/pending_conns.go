@@ -21,40 +21,40 @@ type pendingConn[K comparable] struct {
 
 // Add adds a connection. At capacity, it evicts the oldest connection among hosts with at least the
 // average connection count. The caller must close the evicted connection.
-func (l *PendingConnSet[K]) Add(conn io.Closer, host K, capacity int) (evicted io.Closer) {
-	for e := l.connsByAge.Front(); e != nil && l.connsByAge.Len() >= capacity; e = e.Next() {
-		if g := e.Value.(pendingConn[K]); l.countsByHost.ByKey[g.host] >= l.countsByHost.Total/int64(len(l.countsByHost.ByKey)) {
+func (s *PendingConnSet[K]) Add(conn io.Closer, host K, capacity int) (evicted io.Closer) {
+	for e := s.connsByAge.Front(); e != nil && s.connsByAge.Len() >= capacity; e = e.Next() {
+		if g := e.Value.(pendingConn[K]); s.countsByHost.ByKey[g.host] >= s.countsByHost.Total/int64(len(s.countsByHost.ByKey)) {
 			evicted = g.conn
-			l.Remove(evicted)
+			s.Remove(evicted)
 			break
 		}
 	}
-	if l.elementsByConn == nil {
-		l.elementsByConn = map[io.Closer]*list.Element{}
+	if s.elementsByConn == nil {
+		s.elementsByConn = map[io.Closer]*list.Element{}
 	}
-	l.elementsByConn[conn] = l.connsByAge.PushBack(pendingConn[K]{conn, host})
-	l.countsByHost.Add(host, 1)
+	s.elementsByConn[conn] = s.connsByAge.PushBack(pendingConn[K]{conn, host})
+	s.countsByHost.Add(host, 1)
 	return evicted
 }
 
 // Remove removes a connection, and reports whether it was there.
-func (l *PendingConnSet[K]) Remove(conn io.Closer) bool {
-	e := l.elementsByConn[conn]
+func (s *PendingConnSet[K]) Remove(conn io.Closer) bool {
+	e := s.elementsByConn[conn]
 	if e == nil {
 		return false
 	}
-	delete(l.elementsByConn, conn)
-	l.countsByHost.Add(l.connsByAge.Remove(e).(pendingConn[K]).host, -1)
+	delete(s.elementsByConn, conn)
+	s.countsByHost.Add(s.connsByAge.Remove(e).(pendingConn[K]).host, -1)
 	return true
 }
 
 // IsWithinFairShare reports whether conn is in the set, and would also fit into one with the given
 // capacity: either all connections fit, or its host has no more than an equal share.
-func (l *PendingConnSet[K]) IsWithinFairShare(conn io.Closer, capacity int) bool {
-	e := l.elementsByConn[conn]
+func (s *PendingConnSet[K]) IsWithinFairShare(conn io.Closer, capacity int) bool {
+	e := s.elementsByConn[conn]
 	if e == nil {
 		return false
 	}
-	ofHost := l.countsByHost.ByKey[e.Value.(pendingConn[K]).host]
-	return l.connsByAge.Len() <= capacity || ofHost*int64(len(l.countsByHost.ByKey)) <= int64(capacity)
+	ofHost := s.countsByHost.ByKey[e.Value.(pendingConn[K]).host]
+	return s.connsByAge.Len() <= capacity || ofHost*int64(len(s.countsByHost.ByKey)) <= int64(capacity)
 }

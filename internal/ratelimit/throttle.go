@@ -19,13 +19,13 @@ type CPUThrottle struct {
 }
 
 // Yield pauses if the time slice is used up. Call it after each small piece of work. The first call starts the first slice.
-func (t *CPUThrottle) Yield() {
-	now := t.Now()
-	if t.sliceStartedAt.IsZero() {
-		t.sliceStartedAt = now
+func (c *CPUThrottle) Yield() {
+	now := c.Now()
+	if c.sliceStartedAt.IsZero() {
+		c.sliceStartedAt = now
 	}
-	if worked := now.Sub(t.sliceStartedAt); worked >= t.TimeSlice {
-		t.Sleep(min(pauseToWorkRatio*worked, t.MaxPause))
-		t.sliceStartedAt = t.Now()
+	if worked := now.Sub(c.sliceStartedAt); worked >= c.TimeSlice {
+		c.Sleep(min(pauseToWorkRatio*worked, c.MaxPause))
+		c.sliceStartedAt = c.Now()
 	}
 }

@@ -10,18 +10,18 @@ type UsageCounter[K comparable] struct {
 
 // HasCapacityFor reports whether a key can use n more units. The total capacity is twice limit. A key's usage
 // may not exceed the remaining free capacity, which always leaves some for other keys.
-func (t *UsageCounter[K]) HasCapacityFor(key K, n, limit int64) bool {
-	return t.ByKey[key]+n <= 2*limit-(t.Total+n)
+func (c *UsageCounter[K]) HasCapacityFor(key K, n, limit int64) bool {
+	return c.ByKey[key]+n <= 2*limit-(c.Total+n)
 }
 
 // Add adds n to a key's usage without checking the limit. n may be negative.
-func (t *UsageCounter[K]) Add(key K, n int64) {
-	if t.ByKey == nil {
-		t.ByKey = map[K]int64{}
+func (c *UsageCounter[K]) Add(key K, n int64) {
+	if c.ByKey == nil {
+		c.ByKey = map[K]int64{}
 	}
-	t.Total += n
-	t.ByKey[key] += n
-	if t.ByKey[key] == 0 {
-		delete(t.ByKey, key)
+	c.Total += n
+	c.ByKey[key] += n
+	if c.ByKey[key] == 0 {
+		delete(c.ByKey, key)
 	}
 }

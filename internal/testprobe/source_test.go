@@ -48,9 +48,9 @@ func findMarkCallSites(t *testing.T) (reached dirsByMark) {
 	return reached
 }
 
-func (u dirsByMark) add(argument ast.Expr, dir string) {
+func (m dirsByMark) add(argument ast.Expr, dir string) {
 	name := testprobeSelectorName(argument)
-	u[name] = append(u[name], dir)
+	m[name] = append(m[name], dir)
 }
 
 // testprobeSelectorName returns the name of e if it is a testprobe identifier, or "" otherwise.

@@ -21,10 +21,10 @@ const (
 var permissionNames = []string{"read", "acquire", "value", "force", "admin"}
 
 // String returns the names of the permissions, separated by commas.
-func (r Permissions) String() string {
+func (p Permissions) String() string {
 	var names []string
 	for i, name := range permissionNames {
-		if r&(1<<i) != 0 {
+		if p&(1<<i) != 0 {
 			names = append(names, name)
 		}
 	}
@@ -32,16 +32,16 @@ func (r Permissions) String() string {
 }
 
 // MarshalText implements encoding.TextMarshaler.
-func (r Permissions) MarshalText() ([]byte, error) {
-	if r >= 1<<len(permissionNames) {
-		return nil, fmt.Errorf("%w: the number %d is not a set of %q", ErrInvalidValue, uint8(r), permissionNames)
+func (p Permissions) MarshalText() ([]byte, error) {
+	if p >= 1<<len(permissionNames) {
+		return nil, fmt.Errorf("%w: the number %d is not a set of %q", ErrInvalidValue, uint8(p), permissionNames)
 	}
-	return []byte(r.String()), nil
+	return []byte(p.String()), nil
 }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (r *Permissions) UnmarshalText(text []byte) error {
-	*r = 0
+func (p *Permissions) UnmarshalText(text []byte) error {
+	*p = 0
 	if len(text) == 0 {
 		return nil
 	}
@@ -50,7 +50,7 @@ func (r *Permissions) UnmarshalText(text []byte) error {
 		if i < 0 {
 			return fmt.Errorf("%w: %q is not one of %q", ErrInvalidValue, name, permissionNames)
 		}
-		*r |= 1 << i
+		*p |= 1 << i
 	}
 	return nil
 }

@@ -77,16 +77,16 @@ type Log struct {
 var _ Sink = (*Log)(nil)
 
 // WriteLine implements Sink. It never fails.
-func (g *Log) WriteLine(l Line) error {
-	g.Lines = append(g.Lines, l)
+func (lo *Log) WriteLine(l Line) error {
+	lo.Lines = append(lo.Lines, l)
 	return nil
 }
 
 // Header returns the header in the first line, or the zero Header.
-func (g *Log) Header() Header {
-	if len(g.Lines) == 0 {
+func (lo *Log) Header() Header {
+	if len(lo.Lines) == 0 {
 		return Header{}
 	}
-	h, _ := g.Lines[0].Event.(Header)
+	h, _ := lo.Lines[0].Event.(Header)
 	return h
 }

@@ -69,8 +69,8 @@ func (r Request) String() string {
 }
 
 // String implements Event.
-func (a Response) String() string {
-	return fmt.Sprintf("%s responds to request %s.%d: %v", cmp.Or(a.Node, "a node"), a.Client, a.Call, a.Result)
+func (r Response) String() string {
+	return fmt.Sprintf("%s responds to request %s.%d: %v", cmp.Or(r.Node, "a node"), r.Client, r.Call, r.Result)
 }
 
 // String formats the command and its nonzero fields.
@@ -151,27 +151,27 @@ func (c Change) String() string {
 }
 
 // String implements Event.
-func (b ValidityCheck) String() string {
-	who, what := cmp.Or(b.Worker, b.Client), b.Path+formatFields("", b.Mode, "session", b.Session, "owner", b.Owner, "token", b.Token)
+func (c ValidityCheck) String() string {
+	who, what := cmp.Or(c.Worker, c.Client), c.Path+formatFields("", c.Mode, "session", c.Session, "owner", c.Owner, "token", c.Token)
 	switch {
-	case b.Ended:
+	case c.Ended:
 		return who + " is notified that its grant has ended: " + what
-	case !b.Held:
+	case !c.Held:
 		return who + " may no longer act on " + what
-	case b.ValidFor == 0:
+	case c.ValidFor == 0:
 		return who + " may act on " + what
 	}
-	return fmt.Sprintf("%s may act for another %s on %s", who, b.ValidFor.Round(time.Millisecond), what)
+	return fmt.Sprintf("%s may act for another %s on %s", who, c.ValidFor.Round(time.Millisecond), what)
 }
 
 // String implements Event.
-func (a ResourceWrite) String() string {
+func (w ResourceWrite) String() string {
 	verdict := "accepted"
-	if !a.Accepted {
+	if !w.Accepted {
 		verdict = "rejected by the fence"
 	}
 	return fmt.Sprintf("%s writes to %s%s: %s",
-		cmp.Or(a.Worker, a.Client), a.ResourcePath(), formatFields("session", a.Session, "token", a.Token, "floor", a.Floor), verdict)
+		cmp.Or(w.Worker, w.Client), w.ResourcePath(), formatFields("session", w.Session, "token", w.Token, "floor", w.Floor), verdict)
 }
 
 // String implements Event.
@@ -180,9 +180,9 @@ func (s Session) String() string {
 }
 
 // String implements Event.
-func (s HeartbeatAck) String() string {
+func (a HeartbeatAck) String() string {
 	return fmt.Sprintf("%s receives an ack for its %v sent at %s: session %d is valid until %s",
-		s.Client, s.Source, formatTimestamp(s.SentAt), s.Session, formatTimestamp(s.SentAt+s.TTL-s.Grace))
+		a.Client, a.Source, formatTimestamp(a.SentAt), a.Session, formatTimestamp(a.SentAt+a.TTL-a.Grace))
 }
 
 // String implements Event.

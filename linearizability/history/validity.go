@@ -44,7 +44,7 @@ type ResourceWrite struct {
 }
 
 // ResourcePath returns the path of the resource that was written to.
-func (a ResourceWrite) ResourcePath() string { return cmp.Or(a.Resource, a.Path) }
+func (w ResourceWrite) ResourcePath() string { return cmp.Or(w.Resource, w.Path) }
 
 // Session records a session state change as seen by the client.
 type Session struct {

@@ -182,15 +182,15 @@ func (w *waiter) seniority() ownerSeniority {
 	return ownerSeniority{w.ownerAge, w.session.id, w.ownerID}
 }
 
-func (a ownerSeniority) compare(b ownerSeniority) int {
-	return cmp.Or(cmp.Compare(a.age, b.age), cmp.Compare(a.session, b.session), cmp.Compare(a.owner, b.owner))
+func (s ownerSeniority) compare(b ownerSeniority) int {
+	return cmp.Or(cmp.Compare(s.age, b.age), cmp.Compare(s.session, b.session), cmp.Compare(s.owner, b.owner))
 }
 
-func (o blocker) seniority() ownerSeniority {
-	if o.grant != nil {
-		return o.grant.seniority()
+func (b blocker) seniority() ownerSeniority {
+	if b.grant != nil {
+		return b.grant.seniority()
 	}
-	return o.waiterAhead.seniority()
+	return b.waiterAhead.seniority()
 }
 
 func (g *grant) seniority() ownerSeniority {

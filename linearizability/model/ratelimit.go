@@ -99,27 +99,27 @@ func isInvalidTakePermits(c *history.Command) bool {
 }
 
 // refillAndPrune refills the bucket, and drops the requests that have stopped polling.
-func (l *tokenBucket) refillAndPrune(now time.Duration) {
-	l.usedPermits.Sub(l.usedPermits, ratMulInt(l.refillRate, int64(now-l.refilledAt)))
-	if l.usedPermits.Sign() < 0 {
-		l.usedPermits = new(big.Rat)
+func (b *tokenBucket) refillAndPrune(now time.Duration) {
+	b.usedPermits.Sub(b.usedPermits, ratMulInt(b.refillRate, int64(now-b.refilledAt)))
+	if b.usedPermits.Sign() < 0 {
+		b.usedPermits = new(big.Rat)
 	}
-	l.refilledAt = now
-	l.waiters = filter(l.waiters, func(w *rateWaiter) bool { return now < w.nextPollAt+pollGracePeriod })
+	b.refilledAt = now
+	b.waiters = filter(b.waiters, func(w *rateWaiter) bool { return now < w.nextPollAt+pollGracePeriod })
 }
 
 // setRate changes the rate. The permits in use are preserved, rounded up to a multiple of 1/period.
-func (l *tokenBucket) setRate(limit history.RateLimit) {
-	l.refillRate = permitsPerNanosecond(limit)
-	l.usedPermits.SetFrac(ratCeil(ratMulInt(l.usedPermits, int64(limit.Period))), big.NewInt(int64(limit.Period)))
+func (b *tokenBucket) setRate(limit history.RateLimit) {
+	b.refillRate = permitsPerNanosecond(limit)
+	b.usedPermits.SetFrac(ratCeil(ratMulInt(b.usedPermits, int64(limit.Period))), big.NewInt(int64(limit.Period)))
 }
 
 // reservedPermits returns the permits reserved for earlier requests.
-func (l *tokenBucket) reservedPermits(arrival uint64) (permits int64) {
-	if arrival == unqueuedArrivalOrder && l.usedPermits.Sign() == 0 && len(l.waiters) > 0 && l.waiters[0].nextPollAt > l.refilledAt {
+func (b *tokenBucket) reservedPermits(arrival uint64) (permits int64) {
+	if arrival == unqueuedArrivalOrder && b.usedPermits.Sign() == 0 && len(b.waiters) > 0 && b.waiters[0].nextPollAt > b.refilledAt {
 		return 0 // the bucket is full and the first waiter is not due to poll yet
 	}
-	for _, w := range l.waiters {
+	for _, w := range b.waiters {
 		if w.arrivalOrder < arrival {
 			permits += w.cost
 		}
@@ -135,8 +135,8 @@ type limiterRequest struct {
 }
 
 // timeUntilAllowed returns the time until the limit allows the request.
-func (d limiterRequest) timeUntilAllowed(arrival uint64) time.Duration {
-	return refillTime(ratAddInt(d.usedPermits, d.reservedPermits(arrival)+int64(d.Cost)-int64(d.Burst)), d.refillRate)
+func (r limiterRequest) timeUntilAllowed(arrival uint64) time.Duration {
+	return refillTime(ratAddInt(r.usedPermits, r.reservedPermits(arrival)+int64(r.Cost)-int64(r.Burst)), r.refillRate)
 }
 
 // longestDelayedRequest returns the first of reqs that must wait the longest.

@@ -106,8 +106,8 @@ func (rs Routes) maxVersion() (version uint64) {
 	return version
 }
 
-func (d *namespaceRoutes) maxVersion() (version uint64) {
-	for _, o := range d.slotOwners {
+func (r *namespaceRoutes) maxVersion() (version uint64) {
+	for _, o := range r.slotOwners {
 		version = max(version, o.Version)
 	}
 	return version

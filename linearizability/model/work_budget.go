@@ -61,9 +61,9 @@ type waiterScan struct {
 }
 
 // start starts a scan, or schedules another if one is in progress.
-func (p *waiterScan) start() {
-	p.needsRescan = p.needsRescan || p.nextWaiterID > 1
-	p.nextWaiterID = max(p.nextWaiterID, 1)
+func (s *waiterScan) start() {
+	s.needsRescan = s.needsRescan || s.nextWaiterID > 1
+	s.nextWaiterID = max(s.nextWaiterID, 1)
 }
 
 // continueWaiterScan continues a scan of the waiters until the work budget drops to reserve. Each waiter costs

@@ -40,7 +40,7 @@ func newACLHistory(log *history.Log) *aclHistory {
 }
 
 // replayLog runs the log through the model to determine which ACL updates were accepted.
-func (s *aclHistory) replayLog(log *history.Log) {
+func (h *aclHistory) replayLog(log *history.Log) {
 	service, lastIndex := model.New(log.Header().Limits), uint64(0)
 	for _, l := range log.Lines {
 		if e, ok := l.Event.(history.Epoch); ok {
@@ -52,16 +52,16 @@ func (s *aclHistory) replayLog(log *history.Log) {
 		}
 		lastIndex = e.Index
 		if _, changes := service.Apply(e); slices.ContainsFunc(changes, func(c history.Change) bool { return c.Kind == history.ChangeACLSet }) {
-			s.versions = append(s.versions, aclVersion{l.Seq, e.Index, service.ACL()})
+			h.versions = append(h.versions, aclVersion{l.Seq, e.Index, service.ACL()})
 		}
 	}
 }
 
 // aclsBetween returns every ACL that was in effect between the log index fromIndex and the event toSeq.
 // A node may have used any of them to filter a response.
-func (s *aclHistory) aclsBetween(fromIndex, toSeq uint64) []model.ACL {
+func (h *aclHistory) aclsBetween(fromIndex, toSeq uint64) []model.ACL {
 	var acls []model.ACL
-	for _, version := range slices.Backward(s.versions) {
+	for _, version := range slices.Backward(h.versions) {
 		if version.seq > toSeq {
 			continue
 		}
@@ -75,32 +75,32 @@ func (s *aclHistory) aclsBetween(fromIndex, toSeq uint64) []model.ACL {
 
 // wasAlwaysReadable reports whether client was allowed to read path for the whole period between the given log
 // index and event.
-func (s *aclHistory) wasAlwaysReadable(client, path string, fromIndex, toSeq uint64) bool {
-	return len(s.versions) == 0 || !slices.ContainsFunc(s.aclsBetween(fromIndex, toSeq), func(acl model.ACL) bool {
-		return !acl.Allows(s.principals[client], history.PermissionRead, pathOrRoot(path))
+func (h *aclHistory) wasAlwaysReadable(client, path string, fromIndex, toSeq uint64) bool {
+	return len(h.versions) == 0 || !slices.ContainsFunc(h.aclsBetween(fromIndex, toSeq), func(acl model.ACL) bool {
+		return !acl.Allows(h.principals[client], history.PermissionRead, pathOrRoot(path))
 	})
 }
 
 // wasEverReadable reports whether client was allowed to read path at any point between the given log
 // index and event.
-func (s *aclHistory) wasEverReadable(client, path string, fromIndex, toSeq uint64) bool {
-	return len(s.versions) == 0 || slices.ContainsFunc(s.aclsBetween(fromIndex, toSeq), func(acl model.ACL) bool {
-		return acl.Allows(s.principals[client], history.PermissionRead, pathOrRoot(path))
+func (h *aclHistory) wasEverReadable(client, path string, fromIndex, toSeq uint64) bool {
+	return len(h.versions) == 0 || slices.ContainsFunc(h.aclsBetween(fromIndex, toSeq), func(acl model.ACL) bool {
+		return acl.Allows(h.principals[client], history.PermissionRead, pathOrRoot(path))
 	})
 }
 
 // couldAlwaysReadAnyBelow reports whether client was allowed to read some path at or below prefix for the whole period
 // between the given log index and event.
-func (s *aclHistory) couldAlwaysReadAnyBelow(client, prefix string, fromIndex, toSeq uint64) bool {
-	return len(s.versions) == 0 || !slices.ContainsFunc(s.aclsBetween(fromIndex, toSeq), func(acl model.ACL) bool {
-		return !acl.CanReadAnyBelow(s.principals[client], pathOrRoot(prefix))
+func (h *aclHistory) couldAlwaysReadAnyBelow(client, prefix string, fromIndex, toSeq uint64) bool {
+	return len(h.versions) == 0 || !slices.ContainsFunc(h.aclsBetween(fromIndex, toSeq), func(acl model.ACL) bool {
+		return !acl.CanReadAnyBelow(h.principals[client], pathOrRoot(prefix))
 	})
 }
 
 // lastACLIndexBefore returns the log index of the last ACL committed before the given event. A linearizable read
 // sent at that event cannot use an older ACL.
-func (s *aclHistory) lastACLIndexBefore(seq uint64) (index uint64) {
-	for _, version := range s.versions {
+func (h *aclHistory) lastACLIndexBefore(seq uint64) (index uint64) {
+	for _, version := range h.versions {
 		if version.seq < seq {
 			index = version.index
 		}

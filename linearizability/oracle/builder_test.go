@@ -47,30 +47,30 @@ func newHistoryBuilder(t *testing.T, options ...func(*history.Header)) *historyB
 }
 
 // record adds an event and returns its sequence number.
-func (r *historyBuilder) record(e history.Event) uint64 {
-	r.now += time.Millisecond
-	seq := uint64(len(r.log.Lines)) + 1
-	r.log.Lines = append(r.log.Lines, history.Line{Seq: seq, At: r.now, Event: e})
+func (b *historyBuilder) record(e history.Event) uint64 {
+	b.now += time.Millisecond
+	seq := uint64(len(b.log.Lines)) + 1
+	b.log.Lines = append(b.log.Lines, history.Line{Seq: seq, At: b.now, Event: e})
 	return seq
 }
 
-func (r *historyBuilder) advanceTime(d time.Duration) { r.now += d }
+func (b *historyBuilder) advanceTime(d time.Duration) { b.now += d }
 
 // commit adds an entry with the given commands.
-func (r *historyBuilder) commit(commands ...history.Command) []history.Result {
-	r.lastIndex++
-	e := history.Entry{Index: r.lastIndex, Term: r.term, Time: r.now, Commands: commands}
-	e.Results, e.Changes = r.model.Apply(e)
-	r.record(e)
+func (b *historyBuilder) commit(commands ...history.Command) []history.Result {
+	b.lastIndex++
+	e := history.Entry{Index: b.lastIndex, Term: b.term, Time: b.now, Commands: commands}
+	e.Results, e.Changes = b.model.Apply(e)
+	b.record(e)
 	return e.Results
 }
 
 // tick fires any expired deadlines.
-func (r *historyBuilder) tick() { r.commit(history.Command{Kind: history.CommandTick, Term: r.term}) }
+func (b *historyBuilder) tick() { b.commit(history.Command{Kind: history.CommandTick, Term: b.term}) }
 
 // expireSession expires an unresponsive session.
-func (r *historyBuilder) expireSession(c *testClient) {
-	r.commit(history.Command{Kind: history.CommandExpireSession, Term: r.term, Session: c.session})
+func (b *historyBuilder) expireSession(c *testClient) {
+	b.commit(history.Command{Kind: history.CommandExpireSession, Term: b.term, Session: c.session})
 }
 
 // testClient is a client process with one session.
@@ -83,70 +83,70 @@ type testClient struct {
 }
 
 // startClient starts a client and opens its session.
-func (r *historyBuilder) startClient(name string) *testClient {
-	p := &testClient{historyBuilder: r, name: name}
-	r.record(history.Process{Name: name, Transition: history.ProcessStarted, Principal: name})
+func (b *historyBuilder) startClient(name string) *testClient {
+	p := &testClient{historyBuilder: b, name: name}
+	b.record(history.Process{Name: name, Transition: history.ProcessStarted, Principal: name})
 	op := p.recordCall(history.Call{Operation: history.OpOpenSession, TTL: ttl, Grace: grace})
-	sentAt := r.now
+	sentAt := b.now
 	c := history.Command{Kind: history.CommandOpenSession, TTL: ttl, Grace: grace}
 	call := p.sendRequest(c)
 	c.SecretHash, c.Principal = name, name
-	result := r.commit(c)[0]
+	result := b.commit(c)[0]
 	p.session = result.Session
 	response := result
 	response.Position.Ordinal = ^uint32(0)
 	p.recordResponse(call, response)
-	r.record(history.HeartbeatAck{
+	b.record(history.HeartbeatAck{
 		Client: name, Session: p.session, Source: history.HeartbeatOpenSession, SentAt: sentAt, TTL: ttl, Grace: grace,
 	})
-	r.record(history.Session{Client: name, Session: p.session, State: history.SessionAlive, TTL: ttl, Grace: grace})
+	b.record(history.Session{Client: name, Session: p.session, State: history.SessionAlive, TTL: ttl, Grace: grace})
 	p.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Session: p.session})
 	return p
 }
 
-func (p *testClient) recordCall(c history.Call) uint64 {
-	p.lastOp++
-	c.Op, c.Client, c.Worker = p.lastOp, p.name, p.name+"/w1"
-	p.record(c)
+func (tc *testClient) recordCall(c history.Call) uint64 {
+	tc.lastOp++
+	c.Op, c.Client, c.Worker = tc.lastOp, tc.name, tc.name+"/w1"
+	tc.record(c)
 	return c.Op
 }
 
-func (p *testClient) recordReturn(op uint64, e history.Return) {
+func (tc *testClient) recordReturn(op uint64, e history.Return) {
 	e.Op = op
-	p.record(e)
+	tc.record(e)
 }
 
 // sendRequest records a request's first attempt.
-func (p *testClient) sendRequest(c history.Command) uint64 {
-	p.lastRequestID++
-	p.sendAttempt(p.lastRequestID, 1, c)
-	return p.lastRequestID
+func (tc *testClient) sendRequest(c history.Command) uint64 {
+	tc.lastRequestID++
+	tc.sendAttempt(tc.lastRequestID, 1, c)
+	return tc.lastRequestID
 }
 
-func (p *testClient) sendAttempt(call uint64, attempt uint32, c history.Command) {
-	p.record(history.Request{Client: p.name, Call: call, Attempt: attempt, Node: "n1", Command: c})
+func (tc *testClient) sendAttempt(call uint64, attempt uint32, c history.Command) {
+	tc.record(history.Request{Client: tc.name, Call: call, Attempt: attempt, Node: "n1", Command: c})
 }
 
-func (p *testClient) recordResponse(call uint64, r history.Result) {
-	p.recordAttemptResponse(call, 1, r)
+func (tc *testClient) recordResponse(call uint64, r history.Result) {
+	tc.recordAttemptResponse(call, 1, r)
 }
 
-func (p *testClient) recordAttemptResponse(call uint64, attempt uint32, r history.Result) {
-	p.record(history.Response{Client: p.name, Call: call, Attempt: attempt, Node: "n1", Result: r})
+func (tc *testClient) recordAttemptResponse(call uint64, attempt uint32, r history.Result) {
+	tc.record(history.Response{Client: tc.name, Call: call, Attempt: attempt, Node: "n1", Result: r})
 }
 
-func (p *testClient) recordHeartbeatAck() {
-	sentAt := p.now
-	p.advanceTime(time.Millisecond)
-	p.record(history.HeartbeatAck{
-		Client: p.name, Session: p.session, Source: history.HeartbeatRegular, SentAt: sentAt, TTL: ttl, Grace: grace,
+func (tc *testClient) recordHeartbeatAck() {
+	sentAt := tc.now
+	tc.advanceTime(time.Millisecond)
+	tc.record(history.HeartbeatAck{
+		Client: tc.name, Session: tc.session, Source: history.HeartbeatRegular, SentAt: sentAt, TTL: ttl, Grace: grace,
 	})
 }
 
 // withHeader fills in the session header for a mutating request.
-func (p *testClient) withHeader(c history.Command) history.Command {
-	p.lastSequence++
-	c.Session, c.Sequence, c.AckedThrough = p.session, p.lastSequence, p.lastSequence-1
+func (tc *testClient) withHeader(c history.Command) history.Command {
+	tc.lastSequence++
+	c.Session, c.Sequence, c.AckedThrough = tc.session, tc.lastSequence, tc.lastSequence-1
 	return c
 }
 
@@ -167,21 +167,21 @@ func acquireCallFor(c history.Command) history.Call {
 }
 
 // acquire acquires a free lock.
-func (p *testClient) acquire(owner uint64, path string, m history.Mode) history.Grant {
-	p.t.Helper()
-	return p.acquireWithCommand(acquireCommand(owner, path, m, -1))
+func (tc *testClient) acquire(owner uint64, path string, m history.Mode) history.Grant {
+	tc.t.Helper()
+	return tc.acquireWithCommand(acquireCommand(owner, path, m, -1))
 }
 
-func (p *testClient) acquireWithCommand(c history.Command) history.Grant {
-	p.t.Helper()
-	c = p.withHeader(c)
-	op := p.recordCall(acquireCallFor(c))
-	call := p.sendRequest(c)
-	r := p.commit(c)[0]
-	require.Equal(p.t, history.ResultGranted, r.Kind)
-	p.recordResponse(call, r)
-	p.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Session: p.session, Token: r.Grant.Token, Floor: r.Grant.Floor})
-	p.recordValidity(r.Grant, true)
+func (tc *testClient) acquireWithCommand(c history.Command) history.Grant {
+	tc.t.Helper()
+	c = tc.withHeader(c)
+	op := tc.recordCall(acquireCallFor(c))
+	call := tc.sendRequest(c)
+	r := tc.commit(c)[0]
+	require.Equal(tc.t, history.ResultGranted, r.Kind)
+	tc.recordResponse(call, r)
+	tc.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Session: tc.session, Token: r.Grant.Token, Floor: r.Grant.Floor})
+	tc.recordValidity(r.Grant, true)
 	return r.Grant
 }
 
@@ -191,102 +191,102 @@ type queuedAcquire struct {
 	command history.Command
 }
 
-func (p *testClient) queueAcquire(owner uint64, path string, m history.Mode) queuedAcquire {
-	p.t.Helper()
-	return p.queueWithCommand(acquireCommand(owner, path, m, -1))
+func (tc *testClient) queueAcquire(owner uint64, path string, m history.Mode) queuedAcquire {
+	tc.t.Helper()
+	return tc.queueWithCommand(acquireCommand(owner, path, m, -1))
 }
 
-func (p *testClient) queueWithCommand(c history.Command) queuedAcquire {
-	p.t.Helper()
-	c = p.withHeader(c)
-	op := p.recordCall(acquireCallFor(c))
-	call := p.sendRequest(c)
-	r := p.commit(c)[0]
-	require.Equal(p.t, history.ResultQueued, r.Kind)
-	p.recordResponse(call, r)
-	return queuedAcquire{p, op, c}
+func (tc *testClient) queueWithCommand(c history.Command) queuedAcquire {
+	tc.t.Helper()
+	c = tc.withHeader(c)
+	op := tc.recordCall(acquireCallFor(c))
+	call := tc.sendRequest(c)
+	r := tc.commit(c)[0]
+	require.Equal(tc.t, history.ResultQueued, r.Kind)
+	tc.recordResponse(call, r)
+	return queuedAcquire{tc, op, c}
 }
 
 // receiveGrant returns the grant that the queued request eventually received.
-func (w queuedAcquire) receiveGrant() history.Grant {
-	w.t.Helper()
-	_, grants, _, _, _ := w.model.Session(w.session)
+func (a queuedAcquire) receiveGrant() history.Grant {
+	a.t.Helper()
+	_, grants, _, _, _ := a.model.Session(a.session)
 	for _, g := range grants {
-		if g.Owner == w.command.Owner && g.Path == w.command.Path {
-			w.recordReturn(w.op, history.Return{Outcome: history.OutcomeOK, Session: w.session, Token: g.Token, Floor: g.Floor})
-			w.recordValidity(g, true)
+		if g.Owner == a.command.Owner && g.Path == a.command.Path {
+			a.recordReturn(a.op, history.Return{Outcome: history.OutcomeOK, Session: a.session, Token: g.Token, Floor: g.Floor})
+			a.recordValidity(g, true)
 			return g
 		}
 	}
-	w.t.Fatal("not granted")
+	a.t.Fatal("not granted")
 	return history.Grant{}
 }
 
 // tryHeldLock requests a lock that is not available.
-func (p *testClient) tryHeldLock(owner uint64, path string, m history.Mode) {
-	p.t.Helper()
-	c := p.withHeader(acquireCommand(owner, path, m, 0))
-	op := p.recordCall(acquireCallFor(c))
-	call := p.sendRequest(c)
-	r := p.commit(c)[0]
-	require.Equal(p.t, history.ReasonHeld, r.Reason)
-	p.recordResponse(call, r)
-	p.recordReturn(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrHeld"})
+func (tc *testClient) tryHeldLock(owner uint64, path string, m history.Mode) {
+	tc.t.Helper()
+	c := tc.withHeader(acquireCommand(owner, path, m, 0))
+	op := tc.recordCall(acquireCallFor(c))
+	call := tc.sendRequest(c)
+	r := tc.commit(c)[0]
+	require.Equal(tc.t, history.ReasonHeld, r.Reason)
+	tc.recordResponse(call, r)
+	tc.recordReturn(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrHeld"})
 }
 
-func (p *testClient) release(g history.Grant) {
-	p.t.Helper()
-	p.recordValidity(g, false)
-	op := p.recordCall(history.Call{Operation: history.OpRelease, Session: p.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token})
-	c := p.withHeader(history.Command{Kind: history.CommandRelease, Owner: g.Owner, Path: g.Path, Token: g.Token})
-	call := p.sendRequest(c)
-	r := p.commit(c)[0]
-	require.Equal(p.t, history.ResultReleased, r.Kind)
-	p.recordResponse(call, r)
-	p.recordReturn(op, history.Return{Outcome: history.OutcomeOK})
+func (tc *testClient) release(g history.Grant) {
+	tc.t.Helper()
+	tc.recordValidity(g, false)
+	op := tc.recordCall(history.Call{Operation: history.OpRelease, Session: tc.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token})
+	c := tc.withHeader(history.Command{Kind: history.CommandRelease, Owner: g.Owner, Path: g.Path, Token: g.Token})
+	call := tc.sendRequest(c)
+	r := tc.commit(c)[0]
+	require.Equal(tc.t, history.ResultReleased, r.Kind)
+	tc.recordResponse(call, r)
+	tc.recordReturn(op, history.Return{Outcome: history.OutcomeOK})
 }
 
-func (p *testClient) recordValidity(g history.Grant, held bool) {
+func (tc *testClient) recordValidity(g history.Grant, held bool) {
 	e := history.ValidityCheck{
-		Client: p.name, Worker: p.name + "/w1", Session: p.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token, Held: held,
+		Client: tc.name, Worker: tc.name + "/w1", Session: tc.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token, Held: held,
 	}
 	if held {
 		e.ValidFor = ttl - grace
 	}
-	p.record(e)
+	tc.record(e)
 }
 
-func (p *testClient) writeToResource(g history.Grant, accepted bool) {
-	p.record(history.ResourceWrite{
-		Client: p.name, Worker: p.name + "/w1", Session: p.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token,
+func (tc *testClient) writeToResource(g history.Grant, accepted bool) {
+	tc.record(history.ResourceWrite{
+		Client: tc.name, Worker: tc.name + "/w1", Session: tc.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token,
 		Floor: g.Floor, GrantValid: true, Accepted: accepted,
 	})
 }
 
 // validateGrant asks whether a grant exists.
-func (p *testClient) validateGrant(g history.Grant) {
-	p.t.Helper()
-	op := p.recordCall(history.Call{Operation: history.OpValidate, Session: p.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token})
-	call := p.sendRequest(history.Command{Kind: history.CommandValidate, Session: p.session, Owner: g.Owner, Path: g.Path, Token: g.Token})
-	current, isHeld := p.model.ValidateGrant(p.session, g.Owner, g.Path, g.Token)
-	v := history.View{Position: history.Position{Index: p.lastIndex, Ordinal: ^uint32(0)}, Linearizable: true, Held: isHeld}
+func (tc *testClient) validateGrant(g history.Grant) {
+	tc.t.Helper()
+	op := tc.recordCall(history.Call{Operation: history.OpValidate, Session: tc.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token})
+	call := tc.sendRequest(history.Command{Kind: history.CommandValidate, Session: tc.session, Owner: g.Owner, Path: g.Path, Token: g.Token})
+	current, isHeld := tc.model.ValidateGrant(tc.session, g.Owner, g.Path, g.Token)
+	v := history.View{Position: history.Position{Index: tc.lastIndex, Ordinal: ^uint32(0)}, Linearizable: true, Held: isHeld}
 	e := history.Return{Outcome: history.OutcomeRejected, Error: "ErrNotHeld"}
 	if isHeld {
 		v.Grants, v.Remaining = []history.Grant{current}, []time.Duration{0}
 		e = history.Return{Outcome: history.OutcomeOK, View: history.View{Held: true}}
 	}
-	p.record(history.Response{Client: p.name, Call: call, Attempt: 1, Result: history.Result{Kind: history.ResultView}, View: v})
-	p.recordReturn(op, e)
+	tc.record(history.Response{Client: tc.name, Call: call, Attempt: 1, Result: history.Result{Kind: history.ResultView}, View: v})
+	tc.recordReturn(op, e)
 }
 
 // listLocks reads the locks at and below a prefix.
-func (p *testClient) listLocks(prefix string) {
-	op := p.recordCall(history.Call{Operation: history.OpListLocks, Path: prefix})
-	call := p.sendRequest(history.Command{Kind: history.CommandListLocks, Path: prefix, Limit: 1000})
-	locks, more := p.model.ViewFor(p.name).Locks(prefix, "", 1000)
-	v := history.View{Position: history.Position{Index: p.lastIndex, Ordinal: ^uint32(0)}, Linearizable: true, Locks: locks, More: more}
-	p.record(history.Response{Client: p.name, Call: call, Attempt: 1, Result: history.Result{Kind: history.ResultView}, View: v})
-	p.recordReturn(op, history.Return{Outcome: history.OutcomeOK, View: v})
+func (tc *testClient) listLocks(prefix string) {
+	op := tc.recordCall(history.Call{Operation: history.OpListLocks, Path: prefix})
+	call := tc.sendRequest(history.Command{Kind: history.CommandListLocks, Path: prefix, Limit: 1000})
+	locks, more := tc.model.ViewFor(tc.name).Locks(prefix, "", 1000)
+	v := history.View{Position: history.Position{Index: tc.lastIndex, Ordinal: ^uint32(0)}, Linearizable: true, Locks: locks, More: more}
+	tc.record(history.Response{Client: tc.name, Call: call, Attempt: 1, Result: history.Result{Kind: history.ResultView}, View: v})
+	tc.recordReturn(op, history.Return{Outcome: history.OutcomeOK, View: v})
 }
 
 // mutateEvent modifies the nth event (starting at 0) for which change returns true.
@@ -322,26 +322,26 @@ func dropEvent[E history.Event](r *historyBuilder, matches func(E) bool) {
 }
 
 // requirePasses fails the test unless the oracle made checks and found no violation.
-func (r *historyBuilder) requirePasses(o oracle.Oracle) {
-	r.t.Helper()
-	v := o.Check(&r.log)
-	require.True(r.t, v.OK(), "%+v", v)
+func (b *historyBuilder) requirePasses(o oracle.Oracle) {
+	b.t.Helper()
+	v := o.Check(&b.log)
+	require.True(b.t, v.OK(), "%+v", v)
 }
 
 // requireViolation fails the test unless the oracle reports a finding that contains want.
-func (r *historyBuilder) requireViolation(o oracle.Oracle, want string) {
-	r.t.Helper()
-	v := o.Check(&r.log)
-	require.False(r.t, v.OK(), "nothing is found in %d checks", v.Checks)
-	require.NotEmpty(r.t, v.Findings, "vacuous")
+func (b *historyBuilder) requireViolation(o oracle.Oracle, want string) {
+	b.t.Helper()
+	v := o.Check(&b.log)
+	require.False(b.t, v.OK(), "nothing is found in %d checks", v.Checks)
+	require.NotEmpty(b.t, v.Findings, "vacuous")
 	var messages []string
 	for _, f := range v.Findings {
 		messages = append(messages, f.Message)
 		for _, seq := range f.Seqs {
-			assert.True(r.t, seq >= 1 && seq <= uint64(len(r.log.Lines)), "finding about event %d", seq)
+			assert.True(b.t, seq >= 1 && seq <= uint64(len(b.log.Lines)), "finding about event %d", seq)
 		}
 	}
-	require.Contains(r.t, strings.Join(messages, "\n"), want)
+	require.Contains(b.t, strings.Join(messages, "\n"), want)
 }
 
 func TestEveryOracleHasUniqueNameAndClaim(t *testing.T) {

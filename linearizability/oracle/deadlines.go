@@ -89,121 +89,121 @@ type recordedTime struct {
 }
 
 // minTrueDuration returns how much true time it takes for the fastest clock to advance by d.
-func (t *earlyExpiryChecker) minTrueDuration(d time.Duration) time.Duration {
-	return time.Duration(float64(d) / t.maxClockRate)
+func (ec *earlyExpiryChecker) minTrueDuration(d time.Duration) time.Duration {
+	return time.Duration(float64(d) / ec.maxClockRate)
 }
 
 // recordAck records a heartbeat acknowledgment. The client may receive it after the session has already expired.
-func (t *earlyExpiryChecker) recordAck(l history.Line, e history.HeartbeatAck) {
-	ack := t.acksBySession[e.Session]
+func (ec *earlyExpiryChecker) recordAck(l history.Line, e history.HeartbeatAck) {
+	ack := ec.acksBySession[e.Session]
 	if ack.expirySeq != 0 {
-		t.checkSessionExpiry(e.Session, sessionAck{l.Seq, e.SentAt, e.TTL, ack.expirySeq, ack.expiredAt})
+		ec.checkSessionExpiry(e.Session, sessionAck{l.Seq, e.SentAt, e.TTL, ack.expirySeq, ack.expiredAt})
 	}
 	if e.SentAt+e.TTL >= ack.sentAt+ack.ttl {
 		ack.seq = l.Seq
 		ack.sentAt = e.SentAt
 		ack.ttl = e.TTL
 	}
-	t.acksBySession[e.Session] = ack
+	ec.acksBySession[e.Session] = ack
 }
 
 // checkSessionExpiry checks that a session expires no earlier than one TTL after its last acknowledged
 // heartbeat was sent.
-func (t *earlyExpiryChecker) checkSessionExpiry(session uint64, ack sessionAck) {
+func (ec *earlyExpiryChecker) checkSessionExpiry(session uint64, ack sessionAck) {
 	if ack.seq == 0 {
 		return
 	}
-	t.countCheck()
-	if ack.expiredAt < ack.sentAt+t.minTrueDuration(ack.ttl) {
-		t.reportViolation([]uint64{ack.seq, ack.expirySeq},
+	ec.countCheck()
+	if ack.expiredAt < ack.sentAt+ec.minTrueDuration(ack.ttl) {
+		ec.reportViolation([]uint64{ack.seq, ack.expirySeq},
 			"session %d expires at %v, %v after an acknowledged heartbeat was sent, with a TTL of %v",
 			session, ack.expiredAt, ack.expiredAt-ack.sentAt, ack.ttl)
 	}
 }
 
-func (t *earlyExpiryChecker) checkEntry(l history.Line, e history.Entry) {
-	t.checkLogTimeRate(l, e)
+func (ec *earlyExpiryChecker) checkEntry(l history.Line, e history.Entry) {
+	ec.checkLogTimeRate(l, e)
 	for _, r := range e.Results {
 		if r.Kind == history.ResultLeased && r.Waiter != 0 {
-			t.queueSlotDeadlines[r.Waiter] = recordedTime{l.Seq, r.Time + queueSlotTimeout}
+			ec.queueSlotDeadlines[r.Waiter] = recordedTime{l.Seq, r.Time + queueSlotTimeout}
 		}
 	}
 	for _, c := range e.Changes {
-		t.checkChange(l, e, c)
+		ec.checkChange(l, e, c)
 	}
 }
 
 // checkLogTimeRate checks that log time advances no faster than the fastest clock. It relies on
 // entries being timestamped after all of their commands were sent.
-func (t *earlyExpiryChecker) checkLogTimeRate(l history.Line, e history.Entry) {
+func (ec *earlyExpiryChecker) checkLogTimeRate(l history.Line, e history.Entry) {
 	if e.Time == 0 {
 		return // stamped in another term, so log time does not advance
 	}
-	t.countCheck()
-	t.logTime = max(t.logTime, e.Time)
-	latestOrigin := l.At - t.minTrueDuration(e.Time)
-	if t.hasLogTimeOrigin && latestOrigin < t.logTimeOrigin-time.Microsecond {
-		t.reportViolation([]uint64{t.logTimeOriginSeq, l.Seq},
+	ec.countCheck()
+	ec.logTime = max(ec.logTime, e.Time)
+	latestOrigin := l.At - ec.minTrueDuration(e.Time)
+	if ec.hasLogTimeOrigin && latestOrigin < ec.logTimeOrigin-time.Microsecond {
+		ec.reportViolation([]uint64{ec.logTimeOriginSeq, l.Seq},
 			"log time %v at event %d is ahead of true time by %v: since event %d it has run faster than any clock",
-			e.Time, l.Seq, t.logTimeOrigin-latestOrigin, t.logTimeOriginSeq)
+			e.Time, l.Seq, ec.logTimeOrigin-latestOrigin, ec.logTimeOriginSeq)
 	}
 	for _, c := range e.Commands {
-		sentAt, known := t.firstSendTimes[sessionRequestKey{c.Session, c.Sequence}]
+		sentAt, known := ec.firstSendTimes[sessionRequestKey{c.Session, c.Sequence}]
 		if !known || c.Sequence == 0 {
 			continue
 		}
 		// Even for a retry, the first attempt is a valid lower bound on the arrival time.
-		if earliestOrigin := sentAt - t.minTrueDuration(e.Time); !t.hasLogTimeOrigin || earliestOrigin > t.logTimeOrigin {
-			t.logTimeOrigin = earliestOrigin
-			t.logTimeOriginSeq = l.Seq
-			t.hasLogTimeOrigin = true
+		if earliestOrigin := sentAt - ec.minTrueDuration(e.Time); !ec.hasLogTimeOrigin || earliestOrigin > ec.logTimeOrigin {
+			ec.logTimeOrigin = earliestOrigin
+			ec.logTimeOriginSeq = l.Seq
+			ec.hasLogTimeOrigin = true
 		}
 	}
 }
 
-func (t *earlyExpiryChecker) checkChange(l history.Line, e history.Entry, c history.Change) {
+func (ec *earlyExpiryChecker) checkChange(l history.Line, e history.Entry, c history.Change) {
 	switch c.Kind { //nolint:exhaustive // in the other changes, Until is when a hold limit expires
 	case history.ChangeSessionExpired:
-		ack := t.acksBySession[c.Session]
+		ack := ec.acksBySession[c.Session]
 		ack.expirySeq, ack.expiredAt = l.Seq, l.At
-		t.acksBySession[c.Session] = ack
-		t.checkSessionExpiry(c.Session, ack)
+		ec.acksBySession[c.Session] = ack
+		ec.checkSessionExpiry(c.Session, ack)
 	case history.ChangeQueued:
 		if c.ExpiresAt != 0 {
-			t.waitDeadlines[c.Waiter] = recordedTime{l.Seq, c.ExpiresAt}
+			ec.waitDeadlines[c.Waiter] = recordedTime{l.Seq, c.ExpiresAt}
 		}
 	case history.ChangeDelayStarted:
-		t.lockDelayDeadlines[c.Token] = recordedTime{l.Seq, c.ExpiresAt}
+		ec.lockDelayDeadlines[c.Token] = recordedTime{l.Seq, c.ExpiresAt}
 	case history.ChangeGrantEnded:
 		if c.Reason == history.EndHoldExpired {
-			t.checkDeadlineReached(l, e, "a hold on "+c.Path, t.holdDeadlines[c.Token])
+			ec.checkDeadlineReached(l, e, "a hold on "+c.Path, ec.holdDeadlines[c.Token])
 		}
 	case history.ChangeWaitEnded:
 		if c.Reason == history.EndWaitTimedOut {
-			t.checkDeadlineReached(l, e, "a wait for "+c.Path, t.waitDeadlines[c.Waiter])
+			ec.checkDeadlineReached(l, e, "a wait for "+c.Path, ec.waitDeadlines[c.Waiter])
 		}
 		if c.Reason == history.EndAbandoned {
-			t.checkDeadlineReached(l, e, "a lease's queue position on "+c.Path, t.queueSlotDeadlines[c.Waiter])
+			ec.checkDeadlineReached(l, e, "a lease's queue position on "+c.Path, ec.queueSlotDeadlines[c.Waiter])
 		}
 	case history.ChangeDelayEnded:
-		t.checkDeadlineReached(l, e, "a lock delay on "+c.Path, t.lockDelayDeadlines[c.Token])
+		ec.checkDeadlineReached(l, e, "a lock delay on "+c.Path, ec.lockDelayDeadlines[c.Token])
 	default:
 		if c.ExpiresAt != 0 {
-			t.holdDeadlines[c.Token] = recordedTime{l.Seq, c.ExpiresAt}
+			ec.holdDeadlines[c.Token] = recordedTime{l.Seq, c.ExpiresAt}
 		} else if c.Kind == history.ChangeExtended { // the key's TTL was removed
-			delete(t.holdDeadlines, c.Token)
+			delete(ec.holdDeadlines, c.Token)
 		}
 	}
 }
 
 // checkDeadlineReached checks that a deadline fires only when log time has reached it.
-func (t *earlyExpiryChecker) checkDeadlineReached(l history.Line, e history.Entry, description string, deadline recordedTime) {
-	t.countCheck()
+func (ec *earlyExpiryChecker) checkDeadlineReached(l history.Line, e history.Entry, description string, deadline recordedTime) {
+	ec.countCheck()
 	if deadline.seq == 0 {
-		t.reportViolation([]uint64{l.Seq}, "%s expired, but had no deadline", description)
+		ec.reportViolation([]uint64{l.Seq}, "%s expired, but had no deadline", description)
 		return
 	}
-	if now := max(e.Time, t.logTime); now < deadline.at {
-		t.reportViolation([]uint64{deadline.seq, l.Seq}, "%s expired at log time %v, before its deadline %v", description, now, deadline.at)
+	if now := max(e.Time, ec.logTime); now < deadline.at {
+		ec.reportViolation([]uint64{deadline.seq, l.Seq}, "%s expired at log time %v, before its deadline %v", description, now, deadline.at)
 	}
 }

@@ -50,99 +50,99 @@ func newLateExpiryChecker(log *history.Log, result *Assessment) *lateExpiryCheck
 	}
 }
 
-func (s *lateExpiryChecker) handleEvent(l history.Line) {
+func (ec *lateExpiryChecker) handleEvent(l history.Line) {
 	switch e := l.Event.(type) {
 	case history.Session:
-		s.recordActivity(e.Client, e.Session, e.TTL)
+		ec.recordActivity(e.Client, e.Session, e.TTL)
 	case history.HeartbeatAck:
-		s.recordActivity(e.Client, e.Session, e.TTL)
+		ec.recordActivity(e.Client, e.Session, e.TTL)
 	case history.Process:
-		s.handleProcessEvent(l, e)
+		ec.handleProcessEvent(l, e)
 	case history.Fault:
-		if e.Edge == history.FaultHeals && !s.hasImpairmentEvents {
-			s.resetAllTimers(l.Seq)
+		if e.Edge == history.FaultHeals && !ec.hasImpairmentEvents {
+			ec.resetAllTimers(l.Seq)
 		}
 	case history.Impairment:
 		if e.Ended && !e.CausesElection {
-			s.resetAffectedTimers(l.Seq, e.Name, e.Receiver)
+			ec.resetAffectedTimers(l.Seq, e.Name, e.Receiver)
 		}
 	case history.Entry:
-		s.checkEntry(l, e)
+		ec.checkEntry(l, e)
 	}
 }
 
 // applyRestore removes sessions that have no grants. The remaining sessions restart their TTL and can no
 // longer be renewed.
-func (s *lateExpiryChecker) applyRestore(seq uint64, ttls map[uint64]time.Duration) {
-	for id, timer := range s.sessions {
-		if s.grantCounts[id] == 0 {
-			delete(s.sessions, id)
+func (ec *lateExpiryChecker) applyRestore(seq uint64, ttls map[uint64]time.Duration) {
+	for id, timer := range ec.sessions {
+		if ec.grantCounts[id] == 0 {
+			delete(ec.sessions, id)
 			continue
 		}
 		timer.ttl = max(timer.ttl, ttls[id])
 		timer.restart(seq)
-		clear(s.sessionClients[id])
+		clear(ec.sessionClients[id])
 	}
 }
 
-func (s *lateExpiryChecker) recordActivity(client string, session uint64, ttl time.Duration) {
-	if s.sessionClients[session] == nil {
-		s.sessionClients[session] = map[string]bool{}
+func (ec *lateExpiryChecker) recordActivity(client string, session uint64, ttl time.Duration) {
+	if ec.sessionClients[session] == nil {
+		ec.sessionClients[session] = map[string]bool{}
 	}
-	s.sessionClients[session][client] = true
-	if timer := s.sessions[session]; timer != nil {
+	ec.sessionClients[session][client] = true
+	if timer := ec.sessions[session]; timer != nil {
 		timer.ttl = max(timer.ttl, ttl)
 	}
 }
 
-func (s *lateExpiryChecker) handleProcessEvent(l history.Line, e history.Process) {
+func (ec *lateExpiryChecker) handleProcessEvent(l history.Line, e history.Process) {
 	switch e.Transition {
 	case history.ProcessCrashed, history.ProcessHalted, history.ProcessStopped:
-		s.startTimers(e.Name, l.Seq)
+		ec.startTimers(e.Name, l.Seq)
 	case history.ProcessStarted, history.ProcessResumed:
-		if slices.Contains(s.nodes, e.Name) {
-			s.resetAllTimers(l.Seq) // it may relay an old heartbeat, or complete a quorum
+		if slices.Contains(ec.nodes, e.Name) {
+			ec.resetAllTimers(l.Seq) // it may relay an old heartbeat, or complete a quorum
 		}
 	case history.ProcessPaused:
 	}
 }
 
 // startTimers starts the expiry timers for the sessions of a process that has exited.
-func (s *lateExpiryChecker) startTimers(process string, seq uint64) {
-	for id, timer := range s.sessions {
-		if s.sessionClients[id][process] {
-			s.sessionClients[id][process] = false
+func (ec *lateExpiryChecker) startTimers(process string, seq uint64) {
+	for id, timer := range ec.sessions {
+		if ec.sessionClients[id][process] {
+			ec.sessionClients[id][process] = false
 			timer.restart(seq)
 		}
 	}
 }
 
 // resetAffectedTimers resets the timer for sessions whose heartbeats may have been delayed by the given machine or link.
-func (s *lateExpiryChecker) resetAffectedTimers(seq uint64, machine, peer string) {
-	affectsCluster := impairmentKey{machine: machine, peer: peer}.affectsAny(s.nodes)
-	for id, timer := range s.sessions {
-		if _, isSessionClient := s.sessionClients[id][machine]; isSessionClient || affectsCluster {
+func (ec *lateExpiryChecker) resetAffectedTimers(seq uint64, machine, peer string) {
+	affectsCluster := impairmentKey{machine: machine, peer: peer}.affectsAny(ec.nodes)
+	for id, timer := range ec.sessions {
+		if _, isSessionClient := ec.sessionClients[id][machine]; isSessionClient || affectsCluster {
 			timer.restart(seq)
 		}
 	}
 }
 
 // resetAllTimers resets the expiry timers of all sessions, because a delayed heartbeat may have arrived.
-func (s *lateExpiryChecker) resetAllTimers(seq uint64) {
-	for _, timer := range s.sessions {
+func (ec *lateExpiryChecker) resetAllTimers(seq uint64) {
+	for _, timer := range ec.sessions {
 		timer.restart(seq)
 	}
 }
 
-func (x *unresponsiveTimer) restart(seq uint64) {
-	x.startSeq, x.previousLeadersTime, x.currentLeaderTime = seq, 0, 0
+func (t *unresponsiveTimer) restart(seq uint64) {
+	t.startSeq, t.previousLeadersTime, t.currentLeaderTime = seq, 0, 0
 }
 
 // loggingInterval returns the granularity at which unresponsive time is logged.
-func (x *unresponsiveTimer) loggingInterval() time.Duration { return max(x.ttl/4, time.Second) }
+func (t *unresponsiveTimer) loggingInterval() time.Duration { return max(t.ttl/4, time.Second) }
 
-func (s *lateExpiryChecker) isAbandoned(id uint64) bool {
-	for _, isRunning := range s.sessionClients[id] {
+func (ec *lateExpiryChecker) isAbandoned(id uint64) bool {
+	for _, isRunning := range ec.sessionClients[id] {
 		if isRunning {
 			return false
 		}
@@ -150,56 +150,56 @@ func (s *lateExpiryChecker) isAbandoned(id uint64) bool {
 	return true
 }
 
-func (s *lateExpiryChecker) checkEntry(l history.Line, e history.Entry) {
-	if e.Term != s.term {
-		s.term = e.Term
-		for _, timer := range s.sessions {
+func (ec *lateExpiryChecker) checkEntry(l history.Line, e history.Entry) {
+	if e.Term != ec.term {
+		ec.term = e.Term
+		for _, timer := range ec.sessions {
 			logged := max(timer.currentLeaderTime-time.Second, 0) / timer.loggingInterval() * timer.loggingInterval()
 			timer.previousLeadersTime += logged
 			timer.currentLeaderTime = 0
 		}
 	} else {
-		s.advanceTimers(l.At - s.lastEntryAt)
+		ec.advanceTimers(l.At - ec.lastEntryAt)
 	}
-	s.lastEntryAt, s.lastEntrySeq = l.At, l.Seq
+	ec.lastEntryAt, ec.lastEntrySeq = l.At, l.Seq
 	for _, c := range e.Changes {
 		switch c.Kind { //nolint:exhaustive // the other changes do not affect session expiry
 		case history.ChangeSessionOpened:
-			s.sessions[c.Session] = new(unresponsiveTimer)
+			ec.sessions[c.Session] = new(unresponsiveTimer)
 		case history.ChangeSessionExpired, history.ChangeSessionEnded:
-			delete(s.sessions, c.Session)
+			delete(ec.sessions, c.Session)
 		case history.ChangeGranted:
-			s.grantCounts[c.Session]++
+			ec.grantCounts[c.Session]++
 		case history.ChangeGrantEnded:
-			s.grantCounts[c.Session]--
+			ec.grantCounts[c.Session]--
 		case history.ChangeSessionAlive:
-			if timer := s.sessions[c.Session]; timer != nil {
+			if timer := ec.sessions[c.Session]; timer != nil {
 				timer.restart(l.Seq)
 			}
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(s.sessions)) {
-		s.checkNotOverdue(l, id, s.sessions[id])
+	for _, id := range slices.Sorted(maps.Keys(ec.sessions)) {
+		ec.checkNotOverdue(l, id, ec.sessions[id])
 	}
 }
 
 // advanceTimers adds d to the time for which the current leader has seen each session as unresponsive. Long
 // intervals are capped because the leader itself may have been paused.
-func (s *lateExpiryChecker) advanceTimers(d time.Duration) {
-	for _, timer := range s.sessions {
+func (ec *lateExpiryChecker) advanceTimers(d time.Duration) {
+	for _, timer := range ec.sessions {
 		timer.currentLeaderTime += min(d, timer.loggingInterval())
 	}
 }
 
-func (s *lateExpiryChecker) checkNotOverdue(l history.Line, id uint64, timer *unresponsiveTimer) {
-	if timer.startSeq == 0 || timer.ttl == 0 || timer.violationReported || !s.isAbandoned(id) {
+func (ec *lateExpiryChecker) checkNotOverdue(l history.Line, id uint64, timer *unresponsiveTimer) {
+	if timer.startSeq == 0 || timer.ttl == 0 || timer.violationReported || !ec.isAbandoned(id) {
 		return
 	}
-	s.countCheck()
-	unresponsive := time.Duration(float64(timer.previousLeadersTime+timer.currentLeaderTime) * s.minClockRate)
+	ec.countCheck()
+	unresponsive := time.Duration(float64(timer.previousLeadersTime+timer.currentLeaderTime) * ec.minClockRate)
 	if unresponsive > timer.ttl+timer.loggingInterval()+lateExpiryMargin {
 		timer.violationReported = true
-		s.reportViolation([]uint64{timer.startSeq, l.Seq},
+		ec.reportViolation([]uint64{timer.startSeq, l.Seq},
 			"session %d with a TTL of %v has not expired, although leaders have received no heartbeat from its dead client for %v",
 			id, timer.ttl, unresponsive)
 	}

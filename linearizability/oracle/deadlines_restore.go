@@ -24,33 +24,33 @@ func newMaxValidityTracker() *maxValidityTracker {
 	}
 }
 
-func (p *maxValidityTracker) applyEntry(e history.Entry) {
-	p.logTime = max(p.logTime, e.Time)
+func (t *maxValidityTracker) applyEntry(e history.Entry) {
+	t.logTime = max(t.logTime, e.Time)
 	for _, r := range e.Results {
 		if r.Kind == history.ResultOpened {
-			p.sessionTTLs[r.Session] = r.TTL
+			t.sessionTTLs[r.Session] = r.TTL
 		}
 	}
 	for _, c := range e.Changes {
 		switch c.Kind { //nolint:exhaustive // other changes do not affect holds
 		case history.ChangeGranted, history.ChangeExtended, history.ChangeConverted:
-			delete(p.holdersByToken, c.PreviousToken)
-			p.holdersByToken[c.Token] = c.Session
-			p.maxHoldLimits[c.Session] = max(p.maxHoldLimits[c.Session], c.ExpiresAt-p.logTime)
+			delete(t.holdersByToken, c.PreviousToken)
+			t.holdersByToken[c.Token] = c.Session
+			t.maxHoldLimits[c.Session] = max(t.maxHoldLimits[c.Session], c.ExpiresAt-t.logTime)
 		case history.ChangeGrantEnded, history.ChangeOrphaned:
-			delete(p.holdersByToken, c.Token)
+			delete(t.holdersByToken, c.Token)
 		}
 	}
 }
 
 // minDeadlinesAfterRestore returns the earliest time at which each grant may expire after a restore, keyed by token.
-func (p *maxValidityTracker) minDeadlinesAfterRestore(e history.Epoch) map[uint64]time.Duration {
+func (t *maxValidityTracker) minDeadlinesAfterRestore(e history.Epoch) map[uint64]time.Duration {
 	deadlines := map[uint64]time.Duration{}
-	for token, holder := range p.holdersByToken {
-		if ttl, isSession := p.sessionTTLs[holder]; isSession {
-			deadlines[token] = p.logTime + ttl
+	for token, holder := range t.holdersByToken {
+		if ttl, isSession := t.sessionTTLs[holder]; isSession {
+			deadlines[token] = t.logTime + ttl
 		} else {
-			deadlines[token] = p.logTime + max(p.maxHoldLimits[holder], e.MinLeaseHold)
+			deadlines[token] = t.logTime + max(t.maxHoldLimits[holder], e.MinLeaseHold)
 		}
 	}
 	return deadlines
@@ -58,15 +58,15 @@ func (p *maxValidityTracker) minDeadlinesAfterRestore(e history.Epoch) map[uint6
 
 // applyRestore updates the deadlines after a restore. It assumes the worst case, in which every session and
 // hold limit was renewed just before the old cluster stopped.
-func (t *earlyExpiryChecker) applyRestore(l history.Line, ttls, minDeadlines map[uint64]time.Duration) {
+func (ec *earlyExpiryChecker) applyRestore(l history.Line, ttls, minDeadlines map[uint64]time.Duration) {
 	for session, ttl := range ttls {
-		if t.acksBySession[session].expirySeq == 0 {
-			t.acksBySession[session] = sessionAck{seq: l.Seq, sentAt: l.At, ttl: ttl}
+		if ec.acksBySession[session].expirySeq == 0 {
+			ec.acksBySession[session] = sessionAck{seq: l.Seq, sentAt: l.At, ttl: ttl}
 		}
 	}
 	for token, minDeadline := range minDeadlines {
-		if current, hasHoldLimit := t.holdDeadlines[token]; hasHoldLimit && current.at < minDeadline {
-			t.holdDeadlines[token] = recordedTime{l.Seq, minDeadline}
+		if current, hasHoldLimit := ec.holdDeadlines[token]; hasHoldLimit && current.at < minDeadline {
+			ec.holdDeadlines[token] = recordedTime{l.Seq, minDeadline}
 		}
 	}
 }

@@ -129,13 +129,13 @@ func TestDeadlinesDetectsViolations(t *testing.T) {
 }
 
 // churnLeaders changes the leader repeatedly at the given interval.
-func (r *historyBuilder) churnLeaders(count int, termLength time.Duration) {
+func (b *historyBuilder) churnLeaders(count int, termLength time.Duration) {
 	for range count {
-		r.term++
-		r.commit(history.Command{Kind: history.CommandBecomeLeader, Node: "n1", Term: r.term})
-		for end := r.now + termLength; r.now < end; {
-			r.advanceTime(500 * time.Millisecond)
-			r.tick()
+		b.term++
+		b.commit(history.Command{Kind: history.CommandBecomeLeader, Node: "n1", Term: b.term})
+		for end := b.now + termLength; b.now < end; {
+			b.advanceTime(500 * time.Millisecond)
+			b.tick()
 		}
 	}
 }

@@ -12,27 +12,27 @@ import (
 )
 
 // restoreCluster starts a new epoch from the latest state.
-func (r *historyBuilder) restoreCluster(number uint64) {
+func (b *historyBuilder) restoreCluster(number uint64) {
 	e := history.Epoch{
-		Number: number, Node: "n1", Cluster: "sim-" + string(rune('0'+number)), Index: r.lastIndex, Term: r.term,
+		Number: number, Node: "n1", Cluster: "sim-" + string(rune('0'+number)), Index: b.lastIndex, Term: b.term,
 		FirstToken: number * history.TokensPerEpoch,
 	}
-	r.model.StartEpoch(e)
-	r.record(history.Process{Name: "n1", Transition: history.ProcessStopped})
-	r.record(e)
-	r.record(history.Process{Name: "n1", Transition: history.ProcessStarted})
-	r.recordServing("sim-" + string(rune('0'+number)))
-	r.newSessionlessClient().listLocks("/") // reads the state before the next entry
-	r.term++
-	r.commit(history.Command{Kind: history.CommandBecomeLeader, Node: "n1", Term: r.term})
+	b.model.StartEpoch(e)
+	b.record(history.Process{Name: "n1", Transition: history.ProcessStopped})
+	b.record(e)
+	b.record(history.Process{Name: "n1", Transition: history.ProcessStarted})
+	b.recordServing("sim-" + string(rune('0'+number)))
+	b.newSessionlessClient().listLocks("/") // reads the state before the next entry
+	b.term++
+	b.commit(history.Command{Kind: history.CommandBecomeLeader, Node: "n1", Term: b.term})
 }
 
-func (r *historyBuilder) newSessionlessClient() *testClient {
-	return &testClient{historyBuilder: r, name: "reader", lastRequestID: r.lastOp + 1000}
+func (b *historyBuilder) newSessionlessClient() *testClient {
+	return &testClient{historyBuilder: b, name: "reader", lastRequestID: b.lastOp + 1000}
 }
 
-func (r *historyBuilder) recordServing(cluster string) {
-	r.record(history.Participation{Name: "n1", Activity: history.ParticipationServe, Cluster: cluster})
+func (b *historyBuilder) recordServing(cluster string) {
+	b.record(history.Participation{Name: "n1", Activity: history.ParticipationServe, Cluster: cluster})
 }
 
 // buildRestoreHistory returns a run in which the cluster was restored while one client was holding a lock and

@@ -63,11 +63,11 @@ type ValidityInterval struct {
 }
 
 // String describes the client and its grant.
-func (b *ValidityInterval) String() string {
-	return fmt.Sprintf("%s (%v, token %d)", b.Client, b.Mode, b.Token)
+func (i *ValidityInterval) String() string {
+	return fmt.Sprintf("%s (%v, token %d)", i.Client, i.Mode, i.Token)
 }
 
-func (b *ValidityInterval) pathAndMode() pathMode { return pathMode{b.Path, b.Mode} }
+func (i *ValidityInterval) pathAndMode() pathMode { return pathMode{i.Path, i.Mode} }
 
 type validityOverlap struct {
 	first, second  *ValidityInterval

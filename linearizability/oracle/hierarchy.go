@@ -83,14 +83,14 @@ type pathMode struct {
 
 // conflictsWith reports whether two locks conflict, including through intention locks on their
 // ancestors.
-func (h pathMode) conflictsWith(other pathMode) bool {
+func (m pathMode) conflictsWith(other pathMode) bool {
 	switch {
-	case h.path == other.path:
-		return !history.Compatible(h.mode, other.mode)
-	case model.IsAtOrBelow(other.path, h.path):
-		return !history.Compatible(h.mode, history.IntentMode(other.mode))
-	case model.IsAtOrBelow(h.path, other.path):
-		return !history.Compatible(history.IntentMode(h.mode), other.mode)
+	case m.path == other.path:
+		return !history.Compatible(m.mode, other.mode)
+	case model.IsAtOrBelow(other.path, m.path):
+		return !history.Compatible(m.mode, history.IntentMode(other.mode))
+	case model.IsAtOrBelow(m.path, other.path):
+		return !history.Compatible(history.IntentMode(m.mode), other.mode)
 	}
 	return false
 }

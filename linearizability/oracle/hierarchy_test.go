@@ -10,23 +10,23 @@ import (
 )
 
 // setRules sets rules, and reports whether the service rejected them.
-func (p *testClient) setRules(c history.Command) (rejected bool) {
-	p.t.Helper()
-	c = p.withHeader(c)
+func (tc *testClient) setRules(c history.Command) (rejected bool) {
+	tc.t.Helper()
+	c = tc.withHeader(c)
 	c.Kind = history.CommandSetRules
-	op := p.recordCall(history.Call{
-		Operation: history.OpSetRules, Session: p.session, Path: c.Path, Hierarchy: c.Hierarchy, Policy: c.Policy,
+	op := tc.recordCall(history.Call{
+		Operation: history.OpSetRules, Session: tc.session, Path: c.Path, Hierarchy: c.Hierarchy, Policy: c.Policy,
 		DeadlockScheme: c.DeadlockScheme,
 	})
-	call := p.sendRequest(c)
-	r := p.commit(c)[0]
-	p.recordResponse(call, r)
+	call := tc.sendRequest(c)
+	r := tc.commit(c)[0]
+	tc.recordResponse(call, r)
 	if r.Kind == history.ResultRejected {
-		require.Equal(p.t, history.ReasonNamespaceInUse, r.Reason)
-		p.recordReturn(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrNamespaceInUse"})
+		require.Equal(tc.t, history.ReasonNamespaceInUse, r.Reason)
+		tc.recordReturn(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrNamespaceInUse"})
 		return true
 	}
-	p.recordReturn(op, history.Return{Outcome: history.OutcomeOK})
+	tc.recordReturn(op, history.Return{Outcome: history.OutcomeOK})
 	return false
 }
 

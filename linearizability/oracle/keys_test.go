@@ -10,41 +10,41 @@ import (
 )
 
 // callKeyOp begins an operation on the key /x, whose value is the caller's name.
-func (p *testClient) callKeyOp(operation history.Operation, hold time.Duration) uint64 {
-	return p.recordCall(history.Call{Operation: operation, Path: "/x", Mode: history.Exclusive, Data: p.name, Hold: hold})
+func (tc *testClient) callKeyOp(operation history.Operation, hold time.Duration) uint64 {
+	return tc.recordCall(history.Call{Operation: operation, Path: "/x", Mode: history.Exclusive, Data: tc.name, Hold: hold})
 }
 
 // commitKeyAction commits a gateway request for op with the correct preconditions, and returns op.
-func (p *testClient) commitKeyAction(op uint64, action history.KeyAction, hold time.Duration) uint64 {
-	current := p.model.KeyState("/x")
-	p.commitKeyChange(op, history.KeyChange{
-		Path: "/x", ExpectedToken: current.Token, ExpectedExpiry: current.ExpiresAt, Action: action, Data: p.name, Hold: hold,
+func (tc *testClient) commitKeyAction(op uint64, action history.KeyAction, hold time.Duration) uint64 {
+	current := tc.model.KeyState("/x")
+	tc.commitKeyChange(op, history.KeyChange{
+		Path: "/x", ExpectedToken: current.Token, ExpectedExpiry: current.ExpiresAt, Action: action, Data: tc.name, Hold: hold,
 	})
 	return op
 }
 
-func (p *testClient) commitKeyChange(op uint64, change history.KeyChange) {
-	p.commit(p.keysCommand(op, change))
+func (tc *testClient) commitKeyChange(op uint64, change history.KeyChange) {
+	tc.commit(tc.keysCommand(op, change))
 }
 
-func (p *testClient) keysCommand(op uint64, change history.KeyChange) history.Command {
+func (tc *testClient) keysCommand(op uint64, change history.KeyChange) history.Command {
 	return history.Command{
-		Kind: history.CommandChangeKeys, SecretHash: fmt.Sprintf("%032d%032d", p.lastIndex, op), Principal: p.name,
+		Kind: history.CommandChangeKeys, SecretHash: fmt.Sprintf("%032d%032d", tc.lastIndex, op), Principal: tc.name,
 		Label: fmt.Sprint("redis host ", op), Keys: history.ListOf(change),
 	}
 }
 
-func (p *testClient) setKeyTTL(hold time.Duration) {
-	p.recordReturn(p.commitKeyAction(p.callKeyOp(history.OpSetKeyTTL, hold), history.KeySetExpiry, hold), okReturn(0, 0))
+func (tc *testClient) setKeyTTL(hold time.Duration) {
+	tc.recordReturn(tc.commitKeyAction(tc.callKeyOp(history.OpSetKeyTTL, hold), history.KeySetExpiry, hold), okReturn(0, 0))
 }
 
-func (p *testClient) writeWithKeyToken() {
-	p.record(history.ResourceWrite{Client: p.name, Owner: 1, Path: "/x", Mode: history.Exclusive, Token: 1, GrantValid: true, Accepted: true})
+func (tc *testClient) writeWithKeyToken() {
+	tc.record(history.ResourceWrite{Client: tc.name, Owner: 1, Path: "/x", Mode: history.Exclusive, Token: 1, GrantValid: true, Accepted: true})
 }
 
-func (r *historyBuilder) advanceAndTick(d time.Duration) {
-	r.advanceTime(d)
-	r.tick()
+func (b *historyBuilder) advanceAndTick(d time.Duration) {
+	b.advanceTime(d)
+	b.tick()
 }
 
 // buildRedisKeyHistory returns two clients. The first holds a key with token 1 and a one-second TTL.

@@ -11,20 +11,20 @@ import (
 )
 
 // sendLeaseCommand sends a lease command for /x. As with real HTTP clients, no response is recorded.
-func (p *testClient) sendLeaseCommand(operation history.Operation, secret string, c history.Command) history.Grant {
+func (tc *testClient) sendLeaseCommand(operation history.Operation, secret string, c history.Command) history.Grant {
 	c.SecretHash = strings.Repeat(secret, 64)
-	op := p.recordCall(history.Call{Operation: operation, SecretHash: c.SecretHash, Path: "/x", Mode: c.Mode, Token: c.Token})
-	p.sendRequest(c)
-	c.Principal = p.name
-	r := p.commit(c)[0]
+	op := tc.recordCall(history.Call{Operation: operation, SecretHash: c.SecretHash, Path: "/x", Mode: c.Mode, Token: c.Token})
+	tc.sendRequest(c)
+	c.Principal = tc.name
+	r := tc.commit(c)[0]
 	if r.Waiter == 0 {
-		p.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Session: r.Session, Token: r.Grant.Token, Floor: r.Grant.Floor})
+		tc.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Session: r.Session, Token: r.Grant.Token, Floor: r.Grant.Floor})
 	}
 	return r.Grant
 }
 
-func (p *testClient) acquireLease(secret string, hold time.Duration) history.Grant {
-	return p.sendLeaseCommand(history.OpAcquireLease, secret, history.Command{
+func (tc *testClient) acquireLease(secret string, hold time.Duration) history.Grant {
+	return tc.sendLeaseCommand(history.OpAcquireLease, secret, history.Command{
 		Kind: history.CommandAcquireLease, Path: "/x", Mode: history.Exclusive, Hold: hold, Wait: -1,
 	})
 }

@@ -29,20 +29,20 @@ type Linearizability struct {
 const DefaultMaxSteps = 1_000_000
 
 // Oracle returns the check as an Oracle.
-func (p Linearizability) Oracle() Oracle {
+func (l Linearizability) Oracle() Oracle {
 	return Oracle{history.OracleLinearizability, "Each lock's exclusive grants and value operations are linearizable: " +
-		"every operation appears to take effect atomically between its call and its return.", p.Check}
+		"every operation appears to take effect atomically between its call and its return.", l.Check}
 }
 
 // Check searches for a valid linearization of each object's operations.
-func (p Linearizability) Check(log *history.Log) Assessment {
+func (l Linearizability) Check(log *history.Log) Assessment {
 	var result Assessment
 	for _, o := range collectObjects(log) {
 		result.Checks += uint64(len(o.ops))
-		switch p.searchLinearization(o) {
+		switch l.searchLinearization(o) {
 		case porcupine.Ok:
 		case porcupine.Unknown:
-			result.reportUndecided(p.stepLimit(), "%d operations on %s", len(o.ops), o.name)
+			result.reportUndecided(l.stepLimit(), "%d operations on %s", len(o.ops), o.name)
 		case porcupine.Illegal:
 			op, state := o.firstUnlinearizableOp()
 			result.reportViolation(slices.Compact([]uint64{uint64(op.Call), uint64(op.Return)}),
@@ -54,10 +54,10 @@ func (p Linearizability) Check(log *history.Log) Assessment {
 }
 
 // Visualizations yields the name and HTML visualization of each non-linearizable object.
-func (p Linearizability) Visualizations(log *history.Log) iter.Seq2[string, string] {
+func (l Linearizability) Visualizations(log *history.Log) iter.Seq2[string, string] {
 	return func(yield func(name, page string) bool) {
 		for _, o := range collectObjects(log) {
-			if p.searchLinearization(o) != porcupine.Illegal {
+			if l.searchLinearization(o) != porcupine.Illegal {
 				continue
 			}
 			var page strings.Builder
@@ -69,12 +69,12 @@ func (p Linearizability) Visualizations(log *history.Log) iter.Seq2[string, stri
 	}
 }
 
-func (p Linearizability) stepLimit() int { return cmp.Or(p.MaxSteps, DefaultMaxSteps) }
+func (l Linearizability) stepLimit() int { return cmp.Or(l.MaxSteps, DefaultMaxSteps) }
 
 // searchLinearization looks for a linearization of o. It is limited by steps rather than time so that the result is
 // deterministic.
-func (p Linearizability) searchLinearization(o checkedObject) porcupine.CheckResult {
-	stepsLeft, limitedModel := p.stepLimit(), o.model
+func (l Linearizability) searchLinearization(o checkedObject) porcupine.CheckResult {
+	stepsLeft, limitedModel := l.stepLimit(), o.model
 	limitedModel.Step = func(state, input, output any) (bool, any) {
 		ok, next := o.model.Step(state, input, output)
 		if ok {

@@ -96,11 +96,11 @@ func (r registerState) applyUnackedChange(v registerValue) (registerState, bool)
 
 func (r registerState) String() string { return r.value.String() }
 
-func (c registerValue) String() string {
-	if c.data == "" {
+func (v registerValue) String() string {
+	if v.data == "" {
 		return "no value"
 	}
-	return fmt.Sprintf("%q (version %d)", c.data, c.version)
+	return fmt.Sprintf("%q (version %d)", v.data, v.version)
 }
 
 func (op registerOp) String() string {

@@ -13,9 +13,9 @@ import (
 )
 
 // fakeAcquire records an acquire with the given result, regardless of the server state.
-func (p *testClient) fakeAcquire(owner uint64, path string, m history.Mode, e history.Return) {
-	op := p.recordCall(history.Call{Operation: history.OpTryAcquire, Session: p.session, Owner: owner, Path: path, Mode: m})
-	p.recordReturn(op, e)
+func (tc *testClient) fakeAcquire(owner uint64, path string, m history.Mode, e history.Return) {
+	op := tc.recordCall(history.Call{Operation: history.OpTryAcquire, Session: tc.session, Owner: owner, Path: path, Mode: m})
+	tc.recordReturn(op, e)
 }
 
 func okReturn(token, floor uint64) history.Return {
@@ -26,14 +26,14 @@ func rejectedReturn(sentinel string) history.Return {
 	return history.Return{Outcome: history.OutcomeRejected, Error: sentinel}
 }
 
-func (p *testClient) fakeRelease(owner uint64, path string, token uint64, e history.Return) {
-	op := p.recordCall(history.Call{Operation: history.OpRelease, Session: p.session, Owner: owner, Path: path, Token: token})
-	p.recordReturn(op, e)
+func (tc *testClient) fakeRelease(owner uint64, path string, token uint64, e history.Return) {
+	op := tc.recordCall(history.Call{Operation: history.OpRelease, Session: tc.session, Owner: owner, Path: path, Token: token})
+	tc.recordReturn(op, e)
 }
 
-func (p *testClient) fakeValidate(owner uint64, path string, token uint64, e history.Return) {
-	op := p.recordCall(history.Call{Operation: history.OpValidate, Session: p.session, Owner: owner, Path: path, Token: token})
-	p.recordReturn(op, e)
+func (tc *testClient) fakeValidate(owner uint64, path string, token uint64, e history.Return) {
+	op := tc.recordCall(history.Call{Operation: history.OpValidate, Session: tc.session, Owner: owner, Path: path, Token: token})
+	tc.recordReturn(op, e)
 }
 
 var emptyOKReturn = history.Return{Outcome: history.OutcomeOK}

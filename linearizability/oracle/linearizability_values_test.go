@@ -11,32 +11,32 @@ import (
 )
 
 // setValue writes a value and returns the response. The write is conditional on version unless it is negative.
-func (p *testClient) setValue(path, data string, version int) history.Result {
-	p.t.Helper()
+func (tc *testClient) setValue(path, data string, version int) history.Result {
+	tc.t.Helper()
 	c := history.Command{Kind: history.CommandSetValue, Path: path, Data: data}
 	if version >= 0 {
 		c.CheckVersion, c.IfVersion = true, uint64(version)
 	}
-	c = p.withHeader(c)
-	op := p.recordCall(history.Call{
-		Operation: history.OpSetValue, Session: p.session, Path: path, Data: data, CheckVersion: c.CheckVersion, IfVersion: c.IfVersion,
+	c = tc.withHeader(c)
+	op := tc.recordCall(history.Call{
+		Operation: history.OpSetValue, Session: tc.session, Path: path, Data: data, CheckVersion: c.CheckVersion, IfVersion: c.IfVersion,
 	})
-	call := p.sendRequest(c)
-	r := p.commit(c)[0]
-	p.recordResponse(call, r)
+	call := tc.sendRequest(c)
+	r := tc.commit(c)[0]
+	tc.recordResponse(call, r)
 	if r.Kind != history.ResultValueSet {
-		require.Equal(p.t, history.ReasonVersionMismatch, r.Reason)
-		p.recordReturn(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrValueChanged"})
+		require.Equal(tc.t, history.ReasonVersionMismatch, r.Reason)
+		tc.recordReturn(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrValueChanged"})
 		return r
 	}
-	p.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Value: history.Value{Data: data, Version: r.Version}})
+	tc.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Value: history.Value{Data: data, Version: r.Version}})
 	return r
 }
 
-func (p *testClient) readValue(path string) {
-	op := p.recordCall(history.Call{Operation: history.OpReadValue, Path: path})
-	l, _ := p.model.Lock(path)
-	p.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Value: l.Value})
+func (tc *testClient) readValue(path string) {
+	op := tc.recordCall(history.Call{Operation: history.OpReadValue, Path: path})
+	l, _ := tc.model.Lock(path)
+	tc.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Value: l.Value})
 }
 
 func buildValueHistory(t *testing.T) *historyBuilder {

@@ -31,17 +31,17 @@ func multiGrantReturn(session uint64, grants []history.Grant) history.Return {
 }
 
 // acquireAll acquires several locks at once.
-func (p *testClient) acquireAll(c history.Command) []history.Grant {
-	p.t.Helper()
-	c = p.withHeader(c)
-	op := p.recordCall(acquireCallFor(c))
-	call := p.sendRequest(c)
-	r := p.commit(c)[0]
-	require.Equal(p.t, history.ResultGranted, r.Kind)
-	p.recordResponse(call, r)
-	p.recordReturn(op, multiGrantReturn(p.session, r.Grants()))
+func (tc *testClient) acquireAll(c history.Command) []history.Grant {
+	tc.t.Helper()
+	c = tc.withHeader(c)
+	op := tc.recordCall(acquireCallFor(c))
+	call := tc.sendRequest(c)
+	r := tc.commit(c)[0]
+	require.Equal(tc.t, history.ResultGranted, r.Kind)
+	tc.recordResponse(call, r)
+	tc.recordReturn(op, multiGrantReturn(tc.session, r.Grants()))
 	for _, g := range r.Grants() {
-		p.recordValidity(g, true)
+		tc.recordValidity(g, true)
 	}
 	return r.Grants()
 }
@@ -70,30 +70,30 @@ func buildMultiLockHistory(t *testing.T) (r *historyBuilder, a, b *testClient) {
 }
 
 // tryHeldLocks requests several locks that are not available.
-func (p *testClient) tryHeldLocks(c history.Command) {
-	p.t.Helper()
-	c = p.withHeader(c)
-	op := p.recordCall(acquireCallFor(c))
-	call := p.sendRequest(c)
-	r := p.commit(c)[0]
-	require.Equal(p.t, history.ReasonHeld, r.Reason)
-	p.recordResponse(call, r)
-	p.recordReturn(op, rejectedReturn("ErrHeld"))
+func (tc *testClient) tryHeldLocks(c history.Command) {
+	tc.t.Helper()
+	c = tc.withHeader(c)
+	op := tc.recordCall(acquireCallFor(c))
+	call := tc.sendRequest(c)
+	r := tc.commit(c)[0]
+	require.Equal(tc.t, history.ReasonHeld, r.Reason)
+	tc.recordResponse(call, r)
+	tc.recordReturn(op, rejectedReturn("ErrHeld"))
 }
 
 // receiveAllGrants returns the grants for a multi-lock waiter.
-func (w queuedAcquire) receiveAllGrants() (all []history.Grant) {
-	w.t.Helper()
-	_, grants, _, _, _ := w.model.Session(w.session)
+func (a queuedAcquire) receiveAllGrants() (all []history.Grant) {
+	a.t.Helper()
+	_, grants, _, _, _ := a.model.Session(a.session)
 	for _, g := range grants {
-		if g.Owner == w.command.Owner {
+		if g.Owner == a.command.Owner {
 			all = append(all, g)
 		}
 	}
-	require.Len(w.t, all, 1+len(w.command.AdditionalLocks.Items()))
-	w.recordReturn(w.op, multiGrantReturn(w.session, all))
+	require.Len(a.t, all, 1+len(a.command.AdditionalLocks.Items()))
+	a.recordReturn(a.op, multiGrantReturn(a.session, all))
 	for _, g := range all {
-		w.recordValidity(g, true)
+		a.recordValidity(g, true)
 	}
 	return all
 }
@@ -154,15 +154,15 @@ func TestReferenceModelDetectsMultiLockViolations(t *testing.T) {
 }
 
 // fakeGrants records a client receiving two grants that the server never issued.
-func (p *testClient) fakeGrants(c history.Command, first, second uint64) {
-	c = p.withHeader(c)
-	op := p.recordCall(acquireCallFor(c))
-	p.recordResponse(p.sendRequest(c),
+func (tc *testClient) fakeGrants(c history.Command, first, second uint64) {
+	c = tc.withHeader(c)
+	op := tc.recordCall(acquireCallFor(c))
+	tc.recordResponse(tc.sendRequest(c),
 		history.Result{Kind: history.ResultGranted, Grant: history.Grant{Path: c.Path, Token: first},
 			AdditionalGrants: history.ListOf(history.Grant{
 				Path: c.AdditionalLocks.Items()[0].Path, Token: second,
 			})})
-	p.recordReturn(op, multiGrantReturn(p.session, []history.Grant{{Token: first, Floor: first - 1}, {Token: second, Floor: first - 1}}))
+	tc.recordReturn(op, multiGrantReturn(tc.session, []history.Grant{{Token: first, Floor: first - 1}, {Token: second, Floor: first - 1}}))
 }
 
 func TestReferenceModelRequiresAtomicMultiLock(t *testing.T) {

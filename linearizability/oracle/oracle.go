@@ -32,26 +32,26 @@ type Assessment struct {
 const MaxFindings = 10
 
 // OK reports whether at least one check ran and none failed.
-func (v Assessment) OK() bool { return v.Violations == 0 && v.Checks > 0 }
+func (a Assessment) OK() bool { return a.Violations == 0 && a.Checks > 0 }
 
 // Vacuous reports whether there was nothing to check.
-func (v Assessment) Vacuous() bool { return v.Checks == 0 && v.Violations == 0 }
+func (a Assessment) Vacuous() bool { return a.Checks == 0 && a.Violations == 0 }
 
-func (v *Assessment) countCheck() { v.Checks++ }
+func (a *Assessment) countCheck() { a.Checks++ }
 
 // reportViolation records a violation. seqs identifies the history events that show it.
-func (v *Assessment) reportViolation(seqs []uint64, format string, args ...any) {
-	v.Violations++
-	if len(v.Findings) < MaxFindings {
-		v.Findings = append(v.Findings, history.Finding{Message: fmt.Sprintf(format, args...), Seqs: seqs})
+func (a *Assessment) reportViolation(seqs []uint64, format string, args ...any) {
+	a.Violations++
+	if len(a.Findings) < MaxFindings {
+		a.Findings = append(a.Findings, history.Finding{Message: fmt.Sprintf(format, args...), Seqs: seqs})
 	}
 }
 
 // reportUndecided records that a linearizability search hit its step limit.
-func (v *Assessment) reportUndecided(steps int, format string, args ...any) {
-	v.Violations++
+func (a *Assessment) reportUndecided(steps int, format string, args ...any) {
+	a.Violations++
 	message := fmt.Sprintf("linearizability of the %s could not be decided in %d steps", fmt.Sprintf(format, args...), steps)
-	v.Findings = append(v.Findings, history.Finding{Message: message, Undecided: true})
+	a.Findings = append(a.Findings, history.Finding{Message: message, Undecided: true})
 }
 
 // maxClockDrift returns the maximum clock drift as a fraction. It is the documented limit or the run's actual

@@ -20,26 +20,26 @@ var PathOwnership = Oracle{
 type clusterRoutes map[string]model.Routes
 
 // updateRoutes updates the routes if the event changes a cluster's routing table.
-func (o clusterRoutes) updateRoutes(l history.Line) {
+func (r clusterRoutes) updateRoutes(l history.Line) {
 	switch e := l.Event.(type) {
 	case history.Epoch, history.DataLoss:
-		delete(o, l.Cluster)
+		delete(r, l.Cluster)
 	case history.Entry:
 		if e.Table.Active {
-			o[l.Cluster] = model.RoutesFromTable(e.Table)
+			r[l.Cluster] = model.RoutesFromTable(e.Table)
 		} else if e.Table != (history.RouteTable{}) {
-			delete(o, l.Cluster)
+			delete(r, l.Cluster)
 		}
 	}
 }
 
-func (o clusterRoutes) servesPath(cluster, path string) bool {
-	return o[cluster].PathOwner(path).IsServedBy(cluster)
+func (r clusterRoutes) servesPath(cluster, path string) bool {
+	return r[cluster].PathOwner(path).IsServedBy(cluster)
 }
 
 // clustersServing returns the clusters that serve a slot of a namespace.
-func (o clusterRoutes) clustersServing(namespace string, slot int) (names []string) {
-	for name, routes := range o {
+func (r clusterRoutes) clustersServing(namespace string, slot int) (names []string) {
+	for name, routes := range r {
 		if routes.SlotOwner(namespace, slot).IsServedBy(name) {
 			names = append(names, name)
 		}

@@ -47,115 +47,115 @@ type permissionChecker struct {
 }
 
 // checkReadable checks that a client was allowed to read path as of the given log index.
-func (r *permissionChecker) checkReadable(seq uint64, client, path string, index uint64) {
-	if len(r.acls.versions) == 0 {
+func (p *permissionChecker) checkReadable(seq uint64, client, path string, index uint64) {
+	if len(p.acls.versions) == 0 {
 		return
 	}
-	r.countCheck()
-	if !r.acls.wasEverReadable(client, path, index, seq) {
-		r.reportViolation([]uint64{seq}, "%s (principal %q) saw %s at entry %d without the read permission",
-			client, r.acls.principals[client], pathOrRoot(path), index)
+	p.countCheck()
+	if !p.acls.wasEverReadable(client, path, index, seq) {
+		p.reportViolation([]uint64{seq}, "%s (principal %q) saw %s at entry %d without the read permission",
+			client, p.acls.principals[client], pathOrRoot(path), index)
 	}
 }
 
 // checkResponse checks that a response reveals only paths that the client may read. A client may always
 // see its own session and grants.
-func (r *permissionChecker) checkResponse(seq uint64, e history.Response) {
+func (p *permissionChecker) checkResponse(seq uint64, e history.Response) {
 	if e.Result.Kind == history.ResultRejected && e.Result.Grant.Path != "" {
-		r.checkReadable(seq, e.Client, e.Result.Grant.Path, e.Result.Position.Index)
+		p.checkReadable(seq, e.Client, e.Result.Grant.Path, e.Result.Position.Index)
 	}
-	if c := r.sentCommands[clientRequestID{e.Client, e.Call}]; c.Kind == history.CommandGetSession || c.Kind == history.CommandValidate {
+	if c := p.sentCommands[clientRequestID{e.Client, e.Call}]; c.Kind == history.CommandGetSession || c.Kind == history.CommandValidate {
 		return
 	}
 	index := e.View.Position.Index
-	r.checkLocksReadable(seq, e.Client, e.View.Locks, index)
+	p.checkLocksReadable(seq, e.Client, e.View.Locks, index)
 	for _, waiter := range e.View.Waiters {
-		r.checkReadable(seq, e.Client, waiter.Path, index)
+		p.checkReadable(seq, e.Client, waiter.Path, index)
 		for _, lock := range waiter.AdditionalLocks.Items() {
-			r.checkReadable(seq, e.Client, lock.Path, index)
+			p.checkReadable(seq, e.Client, lock.Path, index)
 		}
 	}
 	for _, session := range e.View.Sessions {
-		if session.Principal != r.acls.principals[e.Client] && session.Grants+session.Waiters == 0 {
-			r.checkReadable(seq, e.Client, "/", index) // idle sessions are visible only with read permission on "/"
+		if session.Principal != p.acls.principals[e.Client] && session.Grants+session.Waiters == 0 {
+			p.checkReadable(seq, e.Client, "/", index) // idle sessions are visible only with read permission on "/"
 		}
 	}
 }
 
-func (r *permissionChecker) checkLocksReadable(seq uint64, client string, locks []history.Lock, index uint64) {
+func (p *permissionChecker) checkLocksReadable(seq uint64, client string, locks []history.Lock, index uint64) {
 	for _, lock := range locks {
-		r.checkReadable(seq, client, lock.Path, index)
+		p.checkReadable(seq, client, lock.Path, index)
 	}
 }
 
 // checkWatchEvent checks that a watch event reveals only paths that the client may read.
-func (r *permissionChecker) checkWatchEvent(seq uint64, e history.Watch) {
+func (p *permissionChecker) checkWatchEvent(seq uint64, e history.Watch) {
 	switch e.Step { //nolint:exhaustive // the other steps show nothing
 	case history.WatchSnapshot, history.WatchHistoryCompacted:
-		r.checkLocksReadable(seq, e.Client, e.Locks, e.AfterPosition.Index)
+		p.checkLocksReadable(seq, e.Client, e.Locks, e.AfterPosition.Index)
 	case history.WatchChange:
 		if e.Change.Kind != history.ChangeLeadershipBegan {
-			r.checkReadable(seq, e.Client, e.Change.Path, e.Change.Position.Index)
+			p.checkReadable(seq, e.Client, e.Change.Path, e.Change.Position.Index)
 		}
 	}
 }
 
 // checkEntry checks that every change in an entry was authorized.
-func (r *permissionChecker) checkEntry(seq uint64, e history.Entry) {
+func (p *permissionChecker) checkEntry(seq uint64, e history.Entry) {
 	for i, response := range e.Results[:min(len(e.Results), len(e.Commands))] {
 		if response.Kind == history.ResultLeased {
-			r.checkLeaseResult(seq, e.Commands[i], response)
+			p.checkLeaseResult(seq, e.Commands[i], response)
 		}
 		if response.Changed {
-			r.checkKeyChanges(seq, e.Commands[i], response)
+			p.checkKeyChanges(seq, e.Commands[i], response)
 		}
 	}
 	for _, c := range e.Changes {
 		switch c.Kind { //nolint:exhaustive // the other changes need no permission
 		case history.ChangeSessionOpened:
-			r.sessionPrincipals[c.Session] = c.Name
+			p.sessionPrincipals[c.Session] = c.Name
 		case history.ChangeGranted, history.ChangeQueued:
-			r.checkSessionPermission(seq, c, history.PermissionAcquire)
+			p.checkSessionPermission(seq, c, history.PermissionAcquire)
 		case history.ChangeValueSet:
-			r.checkSessionPermission(seq, c, history.PermissionWrite)
+			p.checkSessionPermission(seq, c, history.PermissionWrite)
 		case history.ChangeRulesSet:
-			c.Session = r.findCausingSession(e, history.CommandSetRules, c)
-			r.checkSessionPermission(seq, c, history.PermissionAdmin)
+			c.Session = p.findCausingSession(e, history.CommandSetRules, c)
+			p.checkSessionPermission(seq, c, history.PermissionAdmin)
 		case history.ChangeRevoking, history.ChangeGrantEnded:
 			if c.Kind == history.ChangeRevoking && c.Reason == history.EndRevoked ||
 				c.Kind == history.ChangeGrantEnded && c.Reason == history.EndBroken {
-				c.Session = r.findCausingSession(e, history.CommandRevoke, c)
-				r.checkSessionPermission(seq, c, history.PermissionForce)
+				c.Session = p.findCausingSession(e, history.CommandRevoke, c)
+				p.checkSessionPermission(seq, c, history.PermissionForce)
 			}
 		}
 	}
 }
 
 // checkLeaseResult records a lease's principal and checks that extensions have the acquire permission.
-func (r *permissionChecker) checkLeaseResult(seq uint64, c history.Command, response history.Result) {
+func (p *permissionChecker) checkLeaseResult(seq uint64, c history.Command, response history.Result) {
 	if c.Kind == history.CommandAcquireLease {
-		r.sessionPrincipals[response.Session] = c.Principal
+		p.sessionPrincipals[response.Session] = c.Principal
 		return
 	}
 	for _, g := range response.Grants() {
 		extended := history.Change{Kind: history.ChangeExtended, Position: response.Position, Session: g.Session, Path: g.Path}
-		r.checkPrincipalPermission(seq, c.Principal, extended, history.PermissionAcquire)
+		p.checkPrincipalPermission(seq, c.Principal, extended, history.PermissionAcquire)
 	}
 }
 
 // checkKeyChanges checks for the acquire permission when a key is created or its TTL changes. Retries are
 // skipped because they have no effect.
-func (r *permissionChecker) checkKeyChanges(seq uint64, c history.Command, response history.Result) {
+func (p *permissionChecker) checkKeyChanges(seq uint64, c history.Command, response history.Result) {
 	for _, k := range c.Keys.Items() {
-		if !r.appliedKeyCommands[c.SecretHash] && (k.Action == history.KeyPut || k.Action == history.KeySetExpiry) {
-			r.checkPrincipalPermission(seq, c.Principal, history.Change{Kind: history.ChangeGranted, Position: response.Position, Path: k.Path}, history.PermissionAcquire)
+		if !p.appliedKeyCommands[c.SecretHash] && (k.Action == history.KeyPut || k.Action == history.KeySetExpiry) {
+			p.checkPrincipalPermission(seq, c.Principal, history.Change{Kind: history.ChangeGranted, Position: response.Position, Path: k.Path}, history.PermissionAcquire)
 		}
 	}
-	r.appliedKeyCommands[c.SecretHash] = true
+	p.appliedKeyCommands[c.SecretHash] = true
 }
 
 // findCausingSession returns the session that caused a change, or 0 if it is ambiguous.
-func (r *permissionChecker) findCausingSession(e history.Entry, kind history.CommandKind, c history.Change) uint64 {
+func (p *permissionChecker) findCausingSession(e history.Entry, kind history.CommandKind, c history.Change) uint64 {
 	var sessions []uint64
 	for _, cmd := range e.Commands {
 		if cmd.Kind == kind && cmd.Path == c.Path && (kind != history.CommandRevoke || cmd.Token == c.Token) {
@@ -170,21 +170,21 @@ func (r *permissionChecker) findCausingSession(e history.Entry, kind history.Com
 
 // checkSessionPermission checks that a session's principal had permission to make a change. If the entry also updated
 // the ACL, either version may apply.
-func (r *permissionChecker) checkSessionPermission(seq uint64, c history.Change, permission history.Permissions) {
-	if principal, known := r.sessionPrincipals[c.Session]; known {
-		r.checkPrincipalPermission(seq, principal, c, permission)
+func (p *permissionChecker) checkSessionPermission(seq uint64, c history.Change, permission history.Permissions) {
+	if principal, known := p.sessionPrincipals[c.Session]; known {
+		p.checkPrincipalPermission(seq, principal, c, permission)
 	}
 }
 
-func (r *permissionChecker) checkPrincipalPermission(seq uint64, principal string, c history.Change, permission history.Permissions) {
-	if len(r.acls.versions) == 0 {
+func (p *permissionChecker) checkPrincipalPermission(seq uint64, principal string, c history.Change, permission history.Permissions) {
+	if len(p.acls.versions) == 0 {
 		return
 	}
-	r.countCheck()
-	if !slices.ContainsFunc(r.acls.aclsBetween(c.Position.Index-1, seq), func(acl model.ACL) bool {
+	p.countCheck()
+	if !slices.ContainsFunc(p.acls.aclsBetween(c.Position.Index-1, seq), func(acl model.ACL) bool {
 		return acl.Allows(principal, permission, c.Path)
 	}) {
-		r.reportViolation([]uint64{seq},
+		p.reportViolation([]uint64{seq},
 			"session %d of principal %q lacks the %v permission at %s: %s", c.Session, principal, permission, c.Path, c)
 	}
 }

@@ -9,41 +9,41 @@ import (
 	"lockstep/linearizability/oracle"
 )
 
-func (p *testClient) setACL(version uint64, rules ...history.AccessRule) {
-	p.t.Helper()
-	c := p.withHeader(history.Command{Kind: history.CommandSetACL, ACL: history.ACL{Rules: history.ListOf(rules...)}, Version: version})
-	call := p.sendRequest(c)
-	r := p.commit(c)[0]
-	require.Equal(p.t, history.ResultDone, r.Kind, "%v", r)
-	p.recordResponse(call, r)
+func (tc *testClient) setACL(version uint64, rules ...history.AccessRule) {
+	tc.t.Helper()
+	c := tc.withHeader(history.Command{Kind: history.CommandSetACL, ACL: history.ACL{Rules: history.ListOf(rules...)}, Version: version})
+	call := tc.sendRequest(c)
+	r := tc.commit(c)[0]
+	require.Equal(tc.t, history.ResultDone, r.Kind, "%v", r)
+	tc.recordResponse(call, r)
 }
 
 // tryForbiddenLock requests a lock that the client does not have permission to acquire.
-func (p *testClient) tryForbiddenLock(path string) {
-	p.t.Helper()
-	c := p.withHeader(acquireCommand(9, path, history.Exclusive, -1))
-	op := p.recordCall(acquireCallFor(c))
-	call := p.sendRequest(c)
-	r := p.commit(c)[0]
-	require.Equal(p.t, history.ReasonForbidden, r.Reason)
-	p.recordResponse(call, r)
-	p.recordReturn(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrNotPermitted"})
+func (tc *testClient) tryForbiddenLock(path string) {
+	tc.t.Helper()
+	c := tc.withHeader(acquireCommand(9, path, history.Exclusive, -1))
+	op := tc.recordCall(acquireCallFor(c))
+	call := tc.sendRequest(c)
+	r := tc.commit(c)[0]
+	require.Equal(tc.t, history.ReasonForbidden, r.Reason)
+	tc.recordResponse(call, r)
+	tc.recordReturn(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrNotPermitted"})
 }
 
 // startWatch starts a watch on "/" and returns a function that records its events.
-func (p *testClient) startWatch() (deliverEvents func()) {
-	from := len(p.log.Lines)
-	p.record(history.Watch{
-		Watcher: p.name + "/watch", Client: p.name, Step: history.WatchBegin, Prefix: "/",
-		Resumed: true, AfterPosition: history.Position{Index: p.lastIndex, Ordinal: ^uint32(0)},
+func (tc *testClient) startWatch() (deliverEvents func()) {
+	from := len(tc.log.Lines)
+	tc.record(history.Watch{
+		Watcher: tc.name + "/watch", Client: tc.name, Step: history.WatchBegin, Prefix: "/",
+		Resumed: true, AfterPosition: history.Position{Index: tc.lastIndex, Ordinal: ^uint32(0)},
 	})
 	return func() {
-		acl := p.model.ACL()
-		for _, l := range p.log.Lines[from:] {
+		acl := tc.model.ACL()
+		for _, l := range tc.log.Lines[from:] {
 			e, _ := l.Event.(history.Entry)
 			for _, c := range e.Changes {
-				if c.Path != "" && acl.Allows(p.name, history.PermissionRead, c.Path) {
-					p.record(history.Watch{Watcher: p.name + "/watch", Client: p.name, Step: history.WatchChange, Change: c})
+				if c.Path != "" && acl.Allows(tc.name, history.PermissionRead, c.Path) {
+					tc.record(history.Watch{Watcher: tc.name + "/watch", Client: tc.name, Step: history.WatchChange, Change: c})
 				}
 			}
 		}

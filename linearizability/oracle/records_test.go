@@ -30,20 +30,20 @@ func checkScenarios(t *testing.T, o oracle.Oracle, setUp func(p *testClient), sc
 	}
 }
 
-func (p *testClient) recordSuccess(op uint64) {
-	p.recordReturn(op, history.Return{Outcome: history.OutcomeOK})
+func (tc *testClient) recordSuccess(op uint64) {
+	tc.recordReturn(op, history.Return{Outcome: history.OutcomeOK})
 }
-func (p *testClient) recordRejection(op uint64) {
-	p.recordReturn(op, history.Return{Outcome: history.OutcomeRejected})
+func (tc *testClient) recordRejection(op uint64) {
+	tc.recordReturn(op, history.Return{Outcome: history.OutcomeRejected})
 }
 
 // callLimiters starts a call that requests each key's entire burst. The burst refills in two seconds.
-func (p *testClient) callLimiters(operation history.Operation, keys ...string) uint64 {
+func (tc *testClient) callLimiters(operation history.Operation, keys ...string) uint64 {
 	var limits []history.RateLimit
 	for _, key := range keys {
 		limits = append(limits, history.RateLimit{Path: "/r", Key: key, Rate: 1, Period: time.Second, Burst: 2, Cost: 2})
 	}
-	return p.recordCall(history.Call{Operation: operation, Limits: history.ListOf(limits...)})
+	return tc.recordCall(history.Call{Operation: operation, Limits: history.ListOf(limits...)})
 }
 
 func TestRateLimitDetectsViolations(t *testing.T) {
@@ -79,15 +79,15 @@ func TestRateLimitDetectsViolations(t *testing.T) {
 	})
 }
 
-func (p *testClient) callRunOp(operation history.Operation, c history.Call) uint64 {
+func (tc *testClient) callRunOp(operation history.Operation, c history.Call) uint64 {
 	c.Operation, c.Path = operation, "/job"
-	return p.recordCall(c)
+	return tc.recordCall(c)
 }
 
 // runJob records a call that runs its job, and returns the job's token.
-func (p *testClient) runJob(c history.Call, endJob, endCall func(op uint64)) uint64 {
-	op := p.callRunOp(history.OpRunOnce, c)
-	endJob(p.callRunOp(history.OpExecuteJob, history.Call{Token: op}))
+func (tc *testClient) runJob(c history.Call, endJob, endCall func(op uint64)) uint64 {
+	op := tc.callRunOp(history.OpRunOnce, c)
+	endJob(tc.callRunOp(history.OpExecuteJob, history.Call{Token: op}))
 	endCall(op)
 	return op
 }

@@ -190,49 +190,49 @@ func newRefModelChecker(log *history.Log) *refModelChecker {
 }
 
 // replayEntry replays an entry and stores its responses.
-func (w *refModelChecker) replayEntry(l history.Line, e history.Entry) {
-	w.countCheck()
-	if n := len(w.replayedEntries); n > 0 && w.replayedEntries[n-1].index >= e.Index {
-		w.reportViolation([]uint64{w.replayedEntries[n-1].line.Seq, l.Seq},
-			"the log has entry %d after entry %d", e.Index, w.replayedEntries[n-1].index)
+func (mc *refModelChecker) replayEntry(l history.Line, e history.Entry) {
+	mc.countCheck()
+	if n := len(mc.replayedEntries); n > 0 && mc.replayedEntries[n-1].index >= e.Index {
+		mc.reportViolation([]uint64{mc.replayedEntries[n-1].line.Seq, l.Seq},
+			"the log has entry %d after entry %d", e.Index, mc.replayedEntries[n-1].index)
 		return
 	}
-	w.checkReadsBefore(e.Index)
-	w.replayedEntries = append(w.replayedEntries, replayedEntry{l, e.Index})
-	results, changes := w.applyToModel(l, e)
+	mc.checkReadsBefore(e.Index)
+	mc.replayedEntries = append(mc.replayedEntries, replayedEntry{l, e.Index})
+	results, changes := mc.applyToModel(l, e)
 	results = append(results, make([]history.Result, max(0, len(e.Commands)-len(results)))...) // pad a malformed entry
 	for i := range e.Commands {
-		w.recordExecution(l, e.Index, &e.Commands[i], results[i])
+		mc.recordExecution(l, e.Index, &e.Commands[i], results[i])
 	}
-	w.recordChanges(l, changes)
-	w.recordKeyStates()
+	mc.recordChanges(l, changes)
+	mc.recordKeyStates()
 }
 
 // applyRestore starts a new epoch and checks that the restored state includes every committed entry.
-func (w *refModelChecker) applyRestore(l history.Line, e history.Epoch) {
-	w.countCheck()
-	if n := len(w.replayedEntries); n > 0 && w.replayedEntries[n-1].index > e.Index {
-		w.reportViolation([]uint64{w.replayedEntries[n-1].line.Seq, l.Seq},
+func (mc *refModelChecker) applyRestore(l history.Line, e history.Epoch) {
+	mc.countCheck()
+	if n := len(mc.replayedEntries); n > 0 && mc.replayedEntries[n-1].index > e.Index {
+		mc.reportViolation([]uint64{mc.replayedEntries[n-1].line.Seq, l.Seq},
 			"epoch %d begins with the state at index %d, although entry %d had been committed",
-			e.Number, e.Index, w.replayedEntries[n-1].index)
+			e.Number, e.Index, mc.replayedEntries[n-1].index)
 	}
-	w.checkReadsBefore(e.Index) // these reads were served before the restore, even if they arrive after it
-	w.checkDueReads(func(r *recordedRead) bool {
-		return r.view.Position.Index <= e.Index && r.restoreCount <= w.restoreCount
+	mc.checkReadsBefore(e.Index) // these reads were served before the restore, even if they arrive after it
+	mc.checkDueReads(func(r *recordedRead) bool {
+		return r.view.Position.Index <= e.Index && r.restoreCount <= mc.restoreCount
 	})
-	w.markPreRestoreSnapshots(e.Index)
-	w.lastRestoreSeq = l.Seq
-	w.restoreCount++
-	w.model.StartEpoch(e)
-	w.recordKeyStates()
+	mc.markPreRestoreSnapshots(e.Index)
+	mc.lastRestoreSeq = l.Seq
+	mc.restoreCount++
+	mc.model.StartEpoch(e)
+	mc.recordKeyStates()
 }
 
 // markPreRestoreSnapshots flags watch snapshots that were sent before a restore but arrived after it. The states
 // before and after a restore have the same log index, so they can only be distinguished by their contents.
-func (w *refModelChecker) markPreRestoreSnapshots(index uint64) {
-	for i := w.nextReadIndex; i < len(w.sortedReads) && w.sortedReads[i].view.Position.Index == index; i++ {
-		r := &w.sortedReads[i]
-		if rows, _ := w.expectedLocks(r); r.isWatchSnapshot && slices.EqualFunc(r.view.Locks, rows, equalLocks) {
+func (mc *refModelChecker) markPreRestoreSnapshots(index uint64) {
+	for i := mc.nextReadIndex; i < len(mc.sortedReads) && mc.sortedReads[i].view.Position.Index == index; i++ {
+		r := &mc.sortedReads[i]
+		if rows, _ := mc.expectedLocks(r); r.isWatchSnapshot && slices.EqualFunc(r.view.Locks, rows, equalLocks) {
 			r.predatesRestore = true
 		}
 	}
@@ -240,30 +240,30 @@ func (w *refModelChecker) markPreRestoreSnapshots(index uint64) {
 
 // applyToModel applies an entry to the model and compares the results. It returns the server's results if
 // they were recorded.
-func (w *refModelChecker) applyToModel(l history.Line, e history.Entry) ([]history.Result, []history.Change) {
-	if w.hasDiverged {
+func (mc *refModelChecker) applyToModel(l history.Line, e history.Entry) ([]history.Result, []history.Change) {
+	if mc.hasDiverged {
 		return e.Results, e.Changes
 	}
-	results, changes := w.model.Apply(e)
+	results, changes := mc.model.Apply(e)
 	if e.NotApplied {
 		return results, changes
 	}
 	if len(e.Results) != len(e.Commands) {
-		w.reportDivergence(l, "entry %d has %d commands and %d results", e.Index, len(e.Commands), len(e.Results))
+		mc.reportDivergence(l, "entry %d has %d commands and %d results", e.Index, len(e.Commands), len(e.Results))
 		return e.Results, e.Changes
 	}
 	for i, got := range e.Results {
-		w.countCheck()
+		mc.countCheck()
 		if !equalResults(got, results[i]) {
-			w.reportDivergence(l, "entry %d: %s returned %s; the model expects: %s", e.Index,
+			mc.reportDivergence(l, "entry %d: %s returned %s; the model expects: %s", e.Index,
 				e.Commands[i], got, results[i])
 			return e.Results, e.Changes
 		}
 	}
 	for i := range max(len(changes), len(e.Changes)) {
-		w.countCheck()
+		mc.countCheck()
 		if i >= len(changes) || i >= len(e.Changes) || changes[i] != e.Changes[i] {
-			w.reportDivergence(l, "entry %d: change %d is %s; the model expects: %s", e.Index, i+1, formatChangeAt(e.Changes, i), formatChangeAt(changes, i))
+			mc.reportDivergence(l, "entry %d: change %d is %s; the model expects: %s", e.Index, i+1, formatChangeAt(e.Changes, i), formatChangeAt(changes, i))
 			return e.Results, e.Changes
 		}
 	}
@@ -271,52 +271,52 @@ func (w *refModelChecker) applyToModel(l history.Line, e history.Entry) ([]histo
 }
 
 // recordGrant records a grant with a new token.
-func (w *refModelChecker) recordGrant(l history.Line, c history.Change, counts *grantCounts) {
+func (mc *refModelChecker) recordGrant(l history.Line, c history.Change, counts *grantCounts) {
 	g := &grantHistory{grantChange: c, grantedSeq: l.Seq, grantCounts: counts}
-	w.grantsByToken[c.Token] = g
+	mc.grantsByToken[c.Token] = g
 	if c.Sequence != 0 {
 		key := requestLogKey{session: c.Session, sequence: c.Sequence}
-		w.grantsByQueuedRequest[key] = append(w.grantsByQueuedRequest[key], g)
+		mc.grantsByQueuedRequest[key] = append(mc.grantsByQueuedRequest[key], g)
 	}
-	w.checkNoGrantAfterFailure(l, c)
+	mc.checkNoGrantAfterFailure(l, c)
 }
 
-func (w *refModelChecker) reportDivergence(l history.Line, format string, args ...any) {
-	w.hasDiverged = true
-	w.reportViolation([]uint64{l.Seq}, format, args...)
+func (mc *refModelChecker) reportDivergence(l history.Line, format string, args ...any) {
+	mc.hasDiverged = true
+	mc.reportViolation([]uint64{l.Seq}, format, args...)
 }
 
 // recordChanges updates the tracked grants and sessions with an entry's changes.
-func (w *refModelChecker) recordChanges(l history.Line, changes []history.Change) {
+func (mc *refModelChecker) recordChanges(l history.Line, changes []history.Change) {
 	for _, c := range changes {
-		session := getOrCreate(w.sessionsByID, c.Session)
+		session := getOrCreate(mc.sessionsByID, c.Session)
 		switch c.Kind { //nolint:exhaustive // waits and lock delays do not belong to a grant
 		case history.ChangeSessionOpened:
 			session.openedSeq, session.principal = l.Seq, c.Name
 		case history.ChangeWaitEnded:
 			if c.Reason == history.EndForbidden {
-				w.dequeuedByACL[requestLogKey{session: c.Session, sequence: c.Sequence}] = true
+				mc.dequeuedByACL[requestLogKey{session: c.Session, sequence: c.Sequence}] = true
 			}
 			if c.Reason == history.EndMoved {
-				w.movedWaiters[c.Waiter] = true
+				mc.movedWaiters[c.Waiter] = true
 			}
 		case history.ChangeSessionExpired, history.ChangeSessionEnded:
 			session.endedSeq = l.Seq
 		case history.ChangeGranted:
-			w.recordGrant(l, c, &grantCounts{loggedAcquires: 1})
+			mc.recordGrant(l, c, &grantCounts{loggedAcquires: 1})
 		case history.ChangeConverted:
 			counts := new(grantCounts)
-			if previous := w.grantsByToken[c.PreviousToken]; previous != nil {
+			if previous := mc.grantsByToken[c.PreviousToken]; previous != nil {
 				previous.tokenEndedSeq, counts = l.Seq, previous.grantCounts
 			}
-			w.recordGrant(l, c, counts)
+			mc.recordGrant(l, c, counts)
 		case history.ChangeReentered, history.ChangeReentryReleased, history.ChangeGrantEnded:
-			if g := w.grantsByToken[c.Token]; g != nil {
+			if g := mc.grantsByToken[c.Token]; g != nil {
 				g.applyChange(l, c)
-				w.checkNoEarlyRelease(l, g)
+				mc.checkNoEarlyRelease(l, g)
 			}
 		case history.ChangeRevoking:
-			if g := w.grantsByToken[c.Token]; g != nil {
+			if g := mc.grantsByToken[c.Token]; g != nil {
 				g.isRevoked = true
 			}
 		}

@@ -84,17 +84,17 @@ func (g *grantHistory) applyChange(l history.Line, c history.Change) {
 }
 
 // recordCall records the beginning of an operation.
-func (w *refModelChecker) recordCall(l history.Line, e history.Call) {
+func (mc *refModelChecker) recordCall(l history.Line, e history.Call) {
 	op := &clientOperation{call: e, callSeq: l.Seq, isAmbiguous: e.Owner >= minPlaceholderOwner}
-	w.operationsByID[e.Op] = op
-	w.recordKeyCall(op)
+	mc.operationsByID[e.Op] = op
+	mc.recordKeyCall(op)
 	if e.Operation == history.OpRedisProgram {
-		w.recordProgramCall(op)
+		mc.recordProgramCall(op)
 	}
-	if g := w.grantsByToken[e.Token]; g != nil && e.Operation == history.OpRelease {
+	if g := mc.grantsByToken[e.Token]; g != nil && e.Operation == history.OpRelease {
 		g.startedReleases++
 	}
-	pending := w.pendingOpsOfKind(e.Operation)
+	pending := mc.pendingOpsOfKind(e.Operation)
 	if pending == nil {
 		return
 	}
@@ -106,25 +106,25 @@ func (w *refModelChecker) recordCall(l history.Line, e history.Call) {
 }
 
 // pendingOpsOfKind returns the pending operations of this kind, or nil if they are not tracked.
-func (w *refModelChecker) pendingOpsOfKind(kind history.Operation) map[ownerLockKey][]*clientOperation {
+func (mc *refModelChecker) pendingOpsOfKind(kind history.Operation) map[ownerLockKey][]*clientOperation {
 	switch kind { //nolint:exhaustive // the other requests are not tracked
 	case history.OpAcquire, history.OpTryAcquire:
-		return w.pendingAcquires
+		return mc.pendingAcquires
 	case history.OpConvert, history.OpSetRules:
-		return w.pendingConvertAndRuleOps
+		return mc.pendingConvertAndRuleOps
 	default:
 		return nil
 	}
 }
 
-func (w *refModelChecker) linkToOperation(req *sentRequest, e history.Request) {
+func (mc *refModelChecker) linkToOperation(req *sentRequest, e history.Request) {
 	cmd := &e.Command
 	var pending map[ownerLockKey][]*clientOperation
 	switch cmd.Kind { //nolint:exhaustive // the other requests are not tracked
 	case history.CommandAcquire:
-		pending = w.pendingAcquires
+		pending = mc.pendingAcquires
 	case history.CommandConvert, history.CommandSetRules:
-		pending = w.pendingConvertAndRuleOps
+		pending = mc.pendingConvertAndRuleOps
 	}
 	if ops := pending[ownerKeyOfRequest(e.Client, cmd)]; len(ops) > 0 {
 		op := ops[len(ops)-1]
@@ -134,53 +134,53 @@ func (w *refModelChecker) linkToOperation(req *sentRequest, e history.Request) {
 }
 
 // checkReturn checks that an operation's result is consistent with the log.
-func (w *refModelChecker) checkReturn(l history.Line, e history.Return) {
-	op := w.operationsByID[e.Op]
+func (mc *refModelChecker) checkReturn(l history.Line, e history.Return) {
+	op := mc.operationsByID[e.Op]
 	if op == nil {
-		w.reportViolation([]uint64{l.Seq}, "operation %d returned but was never called", e.Op)
+		mc.reportViolation([]uint64{l.Seq}, "operation %d returned but was never called", e.Op)
 		return
 	}
 	op.returnSeq, op.result = l.Seq, e
 	key := ownerKeyOfCall(&op.call)
-	if pending := w.pendingOpsOfKind(op.call.Operation); pending != nil {
+	if pending := mc.pendingOpsOfKind(op.call.Operation); pending != nil {
 		pending[key] = slices.DeleteFunc(pending[key], func(other *clientOperation) bool { return other == op })
 	}
 	switch op.call.Operation { //nolint:exhaustive // the responses to the others are checked
 	case history.OpAcquire, history.OpTryAcquire, history.OpConvert:
-		w.checkAcquireReturn(l, op)
+		mc.checkAcquireReturn(l, op)
 	case history.OpRelease:
-		w.checkReleaseReturn(l, op)
+		mc.checkReleaseReturn(l, op)
 	case history.OpValidate:
-		w.checkValidateReturn(l, op)
+		mc.checkValidateReturn(l, op)
 	case history.OpListLocks:
-		w.checkListLocksReturn(l, op)
+		mc.checkListLocksReturn(l, op)
 	case history.OpSetRules:
-		w.checkSetRulesReturn(l, op)
+		mc.checkSetRulesReturn(l, op)
 	case history.OpAcquireLease, history.OpExtendLease, history.OpReleaseLease:
-		w.checkLeaseReturn(l, op)
+		mc.checkLeaseReturn(l, op)
 	case history.OpAcquireKeys, history.OpReadKeyToken, history.OpSetKeyTTL, history.OpDeleteKeys:
-		w.checkKeyReturn(w.keyOps.byID[e.Op])
+		mc.checkKeyReturn(mc.keyOps.byID[e.Op])
 	case history.OpRedisProgram:
-		delete(w.redisPrograms.pendingByWorker, op.call.Worker)
+		delete(mc.redisPrograms.pendingByWorker, op.call.Worker)
 	case history.OpFollowSession:
-		w.checkFollowReturn(l, op)
+		mc.checkFollowReturn(l, op)
 	case history.OpUseReleasedGrant:
-		w.countCheck()
+		mc.countCheck()
 		if op.succeeded() {
-			w.reportViolation([]uint64{op.callSeq, l.Seq},
+			mc.reportViolation([]uint64{op.callSeq, l.Seq},
 				"%s has released token %d, and %s still succeeds", op.call.Worker, op.call.Token, op.call.Data)
 		}
 	case history.OpStealSession:
-		w.countCheck()
+		mc.countCheck()
 		if e.Outcome == history.OutcomeOK {
-			w.reportViolation([]uint64{op.callSeq, l.Seq}, "%s used session %d without its secret: %s", op.call.Worker, op.call.Session, e.Detail)
+			mc.reportViolation([]uint64{op.callSeq, l.Seq}, "%s used session %d without its secret: %s", op.call.Worker, op.call.Session, e.Detail)
 		}
 	}
 }
 
-func (w *refModelChecker) checkAcquireReturn(l history.Line, op *clientOperation) {
+func (mc *refModelChecker) checkAcquireReturn(l history.Line, op *clientOperation) {
 	if op.result.Outcome == history.OutcomeOK {
-		w.checkGrantsMatchLog(l, op)
+		mc.checkGrantsMatchLog(l, op)
 		return
 	}
 	if op.result.Outcome != history.OutcomeRejected || op.isAmbiguous {
@@ -188,36 +188,36 @@ func (w *refModelChecker) checkAcquireReturn(l history.Line, op *clientOperation
 	}
 	switch op.result.Error {
 	case "ErrHeld":
-		w.checkHasLoggedResult(l, op, matchRejection(history.ReasonHeld))
+		mc.checkHasLoggedResult(l, op, matchRejection(history.ReasonHeld))
 	case "ErrTimeout":
-		w.checkTimeoutLeftNoGrant(l, op)
+		mc.checkTimeoutLeftNoGrant(l, op)
 	}
-	if op.result.Error == "ErrTimeout" || op.result.Error == "ErrDeadlock" || op.result.Error == "ErrNotPermitted" && w.wasDequeuedByACL(op) {
-		w.checkNoLeakedGrant(l, op) // the request was queued, but must have no lasting effect
+	if op.result.Error == "ErrTimeout" || op.result.Error == "ErrDeadlock" || op.result.Error == "ErrNotPermitted" && mc.wasDequeuedByACL(op) {
+		mc.checkNoLeakedGrant(l, op) // the request was queued, but must have no lasting effect
 		return
 	}
 	for _, req := range op.requests {
-		w.countCheck()
-		for _, execution := range w.executionsByLogKey[logKeyOf(&req.command)] {
-			wasMoved := execution.result.Kind == history.ResultQueued && w.movedWaiters[execution.result.Waiter]
+		mc.countCheck()
+		for _, execution := range mc.executionsByLogKey[logKeyOf(&req.command)] {
+			wasMoved := execution.result.Kind == history.ResultQueued && mc.movedWaiters[execution.result.Waiter]
 			if req.matchesCommand(&execution.command) && isGrantedOrQueued(execution.result) && !wasMoved {
-				w.reportSpuriousFailure(op, execution.seq, execution.result)
+				mc.reportSpuriousFailure(op, execution.seq, execution.result)
 			}
 		}
 	}
 }
 
-func (w *refModelChecker) wasDequeuedByACL(op *clientOperation) bool {
-	return slices.ContainsFunc(op.requests, func(req *sentRequest) bool { return w.dequeuedByACL[logKeyOf(&req.command)] })
+func (mc *refModelChecker) wasDequeuedByACL(op *clientOperation) bool {
+	return slices.ContainsFunc(op.requests, func(req *sentRequest) bool { return mc.dequeuedByACL[logKeyOf(&req.command)] })
 }
 
 // checkNoLeakedGrant checks that a failed wait did not leak a grant.
-func (w *refModelChecker) checkNoLeakedGrant(l history.Line, op *clientOperation) {
+func (mc *refModelChecker) checkNoLeakedGrant(l history.Line, op *clientOperation) {
 	for _, req := range op.requests {
-		w.countCheck()
-		for _, g := range w.grantsForQueuedRequest(req) {
+		mc.countCheck()
+		for _, g := range mc.grantsForQueuedRequest(req) {
 			if g.tokenEndedSeq == 0 {
-				w.reportViolation([]uint64{op.callSeq, g.grantedSeq, l.Seq}, "%s got %s for its %v of %s, but holds the lock according to the log: %s",
+				mc.reportViolation([]uint64{op.callSeq, g.grantedSeq, l.Seq}, "%s got %s for its %v of %s, but holds the lock according to the log: %s",
 					op.call.Worker, op.result.Error, op.call.Operation, op.call.Path, g.grantChange)
 			}
 		}
@@ -225,8 +225,8 @@ func (w *refModelChecker) checkNoLeakedGrant(l history.Line, op *clientOperation
 }
 
 // grantsForQueuedRequest returns the grants that were issued to a request after it was queued.
-func (w *refModelChecker) grantsForQueuedRequest(req *sentRequest) []*grantHistory {
-	return slices.DeleteFunc(slices.Clone(w.grantsByQueuedRequest[logKeyOf(&req.command)]), func(g *grantHistory) bool {
+func (mc *refModelChecker) grantsForQueuedRequest(req *sentRequest) []*grantHistory {
+	return slices.DeleteFunc(slices.Clone(mc.grantsByQueuedRequest[logKeyOf(&req.command)]), func(g *grantHistory) bool {
 		return !commandRequestsPath(&req.command, g.grantChange.Path) || g.grantChange.Owner != req.command.Owner
 	})
 }
@@ -238,14 +238,14 @@ func commandRequestsPath(c *history.Command, path string) bool {
 
 // checkGrantsMatchLog checks that each returned grant matches a distinct acquisition in the log and was
 // held at some point during the call. Multi-lock requests must be granted atomically.
-func (w *refModelChecker) checkGrantsMatchLog(l history.Line, op *clientOperation) {
+func (mc *refModelChecker) checkGrantsMatchLog(l history.Line, op *clientOperation) {
 	for i, c := range op.call.SplitByLock() {
 		result := op.result.ForLock(i)
-		w.checkReturnedGrant(l, op.callSeq, c, result)
-		if g := w.grantsByToken[result.Token]; i > 0 && g != nil {
-			w.countCheck()
-			if first := w.grantsByToken[op.result.Token]; first != nil && g.grantedSeq != first.grantedSeq {
-				w.reportViolation([]uint64{op.callSeq, first.grantedSeq, g.grantedSeq, l.Seq},
+		mc.checkReturnedGrant(l, op.callSeq, c, result)
+		if g := mc.grantsByToken[result.Token]; i > 0 && g != nil {
+			mc.countCheck()
+			if first := mc.grantsByToken[op.result.Token]; first != nil && g.grantedSeq != first.grantedSeq {
+				mc.reportViolation([]uint64{op.callSeq, first.grantedSeq, g.grantedSeq, l.Seq},
 					"%s acquired %s and %s in one call, but the log granted them separately",
 					c.Worker, op.call.Path, c.Path)
 			}
@@ -253,11 +253,11 @@ func (w *refModelChecker) checkGrantsMatchLog(l history.Line, op *clientOperatio
 	}
 }
 
-func (w *refModelChecker) checkReturnedGrant(l history.Line, callSeq uint64, c history.Call, e history.Return) {
-	w.countCheck()
-	g := w.grantsByToken[e.Token]
+func (mc *refModelChecker) checkReturnedGrant(l history.Line, callSeq uint64, c history.Call, e history.Return) {
+	mc.countCheck()
+	g := mc.grantsByToken[e.Token]
 	if g == nil {
-		w.reportViolation([]uint64{callSeq, l.Seq}, "%s acquired %s with token %d, which the log has not granted", c.Worker, c.Path, e.Token)
+		mc.reportViolation([]uint64{callSeq, l.Seq}, "%s acquired %s with token %d, which the log has not granted", c.Worker, c.Path, e.Token)
 		return
 	}
 	if c.Operation != history.OpConvert {
@@ -266,62 +266,62 @@ func (w *refModelChecker) checkReturnedGrant(l history.Line, callSeq uint64, c h
 	switch {
 	case g.grantChange.Path != c.Path || g.grantChange.Session != cmp.Or(c.Session, e.Session) || g.grantChange.Mode != c.Mode || g.grantChange.Floor != e.Floor ||
 		c.Owner < minPlaceholderOwner && g.grantChange.Owner != c.Owner:
-		w.reportViolation([]uint64{callSeq, g.grantedSeq, l.Seq}, "%s acquired %s %v with token %d and floor %d; the log granted %s",
+		mc.reportViolation([]uint64{callSeq, g.grantedSeq, l.Seq}, "%s acquired %s %v with token %d and floor %d; the log granted %s",
 			c.Worker, c.Path, c.Mode, e.Token, e.Floor, g.grantChange)
 	case g.tokenEndedSeq != 0 && g.tokenEndedSeq < callSeq:
-		w.reportViolation([]uint64{g.tokenEndedSeq, callSeq, l.Seq}, "%s acquired %s with token %d, which had ended (%v) before the call",
+		mc.reportViolation([]uint64{g.tokenEndedSeq, callSeq, l.Seq}, "%s acquired %s with token %d, which had ended (%v) before the call",
 			c.Worker, c.Path, e.Token, g.endReason)
 	case c.Owner >= minPlaceholderOwner && g.returnedAcquires > g.startedReleases+1:
-		w.reportViolation([]uint64{g.grantedSeq, callSeq, l.Seq},
+		mc.reportViolation([]uint64{g.grantedSeq, callSeq, l.Seq},
 			"%s gets token %d of %s, which another user of its handle holds", c.Worker, e.Token, c.Path)
 	case g.returnedAcquires > g.loggedAcquires:
-		w.reportViolation([]uint64{g.grantedSeq, callSeq, l.Seq},
+		mc.reportViolation([]uint64{g.grantedSeq, callSeq, l.Seq},
 			"%s completed %d acquires of %s with token %d, but the log has %d",
 			c.Worker, g.returnedAcquires, c.Path, e.Token, g.loggedAcquires)
 	}
 }
 
 // checkNoEarlyRelease checks that a client releases a lock only after every reentrant acquisition has been released.
-func (w *refModelChecker) checkNoEarlyRelease(l history.Line, g *grantHistory) {
+func (mc *refModelChecker) checkNoEarlyRelease(l history.Line, g *grantHistory) {
 	if g.endReason != history.EndReleased || g.isRevoked {
 		return
 	}
-	w.countCheck()
+	mc.countCheck()
 	if g.startedReleases < g.returnedAcquires {
-		w.reportViolation([]uint64{g.grantedSeq, l.Seq},
+		mc.reportViolation([]uint64{g.grantedSeq, l.Seq},
 			"token %d of %s is released, although callers have released only %d of their %d acquisitions",
 			g.grantChange.Token, g.grantChange.Path, g.startedReleases, g.returnedAcquires)
 	}
 }
 
 // checkReleaseReturn checks that a successful release appears in the log.
-func (w *refModelChecker) checkReleaseReturn(l history.Line, op *clientOperation) {
-	w.checkErrNotHeld(l, op)
-	g := w.grantsByToken[op.call.Token]
+func (mc *refModelChecker) checkReleaseReturn(l history.Line, op *clientOperation) {
+	mc.checkErrNotHeld(l, op)
+	g := mc.grantsByToken[op.call.Token]
 	if g == nil || op.result.Outcome != history.OutcomeOK {
 		return
 	}
-	w.countCheck()
+	mc.countCheck()
 	g.returnedReleases++
 	if g.returnedReleases > g.loggedReleases {
-		w.reportViolation([]uint64{g.grantedSeq, op.callSeq, l.Seq}, "%s completed %d releases of token %d on %s, but the log has %d",
+		mc.reportViolation([]uint64{g.grantedSeq, op.callSeq, l.Seq}, "%s completed %d releases of token %d on %s, but the log has %d",
 			op.call.Worker, g.returnedReleases, op.call.Token, op.call.Path, g.loggedReleases)
 	}
 }
 
 // checkValidateReturn checks that a validated grant existed at some point during the call, possibly under
 // a converted token.
-func (w *refModelChecker) checkValidateReturn(l history.Line, op *clientOperation) {
-	g := w.grantsByToken[op.call.Token]
+func (mc *refModelChecker) checkValidateReturn(l history.Line, op *clientOperation) {
+	g := mc.grantsByToken[op.call.Token]
 	if g != nil && g.startedReleases == 0 {
-		w.checkErrNotHeld(l, op)
+		mc.checkErrNotHeld(l, op)
 	}
 	if op.result.Outcome != history.OutcomeOK {
 		return
 	}
-	w.countCheck()
+	mc.countCheck()
 	if g == nil || g.grantEndedSeq != 0 && g.grantEndedSeq < op.callSeq {
-		w.reportViolation([]uint64{op.callSeq, l.Seq}, "%s validated token %d of %s, but it was not held at any point during the call",
+		mc.reportViolation([]uint64{op.callSeq, l.Seq}, "%s validated token %d of %s, but it was not held at any point during the call",
 			op.call.Worker, op.call.Token, op.call.Path)
 	}
 }
@@ -331,23 +331,23 @@ func isGrantedOrQueued(r history.Result) bool {
 }
 
 // checkNoEffectAfterFailure checks that a request does not take effect after being reported as failed.
-func (w *refModelChecker) checkNoEffectAfterFailure(l history.Line, req *sentRequest, result history.Result) {
+func (mc *refModelChecker) checkNoEffectAfterFailure(l history.Line, req *sentRequest, result history.Result) {
 	op := req.op
 	if op == nil || op.returnSeq == 0 || op.isAmbiguous || op.result.Outcome != history.OutcomeRejected || !isGrantedOrQueued(result) {
 		return
 	}
-	w.countCheck()
-	if result.Position.Index == w.replayedEntries[len(w.replayedEntries)-1].index { // otherwise this is a cached response
-		w.reportSpuriousFailure(op, l.Seq, result)
+	mc.countCheck()
+	if result.Position.Index == mc.replayedEntries[len(mc.replayedEntries)-1].index { // otherwise this is a cached response
+		mc.reportSpuriousFailure(op, l.Seq, result)
 	}
 }
 
 // checkNoGrantAfterFailure checks that a waiter is not granted the lock after its call has failed.
-func (w *refModelChecker) checkNoGrantAfterFailure(l history.Line, c history.Change) {
+func (mc *refModelChecker) checkNoGrantAfterFailure(l history.Line, c history.Change) {
 	if c.Waiter == 0 {
 		return
 	}
-	for _, req := range slices.Backward(w.requestsByLogKey[requestLogKey{session: c.Session, sequence: c.Sequence}]) {
+	for _, req := range slices.Backward(mc.requestsByLogKey[requestLogKey{session: c.Session, sequence: c.Sequence}]) {
 		if !commandRequestsPath(&req.command, c.Path) || req.command.Owner != c.Owner {
 			continue // it was never sent, and its sequence number was reused
 		}
@@ -356,15 +356,15 @@ func (w *refModelChecker) checkNoGrantAfterFailure(l history.Line, c history.Cha
 			op == nil || op.returnSeq == 0 || op.isAmbiguous || op.result.Outcome != history.OutcomeRejected {
 			return
 		}
-		w.countCheck()
-		w.reportSpuriousFailure(op, l.Seq, history.Result{
+		mc.countCheck()
+		mc.reportSpuriousFailure(op, l.Seq, history.Result{
 			Kind: history.ResultGranted, Position: c.Position, Grant: history.Grant{Token: c.Token, Floor: c.Floor, Path: c.Path, Mode: c.Mode},
 		})
 		return
 	}
 }
 
-func (w *refModelChecker) reportSpuriousFailure(op *clientOperation, seq uint64, logged history.Result) {
-	w.reportViolation([]uint64{op.callSeq, seq, op.returnSeq}, "%s got %s for its %v of %s, but the logged result is %s",
+func (mc *refModelChecker) reportSpuriousFailure(op *clientOperation, seq uint64, logged history.Result) {
+	mc.reportViolation([]uint64{op.callSeq, seq, op.returnSeq}, "%s got %s for its %v of %s, but the logged result is %s",
 		op.call.Worker, op.result.Error, op.call.Operation, op.call.Path, logged)
 }

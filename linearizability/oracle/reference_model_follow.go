@@ -9,9 +9,9 @@ import (
 
 // checkFollowReturn checks that a Follow stream delivered its session's responses and events in log
 // order, without gaps. The stream may close at any time.
-func (w *refModelChecker) checkFollowReturn(l history.Line, op *clientOperation) {
+func (mc *refModelChecker) checkFollowReturn(l history.Line, op *clientOperation) {
 	messages := op.result.FollowMessages.Items()
-	firstEntry := sort.Search(len(w.replayedEntries), func(i int) bool { return w.replayedEntries[i].index > op.result.View.Position.Index })
+	firstEntry := sort.Search(len(mc.replayedEntries), func(i int) bool { return mc.replayedEntries[i].index > op.result.View.Position.Index })
 	var events, responses []history.FollowMessage
 	for _, msg := range messages {
 		if msg.Sequence == 0 {
@@ -20,15 +20,15 @@ func (w *refModelChecker) checkFollowReturn(l history.Line, op *clientOperation)
 			responses = append(responses, msg)
 		}
 	}
-	w.countCheck()
+	mc.countCheck()
 	var missed *history.Change
-	for _, replayed := range w.replayedEntries[firstEntry:] {
+	for _, replayed := range mc.replayedEntries[firstEntry:] {
 		e := replayed.line.Event.(history.Entry)
 		if e.NotApplied {
 			return
 		}
-		if missed != nil && slices.ContainsFunc(responses, func(msg history.FollowMessage) bool { return w.responseLogIndex(op, msg) == e.Index }) {
-			w.reportViolation([]uint64{op.callSeq, l.Seq}, "%s received a response from entry %d, but missed %s", op.call.Worker, e.Index, *missed)
+		if missed != nil && slices.ContainsFunc(responses, func(msg history.FollowMessage) bool { return mc.responseLogIndex(op, msg) == e.Index }) {
+			mc.reportViolation([]uint64{op.callSeq, l.Seq}, "%s received a response from entry %d, but missed %s", op.call.Worker, e.Index, *missed)
 			return
 		}
 		for i, c := range e.Changes {
@@ -42,14 +42,14 @@ func (w *refModelChecker) checkFollowReturn(l history.Line, op *clientOperation)
 		}
 	}
 	if len(events) > 0 {
-		w.reportViolation([]uint64{op.callSeq, l.Seq}, "%s gets the event at %v, which is out of sequence for session %d",
+		mc.reportViolation([]uint64{op.callSeq, l.Seq}, "%s gets the event at %v, which is out of sequence for session %d",
 			op.call.Worker, events[0].Position, op.call.Session)
 	}
 }
 
 // responseLogIndex returns the index of the entry that produced a response, or 0.
-func (w *refModelChecker) responseLogIndex(op *clientOperation, response history.FollowMessage) uint64 {
-	if executions := w.executionsByLogKey[requestLogKey{session: op.call.Session, sequence: response.Sequence}]; len(executions) > 0 {
+func (mc *refModelChecker) responseLogIndex(op *clientOperation, response history.FollowMessage) uint64 {
+	if executions := mc.executionsByLogKey[requestLogKey{session: op.call.Session, sequence: response.Sequence}]; len(executions) > 0 {
 		return executions[0].index
 	}
 	return 0

@@ -47,22 +47,22 @@ func (op *keyOperation) recordStates(states ...history.KeyState) {
 }
 
 // recordKeyCall starts tracking a key operation and ignores other operations.
-func (w *refModelChecker) recordKeyCall(called *clientOperation) {
+func (mc *refModelChecker) recordKeyCall(called *clientOperation) {
 	if _, isKeyOp := keyActionsByOp[called.call.Operation]; isKeyOp {
 		op := &keyOperation{clientOperation: called, callsPerKey: called.call.SplitByLock()}
-		w.keyOps.byID[op.call.Op] = op
+		mc.keyOps.byID[op.call.Op] = op
 		// Discard any operation left pending when the worker's previous process exited.
-		w.keyOps.pending = append(slices.DeleteFunc(w.keyOps.pending, func(other *keyOperation) bool { return other.call.Worker == op.call.Worker }), op)
-		w.recordKeyStates()
+		mc.keyOps.pending = append(slices.DeleteFunc(mc.keyOps.pending, func(other *keyOperation) bool { return other.call.Worker == op.call.Worker }), op)
+		mc.recordKeyStates()
 	}
 }
 
 // recordKeyStates records the current key states for each pending operation.
-func (w *refModelChecker) recordKeyStates() {
-	w.recordKeySnapshots()
-	for _, op := range w.keyOps.pending {
+func (mc *refModelChecker) recordKeyStates() {
+	mc.recordKeySnapshots()
+	for _, op := range mc.keyOps.pending {
 		for _, call := range op.callsPerKey {
-			op.recordStates(w.model.KeyState(call.Path))
+			op.recordStates(mc.model.KeyState(call.Path))
 		}
 	}
 }
@@ -75,19 +75,19 @@ func parseOpNumber(label string) uint64 {
 
 // checkKeyExecution checks that an operation is applied as requested, at most once, and never after a
 // definite failure.
-func (w *refModelChecker) checkKeyExecution(execution *loggedExecution) {
-	w.countCheck()
+func (mc *refModelChecker) checkKeyExecution(execution *loggedExecution) {
+	mc.countCheck()
 	opNumber := parseOpNumber(execution.command.Label)
-	op, states := w.keyOps.byID[opNumber], execution.result.Keys.Items()
+	op, states := mc.keyOps.byID[opNumber], execution.result.Keys.Items()
 	for _, s := range states {
-		w.keyOps.valuesByToken[s.Token] = s.Data
+		mc.keyOps.valuesByToken[s.Token] = s.Data
 	}
-	if program := w.redisPrograms.byID[opNumber]; program != nil {
-		w.recordProgramExecution(program, execution)
+	if program := mc.redisPrograms.byID[opNumber]; program != nil {
+		mc.recordProgramExecution(program, execution)
 		return
 	}
 	if op == nil {
-		w.reportViolation([]uint64{execution.seq}, "entry %d contains %s, which no client has sent", execution.index, execution.command)
+		mc.reportViolation([]uint64{execution.seq}, "entry %d contains %s, which no client has sent", execution.index, execution.command)
 		return
 	}
 	op.recordStates(states...) // include intermediate states within the entry
@@ -95,66 +95,66 @@ func (w *refModelChecker) checkKeyExecution(execution *loggedExecution) {
 	case !execution.result.Changed:
 	case op.appliedBy == nil:
 		op.appliedBy = execution
-		if !w.matchesKeyOperation(op, &execution.command) {
-			w.reportViolation([]uint64{op.callSeq, execution.seq},
+		if !mc.matchesKeyOperation(op, &execution.command) {
+			mc.reportViolation([]uint64{op.callSeq, execution.seq},
 				"%s, but entry %d applies a different change: %s", op.call, execution.index, execution.command)
 		}
-		w.checkKeyReply(op)
+		mc.checkKeyReply(op)
 	case op.appliedBy.command.SecretHash == execution.command.SecretHash: // a retry, which the model deduplicates
 	case op.appliedBy.isUndoneBy(&execution.command):
 		op.undoneSeq = execution.seq
-		w.checkKeyReply(op)
+		mc.checkKeyReply(op)
 	default:
-		w.reportViolation([]uint64{op.callSeq, op.appliedBy.seq, execution.seq}, "%s, which takes effect in entry %d and again in entry %d",
+		mc.reportViolation([]uint64{op.callSeq, op.appliedBy.seq, execution.seq}, "%s, which takes effect in entry %d and again in entry %d",
 			op.call, op.appliedBy.index, execution.index)
 	}
 }
 
 // isUndoneBy reports whether c deletes exactly the keys that this execution created.
-func (x *loggedExecution) isUndoneBy(c *history.Command) bool {
-	return slices.EqualFunc(c.Keys.Items(), x.result.Keys.Items(), func(change history.KeyChange, state history.KeyState) bool {
+func (e *loggedExecution) isUndoneBy(c *history.Command) bool {
+	return slices.EqualFunc(c.Keys.Items(), e.result.Keys.Items(), func(change history.KeyChange, state history.KeyState) bool {
 		return change.Action == history.KeyDelete && state.Created && change.ExpectedToken == state.Token
 	})
 }
 
 // matchesKeyOperation reports whether c matches the change requested by op.
-func (w *refModelChecker) matchesKeyOperation(op *keyOperation, c *history.Command) bool {
+func (mc *refModelChecker) matchesKeyOperation(op *keyOperation, c *history.Command) bool {
 	matches := func(change history.KeyChange, call history.Call) bool {
-		hasSameValue := w.keyOps.valuesByToken[change.ExpectedToken] == call.Data
+		hasSameValue := mc.keyOps.valuesByToken[change.ExpectedToken] == call.Data
 		if change.Action == history.KeyPut {
 			hasSameValue = change.ExpectedToken == 0 && change.Data == call.Data
 		}
 		return hasSameValue && change.Path == call.Path && change.Action == keyActionsByOp[call.Operation] && change.Hold == call.Hold && !change.Forced
 	}
-	return slices.EqualFunc(c.Keys.Items(), op.callsPerKey, matches) && c.Principal == cmp.Or(w.acls.principals[op.call.Client], c.Principal)
+	return slices.EqualFunc(c.Keys.Items(), op.callsPerKey, matches) && c.Principal == cmp.Or(mc.acls.principals[op.call.Client], c.Principal)
 }
 
 // checkKeyReply checks that an operation's reply is consistent with its effects in the log. It is
 // called for both events because they can be recorded in either order.
-func (w *refModelChecker) checkKeyReply(op *keyOperation) {
+func (mc *refModelChecker) checkKeyReply(op *keyOperation) {
 	if op.succeeded() && op.undoneSeq != 0 {
-		w.reportViolation([]uint64{op.callSeq, op.undoneSeq}, "%s and gets OK, but the gateway then deletes the key", op.call)
+		mc.reportViolation([]uint64{op.callSeq, op.undoneSeq}, "%s and gets OK, but the gateway then deletes the key", op.call)
 	}
 	if op.result.Outcome == history.OutcomeRejected && op.appliedBy != nil {
-		w.reportViolation([]uint64{op.callSeq, op.appliedBy.seq}, "%s got %q for its %s, which entry %d executes",
+		mc.reportViolation([]uint64{op.callSeq, op.appliedBy.seq}, "%s got %q for its %s, which entry %d executes",
 			op.call.Worker, cmp.Or(op.result.Error, op.result.Detail), op.call.OperationAndPath(), op.appliedBy.index)
 	}
 }
 
 // checkKeyReturn checks that a reply matches the key state at some point during the operation.
-func (w *refModelChecker) checkKeyReturn(op *keyOperation) {
-	w.keyOps.pending = slices.DeleteFunc(w.keyOps.pending, func(other *keyOperation) bool { return other == op })
-	if op.result.Outcome == history.OutcomeUnknown || w.hasDiverged {
+func (mc *refModelChecker) checkKeyReturn(op *keyOperation) {
+	mc.keyOps.pending = slices.DeleteFunc(mc.keyOps.pending, func(other *keyOperation) bool { return other == op })
+	if op.result.Outcome == history.OutcomeUnknown || mc.hasDiverged {
 		return
 	}
-	w.checkedResponseCount++
-	w.countCheck()
-	w.checkKeyReply(op)
-	if w.mayHitConnLimit && strings.HasPrefix(op.result.Detail, "ERR max number of clients") {
+	mc.checkedResponseCount++
+	mc.countCheck()
+	mc.checkKeyReply(op)
+	if mc.mayHitConnLimit && strings.HasPrefix(op.result.Detail, "ERR max number of clients") {
 		return
 	}
 	if err := op.findContradiction(); err != nil {
-		w.reportViolation([]uint64{op.callSeq, op.returnSeq}, "%s; %s, although %v", op.call, op.result, err)
+		mc.reportViolation([]uint64{op.callSeq, op.returnSeq}, "%s; %s, although %v", op.call, op.result, err)
 	}
 }
 

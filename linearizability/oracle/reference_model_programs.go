@@ -45,18 +45,18 @@ type programTracker struct {
 	pendingByWorker map[string]*redisProgram
 }
 
-func (w *refModelChecker) recordProgramCall(op *clientOperation) {
-	p := &redisProgram{clientOperation: op, statements: op.call.Program.Items(), startLogTime: w.model.Now(), startTerm: w.lastEntryTerm()}
+func (mc *refModelChecker) recordProgramCall(op *clientOperation) {
+	p := &redisProgram{clientOperation: op, statements: op.call.Program.Items(), startLogTime: mc.model.Now(), startTerm: mc.lastEntryTerm()}
 	p.paths = redismodel.AccessedPaths(op.call.Path, p.statements)
-	w.redisPrograms.byID[op.call.Op], w.redisPrograms.pendingByWorker[op.call.Worker] = p, p
-	w.recordKeySnapshots()
+	mc.redisPrograms.byID[op.call.Op], mc.redisPrograms.pendingByWorker[op.call.Worker] = p, p
+	mc.recordKeySnapshots()
 }
 
-func (w *refModelChecker) lastEntryTerm() uint64 {
-	if len(w.replayedEntries) == 0 {
+func (mc *refModelChecker) lastEntryTerm() uint64 {
+	if len(mc.replayedEntries) == 0 {
 		return 0
 	}
-	return w.replayedEntries[len(w.replayedEntries)-1].line.Event.(history.Entry).Term
+	return mc.replayedEntries[len(mc.replayedEntries)-1].line.Event.(history.Entry).Term
 }
 
 func (p *redisProgram) newKeySnapshot() *keySnapshot {
@@ -64,11 +64,11 @@ func (p *redisProgram) newKeySnapshot() *keySnapshot {
 }
 
 // recordKeySnapshots records the current key states for each pending program.
-func (w *refModelChecker) recordKeySnapshots() {
-	for _, p := range w.redisPrograms.pendingByWorker {
+func (mc *refModelChecker) recordKeySnapshots() {
+	for _, p := range mc.redisPrograms.pendingByWorker {
 		snapshot := p.newKeySnapshot()
 		for _, path := range p.paths {
-			snapshot.KeyStates[path] = w.model.KeyState(path)
+			snapshot.KeyStates[path] = mc.model.KeyState(path)
 		}
 		if n := len(p.keySnapshots); n == 0 || !p.keySnapshots[n-1].subsumes(snapshot) {
 			p.keySnapshots = append(p.keySnapshots, snapshot)
@@ -79,13 +79,13 @@ func (w *refModelChecker) recordKeySnapshots() {
 // subsumes reports whether any read that is valid at next is also valid at this snapshot. A snapshot
 // that was recorded for a log command ends at that command's time, so it does not cover later reads of
 // a TTL.
-func (m *keySnapshot) subsumes(next *keySnapshot) bool {
-	return m.commit == nil && m.MaxLogTime >= next.MaxLogTime && maps.Equal(m.KeyStates, next.KeyStates)
+func (s *keySnapshot) subsumes(next *keySnapshot) bool {
+	return s.commit == nil && s.MaxLogTime >= next.MaxLogTime && maps.Equal(s.KeyStates, next.KeyStates)
 }
 
 // recordProgramExecution records a log command that the gateway issued for a Redis program. Only the keys in the
 // command's preconditions are recorded, so a reply that depends on other keys cannot be matched to it.
-func (w *refModelChecker) recordProgramExecution(p *redisProgram, execution *loggedExecution) {
+func (mc *refModelChecker) recordProgramExecution(p *redisProgram, execution *loggedExecution) {
 	isRetry := slices.ContainsFunc(p.keySnapshots, func(snapshot *keySnapshot) bool {
 		return snapshot.commit != nil && snapshot.commit.command.SecretHash == execution.command.SecretHash
 	})
@@ -100,33 +100,33 @@ func (w *refModelChecker) recordProgramExecution(p *redisProgram, execution *log
 		if execution.result.Changed {
 			snapshot.commit, snapshot.changes = execution, changes
 			snapshot.KeyStates[change.Path] = history.KeyState{
-				Token: change.ExpectedToken, ExpiresAt: change.ExpectedExpiry, Blocked: change.ExpectedBlocked, Data: w.keyOps.valuesByToken[change.ExpectedToken],
+				Token: change.ExpectedToken, ExpiresAt: change.ExpectedExpiry, Blocked: change.ExpectedBlocked, Data: mc.keyOps.valuesByToken[change.ExpectedToken],
 			}
 		}
 	}
-	if w.lastEntryTerm() == p.startTerm { // the clock of an earlier leader may have been ahead
+	if mc.lastEntryTerm() == p.startTerm { // the clock of an earlier leader may have been ahead
 		snapshot.MaxLogTime = execution.result.Time
 	}
-	if execution.command.Principal != cmp.Or(w.acls.principals[p.call.Client], execution.command.Principal) {
-		w.reportViolation([]uint64{p.callSeq, execution.seq},
+	if execution.command.Principal != cmp.Or(mc.acls.principals[p.call.Client], execution.command.Principal) {
+		mc.reportViolation([]uint64{p.callSeq, execution.seq},
 			"%s, and entry %d executes it for %s", p.call, execution.index, execution.command.Principal)
 	}
 	p.keySnapshots = append(p.keySnapshots, snapshot)
 }
 
 // checkProgramsSerializable checks that each program's commands took effect atomically, in order and at most once.
-func (w *refModelChecker) checkProgramsSerializable() {
-	if w.hasDiverged {
+func (mc *refModelChecker) checkProgramsSerializable() {
+	if mc.hasDiverged {
 		return
 	}
-	for _, opNumber := range slices.Sorted(maps.Keys(w.redisPrograms.byID)) {
-		p := w.redisPrograms.byID[opNumber]
+	for _, opNumber := range slices.Sorted(maps.Keys(mc.redisPrograms.byID)) {
+		p := mc.redisPrograms.byID[opNumber]
 		search := programLinearizer{redisProgram: p, replies: p.result.Replies.Items(), visitedStates: map[string]bool{}}
 		if i := slices.IndexFunc(search.replies, func(reply history.RedisReply) bool { return unknownOutcomePattern.MatchString(reply.ErrorMessage()) }); i >= 0 {
 			search.replies = search.replies[:i] // later commands may have overtaken this one
 		}
-		w.checkedResponseCount += len(search.replies)
-		w.countCheck()
+		mc.checkedResponseCount += len(search.replies)
+		mc.countCheck()
 		if search.matchRemaining(0, 0, redismodel.Conn{DBPath: p.call.Path}) {
 			continue
 		}
@@ -138,7 +138,7 @@ func (w *refModelChecker) checkProgramsSerializable() {
 			}
 		}
 		slices.Sort(seqs)
-		w.reportViolation(slices.Compact(seqs),
+		mc.reportViolation(slices.Compact(seqs),
 			"the log does not explain the program of %s beyond %d commands: %s has the replies %s and the commits %v",
 			p.call.Worker, search.maxMatchedCount, p.call.Program, p.result.Replies, commits)
 	}
@@ -155,53 +155,53 @@ type programLinearizer struct {
 
 // matchRemaining reports whether each of statements[stmtIndex:] can be given a linearization point in
 // keySnapshots[snapIndex:] such that every commit corresponds to a command.
-func (s *programLinearizer) matchRemaining(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
+func (l *programLinearizer) matchRemaining(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
 	state := fmt.Sprint(stmtIndex, snapIndex, conn)
-	if s.visitedStates[state] {
+	if l.visitedStates[state] {
 		return false
 	}
-	s.visitedStates[state] = true
-	s.maxMatchedCount = max(s.maxMatchedCount, stmtIndex)
+	l.visitedStates[state] = true
+	l.maxMatchedCount = max(l.maxMatchedCount, stmtIndex)
 	switch {
-	case stmtIndex < len(s.statements) && s.matchWithoutCommit(stmtIndex, snapIndex, conn):
+	case stmtIndex < len(l.statements) && l.matchWithoutCommit(stmtIndex, snapIndex, conn):
 		return true
-	case snapIndex == len(s.keySnapshots):
-		return stmtIndex == len(s.statements)
-	case s.keySnapshots[snapIndex].commit == nil, stmtIndex > len(s.replies) && s.undoesEarlierCommit(snapIndex):
-		if s.matchRemaining(stmtIndex, snapIndex+1, conn) {
+	case snapIndex == len(l.keySnapshots):
+		return stmtIndex == len(l.statements)
+	case l.keySnapshots[snapIndex].commit == nil, stmtIndex > len(l.replies) && l.undoesEarlierCommit(snapIndex):
+		if l.matchRemaining(stmtIndex, snapIndex+1, conn) {
 			return true
 		}
 	}
-	return s.matchCommit(stmtIndex, snapIndex, conn)
+	return l.matchCommit(stmtIndex, snapIndex, conn)
 }
 
-func (s *programLinearizer) matchWithoutCommit(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
+func (l *programLinearizer) matchWithoutCommit(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
 	switch {
-	case stmtIndex >= len(s.replies):
-		conn.ApplyWithoutReply(s.statements[stmtIndex])
-	case nonKeyErrorPattern.MatchString(s.replies[stmtIndex].ErrorMessage()):
-		conn.ApplyRejected(s.statements[stmtIndex])
-	case snapIndex == len(s.keySnapshots) || s.keySnapshots[snapIndex].commit != nil:
+	case stmtIndex >= len(l.replies):
+		conn.ApplyWithoutReply(l.statements[stmtIndex])
+	case nonKeyErrorPattern.MatchString(l.replies[stmtIndex].ErrorMessage()):
+		conn.ApplyRejected(l.statements[stmtIndex])
+	case snapIndex == len(l.keySnapshots) || l.keySnapshots[snapIndex].commit != nil:
 		return false
 	default:
-		keys := redismodel.NewChangeSet(&s.keySnapshots[snapIndex].LinearizationPoint)
-		if !conn.Execute(keys, s.statements[stmtIndex]).Matches(s.replies[stmtIndex]) || !keys.NetEffectEquals(nil) {
+		keys := redismodel.NewChangeSet(&l.keySnapshots[snapIndex].LinearizationPoint)
+		if !conn.Execute(keys, l.statements[stmtIndex]).Matches(l.replies[stmtIndex]) || !keys.NetEffectEquals(nil) {
 			return false
 		}
 	}
-	return s.matchRemaining(stmtIndex+1, snapIndex, conn)
+	return l.matchRemaining(stmtIndex+1, snapIndex, conn)
 }
 
 // matchCommit matches a commit to one or more commands. Pipelined commands can share a commit.
-func (s *programLinearizer) matchCommit(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
-	snapshot := s.keySnapshots[snapIndex]
+func (l *programLinearizer) matchCommit(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
+	snapshot := l.keySnapshots[snapIndex]
 	keys := redismodel.NewChangeSet(&snapshot.LinearizationPoint)
-	for i := stmtIndex; i < len(s.statements) && snapshot.commit != nil; i++ {
-		reply := conn.Execute(keys, s.statements[i])
-		if i < len(s.replies) && (!reply.Matches(s.replies[i]) || snapshot.commit.seq > s.returnSeq) {
+	for i := stmtIndex; i < len(l.statements) && snapshot.commit != nil; i++ {
+		reply := conn.Execute(keys, l.statements[i])
+		if i < len(l.replies) && (!reply.Matches(l.replies[i]) || snapshot.commit.seq > l.returnSeq) {
 			return false
 		}
-		if keys.NetEffectEquals(snapshot.changes) && s.matchRemaining(i+1, snapIndex+1, conn) {
+		if keys.NetEffectEquals(snapshot.changes) && l.matchRemaining(i+1, snapIndex+1, conn) {
 			return true
 		}
 	}
@@ -209,8 +209,8 @@ func (s *programLinearizer) matchCommit(stmtIndex, snapIndex int, conn redismode
 }
 
 // undoesEarlierCommit reports whether a commit undoes an earlier one, which happens when a polling client disconnects.
-func (s *programLinearizer) undoesEarlierCommit(snapIndex int) bool {
-	return slices.ContainsFunc(s.keySnapshots[:snapIndex], func(earlier *keySnapshot) bool {
-		return earlier.commit != nil && earlier.commit.isUndoneBy(&s.keySnapshots[snapIndex].commit.command)
+func (l *programLinearizer) undoesEarlierCommit(snapIndex int) bool {
+	return slices.ContainsFunc(l.keySnapshots[:snapIndex], func(earlier *keySnapshot) bool {
+		return earlier.commit != nil && earlier.commit.isUndoneBy(&l.keySnapshots[snapIndex].commit.command)
 	})
 }

@@ -34,7 +34,7 @@ type recordedRead struct {
 }
 
 // collectReads gathers the results of reads, ordered by log position.
-func (w *refModelChecker) collectReads(log *history.Log) {
+func (mc *refModelChecker) collectReads(log *history.Log) {
 	type attemptKey struct {
 		clientRequestID
 		attempt uint32
@@ -53,7 +53,7 @@ func (w *refModelChecker) collectReads(log *history.Log) {
 		case history.Response:
 			c, known := commands[clientRequestID{e.Client, e.Call}]
 			if known && e.Result.Kind == history.ResultView && c.Kind != history.CommandGetStatus {
-				w.sortedReads = append(w.sortedReads, recordedRead{
+				mc.sortedReads = append(mc.sortedReads, recordedRead{
 					responseLine: l, client: e.Client, command: c, view: e.View, requestLine: requestLines[attemptKey{clientRequestID{e.Client, e.Call}, e.Attempt}],
 				})
 			}
@@ -65,7 +65,7 @@ func (w *refModelChecker) collectReads(log *history.Log) {
 				watchers[e.Watcher] = e
 			case history.WatchSnapshot, history.WatchHistoryCompacted:
 				watchStart := watchers[e.Watcher]
-				w.sortedReads = append(w.sortedReads, recordedRead{
+				mc.sortedReads = append(mc.sortedReads, recordedRead{
 					responseLine: l, client: e.Client, isWatchSnapshot: true, isExactPath: watchStart.Exact,
 					command: history.Command{Kind: history.CommandListLocks, Path: watchStart.Prefix, Limit: ^uint32(0)},
 					view:    history.View{Position: e.AfterPosition, Locks: e.Locks},
@@ -73,80 +73,80 @@ func (w *refModelChecker) collectReads(log *history.Log) {
 			}
 		}
 	}
-	for i := range w.sortedReads {
-		r := &w.sortedReads[i]
+	for i := range mc.sortedReads {
+		r := &mc.sortedReads[i]
 		r.restoreCount, _ = slices.BinarySearch(restoreSeqs, cmp.Or(r.requestLine.Seq, r.responseLine.Seq))
 	}
-	slices.SortStableFunc(w.sortedReads, func(a, b recordedRead) int {
+	slices.SortStableFunc(mc.sortedReads, func(a, b recordedRead) int {
 		return cmp.Or(cmp.Compare(a.view.Position.Index, b.view.Position.Index), cmp.Compare(a.restoreCount, b.restoreCount))
 	})
 }
 
 // checkReadsBefore checks all reads that were served before the given log index.
-func (w *refModelChecker) checkReadsBefore(index uint64) {
-	w.checkDueReads(func(r *recordedRead) bool { return r.view.Position.Index < index })
+func (mc *refModelChecker) checkReadsBefore(index uint64) {
+	mc.checkDueReads(func(r *recordedRead) bool { return r.view.Position.Index < index })
 }
 
-func (w *refModelChecker) checkDueReads(isDue func(*recordedRead) bool) {
-	for w.nextReadIndex < len(w.sortedReads) && isDue(&w.sortedReads[w.nextReadIndex]) {
-		r := &w.sortedReads[w.nextReadIndex]
-		w.nextReadIndex++
-		if w.checkReadIsCommitted(r) && !w.hasDiverged && !r.predatesRestore {
-			w.checkReadMatchesModel(r)
+func (mc *refModelChecker) checkDueReads(isDue func(*recordedRead) bool) {
+	for mc.nextReadIndex < len(mc.sortedReads) && isDue(&mc.sortedReads[mc.nextReadIndex]) {
+		r := &mc.sortedReads[mc.nextReadIndex]
+		mc.nextReadIndex++
+		if mc.checkReadIsCommitted(r) && !mc.hasDiverged && !r.predatesRestore {
+			mc.checkReadMatchesModel(r)
 		}
 	}
 }
 
 // checkReadIsCommitted checks that a read returned only committed state.
-func (w *refModelChecker) checkReadIsCommitted(r *recordedRead) bool {
-	w.countCheck()
-	if n := len(w.replayedEntries); n > 0 && w.replayedEntries[n-1].line.Seq > r.responseLine.Seq {
-		i := sort.Search(n, func(i int) bool { return w.replayedEntries[i].line.Seq > r.responseLine.Seq })
-		w.reportViolation([]uint64{r.responseLine.Seq, w.replayedEntries[i].line.Seq},
+func (mc *refModelChecker) checkReadIsCommitted(r *recordedRead) bool {
+	mc.countCheck()
+	if n := len(mc.replayedEntries); n > 0 && mc.replayedEntries[n-1].line.Seq > r.responseLine.Seq {
+		i := sort.Search(n, func(i int) bool { return mc.replayedEntries[i].line.Seq > r.responseLine.Seq })
+		mc.reportViolation([]uint64{r.responseLine.Seq, mc.replayedEntries[i].line.Seq},
 			"%s: %s shows the state at %v, before entry %d was committed",
-			r.client, r.command, r.view.Position, w.replayedEntries[i].index)
+			r.client, r.command, r.view.Position, mc.replayedEntries[i].index)
 		return false
 	}
 	if !r.isWatchSnapshot {
-		w.readsAwaitingFreshnessCheck = append(w.readsAwaitingFreshnessCheck, r)
+		mc.readsAwaitingFreshnessCheck = append(mc.readsAwaitingFreshnessCheck, r)
 	}
 	return true
 }
 
 // checkReadFreshness checks that a linearizable read reflects everything committed before it was sent. A
 // stale read may lag by up to its reported age, which must not exceed the requested limit.
-func (w *refModelChecker) checkReadFreshness() {
-	for _, r := range w.readsAwaitingFreshnessCheck {
-		w.countCheck()
+func (mc *refModelChecker) checkReadFreshness() {
+	for _, r := range mc.readsAwaitingFreshnessCheck {
+		mc.countCheck()
 		cutoffSeq := r.requestLine.Seq
 		if !r.view.Linearizable {
-			if !w.checkStalenessLimit(r) {
+			if !mc.checkStalenessLimit(r) {
 				continue
 			}
-			cutoffTime := r.requestLine.At - time.Duration(float64(r.view.Staleness)/w.minClockRate)
-			i := sort.Search(len(w.replayedEntries), func(i int) bool { return w.replayedEntries[i].line.At >= cutoffTime })
-			if i < len(w.replayedEntries) {
-				cutoffSeq = min(cutoffSeq, w.replayedEntries[i].line.Seq)
+			cutoffTime := r.requestLine.At - time.Duration(float64(r.view.Staleness)/mc.minClockRate)
+			i := sort.Search(len(mc.replayedEntries), func(i int) bool { return mc.replayedEntries[i].line.At >= cutoffTime })
+			if i < len(mc.replayedEntries) {
+				cutoffSeq = min(cutoffSeq, mc.replayedEntries[i].line.Seq)
 			}
 		}
-		i := sort.Search(len(w.replayedEntries), func(i int) bool { return w.replayedEntries[i].line.Seq >= cutoffSeq })
-		if i > 0 && w.replayedEntries[i-1].index > r.view.Position.Index {
-			w.reportViolation([]uint64{w.replayedEntries[i-1].line.Seq, r.requestLine.Seq, r.responseLine.Seq},
+		i := sort.Search(len(mc.replayedEntries), func(i int) bool { return mc.replayedEntries[i].line.Seq >= cutoffSeq })
+		if i > 0 && mc.replayedEntries[i-1].index > r.view.Position.Index {
+			mc.reportViolation([]uint64{mc.replayedEntries[i-1].line.Seq, r.requestLine.Seq, r.responseLine.Seq},
 				"%s: %s shows the state at %v, although entry %d had been committed before the request (age %v)",
-				r.client, r.command, r.view.Position, w.replayedEntries[i-1].index, r.view.Staleness)
+				r.client, r.command, r.view.Position, mc.replayedEntries[i-1].index, r.view.Staleness)
 		}
 	}
 }
 
 // checkStalenessLimit reports whether a stale read's reported age is within the requested limit.
-func (w *refModelChecker) checkStalenessLimit(r *recordedRead) bool {
+func (mc *refModelChecker) checkStalenessLimit(r *recordedRead) bool {
 	maxAge, age := r.command.MaxStaleness, r.view.Staleness
 	switch {
 	case maxAge == 0:
-		w.reportViolation([]uint64{r.responseLine.Seq}, "%s: %s was served by a stale read", r.client, r.command)
+		mc.reportViolation([]uint64{r.responseLine.Seq}, "%s: %s was served by a stale read", r.client, r.command)
 		return false
 	case maxAge > 0 && (age < 0 || age > maxAge):
-		w.reportViolation([]uint64{r.responseLine.Seq}, "%s: %s returned state that may be %v old", r.client, r.command, age)
+		mc.reportViolation([]uint64{r.responseLine.Seq}, "%s: %s returned state that may be %v old", r.client, r.command, age)
 		return false
 	}
 	return age >= 0

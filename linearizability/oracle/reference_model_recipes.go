@@ -31,7 +31,7 @@ type recipeLock struct {
 	barrierPeersByParticipant map[uint64][]uint64
 }
 
-func (k *recipeLock) isHeldBy(token uint64) bool { return slices.Contains(k.heldTokens, token) }
+func (l *recipeLock) isHeldBy(token uint64) bool { return slices.Contains(l.heldTokens, token) }
 
 func checkRecipes(log *history.Log, result *Assessment) {
 	w := recipeChecker{Assessment: result, callsByOp: map[uint64]history.Line{}, locksByPath: map[string]*recipeLock{}}
@@ -60,8 +60,8 @@ func checkRecipes(log *history.Log, result *Assessment) {
 	}
 }
 
-func (w *recipeChecker) applyChange(seq uint64, c history.Change) {
-	lock := getOrCreate(w.locksByPath, c.Path)
+func (rc *recipeChecker) applyChange(seq uint64, c history.Change) {
+	lock := getOrCreate(rc.locksByPath, c.Path)
 	switch c.Kind { //nolint:exhaustive // recipes do not depend on the other changes
 	case history.ChangeGranted:
 		lock.heldTokens = append(lock.heldTokens, c.Token)
@@ -82,8 +82,8 @@ func (w *recipeChecker) applyChange(seq uint64, c history.Change) {
 		}
 	case history.ChangeValueSet:
 		lock.valueSetSeq, lock.publisherToken = seq, c.Value.GrantToken
-		if gate := w.locksByPath[path.Dir(c.Path)+"/.gate"]; gate != nil {
-			w.assertf(!gate.isHeldBy(gate.exclusiveToken), []uint64{seq}, "%s joins while its group is frozen", c.Path)
+		if gate := rc.locksByPath[path.Dir(c.Path)+"/.gate"]; gate != nil {
+			rc.assertf(!gate.isHeldBy(gate.exclusiveToken), []uint64{seq}, "%s joins while its group is frozen", c.Path)
 		}
 	case history.ChangeValueCleared:
 		lock.valueSetSeq = 0
@@ -91,29 +91,29 @@ func (w *recipeChecker) applyChange(seq uint64, c history.Change) {
 }
 
 // checkReturn checks a call's result. seqs holds the Call and Return event numbers.
-func (w *recipeChecker) checkReturn(seqs []uint64, c history.Call, r history.Return) {
-	lock := w.locksByPath[c.Path]
+func (rc *recipeChecker) checkReturn(seqs []uint64, c history.Call, r history.Return) {
+	lock := rc.locksByPath[c.Path]
 	switch {
 	case c.Operation == history.OpAwaitMemberListed && r.Outcome == history.OutcomeRejected:
-		w.assertf(slices.Contains(lock.revokedTokens, r.Token) || lock.publisherToken > r.Token, seqs,
+		rc.assertf(slices.Contains(lock.revokedTokens, r.Token) || lock.publisherToken > r.Token, seqs,
 			"member %s stops with token %d, although its name was neither revoked nor taken: %s", c.Path, r.Token, r.Detail)
 	case r.Outcome != history.OutcomeOK:
-	case c.Operation == history.OpReadAfterPublish && lock.isHeldBy(r.Token) && r.Token >= w.epochFirstToken:
-		w.assertf(r.Value.Data == c.Data && (c.Data == "" || r.Value.GrantToken == r.Token), seqs,
+	case c.Operation == history.OpReadAfterPublish && lock.isHeldBy(r.Token) && r.Token >= rc.epochFirstToken:
+		rc.assertf(r.Value.Data == c.Data && (c.Data == "" || r.Value.GrantToken == r.Token), seqs,
 			"%s shows %q with token %d, although token %d holds it and has published %q", c.Path, r.Value.Data, r.Value.GrantToken, r.Token, c.Data)
 	case c.Operation == history.OpEnterBarrier:
-		w.assertf(lock.barrierPeersByParticipant[r.Token] != nil, seqs, "%s enters barrier %s before %d participants have arrived", c.Worker, c.Path, c.TotalPermits)
+		rc.assertf(lock.barrierPeersByParticipant[r.Token] != nil, seqs, "%s enters barrier %s before %d participants have arrived", c.Worker, c.Path, c.TotalPermits)
 	case c.Operation == history.OpLeaveBarrier:
-		w.assertf(!slices.ContainsFunc(lock.barrierPeersByParticipant[r.Token], lock.isHeldBy), seqs,
+		rc.assertf(!slices.ContainsFunc(lock.barrierPeersByParticipant[r.Token], lock.isHeldBy), seqs,
 			"%s leaves barrier %s early: tokens %v entered together, and %v are still held", c.Worker, c.Path, lock.barrierPeersByParticipant[r.Token], lock.heldTokens)
 	case c.Operation == history.OpAwaitGateOpen:
-		w.assertf(lock.valueSetSeq == 0 || lock.valueSetSeq > seqs[0], seqs, "%s passes gate %s, which was closed throughout", c.Worker, c.Path)
+		rc.assertf(lock.valueSetSeq == 0 || lock.valueSetSeq > seqs[0], seqs, "%s passes gate %s, which was closed throughout", c.Worker, c.Path)
 	}
 }
 
-func (w *recipeChecker) assertf(ok bool, seqs []uint64, format string, args ...any) {
-	w.countCheck()
+func (rc *recipeChecker) assertf(ok bool, seqs []uint64, format string, args ...any) {
+	rc.countCheck()
 	if !ok {
-		w.reportViolation(seqs, format, args...)
+		rc.reportViolation(seqs, format, args...)
 	}
 }

@@ -17,23 +17,23 @@ import (
 
 // recordRequest records one attempt of a request. The first attempt also indexes the request, so that
 // its responses and executions can be matched to it.
-func (w *refModelChecker) recordRequest(line history.Line, sent history.Request) {
-	w.hasRecordedRequests = true
+func (mc *refModelChecker) recordRequest(line history.Line, sent history.Request) {
+	mc.hasRecordedRequests = true
 	id := clientRequestID{sent.Client, sent.Call}
-	req := w.requestsByClientID[id]
+	req := mc.requestsByClientID[id]
 	if req == nil {
 		if isRateOrRunCommand(&sent.Command) {
-			sent.Command = expectedLogCommand(sent.Command, w.acls.principals[sent.Client])
+			sent.Command = expectedLogCommand(sent.Command, mc.acls.principals[sent.Client])
 		}
-		req = &sentRequest{command: sent.Command, firstSentSeq: line.Seq, principal: w.acls.principals[sent.Client]}
-		w.requestsByClientID[id] = req
+		req = &sentRequest{command: sent.Command, firstSentSeq: line.Seq, principal: mc.acls.principals[sent.Client]}
+		mc.requestsByClientID[id] = req
 		if sent.Command.Kind == history.CommandAcquireLease && sent.Command.SecretHash == "" {
-			w.generatedSecrets.unloggedByLabel[sent.Command.Label] = req // the gateway generates the secret, so there is no key yet
+			mc.generatedSecrets.unloggedByLabel[sent.Command.Label] = req // the gateway generates the secret, so there is no key yet
 		} else if sent.Command.Kind < history.FirstReadCommandKind { // only writes are logged
 			key := logKeyOf(&sent.Command)
-			w.requestsByLogKey[key] = append(w.requestsByLogKey[key], req)
+			mc.requestsByLogKey[key] = append(mc.requestsByLogKey[key], req)
 		}
-		w.linkToOperation(req, sent)
+		mc.linkToOperation(req, sent)
 	}
 	if int(sent.Attempt) > len(req.attempts) {
 		req.attempts = append(req.attempts, requestAttempt{line: line})
@@ -41,87 +41,87 @@ func (w *refModelChecker) recordRequest(line history.Line, sent history.Request)
 }
 
 // findAttempt returns the attempt with the given 1-based number, or nil if it was never sent.
-func (a *sentRequest) findAttempt(number uint32) *requestAttempt {
-	if number == 0 || int(number) > len(a.attempts) {
+func (r *sentRequest) findAttempt(number uint32) *requestAttempt {
+	if number == 0 || int(number) > len(r.attempts) {
 		return nil
 	}
-	return &a.attempts[number-1]
+	return &r.attempts[number-1]
 }
 
 // allAttemptsNotExecuted reports whether the client was told, for every attempt so far, that it was
 // definitely not executed.
-func (a *sentRequest) allAttemptsNotExecuted() bool {
-	return len(a.attempts) == a.notExecutedCount && !a.hasFinalResponse
+func (r *sentRequest) allAttemptsNotExecuted() bool {
+	return len(r.attempts) == r.notExecutedCount && !r.hasFinalResponse
 }
 
 // matchesCommand reports whether a logged command is this request, ignoring fields that the server
 // sets.
-func (a *sentRequest) matchesCommand(logged *history.Command) bool {
+func (r *sentRequest) matchesCommand(logged *history.Command) bool {
 	switch logged.Kind { //nolint:exhaustive // the other commands are logged unchanged
 	case history.CommandInitRoutes:
-		sent := a.command
+		sent := r.command
 		sent.Cluster = logged.Cluster // this field is set by the node
 		return sent == *logged
 	case history.CommandActivateCluster:
-		sent := a.command
+		sent := r.command
 		sent.Token = logged.Token // this field is set by the leader
 		return sent == *logged
 	case history.CommandStartRun:
-		sent := a.command
+		sent := r.command
 		sent.StartTime = logged.StartTime // this field is set by the leader
 		return sent == *logged
 	case history.CommandOpenSession:
-		return a.command.Kind == logged.Kind && a.command.TTL == logged.TTL && a.command.Grace == logged.Grace && a.command.Label == logged.Label
+		return r.command.Kind == logged.Kind && r.command.TTL == logged.TTL && r.command.Grace == logged.Grace && r.command.Label == logged.Label
 	case history.CommandAcquireLease, history.CommandExtendLease, history.CommandReleaseLease:
-		sent := a.command
-		sent.Principal = cmp.Or(a.principal, logged.Principal)
+		sent := r.command
+		sent.Principal = cmp.Or(r.principal, logged.Principal)
 		return sent == *logged
 	}
-	return a.command == *logged
+	return r.command == *logged
 }
 
 // recordExecution records a command and its result from the log entry at index. It checks that a client
 // had already sent the command.
-func (w *refModelChecker) recordExecution(line history.Line, index uint64, cmd *history.Command, result history.Result) {
+func (mc *refModelChecker) recordExecution(line history.Line, index uint64, cmd *history.Command, result history.Result) {
 	if cmd.Kind == history.CommandChangeKeys { // the Redis gateway generates these on behalf of its clients
-		w.checkKeyExecution(&loggedExecution{seq: line.Seq, index: index, command: *cmd, result: result})
+		mc.checkKeyExecution(&loggedExecution{seq: line.Seq, index: index, command: *cmd, result: result})
 		return
 	}
 	if cmd.Sequence == 0 && cmd.Kind != history.CommandOpenSession && !isSessionless(cmd) {
 		return // the leader generated this command, so it has no request
 	}
 	key := logKeyOf(cmd)
-	w.executionsByLogKey[key] = append(w.executionsByLogKey[key], loggedExecution{seq: line.Seq, index: index, command: *cmd, result: result})
-	if !w.hasRecordedRequests {
+	mc.executionsByLogKey[key] = append(mc.executionsByLogKey[key], loggedExecution{seq: line.Seq, index: index, command: *cmd, result: result})
+	if !mc.hasRecordedRequests {
 		return
 	}
-	w.countCheck()
-	w.recordGeneratedSecret(cmd)
+	mc.countCheck()
+	mc.recordGeneratedSecret(cmd)
 	// If two requests match, use the later one. A client reuses a sequence number only when the earlier
 	// request can never be executed.
-	for _, req := range slices.Backward(w.requestsByLogKey[key]) {
+	for _, req := range slices.Backward(mc.requestsByLogKey[key]) {
 		if req.matchesCommand(cmd) {
-			w.checkNoEffectAfterFailure(line, req, result)
+			mc.checkNoEffectAfterFailure(line, req, result)
 			return
 		}
 	}
-	if !w.generatedSecrets.matchGatewayWithdrawal(cmd) { // the gateway may release a lease request that never reached the log
-		w.reportViolation([]uint64{line.Seq}, "entry %d contains %s, which no client has sent", index, cmd)
+	if !mc.generatedSecrets.matchGatewayWithdrawal(cmd) { // the gateway may release a lease request that never reached the log
+		mc.reportViolation([]uint64{line.Seq}, "entry %d contains %s, which no client has sent", index, cmd)
 	}
 }
 
 // checkResponse checks that a response belongs to an attempt that was sent, and that it is consistent
 // with the log.
-func (w *refModelChecker) checkResponse(line history.Line, resp history.Response) {
-	req := w.requestsByClientID[clientRequestID{resp.Client, resp.Call}]
+func (mc *refModelChecker) checkResponse(line history.Line, resp history.Response) {
+	req := mc.requestsByClientID[clientRequestID{resp.Client, resp.Call}]
 	if req == nil {
-		w.reportViolation([]uint64{line.Seq}, "%s received %s for a request that it never sent", resp.Client, resp.Result)
+		mc.reportViolation([]uint64{line.Seq}, "%s received %s for a request that it never sent", resp.Client, resp.Result)
 		return
 	}
 	attempt := req.findAttempt(resp.Attempt)
 	switch {
 	case attempt == nil:
-		w.reportViolation([]uint64{req.firstSentSeq, line.Seq},
+		mc.reportViolation([]uint64{req.firstSentSeq, line.Seq},
 			"%s received a response to attempt %d of a request that was sent %d times",
 			resp.Client, resp.Attempt, len(req.attempts))
 	case resp.Result.Kind == history.ResultProblem:
@@ -133,61 +133,61 @@ func (w *refModelChecker) checkResponse(line history.Line, resp history.Response
 		// that now, because once the client retries, the retry could explain an execution in the log.
 		if key := logKeyOf(&req.command); resp.Result.Code == history.CodeNoLeader &&
 			req.allAttemptsNotExecuted() && (key.sequence != 0 || key.hash != "") {
-			w.checkRequestNotLogged(key, req, w.requestsByLogKey[key])
+			mc.checkRequestNotLogged(key, req, mc.requestsByLogKey[key])
 		}
 	case req.command.Kind >= history.FirstReadCommandKind:
 		if resp.Result.Kind == history.ResultRejected {
-			w.checkUnloggedRejection(line, resp.Client, req, resp.Result)
+			mc.checkUnloggedRejection(line, resp.Client, req, resp.Result)
 		}
 		// Reads are not logged. Successful ones are checked when the replay reaches their log position.
 	case req.command.Kind == history.CommandOpenSession && resp.Result.Reason == history.ReasonForbidden:
 		// The node rejects this using its local ACL, without a log entry.
 		req.hasFinalResponse = true
-		w.checkUnloggedRejection(line, resp.Client, req, resp.Result)
+		mc.checkUnloggedRejection(line, resp.Client, req, resp.Result)
 	case isSessionless(&req.command) && resp.Result.Reason == history.ReasonForbidden &&
 		resp.Result.Permission == "" && resp.Result.Limit == "": // not logged, because the principal has no permissions at all
 		req.hasFinalResponse = true
-		w.countCheck()
-		if w.acls.couldAlwaysReadAnyBelow(resp.Client, "", w.acls.lastACLIndexBefore(req.firstSentSeq), line.Seq) {
-			w.reportViolation([]uint64{req.firstSentSeq, line.Seq},
+		mc.countCheck()
+		if mc.acls.couldAlwaysReadAnyBelow(resp.Client, "", mc.acls.lastACLIndexBefore(req.firstSentSeq), line.Seq) {
+			mc.reportViolation([]uint64{req.firstSentSeq, line.Seq},
 				"%s was rejected for having no permissions, which contradicts the log", req.command)
 		}
 	default:
 		req.hasFinalResponse = true
-		w.checkResponseMatchesLog(line, resp.Client, req, resp.Result)
+		mc.checkResponseMatchesLog(line, resp.Client, req, resp.Result)
 	}
 }
 
 // checkResponseMatchesLog checks that some execution of the request had the result that the client got.
-func (w *refModelChecker) checkResponseMatchesLog(line history.Line, client string, req *sentRequest, got history.Result) {
-	w.checkedResponseCount++
-	w.countCheck()
+func (mc *refModelChecker) checkResponseMatchesLog(line history.Line, client string, req *sentRequest, got history.Result) {
+	mc.checkedResponseCount++
+	mc.countCheck()
 	key := logKeyOf(&req.command)
 	var lastMatch *loggedExecution
-	for i := range w.executionsByLogKey[key] {
-		execution := &w.executionsByLogKey[key][i]
+	for i := range mc.executionsByLogKey[key] {
+		execution := &mc.executionsByLogKey[key][i]
 		if !req.matchesCommand(&execution.command) || isSessionless(&execution.command) && execution.seq < req.firstSentSeq {
 			// A sessionless request gets its own result, so an execution from before it was sent does not count.
 			continue
 		}
 		lastMatch = execution
-		if matchesLoggedResult(got, w.redactHolder(client, got, execution.result, line.Seq)) {
+		if matchesLoggedResult(got, mc.redactHolder(client, got, execution.result, line.Seq)) {
 			return
 		}
 	}
 	if lastMatch == nil {
-		w.reportViolation([]uint64{req.firstSentSeq, line.Seq}, "%s returned %s, but the request is not in the log", req.command, got)
+		mc.reportViolation([]uint64{req.firstSentSeq, line.Seq}, "%s returned %s, but the request is not in the log", req.command, got)
 		return
 	}
-	w.reportViolation([]uint64{req.firstSentSeq, lastMatch.seq, line.Seq}, "%s returned %s, but the result in entry %d is %s",
+	mc.reportViolation([]uint64{req.firstSentSeq, lastMatch.seq, line.Seq}, "%s returned %s, but the result in entry %d is %s",
 		req.command, got, lastMatch.index, lastMatch.result)
 }
 
 // redactHolder returns the logged result as the client should see it. A rejection may omit the lock's
 // holder if the client lacked read permission at any point between the commit and the response.
-func (w *refModelChecker) redactHolder(client string, got, logged history.Result, responseSeq uint64) history.Result {
+func (mc *refModelChecker) redactHolder(client string, got, logged history.Result, responseSeq uint64) history.Result {
 	if logged.Kind == history.ResultRejected && got.Grant == (history.Grant{}) &&
-		!w.acls.wasAlwaysReadable(client, logged.Grant.Path, logged.Position.Index, responseSeq) {
+		!mc.acls.wasAlwaysReadable(client, logged.Grant.Path, logged.Position.Index, responseSeq) {
 		logged.Grant = history.Grant{}
 	}
 	return logged
@@ -221,38 +221,38 @@ func equalResults(a, b history.Result) bool {
 // belongs to another principal and is hidden by the ACL. A request may be forbidden only if some ACL
 // that the node could have used denies it. For a linearizable read, that excludes ACLs that were
 // replaced before the read was sent.
-func (w *refModelChecker) checkUnloggedRejection(line history.Line, client string, req *sentRequest, rejection history.Result) {
-	session := getOrCreate(w.sessionsByID, req.command.Session)
-	w.countCheck()
+func (mc *refModelChecker) checkUnloggedRejection(line history.Line, client string, req *sentRequest, rejection history.Result) {
+	session := getOrCreate(mc.sessionsByID, req.command.Session)
+	mc.countCheck()
 	isJustified := true
 	oldestACLIndex := uint64(0)
 	if req.command.MaxStaleness == 0 && req.command.Kind != history.CommandOpenSession {
-		oldestACLIndex = w.acls.lastACLIndexBefore(req.firstSentSeq)
+		oldestACLIndex = mc.acls.lastACLIndexBefore(req.firstSentSeq)
 	}
 	switch rejection.Reason { //nolint:exhaustive // the other reasons are not checked here
 	case history.ReasonSessionUnknown, history.ReasonSessionExpired:
-		isJustified = session.endedSeq != 0 || session.openedSeq < w.lastRestoreSeq ||
-			session.principal != w.acls.principals[client] && !w.acls.wasAlwaysReadable(client, "/", oldestACLIndex, line.Seq)
+		isJustified = session.endedSeq != 0 || session.openedSeq < mc.lastRestoreSeq ||
+			session.principal != mc.acls.principals[client] && !mc.acls.wasAlwaysReadable(client, "/", oldestACLIndex, line.Seq)
 	case history.ReasonForbidden:
-		alwaysAllowed := w.acls.couldAlwaysReadAnyBelow
+		alwaysAllowed := mc.acls.couldAlwaysReadAnyBelow
 		if req.command.Kind == history.CommandGetLock || req.command.Kind == history.CommandGetRun {
-			alwaysAllowed = w.acls.wasAlwaysReadable // permission on a descendant is enough for list requests only
+			alwaysAllowed = mc.acls.wasAlwaysReadable // permission on a descendant is enough for list requests only
 		}
 		isJustified = !alwaysAllowed(client, req.command.Path, oldestACLIndex, line.Seq)
 	}
 	if !isJustified {
-		w.reportViolation([]uint64{req.firstSentSeq, line.Seq},
+		mc.reportViolation([]uint64{req.firstSentSeq, line.Seq},
 			"%s was rejected with %v, which contradicts the log", req.command, rejection.Reason)
 	}
 }
 
 // checkFailedRequestsNotLogged runs after the replay. It checks that the log contains no session
 // request whose attempts were all reported as definitely not executed.
-func (w *refModelChecker) checkFailedRequestsNotLogged() {
-	for key, requests := range w.requestsByLogKey {
+func (mc *refModelChecker) checkFailedRequestsNotLogged() {
+	for key, requests := range mc.requestsByLogKey {
 		for _, req := range requests {
 			if req.allAttemptsNotExecuted() && key.sequence != 0 {
-				w.checkRequestNotLogged(key, req, requests)
+				mc.checkRequestNotLogged(key, req, requests)
 			}
 		}
 	}
@@ -260,14 +260,14 @@ func (w *refModelChecker) checkFailedRequestsNotLogged() {
 
 // checkRequestNotLogged checks that the log has no execution of req. sameKey lists all requests with
 // its log key.
-func (w *refModelChecker) checkRequestNotLogged(key requestLogKey, req *sentRequest, sameKey []*sentRequest) {
+func (mc *refModelChecker) checkRequestNotLogged(key requestLogKey, req *sentRequest, sameKey []*sentRequest) {
 	if slices.ContainsFunc(sameKey, func(other *sentRequest) bool { return other != req && other.command == req.command }) {
 		return // the sequence number was reused, so the log may contain the later request
 	}
-	w.countCheck()
-	for _, execution := range w.executionsByLogKey[key] {
+	mc.countCheck()
+	for _, execution := range mc.executionsByLogKey[key] {
 		if req.matchesCommand(&execution.command) {
-			w.reportViolation([]uint64{req.firstSentSeq, execution.seq}, "%s was reported %d times as not executed, but appears in entry %d",
+			mc.reportViolation([]uint64{req.firstSentSeq, execution.seq}, "%s was reported %d times as not executed, but appears in entry %d",
 				req.command, req.notExecutedCount, execution.index)
 			return
 		}

@@ -10,20 +10,20 @@ import (
 // The checks in this file catch client libraries that return results the server never sent.
 
 // checkHasLoggedResult checks that one of op's requests has a logged result matching the predicate.
-func (w *refModelChecker) checkHasLoggedResult(l history.Line, op *clientOperation, matches func(history.Result) bool) {
-	if !w.hasRecordedRequests || op.isAmbiguous {
+func (mc *refModelChecker) checkHasLoggedResult(l history.Line, op *clientOperation, matches func(history.Result) bool) {
+	if !mc.hasRecordedRequests || op.isAmbiguous {
 		return
 	}
-	w.countCheck()
-	if !slices.ContainsFunc(w.loggedResultsOf(op), matches) {
-		w.reportViolation([]uint64{op.callSeq, l.Seq}, "%s got %s for its %v of %s, but the log has no matching result",
+	mc.countCheck()
+	if !slices.ContainsFunc(mc.loggedResultsOf(op), matches) {
+		mc.reportViolation([]uint64{op.callSeq, l.Seq}, "%s got %s for its %v of %s, but the log has no matching result",
 			op.call.Worker, cmp.Or(op.result.Error, "ok"), op.call.Operation, op.call.Path)
 	}
 }
 
-func (w *refModelChecker) loggedResultsOf(op *clientOperation) (results []history.Result) {
+func (mc *refModelChecker) loggedResultsOf(op *clientOperation) (results []history.Result) {
 	for _, req := range op.requests {
-		for _, execution := range w.executionsByLogKey[logKeyOf(&req.command)] {
+		for _, execution := range mc.executionsByLogKey[logKeyOf(&req.command)] {
 			if req.matchesCommand(&execution.command) {
 				results = append(results, execution.result)
 			}
@@ -36,34 +36,34 @@ func matchRejection(reason history.Reason) func(history.Result) bool {
 	return func(r history.Result) bool { return r.Kind == history.ResultRejected && r.Reason == reason }
 }
 
-func (w *refModelChecker) checkSetRulesReturn(l history.Line, op *clientOperation) {
+func (mc *refModelChecker) checkSetRulesReturn(l history.Line, op *clientOperation) {
 	switch {
 	case op.succeeded():
-		w.checkHasLoggedResult(l, op, func(r history.Result) bool { return r.Kind != history.ResultRejected })
+		mc.checkHasLoggedResult(l, op, func(r history.Result) bool { return r.Kind != history.ResultRejected })
 	case op.result.Error == "ErrNamespaceInUse":
-		w.checkHasLoggedResult(l, op, matchRejection(history.ReasonNamespaceInUse))
+		mc.checkHasLoggedResult(l, op, matchRejection(history.ReasonNamespaceInUse))
 	}
 }
 
 // checkTimeoutLeftNoGrant checks a call that returned ErrTimeout. If the lock was granted anyway, the client
 // must have released it, because letting it expire could trigger a lock delay. Conversions cannot be
 // undone, so they must not have been granted.
-func (w *refModelChecker) checkTimeoutLeftNoGrant(l history.Line, op *clientOperation) {
+func (mc *refModelChecker) checkTimeoutLeftNoGrant(l history.Line, op *clientOperation) {
 	var grants []*grantHistory
 	for _, req := range op.requests {
-		grants = append(grants, w.grantsForQueuedRequest(req)...)
+		grants = append(grants, mc.grantsForQueuedRequest(req)...)
 	}
-	for _, r := range w.loggedResultsOf(op) {
+	for _, r := range mc.loggedResultsOf(op) {
 		for _, granted := range r.Grants() {
-			if g := w.grantsByToken[granted.Token]; g != nil && r.Kind == history.ResultGranted {
+			if g := mc.grantsByToken[granted.Token]; g != nil && r.Kind == history.ResultGranted {
 				grants = append(grants, g)
 			}
 		}
 	}
-	w.countCheck()
+	mc.countCheck()
 	for _, g := range grants {
 		if g.loggedReleases == 0 || op.call.Operation == history.OpConvert && g.grantedSeq > op.callSeq {
-			w.reportViolation([]uint64{min(op.callSeq, g.grantedSeq), max(op.callSeq, g.grantedSeq), l.Seq},
+			mc.reportViolation([]uint64{min(op.callSeq, g.grantedSeq), max(op.callSeq, g.grantedSeq), l.Seq},
 				"%s got ErrTimeout for its %v of %s, which was granted and not released: %s",
 				op.call.Worker, op.call.Operation, op.call.Path, g.grantChange)
 			return
@@ -73,15 +73,15 @@ func (w *refModelChecker) checkTimeoutLeftNoGrant(l history.Line, op *clientOper
 
 // checkErrNotHeld checks that ErrNotHeld is returned only for a grant that has ended. A grant whose hold limit
 // has expired is considered ended, even if it has not been removed yet.
-func (w *refModelChecker) checkErrNotHeld(l history.Line, op *clientOperation) {
-	if op.result.Error != "ErrNotHeld" || w.hasDiverged {
+func (mc *refModelChecker) checkErrNotHeld(l history.Line, op *clientOperation) {
+	if op.result.Error != "ErrNotHeld" || mc.hasDiverged {
 		return
 	}
-	w.countCheck()
+	mc.countCheck()
 	c := op.call
-	g, isHeld := w.model.ValidateGrant(c.Session, c.Owner, c.Path, c.Token)
-	if hasExpired := g.ExpiresAt != 0 && g.ExpiresAt <= w.model.Now(); isHeld && g.Token == c.Token && !hasExpired {
-		w.reportViolation([]uint64{op.callSeq, l.Seq}, "%s got ErrNotHeld for its %v of %s, but token %d is still held",
+	g, isHeld := mc.model.ValidateGrant(c.Session, c.Owner, c.Path, c.Token)
+	if hasExpired := g.ExpiresAt != 0 && g.ExpiresAt <= mc.model.Now(); isHeld && g.Token == c.Token && !hasExpired {
+		mc.reportViolation([]uint64{op.callSeq, l.Seq}, "%s got ErrNotHeld for its %v of %s, but token %d is still held",
 			c.Worker, c.Operation, c.Path, c.Token)
 	}
 }
@@ -89,36 +89,36 @@ func (w *refModelChecker) checkErrNotHeld(l history.Line, op *clientOperation) {
 // checkListLocksReturn checks the result of a linearizable ListLocks call. Every listed holder must have
 // existed at some point during the call, and every holder that existed throughout must be listed. The
 // client may assemble a page from several responses, including one fetched for the previous page.
-func (w *refModelChecker) checkListLocksReturn(l history.Line, op *clientOperation) {
+func (mc *refModelChecker) checkListLocksReturn(l history.Line, op *clientOperation) {
 	c, view := op.call, op.result.View
-	if !op.succeeded() || c.MaxStaleness != 0 || w.hasDiverged {
+	if !op.succeeded() || c.MaxStaleness != 0 || mc.hasDiverged {
 		return
 	}
-	w.countCheck()
+	mc.countCheck()
 	startSeq := op.callSeq
 	if c.AfterPath != "" {
-		startSeq = cmp.Or(w.lastPageSeqs[c.Worker], startSeq)
+		startSeq = cmp.Or(mc.lastPageSeqs[c.Worker], startSeq)
 	}
-	w.lastPageSeqs[c.Worker] = op.callSeq
+	mc.lastPageSeqs[c.Worker] = op.callSeq
 	listedTokens := map[uint64]bool{}
 	for _, row := range view.Locks {
 		for _, holder := range row.Holders {
 			listedTokens[holder.Token] = true
-			if g := w.grantsByToken[holder.Token]; g == nil || g.tokenEndedSeq != 0 && g.tokenEndedSeq < startSeq {
-				w.reportViolation([]uint64{op.callSeq, l.Seq}, "%s saw token %d of %s, which was not held at any point during the listing",
+			if g := mc.grantsByToken[holder.Token]; g == nil || g.tokenEndedSeq != 0 && g.tokenEndedSeq < startSeq {
+				mc.reportViolation([]uint64{op.callSeq, l.Seq}, "%s saw token %d of %s, which was not held at any point during the listing",
 					c.Worker, holder.Token, row.Path)
 			}
 		}
 	}
-	rows, _ := w.model.ViewFor(w.acls.principals[c.Client]).Locks(c.Path, c.AfterPath, effectivePageSize(c.Limit))
+	rows, _ := mc.model.ViewFor(mc.acls.principals[c.Client]).Locks(c.Path, c.AfterPath, effectivePageSize(c.Limit))
 	for _, row := range rows {
 		onLaterPage := view.More && (len(view.Locks) == 0 || row.Path > view.Locks[len(view.Locks)-1].Path)
-		if onLaterPage || !w.acls.wasAlwaysReadable(c.Client, row.Path, w.acls.lastACLIndexBefore(startSeq), l.Seq) {
+		if onLaterPage || !mc.acls.wasAlwaysReadable(c.Client, row.Path, mc.acls.lastACLIndexBefore(startSeq), l.Seq) {
 			continue
 		}
 		for _, holder := range row.Holders {
-			if g := w.grantsByToken[holder.Token]; g != nil && g.grantedSeq < startSeq && !listedTokens[holder.Token] {
-				w.reportViolation([]uint64{g.grantedSeq, op.callSeq, l.Seq}, "%s did not see token %d of %s, which was held throughout the listing",
+			if g := mc.grantsByToken[holder.Token]; g != nil && g.grantedSeq < startSeq && !listedTokens[holder.Token] {
+				mc.reportViolation([]uint64{g.grantedSeq, op.callSeq, l.Seq}, "%s did not see token %d of %s, which was held throughout the listing",
 					c.Worker, holder.Token, row.Path)
 			}
 		}

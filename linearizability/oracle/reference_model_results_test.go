@@ -16,9 +16,9 @@ func shortHoldAcquire() history.Command {
 }
 
 // fakeListLocks records a ListLocks call that returns the given rows, regardless of the server state.
-func (p *testClient) fakeListLocks(rows ...history.Lock) {
-	op := p.recordCall(history.Call{Operation: history.OpListLocks, Path: "/"})
-	p.recordReturn(op, history.Return{Outcome: history.OutcomeOK, View: history.View{Linearizable: true, Locks: rows}})
+func (tc *testClient) fakeListLocks(rows ...history.Lock) {
+	op := tc.recordCall(history.Call{Operation: history.OpListLocks, Path: "/"})
+	tc.recordReturn(op, history.Return{Outcome: history.OutcomeOK, View: history.View{Linearizable: true, Locks: rows}})
 }
 
 func TestReferenceModelDetectsFabricatedResults(t *testing.T) {

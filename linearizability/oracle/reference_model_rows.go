@@ -8,45 +8,45 @@ import (
 )
 
 // checkReadMatchesModel compares the rows returned by a read with the model.
-func (w *refModelChecker) checkReadMatchesModel(r *recordedRead) {
-	w.checkedResponseCount++
-	filtered := w.model.ViewFor(w.acls.principals[r.client])
+func (mc *refModelChecker) checkReadMatchesModel(r *recordedRead) {
+	mc.checkedResponseCount++
+	filtered := mc.model.ViewFor(mc.acls.principals[r.client])
 	switch cmd := &r.command; cmd.Kind { //nolint:exhaustive // the other reads show nothing
 	case history.CommandListLocks:
-		rows, more := w.expectedLocks(r)
-		compareRows(w, r, r.view.Locks, rows, more, equalLocks)
+		rows, more := mc.expectedLocks(r)
+		compareRows(mc, r, r.view.Locks, rows, more, equalLocks)
 	case history.CommandGetLock:
 		if !filtered.CanRead(cmd.Path) {
-			w.reportViolation([]uint64{r.responseLine.Seq},
+			mc.reportViolation([]uint64{r.responseLine.Seq},
 				"%s: %s succeeds at %v without the read permission", r.client, r.command, r.view.Position)
 		}
 		rows, _ := filtered.Locks(cmd.Path, "", 1)
 		rows = slices.DeleteFunc(rows, func(lock history.Lock) bool { return lock.Path != cmd.Path })
-		compareRows(w, r, r.view.Locks, rows, false /* more */, equalLocks)
+		compareRows(mc, r, r.view.Locks, rows, false /* more */, equalLocks)
 	case history.CommandListSessions:
 		rows, more := filtered.Sessions(cmd.AfterNumber, effectivePageSize(cmd.Limit))
-		compareRows(w, r, r.view.Sessions, rows, more, equal)
+		compareRows(mc, r, r.view.Sessions, rows, more, equal)
 	case history.CommandListWaiters:
 		rows, more := filtered.Waiters(cmd.Path, cmd.AfterPath, cmd.AfterNumber, effectivePageSize(cmd.Limit))
-		compareRows(w, r, r.view.Waiters, rows, more, equal)
+		compareRows(mc, r, r.view.Waiters, rows, more, equal)
 	case history.CommandListRuns:
 		rows, more := filtered.Runs(cmd.Path, cmd.AfterPath, cmd.AfterID, effectivePageSize(cmd.Limit))
-		compareRows(w, r, r.view.Runs, rows, more, equal)
+		compareRows(mc, r, r.view.Runs, rows, more, equal)
 	case history.CommandGetRun:
 		rows, _ := filtered.Runs(cmd.Path, "", "", 0 /* limit */)
 		rows = slices.DeleteFunc(rows, func(run history.Run) bool { return run.Path != cmd.Path || run.ID != r.view.RunID })
-		compareRows(w, r, r.view.Runs, rows, false /* more */, equal)
+		compareRows(mc, r, r.view.Runs, rows, false /* more */, equal)
 	case history.CommandValidate:
-		g, isHeld := w.model.ValidateGrant(cmd.Session, cmd.Owner, cmd.Path, cmd.Token)
-		w.checkValidateRead(r, g, isHeld)
+		g, isHeld := mc.model.ValidateGrant(cmd.Session, cmd.Owner, cmd.Path, cmd.Token)
+		mc.checkValidateRead(r, g, isHeld)
 	case history.CommandGetSession:
-		w.checkSessionRead(r)
+		mc.checkSessionRead(r)
 	}
 }
 
-func (w *refModelChecker) expectedLocks(r *recordedRead) (rows []history.Lock, more bool) {
+func (mc *refModelChecker) expectedLocks(r *recordedRead) (rows []history.Lock, more bool) {
 	cmd := &r.command
-	rows, more = w.model.ViewFor(w.acls.principals[r.client]).Locks(cmd.Path, cmd.AfterPath, effectivePageSize(cmd.Limit))
+	rows, more = mc.model.ViewFor(mc.acls.principals[r.client]).Locks(cmd.Path, cmd.AfterPath, effectivePageSize(cmd.Limit))
 	if r.isExactPath {
 		rows = slices.DeleteFunc(rows, func(lock history.Lock) bool { return lock.Path != cmd.Path })
 	}
@@ -97,57 +97,57 @@ func compareRows[T any](w *refModelChecker, r *recordedRead, got, want []T, more
 }
 
 // checkValidateRead checks a validate response against the model.
-func (w *refModelChecker) checkValidateRead(r *recordedRead, want history.Grant, isHeld bool) {
-	w.countCheck()
+func (mc *refModelChecker) checkValidateRead(r *recordedRead, want history.Grant, isHeld bool) {
+	mc.countCheck()
 	switch {
 	case r.view.Held != isHeld:
-		w.reportViolation([]uint64{r.responseLine.Seq}, "%s: token %d of %s returned held=%t at %v, expected %t",
+		mc.reportViolation([]uint64{r.responseLine.Seq}, "%s: token %d of %s returned held=%t at %v, expected %t",
 			r.client, r.command.Token, r.command.Path, r.view.Held, r.view.Position, isHeld)
 	case isHeld && len(r.view.Grants) == 1:
-		w.checkGrantInReadResult(r, 0, want)
+		mc.checkGrantInReadResult(r, 0, want)
 	}
 }
 
 // checkSessionRead checks that a get-session response includes all grants and waits.
-func (w *refModelChecker) checkSessionRead(r *recordedRead) {
-	info, grants, waits, endedWaits, found := w.model.Session(r.command.Session)
+func (mc *refModelChecker) checkSessionRead(r *recordedRead) {
+	info, grants, waits, endedWaits, found := mc.model.Session(r.command.Session)
 	wasReturned := len(r.view.Sessions) == 1
 	switch {
 	case wasReturned != found:
-		w.reportViolation([]uint64{r.responseLine.Seq}, "%s: session %d returned found=%t at %v, expected %t",
+		mc.reportViolation([]uint64{r.responseLine.Seq}, "%s: session %d returned found=%t at %v, expected %t",
 			r.client, r.command.Session, wasReturned, r.view.Position, found)
 		return
 	case !found:
 		return
 	}
-	compareRows(w, r, r.view.Sessions, []history.SessionInfo{info}, false, equal)
-	compareRows(w, r, r.view.Waiters, waits, false, equal)
-	compareRows(w, r, r.view.WaitOutcomes, endedWaits, false, equal)
+	compareRows(mc, r, r.view.Sessions, []history.SessionInfo{info}, false, equal)
+	compareRows(mc, r, r.view.Waiters, waits, false, equal)
+	compareRows(mc, r, r.view.WaitOutcomes, endedWaits, false, equal)
 	if len(r.view.Grants) != len(grants) {
-		w.reportViolation([]uint64{r.responseLine.Seq}, "%s: session %d is shown with %d grants at %v, where the log has %d",
+		mc.reportViolation([]uint64{r.responseLine.Seq}, "%s: session %d is shown with %d grants at %v, where the log has %d",
 			r.client, r.command.Session, len(r.view.Grants), r.view.Position, len(grants))
 		return
 	}
 	for i, g := range grants {
-		w.checkGrantInReadResult(r, i, g)
+		mc.checkGrantInReadResult(r, i, g)
 	}
 }
 
 // checkGrantInReadResult checks a returned grant. Its time until expiry may be shorter than in the model, because the
 // leader's clock runs ahead of log time.
-func (w *refModelChecker) checkGrantInReadResult(r *recordedRead, i int, want history.Grant) {
-	w.countCheck()
+func (mc *refModelChecker) checkGrantInReadResult(r *recordedRead, i int, want history.Grant) {
+	mc.countCheck()
 	maxRemaining := time.Duration(0)
 	if want.ExpiresAt != 0 {
-		maxRemaining = max(want.ExpiresAt-w.model.Now(), 1)
+		maxRemaining = max(want.ExpiresAt-mc.model.Now(), 1)
 	}
 	if r.view.Grants[i] != want {
-		w.reportViolation([]uint64{r.responseLine.Seq}, "%s: %s shows %+v at %v, where the log has %+v",
+		mc.reportViolation([]uint64{r.responseLine.Seq}, "%s: %s shows %+v at %v, where the log has %+v",
 			r.client, r.command, r.view.Grants[i], r.view.Position, want)
 		return
 	}
 	if i < len(r.view.Remaining) && (r.view.Remaining[i] > maxRemaining || (r.view.Remaining[i] == 0) != (maxRemaining == 0)) {
-		w.reportViolation([]uint64{r.responseLine.Seq}, "%s: %s reports a remaining hold of %v on %s at %v, but the log has %v",
+		mc.reportViolation([]uint64{r.responseLine.Seq}, "%s: %s reports a remaining hold of %v on %s at %v, but the log has %v",
 			r.client, r.command, r.view.Remaining[i], want.Path, r.view.Position, maxRemaining)
 	}
 }

@@ -13,16 +13,16 @@ type secretTracker struct {
 
 // recordGeneratedSecret records a request's secret when it first appears in the log, and allows the gateway to
 // release that lease.
-func (w *refModelChecker) recordGeneratedSecret(cmd *history.Command) {
-	req, op := w.generatedSecrets.unloggedByLabel[cmd.Label], w.operationsByID[parseOpNumber(cmd.Label)]
+func (mc *refModelChecker) recordGeneratedSecret(cmd *history.Command) {
+	req, op := mc.generatedSecrets.unloggedByLabel[cmd.Label], mc.operationsByID[parseOpNumber(cmd.Label)]
 	if req == nil || op == nil || cmd.Kind != history.CommandAcquireLease {
 		return
 	}
-	delete(w.generatedSecrets.unloggedByLabel, cmd.Label)
-	delete(w.generatedSecrets.releaseOnlySecrets, cmd.SecretHash)
+	delete(mc.generatedSecrets.unloggedByLabel, cmd.Label)
+	delete(mc.generatedSecrets.releaseOnlySecrets, cmd.SecretHash)
 	req.command.SecretHash, op.call.SecretHash = cmd.SecretHash, cmd.SecretHash
 	withdrawal := &sentRequest{command: history.Command{Kind: history.CommandReleaseLease, SecretHash: cmd.SecretHash}, principal: req.principal}
-	w.requestsByLogKey[logKeyOf(cmd)] = []*sentRequest{req, withdrawal}
+	mc.requestsByLogKey[logKeyOf(cmd)] = []*sentRequest{req, withdrawal}
 }
 
 // matchGatewayWithdrawal reports whether c could be the gateway withdrawing a lease request that never reached

@@ -95,109 +95,109 @@ type firstAttempt struct {
 	queriesHoldTime bool
 }
 
-func (k *retentionChecker) handleEvent(l history.Line) {
-	k.stability.handleEvent(l)
-	k.checkLeaseEvent(l)
+func (rc *retentionChecker) handleEvent(l history.Line) {
+	rc.stability.handleEvent(l)
+	rc.checkLeaseEvent(l)
 	switch e := l.Event.(type) {
 	case history.ClockJump:
-		getOrCreate(k.wallClocks, e.Name).recordJump(l.At, e.Offset)
+		getOrCreate(rc.wallClocks, e.Name).recordJump(l.At, e.Offset)
 	case history.Process:
 		if e.Transition == history.ProcessStarted {
-			k.dropClientSessions(e.Name)
+			rc.dropClientSessions(e.Name)
 		}
 	case history.Call:
-		k.recordCall(l, e)
+		rc.recordCall(l, e)
 	case history.Return:
-		k.checkReturn(l, e)
+		rc.checkReturn(l, e)
 	case history.Request:
 		id := clientRequestID{e.Client, e.Call}
-		if _, isRetry := k.firstAttempts[id]; !isRetry {
-			k.firstAttempts[id] = firstAttempt{l.Seq, l.At, e.Command.Kind, e.Command.ForHoldTime}
+		if _, isRetry := rc.firstAttempts[id]; !isRetry {
+			rc.firstAttempts[id] = firstAttempt{l.Seq, l.At, e.Command.Kind, e.Command.ForHoldTime}
 		}
 		switch e.Command.Kind { //nolint:exhaustive // other commands do not affect retention
 		case history.CommandBindSession:
-			k.ensureServerSession(e.Command.Session).bindRequestedAt = l.At
+			rc.ensureServerSession(e.Command.Session).bindRequestedAt = l.At
 		case history.CommandAckRevocation:
-			k.recordRevocationAck(l, e)
+			rc.recordRevocationAck(l, e)
 		}
 	case history.Response:
-		k.recordHoldLimits(l, e)
+		rc.recordHoldLimits(l, e)
 	case history.HeartbeatAck:
-		k.recordHeartbeatAck(l, e)
+		rc.recordHeartbeatAck(l, e)
 	case history.Entry:
-		k.applyEntry(l, e)
+		rc.applyEntry(l, e)
 	case history.Epoch:
-		k.endAllSessions()
+		rc.endAllSessions()
 	case history.Session:
-		k.checkReportedSession(l, e)
+		rc.checkReportedSession(l, e)
 	case history.ValidityCheck:
-		k.checkReportedValidity(l, e)
+		rc.checkReportedValidity(l, e)
 	}
 }
 
 // dropClientSessions discards the state left by a previous process with the same name.
-func (k *retentionChecker) dropClientSessions(client string) {
-	maps.DeleteFunc(k.clientSessions, func(key clientSessionKey, _ *retainedSession) bool { return key.client == client })
+func (rc *retentionChecker) dropClientSessions(client string) {
+	maps.DeleteFunc(rc.clientSessions, func(key clientSessionKey, _ *retainedSession) bool { return key.client == client })
 }
 
 // recordCall records voluntary releases and session closes.
-func (k *retentionChecker) recordCall(l history.Line, c history.Call) {
-	k.callsByOp[c.Op] = l
+func (rc *retentionChecker) recordCall(l history.Line, c history.Call) {
+	rc.callsByOp[c.Op] = l
 	switch c.Operation { //nolint:exhaustive // other operations release nothing
 	case history.OpEndSession, history.OpAbandonSession:
-		delete(k.clientSessions, clientSessionKey{c.Client, c.Session})
+		delete(rc.clientSessions, clientSessionKey{c.Client, c.Session})
 	case history.OpCloseClient:
-		k.dropClientSessions(c.Client)
-		k.clientCloseTimes[c.Client] = append(k.clientCloseTimes[c.Client], l.At)
+		rc.dropClientSessions(c.Client)
+		rc.clientCloseTimes[c.Client] = append(rc.clientCloseTimes[c.Client], l.At)
 	case history.OpRelease:
-		g := k.ensureGrant(c.Token)
+		g := rc.ensureGrant(c.Token)
 		g.isReleasing[c.Worker], g.isReleasing[baseWorkerName(c.Worker)] = true, true
 	}
 }
 
 // endAllSessions handles a restore, after which clients cannot resume their sessions.
-func (k *retentionChecker) endAllSessions() {
-	for id, s := range k.serverSessions {
+func (rc *retentionChecker) endAllSessions() {
+	for id, s := range rc.serverSessions {
 		s.ended = true
-		k.dropSession(id)
+		rc.dropSession(id)
 	}
-	clear(k.clientSessions)
+	clear(rc.clientSessions)
 }
 
 // applyEntry applies an entry's session and grant changes.
-func (k *retentionChecker) applyEntry(l history.Line, e history.Entry) {
+func (rc *retentionChecker) applyEntry(l history.Line, e history.Entry) {
 	if e.NotApplied {
-		clear(k.clientSessions)
+		clear(rc.clientSessions)
 	}
 	for _, c := range e.Changes {
 		if c.Path != "" && c.Session != 0 {
-			k.ensureServerSession(c.Session).grantsChangedAt = l.At
+			rc.ensureServerSession(c.Session).grantsChangedAt = l.At
 		}
 		switch c.Kind { //nolint:exhaustive // other changes do not affect retention
 		case history.ChangeSessionOpened:
-			k.ensureServerSession(c.Session) // track it now, since a restore may end it before the client gets the response
+			rc.ensureServerSession(c.Session) // track it now, since a restore may end it before the client gets the response
 		case history.ChangeSessionExpired, history.ChangeSessionEnded:
-			k.ensureServerSession(c.Session).ended = true
-			k.dropSession(c.Session)
+			rc.ensureServerSession(c.Session).ended = true
+			rc.dropSession(c.Session)
 		case history.ChangeGranted:
-			g := k.ensureGrant(c.Token)
+			g := rc.ensureGrant(c.Token)
 			g.session = c.Session
 			g.hasHoldLimit = c.ExpiresAt != 0
 			g.owner = c.Owner
 			g.path = c.Path
 		case history.ChangeConverted:
-			k.originalTokens[c.Token] = k.originalToken(c.PreviousToken)
+			rc.originalTokens[c.Token] = rc.originalToken(c.PreviousToken)
 		case history.ChangeGrantEnded, history.ChangeOrphaned:
-			k.ensureGrant(c.Token).endedAt = l.At
+			rc.ensureGrant(c.Token).endedAt = l.At
 		case history.ChangeRevoking:
-			g := k.ensureGrant(c.Token)
+			g := rc.ensureGrant(c.Token)
 			g.revokedAt, g.revocationID = cmp.Or(g.revokedAt, l.At), c.RevocationNumber
 		}
 	}
 }
 
-func (k *retentionChecker) ensureServerSession(session uint64) *serverSession {
-	return getOrCreate(k.serverSessions, session)
+func (rc *retentionChecker) ensureServerSession(session uint64) *serverSession {
+	return getOrCreate(rc.serverSessions, session)
 }
 
 func getOrCreate[K comparable, V any](m map[K]*V, key K) *V {
@@ -208,9 +208,9 @@ func getOrCreate[K comparable, V any](m map[K]*V, key K) *V {
 }
 
 // dropSession discards the client-side state for a session and its grants.
-func (k *retentionChecker) dropSession(session uint64) {
-	maps.DeleteFunc(k.clientSessions, func(key clientSessionKey, _ *retainedSession) bool { return key.session == session })
-	for _, g := range k.grants {
+func (rc *retentionChecker) dropSession(session uint64) {
+	maps.DeleteFunc(rc.clientSessions, func(key clientSessionKey, _ *retainedSession) bool { return key.session == session })
+	for _, g := range rc.grants {
 		if g.session == session {
 			clear(g.receivedAt)
 			clear(g.yieldDelays)

@@ -9,53 +9,53 @@ import (
 )
 
 // checkReturn records a successful call's result, or checks that its error was justified.
-func (k *retentionChecker) checkReturn(l history.Line, e history.Return) {
-	callLine := k.callsByOp[e.Op]
+func (rc *retentionChecker) checkReturn(l history.Line, e history.Return) {
+	callLine := rc.callsByOp[e.Op]
 	c, known := callLine.Event.(history.Call)
 	if !known {
 		return
 	}
-	delete(k.callsByOp, e.Op)
+	delete(rc.callsByOp, e.Op)
 	if e.Outcome == history.OutcomeOK {
-		k.recordSuccess(l, c, e)
+		rc.recordSuccess(l, c, e)
 		return
 	}
-	s := k.clientSessions[clientSessionKey{c.Client, c.Session}]
+	s := rc.clientSessions[clientSessionKey{c.Client, c.Session}]
 	switch e.Error {
 	case "ErrSessionExpired":
 		if s != nil && s.isReturnedToApp {
-			k.countCheck()
-			k.reportViolation([]uint64{callLine.Seq, l.Seq}, "%s got ErrSessionExpired, but session %d is alive: %s",
+			rc.countCheck()
+			rc.reportViolation([]uint64{callLine.Seq, l.Seq}, "%s got ErrSessionExpired, but session %d is alive: %s",
 				c.Worker, c.Session, e.Detail)
 		}
 	case "ErrRevoked":
 		if (c.Operation == history.OpAcquire || c.Operation == history.OpTryAcquire) && c.AdditionalLocks == "" {
-			k.checkRevokedAcquire(callLine, l, c)
+			rc.checkRevokedAcquire(callLine, l, c)
 		}
 	case "ErrCircuitOpen":
-		k.countCheck()
+		rc.countCheck()
 		isMaintenance := c.Operation == history.OpRelease || c.Operation == history.OpExtendLease || c.Operation == history.OpReleaseLease
 		if isMaintenance || c.Operation == history.OpAcquire && c.Wait < 0 && c.Timeout == 0 {
-			k.reportViolation([]uint64{callLine.Seq, l.Seq},
+			rc.reportViolation([]uint64{callLine.Seq, l.Seq},
 				"%s: the circuit breaker rejected %v, which should be exempt: %s", c.Worker, c.Operation, e.Detail)
 		}
 	case "ErrTimeout", "ErrUnavailable":
 		if e.Outcome != history.OutcomeClosed && (c.Operation == history.OpAcquire || c.Operation == history.OpConvert) {
-			k.checkTimeout(callLine, l, c, e)
+			rc.checkTimeout(callLine, l, c, e)
 		}
 	}
 }
 
 // recordSuccess records the sessions and grants that the application received.
-func (k *retentionChecker) recordSuccess(l history.Line, c history.Call, e history.Return) {
+func (rc *retentionChecker) recordSuccess(l history.Line, c history.Call, e history.Return) {
 	switch c.Operation { //nolint:exhaustive // other operations return no session or grant
 	case history.OpOpenSession:
-		if s := k.clientSessions[clientSessionKey{c.Client, e.Session}]; s != nil {
+		if s := rc.clientSessions[clientSessionKey{c.Client, e.Session}]; s != nil {
 			s.isReturnedToApp = !c.HTTP // the workload manages HTTP sessions itself
 		}
 	case history.OpAcquire, history.OpTryAcquire:
 		for i := range 1 + len(e.AdditionalGrants.Items()) {
-			g := k.ensureGrant(e.ForLock(i).Token)
+			g := rc.ensureGrant(e.ForLock(i).Token)
 			g.receivedAt[c.Worker], g.yieldDelays[c.Worker] = l.At, c.YieldDelay
 		}
 	}
@@ -69,8 +69,8 @@ type earlyTimeout struct {
 }
 
 // checkTimeout checks that a call did not time out before its wait limit, context deadline or request timeout.
-func (k *retentionChecker) checkTimeout(callLine, l history.Line, c history.Call, e history.Return) {
-	if e.Error == "ErrUnavailable" && k.requestTimeout == 0 {
+func (rc *retentionChecker) checkTimeout(callLine, l history.Line, c history.Call, e history.Return) {
+	if e.Error == "ErrUnavailable" && rc.requestTimeout == 0 {
 		return // the request timeout is unlimited or unknown
 	}
 	const noTimeout = time.Duration(1<<63 - 1)
@@ -82,26 +82,26 @@ func (k *retentionChecker) checkTimeout(callLine, l history.Line, c history.Call
 		timeout = min(timeout, c.Wait)
 	}
 	if e.Error == "ErrUnavailable" {
-		timeout = min(timeout, k.requestTimeout)
+		timeout = min(timeout, rc.requestTimeout)
 	}
-	k.countCheck()
-	if waited := l.At - callLine.At; time.Duration(float64(waited)*k.maxClockRate) < timeout-k.maxRecordingLag {
+	rc.countCheck()
+	if waited := l.At - callLine.At; time.Duration(float64(waited)*rc.maxClockRate) < timeout-rc.maxRecordingLag {
 		message := fmt.Sprintf("%s timed out after %v, expected at least %v: %s", c.Worker, waited, timeout, e.Detail)
 		if timeout == noTimeout {
 			message = fmt.Sprintf("%s timed out after %v with no timeout set: %s", c.Worker, waited, e.Detail)
 		}
-		k.earlyTimeouts = append(k.earlyTimeouts, earlyTimeout{c.Client, callLine, l, message})
+		rc.earlyTimeouts = append(rc.earlyTimeouts, earlyTimeout{c.Client, callLine, l, message})
 	}
 }
 
 // reportEarlyTimeouts reports calls that timed out early, except during client shutdown.
-func (k *retentionChecker) reportEarlyTimeouts() {
-	for _, early := range k.earlyTimeouts {
+func (rc *retentionChecker) reportEarlyTimeouts() {
+	for _, early := range rc.earlyTimeouts {
 		isDuringCall := func(closedAt time.Duration) bool {
-			return closedAt >= early.callLine.At && closedAt <= early.returnLine.At+k.maxRecordingLag
+			return closedAt >= early.callLine.At && closedAt <= early.returnLine.At+rc.maxRecordingLag
 		}
-		if !slices.ContainsFunc(k.clientCloseTimes[early.client], isDuringCall) {
-			k.reportViolation([]uint64{early.callLine.Seq, early.returnLine.Seq}, "%s", early.message)
+		if !slices.ContainsFunc(rc.clientCloseTimes[early.client], isDuringCall) {
+			rc.reportViolation([]uint64{early.callLine.Seq, early.returnLine.Seq}, "%s", early.message)
 		}
 	}
 }

@@ -45,18 +45,18 @@ type holdLimitValidity struct {
 }
 
 // originalToken returns the token that a grant had before any conversions.
-func (k *retentionChecker) originalToken(token uint64) uint64 {
-	return cmp.Or(k.originalTokens[token], token)
+func (rc *retentionChecker) originalToken(token uint64) uint64 {
+	return cmp.Or(rc.originalTokens[token], token)
 }
 
-func (k *retentionChecker) ensureGrant(token uint64) *retainedGrant {
-	token = k.originalToken(token)
-	g := k.grants[token]
+func (rc *retentionChecker) ensureGrant(token uint64) *retainedGrant {
+	token = rc.originalToken(token)
+	g := rc.grants[token]
 	if g == nil {
 		g = &retainedGrant{
 			holdLimits: map[string][]holdLimitValidity{}, receivedAt: map[string]time.Duration{}, isReleasing: map[string]bool{}, yieldDelays: map[string]time.Duration{},
 		}
-		k.grants[token] = g
+		rc.grants[token] = g
 	}
 	return g
 }
@@ -70,21 +70,21 @@ func baseWorkerName(worker string) string {
 }
 
 // recordHoldLimits records the hold limit deadlines that a response reports to a client.
-func (k *retentionChecker) recordHoldLimits(l history.Line, e history.Response) {
-	request := k.firstAttempts[clientRequestID{e.Client, e.Call}]
+func (rc *retentionChecker) recordHoldLimits(l history.Line, e history.Response) {
+	request := rc.firstAttempts[clientRequestID{e.Client, e.Call}]
 	record := func(g history.Grant, remaining time.Duration) {
 		if g.ExpiresAt == 0 {
 			return
 		}
-		period := validityPeriod{seq: request.seq, receivedAt: l.At, sentAt: request.sentAt, duration: time.Duration(float64(remaining) * k.validHoldFraction)}
-		retained := k.ensureGrant(g.Token)
+		period := validityPeriod{seq: request.seq, receivedAt: l.At, sentAt: request.sentAt, duration: time.Duration(float64(remaining) * rc.validHoldFraction)}
+		retained := rc.ensureGrant(g.Token)
 		if request.kind == history.CommandExtend {
-			k.dropSupersededHolds(retained, e.Client, period, g.ExpiresAt)
+			rc.dropSupersededHolds(retained, e.Client, period, g.ExpiresAt)
 		}
 		retained.holdLimits[e.Client] = append(retained.holdLimits[e.Client], holdLimitValidity{period, g.ExpiresAt})
 	}
 	if r := e.Result; r.Kind == history.ResultOpened {
-		s := k.ensureServerSession(r.Session)
+		s := rc.ensureServerSession(r.Session)
 		s.minValidity, s.stopMargin = r.TTL-r.Grace, r.Grace
 	}
 	if e.Result.Kind == history.ResultGranted {
@@ -100,19 +100,19 @@ func (k *retentionChecker) recordHoldLimits(l history.Line, e history.Response) 
 }
 
 // dropSupersededHolds discards expiry times superseded by an extension.
-func (k *retentionChecker) dropSupersededHolds(g *retainedGrant, client string, period validityPeriod, deadline time.Duration) {
+func (rc *retentionChecker) dropSupersededHolds(g *retainedGrant, client string, period validityPeriod, deadline time.Duration) {
 	g.holdLimits[client] = slices.DeleteFunc(g.holdLimits[client], func(old holdLimitValidity) bool {
 		if old.logDeadline < deadline {
-			g.extendedAt, g.mayHaveExpired = period.receivedAt, g.mayHaveExpired || k.minValidityLeft(client, old.validityPeriod, period.receivedAt) <= k.maxRecordingLag
+			g.extendedAt, g.mayHaveExpired = period.receivedAt, g.mayHaveExpired || rc.minValidityLeft(client, old.validityPeriod, period.receivedAt) <= rc.maxRecordingLag
 		}
 		return old.logDeadline < deadline
 	})
 }
 
 // checkReportedValidity verifies the result of a client's validity check.
-func (k *retentionChecker) checkReportedValidity(l history.Line, e history.ValidityCheck) {
-	s := k.clientSessions[clientSessionKey{e.Client, e.Session}]
-	g := k.ensureGrant(e.Token)
+func (rc *retentionChecker) checkReportedValidity(l history.Line, e history.ValidityCheck) {
+	s := rc.clientSessions[clientSessionKey{e.Client, e.Session}]
+	g := rc.ensureGrant(e.Token)
 	worker := e.Worker
 	if e.Held {
 		g.lastValidAt = l.At
@@ -126,28 +126,28 @@ func (k *retentionChecker) checkReportedValidity(l history.Line, e history.Valid
 		}
 		g.receivedAt[worker] = l.At
 	}
-	period, remaining := k.guaranteedValidity(e.Client, s.grantPeriods, l.At)
+	period, remaining := rc.guaranteedValidity(e.Client, s.grantPeriods, l.At)
 	if g.hasHoldLimit {
-		if len(g.holdLimits[e.Client]) == 0 || g.extendedAt != 0 && l.At <= g.extendedAt+k.maxRecordingLag {
+		if len(g.holdLimits[e.Client]) == 0 || g.extendedAt != 0 && l.At <= g.extendedAt+rc.maxRecordingLag {
 			return // the client may not have processed the response yet
 		}
 		for _, hold := range g.holdLimits[e.Client] {
-			if holdRemaining := k.minValidityLeft(e.Client, hold.validityPeriod, l.At); holdRemaining < remaining {
+			if holdRemaining := rc.minValidityLeft(e.Client, hold.validityPeriod, l.At); holdRemaining < remaining {
 				period, remaining = hold.validityPeriod, holdRemaining
 			}
 		}
 	}
-	if remaining <= k.maxRecordingLag || !e.Held && k.mayTreatGrantAsLost(l, e, s, g, worker) {
+	if remaining <= rc.maxRecordingLag || !e.Held && rc.mayTreatGrantAsLost(l, e, s, g, worker) {
 		return
 	}
-	k.countCheck()
+	rc.countCheck()
 	switch {
 	case e.Ended:
-		k.reportViolation([]uint64{period.seq, l.Seq},
+		rc.reportViolation([]uint64{period.seq, l.Seq},
 			"%s: the context for token %d was canceled in %s, but the grant never lapsed and is valid for another %v",
 			e.Path, e.Token, e.Worker, remaining)
-	case e.ValidFor < remaining-k.maxRecordingLag:
-		k.reportViolation([]uint64{period.seq, l.Seq},
+	case e.ValidFor < remaining-rc.maxRecordingLag:
+		rc.reportViolation([]uint64{period.seq, l.Seq},
 			"%s: %s considers token %d valid for %v at %v, expected %v (request sent at %v, valid for %v)",
 			e.Path, e.Worker, e.Token, e.ValidFor, l.At, remaining, period.sentAt, period.duration)
 	}
@@ -155,13 +155,13 @@ func (k *retentionChecker) checkReportedValidity(l history.Line, e history.Valid
 
 // mayTreatGrantAsLost reports whether a client may treat a grant as lost while its session is valid. This is allowed if the
 // grant was revoked, or if its validity lapsed earlier and the application is only being notified now.
-func (k *retentionChecker) mayTreatGrantAsLost(l history.Line, e history.ValidityCheck, s *retainedSession, g *retainedGrant, worker string) bool {
-	if e.Ended && (g.mayHaveExpired || s.lastPossiblyInvalidAt >= g.receivedAt[worker]-k.maxRecordingLag) {
+func (rc *retentionChecker) mayTreatGrantAsLost(l history.Line, e history.ValidityCheck, s *retainedSession, g *retainedGrant, worker string) bool {
+	if e.Ended && (g.mayHaveExpired || s.lastPossiblyInvalidAt >= g.receivedAt[worker]-rc.maxRecordingLag) {
 		return true
 	}
 	if g.revokedAt == 0 {
 		return false
 	}
-	yieldDelay := time.Duration(float64(g.yieldDelays[worker]) / k.maxClockRate)
-	return l.At >= g.revokedAt+yieldDelay-k.maxRecordingLag || s.lastPossiblyInvalidAt >= g.revokedAt
+	yieldDelay := time.Duration(float64(g.yieldDelays[worker]) / rc.maxClockRate)
+	return l.At >= g.revokedAt+yieldDelay-rc.maxRecordingLag || s.lastPossiblyInvalidAt >= g.revokedAt
 }

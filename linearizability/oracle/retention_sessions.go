@@ -54,9 +54,9 @@ func (w *wallClock) maxForwardJump(since, lag time.Duration) time.Duration {
 
 // minValidityLeft returns a lower bound on what remains of period, as measured by the client at true
 // time now.
-func (k *retentionChecker) minValidityLeft(client string, period validityPeriod, now time.Duration) time.Duration {
-	elapsed := time.Duration(float64(now-period.sentAt) * k.maxClockRate)
-	return period.duration - elapsed - getOrCreate(k.wallClocks, client).maxForwardJump(period.sentAt, k.maxRecordingLag)
+func (rc *retentionChecker) minValidityLeft(client string, period validityPeriod, now time.Duration) time.Duration {
+	elapsed := time.Duration(float64(now-period.sentAt) * rc.maxClockRate)
+	return period.duration - elapsed - getOrCreate(rc.wallClocks, client).maxForwardJump(period.sentAt, rc.maxRecordingLag)
 }
 
 // retainedSession is a session that a client must consider valid.
@@ -72,10 +72,10 @@ type retainedSession struct {
 
 // guaranteedValidity returns the guaranteed remaining validity and the acknowledgment it is based on. It uses the
 // shortest candidate, because the client may not have processed the latest acknowledgments yet.
-func (k *retentionChecker) guaranteedValidity(client string, periods []validityPeriod, now time.Duration) (basis validityPeriod, remaining time.Duration) {
+func (rc *retentionChecker) guaranteedValidity(client string, periods []validityPeriod, now time.Duration) (basis validityPeriod, remaining time.Duration) {
 	for _, period := range periods {
-		periodRemaining := k.minValidityLeft(client, period, now)
-		if period.receivedAt+k.maxRecordingLag <= now && !period.clientMayIgnore || basis.seq != 0 && periodRemaining < remaining {
+		periodRemaining := rc.minValidityLeft(client, period, now)
+		if period.receivedAt+rc.maxRecordingLag <= now && !period.clientMayIgnore || basis.seq != 0 && periodRemaining < remaining {
 			basis, remaining = period, periodRemaining
 		}
 	}
@@ -87,18 +87,18 @@ const maxValidityPeriods = 4
 
 // recordHeartbeatAck extends a session after a heartbeat. Grants are extended only if the client has
 // received all changes to them.
-func (k *retentionChecker) recordHeartbeatAck(l history.Line, e history.HeartbeatAck) {
-	server := k.ensureServerSession(e.Session)
+func (rc *retentionChecker) recordHeartbeatAck(l history.Line, e history.HeartbeatAck) {
+	server := rc.ensureServerSession(e.Session)
 	if server.ended {
 		return // an outdated acknowledgement
 	}
 	key := clientSessionKey{e.Client, e.Session}
-	s := k.clientSessions[key]
+	s := rc.clientSessions[key]
 	if s == nil {
 		s = &retainedSession{lastPossiblyInvalidAt: l.At}
-		k.clientSessions[key] = s
+		rc.clientSessions[key] = s
 	}
-	if _, remaining := k.guaranteedValidity(e.Client, s.grantPeriods, l.At); remaining <= k.maxRecordingLag {
+	if _, remaining := rc.guaranteedValidity(e.Client, s.grantPeriods, l.At); remaining <= rc.maxRecordingLag {
 		s.lastPossiblyInvalidAt = l.At
 	}
 	period := validityPeriod{seq: l.Seq, receivedAt: l.At, sentAt: e.SentAt, duration: max(e.TTL-e.Grace, server.minValidity)}
@@ -106,7 +106,7 @@ func (k *retentionChecker) recordHeartbeatAck(l history.Line, e history.Heartbea
 	// A client can be behind after reconnecting even if nothing changed. It also reconnects when it
 	// discovers a new leader.
 	hasReconnected := server.bindRequestedAt != 0 && server.bindRequestedAt+maxFailoverTime >= l.At
-	period.clientMayIgnore = e.GrantsOutdated && (server.grantsChangedAt+k.maxRecordingLag >= s.grantsUpToDateAt || hasReconnected || !k.stability.wasStableFor(e.Client, l.At, maxFailoverTime))
+	period.clientMayIgnore = e.GrantsOutdated && (server.grantsChangedAt+rc.maxRecordingLag >= s.grantsUpToDateAt || hasReconnected || !rc.stability.wasStableFor(e.Client, l.At, maxFailoverTime))
 	if !period.clientMayIgnore {
 		s.grantsUpToDateAt = e.SentAt
 	}
@@ -134,26 +134,26 @@ const maxFailoverTime = 5 * time.Second
 const minHeartbeatValidity = time.Second
 
 // checkReportedSession checks that a client does not report its session as lost or in jeopardy without cause.
-func (k *retentionChecker) checkReportedSession(l history.Line, e history.Session) {
-	s := k.clientSessions[clientSessionKey{e.Client, e.Session}]
+func (rc *retentionChecker) checkReportedSession(l history.Line, e history.Session) {
+	s := rc.clientSessions[clientSessionKey{e.Client, e.Session}]
 	if s == nil || !s.isReturnedToApp {
 		return
 	}
 	switch e.State {
 	case history.SessionExpired, history.SessionEnded:
-		k.countCheck()
-		k.reportViolation([]uint64{l.Seq}, "%s considers session %d lost, although it is alive: %s", e.Client, e.Session, e.Cause)
+		rc.countCheck()
+		rc.reportViolation([]uint64{l.Seq}, "%s considers session %d lost, although it is alive: %s", e.Client, e.Session, e.Cause)
 	case history.SessionJeopardy:
 		if e.IsNotification {
 			return // this state may be outdated
 		}
-		k.countCheck()
-		if period, remaining := k.guaranteedValidity(e.Client, s.sessionPeriods, l.At); remaining > k.maxRecordingLag {
-			k.reportViolation([]uint64{period.seq, l.Seq},
+		rc.countCheck()
+		if period, remaining := rc.guaranteedValidity(e.Client, s.sessionPeriods, l.At); remaining > rc.maxRecordingLag {
+			rc.reportViolation([]uint64{period.seq, l.Seq},
 				"%s reports session %d in jeopardy at %v with %v of validity left (acknowledged heartbeat sent at %v, valid for %v)",
 				e.Client, e.Session, l.At, remaining, period.sentAt, period.duration)
-		} else if window := 2*e.TTL + maxFailoverTime; e.TTL-e.Grace >= minHeartbeatValidity && k.stability.wasStableFor(e.Client, l.At, window) {
-			k.reportViolation([]uint64{l.Seq}, "%s reports session %d in jeopardy at %v after more than %v without faults: too few heartbeats",
+		} else if window := 2*e.TTL + maxFailoverTime; e.TTL-e.Grace >= minHeartbeatValidity && rc.stability.wasStableFor(e.Client, l.At, window) {
+			rc.reportViolation([]uint64{l.Seq}, "%s reports session %d in jeopardy at %v after more than %v without faults: too few heartbeats",
 				e.Client, e.Session, l.At, window)
 		}
 	case history.SessionAlive:

@@ -24,47 +24,47 @@ type stabilityTracker struct {
 	clockJumpedAt, processStateChangedAt map[string]time.Duration
 }
 
-func (q *stabilityTracker) handleEvent(l history.Line) {
-	q.healthTracker.trackHealth(l)
+func (t *stabilityTracker) handleEvent(l history.Line) {
+	t.healthTracker.trackHealth(l)
 	switch e := l.Event.(type) {
 	case history.Header:
-		q.hasExactTiming = e.Target != history.TargetProcess && e.DriftPercent <= e.MaxDriftPercent
-		q.clockJumpedAt, q.processStateChangedAt = map[string]time.Duration{}, map[string]time.Duration{}
+		t.hasExactTiming = e.Target != history.TargetProcess && e.DriftPercent <= e.MaxDriftPercent
+		t.clockJumpedAt, t.processStateChangedAt = map[string]time.Duration{}, map[string]time.Duration{}
 	case history.Role:
-		q.leadershipChangedAt, q.leader = l.At, e.Node
+		t.leadershipChangedAt, t.leader = l.At, e.Node
 	case history.Phase:
 		if e.Name == history.PhaseHealed {
-			q.healedPhase, q.healedAt = e, l.At
+			t.healedPhase, t.healedAt = e, l.At
 		}
 	case history.Members:
-		q.leadershipChangedAt = l.At
+		t.leadershipChangedAt = l.At
 	case history.Process:
-		q.processStateChangedAt[e.Name] = l.At
+		t.processStateChangedAt[e.Name] = l.At
 	case history.ClockJump:
-		q.clockJumpedAt[e.Name] = l.At
+		t.clockJumpedAt[e.Name] = l.At
 	}
 }
 
 // wasStableFor reports whether the client, the leader and a majority have been healthy for the given
 // duration. All other members must have been down for that whole time, because a slow node can delay
 // the client. After PhaseHealed, they may be partitioned instead.
-func (q *stabilityTracker) wasStableFor(client string, now, duration time.Duration) bool {
+func (t *stabilityTracker) wasStableFor(client string, now, duration time.Duration) bool {
 	since := now - duration
-	if !q.hasExactTiming || max(q.leadershipChangedAt, q.clockJumpedAt[client]) > since {
+	if !t.hasExactTiming || max(t.leadershipChangedAt, t.clockJumpedAt[client]) > since {
 		return false
 	}
-	if slices.Contains(q.healedPhase.Clients, client) && q.healedAt <= since && !q.hasGrayFailure() {
-		return !slices.ContainsFunc(append(q.memberNames(), client), func(name string) bool { return q.processStateChangedAt[name] > since })
+	if slices.Contains(t.healedPhase.Clients, client) && t.healedAt <= since && !t.hasGrayFailure() {
+		return !slices.ContainsFunc(append(t.memberNames(), client), func(name string) bool { return t.processStateChangedAt[name] > since })
 	}
-	stayedDown := func(node string) bool { return q.isDown(node) && q.processStateChangedAt[node] <= since }
-	voters := slices.DeleteFunc(slices.Clone(q.members.Voters), stayedDown)
-	return len(voters) > len(q.members.Voters)/2 && q.healthySince(since, append(slices.DeleteFunc(q.memberNames(), stayedDown), client, q.leader)...)
+	stayedDown := func(node string) bool { return t.isDown(node) && t.processStateChangedAt[node] <= since }
+	voters := slices.DeleteFunc(slices.Clone(t.members.Voters), stayedDown)
+	return len(voters) > len(t.members.Voters)/2 && t.healthySince(since, append(slices.DeleteFunc(t.memberNames(), stayedDown), client, t.leader)...)
 }
 
 // hasGrayFailure reports whether a running node has an impairment other than a partition.
-func (q *stabilityTracker) hasGrayFailure() bool {
-	for key, until := range q.impairedUntil {
-		if until == ongoingImpairmentEnd && key.kind != history.ImpairmentLinkCut && key.affectsAny(q.memberNames()) && !q.isDown(key.machine) && !q.isDown(key.peer) {
+func (t *stabilityTracker) hasGrayFailure() bool {
+	for key, until := range t.impairedUntil {
+		if until == ongoingImpairmentEnd && key.kind != history.ImpairmentLinkCut && key.affectsAny(t.memberNames()) && !t.isDown(key.machine) && !t.isDown(key.peer) {
 			return true
 		}
 	}

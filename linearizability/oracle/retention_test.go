@@ -252,36 +252,36 @@ func TestRetentionAllowsEarlyTimeoutOnShutdown(t *testing.T) {
 }
 
 // recordValidFor records the result of a validity check.
-func (p *testClient) recordValidFor(g history.Grant, remaining time.Duration) {
-	p.record(history.ValidityCheck{
-		Client: p.name, Worker: p.name + "/w1", Session: p.session,
+func (tc *testClient) recordValidFor(g history.Grant, remaining time.Duration) {
+	tc.record(history.ValidityCheck{
+		Client: tc.name, Worker: tc.name + "/w1", Session: tc.session,
 		Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token,
 		Held: remaining > 0, ValidFor: remaining,
 	})
 }
 
 // recordGrantCanceled records that a grant's context was canceled.
-func (p *testClient) recordGrantCanceled(g history.Grant) {
-	p.record(history.ValidityCheck{
-		Client: p.name, Worker: p.name + "/w1", Session: p.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token, Ended: true,
+func (tc *testClient) recordGrantCanceled(g history.Grant) {
+	tc.record(history.ValidityCheck{
+		Client: tc.name, Worker: tc.name + "/w1", Session: tc.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token, Ended: true,
 	})
 }
 
 // recordSessionState records the session's state as the client sees it.
-func (p *testClient) recordSessionState(state history.SessionState) {
-	p.record(history.Session{Client: p.name, Session: p.session, State: state, TTL: ttl, Grace: grace})
+func (tc *testClient) recordSessionState(state history.SessionState) {
+	tc.record(history.Session{Client: tc.name, Session: tc.session, State: state, TTL: ttl, Grace: grace})
 }
 
-func (p *testClient) revokeAndAcknowledge(g history.Grant) {
-	number := p.commit(p.withHeader(history.Command{Kind: history.CommandRevoke, Path: g.Path, Token: g.Token}))[0].RevocationNumber
-	seen := p.withHeader(history.Command{Kind: history.CommandAckRevocation, RevocationNumber: number})
-	p.sendRequest(seen)
-	p.commit(seen)
+func (tc *testClient) revokeAndAcknowledge(g history.Grant) {
+	number := tc.commit(tc.withHeader(history.Command{Kind: history.CommandRevoke, Path: g.Path, Token: g.Token}))[0].RevocationNumber
+	seen := tc.withHeader(history.Command{Kind: history.CommandAckRevocation, RevocationNumber: number})
+	tc.sendRequest(seen)
+	tc.commit(seen)
 }
 
 // failAcquireAsRevoked records that an acquire by the grant's owner is rejected because of the
 // revocation.
-func (p *testClient) failAcquireAsRevoked(g history.Grant) {
-	op := p.recordCall(history.Call{Operation: history.OpAcquire, Session: p.session, Owner: g.Owner, Path: g.Path, Wait: -1})
-	p.recordReturn(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrRevoked"})
+func (tc *testClient) failAcquireAsRevoked(g history.Grant) {
+	op := tc.recordCall(history.Call{Operation: history.OpAcquire, Session: tc.session, Owner: g.Owner, Path: g.Path, Wait: -1})
+	tc.recordReturn(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrRevoked"})
 }

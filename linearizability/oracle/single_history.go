@@ -84,28 +84,28 @@ type firstAppliedEntry struct {
 	history.Participation
 }
 
-func (o *singleHistoryChecker) recordDiskSwap(seq uint64, e history.DiskSwap) {
+func (s *singleHistoryChecker) recordDiskSwap(seq uint64, e history.DiskSwap) {
 	if e.Contents == history.DiskOriginal {
-		delete(o.swappedDisks, e.Name)
+		delete(s.swappedDisks, e.Name)
 	} else {
-		o.swappedDisks[e.Name] = swappedDisk{seq, e.Contents}
+		s.swappedDisks[e.Name] = swappedDisk{seq, e.Contents}
 	}
-	o.updateMajorityLost(seq)
+	s.updateMajorityLost(seq)
 }
 
 // updateMajorityLost records whether a majority of voters have lost their disks.
-func (o *singleHistoryChecker) updateMajorityLost(seq uint64) {
+func (s *singleHistoryChecker) updateMajorityLost(seq uint64) {
 	lostCount := 0
-	for _, name := range o.membership.Voters {
-		if _, isSwapped := o.swappedDisks[name]; isSwapped {
+	for _, name := range s.membership.Voters {
+		if _, isSwapped := s.swappedDisks[name]; isSwapped {
 			lostCount++
 		}
 	}
 	switch {
-	case lostCount <= len(o.membership.Voters)/2:
-		o.majorityLostSeq = 0
-	case o.majorityLostSeq == 0:
-		o.majorityLostSeq = seq
+	case lostCount <= len(s.membership.Voters)/2:
+		s.majorityLostSeq = 0
+	case s.majorityLostSeq == 0:
+		s.majorityLostSeq = seq
 	}
 }
 
@@ -118,71 +118,71 @@ var diskContentsDescriptions = map[history.DiskContents]string{
 	history.DiskClone: "a copy of a running node's disk",
 }
 
-func (o *singleHistoryChecker) checkParticipation(seq uint64, e history.Participation) {
-	o.countCheck()
-	if disk, isSwapped := o.swappedDisks[e.Name]; isSwapped {
-		o.reportViolation([]uint64{disk.seq, seq}, "%s %s with %s", e.Name, participationDescriptions[e.Activity], diskContentsDescriptions[disk.contents])
+func (s *singleHistoryChecker) checkParticipation(seq uint64, e history.Participation) {
+	s.countCheck()
+	if disk, isSwapped := s.swappedDisks[e.Name]; isSwapped {
+		s.reportViolation([]uint64{disk.seq, seq}, "%s %s with %s", e.Name, participationDescriptions[e.Activity], diskContentsDescriptions[disk.contents])
 	}
 	if e.Activity == history.ParticipationApply {
-		o.firstAppliedEntries = append(o.firstAppliedEntries, firstAppliedEntry{seq, e})
+		s.firstAppliedEntries = append(s.firstAppliedEntries, firstAppliedEntry{seq, e})
 	}
-	isMember := slices.Contains(o.allNodes, e.Name)
+	isMember := slices.Contains(s.allNodes, e.Name)
 	switch {
 	case e.Cluster == "":
-	case o.clusterID == "" && isMember:
-		o.clusterID = e.Cluster
-		o.clusterIDReporter = e.Name
-		o.clusterIDSeq = seq
-	case isMember && e.Cluster != o.clusterID:
-		o.reportViolation([]uint64{o.clusterIDSeq, seq},
-			"%s joined cluster %s, but %s joined %s", e.Name, e.Cluster, o.clusterIDReporter, o.clusterID)
-	case !isMember && e.Cluster == o.clusterID:
-		o.reportViolation([]uint64{o.clusterIDSeq, seq}, "%s participates in cluster %s without being a member", e.Name, e.Cluster)
+	case s.clusterID == "" && isMember:
+		s.clusterID = e.Cluster
+		s.clusterIDReporter = e.Name
+		s.clusterIDSeq = seq
+	case isMember && e.Cluster != s.clusterID:
+		s.reportViolation([]uint64{s.clusterIDSeq, seq},
+			"%s joined cluster %s, but %s joined %s", e.Name, e.Cluster, s.clusterIDReporter, s.clusterID)
+	case !isMember && e.Cluster == s.clusterID:
+		s.reportViolation([]uint64{s.clusterIDSeq, seq}, "%s participates in cluster %s without being a member", e.Name, e.Cluster)
 	}
 }
 
 // checkEpoch checks that a restored cluster has a new ID, and expects all nodes to use that ID from now on.
-func (o *singleHistoryChecker) checkEpoch(seq uint64, e history.Epoch) {
-	o.countCheck()
-	if e.Cluster == o.clusterID {
-		o.reportViolation([]uint64{o.clusterIDSeq, seq}, "epoch %d reuses cluster ID %s", e.Number, e.Cluster)
+func (s *singleHistoryChecker) checkEpoch(seq uint64, e history.Epoch) {
+	s.countCheck()
+	if e.Cluster == s.clusterID {
+		s.reportViolation([]uint64{s.clusterIDSeq, seq}, "epoch %d reuses cluster ID %s", e.Number, e.Cluster)
 	}
-	o.clusterID = e.Cluster
-	o.clusterIDReporter = e.Node
-	o.clusterIDSeq = seq
-	o.membership = history.Members{Voters: o.allNodes}
-	o.majorityLostSeq = 0
+	s.clusterID = e.Cluster
+	s.clusterIDReporter = e.Node
+	s.clusterIDSeq = seq
+	s.membership = history.Members{Voters: s.allNodes}
+	s.majorityLostSeq = 0
 }
 
-func (o *singleHistoryChecker) checkEntry(seq uint64, e history.Entry) {
-	if o.lastEntrySeq != 0 {
-		o.countCheck()
-		if e.Index <= o.lastEntry.Index || e.Term < o.lastEntry.Term {
-			o.reportViolation([]uint64{o.lastEntrySeq, seq}, "the log went backward: entry %d of term %d comes after entry %d of term %d",
-				e.Index, e.Term, o.lastEntry.Index, o.lastEntry.Term)
+func (s *singleHistoryChecker) checkEntry(seq uint64, e history.Entry) {
+	if s.lastEntrySeq != 0 {
+		s.countCheck()
+		if e.Index <= s.lastEntry.Index || e.Term < s.lastEntry.Term {
+			s.reportViolation([]uint64{s.lastEntrySeq, seq}, "the log went backward: entry %d of term %d comes after entry %d of term %d",
+				e.Index, e.Term, s.lastEntry.Index, s.lastEntry.Term)
 		}
 	}
-	o.lastEntry = e
-	o.lastEntrySeq = seq
-	o.termsByIndex[e.Index] = entryTerm{seq, e.Term}
-	if o.majorityLostSeq == 0 {
+	s.lastEntry = e
+	s.lastEntrySeq = seq
+	s.termsByIndex[e.Index] = entryTerm{seq, e.Term}
+	if s.majorityLostSeq == 0 {
 		return
 	}
 	// Previously committed entries may still be applied, but new requests must not be.
 	for _, c := range e.Commands {
-		if sentSeq := o.firstAttemptSeqs[sessionRequestKey{c.Session, c.Sequence}]; c.Sequence != 0 && sentSeq > o.majorityLostSeq {
-			o.reportViolation([]uint64{o.majorityLostSeq, sentSeq, seq},
+		if sentSeq := s.firstAttemptSeqs[sessionRequestKey{c.Session, c.Sequence}]; c.Sequence != 0 && sentSeq > s.majorityLostSeq {
+			s.reportViolation([]uint64{s.majorityLostSeq, sentSeq, seq},
 				"a command from session %d was executed, but it was sent after a majority of nodes lost their disks", c.Session)
 		}
 	}
 }
 
 // checkAppliedEntry checks that an applied entry matches the committed log.
-func (o *singleHistoryChecker) checkAppliedEntry(applied firstAppliedEntry) {
-	if committed, known := o.termsByIndex[applied.Index]; known && slices.Contains(o.allNodes, applied.Name) {
-		o.countCheck()
+func (s *singleHistoryChecker) checkAppliedEntry(applied firstAppliedEntry) {
+	if committed, known := s.termsByIndex[applied.Index]; known && slices.Contains(s.allNodes, applied.Name) {
+		s.countCheck()
 		if committed.term != applied.Term {
-			o.reportViolation([]uint64{committed.seq, applied.seq},
+			s.reportViolation([]uint64{committed.seq, applied.seq},
 				"%s applies entry %d of term %d, but the committed entry has term %d", applied.Name, applied.Index, applied.Term, committed.term)
 		}
 	}

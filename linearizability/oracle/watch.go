@@ -149,13 +149,13 @@ func (w *watchChecker) wasAlwaysReadable(watch *watchState, c history.Change, to
 }
 
 // matchesChange reports whether c matches the watch's path filter.
-func (o *watchState) matchesChange(c history.Change) bool {
+func (s *watchState) matchesChange(c history.Change) bool {
 	switch {
-	case o.prefix == "/" || o.prefix == "":
-		return !o.isExactPath
-	case o.isExactPath:
-		return c.Path == o.prefix
+	case s.prefix == "/" || s.prefix == "":
+		return !s.isExactPath
+	case s.isExactPath:
+		return c.Path == s.prefix
 	default:
-		return model.IsAtOrBelow(c.Path, o.prefix)
+		return model.IsAtOrBelow(c.Path, s.prefix)
 	}
 }

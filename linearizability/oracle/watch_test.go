@@ -9,16 +9,16 @@ import (
 )
 
 // recordCompleteWatch records a watch that delivers all matching changes after the given position.
-func (r *historyBuilder) recordCompleteWatch(watcher, prefix string, after history.Position) {
-	r.record(history.Watch{Watcher: watcher, Client: "c1", Step: history.WatchBegin, Prefix: prefix, AfterPosition: after, Resumed: true})
-	for _, l := range r.log.Lines {
+func (b *historyBuilder) recordCompleteWatch(watcher, prefix string, after history.Position) {
+	b.record(history.Watch{Watcher: watcher, Client: "c1", Step: history.WatchBegin, Prefix: prefix, AfterPosition: after, Resumed: true})
+	for _, l := range b.log.Lines {
 		e, ok := l.Event.(history.Entry)
 		if !ok {
 			continue
 		}
 		for _, c := range e.Changes {
 			if c.Position.Compare(after) > 0 && (prefix == "/" || c.Path == prefix) {
-				r.record(history.Watch{Watcher: watcher, Client: "c1", Step: history.WatchChange, Change: c})
+				b.record(history.Watch{Watcher: watcher, Client: "c1", Step: history.WatchChange, Change: c})
 			}
 		}
 	}
@@ -131,8 +131,8 @@ func TestWatchesDetectsStalledWatch(t *testing.T) {
 	}
 }
 
-func (r *historyBuilder) lastChange() (last history.Change) {
-	for _, l := range r.log.Lines {
+func (b *historyBuilder) lastChange() (last history.Change) {
+	for _, l := range b.log.Lines {
 		if e, ok := l.Event.(history.Entry); ok && len(e.Changes) > 0 {
 			last = e.Changes[len(e.Changes)-1]
 		}

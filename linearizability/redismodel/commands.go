@@ -47,12 +47,12 @@ var commandHandlers = map[string]func(commandCall) ReplyPattern{
 	"GETDEL":  commandCall.getdel,
 }
 
-func (ks *ChangeSet) runCommand(db string, s history.RedisStatement) ReplyPattern {
+func (cs *ChangeSet) runCommand(db string, s history.RedisStatement) ReplyPattern {
 	words := strings.Fields(s.Command)
 	if commandHandlers[words[0]] == nil {
 		return errorReply
 	}
-	return ks.runAtomically(func() ReplyPattern { return commandHandlers[words[0]](commandCall{ks, db, words[1:]}) })
+	return cs.runAtomically(func() ReplyPattern { return commandHandlers[words[0]](commandCall{cs, db, words[1:]}) })
 }
 
 func (c commandCall) argPath(i int) string     { return c.dbPath + "/" + c.args[i] }

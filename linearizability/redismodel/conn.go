@@ -127,7 +127,7 @@ func (c *Conn) execTransaction(changes *ChangeSet) ReplyPattern {
 	return arrayReply(replies)
 }
 
-func (ks *ChangeSet) runScript(db string, script []history.RedisStatement) ReplyPattern {
+func (cs *ChangeSet) runScript(db string, script []history.RedisStatement) ReplyPattern {
 	var replies []ReplyPattern
 	last := nullReply
 	for _, s := range script {
@@ -135,7 +135,7 @@ func (ks *ChangeSet) runScript(db string, script []history.RedisStatement) Reply
 			continue
 		}
 		db = selectedDBAfter(db, s)
-		last = ks.runCommand(db, s)
+		last = cs.runCommand(db, s)
 		if last.isError() && !s.Protected {
 			return errorReply
 		}

@@ -52,57 +52,57 @@ type trackedKey struct {
 // otherProtocolPlaceholder is the placeholder value for a key whose lock is held or requested through another protocol.
 const otherProtocolPlaceholder = "lockstep: held through another protocol"
 
-func (ks *ChangeSet) loadKey(path string) *trackedKey {
-	if ks.keysByPath[path] == nil {
-		initial, known := ks.point.KeyStates[path]
-		ks.isInfeasible = ks.isInfeasible || !known
+func (cs *ChangeSet) loadKey(path string) *trackedKey {
+	if cs.keysByPath[path] == nil {
+		initial, known := cs.point.KeyStates[path]
+		cs.isInfeasible = cs.isInfeasible || !known
 		k := &trackedKey{initialState: initial, exists: initial.Token != 0 || initial.Blocked, value: initial.Data}
 		if initial.Blocked {
 			k.value = otherProtocolPlaceholder
 		}
 		if initial.ExpiresAt != 0 {
-			k.ttl = ttlRange{max(initial.ExpiresAt-ks.point.MaxLogTime, time.Millisecond), max(initial.ExpiresAt-ks.point.MinLogTime, time.Millisecond)}
+			k.ttl = ttlRange{max(initial.ExpiresAt-cs.point.MaxLogTime, time.Millisecond), max(initial.ExpiresAt-cs.point.MinLogTime, time.Millisecond)}
 		}
-		ks.keysByPath[path] = k
+		cs.keysByPath[path] = k
 	}
-	return ks.keysByPath[path]
+	return cs.keysByPath[path]
 }
 
 // runAtomically runs a command and rolls it back if it fails. Modifying a key that is blocked by another
 // protocol always fails.
-func (ks *ChangeSet) runAtomically(command func() ReplyPattern) ReplyPattern {
+func (cs *ChangeSet) runAtomically(command func() ReplyPattern) ReplyPattern {
 	before := map[string]*trackedKey{}
-	for path, k := range ks.keysByPath {
+	for path, k := range cs.keysByPath {
 		before[path] = new(*k)
 	}
 	reply := command()
-	for _, k := range ks.keysByPath {
+	for _, k := range cs.keysByPath {
 		if k.initialState.Blocked && (k.created || k.ttlChanged || !k.exists) {
 			reply = errorReply
 		}
 	}
 	if reply.isError() {
-		ks.keysByPath = before
+		cs.keysByPath = before
 	}
 	return reply
 }
 
 // endCommand resets the per-command state. It must be called after each client command.
-func (ks *ChangeSet) endCommand() {
-	for _, k := range ks.keysByPath {
-		ks.isInfeasible = ks.isInfeasible || k.removedAfterCreate
+func (cs *ChangeSet) endCommand() {
+	for _, k := range cs.keysByPath {
+		cs.isInfeasible = cs.isInfeasible || k.removedAfterCreate
 		k.valueRead, k.createdByEarlierCommand = false, k.created
 	}
 }
 
 // NetEffectEquals reports whether the net effect of the commands so far is exactly the given changes.
-func (ks *ChangeSet) NetEffectEquals(changes []history.KeyChange) bool {
-	for path, k := range ks.keysByPath {
+func (cs *ChangeSet) NetEffectEquals(changes []history.KeyChange) bool {
+	for path, k := range cs.keysByPath {
 		if k.netAction() != 0 && !slices.ContainsFunc(changes, func(c history.KeyChange) bool { return c.Path == path }) {
 			return false
 		}
 	}
-	return !ks.isInfeasible && !slices.ContainsFunc(changes, func(c history.KeyChange) bool { return !ks.loadKey(c.Path).matchesChange(c) })
+	return !cs.isInfeasible && !slices.ContainsFunc(changes, func(c history.KeyChange) bool { return !cs.loadKey(c.Path).matchesChange(c) })
 }
 
 func (k *trackedKey) netAction() history.KeyAction {

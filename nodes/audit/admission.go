@@ -42,50 +42,50 @@ type admissionControl struct {
 }
 
 // tryAdmit reports whether the account can add an event to a buffer that already holds count events.
-func (r *admissionControl) tryAdmit(a QuotaAccount, count int) bool {
+func (c *admissionControl) tryAdmit(a QuotaAccount, count int) bool {
 	if count < fairShareThreshold {
 		return true
 	}
-	if !fairshare.CanAllocate(r.eventsByAccount[a], 1, int64(count-fairShareThreshold), (MaxPendingEvents-fairShareThreshold)/2) {
+	if !fairshare.CanAllocate(c.eventsByAccount[a], 1, int64(count-fairShareThreshold), (MaxPendingEvents-fairShareThreshold)/2) {
 		return false
 	}
-	r.eventsByAccount[a]++
+	c.eventsByAccount[a]++
 	return true
 }
 
 // allowRejectionRecord applies the rate limit for rejection records, which any client can trigger at will.
-func (r *admissionControl) allowRejectionRecord(a QuotaAccount, now time.Time) bool {
-	if r.lastRejectionAt.Sub(now) > rejectionRecordBurst*rejectionInterval { // the clock has jumped back, so the buckets would not refill
-		clear(r.rejectionBuckets)
-		r.lastRejectionAt = now
-	} else if now.After(r.lastRejectionAt) {
-		r.lastRejectionAt = now
+func (c *admissionControl) allowRejectionRecord(a QuotaAccount, now time.Time) bool {
+	if c.lastRejectionAt.Sub(now) > rejectionRecordBurst*rejectionInterval { // the clock has jumped back, so the buckets would not refill
+		clear(c.rejectionBuckets)
+		c.lastRejectionAt = now
+	} else if now.After(c.lastRejectionAt) {
+		c.lastRejectionAt = now
 	}
-	if r.rejectionBuckets[a] == nil {
-		r.rejectionBuckets[a] = new(ratelimit.TokenBucket)
+	if c.rejectionBuckets[a] == nil {
+		c.rejectionBuckets[a] = new(ratelimit.TokenBucket)
 	}
-	return r.rejectionBuckets[a].Allow(rejectionRateLimit, 1, now)
+	return c.rejectionBuckets[a].Allow(rejectionRateLimit, 1, now)
 }
 
-func (r *admissionControl) countDropped(a QuotaAccount, after Position, now time.Time) {
-	r.droppedCount++
-	if r.pendingGaps[a] == nil {
-		r.pendingGaps[a] = &Record{
+func (c *admissionControl) countDropped(a QuotaAccount, after Position, now time.Time) {
+	c.droppedCount++
+	if c.pendingGaps[a] == nil {
+		c.pendingGaps[a] = &Record{
 			Action: ActionGap, GapAction: a.Action, Principal: a.Principal, GapAfterPosition: &after, GapStartTime: toRecordTime(now),
 			Reason: "records arrived faster than this node could write them",
 		}
 	}
-	r.pendingGaps[a].LostRecords++
+	c.pendingGaps[a].LostRecords++
 }
 
 // takePendingGaps removes and returns the pending gap records. Unless all is set, it skips gaps newer than minGapRecordInterval.
-func (r *admissionControl) takePendingGaps(now time.Time, all bool) (gaps []*Record) {
-	clear(r.eventsByAccount)
-	maps.DeleteFunc(r.rejectionBuckets, func(_ QuotaAccount, b *ratelimit.TokenBucket) bool { return b.IsFull(rejectionRateLimit, now) })
-	for a, gap := range r.pendingGaps {
+func (c *admissionControl) takePendingGaps(now time.Time, all bool) (gaps []*Record) {
+	clear(c.eventsByAccount)
+	maps.DeleteFunc(c.rejectionBuckets, func(_ QuotaAccount, b *ratelimit.TokenBucket) bool { return b.IsFull(rejectionRateLimit, now) })
+	for a, gap := range c.pendingGaps {
 		if all || now.Sub(gap.GapStartTime).Abs() >= minGapRecordInterval {
 			gaps = append(gaps, gap)
-			delete(r.pendingGaps, a)
+			delete(c.pendingGaps, a)
 		}
 	}
 	slices.SortFunc(gaps, func(a, b *Record) int {

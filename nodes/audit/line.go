@@ -20,21 +20,21 @@ type Encoder struct {
 
 // AppendLine is like the package-level AppendLine. It produces the same bytes as encode but avoids
 // reflection, because every node writes two lines per acquire/release cycle.
-func (s *Encoder) AppendLine(dst []byte, r *Record) []byte {
+func (e *Encoder) AppendLine(dst []byte, r *Record) []byte {
 	if r.LostRecords != 0 || r.GapAction != "" || r.GapAfterPosition != nil || !r.GapStartTime.IsZero() {
 		return appendJSONLine(dst, r)
 	}
-	if s.encodedTime == nil || r.Time != s.cachedTime { // avoid Equal, because the time zone affects the encoding
-		s.cachedTime, s.encodedTime = r.Time, r.Time.AppendFormat(append(s.encodedTime[:0], `{"time":"`...), time.RFC3339Nano)
+	if e.encodedTime == nil || r.Time != e.cachedTime { // avoid Equal, because the time zone affects the encoding
+		e.cachedTime, e.encodedTime = r.Time, r.Time.AppendFormat(append(e.encodedTime[:0], `{"time":"`...), time.RFC3339Nano)
 	}
-	if r.Principal != s.cachedPrincipal || r.Host != s.cachedHost || r.Client != s.cachedClient {
-		s.cachedPrincipal = r.Principal
-		s.cachedHost = r.Host
-		s.cachedClient = r.Client
-		s.encodedClient = s.encodedClient[:0].optionalString(`,"principal":`, r.Principal).optionalString(`,"host":`, r.Host).optionalString(`,"client":`, r.Client)
+	if r.Principal != e.cachedPrincipal || r.Host != e.cachedHost || r.Client != e.cachedClient {
+		e.cachedPrincipal = r.Principal
+		e.cachedHost = r.Host
+		e.cachedClient = r.Client
+		e.encodedClient = e.encodedClient[:0].optionalString(`,"principal":`, r.Principal).optionalString(`,"host":`, r.Host).optionalString(`,"client":`, r.Client)
 	}
-	l := lineBuffer(append(dst, s.encodedTime...)).appendString(`","action":`, string(r.Action)).optionalString(`,"path":`, r.Path)
-	l = append(l, s.encodedClient...)
+	l := lineBuffer(append(dst, e.encodedTime...)).appendString(`","action":`, string(r.Action)).optionalString(`,"path":`, r.Path)
+	l = append(l, e.encodedClient...)
 	if r.Session != 0 {
 		l = l.appendUint(`,"session":`, r.Session)
 	}

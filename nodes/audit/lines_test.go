@@ -45,52 +45,52 @@ func newTestReplica(t *testing.T, last, through audit.Position) *testReplica {
 }
 
 // apply advances the clock by one second and applies a log entry.
-func (s *testReplica) apply(commands ...engine.Command) []engine.Result {
-	return s.applyRelayed(nil, commands...)
+func (tr *testReplica) apply(commands ...engine.Command) []engine.Result {
+	return tr.applyRelayed(nil, commands...)
 }
 
 // applyRelayed is like apply, but attaches the encoded origins of the commands to the entry.
-func (s *testReplica) applyRelayed(origins []byte, commands ...engine.Command) []engine.Result {
-	s.lastIndex++
-	s.logTime += time.Second
-	s.replica.SetProposalInfo(baseWallTime.Add(s.logTime), origins)
-	data := replica.AppendEntry(nil, 3, engine.Batch{Time: engine.LogTime(s.logTime), Commands: commands})
-	return s.replica.Apply(s.lastIndex, 3, data).(*replica.AppliedEntry).Outcome.Results
+func (tr *testReplica) applyRelayed(origins []byte, commands ...engine.Command) []engine.Result {
+	tr.lastIndex++
+	tr.logTime += time.Second
+	tr.replica.SetProposalInfo(baseWallTime.Add(tr.logTime), origins)
+	data := replica.AppendEntry(nil, 3, engine.Batch{Time: engine.LogTime(tr.logTime), Commands: commands})
+	return tr.replica.Apply(tr.lastIndex, 3, data).(*replica.AppliedEntry).Outcome.Results
 }
 
-func (s *testReplica) openSession(principal, host, label string) engine.SessionID {
-	s.lastSequence++
-	result := s.apply(&engine.OpenSession{
-		SecretHash: [32]byte{byte(s.lastSequence), 1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal, Label: label,
+func (tr *testReplica) openSession(principal, host, label string) engine.SessionID {
+	tr.lastSequence++
+	result := tr.apply(&engine.OpenSession{
+		SecretHash: [32]byte{byte(tr.lastSequence), 1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal, Label: label,
 		Host: host,
 	})
 	return result[0].(*engine.Opened).Session
 }
 
-func (s *testReplica) nextRequest(session engine.SessionID) engine.Request {
-	s.lastSequence++
-	return engine.Request{Session: session, Sequence: s.lastSequence, AckedThrough: s.lastSequence - 1}
+func (tr *testReplica) nextRequest(session engine.SessionID) engine.Request {
+	tr.lastSequence++
+	return engine.Request{Session: session, Sequence: tr.lastSequence, AckedThrough: tr.lastSequence - 1}
 }
 
-func (s *testReplica) acquire(session engine.SessionID, path string, mode engine.Mode) engine.Token {
-	s.t.Helper()
-	result := s.apply(&engine.Acquire{Request: s.nextRequest(session), Owner: engine.OwnerID(s.lastSequence), Path: path, Mode: mode})
+func (tr *testReplica) acquire(session engine.SessionID, path string, mode engine.Mode) engine.Token {
+	tr.t.Helper()
+	result := tr.apply(&engine.Acquire{Request: tr.nextRequest(session), Owner: engine.OwnerID(tr.lastSequence), Path: path, Mode: mode})
 	granted, ok := result[0].(*engine.Granted)
-	require.True(s.t, ok, "%v", result[0])
+	require.True(tr.t, ok, "%v", result[0])
 	return granted.Grant.Token
 }
 
-func (s *testReplica) takeAuditLines() string {
+func (tr *testReplica) takeAuditLines() string {
 	var text []byte
 	var translator audit.EventTranslator
-	translator.ForEachRecord(s.collector.TakeBatch(audit.EventBatch{}, true), func(r *audit.Record) { text = audit.AppendLine(text, r) })
+	translator.ForEachRecord(tr.collector.TakeBatch(audit.EventBatch{}, true), func(r *audit.Record) { text = audit.AppendLine(text, r) })
 	return string(text)
 }
 
 // exerciseLeases exercises every way that a lease can end, with requests relayed by several nodes.
-func (s *testReplica) exerciseLeases(ops engine.SessionID) {
+func (tr *testReplica) exerciseLeases(ops engine.SessionID) {
 	relayVia := func(node string, c engine.Command) engine.Result {
-		return s.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: node}), c)[0]
+		return tr.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: node}), c)[0]
 	}
 	acquire := func(node string, secret byte, hold time.Duration) engine.Token {
 		return relayVia(node, &engine.AcquireLease{
@@ -104,20 +104,20 @@ func (s *testReplica) exerciseLeases(ops engine.SessionID) {
 	acquire("n2", 1, 0)
 	acquire("n3", 2, 0) // this lease is queued and later abandoned
 	release(1, "web")
-	s.logTime += engine.ClaimTimeout
+	tr.logTime += engine.ClaimTimeout
 	acquire("n2", 3, time.Millisecond)
 	for i, principal := range []string{"web", "bob"} {
 		token := acquire("n2", byte(4+i), 0)
-		s.apply(&engine.Revoke{Request: s.nextRequest(ops), Path: "/leased", Token: token, Reason: "my turn"})
+		tr.apply(&engine.Revoke{Request: tr.nextRequest(ops), Path: "/leased", Token: token, Reason: "my turn"})
 		release(byte(4+i), principal)
 	}
 }
 
 // exerciseKeys sets and overwrites a key as principal "web", and then overwrites it as "alice".
-func (s *testReplica) exerciseKeys() {
+func (tr *testReplica) exerciseKeys() {
 	var token engine.Token
 	for i, principal := range []string{"web", "web", "alice"} {
-		token = s.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}), &engine.ChangeKeys{
+		token = tr.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}), &engine.ChangeKeys{
 			SecretHash: [32]byte{byte(i), 2}, Principal: principal, Label: "redis 10.0.0.9",
 			Keys: []engine.KeyChange{{Path: "/redis/0/job", ExpectedToken: token, Action: engine.KeyPut, Data: "a secret", Forced: true}},
 		})[0].(*engine.Keys).Keys[0].Token
@@ -125,18 +125,18 @@ func (s *testReplica) exerciseKeys() {
 }
 
 // exerciseRuns starts a run twice as principal "web", and then deletes it as "alice".
-func (s *testReplica) exerciseRuns() {
-	session := s.openSession("web", "", "")
+func (tr *testReplica) exerciseRuns() {
+	session := tr.openSession("web", "", "")
 	var token engine.Token
 	for _, nonce := range []string{"first", "second"} {
-		token = s.acquire(session, "/job", engine.Exclusive)
-		owner := engine.OwnerID(s.lastSequence)
-		s.apply(
+		token = tr.acquire(session, "/job", engine.Exclusive)
+		owner := engine.OwnerID(tr.lastSequence)
+		tr.apply(
 			&engine.StartRun{Principal: "web", Path: "/job", ID: "v1", Token: token, NonceHash: nonce, Host: "web-1", Retry: true},
-			&engine.Release{Request: s.nextRequest(session), Owner: owner, Path: "/job", Token: token},
+			&engine.Release{Request: tr.nextRequest(session), Owner: owner, Path: "/job", Token: token},
 		)
 	}
-	s.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}),
+	tr.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}),
 		&engine.DeleteRun{Principal: "alice", Path: "/job", ID: "v1", Token: token})
 }
 

@@ -176,4 +176,4 @@ type SearchResult struct {
 }
 
 // HasMore reports whether there may be older records.
-func (f *SearchResult) HasMore() bool { return f.NextPosition != Position{} }
+func (r *SearchResult) HasMore() bool { return r.NextPosition != Position{} }

@@ -172,10 +172,10 @@ type errorTrackingReader struct {
 	err error
 }
 
-func (f *errorTrackingReader) Read(p []byte) (int, error) {
-	n, err := f.Reader.Read(p)
+func (r *errorTrackingReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
-		f.err = err
+		r.err = err
 	}
 	return n, err
 }
@@ -187,8 +187,8 @@ type checksumReader struct {
 }
 
 // Read implements io.Reader.
-func (s *checksumReader) Read(p []byte) (int, error) {
-	ahead, err := s.source.Peek(min(len(p), maxHeaderLineBytes-sha256.Size) + sha256.Size)
+func (r *checksumReader) Read(p []byte) (int, error) {
+	ahead, err := r.source.Peek(min(len(p), maxHeaderLineBytes-sha256.Size) + sha256.Size)
 	if len(ahead) <= sha256.Size {
 		if err == nil || len(p) == 0 {
 			return 0, nil
@@ -196,36 +196,36 @@ func (s *checksumReader) Read(p []byte) (int, error) {
 		return 0, err // io.EOF, or the reader's own error
 	}
 	n := copy(p, ahead[:len(ahead)-sha256.Size])
-	s.hasher.Write(p[:n])
-	_, err = s.source.Discard(n)
+	r.hasher.Write(p[:n])
+	_, err = r.source.Discard(n)
 	return n, err
 }
 
-func (s *checksumReader) checksumMatches() bool {
-	rest, _ := s.source.Peek(sha256.Size + 1)
-	return bytes.Equal(rest, s.hasher.Sum(nil))
+func (r *checksumReader) checksumMatches() bool {
+	rest, _ := r.source.Peek(sha256.Size + 1)
+	return bytes.Equal(rest, r.hasher.Sum(nil))
 }
 
-func (s *checksumReader) readLine() (string, error) {
-	ahead, _ := s.source.Peek(maxHeaderLineBytes)
+func (r *checksumReader) readLine() (string, error) {
+	ahead, _ := r.source.Peek(maxHeaderLineBytes)
 	end := bytes.IndexByte(ahead, '\n')
 	if end < 0 {
 		return "", errors.New("header is truncated")
 	}
-	s.hasher.Write(ahead[:end+1])
+	r.hasher.Write(ahead[:end+1])
 	text := string(ahead[:end])
-	_, err := s.source.Discard(end + 1)
+	_, err := r.source.Discard(end + 1)
 	return text, err
 }
 
-func (s *checksumReader) readHeader() (h Header, err error) {
-	if start, _ := s.source.Peek(len(fileMagic)); string(start) != fileMagic {
+func (r *checksumReader) readHeader() (h Header, err error) {
+	if start, _ := r.source.Peek(len(fileMagic)); string(start) != fileMagic {
 		if len(start) > 0 && strings.HasPrefix(fileMagic, string(start)) {
 			return h, errors.New("first line is truncated")
 		}
 		return h, ErrNotBackup
 	}
-	first, err := s.readLine()
+	first, err := r.readLine()
 	if err != nil {
 		return h, err
 	}
@@ -233,7 +233,7 @@ func (s *checksumReader) readHeader() (h Header, err error) {
 	if err != nil {
 		return h, fmt.Errorf("invalid format version: %w", err)
 	}
-	text, err := s.readLine()
+	text, err := r.readLine()
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &h)
 	}

@@ -34,17 +34,17 @@ func loadInjectedError(injected *atomic.Pointer[error]) error {
 	return nil
 }
 
-func (v *faultyFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
-	if err := loadInjectedError(&v.createErr); err != nil {
+func (ff *faultyFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
+	if err := loadInjectedError(&ff.createErr); err != nil {
 		return nil, err
 	}
-	f, err := v.VFS.Create(dir, name, size)
-	return &faultyFile{f, v}, err
+	f, err := ff.VFS.Create(dir, name, size)
+	return &faultyFile{f, ff}, err
 }
 
-func (v *faultyFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
-	f, err := v.VFS.OpenWriter(dir, name)
-	return &faultyFile{f, v}, err
+func (ff *faultyFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
+	f, err := ff.VFS.OpenWriter(dir, name)
+	return &faultyFile{f, ff}, err
 }
 
 type faultyFile struct {

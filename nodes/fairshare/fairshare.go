@@ -71,10 +71,10 @@ var resourceInfo = [numResources]struct {
 }
 
 // String returns the name of the resource.
-func (k Resource) String() string { return resourceInfo[k].displayName }
+func (r Resource) String() string { return resourceInfo[r].displayName }
 
 // MetricLabel returns the name of the resource in metrics.
-func (k Resource) MetricLabel() string { return resourceInfo[k].capacityLimit.Name }
+func (r Resource) MetricLabel() string { return resourceInfo[r].capacityLimit.Name }
 
 // AllResources returns all resources.
 func AllResources() []Resource {

@@ -50,8 +50,8 @@ type principalLimiters struct {
 	cpuTimeEstimate atomic.Int64
 }
 
-func (s *principalLimiters) isOverdrawn() bool {
-	return s.requestBytes.IsOverdrawn() || s.overheadBytes.IsOverdrawn() || s.measuredCPUTime.IsOverdrawn()
+func (l *principalLimiters) isOverdrawn() bool {
+	return l.requestBytes.IsOverdrawn() || l.overheadBytes.IsOverdrawn() || l.measuredCPUTime.IsOverdrawn()
 }
 
 // limitersForLocked returns a principal's token buckets, creating them if necessary. t.mu must be held.

@@ -24,62 +24,62 @@ type waitQueue struct {
 func NewFairSemaphore(n int) *FairSemaphore { return &FairSemaphore{freeSlots: n} }
 
 // Acquire waits for a slot. The caller must call Release.
-func (t *FairSemaphore) Acquire(principal string) {
-	t.mu.Lock()
-	if t.freeSlots > 0 {
-		t.freeSlots--
-		t.mu.Unlock()
+func (s *FairSemaphore) Acquire(principal string) {
+	s.mu.Lock()
+	if s.freeSlots > 0 {
+		s.freeSlots--
+		s.mu.Unlock()
 		return
 	}
 	ready := make(chan struct{})
-	t.enqueueWaiter(principal, ready)
-	t.mu.Unlock()
+	s.enqueueWaiter(principal, ready)
+	s.mu.Unlock()
 	<-ready
 }
 
-func (t *FairSemaphore) enqueueWaiter(principal string, ready chan struct{}) {
-	for i := range t.waitQueues {
-		if t.waitQueues[i].principal == principal {
-			t.waitQueues[i].waiters = append(t.waitQueues[i].waiters, ready)
+func (s *FairSemaphore) enqueueWaiter(principal string, ready chan struct{}) {
+	for i := range s.waitQueues {
+		if s.waitQueues[i].principal == principal {
+			s.waitQueues[i].waiters = append(s.waitQueues[i].waiters, ready)
 			return
 		}
 	}
-	t.waitQueues = append(t.waitQueues, waitQueue{principal, []chan struct{}{ready}})
+	s.waitQueues = append(s.waitQueues, waitQueue{principal, []chan struct{}{ready}})
 }
 
 // Release frees a slot, or passes it to the next waiter.
-func (t *FairSemaphore) Release() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.handOffSlot()
+func (s *FairSemaphore) Release() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.handOffSlot()
 }
 
 // Yield gives every other waiting principal a turn and then reacquires a slot. The caller stays ahead of waiters
 // with the same principal, so a principal never has more work in progress than there are slots.
-func (t *FairSemaphore) Yield(principal string) {
+func (s *FairSemaphore) Yield(principal string) {
 	ready := make(chan struct{})
 	own := waitQueue{principal, []chan struct{}{ready}}
-	t.mu.Lock()
-	if i := slices.IndexFunc(t.waitQueues, func(q waitQueue) bool { return q.principal == principal }); i >= 0 {
-		own.waiters = append(own.waiters, t.waitQueues[i].waiters...)
-		t.waitQueues = slices.Delete(t.waitQueues, i, i+1)
+	s.mu.Lock()
+	if i := slices.IndexFunc(s.waitQueues, func(q waitQueue) bool { return q.principal == principal }); i >= 0 {
+		own.waiters = append(own.waiters, s.waitQueues[i].waiters...)
+		s.waitQueues = slices.Delete(s.waitQueues, i, i+1)
 	}
-	t.waitQueues = append(t.waitQueues, own)
-	t.handOffSlot()
-	t.mu.Unlock()
+	s.waitQueues = append(s.waitQueues, own)
+	s.handOffSlot()
+	s.mu.Unlock()
 	<-ready
 }
 
-func (t *FairSemaphore) handOffSlot() {
-	if len(t.waitQueues) == 0 {
-		t.freeSlots++
+func (s *FairSemaphore) handOffSlot() {
+	if len(s.waitQueues) == 0 {
+		s.freeSlots++
 		return
 	}
-	next := t.waitQueues[0]
-	t.waitQueues = t.waitQueues[1:]
+	next := s.waitQueues[0]
+	s.waitQueues = s.waitQueues[1:]
 	close(next.waiters[0])
 	next.waiters = next.waiters[1:]
 	if len(next.waiters) > 0 {
-		t.waitQueues = append(t.waitQueues, next)
+		s.waitQueues = append(s.waitQueues, next)
 	}
 }

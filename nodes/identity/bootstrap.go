@@ -24,25 +24,25 @@ import (
 // InitCluster starts creating a cluster. probed holds the handshakes that the other configured
 // members have sent since the operator's request. It returns nil once the charter is persisted.
 // Otherwise nothing has changed, and the code is CODE_NO_LEADER if a retry may succeed.
-func (k *Manager) InitCluster(probed map[string]*lockstepv1.PeerHandshake) *lockstepv1.Problem {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.belongsToCluster() {
-		return clusterExistsProblem(k.cfg.Cluster, k.cfg.Node)
+func (ma *Manager) InitCluster(probed map[string]*lockstepv1.PeerHandshake) *lockstepv1.Problem {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	if ma.belongsToCluster() {
+		return clusterExistsProblem(ma.cfg.Cluster, ma.cfg.Node)
 	}
-	if len(k.cfg.Members) == 0 {
-		return notJoinedProblem("%s has no member list: set the members option on every node of the new cluster", k.cfg.Node)
+	if len(ma.cfg.Members) == 0 {
+		return notJoinedProblem("%s has no member list: set the members option on every node of the new cluster", ma.cfg.Node)
 	}
-	maps.Copy(k.lastHandshakes, probed)
-	if node := k.findPeerWithData(); node != "" {
-		return clusterExistsProblem(k.cfg.Cluster, node)
+	maps.Copy(ma.lastHandshakes, probed)
+	if node := ma.findPeerWithData(); node != "" {
+		return clusterExistsProblem(ma.cfg.Cluster, node)
 	}
-	charter, reason := k.buildInitialMembers(probed)
+	charter, reason := ma.buildInitialMembers(probed)
 	if reason != nil {
 		return reason
 	}
-	reason = k.persistInitialMembers(charter)
-	k.setJoinWaitReason(reason)
+	reason = ma.persistInitialMembers(charter)
+	ma.setJoinWaitReason(reason)
 	if reason.GetCode() == codeTransient { // the other members have yet to agree
 		return nil
 	}
@@ -51,82 +51,82 @@ func (k *Manager) InitCluster(probed map[string]*lockstepv1.PeerHandshake) *lock
 
 // continueBootstrap continues a cluster creation that an operator has started on any member. It returns what the
 // node is waiting for, or nil once the cluster exists. k.mu must be held.
-func (k *Manager) continueBootstrap() *lockstepv1.Problem {
-	if len(k.cfg.Members) == 0 {
+func (ma *Manager) continueBootstrap() *lockstepv1.Problem {
+	if len(ma.cfg.Members) == 0 {
 		return transientProblem("%s has an empty disk and no member list, and is waiting to be added to cluster %q (`lockstep members add %s ADDRESS`)",
-			k.cfg.Node, k.cfg.Cluster, k.cfg.Node)
+			ma.cfg.Node, ma.cfg.Cluster, ma.cfg.Node)
 	}
-	if k.diskIdentity.DisabledReason != "" {
-		return k.diskIdentity.diskDisabledProblem()
+	if ma.diskIdentity.DisabledReason != "" {
+		return ma.diskIdentity.diskDisabledProblem()
 	}
-	if node := k.findPeerWithData(); node != "" {
-		if k.isInitStarted() {
-			return k.abandonBootstrap(node)
+	if node := ma.findPeerWithData(); node != "" {
+		if ma.isInitStarted() {
+			return ma.abandonBootstrap(node)
 		}
-		return cmp.Or(k.checkCanJoinVia(node, k.lastHandshakes[node]),
-			transientProblem("%s will join cluster %q once it reconnects to %s", k.cfg.Node, k.cfg.Cluster, node))
+		return cmp.Or(ma.checkCanJoinVia(node, ma.lastHandshakes[node]),
+			transientProblem("%s will join cluster %q once it reconnects to %s", ma.cfg.Node, ma.cfg.Cluster, node))
 	}
-	if !k.isInitStarted() {
-		return awaitingInitProblem(k.cfg.Node, k.cfg.Cluster)
+	if !ma.isInitStarted() {
+		return awaitingInitProblem(ma.cfg.Node, ma.cfg.Cluster)
 	}
-	charter, reason := k.buildInitialMembers(k.lastHandshakes)
+	charter, reason := ma.buildInitialMembers(ma.lastHandshakes)
 	if reason != nil {
 		return reason
 	}
-	return k.persistInitialMembers(charter)
+	return ma.persistInitialMembers(charter)
 }
 
 // abandonBootstrap permanently disables the disk, because node has shown that the cluster already exists.
 // Creation would otherwise resume after a restart at which that node is unreachable.
-func (k *Manager) abandonBootstrap(node string) *lockstepv1.Problem {
-	k.diskIdentity.DisabledReason = fmt.Sprintf("%s has abandoned `lockstep init`, because cluster %q already exists on %s: "+
+func (ma *Manager) abandonBootstrap(node string) *lockstepv1.Problem {
+	ma.diskIdentity.DisabledReason = fmt.Sprintf("%s has abandoned `lockstep init`, because cluster %q already exists on %s: "+
 		"its data directory has no data, so stop the node and delete that directory; then see `lockstep status`",
-		k.cfg.Node, k.cfg.Cluster, node)
-	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
-	return k.diskIdentity.diskDisabledProblem()
+		ma.cfg.Node, ma.cfg.Cluster, node)
+	saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
+	return ma.diskIdentity.diskDisabledProblem()
 }
 
 // isInitStarted reports whether this node or another configured member has persisted a charter, and is
 // waiting for the rest to agree.
-func (k *Manager) isInitStarted() bool {
-	for node := range k.cfg.Members {
-		if node != k.cfg.Node && k.lastHandshakes[node].GetBootstrapping() {
+func (ma *Manager) isInitStarted() bool {
+	for node := range ma.cfg.Members {
+		if node != ma.cfg.Node && ma.lastHandshakes[node].GetBootstrapping() {
 			return true
 		}
 	}
-	return k.isBootstrapping()
+	return ma.isBootstrapping()
 }
 
 // buildInitialMembers returns the configured members with the disk IDs from their handshakes.
-func (k *Manager) buildInitialMembers(handshakes map[string]*lockstepv1.PeerHandshake) ([]initialMember, *lockstepv1.Problem) {
-	charter := sortedMembers(k.cfg.Members)
+func (ma *Manager) buildInitialMembers(handshakes map[string]*lockstepv1.PeerHandshake) ([]initialMember, *lockstepv1.Problem) {
+	charter := sortedMembers(ma.cfg.Members)
 	var missing []string
 	for i, m := range charter {
 		switch hs := handshakes[m.Node]; {
-		case m.Node == k.cfg.Node:
-			charter[i].DiskID = k.diskIdentity.DiskID
+		case m.Node == ma.cfg.Node:
+			charter[i].DiskID = ma.diskIdentity.DiskID
 		case hs == nil:
 			missing = append(missing, m.Node+" at "+m.Address)
 		case !sameNodesAndAddresses(hs.GetMembers(), charter):
 			return nil, notJoinedProblem("%s and %s do not agree on the members of the new cluster %q: %s has %s, %s has %s; use the same list on all nodes",
-				k.cfg.Node, m.Node, k.cfg.Cluster, k.cfg.Node, formatMembers(k.membersLocked()), m.Node, formatMembers(hs.GetMembers()))
+				ma.cfg.Node, m.Node, ma.cfg.Cluster, ma.cfg.Node, formatMembers(ma.membersLocked()), m.Node, formatMembers(hs.GetMembers()))
 		default:
 			charter[i].DiskID = hs.GetDiskId()
 		}
 	}
 	if len(missing) > 0 {
 		return nil, transientProblem("%s cannot reach %s to form the new cluster %q; all members must be running and able to reach each other",
-			k.cfg.Node, strings.Join(missing, " or "), k.cfg.Cluster)
+			ma.cfg.Node, strings.Join(missing, " or "), ma.cfg.Cluster)
 	}
 	return charter, nil
 }
 
 // findPeerWithData returns a node that has data from another cluster with the same name, or "". That node
 // does not have to be in our member list, because its cluster may still list us as a member.
-func (k *Manager) findPeerWithData() string {
-	for _, node := range slices.Sorted(maps.Keys(k.lastHandshakes)) {
-		hs := k.lastHandshakes[node]
-		if id := hs.GetClusterId(); id != "" && id != k.diskIdentity.ClusterID && !hs.GetBootstrapping() {
+func (ma *Manager) findPeerWithData() string {
+	for _, node := range slices.Sorted(maps.Keys(ma.lastHandshakes)) {
+		hs := ma.lastHandshakes[node]
+		if id := hs.GetClusterId(); id != "" && id != ma.diskIdentity.ClusterID && !hs.GetBootstrapping() {
 			return node
 		}
 	}
@@ -135,13 +135,13 @@ func (k *Manager) findPeerWithData() string {
 
 // persistInitialMembers persists the charter, which lists the new cluster's members and disk IDs. Once all other
 // members have persisted the same charter, it writes the initial Raft configuration.
-func (k *Manager) persistInitialMembers(charter []initialMember) *lockstepv1.Problem {
-	id := deriveClusterID(k.cfg.Cluster, k.cfg.Epoch, charter)
+func (ma *Manager) persistInitialMembers(charter []initialMember) *lockstepv1.Problem {
+	id := deriveClusterID(ma.cfg.Cluster, ma.cfg.Epoch, charter)
 	var undecided []string
 	for _, m := range charter {
-		theirs := k.lastHandshakes[m.Node].GetClusterId()
-		if m.Node == k.cfg.Node {
-			theirs = k.diskIdentity.ClusterID
+		theirs := ma.lastHandshakes[m.Node].GetClusterId()
+		if m.Node == ma.cfg.Node {
+			theirs = ma.diskIdentity.ClusterID
 		}
 		switch theirs {
 		case "":
@@ -151,19 +151,19 @@ func (k *Manager) persistInitialMembers(charter []initialMember) *lockstepv1.Pro
 			return notJoinedProblem("the new cluster %q cannot be formed: "+
 				"a member's disk was wiped or replaced after %s started bootstrapping; "+
 				"if no member has a cluster ID in `lockstep status`, restart %s with empty data directories and run `lockstep init`",
-				k.cfg.Cluster, m.Node, formatMemberNames(k.membersLocked()))
+				ma.cfg.Cluster, m.Node, formatMemberNames(ma.membersLocked()))
 		}
 	}
-	if k.diskIdentity.ClusterID == "" {
-		k.diskIdentity.ClusterID, k.diskIdentity.InitialMembers = id, charter
-		saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
-		k.deps.OnIdentityChange() // the other members are waiting for this
-		undecided = slices.DeleteFunc(undecided, func(node string) bool { return node == k.cfg.Node })
+	if ma.diskIdentity.ClusterID == "" {
+		ma.diskIdentity.ClusterID, ma.diskIdentity.InitialMembers = id, charter
+		saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
+		ma.deps.OnIdentityChange() // the other members are waiting for this
+		undecided = slices.DeleteFunc(undecided, func(node string) bool { return node == ma.cfg.Node })
 	}
 	if len(undecided) > 0 {
-		return transientProblem("%s is forming the new cluster %q and waiting for %s to agree", k.cfg.Node, k.cfg.Cluster, strings.Join(undecided, ", "))
+		return transientProblem("%s is forming the new cluster %q and waiting for %s to agree", ma.cfg.Node, ma.cfg.Cluster, strings.Join(undecided, ", "))
 	}
-	return k.bootstrapRaft()
+	return ma.bootstrapRaft()
 }
 
 func sameNodesAndAddresses(theirs []*lockstepv1.HandshakeMember, mine []initialMember) bool {

@@ -9,12 +9,12 @@ import (
 )
 
 // initClusterWith asks p to create the cluster while the given nodes are reachable.
-func (p *testNode) initClusterWith(reachable ...*testNode) *lockstepv1.Problem {
+func (n *testNode) initClusterWith(reachable ...*testNode) *lockstepv1.Problem {
 	probed := make(map[string]*lockstepv1.PeerHandshake)
 	for _, other := range reachable {
-		probed[other.nodeID] = other.NewHandshake(p.nodeID)
+		probed[other.nodeID] = other.NewHandshake(n.nodeID)
 	}
-	return p.InitCluster(probed)
+	return n.InitCluster(probed)
 }
 
 func TestInitDoesNotRelyOnEarlierHandshakes(t *testing.T) {

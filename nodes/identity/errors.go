@@ -46,9 +46,9 @@ func errorFromProblem(p *lockstepv1.Problem) error {
 }
 
 // diskDisabledError returns the ErrDiskDisabled for a disk that has been disabled.
-func (r diskIdentity) diskDisabledError() error {
-	if r.RolledBack {
-		return detailedError{ErrRolledBack, r.DisabledReason}
+func (i diskIdentity) diskDisabledError() error {
+	if i.RolledBack {
+		return detailedError{ErrRolledBack, i.DisabledReason}
 	}
-	return detailedError{ErrDiskDisabled, r.DisabledReason}
+	return detailedError{ErrDiskDisabled, i.DisabledReason}
 }

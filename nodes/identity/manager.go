@@ -158,90 +158,90 @@ func Open(cfg Config, deps Deps) (*Manager, error) {
 }
 
 // belongsToCluster reports whether the disk belongs to a cluster that has been formed. k.mu must be held.
-func (k *Manager) belongsToCluster() bool {
-	return k.diskIdentity.ClusterID != "" && !k.isBootstrapping()
+func (ma *Manager) belongsToCluster() bool {
+	return ma.diskIdentity.ClusterID != "" && !ma.isBootstrapping()
 }
 
 // isBootstrapping reports whether bootstrap is in progress, meaning that the initial member list has been
 // stored but the Raft log is still empty. k.mu must be held.
-func (k *Manager) isBootstrapping() bool {
-	return len(k.diskIdentity.InitialMembers) > 0 && k.deps.Raft.LastIndex() == 0
+func (ma *Manager) isBootstrapping() bool {
+	return len(ma.diskIdentity.InitialMembers) > 0 && ma.deps.Raft.LastIndex() == 0
 }
 
 // ClusterID returns the disk's cluster ID, or "" if it has not joined a cluster yet.
-func (k *Manager) ClusterID() string {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if !k.belongsToCluster() {
+func (ma *Manager) ClusterID() string {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	if !ma.belongsToCluster() {
 		return ""
 	}
-	return k.diskIdentity.ClusterID
+	return ma.diskIdentity.ClusterID
 }
 
 // Members returns the cluster members, or the configured initial members before bootstrap.
-func (k *Manager) Members() []*lockstepv1.HandshakeMember {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.membersLocked()
+func (ma *Manager) Members() []*lockstepv1.HandshakeMember {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	return ma.membersLocked()
 }
 
 // DiskID returns the disk ID from a node's last accepted handshake, or "". Later rejections do not
 // clear it, because the accepted connection may still be in use. The result may be stale.
-func (k *Manager) DiskID(node string) string {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if node == k.cfg.Node {
-		return k.diskIdentity.DiskID
+func (ma *Manager) DiskID(node string) string {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	if node == ma.cfg.Node {
+		return ma.diskIdentity.DiskID
 	}
-	return k.peerDisks[node].DiskID
+	return ma.peerDisks[node].DiskID
 }
 
 // NewHandshake returns this node's handshake to another node.
-func (k *Manager) NewHandshake(node string) *lockstepv1.PeerHandshake {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.diskIdentity.NoPeerContact && node != k.cfg.Node { // probing its own address is not contact with a peer
-		k.diskIdentity.NoPeerContact = false
-		saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
+func (ma *Manager) NewHandshake(node string) *lockstepv1.PeerHandshake {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	if ma.diskIdentity.NoPeerContact && node != ma.cfg.Node { // probing its own address is not contact with a peer
+		ma.diskIdentity.NoPeerContact = false
+		saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
 	}
 	hs := &lockstepv1.PeerHandshake{
-		DiskId: k.diskIdentity.DiskID, ClusterId: k.diskIdentity.ClusterID, Bootstrapping: k.isBootstrapping(),
-		StartCount: k.diskIdentity.StartCount, ProcessId: k.processID,
-		Term:    k.deps.Raft.Term(),
-		Members: k.membersLocked(), LastTerm: k.deps.Raft.LastTerm(), LastIndex: k.deps.Raft.LastIndex(),
-		ReceiverDiskState: k.peerDisks[node].toProto(), RecoveryStage: k.recoveryStage(), Epoch: k.restoredEpoch(), QuorumUncertain: !k.hasLeaderAndStableConfig(),
+		DiskId: ma.diskIdentity.DiskID, ClusterId: ma.diskIdentity.ClusterID, Bootstrapping: ma.isBootstrapping(),
+		StartCount: ma.diskIdentity.StartCount, ProcessId: ma.processID,
+		Term:    ma.deps.Raft.Term(),
+		Members: ma.membersLocked(), LastTerm: ma.deps.Raft.LastTerm(), LastIndex: ma.deps.Raft.LastIndex(),
+		ReceiverDiskState: ma.peerDisks[node].toProto(), RecoveryStage: ma.recoveryStage(), Epoch: ma.restoredEpoch(), QuorumUncertain: !ma.hasLeaderAndStableConfig(),
 	}
-	if k.diskIdentity.OldAddress != "" {
-		hs.OldAddress, hs.NewAddress = k.diskIdentity.OldAddress, k.cfg.Address
+	if ma.diskIdentity.OldAddress != "" {
+		hs.OldAddress, hs.NewAddress = ma.diskIdentity.OldAddress, ma.cfg.Address
 	}
 	return hs
 }
 
 // RecordMisdirectedHandshake records a handshake that was intended for a different node.
-func (k *Manager) RecordMisdirectedHandshake(node string, hs *lockstepv1.PeerHandshake) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if !k.belongsToCluster() {
-		k.lastHandshakes[node] = hs
-		k.setJoinWaitReason(k.continueBootstrap())
+func (ma *Manager) RecordMisdirectedHandshake(node string, hs *lockstepv1.PeerHandshake) {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	if !ma.belongsToCluster() {
+		ma.lastHandshakes[node] = hs
+		ma.setJoinWaitReason(ma.continueBootstrap())
 	}
 }
 
 // RecordRejectionByPeer records that another node rejected this one without a handshake.
-func (k *Manager) RecordRejectionByPeer(reason *lockstepv1.Problem) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.hasJoined {
-		k.reportedRemovalReason = errorFromProblem(reason)
+func (ma *Manager) RecordRejectionByPeer(reason *lockstepv1.Problem) {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	if ma.hasJoined {
+		ma.reportedRemovalReason = errorFromProblem(reason)
 		return
 	}
-	k.setJoinWaitReason(reason)
+	ma.setJoinWaitReason(reason)
 }
 
 // localLogInfo returns the part of this node's handshake that describes its log and its members.
-func (k *Manager) localLogInfo() *lockstepv1.PeerHandshake {
+func (ma *Manager) localLogInfo() *lockstepv1.PeerHandshake {
 	return &lockstepv1.PeerHandshake{
-		Members: toHandshakeMembers(k.deps.Raft.Members()), LastTerm: k.deps.Raft.LastTerm(), LastIndex: k.deps.Raft.LastIndex(),
+		Members: toHandshakeMembers(ma.deps.Raft.Members()), LastTerm: ma.deps.Raft.LastTerm(), LastIndex: ma.deps.Raft.LastIndex(),
 	}
 }
 
@@ -252,43 +252,43 @@ func compareLogs(a, b *lockstepv1.PeerHandshake) int {
 
 // tryRejoin marks a restarted node as ready once enough members have responded. Until then, it returns
 // a problem that lists the missing members. k.mu must be held.
-func (k *Manager) tryRejoin() *lockstepv1.Problem {
-	if k.diskIdentity.DisabledReason != "" {
-		return k.diskIdentity.diskDisabledProblem()
+func (ma *Manager) tryRejoin() *lockstepv1.Problem {
+	if ma.diskIdentity.DisabledReason != "" {
+		return ma.diskIdentity.diskDisabledProblem()
 	}
-	accepted := k.acceptedHandshakes()
-	if !k.confirmAddress(accepted) {
-		return k.unconfirmedAddressProblem()
+	accepted := ma.acceptedHandshakes()
+	if !ma.confirmAddress(accepted) {
+		return ma.unconfirmedAddressProblem()
 	}
-	unresponsive, enough := k.unresponsiveVoters(k.knownMembers(), accepted)
+	unresponsive, enough := ma.unresponsiveVoters(ma.knownMembers(), accepted)
 	// A peer may have a newer configuration. Require a majority in both its configuration and ours, so
 	// that a peer cannot shorten the wait by reporting fewer voters.
-	others, enoughInNewest := k.unresponsiveVoters(k.newestLogHandshake(accepted).GetMembers(), accepted)
+	others, enoughInNewest := ma.unresponsiveVoters(ma.newestLogHandshake(accepted).GetMembers(), accepted)
 	unresponsive = append(unresponsive, others...)
-	if !enough || !enoughInNewest || len(unresponsive) > 0 && k.deps.Clock.Since(k.startedAt) < awaitAllVotersTimeout {
+	if !enough || !enoughInNewest || len(unresponsive) > 0 && ma.deps.Clock.Since(ma.startedAt) < awaitAllVotersTimeout {
 		slices.Sort(unresponsive)
 		return transientProblem("%s has restarted and is waiting for other members to respond: %s",
-			k.cfg.Node, strings.Join(slices.Compact(unresponsive), ", "))
+			ma.cfg.Node, strings.Join(slices.Compact(unresponsive), ", "))
 	}
 	for _, node := range slices.Sorted(maps.Keys(accepted)) {
-		k.haltIfRolledBack(node, accepted[node].GetReceiverDiskState())
-		if k.diskIdentity.DisabledReason != "" {
-			return k.diskIdentity.diskDisabledProblem()
+		ma.haltIfRolledBack(node, accepted[node].GetReceiverDiskState())
+		if ma.diskIdentity.DisabledReason != "" {
+			return ma.diskIdentity.diskDisabledProblem()
 		}
 	}
-	k.abstainFromSeenTerms(accepted)
-	k.hasJoined, k.joinWaitReason = true, nil
-	k.deps.Logger.Info("joined cluster", "cluster", k.cfg.Cluster, "cluster_id", k.diskIdentity.ClusterID, "start", k.diskIdentity.StartCount)
-	k.deps.OnIdentityChange()
+	ma.abstainFromSeenTerms(accepted)
+	ma.hasJoined, ma.joinWaitReason = true, nil
+	ma.deps.Logger.Info("joined cluster", "cluster", ma.cfg.Cluster, "cluster_id", ma.diskIdentity.ClusterID, "start", ma.diskIdentity.StartCount)
+	ma.deps.OnIdentityChange()
 	return nil
 }
 
 // acceptedHandshakes returns the handshakes of the members that this process has accepted.
-func (k *Manager) acceptedHandshakes() map[string]*lockstepv1.PeerHandshake {
-	members, accepted := k.knownMembers(), make(map[string]*lockstepv1.PeerHandshake)
-	for node, isAccepted := range k.acceptedPeers {
+func (ma *Manager) acceptedHandshakes() map[string]*lockstepv1.PeerHandshake {
+	members, accepted := ma.knownMembers(), make(map[string]*lockstepv1.PeerHandshake)
+	for node, isAccepted := range ma.acceptedPeers {
 		if isAccepted && findMember(members, node) != nil {
-			accepted[node] = k.lastHandshakes[node]
+			accepted[node] = ma.lastHandshakes[node]
 		}
 	}
 	return accepted
@@ -296,33 +296,33 @@ func (k *Manager) acceptedHandshakes() map[string]*lockstepv1.PeerHandshake {
 
 // Tick runs any bootstrap, rejoin or halt steps that were waiting for a timeout. It should be
 // called several times a second.
-func (k *Manager) Tick() {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.recordIfMultipleVoters()
-	k.finishAddressChange()
+func (ma *Manager) Tick() {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	ma.recordIfMultipleVoters()
+	ma.finishAddressChange()
 	switch { // the reason for waiting is already recorded, so the results are ignored
-	case k.hasJoined:
-	case !k.staleDiskHaltAt.IsZero() && !k.deps.Clock.Now().Before(k.staleDiskHaltAt):
-		k.deps.Halt(k.diskIdentity.diskDisabledError())
-	case k.belongsToCluster():
-		k.tryRejoin()
+	case ma.hasJoined:
+	case !ma.staleDiskHaltAt.IsZero() && !ma.deps.Clock.Now().Before(ma.staleDiskHaltAt):
+		ma.deps.Halt(ma.diskIdentity.diskDisabledError())
+	case ma.belongsToCluster():
+		ma.tryRejoin()
 	default:
-		k.continueBootstrap()
+		ma.continueBootstrap()
 	}
 }
 
 // HasJoined reports whether the node has finished bootstrapping or rejoining its cluster.
-func (k *Manager) HasJoined() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.hasJoined
+func (ma *Manager) HasJoined() bool {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	return ma.hasJoined
 }
 
 // newestLogHandshake compares this node's handshake with the accepted handshakes from its peers, and returns
 // the one with the most up-to-date log.
-func (k *Manager) newestLogHandshake(accepted map[string]*lockstepv1.PeerHandshake) *lockstepv1.PeerHandshake {
-	newest := k.localLogInfo()
+func (ma *Manager) newestLogHandshake(accepted map[string]*lockstepv1.PeerHandshake) *lockstepv1.PeerHandshake {
+	newest := ma.localLogInfo()
 	for _, hs := range accepted {
 		if compareLogs(hs, newest) > 0 {
 			newest = hs
@@ -333,7 +333,7 @@ func (k *Manager) newestLogHandshake(accepted map[string]*lockstepv1.PeerHandsha
 
 // unresponsiveVoters returns the voters that have not sent a handshake yet. It also reports whether the
 // remaining voters form a majority.
-func (k *Manager) unresponsiveVoters(
+func (ma *Manager) unresponsiveVoters(
 	members []*lockstepv1.HandshakeMember, accepted map[string]*lockstepv1.PeerHandshake,
 ) (unresponsive []string, hasQuorum bool) {
 	voters := 0
@@ -342,7 +342,7 @@ func (k *Manager) unresponsiveVoters(
 			continue
 		}
 		voters++
-		if m.GetNode() != k.cfg.Node && accepted[m.GetNode()] == nil {
+		if m.GetNode() != ma.cfg.Node && accepted[m.GetNode()] == nil {
 			unresponsive = append(unresponsive, m.GetNode())
 		}
 	}
@@ -351,62 +351,62 @@ func (k *Manager) unresponsiveVoters(
 
 // abstainFromSeenTerms prevents this node from voting in any term that its peers have seen, in case its disk has
 // lost an earlier vote.
-func (k *Manager) abstainFromSeenTerms(accepted map[string]*lockstepv1.PeerHandshake) {
+func (ma *Manager) abstainFromSeenTerms(accepted map[string]*lockstepv1.PeerHandshake) {
 	var past raftwire.VoteRestrictions
 	for _, hs := range accepted {
-		if hs.GetTerm() <= k.deps.Raft.Term()+raftwire.MaxTermsAhead {
+		if hs.GetTerm() <= ma.deps.Raft.Term()+raftwire.MaxTermsAhead {
 			past = past.WithPeerState(hs.GetTerm(), hs.GetLastTerm(), hs.GetLastIndex())
 		}
 	}
-	k.deps.Raft.AbstainFromVoting(past, awaitAllVotersTimeout)
+	ma.deps.Raft.AbstainFromVoting(past, awaitAllVotersTimeout)
 }
 
 // setJoinWaitReason records why the node has not joined, and logs the reason if it is new.
-func (k *Manager) setJoinWaitReason(reason *lockstepv1.Problem) {
+func (ma *Manager) setJoinWaitReason(reason *lockstepv1.Problem) {
 	if reason == nil {
 		return
 	}
-	k.joinWaitReason = errorFromProblem(reason)
-	if !k.shouldLog(reason.GetDetail()) {
+	ma.joinWaitReason = errorFromProblem(reason)
+	if !ma.shouldLog(reason.GetDetail()) {
 		return
 	}
 	if reason.GetCode() == codeTransient {
-		k.deps.Logger.Info("waiting to join the cluster", "reason", reason.GetDetail())
+		ma.deps.Logger.Info("waiting to join the cluster", "reason", reason.GetDetail())
 		return
 	}
-	k.deps.Logger.Warn("cannot join the cluster", "reason", reason.GetDetail())
+	ma.deps.Logger.Warn("cannot join the cluster", "reason", reason.GetDetail())
 }
 
-func (k *Manager) logPeerRejection(node string, reason *lockstepv1.Problem) {
+func (ma *Manager) logPeerRejection(node string, reason *lockstepv1.Problem) {
 	switch {
-	case !k.shouldLog(reason.GetDetail()):
+	case !ma.shouldLog(reason.GetDetail()):
 	case reason.GetCode() == codeTransient:
-		k.deps.Logger.Info("peer cannot join yet", "peer", node, "reason", reason.GetDetail())
+		ma.deps.Logger.Info("peer cannot join yet", "peer", node, "reason", reason.GetDetail())
 	default:
-		k.deps.Logger.Warn("rejected peer", "peer", node, "reason", reason.GetDetail())
+		ma.deps.Logger.Warn("rejected peer", "peer", node, "reason", reason.GetDetail())
 	}
 }
 
 // shouldLog reports whether line should be logged now. It suppresses recent duplicates, because other
 // nodes retry every second.
-func (k *Manager) shouldLog(line string) bool {
-	now := k.deps.Clock.Now()
-	if now.Sub(k.logLinesClearedAt) >= logRepeatInterval {
-		k.logLinesClearedAt, k.recentLogLines = now, make(map[string]bool)
+func (ma *Manager) shouldLog(line string) bool {
+	now := ma.deps.Clock.Now()
+	if now.Sub(ma.logLinesClearedAt) >= logRepeatInterval {
+		ma.logLinesClearedAt, ma.recentLogLines = now, make(map[string]bool)
 	}
-	if k.recentLogLines[line] {
+	if ma.recentLogLines[line] {
 		return false
 	}
-	k.recentLogLines[line] = true
+	ma.recentLogLines[line] = true
 	return true
 }
 
-func (k *Manager) membersLocked() []*lockstepv1.HandshakeMember {
-	if servers := k.deps.Raft.Members(); len(servers) > 0 {
+func (ma *Manager) membersLocked() []*lockstepv1.HandshakeMember {
+	if servers := ma.deps.Raft.Members(); len(servers) > 0 {
 		return toHandshakeMembers(servers)
 	}
 	var all []*lockstepv1.HandshakeMember
-	for _, m := range sortedMembers(k.cfg.Members) {
+	for _, m := range sortedMembers(ma.cfg.Members) {
 		all = append(all, &lockstepv1.HandshakeMember{Node: m.Node, Address: m.Address, Voter: true})
 	}
 	return all
@@ -421,17 +421,17 @@ func toHandshakeMembers(servers []raftwire.Server) []*lockstepv1.HandshakeMember
 }
 
 // bootstrapRaft writes the initial Raft configuration, using the members in diskIdentity.InitialMembers.
-func (k *Manager) bootstrapRaft() *lockstepv1.Problem {
-	if k.diskIdentity.DisabledReason != "" {
-		return k.diskIdentity.diskDisabledProblem()
+func (ma *Manager) bootstrapRaft() *lockstepv1.Problem {
+	if ma.diskIdentity.DisabledReason != "" {
+		return ma.diskIdentity.diskDisabledProblem()
 	}
-	k.deps.OnCreateCluster()
-	if err := k.deps.Raft.Bootstrap(k.diskIdentity.initialServers()); err != nil && !errors.Is(err, raftwire.ErrAlreadyBootstrapped) {
-		return notJoinedProblem("%s failed to write the initial Raft configuration: %v", k.cfg.Node, err)
+	ma.deps.OnCreateCluster()
+	if err := ma.deps.Raft.Bootstrap(ma.diskIdentity.initialServers()); err != nil && !errors.Is(err, raftwire.ErrAlreadyBootstrapped) {
+		return notJoinedProblem("%s failed to write the initial Raft configuration: %v", ma.cfg.Node, err)
 	}
-	k.deps.Logger.Info("bootstrapped new cluster", "cluster", k.cfg.Cluster, "cluster_id", k.diskIdentity.ClusterID,
-		"members", len(k.diskIdentity.InitialMembers))
-	k.hasJoined, k.joinWaitReason = true, nil
-	k.deps.OnIdentityChange()
+	ma.deps.Logger.Info("bootstrapped new cluster", "cluster", ma.cfg.Cluster, "cluster_id", ma.diskIdentity.ClusterID,
+		"members", len(ma.diskIdentity.InitialMembers))
+	ma.hasJoined, ma.joinWaitReason = true, nil
+	ma.deps.OnIdentityChange()
 	return nil
 }

@@ -112,17 +112,17 @@ func exchangeHandshakes(a, b *testNode, others ...*testNode) (rejectedB, rejecte
 
 // receiveHandshake delivers a handshake and returns any rejection. The other nodes are available to
 // confirm the sender's member list.
-func (p *testNode) receiveHandshake(from string, hs *lockstepv1.PeerHandshake, others ...*testNode) *lockstepv1.Problem {
-	if addresses := p.MembershipWitnesses(from, hs); addresses != nil {
+func (n *testNode) receiveHandshake(from string, hs *lockstepv1.PeerHandshake, others ...*testNode) *lockstepv1.Problem {
+	if addresses := n.MembershipWitnesses(from, hs); addresses != nil {
 		responses := make(map[string]*lockstepv1.PeerHandshake)
 		for _, other := range others {
 			if addresses[other.nodeID] != "" {
-				responses[other.nodeID] = other.NewHandshake(p.nodeID)
+				responses[other.nodeID] = other.NewHandshake(n.nodeID)
 			}
 		}
-		p.ConfirmMembership(from, hs, responses)
+		n.ConfirmMembership(from, hs, responses)
 	}
-	return p.AdmitPeer(from, hs)
+	return n.AdmitPeer(from, hs)
 }
 
 // startCluster returns three nodes that have just formed a cluster.

@@ -26,14 +26,14 @@ type peerReportedConfig struct {
 
 // knownMembers returns the known members. While a membership change is uncommitted, it also includes the
 // previous members, whose votes may still be needed. k.mu must be held.
-func (k *Manager) knownMembers() []*lockstepv1.HandshakeMember {
-	own := k.localLogInfo()
-	if k.peerReportedConfig != nil && compareLogs(own, k.peerReportedConfig.oldestWitnessHandshake) < 0 {
-		return k.peerReportedConfig.members
+func (ma *Manager) knownMembers() []*lockstepv1.HandshakeMember {
+	own := ma.localLogInfo()
+	if ma.peerReportedConfig != nil && compareLogs(own, ma.peerReportedConfig.oldestWitnessHandshake) < 0 {
+		return ma.peerReportedConfig.members
 	}
-	k.peerReportedConfig = nil
+	ma.peerReportedConfig = nil
 	members := own.GetMembers()
-	for _, m := range toHandshakeMembers(k.deps.Raft.CommittedMembers()) {
+	for _, m := range toHandshakeMembers(ma.deps.Raft.CommittedMembers()) {
 		if findMember(members, m.GetNode()) == nil {
 			members = append(members, m)
 		}
@@ -42,55 +42,55 @@ func (k *Manager) knownMembers() []*lockstepv1.HandshakeMember {
 }
 
 // IsNonMember reports whether a node is known not to be a member of this node's cluster.
-func (k *Manager) IsNonMember(node string) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.belongsToCluster() && findMember(k.knownMembers(), node) == nil
+func (ma *Manager) IsNonMember(node string) bool {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	return ma.belongsToCluster() && findMember(ma.knownMembers(), node) == nil
 }
 
 // RemovalReason returns an error if this node is no longer a member.
-func (k *Manager) RemovalReason() error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.removalReasonLocked()
+func (ma *Manager) RemovalReason() error {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	return ma.removalReasonLocked()
 }
 
 // removalReasonLocked implements RemovalReason. k.mu must be held.
-func (k *Manager) removalReasonLocked() error {
-	if leader, _ := k.deps.Raft.Leader(); leader != "" {
+func (ma *Manager) removalReasonLocked() error {
+	if leader, _ := ma.deps.Raft.Leader(); leader != "" {
 		return nil
 	}
-	if members := k.knownMembers(); len(members) > 0 && findMember(members, k.cfg.Node) == nil {
-		return errorFromProblem(removedMemberProblem(k.cfg.Node, k.cfg.Cluster))
+	if members := ma.knownMembers(); len(members) > 0 && findMember(members, ma.cfg.Node) == nil {
+		return errorFromProblem(removedMemberProblem(ma.cfg.Node, ma.cfg.Cluster))
 	}
-	return k.reportedRemovalReason
+	return ma.reportedRemovalReason
 }
 
 // MayRelayRequests reports whether the leader can accept requests relayed by node. A relaying node is trusted to
 // report the client's principal, so it must be in the committed configuration.
-func (k *Manager) MayRelayRequests(node string) bool {
+func (ma *Manager) MayRelayRequests(node string) bool {
 	isNode := func(m raftwire.Server) bool { return m.Node == node }
-	return slices.ContainsFunc(k.deps.Raft.Members(), isNode) && slices.ContainsFunc(k.deps.Raft.CommittedMembers(), isNode)
+	return slices.ContainsFunc(ma.deps.Raft.Members(), isNode) && slices.ContainsFunc(ma.deps.Raft.CommittedMembers(), isNode)
 }
 
 // MembershipWitnesses returns the nodes and addresses to contact in order to verify a peer's member list. It
 // returns nil if no verification is needed.
-func (k *Manager) MembershipWitnesses(node string, hs *lockstepv1.PeerHandshake) map[string]string {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	members, known := hs.GetMembers(), k.knownMembers()
-	joins := k.diskIdentity.ClusterID == "" && hs.GetClusterId() != "" && !hs.GetBootstrapping()
+func (ma *Manager) MembershipWitnesses(node string, hs *lockstepv1.PeerHandshake) map[string]string {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	members, known := hs.GetMembers(), ma.knownMembers()
+	joins := ma.diskIdentity.ClusterID == "" && hs.GetClusterId() != "" && !hs.GetBootstrapping()
 	switch {
-	case !joins && (!k.belongsToCluster() || hs.GetClusterId() != k.diskIdentity.ClusterID),
-		compareLogs(hs, k.localLogInfo()) <= 0, findMember(members, node) == nil, !isDiskAllowedByMembers(members, k.cfg.Node, k.diskIdentity.DiskID),
-		sameMembers(members, known) && (k.peerReportedConfig == nil || k.peerReportedConfig.clusterID == hs.GetClusterId()),
+	case !joins && (!ma.belongsToCluster() || hs.GetClusterId() != ma.diskIdentity.ClusterID),
+		compareLogs(hs, ma.localLogInfo()) <= 0, findMember(members, node) == nil, !isDiskAllowedByMembers(members, ma.cfg.Node, ma.diskIdentity.DiskID),
+		sameMembers(members, known) && (ma.peerReportedConfig == nil || ma.peerReportedConfig.clusterID == hs.GetClusterId()),
 		// A node that has joined will receive the change through Raft.
-		k.hasJoined && findMember(known, node) != nil && (k.peerReportedConfig == nil || !k.peerReportedConfig.hasSingleWitness):
+		ma.hasJoined && findMember(known, node) != nil && (ma.peerReportedConfig == nil || !ma.peerReportedConfig.hasSingleWitness):
 		return nil
 	}
 	addresses := make(map[string]string)
-	for _, m := range slices.Concat(k.localLogInfo().GetMembers(), members) {
-		if m.GetVoter() && m.GetNode() != node && m.GetNode() != k.cfg.Node && len(addresses) < maxMembershipWitnesses {
+	for _, m := range slices.Concat(ma.localLogInfo().GetMembers(), members) {
+		if m.GetVoter() && m.GetNode() != node && m.GetNode() != ma.cfg.Node && len(addresses) < maxMembershipWitnesses {
 			addresses[m.GetNode()] = m.GetAddress()
 		}
 	}
@@ -105,10 +105,10 @@ const maxMembershipWitnesses = 32
 // is a member. Together with the peer and this node, they must form a majority of the voters in the
 // new list. If the peer is not in our own list, a majority of the voters in that list is also
 // sufficient. A node that has data never adopts a list based on the peer's claim alone.
-func (k *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, witnesses map[string]*lockstepv1.PeerHandshake) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	own, next := k.localLogInfo(), peerReportedConfig{clusterID: hs.GetClusterId(), members: hs.GetMembers(), oldestWitnessHandshake: hs}
+func (ma *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, witnesses map[string]*lockstepv1.PeerHandshake) {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	own, next := ma.localLogInfo(), peerReportedConfig{clusterID: hs.GetClusterId(), members: hs.GetMembers(), oldestWitnessHandshake: hs}
 	countConfirmations := func(members []*lockstepv1.HandshakeMember) (others, voters int, enough bool) {
 		itself := 0
 		for i, m := range members {
@@ -121,7 +121,7 @@ func (k *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, w
 				return 0, 0, false // invalid configuration: duplicate node
 			case !m.GetVoter():
 				continue
-			case m.GetNode() == k.cfg.Node:
+			case m.GetNode() == ma.cfg.Node:
 				itself = 1
 			case response.GetClusterId() == next.clusterID && isDiskAllowedByMembers(response.GetMembers(), node, hs.GetDiskId()) && compareLogs(response, own) > 0:
 				others++
@@ -141,12 +141,12 @@ func (k *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, w
 			return
 		}
 	}
-	old, joins := k.peerReportedConfig, k.diskIdentity.ClusterID == ""
+	old, joins := ma.peerReportedConfig, ma.diskIdentity.ClusterID == ""
 	if old == nil || old.hasSingleWitness && !next.hasSingleWitness || old.hasSingleWitness == next.hasSingleWitness && (joins || compareLogs(next.oldestWitnessHandshake, old.oldestWitnessHandshake) > 0) {
-		k.peerReportedConfig = &next
+		ma.peerReportedConfig = &next
 		if !next.hasSingleWitness {
 			testprobe.Reached(testprobe.IdentityLearnedMembershipChange)
-			k.deps.Logger.Info("membership changed while this node was offline", "members", formatMemberNames(next.members))
+			ma.deps.Logger.Info("membership changed while this node was offline", "members", formatMemberNames(next.members))
 		}
 	}
 }

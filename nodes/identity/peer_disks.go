@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-func (m peerDiskState) toProto() *lockstepv1.PeerDiskState {
-	return &lockstepv1.PeerDiskState{DiskId: m.DiskID, StartCount: m.StartCount, ProcessId: m.ProcessID, Term: m.Term, AckedIndex: m.AckedIndex}
+func (s peerDiskState) toProto() *lockstepv1.PeerDiskState {
+	return &lockstepv1.PeerDiskState{DiskId: s.DiskID, StartCount: s.StartCount, ProcessId: s.ProcessID, Term: s.Term, AckedIndex: s.AckedIndex}
 }
 
 // staleDiskHaltDelay is how long a node that has not joined keeps running after finding that its disk is stale.
@@ -20,13 +20,13 @@ const staleDiskHaltDelay = 100 * time.Millisecond
 
 // haltIfRolledBack compares this disk with a peer's record of it. If the disk is behind, it was restored from an
 // old copy and has lost votes or log entries that other nodes rely on, so the process halts. k.mu must be held.
-func (k *Manager) haltIfRolledBack(node string, m *lockstepv1.PeerDiskState) {
-	if m.GetDiskId() != k.diskIdentity.DiskID {
+func (ma *Manager) haltIfRolledBack(node string, m *lockstepv1.PeerDiskState) {
+	if m.GetDiskId() != ma.diskIdentity.DiskID {
 		return
 	}
 	var lost string
-	switch term, last := k.deps.Raft.Term(), k.deps.Raft.LastIndex(); {
-	case m.GetStartCount() > k.diskIdentity.StartCount || m.GetStartCount() == k.diskIdentity.StartCount && m.GetProcessId() != k.processID:
+	switch term, last := ma.deps.Raft.Term(), ma.deps.Raft.LastIndex(); {
+	case m.GetStartCount() > ma.diskIdentity.StartCount || m.GetStartCount() == ma.diskIdentity.StartCount && m.GetProcessId() != ma.processID:
 		lost = "the node was started after this copy was made"
 	case m.GetTerm() > term:
 		lost = fmt.Sprintf("the node reached term %d, but this copy is at term %d", m.GetTerm(), term)
@@ -36,24 +36,24 @@ func (k *Manager) haltIfRolledBack(node string, m *lockstepv1.PeerDiskState) {
 		return
 	}
 	testprobe.Reached(testprobe.IdentityDetectedDiskRollback)
-	k.diskIdentity.DisabledReason = fmt.Sprintf("%s; %s reports that %s", staleDiskMessage(k.cfg.Node), node, lost)
-	k.diskIdentity.RolledBack = true
-	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
-	if k.hasJoined {
-		k.deps.Halt(k.diskIdentity.diskDisabledError())
+	ma.diskIdentity.DisabledReason = fmt.Sprintf("%s; %s reports that %s", staleDiskMessage(ma.cfg.Node), node, lost)
+	ma.diskIdentity.RolledBack = true
+	saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
+	if ma.hasJoined {
+		ma.deps.Halt(ma.diskIdentity.diskDisabledError())
 	}
-	k.staleDiskHaltAt = k.deps.Clock.Now().Add(staleDiskHaltDelay)
+	ma.staleDiskHaltAt = ma.deps.Clock.Now().Add(staleDiskHaltDelay)
 }
 
 // recordPeer records the state of a peer's disk, and rejects the peer if the disk has been rolled back.
 // If the peer has restarted, its new start count is persisted before it is accepted.
-func (k *Manager) recordPeer(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
-	m := k.peerDisks[node]
+func (ma *Manager) recordPeer(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+	m := ma.peerDisks[node]
 	if m.DiskID != hs.GetDiskId() {
 		m = peerDiskState{DiskID: hs.GetDiskId()}
 	}
-	if k.provesDiskRollback(node, m, hs) {
-		k.deps.SplitBrainMonitor.RecordStaleDisk(node, hs.GetDiskId())
+	if ma.provesDiskRollback(node, m, hs) {
+		ma.deps.SplitBrainMonitor.RecordStaleDisk(node, hs.GetDiskId())
 	}
 	started := hs.GetStartCount() > m.StartCount
 	// Only compare terms if the peer has restarted. Otherwise, a lower term may just mean that the
@@ -61,14 +61,14 @@ func (k *Manager) recordPeer(node string, hs *lockstepv1.PeerHandshake) *lockste
 	if !started && (hs.GetStartCount() < m.StartCount || hs.GetProcessId() != m.ProcessID) || started && hs.GetTerm() < m.Term {
 		return diskProblem("%s", staleDiskMessage(node))
 	}
-	k.peerDisksDirty = k.peerDisksDirty || hs.GetTerm() > m.Term
+	ma.peerDisksDirty = ma.peerDisksDirty || hs.GetTerm() > m.Term
 	m.StartCount = hs.GetStartCount()
 	m.ProcessID = hs.GetProcessId()
 	m.Term = max(hs.GetTerm(), m.Term)
-	k.peerDisks[node] = m
+	ma.peerDisks[node] = m
 	if started {
-		k.peerRestartTimes[node] = k.deps.Clock.Now()
-		k.savePeerDisksLocked()
+		ma.peerRestartTimes[node] = ma.deps.Clock.Now()
+		ma.savePeerDisksLocked()
 	}
 	return nil
 }
@@ -78,35 +78,35 @@ func (k *Manager) recordPeer(node string, hs *lockstepv1.PeerHandshake) *lockste
 const maxHandshakeDelay = 30 * time.Second
 
 // provesDiskRollback reports whether a handshake proves that the peer's disk was rolled back. k.mu must be held.
-func (k *Manager) provesDiskRollback(node string, m peerDiskState, hs *lockstepv1.PeerHandshake) bool {
+func (ma *Manager) provesDiskRollback(node string, m peerDiskState, hs *lockstepv1.PeerHandshake) bool {
 	switch {
 	case hs.GetStartCount() > m.StartCount:
 		return hs.GetTerm() < m.Term || hs.GetLastIndex() < m.AckedIndex
 	case hs.GetStartCount() == m.StartCount:
 		return hs.GetProcessId() != m.ProcessID
 	default:
-		return k.deps.Clock.Since(k.peerRestartTimes[node]) > maxHandshakeDelay
+		return ma.deps.Clock.Since(ma.peerRestartTimes[node]) > maxHandshakeDelay
 	}
 }
 
 // RecordPeerAck records that another node has reached term and has stored the committed log entry at
 // index.
-func (k *Manager) RecordPeerAck(node string, term, index uint64) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	m, known := k.peerDisks[node]
+func (ma *Manager) RecordPeerAck(node string, term, index uint64) {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	m, known := ma.peerDisks[node]
 	if !known || term <= m.Term && index <= m.AckedIndex {
 		return
 	}
 	m.Term, m.AckedIndex = max(m.Term, term), max(m.AckedIndex, index)
-	k.peerDisks[node], k.peerDisksDirty = m, true
+	ma.peerDisks[node], ma.peerDisksDirty = m, true
 }
 
 // AckedIndex returns the index of the last committed log entry that the node's disk is known to have.
-func (k *Manager) AckedIndex(node, disk string) uint64 {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if m := k.peerDisks[node]; m.DiskID == disk {
+func (ma *Manager) AckedIndex(node, disk string) uint64 {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	if m := ma.peerDisks[node]; m.DiskID == disk {
 		return m.AckedIndex
 	}
 	return 0
@@ -114,23 +114,23 @@ func (k *Manager) AckedIndex(node, disk string) uint64 {
 
 // SavePeerDisks persists this node's records of its peers. It releases k.mu before writing, so that a slow disk
 // does not block requests or status reports.
-func (k *Manager) SavePeerDisks() {
-	k.mu.Lock()
-	if !k.peerDisksDirty {
-		k.mu.Unlock()
+func (ma *Manager) SavePeerDisks() {
+	ma.mu.Lock()
+	if !ma.peerDisksDirty {
+		ma.mu.Unlock()
 		return
 	}
-	peerDisks := maps.Clone(k.peerDisks)
-	k.peerDisksDirty = false
-	k.saveMu.Lock()
-	defer k.saveMu.Unlock()
-	k.mu.Unlock()
-	saveJSON(k.deps.Raft, peerDisksKey, peerDisks)
+	peerDisks := maps.Clone(ma.peerDisks)
+	ma.peerDisksDirty = false
+	ma.saveMu.Lock()
+	defer ma.saveMu.Unlock()
+	ma.mu.Unlock()
+	saveJSON(ma.deps.Raft, peerDisksKey, peerDisks)
 }
 
-func (k *Manager) savePeerDisksLocked() {
-	k.saveMu.Lock()
-	defer k.saveMu.Unlock()
-	saveJSON(k.deps.Raft, peerDisksKey, k.peerDisks)
-	k.peerDisksDirty = false
+func (ma *Manager) savePeerDisksLocked() {
+	ma.saveMu.Lock()
+	defer ma.saveMu.Unlock()
+	saveJSON(ma.deps.Raft, peerDisksKey, ma.peerDisks)
+	ma.peerDisksDirty = false
 }

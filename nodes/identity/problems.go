@@ -27,11 +27,11 @@ func diskProblem(format string, args ...any) *lockstepv1.Problem {
 }
 
 // diskDisabledProblem reports why this disk has been disabled.
-func (r diskIdentity) diskDisabledProblem() *lockstepv1.Problem {
-	if r.RolledBack {
-		return diskProblem("%s", r.DisabledReason)
+func (i diskIdentity) diskDisabledProblem() *lockstepv1.Problem {
+	if i.RolledBack {
+		return diskProblem("%s", i.DisabledReason)
 	}
-	return notJoinedProblem("%s", r.DisabledReason)
+	return notJoinedProblem("%s", i.DisabledReason)
 }
 
 // awaitingInitProblem reports that the node has no data and has not heard from any cluster.
@@ -75,9 +75,9 @@ func removedMemberProblem(node, cluster string) *lockstepv1.Problem {
 }
 
 // unconfirmedPeerProblem reports that a peer's claim to be a member has not been confirmed yet.
-func (k *Manager) unconfirmedPeerProblem(node string) *lockstepv1.Problem {
+func (ma *Manager) unconfirmedPeerProblem(node string) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityMemberNotYetConfirmed)
-	return transientProblem("%s does not recognize %s yet, and will accept it once a majority of voters confirms its membership", k.cfg.Node, node)
+	return transientProblem("%s does not recognize %s yet, and will accept it once a majority of voters confirms its membership", ma.cfg.Node, node)
 }
 
 // nonMemberProblem reports that the cluster is running and does not list the node as a member.
@@ -96,10 +96,10 @@ func formatMemberNames(members []*lockstepv1.HandshakeMember) string {
 }
 
 // foreignClusterProblem reports that the two disks belong to different clusters.
-func (k *Manager) foreignClusterProblem(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+func (ma *Manager) foreignClusterProblem(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityRejectedForeignCluster)
 	return notJoinedProblem("%s and %s belong to two clusters that are both called %q (%s and %s): "+
 		"check the member lists, the addresses and the data directories; "+
 		"after a restore, all nodes except the restored one must start with empty data directories",
-		k.cfg.Node, node, k.cfg.Cluster, k.diskIdentity.ClusterID, hs.GetClusterId())
+		ma.cfg.Node, node, ma.cfg.Cluster, ma.diskIdentity.ClusterID, hs.GetClusterId())
 }

@@ -101,9 +101,9 @@ func saveJSON(raft Raft, key string, v any) {
 	raft.SaveLocalValue(key, data)
 }
 
-func (r diskIdentity) initialServers() []raftwire.Server {
+func (i diskIdentity) initialServers() []raftwire.Server {
 	var servers []raftwire.Server
-	for _, m := range r.InitialMembers {
+	for _, m := range i.InitialMembers {
 		servers = append(servers, raftwire.Server{Node: m.Node, Address: m.Address, DiskID: m.DiskID, IsVoter: true})
 	}
 	return servers

@@ -43,13 +43,13 @@ func NewRecoveredIdentity(cluster string, recovery SingleNodeRecovery, r *rand.R
 
 // FormerMembers returns the addresses of the old cluster's other members, which may also have been recovered.
 // It returns nil unless this node is the only voter in a recovered cluster.
-func (k *Manager) FormerMembers() map[string]string {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.recoveryStage() == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED {
+func (ma *Manager) FormerMembers() map[string]string {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	if ma.recoveryStage() == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED {
 		return nil
 	}
-	return k.diskIdentity.Recovery.FormerMembers
+	return ma.diskIdentity.Recovery.FormerMembers
 }
 
 // oldAddressCheckPeriod is how long after a recovery at new addresses the node checks the old ones.
@@ -57,39 +57,39 @@ const oldAddressCheckPeriod = 7 * 24 * time.Hour
 
 // OldClusterAddresses returns the addresses at which the cluster ran before a recent recovery moved it,
 // or nil. If the old nodes come back, they do not know this node's address and cannot report the conflict.
-func (k *Manager) OldClusterAddresses(now time.Time) map[string]string {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if r := k.diskIdentity.Recovery; r != nil && now.Sub(time.Unix(int64(r.Epoch), 0)) < oldAddressCheckPeriod {
+func (ma *Manager) OldClusterAddresses(now time.Time) map[string]string {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	if r := ma.diskIdentity.Recovery; r != nil && now.Sub(time.Unix(int64(r.Epoch), 0)) < oldAddressCheckPeriod {
 		return r.FormerAddresses
 	}
 	return nil
 }
 
 // recoveryStage returns the recovery state to advertise in handshakes. k.mu must be held.
-func (k *Manager) recoveryStage() lockstepv1.RecoveryStage {
+func (ma *Manager) recoveryStage() lockstepv1.RecoveryStage {
 	switch {
-	case k.diskIdentity.Recovery == nil, countVoters(toHandshakeMembers(k.deps.Raft.Members())) > 1:
+	case ma.diskIdentity.Recovery == nil, countVoters(toHandshakeMembers(ma.deps.Raft.Members())) > 1:
 		return lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED
-	case k.diskIdentity.Recovery.HadMultipleVoters:
+	case ma.diskIdentity.Recovery.HadMultipleVoters:
 		return lockstepv1.RecoveryStage_RECOVERY_STAGE_REBUILT
-	case k.diskIdentity.Recovery.HasServedClients:
+	case ma.diskIdentity.Recovery.HasServedClients:
 		return lockstepv1.RecoveryStage_RECOVERY_STAGE_SERVING
 	}
 	return lockstepv1.RecoveryStage_RECOVERY_STAGE_STARTING
 }
 
 // recordIfMultipleVoters sets SingleNodeRecovery.HadMultipleVoters once the recovered cluster has multiple voters again. k.mu must be held.
-func (k *Manager) recordIfMultipleVoters() {
-	if a := k.diskIdentity.Recovery; a != nil && !a.HadMultipleVoters && countVoters(toHandshakeMembers(k.deps.Raft.Members())) > 1 && k.deps.Raft.IsMembershipCommitted() {
+func (ma *Manager) recordIfMultipleVoters() {
+	if a := ma.diskIdentity.Recovery; a != nil && !a.HadMultipleVoters && countVoters(toHandshakeMembers(ma.deps.Raft.Members())) > 1 && ma.deps.Raft.IsMembershipCommitted() {
 		a.HadMultipleVoters = true
-		saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
+		saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
 	}
 }
 
 // restoredEpoch returns the epoch of this node's data, or 0 if the cluster is still in its initial epoch.
-func (k *Manager) restoredEpoch() uint64 {
-	if epoch := k.deps.Epoch(); epoch > 1 {
+func (ma *Manager) restoredEpoch() uint64 {
+	if epoch := ma.deps.Epoch(); epoch > 1 {
 		return epoch
 	}
 	return 0
@@ -106,48 +106,48 @@ func countVoters(members []*lockstepv1.HandshakeMember) (n int) {
 
 // tryServeAfterRecovery reports whether this recovered node can start serving, and persists the decision.
 // The node must first wait for awaitAllVotersTimeout in case another node was also recovered. k.mu must be held.
-func (k *Manager) tryServeAfterRecovery() bool {
-	if k.diskIdentity.DisabledReason != "" || k.deps.Clock.Since(k.startedAt) < awaitAllVotersTimeout {
+func (ma *Manager) tryServeAfterRecovery() bool {
+	if ma.diskIdentity.DisabledReason != "" || ma.deps.Clock.Since(ma.startedAt) < awaitAllVotersTimeout {
 		return false
 	}
-	k.diskIdentity.Recovery.HasServedClients = true
-	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
-	k.deps.Logger.Info("recovered cluster is now serving", "cluster", k.cfg.Cluster, "cluster_id", k.diskIdentity.ClusterID)
+	ma.diskIdentity.Recovery.HasServedClients = true
+	saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
+	ma.deps.Logger.Info("recovered cluster is now serving", "cluster", ma.cfg.Cluster, "cluster_id", ma.diskIdentity.ClusterID)
 	return true
 }
 
 // recoveryWaitReason explains why a recovered node is not serving yet. k.mu must be held.
-func (k *Manager) recoveryWaitReason() error {
+func (ma *Manager) recoveryWaitReason() error {
 	return fmt.Errorf("%s will start serving as a single node shortly, unless %s was also recovered",
-		k.cfg.Node, strings.Join(slices.Sorted(maps.Keys(k.diskIdentity.Recovery.FormerMembers)), " or "))
+		ma.cfg.Node, strings.Join(slices.Sorted(maps.Keys(ma.diskIdentity.Recovery.FormerMembers)), " or "))
 }
 
 // haltIfSuperseded halts this node if the peer was recovered separately and its cluster takes precedence (see
 // SingleNodeRecovery). It ignores peers that are still in the old epoch. It also ignores peers that were not
 // members of the old cluster, because they may be part of a test restore. k.mu must be held.
-func (k *Manager) haltIfSuperseded(node string, hs *lockstepv1.PeerHandshake) {
-	mine := k.recoveryStage()
+func (ma *Manager) haltIfSuperseded(node string, hs *lockstepv1.PeerHandshake) {
+	mine := ma.recoveryStage()
 	theirs := hs.GetRecoveryStage()
 	epoch := hs.GetEpoch()
 	if mine == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED || mine == lockstepv1.RecoveryStage_RECOVERY_STAGE_REBUILT ||
-		epoch <= k.diskIdentity.Recovery.OldEpoch {
+		epoch <= ma.diskIdentity.Recovery.OldEpoch {
 		return
 	}
-	if _, member := k.diskIdentity.Recovery.FormerMembers[node]; !member {
+	if _, member := ma.diskIdentity.Recovery.FormerMembers[node]; !member {
 		return
 	}
 	if countVoters(hs.GetMembers()) < 2 && (theirs == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED ||
-		cmp.Or(cmp.Compare(theirs, mine), cmp.Compare(epoch, k.diskIdentity.Recovery.Epoch), cmp.Compare(hs.GetClusterId(), k.diskIdentity.ClusterID)) < 0) {
+		cmp.Or(cmp.Compare(theirs, mine), cmp.Compare(epoch, ma.diskIdentity.Recovery.Epoch), cmp.Compare(hs.GetClusterId(), ma.diskIdentity.ClusterID)) < 0) {
 		return
 	}
-	k.diskIdentity.DisabledReason = fmt.Sprintf("cluster %[1]q is already running in epoch %[2]d on %[3]s, but %[4]s was also recovered: "+
+	ma.diskIdentity.DisabledReason = fmt.Sprintf("cluster %[1]q is already running in epoch %[2]d on %[3]s, but %[4]s was also recovered: "+
 		"remove the data directory of %[4]s, run `lockstep members add %[4]s ADDRESS`, and start it again",
-		k.cfg.Cluster, epoch, node, k.cfg.Node)
-	if own := k.diskIdentity.Recovery; own.HasServedClients && epoch < own.Epoch {
-		k.diskIdentity.DisabledReason += fmt.Sprintf("; %s has served in a later epoch (%d), "+
+		ma.cfg.Cluster, epoch, node, ma.cfg.Node)
+	if own := ma.diskIdentity.Recovery; own.HasServedClients && epoch < own.Epoch {
+		ma.diskIdentity.DisabledReason += fmt.Sprintf("; %s has served in a later epoch (%d), "+
 			"so its clients reject the surviving cluster, and fenced resources reject that cluster's tokens: "+
-			"back up and restore the surviving cluster to move it to a higher epoch", k.cfg.Node, own.Epoch)
+			"back up and restore the surviving cluster to move it to a higher epoch", ma.cfg.Node, own.Epoch)
 	}
-	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
-	k.deps.Halt(k.diskIdentity.diskDisabledError())
+	saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
+	ma.deps.Halt(ma.diskIdentity.diskDisabledError())
 }

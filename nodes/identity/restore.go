@@ -33,66 +33,66 @@ func NewRestoredIdentity(cluster string, epoch uint64, members int, r *rand.Rand
 	return rec.toRestoredIdentity()
 }
 
-func (r diskIdentity) toRestoredIdentity() (RestoredIdentity, error) {
-	data, err := json.Marshal(r)
-	return RestoredIdentity{ClusterID: r.ClusterID, DiskID: r.DiskID, StableStoreValues: map[string][]byte{diskIdentityKey: data}}, err
+func (i diskIdentity) toRestoredIdentity() (RestoredIdentity, error) {
+	data, err := json.Marshal(i)
+	return RestoredIdentity{ClusterID: i.ClusterID, DiskID: i.DiskID, StableStoreValues: map[string][]byte{diskIdentityKey: data}}, err
 }
 
 // NotReadyReason explains why the node has not joined a cluster. It returns nil if the node has joined.
-func (k *Manager) NotReadyReason() error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.joinWaitReason == nil && k.diskIdentity.RestoreQuorum > 0 {
-		return k.restoreWaitReason()
+func (ma *Manager) NotReadyReason() error {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	if ma.joinWaitReason == nil && ma.diskIdentity.RestoreQuorum > 0 {
+		return ma.restoreWaitReason()
 	}
-	if k.joinWaitReason == nil && k.recoveryStage() == lockstepv1.RecoveryStage_RECOVERY_STAGE_STARTING {
-		return k.recoveryWaitReason()
+	if ma.joinWaitReason == nil && ma.recoveryStage() == lockstepv1.RecoveryStage_RECOVERY_STAGE_STARTING {
+		return ma.recoveryWaitReason()
 	}
-	if k.joinWaitReason == nil {
-		return k.removalReasonLocked()
+	if ma.joinWaitReason == nil {
+		return ma.removalReasonLocked()
 	}
-	return k.joinWaitReason
+	return ma.joinWaitReason
 }
 
 // MayServeAsLeader reports whether this node can act as leader. In a restored cluster, a majority of the
 // members must be voters first.
-func (k *Manager) MayServeAsLeader() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.diskIdentity.Recovery != nil && !k.diskIdentity.Recovery.HasServedClients {
-		return k.tryServeAfterRecovery()
+func (ma *Manager) MayServeAsLeader() bool {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
+	if ma.diskIdentity.Recovery != nil && !ma.diskIdentity.Recovery.HasServedClients {
+		return ma.tryServeAfterRecovery()
 	}
-	if k.diskIdentity.RestoreQuorum == 0 {
+	if ma.diskIdentity.RestoreQuorum == 0 {
 		return true
 	}
-	voters := countVoters(toHandshakeMembers(k.deps.Raft.Members()))
-	if voters < k.diskIdentity.RestoreQuorum || !k.deps.Raft.IsMembershipCommitted() {
+	voters := countVoters(toHandshakeMembers(ma.deps.Raft.Members()))
+	if voters < ma.diskIdentity.RestoreQuorum || !ma.deps.Raft.IsMembershipCommitted() {
 		return false
 	}
-	k.diskIdentity.RestoreQuorum = 0
-	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
-	k.deps.Logger.Info("restored cluster has reached quorum", "cluster", k.cfg.Cluster, "cluster_id", k.diskIdentity.ClusterID, "voters", voters)
+	ma.diskIdentity.RestoreQuorum = 0
+	saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
+	ma.deps.Logger.Info("restored cluster has reached quorum", "cluster", ma.cfg.Cluster, "cluster_id", ma.diskIdentity.ClusterID, "voters", voters)
 	return true
 }
 
 // MayPromoteMembers reports whether joining members can be promoted. In a restored cluster, a majority must
 // have stored the committed log first.
-func (k *Manager) MayPromoteMembers(committed uint64) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (ma *Manager) MayPromoteMembers(committed uint64) bool {
+	ma.mu.Lock()
+	defer ma.mu.Unlock()
 	have := 1
-	for _, m := range k.deps.Raft.Members() {
-		if known := k.peerDisks[m.Node]; m.Node != k.cfg.Node && m.DiskID != "" && known.DiskID == m.DiskID && known.AckedIndex >= committed {
+	for _, m := range ma.deps.Raft.Members() {
+		if known := ma.peerDisks[m.Node]; m.Node != ma.cfg.Node && m.DiskID != "" && known.DiskID == m.DiskID && known.AckedIndex >= committed {
 			have++
 		}
 	}
-	return have >= k.diskIdentity.RestoreQuorum
+	return have >= ma.diskIdentity.RestoreQuorum
 }
 
 // restoreWaitReason explains why a restored cluster is not serving yet. k.mu must be held.
-func (k *Manager) restoreWaitReason() error {
+func (ma *Manager) restoreWaitReason() error {
 	var missing []string
-	for _, m := range k.deps.Raft.Members() {
+	for _, m := range ma.deps.Raft.Members() {
 		if !m.IsVoter {
 			missing = append(missing, m.Node)
 		}
@@ -100,26 +100,26 @@ func (k *Manager) restoreWaitReason() error {
 	return fmt.Errorf("cluster %q started a new epoch on %s and will begin serving once %d of its members have the data: "+
 		"start %s with empty data directories; "+
 		"if another node was also restored, remove its data directory",
-		k.cfg.Cluster, k.cfg.Node, k.diskIdentity.RestoreQuorum, strings.Join(missing, " and "))
+		ma.cfg.Cluster, ma.cfg.Node, ma.diskIdentity.RestoreQuorum, strings.Join(missing, " and "))
 }
 
-func (k *Manager) hasLeaderAndStableConfig() bool {
-	leader, _ := k.deps.Raft.Leader()
-	return leader != "" && k.deps.Raft.IsMembershipCommitted()
+func (ma *Manager) hasLeaderAndStableConfig() bool {
+	leader, _ := ma.deps.Raft.Leader()
+	return leader != "" && ma.deps.Raft.IsMembershipCommitted()
 }
 
 // checkCanJoinVia returns nil if this node can join the peer's cluster. The peer must have data, because
 // otherwise its member list only reflects its configuration file. The peer must also have a leader. If it has
 // none, its disk may predate a restore, and joining it would lock this node out of the restored cluster.
-func (k *Manager) checkCanJoinVia(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+func (ma *Manager) checkCanJoinVia(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	for _, m := range hs.GetMembers() {
-		if hs.GetLastIndex() == 0 && m.GetNode() == k.cfg.Node && m.GetVoter() && m.GetDiskId() == "" {
-			return transientProblem("%s has only just joined cluster %q, so %s is waiting for a node that has data", node, k.cfg.Cluster, k.cfg.Node)
+		if hs.GetLastIndex() == 0 && m.GetNode() == ma.cfg.Node && m.GetVoter() && m.GetDiskId() == "" {
+			return transientProblem("%s has only just joined cluster %q, so %s is waiting for a node that has data", node, ma.cfg.Cluster, ma.cfg.Node)
 		}
 	}
-	if rejected := k.checkEmptyDisk(k.cfg.Node, k.diskIdentity.DiskID, hs.GetMembers()); rejected != nil || !hs.GetQuorumUncertain() {
+	if rejected := ma.checkEmptyDisk(ma.cfg.Node, ma.diskIdentity.DiskID, hs.GetMembers()); rejected != nil || !hs.GetQuorumUncertain() {
 		return rejected
 	}
 	return transientProblem("%s cannot join cluster %q yet: %s has no leader or is waiting for a membership change to commit",
-		k.cfg.Node, k.cfg.Cluster, node)
+		ma.cfg.Node, ma.cfg.Cluster, node)
 }

@@ -33,17 +33,17 @@ func (*MemoryAuditLog) Search(context.Context, audit.Query) (audit.SearchResult,
 func (*MemoryAuditLog) LostRecords() uint64 { return 0 }
 
 // AddRecord implements audit.Log.
-func (n *MemoryAuditLog) AddRecord(r audit.Record) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.records = append(n.records, r)
+func (l *MemoryAuditLog) AddRecord(r audit.Record) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.records = append(l.records, r)
 }
 
 // TakeRecords returns the records with the given action and clears the log.
-func (n *MemoryAuditLog) TakeRecords(action audit.Action) []audit.Record {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	records := slices.DeleteFunc(n.records, func(r audit.Record) bool { return r.Action != action })
-	n.records = nil
+func (l *MemoryAuditLog) TakeRecords(action audit.Action) []audit.Record {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	records := slices.DeleteFunc(l.records, func(r audit.Record) bool { return r.Action != action })
+	l.records = nil
 	return records
 }

@@ -26,6 +26,6 @@ func HeartbeatFrame(id uint64, sessions ...uint64) *lockstepv1.ClientFrame {
 }
 
 // SendHeartbeats sends one heartbeat for each session and waits for the reply.
-func (b *HeartbeatCaller) SendHeartbeats(sessions ...uint64) (*lockstepv1.NodeFrame, error) {
-	return b.Call(HeartbeatFrame(0, sessions...))
+func (c *HeartbeatCaller) SendHeartbeats(sessions ...uint64) (*lockstepv1.NodeFrame, error) {
+	return c.Call(HeartbeatFrame(0, sessions...))
 }

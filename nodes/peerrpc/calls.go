@@ -78,26 +78,26 @@ type ReplyFunc func(*lockstepv1.PeerReply)
 
 // SendRequest sends a request and calls reply exactly once. It passes nil if the stream fails or the peer has
 // not loaded its state yet.
-func (a *Endpoint) SendRequest(node string, q *lockstepv1.PeerRequest, reply ReplyFunc) {
-	a.mu.Lock()
-	a.lastRequestID++
-	q.Id = a.lastRequestID
-	l := a.streamsByNode[node]
+func (e *Endpoint) SendRequest(node string, q *lockstepv1.PeerRequest, reply ReplyFunc) {
+	e.mu.Lock()
+	e.lastRequestID++
+	q.Id = e.lastRequestID
+	l := e.streamsByNode[node]
 	if l == nil {
-		l = &peerStream{endpoint: a, node: node, pendingReplies: map[uint64]ReplyFunc{}}
-		a.streamsByNode[node] = l
+		l = &peerStream{endpoint: e, node: node, pendingReplies: map[uint64]ReplyFunc{}}
+		e.streamsByNode[node] = l
 		go l.run()
 	}
 	l.enqueue(q, reply)
-	a.mu.Unlock()
+	e.mu.Unlock()
 }
 
-func (a *Endpoint) removeStream(l *peerStream) {
-	a.mu.Lock()
-	if a.streamsByNode[l.node] == l {
-		delete(a.streamsByNode, l.node)
+func (e *Endpoint) removeStream(l *peerStream) {
+	e.mu.Lock()
+	if e.streamsByNode[l.node] == l {
+		delete(e.streamsByNode, l.node)
 	}
-	a.mu.Unlock()
+	e.mu.Unlock()
 }
 
 // peerStream carries requests to one node. If it closes, the next request opens a new stream.
@@ -117,55 +117,55 @@ type peerStream struct {
 
 // writeLocked queues a request. View requests act as liveness probes, so they are preceded by a
 // padding frame. One padding frame in flight is enough, because the stream is ordered.
-func (l *peerStream) writeLocked(q *lockstepv1.PeerRequest) error {
-	if q.GetLeaderProbe() != nil && l.stopStallTimer == nil {
-		if err := l.writer.TryEnqueue(peers.PaddingFrame()); err != nil {
+func (s *peerStream) writeLocked(q *lockstepv1.PeerRequest) error {
+	if q.GetLeaderProbe() != nil && s.stopStallTimer == nil {
+		if err := s.writer.TryEnqueue(peers.PaddingFrame()); err != nil {
 			return err
 		}
-		l.stopStallTimer = l.outbound.StartStallTimer()
+		s.stopStallTimer = s.outbound.StartStallTimer()
 	}
-	return l.writer.TryEnqueueMessage(q)
+	return s.writer.TryEnqueueMessage(q)
 }
 
-func (l *peerStream) cancelStallTimer() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.stopStallTimer != nil {
-		l.stopStallTimer()
-		l.stopStallTimer = nil
+func (s *peerStream) cancelStallTimer() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopStallTimer != nil {
+		s.stopStallTimer()
+		s.stopStallTimer = nil
 	}
 }
 
-func (l *peerStream) enqueue(q *lockstepv1.PeerRequest, reply ReplyFunc) {
-	l.mu.Lock()
-	ended := l.closed
+func (s *peerStream) enqueue(q *lockstepv1.PeerRequest, reply ReplyFunc) {
+	s.mu.Lock()
+	ended := s.closed
 	if !ended {
-		l.pendingReplies[q.GetId()] = reply
+		s.pendingReplies[q.GetId()] = reply
 		switch {
-		case l.writer == nil:
-			l.queuedRequests = append(l.queuedRequests, q)
-		case l.writeLocked(q) != nil:
-			delete(l.pendingReplies, q.GetId())
+		case s.writer == nil:
+			s.queuedRequests = append(s.queuedRequests, q)
+		case s.writeLocked(q) != nil:
+			delete(s.pendingReplies, q.GetId())
 			ended = true
 		}
 	}
-	l.mu.Unlock()
+	s.mu.Unlock()
 	if ended {
 		go reply(nil) // the caller may hold locks
 	}
 }
 
-func (l *peerStream) run() {
-	err := l.openAndReadReplies()
-	l.endpoint.removeStream(l)
-	l.mu.Lock()
-	l.closed = true
-	pending := l.pendingReplies
-	l.pendingReplies = nil
-	l.mu.Unlock()
-	l.cancelStallTimer()
-	if err != nil && !errors.Is(err, io.EOF) && l.endpoint.ctx.Err() == nil {
-		l.endpoint.logger.Debug("peer RPC stream failed", "to", l.node, "reason", err)
+func (s *peerStream) run() {
+	err := s.openAndReadReplies()
+	s.endpoint.removeStream(s)
+	s.mu.Lock()
+	s.closed = true
+	pending := s.pendingReplies
+	s.pendingReplies = nil
+	s.mu.Unlock()
+	s.cancelStallTimer()
+	if err != nil && !errors.Is(err, io.EOF) && s.endpoint.ctx.Err() == nil {
+		s.endpoint.logger.Debug("peer RPC stream failed", "to", s.node, "reason", err)
 	}
 	for _, reply := range pending {
 		testprobe.Reached(testprobe.PeerRPCStreamFailedMidCall)
@@ -173,43 +173,43 @@ func (l *peerStream) run() {
 	}
 }
 
-func (l *peerStream) openAndReadReplies() error {
-	ctx, cancel := context.WithTimeout(l.endpoint.ctx, streamOpenTimeout)
+func (s *peerStream) openAndReadReplies() error {
+	ctx, cancel := context.WithTimeout(s.endpoint.ctx, streamOpenTimeout)
 	defer cancel()
-	out, err := l.endpoint.peers.OpenStream(ctx, l.node, lockstepv1.Hello_KIND_PEER, transport.PurposeHeartbeat, nil)
+	out, err := s.endpoint.peers.OpenStream(ctx, s.node, lockstepv1.Hello_KIND_PEER, transport.PurposeHeartbeat, nil)
 	if err != nil {
 		return err
 	}
 	defer out.Stream.Reset()
 	writer := transport.NewFrameWriter(out.Stream, sendQueueBytes)
 	defer writer.Fail(ErrNoResponse)
-	l.mu.Lock()
-	l.writer, l.outbound = writer, out
-	for _, q := range l.queuedRequests {
-		if err := l.writeLocked(q); err != nil {
-			l.mu.Unlock()
+	s.mu.Lock()
+	s.writer, s.outbound = writer, out
+	for _, q := range s.queuedRequests {
+		if err := s.writeLocked(q); err != nil {
+			s.mu.Unlock()
 			return err
 		}
 	}
-	l.queuedRequests = nil
-	l.mu.Unlock()
+	s.queuedRequests = nil
+	s.mu.Unlock()
 	for {
 		frame, err := out.Read()
 		if err != nil {
 			return err
 		}
 		if peers.IsPaddingFrame(frame) {
-			l.cancelStallTimer()
+			s.cancelStallTimer()
 			continue
 		}
 		reply := &lockstepv1.PeerReply{}
 		if err := transport.DecodeMessage(frame, reply); err != nil {
 			return err
 		}
-		l.mu.Lock()
-		done := l.pendingReplies[reply.GetId()]
-		delete(l.pendingReplies, reply.GetId())
-		l.mu.Unlock()
+		s.mu.Lock()
+		done := s.pendingReplies[reply.GetId()]
+		delete(s.pendingReplies, reply.GetId())
+		s.mu.Unlock()
 		if reply.GetBody() == nil {
 			reply = nil
 		}
@@ -220,7 +220,7 @@ func (l *peerStream) openAndReadReplies() error {
 }
 
 // serveStream handles an inbound request stream.
-func (a *Endpoint) serveStream(ctx context.Context, in *peers.InboundStream) {
+func (e *Endpoint) serveStream(ctx context.Context, in *peers.InboundStream) {
 	defer in.Stream.Reset()
 	writer := transport.NewFrameWriter(in.Stream, sendQueueBytes)
 	defer writer.Fail(ErrNoResponse)
@@ -239,7 +239,7 @@ func (a *Endpoint) serveStream(ctx context.Context, in *peers.InboundStream) {
 		if err := transport.DecodeMessage(frame, q); err != nil {
 			return
 		}
-		a.handleRequest(ctx, replySender{in.Stream, writer, q.GetId()}, q)
+		e.handleRequest(ctx, replySender{in.Stream, writer, q.GetId()}, q)
 	}
 }
 
@@ -260,17 +260,17 @@ func (r replySender) send(reply *lockstepv1.PeerReply) {
 
 // handleRequest handles a request and sends exactly one reply, possibly asynchronously. The reply has no
 // body if Raft has not loaded its state yet.
-func (a *Endpoint) handleRequest(ctx context.Context, r replySender, q *lockstepv1.PeerRequest) {
+func (e *Endpoint) handleRequest(ctx context.Context, r replySender, q *lockstepv1.PeerRequest) {
 	reply := &lockstepv1.PeerReply{}
 	switch body := q.GetBody().(type) {
 	case *lockstepv1.PeerRequest_QuorumCheck:
-		term, ready := a.handler.Term()
+		term, ready := e.handler.Term()
 		if ready {
 			reply.Body = &lockstepv1.PeerReply_QuorumCheck{QuorumCheck: &lockstepv1.QuorumCheckReply{Term: term, Nonce: body.QuorumCheck.GetNonce()}}
 		}
 		r.send(reply)
 	case *lockstepv1.PeerRequest_ReadIndex:
-		a.handler.ReadIndex(func(index *lockstepv1.ReadIndexReply, problem *lockstepv1.Problem) {
+		e.handler.ReadIndex(func(index *lockstepv1.ReadIndexReply, problem *lockstepv1.Problem) {
 			if problem != nil {
 				reply.Body = &lockstepv1.PeerReply_Problem{Problem: problem}
 			} else {
@@ -279,30 +279,30 @@ func (a *Endpoint) handleRequest(ctx context.Context, r replySender, q *lockstep
 			r.send(reply)
 		})
 	case *lockstepv1.PeerRequest_Capabilities:
-		reply.Body = &lockstepv1.PeerReply_Capabilities{Capabilities: a.handler.Capabilities()}
+		reply.Body = &lockstepv1.PeerReply_Capabilities{Capabilities: e.handler.Capabilities()}
 		r.send(reply)
 	case *lockstepv1.PeerRequest_LeaderProbe:
-		if view := a.handler.LeaderView(); view != nil {
+		if view := e.handler.LeaderView(); view != nil {
 			reply.Body = &lockstepv1.PeerReply_LeaderProbe{LeaderProbe: view}
 		}
 		r.send(reply)
 	case *lockstepv1.PeerRequest_Status:
 		go func() { // do not block urgent requests on the same stream
-			if status := a.handler.StatusForPeer(); status != nil {
+			if status := e.handler.StatusForPeer(); status != nil {
 				reply.Body = &lockstepv1.PeerReply_Status{Status: status}
 			}
 			r.send(reply)
 		}()
 	case *lockstepv1.PeerRequest_FindCredentials:
 		go func() {
-			found := a.handler.FindCredentials(body.FindCredentials)
+			found := e.handler.FindCredentials(body.FindCredentials)
 			if r.writer.PendingBytes() <= largeReplyQueueLimit {
 				reply.Body = &lockstepv1.PeerReply_Credentials{Credentials: found}
 			}
 			r.send(reply)
 		}()
 	case *lockstepv1.PeerRequest_History:
-		a.handler.SearchHistory(ctx, body.History, func(found *lockstepv1.History, problem *lockstepv1.Problem) {
+		e.handler.SearchHistory(ctx, body.History, func(found *lockstepv1.History, problem *lockstepv1.Problem) {
 			reply.Body = &lockstepv1.PeerReply_History{History: found}
 			if problem == nil && r.writer.PendingBytes() > largeReplyQueueLimit {
 				problem = &lockstepv1.Problem{

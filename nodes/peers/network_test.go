@@ -51,40 +51,40 @@ func withTestNetwork(t *testing.T, f func(t *testing.T, w *testNetwork)) {
 }
 
 // startNode starts a manager that echoes the data of peer and client streams.
-func (w *testNetwork) startNode(name string, change ...func(*Config)) *Manager {
-	w.t.Helper()
+func (n *testNetwork) startNode(name string, change ...func(*Config)) *Manager {
+	n.t.Helper()
 	cfg := DefaultConfig()
 	cfg.Node, cfg.Cluster, cfg.Epoch, cfg.UserAgent = name, "c1", 1, "test"
 	for _, f := range change {
 		f(&cfg)
 	}
-	host := w.net.AddHost(name, simnet.NodeIdentity(name))
+	host := n.net.AddHost(name, simnet.NodeIdentity(name))
 	m, err := New(cfg, Deps{
 		Network: host, Clocks: clocks.AllMonotonic(), Rand: rand.New(rand.NewPCG(1, 2)),
-		Logger: slog.New(w.logHandler).With("node", name),
+		Logger: slog.New(n.logHandler).With("node", name),
 		NewWelcome: func() *lockstepv1.Welcome {
 			return &lockstepv1.Welcome{Leader: &lockstepv1.Member{Node: "n1"}}
 		},
 	})
-	require.NoError(w.t, err)
-	id := &fakeIdentity{clusterID: "id", node: name, processID: uint64(len(w.managers) + 1)}
+	require.NoError(n.t, err)
+	id := &fakeIdentity{clusterID: "id", node: name, processID: uint64(len(n.managers) + 1)}
 	m.SetIdentity(id)
-	w.identities[name] = id
+	n.identities[name] = id
 	m.RegisterHandler(lockstepv1.Hello_KIND_PEER, transport.PurposeHeartbeat, echoHandler)
 	m.RegisterHandler(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft, echoHandler)
 	m.RegisterHandler(lockstepv1.Hello_KIND_CLIENT, transport.PurposeOps, echoHandler)
 	m.RegisterHandler(lockstepv1.Hello_KIND_RELAY, transport.PurposeOps, echoHandler)
 	l, err := host.Listen(name + ":1")
-	require.NoError(w.t, err)
+	require.NoError(n.t, err)
 	served := make(chan error, 1)
-	go func() { served <- m.Serve(w.t.Context(), l) }()
-	w.cleanups = append(w.cleanups, func() {
+	go func() { served <- m.Serve(n.t.Context(), l) }()
+	n.cleanups = append(n.cleanups, func() {
 		m.Close()
 		if err := <-served; err != nil {
-			w.t.Errorf("Serve of %s: %v", name, err)
+			n.t.Errorf("Serve of %s: %v", name, err)
 		}
 	})
-	w.managers[name] = m
+	n.managers[name] = m
 	return m
 }
 
@@ -131,17 +131,17 @@ func (i *fakeIdentity) RecordRejectionByPeer(reason *lockstepv1.Problem) {
 }
 
 // setAllMembers gives each manager the addresses of all others.
-func (w *testNetwork) setAllMembers() {
+func (n *testNetwork) setAllMembers() {
 	members := make(map[string]string)
-	for name := range w.managers {
+	for name := range n.managers {
 		members[name] = name + ":1"
 	}
-	for _, m := range w.managers {
+	for _, m := range n.managers {
 		m.SetMembers(members)
 	}
 }
 
-func (w *testNetwork) advanceTime(d time.Duration) {
+func (n *testNetwork) advanceTime(d time.Duration) {
 	<-monoClock.After(d)
 	synctest.Wait()
 }
@@ -173,10 +173,10 @@ func openRaftStream(ctx context.Context, m *Manager, to string) (*OutboundStream
 }
 
 // dialRaw connects to a node using the given identity, without going through a Manager.
-func (w *testNetwork) dialRaw(name string, who simnet.Identity, to string) transport.Conn {
-	w.t.Helper()
-	conn, err := w.net.AddHost(name, who).Dial(w.t.Context(), to+":1")
-	require.NoError(w.t, err)
+func (n *testNetwork) dialRaw(name string, who simnet.Identity, to string) transport.Conn {
+	n.t.Helper()
+	conn, err := n.net.AddHost(name, who).Dial(n.t.Context(), to+":1")
+	require.NoError(n.t, err)
 	return conn
 }
 

@@ -28,8 +28,8 @@ type fieldBitset uint64
 
 const allMinutes, allHours fieldBitset = 1<<60 - 1, 1<<24 - 1
 
-func (s fieldBitset) has(value int) bool      { return s&(1<<value) != 0 }
-func (s fieldBitset) hasMultipleValues() bool { return s&(s-1) != 0 }
+func (b fieldBitset) has(value int) bool      { return b&(1<<value) != 0 }
+func (b fieldBitset) hasMultipleValues() bool { return b&(b-1) != 0 }
 
 // cronSchedule is a parsed expression.
 type cronSchedule struct {

@@ -145,69 +145,69 @@ func (c *Caller) disconnectIfRevoked() (disconnected bool) {
 }
 
 // checkAccess performs the authorization checks that do not depend on the path. It returns nil if they pass.
-func (q *request) checkAccess() *engine.Rejected {
-	switch q.spec.access {
+func (re *request) checkAccess() *engine.Rejected {
+	switch re.spec.access {
 	case accessAnyClient, accessBySecret, accessBoundSession, accessEachBoundSession, accessReadPrefix, accessReadLock, accessReadHistory:
 		// Session requests are authorized by the engine, which caches responses for retries. Reads are
 		// authorized by checkReadAccess.
 		return nil
 	case accessAnyPermission, accessSecretAndPermission:
 		// This keeps a client without permissions from filling the log with attempts.
-		if q.conn.permissions(q.server).HasAnyPermission() || q.spec.access == accessSecretAndPermission && q.refersToOwnLease() {
+		if re.conn.permissions(re.server).HasAnyPermission() || re.spec.access == accessSecretAndPermission && re.refersToOwnLease() {
 			return nil
 		}
-		return forbiddenRejection("%q has no permissions; ask an operator for access", q.Principal())
+		return forbiddenRejection("%q has no permissions; ask an operator for access", re.Principal())
 	case accessPrivileged:
-		if q.mayAttemptPrivilegedOp() {
+		if re.mayAttemptPrivilegedOp() {
 			return nil
 		}
 	case accessPrivilegedNoSession:
-		if q.mayAttemptPrivilegedOp() && q.conn.permissions(q.server).HasAnyPermission() {
+		if re.mayAttemptPrivilegedOp() && re.conn.permissions(re.server).HasAnyPermission() {
 			return nil
 		}
 	case accessOperatorOnly:
-		if q.isOperator() {
+		if re.isOperator() {
 			return nil
 		}
 	}
-	if list := q.server.ACL(); list == nil || len(list.Rules) == 0 {
-		return forbiddenRejection("%q is not an operator of this cluster; ask an operator, or add it to the operators setting on every node", q.Principal())
+	if list := re.server.ACL(); list == nil || len(list.Rules) == 0 {
+		return forbiddenRejection("%q is not an operator of this cluster; ask an operator, or add it to the operators setting on every node", re.Principal())
 	}
-	return forbiddenRejection("%q is not an operator of this cluster; use an operator's certificate", q.Principal())
+	return forbiddenRejection("%q is not an operator of this cluster; use an operator's certificate", re.Principal())
 }
 
 // mayAttemptPrivilegedOp reports whether a request that affects other clients, such as a revocation, can be passed to
 // the engine for authorization. If there are no ACL rules for the engine to check, only operators are allowed.
-func (q *request) mayAttemptPrivilegedOp() bool {
-	list := q.server.ACL()
-	return list != nil && len(list.Rules) > 0 || q.isOperator()
+func (re *request) mayAttemptPrivilegedOp() bool {
+	list := re.server.ACL()
+	return list != nil && len(list.Rules) > 0 || re.isOperator()
 }
 
 // refersToOwnLease reports whether the command refers to a lease that the principal acquired before
 // losing its permissions.
-func (q *request) refersToOwnLease() (isOwn bool) {
-	q.server.replica.WithReadLock(func(e *engine.Engine) {
-		isOwn = e.HasLease(q.Principal(), q.leaseSecretHash())
+func (re *request) refersToOwnLease() (isOwn bool) {
+	re.server.replica.WithReadLock(func(e *engine.Engine) {
+		isOwn = e.HasLease(re.Principal(), re.leaseSecretHash())
 	})
 	return isOwn
 }
 
 // checkReadAccess returns a rejection if the principal may not read the requested path. The rejection
 // does not reveal whether the path exists.
-func (q *request) checkReadAccess() *engine.Rejected {
-	switch access := q.spec.access; {
-	case access == accessReadPrefix && q.readPath != "" && !q.view.CanReadAnyBelow(q.readPath), access == accessReadLock && !q.view.CanRead(q.readPath):
-		return q.forbiddenReadRejection("%q needs the read permission on %s; ask an operator for access")
-	case access == accessReadHistory && !q.conn.permissions(q.server).Allows(authz.Read, q.readPath): // the other nodes rely on this check
-		return q.forbiddenReadRejection("%q needs the read permission on %s to view its history; use a narrower path or ask an operator for access")
+func (re *request) checkReadAccess() *engine.Rejected {
+	switch access := re.spec.access; {
+	case access == accessReadPrefix && re.readPath != "" && !re.view.CanReadAnyBelow(re.readPath), access == accessReadLock && !re.view.CanRead(re.readPath):
+		return re.forbiddenReadRejection("%q needs the read permission on %s; ask an operator for access")
+	case access == accessReadHistory && !re.conn.permissions(re.server).Allows(authz.Read, re.readPath): // the other nodes rely on this check
+		return re.forbiddenReadRejection("%q needs the read permission on %s to view its history; use a narrower path or ask an operator for access")
 	}
 	return nil
 }
 
 // forbiddenReadRejection passes the principal and the path to format.
-func (q *request) forbiddenReadRejection(format string) *engine.Rejected {
-	rejected := forbiddenRejection(format, q.Principal(), q.readPath)
-	rejected.Cause = engine.Cause{Permission: authz.Read, Path: q.readPath}
+func (re *request) forbiddenReadRejection(format string) *engine.Rejected {
+	rejected := forbiddenRejection(format, re.Principal(), re.readPath)
+	rejected.Cause = engine.Cause{Permission: authz.Read, Path: re.readPath}
 	return rejected
 }
 

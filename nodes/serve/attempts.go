@@ -10,11 +10,11 @@ import (
 
 // tryLockStats returns the recent try-lock counts for a path, or nil if there are none. The caller must
 // have checked that the principal can read the lock.
-func (q *request) tryLockStats(path string) *lockstepv1.Attempts {
-	if q.leadership == nil {
+func (re *request) tryLockStats(path string) *lockstepv1.Attempts {
+	if re.leadership == nil {
 		return nil
 	}
-	c := q.server.tryLockTracker.PathCounts(path, q.view.logTime)
+	c := re.server.tryLockTracker.PathCounts(path, re.view.logTime)
 	if c.Rejected == 0 && c.RejectionStreakStart == 0 {
 		return nil
 	}

@@ -44,28 +44,28 @@ func bindSession(q *request) {
 }
 
 // tryBindSession binds the session and replies, or returns a rejection.
-func (q *request) tryBindSession() (rejected *engine.Rejected) {
-	b := q.frame.GetBindSession()
-	q.server.replica.WithLock(func(e *engine.Engine) {
+func (re *request) tryBindSession() (rejected *engine.Rejected) {
+	b := re.frame.GetBindSession()
+	re.server.replica.WithLock(func(e *engine.Engine) {
 		info, found := e.Session(engine.SessionID(b.GetSession()))
-		found = found && !info.IsLease && !e.IsSessionHidden(info.Principal, q.Principal())
-		rejected = q.checkMayBind(info, found, b)
+		found = found && !info.IsLease && !e.IsSessionHidden(info.Principal, re.Principal())
+		rejected = re.checkMayBind(info, found, b)
 		if rejected != nil {
 			return
 		}
 		bound := &lockstepv1.SessionBound{TtlNs: int64(info.TTL), GraceNs: int64(info.Grace), Position: protoconv.Position(positionAfterEntry(e.Index()))}
 		response := &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: bound}}
 		if b.GetWithoutEvents() {
-			q.conn.bindSession(e, q.leadership, info.ID)
-			q.reply(response)
+			re.conn.bindSession(e, re.leadership, info.ID)
+			re.reply(response)
 			return
 		}
-		q.bindAndSubscribe(e, info.ID, response)
+		re.bindAndSubscribe(e, info.ID, response)
 	})
 	return rejected
 }
 
-func (q *request) checkMayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSession) *engine.Rejected {
+func (re *request) checkMayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSession) *engine.Rejected {
 	hash := hashSecret(b.GetSecret())
 	switch {
 	case !found:
@@ -73,7 +73,7 @@ func (q *request) checkMayBind(s engine.SessionInfo, found bool, b *lockstepv1.B
 			Reason: engine.ReasonSessionUnknown,
 			Detail: "the session has expired or been closed; open a new one",
 		}
-	case s.Principal != q.Principal() || subtle.ConstantTimeCompare(hash[:], s.SecretHash[:]) != 1:
+	case s.Principal != re.Principal() || subtle.ConstantTimeCompare(hash[:], s.SecretHash[:]) != 1:
 		return &engine.Rejected{Reason: engine.ReasonWrongCredential, Detail: "the secret or the principal does not match the session"}
 	case s.State == engine.SessionExpired:
 		return &engine.Rejected{
@@ -86,22 +86,22 @@ func (q *request) checkMayBind(s engine.SessionInfo, found bool, b *lockstepv1.B
 
 // bindAndReply binds a newly opened session and sends the response. The response includes the log position from
 // which events will be delivered, which may be later than the entry that opened the session.
-func (q *request) bindAndReply(opened engine.Opened) {
-	q.server.replica.WithLock(func(e *engine.Engine) {
+func (re *request) bindAndReply(opened engine.Opened) {
+	re.server.replica.WithLock(func(e *engine.Engine) {
 		opened.Position = positionAfterEntry(e.Index())
-		q.bindAndSubscribe(e, opened.Session, protoconv.Response(&opened))
+		re.bindAndSubscribe(e, opened.Session, protoconv.Response(&opened))
 	})
 }
 
 // bindAndSubscribe attaches a session to the connection and sends the response ahead of any session events. The
 // replica must be locked.
-func (q *request) bindAndSubscribe(e *engine.Engine, id engine.SessionID, response *lockstepv1.NodeFrame) {
-	q.conn.bindSession(e, q.leadership, id)
+func (re *request) bindAndSubscribe(e *engine.Engine, id engine.SessionID, response *lockstepv1.NodeFrame) {
+	re.conn.bindSession(e, re.leadership, id)
 	if _, found := e.Session(id); found {
-		q.server.sessionPusher.subscribe(id, q.Caller)
+		re.server.sessionPusher.subscribe(id, re.Caller)
 	}
-	response.Id = q.id
-	q.sendInOrder(response)
+	response.Id = re.id
+	re.sendInOrder(response)
 }
 
 // positionAfterEntry returns the position after all events of an entry.

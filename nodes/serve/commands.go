@@ -13,49 +13,49 @@ import (
 
 // toEngineCommand converts the request to an engine command. It also validates the fields that it hashes or
 // normalizes.
-func (q *request) toEngineCommand() (c engine.Command, err error) {
-	c = protoconv.Command(q.frame)
+func (re *request) toEngineCommand() (c engine.Command, err error) {
+	c = protoconv.Command(re.frame)
 	switch c := c.(type) {
 	case *engine.OpenSession:
-		c.SecretHash, c.Principal = hashSecret(q.frame.GetOpenSession().GetSecret()), q.Principal()
+		c.SecretHash, c.Principal = hashSecret(re.frame.GetOpenSession().GetSecret()), re.Principal()
 	case *engine.AcquireLease:
-		c.SecretHash, c.Principal = q.leaseSecretHash(), q.Principal()
+		c.SecretHash, c.Principal = re.leaseSecretHash(), re.Principal()
 	case *engine.ExtendLease:
-		c.SecretHash, c.Principal = q.leaseSecretHash(), q.Principal()
+		c.SecretHash, c.Principal = re.leaseSecretHash(), re.Principal()
 	case *engine.ReleaseLease:
-		c.SecretHash, c.Principal = q.leaseSecretHash(), q.Principal()
+		c.SecretHash, c.Principal = re.leaseSecretHash(), re.Principal()
 	case *engine.InitRoutes:
-		c.Cluster = q.server.identity.Cluster
+		c.Cluster = re.server.identity.Cluster
 	case *engine.ActivateCluster:
-		c.Token = engine.MaxTokenAt(q.server.clocks.Wall())
+		c.Token = engine.MaxTokenAt(re.server.clocks.Wall())
 		err = checkTokensWillIncrease(c)
 	case *engine.ChangeKeys:
-		c.SecretHash, c.Principal = q.keysSecretHash(), q.Principal()
-		q.isLockPolling = q.frame.GetChangeKeys().GetIsPolling()
-		q.attemptedKeys = attemptedKeys(q.frame.GetChangeKeys())
+		c.SecretHash, c.Principal = re.keysSecretHash(), re.Principal()
+		re.isLockPolling = re.frame.GetChangeKeys().GetIsPolling()
+		re.attemptedKeys = attemptedKeys(re.frame.GetChangeKeys())
 	case *engine.TakePermits:
-		id := q.frame.GetTakePermits().GetRequestId()
-		c.Principal = q.Principal()
+		id := re.frame.GetTakePermits().GetRequestId()
+		c.Principal = re.Principal()
 		c.RequestHash = protoconv.RequestHash(c.Principal, id, c.Limits...)
 		err = checkRandomIDLength("request ID", id)
 	case *engine.ResetLimiter:
-		id := q.frame.GetResetLimiter().GetRequestId()
-		c.Principal = q.Principal()
+		id := re.frame.GetResetLimiter().GetRequestId()
+		c.Principal = re.Principal()
 		limit := engine.RateLimit{Path: c.Path, Key: c.Key, Period: time.Duration(c.PeriodMs) * time.Millisecond}
 		c.RequestHash = protoconv.RequestHash(c.Principal, id, limit)
 		err = checkRandomIDLength("request ID", id)
 	case *engine.StartRun:
-		c.Principal = q.Principal()
-		c.StartTime = q.server.clocks.Wall().UTC().Format(startTimeFormat)
-		run, runErr := q.resolveRun(q.frame.GetStartRun())
+		c.Principal = re.Principal()
+		c.StartTime = re.server.clocks.Wall().UTC().Format(startTimeFormat)
+		run, runErr := re.resolveRun(re.frame.GetStartRun())
 		c.ID = run.ID
-		err = cmp.Or(runErr, checkRandomIDLength("nonce", q.frame.GetStartRun().GetNonce()))
+		err = cmp.Or(runErr, checkRandomIDLength("nonce", re.frame.GetStartRun().GetNonce()))
 	case *engine.FinishRun:
-		c.Principal = q.Principal()
+		c.Principal = re.Principal()
 		c.ID, err = normalizeStoredRunID(c.ID)
-		err = cmp.Or(err, checkRandomIDLength("nonce", q.frame.GetFinishRun().GetNonce()))
+		err = cmp.Or(err, checkRandomIDLength("nonce", re.frame.GetFinishRun().GetNonce()))
 	case *engine.DeleteRun:
-		c.Principal = q.Principal()
+		c.Principal = re.Principal()
 		c.ID, err = normalizeStoredRunID(c.ID)
 	}
 	return c, err
@@ -70,14 +70,14 @@ func handleCommand(q *request) {
 }
 
 // proposeCommand submits the command to Raft. Any error it returns has already been sent to the client.
-func (q *request) proposeCommand() error { return q.proposeWithCompletion(q) }
+func (re *request) proposeCommand() error { return re.proposeWithCompletion(re) }
 
-func (q *request) proposeWithCompletion(done propose.Completion) error {
-	caller := propose.Caller{Principal: q.Principal(), RateQuota: q.conn.currentAccess(q.server).quota.Requests, BatchInfo: q.traceSpan.BatchInfo(), Credentials: q}
-	caller.CommandOrigin = replica.CommandOrigin{RelayNode: q.conn.key.relayNode, ClientAddress: q.conn.peer.Address, Credential: q.conn.peer.CertSerial}
-	caller.IsThrottled = caller.RateQuota > 0 && q.server.quotaLimiter.isNearlyExhausted(caller.Principal, caller.RateQuota, q.server.clocks.Mono.Now())
-	q.registerInFlight()
-	err := q.leadership.Submit(q.ctx, caller, q.command, done)
+func (re *request) proposeWithCompletion(done propose.Completion) error {
+	caller := propose.Caller{Principal: re.Principal(), RateQuota: re.conn.currentAccess(re.server).quota.Requests, BatchInfo: re.traceSpan.BatchInfo(), Credentials: re}
+	caller.CommandOrigin = replica.CommandOrigin{RelayNode: re.conn.key.relayNode, ClientAddress: re.conn.peer.Address, Credential: re.conn.peer.CertSerial}
+	caller.IsThrottled = caller.RateQuota > 0 && re.server.quotaLimiter.isNearlyExhausted(caller.Principal, caller.RateQuota, re.server.clocks.Mono.Now())
+	re.registerInFlight()
+	err := re.leadership.Submit(re.ctx, caller, re.command, done)
 	if err != nil {
 		done.OnFailure(err)
 	}
@@ -90,27 +90,27 @@ var (
 )
 
 // IsRevoked implements propose.RevocationChecker.
-func (q *request) IsRevoked() bool { return q.conn.currentAccess(q.server).revocationErr != nil }
+func (re *request) IsRevoked() bool { return re.conn.currentAccess(re.server).revocationErr != nil }
 
 // OnResult implements propose.Completion.
-func (q *request) OnResult(result engine.Result) {
-	q.traceSpan.EndWithResult(result)
-	if !q.claimReply() {
+func (re *request) OnResult(result engine.Result) {
+	re.traceSpan.EndWithResult(result)
+	if !re.claimReply() {
 		return
 	}
 	switch r := result.(type) {
 	case *engine.Opened:
-		q.bindAndReply(*r)
+		re.bindAndReply(*r)
 	case *engine.Rejected:
-		q.reject(r)
+		re.reject(r)
 	default:
-		q.reply(protoconv.Response(result))
+		re.reply(protoconv.Response(result))
 	}
 }
 
 // OnFailure implements propose.Completion.
-func (q *request) OnFailure(err error) {
-	if q.claimReply() {
-		q.fail(q.server.problemFromError(err))
+func (re *request) OnFailure(err error) {
+	if re.claimReply() {
+		re.fail(re.server.problemFromError(err))
 	}
 }

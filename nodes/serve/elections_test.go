@@ -20,9 +20,9 @@ type fakeLeaderRaft struct {
 	onLeaderLookup func()
 }
 
-func (e *fakeLeaderRaft) Leader() (node, address string) {
-	leader, hook := e.leader, e.onLeaderLookup
-	e.onLeaderLookup = nil
+func (r *fakeLeaderRaft) Leader() (node, address string) {
+	leader, hook := r.leader, r.onLeaderLookup
+	r.onLeaderLookup = nil
 	if hook != nil {
 		hook()
 	}

@@ -67,16 +67,16 @@ func explainLock(q *request) {
 }
 
 // collectLockDetails gathers the input for describe.Lock.
-func (q *request) collectLockDetails(x *lockstepv1.Explanation, lock *engine.LockInfo, neighbors engine.RelatedLocks) describe.LockDetails {
-	facts := describe.LockDetails{Explanation: x, Neighbors: neighbors, Principal: q.Principal(), IsOperator: q.isOperator()}
+func (re *request) collectLockDetails(x *lockstepv1.Explanation, lock *engine.LockInfo, neighbors engine.RelatedLocks) describe.LockDetails {
+	facts := describe.LockDetails{Explanation: x, Neighbors: neighbors, Principal: re.Principal(), IsOperator: re.isOperator()}
 	for _, g := range slices.Concat(lock.Holders[:min(len(lock.Holders), describe.MaxHolders)], neighbors.Holders) {
 		held := protoconv.Grant(&g)
-		held.IsLease = q.view.IsLease(g.Session)
+		held.IsLease = re.view.IsLease(g.Session)
 		facts.Holders = append(facts.Holders, held)
 	}
-	permitted := q.mayAttemptPrivilegedOp()
+	permitted := re.mayAttemptPrivilegedOp()
 	facts.LookupGrantDetails = func(path string, token engine.Token) engine.GrantDetails {
-		details := q.view.GrantDetails(path, token)
+		details := re.view.GrantDetails(path, token)
 		details.MayRevoke = details.MayRevoke && permitted
 		return details
 	}

@@ -124,13 +124,13 @@ func (s *Server) pingNode(node string, responded func(took time.Duration, ok boo
 	})
 }
 
-func (h *statusMeasurements) recordRoundTrip(node string, took time.Duration) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.rttByVoter == nil {
-		h.rttByVoter = map[string]time.Duration{}
+func (m *statusMeasurements) recordRoundTrip(node string, took time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.rttByVoter == nil {
+		m.rttByVoter = map[string]time.Duration{}
 	}
-	h.rttByVoter[node] = took
+	m.rttByVoter[node] = took
 }
 
 // addHealthToStatus adds problems, split brains, the free disk space, lost audit records and round-trip times to a status.

@@ -34,8 +34,8 @@ func checkHeartbeats(f *lockstepv1.ClientFrame) error {
 }
 
 // isPing reports whether the request only checks that this node is alive.
-func (q *request) isPing() bool {
-	return q.spec.cost == costHeartbeat && len(q.frame.GetSendHeartbeats().GetHeartbeats()) == 0
+func (re *request) isPing() bool {
+	return re.spec.cost == costHeartbeat && len(re.frame.GetSendHeartbeats().GetHeartbeats()) == 0
 }
 
 // handleHeartbeats processes a batch of heartbeats and replies once all of them have a result.

@@ -37,22 +37,22 @@ func (s *Server) AuditRecordsLost() uint64 {
 }
 
 // auditIfForbidden audits rejections caused by wrong credentials or missing permissions.
-func (q *request) auditIfForbidden(rejected *engine.Rejected) {
+func (re *request) auditIfForbidden(rejected *engine.Rejected) {
 	if rejected.Reason != engine.ReasonWrongCredential && rejected.Reason != engine.ReasonForbidden {
 		return
 	}
 	path := rejected.Path
-	if c, ok := q.command.(*engine.AcquireLease); ok && rejected.Cause == (engine.Cause{}) && lockpath.Validate(c.Path) == nil {
+	if c, ok := re.command.(*engine.AcquireLease); ok && rejected.Cause == (engine.Cause{}) && lockpath.Validate(c.Path) == nil {
 		path = c.Path // the principal has no permission anywhere
 	}
 	r := audit.Record{
-		Action: audit.ActionRejected, Principal: q.Principal(), Path: cmp.Or(path, q.readPath), Reason: rejected.Detail, RelayNode: q.conn.key.relayNode,
-		Address: q.conn.peer.Address, Credential: q.conn.peer.CertSerial,
+		Action: audit.ActionRejected, Principal: re.Principal(), Path: cmp.Or(path, re.readPath), Reason: rejected.Detail, RelayNode: re.conn.key.relayNode,
+		Address: re.conn.peer.Address, Credential: re.conn.peer.CertSerial,
 	}
-	if !q.conn.isRelayed {
-		r.Host = q.conn.peer.Address
+	if !re.conn.isRelayed {
+		r.Host = re.conn.peer.Address
 	}
-	q.server.writeAuditRecord(r)
+	re.server.writeAuditRecord(r)
 }
 
 // listHistory searches the audit logs of all nodes. Any one log may have gaps from when its node was down.

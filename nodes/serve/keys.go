@@ -15,10 +15,10 @@ import (
 
 // keysSecretHash returns the hash that identifies a ChangeKeys request in the engine. It is scoped to the
 // principal and cannot collide with a leaseSecretHash.
-func (q *request) keysSecretHash() [32]byte {
+func (re *request) keysSecretHash() [32]byte {
 	var buf [128]byte
-	own := append(append(append(buf[:0], ScopedSecretPrefix+"\x00"...), q.Principal()...), 0)
-	return hashSecret(append(own, q.frame.GetChangeKeys().GetSecret()...))
+	own := append(append(append(buf[:0], ScopedSecretPrefix+"\x00"...), re.Principal()...), 0)
+	return hashSecret(append(own, re.frame.GetChangeKeys().GetSecret()...))
 }
 
 func checkChangeKeys(f *lockstepv1.ClientFrame) error {
@@ -168,8 +168,8 @@ func (c *keyChangeRequest) respondWithResult(result engine.Result) {
 	c.request.OnResult(result)
 }
 
-func (q *request) chargeLargeResponse(bytes int) {
+func (re *request) chargeLargeResponse(bytes int) {
 	if bytes >= bytesPerQuotaToken {
-		q.server.chargeExtraWork(q.Principal(), bytes/bytesPerQuotaToken)
+		re.server.chargeExtraWork(re.Principal(), bytes/bytesPerQuotaToken)
 	}
 }

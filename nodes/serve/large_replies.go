@@ -59,13 +59,13 @@ func (s *Server) sleep(ctx context.Context, d time.Duration) bool {
 // reserveCPUTime charges the principal for the estimated CPU time of a large response, waits until the
 // rate limit allows it, and returns the estimate. It runs before the freshness check, which would
 // otherwise unblock hundreds of reads simultaneously. It returns false if the request is canceled.
-func (q *request) reserveCPUTime() (prepaid time.Duration, ok bool) {
-	if q.isOperator() {
+func (re *request) reserveCPUTime() (prepaid time.Duration, ok bool) {
+	if re.isOperator() {
 		return 0, true
 	}
-	wait, prepaid := q.conn.usageAccount.ReserveCPUTime(q.server.clocks.Mono.Now())
-	if !q.server.sleep(q.ctx, wait) { // a canceled request must not delay the principal's later ones
-		q.refundCPUTime(prepaid)
+	wait, prepaid := re.conn.usageAccount.ReserveCPUTime(re.server.clocks.Mono.Now())
+	if !re.server.sleep(re.ctx, wait) { // a canceled request must not delay the principal's later ones
+		re.refundCPUTime(prepaid)
 		return 0, false
 	}
 	return prepaid, true
@@ -73,65 +73,65 @@ func (q *request) reserveCPUTime() (prepaid time.Duration, ok bool) {
 
 // respondToLargeRead sends a reply that may be large. The node prepares one such reply at a time per caller, and maxConcurrentLargeReplies in total,
 // round-robin among principals. prepaid is the estimate from reserveCPUTime.
-func (q *request) respondToLargeRead(prepaid time.Duration) {
-	s := q.server
-	q.largeReplyMu.Lock()
-	defer q.largeReplyMu.Unlock()
-	if !q.acquireLargeReplySlot() {
-		q.refundCPUTime(prepaid)
+func (re *request) respondToLargeRead(prepaid time.Duration) {
+	s := re.server
+	re.largeReplyMu.Lock()
+	defer re.largeReplyMu.Unlock()
+	if !re.acquireLargeReplySlot() {
+		re.refundCPUTime(prepaid)
 		return
 	}
-	q.timeSlice = &cpuTimeSlice{largeReplySlots: s.largeReplySlots, clock: s.clocks.Mono, principal: q.Principal(), startedAt: s.clocks.Mono.Now(), prepaidCPUTime: prepaid}
-	if !q.isOperator() {
-		q.timeSlice.account = q.conn.usageAccount
+	re.timeSlice = &cpuTimeSlice{largeReplySlots: s.largeReplySlots, clock: s.clocks.Mono, principal: re.Principal(), startedAt: s.clocks.Mono.Now(), prepaidCPUTime: prepaid}
+	if !re.isOperator() {
+		re.timeSlice.account = re.conn.usageAccount
 	}
-	defer q.timeSlice.chargeAndRelease()
+	defer re.timeSlice.chargeAndRelease()
 	switch {
-	case q.sink.Err() != nil: // the client is gone
+	case re.sink.Err() != nil: // the client is gone
 	default:
-		if err := q.conn.usageAccount.Allocate(fairshare.ResourceResponseBytes, maxUnsentBytes); err != nil {
-			q.fail(resourceExhaustedProblem(err))
+		if err := re.conn.usageAccount.Allocate(fairshare.ResourceResponseBytes, maxUnsentBytes); err != nil {
+			re.fail(resourceExhaustedProblem(err))
 			return
 		}
-		q.conn.usageAccount.AdjustUsage(fairshare.ResourceResponseBytes, -maxUnsentBytes) // the writer charges the actual size
-		q.respondToRead()
+		re.conn.usageAccount.AdjustUsage(fairshare.ResourceResponseBytes, -maxUnsentBytes) // the writer charges the actual size
+		re.respondToRead()
 	}
 }
 
 // acquireLargeReplySlot waits for a slot to build a large reply, which the caller must release. It returns
 // false if the request is canceled.
-func (q *request) acquireLargeReplySlot() bool {
-	for q.awaitCPUDebtPaid() {
-		q.server.largeReplySlots.Acquire(q.Principal())
-		if q.ctx.Err() == nil && q.cpuTimeDebt() <= 0 {
+func (re *request) acquireLargeReplySlot() bool {
+	for re.awaitCPUDebtPaid() {
+		re.server.largeReplySlots.Acquire(re.Principal())
+		if re.ctx.Err() == nil && re.cpuTimeDebt() <= 0 {
 			return true
 		}
-		q.server.largeReplySlots.Release()
+		re.server.largeReplySlots.Release()
 	}
 	return false
 }
 
 // awaitCPUDebtPaid waits until the principal is back within its CPU limit. Its earlier requests may have
 // used more CPU time than reserveCPUTime estimated. It returns false if the request is canceled.
-func (q *request) awaitCPUDebtPaid() bool {
-	for q.server.sleep(q.ctx, q.cpuTimeDebt()) {
-		if q.cpuTimeDebt() <= 0 {
+func (re *request) awaitCPUDebtPaid() bool {
+	for re.server.sleep(re.ctx, re.cpuTimeDebt()) {
+		if re.cpuTimeDebt() <= 0 {
 			return true
 		}
 	}
 	return false
 }
 
-func (q *request) cpuTimeDebt() time.Duration {
-	if q.isOperator() || q.sharedResponse != nil {
+func (re *request) cpuTimeDebt() time.Duration {
+	if re.isOperator() || re.sharedResponse != nil {
 		return 0
 	}
-	return q.conn.usageAccount.CPUDebtDelay(q.server.clocks.Mono.Now())
+	return re.conn.usageAccount.CPUDebtDelay(re.server.clocks.Mono.Now())
 }
 
 // refundCPUTime credits back the reserveCPUTime estimate for a request that did no work.
-func (q *request) refundCPUTime(prepaid time.Duration) {
-	q.conn.usageAccount.SettleCPUTime(0, prepaid, q.server.clocks.Mono.Now())
+func (re *request) refundCPUTime(prepaid time.Duration) {
+	re.conn.usageAccount.SettleCPUTime(0, prepaid, re.server.clocks.Mono.Now())
 }
 
 // newResponseBytesTracker returns a callback that charges buffered response bytes to an account.
@@ -150,21 +150,21 @@ type deadlineWriter struct {
 	clock clockwork.Clock
 }
 
-func (p deadlineWriter) Write(data []byte) (written int, err error) {
-	if eager, ok := p.Stream.(transport.NonBlockingWriter); ok && eager.TryWrite(data) {
+func (w deadlineWriter) Write(data []byte) (written int, err error) {
+	if eager, ok := w.Stream.(transport.NonBlockingWriter); ok && eager.TryWrite(data) {
 		return len(data), nil
 	}
 	for err == nil && written < len(data) {
 		next := data[written:min(len(data), written+writeChunkBytes)]
 		n := 0
-		err = p.SetWriteDeadline(p.clock.Now().Add(writeTimeout))
+		err = w.SetWriteDeadline(w.clock.Now().Add(writeTimeout))
 		if err == nil {
-			n, err = p.Stream.Write(next)
+			n, err = w.Stream.Write(next)
 		}
 		written += n
 	}
 	if err != nil {
-		p.Reset()
+		w.Reset()
 	}
 	return written, err
 }

@@ -64,7 +64,7 @@ func neverOperator(string) bool { return false }
 // writerSink is a sink backed by a FrameWriter instead of a stream.
 type writerSink struct{ *transport.FrameWriter }
 
-func (p writerSink) disconnect(cause error) { p.Fail(cause) }
+func (s writerSink) disconnect(cause error) { s.Fail(cause) }
 
 // newTestRequest builds a valid request from the given caller.
 func newTestRequest(t *testing.T, c *Caller, f *lockstepv1.ClientFrame) *request {

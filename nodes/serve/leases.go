@@ -47,10 +47,10 @@ const ScopedSecretPrefix = "own:"
 
 // leaseSecretHash returns the hash that identifies the request's lease in the engine. Scoped and unscoped
 // secrets cannot collide, because any secret that starts with ScopedSecretPrefix is treated as scoped.
-func (q *request) leaseSecretHash() [32]byte {
-	secret := leaseSecret(q.frame)
+func (re *request) leaseSecretHash() [32]byte {
+	secret := leaseSecret(re.frame)
 	if bytes.HasPrefix(secret, []byte(ScopedSecretPrefix)) {
-		secret = fmt.Appendf(nil, "%s%q%s", ScopedSecretPrefix, q.Principal(), secret)
+		secret = fmt.Appendf(nil, "%s%q%s", ScopedSecretPrefix, re.Principal(), secret)
 	}
 	return hashSecret(secret)
 }
@@ -92,39 +92,39 @@ func awaitLease(q *request) {
 }
 
 // add registers a waiting request. The replica must be locked.
-func (a *leaseWaiters) add(id engine.SessionID, q *request) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if len(a.byLease[id]) == maxWaitersPerLease {
+func (l *leaseWaiters) add(id engine.SessionID, q *request) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.byLease[id]) == maxWaitersPerLease {
 		return fmt.Errorf("%d requests are already waiting for this lease; send one at a time", maxWaitersPerLease)
 	}
 	if err := q.conn.usageAccount.Allocate(fairshare.ResourceReads, 1); err != nil {
 		return err
 	}
-	if a.byLease == nil {
-		a.byLease = map[engine.SessionID][]leaseWaiter{}
+	if l.byLease == nil {
+		l.byLease = map[engine.SessionID][]leaseWaiter{}
 	}
-	a.byLease[id] = append(a.byLease[id], leaseWaiter{q, q.server.clocks.Mono.AfterFunc(awaitLeaseTimeout, func() {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.wakeWaiters(id, q)
+	l.byLease[id] = append(l.byLease[id], leaseWaiter{q, q.server.clocks.Mono.AfterFunc(awaitLeaseTimeout, func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.wakeWaiters(id, q)
 	})})
 	return nil
 }
 
-func (a *leaseWaiters) wakeOnEvents(events []engine.Event) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for i := 0; i < len(events) && len(a.byLease) > 0; i++ {
+func (l *leaseWaiters) wakeOnEvents(events []engine.Event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i := 0; i < len(events) && len(l.byLease) > 0; i++ {
 		if ev := &events[i]; ev.Kind == engine.EventGranted || ev.Kind == engine.EventWaitEnded {
-			a.wakeWaiters(ev.Session, nil)
+			l.wakeWaiters(ev.Session, nil)
 		}
 	}
 }
 
 // wakeWaiters replies to the given AwaitLease request, or to all requests waiting for the lease if it is nil.
-func (a *leaseWaiters) wakeWaiters(id engine.SessionID, only *request) {
-	rest := slices.DeleteFunc(a.byLease[id], func(w leaseWaiter) bool {
+func (l *leaseWaiters) wakeWaiters(id engine.SessionID, only *request) {
+	rest := slices.DeleteFunc(l.byLease[id], func(w leaseWaiter) bool {
 		if only != nil && w.request != only {
 			return false
 		}
@@ -134,8 +134,8 @@ func (a *leaseWaiters) wakeWaiters(id engine.SessionID, only *request) {
 		return true
 	})
 	if len(rest) == 0 {
-		delete(a.byLease, id)
+		delete(l.byLease, id)
 	} else {
-		a.byLease[id] = rest
+		l.byLease[id] = rest
 	}
 }

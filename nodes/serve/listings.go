@@ -33,16 +33,16 @@ type readView struct {
 
 // newReadView returns a view for a read request. The engine's time only advances with writes, so the view takes the
 // current time from the leader's clock. Otherwise recent grants on an idle cluster would show an age of zero.
-func (q *request) newReadView() *readView {
-	filtered, clocks := q.server.replica.View().FilterFor(q.Principal()), q.server.replica.WallClockMap()
+func (re *request) newReadView() *readView {
+	filtered, clocks := re.server.replica.View().FilterFor(re.Principal()), re.server.replica.WallClockMap()
 	v := &readView{FilteredView: filtered, logTime: filtered.Time(), readInfo: &lockstepv1.ReadInfo{
-		Node: q.server.identity.Node, Position: protoconv.Position(positionAfterEntry(filtered.Index())),
-		Linearizable: q.leadership != nil, StalenessNs: int64(q.actualStaleness), Routes: protoconv.RoutesIfPartiallyServed(filtered, cmp.Or(q.readPath, "/")),
+		Node: re.server.identity.Node, Position: protoconv.Position(positionAfterEntry(filtered.Index())),
+		Linearizable: re.leadership != nil, StalenessNs: int64(re.actualStaleness), Routes: protoconv.RoutesIfPartiallyServed(filtered, cmp.Or(re.readPath, "/")),
 	}}
-	if q.leadership != nil {
-		v.logTime = max(v.logTime, q.leadership.Now())
+	if re.leadership != nil {
+		v.logTime = max(v.logTime, re.leadership.Now())
 	} else if !clocks.WallTimeAt(v.logTime).IsZero() { // use the wall clock, because log time may be paused
-		clocks.Record(v.logTime, q.server.clocks.Wall())
+		clocks.Record(v.logTime, re.server.clocks.Wall())
 		v.logTime++
 	}
 	v.readInfo.NowNs = uint64(v.logTime)
@@ -108,13 +108,13 @@ func listLocks(q *request) {
 
 // newSessionConverter returns a function that converts a session to its protobuf form. On the leader, the
 // function also adds heartbeat and connection details.
-func (q *request) newSessionConverter() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
-	s := q.newSearcher()
+func (re *request) newSessionConverter() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
+	s := re.newSearcher()
 	return func(info *engine.SessionInfo) *lockstepv1.SessionInfo {
 		out := protoconv.Session(info)
 		out.NearExpiry = s.IsNearExpiry(info)
 		if info.IsLease { // leases have no heartbeats or connection
-			out.RemainingNs = remainingTTLNs(q.view.LeaseExpiry(info.ID), q.view.logTime)
+			out.RemainingNs = remainingTTLNs(re.view.LeaseExpiry(info.ID), re.view.logTime)
 			return out
 		}
 		out.HeartbeatAgeNs = int64(s.LeaderInfo.SinceLastHeartbeat(info.ID))
@@ -200,19 +200,19 @@ func listOrphans(q *request) {
 
 // orphansAfter yields the orphaned records and then the rate limiters that follow a cursor. An empty
 // principal matches all.
-func (q *request) orphansAfter(principal string, after *lockstepv1.OrphanedResource) iter.Seq[*lockstepv1.OrphanedResource] {
+func (re *request) orphansAfter(principal string, after *lockstepv1.OrphanedResource) iter.Seq[*lockstepv1.OrphanedResource] {
 	matches := func(creator string) bool { return principal == "" || creator == principal }
 	return func(yield func(*lockstepv1.OrphanedResource) bool) {
 		lastLimiter := engine.LimiterID{Path: after.GetPath(), Key: after.GetKeyHash(), PeriodMs: after.GetPeriodMs()}
 		if after.GetKind() != lockstepv1.OrphanedResource_KIND_LIMITER {
 			lastLimiter = engine.LimiterID{}
-			for l, creator := range q.view.Orphans(q.readPath, protoconv.OrphanCursor(after)) {
+			for l, creator := range re.view.Orphans(re.readPath, protoconv.OrphanCursor(after)) {
 				if matches(creator) && !yield(protoconv.OrphanedResource(l, creator)) {
 					return
 				}
 			}
 		}
-		for id, creator := range q.view.Limiters(q.readPath, lastLimiter) {
+		for id, creator := range re.view.Limiters(re.readPath, lastLimiter) {
 			if matches(creator) && !yield(protoconv.OrphanedLimiter(id, creator)) {
 				return
 			}

@@ -30,28 +30,28 @@ type streamSink struct {
 	drainDoneCh atomic.Pointer[chan struct{}]
 }
 
-func (o *streamSink) disconnect(cause error) {
+func (s *streamSink) disconnect(cause error) {
 	if errors.Is(cause, errSendBufferFull) {
-		o.Shutdown()
-		if done := make(chan struct{}); o.drainDoneCh.CompareAndSwap(nil, &done) {
-			go o.drain(done)
+		s.Shutdown()
+		if done := make(chan struct{}); s.drainDoneCh.CompareAndSwap(nil, &done) {
+			go s.drain(done)
 		}
 		return
 	}
-	o.Fail(cause)
-	o.stream.Reset()
+	s.Fail(cause)
+	s.stream.Reset()
 }
 
 // drain flushes the queued frames and then closes the stream. If they were dropped, the client would
 // retry all of its requests and overflow the next stream too.
-func (o *streamSink) drain(done chan<- struct{}) {
+func (s *streamSink) drain(done chan<- struct{}) {
 	defer close(done)
-	ctx, cancel := clockwork.WithTimeout(o.ctx, o.clock, overflowDrainTimeout)
+	ctx, cancel := clockwork.WithTimeout(s.ctx, s.clock, overflowDrainTimeout)
 	defer cancel()
-	if o.Close(ctx) == nil && o.stream.CloseWrite() == nil {
+	if s.Close(ctx) == nil && s.stream.CloseWrite() == nil {
 		<-ctx.Done() // a reset would discard data in flight
 	}
-	o.disconnect(errSlowReader)
+	s.disconnect(errSlowReader)
 }
 
 // serveStream creates a Caller for an ops or heartbeat stream, and passes the stream's requests to it.
@@ -91,16 +91,16 @@ func (s *Server) serveStream(ctx context.Context, in *peers.InboundStream) {
 	}
 }
 
-func (o *streamSink) closeAfterReadError(ctx context.Context, err error) {
+func (s *streamSink) closeAfterReadError(ctx context.Context, err error) {
 	if errors.Is(err, io.EOF) || errors.Is(err, transport.ErrMalformed) || errors.Is(err, transport.ErrFrameTooLarge) ||
 		errors.As(err, new(*fairshare.LimitError)) {
 		// The client has finished, or has sent a malformed frame. Deliver the remaining replies
 		// before the stream ends.
-		_ = o.Close(ctx) // the stream ends either way
-		_ = o.stream.CloseWrite()
+		_ = s.Close(ctx) // the stream ends either way
+		_ = s.stream.CloseWrite()
 		return
 	}
-	o.disconnect(err)
+	s.disconnect(err)
 }
 
 // refConnForStream returns the client connection that a stream belongs to.

@@ -79,25 +79,25 @@ func (c *Caller) awaitSendBufferSpace(ctx context.Context, timeout time.Duration
 }
 
 // registerInFlight registers the request so that its ID can be attached to the response, which is pushed in log order.
-func (q *request) registerInFlight() {
-	header := engine.RequestOf(q.command)
+func (re *request) registerInFlight() {
+	header := engine.RequestOf(re.command)
 	if header == nil {
 		return
 	}
-	q.sequencer.mu.Lock()
-	defer q.sequencer.mu.Unlock()
-	if key := requestKeyOf(header); q.sequencer.inFlightCommands[key] == nil {
-		q.sequencer.inFlightCommands[key], q.repliesInLogOrder = q, true
+	re.sequencer.mu.Lock()
+	defer re.sequencer.mu.Unlock()
+	if key := requestKeyOf(header); re.sequencer.inFlightCommands[key] == nil {
+		re.sequencer.inFlightCommands[key], re.repliesInLogOrder = re, true
 	}
 }
 
 // claimReply reports whether the caller must send the reply. It returns false if the response was
 // already pushed in log order.
-func (q *request) claimReply() bool {
-	if !q.repliesInLogOrder {
+func (re *request) claimReply() bool {
+	if !re.repliesInLogOrder {
 		return true
 	}
-	return q.removeInFlight(requestKeyOf(engine.RequestOf(q.command)), q) != nil
+	return re.removeInFlight(requestKeyOf(engine.RequestOf(re.command)), re) != nil
 }
 
 // removeInFlight removes and returns the in-flight request for key, or nil if there is none. If a specific

@@ -9,23 +9,23 @@ import (
 
 // recoverPanic turns a panic into a failed request. Only defer it in code that does not modify shared
 // state. In particular, a panic while applying a log entry must crash the node.
-func (q *request) recoverPanic() {
+func (re *request) recoverPanic() {
 	if panicValue := recover(); panicValue != nil {
-		q.fail(q.reportPanic(panicValue))
+		re.fail(re.reportPanic(panicValue))
 	}
 }
 
 // recoverPanicAsError is like recoverPanic, but sets *err instead of responding.
-func (q *request) recoverPanicAsError(err *error) {
+func (re *request) recoverPanicAsError(err *error) {
 	if panicValue := recover(); panicValue != nil {
-		*err = &ProblemError{q.reportPanic(panicValue)}
+		*err = &ProblemError{re.reportPanic(panicValue)}
 	}
 }
 
 // reportPanic logs a panic and returns the problem to send to the client.
-func (q *request) reportPanic(panicValue any) *lockstepv1.Problem {
-	q.server.ReportPanic(q.Principal(), panicValue)
-	return invalidProblem("internal error on %s (see the server log); please report this bug and do not retry the request", q.server.identity.Node)
+func (re *request) reportPanic(panicValue any) *lockstepv1.Problem {
+	re.server.ReportPanic(re.Principal(), panicValue)
+	return invalidProblem("internal error on %s (see the server log); please report this bug and do not retry the request", re.server.identity.Node)
 }
 
 // ReportPanic logs and counts a panic in a request handler.

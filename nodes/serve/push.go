@@ -137,17 +137,17 @@ func (p *sessionPusher) bufferEvent(ev *engine.Event) {
 	}
 }
 
-func (r *sessionSubscriber) flush() {
-	if r.unsentEvents != nil {
-		r.sendInOrder(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: r.unsentEvents}})
-		r.unsentEvents = nil
+func (s *sessionSubscriber) flush() {
+	if s.unsentEvents != nil {
+		s.sendInOrder(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: s.unsentEvents}})
+		s.unsentEvents = nil
 	}
 }
 
 // sendEventsInterrupted notifies the client that this stream will receive no more events for the session.
-func (r *sessionSubscriber) sendEventsInterrupted(id engine.SessionID) {
-	r.unsentEvents = &lockstepv1.SessionEvents{Session: uint64(id), Interrupted: true}
-	r.flush()
+func (s *sessionSubscriber) sendEventsInterrupted(id engine.SessionID) {
+	s.unsentEvents = &lockstepv1.SessionEvents{Session: uint64(id), Interrupted: true}
+	s.flush()
 }
 
 // needsPush reports whether an event must be sent separately. Responses already describe the effects

@@ -26,7 +26,7 @@ type recordingSink struct {
 	frames []string
 }
 
-func (o *recordingSink) TryEnqueueMessage(m proto.Message) error {
+func (s *recordingSink) TryEnqueueMessage(m proto.Message) error {
 	f := m.(*lockstepv1.NodeFrame)
 	description := fmt.Sprintf("answer to %d with ID %d", f.GetSequence(), f.GetId())
 	switch events := f.GetSessionEvents(); {
@@ -40,11 +40,11 @@ func (o *recordingSink) TryEnqueueMessage(m proto.Message) error {
 			description += fmt.Sprint(" ", e.GetPosition().GetOrdinal())
 		}
 	}
-	o.frames = append(o.frames, description)
+	s.frames = append(s.frames, description)
 	return nil
 }
 
-func (o *recordingSink) PendingBytes() int { return 0 }
+func (s *recordingSink) PendingBytes() int { return 0 }
 
 // pushFixture is a minimal server for testing pushes. Its callers bind session 1.
 type pushFixture struct {

@@ -56,15 +56,15 @@ const bucketPruneThreshold = 1024
 
 // takeTokens removes the given number of tokens from a principal's bucket, which may leave a negative
 // balance. If the balance is already below minTokens, it removes nothing and returns how long to wait.
-func (m *quotaLimiter) takeTokens(principal string, quota uint32, weight int, minTokens float64, now time.Time) (wait time.Duration) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (l *quotaLimiter) takeTokens(principal string, quota uint32, weight int, minTokens float64, now time.Time) (wait time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	limit := ratelimit.Limit{PerSecond: float64(quota), Burst: float64(quota)}
-	b := m.buckets[principal]
+	b := l.buckets[principal]
 	if b == nil {
-		m.pruneIdleBuckets(now)
+		l.pruneIdleBuckets(now)
 		b = &quotaBucket{limit: limit}
-		m.buckets[principal] = b
+		l.buckets[principal] = b
 	}
 	left := b.Tokens(b.limit, now) // a new quota applies only from now on
 	b.limit = limit
@@ -81,10 +81,10 @@ func (m *quotaLimiter) takeTokens(principal string, quota uint32, weight int, mi
 
 // measureCapacity reports the highest recent request rate relative to its quota. The token count would not
 // provide an early warning, because a bucket stays full until the rate exceeds the quota.
-func (m *quotaLimiter) measureCapacity(r capacity.UsageReport, now time.Time) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for name, b := range m.buckets {
+func (l *quotaLimiter) measureCapacity(r capacity.UsageReport, now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for name, b := range l.buckets {
 		perSecond := int64(math.Round(b.chargeRate.valueAt(now)))
 		if now.Before(b.reportExhaustedUntil) {
 			perSecond = max(perSecond, int64(b.limit.PerSecond))
@@ -97,18 +97,18 @@ func (m *quotaLimiter) measureCapacity(r capacity.UsageReport, now time.Time) {
 }
 
 // isNearlyExhausted reports whether less than a tenth of a principal's quota is left. The quota must not be 0.
-func (m *quotaLimiter) isNearlyExhausted(principal string, quota uint32, now time.Time) bool {
-	return m.takeTokens(principal, quota, 0, float64(quota)/10, now) > 0
+func (l *quotaLimiter) isNearlyExhausted(principal string, quota uint32, now time.Time) bool {
+	return l.takeTokens(principal, quota, 0, float64(quota)/10, now) > 0
 }
 
 // pruneIdleBuckets deletes full buckets once the map has bucketPruneThreshold entries. This is safe because a new
 // bucket starts out full.
-func (m *quotaLimiter) pruneIdleBuckets(now time.Time) {
-	if m.buckets == nil {
-		m.buckets = map[string]*quotaBucket{}
+func (l *quotaLimiter) pruneIdleBuckets(now time.Time) {
+	if l.buckets == nil {
+		l.buckets = map[string]*quotaBucket{}
 	}
-	if len(m.buckets) >= bucketPruneThreshold {
-		maps.DeleteFunc(m.buckets, func(_ string, b *quotaBucket) bool { return b.IsFull(b.limit, now) })
+	if len(l.buckets) >= bucketPruneThreshold {
+		maps.DeleteFunc(l.buckets, func(_ string, b *quotaBucket) bool { return b.IsFull(b.limit, now) })
 	}
 }
 
@@ -125,37 +125,37 @@ func (s *Server) chargeExtraWork(principal string, weight int) {
 
 // chargeQuota charges the request to the principal's quota and returns a problem if it is exhausted.
 // Heartbeats are delayed instead of rejected.
-func (q *request) chargeQuota() *lockstepv1.Problem {
-	quota := q.conn.currentAccess(q.server).quota.Requests
-	if quota == 0 || q.spec.cost == costHeartbeat && q.conn.isRelayed {
+func (re *request) chargeQuota() *lockstepv1.Problem {
+	quota := re.conn.currentAccess(re.server).quota.Requests
+	if quota == 0 || re.spec.cost == costHeartbeat && re.conn.isRelayed {
 		return nil
 	}
 	minTokens, weight := 1.0, 1
-	principal := q.Principal()
+	principal := re.Principal()
 	bucket := principal
-	if q.command != nil {
-		weight = engine.CommandWeight(q.command)
+	if re.command != nil {
+		weight = engine.CommandWeight(re.command)
 	}
-	switch q.spec.cost {
+	switch re.spec.cost {
 	case costSessionBinding:
 		bucket, quota = bindingBucketPrefix+principal, max(quota, minBindingsPerSecond)
 	case costHeartbeat:
 		bucket, quota = heartbeatBucketPrefix+principal, max(quota, minHeartbeatsPerSecond)
-		weight = max(len(q.frame.GetSendHeartbeats().GetHeartbeats()), q.frameBytes/bytesPerHeartbeat)
+		weight = max(len(re.frame.GetSendHeartbeats().GetHeartbeats()), re.frameBytes/bytesPerHeartbeat)
 	case costOverdraftAllowed:
 		minTokens, weight = 1-float64(quota), 1 // the acquire was charged its full weight
 	case costKeyChange:
-		if c, parsed := q.command.(*engine.ChangeKeys); parsed && c.HasChanges() && !c.HasPuts() {
+		if c, parsed := re.command.(*engine.ChangeKeys); parsed && c.HasChanges() && !c.HasPuts() {
 			minTokens = 1 - float64(quota)
 		}
 	case costSessionState:
 		minTokens = 1 - float64(quota)
 	case costNormal, costLargeRead, costAuditSearch:
 	}
-	weight = max(weight, 1+q.frameBytes/bytesPerQuotaToken) // includes fields that the command discards
-	wait := q.server.quotaLimiter.takeTokens(bucket, quota, weight, minTokens, q.server.clocks.Mono.Now())
-	for q.spec.cost == costHeartbeat && wait > 0 && q.server.sleep(q.ctx, wait) {
-		wait = q.server.quotaLimiter.takeTokens(bucket, quota, weight, minTokens, q.server.clocks.Mono.Now())
+	weight = max(weight, 1+re.frameBytes/bytesPerQuotaToken) // includes fields that the command discards
+	wait := re.server.quotaLimiter.takeTokens(bucket, quota, weight, minTokens, re.server.clocks.Mono.Now())
+	for re.spec.cost == costHeartbeat && wait > 0 && re.server.sleep(re.ctx, wait) {
+		wait = re.server.quotaLimiter.takeTokens(bucket, quota, weight, minTokens, re.server.clocks.Mono.Now())
 	}
 	return overQuotaProblem(principal, quota, wait)
 }

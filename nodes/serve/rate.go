@@ -38,25 +38,25 @@ type principalLoad struct {
 	candidateRateMargin  movingRate
 }
 
-func (n *principalLoad) add(perSecond float64, address string, now time.Time) {
+func (l *principalLoad) add(perSecond float64, address string, now time.Time) {
 	host := address[:max(0, strings.LastIndexByte(address, ':'))] // the port differs between connections
-	n.totalRate.add(perSecond, now)
-	if host != n.busiestHostCandidate {
-		if lead := n.candidateRateMargin.valueAt(now); lead < perSecond {
-			n.busiestHostCandidate, n.candidateRateMargin = host, movingRate{perSecond - lead, now}
+	l.totalRate.add(perSecond, now)
+	if host != l.busiestHostCandidate {
+		if lead := l.candidateRateMargin.valueAt(now); lead < perSecond {
+			l.busiestHostCandidate, l.candidateRateMargin = host, movingRate{perSecond - lead, now}
 			return
 		}
 		perSecond = -perSecond
 	}
-	n.candidateRateMargin.add(perSecond, now)
+	l.candidateRateMargin.add(perSecond, now)
 }
 
 // busiestHost returns a host that sends at least a fifth of the requests, or "" if none is known.
-func (n *principalLoad) busiestHost(now time.Time) string {
-	if n.candidateRateMargin.valueAt(now) < n.totalRate.valueAt(now)/5 {
+func (l *principalLoad) busiestHost(now time.Time) string {
+	if l.candidateRateMargin.valueAt(now) < l.totalRate.valueAt(now)/5 {
 		return ""
 	}
-	return n.busiestHostCandidate
+	return l.busiestHostCandidate
 }
 
 // rateIncrementPerEvent is the amount that one event adds to the average rate.

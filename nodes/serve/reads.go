@@ -13,28 +13,28 @@ import (
 
 // runAsync runs work concurrently with the caller's later requests. Meanwhile, the principal is charged for the whole frame, which
 // may be padded with unknown fields. The request fails if that exceeds the principal's share.
-func (q *request) runAsync(work func()) {
-	if !q.acquireReadSlot() {
-		q.OnFailure(propose.ErrQueueFull)
+func (re *request) runAsync(work func()) {
+	if !re.acquireReadSlot() {
+		re.OnFailure(propose.ErrQueueFull)
 		return
 	}
-	account := q.conn.usageAccount
+	account := re.conn.usageAccount
 	err := account.CheckCapacity(fairshare.ResourceReads)
 	if err == nil {
-		err = account.Allocate(fairshare.ResourceRequestBytes, int64(q.frameBytes))
+		err = account.Allocate(fairshare.ResourceRequestBytes, int64(re.frameBytes))
 	}
 	if err != nil {
-		<-q.readSlots
-		q.fail(resourceExhaustedProblem(err))
-		q.pendingThrottleDelay = rateLimitPause
+		<-re.readSlots
+		re.fail(resourceExhaustedProblem(err))
+		re.pendingThrottleDelay = rateLimitPause
 		return
 	}
 	account.AdjustUsage(fairshare.ResourceReads, 1)
 	go func() {
 		defer func() {
-			account.AdjustUsage(fairshare.ResourceRequestBytes, -int64(q.frameBytes))
+			account.AdjustUsage(fairshare.ResourceRequestBytes, -int64(re.frameBytes))
 			account.AdjustUsage(fairshare.ResourceReads, -1)
-			<-q.readSlots
+			<-re.readSlots
 		}()
 		work()
 	}()
@@ -42,95 +42,95 @@ func (q *request) runAsync(work func()) {
 
 // acquireReadSlot waits until the caller may start another read. It returns false if the request is canceled. It never waits on a
 // relayed stream, because its unread data would block the connection between the nodes.
-func (q *request) acquireReadSlot() bool {
+func (re *request) acquireReadSlot() bool {
 	select {
-	case q.readSlots <- struct{}{}:
+	case re.readSlots <- struct{}{}:
 		return true
 	default:
 	}
-	if q.conn.isRelayed {
+	if re.conn.isRelayed {
 		return false
 	}
 	select {
-	case q.readSlots <- struct{}{}:
+	case re.readSlots <- struct{}{}:
 		return true
-	case <-q.ctx.Done():
+	case <-re.ctx.Done():
 		return false
 	}
 }
 
 // awaitReadIndex blocks until a linearizable read is safe. It waits for a new quorum check, and then for
 // the engine to apply all entries committed before it.
-func (q *request) awaitReadIndex() error {
+func (re *request) awaitReadIndex() error {
 	done := make(chan error, 1)
-	q.leadership.ConfirmWithQuorum(true, func(readIndex uint64, err error) {
+	re.leadership.ConfirmWithQuorum(true, func(readIndex uint64, err error) {
 		if err != nil {
 			done <- err
 			return
 		}
-		q.server.replica.AfterApplied(readIndex, func() { done <- nil })
+		re.server.replica.AfterApplied(readIndex, func() { done <- nil })
 	})
 	select {
 	case err := <-done:
 		return err
-	case <-q.ctx.Done():
-		return context.Cause(q.ctx)
+	case <-re.ctx.Done():
+		return context.Cause(re.ctx)
 	}
 }
 
 // serveRead serves a read request. It first waits until the principal is within its CPU limit and the local
 // state meets the requested consistency level.
-func (q *request) serveRead() {
-	class := q.effectiveCost()
+func (re *request) serveRead() {
+	class := re.effectiveCost()
 	var prepaid time.Duration
 	if class == costLargeRead || class == costAuditSearch {
 		var ok bool
-		prepaid, ok = q.reserveCPUTime()
+		prepaid, ok = re.reserveCPUTime()
 		if !ok {
 			return
 		}
 	}
-	switch problem := q.awaitConsistency(); {
+	switch problem := re.awaitConsistency(); {
 	case problem != nil:
-		q.refundCPUTime(prepaid)
-		q.fail(problem)
-	case isSearch(q.frame):
-		q.respondToSearch(prepaid)
-	case q.spec.cost == costSessionState:
-		q.respondWithSessionState(class, prepaid)
+		re.refundCPUTime(prepaid)
+		re.fail(problem)
+	case isSearch(re.frame):
+		re.respondToSearch(prepaid)
+	case re.spec.cost == costSessionState:
+		re.respondWithSessionState(class, prepaid)
 	case class == costLargeRead:
-		q.respondToLargeRead(prepaid)
+		re.respondToLargeRead(prepaid)
 	case class == costAuditSearch:
-		if q.awaitCPUDebtPaid() {
-			q.respondToRead()
+		if re.awaitCPUDebtPaid() {
+			re.respondToRead()
 		}
-		q.conn.usageAccount.SettleCPUTime(q.auditSearchTime, prepaid, q.server.clocks.Mono.Now())
+		re.conn.usageAccount.SettleCPUTime(re.auditSearchTime, prepaid, re.server.clocks.Mono.Now())
 	default:
-		q.respondToRead()
+		re.respondToRead()
 	}
 }
 
 // respondWithSessionState sends a session's state once the send buffer has space. A reconnecting client
 // requests the state of all its sessions, which may not fit in the buffer together. The wait happens
 // before acquiring Server.largeReplySlots, so that it does not block other clients.
-func (q *request) respondWithSessionState(class costClass, prepaid time.Duration) {
-	q.sequencer.sessionStateLock <- struct{}{}
-	defer func() { <-q.sequencer.sessionStateLock }()
-	if q.gatewayInbox == nil {
-		q.awaitSendBufferSpace(q.ctx, writeTimeout)
+func (re *request) respondWithSessionState(class costClass, prepaid time.Duration) {
+	re.sequencer.sessionStateLock <- struct{}{}
+	defer func() { <-re.sequencer.sessionStateLock }()
+	if re.gatewayInbox == nil {
+		re.awaitSendBufferSpace(re.ctx, writeTimeout)
 	}
 	if class == costLargeRead {
-		q.respondToLargeRead(prepaid)
+		re.respondToLargeRead(prepaid)
 	} else {
-		q.respondToRead()
+		re.respondToRead()
 	}
 }
 
-func (q *request) effectiveCost() costClass {
-	if q.spec.cost == costSessionState && countSessionRecords(q.server.replica.View(), q.sessionID) > largeSessionThreshold {
+func (re *request) effectiveCost() costClass {
+	if re.spec.cost == costSessionState && countSessionRecords(re.server.replica.View(), re.sessionID) > largeSessionThreshold {
 		return costLargeRead
 	}
-	return q.spec.cost
+	return re.spec.cost
 }
 
 // countSessionRecords counts a session's grants and waiters, plus the additional grants in its cached responses.
@@ -149,64 +149,64 @@ func countSessionRecords(view *engine.View, session engine.SessionID) int {
 }
 
 // awaitConsistency waits until this node's state meets the read's consistency level.
-func (q *request) awaitConsistency() (problem *lockstepv1.Problem) {
-	s := q.server
+func (re *request) awaitConsistency() (problem *lockstepv1.Problem) {
+	s := re.server
 	switch {
-	case q.maxStalenessNs != nil:
-		q.actualStaleness, problem = s.ensureMaxStaleness(q.ctx, time.Duration(*q.maxStalenessNs))
+	case re.maxStalenessNs != nil:
+		re.actualStaleness, problem = s.ensureMaxStaleness(re.ctx, time.Duration(*re.maxStalenessNs))
 		return problem
-	case q.spec.execMode == execAfterQuorumProbe:
+	case re.spec.execMode == execAfterQuorumProbe:
 		s.probeQuorum()
 		return nil
-	case q.spec.execMode == execAfterStatusRefresh:
+	case re.spec.execMode == execAfterStatusRefresh:
 		s.refreshStatusIfStale()
 		return nil
-	case q.spec.execMode == execAfterACLLoad:
+	case re.spec.execMode == execAfterACLLoad:
 		return s.checkACLLoaded()
-	case q.spec.execMode == execOnAnyNode:
+	case re.spec.execMode == execOnAnyNode:
 		return nil
 	}
-	return q.awaitLinearizable()
+	return re.awaitLinearizable()
 }
 
 // awaitLinearizable waits until a linearizable read is safe. It returns a problem if this node cannot
 // confirm that it is still the leader.
-func (q *request) awaitLinearizable() *lockstepv1.Problem {
-	err := q.awaitReadIndex()
-	if err == nil && !q.leadership.IsStillLeader() {
+func (re *request) awaitLinearizable() *lockstepv1.Problem {
+	err := re.awaitReadIndex()
+	if err == nil && !re.leadership.IsStillLeader() {
 		err = errLeadershipLost // remaining TTLs can only be computed from the current leader's clock
 	}
 	if err != nil {
-		return q.server.problemFromError(err)
+		return re.server.problemFromError(err)
 	}
 	return nil
 }
 
 // respondToRead authorizes a read and serves it from the current state.
-func (q *request) respondToRead() {
-	defer q.recoverPanic()
-	if q.coalescedSearch != nil {
-		q.server.searchCoalescer.stopAcceptingJoins(q.coalescedSearch)
+func (re *request) respondToRead() {
+	defer re.recoverPanic()
+	if re.coalescedSearch != nil {
+		re.server.searchCoalescer.stopAcceptingJoins(re.coalescedSearch)
 	}
-	if q.spec.execMode == execAllowStale {
-		q.view = q.newReadView()
+	if re.spec.execMode == execAllowStale {
+		re.view = re.newReadView()
 	}
-	if q.disconnectIfRevoked() { // the node may have applied a revocation while the read was waiting
+	if re.disconnectIfRevoked() { // the node may have applied a revocation while the read was waiting
 		return
 	}
-	if rejected := q.checkReadAccess(); rejected != nil {
-		q.reject(rejected)
+	if rejected := re.checkReadAccess(); rejected != nil {
+		re.reject(rejected)
 		return
 	}
-	if rejected := q.checkReadRoutes(); rejected != nil {
-		q.reject(rejected)
+	if rejected := re.checkReadRoutes(); rejected != nil {
+		re.reject(rejected)
 		return
 	}
-	if q.sharedResponse != nil {
-		q.reply(&lockstepv1.NodeFrame{Body: q.sharedResponse.GetBody()})
+	if re.sharedResponse != nil {
+		re.reply(&lockstepv1.NodeFrame{Body: re.sharedResponse.GetBody()})
 		return
 	}
-	q.spec.handler(q)
+	re.spec.handler(re)
 }
 
 // remainingTTLNs returns a grant's remaining TTL in nanoseconds of log time. It returns 0 if there is no
@@ -231,8 +231,8 @@ func getSessionState(q *request) {
 }
 
 // sessionStateFrame builds a response containing the session's state in view, or a rejection.
-func (q *request) sessionStateFrame(view *engine.View) *lockstepv1.NodeFrame {
-	now, session := q.leadership.Now(), q.sessionID
+func (re *request) sessionStateFrame(view *engine.View) *lockstepv1.NodeFrame {
+	now, session := re.leadership.Now(), re.sessionID
 	info, found := view.Session(session)
 	if !found {
 		return protoconv.Response(&engine.Rejected{
@@ -250,7 +250,7 @@ func (q *request) sessionStateFrame(view *engine.View) *lockstepv1.NodeFrame {
 		state.WaitOutcomes = append(state.WaitOutcomes, protoconv.WaitOutcome(&w))
 	}
 	for sequence, result := range view.SessionResponses(session) {
-		state.Responses = append(state.Responses, q.responseFrame(session, sequence, result))
+		state.Responses = append(state.Responses, re.responseFrame(session, sequence, result))
 	}
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: state}}
 }

@@ -79,33 +79,33 @@ func (c *Caller) submit(ctx context.Context, frame *lockstepv1.ClientFrame, payl
 
 // dispatch checks the request, then either relays it to the leader or starts it on this node. If it
 // returns an error, the request was not executed and no response has been sent.
-func (q *request) dispatch(payload []byte, arrivedAt time.Time) error {
-	if err := q.parseAndChargeQuota(); err != nil {
+func (re *request) dispatch(payload []byte, arrivedAt time.Time) error {
+	if err := re.parseAndChargeQuota(); err != nil {
 		return err
 	}
-	if q.needsLeader() {
-		q.leadership = q.awaitLeadership()
-		wasServedAsLeader := q.stopLeadershipWatch != nil
+	if re.needsLeader() {
+		re.leadership = re.awaitLeadership()
+		wasServedAsLeader := re.stopLeadershipWatch != nil
 		switch {
-		case q.leadership == nil && wasServedAsLeader:
+		case re.leadership == nil && wasServedAsLeader:
 			// This caller has received events from this node, which must not be mixed with another leader's.
-			return &ProblemError{q.server.problemFromError(leadership.ErrLeadershipLost)}
-		case q.leadership == nil:
-			return q.relayToLeader(q.ctx, payload) // the leader responds, unless relaying fails
-		case q.leaderRelay != nil:
-			q.leaderRelay.close() // also closes this caller, whose sessions were bound on the previous leader
+			return &ProblemError{re.server.problemFromError(leadership.ErrLeadershipLost)}
+		case re.leadership == nil:
+			return re.relayToLeader(re.ctx, payload) // the leader responds, unless relaying fails
+		case re.leaderRelay != nil:
+			re.leaderRelay.close() // also closes this caller, whose sessions were bound on the previous leader
 			return nil
 		}
-		q.disconnectOnStepDown(q.leadership) // disconnects the caller when this node stops leading
-		q.startTraceSpan()
+		re.disconnectOnStepDown(re.leadership) // disconnects the caller when this node stops leading
+		re.startTraceSpan()
 	}
-	if err := q.checkRevoked(); err != nil {
+	if err := re.checkRevoked(); err != nil {
 		return err
 	}
-	if err := q.authorize(arrivedAt); err != nil {
+	if err := re.authorize(arrivedAt); err != nil {
 		return err
 	}
-	q.startHandler()
+	re.startHandler()
 	return nil
 }
 
@@ -115,16 +115,16 @@ type rejectedError struct{ rejection *engine.Rejected }
 func (e rejectedError) Error() string { return e.rejection.Detail }
 
 // respondWithError reports an error from dispatch to the client.
-func (q *request) respondWithError(err error) {
-	defer q.recoverPanic()
+func (re *request) respondWithError(err error) {
+	defer re.recoverPanic()
 	if e, ok := errors.AsType[rejectedError](err); ok {
-		q.reject(e.rejection)
+		re.reject(e.rejection)
 	} else if problem := ProblemOf(err); problem != nil {
-		q.fail(problem)
+		re.fail(problem)
 	} else {
 		// The credentials are revoked. Disconnect instead of rejecting the request, because an earlier
 		// attempt may have succeeded and the client can retry with a new certificate.
-		q.sink.disconnect(err)
+		re.sink.disconnect(err)
 	}
 }
 
@@ -138,11 +138,11 @@ func (c *Caller) countRequest(now time.Time) {
 
 // parseAndChargeQuota returns an error if the request exceeds the quota or is malformed. It runs on the
 // node that receives the request, and again on the leader.
-func (q *request) parseAndChargeQuota() (err error) {
-	defer q.recoverPanicAsError(&err)
-	parseErr := q.parse()
-	if problem := q.chargeQuota(); problem != nil { // invalid requests count, too
-		q.pendingThrottleDelay = rateLimitPause
+func (re *request) parseAndChargeQuota() (err error) {
+	defer re.recoverPanicAsError(&err)
+	parseErr := re.parse()
+	if problem := re.chargeQuota(); problem != nil { // invalid requests count, too
+		re.pendingThrottleDelay = rateLimitPause
 		return &ProblemError{problem}
 	}
 	if parseErr != nil {
@@ -152,47 +152,47 @@ func (q *request) parseAndChargeQuota() (err error) {
 }
 
 // parse extracts and validates the fields needed to route and authorize the request.
-func (q *request) parse() (err error) {
+func (re *request) parse() (err error) {
 	switch {
-	case q.id == 0:
+	case re.id == 0:
 		return errors.New("invalid request id 0: reserved for server pushes")
-	case q.streamPurpose == transport.PurposeHeartbeat && q.spec.cost != costHeartbeat:
+	case re.streamPurpose == transport.PurposeHeartbeat && re.spec.cost != costHeartbeat:
 		return errors.New("a heartbeat stream accepts only heartbeats; send other requests on an ops stream")
 	}
-	if len(q.frame.GetTraceContext()) > engine.TraceContextBytes {
-		q.frame.TraceContext = nil // drop it rather than fail the request or keep it in memory
+	if len(re.frame.GetTraceContext()) > engine.TraceContextBytes {
+		re.frame.TraceContext = nil // drop it rather than fail the request or keep it in memory
 	}
-	if q.spec.execMode == execViaLog {
-		q.command, err = q.toEngineCommand()
-		if header := engine.RequestOf(q.command); header != nil {
-			q.sessionID = header.Session
+	if re.spec.execMode == execViaLog {
+		re.command, err = re.toEngineCommand()
+		if header := engine.RequestOf(re.command); header != nil {
+			re.sessionID = header.Session
 		}
-	} else if q.spec.access == accessBoundSession {
-		sessionID := requestBodyOf(q.frame).Interface().(interface{ GetSession() uint64 }).GetSession()
-		q.sessionID, err = engine.SessionID(sessionID), checkSessionID(sessionID)
+	} else if re.spec.access == accessBoundSession {
+		sessionID := requestBodyOf(re.frame).Interface().(interface{ GetSession() uint64 }).GetSession()
+		re.sessionID, err = engine.SessionID(sessionID), checkSessionID(sessionID)
 	}
-	if q.spec.pathField != "" {
-		err = cmp.Or(err, q.parseReadPath())
+	if re.spec.pathField != "" {
+		err = cmp.Or(err, re.parseReadPath())
 	}
-	if q.spec.validate != nil {
-		err = cmp.Or(err, q.spec.validate(q.frame))
+	if re.spec.validate != nil {
+		err = cmp.Or(err, re.spec.validate(re.frame))
 	}
-	if q.spec.execMode == execAllowStale {
-		err = cmp.Or(err, q.parseMaxStaleness())
+	if re.spec.execMode == execAllowStale {
+		err = cmp.Or(err, re.parseMaxStaleness())
 	}
 	return err
 }
 
-func (q *request) parseReadPath() error {
-	body := requestBodyOf(q.frame)
-	q.readPath = body.Get(body.Descriptor().Fields().ByName(q.spec.pathField)).String()
-	if q.spec.pathField == "prefix" {
-		q.readPath = cmp.Or(q.readPath, "/")
+func (re *request) parseReadPath() error {
+	body := requestBodyOf(re.frame)
+	re.readPath = body.Get(body.Descriptor().Fields().ByName(re.spec.pathField)).String()
+	if re.spec.pathField == "prefix" {
+		re.readPath = cmp.Or(re.readPath, "/")
 	}
-	if q.spec.access == accessReadPrefix || q.spec.access == accessReadHistory {
-		return checkPathPrefix(q.readPath)
+	if re.spec.access == accessReadPrefix || re.spec.access == accessReadHistory {
+		return checkPathPrefix(re.readPath)
 	}
-	return lockpath.Validate(q.readPath)
+	return lockpath.Validate(re.readPath)
 }
 
 // consistencyGetter is implemented by read requests that let the client choose a consistency level.
@@ -200,54 +200,54 @@ type consistencyGetter interface {
 	GetConsistency() *lockstepv1.Consistency
 }
 
-func (q *request) parseMaxStaleness() error {
-	consistency := requestBodyOf(q.frame).Interface().(consistencyGetter).GetConsistency()
+func (re *request) parseMaxStaleness() error {
+	consistency := requestBodyOf(re.frame).Interface().(consistencyGetter).GetConsistency()
 	if consistency.GetMaxStalenessNs() < -1 {
 		return errors.New("invalid staleness: must be non-negative, or -1 for unlimited")
 	}
 	if consistency != nil {
-		q.maxStalenessNs = consistency.MaxStalenessNs
+		re.maxStalenessNs = consistency.MaxStalenessNs
 	}
 	return nil
 }
 
 // needsLeader reports whether only the leader can serve the request.
-func (q *request) needsLeader() bool {
-	return !q.spec.execMode.isLocal() && q.maxStalenessNs == nil && !q.isPing()
+func (re *request) needsLeader() bool {
+	return !re.spec.execMode.isLocal() && re.maxStalenessNs == nil && !re.isPing()
 }
 
 // awaitLeadership returns this node's leadership, or nil if it is not the leader. Most requests wait
 // briefly for an election to finish.
-func (q *request) awaitLeadership() *leadership.Leadership {
-	if current := q.server.leaderTracker.Current(); current != nil || q.spec.execMode == execOnLeaderNoWait {
+func (re *request) awaitLeadership() *leadership.Leadership {
+	if current := re.server.leaderTracker.Current(); current != nil || re.spec.execMode == execOnLeaderNoWait {
 		return current
 	}
-	return q.server.awaitElection(q.ctx)
+	return re.server.awaitElection(re.ctx)
 }
 
 // startTraceSpan starts tracing a command on the leader.
-func (q *request) startTraceSpan() {
-	if q.command != nil {
-		q.traceSpan = q.server.tracer.StartRequest(q.frame, q.command, spans.Caller{Principal: q.Principal(), RelayNode: q.conn.key.relayNode})
+func (re *request) startTraceSpan() {
+	if re.command != nil {
+		re.traceSpan = re.server.tracer.StartRequest(re.frame, re.command, spans.Caller{Principal: re.Principal(), RelayNode: re.conn.key.relayNode})
 	}
 }
 
 // authorize checks the caller's access and performs stateless validation of the command.
-func (q *request) authorize(arrivedAt time.Time) (err error) {
-	defer q.recoverPanicAsError(&err)
-	if rejected := cmp.Or(q.checkAccess(), q.checkClusterRemoved()); rejected != nil {
+func (re *request) authorize(arrivedAt time.Time) (err error) {
+	defer re.recoverPanicAsError(&err)
+	if rejected := cmp.Or(re.checkAccess(), re.checkClusterRemoved()); rejected != nil {
 		return rejectedError{rejected}
 	}
-	if q.spec.access == accessBoundSession || q.command != nil && engine.RequestOf(q.command) != nil {
-		if !q.conn.isSessionBound(q.leadership, q.sessionID) {
+	if re.spec.access == accessBoundSession || re.command != nil && engine.RequestOf(re.command) != nil {
+		if !re.conn.isSessionBound(re.leadership, re.sessionID) {
 			testprobe.Reached(testprobe.ServeSessionNotBound)
-			return &ProblemError{notBoundProblem(uint64(q.sessionID))}
+			return &ProblemError{notBoundProblem(uint64(re.sessionID))}
 		}
-		q.conn.countRequest(q.sessionID, arrivedAt)
+		re.conn.countRequest(re.sessionID, arrivedAt)
 	}
-	if q.command != nil {
-		q.frame = nil
-		if rejected := engine.ValidateCommand(q.command); rejected != nil {
+	if re.command != nil {
+		re.frame = nil
+		if rejected := engine.ValidateCommand(re.command); rejected != nil {
 			return rejectedError{rejected}
 		}
 	}
@@ -256,29 +256,29 @@ func (q *request) authorize(arrivedAt time.Time) (err error) {
 
 // startHandler runs the request's handler, which sends the response. Commands are submitted inline to
 // preserve their order.
-func (q *request) startHandler() {
-	if q.spec.execMode == execViaLog || q.spec.execMode == execOnLeader || q.spec.execMode == execOnLeaderNoWait {
-		q.spec.handler(q)
+func (re *request) startHandler() {
+	if re.spec.execMode == execViaLog || re.spec.execMode == execOnLeader || re.spec.execMode == execOnLeaderNoWait {
+		re.spec.handler(re)
 		return
 	}
-	q.runAsync(q.serveRead)
+	re.runAsync(re.serveRead)
 }
 
 // reply sends the response.
-func (q *request) reply(response *lockstepv1.NodeFrame) {
-	response.Id = q.id
-	q.sendFrame(response)
+func (re *request) reply(response *lockstepv1.NodeFrame) {
+	response.Id = re.id
+	re.sendFrame(response)
 }
 
 // reject sends a rejection, without the details that the principal may not read. It audits forbidden attempts.
-func (q *request) reject(rejected *engine.Rejected) {
-	q.traceSpan.EndWithResult(rejected)
-	q.auditIfForbidden(rejected)
-	q.reply(q.rejectionFrame(rejected))
+func (re *request) reject(rejected *engine.Rejected) {
+	re.traceSpan.EndWithResult(rejected)
+	re.auditIfForbidden(rejected)
+	re.reply(re.rejectionFrame(rejected))
 }
 
 // fail replies that the request was not executed or that its outcome is unknown.
-func (q *request) fail(problem *lockstepv1.Problem) {
-	q.traceSpan.EndWithError(problem.GetCode())
-	q.sendProblem(q.id, problem)
+func (re *request) fail(problem *lockstepv1.Problem) {
+	re.traceSpan.EndWithError(problem.GetCode())
+	re.sendProblem(re.id, problem)
 }

@@ -85,8 +85,8 @@ const (
 )
 
 // isLocal reports whether requests are served without being relayed to the leader.
-func (c execMode) isLocal() bool {
-	return c == execAfterQuorumProbe || c == execAfterStatusRefresh || c == execAfterACLLoad || c == execOnAnyNode
+func (m execMode) isLocal() bool {
+	return m == execAfterQuorumProbe || m == execAfterStatusRefresh || m == execAfterACLLoad || m == execOnAnyNode
 }
 
 // costClass determines how a request counts against the principal's request quota and CPU limit.

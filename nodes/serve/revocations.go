@@ -42,23 +42,23 @@ func setACL(q *request) {
 
 // checkRevocations ensures that an operator and a quorum keep access, and that newly issued
 // credentials will work. Revocations are permanent, so AllowLockout does not bypass these checks.
-func (q *request) checkRevocations(c *engine.SetACL) *engine.Rejected {
-	added := &authz.ACL{Revoked: q.server.ACL().UnlistedRevocations(c.ACL.Revoked)}
+func (re *request) checkRevocations(c *engine.SetACL) *engine.Rejected {
+	added := &authz.ACL{Revoked: re.server.ACL().UnlistedRevocations(c.ACL.Revoked)}
 	rejectf := func(format string, args ...any) *engine.Rejected {
 		return &engine.Rejected{Reason: engine.ReasonInvalid, Detail: fmt.Sprintf(format, args...)}
 	}
 	for _, r := range added.Revoked {
-		if r.IssuedBefore > q.server.clocks.Wall().Add(maxClockSkew).Unix() {
+		if r.IssuedBefore > re.server.clocks.Wall().Add(maxClockSkew).Unix() {
 			return rejectf("the revocation of %.256q is dated in the future, so it would also reject new credentials: use an earlier time",
 				r.Principal)
 		}
 	}
 	// Clients may revoke the password that they are using, for example after a leak.
-	if revocation, revoked := added.FindRevocation(credentialOf(q.conn.peer)); revoked && revocation.Password == "" {
+	if revocation, revoked := added.FindRevocation(credentialOf(re.conn.peer)); revoked && revocation.Password == "" {
 		return rejectf("this would permanently revoke the credential that you are using (%q, issued at %s): "+
-			"switch to a new one, and revoke only those issued before it", q.Principal(), q.conn.peer.IssuedAt.UTC().Format(time.RFC3339))
+			"switch to a new one, and revoke only those issued before it", re.Principal(), re.conn.peer.IssuedAt.UTC().Format(time.RFC3339))
 	}
-	return q.server.accessControl.CheckMemberRevocations(q.ctx, added, c.AllowLockout)
+	return re.server.accessControl.CheckMemberRevocations(re.ctx, added, c.AllowLockout)
 }
 
 func checkGetACL(f *lockstepv1.ClientFrame) error {

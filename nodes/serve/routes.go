@@ -40,17 +40,17 @@ func (c *Caller) rejectionFrame(rejected *engine.Rejected) *lockstepv1.NodeFrame
 
 // checkClusterRemoved restricts a cluster that has left its federation to the requests needed for redirects.
 // The cluster no longer receives revocations, so it cannot trust any credential.
-func (q *request) checkClusterRemoved() *engine.Rejected {
-	if !q.server.Routes().IsClusterRemoved() {
+func (re *request) checkClusterRemoved() *engine.Rejected {
+	if !re.server.Routes().IsClusterRemoved() {
 		return nil
 	}
-	switch q.frame.BodyName() {
+	switch re.frame.BodyName() {
 	case "get_routes", "get_status", "get_cluster", "list_members", "share_script", "await_lease",
 		"bind_session", "get_session", "send_heartbeats":
 		return nil
 	case "list_history", "list_rules": // they have a path, but are not routed
 	default:
-		if q.command != nil || q.readPath != "" { // the engine redirects or rejects it
+		if re.command != nil || re.readPath != "" { // the engine redirects or rejects it
 			return nil
 		}
 	}
@@ -59,11 +59,11 @@ func (q *request) checkClusterRemoved() *engine.Rejected {
 
 // checkReadRoutes rejects reads of paths that this cluster does not serve. Rules and history can be
 // read on any cluster.
-func (q *request) checkReadRoutes() *engine.Rejected {
-	if q.view == nil || q.readPath == "" || q.frame.GetListRules() != nil {
+func (re *request) checkReadRoutes() *engine.Rejected {
+	if re.view == nil || re.readPath == "" || re.frame.GetListRules() != nil {
 		return nil
 	}
-	return q.view.CheckReadRoute(q.readPath)
+	return re.view.CheckReadRoute(re.readPath)
 }
 
 func getRoutes(q *request) {

@@ -48,11 +48,11 @@ func checkRunSelector(m runSelector) error {
 
 // resolveRun returns the run that a request identifies. Only its ID enters the log, so the engine
 // depends on neither the wall clock nor the time zone database.
-func (q *request) resolveRun(m runSelector) (run schedule.Run, err error) {
+func (re *request) resolveRun(m runSelector) (run schedule.Run, err error) {
 	if err := checkRunSelector(m); err != nil {
 		return run, err
 	}
-	now := q.server.clocks.Wall()
+	now := re.server.clocks.Wall()
 	if m.GetSchedule() == "" {
 		return schedule.NormalizeRunID(m.GetId(), now)
 	}

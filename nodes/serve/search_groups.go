@@ -38,26 +38,26 @@ type coalescedSearch struct {
 }
 
 // join adds a request to a group and reports whether it is the first member.
-func (gs *searchCoalescer) join(key searchKey) (g *coalescedSearch, first bool) {
-	gs.mu.Lock()
-	defer gs.mu.Unlock()
-	if gs.joinableSearches == nil {
-		gs.joinableSearches = map[searchKey]*coalescedSearch{}
+func (c *searchCoalescer) join(key searchKey) (g *coalescedSearch, first bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.joinableSearches == nil {
+		c.joinableSearches = map[searchKey]*coalescedSearch{}
 	}
-	g = gs.joinableSearches[key]
+	g = c.joinableSearches[key]
 	if g == nil || g.memberCount == maxCoalescedRequests {
 		g = &coalescedSearch{key: key, done: make(chan struct{})}
-		gs.joinableSearches[key] = g
+		c.joinableSearches[key] = g
 	}
 	g.memberCount++
 	return g, g.memberCount == 1
 }
 
-func (gs *searchCoalescer) stopAcceptingJoins(g *coalescedSearch) {
-	gs.mu.Lock()
-	defer gs.mu.Unlock()
-	if gs.joinableSearches[g.key] == g {
-		delete(gs.joinableSearches, g.key)
+func (c *searchCoalescer) stopAcceptingJoins(g *coalescedSearch) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.joinableSearches[g.key] == g {
+		delete(c.joinableSearches, g.key)
 	}
 }
 
@@ -66,29 +66,29 @@ func isSearch(f *lockstepv1.ClientFrame) bool {
 }
 
 // respondToSearch is like respondToLargeRead, but deduplicates identical searches.
-func (q *request) respondToSearch(prepaid time.Duration) {
-	encoded, err := proto.Marshal(requestBodyOf(q.frame).Interface())
+func (re *request) respondToSearch(prepaid time.Duration) {
+	encoded, err := proto.Marshal(requestBodyOf(re.frame).Interface())
 	if err != nil {
-		q.respondToLargeRead(prepaid)
+		re.respondToLargeRead(prepaid)
 		return
 	}
-	groups := &q.server.searchCoalescer
-	g, first := groups.join(searchKey{q.Principal(), string(encoded), q.spec, q.leadership})
+	groups := &re.server.searchCoalescer
+	g, first := groups.join(searchKey{re.Principal(), string(encoded), re.spec, re.leadership})
 	if first {
-		q.coalescedSearch = g
+		re.coalescedSearch = g
 		defer close(g.done)
 		defer groups.stopAcceptingJoins(g)
 	} else {
 		<-g.done
-		q.sharedResponse = g.response
+		re.sharedResponse = g.response
 	}
-	q.respondToLargeRead(prepaid)
+	re.respondToLargeRead(prepaid)
 }
 
 // replyAndShareSearch sends a search response and shares it with the group. The body must not be modified afterward.
-func (q *request) replyAndShareSearch(response *lockstepv1.NodeFrame) {
-	if q.coalescedSearch != nil {
-		q.coalescedSearch.response = &lockstepv1.NodeFrame{Body: response.GetBody()}
+func (re *request) replyAndShareSearch(response *lockstepv1.NodeFrame) {
+	if re.coalescedSearch != nil {
+		re.coalescedSearch.response = &lockstepv1.NodeFrame{Body: response.GetBody()}
 	}
-	q.reply(response)
+	re.reply(response)
 }

@@ -60,30 +60,30 @@ type leaderSessionInfo struct {
 var _ search.LeaderSessionInfo = leaderSessionInfo{}
 
 // SinceLastHeartbeat implements search.LeaderSessionInfo.
-func (k leaderSessionInfo) SinceLastHeartbeat(id engine.SessionID) time.Duration {
-	if k.request.leadership == nil {
+func (i leaderSessionInfo) SinceLastHeartbeat(id engine.SessionID) time.Duration {
+	if i.request.leadership == nil {
 		return 0
 	}
-	return k.request.leadership.SinceLastHeartbeat(id)
+	return i.request.leadership.SinceLastHeartbeat(id)
 }
 
 // ConnectionInfo implements search.LeaderSessionInfo.
-func (k leaderSessionInfo) ConnectionInfo(id engine.SessionID, principal string) (address string, rate float64) {
-	if k.request.leadership == nil || !k.visibility.canSeeConnectionsOf(principal) {
+func (i leaderSessionInfo) ConnectionInfo(id engine.SessionID, principal string) (address string, rate float64) {
+	if i.request.leadership == nil || !i.visibility.canSeeConnectionsOf(principal) {
 		return "", 0
 	}
-	if c := k.request.server.sessionPusher.subscriberConn(id); c != nil {
-		return c.peer.Address, c.sessionRequestRate(id, k.now)
+	if c := i.request.server.sessionPusher.subscriberConn(id); c != nil {
+		return c.peer.Address, c.sessionRequestRate(id, i.now)
 	}
 	return "", 0
 }
 
-func (q *request) newSearcher() *search.Searcher {
-	info := leaderSessionInfo{request: q}
-	if q.leadership != nil {
-		info.visibility, info.now = q.newVisibilityFilter(), q.server.clocks.Mono.Now()
+func (re *request) newSearcher() *search.Searcher {
+	info := leaderSessionInfo{request: re}
+	if re.leadership != nil {
+		info.visibility, info.now = re.newVisibilityFilter(), re.server.clocks.Mono.Now()
 	}
-	return &search.Searcher{View: q.view.FilteredView, ReadTime: q.view.logTime, LeaderInfo: info, OnRecordScanned: q.timeSlice.stepAndMaybeYield}
+	return &search.Searcher{View: re.view.FilteredView, ReadTime: re.view.logTime, LeaderInfo: info, OnRecordScanned: re.timeSlice.stepAndMaybeYield}
 }
 
 func searchLocks(q *request) {
@@ -117,18 +117,18 @@ func searchLocks(q *request) {
 
 // addContentionStats adds the oldest waiter and the recent try-lock counts to a lock. The caller must have
 // checked that the principal can read the lock.
-func (q *request) addContentionStats(lock *lockstepv1.Lock) {
-	if ref, found := q.view.LockRef(lock.GetPath()); found {
+func (re *request) addContentionStats(lock *lockstepv1.Lock) {
+	if ref, found := re.view.LockRef(lock.GetPath()); found {
 		session, since := ref.OldestWaiter()
 		lock.WaitingSession, lock.WaitingSinceNs = uint64(session), uint64(since)
 	}
-	lock.Attempts = q.tryLockStats(lock.GetPath())
+	lock.Attempts = re.tryLockStats(lock.GetPath())
 }
 
 // sessionInfosByIDs returns the visible sessions among ids, sorted and deduplicated. It modifies ids.
-func (q *request) sessionInfosByIDs(ids []engine.SessionID) (all []*lockstepv1.SessionInfo) {
+func (re *request) sessionInfosByIDs(ids []engine.SessionID) (all []*lockstepv1.SessionInfo) {
 	slices.Sort(ids)
-	sessions, describe := q.view.SessionsByID(slices.Compact(ids)), q.newSessionConverter()
+	sessions, describe := re.view.SessionsByID(slices.Compact(ids)), re.newSessionConverter()
 	for i := range sessions {
 		all = append(all, describe(&sessions[i]))
 	}

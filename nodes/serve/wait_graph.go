@@ -26,19 +26,19 @@ func getWaitGraph(q *request) {
 
 // annotateWaitTrees adds try-lock counts and lease flags to the protobuf form of a wait graph. It appends
 // the IDs of all sessions in the graph to the given slice and returns the result.
-func (q *request) annotateWaitTrees(
+func (re *request) annotateWaitTrees(
 	out []*lockstepv1.BlockingLock, trees []engine.BlockingLock, mentioned []engine.SessionID,
 ) []engine.SessionID {
 	for i := range trees {
 		l := &trees[i]
-		out[i].Attempts = q.tryLockStats(cmp.Or(l.PolledPath, l.Path))
+		out[i].Attempts = re.tryLockStats(cmp.Or(l.PolledPath, l.Path))
 		for k := range l.Holders {
-			out[i].Holders[k].IsLease = q.view.IsLease(l.Holders[k].Session)
+			out[i].Holders[k].IsLease = re.view.IsLease(l.Holders[k].Session)
 			mentioned = append(mentioned, l.Holders[k].Session)
 		}
 		for k := range l.Requests {
 			mentioned = append(mentioned, l.Requests[k].Waiter.Session)
-			mentioned = q.annotateWaitTrees(out[i].GetRequests()[k].GetHeldLocks(), l.Requests[k].HeldLocks, mentioned)
+			mentioned = re.annotateWaitTrees(out[i].GetRequests()[k].GetHeldLocks(), l.Requests[k].HeldLocks, mentioned)
 		}
 	}
 	return mentioned

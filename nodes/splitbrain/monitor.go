@@ -60,8 +60,8 @@ type candidateFinding struct {
 	firstSeenRound, lastSeenRound int
 }
 
-func (e *candidateFinding) isConfirmed() bool {
-	return e.processID == 0 || e.lastSeenRound-e.firstSeenRound >= roundsToConfirm
+func (f *candidateFinding) isConfirmed() bool {
+	return f.processID == 0 || f.lastSeenRound-f.firstSeenRound >= roundsToConfirm
 }
 
 // Monitor tracks evidence of split brain on one node. It is safe for concurrent use. Callers must only

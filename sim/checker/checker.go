@@ -98,33 +98,33 @@ func Check(log *history.Log, p plan.Plan, reported runner.RunResult, opts Option
 
 // addAssessment merges in an oracle's assessment. The replica-state and single-history oracles report twice,
 // because they also have monitors inside the cluster.
-func (j *Result) addAssessment(name string, added oracle.Assessment) {
+func (re *Result) addAssessment(name string, added oracle.Assessment) {
 	for i := range added.Findings {
 		f := &added.Findings[i]
 		f.Oracle, f.Liveness = name, name == history.OracleLiveness
 		if n := len(f.Seqs); n > 0 {
-			f.StartTime, f.EndTime = j.History.Lines[f.Seqs[0]-1].At, j.History.Lines[f.Seqs[n-1]-1].At
+			f.StartTime, f.EndTime = re.History.Lines[f.Seqs[0]-1].At, re.History.Lines[f.Seqs[n-1]-1].At
 		}
 	}
-	total := j.Assessments[name]
+	total := re.Assessments[name]
 	total.Checks += added.Checks
 	total.Violations += added.Violations
 	total.WallTime += added.WallTime
 	total.Findings = append(total.Findings, added.Findings...)
-	j.Assessments[name] = total
-	j.Findings = append(j.Findings, added.Findings...)
+	re.Assessments[name] = total
+	re.Findings = append(re.Findings, added.Findings...)
 }
 
 // computeVerdict derives the verdict from the most severe finding.
-func (j *Result) computeVerdict(partial bool) {
-	j.Verdict = worstVerdict(j.Findings)
-	if j.Verdict.ProvesBug() {
+func (re *Result) computeVerdict(partial bool) {
+	re.Verdict = worstVerdict(re.Findings)
+	if re.Verdict.ProvesBug() {
 		// Drop inconclusive searches so that they are not mistaken for violations.
-		j.Findings = slices.DeleteFunc(j.Findings, func(f Finding) bool { return f.Undecided })
+		re.Findings = slices.DeleteFunc(re.Findings, func(f Finding) bool { return f.Undecided })
 	}
-	if err := j.checkNotVacuous(partial); j.Verdict == OK && err != nil {
-		j.Verdict = Vacuous
-		j.Findings = append(j.Findings, Finding{Oracle: SimulatorOracleName, Message: err.Error()})
+	if err := re.checkNotVacuous(partial); re.Verdict == OK && err != nil {
+		re.Verdict = Vacuous
+		re.Findings = append(re.Findings, Finding{Oracle: SimulatorOracleName, Message: err.Error()})
 	}
 }
 
@@ -132,13 +132,13 @@ func (j *Result) computeVerdict(partial bool) {
 // operations and oracle checks. Unless partial is set, it must also exercise the planned workload and
 // faults, or use locks if there is no plan. Events after healing are ignored, because every client
 // acquires a lock in that phase.
-func (j *Result) checkNotVacuous(partial bool) error {
-	lines := j.History.Lines
+func (re *Result) checkNotVacuous(partial bool) error {
+	lines := re.History.Lines
 	var compared uint64
 	var idle []string
 	for _, o := range oracle.All() {
-		compared += j.Assessments[o.Name].Checks
-		if j.Assessments[o.Name].Checks == 0 {
+		compared += re.Assessments[o.Name].Checks
+		if re.Assessments[o.Name].Checks == 0 {
 			idle = append(idle, o.Name)
 		}
 	}
@@ -149,42 +149,42 @@ func (j *Result) checkNotVacuous(partial bool) error {
 	if healed < 0 {
 		healed = len(lines)
 	}
-	c, onlyCalls := countEvents(lines[:healed]), oracle.IsBlackBoxHistory(j.History)
-	acquires := plan.ActionsOfType[*plan.Acquire](j.Plan)
+	c, onlyCalls := countEvents(lines[:healed]), oracle.IsBlackBoxHistory(re.History)
+	acquires := plan.ActionsOfType[*plan.Acquire](re.Plan)
 	switch {
 	case len(lines) == 0:
 		return errors.New("the history is empty")
-	case !j.isHistoryComplete():
+	case !re.isHistoryComplete():
 		return errors.New("the history is incomplete")
-	case j.Counts.Operations == 0:
+	case re.Counts.Operations == 0:
 		return errors.New("no client sent a request")
 	case compared == 0:
 		return errors.New("no oracle checked a client response")
-	case len(j.Plan.Workers) > 0 && onlyCalls:
+	case len(re.Plan.Workers) > 0 && onlyCalls:
 		return errors.New("the run recorded neither its log nor any client requests")
 	case partial:
 		return nil
-	case len(j.Plan.Workers) == 0 &&
+	case len(re.Plan.Workers) == 0 &&
 		(slices.Contains(idle, history.OracleLinearizability) || slices.Contains(idle, history.OracleReferenceModel) && !onlyCalls):
 		return errors.New(strings.Join(idle, ", ") + " had nothing to check")
 	case c.Grants == 0 && len(acquires) > 0:
 		return errors.New("no lock was granted, although the plan has acquires")
 	case c.Writes == 0 && slices.ContainsFunc(acquires, func(a *plan.Acquire) bool { return a.WriteInterval > 0 }):
 		return errors.New("no guarded resource was used, although the plan has guarded writes")
-	case c.HTTPLeases == 0 && j.History.Header().Target == history.TargetProcess &&
-		slices.ContainsFunc(plan.ActionsOfType[*plan.Lease](j.Plan), func(a *plan.Lease) bool { return a.UseHTTP }):
+	case c.HTTPLeases == 0 && re.History.Header().Target == history.TargetProcess &&
+		slices.ContainsFunc(plan.ActionsOfType[*plan.Lease](re.Plan), func(a *plan.Lease) bool { return a.UseHTTP }):
 		return errors.New("no lease was granted over HTTP, although the plan has lease requests")
-	case c.RedisAcquires == 0 && j.History.Header().Target == history.TargetProcess && len(plan.ActionsOfType[*plan.RedisKeys](j.Plan)) > 0:
+	case c.RedisAcquires == 0 && re.History.Header().Target == history.TargetProcess && len(plan.ActionsOfType[*plan.RedisKeys](re.Plan)) > 0:
 		return errors.New("no key was granted on a Redis port, although the plan has Redis requests")
-	case c.Faults == 0 && len(j.Plan.Faults) > 0:
+	case c.Faults == 0 && len(re.Plan.Faults) > 0:
 		return errors.New("none of the planned faults was injected")
 	}
 	return nil
 }
 
 // isHistoryComplete reports whether the history contains its final phase.
-func (j *Result) isHistoryComplete() bool {
-	for _, l := range slices.Backward(j.History.Lines) {
+func (re *Result) isHistoryComplete() bool {
+	for _, l := range slices.Backward(re.History.Lines) {
 		if p, ok := l.Event.(history.Phase); ok {
 			return p.Name == history.PhaseEnd
 		}

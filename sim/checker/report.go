@@ -57,17 +57,17 @@ var notCheckedReasons = map[string]string{
 }
 
 // Report returns the result in serializable form.
-func (j *Result) Report() Report {
+func (re *Result) Report() Report {
 	r := Report{
-		Outcome: j.Verdict, Run: RunInfo{Header: j.History.Header(), Complete: j.isHistoryComplete(), Events: len(j.History.Lines), Counts: j.Counts},
+		Outcome: re.Verdict, Run: RunInfo{Header: re.History.Header(), Complete: re.isHistoryComplete(), Events: len(re.History.Lines), Counts: re.Counts},
 	}
 	r.Run.Plan = "" // the plan is long and is already in the history
 	if n := r.Run.Events; n > 0 {
-		r.Run.Duration = j.History.Lines[n-1].At
+		r.Run.Duration = re.History.Lines[n-1].At
 	}
 	namesByVerdict := map[Verdict][]string{}
-	for _, o := range oracle.ForHistory(j.History.Header(), 0 /* steps */) {
-		assessment, ran := j.Assessments[o.Name]
+	for _, o := range oracle.ForHistory(re.History.Header(), 0 /* steps */) {
+		assessment, ran := re.Assessments[o.Name]
 		result := OracleResult{o.Name, o.Guarantee, worstVerdict(assessment.Findings), assessment}
 		switch {
 		case !ran:
@@ -91,7 +91,7 @@ func (j *Result) Report() Report {
 	if undecided := namesByVerdict[Undecided]; len(undecided) > 0 {
 		r.Reasons = append(r.Reasons, strings.Join(undecided, ", ")+" could not decide in time, which counts as a failure")
 	}
-	for _, f := range j.Findings {
+	for _, f := range re.Findings {
 		if f.Oracle == SimulatorOracleName {
 			r.Reasons = append(r.Reasons, f.Message)
 		}
@@ -146,18 +146,18 @@ var targetDescriptions = map[string]string{
 	history.TargetProcess: "real processes",
 }
 
-func (a OracleResult) writeText(b *strings.Builder) {
-	outcome := a.Outcome.String()
-	if a.Violations > 0 {
+func (r OracleResult) writeText(b *strings.Builder) {
+	outcome := r.Outcome.String()
+	if r.Violations > 0 {
 		outcome = strings.ToUpper(outcome)
 	}
-	fmt.Fprintf(b, "\n%-*s%-11s%s", reportIndent, a.Oracle, outcome, formatCount(a.Checks, "check"))
-	if a.Violations > 0 {
-		fmt.Fprintf(b, ", %d broken", a.Violations)
+	fmt.Fprintf(b, "\n%-*s%-11s%s", reportIndent, r.Oracle, outcome, formatCount(r.Checks, "check"))
+	if r.Violations > 0 {
+		fmt.Fprintf(b, ", %d broken", r.Violations)
 	}
-	fmt.Fprintf(b, ", took %v\n", a.WallTime.Round(time.Microsecond))
-	writeWrapped(b, strings.Repeat(" ", reportIndent), a.Guarantee)
-	for _, f := range a.Findings {
+	fmt.Fprintf(b, ", took %v\n", r.WallTime.Round(time.Microsecond))
+	writeWrapped(b, strings.Repeat(" ", reportIndent), r.Guarantee)
+	for _, f := range r.Findings {
 		message := f.Message
 		if len(f.Seqs) > 0 {
 			when := formatSeconds(f.EndTime)
@@ -168,7 +168,7 @@ func (a OracleResult) writeText(b *strings.Builder) {
 		}
 		writeWrapped(b, strings.Repeat(" ", reportIndent-2)+"- ", message)
 	}
-	if omitted := a.Violations - min(a.Violations, uint64(len(a.Findings))); omitted > 0 {
+	if omitted := r.Violations - min(r.Violations, uint64(len(r.Findings))); omitted > 0 {
 		fmt.Fprintf(b, "%*s%d more\n", reportIndent, "", omitted)
 	}
 }

@@ -23,8 +23,8 @@ func NewTrueClock() *TrueClock {
 }
 
 // Now returns the true time since the simulation started.
-func (w *TrueClock) Now() time.Duration {
-	return time.Since(w.startedAt) //nolint:forbidigo // runs in virtual time
+func (c *TrueClock) Now() time.Duration {
+	return time.Since(c.startedAt) //nolint:forbidigo // runs in virtual time
 }
 
 // Host holds a machine's clocks, which persist across process restarts. It is safe for concurrent use.
@@ -52,20 +52,20 @@ func NewHost(ref *TrueClock, rate int64, offset time.Duration) *Host {
 }
 
 // Clocks returns the clocks for a process on this machine. Calls block while sandbox g is paused.
-func (p *Host) Clocks(g *sandbox.Sandbox) clocks.Clocks {
-	m := &monotonicClock{p, g}
+func (h *Host) Clocks(g *sandbox.Sandbox) clocks.Clocks {
+	m := &monotonicClock{h, g}
 	return clocks.Clocks{Mono: m, Boot: m.bootTime, Wall: m.wallTime}
 }
 
 // UnpausableClock returns a monotonic clock that never blocks, even if the process is paused or down. It is
 // used by components outside the process, such as the network.
-func (p *Host) UnpausableClock() clockwork.Clock { return p.Clocks(sandbox.New()).Mono }
+func (h *Host) UnpausableClock() clockwork.Clock { return h.Clocks(sandbox.New()).Mono }
 
 // PendingTimerCount returns the number of pending timers and tickers in sandbox g.
-func (p *Host) PendingTimerCount(g *sandbox.Sandbox) (pending int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for e := p.pendingTimers.Front(); e != nil; e = e.Next() {
+func (h *Host) PendingTimerCount(g *sandbox.Sandbox) (pending int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for e := h.pendingTimers.Front(); e != nil; e = e.Next() {
 		if e.Value.(*timer).sandbox == g {
 			pending++
 		}
@@ -74,78 +74,78 @@ func (p *Host) PendingTimerCount(g *sandbox.Sandbox) (pending int) {
 }
 
 // Rate returns the rate of the clocks, in parts per million of true time.
-func (p *Host) Rate() int64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.ratePPM
+func (h *Host) Rate() int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.ratePPM
 }
 
 // SetRate changes the rate of the clocks from now on.
-func (p *Host) SetRate(rate int64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.ratePPM = rate
-	if !p.suspended {
-		p.setRateLocked(rate)
+func (h *Host) SetRate(rate int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.ratePPM = rate
+	if !h.suspended {
+		h.setRateLocked(rate)
 	}
 }
 
 // SetPreemptHook sets a function to call whenever a process is about to measure elapsed time on the
 // monotonic clock. nil removes it.
-func (p *Host) SetPreemptHook(hook func()) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.onPreempt = hook
+func (h *Host) SetPreemptHook(hook func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.onPreempt = hook
 }
 
-func (p *Host) runPreemptHook() {
-	p.mu.Lock()
-	hook := p.onPreempt
-	p.mu.Unlock()
+func (h *Host) runPreemptHook() {
+	h.mu.Lock()
+	hook := h.onPreempt
+	h.mu.Unlock()
 	if hook != nil {
 		hook()
 	}
 }
 
 // JumpWallClock moves the wall clock forward, or back if delta is negative.
-func (p *Host) JumpWallClock(delta time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.params.WallAtStart += delta
+func (h *Host) JumpWallClock(delta time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.params.WallAtStart += delta
 }
 
 // Suspend stops the monotonic clock until Resume is called. The boot and wall clocks include the time
 // spent suspended. The caller must also pause the machine's processes, so that they cannot read the
 // clocks in the meantime.
-func (p *Host) Suspend() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.suspended {
+func (h *Host) Suspend() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.suspended {
 		return
 	}
-	p.setRateLocked(0)
-	p.suspendedAt, p.suspended = p.trueClock.Now(), true
+	h.setRateLocked(0)
+	h.suspendedAt, h.suspended = h.trueClock.Now(), true
 }
 
 // Resume resumes a suspended machine's clocks.
-func (p *Host) Resume() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.suspended {
+func (h *Host) Resume() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.suspended {
 		return
 	}
-	p.params.BootClockOffset += ScaleDuration(p.trueClock.Now()-p.suspendedAt, p.ratePPM, NominalRatePPM)
-	p.suspended = false
-	p.setRateLocked(p.ratePPM)
+	h.params.BootClockOffset += ScaleDuration(h.trueClock.Now()-h.suspendedAt, h.ratePPM, NominalRatePPM)
+	h.suspended = false
+	h.setRateLocked(h.ratePPM)
 }
 
 // setRateLocked changes the rate and rearms all timers. The caller holds mu.
-func (p *Host) setRateLocked(rate int64) {
-	p.params = p.params.withRate(p.trueClock.Now(), rate)
-	for e := p.pendingTimers.Front(); e != nil; e = e.Next() {
+func (h *Host) setRateLocked(rate int64) {
+	h.params = h.params.withRate(h.trueClock.Now(), rate)
+	for e := h.pendingTimers.Front(); e != nil; e = e.Next() {
 		e.Value.(*timer).armTrueTimer()
 	}
 }
 
 // monoNowLocked returns the reading of the monotonic clock. The caller holds mu.
-func (p *Host) monoNowLocked() time.Time { return p.params.monoTime(p.trueClock.Now()) }
+func (h *Host) monoNowLocked() time.Time { return h.params.monoTime(h.trueClock.Now()) }

@@ -22,35 +22,35 @@ type clockParams struct {
 }
 
 // withRate returns a copy of s that switches to rate at the given true time.
-func (s clockParams) withRate(now time.Duration, rate int64) clockParams {
-	s.MonoAtRateChange = s.monoElapsed(now)
-	s.RateChangedAt = now
-	s.Rate = rate
-	return s
+func (p clockParams) withRate(now time.Duration, rate int64) clockParams {
+	p.MonoAtRateChange = p.monoElapsed(now)
+	p.RateChangedAt = now
+	p.Rate = rate
+	return p
 }
 
 // monoTime converts a true time to a monotonic clock reading.
-func (s clockParams) monoTime(now time.Duration) time.Time {
-	return monoClockStart.Add(s.monoElapsed(now))
+func (p clockParams) monoTime(now time.Duration) time.Time {
+	return monoClockStart.Add(p.monoElapsed(now))
 }
 
 // trueTimeUntil returns the true time remaining until the monotonic clock reaches deadline, rounded up.
 // It returns foreverDuration if the clock is stopped.
-func (s clockParams) trueTimeUntil(now time.Duration, deadline time.Time) time.Duration {
-	left := deadline.Sub(s.monoTime(now))
+func (p clockParams) trueTimeUntil(now time.Duration, deadline time.Time) time.Duration {
+	left := deadline.Sub(p.monoTime(now))
 	switch {
 	case left <= 0:
 		return 0
-	case s.Rate <= 0:
+	case p.Rate <= 0:
 		return foreverDuration
 	default:
-		return ScaleDuration(left, NominalRatePPM, s.Rate) + 1
+		return ScaleDuration(left, NominalRatePPM, p.Rate) + 1
 	}
 }
 
 // monoElapsed returns how far the monotonic clock has advanced at a true time.
-func (s clockParams) monoElapsed(now time.Duration) time.Duration {
-	return s.MonoAtRateChange + ScaleDuration(now-s.RateChangedAt, s.Rate, NominalRatePPM)
+func (p clockParams) monoElapsed(now time.Duration) time.Duration {
+	return p.MonoAtRateChange + ScaleDuration(now-p.RateChangedAt, p.Rate, NominalRatePPM)
 }
 
 // ScaleDuration multiplies d by num/denom, preserving nanosecond precision for long durations.

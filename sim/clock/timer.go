@@ -31,11 +31,11 @@ var _ clockwork.Timer = (*timer)(nil)
 
 // startTimer creates a timer in sandbox g that fires after d, and then periodically if period is
 // nonzero. The timer calls f in a new goroutine, or sends on its channel if f is nil.
-func (p *Host) startTimer(g *sandbox.Sandbox, d, period time.Duration, f func()) clockwork.Timer {
+func (h *Host) startTimer(g *sandbox.Sandbox, d, period time.Duration, f func()) clockwork.Timer {
 	g.WaitIfPaused()
-	t := &timer{host: p, sandbox: g, period: period, callback: f, ch: make(chan time.Time, 1)}
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	t := &timer{host: h, sandbox: g, period: period, callback: f, ch: make(chan time.Time, 1)}
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	t.scheduleLocked(d)
 	return t
 }

@@ -33,13 +33,13 @@ func (d *Disk) currentStorage() *fileStorage {
 }
 
 // copyTo copies the visible data to another device. The caller must hold both devices' mutexes.
-func (m *fileStorage) copyTo(dev *device) *fileStorage {
+func (s *fileStorage) copyTo(dev *device) *fileStorage {
 	c := newFileStorage(dev)
-	for loc, file := range m.dirTable.visible {
+	for loc, file := range s.dirTable.visible {
 		copied := &inode{visibleData: bytes.Clone(file.visibleData), durableData: bytes.Clone(file.visibleData), allocatedBytes: file.allocatedBytes}
 		c.dirTable.visible[loc], c.dirTable.durable[loc] = copied, copied
 	}
-	c.metaFile.visible, c.metaFile.durable = m.metaFile.visible.clone(), m.metaFile.visible.clone()
+	c.metaFile.visible, c.metaFile.durable = s.metaFile.visible.clone(), s.metaFile.visible.clone()
 	dev.usedBytes = c.occupiedBytes()
 	return c
 }

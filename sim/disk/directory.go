@@ -30,17 +30,17 @@ func newDirTable() *dirTable {
 	return &dirTable{visible: make(map[fileLocation]*inode), durable: make(map[fileLocation]*inode)}
 }
 
-func (n *dirTable) find(dir, name string) (*inode, error) {
-	if f := n.visible[fileLocation{dir, name}]; f != nil {
+func (t *dirTable) find(dir, name string) (*inode, error) {
+	if f := t.visible[fileLocation{dir, name}]; f != nil {
 		return f, nil
 	}
 	return nil, fmt.Errorf("disk: %s/%s: %w", dir, name, fs.ErrNotExist)
 }
 
 // list returns the names in a directory, sorted.
-func (n *dirTable) list(dir string) []string {
+func (t *dirTable) list(dir string) []string {
 	var all []string
-	for p := range n.visible {
+	for p := range t.visible {
 		if p.dir == dir {
 			all = append(all, p.name)
 		}
@@ -49,45 +49,45 @@ func (n *dirTable) list(dir string) []string {
 	return all
 }
 
-func (n *dirTable) applyChange(r *dirChange) {
-	r.apply(n.visible)
-	n.pendingChanges = append(n.pendingChanges, r)
+func (t *dirTable) applyChange(r *dirChange) {
+	r.apply(t.visible)
+	t.pendingChanges = append(t.pendingChanges, r)
 }
 
-func (r *dirChange) apply(entries map[fileLocation]*inode) {
-	if r.oldName != "" {
-		delete(entries, fileLocation{r.dir, r.oldName})
+func (c *dirChange) apply(entries map[fileLocation]*inode) {
+	if c.oldName != "" {
+		delete(entries, fileLocation{c.dir, c.oldName})
 	}
-	if r.newName != "" {
-		entries[fileLocation{r.dir, r.newName}] = r.file
+	if c.newName != "" {
+		entries[fileLocation{c.dir, c.newName}] = c.file
 	}
 }
 
 // unsyncedChanges returns a directory's pending changes.
-func (n *dirTable) unsyncedChanges(dir string) []*dirChange {
-	return slices.DeleteFunc(slices.Clone(n.pendingChanges), func(r *dirChange) bool { return r.dir != dir })
+func (t *dirTable) unsyncedChanges(dir string) []*dirChange {
+	return slices.DeleteFunc(slices.Clone(t.pendingChanges), func(r *dirChange) bool { return r.dir != dir })
 }
 
 // persistChanges makes changes durable, or a random subset of them if the sync failed.
-func (n *dirTable) persistChanges(changes []*dirChange, rng *rand.Rand, failed bool) {
+func (t *dirTable) persistChanges(changes []*dirChange, rng *rand.Rand, failed bool) {
 	for _, r := range changes {
-		if i := slices.Index(n.pendingChanges, r); i >= 0 {
-			n.pendingChanges = slices.Delete(n.pendingChanges, i, i+1)
+		if i := slices.Index(t.pendingChanges, r); i >= 0 {
+			t.pendingChanges = slices.Delete(t.pendingChanges, i, i+1)
 			if !failed || rng.IntN(2) == 1 {
-				r.apply(n.durable)
+				r.apply(t.durable)
 			}
 		}
 	}
 }
 
 // discardUnsynced discards all pending directory changes.
-func (n *dirTable) discardUnsynced() {
-	n.visible, n.pendingChanges = maps.Clone(n.durable), nil
+func (t *dirTable) discardUnsynced() {
+	t.visible, t.pendingChanges = maps.Clone(t.durable), nil
 }
 
 // allFiles returns all visible and durable files, each once, in a deterministic order.
-func (n *dirTable) allFiles() []*inode {
-	return appendDistinctFiles(appendDistinctFiles(nil, n.visible), n.durable)
+func (t *dirTable) allFiles() []*inode {
+	return appendDistinctFiles(appendDistinctFiles(nil, t.visible), t.durable)
 }
 
 func appendDistinctFiles(all []*inode, entries map[fileLocation]*inode) []*inode {

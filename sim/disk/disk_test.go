@@ -27,10 +27,10 @@ func newFixture(t *testing.T, cfg Config) *diskFixture {
 	return &diskFixture{d, t}
 }
 
-func (b *diskFixture) open() *Handle {
-	b.t.Helper()
-	h, err := b.Open(ProcessHooks{})
-	require.NoError(b.t, err)
+func (f *diskFixture) open() *Handle {
+	f.t.Helper()
+	h, err := f.Open(ProcessHooks{})
+	require.NoError(f.t, err)
 	return h
 }
 

@@ -46,11 +46,11 @@ func (d DurableView) findUnsyncedFile(dir, prefix string) (last string) {
 }
 
 // hasUnsyncedData reports whether a power failure would change the file. It compares the bytes only if they can differ.
-func (f *inode) hasUnsyncedData() bool {
-	if len(f.dirtyBatches) == 0 && !f.hadFailedSync {
+func (i *inode) hasUnsyncedData() bool {
+	if len(i.dirtyBatches) == 0 && !i.hadFailedSync {
 		return false
 	}
-	differs := !bytes.Equal(bytes.TrimRight(f.visibleData, "\x00"), bytes.TrimRight(f.durableData, "\x00"))
-	f.hadFailedSync = f.hadFailedSync && differs
+	differs := !bytes.Equal(bytes.TrimRight(i.visibleData, "\x00"), bytes.TrimRight(i.durableData, "\x00"))
+	i.hadFailedSync = i.hadFailedSync && differs
 	return differs
 }

@@ -29,15 +29,15 @@ type dirtyBatch struct {
 type byteRange struct{ start, end int64 }
 
 // write writes p at an offset.
-func (f *inode) write(p []byte, offset int64) {
-	if end := offset + int64(len(p)); end > int64(len(f.visibleData)) {
-		f.visibleData = append(f.visibleData, make([]byte, end-int64(len(f.visibleData)))...)
+func (i *inode) write(p []byte, offset int64) {
+	if end := offset + int64(len(p)); end > int64(len(i.visibleData)) {
+		i.visibleData = append(i.visibleData, make([]byte, end-int64(len(i.visibleData)))...)
 	}
-	copy(f.visibleData[offset:], p)
-	if n := len(f.dirtyBatches); n == 0 || f.dirtyBatches[n-1].syncing {
-		f.dirtyBatches = append(f.dirtyBatches, new(dirtyBatch))
+	copy(i.visibleData[offset:], p)
+	if n := len(i.dirtyBatches); n == 0 || i.dirtyBatches[n-1].syncing {
+		i.dirtyBatches = append(i.dirtyBatches, new(dirtyBatch))
 	}
-	batch := f.dirtyBatches[len(f.dirtyBatches)-1]
+	batch := i.dirtyBatches[len(i.dirtyBatches)-1]
 	next := byteRange{offset, offset + int64(len(p))}
 	if n := len(batch.ranges); n > 0 && batch.ranges[n-1].end == next.start {
 		batch.ranges[n-1].end = next.end
@@ -47,51 +47,51 @@ func (f *inode) write(p []byte, offset int64) {
 }
 
 // beginSync starts a sync and returns the batches it will persist.
-func (f *inode) beginSync() []*dirtyBatch {
-	for _, batch := range f.dirtyBatches {
+func (i *inode) beginSync() []*dirtyBatch {
+	for _, batch := range i.dirtyBatches {
 		batch.syncing = true
 	}
-	return append([]*dirtyBatch(nil), f.dirtyBatches...)
+	return append([]*dirtyBatch(nil), i.dirtyBatches...)
 }
 
 // endSync persists the batches, or a random subset if the sync failed. It marks all ranges clean either
 // way.
-func (f *inode) endSync(batches []*dirtyBatch, rng *rand.Rand, failed bool) {
+func (i *inode) endSync(batches []*dirtyBatch, rng *rand.Rand, failed bool) {
 	for _, batch := range batches {
 		if failed {
-			f.persistRandomSectors(batch, rng)
-			f.hadFailedSync = true
+			i.persistRandomSectors(batch, rng)
+			i.hadFailedSync = true
 		} else {
-			f.persistBatch(batch)
+			i.persistBatch(batch)
 		}
-		f.dirtyBatches = slices.DeleteFunc(f.dirtyBatches, func(b *dirtyBatch) bool { return b == batch })
+		i.dirtyBatches = slices.DeleteFunc(i.dirtyBatches, func(b *dirtyBatch) bool { return b == batch })
 	}
 	if !failed {
-		f.persistRange(byteRange{int64(len(f.visibleData)), int64(len(f.visibleData))}) // makes the length durable
+		i.persistRange(byteRange{int64(len(i.visibleData)), int64(len(i.visibleData))}) // makes the length durable
 	}
 }
 
-func (f *inode) persistBatch(batch *dirtyBatch) {
+func (i *inode) persistBatch(batch *dirtyBatch) {
 	for _, r := range batch.ranges {
-		f.persistRange(r)
+		i.persistRange(r)
 	}
 }
 
-func (f *inode) persistRange(r byteRange) {
-	if extra := r.end - int64(len(f.durableData)); extra > 0 {
-		f.durableData = append(f.durableData, make([]byte, extra)...)
+func (i *inode) persistRange(r byteRange) {
+	if extra := r.end - int64(len(i.durableData)); extra > 0 {
+		i.durableData = append(i.durableData, make([]byte, extra)...)
 	}
-	copy(f.durableData[r.start:r.end], f.visibleData[r.start:r.end])
+	copy(i.durableData[r.start:r.end], i.visibleData[r.start:r.end])
 }
 
 // persistRandomSectors persists a random subset of the dirty sectors. It returns the total count and the number persisted.
-func (f *inode) persistRandomSectors(batch *dirtyBatch, rng *rand.Rand) (total, kept int) {
+func (i *inode) persistRandomSectors(batch *dirtyBatch, rng *rand.Rand) (total, kept int) {
 	for _, r := range batch.ranges {
 		for from := r.start; from < r.end; {
 			to := min(r.end, (from/sectorSize+1)*sectorSize)
 			total++
 			if rng.IntN(2) == 1 {
-				f.persistRange(byteRange{from, to})
+				i.persistRange(byteRange{from, to})
 				kept++
 			}
 			from = to
@@ -100,21 +100,21 @@ func (f *inode) persistRandomSectors(batch *dirtyBatch, rng *rand.Rand) (total, 
 	return total, kept
 }
 
-func (f *inode) discardUnsynced() {
-	f.visibleData, f.dirtyBatches = bytes.Clone(f.durableData), nil
-	f.allocatedBytes = max(f.allocatedBytes, int64(len(f.visibleData)))
+func (i *inode) discardUnsynced() {
+	i.visibleData, i.dirtyBatches = bytes.Clone(i.durableData), nil
+	i.allocatedBytes = max(i.allocatedBytes, int64(len(i.visibleData)))
 }
 
 // writtenLength returns the length of the file without trailing zeros.
-func (f *inode) writtenLength() int {
-	return len(bytes.TrimRight(f.visibleData, "\x00"))
+func (i *inode) writtenLength() int {
+	return len(bytes.TrimRight(i.visibleData, "\x00"))
 }
 
 // flipRandomBit inverts a random bit of a byte.
-func (f *inode) flipRandomBit(offset int, rng *rand.Rand) {
+func (i *inode) flipRandomBit(offset int, rng *rand.Rand) {
 	bit := byte(1) << rng.IntN(8)
-	f.visibleData[offset] ^= bit
-	if offset < len(f.durableData) {
-		f.durableData[offset] ^= bit
+	i.visibleData[offset] ^= bit
+	if offset < len(i.durableData) {
+		i.durableData[offset] ^= bit
 	}
 }

@@ -29,10 +29,10 @@ func newMetaFile() *metaFile {
 	return &metaFile{txLockCh: make(chan struct{}, 1)}
 }
 
-func (i metaContents) clone() metaContents {
-	i.walState.Segments = slices.Clone(i.walState.Segments)
-	i.stableValues = maps.Clone(i.stableValues)
-	return i
+func (c metaContents) clone() metaContents {
+	c.walState.Segments = slices.Clone(c.walState.Segments)
+	c.stableValues = maps.Clone(c.stableValues)
+	return c
 }
 
 // metaFileSize is the constant size of the file.

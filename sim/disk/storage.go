@@ -27,13 +27,13 @@ func newFileStorage(dev *device) *fileStorage {
 }
 
 // openStores opens the stores the same way as nodes/disk.
-func (m *fileStorage) openStores(h *Handle) (openedStores, error) {
+func (s *fileStorage) openStores(h *Handle) (openedStores, error) {
 	opened, err := stores.Open(stores.Config{
 		LogDir: logDir, SnapshotDir: snapshotDir,
-		Files:       &fileSystem{m, h},
-		MetaStore:   &metaStore{fileStorage: m, handle: h},
-		SegmentSize: m.cfg.SegmentSize,
-		Clock:       m.clock,
+		Files:       &fileSystem{s, h},
+		MetaStore:   &metaStore{fileStorage: s, handle: h},
+		SegmentSize: s.cfg.SegmentSize,
+		Clock:       s.clock,
 		Logger:      slog.New(slog.DiscardHandler),
 	})
 	if h.hasExited() {
@@ -46,61 +46,61 @@ func (m *fileStorage) openStores(h *Handle) (openedStores, error) {
 }
 
 // applyCrash decides which unsynced writes survive.
-func (m *fileStorage) applyCrash(kind CrashKind) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.stats.Crashes++
-	m.metaFile.applyCrash(kind, m.device)
+func (s *fileStorage) applyCrash(kind CrashKind) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stats.Crashes++
+	s.metaFile.applyCrash(kind, s.device)
 	switch kind {
 	case CrashKeepsWrites:
-		for _, file := range m.dirTable.allFiles() {
-			m.stats.PreservedWrites += uint64(len(file.dirtyBatches))
+		for _, file := range s.dirTable.allFiles() {
+			s.stats.PreservedWrites += uint64(len(file.dirtyBatches))
 		}
 		return
 	case CrashTearsWrites:
-		m.tearUnsyncedWrites()
+		s.tearUnsyncedWrites()
 	case CrashLosesWrites:
-		for _, file := range m.dirTable.allFiles() {
-			m.stats.LostWrites += uint64(len(file.dirtyBatches))
+		for _, file := range s.dirTable.allFiles() {
+			s.stats.LostWrites += uint64(len(file.dirtyBatches))
 		}
-		m.stats.LostWrites += uint64(len(m.dirTable.pendingChanges))
+		s.stats.LostWrites += uint64(len(s.dirTable.pendingChanges))
 	}
-	for _, file := range m.dirTable.allFiles() {
+	for _, file := range s.dirTable.allFiles() {
 		file.discardUnsynced()
 	}
-	m.dirTable.discardUnsynced()
-	m.usedBytes = m.occupiedBytes()
+	s.dirTable.discardUnsynced()
+	s.usedBytes = s.occupiedBytes()
 }
 
 // tearUnsyncedWrites randomly decides which sectors and directory changes survive.
-func (m *fileStorage) tearUnsyncedWrites() {
-	for _, file := range m.dirTable.allFiles() {
+func (s *fileStorage) tearUnsyncedWrites() {
+	for _, file := range s.dirTable.allFiles() {
 		for _, batch := range file.dirtyBatches {
-			switch total, kept := file.persistRandomSectors(batch, m.rng); kept {
+			switch total, kept := file.persistRandomSectors(batch, s.rng); kept {
 			case 0:
-				m.stats.LostWrites++
+				s.stats.LostWrites++
 			case total:
-				m.stats.PreservedWrites++
+				s.stats.PreservedWrites++
 			default:
-				m.stats.TornWrites++
+				s.stats.TornWrites++
 			}
 		}
 	}
-	before := len(m.dirTable.pendingChanges)
+	before := len(s.dirTable.pendingChanges)
 	var kept []*dirChange
-	for _, r := range m.dirTable.pendingChanges {
-		if m.rng.IntN(2) == 1 {
+	for _, r := range s.dirTable.pendingChanges {
+		if s.rng.IntN(2) == 1 {
 			kept = append(kept, r)
 		}
 	}
-	m.dirTable.persistChanges(kept, m.rng, false /* failed */)
-	m.stats.LostWrites += uint64(before - len(kept))
-	m.stats.PreservedWrites += uint64(len(kept))
+	s.dirTable.persistChanges(kept, s.rng, false /* failed */)
+	s.stats.LostWrites += uint64(before - len(kept))
+	s.stats.PreservedWrites += uint64(len(kept))
 }
 
-func (m *fileStorage) occupiedBytes() int64 {
-	n := m.metaFile.size()
-	for _, file := range appendDistinctFiles(nil, m.dirTable.visible) {
+func (s *fileStorage) occupiedBytes() int64 {
+	n := s.metaFile.size()
+	for _, file := range appendDistinctFiles(nil, s.dirTable.visible) {
 		n += file.allocatedBytes
 	}
 	return n
@@ -108,7 +108,7 @@ func (m *fileStorage) occupiedBytes() int64 {
 
 // corruptByte corrupts one byte of the given kind of data and returns its location, or "" if there is
 // none. The caller holds mu.
-func (m *fileStorage) corruptByte(dataKind CorruptTarget) string {
+func (s *fileStorage) corruptByte(dataKind CorruptTarget) string {
 	type candidate struct {
 		path  string
 		bytes int
@@ -119,23 +119,23 @@ func (m *fileStorage) corruptByte(dataKind CorruptTarget) string {
 		if dir == logDir && dataKind != CorruptAny && dataKind != CorruptLog || dir == snapshotDir && dataKind != CorruptAny && dataKind != CorruptSnapshots {
 			continue
 		}
-		for _, name := range m.dirTable.list(dir) {
-			file := m.dirTable.visible[fileLocation{dir, name}]
+		for _, name := range s.dirTable.list(dir) {
+			file := s.dirTable.visible[fileLocation{dir, name}]
 			if n := file.writtenLength(); n > 0 {
 				candidates = append(candidates, candidate{dir + "/" + name, n, file})
 			}
 		}
 	}
-	stable := (dataKind == CorruptAny || dataKind == CorruptStableStore) && m.metaFile.hasValues()
+	stable := (dataKind == CorruptAny || dataKind == CorruptStableStore) && s.metaFile.hasValues()
 	switch n := len(candidates); {
 	case n == 0 && !stable:
 		return ""
-	case stable && m.rng.IntN(n+1) == 0:
-		return m.metaFile.corruptByte(m.rng)
+	case stable && s.rng.IntN(n+1) == 0:
+		return s.metaFile.corruptByte(s.rng)
 	default:
-		t := candidates[m.rng.IntN(n)]
-		offset := m.rng.IntN(t.bytes)
-		t.file.flipRandomBit(offset, m.rng)
+		t := candidates[s.rng.IntN(n)]
+		offset := s.rng.IntN(t.bytes)
+		t.file.flipRandomBit(offset, s.rng)
 		return fmt.Sprintf("byte %d of %s", offset, t.path)
 	}
 }

@@ -42,28 +42,28 @@ type logWrapper struct {
 	inner  logStore
 }
 
-func (d *logWrapper) IsMonotonic() bool { return d.inner.IsMonotonic() }
-func (d *logWrapper) FirstIndex() (uint64, error) {
-	return runStoreValueCall(d.handle, d.inner.FirstIndex)
+func (w *logWrapper) IsMonotonic() bool { return w.inner.IsMonotonic() }
+func (w *logWrapper) FirstIndex() (uint64, error) {
+	return runStoreValueCall(w.handle, w.inner.FirstIndex)
 }
-func (d *logWrapper) LastIndex() (uint64, error) {
-	return runStoreValueCall(d.handle, d.inner.LastIndex)
-}
-
-func (d *logWrapper) GetLog(index uint64, e *raft.Log) error {
-	return d.handle.runStoreCall(func() error { return d.inner.GetLog(index, e) })
+func (w *logWrapper) LastIndex() (uint64, error) {
+	return runStoreValueCall(w.handle, w.inner.LastIndex)
 }
 
-func (d *logWrapper) StoreLog(e *raft.Log) error {
-	return d.handle.runStoreCall(func() error { return d.inner.StoreLog(e) })
+func (w *logWrapper) GetLog(index uint64, e *raft.Log) error {
+	return w.handle.runStoreCall(func() error { return w.inner.GetLog(index, e) })
 }
 
-func (d *logWrapper) StoreLogs(entries []*raft.Log) error {
-	return d.handle.runStoreCall(func() error { return d.inner.StoreLogs(entries) })
+func (w *logWrapper) StoreLog(e *raft.Log) error {
+	return w.handle.runStoreCall(func() error { return w.inner.StoreLog(e) })
 }
 
-func (d *logWrapper) DeleteRange(first, last uint64) error {
-	return d.handle.runStoreCall(func() error { return d.inner.DeleteRange(first, last) })
+func (w *logWrapper) StoreLogs(entries []*raft.Log) error {
+	return w.handle.runStoreCall(func() error { return w.inner.StoreLogs(entries) })
+}
+
+func (w *logWrapper) DeleteRange(first, last uint64) error {
+	return w.handle.runStoreCall(func() error { return w.inner.DeleteRange(first, last) })
 }
 
 type stableWrapper struct {
@@ -71,20 +71,20 @@ type stableWrapper struct {
 	inner  raft.StableStore
 }
 
-func (d *stableWrapper) Set(key, value []byte) error {
-	return d.handle.runStoreCall(func() error { return d.inner.Set(key, value) })
+func (w *stableWrapper) Set(key, value []byte) error {
+	return w.handle.runStoreCall(func() error { return w.inner.Set(key, value) })
 }
 
-func (d *stableWrapper) Get(key []byte) ([]byte, error) {
-	return runStoreValueCall(d.handle, func() ([]byte, error) { return d.inner.Get(key) })
+func (w *stableWrapper) Get(key []byte) ([]byte, error) {
+	return runStoreValueCall(w.handle, func() ([]byte, error) { return w.inner.Get(key) })
 }
 
-func (d *stableWrapper) SetUint64(key []byte, value uint64) error {
-	return d.handle.runStoreCall(func() error { return d.inner.SetUint64(key, value) })
+func (w *stableWrapper) SetUint64(key []byte, value uint64) error {
+	return w.handle.runStoreCall(func() error { return w.inner.SetUint64(key, value) })
 }
 
-func (d *stableWrapper) GetUint64(key []byte) (uint64, error) {
-	return runStoreValueCall(d.handle, func() (uint64, error) { return d.inner.GetUint64(key) })
+func (w *stableWrapper) GetUint64(key []byte) (uint64, error) {
+	return runStoreValueCall(w.handle, func() (uint64, error) { return w.inner.GetUint64(key) })
 }
 
 type snapshotWrapper struct {
@@ -92,30 +92,30 @@ type snapshotWrapper struct {
 	inner  raft.SnapshotStore
 }
 
-func (d *snapshotWrapper) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
+func (w *snapshotWrapper) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
-	return runStoreValueCall(d.handle, func() (raft.SnapshotSink, error) {
-		sink, err := d.inner.Create(version, index, term, configuration, configurationIndex, trans)
+	return runStoreValueCall(w.handle, func() (raft.SnapshotSink, error) {
+		sink, err := w.inner.Create(version, index, term, configuration, configurationIndex, trans)
 		if err != nil {
 			return nil, err
 		}
-		return &sinkWrapper{d.handle, sink}, nil
+		return &sinkWrapper{w.handle, sink}, nil
 	})
 }
 
-func (d *snapshotWrapper) List() ([]*raft.SnapshotMeta, error) {
-	return runStoreValueCall(d.handle, d.inner.List)
+func (w *snapshotWrapper) List() ([]*raft.SnapshotMeta, error) {
+	return runStoreValueCall(w.handle, w.inner.List)
 }
 
-func (d *snapshotWrapper) Open(id string) (meta *raft.SnapshotMeta, data io.ReadCloser, err error) {
-	d.handle.waitOrExitGoroutine()
-	meta, data, err = d.inner.Open(id)
-	d.handle.waitOrExitGoroutine()
+func (w *snapshotWrapper) Open(id string) (meta *raft.SnapshotMeta, data io.ReadCloser, err error) {
+	w.handle.waitOrExitGoroutine()
+	meta, data, err = w.inner.Open(id)
+	w.handle.waitOrExitGoroutine()
 	if err != nil {
 		return nil, nil, err
 	}
-	return meta, &readerWrapper{d.handle, data}, nil
+	return meta, &readerWrapper{w.handle, data}, nil
 }
 
 type sinkWrapper struct {
@@ -123,12 +123,12 @@ type sinkWrapper struct {
 	inner  raft.SnapshotSink
 }
 
-func (d *sinkWrapper) ID() string    { return d.inner.ID() }
-func (d *sinkWrapper) Close() error  { return d.handle.runStoreCall(d.inner.Close) }
-func (d *sinkWrapper) Cancel() error { return d.handle.runStoreCall(d.inner.Cancel) }
+func (w *sinkWrapper) ID() string    { return w.inner.ID() }
+func (w *sinkWrapper) Close() error  { return w.handle.runStoreCall(w.inner.Close) }
+func (w *sinkWrapper) Cancel() error { return w.handle.runStoreCall(w.inner.Cancel) }
 
-func (d *sinkWrapper) Write(p []byte) (int, error) {
-	return runStoreValueCall(d.handle, func() (int, error) { return d.inner.Write(p) })
+func (w *sinkWrapper) Write(p []byte) (int, error) {
+	return runStoreValueCall(w.handle, func() (int, error) { return w.inner.Write(p) })
 }
 
 type readerWrapper struct {
@@ -136,8 +136,8 @@ type readerWrapper struct {
 	inner  io.ReadCloser
 }
 
-func (d *readerWrapper) Close() error { return d.handle.runStoreCall(d.inner.Close) }
+func (w *readerWrapper) Close() error { return w.handle.runStoreCall(w.inner.Close) }
 
-func (d *readerWrapper) Read(p []byte) (int, error) {
-	return runStoreValueCall(d.handle, func() (int, error) { return d.inner.Read(p) })
+func (w *readerWrapper) Read(p []byte) (int, error) {
+	return runStoreValueCall(w.handle, func() (int, error) { return w.inner.Read(p) })
 }

@@ -45,9 +45,9 @@ type expectedAuditRecord struct {
 }
 
 // RecordLogEntry records a log entry. It must be called before any node audits the entry.
-func (i *Checker) RecordLogEntry(epoch uint64, e history.Entry) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
+func (ch *Checker) RecordLogEntry(epoch uint64, e history.Entry) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
 	leases, deleters := map[uint64]bool{}, keyDeletersByToken(e)
 	leaseRejected := false
 	for n, c := range e.Commands {
@@ -58,15 +58,15 @@ func (i *Checker) RecordLogEntry(epoch uint64, e history.Entry) {
 			leases[e.Results[n].Session] = true
 		}
 		if (c.Kind == history.CommandOpenSession || c.Kind == history.CommandAcquireLease) && e.Results[n].Kind != history.ResultRejected {
-			i.auditLogs.principalsBySession[e.Results[n].Session] = c.Principal
+			ch.auditLogs.principalsBySession[e.Results[n].Session] = c.Principal
 		}
 	}
 	for _, c := range e.Changes {
 		// A lease that would deadlock is queued and then rejected, so its ID never appears in a result.
-		_, known := i.auditLogs.principalsBySession[c.Session]
+		_, known := ch.auditLogs.principalsBySession[c.Session]
 		isLease := leases[c.Session] || leaseRejected && !known
 		if auditActionsByChange[c.Kind] != nil && (c.Kind != history.ChangeQueued || isLease) {
-			i.auditLogs.expected = append(i.auditLogs.expected, expectedAuditRecord{Change: c, epoch: epoch, keyDeleter: deleters[c.Token]})
+			ch.auditLogs.expected = append(ch.auditLogs.expected, expectedAuditRecord{Change: c, epoch: epoch, keyDeleter: deleters[c.Token]})
 		}
 	}
 	for n, c := range e.Runs {
@@ -76,7 +76,7 @@ func (i *Checker) RecordLogEntry(epoch uint64, e history.Entry) {
 			d.runAction = audit.ActionRunDeleted
 		}
 		if c.Deleted || c.Run.State == history.RunRunning && c.Run.Attempts > 1 {
-			i.auditLogs.expected = append(i.auditLogs.expected, d)
+			ch.auditLogs.expected = append(ch.auditLogs.expected, d)
 		}
 	}
 }
@@ -95,23 +95,23 @@ func keyDeletersByToken(e history.Entry) map[uint64]*string {
 }
 
 // CheckAuditRecord checks a record that a node has appended to its audit log.
-func (i *Checker) CheckAuditRecord(node string, r *audit.Record) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
+func (ch *Checker) CheckAuditRecord(node string, r *audit.Record) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
 	switch {
 	case r.Action == audit.ActionGap && r.GapAction == "":
-		i.checkAuditComplete(node, i.auditLogs.firstIndexAfter(r.GapAfterPosition.Index, math.MaxUint32))
-		i.auditLogs.nextExpectedByNode[node] = max(i.auditLogs.nextExpectedByNode[node], i.auditLogs.firstIndexAfter(r.Index, math.MaxUint32))
+		ch.checkAuditComplete(node, ch.auditLogs.firstIndexAfter(r.GapAfterPosition.Index, math.MaxUint32))
+		ch.auditLogs.nextExpectedByNode[node] = max(ch.auditLogs.nextExpectedByNode[node], ch.auditLogs.firstIndexAfter(r.Index, math.MaxUint32))
 	case r.Node == "": // node-local records are not in the replicated log
-		i.checkAuditRecordMatchesLog(node, r)
+		ch.checkAuditRecordMatchesLog(node, r)
 	}
 }
 
 // CheckAuditProgress checks a node's claim that its audit log is complete up to an entry.
-func (i *Checker) CheckAuditProgress(node string, index uint64) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.checkAuditComplete(node, i.auditLogs.firstIndexAfter(index, math.MaxUint32))
+func (ch *Checker) CheckAuditProgress(node string, index uint64) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	ch.checkAuditComplete(node, ch.auditLogs.firstIndexAfter(index, math.MaxUint32))
 }
 
 // firstIndexAfter returns the index in expected of the first change after a position.
@@ -126,29 +126,29 @@ func (a *auditTracker) firstIndexAfter(index uint64, n uint32) int {
 }
 
 // checkAuditComplete checks that a node has audited the first count expected changes.
-func (i *Checker) checkAuditComplete(node string, count int) {
-	if next := i.auditLogs.nextExpectedByNode[node]; next < count {
-		i.reportViolation(history.OracleAuditLog, "AuditLogIsComplete", "audit log on %s is missing %d changes without reporting a gap, starting with: %v",
-			node, count-next, i.auditLogs.expected[next].Change)
-		i.auditLogs.nextExpectedByNode[node] = count
+func (ch *Checker) checkAuditComplete(node string, count int) {
+	if next := ch.auditLogs.nextExpectedByNode[node]; next < count {
+		ch.reportViolation(history.OracleAuditLog, "AuditLogIsComplete", "audit log on %s is missing %d changes without reporting a gap, starting with: %v",
+			node, count-next, ch.auditLogs.expected[next].Change)
+		ch.auditLogs.nextExpectedByNode[node] = count
 	}
 }
 
-func (i *Checker) checkAuditRecordMatchesLog(node string, r *audit.Record) {
-	i.countCheck(history.OracleAuditLog)
-	pos := i.auditLogs.firstIndexAfter(r.Index, r.Ordinal) - 1
-	if pos < 0 || i.auditLogs.expected[pos].Position != (history.Position{Index: r.Index, Ordinal: r.Ordinal}) {
-		i.reportViolation(history.OracleAuditLog, "AuditRecordsMatchLog",
+func (ch *Checker) checkAuditRecordMatchesLog(node string, r *audit.Record) {
+	ch.countCheck(history.OracleAuditLog)
+	pos := ch.auditLogs.firstIndexAfter(r.Index, r.Ordinal) - 1
+	if pos < 0 || ch.auditLogs.expected[pos].Position != (history.Position{Index: r.Index, Ordinal: r.Ordinal}) {
+		ch.reportViolation(history.OracleAuditLog, "AuditRecordsMatchLog",
 			"%s recorded %s at %d.%d, but the log has no matching change", node, r.Action, r.Index, r.Ordinal)
 		return
 	}
-	d := i.auditLogs.expected[pos]
-	if pos < i.auditLogs.nextExpectedByNode[node] {
-		i.reportViolation(history.OracleAuditLog, "AuditRecordsAreOrdered", "%s recorded a change twice or out of order: %v", node, d.Change)
+	d := ch.auditLogs.expected[pos]
+	if pos < ch.auditLogs.nextExpectedByNode[node] {
+		ch.reportViolation(history.OracleAuditLog, "AuditRecordsAreOrdered", "%s recorded a change twice or out of order: %v", node, d.Change)
 		return
 	}
-	i.checkAuditComplete(node, pos)
-	i.auditLogs.nextExpectedByNode[node] = pos + 1
+	ch.checkAuditComplete(node, pos)
+	ch.auditLogs.nextExpectedByNode[node] = pos + 1
 	actionMatches := slices.Contains(auditActionsByChange[d.Kind], r.Action) || d.runAction != "" && r.Action == d.runAction
 	if want, isInvoluntary := auditActionsByEndReason[d.Reason]; isInvoluntary && d.Kind == history.ChangeGrantEnded {
 		if d.keyDeleter != nil && *d.keyDeleter == r.Principal {
@@ -156,10 +156,10 @@ func (i *Checker) checkAuditRecordMatchesLog(node string, r *audit.Record) {
 		}
 		actionMatches = r.Action == want
 	}
-	principal, known := i.auditLogs.principalsBySession[d.Session]
+	principal, known := ch.auditLogs.principalsBySession[d.Session]
 	if !actionMatches || r.Epoch != d.epoch || r.Path != d.Path || r.Session != d.Session || r.Token != d.Token ||
 		r.PreviousToken != d.PreviousToken || known && r.Principal != principal {
-		i.reportViolation(history.OracleAuditLog, "AuditRecordsMatchLog",
+		ch.reportViolation(history.OracleAuditLog, "AuditRecordsMatchLog",
 			"%s recorded %+v, but the actual change in epoch %d for %q was: %v", node, *r, d.epoch, principal, d.Change)
 	}
 }

@@ -35,16 +35,16 @@ type deadlineTracker struct {
 }
 
 // RecordUndelayedRunTime records that a node ran for d without timer delays.
-func (i *Checker) RecordUndelayedRunTime(node string, d, writeDeadline time.Duration, faults FaultHistory) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	n := i.raft.nodes[node]
+func (ch *Checker) RecordUndelayedRunTime(node string, d, writeDeadline time.Duration, faults FaultHistory) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	n := ch.raft.nodes[node]
 	if n == nil || n.startCount == 0 {
 		return
 	}
 	for _, age := range n.pendingWriteAges {
 		*age += d
-		i.require(ruleStalledDiskHaltsNode, *age <= writeDeadline+haltTimeoutMargin, "%s did not halt after a write blocked for %v", node, *age)
+		ch.require(ruleStalledDiskHaltsNode, *age <= writeDeadline+haltTimeoutMargin, "%s did not halt after a write blocked for %v", node, *age)
 	}
 	if faults.WasDelayed {
 		return
@@ -56,47 +56,47 @@ func (i *Checker) RecordUndelayedRunTime(node string, d, writeDeadline time.Dura
 	n.pendingConfigAge += d
 	if n.pendingConfigAge >= configReactionTimeout {
 		n.settledConfigIndex = n.pendingConfigIndex
-		i.checkRemovedPeersClosed(n)
+		ch.checkRemovedPeersClosed(n)
 	}
 }
 
 // startWriteTimer starts timing a write. Call stop when the write completes.
-func (w storeMonitor) startWriteTimer() (stop func()) {
-	n, age := w.node, new(time.Duration)
-	w.withLock(func() { n.pendingWriteAges = append(n.pendingWriteAges, age) })
+func (m storeMonitor) startWriteTimer() (stop func()) {
+	n, age := m.node, new(time.Duration)
+	m.withLock(func() { n.pendingWriteAges = append(n.pendingWriteAges, age) })
 	return func() {
-		w.withLock(func() {
+		m.withLock(func() {
 			n.pendingWriteAges = slices.DeleteFunc(n.pendingWriteAges, func(other *time.Duration) bool { return other == age })
 		})
 	}
 }
 
-func (i *Checker) checkRemovedPeersClosed(n *raftNode) {
+func (ch *Checker) checkRemovedPeersClosed(n *raftNode) {
 	for _, conn := range slices.Sorted(maps.Keys(n.handshakesByConn)) {
 		m := n.handshakesByConn[conn]
 		select {
 		case <-m.streamEnd.ConnClosedCh:
 		default:
 			peer := m.streamEnd.PeerIdentity.Node
-			i.require(ruleConnectionsMatchMembership, !m.admissionChecked || n.cluster.lastConfigByNode[peer] >= n.settledConfigIndex,
+			ch.require(ruleConnectionsMatchMembership, !m.admissionChecked || n.cluster.lastConfigByNode[peer] >= n.settledConfigIndex,
 				"%s is still connected to %s, which is not a member as of entry %d", n.name, peer, n.settledConfigIndex)
 		}
 	}
 }
 
 // checkDialAddress checks that a node dialed a member's current address.
-func (i *Checker) checkDialAddress(n *raftNode, end StreamEnd) {
+func (ch *Checker) checkDialAddress(n *raftNode, end StreamEnd) {
 	if peer := end.PeerIdentity.Node; end.DialAddress != "" && n.cluster.lastConfigByNode[peer] >= n.settledConfigIndex {
-		i.require(ruleConnectionsMatchMembership, n.cluster.lastConfigByAddress[end.DialAddress] >= n.settledConfigIndex,
+		ch.require(ruleConnectionsMatchMembership, n.cluster.lastConfigByAddress[end.DialAddress] >= n.settledConfigIndex,
 			"%s dialed %s at %s, which is not its address as of entry %d", n.name, peer, end.DialAddress, n.settledConfigIndex)
 	}
 }
 
 // checkDialBackoff checks that a node backs off after a rejected handshake.
-func (i *Checker) checkDialBackoff(n *raftNode, peer string) {
-	now := i.now()
+func (ch *Checker) checkDialBackoff(n *raftNode, peer string) {
+	now := ch.now()
 	recent := slices.DeleteFunc(n.rejectionTimes[peer], func(at time.Duration) bool { return now-at > dialRejectionWindow })
-	i.require(ruleRejectedDialsBackOff, len(recent) < maxDialRejections, "%s dialed %s after %d rejections within %v", n.name, peer, len(recent),
+	ch.require(ruleRejectedDialsBackOff, len(recent) < maxDialRejections, "%s dialed %s after %d rejections within %v", n.name, peer, len(recent),
 		dialRejectionWindow)
 	n.rejectionTimes[peer] = append(recent, now)
 }

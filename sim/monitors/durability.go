@@ -27,58 +27,58 @@ const (
 )
 
 // RecordDiskSwap records a disk replacement, which resets the node's expected durable state and audit log.
-func (i *Checker) RecordDiskSwap(node string) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	delete(i.raft.nodes, node)
-	delete(i.auditLogs.nextExpectedByNode, node)
+func (ch *Checker) RecordDiskSwap(node string) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	delete(ch.raft.nodes, node)
+	delete(ch.auditLogs.nextExpectedByNode, node)
 }
 
 // RecordDiskCorruption records that a fault corrupted a node's disk.
-func (i *Checker) RecordDiskCorruption(node string) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.raft.hasCorruptDisk[node] = true
+func (ch *Checker) RecordDiskCorruption(node string) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	ch.raft.hasCorruptDisk[node] = true
 }
 
-func (i *Checker) recordDiskAtStartup(name string, disk DurableDisk, snapshots []*raft.SnapshotMeta, entries []*raft.Log) *raftNode {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	n := &raftNode{name: name, cluster: i.raft.getOrCreateCluster(""), log: map[uint64]entryID{}, snapshotInstallCounts: map[entryID]int{}}
+func (ch *Checker) recordDiskAtStartup(name string, disk DurableDisk, snapshots []*raft.SnapshotMeta, entries []*raft.Log) *raftNode {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	n := &raftNode{name: name, cluster: ch.raft.getOrCreateCluster(""), log: map[uint64]entryID{}, snapshotInstallCounts: map[entryID]int{}}
 	n.electionState.init()
-	n.admissionState.init(i.now(), len(snapshots)+len(entries) > 0)
+	n.admissionState.init(ch.now(), len(snapshots)+len(entries) > 0)
 	for _, key := range []string{storeKeyIdentity, storeKeyPeerDisks, storeKeyTerm, storeKeyVote} {
-		i.observeStableWrite(n, key, disk.StableValue(key))
+		ch.observeStableWrite(n, key, disk.StableValue(key))
 	}
 	n.termAtStartup = n.term
 	n.peerDisksAtStartup = maps.Clone(n.peerDisks)
 	n.wasStaleAtStartup = n.isMarkedStale
-	i.checkSynced(n, disk.UnsyncedLogSegment())
+	ch.checkSynced(n, disk.UnsyncedLogSegment())
 	if len(snapshots) > 0 {
 		newest := snapshots[0]
 		n.cluster.seedFromSnapshot(newest)
-		i.observeSnapshotStored(n, entryID{newest.Index, newest.Term}, disk.UnsyncedSnapshot(newest.ID))
+		ch.observeSnapshotStored(n, entryID{newest.Index, newest.Term}, disk.UnsyncedSnapshot(newest.ID))
 	}
 	for _, e := range entries {
 		id := entryID{e.Index, e.Term}
-		if i.raft.hasCorruptDisk[name] { // nodes only detect a corrupt entry when they read it
+		if ch.raft.hasCorruptDisk[name] { // nodes only detect a corrupt entry when they read it
 			n.log[e.Index] = id
 			n.lastStoredEntry = id
 			continue
 		}
-		i.recordStoredEntry(n, e)
+		ch.recordStoredEntry(n, e)
 	}
-	if predecessor := i.raft.nodes[name]; predecessor != nil && !i.raft.hasCorruptDisk[name] {
-		i.checkRestartPreservedData(n, predecessor)
+	if predecessor := ch.raft.nodes[name]; predecessor != nil && !ch.raft.hasCorruptDisk[name] {
+		ch.checkRestartPreservedData(n, predecessor)
 	}
-	i.raft.nodes[name] = n
+	ch.raft.nodes[name] = n
 	return n
 }
 
-func (i *Checker) checkRestartPreservedData(n, prev *raftNode) {
-	i.require(ruleRestartPreservesData, n.snapshot.index >= prev.snapshot.index, "%s has lost its snapshot at %v", n.name, prev.snapshot)
+func (ch *Checker) checkRestartPreservedData(n, prev *raftNode) {
+	ch.require(ruleRestartPreservesData, n.snapshot.index >= prev.snapshot.index, "%s has lost its snapshot at %v", n.name, prev.snapshot)
 	for _, index := range slices.Sorted(maps.Keys(prev.log)) {
-		if !i.require(ruleRestartPreservesData, n.log[index] == prev.log[index], "%s has lost %v", n.name, prev.log[index]) {
+		if !ch.require(ruleRestartPreservesData, n.log[index] == prev.log[index], "%s has lost %v", n.name, prev.log[index]) {
 			break
 		}
 	}
@@ -98,12 +98,12 @@ func (c *raftCluster) seedFromSnapshot(snapshot *raft.SnapshotMeta) {
 	c.restoredConfig = e.config
 }
 
-func (i *Checker) checkSynced(n *raftNode, unsynced string) {
-	i.require(ruleStoredDataIsSynced, unsynced == "", "%s relies on %s, which is not durable", n.name, unsynced)
+func (ch *Checker) checkSynced(n *raftNode, unsynced string) {
+	ch.require(ruleStoredDataIsSynced, unsynced == "", "%s relies on %s, which is not durable", n.name, unsynced)
 }
 
 // observeStableWrite records a durable write to the stable store.
-func (i *Checker) observeStableWrite(n *raftNode, key string, sealed []byte) {
+func (ch *Checker) observeStableWrite(n *raftNode, key string, sealed []byte) {
 	const termSize, trailerSize = 8, 5
 	if len(sealed) < termSize+trailerSize {
 		return
@@ -112,18 +112,18 @@ func (i *Checker) observeStableWrite(n *raftNode, key string, sealed []byte) {
 	switch key {
 	case storeKeyTerm:
 		term := binary.BigEndian.Uint64(value)
-		i.require(ruleTermNeverRegresses, term >= n.term, "%s stored term %d after term %d", n.name, term, n.term)
+		ch.require(ruleTermNeverRegresses, term >= n.term, "%s stored term %d after term %d", n.name, term, n.term)
 		n.enterTerm(term)
 	case storeKeyVote:
 		vote := voteKey{binary.BigEndian.Uint64(value), string(value[termSize:])}
 		if vote.term > n.term { // a vote also stores its term
 			n.enterTerm(vote.term)
 		}
-		i.observeVoteStored(n, vote)
+		ch.observeVoteStored(n, vote)
 	case storeKeyIdentity:
-		i.observeIdentityStored(n, value)
+		ch.observeIdentityStored(n, value)
 	case storeKeyPeerDisks:
-		i.observePeerDisksStored(n, value)
+		ch.observePeerDisksStored(n, value)
 	}
 }
 
@@ -133,28 +133,28 @@ func (n *raftNode) enterTerm(term uint64) {
 }
 
 // checkNoLogWriteInFlight checks raftwire rules E5 and E6.
-func (i *Checker) checkNoLogWriteInFlight(n *raftNode, action string) {
-	i.require(ruleLogWritesAreSerialized, n.writesInFlight == 0, "%s %s while a log write is in progress", n.name, action)
+func (ch *Checker) checkNoLogWriteInFlight(n *raftNode, action string) {
+	ch.require(ruleLogWritesAreSerialized, n.writesInFlight == 0, "%s %s while a log write is in progress", n.name, action)
 }
 
-func (i *Checker) observeEntriesStored(n *raftNode, entries []*raft.Log) {
+func (ch *Checker) observeEntriesStored(n *raftNode, entries []*raft.Log) {
 	for _, e := range entries {
-		i.checkNoForeignConfig(n.name, e)
+		ch.checkNoForeignConfig(n.name, e)
 		_, hasPrevious := n.log[e.Index-1]
-		i.require(ruleLogIsContiguous, hasPrevious || e.Index <= n.snapshot.index+1, "%s stored entry %d after a gap", n.name, e.Index)
+		ch.require(ruleLogIsContiguous, hasPrevious || e.Index <= n.snapshot.index+1, "%s stored entry %d after a gap", n.name, e.Index)
 		if e.Index > 1 && n.cluster.leaderTerms[e.Term] == nil && n.cluster.allEntries[entryID{e.Index, e.Term}] == nil {
-			i.checkLeaderClaim(n, e.Term) // this node created the entry
+			ch.checkLeaderClaim(n, e.Term) // this node created the entry
 		}
-		entry, isNew := i.recordStoredEntry(n, e)
+		entry, isNew := ch.recordStoredEntry(n, e)
 		if e.Index == 1 {
-			i.checkBootstrap(n, entry.config)
+			ch.checkBootstrap(n, entry.config)
 		}
 		t := n.cluster.leaderTerms[e.Term]
 		if t == nil || t.leader != n {
 			continue
 		}
 		if isNew && e.Type == raft.LogConfiguration {
-			i.checkConfigChange(t, entry.config)
+			ch.checkConfigChange(t, entry.config)
 		}
 		t.lastSyncedEntry = entry
 		n.cluster.advanceCommit(t)
@@ -163,7 +163,7 @@ func (i *Checker) observeEntriesStored(n *raftNode, entries []*raft.Log) {
 
 // observeLogDeletion checks entries that are about to be deleted. They must be covered by a durable snapshot or conflict
 // with the leader's log. Entries created by that leader or committed before its term never conflict.
-func (i *Checker) observeLogDeletion(n *raftNode, from, to uint64) {
+func (ch *Checker) observeLogDeletion(n *raftNode, from, to uint64) {
 	needed := entryID{}
 	for index := min(to, n.lastStoredEntry.index); index >= max(from, 1); index-- {
 		e := n.cluster.allEntries[n.log[index]]
@@ -175,25 +175,25 @@ func (i *Checker) observeLogDeletion(n *raftNode, from, to uint64) {
 			needed = e.entryID
 		}
 	}
-	i.require(ruleCommittedEntriesSurvive, needed == entryID{}, "%s deleted %v in term %d, with a snapshot at %d", n.name, needed, n.term, n.snapshot.index)
+	ch.require(ruleCommittedEntriesSurvive, needed == entryID{}, "%s deleted %v in term %d, with a snapshot at %d", n.name, needed, n.term, n.snapshot.index)
 	if n.startCount == 0 && len(n.log) == 0 {
 		n.lastStoredEntry = entryID{} // Raft has not read the log yet
 	}
 }
 
-func (i *Checker) observeSnapshotStored(n *raftNode, id entryID, unsynced string) {
-	i.checkSynced(n, unsynced)
-	i.require(ruleStateNeverRegresses, id.index > n.snapshot.index, "%s stored a snapshot at %v after one at %v", n.name, id, n.snapshot)
+func (ch *Checker) observeSnapshotStored(n *raftNode, id entryID, unsynced string) {
+	ch.checkSynced(n, unsynced)
+	ch.require(ruleStateNeverRegresses, id.index > n.snapshot.index, "%s stored a snapshot at %v after one at %v", n.name, id, n.snapshot)
 	n.snapshot = id
 	n.cluster.lastIndexByDisk[n.ownDisk.Disk] = max(n.cluster.lastIndexByDisk[n.ownDisk.Disk], id.index)
 }
 
 // checkLogAtStart checks that a node's log is contiguous with its snapshot by the time it first
 // contacts its peers (raftwire rule U4).
-func (i *Checker) checkLogAtStart(n *raftNode) {
+func (ch *Checker) checkLogAtStart(n *raftNode) {
 	overlapping, overlaps := n.log[n.snapshot.index]
 	_, hasNext := n.log[n.snapshot.index+1]
 	isContiguous := len(n.log) == 0 || overlaps && overlapping == n.snapshot || !overlaps && hasNext
-	i.require(ruleLogIsContiguous, isContiguous || i.raft.hasCorruptDisk[n.name],
+	ch.require(ruleLogIsContiguous, isContiguous || ch.raft.hasCorruptDisk[n.name],
 		"%s starts with a log up to %v, which does not continue its snapshot at %v", n.name, n.lastStoredEntry, n.snapshot)
 }

@@ -44,38 +44,38 @@ func (n *raftNode) hasMajority(members *raftConfig, votes map[voteKey]bool, term
 	return members.majoritySatisfies(func(node string) bool { return node == n.name || votes[voteKey{term, node}] })
 }
 
-func (i *Checker) observeVoteStored(n *raftNode, vote voteKey) {
-	i.require(ruleVoteIsDurable, vote == n.vote || vote.term > n.vote.term,
+func (ch *Checker) observeVoteStored(n *raftNode, vote voteKey) {
+	ch.require(ruleVoteIsDurable, vote == n.vote || vote.term > n.vote.term,
 		"%s stored a vote for %s in term %d, overwriting its vote for %s in term %d", n.name, vote.node, vote.term, n.vote.node, n.vote.term)
 	n.vote = vote
 	n.votesCast[vote] = n.lastEntry()
 }
 
-func (i *Checker) checkVoteGranted(n *raftNode, candidate string, request raftMessage) {
+func (ch *Checker) checkVoteGranted(n *raftNode, candidate string, request raftMessage) {
 	lastEntry, durable := n.votesCast[voteKey{request.term, candidate}]
-	i.require(ruleVoteIsDurable, durable, "%s voted for %s in term %d without persisting the vote", n.name, candidate, request.term)
-	i.require(ruleVoteRequiresUpToDateLog, !request.lastEntry.isOlderThan(lastEntry), "%s, whose log ends at %v, voted for %s, whose log ends at %v",
+	ch.require(ruleVoteIsDurable, durable, "%s voted for %s in term %d without persisting the vote", n.name, candidate, request.term)
+	ch.require(ruleVoteRequiresUpToDateLog, !request.lastEntry.isOlderThan(lastEntry), "%s, whose log ends at %v, voted for %s, whose log ends at %v",
 		n.name, lastEntry, candidate, request.lastEntry)
-	i.checkVoteTermAfterRestart(n, request.term)
-	i.checkVoteLogAfterRestart(n, candidate, request.lastEntry)
+	ch.checkVoteTermAfterRestart(n, request.term)
+	ch.checkVoteLogAfterRestart(n, candidate, request.lastEntry)
 }
 
 // checkVoteRequest checks that a candidate was allowed to start an election, which could disrupt a healthy leader.
-func (i *Checker) checkVoteRequest(n *raftNode, request raftMessage) {
+func (ch *Checker) checkVoteRequest(n *raftNode, request raftMessage) {
 	term := request.term
 	start, entered := n.termStartStates[term]
 	if !entered || n.campaignTerms[term] {
 		return
 	}
 	n.campaignTerms[term] = true
-	i.require(ruleVoteRequiresUpToDateLog, request.lastEntry == start.lastEntry,
+	ch.require(ruleVoteRequiresUpToDateLog, request.lastEntry == start.lastEntry,
 		"%s requested votes with %v, but its log ends at %v", n.name, request.lastEntry, start.lastEntry)
-	i.checkVoteTermAfterRestart(n, term)
+	ch.checkVoteTermAfterRestart(n, term)
 	preVoted := n.hasMajority(start.config, n.preVotesReceived, term)
 	if !start.config.findMember(n.name).isVoter { // sent outside Raft's main loop, so the term may have advanced (rule U14)
 		preVoted = preVoted || len(n.preVotesReceived) > 0
 	}
-	i.require(ruleNoDisruptiveElections, preVoted || n.preVoteExemptions > 0,
+	ch.require(ruleNoDisruptiveElections, preVoted || n.preVoteExemptions > 0,
 		"%s requested votes in term %d without a pre-vote, a transfer, or a majority reporting leader loss", n.name, term)
 	if !preVoted {
 		n.preVoteExemptions--
@@ -92,20 +92,20 @@ func (n *raftNode) recordLeaderLossReport(report voteKey) {
 }
 
 // checkLeaderClaim checks that a process acting as leader won that term's election and has all committed entries.
-func (i *Checker) checkLeaderClaim(n *raftNode, term uint64) *leaderTerm {
+func (ch *Checker) checkLeaderClaim(n *raftNode, term uint64) *leaderTerm {
 	c := n.cluster
 	if t := c.leaderTerms[term]; t != nil {
 		if t.leader != n {
-			i.require(ruleOneLeaderPerTerm, false,
+			ch.require(ruleOneLeaderPerTerm, false,
 				"%s is acting as leader in term %d, which another process on %s already won", n.name, term, t.leader.name)
 		}
 		return t
 	}
 	_, votedForSelf := n.votesCast[voteKey{term, n.name}]
 	elected := n.latestConfig().majoritySatisfies(func(node string) bool { return node == n.name && votedForSelf || n.votesReceived[voteKey{term, node}] })
-	i.require(ruleOneLeaderPerTerm, elected, "%s became leader in term %d without durable votes from a majority", n.name, term)
+	ch.require(ruleOneLeaderPerTerm, elected, "%s became leader in term %d without durable votes from a majority", n.name, term)
 	if last := c.committedEntries[c.commitIndex]; last != nil && last.commitTerm < term {
-		i.require(ruleCommittedEntriesSurvive, n.hasEntry(last.entryID), "%s became leader in term %d without the committed %v", n.name, term, last.entryID)
+		ch.require(ruleCommittedEntriesSurvive, n.hasEntry(last.entryID), "%s became leader in term %d without the committed %v", n.name, term, last.entryID)
 	}
 	n.hasBeenLeader = true
 	c.leaderTerms[term] = &leaderTerm{leader: n, configAtElection: n.latestConfig(), matchIndex: map[string]uint64{}}
@@ -113,17 +113,17 @@ func (i *Checker) checkLeaderClaim(n *raftNode, term uint64) *leaderTerm {
 }
 
 // RecordBecomeLeader records that applier was the first node to apply a leader's BecomeLeader entry.
-func (i *Checker) RecordBecomeLeader(applier, leader string, term uint64) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	n := i.raft.nodes[applier]
+func (ch *Checker) RecordBecomeLeader(applier, leader string, term uint64) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	n := ch.raft.nodes[applier]
 	if n == nil {
 		return
 	}
 	t := n.cluster.leaderTerms[term]
-	if i.require(ruleOneLeaderPerTerm, t != nil && t.leader.name == leader,
+	if ch.require(ruleOneLeaderPerTerm, t != nil && t.leader.name == leader,
 		"%s is serving in term %d without having won the election", leader, term) {
 		t.isServing = true
 	}
-	i.checkRestoredMajority(n.cluster, leader)
+	ch.checkRestoredMajority(n.cluster, leader)
 }

@@ -49,26 +49,26 @@ type FaultHistory struct {
 
 // CheckHalt checks that an injected fault explains why a node halted. Otherwise, restarts would hide bugs
 // that nodes detect themselves.
-func (i *Checker) CheckHalt(node string, reason error, faults FaultHistory) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
+func (ch *Checker) CheckHalt(node string, reason error, faults FaultHistory) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
 	is := func(cause error) bool { return errors.Is(reason, cause) }
-	n := i.raft.nodes[node]
+	n := ch.raft.nodes[node]
 	var isExpected bool
 	switch {
-	case i.raft.hasCorruptDisk[node] && slices.ContainsFunc(corruptionSymptoms, is):
+	case ch.raft.hasCorruptDisk[node] && slices.ContainsFunc(corruptionSymptoms, is):
 		isExpected = true
 	case is(raftwire.ErrTransferStuck):
-		isExpected = n.hasBeenLeader && i.now()-n.startedAt >= stuckTransferTimeout
+		isExpected = n.hasBeenLeader && ch.now()-n.startedAt >= stuckTransferTimeout
 	case is(raftwire.ErrSnapshotLoop):
 		isExpected = slices.ContainsFunc(slices.Collect(maps.Values(n.snapshotInstallCounts)), func(times int) bool { return times >= maxSnapshotInstalls })
 	case is(raftwire.ErrDiskStalled):
 		isExpected = faults.WasDelayed
 	case is(identity.ErrRolledBack):
 		isExpected = faults.HasStaleDisk
-		i.require(ruleStaleDisksAreNeverReused, n.isMarkedStale, "%s halted on a stale disk copy without marking it as stale", node)
+		ch.require(ruleStaleDisksAreNeverReused, n.isMarkedStale, "%s halted on a stale disk copy without marking it as stale", node)
 	case is(disk.ErrNoSpace), is(disk.ErrSync), is(waltypes.ErrSealed):
 		isExpected = faults.HadFailingDisk
 	}
-	i.require(ruleNoUnexpectedHalt, isExpected, "%s halted unexpectedly: %v", node, reason)
+	ch.require(ruleNoUnexpectedHalt, isExpected, "%s halted unexpectedly: %v", node, reason)
 }

@@ -98,7 +98,7 @@ func (a *admissionState) init(now time.Duration, hasData bool) {
 	}
 }
 
-func (i *Checker) observeIdentityStored(n *raftNode, value []byte) {
+func (ch *Checker) observeIdentityStored(n *raftNode, value []byte) {
 	var stored struct {
 		diskRecord
 		Outdated string
@@ -107,17 +107,17 @@ func (i *Checker) observeIdentityStored(n *raftNode, value []byte) {
 		return // a node with a corrupt identity fails to start
 	}
 	previous := n.ownDisk
-	i.require(ruleDiskBelongsToOneCluster, (previous.Disk == "" || stored.Disk == previous.Disk) && (previous.Cluster == "" || stored.Cluster == previous.Cluster),
+	ch.require(ruleDiskBelongsToOneCluster, (previous.Disk == "" || stored.Disk == previous.Disk) && (previous.Cluster == "" || stored.Cluster == previous.Cluster),
 		"%s changed its identity from %v to %v", n.name, previous, stored)
 	n.ownDisk = stored.diskRecord
 	n.isMarkedStale = stored.Outdated != ""
-	n.cluster = i.raft.getOrCreateCluster(stored.Cluster)
+	n.cluster = ch.raft.getOrCreateCluster(stored.Cluster)
 	if _, joined := n.cluster.lastIndexByDisk[stored.Disk]; !joined {
 		n.cluster.lastIndexByDisk[stored.Disk] = 0
 	}
 }
 
-func (i *Checker) observePeerDisksStored(n *raftNode, value []byte) {
+func (ch *Checker) observePeerDisksStored(n *raftNode, value []byte) {
 	before := n.peerDisks
 	n.peerDisks = nil
 	_ = json.Unmarshal(value, &n.peerDisks) // a node with corrupt records fails to start
@@ -130,40 +130,40 @@ func (i *Checker) observePeerDisksStored(n *raftNode, value []byte) {
 			delete(n.peerDisksAtStartup, peer)
 			continue
 		}
-		i.require(rulePeerRecordsNeverRegress, stored.isAtLeastAsRecentAs(previous), "%s stored record %v for %s, overwriting %v", n.name, stored, peer, previous)
+		ch.require(rulePeerRecordsNeverRegress, stored.isAtLeastAsRecentAs(previous), "%s stored record %v for %s, overwriting %v", n.name, stored, peer, previous)
 	}
 }
 
 // checkSentDiskRecord checks the disk record that a node sends to a peer.
-func (i *Checker) checkSentDiskRecord(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
+func (ch *Checker) checkSentDiskRecord(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
 	if loaded, ok := n.peerDisksAtStartup[peer]; ok {
 		sent := diskRecord{Disk: m.GetDiskId(), StartCount: m.GetStartCount(), Term: m.GetTerm(), Index: m.GetAckedIndex()}
-		i.require(rulePeerRecordsNeverRegress, sent.isAtLeastAsRecentAs(loaded), "%s reported %v for %s, but loaded %v from disk", n.name, sent, peer, loaded)
+		ch.require(rulePeerRecordsNeverRegress, sent.isAtLeastAsRecentAs(loaded), "%s reported %v for %s, but loaded %v from disk", n.name, sent, peer, loaded)
 	}
 }
 
 // checkBootstrap checks that every initial member persisted the cluster ID before the log was bootstrapped.
-func (i *Checker) checkBootstrap(n *raftNode, initial *raftConfig) {
+func (ch *Checker) checkBootstrap(n *raftNode, initial *raftConfig) {
 	for _, m := range initial.servers {
 		_, agreed := n.cluster.lastIndexByDisk[m.disk]
-		i.require(ruleDiskBelongsToOneCluster, agreed && n.ownDisk.Cluster != "", "%s bootstrapped a log before %s durably agreed", n.name, m.node)
+		ch.require(ruleDiskBelongsToOneCluster, agreed && n.ownDisk.Cluster != "", "%s bootstrapped a log before %s durably agreed", n.name, m.node)
 	}
 }
 
-func (i *Checker) checkSentHandshake(n *raftNode, recipient string, handshake *lockstepv1.PeerHandshake) {
+func (ch *Checker) checkSentHandshake(n *raftNode, recipient string, handshake *lockstepv1.PeerHandshake) {
 	if n.startCount == 0 {
-		i.checkLogAtStart(n)
+		ch.checkLogAtStart(n)
 	}
-	i.require(ruleStaleDisksAreNeverReused, !n.wasStaleAtStartup, "%s started on a disk that is marked as stale", n.name)
+	ch.require(ruleStaleDisksAreNeverReused, !n.wasStaleAtStartup, "%s started on a disk that is marked as stale", n.name)
 	n.startCount = handshake.GetStartCount()
 	if recipient != n.name { // only other nodes record the count, so a start that reaches none is not counted
 		n.startCountSentToPeers = n.startCount
 	}
 	sent := diskRecord{Disk: handshake.GetDiskId(), Cluster: cmp.Or(handshake.GetClusterId(), n.ownDisk.Cluster), StartCount: n.startCount}
-	i.require(ruleIdentityIsDurable, sent == n.ownDisk, "%s identified itself as %v, but its disk has %v", n.name, sent, n.ownDisk)
-	i.require(ruleIdentityIsDurable, n.startCount > n.startCountBeforeRestart,
+	ch.require(ruleIdentityIsDurable, sent == n.ownDisk, "%s identified itself as %v, but its disk has %v", n.name, sent, n.ownDisk)
+	ch.require(ruleIdentityIsDurable, n.startCount > n.startCountBeforeRestart,
 		"%s reported start count %d, but an earlier process reported %d", n.name, n.startCount, n.startCountBeforeRestart)
-	i.checkReportedTerm(n, handshake.GetTerm())
+	ch.checkReportedTerm(n, handshake.GetTerm())
 }
 
 func (n *raftNode) recordReceivedHandshake(end StreamEnd, handshake *lockstepv1.PeerHandshake) {
@@ -194,33 +194,33 @@ func (n *raftNode) recordReceivedHandshake(end StreamEnd, handshake *lockstepv1.
 
 // checkPeerAdmission checks that the peer on a connection is eligible for admission. It is called when a
 // node accepts the peer's handshake or stream, or sends it a Raft request.
-func (i *Checker) checkPeerAdmission(n *raftNode, end StreamEnd) {
+func (ch *Checker) checkPeerAdmission(n *raftNode, end StreamEnd) {
 	peer, m := end.PeerIdentity.Node, n.handshakesByConn[end.ConnID]
 	if m != nil && m.admissionChecked {
 		return
 	}
-	if !i.require(ruleAdmissionRequiresHandshake, m != nil, "%s accepted %s without a handshake on the connection", n.name, peer) {
+	if !ch.require(ruleAdmissionRequiresHandshake, m != nil, "%s accepted %s without a handshake on the connection", n.name, peer) {
 		return
 	}
 	m.admissionChecked = true
 	disk, start, cluster := m.message.GetDiskId(), m.message.GetStartCount(), m.message.GetClusterId()
-	i.require(ruleAdmissionRequiresHandshake, cluster == "" || cluster == n.ownDisk.Cluster,
+	ch.require(ruleAdmissionRequiresHandshake, cluster == "" || cluster == n.ownDisk.Cluster,
 		"%s accepted %s, which belongs to another cluster", n.name, peer)
 	lastConfig := max(n.cluster.lastConfigByDisk[memberDisk{peer, disk}], n.cluster.lastConfigByDisk[memberDisk{peer, ""}])
-	i.require(ruleRemovedNodesAreExcluded, lastConfig >= max(m.appliedConfigIndex, 1),
+	ch.require(ruleRemovedNodesAreExcluded, lastConfig >= max(m.appliedConfigIndex, 1),
 		"%s accepted %s with disk %s, which is not in any configuration since entry %d", n.name, peer, disk, m.appliedConfigIndex)
 	if n.hadDataAtStartup {
-		i.require(ruleUnknownPeersRequireConfirmation, m.isPeerInLog || n.everHadMember(peer) || n.membersReportedByPeers[peer],
+		ch.require(ruleUnknownPeersRequireConfirmation, m.isPeerInLog || n.everHadMember(peer) || n.membersReportedByPeers[peer],
 			"%s accepted %s, which neither its log nor a third node lists as a member", n.name, peer)
 	}
 	isCurrent := disk != m.storedPeerDisk.Disk || start > m.storedPeerDisk.StartCount || start == m.storedPeerDisk.StartCount && m.message.GetProcessId() == m.storedPeerDisk.ProcessID
-	i.require(ruleStaleDisksAreRejected, isCurrent, "%s accepted start count %d from %s, but had recorded another process at %d",
+	ch.require(ruleStaleDisksAreRejected, isCurrent, "%s accepted start count %d from %s, but had recorded another process at %d",
 		n.name, start, peer, m.storedPeerDisk.StartCount)
-	i.require(ruleStaleDisksAreRejected, n.maxStartCountByDisk[disk] >= start, "%s accepted start count %d from %s before persisting it", n.name, start, peer)
-	i.checkOwnDiskIsCurrent(n, peer, m.message.GetReceiverDiskState())
+	ch.require(ruleStaleDisksAreRejected, n.maxStartCountByDisk[disk] >= start, "%s accepted start count %d from %s before persisting it", n.name, start, peer)
+	ch.checkOwnDiskIsCurrent(n, peer, m.message.GetReceiverDiskState())
 	if !n.hasJoined {
 		n.hasJoined = true
-		i.checkRejoinWait(n)
+		ch.checkRejoinWait(n)
 	}
 }
 
@@ -231,9 +231,9 @@ func (n *raftNode) everHadMember(node string) bool {
 }
 
 // checkOwnDiskIsCurrent checks that a node only proceeds if its disk is at least as recent as the peer's record of it.
-func (i *Checker) checkOwnDiskIsCurrent(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
+func (ch *Checker) checkOwnDiskIsCurrent(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
 	if m.GetDiskId() == n.ownDisk.Disk {
-		i.require(ruleStaleDisksAreRejected, m.GetStartCount() <= n.ownDisk.StartCount && m.GetTerm() <= n.term && m.GetAckedIndex() <= n.lastEntry().index,
+		ch.require(ruleStaleDisksAreRejected, m.GetStartCount() <= n.ownDisk.StartCount && m.GetTerm() <= n.term && m.GetAckedIndex() <= n.lastEntry().index,
 			"%s kept running although %s recorded newer state for its disk: start %d, term %d, entry %d",
 			n.name, peer, m.GetStartCount(), m.GetTerm(), m.GetAckedIndex())
 	}
@@ -241,39 +241,39 @@ func (i *Checker) checkOwnDiskIsCurrent(n *raftNode, peer string, m *lockstepv1.
 
 // checkRejoinWait checks that a restarted node contacted enough voters before rejoining. The voters may be
 // taken from its own configuration or from a peer with a newer log.
-func (i *Checker) checkRejoinWait(n *raftNode) {
+func (ch *Checker) checkRejoinWait(n *raftNode) {
 	if !n.hadDataAtStartup {
 		return
 	}
 	n.peerConfigs = append(n.peerConfigs, n.latestConfig())
-	waited := i.now() - n.startedAt
+	waited := ch.now() - n.startedAt
 	enough := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool {
 		contacted, total := l.countVoters(n.reportedLowerTermFunc(math.MaxUint64))
 		return 2*contacted > total && (contacted == total || waited >= allVotersWaitTimeout)
 	})
-	i.require(ruleRejoinWaitsForVoters, enough, "%s joined %v after startup, having contacted only %v", n.name, waited, n.peerTerms)
+	ch.require(ruleRejoinWaitsForVoters, enough, "%s joined %v after startup, having contacted only %v", n.name, waited, n.peerTerms)
 }
 
 // checkVoteTermAfterRestart checks that a restarted process only votes in terms later than the ones its peers
 // reported when it rejoined.
-func (i *Checker) checkVoteTermAfterRestart(n *raftNode, term uint64) {
+func (ch *Checker) checkVoteTermAfterRestart(n *raftNode, term uint64) {
 	if n.hadDataAtStartup {
 		isLaterTerm := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool { return l.majoritySatisfies(n.reportedLowerTermFunc(term)) })
-		i.require(ruleNoVoteInPreRestartTerm, isLaterTerm, "%s voted in term %d, but peers reported terms %v at startup", n.name, term, n.peerTerms)
+		ch.require(ruleNoVoteInPreRestartTerm, isLaterTerm, "%s voted in term %d, but peers reported terms %v at startup", n.name, term, n.peerTerms)
 	}
 }
 
 // checkVoteLogAfterRestart checks that a node that has just restarted only votes for a candidate whose log is at
 // least as recent as every log that the voters reported.
-func (i *Checker) checkVoteLogAfterRestart(n *raftNode, candidate string, last entryID) {
-	if !n.hadDataAtStartup || i.now()-n.startedAt >= allVotersWaitTimeout {
+func (ch *Checker) checkVoteLogAfterRestart(n *raftNode, candidate string, last entryID) {
+	if !n.hadDataAtStartup || ch.now()-n.startedAt >= allVotersWaitTimeout {
 		return
 	}
 	isUpToDate := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool {
 		covered, total := l.countVoters(func(node string) bool { return !last.isOlderThan(n.peerLastEntries[node]) })
 		return covered == total
 	})
-	i.require(ruleNoVoteForStaleLogAfterRestart, isUpToDate, "%s voted for %s, whose log ends at %v, but peers reported logs %v at startup",
+	ch.require(ruleNoVoteForStaleLogAfterRestart, isUpToDate, "%s voted for %s, whose log ends at %v, but peers reported logs %v at startup",
 		n.name, candidate, last, n.peerLastEntries)
 }
 

@@ -35,8 +35,8 @@ type LeakCheck struct {
 type sampleSeries struct{ process, kind string }
 
 // NewLeakCheck starts a leak check for the given numbers of nodes, unhealed nodes and client connections.
-func (i *Checker) NewLeakCheck(nodes, unhealed, connections int) *LeakCheck {
-	d := &LeakCheck{checker: i, limitsByName: map[string]string{}, skipCache: map[string]bool{}, excessBySeries: map[sampleSeries]leakcheck.Counts{}}
+func (ch *Checker) NewLeakCheck(nodes, unhealed, connections int) *LeakCheck {
+	d := &LeakCheck{checker: ch, limitsByName: map[string]string{}, skipCache: map[string]bool{}, excessBySeries: map[sampleSeries]leakcheck.Counts{}}
 	d.unitValues = map[string]int{"": 1, "n": nodes, "u": unhealed, "c": connections, "o": min(connections, 1)}
 	for line := range strings.Lines(idleLimitsText) {
 		line, _, _ = strings.Cut(line, "#")
@@ -55,17 +55,17 @@ func (i *Checker) NewLeakCheck(nodes, unhealed, connections int) *LeakCheck {
 }
 
 // AllowDefaultSessions allows each open client to keep one implicit session per cluster, as Client.Acquire does.
-func (d *LeakCheck) AllowDefaultSessions(clusters int) {
-	d.unitValues["i"], d.unitValues["f"] = d.unitValues["c"], clusters*d.unitValues["o"]
+func (c *LeakCheck) AllowDefaultSessions(clusters int) {
+	c.unitValues["i"], c.unitValues["f"] = c.unitValues["c"], clusters*c.unitValues["o"]
 }
 
-func (d *LeakCheck) isWithinLimit(name string, n int) bool {
-	text, limit := cmp.Or(d.limitsByName[name], "0"), 0
+func (c *LeakCheck) isWithinLimit(name string, n int) bool {
+	text, limit := cmp.Or(c.limitsByName[name], "0"), 0
 	switch text {
 	case "any":
 		return true
 	case "open":
-		return n > 0 && d.unitValues["o"] > 0
+		return n > 0 && c.unitValues["o"] > 0
 	}
 	for term := range strings.SplitSeq(text, "+") {
 		digits := strings.TrimRight(term, "nucoksdief")
@@ -73,53 +73,53 @@ func (d *LeakCheck) isWithinLimit(name string, n int) bool {
 		if err != nil {
 			panic(fmt.Sprintf("monitors: idle.txt has the invalid limit %q", text))
 		}
-		limit += factor * d.unitValues[term[len(digits):]]
+		limit += factor * c.unitValues[term[len(digits):]]
 	}
 	return 0 <= n && n <= limit
 }
 
 // ShouldSkip reports whether a type, field or function is excluded from the leak check.
-func (d *LeakCheck) ShouldSkip(name string) bool {
-	skip, known := d.skipCache[name]
+func (c *LeakCheck) ShouldSkip(name string) bool {
+	skip, known := c.skipCache[name]
 	if !known {
-		skip = slices.ContainsFunc(d.skipPatterns, func(pattern string) bool {
+		skip = slices.ContainsFunc(c.skipPatterns, func(pattern string) bool {
 			before, after, hasWildcard := strings.Cut(pattern, "*")
 			return name == pattern || hasWildcard && strings.HasPrefix(name, before) && strings.HasSuffix(name, after)
 		})
-		d.skipCache[name] = skip
+		c.skipCache[name] = skip
 	}
 	return skip
 }
 
 // TakeSample reports whether every value of the given kind has been within its limit at least once. It
 // only calls measure if another sample is needed.
-func (d *LeakCheck) TakeSample(t *TransportMonitor, kind string, measure func() leakcheck.Counts) bool {
-	earlier, sampled := d.excessBySeries[sampleSeries{t.Host, kind}]
+func (c *LeakCheck) TakeSample(t *TransportMonitor, kind string, measure func() leakcheck.Counts) bool {
+	earlier, sampled := c.excessBySeries[sampleSeries{t.Host, kind}]
 	if sampled && len(earlier) == 0 {
 		return true
 	}
 	open, counts := t.OpenCounts(), measure()
-	d.unitValues["k"], d.unitValues["e"], d.unitValues["s"] = open["open.connections"], open["open.expiring"], open["open.streams"]
-	d.unitValues["d"] = 0
+	c.unitValues["k"], c.unitValues["e"], c.unitValues["s"] = open["open.connections"], open["open.expiring"], open["open.streams"]
+	c.unitValues["d"] = 0
 	if t.IsNode {
-		d.unitValues["d"] = 1
+		c.unitValues["d"] = 1
 	}
-	maps.DeleteFunc(counts, func(name string, n int) bool { return sampled && earlier[name] == 0 || d.isWithinLimit(name, n) })
-	d.excessBySeries[sampleSeries{t.Host, kind}] = counts
+	maps.DeleteFunc(counts, func(name string, n int) bool { return sampled && earlier[name] == 0 || c.isWithinLimit(name, n) })
+	c.excessBySeries[sampleSeries{t.Host, kind}] = counts
 	return len(counts) == 0
 }
 
 // ReportLeaks reports the values that never returned to their baseline. The when argument describes the
 // cluster state for the message.
-func (d *LeakCheck) ReportLeaks(when string) {
+func (c *LeakCheck) ReportLeaks(when string) {
 	var leaks []string
-	for s, counts := range d.excessBySeries {
+	for s, counts := range c.excessBySeries {
 		for name, n := range counts {
-			leaks = append(leaks, fmt.Sprintf("%s of %s is %d (idle: %s)", name, s.process, n, cmp.Or(d.limitsByName[name], "0")))
+			leaks = append(leaks, fmt.Sprintf("%s of %s is %d (idle: %s)", name, s.process, n, cmp.Or(c.limitsByName[name], "0")))
 		}
 	}
 	slices.Sort(leaks)
-	d.checker.mu.Lock()
-	defer d.checker.mu.Unlock()
-	d.checker.require(ruleNoResourceLeaks, len(leaks) == 0, "%s, %s; see sim/monitors/idle.txt", when, strings.Join(leaks, ", "))
+	c.checker.mu.Lock()
+	defer c.checker.mu.Unlock()
+	c.checker.require(ruleNoResourceLeaks, len(leaks) == 0, "%s, %s; see sim/monitors/idle.txt", when, strings.Join(leaks, ", "))
 }

@@ -31,34 +31,34 @@ func (c *raftCluster) recordConfiguration(e *raftEntry, members raft.Configurati
 
 // RecordRemovalRequest records that an operator is about to remove or demote a voter. Earlier requests may
 // still be in flight.
-func (i *Checker) RecordRemovalRequest(node string) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if _, ok := i.raft.removalRequestedAt[node]; !ok {
-		i.raft.removalRequestedAt[node] = i.raft.peerResponseCounter
+func (ch *Checker) RecordRemovalRequest(node string) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	if _, ok := ch.raft.removalRequestedAt[node]; !ok {
+		ch.raft.removalRequestedAt[node] = ch.raft.peerResponseCounter
 	}
 }
 
 // checkConfigChange checks a configuration that a leader has appended.
-func (i *Checker) checkConfigChange(t *leaderTerm, next *raftConfig) {
-	next.storedAt = i.raft.peerResponseCounter
+func (ch *Checker) checkConfigChange(t *leaderTerm, next *raftConfig) {
+	next.storedAt = ch.raft.peerResponseCounter
 	for _, m := range next.servers {
 		prev := next.previous.findMember(m.node)
 		if m.role() != prev.role() {
-			i.require(ruleRoleChangesAreRequested, i.raft.requestedChanges[MemberChange{Node: m.node, Role: m.role()}],
+			ch.require(ruleRoleChangesAreRequested, ch.raft.requestedChanges[MemberChange{Node: m.node, Role: m.role()}],
 				"entry %d makes %s %s without an operator request", next.logIndex, m.node, m.role())
 		}
 		if prev.replacedNode != "" {
-			i.checkReplacement(t.leader, prev, next)
+			ch.checkReplacement(t.leader, prev, next)
 		}
 		if m.isVoter && m.node != t.leader.name {
 			losesVote := prev.isVoter && m.awaitsPromotion && m.disk == ""
-			i.require(ruleVoterDiskIDsAreStable, losesVote || m.disk != "" && m.disk == prev.disk,
+			ch.require(ruleVoterDiskIDsAreStable, losesVote || m.disk != "" && m.disk == prev.disk,
 				"entry %d makes %s a voter with disk %q, but its previous disk was %q", next.logIndex, m.node, m.disk, prev.disk)
 		}
 		if m.isVoter && !prev.isVoter {
 			stored := t.leader.cluster.lastIndexByDisk[m.disk]
-			i.require(rulePromotionRequiresCatchUp, stored >= max(t.minPromotionIndex, 1),
+			ch.require(rulePromotionRequiresCatchUp, stored >= max(t.minPromotionIndex, 1),
 				"entry %d promotes %s, whose log ends at %d", next.logIndex, m.node, stored)
 		}
 		if prev.disk == "" && m.disk != "" {
@@ -66,28 +66,28 @@ func (i *Checker) checkConfigChange(t *leaderTerm, next *raftConfig) {
 		}
 	}
 	for _, prev := range next.previous.servers {
-		if next.findMember(prev.node).node == "" && !i.raft.requestedChanges[MemberChange{Node: prev.node, Role: RoleNone}] {
+		if next.findMember(prev.node).node == "" && !ch.raft.requestedChanges[MemberChange{Node: prev.node, Role: RoleNone}] {
 			isSuccessor := func(m raftMember) bool {
 				return m.replacedNode == prev.node && t.leader.cluster.lastIndexByDisk[m.disk] > 0
 			}
-			i.require(ruleRoleChangesAreRequested, slices.ContainsFunc(next.servers, isSuccessor),
+			ch.require(ruleRoleChangesAreRequested, slices.ContainsFunc(next.servers, isSuccessor),
 				"entry %d removes %s without a request or a caught-up replacement", next.logIndex, prev.node)
 		}
 		if prev.isVoter && !next.findMember(prev.node).isVoter {
-			i.checkVoterRemoval(t.leader, prev, next)
+			ch.checkVoterRemoval(t.leader, prev, next)
 		}
 	}
 }
 
 // checkReplacement checks that a configuration change is valid while successor is replacing another node.
-func (i *Checker) checkReplacement(leader *raftNode, successor raftMember, next *raftConfig) {
+func (ch *Checker) checkReplacement(leader *raftNode, successor raftMember, next *raftConfig) {
 	updated, old := next.findMember(successor.node), next.findMember(successor.replacedNode)
 	if old.node == "" {
 		return
 	}
-	i.require(ruleReplacedNodeIsNotReadded, next.previous.findMember(old.node).node != "", "entry %d adds %s, which is being replaced by %s",
+	ch.require(ruleReplacedNodeIsNotReadded, next.previous.findMember(old.node).node != "", "entry %d adds %s, which is being replaced by %s",
 		next.logIndex, old.node, successor.node)
-	i.require(ruleRoleChangesAreRequested, updated.role() != RoleVoter || updated.replacedNode != "",
+	ch.require(ruleRoleChangesAreRequested, updated.role() != RoleVoter || updated.replacedNode != "",
 		"entry %d no longer marks %s as the replacement for %s", next.logIndex, updated.node, old.node)
 	if successor.isVoter || !updated.isVoter || !old.isVoter || old.node == leader.name {
 		return
@@ -96,19 +96,19 @@ func (i *Checker) checkReplacement(leader *raftNode, successor raftMember, next 
 	for first.previous != nil && first.previous.findMember(updated.node).replacedNode == old.node {
 		first = first.previous
 	}
-	i.require(ruleReplacementKeepsFaultTolerance, leader.lastResponseByPeer[old.node] > first.storedAt,
+	ch.require(ruleReplacementKeepsFaultTolerance, leader.lastResponseByPeer[old.node] > first.storedAt,
 		"entry %d promotes %s alongside %s, which has not responded since entry %d", next.logIndex, updated.node, old.node, first.logIndex)
 }
 
-func (i *Checker) checkVoterRemoval(leader *raftNode, removed raftMember, next *raftConfig) {
-	i.require(ruleQuorumRemainsAvailable, removed.node != leader.name, "%s demoted itself in entry %d", leader.name, next.logIndex)
+func (ch *Checker) checkVoterRemoval(leader *raftNode, removed raftMember, next *raftConfig) {
+	ch.require(ruleQuorumRemainsAvailable, removed.node != leader.name, "%s demoted itself in entry %d", leader.name, next.logIndex)
 	if removed.awaitsPromotion {
 		return // the member has lost its disk
 	}
 	hasResponded := func(node string) bool {
-		return node == leader.name || leader.lastResponseByPeer[node] > i.raft.removalRequestedAt[removed.node]
+		return node == leader.name || leader.lastResponseByPeer[node] > ch.raft.removalRequestedAt[removed.node]
 	}
-	i.require(ruleQuorumRemainsAvailable, next.majoritySatisfies(hasResponded),
+	ch.require(ruleQuorumRemainsAvailable, next.majoritySatisfies(hasResponded),
 		"%s removed %s in entry %d, but no majority of the remaining voters has responded since the request",
 		leader.name, removed.node, next.logIndex)
 }
@@ -116,12 +116,12 @@ func (i *Checker) checkVoterRemoval(leader *raftNode, removed raftMember, next *
 // CheckVersionUpgrade is called when applier is the first node to apply a cluster version upgrade. old
 // lists the members that do not support the version and would halt. The leader must have queried every
 // node that was a member throughout its term.
-func (i *Checker) CheckVersionUpgrade(applier string, applied engine.Entry, version engine.ClusterVersion, old []string) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
+func (ch *Checker) CheckVersionUpgrade(applier string, applied engine.Entry, version engine.ClusterVersion, old []string) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
 	id := entryID{applied.Index, applied.Term}
-	i.require(ruleMembersSupportClusterVersion, len(old) == 0, "%v raises the cluster version, although %v run an earlier version", id, old)
-	n := i.raft.nodes[applier]
+	ch.require(ruleMembersSupportClusterVersion, len(old) == 0, "%v raises the cluster version, although %v run an earlier version", id, old)
+	n := ch.raft.nodes[applier]
 	if n == nil || !raisesClusterVersion(applied) { // the version may come from a restore
 		return
 	}
@@ -131,7 +131,7 @@ func (i *Checker) CheckVersionUpgrade(applier string, applied engine.Entry, vers
 	}
 	for _, m := range t.configAtElection.servers {
 		if m.node != t.leader.name && e.config.hasMemberSince(t.configAtElection, m.node) {
-			i.require(ruleMembersSupportClusterVersion, t.leader.maxVersionByPeer[m.node] >= uint32(version),
+			ch.require(ruleMembersSupportClusterVersion, t.leader.maxVersionByPeer[m.node] >= uint32(version),
 				"%v raises the cluster version before %s reported support for it to %s", id, m.node, t.leader.name)
 		}
 	}
@@ -142,15 +142,15 @@ func raisesClusterVersion(e engine.Entry) bool {
 }
 
 // hasMemberSince reports whether node has been a member continuously between the earlier configuration and l.
-func (l *raftConfig) hasMemberSince(earlier *raftConfig, node string) bool {
-	return l == nil || l == earlier || l.findMember(node).node == node && l.previous.hasMemberSince(earlier, node)
+func (c *raftConfig) hasMemberSince(earlier *raftConfig, node string) bool {
+	return c == nil || c == earlier || c.findMember(node).node == node && c.previous.hasMemberSince(earlier, node)
 }
 
 // checkRestoredMajority checks that a majority joined a restored cluster before it started serving.
 // This prevents two clusters restored from one backup from both serving.
-func (i *Checker) checkRestoredMajority(c *raftCluster, leader string) {
+func (ch *Checker) checkRestoredMajority(c *raftCluster, leader string) {
 	if c.restoredConfig != nil {
-		i.require(ruleRestoreRequiresMajority, 2*len(c.lastIndexByDisk) > len(c.restoredConfig.servers),
+		ch.require(ruleRestoreRequiresMajority, 2*len(c.lastIndexByDisk) > len(c.restoredConfig.servers),
 			"%s serves a restored cluster that %d of %d members have joined", leader, len(c.lastIndexByDisk), len(c.restoredConfig.servers))
 	}
 }

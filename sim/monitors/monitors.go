@@ -67,39 +67,39 @@ func New(disabledOracles ...string) *Checker {
 
 // NewChild returns an empty Checker for a separate log, either in another cluster or after data loss.
 // Its findings are included in this Checker's Report.
-func (i *Checker) NewChild() *Checker {
-	i.mu.Lock()
-	defer i.mu.Unlock()
+func (ch *Checker) NewChild() *Checker {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
 	child := New()
-	child.disabledOracles = i.disabledOracles
-	child.eventCount = i.eventCount
-	child.now = i.now
-	child.clusterNodes = i.clusterNodes
-	child.servingMonitor.InheritFaults(i.servingMonitor)
-	i.children = append(i.children, child)
+	child.disabledOracles = ch.disabledOracles
+	child.eventCount = ch.eventCount
+	child.now = ch.now
+	child.clusterNodes = ch.clusterNodes
+	child.servingMonitor.InheritFaults(ch.servingMonitor)
+	ch.children = append(ch.children, child)
 	return child
 }
 
 // SetEventCounter sets the event counter used to locate findings in the history. It must be called before any
 // other method.
-func (i *Checker) SetEventCounter(eventCount func() uint64) { i.eventCount = eventCount }
+func (ch *Checker) SetEventCounter(eventCount func() uint64) { ch.eventCount = eventCount }
 
 // SetClock sets the function that returns true time. It must be called before anything is observed.
-func (i *Checker) SetClock(now func() time.Duration) { i.now = now }
+func (ch *Checker) SetClock(now func() time.Duration) { ch.now = now }
 
 // RecordNewEpoch records the start of a new epoch, which shares no log entries with the previous one.
-func (i *Checker) RecordNewEpoch() {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	clear(i.raft.nodes)
+func (ch *Checker) RecordNewEpoch() {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	clear(ch.raft.nodes)
 }
 
 // Report returns the checks and findings so far.
-func (i *Checker) Report() Report {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	all := Report{Findings: slices.Clone(i.report.Findings), CheckCountByOracle: maps.Clone(i.report.CheckCountByOracle), CheckCountByRule: maps.Clone(i.report.CheckCountByRule)}
-	for _, child := range i.children {
+func (ch *Checker) Report() Report {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	all := Report{Findings: slices.Clone(ch.report.Findings), CheckCountByOracle: maps.Clone(ch.report.CheckCountByOracle), CheckCountByRule: maps.Clone(ch.report.CheckCountByRule)}
+	for _, child := range ch.children {
 		childReport := child.Report()
 		all.Findings = append(all.Findings, childReport.Findings...)
 		for oracle, n := range childReport.CheckCountByOracle {
@@ -113,18 +113,18 @@ func (i *Checker) Report() Report {
 }
 
 // countCheck increments an oracle's check count. The caller holds mu.
-func (i *Checker) countCheck(oracle string) {
-	if !i.disabledOracles[oracle] {
-		i.report.CheckCountByOracle[oracle]++
+func (ch *Checker) countCheck(oracle string) {
+	if !ch.disabledOracles[oracle] {
+		ch.report.CheckCountByOracle[oracle]++
 	}
 }
 
 // reportViolation records a violation. The caller holds mu.
-func (i *Checker) reportViolation(oracle, rule, format string, args ...any) {
-	if i.disabledOracles[oracle] || i.findingCountByRule[rule] >= maxFindingsPerRule {
+func (ch *Checker) reportViolation(oracle, rule, format string, args ...any) {
+	if ch.disabledOracles[oracle] || ch.findingCountByRule[rule] >= maxFindingsPerRule {
 		return
 	}
-	i.findingCountByRule[rule]++
+	ch.findingCountByRule[rule]++
 	message := rule + ": " + fmt.Sprintf(format, args...)
-	i.report.Findings = append(i.report.Findings, history.Finding{Oracle: oracle, Rule: rule, Message: message, AfterSeq: i.eventCount()})
+	ch.report.Findings = append(ch.report.Findings, history.Finding{Oracle: oracle, Rule: rule, Message: message, AfterSeq: ch.eventCount()})
 }

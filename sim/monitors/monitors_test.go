@@ -16,11 +16,11 @@ import (
 // syncedDisk is a fully synced disk in cluster "c". Its ID is the node name.
 type syncedDisk string
 
-func (m syncedDisk) StableValue(key string) []byte {
+func (d syncedDisk) StableValue(key string) []byte {
 	if key != storeKeyIdentity {
 		return nil
 	}
-	return []byte(`{"disk":"` + m + `","cluster":"c"}12345`)
+	return []byte(`{"disk":"` + d + `","cluster":"c"}12345`)
 }
 func (syncedDisk) UnsyncedLogSegment() string     { return "" }
 func (syncedDisk) UnsyncedSnapshot(string) string { return "" }

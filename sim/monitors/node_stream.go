@@ -21,12 +21,12 @@ type peerStreamMonitor struct {
 }
 
 // peerStreamMonitors returns the monitors for a peer stream on one of the cluster's nodes.
-func (i *Checker) peerStreamMonitors(end StreamEnd) []streamMonitor {
-	n := i.raft.nodes[end.LocalHost]
+func (ch *Checker) peerStreamMonitors(end StreamEnd) []streamMonitor {
+	n := ch.raft.nodes[end.LocalHost]
 	if n == nil || end.PeerIdentity.Node == "" {
 		return nil
 	}
-	return []streamMonitor{&peerStreamMonitor{checker: i, node: n, streamEnd: end}}
+	return []streamMonitor{&peerStreamMonitor{checker: ch, node: n, streamEnd: end}}
 }
 
 func (s *peerStreamMonitor) observeSent(payload []byte) {

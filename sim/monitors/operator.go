@@ -19,43 +19,43 @@ var (
 )
 
 // CheckShutdown checks the result of a graceful shutdown on a healthy machine.
-func (i *Checker) CheckShutdown(node string, elapsed time.Duration, err error) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.require(ruleShutdownIsClean, err == nil, "%s was asked to stop %v ago: %v", node, elapsed, err)
+func (ch *Checker) CheckShutdown(node string, elapsed time.Duration, err error) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	ch.require(ruleShutdownIsClean, err == nil, "%s was asked to stop %v ago: %v", node, elapsed, err)
 }
 
 // CheckBackup checks a successful backup. committed is an index that was committed before the request.
-func (i *Checker) CheckBackup(file []byte, committed uint64) {
+func (ch *Checker) CheckBackup(file []byte, committed uint64) {
 	header, state, err := backup.Read(bytes.NewReader(file))
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if !i.require(ruleBackupIsComplete, err == nil, "failed to read %d-byte backup: %v", len(file), err) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	if !ch.require(ruleBackupIsComplete, err == nil, "failed to read %d-byte backup: %v", len(file), err) {
 		return
 	}
-	i.require(ruleBackupIsComplete, state.Index() >= committed,
+	ch.require(ruleBackupIsComplete, state.Index() >= committed,
 		"the backup from %s ends at index %d, but %d was committed before it began", header.Node, state.Index(), committed)
 	// Raft's own entries advance the index, but no digest is recorded for them.
-	if seen, known := i.replicaStates.digestsByIndex[epochIndex{header.Epoch, header.Index}]; known {
-		i.require(ruleBackupIsComplete, state.Digest() == seen.digest,
+	if seen, known := ch.replicaStates.digestsByIndex[epochIndex{header.Epoch, header.Index}]; known {
+		ch.require(ruleBackupIsComplete, state.Digest() == seen.digest,
 			"the backup from %s does not match the state at index %d", header.Node, header.Index)
 	}
 }
 
 // RecordSnapshotRequest records an upcoming snapshot request. Call onSuccess if the node takes a
 // snapshot or reports that none is needed.
-func (i *Checker) RecordSnapshotRequest(node string) (onSuccess func()) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	n := i.raft.nodes[node]
+func (ch *Checker) RecordSnapshotRequest(node string) (onSuccess func()) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	n := ch.raft.nodes[node]
 	if n == nil {
 		return func() {} // the process has just lost its disk
 	}
 	applied := n.appliedIndex
 	return func() {
-		i.mu.Lock()
-		defer i.mu.Unlock()
-		i.require(ruleRequestedSnapshotIsCurrent, n.snapshot.index >= applied,
+		ch.mu.Lock()
+		defer ch.mu.Unlock()
+		ch.require(ruleRequestedSnapshotIsCurrent, n.snapshot.index >= applied,
 			"%s received a snapshot request at %d, but its latest snapshot is at %v", node, applied, n.snapshot)
 	}
 }
@@ -95,23 +95,23 @@ func (m raftMember) role() MemberRole {
 
 // RecordMemberChangeRequest records an upcoming membership request. If it succeeds, call onSuccess with
 // the node that handled it.
-func (i *Checker) RecordMemberChangeRequest(change MemberChange) (onSuccess func(leader string)) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.raft.requestedChanges[change] = true
+func (ch *Checker) RecordMemberChangeRequest(change MemberChange) (onSuccess func(leader string)) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	ch.raft.requestedChanges[change] = true
 	commitAtRequest := map[*raftCluster]uint64{}
-	for _, c := range i.raft.clustersByID {
+	for _, c := range ch.raft.clustersByID {
 		commitAtRequest[c] = c.commitIndex
 	}
 	return func(leader string) {
-		i.mu.Lock()
-		defer i.mu.Unlock()
-		n := i.raft.nodes[leader]
+		ch.mu.Lock()
+		defer ch.mu.Unlock()
+		n := ch.raft.nodes[leader]
 		if n == nil || commitAtRequest[n.cluster] == 0 {
 			return // the leader's disk has since been replaced
 		}
 		if change.IsLeaderTransfer {
-			i.require(ruleMemberChangeIsCommitted, leader == change.Node, "%s confirmed a transfer to %s but is still the leader", leader, change.Node)
+			ch.require(ruleMemberChangeIsCommitted, leader == change.Node, "%s confirmed a transfer to %s but is still the leader", leader, change.Node)
 			return
 		}
 		found := false
@@ -119,6 +119,6 @@ func (i *Checker) RecordMemberChangeRequest(change MemberChange) (onSuccess func
 			e := n.cluster.committedEntries[index]
 			found = e != nil && change.isReflectedIn(e.config)
 		}
-		i.require(ruleMemberChangeIsCommitted, found, "%s confirmed %+v, but no configuration committed since the request reflects it", leader, change)
+		ch.require(ruleMemberChangeIsCommitted, found, "%s confirmed %+v, but no configuration committed since the request reflects it", leader, change)
 	}
 }

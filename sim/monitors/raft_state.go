@@ -44,11 +44,11 @@ func (r *raftState) getOrCreateCluster(id string) *raftCluster {
 // entryID identifies an entry.
 type entryID struct{ index, term uint64 }
 
-func (p entryID) String() string { return fmt.Sprintf("entry %d of term %d", p.index, p.term) }
+func (i entryID) String() string { return fmt.Sprintf("entry %d of term %d", i.index, i.term) }
 
 // isOlderThan reports whether a log that ends at p is older than one that ends at q.
-func (p entryID) isOlderThan(q entryID) bool {
-	return p.term < q.term || p.term == q.term && p.index < q.index
+func (i entryID) isOlderThan(q entryID) bool {
+	return i.term < q.term || i.term == q.term && i.index < q.index
 }
 
 // raftCluster is the history that the nodes of one cluster share.
@@ -129,24 +129,24 @@ func parseMembers(c raft.Configuration) (servers []raftMember) {
 }
 
 // findMember returns the zero value if the node is not a member.
-func (l *raftConfig) findMember(node string) raftMember {
-	if i := slices.IndexFunc(l.servers, func(m raftMember) bool { return m.node == node }); i >= 0 {
-		return l.servers[i]
+func (c *raftConfig) findMember(node string) raftMember {
+	if i := slices.IndexFunc(c.servers, func(m raftMember) bool { return m.node == node }); i >= 0 {
+		return c.servers[i]
 	}
 	return raftMember{}
 }
 
 // everHadMember reports whether node appears in this or any earlier configuration. l may be nil.
-func (l *raftConfig) everHadMember(node string) bool {
-	return l != nil && (l.findMember(node).node != "" || l.previous.everHadMember(node))
+func (c *raftConfig) everHadMember(node string) bool {
+	return c != nil && (c.findMember(node).node != "" || c.previous.everHadMember(node))
 }
 
 // countVoters returns the number of matching voters and the total number of voters. l may be nil.
-func (l *raftConfig) countVoters(matches func(node string) bool) (matching, total int) {
-	if l == nil {
+func (c *raftConfig) countVoters(matches func(node string) bool) (matching, total int) {
+	if c == nil {
 		return 0, 0
 	}
-	for _, m := range l.servers {
+	for _, m := range c.servers {
 		if !m.isVoter {
 			continue
 		}
@@ -158,8 +158,8 @@ func (l *raftConfig) countVoters(matches func(node string) bool) (matching, tota
 	return matching, total
 }
 
-func (l *raftConfig) majoritySatisfies(matches func(node string) bool) bool {
-	matching, total := l.countVoters(matches)
+func (c *raftConfig) majoritySatisfies(matches func(node string) bool) bool {
+	matching, total := c.countVoters(matches)
 	return 2*matching > total
 }
 

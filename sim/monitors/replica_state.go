@@ -28,86 +28,86 @@ type stateDigest struct {
 }
 
 // CheckAppliedState checks that a node's state matches the other replicas at the same index (the replica-state oracle).
-func (i *Checker) CheckAppliedState(node string, e *engine.Engine) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.checkReplicasMatch(node, e)
-	i.replicaStates.appliedCount++
-	if i.replicaStates.appliedCount%entriesPerFullCheck == 0 {
-		i.checkEngineInvariants(node, e)
-		i.checkSnapshotRoundTrip(node, e)
+func (ch *Checker) CheckAppliedState(node string, e *engine.Engine) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	ch.checkReplicasMatch(node, e)
+	ch.replicaStates.appliedCount++
+	if ch.replicaStates.appliedCount%entriesPerFullCheck == 0 {
+		ch.checkEngineInvariants(node, e)
+		ch.checkSnapshotRoundTrip(node, e)
 	}
 }
 
 // CheckRestoredState is like CheckAppliedState, but is called after a node restores a snapshot.
-func (i *Checker) CheckRestoredState(node string, e *engine.Engine) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
+func (ch *Checker) CheckRestoredState(node string, e *engine.Engine) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
 	if e.Index() == 0 {
 		return
 	}
-	i.advanceAppliedIndex(node, e.Index())
-	i.checkReplicasMatch(node, e)
-	i.checkEngineInvariants(node, e)
+	ch.advanceAppliedIndex(node, e.Index())
+	ch.checkReplicasMatch(node, e)
+	ch.checkEngineInvariants(node, e)
 }
 
 var ruleNoUnexpectedSplitBrain = newRule("NoUnexpectedSplitBrain")
 
 // CheckSplitBrainReport records a split-brain report and whether a fault explains it. Diverged state is attributed to the
 // replica-state oracle. Rolled-back disks and forked histories are attributed to protocol-rules.
-func (i *Checker) CheckSplitBrainReport(node string, f splitbrain.Finding, explained bool) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if i.replicaStates.splitBrainReported {
+func (ch *Checker) CheckSplitBrainReport(node string, f splitbrain.Finding, explained bool) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	if ch.replicaStates.splitBrainReported {
 		return
 	}
-	i.replicaStates.splitBrainReported = !explained
+	ch.replicaStates.splitBrainReported = !explained
 	if f.Kind == splitbrain.KindDivergedReplica {
-		i.reportViolation(history.OracleReplicaState, string(ruleNoUnexpectedSplitBrain), "%s reports: %s", node, f.Detail)
+		ch.reportViolation(history.OracleReplicaState, string(ruleNoUnexpectedSplitBrain), "%s reports: %s", node, f.Detail)
 		return
 	}
-	i.require(ruleNoUnexpectedSplitBrain, explained, "%s reports: %s", node, f.Detail)
+	ch.require(ruleNoUnexpectedSplitBrain, explained, "%s reports: %s", node, f.Detail)
 }
 
-func (i *Checker) checkReplicasMatch(node string, e *engine.Engine) {
+func (ch *Checker) checkReplicasMatch(node string, e *engine.Engine) {
 	const rule = "ReplicasHaveEqualStates"
 	index, sum, logTime := e.Index(), e.Digest(), e.Time()
-	first, known := i.replicaStates.digestsByIndex[epochIndex{e.Epoch(), index}]
+	first, known := ch.replicaStates.digestsByIndex[epochIndex{e.Epoch(), index}]
 	if !known {
-		i.replicaStates.digestsByIndex[epochIndex{e.Epoch(), index}] = stateDigest{sum, node, logTime}
+		ch.replicaStates.digestsByIndex[epochIndex{e.Epoch(), index}] = stateDigest{sum, node, logTime}
 		return
 	}
-	i.countCheck(history.OracleReplicaState)
+	ch.countCheck(history.OracleReplicaState)
 	if first.digest != sum {
-		i.reportViolation(history.OracleReplicaState, rule,
+		ch.reportViolation(history.OracleReplicaState, rule,
 			"state mismatch at index %d: %s has digest %016x (log time %d), but %s has %016x (log time %d)",
 			index, node, sum, logTime, first.node, first.digest, first.logTime)
 	}
 }
 
-func (i *Checker) checkEngineInvariants(node string, e *engine.Engine) {
+func (ch *Checker) checkEngineInvariants(node string, e *engine.Engine) {
 	const rule = "EngineInvariantsHold"
-	i.countCheck(history.OracleReplicaState)
+	ch.countCheck(history.OracleReplicaState)
 	if err := e.CheckInvariants(); err != nil {
-		i.reportViolation(history.OracleReplicaState, rule, "the state of %s at index %d: %v", node, e.Index(), err)
+		ch.reportViolation(history.OracleReplicaState, rule, "the state of %s at index %d: %v", node, e.Index(), err)
 	}
 }
 
 // checkSnapshotRoundTrip checks that a snapshot restores exactly the state from which it was taken.
-func (i *Checker) checkSnapshotRoundTrip(node string, e *engine.Engine) {
+func (ch *Checker) checkSnapshotRoundTrip(node string, e *engine.Engine) {
 	const rule = "SnapshotRestoresSameState"
 	var image bytes.Buffer
-	i.countCheck(history.OracleReplicaState)
+	ch.countCheck(history.OracleReplicaState)
 	if err := e.View().WriteSnapshot(&image); err != nil {
-		i.reportViolation(history.OracleReplicaState, rule, "failed to write snapshot of %s at index %d: %v", node, e.Index(), err)
+		ch.reportViolation(history.OracleReplicaState, rule, "failed to write snapshot of %s at index %d: %v", node, e.Index(), err)
 		return
 	}
 	restored, err := engine.Restore(&image, engine.Config{Epoch: e.Epoch(), Limits: e.Limits()})
 	switch {
 	case err != nil:
-		i.reportViolation(history.OracleReplicaState, rule, "failed to restore snapshot of %s at index %d: %v", node, e.Index(), err)
+		ch.reportViolation(history.OracleReplicaState, rule, "failed to restore snapshot of %s at index %d: %v", node, e.Index(), err)
 	case restored.Digest() != e.Digest():
-		i.reportViolation(history.OracleReplicaState, rule, "the snapshot of %s at index %d is restored with digest %016x instead of %016x",
+		ch.reportViolation(history.OracleReplicaState, rule, "the snapshot of %s at index %d is restored with digest %016x instead of %016x",
 			node, e.Index(), restored.Digest(), e.Digest())
 	}
 }

@@ -19,25 +19,25 @@ type pendingRaftCall struct {
 	hasStaleTerm, followsSnapshot bool
 }
 
-func (i *Checker) checkSentRaftRequest(n *raftNode, request raftMessage) {
+func (ch *Checker) checkSentRaftRequest(n *raftNode, request raftMessage) {
 	switch request.kind {
 	case raftMsgAppend:
-		i.checkTermIsDurable(n, request.term)
-		t := i.checkLeaderClaim(n, request.term)
+		ch.checkTermIsDurable(n, request.term)
+		t := ch.checkLeaderClaim(n, request.term)
 		t.sentCommitIndex = max(t.sentCommitIndex, request.commitIndex)
-		i.checkIsCommitted(n, "announces the commit of", request.commitIndex)
-		i.require(ruleCommitIndexWithinAppend, request.commitIndex <= request.lastEntry.index,
+		ch.checkIsCommitted(n, "announces the commit of", request.commitIndex)
+		ch.require(ruleCommitIndexWithinAppend, request.commitIndex <= request.lastEntry.index,
 			"%s sent commit index %d in an append that ends at %d", n.name, request.commitIndex, request.lastEntry.index)
-		i.require(ruleAppendHasNoLaterTerm, request.lastEntry.term <= request.term, "%s sent %v in term %d", n.name, request.lastEntry, request.term)
+		ch.require(ruleAppendHasNoLaterTerm, request.lastEntry.term <= request.term, "%s sent %v in term %d", n.name, request.lastEntry, request.term)
 		if request.lastNonCommandEntry.index != 0 {
-			i.require(ruleOnlyCommandsSentBeforeSync, n.cluster.allEntries[request.lastNonCommandEntry] != nil,
+			ch.require(ruleOnlyCommandsSentBeforeSync, n.cluster.allEntries[request.lastNonCommandEntry] != nil,
 				"%s sent non-command %v before syncing it", n.name, request.lastNonCommandEntry)
 		}
 	case raftMsgInstallSnapshot:
-		i.checkLeaderClaim(n, request.term)
+		ch.checkLeaderClaim(n, request.term)
 	case raftMsgVote:
-		i.checkTermIsDurable(n, request.term)
-		i.checkVoteRequest(n, request)
+		ch.checkTermIsDurable(n, request.term)
+		ch.checkVoteRequest(n, request)
 	}
 }
 
@@ -53,31 +53,31 @@ func (n *raftNode) recordReceivedRequest(request raftMessage) pendingRaftCall {
 	return pendingRaftCall{request, request.term < n.term, n.snapshot.index > 0 && request.prevEntry == n.snapshot && !inLog && notTruncating}
 }
 
-func (i *Checker) checkSentRaftResponse(n *raftNode, peer string, call pendingRaftCall, reply raftMessage) {
+func (ch *Checker) checkSentRaftResponse(n *raftNode, peer string, call pendingRaftCall, reply raftMessage) {
 	if call.followsSnapshot && call.prevEntry == n.snapshot && call.term == n.term {
-		i.require(ruleAppendAfterSnapshotSucceeds, reply.success, "%s rejected an append after %v, where its snapshot ends", n.name, n.snapshot)
+		ch.require(ruleAppendAfterSnapshotSucceeds, reply.success, "%s rejected an append after %v, where its snapshot ends", n.name, n.snapshot)
 	}
 	if !reply.success {
 		return
 	}
-	i.require(ruleOldTermsAreRejected, !call.hasStaleTerm, "%s is in term %d, but accepted a request from %s for term %d", n.name, n.term, peer, call.term)
+	ch.require(ruleOldTermsAreRejected, !call.hasStaleTerm, "%s is in term %d, but accepted a request from %s for term %d", n.name, n.term, peer, call.term)
 	switch call.kind {
 	case raftMsgAppend:
-		i.checkTermIsDurable(n, call.term)
-		i.checkAckIsDurable(n, peer, call)
+		ch.checkTermIsDurable(n, call.term)
+		ch.checkAckIsDurable(n, peer, call)
 	case raftMsgInstallSnapshot:
-		i.checkAckIsDurable(n, peer, call)
+		ch.checkAckIsDurable(n, peer, call)
 	case raftMsgVote:
-		i.checkTermIsDurable(n, call.term)
-		i.checkVoteGranted(n, peer, call.raftMessage)
+		ch.checkTermIsDurable(n, call.term)
+		ch.checkVoteGranted(n, peer, call.raftMessage)
 	}
 }
 
 // checkAckIsDurable checks that a follower synced the entries that it acknowledges. It skips the check
 // if the follower has entered a later term, because a new leader may have overwritten the entries.
-func (i *Checker) checkAckIsDurable(n *raftNode, leader string, call pendingRaftCall) {
+func (ch *Checker) checkAckIsDurable(n *raftNode, leader string, call pendingRaftCall) {
 	if call.lastEntry.index > 0 && n.term <= call.term {
-		i.require(ruleAckedEntriesAreDurable, n.hasEntry(call.lastEntry), "%s acknowledged %v to %s before syncing it", n.name, call.lastEntry, leader)
+		ch.require(ruleAckedEntriesAreDurable, n.hasEntry(call.lastEntry), "%s acknowledged %v to %s before syncing it", n.name, call.lastEntry, leader)
 	}
 }
 
@@ -96,21 +96,21 @@ func (n *raftNode) recordSuccessResponse(peer string, request raftMessage) {
 }
 
 // RecordReportedTerm records the term that a running node reports.
-func (i *Checker) RecordReportedTerm(node string, term uint64) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if n := i.raft.nodes[node]; n != nil {
-		i.checkReportedTerm(n, term)
+func (ch *Checker) RecordReportedTerm(node string, term uint64) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	if n := ch.raft.nodes[node]; n != nil {
+		ch.checkReportedTerm(n, term)
 	}
 }
 
 // checkReportedTerm checks that a node's reported term is durable and has not regressed since startup.
 // Term 0 is treated as term 1, in which no votes are cast.
-func (i *Checker) checkReportedTerm(n *raftNode, term uint64) {
-	i.checkTermIsDurable(n, term)
-	i.require(ruleTermNeverRegresses, max(term, 1) >= n.termAtStartup, "%s is in term %d, but had persisted term %d", n.name, term, n.termAtStartup)
+func (ch *Checker) checkReportedTerm(n *raftNode, term uint64) {
+	ch.checkTermIsDurable(n, term)
+	ch.require(ruleTermNeverRegresses, max(term, 1) >= n.termAtStartup, "%s is in term %d, but had persisted term %d", n.name, term, n.termAtStartup)
 }
 
-func (i *Checker) checkTermIsDurable(n *raftNode, term uint64) {
-	i.require(ruleTermIsDurable, term <= n.term, "%s acted in term %d, but its persisted term is %d", n.name, term, n.term)
+func (ch *Checker) checkTermIsDurable(n *raftNode, term uint64) {
+	ch.require(ruleTermIsDurable, term <= n.term, "%s acted in term %d, but its persisted term is %d", n.name, term, n.term)
 }

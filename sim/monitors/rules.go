@@ -26,11 +26,11 @@ func RuleNames() []string {
 }
 
 // require counts a check of r and records a finding if ok is false. It returns ok. The caller holds mu.
-func (i *Checker) require(r protocolRule, ok bool, format string, args ...any) bool {
-	i.countCheck(history.OracleProtocolRules)
-	i.report.CheckCountByRule[string(r)]++
+func (ch *Checker) require(r protocolRule, ok bool, format string, args ...any) bool {
+	ch.countCheck(history.OracleProtocolRules)
+	ch.report.CheckCountByRule[string(r)]++
 	if !ok {
-		i.reportViolation(history.OracleProtocolRules, string(r), format, args...)
+		ch.reportViolation(history.OracleProtocolRules, string(r), format, args...)
 	}
 	return ok
 }

@@ -17,7 +17,7 @@ type DurableDisk interface {
 
 // WrapStores reads the initial contents of a node's stores and wraps them to monitor writes. No lock is
 // held during store calls, because the process may be paused indefinitely.
-func (i *Checker) WrapStores(node string, s raftwire.Stores, disk DurableDisk) raftwire.Stores {
+func (ch *Checker) WrapStores(node string, s raftwire.Stores, disk DurableDisk) raftwire.Stores {
 	// Treat unreadable data as lost.
 	snapshots, _ := s.Snapshots.List()
 	first, _ := s.Log.FirstIndex()
@@ -29,7 +29,7 @@ func (i *Checker) WrapStores(node string, s raftwire.Stores, disk DurableDisk) r
 			entries = append(entries, e)
 		}
 	}
-	w := storeMonitor{i, i.recordDiskAtStartup(node, disk, snapshots, entries), disk}
+	w := storeMonitor{ch, ch.recordDiskAtStartup(node, disk, snapshots, entries), disk}
 	return raftwire.Stores{Log: monitoredLogStore{s.Log, w}, Stable: monitoredStableStore{s.Stable, w}, Snapshots: monitoredSnapshotStore{s.Snapshots, w}}
 }
 
@@ -40,9 +40,9 @@ type storeMonitor struct {
 	disk    DurableDisk
 }
 
-func (w storeMonitor) withLock(f func()) {
-	w.checker.mu.Lock()
-	defer w.checker.mu.Unlock()
+func (m storeMonitor) withLock(f func()) {
+	m.checker.mu.Lock()
+	defer m.checker.mu.Unlock()
 	f()
 }
 

@@ -37,15 +37,15 @@ type StreamTap struct {
 }
 
 // NewStreamTap returns a tap for one end of a new stream.
-func (i *Checker) NewStreamTap(end StreamEnd) *StreamTap {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return &StreamTap{checker: i, monitors: i.streamMonitors(end)}
+func (ch *Checker) NewStreamTap(end StreamEnd) *StreamTap {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	return &StreamTap{checker: ch, monitors: ch.streamMonitors(end)}
 }
 
 // streamMonitors returns the monitors that apply to a stream. The caller holds mu.
-func (i *Checker) streamMonitors(end StreamEnd) []streamMonitor {
-	return append(i.peerStreamMonitors(end), i.servingStreamMonitors(end)...)
+func (ch *Checker) streamMonitors(end StreamEnd) []streamMonitor {
+	return append(ch.peerStreamMonitors(end), ch.servingStreamMonitors(end)...)
 }
 
 // RecordWrite records bytes that the process is about to write.

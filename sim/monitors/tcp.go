@@ -24,106 +24,106 @@ var (
 	ruleDeadConnectionsAreClosed = newRule("DeadConnectionsAreClosed")
 )
 
-func (w *tcpConnMonitor) require(r protocolRule, ok bool, format string, numbers ...int) {
-	w.monitor.require(w.conn, r, ok, format, numbers...)
+func (m *tcpConnMonitor) require(r protocolRule, ok bool, format string, numbers ...int) {
+	m.monitor.require(m.conn, r, ok, format, numbers...)
 }
 
 // checkSentFrame checks that an outgoing frame obeys flow control. The frame has already been counted in f.
-func (w *tcpConnMonitor) checkSentFrame(h frameHeader, f *flowState) {
+func (m *tcpConnMonitor) checkSentFrame(h frameHeader, f *flowState) {
 	if h.kind == frameOpen || h.kind == frameData {
-		w.require(ruleSenderRespectsCredit, f.outbound.remainingCredit() >= 0 && !f.outbound.hasEOF && !f.outbound.isReset,
+		m.require(ruleSenderRespectsCredit, f.outbound.remainingCredit() >= 0 && !f.outbound.hasEOF && !f.outbound.isReset,
 			"stream %d is used after its end or beyond its credit: %d of %d", int(f.streamID), f.outbound.creditUsed, f.outbound.creditGranted)
 	}
 	s := f.stream
 	if s == nil || h.kind != frameData {
 		return
 	}
-	w.require(ruleDataNeverBlocksHeartbeats, w.sendQueueHasCapacity(s),
-		"stream %d sent data with %d bytes still queued for the socket", int(f.streamID), int(w.sendQueueBytes.Int()))
+	m.require(ruleDataNeverBlocksHeartbeats, m.sendQueueHasCapacity(s),
+		"stream %d sent data with %d bytes still queued for the socket", int(f.streamID), int(m.sendQueueBytes.Int()))
 	if !f.inbound.hasEOF && !f.inbound.isReset { // any credit owed is sent before this frame
-		w.require(ruleCreditIsReturned, 2*(f.inbound.creditGranted-s.reads.byteCount) >= w.localWindow,
-			"the window of stream %d has shrunk from %d to %d bytes", int(f.streamID), w.localWindow, f.inbound.creditGranted-s.reads.byteCount)
+		m.require(ruleCreditIsReturned, 2*(f.inbound.creditGranted-s.reads.byteCount) >= m.localWindow,
+			"the window of stream %d has shrunk from %d to %d bytes", int(f.streamID), m.localWindow, f.inbound.creditGranted-s.reads.byteCount)
 	}
 }
 
 // sendQueueHasCapacity reports whether the socket's send queue is short enough for s to write.
-func (w *tcpConnMonitor) sendQueueHasCapacity(s *monitoredStream) bool {
+func (m *tcpConnMonitor) sendQueueHasCapacity(s *monitoredStream) bool {
 	const maxHeartbeatBacklog = 64 << 10
 	if s.Purpose() == transport.PurposeHeartbeat {
-		return w.sendQueueBytes.Int() < maxHeartbeatBacklog
+		return m.sendQueueBytes.Int() < maxHeartbeatBacklog
 	}
-	return int(w.sendQueueBytes.Int()) < w.monitor.MaxTLSRecord
+	return int(m.sendQueueBytes.Int()) < m.monitor.MaxTLSRecord
 }
 
 // checkStream checks a stream on an open connection. All other goroutines must be blocked.
-func (w *tcpConnMonitor) checkStream(s *monitoredStream) {
+func (m *tcpConnMonitor) checkStream(s *monitoredStream) {
 	f, id := s.flow, int(s.flow.streamID)
 	eofDelivered := f.outbound.hasEOF || f.outbound.isReset || f.inbound.isReset || !f.sawOpenFrame
 	resetDelivered := f.outbound.isReset || f.inbound.isReset || !f.sawOpenFrame || f.inbound.hasEOF && f.outbound.hasEOF
-	w.require(ruleFramesAreSentImmediately, f.outbound.creditUsed >= s.writes.byteCount && (!s.outPipe.writeClosed || eofDelivered) && (!s.resetLocally || resetDelivered),
+	m.require(ruleFramesAreSentImmediately, f.outbound.creditUsed >= s.writes.byteCount && (!s.outPipe.writeClosed || eofDelivered) && (!s.resetLocally || resetDelivered),
 		"stream %d has unsent data, EOF or reset (sent %d of %d bytes)", id, f.outbound.creditUsed, s.writes.byteCount)
 	if s.isFinished() {
-		delete(w.streamFlows, f.streamID)
+		delete(m.streamFlows, f.streamID)
 		return
 	}
 	drained := f.inbound.creditUsed == s.reads.byteCount && !f.inbound.hasEOF && !f.inbound.isReset
 	if s.reads.blockedCount > 0 {
-		w.require(ruleNoMissedWakeups, drained, "Read on stream %d is blocked although data, EOF or a reset has arrived", id)
+		m.require(ruleNoMissedWakeups, drained, "Read on stream %d is blocked although data, EOF or a reset has arrived", id)
 	}
 	if s.writes.blockedCount > 0 {
-		mustWait := f.outbound.remainingCredit() == 0 && f.outbound.isBlocked || !w.sendQueueHasCapacity(s)
-		w.require(ruleNoMissedWakeups, mustWait && !f.inbound.isReset,
+		mustWait := f.outbound.remainingCredit() == 0 && f.outbound.isBlocked || !m.sendQueueHasCapacity(s)
+		m.require(ruleNoMissedWakeups, mustWait && !f.inbound.isReset,
 			"Write on stream %d is blocked with %d bytes of credit, without requesting more, or after a reset", id, f.outbound.remainingCredit())
 	}
 	if drained && f.inbound.isBlocked {
-		w.require(ruleCreditIsReturned, f.inbound.remainingCredit() > 0, "the peer waits for credit on stream %d, although all its data was read", id)
+		m.require(ruleCreditIsReturned, f.inbound.remainingCredit() > 0, "the peer waits for credit on stream %d, although all its data was read", id)
 	}
-	limit := w.monitor.TCPConfig.MaxStreamWindow
-	if w.conn.Peer().Node == "" {
-		limit = w.monitor.TCPConfig.StreamWindow
+	limit := m.monitor.TCPConfig.MaxStreamWindow
+	if m.conn.Peer().Node == "" {
+		limit = m.monitor.TCPConfig.StreamWindow
 	}
-	w.require(ruleReceiveWindowIsBounded, f.inbound.creditGranted-s.reads.byteCount <= limit && (s.reads.byteCount > 0 || f.inbound.creditGranted == w.localWindow),
+	m.require(ruleReceiveWindowIsBounded, f.inbound.creditGranted-s.reads.byteCount <= limit && (s.reads.byteCount > 0 || f.inbound.creditGranted == m.localWindow),
 		"stream %d received credit for %d bytes, but only %d were read", id, f.inbound.creditGranted, s.reads.byteCount)
 }
 
 // checkConn checks an open connection. All other goroutines must be blocked.
-func (w *tcpConnMonitor) checkConn(c *monitoredConn, now time.Time) {
-	w.checkStreamCredit(c)
-	idleTime, cfg := min(now.Sub(w.lastReceivedAt), w.monitor.TimeSinceResume()), w.monitor.TCPConfig
-	if w.isEncrypted {
-		idleTime = min(idleTime, w.monitor.TimeSinceFault(c.Peer())-postFaultGracePeriod) // the monitor cannot see partial TLS records, which count as activity
+func (m *tcpConnMonitor) checkConn(c *monitoredConn, now time.Time) {
+	m.checkStreamCredit(c)
+	idleTime, cfg := min(now.Sub(m.lastReceivedAt), m.monitor.TimeSinceResume()), m.monitor.TCPConfig
+	if m.isEncrypted {
+		idleTime = min(idleTime, m.monitor.TimeSinceFault(c.Peer())-postFaultGracePeriod) // the monitor cannot see partial TLS records, which count as activity
 	}
 	slack := cfg.KeepAlive + time.Millisecond // allow for the keepalive timer's granularity and for rounding
-	w.require(ruleIdlePeersArePinged, !w.isPongPending && (w.pingSent || idleTime <= cfg.KeepAlive+slack/2),
+	m.require(ruleIdlePeersArePinged, !m.isPongPending && (m.pingSent || idleTime <= cfg.KeepAlive+slack/2),
 		"a ping or a pong is missing after %d ms of silence", int(idleTime.Milliseconds()))
-	w.require(ruleDeadConnectionsAreClosed, !w.socketClosed && idleTime <= cfg.IdleTimeout+slack,
+	m.require(ruleDeadConnectionsAreClosed, !m.socketClosed && idleTime <= cfg.IdleTimeout+slack,
 		"the connection is still open after its socket closed or after %d ms of inactivity", int(idleTime.Milliseconds()))
 }
 
-func (w *tcpConnMonitor) checkStreamCredit(c *monitoredConn) {
-	credit, offered, unaccepted := w.connFlow.outbound.remainingCredit(), w.connFlow.inbound.remainingCredit(), w.connFlow.inbound.creditUsed-c.acceptedCount
+func (m *tcpConnMonitor) checkStreamCredit(c *monitoredConn) {
+	credit, offered, unaccepted := m.connFlow.outbound.remainingCredit(), m.connFlow.inbound.remainingCredit(), m.connFlow.inbound.creditUsed-c.acceptedCount
 	for _, s := range c.streams {
 		if !s.flow.sawOpenFrame {
 			credit--
 		}
 	}
-	counted := int(w.streamCredit.Int())
-	w.require(ruleCreditIsReturned, counted == credit, "the transport counts credit for %d streams, but has %d", counted, credit)
-	peerStreams, open := int(w.peerStreamCount.Int()), len(c.streams)+unaccepted
-	w.require(ruleCreditIsReturned, 0 <= peerStreams && peerStreams <= open, "the transport counts %d streams of the peer, but %d are open", peerStreams, open)
+	counted := int(m.streamCredit.Int())
+	m.require(ruleCreditIsReturned, counted == credit, "the transport counts credit for %d streams, but has %d", counted, credit)
+	peerStreams, open := int(m.peerStreamCount.Int()), len(c.streams)+unaccepted
+	m.require(ruleCreditIsReturned, 0 <= peerStreams && peerStreams <= open, "the transport counts %d streams of the peer, but %d are open", peerStreams, open)
 	if offered == 0 {
-		w.require(ruleCreditIsReturned, unaccepted > 0 || len(c.streams) >= w.monitor.TCPConfig.MaxStreams,
+		m.require(ruleCreditIsReturned, unaccepted > 0 || len(c.streams) >= m.monitor.TCPConfig.MaxStreams,
 			"the peer cannot open a stream although only %d are open", len(c.streams))
 	}
-	limit := w.monitor.TCPConfig.MaxStreams
+	limit := m.monitor.TCPConfig.MaxStreams
 	if c.Peer().Node == "" {
-		limit = min(limit, w.monitor.MaxUnacceptedStreams)
+		limit = min(limit, m.monitor.MaxUnacceptedStreams)
 	}
-	w.require(ruleReceiveWindowIsBounded, offered+unaccepted <= limit, "%d streams may wait to be accepted, more than %d", offered+unaccepted, limit)
+	m.require(ruleReceiveWindowIsBounded, offered+unaccepted <= limit, "%d streams may wait to be accepted, more than %d", offered+unaccepted, limit)
 	if c.pendingAccepts > 0 {
-		w.require(ruleNoMissedWakeups, unaccepted == 0, "AcceptStream is blocked although %d streams have arrived", unaccepted)
+		m.require(ruleNoMissedWakeups, unaccepted == 0, "AcceptStream is blocked although %d streams have arrived", unaccepted)
 	}
 	if len(c.pendingOpens) > 0 {
-		w.require(ruleNoMissedWakeups, credit == 0, "OpenStream is blocked despite credit for %d streams", credit)
+		m.require(ruleNoMissedWakeups, credit == 0, "OpenStream is blocked despite credit for %d streams", credit)
 	}
 }

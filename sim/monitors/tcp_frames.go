@@ -116,76 +116,76 @@ type flowDirection struct {
 	isBlocked, hasEOF, isReset bool
 }
 
-func (a flowDirection) remainingCredit() int { return a.creditGranted - a.creditUsed }
+func (d flowDirection) remainingCredit() int { return d.creditGranted - d.creditUsed }
 
-func (w *tcpConnMonitor) getOrCreateFlow(id uint32) *flowState {
-	if w.streamFlows[id] == nil {
-		w.streamFlows[id] = &flowState{streamID: id, inbound: flowDirection{creditGranted: w.localWindow}, outbound: flowDirection{creditGranted: w.peerWindow}}
+func (m *tcpConnMonitor) getOrCreateFlow(id uint32) *flowState {
+	if m.streamFlows[id] == nil {
+		m.streamFlows[id] = &flowState{streamID: id, inbound: flowDirection{creditGranted: m.localWindow}, outbound: flowDirection{creditGranted: m.peerWindow}}
 	}
-	return w.streamFlows[id]
+	return m.streamFlows[id]
 }
 
-func (w *tcpConnMonitor) attachFlow(s *monitoredStream) *flowState {
-	f := w.getOrCreateFlow(uint32(unexportedField(s.Stream, "id").Uint()))
+func (m *tcpConnMonitor) attachFlow(s *monitoredStream) *flowState {
+	f := m.getOrCreateFlow(uint32(unexportedField(s.Stream, "id").Uint()))
 	f.stream = s
 	return f
 }
 
-func (w *tcpConnMonitor) Write(p []byte) (int, error) {
-	w.monitor.withLock(func() { w.outParser.parse(p, w.observeSentFrame) })
-	return w.inner.Write(p)
+func (m *tcpConnMonitor) Write(p []byte) (int, error) {
+	m.monitor.withLock(func() { m.outParser.parse(p, m.observeSentFrame) })
+	return m.inner.Write(p)
 }
 
-func (w *tcpConnMonitor) Read(p []byte) (int, error) {
-	n, err := w.inner.Read(p)
-	if w.conn.Context().Err() != nil {
+func (m *tcpConnMonitor) Read(p []byte) (int, error) {
+	n, err := m.inner.Read(p)
+	if m.conn.Context().Err() != nil {
 		return n, err
 	}
-	now := w.monitor.Clock.Now()
-	w.monitor.withLock(func() {
-		w.lastReceivedAt = now
-		w.pingSent = false
-		w.socketClosed = err != nil
-		w.inParser.parse(p[:n], w.observeReceivedFrame)
+	now := m.monitor.Clock.Now()
+	m.monitor.withLock(func() {
+		m.lastReceivedAt = now
+		m.pingSent = false
+		m.socketClosed = err != nil
+		m.inParser.parse(p[:n], m.observeReceivedFrame)
 	})
 	return n, err
 }
 
-func (w *tcpConnMonitor) observeSentFrame(h frameHeader) {
-	w.isPongPending = false
+func (m *tcpConnMonitor) observeSentFrame(h frameHeader) {
+	m.isPongPending = false
 	switch h.kind {
 	case frameHello:
-		w.localWindow = h.lengthOrCredit
+		m.localWindow = h.lengthOrCredit
 	case framePing:
-		w.pingSent = true
+		m.pingSent = true
 	}
-	if f := w.flowForFrame(h); f != nil {
+	if f := m.flowForFrame(h); f != nil {
 		h.updateCounters(&f.outbound, &f.inbound)
-		w.checkSentFrame(h, f)
+		m.checkSentFrame(h, f)
 	}
 }
 
-func (w *tcpConnMonitor) observeReceivedFrame(h frameHeader) {
+func (m *tcpConnMonitor) observeReceivedFrame(h frameHeader) {
 	switch h.kind {
 	case frameHello:
-		w.peerWindow = h.lengthOrCredit
+		m.peerWindow = h.lengthOrCredit
 	case framePing:
-		w.isPongPending = w.sendQueueBytes.Int() == 0
+		m.isPongPending = m.sendQueueBytes.Int() == 0
 	}
-	if f := w.flowForFrame(h); f != nil {
+	if f := m.flowForFrame(h); f != nil {
 		h.updateCounters(&f.inbound, &f.outbound)
 	}
 }
 
 // flowForFrame returns the flow for a frame, creating it if needed. It returns nil if the stream is closed.
-func (w *tcpConnMonitor) flowForFrame(h frameHeader) *flowState {
+func (m *tcpConnMonitor) flowForFrame(h frameHeader) *flowState {
 	if h.kind == frameOpen {
-		w.getOrCreateFlow(h.streamID).sawOpenFrame = true
+		m.getOrCreateFlow(h.streamID).sawOpenFrame = true
 	}
 	if h.kind == frameOpen || h.streamID == 0 {
-		return &w.connFlow
+		return &m.connFlow
 	}
-	return w.streamFlows[h.streamID]
+	return m.streamFlows[h.streamID]
 }
 
 type frameHeader struct {

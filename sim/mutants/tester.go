@@ -97,11 +97,11 @@ type mutantTrial struct {
 	runBaseline func() (*checker.Result, error)
 }
 
-func (h *mutationTester) trials() iter.Seq[mutantTrial] {
+func (t *mutationTester) trials() iter.Seq[mutantTrial] {
 	return func(yield func(mutantTrial) bool) {
 		var planConfig swarm.PlanConfig
-		balancer, plans := swarm.NewSeedBalancer(planConfig), h.cfg.Plans
-		for i, seed := range h.cfg.Seeds {
+		balancer, plans := swarm.NewSeedBalancer(planConfig), t.cfg.Plans
+		for i, seed := range t.cfg.Seeds {
 			for k := range min(plansPerSeed, len(plans)) {
 				stored := plans[(i*plansPerSeed+k)%len(plans)]
 				stored.Plan.Seed = seed
@@ -117,34 +117,34 @@ func (h *mutationTester) trials() iter.Seq[mutantTrial] {
 	}
 }
 
-func (h *mutationTester) uncaughtMutants(group []catalog.Mutant) []catalog.Mutant {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(group), func(m catalog.Mutant) bool { return h.caughtByName[m.Name].Caught })
+func (t *mutationTester) uncaughtMutants(group []catalog.Mutant) []catalog.Mutant {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(group), func(m catalog.Mutant) bool { return t.caughtByName[m.Name].Caught })
 }
 
 // tryMutants runs a group of mutants together. If a mutant's check fails, it reruns that mutant in isolation.
-func (h *mutationTester) tryMutants(ctx context.Context, a mutantTrial, group []catalog.Mutant) error {
-	group = h.uncaughtMutants(group)
+func (t *mutationTester) tryMutants(ctx context.Context, a mutantTrial, group []catalog.Mutant) error {
+	group = t.uncaughtMutants(group)
 	if len(group) == 0 {
 		return nil
 	}
-	res, err := h.runWithMutants(ctx, a, group)
+	res, err := t.runWithMutants(ctx, a, group)
 	if err != nil {
 		return err
 	}
 	if len(group) == 1 {
-		return h.confirmCatch(a, group[0], res)
+		return t.confirmCatch(a, group[0], res)
 	}
 	if res.Verdict == checker.Crash { // a crashed run is not checked, so one mutant would hide the others
 		half := len(group) / 2
-		return errors.Join(h.tryMutants(ctx, a, group[:half]), h.tryMutants(ctx, a, group[half:]))
+		return errors.Join(t.tryMutants(ctx, a, group[:half]), t.tryMutants(ctx, a, group[half:]))
 	}
 	for _, m := range group {
 		if firstViolation(res, m.CaughtBy) == "" {
 			continue
 		}
-		if err := h.tryMutants(ctx, a, []catalog.Mutant{m}); err != nil {
+		if err := t.tryMutants(ctx, a, []catalog.Mutant{m}); err != nil {
 			return err
 		}
 	}
@@ -153,7 +153,7 @@ func (h *mutationTester) tryMutants(ctx context.Context, a mutantTrial, group []
 
 // confirmCatch marks m as caught if its check failed in res and the same plan passes without mutants.
 // res must be the result of a run with only m enabled.
-func (h *mutationTester) confirmCatch(a mutantTrial, m catalog.Mutant, res *checker.Result) error {
+func (t *mutationTester) confirmCatch(a mutantTrial, m catalog.Mutant, res *checker.Result) error {
 	finding := firstViolation(res, m.CaughtBy)
 	if finding == "" {
 		return nil
@@ -162,25 +162,25 @@ func (h *mutationTester) confirmCatch(a mutantTrial, m catalog.Mutant, res *chec
 	if err != nil || baseline.TimedOut {
 		return err
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if baseline.Verdict.ProvesBug() {
-		h.baselineFailures[a.replayFlags] = baseline.Findings[0].String()
+		t.baselineFailures[a.replayFlags] = baseline.Findings[0].String()
 		return nil
 	}
-	if !h.caughtByName[m.Name].Caught {
-		h.caughtByName[m.Name] = Result{Mutant: m.Name, ExpectedCheck: m.CaughtBy, Caught: true, SeedsUntilCaught: a.seedNumber, ReplayFlags: a.replayFlags, Finding: finding}
-		h.onCaught(h.caughtByName[m.Name])
+	if !t.caughtByName[m.Name].Caught {
+		t.caughtByName[m.Name] = Result{Mutant: m.Name, ExpectedCheck: m.CaughtBy, Caught: true, SeedsUntilCaught: a.seedNumber, ReplayFlags: a.replayFlags, Finding: finding}
+		t.onCaught(t.caughtByName[m.Name])
 	}
 	return nil
 }
 
-func (h *mutationTester) runWithMutants(ctx context.Context, a mutantTrial, group []catalog.Mutant) (*checker.Result, error) {
-	opts := checker.Options{AllowPartialWorkload: true, Timeout: h.cfg.Timeout}
+func (t *mutationTester) runWithMutants(ctx context.Context, a mutantTrial, group []catalog.Mutant) (*checker.Result, error) {
+	opts := checker.Options{AllowPartialWorkload: true, Timeout: t.cfg.Timeout}
 	for _, m := range group {
 		opts.Mutants = append(opts.Mutants, m.Name)
 	}
-	return h.simulate(ctx, a.plan, opts)
+	return t.simulate(ctx, a.plan, opts)
 }
 
 // firstViolation returns the first violation that the named rule or oracle found in a run, or "".

@@ -51,14 +51,14 @@ type plainRequest struct {
 	request  any
 }
 
-func (m plainRequest) isHeartbeat() bool {
-	a, ok := m.request.(*raft.AppendEntriesRequest)
+func (r plainRequest) isHeartbeat() bool {
+	a, ok := r.request.(*raft.AppendEntriesRequest)
 	return ok && len(a.Entries) == 0 && a.PrevLogEntry == 0 && a.LeaderCommitIndex == 0
 }
 
-func (m plainRequest) isAppend() bool {
-	_, ok := m.request.(*raft.AppendEntriesRequest)
-	return ok && !m.isHeartbeat()
+func (r plainRequest) isAppend() bool {
+	_, ok := r.request.(*raft.AppendEntriesRequest)
+	return ok && !r.isHeartbeat()
 }
 
 // deliveryAction controls the delivery of a request. The zero value delivers it normally.
@@ -281,49 +281,49 @@ var (
 var errMessageLost = errors.New("lost on the way")
 
 // deliver sends a request by invoking call, unless the delivery rule drops or delays it.
-func (w *faultyTransport) deliver(m plainRequest, call func() error) error {
-	w.cluster.mu.Lock()
+func (f *faultyTransport) deliver(m plainRequest, call func() error) error {
+	f.cluster.mu.Lock()
 	action := deliveryAction{}
-	if w.cluster.deliveryRule != nil {
-		action = w.cluster.deliveryRule(m)
+	if f.cluster.deliveryRule != nil {
+		action = f.cluster.deliveryRule(m)
 	}
-	w.cluster.sentCountByType[fmt.Sprintf("%T", m.request)]++
-	w.cluster.mu.Unlock()
+	f.cluster.sentCountByType[fmt.Sprintf("%T", m.request)]++
+	f.cluster.mu.Unlock()
 	switch {
 	case action.drop:
 		realClock.Sleep(20 * time.Millisecond)
 		return errMessageLost
 	case action.deliverLateAfter != nil:
 		go func() {
-			if w.waitOrStop(action.deliverLateAfter) == nil {
+			if f.waitOrStop(action.deliverLateAfter) == nil {
 				call() //nolint:errcheck // the sender has given up
 			}
 		}()
 		realClock.Sleep(20 * time.Millisecond)
 		return errMessageLost
 	case action.holdUntil != nil:
-		if err := w.waitOrStop(action.holdUntil); err != nil {
+		if err := f.waitOrStop(action.holdUntil); err != nil {
 			return err
 		}
 	}
-	realClock.Sleep(w.cluster.latency)
+	realClock.Sleep(f.cluster.latency)
 	err := call()
 	if action.beforeResponse != nil {
 		action.beforeResponse()
 	}
 	if action.holdResponseUntil != nil {
-		if err := w.waitOrStop(action.holdResponseUntil); err != nil {
+		if err := f.waitOrStop(action.holdResponseUntil); err != nil {
 			return err
 		}
 	}
 	return err
 }
 
-func (w *faultyTransport) waitOrStop(until <-chan struct{}) error {
+func (f *faultyTransport) waitOrStop(until <-chan struct{}) error {
 	select {
 	case <-until:
 		return nil
-	case <-w.cluster.stoppedCh:
+	case <-f.cluster.stoppedCh:
 		return errMessageLost
 	}
 }
@@ -338,41 +338,41 @@ func deliverCopy[Q, A any](w *faultyTransport, id raft.ServerID, request *Q, res
 	return err
 }
 
-func (w *faultyTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	return deliverCopy(w, id, q, a, func(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-		return w.NetworkTransport.AppendEntries(id, addr, q, a)
+func (f *faultyTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+	return deliverCopy(f, id, q, a, func(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+		return f.NetworkTransport.AppendEntries(id, addr, q, a)
 	})
 }
 
-func (w *faultyTransport) RequestVote(id raft.ServerID, addr raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
-	return deliverCopy(w, id, q, a, func(q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
-		return w.NetworkTransport.RequestVote(id, addr, q, a)
+func (f *faultyTransport) RequestVote(id raft.ServerID, addr raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+	return deliverCopy(f, id, q, a, func(q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+		return f.NetworkTransport.RequestVote(id, addr, q, a)
 	})
 }
 
-func (w *faultyTransport) RequestPreVote(
+func (f *faultyTransport) RequestPreVote(
 	id raft.ServerID, addr raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse,
 ) error {
-	return deliverCopy(w, id, q, a, func(q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
-		return w.NetworkTransport.RequestPreVote(id, addr, q, a)
+	return deliverCopy(f, id, q, a, func(q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
+		return f.NetworkTransport.RequestPreVote(id, addr, q, a)
 	})
 }
 
-func (w *faultyTransport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
-	return deliverCopy(w, id, q, a, func(q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
-		return w.NetworkTransport.TimeoutNow(id, addr, q, a)
+func (f *faultyTransport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
+	return deliverCopy(f, id, q, a, func(q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
+		return f.NetworkTransport.TimeoutNow(id, addr, q, a)
 	})
 }
 
-func (w *faultyTransport) InstallSnapshot(
+func (f *faultyTransport) InstallSnapshot(
 	id raft.ServerID, addr raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
 	all, err := io.ReadAll(data)
 	if err != nil {
 		return err
 	}
-	return deliverCopy(w, id, q, a, func(q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse) error {
-		return w.NetworkTransport.InstallSnapshot(id, addr, q, a, bytes.NewReader(all))
+	return deliverCopy(f, id, q, a, func(q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse) error {
+		return f.NetworkTransport.InstallSnapshot(id, addr, q, a, bytes.NewReader(all))
 	})
 }
 

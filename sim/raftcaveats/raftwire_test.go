@@ -378,55 +378,55 @@ type fsmState struct {
 	Applied []appliedEntry
 }
 
-func (m *raftwireFSM) Apply(index, term uint64, data []byte) any {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.advanceIndex(index)
-	m.state.Applied = append(m.state.Applied, appliedEntry{index, term, string(data)})
+func (f *raftwireFSM) Apply(index, term uint64, data []byte) any {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.advanceIndex(index)
+	f.state.Applied = append(f.state.Applied, appliedEntry{index, term, string(data)})
 	return nil
 }
 
-func (m *raftwireFSM) ApplyConfiguration(index uint64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.advanceIndex(index)
+func (f *raftwireFSM) ApplyConfiguration(index uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.advanceIndex(index)
 }
 
-func (m *raftwireFSM) advanceIndex(index uint64) {
-	if index <= m.state.Last {
-		panic(fmt.Sprintf("index %d after %d", index, m.state.Last))
+func (f *raftwireFSM) advanceIndex(index uint64) {
+	if index <= f.state.Last {
+		panic(fmt.Sprintf("index %d after %d", index, f.state.Last))
 	}
-	m.state.Last = index
+	f.state.Last = index
 }
 
-func (m *raftwireFSM) Snapshot() (raftwire.SnapshotImage, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return fsmImage(m.state), nil
+func (f *raftwireFSM) Snapshot() (raftwire.SnapshotImage, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return fsmImage(f.state), nil
 }
 
-func (m *raftwireFSM) Restore(index, _ uint64, r io.Reader) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if index < m.state.Last {
-		panic(fmt.Sprintf("moved back from %d to %d", m.state.Last, index))
+func (f *raftwireFSM) Restore(index, _ uint64, r io.Reader) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if index < f.state.Last {
+		panic(fmt.Sprintf("moved back from %d to %d", f.state.Last, index))
 	}
-	return json.NewDecoder(r).Decode(&m.state)
+	return json.NewDecoder(r).Decode(&f.state)
 }
 
-func (m *raftwireFSM) appliedEntries() []appliedEntry {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return slices.Clone(m.state.Applied)
+func (f *raftwireFSM) appliedEntries() []appliedEntry {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.state.Applied)
 }
 
-func (m *raftwireFSM) hasApplied(data string) bool {
-	return slices.ContainsFunc(m.appliedEntries(), func(a appliedEntry) bool { return a.Data == data })
+func (f *raftwireFSM) hasApplied(data string) bool {
+	return slices.ContainsFunc(f.appliedEntries(), func(a appliedEntry) bool { return a.Data == data })
 }
 
 // appliedUpTo returns the applied entries up to the entry that contains data.
-func (m *raftwireFSM) appliedUpTo(data string) []appliedEntry {
-	all := m.appliedEntries()
+func (f *raftwireFSM) appliedUpTo(data string) []appliedEntry {
+	all := f.appliedEntries()
 	return all[:1+slices.IndexFunc(all, func(a appliedEntry) bool { return a.Data == data })]
 }
 

@@ -8,7 +8,7 @@ import (
 // WrapLogHandler wraps h so that logging blocks while the process is paused. This is how the simulator pauses
 // hashicorp/raft, which uses its own timers but logs before each step. Like a real stopped process, a
 // paused leader does not step down until it resumes, even if its lease expires.
-func (g *Sandbox) WrapLogHandler(h slog.Handler) slog.Handler { return &gatedLogHandler{g, h} }
+func (s *Sandbox) WrapLogHandler(h slog.Handler) slog.Handler { return &gatedLogHandler{s, h} }
 
 type gatedLogHandler struct {
 	sandbox *Sandbox

@@ -22,10 +22,10 @@ type hookedSandbox struct {
 	convertDeadline func(time.Time) time.Time
 }
 
-func (e *hookedSandbox) injectDelayAndWaitIfPaused() {
-	e.WaitIfPaused()
-	e.injectDelay()
-	e.WaitIfPaused()
+func (h *hookedSandbox) injectDelayAndWaitIfPaused() {
+	h.WaitIfPaused()
+	h.injectDelay()
+	h.WaitIfPaused()
 }
 
 var (
@@ -37,8 +37,8 @@ var (
 
 // WrapNetwork wraps net so that its calls block while the process is paused. The delay hook is called
 // before each write and after each read, and may sleep.
-func (g *Sandbox) WrapNetwork(net transport.Network, delay func()) *GatedNetwork {
-	return &GatedNetwork{sandbox: &hookedSandbox{g, delay, func(t time.Time) time.Time { return t }}, inner: net}
+func (s *Sandbox) WrapNetwork(net transport.Network, delay func()) *GatedNetwork {
+	return &GatedNetwork{sandbox: &hookedSandbox{s, delay, func(t time.Time) time.Time { return t }}, inner: net}
 }
 
 // ConvertDeadlines wraps net to convert stream deadlines. The wrapper never pauses calls.
@@ -63,12 +63,12 @@ func (n *GatedNetwork) Dial(ctx context.Context, address string) (transport.Conn
 	return n.sandbox.wrapConn(c, err)
 }
 
-func (e *hookedSandbox) wrapConn(c transport.Conn, err error) (transport.Conn, error) {
-	e.WaitIfPaused()
+func (h *hookedSandbox) wrapConn(c transport.Conn, err error) (transport.Conn, error) {
+	h.WaitIfPaused()
 	if err != nil {
 		return nil, err
 	}
-	return &gatedConn{e, c}, nil
+	return &gatedConn{h, c}, nil
 }
 
 type gatedListener struct {
@@ -114,12 +114,12 @@ func (c *gatedConn) Close(reason string) error {
 	return c.Conn.Close(reason)
 }
 
-func (e *hookedSandbox) wrapStream(s transport.Stream, err error) (transport.Stream, error) {
-	e.WaitIfPaused()
+func (h *hookedSandbox) wrapStream(s transport.Stream, err error) (transport.Stream, error) {
+	h.WaitIfPaused()
 	if err != nil {
 		return nil, err
 	}
-	return &gatedStream{e, s}, nil
+	return &gatedStream{h, s}, nil
 }
 
 type gatedStream struct {

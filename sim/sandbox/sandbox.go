@@ -21,18 +21,18 @@ func New() *Sandbox { return &Sandbox{} }
 // goroutine's deferred calls and terminates it. The caller must not hold any lock shared with other
 // processes. It must not run inside sync.OnceFunc or sync.OnceValue either, which turn the exit into a
 // panic. sync.Once is safe.
-func (g *Sandbox) WaitIfPaused() {
-	if !g.waitUntilRunning() {
+func (s *Sandbox) WaitIfPaused() {
+	if !s.waitUntilRunning() {
 		runtime.Goexit()
 	}
 }
 
 // waitUntilRunning blocks while the process is paused. It returns false if the process has crashed.
-func (g *Sandbox) waitUntilRunning() bool {
+func (s *Sandbox) waitUntilRunning() bool {
 	for {
-		g.mu.Lock()
-		closed, resumeCh := g.closed, g.resumeCh
-		g.mu.Unlock()
+		s.mu.Lock()
+		closed, resumeCh := s.closed, s.resumeCh
+		s.mu.Unlock()
 		if resumeCh == nil {
 			return !closed
 		}
@@ -42,67 +42,67 @@ func (g *Sandbox) waitUntilRunning() bool {
 
 // RunWhenUnpaused calls f immediately if the process is running, on Resume if it is paused, and never if it has
 // crashed. It is used for asynchronous events such as timers.
-func (g *Sandbox) RunWhenUnpaused(f func()) {
-	g.mu.Lock()
+func (s *Sandbox) RunWhenUnpaused(f func()) {
+	s.mu.Lock()
 	switch {
-	case g.closed:
-		g.mu.Unlock()
-	case g.resumeCh != nil:
-		g.deferredFuncs = append(g.deferredFuncs, f)
-		g.mu.Unlock()
+	case s.closed:
+		s.mu.Unlock()
+	case s.resumeCh != nil:
+		s.deferredFuncs = append(s.deferredFuncs, f)
+		s.mu.Unlock()
 	default:
-		g.mu.Unlock()
+		s.mu.Unlock()
 		f()
 	}
 }
 
 // Pause blocks the process until Resume. Pausing a paused process has no effect.
-func (g *Sandbox) Pause() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.resumeCh == nil && !g.closed {
-		g.resumeCh = make(chan struct{})
+func (s *Sandbox) Pause() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.resumeCh == nil && !s.closed {
+		s.resumeCh = make(chan struct{})
 	}
 }
 
 // Resume unblocks any waiting calls and then runs the deferred functions in order.
-func (g *Sandbox) Resume() {
-	g.mu.Lock()
-	if g.resumeCh == nil {
-		g.mu.Unlock()
+func (s *Sandbox) Resume() {
+	s.mu.Lock()
+	if s.resumeCh == nil {
+		s.mu.Unlock()
 		return
 	}
-	close(g.resumeCh)
-	g.resumeCh = nil
-	deferred := g.deferredFuncs
-	g.deferredFuncs = nil
-	g.mu.Unlock()
+	close(s.resumeCh)
+	s.resumeCh = nil
+	deferred := s.deferredFuncs
+	s.deferredFuncs = nil
+	s.mu.Unlock()
 	for _, f := range deferred {
 		go f()
 	}
 }
 
 // Close crashes the process. Blocked and future calls never return, and deferred functions are dropped.
-func (g *Sandbox) Close() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.closed, g.deferredFuncs = true, nil
-	if g.resumeCh != nil {
-		close(g.resumeCh)
-		g.resumeCh = nil
+func (s *Sandbox) Close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed, s.deferredFuncs = true, nil
+	if s.resumeCh != nil {
+		close(s.resumeCh)
+		s.resumeCh = nil
 	}
 }
 
 // IsPaused reports whether the process is paused.
-func (g *Sandbox) IsPaused() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.resumeCh != nil
+func (s *Sandbox) IsPaused() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.resumeCh != nil
 }
 
 // IsClosed reports whether the process has crashed.
-func (g *Sandbox) IsClosed() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.closed
+func (s *Sandbox) IsClosed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.closed
 }

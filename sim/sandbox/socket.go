@@ -4,7 +4,7 @@ import "net"
 
 // WrapSocket wraps a raw socket the way WrapNetwork wraps streams. After a crash, calls return
 // net.ErrClosed instead of terminating the goroutine, which would make net/http panic or spin.
-func (g *Sandbox) WrapSocket(c net.Conn, delay func()) net.Conn { return &gatedSocket{c, g, delay} }
+func (s *Sandbox) WrapSocket(c net.Conn, delay func()) net.Conn { return &gatedSocket{c, s, delay} }
 
 type gatedSocket struct {
 	net.Conn

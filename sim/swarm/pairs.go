@@ -14,19 +14,19 @@ const candidateSeedCount = 8
 type FeatureFaultCounts map[string]map[string]int
 
 // add increments the count for every combination of the given features and fault kinds.
-func (p FeatureFaultCounts) add(features, kinds []string) {
+func (c FeatureFaultCounts) add(features, kinds []string) {
 	for _, feature := range features {
-		if p[feature] == nil {
-			p[feature] = map[string]int{}
+		if c[feature] == nil {
+			c[feature] = map[string]int{}
 		}
 		for _, kind := range kinds {
-			p[feature][kind]++
+			c[feature][kind]++
 		}
 	}
 }
 
-func (p FeatureFaultCounts) coveredPairCount() (n int) {
-	for _, kinds := range p {
+func (c FeatureFaultCounts) coveredPairCount() (n int) {
+	for _, kinds := range c {
 		n += len(kinds)
 	}
 	return n
@@ -34,25 +34,25 @@ func (p FeatureFaultCounts) coveredPairCount() (n int) {
 
 // possiblePairCount returns the number of feature and fault combinations, including event-triggered kinds that
 // are not in listed.
-func (p FeatureFaultCounts) possiblePairCount(listed []FaultKindStats) int {
+func (c FeatureFaultCounts) possiblePairCount(listed []FaultKindStats) int {
 	all := map[string]int{}
-	for _, kinds := range p {
+	for _, kinds := range c {
 		maps.Copy(all, kinds)
 	}
 	for _, k := range listed {
 		all[k.Kind] = 0
 	}
-	return len(p) * len(all)
+	return len(c) * len(all)
 }
 
 // rarityScore scores a plan higher if its combinations have been tested less often. It averages over fault
 // kinds, because a sum would favor runs with too many faults to make progress.
-func (p FeatureFaultCounts) rarityScore(features, kinds []string) int {
+func (c FeatureFaultCounts) rarityScore(features, kinds []string) int {
 	const untestedWeight = 1 << 16 // weight of an untested pair; integer math is deterministic across CPUs
 	sum := 0
 	for _, feature := range features {
 		for _, kind := range kinds {
-			sum += untestedWeight / (1 + p[feature][kind])
+			sum += untestedWeight / (1 + c[feature][kind])
 		}
 	}
 	return sum / max(len(kinds), 1)

@@ -35,22 +35,22 @@ func transportForSeed(seed uint64) plan.Transport {
 const federatedSeedOffset, degradedSeedOffset = 9, 13
 
 // restrictsGeneration reports whether the limits restrict anything besides duration and transport.
-func (r PlanConfig) restrictsGeneration() bool {
-	rest := r.Limits
+func (c PlanConfig) restrictsGeneration() bool {
+	rest := c.Limits
 	rest.Duration, rest.Transport = 0, 0
 	return !reflect.DeepEqual(rest, plan.GenerateOptions{})
 }
 
 // GeneratePlan returns the plan for a seed.
-func (r PlanConfig) GeneratePlan(seed uint64) plan.Plan {
-	limits := r.Limits
-	if limits.Transport == 0 && r.usesAllScenes() {
+func (c PlanConfig) GeneratePlan(seed uint64) plan.Plan {
+	limits := c.Limits
+	if limits.Transport == 0 && c.usesAllScenes() {
 		limits.Transport = transportForSeed(seed)
 	}
-	if seed%seedsPerTransportCycle == federatedSeedOffset && !r.restrictsGeneration() {
+	if seed%seedsPerTransportCycle == federatedSeedOffset && !c.restrictsGeneration() {
 		limits.Scene = plan.SceneFederation
 	}
-	if seed%seedsPerTransportCycle == degradedSeedOffset && !r.restrictsGeneration() && limits.Duration == 0 { // the scene sets its own duration
+	if seed%seedsPerTransportCycle == degradedSeedOffset && !c.restrictsGeneration() && limits.Duration == 0 { // the scene sets its own duration
 		limits.Scene = plan.SceneDegraded
 	}
 	limits.Capabilities = cmp.Or(limits.Capabilities, limits.Transport.Capabilities())
@@ -58,37 +58,37 @@ func (r PlanConfig) GeneratePlan(seed uint64) plan.Plan {
 }
 
 // SeedReplayCommand returns the command that replays a seed.
-func (r PlanConfig) SeedReplayCommand(seed uint64) string {
-	if len(r.Mutants)+len(r.DisabledOracles)+r.MaxOracleSteps > 0 || r.restrictsGeneration() {
-		return fmt.Sprintf("bin/lockstep-sim run --seed %d%s", seed, r.formatFlags())
+func (c PlanConfig) SeedReplayCommand(seed uint64) string {
+	if len(c.Mutants)+len(c.DisabledOracles)+c.MaxOracleSteps > 0 || c.restrictsGeneration() {
+		return fmt.Sprintf("bin/lockstep-sim run --seed %d%s", seed, c.formatFlags())
 	}
 	command := fmt.Sprintf("make sim SEED=%d", seed)
-	if r.Limits.Transport != 0 {
-		command += fmt.Sprintf(" TRANSPORT=%v", r.Limits.Transport)
+	if c.Limits.Transport != 0 {
+		command += fmt.Sprintf(" TRANSPORT=%v", c.Limits.Transport)
 	}
-	if r.Limits.Duration != 0 {
-		command += fmt.Sprintf(" TIME=%v", r.Limits.Duration)
+	if c.Limits.Duration != 0 {
+		command += fmt.Sprintf(" TIME=%v", c.Limits.Duration)
 	}
 	return command
 }
 
 // PlanReplayCommand returns the command that runs a plan file with the same mutants and disabled
 // oracles.
-func (r PlanConfig) PlanReplayCommand(file string) string {
-	return "bin/lockstep-sim run --plan " + file + PlanConfig{Mutants: r.Mutants, DisabledOracles: r.DisabledOracles, MaxOracleSteps: r.MaxOracleSteps}.formatFlags()
+func (c PlanConfig) PlanReplayCommand(file string) string {
+	return "bin/lockstep-sim run --plan " + file + PlanConfig{Mutants: c.Mutants, DisabledOracles: c.DisabledOracles, MaxOracleSteps: c.MaxOracleSteps}.formatFlags()
 }
 
 // formatFlags returns the equivalent lockstep-sim flags, each with a leading space.
-func (r PlanConfig) formatFlags() string {
+func (c PlanConfig) formatFlags() string {
 	var b strings.Builder
 	add := func(set bool, format string, args ...any) {
 		if set {
 			fmt.Fprintf(&b, " --"+format, args...)
 		}
 	}
-	add(len(r.DisabledOracles) > 0, "disable-oracles %s", strings.Join(r.DisabledOracles, ","))
-	add(r.MaxOracleSteps != 0, "steps %d", r.MaxOracleSteps)
-	l := r.Limits
+	add(len(c.DisabledOracles) > 0, "disable-oracles %s", strings.Join(c.DisabledOracles, ","))
+	add(c.MaxOracleSteps != 0, "steps %d", c.MaxOracleSteps)
+	l := c.Limits
 	add(l.Transport != 0, "transport %v", l.Transport)
 	add(l.Scene != 0, "scene %v", l.Scene)
 	add(l.Duration != 0, "time %v", l.Duration)
@@ -96,6 +96,6 @@ func (r PlanConfig) formatFlags() string {
 	add(l.NoFaults, "calm")
 	add(l.MaxClients != 0, "clients %d", l.MaxClients)
 	add(l.MaxOpsPerSecond != 0, "rate %d", l.MaxOpsPerSecond)
-	add(len(r.Mutants) > 0, "with-mutant %s", strings.Join(r.Mutants, ","))
+	add(len(c.Mutants) > 0, "with-mutant %s", strings.Join(c.Mutants, ","))
 	return b.String()
 }

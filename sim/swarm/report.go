@@ -198,15 +198,15 @@ func (r *Report) addInjectedFaults(tallies []nemesis.FaultTally) {
 }
 
 // couldGenerateFault reports whether plan p could have included fault kind k.
-func (r PlanConfig) couldGenerateFault(k fault.Kind, p plan.Plan) bool {
-	l := r.Limits
+func (c PlanConfig) couldGenerateFault(k fault.Kind, p plan.Plan) bool {
+	l := c.Limits
 	chosen := len(l.FaultKinds) == 0 || k.MatchesAnyName(l.FaultKinds)
 	isSupported := p.Settings.Transport.Capabilities().Has(k.RequiredCaps)
-	return (r.usesAllScenes() || p.Settings.Federated()) && !l.NoFaults && chosen && isSupported && p.CouldIncludeKind(k)
+	return (c.usesAllScenes() || p.Settings.Federated()) && !l.NoFaults && chosen && isSupported && p.CouldIncludeKind(k)
 }
 
-func (r PlanConfig) usesAllScenes() bool {
-	return r.Limits.Scene == 0 || r.Limits.Scene == plan.SceneMixed
+func (c PlanConfig) usesAllScenes() bool {
+	return c.Limits.Scene == 0 || c.Limits.Scene == plan.SceneMixed
 }
 
 func getOrInitStats[T any](statsByName map[string]*T, name string, initial T) *T {

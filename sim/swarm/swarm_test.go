@@ -43,15 +43,15 @@ func newFakeSimulator(override func(res *checker.Result, runNumber int)) *fakeSi
 	return &fakeSimulator{runCountByPlan: map[string]int{}, overrideResult: override}
 }
 
-func (w *fakeSimulator) simulate(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
+func (s *fakeSimulator) simulate(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
 	text := p.String()
-	w.mu.Lock()
-	w.runCountByPlan[text]++
-	n := w.runCountByPlan[text]
-	w.mu.Unlock()
+	s.mu.Lock()
+	s.runCountByPlan[text]++
+	n := s.runCountByPlan[text]
+	s.mu.Unlock()
 	res := &checker.Result{
 		Plan: p, Verdict: checker.OK, OutputDigest: sha256.Sum256([]byte(text)), History: new(history.Log), WallTime: time.Second,
 		Counts:      checker.Counts{Operations: 100, Grants: 50, ExpiredSessions: 1, QueuedRequests: 20, LeaderTerms: 2, Writes: 50},
@@ -74,8 +74,8 @@ func (w *fakeSimulator) simulate(ctx context.Context, p plan.Plan, opts checker.
 			res.RunnerResult.NemesisOutcome.Faults = append(res.RunnerResult.NemesisOutcome.Faults, nemesis.FaultTally{Kind: f.KindName(), PlannedCount: 1, InjectedCount: 1})
 		}
 	}
-	if w.overrideResult != nil {
-		w.overrideResult(res, n)
+	if s.overrideResult != nil {
+		s.overrideResult(res, n)
 	}
 	if opts.HistoryOutput != nil {
 		_, _ = io.WriteString(opts.HistoryOutput, "history\n")

@@ -47,23 +47,23 @@ func newIndexedHistory(log *history.Log) *indexedHistory {
 	return r
 }
 
-func (r *indexedHistory) addSessionClient(session sessionKey, client string) {
-	if !slices.Contains(r.clientsBySession[session], client) {
-		r.clientsBySession[session] = append(r.clientsBySession[session], client)
+func (h *indexedHistory) addSessionClient(session sessionKey, client string) {
+	if !slices.Contains(h.clientsBySession[session], client) {
+		h.clientsBySession[session] = append(h.clientsBySession[session], client)
 	}
 }
 
 // lineBySeq returns the event with the given sequence number, or nil.
-func (r *indexedHistory) lineBySeq(seq uint64) *history.Line {
-	if seq == 0 || seq > uint64(len(r.Lines)) {
+func (h *indexedHistory) lineBySeq(seq uint64) *history.Line {
+	if seq == 0 || seq > uint64(len(h.Lines)) {
 		return nil
 	}
-	return &r.Lines[seq-1]
+	return &h.Lines[seq-1]
 }
 
 // describeSession describes a session and its clients.
-func (r *indexedHistory) describeSession(cluster string, id uint64) string {
-	clients := r.clientsBySession[sessionKey{cluster, id}]
+func (h *indexedHistory) describeSession(cluster string, id uint64) string {
+	clients := h.clientsBySession[sessionKey{cluster, id}]
 	if len(clients) == 0 {
 		return fmt.Sprintf("session %d", id)
 	}
@@ -71,18 +71,18 @@ func (r *indexedHistory) describeSession(cluster string, id uint64) string {
 }
 
 // describeEvent formats an event or change, resolving operation and session IDs to names.
-func (r *indexedHistory) describeEvent(cluster string, event fmt.Stringer) string {
+func (h *indexedHistory) describeEvent(cluster string, event fmt.Stringer) string {
 	text := event.String()
 	if cluster != "" {
 		text = "in " + cluster + ": " + text
 	}
 	switch e := event.(type) {
 	case history.Call:
-		if !r.returnedOps[e.Op] {
+		if !h.returnedOps[e.Op] {
 			text += ", which never returns"
 		}
 	case history.Return:
-		if c, known := r.callsByOp[e.Op]; known {
+		if c, known := h.callsByOp[e.Op]; known {
 			text = strings.Replace(text, fmt.Sprintf("operation %d", e.Op), c.Worker+"'s "+c.OperationAndPath(), 1)
 		}
 	case history.Fault:
@@ -92,7 +92,7 @@ func (r *indexedHistory) describeEvent(cluster string, event fmt.Stringer) strin
 			}
 		}
 	case history.Change:
-		text = strings.Replace(text, fmt.Sprintf("session %d", e.Session), r.describeSession(cluster, e.Session), 1)
+		text = strings.Replace(text, fmt.Sprintf("session %d", e.Session), h.describeSession(cluster, e.Session), 1)
 	}
 	return ownerIDRegexp.ReplaceAllString(text, "")
 }

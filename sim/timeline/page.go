@@ -153,12 +153,12 @@ func replayCommand(res *checker.Result, r *indexedHistory) string {
 var eventRefRegexp = regexp.MustCompile(`\bevents? \d+( and \d+)?`)
 
 // addEventTimestamps adds timestamps to the event references in a finding.
-func (r *indexedHistory) addEventTimestamps(text string) string {
+func (h *indexedHistory) addEventTimestamps(text string) string {
 	return eventRefRegexp.ReplaceAllStringFunc(text, func(s string) string {
 		words := strings.Fields(s)
 		for i, w := range words {
-			if seq, err := strconv.ParseUint(w, 10, 64); err == nil && r.lineBySeq(seq) != nil {
-				words[i] = fmt.Sprintf("%s (%s)", w, formatTimestamp(r.lineBySeq(seq).At))
+			if seq, err := strconv.ParseUint(w, 10, 64); err == nil && h.lineBySeq(seq) != nil {
+				words[i] = fmt.Sprintf("%s (%s)", w, formatTimestamp(h.lineBySeq(seq).At))
 			}
 		}
 		return strings.Join(words, " ")

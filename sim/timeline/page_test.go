@@ -38,9 +38,9 @@ func renderPage(t testing.TB, res *checker.Result) parsedPage {
 }
 
 // elementsByTag returns the elements with the given tag name, in document order.
-func (d parsedPage) elementsByTag(name string) []*html.Node {
+func (p parsedPage) elementsByTag(name string) []*html.Node {
 	var found []*html.Node
-	for n := range d.root.Descendants() {
+	for n := range p.root.Descendants() {
 		if n.Type == html.ElementNode && n.Data == name {
 			found = append(found, n)
 		}
@@ -59,9 +59,9 @@ func textOf(n *html.Node) string {
 }
 
 // porcupinePages returns the Porcupine visualizations embedded in the page.
-func (d parsedPage) porcupinePages() (pages []string) {
-	d.t.Helper()
-	require.NoError(d.t, json.Unmarshal([]byte(d.elementsByTag("script")[0].FirstChild.Data), &pages))
+func (p parsedPage) porcupinePages() (pages []string) {
+	p.t.Helper()
+	require.NoError(p.t, json.Unmarshal([]byte(p.elementsByTag("script")[0].FirstChild.Data), &pages))
 	return pages
 }
 

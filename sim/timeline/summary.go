@@ -41,8 +41,8 @@ type displayEvent struct {
 	InFinding bool
 }
 
-func (r *indexedHistory) newDisplayEvent(seq uint64, text string, f checker.Finding) displayEvent {
-	at := r.Lines[seq-1].At
+func (h *indexedHistory) newDisplayEvent(seq uint64, text string, f checker.Finding) displayEvent {
+	at := h.Lines[seq-1].At
 	return displayEvent{seq, formatTimestamp(at), toMillis(at), text, slices.Contains(f.Seqs, seq)}
 }
 
@@ -74,8 +74,8 @@ type summaryCandidate struct {
 }
 
 // summarizeFinding selects the events most relevant to a finding, based on the paths and IDs that both mention.
-func (r *indexedHistory) summarizeFinding(f checker.Finding) []displayEvent {
-	all, mentioned := r.summaryCandidates(f)
+func (h *indexedHistory) summarizeFinding(f checker.Finding) []displayEvent {
+	all, mentioned := h.summaryCandidates(f)
 	scoreCandidates(all, mentioned)
 	slices.SortStableFunc(all, func(a, b summaryCandidate) int {
 		return cmp.Or(cmp.Compare(b.score, a.score), cmp.Compare(b.Seq, a.Seq))
@@ -94,19 +94,19 @@ func (r *indexedHistory) summarizeFinding(f checker.Finding) []displayEvent {
 }
 
 // summaryCandidates returns the events that may explain a finding, and the names mentioned in it.
-func (r *indexedHistory) summaryCandidates(f checker.Finding) (all []summaryCandidate, mentioned []string) {
+func (h *indexedHistory) summaryCandidates(f checker.Finding) (all []summaryCandidate, mentioned []string) {
 	mentioned = entityNamesIn(f.Message)
-	last := r.lastRelevantSeq(f)
+	last := h.lastRelevantSeq(f)
 	first := last
 	if len(f.Seqs) > 0 {
 		first = slices.Min(f.Seqs)
 	}
 	inSafety := false
-	for _, l := range r.Lines[:last] {
+	for _, l := range h.Lines[:last] {
 		phase, ok := l.Event.(history.Phase)
 		inSafety = inSafety || ok && phase.Name == history.PhaseSafety
 		for _, part := range splitIntoChanges(l.Event) {
-			c := summaryCandidate{displayEvent: r.newDisplayEvent(l.Seq, r.describeEvent(l.Cluster, part), f), historyOrder: len(all), score: baseScore(part, f)}
+			c := summaryCandidate{displayEvent: h.newDisplayEvent(l.Seq, h.describeEvent(l.Cluster, part), f), historyOrder: len(all), score: baseScore(part, f)}
 			_, isProcess := part.(history.Process)
 			_, isChange := part.(history.Change) // most changes in a log entry are irrelevant
 			if c.score < 0 && (!c.InFinding || isChange) || isProcess && !inSafety {
@@ -151,8 +151,8 @@ func scoreCandidates(all []summaryCandidate, mentioned []string) {
 }
 
 // lastRelevantSeq returns the sequence number of the last event that could be relevant to a finding.
-func (r *indexedHistory) lastRelevantSeq(f checker.Finding) uint64 {
-	end := uint64(len(r.Lines))
+func (h *indexedHistory) lastRelevantSeq(f checker.Finding) uint64 {
+	end := uint64(len(h.Lines))
 	switch {
 	case f.Liveness: // a liveness failure only becomes apparent at the end
 		return end

@@ -45,36 +45,36 @@ var littleEndian = binary.LittleEndian
 
 // handleSyscall handles a system call from the Go runtime. memory is the guest's entire linear memory. Arguments and
 // layouts follow WASI preview 1: https://github.com/WebAssembly/WASI/blob/snapshot-01/phases/snapshot/docs.md.
-func (s *virtualOS) handleSyscall(name string, memory []byte, arg []uint64) (errno int32) {
+func (o *virtualOS) handleSyscall(name string, memory []byte, arg []uint64) (errno int32) {
 	// Guests read the clock frequently, so this is a good place to check for cancellation.
 	select {
-	case <-s.cancelCh:
-		s.hasExited = true
+	case <-o.cancelCh:
+		o.hasExited = true
 	default:
 	}
 	switch name {
 	case "clock_time_get":
-		s.virtualTime += timePerClockRead
+		o.virtualTime += timePerClockRead
 		start := initialMonotonicTime
 		if arg[0] == 0 {
 			start = initialUnixTime
 		}
-		littleEndian.PutUint64(memory[arg[2]:], uint64(start+s.virtualTime))
+		littleEndian.PutUint64(memory[arg[2]:], uint64(start+o.virtualTime))
 	case "poll_oneoff": // the guest has no sockets, so it only ever polls a single timer
 		const timeoutOffset, eventBytes = 24, 32
-		s.virtualTime += time.Duration(littleEndian.Uint64(memory[arg[0]+timeoutOffset:]))
+		o.virtualTime += time.Duration(littleEndian.Uint64(memory[arg[0]+timeoutOffset:]))
 		clear(memory[arg[1]:][:eventBytes])
 		littleEndian.PutUint32(memory[arg[3]:], 1)
 	case "random_get":
-		_, _ = s.random.Read(memory[arg[0]:][:arg[1]]) // never fails
+		_, _ = o.random.Read(memory[arg[0]:][:arg[1]]) // never fails
 	case "fd_read", "fd_write":
-		return s.handleStdio(memory, arg)
+		return o.handleStdio(memory, arg)
 	case "args_sizes_get":
-		littleEndian.PutUint32(memory[arg[0]:], uint32(len(s.args)))
-		littleEndian.PutUint32(memory[arg[1]:], uint32(len(strings.Join(s.args, "\x00"))+1))
+		littleEndian.PutUint32(memory[arg[0]:], uint32(len(o.args)))
+		littleEndian.PutUint32(memory[arg[1]:], uint32(len(strings.Join(o.args, "\x00"))+1))
 	case "args_get":
 		pointers, offset := memory[arg[0]:][:0], uint32(arg[1])
-		for _, a := range s.args {
+		for _, a := range o.args {
 			pointers = littleEndian.AppendUint32(pointers, offset)
 			offset += uint32(copy(memory[offset:], a+"\x00"))
 		}
@@ -82,7 +82,7 @@ func (s *virtualOS) handleSyscall(name string, memory []byte, arg []uint64) (err
 		littleEndian.PutUint32(memory[arg[0]:], 0)
 		littleEndian.PutUint32(memory[arg[1]:], 0)
 	case "proc_exit":
-		s.hasExited, s.exitCode = true, arg[0]
+		o.hasExited, o.exitCode = true, arg[0]
 	case "sched_yield":
 	default:
 		return errnoBadFile
@@ -91,8 +91,8 @@ func (s *virtualOS) handleSyscall(name string, memory []byte, arg []uint64) (err
 }
 
 // handleStdio reads from stdin or writes to stdout or stderr. The Go runtime only passes one buffer per call.
-func (s *virtualOS) handleStdio(memory []byte, arg []uint64) (errno int32) {
-	streams := [...]func([]byte) (int, error){s.stdin.Read, s.stdout.Write, s.stderr.Write}
+func (o *virtualOS) handleStdio(memory []byte, arg []uint64) (errno int32) {
+	streams := [...]func([]byte) (int, error){o.stdin.Read, o.stdout.Write, o.stderr.Write}
 	if arg[0] >= uint64(len(streams)) {
 		return errnoBadFile
 	}

@@ -28,46 +28,46 @@ type applyObserver struct {
 var _ replica.ApplySink = (*applyObserver)(nil)
 
 // OnApply implements replica.ApplySink.
-func (s *applyObserver) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
-	if s.sandbox.IsClosed() {
+func (o *applyObserver) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
+	if o.sandbox.IsClosed() {
 		return // a crashed process has no effects
 	}
-	w, index := s.node.world, a.Entry.Index
-	s.firstApplyOnce.Do(func() {
+	w, index := o.node.world, a.Entry.Index
+	o.firstApplyOnce.Do(func() {
 		w.deps.Recorder.Record(history.Participation{
-			Name: s.node.name, Activity: history.ParticipationApply, Cluster: s.node.clusterID(), Term: a.Entry.Term, Index: index,
+			Name: o.node.name, Activity: history.ParticipationApply, Cluster: o.node.clusterID(), Term: a.Entry.Term, Index: index,
 		})
 	})
-	if s.node.isIntruder {
+	if o.node.isIntruder {
 		return
 	}
-	if lag := time.Duration(s.node.applyDelay.Load()); lag > 0 {
+	if lag := time.Duration(o.node.applyDelay.Load()); lag > 0 {
 		defer time.Sleep(lag) //nolint:forbidigo // runs in virtual time
 	}
 	checker := w.deps.Monitors
-	checker.CheckEntryApply(s.node.name, a.Entry, batchChecksum(a.Entry))
-	checker.CheckAppliedState(s.node.name, e)
+	checker.CheckEntryApply(o.node.name, a.Entry, batchChecksum(a.Entry))
+	checker.CheckAppliedState(o.node.name, e)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	s.node.cacheStateSummary(e)
-	checker.WithServingMonitor(func(m *serving.Monitor) { m.ObserveApplied(s.node.name, e, a, s.node.voters) })
-	s.node.hasJoined = true // applying an entry implies contact with a leader
+	o.node.cacheStateSummary(e)
+	checker.WithServingMonitor(func(m *serving.Monitor) { m.ObserveApplied(o.node.name, e, a, o.node.voters) })
+	o.node.hasJoined = true // applying an entry implies contact with a leader
 	if index <= w.lastRecordedIndex {
 		return // recorded by another node, or by this one before a restart
 	}
 	w.lastRecordedIndex = index
 	entry := w.toHistoryEntry(e, a)
-	w.saveBackupIfDue(s.node, e, entry)
+	w.saveBackupIfDue(o.node, e, entry)
 	w.deps.Recorder.Record(entry)
 	checker.RecordLogEntry(e.Epoch(), entry)
 	if e.ClusterVersion() > w.clusterVersion {
 		w.clusterVersion = e.ClusterVersion()
-		checker.CheckVersionUpgrade(s.node.name, a.Entry, w.clusterVersion, w.oldVersionMembers(s.node.process))
+		checker.CheckVersionUpgrade(o.node.name, a.Entry, w.clusterVersion, w.oldVersionMembers(o.node.process))
 	}
 	for i, c := range a.Entry.Commands {
 		becomeLeader, ok := c.(*engine.BecomeLeader)
 		if _, becameLeader := a.Outcome.Results[i].(*engine.BecameLeader); ok && becameLeader {
-			checker.RecordBecomeLeader(s.node.name, becomeLeader.Node, becomeLeader.Term)
+			checker.RecordBecomeLeader(o.node.name, becomeLeader.Node, becomeLeader.Term)
 			w.deps.Recorder.Record(history.Role{Node: becomeLeader.Node, Term: becomeLeader.Term, Leader: true, Serving: true})
 		}
 		if c.Kind() == engine.KindUnresponsive {
@@ -93,24 +93,24 @@ func (w *World) oldVersionMembers(process *nodes.Node) (names []string) {
 }
 
 // OnRestore implements replica.ApplySink.
-func (s *applyObserver) OnRestore(e *engine.Engine) {
-	if s.sandbox.IsClosed() || s.node.isIntruder {
+func (o *applyObserver) OnRestore(e *engine.Engine) {
+	if o.sandbox.IsClosed() || o.node.isIntruder {
 		return
 	}
-	s.node.world.deps.Monitors.CheckRestoredState(s.node.name, e)
-	s.node.world.mu.Lock()
-	defer s.node.world.mu.Unlock()
-	s.node.cacheStateSummary(e)
+	o.node.world.deps.Monitors.CheckRestoredState(o.node.name, e)
+	o.node.world.mu.Lock()
+	defer o.node.world.mu.Unlock()
+	o.node.cacheStateSummary(e)
 }
 
 // wrapStores wraps the stores so that the simulator can observe writes.
-func (s *applyObserver) wrapStores(stores raftwire.Stores) raftwire.Stores {
-	if !s.node.isIntruder {
-		stores = s.node.world.deps.Monitors.WrapStores(s.node.name, stores, s.node.disk.DurableView())
-		stores.Log = &nemesisLogStore{stores.Log, s.node, s.sandbox}
-		stores.Stable = nemesisStableStore{stores.Stable, s.node}
+func (o *applyObserver) wrapStores(stores raftwire.Stores) raftwire.Stores {
+	if !o.node.isIntruder {
+		stores = o.node.world.deps.Monitors.WrapStores(o.node.name, stores, o.node.disk.DurableView())
+		stores.Log = &nemesisLogStore{stores.Log, o.node, o.sandbox}
+		stores.Stable = nemesisStableStore{stores.Stable, o.node}
 	}
-	stores.Stable = &voteRecordingStore{stores.Stable, s}
+	stores.Stable = &voteRecordingStore{stores.Stable, o}
 	return stores
 }
 

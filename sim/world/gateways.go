@@ -122,9 +122,9 @@ type gatewayConn struct {
 	world *World
 }
 
-func (v *gatewayConn) CertificatePeer() (transport.Peer, error) {
-	host, _, _ := strings.Cut(v.RemoteAddr().String(), ":")
-	c, err := v.world.findClient(v.world.net.namesByAddress[host])
+func (g *gatewayConn) CertificatePeer() (transport.Peer, error) {
+	host, _, _ := strings.Cut(g.RemoteAddr().String(), ":")
+	c, err := g.world.findClient(g.world.net.namesByAddress[host])
 	if err != nil {
 		return transport.Peer{}, err
 	}
@@ -142,9 +142,9 @@ type redisConn struct {
 	clock clockwork.Clock
 }
 
-func (v redisConn) SetReadDeadline(t time.Time) error {
+func (c redisConn) SetReadDeadline(t time.Time) error {
 	if !t.IsZero() {
-		t = trueWallTime().Add(v.clock.Until(t))
+		t = trueWallTime().Add(c.clock.Until(t))
 	}
-	return v.Conn.SetReadDeadline(t)
+	return c.Conn.SetReadDeadline(t)
 }

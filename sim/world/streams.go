@@ -35,36 +35,36 @@ type faultyNetwork struct {
 	processID uint64
 }
 
-func (m *faultyNetwork) Listen(address string) (transport.Listener, error) {
-	l, err := m.Network.Listen(address)
+func (n *faultyNetwork) Listen(address string) (transport.Listener, error) {
+	l, err := n.Network.Listen(address)
 	if err != nil {
 		return nil, err
 	}
-	return faultyListener{l, m}, nil
+	return faultyListener{l, n}, nil
 }
 
-func (m *faultyNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
+func (n *faultyNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
 	resolved := address
 	if _, target, isAlias := strings.Cut(address, hostAliasSeparator); isAlias {
 		resolved = target
 	}
-	c, err := m.Network.Dial(ctx, resolved)
+	c, err := n.Network.Dial(ctx, resolved)
 	if err != nil {
 		return nil, err
 	}
-	return m.wrapConn(c, address), nil
+	return n.wrapConn(c, address), nil
 }
 
-func (m *faultyNetwork) wrapConn(c transport.Conn, dialed string) transport.Conn {
+func (n *faultyNetwork) wrapConn(c transport.Conn, dialed string) transport.Conn {
 	peer, _, _ := strings.Cut(c.Peer().Address, ":")
-	end := monitors.StreamEnd{LocalHost: m.hostName, RemoteHost: m.net.namesByAddress[peer], PeerIdentity: c.Peer(), ProcessID: m.processID, ConnID: m.world.lastProcessOrConnID.Add(1)}
+	end := monitors.StreamEnd{LocalHost: n.hostName, RemoteHost: n.net.namesByAddress[peer], PeerIdentity: c.Peer(), ProcessID: n.processID, ConnID: n.world.lastProcessOrConnID.Add(1)}
 	end.DialAddress = dialed
 	end.ConnClosedCh = c.Context().Done()
-	w := m.world
+	w := n.world
 	if _, err := w.findNode(end.LocalHost); err != nil { // both ends report to the node's cluster
-		w = m.net.hostsByName[end.RemoteHost].world
+		w = n.net.hostsByName[end.RemoteHost].world
 	}
-	return &faultyConn{c, m.net, m.net.degradations[directedLink{end.LocalHost, end.RemoteHost}], w, end}
+	return &faultyConn{c, n.net, n.net.degradations[directedLink{end.LocalHost, end.RemoteHost}], w, end}
 }
 
 type faultyListener struct {

@@ -42,8 +42,8 @@ func (w *World) Nodes() []fault.NodeState {
 }
 
 // allNodeStates returns the state of every node in every cluster, in the same order as allNodes.
-func (c *sharedState) allNodeStates() (all []fault.NodeState) {
-	for _, w := range c.clusters {
+func (s *sharedState) allNodeStates() (all []fault.NodeState) {
+	for _, w := range s.clusters {
 		all = append(all, w.Nodes()...)
 	}
 	return all

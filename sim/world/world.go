@@ -157,18 +157,18 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 }
 
 // addCluster creates the nodes of the next cluster.
-func (c *sharedState) addCluster(deps Deps) error {
-	w := &World{sharedState: c, clusterIndex: len(c.clusters), clusterName: clusterName, deps: deps, isVoterByMember: make(map[string]bool)}
-	w.deps.Recorder = c.recorder
-	if c.plan.Settings.Federated() {
+func (s *sharedState) addCluster(deps Deps) error {
+	w := &World{sharedState: s, clusterIndex: len(s.clusters), clusterName: clusterName, deps: deps, isVoterByMember: make(map[string]bool)}
+	w.deps.Recorder = s.recorder
+	if s.plan.Settings.Federated() {
 		w.clusterName = plan.ClusterName(w.clusterIndex)
-		w.deps.Recorder = history.ClusterRecorder{Cluster: w.clusterName, Next: c.recorder}
+		w.deps.Recorder = history.ClusterRecorder{Cluster: w.clusterName, Next: s.recorder}
 		w.deps.Monitors = deps.Monitors.NewChild()
 	}
-	c.clusters = append(c.clusters, w)
+	s.clusters = append(s.clusters, w)
 	var names []string
-	for _, n := range c.plan.Settings.ClusterNodes(w.clusterIndex) {
-		created, err := w.newNode(n.Name, uint64(len(c.allNodes())))
+	for _, n := range s.plan.Settings.ClusterNodes(w.clusterIndex) {
+		created, err := w.newNode(n.Name, uint64(len(s.allNodes())))
 		if err != nil {
 			return err
 		}
@@ -176,7 +176,7 @@ func (c *sharedState) addCluster(deps Deps) error {
 		names = append(names, n.Name)
 		if n.Role == plan.RoleVoter {
 			w.isVoterByMember[n.Name] = true
-			created.initialMembers = c.plan.ClusterAt(w.clusterIndex).Voters
+			created.initialMembers = s.plan.ClusterAt(w.clusterIndex).Voters
 		}
 	}
 	w.deps.Monitors.SetClusterNodes(names)
@@ -205,8 +205,8 @@ func (w *World) addExternalMachines() (err error) {
 }
 
 // allNodes returns the nodes of all clusters.
-func (c *sharedState) allNodes() (all []*nodeMachine) {
-	for _, w := range c.clusters {
+func (s *sharedState) allNodes() (all []*nodeMachine) {
+	for _, w := range s.clusters {
 		all = append(all, w.nodes...)
 	}
 	return all

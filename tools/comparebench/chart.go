@@ -91,8 +91,8 @@ func renderChart(all runResults, counts []int) string {
 	return d.String()
 }
 
-func (d *svgChart) metricValues(q metric) (all metricSeries) {
-	for _, r := range d.runResults {
+func (sc *svgChart) metricValues(q metric) (all metricSeries) {
+	for _, r := range sc.runResults {
 		if r.Scenario == experimentLockCycles {
 			all = append(all, r.Sample[q])
 		}
@@ -100,38 +100,38 @@ func (d *svgChart) metricValues(q metric) (all metricSeries) {
 	return all
 }
 
-func (d *svgChart) drawPanel(position int, title string, q metric, yAxis chartAxis) {
-	x := func(n float64) float64 { return plotWidth * d.clientAxis.normalize(n) }
+func (sc *svgChart) drawPanel(position int, title string, q metric, yAxis chartAxis) {
+	x := func(n float64) float64 { return plotWidth * sc.clientAxis.normalize(n) }
 	y := func(v float64) float64 { return plotHeight * (1 - yAxis.normalize(v)) }
-	d.addElement(`<g transform="translate(%d %d)">`, position*panelWidth+plotLeft, plotTop)
-	d.addElement(`<text y="-16" font-size="13" font-weight="bold">%s</text>`, title)
+	sc.addElement(`<g transform="translate(%d %d)">`, position*panelWidth+plotLeft, plotTop)
+	sc.addElement(`<text y="-16" font-size="13" font-weight="bold">%s</text>`, title)
 	for _, tick := range yAxis.ticks {
 		label := formatThousands(int(tick))
 		if tick < 1 {
 			label = fmt.Sprint(tick)
 		}
-		d.addElement(`<path d="M0 %.1fh%d" stroke="#e4e4e4"/><text x="-8" y="%.1f" text-anchor="end">%s</text>`, y(tick), plotWidth, y(tick)+4, label)
+		sc.addElement(`<path d="M0 %.1fh%d" stroke="#e4e4e4"/><text x="-8" y="%.1f" text-anchor="end">%s</text>`, y(tick), plotWidth, y(tick)+4, label)
 	}
-	for _, n := range d.clientAxis.ticks {
-		d.addElement(`<text x="%.1f" y="%d" text-anchor="middle">%s</text>`, x(n), plotHeight+18, formatThousands(int(n)))
+	for _, n := range sc.clientAxis.ticks {
+		sc.addElement(`<text x="%.1f" y="%d" text-anchor="middle">%s</text>`, x(n), plotHeight+18, formatThousands(int(n)))
 	}
-	d.addElement(`<text x="%d" y="%d" text-anchor="middle">clients</text>`, plotWidth/2, plotHeight+36)
+	sc.addElement(`<text x="%d" y="%d" text-anchor="middle">clients</text>`, plotWidth/2, plotHeight+36)
 	for _, c := range slices.Backward(comparedConfigs) {
 		var points []string
-		for _, n := range d.clientAxis.ticks {
-			s, color := d.seriesFor(benchCase{experimentLockCycles, int(n), c}, q), lineStyles[c].color
+		for _, n := range sc.clientAxis.ticks {
+			s, color := sc.seriesFor(benchCase{experimentLockCycles, int(n), c}, q), lineStyles[c].color
 			points = append(points, fmt.Sprintf("%.1f,%.1f", x(n), y(s.median())))
-			d.addElement(`<path d="M%.1f %.1fV%.1f" stroke="%s"/>`, x(n), y(slices.Min(s)), y(slices.Max(s)), color)
-			d.addElement(`<circle cx="%.1f" cy="%.1f" r="3" fill="%s"/>`, x(n), y(s.median()), color)
+			sc.addElement(`<path d="M%.1f %.1fV%.1f" stroke="%s"/>`, x(n), y(slices.Min(s)), y(slices.Max(s)), color)
+			sc.addElement(`<circle cx="%.1f" cy="%.1f" r="3" fill="%s"/>`, x(n), y(s.median()), color)
 		}
-		d.drawPolyline(c, strings.Join(points, " "))
+		sc.drawPolyline(c, strings.Join(points, " "))
 	}
-	d.addElement(`</g>`)
+	sc.addElement(`</g>`)
 }
 
-func (d *svgChart) drawPolyline(c serviceConfig, points string) {
-	d.addElement(`<polyline points="%s" fill="none" stroke="%s" stroke-width="2" stroke-dasharray="%s"/>`,
+func (sc *svgChart) drawPolyline(c serviceConfig, points string) {
+	sc.addElement(`<polyline points="%s" fill="none" stroke="%s" stroke-width="2" stroke-dasharray="%s"/>`,
 		points, lineStyles[c].color, lineStyles[c].dashes)
 }
 
-func (d *svgChart) addElement(format string, args ...any) { fmt.Fprintf(d, format+"\n", args...) }
+func (sc *svgChart) addElement(format string, args ...any) { fmt.Fprintf(sc, format+"\n", args...) }

@@ -35,13 +35,13 @@ type clientSet struct {
 // fairnessCounter counts how often a lock was granted, and how often the previous holder reacquired it.
 type fairnessCounter struct{ lastHolder, grantCount, reacquireCount atomic.Int64 }
 
-func (t *fairnessCounter) recordGrant(client int) {
-	if t == nil {
+func (c *fairnessCounter) recordGrant(client int) {
+	if c == nil {
 		return
 	}
-	t.grantCount.Add(1)
-	if t.lastHolder.Swap(int64(client)) == int64(client) {
-		t.reacquireCount.Add(1)
+	c.grantCount.Add(1)
+	if c.lastHolder.Swap(int64(client)) == int64(client) {
+		c.reacquireCount.Add(1)
 	}
 }
 

@@ -35,21 +35,21 @@ type options struct {
 // clientCountsFlag holds an ascending list.
 type clientCountsFlag []int
 
-func (n *clientCountsFlag) String() string {
-	return strings.ReplaceAll(strings.Trim(fmt.Sprint(*n), "[]"), " ", ",")
+func (f *clientCountsFlag) String() string {
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint(*f), "[]"), " ", ",")
 }
 
-func (n *clientCountsFlag) Set(text string) error {
-	*n = nil
+func (f *clientCountsFlag) Set(text string) error {
+	*f = nil
 	for field := range strings.SplitSeq(text, ",") {
 		count, err := strconv.Atoi(field)
 		if err != nil || count < 1 {
 			return errors.New("expected comma-separated positive integers")
 		}
-		*n = append(*n, count)
+		*f = append(*f, count)
 	}
-	slices.Sort(*n)
-	*n = slices.Compact(*n)
+	slices.Sort(*f)
+	*f = slices.Compact(*f)
 	return nil
 }
 

@@ -67,14 +67,14 @@ func startRelayedLockstep(s serviceSetup) (service, error) {
 	return c, nil
 }
 
-func (c *relayedLockstep) startNodes(s serviceSetup, plan *localcluster.Topology) error {
-	layout := localcluster.DirLayout{RootDir: c.dataDir}
+func (l *relayedLockstep) startNodes(s serviceSetup, plan *localcluster.Topology) error {
+	layout := localcluster.DirLayout{RootDir: l.dataDir}
 	if err := layout.WriteFiles(plan); err != nil {
 		return err
 	}
 	for _, m := range plan.Members {
-		args := layout.ServeArgs(m.Node, "--listen", c.listenAddresses[m.Address], "--advertise", m.Address)
-		if err := c.start(s.dir, "lockstep-"+m.Node, append([]string{s.lockstepdPath}, args...)...); err != nil {
+		args := layout.ServeArgs(m.Node, "--listen", l.listenAddresses[m.Address], "--advertise", m.Address)
+		if err := l.start(s.dir, "lockstep-"+m.Node, append([]string{s.lockstepdPath}, args...)...); err != nil {
 			return err
 		}
 	}
@@ -82,8 +82,8 @@ func (c *relayedLockstep) startNodes(s serviceSetup, plan *localcluster.Topology
 }
 
 // checkReady also creates the cluster, which `lockstepd serve` leaves to the operator.
-func (c *relayedLockstep) checkReady(ctx context.Context) error {
-	operator, err := c.newClient(ctx)
+func (l *relayedLockstep) checkReady(ctx context.Context) error {
+	operator, err := l.newClient(ctx)
 	if err != nil {
 		return err
 	}
@@ -91,10 +91,10 @@ func (c *relayedLockstep) checkReady(ctx context.Context) error {
 	if err := admin.New(operator).InitCluster(ctx); err != nil && !errors.Is(err, client.ReasonClusterExists) {
 		return err
 	}
-	return c.lockstepCluster.checkReady(ctx)
+	return l.lockstepCluster.checkReady(ctx)
 }
 
-func (c *relayedLockstep) stop() {
-	c.kill()
-	c.relay.Close()
+func (l *relayedLockstep) stop() {
+	l.kill()
+	l.relay.Close()
 }

@@ -56,12 +56,12 @@ type runResult struct {
 // runResults holds the measurements in chronological order.
 type runResults []runResult
 
-func (all runResults) hasExperiment(row string) bool {
-	return slices.ContainsFunc(all, func(r runResult) bool { return r.Scenario == row })
+func (rr runResults) hasExperiment(row string) bool {
+	return slices.ContainsFunc(rr, func(r runResult) bool { return r.Scenario == row })
 }
 
-func (all runResults) seriesFor(c benchCase, q metric) (s metricSeries) {
-	for _, r := range all {
+func (rr runResults) seriesFor(c benchCase, q metric) (s metricSeries) {
+	for _, r := range rr {
 		if r.benchCase == c {
 			s = append(s, r.Sample[q])
 		}
@@ -70,8 +70,8 @@ func (all runResults) seriesFor(c benchCase, q metric) (s metricSeries) {
 }
 
 // sumForService adds up a quantity over all measurements of a service.
-func (all runResults) sumForService(service string, q metric) (sum float64) {
-	for _, r := range all {
+func (rr runResults) sumForService(service string, q metric) (sum float64) {
+	for _, r := range rr {
 		if r.Service == service {
 			sum += r.Sample[q]
 		}
@@ -79,8 +79,8 @@ func (all runResults) sumForService(service string, q metric) (sum float64) {
 	return sum
 }
 
-func (all runResults) writeJSON(file string) error {
-	data, err := json.MarshalIndent(all, "", "  ")
+func (rr runResults) writeJSON(file string) error {
+	data, err := json.MarshalIndent(rr, "", "  ")
 	if err != nil {
 		return err
 	}

@@ -55,12 +55,12 @@ type lockToggler struct {
 	isHolding bool
 }
 
-func (w *lockToggler) write(ctx context.Context) error {
-	w.isHolding = !w.isHolding
-	if w.isHolding {
-		return w.acquire(ctx)
+func (t *lockToggler) write(ctx context.Context) error {
+	t.isHolding = !t.isHolding
+	if t.isHolding {
+		return t.acquire(ctx)
 	}
-	return w.release(ctx)
+	return t.release(ctx)
 }
 
 // randomArrivals returns the ascending arrival times of a Poisson process with a fixed total count.

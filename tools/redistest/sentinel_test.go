@@ -75,28 +75,28 @@ func startLockstepAsSentinels(t *testing.T) (*serviceCluster, sentinelConnConfig
 	return wrapLockstepCluster(t, nodes), access
 }
 
-func (a sentinelConnConfig) libraries() []lockLibrary {
-	args := append([]string{a.caFile, a.password}, a.addresses...)
+func (s sentinelConnConfig) libraries() []lockLibrary {
+	args := append([]string{s.caFile, s.password}, s.addresses...)
 	return []lockLibrary{
 		{"redis-py", subprocessLibrary("/usr/bin/python3", append([]string{"locks.py"}, args...)...)},
 		{"ioredis", subprocessLibrary("node", append([]string{"sentinel.mjs", "ioredis"}, args...)...)},
 		{"node-redis", subprocessLibrary("node", append([]string{"sentinel.mjs", "node-redis"}, args...)...)},
 		{"go-redis", func(t *testing.T) lockFactory {
-			return startRedislock(t, func() *redis.Client { return a.newGoRedisClient(t) })
+			return startRedislock(t, func() *redis.Client { return s.newGoRedisClient(t) })
 		}},
 	}
 }
 
-func (a sentinelConnConfig) newGoRedisClient(t *testing.T) *redis.Client {
-	ca, err := os.ReadFile(a.caFile)
+func (s sentinelConnConfig) newGoRedisClient(t *testing.T) *redis.Client {
+	ca, err := os.ReadFile(s.caFile)
 	require.NoError(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)
 	// go-redis drops an unresponsive Sentinel only if all connection attempts fail within one DialTimeout.
 	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: 2 * time.Second}, Config: &tls.Config{RootCAs: roots}}
 	c := redis.NewFailoverClient(&redis.FailoverOptions{
-		MasterName: "mymaster", SentinelAddrs: slices.Clone(a.addresses),
-		Password: a.password, SentinelPassword: a.password,
+		MasterName: "mymaster", SentinelAddrs: slices.Clone(s.addresses),
+		Password: s.password, SentinelPassword: s.password,
 		Dialer: dialer.DialContext, DialerRetries: 1, DialTimeout: 30 * time.Second, ReadTimeout: 3 * time.Second,
 	})
 	t.Cleanup(func() { c.Close() })

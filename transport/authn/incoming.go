@@ -75,13 +75,13 @@ func (auth *Authenticator) Overloaded() bool {
 
 // AwaitAdmission blocks until the handshake may continue, or returns an error if it is rejected. It waits for
 // up to about three seconds, or until cancelCh is closed.
-func (a *Handshake) AwaitAdmission(cancelCh <-chan struct{}) error {
-	if err := a.awaitCapacity(cancelCh); err != nil {
+func (ha *Handshake) AwaitAdmission(cancelCh <-chan struct{}) error {
+	if err := ha.awaitCapacity(cancelCh); err != nil {
 		return err
 	}
-	wait, err := a.applyRateLimit()
+	wait, err := ha.applyRateLimit()
 	if wait > 0 {
-		timer := a.limiter.clock.NewTimer(wait)
+		timer := ha.limiter.clock.NewTimer(wait)
 		defer timer.Stop()
 		select {
 		case <-timer.Chan():
@@ -91,21 +91,21 @@ func (a *Handshake) AwaitAdmission(cancelCh <-chan struct{}) error {
 	if err != nil {
 		return err
 	}
-	return a.awaitCPU(cancelCh)
+	return ha.awaitCPU(cancelCh)
 }
 
 // awaitCPU gives new handshakes a lower priority than work in progress. Otherwise, a burst of handshakes would
 // share the CPU evenly and all time out, and connected clients would consider the node unresponsive and
 // reconnect as well. No slot is held during I/O, so a slow peer cannot delay others.
-func (a *Handshake) awaitCPU(cancelCh <-chan struct{}) error {
-	h := a.limiter
+func (ha *Handshake) awaitCPU(cancelCh <-chan struct{}) error {
+	h := ha.limiter
 	if !h.acquireRunQueueSlot(cancelCh) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if h.isNodeHost(a.host) && h.ByKey[a.host] <= reservedHandshakesPerHost {
+		if h.isNodeHost(ha.host) && h.ByKey[ha.host] <= reservedHandshakesPerHost {
 			return nil // the cluster may need this connection for its quorum
 		}
-		a.withdrawn = true // don't record a failure for the host
+		ha.withdrawn = true // don't record a failure for the host
 		return errTooManyHandshakes
 	}
 	runtime.Gosched()
@@ -134,46 +134,46 @@ func (h *handshakeLimiter) acquireRunQueueSlot(cancelCh <-chan struct{}) bool {
 
 // applyRateLimit applies newHostRateLimit and returns how long the handshake must wait. If it also returns
 // an error, the handshake is rejected after the wait.
-func (a *Handshake) applyRateLimit() (time.Duration, error) {
-	h := a.limiter
+func (ha *Handshake) applyRateLimit() (time.Duration, error) {
+	h := ha.limiter
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.isKnownHost(a.host) {
+	if h.isKnownHost(ha.host) {
 		return 0, nil
 	}
 	now, bucket := h.clock.Now(), &h.newHostBucket
-	if h.isSuspectHost(a.host) {
+	if h.isSuspectHost(ha.host) {
 		bucket = &h.suspectHostBucket
 	}
 	if newHostRateLimit().RefillTime(1-bucket.Tokens(newHostRateLimit(), now)) > minQueueTimeout {
-		a.withdrawn = true // don't record a failure for the host
+		ha.withdrawn = true // don't record a failure for the host
 		return minQueueTimeout, errTooManyHandshakes
 	}
-	a.chargedBucket = bucket
+	ha.chargedBucket = bucket
 	return bucket.Take(newHostRateLimit(), 1, now), nil
 }
 
 // awaitCapacity waits until the host is below its handshake limit.
-func (a *Handshake) awaitCapacity(cancelCh <-chan struct{}) error {
-	if a.dequeuedCh == nil {
+func (ha *Handshake) awaitCapacity(cancelCh <-chan struct{}) error {
+	if ha.dequeuedCh == nil {
 		return nil
 	}
-	h := a.limiter
+	h := ha.limiter
 	timer := h.clock.NewTimer(minQueueTimeout + rand.N(minQueueTimeout))
 	defer timer.Stop()
 	h.mu.Lock()
 	h.scheduleQueueCheck()
 	h.mu.Unlock()
 	select {
-	case <-a.dequeuedCh:
+	case <-ha.dequeuedCh:
 	case <-timer.Chan():
 	case <-cancelCh:
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.startQueued(a.host)
-	a.leaveQueue()
-	if a.record == nil {
+	h.startQueued(ha.host)
+	ha.leaveQueue()
+	if ha.record == nil {
 		return errTooManyHandshakes
 	}
 	return nil
@@ -181,30 +181,30 @@ func (a *Handshake) awaitCapacity(cancelCh <-chan struct{}) error {
 
 // Withdraw stops counting the handshake toward the limits. Call it if the peer disconnects before any
 // work was done, as a client does when another node responds first.
-func (a *Handshake) Withdraw() {
-	a.limiter.mu.Lock()
-	defer a.limiter.mu.Unlock()
-	a.withdrawn = true
-	if a.record != nil {
-		a.limiter.uncountHandshake(a.record)
-		a.limiter.startQueued(a.host)
+func (ha *Handshake) Withdraw() {
+	ha.limiter.mu.Lock()
+	defer ha.limiter.mu.Unlock()
+	ha.withdrawn = true
+	if ha.record != nil {
+		ha.limiter.uncountHandshake(ha.record)
+		ha.limiter.startQueued(ha.host)
 	}
 }
 
 // markSucceeded marks the handshake as successful and passes its slot to the host's oldest queued handshake.
-func (a *Handshake) markSucceeded() {
-	h := a.limiter
+func (ha *Handshake) markSucceeded() {
+	h := ha.limiter
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if a.ctx.Err() != nil {
+	if ha.ctx.Err() != nil {
 		return // the connection has closed, so End may already have run
 	}
-	a.succeeded = true
-	if a.chargedBucket != nil {
-		a.chargedBucket.Take(newHostRateLimit(), -1, h.clock.Now())
+	ha.succeeded = true
+	if ha.chargedBucket != nil {
+		ha.chargedBucket.Take(newHostRateLimit(), -1, h.clock.Now())
 	}
-	h.recordSuccess(a.record)
-	h.startQueued(a.host)
+	h.recordSuccess(ha.record)
+	h.startQueued(ha.host)
 }
 
 // startQueued starts as many of a host's queued handshakes as its limit allows, oldest first.
@@ -237,31 +237,31 @@ func (h *handshakeLimiter) scheduleQueueCheck() {
 }
 
 // End releases the connection. Call it once on close if the context passed to BeginHandshake is never canceled.
-func (a *Handshake) End() {
-	h := a.limiter
+func (ha *Handshake) End() {
+	h := ha.limiter
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
-	case a.record == nil:
-		a.leaveQueue()
-	case a.succeeded:
-		h.recordClose(a.record)
-	case a.isAddressVerified && !a.withdrawn: // an unverified address could be spoofed
-		h.failedHosts.add(a.host, h.clock.Now())
+	case ha.record == nil:
+		ha.leaveQueue()
+	case ha.succeeded:
+		h.recordClose(ha.record)
+	case ha.isAddressVerified && !ha.withdrawn: // an unverified address could be spoofed
+		h.failedHosts.add(ha.host, h.clock.Now())
 	}
 }
 
 // leaveQueue removes the handshake from its queue, if any. The caller must hold limiter.mu.
-func (a *Handshake) leaveQueue() {
-	h := a.limiter
-	i := slices.Index(h.queuesByHost[a.host], a)
+func (ha *Handshake) leaveQueue() {
+	h := ha.limiter
+	i := slices.Index(h.queuesByHost[ha.host], ha)
 	if i < 0 {
 		return
 	}
-	h.queuesByHost[a.host] = slices.Delete(h.queuesByHost[a.host], i, i+1)
-	if len(h.queuesByHost[a.host]) == 0 {
-		delete(h.queuesByHost, a.host)
+	h.queuesByHost[ha.host] = slices.Delete(h.queuesByHost[ha.host], i, i+1)
+	if len(h.queuesByHost[ha.host]) == 0 {
+		delete(h.queuesByHost, ha.host)
 	}
-	h.queuedWeight.Add(a.host, -int64(a.weight))
-	close(a.dequeuedCh)
+	h.queuedWeight.Add(ha.host, -int64(ha.weight))
+	close(ha.dequeuedCh)
 }

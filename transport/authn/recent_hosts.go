@@ -20,21 +20,21 @@ type recentHosts struct {
 	rotatedAt                   time.Time
 }
 
-func (s *recentHosts) add(host netip.Prefix, now time.Time) {
-	if age := now.Sub(s.rotatedAt); s.currentHosts == nil || age >= recentHostTTL || len(s.currentHosts) >= maxRecentHosts {
-		s.previousHosts = s.currentHosts
+func (h *recentHosts) add(host netip.Prefix, now time.Time) {
+	if age := now.Sub(h.rotatedAt); h.currentHosts == nil || age >= recentHostTTL || len(h.currentHosts) >= maxRecentHosts {
+		h.previousHosts = h.currentHosts
 		if age >= 2*recentHostTTL {
-			s.previousHosts = nil
+			h.previousHosts = nil
 		}
-		s.currentHosts, s.rotatedAt = map[netip.Prefix]struct{}{}, now
+		h.currentHosts, h.rotatedAt = map[netip.Prefix]struct{}{}, now
 	}
-	s.currentHosts[host] = struct{}{}
+	h.currentHosts[host] = struct{}{}
 }
 
 // contains reports whether host was added recently.
-func (s *recentHosts) contains(host netip.Prefix, now time.Time) bool {
-	_, inCurrent := s.currentHosts[host]
-	_, inPrevious := s.previousHosts[host]
-	age := now.Sub(s.rotatedAt)
+func (h *recentHosts) contains(host netip.Prefix, now time.Time) bool {
+	_, inCurrent := h.currentHosts[host]
+	_, inPrevious := h.previousHosts[host]
+	age := now.Sub(h.rotatedAt)
 	return inCurrent && age < 2*recentHostTTL || inPrevious && age < recentHostTTL
 }

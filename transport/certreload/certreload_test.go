@@ -71,87 +71,87 @@ func newFakeProcess(t *testing.T) *fakeProcess {
 	return m
 }
 
-func (m *fakeProcess) OutdatedConns() []transport.Conn {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return slices.Clone(m.outdatedConns)
+func (p *fakeProcess) OutdatedConns() []transport.Conn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.outdatedConns)
 }
 
-func (m *fakeProcess) Dial(context.Context, string) (transport.Conn, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return fakeConn{closeReasonCh: make(chan string, 1)}, m.dialErr
+func (p *fakeProcess) Dial(context.Context, string) (transport.Conn, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return fakeConn{closeReasonCh: make(chan string, 1)}, p.dialErr
 }
 
-func (m *fakeProcess) issueKeyPair(valid time.Duration) (cert, key []byte) {
-	m.t.Helper()
-	pair, err := m.issuer.IssueNode("n1", nil, certs.Validity{IssuedAt: m.clock.Now(), Lifetime: valid})
-	require.NoError(m.t, err)
+func (p *fakeProcess) issueKeyPair(valid time.Duration) (cert, key []byte) {
+	p.t.Helper()
+	pair, err := p.issuer.IssueNode("n1", nil, certs.Validity{IssuedAt: p.clock.Now(), Lifetime: valid})
+	require.NoError(p.t, err)
 	return pair.Cert, pair.Key
 }
 
 // Write captures log output.
-func (m *fakeProcess) Write(line []byte) (int, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.log.Write(line)
+func (p *fakeProcess) Write(line []byte) (int, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.log.Write(line)
 }
 
-func (m *fakeProcess) withLock(f func()) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (p *fakeProcess) withLock(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	f()
 }
 
 // takeLog returns and clears the captured log.
-func (m *fakeProcess) takeLog() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	defer m.log.Reset()
-	return m.log.String()
+func (p *fakeProcess) takeLog() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	defer p.log.Reset()
+	return p.log.String()
 }
 
-func (m *fakeProcess) DistrustedConns() []transport.Conn {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.distrustedCallCount++
-	return slices.Clone(m.distrustedConns)
+func (p *fakeProcess) DistrustedConns() []transport.Conn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.distrustedCallCount++
+	return slices.Clone(p.distrustedConns)
 }
 
 // startWatch starts Watch and waits until it is idle.
-func (m *fakeProcess) startWatch() {
+func (p *fakeProcess) startWatch() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
-		m.reloader.Watch(ctx, pollInterval, m)
+		p.reloader.Watch(ctx, pollInterval, p)
 		close(done)
 	}()
-	m.t.Cleanup(func() {
+	p.t.Cleanup(func() {
 		cancel()
 		<-done
 	})
-	require.NoError(m.t, m.clock.BlockUntilContext(m.t.Context(), 1))
+	require.NoError(p.t, p.clock.BlockUntilContext(p.t.Context(), 1))
 }
 
 // pollOnce triggers one poll and waits for it to finish.
-func (m *fakeProcess) pollOnce(t *testing.T) {
+func (p *fakeProcess) pollOnce(t *testing.T) {
 	t.Helper()
 	reads := func() int {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		return m.readCount
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return p.readCount
 	}
 	before := reads()
-	m.clock.Advance(pollInterval)
+	p.clock.Advance(pollInterval)
 	require.Eventually(t, func() bool { return reads() > before }, 10*time.Second, time.Millisecond)
 }
 
 // awaitLog waits for a log line with the given level and text.
-func (m *fakeProcess) awaitLog(t *testing.T, level, text string) {
+func (p *fakeProcess) awaitLog(t *testing.T, level, text string) {
 	t.Helper()
 	seen := ""
 	require.Eventually(t, func() bool {
-		seen += m.takeLog()
+		seen += p.takeLog()
 		return strings.Contains(seen, "level="+level) && strings.Contains(seen, text)
 	}, 10*time.Second, time.Millisecond)
 }

@@ -94,13 +94,13 @@ func LoadCA(pair KeyPair) (*CA, error) {
 }
 
 // Certificate returns the CA's certificate.
-func (a *CA) Certificate() *x509.Certificate { return a.cert }
+func (c *CA) Certificate() *x509.Certificate { return c.cert }
 
 // Bundle returns the certificates of all CAs that the cluster trusts. Every process needs them.
-func (a *CA) Bundle() []*x509.Certificate { return a.bundle }
+func (c *CA) Bundle() []*x509.Certificate { return c.bundle }
 
 // ClusterName returns the name of the cluster that the CA was created for.
-func (a *CA) ClusterName() (string, error) { return ClusterName(a.cert) }
+func (c *CA) ClusterName() (string, error) { return ClusterName(c.cert) }
 
 // ClusterName returns the cluster name in a CA certificate.
 func ClusterName(ca *x509.Certificate) (string, error) {
@@ -111,11 +111,11 @@ func ClusterName(ca *x509.Certificate) (string, error) {
 }
 
 // KeyPair returns the CA's certificate and key in PEM form. The key is only needed to issue certificates.
-func (a *CA) KeyPair() (KeyPair, error) { return encodeKeyPair(a.cert.Raw, a.key) }
+func (c *CA) KeyPair() (KeyPair, error) { return encodeKeyPair(c.cert.Raw, c.key) }
 
 // IssueNode issues a node certificate. hosts lists optional DNS names and IP addresses to add as
 // subject alternative names.
-func (a *CA) IssueNode(id string, hosts []string, validity Validity) (KeyPair, error) {
+func (c *CA) IssueNode(id string, hosts []string, validity Validity) (KeyPair, error) {
 	if err := checkName("node id", id); err != nil {
 		return KeyPair{}, err
 	}
@@ -133,11 +133,11 @@ func (a *CA) IssueNode(id string, hosts []string, validity Validity) (KeyPair, e
 			template.IPAddresses = append(template.IPAddresses, ip)
 		}
 	}
-	return a.issue(template)
+	return c.issue(template)
 }
 
 // IssueClient issues a client certificate for principal.
-func (a *CA) IssueClient(principal string, validity Validity) (KeyPair, error) {
+func (c *CA) IssueClient(principal string, validity Validity) (KeyPair, error) {
 	if err := CheckPrincipal(principal); err != nil {
 		return KeyPair{}, err
 	}
@@ -146,20 +146,20 @@ func (a *CA) IssueClient(principal string, validity Validity) (KeyPair, error) {
 		return KeyPair{}, err
 	}
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
-	return a.issue(template)
+	return c.issue(template)
 }
 
-func (a *CA) issue(template *x509.Certificate) (KeyPair, error) {
-	template.Subject.Organization = a.cert.Subject.Organization
+func (c *CA) issue(template *x509.Certificate) (KeyPair, error) {
+	template.Subject.Organization = c.cert.Subject.Organization
 	template.KeyUsage = x509.KeyUsageDigitalSignature
-	if template.NotAfter.After(a.cert.NotAfter) {
-		template.NotAfter = a.cert.NotAfter
+	if template.NotAfter.After(c.cert.NotAfter) {
+		template.NotAfter = c.cert.NotAfter
 	}
 	key, err := newKey()
 	if err != nil {
 		return KeyPair{}, err
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, key.Public(), a.key)
+	der, err := x509.CreateCertificate(rand.Reader, template, c.cert, key.Public(), c.key)
 	if err != nil {
 		return KeyPair{}, fmt.Errorf("certs: failed to issue certificate for %q: %w", template.Subject.CommonName, err)
 	}

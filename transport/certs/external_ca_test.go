@@ -56,7 +56,7 @@ func expiringIn(d time.Duration) certOption {
 
 // issue returns a certificate for both server and client authentication. names is a space-separated
 // list in NamePattern syntax.
-func (h testCert) issue(t *testing.T, names string, changes ...certOption) testCert {
+func (c testCert) issue(t *testing.T, names string, changes ...certOption) testCert {
 	t.Helper()
 	template := &x509.Certificate{
 		NotBefore: testNow.Add(-time.Minute), NotAfter: testNow.Add(24 * time.Hour),
@@ -80,10 +80,10 @@ func (h testCert) issue(t *testing.T, names string, changes ...certOption) testC
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
-	if h.key == nil {
+	if c.key == nil {
 		return testCert{key, []*x509.Certificate{signCert(t, template, template, key, key)}}
 	}
-	return testCert{key, append([]*x509.Certificate{signCert(t, template, h.chain[0], key, h.key)}, h.chain...)}
+	return testCert{key, append([]*x509.Certificate{signCert(t, template, c.chain[0], key, c.key)}, c.chain...)}
 }
 
 func signCert(t *testing.T, template, issuer *x509.Certificate, key, issuerKey *ecdsa.PrivateKey) *x509.Certificate {
@@ -96,24 +96,24 @@ func signCert(t *testing.T, template, issuer *x509.Certificate, key, issuerKey *
 }
 
 // withNodeClaim appends a node claim, which anyone with the key can create.
-func (h testCert) withNodeClaim(t *testing.T, node string) testCert {
+func (c testCert) withNodeClaim(t *testing.T, node string) testCert {
 	t.Helper()
 	claim := &x509.Certificate{Subject: pkix.Name{CommonName: "node/" + node}}
-	return testCert{h.key, append(slices.Clone(h.chain), signCert(t, claim, claim, h.key, h.key))}
+	return testCert{c.key, append(slices.Clone(c.chain), signCert(t, claim, claim, c.key, c.key))}
 }
 
-func (h testCert) bundle() []byte { return certs.EncodeBundle(h.chain[:1]) }
+func (c testCert) bundle() []byte { return certs.EncodeBundle(c.chain[:1]) }
 
-func (h testCert) keyPair(t *testing.T) certs.KeyPair {
+func (c testCert) keyPair(t *testing.T) certs.KeyPair {
 	t.Helper()
-	der, err := x509.MarshalECPrivateKey(h.key)
+	der, err := x509.MarshalECPrivateKey(c.key)
 	require.NoError(t, err)
-	return certs.KeyPair{Cert: certs.EncodeBundle(h.chain), Key: pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der})}
+	return certs.KeyPair{Cert: certs.EncodeBundle(c.chain), Key: pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der})}
 }
 
-func (h testCert) loadAsNode(t *testing.T, trusted testCert, node string) *certs.Credentials {
+func (c testCert) loadAsNode(t *testing.T, trusted testCert, node string) *certs.Credentials {
 	t.Helper()
-	own, err := certs.LoadNode(trusted.bundle(), h.keyPair(t), testWallClock, testNamingRules, node)
+	own, err := certs.LoadNode(trusted.bundle(), c.keyPair(t), testWallClock, testNamingRules, node)
 	require.NoError(t, err)
 	require.NoError(t, own.Validate())
 	return own
@@ -121,9 +121,9 @@ func (h testCert) loadAsNode(t *testing.T, trusted testCert, node string) *certs
 
 // insecureTLSConfig returns a client or server configuration that presents the chain without validating
 // it.
-func (h testCert) insecureTLSConfig() *tls.Config {
-	own := tls.Certificate{PrivateKey: h.key}
-	for _, cert := range h.chain {
+func (c testCert) insecureTLSConfig() *tls.Config {
+	own := tls.Certificate{PrivateKey: c.key}
+	for _, cert := range c.chain {
 		own.Certificate = append(own.Certificate, cert.Raw)
 	}
 	return &tls.Config{Certificates: []tls.Certificate{own}, InsecureSkipVerify: true, NextProtos: []string{lockstepProtocol}}

@@ -47,52 +47,52 @@ func NewDNSCache(resolver Resolver, clock clockwork.Clock) *DNSCache {
 }
 
 // Close cancels all background lookups.
-func (c *DNSCache) Close() { c.cancel() }
+func (d *DNSCache) Close() { d.cancel() }
 
 // LookupNetIP implements Resolver. It always queries the underlying resolver. A late response is
 // cached for the next call.
-func (c *DNSCache) LookupNetIP(ctx context.Context, family, host string) ([]netip.Addr, error) {
+func (d *DNSCache) LookupNetIP(ctx context.Context, family, host string) ([]netip.Addr, error) {
 	q := dnsQuery{family, host}
-	if len(c.cachedAddrs(q)) == 0 {
-		return c.resolveAndCache(ctx, q)
+	if len(d.cachedAddrs(q)) == 0 {
+		return d.resolveAndCache(ctx, q)
 	}
 	select {
-	case <-c.startRefresh(q):
-	case <-c.clock.After(staleFallbackDelay):
+	case <-d.startRefresh(q):
+	case <-d.clock.After(staleFallbackDelay):
 	case <-ctx.Done():
 	}
-	return c.cachedAddrs(q), nil
+	return d.cachedAddrs(q), nil
 }
 
-func (c *DNSCache) cachedAddrs(q dnsQuery) []netip.Addr {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Clone(c.addrsByQuery[q])
+func (d *DNSCache) cachedAddrs(q dnsQuery) []netip.Addr {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Clone(d.addrsByQuery[q])
 }
 
-func (c *DNSCache) resolveAndCache(ctx context.Context, q dnsQuery) ([]netip.Addr, error) {
-	ips, err := c.resolver.LookupNetIP(ctx, q.family, q.host)
+func (d *DNSCache) resolveAndCache(ctx context.Context, q dnsQuery) ([]netip.Addr, error) {
+	ips, err := d.resolver.LookupNetIP(ctx, q.family, q.host)
 	if err == nil && len(ips) > 0 {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.addrsByQuery[q] = slices.Clone(ips)
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.addrsByQuery[q] = slices.Clone(ips)
 	}
 	return ips, err
 }
 
 // startRefresh starts a background lookup and returns a channel that is closed when it completes.
-func (c *DNSCache) startRefresh(q dnsQuery) <-chan struct{} {
+func (d *DNSCache) startRefresh(q dnsQuery) <-chan struct{} {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = c.resolveAndCache(c.ctx, q)
+		_, _ = d.resolveAndCache(d.ctx, q)
 	}()
 	return done
 }
 
 // Prefetch resolves the host names in addresses in the background, now and every 30 seconds. Each call
 // replaces the previous set.
-func (c *DNSCache) Prefetch(addresses []string) {
+func (d *DNSCache) Prefetch(addresses []string) {
 	var names []string
 	for _, address := range addresses {
 		host, _, _ := ParseHostPort(address) // Dial reports a malformed address
@@ -101,26 +101,26 @@ func (c *DNSCache) Prefetch(addresses []string) {
 		}
 	}
 	slices.Sort(names)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if slices.Equal(names, c.prefetchedNames) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if slices.Equal(names, d.prefetchedNames) {
 		return
 	}
-	c.stopPrefetch()
-	ctx, stop := context.WithCancel(c.ctx)
-	c.prefetchedNames, c.stopPrefetch = names, stop
-	go c.prefetchLoop(ctx, names)
+	d.stopPrefetch()
+	ctx, stop := context.WithCancel(d.ctx)
+	d.prefetchedNames, d.stopPrefetch = names, stop
+	go d.prefetchLoop(ctx, names)
 }
 
-func (c *DNSCache) prefetchLoop(ctx context.Context, names []string) {
+func (d *DNSCache) prefetchLoop(ctx context.Context, names []string) {
 	for ctx.Err() == nil {
 		for _, name := range names {
 			for _, family := range addressFamilies {
-				c.startRefresh(dnsQuery{family, name})
+				d.startRefresh(dnsQuery{family, name})
 			}
 		}
 		select {
-		case <-c.clock.After(refreshInterval):
+		case <-d.clock.After(refreshInterval):
 		case <-ctx.Done():
 		}
 	}

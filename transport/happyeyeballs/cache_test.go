@@ -21,8 +21,8 @@ type dnsResponse struct {
 
 type fakeResolver struct{ atomic.Pointer[dnsResponse] }
 
-func (d *fakeResolver) LookupNetIP(ctx context.Context, _, _ string) ([]netip.Addr, error) {
-	a := d.Load()
+func (r *fakeResolver) LookupNetIP(ctx context.Context, _, _ string) ([]netip.Addr, error) {
+	a := r.Load()
 	select {
 	case <-clockwork.NewRealClock().After(a.delay):
 	case <-ctx.Done():

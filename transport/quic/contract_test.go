@@ -68,25 +68,25 @@ type faultySocket struct {
 	pauseMu sync.RWMutex
 }
 
-func (l *faultySocket) listen(address string) (net.PacketConn, error) {
+func (s *faultySocket) listen(address string) (net.PacketConn, error) {
 	var err error
-	l.PacketConn, err = quic.ListenUDP(address)
-	return l, err
+	s.PacketConn, err = quic.ListenUDP(address)
+	return s, err
 }
 
-func (l *faultySocket) WriteTo(p []byte, to net.Addr) (int, error) {
-	l.pauseMu.RLock()
-	defer l.pauseMu.RUnlock()
-	if l.dropWrites.Load() {
+func (s *faultySocket) WriteTo(p []byte, to net.Addr) (int, error) {
+	s.pauseMu.RLock()
+	defer s.pauseMu.RUnlock()
+	if s.dropWrites.Load() {
 		return len(p), nil
 	}
-	return l.PacketConn.WriteTo(p, to)
+	return s.PacketConn.WriteTo(p, to)
 }
 
-func (l *faultySocket) ReadFrom(p []byte) (int, net.Addr, error) {
-	n, from, err := l.PacketConn.ReadFrom(p)
-	l.pauseMu.RLock()
-	defer l.pauseMu.RUnlock()
+func (s *faultySocket) ReadFrom(p []byte) (int, net.Addr, error) {
+	n, from, err := s.PacketConn.ReadFrom(p)
+	s.pauseMu.RLock()
+	defer s.pauseMu.RUnlock()
 	return n, from, err
 }
 

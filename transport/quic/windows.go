@@ -43,54 +43,54 @@ type connWindow struct {
 type windowContextKey struct{}
 
 // initialWindow returns the initial window for the next connection, up to limit.
-func (s *windowLimiter) initialWindow(limit int) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return max(minInitialWindow, min(limit, initialWindowBudget/(s.openConnCount+1)))
+func (l *windowLimiter) initialWindow(limit int) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return max(minInitialWindow, min(limit, initialWindowBudget/(l.openConnCount+1)))
 }
 
 // registerConn attaches a window to a new connection's context. It cannot grow until markAuthenticated.
-func (s *windowLimiter) registerConn(ctx context.Context) context.Context {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.openConnCount++
+func (l *windowLimiter) registerConn(ctx context.Context) context.Context {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.openConnCount++
 	w := &connWindow{}
-	context.AfterFunc(ctx, func() { s.releaseWindow(w) })
+	context.AfterFunc(ctx, func() { l.releaseWindow(w) })
 	return context.WithValue(ctx, windowContextKey{}, w)
 }
 
 // markAuthenticated allows an authenticated connection's window to grow.
-func (s *windowLimiter) markAuthenticated(ctx context.Context, peer transport.Peer) {
+func (l *windowLimiter) markAuthenticated(ctx context.Context, peer transport.Peer) {
 	if w, ok := ctx.Value(windowContextKey{}).(*connWindow); ok {
-		s.mu.Lock()
-		defer s.mu.Unlock()
+		l.mu.Lock()
+		defer l.mu.Unlock()
 		w.principal, w.isNode = peer.Principal, peer.Node != ""
 	}
 }
 
 // tryGrow reports whether a connection's receive window may grow by the given number of bytes. If so, it
 // charges a client's increase to its principal.
-func (s *windowLimiter) tryGrow(ctx context.Context, change int64) bool {
+func (l *windowLimiter) tryGrow(ctx context.Context, change int64) bool {
 	w, ok := ctx.Value(windowContextKey{}).(*connWindow)
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	switch {
 	case !ok || w.principal == "" || w.closed:
 		return false
 	case w.isNode:
 		return true
-	case !s.HasCapacityFor(w.principal, change, maxWindowGrowth):
+	case !l.HasCapacityFor(w.principal, change, maxWindowGrowth):
 		return false
 	}
 	w.grownBytes += change
-	s.Add(w.principal, change)
+	l.Add(w.principal, change)
 	return true
 }
 
-func (s *windowLimiter) releaseWindow(w *connWindow) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.openConnCount--
+func (l *windowLimiter) releaseWindow(w *connWindow) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.openConnCount--
 	w.closed = true
-	s.Add(w.principal, -w.grownBytes)
+	l.Add(w.principal, -w.grownBytes)
 }

@@ -133,9 +133,9 @@ type dialResult struct {
 }
 
 // isConclusive reports whether there is no need to try the other transport.
-func (a dialResult) isConclusive() bool {
-	return a.err == nil || errors.Is(a.err, authn.ErrRejectedByNode) || errors.Is(a.err, transport.ErrInvalidAddress) ||
-		errors.Is(a.err, transport.ErrClosed) || errors.Is(a.err, transport.ErrBusy)
+func (r dialResult) isConclusive() bool {
+	return r.err == nil || errors.Is(r.err, authn.ErrRejectedByNode) || errors.Is(r.err, transport.ErrInvalidAddress) ||
+		errors.Is(r.err, transport.ErrClosed) || errors.Is(r.err, transport.ErrBusy)
 }
 
 // raceTransports dials with the first transport, and also with the second if the first fails or is slow. It
@@ -211,8 +211,8 @@ type tcpConnectedKey struct{}
 
 type notifyingSocketProvider struct{ tcp.SocketProvider }
 
-func (t notifyingSocketProvider) Dial(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := t.SocketProvider.Dial(ctx, address)
+func (p notifyingSocketProvider) Dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := p.SocketProvider.Dial(ctx, address)
 	if connected, racing := ctx.Value(tcpConnectedKey{}).(*atomic.Bool); racing && err == nil {
 		connected.Store(true)
 	}

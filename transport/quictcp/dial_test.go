@@ -39,12 +39,12 @@ func newBlockedNetwork() *fakeNetwork {
 	return &fakeNetwork{dialDelay: dialTimeout, dialErr: authn.ErrNoResponse}
 }
 
-func (l *fakeNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	takes, err := l.dialDelay, l.dialErr
-	if l.dialCount.Add(1) <= l.droppedDials {
+func (n *fakeNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
+	takes, err := n.dialDelay, n.dialErr
+	if n.dialCount.Add(1) <= n.droppedDials {
 		takes, err = dialTimeout, authn.ErrNoResponse
 	}
-	if connected, racing := ctx.Value(tcpConnectedKey{}).(*atomic.Bool); racing && l.socketConnects {
+	if connected, racing := ctx.Value(tcpConnectedKey{}).(*atomic.Bool); racing && n.socketConnects {
 		connected.Store(true)
 	}
 	select {
@@ -55,8 +55,8 @@ func (l *fakeNetwork) Dial(ctx context.Context, address string) (transport.Conn,
 	if err != nil {
 		return nil, authn.WrapDialError(address, err)
 	}
-	l.openConnCount.Add(1)
-	return fakeConn{network: l}, nil
+	n.openConnCount.Add(1)
+	return fakeConn{network: n}, nil
 }
 
 type fakeConn struct {

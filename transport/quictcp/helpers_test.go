@@ -75,7 +75,7 @@ type frozenClock struct {
 	now time.Time
 }
 
-func (s frozenClock) Now() time.Time { return s.now }
+func (c frozenClock) Now() time.Time { return c.now }
 
 // exhaustHandshakeLimit returns the number of slots that it used on the local host.
 func (p *testPeer) exhaustHandshakeLimit(t *testing.T) (n int) {

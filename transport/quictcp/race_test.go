@@ -34,7 +34,7 @@ func newFakeResolver(ips ...string) *fakeResolver {
 	return n
 }
 
-func (n *fakeResolver) setAddrs(ips ...string) {
+func (r *fakeResolver) setAddrs(ips ...string) {
 	var families [2][]string
 	for _, ip := range ips {
 		i := 0
@@ -43,19 +43,19 @@ func (n *fakeResolver) setAddrs(ips ...string) {
 		}
 		families[i] = append(families[i], ip)
 	}
-	n.ip4.Store(&families[0])
-	n.ip6.Store(&families[1])
+	r.ip4.Store(&families[0])
+	r.ip6.Store(&families[1])
 }
 
-func (n *fakeResolver) LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error) {
-	if n.unresponsiveFamily == network || n.unresponsiveFamily == "all" {
-		if n.droppedQueryCh != nil {
-			n.droppedQueryCh <- struct{}{}
+func (r *fakeResolver) LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error) {
+	if r.unresponsiveFamily == network || r.unresponsiveFamily == "all" {
+		if r.droppedQueryCh != nil {
+			r.droppedQueryCh <- struct{}{}
 		}
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	found := *map[string]*atomic.Pointer[[]string]{"ip4": &n.ip4, "ip6": &n.ip6}[network].Load()
+	found := *map[string]*atomic.Pointer[[]string]{"ip4": &r.ip4, "ip6": &r.ip6}[network].Load()
 	if len(found) == 0 {
 		return nil, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
 	}
@@ -81,8 +81,8 @@ func withResolver(r happyeyeballs.Resolver, timeout time.Duration) func(*quictcp
 // blackholeSockets makes dials to closed ports hang, as if the host were powered off.
 type blackholeSockets struct{ tcp.SystemSockets }
 
-func (m blackholeSockets) Dial(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := m.SystemSockets.Dial(ctx, address)
+func (s blackholeSockets) Dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := s.SystemSockets.Dial(ctx, address)
 	if err != nil {
 		<-ctx.Done()
 	}

@@ -43,8 +43,8 @@ type socketAddr struct {
 	identity Identity
 }
 
-func (e socketAddr) Network() string { return "tcp" }
-func (e socketAddr) String() string  { return e.host.address + ":" + e.port }
+func (a socketAddr) Network() string { return "tcp" }
+func (a socketAddr) String() string  { return a.host.address + ":" + a.port }
 
 // fakeTLS is a fake for TLS. It reads identities from the socket addresses, with no cryptography or
 // round trips.

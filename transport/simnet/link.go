@@ -42,90 +42,90 @@ type link struct {
 }
 
 // isBlocked reports whether the link is cut or loses every packet.
-func (w *link) isBlocked() bool { return w.isCut || w.quality.LossRate >= 1 }
+func (l *link) isBlocked() bool { return l.isCut || l.quality.LossRate >= 1 }
 
-func (w *link) setQuality(q LinkQuality) {
-	w.quality = q
-	w.isUnimpaired = q == LinkQuality{RetransmitTimeout: q.RetransmitTimeout}
-	if !w.isBlocked() {
-		w.resendBlockedSegments()
+func (l *link) setQuality(q LinkQuality) {
+	l.quality = q
+	l.isUnimpaired = q == LinkQuality{RetransmitTimeout: q.RetransmitTimeout}
+	if !l.isBlocked() {
+		l.resendBlockedSegments()
 	}
 }
 
-func (w *link) sendSegment(p *segment, now time.Duration) {
+func (l *link) sendSegment(p *segment, now time.Duration) {
 	s := p.sender
-	if w.quality.Bandwidth == 0 && s.firstQueuedSegment == nil {
-		w.scheduleArrival(p, now)
+	if l.quality.Bandwidth == 0 && s.firstQueuedSegment == nil {
+		l.scheduleArrival(p, now)
 		return
 	}
 	s.unsentBytes += len(p.data)
 	if s.firstQueuedSegment != nil {
 		return
 	}
-	s.firstQueuedSegment, w.sendQueue = p, append(w.sendQueue, s)
-	if len(w.sendQueue) == 1 {
-		w.transmitNext(now)
+	s.firstQueuedSegment, l.sendQueue = p, append(l.sendQueue, s)
+	if len(l.sendQueue) == 1 {
+		l.transmitNext(now)
 	} else {
 		testprobe.Reached(testprobe.SimnetConnsSharedBandwidth)
 	}
 }
 
 // transmitNext starts transmitting a segment from the first socket in the send queue.
-func (w *link) transmitNext(now time.Duration) {
-	p := w.sendQueue[0].firstQueuedSegment
+func (l *link) transmitNext(now time.Duration) {
+	p := l.sendQueue[0].firstQueuedSegment
 	var delay time.Duration
-	if bandwidth := w.quality.Bandwidth; bandwidth > 0 {
+	if bandwidth := l.quality.Bandwidth; bandwidth > 0 {
 		delay = time.Duration(int64(p.wireSize()) * int64(time.Second) / bandwidth)
 	}
 	p.isTransmitting = true
-	w.net.eventQueue.Add(now+delay, p)
+	l.net.eventQueue.Add(now+delay, p)
 }
 
 // finishTransmit is called when a segment finishes transmitting on a bandwidth-limited link.
-func (w *link) finishTransmit(p *segment) {
-	s, now := p.sender, w.net.eventQueue.Now()
-	p.isTransmitting, w.sendQueue = false, w.sendQueue[1:]
+func (l *link) finishTransmit(p *segment) {
+	s, now := p.sender, l.net.eventQueue.Now()
+	p.isTransmitting, l.sendQueue = false, l.sendQueue[1:]
 	s.firstQueuedSegment = p.next
 	if s.firstQueuedSegment != nil && !s.closedSilently {
-		w.sendQueue = append(w.sendQueue, s)
+		l.sendQueue = append(l.sendQueue, s)
 	}
 	s.unsentBytes -= len(p.data)
 	s.wakeWriter()
-	w.scheduleArrival(p, now)
-	if len(w.sendQueue) > 0 {
-		w.transmitNext(now)
+	l.scheduleArrival(p, now)
+	if len(l.sendQueue) > 0 {
+		l.transmitNext(now)
 	}
 }
 
 // scheduleArrival applies latency and random faults to a segment and schedules its arrival.
-func (w *link) scheduleArrival(p *segment, now time.Duration) {
-	q := &w.quality
+func (l *link) scheduleArrival(p *segment, now time.Duration) {
+	q := &l.quality
 	delay := q.Latency
 	if q.Jitter > 0 {
-		delay += time.Duration(w.net.deps.Rand.Int64N(int64(q.Jitter) + 1))
+		delay += time.Duration(l.net.deps.Rand.Int64N(int64(q.Jitter) + 1))
 	}
 	if q.NeedsRand() {
-		delay += w.generateFaults(p)
+		delay += l.generateFaults(p)
 	}
-	w.net.eventQueue.Add(now+delay, p)
+	l.net.eventQueue.Add(now+delay, p)
 }
 
 // generateFaults applies random faults to each packet in a segment and returns the resulting delay.
-func (w *link) generateFaults(p *segment) time.Duration {
-	q, rand := &w.quality, w.net.deps.Rand
+func (l *link) generateFaults(p *segment) time.Duration {
+	q, rand := &l.quality, l.net.deps.Rand
 	happens := func(chance float64) bool { return chance > 0 && rand.Float64() < chance }
 	var delay time.Duration
 	for range p.packetCount() {
 		if happens(q.DuplicateRate) {
-			w.net.recordEvent(EventDuplicated, p) // TCP discards the duplicate, so only record it
+			l.net.recordEvent(EventDuplicated, p) // TCP discards the duplicate, so only record it
 		}
 		if happens(q.ReorderRate) {
-			w.net.recordEvent(EventReordered, p)
-			delay = max(delay, time.Duration(rand.Int64N(int64(w.retransmitTimeout()))))
+			l.net.recordEvent(EventReordered, p)
+			delay = max(delay, time.Duration(rand.Int64N(int64(l.retransmitTimeout()))))
 		}
 		var stalled time.Duration
-		for timeout := w.retransmitTimeout(); stalled+timeout < timeout<<maxLossesPerPacket && q.LossRate < 1 && happens(q.LossRate); {
-			w.net.recordEvent(EventLost, p)
+		for timeout := l.retransmitTimeout(); stalled+timeout < timeout<<maxLossesPerPacket && q.LossRate < 1 && happens(q.LossRate); {
+			l.net.recordEvent(EventLost, p)
 			p.needsRetransmit = true
 			stalled = 2*stalled + timeout
 		}
@@ -136,18 +136,18 @@ func (w *link) generateFaults(p *segment) time.Duration {
 }
 
 // retransmitTimeout returns how long the sender takes to notice a lost packet.
-func (w *link) retransmitTimeout() time.Duration {
-	if w.quality.RetransmitTimeout > 0 {
-		return w.quality.RetransmitTimeout
+func (l *link) retransmitTimeout() time.Duration {
+	if l.quality.RetransmitTimeout > 0 {
+		return l.quality.RetransmitTimeout
 	}
-	reverse := w.net.getOrCreateLink(w.hosts.to, w.hosts.from).quality
-	return max(MinRetransmitTimeout, 3*(w.quality.Latency+w.quality.Jitter+reverse.Latency+reverse.Jitter))
+	reverse := l.net.getOrCreateLink(l.hosts.to, l.hosts.from).quality
+	return max(MinRetransmitTimeout, 3*(l.quality.Latency+l.quality.Jitter+reverse.Latency+reverse.Jitter))
 }
 
 // resendBlockedSegments retransmits the segments that were blocked by a cut or by MaxPacketSize.
-func (w *link) resendBlockedSegments() {
-	for _, p := range w.blockedSegments {
-		w.scheduleArrival(p, w.net.eventQueue.Now())
+func (l *link) resendBlockedSegments() {
+	for _, p := range l.blockedSegments {
+		l.scheduleArrival(p, l.net.eventQueue.Now())
 	}
-	w.blockedSegments = nil
+	l.blockedSegments = nil
 }

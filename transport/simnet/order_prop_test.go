@@ -74,18 +74,18 @@ func TestProp_StreamsKeepTheirOrder(t *testing.T) {
 	})
 }
 
-func (w *hostPair) runScript(script []scriptStep) []streamRecorder {
+func (h *hostPair) runScript(script []scriptStep) []streamRecorder {
 	var recorders []*streamRecorder
 	for i := range scriptStreamCount / 2 {
-		atA, atB := w.openStream()
+		atA, atB := h.openStream()
 		recorders = append(recorders, newStreamRecorder(fmt.Sprint("there ", i), atA, atB), newStreamRecorder(fmt.Sprint("back ", i), atB, atA))
 	}
 	for _, s := range script {
-		w.runStep(s, recorders)
+		h.runStep(s, recorders)
 	}
-	w.HealAll()
-	w.setBothLinks(simnet.LinkQuality{})
-	w.sleep(time.Minute)
+	h.HealAll()
+	h.setBothLinks(simnet.LinkQuality{})
+	h.sleep(time.Minute)
 	synctest.Wait()
 	results := make([]streamRecorder, len(recorders))
 	for i, p := range recorders {
@@ -94,23 +94,23 @@ func (w *hostPair) runScript(script []scriptStep) []streamRecorder {
 	return results
 }
 
-func (w *hostPair) runStep(s scriptStep, recorders []*streamRecorder) {
+func (h *hostPair) runStep(s scriptStep, recorders []*streamRecorder) {
 	switch s.action {
 	case "send":
 		recorders[s.streamIndex].write(s.bytesOrMillis)
 	case "wait":
-		w.sleep(time.Duration(s.bytesOrMillis) * time.Millisecond)
+		h.sleep(time.Duration(s.bytesOrMillis) * time.Millisecond)
 	case "link":
-		w.SetLink("a", "b", s.forwardQuality)
-		w.SetLink("b", "a", s.reverseQuality)
+		h.SetLink("a", "b", s.forwardQuality)
+		h.SetLink("b", "a", s.reverseQuality)
 	case "cut":
-		w.CutLink("a", "b")
+		h.CutLink("a", "b")
 	case "join":
-		w.RestoreLink("a", "b")
+		h.RestoreLink("a", "b")
 	case "pause":
-		w.Pause("b")
-		w.sleep(time.Duration(s.bytesOrMillis) * time.Millisecond)
-		w.Resume("b")
+		h.Pause("b")
+		h.sleep(time.Duration(s.bytesOrMillis) * time.Millisecond)
+		h.Resume("b")
 	}
 }
 
@@ -135,25 +135,25 @@ func newStreamRecorder(name string, in, out transport.Stream) *streamRecorder {
 	return p
 }
 
-func (p *streamRecorder) write(size int) {
+func (r *streamRecorder) write(size int) {
 	data := make([]byte, size)
 	for i := range data {
-		data[i] = byte((len(p.sent) + i) * 7 / 5)
+		data[i] = byte((len(r.sent) + i) * 7 / 5)
 	}
-	n, err := p.writer.Write(data)
-	p.sent = append(p.sent, data[:n]...)
-	p.writeErr = err
+	n, err := r.writer.Write(data)
+	r.sent = append(r.sent, data[:n]...)
+	r.writeErr = err
 }
 
-func (p *streamRecorder) check(rt *rapid.T) {
-	require.LessOrEqual(rt, len(p.received), len(p.sent), "%s: more arrived than was sent", p.name)
-	require.True(rt, bytes.Equal(p.sent[:len(p.received)], p.received), "%s: other bytes than were sent", p.name)
-	if p.readErr == nil {
-		require.Len(rt, p.received, len(p.sent), "%s: something is missing", p.name)
+func (r *streamRecorder) check(rt *rapid.T) {
+	require.LessOrEqual(rt, len(r.received), len(r.sent), "%s: more arrived than was sent", r.name)
+	require.True(rt, bytes.Equal(r.sent[:len(r.received)], r.received), "%s: other bytes than were sent", r.name)
+	if r.readErr == nil {
+		require.Len(rt, r.received, len(r.sent), "%s: something is missing", r.name)
 	}
-	for _, err := range []error{p.writeErr, p.readErr} {
+	for _, err := range []error{r.writeErr, r.readErr} {
 		if err != nil && !errors.Is(err, transport.ErrConnLost) {
-			rt.Fatalf("%s: %v", p.name, err)
+			rt.Fatalf("%s: %v", r.name, err)
 		}
 	}
 }

@@ -24,8 +24,8 @@ type hostSockets struct{ host *Host }
 
 // Listen implements tcp.SocketProvider. The address may omit the host. If the port is 0 or empty, Listen
 // selects a free port.
-func (p hostSockets) Listen(address string) (net.Listener, error) {
-	h := p.host
+func (hs hostSockets) Listen(address string) (net.Listener, error) {
+	h := hs.host
 	host, port, _ := strings.Cut(address, ":")
 	if host != "" && host != h.address {
 		return nil, fmt.Errorf("%w: %q at host %s", transport.ErrInvalidAddress, address, h.name)
@@ -46,8 +46,8 @@ func (p hostSockets) Listen(address string) (net.Listener, error) {
 }
 
 // Dial implements tcp.SocketProvider. Connecting to a paused host succeeds, since its kernel is still running.
-func (p hostSockets) Dial(ctx context.Context, address string) (net.Conn, error) {
-	h, n := p.host, p.host.net
+func (hs hostSockets) Dial(ctx context.Context, address string) (net.Conn, error) {
+	h, n := hs.host, hs.host.net
 	host, port, _ := strings.Cut(address, ":")
 	if host == "" || port == "" {
 		return nil, fmt.Errorf("%w: %q is not HOST:PORT", transport.ErrInvalidAddress, address)

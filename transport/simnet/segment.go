@@ -41,10 +41,10 @@ const (
 )
 
 // wireSize returns the segment's size on the wire, including packet headers.
-func (p *segment) wireSize() int { return len(p.data) + p.packetCount()*packetHeaderSize }
+func (s *segment) wireSize() int { return len(s.data) + s.packetCount()*packetHeaderSize }
 
 // packetCount returns the number of packets needed to carry the segment.
-func (p *segment) packetCount() int { return max(1, (len(p.data)+PacketSize-1)/PacketSize) }
+func (s *segment) packetCount() int { return max(1, (len(s.data)+PacketSize-1)/PacketSize) }
 
 // send sends a segment with a copy of data.
 func (s *socket) send(kind segmentKind, data []byte) {

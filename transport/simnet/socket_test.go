@@ -18,13 +18,13 @@ import (
 const nearTotalLoss = 0.999999
 
 // startRead starts a Read, waits for a minute, and returns a channel that receives the Read's error.
-func (w *hostPair) startRead(from io.Reader) <-chan error {
+func (h *hostPair) startRead(from io.Reader) <-chan error {
 	result := make(chan error, 1)
 	go func() {
 		_, err := from.Read(make([]byte, 1))
 		result <- err
 	}()
-	w.sleep(time.Minute)
+	h.sleep(time.Minute)
 	return result
 }
 

@@ -37,7 +37,7 @@ var eventNames = [numEventKinds]string{
 }
 
 // String returns the event kind's name.
-func (w EventKind) String() string { return eventNames[w] }
+func (k EventKind) String() string { return eventNames[k] }
 
 // Event is one event in a network's trace.
 type Event struct {
@@ -53,17 +53,17 @@ type Event struct {
 }
 
 // String returns the event as one line.
-func (h Event) String() string {
-	return fmt.Sprintf("%v %s>%s #%d %v %d", h.Time, h.FromHost, h.ToHost, h.ConnID, h.Kind, h.Bytes)
+func (e Event) String() string {
+	return fmt.Sprintf("%v %s>%s #%d %v %d", e.Time, e.FromHost, e.ToHost, e.ConnID, e.Kind, e.Bytes)
 }
 
 // EventCounts counts the events of each kind.
 type EventCounts [numEventKinds]uint64
 
 // String lists the kinds of events that have happened, with their counts.
-func (t EventCounts) String() string {
+func (c EventCounts) String() string {
 	var words []string
-	for kind, count := range t {
+	for kind, count := range c {
 		if count > 0 {
 			words = append(words, fmt.Sprintf("%v %d", EventKind(kind), count))
 		}

@@ -47,48 +47,48 @@ func newHostPair(t *testing.T, seed uint64) *hostPair {
 	return w
 }
 
-func (w *hostPair) connect() {
-	w.t.Helper()
-	listener, err := w.hostB.Listen(":1")
-	require.NoError(w.t, err)
-	w.connA, err = w.hostA.Dial(w.t.Context(), "b:1")
-	require.NoError(w.t, err)
-	w.connB, err = listener.Accept(w.t.Context())
-	require.NoError(w.t, err)
+func (h *hostPair) connect() {
+	h.t.Helper()
+	listener, err := h.hostB.Listen(":1")
+	require.NoError(h.t, err)
+	h.connA, err = h.hostA.Dial(h.t.Context(), "b:1")
+	require.NoError(h.t, err)
+	h.connB, err = listener.Accept(h.t.Context())
+	require.NoError(h.t, err)
 }
 
-func (w *hostPair) setBothLinks(q simnet.LinkQuality) {
-	w.SetLink("a", "b", q)
-	w.SetLink("b", "a", q)
+func (h *hostPair) setBothLinks(q simnet.LinkQuality) {
+	h.SetLink("a", "b", q)
+	h.SetLink("b", "a", q)
 }
 
-func (w *hostPair) openStream() (atA, atB transport.Stream) {
-	return w.openStreamFor(transport.PurposeOps)
+func (h *hostPair) openStream() (atA, atB transport.Stream) {
+	return h.openStreamFor(transport.PurposeOps)
 }
 
-func (w *hostPair) openStreamFor(purpose transport.StreamPurpose) (atA, atB transport.Stream) {
-	w.t.Helper()
-	atA, err := w.connA.OpenStream(w.t.Context(), purpose)
-	require.NoError(w.t, err)
-	send(w.t, atA, "!")
-	atB, err = w.connB.AcceptStream(w.t.Context())
-	require.NoError(w.t, err)
-	receive(w.t, atB, "!")
+func (h *hostPair) openStreamFor(purpose transport.StreamPurpose) (atA, atB transport.Stream) {
+	h.t.Helper()
+	atA, err := h.connA.OpenStream(h.t.Context(), purpose)
+	require.NoError(h.t, err)
+	send(h.t, atA, "!")
+	atB, err = h.connB.AcceptStream(h.t.Context())
+	require.NoError(h.t, err)
+	receive(h.t, atB, "!")
 	return atA, atB
 }
 
-func (w *hostPair) sleep(d time.Duration) { w.clock.Sleep(d) }
+func (h *hostPair) sleep(d time.Duration) { h.clock.Sleep(d) }
 
-func (w *hostPair) measureDuration(call func()) time.Duration {
-	began := w.clock.Now()
+func (h *hostPair) measureDuration(call func()) time.Duration {
+	began := h.clock.Now()
 	call()
-	return w.clock.Since(began)
+	return h.clock.Since(began)
 }
 
-func (w *hostPair) requireLost(c transport.Conn) {
-	w.t.Helper()
-	require.Error(w.t, c.Context().Err())
-	require.ErrorIs(w.t, context.Cause(c.Context()), transport.ErrConnLost)
+func (h *hostPair) requireLost(c transport.Conn) {
+	h.t.Helper()
+	require.Error(h.t, c.Context().Err())
+	require.ErrorIs(h.t, context.Cause(c.Context()), transport.ErrConnLost)
 }
 
 // withSockets is like inVirtualTime, but passes two connected sockets to the test.
@@ -101,14 +101,14 @@ func withSockets(t *testing.T, seed uint64, test func(w *hostPair, atA, atB net.
 	})
 }
 
-func (w *hostPair) connectSockets() (atA, atB net.Conn) {
-	w.t.Helper()
-	listener, err := w.hostB.Sockets().Listen(":0")
-	require.NoError(w.t, err)
-	atA, err = w.hostA.Sockets().Dial(w.t.Context(), listener.Addr().String())
-	require.NoError(w.t, err)
+func (h *hostPair) connectSockets() (atA, atB net.Conn) {
+	h.t.Helper()
+	listener, err := h.hostB.Sockets().Listen(":0")
+	require.NoError(h.t, err)
+	atA, err = h.hostA.Sockets().Dial(h.t.Context(), listener.Addr().String())
+	require.NoError(h.t, err)
 	atB, err = listener.Accept()
-	require.NoError(w.t, err)
+	require.NoError(h.t, err)
 	return atA, atB
 }
 

@@ -55,21 +55,21 @@ func encodeFrames(headers ...frameHeader) (b []byte) {
 	return b
 }
 
-func (w *testConn) sendHeaders(headers ...frameHeader) {
-	_, _ = w.clientPipe.Write(encodeFrames(headers...))
+func (c *testConn) sendHeaders(headers ...frameHeader) {
+	_, _ = c.clientPipe.Write(encodeFrames(headers...))
 	synctest.Wait()
 }
 
-func (w *testConn) readHeader() frameHeader {
-	h, _, err := w.clientReader.readFrame()
-	require.NoError(w.t, err)
+func (c *testConn) readHeader() frameHeader {
+	h, _, err := c.clientReader.readFrame()
+	require.NoError(c.t, err)
 	synctest.Wait()
 	return h
 }
 
-func (w *testConn) mustOpenStream(purpose transport.StreamPurpose) *stream {
-	s, err := w.OpenStream(w.t.Context(), purpose)
-	require.NoError(w.t, err)
+func (c *testConn) mustOpenStream(purpose transport.StreamPurpose) *stream {
+	s, err := c.OpenStream(c.t.Context(), purpose)
+	require.NoError(c.t, err)
 	return s.(*stream)
 }
 

@@ -62,21 +62,21 @@ type faultyDialer struct {
 	upstream, downstream blockablePipe
 }
 
-func (r *faultyDialer) setBlockedFunc(up, down bool) func() {
+func (d *faultyDialer) setBlockedFunc(up, down bool) func() {
 	return func() {
-		r.upstream.setBlocked(up)
-		r.downstream.setBlocked(down)
+		d.upstream.setBlocked(up)
+		d.downstream.setBlocked(down)
 	}
 }
 
-func (r *faultyDialer) Dial(ctx context.Context, address string) (net.Conn, error) {
-	far, err := r.SystemSockets.Dial(ctx, address)
+func (d *faultyDialer) Dial(ctx context.Context, address string) (net.Conn, error) {
+	far, err := d.SystemSockets.Dial(ctx, address)
 	if err != nil {
 		return nil, err
 	}
 	dialed, near := net.Pipe()
-	go r.upstream.forward(far, near)
-	go r.downstream.forward(near, far)
+	go d.upstream.forward(far, near)
+	go d.downstream.forward(near, far)
 	return dialed, nil
 }
 
@@ -85,23 +85,23 @@ type blockablePipe struct {
 	isBlocked bool
 }
 
-func (v *blockablePipe) setBlocked(blocked bool) {
+func (p *blockablePipe) setBlocked(blocked bool) {
 	switch {
-	case blocked && !v.isBlocked:
-		v.Lock()
-	case !blocked && v.isBlocked:
-		v.Unlock()
+	case blocked && !p.isBlocked:
+		p.Lock()
+	case !blocked && p.isBlocked:
+		p.Unlock()
 	}
-	v.isBlocked = blocked
+	p.isBlocked = blocked
 }
 
-func (v *blockablePipe) forward(to, from net.Conn) {
+func (p *blockablePipe) forward(to, from net.Conn) {
 	defer to.Close()
 	for buffer := make([]byte, 4096); ; {
 		n, err := from.Read(buffer)
-		v.RLock()
+		p.RLock()
 		_, _ = to.Write(buffer[:n])
-		v.RUnlock()
+		p.RUnlock()
 		if err != nil {
 			return
 		}

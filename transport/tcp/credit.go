@@ -93,12 +93,12 @@ type windowLimiter struct {
 
 // tryAdd adds n bytes to the principal's total, or returns false if that would exceed the limit. n may
 // be negative.
-func (g *windowLimiter) tryAdd(principal string, n int) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if n > 0 && !g.HasCapacityFor(principal, int64(n), maxWindowGrowth) {
+func (l *windowLimiter) tryAdd(principal string, n int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if n > 0 && !l.HasCapacityFor(principal, int64(n), maxWindowGrowth) {
 		return false
 	}
-	g.Add(principal, int64(n))
+	l.Add(principal, int64(n))
 	return true
 }

@@ -61,22 +61,22 @@ type gatewayTLSConn struct {
 }
 
 // PreventEviction implements authn.EvictableConn.
-func (d gatewayTLSConn) PreventEviction() {
-	if underlying, ok := d.reader.underlying.Conn.(authn.EvictableConn); ok {
+func (t gatewayTLSConn) PreventEviction() {
+	if underlying, ok := t.reader.underlying.Conn.(authn.EvictableConn); ok {
 		underlying.PreventEviction()
 	}
 }
 
 // HasSpareCapacity implements authn.ExtendableTimeoutConn.
-func (d gatewayTLSConn) HasSpareCapacity() bool {
-	underlying, ok := d.reader.underlying.Conn.(authn.ExtendableTimeoutConn)
+func (t gatewayTLSConn) HasSpareCapacity() bool {
+	underlying, ok := t.reader.underlying.Conn.(authn.ExtendableTimeoutConn)
 	return ok && underlying.HasSpareCapacity()
 }
 
-func (d gatewayTLSConn) Read(p []byte) (int, error) {
-	n, err := d.reader.Read(p)
+func (t gatewayTLSConn) Read(p []byte) (int, error) {
+	n, err := t.reader.Read(p)
 	if n > 0 {
-		d.reader.underlying.remainingBytes += maxGatewayRecordPadding
+		t.reader.underlying.remainingBytes += maxGatewayRecordPadding
 	}
 	return n, err
 }

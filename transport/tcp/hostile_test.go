@@ -76,8 +76,8 @@ type fakeAddrConn struct {
 	host byte
 }
 
-func (d fakeAddrConn) RemoteAddr() net.Addr {
-	return &net.TCPAddr{IP: net.IPv4(10, 0, 0, d.host), Port: 1}
+func (c fakeAddrConn) RemoteAddr() net.Addr {
+	return &net.TCPAddr{IP: net.IPv4(10, 0, 0, c.host), Port: 1}
 }
 
 // stalledHandshaker never completes a handshake.
@@ -155,8 +155,8 @@ type overheadReader struct {
 	extraBytes int
 }
 
-func (h overheadReader) Read(p []byte) (int, error) {
-	_, err := io.CopyN(io.Discard, h.ReadWriter, int64(len(p)+h.extraBytes))
+func (r overheadReader) Read(p []byte) (int, error) {
+	_, err := io.CopyN(io.Discard, r.ReadWriter, int64(len(p)+r.extraBytes))
 	return len(p), err
 }
 

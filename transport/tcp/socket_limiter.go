@@ -35,97 +35,97 @@ type socketLimiter struct {
 }
 
 // registerSocket registers a new connection, evicting an older unauthenticated one if necessary.
-func (a *socketLimiter) registerSocket(raw net.Conn) *socket {
+func (sl *socketLimiter) registerSocket(raw net.Conn) *socket {
 	s := newSocket(raw)
-	s.limiter, s.host = a, authn.HostKey(raw.RemoteAddr())
-	a.mu.Lock()
-	free := a.maxSockets - int(a.authenticatedCounts.Total)
-	evicted := a.unauthenticatedSockets.Add(s, s.host, min(maxUnauthenticatedSockets, free))
-	s.acceptedDuringFlood = a.isFlooded(s)
-	a.mu.Unlock()
+	s.limiter, s.host = sl, authn.HostKey(raw.RemoteAddr())
+	sl.mu.Lock()
+	free := sl.maxSockets - int(sl.authenticatedCounts.Total)
+	evicted := sl.unauthenticatedSockets.Add(s, s.host, min(maxUnauthenticatedSockets, free))
+	s.acceptedDuringFlood = sl.isFlooded(s)
+	sl.mu.Unlock()
 	if evicted == nil {
 		return s
 	}
 	_ = evicted.Close()
-	if free < maxUnauthenticatedSockets && a.onLimit != nil {
-		a.onLimit()
+	if free < maxUnauthenticatedSockets && sl.onLimit != nil {
+		sl.onLimit()
 	}
 	return s
 }
 
 // moveToProxiedHost reassigns an unauthenticated socket to the client address from its PROXY header.
-func (a *socketLimiter) moveToProxiedHost(s *socket) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.unauthenticatedSockets.Remove(s) {
+func (sl *socketLimiter) moveToProxiedHost(s *socket) {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if sl.unauthenticatedSockets.Remove(s) {
 		s.host = authn.HostKey(s.RemoteAddr())
-		a.unauthenticatedSockets.Add(s, s.host, maxUnauthenticatedSockets) // cannot evict, since Leave freed a slot
-		s.acceptedDuringFlood = a.isFlooded(s)
+		sl.unauthenticatedSockets.Add(s, s.host, maxUnauthenticatedSockets) // cannot evict, since Leave freed a slot
+		s.acceptedDuringFlood = sl.isFlooded(s)
 	}
 }
 
 // hasSpareCapacity reports whether an unauthenticated socket may stay beyond its timeout. The state at
 // its arrival also counts, or the end of a flood would get extra time once the rest has timed out.
-func (a *socketLimiter) hasSpareCapacity(s *socket) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return !s.acceptedDuringFlood && !a.isFlooded(s)
+func (sl *socketLimiter) hasSpareCapacity(s *socket) bool {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	return !s.acceptedDuringFlood && !sl.isFlooded(s)
 }
 
 // isFlooded reports whether there are too many unauthenticated sockets to give s extra time. A flood
 // from a few hosts does not affect the others. The caller must hold mu.
-func (a *socketLimiter) isFlooded(s *socket) bool {
-	free := a.maxSockets - int(a.authenticatedCounts.Total)
-	return !a.unauthenticatedSockets.IsWithinFairShare(s, min(maxSlowSockets, free/socketReserveDivisor))
+func (sl *socketLimiter) isFlooded(s *socket) bool {
+	free := sl.maxSockets - int(sl.authenticatedCounts.Total)
+	return !sl.unauthenticatedSockets.IsWithinFairShare(s, min(maxSlowSockets, free/socketReserveDivisor))
 }
 
 // markAuthenticated protects a socket from eviction. If the host has reached its limit, it closes the
 // socket instead, and the client falls back to QUIC, which does not need a file descriptor.
-func (a *socketLimiter) markAuthenticated(s *socket, isNode bool) {
-	a.mu.Lock()
-	fits := a.authenticatedCounts.HasCapacityFor(s.host, 1, a.hostLimit(isNode))
-	if fits && a.unauthenticatedSockets.Remove(s) {
+func (sl *socketLimiter) markAuthenticated(s *socket, isNode bool) {
+	sl.mu.Lock()
+	fits := sl.authenticatedCounts.HasCapacityFor(s.host, 1, sl.hostLimit(isNode))
+	if fits && sl.unauthenticatedSockets.Remove(s) {
 		s.isAuthenticated = true
-		a.authenticatedCounts.Add(s.host, 1)
+		sl.authenticatedCounts.Add(s.host, 1)
 	}
 	rejected := !fits && !s.isAuthenticated
-	a.mu.Unlock()
+	sl.mu.Unlock()
 	if !rejected {
 		return
 	}
 	_ = s.Close()
-	if a.onLimit != nil {
-		a.onLimit()
+	if sl.onLimit != nil {
+		sl.onLimit()
 	}
 }
 
 // hostLimit returns the maximum number of sockets for a single host.
-func (a *socketLimiter) hostLimit(isNode bool) int64 {
-	limit := a.maxSockets
+func (sl *socketLimiter) hostLimit(isNode bool) int64 {
+	limit := sl.maxSockets
 	if !isNode {
-		limit -= a.maxSockets / socketReserveDivisor
+		limit -= sl.maxSockets / socketReserveDivisor
 	}
 	return int64(limit / 2)
 }
 
 // measureCapacity reports the number of authenticated sockets against limit l.
-func (a *socketLimiter) measureCapacity(r capacity.UsageReport, l *capacity.Limit) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
+func (sl *socketLimiter) measureCapacity(r capacity.UsageReport, l *capacity.Limit) {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
 	var top capacity.TopConsumer
-	for host, n := range a.authenticatedCounts.ByKey {
+	for host, n := range sl.authenticatedCounts.ByKey {
 		top = top.Max(capacity.TopConsumer{Kind: "host", Name: host.Addr().String(), Used: n})
 	}
-	r.ObserveFairShare(l, top, a.authenticatedCounts.Total, 2*a.hostLimit(false /* isNode */), 1)
+	r.ObserveFairShare(l, top, sl.authenticatedCounts.Total, 2*sl.hostLimit(false /* isNode */), 1)
 }
 
 // releaseSocket frees a closed socket's slot.
-func (a *socketLimiter) releaseSocket(s *socket) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.unauthenticatedSockets.Remove(s)
+func (sl *socketLimiter) releaseSocket(s *socket) {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	sl.unauthenticatedSockets.Remove(s)
 	if s.isAuthenticated {
 		s.isAuthenticated = false
-		a.authenticatedCounts.Add(s.host, -1)
+		sl.authenticatedCounts.Add(s.host, -1)
 	}
 }

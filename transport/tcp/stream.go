@@ -218,21 +218,21 @@ type deadlineCond struct {
 	deadline time.Time
 }
 
-func (w *deadlineCond) setDeadline(t time.Time) error {
-	w.L.Lock()
-	defer w.L.Unlock()
-	w.deadline = t
-	w.Signal()
+func (c *deadlineCond) setDeadline(t time.Time) error {
+	c.L.Lock()
+	defer c.L.Unlock()
+	c.deadline = t
+	c.Signal()
 	return nil
 }
 
-func (w *deadlineCond) isPastDeadline(clock clockwork.Clock) bool {
-	return !w.deadline.IsZero() && clock.Until(w.deadline) <= 0
+func (c *deadlineCond) isPastDeadline(clock clockwork.Clock) bool {
+	return !c.deadline.IsZero() && clock.Until(c.deadline) <= 0
 }
 
-func (w *deadlineCond) wait(clock clockwork.Clock) {
-	if !w.deadline.IsZero() {
-		defer clock.AfterFunc(clock.Until(w.deadline), func() { lockAndBroadcast(&w.Cond) }).Stop()
+func (c *deadlineCond) wait(clock clockwork.Clock) {
+	if !c.deadline.IsZero() {
+		defer clock.AfterFunc(clock.Until(c.deadline), func() { lockAndBroadcast(&c.Cond) }).Stop()
 	}
-	w.Wait()
+	c.Wait()
 }

@@ -35,9 +35,9 @@ func tuneSocket(conn *net.TCPConn) net.Conn {
 	return t
 }
 
-func (t *rawSocket) Read(p []byte) (int, error) {
-	t.readCall.buffer = p
-	n, err := t.readCall.takeResult("read", t.rawConn.Read(t.readCall.rawConnFunc))
+func (s *rawSocket) Read(p []byte) (int, error) {
+	s.readCall.buffer = p
+	n, err := s.readCall.takeResult("read", s.rawConn.Read(s.readCall.rawConnFunc))
 	if n == 0 && err == nil && len(p) > 0 {
 		err = io.EOF
 	}
@@ -45,13 +45,13 @@ func (t *rawSocket) Read(p []byte) (int, error) {
 }
 
 // TryWrite writes as much as possible without blocking.
-func (t *rawSocket) TryWrite(p []byte) (int, error) {
-	t.writeCall.buffer = p
-	return t.writeCall.takeResult("write", t.rawConn.Write(t.writeCall.rawConnFunc))
+func (s *rawSocket) TryWrite(p []byte) (int, error) {
+	s.writeCall.buffer = p
+	return s.writeCall.takeResult("write", s.rawConn.Write(s.writeCall.rawConnFunc))
 }
 
-func (t *rawSocket) peerClosed() (closed bool) {
-	_ = t.rawConn.Control(func(fd uintptr) {
+func (s *rawSocket) peerClosed() (closed bool) {
+	_ = s.rawConn.Control(func(fd uintptr) {
 		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0 /* timeout */)
 		closed = n > 0
 	})
@@ -69,20 +69,20 @@ type rawSyscall struct {
 }
 
 // invoke makes the system call, retrying on EINTR. It returns false if the call would block.
-func (c *rawSyscall) invoke(trap, fd, flags uintptr) bool {
-	for c.errno = unix.EINTR; c.errno == unix.EINTR; {
-		c.byteCount, _, c.errno = unix.RawSyscall6(trap, fd, uintptr(unsafe.Pointer(unsafe.SliceData(c.buffer))), uintptr(len(c.buffer)), flags, 0, 0)
+func (s *rawSyscall) invoke(trap, fd, flags uintptr) bool {
+	for s.errno = unix.EINTR; s.errno == unix.EINTR; {
+		s.byteCount, _, s.errno = unix.RawSyscall6(trap, fd, uintptr(unsafe.Pointer(unsafe.SliceData(s.buffer))), uintptr(len(s.buffer)), flags, 0, 0)
 	}
-	return c.errno != unix.EAGAIN
+	return s.errno != unix.EAGAIN
 }
 
-func (c *rawSyscall) takeResult(name string, err error) (int, error) {
-	c.buffer = nil
+func (s *rawSyscall) takeResult(name string, err error) (int, error) {
+	s.buffer = nil
 	switch {
-	case err != nil || c.errno == unix.EAGAIN:
+	case err != nil || s.errno == unix.EAGAIN:
 		return 0, err
-	case c.errno != 0:
-		return 0, os.NewSyscallError(name, c.errno)
+	case s.errno != 0:
+		return 0, os.NewSyscallError(name, s.errno)
 	}
-	return int(c.byteCount), nil
+	return int(s.byteCount), nil
 }

@@ -216,11 +216,11 @@ type limitedConn struct {
 	remainingBytes int
 }
 
-func (p *limitedConn) Read(b []byte) (int, error) {
-	if p.remainingBytes == 0 {
+func (c *limitedConn) Read(b []byte) (int, error) {
+	if c.remainingBytes == 0 {
 		return 0, errors.New("the peer sent too many TLS handshake messages, or they are too large")
 	}
-	n, err := p.Conn.Read(b[:min(len(b), p.remainingBytes)])
-	p.remainingBytes -= n
+	n, err := c.Conn.Read(b[:min(len(b), c.remainingBytes)])
+	c.remainingBytes -= n
 	return n, err
 }

@@ -82,10 +82,10 @@ func testLongPause(t *testing.T, p *connectedFixture) {
 }
 
 // readAdvancingClock reads size bytes while advancing the clock.
-func (p *connectedFixture) readAdvancingClock(t *testing.T, s transport.Stream, size int) string {
+func (f *connectedFixture) readAdvancingClock(t *testing.T, s transport.Stream, size int) string {
 	t.Helper()
 	var got string
-	require.NoError(t, p.runAdvancingClock(t, func() error {
+	require.NoError(t, f.runAdvancingClock(t, func() error {
 		buf := make([]byte, size)
 		_, err := io.ReadFull(s, buf)
 		got = string(buf)

@@ -78,50 +78,50 @@ func newConnectedFixture(t *testing.T, factory FixtureFactory, settings Settings
 	return p
 }
 
-func (p *connectedFixture) dial(t *testing.T) (client, server transport.Conn) {
+func (f *connectedFixture) dial(t *testing.T) (client, server transport.Conn) {
 	t.Helper()
-	client, err := p.Client.Dial(p.timeoutCtx, p.listener.Addr())
+	client, err := f.Client.Dial(f.timeoutCtx, f.listener.Addr())
 	require.NoError(t, err)
 	t.Cleanup(func() { client.Close("test over") })
-	server, err = p.listener.Accept(p.timeoutCtx)
+	server, err = f.listener.Accept(f.timeoutCtx)
 	require.NoError(t, err)
 	return client, server
 }
 
 // dialErr dials while advancing the clock and returns the error.
-func (p *connectedFixture) dialErr(t *testing.T, from transport.Network, address string) error {
+func (f *connectedFixture) dialErr(t *testing.T, from transport.Network, address string) error {
 	t.Helper()
-	return p.runAdvancingClock(t, func() error {
-		_, err := from.Dial(p.timeoutCtx, address)
+	return f.runAdvancingClock(t, func() error {
+		_, err := from.Dial(f.timeoutCtx, address)
 		return err
 	})
 }
 
 // openStream opens a stream from client to server and lets the server read its first byte.
-func (p *connectedFixture) openStream(t *testing.T) (client, server transport.Stream) {
+func (f *connectedFixture) openStream(t *testing.T) (client, server transport.Stream) {
 	t.Helper()
-	client, err := p.clientConn.OpenStream(p.timeoutCtx, transport.PurposeOps)
+	client, err := f.clientConn.OpenStream(f.timeoutCtx, transport.PurposeOps)
 	require.NoError(t, err)
 	mustWrite(t, client, "!")
-	server, err = p.serverConn.AcceptStream(p.timeoutCtx)
+	server, err = f.serverConn.AcceptStream(f.timeoutCtx)
 	require.NoError(t, err)
 	require.Equal(t, "!", mustRead(t, server, 1))
 	return client, server
 }
 
 // eventually advances the clock until condition returns true.
-func (w Fixture) eventually(t *testing.T, condition func() bool, description string) {
+func (f Fixture) eventually(t *testing.T, condition func() bool, description string) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		w.AdvanceClock()
+		f.AdvanceClock()
 		return condition()
 	}, waitTimeout, 5*time.Millisecond, description)
 }
 
 // awaitClose waits for conn to close and returns the cause.
-func (w Fixture) awaitClose(t *testing.T, conn transport.Conn) error {
+func (f Fixture) awaitClose(t *testing.T, conn transport.Conn) error {
 	t.Helper()
-	w.eventually(t, func() bool { return conn.Context().Err() != nil }, "the connection ends")
+	f.eventually(t, func() bool { return conn.Context().Err() != nil }, "the connection ends")
 	return context.Cause(conn.Context())
 }
 
@@ -136,11 +136,11 @@ func runAsync(call func() (any, error)) <-chan error {
 }
 
 // runAdvancingClock runs call while advancing the clock and returns its error. The test fails if call does not return in time.
-func (w Fixture) runAdvancingClock(t *testing.T, call func() error) error {
+func (f Fixture) runAdvancingClock(t *testing.T, call func() error) error {
 	t.Helper()
 	result := make(chan error, 1)
 	go func() { result <- call() }()
-	w.eventually(t, func() bool { return len(result) > 0 }, "the call returns")
+	f.eventually(t, func() bool { return len(result) > 0 }, "the call returns")
 	return <-result
 }
 

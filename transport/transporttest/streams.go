@@ -288,13 +288,13 @@ func testSlowReaders(t *testing.T, p *connectedFixture) {
 }
 
 // transferLargePayload sends 1 MiB over a stream, which is more than its flow control window.
-func (p *connectedFixture) transferLargePayload(t *testing.T, from, to transport.Stream) {
+func (f *connectedFixture) transferLargePayload(t *testing.T, from, to transport.Stream) {
 	go func() {
 		_, err := from.Write(make([]byte, 1<<20))
 		assert.NoError(t, err)
 		assert.NoError(t, from.CloseWrite())
 	}()
-	require.NoError(t, to.SetReadDeadline(p.Clock.Now().Add(time.Minute)))
+	require.NoError(t, to.SetReadDeadline(f.Clock.Now().Add(time.Minute)))
 	n, err := io.Copy(io.Discard, to)
 	require.NoError(t, err)
 	require.EqualValues(t, 1<<20, n)

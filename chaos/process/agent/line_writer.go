@@ -36,50 +36,50 @@ func newLineWriter(out io.Writer, now func() time.Duration, onWriteError func(er
 }
 
 // Timestamp implements workload.BackdatingRecorder.
-func (p *lineWriter) Timestamp() time.Duration { return p.now() }
+func (w *lineWriter) Timestamp() time.Duration { return w.now() }
 
 // Record writes an event with the current time.
-func (p *lineWriter) Record(e history.Event) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	at := p.now()
-	for at <= p.lastTimestamp {
-		at = p.now()
+func (w *lineWriter) Record(e history.Event) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	at := w.now()
+	for at <= w.lastTimestamp {
+		at = w.now()
 	}
-	p.lastTimestamp = at
-	p.writeEventLocked(at, e)
+	w.lastTimestamp = at
+	w.writeEventLocked(at, e)
 }
 
 // RecordAt writes an event that happened earlier.
-func (p *lineWriter) RecordAt(at time.Duration, e history.Event) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.writeEventLocked(at, e)
+func (w *lineWriter) RecordAt(at time.Duration, e history.Event) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.writeEventLocked(at, e)
 }
 
-func (p *lineWriter) writeEventLocked(at time.Duration, e history.Event) {
-	p.lineBuf.Reset()
-	p.lineBuf.WriteByte(LinePrefixEvent)
-	if err := p.encoder.WriteLine(history.Line{Seq: 1, At: at, Event: e}); err != nil {
-		p.onWriteError(err)
+func (w *lineWriter) writeEventLocked(at time.Duration, e history.Event) {
+	w.lineBuf.Reset()
+	w.lineBuf.WriteByte(LinePrefixEvent)
+	if err := w.encoder.WriteLine(history.Line{Seq: 1, At: at, Event: e}); err != nil {
+		w.onWriteError(err)
 	}
-	p.flushLine()
+	w.flushLine()
 }
 
 // sendRequest sends a request to the parent.
-func (p *lineWriter) sendRequest(req Request) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.lineBuf.Reset()
-	p.lineBuf.WriteByte(LinePrefixRequest)
-	if err := json.NewEncoder(&p.lineBuf).Encode(req); err != nil {
-		p.onWriteError(err)
+func (w *lineWriter) sendRequest(req Request) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.lineBuf.Reset()
+	w.lineBuf.WriteByte(LinePrefixRequest)
+	if err := json.NewEncoder(&w.lineBuf).Encode(req); err != nil {
+		w.onWriteError(err)
 	}
-	p.flushLine()
+	w.flushLine()
 }
 
-func (p *lineWriter) flushLine() {
-	if _, err := p.out.Write(p.lineBuf.Bytes()); err != nil {
-		p.onWriteError(err)
+func (w *lineWriter) flushLine() {
+	if _, err := w.out.Write(w.lineBuf.Bytes()); err != nil {
+		w.onWriteError(err)
 	}
 }

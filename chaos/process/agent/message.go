@@ -90,9 +90,9 @@ const (
 )
 
 // InitialOpCounter returns the initial value of the incarnation's operation counter.
-func (b Config) InitialOpCounter() uint64 {
-	return (b.ClientIndex+1)<<clientIndexShift | uint64(b.Incarnation)<<incarnationShift
+func (c Config) InitialOpCounter() uint64 {
+	return (c.ClientIndex+1)<<clientIndexShift | uint64(c.Incarnation)<<incarnationShift
 }
 
 // elapsed returns the true time since the run began.
-func (b Config) elapsed() time.Duration { return system.SharedMonotonicTime() - b.StartTime }
+func (c Config) elapsed() time.Duration { return system.SharedMonotonicTime() - c.StartTime }

@@ -27,14 +27,14 @@ func newParentProxy(output *lineWriter) *parentProxy {
 }
 
 // roundTrip sends a request and waits for the response.
-func (s *parentProxy) roundTrip(ctx context.Context, req Request) (Response, error) {
+func (p *parentProxy) roundTrip(ctx context.Context, req Request) (Response, error) {
 	responseCh := make(chan Response, 1)
-	s.mu.Lock()
-	s.lastRequestID++
-	req.ID = s.lastRequestID
-	s.pendingByID[req.ID] = responseCh
-	s.mu.Unlock()
-	s.output.sendRequest(req)
+	p.mu.Lock()
+	p.lastRequestID++
+	req.ID = p.lastRequestID
+	p.pendingByID[req.ID] = responseCh
+	p.mu.Unlock()
+	p.output.sendRequest(req)
 	select {
 	case resp := <-responseCh:
 		return resp, nil
@@ -44,36 +44,36 @@ func (s *parentProxy) roundTrip(ctx context.Context, req Request) (Response, err
 }
 
 // deliverResponse delivers a response to the waiting caller.
-func (s *parentProxy) deliverResponse(resp Response) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if responseCh := s.pendingByID[resp.ID]; responseCh != nil {
+func (p *parentProxy) deliverResponse(resp Response) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if responseCh := p.pendingByID[resp.ID]; responseCh != nil {
 		responseCh <- resp
-		delete(s.pendingByID, resp.ID)
+		delete(p.pendingByID, resp.ID)
 	}
 }
 
 // Publish implements workload.CredentialStore.
-func (s *parentProxy) Publish(worker string, c clientapi.SessionCredential) {
-	_, _ = s.roundTrip(context.Background(), Request{PublishSession: &PublishedSession{worker, c}}) // cannot fail without cancellation
+func (p *parentProxy) Publish(worker string, c clientapi.SessionCredential) {
+	_, _ = p.roundTrip(context.Background(), Request{PublishSession: &PublishedSession{worker, c}}) // cannot fail without cancellation
 }
 
 // Find implements workload.CredentialStore.
-func (s *parentProxy) Find(worker string) (clientapi.SessionCredential, bool) {
-	resp, err := s.roundTrip(context.Background(), Request{FindSession: worker})
+func (p *parentProxy) Find(worker string) (clientapi.SessionCredential, bool) {
+	resp, err := p.roundTrip(context.Background(), Request{FindSession: worker})
 	return resp.Credential, err == nil && resp.SessionFound
 }
 
 // WriteResource implements workload.WriteFunc. It sends the write and then notifies the parent if the grant is still valid.
-func (s *parentProxy) WriteResource(ctx context.Context, write history.ResourceWrite, stillValid func() bool) error {
+func (p *parentProxy) WriteResource(ctx context.Context, write history.ResourceWrite, stillValid func() bool) error {
 	valid := write.GrantValid
 	write.GrantValid = false
-	resp, err := s.roundTrip(ctx, Request{ResourceWrite: &write})
+	resp, err := p.roundTrip(ctx, Request{ResourceWrite: &write})
 	if err != nil {
 		return err
 	}
 	if valid && stillValid() {
-		s.output.sendRequest(Request{ID: resp.ID, GrantStillValid: true})
+		p.output.sendRequest(Request{ID: resp.ID, GrantStillValid: true})
 	}
 	return nil
 }

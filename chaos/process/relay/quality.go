@@ -36,23 +36,23 @@ type directedLink struct {
 }
 
 // schedulePacket returns a packet's delivery times. It returns none for a dropped packet and two for a duplicate.
-func (w *directedLink) schedulePacket(now time.Time, size int, rng *rand.Rand) []time.Time {
-	q := w.quality
-	w.packetCount++
-	if w.isCut || randomChance(q.LossPPM, rng) {
+func (l *directedLink) schedulePacket(now time.Time, size int, rng *rand.Rand) []time.Time {
+	q := l.quality
+	l.packetCount++
+	if l.isCut || randomChance(q.LossPPM, rng) {
 		return nil
 	}
-	if q.Bandwidth > 0 && w.busyUntil.Sub(now) > maxQueueDelay {
+	if q.Bandwidth > 0 && l.busyUntil.Sub(now) > maxQueueDelay {
 		return nil
 	}
-	at := w.reserveBandwidth(now, size).Add(q.Latency + randomDelay(q.Jitter, rng))
+	at := l.reserveBandwidth(now, size).Add(q.Latency + randomDelay(q.Jitter, rng))
 	if randomChance(q.ReorderPPM, rng) {
 		at = at.Add(time.Millisecond + randomDelay(maxReorderDelay, rng))
 	} else {
-		if at.Before(w.lastArrival) {
-			at = w.lastArrival
+		if at.Before(l.lastArrival) {
+			at = l.lastArrival
 		}
-		w.lastArrival = at
+		l.lastArrival = at
 	}
 	if randomChance(q.DuplicatePPM, rng) {
 		return []time.Time{at, at.Add(randomDelay(maxDuplicateDelay, rng))}
@@ -62,8 +62,8 @@ func (w *directedLink) schedulePacket(now time.Time, size int, rng *rand.Rand) [
 
 // scheduleSegment returns the delivery time for a TCP segment and how long the sender must wait before sending
 // the next one.
-func (w *directedLink) scheduleSegment(now time.Time, size int, rng *rand.Rand) (due time.Time, pause time.Duration) {
-	q, sentAt := w.quality, w.reserveBandwidth(now, size)
+func (l *directedLink) scheduleSegment(now time.Time, size int, rng *rand.Rand) (due time.Time, pause time.Duration) {
+	q, sentAt := l.quality, l.reserveBandwidth(now, size)
 	due = sentAt.Add(q.Latency + randomDelay(q.Jitter, rng))
 	if randomChance(q.LossPPM, rng) {
 		due = due.Add(cmp.Or(q.LossStall, defaultLossStall))
@@ -72,15 +72,15 @@ func (w *directedLink) scheduleSegment(now time.Time, size int, rng *rand.Rand) 
 }
 
 // reserveBandwidth returns the time at which transmission completes.
-func (w *directedLink) reserveBandwidth(now time.Time, size int) time.Time {
-	if w.quality.Bandwidth <= 0 {
+func (l *directedLink) reserveBandwidth(now time.Time, size int) time.Time {
+	if l.quality.Bandwidth <= 0 {
 		return now
 	}
-	if w.busyUntil.Before(now) {
-		w.busyUntil = now
+	if l.busyUntil.Before(now) {
+		l.busyUntil = now
 	}
-	w.busyUntil = w.busyUntil.Add(time.Duration(float64(size) / float64(w.quality.Bandwidth) * float64(time.Second)))
-	return w.busyUntil
+	l.busyUntil = l.busyUntil.Add(time.Duration(float64(size) / float64(l.quality.Bandwidth) * float64(time.Second)))
+	return l.busyUntil
 }
 
 func randomChance(ppm int, rng *rand.Rand) bool {

@@ -255,33 +255,33 @@ func readPackets(socket *net.UDPConn, handle func(data []byte, from netip.AddrPo
 }
 
 // forwardPacket relays a UDP packet from peer to the proxied process.
-func (f *serverProxy) forwardPacket(data []byte, peer netip.AddrPort) {
-	if flow := f.findOrCreateFlow(netip.AddrPortFrom(peer.Addr().Unmap(), peer.Port())); flow != nil {
-		f.relay.relayPacket(flow, flow.peerName, f.serverName, len(data), func() { _, _ = flow.socket.Write(data) }) // dropped if the process is down
+func (p *serverProxy) forwardPacket(data []byte, peer netip.AddrPort) {
+	if flow := p.findOrCreateFlow(netip.AddrPortFrom(peer.Addr().Unmap(), peer.Port())); flow != nil {
+		p.relay.relayPacket(flow, flow.peerName, p.serverName, len(data), func() { _, _ = flow.socket.Write(data) }) // dropped if the process is down
 	}
 }
 
 // findOrCreateFlow returns the flow of a peer, or nil if the peer is unknown or the relay is closed.
-func (f *serverProxy) findOrCreateFlow(peer netip.AddrPort) *udpFlow {
-	r := f.relay
+func (p *serverProxy) findOrCreateFlow(peer netip.AddrPort) *udpFlow {
+	r := p.relay
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	name, ok := r.namesByIP[peer.Addr()]
 	if !ok || r.closed {
 		return nil
 	}
-	if flow := f.flowsByPeer[peer]; flow != nil {
+	if flow := p.flowsByPeer[peer]; flow != nil {
 		return flow
 	}
-	socket, err := net.DialUDP("udp", nil, f.serverAddr)
+	socket, err := net.DialUDP("udp", nil, p.serverAddr)
 	if err != nil {
 		return nil // as if the packet were lost
 	}
 	_ = socket.SetReadBuffer(socketBufferBytes) // best effort
 	flow := &udpFlow{flowState: flowState{peerName: name}, socket: socket}
-	f.flowsByPeer[peer] = flow
+	p.flowsByPeer[peer] = flow
 	onResponse := func(data []byte, _ netip.AddrPort) {
-		r.relayPacket(flow, f.serverName, name, len(data), func() { _, _ = f.udpSocket.WriteToUDPAddrPort(data, peer) })
+		r.relayPacket(flow, p.serverName, name, len(data), func() { _, _ = p.udpSocket.WriteToUDPAddrPort(data, peer) })
 	}
 	r.wg.Go(func() { readPackets(socket, onResponse) })
 	return flow

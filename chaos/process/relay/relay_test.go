@@ -60,17 +60,17 @@ func newRelayFixture(t *testing.T) *relayFixture {
 }
 
 // sendToServer sends a packet from the peer and returns what arrives at the server.
-func (e *relayFixture) sendToServer(text string) (got string, from *net.UDPAddr) {
-	e.t.Helper()
-	_, err := e.peerSocket.WriteTo([]byte(text), e.proxyAddr)
-	require.NoError(e.t, err)
-	return e.readPacket(e.serverSocket, testTimeout)
+func (f *relayFixture) sendToServer(text string) (got string, from *net.UDPAddr) {
+	f.t.Helper()
+	_, err := f.peerSocket.WriteTo([]byte(text), f.proxyAddr)
+	require.NoError(f.t, err)
+	return f.readPacket(f.serverSocket, testTimeout)
 }
 
-func (e *relayFixture) readPacket(c *net.UDPConn, wait time.Duration) (string, *net.UDPAddr) {
-	e.t.Helper()
+func (f *relayFixture) readPacket(c *net.UDPConn, wait time.Duration) (string, *net.UDPAddr) {
+	f.t.Helper()
 	buffer := make([]byte, 1500)
-	require.NoError(e.t, c.SetReadDeadline(time.Now().Add(wait))) //nolint:forbidigo // sockets need real time
+	require.NoError(f.t, c.SetReadDeadline(time.Now().Add(wait))) //nolint:forbidigo // sockets need real time
 	n, from, err := c.ReadFromUDP(buffer)
 	if err != nil {
 		return "", nil
@@ -79,10 +79,10 @@ func (e *relayFixture) readPacket(c *net.UDPConn, wait time.Duration) (string, *
 }
 
 // packetCount returns the number of packets sent in one direction.
-func (e *relayFixture) packetCount(from, to string) int {
-	e.relay.mu.Lock()
-	defer e.relay.mu.Unlock()
-	return e.relay.linkLocked(from, to).packetCount
+func (f *relayFixture) packetCount(from, to string) int {
+	f.relay.mu.Lock()
+	defer f.relay.mu.Unlock()
+	return f.relay.linkLocked(from, to).packetCount
 }
 
 func TestPacketRoundTrip(t *testing.T) {

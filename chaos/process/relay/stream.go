@@ -33,31 +33,31 @@ type tcpSegment struct {
 }
 
 // acceptLoop proxies incoming connections until the listener is closed.
-func (f *serverProxy) acceptLoop() {
+func (p *serverProxy) acceptLoop() {
 	for {
-		peer, err := f.tcpListener.AcceptTCP()
+		peer, err := p.tcpListener.AcceptTCP()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
 		if err == nil {
-			f.relay.wg.Go(func() { f.serveConn(peer) })
+			p.relay.wg.Go(func() { p.serveConn(peer) })
 		}
 	}
 }
 
 // serveConn proxies one connection until it closes. Connections from unknown processes are reset.
-func (f *serverProxy) serveConn(peer *net.TCPConn) {
+func (p *serverProxy) serveConn(peer *net.TCPConn) {
 	defer closeWithReset(peer)
 	ctx, reset := context.WithCancel(context.Background())
 	defer reset()
-	r := f.relay
+	r := p.relay
 	r.mu.Lock()
 	name, ok := r.namesByIP[peer.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()]
 	if !ok || r.closed {
 		r.mu.Unlock()
 		return
 	}
-	s := &tcpStream{flowState: flowState{peerName: name}, proxy: f, resetBothSides: reset}
+	s := &tcpStream{flowState: flowState{peerName: name}, proxy: p, resetBothSides: reset}
 	r.tcpStreams[s] = true
 	r.mu.Unlock()
 

@@ -15,14 +15,14 @@ import (
 )
 
 // connectTCP returns both ends of a connection through the relay.
-func (e *relayFixture) connectTCP() (peer, server net.Conn) {
-	e.t.Helper()
-	e.relay.RegisterProcess("c1", netip.MustParseAddr("127.9.9.9"))
-	peer, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 9, 9, 9)}}).Dial("tcp", e.proxyAddr.String())
-	require.NoError(e.t, err)
-	server, err = e.serverListener.Accept()
-	require.NoError(e.t, err)
-	e.t.Cleanup(func() { peer.Close(); server.Close() })
+func (f *relayFixture) connectTCP() (peer, server net.Conn) {
+	f.t.Helper()
+	f.relay.RegisterProcess("c1", netip.MustParseAddr("127.9.9.9"))
+	peer, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 9, 9, 9)}}).Dial("tcp", f.proxyAddr.String())
+	require.NoError(f.t, err)
+	server, err = f.serverListener.Accept()
+	require.NoError(f.t, err)
+	f.t.Cleanup(func() { peer.Close(); server.Close() })
 	return peer, server
 }
 

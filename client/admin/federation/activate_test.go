@@ -18,40 +18,40 @@ import (
 )
 
 // startClusterAtSite starts an empty cluster at a new site and registers it under the site's name.
-func (b *fixture) startClusterAtSite(name, site string, configure ...func(*nodes.Config)) *clienttest.Cluster {
-	b.sleep(time.Second)
-	cfg := nodestest.Config{Name: name, NodePrefix: site, NodeCount: 1, Seed: uint64(len(b.Clusters)), ShareNetworkWith: b.Clusters["a"].Cluster}
+func (f *fixture) startClusterAtSite(name, site string, configure ...func(*nodes.Config)) *clienttest.Cluster {
+	f.sleep(time.Second)
+	cfg := nodestest.Config{Name: name, NodePrefix: site, NodeCount: 1, Seed: uint64(len(f.Clusters)), ShareNetworkWith: f.Clusters["a"].Cluster}
 	cfg.ConfigureNode = func(node *nodes.Config) {
 		node.Federation, node.FirstToken = nodestest.DefaultClusterName, 0
 		for _, change := range configure {
 			change(node)
 		}
 	}
-	b.Clusters[site] = clienttest.Start(b.t, cfg)
-	b.Clusters[site].AwaitLeader()
-	return b.Clusters[site]
+	f.Clusters[site] = clienttest.Start(f.t, cfg)
+	f.Clusters[site].AwaitLeader()
+	return f.Clusters[site]
 }
 
-func (b *fixture) activateWithAddresses(home, name string, addresses ...string) error {
-	return b.NewOperator(b.t, home).Activate(b.t.Context(), name, federation.ActivateOptions{OldClusterStopped: true, Addresses: addresses})
+func (f *fixture) activateWithAddresses(home, name string, addresses ...string) error {
+	return f.NewOperator(f.t, home).Activate(f.t.Context(), name, federation.ActivateOptions{OldClusterStopped: true, Addresses: addresses})
 }
 
-func (b *fixture) addCluster(site string) error {
-	_, err := b.NewOperator(b.t, "a").Add(b.t.Context(), b.Clusters[site].Addresses(), federation.SyncOptions{})
+func (f *fixture) addCluster(site string) error {
+	_, err := f.NewOperator(f.t, "a").Add(f.t.Context(), f.Clusters[site].Addresses(), federation.SyncOptions{})
 	return err
 }
 
-func (b *fixture) routeTable(site string) *routes.Table {
-	table, _, err := admin.New(b.dialCluster(site)).Routes(b.t.Context())
-	require.NoError(b.t, err)
+func (f *fixture) routeTable(site string) *routes.Table {
+	table, _, err := admin.New(f.dialCluster(site)).Routes(f.t.Context())
+	require.NoError(f.t, err)
 	return table
 }
 
-func (b *fixture) findConflicts(home string) []string {
-	o := b.NewOperator(b.t, home)
-	s, err := o.Status(b.t.Context())
-	require.NoError(b.t, err)
-	return o.Conflicts(b.t.Context(), s)
+func (f *fixture) findConflicts(home string) []string {
+	o := f.NewOperator(f.t, home)
+	s, err := o.Status(f.t.Context())
+	require.NoError(f.t, err)
+	return o.Conflicts(f.t.Context(), s)
 }
 
 func TestWipedClusterRequiresActivation(t *testing.T) {

@@ -15,15 +15,15 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-func (b *fixture) mergedRoutes() routes.Routes {
-	s, err := b.Operator.Status(b.t.Context())
-	require.NoError(b.t, err)
+func (f *fixture) mergedRoutes() routes.Routes {
+	s, err := f.Operator.Status(f.t.Context())
+	require.NoError(f.t, err)
 	return s.Routes
 }
 
-func (b *fixture) slotCountsByCluster() map[string]uint32 {
+func (f *fixture) slotCountsByCluster() map[string]uint32 {
 	counts := map[string]uint32{}
-	for _, r := range b.mergedRoutes().ForPrefix("/orders") {
+	for _, r := range f.mergedRoutes().ForPrefix("/orders") {
 		counts[r.Cluster] += r.SlotCount
 	}
 	return counts

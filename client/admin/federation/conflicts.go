@@ -123,14 +123,14 @@ func (s *Status) checkActivationsAnnounced() error {
 
 // findUnlistedClusters finds serving clusters whose cluster IDs do not appear in s, and returns one probe
 // result for each.
-func (v *addressProber) findUnlistedClusters(s *Status) (others []probeResult) {
+func (p *addressProber) findUnlistedClusters(s *Status) (others []probeResult) {
 	seen := map[string]bool{}
 	for _, m := range s.Clusters {
 		if m.Err == nil {
 			seen[clientapi.Of(m.Client).ClusterID()] = true
 		}
 	}
-	for _, n := range v.results {
+	for _, n := range p.results {
 		if !seen[n.clusterID] && (n.isStandalone || n.isActive()) {
 			seen[n.clusterID] = true
 			others = append(others, n)

@@ -35,74 +35,74 @@ func withFixtureConfig(t *testing.T, cfg nodestest.Config, test func(t *testing.
 	synctest.Test(t, func(t *testing.T) { test(t, &fixture{clienttest.StartFederation(t, cfg, "a", "b", "c"), t}) })
 }
 
-func (b *fixture) dialCluster(cluster string) *client.Cluster {
-	routing, _ := b.Clusters[cluster].Connect(b.t)
-	c, disconnect, err := clientapi.Of(routing).Dial(b.Clusters[cluster].Name(), nil)
-	require.NoError(b.t, err)
-	b.t.Cleanup(disconnect)
+func (f *fixture) dialCluster(cluster string) *client.Cluster {
+	routing, _ := f.Clusters[cluster].Connect(f.t)
+	c, disconnect, err := clientapi.Of(routing).Dial(f.Clusters[cluster].Name(), nil)
+	require.NoError(f.t, err)
+	f.t.Cleanup(disconnect)
 	return c
 }
 
-func (b *fixture) newSession(cluster string) *client.Session {
-	s, err := b.dialCluster(cluster).NewSession(b.t.Context())
-	require.NoError(b.t, err)
+func (f *fixture) newSession(cluster string) *client.Session {
+	s, err := f.dialCluster(cluster).NewSession(f.t.Context())
+	require.NoError(f.t, err)
 	return s
 }
 
-func (b *fixture) mustAcquire(cluster, path string, opts ...client.LockOption) *client.Grant {
-	b.t.Helper()
-	g, err := b.newSession(cluster).Lock(path, append(opts, client.WithWait(0))...).Acquire(b.t.Context())
-	require.NoError(b.t, err)
+func (f *fixture) mustAcquire(cluster, path string, opts ...client.LockOption) *client.Grant {
+	f.t.Helper()
+	g, err := f.newSession(cluster).Lock(path, append(opts, client.WithWait(0))...).Acquire(f.t.Context())
+	require.NoError(f.t, err)
 	return g
 }
 
-func (b *fixture) setValue(cluster, path, data string) client.Version {
-	b.t.Helper()
-	version, err := b.newSession(cluster).SetValue(b.t.Context(), path, []byte(data))
-	require.NoError(b.t, err)
+func (f *fixture) setValue(cluster, path, data string) client.Version {
+	f.t.Helper()
+	version, err := f.newSession(cluster).SetValue(f.t.Context(), path, []byte(data))
+	require.NoError(f.t, err)
 	return version
 }
 
 // readValue reads a value from one cluster, without following the routes.
-func (b *fixture) readValue(cluster, path string) (client.Value, error) {
-	locks, err := b.dialCluster(cluster).ListLocks(b.t.Context(), path).Collect()
+func (f *fixture) readValue(cluster, path string) (client.Value, error) {
+	locks, err := f.dialCluster(cluster).ListLocks(f.t.Context(), path).Collect()
 	if len(locks) == 0 || locks[0].Path != path || locks[0].Value == nil {
 		return client.Value{}, err
 	}
 	return *locks[0].Value, nil
 }
 
-func (b *fixture) mustReadValue(cluster, path string) string {
-	b.t.Helper()
-	v, err := b.readValue(cluster, path)
-	require.NoError(b.t, err)
+func (f *fixture) mustReadValue(cluster, path string) string {
+	f.t.Helper()
+	v, err := f.readValue(cluster, path)
+	require.NoError(f.t, err)
 	return string(v.Data)
 }
 
 // servingClusters returns the clusters that serve a path.
-func (b *fixture) servingClusters(path string) (names []string) {
+func (f *fixture) servingClusters(path string) (names []string) {
 	for _, name := range []string{"a", "b", "c"} {
-		_, err := b.readValue(name, path)
+		_, err := f.readValue(name, path)
 		if !errors.Is(err, client.ReasonMoved) && !errors.Is(err, client.ReasonMoving) {
-			require.NoError(b.t, err)
+			require.NoError(f.t, err)
 			names = append(names, name)
 		}
 	}
 	return names
 }
 
-func (b *fixture) rangeState(cluster string, r routes.Range) admin.RangeState {
-	state, err := admin.New(b.dialCluster(cluster)).RangeState(b.t.Context(), r)
-	require.NoError(b.t, err)
+func (f *fixture) rangeState(cluster string, r routes.Range) admin.RangeState {
+	state, err := admin.New(f.dialCluster(cluster)).RangeState(f.t.Context(), r)
+	require.NoError(f.t, err)
 	return state
 }
 
-func (b *fixture) sleep(d time.Duration) { <-b.Clusters["a"].Clocks().Mono.After(d) }
+func (f *fixture) sleep(d time.Duration) { <-f.Clusters["a"].Clocks().Mono.After(d) }
 
 // moveWithHook moves /orders using a new Operator. It calls hook the first time the move reaches the
 // given phase.
-func (b *fixture) moveWithHook(to string, phase federation.Phase, hook func()) error {
-	return b.NewOperator(b.t, "a").Move(b.t.Context(), ordersRange, to, federation.MoveOptions{OnProgress: func(s federation.Step) {
+func (f *fixture) moveWithHook(to string, phase federation.Phase, hook func()) error {
+	return f.NewOperator(f.t, "a").Move(f.t.Context(), ordersRange, to, federation.MoveOptions{OnProgress: func(s federation.Step) {
 		if s.Phase == phase {
 			phase = ""
 			hook()
@@ -111,19 +111,19 @@ func (b *fixture) moveWithHook(to string, phase federation.Phase, hook func()) e
 }
 
 // abandonMoveAt starts moving /orders and abandons the move at the given phase.
-func (b *fixture) abandonMoveAt(to string, phase federation.Phase) {
+func (f *fixture) abandonMoveAt(to string, phase federation.Phase) {
 	dead := make(chan struct{})
 	go func() {
 		defer close(dead)
-		b.t.Errorf("the mover has survived: %v", b.moveWithHook(to, phase, runtime.Goexit))
+		f.t.Errorf("the mover has survived: %v", f.moveWithHook(to, phase, runtime.Goexit))
 	}()
 	<-dead
 }
 
-func (b *fixture) syncFederation(home string) error {
-	return b.NewOperator(b.t, home).Sync(b.t.Context(), federation.SyncOptions{})
+func (f *fixture) syncFederation(home string) error {
+	return f.NewOperator(f.t, home).Sync(f.t.Context(), federation.SyncOptions{})
 }
 
-func (b *fixture) activate(home, name string, clusters ...string) error {
-	return b.NewOperator(b.t, home).Activate(b.t.Context(), name, federation.ActivateOptions{OldClusterStopped: true, Clusters: clusters})
+func (f *fixture) activate(home, name string, clusters ...string) error {
+	return f.NewOperator(f.t, home).Activate(f.t.Context(), name, federation.ActivateOptions{OldClusterStopped: true, Clusters: clusters})
 }

@@ -68,12 +68,12 @@ func TestRestoredTargetGetsRateLimitersAlthoughTheDigestMatches(t *testing.T) {
 }
 
 // leaveHandoffPending starts moving /orders from a to b, and stops once every cluster has the pending route.
-func (b *fixture) leaveHandoffPending() {
-	b.abandonMoveAt("b", federation.PhaseTransferred)
-	table, _, err := admin.New(b.dialCluster("a")).Routes(b.t.Context())
-	require.NoError(b.t, err)
+func (f *fixture) leaveHandoffPending() {
+	f.abandonMoveAt("b", federation.PhaseTransferred)
+	table, _, err := admin.New(f.dialCluster("a")).Routes(f.t.Context())
+	require.NoError(f.t, err)
 	for _, name := range []string{"b", "c"} {
-		require.NoError(b.t, admin.New(b.dialCluster(name)).SetRoutes(b.t.Context(), table))
+		require.NoError(f.t, admin.New(f.dialCluster(name)).SetRoutes(f.t.Context(), table))
 	}
 }
 
@@ -124,10 +124,10 @@ func TestRemovalFinishesAPendingHandoff(t *testing.T) {
 }
 
 // activateAndListMissing activates a cluster and returns the ranges reported as missing data.
-func (b *fixture) activateAndListMissing(name string) (missing []string) {
-	b.t.Helper()
+func (f *fixture) activateAndListMissing(name string) (missing []string) {
+	f.t.Helper()
 	opts := federation.ActivateOptions{OldClusterStopped: true, OnDataMissing: func(r routes.Route) { missing = append(missing, r.String()) }}
-	require.NoError(b.t, b.NewOperator(b.t, "c").Activate(b.t.Context(), name, opts))
+	require.NoError(f.t, f.NewOperator(f.t, "c").Activate(f.t.Context(), name, opts))
 	return missing
 }
 

@@ -34,8 +34,8 @@ type probeResult struct {
 	isStandalone bool
 }
 
-func (n probeResult) isActive() bool {
-	return n.table != nil && n.table.Active && !n.table.IsClusterRemoved()
+func (r probeResult) isActive() bool {
+	return r.table != nil && r.table.Active && !r.table.IsClusterRemoved()
 }
 
 // addressProber probes each address separately to detect clusters with the same name. A regular connection
@@ -60,42 +60,42 @@ func (o *Operator) probeKnownAddresses(ctx context.Context) *addressProber {
 }
 
 // probeClusters probes any new addresses of the given clusters and the configured clusters.
-func (v *addressProber) probeClusters(ctx context.Context, clusters ...routes.Cluster) {
+func (p *addressProber) probeClusters(ctx context.Context, clusters ...routes.Cluster) {
 	var pending []probeTarget
 	timeouts := map[probeTarget]time.Duration{}
 	add := func(name string, addresses []string, timeout time.Duration) {
 		for _, address := range addresses {
 			target := probeTarget{name, address}
 			timeouts[target] = max(timeouts[target], timeout)
-			if !v.probedTargets[target] {
-				v.probedTargets[target] = true
+			if !p.probedTargets[target] {
+				p.probedTargets[target] = true
 				pending = append(pending, target)
 			}
 		}
 	}
 	for _, c := range clusters {
-		add(c.Name, c.AllAddresses(), v.retiredTimeout) // an old copy of a removed cluster may still be running
+		add(c.Name, c.AllAddresses(), p.retiredTimeout) // an old copy of a removed cluster may still be running
 		if c.State() != routes.StateRemoved {
-			add(c.Name, c.Addresses, v.timeout)
+			add(c.Name, c.Addresses, p.timeout)
 		}
 	}
-	for _, c := range clientapi.Of(v.homeCluster).ConfiguredClusters() {
-		add(c.Name, c.Endpoints, v.timeout)
+	for _, c := range clientapi.Of(p.homeCluster).ConfiguredClusters() {
+		add(c.Name, c.Endpoints, p.timeout)
 	}
 	found := make([]probeResult, len(pending))
 	var wg sync.WaitGroup
 	for i, target := range pending {
-		wg.Go(func() { found[i] = v.probe(ctx, target, timeouts[target]) })
+		wg.Go(func() { found[i] = p.probe(ctx, target, timeouts[target]) })
 	}
 	wg.Wait()
 	// Ignore nodes that reported no cluster ID. They are either unreachable or have an empty disk.
-	v.results = append(v.results, slices.DeleteFunc(found, func(n probeResult) bool { return n.clusterID == "" })...)
+	p.results = append(p.results, slices.DeleteFunc(found, func(n probeResult) bool { return n.clusterID == "" })...)
 }
 
-func (v *addressProber) probe(ctx context.Context, target probeTarget, timeout time.Duration) probeResult {
-	ctx, cancel := clockwork.WithTimeout(ctx, clientapi.Of(v.homeCluster).Clock(), timeout)
+func (p *addressProber) probe(ctx context.Context, target probeTarget, timeout time.Duration) probeResult {
+	ctx, cancel := clockwork.WithTimeout(ctx, clientapi.Of(p.homeCluster).Clock(), timeout)
 	defer cancel()
-	welcome, table, err := clientapi.Of(v.homeCluster).ProbeNode(ctx, target.clusterName, target.address)
+	welcome, table, err := clientapi.Of(p.homeCluster).ProbeNode(ctx, target.clusterName, target.address)
 	n := probeResult{probeTarget: target, clusterID: welcome.GetClusterId(), federationName: welcome.GetFederation(), table: table}
 	// A node without a leader may not have applied its table yet.
 	n.isStandalone = err == nil && table == nil && n.federationName == "" && welcome.GetLeader() != nil
@@ -103,8 +103,8 @@ func (v *addressProber) probe(ctx context.Context, target probeTarget, timeout t
 }
 
 // checkNameUnique returns an error if another cluster with the same name has any running nodes.
-func (v *addressProber) checkNameUnique(c *clusterConn) error {
-	for _, n := range v.results {
+func (p *addressProber) checkNameUnique(c *clusterConn) error {
+	for _, n := range p.results {
 		if n.clusterName == c.name && n.clusterID != c.clusterID && !n.table.IsClusterRemoved() {
 			return newRouteConflictError("another cluster named %s is running at %s: permanently shut down one of the two clusters", c.name, n.address)
 		}

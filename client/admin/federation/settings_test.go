@@ -15,9 +15,9 @@ import (
 )
 
 // applyAllSettings applies every kind of setting to a cluster and returns the new password's ID.
-func (b *fixture) applyAllSettings(cluster, namespace string) string {
-	ctx, a := b.t.Context(), admin.New(b.dialCluster(cluster))
-	require.NoError(b.t, a.SetACL(ctx, admin.ACL{
+func (f *fixture) applyAllSettings(cluster, namespace string) string {
+	ctx, a := f.t.Context(), admin.New(f.dialCluster(cluster))
+	require.NoError(f.t, a.SetACL(ctx, admin.ACL{
 		Rules: []admin.AccessRule{
 			{Principal: "ann", Path: namespace, Permissions: admin.PermissionRead},
 			{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin},
@@ -25,25 +25,25 @@ func (b *fixture) applyAllSettings(cluster, namespace string) string {
 		Quotas:  []admin.Quota{{Namespace: namespace, Locks: 7}},
 		Revoked: []admin.RevokedCertificate{{Serial: cluster + "1"}},
 	}, 0, false))
-	require.NoError(b.t, a.SetRules(ctx, namespace, admin.RuleHierarchy(false)))
-	require.NoError(b.t, a.SetRules(ctx, namespace+"/1", admin.RulePolicy(client.PolicyRandom)))
-	require.NoError(b.t, a.SetRules(ctx, "/", admin.RuleSeed(5)))
+	require.NoError(f.t, a.SetRules(ctx, namespace, admin.RuleHierarchy(false)))
+	require.NoError(f.t, a.SetRules(ctx, namespace+"/1", admin.RulePolicy(client.PolicyRandom)))
+	require.NoError(f.t, a.SetRules(ctx, "/", admin.RuleSeed(5)))
 	_, p, err := a.IssuePassword(ctx, "ann", "", admin.PasswordLimits{})
-	require.NoError(b.t, err)
+	require.NoError(f.t, err)
 	return p.ID
 }
 
-func (b *fixture) settingsDifferences() []federation.SettingsDifference {
-	s, err := b.Operator.Status(b.t.Context())
-	require.NoError(b.t, err)
-	all, err := s.SettingsDifferences(b.t.Context())
-	require.NoError(b.t, err)
+func (f *fixture) settingsDifferences() []federation.SettingsDifference {
+	s, err := f.Operator.Status(f.t.Context())
+	require.NoError(f.t, err)
+	all, err := s.SettingsDifferences(f.t.Context())
+	require.NoError(f.t, err)
 	return all
 }
 
-func (b *fixture) passwords(cluster string) []admin.Password {
-	access, err := admin.New(b.dialCluster(cluster)).Access(b.t.Context())
-	require.NoError(b.t, err)
+func (f *fixture) passwords(cluster string) []admin.Password {
+	access, err := admin.New(f.dialCluster(cluster)).Access(f.t.Context())
+	require.NoError(f.t, err)
 	return access.Passwords
 }
 
@@ -207,14 +207,14 @@ func TestRemovedClusterServesNoWatch(t *testing.T) {
 	})
 }
 
-func (b *fixture) revokeAppCredentials(cluster string) {
+func (f *fixture) revokeAppCredentials(cluster string) {
 	revocation := []admin.RevokedCertificate{{Principal: "app", IssuedBefore: time.Unix(1000, 0)}}
-	require.NoError(b.t, admin.New(b.dialCluster(cluster)).RevokeCredentials(b.t.Context(), revocation, false /* allowLockout */))
+	require.NoError(f.t, admin.New(f.dialCluster(cluster)).RevokeCredentials(f.t.Context(), revocation, false /* allowLockout */))
 }
 
-func (b *fixture) revocations(cluster string) []admin.RevokedCertificate {
-	access, err := admin.New(b.dialCluster(cluster)).Access(b.t.Context())
-	require.NoError(b.t, err)
+func (f *fixture) revocations(cluster string) []admin.RevokedCertificate {
+	access, err := admin.New(f.dialCluster(cluster)).Access(f.t.Context())
+	require.NoError(f.t, err)
 	return access.Revoked
 }
 

@@ -56,8 +56,8 @@ type principalChange struct {
 	rulesBefore, rulesAfter *authz.PrincipalAccess
 }
 
-func (a *principalChange) losesAcquirePermission(path string) bool {
-	return a.rulesBefore.Allows(authz.Acquire, path) && !a.rulesAfter.Allows(authz.Acquire, path)
+func (c *principalChange) losesAcquirePermission(path string) bool {
+	return c.rulesBefore.Allows(authz.Acquire, path) && !c.rulesAfter.Allows(authz.Acquire, path)
 }
 
 // NewLossPreview starts a preview. usage must include every principal that has a session or lease.

@@ -62,23 +62,23 @@ type RevocationResolver struct {
 
 // Resolve returns the revocations to store. known is false if they match no known credential or
 // principal, which usually indicates a typo.
-func (v RevocationResolver) Resolve(r admin.RevokedCertificate) (all []admin.RevokedCertificate, known bool, err error) {
+func (rr RevocationResolver) Resolve(r admin.RevokedCertificate) (all []admin.RevokedCertificate, known bool, err error) {
 	r.Principal = authz.TrimSubjectPrefix(r.Principal)
 	id, isFullPassword := password.ParseID(r.Principal)
 	switch {
 	case isFullPassword:
 		r = admin.RevokedCertificate{Password: id}
-	case password.IsID(r.Principal) && r.Serial == "" && v.passwordOwner(r.Principal) != "":
+	case password.IsID(r.Principal) && r.Serial == "" && rr.passwordOwner(r.Principal) != "":
 		r = admin.RevokedCertificate{Password: r.Principal}
 	}
 	switch {
 	case r.Serial != "":
-		all, known, err = v.resolveSerial(r)
+		all, known, err = rr.resolveSerial(r)
 	case r.Password != "":
-		r.Principal = v.passwordOwner(r.Password)
+		r.Principal = rr.passwordOwner(r.Password)
 		all, known = []admin.RevokedCertificate{r}, r.Principal != ""
 	default:
-		all, known, err = v.resolveName(r)
+		all, known, err = rr.resolveName(r)
 	}
 	if err := ToAuthzList(admin.ACL{Revoked: all}).Validate(func(string) error { return nil }); err != nil {
 		return nil, false, fmt.Errorf("%w: %w", ErrInvalidRevocation, err)
@@ -87,8 +87,8 @@ func (v RevocationResolver) Resolve(r admin.RevokedCertificate) (all []admin.Rev
 }
 
 // passwordOwner returns the principal of a current or revoked password, or "".
-func (v RevocationResolver) passwordOwner(id string) string {
-	for _, list := range v.ClusterACLs {
+func (rr RevocationResolver) passwordOwner(id string) string {
+	for _, list := range rr.ClusterACLs {
 		for _, p := range list.Passwords {
 			if p.ID == id {
 				return p.Principal
@@ -121,14 +121,14 @@ func parseSerial(text string) (candidates []string) {
 	return slices.Compact(candidates)
 }
 
-func (v RevocationResolver) resolveSerial(r admin.RevokedCertificate) (all []admin.RevokedCertificate, known bool, err error) {
+func (rr RevocationResolver) resolveSerial(r admin.RevokedCertificate) (all []admin.RevokedCertificate, known bool, err error) {
 	entered, named := r.Serial, authz.Revocation{Principal: r.Principal}
 	var unseen []admin.RevokedCertificate
 	var otherOwner string
 	candidates := parseSerial(entered)
 	for i, serial := range candidates {
 		r.Serial = serial
-		seen := v.FindCredentials(r)
+		seen := rr.FindCredentials(r)
 		switch {
 		case slices.ContainsFunc(seen, func(c admin.Credential) bool { return r.Principal == "" || named.IsNearMatch(toAuthzCredential(c)) }):
 			all = append(all, r)
@@ -153,10 +153,10 @@ func (v RevocationResolver) resolveSerial(r admin.RevokedCertificate) (all []adm
 	return unseen, false, nil
 }
 
-func (v RevocationResolver) resolveName(r admin.RevokedCertificate) (all []admin.RevokedCertificate, known bool, err error) {
-	similar := v.findSimilarCredentials(r)
+func (rr RevocationResolver) resolveName(r admin.RevokedCertificate) (all []admin.RevokedCertificate, known bool, err error) {
+	similar := rr.findSimilarCredentials(r)
 	if len(similar) == 0 {
-		similar = v.findSimilarPrincipals(r)
+		similar = rr.findSimilarPrincipals(r)
 	}
 	if len(similar) == 0 && certFileNamePattern.MatchString(r.Principal) {
 		return nil, false, fmt.Errorf("%w: %q looks like a file: specify the certificate's principal instead", ErrInvalidRevocation, r.Principal)
@@ -175,9 +175,9 @@ func matchesName(r admin.RevokedCertificate, c admin.Credential) bool {
 
 // FindPostdatedCredentials returns additional revocations for existing credentials that match r's principal but are
 // dated after its cutoff time. This happens if the issuer's clock was ahead.
-func (v RevocationResolver) FindPostdatedCredentials(r admin.RevokedCertificate) (all []admin.RevokedCertificate) {
+func (rr RevocationResolver) FindPostdatedCredentials(r admin.RevokedCertificate) (all []admin.RevokedCertificate) {
 	r.Principal = authz.TrimSubjectPrefix(r.Principal)
-	for _, c := range v.findSimilarCredentials(r) {
+	for _, c := range rr.findSimilarCredentials(r) {
 		if matchesName(r, c) && !IsRevokedBy(r, c) {
 			all = append(all, admin.RevokedCertificate{Principal: c.Principal, Serial: c.Serial, Password: c.Password})
 		}
@@ -186,9 +186,9 @@ func (v RevocationResolver) FindPostdatedCredentials(r admin.RevokedCertificate)
 }
 
 // findSimilarCredentials returns the known certificates and passwords whose principals resemble r's.
-func (v RevocationResolver) findSimilarCredentials(r admin.RevokedCertificate) []admin.Credential {
-	all := v.FindCredentials(r)
-	for _, list := range v.ClusterACLs {
+func (rr RevocationResolver) findSimilarCredentials(r admin.RevokedCertificate) []admin.Credential {
+	all := rr.FindCredentials(r)
+	for _, list := range rr.ClusterACLs {
 		for _, p := range list.Passwords {
 			all = append(all, admin.Credential{Principal: p.Principal, Password: p.ID, Issued: p.Issued})
 		}
@@ -198,13 +198,13 @@ func (v RevocationResolver) findSimilarCredentials(r admin.RevokedCertificate) [
 
 // findSimilarPrincipals searches the ACLs for principals similar to r.Principal. It returns a placeholder credential,
 // with no issue time, for each match.
-func (v RevocationResolver) findSimilarPrincipals(r admin.RevokedCertificate) (all []admin.Credential) {
+func (rr RevocationResolver) findSimilarPrincipals(r admin.RevokedCertificate) (all []admin.Credential) {
 	add := func(principal string) {
 		if c := (admin.Credential{Principal: principal}); principal != "" && ToAuthzRevocation(r).IsNearMatch(toAuthzCredential(c)) {
 			all = append(all, c)
 		}
 	}
-	for _, list := range v.ClusterACLs {
+	for _, list := range rr.ClusterACLs {
 		for _, rule := range list.Rules {
 			add(rule.Principal)
 		}

@@ -33,12 +33,12 @@ func ParseDuration(s string) (time.Duration, error) {
 type extendedDurationFlag struct{ pflag.Value }
 
 // Set implements pflag.Value.
-func (v extendedDurationFlag) Set(s string) error {
+func (f extendedDurationFlag) Set(s string) error {
 	d, err := ParseDuration(s)
 	if err != nil {
-		return v.Value.Set(s) // return pflag's own error
+		return f.Value.Set(s) // return pflag's own error
 	}
-	return v.Value.Set(d.String())
+	return f.Value.Set(d.String())
 }
 
 // ExtendDurationFlags makes all duration flags of cmd and its subcommands accept days and weeks.

@@ -45,23 +45,23 @@ func (c *configValidator) checkCertNamePatterns() {
 
 type certPatternsFlag []certs.NamePattern
 
-func (v *certPatternsFlag) Set(s string) error {
-	*v = certPatternsFlag{} // nil would select the default
+func (f *certPatternsFlag) Set(s string) error {
+	*f = certPatternsFlag{} // nil would select the default
 	if s == "" {
 		return nil
 	}
 	for part := range strings.SplitSeq(s, ",") {
-		*v = append(*v, certs.NamePattern(strings.TrimSpace(part)))
+		*f = append(*f, certs.NamePattern(strings.TrimSpace(part)))
 	}
 	return nil
 }
 
-func (v *certPatternsFlag) String() string {
+func (f *certPatternsFlag) String() string {
 	var texts []string
-	for _, pattern := range *v {
+	for _, pattern := range *f {
 		texts = append(texts, string(pattern))
 	}
 	return strings.Join(texts, ",")
 }
 
-func (v *certPatternsFlag) Type() string { return "pattern,..." }
+func (f *certPatternsFlag) Type() string { return "pattern,..." }

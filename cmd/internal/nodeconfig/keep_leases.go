@@ -22,9 +22,9 @@ func AddKeepLeasesFlag(flags *pflag.FlagSet) *time.Duration {
 // leaseRetentionFlag is a flag value that accepts a duration from 0 to engine.MaxHold.
 type leaseRetentionFlag struct{ durationFlag }
 
-func (v *leaseRetentionFlag) Set(s string) error {
-	if err := v.durationFlag.Set(s); err != nil {
+func (f *leaseRetentionFlag) Set(s string) error {
+	if err := f.durationFlag.Set(s); err != nil {
 		return err
 	}
-	return recovery.CheckLeaseRetention(time.Duration(v.durationFlag))
+	return recovery.CheckLeaseRetention(time.Duration(f.durationFlag))
 }

@@ -25,8 +25,8 @@ const DefaultFilePath = "/etc/lockstep/node.yaml"
 // optionError describes an invalid option: its position, what is wrong, and how to correct it.
 type optionError string
 
-func (p optionError) Error() string { return string(p) }
-func (p optionError) Unwrap() error { return ErrInvalidConfig }
+func (e optionError) Error() string { return string(e) }
+func (e optionError) Unwrap() error { return ErrInvalidConfig }
 
 // Config is a configuration together with the origin of each option.
 type Config struct {
@@ -47,27 +47,27 @@ func New() *Config {
 
 // ReadFile applies a configuration file. Call it after parsing the flags, which take precedence. The
 // error lists every problem in the file. Relative paths in the file are relative to its directory.
-func (l *Config) ReadFile(name string) error {
+func (co *Config) ReadFile(name string) error {
 	data, err := configfile.Read(name)
 	if err != nil {
 		return fmt.Errorf("%w: cannot read the configuration file: %w", ErrInvalidConfig, err)
 	}
-	l.File = name
-	return l.parseFile(data)
+	co.File = name
+	return co.parseFile(data)
 }
 
 // Reread reloads and validates the configuration file, keeping the original command-line flags. It
 // does not modify l.
-func (l *Config) Reread() (*Config, error) {
+func (co *Config) Reread() (*Config, error) {
 	next := New()
 	var err error
-	l.Flags.VisitAll(func(f *pflag.Flag) {
+	co.Flags.VisitAll(func(f *pflag.Flag) {
 		if f.Changed {
 			err = errors.Join(err, next.Flags.Set(f.Name, f.Value.String()))
 		}
 	})
-	if err == nil && l.File != "" {
-		err = next.ReadFile(l.File)
+	if err == nil && co.File != "" {
+		err = next.ReadFile(co.File)
 	}
 	if err != nil {
 		return nil, err
@@ -76,8 +76,8 @@ func (l *Config) Reread() (*Config, error) {
 }
 
 // ChangedKeys returns the keys of the options whose values differ in next.
-func (l *Config) ChangedKeys(next *Config) (keys []string) {
-	l.Flags.VisitAll(func(f *pflag.Flag) {
+func (co *Config) ChangedKeys(next *Config) (keys []string) {
+	co.Flags.VisitAll(func(f *pflag.Flag) {
 		if f.Value.String() != next.Flags.Lookup(f.Name).Value.String() {
 			keys = append(keys, keyForFlag(f))
 		}
@@ -85,15 +85,15 @@ func (l *Config) ChangedKeys(next *Config) (keys []string) {
 	return keys
 }
 
-func (l *Config) parseFile(data []byte) error {
-	root, err := configfile.ParseYAMLDocument(l.File, data)
+func (co *Config) parseFile(data []byte) error {
+	root, err := configfile.ParseYAMLDocument(co.File, data)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidConfig, err)
 	}
 	if root == nil {
 		return nil // an empty file sets nothing
 	}
-	return l.parseGroup("", root)
+	return co.parseGroup("", root)
 }
 
 // parseGroup parses a YAML mapping of options and nested groups. It continues after an error so that all
@@ -102,33 +102,33 @@ func (l *Config) parseFile(data []byte) error {
 // We walk the tree by hand because we need line numbers, which the strict decoders in yaml/v4 and
 // goccy/go-yaml discard. koanf and ff discard them too, parse a node named 012 as 10, and ignore
 // additional documents.
-func (l *Config) parseGroup(prefix string, node *yaml.Node) error {
+func (co *Config) parseGroup(prefix string, node *yaml.Node) error {
 	if node.Tag == "!!null" {
 		return nil // all options of the group are commented out
 	}
 	if node.Kind != yaml.MappingNode {
-		return l.newOptionError(node, strings.TrimSuffix(prefix, "."), "expected `name: value` pairs")
+		return co.newOptionError(node, strings.TrimSuffix(prefix, "."), "expected `name: value` pairs")
 	}
 	var problems []error
 	for i := 0; i+1 < len(node.Content); i += 2 {
-		problems = append(problems, l.parseEntry(prefix, node.Content[i], node.Content[i+1]))
+		problems = append(problems, co.parseEntry(prefix, node.Content[i], node.Content[i+1]))
 	}
 	return errors.Join(problems...)
 }
 
 // parseEntry reads one option or group.
-func (l *Config) parseEntry(prefix string, name, value *yaml.Node) error {
+func (co *Config) parseEntry(prefix string, name, value *yaml.Node) error {
 	key := prefix + name.Value
-	if first, isDuplicate := l.linesByKey[key]; isDuplicate {
-		return l.newOptionError(name, key, "is set twice, first on line %d", first)
+	if first, isDuplicate := co.linesByKey[key]; isDuplicate {
+		return co.newOptionError(name, key, "is set twice, first on line %d", first)
 	}
-	l.linesByKey[key] = name.Line
-	if len(l.keysInGroup(key+".")) > 0 {
-		return l.parseGroup(key+".", value)
+	co.linesByKey[key] = name.Line
+	if len(co.keysInGroup(key+".")) > 0 {
+		return co.parseGroup(key+".", value)
 	}
-	option := l.flagForKey(key)
+	option := co.flagForKey(key)
 	if option == nil {
-		return l.newOptionError(name, key, "no such option%s", l.suggestOption(prefix, name.Value))
+		return co.newOptionError(name, key, "no such option%s", co.suggestOption(prefix, name.Value))
 	}
 	text := value.Value
 	switch {
@@ -136,7 +136,7 @@ func (l *Config) parseEntry(prefix string, name, value *yaml.Node) error {
 		var parts []string
 		for i := 0; i+1 < len(value.Content); i += 2 {
 			if value.Content[i+1].Value == "" {
-				return l.newOptionError(value.Content[i], key, "expected `node: host:port` pairs")
+				return co.newOptionError(value.Content[i], key, "expected `node: host:port` pairs")
 			}
 			parts = append(parts, value.Content[i].Value+"="+value.Content[i+1].Value)
 		}
@@ -145,23 +145,23 @@ func (l *Config) parseEntry(prefix string, name, value *yaml.Node) error {
 		var parts []string
 		for _, item := range value.Content {
 			if item.Value == "" {
-				return l.newOptionError(item, key, "expected a list of names, such as alice,bob")
+				return co.newOptionError(item, key, "expected a list of names, such as alice,bob")
 			}
 			parts = append(parts, item.Value)
 		}
 		text = strings.Join(parts, ",")
 	case value.Kind != yaml.ScalarNode:
-		return l.newOptionError(value, key, "needs a single value")
+		return co.newOptionError(value, key, "needs a single value")
 	case value.Tag == "!!null":
-		return l.newOptionError(value, key, "has no value: remove the line to use the default")
+		return co.newOptionError(value, key, "has no value: remove the line to use the default")
 	case slices.Contains([]string{
 		"data", "audit.directory", "backup.directory", "tls.ca", "tls.certificate", "tls.key", "admin.certificate", "admin.key", "admin.token",
 	}, key) && text != "" && !filepath.IsAbs(text):
-		text = filepath.Join(filepath.Dir(l.File), text)
+		text = filepath.Join(filepath.Dir(co.File), text)
 	}
 	flagValue := option.Value.String()
 	if err := option.Value.Set(text); err != nil {
-		return l.newOptionError(value, key, "%v", err)
+		return co.newOptionError(value, key, "%v", err)
 	}
 	if option.Changed {
 		return option.Value.Set(flagValue)
@@ -170,15 +170,15 @@ func (l *Config) parseEntry(prefix string, name, value *yaml.Node) error {
 }
 
 // suggestOption returns a "did you mean" hint for an unknown option, preferring options in the same group.
-func (l *Config) suggestOption(prefix, name string) string {
-	groupKeys := l.keysInGroup(prefix)
+func (co *Config) suggestOption(prefix, name string) string {
+	groupKeys := co.keysInGroup(prefix)
 	// Users often type underscores instead of dashes.
 	if match := cmdline.ClosestMatch(strings.ReplaceAll(name, "_", "-"), groupKeys); match != "" {
 		return fmt.Sprintf(" (did you mean %q?)", prefix+match)
 	}
 	var all []string
 	elsewhere := ""
-	l.Flags.VisitAll(func(f *pflag.Flag) {
+	co.Flags.VisitAll(func(f *pflag.Flag) {
 		all = append(all, keyForFlag(f))
 		if elsewhere == "" && strings.HasSuffix(keyForFlag(f), "."+name) {
 			elsewhere = fmt.Sprintf(" here (did you mean %q?)", keyForFlag(f))
@@ -187,17 +187,17 @@ func (l *Config) suggestOption(prefix, name string) string {
 	return cmp.Or(elsewhere, cmdline.DidYouMean(prefix+name, all)+"; the options are: "+strings.Join(groupKeys, ", "))
 }
 
-func (l *Config) newOptionError(node *yaml.Node, key, format string, args ...any) error {
-	return optionError(fmt.Sprintf("%s:%d: %s: ", l.File, node.Line, key) + fmt.Sprintf(format, args...))
+func (co *Config) newOptionError(node *yaml.Node, key, format string, args ...any) error {
+	return optionError(fmt.Sprintf("%s:%d: %s: ", co.File, node.Line, key) + fmt.Sprintf(format, args...))
 }
 
 // OptionSource returns where the option was set: "default", "FILE:LINE" or the name of the flag.
-func (l *Config) OptionSource(key string) string {
-	if f := l.flagForKey(key); f.Changed {
+func (co *Config) OptionSource(key string) string {
+	if f := co.flagForKey(key); f.Changed {
 		return "--" + f.Name
 	}
-	if line, ok := l.linesByKey[key]; ok {
-		return fmt.Sprintf("%s:%d", l.File, line)
+	if line, ok := co.linesByKey[key]; ok {
+		return fmt.Sprintf("%s:%d", co.File, line)
 	}
 	return "default"
 }

@@ -86,19 +86,19 @@ func (c *configValidator) checkDialableAddress(key, address string) {
 // addressListFlag is a flag value holding host:port pairs.
 type addressListFlag []string
 
-func (v *addressListFlag) Set(s string) error {
-	*v = slices.Collect(strings.FieldsSeq(strings.ReplaceAll(s, ",", " ")))
+func (f *addressListFlag) Set(s string) error {
+	*f = slices.Collect(strings.FieldsSeq(strings.ReplaceAll(s, ",", " ")))
 	return nil
 }
-func (v *addressListFlag) String() string { return strings.Join(*v, ",") }
-func (v *addressListFlag) Type() string   { return "host:port,..." }
+func (f *addressListFlag) String() string { return strings.Join(*f, ",") }
+func (f *addressListFlag) Type() string   { return "host:port,..." }
 
 var booleanWordPattern = regexp.MustCompile(`^(?i:true|false|yes|no|on|off|none|0|1)$`)
 
 // networkListFlag is a flag value holding CIDR ranges or individual IP addresses.
 type networkListFlag []netip.Prefix
 
-func (v *networkListFlag) Set(s string) error {
+func (f *networkListFlag) Set(s string) error {
 	var parsed networkListFlag
 	for part := range strings.FieldsSeq(strings.ReplaceAll(s, ",", " ")) {
 		network, err := netip.ParsePrefix(part)
@@ -110,11 +110,11 @@ func (v *networkListFlag) Set(s string) error {
 		}
 		parsed = append(parsed, network)
 	}
-	*v = parsed
+	*f = parsed
 	return nil
 }
 
-func (v *networkListFlag) String() string {
-	return strings.ReplaceAll(strings.Trim(fmt.Sprint([]netip.Prefix(*v)), "[]"), " ", ",")
+func (f *networkListFlag) String() string {
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint([]netip.Prefix(*f)), "[]"), " ", ",")
 }
-func (v *networkListFlag) Type() string { return "network,..." }
+func (f *networkListFlag) Type() string { return "network,..." }

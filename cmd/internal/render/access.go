@@ -167,9 +167,9 @@ type ClosedConnections struct {
 }
 
 // String describes the connections in one line.
-func (d ClosedConnections) String() string {
-	return fmt.Sprintf("%s to %s (cluster %s): %s", formatCount(int(d.ConnectionCount), "connection"), prose.EscapeControl(d.Node), prose.EscapeControl(d.Cluster),
-		FormatRevokedCredentials(admin.RevokedCertificate{Principal: d.Principal, Serial: d.CertSerial, Password: d.PasswordID}))
+func (c ClosedConnections) String() string {
+	return fmt.Sprintf("%s to %s (cluster %s): %s", formatCount(int(c.ConnectionCount), "connection"), prose.EscapeControl(c.Node), prose.EscapeControl(c.Cluster),
+		FormatRevokedCredentials(admin.RevokedCertificate{Principal: c.Principal, Serial: c.CertSerial, Password: c.PasswordID}))
 }
 
 // FormatPermissionLosses formats the impact of an ACL change, with one line per principal.

@@ -54,7 +54,7 @@ func formatCertExpiry(c *admin.Certificates) string {
 }
 
 // printCATable prints a table of CAs if the cluster trusts more than one.
-func (p *textBuffer) printCATable(c ClusterStatus) {
+func (b *textBuffer) printCATable(c ClusterStatus) {
 	if len(c.CAs) > 1 {
 		t := newTable("CA", "VALID UNTIL", "TRUSTED BY", "ISSUED TO", "CLIENTS>")
 		hidden := slices.ContainsFunc(c.Nodes, func(n NodeStatus) bool { return n.Status != nil && n.Status.CountsHidden })
@@ -65,7 +65,7 @@ func (p *textBuffer) printCATable(c ClusterStatus) {
 			}
 			t.addRow(a.ID, a.ValidUntil.Format(time.DateOnly), strings.Join(a.TrustedByNodes, ","), strings.Join(a.CertifiedNodes, ","), clients)
 		}
-		p.printTable(t)
-		p.printf("\n")
+		b.printTable(t)
+		b.printf("\n")
 	}
 }

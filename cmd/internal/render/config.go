@@ -88,7 +88,7 @@ func WriteConfig(w io.Writer, f Format, c ClientConfig) error {
 	return p.flushTo(w)
 }
 
-func (p *textBuffer) printConnectionSettings(c ConnectionSettings) {
+func (b *textBuffer) printConnectionSettings(c ConnectionSettings) {
 	t := newTable("USED", "VALUE", "FROM")
 	if c.Cluster.Value == "" {
 		c.Cluster = clientconfig.SourcedValue{Value: "any"}
@@ -106,16 +106,16 @@ func (p *textBuffer) printConnectionSettings(c ConnectionSettings) {
 	t.addRow("ca", c.CAFile.Value, c.CAFile.Source)
 	t.addRow("cert", c.CertFile.Value, c.CertFile.Source)
 	t.addRow("key", c.KeyFile.Value, c.KeyFile.Source)
-	p.printTable(t)
+	b.printTable(t)
 	if c.Certificate.Problem != "" {
 		return
 	}
-	p.printf("\nThe certificate belongs to %s and is valid until %s.\n",
+	b.printf("\nThe certificate belongs to %s and is valid until %s.\n",
 		cmp.Or(c.Certificate.Principal, prose.EscapeControl(strings.Join(c.Certificate.Names, " or "))), c.Certificate.ValidUntil.Format(time.RFC3339))
 	if len(c.Certificate.Names) > 0 {
-		p.WriteString("The nodes choose one of these names. To see your principal: lockstep acl -o json\n")
+		b.WriteString("The nodes choose one of these names. To see your principal: lockstep acl -o json\n")
 	}
 	if c.Certificate.ExpiryWarning != "" {
-		p.printf("Warning: %s. Ask your cluster operator for a new one.\n", c.Certificate.ExpiryWarning)
+		b.printf("Warning: %s. Ask your cluster operator for a new one.\n", c.Certificate.ExpiryWarning)
 	}
 }

@@ -42,11 +42,11 @@ func NewLockExplanation(x *inspect.Explanation) LockExplanation {
 }
 
 // printHolder prints a grant's description and its start time in the local time zone.
-func (p *textBuffer) printHolder(h *inspect.DescribedHolder, read *client.ReadInfo) {
-	p.printf("   - %s\n     %s\n", h.Summary, h.Outlook)
+func (b *textBuffer) printHolder(h *inspect.DescribedHolder, read *client.ReadInfo) {
+	b.printf("   - %s\n     %s\n", h.Summary, h.Outlook)
 	detail := func(name, text string) {
 		if text != "" {
-			p.printf("     %-14s %s\n", name+":", text)
+			b.printf("     %-14s %s\n", name+":", text)
 		}
 	}
 	if since := read.WallTimeAt(h.Grant.GrantedAt); !since.IsZero() {

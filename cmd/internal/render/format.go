@@ -55,26 +55,26 @@ type enumFlag[T ~string] struct {
 }
 
 // addToCommand adds the flag to cmd and returns its value. The allowed values are appended to usage.
-func (c *enumFlag[T]) addToCommand(cmd *cobra.Command, name, short, usage string) *T {
-	cmd.Flags().VarP(c, name, short, usage+strings.Join(c.allowedValues, ", "))
-	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(c.allowedValues, cobra.ShellCompDirectiveNoFileComp))
-	return c.value
+func (f *enumFlag[T]) addToCommand(cmd *cobra.Command, name, short, usage string) *T {
+	cmd.Flags().VarP(f, name, short, usage+strings.Join(f.allowedValues, ", "))
+	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(f.allowedValues, cobra.ShellCompDirectiveNoFileComp))
+	return f.value
 }
 
 // Set implements pflag.Value.
-func (c *enumFlag[T]) Set(s string) error {
-	if !slices.Contains(c.allowedValues, s) {
-		return fmt.Errorf("no such %s: %q%s; choose one of: %s", c.nameInErrors, s, cmdline.DidYouMean(s, c.allowedValues), strings.Join(c.allowedValues, ", "))
+func (f *enumFlag[T]) Set(s string) error {
+	if !slices.Contains(f.allowedValues, s) {
+		return fmt.Errorf("no such %s: %q%s; choose one of: %s", f.nameInErrors, s, cmdline.DidYouMean(s, f.allowedValues), strings.Join(f.allowedValues, ", "))
 	}
-	*c.value = T(s)
+	*f.value = T(s)
 	return nil
 }
 
 // String implements pflag.Value.
-func (c *enumFlag[T]) String() string { return string(*c.value) }
+func (f *enumFlag[T]) String() string { return string(*f.value) }
 
 // Type implements pflag.Value.
-func (c *enumFlag[T]) Type() string { return c.helpPlaceholder }
+func (f *enumFlag[T]) Type() string { return f.helpPlaceholder }
 
 // EncodeDocument writes v as one indented JSON document, or as YAML.
 func EncodeDocument(w io.Writer, f Format, v any) error {

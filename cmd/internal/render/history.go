@@ -98,25 +98,25 @@ func formatReason(r *admin.HistoryRecord) string {
 }
 
 // formatFootnotes returns footnotes about missing records.
-func (v HistoryOptions) formatFootnotes(h *admin.History) string {
+func (o HistoryOptions) formatFootnotes(h *admin.History) string {
 	var notes []string
 	if h.More {
 		notes = append(notes, "There are older records. Increase --limit to see them.")
 	}
 	for _, gap := range h.Gaps {
-		untilText := gap.Until.In(v.TimeZone).Format(time.DateTime)
+		untilText := gap.Until.In(o.TimeZone).Format(time.DateTime)
 		clusterPrefix := textIf(gap.Cluster != "", "Cluster "+prose.EscapeControl(gap.Cluster)+": ")
 		switch {
 		case gap.Action != "":
-			if !gap.Until.Before(v.Since) {
+			if !gap.Until.Before(o.Since) {
 				notes = append(notes,
-					clusterPrefix+formatMissingRecords(gap)+" between "+gap.Since.In(v.TimeZone).Format(time.DateTime)+" and "+untilText+" were dropped due to high volume.")
+					clusterPrefix+formatMissingRecords(gap)+" between "+gap.Since.In(o.TimeZone).Format(time.DateTime)+" and "+untilText+" were dropped due to high volume.")
 			}
 		case gap.Until.IsZero():
 			notes = append(notes, clusterPrefix+"The audit log is empty.")
-		case gap.FromStart && (v.Since.IsZero() || v.Since.Before(gap.Until)):
+		case gap.FromStart && (o.Since.IsZero() || o.Since.Before(gap.Until)):
 			notes = append(notes, clusterPrefix+"The audit log begins at "+untilText+".")
-		case !gap.FromStart && !gap.Until.Before(v.Since):
+		case !gap.FromStart && !gap.Until.Before(o.Since):
 			notes = append(notes, clusterPrefix+"Records from before "+untilText+" are missing on all reachable nodes.")
 		}
 	}

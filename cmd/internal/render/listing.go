@@ -57,35 +57,35 @@ func NewListingWriter(w io.Writer, f Format, clusters ...string) *ListingWriter 
 }
 
 // Format returns the format that Write expects.
-func (p *ClusterSection) Format() Format {
-	if p.listing.format == FormatYAML && len(p.listing.Sections) > 1 {
+func (c *ClusterSection) Format() Format {
+	if c.listing.format == FormatYAML && len(c.listing.Sections) > 1 {
 		return FormatJSON
 	}
-	return p.listing.format
+	return c.listing.format
 }
 
 // Write adds text that is already formatted and escaped.
-func (p *ClusterSection) Write(text []byte) (int, error) {
-	<-p.previousDoneCh
-	l := p.listing
+func (c *ClusterSection) Write(text []byte) (int, error) {
+	<-c.previousDoneCh
+	l := c.listing
 	if len(l.Sections) > 1 && l.format != FormatTable {
-		return p.unstreamedJSON.Write(text)
+		return c.unstreamedJSON.Write(text)
 	}
-	if len(l.Sections) > 1 && !p.hasOutput {
-		if err := Fprintf(l.w, "%s# Cluster %s\n", EscapedLines(textIf(l.hasOutput, "\n")), p.cluster); err != nil {
+	if len(l.Sections) > 1 && !c.hasOutput {
+		if err := Fprintf(l.w, "%s# Cluster %s\n", EscapedLines(textIf(l.hasOutput, "\n")), c.cluster); err != nil {
 			return 0, err
 		}
-		l.hasOutput, p.hasOutput = true, true
+		l.hasOutput, c.hasOutput = true, true
 	}
 	return l.w.Write(text)
 }
 
 // Finish ends this cluster's output and unblocks the next section. If the query failed, problem is the
 // error message.
-func (p *ClusterSection) Finish(problem string) {
-	<-p.previousDoneCh
-	p.errorMessage = problem
-	close(p.doneCh)
+func (c *ClusterSection) Finish(problem string) {
+	<-c.previousDoneCh
+	c.errorMessage = problem
+	close(c.doneCh)
 }
 
 // jsonListTerminator closes a top-level list in indented JSON.
@@ -132,9 +132,9 @@ type listingSummary struct {
 	ReadInfo   client.ReadInfo   `json:"read_info"`
 }
 
-func (p *ClusterSection) bufferSummary(s listingSummary) error {
+func (c *ClusterSection) bufferSummary(s listingSummary) error {
 	data, err := json.MarshalIndent(s, "", "  ")
-	p.unstreamedJSON.Write(insertWallTimes(data, s.ReadInfo.WallTimeAt))
+	c.unstreamedJSON.Write(insertWallTimes(data, s.ReadInfo.WallTimeAt))
 	return err
 }
 

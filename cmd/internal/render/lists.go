@@ -116,12 +116,12 @@ type WaiterList struct {
 }
 
 // WriteLocks prints a page of locks. prefix is the requested prefix.
-func (p *ClusterSection) WriteLocks(l LocksPage, prefix string) error {
-	if p.Format() != FormatTable {
-		if err := streamItems(p, "locks", l.toListedLocks(), l.ReadInfo); err != nil || l.HasMorePages {
+func (c *ClusterSection) WriteLocks(l LocksPage, prefix string) error {
+	if c.Format() != FormatTable {
+		if err := streamItems(c, "locks", l.toListedLocks(), l.ReadInfo); err != nil || l.HasMorePages {
 			return err
 		}
-		return p.bufferSummary(listingSummary{Total: l.TotalMatches, ReadInfo: l.ReadInfo})
+		return c.bufferSummary(listingSummary{Total: l.TotalMatches, ReadInfo: l.ReadInfo})
 	}
 	if len(l.Locks) == 0 && l.IsFiltered {
 		return newEmptyReadError(l.ReadInfo, "No matching locks%s. Unused locks are not listed.\n", formatPrefixClause(prefix))
@@ -131,18 +131,18 @@ func (p *ClusterSection) WriteLocks(l LocksPage, prefix string) error {
 			formatPrefixClause(prefix), prose.SafeShellArg(exampleLockPath(prefix), "PATH"))
 	}
 	t := newLockTable(l)
-	if l.HasMorePages || p.columnWidths != nil { // all pages must have the same columns
+	if l.HasMorePages || c.columnWidths != nil { // all pages must have the same columns
 		t.keepColumnIf("REJECTED>", l.IsFiltered) // only searches report attempts
 	} else {
 		t.keepColumnIf("REJECTED>", slices.ContainsFunc(l.Locks, func(l client.LockInfo) bool { return l.Attempts.Rejected > 0 }))
 		t.keepColumnIf("VALUE", slices.ContainsFunc(l.Locks, func(l client.LockInfo) bool { return l.Value != nil }))
 	}
 	var text textBuffer
-	p.columnWidths = text.printTablePage(t, p.columnWidths)
+	c.columnWidths = text.printTablePage(t, c.columnWidths)
 	if !l.HasMorePages {
 		text.printStaleness(l.ReadInfo)
 	}
-	return text.flushTo(p)
+	return text.flushTo(c)
 }
 
 func newLockTable(l LocksPage) *table {
@@ -205,13 +205,13 @@ func (l sessionLabels) holderName(g *client.GrantInfo) string {
 // WriteSessions prints a page of sessions and leases, which appear in separate tables. If there are
 // multiple pages, it prints the leases as they arrive and buffers the sessions until the end. Leases
 // can be far more numerous, since every Redis key has one.
-func (p *ClusterSection) WriteSessions(l SessionsPage) error {
-	addToPrincipalTotals(p.principalTotals, l.Sessions)
-	if p.Format() != FormatTable {
-		if err := streamItems(p, "sessions", l.Sessions, l.ReadInfo); err != nil || l.HasMorePages {
+func (c *ClusterSection) WriteSessions(l SessionsPage) error {
+	addToPrincipalTotals(c.principalTotals, l.Sessions)
+	if c.Format() != FormatTable {
+		if err := streamItems(c, "sessions", l.Sessions, l.ReadInfo); err != nil || l.HasMorePages {
 			return err
 		}
-		return p.bufferSummary(listingSummary{Total: l.TotalMatches, Principals: emptyIfNil(sortByRequestRate(p.principalTotals)), ReadInfo: l.ReadInfo})
+		return c.bufferSummary(listingSummary{Total: l.TotalMatches, Principals: emptyIfNil(sortByRequestRate(c.principalTotals)), ReadInfo: l.ReadInfo})
 	}
 	if len(l.Sessions) == 0 && l.IsFiltered {
 		return newEmptyReadError(l.ReadInfo, "No matching sessions or leases.\n")
@@ -221,25 +221,25 @@ func (p *ClusterSection) WriteSessions(l SessionsPage) error {
 	}
 	for _, s := range l.Sessions {
 		if !s.IsLease {
-			p.bufferedSessions = append(p.bufferedSessions, s)
+			c.bufferedSessions = append(c.bufferedSessions, s)
 		}
 	}
 	var text textBuffer
 	leases := newLeaseTable(l.Sessions)
-	if len(leases.rows) > 0 && (l.HasMorePages || p.columnWidths != nil) {
-		p.columnWidths = text.printTablePage(leases, p.columnWidths)
+	if len(leases.rows) > 0 && (l.HasMorePages || c.columnWidths != nil) {
+		c.columnWidths = text.printTablePage(leases, c.columnWidths)
 		leases.rows = nil
 	}
 	if l.HasMorePages {
-		return text.flushTo(p)
+		return text.flushTo(c)
 	}
-	text.printTableIfNotEmpty(textIf(p.columnWidths != nil, "\n"), newSessionTable(p.bufferedSessions))
-	text.printTableIfNotEmpty(textIf(len(p.bufferedSessions) > 0, "\n"), leases)
+	text.printTableIfNotEmpty(textIf(c.columnWidths != nil, "\n"), newSessionTable(c.bufferedSessions))
+	text.printTableIfNotEmpty(textIf(len(c.bufferedSessions) > 0, "\n"), leases)
 	if l.TotalMatches > 1 && !l.ReadInfo.More { // partial totals would be misleading
-		text.printTableIfNotEmpty("\n", newPrincipalTotalsTable(sortByRequestRate(p.principalTotals)))
+		text.printTableIfNotEmpty("\n", newPrincipalTotalsTable(sortByRequestRate(c.principalTotals)))
 	}
 	text.printStaleness(l.ReadInfo)
-	return text.flushTo(p)
+	return text.flushTo(c)
 }
 
 func newSessionTable(sessions []client.SessionInfo) *table {

@@ -73,81 +73,81 @@ func NewRoutesStatus(s *federation.Status, prefix string, explain func(error) st
 	return v
 }
 
-func (v *RoutesStatus) addCluster(m federation.Member, explain func(error) string) {
+func (s *RoutesStatus) addCluster(m federation.Member, explain func(error) string) {
 	state := m.State().String()
 	switch {
 	case errors.Is(m.Err, client.ReasonRouteConflict):
 		state = "invalid"
-		v.Problems.Add(health.RoutesBroken, "", explain(m.Err),
+		s.Problems.Add(health.RoutesBroken, "", explain(m.Err),
 			`see docs/operate/sharding.md to restore it`)
 	case m.Err != nil:
 		state = stateNoResponse
-		v.Problems.Add(health.RoutesBroken, "", explain(m.Err),
+		s.Problems.Add(health.RoutesBroken, "", explain(m.Err),
 			"start its nodes. If they were replaced, run `lockstep routes sync --cluster "+prose.SafeShellArg(m.Name, "CLUSTER")+
 				" --endpoints NEW_ADDRESS`. If it is permanently lost, see docs/operate/sharding.md to restore it")
 	case !m.Table.Active:
 		state = "inactive"
-		v.Problems.Add(health.ClusterInactive, "", "cluster "+m.Name+" is inactive and is not serving any paths",
+		s.Problems.Add(health.ClusterInactive, "", "cluster "+m.Name+" is inactive and is not serving any paths",
 			"if it was wiped or restored, run `lockstep routes activate "+prose.SafeShellArg(m.Name, "CLUSTER")+"`. "+
 				"If it is new, run `lockstep routes add` with its address against an active cluster")
 	case m.State() == routes.StateLeaving:
-		v.Problems.Add(health.FederationMismatch, "", "cluster "+m.Name+" is leaving and cannot accept ranges",
+		s.Problems.Add(health.FederationMismatch, "", "cluster "+m.Name+" is leaving and cannot accept ranges",
 			"to finish: `lockstep routes remove "+prose.SafeShellArg(m.Name, "CLUSTER")+"`")
 	}
-	v.Clusters = append(v.Clusters, FederationMember{m.Name, state, emptyIfNil(m.Addresses)})
+	s.Clusters = append(s.Clusters, FederationMember{m.Name, state, emptyIfNil(m.Addresses)})
 	if m.Drain.DrainNumber != 0 {
-		v.Drains = append(v.Drains, m.Drain)
+		s.Drains = append(s.Drains, m.Drain)
 	}
 }
 
 // checkAddresses warns if m missed a sync that updated another cluster's addresses.
-func (v *RoutesStatus) checkAddresses(m federation.Member, all []federation.Member) {
+func (s *RoutesStatus) checkAddresses(m federation.Member, all []federation.Member) {
 	if m.Err != nil || !m.Table.Active {
 		return
 	}
 	for _, other := range all {
 		if entry, found := m.Table.Clusters.Find(other.Name); found && !slices.Equal(entry.Addresses, other.Addresses) {
-			v.Problems.Add(health.StaleAddresses, "", "cluster "+m.Name+" has outdated node addresses for cluster "+other.Name,
+			s.Problems.Add(health.StaleAddresses, "", "cluster "+m.Name+" has outdated node addresses for cluster "+other.Name,
 				"run `lockstep routes sync`")
 		}
 	}
 }
 
 // addRoute appends r, merging adjacent slots with the same prefix, cluster and state.
-func (v *RoutesStatus) addRoute(r Route) {
-	if n := len(v.Routes); n > 0 {
-		if last := &v.Routes[n-1]; last.Prefix == r.Prefix && last.Cluster == r.Cluster && last.State == r.State {
+func (s *RoutesStatus) addRoute(r Route) {
+	if n := len(s.Routes); n > 0 {
+		if last := &s.Routes[n-1]; last.Prefix == r.Prefix && last.Cluster == r.Cluster && last.State == r.State {
 			last.SlotCount += r.SlotCount
 			return
 		}
 	}
-	v.Routes = append(v.Routes, r)
+	s.Routes = append(s.Routes, r)
 }
 
 // AddDifferences records the differences between clusters and reports each as a problem.
-func (v *RoutesStatus) AddDifferences(all []federation.SettingsDifference) {
-	v.SettingDifferences = all
+func (s *RoutesStatus) AddDifferences(all []federation.SettingsDifference) {
+	s.SettingDifferences = all
 	for _, d := range all {
-		v.Problems.Add(health.FederationMismatch, "",
+		s.Problems.Add(health.FederationMismatch, "",
 			fmt.Sprintf("clusters %s and %s have different %s", d.OtherCluster, d.Cluster, strings.Join(d.Settings, ", ")),
 			"copy the settings from the correct cluster: `lockstep routes sync --from CLUSTER`")
 	}
 }
 
 // AddConflicts records the ownership conflicts and reports them ahead of all other problems.
-func (v *RoutesStatus) AddConflicts(all []string) {
-	v.RangeConflicts = all
+func (s *RoutesStatus) AddConflicts(all []string) {
+	s.RangeConflicts = all
 	var found health.Problems
 	for _, conflict := range all {
 		found.Add(health.SplitBrain, "", "SPLIT BRAIN: "+conflict+", so a lock can have two holders",
 			`stop the stale cluster and its lock holders; see docs/operate/sharding.md`)
 	}
-	v.Problems = slices.Insert(v.Problems, 0, found...)
+	s.Problems = slices.Insert(s.Problems, 0, found...)
 }
 
 // HasCriticalProblems reports whether some paths may be unavailable.
-func (v *RoutesStatus) HasCriticalProblems() bool {
-	return v.Problems.ClusterState() == health.StateDown
+func (s *RoutesStatus) HasCriticalProblems() bool {
+	return s.Problems.ClusterState() == health.StateDown
 }
 
 // WriteRoutes prints the routes and the clusters.
@@ -238,7 +238,7 @@ func formatLimiterAndRunCounts(s *admin.RangeState) string {
 }
 
 // printMoveBlockers prints the locks that are blocking a step.
-func (p *textBuffer) printMoveBlockers(s *MoveStep) {
+func (b *textBuffer) printMoveBlockers(s *MoveStep) {
 	t, labels := newTable("IN USE", "HOLDER", "SESSION>", "HELD>", "EXPIRES", "WAITERS>"), newSessionLabels(s.BlockingSessions)
 	for _, l := range s.State.Locks {
 		for _, h := range l.Holders {
@@ -249,8 +249,8 @@ func (p *textBuffer) printMoveBlockers(s *MoveStep) {
 			t.addRow(l.Path, "a lock delay", "", "", formatTimeUntil(d.ExpiresAt, l.Now), formatNumber(l.Waiters))
 		}
 	}
-	p.printTableIfNotEmpty("", t)
+	b.printTableIfNotEmpty("", t)
 	if more := s.State.BusyLocks - uint64(len(s.State.Locks)); more > 0 {
-		p.printf("... and %d more (list them with: lockstep locks %s)\n", more, prose.SafeShellArg(s.Range.Prefix, "PATH"))
+		b.printf("... and %d more (list them with: lockstep locks %s)\n", more, prose.SafeShellArg(s.Range.Prefix, "PATH"))
 	}
 }

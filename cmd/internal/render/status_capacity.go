@@ -11,7 +11,7 @@ import (
 
 // printCapacity prints a summary of capacity usage, or a full table if c.ShowAllLimits is set. It prints
 // nothing if the user does not have permission to view usage.
-func (p *textBuffer) printCapacity(c ClusterStatus) {
+func (b *textBuffer) printCapacity(c ClusterStatus) {
 	m := c.toProto()
 	t := newTable("CAPACITY", "USED>", "LIMIT>", "USE%>", "NODE", "LARGEST")
 	var budgets []string
@@ -31,14 +31,14 @@ func (p *textBuffer) printCapacity(c ClusterStatus) {
 		return
 	}
 	if !c.ShowAllLimits {
-		p.printf("Capacity used: %s (all limits: --capacity).\n", strings.Join(budgets, ", "))
+		b.printf("Capacity used: %s (all limits: --capacity).\n", strings.Join(budgets, ", "))
 		return
 	}
-	p.printTable(t)
-	p.printf("\n")
+	b.printTable(t)
+	b.printf("\n")
 	for _, n := range c.Nodes {
 		if n.Status != nil && n.Status.DiskFreeBytes != nil {
-			p.printf("%s has %s of free disk space.\n", n.Node, prose.FormatBytes(int64(*n.Status.DiskFreeBytes)))
+			b.printf("%s has %s of free disk space.\n", n.Node, prose.FormatBytes(int64(*n.Status.DiskFreeBytes)))
 		}
 	}
 }

@@ -26,28 +26,28 @@ func (c *ClusterStatus) Diagnose(extra ...health.Problem) {
 }
 
 // printHealthSummary prints the overall health and summary, followed by any problems.
-func (p *textBuffer) printHealthSummary(state health.State, summary string, all health.Problems) {
-	p.printf("%s: %s\n", string(state), summary)
+func (b *textBuffer) printHealthSummary(state health.State, summary string, all health.Problems) {
+	b.printf("%s: %s\n", string(state), summary)
 	if len(all) > 0 && all[0].Message == summary {
-		p.printAdvice(all[0])
+		b.printAdvice(all[0])
 		all = all[1:]
 	}
-	p.printProblems(all)
+	b.printProblems(all)
 }
 
-func (p *textBuffer) printProblems(all health.Problems) {
+func (b *textBuffer) printProblems(all health.Problems) {
 	for i, problem := range all {
 		if i > 0 && problem.String() == all[i-1].String() { // several nodes may report the same problem
 			continue
 		}
-		p.printf("%s: %s\n", prose.Capitalize(string(problem.Severity)), problem.Message)
-		p.printAdvice(problem)
+		b.printf("%s: %s\n", prose.Capitalize(string(problem.Severity)), problem.Message)
+		b.printAdvice(problem)
 	}
 }
 
-func (p *textBuffer) printAdvice(problem health.Problem) {
+func (b *textBuffer) printAdvice(problem health.Problem) {
 	if problem.Advice != "" {
-		p.printf("  %s.\n", prose.Capitalize(problem.Advice))
+		b.printf("  %s.\n", prose.Capitalize(problem.Advice))
 	}
 }
 

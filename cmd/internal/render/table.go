@@ -94,18 +94,18 @@ func (t *table) shortenColumnsToFit(limit int, titles ...string) {
 	}
 }
 
-func (p *textBuffer) printTableIfNotEmpty(heading string, t *table) {
+func (b *textBuffer) printTableIfNotEmpty(heading string, t *table) {
 	if len(t.rows) > 0 {
-		p.WriteString(heading)
-		p.printTable(t)
+		b.WriteString(heading)
+		b.printTable(t)
 	}
 }
 
-func (p *textBuffer) printTable(t *table) { p.printTablePage(t, nil /* widths */) }
+func (b *textBuffer) printTable(t *table) { b.printTablePage(t, nil /* widths */) }
 
 // printTablePage prints one page of a table and returns the column widths to use for the next page. If widths is
 // nil, this is the first page and the header is printed too. Columns may widen but never shrink.
-func (p *textBuffer) printTablePage(t *table, widths []int) []int {
+func (b *textBuffer) printTablePage(t *table, widths []int) []int {
 	rows := t.rows
 	if widths == nil {
 		titles := make([]string, len(t.titles))
@@ -129,7 +129,7 @@ func (p *textBuffer) printTablePage(t *table, widths []int) []int {
 			}
 			line = append(append(append(line, left...), right...), columnGap...)
 		}
-		p.Write(append(bytes.TrimRight(line, " "), '\n'))
+		b.Write(append(bytes.TrimRight(line, " "), '\n'))
 	}
 	return widths
 }

@@ -32,10 +32,10 @@ func Fprintf(w io.Writer, format string, args ...any) error {
 // textBuffer buffers output so that callers only need to check for a write error once, when they call print.
 type textBuffer struct{ strings.Builder }
 
-func (p *textBuffer) printf(format string, args ...any) { _ = Fprintf(p, format, args...) }
+func (b *textBuffer) printf(format string, args ...any) { _ = Fprintf(b, format, args...) }
 
 // printStaleness prints the staleness of a non-linearizable read.
-func (p *textBuffer) printStaleness(read client.ReadInfo) {
+func (b *textBuffer) printStaleness(read client.ReadInfo) {
 	if read.Linearizable || read.Node == "" {
 		return
 	}
@@ -43,10 +43,10 @@ func (p *textBuffer) printStaleness(read client.ReadInfo) {
 	if read.Staleness >= 0 {
 		age = "at most " + formatDuration(read.Staleness) + " old"
 	}
-	p.printf("\nRead from %s at position %v, %s.\n", read.Node, read.Position, age)
+	b.printf("\nRead from %s at position %v, %s.\n", read.Node, read.Position, age)
 }
 
-func (p *textBuffer) flushTo(w io.Writer) error { return Fprintf(w, "%s", EscapedLines(p.String())) }
+func (b *textBuffer) flushTo(w io.Writer) error { return Fprintf(w, "%s", EscapedLines(b.String())) }
 
 func printTableWithStaleness(w io.Writer, t *table, read client.ReadInfo) error {
 	var p textBuffer

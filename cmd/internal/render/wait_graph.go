@@ -36,16 +36,16 @@ type treeNode struct {
 	children []treeNode
 }
 
-func (o *treeNode) addLeaf(text string) { o.children = append(o.children, treeNode{text: text}) }
+func (n *treeNode) addLeaf(text string) { n.children = append(n.children, treeNode{text: text}) }
 
-func (p *textBuffer) printTree(lines []treeNode, indent string) {
+func (b *textBuffer) printTree(lines []treeNode, indent string) {
 	for i, line := range lines {
 		fork, stem := "├─ ", "│  "
 		if i == len(lines)-1 {
 			fork, stem = "└─ ", "   "
 		}
-		p.printf("%s%s%s\n", indent, fork, line.text)
-		p.printTree(line.children, indent+stem)
+		b.printf("%s%s%s\n", indent, fork, line.text)
+		b.printTree(line.children, indent+stem)
 	}
 }
 

@@ -35,45 +35,45 @@ func stringFormat(m *vm, a builtinArgs) {
 // A formatDirective is a C printf directive.
 type formatDirective struct{ flags, width, precision, verb string }
 
-func (c formatDirective) formatArg(a builtinArgs, i int) string {
+func (d formatDirective) formatArg(a builtinArgs, i int) string {
 	if i >= len(a.values) {
 		a.fail(i, "no value")
 	}
-	head := "%" + c.flags + c.width
-	switch c.verb {
+	head := "%" + d.flags + d.width
+	switch d.verb {
 	case "d", "i":
-		return fmt.Sprintf(head+c.precision+"d", truncateToInt64(a.numberAt(i)))
+		return fmt.Sprintf(head+d.precision+"d", truncateToInt64(a.numberAt(i)))
 	case "o", "u", "x", "X":
-		return fmt.Sprintf(head+c.precision+strings.Replace(c.verb, "u", "d", 1), uint64(truncateToInt64(a.numberAt(i))))
+		return fmt.Sprintf(head+d.precision+strings.Replace(d.verb, "u", "d", 1), uint64(truncateToInt64(a.numberAt(i))))
 	case "e", "E", "f", "g", "G":
 		n := a.numberAt(i)
 		if math.IsInf(n, 0) || math.IsNaN(n) {
-			return c.pad(a.vm.toDisplayString(numberValue(n)))
+			return d.pad(a.vm.toDisplayString(numberValue(n)))
 		}
 		if hasExtremeMagnitude(n) {
 			a.vm.chargeSteps(stepsPerSlowNumberParse)
 		}
-		return fmt.Sprintf(head+cmp.Or(c.precision, ".6")+c.verb, n)
+		return fmt.Sprintf(head+cmp.Or(d.precision, ".6")+d.verb, n)
 	case "c":
-		return c.pad(string([]byte{byte(a.integerAt(i))}))
+		return d.pad(string([]byte{byte(a.integerAt(i))}))
 	case "s":
-		if c.precision == "" {
-			return c.pad(a.stringAt(i))
+		if d.precision == "" {
+			return d.pad(a.stringAt(i))
 		}
-		limit, _ := parseLeadingDigits(c.precision[1:], 2)
-		return c.pad(substring(a.stringAt(i), 1, int(limit)))
+		limit, _ := parseLeadingDigits(d.precision[1:], 2)
+		return d.pad(substring(a.stringAt(i), 1, int(limit)))
 	case "q":
 		a.vm.throwUnsupported("the format %q")
 	}
-	a.vm.failf("invalid option '%%%s' to 'format'", c.verb)
+	a.vm.failf("invalid option '%%%s' to 'format'", d.verb)
 	return ""
 }
 
 // pad pads s to the field width. Unlike fmt, it counts bytes rather than runes.
-func (c formatDirective) pad(s string) string {
-	width, _ := parseLeadingDigits(c.width, 2)
+func (d formatDirective) pad(s string) string {
+	width, _ := parseLeadingDigits(d.width, 2)
 	padding := strings.Repeat(" ", max(0, int(width)-len(s)))
-	if strings.Contains(c.flags, "-") {
+	if strings.Contains(d.flags, "-") {
 		return s + padding
 	}
 	return padding + s

@@ -74,18 +74,18 @@ func stringRep(m *vm, a builtinArgs) {
 }
 
 // findFirstMatch implements the search for string.find and string.match.
-func (x *patternMatcher) findFirstMatch(a builtinArgs, isFind bool) (start, end int) {
+func (m *patternMatcher) findFirstMatch(a builtinArgs, isFind bool) (start, end int) {
 	pattern := a.stringAt(1)
-	from := max(0, min(absolutePosition(x.subject, a.integerOr(2, 1))-1, len(x.subject)))
-	x.vm.chargeSteps(2 + len(pattern)/scannedBytesPerStep)
+	from := max(0, min(absolutePosition(m.subject, a.integerOr(2, 1))-1, len(m.subject)))
+	m.vm.chargeSteps(2 + len(pattern)/scannedBytesPerStep)
 	if !isFind || !a.valueOrNil(3).isTruthy() && strings.ContainsAny(pattern, "^$*+?.([%-") {
 		pattern, anchored := strings.CutPrefix(pattern, "^")
-		return x.search(from, pattern, anchored)
+		return m.search(from, pattern, anchored)
 	}
 	// strings.Index is faster, but charging for its worst case would overcharge ordinary searches.
-	for start = from; start+len(pattern) <= len(x.subject); start++ {
-		x.vm.chargeSteps(1 + len(pattern)/bytesPerStep)
-		if strings.HasPrefix(x.subject[start:], pattern) {
+	for start = from; start+len(pattern) <= len(m.subject); start++ {
+		m.vm.chargeSteps(1 + len(pattern)/bytesPerStep)
+		if strings.HasPrefix(m.subject[start:], pattern) {
 			return start, start + len(pattern)
 		}
 	}

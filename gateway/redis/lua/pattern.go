@@ -20,10 +20,10 @@ const (
 )
 
 // search finds the first match at or after from. If there is no match, end is noMatch.
-func (x *patternMatcher) search(from int, pattern string, anchored bool) (start, end int) {
-	for start = from; start <= len(x.subject); start++ {
-		x.captures = x.captures[:0]
-		end = x.match(start, pattern)
+func (m *patternMatcher) search(from int, pattern string, anchored bool) (start, end int) {
+	for start = from; start <= len(m.subject); start++ {
+		m.captures = m.captures[:0]
+		end = m.match(start, pattern)
 		if end != noMatch || anchored {
 			return start, end
 		}
@@ -32,97 +32,97 @@ func (x *patternMatcher) search(from int, pattern string, anchored bool) (start,
 }
 
 // match matches p against the subject starting at the given offset. It returns the end offset, or noMatch.
-func (x *patternMatcher) match(pos int, p string) int {
-	x.vm.increaseDepth(2)
+func (m *patternMatcher) match(pos int, p string) int {
+	m.vm.increaseDepth(2)
 	for p != "" && pos != noMatch {
-		x.vm.chargeSteps(1)
-		pos, p = x.matchItem(pos, p)
+		m.vm.chargeSteps(1)
+		pos, p = m.matchItem(pos, p)
 	}
-	x.vm.stackDepth -= 2
+	m.vm.stackDepth -= 2
 	return pos
 }
 
 // matchItem matches the first item of the pattern. If that item may need backtracking, it matches the rest as well.
-func (x *patternMatcher) matchItem(pos int, p string) (end int, rest string) {
+func (m *patternMatcher) matchItem(pos int, p string) (end int, rest string) {
 	switch second := byteAt(p, 1); {
 	case p[0] == '(' && second == ')':
-		return x.startCapture(capture{pos, capturePositionOnly}, p[2:]), ""
+		return m.startCapture(capture{pos, capturePositionOnly}, p[2:]), ""
 	case p[0] == '(':
-		return x.startCapture(capture{pos, captureUnfinished}, p[1:]), ""
+		return m.startCapture(capture{pos, captureUnfinished}, p[1:]), ""
 	case p[0] == ')':
-		return x.endCapture(pos, p[1:]), ""
-	case p == "$" && pos == len(x.subject):
+		return m.endCapture(pos, p[1:]), ""
+	case p == "$" && pos == len(m.subject):
 		return pos, ""
 	case p == "$":
 		return noMatch, ""
 	case p[0] == '%' && (second == 'b' || second == 'f' || isDigit(second)):
-		x.vm.throwUnsupported("the pattern " + p[:2])
+		m.vm.throwUnsupported("the pattern " + p[:2])
 	}
-	profile := p[:x.classLength(p)]
+	profile := p[:m.classLength(p)]
 	rest = p[len(profile):]
 	if rest != "" && strings.Contains("?*+-", rest[:1]) {
-		return x.matchRepetition(pos, profile, rest[0], rest[1:]), ""
+		return m.matchRepetition(pos, profile, rest[0], rest[1:]), ""
 	}
-	if x.matchesClassAt(pos, profile) {
+	if m.matchesClassAt(pos, profile) {
 		return pos + 1, rest
 	}
 	return noMatch, ""
 }
 
-func (x *patternMatcher) matchRepetition(pos int, profile string, quantifier byte, rest string) int {
+func (m *patternMatcher) matchRepetition(pos int, profile string, quantifier byte, rest string) int {
 	for ; quantifier == '-'; pos++ {
-		if end := x.match(pos, rest); end != noMatch || !x.matchesClassAt(pos, profile) {
+		if end := m.match(pos, rest); end != noMatch || !m.matchesClassAt(pos, profile) {
 			return end
 		}
 	}
 	count := 0
-	for (quantifier != '?' || count == 0) && x.matchesClassAt(pos+count, profile) {
+	for (quantifier != '?' || count == 0) && m.matchesClassAt(pos+count, profile) {
 		count++
 	}
 	for ; count > 0 || count == 0 && quantifier != '+'; count-- {
-		if end := x.match(pos+count, rest); end != noMatch {
+		if end := m.match(pos+count, rest); end != noMatch {
 			return end
 		}
 	}
 	return noMatch
 }
 
-func (x *patternMatcher) startCapture(c capture, rest string) int {
-	if len(x.captures) == maxCaptures {
-		x.vm.failf("too many captures")
+func (m *patternMatcher) startCapture(c capture, rest string) int {
+	if len(m.captures) == maxCaptures {
+		m.vm.failf("too many captures")
 	}
-	if len(x.captures) == cap(x.captures) {
-		x.vm.chargeMemory((1 + len(x.captures)) * bytesPerValue / 2)
+	if len(m.captures) == cap(m.captures) {
+		m.vm.chargeMemory((1 + len(m.captures)) * bytesPerValue / 2)
 	}
-	x.captures = append(x.captures, c)
-	end := x.match(c.start, rest)
+	m.captures = append(m.captures, c)
+	end := m.match(c.start, rest)
 	if end == noMatch {
-		x.captures = x.captures[:len(x.captures)-1]
+		m.captures = m.captures[:len(m.captures)-1]
 	}
 	return end
 }
 
-func (x *patternMatcher) endCapture(pos int, rest string) int {
-	i := len(x.captures) - 1
-	for i >= 0 && x.captures[i].end != captureUnfinished {
+func (m *patternMatcher) endCapture(pos int, rest string) int {
+	i := len(m.captures) - 1
+	for i >= 0 && m.captures[i].end != captureUnfinished {
 		i--
 	}
 	if i < 0 {
-		x.vm.failf("invalid pattern capture")
+		m.vm.failf("invalid pattern capture")
 	}
-	x.captures[i].end = pos
-	end := x.match(pos, rest)
+	m.captures[i].end = pos
+	end := m.match(pos, rest)
 	if end == noMatch {
-		x.captures[i].end = captureUnfinished
+		m.captures[i].end = captureUnfinished
 	}
 	return end
 }
 
 // classLength returns the length of the character class (a, %a or [a-z]) at the start of p.
-func (x *patternMatcher) classLength(p string) int {
+func (m *patternMatcher) classLength(p string) int {
 	switch {
 	case p == "%":
-		x.vm.failf("malformed pattern (ends with '%%')")
+		m.vm.failf("malformed pattern (ends with '%%')")
 	case p[0] == '%':
 		return 2
 	case p[0] != '[':
@@ -130,22 +130,22 @@ func (x *patternMatcher) classLength(p string) int {
 	}
 	first := len(p) - len(strings.TrimPrefix(p[1:], "^"))
 	for i := first; i < len(p); i++ {
-		x.vm.chargeSteps(1)
+		m.vm.chargeSteps(1)
 		if p[i] == '%' {
 			i++
 		} else if p[i] == ']' && i > first {
 			return i + 1
 		}
 	}
-	x.vm.failf("malformed pattern (missing ']')")
+	m.vm.failf("malformed pattern (missing ']')")
 	return 0
 }
 
 // matchesClassAt reports whether the byte at the given position belongs to class.
-func (x *patternMatcher) matchesClassAt(pos int, profile string) bool {
-	x.vm.chargeSteps(1 + len(profile)/4)
-	switch c := byteAt(x.subject, pos); {
-	case pos >= len(x.subject):
+func (m *patternMatcher) matchesClassAt(pos int, profile string) bool {
+	m.vm.chargeSteps(1 + len(profile)/4)
+	switch c := byteAt(m.subject, pos); {
+	case pos >= len(m.subject):
 		return false
 	case profile[0] == '%':
 		return inCharClass(c, profile[1])
@@ -185,23 +185,23 @@ func inCharClass(c, name byte) bool {
 	return c == name
 }
 
-func (x *patternMatcher) pushCaptures() {
-	for _, c := range x.captures {
+func (m *patternMatcher) pushCaptures() {
+	for _, c := range m.captures {
 		switch c.end {
 		case captureUnfinished:
-			x.vm.failf("unfinished capture")
+			m.vm.failf("unfinished capture")
 		case capturePositionOnly:
-			x.vm.push(intValue(c.start + 1))
+			m.vm.push(intValue(c.start + 1))
 		default:
-			x.vm.push(stringValue(x.subject[c.start:c.end]))
+			m.vm.push(stringValue(m.subject[c.start:c.end]))
 		}
 	}
 }
 
 // pushMatch pushes the captures, or the whole match if the pattern has none.
-func (x *patternMatcher) pushMatch(start, end int) {
-	x.pushCaptures()
-	if len(x.captures) == 0 {
-		x.vm.push(stringValue(x.subject[start:end]))
+func (m *patternMatcher) pushMatch(start, end int) {
+	m.pushCaptures()
+	if len(m.captures) == 0 {
+		m.vm.push(stringValue(m.subject[start:end]))
 	}
 }

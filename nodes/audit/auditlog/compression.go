@@ -95,28 +95,28 @@ var compressorPool = sync.Pool{New: func() any {
 }}
 
 // readNextBlock returns the next block, or an empty slice at EOF. The result is valid until the next call.
-func (p *fileCompressor) readNextBlock() ([]byte, error) {
-	text, err := p.lineReader.Peek(maxBlockBytes)
+func (c *fileCompressor) readNextBlock() ([]byte, error) {
+	text, err := c.lineReader.Peek(maxBlockBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
 	if end := bytes.LastIndexByte(text, '\n'); err == nil && end >= 0 {
 		text = text[:end+1]
 	}
-	_, err = p.lineReader.Discard(len(text))
+	_, err = c.lineReader.Discard(len(text))
 	return text, err
 }
 
 // compress writes the first block to p.compressedFirst and the remaining blocks to p.compressedRest.
-func (p *fileCompressor) compress(lines io.Reader, throttle *byteThrottle) error {
-	p.lineReader.Reset(lines)
-	p.compressedFirstBlock.Reset()
-	p.compressedLaterBlocks.Reset()
+func (c *fileCompressor) compress(lines io.Reader, throttle *byteThrottle) error {
+	c.lineReader.Reset(lines)
+	c.compressedFirstBlock.Reset()
+	c.compressedLaterBlocks.Reset()
 	var s fileSummary
 	var first logBlock
 	accounts := map[audit.QuotaAccount]int{}
 	for {
-		text, err := p.readNextBlock()
+		text, err := c.readNextBlock()
 		if err != nil {
 			return err
 		}
@@ -126,9 +126,9 @@ func (p *fileCompressor) compress(lines io.Reader, throttle *byteThrottle) error
 		b := indexBlock(text, accounts, throttle)
 		s.addBlock(&b)
 		if first.contents == nil {
-			p.firstBlockText = append(p.firstBlockText[:0], text...)
-			first, first.contents = b, p.firstBlockText
-		} else if err := b.compress(&p.compressedLaterBlocks, p.gzipWriter, nil /* fields */, throttle); err != nil {
+			c.firstBlockText = append(c.firstBlockText[:0], text...)
+			first, first.contents = b, c.firstBlockText
+		} else if err := b.compress(&c.compressedLaterBlocks, c.gzipWriter, nil /* fields */, throttle); err != nil {
 			return err
 		}
 	}
@@ -136,7 +136,7 @@ func (p *fileCompressor) compress(lines io.Reader, throttle *byteThrottle) error
 	if err != nil {
 		return err
 	}
-	return first.compress(&p.compressedFirstBlock, p.gzipWriter, metadata, throttle)
+	return first.compress(&c.compressedFirstBlock, c.gzipWriter, metadata, throttle)
 }
 
 // writeCompressedFile is throttled to a fraction of one CPU.

@@ -150,10 +150,10 @@ type evictionFilter struct {
 	throttle      *byteThrottle
 }
 
-func (x *evictionFilter) filterFile(text []byte, s *fileSummary, keepBytes map[accountID]int) {
+func (f *evictionFilter) filterFile(text []byte, s *fileSummary, keepBytes map[accountID]int) {
 	seenBytes := map[accountID]int{}
 	for line := range bytes.Lines(text) {
-		x.throttle.recordProgress(line)
+		f.throttle.recordProgress(line)
 		account, gap := audit.ParseQuotaAccount(line)
 		id := hashAccount(account)
 		if _, hasOwnAccount := s.BytesByAccount[id]; !hasOwnAccount && !gap {
@@ -162,19 +162,19 @@ func (x *evictionFilter) filterFile(text []byte, s *fileSummary, keepBytes map[a
 		}
 		seenBytes[id] += len(line)
 		if limit, isLimited := keepBytes[id]; gap && account.Action != "" || !gap && isLimited && seenBytes[id] > limit {
-			x.countEvicted(id, account, line)
+			f.countEvicted(id, account, line)
 			continue
 		}
-		x.keptLines = append(x.keptLines, line...)
+		f.keptLines = append(f.keptLines, line...)
 	}
 	if r := audit.LastRecord(text); r.Action != "" {
-		x.lastRecord = r
+		f.lastRecord = r
 	}
 }
 
 // countEvicted counts an evicted line, including any lost records that the line itself reports.
-func (x *evictionFilter) countEvicted(id accountID, account audit.QuotaAccount, line []byte) {
-	missing := x.gapsByAccount[id]
+func (f *evictionFilter) countEvicted(id accountID, account audit.QuotaAccount, line []byte) {
+	missing := f.gapsByAccount[id]
 	if missing != nil && !bytes.Contains(line, []byte(`"lost_records":`)) {
 		missing.LostRecords++
 		return
@@ -201,15 +201,15 @@ func (x *evictionFilter) countEvicted(id accountID, account audit.QuotaAccount, 
 	if account.Principal != "" {
 		missing.Principal = r.QuotaAccount().Principal // account.Principal is JSON-escaped, so use the parsed value
 	}
-	x.gapsByAccount[id] = missing
+	f.gapsByAccount[id] = missing
 }
 
 // keptLinesWithGaps returns the surviving lines followed by the gap records.
-func (x *evictionFilter) keptLinesWithGaps() []byte {
-	for _, id := range slices.Sorted(maps.Keys(x.gapsByAccount)) {
-		gap := x.gapsByAccount[id]
-		gap.Time, gap.Position = x.lastRecord.Time, x.lastRecord.Position
-		x.keptLines = audit.AppendLine(x.keptLines, gap)
+func (f *evictionFilter) keptLinesWithGaps() []byte {
+	for _, id := range slices.Sorted(maps.Keys(f.gapsByAccount)) {
+		gap := f.gapsByAccount[id]
+		gap.Time, gap.Position = f.lastRecord.Time, f.lastRecord.Position
+		f.keptLines = audit.AppendLine(f.keptLines, gap)
 	}
-	return x.keptLines
+	return f.keptLines
 }

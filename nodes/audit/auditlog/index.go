@@ -59,22 +59,22 @@ func scanRecordBounds(text []byte, onLine func(line []byte, s *audit.LineScanner
 }
 
 // extend makes e include next, which must follow it in the log.
-func (e *recordBounds) extend(next recordBounds) {
-	if next.EndTime.After(e.EndTime) {
-		e.EndTime = next.EndTime
+func (b *recordBounds) extend(next recordBounds) {
+	if next.EndTime.After(b.EndTime) {
+		b.EndTime = next.EndTime
 	}
-	e.HasGaps = e.HasGaps || next.HasGaps
+	b.HasGaps = b.HasGaps || next.HasGaps
 	for _, category := range next.Actions {
-		if i, has := slices.BinarySearch(e.Actions, category); !has {
-			e.Actions = slices.Insert(e.Actions, i, category)
+		if i, has := slices.BinarySearch(b.Actions, category); !has {
+			b.Actions = slices.Insert(b.Actions, i, category)
 		}
 	}
 }
 
 // mayMatch reports whether any record or gap within the bounds could match q.
-func (e *recordBounds) mayMatch(q *audit.Query) bool {
-	return (q.BeforePosition == audit.Position{} || e.FirstPosition.Compare(q.BeforePosition) < 0) && (e.EndTime.IsZero() || !e.EndTime.Before(q.Since)) &&
-		slices.ContainsFunc(e.Actions, func(category audit.Action) bool { return q.IsAffectedByGap(category, "") })
+func (b *recordBounds) mayMatch(q *audit.Query) bool {
+	return (q.BeforePosition == audit.Position{} || b.FirstPosition.Compare(q.BeforePosition) < 0) && (b.EndTime.IsZero() || !b.EndTime.Before(q.Since)) &&
+		slices.ContainsFunc(b.Actions, func(category audit.Action) bool { return q.IsAffectedByGap(category, "") })
 }
 
 // logBlock is an independently readable section of a file.
@@ -232,19 +232,19 @@ func newBloomFilter(keys map[uint64]bool) bloomFilter {
 	return s
 }
 
-func (s bloomFilter) mayContain(key uint64) bool {
-	for _, bit := range s.bitPositions(key) {
-		if s[bit/8]&(1<<(bit%8)) == 0 {
+func (f bloomFilter) mayContain(key uint64) bool {
+	for _, bit := range f.bitPositions(key) {
+		if f[bit/8]&(1<<(bit%8)) == 0 {
 			return false
 		}
 	}
 	return true
 }
 
-func (s bloomFilter) bitPositions(key uint64) (all [bloomProbeCount]uint64) {
+func (f bloomFilter) bitPositions(key uint64) (all [bloomProbeCount]uint64) {
 	step := key>>32 | 1
 	for i := range all {
-		all[i] = (key + uint64(i)*step) % uint64(8*len(s))
+		all[i] = (key + uint64(i)*step) % uint64(8*len(f))
 	}
 	return all
 }

@@ -27,7 +27,7 @@ type blockID struct {
 func (b *logBlock) id() blockID { return blockID{b.FirstPosition, b.offset, b.size} }
 
 // listBlocks splits an uncompressed file into blocks at line boundaries.
-func (x blockIndexCache) listBlocks(file *os.File) (all []logBlock) {
+func (c blockIndexCache) listBlocks(file *os.File) (all []logBlock) {
 	info, err := file.Stat()
 	if err != nil {
 		return nil
@@ -41,7 +41,7 @@ func (x blockIndexCache) listBlocks(file *os.File) (all []logBlock) {
 	for offset := int64(0); offset < end; offset += all[len(all)-1].size {
 		b := logBlock{file: file, offset: offset, size: min(end-offset, maxBlockBytes+int64(len(lineAt(offset+maxBlockBytes))))}
 		b.recordBounds = unindexedBlockBounds(lineAt(offset), info.ModTime())
-		if known, found := x[b.id()]; found {
+		if known, found := c[b.id()]; found {
 			b.recordBounds, b.KeyBloomFilter = known.recordBounds, known.KeyBloomFilter
 		} else {
 			b.needsIndexing = offset+b.size < end && b.FirstPosition != audit.Position{} // the last block may still grow
@@ -52,15 +52,15 @@ func (x blockIndexCache) listBlocks(file *os.File) (all []logBlock) {
 }
 
 // addBlock indexes a block after a search has read it.
-func (x blockIndexCache) addBlock(b *logBlock, text []byte) {
+func (c blockIndexCache) addBlock(b *logBlock, text []byte) {
 	if !b.needsIndexing || int64(len(text)) != b.size {
 		return
 	}
-	if len(x) >= maxCachedBlocks {
-		clear(x)
+	if len(c) >= maxCachedBlocks {
+		clear(c)
 	}
 	indexed := indexBlock(text, map[audit.QuotaAccount]int{}, nil /* throttle */)
-	x[b.id()] = logBlock{recordBounds: indexed.recordBounds, KeyBloomFilter: indexed.KeyBloomFilter}
+	c[b.id()] = logBlock{recordBounds: indexed.recordBounds, KeyBloomFilter: indexed.KeyBloomFilter}
 }
 
 // unindexedBlockBounds returns the bounds of an unindexed block, based on its first line and the file's

@@ -185,8 +185,8 @@ func TestReplacedFilesAreIgnoredAfterCrash(t *testing.T) {
 // logCapture captures log output.
 type logCapture chan string
 
-func (h logCapture) Write(p []byte) (int, error) {
-	h <- string(p)
+func (c logCapture) Write(p []byte) (int, error) {
+	c <- string(p)
 	return len(p), nil
 }
 

@@ -41,10 +41,10 @@ type walStore struct {
 }
 
 // withOpenLog runs call while keeping the log open. It returns wal.ErrClosed if the log is already closed.
-func (l *walStore) withOpenLog(call func() error) error {
-	l.closeMu.RLock()
-	defer l.closeMu.RUnlock()
-	if l.closed {
+func (s *walStore) withOpenLog(call func() error) error {
+	s.closeMu.RLock()
+	defer s.closeMu.RUnlock()
+	if s.closed {
 		return wal.ErrClosed
 	}
 	return call()
@@ -59,74 +59,74 @@ func withOpenLogResult[T any](l *walStore, call func() (T, error)) (value T, err
 }
 
 // FirstIndex returns the index of the first entry, or 0 if the log is empty.
-func (l *walStore) FirstIndex() (uint64, error) { return withOpenLogResult(l, l.WAL.FirstIndex) }
+func (s *walStore) FirstIndex() (uint64, error) { return withOpenLogResult(s, s.WAL.FirstIndex) }
 
 // LastIndex returns the index of the last entry, or 0 if the log is empty.
-func (l *walStore) LastIndex() (uint64, error) { return withOpenLogResult(l, l.WAL.LastIndex) }
+func (s *walStore) LastIndex() (uint64, error) { return withOpenLogResult(s, s.WAL.LastIndex) }
 
 // GetLog reads an entry. It returns raft.ErrLogNotFound if the entry is missing.
-func (l *walStore) GetLog(index uint64, e *raft.Log) error {
-	return l.withOpenLog(func() error {
-		switch first, err := l.WAL.FirstIndex(); {
+func (s *walStore) GetLog(index uint64, e *raft.Log) error {
+	return s.withOpenLog(func() error {
+		switch first, err := s.WAL.FirstIndex(); {
 		case err != nil:
 			return err
 		case index < first:
 			return raft.ErrLogNotFound
 		}
-		return l.WAL.GetLog(index, e)
+		return s.WAL.GetLog(index, e)
 	})
 }
 
 // DeleteRange deletes entries at the beginning or at the end of the log.
-func (l *walStore) DeleteRange(first, last uint64) error {
-	return l.withOpenLog(func() error {
-		if l.rotation.waitIfPending() {
+func (s *walStore) DeleteRange(first, last uint64) error {
+	return s.withOpenLog(func() error {
+		if s.rotation.waitIfPending() {
 			testprobe.Reached(testprobe.DiskDeleteWaitedForRotation)
 		}
-		return l.WAL.DeleteRange(first, last)
+		return s.WAL.DeleteRange(first, last)
 	})
 }
 
 // Set stores a value.
-func (l *walStore) Set(key, value []byte) error {
-	return l.withOpenLog(func() error { return l.WAL.Set(key, value) })
+func (s *walStore) Set(key, value []byte) error {
+	return s.withOpenLog(func() error { return s.WAL.Set(key, value) })
 }
 
 // Get reads a value. It returns an error if the key is missing.
-func (l *walStore) Get(key []byte) ([]byte, error) {
-	return withOpenLogResult(l, func() ([]byte, error) { return l.WAL.Get(key) })
+func (s *walStore) Get(key []byte) ([]byte, error) {
+	return withOpenLogResult(s, func() ([]byte, error) { return s.WAL.Get(key) })
 }
 
 // SetUint64 stores a number.
-func (l *walStore) SetUint64(key []byte, value uint64) error {
-	return l.withOpenLog(func() error { return l.WAL.SetUint64(key, value) })
+func (s *walStore) SetUint64(key []byte, value uint64) error {
+	return s.withOpenLog(func() error { return s.WAL.SetUint64(key, value) })
 }
 
 // GetUint64 reads a number. It returns an error if the key is missing.
-func (l *walStore) GetUint64(key []byte) (uint64, error) {
-	return withOpenLogResult(l, func() (uint64, error) { return l.WAL.GetUint64(key) })
+func (s *walStore) GetUint64(key []byte) (uint64, error) {
+	return withOpenLogResult(s, func() (uint64, error) { return s.WAL.GetUint64(key) })
 }
 
 // Close waits for in-flight calls and closes the log.
-func (l *walStore) Close() error {
-	l.rotation.close()
-	l.closeMu.Lock()
-	defer l.closeMu.Unlock()
-	l.closed = true
-	return l.WAL.Close()
+func (s *walStore) Close() error {
+	s.rotation.close()
+	s.closeMu.Lock()
+	defer s.closeMu.Unlock()
+	s.closed = true
+	return s.WAL.Close()
 }
 
 // StoreLog appends one entry.
-func (l *walStore) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
+func (s *walStore) StoreLog(e *raft.Log) error { return s.StoreLogs([]*raft.Log{e}) }
 
 // StoreLogs appends entries; they are durable when it returns nil.
-func (l *walStore) StoreLogs(entries []*raft.Log) error {
-	l.rotation.waitIfPending()
-	err := l.withOpenLog(func() error { return l.WAL.StoreLogs(entries) })
+func (s *walStore) StoreLogs(entries []*raft.Log) error {
+	s.rotation.waitIfPending()
+	err := s.withOpenLog(func() error { return s.WAL.StoreLogs(entries) })
 	if err == nil {
 		return nil
 	}
-	if cause := l.segmentVFS.lastCreateErr.Load(); cause != nil {
+	if cause := s.segmentVFS.lastCreateErr.Load(); cause != nil {
 		testprobe.Reached(testprobe.DiskSegmentCreationFailed)
 		return fmt.Errorf("disk: %w: failed to create the next segment: %w", err, *cause)
 	}
@@ -140,19 +140,19 @@ type errorRecordingVFS struct {
 }
 
 // Create creates a file of the given size and allocates its space on the disk.
-func (s *errorRecordingVFS) Create(dir, name string, size uint64) (types.WritableFile, error) {
-	f, err := s.VFS.Create(dir, name, size)
+func (v *errorRecordingVFS) Create(dir, name string, size uint64) (types.WritableFile, error) {
+	f, err := v.VFS.Create(dir, name, size)
 	if err != nil {
 		err = fmt.Errorf("%d bytes in %s: %w", size, dir, err)
-		s.lastCreateErr.Store(&err)
+		v.lastCreateErr.Store(&err)
 		return nil, err
 	}
 	return f, nil
 }
 
 // OpenWriter opens an existing file.
-func (s *errorRecordingVFS) OpenWriter(dir, name string) (types.WritableFile, error) {
-	f, err := s.VFS.OpenWriter(dir, name)
+func (v *errorRecordingVFS) OpenWriter(dir, name string) (types.WritableFile, error) {
+	f, err := v.VFS.OpenWriter(dir, name)
 	if err != nil {
 		return nil, err
 	}

@@ -23,62 +23,62 @@ type snapshotSink struct {
 }
 
 // ID returns the snapshot's ID.
-func (k *snapshotSink) ID() string { return k.meta.ID }
+func (s *snapshotSink) ID() string { return s.meta.ID }
 
 // Write appends to the snapshot.
-func (k *snapshotSink) Write(p []byte) (int, error) {
-	if k.closed {
+func (s *snapshotSink) Write(p []byte) (int, error) {
+	if s.closed {
 		return 0, fs.ErrClosed
 	}
-	n, err := k.writer.Write(p)
-	k.meta.Size += int64(n)
+	n, err := s.writer.Write(p)
+	s.meta.Size += int64(n)
 	return n, err
 }
 
 // Close syncs and publishes the snapshot, then removes old snapshots.
-func (k *snapshotSink) Close() error {
-	if k.closed {
+func (s *snapshotSink) Close() error {
+	if s.closed {
 		return nil
 	}
-	if err := k.writeFooterAndSync(); err != nil {
-		return errors.Join(fmt.Errorf("disk: finish snapshot %s: %w", k.meta.ID, err), k.Cancel())
+	if err := s.writeFooterAndSync(); err != nil {
+		return errors.Join(fmt.Errorf("disk: finish snapshot %s: %w", s.meta.ID, err), s.Cancel())
 	}
-	k.closed = true
-	k.store.mu.Lock()
-	defer k.store.mu.Unlock()
-	if err := k.store.files.Rename(k.store.dir, k.tempName, k.meta.ID+SnapshotSuffix); err != nil {
-		return errors.Join(fmt.Errorf("disk: %w", err), k.store.files.Delete(k.store.dir, k.tempName))
+	s.closed = true
+	s.store.mu.Lock()
+	defer s.store.mu.Unlock()
+	if err := s.store.files.Rename(s.store.dir, s.tempName, s.meta.ID+SnapshotSuffix); err != nil {
+		return errors.Join(fmt.Errorf("disk: %w", err), s.store.files.Delete(s.store.dir, s.tempName))
 	}
-	if err := k.store.files.SyncDir(k.store.dir); err != nil {
+	if err := s.store.files.SyncDir(s.store.dir); err != nil {
 		return fmt.Errorf("disk: %w", err)
 	}
-	return k.store.deleteOldSnapshots()
+	return s.store.deleteOldSnapshots()
 }
 
-func (k *snapshotSink) writeFooterAndSync() error {
-	if err := writeFooter(k.writer, k.meta, func() (uint32, error) {
-		err := k.writer.Flush()
-		return k.checksum.Sum32(), err
+func (s *snapshotSink) writeFooterAndSync() error {
+	if err := writeFooter(s.writer, s.meta, func() (uint32, error) {
+		err := s.writer.Flush()
+		return s.checksum.Sum32(), err
 	}); err != nil {
 		return err
 	}
-	if err := k.writer.Flush(); err != nil {
+	if err := s.writer.Flush(); err != nil {
 		return err
 	}
-	if err := k.file.Sync(); err != nil {
+	if err := s.file.Sync(); err != nil {
 		return err
 	}
-	return k.file.Close()
+	return s.file.Close()
 }
 
 // Cancel discards the snapshot.
-func (k *snapshotSink) Cancel() error {
-	if k.closed {
+func (s *snapshotSink) Cancel() error {
+	if s.closed {
 		return nil
 	}
-	k.closed = true
-	k.file.Close()
-	if err := k.store.files.Delete(k.store.dir, k.tempName); err != nil {
+	s.closed = true
+	s.file.Close()
+	if err := s.store.files.Delete(s.store.dir, s.tempName); err != nil {
 		return fmt.Errorf("disk: %w", err)
 	}
 	return nil

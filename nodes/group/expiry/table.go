@@ -175,9 +175,9 @@ func (t *Table) RecordAliveCommand(id engine.SessionID, unresponsiveCount uint64
 
 // recordHeartbeat extends the deadline. It never moves a deadline back, because heartbeats may be confirmed
 // out of order.
-func (row *sessionTimer) recordHeartbeat(receivedAt Instant) {
-	row.deadline = max(row.deadline, receivedAt+row.ttl)
-	row.unreportedSince = max(row.unreportedSince, receivedAt)
+func (t *sessionTimer) recordHeartbeat(receivedAt Instant) {
+	t.deadline = max(t.deadline, receivedAt+t.ttl)
+	t.unreportedSince = max(t.unreportedSince, receivedAt)
 }
 
 // SinceLastHeartbeat returns the time since the session's last acknowledged heartbeat, or 0 if the session is unknown.
@@ -296,16 +296,16 @@ func (t *Table) IsScheduleCurrent() bool {
 func (t *Table) SessionCount() int { return len(t.timersBySession) }
 
 // unresponsiveInterval returns the interval between Unresponsive commands for a session that sends no heartbeats.
-func (row *sessionTimer) unresponsiveInterval() time.Duration {
-	return max(row.ttl/unresponsiveReportsPerTTL, MinUnresponsiveInterval)
+func (t *sessionTimer) unresponsiveInterval() time.Duration {
+	return max(t.ttl/unresponsiveReportsPerTTL, MinUnresponsiveInterval)
 }
 
 // Never is later than all other instants.
 const Never = Instant(1<<63 - 1)
 
-func (row *sessionTimer) nextWakeTime() Instant {
-	if row.isExpiring {
+func (t *sessionTimer) nextWakeTime() Instant {
+	if t.isExpiring {
 		return Never
 	}
-	return min(row.deadline, max(row.unreportedSince+row.unresponsiveInterval(), row.rateLimitedUntil))
+	return min(t.deadline, max(t.unreportedSince+t.unresponsiveInterval(), t.rateLimitedUntil))
 }

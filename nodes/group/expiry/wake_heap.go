@@ -5,33 +5,33 @@ import "container/heap"
 // wakeHeap orders sessions by wake time. Ties are broken by session ID for determinism.
 type wakeHeap []*sessionTimer
 
-func (o wakeHeap) Len() int { return len(o) }
+func (h wakeHeap) Len() int { return len(h) }
 
-func (o wakeHeap) Less(i, j int) bool {
-	if o[i].wakeAt != o[j].wakeAt {
-		return o[i].wakeAt < o[j].wakeAt
+func (h wakeHeap) Less(i, j int) bool {
+	if h[i].wakeAt != h[j].wakeAt {
+		return h[i].wakeAt < h[j].wakeAt
 	}
-	return o[i].id < o[j].id
+	return h[i].id < h[j].id
 }
 
-func (o wakeHeap) Swap(i, j int) {
-	o[i], o[j] = o[j], o[i]
-	o[i].heapIndex, o[j].heapIndex = i, j
+func (h wakeHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].heapIndex, h[j].heapIndex = i, j
 }
 
 // Push implements heap.Interface.
-func (o *wakeHeap) Push(x any) {
+func (h *wakeHeap) Push(x any) {
 	row := x.(*sessionTimer)
-	row.heapIndex = len(*o)
-	*o = append(*o, row)
+	row.heapIndex = len(*h)
+	*h = append(*h, row)
 }
 
 // Pop implements heap.Interface.
-func (o *wakeHeap) Pop() any {
-	last := len(*o) - 1
-	row := (*o)[last]
-	(*o)[last] = nil
-	*o = (*o)[:last]
+func (h *wakeHeap) Pop() any {
+	last := len(*h) - 1
+	row := (*h)[last]
+	(*h)[last] = nil
+	*h = (*h)[:last]
 	return row
 }
 

@@ -20,79 +20,79 @@ const (
 )
 
 // runDeadlineLoop proposes commands as session and engine deadlines pass. It runs until leadership is lost.
-func (t *Leadership) runDeadlineLoop() {
+func (l *Leadership) runDeadlineLoop() {
 	for {
-		timer, due := t.newDeadlineTimer()
+		timer, due := l.newDeadlineTimer()
 		select {
-		case <-t.ctx.Done():
-		case <-t.wakeCh:
+		case <-l.ctx.Done():
+		case <-l.wakeCh:
 		case <-due:
 		}
 		if timer != nil {
 			timer.Stop()
 		}
-		if !t.IsStillLeader() {
+		if !l.IsStillLeader() {
 			return
 		}
-		t.proposeDueCommands()
+		l.proposeDueCommands()
 	}
 }
 
 // newDeadlineTimer returns a timer for the next deadline. If nothing is pending, it returns nil and a
 // channel that never delivers.
-func (t *Leadership) newDeadlineTimer() (clockwork.Timer, <-chan time.Time) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.expiryTable.ScheduleNextAdvance()
-	t.nextWakeAt = t.nextProposalTime()
-	if t.nextWakeAt == expiry.Never {
+func (l *Leadership) newDeadlineTimer() (clockwork.Timer, <-chan time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.expiryTable.ScheduleNextAdvance()
+	l.nextWakeAt = l.nextProposalTime()
+	if l.nextWakeAt == expiry.Never {
 		return nil, nil
 	}
-	timer := t.tracker.clocks.Mono.NewTimer(max(t.nextWakeAt-t.timeAsLeader(), 0))
+	timer := l.tracker.clocks.Mono.NewTimer(max(l.nextWakeAt-l.timeAsLeader(), 0))
 	return timer, timer.Chan()
 }
 
 // nextProposalTime returns when the next proposal is due, or expiry.Never.
-func (t *Leadership) nextProposalTime() expiry.Instant {
-	at := t.expiryTable.NextWakeTime()
-	if len(t.rejectedExpiries) > 0 {
-		at = min(at, t.retryAt)
+func (l *Leadership) nextProposalTime() expiry.Instant {
+	at := l.expiryTable.NextWakeTime()
+	if len(l.rejectedExpiries) > 0 {
+		at = min(at, l.retryAt)
 	}
-	if t.hasEngineDeadline && !t.isTickPending {
-		at = min(at, max(t.nextTickTime(), t.retryAt))
+	if l.hasEngineDeadline && !l.isTickPending {
+		at = min(at, max(l.nextTickTime(), l.retryAt))
 	}
 	return at
 }
 
 // nextTickTime returns when to propose the next Tick: when an engine deadline is due, but no later than
 // maxTickInterval after the last entry.
-func (t *Leadership) nextTickTime() expiry.Instant {
-	return min(expiry.Instant(t.engineDeadline-t.startLogTime), expiry.Instant(t.lastEntryTime-t.startLogTime)+maxTickInterval)
+func (l *Leadership) nextTickTime() expiry.Instant {
+	return min(expiry.Instant(l.engineDeadline-l.startLogTime), expiry.Instant(l.lastEntryTime-l.startLogTime)+maxTickInterval)
 }
 
-func (t *Leadership) proposeDueCommands() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	now := t.timeAsLeader()
-	late := t.expiryTable.ScheduleLag(now)
-	decisions := t.expiryTable.Advance(now)
-	t.observeExpiries(decisions, late)
-	if now >= t.retryAt {
-		decisions = append(t.rejectedExpiries, decisions...)
-		t.rejectedExpiries = nil
+func (l *Leadership) proposeDueCommands() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := l.timeAsLeader()
+	late := l.expiryTable.ScheduleLag(now)
+	decisions := l.expiryTable.Advance(now)
+	l.observeExpiries(decisions, late)
+	if now >= l.retryAt {
+		decisions = append(l.rejectedExpiries, decisions...)
+		l.rejectedExpiries = nil
 	}
 	for _, d := range decisions {
-		if t.SubmitInternal(t.commandForDecision(d), expiryCompletion{t, d}) != nil {
+		if l.SubmitInternal(l.commandForDecision(d), expiryCompletion{l, d}) != nil {
 			return // no longer the leader
 		}
 	}
-	if t.hasEngineDeadline && !t.isTickPending && now >= max(t.nextTickTime(), t.retryAt) {
-		t.isTickPending = t.SubmitInternal(&engine.Tick{Term: t.term}, tickCompletion{t}) == nil
+	if l.hasEngineDeadline && !l.isTickPending && now >= max(l.nextTickTime(), l.retryAt) {
+		l.isTickPending = l.SubmitInternal(&engine.Tick{Term: l.term}, tickCompletion{l}) == nil
 	}
 }
 
-func (t *Leadership) observeExpiries(decisions []expiry.Decision, late time.Duration) {
-	o := t.tracker.deps.Observer
+func (l *Leadership) observeExpiries(decisions []expiry.Decision, late time.Duration) {
+	o := l.tracker.deps.Observer
 	if o == nil {
 		return
 	}
@@ -103,11 +103,11 @@ func (t *Leadership) observeExpiries(decisions []expiry.Decision, late time.Dura
 	}
 }
 
-func (t *Leadership) commandForDecision(d expiry.Decision) engine.Command {
+func (l *Leadership) commandForDecision(d expiry.Decision) engine.Command {
 	if d.ShouldExpire {
-		return &engine.ExpireSession{Term: t.term, Session: d.Session}
+		return &engine.ExpireSession{Term: l.term, Session: d.Session}
 	}
-	return &engine.Unresponsive{Term: t.term, Session: d.Session, HeartbeatAge: d.UnresponsiveFor}
+	return &engine.Unresponsive{Term: l.term, Session: d.Session, HeartbeatAge: d.UnresponsiveFor}
 }
 
 // expiryCompletion is the propose.Completion for an expiry table decision. It ignores the result, because the
@@ -147,19 +147,19 @@ func (c tickCompletion) OnFailure(error) {
 }
 
 // scheduleRetry schedules a retry after proposalRetryDelay. It calls record with mu held to record what to retry.
-func (t *Leadership) scheduleRetry(record func()) {
-	t.mu.Lock()
+func (l *Leadership) scheduleRetry(record func()) {
+	l.mu.Lock()
 	record()
-	t.retryAt = t.timeAsLeader() + proposalRetryDelay
-	t.mu.Unlock()
-	t.wakeDeadlineLoop()
+	l.retryAt = l.timeAsLeader() + proposalRetryDelay
+	l.mu.Unlock()
+	l.wakeDeadlineLoop()
 }
 
 // ProposeTick proposes an entry that only advances log time. The returned channel is closed when the entry is
 // applied or the proposal fails.
-func (t *Leadership) ProposeTick() <-chan struct{} {
+func (l *Leadership) ProposeTick() <-chan struct{} {
 	done := make(chanCompletion)
-	if err := t.SubmitInternal(&engine.Tick{Term: t.term}, done); err != nil {
+	if err := l.SubmitInternal(&engine.Tick{Term: l.term}, done); err != nil {
 		close(done)
 	}
 	return done
@@ -168,5 +168,5 @@ func (t *Leadership) ProposeTick() <-chan struct{} {
 // chanCompletion is closed when its command succeeds or fails.
 type chanCompletion chan struct{}
 
-func (o chanCompletion) OnResult(engine.Result) { close(o) }
-func (o chanCompletion) OnFailure(error)        { close(o) }
+func (c chanCompletion) OnResult(engine.Result) { close(c) }
+func (c chanCompletion) OnFailure(error)        { close(c) }

@@ -14,12 +14,12 @@ import (
 )
 
 // commitCommand commits a command while the deadline loop is asleep.
-func (s *fakeRaft) commitCommand(c engine.Command) engine.Result {
-	s.t.Helper()
+func (r *fakeRaft) commitCommand(c engine.Command) engine.Result {
+	r.t.Helper()
 	synctest.Wait()
 	defer synctest.Wait()
 	w := make(outcomeWaiter, 1)
-	require.NoError(s.t, s.tracker.Current().Submit(s.t.Context(), propose.Caller{Principal: "p"}, c, w))
+	require.NoError(r.t, r.tracker.Current().Submit(r.t.Context(), propose.Caller{Principal: "p"}, c, w))
 	return (<-w).result
 }
 

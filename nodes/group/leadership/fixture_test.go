@@ -43,73 +43,73 @@ type inFlightEntry struct {
 	complete func(response any, index, term uint64, err error)
 }
 
-func (s *fakeRaft) Term() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.term
+func (r *fakeRaft) Term() uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.term
 }
 
-func (s *fakeRaft) IsLeader() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.isLeader
+func (r *fakeRaft) IsLeader() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.isLeader
 }
 
-func (s *fakeRaft) Leader() (node, address string)     { return "", "" }
-func (s *fakeRaft) LeaderChanges() <-chan struct{}     { return s.leaderChangeCh }
-func (s *fakeRaft) CommitIndex() uint64                { return 0 }
-func (s *fakeRaft) RequestTerm(string, uint64, uint64) {}
-func (s *fakeRaft) VoterIDs() []string                 { return s.voters }
+func (r *fakeRaft) Leader() (node, address string)     { return "", "" }
+func (r *fakeRaft) LeaderChanges() <-chan struct{}     { return r.leaderChangeCh }
+func (r *fakeRaft) CommitIndex() uint64                { return 0 }
+func (r *fakeRaft) RequestTerm(string, uint64, uint64) {}
+func (r *fakeRaft) VoterIDs() []string                 { return r.voters }
 
 func (*fakeRaft) IsWaitingForNetwork() bool { return false }
 
-func (s *fakeRaft) Propose(data []byte, _ ...byte) *raftwire.Proposal {
+func (r *fakeRaft) Propose(data []byte, _ ...byte) *raftwire.Proposal {
 	p, complete := raftwire.NewProposal()
-	s.mu.Lock()
-	reject, held := s.proposeErr, s.holdsCommits
+	r.mu.Lock()
+	reject, held := r.proposeErr, r.holdsCommits
 	if held {
-		s.inFlight = append(s.inFlight, inFlightEntry{data, complete})
+		r.inFlight = append(r.inFlight, inFlightEntry{data, complete})
 	}
-	s.mu.Unlock()
+	r.mu.Unlock()
 	switch {
 	case reject != nil:
 		complete(nil, 0, 0, reject)
 	case !held:
-		s.commit(inFlightEntry{data, complete})
+		r.commit(inFlightEntry{data, complete})
 	}
 	return p
 }
 
 // commit appends an entry in the current term and applies it.
-func (s *fakeRaft) commit(e inFlightEntry) {
-	s.mu.Lock()
-	s.lastIndex++
-	index, term := s.lastIndex, s.term
-	s.mu.Unlock()
-	e.complete(s.replica.Apply(index, term, e.data), index, term, nil)
+func (r *fakeRaft) commit(e inFlightEntry) {
+	r.mu.Lock()
+	r.lastIndex++
+	index, term := r.lastIndex, r.term
+	r.mu.Unlock()
+	e.complete(r.replica.Apply(index, term, e.data), index, term, nil)
 }
 
-func (s *fakeRaft) setTermAndRole(term uint64, leading bool) {
-	s.mu.Lock()
-	s.term, s.isLeader = term, leading
-	s.mu.Unlock()
-	s.leaderChangeCh <- struct{}{}
+func (r *fakeRaft) setTermAndRole(term uint64, leading bool) {
+	r.mu.Lock()
+	r.term, r.isLeader = term, leading
+	r.mu.Unlock()
+	r.leaderChangeCh <- struct{}{}
 	synctest.Wait()
 }
 
-func (s *fakeRaft) setHoldCommits(held bool) []inFlightEntry {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.holdsCommits = held
-	entries := s.inFlight
-	s.inFlight = nil
+func (r *fakeRaft) setHoldCommits(held bool) []inFlightEntry {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.holdsCommits = held
+	entries := r.inFlight
+	r.inFlight = nil
 	return entries
 }
 
-func (s *fakeRaft) setProposeError(err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.proposeErr = err
+func (r *fakeRaft) setProposeError(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.proposeErr = err
 }
 
 // runWithTracker starts a Tracker for node n1 and runs f in virtual time.
@@ -158,32 +158,32 @@ func (w outcomeWaiter) OnResult(r engine.Result) { w <- commandOutcome{result: r
 func (w outcomeWaiter) OnFailure(err error)      { w <- commandOutcome{err: err} }
 
 // openSession opens a session on the current leader.
-func (s *fakeRaft) openSession(secret byte) engine.SessionID {
-	s.t.Helper()
+func (r *fakeRaft) openSession(secret byte) engine.SessionID {
+	r.t.Helper()
 	w := make(outcomeWaiter, 1)
-	require.NoError(s.t, s.tracker.Current().Submit(s.t.Context(), propose.Caller{Principal: "p"}, &engine.OpenSession{
+	require.NoError(r.t, r.tracker.Current().Submit(r.t.Context(), propose.Caller{Principal: "p"}, &engine.OpenSession{
 		SecretHash: [32]byte{secret}, TTL: ttl, Grace: ttl * 2 / 5, Principal: "p",
 	}, w))
 	return (<-w).result.(*engine.Opened).Session
 }
 
-func (s *fakeRaft) findSession(id engine.SessionID) (info engine.SessionInfo, found bool) {
-	s.replica.WithReadLock(func(e *engine.Engine) { info, found = e.Session(id) })
+func (r *fakeRaft) findSession(id engine.SessionID) (info engine.SessionInfo, found bool) {
+	r.replica.WithReadLock(func(e *engine.Engine) { info, found = e.Session(id) })
 	return info, found
 }
 
-func (s *fakeRaft) isSessionExpired(id engine.SessionID) bool {
-	info, found := s.findSession(id)
+func (r *fakeRaft) isSessionExpired(id engine.SessionID) bool {
+	info, found := r.findSession(id)
 	return !found || info.State == engine.SessionExpired
 }
 
-func (s *fakeRaft) sendHeartbeat(id engine.SessionID) (expiry.SessionState, error) {
+func (r *fakeRaft) sendHeartbeat(id engine.SessionID) (expiry.SessionState, error) {
 	type response struct {
 		state expiry.SessionState
 		err   error
 	}
 	done := make(chan response, 1)
-	s.tracker.Current().HandleHeartbeats([]engine.SessionID{id}, []leadership.HeartbeatCallback{
+	r.tracker.Current().HandleHeartbeats([]engine.SessionID{id}, []leadership.HeartbeatCallback{
 		func(v expiry.SessionState, err error) { done <- response{v, err} },
 	})
 	a := <-done

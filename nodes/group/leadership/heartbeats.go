@@ -14,12 +14,12 @@ type HeartbeatCallback func(state expiry.SessionState, err error)
 
 // HandleHeartbeats handles heartbeats that arrived together. It calls done[i] once, with the result for
 // ids[i].
-func (t *Leadership) HandleHeartbeats(ids []engine.SessionID, done []HeartbeatCallback) {
-	receivedAt, states := t.timeAsLeader(), t.sessionStates(ids)
+func (l *Leadership) HandleHeartbeats(ids []engine.SessionID, done []HeartbeatCallback) {
+	receivedAt, states := l.timeAsLeader(), l.sessionStates(ids)
 	var rest []int
 	for i, state := range states {
 		if state == expiry.StateMarkedUnresponsive {
-			t.proposeAliveCommand(ids[i], receivedAt, done[i])
+			l.proposeAliveCommand(ids[i], receivedAt, done[i])
 			continue
 		}
 		rest = append(rest, i)
@@ -29,13 +29,13 @@ func (t *Leadership) HandleHeartbeats(ids []engine.SessionID, done []HeartbeatCa
 	}
 	// Use a single quorum check for the batch to save queue space. Rejections need the check too,
 	// because only the current leader may report that a session is gone.
-	t.ConfirmWithQuorum(false, func(_ uint64, err error) {
+	l.ConfirmWithQuorum(false, func(_ uint64, err error) {
 		for _, i := range rest {
 			switch {
 			case err != nil:
 				done[i](0, err)
 			case states[i] == expiry.StateHealthy:
-				t.acknowledgeHeartbeat(ids[i], receivedAt, done[i])
+				l.acknowledgeHeartbeat(ids[i], receivedAt, done[i])
 			default:
 				done[i](states[i], nil)
 			}
@@ -43,53 +43,53 @@ func (t *Leadership) HandleHeartbeats(ids []engine.SessionID, done []HeartbeatCa
 	})
 }
 
-func (t *Leadership) sessionStates(ids []engine.SessionID) []expiry.SessionState {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (l *Leadership) sessionStates(ids []engine.SessionID) []expiry.SessionState {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	states := make([]expiry.SessionState, len(ids))
 	for i, id := range ids {
-		states[i] = t.expiryTable.SessionState(id)
+		states[i] = l.expiryTable.SessionState(id)
 	}
 	return states
 }
 
 // acknowledgeHeartbeat extends the session's deadline and completes the heartbeat. It must only be called after
 // a successful quorum check that started after the heartbeat arrived.
-func (t *Leadership) acknowledgeHeartbeat(id engine.SessionID, receivedAt expiry.Instant, done HeartbeatCallback) {
-	t.mu.Lock()
-	state := t.expiryTable.AcknowledgeHeartbeat(id, receivedAt)
-	t.observeHeartbeatLatency(receivedAt)
-	t.mu.Unlock()
+func (l *Leadership) acknowledgeHeartbeat(id engine.SessionID, receivedAt expiry.Instant, done HeartbeatCallback) {
+	l.mu.Lock()
+	state := l.expiryTable.AcknowledgeHeartbeat(id, receivedAt)
+	l.observeHeartbeatLatency(receivedAt)
+	l.mu.Unlock()
 	if state == expiry.StateMarkedUnresponsive {
 		testprobe.Reached(testprobe.LeadershipUnresponsiveDuringQuorumCheck)
-		t.proposeAliveCommand(id, receivedAt, done)
+		l.proposeAliveCommand(id, receivedAt, done)
 		return
 	}
 	done(state, nil)
 }
 
 // observeHeartbeatLatency reports a heartbeat's latency, given its arrival time. The caller must hold mu.
-func (t *Leadership) observeHeartbeatLatency(receivedAt expiry.Instant) {
-	if o := t.tracker.deps.Observer; o != nil {
-		o.ObserveHeartbeat(t.timeAsLeader() - receivedAt)
+func (l *Leadership) observeHeartbeatLatency(receivedAt expiry.Instant) {
+	if o := l.tracker.deps.Observer; o != nil {
+		o.ObserveHeartbeat(l.timeAsLeader() - receivedAt)
 	}
 }
 
 // proposeAliveCommand handles a heartbeat for a session that has been marked unresponsive. It proposes an Alive
 // command and acknowledges the heartbeat once that is applied.
-func (t *Leadership) proposeAliveCommand(id engine.SessionID, receivedAt expiry.Instant, done HeartbeatCallback) {
-	t.mu.Lock()
-	if t.pendingAliveCommands[id] == maxPendingAliveCommands {
-		t.mu.Unlock()
+func (l *Leadership) proposeAliveCommand(id engine.SessionID, receivedAt expiry.Instant, done HeartbeatCallback) {
+	l.mu.Lock()
+	if l.pendingAliveCommands[id] == maxPendingAliveCommands {
+		l.mu.Unlock()
 		done(expiry.StateMarkedUnresponsive, nil)
 		return
 	}
-	completion := &aliveCommandCompletion{leadership: t, sessionID: id, unresponsiveCommandCount: t.expiryTable.UnresponsiveCommandCount(id), receivedAt: receivedAt, onDone: done}
-	err := t.SubmitInternal(&engine.Alive{Term: t.term, Session: id}, completion)
+	completion := &aliveCommandCompletion{leadership: l, sessionID: id, unresponsiveCommandCount: l.expiryTable.UnresponsiveCommandCount(id), receivedAt: receivedAt, onDone: done}
+	err := l.SubmitInternal(&engine.Alive{Term: l.term, Session: id}, completion)
 	if err == nil {
-		t.pendingAliveCommands[id]++
+		l.pendingAliveCommands[id]++
 	}
-	t.mu.Unlock()
+	l.mu.Unlock()
 	if err != nil {
 		done(0, err)
 	}
@@ -100,10 +100,10 @@ func (t *Leadership) proposeAliveCommand(id engine.SessionID, receivedAt expiry.
 const maxPendingAliveCommands = 4
 
 // finishAliveCommand must be called with mu held.
-func (t *Leadership) finishAliveCommand(id engine.SessionID) {
-	t.pendingAliveCommands[id]--
-	if t.pendingAliveCommands[id] == 0 {
-		delete(t.pendingAliveCommands, id)
+func (l *Leadership) finishAliveCommand(id engine.SessionID) {
+	l.pendingAliveCommands[id]--
+	if l.pendingAliveCommands[id] == 0 {
+		delete(l.pendingAliveCommands, id)
 	}
 }
 
@@ -119,33 +119,33 @@ type aliveCommandCompletion struct {
 
 // OnResult implements propose.Completion. No quorum check is needed, because the command is only
 // accepted if it was committed in this term.
-func (r *aliveCommandCompletion) OnResult(result engine.Result) {
+func (c *aliveCommandCompletion) OnResult(result engine.Result) {
 	state := expiry.StateExpiring
-	r.leadership.mu.Lock()
-	r.leadership.finishAliveCommand(r.sessionID)
+	c.leadership.mu.Lock()
+	c.leadership.finishAliveCommand(c.sessionID)
 	if _, rejected := result.(*engine.Rejected); !rejected {
-		state = r.leadership.expiryTable.RecordAliveCommand(r.sessionID, r.unresponsiveCommandCount, r.receivedAt)
-		r.leadership.observeHeartbeatLatency(r.receivedAt)
+		state = c.leadership.expiryTable.RecordAliveCommand(c.sessionID, c.unresponsiveCommandCount, c.receivedAt)
+		c.leadership.observeHeartbeatLatency(c.receivedAt)
 	}
-	r.leadership.mu.Unlock()
-	if !r.leadership.IsStillLeader() {
-		r.onDone(0, ErrLeadershipLost)
+	c.leadership.mu.Unlock()
+	if !c.leadership.IsStillLeader() {
+		c.onDone(0, ErrLeadershipLost)
 		return
 	}
-	r.onDone(state, nil)
+	c.onDone(state, nil)
 }
 
 // OnFailure implements propose.Completion.
-func (r *aliveCommandCompletion) OnFailure(err error) {
-	r.leadership.mu.Lock()
-	r.leadership.finishAliveCommand(r.sessionID)
-	r.leadership.mu.Unlock()
-	r.onDone(0, err)
+func (c *aliveCommandCompletion) OnFailure(err error) {
+	c.leadership.mu.Lock()
+	c.leadership.finishAliveCommand(c.sessionID)
+	c.leadership.mu.Unlock()
+	c.onDone(0, err)
 }
 
 // SinceLastHeartbeat returns the time since the session's last acknowledged heartbeat, or 0 if the session is unknown.
-func (t *Leadership) SinceLastHeartbeat(id engine.SessionID) time.Duration {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.expiryTable.SinceLastHeartbeat(id, t.timeAsLeader())
+func (l *Leadership) SinceLastHeartbeat(id engine.SessionID) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.expiryTable.SinceLastHeartbeat(id, l.timeAsLeader())
 }

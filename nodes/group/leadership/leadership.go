@@ -58,109 +58,109 @@ type Leadership struct {
 }
 
 // Term returns the Raft term in which this node was elected.
-func (t *Leadership) Term() uint64 { return t.term }
+func (l *Leadership) Term() uint64 { return l.term }
 
 // IsStillLeader reports whether Raft still considers this node the leader of the term. Responses sent before
 // it turns false were correct when they were decided. It never becomes true again: a leader that steps
 // down after losing quorum keeps its term, but cannot be elected twice in the same term.
-func (t *Leadership) IsStillLeader() bool {
-	return !t.closed.Load() && t.raft.Term() == t.term && t.raft.IsLeader()
+func (l *Leadership) IsStillLeader() bool {
+	return !l.closed.Load() && l.raft.Term() == l.term && l.raft.IsLeader()
 }
 
 // Now returns the current log time: the latest timestamp in the log when this node became leader, plus
 // the monotonic time elapsed since then.
-func (t *Leadership) Now() engine.LogTime {
-	return t.startLogTime + engine.LogTime(t.timeAsLeader())
+func (l *Leadership) Now() engine.LogTime {
+	return l.startLogTime + engine.LogTime(l.timeAsLeader())
 }
 
 // timeAsLeader returns the monotonic time elapsed since this node became leader.
-func (t *Leadership) timeAsLeader() expiry.Instant {
-	return t.tracker.clocks.Mono.Since(t.startMonoTime)
+func (l *Leadership) timeAsLeader() expiry.Instant {
+	return l.tracker.clocks.Mono.Since(l.startMonoTime)
 }
 
 // LastQuorumRequestSeq implements propose.LeaderState.
-func (t *Leadership) LastQuorumRequestSeq() uint64 { return t.quorumChecker.LastRequestSeq() }
+func (l *Leadership) LastQuorumRequestSeq() uint64 { return l.quorumChecker.LastRequestSeq() }
 
 // IsOperator implements propose.LeaderState.
-func (t *Leadership) IsOperator(principal string) bool { return t.tracker.deps.IsOperator(principal) }
+func (l *Leadership) IsOperator(principal string) bool { return l.tracker.deps.IsOperator(principal) }
 
 // RecordCommit implements propose.LeaderState; see quorum.Checker.RecordCommit.
-func (t *Leadership) RecordCommit(lastRequest, index uint64) {
-	t.quorumChecker.RecordCommit(lastRequest, index)
+func (l *Leadership) RecordCommit(lastRequest, index uint64) {
+	l.quorumChecker.RecordCommit(lastRequest, index)
 }
 
 // Submit proposes a client's command; see propose.Proposer.Submit.
-func (t *Leadership) Submit(ctx context.Context, from propose.Caller, command engine.Command, done propose.Completion) error {
-	return t.proposer.Submit(ctx, from, command, done)
+func (l *Leadership) Submit(ctx context.Context, from propose.Caller, command engine.Command, done propose.Completion) error {
+	return l.proposer.Submit(ctx, from, command, done)
 }
 
 // SubmitInternal proposes an internal command; see propose.Proposer.SubmitInternal.
-func (t *Leadership) SubmitInternal(command engine.Command, done propose.Completion) error {
-	return t.proposer.SubmitInternal(command, done)
+func (l *Leadership) SubmitInternal(command engine.Command, done propose.Completion) error {
+	return l.proposer.SubmitInternal(command, done)
 }
 
 // ConfirmWithQuorum calls done once a quorum check has proved that this node was leader after this call; see
 // quorum.Checker.ConfirmLeadership.
-func (t *Leadership) ConfirmWithQuorum(urgent bool, done quorum.ConfirmCallback) {
-	t.quorumChecker.ConfirmLeadership(urgent, done)
+func (l *Leadership) ConfirmWithQuorum(urgent bool, done quorum.ConfirmCallback) {
+	l.quorumChecker.ConfirmLeadership(urgent, done)
 }
 
 // Stats returns the proposer's counters.
-func (t *Leadership) Stats() propose.Stats { return t.proposer.Stats() }
+func (l *Leadership) Stats() propose.Stats { return l.proposer.Stats() }
 
 // MeasureCapacity reports the usage of the leader's queues.
-func (t *Leadership) MeasureCapacity(r capacity.UsageReport) {
-	t.proposer.MeasureCapacity(r)
-	t.quorumChecker.MeasureCapacity(r)
+func (l *Leadership) MeasureCapacity(r capacity.UsageReport) {
+	l.proposer.MeasureCapacity(r)
+	l.quorumChecker.MeasureCapacity(r)
 }
 
 // OnLeadershipLost arranges to call f in its own goroutine when leadership is lost. Calling stop cancels the call.
-func (t *Leadership) OnLeadershipLost(f func()) (stop func() bool) {
-	return context.AfterFunc(t.ctx, f)
+func (l *Leadership) OnLeadershipLost(f func()) (stop func() bool) {
+	return context.AfterFunc(l.ctx, f)
 }
 
 // close shuts down the proposer, the quorum checker and the deadline loop.
-func (t *Leadership) close() {
-	if t.closed.Swap(true) {
+func (l *Leadership) close() {
+	if l.closed.Swap(true) {
 		return
 	}
-	t.cancel()
-	t.proposer.Close()
-	t.quorumChecker.Close()
-	t.logger.Info("stepped down as leader", "term", t.term)
+	l.cancel()
+	l.proposer.Close()
+	l.quorumChecker.Close()
+	l.logger.Info("stepped down as leader", "term", l.term)
 }
 
 // updateDeadlines updates the expiry table from the events of an applied entry.
-func (t *Leadership) updateDeadlines(e *engine.Engine, events []engine.Event) {
-	now := t.timeAsLeader()
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (l *Leadership) updateDeadlines(e *engine.Engine, events []engine.Event) {
+	now := l.timeAsLeader()
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	for i := range events {
 		ev := &events[i]
 		switch ev.Kind { //nolint:exhaustive // other events do not affect session deadlines
 		case engine.EventSessionOpened:
 			if s, ok := e.Session(ev.Session); ok {
-				t.expiryTable.AddSession(s.ID, s.TTL, now)
+				l.expiryTable.AddSession(s.ID, s.TTL, now)
 			}
 		case engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionDeleted:
-			t.expiryTable.RemoveSession(ev.Session)
+			l.expiryTable.RemoveSession(ev.Session)
 		}
 	}
-	t.engineDeadline, t.hasEngineDeadline = e.NextDeadline()
-	t.lastEntryTime = e.Time()
-	if !t.expiryTable.IsScheduleCurrent() || t.nextProposalTime() < t.nextWakeAt {
-		t.wakeDeadlineLoop()
+	l.engineDeadline, l.hasEngineDeadline = e.NextDeadline()
+	l.lastEntryTime = e.Time()
+	if !l.expiryTable.IsScheduleCurrent() || l.nextProposalTime() < l.nextWakeAt {
+		l.wakeDeadlineLoop()
 	}
 }
 
-func (t *Leadership) wakeDeadlineLoop() {
+func (l *Leadership) wakeDeadlineLoop() {
 	select {
-	case t.wakeCh <- struct{}{}:
+	case l.wakeCh <- struct{}{}:
 	default: // a signal is already pending
 	}
 }
 
 // RecordVoterResponse forwards a voter's reply to the quorum checker.
-func (t *Leadership) RecordVoterResponse(node string, term, nonce uint64) {
-	t.quorumChecker.RecordResponse(node, term, nonce)
+func (l *Leadership) RecordVoterResponse(node string, term, nonce uint64) {
+	l.quorumChecker.RecordResponse(node, term, nonce)
 }

@@ -334,8 +334,8 @@ func TestStaleTimestampDoesNotAdvanceLogTime(t *testing.T) {
 	})
 }
 
-func (s *fakeRaft) sleep(d time.Duration) {
-	s.t.Helper()
+func (r *fakeRaft) sleep(d time.Duration) {
+	r.t.Helper()
 	<-clocks.AllMonotonic().Mono.After(d)
 	synctest.Wait()
 }

@@ -92,8 +92,8 @@ func New(node string, cfg Config, deps Deps) *Tracker {
 }
 
 // Current returns the current Leadership, or nil if this node is not serving as leader.
-func (o *Tracker) Current() *Leadership {
-	t := o.current.Load()
+func (tr *Tracker) Current() *Leadership {
+	t := tr.current.Load()
 	if t == nil || !t.IsStillLeader() {
 		return nil
 	}
@@ -101,19 +101,19 @@ func (o *Tracker) Current() *Leadership {
 }
 
 // Run follows Raft's leader changes until ctx is canceled. It must be called exactly once.
-func (o *Tracker) Run(ctx context.Context, raft Raft) {
-	o.raft.Store(&raft)
-	ticker := o.clocks.Mono.NewTicker(pollInterval)
+func (tr *Tracker) Run(ctx context.Context, raft Raft) {
+	tr.raft.Store(&raft)
+	ticker := tr.clocks.Mono.NewTicker(pollInterval)
 	defer ticker.Stop()
 	defer func() {
-		o.stopped.Store(true)
-		if t := o.current.Load(); t != nil {
-			o.endLeadership(t)
+		tr.stopped.Store(true)
+		if t := tr.current.Load(); t != nil {
+			tr.endLeadership(t)
 		}
 	}()
 	for {
-		o.pollRaft(raft)
-		if leader, _ := raft.Leader(); o.Current() != nil || leader != "" && leader != o.node {
+		tr.pollRaft(raft)
+		if leader, _ := raft.Leader(); tr.Current() != nil || leader != "" && leader != tr.node {
 			ticker.Reset(slowPollInterval)
 		} else {
 			ticker.Reset(pollInterval)
@@ -122,68 +122,68 @@ func (o *Tracker) Run(ctx context.Context, raft Raft) {
 		case <-ctx.Done():
 			return
 		case <-raft.LeaderChanges():
-			o.deps.OnLeaderChange()
+			tr.deps.OnLeaderChange()
 		case <-ticker.Chan():
 		}
 	}
 }
 
-func (o *Tracker) pollRaft(raft Raft) {
-	if t := o.current.Load(); t != nil && !t.IsStillLeader() {
-		o.endLeadership(t)
+func (tr *Tracker) pollRaft(raft Raft) {
+	if t := tr.current.Load(); t != nil && !t.IsStillLeader() {
+		tr.endLeadership(t)
 	}
 	term := raft.Term()
-	if !raft.IsLeader() || term == o.becomeLeaderTerm.Load() {
+	if !raft.IsLeader() || term == tr.becomeLeaderTerm.Load() {
 		return
 	}
-	o.becomeLeaderTerm.Store(term)
-	commands := []engine.Command{&engine.BecomeLeader{Node: o.node, Term: term, Token: o.firstToken() - 1}}
-	if o.cfg.Federation != "" {
-		commands = append(commands, &engine.RequireRoutes{Federation: o.cfg.Federation, Cluster: o.cfg.Cluster})
+	tr.becomeLeaderTerm.Store(term)
+	commands := []engine.Command{&engine.BecomeLeader{Node: tr.node, Term: term, Token: tr.firstToken() - 1}}
+	if tr.cfg.Federation != "" {
+		commands = append(commands, &engine.RequireRoutes{Federation: tr.cfg.Federation, Cluster: tr.cfg.Cluster})
 	}
 	proposal := raft.Propose(replica.AppendEntry(nil, 0 /* no stamp */, engine.Batch{Commands: commands}))
-	go o.awaitBecomeLeader(proposal, term)
+	go tr.awaitBecomeLeader(proposal, term)
 }
 
 // firstToken returns the initial fencing token for a cluster that has not issued any yet.
-func (o *Tracker) firstToken() engine.Token {
-	if o.cfg.FirstToken != 0 {
-		return o.cfg.FirstToken
+func (tr *Tracker) firstToken() engine.Token {
+	if tr.cfg.FirstToken != 0 {
+		return tr.cfg.FirstToken
 	}
-	second := min(max(o.clocks.Wall().Unix(), 1), engine.MaxEpoch)
+	second := min(max(tr.clocks.Wall().Unix(), 1), engine.MaxEpoch)
 	return engine.FirstToken(uint64(second))
 }
 
 // awaitBecomeLeader waits for a BecomeLeader proposal and allows a retry in the same term if it failed. A
 // duplicate is harmless, since it only recreates the Leadership.
-func (o *Tracker) awaitBecomeLeader(proposal *raftwire.Proposal, term uint64) {
+func (tr *Tracker) awaitBecomeLeader(proposal *raftwire.Proposal, term uint64) {
 	if _, _, err := proposal.Wait(); err != nil {
 		testprobe.Reached(testprobe.LeadershipBecomeLeaderFailed)
-		o.deps.Logger.Info("failed to establish leadership", "term", term, "reason", err)
-		o.becomeLeaderTerm.CompareAndSwap(term, 0)
+		tr.deps.Logger.Info("failed to establish leadership", "term", term, "reason", err)
+		tr.becomeLeaderTerm.CompareAndSwap(term, 0)
 	}
 }
 
-func (o *Tracker) endLeadership(t *Leadership) {
+func (tr *Tracker) endLeadership(t *Leadership) {
 	t.close()
-	if o.current.CompareAndSwap(t, nil) {
-		o.deps.OnLeaderChange()
+	if tr.current.CompareAndSwap(t, nil) {
+		tr.deps.OnLeaderChange()
 	}
 }
 
 // OnApply implements replica.ApplySink. It creates the Leadership when this node's BecomeLeader is applied
 // in the term it was proposed for.
-func (o *Tracker) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
+func (tr *Tracker) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	events := a.Outcome.Events
-	raft := o.raft.Load()
+	raft := tr.raft.Load()
 	for i := range events {
 		ev := &events[i]
-		if ev.Kind == engine.EventLeadershipBegan && ev.Name == o.node && ev.Term == a.Entry.Term &&
+		if ev.Kind == engine.EventLeadershipBegan && ev.Name == tr.node && ev.Term == a.Entry.Term &&
 			raft != nil && (*raft).Term() == ev.Term {
-			o.beginLeadership(e, *raft, ev.Term)
+			tr.beginLeadership(e, *raft, ev.Term)
 		}
 	}
-	if t := o.current.Load(); t != nil {
+	if t := tr.current.Load(); t != nil {
 		t.updateDeadlines(e, events)
 		t.proposer.RecordQueueLenBeforeReply()
 	}
@@ -193,13 +193,13 @@ func (o *Tracker) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 // is no longer leader.
 func (*Tracker) OnRestore(*engine.Engine) {}
 
-func (o *Tracker) beginLeadership(e *engine.Engine, raft Raft, term uint64) {
-	if old := o.current.Load(); old != nil {
+func (tr *Tracker) beginLeadership(e *engine.Engine, raft Raft, term uint64) {
+	if old := tr.current.Load(); old != nil {
 		old.close()
 	}
 	t := &Leadership{
-		tracker: o, raft: raft, term: term, startLogTime: e.Time(), startMonoTime: o.clocks.Mono.Now(),
-		logger: o.deps.Logger, wakeCh: make(chan struct{}, 1),
+		tracker: tr, raft: raft, term: term, startLogTime: e.Time(), startMonoTime: tr.clocks.Mono.Now(),
+		logger: tr.deps.Logger, wakeCh: make(chan struct{}, 1),
 		pendingAliveCommands: map[engine.SessionID]int{},
 	}
 	var sessions []expiry.ExistingSession
@@ -213,13 +213,13 @@ func (o *Tracker) beginLeadership(e *engine.Engine, raft Raft, term uint64) {
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.expiryTable = expiry.New(0, sessions)
-	t.quorumChecker = quorum.New(o.cfg.QuorumCheck, o.node, term, o.deps.Voters, o.clocks.Mono)
-	t.proposer = propose.New(o.cfg.Proposer, raft, t, term, o.clocks.Mono)
-	o.current.Store(t)
+	t.quorumChecker = quorum.New(tr.cfg.QuorumCheck, tr.node, term, tr.deps.Voters, tr.clocks.Mono)
+	t.proposer = propose.New(tr.cfg.Proposer, raft, t, term, tr.clocks.Mono)
+	tr.current.Store(t)
 	go t.runDeadlineLoop()
-	o.deps.Logger.Info("became leader", "term", term, "sessions", len(sessions))
-	o.deps.OnLeaderChange()
-	if o.stopped.Load() { // Run may have exited before t was stored, without closing it
-		o.endLeadership(t)
+	tr.deps.Logger.Info("became leader", "term", term, "sessions", len(sessions))
+	tr.deps.OnLeaderChange()
+	if tr.stopped.Load() { // Run may have exited before t was stored, without closing it
+		tr.endLeadership(t)
 	}
 }

@@ -21,7 +21,7 @@ type fakeRaft struct {
 	isWaitingForNetwork atomic.Bool
 }
 
-func (l *fakeRaft) IsWaitingForNetwork() bool { return l.isWaitingForNetwork.Load() }
+func (r *fakeRaft) IsWaitingForNetwork() bool { return r.isWaitingForNetwork.Load() }
 
 type proposedEntry struct {
 	engine.Entry
@@ -29,24 +29,24 @@ type proposedEntry struct {
 	complete func(response any, index, term uint64, err error)
 }
 
-func (l *fakeRaft) Propose(data []byte, note ...byte) *raftwire.Proposal {
+func (r *fakeRaft) Propose(data []byte, note ...byte) *raftwire.Proposal {
 	p, complete := raftwire.NewProposal()
 	decoded, err := replica.DecodeEntry(0, leaderTerm, data)
 	if err != nil {
 		panic(err)
 	}
-	l.entries <- &proposedEntry{Entry: decoded, data: data, complete: complete}
+	r.entries <- &proposedEntry{Entry: decoded, data: data, complete: complete}
 	return p
 }
 
 // commit commits an entry in the given term, with a Done result for every command.
-func (l *fakeRaft) commit(e *proposedEntry, inTerm uint64) {
-	l.lastIndex++
+func (r *fakeRaft) commit(e *proposedEntry, inTerm uint64) {
+	r.lastIndex++
 	applied := &replica.AppliedEntry{Entry: e.Entry}
 	for i := range e.Commands {
-		applied.Outcome.Results = append(applied.Outcome.Results, &engine.Done{Position: engine.Position{Index: l.lastIndex, Ordinal: uint32(i + 1)}})
+		applied.Outcome.Results = append(applied.Outcome.Results, &engine.Done{Position: engine.Position{Index: r.lastIndex, Ordinal: uint32(i + 1)}})
 	}
-	e.complete(applied, l.lastIndex, inTerm, nil)
+	e.complete(applied, r.lastIndex, inTerm, nil)
 }
 
 // The test controls the term and the clock of a fakeLeader.
@@ -58,38 +58,38 @@ type fakeLeader struct {
 	committedSeqs  []uint64
 }
 
-func (o *fakeLeader) IsStillLeader() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return !o.isDeposed
+func (l *fakeLeader) IsStillLeader() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.isDeposed
 }
 
-func (o *fakeLeader) Now() engine.LogTime {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.now++
-	return o.now
+func (l *fakeLeader) Now() engine.LogTime {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.now++
+	return l.now
 }
 
-func (o *fakeLeader) LastQuorumRequestSeq() uint64 {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.lastConfirmSeq++
-	return o.lastConfirmSeq
+func (l *fakeLeader) LastQuorumRequestSeq() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lastConfirmSeq++
+	return l.lastConfirmSeq
 }
 
 func (*fakeLeader) IsOperator(principal string) bool { return principal == "operator" }
 
-func (o *fakeLeader) RecordCommit(lastConfirmSeq, _ uint64) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.committedSeqs = append(o.committedSeqs, lastConfirmSeq)
+func (l *fakeLeader) RecordCommit(lastConfirmSeq, _ uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.committedSeqs = append(l.committedSeqs, lastConfirmSeq)
 }
 
-func (o *fakeLeader) loseLeadership() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.isDeposed = true
+func (l *fakeLeader) loseLeadership() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.isDeposed = true
 }
 
 type commandOutcome struct {

@@ -16,7 +16,7 @@ import (
 // replyFunc simulates a client that runs a function as soon as it receives its response.
 type replyFunc func()
 
-func (p replyFunc) OnResult(engine.Result) { p() }
+func (f replyFunc) OnResult(engine.Result) { f() }
 func (replyFunc) OnFailure(error)          {}
 
 func TestEntryWaitsForUnblockedClients(t *testing.T) {

@@ -131,8 +131,8 @@ type queuedCommand struct {
 	isInternal bool
 }
 
-func (w *queuedCommand) changesACL() bool {
-	_, ok := w.command.(*engine.SetACL)
+func (c *queuedCommand) changesACL() bool {
+	_, ok := c.command.(*engine.SetACL)
 	return ok
 }
 

@@ -90,69 +90,69 @@ func New(cfg Config, self string, term uint64, voters VoterClient, clock clockwo
 
 // ConfirmLeadership calls done when a quorum check that started after this call succeeds. Non-urgent requests,
 // such as heartbeats, may be delayed by up to Config.Linger for batching.
-func (r *Checker) ConfirmLeadership(urgent bool, done ConfirmCallback) {
-	r.mu.Lock()
-	if r.closed {
-		r.mu.Unlock()
+func (c *Checker) ConfirmLeadership(urgent bool, done ConfirmCallback) {
+	c.mu.Lock()
+	if c.closed {
+		c.mu.Unlock()
 		done(0, ErrLeadershipLost)
 		return
 	}
-	limit := r.cfg.MaxQueuedRequests
+	limit := c.cfg.MaxQueuedRequests
 	if urgent {
-		limit = r.urgentQueueLimit()
+		limit = c.urgentQueueLimit()
 	}
-	if len(r.waitingRequests) >= limit {
-		r.mu.Unlock()
+	if len(c.waitingRequests) >= limit {
+		c.mu.Unlock()
 		done(0, ErrQueueFull)
 		return
 	}
-	r.lastRequestSeq++
-	r.waitingRequests = append(r.waitingRequests, confirmRequest{seq: r.lastRequestSeq, arrivedAt: r.clock.Now(), onDone: done})
-	r.hasUrgentRequest = r.hasUrgentRequest || urgent
-	callbacks := r.startRoundIfDueLocked()
-	r.mu.Unlock()
+	c.lastRequestSeq++
+	c.waitingRequests = append(c.waitingRequests, confirmRequest{seq: c.lastRequestSeq, arrivedAt: c.clock.Now(), onDone: done})
+	c.hasUrgentRequest = c.hasUrgentRequest || urgent
+	callbacks := c.startRoundIfDueLocked()
+	c.mu.Unlock()
 	runCallbacks(callbacks)
 }
 
 // LastRequestSeq returns the sequence number of the latest ConfirmLeadership call, for use with RecordCommit.
-func (r *Checker) LastRequestSeq() uint64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.lastRequestSeq
+func (c *Checker) LastRequestSeq() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.lastRequestSeq
 }
 
 // RecordCommit records that an entry from this term was committed at index. lastRequestSeq must have been read before
 // the entry was proposed. The commit is equivalent to a successful round started at that time.
-func (r *Checker) RecordCommit(lastConfirmSeq, index uint64) {
-	r.mu.Lock()
+func (c *Checker) RecordCommit(lastConfirmSeq, index uint64) {
+	c.mu.Lock()
 	var callbacks []func()
-	if !r.closed && r.voterClient.Term() == r.term {
-		if len(r.waitingRequests) > 0 && r.waitingRequests[0].seq <= lastConfirmSeq {
+	if !c.closed && c.voterClient.Term() == c.term {
+		if len(c.waitingRequests) > 0 && c.waitingRequests[0].seq <= lastConfirmSeq {
 			testprobe.Reached(testprobe.QuorumCheckSatisfiedByCommit)
 		}
-		callbacks = r.completeRequestsLocked(lastConfirmSeq, index)
+		callbacks = c.completeRequestsLocked(lastConfirmSeq, index)
 	}
-	r.mu.Unlock()
+	c.mu.Unlock()
 	runCallbacks(callbacks)
 }
 
 // RecordResponse records a voter's reply. The voter must have read its term after receiving the request.
-func (r *Checker) RecordResponse(node string, term, nonce uint64) {
-	r.mu.Lock()
-	callbacks := r.recordResponseLocked(node, term, nonce)
-	r.mu.Unlock()
+func (c *Checker) RecordResponse(node string, term, nonce uint64) {
+	c.mu.Lock()
+	callbacks := c.recordResponseLocked(node, term, nonce)
+	c.mu.Unlock()
 	runCallbacks(callbacks)
 }
 
-func (r *Checker) recordResponseLocked(node string, term, nonce uint64) []func() {
-	if r.closed {
+func (c *Checker) recordResponseLocked(node string, term, nonce uint64) []func() {
+	if c.closed {
 		return nil
 	}
-	if term != r.term {
+	if term != c.term {
 		testprobe.Reached(testprobe.QuorumCheckTermMismatch)
 		return nil // Raft will discover the higher term on its own
 	}
-	for _, round := range r.activeRounds {
+	for _, round := range c.activeRounds {
 		if round.nonce != nonce {
 			continue
 		}
@@ -162,109 +162,109 @@ func (r *Checker) recordResponseLocked(node string, term, nonce uint64) []func()
 		}
 		round.ackedByVoter[node] = true
 		round.ackCount++
-		return r.completeIfMajorityLocked(round)
+		return c.completeIfMajorityLocked(round)
 	}
 	testprobe.Reached(testprobe.QuorumCheckLateResponse)
 	return nil
 }
 
 // Close stops the Checker. Waiting requests fail with ErrLeadershipLost.
-func (r *Checker) Close() {
-	r.mu.Lock()
-	callbacks := r.closeLocked()
-	r.mu.Unlock()
+func (c *Checker) Close() {
+	c.mu.Lock()
+	callbacks := c.closeLocked()
+	c.mu.Unlock()
 	runCallbacks(callbacks)
 }
 
-func (r *Checker) closeLocked() []func() {
-	if r.closed {
+func (c *Checker) closeLocked() []func() {
+	if c.closed {
 		return nil
 	}
-	r.closed = true
-	if r.timer != nil {
-		r.timer.Stop()
+	c.closed = true
+	if c.timer != nil {
+		c.timer.Stop()
 	}
-	waiting := r.waitingRequests
-	r.waitingRequests, r.activeRounds = nil, nil
+	waiting := c.waitingRequests
+	c.waitingRequests, c.activeRounds = nil, nil
 	return failureCallbacks(waiting, ErrLeadershipLost)
 }
 
 // startRoundLocked starts a round for all waiting requests.
-func (r *Checker) startRoundLocked() []func() {
-	if r.voterClient.Term() != r.term {
-		return r.closeLocked()
+func (c *Checker) startRoundLocked() []func() {
+	if c.voterClient.Term() != c.term {
+		return c.closeLocked()
 	}
-	if len(r.activeRounds) > 0 {
+	if len(c.activeRounds) > 0 {
 		testprobe.Reached(testprobe.QuorumCheckRoundsOverlapped)
 	}
-	r.lastNonce++
-	voters := r.voterClient.VoterIDs()
+	c.lastNonce++
+	voters := c.voterClient.VoterIDs()
 	next := &checkRound{
-		nonce: r.lastNonce, lastRequestSeq: r.lastRequestSeq, readIndex: r.voterClient.CommitIndex(), startedAt: r.clock.Now(),
+		nonce: c.lastNonce, lastRequestSeq: c.lastRequestSeq, readIndex: c.voterClient.CommitIndex(), startedAt: c.clock.Now(),
 		ackedByVoter: make(map[string]bool, len(voters)),
 	}
 	for _, v := range voters {
 		next.ackedByVoter[v] = false
 	}
-	r.activeRounds = append(r.activeRounds, next)
-	r.hasUrgentRequest = false
+	c.activeRounds = append(c.activeRounds, next)
+	c.hasUrgentRequest = false
 	for _, v := range voters {
-		if v != r.selfID {
-			r.voterClient.RequestTerm(v, r.term, next.nonce)
+		if v != c.selfID {
+			c.voterClient.RequestTerm(v, c.term, next.nonce)
 			testprobe.Reached(testprobe.QuorumCheckRequestSent)
 		}
 	}
-	r.resetTimerLocked()
-	if _, voter := next.ackedByVoter[r.selfID]; voter {
-		next.ackedByVoter[r.selfID] = true
+	c.resetTimerLocked()
+	if _, voter := next.ackedByVoter[c.selfID]; voter {
+		next.ackedByVoter[c.selfID] = true
 		next.ackCount++
-		return r.completeIfMajorityLocked(next)
+		return c.completeIfMajorityLocked(next)
 	}
 	return nil
 }
 
 // completeIfMajorityLocked completes the round's requests if a majority has replied and the local term is unchanged.
-func (r *Checker) completeIfMajorityLocked(round *checkRound) []func() {
+func (c *Checker) completeIfMajorityLocked(round *checkRound) []func() {
 	if round.ackCount*2 <= len(round.ackedByVoter) {
 		return nil
 	}
-	if r.voterClient.Term() != r.term {
-		return r.closeLocked()
+	if c.voterClient.Term() != c.term {
+		return c.closeLocked()
 	}
 	lastSeq := round.lastRequestSeq
-	return r.completeRequestsLocked(lastSeq, round.readIndex)
+	return c.completeRequestsLocked(lastSeq, round.readIndex)
 }
 
 // completeRequestsLocked completes all requests up to and including the given sequence number. It starts another
 // round if urgent requests have arrived in the meantime.
-func (r *Checker) completeRequestsLocked(lastSeq, readIndex uint64) []func() {
+func (c *Checker) completeRequestsLocked(lastSeq, readIndex uint64) []func() {
 	var callbacks []func()
-	for len(r.waitingRequests) > 0 && r.waitingRequests[0].seq <= lastSeq {
-		done := r.waitingRequests[0].onDone
-		r.waitingRequests[0] = confirmRequest{}
-		r.waitingRequests = r.waitingRequests[1:]
+	for len(c.waitingRequests) > 0 && c.waitingRequests[0].seq <= lastSeq {
+		done := c.waitingRequests[0].onDone
+		c.waitingRequests[0] = confirmRequest{}
+		c.waitingRequests = c.waitingRequests[1:]
 		callbacks = append(callbacks, func() { done(readIndex, nil) })
 	}
-	kept := r.activeRounds[:0]
-	for _, round := range r.activeRounds {
+	kept := c.activeRounds[:0]
+	for _, round := range c.activeRounds {
 		if round.lastRequestSeq > lastSeq {
 			kept = append(kept, round)
 		}
 	}
-	clear(r.activeRounds[len(kept):])
-	r.activeRounds = kept
-	if len(r.waitingRequests) == 0 {
-		r.waitingRequests = nil
+	clear(c.activeRounds[len(kept):])
+	c.activeRounds = kept
+	if len(c.waitingRequests) == 0 {
+		c.waitingRequests = nil
 	}
-	return append(callbacks, r.startRoundIfDueLocked()...)
+	return append(callbacks, c.startRoundIfDueLocked()...)
 }
 
 // startRoundIfDueLocked starts a round if one is due, and sets the timer.
-func (r *Checker) startRoundIfDueLocked() []func() {
-	if len(r.waitingRequests) > 0 && !r.clock.Now().Before(r.nextRoundTimeLocked()) {
-		return r.startRoundLocked()
+func (c *Checker) startRoundIfDueLocked() []func() {
+	if len(c.waitingRequests) > 0 && !c.clock.Now().Before(c.nextRoundTimeLocked()) {
+		return c.startRoundLocked()
 	}
-	r.resetTimerLocked()
+	c.resetTimerLocked()
 	return nil
 }
 
@@ -276,66 +276,66 @@ const (
 )
 
 // nextRoundTimeLocked returns when the next round is due. A request must be waiting.
-func (r *Checker) nextRoundTimeLocked() time.Time {
-	linger := r.cfg.Linger
-	if r.hasUrgentRequest {
+func (c *Checker) nextRoundTimeLocked() time.Time {
+	linger := c.cfg.Linger
+	if c.hasUrgentRequest {
 		linger = 0
 	}
-	first := r.waitingRequests[0]
-	if len(r.activeRounds) == 0 {
+	first := c.waitingRequests[0]
+	if len(c.activeRounds) == 0 {
 		return first.arrivedAt.Add(linger)
 	}
-	oldest, newest := r.activeRounds[0], r.activeRounds[len(r.activeRounds)-1]
-	gap := r.cfg.RetryInterval
-	if newest.lastRequestSeq < r.lastRequestSeq {
-		uncovered := r.waitingRequests[max(newest.lastRequestSeq+1, first.seq)-first.seq] // the numbers are consecutive
+	oldest, newest := c.activeRounds[0], c.activeRounds[len(c.activeRounds)-1]
+	gap := c.cfg.RetryInterval
+	if newest.lastRequestSeq < c.lastRequestSeq {
+		uncovered := c.waitingRequests[max(newest.lastRequestSeq+1, first.seq)-first.seq] // the numbers are consecutive
 		gap = min(gap, max(minRoundSpacing, newest.startedAt.Sub(oldest.startedAt)/maxRoundsPerRTT, uncovered.arrivedAt.Add(linger).Sub(newest.startedAt)))
 	}
 	return newest.startedAt.Add(gap)
 }
 
 // resetTimerLocked sets the timer for the next event: starting a round, or timing out the oldest request.
-func (r *Checker) resetTimerLocked() {
-	if r.timer != nil {
-		r.timer.Stop()
-		r.timer = nil
+func (c *Checker) resetTimerLocked() {
+	if c.timer != nil {
+		c.timer.Stop()
+		c.timer = nil
 	}
-	if r.closed || len(r.waitingRequests) == 0 {
+	if c.closed || len(c.waitingRequests) == 0 {
 		return
 	}
-	now := r.clock.Now()
-	wait := min(r.waitingRequests[0].arrivedAt.Add(r.cfg.Timeout).Sub(now), r.nextRoundTimeLocked().Sub(now))
-	r.timer = r.clock.AfterFunc(max(wait, 0), r.onTimer)
+	now := c.clock.Now()
+	wait := min(c.waitingRequests[0].arrivedAt.Add(c.cfg.Timeout).Sub(now), c.nextRoundTimeLocked().Sub(now))
+	c.timer = c.clock.AfterFunc(max(wait, 0), c.onTimer)
 }
 
-func (r *Checker) onTimer() {
-	r.mu.Lock()
-	callbacks := r.onTimerLocked()
-	r.mu.Unlock()
+func (c *Checker) onTimer() {
+	c.mu.Lock()
+	callbacks := c.onTimerLocked()
+	c.mu.Unlock()
 	runCallbacks(callbacks)
 }
 
-func (r *Checker) onTimerLocked() []func() {
-	if r.closed {
+func (c *Checker) onTimerLocked() []func() {
+	if c.closed {
 		return nil
 	}
-	now := r.clock.Now()
+	now := c.clock.Now()
 	var late []confirmRequest
-	for len(r.waitingRequests) > 0 && now.Sub(r.waitingRequests[0].arrivedAt) >= r.cfg.Timeout {
-		late = append(late, r.waitingRequests[0])
-		r.waitingRequests = r.waitingRequests[1:]
+	for len(c.waitingRequests) > 0 && now.Sub(c.waitingRequests[0].arrivedAt) >= c.cfg.Timeout {
+		late = append(late, c.waitingRequests[0])
+		c.waitingRequests = c.waitingRequests[1:]
 	}
 	if len(late) > 0 {
 		testprobe.Reached(testprobe.QuorumCheckTimedOut)
 	}
 	callbacks := failureCallbacks(late, ErrNoQuorum)
-	if len(r.waitingRequests) == 0 {
-		r.waitingRequests, r.activeRounds = nil, nil
+	if len(c.waitingRequests) == 0 {
+		c.waitingRequests, c.activeRounds = nil, nil
 		return callbacks
 	}
 	// Discard the rounds whose requests have all timed out.
-	r.activeRounds = slices.DeleteFunc(r.activeRounds, func(old *checkRound) bool { return old.lastRequestSeq < r.waitingRequests[0].seq })
-	return append(callbacks, r.startRoundIfDueLocked()...)
+	c.activeRounds = slices.DeleteFunc(c.activeRounds, func(old *checkRound) bool { return old.lastRequestSeq < c.waitingRequests[0].seq })
+	return append(callbacks, c.startRoundIfDueLocked()...)
 }
 
 func failureCallbacks(waiting []confirmRequest, err error) []func() {
@@ -353,11 +353,11 @@ func runCallbacks(callbacks []func()) {
 }
 
 // urgentQueueLimit is the queue length at which urgent requests are rejected.
-func (r *Checker) urgentQueueLimit() int { return (r.cfg.MaxQueuedRequests + 1) / 2 }
+func (c *Checker) urgentQueueLimit() int { return (c.cfg.MaxQueuedRequests + 1) / 2 }
 
 // MeasureCapacity reports the usage of the queue.
-func (r *Checker) MeasureCapacity(report capacity.UsageReport) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	report.Observe(capacity.QuorumChecks, capacity.TopConsumer{Used: int64(len(r.waitingRequests))}, int64(r.urgentQueueLimit()))
+func (c *Checker) MeasureCapacity(report capacity.UsageReport) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	report.Observe(capacity.QuorumChecks, capacity.TopConsumer{Used: int64(len(c.waitingRequests))}, int64(c.urgentQueueLimit()))
 }

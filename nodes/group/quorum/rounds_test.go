@@ -24,10 +24,10 @@ type fakeCluster struct {
 }
 
 // requestCount is safe to call while a timer is starting a quorum check.
-func (e *fakeCluster) requestCount() int {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return len(e.termRequests)
+func (c *fakeCluster) requestCount() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.termRequests)
 }
 
 type termRequest struct {
@@ -35,13 +35,13 @@ type termRequest struct {
 	term, nonce uint64
 }
 
-func (e *fakeCluster) Term() uint64        { return e.term }
-func (e *fakeCluster) VoterIDs() []string  { return e.voters }
-func (e *fakeCluster) CommitIndex() uint64 { return e.commitIndex }
-func (e *fakeCluster) RequestTerm(node string, term, nonce uint64) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.termRequests = append(e.termRequests, termRequest{node, term, nonce})
+func (c *fakeCluster) Term() uint64        { return c.term }
+func (c *fakeCluster) VoterIDs() []string  { return c.voters }
+func (c *fakeCluster) CommitIndex() uint64 { return c.commitIndex }
+func (c *fakeCluster) RequestTerm(node string, term, nonce uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.termRequests = append(c.termRequests, termRequest{node, term, nonce})
 }
 
 type resultRecorder struct {
@@ -49,12 +49,12 @@ type resultRecorder struct {
 	errs        []error
 }
 
-func (a *resultRecorder) record(index uint64, err error) {
+func (r *resultRecorder) record(index uint64, err error) {
 	if err != nil {
-		a.errs = append(a.errs, err)
+		r.errs = append(r.errs, err)
 		return
 	}
-	a.readIndexes = append(a.readIndexes, index)
+	r.readIndexes = append(r.readIndexes, index)
 }
 
 func setUpChecker(voters ...string) (*fakeCluster, *quorum.Checker, *clockwork.FakeClock) {

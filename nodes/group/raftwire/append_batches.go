@@ -145,11 +145,11 @@ func (l *appendLimits) recordResponse(node string, took, timeout time.Duration) 
 // skipConflictingEntries makes the leader go back further after this node has rejected an append. Raft goes
 // back one entry per round trip, and a former leader may have many uncommitted entries. Entries that
 // the node already has are ignored when they arrive again.
-func (g *rpcDispatcher) skipConflictingEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) {
-	running := g.voteFilter.raft.Load()
+func (d *rpcDispatcher) skipConflictingEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) {
+	running := d.voteFilter.raft.Load()
 	if running == nil || response.Success || response.LastLog < request.PrevLogEntry {
 		return
 	}
-	committed := max(running.CommitIndex(), g.snapshots.lastSnapshotPosition().index)
+	committed := max(running.CommitIndex(), d.snapshots.lastSnapshotPosition().index)
 	response.LastLog = min(response.LastLog, max(committed, request.PrevLogEntry-min(request.PrevLogEntry, entriesSkippedOnConflict)))
 }

@@ -56,64 +56,64 @@ type frameDecoder struct {
 	err       error
 }
 
-func (c *frameDecoder) fail(format string, args ...any) {
-	if c.err == nil {
-		c.err = fmt.Errorf("%w: "+format, append([]any{errMalformed}, args...)...)
-		c.remaining = nil
+func (d *frameDecoder) fail(format string, args ...any) {
+	if d.err == nil {
+		d.err = fmt.Errorf("%w: "+format, append([]any{errMalformed}, args...)...)
+		d.remaining = nil
 	}
 }
 
-func (c *frameDecoder) readUvarint() uint64 {
-	v, n := binary.Uvarint(c.remaining)
+func (d *frameDecoder) readUvarint() uint64 {
+	v, n := binary.Uvarint(d.remaining)
 	if n <= 0 {
-		c.fail("truncated or overlong integer")
+		d.fail("truncated or overlong integer")
 		return 0
 	}
-	c.remaining = c.remaining[n:]
+	d.remaining = d.remaining[n:]
 	return v
 }
 
-func (c *frameDecoder) readByte() byte {
-	if len(c.remaining) == 0 {
-		c.fail("truncated")
+func (d *frameDecoder) readByte() byte {
+	if len(d.remaining) == 0 {
+		d.fail("truncated")
 		return 0
 	}
-	b := c.remaining[0]
-	c.remaining = c.remaining[1:]
+	b := d.remaining[0]
+	d.remaining = d.remaining[1:]
 	return b
 }
 
 // readFlags reads a flags byte and fails if any bit outside the known mask is set.
-func (c *frameDecoder) readFlags(known byte) byte {
-	b := c.readByte()
+func (d *frameDecoder) readFlags(known byte) byte {
+	b := d.readByte()
 	if b&^known != 0 {
-		c.fail("unknown flags %#x", b)
+		d.fail("unknown flags %#x", b)
 		return 0
 	}
 	return b
 }
 
 // readBytes reads a length-prefixed byte string. It returns nil if the length is zero.
-func (c *frameDecoder) readBytes() []byte {
-	n := c.readUvarint()
-	if n > uint64(len(c.remaining)) {
-		c.fail("length %d, %d bytes left", n, len(c.remaining))
+func (d *frameDecoder) readBytes() []byte {
+	n := d.readUvarint()
+	if n > uint64(len(d.remaining)) {
+		d.fail("length %d, %d bytes left", n, len(d.remaining))
 		return nil
 	}
 	if n == 0 {
 		return nil
 	}
-	b := c.remaining[:n:n]
-	c.remaining = c.remaining[n:]
+	b := d.remaining[:n:n]
+	d.remaining = d.remaining[n:]
 	return b
 }
 
 // finish returns the first decoding error, or an error if the frame has trailing bytes.
-func (c *frameDecoder) finish() error {
-	if len(c.remaining) > 0 {
-		c.fail("%d trailing bytes", len(c.remaining))
+func (d *frameDecoder) finish() error {
+	if len(d.remaining) > 0 {
+		d.fail("%d trailing bytes", len(d.remaining))
 	}
-	return c.err
+	return d.err
 }
 
 func flagIf(on bool, flag byte) byte {

@@ -52,14 +52,14 @@ type queueTimeouts struct {
 	heartbeatDiskWait time.Duration
 }
 
-func (p queueTimeouts) forRequest(request any) time.Duration {
+func (t queueTimeouts) forRequest(request any) time.Duration {
 	if a, ok := request.(*raft.AppendEntriesRequest); ok && !isHeartbeat(a) {
-		return p.appendEntries
+		return t.appendEntries
 	}
 	if _, isVote := request.(*raft.RequestVoteRequest); isVote {
-		return p.vote
+		return t.vote
 	}
-	return p.otherRPC
+	return t.otherRPC
 }
 
 // errQueueTimeout is returned for a request that timed out in the queue. Its stream is reset.
@@ -68,49 +68,49 @@ var errQueueTimeout = errors.New("raftwire: timed out waiting for Raft to accept
 // dispatch delivers any request other than a snapshot to Raft. responses must be a buffered channel owned
 // by the caller. ctx is the stream's context; if it is canceled before Raft accepts the request, the
 // request is dropped.
-func (g *rpcDispatcher) dispatch(ctx context.Context, request any, responses chan raft.RPCResponse) (raft.RPCResponse, error) {
-	until := g.clock.Now().Add(g.timeouts.forRequest(request))
+func (d *rpcDispatcher) dispatch(ctx context.Context, request any, responses chan raft.RPCResponse) (raft.RPCResponse, error) {
+	until := d.clock.Now().Add(d.timeouts.forRequest(request))
 	a, isAppend := request.(*raft.AppendEntriesRequest)
-	if isAppend && g.onAppend != nil {
-		g.onAppend(a)
+	if isAppend && d.onAppend != nil {
+		d.onAppend(a)
 	}
 	if isAppend {
-		g.awaitAppendDelay(ctx, a)
+		d.awaitAppendDelay(ctx, a)
 	}
-	if isAppend && isHeartbeat(a) && g.pendingInstalls.Load() > 0 && g.isCurrentTerm(a.Term) {
+	if isAppend && isHeartbeat(a) && d.pendingInstalls.Load() > 0 && d.isCurrentTerm(a.Term) {
 		return newHeartbeatAck(a.Term), nil // respond without waiting for the snapshot install (rule U16)
 	}
-	g.installMu.RLock()
-	defer g.installMu.RUnlock()
+	d.installMu.RLock()
+	defer d.installMu.RUnlock()
 	var matchedIndex uint64
-	deliver := g.deliverToRaft
+	deliver := d.deliverToRaft
 	if isAppend {
 		if isHeartbeat(a) { // check first, because a trimmed append can look like a heartbeat
-			deliver = g.deliverHeartbeat
+			deliver = d.deliverHeartbeat
 		}
 		matchedIndex = a.PrevLogEntry + uint64(len(a.Entries))
-		g.trimSnapshottedEntries(a)
+		d.trimSnapshottedEntries(a)
 	} else {
-		if response := g.rejectIfAbstaining(request); response != nil {
+		if response := d.rejectIfAbstaining(request); response != nil {
 			return raft.RPCResponse{Response: response}, nil
 		}
-		if preVote, isPreVote := request.(*raft.RequestPreVoteRequest); isPreVote && g.electionTimer.winsPreVoteTie(preVote) {
+		if preVote, isPreVote := request.(*raft.RequestPreVoteRequest); isPreVote && d.electionTimer.winsPreVoteTie(preVote) {
 			return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{Term: preVote.Term}}, nil
 		}
-		g.voteFilter.rewriteVoteRequest(request)
+		d.voteFilter.rewriteVoteRequest(request)
 	}
 	response, err := deliver(ctx, until, raft.RPC{Command: request, RespChan: responses}, responses)
 	switch r := response.Response.(type) {
 	case *raft.AppendEntriesResponse:
-		g.skipConflictingEntries(a, r)
+		d.skipConflictingEntries(a, r)
 		if r.Success {
-			g.installLoop.recordProgress(matchedIndex)
+			d.installLoop.recordProgress(matchedIndex)
 			if matchedIndex == 0 { // the request was a heartbeat
-				trySignal(g.leaderActivityCh)
+				trySignal(d.leaderActivityCh)
 			}
 		}
 	case *raft.RequestPreVoteResponse:
-		r.Granted = r.Granted && !g.electionTimer.isSlowElectionActive()
+		r.Granted = r.Granted && !d.electionTimer.isSlowElectionActive()
 	}
 	return response, err
 }
@@ -129,23 +129,23 @@ func (r *Raft) DelayAppends(term uint64, delay time.Duration) {
 
 // awaitAppendDelay waits until the current delay ends or ctx is canceled. It ignores later calls to
 // DelayAppends, so that they cannot stop replication indefinitely.
-func (g *rpcDispatcher) awaitAppendDelay(ctx context.Context, a *raft.AppendEntriesRequest) {
-	delay := g.appendDelay.Load()
+func (d *rpcDispatcher) awaitAppendDelay(ctx context.Context, a *raft.AppendEntriesRequest) {
+	delay := d.appendDelay.Load()
 	if delay == nil || delay.term != a.Term || len(a.Entries) == 0 {
 		return
 	}
-	if left := g.clock.Until(delay.deadline); left > 0 {
+	if left := d.clock.Until(delay.deadline); left > 0 {
 		select {
-		case <-g.clock.After(left):
+		case <-d.clock.After(left):
 		case <-ctx.Done():
 		}
 	}
 }
 
-func (g *rpcDispatcher) deliverToRaft(
+func (d *rpcDispatcher) deliverToRaft(
 	ctx context.Context, until time.Time, rpc raft.RPC, responses chan raft.RPCResponse,
 ) (raft.RPCResponse, error) {
-	left := until.Sub(g.clock.Now())
+	left := until.Sub(d.clock.Now())
 	if left <= 0 {
 		testprobe.Reached(testprobe.RaftRequestTimedOutInQueue)
 		return raft.RPCResponse{}, errQueueTimeout
@@ -154,9 +154,9 @@ func (g *rpcDispatcher) deliverToRaft(
 		return raft.RPCResponse{}, context.Cause(ctx)
 	}
 	select {
-	case g.consumerCh <- rpc:
+	case d.consumerCh <- rpc:
 	default:
-		if err := g.awaitRaftAccept(ctx, left, rpc); err != nil {
+		if err := d.awaitRaftAccept(ctx, left, rpc); err != nil {
 			return raft.RPCResponse{}, err
 		}
 	}
@@ -164,11 +164,11 @@ func (g *rpcDispatcher) deliverToRaft(
 	return <-responses, nil
 }
 
-func (g *rpcDispatcher) awaitRaftAccept(ctx context.Context, left time.Duration, rpc raft.RPC) error {
-	timer := g.clock.NewTimer(left)
+func (d *rpcDispatcher) awaitRaftAccept(ctx context.Context, left time.Duration, rpc raft.RPC) error {
+	timer := d.clock.NewTimer(left)
 	defer timer.Stop()
 	select {
-	case g.consumerCh <- rpc:
+	case d.consumerCh <- rpc:
 		return nil
 	case <-timer.Chan():
 		testprobe.Reached(testprobe.RaftRequestTimedOutInQueue)
@@ -182,12 +182,12 @@ func (g *rpcDispatcher) awaitRaftAccept(ctx context.Context, left time.Duration,
 // whose previous entry is missing from the log, even if a snapshot covers it. The leader would then
 // resend the snapshot, this node would discard it, and the two would loop forever. Trimming is safe
 // because snapshots only contain committed entries, which every valid leader has.
-func (g *rpcDispatcher) trimSnapshottedEntries(a *raft.AppendEntriesRequest) {
-	newest := g.snapshots.lastSnapshotPosition()
+func (d *rpcDispatcher) trimSnapshottedEntries(a *raft.AppendEntriesRequest) {
+	newest := d.snapshots.lastSnapshotPosition()
 	if newest.index == 0 || a.PrevLogEntry > newest.index || a.PrevLogEntry+uint64(len(a.Entries)) == 0 {
 		return
 	}
-	if first, _ := g.log.FirstIndex(); first != 0 && first <= a.PrevLogEntry {
+	if first, _ := d.log.FirstIndex(); first != 0 && first <= a.PrevLogEntry {
 		return
 	}
 	covered := newest.index - a.PrevLogEntry
@@ -204,50 +204,50 @@ func (g *rpcDispatcher) trimSnapshottedEntries(a *raft.AppendEntriesRequest) {
 
 // installSnapshot hands a snapshot installation to Raft. If the node already has everything in the
 // snapshot, it discards the data and responds with success.
-func (g *rpcDispatcher) installSnapshot(
+func (d *rpcDispatcher) installSnapshot(
 	ctx context.Context, request *raft.InstallSnapshotRequest, data io.Reader,
 ) (response raft.RPCResponse, discarded bool, err error) {
-	until := g.clock.Now().Add(g.timeouts.snapshotInstall)
-	g.log.syncBeforeNewTerm() // the response below does not pass through Raft
-	g.pendingInstalls.Add(1)
-	defer g.pendingInstalls.Add(-1)
-	g.installMu.Lock()
-	defer g.installMu.Unlock()
+	until := d.clock.Now().Add(d.timeouts.snapshotInstall)
+	d.log.syncBeforeNewTerm() // the response below does not pass through Raft
+	d.pendingInstalls.Add(1)
+	defer d.pendingInstalls.Add(-1)
+	d.installMu.Lock()
+	defer d.installMu.Unlock()
 	pos := logPosition{request.LastLogIndex, request.LastLogTerm}
-	term, _ := g.stable.GetUint64([]byte(keyCurrentTerm))
+	term, _ := d.stable.GetUint64([]byte(keyCurrentTerm))
 	// Requests from older terms are passed on, so that Raft can reject them.
-	if request.Term >= term && g.hasEntriesThrough(pos) {
+	if request.Term >= term && d.hasEntriesThrough(pos) {
 		testprobe.Reached(testprobe.RaftSkippedRedundantSnapshot)
 		if _, err := io.Copy(io.Discard, data); err != nil {
 			return raft.RPCResponse{}, true, fmt.Errorf("raftwire: failed to discard snapshot: %w", err)
 		}
-		g.recordInstall(pos)
+		d.recordInstall(pos)
 		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{Term: term, Success: true}}, true, nil
 	}
 	responses := make(chan raft.RPCResponse, 1)
-	response, err = g.deliverToRaft(ctx, until, raft.RPC{Command: request, Reader: data, RespChan: responses}, responses)
+	response, err = d.deliverToRaft(ctx, until, raft.RPC{Command: request, Reader: data, RespChan: responses}, responses)
 	if r, ok := response.Response.(*raft.InstallSnapshotResponse); ok && err == nil && r.Success {
-		g.log.configTracker.latestIndex.Store(0) // Raft now uses the snapshot's configuration
-		g.log.changeNotifier.notify()
-		g.recordInstall(pos)
+		d.log.configTracker.latestIndex.Store(0) // Raft now uses the snapshot's configuration
+		d.log.changeNotifier.notify()
+		d.recordInstall(pos)
 	}
 	return response, false, err
 }
 
 // hasEntriesThrough reports whether the node has all entries up to the given position. This is the case if a
 // snapshot includes that position or, by Raft's log matching property, if the log contains that entry.
-func (g *rpcDispatcher) hasEntriesThrough(pos logPosition) bool {
-	if g.snapshots.lastSnapshotPosition().index >= pos.index {
+func (d *rpcDispatcher) hasEntriesThrough(pos logPosition) bool {
+	if d.snapshots.lastSnapshotPosition().index >= pos.index {
 		return true
 	}
-	term, ok := g.log.termAt(pos.index)
+	term, ok := d.log.termAt(pos.index)
 	return ok && term == pos.term
 }
 
-func (g *rpcDispatcher) recordInstall(pos logPosition) {
-	if g.installLoop.recordInstall(pos) {
-		g.storeGuard.haltf("received the snapshot (index %d) %d times %w because of "+
-			"conflicting log entries; restart the node to discard them", pos.index, g.installLoop.maxInstalls, ErrSnapshotLoop)
+func (d *rpcDispatcher) recordInstall(pos logPosition) {
+	if d.installLoop.recordInstall(pos) {
+		d.storeGuard.haltf("received the snapshot (index %d) %d times %w because of "+
+			"conflicting log entries; restart the node to discard them", pos.index, d.installLoop.maxInstalls, ErrSnapshotLoop)
 	}
 }
 
@@ -261,24 +261,24 @@ type installLoopDetector struct {
 }
 
 // recordInstall counts a received snapshot and reports whether it has now been received Config.MaxRepeatedInstalls times.
-func (r *installLoopDetector) recordInstall(pos logPosition) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if pos != r.snapshotPosition {
-		r.snapshotPosition, r.installCount = pos, 0
+func (d *installLoopDetector) recordInstall(pos logPosition) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if pos != d.snapshotPosition {
+		d.snapshotPosition, d.installCount = pos, 0
 	}
-	if r.installCount > 0 {
+	if d.installCount > 0 {
 		testprobe.Reached(testprobe.RaftReceivedDuplicateSnapshot)
 	}
-	r.installCount++
-	return r.installCount >= r.maxInstalls
+	d.installCount++
+	return d.installCount >= d.maxInstalls
 }
 
 // recordProgress records that the log matches the leader's up to index.
-func (r *installLoopDetector) recordProgress(index uint64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.installCount > 0 && index >= r.snapshotPosition.index {
-		r.installCount = 0
+func (d *installLoopDetector) recordProgress(index uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.installCount > 0 && index >= d.snapshotPosition.index {
+		d.installCount = 0
 	}
 }

@@ -99,41 +99,41 @@ func runHook(f func() error) error {
 	return f()
 }
 
-func (b *faultyLogStore) IsMonotonic() bool { return true }
+func (s *faultyLogStore) IsMonotonic() bool { return true }
 
-func (b *faultyLogStore) FirstIndex() (uint64, error) {
-	if err := runHook(b.onFirstOrLastIndex); err != nil {
+func (s *faultyLogStore) FirstIndex() (uint64, error) {
+	if err := runHook(s.onFirstOrLastIndex); err != nil {
 		return 0, err
 	}
-	return b.LogStore.FirstIndex()
+	return s.LogStore.FirstIndex()
 }
 
-func (b *faultyLogStore) LastIndex() (uint64, error) {
-	if err := runHook(b.onFirstOrLastIndex); err != nil {
+func (s *faultyLogStore) LastIndex() (uint64, error) {
+	if err := runHook(s.onFirstOrLastIndex); err != nil {
 		return 0, err
 	}
-	return b.LogStore.LastIndex()
+	return s.LogStore.LastIndex()
 }
 
-func (b *faultyLogStore) GetLog(index uint64, e *raft.Log) error {
-	if err := runHook(b.onGet); err != nil {
+func (s *faultyLogStore) GetLog(index uint64, e *raft.Log) error {
+	if err := runHook(s.onGet); err != nil {
 		return err
 	}
-	return b.LogStore.GetLog(index, e)
+	return s.LogStore.GetLog(index, e)
 }
 
-func (b *faultyLogStore) StoreLogs(entries []*raft.Log) error {
-	if err := runHook(b.onStore); err != nil {
+func (s *faultyLogStore) StoreLogs(entries []*raft.Log) error {
+	if err := runHook(s.onStore); err != nil {
 		return err
 	}
-	return b.LogStore.StoreLogs(entries)
+	return s.LogStore.StoreLogs(entries)
 }
 
-func (b *faultyLogStore) DeleteRange(first, last uint64) error {
-	if err := runHook(b.onDelete); err != nil {
+func (s *faultyLogStore) DeleteRange(first, last uint64) error {
+	if err := runHook(s.onDelete); err != nil {
 		return err
 	}
-	return b.LogStore.DeleteRange(first, last)
+	return s.LogStore.DeleteRange(first, last)
 }
 
 // faultyStableStore fails on demand and records the keys that are used.
@@ -143,14 +143,14 @@ type faultyStableStore struct {
 	writtenKeys sync.Map
 }
 
-func (b *faultyStableStore) Set(key, value []byte) error {
-	b.writtenKeys.Store(string(key), true)
-	if b.onSet != nil {
-		if err := b.onSet(string(key)); err != nil {
+func (s *faultyStableStore) Set(key, value []byte) error {
+	s.writtenKeys.Store(string(key), true)
+	if s.onSet != nil {
+		if err := s.onSet(string(key)); err != nil {
 			return err
 		}
 	}
-	return b.StableStore.Set(key, value)
+	return s.StableStore.Set(key, value)
 }
 
 // faultySnapshotStore fails on demand.
@@ -159,28 +159,28 @@ type faultySnapshotStore struct {
 	onCreate, onWrite, onClose, onList, onOpen func() error
 }
 
-func (b *faultySnapshotStore) Create(
+func (s *faultySnapshotStore) Create(
 	version raft.SnapshotVersion, index, term uint64, c raft.Configuration, ci uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
-	if err := runHook(b.onCreate); err != nil {
+	if err := runHook(s.onCreate); err != nil {
 		return nil, err
 	}
-	sink, err := b.SnapshotStore.Create(version, index, term, c, ci, trans)
-	return &faultySnapshotSink{sink, b}, err
+	sink, err := s.SnapshotStore.Create(version, index, term, c, ci, trans)
+	return &faultySnapshotSink{sink, s}, err
 }
 
-func (b *faultySnapshotStore) List() ([]*raft.SnapshotMeta, error) {
-	if err := runHook(b.onList); err != nil {
+func (s *faultySnapshotStore) List() ([]*raft.SnapshotMeta, error) {
+	if err := runHook(s.onList); err != nil {
 		return nil, err
 	}
-	return b.SnapshotStore.List()
+	return s.SnapshotStore.List()
 }
 
-func (b *faultySnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	if err := runHook(b.onOpen); err != nil {
+func (s *faultySnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	if err := runHook(s.onOpen); err != nil {
 		return nil, nil, err
 	}
-	return b.SnapshotStore.Open(id)
+	return s.SnapshotStore.Open(id)
 }
 
 type faultySnapshotSink struct {

@@ -23,11 +23,11 @@ type heartbeatSchedule struct {
 }
 
 // reserveNextSlot returns how long to delay a heartbeat to node. A heartbeat that is already late is sent immediately.
-func (r *heartbeatSchedule) reserveNextSlot(node string, now time.Time, period time.Duration) time.Duration {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	wait := min(max(r.nextTimeByNode[node].Sub(now), 0), period)
-	r.nextTimeByNode[node] = r.startTime.Add(now.Add(wait).Sub(r.startTime).Truncate(period) + period)
+func (s *heartbeatSchedule) reserveNextSlot(node string, now time.Time, period time.Duration) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	wait := min(max(s.nextTimeByNode[node].Sub(now), 0), period)
+	s.nextTimeByNode[node] = s.startTime.Add(now.Add(wait).Sub(s.startTime).Truncate(period) + period)
 	return wait
 }
 

@@ -150,36 +150,36 @@ type snapshotReader struct {
 
 // Read implements io.Reader. It returns io.EOF after the terminating empty frame, and a different
 // error if the snapshot is truncated.
-func (c *snapshotReader) Read(p []byte) (int, error) {
-	for len(c.chunk) == 0 && c.err == nil {
-		c.chunk, c.err = c.readChunk()
+func (r *snapshotReader) Read(p []byte) (int, error) {
+	for len(r.chunk) == 0 && r.err == nil {
+		r.chunk, r.err = r.readChunk()
 	}
-	if len(c.chunk) == 0 {
-		return 0, c.err
+	if len(r.chunk) == 0 {
+		return 0, r.err
 	}
-	n := copy(p, c.chunk)
-	c.chunk = c.chunk[n:]
+	n := copy(p, r.chunk)
+	r.chunk = r.chunk[n:]
 	return n, nil
 }
 
-func (c *snapshotReader) readChunk() ([]byte, error) {
-	if err := c.stream.SetReadDeadline(c.transport.deadlineAfter(c.transport.cfg.ChunkTimeout)); err != nil {
+func (r *snapshotReader) readChunk() ([]byte, error) {
+	if err := r.stream.SetReadDeadline(r.transport.deadlineAfter(r.transport.cfg.ChunkTimeout)); err != nil {
 		return nil, err
 	}
-	chunk, err := c.frames.Read()
+	chunk, err := r.frames.Read()
 	switch {
 	case errors.Is(err, io.EOF):
 		return nil, io.ErrUnexpectedEOF
 	case err != nil:
 		return nil, err
-	case len(chunk) == 0 && c.remainingBytes == 0:
+	case len(chunk) == 0 && r.remainingBytes == 0:
 		return nil, io.EOF
 	case len(chunk) == 0:
-		return nil, fmt.Errorf("%w: %d bytes of the snapshot are missing", errMalformed, c.remainingBytes)
-	case int64(len(chunk)) > c.remainingBytes:
+		return nil, fmt.Errorf("%w: %d bytes of the snapshot are missing", errMalformed, r.remainingBytes)
+	case int64(len(chunk)) > r.remainingBytes:
 		return nil, fmt.Errorf("%w: the snapshot is longer than announced", errMalformed)
 	}
-	c.remainingBytes -= int64(len(chunk))
+	r.remainingBytes -= int64(len(chunk))
 	return chunk, nil
 }
 

@@ -23,10 +23,10 @@ type replayCostTracker struct {
 	snapshotDueCh     chan struct{}
 }
 
-func (w *replayCostTracker) recordApplyTime(took time.Duration) {
-	w.totalApplyTime += took
-	if w.totalApplyTime >= max(minReplayCost, replayToSnapshotCostRatio*time.Duration(w.lastSnapshotNanos.Load())) {
-		trySignal(w.snapshotDueCh)
+func (t *replayCostTracker) recordApplyTime(took time.Duration) {
+	t.totalApplyTime += took
+	if t.totalApplyTime >= max(minReplayCost, replayToSnapshotCostRatio*time.Duration(t.lastSnapshotNanos.Load())) {
+		trySignal(t.snapshotDueCh)
 	}
 }
 

@@ -131,23 +131,23 @@ func (r *Raft) state() State {
 // deliverHeartbeat is like deliverToRaft, but responds on Raft's behalf if Raft is blocked, usually on the disk.
 // Otherwise slow followers would cause every leader to lose its lease. This is safe because a
 // heartbeat response does not acknowledge any entries.
-func (g *rpcDispatcher) deliverHeartbeat(
+func (d *rpcDispatcher) deliverHeartbeat(
 	ctx context.Context, until time.Time, rpc raft.RPC, responses chan raft.RPCResponse,
 ) (raft.RPCResponse, error) {
-	if soon := g.clock.Now().Add(g.timeouts.heartbeatDiskWait); soon.Before(until) {
-		response, err := g.deliverToRaft(ctx, soon, rpc, responses)
+	if soon := d.clock.Now().Add(d.timeouts.heartbeatDiskWait); soon.Before(until) {
+		response, err := d.deliverToRaft(ctx, soon, rpc, responses)
 		if !errors.Is(err, errQueueTimeout) {
 			return response, err
 		}
 	}
-	if term := requestTerm(rpc.Command); g.isCurrentTerm(term) {
+	if term := requestTerm(rpc.Command); d.isCurrentTerm(term) {
 		return newHeartbeatAck(term), nil
 	}
-	return g.deliverToRaft(ctx, until, rpc, responses)
+	return d.deliverToRaft(ctx, until, rpc, responses)
 }
 
-func (g *rpcDispatcher) isCurrentTerm(term uint64) bool {
-	running := g.voteFilter.raft.Load()
+func (d *rpcDispatcher) isCurrentTerm(term uint64) bool {
+	running := d.voteFilter.raft.Load()
 	return running != nil && running.CurrentTerm() == term
 }
 

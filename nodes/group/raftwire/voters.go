@@ -38,12 +38,12 @@ type VoteRestrictions struct {
 }
 
 // WithPeerState returns p updated with a peer's term and last log position.
-func (p VoteRestrictions) WithPeerState(term, lastTerm, lastIndex uint64) VoteRestrictions {
-	p.MaxTerm = max(p.MaxTerm, term)
-	if last := (logPosition{lastIndex, lastTerm}); p.lastEntry.isOlderThan(last) {
-		p.lastEntry = last
+func (r VoteRestrictions) WithPeerState(term, lastTerm, lastIndex uint64) VoteRestrictions {
+	r.MaxTerm = max(r.MaxTerm, term)
+	if last := (logPosition{lastIndex, lastTerm}); r.lastEntry.isOlderThan(last) {
+		r.lastEntry = last
 	}
-	return p
+	return r
 }
 
 // AbstainFromVoting prevents this node from granting or requesting votes in terms up to bounds.MaxTerm. The node also
@@ -56,19 +56,19 @@ func (r *Raft) AbstainFromVoting(bounds VoteRestrictions, within time.Duration) 
 
 // rejectIfAbstaining returns a rejection if AbstainFromVoting forbids an incoming or outgoing vote request, and nil otherwise.
 // Pre-votes are allowed in any term, because they are not binding and help a lagging candidate advance its term.
-func (g *rpcDispatcher) rejectIfAbstaining(request any) any {
-	bounds := g.voteFilter.restrictions.Load()
+func (d *rpcDispatcher) rejectIfAbstaining(request any) any {
+	bounds := d.voteFilter.restrictions.Load()
 	if bounds == nil {
 		return nil
 	}
 	switch r := request.(type) {
 	case *raft.RequestVoteRequest:
-		if r.Term <= bounds.MaxTerm || g.mayLackAckedEntries(bounds, logPosition{r.LastLogIndex, r.LastLogTerm}) {
+		if r.Term <= bounds.MaxTerm || d.mayLackAckedEntries(bounds, logPosition{r.LastLogIndex, r.LastLogTerm}) {
 			testprobe.Reached(testprobe.RaftAbstainedFromVote)
 			return &raft.RequestVoteResponse{Term: r.Term}
 		}
 	case *raft.RequestPreVoteRequest:
-		if g.mayLackAckedEntries(bounds, logPosition{r.LastLogIndex, r.LastLogTerm}) {
+		if d.mayLackAckedEntries(bounds, logPosition{r.LastLogIndex, r.LastLogTerm}) {
 			return &raft.RequestPreVoteResponse{Term: r.Term}
 		}
 	}
@@ -76,24 +76,24 @@ func (g *rpcDispatcher) rejectIfAbstaining(request any) any {
 }
 
 // mayLackAckedEntries reports whether a log ending at last may be missing entries that this node once acknowledged.
-func (g *rpcDispatcher) mayLackAckedEntries(bounds *VoteRestrictions, last logPosition) bool {
-	return last.isOlderThan(bounds.lastEntry) && !g.hasEntriesThrough(bounds.lastEntry) && g.clock.Now().Before(bounds.lastEntryDeadline)
+func (d *rpcDispatcher) mayLackAckedEntries(bounds *VoteRestrictions, last logPosition) bool {
+	return last.isOlderThan(bounds.lastEntry) && !d.hasEntriesThrough(bounds.lastEntry) && d.clock.Now().Before(bounds.lastEntryDeadline)
 }
 
 // rewriteVoteRequest rewrites a vote request's header so that Raft decides by comparing logs. The vote still goes
 // to the real candidate.
-func (e *voteFilter) rewriteVoteRequest(request any) {
-	running := e.raft.Load()
+func (f *voteFilter) rewriteVoteRequest(request any) {
+	running := f.raft.Load()
 	if running == nil {
 		return
 	}
 	switch r := request.(type) {
 	case *raft.RequestVoteRequest:
 		substituteKnownVoterID(running, &r.RPCHeader)
-		r.LeadershipTransfer = r.LeadershipTransfer || e.staleLeader(running) != ""
+		r.LeadershipTransfer = r.LeadershipTransfer || f.staleLeader(running) != ""
 	case *raft.RequestPreVoteRequest:
 		substituteKnownVoterID(running, &r.RPCHeader)
-		if leader := e.staleLeader(running); leader != "" {
+		if leader := f.staleLeader(running); leader != "" {
 			r.Addr = []byte(leader) // changing the sender is safe because pre-votes are not recorded
 		}
 	}
@@ -114,9 +114,9 @@ func substituteKnownVoterID(running *raft.Raft, sender *raft.RPCHeader) {
 }
 
 // staleLeader returns Raft's recorded leader if it is stale (rule U13) or suspected dead, and "" otherwise.
-func (e *voteFilter) staleLeader(running *raft.Raft) raft.ServerAddress {
+func (f *voteFilter) staleLeader(running *raft.Raft) raft.ServerAddress {
 	leader, _ := running.LeaderWithID()
-	if leader == "" || running.State() != raft.Candidate && !e.isLeaderSuspected.Load() {
+	if leader == "" || running.State() != raft.Candidate && !f.isLeaderSuspected.Load() {
 		return ""
 	}
 	return leader

@@ -36,13 +36,13 @@ func lockRetentionOf(v *engine.View) (retention LockRetention) {
 
 // Explain returns newline-terminated text for the operator, describing which previous lock holders are
 // protected.
-func (k LockRetention) Explain(keepLeases time.Duration) (text string) {
-	if k.SessionsExpireIn > 0 {
-		text += fmt.Sprintf("Restored sessions keep their locks for up to %v after the cluster starts serving.\n", k.SessionsExpireIn)
+func (r LockRetention) Explain(keepLeases time.Duration) (text string) {
+	if r.SessionsExpireIn > 0 {
+		text += fmt.Sprintf("Restored sessions keep their locks for up to %v after the cluster starts serving.\n", r.SessionsExpireIn)
 	}
-	if k.LeasesExpireIn > 0 {
+	if r.LeasesExpireIn > 0 {
 		text += fmt.Sprintf("Restored leases and Redis keys with a TTL keep their locks for up to %v after the cluster starts serving.\n",
-			k.LeasesExpireIn.Round(time.Millisecond))
+			r.LeasesExpireIn.Round(time.Millisecond))
 	}
 	return text + fmt.Sprintf(`Locks granted or upgraded after the data was saved are not protected, and their holders may still be running.
 The same applies to a lease that was later extended beyond both its longest previous TTL and %v (--keep-leases).

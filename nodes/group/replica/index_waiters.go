@@ -10,27 +10,27 @@ type indexWaiter struct {
 // indexWaiterHeap is a heap of waiters, ordered by the log index that they are waiting for.
 type indexWaiterHeap []indexWaiter
 
-func (o indexWaiterHeap) Len() int           { return len(o) }
-func (o indexWaiterHeap) Less(i, j int) bool { return o[i].index < o[j].index }
-func (o indexWaiterHeap) Swap(i, j int)      { o[i], o[j] = o[j], o[i] }
+func (h indexWaiterHeap) Len() int           { return len(h) }
+func (h indexWaiterHeap) Less(i, j int) bool { return h[i].index < h[j].index }
+func (h indexWaiterHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
 
 // Push adds a waiter. Push and Pop implement heap.Interface.
-func (o *indexWaiterHeap) Push(x any) { *o = append(*o, x.(indexWaiter)) }
+func (h *indexWaiterHeap) Push(x any) { *h = append(*h, x.(indexWaiter)) }
 
 // Pop removes the last waiter.
-func (o *indexWaiterHeap) Pop() any {
-	last := len(*o) - 1
-	w := (*o)[last]
-	(*o)[last] = indexWaiter{}
-	*o = (*o)[:last]
+func (h *indexWaiterHeap) Pop() any {
+	last := len(*h) - 1
+	w := (*h)[last]
+	(*h)[last] = indexWaiter{}
+	*h = (*h)[:last]
 	return w
 }
 
 // popCallbacksUpTo removes all waiters up to and including index, and returns their callbacks.
-func (o *indexWaiterHeap) popCallbacksUpTo(index uint64) []func() {
+func (h *indexWaiterHeap) popCallbacksUpTo(index uint64) []func() {
 	var callbacks []func()
-	for len(*o) > 0 && (*o)[0].index <= index {
-		callbacks = append(callbacks, heap.Pop(o).(indexWaiter).onApplied)
+	for len(*h) > 0 && (*h)[0].index <= index {
+		callbacks = append(callbacks, heap.Pop(h).(indexWaiter).onApplied)
 	}
 	return callbacks
 }

@@ -82,26 +82,26 @@ type fakeReplica struct {
 	index  uint64
 }
 
-func (s *fakeReplica) WithLock(f func(e *engine.Engine)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	f(s.engine)
+func (r *fakeReplica) WithLock(f func(e *engine.Engine)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f(r.engine)
 }
 
 // apply runs commands through a real engine.
-func (s *fakeReplica) apply(commands ...engine.Command) engine.ApplyResult {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.index++
-	entry := engine.Entry{Index: s.index, Term: 1, Batch: engine.Batch{Time: engine.LogTime(s.index), Commands: commands}}
-	applied := &replica.AppliedEntry{Entry: entry, Outcome: s.engine.Apply(entry)}
-	s.hub.OnApply(s.engine, applied)
+func (r *fakeReplica) apply(commands ...engine.Command) engine.ApplyResult {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.index++
+	entry := engine.Entry{Index: r.index, Term: 1, Batch: engine.Batch{Time: engine.LogTime(r.index), Commands: commands}}
+	applied := &replica.AppliedEntry{Entry: entry, Outcome: r.engine.Apply(entry)}
+	r.hub.OnApply(r.engine, applied)
 	return applied.Outcome
 }
 
 // lastSessionID returns the ID of the most recently opened session.
-func (s *fakeReplica) lastSessionID() (id engine.SessionID) {
-	s.WithLock(func(e *engine.Engine) {
+func (r *fakeReplica) lastSessionID() (id engine.SessionID) {
+	r.WithLock(func(e *engine.Engine) {
 		for info := range e.Sessions(0) {
 			id = info.ID
 		}

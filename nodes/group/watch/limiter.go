@@ -58,48 +58,48 @@ func newCPULimiter() *cpuLimiter {
 }
 
 // registerStream returns the principal's load. The caller must call unregisterStream.
-func (p *cpuLimiter) registerStream(principal string) *principalLoad {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	w := p.loadsByPrincipal[principal]
+func (l *cpuLimiter) registerStream(principal string) *principalLoad {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	w := l.loadsByPrincipal[principal]
 	if w == nil {
-		if len(p.loadsByPrincipal) >= principalPruneThreshold {
-			for other, w := range p.loadsByPrincipal {
+		if len(l.loadsByPrincipal) >= principalPruneThreshold {
+			for other, w := range l.loadsByPrincipal {
 				if w.streamCount == 0 && !w.cpuBudget.IsOverdrawn() {
-					delete(p.loadsByPrincipal, other)
+					delete(l.loadsByPrincipal, other)
 				}
 			}
 		}
 		w = &principalLoad{runLock: make(chan struct{}, 1), listingSlots: make(chan struct{}, maxConcurrentListings)}
-		p.loadsByPrincipal[principal] = w
+		l.loadsByPrincipal[principal] = w
 	}
 	w.streamCount++
 	return w
 }
 
-func (p *cpuLimiter) unregisterStream(w *principalLoad) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (l *cpuLimiter) unregisterStream(w *principalLoad) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	w.streamCount--
 	if w.streamCount == 0 {
-		delete(p.throttledPrincipals, w)
+		delete(l.throttledPrincipals, w)
 	}
 }
 
 // chargeCPU charges CPU time to a principal and returns how long its streams must pause. event is the
 // sequence number of the calling stream's next event.
-func (p *cpuLimiter) chargeCPU(w *principalLoad, work time.Duration, now time.Time, event uint64) (pause time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.throttledPrincipals, w)
-	share := 2 * principalCPUShare / float64(2+len(p.throttledPrincipals)) // always leave a share for another principal
+func (l *cpuLimiter) chargeCPU(w *principalLoad, work time.Duration, now time.Time, event uint64) (pause time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.throttledPrincipals, w)
+	share := 2 * principalCPUShare / float64(2+len(l.throttledPrincipals)) // always leave a share for another principal
 	if event > w.lastCreditedEventSeq {
 		work -= time.Duration(event-w.lastCreditedEventSeq) * cpuCreditPerEvent
 		w.lastCreditedEventSeq = event
 	}
 	pause = w.cpuBudget.Take(ratelimit.Limit{PerSecond: share, Burst: cpuBurst.Seconds()}, work.Seconds(), now)
 	if pause > 0 {
-		p.throttledPrincipals[w] = struct{}{}
+		l.throttledPrincipals[w] = struct{}{}
 	}
 	return pause
 }

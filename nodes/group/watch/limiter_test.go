@@ -14,10 +14,10 @@ import (
 )
 
 // runAtFullSpeed runs w at full speed for span and returns the amount of work completed.
-func (p *cpuLimiter) runAtFullSpeed(w *principalLoad, from time.Time, span time.Duration) (done time.Duration) {
+func (l *cpuLimiter) runAtFullSpeed(w *principalLoad, from time.Time, span time.Duration) (done time.Duration) {
 	const step = time.Millisecond
 	for now := from; now.Before(from.Add(span)); done += step {
-		now = now.Add(step + p.chargeCPU(w, step, now, 1))
+		now = now.Add(step + l.chargeCPU(w, step, now, 1))
 	}
 	return done
 }

@@ -59,30 +59,30 @@ type pathStats struct {
 type windowCounts struct{ granted, rejected uint64 }
 
 // advanceWindow rolls the counts over to a new window if the current window has ended.
-func (r *pathStats) advanceWindow(now engine.LogTime) {
-	switch elapsed := now.Sub(r.windowStart); {
+func (s *pathStats) advanceWindow(now engine.LogTime) {
+	switch elapsed := now.Sub(s.windowStart); {
 	case elapsed >= 2*countWindow:
-		r.previousWindow, r.currentWindow = windowCounts{}, windowCounts{}
-		r.windowStart = now
+		s.previousWindow, s.currentWindow = windowCounts{}, windowCounts{}
+		s.windowStart = now
 	case elapsed >= countWindow:
-		r.previousWindow, r.currentWindow = r.currentWindow, windowCounts{}
-		r.windowStart += engine.LogTime(countWindow)
+		s.previousWindow, s.currentWindow = s.currentWindow, windowCounts{}
+		s.windowStart += engine.LogTime(countWindow)
 	}
 }
 
-func (r *pathStats) isExpired(now engine.LogTime) bool {
-	if r.lastRejectedRequest.RejectedSince != 0 {
-		return now.Sub(r.lastRejectedAt) >= pollerRetention
+func (s *pathStats) isExpired(now engine.LogTime) bool {
+	if s.lastRejectedRequest.RejectedSince != 0 {
+		return now.Sub(s.lastRejectedAt) >= pollerRetention
 	}
-	return now.Sub(r.lastRejectedAt) >= countWindow
+	return now.Sub(s.lastRejectedAt) >= countWindow
 }
 
-func (r *pathStats) recentCounts(now engine.LogTime) Counts {
-	c := Counts{Granted: r.currentWindow.granted + r.previousWindow.granted, Rejected: r.currentWindow.rejected + r.previousWindow.rejected}
-	if now.Sub(r.lastRejectedAt) <= pollingGracePeriod+2*r.maxRetryInterval {
-		c.RejectionStreakStart = r.lastRejectedRequest.RejectedSince
+func (s *pathStats) recentCounts(now engine.LogTime) Counts {
+	c := Counts{Granted: s.currentWindow.granted + s.previousWindow.granted, Rejected: s.currentWindow.rejected + s.previousWindow.rejected}
+	if now.Sub(s.lastRejectedAt) <= pollingGracePeriod+2*s.maxRetryInterval {
+		c.RejectionStreakStart = s.lastRejectedRequest.RejectedSince
 	}
-	if r.isExpired(now) || c.RejectionStreakStart == 0 && now.Sub(r.lastRejectedAt) >= countWindow {
+	if s.isExpired(now) || c.RejectionStreakStart == 0 && now.Sub(s.lastRejectedAt) >= countWindow {
 		return Counts{}
 	}
 	return c
@@ -90,13 +90,13 @@ func (r *pathStats) recentCounts(now engine.LogTime) Counts {
 
 // recordGrant counts a grant. It only resets the failure streak if the grant is at least as strong as the
 // rejected request.
-func (r *pathStats) recordGrant(ev *engine.Event) {
-	r.advanceWindow(ev.Time)
-	r.currentWindow.granted++
-	weaker := ev.Mode != r.lastRejectedRequest.Mode && !mode.Covers(ev.Mode, r.lastRejectedRequest.Mode)
-	fewer := ev.Mode == r.lastRejectedRequest.Mode && ev.Permits < r.lastRejectedRequest.Permits
+func (s *pathStats) recordGrant(ev *engine.Event) {
+	s.advanceWindow(ev.Time)
+	s.currentWindow.granted++
+	weaker := ev.Mode != s.lastRejectedRequest.Mode && !mode.Covers(ev.Mode, s.lastRejectedRequest.Mode)
+	fewer := ev.Mode == s.lastRejectedRequest.Mode && ev.Permits < s.lastRejectedRequest.Permits
 	if !weaker && !fewer {
-		r.lastRejectedRequest.RejectedSince, r.maxRetryInterval = 0, 0
+		s.lastRejectedRequest.RejectedSince, s.maxRetryInterval = 0, 0
 	}
 }
 

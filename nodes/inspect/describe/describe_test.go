@@ -92,20 +92,20 @@ func mergeTextProtos[M proto.Message](t *testing.T, m M, texts ...string) M {
 	return m
 }
 
-func (s *describeTestCase) buildFacts(t *testing.T) LockDetails {
+func (c *describeTestCase) buildFacts(t *testing.T) LockDetails {
 	t.Helper()
-	g := mergeTextProtos(t, &lockstepv1.Grant{}, `path: "/a/b" session: 7 mode: MODE_EXCLUSIVE token: 9 granted_at_ns: 40s`, s.grantProto)
-	if s.name == "left behind" {
+	g := mergeTextProtos(t, &lockstepv1.Grant{}, `path: "/a/b" session: 7 mode: MODE_EXCLUSIVE token: 9 granted_at_ns: 40s`, c.grantProto)
+	if c.name == "left behind" {
 		g.Session = 0
 	}
 	x := mergeTextProtos(t, &lockstepv1.Explanation{}, `lock {path: "/a/b" waiters: 1 now_ns: 100s}
-		waiters {waiter {session: 6 mode: MODE_EXCLUSIVE queued_at_ns: 90s}}`, s.explanationProto)
-	x.Sessions = append(x.Sessions, mergeTextProtos(t, &lockstepv1.SessionInfo{}, `session: 7 label: "ci-7" principal: "ci" ttl_ns: 10s`, s.sessionProto))
-	blocker := mergeTextProtos(t, &lockstepv1.Blocker{Path: g.GetPath()}, s.blockerProto)
+		waiters {waiter {session: 6 mode: MODE_EXCLUSIVE queued_at_ns: 90s}}`, c.explanationProto)
+	x.Sessions = append(x.Sessions, mergeTextProtos(t, &lockstepv1.SessionInfo{}, `session: 7 label: "ci-7" principal: "ci" ttl_ns: 10s`, c.sessionProto))
+	blocker := mergeTextProtos(t, &lockstepv1.Blocker{Path: g.GetPath()}, c.blockerProto)
 	x.Waiters[0].Blockers = []*lockstepv1.Blocker{blocker}
-	s.grantDetails.MayRevoke = true
-	f := LockDetails{Explanation: x, Neighbors: s.neighbors, Principal: "ci"}
-	f.LookupGrantDetails = func(string, engine.Token) engine.GrantDetails { return s.grantDetails }
+	c.grantDetails.MayRevoke = true
+	f := LockDetails{Explanation: x, Neighbors: c.neighbors, Principal: "ci"}
+	f.LookupGrantDetails = func(string, engine.Token) engine.GrantDetails { return c.grantDetails }
 	if blocker.GetWaiterAhead() != nil || blocker.GetLockDelay() != nil {
 		return f
 	}

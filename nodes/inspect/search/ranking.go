@@ -33,21 +33,21 @@ type topMatches[T any] struct {
 	cutoffKey *sortKey
 }
 
-func (r *topMatches[T]) addCandidate(item T, key sortKey) {
-	r.seenCount++
-	if r.cutoffKey != nil && slices.Compare(key[:], r.cutoffKey[:]) >= 0 {
+func (m *topMatches[T]) addCandidate(item T, key sortKey) {
+	m.seenCount++
+	if m.cutoffKey != nil && slices.Compare(key[:], m.cutoffKey[:]) >= 0 {
 		return
 	}
-	r.candidates = append(r.candidates, rankedMatch[T]{key, r.seenCount - 1, item})
-	if needed := max(1, r.page.skip+r.page.limit); len(r.candidates) == 2*needed {
-		r.sort()
-		r.candidates = r.candidates[:needed]
-		r.cutoffKey = new(r.candidates[needed-1].key)
+	m.candidates = append(m.candidates, rankedMatch[T]{key, m.seenCount - 1, item})
+	if needed := max(1, m.page.skip+m.page.limit); len(m.candidates) == 2*needed {
+		m.sort()
+		m.candidates = m.candidates[:needed]
+		m.cutoffKey = new(m.candidates[needed-1].key)
 	}
 }
 
-func (r *topMatches[T]) sort() {
-	slices.SortFunc(r.candidates, func(a, b rankedMatch[T]) int {
+func (m *topMatches[T]) sort() {
+	slices.SortFunc(m.candidates, func(a, b rankedMatch[T]) int {
 		if c := slices.Compare(a.key[:], b.key[:]); c != 0 {
 			return c
 		}
@@ -55,12 +55,12 @@ func (r *topMatches[T]) sort() {
 	})
 }
 
-func (r *topMatches[T]) resultPage(total int) ResultPage[T] {
-	r.sort()
-	end := r.page.skip + r.page.limit
-	f := ResultPage[T]{TotalMatches: total, HasMore: r.seenCount > end}
-	for i := r.page.skip; i < min(end, len(r.candidates)); i++ {
-		f.Items = append(f.Items, r.candidates[i].item)
+func (m *topMatches[T]) resultPage(total int) ResultPage[T] {
+	m.sort()
+	end := m.page.skip + m.page.limit
+	f := ResultPage[T]{TotalMatches: total, HasMore: m.seenCount > end}
+	for i := m.page.skip; i < min(end, len(m.candidates)); i++ {
+		f.Items = append(f.Items, m.candidates[i].item)
 	}
 	return f
 }

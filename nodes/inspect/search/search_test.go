@@ -52,25 +52,25 @@ func newFixture() *engineFixture {
 	return b
 }
 
-func (b *engineFixture) applyCommand(c engine.Command) engine.Result {
-	return b.Apply(engine.Entry{Index: b.Index() + 1, Term: 1, Batch: engine.Batch{Time: b.now, Commands: []engine.Command{c}}}).Results[0]
+func (f *engineFixture) applyCommand(c engine.Command) engine.Result {
+	return f.Apply(engine.Entry{Index: f.Index() + 1, Term: 1, Batch: engine.Batch{Time: f.now, Commands: []engine.Command{c}}}).Results[0]
 }
 
-func (b *engineFixture) newSecretHash() [32]byte { return sha256.Sum256(fmt.Append(nil, b.Index())) }
+func (f *engineFixture) newSecretHash() [32]byte { return sha256.Sum256(fmt.Append(nil, f.Index())) }
 
-func (b *engineFixture) openSession(principal, label string) {
-	b.applyCommand(&engine.OpenSession{
-		SecretHash: b.newSecretHash(), TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal, Label: label, Host: hostsByLabel[label],
+func (f *engineFixture) openSession(principal, label string) {
+	f.applyCommand(&engine.OpenSession{
+		SecretHash: f.newSecretHash(), TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal, Label: label, Host: hostsByLabel[label],
 	})
 }
 
-func (b *engineFixture) nextRequest(id engine.SessionID) engine.Request {
-	s, _ := b.Session(id)
+func (f *engineFixture) nextRequest(id engine.SessionID) engine.Request {
+	s, _ := f.Session(id)
 	return engine.Request{Session: id, Sequence: s.LastSequence + 1, AckedThrough: s.LastSequence}
 }
 
-func (b *engineFixture) newSearcher(principal string) *Searcher {
-	return &Searcher{View: b.View().FilterFor(principal), ReadTime: b.now, LeaderInfo: fakeLeaderInfo{}, OnRecordScanned: func() {}}
+func (f *engineFixture) newSearcher(principal string) *Searcher {
+	return &Searcher{View: f.View().FilterFor(principal), ReadTime: f.now, LeaderInfo: fakeLeaderInfo{}, OnRecordScanned: func() {}}
 }
 
 func oneOf[T any](t *rapid.T, items ...T) T { return rapid.SampledFrom(items).Draw(t, "choice") }

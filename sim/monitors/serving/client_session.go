@@ -51,42 +51,42 @@ func newClientSession(c *clientMonitor, session uint64) *clientSession {
 	}
 }
 
-func (t *clientSession) checkHeader(h *lockstepv1.RequestHeader) {
-	for t.maxAckedSequence < h.GetAckedThrough() {
-		t.maxAckedSequence++
-		if !t.require(ruleSequencesStayInWindow, t.hasResponse[t.maxAckedSequence], "%s acknowledged response %d in session %d before receiving it",
-			t.name, t.maxAckedSequence, t.sessionID) {
+func (cs *clientSession) checkHeader(h *lockstepv1.RequestHeader) {
+	for cs.maxAckedSequence < h.GetAckedThrough() {
+		cs.maxAckedSequence++
+		if !cs.require(ruleSequencesStayInWindow, cs.hasResponse[cs.maxAckedSequence], "%s acknowledged response %d in session %d before receiving it",
+			cs.name, cs.maxAckedSequence, cs.sessionID) {
 			return
 		}
 	}
 	ahead := h.GetSequence() - h.GetAckedThrough()
-	t.require(ruleSequencesStayInWindow, ahead >= 1 && ahead <= engine.ResponseWindow, "%s sent request %d in session %d while acknowledging %d",
-		t.name, h.GetSequence(), t.sessionID, h.GetAckedThrough())
-	if seen := toEnginePosition(h.GetEventsSeenThrough()); seen.Compare(t.maxSeenPosition) > 0 {
-		t.maxSeenPosition = seen
-		t.seenPositionUpdatedAt = t.now()
-		t.require(ruleClientGrantsMatchLog, seen.Compare(t.grantUpdatePosition) <= 0,
+	cs.require(ruleSequencesStayInWindow, ahead >= 1 && ahead <= engine.ResponseWindow, "%s sent request %d in session %d while acknowledging %d",
+		cs.name, h.GetSequence(), cs.sessionID, h.GetAckedThrough())
+	if seen := toEnginePosition(h.GetEventsSeenThrough()); seen.Compare(cs.maxSeenPosition) > 0 {
+		cs.maxSeenPosition = seen
+		cs.seenPositionUpdatedAt = cs.now()
+		cs.require(ruleClientGrantsMatchLog, seen.Compare(cs.grantUpdatePosition) <= 0,
 			"%s claims to have events for session %d through %v, but received them only through %v",
-			t.name, t.sessionID, seen, t.grantUpdatePosition)
+			cs.name, cs.sessionID, seen, cs.grantUpdatePosition)
 	}
 }
 
-func (t *clientSession) checkRetry(a *requestAttempt) {
-	earlier := t.attemptsBySequence[a.sequence]
-	t.attemptsBySequence[a.sequence] = append(earlier, a)
+func (cs *clientSession) checkRetry(a *requestAttempt) {
+	earlier := cs.attemptsBySequence[a.sequence]
+	cs.attemptsBySequence[a.sequence] = append(earlier, a)
 	if len(earlier) == 0 {
 		return
 	}
 	last := earlier[len(earlier)-1]
 	same := proto.Equal(withoutHeader(last.frame), withoutHeader(a.frame))
-	t.require(ruleSequencesAreNotReused, same || t.firstInDoubtAttempt(a.sequence) == a,
-		"%s reuses sequence number %d of session %d, whose first request may have been executed", t.name, a.sequence, t.sessionID)
+	cs.require(ruleSequencesAreNotReused, same || cs.firstInDoubtAttempt(a.sequence) == a,
+		"%s reuses sequence number %d of session %d, whose first request may have been executed", cs.name, a.sequence, cs.sessionID)
 	if same && last.stream == a.stream {
 		if a.sentAt < last.retryAt {
 			a.earlyRetryCount = last.earlyRetryCount + 1
 		}
-		t.require(ruleRetriesBackOff, a.earlyRetryCount <= maxEarlyRetries, "%s retried request %d in session %d too early, %d times in a row",
-			t.name, a.sequence, t.sessionID, a.earlyRetryCount)
+		cs.require(ruleRetriesBackOff, a.earlyRetryCount <= maxEarlyRetries, "%s retried request %d in session %d too early, %d times in a row",
+			cs.name, a.sequence, cs.sessionID, a.earlyRetryCount)
 	}
 }
 
@@ -97,51 +97,51 @@ func withoutHeader(f *lockstepv1.ClientFrame) proto.Message {
 }
 
 // firstInDoubtAttempt returns the first copy of a request that may have been executed, or nil.
-func (t *clientSession) firstInDoubtAttempt(sequence uint64) *requestAttempt {
-	if i := slices.IndexFunc(t.attemptsBySequence[sequence], func(a *requestAttempt) bool { return !a.wasRejected }); i >= 0 {
-		return t.attemptsBySequence[sequence][i]
+func (cs *clientSession) firstInDoubtAttempt(sequence uint64) *requestAttempt {
+	if i := slices.IndexFunc(cs.attemptsBySequence[sequence], func(a *requestAttempt) bool { return !a.wasRejected }); i >= 0 {
+		return cs.attemptsBySequence[sequence][i]
 	}
 	return nil
 }
 
 // recordOutcome records the response to a request.
-func (t *clientSession) recordOutcome(sequence uint64, f *lockstepv1.NodeFrame) {
-	t.hasResponse[sequence] = true
-	a := t.firstInDoubtAttempt(sequence)
+func (cs *clientSession) recordOutcome(sequence uint64, f *lockstepv1.NodeFrame) {
+	cs.hasResponse[sequence] = true
+	a := cs.firstInDoubtAttempt(sequence)
 	if a == nil {
 		return
 	}
 	if f.GetCancelled() != nil {
-		t.hasResponse[a.frame.GetCancel().GetTargetSequence()] = true
+		cs.hasResponse[a.frame.GetCancel().GetTargetSequence()] = true
 	}
 	if granted := f.GetGranted(); granted != nil {
-		t.recordHoldDeadline(granted.GetGrant(), a.sentAt, granted.GetHoldRemainingNs())
+		cs.recordHoldDeadline(granted.GetGrant(), a.sentAt, granted.GetHoldRemainingNs())
 		for _, g := range granted.GetAdditionalGrants() {
-			t.recordHoldDeadline(g, a.sentAt, granted.GetHoldRemainingNs())
+			cs.recordHoldDeadline(g, a.sentAt, granted.GetHoldRemainingNs())
 		}
 	}
 	if f.GetRejection().GetReason() == lockstepv1.Reason_REASON_NOT_HOLDER {
 		if body, ok := frameBody(a.frame).(tokenGetter); ok {
-			t.lostGrants[t.log.grantsByToken[body.GetToken()]] = true
+			cs.lostGrants[cs.log.grantsByToken[body.GetToken()]] = true
 		}
 	}
 }
 
-func (t *clientSession) recordSessionState(state *lockstepv1.SessionState, sentAt bootTime) {
-	t.grantUpdatePosition = maxPosition(t.grantUpdatePosition, toEnginePosition(state.GetPosition()))
+func (cs *clientSession) recordSessionState(state *lockstepv1.SessionState, sentAt bootTime) {
+	cs.grantUpdatePosition = maxPosition(cs.grantUpdatePosition, toEnginePosition(state.GetPosition()))
 	for _, g := range state.GetGrants() {
-		t.recordHoldDeadline(g.GetGrant(), sentAt, g.GetHoldRemainingNs())
+		cs.recordHoldDeadline(g.GetGrant(), sentAt, g.GetHoldRemainingNs())
 	}
 	for _, response := range state.GetResponses() {
-		t.recordOutcome(response.GetSequence(), response)
+		cs.recordOutcome(response.GetSequence(), response)
 	}
 }
 
 // holdsOrWaitsAt reports whether the session holds or is waiting for a lock at the given position.
-func (t *clientSession) holdsOrWaitsAt(pos engine.Position) bool {
-	s := t.log.getOrCreateSession(t.sessionID).stateAt(pos.Index)
+func (cs *clientSession) holdsOrWaitsAt(pos engine.Position) bool {
+	s := cs.log.getOrCreateSession(cs.sessionID).stateAt(pos.Index)
 	count := int(s.grantCount + s.waiterCount)
-	for g := range t.lostGrants {
+	for g := range cs.lostGrants {
 		if g != nil && !g.hasEndedAsOf(pos) {
 			count--
 		}

@@ -60,59 +60,59 @@ func (v *validityTracker) recordRenewal(sentAt bootTime, t ttlAndGraceGetter, gr
 // subtractDriftMargin shortens d to allow for two clocks that each drift by up to 1%.
 func subtractDriftMargin(d time.Duration) time.Duration { return d - d/50 }
 
-func (t *clientSession) recordHoldDeadline(reported *lockstepv1.Grant, sentAt bootTime, remaining int64) {
-	if g := t.log.grantsByToken[reported.GetToken()]; g != nil && g.hasHoldLimit {
-		t.holdDeadlines[g] = max(t.holdDeadlines[g], sentAt+subtractDriftMargin(time.Duration(remaining)))
+func (cs *clientSession) recordHoldDeadline(reported *lockstepv1.Grant, sentAt bootTime, remaining int64) {
+	if g := cs.log.grantsByToken[reported.GetToken()]; g != nil && g.hasHoldLimit {
+		cs.holdDeadlines[g] = max(cs.holdDeadlines[g], sentAt+subtractDriftMargin(time.Duration(remaining)))
 	}
 }
 
 // recordReleases records the grants that a request releases.
-func (t *clientSession) recordReleases(a *requestAttempt) {
+func (cs *clientSession) recordReleases(a *requestAttempt) {
 	switch body := frameBody(a.frame).(type) {
 	case *lockstepv1.Release:
-		g := t.log.grantsByToken[body.GetToken()]
-		t.releasedAt[g] = cmp.Or(t.releasedAt[g], a.sentAt)
+		g := cs.log.grantsByToken[body.GetToken()]
+		cs.releasedAt[g] = cmp.Or(cs.releasedAt[g], a.sentAt)
 	case *lockstepv1.AckRevocation:
-		t.revocationAckedAt[body.GetRevocationNumber()] = cmp.Or(t.revocationAckedAt[body.GetRevocationNumber()], a.sentAt)
+		cs.revocationAckedAt[body.GetRevocationNumber()] = cmp.Or(cs.revocationAckedAt[body.GetRevocationNumber()], a.sentAt)
 	case *lockstepv1.EndSession:
-		t.sessionClosedAt = cmp.Or(t.sessionClosedAt, a.sentAt)
+		cs.sessionClosedAt = cmp.Or(cs.sessionClosedAt, a.sentAt)
 	case *lockstepv1.Convert:
-		if !t.hasResponse[a.sequence] {
-			t.conversionsByToken[body.GetToken()] = a
+		if !cs.hasResponse[a.sequence] {
+			cs.conversionsByToken[body.GetToken()] = a
 		}
 	}
 }
 
 // checkValidityClaim checks that a client is entitled to treat a grant as valid for as long as it claims.
-func (t *clientSession) checkValidityClaim(v history.ValidityCheck) {
-	g, now := t.log.grantsByToken[v.Token], t.now()
+func (cs *clientSession) checkValidityClaim(v history.ValidityCheck) {
+	g, now := cs.log.grantsByToken[v.Token], cs.now()
 	if g == nil {
 		return // the reference-model oracle reports unknown tokens
 	}
 	// Events with the same timestamp may have happened in either order.
 	isPast := func(when bootTime) bool { return when != 0 && when < now }
-	t.require(ruleClientGrantsMatchLog, g.issuedAt.Compare(t.grantUpdatePosition) <= 0, "%s relies on token %d from %v, but received events only through %v",
-		t.name, v.Token, g.issuedAt, t.grantUpdatePosition)
-	t.require(ruleClientGrantsMatchLog, !isPast(t.seenPositionUpdatedAt) || !g.hasEndedAsOf(t.maxSeenPosition), "%s relies on token %d, which ended at %v, and has seen %v",
-		t.name, v.Token, g.endedAt, t.maxSeenPosition)
+	cs.require(ruleClientGrantsMatchLog, g.issuedAt.Compare(cs.grantUpdatePosition) <= 0, "%s relies on token %d from %v, but received events only through %v",
+		cs.name, v.Token, g.issuedAt, cs.grantUpdatePosition)
+	cs.require(ruleClientGrantsMatchLog, !isPast(cs.seenPositionUpdatedAt) || !g.hasEndedAsOf(cs.maxSeenPosition), "%s relies on token %d, which ended at %v, and has seen %v",
+		cs.name, v.Token, g.endedAt, cs.maxSeenPosition)
 
 	checkedAt := cmp.Or(v.BootTime, now)
 	var validUntil bootTime
-	for _, r := range t.renewals {
-		if r.grantsChangedAt.Compare(t.grantUpdatePosition) <= 0 && !g.hasEndedAsOf(r.grantsChangedAt) {
+	for _, r := range cs.renewals {
+		if r.grantsChangedAt.Compare(cs.grantUpdatePosition) <= 0 && !g.hasEndedAsOf(r.grantsChangedAt) {
 			validUntil = max(validUntil, r.sentAt+r.validFor)
 		}
 	}
-	t.require(ruleValidityRequiresHeartbeat, v.ValidFor <= validUntil-checkedAt, "%s relies on token %d for %v, but its heartbeats allow only %v",
-		t.name, v.Token, v.ValidFor, validUntil-checkedAt)
+	cs.require(ruleValidityRequiresHeartbeat, v.ValidFor <= validUntil-checkedAt, "%s relies on token %d for %v, but its heartbeats allow only %v",
+		cs.name, v.Token, v.ValidFor, validUntil-checkedAt)
 	if g.hasHoldLimit {
-		t.require(ruleHoldLimitCountsFromRequest, v.ValidFor <= t.holdDeadlines[g]-checkedAt, "%s relies on token %d for %v, but its hold allows only %v",
-			t.name, v.Token, v.ValidFor, t.holdDeadlines[g]-checkedAt)
+		cs.require(ruleHoldLimitCountsFromRequest, v.ValidFor <= cs.holdDeadlines[g]-checkedAt, "%s relies on token %d for %v, but its hold allows only %v",
+			cs.name, v.Token, v.ValidFor, cs.holdDeadlines[g]-checkedAt)
 	}
 
-	isReleased := isPast(t.sessionClosedAt) || isPast(t.revocationAckedAt[g.firstRevocationID]) || isPast(t.releasedAt[g]) && !g.wasReentered
-	if c := t.conversionsByToken[v.Token]; c != nil && isPast(c.sentAt) && v.Mode == history.Exclusive {
+	isReleased := isPast(cs.sessionClosedAt) || isPast(cs.revocationAckedAt[g.firstRevocationID]) || isPast(cs.releasedAt[g]) && !g.wasReentered
+	if c := cs.conversionsByToken[v.Token]; c != nil && isPast(c.sentAt) && v.Mode == history.Exclusive {
 		isReleased = isReleased || c.frame.GetConvert().GetMode() != lockstepv1.Mode_MODE_EXCLUSIVE
 	}
-	t.require(ruleGrantInvalidatedBeforeRelease, !isReleased, "%s relies on token %d after sending a request to release it", t.name, v.Token)
+	cs.require(ruleGrantInvalidatedBeforeRelease, !isReleased, "%s relies on token %d after sending a request to release it", cs.name, v.Token)
 }

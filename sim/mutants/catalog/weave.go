@@ -127,13 +127,13 @@ func weaveFile(file string, source []byte, changes []mutantFuncPatch) ([]byte, e
 }
 
 // applyHunks applies the hunks to a function's source code and returns the result.
-func (b *funcPatch) applyHunks(function string) (string, error) {
-	for _, h := range b.hunks {
+func (p *funcPatch) applyHunks(function string) (string, error) {
+	for _, h := range p.hunks {
 		switch n := strings.Count("\n"+function, "\n"+h.oldLines); {
 		case h.oldLines == "" || h.oldLines == h.newLines:
-			return "", fmt.Errorf("a change of %s has no context or changes nothing", b.function)
+			return "", fmt.Errorf("a change of %s has no context or changes nothing", p.function)
 		case n != 1:
-			return "", fmt.Errorf("%s contains this text %d times instead of once; adapt the mutant to the code:\n%s", b.function, n, h.oldLines)
+			return "", fmt.Errorf("%s contains this text %d times instead of once; adapt the mutant to the code:\n%s", p.function, n, h.oldLines)
 		}
 		function = strings.TrimPrefix(strings.Replace("\n"+function, "\n"+h.oldLines, "\n"+h.newLines, 1), "\n")
 	}

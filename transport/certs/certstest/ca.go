@@ -35,30 +35,30 @@ func ValidFor(d time.Duration) certs.Validity {
 }
 
 // WithTrustedCA returns a copy of a whose credentials also trust other.
-func (a CA) WithTrustedCA(other CA) CA {
-	return CA{a.CA, slices.Concat(a.Bundle, other.Bundle)}
+func (c CA) WithTrustedCA(other CA) CA {
+	return CA{c.CA, slices.Concat(c.Bundle, other.Bundle)}
 }
 
 // NodeCredentials issues node credentials.
-func (a CA) NodeCredentials(tb testing.TB, id string) *certs.Credentials {
+func (c CA) NodeCredentials(tb testing.TB, id string) *certs.Credentials {
 	tb.Helper()
-	pair, err := a.IssueNode(id, nil, ValidFor(time.Hour))
+	pair, err := c.IssueNode(id, nil, ValidFor(time.Hour))
 	require.NoError(tb, err)
-	return a.LoadCredentials(tb, pair)
+	return c.LoadCredentials(tb, pair)
 }
 
 // ClientCredentials issues client credentials.
-func (a CA) ClientCredentials(tb testing.TB, principal string) *certs.Credentials {
+func (c CA) ClientCredentials(tb testing.TB, principal string) *certs.Credentials {
 	tb.Helper()
-	pair, err := a.IssueClient(principal, ValidFor(time.Hour))
+	pair, err := c.IssueClient(principal, ValidFor(time.Hour))
 	require.NoError(tb, err)
-	return a.LoadCredentials(tb, pair)
+	return c.LoadCredentials(tb, pair)
 }
 
 // LoadCredentials loads pair with the CA's trust bundle.
-func (a CA) LoadCredentials(tb testing.TB, pair certs.KeyPair) *certs.Credentials {
+func (c CA) LoadCredentials(tb testing.TB, pair certs.KeyPair) *certs.Credentials {
 	tb.Helper()
-	credentials, err := certs.Load(a.Bundle, pair, clockwork.NewRealClock().Now)
+	credentials, err := certs.Load(c.Bundle, pair, clockwork.NewRealClock().Now)
 	require.NoError(tb, err)
 	return credentials
 }

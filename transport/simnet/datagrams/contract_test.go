@@ -107,23 +107,23 @@ func testValidity() certs.Validity {
 	return certs.Validity{IssuedAt: clockwork.NewRealClock().Now(), Lifetime: 1000 * time.Hour}
 }
 
-func (a testCA) nodeCredentials(tb testing.TB, id string) *certs.Credentials {
+func (c testCA) nodeCredentials(tb testing.TB, id string) *certs.Credentials {
 	tb.Helper()
-	pair, err := a.IssueNode(id, nil, testValidity())
+	pair, err := c.IssueNode(id, nil, testValidity())
 	require.NoError(tb, err)
-	return a.loadCredentials(tb, pair)
+	return c.loadCredentials(tb, pair)
 }
 
-func (a testCA) clientCredentials(tb testing.TB, principal string) *certs.Credentials {
+func (c testCA) clientCredentials(tb testing.TB, principal string) *certs.Credentials {
 	tb.Helper()
-	pair, err := a.IssueClient(principal, testValidity())
+	pair, err := c.IssueClient(principal, testValidity())
 	require.NoError(tb, err)
-	return a.loadCredentials(tb, pair)
+	return c.loadCredentials(tb, pair)
 }
 
-func (a testCA) loadCredentials(tb testing.TB, pair certs.KeyPair) *certs.Credentials {
+func (c testCA) loadCredentials(tb testing.TB, pair certs.KeyPair) *certs.Credentials {
 	tb.Helper()
-	credentials, err := certs.Load(a.cert, pair, clockwork.NewRealClock().Now)
+	credentials, err := certs.Load(c.cert, pair, clockwork.NewRealClock().Now)
 	require.NoError(tb, err)
 	return credentials
 }

@@ -18,12 +18,12 @@ import (
 	"lockstep/transport/simnet/datagrams"
 )
 
-func (w *hostPair) sendMany(count int) (sent []string) {
-	w.t.Helper()
+func (p *hostPair) sendMany(count int) (sent []string) {
+	p.t.Helper()
 	for i := range count {
 		text := fmt.Sprintf("%04d", i)
 		sent = append(sent, text)
-		w.send(text)
+		p.send(text)
 	}
 	return sent
 }

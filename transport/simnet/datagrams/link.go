@@ -38,74 +38,74 @@ type link struct {
 }
 
 // send sends a copy of a packet over the link.
-func (w *link) send(from *net.UDPAddr, to uint16, data []byte) {
-	n, q := w.net, &w.quality
-	n.recordEvent(simnet.EventSent, w, len(data))
+func (l *link) send(from *net.UDPAddr, to uint16, data []byte) {
+	n, q := l.net, &l.quality
+	n.recordEvent(simnet.EventSent, l, len(data))
 	if id, short := parseConnectionID(data); short {
-		w.recordFlow(id, from, to)
-		if w.withProbability(q.ResetRate) && n.forgeReset(w, quicFlow{connID: id, srcAddr: from, dstPort: to}) {
-			n.recordEvent(simnet.EventConnReset, w, len(data))
+		l.recordFlow(id, from, to)
+		if l.withProbability(q.ResetRate) && n.forgeReset(l, quicFlow{connID: id, srcAddr: from, dstPort: to}) {
+			n.recordEvent(simnet.EventConnReset, l, len(data))
 		}
 	}
 	switch {
-	case w.isCut:
-		n.recordEvent(simnet.EventBlocked, w, len(data))
+	case l.isCut:
+		n.recordEvent(simnet.EventBlocked, l, len(data))
 		return
 	case len(data) > n.cfg.MTU || !q.AllowsPacketSize(len(data)):
-		n.recordEvent(simnet.EventDropped, w, len(data))
+		n.recordEvent(simnet.EventDropped, l, len(data))
 		return
-	case w.withProbability(q.LossRate):
-		n.recordEvent(simnet.EventLost, w, len(data))
+	case l.withProbability(q.LossRate):
+		n.recordEvent(simnet.EventLost, l, len(data))
 		return
 	}
-	departs, ok := w.reserveBandwidth(len(data))
+	departs, ok := l.reserveBandwidth(len(data))
 	if !ok {
-		n.recordEvent(simnet.EventDropped, w, len(data))
+		n.recordEvent(simnet.EventDropped, l, len(data))
 		return
 	}
-	w.scheduleArrival(departs, from, to, data)
-	if w.withProbability(q.DuplicateRate) {
-		n.recordEvent(simnet.EventDuplicated, w, len(data))
-		w.scheduleArrival(departs, from, to, data)
+	l.scheduleArrival(departs, from, to, data)
+	if l.withProbability(q.DuplicateRate) {
+		n.recordEvent(simnet.EventDuplicated, l, len(data))
+		l.scheduleArrival(departs, from, to, data)
 	}
 }
 
-func (w *link) withProbability(chance float64) bool {
-	return chance > 0 && w.net.deps.Rand.Float64() < chance
+func (l *link) withProbability(chance float64) bool {
+	return chance > 0 && l.net.deps.Rand.Float64() < chance
 }
 
 // reserveBandwidth applies the bandwidth limit and returns the packet's departure time, or false if the queue is full.
-func (w *link) reserveBandwidth(size int) (departs time.Duration, ok bool) {
-	now := w.net.eventQueue.Now()
-	bandwidth := w.quality.Bandwidth
+func (l *link) reserveBandwidth(size int) (departs time.Duration, ok bool) {
+	now := l.net.eventQueue.Now()
+	bandwidth := l.quality.Bandwidth
 	if bandwidth == 0 {
-		w.busyUntil = now
+		l.busyUntil = now
 		return now, true
 	}
-	w.busyUntil = max(w.busyUntil, now)
-	waiting := int64((w.busyUntil - now).Seconds() * float64(bandwidth))
-	if waiting+int64(size) > int64(w.net.cfg.LinkQueueSize) {
+	l.busyUntil = max(l.busyUntil, now)
+	waiting := int64((l.busyUntil - now).Seconds() * float64(bandwidth))
+	if waiting+int64(size) > int64(l.net.cfg.LinkQueueSize) {
 		return 0, false
 	}
-	w.busyUntil += time.Duration(int64(size) * int64(time.Second) / bandwidth)
-	return w.busyUntil, true
+	l.busyUntil += time.Duration(int64(size) * int64(time.Second) / bandwidth)
+	return l.busyUntil, true
 }
 
 // scheduleArrival schedules the arrival of a packet that leaves the sender at the given time.
-func (w *link) scheduleArrival(departs time.Duration, from *net.UDPAddr, to uint16, data []byte) {
-	n, q := w.net, &w.quality
+func (l *link) scheduleArrival(departs time.Duration, from *net.UDPAddr, to uint16, data []byte) {
+	n, q := l.net, &l.quality
 	due := departs + q.Latency
 	if q.Jitter > 0 {
 		due += time.Duration(n.deps.Rand.Int64N(int64(q.Jitter) + 1))
 	}
-	if w.withProbability(q.ReorderRate) {
-		n.recordEvent(simnet.EventReordered, w, len(data))
+	if l.withProbability(q.ReorderRate) {
+		n.recordEvent(simnet.EventReordered, l, len(data))
 		due += time.Duration(n.deps.Rand.Int64N(int64(max(minReorderDelay, 2*(q.Latency+q.Jitter)))))
 	} else {
-		due = max(due, w.lastArrivalAt)
-		w.lastArrivalAt = due
+		due = max(due, l.lastArrivalAt)
+		l.lastArrivalAt = due
 	}
-	n.eventQueue.Add(due, n.clonePacket(packet{link: w, srcAddr: from, dstPort: to, data: data}))
+	n.eventQueue.Add(due, n.clonePacket(packet{link: l, srcAddr: from, dstPort: to, data: data}))
 }
 
 // handleArrival handles a packet that has reached its destination host.

@@ -39,24 +39,24 @@ func parseConnectionID(data []byte) (id [connIDLength]byte, short bool) {
 
 // recordFlow records a packet on a connection. It ignores connections that were reset, because the
 // sender may not have received the reset yet.
-func (w *link) recordFlow(id [connIDLength]byte, from *net.UDPAddr, to uint16) {
-	if slices.Contains(w.resetConnIDs, id) {
+func (l *link) recordFlow(id [connIDLength]byte, from *net.UDPAddr, to uint16) {
+	if slices.Contains(l.resetConnIDs, id) {
 		return
 	}
-	now := w.net.eventQueue.Now()
-	for i := len(w.flows) - 1; i >= 0; i-- {
-		if s := &w.flows[i]; s.connID == id && s.srcAddr == from && s.dstPort == to {
+	now := l.net.eventQueue.Now()
+	for i := len(l.flows) - 1; i >= 0; i-- {
+		if s := &l.flows[i]; s.connID == id && s.srcAddr == from && s.dstPort == to {
 			s.lastPacketAt = now
 			return
 		}
 	}
-	if len(w.flows) == maxFlows {
-		w.flows = slices.DeleteFunc(w.flows, func(s quicFlow) bool { return s.lastPacketAt < now-flowTimeout })
+	if len(l.flows) == maxFlows {
+		l.flows = slices.DeleteFunc(l.flows, func(s quicFlow) bool { return s.lastPacketAt < now-flowTimeout })
 	}
-	if len(w.flows) == maxFlows {
-		w.flows = append(w.flows[:0], w.flows[1:]...)
+	if len(l.flows) == maxFlows {
+		l.flows = append(l.flows[:0], l.flows[1:]...)
 	}
-	w.flows = append(w.flows, quicFlow{id, from, to, now})
+	l.flows = append(l.flows, quicFlow{id, from, to, now})
 }
 
 // forgeReset sends the link's sender a stateless reset (RFC 9000, 10.3) that appears to come from the

@@ -41,20 +41,20 @@ func newQUICPair(t *testing.T) *quicPair {
 	return w
 }
 
-func (w *quicPair) connect(t *testing.T) (atA, atB transport.Conn) {
+func (p *quicPair) connect(t *testing.T) (atA, atB transport.Conn) {
 	t.Helper()
-	atA, err := w.client.Dial(w.ctx, w.listener.Addr())
+	atA, err := p.client.Dial(p.ctx, p.listener.Addr())
 	require.NoError(t, err)
-	atB, err = w.listener.Accept(w.ctx)
+	atB, err = p.listener.Accept(p.ctx)
 	require.NoError(t, err)
-	w.exchangeData(t, atA, atB)
+	p.exchangeData(t, atA, atB)
 	return atA, atB
 }
 
 // exchangeData sends data in both directions, so that both sides use their final connection IDs.
-func (w *quicPair) exchangeData(t *testing.T, atA, atB transport.Conn) {
+func (p *quicPair) exchangeData(t *testing.T, atA, atB transport.Conn) {
 	t.Helper()
-	out, err := atA.OpenStream(w.ctx, transport.PurposeOps)
+	out, err := atA.OpenStream(p.ctx, transport.PurposeOps)
 	require.NoError(t, err)
 	buf := make([]byte, 5)
 	for i := range 3 {
@@ -63,7 +63,7 @@ func (w *quicPair) exchangeData(t *testing.T, atA, atB transport.Conn) {
 		if i > 0 {
 			continue
 		}
-		in, err := atB.AcceptStream(w.ctx)
+		in, err := atB.AcceptStream(p.ctx)
 		require.NoError(t, err)
 		_, err = in.Read(buf)
 		require.NoError(t, err)
@@ -74,13 +74,13 @@ func (w *quicPair) exchangeData(t *testing.T, atA, atB transport.Conn) {
 	}
 }
 
-func (w *quicPair) requireLost(t *testing.T, c transport.Conn) {
+func (p *quicPair) requireLost(t *testing.T, c transport.Conn) {
 	t.Helper()
 	select {
 	case <-c.Context().Done():
 		require.ErrorIs(t, context.Cause(c.Context()), transport.ErrConnLost)
 		require.ErrorContains(t, context.Cause(c.Context()), "restarted")
-	case <-w.ctx.Done():
+	case <-p.ctx.Done():
 		t.Fatal("the reset was not detected")
 	}
 }

@@ -46,44 +46,44 @@ func inVirtualTime(t *testing.T, seed uint64, change func(*datagrams.Config), te
 	})
 }
 
-func (w *hostPair) openSocket(h *datagrams.Host, address string) net.PacketConn {
-	w.t.Helper()
+func (p *hostPair) openSocket(h *datagrams.Host, address string) net.PacketConn {
+	p.t.Helper()
 	s, err := h.ListenPacket(address)
-	require.NoError(w.t, err)
+	require.NoError(p.t, err)
 	return s
 }
 
 // send sends a packet from a to b.
-func (w *hostPair) send(text string) {
-	w.t.Helper()
-	n, err := w.socketA.WriteTo([]byte(text), w.socketB.LocalAddr())
-	require.NoError(w.t, err)
-	require.Equal(w.t, len(text), n)
+func (p *hostPair) send(text string) {
+	p.t.Helper()
+	n, err := p.socketA.WriteTo([]byte(text), p.socketB.LocalAddr())
+	require.NoError(p.t, err)
+	require.Equal(p.t, len(text), n)
 }
 
 // drain reads the packets that arrive within a minute.
-func (w *hostPair) drain() (texts []string) {
-	w.t.Helper()
-	require.NoError(w.t, w.socketB.SetReadDeadline(w.clock.Now().Add(time.Minute)))
+func (p *hostPair) drain() (texts []string) {
+	p.t.Helper()
+	require.NoError(p.t, p.socketB.SetReadDeadline(p.clock.Now().Add(time.Minute)))
 	buf := make([]byte, 2000)
 	for {
-		n, from, err := w.socketB.ReadFrom(buf)
+		n, from, err := p.socketB.ReadFrom(buf)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return texts
 		}
-		require.NoError(w.t, err)
-		require.Equal(w.t, w.socketA.LocalAddr(), from)
+		require.NoError(p.t, err)
+		require.Equal(p.t, p.socketA.LocalAddr(), from)
 		texts = append(texts, string(buf[:n]))
 	}
 }
 
 // receive reads one packet.
-func (w *hostPair) receive() string {
-	w.t.Helper()
+func (p *hostPair) receive() string {
+	p.t.Helper()
 	buf := make([]byte, 2000)
-	n, _, err := w.socketB.ReadFrom(buf)
-	require.NoError(w.t, err)
+	n, _, err := p.socketB.ReadFrom(buf)
+	require.NoError(p.t, err)
 	return string(buf[:n])
 }
 
-func (w *hostPair) elapsed() time.Duration { return w.clock.Since(w.startedAt) }
+func (p *hostPair) elapsed() time.Duration { return p.clock.Since(p.startedAt) }

@@ -35,94 +35,94 @@ func New[T any](clock clockwork.Clock, lock sync.Locker, onEvent func(T)) *Queue
 }
 
 // Now returns the time since the Queue was created.
-func (a *Queue[T]) Now() time.Duration { return a.clock.Now().Sub(a.createdAt) }
+func (q *Queue[T]) Now() time.Duration { return q.clock.Now().Sub(q.createdAt) }
 
 // Add schedules an event. due is measured from the creation of the Queue. If that time has already
 // passed, the event runs soon after the lock is released, or on the next call to RunDue.
-func (a *Queue[T]) Add(due time.Duration, event T) {
-	a.lastSequence++
-	a.push(scheduledEvent[T]{due, a.lastSequence, event})
-	a.armTimer()
+func (q *Queue[T]) Add(due time.Duration, event T) {
+	q.lastSequence++
+	q.push(scheduledEvent[T]{due, q.lastSequence, event})
+	q.armTimer()
 }
 
 // RunDue runs all events that are due.
-func (a *Queue[T]) RunDue() {
-	for now := a.Now(); len(a.heap) > 0; {
-		if a.heap[0].dueAt > now {
-			now = a.Now()
-			if a.heap[0].dueAt > now {
+func (q *Queue[T]) RunDue() {
+	for now := q.Now(); len(q.heap) > 0; {
+		if q.heap[0].dueAt > now {
+			now = q.Now()
+			if q.heap[0].dueAt > now {
 				break
 			}
 		}
-		a.onEvent(a.pop())
+		q.onEvent(q.pop())
 	}
-	a.armTimer()
+	q.armTimer()
 }
 
 // armTimer sets the timer for the earliest event.
-func (a *Queue[T]) armTimer() {
-	if len(a.heap) == 0 {
+func (q *Queue[T]) armTimer() {
+	if len(q.heap) == 0 {
 		return
 	}
-	due := max(a.heap[0].dueAt, 0)
-	if a.timerDueAt >= 0 && a.timerDueAt <= due {
+	due := max(q.heap[0].dueAt, 0)
+	if q.timerDueAt >= 0 && q.timerDueAt <= due {
 		return // the timer will fire earlier and be rearmed
 	}
-	a.timerDueAt = due
-	left := due - a.Now()
+	q.timerDueAt = due
+	left := due - q.Now()
 	switch {
 	case left <= 0:
 		// Use a goroutine instead of a zero-duration timer. In a testing/synctest bubble, two such timers firing
 		// concurrently crash the race detector (Go 1.26), because they share the bubble's race context.
-		if a.timer != nil {
-			a.timer.Stop()
+		if q.timer != nil {
+			q.timer.Stop()
 		}
-		go a.handleTimer()
-	case a.timer == nil:
-		a.timer = a.clock.AfterFunc(left, a.handleTimer)
+		go q.handleTimer()
+	case q.timer == nil:
+		q.timer = q.clock.AfterFunc(left, q.handleTimer)
 	default:
-		a.timer.Reset(left)
+		q.timer.Reset(left)
 	}
 }
 
-func (a *Queue[T]) handleTimer() {
-	a.lock.Lock()
-	defer a.lock.Unlock()
-	a.timerDueAt = -1
-	a.RunDue()
+func (q *Queue[T]) handleTimer() {
+	q.lock.Lock()
+	defer q.lock.Unlock()
+	q.timerDueAt = -1
+	q.RunDue()
 }
 
 func (e *scheduledEvent[T]) isBefore(f *scheduledEvent[T]) bool {
 	return e.dueAt < f.dueAt || e.dueAt == f.dueAt && e.sequence < f.sequence
 }
 
-func (a *Queue[T]) push(e scheduledEvent[T]) {
-	a.heap = append(a.heap, e)
-	for i := len(a.heap) - 1; i > 0; {
+func (q *Queue[T]) push(e scheduledEvent[T]) {
+	q.heap = append(q.heap, e)
+	for i := len(q.heap) - 1; i > 0; {
 		parent := (i - 1) / 2
-		if !a.heap[i].isBefore(&a.heap[parent]) {
+		if !q.heap[i].isBefore(&q.heap[parent]) {
 			return
 		}
-		a.heap[i], a.heap[parent] = a.heap[parent], a.heap[i]
+		q.heap[i], q.heap[parent] = q.heap[parent], q.heap[i]
 		i = parent
 	}
 }
 
-func (a *Queue[T]) pop() T {
-	top, last := a.heap[0].event, len(a.heap)-1
-	a.heap[0], a.heap[last] = a.heap[last], scheduledEvent[T]{}
-	a.heap = a.heap[:last]
+func (q *Queue[T]) pop() T {
+	top, last := q.heap[0].event, len(q.heap)-1
+	q.heap[0], q.heap[last] = q.heap[last], scheduledEvent[T]{}
+	q.heap = q.heap[:last]
 	for i := 0; ; {
 		first := i
 		for _, child := range [2]int{2*i + 1, 2*i + 2} {
-			if child < last && a.heap[child].isBefore(&a.heap[first]) {
+			if child < last && q.heap[child].isBefore(&q.heap[first]) {
 				first = child
 			}
 		}
 		if first == i {
 			return top
 		}
-		a.heap[i], a.heap[first] = a.heap[first], a.heap[i]
+		q.heap[i], q.heap[first] = q.heap[first], q.heap[i]
 		i = first
 	}
 }

@@ -41,49 +41,49 @@ func changeAllClusters(ctx context.Context, conn *cli.Connector, change func(*cl
 }
 
 // forEachHealthy calls do concurrently for the clusters that have not failed.
-func (e *clusterFanout) forEachHealthy(ctx context.Context, do func(ctx context.Context, i int, c *client.Cluster) error) {
-	ctx, cancel := context.WithTimeout(ctx, e.timeout)
+func (f *clusterFanout) forEachHealthy(ctx context.Context, do func(ctx context.Context, i int, c *client.Cluster) error) {
+	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
-	for i, err := range multiread.ForEachCluster(e.clusters, func(i int, c *client.Cluster) error {
-		if e.errs[i] != nil {
+	for i, err := range multiread.ForEachCluster(f.clusters, func(i int, c *client.Cluster) error {
+		if f.errs[i] != nil {
 			return nil //nolint:nilerr // keep the original error
 		}
 		return do(ctx, i, c)
 	}) {
 		if err != nil {
-			e.errs[i] = err
+			f.errs[i] = err
 		}
 	}
 }
 
 // firstHealthyIndex returns the index of the first cluster that has not failed, or -1.
-func (e *clusterFanout) firstHealthyIndex() int { return slices.Index(e.errs, nil) }
+func (f *clusterFanout) firstHealthyIndex() int { return slices.Index(f.errs, nil) }
 
 // failureSummary returns an error that lists the clusters that missed the change and explains how to complete it.
-func (e *clusterFanout) failureSummary() error {
+func (f *clusterFanout) failureSummary() error {
 	var done, failed []string
-	for i, c := range e.clusters {
-		if e.errs[i] == nil {
+	for i, c := range f.clusters {
+		if f.errs[i] == nil {
 			done = append(done, c.Name())
 		} else {
 			failed = append(failed, c.Name())
 		}
 	}
 	if len(done) == 0 || len(failed) == 0 {
-		return errors.Join(e.errs...)
+		return errors.Join(f.errs...)
 	}
 	advice := "run the command again"
-	if !e.isRoutesSyncUnsafe {
+	if !f.isRoutesSyncUnsafe {
 		advice += ", or `lockstep routes sync --from " + prose.SafeShellArg(done[0], "CLUSTER") + "`"
 	}
 	return fmt.Errorf("the change was applied to %s, but NOT to %s; to complete it, %s\n%w",
-		strings.Join(done, ", "), strings.Join(failed, ", "), advice, errors.Join(e.errs...))
+		strings.Join(done, ", "), strings.Join(failed, ", "), advice, errors.Join(f.errs...))
 }
 
 // fetchACLs returns each cluster's ACL, with nil for failed clusters.
-func (e *clusterFanout) fetchACLs(ctx context.Context, op string) []*admin.Access {
-	lists := make([]*admin.Access, len(e.clusters))
-	e.forEachHealthy(ctx, func(ctx context.Context, i int, c *client.Cluster) (err error) {
+func (f *clusterFanout) fetchACLs(ctx context.Context, op string) []*admin.Access {
+	lists := make([]*admin.Access, len(f.clusters))
+	f.forEachHealthy(ctx, func(ctx context.Context, i int, c *client.Cluster) (err error) {
 		lists[i], err = fetchACLAsOperator(ctx, c, op)
 		return err
 	})
@@ -92,12 +92,12 @@ func (e *clusterFanout) fetchACLs(ctx context.Context, op string) []*admin.Acces
 
 // trustedACLs returns a copy of lists with nil for the clusters that have no routes. Revoked operator
 // credentials may still work on such a cluster, so its ACL must not affect the others.
-func (e *clusterFanout) trustedACLs(ctx context.Context, lists []*admin.Access) []*admin.Access {
+func (f *clusterFanout) trustedACLs(ctx context.Context, lists []*admin.Access) []*admin.Access {
 	if len(lists) == 1 {
 		return lists
 	}
 	trusted := make([]*admin.Access, len(lists))
-	e.forEachHealthy(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
+	f.forEachHealthy(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
 		table, _, err := admin.New(c).Routes(ctx)
 		if table != nil && len(table.Routes) > 0 {
 			trusted[i] = lists[i]
@@ -110,9 +110,9 @@ func (e *clusterFanout) trustedACLs(ctx context.Context, lists []*admin.Access) 
 // checkNoClusterMissed returns an error if a new or replacement cluster may have missed the change. A cluster
 // is added to the routing tables before it copies revocations, and we read the tables after making the
 // change. The cluster has therefore either copied the change or appears in the tables.
-func (e *clusterFanout) checkNoClusterMissed(ctx context.Context) error {
-	tables := make([]*routes.Table, len(e.clusters))
-	e.forEachHealthy(ctx, func(ctx context.Context, i int, c *client.Cluster) (err error) {
+func (f *clusterFanout) checkNoClusterMissed(ctx context.Context) error {
+	tables := make([]*routes.Table, len(f.clusters))
+	f.forEachHealthy(ctx, func(ctx context.Context, i int, c *client.Cluster) (err error) {
 		tables[i], _, err = admin.New(c).Routes(ctx)
 		return err
 	})

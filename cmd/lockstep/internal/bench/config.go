@@ -72,7 +72,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-func (r Workload) totalConnections() int { return cmp.Or(r.ConnectionCount, r.ClientCount) }
+func (w Workload) totalConnections() int { return cmp.Or(w.ConnectionCount, w.ClientCount) }
 
 // connectionsPerPool returns how many connections one client.Client opens.
-func (r Workload) connectionsPerPool() int { return cmp.Or(r.ConnectionCount, 1) }
+func (w Workload) connectionsPerPool() int { return cmp.Or(w.ConnectionCount, 1) }

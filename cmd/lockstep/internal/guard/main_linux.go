@@ -58,30 +58,30 @@ type guardConfig struct {
 }
 
 // encodeArgs encodes the guard's command line. The caller appends the command's arguments.
-func (s guardConfig) encodeArgs(path string) []string {
+func (c guardConfig) encodeArgs(path string) []string {
 	return []string{
-		guardProcessName, strconv.Itoa(s.requestFD), strconv.Itoa(s.reportFD), strconv.Itoa(int(s.childGracePeriod / time.Millisecond)),
-		strconv.Itoa(int(s.stopGracePeriod / time.Millisecond)), s.scratchDir, s.lockstepPath, strconv.FormatBool(s.killDaemons), path,
+		guardProcessName, strconv.Itoa(c.requestFD), strconv.Itoa(c.reportFD), strconv.Itoa(int(c.childGracePeriod / time.Millisecond)),
+		strconv.Itoa(int(c.stopGracePeriod / time.Millisecond)), c.scratchDir, c.lockstepPath, strconv.FormatBool(c.killDaemons), path,
 	}
 }
 
 // parseArgs decodes the guard's command line, excluding argv[0], and returns the command's path and arguments.
-func (s *guardConfig) parseArgs(arguments []string) (rest []string, err error) {
+func (c *guardConfig) parseArgs(arguments []string) (rest []string, err error) {
 	if len(arguments) < 9 {
 		return nil, syscall.EINVAL
 	}
 	var grace, stopGrace int
-	for i, n := range []*int{&s.requestFD, &s.reportFD, &grace, &stopGrace} {
+	for i, n := range []*int{&c.requestFD, &c.reportFD, &grace, &stopGrace} {
 		*n, err = strconv.Atoi(arguments[i])
 		if err != nil {
 			return nil, err
 		}
 	}
-	s.childGracePeriod = time.Duration(grace) * time.Millisecond
-	s.stopGracePeriod = time.Duration(stopGrace) * time.Millisecond
-	s.scratchDir = arguments[4]
-	s.lockstepPath = arguments[5]
-	s.killDaemons, err = strconv.ParseBool(arguments[6])
+	c.childGracePeriod = time.Duration(grace) * time.Millisecond
+	c.stopGracePeriod = time.Duration(stopGrace) * time.Millisecond
+	c.scratchDir = arguments[4]
+	c.lockstepPath = arguments[5]
+	c.killDaemons, err = strconv.ParseBool(arguments[6])
 	return arguments[7:], err
 }
 
@@ -153,30 +153,30 @@ type supervisor struct {
 	pollsSinceExit int
 }
 
-func (g *supervisor) startMainProcess(path string, args []string) error {
+func (s *supervisor) startMainProcess(path string, args []string) error {
 	prctl(prSetChildSubreaper, 1)
 	session, err := getsid()
 	if err != nil {
 		return err
 	}
-	g.processes = processTree{subreaperPID: os.Getpid(), sessionID: session, includeDaemons: g.killDaemons}
+	s.processes = processTree{subreaperPID: os.Getpid(), sessionID: session, includeDaemons: s.killDaemons}
 	attr := &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if !hasProcessTable() {
-		g.processes.useProcessGroup, attr.Setpgid = true, true
+		s.processes.useProcessGroup, attr.Setpgid = true, true
 	}
 	if os.Getenv(listenPIDEnvVar) == strconv.Itoa(os.Getppid()) {
 		args = append([]string{listenPIDShimName, path}, args...)
-		path = g.lockstepPath
+		path = s.lockstepPath
 	}
-	g.processes.mainPID, err = startProcess(path, args, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: attr})
+	s.processes.mainPID, err = startProcess(path, args, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: attr})
 	return err
 }
 
 var jobControlSignals = []os.Signal{syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU}
 
 // detachFromTerminal disconnects the guard from the terminal and closes its copies of the command's file descriptors.
-func (g *supervisor) detachFromTerminal() {
-	if g.killDaemons {
+func (s *supervisor) detachFromTerminal() {
+	if s.killDaemons {
 		_, _ = syscall.Setsid() // the forwarder relays the process group's signals from now on
 	}
 	signal.Ignore(append(jobControlSignals, syscall.SIGPIPE)...)
@@ -195,115 +195,115 @@ func (g *supervisor) detachFromTerminal() {
 	}
 }
 
-func (g *supervisor) readRequests(requests io.Reader) {
-	defer close(g.requestCh)
+func (s *supervisor) readRequests(requests io.Reader) {
+	defer close(s.requestCh)
 	for {
 		req, err := receiveRequest(requests)
 		if err != nil {
 			return
 		}
-		g.requestCh <- req
+		s.requestCh <- req
 	}
 }
 
 // reapUntilMainExits reaps child processes until the main process exits. It leaves the main process unreaped so that
 // its PID cannot be reused.
-func (g *supervisor) reapUntilMainExits() {
-	defer close(g.mainExitedCh)
+func (s *supervisor) reapUntilMainExits() {
+	defer close(s.mainExitedCh)
 	for {
 		pid, err := awaitAnyChildExit()
 		if errors.Is(err, syscall.EINTR) {
 			continue
 		}
-		if err != nil || pid == g.processes.mainPID {
+		if err != nil || pid == s.processes.mainPID {
 			return
 		}
 		_, _ = syscall.Wait4(pid, nil, 0, nil)
 	}
 }
 
-func (g *supervisor) run() int {
+func (s *supervisor) run() int {
 	var fired chan struct{}
-	g.deadlineAlarm = newBootTimeAlarm()
-	if g.deadlineAlarm != nil {
-		fired = g.deadlineAlarm.firedCh
+	s.deadlineAlarm = newBootTimeAlarm()
+	if s.deadlineAlarm != nil {
+		fired = s.deadlineAlarm.firedCh
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	exits := g.mainExitedCh
+	exits := s.mainExitedCh
 	for {
 		select {
-		case req, ok := <-g.requestCh:
+		case req, ok := <-s.requestCh:
 			if !ok {
-				g.processes.killAll()
-				_ = os.RemoveAll(g.scratchDir) // best effort
+				s.processes.killAll()
+				_ = os.RemoveAll(s.scratchDir) // best effort
 				return 1
 			}
-			g.handleRequest(req)
-		case sig := <-g.signalCh:
-			g.handleSignal(sig.(syscall.Signal))
+			s.handleRequest(req)
+		case sig := <-s.signalCh:
+			s.handleSignal(sig.(syscall.Signal))
 		case <-exits:
 			exits = nil
-			g.mainExitedAt, g.pollsSinceExit = time.Now(), 0
+			s.mainExitedAt, s.pollsSinceExit = time.Now(), 0
 		case <-fired:
 		case <-timer.C:
-			g.pollsSinceExit++
+			s.pollsSinceExit++
 		}
-		if exits == nil && g.canKillRemaining() {
-			return g.killRemainingAndReport()
+		if exits == nil && s.canKillRemaining() {
+			return s.killRemainingAndReport()
 		}
-		timer.Reset(g.processDeadlines())
+		timer.Reset(s.processDeadlines())
 	}
 }
 
 // handleRequest executes a request from lockstep.
-func (g *supervisor) handleRequest(req guardRequest) {
+func (s *supervisor) handleRequest(req guardRequest) {
 	switch {
 	case req.trackPID != 0:
-		g.processes.trackPIDs(req.trackPID)
+		s.processes.trackPIDs(req.trackPID)
 	case req.signal == 0:
-		g.killDeadline = req.deadline
+		s.killDeadline = req.deadline
 	case !req.isRelayed:
-		g.stopRequested = g.stopRequested || isStopSignal(req.signal) && g.processes.isMainRunning()
-		if g.stopRequested {
-			g.childGracePeriod = max(g.childGracePeriod, g.stopGracePeriod)
+		s.stopRequested = s.stopRequested || isStopSignal(req.signal) && s.processes.isMainRunning()
+		if s.stopRequested {
+			s.childGracePeriod = max(s.childGracePeriod, s.stopGracePeriod)
 		}
-		g.signalCommand(req.signal)
+		s.signalCommand(req.signal)
 	default:
 		offset, _ := req.deadline.timeRemaining()
-		if arrived := time.Now().Add(offset); arrived.Sub(g.signalReceivedAt[req.signal]) > 2*maxSignalDeliveryDelay {
-			g.signalRelayAt[req.signal] = time.Now().Add(maxSignalDeliveryDelay)
+		if arrived := time.Now().Add(offset); arrived.Sub(s.signalReceivedAt[req.signal]) > 2*maxSignalDeliveryDelay {
+			s.signalRelayAt[req.signal] = time.Now().Add(maxSignalDeliveryDelay)
 		}
 	}
 }
 
 // handleSignal records a signal received by the guard. These signals come from the terminal or were
 // sent to the whole group or service, so the command has received them too.
-func (g *supervisor) handleSignal(sig syscall.Signal) {
-	g.signalReceivedAt[sig], g.signalRelayAt[sig] = time.Now(), time.Time{}
+func (s *supervisor) handleSignal(sig syscall.Signal) {
+	s.signalReceivedAt[sig], s.signalRelayAt[sig] = time.Now(), time.Time{}
 	if isStopSignal(sig) {
-		g.recordStopSignal(sig)
+		s.recordStopSignal(sig)
 	}
 }
 
-func (g *supervisor) signalCommand(sig syscall.Signal) {
-	signaled := g.processes.signalAll(sig)
+func (s *supervisor) signalCommand(sig syscall.Signal) {
+	signaled := s.processes.signalAll(sig)
 	if isStopSignal(sig) {
-		g.processes.trackPIDs(signaled...) // otherwise a process orphaned by the signal could be mistaken for a daemon
-		g.recordStopSignal(sig)
+		s.processes.trackPIDs(signaled...) // otherwise a process orphaned by the signal could be mistaken for a daemon
+		s.recordStopSignal(sig)
 	}
 }
 
 // recordStopSignal records a stop signal and resumes any suspended processes so that they can handle it.
-func (g *supervisor) recordStopSignal(sig syscall.Signal) {
-	g.lastStopSignal = sig
-	g.processes.signalAll(syscall.SIGCONT)
+func (s *supervisor) recordStopSignal(sig syscall.Signal) {
+	s.lastStopSignal = sig
+	s.processes.signalAll(syscall.SIGCONT)
 }
 
 // processDeadlines relays due signals and enforces the deadline. It returns the time until the next check.
-func (g *supervisor) processDeadlines() time.Duration {
+func (s *supervisor) processDeadlines() time.Duration {
 	next := time.Hour
-	for sig, relayAt := range g.signalRelayAt {
+	for sig, relayAt := range s.signalRelayAt {
 		if relayAt.IsZero() {
 			continue
 		}
@@ -311,23 +311,23 @@ func (g *supervisor) processDeadlines() time.Duration {
 			next = min(next, left)
 			continue
 		}
-		g.signalRelayAt[sig] = time.Time{}
-		g.signalCommand(syscall.Signal(sig))
+		s.signalRelayAt[sig] = time.Time{}
+		s.signalCommand(syscall.Signal(sig))
 	}
-	if !g.mainExitedAt.IsZero() {
+	if !s.mainExitedAt.IsZero() {
 		next = min(next, maxSignalDeliveryDelay/signalPollsAfterExit)
 	}
-	if g.killedAtDeadline {
+	if s.killedAtDeadline {
 		return next
 	}
-	mono, boot := g.killDeadline.timeRemaining()
+	mono, boot := s.killDeadline.timeRemaining()
 	if min(mono, boot) <= 0 {
-		g.killedAtDeadline = true
-		g.processes.killAll()
+		s.killedAtDeadline = true
+		s.processes.killAll()
 		return next
 	}
 	next = min(next, mono) // Go timers use the monotonic clock
-	if !g.deadlineAlarm.arm(g.killDeadline.bootTimeNanos) {
+	if !s.deadlineAlarm.arm(s.killDeadline.bootTimeNanos) {
 		next = min(next, boot, clockPollInterval)
 	}
 	return max(next, time.Millisecond)
@@ -336,41 +336,41 @@ func (g *supervisor) processDeadlines() time.Duration {
 // canKillRemaining reports whether the remaining processes can be killed now that the main process has exited. After a
 // stop signal, it allows the grace period if any process may still be handling the signal. Otherwise it waits
 // briefly, in case the main process was terminated by a signal that has not reached the guard yet.
-func (g *supervisor) canKillRemaining() bool {
-	if isOnlyChildProcess(g.processes.mainPID) {
+func (s *supervisor) canKillRemaining() bool {
+	if isOnlyChildProcess(s.processes.mainPID) {
 		return true
 	}
-	others := g.processes.listPIDs()
-	if len(others) == 0 && time.Since(g.mainExitedAt) < maxSignalDeliveryDelay/2 {
+	others := s.processes.listPIDs()
+	if len(others) == 0 && time.Since(s.mainExitedAt) < maxSignalDeliveryDelay/2 {
 		return false // lockstep may still ask us to track another process
 	}
-	if len(others) == 0 || g.killedAtDeadline || time.Since(g.mainExitedAt) > max(g.childGracePeriod, maxSignalDeliveryDelay) {
+	if len(others) == 0 || s.killedAtDeadline || time.Since(s.mainExitedAt) > max(s.childGracePeriod, maxSignalDeliveryDelay) {
 		return true
 	}
-	if g.lastStopSignal == 0 {
+	if s.lastStopSignal == 0 {
 		// Count polls, because a slow scan or a stall can use up the window before the signal is read.
-		return g.pollsSinceExit >= signalPollsAfterExit
+		return s.pollsSinceExit >= signalPollsAfterExit
 	}
-	return !slices.ContainsFunc(others, func(pid int) bool { return pid > 0 && hasSignalHandler(pid, g.lastStopSignal) })
+	return !slices.ContainsFunc(others, func(pid int) bool { return pid > 0 && hasSignalHandler(pid, s.lastStopSignal) })
 }
 
-func (g *supervisor) killRemainingAndReport() int {
-	if !isOnlyChildProcess(g.processes.mainPID) {
-		g.processes.killAll()
+func (s *supervisor) killRemainingAndReport() int {
+	if !isOnlyChildProcess(s.processes.mainPID) {
+		s.processes.killAll()
 	}
-	ws, err := reapChild(g.processes.mainPID)
+	ws, err := reapChild(s.processes.mainPID)
 	if err != nil {
 		return 1
 	}
 	last := guardReport{reportExited, uint32(ws)}
 	switch {
 	// Check the status too: on a busy machine, the guard can wake up late for a command that exited in time.
-	case g.killedAtDeadline && ws.Signaled() && ws.Signal() == syscall.SIGKILL:
+	case s.killedAtDeadline && ws.Signaled() && ws.Signal() == syscall.SIGKILL:
 		last.kind = reportTimedOut
-	case g.stopRequested:
+	case s.stopRequested:
 		last.kind = reportStoppedOnRequest
 	}
-	_ = last.send(g.reportPipe)
+	_ = last.send(s.reportPipe)
 	// Resume lockstep so that it can release the lock. It may be suspended with no shell left to resume it.
 	_ = syscall.Kill(os.Getppid(), syscall.SIGCONT)
 	return 0

@@ -101,7 +101,7 @@ type guardReport struct {
 	value uint32
 }
 
-func (m guardReport) send(w io.Writer) error { return writeUint64s(w, uint64(m.kind), uint64(m.value)) }
+func (r guardReport) send(w io.Writer) error { return writeUint64s(w, uint64(r.kind), uint64(r.value)) }
 
 func receiveReport(r io.Reader) (guardReport, error) {
 	var kind, value uint64

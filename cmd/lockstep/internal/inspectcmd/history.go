@@ -128,11 +128,11 @@ type sinceFlag struct {
 var _ pflag.Value = (*sinceFlag)(nil)
 
 // Set implements pflag.Value.
-func (m *sinceFlag) Set(s string) error {
-	m.rawValue = s
+func (f *sinceFlag) Set(s string) error {
+	f.rawValue = s
 	for _, layout := range []string{time.RFC3339, time.DateTime, time.DateOnly} {
 		if parsed, err := time.ParseInLocation(layout, s, time.Local); err == nil {
-			m.cutoffTime = parsed
+			f.cutoffTime = parsed
 			return nil
 		}
 	}
@@ -141,12 +141,12 @@ func (m *sinceFlag) Set(s string) error {
 		return fmt.Errorf("%s is not a time in the past: expected a duration such as 90m, 24h or 7d, or a date such as 2006-01-02",
 			cli.QuoteUserInput(s))
 	}
-	m.cutoffTime = m.now().Add(-age)
+	f.cutoffTime = f.now().Add(-age)
 	return nil
 }
 
 // String implements pflag.Value.
-func (m *sinceFlag) String() string { return m.rawValue }
+func (f *sinceFlag) String() string { return f.rawValue }
 
 // Type implements pflag.Value.
-func (m *sinceFlag) Type() string { return "time" }
+func (f *sinceFlag) Type() string { return "time" }

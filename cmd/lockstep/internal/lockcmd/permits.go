@@ -87,9 +87,9 @@ type permitNumberAllocator struct {
 // acquireNumbers acquires the lowest available numbers, retrying until ctx is done. There are normally enough
 // numbers for every holder. However, if a permit was force-released, its previous holder keeps the
 // number until it exits or its session expires.
-func (t *permitNumberAllocator) acquireNumbers(ctx context.Context, l client.LockRequest) ([]string, error) {
+func (a *permitNumberAllocator) acquireNumbers(ctx context.Context, l client.LockRequest) ([]string, error) {
 	for pause := permitNumberBackoff; ; pause = min(2*pause, time.Second) {
-		numbers, err := t.tryAcquireNumbers(context.WithoutCancel(ctx), l)
+		numbers, err := a.tryAcquireNumbers(context.WithoutCancel(ctx), l)
 		if !isContention(err) && !errors.Is(err, client.ReasonMoving) { // a range move cannot finish while we hold the permit, so retry
 			return numbers, err
 		}
@@ -99,9 +99,9 @@ func (t *permitNumberAllocator) acquireNumbers(ctx context.Context, l client.Loc
 	}
 }
 
-func (t *permitNumberAllocator) tryAcquireNumbers(ctx context.Context, l client.LockRequest) ([]string, error) {
+func (a *permitNumberAllocator) tryAcquireNumbers(ctx context.Context, l client.LockRequest) ([]string, error) {
 	taken := map[string]bool{}
-	for n, err := range t.cluster.ListLocks(ctx, l.Path+strings.TrimSuffix(permitNumberSubpath, "/")).All() {
+	for n, err := range a.cluster.ListLocks(ctx, l.Path+strings.TrimSuffix(permitNumberSubpath, "/")).All() {
 		if err != nil {
 			return nil, err
 		}
@@ -122,10 +122,10 @@ func (t *permitNumberAllocator) tryAcquireNumbers(ctx context.Context, l client.
 	}
 	// Use the permit's owner so that this request is served ahead of parent-path requests that are
 	// blocked on the permit.
-	locks := t.innermostGrants.Session().Locks(wanted, t.options...)
-	grants, err := locks.Acquire(ctx, client.Within(t.innermostGrants), client.WithWait(0))
+	locks := a.innermostGrants.Session().Locks(wanted, a.options...)
+	grants, err := locks.Acquire(ctx, client.Within(a.innermostGrants), client.WithWait(0))
 	if err == nil {
-		t.innermostGrants = grants
+		a.innermostGrants = grants
 	}
 	if errors.Is(err, client.ReasonLockOrder) { // the owner already holds a path that sorts later
 		_, err = locks.TryAcquire(ctx)

@@ -32,11 +32,11 @@ type blockingValidity struct {
 	checkGate atomic.Pointer[chan struct{}]
 }
 
-func (s *blockingValidity) Held() bool {
-	if checkGate := s.checkGate.Load(); checkGate != nil {
+func (v *blockingValidity) Held() bool {
+	if checkGate := v.checkGate.Load(); checkGate != nil {
 		<-*checkGate
 	}
-	return s.fakeValidity.Held()
+	return v.fakeValidity.Held()
 }
 
 // The guard must be notified when the deadline moves earlier, so that it can kill the command if

@@ -34,23 +34,23 @@ func newFakeValidity(t *testing.T, d time.Duration) *fakeValidity {
 	return b
 }
 
-func (b *fakeValidity) setRemaining(d time.Duration) {
-	b.deadlineOffset.Store(int64(time.Since(b.createdAt) + d))
+func (v *fakeValidity) setRemaining(d time.Duration) {
+	v.deadlineOffset.Store(int64(time.Since(v.createdAt) + d))
 }
 
-func (b *fakeValidity) awaitDeadlineRead(t *testing.T) {
+func (v *fakeValidity) awaitDeadlineRead(t *testing.T) {
 	t.Helper()
-	before := b.readCount.Load()
-	require.Eventually(t, func() bool { return b.readCount.Load() > before }, time.Minute, time.Millisecond)
+	before := v.readCount.Load()
+	require.Eventually(t, func() bool { return v.readCount.Load() > before }, time.Minute, time.Millisecond)
 }
 
-func (b *fakeValidity) HeldUntil() time.Time {
-	defer b.readCount.Add(1)
-	return b.createdAt.Add(time.Duration(b.deadlineOffset.Load()))
+func (v *fakeValidity) HeldUntil() time.Time {
+	defer v.readCount.Add(1)
+	return v.createdAt.Add(time.Duration(v.deadlineOffset.Load()))
 }
 
-func (b *fakeValidity) Held() bool               { return time.Now().Before(b.HeldUntil()) }
-func (b *fakeValidity) Context() context.Context { return b.ctx }
+func (v *fakeValidity) Held() bool               { return time.Now().Before(v.HeldUntil()) }
+func (v *fakeValidity) Context() context.Context { return v.ctx }
 
 type runningJob struct {
 	stdout     *bufio.Reader

@@ -27,8 +27,8 @@ func newStopSchedule(window time.Duration) stopSchedule {
 
 // guardDeadline returns the time at which the guard should kill the command if the grant expires at until.
 // The guard is a fallback, so its deadline is halfway between our own SIGKILL and the expiry.
-func (p stopSchedule) guardDeadline(until time.Time) time.Time {
-	return until.Add(-p.sigkillMargin / 2)
+func (s stopSchedule) guardDeadline(until time.Time) time.Time {
+	return until.Add(-s.sigkillMargin / 2)
 }
 
 // stopAction is the result of a validity check.
@@ -44,15 +44,15 @@ const (
 )
 
 // nextAction returns the action for the remaining validity, and how long to wait before the next check.
-func (p stopSchedule) nextAction(held bool, remaining time.Duration, warned bool) (stopAction, time.Duration) {
+func (s stopSchedule) nextAction(held bool, remaining time.Duration, warned bool) (stopAction, time.Duration) {
 	switch {
-	case !held || remaining <= p.sigkillMargin:
+	case !held || remaining <= s.sigkillMargin:
 		return stopActionKill, 0
-	case remaining <= p.sigtermMargin && !warned:
-		return stopActionTerminate, min(remaining-p.sigkillMargin, ValidityCheckInterval)
-	case remaining <= p.sigtermMargin:
-		return stopActionNone, min(remaining-p.sigkillMargin, ValidityCheckInterval)
+	case remaining <= s.sigtermMargin && !warned:
+		return stopActionTerminate, min(remaining-s.sigkillMargin, ValidityCheckInterval)
+	case remaining <= s.sigtermMargin:
+		return stopActionNone, min(remaining-s.sigkillMargin, ValidityCheckInterval)
 	default:
-		return stopActionNone, min(remaining-p.sigtermMargin, ValidityCheckInterval)
+		return stopActionNone, min(remaining-s.sigtermMargin, ValidityCheckInterval)
 	}
 }

@@ -163,8 +163,8 @@ func (c *BulkChange) openSessions(ctx context.Context, command string) (sessions
 }
 
 // closeAll closes the sessions. Errors are ignored because the sessions hold no locks.
-func (all sessionsByCluster) closeAll() {
-	for _, s := range all {
+func (c sessionsByCluster) closeAll() {
+	for _, s := range c {
 		_ = cli.EndSessionWithin(s, interruptGracePeriod)
 	}
 }

@@ -52,7 +52,7 @@ func numberedPaths(n int) (paths []string) {
 	return paths
 }
 
-func (w *subtreeFixture) forEachPath(paths []string, do func(path string) (any, error)) {
+func (f *subtreeFixture) forEachPath(paths []string, do func(path string) (any, error)) {
 	var group errgroup.Group
 	group.SetLimit(100)
 	for _, path := range paths {
@@ -61,30 +61,30 @@ func (w *subtreeFixture) forEachPath(paths []string, do func(path string) (any, 
 			return err
 		})
 	}
-	require.NoError(w.t, group.Wait())
+	require.NoError(f.t, group.Wait())
 }
 
-func (w *subtreeFixture) holdLocks(paths ...string) {
-	w.forEachPath(paths, func(path string) (any, error) { return w.acquireRevocable(path) })
+func (f *subtreeFixture) holdLocks(paths ...string) {
+	f.forEachPath(paths, func(path string) (any, error) { return f.acquireRevocable(path) })
 }
 
 // acquireRevocable returns a grant that is released as soon as it is revoked.
-func (w *subtreeFixture) acquireRevocable(path string, opts ...client.LockOption) (*client.Grant, error) {
-	g, err := w.holderSession.Lock(path, opts...).Acquire(w.t.Context())
+func (f *subtreeFixture) acquireRevocable(path string, opts ...client.LockOption) (*client.Grant, error) {
+	g, err := f.holderSession.Lock(path, opts...).Acquire(f.t.Context())
 	if err == nil {
-		context.AfterFunc(g.Context(), func() { _ = g.Release(w.t.Context()) })
+		context.AfterFunc(g.Context(), func() { _ = g.Release(f.t.Context()) })
 	}
 	return g, err
 }
 
-func (w *subtreeFixture) setValues(paths ...string) {
-	w.forEachPath(paths, func(path string) (any, error) { return w.holderSession.SetValue(w.t.Context(), path, []byte("x")) })
+func (f *subtreeFixture) setValues(paths ...string) {
+	f.forEachPath(paths, func(path string) (any, error) { return f.holderSession.SetValue(f.t.Context(), path, []byte("x")) })
 }
 
 // remainingPaths returns the paths that have a holder or a value.
-func (w *subtreeFixture) remainingPaths() (paths []string) {
-	for l, err := range w.operator.ListLocks(w.t.Context(), "/").All() {
-		require.NoError(w.t, err)
+func (f *subtreeFixture) remainingPaths() (paths []string) {
+	for l, err := range f.operator.ListLocks(f.t.Context(), "/").All() {
+		require.NoError(f.t, err)
 		if len(l.Holders) > 0 || l.Value != nil {
 			paths = append(paths, l.Path)
 		}
@@ -93,15 +93,15 @@ func (w *subtreeFixture) remainingPaths() (paths []string) {
 }
 
 // assertReport checks the exit code and that the output contains text.
-func (w *subtreeFixture) assertReport(ctx context.Context, stopErr error, code int, text string) {
-	w.t.Helper()
-	assert.Equal(w.t, code, cli.ReportError(w.Out, w.PrintReport(ctx, render.FormatTable, stopErr)), stopErr)
-	assert.Contains(w.t, w.output.String(), text)
+func (f *subtreeFixture) assertReport(ctx context.Context, stopErr error, code int, text string) {
+	f.t.Helper()
+	assert.Equal(f.t, code, cli.ReportError(f.Out, f.PrintReport(ctx, render.FormatTable, stopErr)), stopErr)
+	assert.Contains(f.t, f.output.String(), text)
 }
 
-func (w *subtreeFixture) setACL(acl admin.ACL) {
+func (f *subtreeFixture) setACL(acl admin.ACL) {
 	acl.Rules = append(acl.Rules, admin.AccessRule{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin})
-	require.NoError(w.t, admin.New(w.operator).SetACL(w.t.Context(), acl, 0, false /* allowLockout */))
+	require.NoError(f.t, admin.New(f.operator).SetACL(f.t.Context(), acl, 0, false /* allowLockout */))
 }
 
 func revokeGrantByToken(ctx context.Context, s *client.Session, path string, token client.Token) (bool, error) {

@@ -54,14 +54,14 @@ func New(cfg Config, handler http.Handler, logger *slog.Logger) *Server {
 }
 
 // onConnState passes a TLS connection to TrackCertificate before its first request is served.
-func (cfg Config) onConnState(accepted net.Conn, state http.ConnState) {
+func (co Config) onConnState(accepted net.Conn, state http.ConnState) {
 	secured, ok := accepted.(*tls.Conn)
-	if !ok || cfg.TrackCertificate == nil {
+	if !ok || co.TrackCertificate == nil {
 		return
 	}
 	switch c := secured.NetConn().(*trackedConn); {
 	case state == http.StateActive && c.untrackCert == nil:
-		c.untrackCert = cfg.TrackCertificate(secured)
+		c.untrackCert = co.TrackCertificate(secured)
 	case state == http.StateClosed && c.untrackCert != nil:
 		c.untrackCert()
 	}

@@ -68,22 +68,22 @@ func newTestCA(t *testing.T) testCA {
 }
 
 // issueNodeCredentials returns a provider for node credentials.
-func (a testCA) issueNodeCredentials(t *testing.T) func() *certs.Credentials {
+func (tc testCA) issueNodeCredentials(t *testing.T) func() *certs.Credentials {
 	t.Helper()
-	pair, err := a.IssueNode("n1", nil, oneHourValidity)
+	pair, err := tc.IssueNode("n1", nil, oneHourValidity)
 	require.NoError(t, err)
-	c, err := certs.Load(a.pair.Cert, pair, time.Now)
+	c, err := certs.Load(tc.pair.Cert, pair, time.Now)
 	require.NoError(t, err)
 	return func() *certs.Credentials { return c }
 }
 
 // clientTLSConfig returns a TLS configuration that trusts the CA and authenticates as principal.
-func (a testCA) clientTLSConfig(t *testing.T, principal string) *tls.Config {
+func (tc testCA) clientTLSConfig(t *testing.T, principal string) *tls.Config {
 	t.Helper()
 	cfg := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: certs.NodeServerName}
-	require.True(t, cfg.RootCAs.AppendCertsFromPEM(a.pair.Cert))
+	require.True(t, cfg.RootCAs.AppendCertsFromPEM(tc.pair.Cert))
 	if principal != "" {
-		pair, err := a.IssueClient(principal, oneHourValidity)
+		pair, err := tc.IssueClient(principal, oneHourValidity)
 		require.NoError(t, err)
 		c, err := tls.X509KeyPair(pair.Cert, pair.Key)
 		require.NoError(t, err)

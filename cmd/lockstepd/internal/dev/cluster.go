@@ -147,74 +147,74 @@ func newSupervisor(clusters []clusterSpec, cfg Config, deps Deps) *supervisor {
 	return c
 }
 
-func (c *supervisor) addNodeProcesses(s clusterSpec, color bool) {
+func (su *supervisor) addNodeProcesses(s clusterSpec, color bool) {
 	for _, m := range s.topology.Members {
 		prefix := m.Node + " | "
 		if color {
-			prefix = fmt.Sprintf("\x1b[%dm%s |\x1b[0m ", 36-len(c.processes)%6, m.Node)
+			prefix = fmt.Sprintf("\x1b[%dm%s |\x1b[0m ", 36-len(su.processes)%6, m.Node)
 		}
-		c.processes = append(c.processes, &nodeProcess{
-			nodeID: m.Node, binaryPath: c.deps.Binary, dirLayout: s.dirLayout,
-			args:   s.dirLayout.ServeArgs(m.Node, c.deps.ServeArgs...),
-			output: &linePrefixer{mu: &c.outputMu, w: c.deps.Out, prefix: []byte(prefix)},
-			printf: c.printf,
+		su.processes = append(su.processes, &nodeProcess{
+			nodeID: m.Node, binaryPath: su.deps.Binary, dirLayout: s.dirLayout,
+			args:   s.dirLayout.ServeArgs(m.Node, su.deps.ServeArgs...),
+			output: &linePrefixer{mu: &su.outputMu, w: su.deps.Out, prefix: []byte(prefix)},
+			printf: su.printf,
 		})
 	}
 }
 
 // printf prints a message without interleaving it with node output.
-func (c *supervisor) printf(format string, args ...any) {
-	c.outputMu.Lock()
-	defer c.outputMu.Unlock()
-	fmt.Fprintf(c.deps.Out, format+"\n", args...)
+func (su *supervisor) printf(format string, args ...any) {
+	su.outputMu.Lock()
+	defer su.outputMu.Unlock()
+	fmt.Fprintf(su.deps.Out, format+"\n", args...)
 }
 
 // superviseNode records the reason if the node fails permanently, so that `lockstep status` can show
 // it.
-func (c *supervisor) superviseNode(ctx context.Context, node *nodeProcess) error {
+func (su *supervisor) superviseNode(ctx context.Context, node *nodeProcess) error {
 	if err := node.dirLayout.SetDownReason(node.nodeID, ""); err != nil {
-		c.printf("%v", err)
+		su.printf("%v", err)
 	}
 	failure := node.supervise(ctx)
 	if failure != nil {
 		if err := node.dirLayout.SetDownReason(node.nodeID, failure.Error()); err != nil {
-			c.printf("%v", err)
+			su.printf("%v", err)
 		}
 	}
 	return failure
 }
 
-func (c *supervisor) run(ctx context.Context, forceCh <-chan struct{}) error {
-	c.printf("Starting %s (data directory: %s)", prose.Pluralize(len(c.processes), "node"), c.dirLayout.RootDir)
+func (su *supervisor) run(ctx context.Context, forceCh <-chan struct{}) error {
+	su.printf("Starting %s (data directory: %s)", prose.Pluralize(len(su.processes), "node"), su.dirLayout.RootDir)
 	supervised, stopSupervising := context.WithCancel(ctx)
 	defer stopSupervising()
-	exitCh := make(chan error, len(c.processes))
-	for _, node := range c.processes {
-		go func() { exitCh <- c.superviseNode(supervised, node) }()
+	exitCh := make(chan error, len(su.processes))
+	for _, node := range su.processes {
+		go func() { exitCh <- su.superviseNode(supervised, node) }()
 	}
-	for _, s := range c.allClusters() {
+	for _, s := range su.allClusters() {
 		go func() {
 			if err := s.initCluster(supervised); err != nil && supervised.Err() == nil {
-				c.printf("Failed to create cluster %s: %v", s.topology.Cluster, err)
+				su.printf("Failed to create cluster %s: %v", s.topology.Cluster, err)
 			}
 		}()
 	}
-	go c.printBannerWhenHealthy(supervised)
+	go su.printBannerWhenHealthy(supervised)
 
 	var failures []error
-	running := len(c.processes)
+	running := len(su.processes)
 	for running > 0 {
 		select {
 		case <-ctx.Done():
-			c.printf("Stopping")
-			c.stopNodes(forceCh, exitCh, running)
+			su.printf("Stopping")
+			su.stopNodes(forceCh, exitCh, running)
 			return nil
 		case err := <-exitCh:
 			running--
 			if err != nil {
 				failures = append(failures, err)
-				c.failedNodeCount.Add(1)
-				c.printf("%v; %d of %d nodes are still running", err, running, len(c.processes))
+				su.failedNodeCount.Add(1)
+				su.printf("%v; %d of %d nodes are still running", err, running, len(su.processes))
 			}
 		}
 	}
@@ -223,16 +223,16 @@ func (c *supervisor) run(ctx context.Context, forceCh <-chan struct{}) error {
 
 // stopNodes shuts down the nodes gracefully, and kills them if forceCh is closed or stopTimeout
 // elapses.
-func (c *supervisor) stopNodes(forceCh <-chan struct{}, exitCh <-chan error, running int) {
-	for _, node := range c.processes {
-		if !c.verbose {
+func (su *supervisor) stopNodes(forceCh <-chan struct{}, exitCh <-chan error, running int) {
+	for _, node := range su.processes {
+		if !su.verbose {
 			node.output.startBuffering()
 		}
 		node.signal(syscall.SIGTERM)
 	}
 	timeoutCh := time.After(stopTimeout)
 	kill := func() {
-		for _, node := range c.processes {
+		for _, node := range su.processes {
 			node.signal(syscall.SIGKILL)
 		}
 	}
@@ -244,7 +244,7 @@ func (c *supervisor) stopNodes(forceCh <-chan struct{}, exitCh <-chan error, run
 			forceCh = nil
 			kill()
 		case <-timeoutCh:
-			c.printf("A node did not stop within %v; killing it", stopTimeout)
+			su.printf("A node did not stop within %v; killing it", stopTimeout)
 			kill()
 		}
 	}
@@ -252,56 +252,56 @@ func (c *supervisor) stopNodes(forceCh <-chan struct{}, exitCh <-chan error, run
 
 // printBannerWhenHealthy waits for the cluster to become healthy and prints the banner. It prints a warning if that
 // takes longer than unhealthyWarningDelay.
-func (c *supervisor) printBannerWhenHealthy(ctx context.Context) {
+func (su *supervisor) printBannerWhenHealthy(ctx context.Context) {
 	startedAt := time.Now()
 	warned := false
 	for range time.Tick(healthPollInterval) {
 		checkCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
-		health := c.deps.CheckHealth(checkCtx, c.dirLayout, c.firstTopology)
+		health := su.deps.CheckHealth(checkCtx, su.dirLayout, su.firstTopology)
 		cancel()
 		switch {
 		case ctx.Err() != nil:
 			return
-		case health.Leader != "" && health.RespondingNodes >= len(c.firstTopology.Members)-int(c.failedNodeCount.Load()):
-			if len(c.otherClusters) > 0 {
-				if err := setUpFederation(ctx, c.allClusters()); err != nil {
-					c.printf("Failed to set up the federation: %v. Run `lockstep routes` to check its state.", err)
+		case health.Leader != "" && health.RespondingNodes >= len(su.firstTopology.Members)-int(su.failedNodeCount.Load()):
+			if len(su.otherClusters) > 0 {
+				if err := setUpFederation(ctx, su.allClusters()); err != nil {
+					su.printf("Failed to set up the federation: %v. Run `lockstep routes` to check its state.", err)
 					return
 				}
 			}
-			c.printf("%s", c.formatBanner(health, time.Since(startedAt)))
+			su.printf("%s", su.formatBanner(health, time.Since(startedAt)))
 			return
 		case !warned && time.Since(startedAt) > unhealthyWarningDelay:
 			warned = true
-			c.printf("The cluster is still unhealthy after %v: %d of %d nodes are up (leader: %s). Restart with --log-level info for details.",
-				unhealthyWarningDelay, health.RespondingNodes, len(c.firstTopology.Members), cmp.Or(health.Leader, "none"))
+			su.printf("The cluster is still unhealthy after %v: %d of %d nodes are up (leader: %s). Restart with --log-level info for details.",
+				unhealthyWarningDelay, health.RespondingNodes, len(su.firstTopology.Members), cmp.Or(health.Leader, "none"))
 		}
 	}
 }
 
 // allMembers returns the nodes of all clusters, in the same order as c.processes.
-func (c *supervisor) allMembers() (all []localcluster.Member) {
-	for _, s := range c.allClusters() {
+func (su *supervisor) allMembers() (all []localcluster.Member) {
+	for _, s := range su.allClusters() {
 		all = append(all, s.topology.Members...)
 	}
 	return all
 }
 
 // formatBanner lists the nodes and suggests some commands to try.
-func (c *supervisor) formatBanner(h Health, took time.Duration) string {
+func (su *supervisor) formatBanner(h Health, took time.Duration) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nThe cluster is healthy (started in %.1fs):\n", took.Seconds())
-	for _, m := range c.allMembers() {
+	for _, m := range su.allMembers() {
 		more := ""
 		if m.RedisAddress != "" {
-			more = "  redis://" + c.advertisedAddress(m.RedisAddress)
+			more = "  redis://" + su.advertisedAddress(m.RedisAddress)
 		}
 		if m.Node == h.Leader {
 			more += "  leader"
 		}
 		fmt.Fprintf(&b, "  %s  %s  admin http://%s%s\n", m.Node, m.Address, m.AdminAddress, more)
 	}
-	lockstep := filepath.Join(filepath.Dir(c.deps.Binary), "lockstep")
+	lockstep := filepath.Join(filepath.Dir(su.deps.Binary), "lockstep")
 	if wd, err := os.Getwd(); err == nil {
 		if relative, err := filepath.Rel(wd, lockstep); err == nil && !strings.HasPrefix(relative, "..") {
 			lockstep = "./" + relative
@@ -311,19 +311,19 @@ func (c *supervisor) formatBanner(h Health, took time.Duration) string {
 	dataFlag := ""
 	// Add --data unless the CLI would find this cluster by default. A configuration file or an
 	// environment variable could point it at a different one.
-	if found, err := clientconfig.Resolve(clientconfig.Options{}); filepath.Clean(c.dirLayout.RootDir) != "data" || err != nil ||
+	if found, err := clientconfig.Resolve(clientconfig.Options{}); filepath.Clean(su.dirLayout.RootDir) != "data" || err != nil ||
 		found.DataDir != "data" {
-		dataFlag = " --data " + prose.SafeShellArg(c.dirLayout.RootDir, "DIR")
+		dataFlag = " --data " + prose.SafeShellArg(su.dirLayout.RootDir, "DIR")
 	}
 	fmt.Fprintf(&b, "\nTry these commands in another terminal:\n"+
 		"  %s lock /demo%s -- sh -c 'echo \"holding with token $LOCKSTEP_TOKEN\"; sleep 30'\n  %s locks%s\n",
 		lockstep, dataFlag, lockstep, dataFlag)
-	if c.httpURL != "" {
-		fmt.Fprintf(&b, "  curl %s/lockstep.v1.LeaseService/Acquire -d '{\"path\": \"/demo\"}'\n", c.httpURL)
+	if su.httpURL != "" {
+		fmt.Fprintf(&b, "  curl %s/lockstep.v1.LeaseService/Acquire -d '{\"path\": \"/demo\"}'\n", su.httpURL)
 	}
-	b.WriteString(c.formatRedisHint(lockstep, dataFlag))
-	if c.httpURL != "" {
-		fmt.Fprintf(&b, "\nThe web UI is at %s/\nTo generate sample traffic, run:\n  %s demo%s\n", c.httpURL, lockstep, dataFlag)
+	b.WriteString(su.formatRedisHint(lockstep, dataFlag))
+	if su.httpURL != "" {
+		fmt.Fprintf(&b, "\nThe web UI is at %s/\nTo generate sample traffic, run:\n  %s demo%s\n", su.httpURL, lockstep, dataFlag)
 	}
-	return b.String() + c.formatShardingHint(lockstep, dataFlag) + c.formatRemoteClientHint() + "\nPress Ctrl-C to stop the cluster."
+	return b.String() + su.formatShardingHint(lockstep, dataFlag) + su.formatRemoteClientHint() + "\nPress Ctrl-C to stop the cluster."
 }

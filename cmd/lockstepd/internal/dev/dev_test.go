@@ -58,16 +58,16 @@ type syncBuffer struct {
 	buf bytes.Buffer
 }
 
-func (o *syncBuffer) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buf.Write(p)
+func (b *syncBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.Write(p)
 }
 
-func (o *syncBuffer) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buf.String()
+func (b *syncBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.String()
 }
 
 type testCluster struct {
@@ -105,17 +105,17 @@ func startTestCluster(t *testing.T, cfg Config) *testCluster {
 	return w
 }
 
-func (w *testCluster) waitForOutput(t *testing.T, want string) {
+func (c *testCluster) waitForOutput(t *testing.T, want string) {
 	t.Helper()
-	require.Eventually(t, func() bool { return strings.Contains(w.out.String(), want) }, 20*time.Second, time.Millisecond,
+	require.Eventually(t, func() bool { return strings.Contains(c.out.String(), want) }, 20*time.Second, time.Millisecond,
 		"never printed %q", want)
 }
 
-func (w *testCluster) stopAndWait(t *testing.T) error {
+func (c *testCluster) stopAndWait(t *testing.T) error {
 	t.Helper()
-	w.cancel()
-	err := <-w.runErrCh
-	w.runErrCh <- nil
+	c.cancel()
+	err := <-c.runErrCh
+	c.runErrCh <- nil
 	return err
 }
 

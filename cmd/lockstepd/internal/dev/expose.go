@@ -21,23 +21,23 @@ var clientFileNames = []string{"endpoints", pki.CAFile, pki.ClientFile, pki.Clie
 
 // exposeOnAllInterfaces makes the cluster usable from other containers and machines. It passes flags instead of
 // editing the configuration files, so a node that is started by hand still listens on loopback.
-func (c *supervisor) exposeOnAllInterfaces() error {
-	c.printf("WARNING: --insecure-host is set, so the cluster is listening on all interfaces. Anyone who can\n" +
+func (su *supervisor) exposeOnAllInterfaces() error {
+	su.printf("WARNING: --insecure-host is set, so the cluster is listening on all interfaces. Anyone who can\n" +
 		"connect to its HTTP or Redis ports or read its data directory can get full operator access.\n" +
 		"Use it only on a private network, and never in production.\n")
-	for i, m := range c.allMembers() {
-		node := c.processes[i]
+	for i, m := range su.allMembers() {
+		node := su.processes[i]
 		node.args = append(node.args, "--listen="+localcluster.WithHost(m.Address, "0.0.0.0"), "--redis-from=0.0.0.0/0,::/0")
-		if c.httpURL != "" {
+		if su.httpURL != "" {
 			// Allow the web UI's origin explicitly. Nodes normally recognize its requests by the
 			// Sec-Fetch-Site header, but browsers only send that header to localhost or over HTTPS.
-			node.args = append(node.args, "--http-origins="+c.httpURL)
+			node.args = append(node.args, "--http-origins="+su.httpURL)
 		}
 	}
 	// Containers that share the data volume usually run as a different user.
-	modes := map[string]os.FileMode{c.dirLayout.RootDir: 0o011, c.dirLayout.ClientDir(): 0o055}
+	modes := map[string]os.FileMode{su.dirLayout.RootDir: 0o011, su.dirLayout.ClientDir(): 0o055}
 	for _, name := range clientFileNames {
-		modes[filepath.Join(c.dirLayout.ClientDir(), name)] = 0o044
+		modes[filepath.Join(su.dirLayout.ClientDir(), name)] = 0o044
 	}
 	for path, bits := range modes {
 		if err := addPermissionBits(path, bits); err != nil {
@@ -75,18 +75,18 @@ func withClientFiles(layout localcluster.DirLayout, api http.Handler) http.Handl
 }
 
 // advertisedAddress replaces a wildcard IP in a listen address with the advertised host.
-func (c *supervisor) advertisedAddress(listen string) string {
+func (su *supervisor) advertisedAddress(listen string) string {
 	if address, err := netip.ParseAddrPort(listen); err == nil && address.Addr().IsUnspecified() {
-		return localcluster.WithHost(listen, c.firstTopology.AdvertiseHost)
+		return localcluster.WithHost(listen, su.firstTopology.AdvertiseHost)
 	}
 	return listen
 }
 
 // formatRemoteClientHint returns the banner section for remote clients, or "" if they cannot download credentials.
-func (c *supervisor) formatRemoteClientHint() string {
-	if c.firstTopology.AdvertiseHost == "" || c.httpURL == "" {
+func (su *supervisor) formatRemoteClientHint() string {
+	if su.firstTopology.AdvertiseHost == "" || su.httpURL == "" {
 		return ""
 	}
 	return fmt.Sprintf("\nTo connect from another container, first download the client credentials:\n"+
-		"  curl -fsS --create-dirs -o 'data/client/#1' '%s/client/{%s}'\n", c.httpURL, strings.Join(clientFileNames, ","))
+		"  curl -fsS --create-dirs -o 'data/client/#1' '%s/client/{%s}'\n", su.httpURL, strings.Join(clientFileNames, ","))
 }

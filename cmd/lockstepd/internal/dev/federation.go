@@ -81,8 +81,8 @@ func prepareClusterFiles(first localcluster.DirLayout, cfg Config) (clusters []c
 	return clusters, nil
 }
 
-func (c *supervisor) allClusters() []clusterSpec {
-	return append([]clusterSpec{{c.dirLayout, c.firstTopology}}, c.otherClusters...)
+func (su *supervisor) allClusters() []clusterSpec {
+	return append([]clusterSpec{{su.dirLayout, su.firstTopology}}, su.otherClusters...)
 }
 
 // setUpFederation adds new clusters to the federation, creating the federation first if necessary. Clusters
@@ -125,12 +125,12 @@ func setUpFederation(ctx context.Context, clusters []clusterSpec) error {
 }
 
 // formatShardingHint returns the sharding section of the banner, or "" for a single cluster.
-func (c *supervisor) formatShardingHint(lockstep, dataFlag string) (lines string) {
-	if len(c.otherClusters) == 0 {
+func (su *supervisor) formatShardingHint(lockstep, dataFlag string) (lines string) {
+	if len(su.otherClusters) == 0 {
 		return ""
 	}
 	var names []string
-	for _, s := range c.allClusters() {
+	for _, s := range su.allClusters() {
 		names = append(names, s.topology.Cluster)
 	}
 	return fmt.Sprintf("\nLocks are sharded across clusters %[1]s (see docs/operate/sharding.md). To move a path, run:\n"+

@@ -41,25 +41,25 @@ type nodeProcess struct {
 // supervise runs the child and restarts it whenever it exits. Once ctx is canceled, it waits for the
 // child to exit; the caller is responsible for signaling it. If the child fails in a way that a
 // restart cannot fix, supervise returns the error.
-func (c *nodeProcess) supervise(ctx context.Context) error {
+func (p *nodeProcess) supervise(ctx context.Context) error {
 	backoff := minRestartBackoff
 	for {
 		startedAt := time.Now()
-		exit, err := c.runOnce(ctx)
+		exit, err := p.runOnce(ctx)
 		if ctx.Err() != nil {
-			c.reportShutdownExit(exit)
+			p.reportShutdownExit(exit)
 			return nil //nolint:nilerr // shutting down
 		}
 		if err != nil {
 			return err
 		}
 		if !exit.ShouldRestart() {
-			return fmt.Errorf("%s %s", c.nodeID, exit.Description())
+			return fmt.Errorf("%s %s", p.nodeID, exit.Description())
 		}
 		if time.Since(startedAt) > backoffResetUptime {
 			backoff = minRestartBackoff
 		}
-		c.printf("%s %s; restarting it in %v", c.nodeID, exit.Description(), backoff)
+		p.printf("%s %s; restarting it in %v", p.nodeID, exit.Description(), backoff)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -71,41 +71,41 @@ func (c *nodeProcess) supervise(ctx context.Context) error {
 
 // reportShutdownExit reports that a child has exited during shutdown. Its final log lines are shown only on
 // failure, because nodes that shut down together always log connection errors.
-func (c *nodeProcess) reportShutdownExit(exit exitcode.Code) {
+func (p *nodeProcess) reportShutdownExit(exit exitcode.Code) {
 	if exit != exitcode.OK {
-		c.output.stopBuffering()
+		p.output.stopBuffering()
 	}
-	c.printf("%s %s", c.nodeID, exit.Description())
+	p.printf("%s %s", p.nodeID, exit.Description())
 }
 
 // runOnce starts the child and waits for it to exit. It does nothing if ctx is already canceled,
 // because a child started that late would miss the shutdown signal.
-func (c *nodeProcess) runOnce(ctx context.Context) (exitcode.Code, error) {
-	c.mu.Lock()
+func (p *nodeProcess) runOnce(ctx context.Context) (exitcode.Code, error) {
+	p.mu.Lock()
 	if ctx.Err() != nil {
-		c.mu.Unlock()
+		p.mu.Unlock()
 		return exitcode.OK, nil //nolint:nilerr // shutting down
 	}
 	process, err := localcluster.StartProcess(localcluster.Command{
-		Path: c.binaryPath, Args: c.args, Env: []string{NodeEnvVar + "=1"}, OnLine: c.output.writeLine,
+		Path: p.binaryPath, Args: p.args, Env: []string{NodeEnvVar + "=1"}, OnLine: p.output.writeLine,
 	})
-	c.process = process
-	c.mu.Unlock()
+	p.process = process
+	p.mu.Unlock()
 	if err != nil {
 		return exitcode.Failure, err
 	}
 	<-process.ExitedCh()
-	c.mu.Lock()
-	c.process = nil
-	c.mu.Unlock()
+	p.mu.Lock()
+	p.process = nil
+	p.mu.Unlock()
 	return exitcode.Code(process.ExitCode()), nil
 }
 
 // signal sends sig to the child if it is running.
-func (c *nodeProcess) signal(sig syscall.Signal) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.process != nil {
-		c.process.Signal(sig)
+func (p *nodeProcess) signal(sig syscall.Signal) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.process != nil {
+		p.process.Signal(sig)
 	}
 }

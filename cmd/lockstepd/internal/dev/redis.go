@@ -12,9 +12,9 @@ import (
 
 // enableRedis enables the Redis listener on every node. It passes flags instead of editing the
 // configuration files, so the setting does not persist across restarts.
-func (c *supervisor) enableRedis(cfg Config) error {
+func (su *supervisor) enableRedis(cfg Config) error {
 	first := cfg.RedisAddress
-	for _, s := range c.allClusters() {
+	for _, s := range su.allClusters() {
 		if err := s.dirLayout.AssignRedisAddresses(s.topology, first); err != nil {
 			return err
 		}
@@ -23,23 +23,23 @@ func (c *supervisor) enableRedis(cfg Config) error {
 		}
 	}
 	if !cfg.RequireRedisLogin {
-		c.anonymousRedisPrincipal = localcluster.ClientPrincipal
+		su.anonymousRedisPrincipal = localcluster.ClientPrincipal
 	}
-	for i, node := range c.processes {
-		node.args = append(node.args, localcluster.RedisFlags(c.allMembers()[i].RedisAddress, c.anonymousRedisPrincipal)...)
+	for i, node := range su.processes {
+		node.args = append(node.args, localcluster.RedisFlags(su.allMembers()[i].RedisAddress, su.anonymousRedisPrincipal)...)
 	}
 	return nil
 }
 
 // formatRedisHint returns the Redis examples for the banner, or "" if Redis is disabled. dataFlag
 // selects this cluster in the CLI.
-func (c *supervisor) formatRedisHint(lockstep, dataFlag string) (lines string) {
-	if len(c.firstTopology.Members) == 0 || c.firstTopology.Members[0].RedisAddress == "" {
+func (su *supervisor) formatRedisHint(lockstep, dataFlag string) (lines string) {
+	if len(su.firstTopology.Members) == 0 || su.firstTopology.Members[0].RedisAddress == "" {
 		return ""
 	}
-	if c.anonymousRedisPrincipal == "" {
+	if su.anonymousRedisPrincipal == "" {
 		lines = fmt.Sprintf("  export REDISCLI_AUTH=$(%s passwords issue worker%s)\n", lockstep, dataFlag)
 	}
-	host, port, _ := net.SplitHostPort(c.advertisedAddress(c.firstTopology.Members[0].RedisAddress))
+	host, port, _ := net.SplitHostPort(su.advertisedAddress(su.firstTopology.Members[0].RedisAddress))
 	return lines + fmt.Sprintf("  redis-cli -h %s -p %s SET demo secret NX PX 30000\n", host, port)
 }

@@ -6,7 +6,7 @@ package metrics
 // range but the destination has not accepted it. Each route has a version number that increases when
 // it moves. If a move is incomplete, the version that the source reports for the destination is higher
 // than any version that the destination reports itself.
-func (r *scrapeData) reportRoutes(metric declareMetricFunc) {
+func (d *scrapeData) reportRoutes(metric declareMetricFunc) {
 	active := metric("lockstep_routes_active", KindGauge,
 		"Whether the cluster is active (1), or is new, wiped or restored and awaiting activation (0). Federations only.", "federation")
 	known := metric("lockstep_routes_known_number", KindGauge,
@@ -14,7 +14,7 @@ func (r *scrapeData) reportRoutes(metric declareMetricFunc) {
 		"federation", "owner")
 	transferred := metric("lockstep_routes_transferred_number", KindGauge,
 		"Highest route number that this cluster has for each other `owner`. Federations only.", "federation", "owner")
-	table := r.stats.Routes
+	table := d.stats.Routes
 	if table == nil {
 		return
 	}

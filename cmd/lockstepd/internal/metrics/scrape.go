@@ -41,24 +41,24 @@ type emitSampleFunc func(value float64, labels ...string)
 type declareMetricFunc func(name string, kind Kind, help string, labels ...string) emitSampleFunc
 
 // reportAll declares the scrape-time metrics and emits their values.
-func (r *scrapeData) reportAll(metric declareMetricFunc) {
+func (d *scrapeData) reportAll(metric declareMetricFunc) {
 	gauge := func(name, help string, value float64) { metric(name, KindGauge, help)(value) }
 	counter := func(name, help string, value float64) { metric(name, KindCounter, help)(value) }
-	s := &r.stats
+	s := &d.stats
 	gauge("lockstep_leader", "Whether this node is the leader (1) or not (0).", boolToFloat(s.IsServingAsLeader))
 	gauge("lockstep_ready", "Whether this node can serve clients (1) or not (0). Matches `/readyz`.",
-		boolToFloat(len(r.problems.NodeFailures(r.deps.Node)) == 0))
+		boolToFloat(len(d.problems.NodeFailures(d.deps.Node)) == 0))
 	problem := metric("lockstep_problem", KindGauge, "Whether this node is reporting the given health problem (1) or not (0).", "code",
 		"severity")
 	for _, code := range health.NodeLocalCodes() {
-		problem(boolToFloat(r.problems.HasCode(code)), string(code), string(code.Severity()))
+		problem(boolToFloat(d.problems.HasCode(code)), string(code), string(code.Severity()))
 	}
 	gauge("lockstep_raft_term", "Current Raft term. Increases with each election.", float64(s.Raft.Term))
 	gauge("lockstep_raft_commit_index", "Index of the last log entry known to be committed.", float64(s.Raft.CommitIndex))
 	gauge("lockstep_raft_applied_index", "Index of the last log entry applied by this node.", float64(s.AppliedIndex))
-	gauge("lockstep_lag_entries", "Number of entries committed by the leader but not yet applied by this node.", float64(r.replicationLag.EntriesBehind))
+	gauge("lockstep_lag_entries", "Number of entries committed by the leader but not yet applied by this node.", float64(d.replicationLag.EntriesBehind))
 	gauge("lockstep_lag_seconds", "Time since this node was last confirmed to be up to date. Keeps growing during a network partition.",
-		r.replicationLag.SinceUpToDate.Seconds())
+		d.replicationLag.SinceUpToDate.Seconds())
 	gauge("lockstep_raft_snapshot_index", "Index of the last log entry in the latest snapshot.", float64(s.Raft.SnapshotIndex))
 	gauge("lockstep_sessions", "Number of open sessions in the cluster.", float64(s.EngineCounts.Sessions))
 	gauge("lockstep_leases", "Number of leases in the cluster that are holding or waiting for locks.", float64(s.EngineCounts.Leases))
@@ -79,14 +79,14 @@ func (r *scrapeData) reportAll(metric declareMetricFunc) {
 	gauge("lockstep_disk_slow_write_seconds",
 		"Duration of the disk write in progress, or of a slow write (250 ms or more) in the last minute.", s.Raft.SlowestRecentWrite.Seconds())
 	free := metric("lockstep_disk_free_bytes", KindGauge, "Available space on the data volume, in bytes.")
-	if r.diskFreeBytes != nil {
-		free(float64(*r.diskFreeBytes))
+	if d.diskFreeBytes != nil {
+		free(float64(*d.diskFreeBytes))
 	}
 
 	build := metric("lockstep_build_info", KindGauge, "Build information. The value is always 1.", "version", "go_version")
-	build(1, r.deps.Version, runtime.Version())
+	build(1, d.deps.Version, runtime.Version())
 	node := metric("lockstep_node_info", KindGauge, "Node ID and cluster name. The value is always 1.", "node", "cluster")
-	node(1, r.deps.Node, r.deps.Cluster)
+	node(1, d.deps.Node, d.deps.Cluster)
 	connections := metric("lockstep_client_connections", KindGauge,
 		"Number of client connections, either `direct` or `relayed` to the leader by other nodes.", "route")
 	connections(float64(s.DirectClients), "direct")
@@ -108,59 +108,59 @@ func (r *scrapeData) reportAll(metric declareMetricFunc) {
 	for kind, usage := range s.Peers.ResourceUsage {
 		limited(float64(usage.RejectedCount), kind.MetricLabel())
 	}
-	r.reportCapacity(metric)
-	r.reportBlockedRequests(metric)
-	r.reportCredentials(metric)
-	r.reportBackups(metric)
-	r.reportRoutes(metric)
+	d.reportCapacity(metric)
+	d.reportBlockedRequests(metric)
+	d.reportCredentials(metric)
+	d.reportBackups(metric)
+	d.reportRoutes(metric)
 }
 
-func (r *scrapeData) reportCapacity(metric declareMetricFunc) {
+func (d *scrapeData) reportCapacity(metric declareMetricFunc) {
 	used := metric("lockstep_capacity_used", KindGauge, "Current usage of a limited resource, as a count or in bytes.", "limit")
 	limit := metric("lockstep_capacity_limit", KindGauge, "Value of `lockstep_capacity_used` at which requests are rejected.", "limit")
-	for l, u := range r.capacity {
+	for l, u := range d.capacity {
 		used(float64(u.Used), l.Name)
 		limit(float64(u.Limit), l.Name)
 	}
 }
 
-func (r *scrapeData) reportBlockedRequests(metric declareMetricFunc) {
+func (d *scrapeData) reportBlockedRequests(metric declareMetricFunc) {
 	wait := metric("lockstep_oldest_wait_seconds", KindGauge,
 		"Age of the oldest waiting or polling request, excluding paths in `alerts.ignore`. Always 0 on followers.", namespaceLabelName)
-	for name, age := range r.oldestWaitAges {
+	for name, age := range d.oldestWaitAges {
 		wait(age.Seconds(), name)
 	}
 	grant := metric("lockstep_oldest_blocking_grant_seconds", KindGauge,
 		"Age of the oldest grant blocking another client, excluding paths in `alerts.ignore`. Always 0 on followers.", namespaceLabelName)
-	for name, age := range r.oldestBlockingGrantAges {
+	for name, age := range d.oldestBlockingGrantAges {
 		grant(age.Seconds(), name)
 	}
 }
 
-func (r *scrapeData) reportCredentials(metric declareMetricFunc) {
+func (d *scrapeData) reportCredentials(metric declareMetricFunc) {
 	logins := metric("lockstep_failed_logins_total", KindCounter,
 		"Total number of authentication failures, for passwords (`http`, `redis`) and certificates (`tls`).", "protocol")
-	for protocol, n := range r.failedLogins {
+	for protocol, n := range d.failedLogins {
 		logins(float64(n), protocol)
 	}
 	passwords := metric("lockstep_password_expiry_timestamp_seconds", KindGauge,
 		"Unix time at which a password expires. Reported for the next 20 passwords to expire, until one hour after expiry.", "password_id")
-	for _, p := range nextPasswordsToExpire(r.stats.PasswordExpiries, time.Now()) {
+	for _, p := range nextPasswordsToExpire(d.stats.PasswordExpiries, time.Now()) {
 		passwords(float64(p.ExpiresAt.Unix()), p.ID)
 	}
 	expiry := metric("lockstep_certificate_expiry_timestamp_seconds", KindGauge,
 		"Unix time at which the certificate expires.", "certificate")
-	for _, c := range r.certificates {
+	for _, c := range d.certificates {
 		expiry(float64(c.NotAfter.Unix()), c.Name)
 	}
 }
 
-func (r *scrapeData) reportBackups(metric declareMetricFunc) {
+func (d *scrapeData) reportBackups(metric declareMetricFunc) {
 	last := metric("lockstep_last_backup_timestamp_seconds", KindGauge,
 		"Unix time of this node's last scheduled backup, or 0 if there is none.")
 	interval := metric("lockstep_backup_interval_seconds", KindGauge, "Configured backup interval (`backup.every`).")
 	failures := metric("lockstep_backup_failures_total", KindCounter, "Total number of failed scheduled backups.")
-	if b := r.backupStatus; b != nil {
+	if b := d.backupStatus; b != nil {
 		last(time.Duration(b.GetLastUnixNs()).Seconds())
 		interval(time.Duration(b.GetIntervalNs()).Seconds())
 		failures(float64(b.GetFailures()))

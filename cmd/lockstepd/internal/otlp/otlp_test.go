@@ -71,8 +71,8 @@ type fakeCollector struct {
 	requests chan string
 }
 
-func (r fakeCollector) Export(_ context.Context, m *collector.ExportTraceServiceRequest) (*collector.ExportTraceServiceResponse, error) {
-	r.requests <- m.String()
+func (c fakeCollector) Export(_ context.Context, m *collector.ExportTraceServiceRequest) (*collector.ExportTraceServiceResponse, error) {
+	c.requests <- m.String()
 	return new(collector.ExportTraceServiceResponse), nil
 }
 

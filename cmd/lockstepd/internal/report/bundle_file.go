@@ -28,8 +28,8 @@ type bundleFile struct {
 }
 
 // collect returns the file's contents, or a line explaining why they are missing.
-func (p *bundleFile) collect(s secretScrubber) []byte {
-	if !p.isCollecting.CompareAndSwap(false, true) {
+func (f *bundleFile) collect(s secretScrubber) []byte {
+	if !f.isCollecting.CompareAndSwap(false, true) {
 		return formatIncompleteNotice("collection is still blocked from an earlier report; see goroutines.txt")
 	}
 	done := make(chan []byte, 1)
@@ -39,10 +39,10 @@ func (p *bundleFile) collect(s secretScrubber) []byte {
 			if bug := recover(); bug != nil {
 				out.writeText(string(formatIncompleteNotice(fmt.Sprint("panic: ", bug))))
 			}
-			p.isCollecting.Store(false)
+			f.isCollecting.Store(false)
 			done <- out.buffer.Bytes()
 		}()
-		p.write(&out)
+		f.write(&out)
 	}()
 	select {
 	case contents := <-done:
@@ -65,24 +65,24 @@ type redactingWriter struct {
 	isFull   bool
 }
 
-func (o *redactingWriter) writeText(lines string) bool {
+func (w *redactingWriter) writeText(lines string) bool {
 	for line := range strings.Lines(lines) {
-		if o.isFull {
+		if w.isFull {
 			break
 		}
-		line = o.scrubber.scrub(strings.TrimSuffix(line, "\n"))
-		o.isFull = o.buffer.Len()+len(line) >= maxFileBytes
-		if o.isFull {
-			o.buffer.Write(formatIncompleteNotice("truncated at the size limit"))
+		line = w.scrubber.scrub(strings.TrimSuffix(line, "\n"))
+		w.isFull = w.buffer.Len()+len(line) >= maxFileBytes
+		if w.isFull {
+			w.buffer.Write(formatIncompleteNotice("truncated at the size limit"))
 		} else {
-			o.buffer.WriteString(line + "\n")
+			w.buffer.WriteString(line + "\n")
 		}
 	}
-	return !o.isFull
+	return !w.isFull
 }
 
 // writeProto removes sensitive fields from m, modifying it in place, and writes it as one line of JSON.
-func (o *redactingWriter) writeProto(m proto.Message) bool {
+func (w *redactingWriter) writeProto(m proto.Message) bool {
 	clearSensitiveFields(m.ProtoReflect())
-	return o.writeText(protojson.MarshalOptions{}.Format(m))
+	return w.writeText(protojson.MarshalOptions{}.Format(m))
 }

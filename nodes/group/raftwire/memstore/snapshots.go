@@ -35,27 +35,27 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configu
 }
 
 // ID returns the name of the snapshot.
-func (k *snapshot) ID() string { return k.meta.ID }
+func (sn *snapshot) ID() string { return sn.meta.ID }
 
 // Write appends to the snapshot.
-func (k *snapshot) Write(p []byte) (int, error) {
-	if k.closed {
+func (sn *snapshot) Write(p []byte) (int, error) {
+	if sn.closed {
 		return 0, errSnapshotClosed
 	}
-	k.data = append(k.data, p...)
+	sn.data = append(sn.data, p...)
 	return len(p), nil
 }
 
 // Close adds the snapshot to the store and deletes all but the two newest snapshots.
-func (k *snapshot) Close() error {
-	if k.closed {
+func (sn *snapshot) Close() error {
+	if sn.closed {
 		return nil
 	}
-	k.closed, k.meta.Size = true, int64(len(k.data))
-	s := k.store
+	sn.closed, sn.meta.Size = true, int64(len(sn.data))
+	s := sn.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := append(slices.DeleteFunc(s.snapshots, func(old *snapshot) bool { return old.ID() == k.ID() }), k)
+	all := append(slices.DeleteFunc(s.snapshots, func(old *snapshot) bool { return old.ID() == sn.ID() }), sn)
 	slices.SortStableFunc(all, func(a, b *snapshot) int {
 		return cmp.Or(cmp.Compare(a.meta.Index, b.meta.Index), cmp.Compare(a.meta.Term, b.meta.Term))
 	})
@@ -64,8 +64,8 @@ func (k *snapshot) Close() error {
 }
 
 // Cancel discards the snapshot. It has no effect after Close.
-func (k *snapshot) Cancel() error {
-	k.closed = true
+func (sn *snapshot) Cancel() error {
+	sn.closed = true
 	return nil
 }
 

@@ -57,10 +57,10 @@ type openedFixture struct {
 }
 
 // reopen simulates a restart. end is either Close or Crash.
-func (s *openedFixture) reopen(t *testing.T, end func(t *testing.T)) {
+func (f *openedFixture) reopen(t *testing.T, end func(t *testing.T)) {
 	t.Helper()
 	end(t)
-	s.Stores = s.Open(t)
+	f.Stores = f.Open(t)
 }
 
 // makeEntry returns an entry whose data contains its index and term.

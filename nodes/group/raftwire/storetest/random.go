@@ -14,11 +14,11 @@ type logModel struct {
 	terms      []uint64
 }
 
-func (n *logModel) lastIndex() uint64 {
-	if len(n.terms) == 0 {
+func (m *logModel) lastIndex() uint64 {
+	if len(m.terms) == 0 {
 		return 0
 	}
-	return n.firstIndex + uint64(len(n.terms)) - 1
+	return m.firstIndex + uint64(len(m.terms)) - 1
 }
 
 // testRandomOpsAndRestarts applies random operations to both the store and the model, and compares them around
@@ -40,34 +40,34 @@ func testRandomOpsAndRestarts(t *testing.T, s *openedFixture) {
 	}
 }
 
-func (n *logModel) applyRandomOperation(t *testing.T, s *openedFixture, rng *rand.Rand) {
+func (m *logModel) applyRandomOperation(t *testing.T, s *openedFixture, rng *rand.Rand) {
 	t.Helper()
 	term := uint64(1 + rng.IntN(5))
-	switch last := n.lastIndex(); {
+	switch last := m.lastIndex(); {
 	case last == 0 || rng.IntN(3) > 0:
 		first := last + 1
 		if last == 0 {
 			first = 1 + uint64(rng.IntN(1000))
-			n.firstIndex = first
+			m.firstIndex = first
 		}
 		var batch []*raft.Log
 		for i := range uint64(1 + rng.IntN(8)) {
 			batch = append(batch, makeEntry(first+i, term))
-			n.terms = append(n.terms, term)
+			m.terms = append(m.terms, term)
 		}
 		storeEntries(t, s, batch)
 	case rng.IntN(2) == 0:
-		from := n.firstIndex + uint64(rng.IntN(len(n.terms)))
+		from := m.firstIndex + uint64(rng.IntN(len(m.terms)))
 		if rng.IntN(4) > 0 {
-			from = max(n.firstIndex, last-min(last, uint64(rng.IntN(6))))
+			from = max(m.firstIndex, last-min(last, uint64(rng.IntN(6))))
 		}
 		require.NoError(t, s.Log.DeleteRange(from, last))
-		n.terms = n.terms[:from-n.firstIndex]
+		m.terms = m.terms[:from-m.firstIndex]
 	default:
-		to := n.firstIndex + uint64(rng.IntN(len(n.terms)))
-		require.NoError(t, s.Log.DeleteRange(n.firstIndex, to))
-		n.terms = n.terms[to-n.firstIndex+1:]
-		n.firstIndex = to + 1
+		to := m.firstIndex + uint64(rng.IntN(len(m.terms)))
+		require.NoError(t, s.Log.DeleteRange(m.firstIndex, to))
+		m.terms = m.terms[to-m.firstIndex+1:]
+		m.firstIndex = to + 1
 	}
 }
 

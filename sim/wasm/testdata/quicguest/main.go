@@ -113,9 +113,9 @@ func serveEcho(l transport.Listener) {
 }
 
 // runRoundTrips performs the given number of round trips, stays idle for the given time, and then performs one more.
-func (w *testNetwork) runRoundTrips(name string, trips int, idle time.Duration) {
-	conn := must(w.clientsByName[name].Dial(context.Background(), w.serverAddress))
-	fmt.Println(name, "connected to", conn.Peer(), "after", w.clock.Since(w.startedAt))
+func (n *testNetwork) runRoundTrips(name string, trips int, idle time.Duration) {
+	conn := must(n.clientsByName[name].Dial(context.Background(), n.serverAddress))
+	fmt.Println(name, "connected to", conn.Peer(), "after", n.clock.Since(n.startedAt))
 	stream := must(conn.OpenStream(context.Background(), transport.PurposeOps))
 	message := make([]byte, 100)
 	trip := func() {
@@ -125,8 +125,8 @@ func (w *testNetwork) runRoundTrips(name string, trips int, idle time.Duration) 
 	for range trips {
 		trip()
 	}
-	fmt.Println(name, "talked", trips, "times after", w.clock.Since(w.startedAt))
-	w.clock.Sleep(idle)
+	fmt.Println(name, "talked", trips, "times after", n.clock.Since(n.startedAt))
+	n.clock.Sleep(idle)
 	trip()
-	fmt.Println(name, "was idle", idle, "until", w.clock.Since(w.startedAt))
+	fmt.Println(name, "was idle", idle, "until", n.clock.Since(n.startedAt))
 }
